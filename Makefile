@@ -190,14 +190,14 @@ test-jvm-short: build ## of those, the tools, transactions, queues, Streams, key
 		-run '^Test(ToolsAgainstPlayground|ReadProcessWrite|ShareConsumers|StreamsWordCount|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
 
 .PHONY: test-snippets
-test-snippets: ## the programs of docs/developers.md, except the one in Java; needs Python with pip, and Node.js
+test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js
 	go test -count=1 -tags snippets ./services/e2e/snippets
 
 .PHONY: test-browser pictures
 test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
 	$(CLUSTER_TEST) -tags browser -v -run '^TestBrowser' ./services/e2e/console
 
-pictures: $(TOOLS)/browser ## the screenshots of docs/tour.md; needs the same
+pictures: $(TOOLS)/browser ## the screenshots of docs/start/tour.md; needs the same
 	go test -count=1 -tags browser -v -run '^TestPictures$$' ./services/e2e/console -traffic 6m
 
 $(TOOLS)/browser:

@@ -12,10 +12,13 @@ import (
 	"strings"
 )
 
-//go:embed *.md runbooks/*.md
+//go:embed runbooks/*.md start/*.md tasks/*.md production/*.md reference/*.md
 var files embed.FS
 
 const runbooks = "runbooks"
+
+// folders hold the pages, in the order in which they are listed.
+var folders = []string{runbooks, "start", "tasks", "production", "reference"}
 
 // Page is a page of the manual.
 type Page struct {
@@ -27,10 +30,10 @@ type Page struct {
 	Markdown string `json:"-"`
 }
 
-// Pages returns the runbooks and then the other pages, each sorted by name.
+// Pages returns the runbooks and then the other pages, sorted by name within each folder.
 func Pages() (pages []Page) {
-	for _, pattern := range []string{runbooks + "/*.md", "*.md"} {
-		names, _ := fs.Glob(files, pattern) // The pattern is valid.
+	for _, folder := range folders {
+		names, _ := fs.Glob(files, folder+"/*.md") // The pattern is valid.
 		for _, name := range names {
 			page, _ := Find(name)
 			pages = append(pages, page)
@@ -40,14 +43,14 @@ func Pages() (pages []Page) {
 }
 
 // Find returns a page by its name, or by a path as findings, logs and other pages cite it: "docs/runbooks/stuck-group.md",
-// "../lag.md#metrics".
+// "../tasks/lag.md#metrics". The folder may be left out, as in "docs/zones.md", which installed alerts cite.
 func Find(cited string) (Page, bool) {
 	cited, _, _ = strings.Cut(cited, "#")
 	folder, name := path.Base(path.Dir(cited)), strings.TrimSuffix(path.Base(cited), ".md")
-	if !slices.Contains([]string{".", "..", "docs", runbooks}, folder) {
+	if !slices.Contains([]string{".", "..", "docs"}, folder) && !slices.Contains(folders, folder) {
 		return Page{}, false
 	}
-	for _, dir := range []string{runbooks, "."} {
+	for _, dir := range folders {
 		if data, err := files.ReadFile(path.Join(dir, name+".md")); err == nil {
 			_, heading, _ := strings.Cut(string(data), "# ")
 			title, _, _ := strings.Cut(heading, "\n")

@@ -44,7 +44,7 @@ func TestGeneratedConfigKeys(t *testing.T) {
 			table += fmt.Sprintf("| `%s` | %s | %s |\n", d.Name, d.Default, d.Doc)
 		}
 	}
-	checkGenerated(t, "configuration.md", table)
+	checkGenerated(t, "reference/configuration.md", table)
 }
 
 func TestGeneratedCommands(t *testing.T) {
@@ -56,7 +56,7 @@ func TestGeneratedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	checkGenerated(t, "commands.md", strings.TrimPrefix(string(page), "# Commands\n"))
+	checkGenerated(t, "reference/commands.md", strings.TrimPrefix(string(page), "# Commands\n"))
 }
 
 func TestGeneratedChartKeys(t *testing.T) {
@@ -115,5 +115,5 @@ func TestGeneratedMetrics(t *testing.T) {
 		}
 		text += fmt.Sprintf("| `%s` | %s | %s | %s |\n", name, m.kind, strings.Join(m.labels, ", "), m.help)
 	}
-	checkGenerated(t, "metrics.md", text)
+	checkGenerated(t, "reference/metrics.md", text)
 }

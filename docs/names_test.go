@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/docs"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
@@ -56,7 +57,7 @@ func TestLinksResolve(t *testing.T) {
 
 func TestReadmeListsEveryPage(t *testing.T) {
 	for page := range pages(t) {
-		if path.Dir(page) == "docs" && !strings.Contains(read(t, "README.md"), "]("+page+")") {
+		if found, ok := docs.Find(page); ok && !found.Runbook && !strings.Contains(read(t, "README.md"), "]("+page+")") {
 			t.Errorf("README.md has no link to %s", page)
 		}
 	}

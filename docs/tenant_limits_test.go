@@ -11,7 +11,7 @@ import (
 )
 
 func TestTenantLimitsAreListedWithTheirDefaults(t *testing.T) {
-	_, section, _ := strings.Cut(read(t, "docs/tenant-limits.md"), "\n## The limits\n")
+	_, section, _ := strings.Cut(read(t, "docs/tasks/tenant-limits.md"), "\n## The limits\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	for l := range tenant.LimitCount {
 		d, value := l.Definition(), "none"

@@ -1,4 +1,4 @@
-// Command monitoring generates the Prometheus rules, the Grafana dashboard and docs/alerts.md from the table in signals.go.
+// Command monitoring generates the Prometheus rules, the Grafana dashboard and docs/reference/alerts.md from the table in signals.go.
 // `make docs` runs it in the repository's root.
 package main
 
@@ -20,7 +20,7 @@ func generate() (map[string]string, error) {
 	return map[string]string{
 		"deploy/helm/chancery/files/alerts.yaml":    rules(),
 		"deploy/helm/chancery/files/dashboard.json": board,
-		"docs/alerts.md": page(),
+		"docs/reference/alerts.md": page(),
 	}, err
 }
 

@@ -14,8 +14,8 @@ const pageHead = `# Alerts and runbooks
 Find the alert that has fired, take its first step, and then follow its runbook.
 
 A critical alert means that clients are failing or soon will, so it should page someone. A warning can wait for working hours. An alert fires
-once its condition has held for the time in the column "for". The expressions are in [alerts.yaml](../deploy/helm/chancery/files/alerts.yaml),
-and [monitoring](monitoring.md#alerts-and-dashboard) says how to install them.
+once its condition has held for the time in the column "for". The expressions are in [alerts.yaml](../../deploy/helm/chancery/files/alerts.yaml),
+and [monitoring](../production/monitoring.md#alerts-and-dashboard) says how to install them.
 `
 
 // page returns the index from alerts to runbooks.
@@ -39,7 +39,7 @@ func links(targets []string) string {
 	for _, target := range targets {
 		file, anchor, _ := strings.Cut(target, "#")
 		title := cmp.Or(anchor, strings.TrimSuffix(path.Base(file), ".md"))
-		all = append(all, fmt.Sprintf("[%s](%s)", strings.ReplaceAll(title, "-", " "), target))
+		all = append(all, fmt.Sprintf("[%s](../%s)", strings.ReplaceAll(title, "-", " "), target))
 	}
 	return strings.Join(all, ", ")
 }

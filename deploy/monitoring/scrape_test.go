@@ -71,11 +71,11 @@ func TestScrapeIsSmall(t *testing.T) {
 	}
 }
 
-// documentedSeries makes up series from docs/metrics.md, which is generated from the code, for metrics that need a hanging
+// documentedSeries makes up series from docs/reference/metrics.md, which is generated from the code, for metrics that need a hanging
 // transaction, a damaged log, several zones or mutual TLS between services.
 func documentedSeries(t *testing.T, names ...string) (text string) {
 	t.Helper()
-	page, err := os.ReadFile("../../docs/metrics.md")
+	page, err := os.ReadFile("../../docs/reference/metrics.md")
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func warnOfPlugins(s *config.Settings, logger *slog.Logger) {
 func withoutPlugin(key, value string) string {
 	switch key {
 	case "create.topic.policy.class.name", "alter.config.policy.class.name":
-		return "this class is not enforced; state its rules with 'chancery policies set' (docs/topic-policies.md)"
+		return "this class is not enforced; state its rules with 'chancery policies set' (docs/tasks/topic-policies.md)"
 	case "client.quota.callback.class":
 		return "only the standard quotas apply"
 	case "metric.reporters", "kafka.metrics.reporters":

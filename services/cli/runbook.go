@@ -15,7 +15,7 @@ func (e Env) runbook() *cobra.Command {
 	c := e.build(command{
 		use: "runbook [NAME]", short: "Print a runbook or another page of the manual, or list them",
 		long:     "The pages are part of this binary. NAME may also be the path that a finding, a log line or another page cites.",
-		examples: []string{"runbook", "runbook stuck-group", "runbook docs/zones.md"}, local: true,
+		examples: []string{"runbook", "runbook stuck-group", "runbook docs/production/zones.md"}, local: true,
 		run: func(_ context.Context, s *session, args []string) error {
 			if len(args) == 0 {
 				return list(s, "pages", docs.Pages(), nil, "NAME KIND TITLE", func(p docs.Page) row {

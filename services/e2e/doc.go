@@ -4,5 +4,5 @@
 // It owns the checkers of what clients may rely on: what was acknowledged is there, once, in order. It must never know how
 // a cluster works inside.
 //
-// docs/testing.md lists the environment variables that the tests read.
+// docs/reference/testing.md lists the environment variables that the tests read.
 package e2e

@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// TestExternalStore relays and tiers records through a real store, with each client of S3; see docs/object-stores.md.
+// TestExternalStore relays and tiers records through a real store, with each client of S3; see docs/reference/object-stores.md.
 func TestExternalStore(t *testing.T) {
 	given := os.Getenv("CHANCERY_TEST_STORE")
 	if given == "" {

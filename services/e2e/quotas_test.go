@@ -32,7 +32,7 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 		return producer.ProduceSync(ctx, &kgo.Record{Topic: "orders", Value: make([]byte, bytes)}).FirstErr()
 	}
 	produceAndRun := func(records int, heading, want string) {
-		command := testkit.ManualCommands(t, "docs/quotas.md", heading)[0]
+		command := testkit.ManualCommands(t, "docs/tasks/quotas.md", heading)[0]
 		wait.Within(ctx, t, command+" to print "+want, func() (bool, error) {
 			for range records {
 				if err := produce(ctx, 500_000); err != nil {

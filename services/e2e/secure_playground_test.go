@@ -21,7 +21,7 @@ func TestClientsOnSecurePlayground(t *testing.T) {
 	}
 }
 
-// TestMutualTLSRollout follows docs/security.md under load: three rolling restarts, and no record fails or is lost.
+// TestMutualTLSRollout follows docs/production/security.md under load: three rolling restarts, and no record fails or is lost.
 func TestMutualTLSRollout(t *testing.T) {
 	t.Parallel()
 	if os.Getenv("CHANCERY_E2E_ROUNDS") == "" || os.Getenv(testkit.SecureEnv) != "" {

@@ -250,7 +250,7 @@ func TestTenantLimits(t *testing.T) {
 		}
 	})
 	for _, heading := range []string{"Set limits", "The bill"} {
-		for _, line := range testkit.ManualCommands(t, "docs/tenant-limits.md", heading) {
+		for _, line := range testkit.ManualCommands(t, "docs/tasks/tenant-limits.md", heading) {
 			t.Logf("%s\n%s", line, c.run(t, strings.TrimPrefix(line, "chancery ")))
 		}
 	}

@@ -195,7 +195,7 @@ func TestTieredTransactions(t *testing.T) {
 
 func TestManualTiersASegment(t *testing.T) {
 	t.Parallel()
-	lines := testkit.ManualCommands(t, "docs/tiered-storage.md", "Try it")
+	lines := testkit.ManualCommands(t, "docs/tasks/tiered-storage.md", "Try it")
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn}) // the first line, with shorter intervals
 	run := func(line string, more ...string) string {
 		t.Helper()

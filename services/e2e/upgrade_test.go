@@ -80,7 +80,7 @@ func TestRollingRestart(t *testing.T) {
 	o.refused("gateway-1", "chancery playground roll --binary missing --data /tmp/pg", "not a chancery binary")
 	before := o.Processes()
 	rollUnderLoad(t, o, func() {
-		o.run("gateway-1", testkit.ManualCommands(t, "docs/upgrade.md", "Rehearse it")[0]+" --gateway-pause 0s")
+		o.run("gateway-1", testkit.ManualCommands(t, "docs/production/upgrade.md", "Rehearse it")[0]+" --gateway-pause 0s")
 	})
 	o.logs("gateway-1", "moving clients to other gateways")
 	for i, p := range o.Processes() {
@@ -101,7 +101,7 @@ func TestUpgrade(t *testing.T) {
 	random, processes := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0)), o.Processes()
 	rollUnderLoad(t, o, func() {
 		for _, build := range []string{testkit.Binary(t), released} {
-			line := strings.Replace(testkit.ManualCommands(t, "docs/upgrade.md", "Rehearse it")[1], "./chancery-new", build, 1)
+			line := strings.Replace(testkit.ManualCommands(t, "docs/production/upgrade.md", "Rehearse it")[1], "./chancery-new", build, 1)
 			for _, i := range random.Perm(len(processes)) {
 				line += " " + processes[i].Name
 			}

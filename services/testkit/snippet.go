@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// Snippet is a program of docs/developers.md.
+// Snippet is a program of docs/start/developers.md.
 type Snippet struct {
 	// Language is the name after the fence that opens the program.
 	Language string
@@ -28,14 +28,14 @@ type Snippet struct {
 // its temporary directory.
 func (s Snippet) Run(t *testing.T) {
 	t.Helper()
-	page, err := os.ReadFile(filepath.Join(Root(t), "docs/developers.md"))
+	page, err := os.ReadFile(filepath.Join(Root(t), "docs/start/developers.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	_, program, _ := strings.Cut(string(page), "\n```"+s.Language+"\n")
 	program, _, found := strings.Cut(program, "```\n")
 	if !found {
-		t.Fatalf("docs/developers.md has no program in %s", s.Language)
+		t.Fatalf("docs/start/developers.md has no program in %s", s.Language)
 	}
 	if s.Dir == "" {
 		s.Dir = t.TempDir()

@@ -1,5 +1,5 @@
 # TLS everywhere, logins, ACLs and network policies. Combine it with the values for your size.
-# It needs the Secret chancery-auth, and cert-manager or tls.existingSecret: see docs/kubernetes.md.
+# It needs the Secret chancery-auth, and cert-manager or tls.existingSecret: see docs/production/kubernetes.md.
 config:
   auto.create.topics.enable: false
 tls:

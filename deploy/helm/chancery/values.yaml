@@ -1,4 +1,4 @@
-# docs/kubernetes.md explains these values by topic.
+# docs/production/kubernetes.md explains these values by topic.
 
 image:
   # The name that "make dist" gives the image. Push it to your registry and name that here.

@@ -22,7 +22,7 @@ func checkRacks(f *facts, c *findings) {
 		}
 	}
 	finding := Finding{
-		Severity: Warning, Check: "one-rack", Summary: "with all replicas in one rack", Runbook: "docs/balancing.md",
+		Severity: Warning, Check: "one-rack", Summary: "with all replicas in one rack", Runbook: "docs/tasks/balancing.md",
 		Cause: "The failure of that rack would take them offline, although the cluster has nodes in others.",
 		Next:  "Spread them. The balancer leaves manual placements alone until they are released.", Commands: []string{"chancery nodes balance"},
 	}

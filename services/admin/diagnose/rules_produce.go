@@ -94,7 +94,7 @@ func checkThrottles(f *facts, c *findings) {
 			continue
 		}
 		finding := Finding{
-			Severity: Warning, Check: "throttled", Summary: "Clients are throttled", Runbook: "docs/quotas.md",
+			Severity: Warning, Check: "throttled", Summary: "Clients are throttled", Runbook: "docs/tasks/quotas.md",
 			Cause: fmt.Sprintf("They have reached %s=%s, which is set on %s.", t.Quota, strconv.FormatFloat(t.Limit, 'f', -1, 64), plain(t.Entity)),
 			Next:  "Raise the limit, or have the clients do less.", Commands: []string{"chancery quotas list"},
 		}

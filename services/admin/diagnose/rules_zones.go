@@ -50,9 +50,9 @@ func checkZoneLayout(f *facts, c *findings, zones []string) {
 	for _, s := range f.services {
 		if s.Rack == "" && !s.Fenced && (s.Kind == gatewayKind || s.Kind == tieringKind && f.usesTiering) {
 			c.add(Finding{
-				Severity: Info, Check: "cross-zone", Runbook: "docs/zones.md", Summary: "without a zone",
+				Severity: Info, Check: "cross-zone", Runbook: "docs/production/zones.md", Summary: "without a zone",
 				Cause: "The storage nodes are in several zones, but a process without broker.rack neither stays in its zone nor counts what crosses.",
-				Next:  "Set broker.rack on every service, as docs/zones.md describes.",
+				Next:  "Set broker.rack on every service, as docs/production/zones.md describes.",
 			}, "instance", "%s %d", s.Kind, s.ID)
 		}
 	}
@@ -62,7 +62,7 @@ func checkZoneLayout(f *facts, c *findings, zones []string) {
 	for _, zone := range zones {
 		if !f.runsIn(gatewayKind, zone) {
 			c.add(Finding{
-				Severity: Info, Check: "cross-zone", Runbook: "docs/zones.md", Summary: "without a gateway",
+				Severity: Info, Check: "cross-zone", Runbook: "docs/production/zones.md", Summary: "without a gateway",
 				Cause: "Clients in a zone without a gateway send and receive all records through another zone.", Next: "Run a gateway in each zone that has clients.",
 			}, "zone", "%q", zone)
 		}
@@ -77,7 +77,7 @@ func whyItCrosses(f *facts, flow report.ZoneFlow, topic *kafkaadmin.Topic, zones
 	case report.ZoneClient:
 		out.Summary = "Consumers use a gateway in another zone"
 		out.Cause, out.Next = "Their client.rack names a zone that has a gateway, but their address does not lead to it.",
-			"Make the address prefer the client's zone (trafficDistribution in Kubernetes), as docs/zones.md describes."
+			"Make the address prefer the client's zone (trafficDistribution in Kubernetes), as docs/production/zones.md describes."
 		if !f.runsIn(gatewayKind, flow.PeerZone) {
 			out.Cause, out.Next = fmt.Sprintf("Their zone %q has no gateway.", flow.PeerZone), "Run a gateway there."
 		}
@@ -127,7 +127,7 @@ func whyConsumersCross(f *facts, zone string, topic *kafkaadmin.Topic, zones []s
 
 func checkRelay(f *facts, c *findings) {
 	for _, busy := range f.busyWriters() {
-		finding := Finding{Severity: Info, Check: "cross-zone", Runbook: "docs/relay.md"}
+		finding := Finding{Severity: Info, Check: "cross-zone", Runbook: "docs/production/relay.md"}
 		// The key is listed only if it is set on the topic.
 		switch on := f.config(busy.Topic, relayKey) == "true"; {
 		case len(f.configs[busy.Topic]) == 0:
@@ -135,13 +135,13 @@ func checkRelay(f *facts, c *findings) {
 		case !on:
 			finding.Summary, finding.Cause = "that the relay would make cheaper", "Records cross zones on their way to the leader and to the followers."
 			finding.Next = "If its producers can wait half a second longer, send the records through the object store. " +
-				"docs/relay.md has the conditions, which also matter if log.relay.enable is set already."
+				"docs/production/relay.md has the conditions, which also matter if log.relay.enable is set already."
 			for _, line := range command("configs set topic", busy.Topic) {
 				finding.Commands = append(finding.Commands, line+" "+relayKey+"=true")
 			}
 		default:
 			finding.Summary, finding.Cause = "whose records bypass the relay", "The relay is on, but records are sent as bytes."
-			finding.Next = "Check the object store, that each zone has a tiering instance, and the size of the batches; see docs/relay.md."
+			finding.Next = "Check the object store, that each zone has a tiering instance, and the size of the batches; see docs/production/relay.md."
 		}
 		d := c.add(finding, "topic", "%s: %s/s between zones", busy.Topic, bytesText(busy.BytesPerSecond))
 		d.Topics = include(d.Topics, busy.Topic)

@@ -34,7 +34,7 @@ func TestTheManualListsWhatTheListenersServe(t *testing.T) {
 	for _, x := range start(t, nil).served() {
 		served[x.Key] |= x.on
 	}
-	page, err := os.ReadFile(filepath.Join(testkit.Root(t), "docs/compatibility.md"))
+	page, err := os.ReadFile(filepath.Join(testkit.Root(t), "docs/reference/compatibility.md"))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -45,10 +45,10 @@ func TestTheManualListsWhatTheListenersServe(t *testing.T) {
 		if i := slices.Index(rows, want); i >= 0 {
 			rows = slices.Delete(rows, i, i+1)
 		} else {
-			t.Errorf("docs/compatibility.md lacks the row %s", want)
+			t.Errorf("docs/reference/compatibility.md lacks the row %s", want)
 		}
 	}
 	for _, row := range rows {
-		t.Errorf("docs/compatibility.md has the outdated row %s", row)
+		t.Errorf("docs/reference/compatibility.md has the outdated row %s", row)
 	}
 }

@@ -1,4 +1,4 @@
-// Takes the pictures of docs/tour.md. TestPictures starts the cluster and runs this file.
+// Takes the pictures of docs/start/tour.md. TestPictures starts the cluster and runs this file.
 const { writeFileSync } = require("node:fs");
 const UPNG = require("upng-js");
 const { launch } = require("./chromium.js");

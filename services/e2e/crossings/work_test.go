@@ -137,7 +137,7 @@ func (c *cluster) copyToStore(t testing.TB, topic string, end kadm.ListedOffsets
 	})
 }
 
-// relayOptions are the producer settings that docs/relay.md recommends, in franz-go's terms.
+// relayOptions are the producer settings that docs/production/relay.md recommends, in franz-go's terms.
 var relayOptions = []kgo.Opt{kgo.ProducerLinger(100 * time.Millisecond)}
 
 func (c *cluster) createRelayedTopic(t testing.TB, topic string) {

@@ -260,10 +260,10 @@ func testLarge(t *testing.T, r release) {
 	})
 }
 
-// runManual runs the commands of a section of docs/kubernetes.md.
+// runManual runs the commands of a section of docs/production/kubernetes.md.
 func (r release) runManual(dir, heading string) {
 	r.t.Helper()
-	cmd := exec.Command("sh", "-ec", strings.Join(testkit.ManualCommands(r.t, "docs/kubernetes.md", heading), "\n"))
+	cmd := exec.Command("sh", "-ec", strings.Join(testkit.ManualCommands(r.t, "docs/production/kubernetes.md", heading), "\n"))
 	cmd.Dir = dir
 	cmd.Env = append(os.Environ(), "NAMESPACE="+r.namespace, "PATH="+r.images[current].Root+"/usr/bin:"+os.Getenv("PATH"))
 	_, err := output(cmd)

@@ -76,7 +76,7 @@ func TestACLDecisionsAreThoseOfKafka(t *testing.T) {
 	}
 }
 
-// TestACLCommandsOfTheManual runs the commands of docs/security.md, and checks their effect with Kafka's tools.
+// TestACLCommandsOfTheManual runs the commands of docs/production/security.md, and checks their effect with Kafka's tools.
 func TestACLCommandsOfTheManual(t *testing.T) {
 	const login = "org.apache.kafka.common.security.plain.PlainLoginModule required "
 	const tool = "org.apache.kafka.tools.AclCommand"
@@ -88,7 +88,7 @@ func TestACLCommandsOfTheManual(t *testing.T) {
 		"listener.name.client.plain.sasl.jaas.config":     login + "user_admin=secret user_alice=secret;",
 		"listener.name.controller.plain.sasl.jaas.config": login + "user_admin=secret;",
 	}
-	for _, line := range testkit.ManualCommands(t, "docs/security.md", "Authorization") {
+	for _, line := range testkit.ManualCommands(t, "docs/production/security.md", "Authorization") {
 		key, value, _ := strings.Cut(line, "=")
 		properties[key] = value
 	}
@@ -104,7 +104,7 @@ func TestACLCommandsOfTheManual(t *testing.T) {
 	alice := func(stdin, class string, args ...string) result {
 		return k.run(t, stdin, class, append(args, "--bootstrap-server", gateway, "--command-config", config("alice"))...)
 	}
-	commands := testkit.ManualCommands(t, "docs/security.md", "Managing ACLs")
+	commands := testkit.ManualCommands(t, "docs/production/security.md", "Managing ACLs")
 	manual := func(i int) result {
 		line := strings.NewReplacer("localhost:9094", gateway, "admin.properties", config("admin"), "'", "").Replace(commands[i])
 		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), strings.Fields(line)[1:]...).CombinedOutput()

@@ -52,7 +52,7 @@ func TestManualDeliversARecord(t *testing.T) {
 	k, s := installTools(t), startAll(t)
 	for _, lines := range [][]string{
 		testkit.ManualCommands(t, "README.md", "Run it")[1:], // the first starts the server
-		testkit.ManualCommands(t, "docs/queues.md", "A queue with a dead-letter topic"),
+		testkit.ManualCommands(t, "docs/tasks/queues.md", "A queue with a dead-letter topic"),
 	} {
 		var last result
 		for _, line := range lines {

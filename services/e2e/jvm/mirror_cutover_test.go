@@ -77,10 +77,10 @@ func startMirroring(t *testing.T, source string, storage int, more map[string]st
 	return &mirrored{t: t, source: source, destination: p.Bootstrap[0], shell: testkit.NewShell(t, p.Bootstrap[0])}, p
 }
 
-// migrate runs the commands of a step of docs/migrate.md, and returns the result of the last.
+// migrate runs the commands of a step of docs/tasks/migrate.md, and returns the result of the last.
 func (m *mirrored) migrate(heading string) (last result) {
 	m.t.Helper()
-	for _, line := range testkit.ManualCommands(m.t, "docs/migrate.md", heading) {
+	for _, line := range testkit.ManualCommands(m.t, "docs/tasks/migrate.md", heading) {
 		last = m.run(strings.ReplaceAll(line, "kafka1:9092", m.source))
 	}
 	return last

@@ -19,7 +19,7 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// TestMirrorWithTheDocumentedRights gives the link's user the rights in the table of docs/mirroring.md, and no others.
+// TestMirrorWithTheDocumentedRights gives the link's user the rights in the table of docs/tasks/mirroring.md, and no others.
 func TestMirrorWithTheDocumentedRights(t *testing.T) {
 	const password = "not-in-any-output" //nolint:gosec // Only the test's own broker accepts it.
 	secured := testkit.FreeAddress(t)

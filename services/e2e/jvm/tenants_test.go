@@ -10,7 +10,7 @@ import (
 )
 
 func TestManualManagesTenants(t *testing.T) {
-	const page = "docs/tenants.md"
+	const page = "docs/tasks/tenants.md"
 	k, admin := installTools(t), testkit.FreeAddress(t)
 	local := strings.NewReplacer("127.0.0.1:9644", admin,
 		"localhost:9092", testkit.FreeAddress(t), "localhost:9192", testkit.FreeAddress(t), "localhost:9292", testkit.FreeAddress(t))

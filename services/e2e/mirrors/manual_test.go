@@ -32,7 +32,7 @@ func wantOutput(t *testing.T, output string, patterns ...string) {
 
 func TestThePageOnDisasterRecovery(t *testing.T) {
 	t.Parallel()
-	const page = "disaster-recovery.md"
+	const page = "tasks/disaster-recovery.md"
 	east, west := startOne(t, nil), startOne(t, nil)
 	addresses := strings.NewReplacer("east:9092", east.address, "west:9092", west.address)
 	east.createTopic("orders", 1)
@@ -71,10 +71,10 @@ func TestThePagesOnMirroring(t *testing.T) {
 		source.createTopic(topic, 1)
 		source.write(topic, 0, "a")
 	}
-	target.follow("mirroring.md", "Mirroring", addresses)
-	target.follow("mirroring.md", "An archive", addresses)
+	target.follow("tasks/mirroring.md", "Mirroring", addresses)
+	target.follow("tasks/mirroring.md", "An archive", addresses)
 	target.awaitCopy(source, "orders", "events")
-	wantOutput(t, target.follow("mirroring.md", "Watching it", addresses), `^orders:0 +1 +\d+B +0 +equal$`)
+	wantOutput(t, target.follow("tasks/mirroring.md", "Watching it", addresses), `^orders:0 +1 +\d+B +0 +equal$`)
 	if got := target.configOf("events", "retention.ms"); got != "31536000000" {
 		t.Errorf("the archive keeps records for %s ms, want a year", got)
 	}
@@ -82,7 +82,7 @@ func TestThePagesOnMirroring(t *testing.T) {
 	target.createTopic("acme.sales", 1)
 	target.write("acme.sales", 0, "a")
 	target.run("tenants create acme")
-	wantOutput(t, target.follow("mirroring.md", "Tenants", addresses), `-acme.sales +move +promoted `)
+	wantOutput(t, target.follow("tasks/mirroring.md", "Tenants", addresses), `-acme.sales +move +promoted `)
 
 	const runbook = "runbooks/mirror-stopped.md"
 	source.run("topics delete orders")

@@ -10,7 +10,7 @@ import (
 // Scrape receives the current values of metrics. One call of Counter, Gauge or Histogram is a metric's whole definition.
 //
 // The name is exactly what /metrics shows. Labels are pairs of name and value. Write name, help and label names as string
-// literals: docs/metrics.md is generated from them.
+// literals: docs/reference/metrics.md is generated from them.
 type Scrape struct {
 	families map[string]*family
 }

@@ -10,7 +10,7 @@ groups:
         annotations:
           summary: "No process of the cluster can be scraped."
           description: "Check whether the processes run, and whether Prometheus can reach their admin ports."
-          runbook: "docs/operations.md#health"
+          runbook: "docs/production/operations.md#health"
       - alert: ChanceryProcessDown
         expr: "((1 - up) and on (namespace, job) chancery_build_info) == 1"
         for: 10m
@@ -19,7 +19,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped."
           description: "Read the end of its log, which says why it exited, and start it again."
-          runbook: "docs/operations.md#health"
+          runbook: "docs/production/operations.md#health"
       - alert: ChanceryPartitionsOffline
         expr: "(max by (namespace, job) (chancery_controller_offline_partitions_count and chancery_controller_active_controller_count == 1)) > 0"
         for: 1m
@@ -82,7 +82,7 @@ groups:
         annotations:
           summary: "No {{ $labels.role }} is registered: clients need a gateway, groups and transactions a coordinator, and links a mirroring instance."
           description: "Start an instance. If one runs, its `/readyz` says what it waits for."
-          runbook: "docs/operations.md#health"
+          runbook: "docs/production/operations.md#health"
       - alert: ChanceryLinkDown
         expr: "(max by (namespace, job, from, to) (chancery_link_down)) > 0"
         for: 2m
@@ -138,7 +138,7 @@ groups:
         annotations:
           summary: "Produce requests queue at gateway {{ $labels.instance }}."
           description: "Add gateways if this one is short of CPU. `chancery clients list` shows the heaviest clients."
-          runbook: "docs/deploy.md#scale-gateways"
+          runbook: "docs/production/deploy.md#scale-gateways"
       - alert: ChanceryTenantNearLimit
         expr: "(sum by (namespace, job, tenant, limit) (chancery_tenant_usage{limit=~\"max.*\"}) / max by (namespace, job, tenant, limit) (chancery_tenant_limit) > 0.5) >= 0.8"
         for: 5m
@@ -335,7 +335,7 @@ groups:
         annotations:
           summary: "A log directory of {{ $labels.instance }} has failed."
           description: "`chancery nodes log-dirs` shows which. Replace the disk and restart the node."
-          runbook: "docs/operations.md#several-disks"
+          runbook: "docs/production/operations.md#several-disks"
       - alert: ChanceryCompactionStuck
         expr: "(sum by (namespace, job, instance) (chancery_storage_log_cleaner_uncleanable_partitions_count)) > 0"
         for: 10m
@@ -344,7 +344,7 @@ groups:
         annotations:
           summary: "Compacted logs on {{ $labels.instance }} cannot be cleaned, and keep growing."
           description: "The node's log names the partition and the error."
-          runbook: "docs/operations.md#compaction"
+          runbook: "docs/production/operations.md#compaction"
   - name: chancery-tiered-storage
     rules:
       - alert: ChanceryTieringBehind
@@ -373,7 +373,7 @@ groups:
         annotations:
           summary: "Records of relayed topics cross zones directly, and are billed, because the object store fails or is slow."
           description: "The log of a tiering instance has the error. No record is at risk."
-          runbook: "docs/relay.md#when-something-fails"
+          runbook: "docs/production/relay.md#when-something-fails"
   - name: chancery-mirroring
     rules:
       - alert: ChanceryMirrorBehind
@@ -431,7 +431,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within 14 days."
           description: "Replace its file. No restart is needed."
-          runbook: "docs/authentication.md#replacing-certificates"
+          runbook: "docs/production/authentication.md#replacing-certificates"
       - alert: ChanceryCertificateAboutToExpire
         expr: "(min by (namespace, job, instance) (chancery_listener_certificate_expiry_timestamp_seconds or chancery_cluster_certificate_expiry_timestamp_seconds) - time()) < 2 * 86400"
         for: 10m
@@ -440,7 +440,7 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} expires within two days."
           description: "Replace its file now. After that, new connections fail."
-          runbook: "docs/authentication.md#replacing-certificates"
+          runbook: "docs/production/authentication.md#replacing-certificates"
       - alert: ChanceryCertificateReloadFailing
         expr: "(max by (namespace, job, instance) (chancery_listener_certificate_reload_failed == 1 or chancery_cluster_certificate_reload_failed)) > 0"
         for: 10m
@@ -449,7 +449,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} keeps its previous certificates because the new ones do not load."
           description: "Its `/readyz` names the file and the reason. Fix the file before the process restarts, because it would not start."
-          runbook: "docs/authentication.md#replacing-certificates"
+          runbook: "docs/production/authentication.md#replacing-certificates"
       - alert: ChanceryTelemetryExportFailing
         expr: "(sum by (namespace, job, instance) (rate(chancery_gateway_otlp_failures_total[10m]))) > 0"
         for: 30m
@@ -458,4 +458,4 @@ groups:
         annotations:
           summary: "Gateway {{ $labels.instance }} cannot deliver traces or client metrics."
           description: "Its log has the collector's error. Clients are not affected."
-          runbook: "docs/monitoring.md#the-collector"
+          runbook: "docs/production/monitoring.md#the-collector"

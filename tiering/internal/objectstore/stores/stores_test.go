@@ -158,9 +158,9 @@ func TestSettingsAreDescribed(t *testing.T) {
 	}
 }
 
-// docs/object-stores.md has every setting with its default.
+// docs/reference/object-stores.md has every setting with its default.
 func TestSettingsAreInTheReadme(t *testing.T) {
-	text, err := os.ReadFile("../../../../docs/object-stores.md")
+	text, err := os.ReadFile("../../../../docs/reference/object-stores.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -170,7 +170,7 @@ func TestSettingsAreInTheReadme(t *testing.T) {
 			initial = "empty"
 		}
 		if row := "| `" + s.Name + "` | " + initial + " | "; !strings.Contains(string(text), row) {
-			t.Errorf("docs/object-stores.md has no row that begins with %s", row)
+			t.Errorf("docs/reference/object-stores.md has no row that begins with %s", row)
 		}
 	}
 }
