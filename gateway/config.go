@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/server"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -71,7 +72,7 @@ func (s *settings) readEndpoints() (err error) {
 	if len(s.endpoints) == 0 {
 		return errors.New("listeners: there is no listener for clients; want one such as PLAINTEXT://:9092")
 	}
-	s.server.EndpointNodes = slices.Repeat([]int32{handler.UnknownNode}, len(s.endpoints))
+	s.server.EndpointNodes = slices.Repeat([]int32{inbound.UnknownNode}, len(s.endpoints))
 	for _, text := range s.node.List("node.ports") {
 		id, port, ok := strings.Cut(text, ":")
 		n, err1 := strconv.ParseInt(id, 10, 32)

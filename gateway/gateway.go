@@ -22,8 +22,11 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/console"
+	"chancery.example/chancery.git/gateway/internal/fetch"
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/gateway/internal/produce"
 	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/server"
@@ -54,7 +57,7 @@ type (
 	// Tiering reads what is in the remote tier only; *tieringclient.Client is one.
 	Tiering = handler.Tiering
 	// Relay takes records to other zones through the object store; *tieringclient.Relay is one.
-	Relay = handler.Relay
+	Relay = produce.Relay
 )
 
 // Deps are the dependencies of a gateway.
@@ -159,10 +162,14 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if deps.Links != nil {
 		g.reports.Reaches = deps.Links.Reaches
 	}
+	shared := inbound.Gateway{
+		Node: s.node, Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Pacer: g.pacer, Addresses: g.addresses,
+		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
+	}
 	g.handlers = handler.New(s.handler, handler.Deps{
+		Gateway: shared, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering,
+		Produce: produce.New(shared, deps.Relay), Fetch: fetch.New(shared, config.NodeID, g.sessions, deps.Tiering, deps.CrossZone),
 		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs, ClientMetrics: g.exports.clientMetrics,
-		Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering, CrossZone: deps.CrossZone, Pacer: g.pacer,
-		Relay: deps.Relay, Addresses: g.addresses, Sessions: g.sessions, Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	})
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	s.server.MaxConnections = g.maxConnections
@@ -207,7 +214,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 	}
 	g.member = g.deps.NewMember(controllerclient.MemberConfig{
 		Kind: controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, ID: g.config.NodeID, ClusterID: g.deps.Image().ClusterID(),
-		Rack: g.settings.handler.Zone, Endpoints: endpoints, Version: g.config.Version, HeartbeatInterval: g.settings.node.Duration("broker.heartbeat.interval.ms"),
+		Rack: g.settings.node.String("broker.rack"), Endpoints: endpoints, Version: g.config.Version, HeartbeatInterval: g.settings.node.Duration("broker.heartbeat.interval.ms"),
 		AppliedOffset: func() int64 { return g.deps.Image().Offset() }, Logger: g.deps.Logger,
 	})
 	if err := g.member.Start(ctx); err != nil {
@@ -225,7 +232,7 @@ func (g *Gateway) advertise(endpoints []listener.Endpoint) []*controllerv1.Endpo
 	var out []*controllerv1.Endpoint
 	for i, e := range endpoints {
 		name, a := e.Name, e.Advertised
-		if node := g.settings.server.EndpointNodes[i]; node == handler.UnknownNode {
+		if node := g.settings.server.EndpointNodes[i]; node == inbound.UnknownNode {
 			g.own[name] = routing.Address{Host: a.Host, Port: int32(a.Port)}
 		} else {
 			name = routing.NodeEndpoint(name, node)

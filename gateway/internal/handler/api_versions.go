@@ -54,7 +54,7 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 	img := h.Image()
 	if req.Version >= 5 && req.ClusterID != nil {
 		node := img.Broker(req.NodeID)
-		if !r.Conn.inCluster(img, *req.ClusterID) || node == nil || node.Fenced || h.withdrawn(r) {
+		if !inCluster(r.Conn, img, *req.ClusterID) || node == nil || node.Fenced || h.withdrawn(r) {
 			// Java's client does not close the connection to its group's coordinator after this answer, and never uses it again.
 			resp.ErrorCode, r.Farewell = int16(errcode.RebootstrapRequired), errcode.RebootstrapRequired.Err()
 			return resp
@@ -64,7 +64,7 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 	if req.Version >= 3 {
 		r.Conn.SoftwareName, r.Conn.SoftwareVersion = req.ClientSoftwareName, req.ClientSoftwareVersion
 		// No client that keys by address is recent enough to send version 4.
-		r.Conn.keysByAddress = req.Version == 3 && routing.KeysByAddress(req.ClientSoftwareName, req.ClientSoftwareVersion)
+		r.Conn.KeysByAddress = req.Version == 3 && routing.KeysByAddress(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	}
 	for i := range h.apis {
 		a := &h.apis[i]

@@ -12,7 +12,7 @@ import (
 // response. If nothing is allowed, it returns the response.
 func (h *Handlers) authorize(r *Request) (refusal *wire.Message, err error) {
 	r.Access = h.Authorizer.Begin(h.Image(), api.Lookup(r.Key), authorizer.Client{
-		Principal: r.Conn.Principal, Host: r.Conn.Host, ID: r.clientID(), Listener: r.Conn.Listener, On: api.Broker,
+		Principal: r.Conn.Principal, Host: r.Conn.Host, ID: r.ClientIDString(), Listener: r.Conn.Listener, On: api.Broker,
 	})
 	// ApiVersions answers versions that cannot be decoded.
 	if key := kmsg.Key(r.Key); authorizer.Inline(key) || key == kmsg.ApiVersions {
@@ -30,7 +30,7 @@ func (h *Handlers) authorize(r *Request) (refusal *wire.Message, err error) {
 		r.Body = q.AppendTo(nil)
 	}
 	if v.Amends() {
-		r.edits = append(r.edits, func(m *wire.Message) error { return r.editBody(m, v.Amend) })
+		r.Edits = append(r.Edits, func(m *wire.Message) error { return editBody(r, m, v.Amend) })
 	}
 	return nil, nil
 }

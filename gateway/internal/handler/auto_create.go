@@ -137,7 +137,7 @@ func (h *Handlers) createNow(ctx context.Context, r *Request, names []string) {
 func (h *Handlers) autoTopic(name string) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
-	node := h.config.Node
+	node := h.Node
 	if spec, ok := internaltopic.For(name, node); ok {
 		t.NumPartitions, t.ReplicationFactor = spec.Partitions, spec.ReplicationFactor
 		for _, key := range slices.Sorted(maps.Keys(spec.Configs)) {

@@ -26,21 +26,11 @@ const (
 	smallReplyBytes, replyFactor = 32 << 10, 8
 	// Scans of the image build their result before it is charged, so only so many run at a time.
 	maxScans, maxScansPerOwner = 8, 2
-	// polledPartitionBytes is what a fetch builds for one partition, here and in the call to its node.
-	polledPartitionBytes = 640
-	// These bound the waits of a request for which others may be waiting: for records, and for the other members of its group.
-	maxWidePoll, maxWideRebalanceWait = 50 * time.Millisecond, 5 * time.Second
+	// maxWideRebalanceWait bounds the wait for its group of a request for which others may be waiting.
+	maxWideRebalanceWait = 5 * time.Second
 	// refusalLogBurst refusals are logged at once, and then one each second.
 	refusalLogBurst = 10
 )
-
-// owner names who shares a limit with the client: its tenant, or else its principal.
-func (c *Conn) owner() string {
-	if c.Tenant != "" {
-		return string(c.Tenant)
-	}
-	return c.Principal
-}
 
 // admit charges a batch for what follows from the size of its requests.
 func admit(ctx context.Context, a *API, rs []*Request) error {
@@ -52,24 +42,15 @@ func admit(ctx context.Context, a *API, rs []*Request) error {
 }
 
 // chargeEntry charges an entry that is added to the response, and reports whether the handler may go on.
-func (r *Request) chargeEntry(entry any) bool {
-	r.builtBytes += api.SizeOf(entry, r.Memory.LimitBytes()).DecodedBytes
-	return r.Memory.Reach(r.ctx, r.builtBytes) == nil
-}
-
-// chargePoll charges the partitions that a session adds to a fetch, and returns how much of its wait the fetch may have.
-func (r *Request) chargePoll(partitions int, wait time.Duration) (time.Duration, error) {
-	err := r.Memory.Reach(r.ctx, int64(partitions)*polledPartitionBytes)
-	if r.Memory.Wide() {
-		wait = min(wait, maxWidePoll)
-	}
-	return wait, err
+func chargeEntry(r *Request, entry any) bool {
+	r.BuiltBytes += api.SizeOf(entry, r.Memory.LimitBytes()).DecodedBytes
+	return r.Memory.Reach(r.Ctx, r.BuiltBytes) == nil
 }
 
 // editBody replaces the body of a response with one for which it is decoded and encoded again.
-func (r *Request) editBody(m *wire.Message, edit func(key, version int16, body []byte) ([]byte, error)) error {
-	at := r.responseBodyAt()
-	if err := r.Memory.Reach(r.ctx, api.Lookup(r.Key).MeasureResponse(r.Version, m.B[at:]).ResponseCost()); err != nil {
+func editBody(r *Request, m *wire.Message, edit func(key, version int16, body []byte) ([]byte, error)) error {
+	at := r.ResponseBodyAt()
+	if err := r.Memory.Reach(r.Ctx, api.Lookup(r.Key).MeasureResponse(r.Version, m.B[at:]).ResponseCost()); err != nil {
 		return err
 	}
 	body, err := edit(r.Key, r.Version, m.B[at:])
@@ -77,10 +58,12 @@ func (r *Request) editBody(m *wire.Message, edit func(key, version int16, body [
 	return err
 }
 
-// call sends an envelope to another service, and charges the reply. The reply to a repeatable request is charged in advance: the
+// callService sends an envelope to another service, and charges the reply. The reply to a repeatable request is charged in advance: the
 // service says how much room it needs, and is asked again.
-func (r *Request) call(ctx context.Context, e *commonv1.Envelope, send func() (*commonv1.EnvelopeReply, error)) (*commonv1.EnvelopeReply, error) {
-	replies, err := r.callAll(ctx, e, func() ([]*commonv1.EnvelopeReply, error) {
+func callService(
+	ctx context.Context, r *Request, e *commonv1.Envelope, send func() (*commonv1.EnvelopeReply, error),
+) (*commonv1.EnvelopeReply, error) {
+	replies, err := callServices(ctx, r, e, func() ([]*commonv1.EnvelopeReply, error) {
 		reply, err := send()
 		return []*commonv1.EnvelopeReply{reply}, err
 	})
@@ -90,9 +73,9 @@ func (r *Request) call(ctx context.Context, e *commonv1.Envelope, send func() (*
 	return replies[0], nil
 }
 
-// callAll is call for an envelope that goes to several instances.
-func (r *Request) callAll(
-	ctx context.Context, e *commonv1.Envelope, send func() ([]*commonv1.EnvelopeReply, error),
+// callServices is callService for an envelope that goes to several instances.
+func callServices(
+	ctx context.Context, r *Request, e *commonv1.Envelope, send func() ([]*commonv1.EnvelopeReply, error),
 ) ([]*commonv1.EnvelopeReply, error) {
 	spec, room := api.Lookup(e.GetApiKey()), int64(smallReplyBytes+replyFactor*len(e.GetBody()))
 	for {
@@ -130,7 +113,7 @@ func (r *Request) callAll(
 func scanning(handle handleFunc) handleFunc {
 	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
 		began := h.Now()
-		release, err := h.scanSlots.Acquire(ctx, r.Conn.owner())
+		release, err := h.scanSlots.Acquire(ctx, r.Conn.Owner())
 		if err != nil {
 			return nil, err
 		}
@@ -146,13 +129,13 @@ func (h *Handlers) refuse(r *Request, reason error) (*wire.Message, error) {
 	h.refusals.Add(1)
 	if suppressed, ok := h.refusalLog.Allow(h.Now(), time.Second, refusalLogBurst); ok {
 		h.Logger.Warn("refusing a request for lack of memory; see queued.max.request.bytes", "reason", reason, "limit_bytes", limit, "api", a.Name,
-			"request_bytes", r.SizeBytes, "principal", r.Conn.Principal, "client", r.Conn.Host, "client_id", r.clientID(), "suppressed", suppressed)
+			"request_bytes", r.SizeBytes, "principal", r.Conn.Principal, "client", r.Conn.Host, "client_id", r.ClientIDString(), "suppressed", suppressed)
 	}
 	err := api.TooLarge(limit)
 	if errors.Is(reason, memory.ErrBusy) {
 		err = busyCode(a.Spec).Errorf("The gateway's memory is taken by other large requests. Try again.")
 	}
-	body := r.admittedBody
+	body := r.AdmittedBody
 	if body == nil {
 		body = a.Abridge(r.Version, r.Body)
 	}
@@ -161,7 +144,7 @@ func (h *Handlers) refuse(r *Request, reason error) (*wire.Message, error) {
 		// The requests behind these depend on them, and their clients start over on a new connection.
 	default:
 		if resp := a.Refusal(r.Version, body, err); resp != nil {
-			m := h.newMessage(r)
+			m := h.NewMessage(r)
 			m.B = resp.AppendTo(m.B)
 			return m, nil
 		}

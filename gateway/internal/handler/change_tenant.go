@@ -68,7 +68,7 @@ func (h *Handlers) ChangeOwnResource(ctx context.Context, q *kmsg.IncrementalAlt
 // checkWithoutACLs applies the admin port's rule for callers without a certificate, unless there is an authorizer to decide.
 func (h *Handlers) checkWithoutACLs(r *Request) error {
 	const refusal = "The cluster has no authorizer, so changing a tenant or a policy needs %s."
-	switch node := h.config.Node; {
+	switch node := h.Node; {
 	case h.Authorizer != nil:
 	case node.String("cluster.ssl.keystore.location") != "" && mtls.Mode(node.String("cluster.ssl.mode")) == mtls.Require:
 		return errcode.ClusterAuthorizationFailed.Errorf(refusal, "the admin port and an admin certificate")

@@ -17,20 +17,20 @@ import (
 
 func (h *Handlers) getTelemetrySubscriptions(_ context.Context, r *Request, q *kmsg.GetTelemetrySubscriptionsRequest) (kmsg.Response, error) {
 	img := h.Image()
-	return h.ClientMetrics.Subscribe(r.Arrived, img, &r.Conn.telemetry, r.metricsClient(img), q), nil
+	return h.ClientMetrics.Subscribe(r.Arrived, img, &r.Conn.Telemetry, metricsClient(r, img), q), nil
 }
 
 func (h *Handlers) pushTelemetry(_ context.Context, r *Request, q *kmsg.PushTelemetryRequest) (kmsg.Response, error) {
 	img, resp := h.Image(), kmsg.NewPtrPushTelemetryResponse()
-	resp.ErrorCode = int16(h.ClientMetrics.Push(r.Arrived, img, &r.Conn.telemetry, r.metricsClient(img), q))
+	resp.ErrorCode = int16(h.ClientMetrics.Push(r.Arrived, img, &r.Conn.Telemetry, metricsClient(r, img), q))
 	return resp, nil
 }
 
-func (r *Request) metricsClient(img metadata.Reader) clientmetrics.Client {
+func metricsClient(r *Request, img metadata.Reader) clientmetrics.Client {
 	c := r.Conn
 	client := clientmetrics.Client{
-		ID: r.clientID(), SoftwareName: c.SoftwareName, SoftwareVersion: c.SoftwareVersion, Address: strings.TrimPrefix(c.Host, "/"),
-		Principal: c.Tenant.CutFromPrincipal(c.Principal), Tenant: c.Tenant, TenantName: c.tenantLabel(img),
+		ID: r.ClientIDString(), SoftwareName: c.SoftwareName, SoftwareVersion: c.SoftwareVersion, Address: strings.TrimPrefix(c.Host, "/"),
+		Principal: c.Tenant.CutFromPrincipal(c.Principal), Tenant: c.Tenant, TenantName: tenantLabel(c, img),
 	}
 	if c.SourcePort != 0 {
 		client.Port = strconv.Itoa(int(c.SourcePort))

@@ -36,23 +36,9 @@ func on[Q any, PQ request[Q]](f func(*Handlers, context.Context, *Request, PQ) (
 // encode builds the response frame, which stays without a body if there is no memory for it.
 func (h *Handlers) encode(r *Request, resp kmsg.Response) *wire.Message {
 	resp.SetVersion(r.Version)
-	m, size := h.newMessage(r), api.SizeOf(resp, r.Memory.LimitBytes()).EncodedBytes
-	if r.Memory.Reach(r.ctx, r.builtBytes+size) == nil {
+	m, size := h.NewMessage(r), api.SizeOf(resp, r.Memory.LimitBytes()).EncodedBytes
+	if r.Memory.Reach(r.Ctx, r.BuiltBytes+size) == nil {
 		m.B = resp.AppendTo(slices.Grow(m.B, int(size)))
 	}
 	return m
-}
-
-// newMessage begins the response to a request.
-func (h *Handlers) newMessage(r *Request) *wire.Message {
-	return h.Messages.New(r.CorrelationID, api.Lookup(r.Key).FlexibleResponseHeader(r.Version))
-}
-
-// responseBodyAt is where the body begins in the response: after the length, the correlation id and any tagged fields.
-func (r *Request) responseBodyAt() int {
-	const lengthAndID = 8
-	if api.Lookup(r.Key).FlexibleResponseHeader(r.Version) {
-		return lengthAndID + 1
-	}
-	return lengthAndID
 }

@@ -38,7 +38,7 @@ func (h *Handlers) describeScramCredentials(_ context.Context, _ *Request, q *km
 }
 
 func (h *Handlers) describeTokens(_ context.Context, _ *Request, q *kmsg.DescribeDelegationTokenRequest) (kmsg.Response, error) {
-	return delegation.SecretOf(h.config.Node).Describe(q, h.Image().DelegationTokens()), nil
+	return delegation.SecretOf(h.Node).Describe(q, h.Image().DelegationTokens()), nil
 }
 
 // checkStores rejects broker configs that name unusable key or trust stores.

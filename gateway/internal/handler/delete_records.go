@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -34,7 +35,7 @@ func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.Dele
 			}
 			seen[key] = len(calls)
 			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true}
-			if _, known := partitionOf(img, uuid.Zero, t.Topic, p.Partition); known != nil && internaltopic.Is(t.Topic) {
+			if _, known := inbound.PartitionOf(img, uuid.Zero, t.Topic, p.Partition); known != nil && internaltopic.Is(t.Topic) {
 				call.answer(errcode.InvalidTopicException)
 			} else if known != nil && configdef.IsProtected(img.Config(metadata.ResourceTopic, t.Topic)) {
 				call.answer(errcode.PolicyViolation)

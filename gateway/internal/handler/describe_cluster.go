@@ -42,7 +42,7 @@ func (h *Handlers) describeCluster(ctx context.Context, r *Request, req *kmsg.De
 	}
 	img := h.Image()
 	resp.ClusterID = img.ClusterID()
-	nodes := h.Addresses.Nodes(img, r.Conn.Listener, h.client(r), req.Version >= 2 && req.IncludeFencedBrokers)
+	nodes := h.Addresses.Nodes(img, r.Conn.Listener, h.Client(r), req.Version >= 2 && req.IncludeFencedBrokers)
 	for _, n := range nodes {
 		b := kmsg.NewDescribeClusterResponseBroker()
 		b.NodeID, b.Host, b.Port, b.Rack, b.IsFenced = n.ID, n.Host, n.Port, n.Rack, n.Fenced
@@ -64,7 +64,7 @@ func (h *Handlers) addReport(ctx context.Context, r *Request, asked []byte, resp
 	var err error
 	queued, cancel := context.WithTimeout(ctx, 2*reportrpc.Timeout)
 	defer cancel()
-	busy := h.reportSlots.Do(queued, r.Conn.owner(), func() {
+	busy := h.reportSlots.Do(queued, r.Conn.Owner(), func() {
 		body, err = reports.Answer(ctx, h.Reports, h.viewer(r), asked)
 	})
 	if busy != nil {

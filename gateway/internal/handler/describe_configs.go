@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -34,7 +33,7 @@ func (h *Handlers) describeConfigs(ctx context.Context, r *Request, q *kmsg.Desc
 		if metadata.ResourceType(x.ResourceType) != metadata.ResourceTopic || x.ConfigNames != nil ||
 			img.TopicByName(x.ResourceName) == nil || len(img.Config(metadata.ResourceTopic, x.ResourceName)) > 0 {
 			out := h.describeResource(ctx, r, img, q, x)
-			if !r.chargeEntry(&out) || ctx.Err() != nil {
+			if !chargeEntry(r, &out) || ctx.Err() != nil {
 				return nil, ctx.Err()
 			}
 			resp.Resources = append(resp.Resources, out)
@@ -80,7 +79,7 @@ func (h *Handlers) entriesOf(img metadata.Reader, r *Request, x *kmsg.DescribeCo
 		return resourceEntries{list: list, node: -1}, nil
 	}
 	kind, name := metadata.ResourceType(x.ResourceType), x.ResourceName
-	layers := h.nodeConfig(img, r).Layers(img.Config(kind, name))
+	layers := h.NodeConfig(img, r).Layers(img.Config(kind, name))
 	switch {
 	case kind == metadata.ResourceTopic:
 		if kafka.CheckTopicName(name) != nil {
@@ -113,16 +112,6 @@ func describable(kind metadata.ResourceType) bool {
 	default:
 		return false
 	}
-}
-
-// nodeConfig is the configuration that topics and groups build on: this gateway's settings, with the dynamic ones of all
-// nodes and of the node that the client means.
-func (h *Handlers) nodeConfig(img metadata.Reader, r *Request) *configdef.Node {
-	var own map[string]string
-	if r.Conn.NodeID != UnknownNode {
-		own = img.Config(metadata.ResourceBroker, strconv.Itoa(int(r.Conn.NodeID)))
-	}
-	return h.config.Node.WithDynamic(img.Config(metadata.ResourceBroker, ""), own)
 }
 
 // describeAtNode has a node describe itself.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -55,7 +56,7 @@ func leaderOf(img metadata.Reader, topic string, partition int32) (int32, errcod
 	if kafka.CheckTopicName(topic) != nil {
 		return 0, errcode.InvalidTopicException
 	}
-	_, p := partitionOf(img, uuid.Zero, topic, partition)
+	_, p := inbound.PartitionOf(img, uuid.Zero, topic, partition)
 	if p == nil {
 		return 0, errcode.UnknownTopicOrPartition
 	}

@@ -90,7 +90,7 @@ func (h *Handlers) coordinatorNode(ctx context.Context, r *Request, kind int8, k
 		return routing.Node{}, errcode.CoordinatorNotAvailable
 	}
 	leader := topic.Partitions[place(len(topic.Partitions))].Leader
-	node, live := h.Addresses.Coordinator(h.Image(), r.Conn.Listener, h.client(r), leader)
+	node, live := h.Addresses.Coordinator(h.Image(), r.Conn.Listener, h.Client(r), leader)
 	if !live {
 		return routing.Node{}, errcode.CoordinatorNotAvailable
 	}

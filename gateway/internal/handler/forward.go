@@ -40,7 +40,7 @@ func (h *Handlers) toController(ctx context.Context, r *Request) (*wire.Message,
 	if err != nil {
 		return h.encode(r, api.ErrorResponse(q, forwardCode(err).Errorf("%s", errcode.Text(err)))), nil
 	}
-	m := h.newMessage(r)
+	m := h.NewMessage(r)
 	m.B = append(m.B, reply...)
 	return m, nil
 }
@@ -56,7 +56,7 @@ func (h *Handlers) forward(ctx context.Context, r *Request, q kmsg.Request, body
 	began := h.Now()
 	defer func() { r.Waited += h.Now().Sub(began) }()
 	e := h.envelope(r, body)
-	reply, err := r.call(ctx, e, func() (*commonv1.EnvelopeReply, error) { return h.Controller.Handle(ctx, e) })
+	reply, err := callService(ctx, r, e, func() (*commonv1.EnvelopeReply, error) { return h.Controller.Handle(ctx, e) })
 	r.Quota.Charge(h.Now(), throttle.Mutations, reply.GetMutations())
 	r.Trace.Add(began, trace.Call{Service: trace.Controller, Timing: reply.GetTiming(), Err: err})
 	if err != nil {

@@ -2,22 +2,18 @@ package handler
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/clientmetrics"
-	"chancery.example/chancery.git/gateway/internal/fetchsession"
-	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/gateway/internal/fetch"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/namespace"
-	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/produce"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
-	"chancery.example/chancery.git/gateway/internal/throttle"
-	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
@@ -27,117 +23,19 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/pacer"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/reportrpc"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
-	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
-// UnknownNode is the node of a connection whose client has not said which node it means.
-const UnknownNode int32 = -1
+// Request is what every handler takes.
+type Request = inbound.Request
 
-// Conn is the state of a client connection. Only requests that run alone on the connection may change it.
-type Conn struct {
-	// Local means that the console has opened it.
-	Local bool
-	// Listener is the name of the listener that the client came in on.
-	Listener string
-	// Host is the client's address as Kafka shows it: "/127.0.0.1".
-	Host string
-	// SourcePort is the client's port; 0 behind the PROXY protocol.
-	SourcePort uint16
-	// Principal is who the client is: "User:alice".
-	Principal string
-	// Tenant is the prefix of the client's tenant, empty for none. The name in Principal begins with it.
-	Tenant tenant.Prefix
-	// TenantHost, if set, is advertised for every node, so that the client's next connection selects the same tenant.
-	TenantHost string
-	// Tally is the tenant's usage; nil without a tenant.
-	Tally *tenantusage.Tally
-	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
-	TokenRequests bool
-	// NodeID is the node that the client thinks it is connected to, from ApiVersions (KIP-1242) or the port; otherwise UnknownNode.
-	NodeID          int32
-	SoftwareName    string
-	SoftwareVersion string
-	// Rotation is updated for every request, so only those that run alone may read it.
-	Rotation routing.Rotation
-	// Memory limits the size of fetch responses.
-	Memory *memory.Account
-	// Gone reports whether the connection has been closed by either side. It costs a system call.
-	Gone func() bool
-
-	keysByAddress bool
-	lastTopic     string
-	produces      produceOrder
-	relayed       relayQueue
-	shares        sharesession.Conn
-	telemetry     clientmetrics.Conn
-	coldReads     coldReads
-	sentAway      sentAway
-}
-
-// Request is one request of a client.
-type Request struct {
-	Key           int16
-	Version       int16
-	CorrelationID int32
-	// ClientID is nil when the header had null.
-	ClientID *string
-	Conn     *Conn
-	// Index is the position in the batch.
-	Index int
-	// Access builds the ACL checks that only a handler can make; it is nil without an authorizer.
-	Access *authorizer.Access
-	// Arrived is when the frame was complete.
-	Arrived time.Time
-	// SizeBytes is the size of header and body.
-	SizeBytes int
-	// Body is the request without its header. It may be retained, except for Produce, where it is a slice of Frame.
-	Body []byte
-	// Frame and BodyAt are set for Produce: the buffer of the batch, valid until the request is answered, and where the
-	// body begins in it.
-	Frame  mem.Buffer
-	BodyAt int
-	// Waited is the part of the time that the request spent waiting for others: for data, acknowledgements, a rebalance.
-	// Handlers add to it; it does not count as request time.
-	Waited time.Duration
-	// Quota is the account that the request is charged to; nil before the login.
-	Quota *throttle.Account
-	// OverQuota means that a quota does not let the request write or read records. The server or the handler may set it.
-	OverQuota bool
-	// Trace notes the calls to other services; nil if tracing is off.
-	Trace *trace.Trace
-	// Memory is charged for the work on the request's batch; see budget.go.
-	Memory *memory.Work
-	// Response and Err are the outcome. Both are nil if there is no response; an error closes the connection.
-	Response *wire.Message
-	Err      error
-	// Farewell, if set, is why the connection is closed once Response has been sent.
-	Farewell error
-
-	// ctx ends the waits for memory.
-	ctx context.Context
-	// admittedBody is the body as the client sent it, once there is the memory to decode it.
-	admittedBody []byte
-	// builtBytes is what the entries of the response take so far.
-	builtBytes int64
-	// edits are applied to the response, last first.
-	edits []func(*wire.Message) error
-	// timed means that the request counts towards request_percentage.
-	timed bool
-}
-
-// clientID is the client id as a string; null becomes empty.
-func (r *Request) clientID() string {
-	if r.ClientID == nil {
-		return ""
-	}
-	return *r.ClientID
+// ConnState is what Produce and Fetch keep for one connection. The zero value is ready to use.
+type ConnState struct {
+	produces produce.Conn
+	fetches  fetch.Conn
 }
 
 // Order says which requests of one connection may run at the same time.
@@ -155,7 +53,15 @@ const (
 	Watched
 )
 
-func watchedOrder(*Request) Order { return Watched }
+func watchedOrder(*Request) Order  { return Watched }
+func producesOrder(*Request) Order { return Produces }
+
+func fetchesOrder(r *Request) Order {
+	if fetch.Independent(r) {
+		return Fetches
+	}
+	return Alone
+}
 
 type handleFunc = func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error)
 
@@ -168,8 +74,10 @@ type API struct {
 	EndsOnDrain bool
 	// Handle answers a request. A nil message without an error means that there is no response.
 	Handle handleFunc
-	// HandleBatch replaces Handle for an API that gains from taking pipelined requests together. It executes them in order.
-	HandleBatch func(h *Handlers, ctx context.Context, rs []*Request, done Done)
+	// HandleBatch replaces Handle for an API that is Batched or keeps state for the connection. It executes the requests in order.
+	HandleBatch func(h *Handlers, ctx context.Context, state *ConnState, rs []*Request, done inbound.Done)
+	// Batched marks an API that gains from taking pipelined requests together.
+	Batched bool
 
 	managesTokens bool
 }
@@ -203,8 +111,6 @@ type Tiering interface {
 
 // Config holds the settings that handlers use.
 type Config struct {
-	// Node is the gateway's configuration, which also supplies the defaults for topics and groups.
-	Node *configdef.Node
 	// AutoCreateTopics lets Metadata create topics that are asked for (auto.create.topics.enable).
 	AutoCreateTopics bool
 	// FetchMaxBytes bounds one fetch response (fetch.max.bytes).
@@ -215,62 +121,37 @@ type Config struct {
 	RequestTimeout time.Duration
 	// MaxShareSessionsPerNode is group.share.max.share.sessions; a gateway stands for every node.
 	MaxShareSessionsPerNode int
-	// RelayTimeout is relay.timeout.ms.
-	RelayTimeout time.Duration
 	// GatewayID is the id under which this gateway registers.
 	GatewayID int32
-	// Zone is broker.rack, and FetchInZone fetch.in.zone.enable.
-	Zone        string
-	FetchInZone bool
 }
 
 // NewConfig takes the settings out of a configuration.
 func NewConfig(node *configdef.Node) Config {
 	return Config{
-		Node:                         node,
 		AutoCreateTopics:             node.Bool("auto.create.topics.enable"),
 		FetchMaxBytes:                int32(node.Int("fetch.max.bytes")),
 		MaxRequestPartitionSizeLimit: int32(node.Int("max.request.partition.size.limit")),
 		RequestTimeout:               node.Duration("request.timeout.ms"),
-		RelayTimeout:                 node.Duration("relay.timeout.ms"),
 		MaxShareSessionsPerNode:      node.Int("group.share.max.share.sessions"),
-		Zone:                         node.String("broker.rack"),
-		FetchInZone:                  node.Bool("fetch.in.zone.enable"),
 	}
 }
 
 // Deps are the handlers' dependencies.
 type Deps struct {
-	// Image is the newest metadata image that is known here.
-	Image func() metadata.Reader
-	// Await waits until the image is at least at an offset.
-	Await func(ctx context.Context, offset int64) error
-	// Storage finds the storage node of an id.
-	Storage     func(nodeID int32) (storage.Node, error)
+	inbound.Gateway
+	Produce     *produce.Handler
+	Fetch       *fetch.Handler
 	Controller  Controller
 	Coordinator Coordinator
 	Tiering     Tiering
-	// Relay is nil if the gateway has no zone.
-	Relay Relay
 	// Authorizer is nil if authorization is off.
 	Authorizer *authorizer.Authorizer
 	// Reports gathers reports; without it they are not served.
 	Reports *reportrpc.Gatherer
 	// ClientMetrics is nil if there is nowhere to send them.
 	ClientMetrics *clientmetrics.Receiver
-	// CrossZone counts the records for consumers in other zones; it may be nil.
-	CrossZone *crosszone.Meter
-	// Pacer lets reads from the remote tier yield to producers.
-	Pacer *pacer.Pacer
-	// Addresses gives each node the address of a gateway.
-	Addresses *routing.Addresses
-	Sessions  *fetchsession.Cache
 	// CheckStores validates changes to the TLS stores of listeners; nil accepts all.
 	CheckStores func(kept, set map[string]string) error
-	// Messages are the buffers of responses.
-	Messages *wire.Pool
-	Now      func() time.Time
-	Logger   *slog.Logger
 }
 
 // Handlers answers requests. Its methods may be called from any goroutine.
@@ -282,8 +163,6 @@ type Handlers struct {
 	schema      func() *namespace.Schema
 	creating    topicCreation
 	producerIDs *controllerclient.ProducerIDs
-	produces    producePool
-	relaying    relaying
 	reportSlots *ratelimit.Slots
 	scanSlots   *ratelimit.Slots
 	refusals    atomic.Int64

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -17,11 +18,7 @@ import (
 const (
 	// leaderWait bounds a lookup such as ListOffsets, including its retries while the leader does not answer.
 	leaderWait = 5 * time.Second
-	// handoverWait bounds the retries for one partition or shard while others on the connection could go on: if it has no leader,
-	// or the client has a folded view. It covers an orderly change of leader. After it the client gets the error and retries itself.
-	handoverWait = 250 * time.Millisecond
-	// The pause between attempts, when the metadata does not change meanwhile.
-	minLeaderRetry = 20 * time.Millisecond
+	// maxLeaderRetry bounds the pause between attempts.
 	maxLeaderRetry = 500 * time.Millisecond
 )
 
@@ -52,12 +49,12 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 	defer func() { r.Waited += h.Now().Sub(began) }()
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	for pause := minLeaderRetry; ; pause = min(2*pause, maxLeaderRetry) {
+	for pause := inbound.MinLeaderRetry; ; pause = min(2*pause, maxLeaderRetry) {
 		img := h.Image()
 		h.askLeaders(ctx, r.Trace, calls, routeCalls(img, calls), img.Offset(), ask)
-		settleCalls(calls, h.Now().Sub(began) >= unknownTopicGrace)
-		if h.Now().Sub(began) >= handoverWait {
-			folded := h.folded(img, r)
+		settleCalls(calls, h.Now().Sub(began) >= inbound.UnknownTopicGrace)
+		if h.Now().Sub(began) >= inbound.HandoverWait {
+			folded := h.Folded(img, r)
 			for i := range calls {
 				calls[i].pending = calls[i].pending && !folded && calls[i].leader >= 0
 			}
@@ -65,7 +62,7 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 		if !slices.ContainsFunc(calls, func(c leaderCall) bool { return c.pending }) {
 			return
 		}
-		h.awaitNewer(ctx, img.Offset(), pause)
+		h.AwaitNewer(ctx, img.Offset(), pause)
 		if ctx.Err() != nil {
 			break
 		}
@@ -83,7 +80,7 @@ func routeCalls(img metadata.Reader, calls []leaderCall) map[int32][]int {
 		if !c.pending {
 			continue
 		}
-		topic, partition := partitionOf(img, uuid.Zero, c.topic, c.partition)
+		topic, partition := inbound.PartitionOf(img, uuid.Zero, c.topic, c.partition)
 		switch {
 		case partition == nil:
 			c.code = errcode.UnknownTopicOrPartition
@@ -125,7 +122,7 @@ func (h *Handlers) askLeaders(ctx context.Context, t *trace.Trace, calls []leade
 func settleCalls(calls []leaderCall, believeUnknown bool) {
 	for i := range calls {
 		c := &calls[i]
-		c.code = byName(c.code)
+		c.code = inbound.ByName(c.code)
 		switch c.code {
 		case errcode.NotLeaderOrFollower, errcode.LeaderNotAvailable, errcode.ReplicaNotAvailable, errcode.BrokerNotAvailable, errcode.NetworkException:
 			c.code = errcode.NotLeaderOrFollower
@@ -135,22 +132,5 @@ func settleCalls(calls []leaderCall, believeUnknown bool) {
 		default:
 			c.pending = false
 		}
-	}
-}
-
-// byName translates UNKNOWN_TOPIC_ID for a client that asked by name. Nodes are always asked by id.
-func byName(code errcode.Code) errcode.Code {
-	if code == errcode.UnknownTopicId {
-		return errcode.UnknownTopicOrPartition
-	}
-	return code
-}
-
-// awaitNewer waits until the image is beyond an offset, but not longer than the pause.
-func (h *Handlers) awaitNewer(ctx context.Context, offset int64, pause time.Duration) {
-	pauseCtx, cancel := context.WithTimeout(ctx, pause)
-	defer cancel()
-	if h.Await(pauseCtx, offset+1) != nil {
-		<-pauseCtx.Done()
 	}
 }

@@ -12,7 +12,7 @@ import (
 func Legacy(key, version int16) bool { return key == kmsg.OffsetCommit.Int16() && version == 1 }
 
 // upgrade rewrites a legacy request in the next version, whose response has the same format. It leaves other requests alone.
-func (r *Request) upgrade() error {
+func upgrade(r *Request) error {
 	if !Legacy(r.Key, r.Version) {
 		return nil
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -34,7 +35,7 @@ func (h *Handlers) listGroups(ctx context.Context, r *Request, req *kmsg.ListGro
 		}
 		for _, g := range part.Groups {
 			shard := hash.GroupPartition(g.Group, len(topic.Partitions))
-			if r.Conn.NodeID == UnknownNode || topic.Partitions[shard].Leader == r.Conn.NodeID {
+			if r.Conn.NodeID == inbound.UnknownNode || topic.Partitions[shard].Leader == r.Conn.NodeID {
 				resp.Groups = append(resp.Groups, g)
 			}
 		}
@@ -48,7 +49,7 @@ func listShards[R kmsg.Response](ctx context.Context, h *Handlers, r *Request, k
 	defer cancel()
 	began := h.Now()
 	e := h.envelope(r, r.Body)
-	replies, err := r.callAll(ctx, e, func() ([]*commonv1.EnvelopeReply, error) { return h.Coordinator.HandleAll(ctx, kind, e) })
+	replies, err := callServices(ctx, r, e, func() ([]*commonv1.EnvelopeReply, error) { return h.Coordinator.HandleAll(ctx, kind, e) })
 	r.Trace.Add(began, trace.Call{Service: trace.Coordinator, Err: err})
 	r.Waited += h.Now().Sub(began)
 	parts := make([]R, len(replies))

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/fetch"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -19,7 +20,7 @@ import (
 // are left out of the response.
 
 func (h *Handlers) listOffsets(ctx context.Context, r *Request, req *kmsg.ListOffsetsRequest) (kmsg.Response, error) {
-	if !validIsolation(req.IsolationLevel) {
+	if !fetch.ValidIsolation(req.IsolationLevel) {
 		return api.ErrorResponse(req, errcode.UnknownServerError.Err()), nil
 	}
 	asked := collectListOffsets(req)

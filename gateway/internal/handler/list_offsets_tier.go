@@ -31,11 +31,11 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 	if len(cold) == 0 {
 		return
 	}
-	timeout := h.nodeConfig(h.Image(), r).Duration("remote.list.offsets.request.timeout.ms")
+	timeout := h.NodeConfig(h.Image(), r).Duration("remote.list.offsets.request.timeout.ms")
 	if req.Version >= 10 && req.TimeoutMillis > 0 {
 		timeout = time.Duration(req.TimeoutMillis) * time.Millisecond
 	}
-	turn, began := h.remoteFetchMaxWait(r)/2, h.Now()
+	turn, began := h.RemoteFetchMaxWait(r)/2, h.Now()
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	workers.Each(len(cold), maxFanOut, func(k int) {

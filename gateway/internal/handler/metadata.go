@@ -102,7 +102,7 @@ func addTopics(img metadata.Reader, r *Request, resp *kmsg.MetadataResponse, wan
 			t.AuthorizedOperations = acl.TopicOperations
 		}
 		resp.Topics = append(resp.Topics, t)
-		return r.chargeEntry(&resp.Topics[len(resp.Topics)-1])
+		return chargeEntry(r, &resp.Topics[len(resp.Topics)-1])
 	}
 	if wanted.all {
 		for t := range img.TopicsOf(r.Conn.Tenant) {
@@ -156,7 +156,7 @@ func describeTopic(img metadata.Reader, t *metadata.Topic, version int16) kmsg.M
 
 // addNodes lists the nodes of the client's view, and names the leaders accordingly.
 func (h *Handlers) addNodes(img metadata.Reader, r *Request, resp *kmsg.MetadataResponse, nodesOnly bool) {
-	view := h.view(img, r)
+	view := h.View(img, r)
 	for _, t := range resp.Topics {
 		for i := range t.Partitions {
 			t.Partitions[i].Leader = view.Leader(t.Partitions[i].Leader)
@@ -185,5 +185,5 @@ func controllerOf(r *Request, nodes []routing.Node) int32 {
 	if len(live) == 0 {
 		return -1
 	}
-	return live[routing.Spread(routing.Client{ID: r.clientID(), Host: r.Conn.Host}, len(live))]
+	return live[routing.Spread(routing.Client{ID: r.ClientIDString(), Host: r.Conn.Host}, len(live))]
 }

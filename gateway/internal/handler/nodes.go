@@ -24,7 +24,7 @@ func (h *Handlers) callNode(ctx context.Context, r *Request, id int32, q kmsg.Re
 	e := h.envelope(r, q.AppendTo(nil))
 	e.ApiKey, e.ApiVersion = int32(q.Key()), int32(q.GetVersion())
 	called := r.Trace.Now()
-	reply, err := r.call(ctx, e, func() (*commonv1.EnvelopeReply, error) {
+	reply, err := callService(ctx, r, e, func() (*commonv1.EnvelopeReply, error) {
 		got, err := node.Handle(ctx, &storagev1.HandleRequest{Envelope: e})
 		return got.GetReply(), err
 	})

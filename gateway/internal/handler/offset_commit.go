@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -12,14 +13,14 @@ import (
 )
 
 // offsetCommits serves OffsetCommit (8). The commits of one shard go to its owner in one call, which costs little more than one commit.
-func (h *Handlers) offsetCommits(ctx context.Context, rs []*Request, done Done) {
+func (h *Handlers) offsetCommits(ctx context.Context, _ *ConnState, rs []*Request, done inbound.Done) {
 	queries := make([]kmsg.OffsetCommitRequest, len(rs))
 	groups := make([]string, 0, len(rs))
 	for i, r := range rs {
 		q := &queries[i]
 		q.Version = r.Version
 		if api.Parse(q, r.Body) != nil {
-			failAll(rs[i:], wire.ErrMalformed, done)
+			inbound.FailAll(rs[i:], wire.ErrMalformed, done)
 			rs = rs[:i]
 			break
 		}
@@ -66,7 +67,7 @@ func (h *Handlers) commitPart(ctx context.Context, rs []*Request, p *shardPart, 
 			p.err = err
 			return
 		}
-		m := h.newMessage(rs[i])
+		m := h.NewMessage(rs[i])
 		m.B = append(m.B, body...)
 		answers[i] = m
 	}

@@ -7,11 +7,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
-	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 const (
@@ -35,18 +33,18 @@ func (a *API) MutedBy() throttle.Set {
 }
 
 // ChargeArrival charges what is known before a request runs.
-func (r *Request) ChargeArrival() {
+func ChargeArrival(r *Request) {
 	r.Quota.Charge(r.Arrived, throttle.Requests, 1)
-	r.timed = kmsg.Key(r.Key) != kmsg.WriteTxnMarkers
+	r.Timed = kmsg.Key(r.Key) != kmsg.WriteTxnMarkers
 	if kmsg.Key(r.Key) == kmsg.Produce {
 		if !r.OverQuota {
 			r.Quota.Charge(r.Arrived, throttle.Produced, int64(r.SizeBytes))
 		}
 		in := wire.NewReader(r.Body)
 		in.NullableString(r.Version >= 9)
-		r.timed = in.Int16() != 0 // acks
+		r.Timed = in.Int16() != 0 // acks
 	}
-	if r.timed {
+	if r.Timed {
 		r.Quota.Charge(r.Arrived, throttle.RequestTime, int64(baseRequestTime))
 	}
 }
@@ -54,7 +52,7 @@ func (r *Request) ChargeArrival() {
 // ChargeResponse charges the rest when the handler is done, and sets the throttle time of the response, which may be nil. worked is
 // the gateway's own time for the request.
 func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, now time.Time) {
-	if r.timed {
+	if r.Timed {
 		r.Quota.Charge(now, throttle.RequestTime, int64(min(worked, maxRequestTime)))
 	}
 	if m == nil {
@@ -67,7 +65,7 @@ func (a *API) ChargeResponse(r *Request, m *wire.Message, worked time.Duration, 
 	if !r.Quota.Limited() || !a.Serves(r.Version) {
 		return
 	}
-	body := m.B[r.responseBodyAt():]
+	body := m.B[r.ResponseBodyAt():]
 	if (key == kmsg.CreateTopics || key == kmsg.DeleteTopics || key == kmsg.CreatePartitions) && len(body) >= 4 {
 		r.Quota.Impose(now, time.Duration(binary.BigEndian.Uint32(body))*time.Millisecond)
 	}
@@ -105,13 +103,4 @@ func raiseThrottleTime(spec *api.Spec, version int16, body []byte, ms int32) {
 	if edited := resp.AppendTo(make([]byte, 0, len(body))); len(edited) == len(body) {
 		copy(body, edited)
 	}
-}
-
-// throttledFetch is the empty response to a connection that must wait before it reads anything. It leaves no session.
-func (h *Handlers) throttledFetch(r *Request, q *fetchRequest) *wire.Message {
-	r.OverQuota = true
-	if q.sessionEpoch > 0 {
-		return h.fetchResponse(r, nil, fetchsession.Answer{Error: errcode.InvalidFetchSessionEpoch})
-	}
-	return h.fetchResponse(r, nil, fetchsession.Answer{})
 }

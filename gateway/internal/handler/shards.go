@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
@@ -70,17 +71,17 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	if h.withdrawn(r) {
 		timeout = withdrawnWait
 	}
-	if img := h.Image(); h.folded(img, r) {
+	if img := h.Image(); h.Folded(img, r) {
 		// The connection also carries the client's partitions, which must not wait for a shard that cannot answer.
-		if _, p := partitionOf(img, uuid.Zero, kind.Topic(), shard); p != nil && p.Leader < 0 {
+		if _, p := inbound.PartitionOf(img, uuid.Zero, kind.Topic(), shard); p != nil && p.Leader < 0 {
 			return nil, errcode.CoordinatorNotAvailable.Errorf("Partition %d of %s has no leader.", shard, kind.Topic())
 		}
-		ctx = coordinatorclient.WithOwnerWait(ctx, handoverWait)
+		ctx = coordinatorclient.WithOwnerWait(ctx, inbound.HandoverWait)
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	called := r.Trace.Now()
-	reply, err := r.call(ctx, e, func() (*commonv1.EnvelopeReply, error) { return h.Coordinator.Handle(ctx, kind, shard, e) })
+	reply, err := callService(ctx, r, e, func() (*commonv1.EnvelopeReply, error) { return h.Coordinator.Handle(ctx, kind, shard, e) })
 	r.Trace.Add(called, trace.Call{Service: trace.Coordinator, Topic: kind.Topic(), Partition: shard, Timing: reply.GetTiming(), Err: err})
 	if err != nil {
 		h.Logger.Debug("request to a coordinator failed", "api", r.Key, "shard", shard, "error", err)
@@ -125,7 +126,7 @@ func toShard[Q any, PQ request[Q]](kind metadata.ShardKind, place func(id string
 		if err != nil {
 			return h.encode(r, api.ErrorResponse(q, coordinatorCode(err).WithMessage())), nil
 		}
-		m := h.newMessage(r)
+		m := h.NewMessage(r)
 		m.B = append(m.B, reply...)
 		return m, nil
 	}

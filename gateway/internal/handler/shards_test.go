@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
@@ -220,7 +221,7 @@ func newLookUpCluster(leaders map[string][]int32) *lookUpCluster {
 		moved: make(chan struct{}),
 		nodes: map[int32]*lookUpNode{1: {id: 1}, 2: {id: 2}},
 	}
-	c.handlers = New(Config{RequestTimeout: 30 * time.Second}, Deps{
+	c.handlers = New(Config{RequestTimeout: 30 * time.Second}, Deps{Controller: c, Coordinator: coordinators{c}, Gateway: inbound.Gateway{
 		Pacer: pacer.New(configdef.NewNode(nil), time.Now),
 		Image: c.current,
 		Await: c.await,
@@ -230,20 +231,18 @@ func newLookUpCluster(leaders map[string][]int32) *lookUpCluster {
 			}
 			return nil, errcode.BrokerNotAvailable.Err()
 		},
-		Controller:  c,
-		Coordinator: coordinators{c},
-		Addresses:   routing.NewAddresses(map[string]routing.Address{"PLAINTEXT": {Host: "gw", Port: 9092}}),
-		Messages:    &wire.Pool{},
-		Now:         time.Now,
-		Logger:      slog.New(slog.DiscardHandler),
-	})
+		Addresses: routing.NewAddresses(map[string]routing.Address{"PLAINTEXT": {Host: "gw", Port: 9092}}),
+		Messages:  &wire.Pool{},
+		Now:       time.Now,
+		Logger:    slog.New(slog.DiscardHandler),
+	}})
 	return c
 }
 
 // ask sends a request and decodes the response.
 func (c *lookUpCluster) ask(t *testing.T, req kmsg.Request, version int16) kmsg.Response {
 	t.Helper()
-	return c.askAs(t, req, version, UnknownNode)
+	return c.askAs(t, req, version, inbound.UnknownNode)
 }
 
 func (c *lookUpCluster) askAs(t *testing.T, req kmsg.Request, version int16, node int32) kmsg.Response {
@@ -254,7 +253,7 @@ func (c *lookUpCluster) askAs(t *testing.T, req kmsg.Request, version int16, nod
 		t.Fatalf("API %d v%d is not served", req.Key(), version)
 	}
 	r := &Request{Key: req.Key(), Version: version, CorrelationID: 7, Arrived: time.Now(), Body: req.AppendTo(nil),
-		Conn: &Conn{SoftwareName: "apache-kafka-java", Listener: "PLAINTEXT", NodeID: node}}
+		Conn: &inbound.Conn{SoftwareName: "apache-kafka-java", Listener: "PLAINTEXT", NodeID: node}}
 	serve(t.Context(), c.handlers, r)
 	m, err := r.Response, r.Err
 	if err != nil {
@@ -384,13 +383,13 @@ func TestRequestsDoNotHoldUpOtherPartitions(t *testing.T) {
 			{"kafkajs", filled(kmsg.NewPtrOffsetCommitRequest())},
 		} {
 			x.req.SetVersion(5)
-			r := &Request{Key: x.req.Key(), Version: 5, Body: x.req.AppendTo(nil), Conn: &Conn{
-				Listener: "PLAINTEXT", SoftwareName: x.software, keysByAddress: routing.KeysByAddress(x.software, ""),
+			r := &Request{Key: x.req.Key(), Version: 5, Body: x.req.AppendTo(nil), Conn: &inbound.Conn{
+				Listener: "PLAINTEXT", SoftwareName: x.software, KeysByAddress: routing.KeysByAddress(x.software, ""),
 			}}
 			began := time.Now()
 			serve(t.Context(), c.handlers, r)
-			if took := time.Since(began); r.Response == nil || took > 2*handoverWait {
-				t.Errorf("%T of %s: got error %v after %v, want a response within %v", x.req, x.software, r.Err, took, 2*handoverWait)
+			if took := time.Since(began); r.Response == nil || took > 2*inbound.HandoverWait {
+				t.Errorf("%T of %s: got error %v after %v, want a response within %v", x.req, x.software, r.Err, took, 2*inbound.HandoverWait)
 			}
 		}
 	})
@@ -406,10 +405,10 @@ func TestUnknownTopicsAreBelievedAfterAMoment(t *testing.T) {
 				t.Errorf("%s: got %+v, want UNKNOWN_TOPIC_OR_PARTITION", topic.Topic, p)
 			}
 		}
-		if d := time.Since(start); d > 2*unknownTopicGrace {
-			t.Errorf("took %v, want at most %v", d, 2*unknownTopicGrace)
+		if d := time.Since(start); d > 2*inbound.UnknownTopicGrace {
+			t.Errorf("took %v, want at most %v", d, 2*inbound.UnknownTopicGrace)
 		}
-		time.AfterFunc(unknownTopicGrace/2, func() { c.move(func(i *lookUpImage) { i.leaders = map[string][]int32{"new": {1}} }) })
+		time.AfterFunc(inbound.UnknownTopicGrace/2, func() { c.move(func(i *lookUpImage) { i.leaders = map[string][]int32{"new": {1}} }) })
 		resp = c.ask(t, listOffsetsOf(-1, map[string][]int32{"new": {0}}), 11).(*kmsg.ListOffsetsResponse)
 		if p := resp.Topics[0].Partitions[0]; p.ErrorCode != 0 {
 			t.Errorf("a topic that this gateway learns of late: got %+v, want success", p)
@@ -766,7 +765,7 @@ func TestListGroupsOfANode(t *testing.T) {
 		}
 		return out
 	}
-	if got := of(UnknownNode); !slices.Equal(got, names) {
+	if got := of(inbound.UnknownNode); !slices.Equal(got, names) {
 		t.Errorf("the cluster has %v", got)
 	}
 	both := append(of(1), of(2)...)
@@ -826,7 +825,7 @@ func TestSeveralCommitsAreTakenApart(t *testing.T) {
 	for _, name := range names {
 		req := filled(kmsg.NewPtrOffsetCommitRequest()).(*kmsg.OffsetCommitRequest)
 		req.Version, req.Group = 7, name
-		rs = append(rs, &Request{Key: req.Key(), Version: 7, Body: req.AppendTo(nil), Conn: &Conn{}})
+		rs = append(rs, &Request{Key: req.Key(), Version: 7, Body: req.AppendTo(nil), Conn: &inbound.Conn{}})
 		want[hash.GroupPartition(name, shards)] = 1
 	}
 	commit := func(rs []*Request) (messages []*wire.Message, err error) {

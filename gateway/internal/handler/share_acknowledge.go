@@ -8,8 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/trace"
+	"chancery.example/chancery.git/gateway/internal/wire"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -57,7 +59,7 @@ func (h *Handlers) shareAcknowledge(ctx context.Context, r *Request, q *kmsg.Sha
 		for _, a := range acks {
 			leader := s.leaderHint(a.key, a.code)
 			t.Partitions = append(t.Partitions, kmsg.ShareAcknowledgeResponseTopicPartition{
-				Partition: a.key.Partition, ErrorCode: int16(a.code), ErrorMessage: optional(a.message),
+				Partition: a.key.Partition, ErrorCode: int16(a.code), ErrorMessage: wire.NullIfEmpty(a.message),
 				CurrentLeader: kmsg.ShareAcknowledgeResponseTopicPartitionCurrentLeader{LeaderID: leader.ID, LeaderEpoch: leader.Epoch},
 			})
 		}
@@ -153,8 +155,8 @@ func (h *Handlers) releaseShareSession(ctx context.Context, ref sharesession.Ref
 }
 
 // Disconnected ends the share sessions of a connection whose requests have all ended.
-func (h *Handlers) Disconnected(ctx context.Context, conn *Conn) {
-	for _, ref := range h.shareSessions.Disconnect(&conn.shares) {
+func (h *Handlers) Disconnected(ctx context.Context, conn *inbound.Conn) {
+	for _, ref := range h.shareSessions.Disconnect(&conn.Shares) {
 		h.releaseShareSession(ctx, ref)
 	}
 }

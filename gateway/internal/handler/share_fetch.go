@@ -79,7 +79,7 @@ func (h *Handlers) shareFetch(ctx context.Context, r *Request) (*wire.Message, e
 	f.acknowledge(ctx)
 	if len(f.partitions) > 0 && !q.IsRenewAck {
 		began := h.Now()
-		longest, err := r.chargePoll(len(f.partitions), deadline.Sub(began))
+		longest, err := r.ChargePoll(len(f.partitions), deadline.Sub(began))
 		if err != nil {
 			return nil, err
 		}
@@ -153,7 +153,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 		f.r.Quota.Charge(h.Now(), throttle.ColdRead, int64(f.coldBytes))
 	}
 	if f.records == 0 && !f.moved && (f.failed || len(f.nodes) == 0) {
-		h.awaitNewer(ctx, f.image.Offset(), min(shareErrorPause, deadline.Sub(h.Now())))
+		h.AwaitNewer(ctx, f.image.Offset(), min(shareErrorPause, deadline.Sub(h.Now())))
 	}
 	for i := range f.partitions {
 		f.partitions[i].Report = f.results[i].code != errcode.None

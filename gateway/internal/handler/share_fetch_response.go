@@ -10,7 +10,7 @@ import (
 
 // response encodes the ShareFetch response by hand, so that records are sent from where they are. The message takes them over.
 func (f *shareFetching) response() *wire.Message {
-	m := f.h.newMessage(f.r)
+	m := f.h.NewMessage(f.r)
 	m.B = wire.AppendInt32(m.B, 0) // throttle time
 	m.B = wire.AppendInt16(m.B, int16(errcode.None))
 	m.B = wire.AppendNullableString(m.B, nil, true)
@@ -58,7 +58,7 @@ func (f *shareFetching) appendPartition(m *wire.Message, r *shareResult) {
 	leader := f.leaderHint(r.key, r.code, ack.code)
 	b := wire.AppendInt32(m.B, r.key.Partition)
 	b = wire.AppendNullableString(wire.AppendInt16(b, int16(r.code)), nil, true)
-	b = wire.AppendNullableString(wire.AppendInt16(b, int16(ack.code)), optional(f.r.Conn.Tenant.CutFromText(ack.message)), true)
+	b = wire.AppendNullableString(wire.AppendInt16(b, int16(ack.code)), wire.NullIfEmpty(f.r.Conn.Tenant.CutFromText(ack.message)), true)
 	b = append(wire.AppendInt32(wire.AppendInt32(b, leader.ID), leader.Epoch), 0)
 	m.B = wire.AppendCount(b, r.records.Len(), true)
 	m.AddRecords(r.records)

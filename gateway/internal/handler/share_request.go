@@ -5,6 +5,7 @@ import (
 	"slices"
 	"unicode/utf8"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
@@ -49,29 +50,29 @@ func (h *Handlers) newShareRequest(r *Request, group, member *string, epoch int3
 		node = brokers[0].ID
 	}
 	return &shareRequest{h: h, r: r, image: image, renewing: renewing, session: sharesession.Request{
-		Member: sharesession.Member{Group: *group, ID: *member}, Conn: &r.Conn.shares, Node: node, Epoch: epoch, Now: r.Arrived,
+		Member: sharesession.Member{Group: *group, ID: *member}, Conn: &r.Conn.Shares, Node: node, Epoch: epoch, Now: r.Arrived,
 		OtherGateways: len(image.Services(metadata.Gateway)) > 1, Tenant: r.Conn.Tenant, Tally: r.Conn.Tally,
 	}}, nil
 }
 
-// route returns the leader of a partition that is fetched from or acknowledged, or noNode and the reason.
+// route returns the leader of a partition that is fetched from or acknowledged, or -1 and the reason.
 func (s *shareRequest) route(key kafka.TopicIDPartition) (int32, errcode.Code) {
 	switch topic := s.image.Topic(key.TopicID); {
-	case !s.r.Conn.sees(topic):
-		return noNode, errcode.UnknownTopicId
+	case !s.r.Conn.Sees(topic):
+		return inbound.UnknownNode, errcode.UnknownTopicId
 	case s.r.Access.DeniesTopic(topic, ""):
-		return noNode, errcode.TopicAuthorizationFailed
+		return inbound.UnknownNode, errcode.TopicAuthorizationFailed
 	case key.Partition < 0 || int(key.Partition) >= len(topic.Partitions):
-		return noNode, errcode.UnknownTopicOrPartition
+		return inbound.UnknownNode, errcode.UnknownTopicOrPartition
 	case topic.Partitions[key.Partition].Leader == metadata.NoLeader:
-		return noNode, errcode.NotLeaderOrFollower
+		return inbound.UnknownNode, errcode.NotLeaderOrFollower
 	default:
 		return topic.Partitions[key.Partition].Leader, errcode.None
 	}
 }
 
 func (s *shareRequest) lockTimeoutMs() int32 {
-	return int32(s.h.config.Node.ShareLockDuration(s.image.Config(metadata.ResourceGroup, s.session.Group)).Milliseconds())
+	return int32(s.h.Node.ShareLockDuration(s.image.Config(metadata.ResourceGroup, s.session.Group)).Milliseconds())
 }
 
 // leaderHint returns a partition's CurrentLeader field. Kafka leaves it zero unless one of the codes sends the client elsewhere.
@@ -81,7 +82,7 @@ func (s *shareRequest) leaderHint(key kafka.TopicIDPartition, codes ...errcode.C
 	}
 	if s.view == nil {
 		s.image = s.h.Image()
-		s.view = new(s.h.view(s.image, s.r))
+		s.view = new(s.h.View(s.image, s.r))
 	}
 	p := s.image.Partition(key.TopicID, key.Partition)
 	if p == nil || p.Leader == metadata.NoLeader {

@@ -5,11 +5,11 @@ import "github.com/twmb/franz-go/pkg/kmsg"
 // table binds a handler to every API that a gateway serves and advertises. Names and versions come from package api.
 func table() map[kmsg.Key]API {
 	return map[kmsg.Key]API{
-		kmsg.Produce:                      {Order: producesOrder, HandleBatch: (*Handlers).startProduce},
-		kmsg.Fetch:                        {Order: fetchesOrder, EndsOnDrain: true, Handle: (*Handlers).fetch},
+		kmsg.Produce:                      {Order: producesOrder, Batched: true, HandleBatch: (*Handlers).produce},
+		kmsg.Fetch:                        {Order: fetchesOrder, EndsOnDrain: true, HandleBatch: (*Handlers).fetch},
 		kmsg.ListOffsets:                  {Handle: on((*Handlers).listOffsets)},
 		kmsg.Metadata:                     {Handle: on((*Handlers).metadata)},
-		kmsg.OffsetCommit:                 {HandleBatch: (*Handlers).offsetCommits},
+		kmsg.OffsetCommit:                 {Batched: true, HandleBatch: (*Handlers).offsetCommits},
 		kmsg.OffsetFetch:                  {Handle: (*Handlers).offsetFetch},
 		kmsg.FindCoordinator:              {Handle: on((*Handlers).findCoordinator)},
 		kmsg.JoinGroup:                    {EndsOnDrain: true, Handle: toGroup(joinGroupGroup)},

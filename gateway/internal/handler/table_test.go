@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"io"
 	"log/slog"
 	"slices"
 	"sync"
@@ -13,7 +12,10 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/gateway/internal/fetch"
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
+	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/gateway/internal/produce"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
@@ -37,11 +39,14 @@ func (noCoordinator) HandleAll(context.Context, metadata.ShardKind, *commonv1.En
 
 // handlersOf builds the handlers of a gateway in front of a cluster.
 func handlersOf(c *fake.Cluster) *Handlers {
-	config := NewConfig(configdef.NewNode(map[string]string{"request.timeout.ms": "1000"}))
-	return New(config, Deps{
-		Image: c.Image, Await: c.Await, Storage: c.Storage, Controller: c, Coordinator: noCoordinator{},
-		Addresses: routing.NewAddresses(nil), Sessions: fetchsession.NewCache(10, time.Minute), Messages: new(wire.Pool), Now: time.Now,
-		Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.NewTextHandler(io.Discard, nil)),
+	node := configdef.NewNode(map[string]string{"request.timeout.ms": "1000"})
+	g := inbound.Gateway{
+		Node: node, Image: c.Image, Await: c.Await, Storage: c.Storage, Addresses: routing.NewAddresses(nil), Messages: new(wire.Pool),
+		Now: time.Now, Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.DiscardHandler),
+	}
+	return New(NewConfig(node), Deps{
+		Gateway: g, Controller: c, Coordinator: noCoordinator{},
+		Produce: produce.New(g, nil), Fetch: fetch.New(g, 0, fetchsession.NewCache(10, time.Minute), nil, nil),
 	})
 }
 
@@ -63,7 +68,7 @@ func call(t testing.TB, h *Handlers, a *API, version int16, body []byte) (m *wir
 	defer cancel()
 	r := &Request{
 		Key: a.Key, Version: version, CorrelationID: 1, Body: body, Frame: mem.SliceBuffer(body), Arrived: time.Now(),
-		Conn: &Conn{Listener: "PLAINTEXT", Host: "/127.0.0.1", Principal: "User:ANONYMOUS", NodeID: UnknownNode, Gone: func() bool { return false }},
+		Conn: &inbound.Conn{Listener: "PLAINTEXT", Host: "/127.0.0.1", Principal: "User:ANONYMOUS", NodeID: inbound.UnknownNode, Gone: func() bool { return false }},
 	}
 	serve(ctx, h, r)
 	return r.Response, r.Err == nil
@@ -73,7 +78,7 @@ func call(t testing.TB, h *Handlers, a *API, version int16, body []byte) (m *wir
 func serve(ctx context.Context, h *Handlers, rs ...*Request) {
 	var unanswered sync.WaitGroup
 	unanswered.Add(len(rs))
-	h.Serve(ctx, slices.Clone(rs), func(answered []*Request) { unanswered.Add(-len(answered)) })
+	h.Serve(ctx, new(ConnState), slices.Clone(rs), func(answered []*Request) { unanswered.Add(-len(answered)) })
 	unanswered.Wait()
 }
 

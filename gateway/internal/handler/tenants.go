@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/namespace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -45,22 +46,19 @@ func (h *Handlers) translate(a *API, r *Request) (refusal *wire.Message, err err
 		return h.encode(r, api.ErrorResponse(q, err)), nil
 	}
 	r.Body = q.AppendTo(nil)
-	r.edits = append(r.edits, func(m *wire.Message) error {
+	r.Edits = append(r.Edits, func(m *wire.Message) error {
 		const throttleBytes = 4
-		at := r.responseBodyAt()
+		at := r.ResponseBodyAt()
 		if key == kmsg.ShareFetch && binary.BigEndian.Uint16(m.B[at+throttleBytes:]) == 0 {
 			return nil // Without a top-level error it has no names, and its records are not in m.B.
 		}
-		return r.editBody(m, x.Response)
+		return editBody(r, m, x.Response)
 	})
 	return nil, nil
 }
 
-// sees reports whether a topic, which may be nil, exists for the client.
-func (c *Conn) sees(t *metadata.Topic) bool { return t != nil && c.Tenant.Owns(t.Name) }
-
 // inCluster reports whether the client is in the cluster that it expects. Before the login its tenant is not known yet.
-func (c *Conn) inCluster(img metadata.Reader, id string) bool {
+func inCluster(c *inbound.Conn, img metadata.Reader, id string) bool {
 	if t := img.Tenants().WithClusterID(id); t != nil {
 		return c.Tenant == "" || c.Tenant == t.Prefix
 	}

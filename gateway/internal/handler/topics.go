@@ -56,17 +56,3 @@ func liveOf(img metadata.Reader, nodes []int32) []int32 {
 	}
 	return out
 }
-
-// partitionOf finds a partition by the topic's id, or by its name when the id is zero, and the topic itself.
-func partitionOf(img metadata.Reader, id uuid.UUID, name string, partition int32) (*metadata.Topic, *metadata.Partition) {
-	var t *metadata.Topic
-	if id.IsZero() {
-		t = img.TopicByName(name)
-	} else {
-		t = img.Topic(id)
-	}
-	if t == nil || partition < 0 || int(partition) >= len(t.Partitions) {
-		return t, nil
-	}
-	return t, t.Partitions[partition]
-}

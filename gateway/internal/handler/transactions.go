@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -131,7 +132,7 @@ func (h *Handlers) listTransactions(ctx context.Context, r *Request, q *kmsg.Lis
 		}
 		for _, t := range part.TransactionStates {
 			shard := hash.TransactionPartition(t.TransactionalID, len(topic.Partitions))
-			if r.Conn.NodeID == UnknownNode || topic.Partitions[shard].Leader == r.Conn.NodeID {
+			if r.Conn.NodeID == inbound.UnknownNode || topic.Partitions[shard].Leader == r.Conn.NodeID {
 				resp.TransactionStates = append(resp.TransactionStates, t)
 			}
 		}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/wire"
 )
@@ -29,7 +30,7 @@ type batch struct {
 // readBatch reads the next request, and those behind it that have arrived already and are within the client's quotas.
 func (c *conn) readBatch(next head) (*batch, error) {
 	refused, limit := c.awaitTurn(next), 1
-	if api := c.s.deps.Handlers.API(next.Key); api != nil && api.HandleBatch != nil {
+	if api := c.s.deps.Handlers.API(next.Key); api != nil && api.Batched {
 		c.mu.Lock()
 		limit = min(maxBatch, c.s.config.MaxInFlight-c.unsent())
 		c.mu.Unlock()
@@ -79,7 +80,7 @@ func (b *batch) add(at, size int, arrived time.Time) error {
 	}
 	c.clientID = header.ClientID
 	c.info.Rotation.Observe(header.CorrelationID)
-	r := handler.Request{
+	r := inbound.Request{
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID, Conn: &c.info, Arrived: arrived,
 		Index: len(b.exchanges), Body: data[header.Size:], Frame: b.frame.buffer, BodyAt: at + header.Size, SizeBytes: size,
 		Memory: &b.work,
@@ -120,7 +121,7 @@ func (b *batch) serve() {
 			b.abort(fmt.Errorf("%s panicked: %v", first.api.Name, p))
 		}
 	}()
-	requests := make([]*handler.Request, len(b.exchanges))
+	requests := make([]*inbound.Request, len(b.exchanges))
 	for i := range requests {
 		requests[i] = &b.exchanges[i].req
 	}
@@ -129,11 +130,11 @@ func (b *batch) serve() {
 	if first.api.EndsOnDrain {
 		ctx = c.waits
 	}
-	c.s.deps.Handlers.Serve(ctx, requests, b.answer)
+	c.s.deps.Handlers.Serve(ctx, &c.state, requests, b.answer)
 }
 
 // answer ends requests that the handler has answered.
-func (b *batch) answer(requests []*handler.Request) {
+func (b *batch) answer(requests []*inbound.Request) {
 	ended := make([]*exchange, 0, maxBatch)
 	for _, r := range requests {
 		if x := &b.exchanges[r.Index]; x.settle(r.Response, r.Err) {

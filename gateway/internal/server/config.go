@@ -14,7 +14,7 @@ import (
 
 // Config is the settings of a server.
 type Config struct {
-	// EndpointNodes is, for each endpoint, the node that its clients address; handler.UnknownNode when it may be any.
+	// EndpointNodes is, for each endpoint, the node that its clients address; inbound.UnknownNode when it may be any.
 	EndpointNodes []int32
 	// MaxRequestBytes bounds one request (socket.request.max.bytes).
 	MaxRequestBytes int32

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
@@ -32,7 +33,8 @@ var errRequestFailed = errors.New("a request failed")
 type conn struct {
 	s      *Server
 	client *listener.Conn
-	info   handler.Conn
+	info   inbound.Conn
+	state  handler.ConnState
 	reader *frameReader
 	out    responseWriter
 	// sending is active while out writes.
@@ -79,7 +81,7 @@ type conn struct {
 }
 
 func newConn(s *Server, client *listener.Conn) *conn {
-	return &conn{s: s, client: client, info: handler.Conn{Listener: client.Listener, Local: client.IsLocal(), NodeID: s.config.EndpointNodes[client.Endpoint]}}
+	return &conn{s: s, client: client, info: inbound.Conn{Listener: client.Listener, Local: client.IsLocal(), NodeID: s.config.EndpointNodes[client.Endpoint]}}
 }
 
 // open prepares an authenticated connection for requests.

@@ -5,12 +5,13 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 )
 
 // exchange is one request and its response.
 type exchange struct {
-	req   handler.Request
+	req   inbound.Request
 	api   *handler.API
 	batch *batch
 	// begun is when handling started, ended when the response was ready.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/lib/clientquota"
@@ -54,7 +55,7 @@ func (c *conn) mustWait(first *exchange, size int) bool {
 // charge charges a request before it runs. Charging with the response would let a whole pipeline pass.
 func (c *conn) charge(x *exchange) {
 	x.req.Quota = c.account
-	x.req.ChargeArrival()
+	handler.ChargeArrival(&x.req)
 }
 
 // mute stops reading until the client is within its quotas, or the connection drains. Responses are still sent meanwhile.

@@ -50,3 +50,11 @@ func AppendInt32(b []byte, v int32) []byte { return binary.BigEndian.AppendUint3
 
 // AppendInt64 appends eight bytes.
 func AppendInt64(b []byte, v int64) []byte { return binary.BigEndian.AppendUint64(b, uint64(v)) }
+
+// NullIfEmpty returns nil for an empty string.
+func NullIfEmpty(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}

@@ -1,4 +1,4 @@
-package handler
+package produce
 
 import (
 	"strings"
@@ -7,12 +7,12 @@ import (
 )
 
 // checkRoom returns an error if the client's tenant has no room in a tier that the topic uses.
-func (c *Conn) checkRoom(img metadata.Reader, topic *metadata.Topic) error {
-	if c.Tally == nil {
+func (p *produce) checkRoom(img metadata.Reader, topic *metadata.Topic) error {
+	if p.r.Conn.Tally == nil {
 		return nil
 	}
 	tiered := img.Config(metadata.ResourceTopic, topic.Name)["remote.storage.enable"]
-	return c.Tally.CheckRoom(strings.EqualFold(strings.TrimSpace(tiered), "true"))
+	return p.r.Conn.Tally.CheckRoom(strings.EqualFold(strings.TrimSpace(tiered), "true"))
 }
 
 // checkRoomEarly spares the leader the batches that it would refuse for lack of room. An idempotent one is left to the leader, which
@@ -21,7 +21,7 @@ func (p *produce) checkRoomEarly(img metadata.Reader, topic *metadata.Topic, par
 	if p.r.Conn.Tally == nil || partition == nil || p.idempotent(part) && !ignoresLimits(img.Broker(partition.Leader)) {
 		return nil
 	}
-	return p.r.Conn.checkRoom(img, topic)
+	return p.checkRoom(img, topic)
 }
 
 // ignoresLimits reports whether a node, which may be nil, could be of a release that leaves a tenant's limits to the gateways. All

@@ -1,62 +1,16 @@
-package handler
+package fetch
 
 import (
-	"bytes"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"google.golang.org/grpc/mem"
+	"go.uber.org/goleak"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
+	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
-
-func FuzzDecodeProduce(f *testing.F) {
-	for v := int16(3); v <= 13; v++ {
-		req := kmsg.NewPtrProduceRequest()
-		req.Version, req.Acks, req.TimeoutMillis = v, -1, 7
-		req.Topics = []kmsg.ProduceRequestTopic{
-			{Topic: "a", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: 1, Records: []byte("abc")}, {Partition: 2}}},
-			{Topic: "bb", Partitions: []kmsg.ProduceRequestTopicPartition{{Partition: 3, Records: make([]byte, 70)}}},
-		}
-		f.Add(v, req.AppendTo(nil))
-	}
-	f.Fuzz(func(t *testing.T, v int16, body []byte) {
-		if v < 3 || v > 13 {
-			t.Skip()
-		}
-		r := &Request{Version: v, Body: body, Frame: mem.SliceBuffer(body), Conn: &Conn{}}
-		p := &produce{r: r}
-		if !p.decode(r) {
-			return
-		}
-		// What we take, the reference decoder takes too, and finds the same in it.
-		q := kmsg.NewPtrProduceRequest()
-		q.Version = v
-		if err := q.ReadFrom(body); err != nil {
-			t.Fatalf("decoded, but: %v", err)
-		}
-		if p.acks != q.Acks || p.timeoutMs != q.TimeoutMillis || len(p.topics) != len(q.Topics) {
-			t.Fatalf("%+v, want %+v", p, q)
-		}
-		at := 0
-		for i, x := range q.Topics {
-			if p.topics[i].name != x.Topic || p.topics[i].id != x.TopicID || p.topics[i].parts != len(x.Partitions) {
-				t.Fatalf("topic %d: %+v, want %+v", i, p.topics[i], x)
-			}
-			for _, y := range x.Partitions {
-				part := p.parts[at]
-				at++
-				if part.partition != y.Partition || int(part.topic) != i || (part.size < 0) != (y.Records == nil) {
-					t.Fatalf("%+v, want %+v", part, y)
-				}
-				if part.size >= 0 && !bytes.Equal(body[part.at:part.at+part.size], y.Records) {
-					t.Fatal("other records")
-				}
-				p.idempotent(&part)
-			}
-		}
-	})
-}
 
 func FuzzDecodeFetch(f *testing.F) {
 	for v := int16(4); v <= 18; v++ {
@@ -72,8 +26,8 @@ func FuzzDecodeFetch(f *testing.F) {
 		if v < 4 || v > 18 {
 			t.Skip()
 		}
-		r := &Request{Version: v, Body: body, Conn: &Conn{}}
-		order := fetchesOrder(r)
+		r := &inbound.Request{Version: v, Body: body, Conn: &inbound.Conn{}}
+		independent := Independent(r)
 		got, ok := decodeFetch(r)
 		if !ok {
 			return
@@ -90,8 +44,8 @@ func FuzzDecodeFetch(f *testing.F) {
 			got.sessionID != q.SessionID || got.sessionEpoch != q.SessionEpoch || got.rack != q.Rack {
 			t.Fatalf("%+v, want %+v", got, q)
 		}
-		if (order == Fetches) != (q.SessionEpoch == fetchsession.FinalEpoch) {
-			t.Fatalf("order %d with session epoch %d", order, q.SessionEpoch)
+		if independent != (q.SessionEpoch == fetchsession.FinalEpoch) {
+			t.Fatalf("independent is %v with session epoch %d", independent, q.SessionEpoch)
 		}
 		at := 0
 		for _, x := range q.Topics {
@@ -117,4 +71,17 @@ func FuzzDecodeFetch(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// TestTopicAskedByName: a node does not know the id of a deleted topic. A client that has named the topic is told so in its own words.
+func TestTopicAskedByName(t *testing.T) {
+	for version, want := range map[int16]errcode.Code{12: errcode.UnknownTopicOrPartition, 13: errcode.UnknownTopicId} {
+		f := &fetching{r: &inbound.Request{Version: version}, places: []place{{node: 1}}, results: make([]storage.FetchPartitionResult, 1)}
+		f.take(1, &storage.FetchResult{Partitions: []storage.FetchPartitionResult{{Error: errcode.UnknownTopicId}}}, nil)
+		if got := f.results[0].Error; got != want {
+			t.Errorf("version %d: %s, want %s", version, got.Name(), want.Name())
+		}
+	}
 }

@@ -1,4 +1,4 @@
-package handler
+package produce
 
 import (
 	"iter"
@@ -7,7 +7,10 @@ import (
 
 	"google.golang.org/grpc/mem"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
@@ -129,7 +132,7 @@ func (ps produces) take(node int32, results []storage.PartitionAppendResult) {
 		part.result, results = results[0], results[1:]
 		p.h.referenceAnswered(node, part)
 		if p.r.Version < 13 {
-			part.result.Error = byName(part.result.Error)
+			part.result.Error = inbound.ByName(part.result.Error)
 		}
 		part.state = partDone
 		if leadershipLost(part.result.Error) && (!part.result.OutcomeUnknown || p.idempotent(part)) {
@@ -157,9 +160,9 @@ func (ps produces) finish() {
 	for _, p := range ps {
 		p.r.Waited = waited
 		if p.acks == storage.AcksNone {
-			h.answer(p.r, nil, p.errorOfAcksZero())
+			p.r.Err = p.errorOfAcksZero()
 		} else {
-			h.answer(p.r, p.response(), nil)
+			p.r.Response = p.response()
 		}
 		first.requests = append(first.requests, p.r)
 	}
@@ -168,6 +171,37 @@ func (ps produces) finish() {
 	}
 	first.done(first.requests)
 	for _, p := range ps {
-		h.produces.put(p)
+		h.pool.put(p)
 	}
+}
+
+// tracedAppend returns the callback of an append. For a traced request it first notes the slowest partition.
+func (h *Handler) tracedAppend(t *trace.Trace, node int32, req *storage.AppendRequest, done func(*storage.AppendResult)) func(*storage.AppendResult) {
+	if t == nil {
+		return done
+	}
+	req.Timed = true
+	began := t.Now()
+	return func(res *storage.AppendResult) {
+		call, topicID := trace.Call{Service: trace.Storage, Node: node}, uuid.Zero
+		for i := range res.Partitions {
+			p := &res.Partitions[i]
+			if p.Times.TotalUs() >= call.Append.TotalUs() {
+				call.Append, call.Partition, topicID = p.Times, p.Partition, p.TopicID
+			}
+			if p.Error != errcode.None {
+				call.Err = p.Error.Err()
+			}
+		}
+		call.Topic = h.topicLabel(topicID)
+		t.Add(began, call)
+		done(res)
+	}
+}
+
+func (h *Handler) topicLabel(id uuid.UUID) string {
+	if t := h.Image().Topic(id); t != nil {
+		return t.Name
+	}
+	return id.String()
 }

@@ -1,4 +1,4 @@
-package handler
+package produce
 
 import (
 	"cmp"
@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -24,7 +25,7 @@ const maxProduceRetry = 100 * time.Millisecond
 type produceOrder struct {
 	// sequence numbers the requests as they are read.
 	sequence atomic.Uint64
-	// promotionEnd is when the connection's last wait for a promotion ends (produce_promotion.go).
+	// promotionEnd is when the connection's last wait for a promotion ends (promotion.go).
 	promotionEnd atomic.Pointer[time.Time]
 
 	mu sync.Mutex
@@ -64,8 +65,8 @@ func (p *produce) leadersDiffer(before, after metadata.Reader) bool {
 	}
 	for i := range p.parts {
 		t, partition := &p.topics[p.parts[i].topic], p.parts[i].partition
-		_, a := partitionOf(before, t.id, t.name, partition)
-		_, b := partitionOf(after, t.id, t.name, partition)
+		_, a := inbound.PartitionOf(before, t.id, t.name, partition)
+		_, b := inbound.PartitionOf(after, t.id, t.name, partition)
 		if a != b && (a == nil || b == nil || a.Leader != b.Leader || a.LeaderEpoch != b.LeaderEpoch) {
 			return true
 		}
@@ -76,7 +77,7 @@ func (p *produce) leadersDiffer(before, after metadata.Reader) bool {
 // firstSettled is called when the first attempt of some requests has returned. From the first that may need another, they go to
 // the goroutine, which also judges a sequence gap once the results of the earlier requests are known.
 func firstSettled(ps produces) {
-	o := &ps[0].r.Conn.produces
+	o := &ps[0].conn.order
 	finished := 0
 	for finished < len(ps) && !ps[finished].shouldRetry() && !ps[finished].hasSequenceGap() {
 		finished++
@@ -120,17 +121,17 @@ func (o *produceOrder) take(queue []*produce) []*produce {
 
 // retry is the goroutine.
 func (o *produceOrder) retry() {
-	pause := minLeaderRetry
+	pause := inbound.MinLeaderRetry
 	queue := o.take(nil)
 	for {
 		if queue = o.take(finishSettled(queue)); len(queue) == 0 {
 			return
 		}
 		if first := queue[0]; first.attempts > 0 {
-			first.h.awaitNewer(first.ctx, first.imageOffset, pause)
+			first.h.AwaitNewer(first.ctx, first.imageOffset, pause)
 			pause = min(2*pause, maxProduceRetry)
 		} else {
-			pause = minLeaderRetry
+			pause = inbound.MinLeaderRetry
 		}
 		if queue[0].r.Conn.Gone() {
 			dropAcknowledged(queue)

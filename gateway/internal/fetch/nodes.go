@@ -1,9 +1,10 @@
-package handler
+package fetch
 
 import (
 	"context"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -16,7 +17,7 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) bool {
 	if len(f.nodes) == 0 {
 		return true
 	}
-	maxBytes := f.r.Conn.Memory.ReserveFetch(min(f.q.maxBytes, f.h.config.FetchMaxBytes))
+	maxBytes := f.r.Conn.Memory.ReserveFetch(min(f.q.maxBytes, f.h.maxBytes))
 	defer func() { f.r.Conn.Memory.ReleaseFetch(maxBytes, f.recordBytes()) }()
 	minBytes := min(f.q.minBytes, maxBytes)
 	if f.failed || wait < 0 {
@@ -128,7 +129,7 @@ func (f *fetching) take(node int32, res *storage.FetchResult, err error) {
 func (f *fetching) takeResult(i int, p *storage.FetchPartitionResult) {
 	f.results[i] = *p
 	if f.r.Version < 13 {
-		f.results[i].Error = byName(p.Error)
+		f.results[i].Error = inbound.ByName(p.Error)
 	}
 	p.Records = storage.Records{}
 }
@@ -202,7 +203,7 @@ func (f *fetching) askAll(ctx context.Context, ask func(context.Context, int32) 
 // redirect routes partitions to the read replicas that their leaders prefer, for a client that cannot go there itself. It reports
 // whether there were any.
 func (f *fetching) redirect() (redirected bool) {
-	if f.q.rack == "" || f.r.Conn.NodeID != UnknownNode || f.readsInZone() {
+	if f.q.rack == "" || f.r.Conn.NodeID != inbound.UnknownNode || f.readsInZone() {
 		return false
 	}
 	f.nodes = f.nodes[:0]

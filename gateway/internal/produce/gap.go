@@ -1,4 +1,4 @@
-package handler
+package produce
 
 import (
 	"encoding/binary"

@@ -1,4 +1,4 @@
-package handler
+package fetch
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/trace"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -18,7 +19,7 @@ import (
 )
 
 // Partitions whose offset is below the local log are read from the remote tier, in parallel. A fetch waits for them for at most
-// remote.fetch.max.wait.ms, and answers the late ones as empty, without an error. Their reads go on (reads_tier.go), and a later
+// remote.fetch.max.wait.ms, and answers the late ones as empty, without an error. Their reads go on (cold_reads.go), and a later
 // fetch of the connection delivers the records.
 //
 // While clients produce, these reads first wait for their turn (package pacer), for up to half of that time, and bring less.
@@ -49,7 +50,7 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 		// Partitions take turns to be the first: if the local ones behind it took everything each time, it would never be read.
 		share = max(share, maxBytes/int32(len(cold)+1))
 	}
-	longest := f.h.remoteFetchMaxWait(f.r)
+	longest := f.h.RemoteFetchMaxWait(f.r)
 	turn := longest / 2
 	if left < int(maxBytes) {
 		turn = min(turn, maxWaitWithRecords)
@@ -68,7 +69,7 @@ func (f *fetching) readTier(ctx context.Context, maxBytes int32) {
 		p := &parts[n]
 		// As for local reads, the first partition gives something even if it is more than was asked for.
 		*p = coldPart{index: cold[n], maxBytes: max(1, min(share, f.reads[cold[n]].MaxBytes)), minOne: leads && n == 0}
-		if p.read = f.r.Conn.coldReads.resume(f.coldPosition(p.index)); p.read != nil {
+		if p.read = f.conn.coldReads.resume(f.coldPosition(p.index)); p.read != nil {
 			p.resumed = true
 			quota -= min(p.read.maxBytes, quota)
 		} else if quota > 0 && (share > 0 || n == 0) && k < maxColdReads {
@@ -99,15 +100,10 @@ func (f *fetching) coldPosition(i int) (kafka.TopicIDPartition, coldPosition) {
 		coldPosition{read.FetchOffset, res.TieredEpoch, res.TieredLeaderEpoch, f.q.isolation == storage.ReadCommitted}
 }
 
-// remoteFetchMaxWait bounds how long a fetch waits for the remote tier; it may be altered while the gateway runs.
-func (h *Handlers) remoteFetchMaxWait(r *Request) time.Duration {
-	return h.nodeConfig(h.Image(), r).Duration("remote.fetch.max.wait.ms")
-}
-
 // startCold starts the read of one partition. It may outlast the fetch, so it works on copies.
 func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, turn time.Duration) {
 	partition, at := f.coldPosition(p.index)
-	h, reads, local := f.h, &f.r.Conn.coldReads, f.results[p.index]
+	h, reads, local := f.h, &f.conn.coldReads, f.results[p.index]
 	req := &tieringv1.ReadRequest{
 		TopicId: partition.TopicID[:], Partition: partition.Partition, FetchOffset: at.offset, Epoch: at.epoch, LeaderEpoch: at.leaderEpoch,
 		MaxBytes: p.maxBytes, MinOne: p.minOne, LimitOffset: local.LocalLogStart, ReadCommitted: at.readCommitted, Timed: f.r.Trace != nil,
@@ -123,7 +119,7 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 		}
 		// A batch that is larger than the grant, but not than what was asked for, comes all the same.
 		req.MaxBytes, req.MinOne = int32(granted), req.GetMinOne() || granted < int(req.GetMaxBytes())
-		got, err := reads.window.Read(ctx, h.Tiering, req)
+		got, err := reads.window.Read(ctx, h.tiering, req)
 		if err != nil {
 			h.Pacer.Settle(granted, 0)
 			return nil, err
@@ -137,7 +133,7 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 func (f *fetching) awaitCold(ctx context.Context, parts []coldPart, hasRecords bool) {
 	called := f.r.Trace.Now()
 	for {
-		progress := f.r.Conn.coldReads.nextProgress()
+		progress := f.conn.coldReads.nextProgress()
 		var awaitsNew, awaitsResumed bool
 		for i := range parts {
 			switch p := &parts[i]; {
@@ -196,7 +192,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 			f.r.Quota.Charge(f.h.Now(), throttle.ColdRead, int64(res.Records.Len()))
 		}
 	}
-	f.r.Conn.coldReads.keep(later, f.h.config.FetchMaxBytes, f.r.Conn.Memory)
+	f.conn.coldReads.keep(later, f.h.maxBytes, f.r.Conn.Memory)
 }
 
 // readAfterGap answers a partition with the first local records, if there are any, when the remote tier has only an empty batch up
@@ -204,7 +200,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 func (f *fetching) readAfterGap(ctx context.Context, i int, maxBytes int32, minOne bool) bool {
 	q := *f.q
 	q.rack = "" // the replica has been chosen
-	one := fetching{h: f.h, r: f.r, q: &q, image: f.image, reads: slices.Clone(f.reads[i : i+1]), places: f.places[i : i+1]}
+	one := fetching{h: f.h, conn: f.conn, r: f.r, q: &q, image: f.image, reads: slices.Clone(f.reads[i : i+1]), places: f.places[i : i+1]}
 	one.reads[0].FetchOffset, one.reads[0].LastFetchedEpoch = f.results[i].LocalLogStart, -1
 	got, err := one.fetchFrom(ctx, f.places[i].node, 0, 0, maxBytes)
 	defer got.Release()
@@ -265,7 +261,20 @@ func (f *fetching) holdFailedColdReads(ctx context.Context, deadline time.Time) 
 	}
 	delay := deadline.Sub(f.h.Now())
 	if failed < len(f.results) || f.watch != nil && failed < f.session.Size {
-		delay = min(delay, f.h.remoteFetchMaxWait(f.r))
+		delay = min(delay, f.h.RemoteFetchMaxWait(f.r))
 	}
 	_ = lifecycle.Sleep(ctx, delay) // the response is the same if the wait is cut short
+}
+
+// traceColdRead notes the read of a partition from the remote tier. Such a fetch has records, so it is no long poll.
+func (f *fetching) traceColdRead(began time.Time, i int, got *storagerpc.TierRead, err error) {
+	if f.r.Trace == nil {
+		return
+	}
+	call := trace.Call{Service: trace.Tiering, Topic: f.places[i].topic.Name, Partition: f.reads[i].Partition, Err: err}
+	if err == nil {
+		call.Timing = got.Timing
+	}
+	f.r.Trace.Add(began, call)
+	f.r.Trace.ExpectWait(0)
 }

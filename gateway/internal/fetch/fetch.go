@@ -1,32 +1,60 @@
-package handler
+// Package fetch answers Fetch (1), which reads record batches.
+//
+// Version 5 has log start offsets, 7 sessions (KIP-227), 9 leader epochs, 11 racks and preferred read replicas, 12 is
+// flexible and finds divergence, 13 has topic ids, 16 gives the address of a new leader.
+//
+// The session supplies the partitions and the image their nodes; nodes.go does the fan-out. Records pass from the nodes'
+// results to the response without being read. Followers do not replicate through gateways, so every reader is served as a
+// consumer.
+//
+// A gateway with a zone chooses the replicas itself (zone.go). At any other, a client with a rack may read from the follower
+// that it is connected to. If the connection's node is unknown, that gateway follows preferred read replicas on the client's behalf.
+package fetch
 
 import (
 	"context"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// Fetch (1): read record batches.
-//
-// Version 5 has log start offsets, 7 sessions (KIP-227), 9 leader epochs, 11 racks and preferred read replicas, 12 is
-// flexible and finds divergence, 13 has topic ids, 16 gives the address of a new leader.
-//
-// The session supplies the partitions and the image their nodes; fetch_nodes.go does the fan-out. Records pass from the nodes'
-// results to the response without being read. Followers do not replicate through gateways, so every reader is served as a
-// consumer.
-//
-// A gateway with a zone chooses the replicas itself (fetch_zone.go). At any other, a client with a rack may read from the follower
-// that it is connected to. If the connection's node is unknown, that gateway follows preferred read replicas on the client's behalf.
-
 // replicaStateTag is the tagged field that holds the replica id from version 15 on.
 const replicaStateTag = 1
+
+// Handler answers the fetches of a gateway. Its methods may be called from any goroutine.
+type Handler struct {
+	inbound.Gateway
+	gatewayID int32
+	sessions  *fetchsession.Cache
+	tiering   tieringclient.Reader
+	crossZone *crosszone.Meter
+	maxBytes  int32
+	zone      string
+	inZone    bool
+}
+
+// New creates a handler. The meter counts the records for consumers in other zones; it may be nil.
+func New(g inbound.Gateway, gatewayID int32, sessions *fetchsession.Cache, tiering tieringclient.Reader, meter *crosszone.Meter) *Handler {
+	return &Handler{
+		Gateway: g, gatewayID: gatewayID, sessions: sessions, tiering: tiering, crossZone: meter,
+		maxBytes: int32(g.Node.Int("fetch.max.bytes")), zone: g.Node.String("broker.rack"), inZone: g.Node.Bool("fetch.in.zone.enable"),
+	}
+}
+
+// Conn is the state of one connection. The zero value is ready to use.
+type Conn struct {
+	coldReads coldReads
+	sentAway  sentAway
+}
 
 // fetchRequest is a decoded request.
 type fetchRequest struct {
@@ -42,13 +70,13 @@ type fetchRequest struct {
 	rack         string
 }
 
-// fetchesOrder is the Order of Fetch: fetches without a session are independent.
-func fetchesOrder(r *Request) Order {
+// Independent reports whether a fetch may run beside others, as those without a session do.
+func Independent(r *inbound.Request) bool {
 	if r.Quota.Limited() {
-		return Alone // Each response must be charged before the next fetch reads.
+		return false // Each response must be charged before the next fetch reads.
 	}
 	if r.Version < 7 {
-		return Fetches
+		return true
 	}
 	in := wire.NewReader(r.Body)
 	at := 17 // max wait, min bytes, max bytes, isolation, after the replica id
@@ -57,13 +85,10 @@ func fetchesOrder(r *Request) Order {
 	}
 	in.Bytes(at)
 	in.Int32()
-	if in.Int32() == fetchsession.FinalEpoch && !in.Failed() {
-		return Fetches
-	}
-	return Alone
+	return in.Int32() == fetchsession.FinalEpoch && !in.Failed()
 }
 
-func decodeFetch(r *Request) (*fetchRequest, bool) {
+func decodeFetch(r *inbound.Request) (*fetchRequest, bool) {
 	v := r.Version
 	flexible, ids := v >= 12, v >= 13
 	q := &fetchRequest{replicaID: storage.ConsumerReplicaID, sessionEpoch: fetchsession.FinalEpoch}
@@ -155,8 +180,8 @@ func decodeForgotten(in *wire.Reader, prefix tenant.Prefix, q *fetchRequest, fle
 	}
 }
 
-// fetch is the Handle of Fetch.
-func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error) {
+// Serve answers a fetch. An error closes the connection.
+func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*wire.Message, error) {
 	q, ok := decodeFetch(r)
 	if !ok {
 		return nil, wire.ErrMalformed
@@ -169,17 +194,17 @@ func (h *Handlers) fetch(ctx context.Context, r *Request) (*wire.Message, error)
 		// Whole batches never fill the bound exactly, so a min_bytes near it would always wait.
 		q.maxBytes, q.minBytes = allowed, min(q.minBytes, max(1, allowed/2))
 	}
-	about, code := h.Sessions.Begin(h.Now(), r.Conn.Principal, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
+	about, code := h.sessions.Begin(h.Now(), r.Conn.Principal, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
 	if code != errcode.None {
 		return h.fetchResponse(r, nil, fetchsession.Answer{Error: code}), nil
 	}
-	wait, err := r.chargePoll(len(about.Reads), time.Duration(max(q.maxWaitMs, 0))*time.Millisecond)
+	wait, err := r.ChargePoll(len(about.Reads), time.Duration(max(q.maxWaitMs, 0))*time.Millisecond)
 	if err != nil {
 		return nil, err
 	}
-	f := &fetching{h: h, r: r, q: q, session: about}
+	f := &fetching{h: h, conn: conn, r: r, q: q, session: about}
 	f.resumeWatch()
-	if len(f.reads) > 0 && q.replicaID < 0 && !validIsolation(q.isolation) {
+	if len(f.reads) > 0 && q.replicaID < 0 && !ValidIsolation(q.isolation) {
 		return f.failAll(errcode.UnknownServerError), nil
 	}
 	f.run(ctx, wait)
@@ -201,12 +226,13 @@ type place struct {
 	leaderOnly, sentAway bool
 }
 
-const noNode int32 = -1
+const noNode = inbound.UnknownNode
 
 // fetching is a fetch in flight; reads, places and results have the same index.
 type fetching struct {
-	h       *Handlers
-	r       *Request
+	h       *Handler
+	conn    *Conn
+	r       *inbound.Request
 	q       *fetchRequest
 	reads   []fetchsession.Read
 	places  []place
@@ -236,7 +262,7 @@ func (f *fetching) run(ctx context.Context, wait time.Duration) {
 	began := f.h.Now()
 	defer func() { f.r.Waited += f.h.Now().Sub(began) }()
 	f.r.Trace.ExpectWait(wait)
-	retryUntil := began.Add(min(wait, handoverWait))
+	retryUntil := began.Add(min(wait, inbound.HandoverWait))
 	for reopened := false; ; {
 		f.route()
 		if !f.ask(ctx, wait-f.h.Now().Sub(began)) {
@@ -270,13 +296,13 @@ func (f *fetching) route() {
 	ids := f.r.Version >= 13
 	for i := range f.reads {
 		read, at := &f.reads[i], &f.places[i]
-		topic, partition := partitionOf(img, read.TopicID, read.Topic, read.Partition)
+		topic, partition := inbound.PartitionOf(img, read.TopicID, read.Topic, read.Partition)
 		at.node, at.unknown = noNode, false
 		switch {
 		case f.q.replicaID >= 0 && f.r.Access.DeniesReplication():
 			at.unknown = true
 			f.results[i] = failedResult(errcode.TopicAuthorizationFailed)
-		case ids && (!f.r.Conn.sees(topic) || read.TopicID.IsZero()):
+		case ids && (!f.r.Conn.Sees(topic) || read.TopicID.IsZero()):
 			code := unknownIDCode(img, read)
 			at.unknown = code != errcode.InconsistentTopicId
 			f.failed = f.failed || !at.unknown

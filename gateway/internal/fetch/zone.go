@@ -1,4 +1,4 @@
-package handler
+package fetch
 
 import (
 	"slices"
@@ -20,12 +20,12 @@ import (
 
 // readsInZone reports whether the gateway chooses the replicas of this fetch. Otherwise the client and the leaders do, as in Kafka.
 func (f *fetching) readsInZone() bool {
-	return f.h.config.Zone != "" && f.h.config.FetchInZone && f.q.replicaID < 0
+	return f.h.zone != "" && f.h.inZone && f.q.replicaID < 0
 }
 
 // nodeInZone returns the replica in the gateway's zone, or else the leader.
 func (f *fetching) nodeInZone(at *place, p *metadata.Partition) int32 {
-	if id, ok := routing.ReadReplica(f.image, p, f.h.config.GatewayID, f.h.config.Zone); ok && !at.leaderOnly {
+	if id, ok := routing.ReadReplica(f.image, p, f.h.gatewayID, f.h.zone); ok && !at.leaderOnly {
 		return id
 	}
 	return max(p.Leader, noNode)
@@ -44,11 +44,11 @@ func (f *fetching) rackFor(node int32) string {
 			return ""
 		}
 	}
-	return f.h.config.Zone
+	return f.h.zone
 }
 
 func (f *fetching) inOwnZone(node int32) bool {
-	return f.image.Broker(node).Zone() == f.h.config.Zone
+	return f.image.Broker(node).Zone() == f.h.zone
 }
 
 // turnToLeaders marks the partitions whose answer only the leader may give, and reports whether there are any.
@@ -82,16 +82,16 @@ func (f *fetching) needsLeader(i int) bool {
 // sendToOwnZone answers the i-th partition with a preferred read replica if that takes the client to a gateway in its own zone, and
 // reports whether it did.
 func (f *fetching) sendToOwnZone(i int, p *metadata.Partition) bool {
-	if !f.readsInZone() || f.q.rack == "" || f.q.rack == f.h.config.Zone {
+	if !f.readsInZone() || f.q.rack == "" || f.q.rack == f.h.zone {
 		return false
 	}
 	if f.view == nil {
-		f.view = new(f.h.view(f.image, f.r))
+		f.view = new(f.h.View(f.image, f.r))
 	}
 	at := &f.places[i]
 	id, ok := f.view.PreferredReadReplica(p, f.q.rack)
 	key := kafka.TopicIDPartition{TopicID: at.topic.ID, Partition: f.reads[i].Partition}
-	if !ok || id == f.r.Conn.NodeID || !at.sentAway && !f.r.Conn.sentAway.first(f.h.Now(), key) {
+	if !ok || id == f.r.Conn.NodeID || !at.sentAway && !f.conn.sentAway.first(f.h.Now(), key) {
 		return false
 	}
 	f.refuse(i, errcode.None)
@@ -102,12 +102,12 @@ func (f *fetching) sendToOwnZone(i int, p *metadata.Partition) bool {
 // countForeignClient counts the records of a client that says that it is in another zone. Only the cluster's own zones count, since
 // the rack becomes a label of metrics.
 func (f *fetching) countForeignClient() {
-	if !f.h.CrossZone.Crosses(f.q.rack) || f.recordBytes() == 0 || !slices.Contains(metadata.Zones(f.image), f.q.rack) {
+	if !f.h.crossZone.Crosses(f.q.rack) || f.recordBytes() == 0 || !slices.Contains(metadata.Zones(f.image), f.q.rack) {
 		return
 	}
 	for i := range f.results {
 		if n := f.results[i].Records.Len(); n > 0 {
-			f.h.CrossZone.Add(report.ZoneClient, f.q.rack, f.places[i].topic.ID, n)
+			f.h.crossZone.Add(report.ZoneClient, f.q.rack, f.places[i].topic.ID, n)
 		}
 	}
 }

@@ -1,4 +1,4 @@
-package handler
+package produce
 
 import (
 	"context"
@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -59,8 +60,8 @@ type relaying struct {
 }
 
 // CollectRelay reports the relay's metrics.
-func (h *Handlers) CollectRelay(to *telemetry.Scrape) {
-	if h.Relay == nil {
+func (h *Handler) CollectRelay(to *telemetry.Scrape) {
+	if h.relay == nil {
 		return
 	}
 	for outcome := range relayOutcomes {
@@ -85,7 +86,7 @@ type relayedPart struct {
 }
 
 // planUploads selects the batches that go through the relay.
-func (h *Handlers) planUploads(img metadata.Reader, ps []*produce) (uploads []*upload) {
+func (h *Handler) planUploads(img metadata.Reader, ps []*produce) (uploads []*upload) {
 	for _, p := range ps {
 		last, enabled := int32(-1), false
 		for i := range p.parts {
@@ -94,7 +95,7 @@ func (h *Handlers) planUploads(img metadata.Reader, ps []*produce) (uploads []*u
 			if part.state != partPending || part.topic == last && !enabled {
 				continue
 			}
-			topic, partition := partitionOf(img, t.id, t.name, part.partition)
+			topic, partition := inbound.PartitionOf(img, t.id, t.name, part.partition)
 			if partition == nil {
 				continue
 			}
@@ -109,34 +110,34 @@ func (h *Handlers) planUploads(img metadata.Reader, ps []*produce) (uploads []*u
 	return uploads
 }
 
-func (h *Handlers) relayEnabled(img metadata.Reader, topic *metadata.Topic) bool {
-	layers := h.config.Node.Layers(img.Config(metadata.ResourceTopic, topic.Name))
+func (h *Handler) relayEnabled(img metadata.Reader, topic *metadata.Topic) bool {
+	layers := h.Node.Layers(img.Config(metadata.ResourceTopic, topic.Name))
 	layers.ClusterDefault = img.Config(metadata.ResourceBroker, "")
 	return layers.TopicValue(configdef.RelayEnable).Bool && !internaltopic.Is(topic.Name)
 }
 
 // mayWrite keeps what route will refuse out of the store.
 func (p *produce) mayWrite(img metadata.Reader, topic *metadata.Topic, part *producePart) bool {
-	if !p.r.Conn.sees(topic) {
+	if !p.r.Conn.Sees(topic) {
 		return false
 	}
 	if p.r.Access.DeniesTopic(topic, p.topics[part.topic].name) {
 		p.fail(part, errcode.TopicAuthorizationFailed) // So that the denial is audited once.
 		return false
 	}
-	return part.size >= batchHeaderSize && !p.r.OverQuota && p.r.Conn.checkRoom(img, topic) == nil
+	return part.size >= batchHeaderSize && !p.r.OverQuota && p.checkRoom(img, topic) == nil
 }
 
 // planUpload adds a batch to the last upload or to a new one, if a replica in another zone can get it from the relay.
-func (h *Handlers) planUpload(img metadata.Reader, uploads []*upload, r relayedPart, partition *metadata.Partition) []*upload {
-	own, leader := h.config.Zone, img.Broker(partition.Leader)
+func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPart, partition *metadata.Partition) []*upload {
+	own, leader := h.zone, img.Broker(partition.Leader)
 	var zones []string
 	crosses := false
 	for _, id := range partition.ISR {
 		b := img.Broker(id)
 		if zone := b.Zone(); zone != own {
 			crosses = true
-			if b.Relays() && h.Relay.Serves(img, zone) {
+			if b.Relays() && h.relay.Serves(img, zone) {
 				zones = append(zones, zone)
 			}
 		}
@@ -144,10 +145,10 @@ func (h *Handlers) planUpload(img metadata.Reader, uploads []*upload, r relayedP
 	switch {
 	case !crosses:
 		return uploads
-	case len(zones) == 0 || !leader.Relays() || !h.Relay.Serves(img, own) || h.relaying.unresolving.Paused(leader.ID, h.Now()):
+	case len(zones) == 0 || !leader.Relays() || !h.relay.Serves(img, own) || h.relaying.unresolving.Paused(leader.ID, h.Now()):
 		h.relaying.bytes[relayUnavailable].Add(int64(r.part.size))
 		return uploads
-	case r.part.size > storage.MaxRelayedBytes || time.Duration(r.p.timeoutMs)*time.Millisecond < 2*h.config.RelayTimeout:
+	case r.part.size > storage.MaxRelayedBytes || time.Duration(r.p.timeoutMs)*time.Millisecond < 2*h.relayTimeout:
 		h.relaying.bytes[relayUnfit].Add(int64(r.part.size))
 		return uploads
 	}
@@ -168,7 +169,7 @@ func (h *Handlers) planUpload(img metadata.Reader, uploads []*upload, r relayedP
 }
 
 // upload gives the batches their references, if the relay stores them.
-func (h *Handlers) upload(u *upload) relayOutcome {
+func (h *Handler) upload(u *upload) relayOutcome {
 	first := u.parts[0].p
 	account := first.r.Conn.Memory
 	if !account.HoldForRelay(int64(u.bytes)) {
@@ -183,9 +184,9 @@ func (h *Handlers) upload(u *upload) relayOutcome {
 		position += r.part.size
 	}
 	// A client that disconnects must not make the instance look as if it had failed.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(first.ctx), h.config.RelayTimeout+relayGrace)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(first.ctx), h.relayTimeout+relayGrace)
 	defer cancel()
-	resp, err := h.Relay.Upload(ctx, req)
+	resp, err := h.relay.Upload(ctx, req)
 	if err != nil {
 		return relayUnavailable
 	}
@@ -229,8 +230,8 @@ type relayWait struct {
 }
 
 // awaitRelay reports whether it has taken the requests, to dispatch them later.
-func (h *Handlers) awaitRelay(img metadata.Reader, ps []*produce) bool {
-	q, uploads := &ps[0].r.Conn.relayed, h.planUploads(img, ps)
+func (h *Handler) awaitRelay(img metadata.Reader, ps []*produce) bool {
+	q, uploads := &ps[0].conn.relayed, h.planUploads(img, ps)
 	if len(uploads) == 0 && q.length.Load() == 0 {
 		return false
 	}
@@ -254,7 +255,7 @@ func (h *Handlers) awaitRelay(img metadata.Reader, ps []*produce) bool {
 }
 
 // uploaded counts down a batch's uploads, and dispatches the batches at the front that have none left.
-func (q *relayQueue) uploaded(h *Handlers, w *relayWait) {
+func (q *relayQueue) uploaded(h *Handler, w *relayWait) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	if w.uploads--; q.releasing {
@@ -285,7 +286,7 @@ func (p *produce) joinChain(chain uint64) uint64 {
 }
 
 // referenceAnswered notes what a node has said to a batch. Any further attempt carries the bytes.
-func (h *Handlers) referenceAnswered(node int32, part *producePart) {
+func (h *Handler) referenceAnswered(node int32, part *producePart) {
 	if part.result.Unresolved {
 		h.relaying.unresolving.Failed(node, h.Now())
 		h.relaying.resentBytes.Add(int64(part.size))

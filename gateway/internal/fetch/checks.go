@@ -1,9 +1,10 @@
-package handler
+package fetch
 
 import (
 	"slices"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -13,7 +14,8 @@ import (
 
 // Fetches that no ordinary consumer sends. The error codes are Kafka's, including UNKNOWN_SERVER_ERROR for values out of range.
 
-func validIsolation(level int8) bool {
+// ValidIsolation reports whether an isolation level exists.
+func ValidIsolation(level int8) bool {
 	return level == storage.ReadUncommitted || level == storage.ReadCommitted
 }
 
@@ -61,7 +63,7 @@ func unknownIDCode(img metadata.Reader, read *fetchsession.Read) errcode.Code {
 	if read.KnownAs == "" {
 		return errcode.UnknownTopicId
 	}
-	if _, p := partitionOf(img, uuid.Zero, read.KnownAs, read.Partition); p != nil {
+	if _, p := inbound.PartitionOf(img, uuid.Zero, read.KnownAs, read.Partition); p != nil {
 		return errcode.InconsistentTopicId
 	}
 	return errcode.UnknownTopicOrPartition

@@ -1,10 +1,11 @@
-package handler
+package fetch
 
 import (
 	"math"
 	"math/rand/v2"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -50,7 +51,7 @@ func newStorageSession() storage.FetchSession { return storage.FetchSession{ID: 
 // resumeWatch takes over the watch of the session's previous fetch, or starts one.
 func (f *fetching) resumeWatch() {
 	q := f.q
-	if f.session.Size < minWatchedPartitions || q.replicaID >= 0 || q.maxBytes < 0 || !validIsolation(q.isolation) {
+	if f.session.Size < minWatchedPartitions || q.replicaID >= 0 || q.maxBytes < 0 || !ValidIsolation(q.isolation) {
 		f.session.Watch = nil
 		f.session.WakeAll()
 		f.grow()
@@ -66,7 +67,7 @@ func (f *fetching) resumeWatch() {
 	}
 	for _, k := range q.forgotten {
 		// If the topic was deleted or replaced, checkWatch starts over.
-		if topic, _ := partitionOf(f.h.Image(), k.TopicID, k.Topic, k.Partition); topic != nil {
+		if topic, _ := inbound.PartitionOf(f.h.Image(), k.TopicID, k.Topic, k.Partition); topic != nil {
 			f.watch.forget(kafka.TopicIDPartition{TopicID: topic.ID, Partition: k.Partition})
 		}
 	}

@@ -1,9 +1,7 @@
-package handler
+package produce
 
 import (
-	"encoding/binary"
-
-	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -15,7 +13,7 @@ import (
 func (p *produce) response() *wire.Message {
 	v := p.r.Version
 	flexible := v >= 9
-	m := p.h.newMessage(p.r)
+	m := p.h.NewMessage(p.r)
 	topics := 0
 	for i := range p.topics {
 		if p.topics[i].parts > 0 {
@@ -51,7 +49,7 @@ func (p *produce) response() *wire.Message {
 	}
 	b = wire.AppendInt32(b, 0) // throttle time
 	if flexible {
-		b = p.h.appendNodeEndpoints(b, p.r, leaders, v >= 10)
+		b = p.h.AppendNodeEndpoints(b, p.r, leaders, v >= 10)
 	}
 	m.B = b
 	return m
@@ -66,10 +64,10 @@ func (p *produce) nameLeader(part *producePart) {
 	}
 	res.Error, res.BaseOffset = errcode.NotLeaderOrFollower, -1
 	t := &p.topics[part.topic]
-	if _, partition := partitionOf(p.h.Image(), t.id, t.name, part.partition); partition != nil && partition.LeaderEpoch >= res.Leader.Epoch {
+	if _, partition := inbound.PartitionOf(p.h.Image(), t.id, t.name, part.partition); partition != nil && partition.LeaderEpoch >= res.Leader.Epoch {
 		res.Leader = storage.CurrentLeader{ID: partition.Leader, Epoch: partition.LeaderEpoch}
 	}
-	res.Leader.ID = p.h.view(p.h.Image(), p.r).Leader(res.Leader.ID)
+	res.Leader.ID = p.h.View(p.h.Image(), p.r).Leader(res.Leader.ID)
 }
 
 func appendProducePart(b []byte, v int16, prefix tenant.Prefix, part *producePart) []byte {
@@ -86,12 +84,12 @@ func appendProducePart(b []byte, v int16, prefix tenant.Prefix, part *producePar
 		b = wire.AppendCount(b, len(res.RecordErrors), flexible)
 		for _, e := range res.RecordErrors {
 			b = wire.AppendInt32(b, e.BatchIndex)
-			b = wire.AppendNullableString(b, optional(prefix.CutFromText(e.Message)), flexible)
+			b = wire.AppendNullableString(b, wire.NullIfEmpty(prefix.CutFromText(e.Message)), flexible)
 			if flexible {
 				b = append(b, 0)
 			}
 		}
-		b = wire.AppendNullableString(b, optional(prefix.CutFromText(res.ErrorMessage)), flexible)
+		b = wire.AppendNullableString(b, wire.NullIfEmpty(prefix.CutFromText(res.ErrorMessage)), flexible)
 	}
 	if !flexible {
 		return b
@@ -99,52 +97,5 @@ func appendProducePart(b []byte, v int16, prefix tenant.Prefix, part *producePar
 	if v < 10 || res.Leader == storage.NoLeader {
 		return append(b, 0)
 	}
-	return appendCurrentLeader(append(b, 1), 0, res.Leader)
-}
-
-// appendCurrentLeader appends the tagged field with the leader of a partition.
-func appendCurrentLeader(b []byte, tag uint64, l storage.CurrentLeader) []byte {
-	b = binary.AppendUvarint(b, tag)
-	b = append(b, 9)
-	b = wire.AppendInt32(b, l.ID)
-	b = wire.AppendInt32(b, l.Epoch)
-	return append(b, 0)
-}
-
-// appendNodeEndpoints ends a flexible response: with the addresses of leaders that it names, where the version has them.
-func (h *Handlers) appendNodeEndpoints(b []byte, r *Request, leaders []int32, has bool) []byte {
-	if !has || len(leaders) == 0 {
-		return append(b, 0)
-	}
-	var nodes []routing.Node
-	for _, n := range h.view(h.Image(), r).Nodes {
-		for _, l := range leaders {
-			if n.ID == l {
-				nodes = append(nodes, n)
-				break
-			}
-		}
-	}
-	if len(nodes) == 0 {
-		return append(b, 0)
-	}
-	body := wire.AppendCount(nil, len(nodes), true)
-	for _, n := range nodes {
-		body = wire.AppendInt32(body, n.ID)
-		body = wire.AppendString(body, n.Host, true)
-		body = wire.AppendInt32(body, n.Port)
-		body = wire.AppendNullableString(body, n.Rack, true)
-		body = append(body, 0)
-	}
-	b = append(b, 1, 0)
-	b = binary.AppendUvarint(b, uint64(len(body)))
-	return append(b, body...)
-}
-
-// optional returns nil for an empty string.
-func optional(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
+	return inbound.AppendCurrentLeader(append(b, 1), 0, res.Leader)
 }

@@ -1,4 +1,12 @@
-package handler
+// Package produce answers Produce (0), which appends record batches. It must never copy records, or let a batch overtake another.
+//
+// Version 5 answers the log start offset, 8 errors of single records, 9 is flexible, 10 names the new leader and its address, 13
+// has topic ids instead of names. acks=0 has no response; an error closes the connection instead.
+//
+// Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried for a while
+// (retryLimit) if nothing can have been written or the producer is idempotent (order.go). Null records get INVALID_REQUEST,
+// where Kafka never responds.
+package produce
 
 import (
 	"cmp"
@@ -12,29 +20,18 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// Produce (0): append record batches.
-//
-// Version 5 answers the log start offset, 8 errors of single records, 9 is flexible, 10 names the new leader and its address, 13
-// has topic ids instead of names. acks=0 has no response; an error closes the connection instead.
-//
-// Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried for a while
-// (retryLimit) if nothing can have been written or the producer is idempotent (produce_order.go). Null records get INVALID_REQUEST,
-// where Kafka never responds.
-
 // errAcksZero closes the connection of a producer that wants no response, which is how it learns of an error.
 var errAcksZero = errors.New("a produce request with acks=0 failed")
-
-// unknownTopicGrace is how long a produce request waits for a topic that this gateway does not know: another one may have
-// told the client of it a moment ago.
-const unknownTopicGrace = 100 * time.Millisecond
 
 // adminClientID is the client id with which Kafka's tools may write to internal topics.
 const adminClientID = "__admin_client"
@@ -49,6 +46,28 @@ const (
 	batchSequenceAt   = 53
 	transactionalBit  = 1 << 4
 )
+
+// Handler answers the produce requests of a gateway. Its methods may be called from any goroutine.
+type Handler struct {
+	inbound.Gateway
+	relay        Relay
+	zone         string
+	relayTimeout time.Duration
+	relaying     relaying
+	pool         producePool
+}
+
+// New creates a handler. The relay is nil if the gateway has no zone.
+func New(g inbound.Gateway, relay Relay) *Handler {
+	return &Handler{Gateway: g, relay: relay, zone: g.Node.String("broker.rack"), relayTimeout: g.Node.Duration("relay.timeout.ms")}
+}
+
+// Conn is the state of one connection. The zero value is ready to use.
+type Conn struct {
+	lastTopic string
+	order     produceOrder
+	relayed   relayQueue
+}
 
 // partState is how far a partition of a produce request is.
 type partState int8
@@ -89,10 +108,11 @@ type produceTopic struct {
 // produce is a request in flight. While appends are outstanding, each callback owns the parts of its node, and the last one to
 // finish owns the request.
 type produce struct {
-	h    *Handlers
-	r    *Request
+	h    *Handler
+	conn *Conn
+	r    *inbound.Request
 	ctx  context.Context
-	done Done
+	done inbound.Done
 
 	// identified distinguishes an empty transactionalID from null.
 	transactionalID string
@@ -121,7 +141,7 @@ type produce struct {
 
 	// The rest is used in the first of the requests that share an append. out counts outstanding appends, plus one while they are sent.
 	out      atomic.Int32
-	requests []*Request
+	requests []*inbound.Request
 	settled  func(produces)
 }
 
@@ -143,31 +163,28 @@ func (p *producePool) put(q *produce) {
 	p.requests.Put(q)
 }
 
-// producesOrder is the Order of Produce.
-func producesOrder(*Request) Order { return Produces }
-
-// startProduce is the HandleBatch of Produce. It does not wait for the appends.
-func (h *Handlers) startProduce(ctx context.Context, rs []*Request, done Done) {
+// Start executes consecutive requests of a connection. It does not wait for the appends.
+func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, done inbound.Done) {
 	ps := make(produces, 0, len(rs))
 	for i, r := range rs {
-		p := h.produces.get()
-		p.h, p.r, p.ctx, p.done = h, r, ctx, done
+		p := h.pool.get()
+		p.h, p.conn, p.r, p.ctx, p.done = h, conn, r, ctx, done
 		if !p.prepare() {
-			h.produces.put(p)
-			failAll(rs[i:], wire.ErrMalformed, done)
+			h.pool.put(p)
+			inbound.FailAll(rs[i:], wire.ErrMalformed, done)
 			break
 		}
-		p.sequence = r.Conn.produces.sequence.Add(1)
+		p.sequence = conn.order.sequence.Add(1)
 		ps = append(ps, p)
 	}
-	if img := h.Image(); len(ps) > 0 && (h.Relay == nil || !h.awaitRelay(img, ps)) {
+	if img := h.Image(); len(ps) > 0 && (h.relay == nil || !h.awaitRelay(img, ps)) {
 		ps.dispatch(img)
 	}
 }
 
 // dispatch sends consecutive requests of a connection, or queues them behind earlier ones. It reuses the slice.
 func (ps produces) dispatch(img metadata.Reader) {
-	order, unsent := &ps[0].r.Conn.produces, ps[:0]
+	order, unsent := &ps[0].conn.order, ps[:0]
 	for _, p := range ps {
 		due := order.admit(p, img)
 		if due {
@@ -202,7 +219,7 @@ func (p *produce) prepare() bool {
 }
 
 // decode reads the request. The records stay where they are.
-func (p *produce) decode(r *Request) bool {
+func (p *produce) decode(r *inbound.Request) bool {
 	flexible, ids := r.Version >= 9, r.Version >= 13
 	in := wire.NewReader(r.Body)
 	var id []byte
@@ -217,7 +234,7 @@ func (p *produce) decode(r *Request) bool {
 		if ids {
 			t.id = in.UUID()
 		} else {
-			t.name = r.Conn.producedTopic(in.String(flexible))
+			t.name = p.conn.producedTopic(r.Conn.Tenant, in.String(flexible))
 		}
 		t.parts = in.Count(flexible, 5)
 		p.topics = append(p.topics, t)
@@ -249,9 +266,9 @@ func (p *produce) decode(r *Request) bool {
 }
 
 // producedTopic returns a topic's stored name. It allocates only if the name differs from the last one.
-func (c *Conn) producedTopic(name []byte) string {
-	if rest, ok := strings.CutPrefix(c.lastTopic, string(c.Tenant)); !ok || rest != string(name) {
-		c.lastTopic = c.Tenant.Add(string(name))
+func (c *Conn) producedTopic(prefix tenant.Prefix, name []byte) string {
+	if rest, ok := strings.CutPrefix(c.lastTopic, string(prefix)); !ok || rest != string(name) {
+		c.lastTopic = prefix.Add(string(name))
 	}
 	return c.lastTopic
 }
@@ -361,11 +378,11 @@ func (p *produce) routePending(img metadata.Reader) {
 // route finds the node of a pending part, or why there is none.
 func (p *produce) route(img metadata.Reader, part *producePart) {
 	t := &p.topics[part.topic]
-	topic, partition := partitionOf(img, t.id, t.name, part.partition)
+	topic, partition := inbound.PartitionOf(img, t.id, t.name, part.partition)
 	ids, full := p.r.Version >= 13, p.checkRoomEarly(img, topic, partition, part)
-	overtaken := p.r.Conn.produces.checkOvertaking(p, part)
+	overtaken := p.conn.order.checkOvertaking(p, part)
 	switch {
-	case ids && (!p.r.Conn.sees(topic) || t.id.IsZero()):
+	case ids && (!p.r.Conn.Sees(topic) || t.id.IsZero()):
 		p.refuse(part, errcode.UnknownTopicId)
 	case p.r.Access.DeniesTopic(topic, t.name):
 		p.fail(part, errcode.TopicAuthorizationFailed)
@@ -384,7 +401,7 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 		// Unlike THROTTLING_QUOTA_EXCEEDED, this is an error that every producer retries.
 		p.fail(part, errcode.RequestTimedOut)
 		part.result.ErrorMessage = "The client is over its quota, and nothing was written. Retry after the throttle time."
-		p.r.Conn.produces.turnedAway(p, part)
+		p.conn.order.turnedAway(p, part)
 	case overtaken != errcode.None:
 		p.fail(part, overtaken)
 	case p.awaitsPromotion(img, topic):
@@ -404,7 +421,7 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 }
 
 // admin reports whether the client is one of Kafka's administrative tools.
-func (p *produce) admin() bool { return p.r.clientID() == adminClientID }
+func (p *produce) admin() bool { return p.r.ClientIDString() == adminClientID }
 
 // refuse marks a part for retry, with the error to report if time runs out.
 func (p *produce) refuse(part *producePart, code errcode.Code) {
@@ -441,7 +458,7 @@ func (p *produce) shouldRetry() bool {
 		}
 		part.state = partDone
 		if leadershipLost(part.result.Error) || part.result.Error == errcode.NotEnoughReplicas {
-			p.r.Conn.produces.turnedAway(p, part)
+			p.conn.order.turnedAway(p, part)
 		}
 	}
 	return again
@@ -450,7 +467,7 @@ func (p *produce) shouldRetry() bool {
 // retryLimit returns until when a pending part is retried. Responses leave in order, so the retries hold up the whole connection.
 func (p *produce) retryLimit(part *producePart, now time.Time) time.Time {
 	if code := part.result.Error; code == errcode.UnknownTopicOrPartition || code == errcode.UnknownTopicId {
-		return p.r.Arrived.Add(unknownTopicGrace)
+		return p.r.Arrived.Add(inbound.UnknownTopicGrace)
 	}
 	if part.result.Unresolved {
 		return p.deadline
@@ -462,8 +479,8 @@ func (p *produce) retryLimit(part *producePart, now time.Time) time.Time {
 		p.failedAt = now
 	}
 	img := p.h.Image()
-	holdsOthers := p.leaderless(img, part) || p.h.folded(img, p.r)
-	if limit := p.failedAt.Add(handoverWait); holdsOthers && limit.Before(p.deadline) {
+	holdsOthers := p.leaderless(img, part) || p.h.Folded(img, p.r)
+	if limit := p.failedAt.Add(inbound.HandoverWait); holdsOthers && limit.Before(p.deadline) {
 		return limit
 	}
 	return p.deadline
@@ -478,7 +495,7 @@ func (p *produce) errorOfAcksZero() error {
 		if code == errcode.None {
 			continue
 		}
-		if img := p.h.Image(); !leadershipLost(code) || p.leaderless(img, part) || !p.h.folded(img, p.r) {
+		if img := p.h.Image(); !leadershipLost(code) || p.leaderless(img, part) || !p.h.Folded(img, p.r) {
 			return fmt.Errorf("%w: %s", errAcksZero, code.Name())
 		}
 	}
@@ -487,6 +504,6 @@ func (p *produce) errorOfAcksZero() error {
 
 func (p *produce) leaderless(img metadata.Reader, part *producePart) bool {
 	t := &p.topics[part.topic]
-	_, partition := partitionOf(img, t.id, t.name, part.partition)
+	_, partition := inbound.PartitionOf(img, t.id, t.name, part.partition)
 	return partition != nil && partition.Leader < 0
 }

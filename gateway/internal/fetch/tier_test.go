@@ -1,4 +1,4 @@
-package handler
+package fetch
 
 import (
 	"context"
@@ -13,6 +13,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -27,7 +28,6 @@ import (
 
 // fakeTier answers reads as it is told, by partition.
 type fakeTier struct {
-	Tiering
 	mu     sync.Mutex
 	asked  map[int32]*tieringv1.ReadRequest
 	answer func(ctx context.Context, q *tieringv1.ReadRequest) (*storagerpc.TierRead, error)
@@ -57,11 +57,13 @@ func records(n int, pool mem.BufferPool) storage.Records {
 func tierFetch(tier *fakeTier, isolation int8, partitionBytes int32, local ...int) *fetching {
 	tier.asked = map[int32]*tieringv1.ReadRequest{}
 	f := &fetching{
-		h: &Handlers{config: Config{Node: configdef.NewNode(map[string]string{"remote.fetch.max.wait.ms": "500"})}, Deps: Deps{
-			Tiering: tier, Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
+		h: &Handler{tiering: tier, Gateway: inbound.Gateway{
+			Node:  configdef.NewNode(map[string]string{"remote.fetch.max.wait.ms": "500"}),
+			Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
 			Image: func() metadata.Reader { return metadata.Empty("c") },
 		}},
-		r: &Request{Conn: &Conn{NodeID: UnknownNode}}, q: &fetchRequest{isolation: isolation},
+		conn: new(Conn),
+		r:    &inbound.Request{Conn: &inbound.Conn{NodeID: inbound.UnknownNode}}, q: &fetchRequest{isolation: isolation},
 	}
 	for i, n := range local {
 		read := fetchsession.Read{FetchOffset: int64(100 + i), MaxBytes: partitionBytes}

@@ -1,4 +1,4 @@
-package handler
+package produce
 
 import (
 	"time"
@@ -21,7 +21,7 @@ func (p *produce) awaitsPromotion(img metadata.Reader, topic *metadata.Topic) bo
 	if state := img.Mirrors().Topic(topic.ID); !state.IsReadOnly() || !state.HoldsClients() {
 		return false
 	}
-	o := &p.r.Conn.produces
+	o := &p.conn.order
 	if end := o.promotionEnd.Load(); end == nil || p.r.Arrived.Sub(*end) > promotionWaitInterval {
 		o.promotionEnd.Store(new(p.r.Arrived.Add(promotionWait)))
 	}
@@ -35,7 +35,7 @@ func (p *produce) deferUntilPromoted(part *producePart) {
 
 // promotionLimit is the retryLimit of a part that waits for a promotion.
 func (p *produce) promotionLimit() time.Time {
-	if end := *p.r.Conn.produces.promotionEnd.Load(); end.Before(p.deadline) {
+	if end := *p.conn.order.promotionEnd.Load(); end.Before(p.deadline) {
 		return end
 	}
 	return p.deadline

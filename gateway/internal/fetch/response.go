@@ -1,18 +1,19 @@
-package handler
+package fetch
 
 import (
 	"encoding/binary"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // fetchResponse builds the response. It takes ownership of the records of f, which is nil when the session failed.
-func (h *Handlers) fetchResponse(r *Request, f *fetching, answer fetchsession.Answer) *wire.Message {
+func (h *Handler) fetchResponse(r *inbound.Request, f *fetching, answer fetchsession.Answer) *wire.Message {
 	v := r.Version
-	m := h.newMessage(r)
+	m := h.NewMessage(r)
 	m.B = wire.AppendInt32(m.B, 0) // throttle time
 	if v >= 7 {
 		m.B = wire.AppendInt16(m.B, int16(answer.Error))
@@ -25,15 +26,15 @@ func (h *Handlers) fetchResponse(r *Request, f *fetching, answer fetchsession.An
 		m.B = wire.AppendCount(m.B, 0, v >= 12)
 	}
 	if v >= 12 {
-		m.B = h.appendNodeEndpoints(m.B, r, w.leaders, v >= 16 && f != nil && f.q.replicaID < 0)
+		m.B = h.AppendNodeEndpoints(m.B, r, w.leaders, v >= 16 && f != nil && f.q.replicaID < 0)
 	}
 	return m
 }
 
 // fetchWriter writes the topics of a fetch response.
 type fetchWriter struct {
-	h *Handlers
-	r *Request
+	h *Handler
+	r *inbound.Request
 	m *wire.Message
 	f *fetching
 	// leaders are the nodes whose addresses go with the response.
@@ -182,7 +183,7 @@ func (w *fetchWriter) tags(i int) {
 		b = append(b, 0)
 	}
 	if leader != storage.NoLeader {
-		b = appendCurrentLeader(b, 1, leader)
+		b = inbound.AppendCurrentLeader(b, 1, leader)
 	}
 	w.m.B = b
 }
@@ -191,13 +192,22 @@ func (w *fetchWriter) tags(i int) {
 func (w *fetchWriter) leaderOf(i int) storage.CurrentLeader {
 	leader := w.f.results[i].Leader
 	read := &w.f.reads[i]
-	_, p := partitionOf(w.h.Image(), read.TopicID, read.Topic, read.Partition)
+	_, p := inbound.PartitionOf(w.h.Image(), read.TopicID, read.Topic, read.Partition)
 	if p != nil && p.LeaderEpoch >= leader.Epoch {
 		leader = storage.CurrentLeader{ID: p.Leader, Epoch: p.LeaderEpoch}
 	}
 	if leader.ID >= 0 {
-		leader.ID = w.h.view(w.h.Image(), w.r).Leader(leader.ID)
+		leader.ID = w.h.View(w.h.Image(), w.r).Leader(leader.ID)
 		w.leaders = append(w.leaders, leader.ID)
 	}
 	return leader
+}
+
+// throttledFetch is the empty response to a connection that must wait before it reads anything. It leaves no session.
+func (h *Handler) throttledFetch(r *inbound.Request, q *fetchRequest) *wire.Message {
+	r.OverQuota = true
+	if q.sessionEpoch > 0 {
+		return h.fetchResponse(r, nil, fetchsession.Answer{Error: errcode.InvalidFetchSessionEpoch})
+	}
+	return h.fetchResponse(r, nil, fetchsession.Answer{})
 }

@@ -1,0 +1,160 @@
+package inbound
+
+import (
+	"context"
+	"encoding/binary"
+	"log/slog"
+	"strconv"
+	"time"
+
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/pacer"
+	"chancery.example/chancery.git/services/lib/storage"
+)
+
+const (
+	// HandoverWait bounds the retries for one partition or shard while others on the connection could go on: if it has no leader,
+	// or the client has a folded view. It covers an orderly change of leader. After it the client gets the error and retries itself.
+	HandoverWait = 250 * time.Millisecond
+	// MinLeaderRetry is the first pause between attempts, when the metadata does not change meanwhile.
+	MinLeaderRetry = 20 * time.Millisecond
+	// UnknownTopicGrace is how long a request waits for a topic that this gateway does not know: another one may have told the
+	// client of it a moment ago.
+	UnknownTopicGrace = 100 * time.Millisecond
+)
+
+// Gateway is what every handler needs to find a partition's node and to answer.
+type Gateway struct {
+	// Node is the gateway's configuration, which also supplies the defaults for topics and groups.
+	Node *configdef.Node
+	// Image is the newest metadata image that is known here.
+	Image func() metadata.Reader
+	// Await waits until the image is at least at an offset.
+	Await func(ctx context.Context, offset int64) error
+	// Storage finds the storage node of an id.
+	Storage func(nodeID int32) (storage.Node, error)
+	// Pacer lets reads from the remote tier yield to producers.
+	Pacer *pacer.Pacer
+	// Addresses gives each node the address of a gateway.
+	Addresses *routing.Addresses
+	// Messages are the buffers of responses.
+	Messages *wire.Pool
+	Now      func() time.Time
+	Logger   *slog.Logger
+}
+
+// AwaitNewer waits until the image is beyond an offset, but not longer than the pause.
+func (g *Gateway) AwaitNewer(ctx context.Context, offset int64, pause time.Duration) {
+	pauseCtx, cancel := context.WithTimeout(ctx, pause)
+	defer cancel()
+	if g.Await(pauseCtx, offset+1) != nil {
+		<-pauseCtx.Done()
+	}
+}
+
+// NodeConfig is the configuration that topics and groups build on: this gateway's settings, with the dynamic ones of all
+// nodes and of the node that the client means.
+func (g *Gateway) NodeConfig(img metadata.Reader, r *Request) *configdef.Node {
+	var own map[string]string
+	if r.Conn.NodeID != UnknownNode {
+		own = img.Config(metadata.ResourceBroker, strconv.Itoa(int(r.Conn.NodeID)))
+	}
+	return g.Node.WithDynamic(img.Config(metadata.ResourceBroker, ""), own)
+}
+
+// RemoteFetchMaxWait bounds how long a fetch waits for the remote tier; it may be altered while the gateway runs.
+func (g *Gateway) RemoteFetchMaxWait(r *Request) time.Duration {
+	return g.NodeConfig(g.Image(), r).Duration("remote.fetch.max.wait.ms")
+}
+
+// Client identifies the sender of a request for routing.
+func (g *Gateway) Client(r *Request) routing.Client {
+	c := routing.Client{ID: r.ClientIDString(), Host: r.Conn.Host, KeysByAddress: r.Conn.KeysByAddress, ServerName: r.Conn.TenantHost}
+	if r.Conn.SoftwareName == "" {
+		// Software names and flexible versions both date from Kafka 2.4; the nameless clients at risk are older.
+		c.KeysByAddress = !api.Lookup(r.Key).Flexible(r.Version)
+	}
+	return c
+}
+
+// View is the cluster as the sender of a request is shown it.
+func (g *Gateway) View(img metadata.Reader, r *Request) routing.View {
+	return g.Addresses.View(img, r.Conn.Listener, g.Client(r))
+}
+
+// Folded reports whether the sender of a request reaches several nodes through its one connection.
+func (g *Gateway) Folded(img metadata.Reader, r *Request) bool {
+	return g.Client(r).KeysByAddress && g.View(img, r).Folded
+}
+
+// NewMessage begins the response to a request.
+func (g *Gateway) NewMessage(r *Request) *wire.Message {
+	return g.Messages.New(r.CorrelationID, api.Lookup(r.Key).FlexibleResponseHeader(r.Version))
+}
+
+// AppendNodeEndpoints ends a flexible response: with the addresses of leaders that it names, where the version has them.
+func (g *Gateway) AppendNodeEndpoints(b []byte, r *Request, leaders []int32, has bool) []byte {
+	if !has || len(leaders) == 0 {
+		return append(b, 0)
+	}
+	var nodes []routing.Node
+	for _, n := range g.View(g.Image(), r).Nodes {
+		for _, l := range leaders {
+			if n.ID == l {
+				nodes = append(nodes, n)
+				break
+			}
+		}
+	}
+	if len(nodes) == 0 {
+		return append(b, 0)
+	}
+	body := wire.AppendCount(nil, len(nodes), true)
+	for _, n := range nodes {
+		body = wire.AppendInt32(body, n.ID)
+		body = wire.AppendString(body, n.Host, true)
+		body = wire.AppendInt32(body, n.Port)
+		body = wire.AppendNullableString(body, n.Rack, true)
+		body = append(body, 0)
+	}
+	b = append(b, 1, 0)
+	b = binary.AppendUvarint(b, uint64(len(body)))
+	return append(b, body...)
+}
+
+// AppendCurrentLeader appends the tagged field with the leader of a partition.
+func AppendCurrentLeader(b []byte, tag uint64, l storage.CurrentLeader) []byte {
+	b = binary.AppendUvarint(b, tag)
+	b = append(b, 9)
+	b = wire.AppendInt32(b, l.ID)
+	b = wire.AppendInt32(b, l.Epoch)
+	return append(b, 0)
+}
+
+// PartitionOf finds a partition by the topic's id, or by its name when the id is zero, and the topic itself.
+func PartitionOf(img metadata.Reader, id uuid.UUID, name string, partition int32) (*metadata.Topic, *metadata.Partition) {
+	var t *metadata.Topic
+	if id.IsZero() {
+		t = img.TopicByName(name)
+	} else {
+		t = img.Topic(id)
+	}
+	if t == nil || partition < 0 || int(partition) >= len(t.Partitions) {
+		return t, nil
+	}
+	return t, t.Partitions[partition]
+}
+
+// ByName translates UNKNOWN_TOPIC_ID for a client that asked by name. Nodes are always asked by id.
+func ByName(code errcode.Code) errcode.Code {
+	if code == errcode.UnknownTopicId {
+		return errcode.UnknownTopicOrPartition
+	}
+	return code
+}

@@ -1,0 +1,168 @@
+// Package inbound has what all handlers share: a client's request, its connection, and the gateway that it has reached. It must
+// never import a handler.
+package inbound
+
+import (
+	"context"
+	"time"
+
+	"google.golang.org/grpc/mem"
+
+	"chancery.example/chancery.git/gateway/internal/clientmetrics"
+	"chancery.example/chancery.git/gateway/internal/memory"
+	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/sharesession"
+	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/trace"
+	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/authorizer"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/tenantusage"
+)
+
+// UnknownNode is the node of a connection whose client has not said which node it means.
+const UnknownNode int32 = -1
+
+// Conn is the state of a client connection. Only requests that run alone on the connection may change it.
+type Conn struct {
+	// Local means that the console has opened it.
+	Local bool
+	// Listener is the name of the listener that the client came in on.
+	Listener string
+	// Host is the client's address as Kafka shows it: "/127.0.0.1".
+	Host string
+	// SourcePort is the client's port; 0 behind the PROXY protocol.
+	SourcePort uint16
+	// Principal is who the client is: "User:alice".
+	Principal string
+	// Tenant is the prefix of the client's tenant, empty for none. The name in Principal begins with it.
+	Tenant tenant.Prefix
+	// TenantHost, if set, is advertised for every node, so that the client's next connection selects the same tenant.
+	TenantHost string
+	// Tally is the tenant's usage; nil without a tenant.
+	Tally *tenantusage.Tally
+	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
+	TokenRequests bool
+	// NodeID is the node that the client thinks it is connected to, from ApiVersions (KIP-1242) or the port; otherwise UnknownNode.
+	NodeID          int32
+	SoftwareName    string
+	SoftwareVersion string
+	// Rotation is updated for every request, so only those that run alone may read it.
+	Rotation routing.Rotation
+	// Memory limits the size of fetch responses.
+	Memory *memory.Account
+	// Gone reports whether the connection has been closed by either side. It costs a system call.
+	Gone func() bool
+	// KeysByAddress means that the client takes two nodes with one address for the same node.
+	KeysByAddress bool
+	Shares        sharesession.Conn
+	Telemetry     clientmetrics.Conn
+}
+
+// Owner names who shares a limit with the client: its tenant, or else its principal.
+func (c *Conn) Owner() string {
+	if c.Tenant != "" {
+		return string(c.Tenant)
+	}
+	return c.Principal
+}
+
+// Sees reports whether a topic, which may be nil, exists for the client.
+func (c *Conn) Sees(t *metadata.Topic) bool { return t != nil && c.Tenant.Owns(t.Name) }
+
+// Request is one request of a client.
+type Request struct {
+	Key           int16
+	Version       int16
+	CorrelationID int32
+	// ClientID is nil when the header had null.
+	ClientID *string
+	Conn     *Conn
+	// Index is the position in the batch.
+	Index int
+	// Access builds the ACL checks that only a handler can make; it is nil without an authorizer.
+	Access *authorizer.Access
+	// Arrived is when the frame was complete.
+	Arrived time.Time
+	// SizeBytes is the size of header and body.
+	SizeBytes int
+	// Body is the request without its header. It may be retained, except for Produce, where it is a slice of Frame.
+	Body []byte
+	// Frame and BodyAt are set for Produce: the buffer of the batch, valid until the request is answered, and where the
+	// body begins in it.
+	Frame  mem.Buffer
+	BodyAt int
+	// Waited is the part of the time that the request spent waiting for others: for data, acknowledgements, a rebalance.
+	// Handlers add to it; it does not count as request time.
+	Waited time.Duration
+	// Quota is the account that the request is charged to; nil before the login.
+	Quota *throttle.Account
+	// OverQuota means that a quota does not let the request write or read records. The server or the handler may set it.
+	OverQuota bool
+	// Trace notes the calls to other services; nil if tracing is off.
+	Trace *trace.Trace
+	// Memory is charged for the work on the request's batch; see handler/budget.go.
+	Memory *memory.Work
+	// Response and Err are the outcome. Both are nil if there is no response; an error closes the connection.
+	Response *wire.Message
+	Err      error
+	// Farewell, if set, is why the connection is closed once Response has been sent.
+	Farewell error
+
+	// Ctx ends the waits for memory.
+	Ctx context.Context
+	// AdmittedBody is the body as the client sent it, once there is the memory to decode it.
+	AdmittedBody []byte
+	// BuiltBytes is what the entries of the response take so far.
+	BuiltBytes int64
+	// Edits are applied to the response, last first.
+	Edits []func(*wire.Message) error
+	// Timed means that the request counts towards request_percentage.
+	Timed bool
+}
+
+// ClientIDString is the client id as a string; null becomes empty.
+func (r *Request) ClientIDString() string {
+	if r.ClientID == nil {
+		return ""
+	}
+	return *r.ClientID
+}
+
+// ResponseBodyAt is where the body begins in the response: after the length, the correlation id and any tagged fields.
+func (r *Request) ResponseBodyAt() int {
+	const lengthAndID = 8
+	if api.Lookup(r.Key).FlexibleResponseHeader(r.Version) {
+		return lengthAndID + 1
+	}
+	return lengthAndID
+}
+
+const (
+	// polledPartitionBytes is what a fetch builds for one partition, here and in the call to its node.
+	polledPartitionBytes = 640
+	// maxWidePoll bounds the wait for records of a request for which others may be waiting.
+	maxWidePoll = 50 * time.Millisecond
+)
+
+// ChargePoll charges the partitions that a session adds to a fetch, and returns how much of its wait the fetch may have.
+func (r *Request) ChargePoll(partitions int, wait time.Duration) (time.Duration, error) {
+	err := r.Memory.Reach(r.Ctx, int64(partitions)*polledPartitionBytes)
+	if r.Memory.Wide() {
+		wait = min(wait, maxWidePoll)
+	}
+	return wait, err
+}
+
+// Done takes requests that have their Response or Err. It may be called from any goroutine, and does not keep the slice.
+type Done func(answered []*Request)
+
+// FailAll fails a request and those behind it. The error closes the connection, so they could never be acknowledged.
+func FailAll(rs []*Request, err error, done Done) {
+	for _, r := range rs {
+		r.Err = err
+	}
+	done(rs)
+}
