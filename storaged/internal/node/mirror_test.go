@@ -306,6 +306,7 @@ func TestCutEndsAtABatch(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMirror(t, 1, 2, 3)
 		m.copy(storage.PartitionAppend{}, at(0, 3), at(10, 3), at(12, 4))
+		pass(time.Second) // The followers learn the high watermark.
 		m.stop(3)
 		m.cutAt(7)
 		m.enter(mirror.Mirroring, mirror.Partition{})
