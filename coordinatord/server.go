@@ -170,7 +170,7 @@ func (i images) Image() metadata.Reader { return i.Metadata.Image() }
 func (s *Server) Register(r grpc.ServiceRegistrar) {
 	coordinatorv1.RegisterCoordinatorServer(r, service{s: s})
 	reportv1.RegisterReportsServer(r, s.reports())
-	reportv1.RegisterRelayServer(r, reportrpc.NewRelay(s.life.Done()))
+	reportv1.RegisterRelayServer(r, reportrpc.NewForwarder(s.life.Done()))
 }
 
 // service is the gRPC side of a Server.

@@ -24,7 +24,7 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/activity"
 	"chancery.example/chancery.git/storaged/internal/backlog"
-	"chancery.example/chancery.git/storaged/internal/footprint"
+	"chancery.example/chancery.git/storaged/internal/diskusage"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/node"
 	"chancery.example/chancery.git/storaged/internal/registration"
@@ -47,7 +47,7 @@ type Server struct {
 	node      *node.Node
 	activity  *activity.Monitor
 	backlogs  *backlog.Server
-	footprint *footprint.Ledger
+	diskUsage *diskusage.Ledger
 	resolver  *resolver.Resolver
 
 	// The following are made by Start.
@@ -72,7 +72,7 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	s := &Server{config: c, deps: d, static: static, failed: make(chan error, 1)}
 	s.epoch.Store(-1)
-	s.footprint = footprint.New(d.Descriptors.FS(vfs.OS{}), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
+	s.diskUsage = diskusage.New(d.Descriptors.FS(vfs.OS{}), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
 	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.MirrorEndpoint)
 	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.HandoverEndpoint)
 	if d.Relay != nil {
@@ -84,8 +84,8 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	s.replicas = replicaset.New(replicaset.Options{
 		ID: c.NodeID, Static: static, Epoch: s.epoch.Load, Nodes: d.Nodes, Controller: d.Controller, Coordinators: d.Coordinators,
-		Heartbeat: func() { s.member.Heartbeat() }, Fatal: s.fail, FS: s.footprint.FS(), Usage: d.Usage, Logger: d.Logger,
-		Tiering: d.Tiering, Resolver: s.resolver, Charge: s.footprint.Charge,
+		Heartbeat: func() { s.member.Heartbeat() }, Fatal: s.fail, FS: s.diskUsage.FS(), Usage: d.Usage, Logger: d.Logger,
+		Tiering: d.Tiering, Resolver: s.resolver, Charge: s.diskUsage.Charge,
 	})
 	s.node = node.New(s.replicas, node.Options{
 		ID: c.NodeID, Static: static, Resolver: s.resolver, LogLevel: d.LogLevel, Logger: d.Logger,
@@ -130,7 +130,7 @@ func (s *Server) Start(ctx context.Context) error {
 	}
 	s.dirs = dirs
 	s.member = registration.New(s.membership(), s.deps.Controller)
-	s.replicas.ScheduleOnDisks(dirs.Online(), footprint.Interval, s.footprint.Measure)
+	s.replicas.ScheduleOnDisks(dirs.Online(), diskusage.Interval, s.diskUsage.Measure)
 	s.replicas.Start(dirs)
 	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
 	s.deps.Metadata.Subscribe(s.replicas)

@@ -7,7 +7,7 @@
 // results to the response without being read. Followers do not replicate through gateways, so every reader is served as a
 // consumer.
 //
-// A gateway with a zone chooses the replicas itself (zone.go). At any other, a client with a rack may read from the follower
+// A gateway with a zone chooses the replicas itself (replica.go). At any other, a client with a rack may read from the follower
 // that it is connected to. If the connection's node is unknown, that gateway follows preferred read replicas on the client's behalf.
 package fetch
 

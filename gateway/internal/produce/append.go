@@ -61,7 +61,7 @@ func (ps produces) sendTo(now time.Time, node int32) {
 	to, err := h.Storage(node)
 	if err != nil {
 		for p, part := range ps.partsOf(node) {
-			p.refuse(part, errcode.NotLeaderOrFollower)
+			p.retryLater(part, errcode.NotLeaderOrFollower)
 		}
 		ps.appendDone()
 		return

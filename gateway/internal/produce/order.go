@@ -134,15 +134,15 @@ func (o *produceOrder) retry() {
 			pause = inbound.MinLeaderRetry
 		}
 		if queue[0].r.Conn.Gone() {
-			dropAcknowledged(queue)
+			failAbandoned(queue)
 		}
 		attemptAll(queue)
 	}
 }
 
-// dropAcknowledged fails what is pending in the requests of a client that has gone, since it will send them again. A client with
+// failAbandoned fails what is pending in the requests of a client that has gone, since it will send them again. A client with
 // acks=0 will not.
-func dropAcknowledged(queue []*produce) {
+func failAbandoned(queue []*produce) {
 	for _, p := range queue {
 		for i := range p.parts {
 			if part := &p.parts[i]; part.state == partPending && p.acks != storage.AcksNone {
@@ -176,7 +176,7 @@ func finishSettled(queue []*produce) (left []*produce) {
 			if part.state == partPending || leadershipLost(part.result.Error) {
 				missed[p.key(part)] = true
 			} else if sequenceGap(part.result.Error) && missed[p.key(part)] {
-				p.refuse(part, errcode.NotLeaderOrFollower)
+				p.retryLater(part, errcode.NotLeaderOrFollower)
 			}
 		}
 		if p.attempts == 0 || p.shouldRetry() {

@@ -383,11 +383,11 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 	overtaken := p.conn.order.checkOvertaking(p, part)
 	switch {
 	case ids && (!p.r.Conn.Sees(topic) || t.id.IsZero()):
-		p.refuse(part, errcode.UnknownTopicId)
+		p.retryLater(part, errcode.UnknownTopicId)
 	case p.r.Access.DeniesTopic(topic, t.name):
 		p.fail(part, errcode.TopicAuthorizationFailed)
 	case partition == nil:
-		p.refuse(part, errcode.UnknownTopicOrPartition)
+		p.retryLater(part, errcode.UnknownTopicOrPartition)
 	case part.size < 0:
 		p.fail(part, errcode.InvalidRequest)
 	case p.acks < storage.AcksAll || p.acks > storage.AcksLeader:
@@ -407,7 +407,7 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 	case p.awaitsPromotion(img, topic):
 		p.deferUntilPromoted(part)
 	case partition.Leader < 0:
-		p.refuse(part, errcode.NotLeaderOrFollower)
+		p.retryLater(part, errcode.NotLeaderOrFollower)
 		part.result.Leader = storage.CurrentLeader{ID: -1, Epoch: partition.LeaderEpoch}
 	default:
 		part.result.TopicID = topic.ID
@@ -423,8 +423,8 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 // admin reports whether the client is one of Kafka's administrative tools.
 func (p *produce) admin() bool { return p.r.ClientIDString() == adminClientID }
 
-// refuse marks a part for retry, with the error to report if time runs out.
-func (p *produce) refuse(part *producePart, code errcode.Code) {
+// retryLater leaves a part pending, with the error to report if time runs out.
+func (p *produce) retryLater(part *producePart, code errcode.Code) {
 	p.fail(part, code)
 	part.state = partPending
 }

@@ -29,7 +29,7 @@ func (p *produce) awaitsPromotion(img metadata.Reader, topic *metadata.Topic) bo
 }
 
 func (p *produce) deferUntilPromoted(part *producePart) {
-	p.refuse(part, errcode.NotEnoughReplicas)
+	p.retryLater(part, errcode.NotEnoughReplicas)
 	part.result.ErrorMessage = "The topic is a mirror that is being promoted. Retry until it takes writes."
 }
 

@@ -267,7 +267,7 @@ func (q *relayQueue) uploaded(h *Handler, w *relayWait) {
 		q.waiting[0], q.waiting = nil, q.waiting[1:]
 		q.mu.Unlock()
 		if ps[0].r.Conn.Gone() {
-			dropAcknowledged(ps)
+			failAbandoned(ps)
 		}
 		ps.dispatch(h.Image())
 		q.length.Add(-1)

@@ -14,7 +14,7 @@ import (
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/lib/config"
-	"chancery.example/chancery.git/services/lib/footprint"
+	"chancery.example/chancery.git/services/lib/heaptuning"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -121,8 +121,8 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir, ve
 			return err
 		}
 	}
-	footprint.KeepHeapFloor()
-	app.FitMemory(target, settings, footprint.FollowMemoryLimit(c.Context(), logger))
+	heaptuning.KeepHeapFloor()
+	app.FitMemory(target, settings, heaptuning.FollowMemoryLimit(c.Context(), logger))
 	options := app.Options{Target: target, Settings: settings, Version: version, Logger: logger, LogLevel: level}
 	return app.Run(c.Context(), options, func(p *app.Process) {
 		// A closed standard output is no reason to end.

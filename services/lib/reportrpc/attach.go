@@ -13,8 +13,8 @@ import (
 
 const reattachAfter = time.Second
 
-// relayOf returns the coordinator through which gateways reach each other, or the zero value if none is needed or available.
-func relayOf(image metadata.Reader) instance {
+// forwarderOf returns the coordinator through which gateways reach each other, or the zero value if none is needed or available.
+func forwarderOf(image metadata.Reader) instance {
 	coordinators := slices.DeleteFunc(live(image, mtls.Coordinator), func(i instance) bool { return image.Links().Avoided[i.member()] })
 	if len(coordinators) == 0 || len(image.Services(metadata.Gateway)) < 2 {
 		return instance{}
@@ -27,7 +27,7 @@ func (g *Gatherer) Start() (stop func()) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var wg sync.WaitGroup
 	if g.Client != nil {
-		wg.Go(func() { g.followRelay(ctx) })
+		wg.Go(func() { g.followForwarder(ctx) })
 	}
 	return func() {
 		cancel()
@@ -35,17 +35,17 @@ func (g *Gatherer) Start() (stop func()) {
 	}
 }
 
-func (g *Gatherer) followRelay(ctx context.Context) {
+func (g *Gatherer) followForwarder(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for err := error(nil); err == nil; {
 		image := g.Image()
-		relay := relayOf(image)
+		forwarder := forwarderOf(image)
 		attached, detach := context.WithCancel(ctx)
-		if relay != (instance{}) {
-			wg.Go(func() { g.stayAttached(attached, relay) })
+		if forwarder != (instance{}) {
+			wg.Go(func() { g.stayAttached(attached, forwarder) })
 		}
-		for err == nil && relayOf(image) == relay {
+		for err == nil && forwarderOf(image) == forwarder {
 			err = g.Await(ctx, image.Offset()+1)
 			image = g.Image()
 		}
@@ -53,9 +53,9 @@ func (g *Gatherer) followRelay(ctx context.Context) {
 	}
 }
 
-func (g *Gatherer) stayAttached(ctx context.Context, relay instance) {
+func (g *Gatherer) stayAttached(ctx context.Context, forwarder instance) {
 	for ctx.Err() == nil {
-		_ = g.attach(ctx, relay) // Reports name the gateways that are missing.
+		_ = g.attach(ctx, forwarder) // Reports name the gateways that are missing.
 		select {
 		case <-ctx.Done():
 		case <-time.After(reattachAfter):
@@ -63,10 +63,10 @@ func (g *Gatherer) stayAttached(ctx context.Context, relay instance) {
 	}
 }
 
-func (g *Gatherer) attach(ctx context.Context, relay instance) error {
+func (g *Gatherer) attach(ctx context.Context, forwarder instance) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	conn, err := g.Client.channel(relay)
+	conn, err := g.Client.channel(forwarder)
 	if err != nil {
 		return err
 	}

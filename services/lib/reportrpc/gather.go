@@ -107,12 +107,12 @@ func Explain(err error) string {
 }
 
 func (g *Gatherer) ask(ctx context.Context, to instance, q *reportv1.Question) (*reportv1.Answer, error) {
-	relayed := to.role == mtls.Gateway
-	if relayed {
+	forwarded := to.role == mtls.Gateway
+	if forwarded {
 		if to.id == g.GatewayID {
 			return g.Own.Get(ctx, q)
 		}
-		if to = relayOf(g.Image()); to == (instance{}) {
+		if to = forwarderOf(g.Image()); to == (instance{}) {
 			return nil, errcode.CoordinatorNotAvailable.Err()
 		}
 	}
@@ -123,7 +123,7 @@ func (g *Gatherer) ask(ctx context.Context, to instance, q *reportv1.Question) (
 	if err != nil {
 		return nil, err
 	}
-	if relayed {
+	if forwarded {
 		return reportv1.NewRelayClient(conn).Forward(ctx, q)
 	}
 	return reportv1.NewReportsClient(conn).Get(ctx, q)

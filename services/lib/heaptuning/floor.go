@@ -1,5 +1,5 @@
-// Package footprint tunes the memory of a whole process. Only the command that runs the process may call it, never a service.
-package footprint
+// Package heaptuning tunes the memory of a whole process. Only the command that runs the process may call it, never a service.
+package heaptuning
 
 import (
 	"os"

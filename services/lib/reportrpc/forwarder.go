@@ -8,8 +8,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// Relay passes questions between gateways.
-type Relay struct {
+// Forwarder passes questions between gateways. Its gRPC service has the released name Relay.
+type Forwarder struct {
 	reportv1.UnimplementedRelayServer
 	stopped <-chan struct{}
 	// attached maps a gateway's id to its *attachment.
@@ -17,39 +17,39 @@ type Relay struct {
 }
 
 type attachment struct {
-	calls chan relayedCall
+	calls chan forwardedCall
 	ended <-chan struct{}
 }
 
-type relayedCall struct {
+type forwardedCall struct {
 	question *reportv1.Question
 	answer   chan *reportv1.Answer
 }
 
-// NewRelay creates a relay whose streams end when the channel is closed.
-func NewRelay(stopped <-chan struct{}) *Relay { return &Relay{stopped: stopped} }
+// NewRelay creates a forwarder whose streams end when the channel is closed.
+func NewForwarder(stopped <-chan struct{}) *Forwarder { return &Forwarder{stopped: stopped} }
 
 // Attach implements reportv1.RelayServer.
-func (r *Relay) Attach(stream reportv1.Relay_AttachServer) error {
+func (f *Forwarder) Attach(stream reportv1.Relay_AttachServer) error {
 	// Only returning interrupts a receive from a frozen gateway, hence the goroutine.
 	failed := make(chan error, 1)
-	go func() { failed <- r.serve(stream) }()
+	go func() { failed <- f.serve(stream) }()
 	select {
 	case err := <-failed:
 		return err
-	case <-r.stopped:
+	case <-f.stopped:
 		return nil
 	}
 }
 
-func (r *Relay) serve(stream reportv1.Relay_AttachServer) error {
+func (f *Forwarder) serve(stream reportv1.Relay_AttachServer) error {
 	hello, err := stream.Recv()
 	if err != nil {
 		return err
 	}
-	a := &attachment{calls: make(chan relayedCall), ended: stream.Context().Done()}
-	r.attached.Store(hello.GetGateway(), a)
-	defer r.attached.CompareAndDelete(hello.GetGateway(), a)
+	a := &attachment{calls: make(chan forwardedCall), ended: stream.Context().Done()}
+	f.attached.Store(hello.GetGateway(), a)
+	defer f.attached.CompareAndDelete(hello.GetGateway(), a)
 	for {
 		select {
 		case <-a.ended:
@@ -68,14 +68,14 @@ func (r *Relay) serve(stream reportv1.Relay_AttachServer) error {
 }
 
 // Forward implements reportv1.RelayServer.
-func (r *Relay) Forward(ctx context.Context, q *reportv1.Question) (*reportv1.Answer, error) {
+func (f *Forwarder) Forward(ctx context.Context, q *reportv1.Question) (*reportv1.Answer, error) {
 	detached := errcode.BrokerNotAvailable.Errorf("Gateway %d is not attached.", q.GetGateway())
-	found, _ := r.attached.Load(q.GetGateway())
+	found, _ := f.attached.Load(q.GetGateway())
 	a, ok := found.(*attachment)
 	if !ok {
 		return nil, detached
 	}
-	call := relayedCall{q, make(chan *reportv1.Answer, 1)}
+	call := forwardedCall{q, make(chan *reportv1.Answer, 1)}
 	for queue := a.calls; ; {
 		select {
 		case queue <- call:

@@ -1,9 +1,9 @@
-// Package footprint knows how much disk each tenant's replicas hold: every block of every file in their directories, whatever it is
+// Package diskusage knows how much disk each tenant's replicas hold: every block of every file in their directories, whatever it is
 // for and whether or not it waits for deletion.
 //
 // It sees writes as a layer of the file system, and counts them at once. After any other change it measures the directory again,
 // in the background. It must never know the format of a log, nor delay a write.
-package footprint
+package diskusage
 
 import (
 	"errors"
