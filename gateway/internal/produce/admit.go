@@ -1,35 +1,86 @@
 package produce
 
 import (
-	"strings"
-
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// checkRoom returns an error if the client's tenant has no room in a tier that the topic uses.
+// overQuota is, unlike THROTTLING_QUOTA_EXCEEDED, an error that every producer retries.
+const overQuota = errcode.RequestTimedOut
+
+// admit makes img the request's image, and judges the parts that have not been admitted yet.
+func (p *produce) admit(img metadata.Reader) {
+	p.imageOffset = img.Offset()
+	for i := range p.parts {
+		part := &p.parts[i]
+		part.knownTopic, part.knownPartition = p.find(img, part)
+		if p.r.Version >= 13 && !p.r.Conn.Sees(part.knownTopic) {
+			part.knownTopic, part.knownPartition = nil, nil
+			continue
+		}
+		if part.state != partPending || part.admitted {
+			continue
+		}
+		if code, message := p.refusal(img, part); code != errcode.None {
+			p.fail(part, code)
+			part.state, part.result.ErrorMessage = partRefused, message
+		} else {
+			part.admitted = part.knownPartition != nil
+		}
+	}
+}
+
+// refusal returns why the client may not write a batch. One for an unknown partition is judged again by a later image.
+func (p *produce) refusal(img metadata.Reader, part *producePart) (code errcode.Code, message string) {
+	switch {
+	case p.r.Access.DeniesTopic(part.knownTopic, p.topics[part.topic].name):
+		return errcode.TopicAuthorizationFailed, ""
+	case part.knownPartition == nil:
+		return errcode.None, ""
+	case part.size < 0:
+		return errcode.InvalidRequest, ""
+	case p.acks < storage.AcksAll || p.acks > storage.AcksLeader:
+		return errcode.InvalidRequiredAcks, ""
+	case internaltopic.Is(part.knownTopic.Name) && !p.admin():
+		return errcode.InvalidTopicException, ""
+	}
+	if p.r.Conn.Tally != nil && !p.leaderJudgesRoom(img, part) {
+		if err := p.checkRoom(img, part.knownTopic); err != nil {
+			return errcode.Of(err), errcode.Text(err)
+		}
+	}
+	if p.r.OverQuota {
+		return overQuota, "The client is over its quota, and nothing was written. Retry after the throttle time."
+	}
+	return errcode.None, ""
+}
+
+// checkRoom returns an error if the client's tenant has no room in a tier that the topic uses. The leader asks the same rule.
 func (p *produce) checkRoom(img metadata.Reader, topic *metadata.Topic) error {
 	if p.r.Conn.Tally == nil {
 		return nil
 	}
-	tiered := img.Config(metadata.ResourceTopic, topic.Name)["remote.storage.enable"]
-	return p.r.Conn.Tally.CheckRoom(strings.EqualFold(strings.TrimSpace(tiered), "true"))
+	return p.r.Conn.Tally.CheckRoom(p.h.enabled(img, topic, "remote.storage.enable"))
 }
 
-// checkRoomEarly spares the leader the batches that it would refuse for lack of room. An idempotent one is left to the leader, which
-// alone knows whether it is a retry of a stored batch.
-func (p *produce) checkRoomEarly(img metadata.Reader, topic *metadata.Topic, partition *metadata.Partition, part *producePart) error {
-	if p.r.Conn.Tally == nil || partition == nil || p.idempotent(part) && !ignoresLimits(img.Broker(partition.Leader)) {
-		return nil
-	}
-	return p.checkRoom(img, topic)
+// enabled returns the value of a boolean topic config.
+func (h *Handler) enabled(img metadata.Reader, topic *metadata.Topic, config string) bool {
+	node := h.Node.WithDynamic(img.Config(metadata.ResourceBroker, ""), nil)
+	return node.Layers(img.Config(metadata.ResourceTopic, topic.Name)).TopicValue(config).Bool
 }
 
-// ignoresLimits reports whether a node, which may be nil, could be of a release that leaves a tenant's limits to the gateways. All
-// releases that know mirrors enforce them.
-func ignoresLimits(node *metadata.Broker) bool {
-	if node == nil {
+// leaderJudgesRoom reports whether a batch is idempotent and its leader, which alone knows whether it is a retry of a stored batch,
+// enforces a tenant's limits. All releases that know mirrors do.
+func (p *produce) leaderJudgesRoom(img metadata.Reader, part *producePart) bool {
+	if !p.idempotent(part) {
 		return false
 	}
-	_, recent := node.Endpoint(metadata.MirrorEndpoint)
-	return !recent
+	leader := img.Broker(part.knownPartition.Leader)
+	if leader == nil {
+		return true
+	}
+	_, recent := leader.Endpoint(metadata.MirrorEndpoint)
+	return recent
 }

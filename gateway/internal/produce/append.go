@@ -171,7 +171,7 @@ func (ps produces) finish() {
 	}
 	first.done(first.requests)
 	for _, p := range ps {
-		h.pool.put(p)
+		h.recycle(p)
 	}
 }
 

@@ -42,8 +42,8 @@ type produceOrder struct {
 	hasGaps atomic.Bool
 }
 
-// admit reports whether the caller must send a request, routed by img. It queues one that could overtake an earlier one.
-func (o *produceOrder) admit(p *produce, img metadata.Reader) bool {
+// begin reports whether the caller must send a request, routed by img. It queues one that could overtake an earlier one.
+func (o *produceOrder) begin(p *produce, img metadata.Reader) bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.retrying || len(o.waiting) > 0 || o.running > 0 && p.leadersDiffer(o.routedBy, img) {
@@ -64,9 +64,8 @@ func (p *produce) leadersDiffer(before, after metadata.Reader) bool {
 		return false
 	}
 	for i := range p.parts {
-		t, partition := &p.topics[p.parts[i].topic], p.parts[i].partition
-		_, a := inbound.PartitionOf(before, t.id, t.name, partition)
-		_, b := inbound.PartitionOf(after, t.id, t.name, partition)
+		_, a := p.find(before, &p.parts[i])
+		_, b := p.find(after, &p.parts[i])
 		if a != b && (a == nil || b == nil || a.Leader != b.Leader || a.LeaderEpoch != b.LeaderEpoch) {
 			return true
 		}
@@ -84,7 +83,8 @@ func firstSettled(ps produces) {
 	}
 	o.mu.Lock()
 	o.waiting = append(o.waiting, ps[finished:]...)
-	if o.running -= len(ps); o.running == 0 {
+	o.running -= len(ps)
+	if o.running == 0 {
 		o.routedBy = nil
 	}
 	begin := o.running == 0 && len(o.waiting) > 0
@@ -124,7 +124,8 @@ func (o *produceOrder) retry() {
 	pause := inbound.MinLeaderRetry
 	queue := o.take(nil)
 	for {
-		if queue = o.take(finishSettled(queue)); len(queue) == 0 {
+		queue = o.take(finishSettled(queue))
+		if len(queue) == 0 {
 			return
 		}
 		if first := queue[0]; first.attempts > 0 {

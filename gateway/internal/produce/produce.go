@@ -3,6 +3,7 @@
 // Version 5 answers the log start offset, 8 errors of single records, 9 is flexible, 10 names the new leader and its address, 13
 // has topic ids instead of names. acks=0 has no response; an error closes the connection instead.
 //
+// A batch is admitted (admit.go), then relayed if its topic asks for that (relay.go), and then routed.
 // Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried for a while
 // (retryLimit) if nothing can have been written or the producer is idempotent (order.go). Null records get INVALID_REQUEST,
 // where Kafka never responds.
@@ -23,7 +24,6 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -54,7 +54,7 @@ type Handler struct {
 	zone         string
 	relayTimeout time.Duration
 	relaying     relaying
-	pool         producePool
+	pool         sync.Pool
 }
 
 // New creates a handler. The relay is nil if the gateway has no zone.
@@ -75,6 +75,8 @@ type partState int8
 const (
 	// partPending is to be sent, for the first time or again. Its result says why it was not accepted before.
 	partPending partState = iota
+	// partRefused has its result from admit, and waits to be routed: only then, in order, may it open or close a gap.
+	partRefused
 	// partSent is on its way to a storage node.
 	partSent
 	// partDone has its result.
@@ -87,6 +89,10 @@ type producePart struct {
 	partition int32
 	// at and size are where the records are in the body; size -1 for null.
 	at, size int
+	// knownTopic and knownPartition are from the request's image, and nil if it has none for this client.
+	knownTopic     *metadata.Topic
+	knownPartition *metadata.Partition
+	admitted       bool
 	// node and attempt say where the part was sent last, and in which attempt.
 	node    int32
 	attempt int32
@@ -133,7 +139,7 @@ type produce struct {
 	mixed  bool
 	// sentAt is when the first append went out, failedAt when a part first found no leader.
 	sentAt, failedAt time.Time
-	// imageOffset is the metadata offset of the last attempt, and chain its storage.AppendRequest.Chain.
+	// imageOffset is the offset of the request's image, and chain the last attempt's storage.AppendRequest.Chain.
 	imageOffset int64
 	chain       uint64
 	// delayed means that the request has waited for the relay.
@@ -145,39 +151,34 @@ type produce struct {
 	settled  func(produces)
 }
 
-// producePool recycles finished requests.
-type producePool struct{ requests sync.Pool }
-
-func (p *producePool) get() *produce {
-	if q, _ := p.requests.Get().(*produce); q != nil {
-		return q
-	}
-	return new(produce)
-}
-
-func (p *producePool) put(q *produce) {
+func (h *Handler) recycle(q *produce) {
 	clear(q.topics)
 	clear(q.parts)
 	clear(q.requests)
 	*q = produce{topics: q.topics[:0], parts: q.parts[:0], nodes: q.nodes[:0], requests: q.requests[:0]}
-	p.requests.Put(q)
+	h.pool.Put(q)
 }
 
 // Start executes consecutive requests of a connection. It does not wait for the appends.
 func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, done inbound.Done) {
+	img := h.Image()
 	ps := make(produces, 0, len(rs))
 	for i, r := range rs {
-		p := h.pool.get()
+		p, _ := h.pool.Get().(*produce)
+		if p == nil {
+			p = new(produce)
+		}
 		p.h, p.conn, p.r, p.ctx, p.done = h, conn, r, ctx, done
 		if !p.prepare() {
-			h.pool.put(p)
+			h.recycle(p)
 			inbound.FailAll(rs[i:], wire.ErrMalformed, done)
 			break
 		}
 		p.sequence = conn.order.sequence.Add(1)
+		p.admit(img)
 		ps = append(ps, p)
 	}
-	if img := h.Image(); len(ps) > 0 && (h.relay == nil || !h.awaitRelay(img, ps)) {
+	if len(ps) > 0 && (h.relay == nil || !h.awaitRelay(img, ps)) {
 		ps.dispatch(img)
 	}
 }
@@ -186,7 +187,7 @@ func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, 
 func (ps produces) dispatch(img metadata.Reader) {
 	order, unsent := &ps[0].conn.order, ps[:0]
 	for _, p := range ps {
-		due := order.admit(p, img)
+		due := order.begin(p, img)
 		if due {
 			p.routePending(img)
 		}
@@ -228,7 +229,6 @@ func (p *produce) decode(r *inbound.Request) bool {
 		p.transactionalID = r.Conn.Tenant.Add(string(id))
 	}
 	p.acks, p.timeoutMs = in.Int16(), in.Int32()
-	p.transactional = false
 	for range in.Count(flexible, 2) {
 		t := produceTopic{}
 		if ids {
@@ -361,12 +361,14 @@ func (p *produce) fail(part *producePart, code errcode.Code) {
 
 // routePending begins an attempt: it finds the nodes of all pending parts.
 func (p *produce) routePending(img metadata.Reader) {
-	p.imageOffset = img.Offset()
+	if img.Offset() != p.imageOffset {
+		p.admit(img)
+	}
 	p.attempts++
 	p.nodes = p.nodes[:0]
 	for i := range p.parts {
 		part := &p.parts[i]
-		if part.state == partPending {
+		if part.state == partPending || part.state == partRefused {
 			p.route(img, part)
 		}
 		if part.state == partSent && !slices.Contains(p.nodes, part.node) {
@@ -375,42 +377,28 @@ func (p *produce) routePending(img metadata.Reader) {
 	}
 }
 
-// route finds the node of a pending part, or why there is none.
+// route finds the node of a part that admit has seen, or why there is none.
 func (p *produce) route(img metadata.Reader, part *producePart) {
-	t := &p.topics[part.topic]
-	topic, partition := inbound.PartitionOf(img, t.id, t.name, part.partition)
-	ids, full := p.r.Version >= 13, p.checkRoomEarly(img, topic, partition, part)
 	overtaken := p.conn.order.checkOvertaking(p, part)
-	switch {
-	case ids && (!p.r.Conn.Sees(topic) || t.id.IsZero()):
+	switch partition := part.knownPartition; {
+	case part.state == partRefused:
+		part.state = partDone
+		if part.result.Error == overQuota {
+			p.conn.order.turnedAway(p, part)
+		}
+	case part.knownTopic == nil && p.r.Version >= 13:
 		p.retryLater(part, errcode.UnknownTopicId)
-	case p.r.Access.DeniesTopic(topic, t.name):
-		p.fail(part, errcode.TopicAuthorizationFailed)
 	case partition == nil:
 		p.retryLater(part, errcode.UnknownTopicOrPartition)
-	case part.size < 0:
-		p.fail(part, errcode.InvalidRequest)
-	case p.acks < storage.AcksAll || p.acks > storage.AcksLeader:
-		p.fail(part, errcode.InvalidRequiredAcks)
-	case internaltopic.Is(topic.Name) && !p.admin():
-		p.fail(part, errcode.InvalidTopicException)
-	case full != nil:
-		p.fail(part, errcode.Of(full))
-		part.result.ErrorMessage = errcode.Text(full)
-	case p.r.OverQuota:
-		// Unlike THROTTLING_QUOTA_EXCEEDED, this is an error that every producer retries.
-		p.fail(part, errcode.RequestTimedOut)
-		part.result.ErrorMessage = "The client is over its quota, and nothing was written. Retry after the throttle time."
-		p.conn.order.turnedAway(p, part)
 	case overtaken != errcode.None:
 		p.fail(part, overtaken)
-	case p.awaitsPromotion(img, topic):
+	case p.awaitsPromotion(img, part.knownTopic):
 		p.deferUntilPromoted(part)
 	case partition.Leader < 0:
 		p.retryLater(part, errcode.NotLeaderOrFollower)
 		part.result.Leader = storage.CurrentLeader{ID: -1, Epoch: partition.LeaderEpoch}
 	default:
-		part.result.TopicID = topic.ID
+		part.result.TopicID = part.knownTopic.ID
 		part.node, part.attempt, part.state = partition.Leader, p.attempts, partSent
 		if p.target == nil {
 			p.target = partition
@@ -503,7 +491,11 @@ func (p *produce) errorOfAcksZero() error {
 }
 
 func (p *produce) leaderless(img metadata.Reader, part *producePart) bool {
-	t := &p.topics[part.topic]
-	_, partition := inbound.PartitionOf(img, t.id, t.name, part.partition)
+	_, partition := p.find(img, part)
 	return partition != nil && partition.Leader < 0
+}
+
+func (p *produce) find(img metadata.Reader, part *producePart) (*metadata.Topic, *metadata.Partition) {
+	t := &p.topics[part.topic]
+	return inbound.PartitionOf(img, t.id, t.name, part.partition)
 }

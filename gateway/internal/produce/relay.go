@@ -8,10 +8,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/gateway/internal/inbound"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
@@ -85,51 +83,32 @@ type relayedPart struct {
 	resolver int32
 }
 
-// planUploads selects the batches that go through the relay.
+// planUploads selects the admitted batches that go through the relay.
 func (h *Handler) planUploads(img metadata.Reader, ps []*produce) (uploads []*upload) {
 	for _, p := range ps {
-		last, enabled := int32(-1), false
+		var topic *metadata.Topic
+		relayed := false
 		for i := range p.parts {
 			part := &p.parts[i]
-			t := &p.topics[part.topic]
-			if part.state != partPending || part.topic == last && !enabled {
+			if !part.admitted || part.size < batchHeaderSize {
 				continue
 			}
-			topic, partition := inbound.PartitionOf(img, t.id, t.name, part.partition)
-			if partition == nil {
-				continue
+			if part.knownTopic != topic {
+				topic = part.knownTopic
+				// What a full tenant has left for the leader to judge must stay out of the store.
+				relayed = h.enabled(img, topic, configdef.RelayEnable) && !internaltopic.Is(topic.Name) && p.checkRoom(img, topic) == nil
 			}
-			if part.topic != last {
-				last, enabled = part.topic, h.relayEnabled(img, topic)
-			}
-			if enabled && p.mayWrite(img, topic, part) {
-				uploads = h.planUpload(img, uploads, relayedPart{p, part, -1}, partition)
+			if relayed {
+				uploads = h.planUpload(img, uploads, relayedPart{p, part, -1})
 			}
 		}
 	}
 	return uploads
 }
 
-func (h *Handler) relayEnabled(img metadata.Reader, topic *metadata.Topic) bool {
-	layers := h.Node.Layers(img.Config(metadata.ResourceTopic, topic.Name))
-	layers.ClusterDefault = img.Config(metadata.ResourceBroker, "")
-	return layers.TopicValue(configdef.RelayEnable).Bool && !internaltopic.Is(topic.Name)
-}
-
-// mayWrite keeps what route will refuse out of the store.
-func (p *produce) mayWrite(img metadata.Reader, topic *metadata.Topic, part *producePart) bool {
-	if !p.r.Conn.Sees(topic) {
-		return false
-	}
-	if p.r.Access.DeniesTopic(topic, p.topics[part.topic].name) {
-		p.fail(part, errcode.TopicAuthorizationFailed) // So that the denial is audited once.
-		return false
-	}
-	return part.size >= batchHeaderSize && !p.r.OverQuota && p.checkRoom(img, topic) == nil
-}
-
 // planUpload adds a batch to the last upload or to a new one, if a replica in another zone can get it from the relay.
-func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPart, partition *metadata.Partition) []*upload {
+func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPart) []*upload {
+	partition := r.part.knownPartition
 	own, leader := h.zone, img.Broker(partition.Leader)
 	var zones []string
 	crosses := false
@@ -258,7 +237,8 @@ func (h *Handler) awaitRelay(img metadata.Reader, ps []*produce) bool {
 func (q *relayQueue) uploaded(h *Handler, w *relayWait) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if w.uploads--; q.releasing {
+	w.uploads--
+	if q.releasing {
 		return
 	}
 	q.releasing = true

@@ -63,8 +63,7 @@ func (p *produce) nameLeader(part *producePart) {
 		return
 	}
 	res.Error, res.BaseOffset = errcode.NotLeaderOrFollower, -1
-	t := &p.topics[part.topic]
-	if _, partition := inbound.PartitionOf(p.h.Image(), t.id, t.name, part.partition); partition != nil && partition.LeaderEpoch >= res.Leader.Epoch {
+	if _, partition := p.find(p.h.Image(), part); partition != nil && partition.LeaderEpoch >= res.Leader.Epoch {
 		res.Leader = storage.CurrentLeader{ID: partition.Leader, Epoch: partition.LeaderEpoch}
 	}
 	res.Leader.ID = p.h.View(p.h.Image(), p.r).Leader(res.Leader.ID)
