@@ -23,12 +23,12 @@ func ValidIsolation(level int8) bool {
 func (f *fetching) failAll(code errcode.Code) *wire.Message {
 	answer := fetchsession.Answer{Error: code, SessionID: f.q.sessionID}
 	if f.r.Version >= 13 {
-		return f.h.fetchResponse(f.r, nil, answer)
+		f.reads = nil
 	}
 	for i := range f.results {
 		f.results[i], f.places[i].unknown = failedResult(code), true
 	}
-	return f.h.fetchResponse(f.r, f, answer)
+	return f.response(answer)
 }
 
 // check returns the error for the i-th partition if the request may not read it.

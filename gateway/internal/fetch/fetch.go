@@ -13,6 +13,7 @@ package fetch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
@@ -186,9 +187,10 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 	if !ok {
 		return nil, wire.ErrMalformed
 	}
+	f := &fetching{h: h, conn: conn, r: r, q: q}
 	allowed := r.Quota.FetchBytes()
 	if allowed == 0 || r.OverQuota {
-		return h.throttledFetch(r, q), nil
+		return f.throttled(), nil
 	}
 	if q.maxBytes > allowed {
 		// Whole batches never fill the bound exactly, so a min_bytes near it would always wait.
@@ -196,13 +198,13 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 	}
 	about, code := h.sessions.Begin(h.Now(), r.Conn.Principal, q.sessionID, q.sessionEpoch, r.Version >= 13, q.wanted, q.forgotten)
 	if code != errcode.None {
-		return h.fetchResponse(r, nil, fetchsession.Answer{Error: code}), nil
+		return f.response(fetchsession.Answer{Error: code}), nil
 	}
 	wait, err := r.ChargePoll(len(about.Reads), time.Duration(max(q.maxWaitMs, 0))*time.Millisecond)
 	if err != nil {
 		return nil, err
 	}
-	f := &fetching{h: h, conn: conn, r: r, q: q, session: about}
+	f.session = about
 	f.resumeWatch()
 	if len(f.reads) > 0 && q.replicaID < 0 && !ValidIsolation(q.isolation) {
 		return f.failAll(errcode.UnknownServerError), nil
@@ -210,8 +212,7 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 	f.run(ctx, wait)
 	f.failNegativeSizes()
 	f.countForeignClient()
-	answer := about.Finish(h.Now(), f.outcome())
-	return h.fetchResponse(r, f, answer), nil
+	return f.response(about.Finish(h.Now(), f.outcome())), nil
 }
 
 // place is where a partition is read.
@@ -247,6 +248,8 @@ type fetching struct {
 	view  *routing.View
 	// failed means that a partition has an error that ends the wait.
 	failed bool
+	// leaders are the nodes whose addresses go with the response.
+	leaders []int32
 }
 
 // failedResult is the result of a partition that could not be read.
@@ -319,27 +322,25 @@ func (f *fetching) route() {
 				f.refuse(i, code)
 				continue
 			}
-			if f.sendToOwnZone(i, partition) {
-				continue
-			}
-			at.node = f.nodeOf(at, partition)
-			if at.node == noNode {
+			switch node, sendAway := f.chooseReplica(i, partition, noNode); {
+			case sendAway:
+				f.refuse(i, errcode.None)
+				f.results[i].PreferredReadReplica, at.sentAway = node, true
+			case node == noNode:
 				f.refuse(i, errcode.NotLeaderOrFollower)
-				continue
+			default:
+				at.node = node
+				f.addNode(node)
 			}
-			f.addNode(at.node)
 		}
 	}
 	f.watchPlaces()
 }
 
 func (f *fetching) addNode(id int32) {
-	for _, n := range f.nodes {
-		if n == id {
-			return
-		}
+	if id != noNode && !slices.Contains(f.nodes, id) {
+		f.nodes = append(f.nodes, id)
 	}
-	f.nodes = append(f.nodes, id)
 }
 
 // refuse fails a partition with an error that ends the wait.
@@ -347,24 +348,6 @@ func (f *fetching) refuse(i int, code errcode.Code) {
 	f.failed = true
 	f.places[i].node = noNode
 	f.results[i] = failedResult(code)
-}
-
-// nodeOf is the leader, or the follower that the gateway or the client has chosen.
-func (f *fetching) nodeOf(at *place, p *metadata.Partition) int32 {
-	if f.readsInZone() {
-		return f.nodeInZone(at, p)
-	}
-	if f.q.rack != "" && f.r.Conn.NodeID != p.Leader {
-		for _, id := range p.Replicas {
-			if id == f.r.Conn.NodeID {
-				return id
-			}
-		}
-	}
-	if p.Leader < 0 {
-		return noNode
-	}
-	return p.Leader
 }
 
 // worthRetrying reports whether a partition's leader is changing and no records of other partitions would be held up.

@@ -35,7 +35,8 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) bool {
 	if f.turnToLeaders() {
 		return false
 	}
-	if f.readTier(ctx, maxBytes); f.turnToLeaders() {
+	f.readTier(ctx, maxBytes)
+	if f.turnToLeaders() {
 		return false
 	}
 	f.holdFailedColdReads(ctx, began.Add(wait))
@@ -198,23 +199,4 @@ func (f *fetching) askAll(ctx context.Context, ask func(context.Context, int32) 
 	for _, a := range got {
 		f.take(a.node, a.res, a.err)
 	}
-}
-
-// redirect routes partitions to the read replicas that their leaders prefer, for a client that cannot go there itself. It reports
-// whether there were any.
-func (f *fetching) redirect() (redirected bool) {
-	if f.q.rack == "" || f.r.Conn.NodeID != inbound.UnknownNode || f.readsInZone() {
-		return false
-	}
-	f.nodes = f.nodes[:0]
-	for i := range f.results {
-		if to := f.results[i].PreferredReadReplica; to >= 0 && f.results[i].Error == errcode.None {
-			f.places[i].node, redirected = to, true
-		}
-		if node := f.places[i].node; node != noNode {
-			f.addNode(node)
-		}
-	}
-	f.watchPlaces()
-	return redirected
 }

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -23,12 +24,42 @@ func (f *fetching) readsInZone() bool {
 	return f.h.zone != "" && f.h.inZone && f.q.replicaID < 0
 }
 
-// nodeInZone returns the replica in the gateway's zone, or else the leader.
-func (f *fetching) nodeInZone(at *place, p *metadata.Partition) int32 {
-	if id, ok := routing.ReadReplica(f.image, p, f.h.gatewayID, f.h.zone); ok && !at.leaderOnly {
-		return id
+// chooseReplica returns the node that serves the i-th partition, or noNode. preferred is the replica that its leader has named, or
+// noNode. With sendAway the client must go to that node itself, which takes it to a gateway in its own zone.
+func (f *fetching) chooseReplica(i int, p *metadata.Partition, preferred int32) (node int32, sendAway bool) {
+	switch {
+	case f.readsInZone():
+		if id, ok := f.replicaInClientsZone(i, p); ok {
+			return id, true
+		}
+		if id, ok := routing.ReadReplica(f.image, p, f.h.gatewayID, f.h.zone); ok && !f.places[i].leaderOnly {
+			return id, false
+		}
+	case preferred != noNode:
+		return preferred, false
+	case f.q.rack != "" && slices.Contains(p.Replicas, f.r.Conn.NodeID):
+		return f.r.Conn.NodeID, false
 	}
-	return max(p.Leader, noNode)
+	return max(p.Leader, noNode), false
+}
+
+// redirect routes partitions to the read replicas that their leaders prefer, for a client that cannot go there itself. It reports
+// whether there were any.
+func (f *fetching) redirect() (redirected bool) {
+	if f.q.rack == "" || f.r.Conn.NodeID != inbound.UnknownNode || f.readsInZone() {
+		return false
+	}
+	f.nodes = f.nodes[:0]
+	for i := range f.results {
+		at, res := &f.places[i], &f.results[i]
+		if res.PreferredReadReplica >= 0 && res.Error == errcode.None {
+			at.node, _ = f.chooseReplica(i, at.topic.Partitions[f.reads[i].Partition], res.PreferredReadReplica)
+			redirected = true
+		}
+		f.addNode(at.node)
+	}
+	f.watchPlaces()
+	return redirected
 }
 
 // rackFor returns the rack for a request to a node. With one, the node answers as a follower too.
@@ -79,11 +110,10 @@ func (f *fetching) needsLeader(i int) bool {
 	return true
 }
 
-// sendToOwnZone answers the i-th partition with a preferred read replica if that takes the client to a gateway in its own zone, and
-// reports whether it did.
-func (f *fetching) sendToOwnZone(i int, p *metadata.Partition) bool {
-	if !f.readsInZone() || f.q.rack == "" || f.q.rack == f.h.zone {
-		return false
+// replicaInClientsZone returns a replica whose address leads to the client's zone, unless the client was sent there a moment ago.
+func (f *fetching) replicaInClientsZone(i int, p *metadata.Partition) (int32, bool) {
+	if f.q.rack == "" || f.q.rack == f.h.zone {
+		return noNode, false
 	}
 	if f.view == nil {
 		f.view = new(f.h.View(f.image, f.r))
@@ -91,12 +121,7 @@ func (f *fetching) sendToOwnZone(i int, p *metadata.Partition) bool {
 	at := &f.places[i]
 	id, ok := f.view.PreferredReadReplica(p, f.q.rack)
 	key := kafka.TopicIDPartition{TopicID: at.topic.ID, Partition: f.reads[i].Partition}
-	if !ok || id == f.r.Conn.NodeID || !at.sentAway && !f.conn.sentAway.first(f.h.Now(), key) {
-		return false
-	}
-	f.refuse(i, errcode.None)
-	f.results[i].PreferredReadReplica, at.sentAway = id, true
-	return true
+	return id, ok && id != f.r.Conn.NodeID && (at.sentAway || f.conn.sentAway.first(f.h.Now(), key))
 }
 
 // countForeignClient counts the records of a client that says that it is in another zone. Only the cluster's own zones count, since
