@@ -113,9 +113,7 @@ func decodeFetch(r *inbound.Request) (*fetchRequest, bool) {
 				return nil, false
 			}
 		}
-		if flexible {
-			in.SkipTags()
-		}
+		in.SkipTags(flexible)
 	}
 	if v >= 7 {
 		decodeForgotten(&in, r.Conn.Tenant, q, flexible, ids)
@@ -159,9 +157,7 @@ func decodeFetchPartition(in *wire.Reader, v int16, key fetchsession.Key) fetchs
 		p.LogStartOffset = in.Int64()
 	}
 	p.MaxBytes = in.Int32()
-	if v >= 12 {
-		in.SkipTags()
-	}
+	in.SkipTags(v >= 12)
 	return p
 }
 
@@ -172,9 +168,7 @@ func decodeForgotten(in *wire.Reader, prefix tenant.Prefix, q *fetchRequest, fle
 			key.Partition = in.Int32()
 			q.forgotten = append(q.forgotten, key)
 		}
-		if flexible {
-			in.SkipTags()
-		}
+		in.SkipTags(flexible)
 		if in.Failed() {
 			return
 		}

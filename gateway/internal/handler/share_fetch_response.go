@@ -3,6 +3,7 @@ package handler
 import (
 	"slices"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -24,11 +25,7 @@ func (f *shareFetching) response() *wire.Message {
 		}
 		m.B = append(m.B, 0)
 	}
-	m.B = wire.AppendCount(m.B, len(f.endpoints), true)
-	for _, n := range f.endpoints {
-		m.B = wire.AppendString(wire.AppendInt32(m.B, n.ID), n.Host, true)
-		m.B = append(wire.AppendNullableString(wire.AppendInt32(m.B, n.Port), n.Rack, true), 0)
-	}
+	m.B = inbound.AppendNodes(m.B, f.endpoints)
 	m.B = append(m.B, 0)
 	return m
 }

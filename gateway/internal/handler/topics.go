@@ -1,6 +1,8 @@
 package handler
 
 import (
+	"slices"
+
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -24,15 +26,7 @@ func directoryOnline(b *metadata.Broker, dir uuid.UUID) bool {
 	case uuid.LostDir:
 		return false
 	}
-	if len(b.Directories) == 0 {
-		return true
-	}
-	for _, d := range b.Directories {
-		if d == dir {
-			return true
-		}
-	}
-	return false
+	return len(b.Directories) == 0 || slices.Contains(b.Directories, dir)
 }
 
 // offlineReplicas are the replicas that cannot serve, for whatever reason.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/binary"
 	"log/slog"
+	"slices"
 	"strconv"
 	"time"
 
@@ -100,32 +101,31 @@ func (g *Gateway) NewMessage(r *Request) *wire.Message {
 
 // AppendNodeEndpoints ends a flexible response: with the addresses of leaders that it names, where the version has them.
 func (g *Gateway) AppendNodeEndpoints(b []byte, r *Request, leaders []int32, has bool) []byte {
-	if !has || len(leaders) == 0 {
-		return append(b, 0)
-	}
 	var nodes []routing.Node
-	for _, n := range g.View(g.Image(), r).Nodes {
-		for _, l := range leaders {
-			if n.ID == l {
-				nodes = append(nodes, n)
-				break
-			}
-		}
+	if has && len(leaders) > 0 {
+		nodes = slices.Clone(g.View(g.Image(), r).Nodes)
+		nodes = slices.DeleteFunc(nodes, func(n routing.Node) bool { return !slices.Contains(leaders, n.ID) })
 	}
 	if len(nodes) == 0 {
 		return append(b, 0)
 	}
-	body := wire.AppendCount(nil, len(nodes), true)
-	for _, n := range nodes {
-		body = wire.AppendInt32(body, n.ID)
-		body = wire.AppendString(body, n.Host, true)
-		body = wire.AppendInt32(body, n.Port)
-		body = wire.AppendNullableString(body, n.Rack, true)
-		body = append(body, 0)
-	}
+	body := AppendNodes(nil, nodes)
 	b = append(b, 1, 0)
 	b = binary.AppendUvarint(b, uint64(len(body)))
 	return append(b, body...)
+}
+
+// AppendNodes appends the addresses of nodes to a flexible response.
+func AppendNodes(b []byte, nodes []routing.Node) []byte {
+	b = wire.AppendCount(b, len(nodes), true)
+	for _, n := range nodes {
+		b = wire.AppendInt32(b, n.ID)
+		b = wire.AppendString(b, n.Host, true)
+		b = wire.AppendInt32(b, n.Port)
+		b = wire.AppendNullableString(b, n.Rack, true)
+		b = append(b, 0)
+	}
+	return b
 }
 
 // AppendCurrentLeader appends the tagged field with the leader of a partition.

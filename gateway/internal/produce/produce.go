@@ -241,9 +241,7 @@ func (p *produce) decode(r *inbound.Request) bool {
 		for range t.parts {
 			part := producePart{topic: int32(len(p.topics) - 1), partition: in.Int32()}
 			part.at, part.size = in.Span(flexible)
-			if flexible {
-				in.SkipTags()
-			}
+			in.SkipTags(flexible)
 			if in.Failed() {
 				return false
 			}
@@ -252,16 +250,12 @@ func (p *produce) decode(r *inbound.Request) bool {
 				p.transactional = true
 			}
 		}
-		if flexible {
-			in.SkipTags()
-		}
+		in.SkipTags(flexible)
 		if in.Failed() {
 			return false
 		}
 	}
-	if flexible {
-		in.SkipTags()
-	}
+	in.SkipTags(flexible)
 	return !in.Failed()
 }
 

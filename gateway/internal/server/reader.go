@@ -157,9 +157,7 @@ func (r *frameReader) peek(previous *string) (head, error) {
 // readProduce reads what follows the client id.
 func (h *head) readProduce(b []byte, flexible bool) {
 	in := wire.NewReader(b)
-	if flexible {
-		in.SkipTags()
-	}
+	in.SkipTags(flexible)
 	in.NullableString(flexible)
 	if acks, timeoutMs := in.Int16(), in.Int32(); !in.Failed() {
 		h.unacknowledged, h.timeoutMs = acks == 0, timeoutMs

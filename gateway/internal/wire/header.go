@@ -48,9 +48,7 @@ func ParseHeader(b []byte, flexible bool, previous *string) (Header, error) {
 			h.ClientID = &s
 		}
 	}
-	if flexible {
-		r.SkipTags()
-	}
+	r.SkipTags(flexible)
 	if r.failed {
 		return h, ErrMalformed
 	}

@@ -152,8 +152,10 @@ func (r *Reader) Count(flexible bool, minSize int) int {
 }
 
 // SkipTags skips the tagged fields at the end of a flexible structure. Unknown tags in any order are fine.
-func (r *Reader) SkipTags() {
-	r.Tags(func(uint32, []byte) {})
+func (r *Reader) SkipTags(flexible bool) {
+	if flexible {
+		r.Tags(func(uint32, []byte) {})
+	}
 }
 
 // Tags calls f for each tagged field.

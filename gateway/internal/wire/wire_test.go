@@ -59,7 +59,7 @@ func FuzzReader(f *testing.F) {
 					t.Fatalf("%d elements in %d bytes", n, r.Left())
 				}
 			case 10:
-				r.SkipTags()
+				r.SkipTags(true)
 			}
 			if r.Left() < 0 || r.Left() > before || r.Offset() > len(b) {
 				t.Fatalf("%d bytes left of %d", r.Left(), before)
