@@ -3,6 +3,7 @@ package node
 import (
 	"iter"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -40,13 +41,13 @@ func (n *Node) Append(req *storage.AppendRequest, done func(*storage.AppendResul
 	// The replicas own the request as soon as the last of them has received its partition.
 	acksAll, timeout := req.Acks == storage.AcksAll, time.Duration(req.TimeoutMs)*time.Millisecond
 	op := replica.NewAppendOp(req, done)
-	resolution, resolve := n.resolve(req)
+	resolution := newResolution(req)
 	held := false
 	for i := range req.Partitions {
 		held = n.place(op, i, resolution) || held
 	}
-	if resolve != nil {
-		go resolve()
+	if resolution != nil {
+		go n.resolve(resolution)
 	}
 	if held || acksAll {
 		n.timeouts.Watch(op, now, timeout)
@@ -78,7 +79,7 @@ func (n *Node) place(op *replica.AppendOp, i int, resolution *resolution) (held 
 		}
 	}
 	h := heldAppend{op: op, index: i}
-	if h.partition().Unresolved() {
+	if op.Request().Partitions[i].Unresolved() {
 		h.resolution = resolution
 	}
 	n.held.mu.Lock()
@@ -165,11 +166,11 @@ func (h *heldAppends) add(k kafka.TopicIDPartition, a heldAppend) {
 
 // routeFirst decides about an append that has none held before it. The mutex of heldAppends is held.
 func (n *Node) routeFirst(h heldAppend, k kafka.TopicIDPartition) (*replica.Replica, appendRoute) {
-	chain := h.op.Request().Chain
+	chain, p := h.op.Request().Chain, &h.op.Request().Partitions[h.index]
 	switch {
-	case h.takeResolved():
+	case h.resolution.fill(p, h.index):
 		return nil, toHold
-	case h.partition().Unresolved(), h.op.Settled(h.index):
+	case p.Unresolved(), h.op.Settled(h.index):
 		// One that has timed out keeps its answer, and must not be overtaken either.
 		n.held.broken.add(chain, time.Now())
 		return nil, toResend
@@ -177,6 +178,12 @@ func (n *Node) routeFirst(h heldAppend, k kafka.TopicIDPartition) (*replica.Repl
 		return nil, toResend
 	}
 	return n.routeAppend(h.op.Request(), k)
+}
+
+// resolve asks the relay for the bytes of an append whose partitions have been placed, and releases them.
+func (n *Node) resolve(r *resolution) {
+	r.finish(n.o.Resolver.Resolve(r.references))
+	n.release(slices.Values(r.keys))
 }
 
 // releaseHeld releases the held appends that the applied image resolves, and those that have timed out.
@@ -220,4 +227,14 @@ func (n *Node) release(keys iter.Seq[kafka.TopicIDPartition]) {
 	for _, h := range refused {
 		n.refuse(h.op, h.index, h.where)
 	}
+}
+
+// refuse answers a partition that no replica gets.
+func (n *Node) refuse(op *replica.AppendOp, i int, where appendRoute) {
+	if where == toResend {
+		op.RefuseUnresolved(i)
+		return
+	}
+	_, code, leader := n.find(appendKey(op, i))
+	op.Refuse(i, code, leader)
 }

@@ -1,12 +1,11 @@
 package node
 
 import (
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 // A batch that arrives as a reference is held, with everything behind it in its partition, until the relay has returned its bytes.
@@ -18,55 +17,55 @@ const (
 	maxBrokenChains = 1 << 16
 )
 
-// resolution is the outcome of resolving the references of one append. The mutex of heldAppends guards it.
+// resolution gets the bytes for the references of one append.
 type resolution struct {
-	done bool
-	// records has the bytes by the index of their partition, until a replica gets them; it is nil after a failure.
+	references []*storage.Reference
+	// indexes and keys say to which partition of the append each reference belongs.
+	indexes []int
+	keys    []kafka.TopicIDPartition
+	// records has the bytes by the index of their partition, until a replica gets them. It is set before done.
 	records []storage.Buffers
+	done    atomic.Bool
 }
 
-// resolve prepares to get the bytes of an append's references; it returns nil if there are none. run gets them and releases the
-// append's partitions, so it must be called after they are placed.
-func (n *Node) resolve(req *storage.AppendRequest) (r *resolution, run func()) {
-	var references []*storage.Reference
-	var indexes []int
-	var keys []kafka.TopicIDPartition
+// newResolution returns nil for an append that has come with all its records.
+func newResolution(req *storage.AppendRequest) (r *resolution) {
 	for i := range req.Partitions {
-		if p := &req.Partitions[i]; p.Unresolved() {
-			references, indexes = append(references, p.Reference), append(indexes, i)
-			keys = append(keys, kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition})
+		p := &req.Partitions[i]
+		if !p.Unresolved() {
+			continue
 		}
-	}
-	if len(references) == 0 {
-		return nil, nil
-	}
-	r = &resolution{}
-	return r, func() {
-		resolved, err := n.o.Resolver.Resolve(references)
-		n.held.mu.Lock()
-		if r.done = true; err == nil {
-			r.records = make([]storage.Buffers, len(req.Partitions))
-			for j, i := range indexes {
-				r.records[i] = resolved[j]
-			}
+		if r == nil {
+			r = &resolution{records: make([]storage.Buffers, len(req.Partitions))}
 		}
-		n.held.mu.Unlock()
-		n.release(slices.Values(keys))
+		r.references = append(r.references, p.Reference)
+		r.indexes = append(r.indexes, i)
+		r.keys = append(r.keys, kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition})
 	}
+	return r
 }
 
-// takeResolved gives a held append the bytes of its reference, if there are any, and reports whether it must still wait for them.
-func (h heldAppend) takeResolved() (wait bool) {
-	if h.resolution == nil || !h.resolution.done {
-		return h.resolution != nil
+// finish takes the relay's answer. After a failure the partitions stay unresolved.
+func (r *resolution) finish(resolved []storage.Buffers, err error) {
+	if err == nil {
+		for j, i := range r.indexes {
+			r.records[i] = resolved[j]
+		}
 	}
-	if p := h.partition(); p.Unresolved() && h.resolution.records != nil {
-		p.Records, h.resolution.records[h.index] = h.resolution.records[h.index], nil
+	r.done.Store(true)
+}
+
+// fill gives the i-th partition its bytes, if they have come, and reports whether it must still wait for them. r may be nil.
+func (r *resolution) fill(p *storage.PartitionAppend, i int) (wait bool) {
+	if r == nil || !p.Unresolved() {
+		return false
 	}
+	if !r.done.Load() {
+		return true
+	}
+	p.Records, r.records[i] = r.records[i], nil
 	return false
 }
-
-func (h heldAppend) partition() *storage.PartitionAppend { return &h.op.Request().Partitions[h.index] }
 
 // brokenChains are the chains in which a reference could not be resolved. The mutex of heldAppends guards them.
 type brokenChains struct {
@@ -92,14 +91,4 @@ func (b *brokenChains) add(chain uint64, now time.Time) {
 		b.since = map[uint64]time.Time{}
 	}
 	b.since[chain], b.order = now, append(b.order, chain)
-}
-
-// refuse answers a partition that no replica gets.
-func (n *Node) refuse(op *replica.AppendOp, i int, where appendRoute) {
-	if where == toResend {
-		op.RefuseUnresolved(i)
-		return
-	}
-	_, code, leader := n.find(appendKey(op, i))
-	op.Refuse(i, code, leader)
 }
