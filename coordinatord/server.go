@@ -307,7 +307,7 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	name := fmt.Sprintf("%s-%d", internaltopic.ConsumerOffsets, spec.Number)
 	config := s.settings.groups
-	config.MaxBatchBytes = maxBatchBytes(spec.Image, internaltopic.ConsumerOffsets)
+	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.ConsumerOffsets)
 	config.Logger = s.deps.Logger.With(slog.String("shard", name))
 	var made *shard
 	counted := &shardGroups{all: &s.tenantGroups, done: func() <-chan struct{} { return made.Done() }}

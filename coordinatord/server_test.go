@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -684,5 +685,30 @@ func TestBadSettings(t *testing.T) {
 	})
 	if err == nil {
 		t.Fatal("there is no codec 9")
+	}
+}
+
+func TestCommitsFollowTheBrokersMessageMaxBytes(t *testing.T) {
+	for limit, want := range map[string]errcode.Code{"1048588": errcode.UnknownServerError, "2000000": errcode.None} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 1)
+			records := []metarecord.Record{
+				&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "message.max.bytes", Value: &limit}, own(0, 1, 1),
+			}
+			req := commitOf("g", 1)
+			partitions := &req.Topics[0].Partitions
+			for p := int32(1); p < 375; p++ { // 1.5 MB
+				records = append(records, &metarecord.PartitionRecord{TopicID: topicID, PartitionID: p, Replicas: []int32{1}, ISR: []int32{1}, Leader: 1})
+				*partitions = append(*partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p, Metadata: new(strings.Repeat("m", 4000))})
+			}
+			c.metadata.push(t, records...)
+			resp, err := c.start(1).handle(0, req, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if got := errcode.Code(resp.(*kmsg.OffsetCommitResponse).Topics[0].Partitions[0].ErrorCode); got != want {
+				t.Errorf("with message.max.bytes=%s: got %s, want %s", limit, got.Name(), want.Name())
+			}
+		})
 	}
 }

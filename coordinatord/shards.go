@@ -3,8 +3,6 @@ package coordinatord
 import (
 	"context"
 	"slices"
-	"strconv"
-	"strings"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
@@ -17,20 +15,13 @@ var (
 	_ handler.TransactionShards = (*Server)(nil)
 )
 
-const (
-	// defaultMaxBatchBytes is Kafka's default of max.message.bytes.
-	defaultMaxBatchBytes = 1048588
-	// maxQueuedBytes bounds the records of one shard that wait for its log.
-	maxQueuedBytes = 16 << 20
-)
+// maxQueuedBytes bounds the records of one shard that wait for its log.
+const maxQueuedBytes = 16 << 20
 
 // maxBatchBytes is the largest batch that an internal topic takes.
-func maxBatchBytes(image *metadata.Image, topic string) int {
-	configured := image.Config(metadata.ResourceTopic, topic)["max.message.bytes"]
-	if n, err := strconv.Atoi(strings.TrimSpace(configured)); err == nil && n > 0 {
-		return n
-	}
-	return defaultMaxBatchBytes
+func (s *Server) maxBatchBytes(image *metadata.Image, topic string) int {
+	node := s.settings.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil)
+	return int(node.Layers(image.Config(metadata.ResourceTopic, topic)).TopicValue("max.message.bytes").Int)
 }
 
 // Do executes a command on a shard. It first catches up with the sender's metadata: the shard may have just become ours, or

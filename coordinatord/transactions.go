@@ -36,7 +36,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	config.Host, config.Logger, config.Budget = host, logger, budget.Book{Accounts: accounts}
 	config.Version = func() int16 { return s.image.Load().FeatureLevel(feature.TransactionVersion) }
 	config.StandsStill = s.standsStill
-	config.MaxBatchBytes = maxBatchBytes(spec.Image, internaltopic.TransactionState)
+	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.TransactionState)
 	host.shard = statemachine.NewShard(statemachine.Config[txn.Command, *txn.Record, txn.Reply]{
 		Name: name,
 		New: func() statemachine.Machine[txn.Command, *txn.Record, txn.Reply] {

@@ -50,14 +50,13 @@ func (r *round) lookAtTopics() {
 	}
 	maps.DeleteFunc(r.topics, func(id uuid.UUID, _ []partition) bool { return r.image.Topic(id) == nil })
 	configs := r.static.WithDynamic(r.image.Config(metadata.ResourceBroker, ""), nil)
-	defaultMinISR := configs.Int("min.insync.replicas")
 	r.cluster.Topics = make([]balance.Topic, 0, r.image.TopicCount())
 	for _, t := range slices.SortedFunc(r.image.Topics(), func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) }) {
 		state := r.image.Config(metadata.ResourceBalancer, t.ID.String())
 		target, _ := strconv.Atoi(state[balance.ReplicasKey])
-		minISR, _ := strconv.Atoi(r.image.Config(metadata.ResourceTopic, t.Name)["min.insync.replicas"])
+		minISR := configs.Layers(r.image.Config(metadata.ResourceTopic, t.Name)).TopicValue("min.insync.replicas").Int
 		out := balance.Topic{
-			Name: t.Name, Internal: internaltopic.ShardKindOf(t.Name) != internaltopic.NoShard, MinISR: cmp.Or(minISR, defaultMinISR),
+			Name: t.Name, Internal: internaltopic.ShardKindOf(t.Name) != internaltopic.NoShard, MinISR: int(minISR),
 			TargetReplicas: target, Excluded: scope != "" && !included[t.Name], Partitions: make([]balance.Partition, len(t.Partitions)),
 		}
 		known := r.topics[t.ID]
