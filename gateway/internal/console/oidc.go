@@ -4,13 +4,10 @@ import (
 	"cmp"
 	"context"
 	"crypto/rand"
-	"crypto/sha256"
-	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -19,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
+	"golang.org/x/oauth2"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
@@ -33,9 +31,10 @@ const (
 // oidcClient obtains a token by the authorization code flow with PKCE. Validating it is up to the listener, so that a person has
 // the same principal in the console and in a Kafka client.
 type oidcClient struct {
-	issuer, id, secret, scope, tokenField string
-	http                                  *http.Client
-	discovered                            atomic.Pointer[provider]
+	issuer, id, secret, tokenField string
+	scopes                         []string
+	http                           *http.Client
+	discovered                     atomic.Pointer[provider]
 }
 
 type provider struct {
@@ -51,7 +50,8 @@ func newOIDCClient(node *configdef.Node, sites []*site, client *http.Client) (*o
 	o := &oidcClient{
 		issuer: strings.TrimSuffix(node.String("console.oidc.issuer.url"), "/"),
 		id:     node.String("console.oidc.client.id"), secret: node.String("console.oidc.client.secret"),
-		scope: strings.Join(node.List("console.oidc.scopes"), " "), tokenField: node.String("console.oidc.token"), http: client,
+		scopes: node.List("console.oidc.scopes"), tokenField: node.String("console.oidc.token"),
+		http: &http.Client{Timeout: client.Timeout, Transport: jsonOnly{client.Transport}, CheckRedirect: client.CheckRedirect},
 	}
 	switch {
 	case o.issuer == "" && o.id == "":
@@ -71,21 +71,17 @@ func isProtected(address string) bool {
 	return err == nil && (u.Scheme == "https" || u.Scheme == "http" && isLoopback(u.Host))
 }
 
-func (o *oidcClient) call(req *http.Request, into any) error {
+// jsonOnly asks a provider for JSON, and has its answers read as such: package oauth2 would take text/plain for a form.
+type jsonOnly struct{ http.RoundTripper }
+
+func (t jsonOnly) RoundTrip(req *http.Request) (*http.Response, error) {
+	req = req.Clone(req.Context())
 	req.Header.Set("Accept", "application/json")
-	resp, err := o.http.Do(req)
-	if err != nil {
-		return err
+	resp, err := t.RoundTripper.RoundTrip(req)
+	if err == nil {
+		resp.Header.Set("Content-Type", "application/json")
 	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxProviderBytes))
-	if err != nil {
-		return err
-	}
-	if resp.StatusCode != http.StatusOK {
-		return fmt.Errorf("%s: %s: %.200s", req.URL, resp.Status, body)
-	}
-	return json.Unmarshal(body, into)
+	return resp, err
 }
 
 // discover runs at the first login, so that a provider that is down does not prevent the start.
@@ -97,8 +93,20 @@ func (o *oidcClient) discover(ctx context.Context) (*provider, error) {
 	if err != nil {
 		return nil, err
 	}
+	resp, err := o.http.Do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxProviderBytes))
+	if err != nil {
+		return nil, err
+	}
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: %s: %.200s", req.URL, resp.Status, body)
+	}
 	p := new(provider)
-	if err := o.call(req, p); err != nil {
+	if err := json.Unmarshal(body, p); err != nil {
 		return nil, err
 	}
 	if strings.TrimSuffix(p.Issuer, "/") != o.issuer || !isProtected(p.Authorization) || !isProtected(p.Token) {
@@ -109,45 +117,36 @@ func (o *oidcClient) discover(ctx context.Context) (*provider, error) {
 }
 
 func (o *oidcClient) authorizationURL(ctx context.Context, f flow, callback string) (string, error) {
+	config, err := o.configFor(ctx, callback)
+	if err != nil {
+		return "", err
+	}
+	return config.AuthCodeURL(f.State, oauth2.S256ChallengeOption(f.Verifier)), nil
+}
+
+func (o *oidcClient) configFor(ctx context.Context, callback string) (*oauth2.Config, error) {
 	p, err := o.discover(ctx)
 	if err != nil {
-		return "", err
+		return nil, err
 	}
-	u, err := url.Parse(p.Authorization)
-	if err != nil {
-		return "", err
+	// Without a style, the library would send a refused code a second time.
+	endpoint := oauth2.Endpoint{AuthURL: p.Authorization, TokenURL: p.Token, AuthStyle: oauth2.AuthStyleInHeader}
+	if o.secret == "" {
+		endpoint.AuthStyle = oauth2.AuthStyleInParams
 	}
-	query, challenge := u.Query(), sha256.Sum256([]byte(f.Verifier))
-	maps.Copy(query, url.Values{
-		"response_type": {"code"}, "client_id": {o.id}, "redirect_uri": {callback}, "scope": {o.scope}, "state": {f.State},
-		"code_challenge_method": {"S256"}, "code_challenge": {base64.RawURLEncoding.EncodeToString(challenge[:])},
-	})
-	u.RawQuery = query.Encode()
-	return u.String(), nil
+	return &oauth2.Config{ClientID: o.id, ClientSecret: o.secret, Scopes: o.scopes, Endpoint: endpoint, RedirectURL: callback}, nil
 }
 
 func (o *oidcClient) exchange(ctx context.Context, f flow, callback, code string) (string, error) {
-	p, err := o.discover(ctx)
+	config, err := o.configFor(ctx, callback)
 	if err != nil {
 		return "", err
 	}
-	form := url.Values{"grant_type": {"authorization_code"}, "code": {code}, "redirect_uri": {callback}, "code_verifier": {f.Verifier}}
-	if o.secret == "" {
-		form.Set("client_id", o.id)
-	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, p.Token, strings.NewReader(form.Encode()))
+	tokens, err := config.Exchange(context.WithValue(ctx, oauth2.HTTPClient, o.http), code, oauth2.VerifierOption(f.Verifier))
 	if err != nil {
-		return "", err
+		return "", fmt.Errorf("%s: %.300s", config.Endpoint.TokenURL, err.Error()) // It may quote the whole response.
 	}
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	if o.secret != "" {
-		req.SetBasicAuth(url.QueryEscape(o.id), url.QueryEscape(o.secret))
-	}
-	var tokens map[string]any
-	if err := o.call(req, &tokens); err != nil {
-		return "", err
-	}
-	token, _ := tokens[o.tokenField].(string)
+	token, _ := tokens.Extra(o.tokenField).(string)
 	if token == "" {
 		return "", fmt.Errorf("the provider returned no %s; check console.oidc.token and console.oidc.scopes", o.tokenField)
 	}
