@@ -38,8 +38,7 @@ func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.
 			if !ok {
 				i = len(resp.Topics)
 				index[t.Topic] = i
-				out := kmsg.NewAlterReplicaLogDirsResponseTopic()
-				out.Topic = t.Topic
+				out := kmsg.AlterReplicaLogDirsResponseTopic{Topic: t.Topic}
 				resp.Topics = append(resp.Topics, out)
 			}
 			for _, id := range t.Partitions {
@@ -48,8 +47,7 @@ func (h *Handlers) alterReplicaLogDirs(ctx context.Context, r *Request, q *kmsg.
 					continue
 				}
 				answered[at] = true
-				out := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
-				out.Partition, out.ErrorCode = id, int16(errcode.BrokerNotAvailable)
+				out := kmsg.AlterReplicaLogDirsResponseTopicPartition{Partition: id, ErrorCode: int16(errcode.BrokerNotAvailable)}
 				if code, ok := codes[at]; ok {
 					out.ErrorCode = code
 				}

@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -9,7 +10,6 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 )
@@ -22,34 +22,24 @@ import (
 // gateway has withdrawn.
 
 // apiVersions is a Handle of its own, since it answers versions that cannot be decoded.
-func (h *Handlers) apiVersions(_ context.Context, r *Request) (*wire.Message, error) {
+func (h *Handlers) apiVersions(ctx context.Context, r *Request) (*wire.Message, error) {
 	row := h.byKey[r.Key]
-	if !row.Serves(r.Version) {
-		return h.apiVersionsUnsupported(r), nil
+	if row.Serves(r.Version) {
+		return on((*Handlers).apiVersionsFor)(h, ctx, r)
 	}
-	req := kmsg.NewPtrApiVersionsRequest()
-	req.SetVersion(r.Version)
-	if err := api.Parse(req, r.Body); err != nil {
-		return nil, wire.ErrMalformed
-	}
-	return h.encode(r, h.apiVersionsFor(r, req)), nil
-}
-
-func (h *Handlers) apiVersionsUnsupported(r *Request) *wire.Message {
-	row := h.byKey[r.Key]
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = int16(errcode.UnsupportedVersion)
 	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{row.Advertised()}
 	m := h.Messages.New(r.CorrelationID, false)
 	m.B = resp.AppendTo(m.B)
-	return m
+	return m, nil
 }
 
-func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg.Response {
+func (h *Handlers) apiVersionsFor(_ context.Context, r *Request, req *kmsg.ApiVersionsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	if !validAPIVersions(req) {
 		resp.ErrorCode = int16(errcode.InvalidRequest)
-		return resp
+		return resp, nil
 	}
 	img := h.Image()
 	if req.Version >= 5 && req.ClusterID != nil {
@@ -57,7 +47,7 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 		if !inCluster(r.Conn, img, *req.ClusterID) || node == nil || node.Fenced || h.withdrawn(r) {
 			// Java's client does not close the connection to its group's coordinator after this answer, and never uses it again.
 			resp.ErrorCode, r.Farewell = int16(errcode.RebootstrapRequired), errcode.RebootstrapRequired.Err()
-			return resp
+			return resp, nil
 		}
 		r.Conn.NodeID = req.NodeID
 	}
@@ -89,26 +79,15 @@ func (h *Handlers) apiVersionsFor(r *Request, req *kmsg.ApiVersionsRequest) kmsg
 		return strings.Compare(a.Name, b.Name)
 	})
 	resp.FinalizedFeaturesEpoch = img.Offset()
-	return resp
+	return resp, nil
 }
 
 func validAPIVersions(req *kmsg.ApiVersionsRequest) bool {
 	if req.Version >= 5 && (req.ClusterID == nil) != (req.NodeID == -1) {
 		return false
 	}
-	return req.Version < 3 || validSoftware(req.ClientSoftwareName) && validSoftware(req.ClientSoftwareVersion)
+	return req.Version < 3 || software.MatchString(req.ClientSoftwareName) && software.MatchString(req.ClientSoftwareVersion)
 }
 
-// validSoftware reports whether s is of ASCII letters, digits, dots and dashes, with a letter or digit at both ends.
-func validSoftware(s string) bool {
-	for i := range len(s) {
-		c := s[i]
-		switch {
-		case c >= 'a' && c <= 'z', c >= 'A' && c <= 'Z', c >= '0' && c <= '9':
-		case (c == '.' || c == '-') && i > 0 && i < len(s)-1:
-		default:
-			return false
-		}
-	}
-	return s != ""
-}
+// software matches a valid name or version of a client's software.
+var software = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$`)

@@ -34,7 +34,7 @@ func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.Dele
 				continue
 			}
 			seen[key] = len(calls)
-			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true}
+			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true, index: len(calls)}
 			if _, known := inbound.PartitionOf(img, uuid.Zero, t.Topic, p.Partition); known != nil && internaltopic.Is(t.Topic) {
 				call.answer(errcode.InvalidTopicException)
 			} else if known != nil && configdef.IsProtected(img.Config(metadata.ResourceTopic, t.Topic)) {
@@ -44,7 +44,7 @@ func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.Dele
 			offsets = append(offsets, p.Offset)
 		}
 	}
-	lows := make([]int64, len(calls))
+	results := make([]*storagev1.DeleteRecordsPartitionResult, len(calls))
 	deadline := r.Arrived.Add(time.Duration(max(0, req.TimeoutMillis)) * time.Millisecond)
 	h.callLeaders(ctx, r, calls, func(ctx context.Context, node storage.Node, offset int64, indexes []int) error {
 		// The leader waits as long as the client does, which may be longer than a lookup.
@@ -55,39 +55,22 @@ func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.Dele
 			q.Partitions = append(q.Partitions, &storagev1.DeleteRecordsPartition{TopicId: calls[i].topicID[:], Partition: calls[i].partition, Offset: offsets[i]})
 		}
 		got, err := node.DeleteRecords(ctx, q)
-		if err == nil && len(got.GetPartitions()) != len(indexes) {
-			err = errcode.UnknownServerError.Errorf("an answer to DeleteRecords has %d partitions, not %d", len(got.GetPartitions()), len(indexes))
-		}
 		if err != nil {
 			return err
 		}
-		for k, i := range indexes {
-			lows[i] = got.GetPartitions()[k].GetLowWatermark()
-			calls[i].answer(errcode.Code(got.GetPartitions()[k].GetErrorCode()))
-		}
-		return nil
+		return answerCalls(calls, indexes, got.GetPartitions(), results)
 	})
-	return deleteRecordsResponse(calls, lows), nil
-}
-
-func deleteRecordsResponse(calls []leaderCall, lows []int64) *kmsg.DeleteRecordsResponse {
 	resp := kmsg.NewPtrDeleteRecordsResponse()
-	topics := make(map[string]int)
-	for i := range calls {
-		at, known := topics[calls[i].topic]
-		if !known {
-			at = len(resp.Topics)
-			topics[calls[i].topic] = at
-			t := kmsg.NewDeleteRecordsResponseTopic()
-			t.Topic = calls[i].topic
-			resp.Topics = append(resp.Topics, t)
+	for _, ofTopic := range groupBy(calls, (*leaderCall).topicName) {
+		t := kmsg.DeleteRecordsResponseTopic{Topic: ofTopic[0].topic}
+		for _, call := range ofTopic {
+			p := kmsg.DeleteRecordsResponseTopicPartition{Partition: call.partition, ErrorCode: int16(call.code), LowWatermark: -1}
+			if call.code == errcode.None {
+				p.LowWatermark = results[call.index].GetLowWatermark()
+			}
+			t.Partitions = append(t.Partitions, p)
 		}
-		p := kmsg.NewDeleteRecordsResponseTopicPartition()
-		p.Partition, p.ErrorCode, p.LowWatermark = calls[i].partition, int16(calls[i].code), -1
-		if calls[i].code == errcode.None {
-			p.LowWatermark = lows[i]
-		}
-		resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, p)
+		resp.Topics = append(resp.Topics, t)
 	}
-	return resp
+	return resp, nil
 }

@@ -44,8 +44,7 @@ func (h *Handlers) describeCluster(ctx context.Context, r *Request, req *kmsg.De
 	resp.ClusterID = img.ClusterID()
 	nodes := h.Addresses.Nodes(img, r.Conn.Listener, h.Client(r), req.Version >= 2 && req.IncludeFencedBrokers)
 	for _, n := range nodes {
-		b := kmsg.NewDescribeClusterResponseBroker()
-		b.NodeID, b.Host, b.Port, b.Rack, b.IsFenced = n.ID, n.Host, n.Port, n.Rack, n.Fenced
+		b := kmsg.DescribeClusterResponseBroker{NodeID: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack, IsFenced: n.Fenced}
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	resp.ControllerID = controllerOf(r, nodes)

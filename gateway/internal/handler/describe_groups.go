@@ -115,9 +115,9 @@ func (h *Handlers) deleteGroups(ctx context.Context, r *Request, req *kmsg.Delet
 }
 
 // unique drops duplicates and keeps the order.
-func unique(names []string) []string {
-	seen := make(map[string]bool, len(names))
-	var out []string
+func unique[T comparable](names []T) []T {
+	seen := make(map[T]bool, len(names))
+	var out []T
 	for _, n := range names {
 		if !seen[n] {
 			seen[n] = true

@@ -98,8 +98,7 @@ func (p *partitionsPage) add(name string, first int32, onlyExisting bool) bool {
 }
 
 func (p *partitionsPage) stopAt(name string, partition int32) {
-	cursor := kmsg.NewDescribeTopicPartitionsResponseNextCursor()
-	cursor.Topic, cursor.Partition = name, partition
+	cursor := kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: partition}
 	p.resp.NextCursor = &cursor
 }
 

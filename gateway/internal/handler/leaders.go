@@ -34,10 +34,26 @@ type leaderCall struct {
 	// code is the outcome; pending says that there is none yet.
 	code    errcode.Code
 	pending bool
+	// index is the position among the request's calls, for responses that group them by topic.
+	index int
 }
 
 // answer ends a call.
 func (c *leaderCall) answer(code errcode.Code) { c.code, c.pending = code, false }
+
+func (c *leaderCall) topicName() string { return c.topic }
+
+// answerCalls ends the calls at some indexes with a leader's answers, and puts those at the same indexes of results.
+func answerCalls[R interface{ GetErrorCode() int32 }](calls []leaderCall, indexes []int, answers, results []R) error {
+	if len(answers) != len(indexes) {
+		return errcode.UnknownServerError.Errorf("a leader's answer has %d partitions, not %d", len(answers), len(indexes))
+	}
+	for k, i := range indexes {
+		results[i] = answers[k]
+		calls[i].answer(errcode.Code(answers[k].GetErrorCode()))
+	}
+	return nil
+}
 
 // askLeader sends the calls at some indexes to their leader and completes them. On error it completes none.
 type askLeader func(ctx context.Context, node storage.Node, metadataOffset int64, indexes []int) error

@@ -39,8 +39,7 @@ func (h *Handlers) listConfigResources(_ context.Context, r *Request, q *kmsg.Li
 	img := h.Image()
 	for _, kind := range wanted {
 		for _, name := range resourceNames(img, r.Conn.Tenant, kind) {
-			out := kmsg.NewListConfigResourcesResponseConfigResource()
-			out.Name, out.Type = name, int8(kind)
+			out := kmsg.ListConfigResourcesResponseConfigResource{Name: name, Type: int8(kind)}
 			resp.ConfigResources = append(resp.ConfigResources, out)
 		}
 	}

@@ -37,17 +37,10 @@ func (h *Handlers) listOffsets(ctx context.Context, r *Request, req *kmsg.ListOf
 			})
 		}
 		got, err := node.ListOffsets(ctx, q)
-		if err == nil && len(got.GetPartitions()) != len(indexes) {
-			err = errcode.UnknownServerError.Errorf("an answer to ListOffsets has %d partitions, not %d", len(got.GetPartitions()), len(indexes))
-		}
 		if err != nil {
 			return err
 		}
-		for k, i := range indexes {
-			asked.results[i] = got.GetPartitions()[k]
-			asked.calls[i].answer(errcode.Code(got.GetPartitions()[k].GetErrorCode()))
-		}
-		return nil
+		return answerCalls(asked.calls, indexes, got.GetPartitions(), asked.results)
 	})
 	h.searchTier(ctx, r, req, asked)
 	return asked.response(req.Version), nil
@@ -72,6 +65,7 @@ func collectListOffsets(req *kmsg.ListOffsetsRequest) *listOffsetsCalls {
 			}
 			seen[key] = len(asked.calls)
 			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true, invalidEpoch: p.CurrentLeaderEpoch < -1}
+			call.index = len(asked.calls)
 			if timestampUnsupported(p.Timestamp, req.Version) {
 				call.answer(errcode.UnsupportedVersion)
 			}
@@ -102,30 +96,24 @@ func timestampUnsupported(timestamp int64, version int16) bool {
 
 func (asked *listOffsetsCalls) response(version int16) *kmsg.ListOffsetsResponse {
 	resp := kmsg.NewPtrListOffsetsResponse()
-	topics := make(map[string]int)
-	for i := range asked.calls {
-		call := &asked.calls[i]
-		at, known := topics[call.topic]
-		if !known {
-			at = len(resp.Topics)
-			topics[call.topic] = at
-			t := kmsg.NewListOffsetsResponseTopic()
-			t.Topic = call.topic
-			resp.Topics = append(resp.Topics, t)
-		}
-		if call.code == errcode.OffsetNotAvailable && version < 5 {
-			call.code = errcode.LeaderNotAvailable // older clients do not know that they may retry the other
-		}
-		p := kmsg.NewListOffsetsResponseTopicPartition()
-		p.Partition, p.ErrorCode = call.partition, int16(call.code)
-		p.Timestamp, p.Offset, p.LeaderEpoch = -1, -1, -1
-		if res := asked.results[i]; res != nil && call.code == errcode.None {
-			p.Timestamp, p.Offset = res.GetTimestamp(), res.GetOffset()
-			if version >= 4 {
-				p.LeaderEpoch = res.GetLeaderEpoch()
+	for _, ofTopic := range groupBy(asked.calls, (*leaderCall).topicName) {
+		t := kmsg.ListOffsetsResponseTopic{Topic: ofTopic[0].topic}
+		for _, call := range ofTopic {
+			if call.code == errcode.OffsetNotAvailable && version < 5 {
+				call.code = errcode.LeaderNotAvailable // older clients do not know that they may retry the other
 			}
+			p := kmsg.NewListOffsetsResponseTopicPartition()
+			p.Partition, p.ErrorCode = call.partition, int16(call.code)
+			p.Timestamp, p.Offset, p.LeaderEpoch = -1, -1, -1
+			if res := asked.results[call.index]; res != nil && call.code == errcode.None {
+				p.Timestamp, p.Offset = res.GetTimestamp(), res.GetOffset()
+				if version >= 4 {
+					p.LeaderEpoch = res.GetLeaderEpoch()
+				}
+			}
+			t.Partitions = append(t.Partitions, p)
 		}
-		resp.Topics[at].Partitions = append(resp.Topics[at].Partitions, p)
+		resp.Topics = append(resp.Topics, t)
 	}
 	return resp
 }

@@ -70,24 +70,18 @@ func wantedOf(req *kmsg.MetadataRequest) (wantedTopics, errcode.Code) {
 		w.all = true
 		return w, errcode.None
 	}
-	seen, seenIDs := make(map[string]bool, len(req.Topics)), make(map[uuid.UUID]bool)
 	for _, t := range req.Topics {
 		id := uuid.UUID(t.TopicID)
 		if req.Version < 12 && (t.Topic == nil || !id.IsZero()) || t.Topic == nil && id.IsZero() {
 			return w, errcode.InvalidRequest
 		}
-		if !id.IsZero() {
-			if !seenIDs[id] {
-				seenIDs[id] = true
-				w.ids = append(w.ids, id)
-			}
-			continue
-		}
-		if !seen[*t.Topic] {
-			seen[*t.Topic] = true
+		if id.IsZero() {
 			w.names = append(w.names, *t.Topic)
+		} else {
+			w.ids = append(w.ids, id)
 		}
 	}
+	w.names, w.ids = unique(w.names), unique(w.ids)
 	if len(w.ids) > 0 {
 		// A request that names any topic by id is about ids alone, as with Kafka.
 		w.names = nil
@@ -167,8 +161,7 @@ func (h *Handlers) addNodes(img metadata.Reader, r *Request, resp *kmsg.Metadata
 		nodes = rotate(img, r, nodes)
 	}
 	for _, n := range nodes {
-		b := kmsg.NewMetadataResponseBroker()
-		b.NodeID, b.Host, b.Port, b.Rack = n.ID, n.Host, n.Port, n.Rack
+		b := kmsg.MetadataResponseBroker{NodeID: n.ID, Host: n.Host, Port: n.Port, Rack: n.Rack}
 		resp.Brokers = append(resp.Brokers, b)
 	}
 	resp.ControllerID = controllerOf(r, nodes)

@@ -33,23 +33,15 @@ func (h *Handlers) offsetForLeaderEpoch(ctx context.Context, r *Request, req *km
 			})
 		}
 		got, err := node.OffsetForLeaderEpoch(ctx, q)
-		if err == nil && len(got.GetPartitions()) != len(indexes) {
-			err = errcode.UnknownServerError.Errorf("an answer to OffsetForLeaderEpoch has %d partitions, not %d", len(got.GetPartitions()), len(indexes))
-		}
 		if err != nil {
 			return err
 		}
-		for k, i := range indexes {
-			results[i] = got.GetPartitions()[k]
-			calls[i].answer(errcode.Code(results[i].GetErrorCode()))
-		}
-		return nil
+		return answerCalls(calls, indexes, got.GetPartitions(), results)
 	})
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	i := 0
 	for _, t := range req.Topics {
-		out := kmsg.NewOffsetForLeaderEpochResponseTopic()
-		out.Topic = t.Topic
+		out := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.Topic}
 		for range t.Partitions {
 			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			p.Partition, p.ErrorCode = calls[i].partition, int16(calls[i].code)

@@ -2,8 +2,11 @@ package handler
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/trace"
@@ -205,4 +208,47 @@ func itemCodes(n int, parts []shardPart) []errcode.Code {
 		}
 	}
 	return codes
+}
+
+// perItem is perID for an API whose coordinators answer each item, in its position. failed builds the result of an item without one.
+func perItem[Q any, PQ request[Q], S kmsg.Response, I, R any](
+	ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, req PQ,
+	items func(PQ) *[]I, itemID func(*I) string, results func(S) *[]R, failed func(*I, errcode.Code) R,
+) (kmsg.Response, error) {
+	all := *items(req)
+	ids := make([]string, len(all))
+	for i := range all {
+		ids[i] = itemID(&all[i])
+	}
+	parts := h.splitByShard(ctx, r, kind, ids)
+	answers := make([]*R, len(all))
+	h.askShards(ctx, r, parts, func(indexes []int) []byte {
+		if len(parts) == 1 {
+			return r.Body
+		}
+		part := PQ(new(*req))
+		*items(part) = nil
+		for _, i := range indexes {
+			*items(part) = append(*items(part), all[i])
+		}
+		return part.AppendTo(nil)
+	}, func(p *shardPart, reply []byte) error {
+		resp := req.ResponseKind().(S)
+		got := results(resp)
+		if err := resp.ReadFrom(reply); err != nil || len(*got) != len(p.items) {
+			return fmt.Errorf("answer to %s with %d items, not %d: %w", kmsg.NameForKey(r.Key), len(*got), len(p.items), err)
+		}
+		for k, i := range p.items {
+			answers[i] = &(*got)[k]
+		}
+		return nil
+	})
+	resp := req.ResponseKind().(S)
+	for i, code := range itemCodes(len(all), parts) {
+		if answers[i] == nil {
+			answers[i] = new(failed(&all[i], code))
+		}
+		*results(resp) = append(*results(resp), *answers[i])
+	}
+	return resp, nil
 }

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/workers"
 )
 
@@ -54,7 +55,7 @@ func (h *Handlers) shareAcknowledge(ctx context.Context, r *Request, q *kmsg.Sha
 	s.acknowledge(ctx)
 
 	resp := &kmsg.ShareAcknowledgeResponse{AcquisitionLockTimeoutMillis: s.lockTimeoutMs()}
-	for _, acks := range byTopic(s.acks, func(a *shareAck) kafka.TopicIDPartition { return a.key }) {
+	for _, acks := range groupBy(s.acks, func(a *shareAck) uuid.UUID { return a.key.TopicID }) {
 		t := kmsg.ShareAcknowledgeResponseTopic{TopicID: acks[0].key.TopicID}
 		for _, a := range acks {
 			leader := s.leaderHint(a.key, a.code)

@@ -5,8 +5,8 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // response encodes the ShareFetch response by hand, so that records are sent from where they are. The message takes them over.
@@ -16,7 +16,7 @@ func (f *shareFetching) response() *wire.Message {
 	m.B = wire.AppendInt16(m.B, int16(errcode.None))
 	m.B = wire.AppendNullableString(m.B, nil, true)
 	m.B = wire.AppendInt32(m.B, f.lockTimeoutMs())
-	topics := byTopic(f.reported(), func(r *shareResult) kafka.TopicIDPartition { return r.key })
+	topics := groupBy(f.reported(), func(r *shareResult) uuid.UUID { return r.key.TopicID })
 	m.B = wire.AppendCount(m.B, len(topics), true)
 	for _, results := range topics {
 		m.B = wire.AppendCount(append(m.B, results[0].key.TopicID[:]...), len(results), true)

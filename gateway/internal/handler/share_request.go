@@ -102,19 +102,3 @@ func (h *Handlers) lockOwner(ref sharesession.Ref) *storagev1.ShareSession {
 
 // ShareSessions returns the gateway's share sessions.
 func (h *Handlers) ShareSessions() *sharesession.Cache { return &h.shareSessions }
-
-// byTopic groups items by topic id, in the order in which the topics first appear.
-func byTopic[T any](items []T, key func(*T) kafka.TopicIDPartition) [][]*T {
-	var topics [][]*T
-	index := map[[16]byte]int{}
-	for i := range items {
-		id := key(&items[i]).TopicID
-		at, ok := index[id]
-		if !ok {
-			at = len(topics)
-			index[id], topics = at, append(topics, nil)
-		}
-		topics[at] = append(topics[at], &items[i])
-	}
-	return topics
-}

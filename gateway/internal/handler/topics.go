@@ -50,3 +50,20 @@ func liveOf(img metadata.Reader, nodes []int32) []int32 {
 	}
 	return out
 }
+
+// groupBy groups items by a key, such as their topic, in the order in which the keys first appear.
+func groupBy[T any, K comparable](items []T, key func(*T) K) [][]*T {
+	var groups [][]*T
+	index := map[K]int{}
+	for i := range items {
+		k := key(&items[i])
+		at, ok := index[k]
+		if !ok {
+			at = len(groups)
+			index[k] = at
+			groups = append(groups, nil)
+		}
+		groups[at] = append(groups[at], &items[i])
+	}
+	return groups
+}

@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -32,44 +31,18 @@ func addPartitionsID(q *kmsg.AddPartitionsToTxnRequest) string { return q.Transa
 
 // addPartitionsToTxns sends each shard its transactions.
 func (h *Handlers) addPartitionsToTxns(ctx context.Context, r *Request, q *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
-	ids := make([]string, len(q.Transactions))
-	for i := range ids {
-		ids[i] = q.Transactions[i].TransactionalID
-	}
-	parts := h.splitByShard(ctx, r, metadata.TransactionShard, ids)
-	answers := make([]*kmsg.AddPartitionsToTxnResponseTransaction, len(ids))
-	h.askShards(ctx, r, parts, func(items []int) []byte {
-		part := kmsg.AddPartitionsToTxnRequest{Version: q.Version}
-		for _, i := range items {
-			part.Transactions = append(part.Transactions, q.Transactions[i])
-		}
-		return part.AppendTo(nil)
-	}, func(p *shardPart, reply []byte) error {
-		got := kmsg.AddPartitionsToTxnResponse{Version: q.Version}
-		if err := got.ReadFrom(reply); err != nil || len(got.Transactions) != len(p.items) {
-			return fmt.Errorf("answer to AddPartitionsToTxn with %d transactions, not %d: %w", len(got.Transactions), len(p.items), err)
-		}
-		for k, i := range p.items {
-			answers[i] = &got.Transactions[k]
-		}
-		return nil
-	})
-	resp := kmsg.NewPtrAddPartitionsToTxnResponse()
-	for i, code := range itemCodes(len(ids), parts) {
-		if answers[i] == nil {
-			answers[i] = new(failedTransaction(&q.Transactions[i], code))
-		}
-		resp.Transactions = append(resp.Transactions, *answers[i])
-	}
-	return resp, nil
+	type transaction = kmsg.AddPartitionsToTxnRequestTransaction
+	type result = kmsg.AddPartitionsToTxnResponseTransaction
+	return perItem(ctx, h, r, metadata.TransactionShard, q,
+		func(q *kmsg.AddPartitionsToTxnRequest) *[]transaction { return &q.Transactions },
+		func(t *transaction) string { return t.TransactionalID },
+		func(s *kmsg.AddPartitionsToTxnResponse) *[]result { return &s.Transactions }, failedTransaction)
 }
 
 func failedTransaction(t *kmsg.AddPartitionsToTxnRequestTransaction, code errcode.Code) kmsg.AddPartitionsToTxnResponseTransaction {
-	out := kmsg.NewAddPartitionsToTxnResponseTransaction()
-	out.TransactionalID = t.TransactionalID
+	out := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: t.TransactionalID}
 	for _, topic := range t.Topics {
-		o := kmsg.NewAddPartitionsToTxnResponseTransactionTopic()
-		o.Topic = topic.Topic
+		o := kmsg.AddPartitionsToTxnResponseTransactionTopic{Topic: topic.Topic}
 		for _, p := range topic.Partitions {
 			o.Partitions = append(o.Partitions, kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: p, ErrorCode: int16(code)})
 		}
