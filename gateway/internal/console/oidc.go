@@ -116,14 +116,6 @@ func (o *oidcClient) discover(ctx context.Context) (*provider, error) {
 	return p, nil
 }
 
-func (o *oidcClient) authorizationURL(ctx context.Context, f flow, callback string) (string, error) {
-	config, err := o.configFor(ctx, callback)
-	if err != nil {
-		return "", err
-	}
-	return config.AuthCodeURL(f.State, oauth2.S256ChallengeOption(f.Verifier)), nil
-}
-
 func (o *oidcClient) configFor(ctx context.Context, callback string) (*oauth2.Config, error) {
 	p, err := o.discover(ctx)
 	if err != nil {
@@ -169,10 +161,11 @@ func beginSignOn(r *request) (*page, error) {
 		return &page{redirect: "/login"}, nil
 	}
 	f := flow{State: rand.Text(), Verifier: rand.Text() + rand.Text(), Next: localPath(r.FormValue("next"))}
-	target, err := r.console.oidc.authorizationURL(r.Context(), f, r.callbackURL())
+	config, err := r.console.oidc.configFor(r.Context(), r.callbackURL())
 	if err != nil {
 		return r.signOnFailure(http.StatusBadGateway, err), nil
 	}
+	target := config.AuthCodeURL(f.State, oauth2.S256ChallengeOption(f.Verifier))
 	// A redirect would violate the form-action policy when a search form runs into an expired token.
 	r.w.Header().Set("Refresh", "0; url="+target)
 	return &page{Template: "leaving", Title: "Signing in", Data: fields{"URL": target}}, r.setCookie(flowCookie, f, flowTimeout)

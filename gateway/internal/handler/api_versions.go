@@ -43,8 +43,7 @@ func (h *Handlers) apiVersionsFor(_ context.Context, r *Request, req *kmsg.ApiVe
 	}
 	img := h.Image()
 	if req.Version >= 5 && req.ClusterID != nil {
-		node := img.Broker(req.NodeID)
-		if !inCluster(r.Conn, img, *req.ClusterID) || node == nil || node.Fenced || h.withdrawn(r) {
+		if !inCluster(r.Conn, img, *req.ClusterID) || !live(img.Broker(req.NodeID)) || h.withdrawn(r) {
 			// Java's client does not close the connection to its group's coordinator after this answer, and never uses it again.
 			resp.ErrorCode, r.Farewell = int16(errcode.RebootstrapRequired), errcode.RebootstrapRequired.Err()
 			return resp, nil
@@ -57,8 +56,7 @@ func (h *Handlers) apiVersionsFor(_ context.Context, r *Request, req *kmsg.ApiVe
 		r.Conn.KeysByAddress = req.Version == 3 && routing.KeysByAddress(req.ClientSoftwareName, req.ClientSoftwareVersion)
 	}
 	for i := range h.apis {
-		a := &h.apis[i]
-		resp.ApiKeys = append(resp.ApiKeys, a.Advertised())
+		resp.ApiKeys = append(resp.ApiKeys, h.apis[i].Advertised())
 	}
 	for _, f := range feature.All() {
 		if f.Min > 0 || req.Version >= 4 {

@@ -75,17 +75,6 @@ func (h *Handlers) createUnknown(ctx context.Context, r *Request, resp *kmsg.Met
 	h.startCreation(ctx, r, names, autoCreateGather)
 }
 
-// createTopics auto-creates topics and waits until they are in the image, creation fails, or ctx is done. Creation continues in
-// the last case.
-func (h *Handlers) createTopics(ctx context.Context, r *Request, names []string) {
-	for _, done := range h.startCreation(ctx, r, names, 0) {
-		select {
-		case <-done:
-		case <-ctx.Done():
-		}
-	}
-}
-
 // startCreation creates, after a pause, the topics that nobody is creating yet. It returns a completion channel for each name.
 func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string, pause time.Duration) []chan struct{} {
 	names, done := h.creating.begin(names)

@@ -1,4 +1,5 @@
-// Package handler answers the requests of Kafka clients: one row in table.go and one file for each API.
+// Package handler answers the requests of Kafka clients: one row in table.go and one file for each API. Produce and Fetch have
+// packages of their own.
 //
 // It owns each API's checks, the routing to storage nodes, controllers and coordinators, and the merging of their results. It
 // must never read or write a client's connection, or keep cluster state other than the metadata image.

@@ -25,15 +25,13 @@ func (h *Handlers) listConfigResources(_ context.Context, r *Request, q *kmsg.Li
 	wanted := known
 	if len(q.ResourceTypes) > 0 {
 		wanted = nil
-		for _, t := range q.ResourceTypes {
+		for _, t := range unique(q.ResourceTypes) {
 			kind := metadata.ResourceType(t)
 			if !slices.Contains(known, kind) {
 				resp.ErrorCode = int16(errcode.UnsupportedVersion)
 				return resp, nil
 			}
-			if !slices.Contains(wanted, kind) {
-				wanted = append(wanted, kind)
-			}
+			wanted = append(wanted, kind)
 		}
 	}
 	img := h.Image()

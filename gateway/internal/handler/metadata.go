@@ -169,14 +169,9 @@ func (h *Handlers) addNodes(img metadata.Reader, r *Request, resp *kmsg.Metadata
 
 // controllerOf picks a live node to name as the controller; -1 when there is none.
 func controllerOf(r *Request, nodes []routing.Node) int32 {
-	var live []int32
-	for _, n := range nodes {
-		if !n.Fenced {
-			live = append(live, n.ID)
-		}
-	}
-	if len(live) == 0 {
+	nodes = slices.DeleteFunc(slices.Clone(nodes), func(n routing.Node) bool { return n.Fenced })
+	if len(nodes) == 0 {
 		return -1
 	}
-	return live[routing.Spread(routing.Client{ID: r.ClientIDString(), Host: r.Conn.Host}, len(live))]
+	return nodes[routing.Spread(routing.Client{ID: r.ClientIDString(), Host: r.Conn.Host}, len(nodes))].ID
 }

@@ -40,7 +40,12 @@ func (h *Handlers) shardTopic(ctx context.Context, r *Request, kind metadata.Sha
 	}
 	ctx, cancel := context.WithTimeout(ctx, shardTopicWait)
 	defer cancel()
-	h.createTopics(ctx, r, []string{name})
+	for _, done := range h.startCreation(ctx, r, []string{name}, 0) {
+		select {
+		case <-done:
+		case <-ctx.Done(): // The creation goes on.
+		}
+	}
 	if t := h.Image().TopicByName(name); t != nil && len(t.Partitions) > 0 {
 		return t
 	}

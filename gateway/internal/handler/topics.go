@@ -7,18 +7,6 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// replicaOnline reports whether a replica of a partition can serve: its node is there and its log directory too.
-func replicaOnline(img metadata.Reader, p *metadata.Partition, i int) bool {
-	b := img.Broker(p.Replicas[i])
-	if b == nil || b.Fenced {
-		return false
-	}
-	if i >= len(p.Directories) {
-		return true
-	}
-	return directoryOnline(b, p.Directories[i])
-}
-
 func directoryOnline(b *metadata.Broker, dir uuid.UUID) bool {
 	switch dir {
 	case uuid.UnassignedDir, uuid.MigratingDir:
@@ -29,12 +17,12 @@ func directoryOnline(b *metadata.Broker, dir uuid.UUID) bool {
 	return len(b.Directories) == 0 || slices.Contains(b.Directories, dir)
 }
 
-// offlineReplicas are the replicas that cannot serve, for whatever reason.
+// offlineReplicas are the replicas that cannot serve, because their node or their log directory is gone.
 func offlineReplicas(img metadata.Reader, p *metadata.Partition) []int32 {
 	var out []int32
-	for i := range p.Replicas {
-		if !replicaOnline(img, p, i) {
-			out = append(out, p.Replicas[i])
+	for i, id := range p.Replicas {
+		if b := img.Broker(id); !live(b) || i < len(p.Directories) && !directoryOnline(b, p.Directories[i]) {
+			out = append(out, id)
 		}
 	}
 	return out
@@ -42,14 +30,10 @@ func offlineReplicas(img metadata.Reader, p *metadata.Partition) []int32 {
 
 // liveOf drops fenced and unknown nodes.
 func liveOf(img metadata.Reader, nodes []int32) []int32 {
-	out := make([]int32, 0, len(nodes))
-	for _, id := range nodes {
-		if b := img.Broker(id); b != nil && !b.Fenced {
-			out = append(out, id)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(nodes), func(id int32) bool { return !live(img.Broker(id)) })
 }
+
+func live(b *metadata.Broker) bool { return b != nil && !b.Fenced }
 
 // groupBy groups items by a key, such as their topic, in the order in which the keys first appear.
 func groupBy[T any, K comparable](items []T, key func(*T) K) [][]*T {

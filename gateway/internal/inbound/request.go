@@ -3,6 +3,7 @@
 package inbound
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -62,12 +63,7 @@ type Conn struct {
 }
 
 // Owner names who shares a limit with the client: its tenant, or else its principal.
-func (c *Conn) Owner() string {
-	if c.Tenant != "" {
-		return string(c.Tenant)
-	}
-	return c.Principal
-}
+func (c *Conn) Owner() string { return cmp.Or(string(c.Tenant), c.Principal) }
 
 // Sees reports whether a topic, which may be nil, exists for the client.
 func (c *Conn) Sees(t *metadata.Topic) bool { return t != nil && c.Tenant.Owns(t.Name) }

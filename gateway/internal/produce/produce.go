@@ -13,7 +13,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -29,9 +28,6 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
-
-// errAcksZero closes the connection of a producer that wants no response, which is how it learns of an error.
-var errAcksZero = errors.New("a produce request with acks=0 failed")
 
 // adminClientID is the client id with which Kafka's tools may write to internal topics.
 const adminClientID = "__admin_client"
@@ -213,7 +209,9 @@ func (p *produce) prepare() bool {
 	p.mergeTopics()
 	p.dropRepeated()
 	if p.transactional && (!p.identified || r.Access.DeniesTransaction(p.transactionalID)) {
-		p.failAll(errcode.TransactionalIdAuthorizationFailed)
+		for i := range p.parts {
+			p.fail(&p.parts[i], errcode.TransactionalIdAuthorizationFailed)
+		}
 	}
 	p.deadline = r.Arrived.Add(time.Duration(max(p.timeoutMs, 0)) * time.Millisecond)
 	return true
@@ -338,12 +336,6 @@ func (p *produce) idempotent(part *producePart) bool {
 	}
 	records := p.r.Body[part.at:]
 	return records[batchMagicAt] == 2 && int64(binary.BigEndian.Uint64(records[batchProducerIDAt:])) >= 0
-}
-
-func (p *produce) failAll(code errcode.Code) {
-	for i := range p.parts {
-		p.fail(&p.parts[i], code)
-	}
 }
 
 func (p *produce) fail(part *producePart, code errcode.Code) {
@@ -478,7 +470,7 @@ func (p *produce) errorOfAcksZero() error {
 			continue
 		}
 		if img := p.h.Image(); !leadershipLost(code) || p.leaderless(img, part) || !p.h.Folded(img, p.r) {
-			return fmt.Errorf("%w: %s", errAcksZero, code.Name())
+			return fmt.Errorf("a produce request with acks=0 failed: %s", code.Name())
 		}
 	}
 	return nil
