@@ -15,6 +15,8 @@ type Round struct {
 	Error string `json:"error,omitempty"`
 	// Topics has all that the link selects. LinkRounds has their names in this cluster, and does not count their records.
 	Topics []SourceTopic `json:"topics"`
+	// Unfinished is all that LinkCheck answers while it goes on. The same query then waits for the same check.
+	Unfinished bool `json:"unfinished,omitempty"`
 	// Skipped and UsersWithoutLogin are those of MirrorLink, and only in LinkCheck.
 	Skipped           []Skipped `json:"skipped,omitempty"`
 	UsersWithoutLogin []string  `json:"users_without_login,omitempty"`

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"math/rand/v2"
+	"hash/crc32"
 	"slices"
 	"sync"
 	"time"
@@ -77,7 +77,10 @@ func AskOne[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 	defer cancel()
 	request, _ := json.Marshal(report.Request{Name: string(kind), Query: q}) // It holds only strings and integers.
 	instances := live(g.Image(), from)
-	rand.Shuffle(len(instances), func(i, j int) { instances[i], instances[j] = instances[j], instances[i] })
+	if len(instances) > 1 { // A question that is repeated reaches the instance that is working on it.
+		first := crc32.ChecksumIEEE(request) % uint32(len(instances))
+		instances = slices.Concat(instances[first:], instances[:first])
+	}
 	out.Rows = []T{}
 	for _, to := range instances {
 		var part report.Result[T]

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"maps"
-	"time"
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/reportrpc"
@@ -45,37 +44,6 @@ func (s *Syncer) rounds(_ context.Context, q report.Query) (result report.Result
 			w.hurry.Store(true)
 			w.wake.send()
 		}
-	}
-	return result
-}
-
-func (s *Syncer) check(ctx context.Context, q report.Query) (result report.Result[report.Round]) {
-	if q.ProposedLink == nil {
-		return result
-	}
-	// The reason for a silent source must reach the gateway before that gives up.
-	ctx, cancel := context.WithTimeout(ctx, reportrpc.Timeout-time.Second/2)
-	defer cancel()
-	link := *q.ProposedLink
-	if link.Prefix = ""; link.Tenant != "" {
-		t := s.cluster.Metadata.Image().Tenants().Named(link.Tenant)
-		if t == nil {
-			return report.Result[report.Round]{Missing: []string{"The mirroring instance does not know the tenant yet."}}
-		}
-		link.Prefix = t.Prefix
-	}
-	row, err := newWorker(s, &link).dryRun(ctx)
-	if err != nil {
-		return report.Result[report.Round]{Missing: []string{"The source cannot be used: " + err.Error() + "."}}
-	}
-	return report.Result[report.Round]{Rows: []report.Round{row}}
-}
-
-func (s *Syncer) preview(ctx context.Context, q report.Query) report.Result[report.SourceTopic] {
-	checked := s.check(ctx, q)
-	result := report.Result[report.SourceTopic]{Missing: checked.Missing}
-	for _, row := range checked.Rows {
-		result.Rows = row.Topics
 	}
 	return result
 }

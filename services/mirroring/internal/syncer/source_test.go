@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -47,6 +48,7 @@ type fakeTopic struct {
 
 // fakeSource is Apache Kafka 4.1 with an authorizer, or a Chancery. It is guarded by the world's lock.
 type fakeSource struct {
+	roundTrip                    time.Duration
 	chancery, down, noAuthorizer bool
 	// before4 has no configs of groups, and no DescribeProducers.
 	before4   bool
@@ -86,6 +88,9 @@ func (c fakeClient) RequestSharded(ctx context.Context, req kmsg.Request) []kgo.
 }
 
 func (c fakeClient) Request(_ context.Context, req kmsg.Request) (kmsg.Response, error) {
+	var roundTrip time.Duration
+	c.w.do(func() { roundTrip = c.w.source.roundTrip })
+	time.Sleep(roundTrip)
 	c.w.mu.Lock()
 	defer c.w.mu.Unlock()
 	s := &c.w.source

@@ -36,6 +36,7 @@ type Syncer struct {
 	cluster  *local.Cluster
 	settings settings
 	open     func(*mirror.Link) (connection, error)
+	checks   checks
 
 	mu      sync.Mutex
 	workers map[string]*worker
@@ -47,7 +48,7 @@ func New(cluster *local.Cluster) *Syncer {
 	open := func(link *mirror.Link) (connection, error) {
 		return openClient(node.String("mirroring.credentials.dir"), link)
 	}
-	return &Syncer{cluster: cluster, open: open, workers: map[string]*worker{}, settings: settings{
+	return &Syncer{cluster: cluster, open: open, workers: map[string]*worker{}, checks: checks{byLink: map[string]*check{}}, settings: settings{
 		interval:        node.Duration("mirroring.sync.interval.ms"),
 		configsInterval: node.Duration("mirroring.configs.interval.ms"),
 		offsetsMaxWait:  node.Duration("mirroring.offsets.max.wait.ms"),
@@ -73,6 +74,7 @@ func (s *Syncer) Run(ctx context.Context) {
 	}))
 	var running sync.WaitGroup
 	defer running.Wait()
+	defer s.checks.stop()
 	for {
 		select {
 		case <-ctx.Done():

@@ -180,6 +180,14 @@ func TestADryRunNamesWhatWouldNotFollowAndChangesNothing(t *testing.T) {
 		w.want("the users", got.UsersWithoutLogin, "[alice carol]")
 		w.want("whether the metadata is unchanged", w.Image() == before, true)
 
+		w.do(func() { w.source.roundTrip = time.Second })
+		slow, asked := report.Round{Unfinished: true}, 0
+		for ; slow.Unfinished; asked++ {
+			slow = w.syncer.check(w.t.Context(), report.Query{ProposedLink: &link}).Rows[0]
+		}
+		w.want("whether a distant source took several reports", asked > 1, true)
+		w.want("what they have found", slow.Skipped, got.Skipped)
+
 		w.do(func() { w.source.down = true })
 		w.want("the report of a source that is away", w.syncer.preview(w.t.Context(), report.Query{ProposedLink: &link}).Missing,
 			"[The source cannot be used: Metadata at the source: connection refused.]")
