@@ -123,7 +123,7 @@ test-scaling: build ## gateways that come and go under load; needs the machine t
 	CHANCERY_E2E_ROUNDS=1 $(CLUSTER_TEST) -run '^TestGatewaysScale$$' ./services/e2e
 
 test-links: build ## broken links between processes in network namespaces; needs root, iproute2 and the machine to itself
-	$(CLUSTER_TEST) -tags links -short -parallel $(PARALLEL) ./services/e2e/links
+	$(CLUSTER_TEST) -tags links -short -parallel $(PARALLEL) ./services/e2e/reachability
 
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
@@ -152,7 +152,7 @@ sim: ## simulated clusters with faults, from many seeds
 ROUNDS ?= 100
 faults: ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
 	CHANCERY_E2E_RELAY_FAULTS=1 CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults(WithRelay)?$$' ./services/e2e
-	go test -tags links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/links
+	go test -tags links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/reachability
 
 DURATION ?= 60m
 soak: build ## an hour of mixed load with rolling restarts; the end must look like the beginning

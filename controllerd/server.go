@@ -303,7 +303,7 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 	var parts sync.WaitGroup
 	parts.Go(func() { c.Run(ctx) })
 	parts.Go(func() { reporter.Run(ctx) })
-	parts.Go(func() { s.service.HandOverWhenDeaf(ctx, c.Control.DeafAfter()) })
+	parts.Go(func() { s.service.HandOverWhenDeaf(ctx, c.Control.SilenceLimit()) })
 	parts.Go(func() { s.kafkaLog().Run(ctx) })
 	parts.Go(func() { s.service.RunBalancer(ctx) })
 	parts.Go(func() { s.completeRestore(ctx) })

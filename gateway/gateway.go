@@ -73,8 +73,8 @@ type Deps struct {
 	Tiering     Tiering
 	// Relay is nil if the gateway has no zone.
 	Relay Relay
-	// Links is nil if all services run in this process.
-	Links Links
+	// Peers is nil if all services run in this process.
+	Peers Peers
 	// Reports reaches the other services for their parts of reports.
 	Reports *reportrpc.Client
 	// Allocator is needed for limits over all gateways.
@@ -159,8 +159,8 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.addresses = routing.NewAddresses(g.own)
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Node: s.node, Usage: deps.Usage}
 	g.reports.Controller = deps.Controller
-	if deps.Links != nil {
-		g.reports.Reaches = deps.Links.Reaches
+	if deps.Peers != nil {
+		g.reports.Reaches = deps.Peers.Reaches
 	}
 	shared := inbound.Gateway{
 		Node: s.node, Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Pacer: g.pacer, Addresses: g.addresses,

@@ -17,8 +17,8 @@ const (
 	replacedChecks = 12
 )
 
-// Links is what a gateway knows about its links to other processes; *linkwatch.Watcher is one.
-type Links interface {
+// Peers is what a gateway knows about its paths to other processes; *peerwatch.Watcher is one.
+type Peers interface {
 	Reaches(metadata.Member) bool
 	Isolated() bool
 	Replaced() bool
@@ -34,7 +34,7 @@ var (
 func (g *Gateway) startWatching(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	var watching sync.WaitGroup
-	if g.deps.Links != nil {
+	if g.deps.Peers != nil {
 		watching.Go(func() { g.watchLinks(ctx) })
 	}
 	return func() {
@@ -49,15 +49,15 @@ func (g *Gateway) watchLinks(ctx context.Context) {
 	for replaced := 0; lifecycle.Tick(ctx, withdrawalCheckInterval) == nil; {
 		image := g.deps.Image()
 		// An avoided gateway is fenced too, until its first heartbeat afterwards.
-		avoided := image.Links().Avoided[self]
-		if replaced++; avoided || !metadata.IsReplaced(image, self.ID) && !g.deps.Links.Replaced() {
+		avoided := image.Reachability().Avoided[self]
+		if replaced++; avoided || !metadata.IsReplaced(image, self.ID) && !g.deps.Peers.Replaced() {
 			replaced = 0
 		}
 		var reason error
 		switch {
 		case avoided:
 			reason = errAvoided
-		case g.deps.Links.Isolated():
+		case g.deps.Peers.Isolated():
 			reason = errIsolated
 		case replaced >= replacedChecks:
 			reason = errReplaced

@@ -100,10 +100,10 @@ func (c *Controller) ReportLinks(now time.Time, req *controllerv1.ReportLinksReq
 	c.manager.ReportLinks(req)
 }
 
-// CheckLinks rates the reported links, or moves work away from the broken ones.
-func (c *Controller) CheckLinks(now time.Time) (Decided, error) {
+// CheckReachability rates the reported links, or moves work away from the broken ones.
+func (c *Controller) CheckReachability(now time.Time) (Decided, error) {
 	c.manager.At(now)
-	d, _ := c.manager.CheckLinks()
+	d, _ := c.manager.CheckReachability()
 	return c.accept(d)
 }
 

@@ -20,9 +20,9 @@ import (
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/linkwatch"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/peerwatch"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -76,7 +76,7 @@ type parts struct {
 	reports      *reportrpc.Client
 	usage        *tenantusage.Meter
 	crossZone    *crosszone.Meter
-	links        *linkwatch.Watcher
+	peers        *peerwatch.Watcher
 	storage      *storaged.Server
 	tiering      *tiering.Server
 	gateway      *gateway.Gateway

@@ -53,7 +53,7 @@ func components() []component {
 		{name: "metadata", needs: []string{"admin"}, build: buildMetadata},
 		{name: "tenant usage", needs: []string{"metadata"}, build: buildTenantUsage},
 		{name: "clients", needs: []string{"metadata", "tenant usage"}, build: buildClients},
-		{name: "links", needs: []string{"metadata"}, build: buildLinks},
+		{name: "links", needs: []string{"metadata"}, build: buildPeerWatch},
 		{name: "storaged", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildStorage},
 		{name: "coordinatord", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildCoordinator},
 		{name: "tiering", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildTiering},

@@ -20,10 +20,10 @@ import (
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/linkwatch"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/peerwatch"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -190,7 +190,7 @@ func buildController(p *parts) (lifecycle.Service, error) {
 	}
 	p.warnings = append(p.warnings, server.Warning)
 	if !p.inOneProcess() {
-		p.showLinks(linkwatch.New(linkwatch.Config{Self: metadata.Member{Kind: metadata.Voter, ID: p.id}, Image: server.Image}))
+		p.showReachability(peerwatch.New(peerwatch.Config{Self: metadata.Member{Kind: metadata.Voter, ID: p.id}, Image: server.Image}))
 	}
 	return server, nil
 }
@@ -360,12 +360,12 @@ func grpcEndpoint(address string) (metadata.Endpoint, error) {
 
 func buildGateway(p *parts) (lifecycle.Service, error) {
 	images := images{p.follower}
-	var links gateway.Links
-	if p.links != nil {
-		links = p.links
+	var peers gateway.Peers
+	if p.peers != nil {
+		peers = p.peers
 	}
 	g, err := gateway.New(gateway.Config{NodeID: p.id, Properties: p.settings.Map(), Version: p.version}, gateway.Deps{
-		Links:       links,
+		Peers:       peers,
 		CrossZone:   p.crossZone,
 		Image:       images.Image,
 		Await:       images.Await,

@@ -113,7 +113,7 @@ func (e Env) nodesReachability() *cobra.Command {
 		long: "AVOIDED is the end whose work others do meanwhile. A link on probation works again, but is not relied on yet.",
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := reportRows(ctx, s, report.Reachability, report.Query{})
-			return list(s, "broken links", rows, err, "FROM TO STATE AVOIDED", func(l report.Link) row { return row{l.From, l.To, l.State, l.Avoided} })
+			return list(s, "broken links", rows, err, "FROM TO STATE AVOIDED", func(l report.Path) row { return row{l.From, l.To, l.State, l.Avoided} })
 		},
 	})
 }

@@ -76,7 +76,7 @@ func (n *Node) TickDisks(timeout time.Duration) {
 	}
 	for _, r := range n.sorted() {
 		if r.dir >= 0 {
-			r.SitOut(n.disks[r.dir].watch.State(), n.newest)
+			r.UpdateSuspension(n.disks[r.dir].watch.State(), n.newest)
 		}
 	}
 }

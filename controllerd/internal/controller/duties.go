@@ -19,8 +19,8 @@ const (
 	leaderWait = 5 * time.Second
 	// snapshotTimeout bounds one attempt to store a snapshot.
 	snapshotTimeout = time.Minute
-	// linkCheckInterval is the least time between two ratings of the reported links.
-	linkCheckInterval = 500 * time.Millisecond
+	// pathCheckInterval is the least time between two ratings of the reported links.
+	pathCheckInterval = 500 * time.Millisecond
 	// maxFencesAtOnce is how many members are fenced before yielding to other work.
 	maxFencesAtOnce = 100
 )
@@ -78,7 +78,7 @@ func (t *activeTerm) scheduled(now time.Time) {
 			return d, nil
 		})
 	}
-	due(&t.nextLinkCheck, linkCheckInterval, (*rules.Manager).CheckLinks)
+	due(&t.nextPathCheck, pathCheckInterval, (*rules.Manager).CheckReachability)
 	due(&t.nextBalance, t.c.BalanceInterval, (*rules.Manager).BalanceLeaders)
 	due(&t.nextUnclean, t.c.UncleanInterval, (*rules.Manager).ElectUncleanLeaders)
 	due(&t.nextTokenSweep, t.c.TokenSweepInterval, (*rules.Manager).RemoveExpiredTokens)

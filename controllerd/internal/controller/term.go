@@ -70,7 +70,7 @@ type activeTerm struct {
 	snapshotDone   chan error
 	lastSnapshot   time.Time
 	nextBalance    time.Time
-	nextLinkCheck  time.Time
+	nextPathCheck  time.Time
 	nextUnclean    time.Time
 	nextTokenSweep time.Time
 	nextSweep      time.Time
@@ -220,7 +220,7 @@ func (t *activeTerm) decide(decide func(*rules.Manager) (rules.Decision, error))
 		}
 	}()
 	t.c.manager.At(time.Now())
-	t.c.manager.CheckHearing()
+	t.c.manager.CheckSilence()
 	return decide(t.c.manager)
 }
 

@@ -73,16 +73,16 @@ type Manager struct {
 	// epoch is the controller epoch in which the records will be written.
 	epoch int32
 
-	// heard is the time of the last heartbeat of any member. Nobody is fenced before reprieve.
-	heard, reprieve   time.Time
-	heartbeatInterval time.Duration
+	// heard is the time of the last heartbeat of any member. Nobody is fenced before noFencingBefore.
+	heard, noFencingBefore time.Time
+	heartbeatInterval      time.Duration
 
 	sessions  map[memberKey]*session
 	outages   map[kafka.TopicIDPartition]outage
 	handOvers handOvers
 	notices   notices
 	removals  removals
-	links     map[metadata.Link]*linkHistory
+	paths     map[metadata.Path]*pathHistory
 	tokens    tokenIndex
 	mutations mutationQuotas
 	// writes has what tenants have lately written to the metadata.
@@ -140,7 +140,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.handOvers = handOvers{}
 	m.notices, m.removals = resumeNotices(image, now), nil
 	m.resetSessions()
-	m.resetLinks()
+	m.resetPaths()
 	m.resetTokens()
 	m.mutations.reset()
 }

@@ -86,7 +86,7 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 	if req.GetWantShutdown() {
 		return m.releaseService(service, s), nil
 	}
-	if kind == metadata.Gateway && m.image.Links().Avoided[metadata.Member{Kind: kind, ID: service.ID}] {
+	if kind == metadata.Gateway && m.image.Reachability().Avoided[metadata.Member{Kind: kind, ID: service.ID}] {
 		// It stays fenced, which it knows from its image. In the response that would make it ask again at once.
 		return Decision{Reply: &controllerv1.ServiceHeartbeatResponse{}}, nil
 	}
@@ -142,14 +142,14 @@ func (m *Manager) hasReplacement(silent *metadata.Service, s *session) bool {
 	})
 }
 
-// liveOwners returns the instances of a kind that can own shards, without one that is leaving. Those with broken links count only
+// liveOwners returns the instances of a kind that can own shards, without one that is leaving. Those with broken paths count only
 // if there are no others.
 func (m *Manager) liveOwners(kind metadata.ServiceKind, leaving int32) []int32 {
 	var live, avoided []int32
 	for _, c := range m.image.Services(kind) {
 		switch s := m.sessions[memberKey{c.Kind, c.ID}]; {
 		case c.Fenced || c.ID == leaving || s != nil && s.draining:
-		case m.image.Links().Avoided[metadata.Member{Kind: kind, ID: c.ID}]:
+		case m.image.Reachability().Avoided[metadata.Member{Kind: kind, ID: c.ID}]:
 			avoided = append(avoided, c.ID)
 		default:
 			live = append(live, c.ID)

@@ -103,7 +103,7 @@ func (m *Manager) holdsID(key memberKey, epoch int64) bool {
 
 // resetSessions creates a session for each registration, as if every unfenced member had just sent a heartbeat.
 func (m *Manager) resetSessions() {
-	m.sessions, m.heard, m.reprieve = map[memberKey]*session{}, m.now, time.Time{}
+	m.sessions, m.heard, m.noFencingBefore = map[memberKey]*session{}, m.now, time.Time{}
 	add := func(key memberKey, epoch int64, fenced bool) {
 		s := m.newSession(epoch)
 		if !fenced {

@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	hearingCheck = 500 * time.Millisecond
+	silenceCheck = 500 * time.Millisecond
 	// freshAck is the age up to which an acknowledgement shows that its sender is there. An idle follower sends one each second.
 	freshAck = 3 * time.Second
 	// A controller that has handed over does not do so again for a while, which doubles until it hears a member.
@@ -34,7 +34,7 @@ func (s *Server) noteHeartbeat(ctx context.Context) {
 func (s *Server) HandOverWhenDeaf(ctx context.Context, deafAfter time.Duration) {
 	var handedOver, noUseAt time.Time
 	var holdOff time.Duration
-	for logged := false; lifecycle.Tick(ctx, hearingCheck) == nil; {
+	for logged := false; lifecycle.Tick(ctx, silenceCheck) == nil; {
 		quietSince, active := s.Controller.ActiveSince()
 		if heard := s.heard.Load(); heard != nil && heard.After(quietSince) {
 			quietSince, holdOff = *heard, 0

@@ -102,7 +102,7 @@ func checkResource(img metadata.Reader, r altered, loggers bool) error {
 			_, err := nodeOfResource(img, r.name)
 			return err
 		}
-	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill, metadata.ResourceLinks, metadata.ResourceBalancer,
+	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill, metadata.ResourceReachability, metadata.ResourceBalancer,
 		metadata.ResourceMirror, metadata.ResourceNotices, metadata.ResourceRemovals, metadata.ResourcePast: // Kafka has no such resources.
 	}
 	return errcode.InvalidRequest.Errorf("Unknown resource type %d", int8(r.kind))

@@ -71,7 +71,7 @@ func services(_ context.Context, r request) (out report.Result[report.Service], 
 	for _, kind := range metadata.ServiceKinds() {
 		for _, s := range r.from.Image().Services(kind) {
 			row := report.Service{Kind: kind.String(), ID: s.ID, Version: s.Version, Fenced: s.Fenced}
-			row.Avoided = r.from.Image().Links().Avoided[metadata.Member{Kind: kind, ID: s.ID}]
+			row.Avoided = r.from.Image().Reachability().Avoided[metadata.Member{Kind: kind, ID: s.ID}]
 			if s.Rack != nil {
 				row.Rack = *s.Rack
 			}
@@ -84,19 +84,19 @@ func services(_ context.Context, r request) (out report.Result[report.Service], 
 	return out, nil
 }
 
-func reachability(_ context.Context, r request) (report.Result[report.Link], error) {
-	out := report.Result[report.Link]{Rows: []report.Link{}}
+func reachability(_ context.Context, r request) (report.Result[report.Path], error) {
+	out := report.Result[report.Path]{Rows: []report.Path{}}
 	if err := r.needOperator(); err != nil {
 		return out, err
 	}
-	links := r.from.Image().Links()
-	for _, l := range links.Sorted() {
-		row := report.Link{From: l.Caller.String(), To: l.Callee.String(), State: report.LinkDown}
-		if links.States[l] == metadata.LinkOnProbation {
-			row.State = report.LinkOnProbation
+	paths := r.from.Image().Reachability()
+	for _, l := range paths.Sorted() {
+		row := report.Path{From: l.Caller.String(), To: l.Callee.String(), State: report.PathDown}
+		if paths.States[l] == metadata.PathOnProbation {
+			row.State = report.PathOnProbation
 		}
 		for _, end := range []metadata.Member{l.Caller, l.Callee} {
-			if links.Avoided[end] {
+			if paths.Avoided[end] {
 				row.Avoided = end.String()
 			}
 		}

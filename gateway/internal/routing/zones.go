@@ -15,10 +15,10 @@ func ReadReplica(img metadata.Reader, p *metadata.Partition, gateway int32, zone
 	if img.Broker(p.Leader).Zone() == zone {
 		return p.Leader, true
 	}
-	links, self := img.Links(), metadata.Member{Kind: metadata.Gateway, ID: gateway}
+	paths, self := img.Reachability(), metadata.Member{Kind: metadata.Gateway, ID: gateway}
 	found, ok := int32(0), false
 	for _, id := range p.Replicas {
-		if !servesZone(img, p, id, zone) || !links.Usable(self, metadata.StorageNode(id)) {
+		if !servesZone(img, p, id, zone) || !paths.Usable(self, metadata.StorageNode(id)) {
 			continue
 		}
 		if !slices.Contains(p.RemovingReplicas, id) {
@@ -33,7 +33,7 @@ func ReadReplica(img metadata.Reader, p *metadata.Partition, gateway int32, zone
 func servesZone(img metadata.Reader, p *metadata.Partition, id int32, zone string) bool {
 	b := img.Broker(id)
 	return b.Zone() == zone && !b.Fenced && !b.InControlledShutdown && slices.Contains(p.ISR, id) &&
-		img.Links().Replication(id, p.Leader) == metadata.LinkUp
+		img.Reachability().Replication(id, p.Leader) == metadata.PathUp
 }
 
 // PreferredReadReplica returns the node to which a client in a zone should send its fetches of a partition: one that stands for an

@@ -53,13 +53,13 @@ func TestTheOnlyAddressKeepsItsNodeWhateverTheZonesOfItsGateways(t *testing.T) {
 func TestReadReplica(t *testing.T) {
 	const gateway, none = 7, -1
 	all := []int32{1, 2, 5}
-	down := func(caller metadata.Member, callee int32) metadata.Links {
-		return metadata.Links{States: map[metadata.Link]metadata.LinkState{{Caller: caller, Callee: metadata.StorageNode(callee)}: metadata.LinkDown}}
+	down := func(caller metadata.Member, callee int32) metadata.Reachability {
+		return metadata.Reachability{States: map[metadata.Path]metadata.PathState{{Caller: caller, Callee: metadata.StorageNode(callee)}: metadata.PathDown}}
 	}
 	for _, tt := range []struct {
 		name  string
 		p     metadata.Partition
-		links metadata.Links
+		paths metadata.Reachability
 		want  int32
 	}{
 		{name: "the first follower", p: metadata.Partition{Replicas: all, ISR: all, Leader: 1}, want: 2},
@@ -68,12 +68,12 @@ func TestReadReplica(t *testing.T) {
 		{name: "one that leaves, if there is no other", p: metadata.Partition{Replicas: all, ISR: all[:2], Leader: 1, RemovingReplicas: []int32{2}}, want: 2},
 		{name: "none in sync", p: metadata.Partition{Replicas: all, ISR: all[:1], Leader: 1}, want: none},
 		{name: "no leader", p: metadata.Partition{Replicas: all, ISR: all, Leader: metadata.NoLeader}, want: none},
-		{name: "cut off from the gateway", p: metadata.Partition{Replicas: all, ISR: all, Leader: 1}, links: down(metadata.Member{Kind: metadata.Gateway, ID: gateway}, 2), want: 5},
-		{name: "cut off from its leader", p: metadata.Partition{Replicas: all, ISR: all, Leader: 1}, links: down(metadata.StorageNode(2), 1), want: 5},
+		{name: "cut off from the gateway", p: metadata.Partition{Replicas: all, ISR: all, Leader: 1}, paths: down(metadata.Member{Kind: metadata.Gateway, ID: gateway}, 2), want: 5},
+		{name: "cut off from its leader", p: metadata.Partition{Replicas: all, ISR: all, Leader: 1}, paths: down(metadata.StorageNode(2), 1), want: 5},
 	} {
 		c := threeZones()
 		c.AddGateway(gateway, "b")
-		if records := metadata.LinkRecords(c.Image(), tt.links, 1); len(records) > 0 {
+		if records := metadata.ReachabilityRecords(c.Image(), tt.paths, 1); len(records) > 0 {
 			c.Apply(records...)
 		}
 		got, ok := routing.ReadReplica(c.Image(), &tt.p, gateway, "b")

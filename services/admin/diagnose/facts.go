@@ -29,7 +29,7 @@ type facts struct {
 	balancer balance.Status
 	services []report.Service
 	quorum   []kafkaadmin.QuorumMember
-	links    []report.Link
+	paths    []report.Path
 	// quorumFailure is set if no controller answered.
 	quorumFailure string
 	// unanswered has the probes that timed out, and the processes that a gateway could not ask.

@@ -175,7 +175,7 @@ func (g *gatherer) gatherConfigs(ctx context.Context) {
 func (g *gatherer) gatherReports(ctx context.Context) {
 	q := report.Query{Topics: g.scope}
 	g.services = rows(ctx, g, report.Services, q)
-	g.links = rows(ctx, g, report.Reachability, q)
+	g.paths = rows(ctx, g, report.Reachability, q)
 	g.throttles = rows(ctx, g, report.Throttles, q)
 	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.Query{})
 	g.tiers = rows(ctx, g, report.Tiering, q)

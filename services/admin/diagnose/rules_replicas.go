@@ -161,10 +161,10 @@ func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.Repli
 	case f.diskFull(id):
 		because("A disk of node %d is full.", "Free space on it; the replicas then catch up.")
 		out.Runbook = "disk-full"
-	case f.replicationLink(id, p.Leader) == report.LinkDown:
+	case f.replicationPath(id, p.Leader) == report.PathDown:
 		because("Node %d cannot reach the leader.", "Repair the link; the replicas then catch up.")
 		out.Runbook = "broken-link"
-	case f.replicationLink(id, p.Leader) == report.LinkOnProbation:
+	case f.replicationPath(id, p.Leader) == report.PathOnProbation:
 		because("The link from node %d to the leader has only just recovered.", "Wait until its probation has ended.")
 		out.Runbook = "broken-link"
 	case f.damaged(topicPartition(p.TopicPartition)):

@@ -115,7 +115,7 @@ func TestRules(t *testing.T) {
 		`warning .*does not answer.*coordinator 1.*`: func() { f.unanswered = []string{"coordinator 1 " + report.TimedOut} },
 		`warning 1 link down.*work of gateway 7.*gateway 7 cannot reach node 3.*`: func() {
 			f.dirs, f.unanswered = f.dirs[:2], []string{"node 3"}
-			f.links = []report.Link{{From: "gateway 7", To: "node 3", State: report.LinkDown, Avoided: "gateway 7"}}
+			f.paths = []report.Path{{From: "gateway 7", To: "node 3", State: report.PathDown, Avoided: "gateway 7"}}
 		},
 		`critical 1 range .*node 2: UNSUPPORTED_VERSION.*finish the upgrade.*only if they are gone for good.*`: func() {
 			f.damages = []report.Damage{{Node: 1, EndOffset: 9, NoCopy: true, Failure: "node 2: UNSUPPORTED_VERSION"}}
@@ -128,19 +128,19 @@ func TestRules(t *testing.T) {
 		},
 		`warning 1 link down.*work of gateway 0.*`: func() {
 			f.services[0].Avoided = false // as a gateway of 0.3 reports it
-			f.links = []report.Link{{From: "gateway 0", To: "node 3", State: report.LinkDown, Avoided: "gateway 0"}}
+			f.paths = []report.Path{{From: "gateway 0", To: "node 3", State: report.PathDown, Avoided: "gateway 0"}}
 		},
 		`warning 1 link down.*\nwarning .*Node 3 cannot reach the leader.*`: func() {
-			p.ISR, f.links = p.ISR[:2], []report.Link{{From: "node 3", To: "node 1", State: report.LinkDown}}
+			p.ISR, f.paths = p.ISR[:2], []report.Path{{From: "node 3", To: "node 1", State: report.PathDown}}
 		},
 		`warning 1 link down.*\nwarning 1 range.*\nwarning .*Node 3 cannot reach the leader.*\nwarning .*not tiered.*`: func() {
-			p.ISR, f.links = p.ISR[:2], []report.Link{{From: "node 3", To: "node 1", State: report.LinkDown}}
+			p.ISR, f.paths = p.ISR[:2], []report.Path{{From: "node 3", To: "node 1", State: report.PathDown}}
 			f.damages = []report.Damage{{TopicPartition: topicPartition(p.TopicPartition), Node: 2, EndOffset: 1}}
 		},
 		`warning .*tenant=acme has nearly reached a limit on its stored bytes.*`: func() {
 			f.throttles[0] = report.Throttle{Quota: "nearly.full.byte.rate", Entity: "tenant=acme", LastThrottled: f.now}
 		},
-		`info 1 link working again.*`:                                            func() { f.links = []report.Link{{From: "node 3", To: "node 1", State: report.LinkOnProbation}} },
+		`info 1 link working again.*`:                                            func() { f.paths = []report.Path{{From: "node 3", To: "node 1", State: report.PathOnProbation}} },
 		`warning 1 instance missing.*gateway 0 is fenced.*`:                      func() { f.services[0].Avoided = false },
 		`warning 1 disk nearly full.*1 GiB.*`:                                    func() { f.dirs[0].FreeBytes = new(int64(1 << 30)) },
 		`critical 1 disk full.*\ncritical .*leader, node 1.*`:                    func() { f.fullDisks = []report.FullDisk{{Node: 1}} },

@@ -19,7 +19,7 @@ func (c Cost) Heading() string {
 // Lines has a line for each topic and group that loses something. Names are quoted, so they cannot pose as other text.
 func (c Cost) Lines() (lines []string) {
 	for _, t := range c.topics {
-		lines = append(lines, fmt.Sprintf("topic %q loses %s; %s", t.Topic, t.amount(), t.audience(c.allGroups)))
+		lines = append(lines, fmt.Sprintf("topic %q loses %s; %s", t.Topic, t.amount(), t.readersText(c.allGroups)))
 	}
 	for _, g := range c.groups {
 		lines = append(lines, fmt.Sprintf("group %q loses %s", g.Name, g.amount()))
@@ -57,7 +57,7 @@ func (t topicCost) bytes() string {
 	return size(t.localBytes) + " on disk"
 }
 
-func (t topicCost) audience(allGroups bool) string {
+func (t topicCost) readersText(allGroups bool) string {
 	var groups []string
 	for _, r := range t.readers {
 		unread := "unknown"

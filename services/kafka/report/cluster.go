@@ -8,8 +8,8 @@ const (
 	FullDisks Kind[FullDisk] = "full-disks"
 	// Services lists the registered gateways, coordinators and tiering instances.
 	Services Kind[Service] = "services"
-	// Reachability lists the links between processes that are broken, or have been a moment ago.
-	Reachability Kind[Link] = "reachability"
+	// Reachability lists the paths between processes that are broken, or have been a moment ago.
+	Reachability Kind[Path] = "reachability"
 )
 
 // AckWait covers the appends on one leader for which one follower was the last to confirm.
@@ -41,26 +41,26 @@ type Service struct {
 	Version string `json:"version"`
 	Rack    string `json:"rack,omitempty"`
 	Fenced  bool   `json:"fenced"`
-	// Avoided means that it runs, but gets no work because of broken links. Such a gateway is also fenced.
+	// Avoided means that it runs, but gets no work because of broken paths. Such a gateway is also fenced.
 	Avoided bool `json:"avoided,omitempty"`
 	// Address is the first one that it advertises. Gateways behind a load balancer all have the same.
 	Address string `json:"address,omitempty"`
 }
 
-// Link is the way from one process to another that it calls. They have names such as "gateway 7" and "node 1".
-type Link struct {
+// Path is the way from one process to another that it calls. They have names such as "gateway 7" and "node 1".
+type Path struct {
 	From  string `json:"from"`
 	To    string `json:"to"`
 	State string `json:"state"`
-	// Avoided is the end that gets no work because of the link, if any.
+	// Avoided is the end that gets no work because of the path, if any.
 	Avoided string `json:"avoided,omitempty"`
 }
 
-// The states of a Link.
+// The states of a Path.
 const (
-	LinkDown        = "down"
-	LinkOnProbation = "probation"
+	PathDown        = "down"
+	PathOnProbation = "probation"
 )
 
-// ObjectStore is the far end of a tiering instance's link to the store.
+// ObjectStore is the far end of a tiering instance's path to the store.
 const ObjectStore = "the object store"

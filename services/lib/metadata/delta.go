@@ -134,9 +134,9 @@ func (d *Delta) Image() *Image {
 		d.countHoldings()
 		d.listConfigNames()
 		d.parseMirrors()
-		_, linksTouched := d.touchedConfigs[ConfigResource{Type: ResourceLinks}]
-		if linksTouched || n.epoch != d.base.epoch || !slices.Equal(n.brokers, d.base.brokers) || !slices.Equal(n.services, d.base.services) {
-			n.links = parseLinks(n)
+		_, pathsTouched := d.touchedConfigs[ConfigResource{Type: ResourceReachability}]
+		if pathsTouched || n.epoch != d.base.epoch || !slices.Equal(n.brokers, d.base.brokers) || !slices.Equal(n.services, d.base.services) {
+			n.reachability = parseReachability(n)
 		}
 	}
 	return d.next

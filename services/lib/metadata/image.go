@@ -39,8 +39,8 @@ const (
 	ResourceBalancer ResourceType = balance.ResourceType
 	// ResourceMirror is our own: its configs are the links to other clusters, and the states of mirror topics.
 	ResourceMirror ResourceType = mirror.ResourceType
-	// ResourceLinks is our own: its configs are the broken links between members.
-	ResourceLinks ResourceType = 120
+	// ResourceReachability is our own: its configs are the broken paths between members.
+	ResourceReachability ResourceType = 120
 	// ResourcePast is our own: its configs are the topics that were deleted, and the last restore.
 	ResourcePast ResourceType = 112
 	// ResourceNotices is our own: its configs name the leaders that are about to be replaced.
@@ -235,7 +235,7 @@ type Reader interface {
 	Services(kind ServiceKind) []*Service
 	Controllers() []*Controller
 	Shard(kind ShardKind, shard int32) Shard
-	Links() Links
+	Reachability() Reachability
 	// Mirrors is nil in a cluster without links to other clusters and without fenced topics.
 	Mirrors() *Mirrors
 

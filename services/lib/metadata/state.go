@@ -74,8 +74,8 @@ type Image struct {
 	// holdings and configNames are derived from the maps above.
 	holdings    shardMap[tenant.Prefix, *holding]
 	configNames map[ResourceType][]string
-	// links are parsed from the configs of ResourceLinks.
-	links Links
+	// reachability is parsed from the configs of ResourceReachability.
+	reachability Reachability
 	// mirrors are parsed from the configs of ResourceMirror.
 	mirrors *Mirrors
 

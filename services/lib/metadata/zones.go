@@ -44,7 +44,7 @@ func (s *Service) Zone() string {
 	return *s.Rack
 }
 
-// Usable reports whether a caller should choose a member when it has a choice: the member is not avoided, and the link to it is up.
-func (l Links) Usable(caller, callee Member) bool {
-	return !l.Avoided[callee] && l.States[Link{caller, callee}] == LinkUp
+// Usable reports whether a caller should choose a member when it has a choice: the member is not avoided, and the path to it is up.
+func (r Reachability) Usable(caller, callee Member) bool {
+	return !r.Avoided[callee] && r.States[Path{caller, callee}] == PathUp
 }

@@ -15,7 +15,8 @@ const reattachAfter = time.Second
 
 // forwarderOf returns the coordinator through which gateways reach each other, or the zero value if none is needed or available.
 func forwarderOf(image metadata.Reader) instance {
-	coordinators := slices.DeleteFunc(live(image, mtls.Coordinator), func(i instance) bool { return image.Links().Avoided[i.member()] })
+	avoided := func(i instance) bool { return image.Reachability().Avoided[i.member()] }
+	coordinators := slices.DeleteFunc(live(image, mtls.Coordinator), avoided)
 	if len(coordinators) == 0 || len(image.Services(metadata.Gateway)) < 2 {
 		return instance{}
 	}

@@ -243,7 +243,7 @@ func (w *World) awaitLeadersAtRest() {
 	const longestProbation = 5 * time.Minute
 	troubled := w.now
 	w.until(longestProbation+settleTime, "no link or disk is on probation", func() string {
-		if len(w.quorum.image.Links().States) > 0 || w.diskOnProbation() {
+		if len(w.quorum.image.Reachability().States) > 0 || w.diskOnProbation() {
 			troubled = w.now
 		}
 		if w.now < troubled+4*heartbeatInterval {

@@ -108,7 +108,7 @@ func (w *World) periodic(c *controller, epoch int32, round int) {
 		d, err := c.core.FenceSilent(now)
 		w.submit(c, d, err, func(bool) {})
 	}
-	d, err := c.core.CheckLinks(now)
+	d, err := c.core.CheckReachability(now)
 	w.submit(c, d, err, func(bool) {})
 	d, err = c.core.FollowUp(now)
 	w.submit(c, d, err, func(bool) {})

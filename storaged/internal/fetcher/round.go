@@ -82,7 +82,7 @@ func (w *worker) match(res *storage.FetchResult) []*part {
 
 // hand delivers a partition's fetch result.
 func (r *round) hand(p *part, res *storage.FetchPartitionResult) {
-	if p.replica.SitsOut() && p.writing.Load() > 0 {
+	if p.replica.IsSuspended() && p.writing.Load() > 0 {
 		return // Its mailbox would only grow. It sends its position again when it returns.
 	}
 	if res.Error == errcode.None && len(res.Relayed) > 0 {

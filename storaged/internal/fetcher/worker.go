@@ -242,8 +242,8 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 		if p.removed {
 			continue
 		}
-		if p.writing.Load() > 0 && !p.replica.SitsOut() {
-			// Its position is about to change. One that sits out has to tell the leader so, while its disk hangs.
+		if p.writing.Load() > 0 && !p.replica.IsSuspended() {
+			// Its position is about to change. One that is suspended has to tell the leader so, while its disk hangs.
 			wait = min(wait, laggingWritePatience)
 			kept = append(kept, p)
 			continue

@@ -14,11 +14,11 @@ func (p *Partition) inMaximalISR(id int32) bool {
 }
 
 // mayJoin reports whether the controller would accept a follower into the ISR: its node is registered, unfenced, not shutting
-// down, and the same incarnation as the one that fetched. One whose link is on probation joins only if writes depend on it.
+// down, and the same incarnation as the one that fetched. One whose path is on probation joins only if writes depend on it.
 func (p *Partition) mayJoin(f *follower) bool {
 	b, ok := p.config.Broker(f.id)
-	linked := b.Link == metadata.LinkUp || b.Link == metadata.LinkOnProbation && p.UnderMinISR()
-	return ok && linked && !b.Fenced && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
+	reachable := b.Path == metadata.PathUp || b.Path == metadata.PathOnProbation && p.UnderMinISR()
+	return ok && reachable && !b.Fenced && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
 }
 
 // maybeExpandISR proposes adding a follower to the ISR once it has every record that may be committed: those below the high

@@ -31,8 +31,8 @@ type BrokerState struct {
 	Epoch        int64
 	Fenced       bool
 	ShuttingDown bool
-	// Link is the state of the link on which the node fetches from this one.
-	Link metadata.LinkState
+	// Path is the state of the path on which the node fetches from this one.
+	Path metadata.PathState
 }
 
 // Config is shared by the state machines of a node.

@@ -54,7 +54,7 @@ type Plan struct {
 	Roles []Role
 	// Notices lists the replicas whose notice has begun or ended.
 	Notices []Notice
-	// Brokers lists the nodes that were fenced, unfenced, restarted or unregistered, or whose link to this one has changed. See Affects.
+	// Brokers lists the nodes that were fenced, unfenced, restarted or unregistered, or whose path to this one has changed. See Affects.
 	Brokers []int32
 	// First marks the node's first plan: replicas on disk that it does not open are strays.
 	First bool
@@ -134,7 +134,7 @@ func (m *Machine) Next(image *metadata.Image, delta *metadata.Delta, brokerEpoch
 	for b := range delta.Brokers() {
 		plan.Brokers = append(plan.Brokers, cmp.Or(b.New, b.Old).ID)
 	}
-	plan.Brokers = append(plan.Brokers, m.relinked(delta.Base().Links(), image.Links())...)
+	plan.Brokers = append(plan.Brokers, m.changedPaths(delta.Base().Reachability(), image.Reachability())...)
 	slices.SortFunc(plan.Remove, compare)
 	slices.SortFunc(plan.Open, func(a, b NewReplica) int { return compare(a.Key, b.Key) })
 	slices.SortFunc(plan.Roles, func(a, b Role) int { return compare(a.Key, b.Key) })
@@ -179,8 +179,8 @@ func (m *Machine) planNotices(plan *Plan, base *metadata.Image) {
 	slices.SortFunc(plan.Notices, func(a, b Notice) int { return compare(a.Key, b.Key) })
 }
 
-// relinked returns the nodes whose link to this one has changed its state.
-func (m *Machine) relinked(before, after metadata.Links) (nodes []int32) {
+// changedPaths returns the nodes whose path to this one has changed its state.
+func (m *Machine) changedPaths(before, after metadata.Reachability) (nodes []int32) {
 	for _, b := range m.image.Brokers() {
 		if before.Replication(b.ID, m.self) != after.Replication(b.ID, m.self) {
 			nodes = append(nodes, b.ID)
@@ -289,5 +289,5 @@ func BrokerState(image *metadata.Image, self, id int32) (partition.BrokerState, 
 	if b == nil {
 		return partition.BrokerState{}, false
 	}
-	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown, Link: image.Links().Replication(id, self)}, true
+	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown, Path: image.Reachability().Replication(id, self)}, true
 }

@@ -20,19 +20,19 @@ func (r *Replica) Disk() *stall.State {
 	return &stall.State{}
 }
 
-// SitOut decides whether a follower on a troubled disk asks for no records, which keeps its leader from waiting for it and from
+// UpdateSuspension decides whether a follower on a troubled disk asks for no records, which keeps its leader from waiting for it and from
 // taking it back into the ISR. It reports whether that has changed, and does not wait for the loop.
 //
-// Only a replica that the controller has taken out of the ISR sits out. On probation it returns early if writes depend on it.
-func (r *Replica) SitOut(disk *stall.State, image metadata.Reader) bool {
+// Only a replica that the controller has taken out of the ISR is suspended. On probation it returns early if writes depend on it.
+func (r *Replica) UpdateSuspension(disk *stall.State, image metadata.Reader) bool {
 	p := image.Partition(r.key.TopicID, r.key.Partition)
 	out := disk.Troubled() && p != nil && !slices.Contains(p.ISR, r.env.Machine.Self) &&
 		(disk.Hung || len(p.ISR) >= min(int(r.minISR.Load()), len(p.Replicas)))
-	return r.sitsOut.Swap(out) != out
+	return r.suspended.Swap(out) != out
 }
 
-// SitsOut returns the last decision of SitOut.
-func (r *Replica) SitsOut() bool { return r.sitsOut.Load() }
+// IsSuspended returns the last decision of UpdateSuspension.
+func (r *Replica) IsSuspended() bool { return r.suspended.Load() }
 
 // try is Do, but stops waiting once the disk lags, and reports whether the function has run. It may still run later.
 func (r *Replica) try(f func()) bool {

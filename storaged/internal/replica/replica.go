@@ -104,12 +104,12 @@ type Replica struct {
 	// tally is nil unless the topic is a tenant's.
 	tally *tenantusage.Tally
 
-	view     atomic.Pointer[View]
-	waiters  waitList
-	audience audience
-	box      mailbox
-	reports  fetchReports
-	relayed  relayedBatches
+	view      atomic.Pointer[View]
+	waiters   waitList
+	consumers consumers
+	box       mailbox
+	reports   fetchReports
+	relayed   relayedBatches
 	// comparisons is used only by a mirror's leader.
 	comparisons comparisons
 	// flushMs is flush.ms, in milliseconds as in the config.
@@ -122,8 +122,8 @@ type Replica struct {
 	tieredConfig atomic.Pointer[configdef.Topic]
 	// minISR is min.insync.replicas.
 	minISR atomic.Int32
-	// sitsOut is set while the replica asks for no records because of its disk.
-	sitsOut atomic.Bool
+	// suspended is set while the replica asks for no records because of its disk.
+	suspended atomic.Bool
 	// retaining is set while a call of Retain is queued or running.
 	retaining atomic.Bool
 

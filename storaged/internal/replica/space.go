@@ -34,7 +34,7 @@ func (r *Replica) MayReplicate() bool {
 // fetchBytes returns how much a follower asks for. Zero tells the leader not to wait for this replica, which still learns of
 // deleted and tiered records.
 func (r *Replica) fetchBytes(limit int32) int32 {
-	if r.SitsOut() {
+	if r.IsSuspended() {
 		return 0
 	}
 	if r.MayReplicate() {

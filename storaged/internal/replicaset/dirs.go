@@ -43,7 +43,7 @@ func newMoves(s *Set) *mover.Set {
 	}
 	return mover.New(mover.Config{
 		Open:      s.openMoved,
-		Assign:    s.link.AssignDir,
+		Assign:    s.outbox.AssignDir,
 		Quota:     s.quotas.moves,
 		Copies:    s.copies,
 		Threads:   threads,

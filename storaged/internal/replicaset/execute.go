@@ -285,7 +285,7 @@ func (s *Set) assignRoles(roles []reconcile.Role) {
 		})
 		// A running move reports the directory itself, and the two reports would overwrite each other.
 		if d := r.Dir(); d != nil && d.Err() == nil && d.ID() != role.Dir && s.moves.To(role.Key) == nil {
-			s.link.AssignDir(role.Key, d.ID(), nil)
+			s.outbox.AssignDir(role.Key, d.ID(), nil)
 		}
 	}
 	for d, p := range dirs {

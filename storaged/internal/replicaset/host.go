@@ -17,7 +17,7 @@ var _ replica.Host = (*Set)(nil)
 
 // AlterPartition implements replica.Host.
 func (s *Set) AlterPartition(r *replica.Replica, p *partition.AlterPartition) {
-	s.link.ProposeISR(r, p)
+	s.outbox.ProposeISR(r, p)
 }
 
 // StartFetching implements replica.Host.

@@ -88,7 +88,7 @@ func (s *Set) checkDisks() {
 	if troubled || s.watchdog.troubled {
 		image := s.Newest()
 		for _, r := range s.All() {
-			if d := r.Dir(); d != nil && r.SitOut(d.Watch().State(), image) {
+			if d := r.Dir(); d != nil && r.UpdateSuspension(d.Watch().State(), image) {
 				s.fetchers.Touch(r.Key())
 			}
 		}

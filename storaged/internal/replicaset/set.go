@@ -30,11 +30,11 @@ import (
 	"chancery.example/chancery.git/storaged/internal/batcher"
 	"chancery.example/chancery.git/storaged/internal/catchup"
 	"chancery.example/chancery.git/storaged/internal/cleaner"
-	"chancery.example/chancery.git/storaged/internal/controllerlink"
 	"chancery.example/chancery.git/storaged/internal/fetcher"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/mover"
+	"chancery.example/chancery.git/storaged/internal/outbox"
 	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/reconcile"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -48,7 +48,7 @@ type Options struct {
 	// Epoch returns the node's broker epoch, or -1 while it is not registered.
 	Epoch      func() int64
 	Nodes      func(id int32) (storage.Node, error)
-	Controller controllerlink.Controller
+	Controller outbox.Controller
 	// FS holds the logs; nil means the operating system's file system.
 	FS vfs.FS
 	// Tiering, if set, is where damaged segments of tiered topics may be restored from.
@@ -90,7 +90,7 @@ type Set struct {
 
 // background is the work that runs alongside the replicas.
 type background struct {
-	link        *controllerlink.Link
+	outbox      *outbox.Outbox
 	verifier    *transactionclient.Client
 	fetchers    *fetcher.Set
 	copies      *catchup.Set
@@ -189,7 +189,7 @@ func New(o Options) *Set {
 		Metrics:           s.env.Metrics,
 		Logger:            o.Logger,
 	})
-	s.link = controllerlink.New(controllerlink.Config{
+	s.outbox = outbox.New(outbox.Config{
 		NodeID: o.ID, Epoch: o.Epoch, Controller: o.Controller, Logger: o.Logger,
 		Hosts: func(k kafka.TopicIDPartition) bool { return s.Lookup(k) != nil },
 	})
@@ -227,7 +227,7 @@ func (s *Set) Start(dirs *logdir.Set) {
 func (s *Set) Stop() {
 	close(s.stopping)
 	// Outside the lock: a request in flight may be waiting for this node to take an image.
-	s.link.Close()
+	s.outbox.Close()
 	s.images.applying.Lock()
 	defer s.images.applying.Unlock()
 	s.running.Wait()

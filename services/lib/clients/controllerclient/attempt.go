@@ -25,7 +25,7 @@ const (
 // A frozen controller keeps its connections open, and gRPC's keepalive takes 15 s to notice. So the attempt is abandoned once the
 // controller fails a probe and another one has taken over; one that is merely slow is waited for. A request that cannot be
 // repeated goes out only after a ping, which leaves it free to go to the successor. As long as it is free, it also leaves a
-// controller whose link is found broken.
+// controller whose path is found broken.
 func (c *Client) attempt(ctx context.Context, address string, conn transport.Conn, repeatable bool,
 	do func(context.Context, controllerv1.ControllerClient) error,
 ) (sent bool, err error) {

@@ -60,7 +60,7 @@ type Client struct {
 	active string
 	// named is the active controller's address as the controllers last gave it.
 	named string
-	// broken has the links that Watch has found broken, by address.
+	// broken has the paths that Watch has found broken, by address.
 	broken map[string]BrokenLink
 	// nextTarget is the target to try while the active one is unknown, nextFollow the one to follow next.
 	nextTarget int

@@ -20,8 +20,8 @@ const (
 
 // withBrokenLinks tells the callee whom this process cannot reach.
 func (c *Client) withBrokenLinks(ctx context.Context) context.Context {
-	for _, link := range c.Unreachable() {
-		ctx = grpcmetadata.AppendToOutgoingContext(ctx, unreachableHeader, link.Address)
+	for _, path := range c.Unreachable() {
+		ctx = grpcmetadata.AppendToOutgoingContext(ctx, unreachableHeader, path.Address)
 	}
 	return ctx
 }

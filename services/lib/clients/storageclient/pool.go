@@ -2,7 +2,7 @@
 // client.
 //
 // It owns those clients, and replaces or closes one when its node restarts, moves or is unregistered. Requests to a node are
-// aborted when it is fenced or the link to it is down, since it may never respond and its partitions have new leaders. It must
+// aborted when it is fenced or the path to it is down, since it may never respond and its partitions have new leaders. It must
 // never choose a node: the metadata image names the leaders.
 package storageclient
 
@@ -55,7 +55,7 @@ type remote struct {
 	zone    string
 	address endpoint
 	epoch   int64
-	// lost records whether the node was fenced, or the link to it down, when last checked.
+	// lost records whether the node was fenced, or the path to it down, when last checked.
 	lost bool
 }
 
@@ -104,7 +104,7 @@ func (p *Pool) locate(image metadata.Reader, id int32) (remote, error) {
 	if !ok {
 		return remote{}, errcode.BrokerNotAvailable.Wrap(fmt.Errorf("storage node %d has no endpoint for other services", id))
 	}
-	down := image.Links().States[metadata.Link{Caller: p.config.Self, Callee: metadata.StorageNode(id)}] == metadata.LinkDown
+	down := image.Reachability().States[metadata.Path{Caller: p.config.Self, Callee: metadata.StorageNode(id)}] == metadata.PathDown
 	return remote{address: endpoint{at.Host, at.Port}, epoch: broker.Epoch, zone: broker.Zone(), lost: broker.Fenced || down}, nil
 }
 

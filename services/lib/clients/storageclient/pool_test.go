@@ -16,12 +16,12 @@ type fakeImage struct {
 	metadata.Reader
 	offset  int64
 	brokers map[int32]*metadata.Broker
-	links   metadata.Links
+	paths   metadata.Reachability
 }
 
-func (i *fakeImage) Offset() int64                    { return i.offset }
-func (i *fakeImage) Links() metadata.Links            { return i.links }
-func (i *fakeImage) Broker(id int32) *metadata.Broker { return i.brokers[id] }
+func (i *fakeImage) Offset() int64                       { return i.offset }
+func (i *fakeImage) Reachability() metadata.Reachability { return i.paths }
+func (i *fakeImage) Broker(id int32) *metadata.Broker    { return i.brokers[id] }
 
 func broker(epoch int64, port uint16) *metadata.Broker {
 	return &metadata.Broker{Epoch: epoch, Endpoints: []metadata.Endpoint{{Name: metadata.GRPCEndpoint, Host: "h", Port: port}}}
@@ -152,7 +152,7 @@ func TestOnlyItsOwnBrokenLinkEndsRequests(t *testing.T) {
 		f := newFixture(&fakeImage{offset: 10, brokers: map[int32]*metadata.Broker{1: broker(5, 9)}})
 		f.node(t, 1)
 		for want, caller := range []metadata.Member{metadata.StorageNode(2), f.pool.config.Self} {
-			f.image.links.States = map[metadata.Link]metadata.LinkState{{Caller: caller, Callee: metadata.StorageNode(1)}: metadata.LinkDown}
+			f.image.paths.States = map[metadata.Path]metadata.PathState{{Caller: caller, Callee: metadata.StorageNode(1)}: metadata.PathDown}
 			f.pool.Update(f.image)
 			synctest.Wait()
 			if got := f.remotes[0].closed; got != want {

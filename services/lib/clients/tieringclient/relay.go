@@ -41,7 +41,7 @@ func (r *Relay) Update(image metadata.Reader) { r.instances.Update(image) }
 // Close closes all connections.
 func (r *Relay) Close() error { return r.instances.Close() }
 
-// holder returns the instance that keeps an object for a zone. All callers must agree on it, so their own links do not count.
+// holder returns the instance that keeps an object for a zone. All callers must agree on it, so their own paths do not count.
 func holder(image metadata.Reader, zone string, object storage.RelayObject) (int32, bool) {
 	if s := image.Service(metadata.Tiering, object.Origin); s != nil && !s.Fenced && s.Zone() == zone && s.Relays() {
 		return s.ID, true

@@ -12,7 +12,7 @@ import (
 )
 
 const (
-	// A window starts with initialReads places, and never has fewer than minReads, so that the link stays busy between two reads.
+	// A window starts with initialReads places, and never has fewer than minReads, so that the path stays busy between two reads.
 	initialReads = 4
 	minReads     = 2
 	// targetReadTime is how long a read should take. The window grows after a faster one and shrinks after a slower one.
@@ -20,7 +20,7 @@ const (
 )
 
 // Window limits how many reads of one consumer run at a time, to about what the path from the store carries in a second. Reads
-// that share a slow link all finish late, so without a limit a consumer of many partitions would get nothing for minutes.
+// that share a slow path all finish late, so without a limit a consumer of many partitions would get nothing for minutes.
 //
 // The zero value is ready to use. It is safe for concurrent use.
 type Window struct {
@@ -84,7 +84,7 @@ func (w *Window) leave(bytes int, took time.Duration) {
 	defer w.mu.Unlock()
 	w.running--
 	switch {
-	case bytes == 0: // It says nothing about the link.
+	case bytes == 0: // It says nothing about the path.
 	case took > targetReadTime:
 		w.limit = max(minReads, min(w.limit-1, w.running+1))
 	case len(w.queue) > 0:
@@ -118,7 +118,7 @@ func (w *Window) stopStallLocked() {
 }
 
 // stalled lets one more read in, because those that run may be stuck rather than slow. It takes the newest, which is the least
-// likely to be of the same topic. The timeout doubles, so that a link that is merely slow gets few extra reads.
+// likely to be of the same topic. The timeout doubles, so that a path that is merely slow gets few extra reads.
 func (w *Window) stalled() {
 	w.mu.Lock()
 	defer w.mu.Unlock()

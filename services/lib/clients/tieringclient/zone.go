@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// InZone picks a tiering instance of a zone that is live, and whose links from the caller and to the store are up. It reports false
+// InZone picks a tiering instance of a zone that is live, and whose paths from the caller and to the store are up. It reports false
 // if there is none, or if the zone is empty.
 //
 // All callers get the same instance for the same key, and a key moves only when its instance leaves or a new one takes it over.
@@ -37,8 +37,8 @@ func usable(image metadata.Reader, caller metadata.Member, s *metadata.Service) 
 	if s == nil || s.Fenced {
 		return false
 	}
-	links, member := image.Links(), metadata.Member{Kind: metadata.Tiering, ID: s.ID}
-	return links.Usable(caller, member) && links.Usable(member, metadata.Member{Kind: metadata.ObjectStore})
+	paths, member := image.Reachability(), metadata.Member{Kind: metadata.Tiering, ID: s.ID}
+	return paths.Usable(caller, member) && paths.Usable(member, metadata.Member{Kind: metadata.ObjectStore})
 }
 
 // PartitionKey is a partition's key for InZone. With it, the readers of a partition in one zone share a cache.

@@ -28,8 +28,8 @@ func registered(id int32, zone string, fenced bool) metarecord.Record {
 
 func TestInZone(t *testing.T) {
 	image := with(t, owned(t), registered(1, "a", false), registered(2, "b", false), registered(3, "b", false), registered(4, "b", true))
-	noStore := with(t, image, metadata.LinkRecords(image, metadata.Links{States: map[metadata.Link]metadata.LinkState{
-		{Caller: metadata.Member{Kind: metadata.Tiering, ID: 3}, Callee: metadata.Member{Kind: metadata.ObjectStore}}: metadata.LinkDown,
+	noStore := with(t, image, metadata.ReachabilityRecords(image, metadata.Reachability{States: map[metadata.Path]metadata.PathState{
+		{Caller: metadata.Member{Kind: metadata.Tiering, ID: 3}, Callee: metadata.Member{Kind: metadata.ObjectStore}}: metadata.PathDown,
 	}}, 1)...)
 	picked := map[int32]int{}
 	for key := range uint64(1000) {

@@ -21,7 +21,7 @@ func Live(image metadata.Reader) Instances {
 	for _, s := range image.Services(metadata.Mirroring) {
 		switch {
 		case s.Fenced:
-		case image.Links().Avoided[metadata.Member{Kind: s.Kind, ID: s.ID}]:
+		case image.Reachability().Avoided[metadata.Member{Kind: s.Kind, ID: s.ID}]:
 			avoided = append(avoided, s.ID)
 		default:
 			live = append(live, s.ID)

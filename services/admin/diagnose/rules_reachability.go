@@ -9,7 +9,7 @@ import (
 
 // checkLinks reports who cannot reach whom, with one finding for each member that is avoided.
 func checkLinks(f *facts, c *findings) {
-	for _, l := range f.links {
+	for _, l := range f.paths {
 		finding := Finding{
 			Severity: Warning, Check: "link-down", Summary: "down", Runbook: "broken-link",
 			Cause:    "Both ends run and reach the controller, but calls between them get no answer.",
@@ -18,7 +18,7 @@ func checkLinks(f *facts, c *findings) {
 		}
 		proof := "%s cannot reach %s"
 		switch {
-		case l.State == report.LinkOnProbation:
+		case l.State == report.PathOnProbation:
 			finding.Severity, finding.Check, finding.Summary, proof = Info, "link-recovered", "working again", "%s reaches %s again"
 			finding.Cause, finding.Next = "A link must work for a while before it is relied on.", "Wait. That takes longer each time that it fails."
 		case l.To == report.ObjectStore:
@@ -37,7 +37,7 @@ func checkMissing(f *facts, c *findings) {
 	for _, s := range f.services {
 		// The list of services may come from a gateway of 0.3, which does not know who is avoided.
 		name := fmt.Sprint(s.Kind, " ", s.ID)
-		avoided := s.Avoided || slices.ContainsFunc(f.links, func(l report.Link) bool { return l.Avoided == name })
+		avoided := s.Avoided || slices.ContainsFunc(f.paths, func(l report.Path) bool { return l.Avoided == name })
 		if s.Fenced && !avoided && (s.Kind != "coordinator" || !f.lacks(s.Kind)) {
 			c.add(Finding{
 				Severity: Warning, Check: "service-missing", Summary: "missing", Runbook: "broken-link",
@@ -51,14 +51,14 @@ func checkMissing(f *facts, c *findings) {
 
 // isCalledInVain reports whether a node is known to be running, but out of somebody's reach.
 func (f *facts) isCalledInVain(node int32) bool {
-	return slices.ContainsFunc(f.links, func(l report.Link) bool { return l.To == nodeName(node) && l.State == report.LinkDown })
+	return slices.ContainsFunc(f.paths, func(l report.Path) bool { return l.To == nodeName(node) && l.State == report.PathDown })
 }
 
-// replicationLink returns the state of the link on which a follower fetches, or "" if it is up.
-func (f *facts) replicationLink(follower, leader int32) string {
+// replicationPath returns the state of the link on which a follower fetches, or "" if it is up.
+func (f *facts) replicationPath(follower, leader int32) string {
 	from, to := nodeName(follower), nodeName(leader)
-	if i := slices.IndexFunc(f.links, func(l report.Link) bool { return l.From == from && l.To == to }); i >= 0 {
-		return f.links[i].State
+	if i := slices.IndexFunc(f.paths, func(l report.Path) bool { return l.From == from && l.To == to }); i >= 0 {
+		return f.paths[i].State
 	}
 	return ""
 }

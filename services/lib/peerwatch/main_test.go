@@ -1,4 +1,4 @@
-package linkwatch
+package peerwatch
 
 import (
 	"testing"

@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	// linkInterval is the pause between checks of a link, and the time that a ping on an open connection gets. With
-	// freshPingTimeout, a silent link is known within 3.5 s, so the second heartbeat after the cut takes another way.
-	linkInterval     = time.Second
+	// pathInterval is the pause between checks of a path, and the time that a ping on an open connection gets. With
+	// freshPingTimeout, a silent path is known within 3.5 s, so the second heartbeat after the cut takes another way.
+	pathInterval     = time.Second
 	freshPingTimeout = 1500 * time.Millisecond
 )
 
@@ -36,21 +36,21 @@ type BrokenLink struct {
 func (c *Client) Unreachable() []BrokenLink {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	var links []BrokenLink
+	var paths []BrokenLink
 	for _, address := range slices.Sorted(maps.Keys(c.broken)) {
-		links = append(links, c.broken[address])
+		paths = append(paths, c.broken[address])
 	}
-	return links
+	return paths
 }
 
-// Watch checks the links to the controllers until the context is done. While that to the active one is broken, calls go through a
+// Watch checks the paths to the controllers until the context is done. While that to the active one is broken, calls go through a
 // standby.
 func (c *Client) Watch(ctx context.Context) {
 	var checks sync.WaitGroup
 	defer checks.Wait()
-	// Each link has its own pace, or a silent one would delay the news of the others.
+	// Each path has its own pace, or a silent one would delay the news of the others.
 	var busy sync.Map
-	for lifecycle.Tick(ctx, linkInterval) == nil {
+	for lifecycle.Tick(ctx, pathInterval) == nil {
 		for _, address := range c.watched() {
 			if _, running := busy.LoadOrStore(address, true); running {
 				continue
@@ -65,7 +65,7 @@ func (c *Client) Watch(ctx context.Context) {
 	}
 }
 
-// watched returns the addresses that matter now, and forgets the broken links to others, such as a controller that was removed.
+// watched returns the addresses that matter now, and forgets the broken paths to others, such as a controller that was removed.
 func (c *Client) watched() []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -81,14 +81,14 @@ func (c *Client) watched() []string {
 // keepalive takes longer than a session lasts.
 func (c *Client) checkLink(ctx context.Context, address string) error {
 	conn, err := c.conn(address)
-	if err != nil || answers(ctx, conn, linkInterval) == nil {
+	if err != nil || answers(ctx, conn, pathInterval) == nil {
 		return err
 	}
 	spare, err := c.dialer.Dial(address)
 	if err != nil {
 		return err
 	}
-	if err = answers(ctx, spare, freshPingTimeout); err == nil && answers(ctx, conn, linkInterval) != nil {
+	if err = answers(ctx, spare, freshPingTimeout); err == nil && answers(ctx, conn, pathInterval) != nil {
 		c.mu.Lock()
 		if !c.closed {
 			c.conns[address], spare = spare, conn
@@ -116,10 +116,10 @@ func answers(ctx context.Context, conn transport.Conn, timeout time.Duration) er
 func (c *Client) noteLink(address string, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	switch link, was := c.broken[address]; {
+	switch path, was := c.broken[address]; {
 	case err == nil && was:
 		delete(c.broken, address)
-		c.logger.Info("a controller can be reached again", "address", address, "after", time.Since(link.Since).Round(time.Second))
+		c.logger.Info("a controller can be reached again", "address", address, "after", time.Since(path.Since).Round(time.Second))
 	case err != nil && !was:
 		c.broken[address] = BrokenLink{Address: address, Since: time.Now(), Err: err}
 		c.logger.Warn("cannot reach a controller; calls go through any other that answers",
@@ -127,7 +127,7 @@ func (c *Client) noteLink(address string, err error) {
 	}
 }
 
-// avoidsLocked reports whether the link to an address is broken while another may work.
+// avoidsLocked reports whether the path to an address is broken while another may work.
 func (c *Client) avoidsLocked(address string) bool {
 	isBroken := func(a string) bool { return c.broken[a].Err != nil }
 	return isBroken(address) && slices.ContainsFunc(c.targets, func(a string) bool { return !isBroken(a) })

@@ -15,11 +15,11 @@ const (
 	Storage ServiceKind = 4
 	// Voter is the kind of controllers.
 	Voter ServiceKind = 5
-	// ObjectStore is the far end of a tiering instance's link to the store. Its id is 0.
+	// ObjectStore is the far end of a tiering instance's path to the store. Its id is 0.
 	ObjectStore ServiceKind = 6
 )
 
-// Member is one end of a link.
+// Member is one end of a path.
 type Member struct {
 	Kind ServiceKind
 	ID   int32
@@ -53,110 +53,110 @@ func EpochOf(image Reader, m Member) (int64, bool) {
 	return 0, m.Kind == ObjectStore || m.Kind == Voter
 }
 
-// Link is the way from a member to one that it calls. The way back is another link.
-type Link struct{ Caller, Callee Member }
+// Path is the way from a member to one that it calls. The way back is another path.
+type Path struct{ Caller, Callee Member }
 
-// Compare orders links by caller and callee.
-func (l Link) Compare(o Link) int {
-	return cmp.Or(l.Caller.Compare(o.Caller), l.Callee.Compare(o.Callee))
+// Compare orders paths by caller and callee.
+func (p Path) Compare(o Path) int {
+	return cmp.Or(p.Caller.Compare(o.Caller), p.Callee.Compare(o.Callee))
 }
 
-// LinkState is how the controller rates a link.
-type LinkState int8
+// PathState is how the controller rates a path.
+type PathState int8
 
-// The states of a link.
+// The states of a path.
 const (
-	LinkUp LinkState = iota
-	// LinkDown means that both ends run, but the caller gets no answer.
-	LinkDown
-	// LinkOnProbation means that the link works again, but has not for long enough to be relied on.
-	LinkOnProbation
+	PathUp PathState = iota
+	// PathDown means that both ends run, but the caller gets no answer.
+	PathDown
+	// PathOnProbation means that the path works again, but has not for long enough to be relied on.
+	PathOnProbation
 )
 
-// Links are the links that are not up, and the members that get no work because of them. In an image they are immutable.
-type Links struct {
-	States  map[Link]LinkState
+// Reachability has the paths that are not up, and the members that get no work because of them. In an image it is immutable.
+type Reachability struct {
+	States  map[Path]PathState
 	Avoided map[Member]bool
 }
 
-// Sorted returns the links that are not up.
-func (l Links) Sorted() []Link { return slices.SortedFunc(maps.Keys(l.States), Link.Compare) }
+// Sorted returns the paths that are not up.
+func (r Reachability) Sorted() []Path { return slices.SortedFunc(maps.Keys(r.States), Path.Compare) }
 
-// Replication returns the state of the link on which a follower fetches from a leader.
-func (l Links) Replication(follower, leader int32) LinkState {
-	return l.States[Link{StorageNode(follower), StorageNode(leader)}]
+// Replication returns the state of the path on which a follower fetches from a leader.
+func (r Reachability) Replication(follower, leader int32) PathState {
+	return r.States[Path{StorageNode(follower), StorageNode(leader)}]
 }
 
-// Links returns the links that the controller knows to be broken.
-func (i *Image) Links() Links { return i.links }
+// Reachability returns the paths that the controller knows to be broken.
+func (i *Image) Reachability() Reachability { return i.reachability }
 
-// Links are stored as the configs of ResourceLinks, which releases that do not know them keep and ignore. Each entry names the
+// Paths are stored as the configs of ResourceReachability, which releases that do not know them keep and ignore. Each entry names the
 // epochs of its members, so it lapses when one of them restarts. One more entry names the controller epoch, and each controller
 // renews it with its first record. So all entries lapse under a controller of such a release, which would never remove them.
 const (
 	controllerKey    = "controller epoch"
-	linkKeyFormat    = "link %d:%d@%d %d:%d@%d"
+	pathKeyFormat    = "link %d:%d@%d %d:%d@%d"
 	avoidedKeyFormat = "avoid %d:%d@%d"
 )
 
-var linkValues = map[LinkState]string{LinkDown: "down", LinkOnProbation: "probation"}
+var pathValues = map[PathState]string{PathDown: "down", PathOnProbation: "probation"}
 
-// LinkRecords returns the records that replace the links of an image, for as long as a controller epoch lasts.
-func LinkRecords(image Reader, links Links, controllerEpoch int32) (records []metarecord.Record) {
+// ReachabilityRecords returns the records that replace the paths of an image, for as long as a controller epoch lasts.
+func ReachabilityRecords(image Reader, paths Reachability, controllerEpoch int32) (records []metarecord.Record) {
 	epoch := func(m Member) int64 {
 		e, _ := EpochOf(image, m)
 		return e
 	}
 	wanted := map[string]string{}
-	for l, state := range links.States {
-		from, to := l.Caller, l.Callee
-		wanted[fmt.Sprintf(linkKeyFormat, from.Kind, from.ID, epoch(from), to.Kind, to.ID, epoch(to))] = linkValues[state]
+	for p, state := range paths.States {
+		from, to := p.Caller, p.Callee
+		wanted[fmt.Sprintf(pathKeyFormat, from.Kind, from.ID, epoch(from), to.Kind, to.ID, epoch(to))] = pathValues[state]
 	}
-	for m := range links.Avoided {
+	for m := range paths.Avoided {
 		wanted[fmt.Sprintf(avoidedKeyFormat, m.Kind, m.ID, epoch(m))] = "true"
 	}
 	if len(wanted) > 0 {
 		wanted[controllerKey] = fmt.Sprint(controllerEpoch)
 	}
-	stored := image.Config(ResourceLinks, "")
+	stored := image.Config(ResourceReachability, "")
 	for _, key := range slices.Sorted(maps.Keys(stored)) {
 		if _, kept := wanted[key]; !kept {
-			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(ResourceLinks), Name: key})
+			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(ResourceReachability), Name: key})
 		}
 	}
 	for _, key := range slices.Sorted(maps.Keys(wanted)) {
 		if value := wanted[key]; value != stored[key] {
-			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(ResourceLinks), Name: key, Value: &value})
+			records = append(records, &metarecord.ConfigRecord{ResourceType: int8(ResourceReachability), Name: key, Value: &value})
 		}
 	}
 	return records
 }
 
-// parseLinks skips entries that it does not understand, and those about members that have restarted or gone.
-func parseLinks(image *Image) Links {
-	stored := image.Config(ResourceLinks, "")
+// parseReachability skips entries that it does not understand, and those about members that have restarted or gone.
+func parseReachability(image *Image) Reachability {
+	stored := image.Config(ResourceReachability, "")
 	if stored[controllerKey] != fmt.Sprint(image.Epoch()) {
-		return Links{}
+		return Reachability{}
 	}
 	current := func(m Member, epoch int64) bool {
 		now, registered := EpochOf(image, m)
 		return registered && now == epoch
 	}
-	links := Links{States: map[Link]LinkState{}, Avoided: map[Member]bool{}}
+	paths := Reachability{States: map[Path]PathState{}, Avoided: map[Member]bool{}}
 	for key, value := range stored {
 		var from, to Member
 		var fromEpoch, toEpoch int64
 		if _, err := fmt.Sscanf(key, avoidedKeyFormat, &from.Kind, &from.ID, &fromEpoch); err == nil && current(from, fromEpoch) {
-			links.Avoided[from] = true
+			paths.Avoided[from] = true
 		}
-		_, err := fmt.Sscanf(key, linkKeyFormat, &from.Kind, &from.ID, &fromEpoch, &to.Kind, &to.ID, &toEpoch)
-		for state, text := range linkValues {
+		_, err := fmt.Sscanf(key, pathKeyFormat, &from.Kind, &from.ID, &fromEpoch, &to.Kind, &to.ID, &toEpoch)
+		for state, text := range pathValues {
 			if err == nil && value == text && current(from, fromEpoch) && current(to, toEpoch) {
-				links.States[Link{from, to}] = state
+				paths.States[Path{from, to}] = state
 			}
 		}
 	}
-	return links
+	return paths
 }
 
 // HasStandIn reports whether each listener of a gateway is also offered by another one that passes a test.

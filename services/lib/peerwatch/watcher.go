@@ -1,8 +1,8 @@
-// Package linkwatch finds out which of the processes that this one calls it can reach, and tells the controller.
+// Package peerwatch finds out which of the processes that this one calls it can reach, and tells the controller.
 //
 // It owns the probes, their connections and the answers to other processes' probes. It must never move work or refuse a call:
 // the controller decides that from the reports of all.
-package linkwatch
+package peerwatch
 
 import (
 	"context"
@@ -216,31 +216,31 @@ func (w *Watcher) Replaced() bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(w.peers)), func(p *peer) bool { return p.replaced && !p.unreachable() })
 }
 
-// down lists the broken links of which this member is an end: its own findings, and the controller's about its callers.
-func (w *Watcher) down() (links []metadata.Link) {
+// down lists the broken paths of which this member is an end: its own findings, and the controller's about its callers.
+func (w *Watcher) down() (paths []metadata.Path) {
 	self := w.config.Self
 	for _, r := range w.unreachable() {
-		links = append(links, metadata.Link{Caller: self, Callee: r.Member})
+		paths = append(paths, metadata.Path{Caller: self, Callee: r.Member})
 	}
 	if w.storeUnavailable() {
-		links = append(links, metadata.Link{Caller: self, Callee: metadata.Member{Kind: metadata.ObjectStore}})
+		paths = append(paths, metadata.Path{Caller: self, Callee: metadata.Member{Kind: metadata.ObjectStore}})
 	}
-	known := w.config.Image().Links()
-	for _, link := range known.Sorted() {
-		if link.Callee == self && known.States[link] == metadata.LinkDown {
-			links = append(links, link)
+	known := w.config.Image().Reachability()
+	for _, path := range known.Sorted() {
+		if path.Callee == self && known.States[path] == metadata.PathDown {
+			paths = append(paths, path)
 		}
 	}
-	return links
+	return paths
 }
 
-// Warning names the broken links from and to this member.
+// Warning names the broken paths from and to this member.
 func (w *Watcher) Warning() error {
 	var texts []string
-	for _, link := range w.down() {
-		texts = append(texts, fmt.Sprintf("%s cannot reach %s", link.Caller, link.Callee))
+	for _, path := range w.down() {
+		texts = append(texts, fmt.Sprintf("%s cannot reach %s", path.Caller, path.Callee))
 	}
-	if self := w.config.Self; w.config.Image().Links().Avoided[self] {
+	if self := w.config.Self; w.config.Image().Reachability().Avoided[self] {
 		texts = append(texts, fmt.Sprintf("%s gets no work until its links have worked for a while", self))
 	}
 	if len(texts) == 0 {
@@ -253,9 +253,9 @@ func (w *Watcher) Warning() error {
 func (w *Watcher) Collect(to *telemetry.Scrape) {
 	down := w.down()
 	to.Gauge("chancery_links_down", "Broken links from or to this process.", int64(len(down)))
-	for _, link := range down {
-		to.Gauge("chancery_link_down", "1 for each broken link from or to this process.", 1, "from", link.Caller.String(), "to", link.Callee.String())
+	for _, path := range down {
+		to.Gauge("chancery_link_down", "1 for each broken link from or to this process.", 1, "from", path.Caller.String(), "to", path.Callee.String())
 	}
 	to.Gauge("chancery_avoided", "1 while the controller gives this process no work because of broken links.",
-		telemetry.OneIf(w.config.Image().Links().Avoided[w.config.Self]))
+		telemetry.OneIf(w.config.Image().Reachability().Avoided[w.config.Self]))
 }

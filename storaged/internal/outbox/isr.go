@@ -1,4 +1,4 @@
-package controllerlink
+package outbox
 
 import (
 	"context"
@@ -22,13 +22,13 @@ type Leader interface {
 }
 
 // ProposeISR sends a proposal once and reports the outcome to the leader, which decides whether to try again.
-func (l *Link) ProposeISR(leader Leader, p *partition.AlterPartition) { l.proposals.Add(leader, p) }
+func (o *Outbox) ProposeISR(leader Leader, p *partition.AlterPartition) { o.proposals.Add(leader, p) }
 
 // sendProposals reports an outcome to every leader. It returns an error if the request as a whole failed.
-func (l *Link) sendProposals(ctx context.Context, batch map[Leader]*partition.AlterPartition) error {
+func (o *Outbox) sendProposals(ctx context.Context, batch map[Leader]*partition.AlterPartition) error {
 	req := kmsg.NewPtrAlterPartitionRequest()
 	req.Version = alterPartitionVersion
-	req.BrokerID, req.BrokerEpoch = l.config.NodeID, l.config.Epoch()
+	req.BrokerID, req.BrokerEpoch = o.config.NodeID, o.config.Epoch()
 	topics := map[uuid.UUID]int{}
 	byKey := map[kafka.TopicIDPartition]Leader{}
 	for r, p := range batch {
@@ -44,10 +44,10 @@ func (l *Link) sendProposals(ctx context.Context, batch map[Leader]*partition.Al
 		}
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, alterRequest(k.Partition, p))
 	}
-	answers, err := l.alterPartition(ctx, req)
+	answers, err := o.alterPartition(ctx, req)
 	if err != nil {
 		// The replicas propose again; returning the error makes that wait for a back-off.
-		l.config.Logger.Warn("cannot change in-sync replicas", "partitions", len(batch), "error", err)
+		o.config.Logger.Warn("cannot change in-sync replicas", "partitions", len(batch), "error", err)
 		code := errcode.Of(err)
 		if code == errcode.UnknownServerError {
 			code = errcode.NetworkException
@@ -82,8 +82,8 @@ func alterRequest(id int32, p *partition.AlterPartition) kmsg.AlterPartitionRequ
 	return out
 }
 
-func (l *Link) alterPartition(ctx context.Context, req *kmsg.AlterPartitionRequest) (map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition, error) {
-	resp, err := l.request(ctx, req)
+func (o *Outbox) alterPartition(ctx context.Context, req *kmsg.AlterPartitionRequest) (map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition, error) {
+	resp, err := o.request(ctx, req)
 	if err != nil {
 		return nil, err
 	}

@@ -12,17 +12,17 @@ import (
 // must reconnect. Leaderships come last, because not every partition has another replica.
 var avoidFirst = []metadata.ServiceKind{metadata.Mirroring, metadata.Tiering, metadata.Coordinator, metadata.Gateway, metadata.Storage}
 
-// blame chooses the members to avoid, so that no broken link joins two that have work. It repeatedly takes the member that is cut
+// blame chooses the members to avoid, so that no broken path joins two that have work. It repeatedly takes the member that is cut
 // off from the most others. A member is taken only if another of its kind is better off, so nobody is taken for a trouble that
-// all share, and never the last of a kind. Links between storage nodes matter only to single partitions, and the standbys make up for
+// all share, and never the last of a kind. Paths between storage nodes matter only to single partitions, and the standbys make up for
 // one to the active controller, so both are left out.
-func (m *Manager) blame(links map[metadata.Link]metadata.LinkState, before map[metadata.Member]bool) map[metadata.Member]bool {
+func (m *Manager) blame(paths map[metadata.Path]metadata.PathState, before map[metadata.Member]bool) map[metadata.Member]bool {
 	cutFrom := map[metadata.Member]map[metadata.Member]bool{}
-	for link := range links {
-		if link.Caller.Kind == metadata.Storage && link.Callee.Kind == metadata.Storage || link.Callee.Kind == metadata.Voter {
+	for path := range paths {
+		if path.Caller.Kind == metadata.Storage && path.Callee.Kind == metadata.Storage || path.Callee.Kind == metadata.Voter {
 			continue
 		}
-		for _, ends := range [][2]metadata.Member{{link.Caller, link.Callee}, {link.Callee, link.Caller}} {
+		for _, ends := range [][2]metadata.Member{{path.Caller, path.Callee}, {path.Callee, path.Caller}} {
 			if cutFrom[ends[0]] == nil {
 				cutFrom[ends[0]] = map[metadata.Member]bool{}
 			}

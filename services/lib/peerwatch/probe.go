@@ -1,4 +1,4 @@
-package linkwatch
+package peerwatch
 
 import (
 	"context"
@@ -56,7 +56,7 @@ func (w *Watcher) probeAll(ctx context.Context, interval time.Duration) {
 			p = &peer{}
 			w.peers[r] = p
 		}
-		// After a missed answer each probe gets a new connection: one lost connection is not a broken link.
+		// After a missed answer each probe gets a new connection: one lost connection is not a broken path.
 		conn := p.conn
 		if p.unanswered > 0 {
 			conn = nil

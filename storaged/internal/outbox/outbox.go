@@ -1,8 +1,8 @@
-// Package controllerlink carries what a node's replicas have to tell the controller: ISR changes (AlterPartition) and
+// Package outbox carries what a node's replicas have to tell the controller: ISR changes (AlterPartition) and
 // log directory assignments (AssignReplicasToDirs). The node's own registration is package membership.
 //
 // It owns the batching and encoding of those requests. It must never decide what to propose.
-package controllerlink
+package outbox
 
 import (
 	"context"
@@ -36,28 +36,28 @@ type Config struct {
 	Logger *slog.Logger
 }
 
-// Link sends in the background. It is safe for concurrent use, and only Close blocks.
-type Link struct {
+// Outbox sends in the background. It is safe for concurrent use, and only Close blocks.
+type Outbox struct {
 	config      Config
 	proposals   *batcher.Batcher[Leader, *partition.AlterPartition]
 	assignments *batcher.Batcher[kafka.TopicIDPartition, assignment]
 }
 
-// New returns an idle link.
-func New(c Config) *Link {
-	l := &Link{config: c}
-	l.proposals, l.assignments = batcher.New(l.sendProposals), batcher.New(l.sendAssignments)
-	return l
+// New returns an idle outbox.
+func New(c Config) *Outbox {
+	o := &Outbox{config: c}
+	o.proposals, o.assignments = batcher.New(o.sendProposals), batcher.New(o.sendAssignments)
+	return o
 }
 
 // Close cancels the requests in flight and drops the queued ones.
-func (l *Link) Close() {
-	l.proposals.Close()
-	l.assignments.Close()
+func (o *Outbox) Close() {
+	o.proposals.Close()
+	o.assignments.Close()
 }
 
-func (l *Link) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func (o *Outbox) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return l.config.Controller.Request(ctx, req, controllerclient.Sender{Principal: "User:ANONYMOUS", Trusted: true})
+	return o.config.Controller.Request(ctx, req, controllerclient.Sender{Principal: "User:ANONYMOUS", Trusted: true})
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	// A node probes the others, and reports them, as services/lib/linkwatch does.
+	// A node probes the others, and reports them, as services/lib/peerwatch does.
 	probeInterval = time.Second
 	maxUnanswered = 5
 	// maxOutage is how long a broken link may keep a partition from taking writes.

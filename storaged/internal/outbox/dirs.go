@@ -1,4 +1,4 @@
-package controllerlink
+package outbox
 
 import (
 	"context"
@@ -21,16 +21,16 @@ type assignment struct {
 
 // AssignDir reports a replica's log directory, retrying until the controller accepts it, and then calls done, which may
 // be nil. A later assignment of the same replica supersedes this one, whose done may then never be called.
-func (l *Link) AssignDir(k kafka.TopicIDPartition, dir uuid.UUID, done func()) {
-	l.assignments.Add(k, assignment{dir, done})
+func (o *Outbox) AssignDir(k kafka.TopicIDPartition, dir uuid.UUID, done func()) {
+	o.assignments.Add(k, assignment{dir, done})
 }
 
-func (l *Link) sendAssignments(ctx context.Context, batch map[kafka.TopicIDPartition]assignment) error {
-	if err := l.assignReplicas(ctx, batch); err != nil {
-		l.config.Logger.Warn("cannot report log directory assignments to the controller", "replicas", len(batch), "error", err)
+func (o *Outbox) sendAssignments(ctx context.Context, batch map[kafka.TopicIDPartition]assignment) error {
+	if err := o.assignReplicas(ctx, batch); err != nil {
+		o.config.Logger.Warn("cannot report log directory assignments to the controller", "replicas", len(batch), "error", err)
 		for k, a := range batch {
-			if l.config.Hosts(k) {
-				l.assignments.Retry(k, a)
+			if o.config.Hosts(k) {
+				o.assignments.Retry(k, a)
 			}
 		}
 		return err
@@ -43,10 +43,10 @@ func (l *Link) sendAssignments(ctx context.Context, batch map[kafka.TopicIDParti
 	return nil
 }
 
-func (l *Link) assignReplicas(ctx context.Context, batch map[kafka.TopicIDPartition]assignment) error {
+func (o *Outbox) assignReplicas(ctx context.Context, batch map[kafka.TopicIDPartition]assignment) error {
 	req := kmsg.NewPtrAssignReplicasToDirsRequest()
 	req.Version = assignReplicasVersion
-	req.BrokerID, req.BrokerEpoch = l.config.NodeID, l.config.Epoch()
+	req.BrokerID, req.BrokerEpoch = o.config.NodeID, o.config.Epoch()
 	byDir := map[uuid.UUID]map[uuid.UUID][]int32{}
 	for k, p := range batch {
 		if byDir[p.dir] == nil {
@@ -69,7 +69,7 @@ func (l *Link) assignReplicas(ctx context.Context, batch map[kafka.TopicIDPartit
 		}
 		req.Directories = append(req.Directories, d)
 	}
-	resp, err := l.request(ctx, req)
+	resp, err := o.request(ctx, req)
 	if err != nil {
 		return err
 	}

@@ -3,9 +3,9 @@ package app
 import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/linkwatch"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/peerwatch"
 	"chancery.example/chancery.git/services/lib/transport"
 	"slices"
 )
@@ -14,12 +14,12 @@ var calleeRoles = map[metadata.ServiceKind]mtls.Role{
 	metadata.Storage: mtls.Storage, metadata.Coordinator: mtls.Coordinator, metadata.Tiering: mtls.Tiering,
 }
 
-// buildLinks creates the watcher of the links to other processes, if there are any.
-func buildLinks(p *parts) (lifecycle.Service, error) {
+// buildPeerWatch creates the watcher of the paths to other processes, if there are any.
+func buildPeerWatch(p *parts) (lifecycle.Service, error) {
 	if p.inOneProcess() {
 		return nil, nil
 	}
-	c := linkwatch.Config{
+	c := peerwatch.Config{
 		Self:  metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id},
 		Image: images{p.follower}.Image,
 		Dial: func(kind metadata.ServiceKind, address string) (transport.Conn, error) {
@@ -32,10 +32,10 @@ func buildLinks(p *parts) (lifecycle.Service, error) {
 	if p.target == Tiering {
 		c.StoreUnavailable = func() error { return p.tiering.StoreUnavailable() }
 	}
-	p.links = linkwatch.New(c)
-	p.links.Register(registrars(p.registrars))
-	p.showLinks(p.links)
-	return p.links, nil
+	p.peers = peerwatch.New(c)
+	p.peers.Register(registrars(p.registrars))
+	p.showReachability(p.peers)
+	return p.peers, nil
 }
 
 func (p *parts) lostController() (int32, bool) {
@@ -44,8 +44,8 @@ func (p *parts) lostController() (int32, bool) {
 	return active.ID, lost && p.controllers.Unavailable() == nil
 }
 
-// showLinks names the process's broken links in its metrics, its /readyz and its log.
-func (p *parts) showLinks(w *linkwatch.Watcher) {
+// showReachability names the process's broken paths in its metrics, its /readyz and its log.
+func (p *parts) showReachability(w *peerwatch.Watcher) {
 	p.metrics.Register(w.Collect)
 	p.warnings = append(p.warnings, w.Warning)
 }

@@ -1,6 +1,6 @@
 //go:build links && linux
 
-package links_test
+package reachability_test
 
 import (
 	"context"

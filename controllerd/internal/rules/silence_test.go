@@ -40,7 +40,7 @@ func TestWhoIsFencedAfterSilence(t *testing.T) {
 		var fenced []int32
 		for step := range max(len(c.first), len(c.second)) {
 			w.advance(500 * time.Millisecond)
-			w.m.CheckHearing()
+			w.m.CheckSilence()
 			due := w.m.NextExpiry()
 			w.fence()
 			for i, script := range []string{c.first, c.second} {

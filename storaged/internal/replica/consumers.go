@@ -18,8 +18,8 @@ const (
 	catchUpPatience = 250 * time.Millisecond
 )
 
-// audience is what a follower knows of its consumers.
-type audience struct {
+// consumers is what a follower knows of its consumers.
+type consumers struct {
 	mu        sync.Mutex
 	fetchedAt time.Time
 	// announced is what the last position has told the leader.
@@ -39,7 +39,7 @@ func (r *Replica) NoteConsumer(now time.Time) (CatchUp, bool) {
 	if r.View().Role != partition.Following {
 		return CatchUp{}, false
 	}
-	a := &r.audience
+	a := &r.consumers
 	a.mu.Lock()
 	v := r.View()
 	// Without uncommitted records, the next thing to come is records, and the position after them tells the leader.
@@ -72,7 +72,7 @@ func (r *Replica) AwaitCatchUp(ctx context.Context, c CatchUp) {
 
 // announceConsumers reports whether the replica has consumers, for a position that is about to be sent.
 func (r *Replica) announceConsumers() bool {
-	a := &r.audience
+	a := &r.consumers
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.announced = !a.fetchedAt.IsZero() && r.env.now().Sub(a.fetchedAt) < consumerAbsence || r.waiters.hasConsumers()

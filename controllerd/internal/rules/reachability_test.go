@@ -15,11 +15,11 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// network is a world whose members send heartbeats and report their broken links. They are named by a letter and their id.
+// network is a world whose members send heartbeats and report their broken paths. They are named by a letter and their id.
 type network struct {
 	*world
 	members []metadata.Member
-	broken  map[metadata.Link]bool
+	broken  map[metadata.Path]bool
 	silent  map[metadata.Member]bool
 }
 
@@ -32,7 +32,7 @@ func member(name string) metadata.Member {
 }
 
 func newNetwork(t tester, names string) *network {
-	n := &network{world: newWorld(t, nil), broken: map[metadata.Link]bool{}, silent: map[metadata.Member]bool{}}
+	n := &network{world: newWorld(t, nil), broken: map[metadata.Path]bool{}, silent: map[metadata.Member]bool{}}
 	for name := range strings.FieldsSeq(names) {
 		m := member(name)
 		if n.members = append(n.members, m); m.Kind == metadata.Storage {
@@ -45,11 +45,11 @@ func newNetwork(t tester, names string) *network {
 	return n
 }
 
-// cut replaces the broken links, which are written as "g1>s2".
-func (n *network) cut(links string) {
+// cut replaces the broken paths, which are written as "g1>s2".
+func (n *network) cut(paths string) {
 	clear(n.broken)
-	for link := range strings.FieldsSeq(links) {
-		n.broken[metadata.Link{Caller: member(link[:2]), Callee: member(link[3:])}] = true
+	for path := range strings.FieldsSeq(paths) {
+		n.broken[metadata.Path{Caller: member(path[:2]), Callee: member(path[3:])}] = true
 	}
 }
 
@@ -64,7 +64,7 @@ func (n *network) run(seconds int) {
 		n.fence()
 		for more := true; more; {
 			var d Decision
-			d, more = n.m.CheckLinks()
+			d, more = n.m.CheckReachability()
 			n.apply(d)
 		}
 		n.assign()
@@ -79,13 +79,13 @@ func (n *network) speak(m metadata.Member) {
 		n.beatService(kind, m.ID, epoch, false)
 	}
 	req := &controllerv1.ReportLinksRequest{Kind: kind, Id: m.ID}
-	for link := range n.broken {
-		switch epoch, _ := metadata.EpochOf(n.m.Image(), link.Callee); {
-		case link.Caller != m:
-		case link.Callee.Kind == metadata.ObjectStore:
+	for path := range n.broken {
+		switch epoch, _ := metadata.EpochOf(n.m.Image(), path.Callee); {
+		case path.Caller != m:
+		case path.Callee.Kind == metadata.ObjectStore:
 			req.StoreUnavailable = true
 		default:
-			req.Unreachable = append(req.Unreachable, &controllerv1.Peer{Kind: controllerv1.ServiceKind(link.Callee.Kind), Id: link.Callee.ID, Epoch: epoch})
+			req.Unreachable = append(req.Unreachable, &controllerv1.Peer{Kind: controllerv1.ServiceKind(path.Callee.Kind), Id: path.Callee.ID, Epoch: epoch})
 		}
 	}
 	n.m.ReportLinks(req)
@@ -93,7 +93,7 @@ func (n *network) speak(m metadata.Member) {
 
 func (n *network) avoided() string {
 	var names []string
-	for _, m := range slices.SortedFunc(maps.Keys(n.m.Image().Links().Avoided), metadata.Member.Compare) {
+	for _, m := range slices.SortedFunc(maps.Keys(n.m.Image().Reachability().Avoided), metadata.Member.Compare) {
 		for letter, kind := range kindLetters {
 			if kind == m.Kind {
 				names = append(names, fmt.Sprintf("%c%d", letter, m.ID))
@@ -113,7 +113,7 @@ func (n *network) wantAvoided(when, want string) {
 const twoOfEach = "s1 s2 s3 g1 g2 c1 c2 t1 t2"
 
 func TestWhoIsAvoided(t *testing.T) {
-	for _, c := range []struct{ name, members, links, want string }{
+	for _, c := range []struct{ name, members, paths, want string }{
 		{"a gateway and a node", twoOfEach, "g1>s1", "g1"},
 		{"the only gateway and a node", "s1 s2 s3 g1", "g1>s1", "s1"},
 		{"a node and all gateways", twoOfEach, "g1>s1 g2>s1", "s1"},
@@ -132,7 +132,7 @@ func TestWhoIsAvoided(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			n := newNetwork(t, c.members)
-			n.cut(c.links)
+			n.cut(c.paths)
 			n.run(2)
 			n.wantAvoided("before the reports have settled", "")
 			n.run(1)
@@ -141,7 +141,7 @@ func TestWhoIsAvoided(t *testing.T) {
 			n.run(15)
 			n.wantAvoided("during the probation", c.want)
 			n.run(2)
-			if got := n.m.Image().Config(metadata.ResourceLinks, ""); len(got) > 0 {
+			if got := n.m.Image().Config(metadata.ResourceReachability, ""); len(got) > 0 {
 				t.Errorf("after the probation the metadata has %v, want nothing", got)
 			}
 		})
@@ -169,7 +169,7 @@ func TestAvoidedMembersLoseTheirWorkAndGetItBack(t *testing.T) {
 		t.Fatalf("got %s, want %s", got, want)
 	}
 	n.m.Reset(n.m.Image(), n.loader.NextOffset(), n.now)
-	d, _ := n.m.CheckLinks()
+	d, _ := n.m.CheckReachability()
 	if len(d.Records) > 0 {
 		t.Fatalf("a new controller decides %+v before any heartbeat, want nothing", d.Records)
 	}
@@ -196,12 +196,12 @@ func TestLinksLapseUnderAControllerThatDoesNotKnowThem(t *testing.T) {
 
 	n.epoch++
 	n.apply(anyRecord)
-	if got := n.m.Image().Links(); len(got.States)+len(got.Avoided) > 0 {
+	if got := n.m.Image().Reachability(); len(got.States)+len(got.Avoided) > 0 {
 		t.Errorf("under an old controller the links are %v, want none: nobody would ever remove them", got)
 	}
 
 	failOver()
-	if got := n.m.Image().Config(metadata.ResourceLinks, ""); len(got) > 0 {
+	if got := n.m.Image().Config(metadata.ResourceReachability, ""); len(got) > 0 {
 		t.Errorf("under a new controller the metadata has %v, want nothing", got)
 	}
 	n.run(3)
@@ -230,14 +230,14 @@ func TestAPausedProcessIsNotABrokenLink(t *testing.T) {
 	n.run(1)
 	n.cut("")
 	n.run(1)
-	if got := n.m.Image().Links().States; len(got) > 0 {
+	if got := n.m.Image().Reachability().States; len(got) > 0 {
 		t.Errorf("got the links %v, want none", got)
 	}
 }
 
 func TestLeadersAndISRsFollowTheLinks(t *testing.T) {
 	for _, c := range []struct {
-		name, links, minISR string
+		name, paths, minISR string
 		leader              int32
 		isr                 []int32
 	}{
@@ -256,7 +256,7 @@ func TestLeadersAndISRsFollowTheLinks(t *testing.T) {
 			topic := assigned("t", []int32{1, 2, 3})
 			topic.Configs = newTopic("", 0, 0, "min.insync.replicas", c.minISR).Configs
 			n.mustCreate(topic)
-			n.cut(c.links)
+			n.cut(c.paths)
 			n.run(10)
 			n.wantPartition("t", 0, c.leader, c.isr, nil)
 			n.cut("")
@@ -295,12 +295,12 @@ func TestAnyBrokenLinksLeaveAMemberOfEachKind(t *testing.T) {
 		n := newNetwork(t, twoOfEach)
 		n.mustCreate(newTopic("t", 3, 3, "min.insync.replicas", "2"))
 		for range rapid.IntRange(1, 25).Draw(t, "links") {
-			n.broken[metadata.Link{Caller: rapid.SampledFrom(n.members).Draw(t, "from"), Callee: rapid.SampledFrom(n.members).Draw(t, "to")}] = true
+			n.broken[metadata.Path{Caller: rapid.SampledFrom(n.members).Draw(t, "from"), Callee: rapid.SampledFrom(n.members).Draw(t, "to")}] = true
 		}
 		n.run(8)
 		offset, working := n.m.Image().Offset(), map[metadata.ServiceKind]bool{}
 		for _, m := range n.members {
-			working[m.Kind] = working[m.Kind] || !n.m.Image().Links().Avoided[m]
+			working[m.Kind] = working[m.Kind] || !n.m.Image().Reachability().Avoided[m]
 		}
 		if n.run(10); slices.Contains(slices.Collect(maps.Values(working)), false) || n.m.Image().Offset() != offset {
 			t.Fatalf("avoided are %q, and the log went on from %d to %d", n.avoided(), offset, n.m.Image().Offset())

@@ -15,17 +15,17 @@ func (m *Manager) hear(s *session) {
 	}
 }
 
-// CheckHearing keeps a controller that hears from nobody from fencing everybody: its own network, or a pause of its process, is the
+// CheckSilence keeps a controller that hears from nobody from fencing everybody: its own network, or a pause of its process, is the
 // likelier cause. The members get a full session timeout from when the first one is heard again. Call it before each decision.
-func (m *Manager) CheckHearing() {
-	if m.now.Sub(m.heard) > m.settings.DeafAfter() {
-		m.reprieve = m.now.Add(m.settings.SessionTimeout)
+func (m *Manager) CheckSilence() {
+	if m.now.Sub(m.heard) > m.settings.SilenceLimit() {
+		m.noFencingBefore = m.now.Add(m.settings.SessionTimeout)
 	}
 }
 
-// DeafAfter is how long a controller hears from nobody before it suspects itself. If all members fall silent together, the first
+// SilenceLimit is how long a controller hears from nobody before it suspects itself. If all members fall silent together, the first
 // session expires one heartbeat interval short of the timeout, and this must come sooner.
-func (s Settings) DeafAfter() time.Duration { return s.SessionTimeout / 3 * 2 }
+func (s Settings) SilenceLimit() time.Duration { return s.SessionTimeout / 3 * 2 }
 
 // fenceAt is when a member is fenced if it stays silent.
 func (m *Manager) fenceAt(s *session) time.Time {
@@ -35,7 +35,7 @@ func (m *Manager) fenceAt(s *session) time.Time {
 	if !s.witnessed.IsZero() {
 		at = m.endAfterClose(s, s.witnessed.Add(s.witnessed.Sub(s.disconnected)))
 	}
-	return later(at, m.reprieve)
+	return later(at, m.noFencingBefore)
 }
 
 func later(a, b time.Time) time.Time {
