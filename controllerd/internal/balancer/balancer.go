@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/planner"
 )
 
 const (
@@ -35,8 +36,8 @@ type Balancer struct {
 	freeing, spent []amount
 	relieving      []uuid.UUID
 	// skewedSince is zero for a measure that is not skewed.
-	skewedSince [balance.MeasureCount]time.Time
-	due         balance.Measures
+	skewedSince [planner.MeasureCount]time.Time
+	due         planner.Measures
 	asked       bool
 	// intended is where the last plan put the partitions whose moves had not all started.
 	intended map[kafka.TopicIDPartition]intent
@@ -60,7 +61,7 @@ type nodeState struct {
 
 type intent struct {
 	replicas []int32
-	measure  balance.Measure
+	measure  planner.Measure
 }
 
 // New creates a balancer that knows nothing yet, so all its waits start again.
@@ -69,9 +70,9 @@ func New(static *configdef.Node) *Balancer {
 }
 
 // SettingsOf returns the balancer's settings under an image.
-func SettingsOf(static *configdef.Node, image *metadata.Image) balance.Settings {
+func SettingsOf(static *configdef.Node, image *metadata.Image) planner.Settings {
 	initial, _ := clusterState(image, balance.InitialModeKey)
-	return balance.SettingsOf(static.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil), balance.Mode(initial))
+	return planner.SettingsOf(static.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil), balance.Mode(initial))
 }
 
 func clusterState(image *metadata.Image, key string) (string, bool) {
@@ -84,9 +85,9 @@ type round struct {
 	*Balancer
 	now      time.Time
 	image    *metadata.Image
-	settings balance.Settings
-	cluster  balance.Cluster
-	options  balance.Options
+	settings planner.Settings
+	cluster  planner.Cluster
+	options  planner.Options
 	// postponed means that some partition cannot be evened out now but soon may, so a fill that has no moves is not over yet.
 	postponed bool
 }
@@ -94,7 +95,7 @@ type round struct {
 // Round plans, and returns what should happen now, and the report. The caller passes the outcome to Applied.
 func (b *Balancer) Round(now time.Time, image *metadata.Image) (*rules.Balancing, balance.Status) {
 	r := b.look(now, image)
-	d := balance.Decide(&r.cluster, r.settings, r.options)
+	d := planner.Decide(&r.cluster, r.settings, r.options)
 	out := &rules.Balancing{Seen: image, Start: r.starts(d.Moves), Cancel: r.cancellations(), Unregister: r.left(d.Nodes), NearlyFull: r.nearlyFull()}
 	out.Ended = r.ended(out.Start)
 	out.Clear = r.obsolete(&d)
@@ -151,7 +152,7 @@ func intents(image *metadata.Image, moves []balance.Move) map[kafka.TopicIDParti
 	all := map[kafka.TopicIDPartition]intent{}
 	for i := range moves {
 		if m := &moves[i]; m.Waits == "" {
-			all[keyOf(image, m)] = intent{m.To, m.Measure}
+			all[keyOf(image, m)] = intent{m.To, planner.Measure(m.Measure)}
 		}
 	}
 	return all
@@ -202,9 +203,9 @@ func (r *round) sender(k kafka.TopicIDPartition, m *balance.Move) int32 {
 
 // watchSkew makes a measure due once it has been skewed for long enough. It stays due until its last move has started, since
 // evening out goes well below the skew at which it begins.
-func (r *round) watchSkew(d *balance.Decision) {
-	evening := slices.ContainsFunc(d.Moves, func(m balance.Move) bool { return m.Waits == "" && m.Measure < balance.MeasureCount })
-	for m := range balance.MeasureCount {
+func (r *round) watchSkew(d *planner.Decision) {
+	evening := slices.ContainsFunc(d.Moves, func(m balance.Move) bool { return m.Waits == "" && m.Measure < int(planner.MeasureCount) })
+	for m := range planner.MeasureCount {
 		since := &r.skewedSince[m]
 		switch {
 		case r.due.Has(m) && evening:

@@ -7,9 +7,9 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // A node's figures are dropped when it has missed this many reports, and has been silent for at least minSilence.
@@ -26,7 +26,7 @@ type node struct {
 	since time.Time
 
 	reported time.Time
-	dirs     []balance.Dir
+	dirs     []planner.Dir
 	bytes    int64
 	// unread has the replicas of a report that no round has taken yet.
 	unread map[kafka.TopicIDPartition]*controllerv1.ReplicaLoad
@@ -64,7 +64,7 @@ func (b *Balancer) Report(now time.Time, req *controllerv1.ReportLoadRequest) {
 	for _, d := range req.GetDirectories() {
 		id, _ := uuid.FromBytes(d.GetId())
 		total := max(d.GetTotalBytes(), 0)
-		n.dirs = append(n.dirs, balance.Dir{ID: id, Path: d.GetPath(), TotalBytes: total, FreeBytes: min(max(d.GetFreeBytes(), 0), total)})
+		n.dirs = append(n.dirs, planner.Dir{ID: id, Path: d.GetPath(), TotalBytes: total, FreeBytes: min(max(d.GetFreeBytes(), 0), total)})
 	}
 	for _, t := range req.GetTopics() {
 		id, _ := uuid.FromBytes(t.GetTopicId())
@@ -100,7 +100,7 @@ func (r *round) read(k kafka.TopicIDPartition, in *metadata.Partition, p *partit
 	}
 }
 
-func (p *partition) sample(at time.Time, leader int32, load *controllerv1.ReplicaLoad, s balance.Settings) {
+func (p *partition) sample(at time.Time, leader int32, load *controllerv1.ReplicaLoad, s planner.Settings) {
 	elapsed, size := at.Sub(p.sampled), max(load.GetLocalBytes(), 0)
 	if p.sampled.IsZero() {
 		elapsed = s.Interval

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // look brings what is remembered up to an image, and builds the planner's input.
@@ -50,14 +51,14 @@ func (r *round) lookAtTopics() {
 	}
 	maps.DeleteFunc(r.topics, func(id uuid.UUID, _ []partition) bool { return r.image.Topic(id) == nil })
 	configs := r.static.WithDynamic(r.image.Config(metadata.ResourceBroker, ""), nil)
-	r.cluster.Topics = make([]balance.Topic, 0, r.image.TopicCount())
+	r.cluster.Topics = make([]planner.Topic, 0, r.image.TopicCount())
 	for _, t := range slices.SortedFunc(r.image.Topics(), func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) }) {
 		state := r.image.Config(metadata.ResourceBalancer, t.ID.String())
 		target, _ := strconv.Atoi(state[balance.ReplicasKey])
 		minISR := configs.Layers(r.image.Config(metadata.ResourceTopic, t.Name)).TopicValue("min.insync.replicas").Int
-		out := balance.Topic{
+		out := planner.Topic{
 			Name: t.Name, Internal: internaltopic.ShardKindOf(t.Name) != internaltopic.NoShard, MinISR: int(minISR),
-			TargetReplicas: target, Excluded: scope != "" && !included[t.Name], Partitions: make([]balance.Partition, len(t.Partitions)),
+			TargetReplicas: target, Excluded: scope != "" && !included[t.Name], Partitions: make([]planner.Partition, len(t.Partitions)),
 		}
 		known := r.topics[t.ID]
 		if more := len(t.Partitions) - len(known); more > 0 {
@@ -76,12 +77,12 @@ func (r *round) lookAtTopics() {
 	}
 }
 
-func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition, p *partition) balance.Partition {
+func (r *round) lookAtPartition(k kafka.TopicIDPartition, in *metadata.Partition, p *partition) planner.Partition {
 	r.read(k, in, p)
 	if !r.now.Before(p.avoidUntil) {
 		p.avoid = nil
 	}
-	out := balance.Partition{
+	out := planner.Partition{
 		Replicas: in.Replicas, ISR: in.ISR, Adding: in.AddingReplicas, Removing: in.RemovingReplicas, Leader: in.Leader, Dirs: in.Directories,
 		SizeBytes: p.sizeBytes, RemoteBytes: p.remoteBytes, InBytesPerSec: p.in, OutBytesPerSec: p.out, GrowthBytesPerSec: p.growth,
 		WithoutHistory: p.withoutHistory, Resting: r.now.Before(p.restsUntil), Avoid: p.avoid,
@@ -148,9 +149,9 @@ func (r *round) lookAtNodes() {
 	}
 }
 
-func (r *round) lookAtNode(id int32) balance.Node {
+func (r *round) lookAtNode(id int32) planner.Node {
 	n, b := r.node(id), r.image.Broker(id)
-	out := balance.Node{ID: id, Rack: b.Zone(), Down: b == nil || b.Fenced || b.InControlledShutdown, Unregistered: b == nil}
+	out := planner.Node{ID: id, Rack: b.Zone(), Down: b == nil || b.Fenced || b.InControlledShutdown, Unregistered: b == nil}
 	if n.since.IsZero() || n.down != out.Down || !out.Down && n.epoch != b.Epoch {
 		n.since, n.down = r.now, out.Down
 	}
@@ -182,22 +183,22 @@ func (r *round) lookAtNode(id int32) balance.Node {
 }
 
 // planned returns a node of the planner's input, or nil.
-func (r *round) planned(id int32) *balance.Node {
-	i, found := slices.BinarySearchFunc(r.cluster.Nodes, id, func(n balance.Node, id int32) int { return cmp.Compare(n.ID, id) })
+func (r *round) planned(id int32) *planner.Node {
+	i, found := slices.BinarySearchFunc(r.cluster.Nodes, id, func(n planner.Node, id int32) int { return cmp.Compare(n.ID, id) })
 	if !found {
 		return nil
 	}
 	return &r.cluster.Nodes[i]
 }
 
-func fill(d balance.Dir) float64 {
+func fill(d planner.Dir) float64 {
 	return float64(d.TotalBytes-d.FreeBytes) / float64(max(d.TotalBytes, 1))
 }
 
 // nearlyFull returns the nodes on which every directory that takes replicas has passed the high mark.
 func (r *round) nearlyFull() (ids []int32) {
 	for _, n := range r.cluster.Nodes {
-		if len(n.Dirs) > 0 && !slices.ContainsFunc(n.Dirs, func(d balance.Dir) bool { return !d.Cordoned && fill(d) < r.settings.DiskHigh }) {
+		if len(n.Dirs) > 0 && !slices.ContainsFunc(n.Dirs, func(d planner.Dir) bool { return !d.Cordoned && fill(d) < r.settings.DiskHigh }) {
 			ids = append(ids, n.ID)
 		}
 	}

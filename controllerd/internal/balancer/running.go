@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // overflowing is the fill of a target's directory at which its moves are cancelled, unless the high mark is above it.
@@ -149,7 +150,7 @@ func (r *round) whyCancel(k kafka.TopicIDPartition, run *running) string {
 		return fmt.Sprintf("node %d is leaving", id)
 	case hasLostDirectory(r.image, p, id) || run.move.Dir != nil && !target.Down && !slices.Contains(r.image.Broker(id).Directories, dir):
 		return fmt.Sprintf("a log directory of node %d has failed", id)
-	case slices.ContainsFunc(target.Dirs, func(d balance.Dir) bool { return d.ID == dir && fill(d) >= max(overflowing, r.settings.DiskHigh) }):
+	case slices.ContainsFunc(target.Dirs, func(d planner.Dir) bool { return d.ID == dir && fill(d) >= max(overflowing, r.settings.DiskHigh) }):
 		return fmt.Sprintf("node %d is running out of space", id)
 	case run.stalledFor() >= r.settings.StallTimeout:
 		return fmt.Sprintf("it has made no progress for %s", r.settings.StallTimeout)
@@ -158,7 +159,7 @@ func (r *round) whyCancel(k kafka.TopicIDPartition, run *running) string {
 }
 
 // isGone reports whether a node has been down for longer than a restart takes.
-func (r *round) isGone(n *balance.Node) bool {
+func (r *round) isGone(n *planner.Node) bool {
 	return n != nil && n.Down && n.For >= min(r.settings.StallTimeout, r.settings.RebuildDelay)
 }
 

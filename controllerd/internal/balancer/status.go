@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // previewLife is how long after a preview the same change is carried out as it was shown.
@@ -26,11 +27,11 @@ type previewed struct {
 func (b *Balancer) Status(now time.Time, image *metadata.Image, preview *balance.Preview) (balance.Status, error) {
 	r := b.look(now, image)
 	if preview == nil {
-		d := balance.Decide(&r.cluster, r.settings, r.options)
+		d := planner.Decide(&r.cluster, r.settings, r.options)
 		return r.status(&d), nil
 	}
 	r.options.Follow = r.options.Follow && len(preview.AddNodes) == 0 && reflect.ValueOf(preview.Change).IsZero()
-	d, refusal, err := balance.Try(&r.cluster, r.settings, r.options, *preview)
+	d, refusal, err := planner.Try(&r.cluster, r.settings, r.options, *preview)
 	if err != nil {
 		return balance.Status{}, err
 	}
@@ -47,7 +48,7 @@ func (b *Balancer) Status(now time.Time, image *metadata.Image, preview *balance
 func (b *Balancer) Admit(now time.Time, image *metadata.Image, c *balance.Change) error {
 	r := b.look(now, image)
 	r.options.Follow = false
-	if _, refusal, err := balance.Try(&r.cluster, r.settings, r.options, balance.Preview{Change: *c}); err != nil || refusal != nil {
+	if _, refusal, err := planner.Try(&r.cluster, r.settings, r.options, balance.Preview{Change: *c}); err != nil || refusal != nil {
 		return cmp.Or(err, refusal)
 	}
 	if b.follow = false; now.Before(b.previewed.until) && reflect.DeepEqual(*c, b.previewed.change) {
@@ -57,7 +58,7 @@ func (b *Balancer) Admit(now time.Time, image *metadata.Image, c *balance.Change
 	return nil
 }
 
-func (r *round) status(d *balance.Decision) balance.Status {
+func (r *round) status(d *planner.Decision) balance.Status {
 	s := balance.Status{
 		Mode: r.settings.Mode, Paused: r.options.Paused, Asked: r.asked, Plan: d.Plan, Planned: balance.Totals(d.Moves),
 		Running: []balance.Running{}, Targets: map[string]int{}, Manual: map[string]int{},

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // This file finds the stored state that is no longer needed. That happens in every mode.
@@ -39,7 +40,7 @@ func (r *round) left(nodes []balance.NodeBalance) int32 {
 	return -1
 }
 
-func (r *round) obsolete(d *balance.Decision) (keys []rules.StateKey) {
+func (r *round) obsolete(d *planner.Decision) (keys []rules.StateKey) {
 	mode := r.settings.Mode
 	atRest := mode != balance.Off && !d.Held && !r.options.Paused && len(r.running) == 0 &&
 		!slices.ContainsFunc(d.Moves, func(m balance.Move) bool { return m.Waits == "" })

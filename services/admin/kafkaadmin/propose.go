@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/planner"
 )
 
 // Propose runs the balancer's planner in the client, on what any Kafka tells. It changes nothing. Selections confine a balance.
@@ -18,7 +19,7 @@ func (a *Admin) Propose(ctx context.Context, preview balance.Preview, selections
 	if err != nil {
 		return balance.Plan{}, err
 	}
-	plan, err := balance.Propose(cluster, preview)
+	plan, err := planner.Propose(cluster, preview)
 	if err != nil {
 		return plan, errors.New(errcode.Text(err)) // No broker has answered with its code.
 	}
@@ -43,7 +44,7 @@ func (a *Admin) PlanChange(ctx context.Context, change balance.Change, selection
 	return moves, plan.Obstacles, err
 }
 
-func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, selections []Selection) (*balance.Cluster, error) {
+func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, selections []Selection) (*planner.Cluster, error) {
 	c, err := a.Cluster(ctx)
 	if err != nil {
 		return nil, err
@@ -65,7 +66,7 @@ func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, select
 	defer cancel()
 	loads, _ := report.HotPartitions.Get(details, a.client, report.Query{})
 	dirs, _ := a.logDirs(details, nil)
-	cluster := &balance.Cluster{Nodes: plannerNodes(c.Nodes, dirs, topics), Topics: plannerTopics(topics, running, dirs, loads.Rows)}
+	cluster := &planner.Cluster{Nodes: plannerNodes(c.Nodes, dirs, topics), Topics: plannerTopics(topics, running, dirs, loads.Rows)}
 	for i := range cluster.Topics {
 		t := &cluster.Topics[i]
 		for _, c := range configs[t.Name] {
@@ -79,7 +80,7 @@ func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, select
 }
 
 // pinUnselected keeps a balance off the other partitions of a topic of which only some are selected.
-func pinUnselected(t *balance.Topic, selections []Selection) {
+func pinUnselected(t *planner.Topic, selections []Selection) {
 	var selected []int32
 	for _, s := range selections {
 		if s.Topic == t.Name && len(s.Partitions) == 0 {
@@ -93,14 +94,14 @@ func pinUnselected(t *balance.Topic, selections []Selection) {
 	}
 }
 
-func plannerNodes(registered []Node, dirs []LogDir, topics []Topic) []balance.Node {
-	var nodes []balance.Node
+func plannerNodes(registered []Node, dirs []LogDir, topics []Topic) []planner.Node {
+	var nodes []planner.Node
 	listed := map[int32]bool{}
 	for _, n := range registered {
-		node, usable := balance.Node{ID: n.ID, Rack: n.Rack, Down: n.Fenced}, false
+		node, usable := planner.Node{ID: n.ID, Rack: n.Rack, Down: n.Fenced}, false
 		for _, d := range dirs {
 			if d.Node == n.ID && d.Error == "" {
-				node.Dirs = append(node.Dirs, balance.Dir{Path: d.Path, TotalBytes: deref(d.TotalBytes), FreeBytes: deref(d.FreeBytes), Cordoned: d.Cordoned})
+				node.Dirs = append(node.Dirs, planner.Dir{Path: d.Path, TotalBytes: deref(d.TotalBytes), FreeBytes: deref(d.FreeBytes), Cordoned: d.Cordoned})
 				usable = usable || !d.Cordoned
 			}
 		}
@@ -110,25 +111,25 @@ func plannerNodes(registered []Node, dirs []LogDir, topics []Topic) []balance.No
 	for _, p := range partitionsOf(topics) {
 		for _, id := range p.Replicas {
 			if !listed[id] {
-				nodes, listed[id] = append(nodes, balance.Node{ID: id, Down: true, Unregistered: true}), true
+				nodes, listed[id] = append(nodes, planner.Node{ID: id, Down: true, Unregistered: true}), true
 			}
 		}
 	}
-	slices.SortFunc(nodes, func(a, b balance.Node) int { return cmp.Compare(a.ID, b.ID) })
+	slices.SortFunc(nodes, func(a, b planner.Node) int { return cmp.Compare(a.ID, b.ID) })
 	return nodes
 }
 
-func plannerTopics(topics []Topic, running []Move, dirs []LogDir, loads []report.PartitionLoad) []balance.Topic {
+func plannerTopics(topics []Topic, running []Move, dirs []LogDir, loads []report.PartitionLoad) []planner.Topic {
 	moves, sizes, rates := indexOf(running), sizesOf(dirs), map[TopicPartition]report.Rates{}
 	for _, l := range loads {
 		rates[TopicPartition(l.TopicPartition)] = l.Rates
 	}
-	out := make([]balance.Topic, len(topics))
+	out := make([]planner.Topic, len(topics))
 	for i, t := range topics {
-		out[i] = balance.Topic{Name: t.Name, Internal: t.Internal}
+		out[i] = planner.Topic{Name: t.Name, Internal: t.Internal}
 		for _, p := range t.Partitions {
 			m, rate := moves[p.key()], rates[p.key()]
-			out[i].Partitions = append(out[i].Partitions, balance.Partition{
+			out[i].Partitions = append(out[i].Partitions, planner.Partition{
 				Replicas: p.Replicas, ISR: p.ISR, Leader: p.Leader, Adding: without(m.To, m.From), Removing: without(m.From, m.To),
 				SizeBytes: sizes[replicaKey{p.key(), p.Leader}], InBytesPerSec: rate.BytesInPerSecond, OutBytesPerSec: rate.BytesOutPerSecond,
 			})

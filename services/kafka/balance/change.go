@@ -42,11 +42,10 @@ type Preview struct {
 }
 
 const (
-	changeKey        = "change"
-	maxChangeBytes   = 1 << 20
-	maxByBytes       = 100
-	maxNodesPerAsk   = 10_000
-	maxImaginedNodes = 100
+	changeKey      = "change"
+	maxChangeBytes = 1 << 20
+	maxByBytes     = 100
+	maxNodesPerAsk = 10_000
 )
 
 // Request returns the request for a change, which needs Alter and AlterConfigs on the cluster.
@@ -75,10 +74,11 @@ func ParseChange(req *kmsg.IncrementalAlterConfigsRequest) (c Change, _ error) {
 	if err := decoder.Decode(&c); err != nil {
 		return c, errcode.InvalidRequest.Errorf("The request to the balancer is malformed: %.200v.", err)
 	}
-	return c, c.check()
+	return c, c.Check()
 }
 
-func (c *Change) check() error {
+// Check refuses a change that no cluster could carry out.
+func (c *Change) Check() error {
 	switch {
 	case len(c.By) > maxByBytes:
 		return errcode.InvalidRequest.Errorf("the name of who drains has %d bytes; the limit is %d", len(c.By), maxByBytes)
@@ -106,4 +106,9 @@ func (c *Change) NeedsMoves() bool {
 		}
 	}
 	return len(c.Drain) > 0 || c.Balance != nil && *c.Balance
+}
+
+// Overrides reports whether the change may replace or clear a node's mark.
+func (c *Change) Overrides(markedBy string, leaving bool) bool {
+	return !leaving || c.By == "" || c.By == markedBy
 }

@@ -1,3 +1,5 @@
+// Package balance has the JSON of the balancer's reports and requests, to which fields may only be added, and the format of what it
+// stores. Nearly everything imports it, so it must never plan: services/planner does.
 package balance
 
 import (
@@ -51,8 +53,8 @@ type Move struct {
 	Bytes int64 `json:"bytes"`
 	// Waits, such as "balancer.mode is advise", says why it will not start when its turn comes.
 	Waits string `json:"waits,omitempty"`
-	// Measure is what it evens out. It is MeasureCount unless the goal is Leaders or Even.
-	Measure Measure `json:"-"`
+	// Measure is the planner.Measure that it evens out, or planner.MeasureCount unless the goal is Leaders or Even.
+	Measure int `json:"-"`
 }
 
 // DirMove takes a node's replica to another of its directories.
@@ -174,4 +176,32 @@ type Plan struct {
 	Obstacles []Obstacle `json:"obstacles"`
 	// ShortOfRacks counts the partitions that use fewer racks than they could.
 	ShortOfRacks int `json:"short_of_racks"`
+}
+
+// Settled returns the replicas that a partition has once its reassignment has ended. The result may be replicas itself.
+func Settled(replicas, removing []int32) []int32 {
+	if len(removing) == 0 {
+		return replicas
+	}
+	return slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return slices.Contains(removing, id) })
+}
+
+// Reassignments joins the steps of each partition, for a tool that starts all moves at once. It leaves out moves within a node.
+func (p *Plan) Reassignments() []Move {
+	type key struct {
+		topic     string
+		partition int32
+	}
+	var all []Move
+	index := map[key]int{}
+	for _, m := range p.Moves {
+		switch i, known := index[key{m.Topic, m.Partition}]; {
+		case m.Dir != nil:
+		case known:
+			all[i].To, all[i].Reason, all[i].Bytes = m.To, m.Reason, all[i].Bytes+m.Bytes
+		default:
+			index[key{m.Topic, m.Partition}], all = len(all), append(all, m)
+		}
+	}
+	return all
 }

@@ -1,5 +1,20 @@
 package balance
 
+// Mode is the value of balancer.mode.
+type Mode string
+
+// The modes.
+const (
+	// Off plans nothing, and refuses what would need a move.
+	Off Mode = "off"
+	// Advise plans everything, but starts only what an operator asks for.
+	Advise Mode = "advise"
+	// Repair also rebuilds replicas, repairs racks, relieves disks and fills new nodes.
+	Repair Mode = "repair"
+	// Full also evens out whatever has become uneven.
+	Full Mode = "full"
+)
+
 // Status is the balancer's report.
 type Status struct {
 	Mode   Mode `json:"mode"`

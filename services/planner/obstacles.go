@@ -1,4 +1,6 @@
-package balance
+package planner
+
+import "chancery.example/chancery.git/services/kafka/balance"
 
 // obstacles collects obstacles, and joins those that have the same goal and text.
 type obstacles struct {
@@ -7,14 +9,14 @@ type obstacles struct {
 }
 
 type obstacle struct {
-	Obstacle
+	balance.Obstacle
 	parts []*part
 }
 
 const maxExamples = 3
 
 // add notes an obstacle. p is nil if it is not about a partition.
-func (o *obstacles) add(goal Goal, lack Lack, p *part, text string) {
+func (o *obstacles) add(goal balance.Goal, lack balance.Lack, p *part, text string) {
 	key := string(goal) + text
 	i, known := o.index[key]
 	if !known {
@@ -22,7 +24,7 @@ func (o *obstacles) add(goal Goal, lack Lack, p *part, text string) {
 			o.index = map[string]int{}
 		}
 		i = len(o.all)
-		o.index[key], o.all = i, append(o.all, obstacle{Obstacle: Obstacle{Goal: goal, Lack: lack, Text: text}})
+		o.index[key], o.all = i, append(o.all, obstacle{Obstacle: balance.Obstacle{Goal: goal, Lack: lack, Text: text}})
 	}
 	entry := &o.all[i]
 	if p == nil || len(entry.parts) > 0 && entry.parts[len(entry.parts)-1] == p {
@@ -35,9 +37,9 @@ func (o *obstacles) add(goal Goal, lack Lack, p *part, text string) {
 }
 
 // list returns the obstacles by the priority of their goals.
-func (o *obstacles) list() []Obstacle {
-	all := []Obstacle{}
-	for _, goal := range Goals() {
+func (o *obstacles) list() []balance.Obstacle {
+	all := []balance.Obstacle{}
+	for _, goal := range balance.Goals() {
 		for _, entry := range o.all {
 			if entry.Goal == goal {
 				all = append(all, entry.Obstacle)

@@ -1,9 +1,10 @@
-package balance
+package planner
 
 import (
 	"cmp"
 	"fmt"
 
+	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -22,7 +23,7 @@ type Options struct {
 
 // Decision is a plan, with what its owner must remember.
 type Decision struct {
-	Plan
+	balance.Plan
 	// Held means that racks and evenness were not looked at, because nodes are restarting or away.
 	Held bool
 	// Complete means that the moves that even out are all that the known load calls for.
@@ -37,7 +38,7 @@ type Decision struct {
 func Decide(c *Cluster, s Settings, o Options) Decision { return newPlanner(c, s, o).decide() }
 
 func (pl *planner) decide() Decision {
-	if pl.settings.Mode != Off {
+	if pl.settings.Mode != balance.Off {
 		pl.run()
 	}
 	pl.computeShares()
@@ -60,9 +61,9 @@ type stage struct {
 // run plans the stages by priority, but all advice last, so that no move that can start depends on one that cannot.
 func (pl *planner) run() {
 	var unlessRepairing, unlessFull string
-	if !pl.cluster.Asked && pl.settings.Mode != Full {
+	if !pl.cluster.Asked && pl.settings.Mode != balance.Full {
 		unlessFull = fmt.Sprintf("balancer.mode is %s", pl.settings.Mode)
-		if pl.settings.Mode != Repair {
+		if pl.settings.Mode != balance.Repair {
 			unlessRepairing = unlessFull
 		}
 	}
@@ -138,10 +139,10 @@ func (pl *planner) unrest() string {
 	return ""
 }
 
-func (pl *planner) nodeBalances() []NodeBalance {
-	all := make([]NodeBalance, len(pl.nodes))
+func (pl *planner) nodeBalances() []balance.NodeBalance {
+	all := make([]balance.NodeBalance, len(pl.nodes))
 	for i, n := range pl.nodes {
-		b := NodeBalance{
+		b := balance.NodeBalance{
 			ID: n.ID, Rack: n.Rack, State: n.state(), LeavingBy: n.LeavingBy, Down: n.Down, Imagined: n.imagined,
 			Now: n.now, After: loadOf(&n.load), Share: loadOf(&n.share),
 		}
@@ -153,18 +154,18 @@ func (pl *planner) nodeBalances() []NodeBalance {
 	return all
 }
 
-func (n *node) state() NodeState {
+func (n *node) state() balance.NodeState {
 	switch {
 	case n.Leaving:
-		return NodeLeaving
+		return balance.NodeLeaving
 	case n.dead:
-		return NodeDead
+		return balance.NodeDead
 	case n.Down:
-		return NodeDown
+		return balance.NodeDown
 	case n.Cordoned:
-		return NodeCordoned
+		return balance.NodeCordoned
 	case n.Filling:
-		return NodeFilling
+		return balance.NodeFilling
 	}
-	return NodeActive
+	return balance.NodeActive
 }

@@ -1,8 +1,10 @@
-package balance
+package planner
 
 import (
 	"slices"
 	"strconv"
+
+	"chancery.example/chancery.git/services/kafka/balance"
 )
 
 // planner is the working state of one plan: the cluster as it will be after the moves planned so far.
@@ -38,7 +40,7 @@ type node struct {
 	index, rack int
 	open, dead  bool
 	dirs        []*dir
-	now         Load
+	now         balance.Load
 	load, share amounts
 	// parts has every partition that the node holds, and some that it no longer does. Searches begin at cursor.
 	parts  []*part
@@ -82,7 +84,7 @@ type part struct {
 
 func newPlanner(c *Cluster, s Settings, o Options) *planner {
 	pl := &planner{cluster: c, settings: s, options: o, byID: make(map[int32]*node, len(c.Nodes)), measured: true}
-	pl.out.Moves = []Move{}
+	pl.out.Moves = []balance.Move{}
 	racks, openRacks := map[string]int{}, map[string]bool{}
 	for i := range c.Nodes {
 		in := &c.Nodes[i]
@@ -148,7 +150,7 @@ func (pl *planner) addTopics() {
 		first := len(pl.parts)
 		for j := range t.Partitions {
 			in, start := &t.Partitions[j], len(lists)
-			for _, id := range Settled(in.Replicas, in.Removing) {
+			for _, id := range balance.Settled(in.Replicas, in.Removing) {
 				lists = append(lists, pl.byID[id])
 			}
 			if len(lists) == start {
@@ -222,15 +224,15 @@ func (p *part) assign(to []*node) {
 }
 
 // move assigns other replicas, and adds that to the plan.
-func (pl *planner) move(p *part, to []*node, goal Goal, urgency Urgency, reason string) {
+func (pl *planner) move(p *part, to []*node, goal balance.Goal, urgency balance.Urgency, reason string) {
 	p.assign(to)
 	pl.emit(p, to, goal, urgency, reason)
 }
 
 // emit adds the move from the partition's base to the plan.
-func (pl *planner) emit(p *part, to []*node, goal Goal, urgency Urgency, reason string) *Move {
-	m := Move{Topic: p.topic.Name, Partition: p.index, From: ids(p.base), To: ids(to), Goal: goal, Urgency: urgency, Reason: reason}
-	m.Waits, m.Measure = pl.waits, MeasureCount
+func (pl *planner) emit(p *part, to []*node, goal balance.Goal, urgency balance.Urgency, reason string) *balance.Move {
+	m := balance.Move{Topic: p.topic.Name, Partition: p.index, From: ids(p.base), To: ids(to), Goal: goal, Urgency: urgency, Reason: reason}
+	m.Waits, m.Measure = pl.waits, int(MeasureCount)
 	if _, copies := m.Target(); copies {
 		m.Bytes = p.CopyBytes()
 	}

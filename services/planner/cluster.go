@@ -1,14 +1,11 @@
-// Package balance plans where replicas and leaders belong. The active controller runs it for the balancer, and the commands run it
-// against clusters that have no balancer, such as Apache Kafka.
-//
-// It owns the planner, the JSON of its reports and requests, to which fields may only be added, and the format of what the balancer
-// stores. It is pure, and must never change its input or depend on the order of a map.
-package balance
+// Package planner plans where replicas and leaders belong. The active controller runs it for the balancer, and the commands run it
+// against clusters that have no balancer, such as Apache Kafka. It is pure, and must never change its input or depend on a map's order.
+package planner
 
 import (
-	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -78,7 +75,7 @@ type Partition struct {
 	// Manual means that an operator chose the replicas.
 	Manual bool
 	// Mark is set while a move of the balancer runs. A reassignment without one is another tool's.
-	Mark *Mark
+	Mark *balance.Mark
 
 	// SizeBytes is the leader's local log. RemoteBytes is the part of it that a new replica need not copy.
 	SizeBytes, RemoteBytes int64
@@ -102,11 +99,3 @@ func (p *Partition) IsReassigning() bool { return len(p.Adding)+len(p.Removing) 
 
 // CopyBytes is what a new replica has to copy.
 func (p *Partition) CopyBytes() int64 { return max(p.SizeBytes-p.RemoteBytes, 0) }
-
-// Settled returns the replicas that a partition has once its reassignment has ended. The result may be replicas itself.
-func Settled(replicas, removing []int32) []int32 {
-	if len(removing) == 0 {
-		return replicas
-	}
-	return slices.DeleteFunc(slices.Clone(replicas), func(id int32) bool { return slices.Contains(removing, id) })
-}

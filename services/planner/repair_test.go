@@ -1,4 +1,4 @@
-package balance
+package planner
 
 import (
 	"math/rand/v2"
@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -15,25 +16,25 @@ func TestALeavingOrDeadNodeIsEmptiedWithinItsRack(t *testing.T) {
 	forSeeds(t, 40, func(t *testing.T, random *rand.Rand) {
 		c := clusterOf("a", "b", "c", "a", "b", "c", "a", "b", "c")
 		c.addTopics(random, 4, 3)
-		id, goal := int32(1+random.IntN(9)), Drain
+		id, goal := int32(1+random.IntN(9)), balance.Drain
 		if random.IntN(2) == 0 {
 			c.node(id).Leaving = true
 		} else {
 			c.stop(id, time.Hour)
-			goal = Rebuild
+			goal = balance.Rebuild
 		}
 		if random.IntN(2) == 0 {
 			for i := range c.Nodes {
 				c.Nodes[i].Dirs = nil
 			}
 		}
-		d := Decide(c, settings(Repair), Options{})
+		d := Decide(c, settings(balance.Repair), Options{})
 		moves := startable(d.Moves)
-		copying := slices.IndexFunc(moves, func(m Move) bool { return m.Bytes > 0 })
-		if len(d.Obstacles) > 0 || slices.ContainsFunc(moves, func(m Move) bool { return m.Goal != goal }) || len(moves)-copying != d.Nodes[id-1].Now.Replicas {
+		copying := slices.IndexFunc(moves, func(m balance.Move) bool { return m.Bytes > 0 })
+		if len(d.Obstacles) > 0 || slices.ContainsFunc(moves, func(m balance.Move) bool { return m.Goal != goal }) || len(moves)-copying != d.Nodes[id-1].Now.Replicas {
 			t.Fatalf("got %d moves after %d changes of leader for %+v, and %+v", len(moves)-copying, copying, d.Nodes[id-1], d.Obstacles)
 		}
-		if leaders := d.Nodes[id-1].Now.Leaders; goal == Drain && copying != leaders {
+		if leaders := d.Nodes[id-1].Now.Leaders; goal == balance.Drain && copying != leaders {
 			t.Errorf("it gives up %d of its %d leaders first", copying, leaders)
 		}
 		c.carryOut(t, moves)
@@ -53,7 +54,7 @@ func TestTheMostEndangeredAreRebuiltFirst(t *testing.T) {
 	c.assign("last copy", []int32{1, 2})
 	c.assign("offline", []int32{1})
 	c.stop(1, time.Hour)
-	d := Decide(c, settings(Repair), Options{})
+	d := Decide(c, settings(balance.Repair), Options{})
 	var got []string
 	for _, m := range startable(d.Moves) {
 		got = append(got, m.Topic+" "+string(m.Urgency))
@@ -61,7 +62,7 @@ func TestTheMostEndangeredAreRebuiltFirst(t *testing.T) {
 	if want := []string{"last copy high", "internal high", "plain high", "safe normal"}; !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}
-	if len(d.Obstacles) != 1 || d.Obstacles[0].Lack != LackLeader || d.Obstacles[0].Examples[0] != "offline-0" {
+	if len(d.Obstacles) != 1 || d.Obstacles[0].Lack != balance.LackLeader || d.Obstacles[0].Examples[0] != "offline-0" {
 		t.Errorf("got the obstacles %+v, want the offline partition", d.Obstacles)
 	}
 }
@@ -86,8 +87,8 @@ func TestNothingMovesWhileNodesMayReturn(t *testing.T) {
 			for _, id := range test.down {
 				c.stop(id, test.since)
 			}
-			d := Decide(c, settings(Full), Options{Due: allMeasures})
-			if len(d.Moves) > 0 || !d.Held || !slices.ContainsFunc(d.Obstacles, func(o Obstacle) bool { return strings.HasPrefix(o.Text, test.want) }) {
+			d := Decide(c, settings(balance.Full), Options{Due: allMeasures})
+			if len(d.Moves) > 0 || !d.Held || !slices.ContainsFunc(d.Obstacles, func(o balance.Obstacle) bool { return strings.HasPrefix(o.Text, test.want) }) {
 				t.Errorf("got %d moves and %+v, want none because %s", len(d.Moves), d.Obstacles, test.want)
 			}
 		})
@@ -102,17 +103,17 @@ func TestModesStartTheirGoals(t *testing.T) {
 	c.assign("grows", []int32{5}).TargetReplicas = 2
 	c.stop(1, time.Hour)
 	c.node(4).Leaving = true
-	for mode, want := range map[Mode][]Goal{Off: nil, Advise: {Drain, Replicas}, Repair: {Rebuild, Drain, Replicas, Racks}} {
-		var got []Goal
+	for mode, want := range map[balance.Mode][]balance.Goal{balance.Off: nil, balance.Advise: {balance.Drain, balance.Replicas}, balance.Repair: {balance.Rebuild, balance.Drain, balance.Replicas, balance.Racks}} {
+		var got []balance.Goal
 		all := Decide(c, settings(mode), Options{}).Moves
 		for _, m := range startable(all) {
 			got = append(got, m.Goal)
 		}
-		if !slices.Equal(got, want) || mode != Off && len(all) != 4 {
+		if !slices.Equal(got, want) || mode != balance.Off && len(all) != 4 {
 			t.Errorf("%s starts %v of %d moves, want %v", mode, got, len(all), want)
 		}
 	}
-	if moves := Decide(c, settings(Full), Options{Paused: true}).Moves; len(moves) == 0 || len(startable(moves)) > 0 {
+	if moves := Decide(c, settings(balance.Full), Options{Paused: true}).Moves; len(moves) == 0 || len(startable(moves)) > 0 {
 		t.Errorf("while paused: %+v", moves)
 	}
 }
@@ -122,7 +123,7 @@ func TestReplicationFactorsUseAllRacks(t *testing.T) {
 	c.stripe("t", 24, 1, 0)
 	for _, target := range []int{3, 5, 2} {
 		c.Topics[0].TargetReplicas = target
-		c.carryOut(t, Decide(c, settings(Advise), Options{}).Moves)
+		c.carryOut(t, Decide(c, settings(balance.Advise), Options{}).Moves)
 		for p := range c.partitions {
 			if len(p.Replicas) != target || c.racksUsed(p.Replicas) != min(target, 3) {
 				t.Fatalf("a partition is on %v, want %d replicas in %d racks", p.Replicas, target, min(target, 3))
@@ -135,24 +136,24 @@ func TestReplicationFactorsUseAllRacks(t *testing.T) {
 }
 
 func TestWhatCannotSucceedIsRefused(t *testing.T) {
-	drain := func(ids ...int32) Change { return Change{Drain: ids} }
+	drain := func(ids ...int32) balance.Change { return balance.Change{Drain: ids} }
 	for name, test := range map[string]struct {
 		prepare func(*Cluster)
-		change  Change
+		change  balance.Change
 		want    string
 	}{
 		"possible":           {nil, drain(4), ""},
 		"too few nodes":      {nil, drain(1, 4, 5), "factor is 3, and the number of usable nodes is 2"},
 		"a rack":             {nil, drain(3), "rack c would have no node left"},
-		"fewer racks asked":  {nil, Change{Drain: []int32{3}, AllowFewerRacks: true}, ""},
+		"fewer racks asked":  {nil, balance.Change{Drain: []int32{3}, AllowFewerRacks: true}, ""},
 		"no space":           {func(c *Cluster) { c.node(1).use(9 * tib) }, drain(4), "no space for the replicas of node 4 on node 1 in rack a"},
 		"cordoned":           {func(c *Cluster) { c.node(1).Cordoned = true }, drain(4), "rack a would have no node left"},
 		"only restarting":    {func(c *Cluster) { c.stop(1, time.Second) }, drain(4), ""},
-		"too many replicas":  {nil, Change{Replicas: map[string]int{"t": 6}}, "factor is 6, and the number of usable nodes is 5"},
+		"too many replicas":  {nil, balance.Change{Replicas: map[string]int{"t": 6}}, "factor is 6, and the number of usable nodes is 5"},
 		"unknown node":       {nil, drain(9), "there is no node 9"},
-		"unknown by a name":  {nil, Change{Drain: []int32{9}, By: "helm"}, ""},
-		"unknown topic":      {nil, Change{Release: []string{"x"}}, `there is no topic "x"`},
-		"drained, undrained": {nil, Change{Drain: []int32{4}, Undrain: []int32{4}}, "at once"},
+		"unknown by a name":  {nil, balance.Change{Drain: []int32{9}, By: "helm"}, ""},
+		"unknown topic":      {nil, balance.Change{Release: []string{"x"}}, `there is no topic "x"`},
+		"drained, undrained": {nil, balance.Change{Drain: []int32{4}, Undrain: []int32{4}}, "at once"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := clusterOf("a", "b", "c", "a", "b")
@@ -161,7 +162,7 @@ func TestWhatCannotSucceedIsRefused(t *testing.T) {
 				test.prepare(c)
 			}
 			got := ""
-			if _, refusal, err := Try(c, settings(Advise), Options{}, Preview{Change: test.change}); refusal != nil {
+			if _, refusal, err := Try(c, settings(balance.Advise), Options{}, balance.Preview{Change: test.change}); refusal != nil {
 				got = errcode.Text(refusal)
 			} else if err != nil {
 				got = errcode.Text(err)
@@ -176,12 +177,12 @@ func TestWhatCannotSucceedIsRefused(t *testing.T) {
 func TestAReplacementNodeGetsLeadersToo(t *testing.T) {
 	c := clusterOf("", "", "")
 	c.stripe("t", 3, 2, 0)
-	d, refusal, err := Try(c, settings(Full), Options{}, Preview{Change: Change{Drain: []int32{3}}, AddNodes: []string{""}})
+	d, refusal, err := Try(c, settings(balance.Full), Options{}, balance.Preview{Change: balance.Change{Drain: []int32{3}}, AddNodes: []string{""}})
 	if refusal != nil || err != nil {
 		t.Fatal(refusal, err)
 	}
 	for _, n := range d.Nodes {
-		if want := (Load{Replicas: 2, Leaders: 1}); n.ID != 3 && n.After != want || n.Imagined != (n.ID == 4) {
+		if want := (balance.Load{Replicas: 2, Leaders: 1}); n.ID != 3 && n.After != want || n.Imagined != (n.ID == 4) {
 			t.Errorf("got %+v, want %+v afterwards", n, want)
 		}
 	}
@@ -191,17 +192,17 @@ func TestProposeDoesOnlyWhatIsAsked(t *testing.T) {
 	c := clusterOf("", "", "", "", "")
 	c.assign("a", slices.Repeat([][]int32{{1, 2}}, 10)...)
 	c.assign("b", slices.Repeat([][]int32{{3, 2}}, 10)...)
-	plan, err := Propose(c, Preview{Change: Change{Drain: []int32{1}}})
-	if moves := plan.Reassignments(); err != nil || len(moves) != 10 || slices.ContainsFunc(moves, func(m Move) bool {
+	plan, err := Propose(c, balance.Preview{Change: balance.Change{Drain: []int32{1}}})
+	if moves := plan.Reassignments(); err != nil || len(moves) != 10 || slices.ContainsFunc(moves, func(m balance.Move) bool {
 		return m.Topic != "a" || !slices.Equal(m.From, []int32{1, 2}) || slices.Contains(m.To, 1)
 	}) {
 		t.Errorf("drain: %+v, %v", moves, err)
 	}
 	c.stop(5, 0)
-	plan, err = Propose(c, Preview{Change: Change{Balance: new(true), Topics: []string{"b"}}})
+	plan, err = Propose(c, balance.Preview{Change: balance.Change{Balance: new(true), Topics: []string{"b"}}})
 	c.carryOut(t, plan.Moves)
 	c.Nodes = c.Nodes[:4]
-	if fewest, most := c.extremes(c.topic("b"), byReplicas); err != nil || most != fewest || slices.ContainsFunc(plan.Moves, func(m Move) bool { return m.Topic != "b" }) {
+	if fewest, most := c.extremes(c.topic("b"), byReplicas); err != nil || most != fewest || slices.ContainsFunc(plan.Moves, func(m balance.Move) bool { return m.Topic != "b" }) {
 		t.Errorf("balance of b: nodes have %v to %v after %+v, %v", fewest, most, plan.Moves, err)
 	}
 }
@@ -237,7 +238,7 @@ func TestAFullDirectoryIsRelieved(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			c := build()
 			test.prepare(c)
-			d, within, away := Decide(c, settings(Repair), Options{}), 0, 0
+			d, within, away := Decide(c, settings(balance.Repair), Options{}), 0, 0
 			for _, m := range d.Moves {
 				if m.Dir != nil {
 					within++

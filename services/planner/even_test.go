@@ -1,4 +1,4 @@
-package balance
+package planner
 
 import (
 	"fmt"
@@ -7,6 +7,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"chancery.example/chancery.git/services/kafka/balance"
 )
 
 func TestThreeNodesBecomeFour(t *testing.T) {
@@ -19,10 +21,10 @@ func TestThreeNodesBecomeFour(t *testing.T) {
 		}
 		// The three begin even, since a fill moves nothing among them.
 		c.Asked = true
-		c.carryOut(t, Decide(c, settings(Full), Options{}).Moves)
+		c.carryOut(t, Decide(c, settings(balance.Full), Options{}).Moves)
 		c.Asked = false
 		c.join("")
-		copied := c.carryOut(t, Decide(c, settings(Repair), Options{}).Moves)
+		copied := c.carryOut(t, Decide(c, settings(balance.Repair), Options{}).Moves)
 		if ratio := float64(copied) / (total / 4); ratio > 1.2 {
 			t.Errorf("copied %.2f times the minimum, want 1.2 at most", ratio)
 		}
@@ -39,7 +41,7 @@ func TestThreeNodesBecomeFour(t *testing.T) {
 				t.Errorf("nodes lead %v to %v partitions of %s", fewest, most, c.Topics[i].Name)
 			}
 		}
-		if again := startable(Decide(c, settings(Repair), Options{}).Moves); len(again) > 0 {
+		if again := startable(Decide(c, settings(balance.Repair), Options{}).Moves); len(again) > 0 {
 			t.Errorf("a second plan has %d moves, first %+v", len(again), again[0])
 		}
 	})
@@ -49,8 +51,8 @@ func TestANewNodeSharesOnlyWithItsRack(t *testing.T) {
 	c := clusterOf("a", "b", "c")
 	c.stripe("t", 24, 3, 0)
 	c.join("a")
-	c.carryOut(t, Decide(c, settings(Full), Options{}).Moves)
-	d := Decide(c, settings(Full), Options{})
+	c.carryOut(t, Decide(c, settings(balance.Full), Options{}).Moves)
+	d := Decide(c, settings(balance.Full), Options{})
 	for i, want := range []int{12, 24, 24, 12} {
 		if n := d.Nodes[i]; n.Now.Replicas != want || n.Share.Replicas != want || n.Now.Leaders != 6 {
 			t.Errorf("node %d has %+v of %+v, want %d replicas and 6 leaders", n.ID, n.Now, n.Share, want)
@@ -69,11 +71,11 @@ func TestHotLeadersAreSpreadWithoutCopying(t *testing.T) {
 		for i := 0; i < len(topic.Partitions); i += 3 {
 			topic.Partitions[i].InBytesPerSec *= 5000
 		}
-		d := Decide(c, settings(Full), Options{})
+		d := Decide(c, settings(balance.Full), Options{})
 		if !d.Skewed.Has(LeaderTraffic) || len(d.Moves) == 0 || len(startable(d.Moves)) > 0 {
 			t.Fatalf("before the skew has lasted: skewed %b, %d moves of which %d start; want only advice", d.Skewed, len(d.Moves), len(startable(d.Moves)))
 		}
-		if copied := c.carryOut(t, Decide(c, settings(Full), Options{Due: d.Skewed}).Moves); copied > 0 {
+		if copied := c.carryOut(t, Decide(c, settings(balance.Full), Options{Due: d.Skewed}).Moves); copied > 0 {
 			t.Errorf("copied %d bytes", copied)
 		}
 		if traffic, leaders := c.spread(byTraffic), c.spread(byLeaders); traffic > 0.2 || leaders > 0.1 {
@@ -89,7 +91,7 @@ func TestBytesAreEvenedOutWhenCountsAreEven(t *testing.T) {
 		topic.Partitions[i].SizeBytes = 10 * gib
 	}
 	c.Asked = true
-	if copied := c.carryOut(t, Decide(c, settings(Advise), Options{}).Moves); copied != 60*gib || c.spread(byBytes) > 0 || c.spread(byReplicas) > 0 {
+	if copied := c.carryOut(t, Decide(c, settings(balance.Advise), Options{}).Moves); copied != 60*gib || c.spread(byBytes) > 0 || c.spread(byReplicas) > 0 {
 		t.Errorf("copied %d GiB for spreads of %v in bytes and %v in replicas, want 60 and none", copied/gib, c.spread(byBytes), c.spread(byReplicas))
 	}
 }
@@ -98,12 +100,12 @@ func TestSmallAndUnfixableDifferencesMoveNothing(t *testing.T) {
 	c := clusterOf("", "", "")
 	topic := c.stripe("t", 12, 3, 0)
 	topic.Partitions[0].InBytesPerSec = 100_000
-	if d := Decide(c, settings(Full), Options{}); d.Skewed != 0 || len(d.Moves)+len(d.Obstacles) > 0 {
+	if d := Decide(c, settings(balance.Full), Options{}); d.Skewed != 0 || len(d.Moves)+len(d.Obstacles) > 0 {
 		t.Errorf("a nearly idle cluster: %+v", d)
 	}
 	topic.Partitions[0].InBytesPerSec = 100 * mib
-	d := Decide(c, settings(Full), Options{Due: allMeasures})
-	if len(d.Moves) > 0 || len(d.Obstacles) != 1 || d.Obstacles[0].Lack != Oversized || d.Obstacles[0].Examples[0] != "t-0" {
+	d := Decide(c, settings(balance.Full), Options{Due: allMeasures})
+	if len(d.Moves) > 0 || len(d.Obstacles) != 1 || d.Obstacles[0].Lack != balance.Oversized || d.Obstacles[0].Examples[0] != "t-0" {
 		t.Errorf("one hot partition: moves %+v, obstacles %+v; want it named and left", d.Moves, d.Obstacles)
 	}
 }
@@ -115,8 +117,8 @@ func TestLeadersWithHistoryArePreferred(t *testing.T) {
 		topic.Partitions[i].WithoutHistory = []int32{2}
 	}
 	c.Asked = true
-	moves := Decide(c, settings(Full), Options{}).Moves
-	if len(moves) != 3 || slices.ContainsFunc(moves, func(m Move) bool { return m.Partition%2 == 0 }) {
+	moves := Decide(c, settings(balance.Full), Options{}).Moves
+	if len(moves) != 3 || slices.ContainsFunc(moves, func(m balance.Move) bool { return m.Partition%2 == 0 }) {
 		t.Errorf("got %+v, want node 2 to lead the odd partitions", moves)
 	}
 }
@@ -153,9 +155,9 @@ func randomCluster(random *rand.Rand) *Cluster {
 		switch last := p.Replicas[len(p.Replicas)-1:]; {
 		case len(p.Replicas) == 1:
 		case random.IntN(40) == 0:
-			p.Adding, p.ISR = last, Settled(p.ISR, last)
+			p.Adding, p.ISR = last, balance.Settled(p.ISR, last)
 		case random.IntN(40) == 0:
-			p.Lost, p.ISR = slices.Clone(last), Settled(p.ISR, last)
+			p.Lost, p.ISR = slices.Clone(last), balance.Settled(p.ISR, last)
 		}
 	}
 	if random.IntN(3) == 0 {
@@ -168,7 +170,7 @@ func TestPlansAreSafeRepeatableAndEnd(t *testing.T) {
 	forSeeds(t, 400, func(t *testing.T, random *rand.Rand) {
 		seed := random.Uint64()
 		c, twin := randomCluster(rand.New(rand.NewPCG(seed, 0))), randomCluster(rand.New(rand.NewPCG(seed, 0)))
-		s, o := settings([]Mode{Advise, Repair, Full}[random.IntN(3)]), Options{Due: Measures(random.IntN(int(allMeasures) + 1))}
+		s, o := settings([]balance.Mode{balance.Advise, balance.Repair, balance.Full}[random.IntN(3)]), Options{Due: Measures(random.IntN(int(allMeasures) + 1))}
 		if first := Decide(c, s, o); !reflect.DeepEqual(c, twin) || !reflect.DeepEqual(first, Decide(twin, s, o)) {
 			t.Fatal("the planner has changed its input, or two plans for one cluster differ")
 		}
@@ -221,7 +223,7 @@ func BenchmarkRound(b *testing.B) {
 				c, moves := large(size, scenario.joined), 0
 				scenario.prepare(c)
 				for b.Loop() {
-					moves = len(startable(Decide(c, settings(Full), Options{}).Moves))
+					moves = len(startable(Decide(c, settings(balance.Full), Options{}).Moves))
 				}
 				b.ReportMetric(float64(moves), "moves")
 			})
@@ -232,7 +234,7 @@ func BenchmarkRound(b *testing.B) {
 func TestTenNodesJoinNinety(t *testing.T) {
 	c := large(3000, 10)
 	for range 2 { // The first plan is cut short by the bound on its work.
-		c.carryOut(t, Decide(c, settings(Repair), Options{}).Moves)
+		c.carryOut(t, Decide(c, settings(balance.Repair), Options{}).Moves)
 	}
 	if replicas, leaders, bytes := c.spread(byReplicas), c.spread(byLeaders), c.spread(byBytes); max(replicas, leaders, bytes) > 0.1 {
 		t.Errorf("replicas are %.3f from even, leaders %.3f and bytes %.3f; want 0.1 at most", replicas, leaders, bytes)

@@ -1,30 +1,16 @@
-package balance
+package planner
 
 import (
 	"cmp"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
-)
-
-// Mode is the value of balancer.mode.
-type Mode string
-
-// The modes.
-const (
-	// Off plans nothing, and refuses what would need a move.
-	Off Mode = "off"
-	// Advise plans everything, but starts only what an operator asks for.
-	Advise Mode = "advise"
-	// Repair also rebuilds replicas, repairs racks, relieves disks and fills new nodes.
-	Repair Mode = "repair"
-	// Full also evens out whatever has become uneven.
-	Full Mode = "full"
 )
 
 // Settings are the balancer's configs; their table in configdef explains them.
 type Settings struct {
-	Mode Mode
+	Mode balance.Mode
 
 	Interval, RebuildDelay, LostDirDelay, JoinDelay time.Duration
 	ImbalanceDelay, Cooldown, StallTimeout          time.Duration
@@ -38,10 +24,10 @@ type Settings struct {
 }
 
 // SettingsOf reads the configs. initial is the mode while balancer.mode is not set; empty means Advise.
-func SettingsOf(n *configdef.Node, initial Mode) Settings {
+func SettingsOf(n *configdef.Node, initial balance.Mode) Settings {
 	high := n.Int("balancer.disk.high.percent")
 	return Settings{
-		Mode:                    cmp.Or(Mode(n.String("balancer.mode")), initial, Advise),
+		Mode:                    cmp.Or(balance.Mode(n.String("balancer.mode")), initial, balance.Advise),
 		Interval:                n.Duration("balancer.interval.ms"),
 		RebuildDelay:            n.Duration("balancer.rebuild.delay.ms"),
 		LostDirDelay:            n.Duration("balancer.lost.directory.delay.ms"),

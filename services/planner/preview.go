@@ -1,4 +1,4 @@
-package balance
+package planner
 
 import (
 	"fmt"
@@ -6,13 +6,16 @@ import (
 	"slices"
 	"strings"
 
+	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
+const maxImaginedNodes = 100
+
 // Try plans for the cluster as it would be after a change. The refusal says why the change cannot succeed, and the decision then
 // shows how far it would get. An error means that the change is invalid, or names something that does not exist.
-func Try(c *Cluster, s Settings, o Options, p Preview) (d Decision, refusal, err error) {
+func Try(c *Cluster, s Settings, o Options, p balance.Preview) (d Decision, refusal, err error) {
 	after, err := c.with(p)
 	if err != nil {
 		return d, nil, err
@@ -20,8 +23,8 @@ func Try(c *Cluster, s Settings, o Options, p Preview) (d Decision, refusal, err
 	if o.Settled = true; p.Pause != nil {
 		o.Paused = *p.Pause
 	}
-	if s.Mode == Off {
-		if s.Mode = Advise; p.NeedsMoves() {
+	if s.Mode == balance.Off {
+		if s.Mode = balance.Advise; p.NeedsMoves() {
 			refusal = errcode.PolicyViolation.Errorf("balancer.mode is off; set it to advise, repair or full first")
 		}
 	}
@@ -38,47 +41,27 @@ func Try(c *Cluster, s Settings, o Options, p Preview) (d Decision, refusal, err
 
 // Propose plans what a change asks for, and nothing else, for a cluster without a balancer. Since nothing there would finish the
 // work later, it also refuses what the balancer would wait for. A balance leaves the replicas of nodes that are down alone.
-func Propose(c *Cluster, p Preview) (Plan, error) {
+func Propose(c *Cluster, p balance.Preview) (balance.Plan, error) {
 	after, err := c.with(p)
 	if err != nil {
-		return Plan{}, err
+		return balance.Plan{}, err
 	}
-	pl := newPlanner(after, SettingsOf(configdef.NewNode(nil), Advise), Options{Settled: true})
+	pl := newPlanner(after, SettingsOf(configdef.NewNode(nil), balance.Advise), Options{Settled: true})
 	pl.held, pl.withoutAdvice = "", true
 	plan := pl.decide().Plan
 	return plan, pl.refusal(&p.Change, len(p.Drain) > 0, true)
 }
 
-// Reassignments joins the steps of each partition, for a tool that starts all moves at once. It leaves out moves within a node.
-func (p *Plan) Reassignments() []Move {
-	type key struct {
-		topic     string
-		partition int32
-	}
-	var all []Move
-	index := map[key]int{}
-	for _, m := range p.Moves {
-		switch i, known := index[key{m.Topic, m.Partition}]; {
-		case m.Dir != nil:
-		case known:
-			all[i].To, all[i].Reason, all[i].Bytes = m.To, m.Reason, all[i].Bytes+m.Bytes
-		default:
-			index[key{m.Topic, m.Partition}], all = len(all), append(all, m)
-		}
-	}
-	return all
-}
-
-func (pl *planner) refusal(c *Change, drains, evenIfWaiting bool) error {
+func (pl *planner) refusal(c *balance.Change, drains, evenIfWaiting bool) error {
 	all := pl.obstacles.all
 	if !c.AllowFewerRacks {
 		all = slices.Concat(all, pl.rackLosses.all)
 	}
 	var texts []string
 	for _, o := range all {
-		asked := o.Goal == Drain && drains ||
-			o.Goal == Replicas && slices.ContainsFunc(o.parts, func(p *part) bool { return c.Replicas[p.topic.Name] > 0 })
-		if asked && (o.Lack != Waiting || evenIfWaiting) && len(texts) < maxExamples {
+		asked := o.Goal == balance.Drain && drains ||
+			o.Goal == balance.Replicas && slices.ContainsFunc(o.parts, func(p *part) bool { return c.Replicas[p.topic.Name] > 0 })
+		if asked && (o.Lack != balance.Waiting || evenIfWaiting) && len(texts) < maxExamples {
 			more := ""
 			if n := o.Partitions - len(o.Examples); n > 0 {
 				more = fmt.Sprintf(" and %d more", n)
@@ -97,8 +80,8 @@ func (c *Cluster) indexOf(node int32) int {
 }
 
 // with returns a copy of the cluster to which a change has been applied.
-func (c *Cluster) with(p Preview) (*Cluster, error) {
-	if err := p.check(); err != nil {
+func (c *Cluster) with(p balance.Preview) (*Cluster, error) {
+	if err := p.Check(); err != nil {
 		return nil, err
 	}
 	after := &Cluster{Nodes: slices.Clone(c.Nodes), Topics: slices.Clone(c.Topics), Asked: c.Asked}
@@ -111,7 +94,7 @@ func (c *Cluster) with(p Preview) (*Cluster, error) {
 	return after, after.changeTopics(&p.Change)
 }
 
-func (c *Cluster) markNodes(change *Change) error {
+func (c *Cluster) markNodes(change *balance.Change) error {
 	for _, id := range slices.Concat(change.Drain, change.Undrain) {
 		i, drain := c.indexOf(id), slices.Contains(change.Drain, id)
 		if i < 0 && drain && c.hasReplicasOn(id) {
@@ -132,11 +115,6 @@ func (c *Cluster) markNodes(change *Change) error {
 		}
 	}
 	return nil
-}
-
-// Overrides reports whether the change may replace or clear a node's mark.
-func (c *Change) Overrides(markedBy string, leaving bool) bool {
-	return !leaving || c.By == "" || c.By == markedBy
 }
 
 func (c *Cluster) hasReplicasOn(node int32) bool {
@@ -168,7 +146,7 @@ func (c *Cluster) imagine(racks []string) error {
 	return nil
 }
 
-func (c *Cluster) changeTopics(change *Change) error {
+func (c *Cluster) changeTopics(change *balance.Change) error {
 	byName := make(map[string]*Topic, len(c.Topics))
 	for i := range c.Topics {
 		byName[c.Topics[i].Name] = &c.Topics[i]

@@ -1,4 +1,4 @@
-package balance
+package planner
 
 import (
 	"fmt"
@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -20,7 +21,7 @@ const (
 	tib = 1 << 40
 )
 
-func settings(mode Mode) Settings { return SettingsOf(configdef.NewNode(nil), mode) }
+func settings(mode balance.Mode) Settings { return SettingsOf(configdef.NewNode(nil), mode) }
 
 // forSeeds runs a test for some seeds, or for CHANCERY_SIM_SEEDS of them.
 func forSeeds(t *testing.T, count int, test func(t *testing.T, random *rand.Rand)) {
@@ -97,7 +98,7 @@ func (c *Cluster) addTopics(random *rand.Rand, count, factor int) {
 func (c *Cluster) stop(id int32, since time.Duration) {
 	c.node(id).Down, c.node(id).For = true, since
 	for p := range c.partitions {
-		if p.ISR = Settled(p.ISR, []int32{id}); len(p.ISR) == 0 {
+		if p.ISR = balance.Settled(p.ISR, []int32{id}); len(p.ISR) == 0 {
 			p.Leader = -1
 		} else if p.Leader == id {
 			p.Leader = p.ISR[0]
@@ -124,17 +125,17 @@ func (c *Cluster) racksUsed(replicas []int32) int {
 }
 
 // carryOut checks the rules that hold for every move, applies those that do not wait, and returns the bytes copied.
-func (c *Cluster) carryOut(t testing.TB, moves []Move) (copied int64) {
+func (c *Cluster) carryOut(t testing.TB, moves []balance.Move) (copied int64) {
 	t.Helper()
 	for _, m := range moves {
 		if m.Waits != "" {
 			continue
 		}
 		p := &c.topic(m.Topic).Partitions[m.Partition]
-		added := Settled(m.To, m.From)
+		added := balance.Settled(m.To, m.From)
 		target, copies := m.Target()
 		switch {
-		case !slices.Equal(m.From, Settled(p.Replicas, p.Removing)):
+		case !slices.Equal(m.From, balance.Settled(p.Replicas, p.Removing)):
 			t.Fatalf("%+v: the partition is on %v", m, p.Replicas)
 		case m.Reason == "" || m.Urgency == "" || m.Dir == nil && slices.Equal(m.From, m.To):
 			t.Fatalf("%+v lacks a reason, an urgency or an effect", m)
@@ -144,18 +145,18 @@ func (c *Cluster) carryOut(t testing.TB, moves []Move) (copied int64) {
 			t.Fatalf("%+v touches a partition that has no leader, or that another tool moves", m)
 		case copies && (c.node(target).Down || c.node(target).Leaving || c.node(target).Cordoned):
 			t.Fatalf("%+v goes to %+v", m, c.node(target))
-		case m.Goal != Replicas && len(m.To) != len(m.From):
+		case m.Goal != balance.Replicas && len(m.To) != len(m.From):
 			t.Fatalf("%+v changes the replication factor", m)
-		case !slices.Contains([]Goal{Rebuild, Drain, Replicas}, m.Goal) && c.racksUsed(m.To) < c.racksUsed(m.From):
+		case !slices.Contains([]balance.Goal{balance.Rebuild, balance.Drain, balance.Replicas}, m.Goal) && c.racksUsed(m.To) < c.racksUsed(m.From):
 			t.Fatalf("%+v costs a rack", m)
-		case p.Manual && slices.Contains([]Goal{Racks, Leaders, Even}, m.Goal):
+		case p.Manual && slices.Contains([]balance.Goal{balance.Racks, balance.Leaders, balance.Even}, m.Goal):
 			t.Fatalf("%+v undoes a manual placement", m)
 		}
 		if m.Dir == nil {
 			for _, id := range added {
 				c.node(id).use(p.SizeBytes)
 			}
-			for _, id := range Settled(m.From, m.To) {
+			for _, id := range balance.Settled(m.From, m.To) {
 				c.node(id).use(-p.SizeBytes)
 			}
 		}
@@ -207,6 +208,6 @@ func (c *Cluster) extremes(t *Topic, weight func(*Partition, int) float64) (fewe
 	return slices.Min(counts), slices.Max(counts)
 }
 
-func startable(moves []Move) []Move {
-	return slices.DeleteFunc(slices.Clone(moves), func(m Move) bool { return m.Waits != "" })
+func startable(moves []balance.Move) []balance.Move {
+	return slices.DeleteFunc(slices.Clone(moves), func(m balance.Move) bool { return m.Waits != "" })
 }

@@ -1,9 +1,11 @@
-package balance
+package planner
 
 import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"chancery.example/chancery.git/services/kafka/balance"
 )
 
 const (
@@ -48,9 +50,9 @@ func (pl *planner) relieve(d *dir) {
 	if d.fill() < pl.settings.DiskHigh && d.outlook() >= pl.settings.DiskHigh {
 		reason += fmt.Sprintf(", and would pass %.0f%% within %s", 100*pl.settings.DiskHigh, pl.settings.DiskForecast)
 	}
-	urgency := Normal
+	urgency := balance.Normal
 	if d.fill() >= brim {
-		urgency = High
+		urgency = balance.High
 	}
 	// Nothing is searched for if even an empty replica has nowhere to go, which is the state of a cluster that is full everywhere.
 	anywhere := slices.ContainsFunc(pl.nodes, func(n *node) bool {
@@ -69,7 +71,7 @@ func (pl *planner) relieve(d *dir) {
 		pl.out.Relieving = append(pl.out.Relieving, d.ID)
 	}
 	if d.fill() >= pl.settings.DiskHigh && d.outlook() >= pl.settings.DiskHigh {
-		pl.obstacles.add(Disk, LackSpace, nil, fmt.Sprintf(
+		pl.obstacles.add(balance.Disk, balance.LackSpace, nil, fmt.Sprintf(
 			"%s on node %d is %.0f%% full, and no directory that may take its replicas has space; add a node or a disk, or delete records",
 			d.Path, d.node.ID, 100*d.fill()))
 	}
@@ -83,13 +85,13 @@ func (pl *planner) takesRelief(p *part, from, to *dir) bool {
 }
 
 // moveOff moves a replica to another directory of its node, or else to another node.
-func (pl *planner) moveOff(p *part, d *dir, urgency Urgency, reason string) {
+func (pl *planner) moveOff(p *part, d *dir, urgency balance.Urgency, reason string) {
 	from := d.node
 	if to := from.roomiest(d); to != nil && pl.takesRelief(p, d, to) {
 		d.leave(p, 1)
 		to.arrive(p, 1)
-		m := pl.emit(p, p.at, Disk, urgency, reason)
-		m.Dir, m.Bytes = &DirMove{Node: from.ID, ID: to.ID.String(), Path: to.Path}, p.SizeBytes
+		m := pl.emit(p, p.at, balance.Disk, urgency, reason)
+		m.Dir, m.Bytes = &balance.DirMove{Node: from.ID, ID: to.ID.String(), Path: to.Path}, p.SizeBytes
 		return
 	}
 	to := pl.bestTarget(p, from, func(n *node) bool {
@@ -97,6 +99,6 @@ func (pl *planner) moveOff(p *part, d *dir, urgency Urgency, reason string) {
 		return keepsRacks(p.at, from, n) && (target == nil || pl.takesRelief(p, d, target))
 	})
 	if to != nil {
-		pl.move(p, p.succeeded(replaced(p.at, from, to)), Disk, urgency, reason)
+		pl.move(p, p.succeeded(replaced(p.at, from, to)), balance.Disk, urgency, reason)
 	}
 }

@@ -1,8 +1,10 @@
-package balance
+package planner
 
 import (
 	"fmt"
 	"slices"
+
+	"chancery.example/chancery.git/services/kafka/balance"
 )
 
 // This file has the stages that even out. They change the working state freely, and add only the net result to the plan, so a step
@@ -40,7 +42,7 @@ func (pl *planner) evenAskedOrFill() {
 	switch {
 	case !filling && !pl.cluster.Asked:
 	case pl.held != "":
-		pl.obstacles.add(Even, Waiting, nil, pl.held)
+		pl.obstacles.add(balance.Even, balance.Waiting, nil, pl.held)
 	default:
 		pl.even(allMeasures, !pl.cluster.Asked)
 	}
@@ -58,7 +60,7 @@ func (pl *planner) evenDue() {
 // due returns the measures that may be evened out unasked.
 func (pl *planner) due() Measures {
 	switch {
-	case pl.settings.Mode != Full:
+	case pl.settings.Mode != balance.Full:
 		return 0
 	case pl.options.BudgetSpent:
 		return pl.options.Due & leaderMeasures
@@ -199,11 +201,11 @@ func (e *evening) emitNet(p *part) {
 		return
 	}
 	if len(added) == 0 {
-		goal := Even
+		goal := balance.Even
 		if p.why == LeaderTraffic {
-			goal = Leaders
+			goal = balance.Leaders
 		}
-		e.emit(p, final, goal, Low, e.reason(p, p.base[0], final[0], true)).Measure = p.why
+		e.emit(p, final, goal, balance.Low, e.reason(p, p.base[0], final[0], true)).Measure = int(p.why)
 	}
 	for len(added) > 0 {
 		from, to := nextPair(p.base, removed, added)
@@ -212,7 +214,7 @@ func (e *evening) emitNet(p *part) {
 		if len(added) > 0 {
 			next = replaced(p.base, from, to)
 		}
-		e.emit(p, next, Even, Low, e.reason(p, from, to, false)).Measure = p.why
+		e.emit(p, next, balance.Even, balance.Low, e.reason(p, from, to, false)).Measure = int(p.why)
 	}
 }
 
@@ -262,7 +264,7 @@ func (e *evening) noteManual() {
 		if p.Manual && !p.topic.Excluded && slices.ContainsFunc(p.at, func(n *node) bool {
 			return n.open && n.load[AllReplicas] > e.level(AllReplicas, nil, n).high
 		}) {
-			e.obstacles.add(Even, Pinned, p, "partitions that were placed manually are on nodes with more than their share; release them to have them moved")
+			e.obstacles.add(balance.Even, balance.Pinned, p, "partitions that were placed manually are on nodes with more than their share; release them to have them moved")
 		}
 	}
 }

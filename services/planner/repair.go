@@ -1,4 +1,4 @@
-package balance
+package planner
 
 import (
 	"cmp"
@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"chancery.example/chancery.git/services/kafka/balance"
 )
 
 // This file has the goals that need no statistics: rebuilding, draining, replication factors and racks.
@@ -41,12 +43,12 @@ func preferTrue(a, b bool) int {
 }
 
 // mayTouch reports whether a partition can be moved at all, and notes why not.
-func (pl *planner) mayTouch(p *part, goal Goal) bool {
+func (pl *planner) mayTouch(p *part, goal balance.Goal) bool {
 	switch {
 	case p.Leader < 0:
-		pl.obstacles.add(goal, LackLeader, p, "partitions have no leader, and a replica that is down may hold their only good copy; bring it back, or elect a leader")
+		pl.obstacles.add(goal, balance.LackLeader, p, "partitions have no leader, and a replica that is down may hold their only good copy; bring it back, or elect a leader")
 	case p.isForeign():
-		pl.obstacles.add(goal, Waiting, p, "another tool is reassigning partitions; wait for that to end, or cancel it")
+		pl.obstacles.add(goal, balance.Waiting, p, "another tool is reassigning partitions; wait for that to end, or cancel it")
 	default:
 		return true
 	}
@@ -56,7 +58,7 @@ func (pl *planner) mayTouch(p *part, goal Goal) bool {
 func (pl *planner) rebuild() {
 	outage := pl.outage()
 	for _, p := range pl.needing((*part).isLost) {
-		if !pl.mayTouch(p, Rebuild) {
+		if !pl.mayTouch(p, balance.Rebuild) {
 			continue
 		}
 		pl.shrink(p)
@@ -64,22 +66,22 @@ func (pl *planner) rebuild() {
 			switch {
 			case !p.isLost(n):
 			case n.dead && outage != "":
-				pl.obstacles.add(Rebuild, Outage, p, outage+", and copying their replicas could fill the others; bring them back, or drain those that are gone for good")
+				pl.obstacles.add(balance.Rebuild, balance.Outage, p, outage+", and copying their replicas could fill the others; bring them back, or drain those that are gone for good")
 			case n.dead:
-				pl.replace(p, n, Rebuild, fmt.Sprintf("node %d has been down for %s", n.ID, n.For.Round(time.Second)))
+				pl.replace(p, n, balance.Rebuild, fmt.Sprintf("node %d has been down for %s", n.ID, n.For.Round(time.Second)))
 			default:
-				pl.replace(p, n, Rebuild, fmt.Sprintf("a log directory of node %d has failed", n.ID))
+				pl.replace(p, n, balance.Rebuild, fmt.Sprintf("a log directory of node %d has failed", n.ID))
 			}
 		}
 	}
 }
 
 func (pl *planner) drain() {
-	parts := slices.DeleteFunc(pl.needing(func(_ *part, n *node) bool { return n.Leaving }), func(p *part) bool { return !pl.mayTouch(p, Drain) })
+	parts := slices.DeleteFunc(pl.needing(func(_ *part, n *node) bool { return n.Leaving }), func(p *part) bool { return !pl.mayTouch(p, balance.Drain) })
 	for _, p := range parts {
 		// A change of leader costs no copy, and takes the clients' traffic off the node at once.
 		if old, successor := p.at[0], p.successor(p.at); old.Leaving && !old.Down && successor != nil && !p.planned && p.Mark == nil {
-			pl.move(p, ledBy(p.at, successor), Drain, Normal, fmt.Sprintf("node %d is leaving, and gives up its leaders first", old.ID))
+			pl.move(p, ledBy(p.at, successor), balance.Drain, balance.Normal, fmt.Sprintf("node %d is leaving, and gives up its leaders first", old.ID))
 		}
 	}
 	for _, p := range parts {
@@ -87,13 +89,13 @@ func (pl *planner) drain() {
 		before := p.at
 		for _, n := range before {
 			if n.Leaving {
-				pl.replace(p, n, Drain, fmt.Sprintf("node %d is leaving", n.ID))
+				pl.replace(p, n, balance.Drain, fmt.Sprintf("node %d is leaving", n.ID))
 			}
 		}
 		if racksOf(p.at) < racksOf(before) {
 			gone := before[slices.IndexFunc(before, func(n *node) bool { return !inRack(p.at, n.rack, nil) })]
 			if gone.Rack != "" {
-				pl.rackLosses.add(Drain, LackRack, p, fmt.Sprintf("rack %s would have no node left to take replicas, which costs partitions a rack; add a node to it, or accept that with --allow-fewer-racks", gone.Rack))
+				pl.rackLosses.add(balance.Drain, balance.LackRack, p, fmt.Sprintf("rack %s would have no node left to take replicas, which costs partitions a rack; add a node to it, or accept that with --allow-fewer-racks", gone.Rack))
 			}
 		}
 	}
@@ -126,7 +128,7 @@ func (p *part) succeeded(list []*node) []*node {
 }
 
 // replace moves a replica that has to go, or notes why it cannot.
-func (pl *planner) replace(p *part, from *node, goal Goal, reason string) {
+func (pl *planner) replace(p *part, from *node, goal balance.Goal, reason string) {
 	to := pl.bestTarget(p, from, func(n *node) bool { return pl.fits(p, n) })
 	subject := fmt.Sprintf("the replicas of node %d", from.ID)
 	if to == nil {
@@ -135,13 +137,13 @@ func (pl *planner) replace(p *part, from *node, goal Goal, reason string) {
 	}
 	// A missing replica is worse than a missing rack, but a drain can wait for the rack.
 	keeps := func(n *node) bool { return keepsRacks(p.at, from, n) }
-	if goal == Drain && !from.Down && !keeps(to) && len(pl.couldTake(p, keeps)) > 0 {
+	if goal == balance.Drain && !from.Down && !keeps(to) && len(pl.couldTake(p, keeps)) > 0 {
 		pl.explain(p, goal, subject, keeps)
 		return
 	}
-	urgency := Normal
+	urgency := balance.Normal
 	if !slices.Contains(p.ISR, from.ID) && len(p.ISR) <= p.topic.MinISR {
-		urgency = High
+		urgency = balance.High
 	}
 	pl.move(p, p.succeeded(replaced(p.at, from, to)), goal, urgency, reason)
 }
@@ -196,14 +198,14 @@ func (pl *planner) couldTake(p *part, suitable func(*node) bool) (found []*node)
 }
 
 // explain notes why no suitable node takes a replica.
-func (pl *planner) explain(p *part, goal Goal, subject string, suitable func(*node) bool) {
+func (pl *planner) explain(p *part, goal balance.Goal, subject string, suitable func(*node) bool) {
 	could := pl.couldTake(p, suitable)
 	if i := slices.IndexFunc(could, func(n *node) bool { return n.Down || slices.Contains(p.Removing, n.ID) }); i >= 0 {
-		pl.obstacles.add(goal, Waiting, p, fmt.Sprintf("only node %d could take %s, and it is down or still in a move", could[i].ID, subject))
+		pl.obstacles.add(goal, balance.Waiting, p, fmt.Sprintf("only node %d could take %s, and it is down or still in a move", could[i].ID, subject))
 		return
 	}
 	if len(could) > 0 {
-		pl.obstacles.add(goal, LackSpace, p, fmt.Sprintf("there is no space for %s on %s; add a node or a disk, or delete records", subject, describe(could)))
+		pl.obstacles.add(goal, balance.LackSpace, p, fmt.Sprintf("there is no space for %s on %s; add a node or a disk, or delete records", subject, describe(could)))
 		return
 	}
 	usable := 0
@@ -212,7 +214,7 @@ func (pl *planner) explain(p *part, goal Goal, subject string, suitable func(*no
 			usable++
 		}
 	}
-	pl.obstacles.add(goal, LackNode, p, fmt.Sprintf(
+	pl.obstacles.add(goal, balance.LackNode, p, fmt.Sprintf(
 		"no node is left to take %s: the replication factor is %d, and the number of usable nodes is %d; add a node, or lower the factor",
 		subject, max(len(p.at), p.topic.TargetReplicas), usable))
 }
@@ -241,19 +243,19 @@ func (pl *planner) reachReplicas() {
 	for i := range pl.parts {
 		p := &pl.parts[i]
 		target := p.topic.TargetReplicas
-		if target == 0 || len(p.at) == target || !pl.mayTouch(p, Replicas) {
+		if target == 0 || len(p.at) == target || !pl.mayTouch(p, balance.Replicas) {
 			continue
 		}
 		if pl.shrink(p); len(p.at) > target {
-			pl.obstacles.add(Replicas, Waiting, p, "replicas that would stay are not in sync")
+			pl.obstacles.add(balance.Replicas, balance.Waiting, p, "replicas that would stay are not in sync")
 		}
 		for len(p.at) < target {
 			to := pl.bestTarget(p, nil, func(n *node) bool { return pl.fits(p, n) })
 			if to == nil {
-				pl.explain(p, Replicas, "more replicas of topic "+p.topic.Name, func(*node) bool { return true })
+				pl.explain(p, balance.Replicas, "more replicas of topic "+p.topic.Name, func(*node) bool { return true })
 				break
 			}
-			pl.move(p, append(slices.Clone(p.at), to), Replicas, Normal, p.topic.targetReason())
+			pl.move(p, append(slices.Clone(p.at), to), balance.Replicas, balance.Normal, p.topic.targetReason())
 		}
 	}
 }
@@ -279,7 +281,7 @@ func (pl *planner) shrink(p *part) {
 		}))
 	}
 	if !slices.ContainsFunc(list, func(n *node) bool { return !p.willBeInSync(n) }) {
-		pl.move(p, p.succeeded(list), Replicas, Normal, p.topic.targetReason())
+		pl.move(p, p.succeeded(list), balance.Replicas, balance.Normal, p.topic.targetReason())
 	}
 }
 
@@ -305,9 +307,9 @@ func (pl *planner) spreadRacks() {
 		switch {
 		case p.topic.Excluded:
 		case p.Manual:
-			pl.obstacles.add(Racks, Pinned, p, "partitions that were placed manually use fewer racks than they could; release them to have that repaired")
+			pl.obstacles.add(balance.Racks, balance.Pinned, p, "partitions that were placed manually use fewer racks than they could; release them to have that repaired")
 		case pl.held != "":
-			pl.obstacles.add(Racks, Waiting, p, pl.held)
+			pl.obstacles.add(balance.Racks, balance.Waiting, p, pl.held)
 		case p.isHealthy():
 			for isShort() && pl.addRack(p, unused) {
 			}
@@ -330,10 +332,10 @@ func (pl *planner) addRack(p *part, unused func(*node) bool) bool {
 		return unused(n) && (pl.fitsEasily(p, from, n) || d.peak(p) < pl.settings.DiskHigh)
 	})
 	if to == nil {
-		pl.explain(p, Racks, "replicas in another rack", unused)
+		pl.explain(p, balance.Racks, "replicas in another rack", unused)
 		return false
 	}
 	reason := fmt.Sprintf("rack %q has several of its replicas, and rack %q has none", from.Rack, to.Rack)
-	pl.move(p, p.succeeded(replaced(p.at, from, to)), Racks, Normal, reason)
+	pl.move(p, p.succeeded(replaced(p.at, from, to)), balance.Racks, balance.Normal, reason)
 	return true
 }

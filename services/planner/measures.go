@@ -1,6 +1,10 @@
-package balance
+package planner
 
-import "math"
+import (
+	"math"
+
+	"chancery.example/chancery.git/services/kafka/balance"
+)
 
 // Measure is something of which each node should have its share.
 type Measure int
@@ -37,8 +41,8 @@ func (m Measure) isCount() bool   { return m.perTopic() || m == AllReplicas || m
 // amounts has a figure for each measure but those per topic.
 type amounts [MeasureCount]float64
 
-func loadOf(a *amounts) Load {
-	return Load{
+func loadOf(a *amounts) balance.Load {
+	return balance.Load{
 		Replicas: int(math.Round(a[AllReplicas])), Leaders: int(math.Round(a[AllLeaders])),
 		Bytes: int64(math.Round(a[Bytes])), LeaderBytesPerSec: max(math.Round(a[LeaderTraffic]), 0),
 	}
@@ -324,13 +328,13 @@ func (pl *planner) isOutweighed(m Measure, n *node, l level) bool {
 	if heaviest == nil || heaviest.weight(m) <= (1+startAt)*l.share {
 		return false
 	}
-	goal, what := Even, "traffic"
+	goal, what := balance.Even, "traffic"
 	if m == LeaderTraffic {
-		goal = Leaders
+		goal = balance.Leaders
 	}
 	if m == Bytes {
 		what = "bytes"
 	}
-	pl.obstacles.add(goal, Oversized, heaviest, "one partition has more "+what+" than a node's share; only more partitions or other keys can spread that")
+	pl.obstacles.add(goal, balance.Oversized, heaviest, "one partition has more "+what+" than a node's share; only more partitions or other keys can spread that")
 	return l.load-heaviest.weight(m) <= startAt*l.share
 }
