@@ -274,7 +274,7 @@ func (s *Server) tellImage(delta *metadata.Delta, image *metadata.Image) {
 		changed, created = true, created || c.Old == nil
 	}
 	for r := range delta.Configs() {
-		changed = changed || r.Type != metadata.ResourceBill && r.Type != metadata.ResourceBalancer
+		changed = changed || !r.Type.Own().Frequent
 	}
 	if !changed {
 		return

@@ -50,7 +50,7 @@ func startRelayed(t *testing.T, properties map[string]string) *relayed {
 	for i, zone := range []string{"a", "b", "c"} {
 		record := &metarecord.RegisterBrokerRecord{BrokerID: int32(i + 1), BrokerEpoch: 10, IncarnationID: uuid.Random(), Rack: &zone}
 		if zone != "c" {
-			record.EndPoints = []metarecord.Endpoint{{Name: metadata.RelayEndpoint}}
+			record.EndPoints = []metarecord.Endpoint{{Name: string(metadata.Relays)}}
 		}
 		r.Apply(record)
 	}

@@ -73,10 +73,10 @@ func New(c Config, d Deps) (*Server, error) {
 	s := &Server{config: c, deps: d, static: static, failed: make(chan error, 1)}
 	s.epoch.Store(-1)
 	s.diskUsage = diskusage.New(d.Descriptors.FS(vfs.OS{}), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
-	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.MirrorEndpoint)
-	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.HandoverEndpoint)
+	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.KnowsMirrors)
+	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.HeedsNotices)
 	if d.Relay != nil {
-		s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.RelayEndpoint)
+		s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.Relays)
 		s.resolver = &resolver.Resolver{
 			Relay: d.Relay, Zone: c.Rack, Timeout: static.Duration("relay.timeout.ms"),
 			Image: func() metadata.Reader { return d.Metadata.Image() }, Logger: d.Logger,

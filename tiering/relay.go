@@ -23,7 +23,7 @@ func (s *Server) announced() []metadata.Endpoint {
 	if !s.relays() {
 		return s.config.Endpoints
 	}
-	return metadata.Announce(s.config.Endpoints, metadata.RelayEndpoint)
+	return metadata.Announce(s.config.Endpoints, metadata.Relays)
 }
 
 // openRelay starts the relay.

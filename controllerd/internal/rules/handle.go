@@ -3,9 +3,16 @@ package rules
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
+
+// ownChanges decide on our own resources. The balancer's changes are planned first, off the event loop, and come as ChangeBalancer.
+var ownChanges = map[metadata.ResourceType]func(*Manager, *kmsg.IncrementalAlterConfigsRequest) Decision{
+	metadata.ResourceTenant: (*Manager).changeTenant,
+	metadata.ResourcePolicy: (*Manager).changePolicy,
+	metadata.ResourceMirror: (*Manager).changeMirrors,
+}
 
 // Handle decides on a request in Kafka's format. Trusted says that a service of the cluster asks. False means that
 // controllers do not answer such requests.
@@ -24,14 +31,9 @@ func (m *Manager) decide(req kmsg.Request, principal string, trusted bool) (Deci
 	case *kmsg.CreatePartitionsRequest:
 		return m.CreatePartitions(r), true
 	case *kmsg.IncrementalAlterConfigsRequest:
-		if trusted && principal == "" && isTenantChange(r) { // A client always has a principal.
-			return m.changeTenant(r), true
-		}
-		if trusted && principal == "" && isPolicyChange(r) {
-			return m.changePolicy(r), true
-		}
-		if trusted && principal == "" && mirror.IsChange(r) {
-			return m.changeMirrors(r), true
+		change := ownChanges[metadata.OwnChange(r)]
+		if change != nil && trusted && principal == "" { // A client always has a principal.
+			return change(m, r), true
 		}
 		return m.IncrementalAlterConfigs(r), true
 	case *kmsg.AlterConfigsRequest:

@@ -164,7 +164,7 @@ func (m *Manager) checkNotMirror(name string) error {
 // checkNodesKnowMirrors refuses the first step towards a read-only topic while a node would accept writes to it.
 func (m *Manager) checkNodesKnowMirrors() error {
 	for _, b := range m.image.Brokers() {
-		if _, ok := b.Endpoint(metadata.MirrorEndpoint); !ok {
+		if !b.Supports(metadata.KnowsMirrors) {
 			return errcode.UnsupportedVersion.Errorf("Storage node %d runs a release without mirroring, and would accept writes to a mirror. "+
 				"Upgrade it, or unregister it if it is gone.", b.ID)
 		}
@@ -174,7 +174,8 @@ func (m *Manager) checkNodesKnowMirrors() error {
 
 // checkKnowsMirrors keeps such a node out while there are links or read-only topics.
 func (m *Manager) checkKnowsMirrors(req *kmsg.BrokerRegistrationRequest) error {
-	if slices.ContainsFunc(req.Listeners, func(l kmsg.BrokerRegistrationRequestListener) bool { return l.Name == metadata.MirrorEndpoint }) {
+	announces := func(l kmsg.BrokerRegistrationRequestListener) bool { return l.Name == string(metadata.KnowsMirrors) }
+	if slices.ContainsFunc(req.Listeners, announces) {
 		return nil
 	}
 	const refusal = "The node runs a release without mirroring, and the cluster has %s. Upgrade the node, or %s."

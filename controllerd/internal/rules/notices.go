@@ -84,8 +84,7 @@ func (c *change) needsNotice() bool {
 	if c.noticeServed || leaderless(c.was) || !c.isFitLeader(c.was.Leader) {
 		return false
 	}
-	_, heeds := c.m.image.Broker(c.was.Leader).Endpoint(metadata.HandoverEndpoint)
-	return heeds
+	return c.m.image.Broker(c.was.Leader).Supports(metadata.HeedsNotices)
 }
 
 // giveNotice leaves the change of leader to advanceNotices.

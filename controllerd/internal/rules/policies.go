@@ -16,10 +16,6 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-func isPolicyChange(req *kmsg.IncrementalAlterConfigsRequest) bool {
-	return len(req.Resources) == 1 && metadata.ResourceType(req.Resources[0].ResourceType) == metadata.ResourcePolicy
-}
-
 // changePolicy sets or removes rules; see topicpolicy.Request.
 func (m *Manager) changePolicy(req *kmsg.IncrementalAlterConfigsRequest) Decision {
 	records, err := m.policyRecords(&req.Resources[0])

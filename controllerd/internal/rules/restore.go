@@ -73,8 +73,8 @@ func restored(backup *metadata.Image) Decision {
 		case *metarecord.RegisterControllerRecord, *metarecord.RegisterServiceRecord:
 			continue
 		case *metarecord.ConfigRecord:
-			if r.ResourceType == int8(metadata.ResourceRemovals) {
-				continue // A node may register before RaiseEpochs has dropped them.
+			if metadata.ResourceType(r.ResourceType).Own().NotRestored {
+				continue // A node may register before RaiseEpochs has dropped the removals.
 			}
 		case *metarecord.PartitionRecord:
 			r.Directories = slices.Repeat([]uuid.UUID{uuid.UnassignedDir}, len(r.Replicas))

@@ -16,10 +16,6 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-func isTenantChange(req *kmsg.IncrementalAlterConfigsRequest) bool {
-	return len(req.Resources) == 1 && metadata.ResourceType(req.Resources[0].ResourceType) == metadata.ResourceTenant
-}
-
 // changeTenant creates, alters or deletes a tenant; see tenant.ActionKey.
 func (m *Manager) changeTenant(req *kmsg.IncrementalAlterConfigsRequest) Decision {
 	r := req.Resources[0]

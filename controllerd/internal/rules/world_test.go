@@ -109,10 +109,10 @@ func (w *world) registration(id int32, rack string) *kmsg.BrokerRegistrationRequ
 	}
 	req.LogDirs = [][16]byte{w.dirs[id]}
 	if !w.olderNodes {
-		req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: metadata.MirrorEndpoint}}
+		req.Listeners = []kmsg.BrokerRegistrationRequestListener{{Name: string(metadata.KnowsMirrors)}}
 	}
 	if w.heedingNodes {
-		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: metadata.HandoverEndpoint})
+		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: string(metadata.HeedsNotices)})
 	}
 	for _, f := range feature.Bootstrap() {
 		e := kmsg.NewBrokerRegistrationRequestFeature()

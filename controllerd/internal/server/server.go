@@ -14,10 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc"
 
+	"chancery.example/chancery.git/controllerd/internal/controller"
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/api"
-	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
@@ -25,11 +28,6 @@ import (
 	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
-
-	"chancery.example/chancery.git/controllerd/internal/controller"
-	"chancery.example/chancery.git/controllerd/internal/feed"
-	"chancery.example/chancery.git/controllerd/internal/metalog"
-	"chancery.example/chancery.git/controllerd/internal/rules"
 )
 
 // Server implements the Controller service.
@@ -76,7 +74,7 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 	case *kmsg.DescribeQuorumRequest:
 		return s.describe(ctx, envelope, func(state feed.State) kmsg.Response { return s.describeQuorum(ctx, r, state) })
 	case *kmsg.IncrementalAlterConfigsRequest:
-		if isGatewaysOwn(envelope) && balance.IsChange(r) {
+		if isGatewaysOwn(envelope) && metadata.OwnChange(r) == metadata.ResourceBalancer {
 			return s.changeBalancer(ctx, envelope, r)
 		}
 	case *kmsg.DescribeClusterRequest:

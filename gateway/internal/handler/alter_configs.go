@@ -9,10 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -102,8 +100,7 @@ func checkResource(img metadata.Reader, r altered, loggers bool) error {
 			_, err := nodeOfResource(img, r.name)
 			return err
 		}
-	case metadata.ResourceTenant, metadata.ResourcePolicy, metadata.ResourceBill, metadata.ResourceReachability, metadata.ResourceBalancer,
-		metadata.ResourceMirror, metadata.ResourceNotices, metadata.ResourceRemovals, metadata.ResourcePast: // Kafka has no such resources.
+	default: // Kafka has no such resources.
 	}
 	return errcode.InvalidRequest.Errorf("Unknown resource type %d", int8(r.kind))
 }
@@ -161,15 +158,17 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 	return resp, nil
 }
 
+// ownChanges check a client's rights to change our own resources, and forward the change.
+var ownChanges = map[metadata.ResourceType]func(*Handlers, context.Context, *Request, *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error){
+	metadata.ResourceTenant:   (*Handlers).changeTenant,
+	metadata.ResourcePolicy:   (*Handlers).changeTenant,
+	metadata.ResourceMirror:   (*Handlers).changeMirrors,
+	metadata.ResourceBalancer: (*Handlers).changeBalancer,
+}
+
 func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
-	if len(q.Resources) == 1 && changesTenants(metadata.ResourceType(q.Resources[0].ResourceType)) {
-		return h.changeTenant(ctx, r, q)
-	}
-	if mirror.IsChange(q) {
-		return h.changeMirrors(ctx, r, q), nil
-	}
-	if balance.IsChange(q) {
-		return h.changeBalancer(ctx, r, q)
+	if change := ownChanges[metadata.OwnChange(q)]; change != nil {
+		return change(h, ctx, r, q)
 	}
 	resources := make([]altered, len(q.Resources))
 	for i, x := range q.Resources {

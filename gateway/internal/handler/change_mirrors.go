@@ -13,7 +13,7 @@ import (
 )
 
 // changeMirrors forwards the mirror.Changes that the client may ask for. The response has the order of the request.
-func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) kmsg.Response {
+func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	errs := make([]error, len(q.Resources))
 	allowed := mirror.Request(q.ValidateOnly)
 	var places []int
@@ -42,7 +42,7 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 		}
 		resp.Resources = append(resp.Resources, out)
 	}
-	return resp
+	return resp, nil
 }
 
 func (h *Handlers) forwardMirrorChanges(ctx context.Context, q *kmsg.IncrementalAlterConfigsRequest) []error {

@@ -13,14 +13,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 )
-
-// changesTenants reports whether a resource holds a tenant or topic policies, which bind tenants and take the same way.
-func changesTenants(kind metadata.ResourceType) bool {
-	return kind == metadata.ResourceTenant || kind == metadata.ResourcePolicy
-}
 
 // changeTenant forwards a change to a tenant or a policy; see tenant.ActionKey and topicpolicy.Request. Since it can appoint super
 // users, it needs the right to change ACLs as well as configs.

@@ -83,8 +83,8 @@ func isPrivate(c kmsg.DescribeConfigsResponseResourceConfig) bool {
 }
 
 func (x *Exchange) addToAltered(kind kmsg.ConfigResourceType, name *string) bool {
-	if k := metadata.ResourceType(kind); k != metadata.ResourceTopic && k != metadata.ResourceGroup && k != metadata.ResourceClientMetrics &&
-		k != metadata.ResourceMirror { // Its name is a topic's.
+	k := metadata.ResourceType(kind)
+	if k != metadata.ResourceTopic && k != metadata.ResourceGroup && k != metadata.ResourceClientMetrics && !k.Own().Prefixed {
 		return x.refuse(errcode.ClusterAuthorizationFailed.Errorf("Only the configs of topics, groups and client metrics can be altered."))
 	}
 	return x.addToName(name)

@@ -78,9 +78,5 @@ func (p *produce) leaderJudgesRoom(img metadata.Reader, part *producePart) bool 
 		return false
 	}
 	leader := img.Broker(part.knownPartition.Leader)
-	if leader == nil {
-		return true
-	}
-	_, recent := leader.Endpoint(metadata.MirrorEndpoint)
-	return recent
+	return leader == nil || leader.Supports(metadata.KnowsMirrors)
 }

@@ -116,7 +116,7 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 		b := img.Broker(id)
 		if zone := b.Zone(); zone != own {
 			crosses = true
-			if b.Relays() && h.relay.Serves(img, zone) {
+			if b.Supports(metadata.Relays) && h.relay.Serves(img, zone) {
 				zones = append(zones, zone)
 			}
 		}
@@ -124,7 +124,8 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 	switch {
 	case !crosses:
 		return uploads
-	case len(zones) == 0 || !leader.Relays() || !h.relay.Serves(img, own) || h.relaying.unresolving.Paused(leader.ID, h.Now()):
+	case len(zones) == 0 || !leader.Supports(metadata.Relays) || !h.relay.Serves(img, own) ||
+		h.relaying.unresolving.Paused(leader.ID, h.Now()):
 		h.relaying.bytes[relayUnavailable].Add(int64(r.part.size))
 		return uploads
 	case r.part.size > storage.MaxRelayedBytes || time.Duration(r.p.timeoutMs)*time.Millisecond < 2*h.relayTimeout:

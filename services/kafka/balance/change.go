@@ -56,12 +56,7 @@ func (c *Change) Request() *kmsg.IncrementalAlterConfigsRequest {
 	}}}
 }
 
-// IsChange reports whether a request is addressed to the balancer.
-func IsChange(req *kmsg.IncrementalAlterConfigsRequest) bool {
-	return len(req.Resources) == 1 && req.Resources[0].ResourceType == ResourceType
-}
-
-// ParseChange decodes and validates a request for which IsChange holds. It refuses the fields of later releases, since it could
+// ParseChange decodes and validates a request with one resource of ResourceType. It refuses the fields of later releases, since it could
 // carry out only a part of such a change.
 func ParseChange(req *kmsg.IncrementalAlterConfigsRequest) (c Change, _ error) {
 	configs := req.Resources[0].Configs

@@ -41,12 +41,6 @@ func (a Action) NamesTopic() bool {
 	return !slices.Contains([]Action{CreateLink, AlterLink, DeleteLink, Identify, Remember}, a)
 }
 
-// IsChange reports whether a request has only changes of links and mirrors.
-func IsChange(req *kmsg.IncrementalAlterConfigsRequest) bool {
-	other := func(r kmsg.IncrementalAlterConfigsRequestResource) bool { return r.ResourceType != ResourceType }
-	return len(req.Resources) > 0 && !slices.ContainsFunc(req.Resources, other)
-}
-
 // ParseChange decodes one resource of a Request and checks its form. LinkName is then set if Link is.
 func ParseChange(r *kmsg.IncrementalAlterConfigsRequestResource) (Change, error) {
 	var c Change

@@ -6,7 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ResourceType is the type of the config resource that defines a tenant. It equals metadata.ResourceTenant.
+// ResourceType is the type of the config resource that defines a tenant.
 const ResourceType = 127
 
 // Request returns the request for an action on a tenant. An empty value removes its key. The active controller validates it.

@@ -6,7 +6,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -52,7 +51,7 @@ func (a *Access) alterConfigs(q *kmsg.AlterConfigsRequest) Verdict {
 }
 
 func (a *Access) incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest) Verdict {
-	if mirror.IsChange(q) && a.client.On != api.Controller {
+	if metadata.OwnChange(q) == metadata.ResourceMirror && a.client.On != api.Controller {
 		return Verdict{} // The rights depend on each change's action, so the gateway's handler checks them.
 	}
 	return each(q, &q.Resources, func(r *kmsg.IncrementalAlterConfigsResponse) *[]kmsg.IncrementalAlterConfigsResponseResource {

@@ -7,9 +7,7 @@ import (
 
 // isListed reports whether an image keeps the names of a type's resources. These are few and asked for with most changes, which
 // must not take a pass over the configs of all topics and groups.
-func isListed(t ResourceType) bool {
-	return t == ResourceBill || t == ResourceClientMetrics || t == ResourceBalancer
-}
+func isListed(t ResourceType) bool { return t == ResourceClientMetrics || t.Own().listed }
 
 // ConfigResources are the names of the resources of a type that have dynamic configs, sorted.
 func (i *Image) ConfigResources(t ResourceType) []string {

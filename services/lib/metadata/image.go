@@ -10,43 +10,10 @@ import (
 	"iter"
 
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
-)
-
-// ResourceType is the kind of thing that a config belongs to, with Kafka's numbers.
-type ResourceType int8
-
-// The resource types that have configs.
-const (
-	ResourceTopic         ResourceType = 2
-	ResourceBroker        ResourceType = 4
-	ResourceBrokerLogger  ResourceType = 8
-	ResourceClientMetrics ResourceType = 16
-	ResourceGroup         ResourceType = 32
-	// ResourceTenant is our own: its configs define a tenant.
-	ResourceTenant ResourceType = 127
-	// ResourcePolicy is our own: its configs are rules for topics.
-	ResourcePolicy ResourceType = topicpolicy.ResourceType
-	// ResourceBill is our own: its configs are one day of the tenants' bill.
-	ResourceBill ResourceType = 126
-	// ResourceBalancer is our own: its configs are the balancer's marks on nodes, topics and moves.
-	ResourceBalancer ResourceType = balance.ResourceType
-	// ResourceMirror is our own: its configs are the links to other clusters, and the states of mirror topics.
-	ResourceMirror ResourceType = mirror.ResourceType
-	// ResourceReachability is our own: its configs are the broken paths between members.
-	ResourceReachability ResourceType = 120
-	// ResourcePast is our own: its configs are the topics that were deleted, and the last restore.
-	ResourcePast ResourceType = 112
-	// ResourceNotices is our own: its configs name the leaders that are about to be replaced.
-	ResourceNotices ResourceType = 111
-	// ResourceRemovals is our own: its configs are the replicas that a storage node has yet to delete.
-	ResourceRemovals ResourceType = 110
 )
 
 // ServiceKind is the kind of a member that Kafka does not know; the numbers are those of proto/controller/v1.

@@ -10,10 +10,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// MirrorEndpoint is the name of the endpoint by which a storage node announces that it knows mirror topics. An older one would
-// accept clients' writes to them.
-const MirrorEndpoint = "MIRROR"
-
 // MinRandomProducerID is below the producer ids of a cluster that counts from a random base, and above those of any other.
 const MinRandomProducerID = 1 << 51
 

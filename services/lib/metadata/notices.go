@@ -11,9 +11,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
-// HandoverEndpoint is the name of the endpoint by which a storage node announces that it heeds notices.
-const HandoverEndpoint = "HANDOVER"
-
 // HandoverTimeout is how long a planned change of leader waits for the followers to get what the leader has acknowledged.
 const HandoverTimeout = 5 * time.Second
 

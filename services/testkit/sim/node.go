@@ -197,9 +197,9 @@ func (w *World) register(n *node, previous int64) {
 	req.Version, req.BrokerID, req.ClusterID, req.IncarnationID = 4, n.id, clusterID, n.incarnation
 	req.PreviousBrokerEpoch = previous
 	if w.o.Mirror {
-		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: metadata.MirrorEndpoint})
+		req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: string(metadata.KnowsMirrors)})
 	}
-	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: metadata.HandoverEndpoint})
+	req.Listeners = append(req.Listeners, kmsg.BrokerRegistrationRequestListener{Name: string(metadata.HeedsNotices)})
 	if w.o.Balancer {
 		req.Rack = new(rackOf(n.id))
 	}

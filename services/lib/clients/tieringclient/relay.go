@@ -43,15 +43,15 @@ func (r *Relay) Close() error { return r.instances.Close() }
 
 // holder returns the instance that keeps an object for a zone. All callers must agree on it, so their own paths do not count.
 func holder(image metadata.Reader, zone string, object storage.RelayObject) (int32, bool) {
-	if s := image.Service(metadata.Tiering, object.Origin); s != nil && !s.Fenced && s.Zone() == zone && s.Relays() {
+	if s := image.Service(metadata.Tiering, object.Origin); s != nil && !s.Fenced && s.Zone() == zone && relays(s) {
 		return s.ID, true
 	}
-	return inZone(image, metadata.Member{}, zone, object.Random, (*metadata.Service).Relays)
+	return inZone(image, metadata.Member{}, zone, object.Random, relays)
 }
 
 // Serves reports whether a zone has an instance that relays.
 func (r *Relay) Serves(image metadata.Reader, zone string) bool {
-	_, ok := inZone(image, metadata.Member{}, zone, 0, (*metadata.Service).Relays)
+	_, ok := inZone(image, metadata.Member{}, zone, 0, relays)
 	return ok
 }
 
@@ -59,7 +59,8 @@ func (r *Relay) Serves(image metadata.Reader, zone string) bool {
 func (r *Relay) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
 	defer func() { req.Payload.Free() }()
 	image, now := r.config.Image(), time.Now()
-	id, ok := inZone(image, r.self, r.zone, uint64(r.self.ID), func(s *metadata.Service) bool { return s.Relays() && !r.silent.Paused(s.ID, now) })
+	serves := func(s *metadata.Service) bool { return relays(s) && !r.silent.Paused(s.ID, now) }
+	id, ok := inZone(image, r.self, r.zone, uint64(r.self.ID), serves)
 	if !ok {
 		return nil, ErrNoRelay
 	}
@@ -143,3 +144,5 @@ func (r *Relay) call(ctx context.Context, image metadata.Reader, id int32, metho
 	}
 	return fmt.Errorf("tiering instance %d: %w", id, err)
 }
+
+func relays(s *metadata.Service) bool { return s.Supports(metadata.Relays) }

@@ -56,7 +56,7 @@ func newRelayZones(t *testing.T) *relayZones {
 	for i, zone := range []string{"a", "a", "b", "b", "b", "c"} {
 		r := &metarecord.RegisterServiceRecord{Kind: int8(metadata.Tiering), ID: int32(i + 1), Rack: &zone}
 		if r.ID <= 4 {
-			r.EndPoints = []metarecord.Endpoint{{Name: metadata.RelayEndpoint}}
+			r.EndPoints = []metarecord.Endpoint{{Name: string(metadata.Relays)}}
 		}
 		records = append(records, r)
 	}

@@ -1,0 +1,33 @@
+package metadata
+
+import "slices"
+
+// Capability is something that a member's release can do. It is stored as the name of an endpoint with the address of GRPCEndpoint,
+// because controllers of every release store endpoints.
+type Capability string
+
+const (
+	// KnowsMirrors is a storage node's. One without it would accept clients' writes to mirrors.
+	KnowsMirrors Capability = "MIRROR"
+	// HeedsNotices means that a storage node prepares the handover of its leaderships.
+	HeedsNotices Capability = "HANDOVER"
+	// Relays means that a storage node resolves references to the relay, or that a tiering instance serves it.
+	Relays Capability = "RELAY"
+)
+
+// Announce returns a member's endpoints with a capability added.
+func Announce(endpoints []Endpoint, c Capability) []Endpoint {
+	e, _ := findEndpoint(endpoints, GRPCEndpoint)
+	e.Name = string(c)
+	return append(slices.Clip(endpoints), e)
+}
+
+// Supports reports whether the node, which may be nil, has announced a capability.
+func (b *Broker) Supports(c Capability) bool { return b != nil && c.isAmong(b.Endpoints) }
+
+// Supports reports whether the instance has announced a capability.
+func (s *Service) Supports(c Capability) bool { return c.isAmong(s.Endpoints) }
+
+func (c Capability) isAmong(endpoints []Endpoint) bool {
+	return slices.ContainsFunc(endpoints, func(e Endpoint) bool { return e.Name == string(c) })
+}
