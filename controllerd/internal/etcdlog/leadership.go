@@ -16,8 +16,6 @@ import (
 const (
 	// leadershipPoll is how often a controller looks whether it has lost the lead, which no event of etcd reports.
 	leadershipPoll = 100 * time.Millisecond
-	// companyPoll is how often a member that leads alone looks whether another has been added, which needs heartbeats.
-	companyPoll = 250 * time.Millisecond
 	// confirmInterval is how often a member has the quorum confirm its view.
 	confirmInterval = 500 * time.Millisecond
 	// minLease and leaseElections say how long a confirmation counts: the longer of the two.
@@ -53,15 +51,12 @@ func (m *Member) confirm(ctx context.Context) {
 	}
 }
 
-// watchLeader reports whether this member leads, and slows Raft's ticks while it leads alone.
+// watchLeader reports whether this member leads.
 func (m *Member) watchLeader() {
 	server := m.etcd.Server
-	clock := newRaftClock(server)
 	changed := server.LeaderChangedNotify()
 	for led, news := false, true; ; {
 		elected := server.Leader() == server.MemberID()
-		alone := elected && len(server.Cluster().Members()) == 1
-		clock.rest(alone)
 		if leads := elected && m.InContact(); leads != led || news {
 			select {
 			case <-m.leadership:
@@ -71,11 +66,7 @@ func (m *Member) watchLeader() {
 			led, news = leads, false
 		}
 		var poll <-chan time.Time
-		switch {
-		case m.portless || !elected:
-		case alone:
-			poll = time.After(lifecycle.UntilTick(time.Now(), companyPoll))
-		default:
+		if elected && !m.portless {
 			poll = time.After(lifecycle.UntilTick(time.Now(), leadershipPoll))
 		}
 		select {
