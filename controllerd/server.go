@@ -1,8 +1,6 @@
 package controllerd
 
 import (
-	"chancery.example/chancery.git/services/lib/backup"
-	"chancery.example/chancery.git/services/lib/tenantusage"
 	"context"
 	"errors"
 	"fmt"
@@ -25,13 +23,16 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/controllerd/internal/server"
+	"chancery.example/chancery.git/controllerd/internal/sessions"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/authorizer"
+	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
@@ -303,7 +304,7 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 	var parts sync.WaitGroup
 	parts.Go(func() { c.Run(ctx) })
 	parts.Go(func() { reporter.Run(ctx) })
-	parts.Go(func() { s.service.HandOverWhenDeaf(ctx, c.Control.SilenceLimit()) })
+	parts.Go(func() { s.service.HandOverWhenUnreached(ctx, sessions.SilenceLimit(c.Control.SessionTimeout)) })
 	parts.Go(func() { s.kafkaLog().Run(ctx) })
 	parts.Go(func() { s.service.RunBalancer(ctx) })
 	parts.Go(func() { s.completeRestore(ctx) })

@@ -94,6 +94,8 @@ var external = map[string][]string{
 var pure = []string{
 	"controllerd/internal/rules",
 	"controllerd/internal/balancer",
+	"controllerd/internal/sessions",
+	"controllerd/internal/reachability",
 	"services/kafka",
 	"services/planner",
 	"storaged/internal/partition",

@@ -219,8 +219,9 @@ func (t *activeTerm) decide(decide func(*rules.Manager) (rules.Decision, error))
 			err = errcode.UnknownServerError.Wrap(fmt.Errorf("decision panicked: %v", fault))
 		}
 	}()
-	t.c.manager.At(time.Now())
-	t.c.manager.CheckSilence()
+	now := time.Now()
+	t.c.manager.At(now)
+	t.c.manager.Sessions().CheckSilence(now)
 	return decide(t.c.manager)
 }
 

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -67,7 +68,7 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 	d := Decision{Atomic: true, Reply: done}
 	m.nearlyFull = b.NearlyFull
 	unchanged := func(kind metadata.ResourceType, name string) bool {
-		return sameMap(b.Seen.Config(kind, name), m.image.Config(kind, name))
+		return maps.Equal(b.Seen.Config(kind, name), m.image.Config(kind, name))
 	}
 	// An operator's change starts another round.
 	if !unchanged(metadata.ResourceBalancer, balance.ClusterResource) || !unchanged(metadata.ResourceBroker, "") {
@@ -182,7 +183,7 @@ func (m *Manager) refillAfterRebuild(started []Step) (records []metarecord.Recor
 // unregisterLeft unregisters a leaving node, if it is still stopped and empty.
 func (m *Manager) unregisterLeft(node int32) []metarecord.Record {
 	b := m.image.Broker(node)
-	if b == nil || !b.Fenced || m.holdsID(storageNode(node), b.Epoch) || !m.isMarked(balance.LeavingPrefix, node) || m.held[node].replicas > 0 {
+	if b == nil || !b.Fenced || m.holdsID(metadata.StorageNode(node), b.Epoch) || !m.isMarked(balance.LeavingPrefix, node) || m.held[node].replicas > 0 {
 		return nil
 	}
 	m.logger.Info("unregistering a storage node that has left", "node", node)

@@ -3,10 +3,10 @@ package rules
 import (
 	"math"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/sessions"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -70,8 +70,8 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 	if old != nil && old.IncarnationID == req.IncarnationID {
 		record.Fenced, record.InControlledShutdown, record.BrokerEpoch = old.Fenced, old.InControlledShutdown, old.Epoch
 		m.logger.Info("amending the registration of a storage node", "node", req.BrokerID, "epoch", old.Epoch)
-		if s := m.sessions[storageNode(req.BrokerID)]; s != nil {
-			s.registered = m.next
+		if s := m.sessions.Node(req.BrokerID); s != nil {
+			s.Registered = m.next
 		}
 		return []metarecord.Record{record}, old.Epoch, nil
 	}
@@ -98,7 +98,7 @@ func (m *Manager) checkRegistration(req *kmsg.BrokerRegistrationRequest, old *me
 		return errcode.InconsistentClusterId.Errorf("Expected cluster ID %s, but got cluster ID %s", m.image.ClusterID(), req.ClusterID)
 	}
 	if old != nil && old.IncarnationID != req.IncarnationID && !heartbeat.SameLock(old.IncarnationID, req.IncarnationID) &&
-		m.holdsID(storageNode(req.BrokerID), old.Epoch) {
+		m.holdsID(metadata.StorageNode(req.BrokerID), old.Epoch) {
 		return errcode.DuplicateBrokerRegistration.Errorf("Another broker is registered with that broker id.")
 	}
 	if req.IsMigratingZkBroker {
@@ -181,18 +181,18 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 		resp.ErrorCode, _ = fail(err)
 		return Decision{Reply: resp}
 	}
-	s := m.sessions[storageNode(b.ID)]
-	m.hear(s)
-	s.wantsShutdown = req.WantShutdown
-	s.applied = max(s.applied, req.CurrentMetadataOffset)
-	s.fullDirs = heartbeat.FullDirs(req)
+	s := m.sessions.Node(b.ID)
+	m.sessions.Hear(s, m.now)
+	s.WantsShutdown = req.WantShutdown
+	s.Applied = max(s.Applied, req.CurrentMetadataOffset)
+	s.FullDirs = heartbeat.FullDirs(req)
 	m.noteDisks(b.ID, s, heartbeat.DisksOf(req))
 	m.notices.heed(heartbeat.Heeded(req))
 	d := Decision{Reply: resp}
 	now, next := m.stateOf(b, s), m.nextState(req, b, s)
 	if d.Records = m.takeLogs(b, s, req); len(d.Records) > 0 {
 		// The node's other changes would be computed from partitions that are now out of date. The next heartbeat repeats them.
-		resp.IsFenced, resp.IsCaughtUp = b.Fenced, req.CurrentMetadataOffset >= s.registered
+		resp.IsFenced, resp.IsCaughtUp = b.Fenced, req.CurrentMetadataOffset >= s.Registered
 		return d
 	}
 	if now == stateUnfenced && !b.InControlledShutdown && !req.WantFence && heartbeat.OffersToWait(req) {
@@ -206,12 +206,11 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	}
 	switch {
 	case next == stateStop:
-		// End its session now, so that it can restart immediately.
-		s.shutdown, s.lastContact = -1, time.Time{}
+		s.End()
 	case next == stateFenced:
-		s.shutdown = -1
-	case next == stateLeaving && s.shutdown < 0:
-		s.shutdown = m.next + int64(len(d.Records)) - 1
+		s.Shutdown = -1
+	case next == stateLeaving && s.Shutdown < 0:
+		s.Shutdown = m.next + int64(len(d.Records)) - 1
 	}
 	d.Records = append(d.Records, m.directoriesOffline(b, req.OfflineLogDirs)...)
 	// Other records of this heartbeat may change the same partitions; the next one is soon enough then.
@@ -223,18 +222,18 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	}
 	d.Records = append(d.Records, m.directoriesCordoned(b, req)...)
 	d.Records = append(d.Records, forgetRemovals(m.image, b.ID, req.CurrentMetadataOffset)...)
-	resp.IsCaughtUp = req.CurrentMetadataOffset >= s.registered
+	resp.IsCaughtUp = req.CurrentMetadataOffset >= s.Registered
 	resp.IsFenced = next == stateFenced || next == stateStop
 	resp.ShouldShutdown = next == stateStop
 	return d
 }
 
 // takeLogs stores the logs that a heartbeat reports, and returns the records that must take effect before the node may lead.
-func (m *Manager) takeLogs(b *metadata.Broker, s *session, req *kmsg.BrokerHeartbeatRequest) []metarecord.Record {
+func (m *Manager) takeLogs(b *metadata.Broker, s *sessions.Session, req *kmsg.BrokerHeartbeatRequest) []metarecord.Record {
 	logs, ok := heartbeat.Logs(req)
-	s.logs, s.omitsLogs = make(map[kafka.TopicIDPartition]heartbeat.Log, len(logs)), !ok
+	s.Logs, s.OmitsLogs = make(map[kafka.TopicIDPartition]heartbeat.Log, len(logs)), !ok
 	for _, l := range logs {
-		s.logs[l.TopicIDPartition] = l
+		s.Logs[l.TopicIDPartition] = l
 	}
 	if records := m.passForeignEpochs(b.ID, logs); len(records) > 0 || !b.Fenced {
 		return records
@@ -242,9 +241,9 @@ func (m *Manager) takeLogs(b *metadata.Broker, s *session, req *kmsg.BrokerHeart
 	return m.dropLostReplicas(b.ID, logs)
 }
 
-func (m *Manager) stateOf(b *metadata.Broker, s *session) brokerState {
+func (m *Manager) stateOf(b *metadata.Broker, s *sessions.Session) brokerState {
 	switch {
-	case s.shutdown >= 0:
+	case s.Shutdown >= 0:
 		return stateLeaving
 	case b.Fenced:
 		return stateFenced
@@ -252,7 +251,7 @@ func (m *Manager) stateOf(b *metadata.Broker, s *session) brokerState {
 	return stateUnfenced
 }
 
-func (m *Manager) nextState(req *kmsg.BrokerHeartbeatRequest, b *metadata.Broker, s *session) brokerState {
+func (m *Manager) nextState(req *kmsg.BrokerHeartbeatRequest, b *metadata.Broker, s *sessions.Session) brokerState {
 	switch m.stateOf(b, s) {
 	case stateFenced:
 		switch {
@@ -261,7 +260,7 @@ func (m *Manager) nextState(req *kmsg.BrokerHeartbeatRequest, b *metadata.Broker
 		case b.InControlledShutdown:
 			// No record undoes this: a node whose session expired during controlled shutdown must register again before it may lead.
 			return stateFenced
-		case !req.WantFence && req.CurrentMetadataOffset >= s.registered:
+		case !req.WantFence && req.CurrentMetadataOffset >= s.Registered:
 			return stateUnfenced
 		}
 		return stateFenced
@@ -280,7 +279,7 @@ func (m *Manager) nextState(req *kmsg.BrokerHeartbeatRequest, b *metadata.Broker
 	case stateLeaving, stateStop:
 	}
 	// The others must know of the new leaders before this node stops answering as one.
-	if m.hasLeaderships(b.ID) || s.shutdown > m.lowestActiveOffset() {
+	if m.hasLeaderships(b.ID) || s.Shutdown > m.lowestActiveOffset() {
 		return stateLeaving
 	}
 	return stateStop

@@ -308,7 +308,7 @@ func TestControlledShutdown(t *testing.T) {
 	if r := w.create(assigned("b", []int32{1})); errcode.Code(r[0].ErrorCode) != errcode.InvalidReplicaAssignment {
 		t.Fatalf("got %+v, want INVALID_REPLICA_ASSIGNMENT", r)
 	}
-	w.m.Applied(storageKind, 2, w.epochs[2], w.m.Image().Offset())
+	w.m.sessions.Applied(metadata.Member{Kind: metadata.Storage, ID: 2}, w.epochs[2], w.m.Image().Offset())
 	if r := w.beat(1, want); !r.ShouldShutdown || !w.m.Image().Broker(1).Fenced {
 		t.Fatalf("got %+v, want shutdown and a fenced node", r)
 	}

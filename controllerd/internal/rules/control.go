@@ -7,10 +7,13 @@ package rules
 
 import (
 	"cmp"
+	"maps"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/reachability"
+	"chancery.example/chancery.git/controllerd/internal/sessions"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -59,7 +62,7 @@ type Decision struct {
 
 // Manager decides. It belongs to one goroutine.
 //
-// In addition to the image it holds the members' sessions, which are not in the log.
+// In addition to the image it holds what is not in the log, such as the members' sessions and the history of broken paths.
 type Manager struct {
 	settings Settings
 	random   Random
@@ -73,16 +76,12 @@ type Manager struct {
 	// epoch is the controller epoch in which the records will be written.
 	epoch int32
 
-	// heard is the time of the last heartbeat of any member. Nobody is fenced before noFencingBefore.
-	heard, noFencingBefore time.Time
-	heartbeatInterval      time.Duration
-
-	sessions  map[memberKey]*session
+	sessions  *sessions.Table
 	outages   map[kafka.TopicIDPartition]outage
 	handOvers handOvers
 	notices   notices
 	removals  removals
-	paths     map[metadata.Path]*pathHistory
+	paths     *reachability.Tracker
 	tokens    tokenIndex
 	mutations mutationQuotas
 	// writes has what tenants have lately written to the metadata.
@@ -120,7 +119,7 @@ type Logger interface {
 
 // New creates a manager without a state; Reset gives it one.
 func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {
-	return &Manager{settings: s, random: random, newID: newID, logger: logger, heartbeatInterval: s.Node.Duration("broker.heartbeat.interval.ms")}
+	return &Manager{settings: s, random: random, newID: newID, logger: logger}
 }
 
 // Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.
@@ -139,7 +138,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.outages, m.electionsWait = map[kafka.TopicIDPartition]outage{}, true
 	m.handOvers = handOvers{}
 	m.notices, m.removals = resumeNotices(image, now), nil
-	m.resetSessions()
+	m.sessions = sessions.New(image, now, m.settings.SessionTimeout, m.settings.Node.Duration("broker.heartbeat.interval.ms"))
 	m.resetPaths()
 	m.resetTokens()
 	m.mutations.reset()
@@ -176,8 +175,8 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 		m.shardsChanged = true
 		break
 	}
-	m.haveDefaults = m.haveDefaults && sameMap(m.defaultsOf, m.image.Config(metadata.ResourceBroker, ""))
-	m.applySessions(delta)
+	m.haveDefaults = m.haveDefaults && maps.Equal(m.defaultsOf, m.image.Config(metadata.ResourceBroker, ""))
+	m.sessions.Apply(delta, m.now)
 	m.forgetOutages()
 	for change := range delta.DelegationTokens() {
 		m.indexToken(cmp.Or(change.New, change.Old).TokenID)
@@ -236,16 +235,4 @@ func (m *Manager) topicConfig(name string) configdef.Topic {
 // minISR is how many replicas a partition must have in sync. One that is still being added does not raise that.
 func minISR(p *metadata.Partition, c configdef.Topic) int {
 	return min(c.MinInsyncReplicas, max(len(p.Replicas)-len(p.AddingReplicas), 1))
-}
-
-func sameMap(a, b map[string]string) bool {
-	if len(a) != len(b) {
-		return false
-	}
-	for k, v := range a {
-		if w, ok := b[k]; !ok || v != w {
-			return false
-		}
-	}
-	return true
 }

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/sessions"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -16,81 +17,67 @@ import (
 // together notice that up to this far apart.
 const diskSettleTime = 3 * time.Second
 
-// disks is what a storage node's last heartbeat said about its disks.
-type disks struct {
-	reportedAt time.Time
-	// troubled has the directories that hang or are recovering from it.
-	troubled map[uuid.UUID]dirTrouble
-	damaged  map[kafka.TopicIDPartition]bool
-}
-
-type dirTrouble struct {
-	hung bool
-	// since is when hung last changed.
-	since time.Time
-}
-
 // noteDisks stores what a heartbeat reports.
-func (m *Manager) noteDisks(node int32, s *session, report heartbeat.Disks) {
-	now := disks{reportedAt: m.now, troubled: map[uuid.UUID]dirTrouble{}, damaged: map[kafka.TopicIDPartition]bool{}}
+func (m *Manager) noteDisks(node int32, s *sessions.Session, report heartbeat.Disks) {
+	now := sessions.Disks{ReportedAt: m.now, Troubled: map[uuid.UUID]sessions.DirTrouble{}, Damaged: map[kafka.TopicIDPartition]bool{}}
 	for _, dir := range slices.Concat(report.Hung, report.Recovering) {
-		t, known := s.disks.troubled[dir]
+		t, known := s.Disks.Troubled[dir]
 		hung := slices.Contains(report.Hung, dir)
-		if hung && !t.hung {
+		if hung && !t.Hung {
 			m.logger.Warn("a log directory of a storage node hangs; see docs/runbooks/disk-hangs.md", "node", node, "directory_id", dir.String())
 		}
-		if !known || hung != t.hung {
-			t = dirTrouble{hung, m.now}
+		if !known || hung != t.Hung {
+			t = sessions.DirTrouble{Hung: hung, Since: m.now}
 		}
-		now.troubled[dir] = t
+		now.Troubled[dir] = t
 	}
 	for _, k := range report.Damaged {
-		now.damaged[k] = true
-		if t := m.image.Topic(k.TopicID); t != nil && !s.disks.damaged[k] {
+		now.Damaged[k] = true
+		if t := m.image.Topic(k.TopicID); t != nil && !s.Disks.Damaged[k] {
 			m.logger.Warn("a replica is damaged; see docs/runbooks/damaged-records.md", "node", node, "topic", t.Name, "partition", k.Partition)
 		}
 	}
-	s.disks = now
+	s.Disks = now
 }
 
 // dirTroubleOf returns the trouble of the directory that holds a node's replica, if it has one.
-func (m *Manager) dirTroubleOf(p *metadata.Partition, node int32) (dirTrouble, bool) {
-	s := m.sessions[storageNode(node)]
+func (m *Manager) dirTroubleOf(p *metadata.Partition, node int32) (sessions.DirTrouble, bool) {
+	s := m.sessions.Node(node)
 	if s == nil {
-		return dirTrouble{}, false
+		return sessions.DirTrouble{}, false
 	}
-	t, ok := s.disks.troubled[directoryOf(p, node)]
+	t, ok := s.Disks.Troubled[directoryOf(p, node)]
 	return t, ok
 }
 
 func (m *Manager) hasDiskTrouble(k kafka.TopicIDPartition, p *metadata.Partition, node int32) bool {
 	_, troubled := m.dirTroubleOf(p, node)
-	s := m.sessions[storageNode(node)]
-	return troubled || s != nil && s.disks.damaged[k]
+	s := m.sessions.Node(node)
+	return troubled || s != nil && s.Disks.Damaged[k]
 }
 
 // hangs reports whether a node's replica is in a directory that does not answer.
 func (m *Manager) hangs(p *metadata.Partition, node int32) bool {
 	t, _ := m.dirTroubleOf(p, node)
-	return t.hung
+	return t.Hung
 }
 
 // answersAfter reports whether a node has said, later than some time, that the directory of its replica answers.
 func (m *Manager) answersAfter(p *metadata.Partition, node int32, at time.Time) bool {
 	t, troubled := m.dirTroubleOf(p, node)
-	s := m.sessions[storageNode(node)]
-	return s != nil && s.disks.reportedAt.After(at) && (!troubled || !t.hung && m.now.Sub(t.since) >= diskSettleTime)
+	s := m.sessions.Node(node)
+	return s != nil && s.Disks.ReportedAt.After(at) && (!troubled || !t.Hung && m.now.Sub(t.Since) >= diskSettleTime)
 }
 
 // leaveHungDirs takes the replicas in a node's hung directories out of the ISRs that have a member whose disk answers. Their leaders
 // could not do it in time: they wait for replica.lag.time.max.ms, and never remove themselves.
 func (m *Manager) leaveHungDirs(node int32) (records []metarecord.Record) {
-	if len(m.sessions[storageNode(node)].disks.troubled) == 0 {
+	if len(m.sessions.Node(node).Disks.Troubled) == 0 {
 		return nil
 	}
 	due := func(p *metadata.Partition) bool {
 		t, _ := m.dirTroubleOf(p, node)
-		return t.hung && m.now.Sub(t.since) >= diskSettleTime && !leaderless(p) && slices.Contains(p.ISR, node)
+		return t.Hung && m.now.Sub(t.Since) >= diskSettleTime && !leaderless(p) && slices.Contains(p.ISR, node)
 	}
 	m.partitionsWhere(due, func(t *metadata.Topic, partition int32) {
 		if len(records) < maxRecordsPerOperation {
@@ -106,7 +93,7 @@ func (m *Manager) leaveHungDirs(node int32) (records []metarecord.Record) {
 func (c *change) leaveHungDir(node int32) metarecord.Record {
 	trouble, _ := c.m.dirTroubleOf(c.was, node)
 	working := slices.DeleteFunc(slices.Clone(c.replicas), func(id int32) bool {
-		return !c.isValidLeader(id) || !c.m.answersAfter(c.was, id, trouble.since)
+		return !c.isValidLeader(id) || !c.m.answersAfter(c.was, id, trouble.Since)
 	})
 	if len(working) == 0 {
 		return nil
@@ -121,7 +108,7 @@ func (c *change) leaveHungDir(node int32) metarecord.Record {
 
 // leaveDamagedLogs moves leadership away from a node's damaged replicas. They stay in the ISR, because they take new records.
 func (m *Manager) leaveDamagedLogs(node int32) (records []metarecord.Record) {
-	for _, k := range slices.SortedFunc(maps.Keys(m.sessions[storageNode(node)].disks.damaged), comparePartitions) {
+	for _, k := range slices.SortedFunc(maps.Keys(m.sessions.Node(node).Disks.Damaged), comparePartitions) {
 		if p := m.image.Partition(k.TopicID, k.Partition); p != nil && p.Leader == node && len(records) < maxElections {
 			records = appendRecord(records, m.handOver(m.image.Topic(k.TopicID), k.Partition))
 		}

@@ -9,13 +9,13 @@ import (
 
 // isFull reports whether a node's replica of a partition is in a log directory that refuses produce.
 func (m *Manager) isFull(p *metadata.Partition, node int32) bool {
-	s := m.sessions[storageNode(node)]
-	return s != nil && slices.Contains(s.fullDirs, directoryOf(p, node))
+	s := m.sessions.Node(node)
+	return s != nil && slices.Contains(s.FullDirs, directoryOf(p, node))
 }
 
 // leaveFullDirs moves leadership out of a node's full directories, where the other in-sync replicas can take writes without it.
 func (m *Manager) leaveFullDirs(node int32) (records []metarecord.Record) {
-	if len(m.sessions[storageNode(node)].fullDirs) == 0 {
+	if len(m.sessions.Node(node).FullDirs) == 0 {
 		return nil
 	}
 	m.partitionsWhere(func(p *metadata.Partition) bool { return p.Leader == node && m.isFull(p, node) }, func(t *metadata.Topic, partition int32) {

@@ -147,7 +147,7 @@ func (m *Manager) rememberCreated(name string, entries map[string]string) (recor
 		if size := len(key) + len(value); size > maxCreatedEntryBytes {
 			return nil, errcode.InvalidRequest.Errorf("The entry %.100q has %d bytes, want at most %d.", key, size, maxCreatedEntryBytes)
 		}
-		count += oneIf(value != "") - oneIf(stored[key] != "")
+		count += btoi(value != "") - btoi(stored[key] != "")
 		records = append(records, m.storeMirrorValue(resource, key, value)...)
 	}
 	if count > maxCreatedEntries {

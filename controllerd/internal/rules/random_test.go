@@ -93,7 +93,7 @@ func (w *life) nodeSteps() map[string]func(*rapid.T) {
 		},
 		"applied": func(t *rapid.T) {
 			id := w.registered(t)
-			w.m.Applied(storageKind, id, w.epochs[id], w.m.Image().Offset())
+			w.m.sessions.Applied(metadata.Member{Kind: metadata.Storage, ID: id}, w.epochs[id], w.m.Image().Offset())
 		},
 		"silence": func(t *rapid.T) {
 			w.advance(time.Duration(rapid.IntRange(1, 6).Draw(t, "seconds")) * time.Second)

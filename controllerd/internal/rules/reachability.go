@@ -1,58 +1,21 @@
 package rules
 
 import (
-	"maps"
 	"slices"
-	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/reachability"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-const (
-	// pathSettleTime lets all callers report a fault before anybody is blamed for it, and lets them withdraw their reports of a
-	// process that was only paused.
-	pathSettleTime = 2 * time.Second
-	// pathReportLife is how long a report counts unless it is repeated.
-	pathReportLife = 10 * time.Second
-	// minProbation is how long a repaired path must work before it is relied on. The time doubles with each relapse, up to
-	// maxProbation, and starts over when the path has been up for relapseMemory.
-	minProbation  = 15 * time.Second
-	maxProbation  = 4 * time.Minute
-	relapseMemory = 10 * time.Minute
-	// minHeartbeatGap is the least silence that makes a member, and not a path, the likely reason for a report. It is less than
-	// a caller takes to make one.
-	minHeartbeatGap = 4 * time.Second
-)
-
-// pathHistory is what the controller knows about a path that has been reported.
-type pathHistory struct {
-	state metadata.PathState
-	// epochs are those of the caller and the callee: what is known ends when one of them restarts.
-	epochs [2]int64
-	// reported is when the caller last reported the path; zero once it has withdrawn the report.
-	reported time.Time
-	// since is when the path entered its state, or began to be suspected while it is still up.
-	since     time.Time
-	probation time.Duration
-}
-
 // resetPaths takes over the paths that the last controller knew.
 func (m *Manager) resetPaths() {
-	m.paths = map[metadata.Path]*pathHistory{}
-	known := m.image.Reachability()
-	for path, state := range known.States {
-		h := &pathHistory{state: state, epochs: m.pathEpochs(path), since: m.now, probation: minProbation}
-		if state == metadata.PathDown {
-			h.reported = m.now
-		}
-		m.paths[path] = h
-	}
-	for member := range known.Avoided {
+	m.paths = reachability.Resume(m.image, m.now)
+	for member := range m.image.Reachability().Avoided {
 		// An avoided gateway is fenced, but not for silence.
-		if s := m.sessionOf(member); s != nil && member.Kind == metadata.Gateway {
-			s.lastContact = m.now
+		if s := m.sessions.Of(member); s != nil && member.Kind == metadata.Gateway {
+			s.Renew(m.now)
 		}
 	}
 }
@@ -64,81 +27,38 @@ func (m *Manager) BeginTerm(epoch int32) Decision {
 	return Decision{Records: append(paths, repairInternalConfigs(m.image, m.logger)...)}
 }
 
-func (m *Manager) sessionOf(member metadata.Member) *session {
-	return m.sessions[memberKey{member.Kind, member.ID}]
-}
-
-func (m *Manager) pathEpochs(path metadata.Path) (epochs [2]int64) {
-	epochs[0], _ = metadata.EpochOf(m.image, path.Caller)
-	epochs[1], _ = metadata.EpochOf(m.image, path.Callee)
-	return epochs
-}
-
 // isRunning reports whether a member is in service, or would be if it were not avoided.
 func (m *Manager) isRunning(member metadata.Member) bool {
-	s := m.sessionOf(member)
+	s := m.sessions.Of(member)
 	switch {
 	case member.Kind == metadata.ObjectStore:
 		return true
 	case member.Kind == metadata.Voter:
 		return member.ID == m.settings.ControllerID // Of the others it is not known here.
-	case s == nil || s.draining:
+	case s == nil || s.Draining:
 		return false
 	case member.Kind == metadata.Storage:
 		return m.isActive(member.ID)
 	case member.Kind == metadata.Gateway:
-		return m.holdsID(memberKey{member.Kind, member.ID}, s.epoch)
+		return m.holdsID(member, s.Epoch)
 	}
-	return !m.isFenced(memberKey{member.Kind, member.ID})
-}
-
-// isQuiet reports whether a member has missed a heartbeat.
-func (m *Manager) isQuiet(member metadata.Member) bool {
-	s := m.sessionOf(member)
-	return s != nil && m.now.Sub(s.lastContact) > max(minHeartbeatGap, 2*m.heartbeatInterval)
+	return !m.isFenced(member)
 }
 
 // ReportLinks notes which members a member cannot reach. CheckReachability acts on it.
 func (m *Manager) ReportLinks(req *controllerv1.ReportLinksRequest) Decision {
-	caller := metadata.Member{Kind: metadata.ServiceKind(req.GetKind()), ID: req.GetId()}
-	broken := map[metadata.Path]bool{}
-	for _, peer := range req.GetUnreachable() {
-		callee := metadata.Member{Kind: metadata.ServiceKind(peer.GetKind()), ID: peer.GetId()}
-		if epoch, ok := metadata.EpochOf(m.image, callee); ok && epoch == peer.GetEpoch() && callee != caller {
-			broken[metadata.Path{Caller: caller, Callee: callee}] = true
-		}
-	}
-	if req.GetStoreUnavailable() {
-		broken[metadata.Path{Caller: caller, Callee: metadata.Member{Kind: metadata.ObjectStore}}] = true
-	}
-	for path, h := range m.paths {
-		if path.Caller == caller && !broken[path] {
-			h.reported = time.Time{}
-		}
-	}
-	for path := range broken {
-		h := m.paths[path]
-		if h == nil || h.epochs != m.pathEpochs(path) {
-			h = &pathHistory{epochs: m.pathEpochs(path)}
-			m.paths[path] = h
-		}
-		if h.reported.IsZero() && h.state == metadata.PathUp {
-			h.since = m.now
-		}
-		h.reported = m.now
-	}
+	m.paths.Report(m.image, m.now, req)
 	return Decision{Reply: &controllerv1.ReportLinksResponse{}}
 }
 
 // CheckReachability rates the reported paths and moves work away from the broken ones; more reports whether it should run again at once.
 func (m *Manager) CheckReachability() (d Decision, more bool) {
-	known := m.image.Reachability()
-	next := metadata.Reachability{States: m.ratePaths()}
-	next.Avoided = m.blame(next.States, known.Avoided)
-	if d.Records = metadata.ReachabilityRecords(m.image, next, m.epoch); len(d.Records) == 0 {
+	next := m.paths.Rate(reachability.Members{Image: m.image, Now: m.now, Sessions: m.sessions, IsRunning: m.isRunning})
+	d.Records = metadata.ReachabilityRecords(m.image, next, m.epoch)
+	if len(d.Records) == 0 {
 		return m.leaveBrokenPaths()
 	}
-	m.logPaths(known, next)
+	m.paths.Log(m.logger, m.image.Reachability(), next)
 	for _, g := range m.image.Services(metadata.Gateway) {
 		// Fencing takes a gateway out of the Metadata of all gateways, whatever their release. Its heartbeat unfences it later.
 		if next.Avoided[metadata.Member{Kind: g.Kind, ID: g.ID}] && !g.Fenced {
@@ -149,67 +69,57 @@ func (m *Manager) CheckReachability() (d Decision, more bool) {
 	return d, true
 }
 
-// ratePaths advances each path's state, and returns those that are not up.
-func (m *Manager) ratePaths() map[metadata.Path]metadata.PathState {
-	settled := false
-	for path, h := range m.paths {
-		if m.now.Sub(h.reported) > pathReportLife {
-			h.reported = time.Time{}
-		}
-		switch {
-		case h.epochs != m.pathEpochs(path) || !m.isRunning(path.Caller) || !m.isRunning(path.Callee):
-			delete(m.paths, path)
-		case h.state != metadata.PathUp:
-		case h.reported.IsZero():
-			if m.now.Sub(h.since) > relapseMemory {
-				delete(m.paths, path)
-			}
-		case m.isQuiet(path.Callee):
-			h.since = m.now // A dead or paused process is a matter for its session timeout.
-		case m.now.Sub(h.since) >= pathSettleTime:
-			settled = true
-		}
+// pathTrouble rates a replica as the leader of its partition by its node's paths; 0 is best. To be avoided weighs more than to be
+// out of the reach of all followers.
+func (m *Manager) pathTrouble(p *metadata.Partition, node int32) int {
+	paths := m.image.Reachability()
+	trouble := len(p.Replicas) * btoi(paths.Avoided[metadata.StorageNode(node)])
+	for _, follower := range p.Replicas {
+		trouble += btoi(paths.Replication(follower, node) != metadata.PathUp)
 	}
-	states := map[metadata.Path]metadata.PathState{}
-	for path, h := range m.paths {
-		h.advance(m.now, !h.reported.IsZero() && !m.isQuiet(path.Callee), settled)
-		if h.state != metadata.PathUp {
-			states[path] = h.state
-		}
-	}
-	return states
+	return trouble
 }
 
-// advance changes a path's state. Once one new report has settled, all of them take effect together.
-func (h *pathHistory) advance(now time.Time, broken, settled bool) {
-	switch {
-	case broken && (h.state == metadata.PathOnProbation || h.state == metadata.PathUp && settled):
-		h.state, h.since, h.probation = metadata.PathDown, now, min(max(2*h.probation, minProbation), maxProbation)
-	case h.state == metadata.PathDown && h.reported.IsZero():
-		h.state, h.since = metadata.PathOnProbation, now
-	case h.state == metadata.PathOnProbation && now.Sub(h.since) >= h.probation:
-		h.state, h.since = metadata.PathUp, now
+// isHardToReach reports whether another in-sync replica has better paths than a node's.
+func (m *Manager) isHardToReach(p *metadata.Partition, node int32) bool {
+	if len(m.image.Reachability().States) == 0 {
+		return false
 	}
+	own := m.pathTrouble(p, node)
+	return own > 0 && slices.ContainsFunc(p.ISR, func(other int32) bool { return m.isActive(other) && m.pathTrouble(p, other) < own })
 }
 
-func (m *Manager) logPaths(before, after metadata.Reachability) {
-	for _, path := range after.Sorted() {
-		switch after.States[path] {
-		case before.States[path]:
-		case metadata.PathDown:
-			m.logger.Warn("a link is down", "from", path.Caller.String(), "to", path.Callee.String())
-		default:
-			m.logger.Info("a link works again", "from", path.Caller.String(), "to", path.Callee.String(), "probation", m.paths[path].probation)
-		}
+// leaveBrokenPaths gives each partition its best connected leader, and takes followers that cannot reach it out of the ISR if enough
+// are left. Otherwise acks=all would wait for them for replica.lag.time.max.ms.
+func (m *Manager) leaveBrokenPaths() (d Decision, more bool) {
+	if len(m.image.Reachability().States) == 0 {
+		return d, false
 	}
-	for _, member := range slices.SortedFunc(maps.Keys(after.Avoided), metadata.Member.Compare) {
-		if !before.Avoided[member] {
-			m.logger.Warn("moving work away from a member with broken links", "member", member.String())
+	m.partitionsWhere(func(p *metadata.Partition) bool {
+		return !leaderless(p) && m.pathTrouble(p, p.Leader) > 0
+	}, func(t *metadata.Topic, partition int32) {
+		if more = more || len(d.Records) >= maxElections; !more {
+			d.Records = appendRecord(d.Records, m.activeChange(t, partition).leaveBrokenPaths())
 		}
+	})
+	if len(d.Records) > 0 {
+		m.logger.Warn("changing leaders and in-sync replicas because of broken links", "partitions", len(d.Records))
 	}
-	for _, member := range slices.SortedFunc(maps.Keys(before.Avoided), metadata.Member.Compare) {
-		if !after.Avoided[member] {
-			m.logger.Info("a member is no longer avoided", "member", member.String())
-		}
+	return d, more
+}
+
+func (c *change) leaveBrokenPaths() metarecord.Record {
+	leader := c.was.Leader
+	if i := slices.IndexFunc(c.replicas, c.isFitLeader); i >= 0 && c.m.isHardToReach(c.was, leader) {
+		leader = c.replicas[i]
 	}
+	paths := c.m.image.Reachability()
+	connected := slices.DeleteFunc(slices.Clone(c.isr), func(id int32) bool { return paths.Replication(id, leader) == metadata.PathDown })
+	if len(connected) >= c.minISR {
+		c.isr = connected
+	}
+	if leader == c.was.Leader {
+		return c.electOnly(leader)
+	}
+	return c.handTo(leader)
 }

@@ -3,8 +3,8 @@ package rules
 import (
 	"cmp"
 	"slices"
-	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/sessions"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -32,7 +32,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 			m.image.ClusterID(), req.GetClusterId())
 	}
 	old := m.image.Service(kind, req.GetId())
-	if old != nil && old.IncarnationID != incarnation && m.holdsID(memberKey{kind, old.ID}, old.Epoch) {
+	if old != nil && old.IncarnationID != incarnation && m.holdsID(metadata.Member{Kind: old.Kind, ID: old.ID}, old.Epoch) {
 		return Decision{}, metadata.IDInUse(kind.String(), old.ID, old.Endpoints)
 	}
 	record := &metarecord.RegisterServiceRecord{
@@ -53,8 +53,9 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 	if old != nil && old.IncarnationID == incarnation {
 		// The answer to an earlier attempt was lost, or its endpoints have changed: it stays the same member.
 		record.Epoch, record.Fenced = old.Epoch, old.Fenced
-		if s := m.sessions[memberKey{kind, old.ID}]; s != nil {
-			s.lastContact, s.registered = m.now, m.next
+		if s := m.sessions.Of(metadata.Member{Kind: old.Kind, ID: old.ID}); s != nil {
+			s.Renew(m.now)
+			s.Registered = m.next
 		}
 	}
 	m.logger.Info("registering a service", "kind", req.GetKind().String(), "id", req.GetId(), "epoch", record.Epoch)
@@ -80,18 +81,18 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 	if epoch := *cmp.Or(req.MirroringEpoch, &req.Epoch); service.Epoch != epoch {
 		return Decision{}, errcode.StaleBrokerEpoch.Errorf("Expected epoch %d, but got epoch %d", service.Epoch, epoch)
 	}
-	s := m.sessions[memberKey{kind, service.ID}]
-	m.hear(s)
-	s.applied = max(s.applied, req.GetAppliedOffset())
+	s := m.sessions.Of(metadata.Member{Kind: service.Kind, ID: service.ID})
+	m.sessions.Hear(s, m.now)
+	s.Applied = max(s.Applied, req.GetAppliedOffset())
 	if req.GetWantShutdown() {
 		return m.releaseService(service, s), nil
 	}
-	if kind == metadata.Gateway && m.image.Reachability().Avoided[metadata.Member{Kind: kind, ID: service.ID}] {
+	if kind == metadata.Gateway && m.image.Reachability().Avoided[metadata.Member{Kind: service.Kind, ID: service.ID}] {
 		// It stays fenced, which it knows from its image. In the response that would make it ask again at once.
 		return Decision{Reply: &controllerv1.ServiceHeartbeatResponse{}}, nil
 	}
 	d := Decision{Reply: &controllerv1.ServiceHeartbeatResponse{Fenced: service.Fenced}}
-	if service.Fenced && req.GetAppliedOffset() >= s.registered {
+	if service.Fenced && req.GetAppliedOffset() >= s.Registered {
 		m.logger.Info("unfencing a service", "kind", kind, "id", service.ID)
 		d.Records = append(d.Records, &metarecord.ServiceChangeRecord{Kind: int8(kind), ID: service.ID, Epoch: service.Epoch})
 		d.Reply = &controllerv1.ServiceHeartbeatResponse{}
@@ -100,9 +101,9 @@ func (m *Manager) ServiceHeartbeat(req *controllerv1.ServiceHeartbeatRequest) (D
 }
 
 // releaseService handles a shutdown: it first moves the service's shards, then unregisters it.
-func (m *Manager) releaseService(service *metadata.Service, s *session) Decision {
-	if !s.draining {
-		s.draining = true
+func (m *Manager) releaseService(service *metadata.Service, s *sessions.Session) Decision {
+	if !s.Draining {
+		s.Draining = true
 		m.logger.Info("a service is shutting down", "kind", service.Kind, "id", service.ID)
 		if records := m.moveShards(service.Kind, service.ID); len(records) > 0 {
 			return Decision{Records: records, Reply: &controllerv1.ServiceHeartbeatResponse{Fenced: service.Fenced}}
@@ -115,29 +116,25 @@ func (m *Manager) releaseService(service *metadata.Service, s *session) Decision
 }
 
 // fenceService returns the records for a service that missed its heartbeats: it is fenced first, and forgotten much later.
-func (m *Manager) fenceService(key memberKey, s *session, silent time.Duration) []metarecord.Record {
-	service := m.image.Service(key.kind, key.id)
+func (m *Manager) fenceService(key metadata.Member, s *sessions.Session) []metarecord.Record {
+	service, silent := m.image.Service(key.Kind, key.ID), s.Silence(m.now)
 	switch {
-	case service == nil || service.Epoch != s.epoch:
+	case service == nil || service.Epoch != s.Epoch:
 		return nil
 	case !service.Fenced:
-		m.logger.Warn("fencing a service that missed its heartbeats", "kind", key.kind, "id", key.id, "silent", silent)
-		fence := &metarecord.ServiceChangeRecord{Kind: int8(key.kind), ID: key.id, Epoch: service.Epoch, Fenced: true}
-		return append([]metarecord.Record{fence}, m.moveShards(key.kind, key.id)...)
+		m.logger.Warn("fencing a service that missed its heartbeats", "kind", key.Kind, "id", key.ID, "silent", silent)
+		fence := &metarecord.ServiceChangeRecord{Kind: int8(key.Kind), ID: key.ID, Epoch: service.Epoch, Fenced: true}
+		return append([]metarecord.Record{fence}, m.moveShards(key.Kind, key.ID)...)
 	case silent > forgottenAfter*m.settings.SessionTimeout || m.hasReplacement(service, s):
-		return []metarecord.Record{&metarecord.UnregisterServiceRecord{Kind: int8(key.kind), ID: key.id, Epoch: service.Epoch}}
+		return []metarecord.Record{&metarecord.UnregisterServiceRecord{Kind: int8(key.Kind), ID: key.ID, Epoch: service.Epoch}}
 	}
 	return nil
 }
 
 // hasReplacement reports whether an instance has been started in the place of a silent one. A gateway's must have its addresses.
-func (m *Manager) hasReplacement(silent *metadata.Service, s *session) bool {
-	lost := s.disconnected
-	if lost.IsZero() {
-		lost = s.lastContact.Add(m.heartbeatInterval)
-	}
+func (m *Manager) hasReplacement(silent *metadata.Service, s *sessions.Session) bool {
 	return slices.ContainsFunc(m.image.Services(silent.Kind), func(other *metadata.Service) bool {
-		newer := m.sessions[memberKey{other.Kind, other.ID}].created.After(lost)
+		newer := m.sessions.Succeeds(m.sessions.Of(metadata.Member{Kind: other.Kind, ID: other.ID}), s)
 		return newer && !other.Fenced && (silent.Kind != metadata.Gateway || slices.Equal(other.Endpoints, silent.Endpoints))
 	})
 }
@@ -147,9 +144,9 @@ func (m *Manager) hasReplacement(silent *metadata.Service, s *session) bool {
 func (m *Manager) liveOwners(kind metadata.ServiceKind, leaving int32) []int32 {
 	var live, avoided []int32
 	for _, c := range m.image.Services(kind) {
-		switch s := m.sessions[memberKey{c.Kind, c.ID}]; {
-		case c.Fenced || c.ID == leaving || s != nil && s.draining:
-		case m.image.Reachability().Avoided[metadata.Member{Kind: kind, ID: c.ID}]:
+		switch s := m.sessions.Of(metadata.Member{Kind: c.Kind, ID: c.ID}); {
+		case c.Fenced || c.ID == leaving || s != nil && s.Draining:
+		case m.image.Reachability().Avoided[metadata.Member{Kind: c.Kind, ID: c.ID}]:
 			avoided = append(avoided, c.ID)
 		default:
 			live = append(live, c.ID)

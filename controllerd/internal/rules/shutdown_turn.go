@@ -49,8 +49,8 @@ func (m *Manager) reasonToStay(node int32) string {
 func (m *Manager) clusterIsStopping() bool {
 	serves := func(s *metadata.Service) bool { return !s.Fenced }
 	stays := func(b *metadata.Broker) bool {
-		key := storageNode(b.ID)
-		return m.holdsID(key, b.Epoch) && !m.sessions[key].wantsShutdown
+		key := metadata.StorageNode(b.ID)
+		return m.holdsID(key, b.Epoch) && !m.sessions.Of(key).WantsShutdown
 	}
 	return !slices.ContainsFunc(m.image.Services(metadata.Gateway), serves) || !slices.ContainsFunc(m.image.Brokers(), stays)
 }

@@ -29,18 +29,18 @@ func TestWhoIsFencedAfterSilence(t *testing.T) {
 			switch action {
 			case 'b':
 				w.beatService(coordinatorKind, id, epochs[id], false)
-				w.m.Connected(metadata.Coordinator, id, "connection")
+				w.m.sessions.Connected(metadata.Member{Kind: metadata.Coordinator, ID: id}, "connection")
 			case 'x':
-				w.m.Disconnected(metadata.Coordinator, id, "connection")
+				w.m.sessions.Disconnected(metadata.Member{Kind: metadata.Coordinator, ID: id}, "connection", w.m.now)
 			}
 		}
 		act(1, 'b')
 		act(2, 'b')
-		w.m.Disconnected(metadata.Coordinator, 2, "an earlier connection")
+		w.m.sessions.Disconnected(metadata.Member{Kind: metadata.Coordinator, ID: 2}, "an earlier connection", w.m.now)
 		var fenced []int32
 		for step := range max(len(c.first), len(c.second)) {
 			w.advance(500 * time.Millisecond)
-			w.m.CheckSilence()
+			w.m.sessions.CheckSilence(w.m.now)
 			due := w.m.NextExpiry()
 			w.fence()
 			for i, script := range []string{c.first, c.second} {

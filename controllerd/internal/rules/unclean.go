@@ -188,21 +188,21 @@ func (c *change) electOutOfSync() int32 {
 // logOf returns a node's report on a partition, if it was made while the partition had no leader. expected means that the node
 // sends such reports, or has not told this controller yet whether it does.
 func (m *Manager) logOf(node int32, k kafka.TopicIDPartition, p *metadata.Partition) (log heartbeat.Log, reported, expected bool) {
-	s := m.sessions[storageNode(node)]
+	s := m.sessions.Node(node)
 	if s == nil {
 		return log, false, false
 	}
-	if l, ok := s.logs[k]; ok && (l.Offline || leaderless(p) && l.LeaderEpoch == p.LeaderEpoch) {
+	if l, ok := s.Logs[k]; ok && (l.Offline || leaderless(p) && l.LeaderEpoch == p.LeaderEpoch) {
 		return l, true, true
 	}
-	return log, false, !s.omitsLogs
+	return log, false, !s.OmitsLogs
 }
 
 // isStarting reports whether a node is alive, but not in service yet.
 func (m *Manager) isStarting(node int32) bool {
-	b, s := m.image.Broker(node), m.sessions[storageNode(node)]
-	if b == nil || s == nil || !b.Fenced || b.InControlledShutdown || s.wantsShutdown {
+	b, s := m.image.Broker(node), m.sessions.Node(node)
+	if b == nil || s == nil || !b.Fenced || b.InControlledShutdown || s.WantsShutdown {
 		return false
 	}
-	return !m.now.After(m.end(s)) || s.lastContact.IsZero() && !m.now.After(s.created.Add(m.settings.SessionTimeout))
+	return m.sessions.IsAlive(s, m.now) || m.sessions.IsAwaited(s, m.now)
 }

@@ -29,9 +29,9 @@ func (s *Server) noteHeartbeat(ctx context.Context) {
 	}
 }
 
-// HandOverWhenDeaf gives the lead to another controller when no member has reached this one for some time. It runs until the
+// HandOverWhenUnreached gives the lead to another controller when no member has reached this one for some time. It runs until the
 // context is done.
-func (s *Server) HandOverWhenDeaf(ctx context.Context, deafAfter time.Duration) {
+func (s *Server) HandOverWhenUnreached(ctx context.Context, silenceLimit time.Duration) {
 	var handedOver, noUseAt time.Time
 	var holdOff time.Duration
 	for logged := false; lifecycle.Tick(ctx, silenceCheck) == nil; {
@@ -44,12 +44,12 @@ func (s *Server) HandOverWhenDeaf(ctx context.Context, deafAfter time.Duration) 
 			noUseAt = time.Now()
 		}
 		image, quiet := s.Feed.Image(), time.Since(quietSince)
-		if !active || quiet < deafAfter || !hasMembers(image) {
+		if !active || quiet < silenceLimit || !hasMembers(image) {
 			logged = false
 			continue
 		}
 		logger := s.Controller.Logger.With("silent", quiet.Round(time.Second))
-		if len(image.Controllers()) > 1 && time.Since(handedOver) > holdOff && time.Since(noUseAt) > deafAfter {
+		if len(image.Controllers()) > 1 && time.Since(handedOver) > holdOff && time.Since(noUseAt) > silenceLimit {
 			logger.Warn("no storage node or service reaches this controller; handing over to another")
 			handedOver, holdOff = time.Now(), min(max(2*holdOff, firstHoldOff), maxHoldOff)
 			if err := s.Log.HandOver(ctx); err != nil {

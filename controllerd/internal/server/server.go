@@ -109,7 +109,7 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 func (s *Server) noteApplied(m *rules.Manager) {
 	for who, ack := range s.Acks.All() {
 		if who.Kind == controllerv1.ServiceKind_SERVICE_KIND_STORAGE {
-			m.Applied(metadata.ServiceKind(who.Kind), who.ID, ack.Epoch, ack.Offset)
+			m.Sessions().Applied(metadata.StorageNode(who.ID), ack.Epoch, ack.Offset)
 		}
 	}
 }
@@ -164,7 +164,7 @@ func (s *Server) ServiceHeartbeat(ctx context.Context, req *controllerv1.Service
 	return call[controllerv1.ServiceHeartbeatResponse](ctx, s, func(m *rules.Manager) (rules.Decision, error) {
 		d, err := m.ServiceHeartbeat(req)
 		if err == nil {
-			m.Connected(kind, id, connection)
+			m.Sessions().Connected(metadata.Member{Kind: kind, ID: id}, connection)
 		}
 		return d, err
 	})
@@ -184,7 +184,7 @@ func (s *Server) disconnected(ctx context.Context, kind metadata.ServiceKind, id
 	ctx, cancel := context.WithTimeout(ctx, disconnectedTimeout)
 	defer cancel()
 	_, _ = s.Controller.Do(ctx, 0, func(m *rules.Manager) (rules.Decision, error) {
-		m.Disconnected(kind, id, connection)
+		m.Sessions().Disconnected(metadata.Member{Kind: kind, ID: id}, connection, time.Now())
 		return rules.Decision{}, nil
 	})
 }

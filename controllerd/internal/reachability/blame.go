@@ -1,4 +1,4 @@
-package rules
+package reachability
 
 import (
 	"cmp"
@@ -16,7 +16,7 @@ var avoidFirst = []metadata.ServiceKind{metadata.Mirroring, metadata.Tiering, me
 // off from the most others. A member is taken only if another of its kind is better off, so nobody is taken for a trouble that
 // all share, and never the last of a kind. Paths between storage nodes matter only to single partitions, and the standbys make up for
 // one to the active controller, so both are left out.
-func (m *Manager) blame(paths map[metadata.Path]metadata.PathState, before map[metadata.Member]bool) map[metadata.Member]bool {
+func (m Members) blame(paths map[metadata.Path]metadata.PathState, before map[metadata.Member]bool) map[metadata.Member]bool {
 	cutFrom := map[metadata.Member]map[metadata.Member]bool{}
 	for path := range paths {
 		if path.Caller.Kind == metadata.Storage && path.Callee.Kind == metadata.Storage || path.Callee.Kind == metadata.Voter {
@@ -44,7 +44,7 @@ func (m *Manager) blame(paths map[metadata.Path]metadata.PathState, before map[m
 			return m.hasStandIn(c, func(other metadata.Member) bool {
 				// Two coordinators that miss only each other are equally well off, and either can do without the other.
 				better := len(cutFrom[other]) < len(cutFrom[c]) || len(cutFrom[other]) == 1 && cutFrom[other][c]
-				return better && !avoided[other] && m.isRunning(other)
+				return better && !avoided[other] && m.IsRunning(other)
 			})
 		})
 		if i < 0 {
@@ -54,7 +54,8 @@ func (m *Manager) blame(paths map[metadata.Path]metadata.PathState, before map[m
 		avoided[taken] = true
 		ofKind[taken.Kind]++
 		for other := range cutFrom[taken] {
-			if delete(cutFrom[other], taken); len(cutFrom[other]) == 0 {
+			delete(cutFrom[other], taken)
+			if len(cutFrom[other]) == 0 {
 				delete(cutFrom, other)
 			}
 		}
@@ -70,13 +71,13 @@ func oneIf(yes bool) int {
 }
 
 // hasStandIn reports whether other members that pass a test could do a member's work.
-func (m *Manager) hasStandIn(member metadata.Member, fit func(metadata.Member) bool) bool {
+func (m Members) hasStandIn(member metadata.Member, fit func(metadata.Member) bool) bool {
 	fitService := func(s *metadata.Service) bool { return fit(metadata.Member{Kind: s.Kind, ID: s.ID}) }
 	if member.Kind == metadata.Storage {
-		return slices.ContainsFunc(m.image.Brokers(), func(b *metadata.Broker) bool { return fit(metadata.StorageNode(b.ID)) })
+		return slices.ContainsFunc(m.Image.Brokers(), func(b *metadata.Broker) bool { return fit(metadata.StorageNode(b.ID)) })
 	}
-	if member.Kind == metadata.Gateway && !metadata.HasStandIn(m.image, m.image.Service(member.Kind, member.ID), fitService) {
+	if member.Kind == metadata.Gateway && !metadata.HasStandIn(m.Image, m.Image.Service(member.Kind, member.ID), fitService) {
 		return false
 	}
-	return slices.ContainsFunc(m.image.Services(member.Kind), fitService)
+	return slices.ContainsFunc(m.Image.Services(member.Kind), fitService)
 }
