@@ -51,22 +51,11 @@ func nodeRecord(prefix string, node int32, value *string) metarecord.Record {
 	return stateRecord(balance.ClusterResource, balance.NodeKey(prefix, node), value)
 }
 
-// state returns an entry of the balancer's state.
-func (m *Manager) state(resource, key string) (string, bool) {
-	value, ok := m.image.Config(metadata.ResourceBalancer, resource)[key]
-	return value, ok
-}
-
-func (m *Manager) isMarked(prefix string, node int32) bool {
-	_, marked := m.state(balance.ClusterResource, balance.NodeKey(prefix, node))
-	return marked
-}
-
 // ApplyBalancing carries out what is still valid of a round.
 func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 	done := &Balanced{}
 	d := Decision{Atomic: true, Reply: done}
-	m.nearlyFull = b.NearlyFull
+	m.balancing.nearlyFull = b.NearlyFull
 	unchanged := func(kind metadata.ResourceType, name string) bool {
 		return maps.Equal(b.Seen.Config(kind, name), m.image.Config(kind, name))
 	}
@@ -97,7 +86,7 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 			d.Records, done.Started = append(d.Records, records...), append(done.Started, s)
 		}
 	}
-	d.Records = append(d.Records, m.refillAfterRebuild(done.Started)...)
+	d.Records = append(d.Records, m.balancing.refillAfterRebuild(done.Started)...)
 	for _, k := range b.Clear {
 		if unchanged(metadata.ResourceBalancer, k.Resource) {
 			d.Records = append(d.Records, stateRecord(k.Resource, k.Key, nil))
@@ -125,7 +114,7 @@ func (m *Manager) startMove(s Step) []metarecord.Record {
 		c.election = electPreferred
 	}
 	r := c.record()
-	switch _, marked := m.state(balance.MovesResource, balance.MarkKey(s.Key)); {
+	switch _, marked := m.balancing.state(balance.MovesResource, balance.MarkKey(s.Key)); {
 	case r == nil:
 		return nil
 	case len(c.adding)+len(c.removing) > 0:
@@ -155,7 +144,7 @@ func (m *Manager) cancelMove(k kafka.TopicIDPartition) []metarecord.Record {
 
 // endMove removes a mark that no longer applies. If its move has arrived, the leader that the plan chose is elected.
 func (m *Manager) endMove(k kafka.TopicIDPartition) []metarecord.Record {
-	text, marked := m.state(balance.MovesResource, balance.MarkKey(k))
+	text, marked := m.balancing.state(balance.MovesResource, balance.MarkKey(k))
 	if !marked || metadata.BalancerMove(m.image, k) != nil {
 		return nil
 	}
@@ -169,11 +158,13 @@ func (m *Manager) endMove(k kafka.TopicIDPartition) []metarecord.Record {
 }
 
 // refillAfterRebuild marks the nodes that are being rebuilt around, so that they get their share again when they return.
-func (m *Manager) refillAfterRebuild(started []Step) (records []metarecord.Record) {
+func (b *balancing) refillAfterRebuild(started []Step) (records []metarecord.Record) {
 	var marked []int32
 	for _, s := range started {
 		node, _ := s.Source()
-		if b := m.image.Broker(node); s.Goal == balance.Rebuild && b != nil && b.Fenced && !m.isMarked(balance.FillingPrefix, node) && !slices.Contains(marked, node) {
+		broker := b.image.Broker(node)
+		rebuilt := s.Goal == balance.Rebuild && broker != nil && broker.Fenced
+		if rebuilt && !b.isMarked(balance.FillingPrefix, node) && !slices.Contains(marked, node) {
 			marked, records = append(marked, node), append(records, nodeRecord(balance.FillingPrefix, node, new("")))
 		}
 	}
@@ -183,7 +174,8 @@ func (m *Manager) refillAfterRebuild(started []Step) (records []metarecord.Recor
 // unregisterLeft unregisters a leaving node, if it is still stopped and empty.
 func (m *Manager) unregisterLeft(node int32) []metarecord.Record {
 	b := m.image.Broker(node)
-	if b == nil || !b.Fenced || m.holdsID(metadata.StorageNode(node), b.Epoch) || !m.isMarked(balance.LeavingPrefix, node) || m.held[node].replicas > 0 {
+	stopped := b != nil && b.Fenced && !m.holdsID(metadata.StorageNode(node), b.Epoch)
+	if !stopped || !m.balancing.isMarked(balance.LeavingPrefix, node) || m.balancing.held[node].replicas > 0 {
 		return nil
 	}
 	m.logger.Info("unregistering a storage node that has left", "node", node)

@@ -10,12 +10,32 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // This file stores what operators ask of the balancer, directly or by placing replicas themselves.
+
+// balancing is what placement and the balancer's rules know: the marks in the image, and what the nodes hold.
+type balancing struct {
+	image *metadata.Image
+	held  map[int32]holding
+	// nearlyFull are the nodes that the balancer last found short of space.
+	nearlyFull []int32
+}
+
+// state returns an entry of the balancer's state.
+func (b *balancing) state(resource, key string) (string, bool) {
+	value, ok := b.image.Config(metadata.ResourceBalancer, resource)[key]
+	return value, ok
+}
+
+func (b *balancing) isMarked(prefix string, node int32) bool {
+	_, marked := b.state(balance.ClusterResource, balance.NodeKey(prefix, node))
+	return marked
+}
 
 // ChangeBalancer stores a change that the planner has found possible.
 func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
@@ -25,7 +45,7 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	}
 	for _, node := range c.Drain {
 		by, leaving := metadata.LeavingBy(m.image, node)
-		if c.Overrides(by, leaving) && (m.image.Broker(node) != nil || m.held[node].replicas > 0) {
+		if c.Overrides(by, leaving) && (m.image.Broker(node) != nil || m.balancing.held[node].replicas > 0) {
 			records = append(records, nodeRecord(balance.LeavingPrefix, node, &c.By), nodeRecord(balance.FillingPrefix, node, nil))
 		}
 	}
@@ -43,13 +63,13 @@ func (m *Manager) ChangeBalancer(c *balance.Change) (Decision, error) {
 	}
 	flag(balance.PausedKey, c.Pause, "")
 	flag(balance.AskedKey, c.Balance, strings.Join(c.Topics, ","))
-	return Decision{Records: slices.DeleteFunc(records, m.isStored), Atomic: true}, nil
+	return Decision{Records: slices.DeleteFunc(records, m.balancing.isStored), Atomic: true}, nil
 }
 
 // isStored reports whether a record of the balancer's state would change nothing.
-func (m *Manager) isStored(record metarecord.Record) bool {
+func (b *balancing) isStored(record metarecord.Record) bool {
 	r := record.(*metarecord.ConfigRecord)
-	value, ok := m.state(r.ResourceName, r.Name)
+	value, ok := b.state(r.ResourceName, r.Name)
 	return ok == (r.Value != nil) && (!ok || value == *r.Value)
 }
 
@@ -82,8 +102,8 @@ func (m *Manager) topicRequests(c *balance.Change) (records []metarecord.Record,
 }
 
 // replicationFactor is how many replicas a topic's new partitions get.
-func (m *Manager) replicationFactor(t *metadata.Topic) int16 {
-	text, _ := m.state(t.ID.String(), balance.ReplicasKey)
+func (b *balancing) replicationFactor(t *metadata.Topic) int16 {
+	text, _ := b.state(t.ID.String(), balance.ReplicasKey)
 	if target, err := strconv.ParseInt(text, 10, 16); err == nil {
 		return int16(target)
 	}
@@ -101,8 +121,8 @@ func (p *placedManually) add(topic uuid.UUID, first, count int) {
 
 // pin returns the records that keep the balancer from undoing manual placements. Tenants cannot pin, because the placement of
 // replicas is the operator's business.
-func (m *Manager) pin(placed placedManually) (records []metarecord.Record) {
-	if m.asker != "" {
+func (b *balancing) pin(placed placedManually, asker tenant.Prefix) (records []metarecord.Record) {
+	if asker != "" {
 		return nil
 	}
 	slices.SortFunc(placed, comparePartitions)
@@ -113,37 +133,37 @@ func (m *Manager) pin(placed placedManually) (records []metarecord.Record) {
 			end = len(placed)
 		}
 		size := int(placed[end-1].Partition) + 1
-		if t := m.image.Topic(topic); t != nil {
+		if t := b.image.Topic(topic); t != nil {
 			size = max(size, len(t.Partitions))
 		}
-		before, _ := m.state(topic.String(), balance.ManualKey)
+		before, _ := b.state(topic.String(), balance.ManualKey)
 		flags := balance.PartitionSet(before).Flags(size)
 		for _, k := range placed[:end] {
 			flags[k.Partition] = true
 		}
 		records, placed = append(records, stateRecord(topic.String(), balance.ManualKey, new(string(balance.SetOf(flags))))), placed[end:]
 	}
-	return slices.DeleteFunc(records, m.isStored)
+	return slices.DeleteFunc(records, b.isStored)
 }
 
 // disown removes the balancer's marks from partitions whose reassignments a client has replaced.
-func (m *Manager) disown(placed placedManually) (records []metarecord.Record) {
+func (b *balancing) disown(placed placedManually) (records []metarecord.Record) {
 	for _, k := range placed {
 		records = append(records, markRecord(k, nil))
 	}
-	return slices.DeleteFunc(records, m.isStored)
+	return slices.DeleteFunc(records, b.isStored)
 }
 
 // holding is what a node holds.
 type holding struct{ replicas, leaders int }
 
 // countHeld adds a partition, which may be nil, to its nodes' holdings, or with -1 takes it off.
-func (m *Manager) countHeld(p *metadata.Partition, sign int) {
+func (b *balancing) countHeld(p *metadata.Partition, sign int) {
 	if p == nil {
 		return
 	}
 	for i, node := range p.Replicas {
-		h := m.held[node]
-		m.held[node] = holding{h.replicas + sign, h.leaders + sign*btoi(i == 0)}
+		h := b.held[node]
+		b.held[node] = holding{h.replicas + sign, h.leaders + sign*btoi(i == 0)}
 	}
 }

@@ -87,7 +87,7 @@ func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarec
 	m.logger.Info("registering a storage node", "node", req.BrokerID, "epoch", m.next, "incarnation", record.IncarnationID.String(),
 		"clean_shutdown", clean, "partitions_changed", len(records))
 	records = append(records, record)
-	if old == nil && m.image.TopicCount() > 0 && !m.isMarked(balance.LeavingPrefix, req.BrokerID) {
+	if old == nil && m.image.TopicCount() > 0 && !m.balancing.isMarked(balance.LeavingPrefix, req.BrokerID) {
 		records = append(records, nodeRecord(balance.FillingPrefix, req.BrokerID, new("")))
 	}
 	return records, m.next, nil
@@ -107,7 +107,7 @@ func (m *Manager) checkRegistration(req *kmsg.BrokerRegistrationRequest, old *me
 	if err := m.checkLogDirs(req); err != nil {
 		return err
 	}
-	if err := m.checkKnowsMirrors(req); err != nil {
+	if err := m.mirrors().checkKnowsMirrors(req); err != nil {
 		return err
 	}
 	return m.checkRegistrationFeatures(req)

@@ -78,6 +78,7 @@ type Manager struct {
 
 	sessions  *sessions.Table
 	outages   map[kafka.TopicIDPartition]outage
+	balancing balancing
 	handOvers handOvers
 	notices   notices
 	removals  removals
@@ -86,9 +87,6 @@ type Manager struct {
 	mutations mutationQuotas
 	// writes has what tenants have lately written to the metadata.
 	writes ratelimit.Buckets[tenant.Prefix]
-	// held is what each node holds. nearlyFull are the nodes that the balancer last found short of space.
-	held       map[int32]holding
-	nearlyFull []int32
 	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
 	// either are in it.
 	similar map[string][]string
@@ -126,11 +124,11 @@ func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Mana
 func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.image, m.next, m.now = image, next, now
 	m.similar = map[string][]string{}
-	m.held, m.nearlyFull = map[int32]holding{}, nil
+	m.balancing = balancing{image: image, held: map[int32]holding{}}
 	for t := range image.Topics() {
 		m.noteName(t.Name)
 		for _, p := range t.Partitions {
-			m.countHeld(p, 1)
+			m.balancing.countHeld(p, 1)
 		}
 	}
 	m.haveDefaults, m.policies = false, topicpolicy.Cache{}
@@ -156,7 +154,7 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	if delta == nil {
 		return
 	}
-	m.image = delta.Image()
+	m.image, m.balancing.image = delta.Image(), delta.Image()
 	for change := range delta.Topics() {
 		switch {
 		case change.Old == nil:
@@ -165,8 +163,8 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 			m.forgetName(change.Old.Name)
 		}
 		for p := range change.Partitions() {
-			m.countHeld(p.Old, -1)
-			m.countHeld(p.New, 1)
+			m.balancing.countHeld(p.Old, -1)
+			m.balancing.countHeld(p.New, 1)
 		}
 		m.removals.note(change)
 		m.shardsChanged = m.shardsChanged || isShardTopic(change.Name())

@@ -11,7 +11,7 @@ import (
 var ownChanges = map[metadata.ResourceType]func(*Manager, *kmsg.IncrementalAlterConfigsRequest) Decision{
 	metadata.ResourceTenant: (*Manager).changeTenant,
 	metadata.ResourcePolicy: (*Manager).changePolicy,
-	metadata.ResourceMirror: (*Manager).changeMirrors,
+	metadata.ResourceMirror: func(m *Manager, r *kmsg.IncrementalAlterConfigsRequest) Decision { return m.mirrors().changeMirrors(r) },
 }
 
 // Handle decides on a request in Kafka's format. Trusted says that a service of the cluster asks. False means that

@@ -22,7 +22,7 @@ import (
 const maxFollowedBytes = 4096
 
 // follow creates a mirror topic, or brings its partitions, epochs and configs up to the source's.
-func (m *Manager) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
+func (m *mirrorRules) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
 	link, err := m.linkOfTopic(q, c)
 	if err != nil {
 		return nil, err
@@ -58,7 +58,7 @@ func (m *Manager) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.Recor
 }
 
 // linkOfTopic returns the link of a change that makes a topic a mirror, if the topic can be one of that link's.
-func (m *Manager) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
+func (m *mirrorRules) linkOfTopic(q *mirrorRequest, c *mirror.Change) (*mirror.Link, error) {
 	link, err := m.mirrorLink(c.LinkName)
 	if q.triesLink(c) {
 		link, err = c.Link, nil
@@ -86,7 +86,7 @@ func isInternalTopic(name string) bool {
 	return isShardTopic(name) || name == internaltopic.ClusterMetadata
 }
 
-func (m *Manager) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Change) ([]metarecord.Record, error) {
+func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirror.Change) ([]metarecord.Record, error) {
 	if c.PartitionCount < 1 || c.PartitionCount > maxPartitionsPerRequest {
 		return nil, errcode.InvalidPartitions.Errorf("A new mirror can have 1 to %d partitions, not %d.", maxPartitionsPerRequest, c.PartitionCount)
 	}
@@ -140,7 +140,7 @@ func outcomeOf(records []metarecord.Record) string {
 }
 
 // mirrorReplicas returns as many of the source's replicas as the nodes and policies allow, and at least the default.
-func (m *Manager) mirrorReplicas(c *mirror.Change, configs map[string]string) int {
+func (m *mirrorRules) mirrorReplicas(c *mirror.Change, configs map[string]string) int {
 	least := int(m.defaultReplicationFactor())
 	for n := min(c.SourceReplicas, math.MaxInt16); n > least; n-- {
 		fits := m.newPlacer(int16(n)).check(int16(n)) == nil
@@ -152,7 +152,7 @@ func (m *Manager) mirrorReplicas(c *mirror.Change, configs map[string]string) in
 }
 
 // withMinISR adds the source's min.insync.replicas, unless the link sets one, the default is as high, or a policy is against it.
-func (m *Manager) withMinISR(c *mirror.Change, replicas int, configs map[string]string) map[string]string {
+func (m *mirrorRules) withMinISR(c *mirror.Change, replicas int, configs map[string]string) map[string]string {
 	minISR := mirror.MinISR(c.SourceMinISR, c.SourceReplicas, replicas)
 	if _, set := configs[mirror.MinISRConfig]; set || minISR <= m.node().Int(mirror.MinISRConfig) {
 		return configs
@@ -165,12 +165,12 @@ func (m *Manager) withMinISR(c *mirror.Change, replicas int, configs map[string]
 	return safer
 }
 
-func (m *Manager) allowsMirror(c *mirror.Change, replicas int, configs map[string]string) bool {
+func (m *mirrorRules) allowsMirror(c *mirror.Change, replicas int, configs map[string]string) bool {
 	return m.checkPolicies(c.Topic, nil, m.policyTopic(c.Topic, int(c.PartitionCount), replicas, configs)) == nil
 }
 
 // mirrorTopicID keeps the source's id if it can, so that running clients need no restart at the cutover.
-func (m *Manager) mirrorTopicID(q *mirrorRequest, link *mirror.Link, sourceID string) uuid.UUID {
+func (m *mirrorRules) mirrorTopicID(q *mirrorRequest, link *mirror.Link, sourceID string) uuid.UUID {
 	id, err := uuid.Parse(sourceID)
 	reserved := [15]byte(id[:15]) == [15]byte{}
 	if err != nil || reserved || q.ids[id] || m.hasUsedTopicID(id) || link.SourceClusterID == m.image.ClusterID() {
@@ -190,7 +190,7 @@ func startPartitions(records []metarecord.Record, state *mirror.Topic, c *mirror
 	}
 }
 
-func (m *Manager) updateMirror(q *mirrorRequest, e *mirrorEdit, c *mirror.Change) ([]metarecord.Record, error) {
+func (m *mirrorRules) updateMirror(q *mirrorRequest, e *mirrorEdit, c *mirror.Change) ([]metarecord.Record, error) {
 	have := len(e.topic.Partitions)
 	if err := checkListedPartitions(c, max(have, int(c.PartitionCount))); err != nil {
 		return nil, err
@@ -212,7 +212,7 @@ func (m *Manager) updateMirror(q *mirrorRequest, e *mirrorEdit, c *mirror.Change
 }
 
 // followConfigs copies the source's configs, except those that are overridden here or that this cluster rejects.
-func (m *Manager) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[string]string) {
+func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[string]string) {
 	resource := resourceName{kmsg.ConfigResourceTypeTopic, e.topic.Name}
 	local := m.image.Config(metadata.ResourceTopic, e.topic.Name)
 	wanted, followed := map[string]string{}, map[string]string{}

@@ -21,19 +21,19 @@ const (
 	maxCreatedEntryBytes = 8192
 )
 
-func (m *Manager) mirrorLink(name string) (*mirror.Link, error) {
+func (m *mirrorRules) mirrorLink(name string) (*mirror.Link, error) {
 	if link := m.image.Mirrors().Link(name); link != nil {
 		return link, nil
 	}
 	return nil, errcode.ResourceNotFound.Errorf("There is no link %.100q.", name)
 }
 
-func (m *Manager) storeLink(link *mirror.Link) []metarecord.Record {
+func (m *mirrorRules) storeLink(link *mirror.Link) []metarecord.Record {
 	return m.storeMirrorValue(mirror.LinkPrefix+link.Name, mirror.ValueKey, mirror.Encode(link))
 }
 
 // completeLink checks a link that a client proposes, and sets the fields that are not the client's. old is nil for a new link.
-func (m *Manager) completeLink(link, old *mirror.Link) error {
+func (m *mirrorRules) completeLink(link, old *mirror.Link) error {
 	link.Prefix, link.SourceClusterID, link.StartSetMs = "", "", m.now.UnixMilli()
 	if err := link.Check(); err != nil {
 		return err
@@ -57,7 +57,7 @@ func (m *Manager) completeLink(link, old *mirror.Link) error {
 	return m.node().CheckTopic(link.Configs, nil)
 }
 
-func (m *Manager) createLink(q *mirrorRequest, link mirror.Link) ([]metarecord.Record, error) {
+func (m *mirrorRules) createLink(q *mirrorRequest, link mirror.Link) ([]metarecord.Record, error) {
 	old := m.image.Mirrors().Link(link.Name)
 	if err := m.completeLink(&link, old); err != nil {
 		return nil, err
@@ -77,7 +77,7 @@ func (m *Manager) createLink(q *mirrorRequest, link mirror.Link) ([]metarecord.R
 	return append(m.storeLink(&link), m.leaveSharedProducerIDs()...), nil
 }
 
-func (m *Manager) alterLink(link mirror.Link) ([]metarecord.Record, error) {
+func (m *mirrorRules) alterLink(link mirror.Link) ([]metarecord.Record, error) {
 	old, err := m.mirrorLink(link.Name)
 	if err != nil {
 		return nil, err
@@ -100,7 +100,7 @@ func (m *Manager) alterLink(link mirror.Link) ([]metarecord.Record, error) {
 }
 
 // deleteLink leaves the ACLs and quotas that the link has created, since the promoted topics' clients need them.
-func (m *Manager) deleteLink(name string) ([]metarecord.Record, error) {
+func (m *mirrorRules) deleteLink(name string) ([]metarecord.Record, error) {
 	var mirrors []string
 	var gone []uuid.UUID
 	for id, state := range m.image.Mirrors().Topics() {
@@ -120,7 +120,7 @@ func (m *Manager) deleteLink(name string) ([]metarecord.Record, error) {
 	return slices.Concat(m.removeMirrorResource(mirror.LinkPrefix+name), m.removeMirrorResource(mirror.CreatedResource(name)), m.retire(gone)), nil
 }
 
-func (m *Manager) identifySource(name, clusterID string) ([]metarecord.Record, error) {
+func (m *mirrorRules) identifySource(name, clusterID string) ([]metarecord.Record, error) {
 	old, err := m.mirrorLink(name)
 	switch {
 	case err != nil:
@@ -135,7 +135,7 @@ func (m *Manager) identifySource(name, clusterID string) ([]metarecord.Record, e
 	return m.storeLink(&link), nil
 }
 
-func (m *Manager) rememberCreated(name string, entries map[string]string) (records []metarecord.Record, _ error) {
+func (m *mirrorRules) rememberCreated(name string, entries map[string]string) (records []metarecord.Record, _ error) {
 	if _, err := m.mirrorLink(name); err != nil {
 		return nil, err
 	}
@@ -157,7 +157,7 @@ func (m *Manager) rememberCreated(name string, entries map[string]string) (recor
 }
 
 // checkNotMirroredAgain refuses to delete a mirror that would be back within seconds.
-func (m *Manager) checkNotMirroredAgain(t *metadata.Topic) error {
+func (m *mirrorRules) checkNotMirroredAgain(t *metadata.Topic) error {
 	state := m.image.Mirrors().Topic(t.ID)
 	if !state.IsReadOnly() || !m.linkSelects(state.Link, t.Name) {
 		return nil
@@ -173,7 +173,7 @@ func (m *Manager) checkNotMirroredAgain(t *metadata.Topic) error {
 
 // noteDeleted returns the record that keeps a link from bringing back a topic which is deleted after its mirror has ended.
 // A fenced one lives on in another cluster, and is welcome as a mirror.
-func (m *Manager) noteDeleted(t *metadata.Topic) []metarecord.Record {
+func (m *mirrorRules) noteDeleted(t *metadata.Topic) []metarecord.Record {
 	state := m.image.Mirrors().Topic(t.ID)
 	if state == nil || state.IsReadOnly() || state.State == mirror.Fenced || !m.linkSelects(state.Link, t.Name) {
 		return nil
@@ -182,12 +182,12 @@ func (m *Manager) noteDeleted(t *metadata.Topic) []metarecord.Record {
 	return m.storeMirrorValue(mirror.CreatedResource(state.Link), key, mirror.DeletedValue(state.SourceID))
 }
 
-func (m *Manager) wasDeletedHere(link *mirror.Link, c *mirror.Change) bool {
+func (m *mirrorRules) wasDeletedHere(link *mirror.Link, c *mirror.Change) bool {
 	ledger := m.image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name))
 	return ledger[mirror.DeletedPrefix+link.Prefix.Cut(c.Topic)] == mirror.DeletedValue(c.SourceID)
 }
 
-func (m *Manager) linkSelects(name, topic string) bool {
+func (m *mirrorRules) linkSelects(name, topic string) bool {
 	link := m.image.Mirrors().Link(name)
 	return link != nil && link.Prefix.Owns(topic) && selector(link)(link.Prefix.Cut(topic))
 }

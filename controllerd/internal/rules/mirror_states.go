@@ -23,14 +23,14 @@ const (
 
 // mirrorEdit is a change of one topic's mirror state in the making.
 type mirrorEdit struct {
-	m     *Manager
+	m     *mirrorRules
 	topic *metadata.Topic
 	// state is a copy. Its State is empty for an ordinary topic.
 	state   mirror.Topic
 	records []metarecord.Record
 }
 
-func (m *Manager) editMirror(t *metadata.Topic) *mirrorEdit {
+func (m *mirrorRules) editMirror(t *metadata.Topic) *mirrorEdit {
 	e := &mirrorEdit{m: m, topic: t}
 	partitions := map[int32]mirror.Partition{}
 	if state := m.image.Mirrors().Topic(t.ID); state != nil {
@@ -90,7 +90,7 @@ func listedPartitions(c *mirror.Change) map[int32]mirror.PartitionChange {
 }
 
 // changeMirrorTopic decides on an action on a topic that exists.
-func (m *Manager) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
+func (m *mirrorRules) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
 	t, recreate := m.image.TopicByName(c.Topic), c.Action == mirror.Resync && c.Recreate
 	if id, err := uuid.Parse(c.TopicID); recreate && err == nil && m.image.Topic(id) == nil {
 		return nil, nil // It was deleted by an earlier attempt.
@@ -259,7 +259,7 @@ func (e *mirrorEdit) recreate(q *mirrorRequest) ([]metarecord.Record, error) {
 		return nil, errcode.PolicyViolation.Errorf("Link %s no longer selects topic '%s', and would not mirror it again. Select it first, or delete it.",
 			e.state.Link, e.topic.Name)
 	}
-	if !e.m.settings.Node.Bool("delete.topic.enable") {
+	if !e.m.static.Bool("delete.topic.enable") {
 		return nil, errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be recreated, because delete.topic.enable is false.", e.topic.Name)
 	}
 	if err := e.m.checkDeletable(e.topic); err != nil {

@@ -3,12 +3,15 @@ package rules
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -16,6 +19,39 @@ import (
 // maxMirrorRecords is the number of records after which the remaining changes of a request are refused. It is above the limit of
 // other requests, because a failover writes two records for each partition.
 const maxMirrorRecords = 10 * maxRecordsPerOperation
+
+// mirrorRules decide on links and mirrors at one moment. All their state is in the image, and they see none of the Manager's.
+type mirrorRules struct {
+	topicRules
+	image  *metadata.Image
+	now    time.Time
+	static *configdef.Node
+	logger Logger
+}
+
+// topicRules are the rules that mirrors share with other topics.
+type topicRules interface { //nolint:interfacebloat // It lists all that mirrors may use.
+	createTopic(*kmsg.CreateTopicsRequestTopic, grants, map[string]string,
+		func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error)
+	createPartitions(*kmsg.CreatePartitionsRequestTopic, grants, int) ([]metarecord.Record, error)
+	newPlacer(replicationFactor int16) *placer
+	newTopicID() uuid.UUID
+	retire([]uuid.UUID) []metarecord.Record
+	clearELR([]metarecord.Record) []metarecord.Record
+	leaveSharedProducerIDs() []metarecord.Record
+	node() *configdef.Node
+	defaultReplicationFactor() int16
+	hasUsedTopicID(uuid.UUID) bool
+	policyTopic(name string, partitions, replicas int, configs map[string]string) topicpolicy.Topic
+	checkPolicies(name string, before *topicpolicy.Topic, after topicpolicy.Topic) error
+	checkConfigChange(r resourceName, before, after map[string]string) error
+	grantConfigs(granted grants, r resourceName, before, after map[string]string) error
+	checkDeletable(*metadata.Topic) error
+}
+
+func (m *Manager) mirrors() *mirrorRules {
+	return &mirrorRules{topicRules: m, image: m.image, now: m.now, static: m.settings.Node, logger: m.logger}
+}
 
 // mirrorRequest is what the earlier changes of a request have claimed. All of them are decided on the same image.
 type mirrorRequest struct {
@@ -38,7 +74,7 @@ func (q *mirrorRequest) triesLink(c *mirror.Change) bool {
 }
 
 // changeMirrors decides on a mirror.Request.
-func (m *Manager) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) Decision {
+func (m *mirrorRules) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) Decision {
 	q := &mirrorRequest{
 		granted: grants{}, planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
 		validateOnly: req.ValidateOnly,
@@ -82,7 +118,7 @@ func (m *Manager) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) Decisi
 	return d
 }
 
-func (m *Manager) mirrorRecords(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
+func (m *mirrorRules) mirrorRecords(q *mirrorRequest, c *mirror.Change) ([]metarecord.Record, error) {
 	if c.Action.NamesTopic() && q.topics[c.Topic] > 1 || !c.Action.NamesTopic() && len(q.links[c.LinkName]) > 1 {
 		return nil, errcode.InvalidRequest.Errorf("Each link and each topic must appear at most once.")
 	}
@@ -115,7 +151,7 @@ func mirrorRecord(resource, key string, value *string) metarecord.Record {
 }
 
 // storeMirrorValue returns the record that sets a key, or removes it for an empty value; none if that changes nothing.
-func (m *Manager) storeMirrorValue(resource, key, value string) []metarecord.Record {
+func (m *mirrorRules) storeMirrorValue(resource, key, value string) []metarecord.Record {
 	switch {
 	case m.image.Config(metadata.ResourceMirror, resource)[key] == value:
 		return nil
@@ -125,7 +161,7 @@ func (m *Manager) storeMirrorValue(resource, key, value string) []metarecord.Rec
 	return []metarecord.Record{mirrorRecord(resource, key, &value)}
 }
 
-func (m *Manager) removeMirrorResource(resource string) (records []metarecord.Record) {
+func (m *mirrorRules) removeMirrorResource(resource string) (records []metarecord.Record) {
 	for _, key := range slices.Sorted(maps.Keys(m.image.Config(metadata.ResourceMirror, resource))) {
 		records = append(records, mirrorRecord(resource, key, nil))
 	}
@@ -133,7 +169,7 @@ func (m *Manager) removeMirrorResource(resource string) (records []metarecord.Re
 }
 
 // storeMirrorState returns the records for what differs from a topic's stored state.
-func (m *Manager) storeMirrorState(id uuid.UUID, state *mirror.Topic) []metarecord.Record {
+func (m *mirrorRules) storeMirrorState(id uuid.UUID, state *mirror.Topic) []metarecord.Record {
 	resource := mirror.TopicResource(id)
 	records := m.storeMirrorValue(resource, mirror.ValueKey, mirror.Encode(state))
 	for _, number := range slices.Sorted(maps.Keys(state.Partitions)) {
@@ -147,7 +183,7 @@ func (m *Manager) storeMirrorState(id uuid.UUID, state *mirror.Topic) []metareco
 }
 
 // checkNotMirror refuses a client's new partitions, which the source would not have.
-func (m *Manager) checkNotMirror(name string) error {
+func (m *mirrorRules) checkNotMirror(name string) error {
 	t := m.image.TopicByName(name)
 	if t == nil {
 		return nil
@@ -162,7 +198,7 @@ func (m *Manager) checkNotMirror(name string) error {
 }
 
 // checkNodesKnowMirrors refuses the first step towards a read-only topic while a node would accept writes to it.
-func (m *Manager) checkNodesKnowMirrors() error {
+func (m *mirrorRules) checkNodesKnowMirrors() error {
 	for _, b := range m.image.Brokers() {
 		if !b.Supports(metadata.KnowsMirrors) {
 			return errcode.UnsupportedVersion.Errorf("Storage node %d runs a release without mirroring, and would accept writes to a mirror. "+
@@ -173,7 +209,7 @@ func (m *Manager) checkNodesKnowMirrors() error {
 }
 
 // checkKnowsMirrors keeps such a node out while there are links or read-only topics.
-func (m *Manager) checkKnowsMirrors(req *kmsg.BrokerRegistrationRequest) error {
+func (m *mirrorRules) checkKnowsMirrors(req *kmsg.BrokerRegistrationRequest) error {
 	announces := func(l kmsg.BrokerRegistrationRequestListener) bool { return l.Name == string(metadata.KnowsMirrors) }
 	if slices.ContainsFunc(req.Listeners, announces) {
 		return nil

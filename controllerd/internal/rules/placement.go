@@ -77,9 +77,9 @@ func (r *ring) shuffle(random Random) {
 // partitions neither a live replica nor a rack.
 func (m *Manager) takers(replicationFactor int16) []*metadata.Broker {
 	all := slices.DeleteFunc(slices.Clone(m.image.Brokers()), func(b *metadata.Broker) bool {
-		return m.isLeaving(b) || !hasUncordonedDirectory(b) || m.isMarked(balance.LeavingPrefix, b.ID)
+		return m.isLeaving(b) || !hasUncordonedDirectory(b) || m.balancing.isMarked(balance.LeavingPrefix, b.ID)
 	})
-	roomy := slices.DeleteFunc(slices.Clone(all), func(b *metadata.Broker) bool { return slices.Contains(m.nearlyFull, b.ID) })
+	roomy := slices.DeleteFunc(slices.Clone(all), func(b *metadata.Broker) bool { return slices.Contains(m.balancing.nearlyFull, b.ID) })
 	offer := func(nodes []*metadata.Broker) (live, racks int) {
 		seen := map[string]bool{}
 		for _, b := range nodes {
@@ -110,7 +110,7 @@ func (m *Manager) newPlacer(replicationFactor int16) *placer {
 		p.total++
 	}
 	for _, b := range m.image.Brokers() {
-		p.draining += btoi(m.isMarked(balance.LeavingPrefix, b.ID))
+		p.draining += btoi(m.balancing.isMarked(balance.LeavingPrefix, b.ID))
 	}
 	slices.SortFunc(p.racks, func(a, b *rack) int {
 		switch {
@@ -126,7 +126,7 @@ func (m *Manager) newPlacer(replicationFactor int16) *placer {
 	if len(p.racks) > 0 {
 		p.first = p.random.IntN(len(p.racks))
 	}
-	p.beginWithEmptiest(m.held)
+	p.beginWithEmptiest(m.balancing.held)
 	return p
 }
 

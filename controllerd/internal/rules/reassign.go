@@ -43,7 +43,7 @@ func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignment
 		resp.Topics = nil
 		return Decision{Reply: resp}
 	}
-	d.Records = slices.Concat(d.Records, m.pin(placed), m.disown(placed))
+	d.Records = slices.Concat(d.Records, m.balancing.pin(placed, m.asker), m.balancing.disown(placed))
 	return d
 }
 

@@ -40,7 +40,7 @@ func (m *Manager) hasUsedTopicID(id uuid.UUID) bool {
 func (m *Manager) retire(ids []uuid.UUID) (records []metarecord.Record) {
 	var foreign []uuid.UUID
 	for _, id := range ids {
-		records = append(records, m.removeMirrorResource(mirror.TopicResource(id))...)
+		records = append(records, m.mirrors().removeMirrorResource(mirror.TopicResource(id))...)
 		if id != m.withChecksum(id) {
 			foreign = append(foreign, id)
 		}

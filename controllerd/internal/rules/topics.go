@@ -50,7 +50,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 	var deleted []uuid.UUID
 	for _, t := range m.resolveDeletions(wanted, add) {
 		name := t.Name
-		err := cmp.Or(m.checkDeletable(t), m.checkNotMirroredAgain(t))
+		err := cmp.Or(m.checkDeletable(t), m.mirrors().checkNotMirroredAgain(t))
 		if err == nil {
 			err = m.chargeMutation(name, len(t.Partitions))
 		}
@@ -58,7 +58,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 			continue
 		}
 		d.Records = append(d.Records, &metarecord.RemoveTopicRecord{TopicID: t.ID})
-		d.Records = append(d.Records, m.noteDeleted(t)...)
+		d.Records = append(d.Records, m.mirrors().noteDeleted(t)...)
 		deleted = append(deleted, t.ID)
 		m.logger.Info("deleting a topic at a client's request", "topic", t.Name, "id", t.ID.String(), "partitions", len(t.Partitions))
 	}
@@ -148,7 +148,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 		if counts[t.Topic] < 0 {
 			continue
 		}
-		if err := m.checkNotMirror(t.Topic); err != nil {
+		if err := m.mirrors().checkNotMirror(t.Topic); err != nil {
 			add(t.Topic, err)
 			continue
 		}
@@ -159,7 +159,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 			placed.add(m.image.TopicByName(t.Topic).ID, int(t.Count)-len(records), len(records))
 		}
 	}
-	d.Records = append(d.Records, m.pin(placed)...)
+	d.Records = append(d.Records, m.balancing.pin(placed, m.asker)...)
 	if req.ValidateOnly {
 		d.Records = nil
 	}
@@ -192,7 +192,7 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 		return nil, errcode.InvalidReplicaAssignment.Errorf("Attempted to add %d additional partition(s), but only %d assignment(s) "+
 			"were specified.", additional, len(req.Assignment))
 	}
-	factor := m.replicationFactor(t)
+	factor := m.balancing.replicationFactor(t)
 	if err := m.checkTopicChange(t, 0, func(t *topicpolicy.Topic) { t.Partitions, t.Replicas = int(req.Count), int(factor) }); err != nil {
 		return nil, err
 	}

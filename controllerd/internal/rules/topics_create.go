@@ -52,7 +52,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 		}
 	}
 	resp.Topics = append(resp.Topics, refusedNames(req, counts)...)
-	d.Records = append(d.Records, m.pin(placed)...)
+	d.Records = append(d.Records, m.balancing.pin(placed, m.asker)...)
 	d.Reply, d.Atomic = resp, true
 	if req.ValidateOnly {
 		d.Records = nil
@@ -326,7 +326,7 @@ func (m *Manager) checkAssignment(replicas []int32, factor int, existing []int32
 		case !hasUncordonedDirectory(b):
 			return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes broker %d, but all its log "+
 				"directories are cordoned.", n)
-		case m.isMarked(balance.LeavingPrefix, n):
+		case m.balancing.isMarked(balance.LeavingPrefix, n):
 			return errcode.InvalidReplicaAssignment.Errorf("The manual partition assignment includes broker %d, but that is being drained.", n)
 		}
 	}
