@@ -1,10 +1,81 @@
 package partition
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
+
+// These are also the messages that producers get.
+var (
+	ErrPromoting = errors.New("the topic is a mirror that is being promoted; writes are accepted as soon as that is done")
+	ErrFenced    = errors.New("the topic is fenced, because another cluster takes it over; send writes to that cluster")
+)
+
+// Mirror is what the metadata says about a partition as a mirror, and decides what follows from that.
+type Mirror struct {
+	// Topic is nil unless the topic is or was a mirror, or is fenced.
+	*mirror.Topic
+	Own    mirror.Partition
+	number int32
+}
+
+// MirrorOf returns one partition's part of a topic's state, which may be nil.
+func MirrorOf(t *mirror.Topic, number int32) Mirror {
+	if t == nil {
+		return Mirror{}
+	}
+	return Mirror{Topic: t, Own: t.Partitions[number], number: number}
+}
+
+// HasEnded reports whether the partition was a mirror, and has been sealed.
+func (m *Mirror) HasEnded() bool { return !m.IsMirror() && m.Own.SealEpoch != 0 }
+
+// DueCut returns the offset at which an operator wants the log cut, if a registration makes this replica the one to do it.
+func (m *Mirror) DueCut(p *Partition, reg *metadata.Partition) *int64 {
+	if reg.Leader != p.config.Self || reg.PartitionEpoch < p.PartitionEpoch() {
+		return nil
+	}
+	return m.Own.CutOffset
+}
+
+// End returns the offset after the last mirrored record. endBefore finds where the log's epochs below a given one end.
+func (m *Mirror) End(p *Partition, endBefore func(epoch int32) int64) int64 {
+	if m.IsMirror() {
+		return p.LogEnd()
+	}
+	if !m.HasEnded() {
+		return 0
+	}
+	end := endBefore(m.Own.SealEpoch)
+	if m.Own.End != nil && end <= p.LogStart() {
+		return min(end, m.Own.End.Offset) // The mirrored records have been deleted, and their epochs with them.
+	}
+	return end
+}
+
+// Admit refuses a write that the topic's state does not allow: of mirrored batches, of a transaction's marker, or of a client.
+func (m *Mirror) Admit(name fmt.Stringer, mirrored, marker bool) error {
+	switch {
+	case mirrored && !m.Copies(m.number):
+		return errcode.PolicyViolation.Errorf("%s is not a mirror that is being copied", name)
+	case mirrored:
+		return nil
+	case m.RefusesClients(), m.IsMirror() && marker:
+		return errcode.PolicyViolation.Errorf("The topic is a read-only mirror of the link '%s'. Write to the source, or promote the mirror.", m.Link)
+	case !m.HoldsClients():
+		return nil
+	case m.State != mirror.Fenced:
+		return errcode.NotEnoughReplicas.Wrap(ErrPromoting)
+	case !marker: // The open transactions must be able to end.
+		return errcode.NotEnoughReplicas.Wrap(ErrFenced)
+	}
+	return nil
+}
 
 // SetMirror says whether the log may have only a source cluster's batches, from the next BecomeLeader on. The leader's own epoch is
 // then kept out of the log's history, because the batches that follow have lower ones.

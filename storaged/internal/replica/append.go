@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
 const (
@@ -77,7 +78,7 @@ func (r *Replica) appendAll(events []event) {
 			r.appendMirrored(now, a)
 			continue
 		}
-		if r.mirror != nil {
+		if r.mirror.Topic != nil {
 			r.handOverProducerID(now, a)
 		}
 		batch := r.spareBatch()
@@ -292,7 +293,7 @@ func refusalText(err error, invalid *recordbatch.ValidationError, mirrored bool)
 	if e := (*errcode.Error)(nil); invalid != nil && len(invalid.Records) > 0 && errors.As(err, &e) {
 		return e.Text
 	}
-	for _, reason := range []error{errDiskFull, errPromoting, errFenced} {
+	for _, reason := range []error{errDiskFull, partition.ErrPromoting, partition.ErrFenced} {
 		if errors.Is(err, reason) {
 			return reason.Error()
 		}

@@ -184,7 +184,7 @@ func (r *Replica) truncateTo(to int64) error {
 		return r.restartAt(to)
 	}
 	err := r.Log().TruncateTo(to)
-	if err == nil && r.mirror != nil {
+	if err == nil && r.mirror.Topic != nil {
 		// The next batches may have lower epochs than the dropped ones. Recovery could not correct a history that still had those.
 		err = errors.Join(r.Log().TrimGap(), r.Log().Sync())
 	}

@@ -135,7 +135,7 @@ func (r *Replica) admit(op *AppendOp) error {
 	if r.failed {
 		return errcode.KafkaStorageError.Err()
 	}
-	if err := r.admitByState(op); err != nil && r.View().Leads() {
+	if err := r.mirror.Admit(r, op.req.Mirrored, op.marker != nil); err != nil && r.View().Leads() {
 		return err
 	}
 	if !r.mayAppend(op) && r.View().Leads() {

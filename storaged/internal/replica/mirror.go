@@ -1,7 +1,6 @@
 package replica
 
 import (
-	"errors"
 	"fmt"
 	"time"
 
@@ -12,34 +11,20 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/partition"
 	"chancery.example/chancery.git/storaged/internal/space"
 )
-
-// These are also the messages that producers get.
-var (
-	errPromoting = errors.New("the topic is a mirror that is being promoted; writes are accepted as soon as that is done")
-	errFenced    = errors.New("the topic is fenced, because another cluster takes it over; send writes to that cluster")
-)
-
-// mirrored returns what the metadata says about this partition as a mirror.
-func (r *Replica) mirrored() mirror.Partition {
-	if r.mirror == nil {
-		return mirror.Partition{}
-	}
-	return r.mirror.Partitions[r.key.Partition]
-}
 
 // setMirror takes the topic's state before a registration is applied, and reports whether the log is still usable.
 func (r *Replica) setMirror(state *mirror.Topic, reg *metadata.Partition) bool {
 	begins := state.IsMirror() && !r.mirror.IsMirror() && r.machine.LeaderEpoch() >= 0
-	r.mirror = state
+	r.mirror = partition.MirrorOf(state, r.key.Partition)
 	r.machine.SetMirror(state.IsMirror())
 	var err error
 	if begins {
 		err = r.Log().TruncateTo(r.machine.LogEnd()) // It drops an epoch in which this replica led and wrote nothing.
 	}
-	cut := r.mirrored().CutOffset
-	if err == nil && cut != nil && reg.Leader == r.env.Machine.Self && reg.PartitionEpoch >= r.machine.PartitionEpoch() && *cut < r.mirrorEnd() {
+	if cut := r.mirror.DueCut(r.machine, reg); err == nil && cut != nil && *cut < r.mirrorEnd() {
 		r.env.Logger.Warn("dropping the end of a mirror, as the operator has asked", "partition", r.String(), "from", r.machine.LogEnd(), "to", *cut)
 		// What is known of followers, waiting appends and readers is about the old log.
 		r.apply(r.machine.GoOffline(errcode.NotLeaderOrFollower))
@@ -55,43 +40,8 @@ func (r *Replica) setMirror(state *mirror.Topic, reg *metadata.Partition) bool {
 	return !r.failed
 }
 
-// mirrorEnd returns the offset after the last mirrored record.
 func (r *Replica) mirrorEnd() int64 {
-	m := r.mirrored()
-	if r.mirror.IsMirror() {
-		return r.machine.LogEnd()
-	}
-	if m.SealEpoch == 0 {
-		return 0
-	}
-	end := r.Log().EndOffsetAsLeader(m.SealEpoch-1, m.SealEpoch).EndOffset
-	if m.End != nil && end <= r.machine.LogStart() {
-		return min(end, m.End.Offset) // The mirrored records have been deleted, and their epochs with them.
-	}
-	return end
-}
-
-// admitByState refuses a write that the topic's state does not allow.
-func (r *Replica) admitByState(op *AppendOp) error {
-	switch state := r.mirror; {
-	case op.req.Mirrored && !state.Copies(r.key.Partition):
-		return errcode.PolicyViolation.Errorf("%s is not a mirror that is being copied", r)
-	case op.req.Mirrored:
-		return nil
-	case state.RefusesClients(), state.IsMirror() && op.marker != nil:
-		return r.errReadOnly()
-	case !state.HoldsClients():
-		return nil
-	case state.State != mirror.Fenced:
-		return errcode.NotEnoughReplicas.Wrap(errPromoting)
-	case op.marker == nil: // The open transactions must be able to end.
-		return errcode.NotEnoughReplicas.Wrap(errFenced)
-	}
-	return nil
-}
-
-func (r *Replica) errReadOnly() error {
-	return errcode.PolicyViolation.Errorf("The topic is a read-only mirror of the link '%s'. Write to the source, or promote the mirror.", r.mirror.Link)
+	return r.mirror.End(r.machine, func(seal int32) int64 { return r.Log().EndOffsetAsLeader(seal-1, seal).EndOffset })
 }
 
 // appendMirrored writes one partition of a mirrored append. Nothing may be staged.
@@ -107,7 +57,7 @@ func (r *Replica) appendMirrored(now time.Time, a appendEvent) {
 		result.baseOffset = it.Header().BaseOffset()
 	}
 	records, err := r.Log().AppendMirrored(&log.Mirrored{
-		Records: part.Records, LeaderEpoch: r.machine.LeaderEpoch(), SkipTo: part.SkipTo, StartOffset: start, LostBelow: r.mirrored().StartOffset,
+		Records: part.Records, LeaderEpoch: r.machine.LeaderEpoch(), SkipTo: part.SkipTo, StartOffset: start, LostBelow: r.mirror.Own.StartOffset,
 	})
 	if code := errcode.Of(err); code == errcode.CorruptMessage || code == errcode.InvalidRecord || code == errcode.FencedLeaderEpoch {
 		r.refuse(a, err)
@@ -155,7 +105,7 @@ func (r *Replica) admitMirrored(op *AppendOp, part *storage.PartitionAppend) err
 // abortMirrored aborts the transactions that a mirror has left open, which no coordinator here knows. Every new leader does so,
 // because an unclean election may have lost the markers.
 func (r *Replica) abortMirrored(now time.Time) {
-	if r.mirror.IsMirror() || r.mirrored().SealEpoch == 0 || !r.usable() || !r.View().Leads() || r.SpaceLevel() == space.Exhausted {
+	if !r.mirror.HasEnded() || !r.usable() || !r.View().Leads() || r.SpaceLevel() == space.Exhausted {
 		return
 	}
 	open := r.mirroredTransactions()
@@ -234,7 +184,7 @@ func (r *Replica) endMirror() *storagev1.MirrorEnd {
 	if code := r.View().Check(-1, true); code != errcode.None {
 		return FailedMirrorEnd(code)
 	}
-	if r.mirror.IsMirror() || r.mirrored().SealEpoch == 0 {
+	if !r.mirror.HasEnded() {
 		return FailedMirrorEnd(errcode.PolicyViolation)
 	}
 	end := r.mirrorEnd()

@@ -34,7 +34,7 @@ func (r *Replica) checkDuplicate(h recordbatch.Header, original log.Duplicate) e
 // transaction, but set the producer's epoch and coordinator epoch in every release that replays them.
 func (r *Replica) handOverProducerID(now time.Time, a appendEvent) {
 	it := recordbatch.IterateBuffers(a.op.req.Partitions[a.index].Records)
-	if r.mirrored().SealEpoch == 0 || a.op.marker != nil || !it.Next() {
+	if r.mirror.Own.SealEpoch == 0 || a.op.marker != nil || !it.Next() {
 		return
 	}
 	h := it.Header()

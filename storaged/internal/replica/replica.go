@@ -136,8 +136,7 @@ type Replica struct {
 	rules   recordbatch.Rules
 	failed  bool
 	closed  bool
-	// mirror is nil unless the topic is or was a mirror, or is fenced.
-	mirror *mirror.Topic
+	mirror  partition.Mirror
 	// truncations is what a follower sends as storage.FetchPartition.Truncations.
 	truncations uint32
 	acks        []waitingAck

@@ -104,7 +104,7 @@ func (r *Replica) publish() {
 		LogStart:        m.LogStart(),
 		LastEpoch:       -1,
 		Failed:          r.failed,
-		Mirror:          r.mirror,
+		Mirror:          r.mirror.Topic,
 		truncations:     r.truncations,
 		UnderReplicated: m.UnderReplicated(),
 		UnderMinISR:     m.UnderMinISR(),
