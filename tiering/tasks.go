@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
@@ -43,12 +44,7 @@ const (
 )
 
 // wake makes the loop look for passes that are due.
-func (s *Server) wake() {
-	select {
-	case s.kick <- struct{}{}:
-	default:
-	}
-}
+func (s *Server) wake() { lifecycle.Wake(s.kick) }
 
 // noteChanges schedules passes for partitions whose leader, or whose topic's configs, have changed. The mutex is held.
 func (s *Server) noteChanges(delta *metadata.Delta) {

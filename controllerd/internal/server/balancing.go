@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -234,10 +235,7 @@ func (s *Server) changeBalancer(ctx context.Context, e *commonv1.Envelope, req *
 	if err != nil {
 		return nil, err
 	}
-	select {
-	case s.Balancing.asked <- struct{}{}:
-	default:
-	}
+	lifecycle.Wake(s.Balancing.asked)
 	return reply(e, answer.Reply, answer.Offset)
 }
 

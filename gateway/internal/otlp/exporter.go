@@ -71,10 +71,7 @@ func (e *Exporter) Export(item []byte) {
 		return
 	}
 	e.queue, e.bytes = append(e.queue, item), e.bytes+len(item)
-	select {
-	case e.wake <- struct{}{}:
-	default:
-	}
+	lifecycle.Wake(e.wake)
 }
 
 // Start begins sending.

@@ -208,10 +208,7 @@ func (m *Manager) attach(now time.Time, limit Limit) *flow {
 		m.limiters[limit.Key] = l
 		if l.pace != nil {
 			m.paced[l] = struct{}{}
-			select {
-			case m.pacedAdded <- struct{}{}:
-			default:
-			}
+			lifecycle.Wake(m.pacedAdded)
 			m.applyGrant(l, m.liveGateways())
 		}
 	}

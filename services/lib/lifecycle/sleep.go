@@ -17,3 +17,11 @@ func Sleep(ctx context.Context, delay time.Duration) error {
 		return ctx.Err()
 	}
 }
+
+// Wake tells a loop that it has work, without waiting. Its channel holds one signal, which stands for all until the loop takes it.
+func Wake(loop chan<- struct{}) {
+	select {
+	case loop <- struct{}{}:
+	default:
+	}
+}

@@ -11,6 +11,7 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // How a follower deals with controllers.
@@ -135,12 +136,7 @@ func (f *Follower) Acknowledge() {
 	f.poke()
 }
 
-func (f *Follower) poke() {
-	select {
-	case f.wake <- struct{}{}:
-	default:
-	}
-}
+func (f *Follower) poke() { lifecycle.Wake(f.wake) }
 
 // Image returns the last image that all publishers have seen; an empty one before the first.
 func (f *Follower) Image() *Image { return f.image.Load() }

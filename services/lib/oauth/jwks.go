@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
@@ -79,12 +80,7 @@ func (s *keySet) current() []key {
 	return s.keys
 }
 
-func (s *keySet) requestRefresh() {
-	select {
-	case s.requested <- struct{}{}:
-	default:
-	}
-}
+func (s *keySet) requestRefresh() { lifecycle.Wake(s.requested) }
 
 // status returns whether there have ever been keys, and why the last load failed.
 func (s *keySet) status() (loaded bool, err error) {

@@ -126,12 +126,7 @@ func (w *Watcher) registrations(image metadata.Reader) map[registration]bool {
 	return out
 }
 
-func (w *Watcher) wake() {
-	select {
-	case w.changed <- struct{}{}:
-	default:
-	}
-}
+func (w *Watcher) wake() { lifecycle.Wake(w.changed) }
 
 // unreachable lists the peers that do not answer, in order.
 func (w *Watcher) unreachable() (out []registration) {

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/stopwatch"
 )
 
@@ -249,12 +250,7 @@ func (s *Shard[C, R, A]) refusal() error {
 	return nil
 }
 
-func (s *Shard[C, R, A]) wakeUp() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *Shard[C, R, A]) wakeUp() { lifecycle.Wake(s.wake) }
 
 // enter changes the state, and refuses queued commands unless the new state is serving. It returns false if the shard is being
 // stopped.

@@ -12,6 +12,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -66,10 +67,7 @@ func (l *appendLane) enqueue(p *part) {
 	l.bytes += p.bytes
 	l.queue = append(l.queue, p)
 	if len(l.queue) == 1 {
-		select {
-		case l.wake <- struct{}{}:
-		default:
-		}
+		lifecycle.Wake(l.wake)
 	}
 }
 

@@ -7,6 +7,8 @@ import (
 	"sync"
 
 	"google.golang.org/grpc"
+
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // resultQueue collects one stream's append results from any goroutine and sends them in batches.
@@ -54,12 +56,7 @@ func (q *resultQueue) finish() {
 	q.signal()
 }
 
-func (q *resultQueue) signal() {
-	select {
-	case q.wake <- struct{}{}:
-	default:
-	}
-}
+func (q *resultQueue) signal() { lifecycle.Wake(q.wake) }
 
 // busy reports whether other results might join the queued ones if the sender yields.
 func (q *resultQueue) busy() bool {

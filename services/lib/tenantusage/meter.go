@@ -94,12 +94,7 @@ func (m *Meter) Of(p tenant.Prefix) *Tally {
 }
 
 // hurry asks for an early report.
-func (m *Meter) hurry() {
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
-}
+func (m *Meter) hurry() { lifecycle.Wake(m.wake) }
 
 // refresh is hurry with a channel that is closed when that report has ended.
 func (m *Meter) refresh() <-chan struct{} {

@@ -15,6 +15,7 @@ import (
 
 	transportv1 "chancery.example/chancery.git/proto/transport/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // A frame carries whatever is queued, up to these limits; there is no linger timer.
@@ -169,12 +170,7 @@ func (s *callStream) put(call *pendingCall) bool {
 	return true
 }
 
-func (s *callStream) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *callStream) signal() { lifecycle.Wake(s.wake) }
 
 // giveUp cancels a call, on the server too, and reports whether it may have been sent.
 func (s *callStream) giveUp(call *pendingCall) (sent bool) {

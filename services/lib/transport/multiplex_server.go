@@ -17,6 +17,7 @@ import (
 	transportv1 "chancery.example/chancery.git/proto/transport/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/workers"
 )
 
@@ -167,12 +168,7 @@ func (c *callServer) call(ctx context.Context, name string, request []byte) ([]b
 	return proto.Marshal(response.(proto.Message))
 }
 
-func (s *servedStream) signal() {
-	select {
-	case s.wake <- struct{}{}:
-	default:
-	}
-}
+func (s *servedStream) signal() { lifecycle.Wake(s.wake) }
 
 // finish tells the sender to exit once every call is answered.
 func (s *servedStream) finish() {

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
@@ -178,10 +179,7 @@ func (p *partition) wake() {
 	p.waitersMu.Lock()
 	defer p.waitersMu.Unlock()
 	for _, w := range p.waiters {
-		select {
-		case w.wake <- struct{}{}:
-		default:
-		}
+		lifecycle.Wake(w.wake)
 		if !w.picky {
 			return
 		}

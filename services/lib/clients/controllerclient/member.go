@@ -11,6 +11,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -164,10 +165,7 @@ func (m *Member) Await(ctx context.Context) error {
 // Leave asks the controller to move the instance's work to others, and waits for its approval. Heartbeats continue until Stop.
 func (m *Member) Leave(ctx context.Context) error {
 	m.update(func() { m.wantShutdown = true })
-	select {
-	case m.wake <- struct{}{}:
-	default:
-	}
+	lifecycle.Wake(m.wake)
 	return m.await(ctx, func() bool { return m.released || m.epoch < 0 })
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
@@ -60,12 +61,7 @@ func newLink(ctx context.Context, c *Copier, settings *mirror.Link) *link {
 	return l
 }
 
-func (l *link) wake() {
-	select {
-	case l.woken <- struct{}{}:
-	default:
-	}
-}
+func (l *link) wake() { lifecycle.Wake(l.woken) }
 
 // post has the link's goroutine call f. It never blocks.
 func (l *link) post(f func()) {

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
@@ -117,12 +118,7 @@ func sameEnds(a, b *mirror.Link) bool {
 // signal wakes one goroutine. Several sends before it looks count as one.
 type signal chan struct{}
 
-func (s signal) send() {
-	select {
-	case s <- struct{}{}:
-	default:
-	}
-}
+func (s signal) send() { lifecycle.Wake(s) }
 
 // wait returns after a pause or a send, and reports whether the context is still live.
 func (s signal) wait(ctx context.Context, pause time.Duration) bool {

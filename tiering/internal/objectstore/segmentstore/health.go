@@ -62,10 +62,7 @@ func (m *Manager) observe(err error) {
 	case err == nil:
 		m.unavailable.Store(nil)
 	case errors.Is(err, objectstore.ErrTransient), errors.Is(err, objectstore.ErrCredentials), errors.Is(err, objectstore.ErrRejected):
-		select {
-		case m.requestFailed <- struct{}{}:
-		default:
-		}
+		lifecycle.Wake(m.requestFailed)
 	}
 }
 
