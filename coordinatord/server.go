@@ -142,7 +142,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		ID:                config.NodeID,
 		ClusterID:         config.ClusterID,
 		Rack:              config.Rack,
-		Endpoints:         endpoints(config.Endpoints),
+		Endpoints:         controllerclient.Endpoints(config.Endpoints),
 		Version:           config.Version,
 		AppliedOffset:     func() int64 { return deps.Metadata.Image().Offset() },
 		HeartbeatInterval: set.heartbeatInterval,
@@ -150,14 +150,6 @@ func New(config Config, deps Deps) (*Server, error) {
 	})
 	s.unregisterMetrics = deps.Metrics.Register(s.collect)
 	return s, nil
-}
-
-func endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
-	out := make([]*controllerv1.Endpoint, len(list))
-	for i, e := range list {
-		out[i] = &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port)}
-	}
-	return out
 }
 
 // images is the metadata as shards and handlers see it.

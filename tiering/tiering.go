@@ -125,21 +125,13 @@ func New(config Config, deps Deps) (*Server, error) {
 		ID:                config.NodeID,
 		ClusterID:         config.ClusterID,
 		Rack:              config.Rack,
-		Endpoints:         endpoints(s.announced()),
+		Endpoints:         controllerclient.Endpoints(s.announced()),
 		Version:           config.Version,
 		AppliedOffset:     func() int64 { return deps.Metadata.Image().Offset() },
 		HeartbeatInterval: s.settings.node.Duration("broker.heartbeat.interval.ms"),
 		Logger:            deps.Logger,
 	})
 	return s, nil
-}
-
-func endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
-	out := make([]*controllerv1.Endpoint, len(list))
-	for i, e := range list {
-		out[i] = &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port)}
-	}
-	return out
 }
 
 // Register registers the service on a gRPC server or a local channel.

@@ -141,9 +141,6 @@ func (n *Node) Registered(epoch int64) {
 // AppliedOffset is the metadata offset that the replicas have applied.
 func (n *Node) AppliedOffset() int64 { return n.base.Offset() }
 
-// NewestOffset is the metadata offset that the node knows.
-func (n *Node) NewestOffset() int64 { return n.newest.Offset() }
-
 // Publish delivers a metadata image.
 func (n *Node) Publish(image *metadata.Image) {
 	n.newest = image

@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -179,16 +180,6 @@ func (c *Controller) notActive() error {
 	return transport.WithHint(errcode.NotController.Err(), holder.Address)
 }
 
-// pause waits a little, unless the context is done.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
-	}
-}
-
 // follow keeps the feed in sync with the log.
 func (c *Controller) follow(ctx context.Context) {
 	for ctx.Err() == nil {
@@ -201,7 +192,7 @@ func (c *Controller) follow(ctx context.Context) {
 			return
 		}
 		c.Logger.Warn("cannot follow the metadata log; retrying", "error", err)
-		pause(ctx, retryPause)
+		_ = lifecycle.Sleep(ctx, retryPause) // The loop checks the context.
 	}
 }
 

@@ -20,14 +20,6 @@ func Zones(image Reader) (zones []string) {
 	return zones
 }
 
-// ZoneOf returns the broker.rack of a member; empty if it has none or is not registered.
-func ZoneOf(image Reader, m Member) string {
-	if m.Kind == Storage {
-		return image.Broker(m.ID).Zone()
-	}
-	return image.Service(m.Kind, m.ID).Zone()
-}
-
 // Zone is the node's broker.rack; empty if it has none, or is nil.
 func (b *Broker) Zone() string {
 	if b == nil || b.Rack == nil {

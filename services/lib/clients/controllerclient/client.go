@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/grpc"
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -113,66 +114,50 @@ type Sender struct {
 // An error is either the controller's own, or RequestTimedOut, or NetworkException for a request that may or may not have
 // been executed.
 func (c *Client) Handle(ctx context.Context, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-	var reply *commonv1.EnvelopeReply
-	err := c.call(ctx, api.Repeatable(envelope.GetApiKey()), func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
-		reply, err = cc.Handle(ctx, envelope)
-		return err
-	})
-	return reply, err
+	return ask(ctx, c, api.Repeatable(envelope.GetApiKey()), controllerv1.ControllerClient.Handle, envelope)
 }
 
-// ReportQuotas sends a gateway's usage of cluster-wide limits to the active controller.
-func (c *Client) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuotasRequest) (resp *controllerv1.ReportQuotasResponse, err error) {
-	err = c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
-		resp, err = cc.ReportQuotas(ctx, req)
+// ask calls one method of the active controller.
+func ask[Q, R any](ctx context.Context, c *Client, repeatable bool,
+	method func(controllerv1.ControllerClient, context.Context, Q, ...grpc.CallOption) (R, error), req Q) (resp R, err error) {
+	err = c.call(ctx, repeatable, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
+		resp, err = method(cc, ctx, req)
 		return err
 	})
 	return resp, err
+}
+
+// ReportQuotas sends a gateway's usage of cluster-wide limits to the active controller.
+func (c *Client) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
+	return ask(ctx, c, true, controllerv1.ControllerClient.ReportQuotas, req)
 }
 
 // ReportLinks tells the active controller which members this one cannot reach.
 func (c *Client) ReportLinks(ctx context.Context, req *controllerv1.ReportLinksRequest) error {
-	return c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) error {
-		_, err := cc.ReportLinks(ctx, req)
-		return err
-	})
+	_, err := ask(ctx, c, true, controllerv1.ControllerClient.ReportLinks, req)
+	return err
 }
 
 // ReportLoad sends a storage node's disks and replicas to the active controller's balancer.
-func (c *Client) ReportLoad(ctx context.Context, req *controllerv1.ReportLoadRequest) (resp *controllerv1.ReportLoadResponse, err error) {
-	err = c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
-		resp, err = cc.ReportLoad(ctx, req)
-		return err
-	})
-	return resp, err
+func (c *Client) ReportLoad(ctx context.Context, req *controllerv1.ReportLoadRequest) (*controllerv1.ReportLoadResponse, error) {
+	return ask(ctx, c, true, controllerv1.ControllerClient.ReportLoad, req)
 }
 
 // JoinQuorum asks the active controller to let a controller be a voter.
 func (c *Client) JoinQuorum(ctx context.Context, req *controllerv1.JoinQuorumRequest) (*controllerv1.JoinQuorumResponse, error) {
-	var resp *controllerv1.JoinQuorumResponse
-	err := c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
-		resp, err = cc.JoinQuorum(ctx, req)
-		return err
-	})
-	return resp, err
+	return ask(ctx, c, true, controllerv1.ControllerClient.JoinQuorum, req)
 }
 
 // RaiseEpochs asks the active controller to complete a restore from a backup.
 func (c *Client) RaiseEpochs(ctx context.Context) error {
 	// It is sent as not repeatable, because in a large cluster it takes longer than attemptTimeout.
-	return c.call(ctx, false, func(ctx context.Context, cc controllerv1.ControllerClient) error {
-		_, err := cc.RaiseEpochs(ctx, &controllerv1.RaiseEpochsRequest{})
-		return err
-	})
+	_, err := ask(ctx, c, false, controllerv1.ControllerClient.RaiseEpochs, &controllerv1.RaiseEpochsRequest{})
+	return err
 }
 
 // ReportTenants sends a process's part of the tenants' usage to the active controller.
-func (c *Client) ReportTenants(ctx context.Context, req *controllerv1.ReportTenantsRequest) (resp *controllerv1.ReportTenantsResponse, err error) {
-	err = c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
-		resp, err = cc.ReportTenants(ctx, req)
-		return err
-	})
-	return resp, err
+func (c *Client) ReportTenants(ctx context.Context, req *controllerv1.ReportTenantsRequest) (*controllerv1.ReportTenantsResponse, error) {
+	return ask(ctx, c, true, controllerv1.ControllerClient.ReportTenants, req)
 }
 
 // Request is Handle for a typed request in the version that is set in it.

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (
@@ -40,6 +41,15 @@ type MemberConfig struct {
 	Logger            *slog.Logger
 }
 
+// Endpoints converts addresses for a MemberConfig.
+func Endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
+	out := make([]*controllerv1.Endpoint, len(list))
+	for i, e := range list {
+		out[i] = &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port)}
+	}
+	return out
+}
+
 // controller is what a member needs of a Client.
 type controller interface {
 	register(ctx context.Context, req *controllerv1.RegisterServiceRequest) (*controllerv1.RegisterServiceResponse, error)
@@ -47,21 +57,11 @@ type controller interface {
 }
 
 func (c *Client) register(ctx context.Context, req *controllerv1.RegisterServiceRequest) (*controllerv1.RegisterServiceResponse, error) {
-	var resp *controllerv1.RegisterServiceResponse
-	err := c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
-		resp, err = cc.RegisterService(ctx, req)
-		return err
-	})
-	return resp, err
+	return ask(ctx, c, true, controllerv1.ControllerClient.RegisterService, req)
 }
 
 func (c *Client) heartbeat(ctx context.Context, req *controllerv1.ServiceHeartbeatRequest) (*controllerv1.ServiceHeartbeatResponse, error) {
-	var resp *controllerv1.ServiceHeartbeatResponse
-	err := c.call(ctx, true, func(ctx context.Context, cc controllerv1.ControllerClient) (err error) {
-		resp, err = cc.ServiceHeartbeat(ctx, req)
-		return err
-	})
-	return resp, err
+	return ask(ctx, c, true, controllerv1.ControllerClient.ServiceHeartbeat, req)
 }
 
 // Member keeps an instance registered: it sends heartbeats, registers again if the controller forgot it, and unregisters at Stop.
