@@ -697,9 +697,10 @@ func TestCommitsFollowTheBrokersMessageMaxBytes(t *testing.T) {
 			}
 			req := commitOf("g", 1)
 			partitions := &req.Topics[0].Partitions
+			node, text := []int32{1}, strings.Repeat("m", 4000)
 			for p := int32(1); p < 375; p++ { // 1.5 MB
-				records = append(records, &metarecord.PartitionRecord{TopicID: topicID, PartitionID: p, Replicas: []int32{1}, ISR: []int32{1}, Leader: 1})
-				*partitions = append(*partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p, Metadata: new(strings.Repeat("m", 4000))})
+				records = append(records, &metarecord.PartitionRecord{TopicID: topicID, PartitionID: p, Replicas: node, ISR: node, Leader: 1})
+				*partitions = append(*partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p, Metadata: &text})
 			}
 			c.metadata.push(t, records...)
 			resp, err := c.start(1).handle(0, req, 0)

@@ -214,8 +214,9 @@ func (g *Gateway) Start(ctx context.Context) error {
 	}
 	g.member = g.deps.NewMember(controllerclient.MemberConfig{
 		Kind: controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, ID: g.config.NodeID, ClusterID: g.deps.Image().ClusterID(),
-		Rack: g.settings.node.String("broker.rack"), Endpoints: endpoints, Version: g.config.Version, HeartbeatInterval: g.settings.node.Duration("broker.heartbeat.interval.ms"),
-		AppliedOffset: func() int64 { return g.deps.Image().Offset() }, Logger: g.deps.Logger,
+		Rack: g.settings.node.String("broker.rack"), Endpoints: endpoints, Version: g.config.Version,
+		HeartbeatInterval: g.settings.node.Duration("broker.heartbeat.interval.ms"),
+		AppliedOffset:     func() int64 { return g.deps.Image().Offset() }, Logger: g.deps.Logger,
 	})
 	if err := g.member.Start(ctx); err != nil {
 		g.member = nil

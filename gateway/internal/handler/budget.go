@@ -129,7 +129,8 @@ func (h *Handlers) refuse(r *Request, reason error) (*wire.Message, error) {
 	h.refusals.Add(1)
 	if suppressed, ok := h.refusalLog.Allow(h.Now(), time.Second, refusalLogBurst); ok {
 		h.Logger.Warn("refusing a request for lack of memory; see queued.max.request.bytes", "reason", reason, "limit_bytes", limit, "api", a.Name,
-			"request_bytes", r.SizeBytes, "principal", r.Conn.Principal, "client", r.Conn.Host, "client_id", r.ClientIDString(), "suppressed", suppressed)
+			"request_bytes", r.SizeBytes, "principal", r.Conn.Principal, "client", r.Conn.Host,
+			"client_id", r.ClientIDString(), "suppressed", suppressed)
 	}
 	err := api.TooLarge(limit)
 	if errors.Is(reason, memory.ErrBusy) {

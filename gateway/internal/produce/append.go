@@ -176,7 +176,9 @@ func (ps produces) finish() {
 }
 
 // tracedAppend returns the callback of an append. For a traced request it first notes the slowest partition.
-func (h *Handler) tracedAppend(t *trace.Trace, node int32, req *storage.AppendRequest, done func(*storage.AppendResult)) func(*storage.AppendResult) {
+func (h *Handler) tracedAppend(
+	t *trace.Trace, node int32, req *storage.AppendRequest, done func(*storage.AppendResult),
+) func(*storage.AppendResult) {
 	if t == nil {
 		return done
 	}

@@ -8,7 +8,9 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -68,5 +70,14 @@ func TestTopicAskedByName(t *testing.T) {
 		if got := p.parts[0].result.Error; got != want {
 			t.Errorf("version %d: %s, want %s", version, got.Name(), want.Name())
 		}
+	}
+}
+
+// TestTopicConfigsCostNoAllocation: they are resolved for each batch of a tenant, and at a gateway with a relay.
+func TestTopicConfigsCostNoAllocation(t *testing.T) {
+	h := New(inbound.Gateway{Node: configdef.NewNode(nil)}, nil)
+	img, topic := metadata.Empty("c"), &metadata.Topic{Name: "a"}
+	if n := testing.AllocsPerRun(100, func() { h.enabled(img, topic, "remote.storage.enable") }); n > 0 {
+		t.Errorf("%v allocations, want none", n)
 	}
 }
