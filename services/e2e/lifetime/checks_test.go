@@ -192,7 +192,7 @@ func (s *site) diagnosedHealthy() error {
 			continue
 		}
 		code = exitFound
-		known := s.l.faulted && slices.Contains(aftermath, f.Check)
+		known := s.l.faulted && slices.Contains(aftermath, f.Check) || s.damagedSegment && f.Check == "truncated"
 		if !known {
 			return fmt.Errorf("it finds %+v", f)
 		}

@@ -154,6 +154,7 @@ func damaging(suffixes ...string) func(*life, *topic, int) {
 			}
 			l.t.Log(how, strings.TrimPrefix(path, s.Dir()))
 			l.must("damage a file", os.WriteFile(path, data, 0o644))
+			s.damagedSegment = s.damagedSegment || suffix == ".log"
 		}
 		s.Restart(nodeName(node))
 	}

@@ -202,6 +202,7 @@ func (l *life) reverse() {
 				case !saved[r.id]:
 				case r.outcome == aborted || r.wasAborted:
 					l.fail(ruleReport, "the reversal has saved %v of %s, which was never committed", r, t.name)
+				case r.transactional && r.expired: // It may have expired in the new primary before strand could see its outcome there.
 				case r.outcome == committed && r.neverAt == "":
 					l.fail(ruleReport, "the reversal has saved %v of %s, which the new primary has", r, t.name)
 				case r.outcome == committed:

@@ -66,6 +66,8 @@ type site struct {
 	// away has the processes and things that a fault has taken away, and what brings each back.
 	away       map[string]func()
 	addedNodes int
+	// damagedSegment is set once a fault may have taken committed records from a disk, which its node then reports for a day.
+	damagedSegment bool
 	// backup is a directory with earlier copies of all disks.
 	backup string
 }
