@@ -57,7 +57,11 @@ func TestLinksResolve(t *testing.T) {
 
 func TestReadmeListsEveryPage(t *testing.T) {
 	for page := range pages(t) {
-		if found, ok := docs.Find(page); ok && !found.Runbook && !strings.Contains(read(t, "README.md"), "]("+page+")") {
+		found, ok := docs.Find(page)
+		if !ok || found.Runbook || path.Dir(page) == "docs" { // The pages in docs itself only forward.
+			continue
+		}
+		if !strings.Contains(read(t, "README.md"), "]("+page+")") {
 			t.Errorf("README.md has no link to %s", page)
 		}
 	}

@@ -20,7 +20,7 @@ func generate() (map[string]string, error) {
 	return map[string]string{
 		"deploy/helm/chancery/files/alerts.yaml":    rules(),
 		"deploy/helm/chancery/files/dashboard.json": board,
-		"docs/reference/alerts.md": page(),
+		"docs/reference/alerts.md":                  page(),
 	}, err
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 )
 
@@ -11,7 +12,8 @@ const pageHead = `# Alerts and runbooks
 
 <!-- generated from deploy/monitoring by make docs -->
 
-Find the alert that has fired, take its first step, and then follow its runbook.
+Each alert carries its first step as an annotation. Take that step, and then follow the runbook, which the command
+` + "`chancery runbook ALERT`" + ` prints.
 
 A critical alert means that clients are failing or soon will, so it should page someone. A warning can wait for working hours. An alert fires
 once its condition has held for the time in the column "for". The expressions are in [alerts.yaml](../../deploy/helm/chancery/files/alerts.yaml),
@@ -23,11 +25,14 @@ func page() string {
 	var b strings.Builder
 	b.WriteString(pageHead)
 	for _, section := range sections() {
-		fmt.Fprintf(&b, "\n## %s\n\n| alert | severity | for | meaning | first step | runbook |\n|---|---|---|---|---|---|\n", section.title)
+		if !slices.ContainsFunc(section.signals, func(s signal) bool { return len(s.alerts) > 0 }) {
+			continue
+		}
+		fmt.Fprintf(&b, "\n## %s\n\n| alert | severity | for | meaning | runbook |\n|---|---|---|---|---|\n", section.title)
 		for _, s := range section.signals {
 			for _, a := range s.alerts {
-				fmt.Fprintf(&b, "| %s | %s | %s | %s | %s | %s |\n",
-					a.fullName(), a.severity, a.pending, placeholder.ReplaceAllString(a.summary, "*$1*"), a.action, links(a.runbooks))
+				fmt.Fprintf(&b, "| %s | %s | %s | %s | %s |\n",
+					a.fullName(), a.severity, a.pending, placeholder.ReplaceAllString(a.summary, "*$1*"), links(a.runbooks))
 			}
 		}
 	}

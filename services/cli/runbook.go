@@ -14,8 +14,9 @@ import (
 func (e Env) runbook() *cobra.Command {
 	c := e.build(command{
 		use: "runbook [NAME]", short: "Print a runbook or another page of the manual, or list them",
-		long:     "The pages are part of this binary. NAME may also be the path that a finding, a log line or another page cites.",
-		examples: []string{"runbook", "runbook stuck-group", "runbook docs/production/zones.md"}, local: true,
+		long: "The pages are part of this binary. NAME may also be the name of an alert or of a finding of diagnose,\n" +
+			"or the path that an alert, a finding, a log line or another page cites.",
+		examples: []string{"runbook", "runbook stuck-group", "runbook ChanceryDiskFull", "runbook under-replicated"}, local: true,
 		run: func(_ context.Context, s *session, args []string) error {
 			if len(args) == 0 {
 				return list(s, "pages", docs.Pages(), nil, "NAME KIND TITLE", func(p docs.Page) row {
@@ -24,7 +25,10 @@ func (e Env) runbook() *cobra.Command {
 			}
 			page, ok := docs.Find(args[0])
 			if !ok {
-				return usagef("there is no page %q; 'chancery runbook' lists them", args[0])
+				page, ok = docs.RunbookOf(args[0])
+			}
+			if !ok {
+				return usagef("there is no page, alert or finding %q; 'chancery runbook' lists the pages", args[0])
 			}
 			if !s.forPeople() {
 				return s.print(struct {

@@ -17,7 +17,7 @@ import (
 // transaction of "checkout", and the commits of the groups "classic" and "consumer". Indexes are left out.
 const kafkaFiles = "testdata/kafka"
 
-// TestTakeover follows "Taking over Kafka's log directories" in docs/reference/compatibility.md.
+// TestTakeover follows "Taking over Kafka's log directories" in docs/tasks/takeover.md.
 func TestTakeover(t *testing.T) {
 	t.Parallel()
 	metadataDir, err := filepath.Abs(kafkaFiles)

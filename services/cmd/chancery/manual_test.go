@@ -50,3 +50,16 @@ func TestCommandsOfTheManualParse(t *testing.T) {
 		t.Error("no page has a command, so nothing was checked")
 	}
 }
+
+func TestRunbookTakesPagesAlertsAndFindings(t *testing.T) {
+	for name, title := range map[string]string{
+		"zones": "Zones", "docs/operations.md#health": "Operations",
+		"ChanceryDiskFull": "A disk is full", "under-replicated": "A replica lags",
+	} {
+		var out bytes.Buffer
+		code := execute(t.Context(), []string{"runbook", name}, &out, &out)
+		if code != exitOK || !strings.HasPrefix(out.String(), "# "+title+"\n") {
+			t.Errorf("%s: got exit code %d and %.100q, want the page %q", name, code, out.String(), title)
+		}
+	}
+}

@@ -27,7 +27,7 @@ var balancerConfigs = table{
 	{Name: "balancer.min.imbalance.bytes.per.second", Type: Long, Default: "1048576", Valid: atLeast(0), Importance: Low, Mode: ClusterWide, Own: true,
 		Doc: "A node's traffic starts no evening out unless it exceeds its share by this much."},
 	{Name: "balancer.mode", Type: String, DefaultKind: NoDefault, Valid: oneOf("off", "advise", "repair", "full"), Importance: High, Mode: ClusterWide, Own: true,
-		Doc: "What the balancer does unasked: off, advise, repair or full. Unset, it is full in a cluster that release 0.5 or later created, and otherwise advise."},
+		Doc: "What the balancer does unasked: off, advise, repair or full. Unset, it is full, or advise in a cluster that was created without a balancer."},
 	{Name: "balancer.move.min.bytes.per.second", Type: Long, Default: "4194304", Valid: atLeast(1), Importance: Low, Mode: ClusterWide, Own: true,
 		Doc: "Rate below which a storage node never slows evening out for the sake of producers. Repairs and drains get 4 times as much, urgent ones 16 times."},
 	{Name: "balancer.rebuild.delay.ms", Type: Long, Default: "900000", Valid: atLeast(0), Importance: Medium, Mode: ClusterWide, Own: true,

@@ -1,0 +1,63 @@
+package docs_test
+
+import (
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/docs"
+)
+
+func TestOnlyTheUpgradePageNamesReleases(t *testing.T) {
+	// A bare 0.6 is usually a measured figure, so a release is recognized by the words around it.
+	release := regexp.MustCompile(`(?i)\b(releases?|versions?|chancery|before|since|until|older than|runs?)\s+0\.\d+\b[^.]|` +
+		`\b0\.\d+\s+(or|and)\s+(later|newer|older|earlier)\b`)
+	for page, text := range pages(t) {
+		if found := release.FindString(text); found != "" && page != "docs/production/upgrade.md" {
+			t.Errorf("%s names a release in %q; describe the present, and put steps for an upgrade into upgrade.md", page, found)
+		}
+	}
+}
+
+func TestOrdinaryTasksAreOneLinkFromTheReadme(t *testing.T) {
+	var linked string
+	for _, link := range regexp.MustCompile(`\]\((docs/[^)#]+\.md)`).FindAllStringSubmatch(read(t, "README.md"), -1) {
+		if path.Base(link[1]) != "commands.md" { // It has every command, but explains no task.
+			linked += read(t, link[1])
+		}
+	}
+	for task, command := range map[string]string{
+		"create a topic":       "chancery topics create",
+		"change its retention": "chancery configs set topic orders retention.ms",
+		"rewind a group":       "chancery groups reset",
+		"see a group's lag":    "chancery groups describe",
+		"add a user":           "chancery users set",
+		"grant a right":        "chancery acls add",
+		"limit a client":       "chancery quotas set",
+		"remove a node":        "chancery nodes drain",
+		"migrate from Kafka":   "chancery links create",
+		"back up the metadata": "chancery controllerd backup",
+	} {
+		if !strings.Contains(linked, "\n    "+command) {
+			t.Errorf("no page that the README links to shows how to %s with %q", task, command)
+		}
+	}
+}
+
+func TestLinksOfReleasedAlertsLeadSomewhere(t *testing.T) {
+	for page, headings := range map[string][]string{
+		"docs/authentication.md": {"Replacing certificates"},
+		"docs/deploy.md":         {"Scale gateways"},
+		"docs/monitoring.md":     {"The collector"},
+		"docs/operations.md":     {"Health", "Several disks", "Compaction"},
+		"docs/relay.md":          {"When something fails"},
+	} {
+		embedded, _ := docs.Find(page)
+		for _, heading := range headings {
+			if want := "# " + heading + "\n"; !strings.Contains(read(t, page), want) || !strings.Contains(embedded.Markdown, want) {
+				t.Errorf("%s: want the heading %q in that file, and in the page that the binary finds for it", page, heading)
+			}
+		}
+	}
+}

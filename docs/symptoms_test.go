@@ -1,0 +1,81 @@
+package docs_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/docs"
+)
+
+func TestEveryAlertLeadsToItsRunbook(t *testing.T) {
+	rules := read(t, "deploy/helm/chancery/files/alerts.yaml")
+	alerts := regexp.MustCompile(`(?s)- alert: (\w+).*?runbook: "([^"]+)"`).FindAllStringSubmatch(rules, -1)
+	if want := strings.Count(rules, "- alert:"); len(alerts) != want || want == 0 {
+		t.Fatalf("got %d alerts with a runbook, want %d and at least one", len(alerts), want)
+	}
+	for _, alert := range alerts {
+		want, _ := docs.Find(alert[2])
+		for _, name := range []string{alert[1], strings.TrimPrefix(alert[1], "Chancery")} {
+			if got, ok := docs.RunbookOf(name); !ok || got.Name != want.Name {
+				t.Errorf("%s: got the page %q, want %s", name, got.Name, alert[2])
+			}
+		}
+	}
+}
+
+// checks returns the values that the rules of diagnose give to a finding's field Check.
+func checks(t *testing.T) (names []string) {
+	t.Helper()
+	for _, name := range files(t) {
+		if path.Dir(name) != "services/admin/diagnose" || path.Ext(name) != ".go" || strings.HasSuffix(name, "_test.go") {
+			continue
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), name, read(t, name), parser.SkipObjectResolution)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for node := range ast.Preorder(file) {
+			switch n := node.(type) {
+			case *ast.KeyValueExpr:
+				if key, ok := n.Key.(*ast.Ident); ok && key.Name == "Check" {
+					names = append(names, literal(n.Value))
+				}
+			case *ast.AssignStmt:
+				for i, left := range n.Lhs {
+					if field, ok := left.(*ast.SelectorExpr); ok && field.Sel.Name == "Check" {
+						names = append(names, literal(n.Rhs[i]))
+					}
+				}
+			}
+		}
+	}
+	return names
+}
+
+func TestEveryFindingLeadsToARunbook(t *testing.T) {
+	names := checks(t)
+	if len(names) == 0 {
+		t.Fatal("found no finding, so nothing was checked")
+	}
+	for _, name := range names {
+		if _, ok := docs.RunbookOf(name); !ok {
+			t.Errorf("docs/tasks/diagnose.md has no row with a runbook for the finding %q, which must be a string literal", name)
+		}
+	}
+}
+
+func TestRunbookOf(t *testing.T) {
+	for symptom, want := range map[string]string{
+		"under-replicated": "lagging-replica", "disk-low": "disk-full", "chancerydiskfull": "disk-full", "ChanceryDown": "operations",
+		"": "", "alert": "", "check": "", "disk": "", "Chancery": "",
+	} {
+		if got, ok := docs.RunbookOf(symptom); got.Name != want || ok != (want != "") {
+			t.Errorf("%q: got %q and %v, want %q", symptom, got.Name, ok, want)
+		}
+	}
+}
