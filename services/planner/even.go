@@ -264,7 +264,8 @@ func (e *evening) noteManual() {
 		if p.Manual && !p.topic.Excluded && slices.ContainsFunc(p.at, func(n *node) bool {
 			return n.open && n.load[AllReplicas] > e.level(AllReplicas, nil, n).high
 		}) {
-			e.obstacles.add(balance.Even, balance.Pinned, p, "partitions that were placed manually are on nodes with more than their share; release them to have them moved")
+			e.obstacles.add(balance.Even, balance.Pinned, p,
+				"partitions that were placed manually are on nodes with more than their share; release them to have them moved")
 		}
 	}
 }

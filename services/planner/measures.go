@@ -335,6 +335,7 @@ func (pl *planner) isOutweighed(m Measure, n *node, l level) bool {
 	if m == Bytes {
 		what = "bytes"
 	}
-	pl.obstacles.add(goal, balance.Oversized, heaviest, "one partition has more "+what+" than a node's share; only more partitions or other keys can spread that")
+	pl.obstacles.add(goal, balance.Oversized, heaviest,
+		"one partition has more "+what+" than a node's share; only more partitions or other keys can spread that")
 	return l.load-heaviest.weight(m) <= startAt*l.share
 }

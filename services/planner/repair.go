@@ -46,7 +46,8 @@ func preferTrue(a, b bool) int {
 func (pl *planner) mayTouch(p *part, goal balance.Goal) bool {
 	switch {
 	case p.Leader < 0:
-		pl.obstacles.add(goal, balance.LackLeader, p, "partitions have no leader, and a replica that is down may hold their only good copy; bring it back, or elect a leader")
+		pl.obstacles.add(goal, balance.LackLeader, p,
+			"partitions have no leader, and a replica that is down may hold their only good copy; bring it back, or elect a leader")
 	case p.isForeign():
 		pl.obstacles.add(goal, balance.Waiting, p, "another tool is reassigning partitions; wait for that to end, or cancel it")
 	default:
@@ -66,7 +67,8 @@ func (pl *planner) rebuild() {
 			switch {
 			case !p.isLost(n):
 			case n.dead && outage != "":
-				pl.obstacles.add(balance.Rebuild, balance.Outage, p, outage+", and copying their replicas could fill the others; bring them back, or drain those that are gone for good")
+				pl.obstacles.add(balance.Rebuild, balance.Outage, p,
+					outage+", and copying their replicas could fill the others; bring them back, or drain those that are gone for good")
 			case n.dead:
 				pl.replace(p, n, balance.Rebuild, fmt.Sprintf("node %d has been down for %s", n.ID, n.For.Round(time.Second)))
 			default:
@@ -77,11 +79,13 @@ func (pl *planner) rebuild() {
 }
 
 func (pl *planner) drain() {
-	parts := slices.DeleteFunc(pl.needing(func(_ *part, n *node) bool { return n.Leaving }), func(p *part) bool { return !pl.mayTouch(p, balance.Drain) })
+	parts := pl.needing(func(_ *part, n *node) bool { return n.Leaving })
+	parts = slices.DeleteFunc(parts, func(p *part) bool { return !pl.mayTouch(p, balance.Drain) })
 	for _, p := range parts {
 		// A change of leader costs no copy, and takes the clients' traffic off the node at once.
 		if old, successor := p.at[0], p.successor(p.at); old.Leaving && !old.Down && successor != nil && !p.planned && p.Mark == nil {
-			pl.move(p, ledBy(p.at, successor), balance.Drain, balance.Normal, fmt.Sprintf("node %d is leaving, and gives up its leaders first", old.ID))
+			pl.move(p, ledBy(p.at, successor), balance.Drain, balance.Normal,
+				fmt.Sprintf("node %d is leaving, and gives up its leaders first", old.ID))
 		}
 	}
 	for _, p := range parts {
@@ -95,7 +99,9 @@ func (pl *planner) drain() {
 		if racksOf(p.at) < racksOf(before) {
 			gone := before[slices.IndexFunc(before, func(n *node) bool { return !inRack(p.at, n.rack, nil) })]
 			if gone.Rack != "" {
-				pl.rackLosses.add(balance.Drain, balance.LackRack, p, fmt.Sprintf("rack %s would have no node left to take replicas, which costs partitions a rack; add a node to it, or accept that with --allow-fewer-racks", gone.Rack))
+				pl.rackLosses.add(balance.Drain, balance.LackRack, p,
+					fmt.Sprintf("rack %s would have no node left to take replicas, which costs partitions a rack; "+
+						"add a node to it, or accept that with --allow-fewer-racks", gone.Rack))
 			}
 		}
 	}
@@ -201,11 +207,13 @@ func (pl *planner) couldTake(p *part, suitable func(*node) bool) (found []*node)
 func (pl *planner) explain(p *part, goal balance.Goal, subject string, suitable func(*node) bool) {
 	could := pl.couldTake(p, suitable)
 	if i := slices.IndexFunc(could, func(n *node) bool { return n.Down || slices.Contains(p.Removing, n.ID) }); i >= 0 {
-		pl.obstacles.add(goal, balance.Waiting, p, fmt.Sprintf("only node %d could take %s, and it is down or still in a move", could[i].ID, subject))
+		pl.obstacles.add(goal, balance.Waiting, p,
+			fmt.Sprintf("only node %d could take %s, and it is down or still in a move", could[i].ID, subject))
 		return
 	}
 	if len(could) > 0 {
-		pl.obstacles.add(goal, balance.LackSpace, p, fmt.Sprintf("there is no space for %s on %s; add a node or a disk, or delete records", subject, describe(could)))
+		pl.obstacles.add(goal, balance.LackSpace, p,
+			fmt.Sprintf("there is no space for %s on %s; add a node or a disk, or delete records", subject, describe(could)))
 		return
 	}
 	usable := 0
@@ -307,7 +315,8 @@ func (pl *planner) spreadRacks() {
 		switch {
 		case p.topic.Excluded:
 		case p.Manual:
-			pl.obstacles.add(balance.Racks, balance.Pinned, p, "partitions that were placed manually use fewer racks than they could; release them to have that repaired")
+			pl.obstacles.add(balance.Racks, balance.Pinned, p,
+				"partitions that were placed manually use fewer racks than they could; release them to have that repaired")
 		case pl.held != "":
 			pl.obstacles.add(balance.Racks, balance.Waiting, p, pl.held)
 		case p.isHealthy():

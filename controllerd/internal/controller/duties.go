@@ -19,7 +19,7 @@ const (
 	leaderWait = 5 * time.Second
 	// snapshotTimeout bounds one attempt to store a snapshot.
 	snapshotTimeout = time.Minute
-	// pathCheckInterval is the least time between two ratings of the reported links.
+	// pathCheckInterval is the least time between two ratings of the reported paths.
 	pathCheckInterval = 500 * time.Millisecond
 	// maxFencesAtOnce is how many members are fenced before yielding to other work.
 	maxFencesAtOnce = 100

@@ -110,10 +110,7 @@ type Random interface {
 }
 
 // Logger receives events for operators; *slog.Logger implements it.
-type Logger interface {
-	Info(msg string, args ...any)
-	Warn(msg string, args ...any)
-}
+type Logger = reachability.Logger
 
 // New creates a manager without a state; Reset gives it one.
 func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Manager {

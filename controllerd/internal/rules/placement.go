@@ -113,8 +113,7 @@ func (m *Manager) newPlacer(replicationFactor int16) *placer {
 		p.draining += btoi(m.balancing.isMarked(balance.LeavingPrefix, b.ID))
 	}
 	slices.SortFunc(p.racks, func(a, b *rack) int {
-		switch {
-		case a.name == nil || b.name == nil:
+		if a.name == nil || b.name == nil {
 			return cmp.Compare(btoi(a.name != nil), btoi(b.name != nil))
 		}
 		return cmp.Compare(*a.name, *b.name)

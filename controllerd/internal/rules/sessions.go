@@ -15,11 +15,8 @@ func (m *Manager) Sessions() *sessions.Table { return m.sessions }
 // holdsID reports whether a registration keeps a new incarnation from taking its id. In a single process it never does: the old
 // incarnation died with the previous process.
 func (m *Manager) holdsID(key metadata.Member, epoch int64) bool {
-	if m.settings.SingleProcess {
-		return false
-	}
 	s := m.sessions.Of(key)
-	return s != nil && s.Epoch == epoch && m.sessions.IsAlive(s, m.now)
+	return !m.settings.SingleProcess && s != nil && s.Epoch == epoch && m.sessions.IsAlive(s, m.now)
 }
 
 // isLeaving reports whether a storage node gives its leaderships away.

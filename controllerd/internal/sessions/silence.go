@@ -2,6 +2,7 @@ package sessions
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -88,9 +89,4 @@ func (t *Table) end(s *Session, closed time.Time) time.Time {
 	return s.lastContact.Add(t.timeout)
 }
 
-func later(a, b time.Time) time.Time {
-	if a.After(b) {
-		return a
-	}
-	return b
-}
+func later(a, b time.Time) time.Time { return slices.MaxFunc([]time.Time{a, b}, time.Time.Compare) }

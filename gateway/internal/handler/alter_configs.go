@@ -159,7 +159,8 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 }
 
 // ownChanges check a client's rights to change our own resources, and forward the change.
-var ownChanges = map[metadata.ResourceType]func(*Handlers, context.Context, *Request, *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error){
+var ownChanges = map[metadata.ResourceType]func(*Handlers, context.Context, *Request,
+	*kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error){
 	metadata.ResourceTenant:   (*Handlers).changeTenant,
 	metadata.ResourcePolicy:   (*Handlers).changeTenant,
 	metadata.ResourceMirror:   (*Handlers).changeMirrors,

@@ -66,7 +66,8 @@ func (m *Mirror) Admit(name fmt.Stringer, mirrored, marker bool) error {
 	case mirrored:
 		return nil
 	case m.RefusesClients(), m.IsMirror() && marker:
-		return errcode.PolicyViolation.Errorf("The topic is a read-only mirror of the link '%s'. Write to the source, or promote the mirror.", m.Link)
+		return errcode.PolicyViolation.Errorf("The topic is a read-only mirror of the link '%s'. "+
+			"Write to the source, or promote the mirror.", m.Link)
 	case !m.HoldsClients():
 		return nil
 	case m.State != mirror.Fenced:

@@ -289,5 +289,6 @@ func BrokerState(image *metadata.Image, self, id int32) (partition.BrokerState, 
 	if b == nil {
 		return partition.BrokerState{}, false
 	}
-	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown, Path: image.Reachability().Replication(id, self)}, true
+	path := image.Reachability().Replication(id, self)
+	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown, Path: path}, true
 }

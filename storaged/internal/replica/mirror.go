@@ -57,7 +57,8 @@ func (r *Replica) appendMirrored(now time.Time, a appendEvent) {
 		result.baseOffset = it.Header().BaseOffset()
 	}
 	records, err := r.Log().AppendMirrored(&log.Mirrored{
-		Records: part.Records, LeaderEpoch: r.machine.LeaderEpoch(), SkipTo: part.SkipTo, StartOffset: start, LostBelow: r.mirror.Own.StartOffset,
+		Records: part.Records, LeaderEpoch: r.machine.LeaderEpoch(), SkipTo: part.SkipTo, StartOffset: start,
+		LostBelow: r.mirror.Own.StartOffset,
 	})
 	if code := errcode.Of(err); code == errcode.CorruptMessage || code == errcode.InvalidRecord || code == errcode.FencedLeaderEpoch {
 		r.refuse(a, err)

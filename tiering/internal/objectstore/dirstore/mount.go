@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
@@ -42,7 +43,7 @@ func (s *Store) checkMounted(ctx context.Context, op, key string) error {
 			}
 		}
 		if err = os.MkdirAll(mark, 0o755); err == nil {
-			err = syncDir(s.root)
+			err = vfs.OS{}.SyncDir(s.root)
 		}
 	}
 	if err != nil {
