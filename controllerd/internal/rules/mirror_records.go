@@ -5,6 +5,7 @@ import (
 	"strconv"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -47,11 +48,15 @@ func (e *mirrorEdit) review(c *mirror.Change) error {
 			if configdef.IsProtected(e.configs()) {
 				return protected(e.topic.Name, "no record was dropped")
 			}
+			if at := e.topic.Partitions[p.Number]; len(at.ISR) < len(at.Replicas) {
+				return errcode.NotEnoughReplicas.Errorf("Partition %d of topic '%s' is copied again once all its replicas are in sync.",
+					p.Number, e.topic.Name)
+			}
 			if err := e.cut(p); err != nil {
 				return err
 			}
 		}
-		state.Unproven, state.CutOffset = p.Unproven, p.CutOffset
+		state.Unproven, state.CutOffset, state.Recopy = p.Unproven, p.CutOffset, p.CutOffset != nil
 		e.state.Partitions[p.Number] = state
 	}
 	return nil

@@ -32,3 +32,10 @@ func TestAReversedCompactedTopicIsPromotedOnlyOnceItIsProven(t *testing.T) {
 	w.wantRefusal(onTopic(mirror.Seal), errcode.PolicyViolation, "has yet to drop")
 	w.mustMirror(onTopic(mirror.ConfirmCut, cutAt(0)), onTopic(mirror.Seal))
 }
+
+func TestNoNewCopyBeginsWithoutAReplica(t *testing.T) {
+	w := linked(t, nil, func(l *mirror.Link) { l.ReplicationFactor = 3 })
+	w.mustMirror(following("t", 1, "cleanup.policy", "compact"))
+	w.silence(w.partition("t", 0).Replicas[2])
+	w.wantRefusal(onTopic(mirror.Review, cutAt(0)), errcode.NotEnoughReplicas, "all its replicas")
+}

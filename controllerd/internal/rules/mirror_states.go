@@ -245,7 +245,7 @@ func (e *mirrorEdit) cut(p mirror.PartitionChange) error {
 func (e *mirrorEdit) confirmCuts(c *mirror.Change) {
 	for _, p := range c.Partitions {
 		if state := e.state.Partitions[p.Number]; state.CutOffset != nil && *cmp.Or(p.CutOffset, state.CutOffset) == *state.CutOffset {
-			state.CutOffset = nil
+			state.CutOffset, state.Recopy = nil, false
 			e.state.Partitions[p.Number] = state
 		}
 	}

@@ -118,10 +118,13 @@ func revocations(_ context.Context, r request) (report.Result[report.Revoked], e
 		if link.Prefix != r.Tenant || !tookOver[link.Name] {
 			continue
 		}
-		row := report.Revoked{SourceClusterID: link.SourceClusterID}
+		row := report.Revoked{SourceClusterID: link.SourceClusterID, Taken: map[string]string{}}
 		for key, value := range image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name)) {
 			b, isACL := mirror.ParseACLKey(key)
-			if isACL && b.Permission == acl.Allow && value != mirror.ACLCreating && !image.ACLIndex().Contains(b) {
+			switch key = link.Prefix.CutFromText(key); {
+			case !isACL || image.ACLIndex().Contains(b):
+				row.Taken[key] = value
+			case b.Permission == acl.Allow && value != mirror.ACLCreating:
 				b.Principal = link.Prefix.CutFromPrincipal(b.Principal)
 				row.ACLs = append(row.ACLs, mirror.ACLKey(b))
 			}

@@ -31,7 +31,7 @@ func TestCutoverUnderLoad(t *testing.T) {
 	clients.Check(func() []string { return target.readCommitted(cutover.Topic) })
 }
 
-func TestAQueueWithoutLagGoesOnAtTheEnd(t *testing.T) {
+func TestAQueueGoesOnAfterItsFinishedJobs(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, nil), startOne(t, nil)
 	source.createTopic("jobs", 1)
@@ -42,9 +42,11 @@ func TestAQueueWithoutLagGoesOnAtTheEnd(t *testing.T) {
 		r.Ack(kgo.AckAccept)
 	}
 	must(t, worker.FlushAcks(limited(t)))
+	worker.Close()
 	target.run("links create old --source %s --topics jobs", source.address)
+	target.awaitLink("old", "to follow the queue", func(l report.MirrorLink) bool { return l.GroupsFollowed == 1 })
+	source.write("jobs", 0, "new")
 	target.run("mirrors promote --link old --execute")
-	target.write("jobs", 0, "new")
 	if got := readValues(t, newClient(t, target.address, kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs")), 1); got[0] != "new" {
 		t.Errorf("got %v, want only the new job", got)
 	}

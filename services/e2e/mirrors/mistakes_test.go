@@ -139,3 +139,17 @@ func TestALinkFromATimeAgoCanBeCreatedTwice(t *testing.T) {
 	wantOutput(t, here.run("links create old --source %s --topics orders --from -1h", source.address), "keeps its start")
 	here.refuses("mirrors list --link odl --wait", `no link "odl"`)
 }
+
+func TestADryRunNamesTheLimitsOfATenant(t *testing.T) {
+	t.Parallel()
+	source, here := startOne(t, nil), startOne(t, nil)
+	source.createTopic("orders", 1)
+	source.write("orders", 0, "a")
+	source.commitOffset("first", "orders", 1, "")
+	source.commitOffset("second", "orders", 1, "")
+	here.run("tenants create acme max.groups=1 max.local.bytes=10")
+	out := here.run("links create old --source %s --topics orders --tenant acme --dry-run", source.address)
+	if !strings.Contains(out, "within max.groups") || !strings.Contains(out, "within max.local.bytes") {
+		t.Errorf("got\n%swant both limits named", out)
+	}
+}

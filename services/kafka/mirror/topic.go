@@ -108,6 +108,9 @@ type Partition struct {
 	Stop        *Stop `json:"stop,omitempty"`
 	// CutOffset asks the leader to drop the records from this offset on. It is then the only in-sync replica, in a new epoch.
 	CutOffset *int64 `json:"cut_offset,omitempty"`
+	// Recopy says that the cut drops records which are copied again with the same epochs. A replica that missed it would keep its
+	// own, so all must follow it before it is confirmed.
+	Recopy bool `json:"recopy,omitempty"`
 	// Unproven says that compaction may have left the log with other keys or values than its source. It cannot be promoted until an
 	// instance has compared them.
 	Unproven bool `json:"unproven,omitempty"`

@@ -31,4 +31,7 @@ type Revoked struct {
 	SourceClusterID string `json:"source_cluster_id"`
 	// ACLs has each in the form of mirror.ACLKey, without a tenant's prefix.
 	ACLs []string `json:"acls"`
+	// Taken has the rest of the link's ledger, without a tenant's prefix: the rights that this cluster still has from the source, and
+	// the values that the source has given to quotas and groups.
+	Taken map[string]string `json:"taken,omitempty"`
 }

@@ -143,6 +143,9 @@ func (p *aclPlanner) followAllow(k knownACL) {
 	switch entry := p.created[k.key]; {
 	case k.here && entry == "":
 		p.Settle[k.key] = mirror.ACLAdopted
+	case entry == "" && p.Ledger.taken(k.key) != "":
+		p.Skipped[ACLName(k.Binding)] = "the source took it from here, where it was deleted; delete it there too, or add it here again"
+		return
 	case entry == "":
 		p.Create, p.Remember[k.key], p.Settle[k.key] = append(p.Create, k.stored), mirror.ACLCreating, mirror.ACLCreated
 	case entry == mirror.ACLCreating:

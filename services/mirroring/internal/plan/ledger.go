@@ -19,7 +19,12 @@ type Access struct {
 	Mirrors Mirrors
 	// Selects applies the link's selection of ACLs, of quotas or of groups.
 	Selects func(name string) bool
+	// Taken is the report.Revoked.Taken of a source that has ended a mirror of this cluster.
+	Taken map[string]string
 }
+
+// taken returns what the source has taken from this cluster under a key of the ledger.
+func (a Access) taken(key string) string { return a.Taken[a.Link.Prefix.CutFromText(key)] }
 
 // Created returns what a link has made here or at its source, and so may remove.
 func Created(image metadata.Reader, link *mirror.Link) map[string]string {
@@ -40,18 +45,20 @@ type Ledger struct {
 	Users map[string]bool
 
 	created map[string]string
+	taken   func(key string) string
 }
 
 func (a Access) newLedger() Ledger {
 	return Ledger{
 		Remember: map[string]string{}, Settle: map[string]string{}, Skipped: map[string]string{}, Users: map[string]bool{},
-		created: Created(a.Image, a.Link),
+		created: Created(a.Image, a.Link), taken: a.taken,
 	}
 }
 
-// hasSet reports whether a setting's local value is one that the link has written. Any other is an override, and stays.
+// hasSet reports whether a setting's local value is one that the link has written, or that the source has taken from here.
+// Any other is an override, and stays.
 func (l Ledger) hasSet(key, local string) bool {
-	return slices.Contains(strings.Fields(l.created[key]), url.QueryEscape(local))
+	return slices.Contains(strings.Fields(l.created[key]+" "+l.taken(key)), url.QueryEscape(local))
 }
 
 // follow reports whether a setting must be given the source's value. Local is empty if it has none here.

@@ -57,8 +57,8 @@ func (o GroupOffsets) Within(ends map[kafka.TopicPartition]int64) GroupOffsets {
 
 // Commits returns the positions that must be written for the local ones to become the wanted ones.
 //
-// Handled has the source's positions that were written earlier, or refused because the group had members. A local position beyond
-// such a one is that of a group which has moved here, and must survive a moment without members.
+// Handled has the source's earlier positions of the groups that have had members here. A local position beyond such a one is that
+// of a group which has moved, and must survive a moment without members.
 func Commits(wanted, local, handled GroupOffsets) GroupOffsets {
 	return wanted.Where(func(g Group, p kafka.TopicPartition) bool {
 		have, exists := local[g][p]

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,6 +29,7 @@ const everything = "*"
 
 // followAccess lets ACLs, quotas and the configs of groups follow. Groups is nil if they were not read in full.
 func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
+	w.readPast(ctx)
 	acls, aclErr := w.followACLs(ctx)
 	if w.mirrors.Over() { // The plan has only tidied the ledger.
 		return aclErr
@@ -57,7 +59,7 @@ func (w *worker) leftOut(l plan.Ledger, selection mirror.Selection) reasons {
 // access returns the input of a plan. After a cancellation the selection is wrong, but nothing can be carried out either.
 func (w *worker) access(ctx context.Context, selection mirror.Selection) (plan.Access, error) {
 	matcher, err := selection.Compile()
-	return plan.Access{Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors, Selects: func(name string) bool {
+	return plan.Access{Taken: w.past.taken, Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors, Selects: func(name string) bool {
 		selected, _ := matcher.Selects(ctx, name)
 		return selected
 	}}, err
@@ -72,19 +74,33 @@ func (w *worker) reads(selection mirror.Selection) bool {
 	return len(selection.Include) > 0 || w.home.dry
 }
 
-// readACLs asks for the revocations first, so that a right which is granted again is among the bindings.
-func (w *worker) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {
-	rows, _, err := askChancery(ctx, w.remote, report.Revocations, report.Query{})
-	source.Revoked = map[string]bool{}
+// readPast asks a source that has ended a mirror of this cluster what it has taken and revoked. It comes before the ACLs are read, so
+// that a right which is granted again is among those.
+func (w *worker) readPast(ctx context.Context) {
+	var rows []report.Revoked
+	rows, _, w.past.err = askChancery(ctx, w.remote, report.Revocations, report.Query{})
+	w.past.acls, w.past.taken = plan.SourceACLs{Revoked: map[string]bool{}}, map[string]string{}
 	for _, row := range rows {
-		if row.SourceClusterID == w.home.Metadata.Image().ClusterID() {
-			source.TookOver = true
-			for _, key := range row.ACLs {
-				source.Revoked[key] = true
-			}
+		if row.SourceClusterID != w.home.Metadata.Image().ClusterID() {
+			continue
+		}
+		w.past.acls.TookOver = true
+		maps.Copy(w.past.taken, row.Taken)
+		for _, key := range row.ACLs {
+			w.past.acls.Revoked[key] = true
 		}
 	}
-	if err == nil {
+}
+
+// past is what readPast has found. No ACL follows while it is not known.
+type past struct {
+	acls  plan.SourceACLs
+	taken map[string]string
+	err   error
+}
+
+func (w *worker) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {
+	if source, err = w.past.acls, w.past.err; err == nil {
 		source.Bindings, err = w.remote.acls(ctx, kmsg.ACLResourceTypeAny)
 	}
 	return source, err

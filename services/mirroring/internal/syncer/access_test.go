@@ -115,6 +115,23 @@ func TestNothingFollowsOnceTheLastMirrorHasEnded(t *testing.T) {
 	})
 }
 
+func TestAFormerPrimaryKnowsWhatItsSourceHasTakenFromIt(t *testing.T) {
+	const level = "share.isolation.level"
+	revoked := allow("leaver", "*")
+	inWorld(t, func(w *world) {
+		withACLs(revoked)(w)
+		w.set(metadata.ResourceGroup, "workers", level, "read_uncommitted")
+		w.source.groupConfigs["workers"] = map[string]string{level: "read_committed"}
+		w.source.chancery, w.source.revoked = true, []report.Revoked{{SourceClusterID: "here", Taken: map[string]string{
+			mirror.ACLKey(revoked): mirror.ACLCreated, plan.GroupConfig{Group: "workers", Key: level}.LedgerKey(): "read_uncommitted",
+		}}}
+	}, func(w *world) {
+		w.wantACLs()
+		w.wantSkipped(w.report().Skipped, aclRow(revoked), "took it from here")
+		w.want("the group's config", w.Image().Config(metadata.ResourceGroup, "workers")[level], "read_committed")
+	})
+}
+
 func TestGroupConfigsFollowIntoATenant(t *testing.T) {
 	const level, tags, limit = "share.isolation.level", "streams.rack.aware.assignment.tags", "share.delivery.count.limit"
 	inWorld(t, func(w *world) {

@@ -52,6 +52,7 @@ func (w *worker) dryRun(ctx context.Context) (report.Round, error) {
 		lacks["checking ACLs, quotas and group configs"] = err.Error()
 	}
 	w.findLacks(ctx, topics, round.Topics, lacks)
+	w.findExcess(ctx, groups, round.Topics, lacks)
 	w.status.skip(report.SkippedFeature, lacks)
 	row := w.status.report(nil)
 	round.Skipped = slices.DeleteFunc(row.Skipped, func(k report.Skipped) bool { return k.Kind == report.SkippedTopic })
@@ -118,6 +119,64 @@ func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []
 			lacks["promote --fence of "+row.Topic] = "the topic has no ACL at the source"
 		}
 	}
+}
+
+// findExcess names the tenant's limits that the link's groups and records alone would pass. No request can validate those.
+func (w *worker) findExcess(ctx context.Context, groups *groupView, selected []report.SourceTopic, lacks reasons) {
+	t := w.home.Metadata.Image().Tenants().Get(w.link.Prefix)
+	if t == nil {
+		return
+	}
+	var partitions []kafka.TopicPartition
+	isSelected := map[string]bool{}
+	for _, row := range selected {
+		partitions, isSelected[row.Topic] = append(partitions, plan.PartitionsOf(row.Topic, 0, int(row.Partitions))...), true
+	}
+	needs := map[tenant.Limit]int64{}
+	for g, positions := range groups.offsets.Where(func(_ plan.Group, p kafka.TopicPartition) bool { return isSelected[p.Topic] }) {
+		needs[tenant.Groups]++
+		if g.Share {
+			needs[tenant.SharePartitions] += int64(len(positions))
+		} else {
+			needs[tenant.Offsets] += int64(len(positions))
+		}
+	}
+	if t.Limits[tenant.LocalBytes] > 0 && w.link.Start() == mirror.Earliest {
+		var err error
+		if needs[tenant.LocalBytes], err = w.remote.bytes(ctx, partitions); err != nil {
+			lacks["checking "+tenant.LocalBytes.Key()] = err.Error()
+		}
+	}
+	for _, limit := range []tenant.Limit{tenant.Groups, tenant.Offsets, tenant.SharePartitions, tenant.LocalBytes} {
+		if allowed := t.Limits[limit]; allowed > 0 && needs[limit] > allowed {
+			lacks["staying within "+limit.Key()] = fmt.Sprintf("the tenant may have %d, and the link brings at least %d", allowed, needs[limit])
+		}
+	}
+}
+
+// bytes returns the size of one replica of partitions on the source's disks.
+func (r remote) bytes(ctx context.Context, partitions []kafka.TopicPartition) (sum int64, err error) {
+	req := kmsg.NewPtrDescribeLogDirsRequest()
+	for topic, numbers := range byTopic(partitions) {
+		req.Topics = append(req.Topics, kmsg.DescribeLogDirsRequestTopic{Topic: topic, Partitions: numbers})
+	}
+	answers, err := askEach[*kmsg.DescribeLogDirsResponse](ctx, r, req)
+	sizes := offsets{}
+	for _, resp := range answers {
+		err = cmp.Or(err, refusal(resp.ErrorCode, nil))
+		for _, dir := range resp.Dirs {
+			for _, t := range dir.Topics {
+				for _, p := range t.Partitions {
+					key := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
+					sizes[key] = max(sizes[key], p.Size)
+				}
+			}
+		}
+	}
+	for _, p := range partitions {
+		sum += sizes[p]
+	}
+	return sum, err
 }
 
 // users returns those that have a password at the source, if it tells.

@@ -48,7 +48,9 @@ func (w *worker) confirmCuts(ctx context.Context, mirrors plan.Mirrors) bool {
 	ends := w.home.logs(ctx, cut, (*storagev1.MirrorLog).GetEndOffset)
 	maps.DeleteFunc(cuts, func(p kafka.TopicPartition, at int64) bool {
 		end, known := ends[p]
-		return !known || end > at
+		m := cut[p.Topic]
+		replicas := m.Local.Partitions[p.Partition]
+		return !known || end > at || m.Partitions[p.Partition].Recopy && len(replicas.ISR) < len(replicas.Replicas)
 	})
 	if len(cuts) == 0 || w.home.clamp(ctx, cuts, true) != nil {
 		return false

@@ -24,6 +24,10 @@ type groupState struct {
 	transactional    map[plan.Group]bool
 	withTransactions map[kafka.TopicPartition]bool
 	handled          plan.GroupOffsets
+	// hadMembers has the groups that have been in use here.
+	hadMembers map[plan.Group]bool
+	// drained has the last ends at which share groups had no record left.
+	drained plan.GroupOffsets
 	// unread are the groups that the source did not give in the last round.
 	unread    reasons
 	freshness plan.Freshness
@@ -58,7 +62,9 @@ func (w *worker) addReading(ctx context.Context, at time.Time, v *groupView, top
 		g.handled = g.handled.Where(func(group plan.Group, p kafka.TopicPartition) bool {
 			return intact[p.Topic].Local != nil && (all[group] != nil || v.failures[group] != nil)
 		})
-		maps.DeleteFunc(g.transactional, func(group plan.Group, _ bool) bool { return all[group] == nil && v.failures[group] == nil })
+		gone := func(group plan.Group, _ bool) bool { return all[group] == nil && v.failures[group] == nil }
+		maps.DeleteFunc(g.transactional, gone)
+		maps.DeleteFunc(g.hadMembers, gone)
 	}
 	// Each new group is checked before its first offset is committed.
 	for group := range all {
@@ -191,11 +197,15 @@ func (w *worker) commit(ctx context.Context, wanted plan.GroupOffsets) map[plan.
 		err = w.home.needInternal(ctx, internaltopic.ShareGroupState)
 	}
 	local := w.home.groups(ctx, groups)
-	commits := plan.Commits(wanted, local.offsets, w.groups.handled)
+	moved := w.groups.handled.Where(func(g plan.Group, _ kafka.TopicPartition) bool { return w.groups.hadMembers[g] })
+	commits := plan.Commits(wanted, local.offsets, moved)
 	maps.DeleteFunc(commits, func(g plan.Group, _ map[kafka.TopicPartition]plan.Committed) bool { return local.failures[g] != nil })
 	failures := w.home.commit(ctx, commits)
 	maps.Copy(failures, local.failures)
 	for g, positions := range wanted {
+		if errors.Is(failures[g], errMembers) {
+			w.groups.hadMembers[g] = true
+		}
 		if failures[g] == nil || errors.Is(failures[g], errMembers) {
 			w.groups.handled.Note(g, positions)
 		} else if g.Share {

@@ -124,6 +124,15 @@ func TestTransactionalGroupsAreStaleWhileANewTopicCannotBeMirrored(t *testing.T)
 	})
 }
 
+func TestAnOffsetThatWasOnlySetHereIsReplaced(t *testing.T) {
+	inWorld(t, func(w *world) { w.source.commit("app", "orders", 1) }, func(w *world) {
+		w.after(aRound, func() {
+			w.offsets.Set(plan.Group{Name: "app"}, kafka.TopicPartition{Topic: "orders"}, plan.Committed{Offset: 9})
+		})
+		w.wantOffset("app", "orders", 1)
+	})
+}
+
 func TestAGroupThatHasMovedHereIsLeftAlone(t *testing.T) {
 	inWorld(t, func(w *world) { w.source.commit("app", "orders", 1) }, func(w *world) {
 		w.after(time.Hour, func() {

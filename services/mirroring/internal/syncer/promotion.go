@@ -72,7 +72,7 @@ func (w *worker) observe(ctx context.Context, promoting plan.Mirrors) (*plan.Obs
 	}
 	o := &plan.Observation{Fences: w.fence(ctx, promoting), Unstable: map[string]string{}}
 	o.Began = time.Now()
-	groups, err := w.remote.groups(ctx, w.link)
+	groups, err := w.readGroups(ctx)
 	if err = cmp.Or(err, firstFailure(groups.failures)); err != nil {
 		o.GroupsProblem = err.Error()
 	}

@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
@@ -136,6 +137,23 @@ func TestAFailoverNeedsNoSourceAndLeavesNoGroupBeyondTheEnd(t *testing.T) {
 		w.wantOffset("local", "orders", 10)
 		w.after(time.Hour, func() { w.held["orders"] = fakeLog{end: 30} })
 		w.wantOffset("app", "orders", 4)
+	})
+}
+
+func TestANewCopyBeginsOnceEveryReplicaHasDroppedItsLog(t *testing.T) {
+	inWorld(t, func(*world) {}, func(w *world) {
+		id := w.mirrors()["orders"].Local.ID
+		inSync := func(isr ...int32) {
+			w.apply(&metarecord.PartitionRecord{TopicID: id, Replicas: []int32{1, 2}, ISR: isr, Leader: 1, LeaderEpoch: 2 * mirror.EpochLead})
+		}
+		w.after(aRound, func() {
+			w.held["orders"] = fakeLog{}
+			inSync(1)
+			w.editState("orders", func(t *mirror.Topic) { t.Partitions[0] = mirror.Partition{CutOffset: new(int64(0)), Recopy: true} })
+		})
+		w.want("whether the cut waits for the follower", w.mirrors()["orders"].Partitions[0].CutOffset != nil, true)
+		w.after(aRound, func() { inSync(1, 2) })
+		w.want("whether the cut is confirmed", w.mirrors()["orders"].Partitions[0].CutOffset == nil, true)
 	})
 }
 

@@ -15,7 +15,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/mirror"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
@@ -24,8 +23,8 @@ type groupView struct {
 	offsets plan.GroupOffsets
 	// unstable has the partitions whose offsets are in an open transaction.
 	unstable map[plan.Group][]kafka.TopicPartition
-	// drained has the partitions in which a share group has no record left.
-	drained plan.GroupOffsets
+	// lags has, in place of offsets, how many records share groups have left, where the cluster tells.
+	lags plan.GroupOffsets
 	// failures has the groups whose offsets are not known.
 	failures map[plan.Group]error
 	// asked has all groups, also those without offsets.
@@ -35,7 +34,7 @@ type groupView struct {
 // newGroupView returns a view in which none of the groups has answered.
 func newGroupView(groups []plan.Group) *groupView {
 	v := &groupView{
-		offsets: plan.GroupOffsets{}, unstable: map[plan.Group][]kafka.TopicPartition{}, drained: plan.GroupOffsets{},
+		offsets: plan.GroupOffsets{}, unstable: map[plan.Group][]kafka.TopicPartition{}, lags: plan.GroupOffsets{},
 		failures: make(map[plan.Group]error, len(groups)), asked: groups,
 	}
 	for _, g := range groups {
@@ -107,8 +106,8 @@ func (v *groupView) addShared(resp *kmsg.DescribeShareGroupOffsetsResponse, cut 
 			for _, p := range t.Partitions {
 				key, start := kafka.TopicPartition{Topic: cut(t.Topic), Partition: p.Partition}, plan.Committed{Offset: p.StartOffset}
 				v.add(g, key, start, p.ErrorCode)
-				if p.ErrorCode == 0 && p.StartOffset >= 0 && p.Lag == 0 {
-					v.drained.Set(g, key, start)
+				if p.ErrorCode == 0 && p.StartOffset >= 0 && p.Lag >= 0 {
+					v.lags.Set(g, key, plan.Committed{Offset: p.Lag})
 				}
 			}
 		}
@@ -167,31 +166,7 @@ func (r remote) groups(ctx context.Context, link *mirror.Link) (*groupView, erro
 	r.fetchOffsets(ctx, v, groups, true)
 	// A busy application nearly always has a transaction open. Without RequireStable the answer is what it committed before.
 	r.fetchOffsets(ctx, v, slices.Collect(maps.Keys(v.unstable)), false)
-	r.advanceDrained(ctx, v)
 	return v, cmp.Or(err, ctx.Err())
-}
-
-// advanceDrained moves share groups that have no record left to the end. A stored start offset lags behind the last acknowledgements
-// until there are further ones. A group that is still without lag after the ends were read has finished all records below those.
-func (r remote) advanceDrained(ctx context.Context, v *groupView) {
-	partitions := map[kafka.TopicPartition]bool{}
-	for _, positions := range v.drained {
-		for p := range positions {
-			partitions[p] = true
-		}
-	}
-	if len(partitions) == 0 {
-		return
-	}
-	ends, _ := r.listOffsets(ctx, slices.Collect(maps.Keys(partitions)), mirror.Latest, storage.ReadUncommitted) // Without one, the start holds.
-	groups := slices.Collect(maps.Keys(v.drained))
-	later := newGroupView(groups)
-	r.fetchOffsets(ctx, later, groups, false)
-	for g, positions := range later.drained {
-		for p, start := range positions {
-			v.offsets.Set(g, p, plan.Committed{Offset: max(start.Offset, ends[p])})
-		}
-	}
 }
 
 func (r remote) fetchOffsets(ctx context.Context, v *groupView, groups []plan.Group, requireStable bool) {

@@ -42,6 +42,7 @@ type worker struct {
 	link                   *mirror.Link
 	mirrors                plan.Mirrors
 	nextRound, nextConfigs time.Time
+	past                   past
 	// lastRound is when the last one ended.
 	lastRound, failingSince time.Time
 	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
@@ -60,7 +61,7 @@ func newWorker(s *Syncer, link *mirror.Link) *worker {
 		settings: s.settings, home: home{Cluster: s.cluster, prefix: link.Prefix}, open: s.open, first: link,
 		logger: s.cluster.Logger.With("link", link.Name), wake: make(signal, 1), wakeEnd: make(signal, 1),
 		promotions: plan.Promotions{Quiet: s.settings.quiet, AbortAfter: s.settings.abortAfter},
-		groups:     groupState{transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{}},
+		groups:     groupState{transactional: map[plan.Group]bool{}, handled: plan.GroupOffsets{}, hadMembers: map[plan.Group]bool{}},
 	}
 	w.groups.plain.MaxWait = w.offsetsMaxWait
 	w.groups.strict.MaxWait, w.groups.strict.Strict = w.offsetsMaxWait, true
@@ -200,7 +201,7 @@ func (w *worker) round(ctx context.Context) error {
 	readAt, groups := time.Now(), newGroupView(nil)
 	var groupsErr error
 	if len(w.mirrors.Running()) > 0 {
-		groups, groupsErr = w.remote.groups(ctx, w.link)
+		groups, groupsErr = w.readGroups(ctx)
 	}
 	listedAt := time.Now()
 	topics, err := w.contact(ctx, nil)

@@ -1,0 +1,48 @@
+package syncer
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/mirroring/internal/plan"
+)
+
+// readGroups returns the offsets of the link's groups at the source.
+//
+// A share group's stored start offset lags behind its last acknowledgements until there are further ones. A group that is without lag
+// after the ends were read has finished all records below those. That holds until it is reset, which its lag then shows.
+func (w *worker) readGroups(ctx context.Context) (*groupView, error) {
+	v, err := w.remote.groups(ctx, w.link)
+	partitions := map[kafka.TopicPartition]bool{}
+	for _, lags := range v.lags {
+		for p := range lags {
+			partitions[p] = true
+		}
+	}
+	if len(partitions) == 0 {
+		return v, err
+	}
+	// Without an end, the start offset holds.
+	ends, _ := w.remote.listOffsets(ctx, slices.Collect(maps.Keys(partitions)), mirror.Latest, storage.ReadUncommitted)
+	groups := slices.Collect(maps.Keys(v.lags))
+	later, drained := newGroupView(groups), plan.GroupOffsets{}
+	w.remote.fetchOffsets(ctx, later, groups, false)
+	for g, lags := range later.lags {
+		for p, lag := range lags {
+			finished := w.groups.drained[g][p]
+			if lag.Offset == 0 {
+				finished.Offset = ends[p]
+			}
+			if ends[p]-lag.Offset >= finished.Offset {
+				drained.Set(g, p, finished)
+				v.offsets.Set(g, p, plan.Committed{Offset: max(later.offsets[g][p].Offset, finished.Offset)})
+			}
+		}
+	}
+	w.groups.drained = drained
+	return v, err
+}
