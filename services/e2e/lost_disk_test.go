@@ -1,6 +1,7 @@
 package e2e_test
 
 import (
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"os"
@@ -11,7 +12,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -118,10 +118,12 @@ func TestLostAndDivergedReplicasAreFound(t *testing.T) {
 	segment := filepath.Join(o.replicaDir("storage-2", "prices"), "00000000000000000000.log")
 	data, err := os.ReadFile(segment)
 	var kept []byte
-	for it := recordbatch.Iterate(data); it.Next(); {
-		if it.Header().BaseOffset() != 1 {
-			kept = append(kept, it.Bytes()...)
+	for len(data) > 0 { // A batch begins with its base offset and the length of the rest.
+		size := 12 + binary.BigEndian.Uint32(data[8:])
+		if binary.BigEndian.Uint64(data) != 1 {
+			kept = append(kept, data[:size]...)
 		}
+		data = data[size:]
 	}
 	if err := errors.Join(err, os.WriteFile(segment, kept, 0o644), os.RemoveAll(o.replicaDir("storage-2", "orders"))); err != nil {
 		t.Fatal(err)

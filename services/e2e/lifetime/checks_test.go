@@ -115,7 +115,15 @@ func (l *life) checkSites() {
 			}
 		}
 	}
-	l.await(ruleReport, "verify to find the mirrors equal", func() error { return l.standby.run("mirrors", "verify", "--link", l.primary.name).want(0) })
+	for _, t := range l.allTopics() {
+		l.await(ruleReport, "verify to find the mirror of "+t.name+" equal", func() error {
+			r := l.standby.run("mirrors", "verify", l.standby.stored(t))
+			if t.wasCompacted && !t.policy().compact && r.code == exitFound {
+				return nil // The two clusters may have compacted different records until then.
+			}
+			return r.want(0)
+		})
+	}
 }
 
 // checkSite reads each partition through every zone, with each replica as the leader. It returns the last read of each.

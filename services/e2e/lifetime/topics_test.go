@@ -35,6 +35,8 @@ type topic struct {
 	tieredAt map[string]bool
 	// shrunk is set once anything may have removed objects or their offsets, other than a fault.
 	shrunk bool
+	// wasCompacted is set once compaction has been switched off.
+	wasCompacted bool
 	// lostObject is the start of the name of an object that a fault has removed since the last check.
 	lostObject string
 	// ruined is set if faults have taken every copy of some records. The next check deletes the topic.
@@ -161,6 +163,7 @@ func (l *life) changePolicy(t *topic, change func(*policy)) {
 // switchCompaction leaves topics alone that are or were tiered, because Kafka's rules forbid the two together.
 func (l *life) switchCompaction(t *topic, _ int) {
 	if !l.skips(len(t.tieredAt) > 0) {
+		t.wasCompacted = t.wasCompacted || t.policy().compact
 		l.changePolicy(t, func(p *policy) { p.compact = !p.compact })
 	}
 }
