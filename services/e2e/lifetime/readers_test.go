@@ -185,6 +185,11 @@ func (l *life) catchUp(t *topic, r *reader, n int) {
 		}
 		return nil
 	})
+	for _, p := range t.partitions {
+		for _, known := range p.records { // The group has passed the history that this site never had.
+			r.seen[known] = r.seen[known] || known.neverAt == l.primary.name
+		}
+	}
 	if r.kind == queue {
 		// A queue may deliver a record again, if a leader changes before it is acknowledged.
 		l.must("acknowledge records", consumer.FlushAcks(l.context()))
