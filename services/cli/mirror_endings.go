@@ -112,6 +112,7 @@ func (e Env) mirrorsPromote() *cobra.Command {
 			} else if err := checkComplete(now); err != nil && !partial {
 				return fmt.Errorf("nothing was changed, because %w\nAdd --partial to do without them", err)
 			}
+			warnOfExpired(ctx, s, mirrors)
 			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
 				change := m.Change(mirror.Promote)
 				change.Fence, change.Hold = fence, n.hold
@@ -201,6 +202,7 @@ func (e Env) mirrorsFailover() *cobra.Command {
 			}
 			n.warnLeftOut(ctx, s, mirrors)
 			warnOfStaleCopies(ctx, s, mirrors)
+			warnOfExpired(ctx, s, mirrors)
 			var lagSeconds float64
 			for _, m := range mirrors {
 				lagSeconds = max(lagSeconds, *cmp.Or(m.LagSeconds, new(float64)))
@@ -232,6 +234,21 @@ func (e Env) mirrorsFailover() *cobra.Command {
 	})
 }
 
+// warnOfExpired names the archives that were told to keep less than their source does.
+func warnOfExpired(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) {
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second) // A failover must not wait for a partition without a leader.
+	defer cancel()
+	expired, err := s.admin.Expired(ctx, mirrors)
+	if err != nil {
+		s.say("warning: it is not known what the archives have deleted by their own retention: %v", err)
+	}
+	for _, m := range mirrors {
+		if n := expired[m.Name]; n > 0 {
+			s.say("warning: topic %q lacks %s that its source has, because of its own retention", m.Name, count(n, "older offset"))
+		}
+	}
+}
+
 // warnOfStaleCopies names what a failover would open in an older state than the lag suggests.
 func warnOfStaleCopies(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) {
 	running := map[string]bool{}
@@ -239,6 +256,12 @@ func warnOfStaleCopies(ctx context.Context, s *session, mirrors []kafkaadmin.Mir
 		running[m.Link] = running[m.Link] || m.IsMirror()
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Stop != nil }); i >= 0 {
 			s.say("warning: topic %q has stopped following its source (%s)", m.Name, m.Copies[i].Stop.Reason)
+		}
+		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Missing > 0 }); i >= 0 {
+			s.say("warning: %s:%d lacks %d of the source's oldest offsets", m.Name, m.Copies[i].Number, m.Copies[i].Missing)
+		}
+		if slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven }) {
+			s.say("warning: the keys of topic %q are not compared yet, and it may have some that the source has deleted", m.Name)
 		}
 	}
 	ctx, cancel := s.step(ctx)

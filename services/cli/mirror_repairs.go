@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -41,10 +42,7 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 		return s.admin.Cost(ctx, kafkaadmin.RepairLosses(repairs)...), nil
 	})
 	for _, p := range plans {
-		if p.Change.KeepHistory {
-			s.say("Topic %q has older records than its new source, so it keeps its own retention. To drop them and follow the source's, "+
-				"later remove its retention.ms and retention.bytes with 'chancery configs delete'.", p.Change.Topic)
-		}
+		noteOwnRetention(s, &p)
 	}
 	if r.execute {
 		if err := change(true); err != nil {
@@ -66,6 +64,21 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 		}
 		return row{p.Name(), p.Remedy, p.DropTo - p.DropFrom, p.DropFrom, p.Skipped, p.ToCopy}
 	})
+}
+
+func noteOwnRetention(s *session, p *kafkaadmin.RepairPlan) {
+	const text = "Topic %q %s, so it keeps its own retention. To drop what the source lacks and follow its retention, " +
+		"later remove %s with 'chancery configs delete'."
+	why, keys := "has older records than its new source", "retention.ms and retention.bytes"
+	if len(p.SourceRetention) > 0 {
+		why = "has a new source that was an archive, with its own " + strings.Join(p.SourceRetention, " and ")
+	}
+	if p.Change.KeepPolicy {
+		keys = "cleanup.policy, " + keys
+	}
+	if p.Change.KeepHistory {
+		s.say(text, p.Change.Topic, why, keys)
+	}
 }
 
 func (e Env) mirrorsResync() *cobra.Command {

@@ -20,7 +20,7 @@ import (
 // lostSpans are the offsets among which those records are.
 func lostSpans(p *kafkaadmin.RepairPlan) (spans browse.Cursor) {
 	for _, r := range p.Repairs {
-		if r.DropFrom < r.DropTo {
+		if r.LosesAny() {
 			spans = append(spans, browse.Span{Partition: r.Partition, Next: r.LostFrom(), End: r.DropTo})
 		}
 	}

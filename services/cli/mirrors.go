@@ -292,6 +292,8 @@ func (v *verified) result() string {
 		return "not finished: " + v.Error
 	case v.Batches == 0 && v.Uncompared > 0:
 		return "nothing in common"
+	case v.KeysLeft:
+		return "common records match; keys not compared"
 	}
 	return "equal"
 }

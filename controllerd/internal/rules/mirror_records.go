@@ -3,6 +3,7 @@ package rules
 import (
 	"slices"
 	"strconv"
+	"strings"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -23,18 +24,21 @@ func (e *mirrorEdit) compacts() bool {
 }
 
 // keepLimits turns the retention that applies now into overrides, so that no source's start or limit replaces it.
-func (e *mirrorEdit) keepLimits() {
+func (e *mirrorEdit) keepLimits(withPolicy bool) {
 	config, _ := e.m.node().Topic(e.configs())
-	keep := func(key string, limit int64) {
+	keep := func(key, value string) {
 		e.records = append(e.records, &metarecord.ConfigRecord{
-			ResourceType: int8(metadata.ResourceTopic), ResourceName: e.topic.Name, Name: key, Value: new(strconv.FormatInt(limit, 10)),
+			ResourceType: int8(metadata.ResourceTopic), ResourceName: e.topic.Name, Name: key, Value: &value,
 		})
 		if !slices.Contains(e.state.Overridden, key) {
 			e.state.Overridden = append(slices.Clip(e.state.Overridden), key)
 		}
 	}
-	keep(mirror.RetentionBytes, config.RetentionBytes)
-	keep(mirror.RetentionMs, config.RetentionMs)
+	keep(mirror.RetentionBytes, strconv.FormatInt(config.RetentionBytes, 10))
+	keep(mirror.RetentionMs, strconv.FormatInt(config.RetentionMs, 10))
+	if withPolicy {
+		keep(mirror.CleanupPolicy, strings.Join(e.m.node().Layers(e.configs()).TopicValue(mirror.CleanupPolicy).List, ","))
+	}
 }
 
 // review records what an instance has found out about compacted partitions.

@@ -3,6 +3,8 @@ package rules
 import (
 	"testing"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -38,4 +40,40 @@ func TestNoNewCopyBeginsWithoutAReplica(t *testing.T) {
 	w.mustMirror(following("t", 1, "cleanup.policy", "compact"))
 	w.silence(w.partition("t", 0).Replicas[2])
 	w.wantRefusal(onTopic(mirror.Review, cutAt(0)), errcode.NotEnoughReplicas, "all its replicas")
+}
+
+func TestAReversalCanKeepTheTopicsOwnPolicy(t *testing.T) {
+	w := linked(t, nil)
+	w.mustCreate(newTopic("t", 1, 1))
+	reverse := onTopic(mirror.Reverse)
+	reverse.KeepHistory, reverse.KeepPolicy = true, true
+	w.mustMirror(onTopic(mirror.Fence), reverse, following("t", 1, "cleanup.policy", "compact"))
+	if got := w.m.image.Config(metadata.ResourceTopic, "t")["cleanup.policy"]; got != "delete" {
+		t.Errorf("got the policy %q, want delete", got)
+	}
+}
+
+func TestAProtectedArchiveStaysOne(t *testing.T) {
+	w := linked(t, nil)
+	w.mustMirror(following("t", 1, "retention.ms", "5"))
+	w.setTopicConfig("t", "retention.ms", new("-1"))
+	w.setTopicConfig("t", "deletion.protection.enable", new("true"))
+	remove := incremental(kmsg.ConfigResourceTypeTopic, "t", alteration("retention.ms", opDelete, ""))
+	if got := w.alter(remove); got != errcode.PolicyViolation {
+		t.Errorf("got %v with the protection, want a refusal", got)
+	}
+	w.setTopicConfig("t", "deletion.protection.enable", nil)
+	if got := w.alter(remove); got != errcode.None {
+		t.Errorf("got %v without the protection, want no error", got)
+	}
+}
+
+func TestAFailoverRemembersUnprovenKeys(t *testing.T) {
+	w := linked(t, nil)
+	unproven := mirror.PartitionChange{Partition: mirror.Partition{Unproven: true}}
+	end := mirror.PartitionChange{Partition: mirror.Partition{End: new(mirror.End)}}
+	w.mustMirror(following("t", 1), onTopic(mirror.Review, unproven), onTopic(mirror.FailOver), onTopic(mirror.Finish, end))
+	if got := w.mirrorState("t"); got.State != mirror.FailedOver || !got.Partitions[0].Unproven {
+		t.Errorf("got %+v, want a topic that has failed over with the mark", got)
+	}
 }

@@ -348,6 +348,7 @@ func (e *mirrorEdit) open(c *mirror.Change) error {
 		end.Aborted = end.Aborted[:min(len(end.Aborted), mirror.MaxAborted)]
 		e.state.Partitions[number] = mirror.Partition{
 			StartOffset: state.StartOffset, SealEpoch: state.SealEpoch, SourceEndOffset: state.SourceEndOffset, End: end,
+			Unproven: state.Unproven,
 		}
 	}
 	e.state.FollowedStart = e.state.FollowsStart(e.configs())
@@ -405,7 +406,7 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 		e.state.Partitions[number] = mirror.Partition{CutOffset: p.CutOffset, StartOffset: p.StartOffset, Unproven: e.compacts()}
 	}
 	if c.KeepHistory {
-		e.keepLimits()
+		e.keepLimits(c.KeepPolicy)
 	}
 	e.state.FollowedStart = false
 	e.enter(mirror.Mirroring)

@@ -107,7 +107,11 @@ func (m *Manager) checkConfigChange(r resourceName, before, after map[string]str
 	if configdef.IsProtected(before) && tiered(before) && !tiered(after) {
 		return protected(r.name, "turning off tiered storage would delete its remote records")
 	}
-	return m.checkTopicChange(m.image.TopicByName(r.name), 0, func(t *topicpolicy.Topic) { t.Configs.Resource = after })
+	topic := m.image.TopicByName(r.name)
+	if topic != nil && configdef.IsProtected(before) && m.image.Mirrors().Topic(topic.ID).GivesUpRetention(before, after) {
+		return protected(r.name, "without a retention of its own it would drop the records that its source no longer has")
+	}
+	return m.checkTopicChange(topic, 0, func(t *topicpolicy.Topic) { t.Configs.Resource = after })
 }
 
 // checkNewDefaults refuses configs of one or all nodes that would make a topic break a rule through a default.

@@ -2,6 +2,7 @@ package kafkaadmin
 
 import (
 	"context"
+	"errors"
 	"math"
 	"slices"
 	"strconv"
@@ -12,6 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/units"
 )
@@ -83,14 +86,39 @@ func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteratio
 	for _, name := range distinct(names) {
 		l := Loss{Cause: "its configs cannot be read", unknown: true}
 		if configs, answered := described[name]; answered {
-			before := configs.alter(name, given)
-			l = configLoss(before, configs.alter(name, alterations), now)
+			before, ownBefore := configs.alter(name, given), configs.ownRetention()
+			after, ownAfter := configs.alter(name, alterations), configs.ownRetention()
+			l = configLoss(before, after, now)
+			if len(ownAfter) < len(ownBefore) {
+				l = a.archiveLoss(ctx, name, ownBefore, ownAfter, l)
+			}
 		}
 		if l.Topic = name; l.Cause != "" {
 			losses = append(losses, l)
 		}
 	}
 	return losses, err
+}
+
+// archiveLoss is the loss of a topic from which retention configs are removed. It is the ordinary one unless that ends an archive.
+func (a *Admin) archiveLoss(ctx context.Context, topic string, before, after map[string]string, ordinary Loss) Loss {
+	mirrors, _, err := a.Mirrors(ctx, "", topic)
+	if err != nil && !errors.Is(err, report.ErrUnsupported) {
+		return Loss{Cause: "it cannot be told whether it is an archive", unknown: true}
+	}
+	if len(mirrors) == 0 || !mirrors[0].GivesUpRetention(before, after) {
+		return ordinary
+	}
+	return mirrors[0].historyLoss()
+}
+
+// historyLoss has the records below the source's start.
+func (m *Mirror) historyLoss() Loss {
+	l := Loss{Cause: "it is no longer an archive, and keeps only what its source has", spans: map[int32]span{}}
+	for _, c := range m.Copies {
+		l.spans[c.Number], l.unknown = span{0, deref(c.SourceStart)}, l.unknown || c.SourceStart == nil
+	}
+	return l
 }
 
 // RetentionCost measures what the topics' retention would delete now. A mirror keeps those records only until it ends.
@@ -197,6 +225,17 @@ func (l layers) alter(topic string, alterations []Alteration) map[string]string 
 		values[key] = effective(sources)
 	}
 	return values
+}
+
+// ownRetention returns the mirror.RetentionKeys that the topic itself sets.
+func (l layers) ownRetention() map[string]string {
+	own := map[string]string{}
+	for _, key := range mirror.RetentionKeys {
+		if value, set := l[key][TopicResource]; set {
+			own[key] = value
+		}
+	}
+	return own
 }
 
 func effective(sources map[string]string) string {

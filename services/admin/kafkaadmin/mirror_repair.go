@@ -38,25 +38,31 @@ type Repair struct {
 	// Skipped counts the offsets that neither side has any more, and ToCopy those that the source has beyond them.
 	Skipped int64 `json:"skipped"`
 	ToCopy  int64 `json:"to_copy"`
+	// fork is where a reversal's lost records begin. The new primary had those that are dropped below it.
+	fork int64
 	// aborted are the transactions that the source's failover has aborted, in the order of their first offsets. allAborted means that
 	// there were no others, which would begin later.
 	aborted    []mirror.Transaction
 	allAborted bool
 }
 
+// LosesAny reports whether records are dropped that must be saved.
+func (r *Repair) LosesAny() bool { return max(r.DropFrom, r.fork) < r.DropTo }
+
 // LostFrom returns the first offset that Loses can be true for.
 func (r *Repair) LostFrom() int64 {
+	from := max(r.DropFrom, r.fork)
 	if len(r.aborted) == 0 {
-		return r.DropFrom
+		return from
 	}
-	return min(r.DropFrom, r.aborted[0].FirstOffset)
+	return min(from, r.aborted[0].FirstOffset)
 }
 
 // Loses reports whether a record that is committed here will be gone for readers: it is dropped, or its transaction's marker is, and
 // the source has aborted that transaction. It is not sure where the source had too many of those to list them.
 func (r *Repair) Loses(offset, producerID int64, transactional bool) (lost, sure bool) {
 	switch {
-	case offset >= r.DropFrom:
+	case offset >= max(r.DropFrom, r.fork):
 		return true, true
 	case !transactional || len(r.aborted) == 0:
 		return false, true
@@ -71,6 +77,8 @@ func (r *Repair) Loses(offset, producerID int64, transactional bool) (lost, sure
 type RepairPlan struct {
 	Change  mirror.Change
 	Repairs []Repair
+	// SourceRetention has the configs that a reversal does not take over, because the new primary had overridden them as a mirror.
+	SourceRetention []string
 }
 
 // comparisonsAtOnce keeps a request small.
@@ -153,17 +161,18 @@ func planResync(m *Mirror, comparisons []report.Comparison, recreate bool) (Repa
 
 // align adds what makes a partition continue at an offset that its source has.
 func (p *RepairPlan) align(c report.Comparison) {
-	next := max(c.CommonOffset, c.SourceStart)
+	cut := *cmp.Or(c.CopyFrom, &c.CommonOffset)
+	next := max(cut, c.SourceStart)
 	repair := Repair{
 		TopicPartition: TopicPartition{Topic: p.Change.Topic, Partition: c.Partition}, Remedy: Continue,
-		DropFrom: c.CommonOffset, DropTo: c.EndOffset, Skipped: next - c.CommonOffset, ToCopy: max(c.SourceEnd-next, 0),
+		DropFrom: c.CommonOffset, DropTo: c.EndOffset, Skipped: next - cut, ToCopy: max(c.SourceEnd-next, 0),
 	}
 	if end := c.SourceEnded; end != nil && c.CommonOffset <= end.Offset { // Otherwise this log has those aborts already.
 		repair.aborted, repair.allAborted = end.Aborted, end.AbortedCount <= len(end.Aborted)
 	}
 	change := mirror.PartitionChange{Number: c.Partition}
 	if p.Change.Action == mirror.Reverse {
-		change.StartOffset = min(c.StartOffset, c.CommonOffset) // What this cluster has deleted as the primary does not come back.
+		repair.fork, change.StartOffset = c.CommonOffset, min(c.SkippedBelow, cut)
 	}
 	if repair.Skipped > 0 {
 		repair.Remedy, change.StartOffset = Skip, next
@@ -171,12 +180,12 @@ func (p *RepairPlan) align(c report.Comparison) {
 			repair.DropFrom = min(c.StartOffset, c.CommonOffset)
 		}
 	}
-	if c.CommonOffset < c.EndOffset {
+	if cut < c.EndOffset {
 		repair.Remedy = Truncate
 	}
 	// Transaction markers can still extend the log of a fenced topic, so a reversal always cuts.
 	if repair.Remedy == Truncate || p.Change.Action == mirror.Reverse {
-		change.CutOffset = &c.CommonOffset
+		change.CutOffset = &cut
 	}
 	p.Repairs, p.Change.Partitions = append(p.Repairs, repair), append(p.Change.Partitions, change)
 }
@@ -188,8 +197,15 @@ func (a *Admin) PlanReverse(ctx context.Context, topic, link string) (RepairPlan
 	if err != nil {
 		return RepairPlan{}, err
 	}
+	return planReverse(topic, link, comparisons)
+}
+
+func planReverse(topic, link string, comparisons []report.Comparison) (RepairPlan, error) {
 	plan := RepairPlan{Change: mirror.Change{Action: mirror.Reverse, Topic: topic, LinkName: link, SourceID: comparisons[0].SourceID}}
-	plan.Change.KeepHistory = slices.ContainsFunc(comparisons, func(c report.Comparison) bool { return c.OnlyHere })
+	plan.SourceRetention = comparisons[0].SourceRetention
+	onlyHere := slices.ContainsFunc(comparisons, func(c report.Comparison) bool { return c.OnlyHere })
+	plan.Change.KeepHistory = onlyHere || len(plan.SourceRetention) > 0
+	plan.Change.KeepPolicy = slices.Contains(plan.SourceRetention, mirror.CleanupPolicy)
 	for _, c := range comparisons {
 		c.KeepsOlder = c.KeepsOlder || plan.Change.KeepHistory
 		if problem := cmp.Or(c.Error, c.Unrelated); problem != "" {

@@ -69,6 +69,38 @@ func (m *Mirror) CheckComplete() error {
 	return nil
 }
 
+// Expired counts, for each archive, the source's offsets that it has deleted by its own retention, as far as that is known.
+func (a *Admin) Expired(ctx context.Context, mirrors []Mirror) (map[string]int64, error) {
+	var names []string
+	for _, m := range mirrors {
+		names = append(names, m.Name)
+	}
+	var archives []Selection
+	configs := a.describeLayers(ctx, names)
+	for _, m := range mirrors {
+		if m.IsMirror() && !m.FollowsStart(configs[m.Name].ownRetention()) {
+			archives = append(archives, Selection{Topic: m.Name})
+		}
+	}
+	if len(archives) == 0 {
+		return map[string]int64{}, nil
+	}
+	partitions, err := a.Partitions(ctx, archives...)
+	if err != nil {
+		return nil, err
+	}
+	starts, err := a.listOffsets(ctx, partitions, earliestTimestamp, ReadUncommitted)
+	expired := map[string]int64{}
+	for _, m := range mirrors {
+		for _, c := range m.Copies {
+			if c.SourceStart != nil {
+				expired[m.Name] += max(starts[TopicPartition{m.Name, c.Number}]-max(*c.SourceStart, c.StartOffset), 0)
+			}
+		}
+	}
+	return expired, err
+}
+
 // Status is the topic's state, or what is wrong with it.
 func (m *Mirror) Status() string {
 	switch {

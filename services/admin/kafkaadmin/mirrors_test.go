@@ -73,3 +73,29 @@ func TestPlanResync(t *testing.T) {
 		}
 	}
 }
+
+func TestPlanReverse(t *testing.T) {
+	for _, c := range []struct {
+		report.Comparison
+		want string
+	}{
+		{report.Comparison{EndOffset: 100, SourceStart: 120}, "cut 100, start 120, copy 30, saves false from 100, keeps false false"},
+		{report.Comparison{EndOffset: 110, SourceStart: 120}, "cut 100, start 120, copy 30, saves true from 100, keeps false false"},
+		{report.Comparison{StartOffset: 60, EndOffset: 100}, "cut 100, start 0, copy 50, saves false from 100, keeps false false"},
+		{report.Comparison{EndOffset: 110, CopyFrom: new(int64(80))}, "cut 80, start 0, copy 70, saves true from 100, keeps false false"},
+		{report.Comparison{SourceRetention: []string{"retention.ms"}}, "cut 100, start 0, copy 50, saves false from 100, keeps true false"},
+		{report.Comparison{SourceRetention: []string{"cleanup.policy"}}, "cut 100, start 0, copy 50, saves false from 100, keeps true true"},
+	} {
+		c.CommonOffset, c.SourceEnd = 100, 150
+		plan, err := planReverse("t", "l", []report.Comparison{c.Comparison})
+		if err != nil {
+			t.Fatal(err)
+		}
+		r, p := plan.Repairs[0], plan.Change.Partitions[0]
+		got := fmt.Sprintf("cut %d, start %d, copy %d, saves %v from %d, keeps %v %v",
+			*p.CutOffset, p.StartOffset, r.ToCopy, r.LosesAny(), r.LostFrom(), plan.Change.KeepHistory, plan.Change.KeepPolicy)
+		if lost, _ := r.Loses(99, -1, false); got != c.want || lost {
+			t.Errorf("got %q, losing offset 99: %v; want %q", got, lost, c.want)
+		}
+	}
+}

@@ -35,8 +35,34 @@ func TestAReversalKeepsWhatTheStandbyNeverHad(t *testing.T) {
 	a.awaitCopy(b, "ledger")
 	a.awaitStart("purged", 1)
 	a.wantValues("ledger", "a", "b", "c")
-	a.run("configs delete topic ledger retention.ms retention.bytes")
+	a.awaitMirror("ledger", "to know its source's start", func(m report.Mirror) bool { return m.Copies[0].SourceStart != nil })
+	if out := a.run("configs delete topic ledger retention.ms retention.bytes"); !strings.Contains(out, "2 records") {
+		t.Errorf("the cost does not count the history:\n%s", out)
+	}
 	a.awaitStart("ledger", 2)
+}
+
+func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
+	t.Parallel()
+	a, b := startOne(t, nil), startOne(t, nil)
+	for _, topic := range []string{"shorter", "same", "trimmed"} {
+		a.createTopic(topic, 1, "retention.ms=-1")
+		a.write(topic, 0, "a", "b")
+	}
+	b.run("links create shorter --source %s --topics shorter -c retention.ms=1d", a.address)
+	b.run("links create same --source %s --topics same -c retention.ms=-1", a.address)
+	b.run("links create trimmed --source %s --topics trimmed", a.address)
+	b.awaitCopy(a, "shorter", "same", "trimmed")
+	b.run("mirrors failover '*' --execute")
+	a.deleteBelow("trimmed", 1)
+
+	a.run("links create b --source %s --topics '.*'", b.address)
+	out := a.run("mirrors reverse '*' --link b --execute")
+	if !strings.Contains(out, `"shorter" has`) || strings.Contains(out, `"same" has`) {
+		t.Errorf("want only shorter to keep its own retention:\n%s", out)
+	}
+	a.run("mirrors list --wait")
+	a.wantValues("trimmed", "a", "b")
 }
 
 func TestAPromotionNamesWhatIsMissingAndWhatExpires(t *testing.T) {
@@ -58,8 +84,15 @@ func TestAPromotionNamesWhatIsMissingAndWhatExpires(t *testing.T) {
 	}
 
 	here.refuses("mirrors verify short", "older records")
+	here.awaitMirror("short", "to know its source's start", func(m report.Mirror) bool { return m.Copies[0].SourceStart != nil })
+	if out := here.run("mirrors promote short"); !strings.Contains(out, "lacks 1 older offset") {
+		t.Errorf("the promotion does not say what the archive has deleted:\n%s", out)
+	}
 	here.run("configs delete topic short retention.ms")
 	here.awaitMirror("short", "to lack a record", func(m report.Mirror) bool { return m.Copies[0].LagRecords() == 1 })
+	if out := here.run("mirrors failover short"); !strings.Contains(out, "oldest offsets") {
+		t.Errorf("the failover does not say what is missing:\n%s", out)
+	}
 	here.refuses("mirrors list short --wait", "oldest offsets")
 	here.refuses("mirrors promote short --execute", "--partial")
 	here.run("mirrors promote short --partial --execute")

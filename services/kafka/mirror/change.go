@@ -39,8 +39,8 @@ const (
 	// Fence makes an ordinary topic Fenced, and Unfence takes that back. Fence also needs Read on the topic, or a link's rights.
 	Fence   Action = "fence"
 	Unfence Action = "unfence"
-	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID, KeepHistory and the partitions'
-	// CutOffset, StartOffset and SourceEpoch. It needs the rights of a link's actions.
+	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID, KeepHistory, KeepPolicy and the
+	// partitions' CutOffset, StartOffset and SourceEpoch. It needs the rights of a link's actions.
 	Reverse Action = "reverse"
 )
 
@@ -84,8 +84,9 @@ type Change struct {
 	Hold           bool              `json:"hold,omitempty"`
 	Recreate       bool              `json:"recreate,omitempty"`
 	Partitions     []PartitionChange `json:"partitions,omitempty"`
-	// KeepHistory makes a topic that is reversed an archive, with the limits that it has now.
+	// KeepHistory makes a topic that is reversed an archive, with the limits that it has now. KeepPolicy adds its cleanup.policy.
 	KeepHistory bool `json:"keep_history,omitempty"`
+	KeepPolicy  bool `json:"keep_policy,omitempty"`
 	// SourceReplicas and SourceMinISR count for a topic that Follow creates. They are 0 if the instance does not tell.
 	SourceReplicas int `json:"source_replicas,omitempty"`
 	SourceMinISR   int `json:"source_min_isr,omitempty"`

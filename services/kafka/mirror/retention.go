@@ -6,18 +6,32 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
-// The configs that limit how much a topic keeps.
+// The configs that decide which records a topic keeps.
 const (
 	RetentionMs    = "retention.ms"
 	RetentionBytes = "retention.bytes"
+	CleanupPolicy  = "cleanup.policy"
 )
+
+// RetentionKeys are the configs of which one override makes a mirror an archive.
+var RetentionKeys = []string{RetentionMs, RetentionBytes, CleanupPolicy}
 
 // FollowsStart decides who owns a mirror's retention. If it is true the source does: the log's start moves with the source's, and
 // nothing expires here. Otherwise the mirror is an archive, to which only the limits that are set here apply. local has the topic's
 // own configs.
 func (t *Topic) FollowsStart(local map[string]string) bool {
 	overridden := func(key string) bool { return t.Overrides(key, local) }
-	return !slices.ContainsFunc([]string{RetentionMs, RetentionBytes, "cleanup.policy"}, overridden)
+	return !slices.ContainsFunc(RetentionKeys, overridden)
+}
+
+// GivesUpRetention reports whether a change of the topic's own configs makes an archive follow its source's start.
+func (t *Topic) GivesUpRetention(before, after map[string]string) bool {
+	return t.IsMirror() && !t.FollowsStart(before) && t.FollowsStart(after)
+}
+
+// OwnRetention returns those of RetentionKeys that were found to be overrides.
+func (t *Topic) OwnRetention() []string {
+	return slices.DeleteFunc(slices.Clone(t.Overridden), func(key string) bool { return !slices.Contains(RetentionKeys, key) })
 }
 
 // Retaining returns a topic's effective config without the limits that it has only taken from its source, or from the defaults.

@@ -58,7 +58,7 @@ type Topic struct {
 	Followed map[string]string `json:"followed,omitempty"`
 	// Overridden has the configs that were found to be overrides. They remain so if the source comes to have the same value.
 	Overridden []string `json:"overridden,omitempty"`
-	// FollowedStart says of a mirror that has ended that it kept whatever its source did, from its partitions' StartOffset on.
+	// FollowedStart says of a mirror that has ended that it was no archive then. Each partition's End says what it had.
 	FollowedStart bool `json:"followed_start,omitempty"`
 	// Partitions has only those with something to remember. They are stored apart, one in each record.
 	Partitions map[int32]Partition `json:"-"`
@@ -112,7 +112,7 @@ type Partition struct {
 	// own, so all must follow it before it is confirmed.
 	Recopy bool `json:"recopy,omitempty"`
 	// Unproven says that compaction may have left the log with other keys or values than its source. It cannot be promoted until an
-	// instance has compared them.
+	// instance has compared them. After a failover the mark stays.
 	Unproven bool `json:"unproven,omitempty"`
 	// SealEpoch is the first leader epoch after the mirror. Every mirrored batch has a lower one.
 	SealEpoch int32 `json:"seal_epoch,omitempty"`
@@ -152,6 +152,8 @@ type End struct {
 	// Offset follows the last mirrored record, whose leader epoch is Epoch; -1 for an empty log.
 	Offset int64 `json:"offset"`
 	Epoch  int32 `json:"epoch"`
+	// Start is where the log began then; nil if that is not known.
+	Start *int64 `json:"start,omitempty"`
 	// Aborted has the first MaxAborted transactions that were open; AbortedCount counts all.
 	Aborted      []Transaction `json:"aborted,omitempty"`
 	AbortedCount int           `json:"aborted_count,omitempty"`

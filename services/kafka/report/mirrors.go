@@ -133,6 +133,8 @@ type Copy struct {
 	EndOffset int64 `json:"end_offset"`
 	SourceEnd int64 `json:"source_end"`
 	ContactMs int64 `json:"contact_ms"`
+	// SourceStart is the source's first offset; nil if unknown.
+	SourceStart *int64 `json:"source_start,omitempty"`
 	// LagMs is how old the newest moment is up to which everything at the source is known to be copied.
 	LagMs int64 `json:"lag_ms"`
 	// CatchUpMs estimates when the lag is gone; -1 while it does not shrink.
@@ -167,6 +169,8 @@ func (c *Copy) Problem() string {
 		return c.Error
 	case c.Missing > 0:
 		return fmt.Sprintf("the source has %d older offsets that are not here; 'chancery mirrors resync --recreate' copies them", c.Missing)
+	case c.Unproven && c.End != nil:
+		return "it failed over before its keys were compared with the source's, and may have some that the source had deleted"
 	case c.Unproven:
 		return "its keys must be compared with the source's, which may have compacted records that were not copied"
 	}
@@ -192,8 +196,15 @@ type Comparison struct {
 	KeepsOlder bool `json:"keeps_older,omitempty"`
 	// SourceEnded is how the source's topic ended, if it was a mirror. It names the transactions that a failover has aborted there.
 	SourceEnded *mirror.End `json:"source_ended,omitempty"`
-	// OnlyHere says that this log begins before the source's, and that the source is not known to have had those records to delete.
+	// OnlyHere says that this log begins before the source's, and that those records must stay: the topic is protected, or the
+	// source is not known to have had them to delete.
 	OnlyHere bool `json:"only_here,omitempty"`
+	// SourceRetention has the mirror.RetentionKeys that the source's topic had overridden as a mirror, and that differ here.
+	SourceRetention []string `json:"source_retention,omitempty"`
+	// CopyFrom is set if a reversal must cut below CommonOffset, and copy those records again.
+	CopyFrom *int64 `json:"copy_from,omitempty"`
+	// SkippedBelow is the start that this link was asked for when it last mirrored the topic.
+	SkippedBelow int64 `json:"skipped_below,omitempty"`
 	// Unrelated says why the source's topic is not a continuation of this one.
 	Unrelated string `json:"unrelated,omitempty"`
 	// Error says why the logs could not be compared.
@@ -213,6 +224,8 @@ type Position struct {
 	Offset    int64 `json:"offset"`
 	// EndOffset is -1 for the source's end, or for where the mirror has ended.
 	EndOffset int64 `json:"end_offset"`
+	// KeysLeft says that compaction has left other records in the two logs, and that their keys have not been compared.
+	KeysLeft bool `json:"keys_left,omitempty"`
 }
 
 // Check is the result of comparing a part of a partition. Its Position is what is left, and is done when Offset reaches EndOffset.

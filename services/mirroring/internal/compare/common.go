@@ -19,8 +19,6 @@ type Finding struct {
 	ByEpochs bool
 	// Mismatch describes a batch below Common that differs. The logs are then not the same up to there.
 	Mismatch string
-	// LastTimestampMs is that of the local batch before Common; -1 if unknown.
-	LastTimestampMs int64
 }
 
 // Common finds where the logs part by their leader epochs, and checks the batch before that point.
@@ -32,7 +30,7 @@ func (p *Pair) Common(ctx context.Context, promotedAt int64) (Finding, error) {
 	if err != nil {
 		return Finding{}, err
 	}
-	f := Finding{Start: log.GetStartOffset(), End: log.GetEndOffset(), LastTimestampMs: -1}
+	f := Finding{Start: log.GetStartOffset(), End: log.GetEndOffset()}
 	if log.GetHighWatermark() < f.End {
 		return f, fmt.Errorf("the offsets from %d to %d are not on all in-sync replicas yet", log.GetHighWatermark(), f.End)
 	}
@@ -48,7 +46,7 @@ func (p *Pair) Common(ctx context.Context, promotedAt int64) (Finding, error) {
 		return f, err
 	}
 	if promotedAt >= 0 && promotedAt < f.Common {
-		s, _, err := p.probe(ctx, &f, promotedAt)
+		s, err := p.probe(ctx, &f, promotedAt)
 		if err != nil {
 			return f, err
 		}
@@ -56,12 +54,9 @@ func (p *Pair) Common(ctx context.Context, promotedAt int64) (Finding, error) {
 			f.Common, f.ByEpochs = promotedAt, true
 		}
 	}
-	s, batch, err := p.probe(ctx, &f, f.Common-1)
+	s, err := p.probe(ctx, &f, f.Common-1)
 	if s.difference != "" {
 		f.Mismatch = fmt.Sprintf("at offset %d %s", s.end, s.difference)
-	}
-	if batch != nil {
-		f.LastTimestampMs = batch.MaxTimestamp()
 	}
 	return f, err
 }
@@ -95,7 +90,7 @@ func (p *Pair) reconsider(ctx context.Context, f *Finding) error {
 		return nil
 	}
 	if f.SourceEnd >= f.End {
-		s, _, err := p.probe(ctx, f, f.End-1)
+		s, err := p.probe(ctx, f, f.End-1)
 		if err != nil {
 			return err
 		}
@@ -119,22 +114,18 @@ func (p *Pair) reconsider(ctx context.Context, f *Finding) error {
 }
 
 // probe compares the local batch at an offset with what the source has in its place. The span is empty if either log cannot tell.
-func (p *Pair) probe(ctx context.Context, f *Finding, offset int64) (span, recordbatch.Header, error) {
-	if offset < f.Start || offset >= f.End {
-		return span{}, nil, nil
+func (p *Pair) probe(ctx context.Context, f *Finding, offset int64) (span, error) {
+	if offset < max(f.Start, f.SourceStart) || offset >= min(f.End, f.SourceEnd) {
+		return span{}, nil
 	}
 	here, there := p.cursors(1)
 	a, err := here.from(ctx, offset)
 	if err != nil || a == nil || recordbatch.Header(a).BaseOffset() > offset {
-		return span{}, nil, err
-	}
-	if offset < f.SourceStart || offset >= f.SourceEnd {
-		return span{}, a, nil
+		return span{}, err
 	}
 	b, err := there.from(ctx, offset)
 	if err != nil {
-		return span{}, nil, err
+		return span{}, err
 	}
-	s, err := p.compareSpan(a, b, offset, offset+1)
-	return s, a, err
+	return p.compareSpan(a, b, offset, offset+1)
 }

@@ -10,6 +10,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
@@ -19,6 +20,8 @@ type log struct {
 	batches    []recordbatch.Header
 	start, end int64
 	err        error
+	// aborted has the first and the last offset of each aborted transaction.
+	aborted [][2]int64
 }
 
 func parse(text string) *log {
@@ -63,6 +66,15 @@ func (l *log) Read(_ context.Context, offset int64, _ int32) ([]byte, error) {
 		}
 	}
 	return nil, l.err
+}
+
+func (l *log) Aborted(_ context.Context, offset int64) (open []storage.AbortedTransaction, _ error) {
+	for _, t := range l.aborted {
+		if t[1] >= offset {
+			open = append(open, storage.AbortedTransaction{FirstOffset: t[0]})
+		}
+	}
+	return open, nil
 }
 
 type sourceLog struct{ *log }

@@ -10,6 +10,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
@@ -17,6 +18,7 @@ import (
 type Local interface {
 	Describe(ctx context.Context) (*storagev1.MirrorLog, error)
 	Read(ctx context.Context, offset int64, maxBytes int32) ([]byte, error)
+	Aborted(ctx context.Context, offset int64) ([]storage.AbortedTransaction, error)
 }
 
 // Source is a partition of a source; *source.Partition implements it.

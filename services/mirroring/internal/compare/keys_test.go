@@ -7,6 +7,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/report"
 )
 
 // keyed has a word for each offset: a key, with "!" for a tombstone and after "T" in a transaction, "commit", "abort", or a dash.
@@ -87,4 +88,18 @@ type growing struct{ *log }
 func (l growing) Describe(ctx context.Context) (*storagev1.MirrorLog, error) {
 	defer func() { l.end++ }()
 	return l.log.Describe(ctx)
+}
+
+func TestVerifyComparesTheKeysOfCompactedLogs(t *testing.T) {
+	for there, difference := range map[string]string{"- b a": "", "- - a": "deleted the key"} {
+		p := &Pair{Local: keyed("a b a"), Source: sourceLog{keyed(there)}, Codecs: recordbatch.NewCodecs(), SourceCompacts: true}
+		got := p.Verify(t.Context(), report.Position{EndOffset: -1})
+		if !got.KeysLeft {
+			t.Errorf("%s: got %+v, want keys that are left to compare", there, got)
+		}
+		p.verifyKeys(t.Context(), &got)
+		if got.KeysLeft || !strings.Contains(got.Difference, difference) || (got.Difference == "") != (difference == "") {
+			t.Errorf("%s: got %+v, want the difference %q", there, got, difference)
+		}
+	}
 }

@@ -208,9 +208,12 @@ func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 			row.Error = err.Error()
 		} else if t.hasTime() {
 			*row = pair.Verify(ctx, row.Position)
+			if t.state.IsMirror() { // Later, each side's own records replace keys.
+				pair.verifyKeys(ctx, row)
+			}
 		}
-		if t.state.Partitions[row.Partition].Unproven && row.Offset == row.EndOffset && row.Difference+row.Error == "" {
-			row.Error = "compaction may have left other keys here than at the source, which the mirror is still checking"
+		if state := t.state.Partitions[row.Partition]; state.Unproven && isDone(row) {
+			row.Error = (&report.Copy{Partition: state}).Problem()
 		}
 	})
 	return rows
@@ -231,6 +234,7 @@ func (t *topic) comparisons(ctx context.Context) (rows []report.Comparison) {
 	var past report.Mirror
 	if t.err == nil && !t.state.IsMirror() {
 		past, t.err = t.sourcePast(ctx)
+		past.Overridden = t.differing(ctx, past.OwnRetention())
 	}
 	each(rows, func(row *report.Comparison) {
 		if t.err == nil && !t.hasTime() {
@@ -255,6 +259,29 @@ func (t *topic) sourcePast(ctx context.Context) (past report.Mirror, err error) 
 		}
 	}
 	return past, err
+}
+
+// differing leaves out the configs that are known to have the same value at the source as here. Otherwise an old primary that has
+// kept its limits would make an archive of the other cluster too, at the next reversal.
+func (t *topic) differing(ctx context.Context, keys []string) []string {
+	if len(keys) == 0 {
+		return nil
+	}
+	req := kmsg.NewPtrDescribeConfigsRequest()
+	req.Resources = []kmsg.DescribeConfigsRequestResource{
+		{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: t.link.Prefix.Cut(t.here.Name), ConfigNames: keys},
+	}
+	resp, err := req.RequestWith(ctx, t.brokers[t.metadata.Brokers[0].NodeID])
+	if err != nil || len(resp.Resources) != 1 {
+		return keys
+	}
+	here := t.cluster.TopicConfigs(t.image, t.here.Name)
+	return slices.DeleteFunc(keys, func(key string) bool {
+		own := configdef.Lookup(configdef.TopicResource, key).Format(here.TopicValue(key))
+		return slices.ContainsFunc(resp.Resources[0].Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
+			return c.Name == key && c.Value != nil && own != nil && *c.Value == *own
+		})
+	})
 }
 
 // firstMetadataOfChancery is a version that every release has. Brokers without it may not know the request that carries reports.
@@ -306,12 +333,17 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	}
 	row.StartOffset, row.EndOffset, row.SourceStart, row.SourceEnd = f.Start, f.End, f.SourceStart, f.SourceEnd
 	row.CommonOffset, row.Unrelated = f.Common, f.Mismatch
+	configs := t.cluster.TopicConfigs(t.image, t.here.Name)
 	// The configs of a topic that was never a mirror count as the source's once it is reversed.
-	row.KeepsOlder = t.state.Link != "" && !t.state.FollowsStart(t.cluster.TopicConfigs(t.image, t.here.Name).Resource)
-	if !t.state.IsMirror() && f.Start < min(f.SourceStart, f.Common) {
-		// A source that had all of this log has deleted those records as the primary, which stands.
-		n := int(row.Partition)
-		row.OnlyHere = !past.FollowedStart || n >= len(past.Copies) || past.Copies[n].StartOffset > f.Start
+	row.KeepsOlder = t.state.Link != "" && !t.state.FollowsStart(configs.Resource)
+	if t.state.IsMirror() {
+		return nil
 	}
-	return nil
+	if t.state.Link == t.link.Name {
+		row.SkippedBelow = pair.SkippedBelow
+	}
+	r := reversal{
+		past: &past.Topic, protected: configdef.IsProtected(configs.Resource), tiered: configs.TopicValue("remote.storage.enable").Bool,
+	}
+	return r.review(ctx, pair.Local, row)
 }

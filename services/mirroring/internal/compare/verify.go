@@ -32,6 +32,21 @@ func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 	return check
 }
 
+func isDone(c *report.Check) bool { return c.Offset == c.EndOffset && c.Difference+c.Error == "" }
+
+// verifyKeys completes a check that has passed over compacted records. If the context ends first, the keys stay left.
+func (p *Pair) verifyKeys(ctx context.Context, c *report.Check) {
+	if !c.KeysLeft || !isDone(c) {
+		return
+	}
+	difference, err := p.Keys(ctx)
+	if err == nil {
+		c.KeysLeft, c.Difference = false, difference
+	} else if ctx.Err() == nil {
+		c.Error = err.Error()
+	}
+}
+
 func (p *Pair) verify(ctx context.Context, c *report.Check) error {
 	// In this order, a start that follows the source's is never found ahead of it.
 	log, err := p.Local.Describe(ctx)
@@ -99,6 +114,7 @@ func (p *Pair) verifyTo(ctx context.Context, c *report.Check, to, sourceEnd int6
 			return err
 		}
 		c.Offset, c.Uncompared, c.Difference = s.end, c.Uncompared+s.uncompared, s.difference
+		c.KeysLeft = c.KeysLeft || s.uncompared > 0 && (p.LocalCompacts || p.SourceCompacts)
 		if s.difference != "" {
 			return nil
 		}

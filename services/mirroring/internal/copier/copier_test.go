@@ -478,6 +478,53 @@ func TestCompactionWhileBehind(t *testing.T) {
 	}
 }
 
+func TestAHoleIsSuspectWhateverTheConfigsSaid(t *testing.T) {
+	for _, policy := range []string{"compact", "delete"} {
+		for _, restarts := range []bool{true, false} {
+			inWorld(t, 1, func(w *world) {
+				compacted(w)
+				w.state.Followed["cleanup.policy"], w.state.Followed["delete.retention.ms"] = policy, "86400000"
+			}, func(w *world) {
+				w.wantCopied(time.Second)
+				if restarts {
+					w.stops[1]()
+				}
+				w.do(func() {
+					l := w.source.logs[0]
+					l.batches, l.end = l.batches[1:], l.end+1
+					l.write("a")
+				})
+				if restarts {
+					w.restart()
+				} else {
+					time.Sleep(5 * time.Second)
+					w.edit(func() {
+						w.state.Followed = map[string]string{"cleanup.policy": "compact", "delete.retention.ms": "100"}
+					})
+				}
+				time.Sleep(time.Minute)
+				if w.wantCopied(0); w.recopies != 1 {
+					t.Errorf("%s, restart %v: got %d new copies, want 1", policy, restarts, w.recopies)
+				}
+			})
+		}
+	}
+}
+
+func TestARestartWithoutAHoleComparesNoKeys(t *testing.T) {
+	inWorld(t, 1, compacted, func(w *world) {
+		w.wantCopied(time.Second)
+		w.stops[1]()
+		w.do(func() { w.source.logs[0].batches = w.source.logs[0].batches[1:] }) // A comparison would find that.
+		w.write(0, "e")
+		w.restart()
+		time.Sleep(time.Minute)
+		if got := w.copies()[0]; got.LagRecords() != 0 || got.Unproven || w.recopies != 0 {
+			t.Errorf("got %+v after %d new copies, want no lag, no mark and none", got, w.recopies)
+		}
+	})
+}
+
 func TestFirstCopyMayOutlastTheTombstones(t *testing.T) {
 	for _, deletes := range []bool{false, true} {
 		inWorld(t, 1, func(w *world) {

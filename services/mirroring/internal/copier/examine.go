@@ -35,6 +35,7 @@ const (
 // interrupted is called where a partition's source may have changed unseen. A fetch by topic id and with the last epoch finds that
 // by itself.
 func (l *link) interrupted(p *partition) {
+	p.lookAway(l.now)
 	if p.described && !p.isEmpty() && p.doubt != contradicted && (l.routing.byName || p.topic.state.SourceID == "" || p.fetchEpoch < 0) {
 		p.doubt = unproven
 	}
@@ -138,7 +139,6 @@ func (l *link) judge(p *partition, f compare.Finding) {
 	}
 	p.observe(l.now, f.SourceEnd)
 	p.provenAt = l.now
-	p.learnTombstones(l.now, f.LastTimestampMs)
 	if f.Common == f.End || f.ByEpochs {
 		p.shortSince = time.Time{}
 	} else if p.shortSince.IsZero() {

@@ -147,7 +147,6 @@ func (l *link) described(p *partition, log *storagev1.MirrorLog) {
 	}
 	p.copied(l.now, end, 0, -1)
 	l.interrupted(p)
-	l.suspectTombstones(p)
 	l.advance(p)
 }
 

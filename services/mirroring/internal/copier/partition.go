@@ -12,6 +12,9 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/compare"
 )
 
+// forever is longer than any mirror runs.
+const forever = 100 * 365 * 24 * time.Hour
+
 // topic is a mirror topic of a link.
 type topic struct {
 	here  *metadata.Topic
@@ -21,7 +24,7 @@ type topic struct {
 	sourceID   uuid.UUID
 	// followsStart says that the log's start moves with the source's.
 	followsStart bool
-	// tombstoneLife is the source's delete.retention.ms; negative unless it compacts.
+	// tombstoneLife is the source's delete.retention.ms; forever unless it compacts.
 	tombstoneLife time.Duration
 	// cutsUnasked says that a divergence is cut off without an operator.
 	cutsUnasked, tiered bool
@@ -119,13 +122,12 @@ func (l *link) followTopic(here *metadata.Topic, state *mirror.Topic) *topic {
 	t.followsStart = state.FollowsStart(configs.Resource)
 	t.cutsUnasked, t.tiered = configs.TopicValue("unclean.leader.election.enable").Bool, configs.TopicValue("remote.storage.enable").Bool
 	t.compacts, t.protected = slices.Contains(configs.TopicValue("cleanup.policy").List, "compact"), configdef.IsProtected(configs.Resource)
-	if t.tombstoneLife = -1; compare.SourceCompacts(state) {
+	if t.tombstoneLife = forever; compare.SourceCompacts(state) {
 		ms, err := strconv.ParseInt(state.Followed["delete.retention.ms"], 10, 64)
 		if err != nil {
 			ms = configs.TopicValue("delete.retention.ms").Int
 		}
-		const century = 100 * 365 * 24 * time.Hour
-		t.tombstoneLife = time.Duration(min(ms, century.Milliseconds())) * time.Millisecond
+		t.tombstoneLife = time.Duration(min(ms, forever.Milliseconds())) * time.Millisecond
 	}
 	return t
 }
@@ -150,11 +152,9 @@ func (l *link) followPartition(t *topic, number int32, mine bool) {
 	if changed = changed || state.Unproven != p.state.Unproven; changed {
 		p.restartAudit(l.now, state.Unproven)
 	}
-	switch {
-	case p.safeSince.IsZero() && state.Stop != nil:
-		p.safeSince = time.UnixMilli(state.Stop.SinceMs)
-	case p.safeSince.IsZero() && t.state.State == mirror.Paused:
-		p.safeSince = time.UnixMilli(t.state.SinceMs)
+	if t.tombstoneLife < p.trustedLife { // The source's configs arrive later than its records.
+		p.suspect(l.now)
+		changed = true
 	}
 	p.state, p.registration, p.copies = state, registration, copies
 	if moved || changed || p.followedStart != t.followsStart {
@@ -191,6 +191,7 @@ func (l *link) reset(p *partition) {
 // fail pauses a partition.
 func (l *link) fail(p *partition, err error) {
 	p.topic.errors++
+	p.lookAway(l.now)
 	p.err, p.retryAt = err, l.now.Add(backoff(p.failures))
 	// The first failures are those of any leader change.
 	if p.failures++; p.failures == 7 && p.topic.logsFailure(l.now) {

@@ -25,7 +25,8 @@ type progress struct {
 	copiedEnd  int64
 	copiedAsOf time.Time
 	// safeSince is the earliest time at which a tombstone that is not copied yet can have been compacted for the first time.
-	safeSince time.Time
+	// It is zero from an interruption, at interruptedAt, until an end that the source had afterwards has been reached.
+	safeSince, interruptedAt time.Time
 
 	bytesRate, copyRate, sourceRate rate
 	restamped, converted            int64
@@ -85,10 +86,15 @@ func (p *progress) reach() {
 	n := 0
 	for ; n < len(p.marks) && p.marks[n].end <= p.copiedEnd; n++ {
 		p.advanceTo(p.marks[n].at)
-		p.safeSince = later(p.safeSince, p.marks[n].at)
+		if at := p.marks[n].at; !at.Before(p.interruptedAt) {
+			p.safeSince = later(p.safeSince, at)
+		}
 	}
 	p.marks = append(p.marks[:0], p.marks[n:]...)
 }
+
+// lookAway notes an interruption.
+func (p *progress) lookAway(now time.Time) { p.safeSince, p.interruptedAt = time.Time{}, now }
 
 func (p *progress) advanceTo(at time.Time) {
 	if p.copiedAsOf = later(p.copiedAsOf, at); !p.safeSince.IsZero() {

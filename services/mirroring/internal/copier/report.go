@@ -73,6 +73,9 @@ func (l *link) copies(t *topic) (copies []report.Copy) {
 		if row.Skipped = p.skipped; p.skipped > 0 {
 			row.SkippedMs = p.skippedAt.UnixMilli()
 		}
+		if p.sourceStart >= 0 {
+			row.SourceStart = new(p.sourceStart)
+		}
 		if t.followsStart && p.sourceStart >= 0 {
 			row.Missing = max(p.start-max(p.sourceStart, p.state.StartOffset), 0)
 		}

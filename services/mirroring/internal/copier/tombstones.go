@@ -11,7 +11,8 @@ import (
 
 // A compacted source removes a tombstone or a marker delete.retention.ms after it has removed the records that it ends. A mirror
 // that has those records and comes later keeps them for good. That needs both a hole in what is fetched, and that much time since
-// progress.safeSince. Such a partition is marked as unproven, goes on, and compares its keys with the source's once it has caught up.
+// progress.safeSince. But the source's configs may have been others while it was not watched, so after an interruption the hole is
+// enough. Such a partition is marked as unproven, goes on, and compares its keys with the source's once it has caught up.
 
 // maxAudits is how many partitions of an instance compare their keys at once.
 const maxAudits = 2
@@ -26,6 +27,8 @@ type audit struct {
 	stale bool
 	// recopyEnd is where the log ended when it was last cut.
 	recopyEnd int64
+	// trustedLife is the longest tombstoneLife by which a hole was passed since the last suspicion.
+	trustedLife time.Duration
 }
 
 func (a *audit) cancelAudit() {
@@ -51,35 +54,25 @@ func (p *partition) needsReview() bool {
 	return p.stale || p.suspectAt.IsZero() == p.state.Unproven
 }
 
-func (p *partition) tombstonesUnknown() bool { return p.safeSince.IsZero() }
-
-// suspectTombstones has the time of the last local batch looked up, if an instance that has just taken the partition needs it.
-func (l *link) suspectTombstones(p *partition) {
-	if p.topic.tombstoneLife < 0 || p.isEmpty() || !p.tombstonesUnknown() {
-		return
-	}
-	p.doubt = unproven
-}
-
-// learnTombstones takes the timestamp of the last local batch. What follows it was written later. Copying began no earlier than
-// the mirror, however old the records are.
-func (p *partition) learnTombstones(now time.Time, lastTimestampMs int64) {
-	if p.tombstonesUnknown() && !p.isEmpty() {
-		p.safeSince = time.UnixMilli(min(max(lastTimestampMs, p.topic.state.BeganMs), now.UnixMilli()))
-	}
-}
-
 // mayPassHole reports whether a partition can be copied beyond a hole at an offset, or must first be marked as unproven.
 func (l *link) mayPassHole(p *partition, offset int64) bool {
-	if life := p.topic.tombstoneLife; life < 0 || p.isEmpty() || p.tombstonesUnknown() || l.now.Sub(p.safeSince) <= life {
+	if p.isEmpty() {
+		return true
+	}
+	if life := p.topic.tombstoneLife; !p.safeSince.IsZero() && l.now.Sub(p.safeSince) <= life {
+		p.trustedLife = max(p.trustedLife, life)
 		return true
 	}
 	if p.suspectAt.IsZero() && offset >= p.recopyEnd {
 		p.recopyEnd = 0 // That copy has succeeded.
 	}
-	p.suspectAt = l.now
-	p.cancelAudit()
+	p.suspect(l.now)
 	return p.state.Unproven
+}
+
+func (a *audit) suspect(now time.Time) {
+	a.suspectAt, a.trustedLife = now, 0
+	a.cancelAudit()
 }
 
 // startAudit compares the keys of an unproven partition that has caught up.

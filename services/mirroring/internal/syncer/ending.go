@@ -77,12 +77,16 @@ func (w *worker) finish(ctx context.Context, sealed plan.Mirrors) reasons {
 		waitsFor[name] = "its leaders to end the open transactions and replicate the log: " + err.Error()
 		delete(sealed, name)
 	}
+	starts := w.home.logs(ctx, sealed, (*storagev1.MirrorLog).GetStartOffset)
 	names, limits := sealed.Names(), offsets{}
 	changes := make([]mirror.Change, len(names))
 	for i, name := range names {
 		changes[i] = sealed[name].Change(mirror.Finish)
 		for _, p := range plan.PartitionsOf(name, 0, len(sealed[name].Local.Partitions)) {
 			end := endOf(ends[p])
+			if start, known := starts[p]; known {
+				end.Start = &start
+			}
 			changes[i].Partitions = append(changes[i].Partitions, mirror.PartitionChange{Number: p.Partition, Partition: mirror.Partition{End: end}})
 			limits[p] = max(end.Offset, 0)
 		}
