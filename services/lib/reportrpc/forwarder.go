@@ -26,7 +26,7 @@ type forwardedCall struct {
 	answer   chan *reportv1.Answer
 }
 
-// NewRelay creates a forwarder whose streams end when the channel is closed.
+// NewForwarder creates a forwarder whose streams end when the channel is closed.
 func NewForwarder(stopped <-chan struct{}) *Forwarder { return &Forwarder{stopped: stopped} }
 
 // Attach implements reportv1.RelayServer.
