@@ -131,7 +131,7 @@ func (s *Server) open(ctx context.Context) error {
 	}
 	s.store, s.reader = store, reader
 	s.env.Store, s.env.Inventory, s.env.Forget = store, inventory, reader.Forget
-	s.claims = owner.Claims{Store: bare, ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix}
+	s.claims = owner.Claims{Store: bare, ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix, Checksums: config.Store.Checksums}
 	if s.relays() {
 		s.openRelay(config)
 	}

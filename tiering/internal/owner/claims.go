@@ -26,6 +26,8 @@ type Claims struct {
 	ClusterID string
 	// Prefix is the current rsm.config.prefix.
 	Prefix string
+	// Checksums are the most that the store is asked to verify.
+	Checksums blob.Checksums
 }
 
 func (c Claims) key(prefix string, shard int32) string {
@@ -66,13 +68,19 @@ func (c Claims) read(ctx context.Context, prefix string, shard int32) (remotelog
 	return decode(data)
 }
 
-// write replaces a shard's claim under a prefix. It asks the store for no feature that it might lack.
+// write replaces a shard's claim under a prefix. Some stores refuse a checksum, and a bucket with Object Lock demands one.
 func (c Claims) write(ctx context.Context, prefix string, shard int32, claim remotelog.Claim) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	data := encode(claim)
-	return c.Store.Put(ctx, blob.PutObject{
+	object := blob.PutObject{
 		Key: c.key(prefix, shard), Body: bytes.NewReader(data), Bytes: int64(len(data)),
-		CRC32C: segmentobject.Checksum(data), Checksums: blob.NoChecksums,
-	})
+		CRC32C: segmentobject.Checksum(data), Checksums: c.Checksums,
+	}
+	err := c.Store.Put(ctx, object)
+	if errors.Is(err, blob.ErrUnsupported) {
+		object.Checksums = blob.NoChecksums
+		return c.Store.Put(ctx, object)
+	}
+	return err
 }

@@ -1,0 +1,39 @@
+package owner
+
+import (
+	"context"
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/dirstore"
+)
+
+// pickyStore takes uploads only with a checksum, or only without.
+type pickyStore struct {
+	blob.Store
+	wantsChecksum bool
+}
+
+func (s pickyStore) Put(ctx context.Context, o blob.PutObject) error {
+	if s.wantsChecksum == (o.Checksums == blob.NoChecksums) {
+		return blob.ErrUnsupported
+	}
+	return s.Store.Put(ctx, o)
+}
+
+func TestAClaimIsStoredWhateverTheStoreThinksOfChecksums(t *testing.T) {
+	for _, wantsChecksum := range []bool{true, false} {
+		store, err := dirstore.Open(dirstore.Config{Root: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		claims, want := Claims{Store: pickyStore{store, wantsChecksum}, ClusterID: "c"}, remotelog.Claim{Number: 7}
+		if err := claims.write(t.Context(), "", 0, want); err != nil {
+			t.Fatalf("a store that wants a checksum: %v: %v", wantsChecksum, err)
+		}
+		if got, err := claims.read(t.Context(), "", 0); err != nil || got != want {
+			t.Errorf("got %v, %v, want %v", got, err, want)
+		}
+	}
+}
