@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/crosszone"
@@ -74,7 +75,8 @@ type settings struct {
 	node     *configdef.Node
 	enabled  bool
 	interval time.Duration
-	retry    objectstore.Backoff
+	retry    backoff.Policy
+	jitter   float64
 	pending  int
 	// limits may change while the instance runs.
 	limits    *limits
@@ -87,10 +89,10 @@ func newSettings(c Config) settings {
 		node:     node,
 		enabled:  node.Bool("remote.log.storage.system.enable"),
 		interval: node.Duration("remote.log.manager.task.interval.ms"),
-		retry: objectstore.Backoff{
+		retry: backoff.Policy{
 			Base: node.Duration("remote.log.manager.task.retry.backoff.ms"), Max: node.Duration("remote.log.manager.task.retry.backoff.max.ms"),
-			Jitter: node.Double("remote.log.manager.task.retry.jitter"),
 		},
+		jitter:    node.Double("remote.log.manager.task.retry.jitter"),
 		pending:   node.Int("remote.log.reader.max.pending.tasks"),
 		limits:    newLimits(node),
 		maxCustom: node.Int("remote.log.metadata.custom.metadata.max.bytes"),

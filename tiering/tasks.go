@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -247,7 +248,7 @@ func (s *Server) runPass(j job, image *metadata.Image) {
 		t.due = time.Time{}
 	default:
 		t.failures++
-		t.due = time.Now().Add(s.settings.retry.Delay(t.failures, rand.Float64()))
+		t.due = time.Now().Add(backoff.Shorten(s.settings.retry.Delay(t.failures), s.settings.jitter*rand.Float64()))
 		log := s.deps.Logger.Debug
 		if !errors.Is(err, keeper.ErrLeader) && t.failures == 1 || t.failures%warnEvery == 0 {
 			log = s.deps.Logger.Warn

@@ -119,7 +119,8 @@ var pure = []string{
 var impure = []string{"os", "net", "net/http", "log", "log/slog", "math/rand", "math/rand/v2"}
 
 // impureCalls are functions that a pure package does without, by package and name.
-var impureCalls = []string{"time.Now", "time.Since", "time.Until", "time.Sleep", "time.After", "time.AfterFunc", "time.NewTimer", "time.NewTicker"}
+var impureCalls = []string{"time.Now", "time.Since", "time.Until", "time.Sleep", "time.After", "time.AfterFunc",
+	"time.NewTimer", "time.NewTicker", "backoff.Jitter"}
 
 // source is one Go file of ours.
 type source struct {

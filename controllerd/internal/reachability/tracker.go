@@ -8,6 +8,7 @@ import (
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -136,7 +137,8 @@ func (t *Tracker) Rate(m Members) metadata.Reachability {
 func (h *pathHistory) advance(now time.Time, broken, settled bool) {
 	switch {
 	case broken && (h.state == metadata.PathOnProbation || h.state == metadata.PathUp && settled):
-		h.state, h.since, h.probation = metadata.PathDown, now, min(max(2*h.probation, minProbation), maxProbation)
+		h.state, h.since = metadata.PathDown, now
+		h.probation = backoff.Policy{Base: minProbation, Max: maxProbation}.Next(h.probation)
 	case h.state == metadata.PathDown && h.reported.IsZero():
 		h.state, h.since = metadata.PathOnProbation, now
 	case h.state == metadata.PathOnProbation && now.Sub(h.since) >= h.probation:

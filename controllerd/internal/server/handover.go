@@ -6,6 +6,7 @@ import (
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -17,10 +18,10 @@ const (
 	silenceCheck = 500 * time.Millisecond
 	// freshAck is the age up to which an acknowledgement shows that its sender is there. An idle follower sends one each second.
 	freshAck = 3 * time.Second
-	// A controller that has handed over does not do so again for a while, which doubles until it hears a member.
-	firstHoldOff = time.Minute
-	maxHoldOff   = time.Hour
 )
+
+// holdOffs keep a controller that has handed over from doing so again. They double until it hears a member.
+var holdOffs = backoff.Policy{Base: time.Minute, Max: time.Hour}
 
 // noteHeartbeat records that a member has reached this controller by itself.
 func (s *Server) noteHeartbeat(ctx context.Context) {
@@ -51,7 +52,7 @@ func (s *Server) HandOverWhenUnreached(ctx context.Context, silenceLimit time.Du
 		logger := s.Controller.Logger.With("silent", quiet.Round(time.Second))
 		if len(image.Controllers()) > 1 && time.Since(handedOver) > holdOff && time.Since(noUseAt) > silenceLimit {
 			logger.Warn("no storage node or service reaches this controller; handing over to another")
-			handedOver, holdOff = time.Now(), min(max(2*holdOff, firstHoldOff), maxHoldOff)
+			handedOver, holdOff = time.Now(), holdOffs.Next(holdOff)
 			if err := s.Log.HandOver(ctx); err != nil {
 				logger.Warn("cannot hand over", "error", err)
 			}

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -105,7 +106,7 @@ func (g *streamsGroup) askForDescription(now time.Time) bool {
 	if g.Topology.Description != nil || now.Before(g.nextDescription) {
 		return false
 	}
-	g.descriptionBackoff = min(max(2*g.descriptionBackoff, minDescriptionBackoff), maxDescriptionBackoff)
+	g.descriptionBackoff = backoff.Policy{Base: minDescriptionBackoff, Max: maxDescriptionBackoff}.Next(g.descriptionBackoff)
 	g.nextDescription = now.Add(g.descriptionBackoff)
 	return true
 }

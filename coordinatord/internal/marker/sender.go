@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/workers"
@@ -32,15 +33,14 @@ const (
 	maxInFlight = 16
 	// maxMarkers bounds one request.
 	maxMarkers = 1000
-	// The bounds of the retry backoff. A metadata change ends the backoff early.
-	retryPause    = 20 * time.Millisecond
-	retryPauseMax = time.Second
 	// watchAfter is how long a request is in progress before anybody looks whether its node still leads.
 	watchAfter = time.Second
 	// unknownGrace is how long to wait for an unknown partition of a transaction that another instance, possibly with newer
 	// metadata, began to end.
 	unknownGrace = 3 * time.Second
 )
+
+var retryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: time.Second}
 
 // Marker is what ends one transaction.
 type Marker struct {
@@ -312,7 +312,7 @@ func (s *Sender) retry(parts []part) {
 		return
 	}
 	s.running.Go(func() {
-		ctx, cancel := context.WithTimeout(s.ctx, min(retryPause<<min(attempts, 10), retryPauseMax))
+		ctx, cancel := context.WithTimeout(s.ctx, backoff.Jitter(retryBackoff.Delay(attempts+1)))
 		defer cancel()
 		if s.config.Await(ctx, offset+1) != nil {
 			<-ctx.Done()

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/workers"
@@ -18,9 +19,9 @@ import (
 const (
 	// leaderWait bounds a lookup such as ListOffsets, including its retries while the leader does not answer.
 	leaderWait = 5 * time.Second
-	// maxLeaderRetry bounds the pause between attempts.
-	maxLeaderRetry = 500 * time.Millisecond
 )
+
+var leaderBackoff = backoff.Policy{Base: inbound.MinLeaderRetry, Max: 500 * time.Millisecond}
 
 // leaderCall is an idempotent request to the leader of one partition.
 type leaderCall struct {
@@ -65,7 +66,7 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 	defer func() { r.Waited += h.Now().Sub(began) }()
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
-	for pause := inbound.MinLeaderRetry; ; pause = min(2*pause, maxLeaderRetry) {
+	for attempt := 1; ; attempt++ {
 		img := h.Image()
 		h.askLeaders(ctx, r.Trace, calls, routeCalls(img, calls), img.Offset(), ask)
 		settleCalls(calls, h.Now().Sub(began) >= inbound.UnknownTopicGrace)
@@ -78,7 +79,7 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 		if !slices.ContainsFunc(calls, func(c leaderCall) bool { return c.pending }) {
 			return
 		}
-		h.AwaitNewer(ctx, img.Offset(), pause)
+		h.AwaitNewer(ctx, img.Offset(), backoff.Jitter(leaderBackoff.Delay(attempt)))
 		if ctx.Err() != nil {
 			break
 		}

@@ -11,7 +11,6 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
-	"math/rand/v2"
 	"net/http"
 	"strconv"
 	"sync"
@@ -21,6 +20,7 @@ import (
 	collectorpb "go.opentelemetry.io/proto/otlp/collector/trace/v1"
 	"google.golang.org/protobuf/proto"
 
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
@@ -32,13 +32,12 @@ const (
 	// maxResponseBytes bounds what is read of a response, and maxMessageBytes what is logged of it.
 	maxResponseBytes = 64 << 10
 	maxMessageBytes  = 512
-	// The pause between attempts doubles from minBackoff to maxBackoff.
-	minBackoff = 250 * time.Millisecond
-	maxBackoff = 30 * time.Second
 	// flushTimeout is how long an unreachable collector may delay a shutdown.
 	flushTimeout = 2 * time.Second
 	warnInterval = time.Minute
 )
+
+var retryBackoff = backoff.Policy{Base: 250 * time.Millisecond, Max: 30 * time.Second}
 
 // Exporter sends one signal. It is safe for concurrent use.
 type Exporter struct {
@@ -130,7 +129,7 @@ func (e *Exporter) deliver(ctx context.Context, batch [][]byte) {
 	if e.gzip {
 		body = compress(body)
 	}
-	for backoff := minBackoff; ; backoff = min(2*backoff, maxBackoff) {
+	for attempt := 1; ; attempt++ {
 		response, retryAfter, err := e.post(ctx, body)
 		if err == nil {
 			e.accepted(int64(len(batch)), response)
@@ -142,7 +141,7 @@ func (e *Exporter) deliver(ctx context.Context, batch [][]byte) {
 			e.rejected.Add(int64(len(batch)))
 			return
 		}
-		if lifecycle.Sleep(ctx, max(backoff/2+rand.N(backoff/2), retryAfter)) != nil {
+		if lifecycle.Sleep(ctx, max(backoff.Jitter(retryBackoff.Delay(attempt)), retryAfter)) != nil {
 			e.dropped.Add(int64(len(batch)))
 			return
 		}

@@ -9,12 +9,13 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// maxProduceRetry bounds the pause between two rounds of retries, during which the requests for other partitions wait too.
-const maxProduceRetry = 100 * time.Millisecond
+// retryBackoff is the pause between two rounds of retries, during which the requests for other partitions wait too.
+var retryBackoff = backoff.Policy{Base: inbound.MinLeaderRetry, Max: 100 * time.Millisecond}
 
 // produceOrder keeps the produce requests of one connection in order.
 //
@@ -121,7 +122,7 @@ func (o *produceOrder) take(queue []*produce) []*produce {
 
 // retry is the goroutine.
 func (o *produceOrder) retry() {
-	pause := inbound.MinLeaderRetry
+	rounds := 0
 	queue := o.take(nil)
 	for {
 		queue = o.take(finishSettled(queue))
@@ -129,10 +130,10 @@ func (o *produceOrder) retry() {
 			return
 		}
 		if first := queue[0]; first.attempts > 0 {
-			first.h.AwaitNewer(first.ctx, first.imageOffset, pause)
-			pause = min(2*pause, maxProduceRetry)
+			rounds++
+			first.h.AwaitNewer(first.ctx, first.imageOffset, backoff.Jitter(retryBackoff.Delay(rounds)))
 		} else {
-			pause = inbound.MinLeaderRetry
+			rounds = 0
 		}
 		if queue[0].r.Conn.Gone() {
 			failAbandoned(queue)

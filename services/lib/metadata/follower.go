@@ -11,6 +11,7 @@ import (
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
@@ -23,12 +24,11 @@ const (
 	ackInterval = 20 * time.Millisecond
 	// idleAckInterval is how often an idle follower acknowledges, so that DescribeQuorum shows it as live.
 	idleAckInterval = time.Second
-	// The wait between attempts to reach a controller grows from retryBase to retryMax.
-	retryBase = 20 * time.Millisecond
-	retryMax  = time.Second
 	// eventQueue is how many decoded messages may wait for the applying goroutine. Queued messages are merged into one delta.
 	eventQueue = 64
 )
+
+var retryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: time.Second}
 
 // Source opens streams of the metadata log.
 type Source interface {
@@ -249,8 +249,7 @@ func (s *session) acknowledge(offset int64) {
 
 // pull keeps a stream open until the context is done.
 func (f *Follower) pull(ctx context.Context) {
-	wait := retryBase
-	for ctx.Err() == nil {
+	for failures := 1; ctx.Err() == nil; failures++ {
 		from, ok := f.position(ctx)
 		if !ok {
 			return
@@ -270,14 +269,10 @@ func (f *Follower) pull(ctx context.Context) {
 			return
 		}
 		f.logger.Info("metadata stream ended", "error", err, "next_offset", from.offset)
-		if time.Since(began) > retryMax {
-			wait = retryBase
+		if time.Since(began) > retryBackoff.Max {
+			failures = 1
 		}
-		select {
-		case <-time.After(wait):
-		case <-ctx.Done():
-		}
-		wait = min(2*wait, retryMax)
+		_ = lifecycle.Sleep(ctx, backoff.Jitter(retryBackoff.Delay(failures))) // The loop checks the context.
 	}
 }
 

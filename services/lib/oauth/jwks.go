@@ -19,6 +19,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
@@ -34,10 +35,11 @@ const (
 
 // keySet holds the provider's last good keys.
 type keySet struct {
-	url                           *url.URL
-	tls                           tlsconfig.Settings
-	interval, backoff, maxBackoff time.Duration
-	requested                     chan struct{}
+	url       *url.URL
+	tls       tlsconfig.Settings
+	interval  time.Duration
+	retry     backoff.Policy
+	requested chan struct{}
 	// attempted is closed after the first load, successful or not.
 	attempted chan struct{}
 
@@ -55,9 +57,11 @@ func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, e
 	}
 	s := &keySet{
 		url: u, tls: providerTLS, requested: make(chan struct{}, 1), attempted: make(chan struct{}),
-		interval:   max(node.Duration("sasl.oauthbearer.jwks.endpoint.refresh.ms"), minInterval),
-		backoff:    max(node.Duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"), minInterval),
-		maxBackoff: max(node.Duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"), minInterval),
+		interval: max(node.Duration("sasl.oauthbearer.jwks.endpoint.refresh.ms"), minInterval),
+		retry: backoff.Policy{
+			Base: max(node.Duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.ms"), minInterval),
+			Max:  max(node.Duration("sasl.oauthbearer.jwks.endpoint.retry.backoff.max.ms"), minInterval),
+		},
 	}
 	// Mistakes in local files stop the start. A provider that is down does not: other mechanisms still work.
 	switch u.Scheme {
@@ -110,13 +114,14 @@ func (s *keySet) run(ctx context.Context, logger *slog.Logger) {
 	err := refresh()
 	close(s.attempted)
 	var notBefore time.Time
-	for backoff := s.backoff; ctx.Err() == nil; err = refresh() {
+	for failures := 0; ctx.Err() == nil; err = refresh() {
 		wait := s.interval
 		if err != nil {
-			wait, backoff = backoff, min(2*backoff, s.maxBackoff)
+			failures++
+			wait = s.retry.Delay(failures)
 			logger.Warn("cannot load the OAuth provider's keys", "error", err, "retry_in", wait)
 		} else {
-			backoff = s.backoff
+			failures = 0
 		}
 		due := time.After(wait)
 		select {

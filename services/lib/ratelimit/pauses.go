@@ -3,12 +3,11 @@ package ratelimit
 import (
 	"sync"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/backoff"
 )
 
-const (
-	firstPause   = time.Second
-	longestPause = 30 * time.Second
-)
+var peerBackoff = backoff.Policy{Base: time.Second, Max: 30 * time.Second}
 
 // Pauses keeps callers away from peers that have failed, for a time that doubles with each failure in a row. It is safe for
 // concurrent use, and the zero value is ready.
@@ -38,14 +37,14 @@ func (p *Pauses[K]) Failed(peer K, now time.Time) {
 		return
 	}
 	for other, old := range p.peers {
-		if now.Sub(old.until) > longestPause {
+		if now.Sub(old.until) > peerBackoff.Max {
 			delete(p.peers, other)
 		}
 	}
 	if p.peers == nil {
 		p.peers = map[K]pause{}
 	}
-	length := min(max(2*p.peers[peer].length, firstPause), longestPause)
+	length := peerBackoff.Next(p.peers[peer].length)
 	p.peers[peer] = pause{length, now.Add(length)}
 }
 

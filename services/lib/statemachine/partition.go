@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
@@ -30,9 +31,6 @@ const (
 	// fetchWait is how long a node waits for the high watermark to move while loading.
 	fetchWait = 500 * time.Millisecond
 
-	retryPause    = 10 * time.Millisecond
-	retryPauseMax = 500 * time.Millisecond
-
 	// progressInterval is how often a long load is logged.
 	progressInterval = 5 * time.Second
 
@@ -42,6 +40,8 @@ const (
 	earliestTimestamp = -2
 	latestTimestamp   = -1
 )
+
+var retryBackoff = backoff.Policy{Base: 10 * time.Millisecond, Max: 500 * time.Millisecond}
 
 // Images is the metadata that a partition's leader is found by.
 type Images interface {
@@ -96,8 +96,7 @@ func (p *Partition) leader() (node storage.Node, epoch int32, image metadata.Rea
 
 // pause waits for newer metadata than an image's, at most for a time that grows with the attempts.
 func (p *Partition) pause(ctx context.Context, image metadata.Reader, attempt int) {
-	d := min(retryPause<<min(attempt, 10), retryPauseMax)
-	ctx, cancel := context.WithTimeout(ctx, d)
+	ctx, cancel := context.WithTimeout(ctx, backoff.Jitter(retryBackoff.Delay(attempt+1)))
 	defer cancel()
 	if p.config.Images.Await(ctx, image.Offset()+1) != nil {
 		<-ctx.Done()

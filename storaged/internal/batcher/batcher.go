@@ -7,12 +7,12 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
-const (
-	minBackoff = 50 * time.Millisecond
-	maxBackoff = time.Second
-)
+var retryBackoff = backoff.Policy{Base: 50 * time.Millisecond, Max: time.Second}
 
 // Batcher collects values by key. Values added during a delivery go out with the next one, and only the latest value of
 // a key is delivered. It runs a goroutine only while it has work, and is safe for concurrent use.
@@ -55,20 +55,17 @@ func (b *Batcher[K, V]) Retry(k K, v V) {
 }
 
 func (b *Batcher[K, V]) run() {
-	for backoff := minBackoff; ; {
+	for failures := 0; ; {
 		batch := b.take()
 		if batch == nil {
 			return
 		}
 		if b.deliver(b.ctx, batch) == nil {
-			backoff = minBackoff
+			failures = 0
 			continue
 		}
-		select {
-		case <-time.After(backoff):
-		case <-b.ctx.Done():
-		}
-		backoff = min(2*backoff, maxBackoff)
+		failures++
+		_ = lifecycle.Sleep(b.ctx, backoff.Jitter(retryBackoff.Delay(failures))) // take checks the context.
 	}
 }
 

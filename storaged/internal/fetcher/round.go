@@ -2,11 +2,11 @@ package fetcher
 
 import (
 	"context"
-	"math/rand/v2"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -130,7 +130,7 @@ func (w *worker) failed(ctx context.Context, err error) {
 		w.mu.Unlock()
 		w.config.Logger.Warn("cannot fetch from the leader", "leader", w.leader, "partitions", n, "error", err)
 	}
-	pause(ctx, backoff(w.failures, w.config.Backoff))
+	pause(ctx, retryPause(w.failures, w.config.Backoff))
 }
 
 func (w *worker) ask(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
@@ -149,7 +149,7 @@ func (w *worker) delay(p *part, code errcode.Code) {
 	w.mu.Lock()
 	p.failures++
 	p.lastFailure = code
-	p.notBefore = time.Now().Add(backoff(p.failures, w.config.Backoff))
+	p.notBefore = time.Now().Add(retryPause(p.failures, w.config.Backoff))
 	failures := p.failures
 	w.mu.Unlock()
 	w.config.Metrics.ReplicaFetchErrors.Add(1)
@@ -172,8 +172,7 @@ func (w *worker) settled(p *part, code errcode.Code) {
 	p.failures, p.notBefore = 0, time.Time{}
 }
 
-func backoff(failures int, longest time.Duration) time.Duration {
-	d := minBackoff << min(failures-1, 10)
-	d = min(d, max(longest, minBackoff))
-	return d/2 + rand.N(d/2+1)
+func retryPause(failures int, longest time.Duration) time.Duration {
+	policy := backoff.Policy{Base: minBackoff, Max: min(max(longest, minBackoff), maxBackoff)}
+	return backoff.Jitter(policy.Delay(failures))
 }

@@ -14,8 +14,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// minBackoff is the pause after a first failure; it doubles with each further one.
-const minBackoff = 20 * time.Millisecond
+// minBackoff is the pause after a first failure; it doubles with each further one, up to the configured limit or maxBackoff.
+const minBackoff, maxBackoff = 20 * time.Millisecond, 20 * time.Second
 
 // overdueTime is how long after its maximum wait a fetch counts as stuck.
 const overdueTime = 2 * time.Second

@@ -6,11 +6,13 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// EndMirror looks again after these pauses, doubling from one to the other. It usually waits for one fetch of each follower.
-const minEndPause, maxEndPause = 2 * time.Millisecond, 100 * time.Millisecond
+// endBackoff is when EndMirror looks again. It usually waits for one fetch of each follower.
+var endBackoff = backoff.Policy{Base: 2 * time.Millisecond, Max: 100 * time.Millisecond}
 
 var errBehind = errcode.NotLeaderOrFollower.Errorf("the storage node has not applied the sender's metadata yet")
 
@@ -40,10 +42,8 @@ func (n *Node) EndMirror(ctx context.Context, req *storagev1.EndMirrorRequest) (
 		return nil, errBehind
 	}
 	resp := &storagev1.EndMirrorResponse{Partitions: make([]*storagev1.MirrorEnd, len(req.GetPartitions()))}
-	for pause := minEndPause; !n.endMirrors(req, resp); pause = min(2*pause, maxEndPause) {
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+	for attempt := 1; !n.endMirrors(req, resp); attempt++ {
+		if lifecycle.Sleep(ctx, endBackoff.Delay(attempt)) != nil {
 			return resp, nil
 		}
 	}

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"time"
@@ -19,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -26,14 +26,13 @@ import (
 const (
 	registrationVersion = 4
 	heartbeatVersion    = 2
-	// retryBase and retryMax are the pauses after failures.
-	retryBase = 50 * time.Millisecond
-	retryMax  = 2 * time.Second
 	// shutdownInterval is the pause between heartbeats while the controller moves leaders away. A controller that has not answered
 	// for shutdownTimeout is not waited for: the whole cluster may be stopping.
 	shutdownInterval = 100 * time.Millisecond
 	shutdownTimeout  = 5 * time.Second
 )
+
+var retryBackoff = backoff.Policy{Base: 50 * time.Millisecond, Max: 2 * time.Second}
 
 // Controller sends requests to the active controller.
 type Controller interface {
@@ -209,7 +208,7 @@ func (m *Member) run(ctx context.Context) {
 
 // register continues until the controller has given an epoch; false when there is no point any more.
 func (m *Member) register(ctx context.Context) bool {
-	for delay := retryBase; ctx.Err() == nil; delay = min(2*delay, retryMax) {
+	for attempt := 1; ctx.Err() == nil; attempt++ {
 		epoch, err := m.tryRegister(ctx)
 		switch {
 		case err == nil:
@@ -232,7 +231,7 @@ func (m *Member) register(ctx context.Context) bool {
 		if leaving {
 			return false
 		}
-		m.pause(ctx, delay/2+rand.N(delay/2+1))
+		m.pause(ctx, backoff.Jitter(retryBackoff.Delay(attempt)))
 	}
 	return false
 }
@@ -338,7 +337,7 @@ func (m *Member) beat(ctx context.Context) bool {
 		wait = shutdownInterval
 		m.giveUp(sent, err)
 	} else if err != nil {
-		wait = min(retryMax, m.config.Interval)
+		wait = min(retryBackoff.Max, m.config.Interval)
 	}
 	m.pause(ctx, wait)
 	return ctx.Err() == nil

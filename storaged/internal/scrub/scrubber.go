@@ -15,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -22,8 +23,8 @@ import (
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
-// The pause between two attempts at a segment doubles from minBackoff to maxBackoff.
-const minBackoff, maxBackoff = 100 * time.Millisecond, 10 * time.Second
+// retryBackoff is the pause between two attempts at a segment.
+var retryBackoff = backoff.Policy{Base: 100 * time.Millisecond, Max: 10 * time.Second}
 
 // Options are a scrubber's dependencies.
 type Options struct {
@@ -82,7 +83,7 @@ func New(o Options) *Scrubber {
 // Run searches and repairs until the context ends.
 func (s *Scrubber) Run(ctx context.Context) {
 	for !s.o.Ready() {
-		if lifecycle.Sleep(ctx, minBackoff) != nil {
+		if lifecycle.Sleep(ctx, retryBackoff.Base) != nil {
 			return
 		}
 	}
@@ -158,7 +159,7 @@ func (s *Scrubber) attend(ctx context.Context, key caseKey, c *damageCase) {
 	if verdict == nil {
 		verdict, err = r.Log().Check(key.baseOffset, func(int) error { return ctx.Err() })
 		if err == nil && verdict.Intact() || err != nil && key.baseOffset >= r.Log().LogEndOffset() {
-			_ = lifecycle.Sleep(ctx, minBackoff) // A reader that keeps raising a false alarm must not keep the disk busy.
+			_ = lifecycle.Sleep(ctx, retryBackoff.Base) // A reader that keeps raising a false alarm must not keep the disk busy.
 			s.update(func() { delete(s.cases, key) })
 			return
 		}
@@ -218,8 +219,8 @@ func (s *Scrubber) conclude(ctx context.Context, r *replica.Replica, c *damageCa
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c.due, c.failure = time.Now().Add(min(minBackoff<<min(c.attempts, 10), maxBackoff)), err
 	c.attempts++
+	c.due, c.failure = time.Now().Add(retryBackoff.Delay(c.attempts)), err
 	if err == nil || errors.Is(err, log.ErrNoSegment) {
 		c.verdict, c.failure = nil, nil
 	}

@@ -13,6 +13,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
@@ -20,14 +21,14 @@ import (
 )
 
 const (
-	minBackoff = 20 * time.Millisecond
-	maxBackoff = time.Second
 	// A lasting failure is logged at the attempt firstWarning, and then every warningPeriod attempts.
 	firstWarning  = 5
 	warningPeriod = 60
 
 	latestTimestamp = -1
 )
+
+var retryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: time.Second}
 
 // errMirrorEnds keeps a queue from repeating what its workers have finished at the source. One that is being served here goes on.
 var errMirrorEnds = errors.New("the topic is a mirror that is ending, and the group's start offsets may not be final")
@@ -37,7 +38,7 @@ func (p *partition) backOff(attempt int, message string, err error) bool {
 	if attempt%warningPeriod == firstWarning {
 		p.logger.Warn(message, "error", err)
 	}
-	return lifecycle.Sleep(p.ctx, min(minBackoff<<min(attempt, 10), maxBackoff)) == nil
+	return lifecycle.Sleep(p.ctx, backoff.Jitter(retryBackoff.Delay(attempt+1))) == nil
 }
 
 func (p *partition) callCoordinator(op kmsg.Key, state sharestate.State) (sharestate.State, error) {

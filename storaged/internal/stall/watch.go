@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync/atomic"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/backoff"
 )
 
 const (
@@ -153,7 +155,8 @@ func (w *Watch) nextProbation(now *State) time.Duration {
 		if w.trustedFor >= forgiveTime {
 			w.probation = 0
 		}
-		w.probation, w.trustedFor = min(max(2*w.probation, minProbation), maxProbation), 0
+		w.probation = backoff.Policy{Base: minProbation, Max: maxProbation}.Next(w.probation)
+		w.trustedFor = 0
 		return w.probation
 	case now.Hung:
 		return w.probation

@@ -21,5 +21,5 @@
 //     manager need not verify a range, but must never return more or fewer bytes than asked for without an error.
 //   - Errors are of one of the kinds of this package (errors.Is with ErrNotFound and the others). A manager retries a
 //     request while the context allows and the error is retriable; a caller that wants more, as a copier does, continues
-//     with a Backoff.
+//     with a backoff.
 package objectstore

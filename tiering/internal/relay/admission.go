@@ -1,6 +1,10 @@
 package relay
 
-import "time"
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/lib/backoff"
+)
 
 const (
 	// breakAfter is how many objects must fail in a row to open the breaker.
@@ -81,7 +85,7 @@ func (a *admission) collected(now time.Time, bytes int) bool {
 		return true
 	}
 	a.quiet, a.restUntil, a.windowEnd = true, now.Add(a.rest), time.Time{}
-	a.rest = min(max(2*a.rest, a.linger), longestRest)
+	a.rest = backoff.Policy{Base: a.linger, Max: longestRest}.Next(a.rest)
 	return false
 }
 

@@ -11,6 +11,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
@@ -73,7 +74,7 @@ func (c *Client) awaitTakeover(ctx context.Context, address string, conn transpo
 				return
 			}
 		}
-		if !sleep(ctx, probeInterval) {
+		if lifecycle.Sleep(ctx, probeInterval) != nil {
 			return
 		}
 	}

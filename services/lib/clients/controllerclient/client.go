@@ -21,6 +21,8 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -30,10 +32,9 @@ const (
 	defaultTimeout = 30 * time.Second
 	// attemptTimeout bounds one attempt of a request that may be repeated, so that a controller that hangs costs little.
 	attemptTimeout = 3 * time.Second
-
-	retryBase = 20 * time.Millisecond
-	retryMax  = 500 * time.Millisecond
 )
+
+var retryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: 500 * time.Millisecond}
 
 // Dialer opens channels; *transport.Dialer implements it.
 type Dialer interface {
@@ -205,7 +206,7 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 	}
 	// Each controller is tried once, and one hint followed, before the client waits.
 	quick := len(c.targets) + 1
-	for delay := retryBase; ; {
+	for delay := retryBackoff.Base; ; {
 		address, conn, err := c.pick()
 		if err != nil {
 			return err
@@ -218,10 +219,10 @@ func (c *Client) call(ctx context.Context, repeatable bool, do func(context.Cont
 		if quick--; quick > 0 && ctx.Err() == nil {
 			continue
 		}
-		if !sleep(ctx, delay) {
+		if lifecycle.Sleep(ctx, backoff.Jitter(delay)) != nil {
 			return errcode.RequestTimedOut.Wrap(fmt.Errorf("no answer from the active controller: %w", err))
 		}
-		delay = min(2*delay, retryMax)
+		delay = retryBackoff.Next(delay)
 		quick = len(c.targets) + 1
 	}
 }
@@ -324,16 +325,4 @@ func (c *Client) Open(ctx context.Context) (metadata.Stream, error) {
 		c.mu.Unlock()
 		c.observe(address, err)
 	}}, nil
-}
-
-// sleep waits and reports whether the context still lives.
-func sleep(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

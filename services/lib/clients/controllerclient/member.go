@@ -11,6 +11,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -20,11 +21,11 @@ const (
 	defaultHeartbeatInterval = 2 * time.Second
 	// eagerInterval is the heartbeat interval while a member waits to be unfenced or to shut down.
 	eagerInterval = 50 * time.Millisecond
-	// registerRetry is the longest pause between attempts to register.
-	registerRetry = time.Second
 	// leaveTimeout bounds Stop when the controllers are unreachable.
 	leaveTimeout = 5 * time.Second
 )
+
+var registerBackoff = backoff.Policy{Base: eagerInterval, Max: time.Second}
 
 // MemberConfig describes a gateway, coordinator or tiering instance.
 type MemberConfig struct {
@@ -215,7 +216,7 @@ func (m *Member) join(ctx context.Context) bool {
 		Version:       m.config.Version,
 	}
 	lastCode := errcode.None
-	for delay := eagerInterval; !m.leaving(); delay = min(2*delay, registerRetry) {
+	for attempt := 1; !m.leaving(); attempt++ {
 		resp, err := m.controller.register(ctx, req)
 		if err == nil {
 			m.update(func() { m.epoch, m.fenced, m.released, m.refusal = resp.GetEpoch(), true, false, nil })
@@ -231,7 +232,7 @@ func (m *Member) join(ctx context.Context) bool {
 			m.config.Logger.Warn("cannot register with the controller yet", "kind", m.config.Kind.String(), "id", m.config.ID, "error", err)
 			lastCode = code
 		}
-		if !sleep(ctx, delay) {
+		if lifecycle.Sleep(ctx, backoff.Jitter(registerBackoff.Delay(attempt))) != nil {
 			return false
 		}
 	}

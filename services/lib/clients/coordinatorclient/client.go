@@ -15,6 +15,7 @@ import (
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/instances"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -32,10 +33,10 @@ const (
 	movedGraceRepeatable = 250 * time.Millisecond
 	// moveWatchDelay is how long a request runs before the client starts watching for its shard to move.
 	moveWatchDelay = 500 * time.Millisecond
-	// retryPause is the shortest time between attempts when the metadata has not changed.
-	retryPause    = 20 * time.Millisecond
-	retryPauseMax = 200 * time.Millisecond
 )
+
+// retryBackoff is the time between attempts when the metadata has not changed.
+var retryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: 200 * time.Millisecond}
 
 // Client sends requests to the owners of shards. It is safe for concurrent use.
 type Client struct {
@@ -92,7 +93,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 	defer cancel()
 	req := &coordinatorv1.HandleRequest{Kind: coordinatorv1.ShardKind(kind), Shard: shard, Envelope: envelope}
 	giveUp := time.Now().Add(ownerWaitOf(ctx))
-	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
+	for attempt := 1; ; attempt++ {
 		image := c.config.Image()
 		envelope.MetadataOffset = image.Offset()
 		owner := image.Shard(kind, shard).Owner
@@ -115,7 +116,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 		case !api.Repeatable(envelope.GetApiKey()):
 			return nil, errcode.CoordinatorNotAvailable.Wrap(err)
 		}
-		if time.Now().After(giveUp) || !c.config.AwaitNewer(ctx, image.Offset(), pause) {
+		if time.Now().After(giveUp) || !c.config.AwaitNewer(ctx, image.Offset(), backoff.Jitter(retryBackoff.Delay(attempt))) {
 			return nil, errcode.CoordinatorNotAvailable.Wrap(err)
 		}
 	}

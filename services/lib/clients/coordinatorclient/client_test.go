@@ -181,8 +181,9 @@ func TestNoOwnerIsNotAvailable(t *testing.T) {
 			f := newFixture(image)
 			start := time.Now()
 			_, err := f.client.Handle(t.Context(), metadata.GroupShard, 0, envelope(kmsg.JoinGroup))
-			if errcode.Of(err) != errcode.CoordinatorNotAvailable || time.Since(start) > ownerWait+retryPauseMax {
-				t.Errorf("%s: got %v after %v, want COORDINATOR_NOT_AVAILABLE within %v", name, err, time.Since(start), ownerWait+retryPauseMax)
+			if errcode.Of(err) != errcode.CoordinatorNotAvailable || time.Since(start) > ownerWait+retryBackoff.Max {
+				t.Errorf("%s: got %v after %v, want COORDINATOR_NOT_AVAILABLE within %v",
+					name, err, time.Since(start), ownerWait+retryBackoff.Max)
 			}
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			start = time.Now()
@@ -316,7 +317,7 @@ func TestACallerShortensTheWaitForAnOwner(t *testing.T) {
 		defer f.client.Close()
 		began := time.Now()
 		_, err := f.client.Handle(WithOwnerWait(t.Context(), 100*time.Millisecond), metadata.GroupShard, 0, &commonv1.Envelope{})
-		if took := time.Since(began); errcode.Of(err) != errcode.CoordinatorNotAvailable || took > 100*time.Millisecond+retryPauseMax {
+		if took := time.Since(began); errcode.Of(err) != errcode.CoordinatorNotAvailable || took > 100*time.Millisecond+retryBackoff.Max {
 			t.Errorf("got %v after %v, want COORDINATOR_NOT_AVAILABLE after 100 ms and one pause", err, took)
 		}
 	})

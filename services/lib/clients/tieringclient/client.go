@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/instances"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -24,11 +25,8 @@ import (
 	"chancery.example/chancery.git/services/lib/transport"
 )
 
-// retryPause is the time between attempts when the metadata has not changed; it doubles up to retryPauseMax.
-const (
-	retryPause    = 20 * time.Millisecond
-	retryPauseMax = 200 * time.Millisecond
-)
+// retryBackoff is the time between attempts when the metadata has not changed.
+var retryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: 200 * time.Millisecond}
 
 // Config configures a Client.
 type Config struct {
@@ -121,13 +119,13 @@ func (c *Client) ask(ctx context.Context, topicID []byte, partition int32, quest
 	if !ok {
 		return errcode.InvalidRequest.Errorf("a topic id has 16 bytes")
 	}
-	for pause := retryPause; ; pause = min(2*pause, retryPauseMax) {
+	for attempt := 1; ; attempt++ {
 		image := c.config.Image()
 		err := c.askOwner(ctx, image, id, partition, question)
 		if err == nil || ctx.Err() == nil && !again(err) {
 			return err
 		}
-		if !c.config.AwaitNewer(ctx, image.Offset(), pause) {
+		if !c.config.AwaitNewer(ctx, image.Offset(), backoff.Jitter(retryBackoff.Delay(attempt))) {
 			return errcode.RequestTimedOut.Wrap(err)
 		}
 	}

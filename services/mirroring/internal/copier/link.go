@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
@@ -21,6 +22,8 @@ const (
 	// callTimeout bounds a question to a leader, a source or the controller.
 	callTimeout = 10 * time.Second
 )
+
+var retryBackoff = backoff.Policy{Base: 50 * time.Millisecond, Max: 5 * time.Second}
 
 // link is the state of one link's copying. Apart from the first fields, only its goroutine uses it.
 type link struct {
@@ -213,9 +216,4 @@ func (l *link) disconnect() {
 		l.closeBroker(b)
 	}
 	l.closeRouting()
-}
-
-// backoff is the pause after a number of failures in a row.
-func backoff(failures int) time.Duration {
-	return min(50*time.Millisecond<<min(failures, 10), 5*time.Second)
 }

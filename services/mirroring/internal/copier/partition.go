@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/mirroring/internal/compare"
 )
@@ -192,7 +193,7 @@ func (l *link) reset(p *partition) {
 func (l *link) fail(p *partition, err error) {
 	p.topic.errors++
 	p.lookAway(l.now)
-	p.err, p.retryAt = err, l.now.Add(backoff(p.failures))
+	p.err, p.retryAt = err, l.now.Add(backoff.Jitter(retryBackoff.Delay(p.failures+1)))
 	// The first failures are those of any leader change.
 	if p.failures++; p.failures == 7 && p.topic.logsFailure(l.now) {
 		l.logger.Warn("a partition cannot be copied, and is tried again", "topic", p.topic.here.Name, "partition", p.number, "error", err)

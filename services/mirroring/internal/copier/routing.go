@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
@@ -95,7 +96,7 @@ func (l *link) route() {
 func (l *link) routingFailed(err error) {
 	failures := l.routing.failures
 	l.closeRouting()
-	l.routing.failures, l.routing.retryAt = failures+1, l.now.Add(backoff(failures))
+	l.routing.failures, l.routing.retryAt = failures+1, l.now.Add(backoff.Jitter(retryBackoff.Delay(failures+1)))
 	l.routing.err = fmt.Errorf("the source does not name its leaders: %w", err)
 }
 

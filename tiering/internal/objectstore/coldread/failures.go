@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
@@ -22,7 +23,7 @@ const (
 const failureTTL = 10 * time.Minute
 
 // failureBackoff spaces the attempts to read a part that keeps failing.
-var failureBackoff = objectstore.Backoff{Base: 250 * time.Millisecond, Max: 10 * time.Second}
+var failureBackoff = backoff.Policy{Base: 250 * time.Millisecond, Max: 10 * time.Second}
 
 // Failure is a segment that could not be read recently.
 type Failure struct {
@@ -89,7 +90,7 @@ func (r *Reader) recordResult(s *objectstore.SegmentMetadata, part int32, err er
 	}
 	known.Failure, known.at = Failure{s, err}, time.Now()
 	count := known.parts[part].count // the first retry is immediate
-	known.parts[part] = failedPart{err, count + 1, known.at.Add(failureBackoff.Delay(count, 0))}
+	known.parts[part] = failedPart{err, count + 1, known.at.Add(failureBackoff.Delay(count))}
 }
 
 // malformed records an error in bytes that passed their checksum, and returns it.

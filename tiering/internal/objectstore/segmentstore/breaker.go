@@ -4,14 +4,14 @@ import (
 	"sync"
 	"time"
 
-	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/services/lib/backoff"
 )
 
 // breakerFailures in a row say that the store is unavailable.
 const breakerFailures = 8
 
 // breakerBackoff is how long nobody asks a store that is unavailable, before one request tries.
-var breakerBackoff = objectstore.Backoff{Base: 500 * time.Millisecond, Max: 15 * time.Second, Jitter: 0.5}
+var breakerBackoff = backoff.Policy{Base: 500 * time.Millisecond, Max: 15 * time.Second}
 
 // maxFailedKeys bounds the keys that a breaker remembers.
 const maxFailedKeys = 4096
@@ -74,7 +74,7 @@ func (b *breaker) done(now time.Time, key string, o outcome, err error, random f
 		b.last = err
 		if b.failures == breakerFailures || b.failures > breakerFailures && wasProbe {
 			b.rounds++
-			b.until = now.Add(breakerBackoff.Delay(b.rounds, random))
+			b.until = now.Add(backoff.Shorten(breakerBackoff.Delay(b.rounds), random/2))
 		}
 	case unknown:
 	}

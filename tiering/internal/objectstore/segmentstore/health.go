@@ -6,13 +6,14 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
 // probeBackoff spaces the checks of a store whose requests fail.
-var probeBackoff = objectstore.Backoff{Base: 2 * time.Second, Max: 15 * time.Second}
+var probeBackoff = backoff.Policy{Base: 2 * time.Second, Max: 15 * time.Second}
 
 // Watch implements objectstore.Monitor.
 func (m *Manager) Watch(ctx context.Context) {
@@ -30,7 +31,7 @@ func (m *Manager) Watch(ctx context.Context) {
 			m.deps.Logger.Warn("the object store can be used now", "attempts", failures+1)
 			failures = 0
 		}
-		if lifecycle.Sleep(ctx, probeBackoff.Delay(max(1, failures), 0)) != nil {
+		if lifecycle.Sleep(ctx, probeBackoff.Delay(max(1, failures))) != nil {
 			return
 		}
 		if failures == 0 {

@@ -14,6 +14,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -145,11 +146,10 @@ func (m *Manager) step(name string) error {
 	return nil
 }
 
-// The waits before a request is retried. They are short, since a caller is waiting; jobs that can wait use
-// objectstore.JobBackoff.
+// The waits before a request is retried. They are short, since a caller is waiting.
 var (
-	retryBackoff    = objectstore.Backoff{Base: 50 * time.Millisecond, Max: 2 * time.Second, Jitter: 0.5}
-	throttleBackoff = objectstore.Backoff{Base: 300 * time.Millisecond, Max: 5 * time.Second, Jitter: 0.5}
+	retryBackoff    = backoff.Policy{Base: 50 * time.Millisecond, Max: 2 * time.Second}
+	throttleBackoff = backoff.Policy{Base: 300 * time.Millisecond, Max: 5 * time.Second}
 )
 
 // opComplete ends a multipart upload; after a conflict it cannot be made again, only the whole upload can.
@@ -193,11 +193,11 @@ func (m *Manager) shouldRetry(ctx context.Context, attempt int, err error) bool 
 
 // wait waits before the next attempt.
 func wait(ctx context.Context, failures int, err error) error {
-	backoff := retryBackoff
+	policy := retryBackoff
 	if errors.Is(err, objectstore.ErrThrottled) {
-		backoff = throttleBackoff
+		policy = throttleBackoff
 	}
-	return lifecycle.Sleep(ctx, backoff.Delay(failures, rand.Float64()))
+	return lifecycle.Sleep(ctx, backoff.Jitter(policy.Delay(failures)))
 }
 
 // errCircuitOpen is the cause when a request was not made because the store is unavailable.
