@@ -53,10 +53,23 @@ func (t table) write(w io.Writer, wide bool) {
 	} else {
 		lines = slices.Insert(mapped(t.rows, func(r row) []string { return mapped(r[:len(titles)], cell) }), 0, titles)
 	}
+	_ = writeAligned(w, lines, maxColumnWidth)
+}
+
+// WriteColumns prints values as they are, with no "-" for empty ones and no limit on a column's width.
+func WriteColumns(w io.Writer, rows [][]any) error {
+	text := func(value any) string { return fmt.Sprint(value) }
+	return writeAligned(w, mapped(rows, func(r []any) []string { return mapped(r, text) }), math.MaxInt)
+}
+
+func writeAligned(w io.Writer, lines [][]string, widest int) error {
+	if len(lines) == 0 {
+		return nil
+	}
 	widths := make([]int, len(lines[0])-1)
 	for _, line := range lines {
 		for i := range widths {
-			if n := displayWidth(line[i]); n <= maxColumnWidth {
+			if n := displayWidth(line[i]); n <= widest {
 				widths[i] = max(widths[i], n)
 			}
 		}
@@ -65,8 +78,11 @@ func (t table) write(w io.Writer, wide bool) {
 		for i, n := range widths {
 			line[i] = pad(line[i], n)
 		}
-		fmt.Fprintln(w, strings.Join(line, "  "))
+		if _, err := fmt.Fprintln(w, strings.Join(line, "  ")); err != nil {
+			return err
+		}
 	}
+	return nil
 }
 
 func pad(text string, n int) string { return text + strings.Repeat(" ", max(0, n-displayWidth(text))) }

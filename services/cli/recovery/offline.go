@@ -9,9 +9,9 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"text/tabwriter"
 
 	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/storaged"
@@ -91,14 +91,13 @@ func (s Stopped) TakeInventory(ctx context.Context, o InventoryOptions) error {
 	if err != nil {
 		return err
 	}
-	table := tabwriter.NewWriter(s.Out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(table, "TOPIC\tPARTITION\tSTART\tEND")
+	rows := [][]any{{"TOPIC", "PARTITION", "START", "END"}}
 	for _, l := range inventory.Logs {
 		if l.Values == nil {
-			fmt.Fprintf(table, "%s\t%d\t%d\t%d\n", l.Topic, l.Partition, l.Start, l.End)
+			rows = append(rows, []any{l.Topic, l.Partition, l.Start, l.End})
 		}
 	}
-	_ = table.Flush()
+	_ = cli.WriteColumns(s.Out, rows)
 	for _, reason := range slices.Sorted(maps.Keys(short.Skipped)) {
 		fmt.Fprintf(s.Out, "Skipped %d objects: %s\n", short.Skipped[reason], reason)
 	}

@@ -3,7 +3,6 @@ package servers
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -12,7 +11,6 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
-	"text/tabwriter"
 
 	"github.com/spf13/cobra"
 
@@ -151,8 +149,7 @@ func printStatus(ctx context.Context, w io.Writer, dir string, asJSON bool) erro
 		e.SetIndent("", "  ")
 		return e.Encode(processes)
 	}
-	tw := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	var errs []error
+	var rows [][]any
 	for _, p := range processes {
 		var addresses []string
 		for _, k := range slices.Sorted(maps.Keys(p.Addresses)) {
@@ -165,8 +162,7 @@ func printStatus(ctx context.Context, w io.Writer, dir string, asJSON bool) erro
 		if p.PID != 0 {
 			pid = fmt.Sprint(p.PID)
 		}
-		_, err := fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\n", p.Name, p.Service, pid, strings.Join(addresses, " "), p.State)
-		errs = append(errs, err)
+		rows = append(rows, []any{p.Name, p.Service, pid, strings.Join(addresses, " "), p.State})
 	}
-	return errors.Join(append(errs, tw.Flush())...)
+	return cli.WriteColumns(w, rows)
 }

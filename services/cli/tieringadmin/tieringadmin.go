@@ -16,9 +16,9 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"text/tabwriter"
 	"time"
 
+	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 )
@@ -57,13 +57,13 @@ func Status(ctx context.Context, out io.Writer, of Instances) error {
 }
 
 func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
-	w := table(out)
-	fmt.Fprintln(w, "TOPIC\tPARTITION\tREMOTE SEGMENTS\tREMOTE BYTES\tCOPY LAG SEGMENTS\tCOPY LAG BYTES\tBEING DELETED\tREASON")
+	rows := [][]any{{"TOPIC", "PARTITION", "REMOTE SEGMENTS", "REMOTE BYTES", "COPY LAG SEGMENTS", "COPY LAG BYTES",
+		"BEING DELETED", "REASON"}}
 	for _, p := range all {
-		fmt.Fprintf(w, "%s\t%d\t%d\t%d\t%d\t%d\t%d\t%s\n", p.Topic, p.Partition, p.RemoteSegments, p.RemoteBytes, p.CopyLagSegments, p.CopyLagBytes,
-			p.DeleteLagSegments, p.Reason)
+		rows = append(rows, []any{p.Topic, p.Partition, p.RemoteSegments, p.RemoteBytes, p.CopyLagSegments, p.CopyLagBytes,
+			p.DeleteLagSegments, p.Reason})
 	}
-	if err := w.Flush(); err != nil {
+	if err := cli.WriteColumns(out, rows); err != nil {
 		return err
 	}
 	printed := map[string]bool{"": true}
@@ -100,8 +100,6 @@ func expiring(p tieringclient.PartitionStatus) string {
 func notOwner(reason string) string {
 	return "this cluster does not own the object store: " + reason + "; if it is to replace the owner, run 'chancery tiering take-over'"
 }
-
-func table(out io.Writer) *tabwriter.Writer { return tabwriter.NewWriter(out, 0, 0, 2, ' ', 0) }
 
 // CheckOptions say what Check looks at and changes.
 type CheckOptions struct {
@@ -187,23 +185,20 @@ func summary(reports []tieringclient.CheckReport) (left int, err error) {
 }
 
 func printReports(out io.Writer, reports []tieringclient.CheckReport) error {
-	w := table(out)
-	head := "KIND\tSTATE\tPARTITION\tSEGMENT\tBYTES\tOBJECT\tDETAIL\n"
+	rows := [][]any{{"KIND", "STATE", "PARTITION", "SEGMENT", "BYTES", "OBJECT", "DETAIL"}}
 	for _, r := range reports {
 		for _, d := range r.Differences {
-			fmt.Fprint(w, head)
-			head = ""
 			state := "left"
 			if d.Repaired {
 				state = "repaired"
 			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%d\t%s\t%s\n", d.Kind, state, partitionOf(&d), cmp.Or(d.Segment, "-"), d.Bytes, d.Key, d.Detail)
+			rows = append(rows, []any{d.Kind, state, partitionOf(&d), cmp.Or(d.Segment, "-"), d.Bytes, d.Key, d.Detail})
 		}
 	}
-	if err := w.Flush(); err != nil {
-		return err
-	}
 	var errs []error
+	if len(rows) > 1 {
+		errs = append(errs, cli.WriteColumns(out, rows))
+	}
 	for _, r := range reports {
 		for _, e := range r.Errors {
 			_, err := fmt.Fprintf(out, "%s: error: %s\n", r.Instance, e)
