@@ -4,9 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -85,14 +83,9 @@ func (b *balanced) awaitFourth() {
 // metric sums the series of a process that start with a text.
 func (b *balanced) metric(process, series string) (sum float64) {
 	b.t.Helper()
-	resp, err := http.Get("http://" + b.Process(process).Addresses["admin"] + "/metrics")
-	if err != nil {
-		b.t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	text, _ := io.ReadAll(resp.Body)
+	text := testkit.Metrics(b.t, b.Process(process).Addresses["admin"])
 	found := false
-	for line := range strings.Lines(string(text)) {
+	for line := range strings.Lines(text) {
 		if fields := strings.Fields(line); strings.HasPrefix(line, series) {
 			value, _ := strconv.ParseFloat(fields[len(fields)-1], 64)
 			sum, found = sum+value, true

@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"bufio"
 	"crypto/tls"
-	"io"
 	"net"
 	"net/http"
 	"os/exec"
@@ -52,12 +51,8 @@ func (s loginServer) check(err error) {
 }
 
 func (s loginServer) metric(name string) float64 {
-	resp, err := http.Get("http://" + s.admin + "/metrics")
-	s.check(err)
-	defer resp.Body.Close()
-	page, err := io.ReadAll(resp.Body)
-	s.check(err)
-	value, err := strconv.ParseFloat(string(regexp.MustCompile(`(?m)^` + name + ` (.*)`).FindSubmatch(page)[1]), 64)
+	page := testkit.Metrics(s.b, s.admin)
+	value, err := strconv.ParseFloat(regexp.MustCompile(`(?m)^` + name + ` (.*)`).FindStringSubmatch(page)[1], 64)
 	s.check(err)
 	return value
 }

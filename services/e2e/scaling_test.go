@@ -127,17 +127,12 @@ func (c *crowd) awaitBalance(gateways []testkit.Process) {
 
 func processMetric(t *testing.T, p testkit.Process, name string) float64 {
 	t.Helper()
-	resp, err := http.Get("http://" + p.Addresses["admin"] + "/metrics")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer resp.Body.Close()
-	page, err := io.ReadAll(resp.Body)
-	match := regexp.MustCompile(`(?m)^` + name + ` (.*)`).FindSubmatch(page)
+	page := testkit.Metrics(t, p.Addresses["admin"])
+	match := regexp.MustCompile(`(?m)^` + name + ` (.*)`).FindStringSubmatch(page)
 	if match == nil {
-		t.Fatalf("%s has no metric %s: %s, %v", p.Name, name, resp.Status, err)
+		t.Fatalf("%s has no metric %s in %.200s", p.Name, name, page)
 	}
-	value, err := strconv.ParseFloat(string(match[1]), 64)
+	value, err := strconv.ParseFloat(match[1], 64)
 	if err != nil {
 		t.Fatal(err)
 	}

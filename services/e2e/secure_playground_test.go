@@ -2,7 +2,6 @@ package e2e_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -28,9 +27,7 @@ func TestMutualTLSRollout(t *testing.T) {
 		t.Skip("restarts an open playground three times; set CHANCERY_E2E_ROUNDS to run it")
 	}
 	pki := t.TempDir()
-	if out, err := exec.Command(testkit.Binary(t), "certs", "--dir", pki).CombinedOutput(); err != nil {
-		t.Fatalf("chancery certs: %v\n%s", err, out)
-	}
+	testkit.Run(t, "certs", "--dir", pki)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 3})
 	l := startLoad(t, p, "rollout")
 	for _, mode := range []string{"allow", "prefer", "require"} {

@@ -8,7 +8,6 @@ import (
 	"maps"
 	"net"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"sync"
@@ -55,11 +54,7 @@ func (c *limitedTenant) run(t testing.TB, command string) []byte {
 
 func (c *limitedTenant) runAt(t testing.TB, address, command string) []byte {
 	t.Helper()
-	out, err := exec.Command(testkit.Binary(t), append(strings.Fields(command), "--admin", address)...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("chancery %s: %v\n%s", command, err, out)
-	}
-	return out
+	return testkit.Run(t, append(strings.Fields(command), "--admin", address)...)
 }
 
 // limit sets a limit until the test ends. Going through each gateway makes sure that each knows it.

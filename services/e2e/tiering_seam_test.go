@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"context"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strconv"
 	"testing"
@@ -62,9 +61,7 @@ func TestConsumerSkipsForgottenSegments(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if out, err := exec.CommandContext(t.Context(), testkit.Binary(t), "tiering", "fsck", "--admin", a.Admin, "--forget-missing").CombinedOutput(); err != nil {
-		t.Fatalf("fsck: %v\n%s", err, out)
-	}
+	testkit.Run(t, "tiering", "fsck", "--admin", a.Admin, "--forget-missing")
 	if start := offsetAt(t, b, topic, 0, earliest); len(bases) != 5 || start != bases[1] {
 		t.Fatalf("log start %d, want the second of five segments %v", start, bases)
 	}

@@ -73,9 +73,7 @@ func TestTieringStoreFails(t *testing.T) {
 	proxy.Script(nil)
 	for _, args := range [][]string{{"--repair", "--older-than", "0s"}, nil} {
 		args = append([]string{"tiering", "fsck", "--admin", a.Admin}, args...)
-		if out, err := exec.CommandContext(t.Context(), testkit.Binary(t), args...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, out)
-		}
+		testkit.Run(t, args...)
 	}
 	t.Logf("%d records, %d requests to the store", w.count(), proxy.Requests(""))
 }

@@ -3,9 +3,7 @@ package e2e_test
 import (
 	"context"
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -34,13 +32,8 @@ func in(service, zone string) string {
 func (z zoned) sum(t *testing.T, metric, label string, processes ...string) (total float64) {
 	t.Helper()
 	for _, name := range processes {
-		resp, err := http.Get("http://" + z.Process(name).Addresses["admin"] + "/metrics")
-		if err != nil {
-			t.Fatal(err)
-		}
-		body, _ := io.ReadAll(resp.Body)
-		resp.Body.Close()
-		for line := range strings.Lines(string(body)) {
+		page := testkit.Metrics(t, z.Process(name).Addresses["admin"])
+		for line := range strings.Lines(page) {
 			if fields := strings.Fields(line); strings.HasPrefix(line, metric) && strings.Contains(line, label) {
 				n, _ := strconv.ParseFloat(fields[len(fields)-1], 64)
 				total += n

@@ -4,7 +4,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"os/exec"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -210,9 +209,7 @@ func TestTenantSeesOnlyItsOwn(t *testing.T) {
 	v := visit(t, own, nil)
 	v.get("/topics").want(403)
 	for _, args := range [][]string{{"acme", "listeners=ACME", "max.topics=5"}, {"globex"}} {
-		if out, err := exec.Command(testkit.Binary(t), append([]string{"tenants", "create", "--admin", c.Admin}, args...)...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		testkit.CreateTenant(t, c.Admin, args...)
 	}
 	v.post("/new-topic", "name", "orders").want(200, "Tenant acme")
 	v.post("/topics/orders/send", "value", "anvil").want(200, "anvil")

@@ -38,18 +38,10 @@ type cluster struct {
 	admin *kadm.Client
 }
 
-func check(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var check = testkit.Must
 
 func connect(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(address))...)
-	check(t, err)
-	t.Cleanup(client.Close)
-	return client
+	return testkit.NewClient(t, append(options, kgo.SeedBrokers(address))...)
 }
 
 func start(t *testing.T, layers ...properties) *cluster {

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"fmt"
 	"net/http/httptest"
-	"os/exec"
 	"path/filepath"
 	"testing"
 
@@ -41,9 +40,7 @@ func TestEachTenantHasItsOwnRegistry(t *testing.T) {
 		"console.schema.registry.url": shared.URL, "console.schema.registries.file": file,
 	})
 	for name, listener := range map[string]string{"acme": "ACME", "globex": "GLOBEX"} {
-		if out, err := exec.Command(testkit.Binary(t), "tenants", "create", "--admin", c.Admin, name, "listeners="+listener).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %s", err, out)
-		}
+		testkit.CreateTenant(t, c.Admin, name, "listeners="+listener)
 	}
 	for i, want := range [][]string{{"salary", "!anvil"}, {"anvil", "!salary"}, {"!anvil", "!salary"}} {
 		v := visit(t, pages[i], nil)

@@ -62,33 +62,22 @@ func startProcesses(t *testing.T, o testkit.PlaygroundOptions, settings ...strin
 
 func (c *cluster) ok(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 }
 
 func (c *cluster) newClient(opts ...kgo.Opt) *kgo.Client {
 	if l := testkit.LoginFor(c.bootstrap); l != nil {
 		opts = append(opts, kgo.DialTLSConfig(l.TLS), kgo.SASL(scram.Auth{User: l.User, Pass: l.Password}.AsSha256Mechanism()))
 	}
-	client, err := kgo.NewClient(append([]kgo.Opt{
+	return testkit.NewClient(c.t, append([]kgo.Opt{
 		kgo.SeedBrokers(c.bootstrap...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.MetadataMinAge(50 * time.Millisecond),
 	}, opts...)...)
-	c.ok(err)
-	c.t.Cleanup(client.Close)
-	return client
 }
 
 func (c *cluster) createTopic(name string, partitions int32, replicas int16, settings ...string) {
 	c.t.Helper()
-	configs := map[string]*string{}
-	for _, setting := range settings {
-		key, value, _ := strings.Cut(setting, "=")
-		configs[key] = &value
-	}
-	_, err := c.admin.CreateTopic(c.t.Context(), partitions, replicas, configs, name)
-	c.ok(err)
+	testkit.CreateTopic(c.t.Context(), c.t, c.admin, name, partitions, replicas, settings...)
 }
 
 // produce writes records of 1 KiB with one key and a given age to partition 0.

@@ -21,12 +21,7 @@ import (
 
 const timeout = 2 * time.Minute
 
-func ok(t testing.TB, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var ok = testkit.Must
 
 // cluster is a running cluster with a client.
 type cluster struct {
@@ -38,10 +33,8 @@ type cluster struct {
 }
 
 func connect(t testing.TB, address string) *cluster {
-	client, err := kgo.NewClient(kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+	client := testkit.NewClient(t, kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(50*time.Millisecond))
-	ok(t, err)
-	t.Cleanup(client.Close)
 	admin := kadm.NewClient(client)
 	admin.SetTimeoutMillis(int32(timeout.Milliseconds()))
 	return &cluster{t: t, address: address, client: client, admin: admin}

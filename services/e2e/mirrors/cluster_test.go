@@ -6,7 +6,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -75,20 +74,12 @@ func connectTo(t *testing.T, address string) *cluster {
 // newClient returns a client whose records name their partitions.
 func newClient(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 	t.Helper()
-	client, err := kgo.NewClient(append([]kgo.Opt{
+	return testkit.NewClient(t, append([]kgo.Opt{
 		kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100 * time.Millisecond),
 	}, options...)...)
-	must(t, err)
-	t.Cleanup(client.Close)
-	return client
 }
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
-}
+var must = testkit.Must
 
 // limited returns a context that ends a test which hangs.
 func limited(t *testing.T) context.Context {
@@ -113,13 +104,7 @@ func (c *cluster) run(format string, args ...any) string {
 // createTopic takes configs as key=value.
 func (c *cluster) createTopic(name string, partitions int32, configs ...string) {
 	c.t.Helper()
-	values := map[string]*string{}
-	for _, config := range configs {
-		key, value, _ := strings.Cut(config, "=")
-		values[key] = &value
-	}
-	_, err := c.admin.CreateTopic(limited(c.t), partitions, -1, values, name)
-	must(c.t, err)
+	testkit.CreateTopic(limited(c.t), c.t, c.admin, name, partitions, -1, configs...)
 }
 
 // write appends one batch with the values.

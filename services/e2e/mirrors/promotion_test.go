@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/binary"
 	"io"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -29,11 +28,8 @@ func (c *cluster) ownerOf(link string) (name string) {
 	wait.For(c.t, "one owner of "+link, func() bool {
 		owners := 0
 		for _, p := range c.playground.Processes() {
-			resp, err := http.Get("http://" + p.Addresses["admin"] + "/metrics")
-			must(c.t, err)
-			metrics, _ := io.ReadAll(resp.Body)
-			resp.Body.Close()
-			if strings.Contains(string(metrics), `chancery_mirroring_source_reachable{link="`+link+`"} 1`) {
+			metrics := testkit.Metrics(c.t, p.Addresses["admin"])
+			if strings.Contains(metrics, `chancery_mirroring_source_reachable{link="`+link+`"} 1`) {
 				name, owners = p.Name, owners+1
 			}
 		}

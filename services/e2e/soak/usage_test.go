@@ -2,9 +2,7 @@ package soak
 
 import (
 	"fmt"
-	"io"
 	"maps"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,13 +23,9 @@ type sample map[figure]float64
 
 // scrape returns a process's metrics, each series by itself and each name summed over its labels.
 func scrape(t *testing.T, p testkit.Process) map[string]float64 {
-	resp, err := (&http.Client{Timeout: timeout}).Get("http://" + p.Addresses["admin"] + "/metrics")
-	ok(t, err)
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	ok(t, err)
+	page := testkit.Metrics(t, p.Addresses["admin"])
 	metrics := map[string]float64{}
-	for line := range strings.SplitSeq(string(body), "\n") {
+	for line := range strings.SplitSeq(page, "\n") {
 		if value, err := strconv.ParseFloat(line[strings.LastIndexByte(line, ' ')+1:], 64); err == nil {
 			metrics[line[:strings.IndexAny(line, "{ ")]] += value
 			metrics[line[:strings.LastIndexByte(line, ' ')]] = value

@@ -5,10 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"hash/crc32"
-	"io"
 	"io/fs"
 	"maps"
-	"net/http"
 	"os/exec"
 	"path/filepath"
 	"reflect"
@@ -56,9 +54,7 @@ func start(t *testing.T, more map[string]string, limits string) *cluster {
 
 func (c *cluster) ok(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 }
 
 func (c *cluster) connect(opts ...kgo.Opt) *kgo.Client {
@@ -66,10 +62,8 @@ func (c *cluster) connect(opts ...kgo.Opt) *kgo.Client {
 	byName.SetMaxKeyVersion(int16(kmsg.Produce), 12)
 	byName.SetMaxKeyVersion(int16(kmsg.OffsetCommit), 9)
 	byName.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.address), kgo.MaxVersions(byName), kgo.MetadataMinAge(50*time.Millisecond))...)
-	c.ok(err)
-	c.t.Cleanup(client.Close)
-	return client
+	opts = append(opts, kgo.SeedBrokers(c.address), kgo.MaxVersions(byName), kgo.MetadataMinAge(50*time.Millisecond))
+	return testkit.NewClient(c.t, opts...)
 }
 
 func (c *cluster) command(line string) *exec.Cmd {
@@ -78,21 +72,10 @@ func (c *cluster) command(line string) *exec.Cmd {
 
 func (c *cluster) run(command string) []byte {
 	c.t.Helper()
-	out, err := c.command(command + " --admin " + c.Admin).CombinedOutput()
-	if err != nil {
-		c.t.Fatalf("chancery %s: %v\n%s", command, err, out)
-	}
-	return out
+	return testkit.Run(c.t, strings.Fields(command+" --admin "+c.Admin)...)
 }
 
-func (c *cluster) metrics() string {
-	resp, err := http.Get("http://" + c.Admin + "/metrics")
-	c.ok(err)
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	c.ok(err)
-	return string(text)
-}
+func (c *cluster) metrics() string { return testkit.Metrics(c.t, c.Admin) }
 
 type usage struct {
 	Key         string
@@ -162,13 +145,7 @@ func firstError(v reflect.Value) error {
 // topic creates a topic of one partition. The configs are KEY=VALUE.
 func (c *cluster) topic(name string, configs ...string) {
 	c.t.Helper()
-	given := map[string]*string{}
-	for _, config := range configs {
-		key, value, _ := strings.Cut(config, "=")
-		given[key] = &value
-	}
-	_, err := c.admin.CreateTopic(c.t.Context(), 1, 1, given, name)
-	c.ok(err)
+	testkit.CreateTopic(c.t.Context(), c.t, c.admin, name, 1, 1, configs...)
 }
 
 // produce returns a request with one record; edit may change its batch.
