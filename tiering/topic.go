@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -46,10 +47,7 @@ func (s *Server) pause(ctx context.Context, image *metadata.Image) {
 	wait, cancel := context.WithTimeout(ctx, topicRetry)
 	defer cancel()
 	if s.deps.Metadata.Await(wait, image.Offset()+1) == nil {
-		select {
-		case <-time.After(10 * time.Millisecond):
-		case <-ctx.Done():
-		}
+		_ = lifecycle.Sleep(ctx, 10*time.Millisecond) // The caller checks the context.
 	}
 }
 

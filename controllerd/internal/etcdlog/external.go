@@ -310,10 +310,7 @@ func (e *External) listen(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := e.listenOnce(ctx); err != nil && ctx.Err() == nil {
 			e.logger.Warn("the watch on etcd failed; retrying", "error", err)
-			select {
-			case <-time.After(rewatchPause):
-			case <-ctx.Done():
-			}
+			_ = lifecycle.Sleep(ctx, rewatchPause) // The loop checks the context.
 		}
 	}
 }

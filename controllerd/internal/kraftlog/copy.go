@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -81,12 +82,7 @@ func (c *Copy) Run(ctx context.Context) {
 			continue
 		}
 		c.Logger.Warn("cannot write the Kafka-format copy of the metadata log", "dir", c.Dir, "error", err)
-		t := time.NewTimer(pause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-		}
+		_ = lifecycle.Sleep(ctx, pause) // The loop checks the context.
 	}
 }
 

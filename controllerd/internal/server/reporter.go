@@ -60,10 +60,7 @@ func (r *Reporter) Run(ctx context.Context) {
 		if err != nil && ctx.Err() == nil {
 			r.Logger.Debug("report to the active controller", "error", err)
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(reportPause):
-		}
+		_ = lifecycle.Sleep(ctx, reportPause) // The loop checks the context.
 	}
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
@@ -144,12 +145,7 @@ func (c *Cleaner) run(ctx context.Context, thread int, config Config) {
 		if c.cleanNext(ctx, thread, config.limits(), filter) {
 			continue
 		}
-		timer := time.NewTimer(config.Backoff)
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			timer.Stop()
-		}
+		_ = lifecycle.Sleep(ctx, config.Backoff) // The loop checks the context.
 	}
 }
 

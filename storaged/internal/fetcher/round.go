@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -130,7 +131,7 @@ func (w *worker) failed(ctx context.Context, err error) {
 		w.mu.Unlock()
 		w.config.Logger.Warn("cannot fetch from the leader", "leader", w.leader, "partitions", n, "error", err)
 	}
-	pause(ctx, retryPause(w.failures, w.config.Backoff))
+	_ = lifecycle.Sleep(ctx, retryPause(w.failures, w.config.Backoff)) // The worker checks the context.
 }
 
 func (w *worker) ask(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -169,21 +170,11 @@ func (w *worker) run() {
 			cancel()
 			return
 		case req == nil:
-			pause(ctx, wait)
+			_ = lifecycle.Sleep(ctx, wait) // The loop checks the context.
 		default:
 			w.fetch(ctx, req)
 		}
 		cancel()
-	}
-}
-
-// pause waits until the timeout has expired or the context ends.
-func pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-	case <-ctx.Done():
 	}
 }
 
