@@ -124,6 +124,9 @@ func (s *session) planChange(ctx context.Context, change balance.Change, selecti
 	case status.Paused:
 		s.say("warning: the balancer is paused, so nothing moves before: %s", s.suggest("chancery balancer resume"))
 	}
+	if total := plannedTotal(&status).Moves; total > len(status.Moves) {
+		s.say("warning: the balancer lists only %d of its %d moves, so the counts and --save leave out the others", len(status.Moves), total)
+	}
 	return movePlan{moves: kafkaadmin.MovesFor(change, &status), obstacles: status.Obstacles, change: &change}, nil
 }
 

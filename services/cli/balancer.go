@@ -219,6 +219,8 @@ func (s *session) printPlan(v *balanceView, imagined bool) error {
 	case total.Moves == 0:
 		s.note("No move is planned.")
 		return nil
+	case len(v.Moves) < total.Moves && len(v.Moves) == report.MaxMoves:
+		s.say("The first %d of %d moves; the balancer lists no more.", len(v.Moves), total.Moves)
 	case len(v.Moves) < total.Moves:
 		s.say("The first %d of %d moves; --limit 0 shows all.", len(v.Moves), total.Moves)
 	}

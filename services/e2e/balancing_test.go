@@ -253,3 +253,10 @@ func TestDeadNodeIsRebuilt(t *testing.T) {
 	b.expectNoThrottle("topic " + l.topic)
 	l.finish(b.Bootstrap)
 }
+
+func TestAPreviewHasAllItsMoves(t *testing.T) {
+	t.Parallel()
+	c := startBalanced(t, testkit.PlaygroundOptions{})
+	c.expect("chancery topics create wide -p 101 -r 1", "created")
+	c.expect("chancery topics set-replicas wide 2", "101 partitions to move")
+}

@@ -1,6 +1,7 @@
 package kafkaadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,10 +12,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-// Balancer returns the balancer's report with at most limit planned moves, or all for 0. The preview may be nil. The error is
-// report.ErrUnsupported if the cluster has no balancer.
+// Balancer returns the balancer's report with at most limit planned moves, or report.MaxMoves for 0. The preview may be nil. The
+// error is report.ErrUnsupported if the cluster has no balancer.
 func (a *Admin) Balancer(ctx context.Context, preview *balance.Preview, limit int) (balance.Status, error) {
-	result, err := report.Balancer.Get(ctx, a.client, report.Query{Limit: limit, Preview: preview})
+	result, err := report.Balancer.Get(ctx, a.client, report.Query{Limit: cmp.Or(limit, report.MaxMoves), Preview: preview})
 	return onlyStatus(result.Rows, result.Missing, err)
 }
 
