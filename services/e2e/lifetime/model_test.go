@@ -165,6 +165,17 @@ func (p *partition) identify(s sighting) (*record, *violation) {
 	return r, nil
 }
 
+func offsetsOf(read []sighting) (offsets []int64) {
+	for _, s := range read {
+		offsets = append(offsets, s.offset)
+	}
+	return offsets
+}
+
+func (p *partition) withKey(key string) []*record {
+	return slices.DeleteFunc(slices.Clone(p.records), func(r *record) bool { return r.key != key })
+}
+
 // judge compares everything that a read_committed consumer got from the partition with the model.
 func (p *partition) judge(read []sighting, v viewpoint) *violation {
 	seen, newest, previous := map[*record]bool{}, map[string]*record{}, int64(-1)
@@ -189,7 +200,8 @@ func (p *partition) judge(read []sighting, v viewpoint) *violation {
 		}
 		// Retention and trims remove only the start of a log. An archive has gaps where its source was faster.
 		if len(read) > 0 && r.offset > read[0].offset && !r.compacted && !v.archive {
-			return violated(ruleLost, "%v is missing, although the log still has offset %d", r, read[0].offset)
+			return violated(ruleLost, "%v is missing, although the log still has the offsets %v. The key's records are %v",
+				r, offsetsOf(read), p.withKey(r.key))
 		}
 		// Whatever removes a record has first removed the earlier ones of its key.
 		if last := newest[r.key]; last != nil && r.offset > last.offset {

@@ -1,12 +1,15 @@
 package lifetime
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -56,13 +59,15 @@ func (l *life) send(ctx context.Context, producer *kgo.Client, t *topic, templat
 	}
 	// An idempotent producer does not give up on a batch that it has sent.
 	defer context.AfterFunc(ctx, producer.Close)()
-	for _, acknowledged := range producer.ProduceSync(ctx, batch...) {
-		if acknowledged.Err != nil {
-			return fmt.Errorf("write to %s-%d: %w", t.name, acknowledged.Record.Partition, acknowledged.Err)
+	var failure error
+	for _, result := range producer.ProduceSync(ctx, batch...) {
+		r, p := sent[result.Record], t.partitions[result.Record.Partition]
+		if r.offset = result.Record.Offset; result.Err != nil {
+			failure = cmp.Or(failure, fmt.Errorf("write to %s-%d: %w", t.name, result.Record.Partition, result.Err))
+			p.records = slices.DeleteFunc(p.records, func(other *record) bool { return other == r })
 		}
-		sent[acknowledged.Record].offset = acknowledged.Record.Offset
 	}
-	return nil
+	return failure
 }
 
 // withKeys returns copies of a record with random keys.
@@ -159,7 +164,21 @@ func (l *life) writeInTransaction(t *topic, n int) {
 		l.must("begin a transaction", producer.BeginTransaction())
 		t.transaction = &transaction{producer, len(t.partitions)}
 	}
-	l.must("a transaction", l.send(l.context(), t.transaction.producer, t, l.withKeys(record{outcome: open, transactional: true})...))
+	forgettable := t.mayHaveLostAnOpenRecord()
+	err := l.send(l.context(), t.transaction.producer, t, l.withKeys(record{outcome: open, transactional: true})...)
+	if forgettable && errors.Is(err, kerr.OutOfOrderSequenceNumber) {
+		// As in Kafka, a replica that was made after those records had gone does not know the producer.
+		l.endTransaction(t, aborted)
+		return
+	}
+	l.must("a transaction", err)
+}
+
+func (t *topic) mayHaveLostAnOpenRecord() bool {
+	t.allowRemovals()
+	return slices.ContainsFunc(t.partitions, func(p *partition) bool {
+		return slices.ContainsFunc(p.records, func(r *record) bool { return r.outcome == open && r.expired })
+	})
 }
 
 func (l *life) endTransaction(t *topic, o outcome) {
@@ -185,8 +204,10 @@ func (l *life) abort(t *topic, n int) { l.transact(t, n, aborted) }
 
 // transact writes a transaction, or ends the long one that is open.
 func (l *life) transact(t *topic, n int, o outcome) {
-	if l.primary.serves(t) {
-		l.writeInTransaction(t, n)
+	if !l.primary.serves(t) {
+		return
+	}
+	if l.writeInTransaction(t, n); t.transaction != nil {
 		l.endTransaction(t, o)
 	}
 }

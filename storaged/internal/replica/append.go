@@ -272,9 +272,8 @@ func (r *Replica) refuse(a appendEvent, err error) {
 		p.Error, p.Leader = code, leader
 		p.ErrorMessage = text
 		if invalid == nil {
-			// As in Kafka, a rejection by the log itself includes the log start offset.
 			if refusedByLog(code) && !errors.Is(err, errStaleProducer) {
-				p.LogStartOffset = r.machine.LogStart()
+				p.LogStartOffset = r.startForRefusal(a.op)
 			}
 			return
 		}
@@ -285,6 +284,15 @@ func (r *Replica) refuse(a appendEvent, err error) {
 			p.LogStartOffset = r.machine.LogStart()
 		}
 	})
+}
+
+// startForRefusal is the log start offset that a rejection by the log includes, as in Kafka. A transaction never learns that records
+// were deleted: franz-go would go on under a new epoch, which aborts what it has written so far, and then report a commit.
+func (r *Replica) startForRefusal(op *AppendOp) int64 {
+	if op.req.TransactionalID != "" {
+		return 0
+	}
+	return r.machine.LogStart()
 }
 
 // refusalText returns the message of a refusal. As in Apache Kafka, clients get one only with per-record errors, and for the
