@@ -192,9 +192,13 @@ func (l *life) reverse() {
 	for _, t := range l.allTopics() {
 		command = append(command, s.stored(t))
 	}
-	s.mustRun(command...)
+	reversal := s.run(command...)
+	l.must("in "+s.name, reversal.want(0))
 	saved := l.readSaved(file)
 	for _, t := range l.allTopics() {
+		if strings.Contains(reversal.errors, fmt.Sprintf("Topic %q has older records than its new source", s.stored(t))) {
+			t.keptHistory = true
+		}
 		t.allowRemovals()
 		for _, p := range t.partitions {
 			for _, r := range p.records {

@@ -108,6 +108,8 @@ type viewpoint struct {
 	site string
 	// archive is set for a mirror that keeps what its source expires.
 	archive bool
+	// gaps is set if the log may go on after records that its source had removed.
+	gaps bool
 }
 
 // owed returns the records that a read_committed consumer must get.
@@ -195,7 +197,7 @@ func (p *partition) judge(read []sighting, v viewpoint) *violation {
 	}
 	stableEnd := p.stableEnd()
 	for _, r := range p.records {
-		if r.outcome != committed || r.offset >= stableEnd || seen[r] {
+		if r.outcome != committed || r.offset >= stableEnd || seen[r] || v.gaps && r.expired {
 			continue
 		}
 		// Retention and trims remove only the start of a log. An archive has gaps where its source was faster.

@@ -35,6 +35,8 @@ type topic struct {
 	tieredAt map[string]bool
 	// shrunk is set once anything may have removed objects or their offsets, other than a fault.
 	shrunk bool
+	// keptHistory is set once a reversal has said that it keeps records from before its new source's start.
+	keptHistory bool
 	// wasCompacted is set once compaction has been switched off.
 	wasCompacted bool
 	// lostObject is the start of the name of an object that a fault has removed since the last check.
