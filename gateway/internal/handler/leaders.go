@@ -79,7 +79,11 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 		if !slices.ContainsFunc(calls, func(c leaderCall) bool { return c.pending }) {
 			return
 		}
-		h.AwaitNewer(ctx, img.Offset(), backoff.Jitter(leaderBackoff.Delay(attempt)))
+		pause := backoff.Jitter(leaderBackoff.Delay(attempt))
+		if graceLeft := inbound.UnknownTopicGrace - h.Now().Sub(began); graceLeft > 0 {
+			pause = min(pause, graceLeft)
+		}
+		h.AwaitNewer(ctx, img.Offset(), pause)
 		if ctx.Err() != nil {
 			break
 		}
