@@ -80,8 +80,10 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 			return
 		}
 		pause := backoff.Jitter(leaderBackoff.Delay(attempt))
-		if graceLeft := inbound.UnknownTopicGrace - h.Now().Sub(began); graceLeft > 0 {
-			pause = min(pause, graceLeft)
+		for _, patience := range []time.Duration{inbound.UnknownTopicGrace, inbound.HandoverWait} {
+			if left := patience - h.Now().Sub(began); left > 0 {
+				pause = min(pause, left)
+			}
 		}
 		h.AwaitNewer(ctx, img.Offset(), pause)
 		if ctx.Err() != nil {
