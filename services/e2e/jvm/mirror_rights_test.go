@@ -66,7 +66,7 @@ func TestMirrorWithTheDocumentedRights(t *testing.T) {
 	m.check(os.MkdirAll(credentials, 0o700))
 	m.check(os.WriteFile(filepath.Join(credentials, "old.properties"),
 		[]byte("security.protocol=SASL_PLAINTEXT\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=mirror\nsasl.password="+password+"\n"), 0o600))
-	m.run("! chancery links create old --topics '.*' --credentials old --dry-run --source " + secured).
+	m.run("! chancery links create old --topics '.*' --credentials old --dry-run --source "+secured).
 		says(`^unreadable .* lacks Read`, `^acl .* selects none$`, `^app$`).never(`^feature`)
 	m.run("chancery links create old --topics orders --credentials old --acls '.*app' --quotas '.*' --source " + secured).says(`^orders +1 +20 `)
 	m.run("chancery mirrors list --link old --wait && chancery mirrors verify").says(` equal$`)
