@@ -15,7 +15,7 @@ func TestOnlyTheUpgradePageNamesReleases(t *testing.T) {
 		`\b0\.\d+\s+(or|and)\s+(later|newer|older|earlier)\b`)
 	for page, text := range pages(t) {
 		if found := release.FindString(text); found != "" && page != "docs/production/upgrade.md" {
-			t.Errorf("%s names a release in %q; describe the present, and put steps for an upgrade into upgrade.md", page, found)
+			t.Errorf("%s names a release in %q; describe the current release, and put steps for an upgrade into upgrade.md", page, found)
 		}
 	}
 }

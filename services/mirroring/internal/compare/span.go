@@ -34,7 +34,7 @@ func spanEnd(here, there []byte, limit int64) int64 {
 }
 
 // compareSpan compares two batches, of which one may be nil, from an offset up to a limit. Where their bytes differ it compares the
-// records, because compaction rewrites batches, and some brokers build them anew for each fetch.
+// records, because compaction rewrites batches, and some brokers encode them again for each fetch.
 func (p *Pair) compareSpan(here, there []byte, from, limit int64) (span, error) {
 	s := span{end: spanEnd(here, there, limit)}
 	a, b := recordbatch.Header(here), recordbatch.Header(there)
