@@ -1,0 +1,273 @@
+package schema
+
+import (
+	"context"
+	"encoding/base64"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/linker"
+	"github.com/bufbuild/protocompile/parser"
+	"github.com/bufbuild/protocompile/protoutil"
+	"github.com/bufbuild/protocompile/reporter"
+	"github.com/bufbuild/protocompile/walk"
+	"google.golang.org/protobuf/encoding/protowire"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/reflect/protoreflect"
+	"google.golang.org/protobuf/types/descriptorpb"
+)
+
+// protoRoot is what Confluent's registry calls a schema's own file.
+const protoRoot = "default"
+
+type protoSchema struct{ file linker.File }
+
+// Protobuf returns nil for another format.
+func (s *Schema) Protobuf() linker.File {
+	if p, ok := s.parsed.(*protoSchema); ok {
+		return p.file
+	}
+	return nil
+}
+
+// Serialized is a Protobuf schema's file descriptor in base64, and Text for the other formats.
+func (s *Schema) Serialized() string {
+	if s.format != Protobuf {
+		return s.text
+	}
+	b, _ := proto.MarshalOptions{Deterministic: true}.Marshal(protoutil.ProtoFromFileDescriptor(s.Protobuf())) // It has compiled.
+	return base64.StdEncoding.EncodeToString(b)
+}
+
+func (s *Schema) parseProtobuf(source Source) error {
+	files := map[string]string{}
+	for _, i := range source.Imports {
+		files[i.Name] = i.Text
+	}
+	files[protoRoot] = source.Text
+	compiled, err := CompileProtos(context.Background(), files, protoRoot)
+	if err != nil {
+		return err
+	}
+	file := compiled[0]
+	if descriptorOf(source.Text) != nil { // The text is what is stored, so the text must be what compiles.
+		source.Text = printProto(file, protoStyle{keepIndexes: true})
+		return s.parseProtobuf(source)
+	}
+	s.parsed = &protoSchema{file}
+	s.text = printProto(file, protoStyle{keepIndexes: true, written: writtenTypes(source.Text)})
+	s.normalized = printProto(file, protoStyle{keepIndexes: true, sortImports: true, sortFields: true})
+	s.key = printProto(file, protoStyle{sortImports: true})
+	return nil
+}
+
+// CompileProtos compiles some of the files, which are given by name. Each is text, or a file descriptor in base64.
+func CompileProtos(ctx context.Context, files map[string]string, names ...string) (linker.Files, error) {
+	find := func(name string) (protocompile.SearchResult, error) {
+		text, ok := files[name]
+		if !ok {
+			return builtinProto(name)
+		}
+		file := descriptorOf(text)
+		if file == nil {
+			return parseProto(name, text)
+		}
+		file.Name, file.SourceCodeInfo = &name, nil
+		// The compiler takes the names that registries and generated code leave out for a clash.
+		return protocompile.SearchResult{Proto: file}, walk.DescriptorProtos(file, func(_ protoreflect.FullName, m proto.Message) error {
+			if field, ok := m.(*descriptorpb.FieldDescriptorProto); ok && field.JsonName == nil {
+				field.JsonName = new(jsonName(field.GetName()))
+			}
+			return nil
+		})
+	}
+	return (&protocompile.Compiler{Resolver: protocompile.ResolverFunc(find), MaxParallelism: 1}).Compile(ctx, names...)
+}
+
+// IsBuiltin reports whether schemas can import a .proto file without a reference.
+func IsBuiltin(name string) bool {
+	_, err := builtinProto(name)
+	return err == nil
+}
+
+func descriptorOf(text string) *descriptorpb.FileDescriptorProto {
+	file := new(descriptorpb.FileDescriptorProto)
+	b, err := base64.StdEncoding.DecodeString(text)
+	if err != nil || (proto.UnmarshalOptions{RecursionLimit: MaxNesting}).Unmarshal(b, file) != nil {
+		return nil
+	}
+	return file
+}
+
+var underscores = regexp.MustCompile(`_+.?`)
+
+func jsonName(name string) string {
+	return underscores.ReplaceAllStringFunc(name, func(s string) string { return strings.ToUpper(strings.TrimLeft(s, "_")) })
+}
+
+// parseProto differs from protoc as Confluent's registry does. The entries of maps come after the declared messages, so that they do
+// not change the index by which a record names its message, unless the text spells them out as messages.
+func parseProto(name, text string) (found protocompile.SearchResult, err error) {
+	if err := checkNesting(text, MaxNesting); err != nil {
+		return found, fmt.Errorf("%s: %w", name, err)
+	}
+	handler := reporter.NewHandler(nil)
+	tree, err := parser.Parse(name, strings.NewReader(text), handler)
+	if err != nil {
+		return found, err
+	}
+	isEntry := func(o *descriptorpb.UninterpretedOption) bool {
+		return o.Name[0].GetNamePart() == "map_entry" && o.GetIdentifierValue() == "true"
+	}
+	spelledOut := false
+	result, err := parser.ResultFromAST(tree, true, reporter.NewHandler(reporter.NewReporter(func(err reporter.ErrorWithPos) error {
+		if strings.Contains(err.Error(), "map_entry option should not be set explicitly") {
+			spelledOut = true
+			return nil
+		}
+		return err
+	}, nil)))
+	if err != nil && (!spelledOut || !errors.Is(err, reporter.ErrInvalidSource)) {
+		return found, err
+	}
+	var arrange func([]*descriptorpb.DescriptorProto)
+	arrange = func(messages []*descriptorpb.DescriptorProto) {
+		slices.SortStableFunc(messages, func(a, b *descriptorpb.DescriptorProto) int {
+			return int(protowire.EncodeBool(a.Options.GetMapEntry())) - int(protowire.EncodeBool(b.Options.GetMapEntry()))
+		})
+		for _, m := range messages {
+			if arrange(m.NestedType); slices.ContainsFunc(m.Options.GetUninterpretedOption(), isEntry) {
+				m.Options = &descriptorpb.MessageOptions{MapEntry: new(true)}
+			}
+		}
+	}
+	if arrange(result.FileDescriptorProto().MessageType); spelledOut {
+		return protocompile.SearchResult{Proto: result.FileDescriptorProto()}, nil
+	}
+	return protocompile.SearchResult{ParseResult: result}, nil
+}
+
+// writtenTypes returns the type of each field as the text spells it, which compiling forgets.
+func writtenTypes(text string) map[protoreflect.FullName]string {
+	types := map[protoreflect.FullName]string{}
+	if found, _ := parseProto(protoRoot, text); found.ParseResult != nil {
+		_ = walk.DescriptorProtos(found.ParseResult.FileDescriptorProto(), func(name protoreflect.FullName, m proto.Message) error {
+			switch m := m.(type) {
+			case *descriptorpb.FieldDescriptorProto:
+				types[name] = m.GetTypeName()
+			case *descriptorpb.MethodDescriptorProto:
+				types[name+".in"], types[name+".out"] = m.GetInputType(), m.GetOutputType()
+			}
+			return nil
+		})
+	}
+	return types
+}
+
+// Message returns the message of a file that a payload selects, and the message's bytes.
+func Message(file protoreflect.FileDescriptor, payload []byte) (message protoreflect.MessageDescriptor, rest []byte, err error) {
+	path, rest, err := MessagePath(payload)
+	messages := file.Messages()
+	for _, index := range path {
+		if index < 0 || index >= messages.Len() || messages.Get(index).IsMapEntry() {
+			return nil, nil, errors.New("the record names a message that the schema does not have")
+		}
+		message = messages.Get(index)
+		messages = message.Messages()
+	}
+	return message, rest, err
+}
+
+func (p *protoSchema) recordName(payload []byte) (string, error) {
+	message, _, err := Message(p.file, payload)
+	if err != nil {
+		return "", err
+	}
+	return string(message.FullName()), nil
+}
+
+func (p *protoSchema) check(payload []byte) error {
+	message, rest, err := Message(p.file, payload)
+	if err != nil {
+		return err
+	}
+	if err := checkMessage(message, rest, 0); err != nil {
+		return err
+	}
+	return nil
+}
+
+// checkMessage walks a message without building it. Unknown fields pass, since a program hands on those that it has read.
+func checkMessage(message protoreflect.MessageDescriptor, b []byte, depth int) *FieldError {
+	if depth > MaxNesting {
+		return misfit("messages are nested more than %d deep", MaxNesting)
+	}
+	required, seen := message.RequiredNumbers(), map[protowire.Number]bool{}
+	for len(b) > 0 {
+		number, wire, size := protowire.ConsumeField(b)
+		if size < 0 {
+			return misfit("the bytes are not fields of %s", message.FullName())
+		}
+		if field := message.Fields().ByNumber(number); field != nil {
+			_, _, tag := protowire.ConsumeTag(b)
+			if err := checkField(field, wire, b[tag:size], depth); err != nil {
+				return err.Below(string(field.Name()))
+			}
+			if field.Cardinality() == protoreflect.Required {
+				seen[number] = true
+			}
+		}
+		b = b[size:]
+	}
+	for i := range required.Len() {
+		if !seen[required.Get(i)] {
+			return misfit("it is required and missing").Below(string(message.Fields().ByNumber(required.Get(i)).Name()))
+		}
+	}
+	return nil
+}
+
+func checkField(field protoreflect.FieldDescriptor, wire protowire.Type, b []byte, depth int) *FieldError {
+	want := wireType(field.Kind())
+	if wire == protowire.BytesType {
+		b, _ = protowire.ConsumeBytes(b)
+	}
+	switch {
+	case wire == protowire.BytesType && want != wire && want != protowire.StartGroupType && field.IsList(): // packed
+		for n := 0; len(b) > 0; b = b[n:] {
+			if n = protowire.ConsumeFieldValue(field.Number(), want, b); n < 0 {
+				return misfit("the bytes are not a list of %s", field.Kind())
+			}
+		}
+	case wire != want:
+		return misfit("it has wire type %d, want %d for %s", wire, want, field.Kind())
+	case field.Kind() == protoreflect.StringKind && field.Syntax() != protoreflect.Proto2 && !utf8.Valid(b):
+		return misfit("the string is not UTF-8")
+	case field.Message() != nil:
+		if wire == protowire.StartGroupType {
+			b, _ = protowire.ConsumeGroup(field.Number(), b)
+		}
+		return checkMessage(field.Message(), b, depth+1)
+	}
+	return nil
+}
+
+func wireType(kind protoreflect.Kind) protowire.Type {
+	switch kind {
+	case protoreflect.StringKind, protoreflect.BytesKind, protoreflect.MessageKind:
+		return protowire.BytesType
+	case protoreflect.Fixed32Kind, protoreflect.Sfixed32Kind, protoreflect.FloatKind:
+		return protowire.Fixed32Type
+	case protoreflect.Fixed64Kind, protoreflect.Sfixed64Kind, protoreflect.DoubleKind:
+		return protowire.Fixed64Type
+	case protoreflect.GroupKind:
+		return protowire.StartGroupType
+	default:
+		return protowire.VarintType
+	}
+}
