@@ -12,112 +12,16 @@ import (
 	"time"
 
 	"github.com/twmb/avro"
-)
 
-// The attributes that are renamed to keep them from the library. It refuses a schema with an invalid default, which Java accepts,
-// and its types for times cannot hold every number.
-const (
-	defaultAttribute = "chancery.default"
-	logicalAttribute = "chancery.logicalType"
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 // avroCodec leaves the binary format to the library, and converts between its values and JSON.
-type avroCodec struct {
-	schema *avro.Schema
-	root   *avro.SchemaNode
-	named  map[string]*avro.SchemaNode
-}
-
-// newAvroCodec compiles the last of the sources.
-func newAvroCodec(sources []source) (*avroCodec, error) {
-	var cache avro.SchemaCache
-	c := &avroCodec{named: map[string]*avro.SchemaNode{}}
-	for _, s := range sources {
-		tree, err := unmarshal(s.text)
-		if err != nil {
-			return nil, err
-		}
-		renameAttributes(tree)
-		text, err := json.Marshal(tree)
-		if err != nil {
-			return nil, err
-		}
-		if c.schema, err = cache.Parse(string(text), avro.WithLaxNames(nil)); err != nil {
-			return nil, err
-		}
-		c.root = c.schema.Root()
-		c.index(c.root, "")
-	}
-	return c, nil
-}
-
-func renameAttributes(tree any) {
-	switch tree := tree.(type) {
-	case []any:
-		for _, item := range tree {
-			renameAttributes(item)
-		}
-	case map[string]any:
-		if value, ok := tree["default"]; ok {
-			text, _ := json.Marshal(value) // It came from JSON.
-			tree[defaultAttribute] = string(text)
-			delete(tree, "default")
-		}
-		if name, _ := tree["logicalType"].(string); name == "uuid" || avroClockOf(name).layout != "" {
-			tree[logicalAttribute] = name
-			delete(tree, "logicalType")
-		}
-		for _, inner := range []string{"type", "fields", "items", "values"} {
-			renameAttributes(tree[inner])
-		}
-	}
-}
-
-// index collects the named types, and gives the references to them their full names.
-func (c *avroCodec) index(n *avro.SchemaNode, namespace string) {
-	switch n.Type {
-	case "record", "error", "enum", "fixed":
-		name := avroName(n)
-		c.named[name], namespace = n, name[:strings.LastIndexByte(name, '.')+1]
-		for i := range n.Fields {
-			c.index(&n.Fields[i].Type, namespace)
-		}
-	case "array":
-		c.index(n.Items, namespace)
-	case "map":
-		c.index(n.Values, namespace)
-	case "union":
-		for i := range n.Branches {
-			c.index(&n.Branches[i], namespace)
-		}
-	default:
-		if c.named[namespace+n.Type] != nil {
-			n.Type = namespace + n.Type
-		}
-	}
-}
-
-// avroName is how a union calls a branch.
-func avroName(n *avro.SchemaNode) string {
-	switch {
-	case n.Type != "record" && n.Type != "error" && n.Type != "enum" && n.Type != "fixed":
-		return n.Type
-	case n.Namespace == "" || strings.Contains(n.Name, "."):
-		return n.Name
-	}
-	return n.Namespace + "." + n.Name
-}
-
-func (c *avroCodec) resolve(n *avro.SchemaNode) *avro.SchemaNode {
-	if definition := c.named[n.Type]; definition != nil && n.Name == "" {
-		return definition
-	}
-	return n
-}
+type avroCodec struct{ *schema.AvroSchema }
 
 func (c *avroCodec) branch(union *avro.SchemaNode, name string) *avro.SchemaNode {
 	for i := range union.Branches {
-		if branch := c.resolve(&union.Branches[i]); avroName(branch) == name {
+		if branch := c.Resolve(&union.Branches[i]); schema.AvroName(branch) == name {
 			return branch
 		}
 	}
@@ -151,7 +55,7 @@ func avroClockOf(logicalType string) avroClock {
 }
 
 func logicalType(n *avro.SchemaNode) string {
-	name, _ := n.Props[logicalAttribute].(string)
+	name, _ := n.Props[schema.AvroLogicalType].(string)
 	return name
 }
 
@@ -187,27 +91,27 @@ func (c avroClock) parse(text string) (count int64, ok bool) {
 func (*avroCodec) format() Format { return Avro }
 
 // isBare reports whether the schema is bytes, which Confluent's serializers write without a length.
-func (c *avroCodec) isBare() bool { return c.root.Type == "bytes" }
+func (c *avroCodec) isBare() bool { return c.Root.Type == "bytes" }
 
 func (c *avroCodec) decode(payload []byte) (string, error) {
 	if c.isBare() {
 		payload = append(binary.AppendVarint(nil, int64(len(payload))), payload...)
 	}
 	var value any
-	rest, err := c.schema.Decode(payload, &value, avro.TaggedUnions())
+	rest, err := c.Codec.Decode(payload, &value, avro.TaggedUnions())
 	if err != nil {
 		return "", err
 	}
 	if len(rest) > 0 {
 		return "", fmt.Errorf("%d bytes follow the Avro value", len(rest))
 	}
-	text, err := c.appendJSON(nil, c.root, value)
+	text, err := c.appendJSON(nil, c.Root, value)
 	return string(text), err
 }
 
 // appendJSON writes records in the schema's order, and unions as the value of their branch.
 func (c *avroCodec) appendJSON(dst []byte, n *avro.SchemaNode, value any) (_ []byte, err error) {
-	switch n = c.resolve(n); v := value.(type) {
+	switch n = c.Resolve(n); v := value.(type) {
 	case map[string]any:
 		return c.appendObject(dst, n, v)
 	case []any:

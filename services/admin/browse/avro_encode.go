@@ -16,6 +16,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/avro"
+
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 // stepsPerByte and minSteps bound the work for one value: unions within unions make the branches to try grow exponentially.
@@ -26,23 +28,23 @@ const (
 
 func (c *avroCodec) encoder(context.Context, string) (encodeFunc, error) {
 	return func(dst, text []byte) ([]byte, error) {
-		input, err := parseInput(text)
-		if _, quoted := input.(string); !quoted && c.root.Type == "string" && utf8.Valid(text) { // Keys are mostly given bare.
+		input, err := schema.Unmarshal(string(text))
+		if _, quoted := input.(string); !quoted && c.Root.Type == "string" && utf8.Valid(text) { // Keys are mostly given bare.
 			input, err = string(text), nil
 		}
 		if err != nil {
 			return nil, err
 		}
 		f := &avroFitter{avroCodec: c, steps: minSteps + stepsPerByte*len(text)}
-		value, misfit := f.fit(c.root, input)
+		value, misfit := f.fit(c.Root, input)
 		if f.steps < 0 {
-			return nil, &fieldError{reason: "it is nested too deeply, or has too many branches of unions to try"}
+			return nil, &schema.FieldError{Reason: "it is nested too deeply, or has too many branches of unions to try"}
 		} else if misfit != nil {
 			return nil, misfit
 		}
-		payload, err := c.schema.Encode(value)
+		payload, err := c.Codec.Encode(value)
 		if refusal, ok := errors.AsType[*avro.SemanticError](err); ok && refusal.Field != "" && refusal.Err != nil {
-			return nil, &fieldError{[]string{refusal.Field}, refusal.Err.Error()}
+			return nil, &schema.FieldError{Path: []string{refusal.Field}, Reason: refusal.Err.Error()}
 		}
 		if _, n := binary.Varint(payload); err == nil && c.isBare() {
 			payload = payload[n:]
@@ -59,14 +61,14 @@ type avroFitter struct {
 	inDefault bool
 }
 
-func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *fieldError) {
+func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *schema.FieldError) {
 	f.steps, f.depth = f.steps-1, f.depth+1
 	defer func() { f.depth-- }()
-	if f.steps < 0 || f.depth > 3*maxNesting { // A level can be a record, a union and an array.
+	if f.steps < 0 || f.depth > 3*schema.MaxNesting { // A level can be a record, a union and an array.
 		f.steps = -1
-		return nil, &fieldError{}
+		return nil, &schema.FieldError{}
 	}
-	n = f.resolve(n)
+	n = f.Resolve(n)
 	object, isObject := input.(map[string]any)
 	items, isList := input.([]any)
 	switch {
@@ -79,7 +81,7 @@ func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *fieldError) {
 		for _, key := range slices.Sorted(maps.Keys(object)) {
 			value, misfit := f.fit(n.Values, object[key])
 			if misfit != nil {
-				return nil, misfit.below(key)
+				return nil, misfit.Below(key)
 			}
 			values[key] = value
 		}
@@ -89,7 +91,7 @@ func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *fieldError) {
 		for i, item := range items {
 			value, misfit := f.fit(n.Items, item)
 			if misfit != nil {
-				return nil, misfit.below(strconv.Itoa(i))
+				return nil, misfit.Below(strconv.Itoa(i))
 			}
 			values[i] = value
 		}
@@ -101,29 +103,29 @@ func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *fieldError) {
 	return nil, f.misfit(n, input)
 }
 
-func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *fieldError) {
+func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *schema.FieldError) {
 	names := make([]string, len(n.Fields))
 	for i := range n.Fields {
 		names[i] = n.Fields[i].Name
 	}
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		if !slices.Contains(names, name) {
-			return nil, &fieldError{[]string{name}, fmt.Sprintf("%s has no such field, only %.300s", n.Name, strings.Join(names, ", "))}
+			return nil, &schema.FieldError{Path: []string{name}, Reason: fmt.Sprintf("%s has no such field, only %.300s", n.Name, strings.Join(names, ", "))}
 		}
 	}
 	values, inDefault := map[string]any{}, f.inDefault
 	for i, name := range names {
 		field := &n.Fields[i]
 		input, given := object[name]
-		if text, ok := field.Props[defaultAttribute].(string); ok && !given {
-			input, _ = unmarshal(text) // renameAttributes wrote it.
+		if text, ok := field.Props[schema.AvroDefault].(string); ok && !given {
+			input, _ = schema.Unmarshal(text) // The parser wrote it.
 			f.inDefault = true
 		}
 		value, misfit := f.fit(&field.Type, input)
 		if f.inDefault = inDefault; misfit != nil && !given {
-			return nil, &fieldError{[]string{name}, "it is missing and has no valid default: want " + f.describe(&field.Type)}
+			return nil, &schema.FieldError{Path: []string{name}, Reason: "it is missing and has no valid default: want " + f.describe(&field.Type)}
 		} else if misfit != nil {
-			return nil, misfit.below(name)
+			return nil, misfit.Below(name)
 		}
 		values[name] = value
 	}
@@ -131,15 +133,15 @@ func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *fi
 }
 
 // union takes the first branch that fits, or the one that the value names as Avro's own JSON does.
-func (f *avroFitter) union(n *avro.SchemaNode, input any) (any, *fieldError) {
+func (f *avroFitter) union(n *avro.SchemaNode, input any) (any, *schema.FieldError) {
 	deepest := f.misfit(n, input)
 	try := func(branch *avro.SchemaNode, input any) (any, bool) {
 		value, misfit := f.fit(branch, input)
-		if misfit != nil && len(misfit.path) > len(deepest.path) {
+		if misfit != nil && len(misfit.Path) > len(deepest.Path) {
 			deepest = misfit
 		}
 		if branch.Type != "null" {
-			value = map[string]any{avroName(branch): value}
+			value = map[string]any{schema.AvroName(branch): value}
 		}
 		return value, misfit == nil
 	}
@@ -153,7 +155,7 @@ func (f *avroFitter) union(n *avro.SchemaNode, input any) (any, *fieldError) {
 		}
 	}
 	for i := range n.Branches {
-		if value, ok := try(f.resolve(&n.Branches[i]), input); ok {
+		if value, ok := try(f.Resolve(&n.Branches[i]), input); ok {
 			return value, nil
 		}
 	}
@@ -221,13 +223,13 @@ func logicalBytes(n *avro.SchemaNode, input any) (any, bool) {
 		return d, input != nil && err == nil
 	}
 	if text, ok := input.(string); ok && json.Valid([]byte(text)) {
-		input, _ = unmarshal(text)
+		input, _ = schema.Unmarshal(text)
 	}
 	number, ok := input.(json.Number)
 	return number, ok
 }
 
-func (f *avroFitter) misfit(n *avro.SchemaNode, input any) *fieldError {
+func (f *avroFitter) misfit(n *avro.SchemaNode, input any) *schema.FieldError {
 	got := "null"
 	switch input := input.(type) {
 	case map[string]any:
@@ -239,11 +241,11 @@ func (f *avroFitter) misfit(n *avro.SchemaNode, input any) *fieldError {
 	case bool, json.Number:
 		got = fmt.Sprintf("%.40v", input)
 	}
-	return &fieldError{reason: fmt.Sprintf("got %s, want %s", got, f.describe(n))}
+	return &schema.FieldError{Reason: fmt.Sprintf("got %s, want %s", got, f.describe(n))}
 }
 
 func (f *avroFitter) describe(n *avro.SchemaNode) string {
-	n = f.resolve(n)
+	n = f.Resolve(n)
 	switch clock := avroClockOf(logicalType(n)); {
 	case n.Type == "union":
 		branches := make([]string, len(n.Branches))
@@ -263,5 +265,5 @@ func (f *avroFitter) describe(n *avro.SchemaNode) string {
 	case n.Type == "fixed":
 		return fmt.Sprintf("%d bytes in base64", n.Size)
 	}
-	return avroName(n)
+	return schema.AvroName(n)
 }

@@ -8,6 +8,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 func testProtos(t testing.TB) *Protos {
@@ -59,15 +61,6 @@ func TestCompileProtosRefuses(t *testing.T) {
 	}
 }
 
-func TestBuiltinProtosCompile(t *testing.T) {
-	var text string
-	for name := range builtinProtoTexts() {
-		text += `import "` + name + `";`
-	}
-	_, err := CompileProtos(t.Context(), map[string]string{"a.proto": text})
-	check(t, err)
-}
-
 func FuzzChosenDecoders(f *testing.F) {
 	protos := testProtos(f)
 	f.Add([]byte(`{"\u00fc":"\ud83d\ude00\\u0041\ud83d\u0041"}`))
@@ -79,8 +72,8 @@ func FuzzChosenDecoders(f *testing.F) {
 			if got.Structured() && (!json.Valid([]byte(got.Text)) || !utf8.ValidString(got.Text)) {
 				t.Errorf("%s: %q is not JSON", name, got.Text)
 			}
-			before, _ := unmarshal(string(b))
-			if after, _ := unmarshal(got.Text); got.Format == JSON && !reflect.DeepEqual(before, after) {
+			before, _ := schema.Unmarshal(string(b))
+			if after, _ := schema.Unmarshal(got.Text); got.Format == JSON && !reflect.DeepEqual(before, after) {
 				t.Errorf("%s became %s", b, got.Text)
 			}
 		}

@@ -12,6 +12,8 @@ import (
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 // FilterFields lists what a filter expression can use, for help texts.
@@ -185,7 +187,7 @@ func celValue(d Decoded, raw []byte) any {
 	case Hex:
 		return raw
 	default:
-		value, err := unmarshal(d.Text)
+		value, err := schema.Unmarshal(d.Text)
 		if err != nil || value == nil {
 			return types.NullValue
 		}

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sr"
+
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 // Part is the key or the value of a record.
@@ -32,7 +34,9 @@ func (p Part) Of(r *kgo.Record) *[]byte {
 func (p Part) subject(topic string) string { return topic + "-" + string(p) }
 
 // isIDHeader recognizes the header in which Confluent's serializers can name the schema, in place of a prefix.
-func (p Part) isIDHeader(h kgo.RecordHeader) bool { return h.Key == "__"+string(p)+"_schema_id" }
+func (p Part) isIDHeader(h kgo.RecordHeader) bool {
+	return p == KeyPart && h.Key == schema.KeyHeader || p == ValuePart && h.Key == schema.ValueHeader
+}
 
 // codec converts between JSON and the bytes that follow a schema's id.
 type codec interface {
@@ -50,23 +54,19 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 	if r == nil || b == nil {
 		return Decode(b)
 	}
-	framed, inHeader := b, false
-	for _, h := range slices.Backward(record.Headers) {
-		if inHeader = part.isIDHeader(h) && len(h.Value) > 0; inHeader {
-			framed = h.Value
-			break
+	var header []byte
+	for _, h := range record.Headers {
+		if part.isIDHeader(h) && len(h.Value) > 0 {
+			header = h.Value
 		}
 	}
-	number, guid, payload, err := new(sr.ConfluentHeader).DecodeIDOrGUID(framed)
-	if err != nil || guid == "" && int32(number) <= 0 {
+	named, payload, err := schema.Unframe(b, header)
+	if err != nil {
 		return Decode(b)
 	}
-	if inHeader { // With Protobuf, the header also has the path to the message.
-		payload = slices.Concat(payload, b)
-	}
-	id := schemaID{guid: guid}
-	if guid == "" {
-		id = schemaID{id: number, subject: part.subject(record.Topic)}
+	id := schemaID{ID: named}
+	if id.GUID == "" {
+		id.subject = part.subject(record.Topic)
 	}
 	s := r.schema(ctx, id)
 	var d Decoded
@@ -78,7 +78,7 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 		d = Decode(b)
 		d.Err = fmt.Errorf("schema %s: %w", id, err)
 	}
-	d.SchemaID, d.SchemaGUID = int32(number), guid
+	d.SchemaID, d.SchemaGUID = id.Number, id.GUID
 	return d
 }
 
@@ -91,18 +91,18 @@ type Encoder struct {
 
 // Encoder takes a schema as ID, SUBJECT for its latest version, or SUBJECT@VERSION. The message selects among those of a Protobuf
 // schema; the default is the first.
-func (r *Registry) Encoder(ctx context.Context, topic string, part Part, schema, message string) (*Encoder, error) {
-	subject, version := schema, -1
-	if i := strings.LastIndexByte(schema, '@'); i > 0 {
-		if n, err := strconv.ParseUint(schema[i+1:], 10, 31); err == nil && n > 0 || schema[i+1:] == "latest" {
-			if subject = schema[:i]; n > 0 {
+func (r *Registry) Encoder(ctx context.Context, topic string, part Part, name, message string) (*Encoder, error) {
+	subject, version := name, -1
+	if i := strings.LastIndexByte(name, '@'); i > 0 {
+		if n, err := strconv.ParseUint(name[i+1:], 10, 31); err == nil && n > 0 || name[i+1:] == "latest" {
+			if subject = name[:i]; n > 0 {
 				version = int(n)
 			}
 		}
 	}
 	c, id, err := r.load(ctx, func(ctx context.Context) (sr.SubjectSchema, error) {
-		if id, err := strconv.ParseUint(schema, 10, 31); err == nil {
-			return r.byID(ctx, schemaID{id: int(id), subject: part.subject(topic)})
+		if id, err := strconv.ParseUint(name, 10, 31); err == nil {
+			return r.byID(ctx, schemaID{schema.ID{Number: int32(id)}, part.subject(topic)})
 		}
 		return r.byVersion(ctx, subject, version)
 	})
@@ -117,7 +117,7 @@ func (r *Registry) Encoder(ctx context.Context, topic string, part Part, schema,
 		e.encode, err = c.encoder(ctx, message)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("schema %q: %w", schema, err)
+		return nil, fmt.Errorf("schema %q: %w", name, err)
 	}
 	return e, nil
 }
@@ -128,10 +128,7 @@ func (e *Encoder) Encode(r *kgo.Record) error {
 	if *b == nil {
 		return nil
 	}
-	encoded, err := new(sr.ConfluentHeader).AppendEncode(nil, e.id, nil)
-	if err == nil {
-		encoded, err = e.encode(encoded, *b)
-	}
+	encoded, err := e.encode(schema.Frame(int32(e.id)), *b)
 	if err != nil {
 		return fmt.Errorf("the %s does not fit schema %d: %w", e.part, e.id, err)
 	}

@@ -3,119 +3,39 @@ package browse
 import (
 	"bytes"
 	"context"
-	"encoding/base64"
-	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
-	"github.com/bufbuild/protocompile"
-	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
 	"google.golang.org/protobuf/reflect/protoreflect"
-	"google.golang.org/protobuf/types/descriptorpb"
 	"google.golang.org/protobuf/types/dynamicpb"
+	"google.golang.org/protobuf/types/known/wrapperspb"
+
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 // protobufCodec is a registered .proto file with its imports.
 type protobufCodec struct {
 	protos *Protos
 	file   protoreflect.FileDescriptor
-	// fromText is unset for a file that came as a descriptor.
-	fromText bool
-}
-
-// newProtobufCodec compiles the last of the sources. Each is text, or a file descriptor in base64.
-func newProtobufCodec(ctx context.Context, sources []source) (*protobufCodec, error) {
-	root, fromText := sources[len(sources)-1].name, true
-	compiled, err := compile(ctx, func(name string) (protocompile.SearchResult, error) {
-		i := slices.IndexFunc(sources, func(s source) bool { return s.name == name })
-		if i < 0 {
-			return builtinProto(name)
-		}
-		file := new(descriptorpb.FileDescriptorProto)
-		if b, err := base64.StdEncoding.DecodeString(sources[i].text); err == nil && proto.Unmarshal(b, file) == nil {
-			if file.Name = &name; name == root {
-				fromText = false
-			}
-			addJSONNames(file.MessageType)
-			return protocompile.SearchResult{Proto: file}, nil
-		}
-		return protoText(name, sources[i].text)
-	}, root)
-	if err != nil {
-		return nil, err
-	}
-	return &protobufCodec{newProtos(compiled), compiled[0], fromText}, nil
-}
-
-var underscores = regexp.MustCompile(`_+.?`)
-
-// addJSONNames fills in what registries and generated code leave out of descriptors. The compiler takes empty names for a clash.
-func addJSONNames(messages []*descriptorpb.DescriptorProto) {
-	for _, m := range messages {
-		for _, field := range m.Field {
-			if field.JsonName == nil {
-				field.JsonName = new(underscores.ReplaceAllStringFunc(field.GetName(), func(s string) string { return strings.ToUpper(strings.TrimLeft(s, "_")) }))
-			}
-		}
-		addJSONNames(m.NestedType)
-	}
 }
 
 func (*protobufCodec) format() Format { return Protobuf }
 
-// decode first reads the path to the message: its index in the file, and in each message that it is nested in.
 func (c *protobufCodec) decode(payload []byte) (string, error) {
-	path, payload, err := new(sr.ConfluentHeader).DecodeIndex(payload, maxNesting)
+	message, payload, err := schema.Message(c.file, payload)
 	if err != nil {
-		return "", errors.New("the record does not say which message it is")
-	}
-	var message protoreflect.MessageDescriptor
-	messages := c.file.Messages()
-	for _, index := range path {
-		if messages := c.declared(messages); index >= 0 && index < len(messages) {
-			message = messages[index]
-		} else {
-			return "", errors.New("the record names a message that the schema does not have")
-		}
-		messages = message.Messages()
+		return "", err
 	}
 	return c.protos.toJSON(message, payload)
-}
-
-// declared leaves out the entries of maps that the compiler added. Confluent's serializers for Java count the messages in the text.
-func (c *protobufCodec) declared(messages protoreflect.MessageDescriptors) (list []protoreflect.MessageDescriptor) {
-	for i := range messages.Len() {
-		if !c.fromText || !messages.Get(i).IsMapEntry() {
-			list = append(list, messages.Get(i))
-		}
-	}
-	return list
-}
-
-func (c *protobufCodec) appendMessagePath(dst []byte, message protoreflect.MessageDescriptor) []byte {
-	var path []int
-	for m, ok := message, true; ok; m, ok = m.Parent().(protoreflect.MessageDescriptor) {
-		siblings := m.ParentFile().Messages()
-		if parent, nested := m.Parent().(protoreflect.MessageDescriptor); nested {
-			siblings = parent.Messages()
-		}
-		path = append(path, slices.IndexFunc(c.declared(siblings), func(s protoreflect.MessageDescriptor) bool { return s.Name() == m.Name() }))
-	}
-	if slices.Equal(path, []int{0}) { // The first message is an empty path.
-		path = nil
-	}
-	dst = binary.AppendVarint(dst, int64(len(path)))
-	for _, index := range slices.Backward(path) {
-		dst = binary.AppendVarint(dst, int64(index))
-	}
-	return dst
 }
 
 func (c *protobufCodec) encoder(_ context.Context, name string) (encodeFunc, error) {
@@ -126,18 +46,41 @@ func (c *protobufCodec) encoder(_ context.Context, name string) (encodeFunc, err
 	if err != nil {
 		return nil, err
 	}
-	path := c.appendMessagePath(nil, descriptor)
+	var path []int
+	for m, ok := descriptor, true; ok; m, ok = m.Parent().(protoreflect.MessageDescriptor) {
+		path = slices.Insert(path, 0, m.Index())
+	}
 	return func(dst, text []byte) ([]byte, error) {
-		if _, err := parseInput(text); err != nil {
+		if _, err := schema.Unmarshal(string(text)); err != nil {
 			return nil, err
 		}
 		message := dynamicpb.NewMessage(descriptor)
-		if err := (protojson.UnmarshalOptions{Resolver: c.protos.types, RecursionLimit: maxNesting}).Unmarshal(text, message); err != nil {
+		if err := (protojson.UnmarshalOptions{Resolver: c.protos.types, RecursionLimit: schema.MaxNesting}).Unmarshal(text, message); err != nil {
 			return nil, protoMisfit(text, err)
 		}
-		// Without a fixed order of fields, equal keys would differ in their bytes and go to different partitions.
-		return proto.MarshalOptions{Deterministic: true}.MarshalAppend(append(dst, path...), message)
+		b, err := proto.MarshalOptions{Deterministic: true}.Marshal(message)
+		return appendByNumber(schema.AppendMessagePath(dst, path), descriptor, b), err
 	}, nil
+}
+
+// appendByNumber orders the fields of a valid message as Java does; Go's library writes those of a oneof last. Otherwise equal keys
+// would differ in their bytes and go to different partitions.
+func appendByNumber(dst []byte, message protoreflect.MessageDescriptor, b []byte) []byte {
+	fields := map[protowire.Number][]byte{}
+	for len(b) > 0 {
+		number, wire, size := protowire.ConsumeField(b)
+		whole := b[:size]
+		if field := message.Fields().ByNumber(number); field != nil && field.Message() != nil && wire == protowire.BytesType {
+			_, _, tag := protowire.ConsumeTag(b)
+			inner, _ := protowire.ConsumeBytes(b[tag:])
+			whole = appendByNumber(slices.Clone(whole[:size-len(inner)]), field.Message(), inner)
+		}
+		fields[number], b = append(fields[number], whole...), b[size:]
+	}
+	for _, number := range slices.Sorted(maps.Keys(fields)) {
+		dst = append(dst, fields[number]...)
+	}
+	return dst
 }
 
 var protoPosition = regexp.MustCompile(`\(line (\d+):(\d+)\): `)
@@ -163,7 +106,7 @@ func protoMisfit(text []byte, err error) error {
 		}
 	}
 	path, _ := pathAt(json.NewDecoder(bytes.NewReader(text)), int64(offset))
-	return &fieldError{path, strings.Replace(reason, match[0], "", 1)}
+	return &schema.FieldError{Path: path, Reason: strings.Replace(reason, match[0], "", 1)}
 }
 
 // pathAt reads a value of JSON, and returns the names and indexes that lead to the token at an offset if the value has it.
@@ -190,7 +133,7 @@ func pathAt(d *json.Decoder, offset int64) (path []string, found bool) {
 // toJSON returns a message with its fields in the schema's order.
 func (p *Protos) toJSON(descriptor protoreflect.MessageDescriptor, payload []byte) (string, error) {
 	message := dynamicpb.NewMessage(descriptor)
-	if err := (proto.UnmarshalOptions{Resolver: p.types, RecursionLimit: maxNesting}).Unmarshal(payload, message); err != nil {
+	if err := (proto.UnmarshalOptions{Resolver: p.types, RecursionLimit: schema.MaxNesting}).Unmarshal(payload, message); err != nil {
 		return "", protoError(err)
 	}
 	known := false
@@ -198,7 +141,8 @@ func (p *Protos) toJSON(descriptor protoreflect.MessageDescriptor, payload []byt
 	if !known && len(message.GetUnknown()) > 0 { // It would pass for a message that has only defaults.
 		return "", errors.New("the message has none of the record's fields")
 	}
-	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: p.types}.Marshal(message)
+	p.wrapUnknownAny(message, 0)
+	text, err := protojson.MarshalOptions{UseProtoNames: true, EmitDefaultValues: true, Resolver: anyResolver{p.types}}.Marshal(message)
 	if err != nil {
 		return "", protoError(err)
 	}
@@ -206,6 +150,46 @@ func (p *Protos) toJSON(descriptor protoreflect.MessageDescriptor, payload []byt
 	w.in.UseNumber()
 	err = w.value(descriptor, nil)
 	return string(w.out), err
+}
+
+// anyResolver takes a type that the schema does not import for bytes, so that one Any does not hide the rest of its record.
+type anyResolver struct{ *dynamicpb.Types }
+
+func (r anyResolver) FindMessageByURL(url string) (protoreflect.MessageType, error) {
+	if found, err := r.Types.FindMessageByURL(url); err == nil {
+		return found, nil
+	}
+	return new(wrapperspb.BytesValue).ProtoReflect().Type(), nil
+}
+
+// wrapUnknownAny gives such an Any the value that anyResolver promises.
+func (p *Protos) wrapUnknownAny(m protoreflect.Message, depth int) {
+	url, value := m.Descriptor().Fields().ByName("type_url"), m.Descriptor().Fields().ByName("value")
+	if m.Descriptor().FullName() == "google.protobuf.Any" && url != nil && value != nil && value.Kind() == protoreflect.BytesKind && m.Has(value) {
+		b := m.Get(value).Bytes()
+		if known, err := p.types.FindMessageByURL(m.Get(url).String()); err != nil || depth > schema.MaxNesting {
+			b, _ = proto.Marshal(wrapperspb.Bytes(b))
+		} else if inner := known.New(); (proto.UnmarshalOptions{RecursionLimit: schema.MaxNesting}).Unmarshal(b, inner.Interface()) == nil {
+			p.wrapUnknownAny(inner, depth+1)
+			b, _ = proto.Marshal(inner.Interface())
+		}
+		m.Set(value, protoreflect.ValueOfBytes(b))
+	}
+	var visit func(protoreflect.Value) bool
+	visit = func(v protoreflect.Value) bool {
+		switch v := v.Interface().(type) {
+		case protoreflect.Message:
+			p.wrapUnknownAny(v, depth+1)
+		case protoreflect.List:
+			for i := range v.Len() {
+				visit(v.Get(i))
+			}
+		case protoreflect.Map:
+			v.Range(func(_ protoreflect.MapKey, v protoreflect.Value) bool { return visit(v) })
+		}
+		return true
+	}
+	m.Range(func(_ protoreflect.FieldDescriptor, v protoreflect.Value) bool { return visit(v) })
 }
 
 // protoError drops the library's prefix, whose kind of space differs between builds.

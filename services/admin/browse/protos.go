@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -11,12 +12,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/bufbuild/protocompile"
 	"github.com/bufbuild/protocompile/linker"
-	"github.com/twmb/franz-go/pkg/sr"
 	"google.golang.org/protobuf/reflect/protoreflect"
 	"google.golang.org/protobuf/reflect/protoregistry"
 	"google.golang.org/protobuf/types/dynamicpb"
+
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 // The limits of CompileProtos, for all files together.
@@ -25,11 +26,7 @@ const (
 	MaxProtoBytes = 1 << 20
 )
 
-const (
-	compileTimeout = 5 * time.Second
-	// maxNesting bounds the depth of schemas and of Protobuf records. Java's Protobuf has the same limit.
-	maxNesting = 100
-)
+const compileTimeout = 5 * time.Second
 
 // Protos are compiled .proto files. They are safe for concurrent use.
 type Protos struct {
@@ -48,23 +45,16 @@ func CompileProtos(ctx context.Context, files map[string]string) (*Protos, error
 		return nil, fmt.Errorf("%d .proto files with %d bytes: want 1 to %d files, with at most %d bytes together", len(files), size, MaxProtoFiles, MaxProtoBytes)
 	}
 	files = underImportedNames(files)
-	compiled, err := compile(ctx, func(name string) (protocompile.SearchResult, error) {
-		if text, ok := files[name]; ok {
-			return protoText(name, text)
-		}
-		return builtinProto(name)
-	}, slices.Sorted(maps.Keys(files))...)
+	ctx, cancel := context.WithTimeoutCause(ctx, compileTimeout, fmt.Errorf("the .proto files took more than %v to compile", compileTimeout))
+	defer cancel()
+	compiled, err := schema.CompileProtos(ctx, files, slices.Sorted(maps.Keys(files))...)
 	if err != nil {
-		return nil, err
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	return newProtos(compiled), nil
+	return newProtos(compiled...), nil
 }
 
-var (
-	protoImport = regexp.MustCompile(`\bimport\s*(?:public|weak)?\s*["']([^"'\n]+)["']`)
-	// protoToken matches comments and strings too, so that the brackets in them do not count.
-	protoToken = regexp.MustCompile(`(?s)//[^\n]*|/\*.*?(?:\*/|$)|"(?:[^"\\\n]|\\.)*"?|'(?:[^'\\\n]|\\.)*'?|[{}<>\[\]]`)
-)
+var protoImport = regexp.MustCompile(`\bimport\s*(?:public|weak)?\s*["']([^"'\n]+)["']`)
 
 // underImportedNames renames the files that others import by another path. Under two names, a file's messages would clash.
 func underImportedNames(files map[string]string) map[string]string {
@@ -76,13 +66,12 @@ func underImportedNames(files map[string]string) map[string]string {
 	}
 	renamed := maps.Clone(files)
 	for _, wanted := range slices.Sorted(maps.Keys(imported)) {
-		_, builtin := builtinProto(wanted)
 		if _, exists := files[wanted]; exists {
 			continue
 		}
 		free := func(name string) bool { _, ok := renamed[name]; return ok && !imported[name] }
 		i := slices.IndexFunc(names, func(name string) bool { return free(name) && strings.HasSuffix(name, "/"+wanted) })
-		if i < 0 && builtin != nil {
+		if i < 0 && !schema.IsBuiltin(wanted) {
 			i = slices.IndexFunc(names, func(name string) bool { return free(name) && path.Base(name) == path.Base(wanted) })
 		}
 		if i >= 0 {
@@ -93,37 +82,7 @@ func underImportedNames(files map[string]string) map[string]string {
 	return renamed
 }
 
-// protoText checks the nesting first: the compiler recurses without a limit, and a stack overflow ends the process.
-func protoText(name, text string) (protocompile.SearchResult, error) {
-	for rest, depth := text, 0; ; {
-		at := protoToken.FindStringIndex(rest) // One at a time, so that a refusal does not wait for the rest of the file.
-		if at == nil {
-			return protocompile.SearchResult{Source: strings.NewReader(text)}, nil
-		}
-		token := rest[at[0]:at[1]]
-		rest = rest[at[1]:]
-		switch token {
-		case "{", "<", "[":
-			if depth++; depth > maxNesting {
-				return protocompile.SearchResult{}, fmt.Errorf("%s: brackets are nested more than %d deep", name, maxNesting)
-			}
-		case "}", ">", "]":
-			depth = max(0, depth-1)
-		}
-	}
-}
-
-func compile(ctx context.Context, find protocompile.ResolverFunc, names ...string) (linker.Files, error) {
-	ctx, cancel := context.WithTimeoutCause(ctx, compileTimeout, fmt.Errorf("the .proto files took more than %v to compile", compileTimeout))
-	defer cancel()
-	files, err := (&protocompile.Compiler{Resolver: find, MaxParallelism: 1}).Compile(ctx, names...)
-	if err != nil && ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
-	return files, err
-}
-
-func newProtos(compiled linker.Files) *Protos {
+func newProtos(compiled ...linker.File) *Protos {
 	all := new(protoregistry.Files)
 	var register func(protoreflect.FileDescriptor)
 	register = func(file protoreflect.FileDescriptor) {
@@ -179,9 +138,8 @@ func (p *Protos) decoder(name string) (Decoder, error) {
 	}
 	return Decoder{string(message.FullName()), func(b []byte) (Decoded, error) {
 		// No message starts with a zero byte, so this is the prefix of a registry's serializer.
-		var header sr.ConfluentHeader
-		if _, rest, err := header.DecodeID(b); err == nil {
-			if _, rest, err = header.DecodeIndex(rest, maxNesting); err == nil {
+		if id, rest, err := schema.Unframe(b, nil); err == nil && id.GUID == "" {
+			if _, rest, err = schema.MessagePath(rest); err == nil {
 				b = rest
 			}
 		}

@@ -7,21 +7,21 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
+
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 const (
 	registryTimeout = 5 * time.Second
 	// failureMaxAge is how long a failed lookup is remembered.
 	failureMaxAge = 30 * time.Second
-	// maxSchemaBytes bounds an answer of the registry, and a schema together with its references.
-	maxSchemaBytes   = 4 << 20
-	maxReferences    = 200
+	// maxAnswerBytes bounds an answer of the registry.
+	maxAnswerBytes   = 16 << 20
 	maxCachedSchemas = 1000
 )
 
@@ -53,16 +53,8 @@ type Registry struct {
 
 // schemaID is how a record names its schema. Each context of a registry counts its own ids, and the subject selects the context.
 type schemaID struct {
-	id      int
+	schema.ID
 	subject string
-	guid    string
-}
-
-func (s schemaID) String() string {
-	if s.guid != "" {
-		return s.guid
-	}
-	return strconv.Itoa(s.id)
 }
 
 type cachedSchema struct {
@@ -101,7 +93,7 @@ type boundedTransport struct{ http.RoundTripper }
 func (t boundedTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	resp, err := t.RoundTripper.RoundTrip(req)
 	if err == nil {
-		resp.Body = http.MaxBytesReader(nil, resp.Body, maxSchemaBytes)
+		resp.Body = http.MaxBytesReader(nil, resp.Body, maxAnswerBytes)
 	}
 	return resp, err
 }
@@ -132,9 +124,6 @@ func (r *Registry) schema(ctx context.Context, id schemaID) cachedSchema {
 	return s
 }
 
-// source is a schema under the name by which others import it.
-type source struct{ name, text string }
-
 // load fetches and compiles a schema. It returns the schema's id too.
 func (r *Registry) load(ctx context.Context, fetch func(context.Context) (sr.SubjectSchema, error)) (codec, int, error) {
 	root, err := fetch(ctx)
@@ -142,39 +131,31 @@ func (r *Registry) load(ctx context.Context, fetch func(context.Context) (sr.Sub
 		return nil, 0, err
 	}
 	if root.Type == sr.TypeJSON {
-		return &jsonCodec{sources: func(ctx context.Context) ([]source, error) { return r.sources(ctx, root) }}, root.ID, nil
+		return &jsonCodec{func(ctx context.Context) (*schema.Schema, error) { return r.parse(ctx, root) }}, root.ID, nil
 	}
-	sources, err := r.sources(ctx, root)
-	if err != nil {
-		return nil, 0, err
-	}
-	if root.Type != sr.TypeProtobuf {
-		c, err := newAvroCodec(sources)
-		return c, root.ID, err
-	}
-	c, failure := newProtobufCodec(ctx, sources)
-	if failure == nil {
-		return c, root.ID, nil
-	}
-	// Confluent's registry serves text that protoc refuses, such as the entries of maps as messages, and can compile it for us.
-	ctx = sr.WithParams(ctx, sr.Format("serialized"))
-	if root, err = fetch(ctx); err == nil {
-		if sources, err = r.sources(ctx, root); err == nil {
-			if c, err = newProtobufCodec(ctx, sources); err == nil {
-				return c, root.ID, nil
+	parsed, err := r.parse(ctx, root)
+	if root.Type == sr.TypeProtobuf && errors.Is(err, schema.ErrInvalid) {
+		// Confluent's registry serves text that protoc refuses, and can compile it for us.
+		ctx = sr.WithParams(ctx, sr.Format("serialized"))
+		if compiled, failure := fetch(ctx); failure == nil {
+			if parsed, failure = r.parse(ctx, compiled); failure == nil {
+				err = nil
 			}
 		}
 	}
-	if err.Error() != failure.Error() {
-		failure = fmt.Errorf("%w; its compiled form: %w", failure, err)
+	switch {
+	case err != nil:
+		return nil, 0, err
+	case root.Type == sr.TypeProtobuf:
+		return &protobufCodec{newProtos(parsed.Protobuf()), parsed.Protobuf()}, root.ID, nil
 	}
-	return nil, 0, failure
+	return &avroCodec{parsed.Avro()}, root.ID, nil
 }
 
 func (r *Registry) byID(ctx context.Context, id schemaID) (s sr.SubjectSchema, err error) {
 	scoped := ctx
-	if id.guid != "" {
-		s, err = r.client.SchemaByGUID(ctx, id.guid)
+	if id.GUID != "" {
+		s, err = r.client.SchemaByGUID(ctx, id.GUID)
 	} else {
 		// SchemaByID would drop the subject from the answer.
 		path := "/schemas/ids/" + id.String()
@@ -183,7 +164,7 @@ func (r *Registry) byID(ctx context.Context, id schemaID) (s sr.SubjectSchema, e
 			scoped = ctx
 			err = r.client.Do(ctx, http.MethodGet, path, nil, &s)
 		}
-		s.ID = id.id
+		s.ID = int(id.Number)
 	}
 	if err == nil && s.Subject == "" && len(s.References) > 0 {
 		s.Subject = r.subjectOf(scoped, id)
@@ -193,11 +174,11 @@ func (r *Registry) byID(ctx context.Context, id schemaID) (s sr.SubjectSchema, e
 
 // subjectOf finds the context in which a schema's references are meant. Registries without contexts need not answer.
 func (r *Registry) subjectOf(ctx context.Context, id schemaID) string {
-	if id.guid != "" {
-		if ids, _ := r.client.SchemaIDsByGUID(ctx, id.guid); len(ids) > 0 && strings.Trim(ids[0].Context, ".") != "" {
+	if id.GUID != "" {
+		if ids, _ := r.client.SchemaIDsByGUID(ctx, id.GUID); len(ids) > 0 && strings.Trim(ids[0].Context, ".") != "" {
 			return ":" + ids[0].Context + ":"
 		}
-	} else if versions, _ := r.client.SchemaVersionsByID(sr.WithParams(ctx, sr.ShowDeleted), id.id); len(versions) > 0 {
+	} else if versions, _ := r.client.SchemaVersionsByID(sr.WithParams(ctx, sr.ShowDeleted), int(id.Number)); len(versions) > 0 {
 		return versions[0].Subject
 	}
 	return ""
@@ -243,15 +224,16 @@ type unreachableError struct{ cause *url.Error }
 func (e unreachableError) Error() string { return e.cause.Err.Error() }
 func (e unreachableError) Unwrap() error { return e.cause }
 
-// sources returns a schema after all that it depends on.
-func (r *Registry) sources(ctx context.Context, root sr.SubjectSchema) (all []source, err error) {
+// parse fetches all that a schema depends on.
+func (r *Registry) parse(ctx context.Context, root sr.SubjectSchema) (*schema.Schema, error) {
 	// A schema goes on using a version that was soft-deleted.
 	ctx = sr.WithParams(ctx, sr.ShowDeleted)
+	source := schema.Source{Format: schema.Format(root.Type.String()), Text: root.Schema.Schema, Stored: true}
 	seen, size := map[string]bool{}, 0
-	var visit func(name string, s sr.SubjectSchema) error
-	visit = func(name string, s sr.SubjectSchema) error {
-		if size += len(s.Schema.Schema); size > maxSchemaBytes || len(seen) > maxReferences {
-			return fmt.Errorf("the schema has more than %d references, or more than %d bytes with them", maxReferences, maxSchemaBytes)
+	var visit func(s sr.SubjectSchema) error
+	visit = func(s sr.SubjectSchema) error {
+		if size += len(s.Schema.Schema); size > schema.MaxTotalBytes || len(seen) > schema.MaxImports {
+			return fmt.Errorf("the schema has more than %d references, or more than %d bytes with them", schema.MaxImports, schema.MaxTotalBytes)
 		}
 		for _, ref := range s.References {
 			if seen[ref.Name] {
@@ -264,15 +246,17 @@ func (r *Registry) sources(ctx context.Context, root sr.SubjectSchema) (all []so
 				return fmt.Errorf("reference to version %d of %q: %w", ref.Version, subject, err)
 			}
 			inner.Subject = inContextOf(inner.Subject, subject)
-			if err := visit(ref.Name, inner); err != nil {
+			if err := visit(inner); err != nil {
 				return err
 			}
+			source.Imports = append(source.Imports, schema.Import{Name: ref.Name, Text: inner.Schema.Schema})
 		}
-		all = append(all, source{name, s.Schema.Schema})
 		return nil
 	}
-	err = visit("schema", root)
-	return all, err
+	if err := visit(root); err != nil {
+		return nil, err
+	}
+	return schema.Parse(source)
 }
 
 // inContextOf gives a subject the context of another, as in :.context:subject, unless it names its own.

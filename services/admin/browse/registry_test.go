@@ -82,10 +82,13 @@ func testRegistry(t testing.TB) (*Registry, *fakeregistry.Registry) {
 		"/schemas/ids/6": sr.Schema{Schema: record("List", `{"name":"s","type":"string","default":null},{"name":"b","type":"bytes","default":"\u00ff"},
 			{"name":"e","type":{"type":"enum","name":"E","symbols":["X","Y"]},"default":"Y"},
 			{"name":"m","type":{"type":"map","values":["int","float"]},"default":{}},{"name":"next","type":["null","List"],"default":null}`)},
-		"/schemas/ids/7":                   sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; message M { message MEntry { option map_entry = true; } }`},
+		"/schemas/ids/7":                   sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; message M { option (unknown) = true; }`},
 		"/schemas/ids/7?format=serialized": sr.Schema{Type: sr.TypeProtobuf, Schema: base64.StdEncoding.EncodeToString(serialized)},
 		"/schemas/ids/8":                   sr.Schema{Schema: `"string"`},
-		"/schemas/ids/10":                  sr.Schema{Type: sr.TypeJSON, Schema: `{"$ref":"file:///no/such/schema.json"}`},
+		"/schemas/ids/11": sr.Schema{Type: sr.TypeProtobuf, Schema: `syntax = "proto3"; import "google/protobuf/any.proto";
+			message K { oneof who { string id = 1; } K inner = 2; google.protobuf.Any data = 3; }`},
+		"/schemas/ids/12": sr.Schema{Schema: record("Row", `{"name":"n","type":{"type":"bytes","logicalType":"decimal","precision":64,"scale":127}}`)},
+		"/schemas/ids/10": sr.Schema{Type: sr.TypeJSON, Schema: `{"$ref":"file:///no/such/schema.json"}`},
 	}}
 	return serve(t, fake), fake
 }
@@ -107,6 +110,9 @@ var framed = []struct{ record, json, schema, message string }{
 	{"\x07\x00\x0a\x05\x0a\x01k\x10\x07", `{"m":{"k":7}}`, "7", ""},
 	{"\x07\x04\x00\x02\x08\x01", `{"n":true}`, "7", "M.N"},
 	{"\x08\x0442", `"42"`, "8", ""},
+	{"\x0b\x00\x0a\x01a\x12\x05\x0a\x01b\x12\x00", `{"id":"a","inner":{"id":"b","inner":{}}}`, "11", ""},
+	{"\x0b\x00\x0a\x01a\x1a\x09\x0a\x03t/O\x12\x02\x08\x01", `{"id":"a","data":{"@type":"t/O","value":"CAE="}}`, "", ""},
+	{"\x0c\x02\x05", `{"n":"BQ=="}`, "12", ""},
 	{record: "\x01\x04"}, {record: "\x02\x02\x08"}, {record: "\x09"},
 }
 
@@ -220,7 +226,7 @@ func TestFilterFailsWithoutItsRegistry(t *testing.T) {
 		"503 Service Unavailable": func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) },
 		"check the password":      (&fakeregistry.Registry{Authorization: "other"}).ServeHTTP,
 		"check the URL":           http.NotFound,
-		"too large":               func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, maxSchemaBytes+1)) },
+		"too large":               func(w http.ResponseWriter, _ *http.Request) { w.Write(make([]byte, maxAnswerBytes+1)) },
 		"it redirects":            http.RedirectHandler(other.URL, http.StatusFound).ServeHTTP,
 	} {
 		r := serve(t, handler)
