@@ -6,8 +6,10 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/transport"
 )
 
 // loadIdentity loads the process's certificate; nil if none is configured.
@@ -36,6 +38,28 @@ func loadIdentity(o Options) (*mtls.Identity, error) {
 		return nil, fmt.Errorf("cluster.ssl.keystore.location: %s has the role %s; want one of %v", c.Keystore, id.Role(), want)
 	}
 	return id, nil
+}
+
+// clusterID is the id that the metadata has; it is empty until that is here. A wrong cluster.id is left to the follower to report.
+func (p *parts) clusterID() string {
+	switch {
+	case p.controller != nil:
+		return p.controller.ClusterID()
+	case p.follower == nil || p.follower.Image().Offset() < 0:
+		return ""
+	}
+	return p.follower.Image().ClusterID()
+}
+
+// isOtherController reports whether this process is a controller, and knows an address as that of another one.
+func (p *parts) isOtherController(address string) bool {
+	if p.controller == nil || address == p.grpcAddress {
+		return false
+	}
+	return slices.ContainsFunc(p.controller.Image().Controllers(), func(c *metadata.Controller) bool {
+		e, ok := c.Endpoint(metadata.GRPCEndpoint)
+		return ok && c.ID != p.id && transport.JoinAddress(e.Host, e.Port) == address
+	})
 }
 
 // hasACLs reports whether clients are subject to access control.

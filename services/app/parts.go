@@ -10,6 +10,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
@@ -77,6 +78,7 @@ type parts struct {
 	usage        *tenantusage.Meter
 	crossZone    *crosszone.Meter
 	peers        *peerwatch.Watcher
+	controller   *controllerd.Server
 	storage      *storaged.Server
 	tiering      *tiering.Server
 	gateway      *gateway.Gateway
@@ -110,6 +112,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	}
 	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
 	p.options.Descriptors = p.fds
+	p.options.Self = &transport.Self{Role: mtls.Role(o.Target), ID: p.id, Cluster: p.clusterID, IsSibling: p.isOtherController}
 	metrics.Register(p.fds.Collect)
 	metrics.Register(func(to *telemetry.Scrape) {
 		to.Gauge("chancery_build_info", "Always 1; the labels describe the process.", 1,

@@ -22,8 +22,8 @@ func buildPeerWatch(p *parts) (lifecycle.Service, error) {
 	c := peerwatch.Config{
 		Self:  metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id},
 		Image: images{p.follower}.Image,
-		Dial: func(kind metadata.ServiceKind, address string) (transport.Conn, error) {
-			return p.dialer.To(calleeRoles[kind]).Dial(address)
+		Dial: func(to metadata.Member, address string) (transport.Conn, error) {
+			return p.dialer.To(calleeRoles[to.Kind]).Instance(to.ID).Dial(address)
 		},
 		Report:            p.controllers.ReportLinks,
 		LostController:    p.lostController,

@@ -138,9 +138,9 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 		Self:      self,
 		CrossZone: p.crossZone,
 		Image:     images.Image,
-		Connect: func(address string) (storageclient.RemoteNode, error) {
+		Connect: func(id int32, address string) (storageclient.RemoteNode, error) {
 			return storagerpc.NewClient(address, storagerpc.ClientConfig{
-				Dialer: p.dialer.To(mtls.Storage), Identity: p.identity, Descriptors: p.fds, Logger: p.logger,
+				Dialer: p.dialer.To(mtls.Storage).Instance(id), Identity: p.identity, Descriptors: p.fds, Logger: p.logger,
 			})
 		},
 	})
@@ -188,6 +188,7 @@ func buildController(p *parts) (lifecycle.Service, error) {
 	if p.admin != nil {
 		server.OfferRoutes(p.admin)
 	}
+	p.controller = server
 	p.warnings = append(p.warnings, server.Warning)
 	if !p.inOneProcess() {
 		p.showReachability(peerwatch.New(peerwatch.Config{Self: metadata.Member{Kind: metadata.Voter, ID: p.id}, Image: server.Image}))

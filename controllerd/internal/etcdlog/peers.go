@@ -105,7 +105,7 @@ func (m *Member) servePeers(c Config, advertised string) error {
 	}
 	l = c.Identity.Listener(l, mtls.Port{Clients: []mtls.Role{mtls.Controller}})
 	m.peers = &http.Server{
-		Handler:     etcdhttp.NewPeerHandler(m.etcd.GetLogger(), m.etcd.Server),
+		Handler:     closingPosts(etcdhttp.NewPeerHandler(m.etcd.GetLogger(), m.etcd.Server)),
 		ReadTimeout: peerReadTimeout,
 		ErrorLog:    slog.NewLogLogger(m.logger.Handler(), slog.LevelDebug),
 	}
@@ -115,6 +115,17 @@ func (m *Member) servePeers(c Config, advertised string) error {
 		}
 	}()
 	return nil
+}
+
+// closingPosts ends a connection after each POST. etcd refuses what is meant for another cluster or member, but a sender that has
+// reached a reused address would keep the connection for its snapshots. Raft's usual messages go over streams, which dial anew.
+func closingPosts(next http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			w.Header().Set("Connection", "close")
+		}
+		next.ServeHTTP(w, r)
+	})
 }
 
 // listenPeers binds the address if it is one of this machine's. For a name, or an address that NAT or a Kubernetes service

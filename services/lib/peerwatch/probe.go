@@ -77,7 +77,7 @@ func (w *Watcher) probe(ctx context.Context, r registration, conn transport.Conn
 	fresh := conn == nil
 	if fresh {
 		var err error
-		if conn, err = w.config.Dial(r.Kind, r.address); err != nil {
+		if conn, err = w.config.Dial(r.Member, r.address); err != nil {
 			return
 		}
 	}

@@ -41,8 +41,8 @@ var callees = map[metadata.ServiceKind][]metadata.ServiceKind{
 type Config struct {
 	Self  metadata.Member
 	Image func() metadata.Reader
-	// Dial creates a channel to a member of a kind without connecting.
-	Dial   func(kind metadata.ServiceKind, address string) (transport.Conn, error)
+	// Dial creates a channel to a member without connecting.
+	Dial   func(to metadata.Member, address string) (transport.Conn, error)
 	Report func(context.Context, *controllerv1.ReportLinksRequest) error
 	// StoreUnavailable says why a tiering instance cannot use the object store. It is nil for other members.
 	StoreUnavailable func() error

@@ -77,7 +77,7 @@ func startScene(t *testing.T) *scene {
 	s := &scene{image: imageOf(t, &metarecord.RegisterBrokerRecord{BrokerID: 1, EndPoints: []metarecord.Endpoint{{Name: metadata.GRPCEndpoint}}})}
 	s.Watcher = New(Config{
 		Self: metadata.Member{Kind: metadata.Gateway, ID: 1}, Image: func() metadata.Reader { return s.image },
-		Dial: func(metadata.ServiceKind, string) (conn transport.Conn, _ error) {
+		Dial: func(metadata.Member, string) (conn transport.Conn, _ error) {
 			s.set(func() { conn, s.dialed, s.open = fakeConn{s: s, number: s.dialed}, s.dialed+1, s.open+1 })
 			return conn, nil
 		},

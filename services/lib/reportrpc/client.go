@@ -71,7 +71,7 @@ func (c *Client) channel(to instance) (transport.Conn, error) {
 	if conn := c.conns[to]; conn != nil {
 		return conn, nil
 	}
-	conn, err := c.dialer.To(to.role).Dial(to.address)
+	conn, err := c.dialer.To(to.role).Instance(to.id).Dial(to.address)
 	if err == nil {
 		c.conns[to] = conn
 	}

@@ -57,6 +57,8 @@ type Options struct {
 	MaxRequestBytes int
 	// Descriptors limits the connections that servers accept; nil means no limit.
 	Descriptors *fdbudget.Budget
+	// Self makes servers refuse calls that are meant for another process; nil means that they take all.
+	Self *Self
 	// Identity secures the connections; nil means plaintext.
 	Identity *mtls.Identity
 	// Authorize decides on each call of a peer with a certificate; a server with an Identity needs it. It sees every request
@@ -88,6 +90,8 @@ type Dialer struct {
 	local   *Local
 	// server is the role that a dialed peer must prove.
 	server mtls.Role
+	// id is the id that it must have; empty means any.
+	id string
 }
 
 // NewDialer creates a dialer; local may be nil where no service is in the same process.
@@ -110,17 +114,17 @@ func (d *Dialer) Dial(address string) (Conn, error) {
 	if _, _, err := splitAddress(address); err != nil {
 		return nil, err
 	}
-	marking := callMarks{watched: true}
+	marking := callMarks{dialer: d, watched: true}
 	return grpc.NewClient(passthroughTo+address, append(d.dialOptions(marking), grpc.WithStatsHandler(sentWatcher{}))...)
 }
 
 // DialData is Dial for record batches: it does not track calls, which would cost allocations for each message, so Unsent is
-// false for all its errors. Services in the same process cannot be reached this way: their interface is called directly.
+// true only for a wrong peer. Services in the same process cannot be reached this way: their interface is called directly.
 func (d *Dialer) DialData(address string) (*grpc.ClientConn, error) {
 	if _, _, err := splitAddress(address); err != nil {
 		return nil, err
 	}
-	return grpc.NewClient(passthroughTo+address, d.dialOptions(callMarks{})...)
+	return grpc.NewClient(passthroughTo+address, d.dialOptions(callMarks{dialer: d})...)
 }
 
 func (d *Dialer) dialOptions(marks callMarks) []grpc.DialOption {
@@ -164,6 +168,7 @@ func (o Options) serverOptions() []grpc.ServerOption {
 		grpc.ForceServerCodecV2(NewCodec(o.Pool)),
 		grpc.KeepaliveParams(keepalive.ServerParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: minPingInterval, PermitWithoutStream: true}),
+		grpc.InTapHandle(o.Self.admit),
 		grpc.UnaryInterceptor(o.unaryServer),
 		grpc.StreamInterceptor(o.streamServer),
 		experimental.BufferPool(o.Pool),

@@ -30,7 +30,7 @@ type watchedConn struct {
 }
 
 func watched(c net.Conn) net.Conn {
-	return &watchedConn{Conn: c, addr: &watchedAddr{Addr: c.RemoteAddr(), watchers: map[string]func(){}}}
+	return &watchedConn{Conn: c, addr: &watchedAddr{Addr: c.RemoteAddr(), conn: c, watchers: map[string]func(){}}}
 }
 
 // RemoteAddr returns the address by which gRPC handlers identify the connection.
@@ -46,6 +46,7 @@ func (c *watchedConn) Close() error {
 // watchedAddr is a connection's address, with the callbacks for its closing.
 type watchedAddr struct {
 	net.Addr
+	conn     net.Conn
 	mu       sync.Mutex
 	ended    bool
 	watchers map[string]func()

@@ -10,6 +10,9 @@
 // An address is "host:port", "unix:///path" or, for a service in the same process, "local:name", where name was given to
 // Local.Channel.
 //
+// Each call names the cluster, the role (Dialer.To) and the id (Dialer.Instance) of the process that it is for. If its address leads to
+// another, the call fails as unsent, and the next one connects again.
+//
 // # Long-lived streams
 //
 // Multiplexed puts the unary calls of a connection on one shared stream. gRPC's keepalive finds a dead connection, but behind a

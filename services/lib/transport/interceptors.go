@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/peer"
 	"google.golang.org/grpc/stats"
 )
 
@@ -15,19 +16,24 @@ import (
 const defaultCallTimeout = 30 * time.Second
 
 // callMarks is the client side of a connection; watched says that a sentWatcher is installed.
-type callMarks struct{ watched bool }
+type callMarks struct {
+	dialer  *Dialer
+	watched bool
+}
 
 // unaryClient gives each call a deadline, turns its status into a Kafka error and notes whether it was sent at all.
 func (c callMarks) unaryClient(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
 	ctx, cancel := withDefaultDeadline(ctx)
 	defer cancel()
-	callCtx, mark := c.mark(ctx)
-	return mark.classify(FromStatus(ctx, invoke(callCtx, method, req, reply, cc, opts...)))
+	callCtx, mark := c.mark(c.dialer.naming(ctx))
+	var to peer.Peer
+	err := invoke(callCtx, method, req, reply, cc, append(opts, grpc.Peer(&to))...)
+	return mark.classify(fromPeer(ctx, &to, err))
 }
 
 // streamClient turns the statuses of a stream into Kafka errors.
 func (c callMarks) streamClient(ctx context.Context, desc *grpc.StreamDesc, cc *grpc.ClientConn, method string, open grpc.Streamer, opts ...grpc.CallOption) (grpc.ClientStream, error) {
-	callCtx, mark := c.mark(ctx)
+	callCtx, mark := c.mark(c.dialer.naming(ctx))
 	s, err := open(callCtx, desc, cc, method, opts...)
 	if err != nil {
 		return nil, mark.classify(FromStatus(ctx, err))
@@ -61,7 +67,8 @@ func (s mappedClientStream) mapped(err error) error {
 	if err == nil || errors.Is(err, io.EOF) {
 		return err
 	}
-	return FromStatus(s.Context(), err)
+	to, _ := peer.FromContext(s.Context())
+	return fromPeer(s.Context(), to, err)
 }
 
 func (o Options) unaryServer(ctx context.Context, req any, info *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
@@ -89,7 +96,7 @@ type sentKey struct{}
 type sentMark struct{ sent atomic.Bool }
 
 func (m *sentMark) classify(err error) error {
-	if err == nil || m == nil || m.sent.Load() || Answered(err) {
+	if err == nil || m == nil || m.sent.Load() || Answered(err) || Unsent(err) {
 		return err
 	}
 	return &unsentError{err}

@@ -23,9 +23,10 @@ type socketCredentials struct {
 func (c socketCredentials) Clone() credentials.TransportCredentials { return c }
 
 func (c socketCredentials) ClientHandshake(ctx context.Context, authority string, raw net.Conn) (net.Conn, credentials.AuthInfo, error) {
-	return c.wrap(socket.Direct(raw), func(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
+	conn, info, err := c.wrap(socket.Direct(raw), func(conn net.Conn) (net.Conn, credentials.AuthInfo, error) {
 		return c.TransportCredentials.ClientHandshake(ctx, authority, conn)
 	})
+	return conn, dialedInfo{info, conn}, err
 }
 
 // ServerHandshake gets its connections from growingListener, which has made them direct.

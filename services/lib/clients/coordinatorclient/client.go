@@ -46,18 +46,15 @@ type Client struct {
 
 // New creates a client; it connects when it is first needed.
 func New(c instances.Config) *Client {
-	return &Client{config: c, instances: instances.New(metadata.Coordinator, carrying{c.Dialer})}
-}
-
-// carrying dials connections that multiplex calls over one stream, since coordinator requests are small and frequent.
-type carrying struct{ instances.Dialer }
-
-func (d carrying) Dial(address string) (transport.Conn, error) {
-	conn, err := d.Dialer.Dial(address)
-	if err != nil {
-		return nil, err
+	// Calls share one stream, since coordinator requests are small and frequent.
+	dial := func(id int32, address string) (transport.Conn, error) {
+		conn, err := c.Dial(id, address)
+		if err != nil {
+			return nil, err
+		}
+		return transport.Multiplexed(conn), nil
 	}
-	return transport.Multiplexed(conn), nil
+	return &Client{config: c, instances: instances.New(metadata.Coordinator, dial)}
 }
 
 // AddLocal routes calls to an instance over an in-process channel.

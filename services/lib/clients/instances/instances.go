@@ -18,18 +18,18 @@ import (
 // ErrClosed means that the set was closed. It is not retriable.
 var ErrClosed = errors.New("the client is closed")
 
-// Dialer creates channels; *transport.Dialer implements it.
-type Dialer interface {
-	Dial(address string) (transport.Conn, error)
-}
-
 // Config holds what a client needs to call the instances of a service.
 type Config struct {
 	// Image is the newest metadata image, by which the client routes.
 	Image func() metadata.Reader
 	// Await waits until the image has reached an offset.
 	Await  func(ctx context.Context, offset int64) error
-	Dialer Dialer
+	Dialer *transport.Dialer
+}
+
+// Dial creates a channel to one instance.
+func (c *Config) Dial(id int32, address string) (transport.Conn, error) {
+	return c.Dialer.Instance(id).Dial(address)
 }
 
 // AwaitNewer waits for metadata newer than the offset, but no longer than the pause: the owner may have refused only
@@ -45,19 +45,24 @@ func (c *Config) AwaitNewer(ctx context.Context, offset int64, pause time.Durati
 
 // Set holds the channels to the instances of one service. All methods may be called from any goroutine.
 type Set struct {
-	kind   metadata.ServiceKind
-	dialer Dialer
+	kind metadata.ServiceKind
+	dial func(id int32, address string) (transport.Conn, error)
 
 	mu     sync.Mutex
 	closed bool
 	local  map[int32]transport.Conn
-	// conns is keyed by address, so that an instance that restarts at a new address is dialed there.
-	conns map[string]transport.Conn
+	conns  map[place]transport.Conn
+}
+
+// place identifies a connection: an instance may restart at a new address, and another may get its old one.
+type place struct {
+	id      int32
+	address string
 }
 
 // New creates the set for a kind of service. It connects to each instance on first use.
-func New(kind metadata.ServiceKind, dialer Dialer) *Set {
-	return &Set{kind: kind, dialer: dialer, local: map[int32]transport.Conn{}, conns: map[string]transport.Conn{}}
+func New(kind metadata.ServiceKind, dial func(id int32, address string) (transport.Conn, error)) *Set {
+	return &Set{kind: kind, dial: dial, local: map[int32]transport.Conn{}, conns: map[place]transport.Conn{}}
 }
 
 // AddLocal registers an in-process channel for the instance with this id.
@@ -86,32 +91,32 @@ func (s *Set) Channel(image metadata.Reader, id int32) (transport.Conn, error) {
 	if !found {
 		return nil, errcode.NotCoordinator.Wrap(fmt.Errorf("%s %d has no known address", s.kind, id))
 	}
-	address := transport.JoinAddress(endpoint.Host, endpoint.Port)
-	conn := s.conns[address]
+	at := place{id, transport.JoinAddress(endpoint.Host, endpoint.Port)}
+	conn := s.conns[at]
 	if conn == nil {
 		var err error
-		if conn, err = s.dialer.Dial(address); err != nil {
+		if conn, err = s.dial(id, at.address); err != nil {
 			return nil, fmt.Errorf("%s %d: %w", s.kind, id, err)
 		}
-		s.conns[address] = conn
+		s.conns[at] = conn
 	}
 	return conn, nil
 }
 
 // Update closes the connections to instances that are no longer in the image.
 func (s *Set) Update(image metadata.Reader) {
-	live := map[string]bool{}
+	live := map[place]bool{}
 	for _, member := range image.Services(s.kind) {
 		if endpoint, ok := member.Endpoint(metadata.GRPCEndpoint); ok {
-			live[transport.JoinAddress(endpoint.Host, endpoint.Port)] = true
+			live[place{member.ID, transport.JoinAddress(endpoint.Host, endpoint.Port)}] = true
 		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for address, conn := range s.conns {
-		if !live[address] {
+	for at, conn := range s.conns {
+		if !live[at] {
 			_ = conn.Close()
-			delete(s.conns, address)
+			delete(s.conns, at)
 		}
 	}
 }

@@ -32,7 +32,7 @@ type Config struct {
 	// Image returns the newest metadata image.
 	Image func() metadata.Reader
 	// Connect creates a client for a node's address; it does not wait for a connection.
-	Connect func(address string) (RemoteNode, error)
+	Connect func(id int32, address string) (RemoteNode, error)
 	// CrossZone counts the records that go to and come from nodes in other zones.
 	CrossZone *crosszone.Meter
 }
@@ -119,7 +119,7 @@ func (p *Pool) replace(id int32, at remote) (storage.Node, error) {
 	if old.node != nil && (old.epoch > at.epoch || old.epoch == at.epoch && old.address == at.address) {
 		return old.counted, nil
 	}
-	node, err := p.config.Connect(transport.JoinAddress(at.address.host, at.address.port))
+	node, err := p.config.Connect(id, transport.JoinAddress(at.address.host, at.address.port))
 	if err != nil {
 		return nil, fmt.Errorf("storage node %d: %w", id, err)
 	}

@@ -49,7 +49,7 @@ func newFixture(image *fakeImage) *fixture {
 	f := &fixture{image: image}
 	f.pool = New(Config{
 		Image: func() metadata.Reader { return f.image },
-		Connect: func(address string) (RemoteNode, error) {
+		Connect: func(_ int32, address string) (RemoteNode, error) {
 			if address == "h:13" {
 				return nil, errors.New("no such address")
 			}

@@ -46,7 +46,7 @@ type Client struct {
 
 // New creates a client; it connects when it is first needed.
 func New(c Config) *Client {
-	return &Client{config: c, instances: instances.New(metadata.Tiering, c.Dialer)}
+	return &Client{config: c, instances: instances.New(metadata.Tiering, c.Dial)}
 }
 
 // AddLocal routes calls to the instance with this id over an in-process channel.

@@ -32,7 +32,7 @@ type Relay struct {
 
 // NewRelay creates the client of a member in a zone; it connects when it is first needed.
 func NewRelay(c instances.Config, self metadata.Member, zone string) *Relay {
-	return &Relay{config: c, instances: instances.New(metadata.Tiering, c.Dialer), self: self, zone: zone}
+	return &Relay{config: c, instances: instances.New(metadata.Tiering, c.Dial), self: self, zone: zone}
 }
 
 // Update closes the connections to instances that are no longer in the image.
