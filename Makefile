@@ -39,7 +39,7 @@ install: ## the binary, into GOBIN
 	$(STATIC) go install ./services/cmd/chancery
 
 run: build ## everything in one process, on localhost:9092
-	$(BINARY) all --data ./data --kafka-listen localhost:9092
+	$(BINARY) all --data ./data --kafka-listen localhost:9092 --set schema.registry.listeners=auto
 
 test: build ## the quick tests, and the separate services once with a real client; Go is all they need
 	@$(STATIC) $(UNDER_TEST) $(GO_TEST) $(LIGHT)

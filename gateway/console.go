@@ -2,7 +2,6 @@ package gateway
 
 import (
 	"context"
-	"net/http"
 
 	"chancery.example/chancery.git/gateway/internal/console"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -13,7 +12,7 @@ import (
 func (g *Gateway) newConsole() (*console.Console, error) {
 	return console.New(g.settings.node, console.Deps{
 		Listeners: g.listeners.Locals(), Listen: g.deps.Listen, ClusterID: func() string { return g.deps.Image().ClusterID() },
-		Version: g.config.Version, Logger: g.deps.Logger, Now: g.deps.Now,
+		Version: g.config.Version, Logger: g.deps.Logger, Now: g.deps.Now, Registry: g.registry.Transport,
 		GatherSignOuts: func(ctx context.Context) []console.SignOut {
 			return reportrpc.Gather(ctx, g.reports, mtls.Gateway, console.SignOuts, report.Query{}).Rows
 		},
@@ -22,11 +21,3 @@ func (g *Gateway) newConsole() (*console.Console, error) {
 
 // ConsoleURLs returns where the web console listens; nothing before Start.
 func (g *Gateway) ConsoleURLs() []string { return g.console.URLs() }
-
-func (g *Gateway) redirectToConsole(w http.ResponseWriter, r *http.Request) {
-	if urls := g.ConsoleURLs(); len(urls) > 0 {
-		http.Redirect(w, r, urls[0], http.StatusFound)
-		return
-	}
-	http.Error(w, "this gateway serves no console; set console.listeners", http.StatusNotFound)
-}

@@ -27,6 +27,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/produce"
+	"chancery.example/chancery.git/gateway/internal/registry"
 	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/server"
@@ -110,6 +111,7 @@ type Gateway struct {
 	listeners *listener.Server
 	server    *server.Server
 	console   *console.Console
+	registry  *registry.Registry
 	member    lifecycle.Service
 	// started is set once Start has opened all ports and set member.
 	started atomic.Bool
@@ -152,9 +154,6 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if g.exports, err = newExports(config.NodeID, s.node, deps); err != nil {
 		return nil, err
 	}
-	if g.console, err = g.newConsole(); err != nil {
-		return nil, err
-	}
 	s.handler.GatewayID = config.NodeID
 	g.addresses = routing.NewAddresses(g.own)
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Node: s.node, Usage: deps.Usage}
@@ -166,12 +165,21 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		Node: s.node, Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Pacer: g.pacer, Addresses: g.addresses,
 		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
 	}
+	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
+	if g.registry, err = g.newRegistry(shared); err != nil {
+		return nil, err
+	}
+	if g.console, err = g.newConsole(); err != nil {
+		return nil, err
+	}
+	producer := produce.New(shared, deps.Relay)
+	producer.Schemas = g.registry
 	g.handlers = handler.New(s.handler, handler.Deps{
 		Gateway: shared, Controller: deps.Controller, Coordinator: deps.Coordinator, Tiering: deps.Tiering,
-		Produce: produce.New(shared, deps.Relay), Fetch: fetch.New(shared, config.NodeID, g.sessions, deps.Tiering, deps.CrossZone),
+		Produce: producer, Fetch: fetch.New(shared, config.NodeID, g.sessions, deps.Tiering, deps.CrossZone),
 		Authorizer: g.acls, Reports: g.reports, CheckStores: g.listeners.CheckConfigs, ClientMetrics: g.exports.clientMetrics,
+		RegistryURL: g.registryURLFor, CheckPromotion: g.registry.CheckPromotion,
 	})
-	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	s.server.MaxConnections = g.maxConnections
 	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	deps.CrossZone.Provide(&g.reports.Own)
@@ -192,7 +200,8 @@ func (g *Gateway) maxConnections() int {
 func (g *Gateway) Offer(admin *telemetry.Admin) {
 	reports.Routes{From: g.reports, Quotas: g.quotas, ChangeTenant: g.handlers.ChangeOwnResource}.Offer(admin)
 	admin.Handle(reports.LagRoute, telemetry.Observe, reports.ServeLag(g.reports))
-	admin.Handle("GET /console", telemetry.Probe, g.redirectToConsole)
+	admin.Handle("GET /console", telemetry.Probe, redirectTo("console", "console.listeners", g.ConsoleURLs))
+	admin.Handle("GET /schema-registry", telemetry.Probe, redirectTo("schema registry", "schema.registry.listeners", g.RegistryURLs))
 }
 
 // Start opens the listeners and then registers the gateway. Ready reports when the registration has been accepted.
@@ -205,7 +214,7 @@ func (g *Gateway) Start(ctx context.Context) error {
 	g.exports.start()
 	endpoints := g.advertise(bound)
 	g.server.Serve()
-	if err := g.console.Start(); err != nil {
+	if err := errors.Join(g.registry.Start(), g.console.Start()); err != nil {
 		return errors.Join(err, g.Stop(ctx))
 	}
 	if g.deps.NewMember == nil {
@@ -255,6 +264,7 @@ func (g *Gateway) Addresses() map[string]string {
 // Stop unregisters, keeps serving while clients move away, finishes the requests in flight, and closes all connections.
 func (g *Gateway) Stop(ctx context.Context) error {
 	defer g.exports.stop()
+	defer g.registry.Stop(ctx)
 	defer g.console.Stop(ctx)
 	var left error
 	if g.member != nil {

@@ -8,6 +8,7 @@ func (g *Gateway) collect(to *telemetry.Scrape) {
 	g.quotas.Collect(to)
 	g.listeners.CollectCertificates(to)
 	g.exports.collect(to)
+	g.registry.Collect(to)
 	g.handlers.Produce.CollectRelay(to)
 	to.Counter("chancery_gateway_authorization_denials_total", "Operations that ACLs denied.", g.acls.Denials())
 

@@ -112,6 +112,14 @@ func (p *Process) ConsoleURLs() []string {
 	return p.parts.gateway.ConsoleURLs()
 }
 
+// RegistryURLs are where the gateway serves the schema registry; none before Start, or without a gateway.
+func (p *Process) RegistryURLs() []string {
+	if p.parts.gateway == nil {
+		return nil
+	}
+	return p.parts.gateway.RegistryURLs()
+}
+
 // AdminAddress is where the admin port is; empty before Start, or without one.
 func (p *Process) AdminAddress() string {
 	if p.parts.admin == nil {

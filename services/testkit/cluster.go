@@ -69,3 +69,16 @@ func Metrics(t testing.TB, adminAddress string) string {
 	Must(t, err)
 	return string(page)
 }
+
+// RegistryURL returns where the gateway with an admin port serves the schema registry.
+func RegistryURL(t testing.TB, adminAddress string) string {
+	t.Helper()
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+adminAddress+"/schema-registry", http.NoBody)
+	Must(t, err)
+	resp, err := http.DefaultTransport.RoundTrip(req)
+	Must(t, err)
+	defer resp.Body.Close()
+	location, err := resp.Location()
+	Must(t, err)
+	return location.String()
+}

@@ -97,6 +97,8 @@ type Manager struct {
 	policies      topicpolicy.Cache
 	// asker is the tenant of the client whose request is being decided; empty for the operator and for services.
 	asker tenant.Prefix
+	// ownRequest means that a service asks on its own behalf.
+	ownRequest bool
 	// shardsChanged means that shards may have to change owners.
 	shardsChanged bool
 	// electionsWait means that some partition without a leader may get one when nodes report their logs or time out.

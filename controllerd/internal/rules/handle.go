@@ -22,7 +22,7 @@ func (m *Manager) Handle(req kmsg.Request, principal string, trusted bool) (Deci
 }
 
 func (m *Manager) decide(req kmsg.Request, principal string, trusted bool) (Decision, bool) {
-	m.asker = tenant.PrefixOfPrincipal(principal)
+	m.asker, m.ownRequest = tenant.PrefixOfPrincipal(principal), trusted && principal == "" // A client always has a principal.
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:
 		return m.CreateTopics(r), true
@@ -32,7 +32,7 @@ func (m *Manager) decide(req kmsg.Request, principal string, trusted bool) (Deci
 		return m.CreatePartitions(r), true
 	case *kmsg.IncrementalAlterConfigsRequest:
 		change := ownChanges[metadata.OwnChange(r)]
-		if change != nil && trusted && principal == "" { // A client always has a principal.
+		if change != nil && m.ownRequest {
 			return change(m, r), true
 		}
 		return m.IncrementalAlterConfigs(r), true

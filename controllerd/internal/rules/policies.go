@@ -67,6 +67,9 @@ func (m *Manager) rulesOf(scope tenant.Prefix) []*topicpolicy.Compiled {
 
 // checkPolicies refuses a change of a topic that breaks a rule. Before is nil for a new topic.
 func (m *Manager) checkPolicies(name string, before *topicpolicy.Topic, after topicpolicy.Topic) error {
+	if m.ownRequest && before == nil && after.Name == configdef.SchemaTopic {
+		return nil // The schema registry works only with the settings that it asks for.
+	}
 	for _, scope := range topicpolicy.Scopes(name) {
 		for _, rule := range m.rulesOf(scope) {
 			// The operator's tools throttle a reassignment with configs of the topic.

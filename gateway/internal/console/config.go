@@ -2,12 +2,10 @@ package console
 
 import (
 	"crypto/rand"
-	"crypto/tls"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
-	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -50,17 +48,9 @@ type site struct {
 	kafka           *listener.Local
 }
 
-func (s *site) hasLogin() bool { return len(s.kafka.Mechanisms()) > 0 }
+func (s *site) hasLogin() bool { return s.kafka.HasLogin() }
 
 func (s *site) takesTokens() bool { return slices.Contains(s.kafka.Mechanisms(), "OAUTHBEARER") }
-
-func (s *site) needsCertificate() bool {
-	c := s.kafka.TLS()
-	return c != nil && c.ClientAuth == tls.RequireAndVerifyClientCert
-}
-
-// open reports whether the site admits users without any credential.
-func (s *site) open() bool { return !s.hasLogin() && !s.needsCertificate() }
 
 func readSettings(node *configdef.Node, listeners []*listener.Local) (*settings, error) {
 	s := &settings{
@@ -83,19 +73,13 @@ func readSettings(node *configdef.Node, listeners []*listener.Local) (*settings,
 	if s.auto = slices.Equal(urls, []string{auto}); s.auto {
 		urls = []string{"http://" + autoAddress}
 	}
-	if len(names) > 0 && len(urls) > 0 && len(names) != len(urls) {
-		return nil, fmt.Errorf("console.listener.names has %d names; want one for each of the %d console.listeners", len(names), len(urls))
+	chosen, err := listener.Choose(listeners, names, len(urls))
+	if err != nil {
+		return nil, fmt.Errorf("console.listener.names: %w", err)
 	}
 	for i, text := range urls {
-		at := &site{kafka: slices.MaxFunc(listeners, func(a, b *listener.Local) int { return preference(a) - preference(b) })}
-		if len(names) > 0 {
-			found := slices.IndexFunc(listeners, func(l *listener.Local) bool { return strings.EqualFold(l.Name(), names[i]) })
-			if found < 0 {
-				return nil, fmt.Errorf("console.listener.names: %q is not a client listener in listeners", names[i])
-			}
-			at.kafka = listeners[found]
-		}
-		if s.auto && at.needsCertificate() {
+		at := &site{kafka: chosen[i]}
+		if s.auto && at.kafka.NeedsCertificate() {
 			continue
 		}
 		at.scheme, at.address, _ = strings.Cut(strings.ToLower(text), "://")
@@ -113,42 +97,20 @@ func readSettings(node *configdef.Node, listeners []*listener.Local) (*settings,
 	return s, nil
 }
 
-// preference ranks the listeners for the default, so that the console asks for credentials if any operator's listener does.
-func preference(l *listener.Local) int {
-	switch s := (&site{kafka: l}); {
-	case l.ForTenants():
-		return 0
-	case s.hasLogin():
-		return 4
-	case s.needsCertificate():
-		return 3
-	case l.TLS() != nil:
-		return 2
-	}
-	return 1
-}
-
 // check refuses a site that would be easier to get into than its Kafka listener.
 func (s *settings) check(at *site) error {
 	_, _, err := net.SplitHostPort(at.address)
 	switch name := at.kafka.Name(); {
 	case err != nil, at.scheme != "http" && at.scheme != "https":
 		return errors.New("want http://host:port, https://host:port or auto")
-	case at.open() && (!isLoopback(at.address) || s.publicURL != ""):
+	case at.kafka.Open() && (!listener.IsLoopback(at.address) || s.publicURL != ""):
 		return fmt.Errorf("listener %s has no authentication, so the console may only be on loopback, without console.url; add a SASL listener", name)
 	case at.scheme == "https" && at.kafka.TLS() == nil:
 		return fmt.Errorf("https uses the certificate of listener %s, which has none; name a TLS listener in console.listener.names", name)
-	case at.scheme == "http" && at.needsCertificate():
+	case at.scheme == "http" && at.kafka.NeedsCertificate():
 		return fmt.Errorf("listener %s requires client certificates; want https", name)
-	case at.scheme == "http" && !isLoopback(at.address) && s.publicURL == "":
+	case at.scheme == "http" && !listener.IsLoopback(at.address) && s.publicURL == "":
 		return errors.New("passwords would travel unencrypted; want https, or console.url if a proxy terminates TLS")
 	}
 	return nil
-}
-
-func hostOf(hostPort string) string { return (&url.URL{Host: hostPort}).Hostname() }
-
-func isLoopback(hostPort string) bool {
-	host := hostOf(hostPort)
-	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }

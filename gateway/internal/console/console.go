@@ -49,6 +49,8 @@ type Deps struct {
 	Version   string
 	Logger    *slog.Logger
 	Now       func() time.Time
+	// Registry sends requests to the built-in schema registry as a user. It returns nil if that is off.
+	Registry func(kafka *listener.Local, origin listener.Origin, principal string) http.RoundTripper
 	// GatherSignOuts returns the SignOuts report of all reachable gateways.
 	GatherSignOuts func(context.Context) []SignOut
 }
@@ -118,7 +120,7 @@ func (c *Console) Start() error {
 		}
 		c.urls.Store(append(c.URLs(), at.scheme+"://"+socket.Addr().String()))
 		if at.scheme == "https" {
-			socket = tls.NewListener(socket, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return at.kafka.TLS(), nil }})
+			socket = at.kafka.Secure(socket)
 		}
 		server := &http.Server{
 			Handler: c.handler(at), MaxHeaderBytes: maxHeaderBytes,

@@ -9,8 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
-	"github.com/twmb/franz-go/pkg/sasl/plain"
-	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/lib/listener"
@@ -74,9 +72,7 @@ func login(r *request) (*page, error) {
 	if !r.posted() {
 		return r.loginForm(nil), nil
 	}
-	user, password := r.PostFormValue("user"), r.PostFormValue("password")
-	salted := scram.Auth{User: user, Pass: password}
-	clients := []sasl.Mechanism{plain.Auth{User: user, Pass: password}.AsMechanism(), salted.AsSha512Mechanism(), salted.AsSha256Mechanism()}
+	clients := listener.PasswordClients(r.PostFormValue("user"), r.PostFormValue("password"))
 	failure := "The user name or password is incorrect."
 	if token := strings.TrimSpace(r.PostFormValue("token")); token != "" {
 		clients, failure = []sasl.Mechanism{oauth.Auth{Token: token}.AsMechanism()}, "The token is invalid or has expired."

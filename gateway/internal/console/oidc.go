@@ -19,6 +19,7 @@ import (
 	"golang.org/x/oauth2"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/listener"
 )
 
 const (
@@ -68,7 +69,7 @@ func newOIDCClient(node *configdef.Node, sites []*site, client *http.Client) (*o
 
 func isProtected(address string) bool {
 	u, err := url.Parse(address)
-	return err == nil && (u.Scheme == "https" || u.Scheme == "http" && isLoopback(u.Host))
+	return err == nil && (u.Scheme == "https" || u.Scheme == "http" && listener.IsLoopback(u.Host))
 }
 
 // jsonOnly asks a provider for JSON, and has its answers read as such: package oauth2 would take text/plain for a form.

@@ -56,7 +56,7 @@ func (c *Console) serve(at *site, rt route) http.HandlerFunc {
 		ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 		defer cancel()
 		r := &request{Request: req.WithContext(ctx), w: w, console: c, site: at, now: c.deps.Now()}
-		r.origin = listener.Origin{Address: clientAddress(req, c.proxies), ServerName: hostOf(req.Host)}
+		r.origin = listener.Origin{Address: clientAddress(req, c.proxies), ServerName: listener.HostOf(req.Host)}
 		p, err := r.run(rt)
 		if err != nil {
 			p = errorPage(err)

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/listener"
 )
 
 const contentPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; font-src 'self'; img-src 'self' data:; connect-src 'self'; " +
@@ -98,7 +99,7 @@ func (c *Console) handler(at *site) http.Handler {
 			mux.Handle(method+" "+rt.path, c.serve(at, rt))
 		}
 	}
-	sameOrigin, open := http.NewCrossOriginProtection().Handler(c.base.strip(mux)), at.open()
+	sameOrigin, open := http.NewCrossOriginProtection().Handler(c.base.strip(mux)), at.kafka.Open()
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		header := w.Header()
 		header.Set("Content-Security-Policy", contentPolicy)
@@ -107,7 +108,7 @@ func (c *Console) handler(at *site) http.Handler {
 		header.Set("Referrer-Policy", "strict-origin")
 		header.Set("Cache-Control", "no-store")
 		switch dest := r.Header.Get("Sec-Fetch-Dest"); {
-		case open && !isLoopback(r.Host):
+		case open && !listener.IsLoopback(r.Host):
 			// Any web site can make its own name resolve to loopback (DNS rebinding).
 			http.Error(w, "This console has no login, so it answers only at localhost or a loopback address.", http.StatusMisdirectedRequest)
 		case r.Header.Get("Sec-Fetch-Site") == "cross-site" && dest != "document":

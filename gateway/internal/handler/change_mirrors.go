@@ -22,6 +22,9 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 		if err == nil {
 			err = h.authorizeMirrorChange(r, &c)
 		}
+		if err == nil && c.Action == mirror.Promote && h.CheckPromotion != nil {
+			err = h.CheckPromotion(ctx, c.Topic)
+		}
 		if errs[i] = err; err != nil {
 			continue
 		}

@@ -152,6 +152,10 @@ type Deps struct {
 	ClientMetrics *clientmetrics.Receiver
 	// CheckStores validates changes to the TLS stores of listeners; nil accepts all.
 	CheckStores func(kept, set map[string]string) error
+	// RegistryURL returns where a client finds the schema registry, and CheckPromotion whether that has what a mirror needs. Both
+	// may be nil.
+	RegistryURL    func(*inbound.Conn) string
+	CheckPromotion func(ctx context.Context, topic string) error
 }
 
 // Handlers answers requests. Its methods may be called from any goroutine.

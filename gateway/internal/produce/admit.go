@@ -26,6 +26,9 @@ func (p *produce) admit(img metadata.Reader) {
 		if code, message := p.refusal(img, part); code != errcode.None {
 			p.fail(part, code)
 			part.state, part.result.ErrorMessage = partRefused, message
+		} else if faults, err := p.validate(img, part); err != nil {
+			p.fail(part, errcode.Of(err))
+			part.state, part.result.ErrorMessage, part.result.RecordErrors = partRefused, errcode.Text(err), faults
 		} else {
 			part.admitted = part.knownPartition != nil
 		}
@@ -39,6 +42,8 @@ func (p *produce) refusal(img metadata.Reader, part *producePart) (code errcode.
 		return errcode.TopicAuthorizationFailed, ""
 	case part.knownPartition == nil:
 		return errcode.None, ""
+	case p.bypassesRegistry(part.knownTopic.Name):
+		return errcode.TopicAuthorizationFailed, "The topic holds the schema registry, so writing to it needs Alter permission too."
 	case part.size < 0:
 		return errcode.InvalidRequest, ""
 	case p.acks < storage.AcksAll || p.acks > storage.AcksLeader:

@@ -46,6 +46,8 @@ const (
 // Handler answers the produce requests of a gateway. Its methods may be called from any goroutine.
 type Handler struct {
 	inbound.Gateway
+	// Schemas may be nil.
+	Schemas      Schemas
 	relay        Relay
 	zone         string
 	relayTimeout time.Duration

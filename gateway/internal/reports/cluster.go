@@ -104,3 +104,10 @@ func reachability(_ context.Context, r request) (report.Result[report.Path], err
 	}
 	return out, nil
 }
+
+func schemaRegistry(_ context.Context, r request) (report.Result[report.Registry], error) {
+	if r.RegistryURL == "" {
+		return report.Result[report.Registry]{Rows: []report.Registry{}}, nil
+	}
+	return report.Result[report.Registry]{Rows: []report.Registry{{URL: r.RegistryURL}}}, nil
+}

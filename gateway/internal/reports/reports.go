@@ -53,6 +53,7 @@ func table() []row {
 		serve(report.Mirrors, mirrors),
 		serve(report.MirrorComparisons, mirrorComparisons),
 		serve(report.MirrorChecks, mirrorChecks),
+		serve(report.SchemaRegistry, schemaRegistry),
 	}
 }
 

@@ -16,6 +16,8 @@ type Viewer struct {
 	Access    *authorizer.Access
 	// Anybody is set for a client from another host in a cluster without an authorizer.
 	Anybody bool
+	// RegistryURL is empty if the gateway serves the client no schema registry.
+	RegistryURL string
 }
 
 // stored translates a query to stored names, and confines it to the tenant.

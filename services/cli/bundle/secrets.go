@@ -17,7 +17,7 @@ const hidden = "[hidden]"
 // harmlessKeys are the settings of type text whose values a bundle shows. A key that is added later is hidden until it is listed.
 const harmlessKeys = `
 	listeners advertised.listeners listener.security.protocol.map controller.listener.names inter.broker.listener.name
-	grpc.listeners advertised.grpc.listeners admin.listeners console.listeners console.records
+	grpc.listeners advertised.grpc.listeners admin.listeners console.listeners console.records schema.registry.listeners
 	controller.quorum.voters controller.quorum.bootstrap.servers process.roles broker.rack
 	log.dir log.dirs metadata.log.dir cordoned.log.dirs log.level log.format
 	cleanup.policy log.cleanup.policy compression.type message.timestamp.type log.message.timestamp.type

@@ -5,13 +5,14 @@ import (
 	"net/http"
 )
 
-// consoleLine says where the first gateway serves the console; it is empty if that has none. The gateway chooses the port.
-func (s *supervisor) consoleLine(ctx context.Context) string {
+// frontEndLine says where the first gateway serves the console or the schema registry; it is empty if that has none. The gateway
+// chooses the port, and a route of its admin port leads there.
+func (s *supervisor) frontEndLine(ctx context.Context, what, route string) string {
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
 	children := s.all()
 	gateway := children[len(children)-s.config.Gateways]
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+gateway.plan.addresses[addressAdmin]+"/console", http.NoBody)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+gateway.plan.addresses[addressAdmin]+route, http.NoBody)
 	if err != nil {
 		return ""
 	}
@@ -23,5 +24,5 @@ func (s *supervisor) consoleLine(ctx context.Context) string {
 	if resp.StatusCode != http.StatusFound {
 		return ""
 	}
-	return "The console is at " + resp.Header.Get("Location") + "\n"
+	return "The " + what + " is at " + resp.Header.Get("Location") + "\n"
 }

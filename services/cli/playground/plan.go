@@ -185,6 +185,11 @@ func plan(c Config, r resized) []processPlan {
 	if _, ok := c.Properties["console.listeners"]; !ok {
 		gateways[0].properties["console.listeners"] = "auto"
 	}
+	if _, ok := c.Properties[registryKey]; !ok {
+		for _, p := range gateways {
+			p.properties[registryKey] = "auto"
+		}
+	}
 	controllers := l.several(serviceController, "controller", c.Controllers, controllerIDBase)
 	for _, p := range controllers {
 		p.addresses[addressQuorum] = l.nextAddress()

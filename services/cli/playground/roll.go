@@ -100,7 +100,7 @@ func (s *supervisor) restart(ctx context.Context, query url.Values) error {
 	binary := cmp.Or(query.Get("binary"), c.binary)
 	c.binary = binary
 	c.mu.Unlock()
-	if err := c.dropUnknownConsole(ctx, binary); err != nil {
+	if err := c.dropUnknownFrontEnds(ctx, binary); err != nil {
 		return err
 	}
 	if err := c.start(); err != nil {
@@ -128,20 +128,27 @@ func (s *supervisor) inSync(ctx context.Context, c *child) error {
 	return nil
 }
 
-// dropUnknownConsole takes the console, which the playground turns on by itself, out of the settings of a release that has none
-// and would refuse to start.
-func (c *child) dropUnknownConsole(ctx context.Context, binary string) error {
-	const key = "console.listeners"
-	if c.plan.properties[key] != "auto" {
-		return nil
+const registryKey = "schema.registry.listeners"
+
+// dropUnknownFrontEnds takes the console and the schema registry, which the playground turns on by itself, out of the settings of a
+// release that lacks them and would refuse to start.
+func (c *child) dropUnknownFrontEnds(ctx context.Context, binary string) error {
+	for _, key := range []string{"console.listeners", registryKey} {
+		if c.plan.properties[key] != "auto" {
+			continue
+		}
+		// Without the other settings, every release exits with an error.
+		out, _ := exec.CommandContext(ctx, binary, c.plan.service, "--set", key+"=auto").CombinedOutput()
+		if !bytes.Contains(out, []byte("unknown key")) {
+			continue
+		}
+		text, err := os.ReadFile(c.configPath)
+		if err != nil {
+			return err
+		}
+		if err := os.WriteFile(c.configPath, bytes.Replace(text, []byte(key+"=auto\n"), nil, 1), 0o600); err != nil {
+			return err
+		}
 	}
-	// Without the other settings, every release exits with an error.
-	if out, _ := exec.CommandContext(ctx, binary, c.plan.service, "--set", key+"=auto").CombinedOutput(); !bytes.Contains(out, []byte("unknown key")) {
-		return nil
-	}
-	text, err := os.ReadFile(c.configPath)
-	if err != nil {
-		return err
-	}
-	return os.WriteFile(c.configPath, bytes.Replace(text, []byte(key+"=auto\n"), nil, 1), 0o600)
+	return nil
 }

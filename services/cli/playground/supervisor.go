@@ -145,7 +145,7 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 	own, _ := os.Executable()
 	for _, c := range s.all() {
 		if s.config.Binary != own {
-			if err := c.dropUnknownConsole(ctx, s.config.Binary); err != nil {
+			if err := c.dropUnknownFrontEnds(ctx, s.config.Binary); err != nil {
 				return err
 			}
 		}
@@ -158,7 +158,8 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(out, "chancery playground is ready: Kafka on %s (%d processes, data in %s)\n%s%s",
-		strings.Join(s.state.Bootstrap, ","), len(s.all()), s.config.Dir, s.zoneLines(), s.consoleLine(ctx))
+		strings.Join(s.state.Bootstrap, ","), len(s.all()), s.config.Dir, s.zoneLines(),
+		s.frontEndLine(ctx, "console", "/console")+s.frontEndLine(ctx, "schema registry", "/schema-registry"))
 	if s.config.Secure {
 		fmt.Fprintf(out, "Kafka's tools log in with --command-config %s\n", filepath.Join(s.config.Dir, clientsDir, SuperUser+".properties"))
 	}

@@ -128,13 +128,17 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir, ve
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
 		// Scripts rely on standard output being that one line.
-		for _, url := range p.ConsoleURLs() {
-			if node.String("log.format") == "json" {
-				logger.Info("the console is ready", "url", url)
-			} else {
-				_, _ = fmt.Fprintln(c.ErrOrStderr(), "The console is at", url)
+		announce := func(what string, urls []string) {
+			for _, url := range urls {
+				if node.String("log.format") == "json" {
+					logger.Info("the "+what+" is ready", "url", url)
+				} else {
+					_, _ = fmt.Fprintln(c.ErrOrStderr(), "The", what, "is at", url)
+				}
 			}
 		}
+		announce("console", p.ConsoleURLs())
+		announce("schema registry", p.RegistryURLs())
 		if _, err := daemon.SdNotify(false, daemon.SdNotifyReady); err != nil {
 			logger.Warn("cannot tell systemd that the process is ready", "error", err)
 		}

@@ -202,8 +202,8 @@ func TestEffective(t *testing.T) {
 	}
 	want := map[string]string{"retention.ms": "7200000/4", "segment.ms": "5/4", "segment.bytes": "2000000/1", "flush.ms": "9223372036854775807/5"}
 	entries := layers.Effective()
-	if len(entries) != len(topicTable)-3 {
-		t.Errorf("%d entries for %d configs of which one is internal and two are our own", len(entries), len(topicTable))
+	if len(entries) != len(topicTable)-9 {
+		t.Errorf("%d entries for %d configs of which one is internal and eight are not Kafka's", len(entries), len(topicTable))
 	}
 	for _, e := range entries {
 		if w, ok := want[e.Name]; ok && w != fmt.Sprintf("%s/%d", text(e.Value), e.Source) {

@@ -112,13 +112,13 @@ func (c *Codecs) Records(batch []byte, limit int) Records {
 	}
 	h := Header(batch)
 	if h.Compression() == None || h.Count() == 0 {
-		return recordsIn(h, batch[HeaderSize:])
+		return RecordsIn(h, batch[HeaderSize:])
 	}
 	body, err := c.Decompress(nil, h.Compression(), batch[HeaderSize:], limit)
 	if err != nil {
 		return Records{err: err}
 	}
-	return recordsIn(h, body)
+	return RecordsIn(h, body)
 }
 
 func (c *Codecs) tooLarge(limit int) error {

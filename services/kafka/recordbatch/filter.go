@@ -87,7 +87,7 @@ func (f *Filter) Records(batch []byte) (Records, error) {
 	if err != nil {
 		return Records{}, err
 	}
-	return recordsIn(batch, body), nil
+	return RecordsIn(batch, body), nil
 }
 
 // headerOf is a header for messages, of bytes that may be too short to be one.
@@ -118,7 +118,7 @@ type chosen struct {
 // choose asks about each record and returns those that stay. As long as all do, nothing is copied.
 func (f *Filter) choose(h Header, body []byte, how *Filtering) (n chosen, kept []byte, err error) {
 	n.maxTime = NoTimestamp
-	records := recordsIn(h, body)
+	records := RecordsIn(h, body)
 	at, whole := 0, true
 	for records.Next() {
 		r, raw := records.Record(), records.Raw()

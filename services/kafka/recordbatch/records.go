@@ -54,6 +54,19 @@ func (r *Record) Headers() []RecordHeader {
 	return out
 }
 
+// LastHeader returns the value of the last header with a key, without allocating; nil if there is none.
+func (r *Record) LastHeader(key string) (value []byte) {
+	rest := r.headers
+	for range r.headerCount {
+		var k, v []byte
+		k, rest, _ = takeBytes(rest)
+		if v, rest, _ = takeBytes(rest); string(k) == key {
+			value = v
+		}
+	}
+	return value
+}
+
 // Records iterates over the records of one batch. The records alias the bytes it was made from.
 type Records struct {
 	header  Header
@@ -72,10 +85,11 @@ func RecordsOf(batch []byte) Records {
 	if c := Header(batch).Compression(); c != None {
 		return Records{err: errcode.InvalidRecord.Errorf("the batch is compressed with %s", c)}
 	}
-	return recordsIn(batch, batch[HeaderSize:])
+	return RecordsIn(batch, batch[HeaderSize:])
 }
 
-func recordsIn(h Header, body []byte) Records {
+// RecordsIn iterates over the records in a batch's body, which is not compressed any more.
+func RecordsIn(h Header, body []byte) Records {
 	if h.Count() < 0 {
 		return Records{err: invalid(errCount)}
 	}

@@ -40,6 +40,8 @@ const (
 	GroupConfigs
 	MetricsSubscriptions
 	MetadataBytes
+	Schemas
+	SchemaBytes
 	// LimitCount is the number of limits.
 	LimitCount
 )
@@ -114,6 +116,8 @@ var definitions = [LimitCount]Definition{
 	GroupConfigs:          {"max.group.configs", 10_000, Count, Controller},
 	MetricsSubscriptions:  {"max.metrics.subscriptions", 100, Count, Controller},
 	MetadataBytes:         {"max.metadata.bytes", 4 * mib, Bytes, Controller},
+	Schemas:               {"max.schemas", 20_000, Count, Gateways},
+	SchemaBytes:           {"max.schema.bytes", 64 * mib, Bytes, Gateways},
 }
 
 // Definition returns the limit's row of the table.

@@ -24,6 +24,8 @@ type Tenant struct {
 	Listeners, ServerNames, Principals []string
 	// SuperUsers are exempt from the tenant's ACLs. They are named as the tenant names them.
 	SuperUsers []string
+	// ProducersRegister is nil if the cluster's schema.registry.producers.register applies.
+	ProducersRegister *bool
 	// Limits are those in force, defaults included. Zero means no limit.
 	Limits Amounts
 	// configured are the limits that the operator has set.
@@ -35,6 +37,9 @@ const (
 	PrefixKey    = "prefix"
 	ClusterIDKey = "cluster.id"
 )
+
+// ProducersRegisterKey lets WRITE on a topic register its schemas. Gateways have a setting of the same name.
+const ProducersRegisterKey = "schema.registry.producers.register"
 
 // ActionKey holds the Action in the IncrementalAlterConfigs request that changes a tenant. The request's other
 // configs are set, or removed if their value is empty.
@@ -76,7 +81,7 @@ func Keys() []string {
 		limits = append(limits, l.Key())
 	}
 	slices.Sort(limits)
-	return append([]string{"listeners", "server.names", "principals", "super.users"}, limits...)
+	return append([]string{"listeners", "server.names", "principals", "super.users", ProducersRegisterKey}, limits...)
 }
 
 // CheckKeys rejects changes to keys that an operator may not set.
@@ -129,6 +134,11 @@ func (t *Tenant) set(key, value string) (err error) {
 		}
 	case "super.users":
 		t.SuperUsers, err = list(value, ";", isPrincipal, "principals without a tenant's prefix, such as User:admin;User:ops")
+	case ProducersRegisterKey:
+		if value != "true" && value != "false" {
+			return errors.New("want true or false")
+		}
+		t.ProducersRegister = new(value == "true")
 	default:
 		l, ok := LimitOf(key)
 		if !ok {

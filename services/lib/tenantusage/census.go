@@ -88,7 +88,13 @@ func (m member) lostShards(image metadata.Reader) bool {
 func (c *Census) add(r holding, sign int64) {
 	for prefix, reported := range r.levels {
 		total := c.totals[prefix]
-		total.Add(new(amountsOf(reported)), sign)
+		amounts := amountsOf(reported)
+		for _, l := range []tenant.Limit{tenant.Schemas, tenant.SchemaBytes} {
+			if amounts[l] > 0 { // Every gateway that has a tenant's schemas has all of them, so the last report counts.
+				total[l], amounts[l] = max(0, sign*amounts[l]), 0
+			}
+		}
+		total.Add(&amounts, sign)
 		if c.totals[prefix] = total; total == (tenant.Amounts{}) {
 			delete(c.totals, prefix)
 		}

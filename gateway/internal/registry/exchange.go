@@ -1,0 +1,170 @@
+package registry
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"net/http"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	rules "chancery.example/chancery.git/services/kafka/schema/registry"
+	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// staleAfter is how long a request waits for the topic before it makes do with what the gateway has found earlier.
+const staleAfter = time.Second
+
+var retryBackoff = backoff.Policy{Base: 5 * time.Millisecond, Max: 250 * time.Millisecond}
+
+// exchange is a request while it is answered.
+type exchange struct {
+	rules.Request
+	user
+	tenant string
+	log    *log
+	// trying keeps a decision on stale state out of the audit log.
+	trying bool
+	// writing means that it holds the log's turn to write, and doubtful are its appends whose outcome is unknown.
+	writing  bool
+	doubtful map[int64]rules.Response
+}
+
+// decide returns the response, and the position in the topic on which it rests.
+func (x *exchange) decide() (resp rules.Response, at position) {
+	x.log.use(func(r *reading) {
+		image := x.log.deps.Image()
+		x.ReadOnly, x.Breaks, x.NowMs = "", nil, x.log.deps.Now().UnixMilli()
+		if epoch := metadata.RestoreEpoch(image); epoch > 0 {
+			x.Breaks = append(x.Breaks, fmt.Sprint("restore-", image.ClusterID(), "-", epoch))
+		}
+		switch m := image.Mirrors().Topic(r.topicID); {
+		case m.IsReadOnly():
+			x.ReadOnly = "the topic _schemas is a mirror until it is promoted"
+		case m.HoldsClients():
+			x.ReadOnly = "another cluster is taking over the topic _schemas"
+		case m != nil && m.Link != "":
+			// Even a promotion is a break: the source may have issued ids whose records were cut off, or may go on issuing them.
+			x.Breaks = append(x.Breaks, fmt.Sprint("mirror-", image.ClusterID(), "-", cmp.Or(m.BeganMs, m.SinceMs)))
+		}
+		resp, at = r.Handle(&x.Request), r.position
+	})
+	return resp, at
+}
+
+// answer catches up, decides and writes, until all three have worked in a row.
+func (x *exchange) answer(ctx context.Context) rules.Response {
+	defer func() {
+		if x.writing {
+			<-x.log.writer
+		}
+	}()
+	for attempt := 1; ; attempt++ {
+		resp, err := x.attempt(ctx)
+		if _, refused := errors.AsType[*rules.Error](err); refused {
+			return rules.Refusal(err)
+		}
+		if err == nil {
+			x.note(resp)
+			return resp
+		}
+		if !errors.Is(err, errMoved) && lifecycle.Sleep(ctx, backoff.Jitter(retryBackoff.Delay(attempt))) != nil || ctx.Err() != nil {
+			if len(x.doubtful) > 0 {
+				err = fmt.Errorf("%w; the change may still take effect, and repeating it is safe", err)
+			}
+			return rules.Refusal(errors.New(x.log.prefix.CutFromText(err.Error())))
+		}
+	}
+}
+
+var errMoved = errors.New("other changes have come first")
+
+func (x *exchange) attempt(ctx context.Context) (rules.Response, error) {
+	if err := x.log.catchUp(ctx, staleAfter); err != nil {
+		x.trying = true
+		resp, _ := x.decide()
+		if x.trying = false; resp.Status == http.StatusOK && resp.Freshness != rules.Latest && resp.Records == nil {
+			return resp, nil
+		}
+		return resp, err
+	}
+	// Deciding again would answer a deletion that has worked with "not found".
+	for offset, resp := range x.doubtful {
+		if stored, err := x.log.holds(ctx, offset, resp.Records); stored || err != nil {
+			return resp, err
+		}
+	}
+	resp, at := x.decide()
+	if len(resp.Records) == 0 {
+		return resp, nil
+	}
+	if !x.writing {
+		if err := x.log.checkNoRival(ctx); err != nil {
+			return resp, err
+		}
+		select {
+		case x.log.writer <- struct{}{}:
+			x.writing = true
+		case <-ctx.Done():
+			return resp, errBusy
+		}
+	}
+	if at.topicID.IsZero() {
+		_, err := x.log.create(ctx, false)
+		return resp, cmp.Or(err, errMoved)
+	}
+	unknown, err := x.log.append(ctx, at, resp.Records)
+	if unknown {
+		if x.doubtful == nil {
+			x.doubtful = map[int64]rules.Response{}
+		}
+		x.doubtful[at.next] = resp
+	}
+	if err == nil {
+		_ = x.log.catchUp(ctx, staleAfter) // The change is stored. This spares the next writer a conflict.
+	}
+	return resp, err
+}
+
+func (x *exchange) note(resp rules.Response) {
+	if len(resp.Records) > 0 {
+		x.log.changes.Add(1)
+		x.log.deps.Logger.Info("a client has changed the schema registry", "change", resp.Change, "tenant", x.tenant,
+			"principal", x.principal, "host", x.origin.Address)
+	}
+	if resp.Exceeded != 0 {
+		tally := x.log.deps.Usage.Of(x.log.prefix)
+		tally.Refused(resp.Exceeded, tally.Used(resp.Exceeded))
+	}
+}
+
+// holds reports whether the topic has some records from an offset on.
+func (l *log) holds(ctx context.Context, offset int64, records []rules.Record) (bool, error) {
+	found, at := 0, l.position()
+	if at.next <= offset {
+		return false, nil
+	}
+	at.next = offset
+	_, err := l.fetch(ctx, at, func(o int64, r rules.Record) {
+		if i := int(o - offset); i < len(records) && bytes.Equal(r.Key, records[i].Key) && bytes.Equal(r.Value, records[i].Value) {
+			found++
+		}
+	})
+	return found == len(records), err
+}
+
+// appendError turns a leader's refusal into the client's, unless another attempt may work.
+func appendError(code errcode.Code, message string) error {
+	if code == errcode.None {
+		return nil
+	}
+	message = cmp.Or(message, code.Message())
+	if code.Retriable() || code == errcode.OffsetOutOfRange {
+		return code.Errorf("%s", message)
+	}
+	return rules.NotPermitted.Errorf("The topic _schemas refuses the change with %s: %s", code.Name(), message)
+}

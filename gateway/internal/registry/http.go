@@ -1,0 +1,193 @@
+package registry
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"io"
+	"net/http"
+	"net/netip"
+	"runtime/debug"
+	"strconv"
+	"strings"
+
+	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/schema"
+	rules "chancery.example/chancery.git/services/kafka/schema/registry"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/authorizer"
+	"chancery.example/chancery.git/services/lib/clientquota"
+	"chancery.example/chancery.git/services/lib/listener"
+)
+
+const (
+	contentType = "application/vnd.schemaregistry.v1+json"
+	// clientID is what quotas and the audit log see.
+	clientID = "chancery-schema-registry"
+	// maxBodyBytes leaves room for the escapes in the largest schema.
+	maxBodyBytes = 3 * schema.MaxBytes
+)
+
+var (
+	errBusy = rules.TooManyRequests.Errorf("Too many requests are in progress, or the tenant is over its request.rate. Try again.")
+	// auditedAPI names the registry in the audit log.
+	auditedAPI = &api.Spec{Name: "SchemaRegistry"}
+)
+
+// user is who has sent a request.
+type user struct {
+	kafka     *listener.Local
+	origin    listener.Origin
+	principal string
+}
+
+func (r *Registry) handler(at *site) http.HandlerFunc {
+	crossOrigin, local := http.NewCrossOriginProtection(), at.kafka.Open() && listener.IsLoopback(at.address)
+	return func(w http.ResponseWriter, req *http.Request) {
+		send := func(resp rules.Response) {
+			w.Header().Set("Content-Type", contentType)
+			w.Header().Set("Content-Length", strconv.Itoa(len(resp.Body)))
+			w.Header().Set("X-Content-Type-Options", "nosniff")
+			if resp.Status == http.StatusUnauthorized {
+				w.Header().Set("WWW-Authenticate", `Basic realm="schema registry"`)
+			}
+			w.WriteHeader(resp.Status)
+			_, _ = w.Write(resp.Body) // The client is gone.
+			r.responses[resp.Status/100].Add(1)
+		}
+		// A web site can make a browser post to loopback, or make its own name resolve there.
+		if crossOrigin.Check(req) != nil || local && !listener.IsLoopback(req.Host) && strings.HasPrefix(req.UserAgent(), "Mozilla/") {
+			send(rules.Refusal(rules.Forbidden.Errorf("Pages of other sites may not use this registry.")))
+			return
+		}
+		ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
+		defer cancel()
+		req = req.WithContext(ctx)
+		peer, _ := netip.ParseAddrPort(req.RemoteAddr)
+		u := user{kafka: at.kafka, origin: listener.Origin{Address: peer.Addr().Unmap().WithZone(""), ServerName: listener.HostOf(req.Host)}}
+		var err error
+		if u.principal, err = r.identify(u.kafka, u.origin, req); err != nil {
+			send(rules.Refusal(err))
+			return
+		}
+		r.serve(u, req, send)
+	}
+}
+
+// Transport sends requests to the registry in this process, as a user whom the caller has authenticated. The URL's scheme and host
+// do not matter. It returns nil if the registry is off.
+func (r *Registry) Transport(kafka *listener.Local, origin listener.Origin, principal string) http.RoundTripper {
+	if !r.On() {
+		return nil
+	}
+	return transport{r, user{kafka, origin, principal}}
+}
+
+type transport struct {
+	*Registry
+	user user
+}
+
+func (t transport) RoundTrip(req *http.Request) (out *http.Response, _ error) {
+	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
+	defer cancel()
+	if req = req.WithContext(ctx); req.Body == nil {
+		req.Body = http.NoBody
+	}
+	defer req.Body.Close()
+	t.serve(t.user, req, func(resp rules.Response) {
+		out = &http.Response{
+			StatusCode: resp.Status, Status: strconv.Itoa(resp.Status) + " " + http.StatusText(resp.Status), Request: req,
+			Header: http.Header{"Content-Type": {contentType}}, Body: io.NopCloser(bytes.NewReader(resp.Body)), ContentLength: int64(len(resp.Body)),
+		}
+	})
+	return out, nil
+}
+
+// serve calls send once, while it holds the slot that accounts for the response.
+func (r *Registry) serve(u user, req *http.Request, send func(rules.Response)) {
+	defer func() {
+		if cause := recover(); cause != nil {
+			r.deps.Logger.Error("a request to the schema registry panicked", "path", req.URL.Path, "panic", cause, "stack", string(debug.Stack()))
+			send(rules.Refusal(rules.StoreFailed.Errorf("This is a bug in the registry. The gateway's log has the details.")))
+		}
+	}()
+	x, err := r.newExchange(u, req)
+	if err != nil {
+		send(rules.Refusal(err))
+		return
+	}
+	ctx := req.Context()
+	if !r.awaitRate(ctx, x) {
+		send(rules.Refusal(errBusy))
+		return
+	}
+	if x.MayBeLasting() {
+		if resp, _ := x.decide(); resp.Freshness == rules.Lasting {
+			send(resp)
+			return
+		}
+	}
+	release, err := r.requestSlots.Acquire(ctx, cmp.Or(string(x.log.prefix), x.principal))
+	if err != nil {
+		send(rules.Refusal(errBusy))
+		return
+	}
+	defer release()
+	switch x.Body, err = io.ReadAll(io.LimitReader(req.Body, maxBodyBytes+1)); {
+	case err != nil:
+		send(rules.Refusal(rules.BadRequest.Errorf("The body cannot be read: %v.", err)))
+	case len(x.Body) > maxBodyBytes:
+		send(rules.Refusal(rules.TooLarge.Errorf("The body has more than %d bytes; a schema can have %d.", maxBodyBytes, schema.MaxBytes)))
+	default:
+		send(x.answer(ctx))
+	}
+}
+
+func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
+	name, err := u.kafka.Tenant(u.origin, u.principal)
+	image := r.deps.Image()
+	t := image.Tenants().Named(name)
+	if err != nil || name != "" && t == nil {
+		return nil, rules.Forbidden.Errorf("Listener %s does not admit this user.", u.kafka.Name())
+	}
+	x := &exchange{user: u, tenant: name, Request: rules.Request{
+		Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.Query(), ProducersRegister: r.producersRegister,
+		ClusterID: image.ClusterID(), Release: r.deps.Version,
+	}}
+	var prefix tenant.Prefix
+	if t != nil {
+		prefix, x.Limits, x.ClusterID = t.Prefix, &t.Limits, t.ClusterID
+		x.ProducersRegister = *cmp.Or(t.ProducersRegister, &r.producersRegister)
+		x.principal = prefix.AddToPrincipal(prefix.CutFromPrincipal(u.principal))
+	}
+	access := r.deps.Authorizer.Begin(image, auditedAPI, authorizer.Client{
+		Principal: x.principal, Host: "/" + u.origin.Address.String(), ID: clientID, Listener: u.kafka.Name(), On: api.Broker,
+	})
+	x.Allows = func(op acl.Operation, topic string, audited bool) bool {
+		if audited && !x.trying {
+			return !access.Denies(op, acl.Topic, prefix.Add(topic))
+		}
+		return access.Allows(op, acl.Topic, prefix.Add(topic))
+	}
+	x.log = r.logOf(prefix)
+	return x, nil
+}
+
+// awaitRate counts a request towards its tenant's request.rate, and reports whether its turn has come in time.
+func (r *Registry) awaitRate(ctx context.Context, x *exchange) bool {
+	if x.Limits == nil {
+		return true
+	}
+	account := r.deps.Quotas.Bind(nil, throttle.Identity{User: clientquota.User(x.principal), ClientID: clientID, Tenant: x.log.prefix})
+	account, _ = account.AwaitTurn(ctx, throttle.Arrival{})
+	defer account.Close()
+	account.Charge(r.deps.Now(), throttle.Requests, 1)
+	for {
+		if !account.Pause(ctx, 1<<throttle.Requests) {
+			return ctx.Err() == nil
+		}
+	}
+}

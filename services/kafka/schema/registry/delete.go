@@ -1,0 +1,74 @@
+package registry
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strconv"
+)
+
+func (c *call) needUnreferenced(number int32) error {
+	if found := c.referring(c.subject, number, false); len(found) > 0 {
+		return referenced.Errorf("One or more references exist to subject '%s', such as from the schema with id %d. Delete those first.",
+			c.subject, found[0].id)
+	}
+	return nil
+}
+
+func (c *call) deleteSubject() (any, error) {
+	permanent, live := c.flag("permanent"), c.versionsOf(c.subject, false)
+	if err := cmp.Or(c.needSubject(true), c.needWritable(), c.needUnreferenced(0)); err != nil {
+		return nil, err
+	}
+	switch {
+	case permanent && len(live) > 0:
+		return nil, subjectNotDeleted.Errorf("Subject '%s' was not deleted first before being permanently deleted", c.subject)
+	case permanent:
+		c.purge(c.all(c.subject))
+		c.erase(key{Type: configKey, Subject: c.subject})
+		c.erase(key{Type: modeKey, Subject: c.subject})
+		c.out.Change = "permanently deleted " + c.scope()
+		return numbers(c.all(c.subject)), nil
+	case len(live) == 0:
+		return nil, subjectDeleted.Errorf("Subject '%s' was soft deleted. Set permanent=true to delete permanently", c.subject)
+	}
+	// Compaction keeps only the last such record, so it covers the versions of the earlier ones.
+	c.put(key{Type: deleteSubjectKey, Subject: c.subject}, subjectVersion{c.subject, c.latest(c.subject, true).number})
+	c.out.Change = "soft-deleted " + c.scope()
+	return numbers(live), nil
+}
+
+func (c *call) deleteVersion() (any, error) {
+	permanent := c.flag("permanent")
+	v, err := c.namedVersion(permanent || !c.asksForLatest())
+	if err != nil {
+		return nil, err
+	}
+	if err := cmp.Or(c.needWritable(), c.needUnreferenced(v.number)); err != nil {
+		return nil, err
+	}
+	how := "soft-deleted"
+	switch {
+	case permanent && !v.deleted:
+		return nil, versionNotDeleted.Errorf("Subject '%s' Version %d was not deleted first before being permanently deleted", v.subject, v.number)
+	case permanent:
+		c.purge([]*version{v})
+		how = "permanently deleted"
+	case v.deleted:
+		return nil, versionDeleted.Errorf("Subject '%s' Version %d was soft deleted. Set permanent=true to delete permanently", v.subject, v.number)
+	default:
+		c.put(v.key(), v.value(true))
+	}
+	c.out.Change = fmt.Sprintf("%s version %d of %s", how, v.number, c.scope())
+	return v.number, nil
+}
+
+// purge deletes versions of the subject for good. An id that may go with them leaves a mark, which outlives compaction.
+func (c *call) purge(versions []*version) {
+	for _, v := range slices.Backward(versions) { // Applying them in this order moves no other version.
+		if len(v.holders) == 1 {
+			c.put(key{Type: markKey, Subject: markPrefix + "id-" + strconv.Itoa(int(v.id))}, mark{v.id, v.digest().String()})
+		}
+		c.erase(v.key())
+	}
+}

@@ -1,0 +1,299 @@
+package registry
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/schema"
+)
+
+const (
+	// After a break the ids skip minSkip, and up to skipSpread more by the second. So two breaks that do not know of each other, such
+	// as two restores of one backup, go on at different ids.
+	minSkip, skipSpread = 1_000_000, 10_000_000
+	// maxMessages bounds the incompatibilities in a response.
+	maxMessages = 50
+)
+
+// draft is the schema in a request's body.
+type draft struct {
+	asked view
+	// content is what would be stored.
+	content
+	parsed *parsed
+}
+
+func (c *call) readDraft() (*draft, error) {
+	d := &draft{}
+	if err := c.decode(&d.asked); err != nil {
+		return nil, err
+	}
+	asked := &d.asked
+	asked.Format, asked.Metadata, asked.RuleSet = cmp.Or(asked.Format, schema.Avro), merge(asked.Metadata), merge(asked.RuleSet)
+	for i := range asked.References {
+		r := &asked.References[i]
+		r.Subject = strings.TrimPrefix(r.Subject, ":.:")
+		if err := c.need(acl.Describe, r.Subject); err != nil {
+			return nil, err
+		}
+		if latest := c.latest(r.Subject, false); r.Version == -1 && latest != nil {
+			r.Version = latest.number
+		}
+	}
+	d.content = asked.content
+	if previous := c.latest(c.subject, false); previous != nil {
+		if d.Metadata == nil {
+			d.Metadata = previous.Metadata
+		}
+		if d.RuleSet == nil {
+			d.RuleSet = previous.RuleSet
+		}
+	}
+	config := c.config(c.subject)
+	d.Metadata = merge(config["defaultMetadata"], d.Metadata, config["overrideMetadata"])
+	d.RuleSet = merge(config["defaultRuleSet"], d.RuleSet, config["overrideRuleSet"])
+
+	// What another registry has accepted must still be found, and be imported.
+	var err error
+	if d.parsed, err = c.parse(d.content, true); err != nil {
+		return nil, err
+	}
+	if d.Text = d.parsed.Text(); c.flag("normalize") || !c.Query.Has("normalize") && field[bool](config, "normalize") {
+		d.Text = d.parsed.Normalized()
+		d.References = slices.SortedFunc(slices.Values(d.References), func(a, b reference) int { return cmp.Compare(a.Name, b.Name) })
+	}
+	return d, nil
+}
+
+func (d *draft) hasRulesOf(e *entry) bool {
+	return covers(e.Metadata, d.asked.Metadata, d.Metadata) && covers(e.RuleSet, d.asked.RuleSet, d.RuleSet)
+}
+
+// find returns the subject's version that is the draft's schema: preferably one that is not deleted, has the same text, and is newer.
+func (c *call) find(d *draft, deleted bool, fits func(*version) bool) (best *version) {
+	rank := func(v *version) int64 {
+		n := int64(v.number)
+		if !v.deleted {
+			n += 2 << 32
+		}
+		if v.Text == d.Text {
+			n += 1 << 32
+		}
+		return n
+	}
+	for _, v := range c.meaning(c.subject, d.parsed) {
+		if (deleted || !v.deleted) && d.hasRulesOf(v.entry) && fits(v) && (best == nil || rank(v) > rank(best)) {
+			best = v
+		}
+	}
+	return best
+}
+
+func (c *call) lookUp() (any, error) {
+	if err := c.needSubject(c.flag("deleted")); err != nil {
+		return nil, err
+	}
+	d, err := c.readDraft()
+	if err != nil {
+		return nil, err
+	}
+	if v := c.find(d, c.flag("deleted"), func(*version) bool { return true }); v != nil {
+		return c.show(v.view())
+	}
+	return nil, noSchema.Errorf("Schema not found")
+}
+
+func (c *call) register() (any, error) {
+	d, err := c.readDraft()
+	if err != nil {
+		return nil, err
+	}
+	id, number := max(d.asked.ID, 0), max(d.asked.Version, 0)
+	if v := c.find(d, false, func(v *version) bool { return cmp.Or(id, v.id) == v.id && cmp.Or(number, v.number) == v.number }); v != nil {
+		return v.view(), nil
+	}
+	if err := cmp.Or(c.needToRegister(), c.needWritable(), checkRules(d.RuleSet)); err != nil {
+		return nil, err
+	}
+	v := &version{subject: c.subject, number: cmp.Or(number, c.nextVersion())}
+	switch importing := c.mode(c.subject) == modeImport; {
+	case importing && id == 0:
+		err = NotPermitted.Errorf("Subject '%s' is in IMPORT mode, so a schema needs its id.", c.subject)
+	case !importing && id != 0:
+		err = NotPermitted.Errorf("Subject '%s' is not in IMPORT mode, so a schema cannot bring its id.", c.subject)
+	case v.number < 0 || c.version(v.subject, v.number) != nil:
+		err = NotPermitted.Errorf("Subject '%s' has version %d already, and a version is never overwritten.", c.subject, v.number)
+	case importing:
+		v.entry, err = c.importedEntry(d)
+	case v.number != c.nextVersion():
+		err = invalidSchema.Errorf("The next version of subject '%s' is %d, not %d.", c.subject, c.nextVersion(), number)
+	default:
+		v.entry, err = c.admittedEntry(d)
+	}
+	if err != nil {
+		return nil, err
+	}
+	c.put(v.key(), v.value(false))
+	c.out.Change = fmt.Sprintf("registered id %d as version %d of %s", v.id, v.number, c.scope())
+	return v.view(), c.checkLimits(1)
+}
+
+// nextVersion leaves out numbers that were deleted for good but are still referred to, so that no reference changes its meaning.
+func (c *call) nextVersion() int32 {
+	next := int32(1)
+	if last := c.latest(c.subject, true); last != nil {
+		next = last.number + 1
+	}
+	for next > 0 && len(c.referring(c.subject, next, true)) > 0 {
+		next++
+	}
+	return next
+}
+
+// admittedEntry judges a new version, and returns its schema with the id that it has elsewhere, or the next.
+func (c *call) admittedEntry(d *draft) (*entry, error) {
+	if _, err := c.parse(d.asked.content, false); err != nil {
+		return nil, err
+	}
+	for _, r := range d.References {
+		if v := c.version(r.Subject, r.Version); v == nil || v.deleted {
+			return nil, invalidSchema.Errorf("Invalid schema: it refers to version %d of subject '%s', which is deleted.", r.Version, r.Subject)
+		}
+	}
+	if messages := c.incompatibilities(d, c.predecessors(d)); len(messages) > 0 {
+		return nil, incompatible.Errorf("Schema being registered is incompatible with an earlier schema for subject %q under %s, details: [%s]",
+			c.subject, c.level(), strings.Join(messages, ", "))
+	}
+	if same := c.byDigest[d.digest()]; len(same) > 0 {
+		return same[0], nil
+	}
+	id := int64(c.highestID) + 1
+	for _, name := range c.Breaks {
+		if k := (key{Type: markKey, Subject: markPrefix + name}); c.records[k].bytes == 0 {
+			id += minSkip + c.NowMs/1000%skipSpread
+			c.put(k, mark{ID: int32(id)})
+		}
+	}
+	if id > math.MaxInt32 {
+		return nil, NotPermitted.Errorf("The registry has no ids left: its highest is %d.", c.highestID)
+	}
+	return c.newEntry(d, int32(id), d.guid("")), nil
+}
+
+func (c *call) newEntry(d *draft, id int32, guid string) *entry {
+	// The GUID does not cover the format, and MD5 has known collisions.
+	for same := c.byGUID[guid]; len(same) > 0 && same[0].digest() != d.digest(); same = c.byGUID[guid] {
+		guid = d.guid(guid)
+	}
+	return &entry{content: d.content, id: id, guid: guid}
+}
+
+// importedEntry needs a right on the whole registry, because all subjects share the ids.
+func (c *call) importedEntry(d *draft) (*entry, error) {
+	if err := c.need(acl.Alter, ""); err != nil {
+		return nil, err
+	}
+	d.Metadata, d.RuleSet = d.asked.Metadata, d.asked.RuleSet
+	id := d.asked.ID
+	if e := c.byID[id]; e != nil {
+		if p, err := c.parse(e.content, true); err == nil && p.meaning == d.parsed.meaning && d.hasRulesOf(e) {
+			return e, nil
+		}
+	} else if was, ok := c.retired[id]; !ok || was == d.digest().String() {
+		return c.newEntry(d, id, cmp.Or(strings.ToLower(d.asked.GUID), d.guid(""))), nil
+	}
+	return nil, NotPermitted.Errorf("Overwrite new schema with id %d is not permitted: the id has been given to another schema.", id)
+}
+
+func (c *call) level() string { return field[string](c.config(c.subject), levelField) }
+
+// predecessors returns the versions that the level compares a new one with, newest first.
+func (c *call) predecessors(d *draft) (found []*version) {
+	group, transitive := field[string](c.config(c.subject), "compatibilityGroup"), strings.HasSuffix(c.level(), "_TRANSITIVE")
+	for _, v := range slices.Backward(c.all(c.subject)) {
+		if v.deleted || group != "" && v.property(group) != d.property(group) {
+			continue
+		}
+		if found = append(found, v); !transitive {
+			break
+		}
+	}
+	return found
+}
+
+// incompatibilities explains the first version that the draft is not compatible with.
+func (c *call) incompatibilities(d *draft, versions []*version) (messages []string) {
+	level, _, _ := strings.Cut(c.level(), "_")
+	if level == "NONE" {
+		return nil
+	}
+	for _, v := range versions {
+		old, err := c.parse(v.content, true)
+		if err != nil {
+			return []string{fmt.Sprintf("version %d cannot be compared: %v", v.number, err)}
+		}
+		explain := func(direction string, reader, writer *parsed) {
+			for _, difference := range schema.Incompatibilities(reader.Schema, writer.Schema) {
+				messages = append(messages, fmt.Sprintf(direction+": %s", v.number, difference))
+			}
+		}
+		if level != "FORWARD" {
+			explain("the new schema cannot read version %d", d.parsed, old)
+		}
+		if level != "BACKWARD" {
+			explain("version %d cannot read the new schema", old, d.parsed)
+		}
+		if len(messages) > 0 {
+			break
+		}
+	}
+	return messages[:min(len(messages), maxMessages)]
+}
+
+func (c *call) testCompatibility() (any, error) {
+	d, err := c.readDraft()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := c.parse(d.asked.content, false); err != nil {
+		return nil, err
+	}
+	versions := c.predecessors(d)
+	if c.argument != "" {
+		switch v, err := c.namedVersion(false); {
+		case err == nil:
+			versions = []*version{v}
+		case c.asksForLatest():
+		case Refusal(err).Status == int(noRoute):
+			return nil, noVersion.Errorf("Version %s not found.", c.argument)
+		default:
+			return nil, err
+		}
+	}
+	messages := c.incompatibilities(d, versions)
+	verdict := map[string]any{"is_compatible": len(messages) == 0}
+	if c.flag("verbose") {
+		verdict["messages"] = append([]string{}, messages...)
+	}
+	return verdict, nil
+}
+
+// checkRules refuses a rule set that clients could not execute for its shape. What a rule does is theirs to judge.
+func checkRules(ruleSet []byte) error {
+	lists := objectOf(ruleSet)
+	for list := range lists {
+		names := map[string]bool{}
+		for _, rule := range field[[]object](lists, list) {
+			name := field[string](rule, "name")
+			if name == "" || names[name] {
+				return invalidRuleSet.Errorf("Each of the %s needs a name of its own, and one has %q.", list, name)
+			}
+			names[name] = true
+		}
+	}
+	return nil
+}

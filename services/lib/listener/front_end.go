@@ -1,0 +1,86 @@
+package listener
+
+import (
+	"crypto/tls"
+	"fmt"
+	"net"
+	"net/url"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/plain"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+// What the HTTP front ends of a gateway share: the console and the schema registry.
+
+// HasLogin reports whether the listener has SASL.
+func (l *Local) HasLogin() bool { return len(l.listener.mechanisms) > 0 }
+
+// NeedsCertificate reports whether the listener requires client certificates.
+func (l *Local) NeedsCertificate() bool {
+	c := l.TLS()
+	return c != nil && c.ClientAuth == tls.RequireAndVerifyClientCert
+}
+
+// Open reports whether the listener admits users without any credential.
+func (l *Local) Open() bool { return !l.HasLogin() && !l.NeedsCertificate() }
+
+// Secure adds the listener's TLS to a front end's socket.
+func (l *Local) Secure(socket net.Listener) net.Listener {
+	return tls.NewListener(socket, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return l.TLS(), nil }})
+}
+
+// Choose returns the Kafka listener for each of a front end's count addresses: the one that is named, or else the most secure.
+func Choose(listeners []*Local, names []string, count int) ([]*Local, error) {
+	if count == 0 {
+		return nil, nil
+	}
+	if len(names) == 0 {
+		best := slices.MaxFunc(listeners, func(a, b *Local) int { return a.preference() - b.preference() })
+		return slices.Repeat([]*Local{best}, count), nil
+	}
+	if len(names) != count {
+		return nil, fmt.Errorf("it has %d names; want one for each of the %d addresses", len(names), count)
+	}
+	var chosen []*Local
+	for _, name := range names {
+		found := slices.IndexFunc(listeners, func(l *Local) bool { return strings.EqualFold(l.Name(), name) })
+		if found < 0 {
+			return nil, fmt.Errorf("%q is not a client listener in listeners", name)
+		}
+		chosen = append(chosen, listeners[found])
+	}
+	return chosen, nil
+}
+
+// preference makes a front end ask for credentials if any operator's listener does.
+func (l *Local) preference() int {
+	switch {
+	case l.ForTenants():
+		return 0
+	case l.HasLogin():
+		return 4
+	case l.NeedsCertificate():
+		return 3
+	case l.TLS() != nil:
+		return 2
+	}
+	return 1
+}
+
+// PasswordClients returns the clients with which Authenticate tries a password.
+func PasswordClients(user, password string) []sasl.Mechanism {
+	salted := scram.Auth{User: user, Pass: password}
+	return []sasl.Mechanism{plain.Auth{User: user, Pass: password}.AsMechanism(), salted.AsSha512Mechanism(), salted.AsSha256Mechanism()}
+}
+
+// HostOf returns an address without its port, if it has one.
+func HostOf(hostPort string) string { return (&url.URL{Host: hostPort}).Hostname() }
+
+// IsLoopback reports whether an address, with or without a port, is only reachable from this host.
+func IsLoopback(hostPort string) bool {
+	host := HostOf(hostPort)
+	return strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
+}
