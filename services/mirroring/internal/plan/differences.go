@@ -20,6 +20,8 @@ type Described struct {
 var chosenConfigs = []string{
 	"compression.gzip.level", "compression.lz4.level", "compression.zstd.level", configdef.DeletionProtection,
 	"errors.deadletterqueue.group.enable", "max.decompressed.message.bytes",
+	"confluent.key.schema.validation", "confluent.key.subject.name.strategy", "key.payload.validation",
+	"confluent.value.schema.validation", "confluent.value.subject.name.strategy", "value.payload.validation",
 }
 
 // AddChosen adds to a topic's configs those that follow because they are set at the source, or have been.
