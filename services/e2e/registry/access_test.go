@@ -1,0 +1,204 @@
+package registry
+
+import (
+	"crypto/tls"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+func basic(user, password string) string {
+	return "Basic " + base64.StdEncoding.EncodeToString([]byte(user+":"+password))
+}
+
+// advertised returns what a client of Kafka learns about the registry's address.
+func advertised(t *testing.T, client *kgo.Client) string {
+	result, err := report.SchemaRegistry.Get(limited(t), client, report.Query{})
+	must(t, err)
+	return fmt.Sprint(result.Rows)
+}
+
+func TestLoginsAndRightsAreKafkas(t *testing.T) {
+	t.Parallel()
+	l, open, sasl, mutual := testkit.NewLogins(t), testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	l.Properties["schema.registry.listeners"] = strings.Join([]string{open, sasl, mutual}, ",")
+	l.Properties["schema.registry.listener.names"] = "PLAINTEXT,SASL,SSL"
+	l.Properties["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	l.Properties["super.users"] = "User:ANONYMOUS"
+	c := start(t, l.Properties)
+	c.url, c.shell = "http://"+open, testkit.NewShell(t, l.Open)
+	c.register("orders-value", "approved")
+	c.run("acls add --principal alice --principal bob --producer --topic '*'")
+	c.run("acls add --principal alice --deny --topic salaries --operation all")
+	c.register("salaries-value", "secret")
+
+	https := func(config *tls.Config) *http.Client {
+		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
+		t.Cleanup(client.CloseIdleConnections)
+		return client
+	}
+	withLogin := func(authorization string) api {
+		return api{t, "https://" + sasl, https(&tls.Config{RootCAs: l.CA.Pool}), authorization}
+	}
+	for _, alice := range []api{
+		withLogin(basic(testkit.User, testkit.Password)), withLogin("Bearer " + l.CA.Token(testkit.User, nil)),
+		{t, "https://" + mutual, https(l.TLS()), ""},
+	} {
+		alice.want("POST /subjects/orders-value/versions", avro("approved"), `"id":1`)
+		alice.want("POST /subjects/orders-value/versions", avro("unapproved"), "the right ALTER on the topic 'orders'")
+		alice.want("GET /subjects", "", `["orders-value"]`)
+		alice.want("GET /schemas/ids/2", "", "40301")
+		alice.want("GET /associations/resources/-/salaries", "", `"error_code":404`)
+	}
+	for _, authorization := range []string{"", basic(testkit.User, "wrong"), "Bearer " + l.CA.Token(testkit.User, map[string]any{"exp": 1})} {
+		withLogin(authorization).want("GET /schemas/ids/1", "", `"error_code":401`)
+	}
+	if status, _, err := (api{t, "https://" + mutual, https(&tls.Config{RootCAs: l.CA.Pool}), ""}).do("GET /subjects", ""); err == nil {
+		t.Errorf("without a certificate: got the status %d, want no connection", status)
+	}
+
+	setPassword := func(password string) {
+		upsert := kadm.UpsertSCRAM{User: "bob", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}
+		_, err := kadm.NewClient(connect(t, l.Open)).AlterUserSCRAMs(limited(t), nil, []kadm.UpsertSCRAM{upsert})
+		must(t, err)
+	}
+	setPassword("first")
+	withLogin(basic("bob", "first")).want("GET /schemas/ids/1", "", "approved")
+	setPassword("second")
+	withLogin(basic("bob", "first")).want("GET /schemas/ids/1", "", `"error_code":401`)
+
+	alice := connect(t, l.MutualTLS, kgo.DialTLSConfig(l.TLS()))
+	if err := produce(t, alice, "_schemas", nil); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("a write to _schemas with WRITE alone: got %v, want TOPIC_AUTHORIZATION_FAILED", err)
+	}
+	if got := advertised(t, alice); !strings.Contains(got, "https://"+mutual) {
+		t.Errorf("got the address %s, want https://%s", got, mutual)
+	}
+}
+
+func TestPagesOfOtherSitesAreRefused(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	for _, edit := range []func(*http.Request){
+		func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "cross-site") },
+		func(r *http.Request) { r.Host = "rebound.example.com"; r.Header.Set("User-Agent", "Mozilla/5.0") },
+	} {
+		req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, c.url+"/subjects/s/versions", strings.NewReader(avro("a")))
+		edit(req)
+		resp, err := http.DefaultClient.Do(req)
+		must(t, err)
+		if resp.Body.Close(); resp.StatusCode != http.StatusForbidden {
+			t.Errorf("with the headers %v: got %s, want 403", req.Header, resp.Status)
+		}
+	}
+	c.want("POST /subjects/s/versions", strings.Repeat(" ", 4<<20), `"error_code":413`)
+	c.want("GET /subjects", "", "[]")
+	if got := c.run("topics list"); strings.Contains(got, "_schemas") {
+		t.Errorf("got the topics\n%s\nwant no _schemas before the first change: a link could not mirror it", got)
+	}
+}
+
+func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
+	t.Parallel()
+	kafka := []string{testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)}
+	web := []string{testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)}
+	c := start(t, map[string]string{
+		"listeners":                      fmt.Sprintf("PLAINTEXT://%s,ACME://%s,GLOBEX://%s", kafka[0], kafka[1], kafka[2]),
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT,GLOBEX:PLAINTEXT", "tenant.listener.names": "ACME,GLOBEX",
+		"schema.registry.listeners": strings.Join(web, ","), "schema.registry.listener.names": "PLAINTEXT,ACME,GLOBEX",
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
+	})
+	c.shell = testkit.NewShell(t, kafka[0])
+	operator, acme, globex := api{t: t, url: "http://" + web[0]}, api{t: t, url: "http://" + web[1]}, api{t: t, url: "http://" + web[2]}
+	acme.want("GET /subjects", "", "does not admit")
+	c.run("tenants create acme listeners=ACME super.users=User:ANONYMOUS max.schemas=1 request.rate=1000")
+	c.run("tenants create globex listeners=GLOBEX super.users=User:ANONYMOUS")
+	c.run("policies set cleanup.policy --allow delete")
+	c.run("policies set confluent.value.schema.validation --allow true --tenant acme")
+
+	acme.want("POST /subjects/orders-value/versions", avro("of_acme"), `"id":1`)
+	globex.want("POST /subjects/orders-value/versions", avro("of_globex"), `"id":1`)
+	acme.want("GET /schemas/ids/1", "", "of_acme")
+	globex.want("GET /schemas/ids/1", "", "of_globex")
+	operator.want("GET /schemas/ids/1", "", "40403")
+	acme.want("POST /subjects/more/versions", avro("more"), "max.schemas of 1")
+	second := globex.register("orders-value", "more")
+	wait.Until(t, "the use of max.schemas", func() error {
+		var rows []struct {
+			Key  string
+			Used int
+		}
+		must(t, json.Unmarshal([]byte(c.run("tenants usage globex -o json")), &rows))
+		if got := fmt.Sprint(rows); !strings.Contains(got, "{max.schemas 2}") {
+			return fmt.Errorf("got %s", got)
+		}
+		return nil
+	})
+
+	client := connect(t, kafka[1])
+	if _, err := kadm.NewClient(client).CreateTopic(limited(t), 1, 1, nil, "orders"); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("a topic without validation: got %v, want POLICY_VIOLATION", err)
+	}
+	testkit.CreateTopic(limited(t), t, kadm.NewClient(client), "orders", 1, 1, "confluent.value.schema.validation=true")
+	must(t, produce(t, client, "orders", framed(1)))
+	if err := produce(t, client, "orders", framed(second)); !errors.Is(err, kerr.InvalidRecord) {
+		t.Errorf("an id of the other tenant: got %v, want INVALID_RECORD", err)
+	}
+	if _, err := kadm.NewClient(client).DeleteTopic(limited(t), "_schemas"); !errors.Is(err, kerr.PolicyViolation) {
+		t.Errorf("the deletion of _schemas: got %v, want POLICY_VIOLATION", err)
+	}
+
+	testkit.NewShell(t, kafka[2]).Run("chancery acls add --principal '*' --producer --topic orders")
+	c.run("tenants alter globex super.users=")
+	globex.want("POST /subjects/orders-value/versions", avro("third"), "ALTER")
+	c.run("tenants alter globex schema.registry.producers.register=true")
+	globex.register("orders-value", "third")
+}
+
+func TestWritesAreRefusedBesideAnotherRegistry(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	c.register("s", "first")
+	client, member := connect(t, c.Bootstrap), ""
+	wait.Until(t, "a member of the group", func() error {
+		join := &kmsg.JoinGroupRequest{
+			Group: "schema-registry", ProtocolType: "sr", SessionTimeoutMillis: 60_000, RebalanceTimeoutMillis: 60_000, MemberID: member,
+			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "v0"}},
+		}
+		resp, err := join.RequestWith(limited(t), client)
+		if err != nil {
+			return err
+		}
+		member = resp.MemberID
+		return kerr.ErrorForCode(resp.ErrorCode)
+	})
+	c.want("POST /subjects/s/versions", avro("second"), "Another registry is running")
+	c.want("POST /subjects/s/versions", avro("first"), `"id":1`)
+	leave := &kmsg.LeaveGroupRequest{Group: "schema-registry", Members: []kmsg.LeaveGroupRequestMember{{MemberID: member}}}
+	_, err := leave.RequestWith(limited(t), client)
+	must(t, err)
+	c.want("POST /subjects/s/versions", avro("second"), `"id":2`)
+}
+
+func TestATopicThatWouldExpireIsRefused(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 1, 1)
+	c.want("POST /subjects/s/versions", avro("a"), "Set its cleanup.policy to compact")
+	c.run("topics delete _schemas")
+	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 2, 1, "cleanup.policy=compact")
+	c.want("GET /subjects", "", "exactly one")
+}
