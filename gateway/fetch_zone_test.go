@@ -103,6 +103,28 @@ func TestAGatewayReadsInItsZone(t *testing.T) {
 	}
 }
 
+func TestAGatewayTurnsToTheLeaderWhileTheTierIsSilent(t *testing.T) {
+	c, at := zonedCluster(1), newClock()
+	k := dial(t, serveAt(t, at.now, c, map[string]string{"broker.rack": "b", "remote.fetch.max.wait.ms": "10"}))
+	ask[*kmsg.ProduceResponse](k, produce(9, "t", 0, batchOf(t, 2, 10, -1)))
+	c.Node(2).Copy(c.Node(1))
+	c.Node(2).TieredBelow = 2
+	c.ReadTier = func(ctx context.Context, _ *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	for _, step := range []struct {
+		after time.Duration
+		asked int32
+	}{{0, 2}, {time.Second, 2}, {time.Second, 2}, {0, 1}, {10 * time.Second, 1}, {time.Minute, 2}} {
+		at.advance(step.after)
+		p := ask[*kmsg.FetchResponse](k, fetch(12, "t", from(0, 0))).Topics[0].Partitions[0]
+		if got := askedNodes(c); !slices.Equal(got, []int32{step.asked}) || p.ErrorCode != 0 || (len(p.RecordBatches) > 0) != (step.asked == 1) {
+			t.Fatalf("%+v: got %+v from the nodes %v; want no error, and records from the leader", step, p, got)
+		}
+	}
+}
+
 func TestAClientIsSentToAGatewayInItsZone(t *testing.T) {
 	for _, tt := range []struct {
 		name  string

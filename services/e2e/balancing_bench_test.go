@@ -14,7 +14,8 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// BenchmarkMoves fills a fourth node three times: beside a producer, on an idle cluster, and by plain reassignments, which nothing paces.
+// BenchmarkMoves fills a fourth node four times: beside a producer, on an idle cluster, by plain reassignments, which nothing paces, and
+// by a rebuild beside a producer.
 func BenchmarkMoves(b *testing.B) {
 	const historyBytes, partitions, baseline = 1 << 30, 12, 15 * time.Second
 	c := startBalanced(b, testkit.PlaygroundOptions{Properties: map[string]string{"balancer.cooldown.ms": "0", "log.segment.delete.delay.ms": "0"}})
@@ -47,11 +48,19 @@ func BenchmarkMoves(b *testing.B) {
 	}
 
 	var meter generator.Meter
-	producing, stop := context.WithCancel(b.Context())
-	produced := make(chan error, 1)
-	go func() {
-		produced <- generator.Load{Client: client, Topic: "live", RecordBytes: 1 << 10, BytesPerSecond: 512 << 10}.Produce(producing, meter.Observe)
-	}()
+	produce := func() (stop func()) {
+		producing, cancel := context.WithCancel(b.Context())
+		produced := make(chan error, 1)
+		go func() {
+			produced <- generator.Load{Client: client, Topic: "live", RecordBytes: 1 << 10, BytesPerSecond: 512 << 10}.Produce(producing, meter.Observe)
+		}()
+		return func() {
+			if cancel(); <-produced != nil {
+				b.Fatal("the producer has failed")
+			}
+		}
+	}
+	stop := produce()
 	c.expect("chancery balancer pause", "paused")
 	c.AddStorage("")
 	time.Sleep(baseline / 3)
@@ -61,9 +70,7 @@ func BenchmarkMoves(b *testing.B) {
 	b.ReportMetric(fillRate(func() { c.expect("chancery balancer resume", "") }, func() { meter.Take() }), "beside-MB/s")
 	b.ReportMetric(float64(meter.Take().Quantile(0.99))/float64(usual), "p99-ratio")
 	b.ReportMetric(float64(usual.Microseconds())/1000, "usual-p99-ms")
-	if stop(); <-produced != nil {
-		b.Fatal("the producer has failed")
-	}
+	stop()
 
 	c.expect("chancery topics delete live", "deleted")
 	c.awaitFourth()
@@ -83,4 +90,12 @@ func BenchmarkMoves(b *testing.B) {
 			b.Fatal(err)
 		}
 	}, func() {}), "unpaced-MB/s")
+
+	c.expect("chancery balancer resume && chancery nodes drain 4 --execute", "Moved ")
+	c.expect("chancery balancer pause && chancery topics create live -p 12 -r 3 && chancery nodes undrain 4", "")
+	c.Stop("storage-3")
+	defer produce()()
+	time.Sleep(baseline)
+	b.ReportMetric(fillRate(func() { c.expect("chancery balancer resume", "") }, func() { meter.Take() }), "rebuild-MB/s")
+	b.ReportMetric(float64(meter.Take().Quantile(0.99))/float64(usual), "rebuild-p99-ratio")
 }

@@ -58,6 +58,8 @@ type Topic struct {
 	MinISR   int
 	// TargetReplicas is the replication factor that an operator has asked for, or 0.
 	TargetReplicas int
+	// Rebuilding means that the target is the topic's own factor, and that partitions below it have lost a replica.
+	Rebuilding bool
 	// Excluded means that the balance that was asked for is confined to other topics.
 	Excluded   bool
 	Partitions []Partition

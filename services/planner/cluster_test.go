@@ -145,7 +145,9 @@ func (c *Cluster) carryOut(t testing.TB, moves []balance.Move) (copied int64) {
 			t.Fatalf("%+v touches a partition that has no leader, or that another tool moves", m)
 		case copies && (c.node(target).Down || c.node(target).Leaving || c.node(target).Cordoned):
 			t.Fatalf("%+v goes to %+v", m, c.node(target))
-		case m.Goal != balance.Replicas && len(m.To) != len(m.From):
+		case m.Goal == balance.Rebuild && len(m.To) == len(m.From)-1 && slices.Contains(p.Lost, balance.Settled(m.From, m.To)[0]):
+			c.topic(m.Topic).TargetReplicas, c.topic(m.Topic).Rebuilding = len(m.From), true
+		case m.Goal != balance.Replicas && len(m.To) != len(m.From) && (!copies || !c.topic(m.Topic).Rebuilding):
 			t.Fatalf("%+v changes the replication factor", m)
 		case !slices.Contains([]balance.Goal{balance.Rebuild, balance.Drain, balance.Replicas}, m.Goal) && c.racksUsed(m.To) < c.racksUsed(m.From):
 			t.Fatalf("%+v costs a rack", m)

@@ -74,6 +74,8 @@ type part struct {
 	reserved []*dir
 	// planned means that the plan has a move for it, after which evening out may only choose its leader.
 	planned bool
+	// renewing means that the plan removes a lost replica, which only a later plan can add again.
+	renewing bool
 	// even means that evening out may move it. why is the measure for which a search has first changed it.
 	even bool
 	why  Measure

@@ -57,7 +57,7 @@ func (pl *planner) mayTouch(p *part, goal balance.Goal) bool {
 }
 
 func (pl *planner) rebuild() {
-	outage := pl.outage()
+	outage, renewals := pl.outage(), pl.renewals()
 	for _, p := range pl.needing((*part).isLost) {
 		if !pl.mayTouch(p, balance.Rebuild) {
 			continue
@@ -71,11 +71,50 @@ func (pl *planner) rebuild() {
 					outage+", and copying their replicas could fill the others; bring them back, or drain those that are gone for good")
 			case n.dead:
 				pl.replace(p, n, balance.Rebuild, fmt.Sprintf("node %d has been down for %s", n.ID, n.For.Round(time.Second)))
-			default:
+			case !pl.suitsRenewal(p, n):
 				pl.replace(p, n, balance.Rebuild, fmt.Sprintf("a log directory of node %d has failed", n.ID))
+			case renewals >= renewalsPerSlot*pl.settings.MaxMovesPerNode:
+				pl.obstacles.add(balance.Rebuild, balance.Waiting, p, "replicas of a failed log directory are rebuilt on their own node a few at a time")
+			default:
+				renewals, p.renewing = renewals+1, true
+				pl.move(p, p.succeeded(without(p.at, n)), balance.Rebuild, balance.Normal,
+					fmt.Sprintf("a log directory of node %d has failed; its replica is removed, and then added in another directory", n.ID))
 			}
 		}
 	}
+}
+
+// A lost replica is renewed on its own node in two moves. The first removes it, so that the leader forgets how far it had come, and makes
+// the topic's factor its target. reachReplicas then adds it like any other.
+
+// renewalsPerSlot bounds the partitions that are between the two moves, because no metric counts those as under-replicated.
+const renewalsPerSlot = 2
+
+// renewals counts the partitions that are being renewed.
+func (pl *planner) renewals() (count int) {
+	for i := range pl.parts {
+		if p := &pl.parts[i]; p.topic.Rebuilding && (len(p.at) < p.topic.TargetReplicas || len(p.Adding) > 0) {
+			count++
+		}
+	}
+	return count
+}
+
+// suitsRenewal reports whether a lost replica's own node is the only place for it, or the only one in its rack.
+func (pl *planner) suitsRenewal(p *part, n *node) bool {
+	rest := without(p.at, n)
+	switch {
+	case !slices.Contains(pl.open, n) || !pl.fits(p, n) || p.planned || p.IsReassigning():
+		return false
+	case len(rest) < p.topic.MinISR || slices.ContainsFunc(rest, func(r *node) bool { return !p.willBeInSync(r) }):
+		return false // Fewer replicas would be enough for a write, or the failed disk may have the only other copy.
+	}
+	if to := pl.bestTarget(p, n, func(to *node) bool { return pl.fits(p, to) }); to != nil && keepsRacks(p.at, n, to) {
+		return false
+	}
+	// The target is for the whole topic.
+	differs := func(other Partition) bool { return len(other.Replicas)-len(other.Removing) != len(p.at) }
+	return p.topic.TargetReplicas == len(p.at) || p.topic.TargetReplicas == 0 && !slices.ContainsFunc(p.topic.Partitions, differs)
 }
 
 func (pl *planner) drain() {
@@ -251,7 +290,7 @@ func (pl *planner) reachReplicas() {
 	for i := range pl.parts {
 		p := &pl.parts[i]
 		target := p.topic.TargetReplicas
-		if target == 0 || len(p.at) == target || !pl.mayTouch(p, balance.Replicas) {
+		if target == 0 || len(p.at) == target || p.renewing || !pl.mayTouch(p, balance.Replicas) {
 			continue
 		}
 		if pl.shrink(p); len(p.at) > target {
@@ -263,7 +302,11 @@ func (pl *planner) reachReplicas() {
 				pl.explain(p, balance.Replicas, "more replicas of topic "+p.topic.Name, func(*node) bool { return true })
 				break
 			}
-			pl.move(p, append(slices.Clone(p.at), to), balance.Replicas, balance.Normal, p.topic.targetReason())
+			goal, reason := balance.Replicas, p.topic.targetReason()
+			if p.topic.Rebuilding {
+				goal, reason = balance.Rebuild, "it has lost a replica with a failed log directory"
+			}
+			pl.move(p, append(slices.Clone(p.at), to), goal, balance.Normal, reason)
 		}
 	}
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -60,6 +61,7 @@ func (r *round) lookAtTopics() {
 			Name: t.Name, Internal: internaltopic.ShardKindOf(t.Name) != internaltopic.NoShard, MinISR: int(minISR),
 			TargetReplicas: target, Excluded: scope != "" && !included[t.Name], Partitions: make([]planner.Partition, len(t.Partitions)),
 		}
+		_, out.Rebuilding = state[rules.RebuildingKey]
 		known := r.topics[t.ID]
 		if more := len(t.Partitions) - len(known); more > 0 {
 			known = append(known, make([]partition, more)...)

@@ -69,7 +69,8 @@ func (r *round) obsolete(d *planner.Decision) (keys []rules.StateKey) {
 		}
 		t, state := r.image.Topic(id), r.image.Config(metadata.ResourceBalancer, resource)
 		for _, key := range slices.Sorted(maps.Keys(state)) {
-			if t == nil || key == balance.ReplicasKey && hasReplicas(t, state[key]) {
+			target, ofTarget := state[balance.ReplicasKey], key == balance.ReplicasKey || key == rules.RebuildingKey
+			if t == nil || ofTarget && (target == "" || hasReplicas(t, target)) {
 				keys = append(keys, rules.StateKey{Resource: resource, Key: key})
 			}
 		}

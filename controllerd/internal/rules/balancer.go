@@ -3,6 +3,7 @@ package rules
 import (
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -32,6 +33,9 @@ type Step struct {
 	Key kafka.TopicIDPartition
 	balance.Move
 }
+
+// RebuildingKey marks a topic whose balance.ReplicasKey was set by a rebuild.
+const RebuildingKey = "rebuilding"
 
 // StateKey names an entry of the balancer's state.
 type StateKey struct{ Resource, Key string }
@@ -92,6 +96,8 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 			d.Records = append(d.Records, stateRecord(k.Resource, k.Key, nil))
 		}
 	}
+	// This comes last, because the round may also have found the target reached.
+	d.Records = append(d.Records, m.balancing.keepFactors(done.Started)...)
 	d.Records = append(d.Records, m.unregisterLeft(b.Unregister)...)
 	return d
 }
@@ -166,6 +172,16 @@ func (b *balancing) refillAfterRebuild(started []Step) (records []metarecord.Rec
 		rebuilt := s.Goal == balance.Rebuild && broker != nil && broker.Fenced
 		if rebuilt && !b.isMarked(balance.FillingPrefix, node) && !slices.Contains(marked, node) {
 			marked, records = append(marked, node), append(records, nodeRecord(balance.FillingPrefix, node, new("")))
+		}
+	}
+	return records
+}
+
+// keepFactors sets the target of the topics that have had a lost replica removed, so that it is added again.
+func (b *balancing) keepFactors(started []Step) (records []metarecord.Record) {
+	for _, s := range started {
+		if topic := s.Key.TopicID.String(); s.Goal == balance.Rebuild && len(s.To) < len(s.From) {
+			records = append(records, stateRecord(topic, balance.ReplicasKey, new(strconv.Itoa(len(s.From)))), stateRecord(topic, RebuildingKey, new("")))
 		}
 	}
 	return records

@@ -31,6 +31,7 @@ type coldRead struct {
 	partition kafka.TopicIDPartition
 	position  coldPosition
 	maxBytes  int32
+	began     time.Time
 	// localAborted are the aborted transactions that the replica named when the read began. They are complete only below
 	// committedEnd: a lagging follower may not have a later marker yet.
 	localAborted []storage.AbortedTransaction

@@ -54,7 +54,11 @@ func New(g inbound.Gateway, gatewayID int32, sessions *fetchsession.Cache, tieri
 // Conn is the state of one connection. The zero value is ready to use.
 type Conn struct {
 	coldReads coldReads
-	sentAway  sentAway
+	// sentAway has the partitions for which the client was given a preferred read replica. If it comes back, it cannot reach that
+	// replica, or reaches it through this very connection, and would never get a record if it were sent away again.
+	sentAway recent
+	// tierLate has those that are read from their leaders, because the remote tier has kept them waiting.
+	tierLate recent
 }
 
 // fetchRequest is a decoded request.

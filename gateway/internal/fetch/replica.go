@@ -32,7 +32,9 @@ func (f *fetching) chooseReplica(i int, p *metadata.Partition, preferred int32) 
 		if id, ok := f.replicaInClientsZone(i, p); ok {
 			return id, true
 		}
-		if id, ok := routing.ReadReplica(f.image, p, f.h.gatewayID, f.h.zone); ok && !f.places[i].leaderOnly {
+		at := &f.places[i]
+		at.leaderOnly = at.leaderOnly || f.conn.tierLate.has(f.h.Now, f.key(i))
+		if id, ok := routing.ReadReplica(f.image, p, f.h.gatewayID, f.h.zone); ok && !at.leaderOnly {
 			return id, false
 		}
 	case preferred != noNode:
@@ -118,10 +120,23 @@ func (f *fetching) replicaInClientsZone(i int, p *metadata.Partition) (int32, bo
 	if f.view == nil {
 		f.view = new(f.h.View(f.image, f.r))
 	}
-	at := &f.places[i]
 	id, ok := f.view.PreferredReadReplica(p, f.q.rack)
-	key := kafka.TopicIDPartition{TopicID: at.topic.ID, Partition: f.reads[i].Partition}
-	return id, ok && id != f.r.Conn.NodeID && (at.sentAway || f.conn.sentAway.first(f.h.Now(), key))
+	return id, ok && id != f.r.Conn.NodeID && (f.places[i].sentAway || f.conn.sentAway.first(f.h.Now(), f.key(i)))
+}
+
+func (f *fetching) key(i int) kafka.TopicIDPartition {
+	return kafka.TopicIDPartition{TopicID: f.places[i].topic.ID, Partition: f.reads[i].Partition}
+}
+
+// tierPatience is how long the remote tier may take before the leader is asked, which may still have the records on its disk.
+const tierPatience = 2 * time.Second
+
+// noteLateTier sends the connection's next fetches of a partition to its leader, if the remote tier has failed or is overdue.
+func (f *fetching) noteLateTier(p *coldPart) {
+	late := !p.arrived && f.h.Now().Sub(p.read.began) >= tierPatience
+	if f.readsInZone() && (late || p.arrived && p.read.err != nil) {
+		f.conn.tierLate.first(f.h.Now(), f.key(p.index))
+	}
 }
 
 // countForeignClient counts the records of a client that says that it is in another zone. Only the cluster's own zones count, since
@@ -137,22 +152,28 @@ func (f *fetching) countForeignClient() {
 	}
 }
 
-// sendAwayInterval is how often a connection is told a partition's preferred read replica. A client that comes back sooner cannot
-// reach that replica, or reaches it through this very connection, and would never get a record if it were sent away again.
-const sendAwayInterval = 30 * time.Second
+// recentInterval is how long a connection remembers a detour.
+const recentInterval = 30 * time.Second
 
-// sentAway holds the partitions for which a connection has been given a preferred read replica. It is safe for concurrent use.
-type sentAway struct {
+// recent is a set of partitions that is emptied after each interval. It is safe for concurrent use.
+type recent struct {
 	mu         sync.Mutex
 	since      time.Time
 	partitions map[kafka.TopicIDPartition]bool
 }
 
-// first adds a partition, and reports whether it is new in this interval.
-func (s *sentAway) first(now time.Time, key kafka.TopicIDPartition) bool {
+// has reads the clock only if the partition was added.
+func (s *recent) has(now func() time.Time, key kafka.TopicIDPartition) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.partitions == nil || now.Sub(s.since) >= sendAwayInterval {
+	return s.partitions[key] && now().Sub(s.since) < recentInterval
+}
+
+// first adds a partition, and reports whether it is new in this interval.
+func (s *recent) first(now time.Time, key kafka.TopicIDPartition) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.partitions == nil || now.Sub(s.since) >= recentInterval {
 		s.since, s.partitions = now, map[kafka.TopicIDPartition]bool{}
 	}
 	known := s.partitions[key]

@@ -96,8 +96,7 @@ type coldPart struct {
 
 func (f *fetching) coldPosition(i int) (kafka.TopicIDPartition, coldPosition) {
 	res, read := &f.results[i], &f.reads[i]
-	return kafka.TopicIDPartition{TopicID: f.places[i].topic.ID, Partition: read.Partition},
-		coldPosition{read.FetchOffset, res.TieredEpoch, res.TieredLeaderEpoch, f.q.isolation == storage.ReadCommitted}
+	return f.key(i), coldPosition{read.FetchOffset, res.TieredEpoch, res.TieredLeaderEpoch, f.q.isolation == storage.ReadCommitted}
 }
 
 // startCold starts the read of one partition. It may outlast the fetch, so it works on copies.
@@ -109,7 +108,7 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 		MaxBytes: p.maxBytes, MinOne: p.minOne, LimitOffset: local.LocalLogStart, ReadCommitted: at.readCommitted, Timed: f.r.Trace != nil,
 	}
 	p.read = &coldRead{
-		partition: partition, position: at, maxBytes: allowed,
+		partition: partition, position: at, maxBytes: allowed, began: h.Now(),
 		committedEnd: min(local.LocalLogStart, local.LastStableOffset), localAborted: local.AbortedTransactions,
 	}
 	reads.start(ctx, p.read, func(ctx context.Context) (*storagerpc.TierRead, error) {
@@ -167,6 +166,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 	var later []*coldRead
 	for i := range parts {
 		p := &parts[i]
+		f.noteLateTier(p)
 		f.results[p.index].AbortedTransactions = nil // The read has its own copy of those of the local log.
 		if !p.arrived || !leads && p.read.bytes > max(0, min(room, int(f.reads[p.index].MaxBytes))) {
 			later = append(later, p.read)

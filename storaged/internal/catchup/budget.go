@@ -68,18 +68,25 @@ type grant struct {
 	at    time.Time
 	// ceiling is the one under which it was given.
 	ceiling int64
+	// unpaced means that only the ceiling has counted it.
+	unpaced bool
 }
 
 // renew replaces a grant if there is none, or the ceiling has changed.
-func (b *budget) renew(now time.Time, g *grant) {
+func (b *budget) renew(now time.Time, g *grant, unpaced bool) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if g.bytes > 0 && g.ceiling == b.ceilingPerSecond {
 		return
 	}
-	b.governor.Settle(now, g.bytes, 0)
-	bytes, wait := b.governor.Reserve(now, turnBytes, math.MaxInt64)
-	*g = grant{bytes, now.Add(max(wait, b.ceiling.Delay(now))), b.ceilingPerSecond}
+	if !g.unpaced {
+		b.governor.Settle(now, g.bytes, 0)
+	}
+	bytes, wait := turnBytes, time.Duration(0)
+	if !unpaced {
+		bytes, wait = b.governor.Reserve(now, turnBytes, math.MaxInt64)
+	}
+	*g = grant{bytes, now.Add(max(wait, b.ceiling.Delay(now))), b.ceilingPerSecond, unpaced}
 	b.ceiling.Take(now, int64(bytes))
 }
 
@@ -87,7 +94,9 @@ func (b *budget) renew(now time.Time, g *grant) {
 func (b *budget) settle(now time.Time, g *grant, charged, copied int) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.governor.Settle(now, g.bytes, charged)
+	if !g.unpaced {
+		b.governor.Settle(now, g.bytes, charged)
+	}
 	if g.ceiling == b.ceilingPerSecond {
 		charged -= g.bytes
 	}

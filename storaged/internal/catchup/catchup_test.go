@@ -88,6 +88,17 @@ func TestRates(t *testing.T) {
 	}
 }
 
+func TestARebuildYieldsOnlyToTheCeiling(t *testing.T) {
+	for ceiling, want := range map[int64]float64{ratelimit.Unlimited: unthrottled, mib: mib} {
+		n := newNode(balance.Normal, ceiling, 1<<50)
+		n.set.Update(start, []Addition{{Leader: 1, Follower: 2, Urgency: balance.Normal, Restores: true}}, Limits{floor, ceiling, ratelimit.Unlimited})
+		n.latency = harmed
+		if got := n.run(time.Minute); got < 0.9*want || got > 1.1*want {
+			t.Errorf("got %.1f MiB/s beside harmed producers, want %.1f", got/mib, want/mib)
+		}
+	}
+}
+
 // However fast producers write, the lag falls by the budget: no more slowly, and not much faster.
 func TestOnlyTheBacklogIsCharged(t *testing.T) {
 	const backlogSeconds = 50

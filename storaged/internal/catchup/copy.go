@@ -2,6 +2,7 @@ package catchup
 
 import (
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -13,8 +14,9 @@ const UnknownEnd int64 = -1
 // Only the backlog is charged. Each offset that producers add meanwhile earns one that is copied for free, so the replica's lag falls
 // by whatever the budget grants, however fast they write.
 type Copy struct {
-	budget *budget
-	leader int32
+	budget   *budget
+	leader   int32
+	restores atomic.Bool
 
 	mu sync.Mutex
 	// offset is the replica's position, and endThen the partition's end when it got there. end is the latest end.
@@ -34,6 +36,9 @@ func newCopy(b *budget, leader int32) *Copy {
 	return &Copy{budget: b, leader: leader, offset: -1, endThen: UnknownEnd, end: UnknownEnd}
 }
 
+// Restores reports whether the replica makes up for one that is lost.
+func (c *Copy) Restores() bool { return c != nil && c.restores.Load() }
+
 // Wait returns how long a fetch from an offset has to wait, given the partition's end. The caller then asks again.
 func (c *Copy) Wait(now time.Time, offset, end int64) time.Duration {
 	if c == nil {
@@ -48,7 +53,7 @@ func (c *Copy) Wait(now time.Time, offset, end int64) time.Duration {
 	if c.close || c.free {
 		return 0
 	}
-	c.budget.renew(now, &c.grant)
+	c.budget.renew(now, &c.grant, c.Restores())
 	return min(max(0, c.grant.at.Sub(now)), recheckTime)
 }
 

@@ -21,6 +21,8 @@ type Addition struct {
 	Key              kafka.TopicIDPartition
 	Leader, Follower int32
 	Urgency          balance.Urgency
+	// Restores means that the replica makes up for one that is lost. It then does not yield to producers.
+	Restores bool
 }
 
 // Limits are in bytes per second.
@@ -66,11 +68,14 @@ func (s *Set) Update(now time.Time, additions []Addition, limits Limits) (change
 		} else if a.Follower != s.self {
 			continue
 		}
-		floors[b] = max(floors[b], floorOf(a.Urgency, limits.Floor))
+		if !a.Restores {
+			floors[b] = max(floors[b], floorOf(a.Urgency, limits.Floor))
+		}
 		k := copyKey{a.Key, a.Follower}
 		if after[k] = before[k]; after[k] == nil || after[k].leader != a.Leader {
 			after[k] = newCopy(b, a.Leader)
 		}
+		after[k].restores.Store(a.Restores)
 	}
 	s.sending.configure(now, floors[&s.sending], limits.SendCeiling)
 	s.receiving.configure(now, floors[&s.receiving], limits.ReceiveCeiling)

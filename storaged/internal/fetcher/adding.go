@@ -66,7 +66,7 @@ func (w *worker) skipRemoteIfAdded(p *part) {
 }
 
 // awaitUpload describes the leader's log once little of it is left to upload, or the wait is over. It returns nil if the leader
-// or the remote tier does not answer, or the replica has left this worker.
+// or the remote tier does not answer, or the replica has left this worker. A replica that makes up for a lost one waits for no upload.
 func (w *worker) awaitUpload(ctx context.Context, p *part) *storagev1.TierDescription {
 	var last *storagev1.TierDescription
 	began, patience, roll, target := time.Now(), uploadPatience, false, int64(-1)
@@ -74,6 +74,8 @@ func (w *worker) awaitUpload(ctx context.Context, p *part) *storagev1.TierDescri
 		if d := w.describeBehindRemote(ctx, p, roll); d != nil {
 			last = d
 			switch rest, worth := notRemote(d); {
+			case w.config.copyOf(p.replica.Key()).Restores():
+				return d
 			case roll:
 				// Later records do not count, or a busy partition would wait for ever.
 				roll, target = false, d.GetSegments()[len(d.GetSegments())-1].GetBaseOffset()

@@ -13,6 +13,7 @@ import (
 	"context"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
@@ -63,6 +64,9 @@ type Config struct {
 
 // Set is all the fetchers of a node. It is safe for concurrent use and does not block.
 type Set struct {
+	// tierFailedAt is when a probe of the remote tier last timed out.
+	tierFailedAt atomic.Pointer[time.Time]
+
 	config Config
 	ctx    context.Context
 	cancel context.CancelFunc

@@ -11,8 +11,12 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
-// repairPollInterval is how often a replica looks whether the remote tier has been repaired.
-const repairPollInterval = 10 * time.Second
+const (
+	// repairPollInterval is how often a replica looks whether the remote tier has been repaired.
+	repairPollInterval = 10 * time.Second
+	// tierAwayTime is how long new replicas copy everything without asking, after the remote tier has failed to answer one.
+	tierAwayTime = time.Minute
+)
 
 // ErrNotInTier means that the remote tier has answered, and lacks records or cannot read them.
 var ErrNotInTier = errors.New("the remote tier lacks records that a replica has")
@@ -90,7 +94,13 @@ func skips(d *storagev1.TierDescription) bool {
 }
 
 func (w *worker) tierHas(p *part, d *storagev1.TierDescription) bool {
+	if failed := w.set.tierFailedAt.Load(); failed != nil && time.Since(*failed) < tierAwayTime {
+		return false
+	}
 	err := w.config.ProbeTier(w.set.ctx, p.replica.Key(), d)
+	if errcode.Of(err) == errcode.RequestTimedOut || errors.Is(err, context.DeadlineExceeded) {
+		w.set.tierFailedAt.Store(new(time.Now()))
+	}
 	if err != nil && w.set.ctx.Err() == nil {
 		w.config.Logger.Warn("copying the leader's whole log, because the remote tier cannot be read",
 			"partition", p.replica.String(), "error", err)

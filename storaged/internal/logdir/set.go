@@ -27,6 +27,8 @@ type Set struct {
 	// found are the replicas on disk that have not been claimed yet, futures those that were being copied to another
 	// directory.
 	found, futures map[kafka.TopicPartition]foundIn
+	// twins are the further copies of found replicas, as on a failed disk that returns after they were rebuilt on another.
+	twins map[kafka.TopicPartition][]foundIn
 	// strays are the replicas that were set aside, in this run or an earlier one.
 	strays []Stray
 	// preferred holds the requested directories of replicas that do not exist yet.
@@ -43,7 +45,7 @@ type foundIn struct {
 // Open locks and reads the directories. An unusable one is marked offline. It fails if none is left, or if one belongs to
 // another node, cluster or process. Those among the paths that are hung are offline without being touched.
 func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger, hung ...string) (*Set, error) {
-	s := &Set{nodeID: nodeID, clusterID: clusterID, logger: logger,
+	s := &Set{nodeID: nodeID, clusterID: clusterID, logger: logger, twins: map[kafka.TopicPartition][]foundIn{},
 		found: map[kafka.TopicPartition]foundIn{}, futures: map[kafka.TopicPartition]foundIn{}, preferred: map[kafka.TopicPartition]*Dir{}}
 	for _, path := range paths {
 		absolute, err := filepath.Abs(path)
@@ -126,8 +128,9 @@ func (s *Set) find(d *Dir) error {
 		}
 	}
 	for _, f := range list.replicas {
-		if other, ok := s.found[f.Replica]; ok {
-			return fmt.Errorf("replica %s-%d is in %s as well as in %s", f.Replica.Topic, f.Replica.Partition, f.Path, other.Path)
+		if _, ok := s.found[f.Replica]; ok {
+			s.twins[f.Replica] = append(s.twins[f.Replica], foundIn{Found: f, dir: d})
+			continue
 		}
 		s.found[f.Replica] = foundIn{Found: f, dir: d}
 		d.replicas.Add(1)
@@ -237,6 +240,9 @@ var ErrOffline = errors.New("the replica's log directory is offline")
 func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned []uuid.UUID) (Placement, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if err := s.chooseTwin(r, assigned); err != nil {
+		return Placement{}, err
+	}
 	if f, ok := s.found[r]; ok {
 		delete(s.found, r)
 		if err := f.dir.Err(); err != nil {
@@ -291,6 +297,25 @@ func (s *Set) Place(r kafka.TopicPartition, topic, assigned uuid.UUID, cordoned 
 	}
 	best.replicas.Add(1)
 	return Placement{Dir: best, New: true}, nil
+}
+
+// chooseTwin makes the copy in the assigned directory the found one. The others become strays. Without such a copy nothing tells which
+// is current, and all stay as they are.
+func (s *Set) chooseTwin(r kafka.TopicPartition, assigned uuid.UUID) error {
+	twins, first := s.twins[r], s.found[r]
+	if len(twins) == 0 || first.dir == nil || first.dir.id == assigned {
+		return nil
+	}
+	i := slices.IndexFunc(twins, func(f foundIn) bool { return f.dir.id == assigned })
+	if i < 0 {
+		delete(s.found, r)
+		delete(s.twins, r)
+		return fmt.Errorf("replica %s-%d is in %s as well as in %s, and the controller has neither directory on record; remove the older copy",
+			r.Topic, r.Partition, first.Path, twins[0].Path)
+	}
+	s.Moved(first.dir, twins[i].dir)
+	s.found[r], twins[i] = twins[i], first
+	return nil
 }
 
 // promote promotes a future replica that is the only copy left: the controller had approved the move, and the old directory has

@@ -56,6 +56,12 @@ func (s *Set) Strays() []Stray {
 	for _, f := range s.futures {
 		s.giveUp(f)
 	}
+	for _, twins := range s.twins {
+		for _, f := range twins {
+			s.giveUp(f)
+		}
+	}
+	clear(s.twins)
 	clear(s.found)
 	clear(s.futures)
 	return s.strays

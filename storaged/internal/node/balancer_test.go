@@ -32,10 +32,12 @@ func markRecord(topic uuid.UUID, mark *balance.Mark) metarecord.Record {
 }
 
 // addSecond has the balancer add node 2 to a partition of node 1.
-func (c *cluster) addSecond(topic uuid.UUID) {
+func (c *cluster) addSecond(topic uuid.UUID) { c.addSecondFor(topic, balance.Even) }
+
+func (c *cluster) addSecondFor(topic uuid.UUID, goal balance.Goal) {
 	change := metarecord.NewPartitionChange(topic, 0)
 	change.Replicas, change.AddingReplicas = []int32{1, 2}, []int32{2}
-	c.commit(change, markRecord(topic, &balance.Mark{To: change.Replicas, Urgency: balance.Low}))
+	c.commit(change, markRecord(topic, &balance.Mark{To: change.Replicas, Goal: goal, Urgency: balance.Low}))
 }
 
 const tenthOfAMiB = 100 << 10
@@ -99,10 +101,12 @@ func TestAddedReplicaSkipsTheRemotePart(t *testing.T) {
 		away, uploads bool
 		start, rolled int
 		waitsAtLeast  time.Duration
+		goal          balance.Goal
 	}{
 		"a small rest is copied":   {rest: 1, start: 10},
 		"a large rest is uploaded": {rest: 9, uploads: true, start: 19, rolled: 1},
 		"the upload never comes":   {rest: 9, start: 10, rolled: 1, waitsAtLeast: 45 * time.Second},
+		"a rebuild does not wait":  {rest: 9, start: 10, goal: balance.Rebuild},
 		"the store is away":        {rest: 9, away: true, start: 0},
 	} {
 		synctest.Test(t, func(t *testing.T) {
@@ -118,7 +122,7 @@ func TestAddedReplicaSkipsTheRemotePart(t *testing.T) {
 			}
 			upload()
 			began := time.Now()
-			c.addSecond(topic)
+			c.addSecondFor(topic, test.goal)
 			eventually(t, name, func() bool {
 				if test.uploads {
 					upload()

@@ -13,12 +13,13 @@ func (p *Partition) inMaximalISR(id int32) bool {
 	return slices.Contains(p.isr, id) || p.pending != nil && p.pending.Added == id
 }
 
-// mayJoin reports whether the controller would accept a follower into the ISR: its node is registered, unfenced, not shutting
-// down, and the same incarnation as the one that fetched. One whose path is on probation joins only if writes depend on it.
+// mayJoin reports whether the controller would accept a follower into the ISR: its directory is online, and its node is registered,
+// unfenced, not shutting down, and the same incarnation as the one that fetched.
+// One whose path is on probation joins only if writes depend on it.
 func (p *Partition) mayJoin(f *follower) bool {
 	b, ok := p.config.Broker(f.id)
 	reachable := b.Path == metadata.PathUp || b.Path == metadata.PathOnProbation && p.UnderMinISR()
-	return ok && reachable && !b.Fenced && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
+	return ok && reachable && f.isOnline(b) && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
 }
 
 // maybeExpandISR proposes adding a follower to the ISR once it has every record that may be committed: those below the high

@@ -5,11 +5,15 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // follower is what a leader knows about another replica.
 type follower struct {
 	id int32
+	// dir is its log directory, as the controller has it on record.
+	dir uuid.UUID
 	// epoch is the broker epoch that its fetches carry; known reports whether it has fetched from this leader.
 	epoch    int64
 	known    bool
@@ -36,7 +40,7 @@ func (f *follower) reset(now time.Time, leaderEnd int64, newLeader, inSync bool)
 	}
 	f.caughtUp, f.compared = credit, false
 	if newLeader {
-		*f = follower{id: f.id, logStart: UnknownOffset, logEnd: UnknownOffset, leaderEndThen: UnknownOffset, caughtUp: credit}
+		*f = follower{id: f.id, dir: f.dir, logStart: UnknownOffset, logEnd: UnknownOffset, leaderEndThen: UnknownOffset, caughtUp: credit}
 		return
 	}
 	f.lastFetch, f.leaderEndThen = credit, leaderEnd
@@ -46,18 +50,27 @@ func (f *follower) isCaughtUp(now time.Time, leaderEnd int64, lag time.Duration)
 	return f.logEnd == leaderEnd || !f.stalled && now.Sub(f.caughtUp) <= lag
 }
 
+// isOnline reports whether the follower can fetch at all, given its node.
+func (f *follower) isOnline(b BrokerState) bool {
+	unknown := len(b.Directories) == 0 || f.dir == uuid.UnassignedDir || f.dir == uuid.MigratingDir
+	return !b.Fenced && (unknown || slices.Contains(b.Directories, f.dir))
+}
+
 // assignFollowers keeps the state of remaining followers and creates empty state for new ones.
-func (p *Partition) assignFollowers(replicas []int32) {
-	followers := make([]follower, 0, len(replicas))
-	for _, id := range replicas {
+func (p *Partition) assignFollowers(reg *metadata.Partition) {
+	followers := make([]follower, 0, len(reg.Replicas))
+	for i, id := range reg.Replicas {
 		if id == p.config.Self {
 			continue
 		}
+		f := follower{id: id, logStart: UnknownOffset, logEnd: UnknownOffset, leaderEndThen: UnknownOffset}
 		if old := p.follower(id); old != nil {
-			followers = append(followers, *old)
-			continue
+			f = *old
 		}
-		followers = append(followers, follower{id: id, logStart: UnknownOffset, logEnd: UnknownOffset, leaderEndThen: UnknownOffset})
+		if f.dir = uuid.UnassignedDir; i < len(reg.Directories) {
+			f.dir = reg.Directories[i]
+		}
+		followers = append(followers, f)
 	}
 	p.followers = followers
 }
@@ -233,10 +246,11 @@ func (p *Partition) LowWatermark() int64 {
 	low := p.logStart
 	for i := range p.followers {
 		f := &p.followers[i]
-		if f.logStart >= low {
+		// One that is being added may not fetch for minutes, and then begins at the leader's start.
+		if f.logStart >= low || !f.known && slices.Contains(p.adding, f.id) && !slices.Contains(p.isr, f.id) {
 			continue
 		}
-		if b, ok := p.config.Broker(f.id); ok && !b.Fenced {
+		if b, ok := p.config.Broker(f.id); ok && f.isOnline(b) {
 			low = f.logStart
 		}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -33,6 +34,8 @@ type BrokerState struct {
 	ShuttingDown bool
 	// Path is the state of the path on which the node fetches from this one.
 	Path metadata.PathState
+	// Directories are its log directories that are online; none if it does not say.
+	Directories []uuid.UUID
 }
 
 // Config is shared by the state machines of a node.
@@ -173,7 +176,7 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 	}
 	p.partitionEpoch = reg.PartitionEpoch
 	p.replicas, p.isr, p.adding = reg.Replicas, reg.ISR, reg.AddingReplicas
-	p.assignFollowers(reg.Replicas)
+	p.assignFollowers(reg)
 	if newEpoch || !wasLeading {
 		p.leaderEpoch, p.epochStart = reg.LeaderEpoch, p.logEnd
 		// Followers may have records of epochs that this log has never seen. They can find their truncation point only if the

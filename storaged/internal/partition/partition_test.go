@@ -6,6 +6,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/partition"
@@ -57,6 +58,37 @@ func TestBecomingLeader(t *testing.T) {
 	alone := newBench(5)
 	if out := alone.lead(1, 1); !out.HighWatermarkMoved || alone.p.HighWatermark() != 5 {
 		t.Fatalf("got %+v, want HighWatermarkMoved true and HighWatermark 5", out)
+	}
+}
+
+func TestAFollowerWithAFailedDiskHoldsNothingUp(t *testing.T) {
+	b := newBench(5)
+	reg := metadata.Partition{
+		Replicas: []int32{1, 2, 3}, ISR: []int32{1, 2, 3}, Directories: []uuid.UUID{{1}, {2}, {3}}, Leader: 1, LeaderEpoch: 4, PartitionEpoch: 7,
+	}
+	b.p.BecomeLeader(b.now, &reg, 2)
+	b.fetched(2, 5)
+	b.fetched(3, 5)
+	b.brokers[3] = partition.BrokerState{Epoch: 13, Directories: []uuid.UUID{{4}}}
+	reg.ISR, reg.PartitionEpoch = []int32{1, 2}, 8
+	b.p.BecomeLeader(b.now, &reg, 2)
+	if out := b.p.Tick(b.now); out.AlterPartition != nil {
+		t.Errorf("got the proposal %+v, want none", out.AlterPartition)
+	}
+	b.p.Appended(b.now, 6)
+	if b.fetched(2, 6); b.p.HighWatermark() != 6 {
+		t.Errorf("got the high watermark %d, want 6", b.p.HighWatermark())
+	}
+}
+
+func TestANewReplicaHoldsUpNoDeletionBeforeItFetches(t *testing.T) {
+	b := newBench(5)
+	b.p.BecomeLeader(b.now, &metadata.Partition{Replicas: []int32{1, 2}, ISR: []int32{1}, AddingReplicas: []int32{2}, Leader: 1, LeaderEpoch: 4}, 1)
+	if b.p.LogStartMoved(3); b.p.LowWatermark() != 3 {
+		t.Errorf("got the low watermark %d, want 3", b.p.LowWatermark())
+	}
+	if b.fetched(2, 0); b.p.LowWatermark() != 0 {
+		t.Errorf("after its fetch: got the low watermark %d, want its start, 0", b.p.LowWatermark())
 	}
 }
 

@@ -290,5 +290,7 @@ func BrokerState(image *metadata.Image, self, id int32) (partition.BrokerState, 
 		return partition.BrokerState{}, false
 	}
 	path := image.Reachability().Replication(id, self)
-	return partition.BrokerState{Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown, Path: path}, true
+	return partition.BrokerState{
+		Epoch: b.Epoch, Fenced: b.Fenced, ShuttingDown: b.InControlledShutdown, Path: path, Directories: b.Directories,
+	}, true
 }

@@ -30,9 +30,11 @@ func (s *Set) trackAdditions() {
 			continue
 		}
 		p := image.Partition(k.TopicID, k.Partition)
+		// A node that is down may also be drained.
+		restores := mark.Goal == balance.Rebuild || slices.ContainsFunc(p.RemovingReplicas, func(id int32) bool { return !slices.Contains(p.ISR, id) })
 		for _, id := range p.AddingReplicas {
 			if !slices.Contains(p.ISR, id) {
-				additions = append(additions, catchup.Addition{Key: k, Leader: p.Leader, Follower: id, Urgency: mark.Urgency})
+				additions = append(additions, catchup.Addition{Key: k, Leader: p.Leader, Follower: id, Urgency: mark.Urgency, Restores: restores})
 			}
 		}
 	}
