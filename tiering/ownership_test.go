@@ -76,7 +76,7 @@ func TestACloneChangesNoObject(t *testing.T) {
 				if err != nil || report.NotOwner == "" || c.s.Status()[0].NotOwner == "" || w.objects() != 15 {
 					t.Fatalf("got %+v, %v and %d objects; want a cluster that is not the owner, and 15", report, err, w.objects())
 				}
-				if errs := c.s.deleteRelayObjects(w.t.Context(), []string{"relay/c/old"}); errs == nil {
+				if c.s.mayDeleteRelayObjects() == nil {
 					t.Error("the clone deletes relay objects, want a refusal")
 				}
 				w.node.end, w.node.start = 75, 10

@@ -3,10 +3,10 @@ package tiering
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
@@ -32,8 +32,11 @@ func (s *Server) openRelay(config *stores.Config) {
 	r := relay.New(relay.Config{
 		ID: s.config.NodeID, Zone: s.config.Rack, Prefix: relay.Prefix(config.Store.Prefix, config.Store.ClusterID),
 		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
-		MemoryBytes: node.Long("relay.memory.bytes"), Retention: node.Duration("relay.retention.ms"),
-	}, relay.Deps{Store: s.claims.Store, Delete: s.deleteRelayObjects, LoadIn: s.deps.LoadIn, Logger: s.deps.Logger})
+		MemoryBytes: node.Long("relay.memory.bytes"), Retention: node.Duration("relay.retention.ms"), Checksums: config.Store.Checksums,
+	}, relay.Deps{
+		Store: s.claims.Store, MayDelete: s.mayDeleteRelayObjects, Delete: s.env.Inventory.DeleteObjects, LoadIn: s.deps.LoadIn,
+		Logger: s.deps.Logger,
+	})
 	unregister := s.deps.Metrics.Register(r.Collect)
 	s.relay.Store(r)
 	s.closeRelay = func() {
@@ -42,13 +45,18 @@ func (s *Server) openRelay(config *stores.Config) {
 	}
 }
 
-// deleteRelayObjects leaves them to the store's owner, whose relay.retention.ms may be longer.
-func (s *Server) deleteRelayObjects(ctx context.Context, keys []string) []error {
+func (s *Server) mayDeleteRelayObjects() error {
 	if problem := s.whyNotOwner(); problem != "" {
-		return slices.Repeat([]error{fmt.Errorf("this cluster does not own the store: %s", problem)}, len(keys))
+		return fmt.Errorf("this cluster does not own the store: %s", problem)
 	}
-	s.deps.Logger.Debug("deleting relay objects that are older than relay.retention.ms", "objects", len(keys))
-	return s.env.Inventory.DeleteObjects(ctx, keys)
+	return nil
+}
+
+func (s *Server) relayStates(context.Context, report.Query) (out report.Result[report.Relay]) {
+	if r := s.relay.Load(); r != nil {
+		out.Rows = append(out.Rows, r.State())
+	}
+	return out
 }
 
 // relayService serves the relay, which is registered before it is started.

@@ -11,6 +11,7 @@ import (
 func (s *Server) reports() *reportrpc.Sources {
 	sources := new(reportrpc.Sources)
 	reportrpc.Provide(sources, report.Tiering, s.tierStates)
+	reportrpc.Provide(sources, report.Relays, s.relayStates)
 	s.deps.CrossZone.Provide(sources)
 	return sources
 }

@@ -29,6 +29,7 @@ func table() []row {
 		serve(report.OpenTransactions, openTransactions),
 		serve(report.Tiering, tiering),
 		serve(report.CrossZone, crossZone),
+		serve(report.Relays, relays),
 		serve(report.SlowReplicas, slowReplicas),
 		serve(report.FullDisks, fullDisks),
 		serve(report.HungDisks, hungDisks),

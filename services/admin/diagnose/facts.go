@@ -45,6 +45,7 @@ type facts struct {
 	truncations  []report.Truncation
 	loads        []report.PartitionLoad
 	tiers        []report.TierState
+	relays       []report.Relay
 	zoneFlows    []report.ZoneFlow
 	throttles    []report.Throttle
 	tenantUsage  []report.Usage

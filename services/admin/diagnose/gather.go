@@ -192,6 +192,9 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	if len(g.storageZones()) > 0 {
 		g.zoneFlows = rows(ctx, g, report.CrossZone, q)
 	}
+	if slices.ContainsFunc(g.services, func(s report.Service) bool { return s.Kind == tieringKind && s.Rack != "" && !s.Fenced }) {
+		g.relays = rows(ctx, g, report.Relays, q)
+	}
 }
 
 func (g *gatherer) gatherFromController(ctx context.Context) {

@@ -23,7 +23,7 @@ const (
 	tieringKind = "tiering instance"
 )
 
-// checkZones says what would lower the traffic between zones. Such traffic harms only the bill, so all findings are Info.
+// checkZones says what would lower the traffic between zones. Such traffic harms only the bill, so only a relay in trouble is more than Info.
 func checkZones(f *facts, c *findings) {
 	zones := f.storageZones()
 	if len(zones) > 1 && !f.narrowed() {
@@ -44,6 +44,7 @@ func checkZones(f *facts, c *findings) {
 		}
 	}
 	checkRelay(f, c)
+	checkRelayHealth(f, c)
 }
 
 func checkZoneLayout(f *facts, c *findings, zones []string) {
@@ -145,6 +146,26 @@ func checkRelay(f *facts, c *findings) {
 		}
 		d := c.add(finding, "topic", "%s: %s/s between zones", busy.Topic, bytesText(busy.BytesPerSecond))
 		d.Topics = include(d.Topics, busy.Topic)
+	}
+}
+
+// checkRelayHealth finds a relay that does not work, or that fills the store.
+func checkRelayHealth(f *facts, c *findings) {
+	for _, r := range f.relays {
+		add := func(proof, summary, cause, next string) {
+			if proof != "" {
+				finding := Finding{Severity: Warning, Check: "relay", Runbook: "docs/production/relay.md", Summary: summary, Cause: cause, Next: next}
+				c.add(finding, "instance", "%s %d in zone %q: %s", tieringKind, r.Instance, r.Zone, plain(proof))
+			}
+		}
+		add(r.Suspended, "whose relay is suspended", "The object store fails or is slow, so records cross zones directly, and are billed.",
+			"Restore the store, or raise relay.timeout.ms on all services; the relay then resumes by itself.")
+		add(r.Undeleted, "that cannot delete the relay's objects", "Every relayed byte stays in the object store, and is billed.",
+			"Remove the failure that the proof names; the old objects are then deleted.")
+		add(r.KeptVersions, "whose relay leaves old versions in the bucket",
+			"The bucket is versioned and refuses to delete a version, so every relayed byte is kept and billed.",
+			"Grant s3:DeleteObjectVersion, and expire the noncurrent versions under relay/ with a lifecycle rule. "+
+				"If Object Lock retains them, turn the relay off.")
 	}
 }
 

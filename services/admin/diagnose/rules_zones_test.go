@@ -64,3 +64,23 @@ func TestZoneRules(t *testing.T) {
 		}
 	}
 }
+
+func TestRelayInTrouble(t *testing.T) {
+	for want, state := range map[string]report.Relay{
+		"":                                    {},
+		"1 instance whose relay is suspended": {Suspended: "timeout"},
+		"1 instance that cannot delete the relay's objects":        {Undeleted: "denied"},
+		"1 instance whose relay leaves old versions in the bucket": {KeptVersions: "denied"},
+	} {
+		f, got := busy(), ""
+		f.relays = []report.Relay{state}
+		for _, x := range judge(f) {
+			if x.Check == "relay" && x.Severity == Warning {
+				got += x.Summary
+			}
+		}
+		if got != want {
+			t.Errorf("%+v: got the warning %q, want %q", state, got, want)
+		}
+	}
+}

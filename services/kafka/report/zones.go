@@ -10,6 +10,20 @@ import (
 // Describe on each topic. A cluster without zones has no rows.
 const CrossZone Kind[ZoneFlow] = "cross-zone-flows"
 
+// Relays has a row for each tiering instance that takes part in the relay. It needs Describe on the cluster, and is not for tenants.
+const Relays Kind[Relay] = "relays"
+
+// Relay is the relay of one tiering instance. Each text is an error, or empty if there is no such trouble.
+type Relay struct {
+	Instance int32  `json:"instance"`
+	Zone     string `json:"zone"`
+	// Suspended is why records cross zones directly.
+	Suspended string `json:"suspended,omitempty"`
+	// Undeleted is why old objects stay in the store, and KeptVersions why a versioned bucket keeps those that were deleted.
+	Undeleted    string `json:"undeleted,omitempty"`
+	KeptVersions string `json:"kept_versions,omitempty"`
+}
+
 // ZoneFlow is the traffic of one topic for one purpose between two zones. Zone is that of the process that made the calls.
 type ZoneFlow struct {
 	Topic          string      `json:"topic"`

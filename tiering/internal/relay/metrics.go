@@ -4,6 +4,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -11,6 +12,23 @@ type metrics struct {
 	puts, gets, lists  atomic.Int64
 	putBytes, gotBytes atomic.Int64
 	failedObjects      atomic.Int64
+}
+
+// State says what is wrong with the relay.
+func (r *Relay) State() report.Relay {
+	text := func(err error) string {
+		if err == nil {
+			return ""
+		}
+		return err.Error()
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := report.Relay{Instance: r.config.ID, Zone: r.config.Zone, Undeleted: text(r.sweepErr), KeptVersions: text(r.versionErr)}
+	if r.admission.suspended(time.Now()) {
+		out.Suspended = text(r.sendErr)
+	}
+	return out
 }
 
 // Collect reports the relay's metrics.

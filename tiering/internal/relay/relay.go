@@ -16,6 +16,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -40,11 +41,15 @@ type Config struct {
 	MemoryBytes    int64
 	// Retention is how long objects stay in the store.
 	Retention time.Duration
+	// Checksums are those that the store is asked to verify.
+	Checksums blob.Checksums
 }
 
 // Deps are the dependencies of a Relay.
 type Deps struct {
 	Store blob.Store
+	// MayDelete fails unless this cluster owns the store. The owner's relay.retention.ms may be longer.
+	MayDelete func() error
 	// Delete deletes objects; errs is nil, or has an error or nil for each.
 	Delete func(ctx context.Context, keys []string) (errs []error)
 	// LoadIn makes another zone load an object.
@@ -64,12 +69,16 @@ type Relay struct {
 	// usedAt is when an object was last stored or loaded.
 	usedAt atomic.Pointer[time.Time]
 	stuck  atomic.Int32
+	// checksumRefusedAt is when the store last took an object only without a checksum.
+	checksumRefusedAt atomic.Pointer[time.Time]
 
 	mu        sync.Mutex
 	admission admission
 	cache     cache
 	// open is the object that is being collected, if there is one.
 	open *collection
+	// The last errors of sending an object, of a sweep, and of deleting a version. A success clears each.
+	sendErr, sweepErr, versionErr error
 }
 
 var _ storagerpc.Relay = (*Relay)(nil)
@@ -232,6 +241,7 @@ func (r *Relay) send(c *collection) {
 		r.metrics.failedObjects.Add(1)
 	}
 	close(c.done)
+	r.sendErr = err
 	switch changed := r.admission.sent(now, err == nil); {
 	case r.ctx.Err() != nil:
 	case changed && err == nil:
@@ -266,13 +276,29 @@ func (r *Relay) within(ctx context.Context, request func() error) error {
 
 func checksum(data []byte) uint32 { return storage.Checksum(storage.Buffers{mem.SliceBuffer(data)}) }
 
+// withoutChecksumFor is how long objects go without a checksum once the store has refused one.
+const withoutChecksumFor = time.Hour
+
+// put stores an object. Every zone checks what it loads, but a bucket with Object Lock takes nothing without a checksum.
 func (r *Relay) put(ctx context.Context, object storage.RelayObject, data []byte) error {
 	r.usedAt.Store(new(time.Now()))
 	r.metrics.puts.Add(1)
-	// Every zone checks what it loads, so the store is asked for no feature that it might lack.
-	err := r.deps.Store.Put(ctx, blob.PutObject{
-		Key: key(r.config.Prefix, object), Body: bytes.NewReader(data), Bytes: int64(len(data)), CRC32C: object.CRC32C, Checksums: blob.NoChecksums,
-	})
+	o := blob.PutObject{
+		Key: key(r.config.Prefix, object), Body: bytes.NewReader(data), Bytes: int64(len(data)), CRC32C: object.CRC32C, Checksums: r.config.Checksums,
+	}
+	if at := r.checksumRefusedAt.Load(); at != nil && time.Since(*at) < withoutChecksumFor {
+		o.Checksums = blob.NoChecksums
+	}
+	err := r.deps.Store.Put(ctx, o)
+	// A store that refuses the header may also close the connection while the body is being sent.
+	refused := errors.Is(err, blob.ErrUnsupported) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
+	if refused && o.Checksums != blob.NoChecksums {
+		o.Checksums = blob.NoChecksums
+		r.metrics.puts.Add(1)
+		if err = r.deps.Store.Put(ctx, o); err == nil {
+			r.checksumRefusedAt.Store(new(time.Now()))
+		}
+	}
 	if err == nil {
 		r.metrics.putBytes.Add(int64(len(data)))
 	}

@@ -57,7 +57,7 @@ func inWorld(t *testing.T, test func(*world)) {
 		for id, zone := range []string{"a", "b", "c"} {
 			w.zones[zone] = New(Config{
 				ID: int32(id), Zone: zone, Prefix: prefix, Linger: linger, Timeout: timeout, MinObjectBytes: minBytes, MemoryBytes: memoryBytes, Retention: retention,
-			}, Deps{Store: w, Delete: w.Delete, LoadIn: w.loadIn, Logger: slog.New(slog.DiscardHandler)})
+			}, Deps{Store: w, MayDelete: func() error { return nil }, Delete: w.Delete, LoadIn: w.loadIn, Logger: slog.New(slog.DiscardHandler)})
 			defer w.zones[zone].Close()
 		}
 		test(w)

@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -97,6 +98,9 @@ func (r *Relay) sweep() {
 		if err != nil && !failing && r.ctx.Err() == nil {
 			r.deps.Logger.Warn("cannot delete old relay objects", "prefix", r.config.Prefix, "error", err)
 		}
+		r.mu.Lock()
+		r.sweepErr = err
+		r.mu.Unlock()
 		left, failing = kept > 0 || err != nil, err != nil
 	}
 }
@@ -116,12 +120,15 @@ func (r *Relay) deleteOld() (kept int, err error) {
 		if kept += len(page) - len(old); len(old) == 0 {
 			return nil
 		}
-		r.deps.Logger.Debug("deleting relay objects that are older than relay.retention.ms", "objects", len(old))
-		for _, err := range r.deps.Delete(ctx, old) {
-			if failure == nil {
-				failure = err
-			}
+		if err := r.deps.MayDelete(); err != nil {
+			return err
 		}
+		r.deps.Logger.Debug("deleting relay objects that are older than relay.retention.ms", "objects", len(old))
+		old, err := r.deleteVersions(ctx, old)
+		if len(old) > 0 {
+			err = cmp.Or(err, cmp.Or(r.deps.Delete(ctx, old)...))
+		}
+		failure = cmp.Or(failure, err)
 		return ctx.Err()
 	})
 	return kept, errors.Join(err, failure)
