@@ -31,6 +31,8 @@ resources, and resources that match the section "manages". 'chancery export' wri
     shop.orders:
       partitions: 12
       configs: {retention.ms: 7d}
+  schemas:
+    shop.orders-value: {file: order.avsc, compatibility: FULL}
   users:
     shop: {password: {env: SHOP_PASSWORD}}
   acls:
@@ -49,7 +51,7 @@ type applyFlags struct {
 func (e Env) apply() *cobra.Command {
 	var a applyFlags
 	return e.build(command{
-		use: "apply -f PATH", short: "Make topics, configs, ACLs, quotas, users and tenants match YAML files, after a preview", long: applyHelp,
+		use: "apply -f PATH", short: "Make topics, schemas, configs, ACLs, quotas, users and tenants match YAML files, after a preview", long: applyHelp,
 		examples: []string{"apply -f kafka/", "apply -f kafka/ --prune --execute", "apply -f kafka/ --check"}, unbounded: true, asksItself: true,
 		flags: func(f *pflag.FlagSet) {
 			f.StringArrayVarP(&a.paths, "file", "f", nil, "a file, a directory of .yaml and .yml files, or - for standard input; repeatable `PATH`")
@@ -78,7 +80,10 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 	if a.execute {
 		readSecret = s.readSecret
 	}
-	target := manifest.Target{Admin: s.admin, Timeout: s.timeout}
+	target, err := s.manifestTarget(ctx)
+	if err != nil {
+		return err
+	}
 	changes, others, err := target.Plan(ctx, m, a.Options)
 	if err == nil {
 		err = a.heed(s, target.Guard(ctx, m, changes), others)
@@ -109,6 +114,11 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		}
 	}
 	return errors.Join(err, a.report(s, changes, planned))
+}
+
+func (s *session) manifestTarget(ctx context.Context) (manifest.Target, error) {
+	registry, err := s.registry(ctx, "")
+	return manifest.Target{Admin: s.admin, Registry: registry, ReadFile: s.readSecret, Timeout: s.timeout}, err
 }
 
 // heed shows what stands against a plan. With --check nothing is changed, and the exit code says only whether something differs.
@@ -298,7 +308,7 @@ func (e Env) export() *cobra.Command {
 	var only []string
 	sections := mapped(manifest.Kinds(), manifest.Kind.Section)
 	return e.build(command{
-		use: "export [PATTERN...]", short: "Write topics, configs, ACLs, quotas, users and tenants as a file for 'chancery apply'",
+		use: "export [PATTERN...]", short: "Write topics, schemas, configs, ACLs, quotas, users and tenants as a file for 'chancery apply'",
 		long: "In a pattern, * and ? are wildcards. ACLs are matched by their principal, and quotas by a text such as user=alice.\n" +
 			"Passwords and secret configs are left out, as are internal topics and what tenants have made.",
 		examples: []string{"export > cluster.yaml", "export 'shop.*' --only topics > shop.yaml"}, formats: []string{formatYAML}, unbounded: true,
@@ -315,7 +325,11 @@ func (e Env) export() *cobra.Command {
 			if len(patterns) == 0 {
 				patterns = []string{"*"}
 			}
-			text, err := manifest.Target{Admin: s.admin, Timeout: s.timeout}.Export(ctx, kinds, patterns)
+			target, err := s.manifestTarget(ctx)
+			if err != nil {
+				return err
+			}
+			text, err := target.Export(ctx, kinds, patterns)
 			if err != nil {
 				return fmt.Errorf("%w; --only leaves sections out", err)
 			}

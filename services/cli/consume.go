@@ -68,7 +68,7 @@ func (e Env) consume() *cobra.Command {
 			f.StringVarP(&group, "group", "g", "", "follow as a member of `GROUP`, and commit what has been printed")
 			f.StringVar(&queue, "queue", "", "follow as a member of the share `GROUP`")
 			choiceFlag(f, &ack, "ack", "", "with --queue, the `ANSWER` for each record", ackAccept, ackRelease, ackReject)
-			f.StringVar(&registry, "schema-registry", "", "the `URL` of a schema registry (default: the property schema.registry.url)")
+			f.StringVar(&registry, "schema-registry", "", registryFlagHelp)
 			decoding.add(f)
 			f.StringVar(&delimiter, "delimiter", "", "the `TEXT` after each value of -o raw and -o value (default: a line feed)")
 		},
@@ -102,7 +102,13 @@ func (e Env) consume() *cobra.Command {
 			if selections, err = s.findSelections(ctx, selections); err != nil {
 				return err
 			}
+			// Any binary value may look as if it named a schema, so only a user who has named a registry is told of those that do not.
 			out := s.recordWriter(q.Registry != nil || q.Decoders.Chosen())
+			if q.Registry == nil {
+				if q.Registry, err = s.registry(ctx, ""); err != nil {
+					return err
+				}
+			}
 			out.checksKeys = decoding.key != ""
 			out.withOutcome = q.Uncommitted && group == ""
 			out.withTopic = len(args) > 1 || isPattern(args[0])

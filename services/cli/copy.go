@@ -101,7 +101,7 @@ func (c *copyFlags) otherCluster(s *session) bool {
 	return given("to-context") || given("to-bootstrap-server") || given("to-command-config")
 }
 
-func (c *copyFlags) parse(s *session, args []string) (err error) {
+func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err error) {
 	selections, err := parseSelections(args[:1])
 	if err = cmp.Or(err, s.exclusive("repartition", "keep-partitions"),
 		s.exclusive("dead-letters", "to-context", "to-bootstrap-server", "to-command-config", "create", "repartition")); err != nil {
@@ -136,12 +136,14 @@ func (c *copyFlags) parse(s *session, args []string) (err error) {
 	if q.Filter, err = browse.NewFilter(c.filter, c.grep); err != nil {
 		return usageError{err}
 	}
-	q.Registry, err = s.target.Registry(c.registry)
+	if c.registry+c.filter+c.grep != "" {
+		q.Registry, err = s.registry(ctx, c.registry)
+	}
 	return err
 }
 
 func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
-	if err := c.parse(s, args); err != nil {
+	if err := c.parse(ctx, s, args); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)

@@ -3,155 +3,284 @@ package cli
 import (
 	"cmp"
 	"context"
-	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
-	"io/fs"
-	"os"
-	"path/filepath"
+	"maps"
+	"slices"
 	"strings"
+	"time"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sr"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/schema"
 	"chancery.example/chancery.git/services/lib/config"
 )
 
-// decoderFlags choose how keys and values are shown.
-type decoderFlags struct {
-	key, value string
-	protos     []string
-}
+const registryFlagHelp = "the `URL` of a schema registry (default: the property schema.registry.url, or the cluster's own)"
 
-func (d *decoderFlags) add(f *pflag.FlagSet) {
-	f.StringVar(&d.key, "key-decoder", "", "read keys as `NAME`; see --value-decoder")
-	f.StringVar(&d.value, "value-decoder", "", "read values as `NAME`: "+strings.Join(browse.DecoderNames(), ", ")+", or a message of --proto")
-	f.StringArrayVar(&d.protos, "proto", nil, "the `PATH` of a .proto file, or of a folder with some; repeatable")
-}
-
-func (d *decoderFlags) decoders(ctx context.Context) (chosen browse.Decoders, err error) {
-	var protos *browse.Protos
-	if len(d.protos) > 0 {
-		files, err := readProtos(d.protos)
-		if err == nil {
-			protos, err = browse.CompileProtos(ctx, files)
-		}
-		if err != nil {
-			return chosen, fmt.Errorf("--proto: %w", err)
-		}
-		if d.key+d.value == "" {
-			return chosen, usagef("--proto needs --value-decoder or --key-decoder with a message: %.500s", strings.Join(protos.Messages(), ", "))
-		}
+// registry returns the schema registry at an address, or that of the properties, or the cluster's own; nil if there is none.
+func (s *session) registry(ctx context.Context, address string) (*browse.Registry, error) {
+	if registry, err := s.target.Registry(address); registry != nil || err != nil {
+		return registry, err
 	}
-	if chosen.Key, err = browse.NewDecoder(d.key, protos); err != nil {
-		return chosen, usagef("--key-decoder: %v", err)
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	// Other brokers and older releases refuse the question, each in its own way. A cluster that is down fails the next request too.
+	if found, _ := report.SchemaRegistry.Get(ctx, s.client, report.Query{}); len(found.Rows) > 0 {
+		return s.target.BuiltInRegistry(found.Rows[0].URL)
 	}
-	if chosen.Value, err = browse.NewDecoder(d.value, protos); err != nil {
-		return chosen, usagef("--value-decoder: %v", err)
-	}
-	return chosen, nil
+	return nil, nil
 }
 
-// readProtos stops reading just past the limits, which CompileProtos then reports.
-func readProtos(paths []string) (map[string]string, error) {
-	files, left := map[string]string{}, int64(browse.MaxProtoBytes)
-	for _, root := range paths {
-		if info, err := os.Stat(root); err == nil && info.IsDir() {
-			root += string(filepath.Separator) // The walk then follows a link to a folder.
+func (e Env) schemas() *cobra.Command {
+	return noun("schemas", "List, register, compare and import the schemas of a registry",
+		e.schemasList(), e.schemasShow(), e.schemasRegister(), e.schemasCheck(), e.schemasCompare(), e.schemasSetLevel(), e.schemasImport())
+}
+
+type registryRun func(ctx context.Context, s *session, r *browse.Registry, args []string) error
+
+func (e Env) buildSchemas(spec command, run registryRun) *cobra.Command {
+	var address string
+	flags := spec.flags
+	spec.flags = func(f *pflag.FlagSet) {
+		if flags != nil {
+			flags(f)
 		}
-		err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
-			name := filepath.ToSlash(filepath.Clean(path))
-			if _, read := files[name]; err != nil || read || entry.IsDir() || path != root && filepath.Ext(path) != ".proto" {
-				return err
-			}
-			if left < 0 || len(files) > browse.MaxProtoFiles {
-				return fs.SkipAll
-			}
-			f, err := os.Open(path) //nolint:gosec // The user names the folder.
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			text, err := io.ReadAll(io.LimitReader(config.UTF8(f), left+1))
-			files[name], left = string(text), left-int64(len(text))
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
+		f.StringVar(&address, "schema-registry", "", registryFlagHelp)
 	}
-	return files, nil
-}
-
-// schemaFlags make produce encode its input.
-type schemaFlags struct {
-	registry, keySchema, keyMessage, valueSchema, valueMessage string
-	encoders                                                   map[browse.Part]*browse.Encoder
-}
-
-func (e *schemaFlags) add(f *pflag.FlagSet) {
-	f.StringVar(&e.valueSchema, "value-schema", "", "encode values, given as JSON, with a registered `SCHEMA`: SUBJECT, SUBJECT@VERSION or ID")
-	f.StringVar(&e.keySchema, "key-schema", "", "the same for keys, with their `SCHEMA`")
-	f.StringVar(&e.valueMessage, "value-message", "", "the `NAME` of the values' message in a Protobuf schema (default: the first)")
-	f.StringVar(&e.keyMessage, "key-message", "", "the `NAME` of the keys' message in a Protobuf schema (default: the first)")
-	f.StringVar(&e.registry, "schema-registry", "", "the `URL` of a schema registry (default: the property schema.registry.url)")
-}
-
-func (e *schemaFlags) load(ctx context.Context, s *session, topic string) error {
-	if e.registry != "" && e.keySchema+e.valueSchema == "" {
-		return usagef("--schema-registry needs --value-schema or --key-schema, such as --value-schema %s-value", topic)
-	}
-	e.encoders = map[browse.Part]*browse.Encoder{}
-	for _, c := range []struct {
-		part            browse.Part
-		schema, message string
-	}{{browse.KeyPart, e.keySchema, e.keyMessage}, {browse.ValuePart, e.valueSchema, e.valueMessage}} {
-		if c.schema == "" {
-			if c.message != "" || s.cmd.Flags().Changed(string(c.part)+"-schema") {
-				return usagef("--%s-schema is missing or empty: want a subject, such as %s-%[1]s, or an id", c.part, topic)
-			}
-			continue
+	spec.run = func(ctx context.Context, s *session, args []string) error {
+		// An unset shell variable must select neither another registry nor the whole of it.
+		if s.cmd.Flags().Changed("schema-registry") && address == "" || slices.Contains(args, "") {
+			return usagef("--schema-registry or an argument is empty")
 		}
-		registry, err := s.target.Registry(e.registry)
+		registry, err := s.registry(ctx, address)
+		if err != nil || registry == nil {
+			return cmp.Or(err, errors.New("the cluster names no schema registry: set schema.registry.listeners on its gateways, or add --schema-registry URL"))
+		}
+		return run(ctx, s, registry, args)
+	}
+	return e.build(spec)
+}
+
+func versionRow(v browse.Version) row { return row{v.Subject, v.Version, v.ID, string(v.Format)} }
+
+const versionHeader = "SUBJECT VERSION ID FORMAT"
+
+func (e Env) schemasList() *cobra.Command {
+	return e.buildSchemas(command{
+		use: "list [PATTERN...]", short: "List the subjects with their latest versions", examples: []string{"schemas list 'orders-*'"},
+	}, func(ctx context.Context, s *session, r *browse.Registry, patterns []string) error {
+		all, err := r.Subjects(ctx)
+		matches := kafkaadmin.Wildcards(patterns)
+		all = slices.DeleteFunc(all, func(v browse.Version) bool { return len(patterns) > 0 && !matches(v.Subject) })
+		return list(s, "subjects", all, err, versionHeader, versionRow)
+	})
+}
+
+func (s *session) printLines(lines []string) error {
+	_, err := fmt.Fprintln(s.cmd.OutOrStdout(), strings.Join(mapped(lines, browse.Escape), "\n"))
+	return err
+}
+
+func (e Env) schemasShow() *cobra.Command {
+	return e.buildSchemas(command{
+		use: "show SUBJECT", short: "Show the latest schema of a subject, or that of SUBJECT@VERSION",
+		examples: []string{"schemas show orders-value", "schemas show orders-value@1 > order.avsc"},
+	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
+		subject, number := browse.SplitVersion(args[0])
+		v, err := r.Version(ctx, subject, number)
 		if err != nil {
 			return err
 		}
-		if registry == nil {
-			return usagef("--%s-schema needs --schema-registry URL, or the property schema.registry.url", c.part)
+		if !s.forPeople() {
+			return s.print(v, table{rows: []row{versionRow(v)}})
 		}
-		if e.encoders[c.part], err = registry.Encoder(ctx, topic, c.part, c.schema, c.message); err != nil {
-			return err
+		s.say("%s is %s with id %d.", v, v.Format, v.ID)
+		for _, ref := range v.References {
+			s.say("It refers to %s@%d as %s.", ref.Subject, ref.Version, ref.Name)
 		}
-	}
-	return nil
+		return s.printLines(strings.Split(strings.TrimSpace(v.Pretty()), "\n"))
+	})
 }
 
-func (e *schemaFlags) encode(r *kgo.Record) error {
-	for _, part := range []browse.Part{browse.KeyPart, browse.ValuePart} {
-		if encoder := e.encoders[part]; encoder != nil {
-			if err := encoder.Encode(r); err != nil {
+// draftFlags describe a schema in a file.
+type draftFlags struct {
+	format     string
+	references connect.Properties
+}
+
+func (d *draftFlags) add(f *pflag.FlagSet) {
+	d.references = connect.Properties{}
+	f.StringVar(&d.format, "format", "", "the `FORMAT`: avro, protobuf or json (default: by the file's extension, .avsc, .proto or .json)")
+	pairsFlag(f, d.references, "reference", "", "a schema that it imports, as `NAME=SUBJECT` or NAME=SUBJECT@VERSION")
+}
+
+// check reads a schema, and fails with the registry's reasons if that would refuse it. It also returns the version that has it already.
+func (d *draftFlags) check(ctx context.Context, s *session, r *browse.Registry, args []string) (draft, found browse.Version, err error) {
+	draft.Subject = args[0]
+	if draft.Format, err = browse.FormatOf(d.format, args[1]); err != nil {
+		return draft, found, usagef("--format: %v", err)
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.references)) {
+		subject, number := browse.SplitVersion(d.references[name])
+		inner, err := r.Version(ctx, subject, number)
+		if err != nil {
+			return draft, found, fmt.Errorf("--reference %s: %w", name, err)
+		}
+		draft.References = append(draft.References, sr.SchemaReference{Name: name, Subject: subject, Version: inner.Version})
+	}
+	in, err := s.openInput(ctx, args[1])
+	if err != nil {
+		return draft, found, err
+	}
+	defer in.Close()
+	text, err := io.ReadAll(io.LimitReader(config.UTF8(in), schema.MaxBytes+1))
+	if draft.Text = string(text); err != nil || len(text) > schema.MaxBytes {
+		return draft, found, cmp.Or(err, fmt.Errorf("%s is larger than %s", args[1], size(int64(schema.MaxBytes))))
+	}
+	if found, err = r.Lookup(ctx, draft); err != nil || found.Version != 0 {
+		return draft, found, err
+	}
+	reasons, err := r.Check(ctx, draft)
+	if len(reasons) > 0 {
+		err = fmt.Errorf("%w %s of %s with %s:\n  %s", ErrFound, count(len(reasons), "conflict"), args[1], draft.Subject, strings.Join(reasons, "\n  "))
+	}
+	return draft, found, err
+}
+
+func (e Env) schemasRegister() *cobra.Command {
+	var d draftFlags
+	return e.buildSchemas(command{
+		use: "register SUBJECT FILE", short: "Add a schema to a subject, unless it is there or is not compatible", flags: d.add, risky: true,
+		examples: []string{"schemas register orders-value order.avsc", "schemas register orders-value order.proto --reference money.proto=money"},
+	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
+		draft, found, err := d.check(ctx, s, r, args)
+		if found.Version != 0 {
+			s.note("The subject has this schema already.")
+		} else if err == nil {
+			if err = r.Register(ctx, draft); err == nil {
+				found, err = r.Lookup(ctx, draft)
+			}
+		}
+		if err != nil {
+			return err
+		}
+		return s.print(found, table{header: versionHeader, rows: []row{versionRow(found)}})
+	})
+}
+
+func (e Env) schemasCheck() *cobra.Command {
+	var d draftFlags
+	return e.buildSchemas(command{
+		use: "check SUBJECT FILE", short: "Explain why a schema is not compatible with a subject; the exit code is then 3", flags: d.add,
+		examples: []string{"schemas check orders-value order.avsc"},
+	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
+		_, found, err := d.check(ctx, s, r, args)
+		switch {
+		case err != nil:
+			return err
+		case found.Version != 0:
+			return s.done("SUBJECT", "registered", nil, args[0])
+		}
+		return s.done("SUBJECT", "compatible", nil, args[0])
+	})
+}
+
+func (e Env) schemasCompare() *cobra.Command {
+	return e.buildSchemas(command{
+		use: "compare FROM TO", short: "Show what differs between two schemas, and whether each can read the other",
+		long: "Each is SUBJECT@VERSION, or a SUBJECT for its latest version.", examples: []string{"schemas compare orders-value@1 orders-value"},
+		formats: []string{formatTable, formatJSON, formatYAML},
+	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) (err error) {
+		var v [2]browse.Version
+		for i, name := range args {
+			subject, number := browse.SplitVersion(name)
+			if v[i], err = r.Version(ctx, subject, number); err != nil {
 				return err
 			}
 		}
-	}
-	return nil
+		c, err := r.Compare(ctx, v[0], v[1], nil)
+		if err != nil {
+			return err
+		}
+		if !s.forPeople() {
+			return s.print(c)
+		}
+		verdict := func(reader, writer browse.Version, found []schema.Difference) []string {
+			if len(found) == 0 {
+				return []string{fmt.Sprintf("%s can read %s.", reader, writer)}
+			}
+			reasons := mapped(found, func(d schema.Difference) string { return "  " + d.String() })
+			return append([]string{fmt.Sprintf("%s cannot read %s:", reader, writer)}, reasons...)
+		}
+		return s.printLines(slices.Concat(c.Lines, []string{""}, verdict(v[1], v[0], c.Backward), verdict(v[0], v[1], c.Forward)))
+	})
 }
 
-// quoteDecoded rewrites a line of --input json so that each part with a schema is its JSON as a string. That JSON is the line's
-// decoded_key or decoded_value, or else the part itself. Mistakes are left for ParseJSON to report.
-func (e *schemaFlags) quoteDecoded(line []byte) []byte {
-	var object map[string]json.RawMessage
-	if len(e.encoders) == 0 || browse.Decode(line).Format != browse.JSON || json.Unmarshal(line, &object) != nil {
-		return line
-	}
-	for part := range e.encoders {
-		name := string(part)
-		decoded := string(object["decoded_"+name])
-		if text := cmp.Or(decoded, string(object[name])); decoded != "" || text != "" && text != "null" && text[0] != '"' {
-			object[name], _ = json.Marshal(text) // A string always can be.
+func (e Env) schemasSetLevel() *cobra.Command {
+	return e.buildSchemas(command{
+		use: "set-level SUBJECT LEVEL", short: "Set how compatible a subject's new versions must be", risky: true,
+		long: "LEVEL is " + oneOf(browse.Levels()) + ".", examples: []string{"schemas set-level orders-value FULL"},
+	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
+		level := strings.ToUpper(args[1])
+		if !slices.Contains(browse.Levels(), level) {
+			return usagef("the level is %q: want %s", args[1], oneOf(browse.Levels()))
 		}
-	}
-	rewritten, _ := json.Marshal(object) // It came from JSON.
-	return rewritten
+		if err := r.SetLevel(ctx, args[0], level); err != nil {
+			return err
+		}
+		return s.done("SUBJECT", level, nil, args[0])
+	})
+}
+
+func (e Env) schemasImport() *cobra.Command {
+	var from connect.Context
+	var execute bool
+	return e.buildSchemas(command{
+		use: "import URL", short: "Copy another registry's schemas with their ids, versions and configs, after a preview",
+		long:     "Nobody else can register meanwhile, and after a failure until it is run again. It copies only what is missing.",
+		examples: []string{"schemas import https://registry.example.com --from-config old.properties --execute"}, unbounded: true, risky: true,
+		flags: func(f *pflag.FlagSet) {
+			f.StringVar(&from.CommandConfig, "from-config", "", "a properties `FILE` with the login and certificates for the other registry")
+			executeFlag(f, &execute)
+		},
+	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
+		properties, err := from.Load()
+		if err != nil {
+			return err
+		}
+		source, err := connect.Target{Properties: properties}.Registry(args[0])
+		if err != nil {
+			return err
+		}
+		steps, err := r.PlanImport(ctx, source)
+		if err != nil {
+			return err
+		}
+		if execute {
+			bar := s.progress()
+			err = browse.Import(ctx, steps, func(done int) {
+				bar.update(time.Now(), int64(len(steps)-done), fmt.Sprintf("%d of %s made", done, count(len(steps), "change")))
+			})
+			if bar.clear(); err != nil {
+				err = errors.Join(err, errors.New("the import is not complete; running it again goes on from there"))
+			}
+		}
+		err = errors.Join(err, s.print(change[browse.ImportStep]{execute, steps}, tableOf(steps, "ACTION SUBJECT DETAIL DONE", func(i browse.ImportStep) row {
+			return row{i.Action, i.Subject, i.Detail, i.Done}
+		})))
+		if len(steps) == 0 {
+			s.note("The registry has all that the source has.")
+		} else {
+			s.previewNote(execute)
+		}
+		return err
+	})
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -48,6 +49,9 @@ func deniedOn(err error) string {
 func statusOf(err error) int {
 	if r, ok := errors.AsType[*refusal](err); ok {
 		return r.status
+	}
+	if r, ok := errors.AsType[*browse.RefusalError](err); ok {
+		return r.Status
 	}
 	switch code := codeOf(err); {
 	case err == nil:

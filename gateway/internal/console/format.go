@@ -31,7 +31,7 @@ func templateFuncs() template.FuncMap {
 		"limit": formatLimit, "number": number, "valueOf": valueOf, "has": slices.Contains[[]int32], "lower": strings.ToLower,
 		"shorten": shorten, "clip": clip, "trimPrefix": strings.TrimPrefix, "label": label,
 		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam,
-		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "groupPath": groupPath, "mirrorPath": mirrorPath,
+		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "subjectPath": subjectPath, "groupPath": groupPath, "mirrorPath": mirrorPath,
 	}
 }
 

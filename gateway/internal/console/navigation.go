@@ -18,6 +18,7 @@ func (r *request) sections() []section {
 		{"", "health", "Health", "/", "h"},
 		{"", "runbooks", "Runbooks", "/runbooks", "r"},
 		{"Data", "topics", "Topics", "/topics", "t"},
+		{"", "schemas", "Schemas", "/schemas", "d"},
 		{"", "groups", "Groups", "/groups", "g"},
 		{"", "transactions", "Transactions", "/transactions", "x"},
 		{"", "tiering", "Tiering", "/tiering", "i"},

@@ -50,6 +50,8 @@ func routes() []route {
 		{form, "/topics/{topic}/grow", "topics", changes, ofTopic("grow", growTopic)},
 		{form, "/topics/{topic}/empty", "topics", changes, emptyTopic},
 		{form, "/topics/{topic}/delete", "topics", changes, deleteTopic},
+		{get, "/schemas", "schemas", reads, subjects},
+		{get, "/schemas/subject", "schemas", reads, subject},
 		{get, "/groups", "groups", reads, groups},
 		{get, "/groups/{group}", "groups", reads, group},
 		{get, "/groups/{group}/reset", "groups", changes, previewReset},

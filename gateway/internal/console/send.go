@@ -9,6 +9,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
@@ -25,6 +26,13 @@ func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 			key = nil
 		}
 		sent := &kgo.Record{Topic: t.Name, Partition: int32(partition), Key: key, Value: value, Headers: headers}
+		for _, part := range []browse.Part{browse.KeyPart, browse.ValuePart} {
+			if r.FormValue(string(part)+"-format") == "schema" {
+				if err := r.encode(sent, part); err != nil {
+					return nil, err
+				}
+			}
+		}
 		err = r.produce(sent, r.FormValue("partition") != "")
 		next := topicPath(t.Name)
 		if may, _ := form.Data["May"].(rights); may.Read && r.console.records != recordsNone {
@@ -51,7 +59,7 @@ func (r *request) produce(sent *kgo.Record, placed bool) error {
 
 func decodeField(name, text, format string) (data []byte, err error) {
 	switch packed := strings.Join(strings.Fields(text), ""); format {
-	case "", "text":
+	case "", "text", "schema":
 		data = []byte(text)
 	case "json":
 		data, err = []byte(text), json.Unmarshal([]byte(text), new(json.RawMessage))
@@ -64,7 +72,7 @@ func decodeField(name, text, format string) (data []byte, err error) {
 			err = errors.New("leave it empty")
 		}
 	default:
-		err = errors.New("the formats are text, json, hex, base64 and null")
+		err = errors.New("the formats are text, json, schema, hex, base64 and null")
 	}
 	if err != nil {
 		return nil, badInput("Cannot send the %s as %.20s: %v.", name, format, err)

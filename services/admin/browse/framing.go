@@ -6,10 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/sr"
 
 	"chancery.example/chancery.git/services/kafka/schema"
 )
@@ -92,19 +90,12 @@ type Encoder struct {
 // Encoder takes a schema as ID, SUBJECT for its latest version, or SUBJECT@VERSION. The message selects among those of a Protobuf
 // schema; the default is the first.
 func (r *Registry) Encoder(ctx context.Context, topic string, part Part, name, message string) (*Encoder, error) {
-	subject, version := name, -1
-	if i := strings.LastIndexByte(name, '@'); i > 0 {
-		if n, err := strconv.ParseUint(name[i+1:], 10, 31); err == nil && n > 0 || name[i+1:] == "latest" {
-			if subject = name[:i]; n > 0 {
-				version = int(n)
-			}
-		}
-	}
-	c, id, err := r.load(ctx, func(ctx context.Context) (sr.SubjectSchema, error) {
+	subject, version := SplitVersion(name)
+	c, id, err := r.load(ctx, func(ctx context.Context) (Version, error) {
 		if id, err := strconv.ParseUint(name, 10, 31); err == nil {
 			return r.byID(ctx, schemaID{schema.ID{Number: int32(id)}, part.subject(topic)})
 		}
-		return r.byVersion(ctx, subject, version)
+		return r.byVersion(ctx, subject, version, false)
 	})
 	e := &Encoder{part: part, id: id}
 	switch {

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"sync"
 	"time"
@@ -32,12 +33,16 @@ var errNotRegistered = errors.New("not in the registry")
 
 // RegistryConfig says how to reach a schema registry with Confluent's API.
 type RegistryConfig struct {
-	// URL may hold a user and password, and may end in /contexts/NAME.
+	// URL may hold a user and password, and may end in /contexts/NAME. Of several, separated by commas, the first that answers is used.
 	URL string
 	// UserInfo is user:password.
 	UserInfo    string
 	BearerToken string
 	TLS         *tls.Config
+	// Authorize, if set, adds the credentials to each request.
+	Authorize func(*http.Request) error
+	// Transport, if set, takes the place of the network.
+	Transport http.RoundTripper
 }
 
 // Registry decodes and encodes Avro, Protobuf and JSON Schema records. It is safe for concurrent use; nil decodes by look alone.
@@ -65,18 +70,30 @@ type cachedSchema struct {
 
 // NewRegistry does not connect yet.
 func NewRegistry(c RegistryConfig) (*Registry, error) {
-	base, err := url.Parse(c.URL)
-	if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
-		return nil, errors.New("the schema registry's URL must look like http://host:8081 or https://user:password@host")
+	var urls, hosts []string
+	for _, address := range nextURL.Split(c.URL, -1) {
+		if len(urls) > 0 {
+			address = "http" + address
+		}
+		base, err := url.Parse(address)
+		if err != nil || base.Host == "" || base.Scheme != "http" && base.Scheme != "https" {
+			return nil, errors.New("the schema registry's URL must look like http://host:8081 or https://user:password@host")
+		}
+		if user, password, ok := strings.Cut(c.UserInfo, ":"); ok {
+			base.User = url.UserPassword(user, password)
+		}
+		urls, hosts = append(urls, base.String()), append(hosts, base.Host)
 	}
-	if user, password, ok := strings.Cut(c.UserInfo, ":"); ok {
-		base.User = url.UserPassword(user, password)
+	if c.Transport == nil {
+		c.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.TLS, IdleConnTimeout: failureMaxAge}
 	}
-	transport := boundedTransport{&http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.TLS, IdleConnTimeout: failureMaxAge}}
-	client, err := sr.NewClient(sr.URLs(base.String()), sr.BearerToken(c.BearerToken), sr.UserAgent("chancery"),
-		sr.HTTPClient(&http.Client{Timeout: registryTimeout, Transport: transport, CheckRedirect: sameServer}))
-	return &Registry{client: client, host: base.Host, schemas: map[schemaID]cachedSchema{}}, err
+	client, err := sr.NewClient(sr.URLs(urls...), sr.BearerToken(c.BearerToken), sr.UserAgent("chancery"), sr.PreReq(c.Authorize),
+		sr.HTTPClient(&http.Client{Timeout: registryTimeout, Transport: boundedTransport{c.Transport}, CheckRedirect: sameServer}))
+	return &Registry{client: client, host: strings.Join(hosts, ", "), schemas: map[schemaID]cachedSchema{}}, err
 }
+
+// nextURL leaves the commas of a password alone.
+var nextURL = regexp.MustCompile(`\s*,\s*http`)
 
 // sameServer keeps whoever runs a registry, such as a tenant, from sending the gateway to another address.
 func sameServer(req *http.Request, via []*http.Request) error {
@@ -108,7 +125,7 @@ func (r *Registry) schema(ctx context.Context, id schemaID) cachedSchema {
 	if ok && s.err == nil || time.Since(s.fetched) < failureMaxAge {
 		return s
 	}
-	s.codec, _, s.err = r.load(ctx, func(ctx context.Context) (sr.SubjectSchema, error) { return r.byID(ctx, id) })
+	s.codec, _, s.err = r.load(ctx, func(ctx context.Context) (Version, error) { return r.byID(ctx, id) })
 	if s.fetched = time.Now(); ctx.Err() != nil {
 		return s
 	}
@@ -125,20 +142,20 @@ func (r *Registry) schema(ctx context.Context, id schemaID) cachedSchema {
 }
 
 // load fetches and compiles a schema. It returns the schema's id too.
-func (r *Registry) load(ctx context.Context, fetch func(context.Context) (sr.SubjectSchema, error)) (codec, int, error) {
+func (r *Registry) load(ctx context.Context, fetch func(context.Context) (Version, error)) (codec, int, error) {
 	root, err := fetch(ctx)
 	if err != nil {
 		return nil, 0, err
 	}
-	if root.Type == sr.TypeJSON {
-		return &jsonCodec{func(ctx context.Context) (*schema.Schema, error) { return r.parse(ctx, root) }}, root.ID, nil
+	if root.Format == schema.JSON {
+		return &jsonCodec{func(ctx context.Context) (*schema.Schema, error) { return r.Parse(ctx, root, nil) }}, root.ID, nil
 	}
-	parsed, err := r.parse(ctx, root)
-	if root.Type == sr.TypeProtobuf && errors.Is(err, schema.ErrInvalid) {
+	parsed, err := r.Parse(ctx, root, nil)
+	if root.Format == schema.Protobuf && errors.Is(err, schema.ErrInvalid) {
 		// Confluent's registry serves text that protoc refuses, and can compile it for us.
 		ctx = sr.WithParams(ctx, sr.Format("serialized"))
 		if compiled, failure := fetch(ctx); failure == nil {
-			if parsed, failure = r.parse(ctx, compiled); failure == nil {
+			if parsed, failure = r.Parse(ctx, compiled, nil); failure == nil {
 				err = nil
 			}
 		}
@@ -146,16 +163,17 @@ func (r *Registry) load(ctx context.Context, fetch func(context.Context) (sr.Sub
 	switch {
 	case err != nil:
 		return nil, 0, err
-	case root.Type == sr.TypeProtobuf:
+	case root.Format == schema.Protobuf:
 		return &protobufCodec{newProtos(parsed.Protobuf()), parsed.Protobuf()}, root.ID, nil
 	}
 	return &avroCodec{parsed.Avro()}, root.ID, nil
 }
 
-func (r *Registry) byID(ctx context.Context, id schemaID) (s sr.SubjectSchema, err error) {
+func (r *Registry) byID(ctx context.Context, id schemaID) (s Version, err error) {
 	scoped := ctx
 	if id.GUID != "" {
-		s, err = r.client.SchemaByGUID(ctx, id.GUID)
+		err = r.client.Do(ctx, http.MethodGet, "/schemas/guids/"+id.GUID, nil, &s)
+		s.GUID = id.GUID
 	} else {
 		// SchemaByID would drop the subject from the answer.
 		path := "/schemas/ids/" + id.String()
@@ -169,7 +187,7 @@ func (r *Registry) byID(ctx context.Context, id schemaID) (s sr.SubjectSchema, e
 	if err == nil && s.Subject == "" && len(s.References) > 0 {
 		s.Subject = r.subjectOf(scoped, id)
 	}
-	return s, r.explain(s, err)
+	return s, r.fetched(s, err)
 }
 
 // subjectOf finds the context in which a schema's references are meant. Registries without contexts need not answer.
@@ -184,9 +202,19 @@ func (r *Registry) subjectOf(ctx context.Context, id schemaID) string {
 	return ""
 }
 
-func (r *Registry) byVersion(ctx context.Context, subject string, version int) (sr.SubjectSchema, error) {
-	s, err := r.client.SchemaByVersion(ctx, subject, version)
-	return s, r.explain(s, err)
+func (r *Registry) byVersion(ctx context.Context, subject string, version int, deleted bool) (v Version, err error) {
+	if deleted {
+		ctx = sr.WithParams(ctx, sr.ShowDeleted)
+	}
+	err = r.client.Do(ctx, http.MethodGet, versionPath(subject, version), nil, &v)
+	return v, r.fetched(v, err)
+}
+
+func (r *Registry) fetched(v Version, err error) error {
+	if err == nil && v.Text == "" {
+		err = errors.New("the answer has no schema: check the URL")
+	}
+	return r.explain(err)
 }
 
 func isRefusal(err error) bool {
@@ -195,7 +223,7 @@ func isRefusal(err error) bool {
 }
 
 // explain tells a schema that the registry does not have from a registry that cannot be used.
-func (r *Registry) explain(s sr.SubjectSchema, err error) error {
+func (r *Registry) explain(err error) error {
 	if refusal, ok := errors.AsType[*sr.ResponseError](err); ok {
 		switch status := fmt.Sprint(refusal.StatusCode, " ", http.StatusText(refusal.StatusCode)); {
 		case refusal.StatusCode == http.StatusNotFound && refusal.ErrorCode != 0:
@@ -209,8 +237,6 @@ func (r *Registry) explain(s sr.SubjectSchema, err error) error {
 		}
 	} else if failure, ok := errors.AsType[*url.Error](err); ok {
 		err = unreachableError{failure}
-	} else if err == nil && s.Schema.Schema == "" {
-		err = errors.New("the answer has no schema: check the URL")
 	}
 	if err != nil {
 		return fmt.Errorf("%w at %s: %w", ErrRegistry, r.host, err)
@@ -223,48 +249,3 @@ type unreachableError struct{ cause *url.Error }
 
 func (e unreachableError) Error() string { return e.cause.Err.Error() }
 func (e unreachableError) Unwrap() error { return e.cause }
-
-// parse fetches all that a schema depends on.
-func (r *Registry) parse(ctx context.Context, root sr.SubjectSchema) (*schema.Schema, error) {
-	// A schema goes on using a version that was soft-deleted.
-	ctx = sr.WithParams(ctx, sr.ShowDeleted)
-	source := schema.Source{Format: schema.Format(root.Type.String()), Text: root.Schema.Schema, Stored: true}
-	seen, size := map[string]bool{}, 0
-	var visit func(s sr.SubjectSchema) error
-	visit = func(s sr.SubjectSchema) error {
-		if size += len(s.Schema.Schema); size > schema.MaxTotalBytes || len(seen) > schema.MaxImports {
-			return fmt.Errorf("the schema has more than %d references, or more than %d bytes with them", schema.MaxImports, schema.MaxTotalBytes)
-		}
-		for _, ref := range s.References {
-			if seen[ref.Name] {
-				continue
-			}
-			seen[ref.Name] = true
-			subject := inContextOf(s.Subject, ref.Subject)
-			inner, err := r.byVersion(ctx, subject, ref.Version)
-			if err != nil {
-				return fmt.Errorf("reference to version %d of %q: %w", ref.Version, subject, err)
-			}
-			inner.Subject = inContextOf(inner.Subject, subject)
-			if err := visit(inner); err != nil {
-				return err
-			}
-			source.Imports = append(source.Imports, schema.Import{Name: ref.Name, Text: inner.Schema.Schema})
-		}
-		return nil
-	}
-	if err := visit(root); err != nil {
-		return nil, err
-	}
-	return schema.Parse(source)
-}
-
-// inContextOf gives a subject the context of another, as in :.context:subject, unless it names its own.
-func inContextOf(other, subject string) string {
-	rest, qualified := strings.CutPrefix(other, ":.")
-	name, _, closed := strings.Cut(rest, ":")
-	if !qualified || !closed || strings.HasPrefix(subject, ":.") {
-		return subject
-	}
-	return ":." + name + ":" + subject
-}

@@ -87,7 +87,7 @@ func batches(changes []Change) (all [][]*Change) {
 		if c.Status != Planned {
 			continue
 		}
-		single := c.Kind == Tenant || c.Kind == User || c.Kind == Quota
+		single := c.Kind == Tenant || c.Kind == User || c.Kind == Quota || c.Kind == Schema
 		if last < 0 || single || len(all[last]) == namesPerRequest || all[last][0].Kind != c.Kind || all[last][0].Action != c.Action ||
 			all[last][0].resource.acl.Permission != c.resource.acl.Permission {
 			all, last = append(all, nil), last+1
@@ -125,6 +125,8 @@ func (r run) send(ctx context.Context, batch []*Change) (refused kafkaadmin.Refu
 	switch {
 	case c.Kind == Tenant:
 		one(r.tenant)
+	case c.Kind == Schema:
+		one(r.schema)
 	case c.Kind == User:
 		one(r.user)
 	case c.Kind == Quota:

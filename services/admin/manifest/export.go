@@ -93,6 +93,9 @@ func (r *resource) format(w *bytes.Buffer) {
 		if indent += "  "; len(keys) > 0 {
 			w.WriteString("    configs:\n")
 		}
+	case Schema:
+		r.formatSchema(w)
+		return
 	case User:
 		fmt.Fprintf(w, "  %s:\n    mechanisms: %s\n", scalar(r.name), list(keys))
 		// The file has one number for both mechanisms; without it, any is right.

@@ -1,4 +1,4 @@
-// Package manifest makes a cluster match files: topics, configs, ACLs, quotas, users and tenants. Files and the cluster are both
+// Package manifest makes a cluster match files: topics, schemas, configs, ACLs, quotas, users and tenants. Files and the cluster are both
 // read into a list of resources, the difference between the two lists is a plan, and the plan is checked before it is carried out.
 //
 // It works with any Kafka, so it stores nothing in the cluster: the files themselves say what they manage. It must never open a
@@ -11,6 +11,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
@@ -25,6 +26,7 @@ const (
 	Topic         Kind = kafkaadmin.TopicResource
 	Group         Kind = kafkaadmin.GroupResource
 	ClientMetrics Kind = kafkaadmin.ClientMetricsResource
+	Schema        Kind = "schema"
 	User          Kind = "user"
 	Quota         Kind = "quota"
 	ACL           Kind = "acl"
@@ -33,7 +35,7 @@ const (
 // Kinds lists the kinds in the order in which they are created. A group may name a topic, and ACLs come last because they may take
 // rights from whoever applies them.
 func Kinds() []Kind {
-	return []Kind{Tenant, Cluster, Node, Topic, Group, ClientMetrics, User, Quota, ACL}
+	return []Kind{Tenant, Cluster, Node, Topic, Schema, Group, ClientMetrics, User, Quota, ACL}
 }
 
 // Section returns the key under which files list resources of the kind.
@@ -103,6 +105,11 @@ type resource struct {
 	acl      kafkaadmin.ACL
 	entity   kafkaadmin.QuotaEntity
 	password *Secret
+	// schema is a subject's latest version. A declared one has its text once schemaFile is read.
+	schema     browse.Version
+	schemaFile string
+	// rank orders resources before their names do.
+	rank int
 	// undeletable says why the cluster would refuse to delete it.
 	undeletable string
 }
@@ -128,14 +135,14 @@ func (all resources) add(kind Kind, name string) *resource {
 	return all[key]
 }
 
-// of returns the resources of a kind, sorted by name.
+// of returns the resources of a kind, sorted by rank and name.
 func (all resources) of(kind Kind) (some []*resource) {
 	for _, r := range all {
 		if r.kind == kind {
 			some = append(some, r)
 		}
 	}
-	slices.SortFunc(some, func(a, b *resource) int { return cmp.Compare(a.name, b.name) })
+	slices.SortFunc(some, func(a, b *resource) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.name, b.name)) })
 	return some
 }
 

@@ -130,6 +130,8 @@ func (p *parser) named(r *resource, e entry) {
 	switch r.kind {
 	case Topic:
 		p.topic(r, e)
+	case Schema:
+		p.schema(r, e.value)
 	case User:
 		p.user(r, e.value)
 	case Tenant:

@@ -101,12 +101,13 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 		}
 	}
 	others = m.leaveOthersACLs(live)
+	refused := t.matchSchemas(ctx, m.declared, live)
 	changes, err = diff(m.declared, live, o)
 	loses := func(c Change) bool {
 		losses, err := t.configLosses(ctx, nil, alterations([]Change{c}, everySetting))
 		return len(losses) > 0 || err != nil
 	}
-	return orderDefaults(changes, loses), others, err
+	return orderDefaults(changes, loses), others, errors.Join(err, refused)
 }
 
 // matcher tests the owners of resources. As in ACLs themselves, the pattern of a principal may leave out "User:".

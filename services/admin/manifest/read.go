@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -20,6 +21,9 @@ import (
 // Target is a cluster.
 type Target struct {
 	Admin *kafkaadmin.Admin
+	// Registry is nil without one. ReadFile reads the file of a schema.
+	Registry *browse.Registry
+	ReadFile ReadSecret
 	// Timeout bounds each exchange with it.
 	Timeout time.Duration
 }
@@ -82,13 +86,16 @@ func (t Target) list(ctx context.Context, found resources, kind Kind, s selectio
 	case Topic:
 		topics, err := t.Admin.Topics(ctx)
 		for _, topic := range topics {
-			if !topic.Internal {
+			// The registry creates its own topic, and the section "schemas" stands for its records.
+			if ofRegistry := t.Registry != nil && topic.Name == configdef.SchemaTopic; !topic.Internal && (!ofRegistry || s.names[topic.Name]) {
 				r := found.add(kind, topic.Name)
 				r.settings[partitionsKey] = value{text: strconv.Itoa(topic.PartitionCount)}
 				r.settings[replicasKey] = value{text: strconv.Itoa(topic.ReplicationFactor)}
 			}
 		}
 		return err
+	case Schema:
+		return t.listSchemas(ctx, found, s)
 	case Node:
 		ids, err := t.Admin.LiveNodes(ctx)
 		for _, name := range ids {
@@ -174,5 +181,5 @@ func (t Target) readConfigs(ctx context.Context, live resources, kind Kind, name
 
 // absent reports whether an error means that the cluster has no resources of a kind at all.
 func absent(err error) bool {
-	return errors.Is(err, report.ErrUnsupported) || errors.Is(err, kerr.SecurityDisabled) || kafkaadmin.Unsupported(err)
+	return errors.Is(err, errNoRegistry) || errors.Is(err, report.ErrUnsupported) || errors.Is(err, kerr.SecurityDisabled) || kafkaadmin.Unsupported(err)
 }

@@ -13,7 +13,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/kafka/spelling"
 	"chancery.example/chancery.git/services/lib/clientconfig"
 )
@@ -76,22 +75,6 @@ func (t Target) Options() ([]kgo.Opt, error) {
 		options = append(options, kgo.SASL(mechanism))
 	}
 	return options, nil
-}
-
-// Registry returns the schema registry at address, or else the one of the properties; nil if there is none.
-func (t Target) Registry(address string) (*browse.Registry, error) {
-	own := t.Below("schema.registry.")
-	address, _, _ = strings.Cut(cmp.Or(address, own.Get("url")), ",")
-	if address == "" {
-		return nil, nil
-	}
-	c, err := own.TLS()
-	if err != nil {
-		return nil, fmt.Errorf("schema registry: %w", err)
-	}
-	return browse.NewRegistry(browse.RegistryConfig{
-		URL: address, UserInfo: t.Get("schema.registry.basic.auth.user.info", "basic.auth.user.info"), BearerToken: t.Get("bearer.auth.token"), TLS: c,
-	})
 }
 
 // checkTypos refuses a key that is nearly one that selects the cluster or its protection, if that one is missing.

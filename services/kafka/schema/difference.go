@@ -9,11 +9,12 @@ import (
 // Difference is one reason why a reader's schema cannot read what was written with a writer's.
 type Difference struct {
 	// Kind has the name that Confluent's registry gives it, such as TYPE_MISMATCH.
-	Kind string
+	Kind string `json:"kind"`
 	// Path leads to the field. It is empty for the whole schema.
-	Path string
+	Path string `json:"path"`
 	// Problem says what differs, and Remedy what would be compatible.
-	Problem, Remedy string
+	Problem string `json:"problem"`
+	Remedy  string `json:"remedy"`
 }
 
 func (d Difference) String() string {

@@ -1,0 +1,186 @@
+package browse
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"reflect"
+	"slices"
+)
+
+// ImportStep is one change of an import. Its JSON is a contract.
+type ImportStep struct {
+	// Action is mode, register, delete or configure.
+	Action string `json:"action"`
+	// Subject is empty for the whole registry.
+	Subject string `json:"subject"`
+	Detail  string `json:"detail"`
+	Done    bool   `json:"done"`
+
+	do func(context.Context) error
+}
+
+// inventory has a registry's versions, with those that are soft-deleted, by SUBJECT@VERSION.
+type inventory struct {
+	ordered []Version
+	byName  map[string]Version
+	live    map[string]bool
+}
+
+func (r *Registry) inventory(ctx context.Context) (inventory, error) {
+	live, err := r.list(ctx, url.Values{})
+	in := inventory{byName: map[string]Version{}, live: map[string]bool{}}
+	if err == nil {
+		in.ordered, err = r.list(ctx, on("deleted"))
+	}
+	for _, v := range live {
+		in.live[v.String()] = true
+	}
+	for _, v := range in.ordered {
+		in.byName[v.String()] = v
+	}
+	return in, err
+}
+
+// referencesFirst returns the versions, each after those that it refers to.
+func (in inventory) referencesFirst() (sorted []Version) {
+	seen := map[string]bool{}
+	var visit func(Version)
+	visit = func(v Version) {
+		if seen[v.String()] {
+			return
+		}
+		seen[v.String()] = true
+		for _, ref := range v.References {
+			if inner, ok := in.byName[Version{Subject: ref.Subject, Version: ref.Version}.String()]; ok {
+				visit(inner)
+			}
+		}
+		sorted = append(sorted, v)
+	}
+	for _, v := range in.ordered {
+		visit(v)
+	}
+	return sorted
+}
+
+// PlanImport returns what it takes to have all of another registry's schemas under the same ids and versions, and its configs. It fails
+// if an id or a version means something else here.
+func (r *Registry) PlanImport(ctx context.Context, source *Registry) (steps []ImportStep, err error) {
+	theirs, err := source.inventory(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("read the source: %w", err)
+	}
+	ours, err := r.inventory(ctx)
+	if err != nil {
+		return nil, err
+	}
+	byID := map[int]Version{}
+	for _, v := range ours.ordered {
+		byID[v.ID] = v
+	}
+	var deletions []ImportStep
+	var conflicts []error
+	subjects := map[string]bool{"": true}
+	for _, v := range theirs.referencesFirst() {
+		subjects[v.Subject] = true
+		own, has := ours.byName[v.String()]
+		if has && own.ID != v.ID {
+			conflicts = append(conflicts, fmt.Errorf("%s has id %d here and id %d in the source", v, own.ID, v.ID))
+		} else if holder, taken := byID[v.ID]; taken && !r.isSame(ctx, holder, source, v) {
+			conflicts = append(conflicts, fmt.Errorf("id %d is %s here, and another schema in the source's %s", v.ID, holder, v))
+		}
+		detail := fmt.Sprintf("version %d, id %d", v.Version, v.ID)
+		if !has {
+			steps = append(steps, ImportStep{"register", v.Subject, detail, false, func(ctx context.Context) error { return r.Register(ctx, v) }})
+		}
+		if !theirs.live[v.String()] && (!has || ours.live[v.String()]) {
+			deletions = append(deletions, ImportStep{"delete", v.Subject, detail + ", softly", false, func(ctx context.Context) error {
+				return r.call(ctx, http.MethodDelete, versionPath(v.Subject, v.Version), nil, nil, nil)
+			}})
+		}
+	}
+	if len(conflicts) > 0 {
+		return nil, errors.Join(append(conflicts[:min(len(conflicts), 20)], errors.New("nothing was changed; import into an empty registry"))...)
+	}
+	slices.Reverse(deletions)
+	if steps, err = r.inImportMode(ctx, append(steps, deletions...)); err != nil {
+		return nil, err
+	}
+	configs, err := r.planConfigs(ctx, source, slices.Sorted(maps.Keys(subjects)))
+	return append(steps, configs...), err
+}
+
+func (r *Registry) isSame(ctx context.Context, own Version, source *Registry, other Version) bool {
+	if own.Format != other.Format || len(own.References) != len(other.References) {
+		return false
+	}
+	for _, ref := range own.References {
+		if !slices.Contains(other.References, ref) {
+			return false
+		}
+	}
+	if own.Text == other.Text {
+		return true
+	}
+	a, aErr := r.Parse(ctx, own, nil)
+	b, bErr := source.Parse(ctx, other, nil)
+	return aErr == nil && bErr == nil && a.Key() == b.Key()
+}
+
+// inImportMode puts changes of the mode around steps. After a failure the registry stays in IMPORT mode, so that nobody takes the
+// ids that are still to come, and the next import ends it.
+func (r *Registry) inImportMode(ctx context.Context, steps []ImportStep) ([]ImportStep, error) {
+	var now struct{ Mode string }
+	err := r.call(ctx, http.MethodGet, "/mode", nil, nil, &now)
+	mode := func(name string) ImportStep {
+		return ImportStep{"mode", "", name, false, func(ctx context.Context) error {
+			return r.call(ctx, http.MethodPut, "/mode", on("force"), map[string]string{"mode": name}, nil)
+		}}
+	}
+	switch {
+	case now.Mode == "IMPORT":
+		return append(steps, mode("READWRITE")), err
+	case len(steps) == 0:
+		return nil, err
+	}
+	return slices.Concat([]ImportStep{mode("IMPORT")}, steps, []ImportStep{mode(now.Mode)}), err
+}
+
+func (r *Registry) planConfigs(ctx context.Context, source *Registry, subjects []string) (steps []ImportStep, _ error) {
+	for _, subject := range subjects {
+		theirs, theirsErr := source.config(ctx, subject)
+		ours, oursErr := r.config(ctx, subject)
+		if err := errors.Join(theirsErr, oursErr); err != nil {
+			return nil, fmt.Errorf("read the config of %q: %w", subject, err)
+		}
+		for _, field := range slices.Sorted(maps.Keys(theirs)) {
+			if value := theirs[field]; value != nil && !reflect.DeepEqual(value, ours[field]) {
+				steps = append(steps, ImportStep{"configure", subject, fmt.Sprintf("%s=%.100v", field, value), false, func(ctx context.Context) error {
+					return r.configure(ctx, subject, field, value)
+				}})
+			}
+		}
+	}
+	return steps, nil
+}
+
+// Import takes the steps. It stops at the first that fails, unless that is a config, on which nothing depends.
+func Import(ctx context.Context, steps []ImportStep, progress func(done int)) error {
+	var errs []error
+	for i := range steps {
+		step := &steps[i]
+		err := step.do(ctx)
+		if step.Done = err == nil; err != nil {
+			errs = append(errs, fmt.Errorf("%s %q (%s): %w", step.Action, step.Subject, step.Detail, err))
+		}
+		if _, refused := errors.AsType[*RefusalError](err); err != nil && (!refused || step.Action != "configure") {
+			break
+		}
+		progress(i + 1)
+	}
+	return errors.Join(errs...)
+}

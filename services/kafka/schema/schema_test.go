@@ -1,0 +1,111 @@
+package schema
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func parse(t testing.TB, format Format, text string) *Schema {
+	t.Helper()
+	s, err := Parse(Source{Format: format, Text: text})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
+}
+
+func record(fields string) string { return `{"type":"record","name":"a.R","fields":[` + fields + `]}` }
+func proto3(fields string) string {
+	return `syntax = "proto3"; package a; message M { ` + fields + ` }`
+}
+
+var changes = []struct {
+	format               Format
+	writer, reader, want string
+}{
+	{Avro, record(`{"name":"n","type":"int"}`), record(`{"name":"m","aliases":["n"],"type":["null","long"]}`), ""},
+	{Avro, record(`{"name":"n","type":"long"}`), record(`{"name":"n","type":"int"},{"name":"s","type":"string"}`),
+		"n TYPE_MISMATCH;s READER_FIELD_MISSING_DEFAULT_VALUE;"},
+	{Avro, record(`{"name":"r","type":["null","R"]}`), record(`{"name":"r","type":["R"]}`), "r MISSING_UNION_BRANCH;"},
+	{Protobuf, proto3(`int32 n = 1;`), proto3(`int64 m = 1; map<string, M> s = 2;`), ""},
+	{Protobuf, proto3(`int32 n = 1; message N {}`), proto3(`string n = 1;`), "M.n FIELD_SCALAR_KIND_CHANGED;M.N MESSAGE_REMOVED;"},
+	{Protobuf, proto3(`int32 n = 1; int32 m = 2;`), proto3(`oneof o { int32 n = 1; int32 m = 2; }`), "M.o MULTIPLE_FIELDS_MOVED_TO_ONEOF;"},
+	{JSON, `{"type":"object"}`, `{"properties":{"n":{"type":"string"}}}`, "n PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL;"},
+	{JSON, `{"additionalProperties":false}`, `{"properties":{"n":{"$ref":"#"}}}`, ""},
+	{JSON, `{"type":["string","null"]}`, `{"oneOf":[{"type":"null"},{"type":"string","maxLength":3}]}`, " MAX_LENGTH_ADDED;"},
+}
+
+func TestIncompatibilities(t *testing.T) {
+	for _, c := range changes {
+		var got string
+		for _, d := range Incompatibilities(parse(t, c.format, c.reader), parse(t, c.format, c.writer)) {
+			got += d.Path + " " + d.Kind + ";"
+		}
+		if got != c.want {
+			t.Errorf("%s reads %s: got %q, want %q", c.reader, c.writer, got, c.want)
+		}
+	}
+}
+
+func TestParseRefuses(t *testing.T) {
+	for source, want := range map[*Source]error{
+		{Text: strings.Repeat("[", 1000)}:                           ErrLimit,
+		{Text: strings.Repeat(" ", MaxBytes+1)}:                     ErrLimit,
+		{Text: `"int"`, Imports: make([]Import, MaxImports+1)}:      ErrLimit,
+		{Format: Protobuf, Text: strings.Repeat("message A{", 200)}: ErrLimit,
+		{Format: Protobuf, Text: `import "schema.go";`}:             ErrInvalid,
+		{Format: JSON, Text: `{"$ref":"file:///no/such.json"}`}:     ErrInvalid,
+		{Text: record(`{"name":"n","type":"int","default":"x"}`)}:   ErrInvalid,
+	} {
+		if _, err := Parse(*source); !errors.Is(err, want) {
+			t.Errorf("%.50s: got %v, want %v", source.Text, err, want)
+		}
+	}
+}
+
+func TestBuiltinProtosCompile(t *testing.T) {
+	var text string
+	for name := range builtinProtoTexts() {
+		text += `import "` + name + `";`
+	}
+	parse(t, Protobuf, text)
+}
+
+func TestCheck(t *testing.T) {
+	for _, c := range []struct {
+		format              Format
+		text, payload, want string
+	}{
+		{Avro, record(`{"name":"s","type":"string"}`), "\x02a", "<nil>"},
+		{Avro, record(`{"name":"s","type":"string"}`), "\x04a", "field s: the record ends"},
+		{Avro, `{"type":"array","items":"null"}`, "\xfe\xff\xff\xff\x0f\x00", "too many empty parts"},
+		{Protobuf, proto3(`repeated int32 n = 1;`), "\x00\x0a\x02\x01\x02", "<nil>"},
+		{Protobuf, proto3(`string s = 1;`), "\x00\x08\x01", "field s: it has wire type 0"},
+		{Protobuf, proto3(``), "\x02\x02", "does not have"},
+		{JSON, `{"properties":{"n":{"type":"integer"}}}`, `{"n":"x"}`, "field n: got string"},
+	} {
+		if got := fmt.Sprint(parse(t, c.format, c.text).Check([]byte(c.payload))); !strings.Contains(got, c.want) {
+			t.Errorf("%s %q: got %s, want %s", c.text, c.payload, got, c.want)
+		}
+	}
+}
+
+func FuzzParse(f *testing.F) {
+	for _, c := range changes {
+		f.Add(string(c.format), c.reader, []byte{0, 2})
+	}
+	f.Fuzz(func(t *testing.T, format, text string, payload []byte) {
+		s, err := Parse(Source{Format: Format(format), Text: text})
+		if err != nil {
+			return
+		}
+		_ = s.Check(payload)
+		for _, stored := range []string{s.Text(), s.Serialized()} {
+			if again := parse(t, s.Format(), stored); again.Key() != s.Key() || len(Incompatibilities(again, s)) > 0 {
+				t.Errorf("%s became %s", s.Key(), again.Key())
+			}
+		}
+	})
+}
