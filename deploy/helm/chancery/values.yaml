@@ -60,9 +60,14 @@ console:
     tlsSecret: ""
     annotations: {}
 
+schemaRegistry:
+  # On port 9681 of the clients' Service, and of gateway.external's, with the TLS and the logins of their Kafka listeners.
+  enabled: false
+
 networkPolicy:
   enabled: false
-  # NetworkPolicy peers that may reach the Kafka listeners, the console and the admin ports. An empty list admits nobody.
+  # NetworkPolicy peers that may reach the Kafka listeners and the schema registry, the console, and the admin ports.
+  # An empty list admits nobody.
   clients: [{podSelector: {}}]
   console: []
   monitoring: []

@@ -9,25 +9,33 @@ import (
 	"testing"
 )
 
+const (
+	withRegistry = "--set=schemaRegistry.enabled=true"
+	withExternal = "--set=gateway.external.enabled=true,gateway.external.host=kafka.example"
+)
+
 func TestChartRefusesMistakes(t *testing.T) {
+	locked := values("locked-down") + " "
 	for flags, want := range map[string]string{
-		"--set=gatway.replicas=3":                                                 "gatway",
-		"--set=storage.persistence.sise=1Gi":                                      "sise",
-		"--set=storage.nodeSelecter.a=b":                                          "nodeSelecter",
-		"--set=pods.onePerNode=often":                                             "onePerNode",
-		"--set=gateway.resources.requests.cpus=1":                                 "cpus",
-		"--set=networkPolicy.clients[0].podSelector.matchLabel.a=b":               "matchLabel",
-		"--set=controller.replicas=2":                                             "/controller/replicas",
-		setting("config", "log.retention.huors", 1):                               "config: unknown key log.retention.huors",
-		setting("storage.config", "logXdirs", 1):                                  "storage.config: unknown key logXdirs",
-		setting("config", "log.retention.ms", math.MaxInt64):                      "maximum",
-		"--set=auth.enabled=true":                                                 "requires tls.enabled",
-		"--set=console.ingress.enabled=true":                                      "auth.enabled",
-		"--set=tiering.enabled=true":                                              "requires rsm.config.bucket",
-		"--set=gateway.external.enabled=true,gateway.external.host=kafka.example": "allowAnonymous",
-		values("large") + " --set=gateway.replicas=31":                            "maxReplicas",
-		values("large") + " " + values("locked-down"):                             "tiering.egress",
-		values("locked-down") + " --set=mirroring.enabled=true":                   "mirroring.egress",
+		"--set=gatway.replicas=3":                                                  "gatway",
+		"--set=storage.persistence.sise=1Gi":                                       "sise",
+		"--set=storage.nodeSelecter.a=b":                                           "nodeSelecter",
+		"--set=pods.onePerNode=often":                                              "onePerNode",
+		"--set=gateway.resources.requests.cpus=1":                                  "cpus",
+		"--set=networkPolicy.clients[0].podSelector.matchLabel.a=b":                "matchLabel",
+		"--set=controller.replicas=2":                                              "/controller/replicas",
+		setting("config", "log.retention.huors", 1):                                "config: unknown key log.retention.huors",
+		setting("storage.config", "logXdirs", 1):                                   "storage.config: unknown key logXdirs",
+		setting("config", "log.retention.ms", math.MaxInt64):                       "maximum",
+		"--set=auth.enabled=true":                                                  "requires tls.enabled",
+		"--set=console.ingress.enabled=true":                                       "auth.enabled",
+		"--set=tiering.enabled=true":                                               "requires rsm.config.bucket",
+		"--set=gateway.external.enabled=true,gateway.external.host=kafka.example":  "allowAnonymous",
+		"--set=schemaRegistry.enable=true":                                         "enable",
+		locked + withRegistry + " " + withExternal + ",gateway.external.port=9681": "choose another",
+		values("large") + " --set=gateway.replicas=31":                             "maxReplicas",
+		values("large") + " " + values("locked-down"):                              "tiering.egress",
+		locked + "--set=mirroring.enabled=true":                                    "mirroring.egress",
 	} {
 		out, err := exec.Command("helm", append([]string{"template", chart}, strings.Fields(flags)...)...).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), want) {
@@ -49,6 +57,26 @@ func TestChartSettings(t *testing.T) {
 	} {
 		contains(t, flag, run(t, "helm", "template", chart, flag), want)
 	}
+}
+
+func TestChartSchemaRegistry(t *testing.T) {
+	render := func(flags ...string) string {
+		return run(t, "helm", append([]string{"template", "chancery", chart, "--namespace=shop"}, flags...)...)
+	}
+	for _, off := range []string{"--set=schemaRegistry.enabled=false", "--set=schemaRegistry=null"} {
+		if got := render(values("locked-down"), withExternal, off); strings.Contains(got, "schema.registry") || strings.Contains(got, "9681") {
+			t.Errorf("with %s the chart has the registry's settings or port, want neither", off)
+		}
+	}
+	contains(t, "the registry without TLS", render(withRegistry, "--set=network.bindToPodIP=true"),
+		"schema.registry.listeners=http://${env:POD_IP}:9681\n", "schema.registry.listener.names=INTERNAL\n",
+		"schema.registry.advertised.listeners=http://chancery.shop.svc.cluster.local:9681\n",
+		"{name: schemas, port: 9681, targetPort: schemas, appProtocol: http}", "{name: schemas, containerPort: 9681}")
+	contains(t, "the locked-down registry", render(values("locked-down"), withRegistry, withExternal),
+		"schema.registry.listeners=https://:9681,https://:9682\n", "schema.registry.listener.names=INTERNAL,EXTERNAL\n",
+		"schema.registry.advertised.listeners=https://chancery.shop.svc.cluster.local:9681,https://kafka.example:9681\n",
+		"{name: schemas, port: 9681, targetPort: ext-schemas}", "{name: ext-schemas, containerPort: 9682}",
+		"- ports: [{port: 9681}]\n      from:", "- ports: [{port: 9682}]\n      from:", "{port: 9094}, {port: 9681}]\n      to:")
 }
 
 func TestChartAdaptsToVersions(t *testing.T) {

@@ -6,7 +6,9 @@ import (
 	"crypto/rand"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net/http"
+	"net/url"
 	"strings"
 	"testing"
 
@@ -21,12 +23,21 @@ import (
 func testLockedDown(t *testing.T, r release) {
 	dir, external := t.TempDir(), "chancery-external."+r.namespace+".svc.cluster.local"
 	r.runManual(dir, "Logins")
-	r.install(values("locked-down"), "--set=gateway.external.enabled=true,gateway.external.host="+external)
+	r.install(values("locked-down"), withRegistry, "--set=gateway.external.enabled=true,gateway.external.host="+external)
 	issueCertificates(t, r.controlPlane, r.namespace)
 	r.awaitRollout()
 	ca, err := r.secret(r.namespace, "chancery-listener-tls", "ca.crt")
 	check(t, err)
 	admin := checkLockedDown(t, r, dir, ca)
+	for _, host := range []string{r.host(), external} {
+		client := &http.Client{Transport: &http.Transport{DialTLSContext: r.dialer(trusting(ca, host))}}
+		subjects := url.URL{Scheme: "https", Host: host + ":9681", Path: "/subjects"}
+		_, err := get(client, subjects.String())
+		contains(t, "the registry without a login", fmt.Sprint(err), "401")
+		subjects.User = url.UserPassword("admin", strings.TrimSpace(readFile(t, dir+"/admin-password")))
+		_, err = get(client, subjects.String())
+		check(t, err)
+	}
 	outside := r.clients(trusting(ca, external), admin, kgo.SeedBrokers(external+":9094"))
 	r.replaceAll(outside, func() { check(t, r.upgrade(setting("config", "log.retention.hours", 72))) })
 }

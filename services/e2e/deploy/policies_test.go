@@ -56,6 +56,8 @@ func permits(policies []resource[policySpec], direction string, own *pod, other 
 	return !restricted
 }
 
+var clientPorts = []string{"kafka", "external", "schemas", "ext-schemas"}
+
 // checkPolicies wants the locked-down policies to permit every connection that is open between pods, and outsiders only their ports.
 func checkPolicies(t *testing.T, k *kubelet) {
 	policies := list[policySpec](t, k.controlPlane, "/apis/networking.k8s.io/v1", k.namespace, "networkpolicies")
@@ -69,7 +71,7 @@ func checkPolicies(t *testing.T, k *kubelet) {
 			}{
 				{endpoint{}, false},
 				{endpoint{pod: p.Metadata.Labels, namespace: map[string]string{}}, false},
-				{endpoint{namespace: map[string]string{"chancery-client": "true"}}, port.Name == "kafka" || port.Name == "external"},
+				{endpoint{namespace: map[string]string{"chancery-client": "true"}}, slices.Contains(clientPorts, port.Name)},
 				{endpoint{namespace: map[string]string{"kubernetes.io/metadata.name": "monitoring"}}, port.Name == "admin"},
 			} {
 				if got := permits(policies, "Ingress", p, c.from, port.ContainerPort); got != c.want {

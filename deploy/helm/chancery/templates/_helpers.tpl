@@ -42,6 +42,9 @@ metadata:
   {{- $_ := set $s "selector" (set (include "chancery.selector" $ | fromYaml) "app.kubernetes.io/component" $name) -}}
   {{- $ports := eq $name "gateway" | ternary (dict "kafka" 9092 "external" 9094 "console" 9680) (dict "grpc" 9090) -}}
   {{- if eq $name "controller" }}{{ $_ := set $ports "quorum" 9093 }}{{ end -}}
+  {{- if and (eq $name "gateway") (include "chancery.registryScheme" $) -}}
+    {{- $_ := merge $ports (dict "schemas" 9681 "ext-schemas" 9682) -}}
+  {{- end -}}
   {{- $_ := set $s "ports" (set $ports "admin" 9644) -}}
   {{- $disks := list -}}
   {{- with $s.persistence -}}
@@ -50,6 +53,11 @@ metadata:
   {{- $_ := set $services $name (set $s "disks" $disks) -}}
 {{- end -}}
 {{ toJson $services }}
+{{- end }}
+
+{{/* http or https, or empty without the schema registry. Its section is missing after --reuse-values from a chart without it. */}}
+{{- define "chancery.registryScheme" -}}
+{{ if (.Values.schemaRegistry).enabled }}{{ .Values.tls.enabled | ternary "https" "http" }}{{ end }}
 {{- end }}
 
 {{/* Where a role's certificate is: the Secret and its keys. Takes the root context and the role. */}}

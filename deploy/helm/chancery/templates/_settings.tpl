@@ -89,6 +89,12 @@ ssl.keystore.location: /etc/chancery/secrets/listener.pem
 sasl.enabled.mechanisms: SCRAM-SHA-512,SCRAM-SHA-256
 connections.max.reauth.ms: 3600000
   {{- end }}
+  {{- with $scheme := include "chancery.registryScheme" $ }}
+schema.registry.listeners: {{ $scheme }}://{{ $bind }}:9681{{ if $s.external.enabled }},{{ $scheme }}://{{ $bind }}:9682{{ end }}
+schema.registry.listener.names: INTERNAL{{ if $s.external.enabled }},EXTERNAL{{ end }}
+schema.registry.advertised.listeners: {{ $scheme }}://{{ include "chancery.host" $ }}:9681
+    {{- if $s.external.enabled }},{{ $scheme }}://{{ $s.external.host }}:9681{{ end }}
+  {{- end }}
   {{- if $v.console.enabled }}
 console.read.only: {{ $v.console.readOnly }}
 console.records: {{ $v.console.records }}

@@ -17,6 +17,9 @@ spec:
     {{- if and .Values.console.enabled .Values.auth.enabled }}
     - {name: https-console, port: 9680, targetPort: console, appProtocol: https}
     {{- end }}
+    {{- with include "chancery.registryScheme" . }}
+    - {name: schemas, port: 9681, targetPort: schemas, appProtocol: {{ . }}}
+    {{- end }}
 {{- with $gateway.external }}
 {{- if .enabled }}
 ---
@@ -32,6 +35,9 @@ spec:
   selector: {{ toJson $gateway.selector }}
   ports:
     - {name: kafka, port: {{ .port }}, targetPort: external}
+    {{- if include "chancery.registryScheme" $ }}
+    - {name: schemas, port: 9681, targetPort: ext-schemas}
+    {{- end }}
 {{- end }}
 {{- end }}
 {{- with .Values.console.ingress }}

@@ -13,6 +13,9 @@
     {{- $clients = append $clients (dict "podSelector" (dict "matchLabels" .selector)) }}
   {{- end }}
   {{- $_ := merge $peersByPort (dict "9092" $clients "9094" $clients "9680" $policy.console) }}
+  {{- if $s.ports.schemas }}
+    {{- $_ := merge $peersByPort (dict "9681" $clients "9682" $clients) }}
+  {{- end }}
 {{- else }}
   {{- $_ := set $peersByPort "9090" $release }}
 {{- end }}
@@ -39,7 +42,7 @@ spec:
     - ports: [{port: 9090}, {port: 9093}]
       to: {{ toJson $release }}
     {{- if eq $s.name "gateway" }}
-    - ports: [{port: 9092}, {port: 9094}]
+    - ports: [{port: 9092}, {port: 9094}{{ if $s.ports.schemas }}, {port: 9681}{{ end }}]
       to: {{ toJson $siblings }}
     {{- else if eq $s.name "mirroring" }}
     - ports: [{port: 9092}]

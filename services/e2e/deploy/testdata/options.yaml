@@ -3,6 +3,7 @@ image: {pullSecrets: [registry]}
 tls: {listenerIssuerRef: {kind: ClusterIssuer, name: corporate}}
 console:
   ingress: {enabled: true, host: console.example, path: /kafka, className: internal, tlsSecret: console, annotations: {team: data}}
+schemaRegistry: {enabled: true}
 networkPolicy:
   console: [{ipBlock: {cidr: 192.0.2.0/24}}]
 monitoring: {labels: {release: prometheus}}
