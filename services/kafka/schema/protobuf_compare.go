@@ -103,9 +103,9 @@ func (c *comparison) protoFields(r, w protoreflect.FieldDescriptor) []Difference
 	typeChanged := func(kind, remedy string) []Difference {
 		return changed(kind, "the type", protoPrinter{}.typeOf(r), protoPrinter{}.typeOf(w), remedy)
 	}
-	// A change of the schema's package is reported once, and not for each field.
+	// A message may move to another file or package. A change of the schema's own package is reported once, and not for each field.
 	local := func(f protoreflect.FieldDescriptor) string {
-		return strings.TrimPrefix(string(f.Message().FullName()), string(f.ParentFile().Package())+".")
+		return strings.TrimPrefix(string(f.Message().FullName()), string(f.Message().ParentFile().Package())+".")
 	}
 	switch {
 	case r.IsMap() && w.IsMap():

@@ -49,6 +49,22 @@ func TestIncompatibilities(t *testing.T) {
 	}
 }
 
+func TestAnImportedMessageMayMoveIfItKeepsItsFields(t *testing.T) {
+	using := func(pkg, field string) *Schema {
+		imported := Import{"n.proto", `syntax = "proto3"; package ` + pkg + `; message N { ` + field + ` }`}
+		s, err := Parse(Source{Format: Protobuf, Text: proto3(pkg+`.N n = 1;`) + ` import "n.proto";`, Imports: []Import{imported}})
+		if err != nil {
+			t.Fatal(err)
+		}
+		return s
+	}
+	for field, want := range map[string]int{"int64 n = 1;": 0, "string n = 1;": 1} {
+		if got := Incompatibilities(using("new", field), using("old", "int32 n = 1;")); len(got) != want {
+			t.Errorf("with %s: got %v, want %d differences", field, got, want)
+		}
+	}
+}
+
 func TestParseRefuses(t *testing.T) {
 	for source, want := range map[*Source]error{
 		{Text: strings.Repeat("[", 1000)}:                           ErrLimit,
