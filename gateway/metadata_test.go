@@ -151,7 +151,8 @@ func TestAutoCreationIsOffWhereItIsSwitchedOff(t *testing.T) {
 }
 
 func TestApiVersions(t *testing.T) {
-	c := fake.NewCluster(1)
+	c := fake.NewCluster(1, 2)
+	c.Apply(&metarecord.FenceBrokerRecord{ID: 2, Epoch: 2})
 	c.Apply(&metarecord.FeatureLevelRecord{Name: "metadata.version", FeatureLevel: 33})
 	g := serve(t, c, nil)
 	for v := int16(0); v <= 5; v++ {
@@ -187,6 +188,7 @@ func TestApiVersions(t *testing.T) {
 		{"a", "1", &id, -1, errcode.InvalidRequest},
 		{"a", "1", nil, 1, errcode.InvalidRequest},
 		{"a", "1", &id, 1, errcode.None},
+		{"a", "1", &id, 2, errcode.None}, // It is fenced.
 		{"a", "1", &id, 999, errcode.RebootstrapRequired},
 		{"a", "1", kmsg.StringPtr("other"), 1, errcode.RebootstrapRequired},
 	} {

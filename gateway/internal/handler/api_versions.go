@@ -18,8 +18,8 @@ import (
 //
 // Version 3 tells the client's software, 4 allows feature levels of zero in the response, 5 says which cluster and node the
 // client expects (KIP-1242). A version that is not served is answered in version 0 with UNSUPPORTED_VERSION and the versions of
-// this API. Unlike a broker of Kafka, a gateway is any node of its cluster: each one that is live is right, unless the
-// gateway has withdrawn.
+// this API. Unlike a broker of Kafka, a gateway is any node of its cluster, even a fenced one. REBOOTSTRAP_REQUIRED must never
+// answer a passing fault: Java's client dies of it if another node's response arrives in the same poll.
 
 // apiVersions is a Handle of its own, since it answers versions that cannot be decoded.
 func (h *Handlers) apiVersions(ctx context.Context, r *Request) (*wire.Message, error) {
@@ -43,9 +43,9 @@ func (h *Handlers) apiVersionsFor(_ context.Context, r *Request, req *kmsg.ApiVe
 	}
 	img := h.Image()
 	if req.Version >= 5 && req.ClusterID != nil {
-		if !inCluster(r.Conn, img, *req.ClusterID) || !live(img.Broker(req.NodeID)) || h.withdrawn(r) {
+		if !inCluster(r.Conn, img, *req.ClusterID) || img.Broker(req.NodeID) == nil {
 			// Java's client does not close the connection to its group's coordinator after this answer, and never uses it again.
-			resp.ErrorCode, r.Farewell = int16(errcode.RebootstrapRequired), errcode.RebootstrapRequired.Err()
+			resp.ErrorCode, r.CloseReason = int16(errcode.RebootstrapRequired), errcode.RebootstrapRequired.Err()
 			return resp, nil
 		}
 		r.Conn.NodeID = req.NodeID

@@ -104,8 +104,8 @@ type Request struct {
 	// Response and Err are the outcome. Both are nil if there is no response; an error closes the connection.
 	Response *wire.Message
 	Err      error
-	// Farewell, if set, is why the connection is closed once Response has been sent.
-	Farewell error
+	// CloseReason, if set, is why the connection is closed once Response has been sent.
+	CloseReason error
 
 	// Ctx ends the waits for memory.
 	Ctx context.Context

@@ -105,7 +105,7 @@ func (c *conn) send(xs []*exchange) {
 		}
 		if failed == nil && x.message != nil {
 			c.out.add(x.message)
-			failed = x.req.Farewell
+			failed = x.req.CloseReason
 		}
 	}
 	c.sending.begin()
