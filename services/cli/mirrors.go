@@ -298,6 +298,18 @@ func (v *verified) result() string {
 	return "equal"
 }
 
+// unfinished says why a check that has found no difference does not show that there is none.
+func unfinished(topic string, c *report.Check) error {
+	switch {
+	case c.Error != "":
+		return fmt.Errorf("%s:%d was not compared to its end: %s", topic, c.Partition, c.Error)
+	case c.KeysLeft:
+		return fmt.Errorf("%s:%d is compacted differently here and at the source, and its keys can be compared only until its mirror ends",
+			topic, c.Partition)
+	}
+	return nil
+}
+
 func (e Env) mirrorsVerify() *cobra.Command {
 	var scope mirrorScope
 	return e.buildMirror(&scope, false, command{
@@ -328,8 +340,8 @@ func (e Env) mirrorsVerify() *cobra.Command {
 				for _, c := range checks {
 					if results = append(results, verified{m.Name, c}); c.Difference != "" {
 						differences++
-					} else if c.Error != "" {
-						errs = append(errs, fmt.Errorf("%s:%d was not compared to its end: %s", m.Name, c.Partition, c.Error))
+					} else {
+						errs = append(errs, unfinished(m.Name, &c))
 					}
 				}
 			}

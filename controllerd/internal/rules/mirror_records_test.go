@@ -42,6 +42,17 @@ func TestNoNewCopyBeginsWithoutAReplica(t *testing.T) {
 	w.wantRefusal(onTopic(mirror.Review, cutAt(0)), errcode.NotEnoughReplicas, "all its replicas")
 }
 
+func TestAReversalBelowTheForkWaitsForAllReplicas(t *testing.T) {
+	w := linked(t, nil)
+	w.mustCreate(newTopic("t", 1, 3))
+	cut := cutAt(0)
+	cut.Recopy = true
+	w.mustMirror(onTopic(mirror.Fence), onTopic(mirror.Reverse, cut))
+	if got := w.mirrorState("t").Partitions[0]; !got.Recopy {
+		t.Errorf("got %+v, want a cut that every replica must follow", got)
+	}
+}
+
 func TestAReversalCanKeepTheTopicsOwnPolicy(t *testing.T) {
 	w := linked(t, nil)
 	w.mustCreate(newTopic("t", 1, 1))

@@ -403,7 +403,9 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 		} else if err := e.cut(p); err != nil {
 			return err
 		}
-		e.state.Partitions[number] = mirror.Partition{CutOffset: p.CutOffset, StartOffset: p.StartOffset, Unproven: e.compacts()}
+		e.state.Partitions[number] = mirror.Partition{
+			CutOffset: p.CutOffset, Recopy: p.Recopy && p.CutOffset != nil, StartOffset: p.StartOffset, Unproven: e.compacts(),
+		}
 	}
 	if c.KeepHistory {
 		e.keepLimits(c.KeepPolicy)

@@ -185,7 +185,7 @@ func (p *RepairPlan) align(c report.Comparison) {
 	}
 	// Transaction markers can still extend the log of a fenced topic, so a reversal always cuts.
 	if repair.Remedy == Truncate || p.Change.Action == mirror.Reverse {
-		change.CutOffset = &cut
+		change.CutOffset, change.Recopy = &cut, cut < c.CommonOffset
 	}
 	p.Repairs, p.Change.Partitions = append(p.Repairs, repair), append(p.Change.Partitions, change)
 }
@@ -267,7 +267,7 @@ func (a *Admin) VerifyMirror(ctx context.Context, m *Mirror, progress func(left 
 		var open []report.Position
 		var left int64
 		for _, t := range totals {
-			if t.Offset != t.EndOffset && t.Difference+t.Error == "" {
+			if (t.Offset != t.EndOffset || t.KeysRunning) && t.Difference+t.Error == "" {
 				open, left = append(open, t.Position), left+max(t.EndOffset-t.Offset, 0)
 			}
 		}
@@ -301,7 +301,7 @@ func addChecks(totals, checks []report.Check) (advanced bool) {
 		}
 		before := totals[i]
 		c.Batches, c.Bytes, c.Uncompared = c.Batches+before.Batches, c.Bytes+before.Bytes, c.Uncompared+before.Uncompared
-		totals[i], advanced = c, advanced || c != before
+		totals[i], advanced = c, advanced || c != before || c.KeysRunning
 	}
 	return advanced
 }

@@ -94,6 +94,9 @@ func TestPlanReverse(t *testing.T) {
 		r, p := plan.Repairs[0], plan.Change.Partitions[0]
 		got := fmt.Sprintf("cut %d, start %d, copy %d, saves %v from %d, keeps %v %v",
 			*p.CutOffset, p.StartOffset, r.ToCopy, r.LosesAny(), r.LostFrom(), plan.Change.KeepHistory, plan.Change.KeepPolicy)
+		if p.Recopy != (c.CopyFrom != nil) {
+			t.Errorf("%s: got %v for waiting for all replicas, want that only below the fork", got, p.Recopy)
+		}
 		if lost, _ := r.Loses(99, -1, false); got != c.want || lost {
 			t.Errorf("got %q, losing offset 99: %v; want %q", got, lost, c.want)
 		}

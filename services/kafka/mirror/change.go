@@ -40,7 +40,7 @@ const (
 	Fence   Action = "fence"
 	Unfence Action = "unfence"
 	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID, KeepHistory, KeepPolicy and the
-	// partitions' CutOffset, StartOffset and SourceEpoch. It needs the rights of a link's actions.
+	// partitions' CutOffset, Recopy, StartOffset and SourceEpoch. It needs the rights of a link's actions.
 	Reverse Action = "reverse"
 )
 

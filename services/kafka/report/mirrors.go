@@ -226,6 +226,8 @@ type Position struct {
 	EndOffset int64 `json:"end_offset"`
 	// KeysLeft says that compaction has left other records in the two logs, and that their keys have not been compared.
 	KeysLeft bool `json:"keys_left,omitempty"`
+	// KeysRunning says that they are being compared, and that a later report has the result.
+	KeysRunning bool `json:"keys_running,omitempty"`
 }
 
 // Check is the result of comparing a part of a partition. Its Position is what is left, and is done when Offset reaches EndOffset.

@@ -8,6 +8,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // keyed has a word for each offset: a key, with "!" for a tombstone and after "T" in a transaction, "commit", "abort", or a dash.
@@ -97,7 +98,7 @@ func TestVerifyComparesTheKeysOfCompactedLogs(t *testing.T) {
 		if !got.KeysLeft {
 			t.Errorf("%s: got %+v, want keys that are left to compare", there, got)
 		}
-		p.verifyKeys(t.Context(), &got)
+		newKeyChecks().complete(t.Context(), uuid.UUID{}, &got, p.Keys)
 		if got.KeysLeft || !strings.Contains(got.Difference, difference) || (got.Difference == "") != (difference == "") {
 			t.Errorf("%s: got %+v, want the difference %q", there, got, difference)
 		}

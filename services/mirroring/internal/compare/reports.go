@@ -34,11 +34,12 @@ type reports struct {
 	cluster *local.Cluster
 	codecs  *recordbatch.Codecs
 	turns   chan struct{}
+	keys    *keyChecks
 }
 
 // Provide adds the reports.
 func Provide(sources *reportrpc.Sources, cluster *local.Cluster, codecs *recordbatch.Codecs) {
-	r := &reports{cluster, codecs, make(chan struct{}, concurrentReports)}
+	r := &reports{cluster, codecs, make(chan struct{}, concurrentReports), newKeyChecks()}
 	reportrpc.Provide(sources, report.MirrorComparisons, func(ctx context.Context, q report.Query) report.Result[report.Comparison] {
 		return answer(ctx, r, q, (*topic).comparisons)
 	})
@@ -107,10 +108,14 @@ func answer[T any](ctx context.Context, r *reports, q report.Query, rows func(*t
 		t.err = fmt.Errorf("mirroring instance %d is busy with other comparisons", r.cluster.ID)
 	}
 	result.Rows = rows(t, ctx)
+	t.close()
+	return result
+}
+
+func (t *topic) close() {
 	for _, b := range t.brokers {
 		b.Close()
 	}
-	return result
 }
 
 func (t *topic) connect(ctx context.Context) error {
@@ -208,15 +213,35 @@ func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 			row.Error = err.Error()
 		} else if t.hasTime() {
 			*row = pair.Verify(ctx, row.Position)
-			if t.state.IsMirror() { // Later, each side's own records replace keys.
-				pair.verifyKeys(ctx, row)
-			}
+			t.checkKeys(ctx, row)
 		}
 		if state := t.state.Partitions[row.Partition]; state.Unproven && isDone(row) {
 			row.Error = (&report.Copy{Partition: state}).Problem()
 		}
 	})
 	return rows
+}
+
+func (t *topic) checkKeys(ctx context.Context, c *report.Check) {
+	c.KeysRunning = false
+	if !c.KeysLeft || !isDone(c) || !t.state.IsMirror() { // Later, each side's own records replace keys.
+		return
+	}
+	number := c.Partition
+	// The comparison has its own connections, since this report closes its.
+	own := &topic{reports: t.reports, image: t.image, query: t.query, here: t.here, state: t.state, brokers: map[int32]*source.Broker{}}
+	t.keys.complete(ctx, t.here.ID, c, func(ctx context.Context) (string, error) {
+		defer own.close()
+		own.err = own.connect(ctx)
+		pair, err := own.pair(number)
+		if err != nil {
+			return "", err
+		}
+		return pair.Keys(ctx)
+	})
+	if c.KeysRunning && !t.state.Copies(number) {
+		c.Error = "its keys are compared while it is being copied: resume or resync it first"
+	}
 }
 
 func (t *topic) comparisons(ctx context.Context) (rows []report.Comparison) {

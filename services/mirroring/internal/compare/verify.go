@@ -34,19 +34,6 @@ func (p *Pair) Verify(ctx context.Context, at report.Position) report.Check {
 
 func isDone(c *report.Check) bool { return c.Offset == c.EndOffset && c.Difference+c.Error == "" }
 
-// verifyKeys completes a check that has passed over compacted records. If the context ends first, the keys stay left.
-func (p *Pair) verifyKeys(ctx context.Context, c *report.Check) {
-	if !c.KeysLeft || !isDone(c) {
-		return
-	}
-	difference, err := p.Keys(ctx)
-	if err == nil {
-		c.KeysLeft, c.Difference = false, difference
-	} else if ctx.Err() == nil {
-		c.Error = err.Error()
-	}
-}
-
 func (p *Pair) verify(ctx context.Context, c *report.Check) error {
 	// In this order, a start that follows the source's is never found ahead of it.
 	log, err := p.Local.Describe(ctx)

@@ -97,6 +97,8 @@ func (l *link) obstacle(p *partition) error {
 		return nil
 	case p.leader == nil:
 		return local.ErrNoLeader
+	case p.state.Recopy && p.described:
+		return errors.New("the log is cut, and is copied again once all its replicas are in sync and the groups' offsets are checked")
 	case p.state.CutOffset != nil && p.described:
 		return errors.New("the log is cut, and the offsets of this cluster's groups are not checked against that yet")
 	case p.topic.noRoom != nil:

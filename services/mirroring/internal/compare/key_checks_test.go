@@ -1,0 +1,46 @@
+package compare
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
+)
+
+func TestKeysAreComparedAcrossReports(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		checks, starts := newKeyChecks(), 0
+		ask := func() report.Check {
+			ctx, cancel := context.WithTimeout(t.Context(), reportTime)
+			defer cancel()
+			c := report.Check{Position: report.Position{KeysLeft: true}}
+			checks.complete(ctx, uuid.UUID{}, &c, func(ctx context.Context) (string, error) {
+				starts++
+				select {
+				case <-time.After(time.Hour):
+					return "a key", nil
+				case <-ctx.Done():
+					return "", ctx.Err()
+				}
+			})
+			return c
+		}
+		got := ask()
+		for got.KeysRunning {
+			got = ask()
+		}
+		if got.KeysLeft || got.Difference != "a key" || starts != 1 {
+			t.Errorf("got %+v after %d starts, want the difference after one", got, starts)
+		}
+
+		ask()
+		time.Sleep(keyCheckLease)
+		synctest.Wait()
+		if len(checks.running)+len(checks.turns) > 0 {
+			t.Error("a comparison that nobody asks for goes on")
+		}
+	})
+}
