@@ -113,9 +113,14 @@ func (c *change) bumpEpoch(force bool) {
 
 // assignmentDue reports whether the target assignment is outdated and old enough to be replaced.
 func (c *change) assignmentDue() bool {
-	h, interval := c.group.Head(), c.settings.AssignmentInterval
-	return h.TargetEpoch < h.Epoch &&
-		(h.TargetTimestampMs == 0 || interval == 0 || c.now.UnixMilli() >= h.TargetTimestampMs+interval.Milliseconds())
+	h := c.group.Head()
+	return h.TargetEpoch < h.Epoch && (h.TargetTimestampMs == 0 || sinceStored(c.now, h.TargetTimestampMs) >= c.settings.AssignmentInterval)
+}
+
+// sinceStored is the time since a stored timestamp, for what a group waits for. If the clock has stepped back, or another machine's
+// was ahead, the distance counts, so that no wait is more than twice as long as it should be.
+func sinceStored(now time.Time, timestampMs int64) time.Duration {
+	return now.Sub(time.UnixMilli(timestampMs)).Abs()
 }
 
 // writeTarget writes the records of a new target assignment.

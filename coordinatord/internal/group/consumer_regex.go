@@ -62,12 +62,12 @@ func (g *consumerGroup) updateRegex(c *change, before, after string, invalid err
 // refresh interval has passed.
 func (g *consumerGroup) regexDue(c *change, force bool) bool {
 	for _, known := range g.Resolved {
-		last := time.UnixMilli(known.TimestampMs)
-		if !c.now.After(last.Add(regexRefreshMinInterval)) {
+		age := sinceStored(c.now, known.TimestampMs)
+		if age <= regexRefreshMinInterval {
 			return false
 		}
 		return force || len(g.Counts.Regexes) != len(g.Resolved) || known.Version < c.m.topicsSince ||
-			g.rightsChanged(c.m.image.ACLIndex()) || c.now.After(last.Add(c.m.config.Consumer.RegexRefreshInterval))
+			g.rightsChanged(c.m.image.ACLIndex()) || age > c.m.config.Consumer.RegexRefreshInterval
 	}
 	return true
 }

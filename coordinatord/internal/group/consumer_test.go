@@ -155,6 +155,30 @@ func TestAssignmentInterval(t *testing.T) {
 	b.has(3, "t[1]")
 }
 
+func TestAClockThatStepsBackStallsNoGroup(t *testing.T) {
+	w := newWorld(t)
+	w.assignmentInterval = time.Second
+	w.topics(map[string]int{"t": 2})
+	a, expression := w.modern("g", "a"), "t|u"
+	a.regex = &expression
+	a.beat()
+	w.work()
+	w.After(time.Second)
+	a.beat().has(2, "t[0 1]")
+
+	w.Now = w.Now.Add(-time.Hour)
+	b := w.modern("g", "b", "t").beat()
+	w.work()
+	settle(a, b)
+	b.has(3, "t[1]")
+	w.topics(map[string]int{"u": 1})
+	w.After(regexRefreshMinInterval + time.Second)
+	a.beat()
+	w.work()
+	settle(a, b)
+	a.has(4, "t[0]u[0]")
+}
+
 func TestRegularExpressions(t *testing.T) {
 	w := newWorld(t)
 	w.topics(map[string]int{"ta": 1, "xta": 1})

@@ -27,7 +27,7 @@ func (m *Machine) sincePromotion(now time.Time, group string, state *mirror.Topi
 	if state == nil || state.State != mirror.Promoted || !m.follows(m.image.Mirrors().Link(state.Link), group) {
 		return cutoverGrace
 	}
-	return min(max(now.Sub(time.UnixMilli(state.SinceMs)), 0), cutoverGrace)
+	return min(sinceStored(now, state.SinceMs), cutoverGrace)
 }
 
 // sinceLastPromotion looks at the topics in which a group has offsets.
