@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -18,7 +19,11 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 	allowed := mirror.Request(q.ValidateOnly)
 	var places []int
 	for i := range q.Resources {
-		c, err := mirror.ParseChange(&q.Resources[i])
+		var c mirror.Change
+		err := mirror.CheckSize(&q.Resources[i])
+		if err == nil {
+			c, err = mirror.ParseChange(&q.Resources[i])
+		}
 		if err == nil {
 			err = h.authorizeMirrorChange(r, &c)
 		}
@@ -30,8 +35,8 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 		}
 		allowed.Resources, places = append(allowed.Resources, q.Resources[i]), append(places, i)
 		if !q.ValidateOnly {
-			h.Logger.Info("a client is changing a link or a mirror", "action", c.Action, "link", c.LinkName, "topic", c.Topic,
-				"principal", r.Conn.Principal, "host", r.Conn.Host)
+			h.Logger.Info("a client is changing a link or a mirror", "action", c.Action, "link", fmt.Sprintf("%.255s", c.LinkName),
+				"topic", fmt.Sprintf("%.255s", c.Topic), "principal", r.Conn.Principal, "host", r.Conn.Host)
 		}
 	}
 	for i, err := range h.forwardMirrorChanges(ctx, allowed) {

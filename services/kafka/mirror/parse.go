@@ -3,6 +3,7 @@ package mirror
 import (
 	"encoding/json"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -39,6 +40,25 @@ func (a Action) Scope() Scope {
 // NamesTopic reports whether the action takes Change.Topic. The others change a link.
 func (a Action) NamesTopic() bool {
 	return !slices.Contains([]Action{CreateLink, AlterLink, DeleteLink, Identify, Remember}, a)
+}
+
+// The most objects and values in a client's change. Decoded, an object takes up to a hundred times the bytes of its text.
+const maxObjects, maxValues = 100_000, 500_000
+
+// CheckSize refuses one resource of a client's Request that would take too much memory to decode.
+func CheckSize(r *kmsg.IncrementalAlterConfigsRequestResource) error {
+	objects, values := 0, 0
+	for _, piece := range r.Configs {
+		if piece.Value != nil {
+			objects += strings.Count(*piece.Value, "{")
+			values += strings.Count(*piece.Value, ",")
+		}
+	}
+	if objects > maxObjects || values > maxValues {
+		return errcode.InvalidRequest.Errorf("The change has %d objects and %d values, but at most %d and %d are allowed. Name fewer partitions.",
+			objects, values, maxObjects, maxValues)
+	}
+	return nil
 }
 
 // ParseChange decodes one resource of a Request and checks its form. LinkName is then set if Link is.

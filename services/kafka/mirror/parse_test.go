@@ -32,6 +32,21 @@ func TestMalformedChanges(t *testing.T) {
 	}
 }
 
+func TestTheSizeOfAChange(t *testing.T) {
+	for name, c := range map[string]struct {
+		change Change
+		want   errcode.Code
+	}{
+		"many partitions":     {Change{Partitions: make([]PartitionChange, 50_000)}, errcode.None},
+		"too many partitions": {Change{Partitions: make([]PartitionChange, maxObjects)}, errcode.InvalidRequest},
+		"too many addresses":  {Change{Link: &Link{Source: make([]string, maxValues+1)}}, errcode.InvalidRequest},
+	} {
+		if err := CheckSize(&Request(false, c.change).Resources[0]); errcode.Of(err) != c.want {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
 func TestLinkCheck(t *testing.T) {
 	const password = "hunter2"
 	for _, c := range []struct {
