@@ -37,6 +37,8 @@ func quick(more map[string]string) map[string]string {
 		"mirroring.sync.interval.ms": "200", "mirroring.configs.interval.ms": "200", "offsets.topic.num.partitions": "3",
 		"transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "2",
 		"group.initial.rebalance.delay.ms": "0", "auto.create.topics.enable": "false",
+		// How full this machine's disk is must not matter.
+		"balancer.disk.high.percent": "100", "balancer.disk.low.percent": "100", "balancer.disk.forecast.ms": "0",
 	}
 	maps.Copy(properties, more)
 	return properties
