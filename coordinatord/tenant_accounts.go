@@ -96,3 +96,7 @@ func (a *shardAccounts) CheckMarkers(p tenant.Prefix) error {
 	}
 	return tally.CheckStored(tenant.LocalBytes)
 }
+
+func (a *shardAccounts) IsCrowded(p tenant.Prefix, l tenant.Limit) bool {
+	return a.meter.Of(p).IsCrowded(l)
+}

@@ -17,6 +17,8 @@ type Accounts interface {
 	Check(p tenant.Prefix, l tenant.Limit, n int64) error
 	// CheckMarkers fails with POLICY_VIOLATION if the tenant's partitions have no room for the markers of more transactions.
 	CheckMarkers(p tenant.Prefix) error
+	// IsCrowded reports whether what is idle should make room.
+	IsCrowded(p tenant.Prefix, l tenant.Limit) bool
 }
 
 // Book charges the tenant of a group or a transactional id. Without Accounts it counts and refuses nothing.
@@ -46,6 +48,11 @@ func (b Book) CheckMarkers(id string) error {
 		return nil
 	}
 	return b.Accounts.CheckMarkers(tenant.PrefixOf(id))
+}
+
+// IsCrowded is that of Accounts for an id's tenant.
+func (b Book) IsCrowded(id string, l tenant.Limit) bool {
+	return b.Counts(id) && b.Accounts.IsCrowded(tenant.PrefixOf(id), l)
 }
 
 // indexEntryBytes is what a name in a list takes in addition, because groups index the topics that members subscribe to.

@@ -19,6 +19,7 @@ const tenantGroup = "_t4k3x9q-g"
 type accounts struct{ used, limits tenant.Amounts }
 
 func (a *accounts) Add(_ tenant.Prefix, l tenant.Limit, n int64) { a.used[l] += n }
+func (*accounts) IsCrowded(tenant.Prefix, tenant.Limit) bool     { return false }
 func (*accounts) CheckMarkers(tenant.Prefix) error               { return nil }
 
 func (a *accounts) Check(_ tenant.Prefix, l tenant.Limit, n int64) error {

@@ -14,7 +14,7 @@ var noProducer = Producer{ID: recordbatch.NoProducerID, Epoch: recordbatch.NoPro
 func (m *Machine) init(now time.Time, c *Init, out *Effects) InitReply {
 	t := m.newest(c.ID)
 	if t == nil {
-		if err := m.checkNewID(c.ID); err != nil {
+		if err := m.checkNewID(c.ID, m.evictFor(now, c.ID, out)); err != nil {
 			return failedInit(errcode.Of(err))
 		}
 		if c.NewProducerID == recordbatch.NoProducerID {

@@ -32,12 +32,16 @@ func (m *Machine) chargeWhole(t *Transaction, sign int64) {
 	b.Add(t.ID, tenant.TransactionPartitions, sign*int64(len(t.Partitions)))
 }
 
-// checkNewID fails if a tenant has no room for another transactional id.
-func (m *Machine) checkNewID(id string) error {
-	if err := m.config.Budget.Check(id, tenant.TransactionalIDs, 1); err != nil {
+// checkNewID fails if a tenant has no room for another transactional id. What is evicted still counts until its record is applied.
+func (m *Machine) checkNewID(id string, evicted []string) error {
+	bytes := len(id)
+	for _, gone := range evicted {
+		bytes -= len(gone)
+	}
+	if err := m.config.Budget.Check(id, tenant.TransactionalIDs, int64(1-len(evicted))); err != nil {
 		return err
 	}
-	return m.config.Budget.Check(id, tenant.TransactionalIDBytes, int64(len(id)))
+	return m.config.Budget.Check(id, tenant.TransactionalIDBytes, int64(bytes))
 }
 
 // checkAdded fails if a tenant has no room for more partitions in a transaction. Each gets a marker, which nothing may refuse, even

@@ -6,6 +6,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/budget"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
@@ -63,6 +64,8 @@ type Machine struct {
 	written map[string]bool
 	// ended are the ids with parked commands whose transaction's end has just been decided.
 	ended []string
+	// evictAfter is when a tenant's idle ids may be looked for again.
+	evictAfter map[tenant.Prefix]time.Time
 
 	abortDue, expireDue, parkDue, completionDue, resumeDue time.Time
 	// lookAgain is the latest time that a LookForOverdue has named.
@@ -82,7 +85,10 @@ type parked struct {
 
 // New creates an empty machine.
 func New(c Config) *Machine {
-	return &Machine{config: c, ids: map[string]*slot{}, parked: map[string][]parked{}, written: map[string]bool{}}
+	return &Machine{
+		config: c, ids: map[string]*slot{}, parked: map[string][]parked{}, written: map[string]bool{},
+		evictAfter: map[tenant.Prefix]time.Time{},
+	}
 }
 
 // Decide executes a command.

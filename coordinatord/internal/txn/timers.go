@@ -39,6 +39,7 @@ func (m *Machine) Tick(now time.Time, out *Effects) {
 	if isDue(m.expireDue, now) {
 		m.expireDue = now.Add(m.config.ExpireInterval)
 		m.expire(now, out)
+		clear(m.evictAfter)
 	}
 }
 
@@ -141,7 +142,7 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 	oldest := now.Add(-m.config.Expiration).UnixMilli()
 	before := len(out.Records())
 	for id, s := range m.ids {
-		if t := s.newest; t != nil && t == s.durable && t.State.expires() && t.UpdatedMs <= oldest && len(m.parked[id]) == 0 {
+		if m.isUnused(s) && s.newest.UpdatedMs <= oldest {
 			out.Append(&Record{id: id})
 		}
 	}

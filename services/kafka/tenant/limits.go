@@ -5,6 +5,7 @@ import (
 	"iter"
 	"slices"
 	"strconv"
+	"time"
 )
 
 // Limit is something of which a tenant may hold or use only so much, over the whole cluster.
@@ -152,6 +153,13 @@ func (a *Amounts) Positive() iter.Seq2[Limit, int64] {
 		}
 	}
 }
+
+// IdleAfter is how long a producer must have been silent before its id makes room for others. Clients repeat a request for less
+// than that: Java's for two minutes by default, and librdkafka for five.
+const IdleAfter = 10 * time.Minute
+
+// IsCrowded reports whether idle ids should make room. That begins below the 80 % at which the operator is warned.
+func IsCrowded(used, limit int64) bool { return limit > 0 && used >= limit-limit/4 }
 
 // Unlimited is the value that lifts a limit. A release that does not know it takes it for no limit as well.
 const Unlimited = "unlimited"

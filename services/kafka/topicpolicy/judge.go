@@ -75,8 +75,9 @@ func (c *Compiled) Broken(t Topic) (text string, broken bool) {
 	text = strings.Join(v.entries, ",")
 	switch {
 	case c.Forbidden:
-		text, broken = t.Configs.Resource[c.Subject]
-		return text, broken
+		// Tools that copy or recreate a topic send back every value that DescribeConfigs has returned.
+		text, t.Configs.Resource = t.Configs.Resource[c.Subject], nil
+		return text, !v.equals(c.valueOf(t))
 	case c.pattern != nil:
 		return text, !c.pattern.MatchString(t.Name)
 	case !c.tooLow(v) && !c.tooHigh(v) && !c.strays(v, nil):
@@ -105,7 +106,7 @@ func (c *Compiled) Check(before *Topic, after Topic) error {
 
 func (c *Compiled) noWorse(before, after Topic, text string) bool {
 	if c.Forbidden {
-		old, wasSet := c.Broken(before)
+		old, wasSet := before.Configs.Resource[c.Subject]
 		return wasSet && old == text
 	}
 	was, is := c.valueOf(before), c.valueOf(after)

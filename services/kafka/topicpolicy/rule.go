@@ -34,7 +34,7 @@ type Rule struct {
 	Max string `json:"max,omitempty"`
 	// Allowed lists the values. Each entry of a list such as cleanup.policy must be among them.
 	Allowed []string `json:"allowed,omitempty"`
-	// Forbidden means that a topic may not set the config.
+	// Forbidden means that a topic may not set the config to another value than its default.
 	Forbidden bool `json:"forbidden,omitempty"`
 	// Pattern must match the whole name, without a tenant's prefix.
 	Pattern string `json:"pattern,omitempty"`

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -69,9 +71,13 @@ func Request(tenantName, subject, rule string) *kmsg.IncrementalAlterConfigsRequ
 	}}}
 }
 
+// MinSegmentTime is the floor of a new tenant's segment.ms.
+const MinSegmentTime = 10 * time.Minute
+
 // ForNewTenants returns the rules that keep a tenant's topics from hurting the nodes that it shares. They admit the cluster's
 // defaults, and what Kafka Streams and Connect set.
 func ForNewTenants() []Rule {
+	segmentMs := strconv.FormatInt(MinSegmentTime.Milliseconds(), 10)
 	return []Rule{
 		{Subject: "compression.zstd.level", Max: "9", OrDefault: true},
 		{Subject: "file.delete.delay.ms", Max: "60000", OrDefault: true},
@@ -81,10 +87,10 @@ func ForNewTenants() []Rule {
 		{Subject: "index.interval.bytes", Min: "1024", OrDefault: true},
 		{Subject: "internal.segment.bytes", Forbidden: true},
 		{Subject: "leader.replication.throttled.replicas", Forbidden: true},
-		{Subject: "max.compaction.lag.ms", Min: "600000", OrDefault: true}, // It rolls segments like segment.ms.
+		{Subject: "max.compaction.lag.ms", Min: segmentMs, OrDefault: true}, // It rolls segments like segment.ms.
 		{Subject: "min.cleanable.dirty.ratio", Min: "0.01", OrDefault: true},
 		{Subject: "preallocate", Allowed: []string{"false"}, OrDefault: true},
 		{Subject: "segment.index.bytes", Min: "1048576", Max: "104857600", OrDefault: true},
-		{Subject: "segment.ms", Min: "600000", OrDefault: true},
+		{Subject: "segment.ms", Min: segmentMs, OrDefault: true},
 	}
 }

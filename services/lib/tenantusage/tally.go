@@ -103,6 +103,9 @@ func isClose(used, limit int64) bool { return limit > 0 && used >= limit/2 }
 // IsHalfFull reports whether the tenant uses half of a limit. From there on, deleted files should go without delay.
 func (t *Tally) IsHalfFull(l tenant.Limit) bool { return isClose(t.Used(l), t.Limit(l)) }
 
+// IsCrowded is tenant.IsCrowded for the whole cluster.
+func (t *Tally) IsCrowded(l tenant.Limit) bool { return tenant.IsCrowded(t.Used(l), t.Limit(l)) }
+
 // Check fails with POLICY_VIOLATION if n more would exceed a limit. It never waits: it decides by this process's part and the last
 // totals. Nothing is refused that adds nothing, so a tenant above a limit keeps what it has.
 func (t *Tally) Check(l tenant.Limit, n int64) error {

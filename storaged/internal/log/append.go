@@ -281,7 +281,12 @@ func (a *appender) mustRoll(h recordbatch.Header) (bool, error) {
 		return true, nil
 	}
 	waited, err := a.log.segmentSpanMs(s, h.MaxTimestamp())
-	return waited > maxSegmentMs(c)-s.jitterMs, err
+	spanMs := maxSegmentMs(c) - s.jitterMs
+	if err != nil || waited <= spanMs {
+		return false, err
+	}
+	minAgeMs := min(spanMs, a.log.minSegmentAge.Milliseconds())
+	return minAgeMs <= 0 || a.log.now().Sub(s.created).Milliseconds() >= minAgeMs, nil
 }
 
 // rollBytes is the size that a segment with more than one batch does not exceed.

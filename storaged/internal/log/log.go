@@ -73,6 +73,8 @@ type Options struct {
 	ShortOfSpace func() bool
 	// MaxSegmentBytes, if set, returns a size at which segments roll whatever segment.bytes is; 0 for none.
 	MaxSegmentBytes func() int64
+	// MinSegmentAge is how old a segment must be, unless segment.ms is less, before its records' timestamps can roll it.
+	MinSegmentAge time.Duration
 	// CheckReads makes Read check the batches that it returns, unless they are new; see Age.
 	CheckReads bool
 	// Suspected, if set, is called from any goroutine that runs into damage, with the base offset of a segment to Check.
@@ -123,21 +125,22 @@ func (o *Options) fill() {
 
 // Log is one partition's log. See the package's documentation for who may call what.
 type Log struct {
-	dir          string
-	topic        string
-	partition    int32
-	topicID      uuid.UUID
-	fs           vfs.FS
-	logger       *slog.Logger
-	codecs       *recordbatch.Codecs
-	pools        *Pools
-	now          func() time.Time
-	after        func(time.Duration, func())
-	jitter       func(int64) int64
-	rolled       func()
-	shortOfSpace func() bool
-	suspected    func(int64)
-	checkReads   bool
+	dir           string
+	topic         string
+	partition     int32
+	topicID       uuid.UUID
+	fs            vfs.FS
+	logger        *slog.Logger
+	codecs        *recordbatch.Codecs
+	pools         *Pools
+	now           func() time.Time
+	after         func(time.Duration, func())
+	jitter        func(int64) int64
+	rolled        func()
+	shortOfSpace  func() bool
+	suspected     func(int64)
+	checkReads    bool
+	minSegmentAge time.Duration
 	// recoveryPointFell and segmentLimit may be nil.
 	segmentLimit      func() int64
 	recoveryPointFell func()
@@ -222,7 +225,7 @@ func Open(o Options) (*Log, error) {
 	}
 	l.suspected, l.checkReads = o.Suspected, o.CheckReads
 	l.producers.expiration = o.ProducerIDExpiration
-	l.lastFlush, l.segmentLimit = o.Now(), o.MaxSegmentBytes
+	l.lastFlush, l.segmentLimit, l.minSegmentAge = o.Now(), o.MaxSegmentBytes, o.MinSegmentAge
 	var err error
 	if o.Lost {
 		err = l.markLost()

@@ -228,6 +228,11 @@ func TestRollBySizeTimeAndIndex(t *testing.T) {
 		{"records' time", func(o *Options) { o.Config.SegmentMs = 1000 }, func(f *fixture) {
 			f.append(1, spec{timestamp: 5000}, spec{timestamp: 6000}, spec{timestamp: 6001}, spec{timestamp: 100})
 		}, 2},
+		{"a backfill", func(o *Options) { o.Config.SegmentMs, o.MinSegmentAge = 1000, time.Minute }, func(f *fixture) {
+			f.append(1, spec{timestamp: 5000}, spec{timestamp: 7000}, spec{timestamp: 9000})
+			f.clock = f.clock.Add(time.Second)
+			f.append(1, spec{timestamp: 11000}, spec{timestamp: 13000})
+		}, 2},
 		{"max.compaction.lag.ms", func(o *Options) { o.Config.CleanupCompact, o.Config.MaxCompactionLagMs = true, 1000 }, func(f *fixture) {
 			f.append(1, spec{timestamp: 5000}, spec{timestamp: 6000}, spec{timestamp: 6001})
 		}, 2},

@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"math"
 	"slices"
 	"sort"
@@ -64,6 +65,9 @@ type producer struct {
 	// batches holds the latest batches of the current epoch, oldest first.
 	batches [rememberedBatches]batchInfo
 	n       int
+	// idleSinceMs is when EvictProducers first saw the producer as it is now; 0 if it has not. Records' timestamps cannot tell
+	// that, since clients choose them.
+	idleSinceMs int64
 }
 
 func newProducer(id int64) producer {
@@ -167,6 +171,7 @@ func (s *producers) get(id int64) *producer {
 	} else {
 		s.due.Load().preserve(p)
 	}
+	p.idleSinceMs = 0
 	return p
 }
 
@@ -351,15 +356,20 @@ func (s *producers) expire(now time.Time, after time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.expiration = after
+	s.forget(func(p *producer) bool { return s.expired(p, now) })
+}
+
+// forget needs the lock.
+func (s *producers) forget(gone func(*producer) bool) {
 	if s.due.Load() != nil {
 		s.all = slices.Clone(s.all)
 	}
 	s.all = slices.DeleteFunc(s.all, func(p *producer) bool {
-		expired := s.expired(p, now)
-		if expired {
-			delete(s.byID, p.id)
+		if !gone(p) {
+			return false
 		}
-		return expired
+		delete(s.byID, p.id)
+		return true
 	})
 	s.count.Store(int64(len(s.all)))
 }
@@ -468,3 +478,19 @@ func (l *Log) ProducerCount() int64 { return l.producers.count.Load() }
 // ExpireProducers forgets producers that have been idle for the given duration (producer.id.expiration.ms). Any goroutine may
 // call it.
 func (l *Log) ExpireProducers(now time.Time, after time.Duration) { l.producers.expire(now, after) }
+
+// EvictProducers notes which producers have not written since the last call. If crowded, it forgets those that have been idle for a
+// duration and have no open transaction. Any goroutine may call it.
+func (l *Log) EvictProducers(now time.Time, after time.Duration, crowded bool) {
+	s := &l.producers
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	before := len(s.all)
+	s.forget(func(p *producer) bool {
+		p.idleSinceMs = cmp.Or(p.idleSinceMs, now.UnixMilli())
+		return crowded && p.txnStart < 0 && now.UnixMilli()-p.idleSinceMs >= after.Milliseconds()
+	})
+	if n := before - len(s.all); n > 0 {
+		l.logger.Info("forgetting idle producers to make room for their tenant's new ones", "producers", n)
+	}
+}

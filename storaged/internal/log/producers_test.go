@@ -259,6 +259,25 @@ func TestExpiry(t *testing.T) {
 	}
 }
 
+func TestOnlyIdleProducersAreEvicted(t *testing.T) {
+	const idle, open, backfill = 1, 2, 3
+	f := newFixture(t, t.TempDir(), func(o *Options) { o.ProducerIDExpiration = 1 << 62 })
+	f.append(1, spec{pid: idle, timestamp: f.clock.UnixMilli()}, spec{pid: open, txn: true}, spec{pid: backfill, timestamp: 1})
+	for i, step := range []struct {
+		crowded bool
+		want    int64
+	}{{true, 3}, {true, 3}, {false, 3}, {true, 2}} {
+		f.append(1, spec{pid: backfill, sequence: int32(i + 1), timestamp: 1})
+		f.EvictProducers(f.clock.Add(time.Duration(i)*time.Minute), 2*time.Minute, step.crowded)
+		if got := f.ProducerCount(); got != step.want {
+			t.Fatalf("minute %d: got %d producers, want %d", i, got, step.want)
+		}
+	}
+	if p := f.ActiveProducers(); p[0].ID != open || p[1].ID != backfill {
+		t.Errorf("got %v, want the producers with an open transaction and with old timestamps", p)
+	}
+}
+
 // TestRetryAfterExpiry: who comes back after its id was forgotten continues at any sequence, and what it repeats from before is not
 // known as a repetition any more; from then on its sequences are checked again.
 func TestRetryAfterExpiry(t *testing.T) {

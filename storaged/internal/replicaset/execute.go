@@ -250,6 +250,7 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, Logger: s.o.Logger,
 		After:                func(delay time.Duration, remove func()) { dir.Volume().RemoveAfter(topic, delay, remove) },
 		MaxSegmentBytes:      s.segmentLimitOf(topic),
+		MinSegmentAge:        minSegmentAgeOf(topic),
 		CheckReads:           s.o.Static.Bool("log.read.check.enable"),
 		Suspected:            func(baseOffset int64) { s.suspect(k, dir, baseOffset) },
 		ShortOfSpace:         func() bool { return dir.Volume().Level() > space.Normal },

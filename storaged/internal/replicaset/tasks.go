@@ -59,6 +59,7 @@ func (s *Set) scheduleMaintenance() {
 	s.Schedule(fullRetentionInterval, s.retainFull)
 	s.Schedule(spaceInterval, s.removeForTenants)
 	s.Schedule(tenantRetentionInterval, s.retainForTenants)
+	s.Schedule(evictionInterval, s.evictProducers)
 	s.Schedule(reopenInterval, s.openWaiting)
 	s.Schedule(waitingInterval, s.checkWaiting)
 	s.Schedule(time.Second, s.writeIndexes)

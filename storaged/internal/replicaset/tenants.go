@@ -4,11 +4,15 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
+	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
 const (
 	// tenantRetentionInterval replaces log.retention.check.interval.ms for a tenant that is nearly full.
 	tenantRetentionInterval = 5 * time.Second
+	// evictionInterval is how often tenants' idle producers are looked for.
+	evictionInterval = time.Minute
 	// Space is freed in whole segments, so a tenant's are at most this part of its max.local.bytes, or else leastTenantSegmentBytes.
 	tenantSegmentParts      = 16
 	leastTenantSegmentBytes = 1 << 20
@@ -26,6 +30,14 @@ func (s *Set) segmentLimitOf(topic string) func() int64 {
 		}
 		return 0
 	}
+}
+
+// minSegmentAgeOf returns log.Options.MinSegmentAge for a topic. Without it a tenant's timestamps could roll a segment for each record.
+func minSegmentAgeOf(topic string) time.Duration {
+	if tenant.PrefixOf(topic) == "" {
+		return 0
+	}
+	return topicpolicy.MinSegmentTime
 }
 
 // removeForTenants ends file.delete.delay.ms early for tenants that will need the space, and for deleted ones, whom nobody bills.
@@ -56,6 +68,30 @@ func (s *Set) retainForTenants() {
 			s.await(r.Dir(), r.Retain(time.Now()))
 		}
 	}
+}
+
+// evictProducers forgets the idle producers of tenants that are running out of producer ids. Only leaders count towards the total,
+// which may have fallen by the time that a follower looks, so a node also judges by what it holds itself.
+func (s *Set) evictProducers() {
+	var replicas []*replica.Replica
+	held := map[tenant.Prefix]int64{}
+	for _, r := range s.All() {
+		if l, p := r.Log(), tenant.PrefixOf(r.Topic()); l != nil && p != "" && l.ProducerCount() > 0 {
+			replicas = append(replicas, r)
+			held[p] += l.ProducerCount()
+		}
+	}
+	crowded := map[tenant.Prefix]bool{}
+	for p, n := range held {
+		tally := s.o.Usage.Of(p)
+		crowded[p] = tally.IsCrowded(tenant.ProducerIDs) || tenant.IsCrowded(n, tally.Limit(tenant.ProducerIDs))
+	}
+	now := time.Now()
+	onDisks(replicas, func(r *replica.Replica) {
+		if l := r.Log(); l != nil {
+			l.EvictProducers(now, tenant.IdleAfter, crowded[tenant.PrefixOf(r.Topic())])
+		}
+	})
 }
 
 // CountProducers lists how many producers each partition knows that this node leads.
