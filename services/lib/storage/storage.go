@@ -117,6 +117,8 @@ type AppendRequest struct {
 	// as Unresolved, it refuses all later ones in the same way.
 	Chain      uint64
 	Partitions []PartitionAppend
+	// Charge, if set, is released once the node has freed all records, which may be long before the answer. It is not sent.
+	Charge interface{ Release() }
 }
 
 // PartitionAppend is the batches for one partition.
@@ -214,6 +216,14 @@ type FetchRequest struct {
 	TakesReferences bool
 	// Share is set in the fetches of share groups, nil in all others.
 	Share *storagev1.ShareFetch
+	// Room, if set, is asked before records from another process are kept in memory. It is not sent.
+	Room Room
+}
+
+// Room is the memory for the records of a fetch.
+type Room interface {
+	// Grow reports whether a result that has some bytes may take more. If not, the result drops them all. It must not block.
+	Grow(has, more int) bool
 }
 
 // FetchSession makes fetches incremental. The node remembers the session's partitions and the reader's position in each. An
@@ -257,6 +267,8 @@ type FetchResult struct {
 	Partitions []FetchPartitionResult
 	// InSession confirms that the node keeps a consumer's session.
 	InSession bool
+	// DroppedBytes is the size of the records that are missing from the result because the request's Room was too small.
+	DroppedBytes int
 }
 
 // Release frees the records' resources. The result must not be used afterwards. It may be called twice.

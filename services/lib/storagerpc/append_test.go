@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -380,5 +381,33 @@ func TestAppendAboveTheNodesLimit(t *testing.T) {
 		if got.Error != errcode.None {
 			t.Errorf("batches that exceed the limit only together: got %+v, want success", got)
 		}
+	}
+}
+
+func TestAppendsThatWaitForFollowersHoldNoBudget(t *testing.T) {
+	const appends = 5
+	written := make(chan func(), appends)
+	f := serveTCP(t, &fakeNode{onAppend: func(req *storage.AppendRequest, done func(*storage.AppendResult)) {
+		accept(req, func(r *storage.AppendResult) {
+			req.Charge.Release()
+			written <- func() { done(r) }
+		})
+	}})
+	f.rpcServer.budget = ratelimit.NewBudget(100 << 10)
+	answered := make(chan struct{}, appends)
+	for range appends {
+		partitions := []storage.PartitionAppend{{Records: pooled(f.clientPool, 60<<10, 1)}}
+		req := &storage.AppendRequest{Acks: storage.AcksAll, TimeoutMs: 60_000, Partitions: partitions}
+		f.client.Append(req, func(*storage.AppendResult) { answered <- struct{}{} })
+	}
+	wait.Until(t, "all appends to be written", func() error {
+		if len(written) < appends {
+			return fmt.Errorf("got %d, want %d", len(written), appends)
+		}
+		return nil
+	})
+	for range appends {
+		(<-written)()
+		<-answered
 	}
 }

@@ -63,8 +63,11 @@ type fetchCall struct {
 	regions map[int][]passedRegion
 	// open means that the records of the last partition continue in the next frame.
 	open bool
-	err  error
-	done chan struct{}
+	// bytes counts the records that have come, for which room was asked unless it is nil.
+	room  storage.Room
+	bytes int
+	err   error
+	done  chan struct{}
 }
 
 func newFetchLane(ctx context.Context, rpc storagev1.StorageClient, channel func(renew bool) *fileChannel) *fetchLane {
@@ -83,7 +86,7 @@ func (l *fetchLane) fetch(ctx context.Context, req *storage.FetchRequest) (*stor
 	if err != nil {
 		return nil, err
 	}
-	id, call := stream.register(len(req.Partitions))
+	id, call := stream.register(req)
 	if call == nil {
 		return nil, errcode.NetworkException.Wrap(errStreamBroken)
 	}
@@ -193,7 +196,7 @@ func (l *fetchLane) current() *fetchStream {
 }
 
 // register records a call before it is sent; the call is nil when the stream has broken.
-func (s *fetchStream) register(partitions int) (uint64, *fetchCall) {
+func (s *fetchStream) register(req *storage.FetchRequest) (uint64, *fetchCall) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.unanswered == nil {
@@ -201,7 +204,8 @@ func (s *fetchStream) register(partitions int) (uint64, *fetchCall) {
 	}
 	s.nextID++
 	call := &fetchCall{
-		result: &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, 0, partitions)},
+		result: &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, 0, len(req.Partitions))},
+		room:   req.Room,
 		done:   make(chan struct{}),
 	}
 	s.unanswered[s.nextID] = call
@@ -258,9 +262,12 @@ func (s *fetchStream) take(frame *fetchResultFrame) {
 	if call == nil {
 		return
 	}
+	bytes := 0
 	for i := range frame.partitions {
+		bytes += frame.partitions[i].Records.Buffers.Len()
 		call.add(&frame.partitions[i])
 	}
+	call.charge(bytes)
 	if !frame.last {
 		return
 	}
@@ -270,6 +277,18 @@ func (s *fetchStream) take(frame *fetchResultFrame) {
 	}
 	delete(s.unanswered, frame.id)
 	close(call.done)
+}
+
+// charge finds room for the records that were just added, or drops all. Waiting for room would hold up the stream's other fetches.
+func (c *fetchCall) charge(more int) {
+	if c.room == nil || more == 0 {
+		return
+	}
+	kept := c.result.DroppedBytes == 0 && c.room.Grow(c.bytes, more)
+	if c.bytes += more; !kept {
+		c.result.Release()
+		c.result.DroppedBytes = c.bytes
+	}
 }
 
 func (c *fetchCall) add(p *partitionPart) {

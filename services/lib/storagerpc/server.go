@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 
 	"google.golang.org/grpc"
 
@@ -17,7 +18,7 @@ import (
 	"chancery.example/chancery.git/services/lib/workers"
 )
 
-// defaultAppendBudget bounds the record batches that wait in a node to be written or acknowledged.
+// defaultAppendBudget bounds the record batches that wait in a node to be written.
 const defaultAppendBudget = 256 << 20
 
 // idleFetchWorkers is how many goroutines are kept for the next fetches. One append ends the waits of all groups that read it.
@@ -27,8 +28,8 @@ const idleFetchWorkers = 128
 type ServerConfig struct {
 	// Pool supplies the buffers for file reads.
 	Pool *transport.Pool
-	// AppendBudget bounds the bytes of unanswered appends of all clients; nil means 256 MiB. Followers' fetches, on which
-	// appends wait, do not count against it.
+	// AppendBudget bounds the records of all clients that are in memory; nil means 256 MiB. An append that waits for
+	// followers holds none.
 	AppendBudget *ratelimit.Budget
 	Logger       *slog.Logger
 }
@@ -130,11 +131,30 @@ func (s *Server) receiveAppends(stream grpc.ServerStream, results *resultQueue) 
 				}
 				return errors.Join(err, stream.Context().Err())
 			}
-			s.Node.Append(a.req, func(r *storage.AppendResult) {
-				s.budget.Release(taken)
-				results.put(numberedResult{id: a.id, result: r})
-			})
+			accepted := &acceptedAppend{id: a.id, results: results, budget: s.budget}
+			accepted.bytes.Store(taken)
+			a.req.Charge = accepted
+			s.Node.Append(a.req, accepted.answer)
 		}
 		frame.drop()
 	}
+}
+
+// acceptedAppend is an append that the node has, with the bytes that it holds of the budget.
+type acceptedAppend struct {
+	id      uint64
+	results *resultQueue
+	budget  *ratelimit.Budget
+	bytes   atomic.Int64
+}
+
+func (a *acceptedAppend) Release() {
+	if bytes := a.bytes.Swap(0); bytes > 0 {
+		a.budget.Release(bytes)
+	}
+}
+
+func (a *acceptedAppend) answer(r *storage.AppendResult) {
+	a.Release()
+	a.results.put(numberedResult{id: a.id, result: r})
 }

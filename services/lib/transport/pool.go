@@ -90,6 +90,14 @@ func (p *Pool) Build(size int, write func([]byte) []byte) mem.Buffer {
 // Outstanding is how many buffers are in use; only a debug pool counts them.
 func (p *Pool) Outstanding() int64 { return p.outstanding.Load() }
 
+// BufferBytes is the memory that a buffer of some length from a Pool holds.
+func BufferBytes(length int) int {
+	if class, ok := poolClass(length); ok {
+		return MinBufferBytes << class
+	}
+	return length
+}
+
 // poolClass is the index of the smallest class that holds n bytes.
 func poolClass(n int) (int, bool) {
 	if n <= 1<<minPoolShift {

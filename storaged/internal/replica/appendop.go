@@ -3,6 +3,7 @@ package replica
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -23,6 +24,8 @@ type AppendOp struct {
 	marker *Marker
 	// arrived is set if the request is timed.
 	arrived *time.Time
+	// freed counts the partitions whose records are gone.
+	freed atomic.Int32
 
 	mu      sync.Mutex
 	gather  *gather
@@ -233,4 +236,7 @@ func (op *AppendOp) Settled(i int) bool {
 func (op *AppendOp) free(i int) {
 	op.req.Partitions[i].Records.Free()
 	op.req.Partitions[i].Records = nil
+	if op.req.Charge != nil && int(op.freed.Add(1)) == len(op.req.Partitions) {
+		op.req.Charge.Release()
+	}
 }

@@ -54,3 +54,17 @@ func TestTimeoutsExpireOnlyUnfinishedAppends(t *testing.T) {
 		running.Wait()
 	})
 }
+
+type countedCharge struct{ releases int }
+
+func (c *countedCharge) Release() { c.releases++ }
+
+func TestTheChargeEndsWithTheLastRecords(t *testing.T) {
+	charge := new(countedCharge)
+	op := NewAppendOp(&storage.AppendRequest{Partitions: make([]storage.PartitionAppend, 2), Charge: charge}, nil)
+	for i := range 2 {
+		if op.free(i); charge.releases != i {
+			t.Errorf("after %d of 2 partitions were written: got %d releases, want %d", i+1, charge.releases, i)
+		}
+	}
+}
