@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 var smallMemory = map[string]string{"queued.max.request.bytes": "67108864", "socket.request.max.bytes": "67108864", "connections.max.idle.ms": "-1"}
@@ -33,8 +35,40 @@ func TestAStalledHugeRequestBlocksNobody(t *testing.T) {
 			}
 		}
 	}()
-	ask[*kmsg.ProduceResponse](other, produce(9, "a", 0, batchOf(t, 3, 1<<20, -1)))
+	ask[*kmsg.ProduceResponse](other, produce(9, "a", 0, batchOf(t, 9, 1<<20, -1)))
 	stalled.closed()
+}
+
+// The producer has no sequence numbers, so only the gateway keeps its order.
+func TestBatchesThatWereNotKeptGoBackToTheClientInOrder(t *testing.T) {
+	t.Parallel()
+	c := fake.NewCluster(1, 2)
+	id := c.AddTopic("a", 1)
+	held := make(chan func(), 2)
+	c.Node(1).Hold = func(finish func()) { held <- finish }
+	c.Node(1).Refuse = func(*storage.AppendRequest, *storage.PartitionAppend) storage.PartitionAppendResult {
+		return storage.PartitionAppendResult{Error: errcode.NotLeaderOrFollower}
+	}
+	g := serveAt(t, newClock().now, c, smallMemory)
+	// These take all the spare memory of the client's connections but 1 MiB.
+	for _, bytes := range []int32{12 << 20, 2 << 20, 1 << 20} {
+		dial(t, g).write(append(size(bytes), make([]byte, 1000)...))
+	}
+	awaitMetric(t, g, "chancery_gateway_request_memory_bytes", 15<<20)
+	producer := dial(t, g)
+	producer.send(produce(9, "a", 0, batchOf(t, 1, 1<<20, -1)))
+	notKept := <-held
+	producer.send(produce(9, "a", 0, batchOf(t, 1, 10, -1)))
+	kept := <-held
+	c.Lead("a", 0, 2)
+	kept()
+	notKept()
+	for range 2 {
+		wantCode(t, "produce", producer.recv().(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode, errcode.NotLeaderOrFollower)
+	}
+	if end := c.Node(2).End(id, 0); end != 0 {
+		t.Errorf("the new leader has %d records, want none before the client's retry", end)
+	}
 }
 
 func TestAClientThatDoesNotReadGetsNoMoreWorkDone(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
@@ -45,7 +46,7 @@ type pendingUpload struct {
 	outcome chan string
 }
 
-func startRelayed(t *testing.T, properties map[string]string) *relayed {
+func startRelayed(t *testing.T, properties map[string]string, edits ...func(*relayed, *gateway.Deps)) *relayed {
 	r := &relayed{Cluster: fake.NewCluster(1, 2, 3), t: t, uploads: make(chan pendingUpload, 100), broken: map[uint64]bool{}}
 	for i, zone := range []string{"a", "b", "c"} {
 		record := &metarecord.RegisterBrokerRecord{BrokerID: int32(i + 1), BrokerEpoch: 10, IncarnationID: uuid.Random(), Rack: &zone}
@@ -58,12 +59,15 @@ func startRelayed(t *testing.T, properties map[string]string) *relayed {
 	for key, value := range properties {
 		all[key] = value
 	}
-	var err error
-	r.g, err = gateway.New(gateway.Config{NodeID: 1, Properties: all, Version: "test"}, gateway.Deps{
+	deps := gateway.Deps{
 		Image: r.Image, Await: r.Await, Controller: r.Cluster, Relay: r, Buffers: transport.NewDebugPool(), Logger: slog.New(slog.DiscardHandler),
 		Storage: func(id int32) (storage.Node, error) { return resolvingNode{r.Node(id), r}, nil },
-	})
-	if err != nil {
+	}
+	for _, edit := range edits {
+		edit(r, &deps)
+	}
+	var err error
+	if r.g, err = gateway.New(gateway.Config{NodeID: 1, Properties: all, Version: "test"}, deps); err != nil {
 		t.Fatal(err)
 	}
 	if err := r.g.Start(t.Context()); err != nil {
@@ -263,9 +267,9 @@ func TestUnresolvedBatchesAreSentAgainInOrder(t *testing.T) {
 }
 
 func TestRequestsThatWaitForTheRelayLeaveRoom(t *testing.T) {
-	r := startRelayed(t, map[string]string{"queued.max.request.bytes": "16777216"})
+	r := startRelayed(t, map[string]string{"queued.max.request.bytes": "10485760"})
 	r.topic("t", "true", 2)
-	// The lane of this client's connections has 3 MiB.
+	// This client's connections have 2.5 MiB of spare memory.
 	var waiting []pendingUpload
 	var clients []*client
 	for i := range 3 {
@@ -282,4 +286,23 @@ func TestRequestsThatWaitForTheRelayLeaveRoom(t *testing.T) {
 		u.outcome <- "stored"
 		wantOffsets(clients[i], int64(i+1))
 	}
+}
+
+func TestAConnectionThatSendsMoreThanMayWaitBypassesTheRelay(t *testing.T) {
+	clock := newClock()
+	r := startRelayed(t, map[string]string{"queued.max.request.bytes": "16777216"}, func(_ *relayed, deps *gateway.Deps) { deps.Now = clock.now })
+	r.topic("t", "true", 2)
+	c, large := dial(t, r.g), produce(9, "t", 0, batchOf(t, 1, 600<<10, -1)) // A connection may have 1 MiB unanswered.
+	c.send(large)
+	first := <-r.uploads
+	go c.nc.Write(c.frame(large))
+	c.sent, c.ids = append(c.sent, large), append(c.ids, c.next)
+	awaitMetric(t, r.g, "chancery_gateway_connections_waiting_for_memory", 1)
+	first.outcome <- "stored"
+	wantOffsets(c, 0, 1)
+	clock.advance(time.Minute)
+	r.send(c, "t")
+	(<-r.uploads).outcome <- "stored"
+	wantOffsets(c, 2)
+	r.wantForms("reference", "bytes", "reference")
 }

@@ -188,7 +188,11 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 	f := &fetching{h: h, conn: conn, r: r, q: q}
 	allowed := r.Quota.FetchBytes()
 	if allowed == 0 || r.OverQuota {
-		return f.throttled(), nil
+		r.OverQuota = true
+		return f.postponed(), nil
+	}
+	if !f.awaitRoom(ctx) {
+		return f.postponed(), nil
 	}
 	if q.maxBytes > allowed {
 		// Whole batches never fill the bound exactly, so a min_bytes near it would always wait.
@@ -208,9 +212,23 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 		return f.failAll(errcode.UnknownServerError), nil
 	}
 	f.run(ctx, wait)
+	if f.droppedBytes > 0 {
+		r.Records.Lacked(f.droppedBytes + f.recordBytes())
+	}
 	f.failNegativeSizes()
 	f.countForeignClient()
 	return f.response(about.Finish(h.Now(), f.outcome())), nil
+}
+
+// awaitRoom reports whether the fetch has the memory that the connection's last one lacked.
+func (f *fetching) awaitRoom(ctx context.Context) bool {
+	began := f.h.Now()
+	ok := f.r.Records.AwaitRoom(ctx)
+	f.r.Waited += f.h.Now().Sub(began)
+	if f.r.Records.Reserved() {
+		f.q.maxWaitMs = 0
+	}
+	return ok
 }
 
 // place is where a partition is read.
@@ -246,6 +264,8 @@ type fetching struct {
 	view  *routing.View
 	// failed means that a partition has an error that ends the wait.
 	failed bool
+	// droppedBytes is the most records of one node for which there was no memory.
+	droppedBytes int
 	// leaders are the nodes whose addresses go with the response.
 	leaders []int32
 }
@@ -362,6 +382,7 @@ func (f *fetching) worthRetrying() bool {
 
 // release releases all records.
 func (f *fetching) release() {
+	f.r.Records.Forget()
 	for i := range f.results {
 		f.results[i].Records.Release()
 	}

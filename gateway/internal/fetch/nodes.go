@@ -19,6 +19,7 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) bool {
 	}
 	maxBytes := f.r.Conn.Memory.ReserveFetch(min(f.q.maxBytes, f.h.maxBytes))
 	defer func() { f.r.Conn.Memory.ReleaseFetch(maxBytes, f.recordBytes()) }()
+	f.r.Records.Allow(maxBytes)
 	minBytes := min(f.q.minBytes, maxBytes)
 	if f.failed || wait < 0 {
 		wait = 0
@@ -69,6 +70,7 @@ func (f *fetching) fetchFrom(ctx context.Context, node int32, wait time.Duration
 	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(wait.Milliseconds()),
 		MinBytes: minBytes, MaxBytes: maxBytes, Isolation: f.q.isolation, RackID: f.rackFor(node), MetadataOffset: f.image.Offset(),
+		Room: f.r.Records,
 	}
 	if f.watch != nil {
 		req.Session = new(f.watch.nodes[node].next)
@@ -121,6 +123,8 @@ func (f *fetching) take(node int32, res *storage.FetchResult, err error) {
 	}
 	if err != nil {
 		f.h.Logger.Debug("fetch from a storage node failed", "node", node, "error", err)
+	} else {
+		f.droppedBytes = max(f.droppedBytes, res.DroppedBytes)
 	}
 	f.takeChanged(node, res, k)
 	res.Release()
@@ -148,7 +152,7 @@ func (f *fetching) enough(minBytes int32) bool {
 		}
 		bytes += res.Records.Len()
 	}
-	return bytes >= int(minBytes)
+	return bytes >= int(minBytes) || f.droppedBytes > 0
 }
 
 // nodeAnswer is what came from one node.

@@ -178,9 +178,8 @@ func (f *fetching) leaderOf(i int) storage.CurrentLeader {
 	return leader
 }
 
-// throttled is the empty response to a connection that must wait before it reads anything. It leaves no session.
-func (f *fetching) throttled() *wire.Message {
-	f.r.OverQuota = true
+// postponed is the empty response to a connection that must wait before it reads anything. It leaves no session.
+func (f *fetching) postponed() *wire.Message {
 	if f.q.sessionEpoch > 0 {
 		return f.response(fetchsession.Answer{Error: errcode.InvalidFetchSessionEpoch})
 	}

@@ -34,7 +34,7 @@ type Request = inbound.Request
 
 // ConnState is what Produce and Fetch keep for one connection. The zero value is ready to use.
 type ConnState struct {
-	produces produce.Conn
+	Produces produce.Conn
 	fetches  fetch.Conn
 }
 

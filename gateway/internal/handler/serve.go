@@ -43,7 +43,7 @@ func (h *Handlers) Serve(ctx context.Context, state *ConnState, rs []*Request, d
 }
 
 func (h *Handlers) produce(ctx context.Context, state *ConnState, rs []*Request, done inbound.Done) {
-	h.Produce.Start(ctx, &state.produces, rs, done)
+	h.Produce.Start(ctx, &state.Produces, rs, done)
 }
 
 func (h *Handlers) fetch(ctx context.Context, state *ConnState, rs []*Request, done inbound.Done) {

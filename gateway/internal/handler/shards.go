@@ -72,6 +72,8 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	if a := h.byKey[r.Key]; a != nil && a.EndsOnDrain {
 		timeout = rebalanceWait
 		r.Trace.ExpectWait(rebalanceWait)
+		// The other members need memory to join too, and of all that was built only the envelope's body is left.
+		r.Memory.Shrink(int64(len(e.GetBody())))
 		if r.Memory.Wide() {
 			timeout = maxWideRebalanceWait
 		}

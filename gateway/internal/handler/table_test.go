@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/fetch"
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/produce"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
@@ -68,6 +69,7 @@ func call(t testing.TB, h *Handlers, a *API, version int16, body []byte) (m *wir
 	defer cancel()
 	r := &Request{
 		Key: a.Key, Version: version, CorrelationID: 1, Body: body, Frame: mem.SliceBuffer(body), Arrived: time.Now(),
+		Lease: new(memory.Lease), Records: &memory.Records{Account: memory.NewPool(1 << 30).Open(memory.Owner{})},
 		Conn: &inbound.Conn{Listener: "PLAINTEXT", Host: "/127.0.0.1", Principal: "User:ANONYMOUS", NodeID: inbound.UnknownNode, Gone: func() bool { return false }},
 	}
 	serve(ctx, h, r)

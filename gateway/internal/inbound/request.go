@@ -86,10 +86,12 @@ type Request struct {
 	SizeBytes int
 	// Body is the request without its header. It may be retained, except for Produce, where it is a slice of Frame.
 	Body []byte
-	// Frame and BodyAt are set for Produce: the buffer of the batch, valid until the request is answered, and where the
-	// body begins in it.
+	// Frame and BodyAt are set for Produce: a reference to the buffer of the batch, valid until the answer or DropFrame, and where
+	// the body begins in it.
 	Frame  mem.Buffer
 	BodyAt int
+	// Lease says for what the request may keep its frame.
+	Lease *memory.Lease
 	// Waited is the part of the time that the request spent waiting for others: for data, acknowledgements, a rebalance.
 	// Handlers add to it; it does not count as request time.
 	Waited time.Duration
@@ -101,6 +103,8 @@ type Request struct {
 	Trace *trace.Trace
 	// Memory is charged for the work on the request's batch; see handler/budget.go.
 	Memory *memory.Work
+	// Records is charged for what a fetch reads.
+	Records *memory.Records
 	// Response and Err are the outcome. Both are nil if there is no response; an error closes the connection.
 	Response *wire.Message
 	Err      error
@@ -117,6 +121,14 @@ type Request struct {
 	Edits []func(*wire.Message) error
 	// Timed means that the request counts towards request_percentage.
 	Timed bool
+}
+
+// DropFrame gives up the bytes of a Produce request. Their memory is free once the appends have let go of them too.
+func (r *Request) DropFrame() {
+	if r.Frame != nil {
+		r.Frame.Free()
+		r.Frame, r.Body, r.AdmittedBody = nil, nil, nil
+	}
 }
 
 // ClientIDString is the client id as a string; null becomes empty.

@@ -1,16 +1,19 @@
 // Package memory divides a gateway's memory for requests and responses in flight among its clients.
 //
-// Bytes are charged at three levels: the connection, its owner, and the gateway. Requests wait for their bytes before they are
-// read (requests.go), and for what serving them takes before it is built (work.go). Fetches shrink to the room that is left for
-// records (responses.go).
+// Memory is charged for what is held now, at two levels: the connection's owner, and the gateway. Requests wait for their bytes before
+// they are read (requests.go), and for what serving them takes before it is built (work.go). Fetches shrink to the room that is left
+// (responses.go), and their records are charged as they arrive (records.go).
 // The package only counts: it must never touch a socket or a buffer.
 package memory
 
 import (
+	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // Each of these may use 1/n of the gateway's memory.
@@ -18,9 +21,10 @@ const (
 	tenantDivisor     = 4
 	clientDivisor     = 2
 	connectionDivisor = 16
-	// The reserve for tenants, and one tenant's part of it.
-	reserveDivisor, tenantReserveDivisor = 8, 256
 )
+
+// maxWait is half of the time after which most clients give up.
+const maxWait = 15 * time.Second
 
 // Owner identifies the connections that share a limit: those of a tenant or, outside tenants, of one principal on one host.
 type Owner struct {
@@ -31,31 +35,33 @@ type Owner struct {
 // level is the memory of the gateway or of an owner. Requests and responses each have limitBytes.
 type level struct {
 	limitBytes int64
-	lanes      [laneCount]*queue
-	// reserve lets a tenant's small requests in while other owners fill the gateway's lanes.
-	reserve *queue
+	requestLevel
 	// unsent is responses and kept records; fetching is what large fetches in flight may return.
 	unsent, fetching atomic.Int64
-	// relayed is what the requests that wait for the relay take of the lanes.
-	relayed atomic.Int64
+	// excessBytes is what an owner's fetches hold beyond unsent; the pool's mutex for fetches guards it.
+	excessBytes int64
 	workLevel
 	// accounts counts an owner's connections; the pool's mutex guards it.
 	accounts int
 }
 
-func newLevel(limitBytes, reserveBytes int64) *level {
-	return &level{limitBytes: limitBytes, reserve: newQueue(reserveBytes), lanes: [laneCount]*queue{
-		otherLane: newQueue(limitBytes / 4), produceLane: newQueue(produceLaneBytes(limitBytes)), largeLane: newQueue(limitBytes / 8 * 3),
-	}}
+func newLevel(limitBytes, mostBytes int64) *level {
+	return &level{limitBytes: limitBytes, requestLevel: requestLevel{mostBytes: mostBytes, parties: make(map[Party]*share)}}
 }
 
 // Pool is the memory of a gateway.
 type Pool struct {
-	gateway  *level
-	requests atomic.Int64
-	waiting  atomic.Int64
-	// fetches makes a look at the free memory and the charge one step.
-	fetches sync.Mutex
+	gateway *level
+	waiting atomic.Int64
+
+	// lines are the shares that have waiters, the one whose turn is next first.
+	requests sync.Mutex
+	lines    []*share
+
+	// fetches makes a look at the free memory and the charge one step. waitingReaders spares a release that mutex.
+	fetches        sync.Mutex
+	readers        []*recordsWaiter
+	waitingReaders atomic.Int64
 
 	mu        sync.Mutex
 	owners    map[Owner]*level
@@ -65,7 +71,7 @@ type Pool struct {
 
 // NewPool creates a pool with limitBytes for requests, and as much again for responses.
 func NewPool(limitBytes int64) *Pool {
-	return &Pool{gateway: newLevel(limitBytes, limitBytes/reserveDivisor), owners: make(map[Owner]*level)}
+	return &Pool{gateway: newLevel(limitBytes, limitBytes/8*7), owners: make(map[Owner]*level)}
 }
 
 // Stats is the current use of a pool.
@@ -75,20 +81,33 @@ type Stats struct{ RequestBytes, WorkBytes, ResponseBytes, WaitingConnections in
 func (p *Pool) Stats() Stats {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return Stats{RequestBytes: p.requests.Load(), WorkBytes: p.workBytes, ResponseBytes: p.gateway.unsent.Load(), WaitingConnections: p.waiting.Load()}
+	p.requests.Lock()
+	defer p.requests.Unlock()
+	return Stats{p.gateway.wholeBytes, p.workBytes, p.gateway.unsent.Load(), p.waiting.Load()}
+}
+
+// await waits for a grant, but not for so long that the client gives up.
+func (p *Pool) await(ctx context.Context, granted <-chan struct{}) {
+	p.waiting.Add(1)
+	defer p.waiting.Add(-1)
+	ctx, cancel := context.WithTimeout(ctx, maxWait)
+	defer cancel()
+	select {
+	case <-granted:
+	case <-ctx.Done():
+	}
 }
 
 // Account is the memory of a connection. It is safe for concurrent use.
 type Account struct {
-	pool     *Pool
-	key      Owner
-	owner    *level
-	requests *queue
-	// lane is that of the latest request.
-	lane             atomic.Int32
+	pool  *Pool
+	key   Owner
+	owner *level
+	// window bounds the unanswered requests, whether or not their bytes are still held.
+	window           *ratelimit.Budget
 	unsent, reserved atomic.Int64
-	// fetched is the size of the latest fetch's records.
-	fetched atomic.Int64
+	// fetched is the size of the latest fetch's records, and lacked the room that it needed if it had to drop some.
+	fetched, lacked atomic.Int64
 	// The pool's mutex guards these.
 	workBytes, encodedBytes int64
 }
@@ -103,11 +122,11 @@ func (p *Pool) Open(key Owner) *Account {
 	defer p.mu.Unlock()
 	owner := p.owners[key]
 	if owner == nil {
-		owner = newLevel(limitBytes, p.gateway.limitBytes/tenantReserveDivisor)
+		owner = newLevel(limitBytes, limitBytes/8*3)
 		p.owners[key] = owner
 	}
 	owner.accounts++
-	return &Account{pool: p, key: key, owner: owner, requests: newQueue(p.gateway.limitBytes / connectionDivisor)}
+	return &Account{pool: p, key: key, owner: owner, window: ratelimit.NewBudget(max(p.gateway.limitBytes/connectionDivisor, 1))}
 }
 
 // Close is called once, after the account has released everything.

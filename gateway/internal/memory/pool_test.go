@@ -2,8 +2,16 @@ package memory
 
 import (
 	"context"
+	"fmt"
+	"math/rand/v2"
 	"strconv"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const (
@@ -11,59 +19,173 @@ const (
 	poolBytes = 512 * mib
 )
 
-func TestRequestLimits(t *testing.T) {
-	batch, huge, heartbeat := Request{Bytes: mib, Produce: true}, Request{Bytes: 100 * mib, Produce: true}, Request{Bytes: 100}
-	sameClient := func(string) Owner { return Owner{Host: "h"} }
-	sameTenant := func(n string) Owner { return Owner{Tenant: "t", Principal: n, Host: n} }
-	distinct := func(n string) Owner { return Owner{Host: n} }
+func sized(bytes int64, node int32) Request { return Request{Party{Node: node}, bytes, bytes} }
+
+// tryRead returns the lease of a request that has been read, or nil if it would have to wait.
+func tryRead(a *Account, r Request) *Lease {
+	impatient, cancel := context.WithCancel(context.Background())
+	cancel()
+	l := new(Lease)
+	if a.Acquire(impatient, r, l) != nil {
+		return nil
+	}
+	return l
+}
+
+func TestAFloodLeavesRoomForABystander(t *testing.T) {
+	client, member := func(int) Owner { return Owner{Host: "h"} }, func(int) Owner { return Owner{Tenant: "t"} }
+	hosts := func(i int) Owner { return Owner{Host: strconv.Itoa(i)} }
+	tenants := func(i int) Owner { return Owner{Tenant: tenant.Prefix(strconv.Itoa(i % 8))} }
 	for name, c := range map[string]struct {
-		connections      int
-		owner            func(string) Owner
-		flood, bystander Request
-		wantMiB          int64
+		owner func(int) Owner
+		flood Request
+		// queues means that the flood has been read, and its node takes nothing.
+		queues    bool
+		other     Owner
+		bystander Request
+		mostPart  float64
 	}{
-		"connection":    {1, sameClient, batch, batch, 32},
-		"client":        {50, sameClient, batch, batch, 96},
-		"tenant":        {50, sameTenant, batch, batch, 48},
-		"gateway":       {50, distinct, batch, heartbeat, 192},
-		"huge requests": {50, distinct, huge, batch, 100},
-		"a batch":       {50, distinct, huge, Request{Bytes: 2 * largeBytes, Produce: true, Batch: true}, 100},
+		"a hung node of a client":     {client, sized(mib, 1), true, client(0), sized(3*mib, 2), 0.3},
+		"a hung node of a tenant":     {member, sized(mib, 1), true, member(0), sized(3*mib, 2), 0.15},
+		"a hung node of all":          {hosts, sized(mib, 1), true, hosts(0), sized(20*mib, 2), 0.6},
+		"slow uploads, another node":  {member, sized(mib, 1), false, member(0), sized(mib, 2), 0.25},
+		"slow uploads, a smaller one": {member, sized(mib, 1), false, member(0), sized(mib/2, 1), 0.25},
+		"huge uploads of a tenant":    {member, sized(50*mib, 1), false, member(0), sized(3*mib, 1), 0.4},
+		"a tenant's largest, another": {member, sized(100*mib, 1), false, Owner{Tenant: "u"}, sized(10*mib, 1), 0.8},
+		"the largest uploads of all":  {hosts, sized(100*mib, 1), false, hosts(0), sized(mib, 1), 0.8},
+		"small requests of 8 tenants": {tenants, sized(mib/2, 1), false, Owner{Tenant: "u"}, sized(mib, 1), 0.9},
 	} {
-		t.Run(name, func(t *testing.T) {
-			p := NewPool(poolBytes)
-			t.Cleanup(func() {
-				if _, ok := p.gateway.lanes[produceLane].TryAcquire(poolBytes); !ok || p.Stats() != (Stats{}) || len(p.owners) > 0 {
-					t.Errorf("afterwards: lane free %t, %+v, %d owners; want an empty pool", ok, p.Stats(), len(p.owners))
+		for _, limitBytes := range []int64{poolBytes, 128 * mib} {
+			t.Run(fmt.Sprint(name, " in ", limitBytes/mib), func(t *testing.T) {
+				p := NewPool(limitBytes)
+				var leases []*Lease
+				for i := range 2000 {
+					if l := tryRead(p.Open(c.owner(i)), c.flood); l != nil {
+						if leases = append(leases, l); c.queues {
+							l.Queue()
+						}
+					}
+				}
+				if got, most := p.Stats().RequestBytes, int64(c.mostPart*float64(limitBytes)); got == 0 || got > most {
+					t.Errorf("the flood holds %d MiB, want some and at most %d", got/mib, most/mib)
+				}
+				if l := tryRead(p.Open(c.other), c.bystander); l == nil {
+					t.Error("the bystander has to wait, want it admitted")
+				} else {
+					l.Release()
+				}
+				for _, l := range leases {
+					l.Release()
+				}
+				if p.Stats() != (Stats{}) || p.gateway.heldBytes != 0 || p.gateway.lacking != 0 || len(p.lines) > 0 {
+					t.Errorf("afterwards: %+v and %+v, want an empty pool", p.Stats(), p.gateway.requestLevel)
 				}
 			})
-			// With a cancelled context, Acquire fails where it would wait.
-			ctx, cancel := context.WithCancel(t.Context())
-			cancel()
-			for i := range c.connections {
-				a := p.Open(c.owner(strconv.Itoa(i)))
-				t.Cleanup(a.Close)
-				for {
-					l, err := a.Acquire(ctx, c.flood)
-					if err != nil {
-						break
-					}
-					t.Cleanup(func() { a.Release(l) })
-				}
-			}
-			if got := p.Stats().RequestBytes / mib; got != c.wantMiB {
-				t.Errorf("the flood holds %d MiB, want %d", got, c.wantMiB)
-			}
-			other := p.Open(Owner{Tenant: "other"})
-			defer other.Close()
-			impatient, cancel := context.WithCancel(t.Context())
-			cancel()
-			l, err := other.Acquire(impatient, c.bystander)
-			if err != nil {
-				t.Error("another tenant's request has to wait, want it admitted")
-			}
-			other.Release(l)
-		})
+		}
 	}
+}
+
+func TestASlowNodeLetsItsLineInOneByOne(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, read := NewPool(poolBytes), make(chan *Lease, 1000)
+		for range cap(read) {
+			go func() {
+				if l := new(Lease); p.Open(Owner{}).Acquire(t.Context(), sized(mib, 1), l) == nil {
+					l.Queue()
+					read <- l
+				}
+			}()
+			synctest.Wait()
+		}
+		full := p.Stats().RequestBytes
+		for range cap(read) {
+			(<-read).Release()
+			if synctest.Wait(); p.Stats().RequestBytes > full+mib {
+				t.Fatalf("the node's requests hold %d MiB, want at most %d", p.Stats().RequestBytes/mib, full/mib+1)
+			}
+		}
+	})
+}
+
+func TestAConnectionsWindowOutlastsItsBytes(t *testing.T) {
+	p := NewPool(poolBytes)
+	a, unanswered := p.Open(Owner{}), 0
+	for l := tryRead(a, sized(mib, 1)); l != nil; l = tryRead(a, sized(mib, 1)) {
+		l.Free()
+		unanswered++
+	}
+	if unanswered != 32 || p.Stats() != (Stats{}) {
+		t.Errorf("%d requests are unanswered and hold %+v, want 32 and nothing", unanswered, p.Stats())
+	}
+}
+
+// Every size gets its turn, also beside producers that never pause, and the sum stays within the budget.
+func TestAllRequestsAndFetchesEndWithinTheBudget(t *testing.T) {
+	const limitBytes = 128 * mib
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPool(limitBytes)
+		hold := func() {
+			if s := p.Stats(); max(s.RequestBytes, s.ResponseBytes) > limitBytes {
+				t.Errorf("the pool holds %+v, want at most %d of each", s, limitBytes)
+			}
+			time.Sleep(time.Millisecond)
+		}
+		request := func(a *Account, r Request) {
+			var l Lease
+			ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+			defer cancel()
+			if err := a.Acquire(ctx, r, &l); err != nil {
+				t.Errorf("a request of %d bytes: got %v, want the memory", r.Bytes, err)
+				return
+			}
+			l.Queue()
+			hold()
+			l.Release()
+		}
+		var busy, all sync.WaitGroup
+		var over atomic.Bool
+		for i := range 100 {
+			busy.Go(func() {
+				for a := p.Open(Owner{Tenant: tenant.Prefix(strconv.Itoa(i % 3))}); !over.Load(); {
+					request(a, sized(mib, int32(i%2)))
+				}
+			})
+		}
+		for i := range 40 {
+			random, a := rand.New(rand.NewPCG(1, uint64(i))), p.Open(Owner{Tenant: tenant.Prefix(strconv.Itoa(i % 4))})
+			all.Go(func() {
+				request(a, sized(random.Int64N(100*mib)+1, int32(i%3)))
+				for chunks, tries := 1+random.IntN(100), 0; !fetchChunks(t, a, chunks, hold); tries++ {
+					if tries > 0 {
+						t.Errorf("%d MiB of records were dropped although there was room for them", chunks)
+						return
+					}
+				}
+			})
+		}
+		all.Wait()
+		over.Store(true)
+		if busy.Wait(); p.Stats() != (Stats{}) {
+			t.Errorf("afterwards: %+v, want an empty pool", p.Stats())
+		}
+	})
+}
+
+// fetchChunks reports whether a fetch has kept a batch that arrives a MiB at a time.
+func fetchChunks(t *testing.T, a *Account, chunks int, pause func()) bool {
+	r := Records{Account: a}
+	defer r.Settle(0)
+	if !r.AwaitRoom(t.Context()) {
+		return false
+	}
+	for i := range chunks {
+		if !r.Grow(i*mib, mib) {
+			r.Lacked(chunks * mib)
+			return false
+		}
+		pause()
+	}
+	return true
 }
 
 func TestUnreadResponsesShrinkOnlyTheOwnersFetches(t *testing.T) {

@@ -2,138 +2,289 @@ package memory
 
 import (
 	"context"
+	"slices"
 	"sync/atomic"
-
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
-// Requests wait in lanes with separate memory, so that a huge request delays no ordinary one, and produce requests stuck behind a
-// slow storage node delay no heartbeat or fetch.
-const (
-	otherLane = iota
-	produceLane
-	largeLane
-	laneCount
-)
+// Nobody knows in advance which requests will be stuck, so no group of them may take all the memory. A request is read only if it
+// leaves room for others, and until then it holds nothing:
+//
+//   - While half of the memory is free, it gets spare memory, which it may hold for as long as that is convenient.
+//   - Otherwise it must give its memory back once its party has taken the bytes. What a party has not taken is that party's queue,
+//     which may be only a small part of what is free.
+//   - It leaves room for requests that are smaller, or for another party, or of another owner.
 
 const (
-	// largeBytes is the cost above which a request is large: twice what producers send at most by default.
-	largeBytes = 2 << 20
-	// decodedFactor makes requests other than Produce count for more, which bounds how many of them wait for work memory.
-	decodedFactor = 8
+	// A party's queue must fit so many times into the free memory. Shorter queues make room for a large request that lacks it.
+	queueDivisor, shortQueueDivisor = 8, 64
+	// headroomFactor is how many times its own size a request or a response leaves free, up to 1/headroomDivisor of the limit.
+	headroomFactor, headroomDivisor = 4, 8
 )
 
-// queue hands out bytes in order of arrival. A request for more than the queue has runs alone.
-type queue struct {
-	*ratelimit.Budget
-	waiting atomic.Int32
+// Party is who a request waits for, as far as is known before it is read: a storage node for Produce, and otherwise the API's service.
+type Party struct {
+	API  int16
+	Node int32
 }
 
-func newQueue(bytes int64) *queue { return &queue{Budget: ratelimit.NewBudget(max(bytes, 1))} }
-
-// Request describes a request that has not been read yet.
+// Request describes a request that has not been read yet, or several that are read together.
 type Request struct {
-	Bytes   int32
-	Produce bool
-	// Batch means several small requests, which are not a large one however much they add up to.
-	Batch bool
+	Party Party
+	// Bytes is its size, and BufferBytes the memory that it takes.
+	Bytes, BufferBytes int64
+}
+
+// requestLevel is a level's part in the accounting of requests; the pool's mutex for requests guards it.
+type requestLevel struct {
+	// heldBytes is wholeBytes, except that no request counts as more than mostBytes. So even the largest is served, and beside others.
+	wholeBytes, heldBytes, mostBytes int64
+	// ordinaryBytes leaves out the requests above mostBytes.
+	ordinaryBytes int64
+	parties       map[Party]*share
+	// lacking counts the requests that wait because the level has no room.
+	lacking int
+}
+
+// share is what a level holds for a party.
+type share struct {
+	heldBytes, queuedBytes int64
+	// waiters are in order of arrival. Only an owner's shares have them.
+	waiters []*Lease
+}
+
+// charge is a request's part of a level.
+type charge struct {
+	level *level
+	share *share
+	// queuedBytes of its bytes count towards the party's queue.
+	bytes, queuedBytes int64
 }
 
 // Lease is the memory that one request holds.
 type Lease struct {
-	lane  int32
-	cost  int64
-	taken [3]int64
-	// inReserve means that it holds the reserves of its tenant and of the gateway instead of the gateway's lane.
-	inReserve bool
+	// Spare means that the request may keep its bytes while it waits for the relay, or for an answer that may call for a retry.
+	Spare bool
+	// Delayed means that the request had to wait for answers to the connection's earlier ones.
+	Delayed bool
+
+	account        *Account
+	owner, gateway charge
+	// windowBytes is its part of what the connection may have unanswered.
+	windowBytes, wholeBytes int64
+	holding                 atomic.Bool
+	// The pool's mutex for requests guards the rest. behindQueue means that its party had a queue when the request began to wait;
+	// lacks is the level that has no room for it.
+	behindQueue bool
+	lacks       *level
+	granted     chan struct{}
 }
 
-// queues lists the narrowest level first, so that a client over its own limit takes no place in the gateway's queue.
-func (a *Account) queues(lane int32) [3]*queue {
-	return [3]*queue{a.requests, a.owner.lanes[lane], a.pool.gateway.lanes[lane]}
+func (l *level) charge(r Request) charge {
+	s := l.parties[r.Party]
+	if s == nil {
+		s = new(share)
+		l.parties[r.Party] = s
+	}
+	return charge{level: l, share: s, bytes: min(r.BufferBytes, l.mostBytes)}
 }
 
-// Acquire waits for the memory of a request.
-func (a *Account) Acquire(ctx context.Context, r Request) (Lease, error) {
-	l := Lease{lane: produceLane}
-	cost, total := int64(r.Bytes), a.pool.gateway.limitBytes
-	if !r.Produce {
-		// The cap keeps an estimate from taking a whole lane.
-		l.lane, cost = otherLane, max(cost, min(cost*decodedFactor, total/decodedFactor))
+// left is what would be free after the charge.
+func (c charge) left() int64 { return c.level.limitBytes - c.level.heldBytes - c.bytes }
+
+func (c charge) queueIsFull() bool {
+	divisor := int64(queueDivisor)
+	if c.level.lacking > 0 {
+		divisor = shortQueueDivisor
 	}
-	if !r.Batch && cost > min(largeBytes, total/connectionDivisor) {
-		l.lane = largeLane
-	}
-	for i, q := range a.queues(l.lane) {
-		bytes := cost
-		if q == a.pool.gateway.lanes[l.lane] && a.key.Tenant != "" {
-			// A request that exceeds the tenant's lane runs alone there. It must not also take the gateway's from the others.
-			bytes = min(cost, 2*l.taken[i-1])
-			if taken, ok := q.TryAcquire(bytes); ok {
-				l.taken[i] = taken
-				break
-			}
-			if l.inReserve = a.takeReserve(cost); l.inReserve {
-				break
-			}
+	return c.share.queuedBytes*divisor > c.level.limitBytes-c.level.heldBytes
+}
+
+// fits lets a party that holds little take the headroom that the others have left.
+func (c charge) fits() bool {
+	return c.left() >= min(c.share.heldBytes+c.bytes/headroomDivisor, c.level.headroom(c.bytes))
+}
+
+func (c charge) isSpare() bool { return c.left() >= c.level.limitBytes/2 && c.level.lacking == 0 }
+
+func (l *level) headroom(bytes int64) int64 {
+	return min(headroomFactor*bytes, l.limitBytes/headroomDivisor)
+}
+
+// Acquire waits for the memory of a request, and fills in the lease. Call Release afterwards, unless it fails.
+func (a *Account) Acquire(ctx context.Context, r Request, l *Lease) (err error) {
+	p := a.pool
+	window, ok := a.window.TryAcquire(r.Bytes)
+	if l.Delayed = !ok; l.Delayed {
+		p.waiting.Add(1)
+		window, err = a.window.Acquire(ctx, r.Bytes)
+		if p.waiting.Add(-1); err != nil {
+			return err
 		}
-		taken, err := a.take(ctx, q, bytes)
-		if err != nil {
-			a.Release(l)
-			return Lease{}, err
+	}
+	l.account, l.windowBytes, l.wholeBytes = a, window, r.BufferBytes
+	p.requests.Lock()
+	l.owner, l.gateway = a.owner.charge(r), p.gateway.charge(r)
+	line := l.owner.share
+	if len(line.waiters) == 0 && !l.queueIsFull() && l.lackingLevel() == nil {
+		l.take()
+		p.requests.Unlock()
+		return nil
+	}
+	if len(line.waiters) == 0 {
+		p.lines = append(p.lines, line)
+	}
+	l.granted, line.waiters = make(chan struct{}), append(line.waiters, l)
+	l.behindQueue = l.gateway.share.queuedBytes > 0
+	p.admitRequests()
+	p.requests.Unlock()
+	return l.await(ctx)
+}
+
+func (l *Lease) await(ctx context.Context) error {
+	p := l.account.pool
+	p.waiting.Add(1)
+	defer p.waiting.Add(-1)
+	select {
+	case <-l.granted:
+		return nil
+	case <-ctx.Done():
+	}
+	p.requests.Lock()
+	defer p.requests.Unlock()
+	if l.holding.Load() {
+		return nil
+	}
+	p.leaveLine(l)
+	l.account.window.Release(l.windowBytes)
+	return ctx.Err()
+}
+
+func (l *Lease) queueIsFull() bool { return l.owner.queueIsFull() || l.gateway.queueIsFull() }
+
+// lackingLevel returns the level that has no room for the request, or nil.
+func (l *Lease) lackingLevel() *level {
+	// An owner leaves as much as it holds, but its huge requests count only against its next huge one.
+	own := l.owner.level.ordinaryBytes
+	if l.owner.bytes < l.wholeBytes {
+		own = l.owner.level.wholeBytes
+	}
+	switch {
+	case !l.owner.fits():
+		return l.owner.level
+	case !l.gateway.fits(), own > l.gateway.left():
+		return l.gateway.level
+	}
+	return nil
+}
+
+func (l *Lease) setLacks(lacks *level) {
+	if l.lacks != nil {
+		l.lacks.lacking--
+	}
+	if l.lacks = lacks; lacks != nil {
+		lacks.lacking++
+	}
+}
+
+func (l *Lease) take() {
+	l.Spare = l.owner.isSpare() && l.gateway.isSpare()
+	l.holding.Store(true)
+	l.addHeld(1)
+}
+
+func (l *Lease) addHeld(sign int64) {
+	for _, c := range [...]charge{l.owner, l.gateway} {
+		c.level.wholeBytes += sign * l.wholeBytes
+		c.level.heldBytes += sign * c.bytes
+		c.share.heldBytes += sign * c.bytes
+		if c.bytes == l.wholeBytes {
+			c.level.ordinaryBytes += sign * c.bytes
 		}
-		l.taken[i] = taken
 	}
-	l.cost = cost
-	a.pool.requests.Add(cost)
-	a.lane.Store(l.lane)
-	return l, nil
 }
 
-// takeReserve takes bytes from the reserves of the tenant and of the gateway, if both have them.
-func (a *Account) takeReserve(bytes int64) bool {
-	if bytes > a.pool.gateway.limitBytes/tenantReserveDivisor {
-		return false
+// setQueued counts the request towards its party's queues, with at most 1/divisor of each level's limit.
+func (l *Lease) setQueued(bytes, divisor int64) {
+	for _, c := range [...]*charge{&l.owner, &l.gateway} {
+		queued := min(bytes, c.bytes, c.level.limitBytes/divisor)
+		c.share.queuedBytes += queued - c.queuedBytes
+		c.queuedBytes = queued
 	}
-	if _, ok := a.owner.reserve.TryAcquire(bytes); !ok {
-		return false
-	}
-	_, ok := a.pool.gateway.reserve.TryAcquire(bytes)
-	if !ok {
-		a.owner.reserve.Release(bytes)
-	}
-	return ok
 }
 
-// take takes bytes from a queue, and counts the connection as waiting if it has to.
-func (a *Account) take(ctx context.Context, q *queue, bytes int64) (int64, error) {
-	if taken, ok := q.TryAcquire(bytes); ok {
-		return taken, nil
+// admitRequests lets the waiting requests in that fit now, from the lines in turn.
+func (p *Pool) admitRequests() {
+	for i := 0; i < len(p.lines); {
+		if l := p.lines[i].next(); l != nil {
+			p.leaveLine(l)
+			if l.take(); l.behindQueue && !l.Spare {
+				// Otherwise one free place would let the whole line in. It counts only in part, because its upload may be slow.
+				l.setQueued(l.wholeBytes, shortQueueDivisor)
+			}
+			close(l.granted)
+		} else {
+			i++
+		}
 	}
-	q.waiting.Add(1)
-	defer q.waiting.Add(-1)
-	a.pool.waiting.Add(1)
-	defer a.pool.waiting.Add(-1)
-	return q.Acquire(ctx, bytes)
 }
 
-// Release returns the memory of a request.
-func (a *Account) Release(l Lease) {
-	if l == (Lease{}) {
+// next returns the first waiter that fits. A full queue stops them all, at the cost of one check.
+func (s *share) next() *Lease {
+	if s.waiters[0].queueIsFull() {
+		return nil
+	}
+	for _, l := range s.waiters {
+		if l.setLacks(l.lackingLevel()); l.lacks == nil {
+			return l
+		}
+	}
+	return nil
+}
+
+// leaveLine removes a waiter, and puts the rest of its line last.
+func (p *Pool) leaveLine(l *Lease) {
+	line := l.owner.share
+	l.setLacks(nil)
+	line.waiters = slices.DeleteFunc(line.waiters, func(x *Lease) bool { return x == l })
+	p.lines = slices.DeleteFunc(p.lines, func(x *share) bool { return x == line })
+	if len(line.waiters) > 0 {
+		p.lines = append(p.lines, line)
+	}
+}
+
+// Queue says that the request has been read, and now waits for its party to take the bytes.
+func (l *Lease) Queue() {
+	if l.Spare {
 		return
 	}
-	a.pool.requests.Add(-l.cost)
-	if l.inReserve {
-		a.owner.reserve.Release(l.cost)
-		a.pool.gateway.reserve.Release(l.cost)
-	}
-	for i, q := range a.queues(l.lane) {
-		q.Release(l.taken[i])
-	}
+	p := l.account.pool
+	p.requests.Lock()
+	defer p.requests.Unlock()
+	l.setQueued(l.wholeBytes, 1)
 }
 
-// BlocksRequests reports whether other connections are waiting for the memory that this one's latest request took.
+// Free returns the memory of a request whose bytes are gone. It may be called more than once.
+func (l *Lease) Free() {
+	if !l.holding.Swap(false) {
+		return
+	}
+	p := l.account.pool
+	p.requests.Lock()
+	defer p.requests.Unlock()
+	l.addHeld(-1)
+	l.setQueued(0, 1)
+	p.admitRequests()
+}
+
+// Release ends the lease of a request that has been answered or dropped.
+func (l *Lease) Release() {
+	l.Free()
+	l.account.window.Release(l.windowBytes)
+}
+
+// BlocksRequests reports whether other connections wait for room in the memory that this one's requests take.
 func (a *Account) BlocksRequests() bool {
-	lane := a.lane.Load()
-	return a.owner.lanes[lane].waiting.Load() > 0 || a.pool.gateway.lanes[lane].waiting.Load() > 0
+	a.pool.requests.Lock()
+	defer a.pool.requests.Unlock()
+	return a.owner.lacking > 0 || a.pool.gateway.lacking > 0
 }

@@ -20,8 +20,18 @@ func (a *Account) allowance() int64 { return min(a.owner.freeBytes(), a.pool.gat
 // AddUnsent charges a finished response. A negative size releases one that was sent or dropped.
 func (a *Account) AddUnsent(bytes int64) {
 	a.unsent.Add(bytes)
+	a.addShared(bytes)
+}
+
+func (a *Account) addShared(bytes int64) {
+	p := a.pool
 	a.owner.unsent.Add(bytes)
-	a.pool.gateway.unsent.Add(bytes)
+	p.gateway.unsent.Add(bytes)
+	if bytes < 0 && p.waitingReaders.Load() > 0 {
+		p.fetches.Lock()
+		defer p.fetches.Unlock()
+		p.admitReaders()
+	}
 }
 
 // Backlogged reports whether the client must read responses before another of its requests starts.
@@ -32,7 +42,8 @@ func (a *Account) Backlogged() bool {
 
 // BlocksResponses reports whether the connection holds response memory that is running out.
 func (a *Account) BlocksResponses() bool {
-	return a.unsent.Load() > minResponseBytes && (a.owner.scarce() || a.pool.gateway.scarce() || a.blocksWork())
+	short := a.owner.scarce() || a.pool.gateway.scarce() || a.pool.waitingReaders.Load() > 0
+	return a.unsent.Load() > minResponseBytes && (short || a.blocksWork())
 }
 
 // ReserveFetch returns how many of the wanted bytes a fetch may return; pass the result to ReleaseFetch afterwards. A nil account has
@@ -81,15 +92,13 @@ func (a *Account) Keep(bytes int64) bool {
 	if bytes > min(a.owner.freeBytes(), a.pool.gateway.freeBytes())/2 {
 		return false
 	}
-	a.owner.unsent.Add(bytes)
-	a.pool.gateway.unsent.Add(bytes)
+	a.addShared(bytes)
 	return true
 }
 
 // ReleaseKept reverses Keep.
 func (a *Account) ReleaseKept(bytes int64) {
 	if a != nil {
-		a.owner.unsent.Add(-bytes)
-		a.pool.gateway.unsent.Add(-bytes)
+		a.addShared(-bytes)
 	}
 }

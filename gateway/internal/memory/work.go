@@ -5,7 +5,6 @@ import (
 	"errors"
 	"slices"
 	"sync"
-	"time"
 )
 
 // Work is charged in steps, and requests that wait for more while they hold some could wait for each other forever. So one request
@@ -17,8 +16,6 @@ const (
 	minWorkLimitBytes = 128 << 20
 	// trivialBytes is not worth counting, and ownWorkBytes is what a connection may always have.
 	trivialBytes, ownWorkBytes = 4 << 10, 64 << 10
-	// maxWorkWait is half of the time after which most clients give up.
-	maxWorkWait = 15 * time.Second
 )
 
 // The reasons why work is refused.
@@ -111,21 +108,28 @@ func (w *Work) Wide() bool {
 }
 
 // Release ends the work.
-func (w *Work) Release() {
+func (w *Work) Release() { w.Shrink(0) }
+
+// Shrink gives back all but so many bytes: after a step whose memory was needed only for a moment, or before a long wait.
+func (w *Work) Shrink(bytes int64) {
+	if w == nil {
+		return
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if w.heldBytes == 0 {
+	if w.neededBytes = min(w.neededBytes, bytes); w.heldBytes <= bytes {
 		return
 	}
 	p := w.Account.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.setHeld(w, 0)
-	if w.wide {
+	if w.wide && (bytes == 0 || p.fitsShared(w, bytes)) {
 		w.wide = false
 		w.Account.owner.wide--
 		p.gateway.wide--
 	}
+	p.setHeld(w, bytes)
 	p.admitWaiters()
 }
 
@@ -164,14 +168,7 @@ func (p *Pool) hold(ctx context.Context, w *Work, bytes int64) error {
 	p.admitWaiters()
 	p.mu.Unlock()
 
-	p.waiting.Add(1)
-	defer p.waiting.Add(-1)
-	ctx, cancel := context.WithTimeout(ctx, maxWorkWait)
-	defer cancel()
-	select {
-	case <-waiter.granted:
-	case <-ctx.Done():
-	}
+	p.await(ctx, waiter.granted)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	i := slices.Index(p.waiters, waiter)

@@ -1,7 +1,6 @@
 package memory
 
 import (
-	"context"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -93,24 +92,20 @@ func TestTenantsTakeTurnsToBeWide(t *testing.T) {
 	})
 }
 
-func TestATenantHasAReserveInFullLanes(t *testing.T) {
-	p := NewPool(poolBytes)
-	impatient, cancel := context.WithCancel(t.Context())
-	cancel()
-	for i := range 8 {
-		a := p.Open(Owner{Tenant: tenant.Prefix(strconv.Itoa(i))})
-		for err := error(nil); err == nil; {
-			_, err = a.Acquire(impatient, Request{Bytes: 32 << 10})
+func TestWorkThatShrinksStopsBeingWide(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := NewPool(poolBytes)
+		for i := range 10 {
+			w := workOf(p, "a")
+			if err := w.Add(t.Context(), 100*mib); err != nil || !w.Wide() {
+				t.Fatalf("request %d: got %v and wide %t, want it wide", i, err, w.Wide())
+			}
+			w.Shrink(mib)
 		}
-	}
-	a := p.Open(Owner{Tenant: "other"})
-	for range 100 {
-		l, err := a.Acquire(impatient, Request{Bytes: 32 << 10})
-		if err != nil {
-			t.Fatal("another tenant's request has to wait, want it admitted")
+		if got := p.Stats().WorkBytes; got != 10*mib {
+			t.Errorf("the work holds %d bytes, want 10 MiB", got)
 		}
-		a.Release(l)
-	}
+	})
 }
 
 func TestFetchesInFlightAndKeptRecordsCount(t *testing.T) {
@@ -132,16 +127,5 @@ func TestFetchesInFlightAndKeptRecordsCount(t *testing.T) {
 	}
 	if kept == 0 || kept > tenantBytes || p.Stats().ResponseBytes != kept {
 		t.Errorf("%d MiB are kept and %d charged, want the same, up to %d", kept/mib, p.Stats().ResponseBytes/mib, tenantBytes/mib)
-	}
-}
-
-func TestATenantsHugeRequestLeavesRoomForAnothers(t *testing.T) {
-	p := NewPool(256 * mib)
-	impatient, cancel := context.WithCancel(t.Context())
-	cancel()
-	for _, owner := range []tenant.Prefix{"slow", "other"} {
-		if _, err := p.Open(Owner{Tenant: owner}).Acquire(impatient, Request{Bytes: 100 * mib, Produce: true}); err != nil {
-			t.Errorf("the request of %s has to wait, want it admitted", owner)
-		}
 	}
 }

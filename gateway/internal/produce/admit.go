@@ -79,7 +79,7 @@ func (h *Handler) enabled(img metadata.Reader, topic *metadata.Topic, config str
 // leaderJudgesRoom reports whether a batch is idempotent and its leader, which alone knows whether it is a retry of a stored batch,
 // enforces a tenant's limits. All releases that know mirrors do.
 func (p *produce) leaderJudgesRoom(img metadata.Reader, part *producePart) bool {
-	if !p.idempotent(part) {
+	if !part.id.idempotent {
 		return false
 	}
 	leader := img.Broker(part.knownPartition.Leader)

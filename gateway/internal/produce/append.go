@@ -53,6 +53,12 @@ func (ps produces) send(settled func(produces)) {
 	for _, node := range first.nodes {
 		ps.sendTo(now, node)
 	}
+	for _, p := range ps {
+		// The answer may wait for followers for long, and the client has the records for a retry too.
+		if !p.r.Lease.Spare && len(p.nodes) > 0 {
+			p.r.DropFrame()
+		}
+	}
 	ps.appendDone()
 }
 
@@ -135,7 +141,7 @@ func (ps produces) take(node int32, results []storage.PartitionAppendResult) {
 			part.result.Error = inbound.ByName(part.result.Error)
 		}
 		part.state = partDone
-		if leadershipLost(part.result.Error) && (!part.result.OutcomeUnknown || p.idempotent(part)) {
+		if leadershipLost(part.result.Error) && (!part.result.OutcomeUnknown || part.id.idempotent) {
 			part.state = partPending
 		}
 	}

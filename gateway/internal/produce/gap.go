@@ -25,12 +25,11 @@ type batchID struct {
 	idempotent bool
 }
 
-// batchIDs returns the id of a part's batch, and that of its successor.
-func (p *produce) batchIDs(part *producePart) (own, next batchID) {
-	if !p.idempotent(part) {
+// batchIDs returns the id of a batch, and that of its successor. Only with an id does the leader know a batch when it comes again.
+func batchIDs(b []byte) (own, next batchID) {
+	if b[batchMagicAt] != 2 || int64(binary.BigEndian.Uint64(b[batchProducerIDAt:])) < 0 {
 		return own, next
 	}
-	b := p.r.Body[part.at:]
 	own.idempotent, own.sequence = true, binary.BigEndian.Uint32(b[batchSequenceAt:])
 	copy(own.producer[:], b[batchProducerIDAt:])
 	next = own
@@ -43,13 +42,12 @@ func (o *produceOrder) turnedAway(p *produce, part *producePart) {
 	if p.acks == storage.AcksNone {
 		return
 	}
-	_, next := p.batchIDs(part)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.gaps == nil {
 		o.gaps = make(map[produceKey]gap)
 	}
-	o.gaps[p.key(part)] = gap{code: part.result.Error, lastRead: o.sequence.Load(), next: next}
+	o.gaps[p.key(part)] = gap{code: part.result.Error, lastRead: o.sequence.Load(), next: part.nextID}
 	o.hasGaps.Store(true)
 }
 
@@ -58,12 +56,11 @@ func (o *produceOrder) checkOvertaking(p *produce, part *producePart) errcode.Co
 	if !o.hasGaps.Load() {
 		return errcode.None
 	}
-	own, next := p.batchIDs(part)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	key := p.key(part)
-	if g, ok := o.gaps[key]; ok && (p.sequence <= g.lastRead || own.idempotent && own == g.next) {
-		g.next = next
+	if g, ok := o.gaps[key]; ok && (p.sequence <= g.lastRead || part.id.idempotent && part.id == g.next) {
+		g.next = part.nextID
 		o.gaps[key] = g
 		return g.code
 	}

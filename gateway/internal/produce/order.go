@@ -38,6 +38,8 @@ type produceOrder struct {
 	// waiting is the queue of the goroutine, which runs while retrying is set.
 	waiting  []*produce
 	retrying bool
+	// queues means that new requests join the queue.
+	queues atomic.Bool
 	// gaps are the partitions whose last batch went back to the client for a retry; hasGaps spares other requests the mutex.
 	gaps    map[produceKey]gap
 	hasGaps atomic.Bool
@@ -49,6 +51,7 @@ func (o *produceOrder) begin(p *produce, img metadata.Reader) bool {
 	defer o.mu.Unlock()
 	if o.retrying || len(o.waiting) > 0 || o.running > 0 && p.leadersDiffer(o.routedBy, img) {
 		o.waiting = append(o.waiting, p)
+		o.queues.Store(true)
 		return false
 	}
 	if o.running == 0 {
@@ -116,6 +119,7 @@ func (o *produceOrder) take(queue []*produce) []*produce {
 	queue = append(queue, o.waiting...)
 	o.waiting = nil
 	o.retrying = len(queue) > 0
+	o.queues.Store(o.retrying)
 	slices.SortFunc(queue, func(a, b *produce) int { return cmp.Compare(a.sequence, b.sequence) })
 	return queue
 }

@@ -5,8 +5,8 @@
 //
 // A batch is admitted (admit.go), then relayed if its topic asks for that (relay.go), and then routed.
 // Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried for a while
-// (retryLimit) if nothing can have been written or the producer is idempotent (order.go). Null records get INVALID_REQUEST,
-// where Kafka never responds.
+// (retryLimit) if nothing can have been written or the producer is idempotent (order.go), and if there was spare memory to keep
+// the batch. Null records get INVALID_REQUEST, where Kafka never responds.
 package produce
 
 import (
@@ -62,7 +62,9 @@ func New(g inbound.Gateway, relay Relay) *Handler {
 
 // Conn is the state of one connection. The zero value is ready to use.
 type Conn struct {
+	// lastTopic and spread belong to the goroutine that reads. spread means that the last requests were for several leaders.
 	lastTopic string
+	spread    bool
 	order     produceOrder
 	relayed   relayQueue
 }
@@ -87,6 +89,8 @@ type producePart struct {
 	partition int32
 	// at and size are where the records are in the body; size -1 for null.
 	at, size int
+	// id and nextID outlast the records.
+	id, nextID batchID
 	// knownTopic and knownPartition are from the request's image, and nil if it has none for this client.
 	knownTopic     *metadata.Topic
 	knownPartition *metadata.Partition
@@ -176,6 +180,7 @@ func (h *Handler) Start(ctx context.Context, conn *Conn, rs []*inbound.Request, 
 		p.admit(img)
 		ps = append(ps, p)
 	}
+	conn.spread = ps.spread()
 	if len(ps) > 0 && (h.relay == nil || !h.awaitRelay(img, ps)) {
 		ps.dispatch(img)
 	}
@@ -221,7 +226,7 @@ func (p *produce) prepare() bool {
 
 // decode reads the request. The records stay where they are.
 func (p *produce) decode(r *inbound.Request) bool {
-	flexible, ids := r.Version >= 9, r.Version >= 13
+	flexible := r.Version >= 9
 	in := wire.NewReader(r.Body)
 	var id []byte
 	id, p.identified = in.NullableString(flexible)
@@ -230,12 +235,7 @@ func (p *produce) decode(r *inbound.Request) bool {
 	}
 	p.acks, p.timeoutMs = in.Int16(), in.Int32()
 	for range in.Count(flexible, 2) {
-		t := produceTopic{}
-		if ids {
-			t.id = in.UUID()
-		} else {
-			t.name = p.conn.producedTopic(r.Conn.Tenant, in.String(flexible))
-		}
+		t := p.conn.decodeTopic(&in, r.Conn.Tenant, r.Version)
 		t.parts = in.Count(flexible, 5)
 		p.topics = append(p.topics, t)
 		for range t.parts {
@@ -245,10 +245,11 @@ func (p *produce) decode(r *inbound.Request) bool {
 			if in.Failed() {
 				return false
 			}
-			p.parts = append(p.parts, part)
-			if part.size >= batchHeaderSize && batchFlag(r.Body[part.at:], transactionalBit) {
-				p.transactional = true
+			if part.size >= batchHeaderSize {
+				part.id, part.nextID = batchIDs(r.Body[part.at:])
+				p.transactional = p.transactional || batchFlag(r.Body[part.at:], transactionalBit)
 			}
+			p.parts = append(p.parts, part)
 		}
 		in.SkipTags(flexible)
 		if in.Failed() {
@@ -259,12 +260,16 @@ func (p *produce) decode(r *inbound.Request) bool {
 	return !in.Failed()
 }
 
-// producedTopic returns a topic's stored name. It allocates only if the name differs from the last one.
-func (c *Conn) producedTopic(prefix tenant.Prefix, name []byte) string {
+// decodeTopic reads a topic's id or its stored name. It allocates only if the name differs from the last one.
+func (c *Conn) decodeTopic(in *wire.Reader, prefix tenant.Prefix, version int16) produceTopic {
+	if version >= 13 {
+		return produceTopic{id: in.UUID()}
+	}
+	name := in.String(version >= 9)
 	if rest, ok := strings.CutPrefix(c.lastTopic, string(prefix)); !ok || rest != string(name) {
 		c.lastTopic = prefix.Add(string(name))
 	}
-	return c.lastTopic
+	return produceTopic{name: c.lastTopic}
 }
 
 // produceKey identifies a partition as the request does: by topic name or by topic id.
@@ -329,15 +334,6 @@ func (p *produce) dropRepeated() {
 // batchFlag reports whether the first batch of some records is of the current format and has an attribute.
 func batchFlag(records []byte, bit uint16) bool {
 	return records[batchMagicAt] == 2 && binary.BigEndian.Uint16(records[batchAttributesAt:])&bit != 0
-}
-
-// idempotent reports whether the part's batch has a producer id, so that the leader knows it when it comes again.
-func (p *produce) idempotent(part *producePart) bool {
-	if part.size < batchHeaderSize {
-		return false
-	}
-	records := p.r.Body[part.at:]
-	return records[batchMagicAt] == 2 && int64(binary.BigEndian.Uint64(records[batchProducerIDAt:])) >= 0
 }
 
 func (p *produce) fail(part *producePart, code errcode.Code) {
@@ -420,7 +416,7 @@ func (p *produce) timeLeftMs(now time.Time) int32 {
 	return int32(max(0, min(left, int64(max(p.timeoutMs, 0)))))
 }
 
-// shouldRetry reports whether any pending part has time left. The others keep their last error.
+// shouldRetry reports whether any pending part has time left, and still its records. The others keep their last error.
 func (p *produce) shouldRetry() bool {
 	again := false
 	for i := range p.parts {
@@ -428,7 +424,7 @@ func (p *produce) shouldRetry() bool {
 		if part.state != partPending {
 			continue
 		}
-		if now := p.h.Now(); now.Before(p.retryLimit(part, now)) && p.ctx.Err() == nil {
+		if now := p.h.Now(); p.r.Frame != nil && now.Before(p.retryLimit(part, now)) && p.ctx.Err() == nil {
 			again = true
 			continue
 		}

@@ -56,7 +56,6 @@ func FuzzDecodeProduce(f *testing.F) {
 				if part.size >= 0 && !bytes.Equal(body[part.at:part.at+part.size], y.Records) {
 					t.Fatal("other records")
 				}
-				p.idempotent(&part)
 			}
 		}
 	})

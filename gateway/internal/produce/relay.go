@@ -131,6 +131,9 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 	case r.part.size > storage.MaxRelayedBytes || time.Duration(r.p.timeoutMs)*time.Millisecond < 2*h.relayTimeout:
 		h.relaying.bytes[relayUnfit].Add(int64(r.part.size))
 		return uploads
+	case !r.p.r.Lease.Spare || r.p.r.Arrived.Before(r.p.conn.relayed.pausedUntil):
+		h.relaying.bytes[relayNoMemory].Add(int64(r.part.size))
+		return uploads
 	}
 	if slices.Contains(zones, leader.Zone()) {
 		r.resolver = leader.ID
@@ -151,11 +154,6 @@ func (h *Handler) planUpload(img metadata.Reader, uploads []*upload, r relayedPa
 // upload gives the batches their references, if the relay stores them.
 func (h *Handler) upload(u *upload) relayOutcome {
 	first := u.parts[0].p
-	account := first.r.Conn.Memory
-	if !account.HoldForRelay(int64(u.bytes)) {
-		return relayNoMemory
-	}
-	defer account.RelayDone(int64(u.bytes))
 	req := &storagerpc.RelayBytes{Zones: u.zones}
 	references, position := make([]storage.Reference, len(u.parts)), 0
 	for i, r := range u.parts {
@@ -194,14 +192,20 @@ func (h *Handler) upload(u *upload) relayOutcome {
 // relayQueue holds a connection's requests while they, or earlier ones, wait for the relay. Uploads finish in any order, and the
 // requests leave in theirs.
 type relayQueue struct {
-	// length counts the batches of requests that have not been dispatched completely.
+	// length counts the requests that have not been dispatched completely.
 	length atomic.Int32
+	// These belong to the goroutine that reads. Until pausedUntil, the connection's batches are sent directly.
+	pausedUntil time.Time
+	relayedLast bool
 
 	mu      sync.Mutex
 	waiting []*relayWait
 	// releasing is set while a goroutine dispatches from the queue.
 	releasing bool
 }
+
+// Relaying counts the connection's requests that wait for the relay.
+func (c *Conn) Relaying() int { return int(c.relayed.length.Load()) }
 
 // relayWait is a batch of requests in the queue.
 type relayWait struct {
@@ -211,7 +215,13 @@ type relayWait struct {
 
 // awaitRelay reports whether it has taken the requests, to dispatch them later.
 func (h *Handler) awaitRelay(img metadata.Reader, ps []*produce) bool {
-	q, uploads := &ps[0].conn.relayed, h.planUploads(img, ps)
+	q, r := &ps[0].conn.relayed, ps[0].r
+	if r.Lease.Delayed && q.relayedLast {
+		// The client sends more than may wait for the relay, and the rest would pile up in its socket.
+		q.pausedUntil = r.Arrived.Add(h.relayTimeout)
+	}
+	uploads := h.planUploads(img, ps)
+	q.relayedLast = len(uploads) > 0
 	if len(uploads) == 0 && q.length.Load() == 0 {
 		return false
 	}
@@ -220,7 +230,7 @@ func (h *Handler) awaitRelay(img metadata.Reader, ps []*produce) bool {
 		p.sentAt, p.delayed = now, true
 	}
 	w := &relayWait{requests: ps, uploads: len(uploads) + 1}
-	q.length.Add(1)
+	q.length.Add(int32(len(ps)))
 	q.mu.Lock()
 	q.waiting = append(q.waiting, w)
 	q.mu.Unlock()
@@ -251,7 +261,7 @@ func (q *relayQueue) uploaded(h *Handler, w *relayWait) {
 			failAbandoned(ps)
 		}
 		ps.dispatch(h.Image())
-		q.length.Add(-1)
+		q.length.Add(-int32(len(ps)))
 		q.mu.Lock()
 	}
 	q.releasing = false

@@ -23,6 +23,7 @@ type batch struct {
 	frame     frame
 	exchanges []exchange
 	work      memory.Work
+	records   memory.Records
 	// unanswered counts down to the release of the frame.
 	unanswered atomic.Int32
 }
@@ -32,14 +33,20 @@ func (c *conn) readBatch(next head) (*batch, error) {
 	refused, limit := c.awaitTurn(next), 1
 	if api := c.s.deps.Handlers.API(next.Key); api != nil && api.Batched {
 		c.mu.Lock()
-		limit = min(maxBatch, c.s.config.MaxInFlight-c.unsent())
+		limit = min(maxBatch, c.openPlaces())
 		c.mu.Unlock()
 	}
-	f, err := c.reader.next(c.ctx, limit)
-	if err != nil {
+	party := memory.Party{API: next.Key}
+	if next.Key == produceKey {
+		party.Node = c.s.deps.Handlers.Produce.Destination(&c.state.Produces, c.info.Tenant, next.Version, next.topics)
+	}
+	b := &batch{conn: c, work: memory.Work{Account: c.info.Memory}, records: memory.Records{Account: c.info.Memory}}
+	f := &b.frame
+	if err := c.reader.next(c.ctx, f, party, limit); err != nil {
 		return nil, err
 	}
-	b := &batch{conn: c, frame: f, exchanges: make([]exchange, 0, f.count), work: memory.Work{Account: c.info.Memory}}
+	defer f.leaveToRequests()
+	b.exchanges = make([]exchange, 0, f.count)
 	if c.lapsed() {
 		b.release()
 		return nil, errClientGone
@@ -65,6 +72,14 @@ func (c *conn) readBatch(next head) (*batch, error) {
 	return b, nil //nolint:nilerr // The next batch reports a malformed request.
 }
 
+// leaveToRequests gives up the frame's own hold on its buffer.
+func (f *frame) leaveToRequests() {
+	if f.buffer != nil {
+		f.buffer.Free()
+		f.buffer, f.data = nil, nil
+	}
+}
+
 // add parses the header of the request at a position in the frame.
 func (b *batch) add(at, size int, arrived time.Time) error {
 	c, data := b.conn, b.frame.data[at:at+size:at+size]
@@ -83,7 +98,10 @@ func (b *batch) add(at, size int, arrived time.Time) error {
 	r := inbound.Request{
 		Key: key, Version: version, CorrelationID: header.CorrelationID, ClientID: header.ClientID, Conn: &c.info, Arrived: arrived,
 		Index: len(b.exchanges), Body: data[header.Size:], Frame: b.frame.buffer, BodyAt: at + header.Size, SizeBytes: size,
-		Memory: &b.work,
+		Lease: &b.frame.lease, Memory: &b.work, Records: &b.records,
+	}
+	if r.Frame != nil {
+		r.Frame.Ref()
 	}
 	r.Trace = c.s.deps.Tracer.Begin()
 	b.exchanges = append(b.exchanges, exchange{req: r, api: api, batch: b})
@@ -162,7 +180,7 @@ func (b *batch) abort(err error) {
 	if len(ended) > 0 {
 		b.conn.seal(ended)
 		b.work.Release()
-		b.conn.info.Memory.Release(b.frame.lease)
+		b.frame.lease.Release()
 		b.conn.end(ended)
 	}
 }
@@ -170,8 +188,8 @@ func (b *batch) abort(err error) {
 // release returns the memory of the frame and of the work on it.
 func (b *batch) release() {
 	b.work.Release()
-	b.conn.info.Memory.Release(b.frame.lease)
-	if b.frame.buffer != nil {
-		b.frame.buffer.Free()
+	b.frame.lease.Release()
+	for i := range b.exchanges {
+		b.exchanges[i].req.DropFrame()
 	}
 }

@@ -226,10 +226,16 @@ func (c *conn) begin(order handler.Order, xs []exchange) error {
 // unsent counts the requests whose responses have not been sent. The mutex is held.
 func (c *conn) unsent() int { return len(c.queue) - c.head }
 
+// openPlaces is how many more requests may be in flight. The wait for the relay is so long that it would use up any fixed number,
+// so only memory bounds those requests. The mutex is held.
+func (c *conn) openPlaces() int {
+	return c.s.config.MaxInFlight + c.state.Produces.Relaying() - c.unsent()
+}
+
 // mayBegin reports whether a request may start alongside the running ones. Unsent responses count too: a client that does not
 // read gets no more work done.
 func (c *conn) mayBegin(order handler.Order) bool {
-	if c.unsent() >= c.s.config.MaxInFlight || c.info.Memory.Backlogged() || order == handler.Fetches && c.running >= maxFetches {
+	if c.openPlaces() <= 0 || c.info.Memory.Backlogged() || order == handler.Fetches && c.running >= maxFetches {
 		return false
 	}
 	return c.running == 0 || order != handler.Alone && order != handler.Watched && order == c.order

@@ -36,7 +36,7 @@ const (
 	produceKey int16 = 0
 	// firstFlexibleProduce is the version from which its header has tagged fields.
 	firstFlexibleProduce = 9
-	// produceHeadSize is how much of its body is read ahead, for acks and the timeout.
+	// produceHeadSize is how much of its body is read ahead, for acks, the timeout and the first partition.
 	produceHeadSize = 256
 )
 
@@ -64,6 +64,14 @@ type frame struct {
 	// buffer owns the data of Produce requests; otherwise it is nil.
 	buffer mem.Buffer
 	lease  memory.Lease
+	// BufferPool has lent the buffer.
+	mem.BufferPool
+}
+
+// Put ends the charge for the buffer when its last reference is gone.
+func (f *frame) Put(b *[]byte) {
+	f.BufferPool.Put(b)
+	f.lease.Free()
 }
 
 // frameReader splits a connection's input into frames.
@@ -124,6 +132,8 @@ type head struct {
 	// Of a Produce request: whether it has acks=0, and its timeout. Both stay zero behind an unusually long transactional id.
 	unacknowledged bool
 	timeoutMs      int32
+	// topics is the beginning of what follows them. It is valid until the request is read.
+	topics []byte
 }
 
 // peek returns the beginning of the next request without consuming it. An unchanged client id is returned as previous.
@@ -160,41 +170,42 @@ func (h *head) readProduce(b []byte, flexible bool) {
 	in.SkipTags(flexible)
 	in.NullableString(flexible)
 	if acks, timeoutMs := in.Int16(), in.Int32(); !in.Failed() {
-		h.unacknowledged, h.timeoutMs = acks == 0, timeoutMs
+		h.unacknowledged, h.timeoutMs, h.topics = acks == 0, timeoutMs, b[in.Offset():]
 	}
 }
 
-// next reads a frame of up to limit requests. io.EOF means that the client has closed between two frames.
-func (r *frameReader) next(ctx context.Context, limit int) (frame, error) {
+// next reads a frame of up to limit requests for a party. io.EOF means that the client has closed between two frames.
+func (r *frameReader) next(ctx context.Context, f *frame, party memory.Party, limit int) error {
 	size, err := r.size()
 	if err != nil {
-		return frame{}, err
+		return err
 	}
 	r.from += sizeLength
 	r.large = size >= largeFrame
 	buffered := (*r.chunk)[r.from:r.to]
 	key, _, _ := wire.PeekKey(buffered)
 	following, count := r.following(buffered, int(size), limit)
-	f := frame{size: int(size), count: count}
-	request := memory.Request{Bytes: size + int32(len(following)), Produce: key == produceKey, Batch: count > 1}
-	if request.Produce {
-		request.Bytes = max(request.Bytes, int32(count)*transport.MinBufferBytes)
+	f.size, f.count = int(size), count
+	length := f.size + len(following)
+	request := memory.Request{Party: party, Bytes: int64(length), BufferBytes: int64(length)}
+	if key == produceKey {
+		least := count * transport.MinBufferBytes // It covers the state of each request too.
+		request.Bytes, request.BufferBytes = int64(max(length, least)), int64(max(transport.BufferBytes(length), least))
 	}
-	if f.lease, err = r.memory.Acquire(ctx, request); err != nil {
-		return frame{}, err
+	if err = r.memory.Acquire(ctx, request, &f.lease); err != nil {
+		return err
 	}
 	r.receiving.begin()
 	defer r.receiving.end()
-	if request.Produce {
-		f.buffer, f.data, err = r.pooledBody(f.size, following)
+	if key == produceKey {
+		err = r.pooledBody(f, following)
 	} else if f.data, err = r.body(f.size); err == nil {
 		f.data = append(f.data, following...)
 	}
 	if err != nil {
-		r.memory.Release(f.lease)
-		return frame{}, err
+		f.lease.Release()
 	}
-	return f, nil
+	return err
 }
 
 // following finds the small, complete requests behind the first one in b that have its API, version and client id. The count
@@ -232,14 +243,17 @@ func (r *frameReader) Read(p []byte) (int, error) {
 }
 
 // pooledBody reads a body into a pooled buffer, and copies what follows it there too.
-func (r *frameReader) pooledBody(size int, following []byte) (mem.Buffer, []byte, error) {
-	b := r.buffers.Get(size + len(following))
-	copy((*b)[size:], following)
-	if err := r.readFull((*b)[r.drain((*b)[:size]):size]); err != nil {
+func (r *frameReader) pooledBody(f *frame, following []byte) error {
+	b := r.buffers.Get(f.size + len(following))
+	copy((*b)[f.size:], following)
+	if err := r.readFull((*b)[r.drain((*b)[:f.size]):f.size]); err != nil {
 		r.buffers.Put(b)
-		return nil, nil, err
+		return err
 	}
-	return mem.NewBuffer(b, r.buffers), *b, nil
+	f.BufferPool = r.buffers
+	f.buffer, f.data = mem.NewBuffer(b, f), *b
+	f.lease.Queue()
+	return nil
 }
 
 // body reads a body into memory of its own, so that whoever answers may keep parts of it.

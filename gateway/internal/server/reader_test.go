@@ -42,20 +42,20 @@ func testReader(nc net.Conn, max int32) *frameReader {
 
 // FuzzFrames cuts any stream, coming in any pieces, into frames, and compares them with the plain way of doing so.
 func FuzzFrames(f *testing.F) {
-	frame := func(key byte, size int) []byte {
+	framed := func(key byte, size int) []byte {
 		b := binary.BigEndian.AppendUint32(nil, uint32(size))
 		return append(append(b, 0, key), make([]byte, size-2)...)
 	}
-	f.Add(append(frame(0, 100), frame(3, 50)...), []byte{0, 3, 1, 200})
-	f.Add(append(frame(3, 40000), frame(0, 70000)...), []byte{255})
-	f.Add(append(bytes.Repeat(frame(0, 20), 70), frame(3, 20)...), []byte{60})
+	f.Add(append(framed(0, 100), framed(3, 50)...), []byte{0, 3, 1, 200})
+	f.Add(append(framed(3, 40000), framed(0, 70000)...), []byte{255})
+	f.Add(append(bytes.Repeat(framed(0, 20), 70), framed(3, 20)...), []byte{60})
 	f.Fuzz(func(t *testing.T, stream, sizes []byte) {
 		const limit = 1 << 20
 		r := testReader(&pieces{left: stream, sizes: sizes}, limit)
 		rest := stream
 		for {
-			got, err := r.next(t.Context(), maxBatch)
-			if err != nil {
+			var got frame
+			if r.next(t.Context(), &got, memory.Party{}, maxBatch) != nil {
 				break
 			}
 			size := int(binary.BigEndian.Uint32(rest))
@@ -81,7 +81,7 @@ func FuzzFrames(f *testing.F) {
 					rest = rest[length:]
 				}
 			}
-			r.memory.Release(got.lease)
+			got.lease.Release()
 			if got.buffer != nil {
 				got.buffer.Free()
 			}
@@ -115,12 +115,12 @@ func TestAWaitingReaderHoldsNoBuffer(t *testing.T) {
 	}
 	defer nc.Close()
 	r := testReader(nc, 1<<20)
-	frame := append([]byte{0, 0, 0, 8}, 0, 3, 0, 0, 0, 0, 0, 1)
-	if _, err := client.Write(append(frame, frame...)); err != nil {
+	request := append([]byte{0, 0, 0, 8}, 0, 3, 0, 0, 0, 0, 0, 1)
+	if _, err := client.Write(append(request, request...)); err != nil {
 		t.Fatal(err)
 	}
 	for range 2 {
-		if _, err := r.next(t.Context(), 1); err != nil {
+		if err := r.next(t.Context(), new(frame), memory.Party{}, 1); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -128,7 +128,7 @@ func TestAWaitingReaderHoldsNoBuffer(t *testing.T) {
 		t.Error("a buffer is held after the last frame")
 	}
 	_ = nc.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
-	if _, err := r.next(t.Context(), 1); err == nil {
+	if r.next(t.Context(), new(frame), memory.Party{}, 1) == nil {
 		t.Fatal("a frame out of nothing")
 	}
 	if r.chunk != nil {

@@ -27,7 +27,9 @@ func (c *conn) seal(xs []*exchange) {
 		if x.message != nil {
 			x.message.Seal()
 			c.info.Memory.AddEncoded(int64(len(x.message.B)))
-			bytes += x.message.MemoryBytes()
+			if n := x.message.MemoryBytes(); !x.batch.records.Settle(n) {
+				bytes += n
+			}
 		}
 	}
 	c.info.Memory.AddUnsent(bytes)
@@ -123,8 +125,11 @@ func (c *conn) noteSent(xs []*exchange) {
 	now := c.s.deps.Now()
 	var bytes int64
 	for _, x := range xs {
+		settled := x.batch.records.Settle(0)
 		if x.message != nil {
-			bytes += x.message.MemoryBytes()
+			if !settled {
+				bytes += x.message.MemoryBytes()
+			}
 			c.info.Memory.AddEncoded(-int64(len(x.message.B)))
 			x.message.Release()
 		}

@@ -1,0 +1,249 @@
+package gateway_test
+
+import (
+	"context"
+	"encoding/binary"
+	"fmt"
+	"io"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// troubled is a gateway with 64 MiB whose peers stay silent until the test ends. Node 2 takes nothing. Node 1 works, and is reached over
+// gRPC, but the followers of the topic "unreplicated" never fetch. Time stands still, so no timeout helps anybody.
+type troubled struct {
+	*relayed
+	gateway.Coordinator
+	// stuck counts the requests that a silent peer has received, and the responses that a silent client has begun to read.
+	stuck atomic.Int64
+}
+
+const troubledBytes = 64 << 20
+
+func startTroubled(t *testing.T) *troubled {
+	c := new(troubled)
+	properties := map[string]string{"queued.max.request.bytes": fmt.Sprint(troubledBytes), "relay.timeout.ms": "60000"}
+	c.relayed = startRelayed(t, properties, func(r *relayed, deps *gateway.Deps) {
+		nodes := map[int32]storage.Node{1: overGRPC(t, leaderOfSilentFollowers{r.Node(1), c}), 2: hungNode{r.Node(2), c}}
+		deps.Storage = func(id int32) (storage.Node, error) { return nodes[id], nil }
+		deps.Relay, deps.Coordinator, deps.Now, deps.Buffers = c, c, newClock().now, transport.NewPool()
+	})
+	for _, name := range []string{"healthy", "large", "unreplicated", metadata.GroupShard.Topic()} {
+		c.topic(name, "", 1)
+	}
+	c.topic("hung", "", 2)
+	c.topic("relayed", "true", 1, 2)
+	return c
+}
+
+func overGRPC(t *testing.T, node storage.Node) storage.Node {
+	logger := slog.New(slog.DiscardHandler)
+	server, err := transport.NewServer("127.0.0.1:0", transport.Options{}, logger)
+	if err != nil {
+		t.Fatal(err)
+	}
+	served := storagerpc.Register(server, node, storagerpc.ServerConfig{Pool: transport.NewPool(), Logger: logger})
+	if err := server.Start(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	dialer := transport.NewDialer(transport.Options{}, nil)
+	client, err := storagerpc.NewClient(server.Address(), storagerpc.ClientConfig{Dialer: dialer, Logger: logger})
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() {
+		client.Close()
+		served.Close()
+		server.Stop(context.Background())
+	})
+	return client
+}
+
+func (c *troubled) atEnd(f func()) {
+	c.stuck.Add(1)
+	context.AfterFunc(c.t.Context(), f)
+}
+
+type hungNode struct {
+	*fake.Node
+	c *troubled
+}
+
+func (n hungNode) Append(req *storage.AppendRequest, done func(*storage.AppendResult)) {
+	n.c.atEnd(func() { n.Node.Append(req, done) })
+}
+
+type leaderOfSilentFollowers hungNode
+
+func (n leaderOfSilentFollowers) Append(req *storage.AppendRequest, done func(*storage.AppendResult)) {
+	n.Node.Append(req, func(res *storage.AppendResult) {
+		if res.Partitions[0].TopicID == n.c.Image().TopicByName("unreplicated").ID {
+			n.c.atEnd(func() { done(res) })
+		} else {
+			done(res)
+		}
+	})
+}
+
+// Handle is the coordinator.
+func (c *troubled) Handle(context.Context, metadata.ShardKind, int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
+	c.stuck.Add(1)
+	<-c.t.Context().Done()
+	return nil, errcode.CoordinatorNotAvailable.Err()
+}
+
+// Upload is the store.
+func (c *troubled) Upload(_ context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
+	defer req.Payload.Free()
+	c.stuck.Add(1)
+	<-c.t.Context().Done()
+	return nil, errcode.RequestTimedOut.Err()
+}
+
+// flood sends a request on each of many connections, without its last withheld bytes, and never reads.
+func (c *troubled) flood(connections int, req kmsg.Request, withheld int) {
+	for range connections {
+		client := dial(c.t, c.g)
+		frame := client.frame(req)
+		go client.nc.Write(frame[:len(frame)-withheld])
+	}
+}
+
+func (c *troubled) metric(name string) int64 {
+	metrics, err := telemetry.NewMetrics()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	defer metrics.Register(c.g.Collect)()
+	value, _ := metrics.Scrape().Sum(name)
+	return int64(value)
+}
+
+func patient(req *kmsg.ProduceRequest) *kmsg.ProduceRequest {
+	req.TimeoutMillis = 600_000
+	return req
+}
+
+func TestASilentPartyDelaysNoBystander(t *testing.T) {
+	const connections = 60
+	batch := batchOf(t, 1, 900_000, -1)
+	waiting := func(c *troubled) int64 { return c.metric("chancery_gateway_connections_waiting_for_memory") }
+	for _, party := range []struct {
+		name string
+		// recordBytes is the bystander's largest record. A burst may leave only an eighth of their owner's 32 MiB.
+		recordBytes int
+		load        func(*troubled)
+		// missing is how many of the load's requests have yet to get as far as they can.
+		missing func(*troubled) int64
+	}{
+		{
+			"clients that do not finish their requests", 3 << 20,
+			func(c *troubled) { c.flood(6, produce(9, "large", 0, batchOf(t, 1, 10<<20, -1)), 10<<20-1000) },
+			func(c *troubled) int64 { return 4 - waiting(c) },
+		},
+		{
+			"clients that do not read a large record", 3 << 20,
+			func(c *troubled) {
+				ask[*kmsg.ProduceResponse](dial(c.t, c.g), produce(9, "large", 0, batchOf(t, 1, 16<<20, -1)))
+				c.pollWithoutReading(8, "large")
+			},
+			func(c *troubled) int64 { return 8 - c.stuck.Load() - waiting(c) },
+		},
+		{
+			"a leader", 1 << 20,
+			func(c *troubled) { c.flood(connections, patient(produce(9, "hung", 0, batch)), 0) },
+			func(c *troubled) int64 { return connections - c.stuck.Load() - waiting(c) },
+		},
+		{
+			"a follower", 3 << 20,
+			func(c *troubled) { c.flood(connections, patient(produce(9, "unreplicated", 0, batch)), 0) },
+			func(c *troubled) int64 { return connections - c.stuck.Load() },
+		},
+		{
+			"a coordinator, or the last member of a group", 3 << 20,
+			func(c *troubled) {
+				protocols := []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: make([]byte, 200_000)}}
+				c.flood(connections, &kmsg.JoinGroupRequest{Version: 5, Group: "g", Protocols: protocols}, 0)
+			},
+			func(c *troubled) int64 { return connections - c.stuck.Load() },
+		},
+		{
+			"the store", 3 << 20,
+			func(c *troubled) { c.flood(connections, patient(produce(9, "relayed", 0, batch)), 0) },
+			func(c *troubled) int64 {
+				return connections - c.stuck.Load() - c.Node(1).End(c.Image().TopicByName("relayed").ID, 0)
+			},
+		},
+	} {
+		t.Run(party.name, func(t *testing.T) {
+			c := startTroubled(t)
+			party.load(c)
+			wait.Until(t, "the queues to fill", func() error {
+				if n := party.missing(c); n > 0 {
+					return fmt.Errorf("%d requests are missing", n)
+				}
+				return nil
+			})
+			bystander := dial(t, c.g)
+			ask[*kmsg.MetadataResponse](bystander, metadataOf(12, "healthy"))
+			bystander.send(produce(9, "healthy", 0, batch), produce(9, "healthy", 0, batchOf(t, 1, party.recordBytes, -1)))
+			wantOffsets(bystander, 0, 1)
+			got := ask[*kmsg.FetchResponse](bystander, fetch(12, "healthy", from(0, 0))).Topics[0].Partitions[0]
+			if len(got.RecordBatches) != len(batch) {
+				t.Errorf("the bystander has fetched %d bytes, want %d", len(got.RecordBatches), len(batch))
+			}
+			for _, name := range []string{"chancery_gateway_request_memory_bytes", "chancery_gateway_response_memory_bytes"} {
+				if got := c.metric(name); got > troubledBytes {
+					t.Errorf("%s is %d, want at most %d", name, got, troubledBytes)
+				}
+			}
+		})
+	}
+}
+
+// pollWithoutReading starts consumers that stop reading at the first response with records.
+func (c *troubled) pollWithoutReading(consumers int, topic string) {
+	for range consumers {
+		consumer := dial(c.t, c.g)
+		poll := consumer.frame(fetch(12, topic, from(0, 0)))
+		go func() {
+			var size int32
+			for {
+				consumer.nc.Write(poll)
+				if binary.Read(consumer.nc, binary.BigEndian, &size) != nil {
+					return
+				}
+				if size > 1<<20 {
+					c.stuck.Add(1)
+					return
+				}
+				io.CopyN(io.Discard, consumer.nc, int64(size))
+			}
+		}()
+	}
+}
+
+func TestRequestsThatWaitForTheRelayAreNotLimitedInNumber(t *testing.T) {
+	const requests = 600
+	c := startTroubled(t)
+	producer := dial(t, c.g)
+	for range requests {
+		producer.send(patient(produce(9, "relayed", 0, batchOf(t, 1, 100, -1))))
+	}
+	awaitMetric(t, c.g, "chancery_gateway_requests_in_flight", requests)
+}

@@ -1,0 +1,139 @@
+package memory
+
+import (
+	"context"
+	"slices"
+)
+
+// A fetch returns its first batch whatever its limit, and a long poll cannot know what will come. So records are charged as they
+// arrive, and dropped if there is no room. The connection's next fetch then waits, holding nothing, until it has room for as many.
+
+// oversizeDivisor gives the part of its owner's memory that any fetch may count against. What a fetch has beyond that and beyond its
+// limit is excess: it counts only against the gateway, so that readers of a huge record do not shrink their owner's other fetches.
+const oversizeDivisor = 16
+
+// Records is the memory of a fetch, from its first records until its response is sent. Only Grow may be called concurrently.
+type Records struct {
+	Account *Account
+
+	// heldBytes is charged, ownerBytes of it to the owner; arrivedBytes of it is in use.
+	allowedBytes, arrivedBytes, heldBytes, ownerBytes int64
+}
+
+// recordsWaiter is a fetch that waits to hold bytes.
+type recordsWaiter struct {
+	records *Records
+	bytes   int64
+	granted chan struct{}
+}
+
+// Allow sets the limit with which the fetch asks its nodes.
+func (r *Records) Allow(bytes int32) { r.allowedBytes = int64(bytes) }
+
+// Forget says that the records have been released. Their memory stays charged, for the next read or the response.
+func (r *Records) Forget() { r.arrivedBytes = 0 }
+
+// Grow implements storage.Room.
+func (r *Records) Grow(has, more int) bool {
+	p := r.Account.pool
+	p.fetches.Lock()
+	defer p.fetches.Unlock()
+	bytes := r.arrivedBytes + int64(more)
+	if bytes > max(r.heldBytes, minResponseBytes) {
+		overtakes := bytes > r.ownersPart(bytes) && len(p.readers) > 0
+		// One node's records must get through whatever their size, but not those of several at once.
+		tooMany := bytes > p.mostRecordBytes() && r.arrivedBytes > int64(has)
+		if overtakes || tooMany || !r.fits(bytes) {
+			r.arrivedBytes -= int64(has)
+			if r.arrivedBytes == 0 {
+				r.set(0)
+				p.admitReaders()
+			}
+			return false
+		}
+		r.set(bytes)
+	}
+	r.arrivedBytes = bytes
+	return true
+}
+
+func (r *Records) ownersPart(bytes int64) int64 {
+	return min(bytes, max(r.allowedBytes, r.Account.owner.limitBytes/oversizeDivisor))
+}
+
+// mostRecordBytes is the most that a fetch needs to find free.
+func (p *Pool) mostRecordBytes() int64 { return p.gateway.limitBytes / 4 * 3 }
+
+// fits reports whether the fetch may hold bytes and leave room for smaller ones, and for the excess of other owners.
+func (r *Records) fits(bytes int64) bool {
+	owner, gateway, part := r.Account.owner, r.Account.pool.gateway, r.ownersPart(bytes)
+	left := gateway.freeBytes() + r.heldBytes - min(bytes, r.Account.pool.mostRecordBytes())
+	if others := owner.excessBytes - (r.heldBytes - r.ownerBytes); bytes > part && others > 0 && others+bytes-part > left {
+		return false
+	}
+	return left >= gateway.headroom(bytes) && owner.freeBytes()+r.ownerBytes-part >= owner.headroom(part)
+}
+
+func (r *Records) set(bytes int64) {
+	a, part := r.Account, r.ownersPart(bytes)
+	more, ownerMore := bytes-r.heldBytes, part-r.ownerBytes
+	a.unsent.Add(more)
+	a.pool.gateway.unsent.Add(more)
+	a.owner.unsent.Add(ownerMore)
+	a.owner.excessBytes += more - ownerMore
+	r.heldBytes, r.ownerBytes = bytes, part
+}
+
+// Lacked notes how much room the fetch would have needed to drop nothing.
+func (r *Records) Lacked(bytes int) { r.Account.lacked.Store(int64(bytes)) }
+
+// AwaitRoom waits for the memory that the connection's last fetch lacked, if any. It reports false if that takes too long.
+func (r *Records) AwaitRoom(ctx context.Context) bool {
+	p, bytes := r.Account.pool, r.Account.lacked.Swap(0)
+	if bytes == 0 {
+		return true
+	}
+	waiter := &recordsWaiter{r, bytes, make(chan struct{})}
+	p.waitingReaders.Add(1)
+	defer p.waitingReaders.Add(-1)
+	p.fetches.Lock()
+	p.readers = append(p.readers, waiter)
+	p.admitReaders()
+	p.fetches.Unlock()
+	p.await(ctx, waiter.granted)
+	p.fetches.Lock()
+	defer p.fetches.Unlock()
+	i := slices.Index(p.readers, waiter)
+	if i >= 0 {
+		p.readers = slices.Delete(p.readers, i, i+1)
+		r.Account.lacked.Store(bytes)
+	}
+	return i < 0
+}
+
+// Reserved reports whether the fetch holds memory, so that it must not wait for records.
+func (r *Records) Reserved() bool { return r.heldBytes > 0 }
+
+func (p *Pool) admitReaders() {
+	p.readers = slices.DeleteFunc(p.readers, func(w *recordsWaiter) bool {
+		fits := w.records.fits(w.bytes)
+		if fits {
+			w.records.set(w.bytes)
+			close(w.granted)
+		}
+		return fits
+	})
+}
+
+// Settle makes the charge that of the finished response, or 0 once it is sent. It reports false, and does nothing, if nothing is held.
+func (r *Records) Settle(bytes int64) bool {
+	if r.heldBytes == 0 {
+		return false
+	}
+	p := r.Account.pool
+	p.fetches.Lock()
+	defer p.fetches.Unlock()
+	r.set(bytes)
+	p.admitReaders()
+	return true
+}
