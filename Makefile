@@ -7,6 +7,7 @@ VERSITYGW_VERSION          := v1.8.0
 GOTESTSUM_VERSION          := v1.13.0
 MINIO_VERSION              := 2025.01.20
 HELM_VERSION               := 4.2
+PYTHON_VERSION             := 3.12
 
 TOOLS   := $(CURDIR)/.bin
 BINARY  := bin/chancery
@@ -192,6 +193,14 @@ test-jvm-short: build ## of those, the tools, transactions, queues, Streams, key
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js
 	go test -count=1 -tags snippets ./services/e2e/snippets
+
+.PHONY: test-serializers
+test-serializers: build $(TOOLS)/serializers ## Confluent's Python serializers against the schema registry; needs micromamba
+	$(STATIC) $(CLUSTER_TEST) -tags python -run '^TestPython' ./services/e2e/registry
+
+$(TOOLS)/serializers: services/e2e/registry/testdata/requirements.txt
+	rm -rf $@ && micromamba create -q -y -p $@ -c conda-forge python=$(PYTHON_VERSION) pip && \
+		$@/bin/python -m pip install -q --no-deps --only-binary :all: -r $< || { rm -rf $@; exit 1; }
 
 .PHONY: test-browser pictures
 test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM

@@ -1,0 +1,31 @@
+//go:build python
+
+package registry
+
+import (
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// TestPythonSerializers has a pipeline register schemas, and Confluent's serializers use them as a producer with default settings.
+func TestPythonSerializers(t *testing.T) {
+	l, open, sasl := testkit.NewLogins(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	l.Properties["schema.registry.listeners"] = open + "," + sasl
+	l.Properties["schema.registry.listener.names"] = "PLAINTEXT,SASL"
+	l.Properties["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+	l.Properties["super.users"] = "User:ANONYMOUS"
+	c := start(t, l.Properties)
+	c.shell = testkit.NewShell(t, l.Open)
+	c.run("acls add --principal " + testkit.User + " --producer --topic '*'")
+
+	python := filepath.Join(testkit.Root(t), ".bin/serializers/bin/python")
+	cmd := exec.CommandContext(limited(t), python, "-B", "testdata/serializers.py",
+		l.Open, "http://"+open, "https://"+sasl, l.CA.File, testkit.User+":"+testkit.Password)
+	out, err := cmd.CombinedOutput()
+	if t.Logf("%s", out); err != nil {
+		t.Fatalf("%s: %v", cmd, err)
+	}
+}
