@@ -210,7 +210,7 @@ func checkMessage(message protoreflect.MessageDescriptor, b []byte, depth int) *
 	required, seen := message.RequiredNumbers(), map[protowire.Number]bool{}
 	for len(b) > 0 {
 		number, wire, size := protowire.ConsumeField(b)
-		if size < 0 {
+		if size < 0 || !number.IsValid() {
 			return misfit("the bytes are not fields of %s", message.FullName())
 		}
 		if field := message.Fields().ByNumber(number); field != nil {
