@@ -100,10 +100,12 @@ func (l *life) checkLosses() {
 // checkSites reads everything in both sites. They must agree on the values of a compacted topic, which the model leaves partly open.
 func (l *life) checkSites() {
 	primary := l.checkSite(l.primary, viewpoint{site: l.primary.name})
+	l.checkSchemas(l.primary)
 	if l.link == nil {
 		return
 	}
 	l.awaitMirrors()
+	l.checkSchemas(l.standby)
 	standby := l.checkSite(l.standby, viewpoint{site: l.standby.name, archive: l.link.has(archive)})
 	for _, t := range l.allTopics() {
 		for number, p := range t.partitions {
@@ -201,7 +203,8 @@ func (s *site) diagnosedHealthy() error {
 			continue
 		}
 		code = exitFound
-		known := s.l.faulted && slices.Contains(aftermath, f.Check) || s.damagedSegment && f.Check == "truncated"
+		known := s.l.faulted && slices.Contains(aftermath, f.Check) || s.damagedSegment && f.Check == "truncated" ||
+			s.l.refusedAt[s.name] && f.Check == "produce-refused"
 		if !known {
 			return fmt.Errorf("it finds %+v", f)
 		}

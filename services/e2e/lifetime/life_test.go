@@ -102,7 +102,7 @@ func replay(t *testing.T, path string) {
 func play(t *testing.T, name string, p plan) (played plan, broken string) {
 	passed := t.Run(name, func(t *testing.T) {
 		dir := filepath.Join(*failuresDir, filepath.Base(t.Name()))
-		l := &life{t: t, logs: dir, topics: map[string]*topic{}}
+		l := &life{t: t, logs: dir, topics: map[string]*topic{}, schemas: map[int32]*issued{}, refusedAt: map[string]bool{}}
 		t.Cleanup(func() {
 			if broken = l.broken; t.Failed() {
 				if played[len(played)-1][0] != "check" {
@@ -139,6 +139,9 @@ type life struct {
 	primary, standby *site
 	link             *link
 	topics           map[string]*topic
+	schemas          map[int32]*issued
+	// refusedAt has the sites that were sent an invalid record, which diagnose then reports.
+	refusedAt map[string]bool
 	// ids numbers the records, topics and transactions.
 	ids int
 	// copyDestroyed is set from a fault that destroys one copy of something until the next check. A second one could take the last.
@@ -166,7 +169,7 @@ func (l *life) step(s step) {
 		a, _ := findAction(s[0])
 		n, _ := strconv.Atoi(s[2])
 		t := l.topics[s[1]]
-		if !l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil) {
+		if !l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil || a.needs == validated && !l.has(validated)) {
 			l.random = rand.New(rand.NewPCG(uint64(n), 1))
 			l.faulted = l.faulted || a.class == fault
 			a.run(l, t, n)

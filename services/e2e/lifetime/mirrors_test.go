@@ -51,6 +51,9 @@ func (l *life) createLink(traits []string) {
 	l.linkStandby(flags...)
 	if l.link.has(fromEnd) {
 		l.link.from, l.link.fromSite = time.Now(), l.standby.name
+	} else if l.has(validated) {
+		l.awaitSubjects()
+		l.checkSchemas(l.standby)
 	}
 }
 
@@ -59,7 +62,7 @@ func (l *life) linkStandby(flags ...string) {
 		return
 	}
 	l.link.createdAt[l.standby.name] = true
-	flags = append(flags, "--source", l.primary.ZoneBootstrap("a")[0], "--topics", "[a-z]")
+	flags = append(flags, "--source", l.primary.ZoneBootstrap("a")[0], "--topics", "[a-z]|"+schemasTopic)
 	if !l.link.has(defaultReplicas) {
 		flags = append(flags, "--replication-factor", "3")
 	}
@@ -148,6 +151,7 @@ func (l *life) failover(*topic, int) {
 	l.must("list the standby's ends", errors.Join(err, ends.Error()))
 	s.mustRun("mirrors", "failover", "--link", l.primary.name, "--execute")
 	l.switched()
+	l.strandSchemas()
 	for _, t := range l.allTopics() {
 		for number := range t.partitions {
 			end, _ := ends.Lookup(s.stored(t), int32(number))
@@ -188,6 +192,9 @@ func (l *life) strand(t *topic, number int32, copiedEnd int64) {
 func (l *life) reverse() {
 	s, file := l.standby, filepath.Join(l.t.TempDir(), "surplus.jsonl")
 	l.linkStandby()
+	if len(l.schemas) > 0 {
+		l.reverseSchemas()
+	}
 	command := []string{"mirrors", "reverse", "--link", l.primary.name, "--save", file, "--execute"}
 	for _, t := range l.allTopics() {
 		command = append(command, s.stored(t))

@@ -139,6 +139,8 @@ const (
 	ruleSkipped    = "a group skips or repeats records"
 	ruleStuck      = "something does not work again by itself"
 	ruleLeftOver   = "a file or object is left over"
+	ruleTwoSchemas = "an id names two schemas"
+	ruleInvalid    = "an invalid record is not refused"
 	ruleReport     = "a command reports what is not so"
 )
 

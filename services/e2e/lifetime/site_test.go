@@ -112,6 +112,7 @@ func (s *site) giveZonesToTenant() {
 		listener := "ZONE_" + strings.ToUpper(p.Zone)
 		listeners = append(listeners, listener)
 		s.SetProperty(p, "tenant.listener.names", listener)
+		s.SetProperty(p, "schema.registry.listener.names", listener)
 		s.Stop(p.Name)
 		s.Restart(p.Name)
 	}

@@ -9,6 +9,8 @@ const (
 	client
 	operation
 	fault
+	// registry actions surround the faults and operations of a life that validates.
+	registry
 )
 
 // action is one thing that can happen in a life. Its step names a topic and a number, which picks a replica, a zone or a variant.
@@ -29,6 +31,8 @@ const (
 	quorum    = "quorum"
 	inTenant  = "tenant"
 	acksOne   = "acks-one"
+	// validated lives have a schema registry, and their topics decode each value.
+	validated = "validated"
 	// mirrored lives have a standby. Its link may begin at the end, be an archive, or leave the number of replicas to the cluster.
 	mirrored        = "mirrored"
 	fromEnd         = "from-end"
@@ -92,6 +96,10 @@ func actions() []action {
 		{name: "store-away", class: fault, needs: tiered, run: (*life).storeAway},
 		{name: "lose-object", class: fault, needs: tiered, alone: true, run: (*life).loseObject},
 		{name: "cut-link", class: fault, needs: mirrored, run: (*life).cutLink},
+
+		{name: "register", class: registry, needs: validated, run: (*life).register},
+		{name: "purge-subject", class: registry, needs: validated, run: (*life).purgeSubject},
+		{name: "write-invalid", class: registry, needs: validated, run: (*life).writeInvalid},
 	}
 }
 

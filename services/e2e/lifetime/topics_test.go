@@ -114,6 +114,10 @@ func (l *life) create(name string, traits []string) {
 	if t.has(remoteOnly) {
 		configs["local.retention.ms"] = new(millis(localRetention))
 	}
+	if l.has(validated) {
+		l.approve(name)
+		configs["value.payload.validation"] = new("true")
+	}
 	_, err := kadm.NewClient(l.primary.gateways["a"]).CreateTopic(l.context(), int32(len(t.partitions)), t.replicas(), configs, name)
 	l.must("create topic "+name, err)
 	l.topics[name] = t

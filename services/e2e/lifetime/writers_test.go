@@ -26,7 +26,7 @@ func (r *record) value() []byte {
 	if r.tombstone {
 		return nil
 	}
-	return fmt.Appendf(nil, "%-100d", r.id)
+	return fmt.Appendf(nil, "%s%-95d", valuePrefix, r.id)
 }
 
 // idHeader identifies tombstones too.
