@@ -45,14 +45,18 @@ func (c *conn) ask(req kmsg.Request) (kmsg.Response, error) {
 	return resp, resp.ReadFrom(frame[5:])
 }
 
-// batchOf returns a batch of one record.
-func batchOf(value []byte) []byte {
-	record := kmsg.Record{Value: value}
-	record.Length = int32(len(record.AppendTo(nil)) - 1)
+// batchOf returns a batch with a record for each value.
+func batchOf(values ...[]byte) []byte {
+	var records []byte
+	for i, value := range values {
+		record := kmsg.Record{OffsetDelta: int32(i), Value: value}
+		record.Length = int32(len(record.AppendTo(nil)) - 1)
+		records = record.AppendTo(records)
+	}
 	now := time.Now().UnixMilli()
 	b := (&kmsg.RecordBatch{
 		Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
-		NumRecords: 1, Records: record.AppendTo(nil),
+		LastOffsetDelta: int32(len(values) - 1), NumRecords: int32(len(values)), Records: records,
 	}).AppendTo(nil)
 	binary.BigEndian.PutUint32(b[8:], uint32(len(b)-12))
 	binary.BigEndian.PutUint32(b[17:], crc32.Checksum(b[21:], crc32.MakeTable(crc32.Castagnoli)))
@@ -61,7 +65,11 @@ func batchOf(value []byte) []byte {
 
 // produce appends one record to each partition.
 func (c *conn) produce(value []byte, to ...partition) error {
-	req, batch := &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: int32(timeout.Milliseconds())}, batchOf(value)
+	return c.produceBatch(batchOf(value), to...)
+}
+
+func (c *conn) produceBatch(batch []byte, to ...partition) error {
+	req := &kmsg.ProduceRequest{Version: 9, Acks: -1, TimeoutMillis: int32(timeout.Milliseconds())}
 	for i, p := range to {
 		if i == 0 || p.topic != to[i-1].topic {
 			req.Topics = append(req.Topics, kmsg.ProduceRequestTopic{Topic: p.topic})

@@ -2,6 +2,7 @@ package growth
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"net/http"
 	"os"
@@ -45,19 +46,23 @@ type single struct {
 	*cluster
 	dir, adminAddress string
 	cmd               *exec.Cmd
-	// flags are further arguments.
-	flags []string
+	// flags are further arguments, and binary is empty for the one under test.
+	flags  []string
+	binary string
 }
 
-func startSingle(t testing.TB) *single {
-	s := &single{cluster: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t)}
+func startSingle(t testing.TB) *single { return startProgram(t, "") }
+
+func startProgram(t testing.TB, binary string, flags ...string) *single {
+	s := &single{cluster: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t), flags: flags, binary: binary}
 	s.start()
 	t.Cleanup(func() { s.stop(syscall.SIGKILL) })
 	return s
 }
 
 func (s *single) start() {
-	s.cmd = exec.Command(testkit.Binary(s.t), "all", "--data", s.dir, "--kafka-listen", s.address, "--set", "admin.listeners="+s.adminAddress)
+	binary := cmp.Or(s.binary, testkit.Binary(s.t))
+	s.cmd = exec.Command(binary, "all", "--data", s.dir, "--kafka-listen", s.address, "--set", "admin.listeners="+s.adminAddress)
 	s.cmd.Args = append(s.cmd.Args, s.flags...)
 	ok(s.t, s.cmd.Start())
 	s.pids = []int{s.cmd.Process.Pid}
