@@ -5,6 +5,7 @@ package e2e_test
 import (
 	"context"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -212,6 +213,7 @@ func TestRecoverMetadataBackup(t *testing.T) {
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 2})
 	createTopics(t.Context(), t, admin(t, o.Bootstrap), 1, 2, nil, "kept")
 	commitOffset(t, newClient(t, o.Bootstrap), "kept", 0)
+	o.registerSchema("int")
 	o.follow("metadata-backup", "Back up", "controller-2")
 	o.run("gateway-1", "chancery playground roll storage-1 storage-2 --data /tmp/pg") // The logs get epochs that the backup lacks.
 	fill(t, o.Bootstrap, "kept", 0, 0, 100)
@@ -232,6 +234,21 @@ func TestRecoverMetadataBackup(t *testing.T) {
 	if got, err := adm.FetchOffsets(recoveryContext(t), "readers"); got["kept"][0].At != 42 {
 		t.Errorf("got offsets %v, %v; want 42", got, err)
 	}
+	if kept, next := o.registerSchema("int"), o.registerSchema("long"); kept != 1 || next < 1_000_000 {
+		t.Errorf("got the ids %d and %d, want 1 for the earlier schema, and a skip past all that a restore can have lost", kept, next)
+	}
+}
+
+// registerSchema returns the id of a primitive type of Avro.
+func (o *operator) registerSchema(name string) int {
+	o.t.Helper()
+	testkit.Must(o.t, os.WriteFile(filepath.Join(o.dir, "type.avsc"), []byte(`"`+name+`"`), 0o644))
+	o.run("gateway-1", "chancery schemas register "+name+" type.avsc -b gateway:9092")
+	out, err := o.try("gateway-1", "chancery schemas show "+name+" -o json -b gateway:9092")
+	testkit.Must(o.t, err)
+	var version struct{ ID int }
+	testkit.Must(o.t, json.Unmarshal([]byte(out), &version))
+	return version.ID
 }
 
 func TestRecoverNodeGone(t *testing.T) {
