@@ -55,7 +55,11 @@ func (a *AvroSchema) add(cache *avro.SchemaCache, text string, stored bool) erro
 	if err != nil {
 		return err
 	}
-	hideAttributes(tree, stored)
+	objects := maxDefaultObjects
+	if len(a.named) > 0 { // A record's default can need those of a reference, which are hidden.
+		objects = 0
+	}
+	hideAttributes(tree, stored, &objects)
 	names := avro.JavaNaming
 	if stored {
 		names = nil
@@ -68,17 +72,25 @@ func (a *AvroSchema) add(cache *avro.SchemaCache, text string, stored bool) erro
 	return nil
 }
 
-func hideAttributes(tree any, stored bool) {
+// maxDefaultObjects is how many objects in defaults the library checks. It fills in missing fields, which can double with each level.
+const maxDefaultObjects = 16
+
+// hideAttributes takes inner types first, since a default can need theirs.
+func hideAttributes(tree any, stored bool, objects *int) {
 	switch tree := tree.(type) {
 	case []any:
 		for _, item := range tree {
-			hideAttributes(item, stored)
+			hideAttributes(item, stored, objects)
 		}
 	case map[string]any:
+		for _, inner := range []string{"type", "fields", "items", "values"} {
+			hideAttributes(tree[inner], stored, objects)
+		}
 		delete(tree, AvroDefault)
 		delete(tree, AvroLogicalType)
 		if value, ok := tree["default"]; ok {
-			if tree[AvroDefault] = marshal(value); stored {
+			own := strings.Count(marshal(value), "{")
+			if tree[AvroDefault], *objects = marshal(value), *objects-own; stored || own > 0 && *objects < 0 {
 				delete(tree, "default")
 			}
 		}
@@ -86,8 +98,8 @@ func hideAttributes(tree any, stored bool) {
 			tree[AvroLogicalType] = name
 			delete(tree, "logicalType")
 		}
-		for _, inner := range []string{"type", "fields", "items", "values"} {
-			hideAttributes(tree[inner], stored)
+		if tree["namespace"] == nil { // Java takes null for none.
+			delete(tree, "namespace")
 		}
 	}
 }

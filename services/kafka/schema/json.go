@@ -2,28 +2,39 @@ package schema
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"net/url"
 	"regexp"
 	"strings"
+	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+	"github.com/santhosh-tekuri/jsonschema/v6/kind"
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 )
 
-// MaxJSONValues bounds the memory for checking a record of JSON, whose value is built whole.
-const MaxJSONValues = 250_000
-
 const jsonRoot = "registry:///schema"
 
-type jsonSchema struct{ root *jsonschema.Schema }
+type jsonSchema struct {
+	root *jsonschema.Schema
+	// A guarded schema checks one record at a time, because the library cannot tell its hooks whose steps they count.
+	guarded bool
+	mu      sync.Mutex
+	steps   int
+}
 
 func (s *Schema) parseJSON(source Source) error {
 	tree, err := unmarshalSchema(source.Text)
 	if err != nil {
 		return err
+	}
+	texts := source.Text + each(source.Imports, func(i Import) string { return " " + i.Text })
+	if _, schemas, _, err := measureJSON([]byte(texts)); err != nil || schemas > maxSubschemas {
+		return fmt.Errorf("%w: %w", ErrLimit, cmp.Or(err, fmt.Errorf("it has more than %d objects, arrays and booleans", maxSubschemas)))
 	}
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, []byte(source.Text)); err != nil {
@@ -39,7 +50,9 @@ func (s *Schema) parseJSON(source Source) error {
 		return err
 	}
 	root, err := compiler.Compile(jsonRoot)
-	s.parsed = &jsonSchema{root}
+	j := &jsonSchema{root: root}
+	j.guard()
+	s.parsed = j
 	return err
 }
 
@@ -88,18 +101,29 @@ func (j *jsonSchema) recordName([]byte) (string, error) {
 }
 
 func (j *jsonSchema) check(payload []byte) error {
-	if bytes.Count(payload, []byte(","))+bytes.Count(payload, []byte("["))+bytes.Count(payload, []byte("{")) > MaxJSONValues {
-		return misfit("the record has more than %d values", MaxJSONValues)
+	values, _, levels, err := measureJSON(payload)
+	if err != nil || values > maxJSONValues {
+		return cmp.Or[error](err, misfit("the record has more than %d values", maxJSONValues))
 	}
 	value, err := Unmarshal(string(payload))
 	if err != nil {
 		return err
 	}
-	if err = j.root.Validate(value); err == nil {
-		return nil
+	if j.guarded {
+		j.mu.Lock()
+		defer j.mu.Unlock()
+		j.steps = (minJSONSteps + jsonStepsPerByte*len(payload)) / (1 + levels/levelsPerStep)
+	}
+	if err = j.root.Validate(value); j.steps < 0 {
+		return errTooManySteps
 	}
 	if failure, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
 		failure = deepestCause(failure)
+		if format, ok := failure.ErrorKind.(*kind.Format); ok {
+			if inner, ok := errors.AsType[*FieldError](format.Err); ok {
+				return &FieldError{append(failure.InstanceLocation, inner.Path...), inner.Reason}
+			}
+		}
 		return &FieldError{failure.InstanceLocation, failure.ErrorKind.LocalizedString(message.NewPrinter(language.English))}
 	}
 	return err

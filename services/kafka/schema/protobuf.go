@@ -239,10 +239,12 @@ func checkField(field protoreflect.FieldDescriptor, wire protowire.Type, b []byt
 	}
 	switch {
 	case wire == protowire.BytesType && want != wire && want != protowire.StartGroupType && field.IsList(): // packed
-		for n := 0; len(b) > 0; b = b[n:] {
-			if n = protowire.ConsumeFieldValue(field.Number(), want, b); n < 0 {
+		for len(b) > 0 {
+			n := protowire.ConsumeFieldValue(field.Number(), want, b)
+			if n < 0 {
 				return misfit("the bytes are not a list of %s", field.Kind())
 			}
+			b = b[n:]
 		}
 	case wire != want:
 		return misfit("it has wire type %d, want %d for %s", wire, want, field.Kind())

@@ -90,15 +90,26 @@ func printProto(file linker.File, style protoStyle) string {
 type scope interface {
 	Messages() protoreflect.MessageDescriptors
 	Enums() protoreflect.EnumDescriptors
+	Extensions() protoreflect.ExtensionDescriptors
 }
 
 func (p protoPrinter) nested(s scope) string {
 	return each(all(s.Messages()), func(m protoreflect.MessageDescriptor) string {
-		if p.isImplied(m) {
+		name := protoreflect.Name(strings.ToLower(string(m.Name())))
+		field := s.Extensions().ByName(name)
+		if parent, ok := s.(protoreflect.MessageDescriptor); ok && field == nil {
+			field = parent.Fields().ByName(name)
+		}
+		if p.isImplied(m) || field != nil && isGroup(field) {
 			return ""
 		}
 		return p.message("message "+string(m.Name()), m)
 	}) + each(all(s.Enums()), p.enum)
+}
+
+// isGroup reports whether a field declares its message. Editions have an option for the same encoding.
+func isGroup(f protoreflect.FieldDescriptor) bool {
+	return f.Kind() == protoreflect.GroupKind && f.Syntax() == protoreflect.Proto2
 }
 
 // isImplied reports whether a message is the entry of a map that its field declares.
@@ -188,6 +199,9 @@ func (p protoPrinter) field(f protoreflect.FieldDescriptor) string {
 	}
 	if !f.IsExtension() && f.JSONName() != jsonName(string(f.Name())) {
 		options = append(options, "json_name = "+strconv.Quote(f.JSONName()))
+	}
+	if isGroup(f) {
+		return p.message(fmt.Sprintf("%sgroup %s = %d%s", label, f.Message().Name(), f.Number(), inBrackets(options)), f.Message())
 	}
 	return fmt.Sprintf("%s%s %s = %d%s;\n", label, p.typeOf(f), f.Name(), f.Number(), inBrackets(options))
 }

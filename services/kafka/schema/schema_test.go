@@ -125,3 +125,73 @@ func FuzzParse(f *testing.F) {
 		}
 	})
 }
+
+func TestTheCheckOfJSONIsBounded(t *testing.T) {
+	const operands = `"left":{"$ref":"#"},"right":{"$ref":"#"}`
+	tagged := func(op string) string {
+		return `{"type":"object","properties":{"op":{"const":"` + op + `"},` + operands + `}}`
+	}
+	named := func(op string) string {
+		return `{"type":"object","required":["` + op + `"],"properties":{` + operands + `}}`
+	}
+	union := func(branch func(string) string) string {
+		return `{"oneOf":[{"type":"number"},` + branch("a") + "," + branch("b") + "," + branch("c") + "]}"
+	}
+	nested := func(depth int, member, leaf string) string {
+		return strings.Repeat(`{`+member+`,"left":`, depth) + leaf + strings.Repeat("}", depth)
+	}
+	for _, c := range []struct{ text, payload, want string }{
+		{`{"type":"string"}`, `"\"` + strings.Repeat("1e99999,", maxJSONValues+1) + `"`, "<nil>"},
+		{`{}`, "[" + strings.Repeat("1,", maxJSONValues) + "1]", "more than 250000 values"},
+		{union(tagged), nested(100, `"op":"c"`, "1"), "<nil>"},
+		{union(tagged), nested(2, `"op":"c"`, "true"), "field left.left: got boolean"},
+		{`{"properties":{"op":{"const":"a"},"next":{"$ref":"#"}}}`, `{"next":{"op":"b"}}`, "field next.op: \"b\" is not"},
+		{union(named), nested(5, `"c":0`, "1"), "<nil>"},
+		{union(named), nested(100, `"c":0`, "1"), "steps"},
+		{`{"minimum":0}`, `1.5E+0308`, "<nil>"},
+		{`{"minimum":0}`, `1e9999999`, "exponent"},
+	} {
+		if got := fmt.Sprint(parse(t, JSON, c.text).Check([]byte(c.payload))); !strings.Contains(got, c.want) {
+			t.Errorf("%.60s, %.60s: got %.200s, want %s", c.text, c.payload, got, c.want)
+		}
+	}
+}
+
+func TestCostlyJSONSchemasAreRefused(t *testing.T) {
+	for _, text := range []string{`{"allOf":[` + strings.Repeat("{},true,", 10_000) + "{}]}", `{"multipleOf":1e9999999}`} {
+		if _, err := Parse(Source{Format: JSON, Text: text}); !errors.Is(err, ErrLimit) {
+			t.Errorf("%.50s: got %v, want %v", text, err, ErrLimit)
+		}
+	}
+}
+
+func TestAvroThatJavaTakes(t *testing.T) {
+	const inner = `{"type":"record","name":"R0","fields":[{"name":"n","type":"int","default":1}]}`
+	doubling := inner
+	for i := range 50 {
+		doubling = fmt.Sprintf(`{"type":"record","name":"R%d","fields":[{"name":"a","type":%s,"default":{}},{"name":"b","type":"R%d","default":{}}]}`,
+			i+1, doubling, i)
+	}
+	for _, source := range []Source{
+		{Text: `{"type":"record","name":"R","namespace":null,"fields":[]}`},
+		{Text: `{"type":"record","name":"R","fields":[{"name":"r","type":"R0","default":{}}]}`, Imports: []Import{{"R0", inner}}},
+		{Text: doubling},
+	} {
+		if _, err := Parse(source); err != nil {
+			t.Errorf("%.80s: %v", source.Text, err)
+		}
+	}
+	if _, err := Parse(Source{Text: record(`{"name":"r","default":{},"type":` + strings.Replace(inner, `,"default":1`, "", 1) + "}")}); err == nil {
+		t.Error("a default that lacks a field was accepted")
+	}
+}
+
+func TestAGroupStaysAGroup(t *testing.T) {
+	s := parse(t, Protobuf, `syntax = "proto2"; message M { repeated group G = 1 [deprecated = true] { optional int32 n = 2; }
+		oneof o { group H = 3 {} } extensions 9; } extend M { optional group E = 9 {} }`)
+	for _, stored := range []string{s.Text(), s.Normalized(), s.Serialized()} {
+		if err := parse(t, Protobuf, stored).Check([]byte("\x00\x0b\x10\x01\x0c\x1b\x1c")); err != nil {
+			t.Errorf("%s: %v", stored, err)
+		}
+	}
+}
