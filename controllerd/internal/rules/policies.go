@@ -2,6 +2,7 @@ package rules
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -70,6 +71,9 @@ func (m *Manager) checkPolicies(name string, before *topicpolicy.Topic, after to
 	if m.ownRequest && before == nil && after.Name == configdef.SchemaTopic {
 		return nil // The schema registry works only with the settings that it asks for.
 	}
+	if err := checkGatewaysValidate(m.image, before, after); err != nil {
+		return err
+	}
 	for _, scope := range topicpolicy.Scopes(name) {
 		for _, rule := range m.rulesOf(scope) {
 			// The operator's tools throttle a reassignment with configs of the topic.
@@ -78,6 +82,24 @@ func (m *Manager) checkPolicies(name string, before *topicpolicy.Topic, after to
 			}
 			if err := rule.Check(before, after); err != nil {
 				return err
+			}
+		}
+	}
+	return nil
+}
+
+// withoutValidation matches the versions whose gateways ignore the configs of schema validation.
+var withoutValidation = regexp.MustCompile(`^0\.[1-6]\.`)
+
+// checkGatewaysValidate refuses to turn validation on while a gateway would accept every record.
+func checkGatewaysValidate(image metadata.Reader, before *topicpolicy.Topic, after topicpolicy.Topic) error {
+	for key, value := range after.Configs.Resource {
+		if !strings.HasSuffix(key, ".validation") || !sameValue(value, "true") || before != nil && before.Configs.Resource[key] == value {
+			continue
+		}
+		for _, g := range image.Services(metadata.Gateway) {
+			if !g.Fenced && withoutValidation.MatchString(g.Version) {
+				return errcode.InvalidConfig.Errorf("Gateway %d runs release %s, which ignores %s. Upgrade it first.", g.ID, g.Version, key)
 			}
 		}
 	}
@@ -109,6 +131,12 @@ func (m *Manager) checkConfigChange(r resourceName, before, after map[string]str
 	}
 	if configdef.IsProtected(before) && tiered(before) && !tiered(after) {
 		return protected(r.name, "turning off tiered storage would delete its remote records")
+	}
+	expires := func(configs map[string]string) bool {
+		return slices.Contains(m.node().Layers(configs).TopicValue("cleanup.policy").List, "delete")
+	}
+	if configdef.IsProtected(before) && tenant.PrefixOf(r.name).Cut(r.name) == configdef.SchemaTopic && !expires(before) && expires(after) {
+		return protected(r.name, "retention would delete the schemas in it")
 	}
 	topic := m.image.TopicByName(r.name)
 	if topic != nil && configdef.IsProtected(before) && m.image.Mirrors().Topic(topic.ID).GivesUpRetention(before, after) {

@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -98,7 +99,8 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 	var deleted []uuid.UUID
 	for r := range m.image.Records() {
 		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {
-			if err := m.checkDeletable(m.image.Topic(topic.TopicID)); err != nil {
+			// Nobody has asked for the protection of the tenant's registry, which is of no use without the tenant.
+			if err := m.checkDeletable(m.image.Topic(topic.TopicID)); err != nil && topic.Name != t.Prefix.Add(configdef.SchemaTopic) {
 				return nil, err
 			}
 			deleted = append(deleted, topic.TopicID)
