@@ -42,6 +42,9 @@ func (x *exchange) decide() (resp rules.Response, at position) {
 		if epoch := metadata.RestoreEpoch(image); epoch > 0 {
 			x.Breaks = append(x.Breaks, fmt.Sprint("restore-", image.ClusterID(), "-", epoch))
 		}
+		if r.lostBelow > 0 {
+			x.Breaks = append(x.Breaks, fmt.Sprint("start-", r.lostBelow))
+		}
 		switch m := image.Mirrors().Topic(r.topicID); {
 		case m.IsReadOnly():
 			x.ReadOnly = "the topic _schemas is a mirror until it is promoted"

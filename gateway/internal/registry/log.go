@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/schema"
 	rules "chancery.example/chancery.git/services/kafka/schema/registry"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -27,15 +28,17 @@ const (
 
 // position is a place in a topic, under one leader epoch. The zero value stands for a topic that does not exist.
 type position struct {
-	topicID uuid.UUID
-	epoch   int32
-	next    int64
+	topicID          uuid.UUID
+	partition, epoch int32
+	next             int64
 }
 
 // reading is the state that the topic gives up to a position.
 type reading struct {
 	*rules.State
 	position
+	// lostBelow is the log's start, if records were deleted before they were read.
+	lostBelow int64
 }
 
 // log follows one tenant's topic. Its goroutine alone reads, in rounds that all who wait share.
@@ -82,10 +85,10 @@ func (r *Registry) logOf(p tenant.Prefix) *log {
 }
 
 func (l *log) newReading(at position) *reading {
-	return &reading{rules.New(func(source schema.Source) (s *schema.Schema, err error) {
+	return &reading{State: rules.New(func(source schema.Source) (s *schema.Schema, err error) {
 		stopped := l.parseSlots.Do(l.ctx, string(l.prefix), func() { s, err = schema.Parse(source) })
 		return s, cmp.Or(stopped, err)
-	}), at}
+	}), position: at}
 }
 
 // use calls a function with the current state, which does not change meanwhile.
@@ -168,9 +171,6 @@ func (l *log) read(ctx context.Context, wanted bool) error {
 	}
 	var at position
 	if topic != nil {
-		if len(topic.Partitions) != 1 {
-			return rules.StoreFailed.Errorf("The topic _schemas has %d partitions; a registry needs exactly one.", len(topic.Partitions))
-		}
 		at = position{topicID: topic.ID, epoch: topic.Partitions[0].LeaderEpoch}
 	}
 	r := l.current
@@ -179,6 +179,12 @@ func (l *log) read(ctx context.Context, wanted bool) error {
 			l.fresh = l.newReading(at)
 		}
 		r = l.fresh
+		// Partitions cannot be removed, so those that were added by mistake must do no harm.
+		for i := 1; topic != nil && i < len(topic.Partitions); i++ {
+			if end, err := l.listOffset(ctx, position{topic.ID, int32(i), topic.Partitions[i].LeaderEpoch, 0}, latest); err != nil || end > 0 {
+				return cmp.Or(err, rules.StoreFailed.Errorf("The topic _schemas has records in partition %d; a registry uses only the first.", i))
+			}
+		}
 	}
 	if topic != nil {
 		if err := l.readOn(ctx, r); err != nil {
@@ -208,14 +214,20 @@ func (l *log) readOn(ctx context.Context, r *reading) error {
 		var records []rules.Record
 		var next int64
 		next, err = l.fetch(ctx, r.position, func(_ int64, record rules.Record) { records = append(records, record) })
+		lostBelow := r.lostBelow
+		if errcode.Of(err) == errcode.OffsetOutOfRange {
+			if start, _ := l.listOffset(ctx, r.position, earliest); start > r.next {
+				next, lostBelow, err = start, start, nil
+			}
+		}
 		if err == nil {
-			l.apply(r, records, next)
+			l.apply(r, records, next, lostBelow)
 		}
 	}
 	return err
 }
 
-func (l *log) apply(r *reading, records []rules.Record, next int64) {
+func (l *log) apply(r *reading, records []rules.Record, next, lostBelow int64) {
 	if r == l.current {
 		l.state.Lock()
 		defer l.state.Unlock()
@@ -228,7 +240,7 @@ func (l *log) apply(r *reading, records []rules.Record, next int64) {
 			}
 		}
 	}
-	r.next = next
+	r.next, r.lostBelow = next, lostBelow
 }
 
 // checkSize keeps a tenant who writes to the topic directly from filling the gateway's memory. One above a lowered limit is still served.

@@ -39,7 +39,7 @@ const (
 // leader returns the leader in a position's epoch.
 func (l *log) leader(at position) (storage.Node, metadata.Reader, error) {
 	image := l.deps.Image()
-	p := image.Partition(at.topicID, 0)
+	p := image.Partition(at.topicID, at.partition)
 	if p == nil || p.LeaderEpoch != at.epoch || p.Leader == metadata.NoLeader {
 		return nil, nil, errors.New("it has no leader")
 	}
@@ -56,7 +56,9 @@ func (l *log) listOffset(ctx context.Context, at position, timestamp int64) (int
 	defer cancel()
 	resp, err := node.ListOffsets(ctx, &storagev1.ListOffsetsRequest{
 		ReplicaId: storage.ConsumerReplicaID, MetadataOffset: image.Offset(), TimeoutMs: int32(callTimeout.Milliseconds()),
-		Partitions: []*storagev1.ListOffsetsPartition{{TopicId: at.topicID[:], CurrentLeaderEpoch: at.epoch, Timestamp: timestamp}},
+		Partitions: []*storagev1.ListOffsetsPartition{{
+			TopicId: at.topicID[:], Partition: at.partition, CurrentLeaderEpoch: at.epoch, Timestamp: timestamp,
+		}},
 	})
 	if err != nil || len(resp.GetPartitions()) != 1 {
 		return 0, cmp.Or(err, errcode.UnknownServerError.Err())
@@ -87,12 +89,6 @@ func (l *log) fetch(ctx context.Context, at position, each func(offset int64, r 
 		return 0, cmp.Or(err, errcode.UnknownServerError.Err())
 	}
 	switch p := &result.Partitions[0]; {
-	case p.Error == errcode.OffsetOutOfRange:
-		start, err := l.listOffset(ctx, at, earliest)
-		if start <= at.next {
-			err = cmp.Or(err, p.Error.Err())
-		}
-		return start, err
 	case p.Error != errcode.None:
 		return 0, p.Error.Err()
 	case p.Tiered:

@@ -166,6 +166,10 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	globex.want("POST /subjects/orders-value/versions", avro("third"), "ALTER")
 	c.run("tenants alter globex schema.registry.producers.register=true")
 	globex.register("orders-value", "third")
+
+	c.run("tenants delete globex --delete-topics")
+	c.run("tenants create globex listeners=GLOBEX super.users=User:ANONYMOUS")
+	globex.want("GET /schemas/ids/1", "", "40403")
 }
 
 func TestWritesAreRefusedBesideAnotherRegistry(t *testing.T) {
@@ -200,5 +204,22 @@ func TestATopicThatWouldExpireIsRefused(t *testing.T) {
 	c.want("POST /subjects/s/versions", avro("a"), "Set its cleanup.policy to compact")
 	c.run("topics delete _schemas")
 	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 2, 1, "cleanup.policy=compact")
-	c.want("GET /subjects", "", "exactly one")
+	c.want("POST /subjects/s/versions", avro("a"), `"id":1,`)
+
+	c.run("topics delete _schemas")
+	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 2, 1)
+	c.run("produce _schemas:1 unseen")
+	c.want("GET /subjects", "", "has records in partition 1")
+}
+
+func TestIDsSkipTheRecordsThatWereDeleted(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 1, 1)
+	c.run("produce _schemas lost")
+	c.run("topics trim _schemas --before end --execute")
+	c.run("configs set topic _schemas cleanup.policy=compact")
+	if first, second := c.register("a", "a"), c.register("b", "b"); first < 1_000_000 || second != first+1 {
+		t.Errorf("got the ids %d and %d, want two in a row after a skip", first, second)
+	}
 }

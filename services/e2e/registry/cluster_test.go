@@ -51,8 +51,12 @@ func (a api) do(line, body string) (status int, text string, _ error) {
 }
 
 func (a api) check(line, body, want string) error {
-	if status, got, err := a.do(line, body); err != nil || !strings.Contains(got, want) {
-		return fmt.Errorf("%s at %s: got %d %s and the error %v, want %s", line, a.url, status, got, err, want)
+	status, got, err := a.do(line, body)
+	if err != nil {
+		return fmt.Errorf("%s at %s: %w", line, a.url, err)
+	}
+	if !strings.Contains(got, want) {
+		return fmt.Errorf("%s at %s: got %d %s, want %s", line, a.url, status, got, want)
 	}
 	return nil
 }
@@ -71,8 +75,11 @@ func (a api) await(line, body, text string) {
 func (a api) tryRegister(subject, name string) (int32, error) {
 	var got struct{ ID int32 }
 	_, text, err := a.do("POST /subjects/"+subject+"/versions", avro(name))
-	if err != nil || json.Unmarshal([]byte(text), &got) != nil || got.ID == 0 {
-		return 0, fmt.Errorf("register %s: got %s and the error %v, want an id", name, text, err)
+	if err != nil {
+		return 0, fmt.Errorf("register %s: %w", name, err)
+	}
+	if json.Unmarshal([]byte(text), &got) != nil || got.ID == 0 {
+		return 0, fmt.Errorf("register %s: got %s, want an id", name, text)
 	}
 	return got.ID, nil
 }
