@@ -80,8 +80,8 @@ func (s *session) nextStep(err error) string {
 		return "Wait for it or cancel it with 'chancery nodes reassignments'."
 	case is(kerr.MessageTooLarge):
 		return "Raise the topic's max.message.bytes with 'chancery configs set', or compress with -z."
-	case is(kerr.InvalidRecord):
-		return "A compacted topic needs a key in each record: see --key and --key-separator."
+	case is(kerr.InvalidRecord): // The client drops the broker's message.
+		return "A topic that validates schemas needs --value-schema or --key-schema, and a compacted one a key: see 'chancery topics describe'."
 	case is(kerr.InvalidTimestamp):
 		return "See the topic's message.timestamp.before.max.ms and message.timestamp.after.max.ms."
 	case is(kerr.PolicyViolation) && s.cmd.Name() == "trim":

@@ -19,6 +19,8 @@ import (
 
 const (
 	registryTimeout = 5 * time.Second
+	// patientTimeout is for the requests that a registry holds back while its topic has no leader. All its addresses share it.
+	patientTimeout = 30 * time.Second
 	// failureMaxAge is how long a failed lookup is remembered.
 	failureMaxAge = 30 * time.Second
 	// maxAnswerBytes bounds an answer of the registry.
@@ -47,8 +49,8 @@ type RegistryConfig struct {
 
 // Registry decodes and encodes Avro, Protobuf and JSON Schema records. It is safe for concurrent use; nil decodes by look alone.
 type Registry struct {
-	client *sr.Client
-	host   string
+	client, patient *sr.Client
+	host            string
 
 	mu      sync.Mutex
 	schemas map[schemaID]cachedSchema
@@ -87,9 +89,13 @@ func NewRegistry(c RegistryConfig) (*Registry, error) {
 	if c.Transport == nil {
 		c.Transport = &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: c.TLS, IdleConnTimeout: failureMaxAge}
 	}
-	client, err := sr.NewClient(sr.URLs(urls...), sr.BearerToken(c.BearerToken), sr.UserAgent("chancery"), sr.PreReq(c.Authorize),
-		sr.HTTPClient(&http.Client{Timeout: registryTimeout, Transport: boundedTransport{c.Transport}, CheckRedirect: sameServer}))
-	return &Registry{client: client, host: strings.Join(hosts, ", "), schemas: map[schemaID]cachedSchema{}}, err
+	newClient := func(timeout time.Duration) (*sr.Client, error) {
+		return sr.NewClient(sr.URLs(urls...), sr.BearerToken(c.BearerToken), sr.UserAgent("chancery"), sr.PreReq(c.Authorize),
+			sr.HTTPClient(&http.Client{Timeout: timeout, Transport: boundedTransport{c.Transport}, CheckRedirect: sameServer}))
+	}
+	client, err := newClient(registryTimeout)
+	patient, _ := newClient(max(registryTimeout, patientTimeout/time.Duration(len(urls)))) // It can fail only like the first.
+	return &Registry{client: client, patient: patient, host: strings.Join(hosts, ", "), schemas: map[schemaID]cachedSchema{}}, err
 }
 
 // nextURL leaves the commas of a password alone.

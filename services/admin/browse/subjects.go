@@ -85,7 +85,7 @@ func isMissing(err error) bool {
 }
 
 func (r *Registry) call(ctx context.Context, method, path string, query url.Values, body, into any) error {
-	err := r.client.Do(sr.WithParams(ctx, sr.RawParams(query)), method, path, body, into)
+	err := r.patient.Do(sr.WithParams(ctx, sr.RawParams(query)), method, path, body, into)
 	if refusal, ok := errors.AsType[*sr.ResponseError](err); ok && refusal.ErrorCode != 0 && refusal.StatusCode != http.StatusUnauthorized {
 		return &RefusalError{refusal.StatusCode, fmt.Sprintf("%.20000s", refusal.Message)}
 	}
