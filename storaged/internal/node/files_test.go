@@ -7,6 +7,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"chancery.example/chancery.git/services/kafka/metarecord"
 )
 
 func TestANodeSurvivesAndRepairsDamagedFiles(t *testing.T) {
@@ -60,5 +62,44 @@ func TestANodeSurvivesAndRepairsDamagedFiles(t *testing.T) {
 				})
 			})
 		}
+	}
+}
+
+// Checkpoints go by names, so those of a deleted topic would trim the next one of that name.
+func TestACrashAfterRecreatingATopicLosesNothing(t *testing.T) {
+	for when, away := range map[string]bool{"while the node runs": false, "while it is away": true} {
+		t.Run(when, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				c := newRottingCluster(t, nil)
+				r := c.replica(1)
+				if err := r.Write(func() error { return r.Log().SetLogStartOffset(2) }); err != nil {
+					t.Fatal(err)
+				}
+				pass(61 * time.Second)
+				if away {
+					c.halt(1)
+				}
+				c.commit(&metarecord.RemoveTopicRecord{TopicID: c.id})
+				c.id, c.written = c.topic("a", 1, 1), nil
+				if away {
+					c.start(1)
+				}
+				for _, value := range []string{"x", "y", "z"} {
+					c.write(value)
+				}
+				crashed := t.TempDir()
+				if err := os.CopyFS(crashed, os.DirFS(c.dirs[1])); err != nil {
+					t.Fatal(err)
+				}
+				c.halt(1)
+				c.dirs[1] = crashed
+				c.start(1)
+				r = c.replica(1)
+				if start, lost := r.Log().LogStartOffset(), r.Activity.LastTruncation.Load(); start != 0 || lost != nil {
+					t.Errorf("got the log start %d and the loss %+v, want 0 and none", start, lost)
+				}
+				c.await(1, c.written)
+			})
+		})
 	}
 }

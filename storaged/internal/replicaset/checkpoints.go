@@ -52,6 +52,15 @@ func (c *checkpoints) init() {
 	}}
 }
 
+// forgetRemoved takes the replicas that are gone out of the checkpoints. Those go by names, so after a crash they would describe the next
+// replica of that name, and trim it to the old one's start.
+func (s *Set) forgetRemoved() {
+	c := &s.checkpoints
+	for _, each := range []*checkpoint{&c.logStarts, &c.recoveryPoints, &c.cleanerOffsets, &c.highWatermarks} {
+		s.write(each)
+	}
+}
+
 // write updates a checkpoint in every log directory where it has changed, and has space.
 func (s *Set) write(c *checkpoint) {
 	for _, d := range s.dirs.Online() {

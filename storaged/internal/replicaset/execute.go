@@ -38,7 +38,9 @@ func (s *Set) execute(plan *reconcile.Plan) bool {
 	if !s.Running() {
 		return false
 	}
-	s.checkpoints.enabled.Store(true)
+	if !s.checkpoints.enabled.Swap(true) {
+		s.forgetRemoved()
+	}
 	s.trackAdditions()
 	s.assignRoles(plan.Roles)
 	for _, notice := range plan.Notices {
@@ -109,6 +111,7 @@ func (s *Set) remove(keys []kafka.TopicIDPartition) {
 			s.dirs.Removed(d)
 		}
 	})
+	s.forgetRemoved()
 	s.o.Logger.Info("replicas removed", "count", len(gone))
 }
 
