@@ -204,7 +204,7 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	localBytes := int64(0)
 	for _, s := range p.leader.segments {
 		if s.EndOffset > p.line.End {
-			localBytes += s.SizeBytes
+			localBytes += remotestate.BytesFrom(p.line.End, s.BaseOffset, s.EndOffset-1, s.SizeBytes)
 		}
 	}
 	limits := remotestate.Limits{Ms: -1, Bytes: -1}

@@ -202,15 +202,16 @@ func Expire(lineage *Lineage, log *Log, limits Limits, localBytes, nowMs int64) 
 	if limits.Bytes >= 0 {
 		excess = localBytes - limits.Bytes
 		for _, r := range lineage.runs {
-			excess += r.byState[remotelog.CopyFinished].Bytes
+			excess += BytesFrom(r.first, r.node.first.StartOffset, r.maxEndOffset, r.byState[remotelog.CopyFinished].Bytes)
 		}
 	}
 	tooOld := func(e *Entry) bool { return limits.Ms >= 0 && nowMs-e.time() > limits.Ms }
 	for s := range lineage.Spans(0) {
-		if excess < int64(s.SizeBytes) && !tooOld(&s.Entry) {
+		size := BytesFrom(s.First, s.StartOffset, s.EndOffset, int64(s.SizeBytes))
+		if excess < size && !tooOld(&s.Entry) {
 			break
 		}
-		excess -= int64(s.SizeBytes)
+		excess -= size
 		out.LogStart = s.Last + 1
 		out.Segments = append(out.Segments, s.Entry)
 	}
@@ -221,6 +222,15 @@ func Expire(lineage *Lineage, log *Log, limits Limits, localBytes, nowMs int64) 
 	}
 	slices.SortFunc(out.Segments, compareEntries)
 	return out
+}
+
+// BytesFrom estimates the bytes from an offset on in a segment with the offsets first to last. Replicas roll at different offsets, so the
+// segments of two leaders overlap, and counting those records twice would expire others too early.
+func BytesFrom(from, first, last, sizeBytes int64) int64 {
+	if from <= first {
+		return sizeBytes
+	}
+	return int64(float64(sizeBytes) * float64(last-from+1) / float64(last-first+1))
 }
 
 // time returns the timestamp used for retention: the newest record's, or the copy's if no record has one.

@@ -73,6 +73,7 @@ func TestExpire(t *testing.T) {
 	other := finished(segment(9, 0, 15, ep(7, 0)))
 	begun, ended := finished(segment(7, 0, 9, ep(1, 0))), finished(segment(8, 0, 9, ep(1, 0)))
 	begun.State, ended.State = remotelog.CopyStarted, remotelog.DeleteStarted
+	overlapping := finished(segment(4, 21, 34, ep(1, 21)))
 	timeless := segment(6, 0, 9, ep(7, 0))
 	timeless.MaxTimestampMs, timeless.EventTimestampMs = -1, 5
 	timed := segment(5, 0, 9, ep(7, 0))
@@ -90,6 +91,7 @@ func TestExpire(t *testing.T) {
 		"size":                              {Limits{-1, 90}, 0, 70, nil, "start 10: 1"},
 		"size, two":                         {Limits{-1, 75}, 0, 70, nil, "start 20: 1 2"},
 		"all by size":                       {Limits{-1, 0}, 0, 70, nil, "start 30: 1 2 3"},
+		"overlapping copies count once":     {Limits{-1, 100}, 0, 66, []Entry{overlapping}, "start 0:"},
 		"time":                              {Limits{980, -1}, 0, 70, nil, "start 20: 1 2"},
 		"all by time":                       {Limits{0, -1}, 0, 70, nil, "start 30: 1 2 3"},
 		"deleted records":                   {Limits{-1, -1}, 20, 70, nil, "start 20: 1 2"},
@@ -320,7 +322,7 @@ func (m *model) expire(t *rapid.T) {
 		}
 		old := limits.Ms >= 0 && m.now-s.MaxTimestampMs > limits.Ms
 		if !gone[s.ID] {
-			kept += int64(s.SizeBytes)
+			kept += s.Last - s.First + 1
 			if i == 0 || gone[all[i-1].ID] {
 				if old {
 					t.Fatalf("segment %d-%d is too old and stays", s.First, s.Last)
@@ -330,9 +332,12 @@ func (m *model) expire(t *rapid.T) {
 	}
 	first := slices.IndexFunc(all, func(s Span) bool { return s.Last >= out.LogStart })
 	if limits.Bytes >= 0 && first >= 0 && !gone[all[first].ID] {
-		if excess := local + kept - limits.Bytes; excess >= int64(all[first].SizeBytes) && excess > 0 {
+		if excess := local + kept - limits.Bytes; excess > all[first].Last-all[first].First && excess > 0 {
 			t.Fatalf("%d bytes stay, %d may", local+kept, limits.Bytes)
 		}
+	}
+	if limits.Ms < 0 && out.LogStart > m.start && local+kept < limits.Bytes {
+		t.Fatalf("%d bytes stay, %d must", local+kept, limits.Bytes)
 	}
 	m.start = out.LogStart
 	var left []Entry
