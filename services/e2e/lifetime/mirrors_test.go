@@ -158,7 +158,9 @@ func (l *life) failover(*topic, int) {
 			l.strand(t, int32(number), end.Offset)
 		}
 		for _, r := range t.readers {
-			clear(r.finished)
+			if clear(r.finished); r.kind == queue { // Its configs may not have followed yet, and by default it would begin at the end.
+				s.configureQueue(r.group)
+			}
 		}
 	}
 }

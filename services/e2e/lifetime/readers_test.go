@@ -129,11 +129,15 @@ func reading(kind readerKind) func(*life, *topic, int) {
 		if t.readers[kind] == nil {
 			r := &reader{kind: kind, group: fmt.Sprint(kind, "-", t.id), seen: map[*record]bool{}, finished: map[*record]bool{}}
 			if t.readers[kind] = r; kind == queue {
-				s.mustRun("configs", "set", "group", s.prefix+r.group, "share.auto.offset.reset=earliest", "share.isolation.level=read_committed")
+				s.configureQueue(r.group)
 			}
 		}
 		l.catchUp(t, t.readers[kind], n)
 	}
+}
+
+func (s *site) configureQueue(group string) {
+	s.mustRun("configs", "set", "group", s.prefix+group, "share.auto.offset.reset=earliest", "share.isolation.level=read_committed")
 }
 
 func (r *reader) options(t *topic) []kgo.Opt {
