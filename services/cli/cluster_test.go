@@ -141,6 +141,8 @@ func TestMoves(t *testing.T) {
 	}})
 	shell := testkit.NewShell(t, p.Bootstrap[0])
 	shell.Env = append(shell.Env, "PLAYGROUND="+p.Dir())
+	// A plan that the client makes knows only the cluster's dynamic configs.
+	expect(t, shell, "chancery configs set cluster balancer.disk.high.percent=100 balancer.disk.low.percent=100", "set")
 	shell.Replay("testdata/moves.txt")
 }
 

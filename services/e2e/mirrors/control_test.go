@@ -293,7 +293,7 @@ func TestUpgradeOfAControllerIsTakenBackWhileMirroring(t *testing.T) {
 	}
 	knowsMirrors := strings.Contains(string(help), "\n  links ")
 	for key := range quick(nil) {
-		if strings.HasPrefix(key, "mirroring.") && !knowsMirrors {
+		if (strings.HasPrefix(key, "mirroring.") || strings.HasPrefix(key, "balancer.")) && !knowsMirrors {
 			c.playground.UnsetProperty(c.playground.Process("controller-1"), key)
 		}
 	}
