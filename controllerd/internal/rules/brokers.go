@@ -221,7 +221,9 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 		d.Records = m.resumeElections()
 	}
 	d.Records = append(d.Records, m.directoriesCordoned(b, req)...)
-	d.Records = append(d.Records, forgetRemovals(m.image, b.ID, req.CurrentMetadataOffset)...)
+	if len(req.OfflineLogDirs) == 0 { // A failed disk still has what was removed, and may come back.
+		d.Records = append(d.Records, forgetRemovals(m.image, b.ID, req.CurrentMetadataOffset)...)
+	}
 	resp.IsCaughtUp = req.CurrentMetadataOffset >= s.Registered
 	resp.IsFenced = next == stateFenced || next == stateStop
 	resp.ShouldShutdown = next == stateStop

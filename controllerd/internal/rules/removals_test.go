@@ -23,6 +23,7 @@ func TestRemovalsAreOnRecordUntilTheirNodeHasSeenThem(t *testing.T) {
 		w.deleteTopic("old")
 		w.followUp()
 		w.beat(3, func(req *kmsg.BrokerHeartbeatRequest) { req.CurrentMetadataOffset = before })
+		w.beat(3, func(req *kmsg.BrokerHeartbeatRequest) { req.OfflineLogDirs = [][16]byte{{1}} })
 		got := metadata.Removals(w.m.Image(), 3)
 		move := got[kafka.TopicIDPartition{TopicID: moved.ID}]
 		deletion := got[kafka.TopicIDPartition{TopicID: deleted.ID, Partition: metadata.WholeTopic}]
