@@ -34,7 +34,7 @@ func (m *Machine) evictFor(now time.Time, id string, out *Effects) (evicted []st
 		return cmp.Or(cmp.Compare(a.UpdatedMs, b.UpdatedMs), cmp.Compare(a.ID, b.ID))
 	})
 	out.Split()
-	for _, t := range unused[:len(unused)/evictedParts] {
+	for _, t := range unused[:(len(unused)+evictedParts-1)/evictedParts] {
 		// A producer may still ask how its last transaction has ended. One that has had none has nothing to repeat.
 		if now.Sub(time.UnixMilli(t.UpdatedMs)) >= tenant.IdleAfter || t.State == Empty && len(unused) >= manyIDs {
 			out.Append(&Record{id: t.ID})

@@ -87,6 +87,15 @@ func TestANewIDForEachCheckpointRunsOn(t *testing.T) {
 	}
 }
 
+// A limit of some hundred ids leaves each of 50 shards only a few.
+func TestAShardWithFewIDsMakesRoomToo(t *testing.T) {
+	w := limitedWorld(t, 10)
+	for run := range 30 {
+		w.commitUnder(fmt.Sprint(acme, "job-", run))
+		w.After(time.Hour)
+	}
+}
+
 func TestAnIDThatHasJustCommittedMakesNoRoom(t *testing.T) {
 	w := limitedWorld(t, 2*manyIDs)
 	for i := range 2 * manyIDs {
