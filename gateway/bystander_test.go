@@ -10,12 +10,15 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/gateway/internal/fake"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -29,11 +32,13 @@ import (
 type troubled struct {
 	*relayed
 	gateway.Coordinator
+	// Tiering has the large record for whoever reads the topic "tiered".
+	gateway.Tiering
 	// stuck counts the requests that a silent peer has received, and the responses that a silent client has begun to read.
 	stuck atomic.Int64
 }
 
-const troubledBytes = 64 << 20
+const troubledBytes, largeRecordBytes = 64 << 20, 16 << 20
 
 func startTroubled(t *testing.T) *troubled {
 	c := new(troubled)
@@ -42,10 +47,12 @@ func startTroubled(t *testing.T) *troubled {
 		nodes := map[int32]storage.Node{1: overGRPC(t, leaderOfSilentFollowers{r.Node(1), c}), 2: hungNode{r.Node(2), c}}
 		deps.Storage = func(id int32) (storage.Node, error) { return nodes[id], nil }
 		deps.Relay, deps.Coordinator, deps.Now, deps.Buffers = c, c, newClock().now, transport.NewPool()
+		deps.Tiering = c
 	})
-	for _, name := range []string{"healthy", "large", "unreplicated", metadata.GroupShard.Topic()} {
+	for _, name := range []string{"healthy", "large", "tiered", "unreplicated", metadata.GroupShard.Topic()} {
 		c.topic(name, "", 1)
 	}
+	c.Apply(&metarecord.FeatureLevelRecord{Name: feature.ShareVersion, FeatureLevel: 1})
 	c.topic("hung", "", 2)
 	c.topic("relayed", "true", 1, 2)
 	return c
@@ -98,6 +105,35 @@ func (n leaderOfSilentFollowers) Append(req *storage.AppendRequest, done func(*s
 			done(res)
 		}
 	})
+}
+
+// Fetch has the large record for every share group.
+func (n leaderOfSilentFollowers) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
+	var p storage.FetchPartitionResult
+	switch {
+	case req.Share != nil:
+		if p.Records, p.WithheldBytes = largeRecord(req.Share.GetMaxFirstBatchBytes()); p.WithheldBytes == 0 {
+			p.Acquired = []storage.AcquiredRange{{DeliveryCount: 1}}
+		}
+	case req.Partitions[0].TopicID == n.c.Image().TopicByName("tiered").ID:
+		p = storage.FetchPartitionResult{Tiered: true, LocalLogStart: 1, HighWatermark: 1, PreferredReadReplica: -1}
+		p.Diverging = storage.NoDivergence
+	default:
+		return n.Node.Fetch(ctx, req)
+	}
+	return &storage.FetchResult{Partitions: []storage.FetchPartitionResult{p}}, nil
+}
+
+func (*troubled) Read(_ context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+	records, withheld := largeRecord(req.GetMaxFirstBatchBytes())
+	return &storagerpc.TierRead{Records: records, WithheldBytes: withheld}, nil
+}
+
+func largeRecord(maxFirstBatchBytes int32) (_ storage.Records, withheldBytes int32) {
+	if maxFirstBatchBytes > 0 && maxFirstBatchBytes < largeRecordBytes {
+		return storage.Records{}, largeRecordBytes
+	}
+	return storage.Records{Buffers: storage.Buffers{mem.SliceBuffer(make([]byte, largeRecordBytes))}}, 0
 }
 
 // Handle is the coordinator.
@@ -159,8 +195,27 @@ func TestASilentPartyDelaysNoBystander(t *testing.T) {
 		{
 			"clients that do not read a large record", 3 << 20,
 			func(c *troubled) {
-				ask[*kmsg.ProduceResponse](dial(c.t, c.g), produce(9, "large", 0, batchOf(t, 1, 16<<20, -1)))
-				c.pollWithoutReading(8, "large")
+				ask[*kmsg.ProduceResponse](dial(c.t, c.g), produce(9, "large", 0, batchOf(t, 1, largeRecordBytes, -1)))
+				c.pollWithoutReading(8, fetch(12, "large", from(0, 0)))
+			},
+			func(c *troubled) int64 { return 8 - c.stuck.Load() - waiting(c) },
+		},
+		{
+			"clients that do not read a large record of the remote tier", 3 << 20,
+			func(c *troubled) { c.pollWithoutReading(8, fetch(12, "tiered", from(0, 0))) },
+			func(c *troubled) int64 { return 8 - c.stuck.Load() - waiting(c) },
+		},
+		{
+			"share groups that do not read a large record", 3 << 20,
+			func(c *troubled) {
+				id := c.Image().TopicByName("large").ID
+				topics := []kmsg.ShareFetchRequestTopic{{TopicID: id, Partitions: make([]kmsg.ShareFetchRequestTopicPartition, 1)}}
+				for i := range 8 {
+					c.pollWithoutReading(1, &kmsg.ShareFetchRequest{
+						Version: 1, GroupID: new(fmt.Sprint(i)), MemberID: new("m"), Topics: topics,
+						MaxBytes: 1 << 20, MaxRecords: 1, MaxWaitMillis: 60_000,
+					})
+				}
 			},
 			func(c *troubled) int64 { return 8 - c.stuck.Load() - waiting(c) },
 		},
@@ -217,10 +272,10 @@ func TestASilentPartyDelaysNoBystander(t *testing.T) {
 }
 
 // pollWithoutReading starts consumers that stop reading at the first response with records.
-func (c *troubled) pollWithoutReading(consumers int, topic string) {
+func (c *troubled) pollWithoutReading(consumers int, req kmsg.Request) {
 	for range consumers {
 		consumer := dial(c.t, c.g)
-		poll := consumer.frame(fetch(12, topic, from(0, 0)))
+		poll := consumer.frame(req)
 		go func() {
 			var size int32
 			for {

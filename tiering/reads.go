@@ -275,13 +275,15 @@ func (s *Server) read(ctx context.Context, o ownedShard, p kafka.TopicIDPartitio
 
 func (s *Server) readSegments(ctx context.Context, segments []coldread.Segment, offset int64, req *tieringv1.ReadRequest) (*coldread.ReadResult, error) {
 	return s.reader.Read(ctx, coldread.ReadRequest{
-		Segments: segments, Offset: offset, LimitOffset: req.GetLimitOffset(),
-		MaxBytes: int(req.GetMaxBytes()), MinOneBatch: req.GetMinOne(), ReadCommitted: req.GetReadCommitted(),
+		Segments: segments, Offset: offset, LimitOffset: req.GetLimitOffset(), ReadCommitted: req.GetReadCommitted(),
+		MaxBytes: int(req.GetMaxBytes()), MinOneBatch: req.GetMinOne(), MaxFirstBatchBytes: int(req.GetMaxFirstBatchBytes()),
 	})
 }
 
 func tierRead(got *coldread.ReadResult) *storagerpc.TierRead {
-	return &storagerpc.TierRead{Records: got.Records, AbortedTransactions: got.AbortedTransactions, EndOffset: got.NextOffset}
+	return &storagerpc.TierRead{
+		Records: got.Records, AbortedTransactions: got.AbortedTransactions, EndOffset: got.NextOffset, WithheldBytes: int32(got.WithheldBytes),
+	}
 }
 
 // addLaterAborts adds the transactions whose abort markers are beyond the segments of a read. On failure it releases the records.

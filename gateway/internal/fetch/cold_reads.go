@@ -49,6 +49,8 @@ type coldRead struct {
 	result   atomic.Pointer[storagerpc.TierRead]
 	bytes    int
 	err      error
+	// room is charged for a first batch that is larger than the read's limit; nil if there was none.
+	room *memory.Records
 	// fault is a panic of the read, which continues in the fetch that would deliver it.
 	fault string
 }
@@ -155,7 +157,7 @@ func (c *coldReads) keep(reads []*coldRead, maxBytes int32, account *memory.Acco
 			other.drop()
 		}
 		r.keptBytes, r.memory = int64(r.maxBytes), account
-		if r.finished.Load() {
+		if r.finished.Load() && r.room == nil {
 			r.keptBytes = int64(r.bytes)
 		}
 		if r.ctx.Err() != nil || !account.Keep(r.keptBytes) {

@@ -225,7 +225,7 @@ func (f *fetching) awaitRoom(ctx context.Context) bool {
 	began := f.h.Now()
 	ok := f.r.Records.AwaitRoom(ctx)
 	f.r.Waited += f.h.Now().Sub(began)
-	if f.r.Records.Reserved() {
+	if f.r.Records.ReservedBytes() > 0 {
 		f.q.maxWaitMs = 0
 	}
 	return ok

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
@@ -102,16 +103,18 @@ func (f *fetching) coldPosition(i int) (kafka.TopicIDPartition, coldPosition) {
 // startCold starts the read of one partition. It may outlast the fetch, so it works on copies.
 func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, turn time.Duration) {
 	partition, at := f.coldPosition(p.index)
-	h, reads, local := f.h, &f.conn.coldReads, f.results[p.index]
+	h, reads, account, local := f.h, &f.conn.coldReads, f.r.Conn.Memory, f.results[p.index]
 	req := &tieringv1.ReadRequest{
 		TopicId: partition.TopicID[:], Partition: partition.Partition, FetchOffset: at.offset, Epoch: at.epoch, LeaderEpoch: at.leaderEpoch,
 		MaxBytes: p.maxBytes, MinOne: p.minOne, LimitOffset: local.LocalLogStart, ReadCommitted: at.readCommitted, Timed: f.r.Trace != nil,
+		MaxFirstBatchBytes: max(p.maxBytes, memory.OrdinaryBatchBytes),
 	}
-	p.read = &coldRead{
+	read := &coldRead{
 		partition: partition, position: at, maxBytes: allowed, began: h.Now(),
 		committedEnd: min(local.LocalLogStart, local.LastStableOffset), localAborted: local.AbortedTransactions,
 	}
-	reads.start(ctx, p.read, func(ctx context.Context) (*storagerpc.TierRead, error) {
+	p.read = read
+	reads.start(ctx, read, func(ctx context.Context) (*storagerpc.TierRead, error) {
 		granted := h.Pacer.Wait(ctx, int(allowed), turn)
 		if granted == 0 {
 			return nil, nil
@@ -119,6 +122,12 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 		// A batch that is larger than the grant, but not than what was asked for, comes all the same.
 		req.MaxBytes, req.MinOne = int32(granted), req.GetMinOne() || granted < int(req.GetMaxBytes())
 		got, err := reads.window.Read(ctx, h.tiering, req)
+		if err == nil && got.WithheldBytes > 0 {
+			if read.room = account.ReserveAhead(ctx, got.WithheldBytes); read.room != nil {
+				req.MaxFirstBatchBytes = got.WithheldBytes
+				got, err = reads.window.Read(ctx, h.tiering, req)
+			}
+		}
 		if err != nil {
 			h.Pacer.Settle(granted, 0)
 			return nil, err
@@ -175,6 +184,9 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 		size := p.read.bytes
 		room, leads = room-size, leads && size == 0
 		res, got := &f.results[p.index], p.read.result.Swap(nil)
+		if p.read.room != nil {
+			f.r.Records.TakeOver(p.read.room)
+		}
 		switch p.read.drop(); {
 		case p.read.fault != "":
 			panic(p.read.fault) //nolint:forbidigo // the read has panicked, and here that costs one connection

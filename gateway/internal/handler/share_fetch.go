@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/trace"
@@ -40,6 +41,8 @@ type shareFetching struct {
 	maxBytes         int
 	bytes, coldBytes int
 	records          int64
+	// withheldBytes is the largest batch that a node has left alone, for which the next fetch needs room. It ends the wait.
+	withheldBytes int32
 	// failed says that a node has returned an error, moved that the client must learn of a new leader. Both end the wait.
 	failed, moved bool
 }
@@ -135,6 +138,9 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 		allowed = min(allowed, f.r.Quota.AwaitColdRead(ctx, deadline.Sub(h.Now())))
 	}
 	f.r.OverQuota = allowed == 0
+	if f.awaitRoom(ctx, deadline) {
+		deadline = h.Now()
+	}
 	f.routePartitions()
 	room := f.r.Conn.Memory.ReserveFetch(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes)))
 	defer func() { f.r.Conn.Memory.ReleaseFetch(room, f.bytes) }()
@@ -148,6 +154,9 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 		f.acquire(ctx, deadline)
 		f.ref.Cold = f.coldBytes > 0
 	}
+	if f.withheldBytes > 0 {
+		f.r.Records.Lacked(int(f.withheldBytes))
+	}
 	if granted > 0 || f.coldBytes > 0 {
 		h.Pacer.Settle(granted, f.coldBytes)
 		f.r.Quota.Charge(h.Now(), throttle.ColdRead, int64(f.coldBytes))
@@ -159,6 +168,14 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 		f.partitions[i].Report = f.results[i].code != errcode.None
 	}
 	h.releaseShareSession(ctx, h.shareSessions.Fetched(f.ref, f.partitions, f.records))
+}
+
+// awaitRoom reports whether the fetch now holds memory for a batch that was withheld from the last one. It waits no longer than the
+// client does, whose other partitions and acknowledgements must go on.
+func (f *shareFetching) awaitRoom(ctx context.Context, deadline time.Time) bool {
+	ctx, cancel := context.WithTimeout(ctx, deadline.Sub(f.h.Now()))
+	defer cancel()
+	return f.r.Records.AwaitRoom(ctx) && f.r.Records.ReservedBytes() > 0
 }
 
 // routePartitions reports each change of leader once, although any gateway could follow it silently. A client that learned of it
@@ -203,7 +220,7 @@ func (f *shareFetching) acquire(ctx context.Context, deadline time.Time) {
 				f.take(n, f.ask(ctx, n, int32(left), 0))
 			}
 		}
-		if f.records > 0 || f.failed || wait == 0 {
+		if f.records > 0 || f.withheldBytes > 0 || f.failed || wait == 0 {
 			return
 		}
 		if f.awaitAny(ctx, wait); f.failed || f.q.MaxRecords <= 0 {
@@ -235,6 +252,7 @@ func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, 
 		Partitions: make([]storage.FetchPartition, len(n.indexes)),
 		Share: &storagev1.ShareFetch{
 			Session: f.h.lockOwner(f.ref), MaxRecords: maxRecords, BatchSize: f.q.BatchSize, RecordLimit: f.q.ShareAcquireMode == recordLimit,
+			MaxFirstBatchBytes: max(maxBytes, f.r.Records.ReservedBytes(), memory.OrdinaryBatchBytes),
 		},
 	}
 	for k, i := range n.indexes {
@@ -266,6 +284,7 @@ func (f *shareFetching) take(n shareNode, res *storage.FetchResult) {
 		out.code, out.records, out.acquired = survivable(got.Error), got.Records, got.Acquired
 		f.failed = f.failed || out.code != errcode.None
 		f.bytes += got.Records.Len()
+		f.withheldBytes = max(f.withheldBytes, got.WithheldBytes)
 		if got.Tiered {
 			f.coldBytes += got.Records.Len()
 		}

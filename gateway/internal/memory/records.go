@@ -7,6 +7,10 @@ import (
 
 // A fetch returns its first batch whatever its limit, and a long poll cannot know what will come. So records are charged as they
 // arrive, and dropped if there is no room. The connection's next fetch then waits, holding nothing, until it has room for as many.
+// Share fetches and reads from the remote tier cannot drop what they get, so their sources withhold a large first batch and name its size.
+
+// OrdinaryBatchBytes is the first batch that such a source may always return. It covers the default of max.message.bytes.
+const OrdinaryBatchBytes = 1<<20 + minResponseBytes
 
 // oversizeDivisor gives the part of its owner's memory that any fetch may count against. What a fetch has beyond that and beyond its
 // limit is excess: it counts only against the gateway, so that readers of a huge record do not shrink their owner's other fetches.
@@ -18,6 +22,8 @@ type Records struct {
 
 	// heldBytes is charged, ownerBytes of it to the owner; arrivedBytes of it is in use.
 	allowedBytes, arrivedBytes, heldBytes, ownerBytes int64
+	// ahead means that the client cannot read the records yet, so that they do not make its connection backlogged.
+	ahead bool
 }
 
 // recordsWaiter is a fetch that waits to hold bytes.
@@ -77,7 +83,9 @@ func (r *Records) fits(bytes int64) bool {
 func (r *Records) set(bytes int64) {
 	a, part := r.Account, r.ownersPart(bytes)
 	more, ownerMore := bytes-r.heldBytes, part-r.ownerBytes
-	a.unsent.Add(more)
+	if !r.ahead {
+		a.unsent.Add(more)
+	}
 	a.pool.gateway.unsent.Add(more)
 	a.owner.unsent.Add(ownerMore)
 	a.owner.excessBytes += more - ownerMore
@@ -89,10 +97,36 @@ func (r *Records) Lacked(bytes int) { r.Account.lacked.Store(int64(bytes)) }
 
 // AwaitRoom waits for the memory that the connection's last fetch lacked, if any. It reports false if that takes too long.
 func (r *Records) AwaitRoom(ctx context.Context) bool {
-	p, bytes := r.Account.pool, r.Account.lacked.Swap(0)
-	if bytes == 0 {
+	bytes := r.Account.lacked.Swap(0)
+	if bytes == 0 || r.await(ctx, bytes) {
 		return true
 	}
+	r.Account.lacked.Store(bytes)
+	return false
+}
+
+// ReserveAhead waits for the memory of a read that may outlast its fetch, and holds it until the context ends or a fetch takes it over.
+// It returns nil if that takes too long.
+func (a *Account) ReserveAhead(ctx context.Context, bytes int32) *Records {
+	r := &Records{Account: a, ahead: true}
+	if !r.await(ctx, int64(bytes)) {
+		return nil
+	}
+	context.AfterFunc(ctx, func() { r.resize(0) })
+	return r
+}
+
+// TakeOver moves the charge of a read to the fetch that delivers it.
+func (r *Records) TakeOver(read *Records) {
+	p := r.Account.pool
+	p.fetches.Lock()
+	defer p.fetches.Unlock()
+	r.set(r.heldBytes + read.heldBytes)
+	read.set(0)
+}
+
+func (r *Records) await(ctx context.Context, bytes int64) bool {
+	p := r.Account.pool
 	waiter := &recordsWaiter{r, bytes, make(chan struct{})}
 	p.waitingReaders.Add(1)
 	defer p.waitingReaders.Add(-1)
@@ -106,13 +140,12 @@ func (r *Records) AwaitRoom(ctx context.Context) bool {
 	i := slices.Index(p.readers, waiter)
 	if i >= 0 {
 		p.readers = slices.Delete(p.readers, i, i+1)
-		r.Account.lacked.Store(bytes)
 	}
 	return i < 0
 }
 
-// Reserved reports whether the fetch holds memory, so that it must not wait for records.
-func (r *Records) Reserved() bool { return r.heldBytes > 0 }
+// ReservedBytes is the memory that the fetch holds. With any, it must not wait for records.
+func (r *Records) ReservedBytes() int32 { return int32(r.heldBytes) }
 
 func (p *Pool) admitReaders() {
 	p.readers = slices.DeleteFunc(p.readers, func(w *recordsWaiter) bool {
@@ -130,10 +163,14 @@ func (r *Records) Settle(bytes int64) bool {
 	if r.heldBytes == 0 {
 		return false
 	}
+	r.resize(bytes)
+	return true
+}
+
+func (r *Records) resize(bytes int64) {
 	p := r.Account.pool
 	p.fetches.Lock()
 	defer p.fetches.Unlock()
 	r.set(bytes)
 	p.admitReaders()
-	return true
 }

@@ -1097,7 +1097,9 @@ type FetchPartitionResult struct {
 	// a reference as in AppendPartition.
 	Relayed [][]byte `protobuf:"bytes,21,rep,name=relayed,proto3" json:"relayed,omitempty"`
 	// The records that a share fetch has locked. For such a fetch, tiered says that the records came from the remote tier.
-	Acquired      []*AcquiredRange `protobuf:"bytes,30,rep,name=acquired,proto3" json:"acquired,omitempty"`
+	Acquired []*AcquiredRange `protobuf:"bytes,30,rep,name=acquired,proto3" json:"acquired,omitempty"`
+	// The size of a batch that a share fetch has left alone because of ShareFetch.max_first_batch_bytes.
+	WithheldBytes int32 `protobuf:"varint,31,opt,name=withheld_bytes,json=withheldBytes,proto3" json:"withheld_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1284,6 +1286,13 @@ func (x *FetchPartitionResult) GetAcquired() []*AcquiredRange {
 		return x.Acquired
 	}
 	return nil
+}
+
+func (x *FetchPartitionResult) GetWithheldBytes() int32 {
+	if x != nil {
+		return x.WithheldBytes
+	}
+	return 0
 }
 
 type PassedRegion struct {
@@ -3611,9 +3620,11 @@ type ShareFetch struct {
 	MaxRecords int32 `protobuf:"varint,2,opt,name=max_records,json=maxRecords,proto3" json:"max_records,omitempty"`
 	BatchSize  int32 `protobuf:"varint,3,opt,name=batch_size,json=batchSize,proto3" json:"batch_size,omitempty"`
 	// Whether max_records is exact; otherwise the last record batch is acquired whole.
-	RecordLimit   bool `protobuf:"varint,4,opt,name=record_limit,json=recordLimit,proto3" json:"record_limit,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RecordLimit bool `protobuf:"varint,4,opt,name=record_limit,json=recordLimit,proto3" json:"record_limit,omitempty"`
+	// Bounds the first batch, which may exceed the fetch's max_bytes; 0 for no bound. Releases before 0.7 ignore it.
+	MaxFirstBatchBytes int32 `protobuf:"varint,5,opt,name=max_first_batch_bytes,json=maxFirstBatchBytes,proto3" json:"max_first_batch_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ShareFetch) Reset() {
@@ -3672,6 +3683,13 @@ func (x *ShareFetch) GetRecordLimit() bool {
 		return x.RecordLimit
 	}
 	return false
+}
+
+func (x *ShareFetch) GetMaxFirstBatchBytes() int32 {
+	if x != nil {
+		return x.MaxFirstBatchBytes
+	}
+	return 0
 }
 
 type AcquiredRange struct {
@@ -4706,7 +4724,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"partitions\x12\x1d\n" +
 	"\n" +
 	"in_session\x18\x05 \x01(\bR\tinSession\x12\x18\n" +
-	"\apayload\x18\x0f \x01(\fR\apayload\"\xa5\a\n" +
+	"\apayload\x18\x0f \x01(\fR\apayload\"\xcc\a\n" +
 	"\x14FetchPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
@@ -4731,7 +4749,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\aregions\x18\x13 \x03(\v2!.chancery.storage.v1.PassedRegionR\aregions\x12.\n" +
 	"\x13tiered_leader_epoch\x18\x14 \x01(\x11R\x11tieredLeaderEpoch\x12\x18\n" +
 	"\arelayed\x18\x15 \x03(\fR\arelayed\x12>\n" +
-	"\bacquired\x18\x1e \x03(\v2\".chancery.storage.v1.AcquiredRangeR\bacquired\"R\n" +
+	"\bacquired\x18\x1e \x03(\v2\".chancery.storage.v1.AcquiredRangeR\bacquired\x12%\n" +
+	"\x0ewithheld_bytes\x18\x1f \x01(\x05R\rwithheldBytes\"R\n" +
 	"\fPassedRegion\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x05R\x04file\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -4953,7 +4972,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x06member\x18\x02 \x01(\fR\x06member\x12\x0e\n" +
 	"\x02id\x18\x03 \x01(\x06R\x02id\x12\x1d\n" +
 	"\n" +
-	"gateway_id\x18\x04 \x01(\x05R\tgatewayId\"\xac\x01\n" +
+	"gateway_id\x18\x04 \x01(\x05R\tgatewayId\"\xdf\x01\n" +
 	"\n" +
 	"ShareFetch\x12;\n" +
 	"\asession\x18\x01 \x01(\v2!.chancery.storage.v1.ShareSessionR\asession\x12\x1f\n" +
@@ -4961,7 +4980,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"maxRecords\x12\x1d\n" +
 	"\n" +
 	"batch_size\x18\x03 \x01(\x05R\tbatchSize\x12!\n" +
-	"\frecord_limit\x18\x04 \x01(\bR\vrecordLimit\"z\n" +
+	"\frecord_limit\x18\x04 \x01(\bR\vrecordLimit\x121\n" +
+	"\x15max_first_batch_bytes\x18\x05 \x01(\x05R\x12maxFirstBatchBytes\"z\n" +
 	"\rAcquiredRange\x12!\n" +
 	"\ffirst_offset\x18\x01 \x01(\x03R\vfirstOffset\x12\x1f\n" +
 	"\vlast_offset\x18\x02 \x01(\x03R\n" +

@@ -46,9 +46,11 @@ type ReadRequest struct {
 	// Whether the response should have a timing.
 	Timed bool `protobuf:"varint,13,opt,name=timed,proto3" json:"timed,omitempty"`
 	// Asks an instance that does not own the shard to read all the same, with the owner's metadata. Releases before 0.5 refuse.
-	AnyInstance   bool `protobuf:"varint,14,opt,name=any_instance,json=anyInstance,proto3" json:"any_instance,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	AnyInstance bool `protobuf:"varint,14,opt,name=any_instance,json=anyInstance,proto3" json:"any_instance,omitempty"`
+	// Bounds the batch that min_one lets exceed max_bytes; 0 for no bound. Releases before 0.7 ignore it.
+	MaxFirstBatchBytes int32 `protobuf:"varint,15,opt,name=max_first_batch_bytes,json=maxFirstBatchBytes,proto3" json:"max_first_batch_bytes,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *ReadRequest) Reset() {
@@ -165,13 +167,22 @@ func (x *ReadRequest) GetAnyInstance() bool {
 	return false
 }
 
+func (x *ReadRequest) GetMaxFirstBatchBytes() int32 {
+	if x != nil {
+		return x.MaxFirstBatchBytes
+	}
+	return 0
+}
+
 type ReadResponse struct {
 	state               protoimpl.MessageState `protogen:"open.v1"`
 	Records             []byte                 `protobuf:"bytes,1,opt,name=records,proto3" json:"records,omitempty"`
 	AbortedTransactions []*AbortedTransaction  `protobuf:"bytes,2,rep,name=aborted_transactions,json=abortedTransactions,proto3" json:"aborted_transactions,omitempty"`
 	// The offset after the last record returned.
-	EndOffset     int64      `protobuf:"varint,3,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
-	Timing        *v1.Timing `protobuf:"bytes,5,opt,name=timing,proto3" json:"timing,omitempty"`
+	EndOffset int64      `protobuf:"varint,3,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	Timing    *v1.Timing `protobuf:"bytes,5,opt,name=timing,proto3" json:"timing,omitempty"`
+	// The size of the first batch, if it was not read because of max_first_batch_bytes.
+	WithheldBytes int32 `protobuf:"varint,6,opt,name=withheld_bytes,json=withheldBytes,proto3" json:"withheld_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -232,6 +243,13 @@ func (x *ReadResponse) GetTiming() *v1.Timing {
 		return x.Timing
 	}
 	return nil
+}
+
+func (x *ReadResponse) GetWithheldBytes() int32 {
+	if x != nil {
+		return x.WithheldBytes
+	}
+	return 0
 }
 
 type AbortedTransaction struct {
@@ -462,7 +480,7 @@ var File_tiering_v1_tiering_proto protoreflect.FileDescriptor
 
 const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\n" +
-	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\x1a\x16common/v1/common.proto\"\xaf\x03\n" +
+	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\x1a\x16common/v1/common.proto\"\xe2\x03\n" +
 	"\vReadRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12'\n" +
@@ -475,15 +493,17 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\fleader_epoch\x18\v \x01(\x05R\vleaderEpoch\x12!\n" +
 	"\flimit_offset\x18\f \x01(\x03R\vlimitOffset\x12\x14\n" +
 	"\x05timed\x18\r \x01(\bR\x05timed\x12!\n" +
-	"\fany_instance\x18\x0e \x01(\bR\vanyInstanceJ\x04\b\t\x10\n" +
+	"\fany_instance\x18\x0e \x01(\bR\vanyInstance\x121\n" +
+	"\x15max_first_batch_bytes\x18\x0f \x01(\x05R\x12maxFirstBatchBytesJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
-	"\x10\vR\x0erecord_channelR\rrecord_number\"\xeb\x01\n" +
+	"\x10\vR\x0erecord_channelR\rrecord_number\"\x92\x02\n" +
 	"\fReadResponse\x12\x18\n" +
 	"\arecords\x18\x01 \x01(\fR\arecords\x12Z\n" +
 	"\x14aborted_transactions\x18\x02 \x03(\v2'.chancery.tiering.v1.AbortedTransactionR\x13abortedTransactions\x12\x1d\n" +
 	"\n" +
 	"end_offset\x18\x03 \x01(\x03R\tendOffset\x122\n" +
-	"\x06timing\x18\x05 \x01(\v2\x1a.chancery.common.v1.TimingR\x06timingJ\x04\b\x04\x10\x05R\fpassed_bytes\"X\n" +
+	"\x06timing\x18\x05 \x01(\v2\x1a.chancery.common.v1.TimingR\x06timing\x12%\n" +
+	"\x0ewithheld_bytes\x18\x06 \x01(\x05R\rwithheldBytesJ\x04\b\x04\x10\x05R\fpassed_bytes\"X\n" +
 	"\x12AbortedTransaction\x12\x1f\n" +
 	"\vproducer_id\x18\x01 \x01(\x03R\n" +
 	"producerId\x12!\n" +

@@ -309,6 +309,8 @@ type FetchPartitionResult struct {
 	RemoteEndOffset int64
 	// Acquired are the records that a share fetch has locked. For such a fetch, Tiered says that they came from the remote tier.
 	Acquired []AcquiredRange
+	// WithheldBytes is the size of a batch that a share fetch has left alone, because it exceeds the request's MaxFirstBatchBytes.
+	WithheldBytes int32
 }
 
 // ExpectsPosition reports whether the follower must send a new position after applying this result, which is the case for

@@ -291,7 +291,8 @@ func encodePartitionPart(b []byte, p *partitionPart) []byte {
 	for i := range p.Relayed {
 		b = p.Relayed[i].Append(protowire.AppendVarint(protowire.AppendTag(b, relayField, protowire.BytesType), storage.RelayedBatchSize))
 	}
-	return closeNested(appendAcquired(b, p.Acquired), mark)
+	b = appendAcquired(b, p.Acquired)
+	return closeNested(appendNumber(b, withheldField, uint64(p.WithheldBytes)), mark)
 }
 
 // UnmarshalBuffers reads a frame. Each part then owns its records, as slices of the frame's buffers.
@@ -394,6 +395,8 @@ func (p *partitionPart) number(field protowire.Number, v uint64) error {
 		p.RemoteEndOffset = int64(v)
 	case 20:
 		p.TieredLeaderEpoch = zigZag32(v)
+	case withheldField:
+		p.WithheldBytes = int32(v)
 	}
 	return nil
 }

@@ -10,10 +10,11 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// The numbers of FetchFrame.share and FetchPartitionResult.acquired.
+// The numbers of FetchFrame.share, and of FetchPartitionResult.acquired and withheld_bytes.
 const (
 	shareField    = 30
 	acquiredField = 30
+	withheldField = 31
 )
 
 // ShareAcknowledge implements storage.Shares.

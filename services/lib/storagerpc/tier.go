@@ -23,6 +23,8 @@ type TierRead struct {
 	AbortedTransactions []storage.AbortedTransaction
 	// EndOffset is the offset after the last record.
 	EndOffset int64
+	// WithheldBytes is the size of the first batch, if that exceeds the request's MaxFirstBatchBytes. There are no records then.
+	WithheldBytes int32
 	// Timing is set if the request was timed.
 	Timing *commonv1.Timing
 }
@@ -51,6 +53,7 @@ const (
 // MarshalBuffers encodes the records after the other fields and transfers ownership of them.
 func (r *TierRead) MarshalBuffers(*transport.Pool) (mem.BufferSlice, error) {
 	b := appendNumber(make([]byte, 0, 48+24*len(r.AbortedTransactions)), 3, uint64(r.EndOffset))
+	b = appendNumber(b, 6, uint64(r.WithheldBytes))
 	for _, a := range r.AbortedTransactions {
 		var mark int
 		b, mark = openNested(b, 2)
@@ -87,8 +90,11 @@ func (r *TierRead) UnmarshalBuffers(data mem.BufferSlice) error {
 }
 
 func (r *TierRead) number(field protowire.Number, v uint64) error {
-	if field == 3 {
+	switch field {
+	case 3:
 		r.EndOffset = int64(v)
+	case 6:
+		r.WithheldBytes = int32(v)
 	}
 	return nil
 }

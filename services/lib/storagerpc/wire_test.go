@@ -258,7 +258,7 @@ func toProtoFetchResult(f *fetchResultFrame) *storagev1.FetchResultFrame {
 		q := &storagev1.FetchPartitionResult{TopicId: bytes.Clone(p.TopicID[:]), Partition: p.Partition, ErrorCode: int32(p.Error),
 			HighWatermark: p.HighWatermark, LastStableOffset: p.LastStableOffset, LogStartOffset: p.LogStartOffset,
 			PreferredReadReplica: p.PreferredReadReplica, DivergingEpoch: p.Diverging.Epoch, DivergingEndOffset: p.Diverging.EndOffset,
-			LeaderId: p.Leader.ID, LeaderEpoch: p.Leader.Epoch, Size: p.size, More: p.more}
+			LeaderId: p.Leader.ID, LeaderEpoch: p.Leader.Epoch, Size: p.size, More: p.more, WithheldBytes: p.WithheldBytes}
 		for _, a := range p.AbortedTransactions {
 			q.AbortedTransactions = append(q.AbortedTransactions, &storagev1.AbortedTransaction{ProducerId: a.ProducerID, FirstOffset: a.FirstOffset})
 		}
@@ -285,6 +285,7 @@ func TestFetchResultFrameIsTheProtobufMessage(t *testing.T) {
 				HighWatermark: rapid.Int64().Draw(t, "hw"), LastStableOffset: rapid.Int64().Draw(t, "lso"), LogStartOffset: rapid.Int64().Draw(t, "start"),
 				PreferredReadReplica: rapid.Int32().Draw(t, "preferred"), Diverging: storage.EpochEndOffset{Epoch: rapid.Int32().Draw(t, "epoch"), EndOffset: rapid.Int64().Draw(t, "end")},
 				Leader: storage.CurrentLeader{ID: rapid.Int32().Draw(t, "leader"), Epoch: rapid.Int32().Draw(t, "leader epoch")}}}
+			p.WithheldBytes = rapid.Int32().Draw(t, "withheld")
 			for range rapid.IntRange(0, 2).Draw(t, "aborted") {
 				p.AbortedTransactions = append(p.AbortedTransactions, storage.AbortedTransaction{ProducerID: rapid.Int64().Draw(t, "producer"), FirstOffset: rapid.Int64().Draw(t, "first")})
 			}
@@ -410,7 +411,7 @@ func FuzzFetchResultFrame(f *testing.F) {
 }
 
 func FuzzTierRead(f *testing.F) {
-	seed, _ := proto.Marshal(&tieringv1.ReadResponse{Records: []byte("abc"), EndOffset: 7, AbortedTransactions: []*tieringv1.AbortedTransaction{{ProducerId: 1, FirstOffset: 2}}})
+	seed, _ := proto.Marshal(&tieringv1.ReadResponse{Records: []byte("abc"), EndOffset: 7, WithheldBytes: 9, AbortedTransactions: []*tieringv1.AbortedTransaction{{ProducerId: 1, FirstOffset: 2}}})
 	f.Add(seed)
 	f.Fuzz(func(t *testing.T, data []byte) {
 		var ours TierRead
@@ -423,7 +424,7 @@ func FuzzTierRead(f *testing.F) {
 				}
 			}
 			return bytes.Equal(ours.Records.Buffers.Materialize(), theirs.GetRecords()) && ours.EndOffset == theirs.GetEndOffset() &&
-				len(ours.AbortedTransactions) == len(theirs.GetAbortedTransactions())
+				len(ours.AbortedTransactions) == len(theirs.GetAbortedTransactions()) && ours.WithheldBytes == theirs.GetWithheldBytes()
 		})
 	})
 }

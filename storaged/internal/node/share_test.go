@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"context"
+	"fmt"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -72,6 +73,23 @@ func TestShareMaxBytesIsSplit(t *testing.T) {
 		q.want("room for two batches", q.run(t.Context(), req), `[{0 0 1}] ["a"][{0 0 1}] ["b"]`)
 		req.MaxBytes = 1
 		q.want("fewer bytes than partitions", q.run(t.Context(), req), `[{1 1 1}] ["a"]`)
+	})
+}
+
+func TestAWithheldBatchUsesUpNoDelivery(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.send("a")
+		size, req := int32(batch("a").Len()), q.request("x", 100)
+		req.MaxBytes, req.Share.MaxFirstBatchBytes = 1, size-1
+		began := time.Now()
+		res, err := q.leader().Fetch(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		p := res.Partitions[0]
+		q.want("withheld, sent and waited", fmt.Sprint(p.WithheldBytes, p.Records.Len(), time.Since(began)), fmt.Sprint(size, " 0 0s"))
+		req.Share.MaxFirstBatchBytes = size
+		q.want("with room", q.run(t.Context(), req), `[{0 0 1}] ["a"]`)
 	})
 }
 

@@ -9,19 +9,26 @@ import (
 // maxReads bounds the separate parts of the log that one fetch takes from a partition.
 const maxReads = 64
 
+// allowance is how many more bytes a fetch may take from a partition.
+type allowance struct {
+	// bytesLeft also pays for aborted batches, which bounds the work.
+	bytesLeft int
+	// With minOne the next batch may exceed bytesLeft, but not maxFirstBytes unless that is 0.
+	minOne        bool
+	maxFirstBytes int
+}
+
 // delivery collects the records of one partition for a fetch.
 type delivery struct {
 	sharewindow.Acquisition
+	allowance
 	result *storage.FetchPartitionResult
-	// bytesLeft also pays for aborted batches, which bounds the work. With minOne the next batch is taken whatever its size.
-	bytesLeft int
-	minOne    bool
 }
 
 // acquire locks records and puts their batches into result. Only batch headers are read.
-func (p *partition) acquire(demand sharewindow.Demand, maxBytes int, minOne bool, result *storage.FetchPartitionResult) (records int64, err error) {
+func (p *partition) acquire(demand sharewindow.Demand, allowed allowance, result *storage.FetchPartitionResult) (records int64, err error) {
 	err = p.change(func(w *sharewindow.Window) error {
-		d := delivery{Acquisition: w.Acquire(p.manager.now(), demand), result: result, bytesLeft: maxBytes, minOne: minOne}
+		d := delivery{Acquisition: w.Acquire(p.manager.now(), demand), allowance: allowed, result: result}
 		err := p.fill(&d)
 		result.Acquired, records = d.Finish()
 		return err
@@ -52,7 +59,7 @@ func (p *partition) fill(d *delivery) error {
 			p.logger.Error("cannot read batch headers for a share fetch", "offset", offset, "error", err)
 			return errcode.KafkaStorageError.Wrap(err)
 		}
-		if d.Next() == offset {
+		if d.Next() == offset || d.result.WithheldBytes > 0 {
 			return nil
 		}
 	}
@@ -86,6 +93,10 @@ func (d *delivery) take(read *storage.FetchPartitionResult) error {
 			continue
 		}
 		if b.size > d.bytesLeft && !d.minOne {
+			break
+		}
+		if d.maxFirstBytes > 0 && b.size > max(d.bytesLeft, d.maxFirstBytes) && !b.void {
+			d.result.WithheldBytes = int32(b.size)
 			break
 		}
 		d.bytesLeft, d.minOne, offered = d.bytesLeft-b.size, false, true

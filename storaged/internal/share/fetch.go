@@ -83,13 +83,15 @@ func (m *Manager) attempt(f *fetch, last bool) bool {
 	if ready == 0 || !last && !f.hasMinBytes() {
 		return last
 	}
-	began := time.Now()
+	began, withheld := time.Now(), false
 	for i, p := range f.partitions {
 		if p == nil || !p.ready() || f.demand.MaxRecords <= 0 && p.next.Load() != failing {
 			continue
 		}
 		result := &f.results[i]
-		records, err := p.acquire(f.demand, (int(f.req.MaxBytes)-f.bytes)/max(ready, 1), f.bytes == 0, result)
+		allowed := allowance{(int(f.req.MaxBytes) - f.bytes) / max(ready, 1), f.bytes == 0, int(f.req.Share.GetMaxFirstBatchBytes())}
+		records, err := p.acquire(f.demand, allowed, result)
+		withheld = withheld || result.WithheldBytes > 0
 		ready--
 		f.demand.MaxRecords -= records
 		f.bytes += result.Records.Len()
@@ -98,7 +100,7 @@ func (m *Manager) attempt(f *fetch, last bool) bool {
 		}
 	}
 	m.metrics.acquireTime.Observe(time.Since(began))
-	return last || f.failed || f.bytes > 0 || f.demand.MaxRecords <= 0
+	return last || withheld || f.failed || f.bytes > 0 || f.demand.MaxRecords <= 0
 }
 
 // hasMinBytes measures without acquiring, so that no lock runs down while a fetch waits for more.

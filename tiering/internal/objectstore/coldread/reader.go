@@ -169,7 +169,7 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 	}
 	w.shrink()
 	// From here on the result owns the references.
-	result := &ReadResult{Records: storage.Records{Buffers: w.out}, NextOffset: w.next, AbortedComplete: true}
+	result := &ReadResult{Records: storage.Records{Buffers: w.out}, NextOffset: w.next, WithheldBytes: w.withheld, AbortedComplete: true}
 	if req.ReadCommitted && w.bytes > 0 {
 		var err error
 		result.AbortedTransactions, result.AbortedComplete, err = r.AbortedTransactions(ctx, req.Segments[i:], req.Offset, w.next)
@@ -210,7 +210,7 @@ type walk struct {
 	// The last part of out is the bytes [lastFrom, lastTo) of a block.
 	lastKey          blockKey
 	lastFrom, lastTo int
-	bytes            int
+	bytes, withheld  int
 	next             int64
 }
 
@@ -338,6 +338,9 @@ func (w *walk) batch(ctx context.Context, s *Segment, h recordbatch.Header) (don
 	case w.req.LimitOffset > 0 && h.BaseOffset() >= w.req.LimitOffset:
 		return true, nil
 	case w.bytes+size > w.req.MaxBytes && (w.bytes > 0 || !w.req.MinOneBatch):
+		return true, nil
+	case w.req.MaxFirstBatchBytes > 0 && size > max(w.req.MaxBytes, w.req.MaxFirstBatchBytes):
+		w.withheld = size
 		return true, nil
 	}
 	next, position := h.NextOffset(), w.position

@@ -49,6 +49,22 @@ func TestConsumeAll(t *testing.T) {
 	}
 }
 
+func TestAFirstBatchAboveItsBoundIsWithheld(t *testing.T) {
+	f := newFake()
+	h := made(t, f)
+	r, size := newReader(t, f, nil), recordbatch.Header(h.from(0)).Size()
+	for bound, want := range map[int][2]int{size - 1: {0, size}, size: {size, 0}} {
+		req := coldread.ReadRequest{Segments: h.segments, MaxBytes: 1, MinOneBatch: true, MaxFirstBatchBytes: bound}
+		data, result, err := read(t.Context(), r, req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := [2]int{len(data), result.WithheldBytes}; got != want {
+			t.Errorf("with a bound of %d: got %v bytes read and withheld, want %v", bound, got, want)
+		}
+	}
+}
+
 // Any read from any offset gives the batches from the one with the offset on, no more than asked for.
 func TestReadAnywhere(t *testing.T) {
 	f := newFake()

@@ -28,6 +28,8 @@ type ReadRequest struct {
 	// otherwise nothing.
 	MaxBytes    int
 	MinOneBatch bool
+	// MaxFirstBatchBytes, when it is not 0, bounds that first batch too.
+	MaxFirstBatchBytes int
 	// ReadCommitted asks for the aborted transactions of the range.
 	ReadCommitted bool
 }
@@ -38,6 +40,8 @@ type ReadResult struct {
 	Records storage.Records
 	// NextOffset is the offset after the last batch, or the request's when there is none.
 	NextOffset int64
+	// WithheldBytes is the size of a first batch that exceeds MaxFirstBatchBytes.
+	WithheldBytes int
 	// AbortedTransactions are those that overlap the batches, if the request asked for them. AbortedComplete is false when
 	// there may be more in the local log: transactions whose markers come after the last remote segment.
 	AbortedTransactions []storage.AbortedTransaction
