@@ -115,6 +115,11 @@ func (f *Feed) Offer(b *metalog.Batch, records []metarecord.Record) error {
 	f.ring = append(f.ring, frame{b.BaseOffset, b.EndOffset(), b.Epoch, b.TimestampMs, encoded})
 	f.ringSize += len(encoded.full)
 	f.grown += int64(len(encoded.full))
+	if f.snapshot != nil {
+		if f.snapshot.historyBytesLeft -= len(encoded.full); f.snapshot.historyBytesLeft < 0 {
+			f.snapshot = nil
+		}
+	}
 	f.trimLocked()
 	f.signalLocked()
 	return nil
@@ -257,17 +262,20 @@ type encodedSnapshot struct {
 	// end is the offset after the snapshot, which is where the log continues.
 	end    int64
 	frames []message
+	// historyBytesLeft is how much more log may follow, before a new snapshot is cheaper to send. The feed's mutex guards it.
+	historyBytesLeft int
 }
 
 // snapshotChunkBytes is the target size of a snapshot chunk.
 const snapshotChunkBytes = 512 << 10
 
 func encodeSnapshot(image *metadata.Image) (*encodedSnapshot, error) {
-	s := &encodedSnapshot{end: image.Offset() + 1}
+	s := &encodedSnapshot{end: image.Offset() + 1, historyBytesLeft: snapshotChunkBytes}
 	var records []metarecord.Record
 	add := func(m *controllerv1.FollowMetadataResponse) error {
 		b, err := newMessage(m, m.GetSnapshotChunk().GetRecords(), records)
 		s.frames, records = append(s.frames, b), nil
+		s.historyBytesLeft += len(b.full)
 		return err
 	}
 	err := add(&controllerv1.FollowMetadataResponse{Event: &controllerv1.FollowMetadataResponse_SnapshotBegin{

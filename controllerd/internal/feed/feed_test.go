@@ -461,3 +461,18 @@ func TestSecretsAreRedacted(t *testing.T) {
 		}
 	}
 }
+
+func TestANewFollowerGetsLittleHistory(t *testing.T) {
+	f := newFeed(t)
+	for base := range int64(3000) {
+		change := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceGroup), ResourceName: "g", Name: "x", Value: new(strings.Repeat("v", 1000))}
+		offer(t, f, &metalog.Batch{BaseOffset: base, Epoch: 1, Records: metarecord.EncodeAll([]metarecord.Record{change})})
+		s, err := f.snapshotFor()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if behind := base + 1 - s.end; behind > 1000 {
+			t.Fatalf("the snapshot is %d changes of 1 KB behind, want at most 1,000", behind)
+		}
+	}
+}
