@@ -83,6 +83,8 @@ type Manager struct {
 	notices   notices
 	removals  removals
 	paths     *reachability.Tracker
+	// badlyLed is the rest of a scan for partitions whose leaders have broken paths, which may take many decisions.
+	badlyLed  []kafka.TopicIDPartition
 	tokens    tokenIndex
 	mutations mutationQuotas
 	// writes has what tenants have lately written to the metadata.

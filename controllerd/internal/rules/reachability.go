@@ -5,13 +5,14 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/reachability"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // resetPaths takes over the paths that the last controller knew.
 func (m *Manager) resetPaths() {
-	m.paths = reachability.Resume(m.image, m.now)
+	m.paths, m.badlyLed = reachability.Resume(m.image, m.now), nil
 	for member := range m.image.Reachability().Avoided {
 		// An avoided gateway is fenced, but not for silence.
 		if s := m.sessions.Of(member); s != nil && member.Kind == metadata.Gateway {
@@ -65,7 +66,7 @@ func (m *Manager) CheckReachability() (d Decision, more bool) {
 			d.Records = append(d.Records, &metarecord.ServiceChangeRecord{Kind: int8(g.Kind), ID: g.ID, Epoch: g.Epoch, Fenced: true})
 		}
 	}
-	m.shardsChanged, d.Atomic = true, true
+	m.shardsChanged, m.badlyLed, d.Atomic = true, nil, true
 	return d, true
 }
 
@@ -95,17 +96,21 @@ func (m *Manager) leaveBrokenPaths() (d Decision, more bool) {
 	if len(m.image.Reachability().States) == 0 {
 		return d, false
 	}
-	m.partitionsWhere(func(p *metadata.Partition) bool {
-		return !leaderless(p) && m.pathTrouble(p, p.Leader) > 0
-	}, func(t *metadata.Topic, partition int32) {
-		if more = more || len(d.Records) >= maxElections; !more {
-			d.Records = appendRecord(d.Records, m.activeChange(t, partition).leaveBrokenPaths())
+	isBadlyLed := func(p *metadata.Partition) bool { return p != nil && !leaderless(p) && m.pathTrouble(p, p.Leader) > 0 }
+	if len(m.badlyLed) == 0 {
+		m.partitionsWhere(isBadlyLed, func(t *metadata.Topic, partition int32) {
+			m.badlyLed = append(m.badlyLed, kafka.TopicIDPartition{TopicID: t.ID, Partition: partition})
+		})
+	}
+	for ; len(m.badlyLed) > 0 && len(d.Records) < maxElections; m.badlyLed = m.badlyLed[1:] {
+		if k := m.badlyLed[0]; isBadlyLed(m.image.Partition(k.TopicID, k.Partition)) {
+			d.Records = appendRecord(d.Records, m.activeChange(m.image.Topic(k.TopicID), k.Partition).leaveBrokenPaths())
 		}
-	})
+	}
 	if len(d.Records) > 0 {
 		m.logger.Warn("changing leaders and in-sync replicas because of broken links", "partitions", len(d.Records))
 	}
-	return d, more
+	return d, len(m.badlyLed) > 0
 }
 
 func (c *change) leaveBrokenPaths() metarecord.Record {

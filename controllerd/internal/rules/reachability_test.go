@@ -325,3 +325,33 @@ func TestAMissingInstanceIsKeptUntilItIsReplaced(t *testing.T) {
 		t.Fatalf("beside its replacement got %+v, want it forgotten", s)
 	}
 }
+
+// A partition that gets its bad leader back between two decisions shows whether the second one scans again.
+func TestOneScanServesAllDecisionsOfACut(t *testing.T) {
+	const partitions = 2*maxElections + 500
+	n := newNetwork(t, twoOfEach)
+	topic := n.mustCreate(assigned("t", slices.Repeat([][]int32{{1, 2, 3}}, partitions)...))
+	n.cut("s2>s1 s3>s1")
+	var changed []int
+	for second := 0; len(changed) == 0 && second < 20; second++ {
+		n.advance(time.Second)
+		for _, m := range n.members {
+			n.speak(m)
+		}
+		for more := true; more; {
+			var d Decision
+			d, more = n.m.CheckReachability()
+			if n.apply(d); len(d.Records) > 0 && !d.Atomic {
+				if changed = append(changed, len(d.Records)); len(changed) == 1 {
+					n.apply(Decision{Records: []metarecord.Record{n.m.activeChange(n.m.Image().Topic(topic.ID), 0).electOnly(1)}})
+				}
+			}
+		}
+	}
+	if want := []int{maxElections, maxElections, 500}; !slices.Equal(changed, want) {
+		t.Errorf("got decisions with %v changes, want %v", changed, want)
+	}
+	n.run(1)
+	n.wantPartition("t", partitions-1, 2, []int32{1, 2, 3}, nil)
+	n.wantPartition("t", 0, 2, []int32{1, 2, 3}, nil)
+}
