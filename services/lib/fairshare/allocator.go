@@ -1,7 +1,9 @@
 package fairshare
 
 import (
+	"cmp"
 	"slices"
+	"sort"
 	"time"
 )
 
@@ -14,6 +16,8 @@ const (
 	retentionTime = 5 * time.Second
 	// maxClockDrift is how far two clocks may drift apart between reports.
 	maxClockDrift = time.Millisecond
+	// allocationsPerInterval is how often the reports of many processes are summed up, so that one costs the same at any number.
+	allocationsPerInterval = 20
 
 	// Deviations from the limit are made up for over repaySeconds, by at most maxCorrection of the limit.
 	repaySeconds  = 0.5
@@ -68,7 +72,9 @@ type Allocator struct {
 
 type allocation struct {
 	Grant
+	// reports are sorted by process. waiting means that one of them has a Next.
 	reports []report
+	waiting bool
 	began   time.Time
 	// lostAt is when a process with flows last died.
 	lostAt time.Time
@@ -104,7 +110,9 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 			a.limits[u.ID] = l
 		}
 		l.record(report{Usage: u, process: process, at: now})
-		l.allocate(now, learning)
+		if len(l.reports) <= allocationsPerInterval || now.Sub(l.asOf) >= ReportInterval/allocationsPerInterval || u.Next > 0 {
+			l.allocate(now, learning)
+		}
 	}
 	if learning {
 		return nil, true
@@ -115,7 +123,7 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 			delete(a.limits, id)
 		case now.Sub(l.began) < ReportInterval:
 			// Other processes may have started too, and not reported yet.
-		case l.Share < 1 || l.estimate < 0 || l.asOf.Equal(now):
+		case l.Share < 1 || l.estimate < 0 || l.reportAt(now, process) != nil:
 			l.Backlog = l.backlog(now, process)
 			grants = append(grants, l.Grant)
 		}
@@ -126,23 +134,32 @@ func (a *Allocator) Report(now time.Time, process int32, usage []Usage) (grants 
 // Forget drops the flows of a process that has died, without waiting for its silence.
 func (a *Allocator) Forget(process int32) {
 	for _, l := range a.limits {
-		for i, r := range l.reports {
-			if r.process == process {
-				l.lostAt = l.asOf
-				l.reports[i].Usage = Usage{ID: r.ID, Total: r.Total}
-			}
+		if i, found := l.find(process); found {
+			l.lostAt, l.reports[i].Usage = l.asOf, Usage{ID: l.ID, Total: l.reports[i].Total}
 		}
 	}
 }
 
+func (l *allocation) find(process int32) (int, bool) {
+	return sort.Find(len(l.reports), func(i int) int { return cmp.Compare(process, l.reports[i].process) })
+}
+
+// reportAt returns what a process has reported at a moment, or nil.
+func (l *allocation) reportAt(now time.Time, process int32) *report {
+	if i, found := l.find(process); found && l.reports[i].at.Equal(now) {
+		return &l.reports[i]
+	}
+	return nil
+}
+
 // backlog returns the debt, plus the requests of other processes whose turn comes first.
 func (l *allocation) backlog(now time.Time, process int32) float64 {
-	own := &report{at: now}
-	if last := &l.reports[len(l.reports)-1]; last.process == process && last.at.Equal(now) {
-		own = last
+	own := l.reportAt(now, process)
+	if own == nil {
+		own = &report{at: now}
 	}
 	backlog := -min(l.estimate+now.Sub(l.asOf).Seconds(), max(l.estimate, 0))
-	for i := range l.reports {
+	for i := 0; l.waiting && i < len(l.reports); i++ {
 		r := &l.reports[i]
 		age := now.Sub(r.at)
 		if r.process != process && age < 2*grantLifetime && (r.imminent || r.NextDue-age.Seconds() < own.NextDue) {
@@ -155,24 +172,26 @@ func (l *allocation) backlog(now time.Time, process int32) float64 {
 
 func (l *allocation) record(r report) {
 	used := r.Recent
-	l.reports = slices.DeleteFunc(l.reports, func(old report) bool {
-		if old.process == r.process && r.Total >= old.Total { // otherwise the process has restarted
-			used = r.Total - old.Total
-			if old.Uptime > 0 && r.Uptime > old.Uptime {
-				r.lag = max(0, old.lag+r.at.Sub(old.at)-(r.Uptime-old.Uptime)-maxClockDrift)
-			}
+	i, found := l.find(r.process)
+	if !found {
+		l.reports = slices.Insert(l.reports, i, r)
+	} else if old := &l.reports[i]; r.Total >= old.Total { // otherwise the process has restarted
+		used = r.Total - old.Total
+		if old.Uptime > 0 && r.Uptime > old.Uptime {
+			r.lag = max(0, old.lag+r.at.Sub(old.at)-(r.Uptime-old.Uptime)-maxClockDrift)
 		}
-		return old.process == r.process || r.at.Sub(old.at) > retentionTime
-	})
-	l.reports = append(l.reports, r)
+	}
+	l.reports[i] = r
 	l.balance -= used
 }
 
 // allocate sets the share. Incomplete means that reports may still be missing, or be retries from before a failover.
 func (l *allocation) allocate(now time.Time, incomplete bool) {
 	var active, saturated, rate, unsaturatedRate, unpaid, unreported, owed, unknown, allowance float64
-	for i := range l.reports {
+	l.waiting = false
+	for i := 0; i < len(l.reports); i++ {
 		r := &l.reports[i]
+		l.waiting = l.waiting || r.Next > 0
 		if age := now.Sub(r.at); age <= silenceTime {
 			active += float64(r.Active)
 			saturated += float64(r.Saturated)
@@ -184,8 +203,11 @@ func (l *allocation) allocate(now time.Time, incomplete bool) {
 			if r.Next > 0 && r.Next < LargeSeconds {
 				allowance = slackSeconds + ReportInterval.Seconds()/2 // The queue runs up this debt; the other flows must not pay for it.
 			}
-		} else {
+		} else if age <= retentionTime {
 			unknown += (r.Rate - r.TurnRate) * (silenceTime + r.lag).Seconds()
+		} else {
+			l.reports = slices.Delete(l.reports, i, i+1)
+			i--
 		}
 	}
 	elapsed := now.Sub(l.asOf).Seconds()

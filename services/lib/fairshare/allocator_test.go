@@ -3,6 +3,7 @@ package fairshare
 import (
 	"cmp"
 	"flag"
+	"fmt"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -195,6 +196,7 @@ func skewed(client, gateways int) int {
 func TestClusterLimit(t *testing.T) {
 	for _, s := range []scenario{
 		{name: "skewed", gateways: 20, place: skewed, tolerance: 0.03},
+		{name: "many gateways", gateways: 60, place: evenly, tolerance: 0.03},
 		{name: "all on one", gateways: 10, place: onFirst, tolerance: 0.03},
 		{name: "one client", gateways: 10, clients: 1, size: 0.07, place: onFirst, tolerance: 0.03},
 		{name: "bursts", gateways: 20, place: skewed, bursts: true, demand: 4, tolerance: 0.03},
@@ -289,16 +291,21 @@ func TestClusterLimitIsFairAcrossGateways(t *testing.T) {
 	}
 }
 
-func BenchmarkAllocator10000Limits(b *testing.B) {
-	usage := make([]Usage, 10_000)
+// BenchmarkReport has 1,000 limits that are active at every gateway.
+func BenchmarkReport(b *testing.B) {
+	usage := make([]Usage, 1000)
 	for i := range usage {
 		usage[i] = Usage{ID: uint64(i), Active: 2, Saturated: 2, Rate: 0.05}
 	}
-	var a Allocator
-	now := time.Unix(1e9, 0)
-	for i := int32(0); b.Loop(); i++ {
-		now = now.Add(ReportInterval / 20)
-		a.Report(now, i%20, usage)
+	for _, gateways := range []int32{30, 200} {
+		b.Run(fmt.Sprint(gateways), func(b *testing.B) {
+			var a Allocator
+			now := time.Unix(1e9, 0)
+			for i := int32(0); b.Loop(); i++ {
+				now = now.Add(ReportInterval / time.Duration(gateways))
+				a.Report(now, i%gateways, usage)
+			}
+		})
 	}
 }
 
