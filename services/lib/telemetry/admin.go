@@ -9,7 +9,9 @@ import (
 	"net/http"
 	"net/http/pprof"
 	"os"
+	"runtime"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -69,7 +71,9 @@ func NewAdmin(config AdminConfig) *Admin {
 	})
 	for path, handler := range map[string]http.HandlerFunc{
 		"/debug/pprof/":        pprof.Index,
+		"/debug/pprof/block":   sampled("block", runtime.SetBlockProfileRate),
 		"/debug/pprof/cmdline": commandLine,
+		"/debug/pprof/mutex":   sampled("mutex", func(rate int) { runtime.SetMutexProfileFraction(rate) }),
 		"/debug/pprof/profile": pprof.Profile,
 		"/debug/pprof/symbol":  pprof.Symbol,
 		"/debug/pprof/trace":   pprof.Trace,
@@ -81,6 +85,18 @@ func NewAdmin(config AdminConfig) *Admin {
 		ErrorLog: slog.NewLogLogger(config.Logger.Handler(), slog.LevelDebug),
 	}
 	return a
+}
+
+// sampled serves a profile whose events are too costly to record all the time, so it needs ?seconds=N.
+func sampled(profile string, setRate func(int)) http.HandlerFunc {
+	var recording sync.Mutex
+	return func(w http.ResponseWriter, r *http.Request) {
+		recording.Lock()
+		defer recording.Unlock()
+		setRate(1)
+		defer setRate(0)
+		pprof.Handler(profile).ServeHTTP(w, r)
+	}
 }
 
 // Handle adds a route, before Start, for callers that have a right.

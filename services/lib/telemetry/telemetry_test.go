@@ -69,6 +69,11 @@ func TestAdmin(t *testing.T) {
 			t.Errorf("%s: %d, want %q in %q", path, code, want, body)
 		}
 	}
+	// The handler itself waits for its seconds in a select, which is an event for the profile.
+	get(t, url+"/debug/pprof/block?seconds=1")
+	if _, body := get(t, url+"/debug/pprof/block?debug=1"); !strings.Contains(body, "runtime.selectgo") {
+		t.Errorf("got the block profile %q, want the events of that second", body)
+	}
 	_, body := get(t, url+"/metrics")
 	for _, want := range []string{
 		`chancery_wait_seconds_bucket{api="Produce",le="2e-06"} 0`,
