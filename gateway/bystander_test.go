@@ -107,21 +107,33 @@ func (n leaderOfSilentFollowers) Append(req *storage.AppendRequest, done func(*s
 	})
 }
 
-// Fetch has the large record for every share group.
+// Fetch has the tiered topic's offsets, and records for every share group.
 func (n leaderOfSilentFollowers) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
-	var p storage.FetchPartitionResult
 	switch {
 	case req.Share != nil:
-		if p.Records, p.WithheldBytes = largeRecord(req.Share.GetMaxFirstBatchBytes()); p.WithheldBytes == 0 {
+		return acquire(req), nil
+	case req.Partitions[0].TopicID == n.c.Image().TopicByName("tiered").ID:
+		p := storage.FetchPartitionResult{Tiered: true, LocalLogStart: 1, PreferredReadReplica: -1, Diverging: storage.NoDivergence}
+		return &storage.FetchResult{Partitions: []storage.FetchPartitionResult{p}}, nil
+	}
+	return n.Node.Fetch(ctx, req)
+}
+
+// acquire has the large record in partition 0, if that comes first, and a small one in each other partition.
+func acquire(req *storage.FetchRequest) *storage.FetchResult {
+	res := &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, len(req.Partitions))}
+	for i, asked := range req.Partitions {
+		p := &res.Partitions[i]
+		if asked.Partition > 0 {
+			p.Records.Buffers = storage.Buffers{mem.SliceBuffer("small")}
+		} else if i == 0 {
+			p.Records, p.WithheldBytes = largeRecord(req.Share.GetMaxFirstBatchBytes())
+		}
+		if p.Records.Len() > 0 {
 			p.Acquired = []storage.AcquiredRange{{DeliveryCount: 1}}
 		}
-	case req.Partitions[0].TopicID == n.c.Image().TopicByName("tiered").ID:
-		p = storage.FetchPartitionResult{Tiered: true, LocalLogStart: 1, HighWatermark: 1, PreferredReadReplica: -1}
-		p.Diverging = storage.NoDivergence
-	default:
-		return n.Node.Fetch(ctx, req)
 	}
-	return &storage.FetchResult{Partitions: []storage.FetchPartitionResult{p}}, nil
+	return res
 }
 
 func (*troubled) Read(_ context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
@@ -290,6 +302,45 @@ func (c *troubled) pollWithoutReading(consumers int, req kmsg.Request) {
 				io.CopyN(io.Discard, consumer.nc, int64(size))
 			}
 		}()
+	}
+}
+
+// Clients rotate their partitions, and a node returns a large batch only if no records come before it.
+func TestTheRoomThatAFetchHasWaitedForGoesToThePartitionThatLackedIt(t *testing.T) {
+	c := startTroubled(t)
+	c.AddTopic("mixed", 1, 1)
+	producer, consumer := dial(t, c.g), dial(t, c.g)
+	large := batchOf(t, 1, 2*largeRecordBytes, -1)
+	ask[*kmsg.ProduceResponse](producer, produce(9, "mixed", 0, large))
+	ask[*kmsg.ProduceResponse](producer, produce(9, "mixed", 1, batchOf(t, 1, 100, -1)))
+	slow := dial(t, c.g)
+	slow.send(fetch(12, "mixed", from(0, 0)))
+	wait.For(t, "a slow reader to hold the record", func() bool { return c.metric("chancery_gateway_response_memory_bytes") > int64(len(large)) })
+
+	first := ask[*kmsg.FetchResponse](consumer, fetch(12, "mixed", from(0, 0), from(1, 0))).Topics[0].Partitions[0]
+	slow.recv()
+	second := ask[*kmsg.FetchResponse](consumer, fetch(12, "mixed", from(1, 0), from(0, 0))).Topics[0].Partitions[1]
+	if len(first.RecordBatches) != 0 || len(second.RecordBatches) != len(large) || second.Partition != 0 {
+		t.Errorf("got %d bytes, and then %d of partition %d; want none, and then %d of partition 0",
+			len(first.RecordBatches), len(second.RecordBatches), second.Partition, len(large))
+	}
+}
+
+func TestTheRoomThatAShareFetchHasWaitedForGoesToThePartitionThatLackedIt(t *testing.T) {
+	c := startTroubled(t)
+	consumer, id := dial(t, c.g), c.AddTopic("mixed", 1, 1)
+	topics := []kmsg.ShareFetchRequestTopic{{TopicID: id, Partitions: []kmsg.ShareFetchRequestTopicPartition{{}, {Partition: 1}}}}
+	most := 0
+	for epoch := range int32(4) {
+		resp := ask[*kmsg.ShareFetchResponse](consumer, &kmsg.ShareFetchRequest{
+			Version: 1, GroupID: new("g"), MemberID: new("m"), ShareSessionEpoch: epoch, Topics: topics, MaxBytes: 1 << 20, MaxRecords: 10,
+		})
+		for _, p := range resp.Topics[0].Partitions {
+			most = max(most, len(p.Records))
+		}
+	}
+	if most != largeRecordBytes {
+		t.Errorf("the largest batch had %d bytes, want %d", most, largeRecordBytes)
 	}
 }
 

@@ -14,12 +14,14 @@ package fetch
 import (
 	"context"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
@@ -59,6 +61,8 @@ type Conn struct {
 	sentAway recent
 	// tierLate has those that are read from their leaders, because the remote tier has kept them waiting.
 	tierLate recent
+	// lacking is the partition for whose records the next fetch needs room.
+	lacking atomic.Pointer[kafka.TopicIDPartition]
 }
 
 // fetchRequest is a decoded request.
@@ -212,23 +216,9 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 		return f.failAll(errcode.UnknownServerError), nil
 	}
 	f.run(ctx, wait)
-	if f.droppedBytes > 0 {
-		r.Records.Lacked(f.droppedBytes + f.recordBytes())
-	}
 	f.failNegativeSizes()
 	f.countForeignClient()
 	return f.response(about.Finish(h.Now(), f.outcome())), nil
-}
-
-// awaitRoom reports whether the fetch has the memory that the connection's last one lacked.
-func (f *fetching) awaitRoom(ctx context.Context) bool {
-	began := f.h.Now()
-	ok := f.r.Records.AwaitRoom(ctx)
-	f.r.Waited += f.h.Now().Sub(began)
-	if f.r.Records.ReservedBytes() > 0 {
-		f.q.maxWaitMs = 0
-	}
-	return ok
 }
 
 // place is where a partition is read.
@@ -264,8 +254,9 @@ type fetching struct {
 	view  *routing.View
 	// failed means that a partition has an error that ends the wait.
 	failed bool
-	// droppedBytes is the most records of one node for which there was no memory.
-	droppedBytes int
+	// owed is the partition for which the fetch holds memory, or nil. droppedBytes is the most that one partition has lacked in it.
+	owed         *kafka.TopicIDPartition
+	droppedBytes int32
 	// leaders are the nodes whose addresses go with the response.
 	leaders []int32
 }

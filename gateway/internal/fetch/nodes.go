@@ -70,7 +70,6 @@ func (f *fetching) fetchFrom(ctx context.Context, node int32, wait time.Duration
 	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(wait.Milliseconds()),
 		MinBytes: minBytes, MaxBytes: maxBytes, Isolation: f.q.isolation, RackID: f.rackFor(node), MetadataOffset: f.image.Offset(),
-		Room: f.r.Records,
 	}
 	if f.watch != nil {
 		req.Session = new(f.watch.nodes[node].next)
@@ -90,8 +89,14 @@ func (f *fetching) fetchFrom(ctx context.Context, node int32, wait time.Duration
 			FetchOffset: read.FetchOffset, LastFetchedEpoch: read.LastFetchedEpoch, LogStartOffset: -1, MaxBytes: read.MaxBytes,
 		})
 	}
+	room, first := f.roomOf(node, req.Partitions)
+	req.Room = room
+	swapFirst(req.Partitions, first)
 	called := f.r.Trace.Now()
 	res, err := to.Fetch(ctx, req)
+	if err == nil {
+		swapFirst(res.Partitions, first)
+	}
 	f.r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: node, Err: err})
 	return res, err
 }
@@ -123,8 +128,6 @@ func (f *fetching) take(node int32, res *storage.FetchResult, err error) {
 	}
 	if err != nil {
 		f.h.Logger.Debug("fetch from a storage node failed", "node", node, "error", err)
-	} else {
-		f.droppedBytes = max(f.droppedBytes, res.DroppedBytes)
 	}
 	f.takeChanged(node, res, k)
 	res.Release()
@@ -137,6 +140,7 @@ func (f *fetching) takeResult(i int, p *storage.FetchPartitionResult) {
 		f.results[i].Error = inbound.ByName(p.Error)
 	}
 	p.Records = storage.Records{}
+	f.noteDropped(i)
 }
 
 // enough reports whether the results so far end the wait.

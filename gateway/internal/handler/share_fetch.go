@@ -140,6 +140,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	f.r.OverQuota = allowed == 0
 	if f.awaitRoom(ctx, deadline) {
 		deadline = h.Now()
+		f.leadWithWithheld()
 	}
 	f.routePartitions()
 	room := f.r.Conn.Memory.ReserveFetch(max(1, min(f.q.MaxBytes, h.config.FetchMaxBytes)))
@@ -176,6 +177,14 @@ func (f *shareFetching) awaitRoom(ctx context.Context, deadline time.Time) bool 
 	ctx, cancel := context.WithTimeout(ctx, deadline.Sub(f.h.Now()))
 	defer cancel()
 	return f.r.Records.AwaitRoom(ctx) && f.r.Records.ReservedBytes() > 0
+}
+
+// leadWithWithheld moves a partition whose batch was withheld to the front, because only the first batch of a fetch may be large.
+func (f *shareFetching) leadWithWithheld() {
+	if i := slices.IndexFunc(f.partitions, func(p sharesession.Partition) bool { return p.Withheld }); i > 0 {
+		f.partitions[0], f.partitions[i] = f.partitions[i], f.partitions[0]
+	}
+	f.partitions[0].Withheld = false
 }
 
 // routePartitions reports each change of leader once, although any gateway could follow it silently. A client that learned of it
@@ -284,7 +293,9 @@ func (f *shareFetching) take(n shareNode, res *storage.FetchResult) {
 		out.code, out.records, out.acquired = survivable(got.Error), got.Records, got.Acquired
 		f.failed = f.failed || out.code != errcode.None
 		f.bytes += got.Records.Len()
-		f.withheldBytes = max(f.withheldBytes, got.WithheldBytes)
+		if got.WithheldBytes > 0 {
+			f.partitions[i].Withheld, f.withheldBytes = true, max(f.withheldBytes, got.WithheldBytes)
+		}
 		if got.Tiered {
 			f.coldBytes += got.Records.Len()
 		}

@@ -65,6 +65,8 @@ type Partition struct {
 	Leader int32
 	// Report puts the partition into the next response even without records: it is new, or had an error.
 	Report bool
+	// Withheld means that its next batch waits for memory.
+	Withheld bool
 }
 
 // Ref is a request's hold on its session. The zero ID means that the session is not known here.

@@ -267,8 +267,6 @@ type FetchResult struct {
 	Partitions []FetchPartitionResult
 	// InSession confirms that the node keeps a consumer's session.
 	InSession bool
-	// DroppedBytes is the size of the records that are missing from the result because the request's Room was too small.
-	DroppedBytes int
 }
 
 // Release frees the records' resources. The result must not be used afterwards. It may be called twice.
@@ -309,7 +307,8 @@ type FetchPartitionResult struct {
 	RemoteEndOffset int64
 	// Acquired are the records that a share fetch has locked. For such a fetch, Tiered says that they came from the remote tier.
 	Acquired []AcquiredRange
-	// WithheldBytes is the size of a batch that a share fetch has left alone, because it exceeds the request's MaxFirstBatchBytes.
+	// WithheldBytes is the size of the records that are missing for lack of memory: they did not fit the request's Room, or the
+	// MaxFirstBatchBytes of a share fetch.
 	WithheldBytes int32
 }
 

@@ -64,10 +64,11 @@ type fetchCall struct {
 	// open means that the records of the last partition continue in the next frame.
 	open bool
 	// bytes counts the records that have come, for which room was asked unless it is nil.
-	room  storage.Room
-	bytes int
-	err   error
-	done  chan struct{}
+	room    storage.Room
+	bytes   int
+	dropped bool
+	err     error
+	done    chan struct{}
 }
 
 func newFetchLane(ctx context.Context, rpc storagev1.StorageClient, channel func(renew bool) *fileChannel) *fetchLane {
@@ -284,10 +285,14 @@ func (c *fetchCall) charge(more int) {
 	if c.room == nil || more == 0 {
 		return
 	}
-	kept := c.result.DroppedBytes == 0 && c.room.Grow(c.bytes, more)
-	if c.bytes += more; !kept {
-		c.result.Release()
-		c.result.DroppedBytes = c.bytes
+	c.dropped = c.dropped || !c.room.Grow(c.bytes, more)
+	if c.bytes += more; !c.dropped {
+		return
+	}
+	for i := range c.result.Partitions {
+		p := &c.result.Partitions[i]
+		p.WithheldBytes += int32(p.Records.Len())
+		p.Records.Release()
 	}
 }
 
