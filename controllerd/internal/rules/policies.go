@@ -132,11 +132,11 @@ func (m *Manager) checkConfigChange(r resourceName, before, after map[string]str
 	if configdef.IsProtected(before) && tiered(before) && !tiered(after) {
 		return protected(r.name, "turning off tiered storage would delete its remote records")
 	}
-	expires := func(configs map[string]string) bool {
-		return slices.Contains(m.node().Layers(configs).TopicValue("cleanup.policy").List, "delete")
+	leaks := func(configs map[string]string) bool {
+		return tiered(configs) || slices.Contains(m.node().Layers(configs).TopicValue("cleanup.policy").List, "delete")
 	}
-	if configdef.IsProtected(before) && tenant.PrefixOf(r.name).Cut(r.name) == configdef.SchemaTopic && !expires(before) && expires(after) {
-		return protected(r.name, "retention would delete the schemas in it")
+	if configdef.IsProtected(before) && tenant.PrefixOf(r.name).Cut(r.name) == configdef.SchemaTopic && !leaks(before) && leaks(after) {
+		return protected(r.name, "retention or tiered storage would take its schemas from the registry")
 	}
 	topic := m.image.TopicByName(r.name)
 	if topic != nil && configdef.IsProtected(before) && m.image.Mirrors().Topic(topic.ID).GivesUpRetention(before, after) {
