@@ -7,10 +7,14 @@ import (
 	"strconv"
 )
 
+// needUnreferenced refuses in the words of Confluent's registry, which scripts look for.
 func (c *call) needUnreferenced(number int32) error {
-	if found := c.referring(c.subject, number, false); len(found) > 0 {
-		return referenced.Errorf("One or more references exist to subject '%s', such as from the schema with id %d. Delete those first.",
-			c.subject, found[0].id)
+	for _, v := range c.referring(c.subject, number, false) {
+		for _, r := range v.References {
+			if r.Subject == c.subject && cmp.Or(number, r.Version) == r.Version {
+				return referenced.Errorf("One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=%s,version=%d}.", r.Subject, r.Version)
+			}
+		}
 	}
 	return nil
 }

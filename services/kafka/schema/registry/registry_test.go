@@ -242,6 +242,7 @@ func TestAReferenceKeepsItsMeaning(t *testing.T) {
 	id := r.register("orders-value", order)
 	r.want("GET /subjects/money/versions/1/referencedby", "", fmt.Sprint([]int32{id}))
 	r.want("DELETE /subjects/money", "", "42206")
+	r.want("DELETE /subjects/money", "", "One or more references exist to the schema {magic=1,keytype=SCHEMA,subject=money,version=1}.")
 	r.want("DELETE /subjects/orders-value", "", "[1]")
 	r.purge("money")
 	r.want("POST /subjects/money/versions", body(record("Money", noteField)), `"version":2`)
