@@ -62,7 +62,8 @@ func (e Env) buildSchemas(spec command, run registryRun) *cobra.Command {
 		}
 		registry, err := s.registry(ctx, address)
 		if err != nil || registry == nil {
-			return cmp.Or(err, errors.New("the cluster names no schema registry: set schema.registry.listeners on its gateways, or add --schema-registry URL"))
+			return cmp.Or(err, errors.New("the cluster names no schema registry for this listener: "+
+				"see schema.registry.listeners and schema.registry.listener.names on its gateways, or add --schema-registry URL"))
 		}
 		return run(ctx, s, registry, args)
 	}
@@ -176,6 +177,13 @@ func (e Env) schemasRegister() *cobra.Command {
 	})
 }
 
+// noteNewSubject shows a mistyped name, with which every schema is compatible.
+func (s *session) noteNewSubject(ctx context.Context, r *browse.Registry, subject string) {
+	if versions, err := r.Versions(ctx, subject); err == nil && len(versions) == 0 {
+		s.note("The subject %s has no versions yet.", subject)
+	}
+}
+
 func (e Env) schemasCheck() *cobra.Command {
 	var d draftFlags
 	return e.buildSchemas(command{
@@ -189,6 +197,7 @@ func (e Env) schemasCheck() *cobra.Command {
 		case found.Version != 0:
 			return s.done("SUBJECT", "registered", nil, args[0])
 		}
+		s.noteNewSubject(ctx, r, args[0])
 		return s.done("SUBJECT", "compatible", nil, args[0])
 	})
 }
@@ -236,6 +245,7 @@ func (e Env) schemasSetLevel() *cobra.Command {
 		if err := r.SetLevel(ctx, args[0], level); err != nil {
 			return err
 		}
+		s.noteNewSubject(ctx, r, args[0])
 		return s.done("SUBJECT", level, nil, args[0])
 	})
 }
@@ -277,7 +287,7 @@ func (e Env) schemasImport() *cobra.Command {
 			return row{i.Action, i.Subject, i.Detail, i.Done}
 		})))
 		if len(steps) == 0 {
-			s.note("The registry has all that the source has.")
+			s.note("The registry has all versions of the source, and the configs of their subjects.")
 		} else {
 			s.previewNote(execute)
 		}

@@ -208,12 +208,24 @@ func (r *Registry) Level(ctx context.Context, subject string) (string, error) {
 	return level, err
 }
 
-// SetLevel sets a subject's compatibility level. Without a level, it removes the subject's whole config.
+// SetLevel sets a subject's compatibility level. Without a level, the subject gets that of the registry again.
 func (r *Registry) SetLevel(ctx context.Context, subject, level string) error {
-	if level == "" {
-		return r.call(ctx, http.MethodDelete, below("/config", subject), nil, nil, nil)
+	if level != "" {
+		return r.configure(ctx, subject, levelField, level)
 	}
-	return r.configure(ctx, subject, levelField, level)
+	// What every registry can remove is the whole config, so its other fields are put back.
+	others, err := r.config(ctx, subject)
+	if err == nil {
+		err = r.call(ctx, http.MethodDelete, below("/config", subject), nil, nil, nil)
+	}
+	if delete(others, levelField); err != nil || len(others) == 0 {
+		return err
+	}
+	if err := r.call(ctx, http.MethodPut, below("/config", subject), nil, others, nil); err != nil {
+		lost, _ := json.Marshal(others) // It was JSON.
+		return fmt.Errorf("the subject has lost its config %s: %w", lost, err)
+	}
+	return nil
 }
 
 // Parse fetches all that a schema depends on. Drafts, by subject, stand in for the latest versions.

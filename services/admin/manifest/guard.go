@@ -54,6 +54,11 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 			v.Warnings = append(v.Warnings, c.resource.at.errorf(text, c.resource))
 		}
 	}
+	for _, r := range m.declared.of(Schema) {
+		if r.superseded != nil {
+			v.Warnings = append(v.Warnings, r.superseded)
+		}
+	}
 	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes))...)
 	return v
 }

@@ -108,6 +108,8 @@ type resource struct {
 	// schema is a subject's latest version. A declared one has its text once schemaFile is read.
 	schema     browse.Version
 	schemaFile string
+	// superseded says that the declared schema is a version before the latest.
+	superseded error
 	// rank orders resources before their names do.
 	rank int
 	// undeletable says why the cluster would refuse to delete it.

@@ -126,6 +126,10 @@ func (t Target) matchSchemas(ctx context.Context, declared, live resources) erro
 			if have := live[r.id]; have != nil && !slices.ContainsFunc(r.schema.References, isNew) {
 				if found, err := t.Registry.Lookup(ctx, r.schema); err != nil || found.Version != 0 {
 					have.settings[schemaKey] = r.settings[schemaKey]
+					if latest := have.schema.Version; found.Version < latest {
+						const text = "%s is version %d already, but version %d stays the latest, because a subject holds no schema twice"
+						r.superseded = r.at.errorf(text, r, found.Version, latest)
+					}
 					return err
 				}
 			}

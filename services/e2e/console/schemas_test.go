@@ -1,0 +1,32 @@
+package console
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func TestSchemaPages(t *testing.T) {
+	t.Parallel()
+	address := testkit.FreeAddress(t)
+	c := start(t, properties{"schema.registry.listeners": address})
+	v := visit(t, c.url, nil)
+	v.get("/schemas").want(200, "No subjects")
+
+	client, err := sr.NewClient(sr.URLs("http://" + address))
+	check(t, err)
+	for _, kind := range []string{"int", "long"} {
+		for _, subject := range []string{"orders-value", "a/<b>"} {
+			_, err := client.CreateSchema(t.Context(), subject, sr.Schema{Schema: `{"type":"record","name":"R","fields":[{"name":"id","type":"` + kind + `"}]}`})
+			check(t, err)
+		}
+	}
+	v.get("/schemas?q=orders").want(200, "orders-value AVRO 2 2", "!a/<b>")
+	v.get("/schemas/subject?"+form("name", "a/<b>")).
+		want(200, "a/<b>", "BACKWARD", "Version 2 can read version 1", "Version 1 cannot read version 2", `+ "type": "long"`)
+	v.get("/schemas/subject?name=orders-value&version=1").want(200, `"type": "int"`, "!Changes from")
+	v.get("/schemas/subject?name=orders-value&from=3").want(404, "Version 3 not found")
+	v.get("/schemas/subject?name=orders-value&version=x").want(400, "must be a number")
+}

@@ -1,0 +1,74 @@
+package registry
+
+import (
+	"strings"
+	"testing"
+)
+
+// shows runs a shell's line, which may fail, and checks that its output has some texts.
+func (c *cluster) shows(line string, texts ...string) {
+	c.t.Helper()
+	out := c.shell.Run(line)
+	for _, text := range texts {
+		if !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
+			c.t.Errorf("%s: want %q in:\n%s", line, text, out)
+		}
+	}
+}
+
+func TestAnImportKeepsIDsAndGoesOn(t *testing.T) {
+	t.Parallel()
+	source, c := start(t, nil), start(t, nil)
+	source.register("orders-value", "first")
+	source.register("orders-value", "second")
+	source.register("a%2Fb", "third")
+	source.want("DELETE /subjects/orders-value/versions/1", "", "1")
+	source.run("schemas set-level orders-value full")
+	source.want("POST /subjects/a-list/versions",
+		`{"schema":"{\"type\":\"array\",\"items\":\"R\"}","references":[{"name":"R","subject":"orders-value","version":2}]}`, `"id":4,`)
+
+	c.shows("chancery schemas import "+source.url+"; chancery schemas list", "This is a preview", "No subjects")
+	c.run("schemas import --execute " + source.url)
+	c.shows("chancery schemas list 'a*'; echo end", "FORMAT a-list 1 4 AVRO a/b 1 3 AVRO end")
+	c.want("GET /subjects/orders-value/versions", "", "[2]")
+	c.want("GET /schemas/ids/1", "", "first")
+	c.want("GET /config/orders-value", "", `"FULL"`)
+	c.shows("chancery schemas import --execute "+source.url, "has all versions")
+
+	c.want("POST /subjects/here/versions", avro("here"), `"id":5,`)
+	source.register("there", "there")
+	c.shows("chancery schemas import --execute "+source.url, "id 5 is here@1 here", "nothing was changed", "[exit status 1]")
+}
+
+func TestAMistypedSubjectIsNoted(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	c.shows(`echo '"int"' > int.avsc; chancery schemas check order-value int.avsc`, "compatible", "order-value has no versions")
+	c.shows("chancery schemas set-level order-value none", "NONE", "order-value has no versions")
+	c.run("schemas register order-value int.avsc")
+	if out := c.run("schemas set-level order-value full"); strings.Contains(out, "no versions") {
+		t.Errorf("got a note about a subject that exists:\n%s", out)
+	}
+	c.shows("chancery schemas set-level order-value strict", "want NONE, BACKWARD", "[exit status 2]")
+}
+
+func TestSchemasInFiles(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	const apply = "chancery apply -f s.yaml --prune --execute"
+	money := func(fields string) string {
+		return `echo 'syntax = "proto3"; message Money { ` + fields + ` }' > money.proto; `
+	}
+	c.shows(money("int64 cents = 1;")+`echo 'syntax = "proto3"; import "money.proto"; message Bill { Money sum = 1; }' > bill.proto; `+
+		`echo 'schemas: {money: {file: money.proto}, bills: {file: bill.proto, compatibility: FULL, references: {money.proto: money}}}' > s.yaml; `+
+		apply, "Made 2 changes")
+	c.shows(money("string cents = 1;")+apply, "Bill.sum.cents: the type is string", "nothing was changed")
+	c.shows(money("int64 cents = 1; string currency = 2;")+apply+"; chancery schemas list", "bills 2 4 PROTOBUF money 2 3 PROTOBUF")
+
+	c.shows("chancery export --only schemas | tee all.yaml; chancery apply -f all.yaml", "string currency = 2;", "The cluster matches")
+	c.shows(money("int64 cents = 1;")+apply, `schema "money" is version 1 already, but version 2 stays the latest`)
+
+	c.want("PUT /config/bills", `{"normalize":true}`, "true")
+	c.shows("sed 's/compatibility: FULL,//' s.yaml > t.yaml; chancery apply -f t.yaml --prune --execute", "Made 1 change")
+	c.want("GET /config/bills", "", `{"normalize":true}`)
+}
