@@ -11,12 +11,16 @@ import (
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 )
 
 // coldReadLifetime is how long a read is kept after the last fetch that asked for it.
 const coldReadLifetime = 30 * time.Second
+
+// largeReadPatience is how long a finished read may hold room for a large batch while others wait. A stalled connection gets as long.
+const largeReadPatience = 5 * time.Second
 
 // coldPosition is what a fetch must ask for to use the result of an earlier fetch's read.
 type coldPosition struct {
@@ -87,6 +91,11 @@ func (c *coldReads) start(ctx context.Context, r *coldRead, read func(context.Co
 		}
 		c.mu.Unlock()
 
+		for r.room != nil && lifecycle.Sleep(ctx, largeReadPatience) == nil {
+			if r.room.Contended() {
+				r.drop()
+			}
+		}
 		<-ctx.Done()
 		c.mu.Lock()
 		if c.kept[r.partition] == r {

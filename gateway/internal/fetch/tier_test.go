@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/gateway/internal/memory"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -349,6 +350,30 @@ func TestLateColdReadIsNotDeliveredAfterASeek(t *testing.T) {
 		f.reads[0].FetchOffset = 7
 		if f.readTier(t.Context(), 1000); f.results[0].Records.Len() != 7 {
 			t.Errorf("got the records of offset %d, want 7", f.results[0].Records.Len())
+		}
+	})
+}
+
+func TestALargeReadThatNobodyFetchesGivesWayToOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const size = 40 << 20
+		pool := memory.NewPool(64 << 20)
+		f := tierFetch(&fakeTier{answer: func(_ context.Context, q *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+			if q.GetMaxFirstBatchBytes() < size {
+				return &storagerpc.TierRead{WithheldBytes: size}, nil
+			}
+			time.Sleep(time.Second) // It is too late for its fetch.
+			return &storagerpc.TierRead{Records: records(size, &freed{})}, nil
+		}}, storage.ReadUncommitted, 1000, -1)
+		f.r.Conn.Memory = pool.Open(memory.Owner{})
+		f.readTier(t.Context(), 1000)
+		time.Sleep(2 * largeReadPatience)
+		if got := pool.Stats().ResponseBytes; got < size {
+			t.Errorf("while nobody waits, %d bytes are kept, want the %d of the read", got, size)
+		}
+		began := time.Now()
+		if room := pool.Open(memory.Owner{}).ReserveAhead(t.Context(), size); room == nil || time.Since(began) > largeReadPatience {
+			t.Errorf("another reader got the room %v after %v, want it within %v", room, time.Since(began), largeReadPatience)
 		}
 	})
 }

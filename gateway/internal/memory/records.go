@@ -116,6 +116,9 @@ func (a *Account) ReserveAhead(ctx context.Context, bytes int32) *Records {
 	return r
 }
 
+// Contended reports whether any fetch waits for room.
+func (r *Records) Contended() bool { return r.Account.pool.waitingReaders.Load() > 0 }
+
 // TakeOver moves the charge of a read to the fetch that delivers it.
 func (r *Records) TakeOver(read *Records) {
 	p := r.Account.pool
