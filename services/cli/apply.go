@@ -291,15 +291,10 @@ func (s *session) readSecret(secret manifest.Secret) (string, error) {
 	if !filepath.IsAbs(path) {
 		path = filepath.Join(filepath.Dir(secret.At.File), path)
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return "", err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(config.UTF8(f), maxSecretBytes+1))
+	data, err := s.readFile(s.cmd.Context(), path, maxSecretBytes)
 	value := strings.TrimRight(string(data), "\r\n")
-	if err == nil && (value == "" || len(data) > maxSecretBytes) {
-		err = fmt.Errorf("%s is empty, or larger than %s", path, size(int64(maxSecretBytes)))
+	if err == nil && value == "" {
+		err = fmt.Errorf("%s is empty", path)
 	}
 	return value, err
 }

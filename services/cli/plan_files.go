@@ -46,7 +46,7 @@ func saveJSON(path string, value any) error {
 	if err != nil {
 		return err
 	}
-	old, err := os.ReadFile(path)
+	old, err := config.ReadFileUpTo(path, maxFileBytes)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
@@ -64,22 +64,22 @@ func saveJSON(path string, value any) error {
 // maxFileBytes bounds a file of offsets or assignments.
 const maxFileBytes = 256 << 20
 
-// readFile reads a file of offsets or assignments, or standard input for "-".
-func (s *session) readFile(ctx context.Context, path string) ([]byte, error) {
+// readFile reads a text file of at most limit bytes, or standard input for "-".
+func (s *session) readFile(ctx context.Context, path string, limit int64) ([]byte, error) {
 	in, err := s.openInput(ctx, path)
 	if err != nil {
 		return nil, err
 	}
 	defer in.Close()
-	data, err := io.ReadAll(io.LimitReader(config.UTF8(in), maxFileBytes+1))
-	if err == nil && (len(data) == 0 || len(data) > maxFileBytes) {
-		err = fmt.Errorf("%s is empty, or larger than %s", path, size(int64(maxFileBytes)))
+	data, err := io.ReadAll(io.LimitReader(config.UTF8(in), limit+1))
+	if err == nil && (len(data) == 0 || int64(len(data)) > limit) {
+		err = fmt.Errorf("%s is empty, or larger than %s", path, size(limit))
 	}
 	return data, err
 }
 
 func (s *session) readJSON(ctx context.Context, path string, into any) error {
-	data, err := s.readFile(ctx, path)
+	data, err := s.readFile(ctx, path, maxFileBytes)
 	if err != nil {
 		return err
 	}

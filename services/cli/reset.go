@@ -179,7 +179,7 @@ func (e Env) groupsRestore() *cobra.Command {
 
 // readOffsets returns the offsets of at least one group.
 func (s *session) readOffsets(ctx context.Context, path string, anyCluster bool) ([]kafkaadmin.SavedOffsets, error) {
-	data, err := s.readFile(ctx, path)
+	data, err := s.readFile(ctx, path, maxFileBytes)
 	if err != nil {
 		return nil, err
 	}

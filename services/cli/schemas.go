@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -20,7 +19,6 @@ import (
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/schema"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 const registryFlagHelp = "the `URL` of a schema registry (default: the property schema.registry.url, or the cluster's own)"
@@ -137,15 +135,11 @@ func (d *draftFlags) check(ctx context.Context, s *session, r *browse.Registry, 
 		}
 		draft.References = append(draft.References, sr.SchemaReference{Name: name, Subject: subject, Version: inner.Version})
 	}
-	in, err := s.openInput(ctx, args[1])
+	text, err := s.readFile(ctx, args[1], schema.MaxBytes)
 	if err != nil {
 		return draft, found, err
 	}
-	defer in.Close()
-	text, err := io.ReadAll(io.LimitReader(config.UTF8(in), schema.MaxBytes+1))
-	if draft.Text = string(text); err != nil || len(text) > schema.MaxBytes {
-		return draft, found, cmp.Or(err, fmt.Errorf("%s is larger than %s", args[1], size(int64(schema.MaxBytes))))
-	}
+	draft.Text = string(text)
 	if found, err = r.Lookup(ctx, draft); err != nil || found.Version != 0 {
 		return draft, found, err
 	}

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
@@ -76,7 +77,7 @@ func (t *transport) clientCertificate(*tls.CertificateRequestInfo) (*tls.Certifi
 	if t.certificateFile == "" && t.keyFile == "" {
 		return &tls.Certificate{}, nil
 	}
-	c, err := tls.LoadX509KeyPair(t.certificateFile, t.keyFile)
+	c, err := config.ReadKeyPair(t.certificateFile, t.keyFile)
 	if err != nil {
 		return nil, fmt.Errorf("%[1]sCLIENT_CERTIFICATE and %[1]sCLIENT_KEY: %[2]w", variablePrefix, err)
 	}

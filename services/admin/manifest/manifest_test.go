@@ -59,6 +59,7 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		"acls:\n- {principal: a, cluster: no, operations: all}": "want cluster: true",
 		"topics: &t\n  <<: *t":                                  "merges are nested",
 		bomb:                                                    "expand to more than",
+		"acls: [" + strings.Repeat("a,", 2_000_000) + "]":       "too many values",
 		strings.Repeat(" ", MaxBytes+1):                         "larger than 16 MiB",
 	} {
 		if _, err := parse(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "LEAK") {

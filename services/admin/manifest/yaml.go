@@ -21,6 +21,8 @@ const (
 	MaxBytes = 16 << 20
 	// maxValues bounds what aliases and lists expand to.
 	maxValues = 2_000_000
+	// maxMarks bounds the memory for parsing one file.
+	maxMarks = 2_500_000
 	// maxMergeDepth bounds merges of merges, which also ends one that refers to itself.
 	maxMergeDepth = 16
 	maxErrors     = 100
@@ -56,6 +58,10 @@ var yamlError = regexp.MustCompile(`^yaml: (?:line (\d+): )?(.*)`)
 
 // documents returns the top-level value of each document in a file.
 func (r *reader) documents(data []byte) (all []*yaml.Node) {
+	if marks(data) > maxMarks {
+		r.fail(&yaml.Node{Line: 1}, "the file has too many values; split it, and apply each part by itself")
+		return nil
+	}
 	decoder := yaml.NewDecoder(bytes.NewReader(data))
 	for {
 		var document yaml.Node
@@ -69,6 +75,20 @@ func (r *reader) documents(data []byte) (all []*yaml.Node) {
 		}
 		all = append(all, document.Content...)
 	}
+}
+
+// marks estimates the values of a file by the characters that can begin one, before the library takes 170 bytes for each. An entry
+// of a flow collection counts twice, since it may be a key with an empty value.
+func marks(data []byte) (n int) {
+	for i, c := range data {
+		spaced := i+1 == len(data) || data[i+1] <= ' ' || data[i+1] >= 0x80
+		if c == ',' || c == '{' {
+			n += 2
+		} else if c == '[' || spaced && (c == '-' || c == ':' || c == '?') {
+			n++
+		}
+	}
+	return n
 }
 
 // syntaxError adds the usual causes to the library's message.

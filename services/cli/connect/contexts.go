@@ -41,7 +41,7 @@ func LoadContexts(getenv func(string) string) (*Contexts, error) {
 	if base, home := getenv("XDG_CONFIG_HOME"), getenv("HOME"); c.path == "" && base+home != "" {
 		c.path = filepath.Join(cmp.Or(base, filepath.Join(home, ".config")), "chancery", "config.yaml")
 	}
-	data, err := os.ReadFile(c.path)
+	data, err := config.ReadFileUpTo(c.path, 1<<20) // Parsed YAML can take 200 times its size.
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 
+	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
@@ -54,7 +55,7 @@ func Write(path string, c Content) error {
 
 // Read verifies a file and decodes it.
 func Read(path string, into Content) error {
-	data, err := os.ReadFile(path)
+	data, err := config.ReadFileUpTo(path, 2<<30) // Far above the metadata of the largest cluster.
 	if err != nil {
 		return err
 	}

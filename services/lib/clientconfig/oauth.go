@@ -9,13 +9,14 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
+
+	"chancery.example/chancery.git/services/lib/config"
 )
 
 const (
@@ -80,7 +81,7 @@ func (p Properties) oauth(module Properties) (sasl.Mechanism, error) {
 
 func (s *tokenSource) get(ctx context.Context) (string, error) {
 	if s.endpoint.Scheme == "file" {
-		token, err := os.ReadFile(cmp.Or(s.endpoint.Path, s.endpoint.Opaque))
+		token, err := config.ReadFile(cmp.Or(s.endpoint.Path, s.endpoint.Opaque))
 		return strings.TrimSpace(string(token)), err
 	}
 	s.mu.Lock()

@@ -7,9 +7,9 @@ import (
 	"crypto/x509"
 	"fmt"
 	"net"
-	"os"
 	"strings"
 
+	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
 
@@ -19,7 +19,7 @@ func (p Properties) TLS() (*tls.Config, error) {
 	for name, pem := range map[string]*string{"ssl.ca": &s.TrustedCertificates, "ssl.certificate": &s.CertificateChain, "ssl.key": &s.Key} {
 		*pem = cmp.Or(*pem, p.Get(name+".pem"))
 		if path := p.Get(name + ".location"); path != "" && path != "probe" { // librdkafka's word for the system's certificates
-			data, err := os.ReadFile(path)
+			data, err := config.ReadFile(path)
 			if err != nil {
 				return nil, fmt.Errorf("%s.location: %w", name, err)
 			}

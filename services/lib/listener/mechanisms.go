@@ -4,7 +4,6 @@ import (
 	"crypto/rand"
 	"fmt"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -12,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/jaas"
 	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/kafka/scram"
+	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/oauth"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
@@ -88,7 +88,7 @@ func (l *listener) jaasOptions(node *configdef.Node, mechanism string) (map[stri
 	if path == "" {
 		return nil, nil
 	}
-	text, err := os.ReadFile(path)
+	text, err := config.ReadFile(path)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", fileKey, err)
 	}

@@ -13,10 +13,10 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
@@ -90,10 +90,10 @@ type Identity struct {
 
 // Load reads the files, and checks that peers with the same trust store would accept the certificate.
 func Load(c Config) (*Identity, error) {
-	if _, err := tls.LoadX509KeyPair(c.Keystore, c.Keystore); err != nil {
+	if _, err := config.ReadKeyPair(c.Keystore, c.Keystore); err != nil {
 		return nil, fmt.Errorf("key store %q: %w; want a PEM file with an unencrypted key and its certificate", c.Keystore, err)
 	}
-	if cas, err := os.ReadFile(c.Truststore); err != nil || !x509.NewCertPool().AppendCertsFromPEM(cas) {
+	if cas, err := config.ReadFile(c.Truststore); err != nil || !x509.NewCertPool().AppendCertsFromPEM(cas) {
 		return nil, fmt.Errorf("trust store %q: %w; want a PEM file with the cluster's CA", c.Truststore, cmp.Or(err, errors.New("no certificate")))
 	}
 	store, err := tlsconfig.Open(tlsconfig.Settings{KeystoreLocation: c.Keystore, TruststoreLocation: c.Truststore})

@@ -12,20 +12,19 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"os"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"chancery.example/chancery.git/services/lib/config"
 )
 
 const (
 	// PollInterval is how often files are checked for changes.
 	PollInterval = 2 * time.Second
-	// maxStoreBytes limits a store file.
-	maxStoreBytes = 16 << 20
 )
 
 // Settings say where the key and the trusted certificates are. Either store may be left out.
@@ -274,14 +273,9 @@ func (s source) read() ([]byte, error) {
 	if info, err := os.Stat(s.path); err == nil && !info.Mode().IsRegular() {
 		return nil, errors.New("not a regular file")
 	}
-	f, err := os.Open(s.path)
-	if err != nil {
-		return nil, err
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxStoreBytes+1))
-	if err == nil && (len(data) == 0 || len(data) > maxStoreBytes) {
-		err = fmt.Errorf("the file is empty or larger than %d bytes", maxStoreBytes)
+	data, err := config.ReadFile(s.path)
+	if err == nil && len(data) == 0 {
+		err = errors.New("the file is empty")
 	}
 	return data, err
 }

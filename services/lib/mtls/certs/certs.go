@@ -23,6 +23,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/mtls"
 )
 
@@ -123,7 +124,7 @@ func (d Dir) authority() (tls.Certificate, error) {
 			return tls.Certificate{}, err
 		}
 	}
-	ca, err := tls.LoadX509KeyPair(keystore, keystore)
+	ca, err := config.ReadKeyPair(keystore, keystore)
 	if err != nil {
 		return ca, fmt.Errorf("load the CA's key from %s: %w; use an empty directory for a new CA", keystore, err)
 	}

@@ -11,11 +11,12 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"os"
 	"strings"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
+
+	"chancery.example/chancery.git/services/lib/config"
 )
 
 // Settings say where the bucket is and how it is used.
@@ -111,7 +112,7 @@ func (s *Settings) Client() (*http.Client, error) {
 		TLSClientConfig:     &tls.Config{MinVersion: tls.VersionTLS12},
 	}
 	if s.CAFile != "" {
-		pem, err := os.ReadFile(s.CAFile)
+		pem, err := config.ReadFile(s.CAFile)
 		if err != nil {
 			return nil, fmt.Errorf("%stls.ca.file: %w", s.KeyPrefix, err)
 		}
