@@ -22,14 +22,21 @@ type object = map[string]any
 
 // image returns an OCI image layout as a tar archive. Its manifest.json makes it a Docker archive as well.
 func (b build) image() ([]byte, error) {
-	root, err := b.archive(append(under("usr", b.program()),
+	files := append(under("usr", b.program()),
 		regular("etc/passwd", fmt.Appendf(nil, "chancery:x:%d:%[1]d::/var/lib/chancery:/sbin/nologin\n", imageUser)),
 		regular("etc/group", fmt.Appendf(nil, "chancery:x:%d:\n", imageUser)),
 		regular("etc/ssl/certs/ca-certificates.crt", publicCAs()),
 		file{path: "tmp/", mode: 0o1777},
-		// Its group is 0, which is what OpenShift and "docker run --user" give an arbitrary user id.
-		file{path: "var/lib/chancery/", mode: 0o770, owner: imageUser},
-	))
+	)
+	// A new volume gets the owner of its directory here, so those of Kafka's images exist too. Their group is 0, which is what
+	// OpenShift and "docker run --user" give an arbitrary user id.
+	for _, dir := range []string{
+		"var/lib/chancery/", "var/lib/kafka/", "var/lib/kafka/data/", "opt/kafka/", "bitnami/", "bitnami/kafka/", "bitnami/kafka/data/",
+		"tmp/kraft-combined-logs/", "tmp/kafka-logs/",
+	} {
+		files = append(files, file{path: dir, mode: 0o770, owner: imageUser})
+	}
+	root, err := b.archive(files)
 	if err != nil {
 		return nil, err
 	}
@@ -41,7 +48,7 @@ func (b build) image() ([]byte, error) {
 		"config": object{
 			"User": fmt.Sprintf("%d:%[1]d", imageUser), "WorkingDir": "/var/lib/chancery", "Env": []string{"PATH=/usr/bin"},
 			"Entrypoint":   []string{"/usr/bin/chancery"},
-			"Cmd":          []string{"all", "--kafka-listen=:9092", "--set=advertised.listeners=PLAINTEXT://localhost:9092"},
+			"Cmd":          []string{"all", "--container"},
 			"ExposedPorts": object{"9092/tcp": object{}},
 			"Labels": object{
 				"org.opencontainers.image.title": "Chancery", "org.opencontainers.image.description": description,

@@ -195,5 +195,8 @@ func logChanges(o Options) {
 		changed = append(changed, s.Key+"="+s.Value)
 	}
 	o.Logger.Info("starting", "target", string(o.Target), "version", o.Version, "settings", strings.Join(changed, " "))
+	for _, where := range slices.Sorted(maps.Keys(o.Settings.Ignored)) {
+		o.Logger.Warn("ignoring a setting", "where", where, "reason", o.Settings.Ignored[where])
+	}
 	warnOfPlugins(o.Settings, o.Logger)
 }

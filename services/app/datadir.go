@@ -59,13 +59,14 @@ func dataDir(s *config.Settings, f AllFlags) (string, error) {
 }
 
 // clusterOf returns the cluster that a directory belongs to; empty if it does not say. The service that opens it reports why.
-func clusterOf(dir string) string {
+func clusterOf(dir string) string { return metaProperty(dir, "cluster.id") }
+
+func metaProperty(dir, key string) string {
 	meta, _ := config.Read(filepath.Join(dir, "meta.properties"), nil)
 	if meta == nil {
 		return ""
 	}
-	id, _ := meta.Get("cluster.id")
-	return id
+	return meta.Map()[key]
 }
 
 func exists(dir, folder string) bool {

@@ -1,11 +1,13 @@
 package app
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -37,6 +39,8 @@ type AllFlags struct {
 	DirGiven         bool
 	KafkaListen      string
 	KafkaListenGiven bool
+	// ContainerRoot is the root directory of the container that the process runs in; empty outside of one.
+	ContainerRoot string
 }
 
 // The origins of the settings that `chancery all` fills in.
@@ -58,17 +62,19 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	if err != nil {
 		return err
 	}
-	flag := func(key, value, name string, given bool) {
-		if given && s.Where(key) != "--set" {
-			s.Set(key, value, name)
-		} else {
-			s.SetDefault(key, value, name)
+	logs, metadata := filepath.Join(f.Dir, logsFolder), filepath.Join(dir, metadataFolder)
+	for key, path := range map[string]string{"log.dirs": logs, "metadata.log.dir": metadata} {
+		if where := s.Where(key); where == "" || f.DirGiven && where != "--set" {
+			s.Set(key, path, dataFlag)
 		}
 	}
-	flag("log.dirs", filepath.Join(f.Dir, logsFolder), dataFlag, f.DirGiven)
-	flag("metadata.log.dir", filepath.Join(dir, metadataFolder), dataFlag, f.DirGiven)
-	flag("listeners", "PLAINTEXT://"+f.KafkaListen, "--kafka-listen", f.KafkaListenGiven)
-	s.SetDefault("node.id", "1", allDefault)
+	if err := completeListeners(s, f); err != nil {
+		return err
+	}
+	if len(s.Node().List("controller.quorum.voters")) > 1 {
+		s.Ignored[s.Where("controller.quorum.voters")] = "controller.quorum.voters names several voters, but " + oneBrokerHint
+	}
+	s.SetDefault("node.id", cmp.Or(s.Map()["broker.id"], "1"), allDefault)
 	s.SetDefault("console.listeners", "auto", allDefault)
 	s.SetDefault("log.level", "warn", allDefault)
 	for _, key := range []string{
@@ -84,6 +90,31 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 		s.Set("admin.listeners", freeAdminAddress(), allDefault)
 	}
 	return s.Check()
+}
+
+// completeListeners lets --kafka-listen replace open listeners, or move one that is secured.
+func completeListeners(s *config.Settings, f AllFlags) error {
+	const flag = "--kafka-listen"
+	n, where := s.Node(), s.Where("listeners")
+	if where == "" && f.ContainerRoot != "" && !f.KafkaListenGiven {
+		s.Set("listeners", "PLAINTEXT://:9092", allDefault)
+		s.SetDefault("advertised.listeners", "PLAINTEXT://localhost:9092", allDefault)
+	}
+	s.SetDefault("listeners", "PLAINTEXT://"+f.KafkaListen, flag)
+	if where == "" || where == "--set" || !f.KafkaListenGiven {
+		return nil
+	}
+	ofControllers := configdef.SplitList(strings.ToUpper(s.Map()["controller.listener.names"]))
+	ofClients := slices.DeleteFunc(n.List("listeners"), func(l string) bool { return slices.Contains(ofControllers, listenerName(l)) })
+	name := "PLAINTEXT"
+	if secured := anySecured(n, ofClients); secured && len(ofClients) > 1 {
+		return fmt.Errorf("%s cannot replace several listeners (%s) of which one is secured; leave the flag out", flag, where)
+	} else if secured {
+		name = listenerName(ofClients[0])
+	}
+	s.Set("listeners", name+"://"+f.KafkaListen, flag)
+	s.Ignored[where] = flag + " changes listeners to " + name + "://" + f.KafkaListen
+	return nil
 }
 
 // completeStore defaults to a local directory if tiered storage is on and no store is configured.
@@ -136,6 +167,9 @@ func checkSettings(t Target, s *config.Settings) error {
 		}
 	}
 	if t == All || t == Controllerd {
+		if info, err := os.Stat(node.String("scram.bootstrap.users.file")); err == nil && info.Size() > config.MaxFileBytes {
+			return fmt.Errorf("scram.bootstrap.users.file is larger than %d MiB; check that it is the right file", config.MaxFileBytes>>20)
+		}
 		if err := checkDir(node.String("metadata.log.dir")); err != nil {
 			return unusableDir("metadata.log.dir", s.Where("metadata.log.dir"), err)
 		}

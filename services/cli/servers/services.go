@@ -6,6 +6,7 @@ package servers
 import (
 	"errors"
 	"fmt"
+	"os"
 	"strings"
 
 	"github.com/coreos/go-systemd/v22/daemon"
@@ -80,7 +81,8 @@ func serviceCommand(s service, version string) *cobra.Command {
 
 func allCommand(version string) *cobra.Command {
 	var flags settingFlags
-	var dir, listen string
+	var all app.AllFlags
+	var container bool
 	c := &cobra.Command{
 		Use:   "all [--data DIR] [--kafka-listen HOST:PORT] [--config FILE.properties] [--set key=value ...]",
 		Short: "Run everything in this process",
@@ -90,21 +92,22 @@ func allCommand(version string) *cobra.Command {
 			if err != nil {
 				return cli.Failed(err)
 			}
-			err = app.CompleteAll(settings, app.AllFlags{
-				Dir: dir, DirGiven: c.Flags().Changed("data"),
-				KafkaListen: listen, KafkaListenGiven: c.Flags().Changed("kafka-listen"),
-			})
-			if err != nil {
+			all.DirGiven, all.KafkaListenGiven = c.Flags().Changed("data"), c.Flags().Changed("kafka-listen")
+			if container {
+				all.ContainerRoot = "/"
+			}
+			if err := app.CompleteFromEnvironment(settings, all, os.Environ()); err != nil {
 				return cli.Failed(err)
 			}
 			if settings.Where("log.dirs") != "--data" {
-				dir, _ = settings.Get("log.dirs")
+				all.Dir, _ = settings.Get("log.dirs")
 			}
-			return cli.Failed(run(c, app.All, settings, dir, version))
+			return cli.Failed(run(c, app.All, settings, all.Dir, version))
 		},
 	}
-	c.Flags().StringVar(&dir, "data", "data", "`DIR` for all data")
-	c.Flags().StringVar(&listen, "kafka-listen", "127.0.0.1:9092", "`HOST:PORT` for Kafka clients")
+	c.Flags().StringVar(&all.Dir, "data", "data", "`DIR` for all data")
+	c.Flags().StringVar(&all.KafkaListen, "kafka-listen", "127.0.0.1:9092", "`HOST:PORT` for Kafka clients")
+	c.Flags().BoolVar(&container, "container", false, "listen on all interfaces by default, and use the volumes and files of Kafka's images")
 	flags.add(c)
 	return c
 }

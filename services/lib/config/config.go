@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
-	"os"
 	"slices"
 	"strings"
 
@@ -30,6 +29,8 @@ type Settings struct {
 	where map[string]string
 	// unresolved are the original texts of values with variables, which are logged in place of what may be a secret.
 	unresolved map[string]string
+	// Ignored says why the setting at a place is not obeyed, for a warning at the start.
+	Ignored map[string]string
 }
 
 // Load reads a properties file, unless path is empty, applies the key=value pairs of the command line, and resolves the
@@ -52,9 +53,9 @@ func Load(path string, sets []string) (*Settings, error) {
 // Read is Load without the check of keys and values, for settings that need not be a valid node's. If only a variable
 // cannot be resolved, it returns the settings with the error.
 func Read(path string, sets []string) (*Settings, error) {
-	s := &Settings{values: make(map[string]string), where: make(map[string]string), unresolved: make(map[string]string)}
+	s := &Settings{values: map[string]string{}, where: map[string]string{}, unresolved: map[string]string{}, Ignored: map[string]string{}}
 	if path != "" {
-		data, err := os.ReadFile(path)
+		data, err := ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil, fmt.Errorf("there is no properties file %s", path)
 		}
@@ -73,7 +74,7 @@ func Read(path string, sets []string) (*Settings, error) {
 		}
 		s.Set(key, value, commandLine)
 	}
-	return s, s.resolveVariables()
+	return s, s.Resolve(slices.Sorted(maps.Keys(s.values))...)
 }
 
 // applyUnits turns sizes and times such as 7d into numbers.
@@ -114,6 +115,16 @@ func (s *Settings) SetDefault(key, value, where string) {
 	}
 }
 
+// Rename moves a value, if there is one, to those of the other keys that are not set.
+func (s *Settings) Rename(from string, to ...string) {
+	for _, key := range to {
+		if value, ok := s.values[from]; ok {
+			s.SetDefault(key, value, s.where[from])
+		}
+	}
+	delete(s.values, from)
+}
+
 // Get returns the text of a key; false when it is not set.
 func (s *Settings) Get(key string) (string, bool) {
 	v, ok := s.values[key]
@@ -134,7 +145,7 @@ func (s *Settings) Node() *configdef.Node { return configdef.NewNode(s.values) }
 func (s *Settings) Check() error {
 	var errs []error
 	for _, key := range slices.Sorted(maps.Keys(s.values)) {
-		if err := s.checkKey(key, s.values[key]); err != nil {
+		if err := s.CheckKey(key, s.values[key]); err != nil {
 			errs = append(errs, fmt.Errorf("%s: %w", s.where[key], err))
 		}
 	}
@@ -147,11 +158,15 @@ func (s *Settings) Check() error {
 	return nil
 }
 
-func (s *Settings) checkKey(key, value string) error {
+// CheckKey validates one setting.
+func (s *Settings) CheckKey(key, value string) error {
 	d := configdef.Lookup(configdef.BrokerResource, key)
 	if d == nil {
 		if configdef.KnownBrokerName(key) {
 			return nil
+		}
+		if strings.HasPrefix(key, "zookeeper.") {
+			return fmt.Errorf("unknown key %s: Chancery needs no ZooKeeper, so remove it; brokers do not find each other by it", key)
 		}
 		if near := nearest(key); near != "" {
 			return fmt.Errorf("unknown key %s, did you mean %s?", key, near)

@@ -28,12 +28,12 @@ var usualProviders = map[string]string{"file": fileProvider, "dir": dirProvider,
 // variable is ${provider:key} or ${provider:path:key} (KIP-297).
 var variable = regexp.MustCompile(`\$\{([^}:]*):(?:([^}:]*):)?([^}]*)\}`)
 
-// resolveVariables replaces the variables in all values. Unlike in Kafka, one that cannot be resolved is an error: it would
+// Resolve replaces the variables in the values of keys. Unlike in Kafka, one that cannot be resolved is an error: it would
 // otherwise become a password that anyone can guess.
-func (s *Settings) resolveVariables() error {
+func (s *Settings) Resolve(keys ...string) error {
 	declared := configdef.SplitList(s.values[providersKey])
 	var errs []error
-	for _, key := range slices.Sorted(maps.Keys(s.values)) {
+	for _, key := range keys {
 		text := s.values[key]
 		s.values[key] = variable.ReplaceAllStringFunc(text, func(v string) string {
 			parts := variable.FindStringSubmatch(v)
@@ -51,6 +51,11 @@ func (s *Settings) resolveVariables() error {
 		})
 	}
 	return errors.Join(errs...)
+}
+
+// RefersTo reports whether a setting takes its value from an environment variable of this name.
+func (s *Settings) RefersTo(name string) bool {
+	return slices.ContainsFunc(slices.Collect(maps.Values(s.unresolved)), func(text string) bool { return strings.Contains(text, ":"+name+"}") })
 }
 
 func (s *Settings) provide(provider, path, key string) (string, error) {
@@ -107,5 +112,5 @@ func readAllowed(path, allowedPaths string) ([]byte, error) {
 	if allowedPaths != "" && !slices.ContainsFunc(configdef.SplitList(allowedPaths), contains) {
 		return nil, fmt.Errorf("the file is outside allowed.paths %s", allowedPaths)
 	}
-	return os.ReadFile(filepath.Clean(path))
+	return ReadFile(filepath.Clean(path))
 }

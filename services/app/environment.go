@@ -1,0 +1,124 @@
+package app
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/config"
+)
+
+// environmentMark is a file in the metadata directory of a cluster that obeys Kafka's variables. Releases up to 0.6 did not read
+// them, so obeying them would give their clusters other addresses.
+const environmentMark = "reads-kafka-variables"
+
+const oneBrokerHint = "'chancery all' is a whole cluster with one broker and its controller. " +
+	"Keep one such service, with one voter and one replica, or start from deploy/compose.yaml (docs/start/compose.md)"
+
+var securityKey = regexp.MustCompile(`^(advertised\.)?listener|^super\.users|(^|\.)(ssl|tls|sasl|security|authorizer|acl|principal)\.`)
+
+// CompleteFromEnvironment is CompleteAll with the variables of Kafka's images, which win over the file and yield to the command line.
+func CompleteFromEnvironment(s *config.Settings, f AllFlags, environ []string) error {
+	if err := cmp.Or(addVariables(s, f, environ), CompleteAll(s, f)); err != nil {
+		return err
+	}
+	// A directory that cannot be written is reported by checkSettings.
+	if dir, _ := s.Get("metadata.log.dir"); clusterOf(dir) == "" && checkDir(dir) == nil {
+		return os.WriteFile(filepath.Join(dir, environmentMark), nil, 0o644)
+	}
+	return nil
+}
+
+func addVariables(s *config.Settings, f AllFlags, environ []string) error {
+	dir, err := dataDir(s, f)
+	if err != nil || slices.Contains(environ, "CHANCERY_KAFKA_ENV=ignore") {
+		return err
+	}
+	dir = filepath.Join(dir, metadataFolder)
+	if placed, ok := s.Get("metadata.log.dir"); ok && (!f.DirGiven || s.Where("metadata.log.dir") == "--set") {
+		dir = placed
+	}
+	v, err := readVariables(environ, s, f.ContainerRoot)
+	if err != nil {
+		return err
+	}
+	existing := clusterOf(dir) != ""
+	if volume := v.volume(); volume != "" && !existing && s.Where("log.dir")+v.Where("log.dir") == "" {
+		s.SetDefault("log.dirs", volume, "the volume of Kafka's image")
+	}
+	switch {
+	case !v.ofBroker:
+		return obey(s, f, v, existing, "no other variable describes a broker, so it may be meant for a client")
+	case existing && !exists(dir, environmentMark) && !slices.Contains(environ, "CHANCERY_KAFKA_ENV=read"):
+		return obey(s, f, v, existing, "the cluster was created by a release that did not read it; set CHANCERY_KAFKA_ENV to read or ignore")
+	case existing:
+		s.SetDefault("node.id", metaProperty(dir, "node.id"), dir)
+		s.SetDefault("cluster.id", clusterOf(dir), dir)
+	}
+	n := v.Node()
+	if len(n.List("controller.quorum.voters")) > 1 || len(n.List("controller.quorum.bootstrap.servers")) > 1 ||
+		n.IsSet("offsets.topic.replication.factor") && n.Int("offsets.topic.replication.factor") > 1 ||
+		slices.Equal(n.List("process.roles"), []string{"controller"}) {
+		return errors.New("the KAFKA_ variables name several voters or replicas, or a controller alone, but " + oneBrokerHint)
+	}
+	return cmp.Or(v.translate(), obey(s, f, v, existing, ""))
+}
+
+// obey sets each variable or says why not: in a warning, or in an error if it secures the cluster. With unread, it sets none.
+func obey(s *config.Settings, f AllFlags, v variables, existing bool, unread string) error {
+	var errs []error
+	secured := v.ofBroker && isSecured(v.Node())
+	for _, key := range slices.Sorted(maps.Keys(v.Map())) {
+		value, _ := v.Get(key)
+		known, reason := configdef.KnownBrokerName(key), unread
+		switch {
+		case s.Map()[key] == value, !v.ofBroker && (!known || key == "cluster.id"):
+			continue
+		case reason != "":
+		case !known:
+			reason = s.CheckKey(key, value).Error()
+		case s.Where(key) == "--set", strings.Contains(key, "log.dir") && f.DirGiven,
+			key == "advertised.listeners" && f.KafkaListenGiven && !secured:
+			reason = "the command line overrides " + key
+		case existing && (strings.Contains(key, "log.dir") || key == "node.id" || key == "cluster.id"):
+			reason = "the cluster exists already, and keeps its directories and ids"
+		default:
+			s.Set(key, value, v.Where(key))
+			errs = append(errs, s.Resolve(key))
+			continue
+		}
+		if secured && (securityKey.MatchString(key) || key == "client.users" && unread != "") && !strings.HasPrefix(key, "zookeeper.") {
+			errs = append(errs, fmt.Errorf("%s secures the cluster, and cannot be obeyed: %s", v.Where(key), reason))
+		}
+		s.Ignored[v.Where(key)] = reason
+	}
+	return errors.Join(errs...)
+}
+
+// isSecured reports whether settings ask for TLS, logins or ACLs. Bitnami's users do so unless listeners say otherwise.
+func isSecured(n *configdef.Node) bool {
+	return anySecured(n, n.List("listeners")) || anySecured(n, n.List("advertised.listeners")) ||
+		n.IsSet("authorizer.class.name") || n.IsSet("client.users") && !n.IsSet("listeners")
+}
+
+func anySecured(n *configdef.Node, listeners []string) bool {
+	protocols := configdef.SplitList(strings.ToUpper(n.String("listener.security.protocol.map")))
+	return slices.ContainsFunc(listeners, func(l string) bool {
+		protocol := listenerName(l)
+		for _, pair := range protocols {
+			if name, mapped, _ := strings.Cut(pair, ":"); strings.TrimSpace(name) == listenerName(l) {
+				protocol = mapped
+			}
+		}
+		return strings.Contains(protocol, "SSL") || strings.Contains(protocol, "SASL")
+	})
+}
+
+func listenerName(listener string) string { return strings.ToUpper(strings.Split(listener, "://")[0]) }
