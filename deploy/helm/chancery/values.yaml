@@ -130,6 +130,8 @@ storage:
   resizeJob:
     # Trust the image's public CAs instead of the one in the listener's Secret.
     systemCAs: false
+    # If empty, those of a gateway if that has limits, and else small requests.
+    resources: {}
   # /readyz only for images that predate /readyz/replicas.
   readinessPath: /readyz/replicas
   # Each pod gets "disks" volumes of this size.

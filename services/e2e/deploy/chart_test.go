@@ -79,6 +79,19 @@ func TestChartSchemaRegistry(t *testing.T) {
 		"- ports: [{port: 9681}]\n      from:", "- ports: [{port: 9682}]\n      from:", "{port: 9094}, {port: 9681}]\n      to:")
 }
 
+func TestChartHookRunsWhereServicesDo(t *testing.T) {
+	render := func(flags ...string) string {
+		return run(t, "helm", append([]string{"template", "chancery", chart, "--show-only=templates/resize.yaml"}, flags...)...)
+	}
+	contains(t, "the hook by default", render(), `resources: {"requests":{"cpu":"50m","memory":"128Mi"}}`)
+	contains(t, "the hook under a quota", render("--set=gateway.resources.limits.memory=2Gi"), `"limits":{"memory":"2Gi"}`)
+	contains(t, "the hook with its own limit", render("--set=storage.resizeJob.resources.limits.memory=1Gi"), `{"limits":{"memory":"1Gi"}}`)
+	contains(t, "the hook on chosen nodes", render(`--set-json=pods.nodeAffinity={"preferredDuringSchedulingIgnoredDuringExecution":[]}`),
+		"affinity: {nodeAffinity: ")
+	contains(t, "the hook with restricted egress", render("--set=networkPolicy.enabled=true,networkPolicy.restrictEgress=true"),
+		"kind: NetworkPolicy", `podSelector: {matchLabels: {"app.kubernetes.io/component":"resize"`, "- ports: [{port: 9092}]", "{port: 53, protocol: UDP}")
+}
+
 func TestChartAdaptsToVersions(t *testing.T) {
 	const zones = "--set=zones.enabled=true "
 	for _, c := range []struct {

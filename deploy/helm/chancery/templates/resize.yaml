@@ -11,6 +11,26 @@ its removal from a restart.
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $services.storage.fullName }}
 {{- /* A Job that is left has failed, and its marks may have to be cleared. A rollback's Job is rendered long before it runs. */}}
 {{- $needed := or (not $live) (ne (int $live.spec.replicas) (int $v.storage.replicas)) (lookup "batch/v1" "Job" .Release.Namespace $name) }}
+{{- $resources := ($s.resources).limits | empty | ternary (dict "requests" (dict "cpu" "50m" "memory" "128Mi")) $s.resources }}
+{{- if and $v.networkPolicy.enabled $v.networkPolicy.restrictEgress }}
+{{- /* A hook too, because the release that is being replaced may lack it. It stays until the next one, for the Job's whole run. */}}
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+{{ include "chancery.metadata" (list $ "resize" $labels) }}
+  annotations:
+    helm.sh/hook: pre-rollback,pre-upgrade
+    helm.sh/hook-weight: "-1"
+    helm.sh/hook-delete-policy: before-hook-creation
+spec:
+  podSelector: {matchLabels: {{ toJson $labels }}}
+  policyTypes: [Egress]
+  egress:
+    - ports: [{port: 9092}]
+      to: [{podSelector: {matchLabels: {{ toJson $s.selector }}}}]
+    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    {{- with $s.egress }}{{ toYaml . | nindent 4 }}{{ end }}
+---
+{{- end }}
 apiVersion: batch/v1
 kind: Job
 {{ include "chancery.metadata" (list $ "resize" $labels) }}
@@ -54,6 +74,9 @@ spec:
         - name: {{ quote . }}
         {{- end }}
       {{- end }}
+      {{- with $s.nodeAffinity }}
+      affinity: {nodeAffinity: {{ toJson . }}}
+      {{- end }}
       containers:
         - name: chancery
           image: "{{ $v.image.repository }}:{{ $s.imageTag | default $v.image.tag }}"
@@ -70,8 +93,8 @@ spec:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true
             capabilities: {drop: [ALL]}
-          resources:
-            requests: {cpu: 50m, memory: 128Mi}
+          {{- /* A ResourceQuota or a LimitRange that admits the gateways' pods admits the same resources here. */}}
+          resources: {{ ($v.storage.resizeJob).resources | default $resources | toJson }}
           volumeMounts:
             - {name: config, mountPath: /etc/chancery/config, readOnly: true}
             {{- if $v.tls.enabled }}
