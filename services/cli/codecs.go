@@ -9,7 +9,9 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"reflect"
 	"strings"
+	"sync"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -88,6 +90,7 @@ func readProtos(paths []string) (map[string]string, error) {
 type schemaFlags struct {
 	registry, keySchema, keyMessage, valueSchema, valueMessage string
 	encoders                                                   map[browse.Part]*browse.Encoder
+	warned                                                     sync.Once
 }
 
 func (e *schemaFlags) add(f *pflag.FlagSet) {
@@ -154,4 +157,26 @@ func (e *schemaFlags) quoteDecoded(line []byte) []byte {
 	}
 	rewritten, _ := json.Marshal(object) // It came from JSON.
 	return rewritten
+}
+
+// checkDecoded refuses a line whose decoded key or value was edited, if no schema encodes it and so the old bytes would be sent.
+func (e *schemaFlags) checkDecoded(ctx context.Context, s *session, line []byte, r *kgo.Record, open func() (*browse.Registry, error)) error {
+	var object map[string]json.RawMessage
+	_ = json.Unmarshal(line, &object) // ParseJSON has accepted it.
+	registry, _ := open()             // Without one, there is the warning.
+	record := browse.NewRecord(r, registry)
+	for part, decode := range map[browse.Part]func(context.Context) browse.Decoded{"key": record.DecodedKey, "value": record.DecodedValue} {
+		given := object["decoded_"+string(part)]
+		if given == nil || e.encoders[part] != nil {
+			continue
+		}
+		var was, is any
+		d := decode(ctx)
+		if d.SchemaID != 0 && json.Unmarshal([]byte(d.Text), &was) == nil && json.Unmarshal(given, &is) == nil && !reflect.DeepEqual(was, is) {
+			return fmt.Errorf("decoded_%s differs from %[1]s: add --%[1]s-schema %d to send the edit, or remove the field", part, d.SchemaID)
+		} else if d.Text != string(given) {
+			e.warned.Do(func() { s.say("warning: without --%s-schema, an edit of decoded_%[1]s is not sent", part) })
+		}
+	}
+	return nil
 }

@@ -21,8 +21,9 @@ import (
 const copyHelp = `It reads all records first, and writes nothing if one would be refused or deleted at once. Records keep their partitions if both
 topics have equally many. Otherwise they are placed by their keys, as the source's producers would place them.
 
-Running the same command again goes on where it ended, also after a crash, so it copies only what is new. For that it writes in
-transactions: a consumer that is not read_committed may see the last second before a crash twice.
+Running the same command again goes on where it ended, also after a crash, so it copies only what is new. A copy between the
+same topics with other options leaves out what this one has sent. For that it writes in transactions:
+a consumer that is not read_committed may see the last second before a crash twice.
 
 With --dead-letters and no TARGET, each record goes back to the partition that its headers name. All groups there read it again.
 
@@ -60,11 +61,11 @@ func remedy(t replay.Trouble) string {
 
 type copyFlags struct {
 	replayFlags
-	request                      replay.Request
-	from, filter, grep, registry string
-	to                           connect.Context
-	toContext                    string
-	deadLetters, execute         bool
+	request              replay.Request
+	from, registry       string
+	to                   connect.Context
+	toContext            string
+	deadLetters, execute bool
 }
 
 func (e Env) topicsCopy() *cobra.Command {
@@ -79,8 +80,8 @@ func (e Env) topicsCopy() *cobra.Command {
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&c.from, "from", "", "the `POSITION` of the first record (default start)")
 			positionFlag(f, &c.request.Query.To, "to", "stop before this `POSITION` (default end)")
-			f.StringVar(&c.filter, "filter", "", "only records for which a CEL `EXPRESSION` is true, as in 'chancery consume'")
-			f.StringVar(&c.grep, "grep", "", "only records with `TEXT`, in any case, in their key, value or headers")
+			f.StringVar(&c.request.Filter, "filter", "", "only records for which a CEL `EXPRESSION` is true, as in 'chancery consume'")
+			f.StringVar(&c.request.Grep, "grep", "", "only records with `TEXT`, in any case, in their key, value or headers")
 			f.StringVar(&c.registry, "schema-registry", "", "the `URL` of a schema registry, for the filter")
 			f.BoolVar(&c.deadLetters, "dead-letters", false, "send dead letters back to where they came from")
 			f.StringVar(&c.toContext, "to-context", "", "write to the cluster of the context `NAME`")
@@ -129,15 +130,16 @@ func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err e
 	}
 	r.NewTimestamps, r.KeepExpired = c.timestamps == timestampsNow || c.timestamps == "" && c.deadLetters, c.timestamps == timestampsKeep
 	// The end is left out, so that a copy can be extended. The start counts as it was typed, since -1h means another time each run.
-	r.Name = fmt.Sprintf("%v %q %q %q", q.Partitions, c.from, c.filter, c.grep)
+	r.Name = fmt.Sprintf("%v %q %q %q", q.Partitions, c.from, r.Filter, r.Grep)
 	if q.From, err = kafkaadmin.ParsePosition(c.from, time.Now()); err != nil || s.cmd.Flags().Changed("from") && strings.TrimSpace(c.from) == "" {
 		return usagef("--from %q: want %s", c.from, kafkaadmin.PositionForms)
 	}
-	if q.Filter, err = browse.NewFilter(c.filter, c.grep); err != nil {
+	if q.Filter, err = browse.NewFilter(r.Filter, r.Grep); err != nil {
 		return usageError{err}
 	}
-	if c.registry+c.filter+c.grep != "" {
-		q.Registry, err = s.registry(ctx, c.registry)
+	// Without a filter of its own, a copy may still need the registry for those of earlier copies.
+	if q.Registry, err = s.registry(ctx, c.registry); c.registry+r.Filter+r.Grep == "" {
+		return nil
 	}
 	return err
 }
@@ -230,7 +232,7 @@ func (c *copyFlags) report(s *session, plan *replay.Plan, copied int64, failure 
 	case failure != nil:
 		s.say("Stopped with %d of %s copied. Running the command again goes on from there.", copied, count(total, "record"))
 		return failure
-	case total == 0 && plan.Resumed:
+	case total == 0 && (plan.Resumed || plan.CopiedBefore > 0):
 		s.note("Nothing is new since the last run; --again copies from the beginning.")
 	case total == 0:
 		s.note("Nothing to copy among %s.", count(plan.Scanned, "record"))
@@ -245,6 +247,9 @@ func (c *copyFlags) report(s *session, plan *replay.Plan, copied int64, failure 
 func warnAboutCopy(s *session, plan *replay.Plan) {
 	if plan.Resumed && len(plan.Targets) > 0 {
 		s.note("This continues an earlier run, whose progress is in the group %s.", plan.ID)
+	}
+	if plan.CopiedBefore > 0 {
+		s.note("This leaves out %s that an earlier copy with other options has sent.", count(plan.CopiedBefore, "record"))
 	}
 	if plan.Creates {
 		warnAboutReplicas(s, *plan.SourceReplication, *plan.TargetReplication)

@@ -76,3 +76,16 @@ func TestCopySurvivesKills(t *testing.T) {
 		t.Errorf("after %d kills: got %d records and %v, want %d", killed, copied, err, records)
 	}
 }
+
+func TestCopiesWithOtherOptionsSendEachRecordOnce(t *testing.T) {
+	t.Parallel()
+	shell := testkit.NewShell(t, testkit.StartAll(t, testkit.AllOptions{Properties: testkit.CommandProperties()}).Bootstrap)
+	expect(t, shell, "chancery topics create a b other && chancery produce a r0 r1 r2 r3 r4 && chancery produce other x0 x1", "other:0")
+	for _, step := range [][2]string{
+		{"a b --grep r1", "Copied 1 record."}, {"a b --from 3 --to 4", "Copied 1 record."}, {"other b", "Copied 2 records."},
+		{"a b", "Copied 3 records."}, {"a b --from start", "Nothing is new"}, {"a b --grep r4 --again", "Copied 1 record."},
+	} {
+		expect(t, shell, "chancery topics copy --execute "+step[0], step[1])
+	}
+	expect(t, shell, "chancery consume b -o value | xargs", "r1 r3 x0 x1 r0 r2 r4 r4")
+}

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -117,6 +118,7 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 	var watcher sync.WaitGroup
 	watcher.Go(func() { abandon(d.watch(delivering, s, out)) })
 	var line, sent int64
+	registry := sync.OnceValues(func() (*browse.Registry, error) { return s.registry(ctx, p.schemas.registry) })
 	ahead := &lookahead{replayFlags: p.replayFlags, partition: p.partition, destination: destination, stop: stopReading, send: func(line int64, r *kgo.Record) {
 		r.Topic = target.Topic
 		sent++
@@ -126,6 +128,9 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 	err = p.feed(reading, s, values, func(piece []byte) error {
 		line++
 		r, err := p.record(piece)
+		if err == nil && (p.input == formatJSON || p.detected == formatJSON) && bytes.Contains(piece, []byte(`"decoded_`)) {
+			err = p.schemas.checkDecoded(ctx, s, piece, r, registry)
+		}
 		if err != nil {
 			return fmt.Errorf("line %d: %w", line, err)
 		}

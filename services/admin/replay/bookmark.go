@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
@@ -22,12 +23,22 @@ type bookmark struct {
 	Placement Placement `json:"placement"`
 	// Next has the next offset of each of the source's partitions.
 	Next []int64 `json:"next"`
+	// From and Choice tell other copies which records were sent. Releases up to 0.6 did not store them.
+	From   []int64 `json:"from,omitempty"`
+	Choice choice  `json:"choice,omitzero"`
+	filter *browse.Filter
 	// More says that the bookmark goes on in the next group.
 	More bool `json:"more,omitempty"`
 }
 
-// offsetsPerGroup keeps the metadata within the default of offset.metadata.max.bytes.
-const offsetsPerGroup = 180
+// choice is a copy's source and target, as a hash, and how it selects records.
+type choice struct {
+	Route, Filter, Grep string
+	Registry            bool
+}
+
+// These keep the metadata within the default of offset.metadata.max.bytes.
+const offsetsPerGroup, maxChoiceBytes = 70, 1000
 
 // shelf is where a copy keeps its bookmark.
 type shelf struct {
@@ -62,6 +73,7 @@ func (s shelf) load(ctx context.Context, stable bool) (all bookmark, err error) 
 			return all, fmt.Errorf("read the progress from group %q: %w", s.group(i), err)
 		}
 		all.Placement, all.Next, more = part.Placement, append(all.Next, part.Next...), part.More
+		all.From, all.Choice = append(all.From, part.From...), part.Choice
 	}
 	return all, nil
 }
@@ -93,9 +105,12 @@ func (s shelf) fetch(ctx context.Context, group string, stable bool) (metadata s
 // save adds a bookmark to the client's open transaction.
 func (s shelf) save(ctx context.Context, b bookmark) error {
 	id, epoch, err := s.client.ProducerID(ctx)
-	parts := slices.Collect(slices.Chunk(b.Next, offsetsPerGroup))
+	parts, from := slices.Collect(slices.Chunk(b.Next, offsetsPerGroup)), slices.Collect(slices.Chunk(b.From, offsetsPerGroup))
+	if text, _ := json.Marshal(b.Choice); len(text) > maxChoiceBytes {
+		b.Choice = choice{}
+	}
 	for i := 0; err == nil && i < len(parts); i++ {
-		text, _ := json.Marshal(bookmark{b.Placement, parts[i], i+1 < len(parts)}) // It holds only a string and numbers.
+		text, _ := json.Marshal(bookmark{b.Placement, parts[i], from[i], b.Choice, nil, i+1 < len(parts)}) // It holds only strings and numbers.
 		err = s.commit(ctx, id, epoch, s.group(i), string(text))
 	}
 	return err

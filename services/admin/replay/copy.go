@@ -202,7 +202,7 @@ func (c *copier) commit(ctx context.Context) (int64, error) {
 	ctx, cancel := c.step(ctx)
 	defer cancel()
 	if err == nil {
-		err = c.shelf(c.client).save(ctx, bookmark{Placement: c.Placement, Next: c.next})
+		err = c.shelf(c.client).save(ctx, bookmark{Placement: c.Placement, Next: c.next, From: c.from, Choice: c.choice})
 	}
 	if err != nil {
 		// If the abort fails too, the cluster aborts after the timeout, or when the copy is run again.

@@ -9,6 +9,7 @@ import (
 	"maps"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -36,6 +37,8 @@ type Request struct {
 	// Name tells this copy from others between the same topics. A copy goes on where the last one of its name ended, unless Again is set.
 	Name  string
 	Again bool
+	// Filter and Grep are the texts of the query's filter, by which copies of other names leave out what this one has sent.
+	Filter, Grep string
 }
 
 // Plan is what a copy would do. Its JSON is a contract.
@@ -60,6 +63,8 @@ type Plan struct {
 	Unfiltered  int64     `json:"filter_failures"`
 	FilterError error     `json:"-"`
 	Targets     []*Target `json:"targets"`
+	// CopiedBefore counts the records that are left out because a copy of another name has sent them.
+	CopiedBefore int64 `json:"copied_before,omitempty"`
 	// Problems keep the copy from running.
 	Problems []*Problem `json:"problems"`
 
@@ -69,9 +74,12 @@ type Plan struct {
 	destinations map[string]*Destination
 	origins      origins
 	// saved is the bookmark that the plan rests on; rest is what it copies.
-	saved bookmark
-	rest  browse.Cursor
-	codec kgo.CompressionCodec
+	saved   bookmark
+	rest    browse.Cursor
+	codec   kgo.CompressionCodec
+	from    []int64
+	choice  choice
+	earlier []bookmark
 }
 
 // Target is what one topic would get.
@@ -135,12 +143,14 @@ func (p *Plan) prepare(ctx context.Context) error {
 			return err
 		}
 	}
+	route := sha256.Sum256(fmt.Appendf(nil, "%q", []any{cluster.ID, r.Query.Topic, all[0].TopicID, r.Topic}))
+	p.choice = choice{fmt.Sprintf("%.8x", route), r.Filter, r.Grep, r.Query.Registry != nil && r.Filter+r.Grep != ""}
 	p.Resumed = len(p.saved.Next) > 0 && !r.Again
 	selected, err := kafkaadmin.Selection{Topic: r.Query.Topic, Partitions: r.Query.Partitions}.Of(all)
 	if err != nil {
 		return err
 	}
-	return p.findOffsets(ctx, source, selected)
+	return cmp.Or(p.findOffsets(ctx, source, selected), p.findEarlier(ctx))
 }
 
 func (p *Plan) findTarget(ctx context.Context, sourceCluster string, source []kafkaadmin.Partition) error {
@@ -203,6 +213,7 @@ func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partit
 	}
 	from, fromErr := source.Resolve(ctx, partitions, bounds, cmp.Or(q.From, kafkaadmin.AtOffset(0)))
 	to, toErr := source.Resolve(ctx, partitions, bounds, cmp.Or(q.To, kafkaadmin.BeforeEnd(0)))
+	p.from = make([]int64, p.sourceWidth)
 	for _, partition := range partitions {
 		tp := partition.TopicPartition
 		span := browse.Span{Partition: tp.Partition, Next: from[tp], End: to[tp]}
@@ -214,7 +225,10 @@ func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partit
 			p.Unstable += max(0, written[tp]-span.End)
 		}
 		span.End = max(span.End, span.Next)
-		p.rest = append(p.rest, span)
+		p.rest, p.from[tp.Partition] = append(p.rest, span), span.Next
+	}
+	if p.Resumed {
+		copy(p.from, p.saved.From)
 	}
 	return cmp.Or(fromErr, toErr)
 }
@@ -223,7 +237,50 @@ func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partit
 func (p *Plan) scan(ctx context.Context, part browse.Cursor, onProgress func(browse.Progress) error, emit func(*browse.Record) error) (browse.Progress, error) {
 	q := p.request.Query
 	q.Resume, q.OnProgress, q.From = part, onProgress, kafkaadmin.Position{}
-	return browse.Scan(ctx, p.request.Source, q, emit)
+	return browse.Scan(ctx, p.request.Source, q, func(r *browse.Record) error {
+		if sent, err := p.sentBefore(ctx, r); sent || err != nil {
+			return err
+		}
+		return emit(r)
+	})
+}
+
+// findEarlier loads the bookmarks of the copies between the same topics that have other names.
+func (p *Plan) findEarlier(ctx context.Context) error {
+	if p.Creates || p.request.Again {
+		return nil
+	}
+	groups, err := kafkaadmin.New(p.request.Target).Groups(ctx)
+	for _, g := range groups {
+		if !strings.HasPrefix(g.Name, "chancery-copy-") || len(g.Name) != len(p.ID) || g.Name == p.ID {
+			continue
+		}
+		b, err := shelf{p.request.Target, g.Name, p.shelf(nil).topic}.load(ctx, true)
+		if err != nil && !errors.Is(err, kerr.GroupAuthorizationFailed) {
+			return err
+		}
+		if b.filter, err = browse.NewFilter(b.Choice.Filter, b.Choice.Grep); err == nil && b.Choice.Route == p.choice.Route {
+			p.earlier = append(p.earlier, b)
+		}
+	}
+	return err
+}
+
+// sentBefore puts a record through the filters of the earlier copies that have passed it.
+func (p *Plan) sentBefore(ctx context.Context, r *browse.Record) (bool, error) {
+	for _, e := range p.earlier {
+		if int(r.Partition) >= len(e.From) || r.Offset < e.From[r.Partition] || r.Offset >= e.Next[r.Partition] {
+			continue
+		}
+		registry := map[bool]*browse.Registry{true: p.request.Query.Registry}[e.Choice.Registry]
+		match, err := e.filter.Match(ctx, browse.NewRecord(r.Record, registry))
+		if e.Choice.Registry && registry == nil || errors.Is(err, browse.ErrRegistry) {
+			return false, errors.New("only a schema registry can tell what an earlier copy has sent; add --schema-registry, or --again")
+		} else if match {
+			return true, nil
+		}
+	}
+	return false, ctx.Err()
 }
 
 // outgoing returns the record that is written for one of the source, before it is placed, and its destination. Both are nil for a
@@ -265,11 +322,13 @@ func (p *Plan) keepsPartitions() bool {
 
 func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error {
 	var census KeyCensus
+	var offered int64
 	var bytesByCodec [8]int64
 	targets, problems := map[string]*Target{}, map[string]*Problem{}
 	keeps, now := p.keepsPartitions(), time.Now()
 	report := func(scanned browse.Progress) error { progress(scanned); return nil }
 	scanned, err := p.scan(ctx, p.rest, report, func(r *browse.Record) error {
+		offered++
 		out, d, err := p.outgoing(ctx, r.Record)
 		if err != nil {
 			return err
@@ -299,6 +358,7 @@ func (p *Plan) survey(ctx context.Context, progress func(browse.Progress)) error
 		return nil
 	})
 	p.Scanned, p.Unfiltered, p.FilterError = scanned.Scanned, scanned.FilterFailures, scanned.FilterError
+	p.CopiedBefore = scanned.Matched - offered
 	p.Targets = slices.SortedFunc(maps.Values(targets), func(a, b *Target) int { return cmp.Compare(a.Topic, b.Topic) })
 	p.Problems = slices.SortedFunc(maps.Values(problems), func(a, b *Problem) int { return cmp.Compare(a.Text, b.Text) })
 	p.codec = commonCodec(bytesByCodec[:])
