@@ -227,7 +227,8 @@ func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partit
 		span.End = max(span.End, span.Next)
 		p.rest, p.from[tp.Partition] = append(p.rest, span), span.Next
 	}
-	if p.Resumed {
+	// With a registry, the same filter selects other records than without one.
+	if p.Resumed && p.saved.Choice == p.choice {
 		copy(p.from, p.saved.From)
 	}
 	return cmp.Or(fromErr, toErr)
