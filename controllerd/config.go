@@ -91,6 +91,8 @@ type Config struct {
 	DeleteTopicEnable bool
 	// Properties are the static configs as given, for the defaults of topics.
 	Properties map[string]string
+	// Users are more lines for scram.bootstrap.users.file.
+	Users string
 }
 
 // DefaultConfig returns Kafka's defaults.

@@ -101,7 +101,7 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	settings := s.settings()
 	var err, usersErr error
-	if settings.BootstrapUsers, usersErr = bootstrapUsers(settings.Node); usersErr != nil && !errors.Is(usersErr, errNoUsers) {
+	if settings.BootstrapUsers, usersErr = bootstrapUsers(settings.Node, c.Users); usersErr != nil && !errors.Is(usersErr, errNoUsers) {
 		return nil, usersErr
 	}
 	if settings.Takeover, err = takeoverTopics(settings.Node, c.Dir); err != nil {

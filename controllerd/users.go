@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"os"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/scram"
+	"chancery.example/chancery.git/services/lib/config"
 )
 
 // errNoUsers only matters when the cluster is created. Afterwards the file may be emptied or deleted.
@@ -16,20 +16,20 @@ var errNoUsers = errors.New("nobody could log in to a cluster created without us
 	"want a line such as SCRAM-SHA-512=[name=admin,password=SECRET], or remove the setting")
 
 // bootstrapUsers reads the SCRAM users that a new cluster starts with.
-func bootstrapUsers(node *configdef.Node) ([]*scram.Credential, error) {
+func bootstrapUsers(node *configdef.Node, more string) ([]*scram.Credential, error) {
 	const key = "scram.bootstrap.users.file"
 	path := node.String(key)
 	if path == "" {
-		return nil, nil
+		return scram.ParseUsers(more, rand.Text)
 	}
-	text, err := os.ReadFile(path)
+	text, err := config.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("%s %s does not exist: %w", key, path, errNoUsers)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", key, err)
 	}
-	users, err := scram.ParseUsers(string(text), rand.Text)
+	users, err := scram.ParseUsers(string(text)+"\n"+more, rand.Text)
 	if err != nil {
 		return nil, fmt.Errorf("%s %s: %w", key, path, err)
 	}

@@ -36,3 +36,15 @@ func TestNoClusterIsCreatedWithoutItsUsers(t *testing.T) {
 		c.stopAll()
 	}
 }
+
+func TestALargeFileOfUsersIsRefused(t *testing.T) {
+	c, large := newCluster(t, 1), filepath.Join(t.TempDir(), "log")
+	if err := os.WriteFile(large, make([]byte, 17<<20), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c.configs[0].Properties = map[string]string{"scram.bootstrap.users.file": large}
+	_, err := controllerd.New(c.configs[0], controllerd.Deps{Registrar: c.local.Channel("controller-1"), Dialer: c.dialer, Logger: testLogger(t)})
+	if err == nil || !strings.Contains(err.Error(), "larger than 16 MiB") {
+		t.Errorf("got %v, want the file refused for its size", err)
+	}
+}

@@ -18,6 +18,8 @@ import (
 type Options struct {
 	Target   Target
 	Settings *config.Settings
+	// Users are SCRAM users for a new cluster, whose passwords must not be in a file or among the settings.
+	Users string
 	// Version is the product's.
 	Version string
 	// Logger is the process's logger. LogLevel lets operators change its level; nil if that is fixed.

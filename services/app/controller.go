@@ -45,6 +45,7 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 	c.DefaultReplicationFactor = int16(n.Int("default.replication.factor"))
 	c.DeleteTopicEnable = n.Bool("delete.topic.enable")
 	c.Properties = p.settings.Map()
+	c.Users = p.users
 	if n.IsSet("controller.quorum.election.timeout.ms") {
 		// Kafka's default is tuned for KRaft, so only an explicit value applies.
 		c.ElectionTimeout = n.Duration("controller.quorum.election.timeout.ms")

@@ -25,18 +25,20 @@ const oneBrokerHint = "'chancery all' is a whole cluster with one broker and its
 var securityKey = regexp.MustCompile(`^(advertised\.)?listener|^super\.users|(^|\.)(ssl|tls|sasl|security|authorizer|acl|principal)\.`)
 
 // CompleteFromEnvironment is CompleteAll with the variables of Kafka's images, which win over the file and yield to the command line.
-func CompleteFromEnvironment(s *config.Settings, f AllFlags, environ []string) error {
-	if err := cmp.Or(addVariables(s, f, environ), CompleteAll(s, f)); err != nil {
-		return err
+// It returns Options.Users.
+func CompleteFromEnvironment(s *config.Settings, f AllFlags, environ []string) (users string, err error) {
+	v := &variables{root: f.ContainerRoot}
+	if err := cmp.Or(addVariables(s, f, v, environ), CompleteAll(s, f)); err != nil {
+		return "", err
 	}
 	// A directory that cannot be written is reported by checkSettings.
 	if dir, _ := s.Get("metadata.log.dir"); clusterOf(dir) == "" && checkDir(dir) == nil {
-		return os.WriteFile(filepath.Join(dir, environmentMark), nil, 0o644)
+		err = os.WriteFile(filepath.Join(dir, environmentMark), nil, 0o644)
 	}
-	return nil
+	return v.users, err
 }
 
-func addVariables(s *config.Settings, f AllFlags, environ []string) error {
+func addVariables(s *config.Settings, f AllFlags, v *variables, environ []string) error {
 	dir, err := dataDir(s, f)
 	if err != nil || slices.Contains(environ, "CHANCERY_KAFKA_ENV=ignore") {
 		return err
@@ -45,8 +47,7 @@ func addVariables(s *config.Settings, f AllFlags, environ []string) error {
 	if placed, ok := s.Get("metadata.log.dir"); ok && (!f.DirGiven || s.Where("metadata.log.dir") == "--set") {
 		dir = placed
 	}
-	v, err := readVariables(environ, s, f.ContainerRoot)
-	if err != nil {
+	if err := v.read(environ, s); err != nil {
 		return err
 	}
 	existing := clusterOf(dir) != ""
@@ -57,7 +58,8 @@ func addVariables(s *config.Settings, f AllFlags, environ []string) error {
 	case !v.ofBroker:
 		return obey(s, f, v, existing, "no other variable describes a broker, so it may be meant for a client")
 	case existing && !exists(dir, environmentMark) && !slices.Contains(environ, "CHANCERY_KAFKA_ENV=read"):
-		return obey(s, f, v, existing, "the cluster was created by a release that did not read it; set CHANCERY_KAFKA_ENV to read or ignore")
+		return obey(s, f, v, existing, "the cluster was restored, or created by a release that did not read it; "+
+			"set CHANCERY_KAFKA_ENV to read or ignore")
 	case existing:
 		s.SetDefault("node.id", metaProperty(dir, "node.id"), dir)
 		s.SetDefault("cluster.id", clusterOf(dir), dir)
@@ -68,13 +70,35 @@ func addVariables(s *config.Settings, f AllFlags, environ []string) error {
 		slices.Equal(n.List("process.roles"), []string{"controller"}) {
 		return errors.New("the KAFKA_ variables name several voters or replicas, or a controller alone, but " + oneBrokerHint)
 	}
-	return cmp.Or(v.translate(), obey(s, f, v, existing, ""))
+	before := configdef.NewNode(s.Map())
+	secures := isSecured(n) && !anySecured(before, before.List("listeners"))
+	if advertised, ok := v.Get("advertised.listeners"); ok && (secures || !before.IsSet("listeners")) {
+		v.SetDefault("listeners", listenerHost.ReplaceAllString(advertised, "://:"), v.Where("advertised.listeners"))
+	}
+	return cmp.Or(v.translate(), obey(s, f, v, existing, ""), checkStillSecured(before, s.Node()))
+}
+
+// checkStillSecured keeps variables, which may be left over in a shell, from opening what the file or the command line secures.
+func checkStillSecured(before, after *configdef.Node) error {
+	if !anySecured(before, before.List("listeners")) {
+		return nil
+	}
+	for _, l := range after.List("listeners") {
+		wasOpen := func(old string) bool {
+			return listenerName(old) == listenerName(l) && !anySecured(before, []string{old})
+		}
+		if !anySecured(after, []string{l}) && !slices.ContainsFunc(before.List("listeners"), wasOpen) {
+			return fmt.Errorf("the KAFKA_ variables would open the listener %s of a cluster that its other settings secure; "+
+				"unset them, or set CHANCERY_KAFKA_ENV=ignore", l)
+		}
+	}
+	return nil
 }
 
 // obey sets each variable or says why not: in a warning, or in an error if it secures the cluster. With unread, it sets none.
-func obey(s *config.Settings, f AllFlags, v variables, existing bool, unread string) error {
+func obey(s *config.Settings, f AllFlags, v *variables, existing bool, unread string) error {
 	var errs []error
-	secured := v.ofBroker && isSecured(v.Node())
+	secured := v.misspelled || v.ofBroker && isSecured(v.Node())
 	for _, key := range slices.Sorted(maps.Keys(v.Map())) {
 		value, _ := v.Get(key)
 		known, reason := configdef.KnownBrokerName(key), unread

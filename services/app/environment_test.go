@@ -85,6 +85,15 @@ func TestKafkaVariables(t *testing.T) {
 		"the flag and two":          {file: "listeners=SSL://:1,PLAINTEXT://:2", listen: "h:1", refuses: "of which one is secured"},
 		"--set and logins":          {env: sasl, set: "listeners=PLAINTEXT://:1", refuses: "KAFKA_LISTENERS secures"},
 
+		"a file's logins and an address":  {file: "listeners=SASL_PLAINTEXT://h:1", env: "KAFKA_ADVERTISED_LISTENERS=SASL_PLAINTEXT://k:2", want: "listeners=SASL_PLAINTEXT://h:1"},
+		"a file's logins and an open one": {file: "listeners=SASL_SSL://:1", env: "KAFKA_LISTENERS=PLAINTEXT://:1", refuses: "would open the listener PLAINTEXT"},
+		"a file's logins and a map":       {file: "listeners=SSL://:1", env: "KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=SSL:PLAINTEXT", refuses: "would open the listener SSL"},
+		"a file's two listeners moved":    {file: "listeners=SSL://:1,PLAINTEXT://:2", env: "KAFKA_LISTENERS=SSL://:3,PLAINTEXT://:4", want: "listeners=SSL://:3,PLAINTEXT://:4"},
+		"a file's open port and logins":   {file: "listeners=PLAINTEXT://:1", env: "KAFKA_ADVERTISED_LISTENERS=SASL_SSL://k:1", want: "listeners=SASL_SSL://:1"},
+		"misspelled listeners":            {env: "KAFKA_LISTENER=SASL_PLAINTEXT://:1", refuses: "did you mean listeners"},
+		"a misspelled authorizer":         {env: kraft + "KAFKA_AUTHORIZER_CLASS=kafka.security.authorizer.AclAuthorizer", refuses: "KAFKA_AUTHORIZER_CLASS secures"},
+		"a client's listener":             {env: "KAFKA_LISTENER_CONCURRENCY=3 KAFKA_BROKERS=SASL_SSL://h:1", want: asBefore},
+
 		"an old cluster":          {env: kraft, files: old, want: asBefore, warns: "a release that did not read it"},
 		"an old one with logins":  {env: sasl, files: old, refuses: "set CHANCERY_KAFKA_ENV"},
 		"an old one's own file":   {env: "KAFKA_LISTENERS=SSL://:1", file: "config.providers=env\nlisteners=X${env:KAFKA_LISTENERS}", files: old, want: "listeners=XSSL://:1"},
@@ -104,7 +113,7 @@ func TestKafkaVariables(t *testing.T) {
 			}
 			s, err := config.Load("file", strings.Fields(c.set+" admin.listeners="))
 			if err == nil {
-				err = CompleteFromEnvironment(s, flags, strings.Fields(c.env))
+				_, err = CompleteFromEnvironment(s, flags, strings.Fields(c.env))
 			}
 			if c.refuses != "" || err != nil {
 				if c.refuses == "" || err == nil || !strings.Contains(err.Error(), c.refuses) {
@@ -133,17 +142,19 @@ func TestBitnamiUsers(t *testing.T) {
 	t.Chdir(t.TempDir())
 	t.Setenv("TMPDIR", ".")
 	s, _ := config.Load("", []string{"admin.listeners="})
-	err := CompleteFromEnvironment(s, AllFlags{Dir: "data", KafkaListen: "localhost:9092"},
+	users, err := CompleteFromEnvironment(s, AllFlags{Dir: "data", KafkaListen: "localhost:9092"},
 		[]string{"KAFKA_CFG_LISTENERS=SASL_PLAINTEXT://:9092", "KAFKA_CLIENT_USERS=a,b", "KAFKA_CLIENT_PASSWORDS=1,2"})
 	if err != nil {
 		t.Fatal(err)
 	}
+	if left, _ := os.ReadDir("."); len(left) != 1 {
+		t.Errorf("got the files %v, want no passwords beside the data", left)
+	}
 	if got, _ := s.Get("listener.name.sasl_plaintext.plain.sasl.jaas.config"); !strings.HasSuffix(got, ` user_a="1" user_b="2";`) {
 		t.Errorf("PLAIN has %q, want both users", got)
 	}
-	named, _ := s.Get("scram.bootstrap.users.file")
-	if got, _ := os.ReadFile(named); !strings.Contains(string(got), "SCRAM-SHA-512=[name=b,password=2]") {
-		t.Errorf("SCRAM has %q in %q, want both users", got, named)
+	if !strings.Contains(users, "SCRAM-SHA-512=[name=b,password=2]") {
+		t.Errorf("SCRAM has %q, want both users", users)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"os"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -22,6 +21,7 @@ var (
 	// ofClientsToo are keys of a broker that clients have too. To Kafka's scripts, log.dir is where messages are logged.
 	ofClientsToo = regexp.MustCompile(`^(ssl|sasl|compression|metrics?|socket|config|connections|security|request|fetch)\.|^log\.dir$`)
 	ofBrokers    = regexp.MustCompile(`^(ssl\.(client|principal)|sasl\.enabled|super\.users|allow\.everyone|client\.users)`)
+	securing     = regexp.MustCompile(`^(advertised\.)?listener[^=]*=.*(SSL|SASL)|^authorizer[^=]*=.*Authorizer`)
 	jaasOption   = regexp.MustCompile(`-Djava\.security\.auth\.login\.config==?["']?([^\s"']+)`)
 	listenerHost = regexp.MustCompile(`://[^,]*:`)
 	separators   = strings.NewReplacer("___", "-", "__", "_", "_", ".")
@@ -32,15 +32,17 @@ type variables struct {
 	*config.Settings
 	// ofBroker is false if clients or Kafka's scripts could have set them all.
 	ofBroker, bitnami bool
-	root              string
+	// misspelled means that an unknown variable asks for TLS, logins or ACLs.
+	misspelled bool
+	// users are Bitnami's, in the form of scram.bootstrap.users.file.
+	root, users string
 }
 
-// readVariables leaves out a variable that the settings refer to, because it means what they say.
-func readVariables(environ []string, s *config.Settings, root string) (v variables, err error) {
-	v.root = root
+// read leaves out a variable that the settings refer to, because it means what they say.
+func (v *variables) read(environ []string, s *config.Settings) (err error) {
 	file := v.mounted("server.properties")
 	if v.Settings, err = config.Read(file, nil); err != nil {
-		return v, err
+		return err
 	}
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
@@ -52,15 +54,16 @@ func readVariables(environ []string, s *config.Settings, root string) (v variabl
 		}
 		v.Set(key, strings.TrimSpace(value), name)
 		d := configdef.Lookup(configdef.BrokerResource, key)
+		v.misspelled = v.misspelled || !configdef.KnownBrokerName(key) && securing.MatchString(key+"="+value)
 		v.bitnami = v.bitnami || bitnami || key == "client.users"
 		v.ofBroker = v.ofBroker || bitnami || ofBrokers.MatchString(key) || d != nil && !d.Own && !ofClientsToo.MatchString(key)
 	}
-	v.ofBroker = v.ofBroker || file != ""
-	return v, nil
+	v.ofBroker = v.ofBroker || v.misspelled || file != ""
+	return nil
 }
 
 // mounted returns the path of a file in a directory where one of the images looks for it; empty if there is none.
-func (v variables) mounted(name string) string {
+func (v *variables) mounted(name string) string {
 	for _, dir := range []string{"mnt/shared/config", "bitnami/kafka/config", "opt/bitnami/kafka/config"} {
 		if v.root != "" && exists(filepath.Join(v.root, dir), name) {
 			return filepath.Join(v.root, dir, name)
@@ -70,7 +73,7 @@ func (v variables) mounted(name string) string {
 }
 
 // volume returns the directory in which one of the images keeps its data by default, if it is on a volume.
-func (v variables) volume() string {
+func (v *variables) volume() string {
 	mounts, _ := config.ReadFile(filepath.Join(v.root, "proc/self/mounts")) // Without the list, no volume is known.
 	for _, dir := range []string{"/var/lib/kafka/data", "/bitnami/kafka/data", "/tmp/kraft-combined-logs", "/tmp/kafka-logs"} {
 		for at := dir; v.root != "" && at != "/var/lib" && at != "/tmp" && at != "/"; at = filepath.Dir(at) {
@@ -83,7 +86,7 @@ func (v variables) volume() string {
 }
 
 // translate replaces the images' own variables with Kafka's settings.
-func (v variables) translate() error {
+func (v *variables) translate() error {
 	v.Rename("broker.id", "node.id")
 	v.Rename("kraft.cluster.id", "cluster.id")
 	if m := jaasOption.FindStringSubmatch(v.Map()["opts"]); m != nil {
@@ -92,9 +95,6 @@ func (v variables) translate() error {
 	}
 	if v.Map()["authorizer.class.name"] == "kafka.security.authorizer.AclAuthorizer" { // The same rules, kept in ZooKeeper.
 		v.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", v.Where("authorizer.class.name"))
-	}
-	if advertised, ok := v.Get("advertised.listeners"); ok {
-		v.SetDefault("listeners", listenerHost.ReplaceAllString(advertised, "://:"), v.Where("advertised.listeners"))
 	}
 	for _, part := range []string{"ssl.keystore", "ssl.truststore", "ssl.key"} {
 		dir := filepath.Join(cmp.Or(v.root, "/"), "etc/kafka/secrets")
@@ -118,7 +118,7 @@ func (v variables) translate() error {
 }
 
 // translateBitnami follows that image's defaults for security, except for its well-known passwords.
-func (v variables) translateBitnami() error {
+func (v *variables) translateBitnami() error {
 	const byDefault = "default of Bitnami's image"
 	for key, name := range map[string]string{
 		"ssl.keystore.location": "certs/kafka.keystore.jks", "ssl.truststore.location": "certs/kafka.truststore.jks", jaasKey: "kafka_jaas.conf",
@@ -139,21 +139,15 @@ func (v variables) translateBitnami() error {
 	if len(users) != len(passwords) || !n.IsSet("listeners") {
 		return errors.New("KAFKA_CLIENT_USERS needs as many KAFKA_CLIENT_PASSWORDS, and KAFKA_CFG_LISTENERS such as SASL_PLAINTEXT://:9092")
 	}
-	plain, scram := "org.apache.kafka.common.security.plain.PlainLoginModule required", ""
+	plain := "org.apache.kafka.common.security.plain.PlainLoginModule required"
 	for i, user := range users {
 		plain += fmt.Sprintf(" user_%s=%q", user, passwords[i])
-		scram += fmt.Sprintf("SCRAM-SHA-256=[name=%s,password=%s]\nSCRAM-SHA-512=[name=%[1]s,password=%[2]s]\n", user, passwords[i])
+		v.users += fmt.Sprintf("SCRAM-SHA-256=[name=%s,password=%s]\nSCRAM-SHA-512=[name=%[1]s,password=%[2]s]\n", user, passwords[i])
 	}
 	for _, l := range n.List("listeners") {
 		v.SetDefault(configdef.ListenerKey(listenerName(l), "plain", "sasl.jaas.config"), plain+";", "KAFKA_CLIENT_USERS")
 	}
-	file, err := os.CreateTemp("", "chancery-users-")
-	if err != nil {
-		return fmt.Errorf("KAFKA_CLIENT_USERS: %w", err)
-	}
-	v.Set("client.users", file.Name(), "KAFKA_CLIENT_USERS")
-	v.Rename("client.users", "scram.bootstrap.users.file")
+	v.Rename("client.users")
 	v.Rename("client.passwords")
-	_, err = file.WriteString(scram)
-	return errors.Join(err, file.Close())
+	return nil
 }

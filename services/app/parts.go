@@ -46,6 +46,7 @@ const (
 type parts struct {
 	target   Target
 	version  string
+	users    string
 	settings *config.Settings
 	node     *configdef.Node
 	id       int32
@@ -98,6 +99,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	p := &parts{
 		target:   o.Target,
 		version:  o.Version,
+		users:    o.Users,
 		settings: o.Settings,
 		node:     node,
 		id:       int32(node.Int("node.id")),

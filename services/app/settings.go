@@ -167,9 +167,6 @@ func checkSettings(t Target, s *config.Settings) error {
 		}
 	}
 	if t == All || t == Controllerd {
-		if info, err := os.Stat(node.String("scram.bootstrap.users.file")); err == nil && info.Size() > config.MaxFileBytes {
-			return fmt.Errorf("scram.bootstrap.users.file is larger than %d MiB; check that it is the right file", config.MaxFileBytes>>20)
-		}
 		if err := checkDir(node.String("metadata.log.dir")); err != nil {
 			return unusableDir("metadata.log.dir", s.Where("metadata.log.dir"), err)
 		}

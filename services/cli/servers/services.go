@@ -68,7 +68,7 @@ func serviceCommand(s service, version string) *cobra.Command {
 			if err != nil {
 				return cli.Failed(err)
 			}
-			return cli.Failed(run(c, s.target, settings, "", version))
+			return cli.Failed(run(c, app.Options{Target: s.target, Settings: settings, Version: version}, ""))
 		},
 	}
 	flags.add(c)
@@ -96,13 +96,14 @@ func allCommand(version string) *cobra.Command {
 			if container {
 				all.ContainerRoot = "/"
 			}
-			if err := app.CompleteFromEnvironment(settings, all, os.Environ()); err != nil {
+			users, err := app.CompleteFromEnvironment(settings, all, os.Environ())
+			if err != nil {
 				return cli.Failed(err)
 			}
 			if settings.Where("log.dirs") != "--data" {
 				all.Dir, _ = settings.Get("log.dirs")
 			}
-			return cli.Failed(run(c, app.All, settings, all.Dir, version))
+			return cli.Failed(run(c, app.Options{Target: app.All, Settings: settings, Users: users, Version: version}, all.Dir))
 		},
 	}
 	c.Flags().StringVar(&all.Dir, "data", "data", "`DIR` for all data")
@@ -113,7 +114,8 @@ func allCommand(version string) *cobra.Command {
 }
 
 // run runs a target until the command's context ends, and prints one line when it is ready.
-func run(c *cobra.Command, target app.Target, settings *config.Settings, dir, version string) error {
+func run(c *cobra.Command, options app.Options, dir string) error {
+	target, settings := options.Target, options.Settings
 	node := settings.Node()
 	logger, level, err := telemetry.NewLogger(c.ErrOrStderr(), node.String("log.level"), node.String("log.format"))
 	if err != nil {
@@ -126,7 +128,7 @@ func run(c *cobra.Command, target app.Target, settings *config.Settings, dir, ve
 	}
 	heaptuning.KeepHeapFloor()
 	app.FitMemory(target, settings, heaptuning.FollowMemoryLimit(c.Context(), logger))
-	options := app.Options{Target: target, Settings: settings, Version: version, Logger: logger, LogLevel: level}
+	options.Logger, options.LogLevel = logger, level
 	return app.Run(c.Context(), options, func(p *app.Process) {
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
