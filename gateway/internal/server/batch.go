@@ -69,7 +69,7 @@ func (c *conn) readBatch(next head) (*batch, error) {
 		c.reader.skip(sizeLength + size)
 		end += sizeLength + size
 	}
-	return b, nil //nolint:nilerr // The next batch reports a malformed request.
+	return b, nil // The next batch reports a malformed request.
 }
 
 // leaveToRequests gives up the frame's own hold on its buffer.
