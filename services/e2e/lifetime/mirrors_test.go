@@ -259,13 +259,13 @@ func (l *life) awaitMirrors() {
 		if got := len(s.describe(t).Partitions[0].Replicas); got < int(t.replicas()) {
 			l.fail(ruleLost, "the mirror of %s has %d replicas, want %d", t.name, got, t.replicas())
 		}
-		if !l.link.has(archive) {
+		if !l.isArchived(t) {
 			l.await(ruleStuck, "the configs of "+t.name+" to follow", func() error { return s.appliesPolicy(t) })
 		}
 	}
 	l.await(ruleStuck, "the standby to catch up", func() error {
 		listed := s.run("mirrors", "list", "--link", l.primary.name, "--wait")
-		if listed.code != 0 && l.link.has(archive) && l.mayHaveOutrunTheArchive() {
+		if listed.code != 0 && l.mayHaveOutrunTheArchive() {
 			s.mustRun("mirrors", "resync", "--link", l.primary.name, "--discard", "--execute")
 		} else if strings.Contains(listed.errors, "has stopped") {
 			l.fail(ruleStuck, "%v%s", listed.want(0), s.run("mirrors", "list", "--partitions").out)
@@ -274,11 +274,14 @@ func (l *life) awaitMirrors() {
 	})
 }
 
+// isArchived reports whether a topic's mirror has its own retention, from its link or from a reversal that has said so.
+func (l *life) isArchived(t *topic) bool { return l.link.has(archive) || t.keptHistory }
+
 func (l *life) mayHaveOutrunTheArchive() bool {
 	for _, t := range l.allTopics() {
 		t.allowRemovals()
 		for _, p := range t.partitions {
-			if slices.ContainsFunc(p.records, func(r *record) bool { return r.expired && !r.mirrored }) {
+			if l.isArchived(t) && slices.ContainsFunc(p.records, func(r *record) bool { return r.expired && !r.mirrored }) {
 				return true
 			}
 		}
