@@ -146,7 +146,7 @@ func (l *life) checkSite(s *site, v viewpoint) map[*partition][]sighting {
 			}
 			s.assign(leaders)
 			for _, t := range l.allTopics() {
-				v.gaps = t.keptHistory
+				v.gaps = t.keptHistory || v.archive && l.link.discarded
 				for number, p := range t.partitions {
 					for _, zone := range zones {
 						last[p] = scan{s, zone, t, placed[s.stored(t)].TopicID, int32(number), kgo.ReadCommitted(), p.stableEnd()}.read()

@@ -25,6 +25,8 @@ type link struct {
 	createdAt map[string]bool
 	// switched is set from a promotion or failover until the old primary is reversed.
 	switched bool
+	// discarded is set once an archive has been told to go on after a gap.
+	discarded bool
 	// unsaved are the stranded records that the reversal must save, unless they expire first.
 	unsaved []*record
 }
@@ -267,6 +269,7 @@ func (l *life) awaitMirrors() {
 		listed := s.run("mirrors", "list", "--link", l.primary.name, "--wait")
 		if listed.code != 0 && l.mayHaveOutrunTheArchive() {
 			s.mustRun("mirrors", "resync", "--link", l.primary.name, "--discard", "--execute")
+			l.link.discarded = true
 		} else if strings.Contains(listed.errors, "has stopped") {
 			l.fail(ruleStuck, "%v%s", listed.want(0), s.run("mirrors", "list", "--partitions").out)
 		}
