@@ -90,7 +90,7 @@ func (s *Server) addShareOffsets(ctx context.Context, image metadata.Reader, gro
 		var entries []sharestate.Entry
 		for _, p := range g.Shared {
 			if t := image.Topic(p.TopicID); t != nil && selects(t.Name) {
-				entries = append(entries, sharestate.Entry{TopicIDPartition: p})
+				entries = append(entries, sharestate.Entry{TopicIDPartition: p, State: sharestate.State{LeaderEpoch: sharestate.PastFinished}})
 			}
 		}
 		if entries == nil {

@@ -202,6 +202,14 @@ func TestShareGroups(t *testing.T) {
 		holder.client.Close()
 		openShareSession(t, bootstrap, "held", "heir", "work").acquires(5, "0#2 ")
 	})
+	t.Run("the commands see the first unfinished record", func(t *testing.T) {
+		resetShareGroup(t, adm, "finished", "work", 2990)
+		drainQueue(t, bootstrap, "finished", "work", 2990, 3000, acceptAll)
+		const want = `"committed": 3000,`
+		if got := testkit.NewShell(t, bootstrap[0]).Run("chancery groups describe finished -o json"); !strings.Contains(got, want) {
+			t.Errorf("got %s, want %s", got, want)
+		}
+	})
 	t.Run("reset and deletion take effect in open sessions", func(t *testing.T) {
 		resetShareGroup(t, adm, "reset", "work", 10)
 		s := openShareSession(t, bootstrap, "reset", "m", "work")

@@ -80,7 +80,7 @@ func (h *Handler) shareOffsetsOf(ctx context.Context, image metadata.Reader, g k
 		for _, n := range t.Partitions {
 			p := kafka.TopicIDPartition{TopicID: topicIDOf(image, t.Topic), Partition: n}
 			if partitionExists(image, p) && image.TopicByName(internaltopic.ShareGroupState) != nil {
-				states[p] = sharestate.Entry{TopicIDPartition: p}
+				states[p] = sharestate.Entry{TopicIDPartition: p, State: sharestate.SummaryFor(&g)}
 			}
 		}
 	}

@@ -84,14 +84,10 @@ func (m *Machine) decide(now time.Time, q *Request, out *effects) Reply {
 	if p == nil {
 		return Reply{State: sharestate.State{StartOffset: sharestate.Unset, DeliveryCompleteCount: sharestate.Unset}}
 	}
-	// A leader stores the start one write late, so a summary moves it past the records that are finished.
-	s, summary := p.snapshot.State, q.Op == kmsg.ReadShareGroupStateSummary
-	for summary && len(s.Batches) > 0 && s.Batches[0].FirstOffset == s.StartOffset && s.Batches[0].State.Terminal() {
-		next := s.Batches[0].LastOffset + 1
-		s.DeliveryCompleteCount = int32(max(0, int64(s.DeliveryCompleteCount)-(next-s.StartOffset)))
-		s.StartOffset, s.Batches = next, s.Batches[1:]
+	if q.Op == kmsg.ReadShareGroupStateSummary && q.LeaderEpoch == sharestate.PastFinished {
+		return Reply{State: p.snapshot.SkipFinished()}
 	}
-	return Reply{State: s}
+	return Reply{State: p.snapshot.State}
 }
 
 // check validates the request against the key's state, nil if there is none. Fields that the API lacks are zero.

@@ -94,10 +94,10 @@ func TestFencingAndLateWrites(t *testing.T) {
 		{"write before initialization", writeOp, state{}, errcode.InvalidRequest, ""},
 		{"initialize", initOp, state{StateEpoch: 2, StartOffset: -1}, 0, "{2 0 -1 -1 []}"},
 		{"a new leader reads", readOp, state{LeaderEpoch: 4}, 0, "{2 4 -1 -1 []}"},
-		{"write", writeOp, write(5, 3, batch(7, 9, sharestate.Archiving, 2)), 0, "{2 4 5 3 [{7 9 3 2}]}"},
+		{"write", writeOp, write(5, 3, batch(7, 9, sharestate.Acknowledged, 2)), 0, "{2 4 5 3 [{7 9 2 2}]}"},
 		{"repeated initialization", initOp, state{StateEpoch: 2, StartOffset: -1}, 0, ""},
 		{"late write, same start", writeOp, write(5, 0, batch(7, 9, sharestate.Available, 1)), 0, ""},
-		{"the start moves", writeOp, write(8, 2, nil), 0, "{2 4 8 2 [{8 9 3 2}]}"},
+		{"the start moves", writeOp, write(8, 2, nil), 0, "{2 4 8 2 [{8 9 2 2}]}"},
 		{"late write, lower start", writeOp, write(5, 9, batch(5, 6, sharestate.Available, 1)), 0, ""},
 		{"old leader reads", readOp, state{LeaderEpoch: 3}, errcode.FencedLeaderEpoch, ""},
 		{"old leader writes", writeOp, state{StateEpoch: 2, LeaderEpoch: 3}, errcode.FencedLeaderEpoch, ""},
@@ -185,14 +185,21 @@ func TestStateStaysSmallBehindAHeldRecord(t *testing.T) {
 	}
 }
 
-func TestSummaryBeginsAtTheFirstUnfinishedRecord(t *testing.T) {
+func TestASummarySkipsFinishedRecordsOnlyIfAsked(t *testing.T) {
 	s := newShard(t)
+	want := func(what, want string) {
+		t.Helper()
+		if got := fmt.Sprint(s.do(summaryOp, "g", state{LeaderEpoch: sharestate.PastFinished}).State); got != want {
+			t.Errorf("%s: state %s, want %s", what, got, want)
+		}
+	}
 	s.do(initOp, "g", state{})
 	finished := append(batch(0, 1, sharestate.Acknowledged, 1), batch(2, 2, sharestate.Archived, 5)...)
 	s.do(writeOp, "g", state{DeliveryCompleteCount: 4, Batches: append(finished, batch(4, 4, sharestate.Acknowledged, 1)...)})
-	s.want("with a gap", "g", "{0 0 3 1 [{4 4 2 1}]}")
+	s.want("as Kafka has it", "g", "{0 0 0 4 [{0 1 2 1} {2 2 4 5} {4 4 2 1}]}")
+	want("with a gap", "{0 0 3 1 [{4 4 2 1}]}")
 	s.do(writeOp, "g", state{StartOffset: 3, DeliveryCompleteCount: 1, Batches: batch(3, 3, sharestate.Archiving, 1)})
-	s.want("with a dead letter that is not written yet", "g", "{0 0 3 1 [{3 3 3 1} {4 4 2 1}]}")
+	want("with a dead letter that is not written yet", "{0 0 3 1 [{3 3 3 1} {4 4 2 1}]}")
 	s.do(writeOp, "g", state{StartOffset: 3, DeliveryCompleteCount: 2, Batches: batch(3, 3, sharestate.Archived, 1)})
-	s.want("with all finished", "g", "{0 0 5 0 []}")
+	want("with all finished", "{0 0 5 0 []}")
 }

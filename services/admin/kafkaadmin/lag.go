@@ -7,9 +7,12 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/sharestate"
 )
 
 // GroupOffset is a group's progress in a partition that it has an offset for or is assigned.
@@ -34,10 +37,11 @@ type GroupOffset struct {
 func (o *GroupOffset) position() int64 { return max(deref(o.Committed), deref(o.StartOffset)) }
 
 func (a *Admin) addOffsets(ctx context.Context, groups []Group) error {
-	var committing, sharing []string
+	var committing []string
+	sharing := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
 	for _, g := range groups {
 		if g.Type == ShareGroup {
-			sharing = append(sharing, g.Name)
+			sharing.Groups = append(sharing.Groups, sharestate.DescribePastFinished(g.Name))
 		} else {
 			committing = append(committing, g.Name)
 		}
@@ -57,14 +61,15 @@ func (a *Admin) addOffsets(ctx context.Context, groups []Group) error {
 			add(name, GroupOffset{TopicPartition: TopicPartition{o.Topic, o.Partition}, Committed: known(o.At), Metadata: o.Metadata}, o.Err)
 		})
 	}
-	if len(sharing) > 0 {
-		described, err := a.kadm.DescribeShareGroupOffsets(ctx, sharing...)
+	if len(sharing.Groups) > 0 {
+		described, err := sharing.RequestWith(ctx, a.client)
 		errs = append(errs, err)
-		for name, r := range described {
-			errs = append(errs, about("group", name, withMessage(r.Err, "")))
-			for _, partitions := range r.Offsets {
-				for _, o := range partitions {
-					add(name, GroupOffset{TopicPartition: TopicPartition{o.Topic, o.Partition}, Committed: known(o.StartOffset), Lag: known(o.Lag)}, o.Err)
+		for _, g := range deref(described).Groups {
+			errs = append(errs, about("group", g.GroupID, withMessage(kerr.ErrorForCode(g.ErrorCode), "")))
+			for _, t := range g.Topics {
+				for _, p := range t.Partitions {
+					o := GroupOffset{TopicPartition: TopicPartition{t.Topic, p.Partition}, Committed: known(p.StartOffset), Lag: known(p.Lag)}
+					add(g.GroupID, o, kerr.ErrorForCode(p.ErrorCode))
 				}
 			}
 		}

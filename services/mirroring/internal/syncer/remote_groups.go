@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/sharestate"
 	"chancery.example/chancery.git/services/mirroring/internal/plan"
 )
 
@@ -132,7 +133,7 @@ func offsetsRequests(groups []plan.Group, add func(string) string) (fetch *kmsg.
 	for _, g := range groups {
 		if g.Share {
 			shared = cmp.Or(shared, kmsg.NewPtrDescribeShareGroupOffsetsRequest())
-			shared.Groups = append(shared.Groups, kmsg.DescribeShareGroupOffsetsRequestGroup{GroupID: add(g.Name)})
+			shared.Groups = append(shared.Groups, sharestate.DescribePastFinished(add(g.Name)))
 		} else {
 			fetch = cmp.Or(fetch, kmsg.NewPtrOffsetFetchRequest())
 			fetch.Groups = append(fetch.Groups, kmsg.OffsetFetchRequestGroup{Group: add(g.Name), MemberEpoch: -1})
