@@ -305,3 +305,29 @@ func write(t *testing.T, path string, data []byte) {
 		t.Fatal(err)
 	}
 }
+
+// The recovery point may lie in a segment that the cleaner has merged with much older ones.
+func TestRecoveryDoesNotReopenATransactionWhoseMarkerWasCleaned(t *testing.T) {
+	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.CleanupCompact = true })
+	roll := func() {
+		if err := f.Roll(); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f.append(1, spec{pid: 3, txn: true})
+	roll()
+	f.marker(1, 3, 0, recordbatch.Abort)
+	f.append(1, spec{})
+	roll()
+	f.append(1, spec{})
+	f.Abandon()
+	if err := os.WriteFile(segmentPath(f.dir, 1, logSuffix), makeBatch(t, 2, 1, spec{}), 0o644); err != nil {
+		t.Fatal(err)
+	}
+	f.o.CleanShutdown, f.o.RecoveryPoint = false, 2
+	f.open()
+	f.SetHighWatermark(4)
+	if got := f.LastStableOffset(); got != 4 {
+		t.Errorf("got the last stable offset %d, want 4", got)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"slices"
 
 	"google.golang.org/grpc/mem"
 
@@ -68,12 +69,21 @@ func (l *Log) recoverFrom(offset int64) error {
 }
 
 // snapshotBetween snapshots the producer state at the end of a recovered segment, so that each segment has its snapshot, as it
-// would without the crash.
+// would without the crash. A stored one wins, because the cleaner may have removed the markers that ended transactions.
 func (l *Log) snapshotBetween(i int) error {
 	if i+1 == len(l.segments) {
 		return nil
 	}
-	l.producers.end = l.segments[i+1].base
+	next := l.segments[i+1].base
+	if slices.Contains(l.snapshots, next) {
+		if err := l.restoreProducers(next); err != nil {
+			return err
+		}
+		if err := l.replayProducers(next); err != nil { // It has work only if that snapshot was corrupt.
+			return err
+		}
+	}
+	l.producers.end = next
 	return l.takeSnapshot()
 }
 
