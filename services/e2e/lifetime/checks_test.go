@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -122,6 +123,9 @@ func (l *life) checkSites() {
 			r := l.standby.run("mirrors", "verify", l.standby.stored(t))
 			if t.wasCompacted && !t.policy().compact && r.code == exitFound {
 				return nil // The two clusters may have compacted different records until then.
+			}
+			if t.keptHistory && t.shrunk && strings.Contains(r.out, "the source has older records") {
+				return r.want(exitFound) // The mirror has kept a retention of its own, which can be ahead of the source's.
 			}
 			return r.want(0)
 		})
