@@ -9,7 +9,6 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"syscall"
@@ -31,26 +30,10 @@ type cluster struct {
 	admins   map[string]string
 	adminTLS *tls.Config
 
-	// What stop ends and removes; a cluster that was given has none of it.
+	// What stop ends and removes.
 	servers  []*exec.Cmd
 	cleanUps []func()
 	dir      string
-}
-
-// givenCluster is one that runs already, with comma-separated addresses and process ids.
-func givenCluster(s shape, bootstrap, pids string) (*cluster, error) {
-	c := &cluster{shape: s, target: target{bootstrap: strings.Split(bootstrap, ",")}}
-	for s := range strings.SplitSeq(pids, ",") {
-		if s = strings.TrimSpace(s); s == "" {
-			continue
-		}
-		pid, err := strconv.Atoi(s)
-		if err != nil {
-			return nil, fmt.Errorf("%q is no process id", s)
-		}
-		c.pids = append(c.pids, pid)
-	}
-	return c, nil
 }
 
 // spawn starts a process of the cluster.

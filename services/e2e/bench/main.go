@@ -8,8 +8,6 @@
 //	bench --only all,production                     measures every work in these shapes
 //	bench --release FILE                            starts and measures an earlier release too
 //	bench --kafka-jars DIR                          starts and measures Apache Kafka too
-//	bench --bootstrap host:port --pids 12,34        measures a cluster that is already there
-//	bench --beside host:port --beside-pids 56       measures another broker too
 //	bench --mirror-maker-jars DIR --kafka-jars DIR  measures mirroring instead
 package main
 
@@ -34,10 +32,6 @@ type options struct {
 	release    string
 	profileDir string
 	dataDir    string
-	bootstrap  string
-	pids       string
-	beside     string
-	besidePids string
 	only       string
 	work       *regexp.Regexp
 	settings   []string
@@ -51,7 +45,7 @@ type options struct {
 	kafkaJars               string
 	// mirrorMakerJars selects the measurement of mirroring.
 	mirrorMakerJars string
-	// firstWarmUp is the least for brokers other than Chancery, since a JVM compiles the code of each kind of work while it does it.
+	// firstWarmUp is the least for Apache Kafka, since a JVM compiles the code of each kind of work while it does it.
 	firstWarmUp time.Duration
 }
 
@@ -59,10 +53,6 @@ func main() {
 	o := options{work: regexp.MustCompile("")}
 	flag.StringVar(&o.binary, "binary", "bin/chancery", "the binary to start and measure")
 	flag.StringVar(&o.dataDir, "data", "", "where the servers keep their data (default: a new folder in /var/tmp for the headline and the production shapes, and otherwise in /dev/shm)")
-	flag.StringVar(&o.bootstrap, "bootstrap", "", "measure the cluster at these addresses instead of starting one")
-	flag.StringVar(&o.pids, "pids", "", "with --bootstrap: process ids whose CPU and memory count, comma-separated")
-	flag.StringVar(&o.beside, "beside", "", "also measure the cluster at these addresses, to compare")
-	flag.StringVar(&o.besidePids, "beside-pids", "", "process ids of that cluster")
 	flag.StringVar(&o.only, "only", "", "the shapes to measure, comma-separated, of "+shapeNames()+"; NAME"+releaseSuffix+" runs --release (default "+defaultShapes+", or all of the headline's)")
 	flag.BoolVar(&o.headline, "headline", false, "measure the headline instead of every work; --only and --work select from it")
 	flag.StringVar(&o.release, "release", "", "also start and measure this binary of an earlier release, in the same shapes")
@@ -77,7 +67,7 @@ func main() {
 	flag.IntVar(&o.rounds, "rounds", 5, "how often each shape does each kind of work, in turns; the table has the medians and ranges")
 	flag.StringVar(&o.kafkaJars, "kafka-jars", "", "also start and measure Apache Kafka, from the jars in this folder")
 	flag.StringVar(&o.mirrorMakerJars, "mirror-maker-jars", "", "measure only links from Apache Kafka, beside MirrorMaker 2 from the jars in this folder")
-	flag.DurationVar(&o.firstWarmUp, "jvm-warm-up", 45*time.Second, fmt.Sprintf("the least warm-up in the first round of each work, for Apache Kafka and --beside; it lasts while the CPU per request falls, up to %d times as long", maxWarmUpFactor))
+	flag.DurationVar(&o.firstWarmUp, "jvm-warm-up", 45*time.Second, fmt.Sprintf("the least warm-up in the first round of each work, for Apache Kafka; it lasts while the CPU per request falls, up to %d times as long", maxWarmUpFactor))
 	flag.Parse()
 
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -96,8 +86,8 @@ func run(ctx context.Context, o options) error {
 		return serveFloor(ctx, o.floorDir)
 	case o.rounds < 1:
 		return fmt.Errorf("--rounds %d: want at least 1", o.rounds)
-	case o.headline && o.bootstrap+o.beside+o.mirrorMakerJars != "":
-		return errors.New("--headline starts its own clusters; leave out --bootstrap, --beside and --mirror-maker-jars")
+	case o.headline && o.mirrorMakerJars != "":
+		return errors.New("--headline starts its own clusters; leave out --mirror-maker-jars")
 	}
 	dir, err := dataDir(o)
 	if err != nil {
@@ -136,10 +126,8 @@ func measureAll(ctx context.Context, o options, dir string) (rows []row, err err
 
 // chosenShapes are those of --only. --release and --kafka-jars add theirs, unless --only names some of them.
 func chosenShapes(o options) (chosen []shape, err error) {
-	if o.bootstrap == "" {
-		if chosen, err = shapesNamed(cmp.Or(o.only, defaultShapes)); err != nil {
-			return nil, err
-		}
+	if chosen, err = shapesNamed(cmp.Or(o.only, defaultShapes)); err != nil {
+		return nil, err
 	}
 	if o.release != "" && !strings.Contains(o.only, releaseSuffix) {
 		for _, s := range chosen {
@@ -148,7 +136,7 @@ func chosenShapes(o options) (chosen []shape, err error) {
 			}
 		}
 	}
-	if o.kafkaJars != "" && !slices.ContainsFunc(chosen, shape.mayBeJVM) {
+	if o.kafkaJars != "" && !slices.ContainsFunc(chosen, shape.isKafka) {
 		kafka, err := shapeNamed(kafkaShape)
 		return append(chosen, kafka), err
 	}
@@ -156,25 +144,12 @@ func chosenShapes(o options) (chosen []shape, err error) {
 }
 
 // startChosen returns the clusters that the flags name, also if some have not started.
-func startChosen(ctx context.Context, o options, dir string) (clusters []*cluster, err error) {
+func startChosen(ctx context.Context, o options, dir string) ([]*cluster, error) {
 	chosen, err := chosenShapes(o)
 	if err != nil {
 		return nil, err
 	}
-	given := func(s shape, bootstrap, pids string) {
-		if bootstrap == "" {
-			return
-		}
-		c, failure := givenCluster(s, bootstrap, pids)
-		if err = errors.Join(err, failure); failure == nil {
-			clusters = append(clusters, c)
-		}
-	}
-	given(shape{name: "given"}, o.bootstrap, o.pids)
-	started, failure := startAll(ctx, o, chosen, dir, saturatingSettings())
-	clusters, err = append(clusters, started...), errors.Join(err, failure)
-	given(shape{name: "beside", program: otherProgram}, o.beside, o.besidePids)
-	return clusters, err
+	return startAll(ctx, o, chosen, dir, saturatingSettings())
 }
 
 // dataDir makes a folder for the servers. A memory file system takes the disk out of the figures, which the production shapes must not.

@@ -18,8 +18,6 @@ const (
 	allProgram
 	floorProgram
 	kafkaProgram
-	// otherProgram is a broker that was started by hand, and may run in a JVM.
-	otherProgram
 )
 
 // shape is a kind of cluster.
@@ -73,15 +71,14 @@ func shapes() []shape {
 
 func (s shape) isChancery() bool { return s.program == playgroundProgram || s.program == allProgram }
 
-// mayBeJVM reports whether the processes may still compile their code while they do a work.
-func (s shape) mayBeJVM() bool { return s.program == kafkaProgram || s.program == otherProgram }
+func (s shape) isKafka() bool { return s.program == kafkaProgram }
 
 // lacks names the flag without which the shape cannot start, if it is not given.
 func (s shape) lacks(o options) string {
 	switch {
 	case s.released && o.release == "":
 		return "--release"
-	case s.program == kafkaProgram && o.kafkaJars == "":
+	case s.isKafka() && o.kafkaJars == "":
 		return "--kafka-jars"
 	}
 	return ""

@@ -38,7 +38,7 @@ func warmUp(ctx context.Context, o options, c *cluster, w work, round int, t *ta
 			return false, err
 		}
 	}
-	if round == 0 && c.mayBeJVM() {
+	if round == 0 && c.isKafka() {
 		if cold, err = warmJVM(ctx, o.firstWarmUp, c, t, done); err != nil {
 			return false, err
 		}
