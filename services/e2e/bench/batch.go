@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	generator "chancery.example/chancery.git/services/admin/load"
 )
@@ -18,34 +19,16 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // buildBatch builds an uncompressed batch with at most batchBytes of records but at least one.
 func buildBatch(batchBytes, recordBytes int) []byte {
 	rng := rand.New(rand.NewPCG(1, 2))
-	var records []byte
-	count := 0
-	for len(records)+recordBytes+16 <= batchBytes || count == 0 {
-		value := generator.Text(rng, recordBytes)
-		record := []byte{0}                                // attributes
-		record = binary.AppendVarint(record, 0)            // timestamp delta
-		record = binary.AppendVarint(record, int64(count)) // offset delta
-		record = binary.AppendVarint(record, -1)           // no key
-		record = binary.AppendVarint(record, int64(len(value)))
-		record = append(record, value...)
-		record = binary.AppendVarint(record, 0) // no headers
-		records = binary.AppendVarint(records, int64(len(record)))
-		records = append(records, record...)
-		count++
+	now := time.Now().UnixMilli()
+	b := kmsg.RecordBatch{
+		PartitionLeaderEpoch: -1, Magic: 2, FirstTimestamp: now, MaxTimestamp: now, ProducerID: -1, ProducerEpoch: -1, FirstSequence: -1,
 	}
-	now := uint64(time.Now().UnixMilli())
-	b := make([]byte, batchHeaderBytes, batchHeaderBytes+len(records))
-	b = append(b, records...)
-	binary.BigEndian.PutUint32(b[12:], ^uint32(0)) // partition leader epoch: the broker's to set
-	b[16] = 2                                      // magic
-	binary.BigEndian.PutUint32(b[23:], uint32(count-1))
-	binary.BigEndian.PutUint64(b[27:], now)
-	binary.BigEndian.PutUint64(b[35:], now)
-	binary.BigEndian.PutUint64(b[43:], ^uint64(0)) // no producer id
-	binary.BigEndian.PutUint16(b[51:], ^uint16(0))
-	binary.BigEndian.PutUint32(b[53:], ^uint32(0))
-	binary.BigEndian.PutUint32(b[57:], uint32(count))
-	return seal(b)
+	for ; len(b.Records)+recordBytes+16 <= batchBytes || b.NumRecords == 0; b.NumRecords++ {
+		record := kmsg.Record{OffsetDelta: b.NumRecords, Value: generator.Text(rng, recordBytes)}
+		record.Length = int32(len(record.AppendTo(nil)) - 1) // A length of 0 takes one byte.
+		b.Records, b.LastOffsetDelta = record.AppendTo(b.Records), record.OffsetDelta
+	}
+	return seal(b.AppendTo(nil))
 }
 
 // compress returns a batch with its records compressed.

@@ -101,10 +101,7 @@ func groupOfShard(i, shard int) string {
 // firstAnswer repeats a request until it succeeds, since the coordinator may still have to load, and gives the answer.
 func firstAnswer(c *conn, request []byte) ([]byte, error) {
 	for {
-		if _, err := c.Write(request); err != nil {
-			return nil, err
-		}
-		f, err := c.readFrame()
+		f, err := c.roundTrip(request)
 		if err != nil {
 			return nil, err
 		}
@@ -131,31 +128,21 @@ const correlationAt = 8
 // send writes as many requests at once as there is room for.
 func (l commitLoad) send(ctx context.Context, c *conn, request []byte, sent chan<- time.Time) error {
 	var run []byte
-	for correlation := uint32(1); ; {
-		run = run[:0]
-		for room := true; room; {
-			now := time.Now()
-			if len(run) == 0 {
-				select {
-				case sent <- now:
-				case <-ctx.Done():
-					return nil
-				}
-			} else {
-				select {
-				case sent <- now:
-				default:
-					room = false
-					continue
-				}
-			}
-			run = append(run, request...)
-			binary.BigEndian.PutUint32(run[len(run)-len(request)+correlationAt:], correlation)
-			correlation++
+	for correlation := uint32(1); ; correlation++ {
+		select {
+		case sent <- time.Now():
+		case <-ctx.Done():
+			return nil
+		}
+		run = append(run, request...)
+		binary.BigEndian.PutUint32(run[len(run)-len(request)+correlationAt:], correlation)
+		if len(sent) < cap(sent) {
+			continue
 		}
 		if _, err := c.Write(run); err != nil {
 			return err
 		}
+		run = run[:0]
 	}
 }
 

@@ -48,12 +48,17 @@ func (c *conn) readFrame() ([]byte, error) {
 	return c.buf[:n], err
 }
 
+// roundTrip sends a frame and reads the next one.
+func (c *conn) roundTrip(request []byte) ([]byte, error) {
+	if _, err := c.Write(request); err != nil {
+		return nil, err
+	}
+	return c.readFrame()
+}
+
 // exchange sends a request and decodes its response, whose bytes are valid until the next read.
 func (c *conn) exchange(req kmsg.Request, resp kmsg.Response) error {
-	if _, err := c.Write(frame(req, 0)); err != nil {
-		return err
-	}
-	f, err := c.readFrame()
+	f, err := c.roundTrip(frame(req, 0))
 	if err != nil {
 		return err
 	}

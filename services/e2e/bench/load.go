@@ -173,10 +173,7 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 		}
 		req.Topics = append(req.Topics, topic)
 		start := time.Now()
-		if _, err := c.Write(frame(req, correlation)); err != nil {
-			return err
-		}
-		f, err := c.readFrame()
+		f, err := c.roundTrip(frame(req, correlation))
 		if err != nil {
 			return err
 		}

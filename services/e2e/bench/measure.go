@@ -4,10 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"runtime"
 	"slices"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 const (
@@ -105,7 +108,7 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	var t tally
+	t := tally{latencies: map[string][]time.Duration{"": nil}}
 	done := make(chan error, 1)
 	go func() { done <- w.run(ctx, c.target, &t) }()
 
@@ -130,17 +133,18 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 		return nil, err
 	}
 	if n := t.failures.Load(); n > 0 {
-		return nil, fmt.Errorf("%d answers had an error, the first %s", n, t.firstFailure())
+		return nil, fmt.Errorf("%d answers had an error, the first %w", n, kerr.ErrorForCode(int16(t.failureCode.Load())))
 	}
 	if f[requestsPerSecond] == 0 && !w.silent {
 		return nil, fmt.Errorf("no request was answered in %s", o.measureTime)
 	}
-	f[p50], f[p99] = t.quantile(0.50), t.quantile(0.99)
-	rows := []row{{cell{work: w.name, shape: c.name}, round, f, cold}}
-	for _, name := range t.stepNames() {
-		step := noFigures()
-		step[p50], step[p99] = t.stepQuantile(name, 0.50), t.stepQuantile(name, 0.99)
-		rows = append(rows, row{cell{w.name, c.name, name}, round, step, cold})
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	var rows []row
+	for _, step := range slices.Sorted(maps.Keys(t.latencies)) {
+		f[p50], f[p99] = quantile(t.latencies[step], 0.50), quantile(t.latencies[step], 0.99)
+		rows = append(rows, row{cell{w.name, c.name, step}, round, f, cold})
+		f = noFigures() // Steps have only latencies.
 	}
 	return rows, nil
 }

@@ -87,15 +87,14 @@ func (l *queueLoad) prepare(ctx context.Context, to target) error {
 		return err
 	}
 	var ends kadm.ListedOffsets
-	for deadline := time.Now().Add(time.Minute); ; time.Sleep(200 * time.Millisecond) {
+	err = await(ctx, "the shards of share groups", func(ctx context.Context) error {
 		_, groupErr := l.newGroup(ctx, adm, []int32{0})
 		_, loadErr := adm.ListGroups(ctx) // Later groups land on other shards, which may still be loading.
 		ends, err = adm.ListEndOffsets(ctx, l.topic)
-		if err = errors.Join(groupErr, loadErr, err, ends.Error()); err == nil {
-			break
-		} else if ctx.Err() != nil || time.Now().After(deadline) {
-			return err
-		}
+		return errors.Join(groupErr, loadErr, err, ends.Error())
+	})
+	if err != nil {
+		return err
 	}
 	topics, err := adm.ListTopics(ctx, l.topic)
 	if err != nil {
@@ -140,7 +139,7 @@ func (l *queueLoad) run(ctx context.Context, to target, t *tally) error {
 	if l.bytesPerSecond > 0 {
 		live := clientLoad{topic: l.topic, bytesPerSecond: l.bytesPerSecond, recordBytes: queueRecordBytes}.on(to)
 		live.Client = append(live.Client, kgo.RecordPartitioner(kgo.RoundRobinPartitioner()))
-		g.Go(func() error { return live.Produce(ctx, func(int, time.Duration) {}) })
+		g.Go(func() error { return live.Produce(ctx, ignore) })
 	}
 	for i := range l.consumers {
 		c := &queueConsumer{queueLoad: l, tally: t, bytesPerPartition: l.batchesPerFetch * len(l.batch())}
@@ -205,10 +204,7 @@ func (c *queueConsumer) drain(ctx context.Context, adm *kadm.Client, to target, 
 // call sends a request and decodes its response, whose bytes are valid until the next call.
 func (c *queueConsumer) call(req kmsg.Request, resp kmsg.Response) error {
 	request, began := frame(req, 0), time.Now()
-	if _, err := c.conn.Write(request); err != nil {
-		return err
-	}
-	f, err := c.conn.readFrame()
+	f, err := c.conn.roundTrip(request)
 	if err != nil {
 		return err
 	}

@@ -1,14 +1,11 @@
 package main
 
 import (
-	"maps"
 	"math"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // tally is what a load counts. Latencies are kept while counting is on.
@@ -21,10 +18,9 @@ type tally struct {
 	counting                  atomic.Bool
 	failureCode               atomic.Int32
 
-	mu        sync.Mutex
-	latencies []time.Duration
-	// steps are the latencies of parts of a request that are of interest by themselves, by their names.
-	steps map[string][]time.Duration
+	mu sync.Mutex
+	// latencies are those of whole requests under "", and those of their steps by name.
+	latencies map[string][]time.Duration
 }
 
 func (t *tally) request(latency time.Duration) {
@@ -38,12 +34,7 @@ func (t *tally) latency(d time.Duration) {
 	if t.whole != nil {
 		t.whole.step(t.name, d)
 	}
-	if !t.counting.Load() {
-		return
-	}
-	t.mu.Lock()
-	t.latencies = append(t.latencies, d)
-	t.mu.Unlock()
+	t.step("", d)
 }
 
 // step notes the latency of a part of a request.
@@ -53,10 +44,7 @@ func (t *tally) step(name string, d time.Duration) {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	if t.steps == nil {
-		t.steps = map[string][]time.Duration{}
-	}
-	t.steps[name] = append(t.steps[name], d)
+	t.latencies[name] = append(t.latencies[name], d)
 }
 
 // failed notes an error code of a partition.
@@ -71,34 +59,7 @@ func (t *tally) failed(code int16) {
 	t.failures.Add(1)
 }
 
-func (t *tally) firstFailure() string {
-	if err := kerr.ErrorForCode(int16(t.failureCode.Load())); err != nil {
-		return err.Error()
-	}
-	return "none"
-}
-
-// quantile of the requests' latencies, in milliseconds. It sorts in place; it is for the end of a run.
-func (t *tally) quantile(q float64) float64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return quantile(t.latencies, q)
-}
-
-// stepNames are the names of the parts, in order.
-func (t *tally) stepNames() []string {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return slices.Sorted(maps.Keys(t.steps))
-}
-
-// stepQuantile is quantile for a part.
-func (t *tally) stepQuantile(name string, q float64) float64 {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	return quantile(t.steps[name], q)
-}
-
+// quantile is in milliseconds. It sorts in place.
 func quantile(latencies []time.Duration, q float64) float64 {
 	if len(latencies) == 0 {
 		return math.NaN()
