@@ -77,18 +77,12 @@ type Deps struct {
 
 // settings are the parsed Properties.
 type settings struct {
-	groups            group.Config
-	bounds            handler.Config
-	node              *configdef.Node
-	loadConcurrency   int
-	loadBufferBytes   int32
-	answerTimeout     time.Duration
-	heartbeatInterval time.Duration
-	transactions      txn.Config
-	// maxTransactionTimeout is transaction.max.timeout.ms.
-	maxTransactionTimeout time.Duration
-	transactionLoadBytes  int32
-	compression           recordbatch.Compression
+	groups        group.Config
+	bounds        handler.Config
+	node          *configdef.Node
+	answerTimeout time.Duration
+	transactions  txn.Config
+	compression   recordbatch.Compression
 }
 
 func parseSettings(c Config, logger *slog.Logger) (settings, error) {
@@ -115,12 +109,9 @@ func parseSettings(c Config, logger *slog.Logger) (settings, error) {
 			StreamsProtocol:   slices.Contains(node.List("group.coordinator.rebalance.protocols"), "streams"),
 			Assignors:         node.List("group.consumer.assignors"),
 		},
-		node:              node,
-		loadConcurrency:   node.Int("group.coordinator.threads"),
-		loadBufferBytes:   int32(node.Int("offsets.load.buffer.size")),
-		answerTimeout:     node.Duration("offsets.commit.timeout.ms"),
-		heartbeatInterval: node.Duration("broker.heartbeat.interval.ms"),
-		compression:       recordbatch.Compression(node.Int("offsets.topic.compression.codec")),
+		node:          node,
+		answerTimeout: node.Duration("offsets.commit.timeout.ms"),
+		compression:   recordbatch.Compression(node.Int("offsets.topic.compression.codec")),
 	}
 	for _, name := range s.bounds.Assignors {
 		if assignor.ByName(name) == nil {
@@ -139,8 +130,6 @@ func parseSettings(c Config, logger *slog.Logger) (settings, error) {
 		Expiration:     node.Duration("transactional.id.expiration.ms"),
 		ExpireInterval: node.Duration("transaction.remove.expired.transaction.cleanup.interval.ms"),
 	}
-	s.maxTransactionTimeout = node.Duration("transaction.max.timeout.ms")
-	s.transactionLoadBytes = int32(node.Int("transaction.state.log.load.buffer.size"))
 	if !s.compression.Known() {
 		return s, fmt.Errorf("offsets.topic.compression.codec: there is no codec %d", s.compression)
 	}

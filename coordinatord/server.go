@@ -104,7 +104,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		deps:     deps,
 		codecs:   recordbatch.NewCodecs(),
 		matching: ratelimit.NewSlots(maxMatches, 1),
-		slots:    make(chan struct{}, max(1, set.loadConcurrency)),
+		slots:    make(chan struct{}, max(1, set.node.Int("group.coordinator.threads"))),
 	}
 	s.tenantGroups = tenantGroups{meter: deps.Usage, references: map[string]int{}, admitting: map[string]chan struct{}{}}
 	s.image.Store(deps.Metadata.Image())
@@ -134,7 +134,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		NodeID: config.NodeID, Kind: metadata.TransactionShard, Image: s.image.Load, Build: s.newTransactionShard,
 	})
 	s.transactionHandler = handler.NewTransactions(handler.TransactionConfig{
-		MaxTimeout: set.maxTransactionTimeout, ProducerID: s.producerIDs.Next,
+		MaxTimeout: set.node.Duration("transaction.max.timeout.ms"), ProducerID: s.producerIDs.Next,
 	}, s, images{deps.Metadata})
 	s.handler = handler.New(set.bounds, s, images{deps.Metadata})
 	s.member = controllerclient.NewMember(deps.Controller, controllerclient.MemberConfig{
@@ -145,7 +145,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		Endpoints:         controllerclient.Endpoints(config.Endpoints),
 		Version:           config.Version,
 		AppliedOffset:     func() int64 { return deps.Metadata.Image().Offset() },
-		HeartbeatInterval: set.heartbeatInterval,
+		HeartbeatInterval: set.node.Duration("broker.heartbeat.interval.ms"),
 		Logger:            logger,
 	})
 	s.unregisterMetrics = deps.Metrics.Register(s.collect)
@@ -319,7 +319,7 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 			return group.New(c)
 		},
 		Codec:          group.Codec{},
-		Log:            s.logOf(internaltopic.ConsumerOffsets, spec, s.settings.loadBufferBytes),
+		Log:            s.logOf(internaltopic.ConsumerOffsets, spec, "offsets.load.buffer.size"),
 		Compression:    s.settings.compression,
 		Codecs:         s.codecs,
 		MaxBatchBytes:  config.MaxBatchBytes,
@@ -334,8 +334,8 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	return made
 }
 
-// logOf is the log of a shard.
-func (s *Server) logOf(topic string, spec shards.Spec, fetchBytes int32) *statemachine.Partition {
+// logOf is the log of a shard. bufferKey is the setting for the size of its reads.
+func (s *Server) logOf(topic string, spec shards.Spec, bufferKey string) *statemachine.Partition {
 	return statemachine.NewPartition(statemachine.PartitionConfig{
 		Topic:       topic,
 		TopicID:     spec.TopicID,
@@ -346,7 +346,7 @@ func (s *Server) logOf(topic string, spec shards.Spec, fetchBytes int32) *statem
 		Nodes:       s.deps.Nodes,
 		Codecs:      s.codecs,
 		LoadSlots:   s.slots,
-		FetchBytes:  fetchBytes,
+		FetchBytes:  int32(s.settings.node.Int(bufferKey)),
 		Logger:      s.deps.Logger,
 	})
 }

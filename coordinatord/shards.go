@@ -36,11 +36,7 @@ func (s *Server) Do(ctx context.Context, number int32, metadataOffset int64, com
 // DoEach is Do for commands that follow one another.
 func (s *Server) DoEach(ctx context.Context, number int32, metadataOffset int64, commands []group.Command) ([]group.Reply, []error) {
 	if err := s.catchUp(ctx, metadataOffset); err != nil {
-		errs := make([]error, len(commands))
-		for i := range errs {
-			errs[i] = err
-		}
-		return make([]group.Reply, len(commands)), errs
+		return make([]group.Reply, len(commands)), slices.Repeat([]error{err}, len(commands))
 	}
 	if !slices.ContainsFunc(commands, s.tenantGroups.limited) {
 		return s.groups.DoEach(ctx, number, commands)

@@ -32,7 +32,7 @@ func (s *Server) newShareStateShards() *shareStateShards {
 
 func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[sharestore.Command, *sharestore.Record, sharestore.Reply] {
 	node := s.settings.node
-	log := s.logOf(internaltopic.ShareGroupState, spec, int32(node.Int("share.coordinator.load.buffer.size")))
+	log := s.logOf(internaltopic.ShareGroupState, spec, "share.coordinator.load.buffer.size")
 	config := sharestore.Config{
 		UpdatesPerSnapshot:   node.Int("share.coordinator.snapshot.update.records.per.snapshot"),
 		ColdSnapshotInterval: node.Duration("share.coordinator.cold.partition.snapshot.interval.ms"),

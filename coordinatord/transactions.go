@@ -48,7 +48,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 		Codec: txn.Codec{Skipped: func(reason string) {
 			logger.Warn("skipping an unknown record, possibly written by a newer version", slog.String("reason", reason))
 		}},
-		Log:            s.logOf(internaltopic.TransactionState, spec, s.settings.transactionLoadBytes),
+		Log:            s.logOf(internaltopic.TransactionState, spec, "transaction.state.log.load.buffer.size"),
 		Codecs:         s.codecs,
 		MaxBatchBytes:  config.MaxBatchBytes,
 		MaxQueuedBytes: maxQueuedBytes,
@@ -127,13 +127,13 @@ func (h *transactionHost) Abandon(list []txn.Abandon) {
 func (h *transactionHost) abandon(c *txn.Abandon) {
 	ctx, cancel := context.WithTimeout(h.server.life, h.server.settings.answerTimeout)
 	defer cancel()
-	var reply txn.EndReply
+	var reply txn.ProducerReply
 	for {
 		answer, err := h.shard.Do(ctx, c)
 		if err != nil {
 			return
 		}
-		reply, _ = answer.(txn.EndReply)
+		reply, _ = answer.(txn.ProducerReply)
 		if !reply.NeedsID {
 			break
 		}

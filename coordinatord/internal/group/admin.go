@@ -32,14 +32,16 @@ func newFilter(names []string, normalize func(string) string) Filter {
 
 func (f Filter) passes(name string) bool { return len(f) == 0 || f[strings.ToLower(name)] }
 
-func (m *Machine) listGroups(c *ListGroups) []ListedGroup {
-	var list []ListedGroup
+func (m *Machine) listGroups(c *ListGroups) []kmsg.ListGroupsResponseGroup {
+	var list []kmsg.ListGroupsResponseGroup
 	for id, s := range m.groups {
 		if !c.Tenant.Owns(id) || s.durable == nil || !c.Types.passes(s.durable.typeName()) {
 			continue
 		}
 		if g, state := s.durable, s.durable.State(); c.States.passes(state) {
-			list = append(list, ListedGroup{ID: id, ProtocolType: g.protocolTypeName(), State: state, Type: g.typeName()})
+			list = append(list, kmsg.ListGroupsResponseGroup{
+				Group: id, ProtocolType: g.protocolTypeName(), GroupState: state, GroupType: g.typeName(),
+			})
 		}
 	}
 	return list

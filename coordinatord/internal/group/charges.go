@@ -60,7 +60,7 @@ func identityBytes(memberID, clientID string, instanceID *string) int64 {
 
 func protocolBytes(protocols []protocol) (bytes int64) {
 	for _, p := range protocols {
-		bytes += int64(protocolOverheadBytes + len(p.name) + len(p.metadata))
+		bytes += int64(protocolOverheadBytes + len(p.Name) + len(p.Metadata))
 	}
 	return bytes
 }

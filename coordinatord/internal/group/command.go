@@ -182,18 +182,10 @@ type FetchedOffset struct {
 	Metadata    string
 }
 
-// ListGroups asks for the groups of the shard, answered with []ListedGroup. Empty filters let everything pass.
+// ListGroups asks for the groups of the shard, answered with []kmsg.ListGroupsResponseGroup. Empty filters let everything pass.
 type ListGroups struct {
 	Tenant        tenant.Prefix
 	States, Types Filter
-}
-
-// ListedGroup is a group in a list.
-type ListedGroup struct {
-	ID           string
-	ProtocolType string
-	State        string
-	Type         string
 }
 
 // DescribeGroups asks for groups, answered with []DescribedGroup in the order of the command.

@@ -25,7 +25,7 @@ import (
 func (m *Machine) joinConsumer(now time.Time, t Ticket, g *consumerGroup, c *Join, out *Effects) {
 	resp, err := m.classicStep(now, g, c, out)
 	if err != nil {
-		resp = joinError("", errcode.Of(err))
+		resp = JoinError("", errcode.Of(err))
 	}
 	out.Answer(t, resp)
 }
@@ -48,13 +48,13 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 		return nil, errcode.InconsistentGroupProtocol.Errorf("member %s supports no assignor that all other members support", id)
 	}
 	if isNew && req.InstanceID == nil && req.Version >= joinMemberIDRequired {
-		return joinError(id, errcode.MemberIdRequired), nil
+		return JoinError(id, errcode.MemberIdRequired), nil
 	}
 	before, replacement, err := g.Admit(claim, m.config.Consumer.MaxSize)
 	if err != nil {
 		return nil, err
 	}
-	sub, err := readSubscription(tenantOf(m.image, g.ID), protocols[0].metadata)
+	sub, err := readSubscription(tenantOf(m.image, g.ID), protocols[0].Metadata)
 	if err != nil {
 		return nil, errcode.InconsistentGroupProtocol.Wrap(err)
 	}
@@ -68,7 +68,7 @@ func (m *Machine) classicStep(now time.Time, g *consumerGroup, join *Join, out *
 	}
 	resp := kmsg.NewPtrJoinGroupResponse()
 	protocolType := consumerProtocolType
-	resp.MemberID, resp.Generation, resp.ProtocolType, resp.Protocol = id, mem.Epoch, &protocolType, &protocols[0].name
+	resp.MemberID, resp.Generation, resp.ProtocolType, resp.Protocol = id, mem.Epoch, &protocolType, &protocols[0].Name
 	return resp, nil
 }
 
@@ -103,7 +103,7 @@ func (g *consumerGroup) rejoin(c *change, before, mem *consumer.Member, reported
 // supportsProtocols reports whether a member with these assignors can take part together with the others of the classic protocol.
 func (g *consumerGroup) supportsProtocols(protocolType string, protocols []protocol) bool {
 	return protocolType == consumerProtocolType && slices.ContainsFunc(protocols, func(p protocol) bool {
-		return len(g.Members) == 0 || g.Counts.Protocols[p.name] == g.Counts.Classic
+		return len(g.Members) == 0 || g.Counts.Protocols[p.Name] == g.Counts.Classic
 	})
 }
 
@@ -121,10 +121,7 @@ func classicMember(before *consumer.Member, c *Join, sub *kmsg.ConsumerMemberMet
 		mem.RebalanceTimeoutMs = ms
 	}
 	mem.Topics, mem.Regex, mem.ClientID, mem.ClientHost = membership.SortedSet(sub.Topics), "", c.ClientID, c.ClientHost
-	mem.Classic = &grouprecord.ClassicMember{SessionTimeoutMs: req.SessionTimeoutMillis}
-	for _, p := range protocols {
-		mem.Classic.Protocols = append(mem.Classic.Protocols, grouprecord.ClassicProtocol{Name: p.name, Metadata: p.metadata})
-	}
+	mem.Classic = &grouprecord.ClassicMember{SessionTimeoutMs: req.SessionTimeoutMillis, Protocols: protocols}
 	return &mem
 }
 
@@ -157,15 +154,15 @@ func (g *consumerGroup) classicMemberOf(id string, instance *string, generation 
 func (m *Machine) syncConsumer(now time.Time, g *consumerGroup, req *kmsg.SyncGroupRequest) *kmsg.SyncGroupResponse {
 	mem, code := g.classicMemberOf(req.MemberID, req.InstanceID, req.Generation)
 	if code != errcode.None {
-		return syncError(code)
+		return SyncError(code)
 	}
 	name := mem.Classic.Protocols[0].Name
 	if req.ProtocolType != nil && *req.ProtocolType != consumerProtocolType || req.Protocol != nil && *req.Protocol != name {
-		return syncError(errcode.InconsistentGroupProtocol)
+		return SyncError(errcode.InconsistentGroupProtocol)
 	}
 	if g.TargetEpoch > mem.Epoch && mem.State != membership.Unrevoked {
 		m.awaitJoin(now, g, mem)
-		return syncError(errcode.RebalanceInProgress)
+		return SyncError(errcode.RebalanceInProgress)
 	}
 	a := m.alarmsOf(g, mem.ID)
 	m.alarms.cancel(&a.sync)

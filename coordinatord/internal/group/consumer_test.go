@@ -331,8 +331,9 @@ func TestListsTellTypes(t *testing.T) {
 		{[]string{"assigning", "reconciling"}, nil, nil},
 	} {
 		var got []string
-		for _, g := range reply[[]ListedGroup](w, w.Do(&ListGroups{States: StateFilter(tt.states...), Types: TypeFilter(tt.types...)})) {
-			got = append(got, g.ID)
+		list := &ListGroups{States: StateFilter(tt.states...), Types: TypeFilter(tt.types...)}
+		for _, g := range reply[[]kmsg.ListGroupsResponseGroup](w, w.Do(list)) {
+			got = append(got, g.Group)
 		}
 		slices.Sort(got)
 		if !slices.Equal(got, tt.want) {

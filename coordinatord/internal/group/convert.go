@@ -50,8 +50,8 @@ func (g *consumerGroup) upgrade(c *change, old *Group, out *Effects) error {
 		if err != nil {
 			m.config.Logger.Warn("classic group cannot become a consumer group", "group", old.id, "error", err)
 			for _, mem := range old.order {
-				m.answerJoin(old, mem, joinError(mem.id, errcode.RebalanceInProgress), out)
-				m.answerSync(mem, syncError(errcode.RebalanceInProgress), out)
+				m.answerJoin(old, mem, JoinError(mem.id, errcode.RebalanceInProgress), out)
+				m.answerSync(mem, SyncError(errcode.RebalanceInProgress), out)
 			}
 			return errcode.GroupIdNotFound.Errorf("Cannot upgrade classic group %s to consumer group because %s.", old.id, conversionFailure(err))
 		}
@@ -109,15 +109,12 @@ func (m *Machine) upgradeMember(g *Group, mem *member) (*consumer.Member, error)
 		Base: membership.Base{
 			ID: mem.id, Epoch: g.generation, PreviousEpoch: g.generation, InstanceID: mem.instanceID,
 			ClientID: mem.clientID, ClientHost: mem.clientHost, RebalanceTimeoutMs: mem.rebalanceTimeoutMs,
-			Classic: &grouprecord.ClassicMember{SessionTimeoutMs: mem.sessionTimeoutMs},
+			Classic: &grouprecord.ClassicMember{SessionTimeoutMs: mem.sessionTimeoutMs, Protocols: mem.protocols},
 		},
 		Topics: membership.SortedSet(sub.Topics), Assigned: consumer.AtEpoch(assigned, g.generation),
 	}
 	if sub.Rack != nil && *sub.Rack != "" {
 		n.RackID = sub.Rack
-	}
-	for _, p := range mem.protocols {
-		n.Classic.Protocols = append(n.Classic.Protocols, grouprecord.ClassicProtocol{Name: p.name, Metadata: p.metadata})
 	}
 	return n, nil
 }
@@ -212,12 +209,8 @@ func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason s
 
 // downgradeMember is a member of a consumer group that uses the classic protocol as one of a classic group.
 func downgradeMember(mem *consumer.Member) *member {
-	n := &member{
+	return &member{
 		id: mem.ID, instanceID: mem.InstanceID, clientID: mem.ClientID, clientHost: mem.ClientHost,
-		rebalanceTimeoutMs: mem.RebalanceTimeoutMs, sessionTimeoutMs: mem.Classic.SessionTimeoutMs,
+		rebalanceTimeoutMs: mem.RebalanceTimeoutMs, sessionTimeoutMs: mem.Classic.SessionTimeoutMs, protocols: mem.Classic.Protocols,
 	}
-	for _, p := range mem.Classic.Protocols {
-		n.protocols = append(n.protocols, protocol{name: p.Name, metadata: p.Metadata})
-	}
-	return n
 }

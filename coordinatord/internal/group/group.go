@@ -1,13 +1,14 @@
 package group
 
 import (
-	"encoding/binary"
 	"errors"
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/hash"
@@ -40,24 +41,11 @@ const (
 const stateDead = "Dead"
 
 func (s state) String() string {
-	switch s {
-	case empty:
-		return "Empty"
-	case preparingRebalance:
-		return "PreparingRebalance"
-	case completingRebalance:
-		return "CompletingRebalance"
-	case stable:
-		return "Stable"
-	}
-	return stateDead
+	return [...]string{"Empty", "PreparingRebalance", "CompletingRebalance", "Stable"}[s]
 }
 
 // protocol is an assignment strategy that a member supports, with its metadata.
-type protocol struct {
-	name     string
-	metadata []byte
-}
+type protocol = grouprecord.ClassicProtocol
 
 // member is a member of a classic group.
 type member struct {
@@ -84,8 +72,8 @@ func (m *member) isStatic() bool { return m.instanceID != nil }
 // metadata returns the member's metadata for a protocol, or nil if it does not support it.
 func (m *member) metadata(protocol string) []byte {
 	for _, p := range m.protocols {
-		if p.name == protocol {
-			return p.metadata
+		if p.Name == protocol {
+			return p.Metadata
 		}
 	}
 	return nil
@@ -94,15 +82,15 @@ func (m *member) metadata(protocol string) []byte {
 // matches reports whether the member's protocols and their metadata are unchanged.
 func (m *member) matches(protocols []protocol) bool {
 	return slices.EqualFunc(m.protocols, protocols, func(a, b protocol) bool {
-		return a.name == b.name && string(a.metadata) == string(b.metadata)
+		return a.Name == b.Name && string(a.Metadata) == string(b.Metadata)
 	})
 }
 
 // vote is the member's favourite among candidates.
 func (m *member) vote(candidates map[string]bool) string {
 	for _, p := range m.protocols {
-		if candidates[p.name] {
-			return p.name
+		if candidates[p.Name] {
+			return p.Name
 		}
 	}
 	return ""
@@ -181,7 +169,7 @@ func groupFromRecord(id string, v *kmsg.GroupMetadataValue) *Group {
 			clientHost:         from.ClientHost,
 			rebalanceTimeoutMs: from.RebalanceTimeoutMillis,
 			sessionTimeoutMs:   from.SessionTimeoutMillis,
-			protocols:          []protocol{{name: chosen, metadata: from.Subscription}},
+			protocols:          []protocol{{Name: chosen, Metadata: from.Subscription}},
 			assignment:         from.Assignment,
 		}
 		if m.rebalanceTimeoutMs == -1 {
@@ -249,9 +237,7 @@ func (g *Group) insert(m *member) {
 
 func (g *Group) countProtocols(m *member, by int) {
 	for _, p := range m.protocols {
-		if g.supported[p.name] += by; g.supported[p.name] == 0 {
-			delete(g.supported, p.name)
-		}
+		membership.Count(g.supported, p.Name, by)
 	}
 }
 
@@ -286,7 +272,7 @@ func (g *Group) supports(protocolType string, protocols []protocol) bool {
 		return protocolType != "" && len(protocols) > 0
 	}
 	return g.protocolType == protocolType && slices.ContainsFunc(protocols, func(p protocol) bool {
-		return g.supported[p.name] == len(g.members)
+		return g.supported[p.Name] == len(g.members)
 	})
 }
 
@@ -395,27 +381,16 @@ var errSubscription = errors.New("not a consumer's subscription")
 // subscribedTopics reads the topics of a ConsumerProtocolSubscription. They come first in every version: int16 version,
 // int32 count, strings with int16 lengths.
 func subscribedTopics(b []byte) ([]string, error) {
-	if len(b) < 6 || int16(binary.BigEndian.Uint16(b)) < 0 {
+	r := kbin.Reader{Src: b}
+	version, count := r.Int16(), r.Int32()
+	if version < 0 || count < 0 || int(count) > len(r.Src)/2 {
 		return nil, errSubscription
 	}
-	count := int64(int32(binary.BigEndian.Uint32(b[2:])))
-	b = b[6:]
-	if count < 0 || count*2 > int64(len(b)) {
-		return nil, errSubscription
+	topics := make([]string, count)
+	for i := range topics {
+		topics[i] = r.String()
 	}
-	topics := make([]string, 0, count)
-	for range count {
-		if len(b) < 2 {
-			return nil, errSubscription
-		}
-		n := int(int16(binary.BigEndian.Uint16(b)))
-		if b = b[2:]; n < 0 || n > len(b) {
-			return nil, errSubscription
-		}
-		topics = append(topics, string(b[:n]))
-		b = b[n:]
-	}
-	return topics, nil
+	return topics, r.Complete()
 }
 
 func (g *Group) groupID() string          { return g.id }

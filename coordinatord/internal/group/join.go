@@ -19,8 +19,8 @@ const (
 	absentPause = 100 * time.Millisecond
 )
 
-// joinError is the answer to a JoinGroup that failed.
-func joinError(memberID string, code errcode.Code) *kmsg.JoinGroupResponse {
+// JoinError is the answer to a JoinGroup that failed.
+func JoinError(memberID string, code errcode.Code) *kmsg.JoinGroupResponse {
 	r := kmsg.NewPtrJoinGroupResponse()
 	r.Generation, r.MemberID, r.ErrorCode = -1, memberID, int16(code)
 	return r
@@ -55,7 +55,7 @@ func (m *Machine) answerJoin(g *Group, mem *member, r *kmsg.JoinGroupResponse, o
 // await parks a member's JoinGroup. If an earlier one of the same member is still parked, it is answered with a request to
 // rejoin.
 func (m *Machine) await(g *Group, mem *member, t Ticket, out *Effects) {
-	m.answerJoin(g, mem, joinError(mem.id, errcode.RebalanceInProgress), out)
+	m.answerJoin(g, mem, JoinError(mem.id, errcode.RebalanceInProgress), out)
 	mem.join = t
 	g.awaitingJoin++
 }
@@ -64,7 +64,7 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 	req := c.Request
 	m.see(c.Image)
 	if m.holdsJoin(req) {
-		out.AnswerNow(t, joinError(req.MemberID, errcode.CoordinatorLoadInProgress))
+		out.AnswerNow(t, JoinError(req.MemberID, errcode.CoordinatorLoadInProgress))
 		return
 	}
 	old := m.find(req.Group)
@@ -73,7 +73,7 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 		return
 	}
 	if _, ok := old.(modernGroup); ok && !old.isEmpty() || isShareGroup(old) {
-		out.Answer(t, joinError("", errcode.InconsistentGroupProtocol))
+		out.Answer(t, JoinError("", errcode.InconsistentGroupProtocol))
 		return
 	}
 	g, _ := old.(*Group)
@@ -82,7 +82,7 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 		// As in Kafka, an empty consumer or streams group is deleted even if the member is refused. Its offsets stay.
 		m.deleteGroup(now, old, out)
 		if req.MemberID != "" {
-			out.Answer(t, joinError(req.MemberID, errcode.UnknownMemberId))
+			out.Answer(t, JoinError(req.MemberID, errcode.UnknownMemberId))
 			return
 		}
 		g = m.create(now, req.Group)
@@ -92,7 +92,7 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 		if m.forgetPending(g, req.MemberID) {
 			m.completeIfJoined(now, g, out)
 		}
-		out.Answer(t, joinError(req.MemberID, errcode.Of(err)))
+		out.Answer(t, JoinError(req.MemberID, errcode.Of(err)))
 		return
 	}
 	m.touch(g.id)
@@ -102,9 +102,9 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 			m.remove(g, mem, out)
 		}
 		m.forgetPending(g, req.MemberID)
-		out.Answer(t, joinError("", errcode.GroupMaxSizeReached))
+		out.Answer(t, JoinError("", errcode.GroupMaxSizeReached))
 	case !g.supports(req.ProtocolType, protocols):
-		out.Answer(t, joinError(req.MemberID, errcode.InconsistentGroupProtocol))
+		out.Answer(t, JoinError(req.MemberID, errcode.InconsistentGroupProtocol))
 	case req.MemberID == "":
 		m.joinNew(now, t, g, c, protocols, out)
 	default:
@@ -123,7 +123,7 @@ func protocolsOf(req *kmsg.JoinGroupRequest) []protocol {
 	for _, p := range req.Protocols {
 		if !named[p.Name] {
 			named[p.Name] = true
-			protocols = append(protocols, protocol{name: p.Name, metadata: bytes.Clone(p.Metadata)})
+			protocols = append(protocols, protocol{Name: p.Name, Metadata: bytes.Clone(p.Metadata)})
 		}
 	}
 	return protocols
@@ -172,7 +172,7 @@ func (m *Machine) joinNew(now time.Time, t Ticket, g *Group, c *Join, protocols 
 	a.fire = func(now time.Time, out *Effects) { m.expirePending(now, g, id, out) }
 	g.pendingJoin[id] = a
 	m.alarms.set(a, now.Add(time.Duration(req.SessionTimeoutMillis)*time.Millisecond))
-	out.Answer(t, joinError(id, errcode.MemberIdRequired))
+	out.Answer(t, JoinError(id, errcode.MemberIdRequired))
 }
 
 // forgetPending drops a pending member id and reports whether it existed.
@@ -198,7 +198,7 @@ func (m *Machine) joinAgain(now time.Time, t Ticket, g *Group, c *Join, protocol
 	if g.pendingJoin[req.MemberID] != nil {
 		if req.InstanceID != nil {
 			// Such ids are given out to dynamic members only.
-			out.Answer(t, joinError("", errcode.UnknownServerError))
+			out.Answer(t, JoinError("", errcode.UnknownServerError))
 			return
 		}
 		m.forgetPending(g, req.MemberID)
@@ -207,7 +207,7 @@ func (m *Machine) joinAgain(now time.Time, t Ticket, g *Group, c *Join, protocol
 	}
 	mem, code := g.validateMember(req.MemberID, req.InstanceID)
 	if code != errcode.None {
-		out.Answer(t, joinError(req.MemberID, code))
+		out.Answer(t, JoinError(req.MemberID, code))
 		return
 	}
 	var unchanged bool
@@ -219,7 +219,7 @@ func (m *Machine) joinAgain(now time.Time, t Ticket, g *Group, c *Join, protocol
 		// A leader that joins wants a rebalance, for reasons that its metadata need not show.
 		unchanged = mem.matches(protocols) && g.leader != mem.id
 	case empty:
-		out.Answer(t, joinError(req.MemberID, errcode.UnknownMemberId))
+		out.Answer(t, JoinError(req.MemberID, errcode.UnknownMemberId))
 		return
 	case preparingRebalance:
 	}
@@ -383,8 +383,8 @@ func (g *Group) electJoined() bool {
 
 // remove removes a member and fails its parked requests, so that its client can rejoin.
 func (m *Machine) remove(g *Group, mem *member, out *Effects) {
-	m.answerJoin(g, mem, joinError("", errcode.UnknownMemberId), out)
-	m.answerSync(mem, syncError(errcode.UnknownMemberId), out)
+	m.answerJoin(g, mem, JoinError("", errcode.UnknownMemberId), out)
+	m.answerSync(mem, SyncError(errcode.UnknownMemberId), out)
 	m.alarms.cancel(&mem.session)
 	g.drop(mem)
 	m.touch(g.id)

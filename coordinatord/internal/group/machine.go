@@ -239,8 +239,13 @@ func (m *Machine) Commit(now time.Time, offset int64, r *Record, out *Effects) {
 		m.commitModern(r)
 	}
 	m.tidy(r.groupID)
-	if g, ok := r.group.(*Group); ok && r.settled != nil {
-		r.settled.committed(m, now, g, out)
+	m.settle(now, r, errcode.None, out)
+}
+
+// settle does what follows a record's outcome, unless its group has been replaced.
+func (m *Machine) settle(now time.Time, r *Record, reason errcode.Code, out *Effects) {
+	if r.settled != nil && m.find(r.groupID) == r.group {
+		r.settled(now, reason, out)
 	}
 }
 
@@ -281,9 +286,7 @@ func (m *Machine) Rollback(now time.Time, records []*Record, reasons []errcode.C
 		if g, ok := r.group.(*shareGroup); ok {
 			g.rolledBack(r)
 		}
-		if g, ok := r.group.(*Group); ok && r.settled != nil {
-			r.settled.rolledBack(m, now, g, reasons[i], out)
-		}
+		m.settle(now, r, reasons[i], out)
 	}
 }
 
@@ -300,8 +303,8 @@ func (m *Machine) abandon(group anyGroup, reason errcode.Code, out *Effects) {
 		return
 	}
 	for _, mem := range g.order {
-		m.answerJoin(g, mem, joinError(mem.id, reason), out)
-		m.answerSync(mem, syncError(reason), out)
+		m.answerJoin(g, mem, JoinError(mem.id, reason), out)
+		m.answerSync(mem, SyncError(reason), out)
 		m.alarms.cancel(&mem.session)
 	}
 	for _, a := range g.pendingJoin {

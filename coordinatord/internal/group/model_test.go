@@ -165,7 +165,7 @@ func (p *play) checkGroup(g *Group) {
 			awaiting++
 		}
 		for _, x := range m.protocols {
-			supported[x.name]++
+			supported[x.Name]++
 		}
 		if m.instanceID != nil && g.static[*m.instanceID] != m {
 			p.rt.Fatalf("static member %s is not found by its instance", m.id)

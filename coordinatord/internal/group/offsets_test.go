@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -226,9 +228,9 @@ func TestListGroups(t *testing.T) {
 		{ListGroups{Types: TypeFilter("nosuch")}, nil},
 	} {
 		var ids []string
-		for _, g := range reply[[]ListedGroup](w, w.Do(&tt.c)) {
-			ids = append(ids, g.ID)
-			if g.Type != "classic" || g.ID == "g" && g.ProtocolType != "consumer" || g.ID == "simple" && g.ProtocolType != "" {
+		for _, g := range reply[[]kmsg.ListGroupsResponseGroup](w, w.Do(&tt.c)) {
+			ids = append(ids, g.Group)
+			if g.GroupType != "classic" || g.Group == "g" && g.ProtocolType != "consumer" || g.Group == "simple" && g.ProtocolType != "" {
 				t.Fatalf("got %+v, want a classic group, of protocol type consumer for g and of none for simple", g)
 			}
 		}

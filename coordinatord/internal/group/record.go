@@ -3,11 +3,13 @@ package group
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/statemachine"
@@ -56,8 +58,8 @@ type Record struct {
 
 	// group is the group that the record was decided for; nil for a replayed record.
 	group anyGroup
-	// settled is what follows when the outcome is known; nil when nothing does.
-	settled *settlement
+	// settled, if set, follows when a classic group's record is durable, with None, or rolled back, with the reason.
+	settled func(now time.Time, reason errcode.Code, out *Effects)
 }
 
 // Codec is the codec of a shard's records.

@@ -139,7 +139,7 @@ func TestShareMembersExpireButNotTheirGroup(t *testing.T) {
 	w.After(3 * time.Hour)
 	d := reply[[]kmsg.ShareGroupDescribeResponseGroup](w, w.Do(&DescribeShareGroups{IDs: []string{"g"}}))[0]
 	w.equal("state and epochs", []any{d.GroupState, d.GroupEpoch, d.AssignmentEpoch}, "[Empty 4 4]")
-	w.equal("list", reply[[]ListedGroup](w, w.Do(&ListGroups{Types: TypeFilter("Share")})), "[{g share Empty share}]")
+	w.equal("list", reply[[]kmsg.ListGroupsResponseGroup](w, w.Do(&ListGroups{Types: TypeFilter("Share")})), "[{g share Empty share {map[]}}]")
 }
 
 func TestShareGroupKeepsItsID(t *testing.T) {

@@ -1,10 +1,20 @@
 package group
 
 import (
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
+
+// replaced is a static member that came back under a new id while its group was stable.
+type replaced struct {
+	old, new *member
+	// leader is who led before, in whose place an older client must not see itself.
+	leader string
+	// skipAssignment means that the client knows the field that keeps a returning leader from assigning.
+	skipAssignment bool
+}
 
 // replaceStatic handles a restarted static member: it gets a new member id, and the old one is fenced. There is no rebalance if
 // the group is stable and would select the same protocol.
@@ -23,9 +33,14 @@ func (m *Machine) replaceStatic(now time.Time, t Ticket, g *Group, old *member, 
 			return
 		}
 		r := g.record(g.assignments())
-		r.settled = &settlement{replaced: &replaced{
-			old: old, new: mem, leader: leader, skipAssignment: c.Request.Version >= joinSkipAssignment,
-		}}
+		change := &replaced{old: old, new: mem, leader: leader, skipAssignment: c.Request.Version >= joinSkipAssignment}
+		r.settled = func(now time.Time, reason errcode.Code, out *Effects) {
+			if reason == errcode.None {
+				m.answerReplacement(now, g, change, out)
+			} else {
+				m.undoReplacement(now, g, change, reason, out)
+			}
+		}
 		out.Append(r)
 	case completingRebalance:
 		// The leader may already assign to the old id.
@@ -38,8 +53,8 @@ func (m *Machine) replaceStatic(now time.Time, t Ticket, g *Group, old *member, 
 
 // substitute puts a member with another id in the place of a static member, whose requests that wait are fenced.
 func (m *Machine) substitute(g *Group, old *member, id string, out *Effects) *member {
-	m.answerJoin(g, old, joinError(old.id, errcode.FencedInstanceId), out)
-	m.answerSync(old, syncError(errcode.FencedInstanceId), out)
+	m.answerJoin(g, old, JoinError(old.id, errcode.FencedInstanceId), out)
+	m.answerSync(old, SyncError(errcode.FencedInstanceId), out)
 	m.alarms.cancel(&old.session)
 	m.touch(g.id)
 	mem := &member{
@@ -56,11 +71,7 @@ func (m *Machine) substitute(g *Group, old *member, id string, out *Effects) *me
 	delete(g.members, old.id)
 	g.members[id] = mem
 	g.static[*mem.instanceID] = mem
-	for i := range g.order {
-		if g.order[i] == old {
-			g.order[i] = mem
-		}
-	}
+	g.order[slices.Index(g.order, old)] = mem
 	if g.leader == old.id {
 		g.leader = id
 	}

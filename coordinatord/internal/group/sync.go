@@ -9,8 +9,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// syncError is the answer to a SyncGroup that failed.
-func syncError(code errcode.Code) *kmsg.SyncGroupResponse {
+// SyncError is the answer to a SyncGroup that failed.
+func SyncError(code errcode.Code) *kmsg.SyncGroupResponse {
 	r := kmsg.NewPtrSyncGroupResponse()
 	r.ErrorCode, r.MemberAssignment = int16(code), []byte{}
 	return r
@@ -45,7 +45,7 @@ func (m *Machine) sync(now time.Time, t Ticket, c *Sync, out *Effects) {
 	}
 	g, _ := m.find(req.Group).(*Group)
 	if g == nil || g.state == empty {
-		out.Answer(t, syncError(errcode.UnknownMemberId))
+		out.Answer(t, SyncError(errcode.UnknownMemberId))
 		return
 	}
 	mem, code := g.validateMember(req.MemberID, req.InstanceID)
@@ -59,7 +59,7 @@ func (m *Machine) sync(now time.Time, t Ticket, c *Sync, out *Effects) {
 		code = errcode.RebalanceInProgress
 	}
 	if code != errcode.None {
-		out.Answer(t, syncError(code))
+		out.Answer(t, SyncError(code))
 		return
 	}
 	m.forgetPendingSync(g, mem)
@@ -68,7 +68,7 @@ func (m *Machine) sync(now time.Time, t Ticket, c *Sync, out *Effects) {
 		return
 	}
 	// An earlier request of the same member is overtaken.
-	m.answerSync(mem, syncError(errcode.RebalanceInProgress), out)
+	m.answerSync(mem, SyncError(errcode.RebalanceInProgress), out)
 	mem.sync = t
 	if g.leader == mem.id && g.assigning != g.generation {
 		m.storeAssignment(now, g, req, out)
@@ -107,7 +107,17 @@ func (m *Machine) storeAssignment(now time.Time, g *Group, req *kmsg.SyncGroupRe
 	}
 	g.assigning = g.generation
 	r := g.record(assignments)
-	r.settled = &settlement{assigned: &assigned{generation: g.generation, assignments: assignments}}
+	r.settled = func(now time.Time, reason errcode.Code, out *Effects) {
+		switch {
+		case g.state != completingRebalance || g.generation != r.metadata.Generation: // A rebalance has begun meanwhile.
+		case reason == errcode.None:
+			m.propagate(now, g, assignments, errcode.None, out)
+			g.transition(stable, now.UnixMilli())
+		default:
+			m.propagate(now, g, nil, reason, out)
+			m.rebalance(now, g, "the assignment could not be stored", out)
+		}
+	}
 	out.Append(r)
 }
 
@@ -116,7 +126,7 @@ func (m *Machine) propagate(now time.Time, g *Group, assignments map[string][]by
 	m.touch(g.id)
 	for _, mem := range g.order {
 		mem.assignment = assignments[mem.id]
-		resp := syncError(code)
+		resp := SyncError(code)
 		if code == errcode.None {
 			resp = synced(g, mem)
 		}

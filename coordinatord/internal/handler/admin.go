@@ -18,8 +18,6 @@ const (
 	describeNotFound = 6
 	// describeOperations is the first version with authorized operations.
 	describeOperations = 3
-	// notFoundState is the state of a group that does not exist.
-	notFoundState = "Dead"
 )
 
 // DescribeGroups. The groups of one request are all of this shard.
@@ -41,11 +39,8 @@ func (h *Handler) describeGroups(ctx context.Context, c call, req *kmsg.Describe
 		}
 		d := &list[i]
 		g.State, g.ProtocolType, g.Protocol, g.Members = d.State, d.ProtocolType, d.Protocol, d.Members
-		if !d.Exists {
-			g.State = notFoundState
-			if req.Version >= describeNotFound {
-				g.ErrorCode, g.ErrorMessage = int16(errcode.GroupIdNotFound), &d.Missing
-			}
+		if !d.Exists && req.Version >= describeNotFound {
+			g.ErrorCode, g.ErrorMessage = int16(errcode.GroupIdNotFound), &d.Missing
 		}
 		if req.Version >= describeOperations && req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
 			g.AuthorizedOperations = acl.GroupOperations
@@ -80,12 +75,8 @@ func (h *Handler) listGroups(ctx context.Context, c call, req *kmsg.ListGroupsRe
 		return r, nil
 	}
 	for _, reply := range replies {
-		list, _ := reply.([]group.ListedGroup)
-		for _, g := range list {
-			r.Groups = append(r.Groups, kmsg.ListGroupsResponseGroup{
-				Group: g.ID, ProtocolType: g.ProtocolType, GroupState: g.State, GroupType: g.Type,
-			})
-		}
+		list, _ := reply.([]kmsg.ListGroupsResponseGroup)
+		r.Groups = append(r.Groups, list...)
 	}
 	slices.SortFunc(r.Groups, func(a, b kmsg.ListGroupsResponseGroup) int { return cmp.Compare(a.Group, b.Group) })
 	return r, nil

@@ -1,6 +1,8 @@
 package handler
 
 import (
+	"cmp"
+
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -62,9 +64,7 @@ func (a *answers) none() bool { return len(a.asked) == 0 }
 
 // finish merges in the shard's results, which are in request order, and returns the response's topics.
 func (a *answers) finish(reply group.CommitReply, code errcode.Code) []topicCodes {
-	if code == errcode.None {
-		code = reply.Code
-	}
+	code = cmp.Or(code, reply.Code)
 	next := 0
 	for _, t := range a.asked {
 		for i := range t.partitions {

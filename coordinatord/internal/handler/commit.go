@@ -1,8 +1,10 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -81,7 +83,7 @@ func (h *Handler) HandleSeveral(ctx context.Context, shard int32, e *commonv1.En
 				return nil, err
 			}
 			reply, _ = replies[next].(group.CommitReply)
-			code = codeOf(errs[next])
+			code = errcode.Of(errs[next])
 			next++
 		}
 		response := prepared[i].response(reply, code)
@@ -89,14 +91,6 @@ func (h *Handler) HandleSeveral(ctx context.Context, shard int32, e *commonv1.En
 		responses[i] = response.AppendTo(nil)
 	}
 	return responses, nil
-}
-
-// codeOf is the code of an error, None without one.
-func codeOf(err error) errcode.Code {
-	if err == nil {
-		return errcode.None
-	}
-	return errcode.Of(err)
 }
 
 // preparedCommit is an OffsetCommit about to be executed.
@@ -123,69 +117,59 @@ func (p *preparedCommit) response(reply group.CommitReply, code errcode.Code) *k
 
 // prepareCommit checks the topics of an OffsetCommit.
 func (h *Handler) prepareCommit(ctx context.Context, c call, req *kmsg.OffsetCommitRequest) (preparedCommit, error) {
-	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool {
-		for i := range req.Topics {
-			if commitTopic(image, req.Version, &req.Topics[i]) == nil {
-				return false
-			}
-		}
-		return true
-	})
-	if err != nil {
-		return preparedCommit{}, err
-	}
 	p := preparedCommit{command: &group.CommitOffsets{
 		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation,
-		APIVersion: req.Version, RetentionMs: req.RetentionTimeMillis, Mirrored: c.fromMirroring(), Image: image,
+		APIVersion: req.Version, RetentionMs: req.RetentionTimeMillis, Mirrored: c.fromMirroring(),
 	}}
-	for i := range req.Topics {
-		p.addTopic(image, req.Version, &req.Topics[i])
-	}
-	return p, nil
+	err := h.addOffsetsTo(ctx, c, &p, req.Topics, req.Version >= commitTopicIDs)
+	return p, err
 }
 
-// commitTopic finds the topic that an OffsetCommit names; nil when there is none.
-func commitTopic(image metadata.Reader, version int16, t *kmsg.OffsetCommitRequestTopic) *metadata.Topic {
-	if version >= commitTopicIDs {
+// addOffsetsTo gives a command its image and its offsets, and refuses those that cannot be committed by anyone.
+func (h *Handler) addOffsetsTo(ctx context.Context, c call, p *preparedCommit, topics []kmsg.OffsetCommitRequestTopic, byID bool) error {
+	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool {
+		return !slices.ContainsFunc(topics, func(t kmsg.OffsetCommitRequestTopic) bool { return commitTopic(image, byID, &t) == nil })
+	})
+	if err != nil {
+		return err
+	}
+	p.command.Image = image
+	for i := range topics {
+		p.addTopic(commitTopic(image, byID, &topics[i]), byID, &topics[i])
+	}
+	return nil
+}
+
+// commitTopic finds the topic that a commit names; nil when there is none.
+func commitTopic(image metadata.Reader, byID bool, t *kmsg.OffsetCommitRequestTopic) *metadata.Topic {
+	if byID {
 		return image.Topic(t.TopicID)
 	}
 	return image.TopicByName(t.Topic)
 }
 
-// addTopic adds the offsets of one topic to the command, and refuses those that cannot be committed by anyone.
-func (p *preparedCommit) addTopic(image metadata.Reader, version int16, t *kmsg.OffsetCommitRequestTopic) {
-	topic := commitTopic(image, version, t)
+func (p *preparedCommit) addTopic(topic *metadata.Topic, byID bool, t *kmsg.OffsetCommitRequestTopic) {
 	if topic == nil {
 		p.of(t.Topic, t.TopicID) // also without any partition
 	}
 	asked := make([]partitionCode, 0, len(t.Partitions))
 	for j := range t.Partitions {
-		x := &t.Partitions[j]
-		o, code := offsetToCommit(topic, version >= commitTopicIDs, x.Partition)
-		if code != errcode.None {
-			p.refuse(t.Topic, t.TopicID, x.Partition, code)
-			continue
+		switch x := &t.Partitions[j]; {
+		case topic == nil && byID:
+			p.refuse(t.Topic, t.TopicID, x.Partition, errcode.UnknownTopicId)
+		case topic == nil || x.Partition < 0 || int(x.Partition) >= len(topic.Partitions):
+			p.refuse(t.Topic, t.TopicID, x.Partition, errcode.UnknownTopicOrPartition)
+		default:
+			key := kafka.TopicPartition{Topic: topic.Name, Partition: x.Partition}
+			o := group.OffsetToCommit{Key: key, TopicID: topic.ID, Offset: x.Offset, LeaderEpoch: x.LeaderEpoch}
+			if x.Metadata != nil {
+				o.Metadata = *x.Metadata
+			}
+			p.command.Offsets = append(p.command.Offsets, o)
+			asked = append(asked, partitionCode{partition: x.Partition})
 		}
-		o.Offset, o.LeaderEpoch = x.Offset, x.LeaderEpoch
-		if x.Metadata != nil {
-			o.Metadata = *x.Metadata
-		}
-		p.command.Offsets = append(p.command.Offsets, o)
-		asked = append(asked, partitionCode{partition: x.Partition})
 	}
 	p.ask(t.Topic, t.TopicID, asked)
-}
-
-// offsetToCommit resolves a partition, or returns the code for an unknown one. Topic is nil if its name or, with byID, its id
-// is unknown.
-func offsetToCommit(topic *metadata.Topic, byID bool, partition int32) (group.OffsetToCommit, errcode.Code) {
-	switch {
-	case topic == nil && byID:
-		return group.OffsetToCommit{}, errcode.UnknownTopicId
-	case topic == nil || partition < 0 || int(partition) >= len(topic.Partitions):
-		return group.OffsetToCommit{}, errcode.UnknownTopicOrPartition
-	}
-	return group.OffsetToCommit{Key: kafka.TopicPartition{Topic: topic.Name, Partition: partition}, TopicID: topic.ID}, errcode.None
 }
 
 // OffsetDelete 0.
@@ -196,12 +180,7 @@ func (h *Handler) offsetDelete(ctx context.Context, c call, req *kmsg.OffsetDele
 		return r, nil
 	}
 	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool {
-		for i := range req.Topics {
-			if image.TopicByName(req.Topics[i].Topic) == nil {
-				return false
-			}
-		}
-		return true
+		return !slices.ContainsFunc(req.Topics, func(t kmsg.OffsetDeleteRequestTopic) bool { return image.TopicByName(t.Topic) == nil })
 	})
 	if err != nil {
 		return nil, err
@@ -211,10 +190,7 @@ func (h *Handler) offsetDelete(ctx context.Context, c call, req *kmsg.OffsetDele
 	if err != nil {
 		return nil, err
 	}
-	if code == errcode.None {
-		code = reply.Code
-	}
-	if code != errcode.None {
+	if code = cmp.Or(code, reply.Code); code != errcode.None {
 		r.ErrorCode = int16(code)
 		return r, nil
 	}

@@ -67,9 +67,7 @@ func withoutGroup(t *kmsg.OffsetFetchResponseGroupTopic) kmsg.OffsetFetchRespons
 	to := kmsg.NewOffsetFetchResponseTopic()
 	to.Topic = t.Topic
 	for _, p := range t.Partitions {
-		x := kmsg.NewOffsetFetchResponseTopicPartition()
-		x.Partition, x.Offset, x.LeaderEpoch, x.Metadata, x.ErrorCode = p.Partition, p.Offset, p.LeaderEpoch, p.Metadata, p.ErrorCode
-		to.Partitions = append(to.Partitions, x)
+		to.Partitions = append(to.Partitions, kmsg.OffsetFetchResponseTopicPartition(p))
 	}
 	return to
 }
@@ -79,12 +77,8 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 	answer := kmsg.NewOffsetFetchResponseGroup()
 	answer.Group = g.Group
 	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool {
-		for i := range g.Topics {
-			if req.Version >= fetchTopicIDs && image.Topic(g.Topics[i].TopicID) == nil {
-				return false
-			}
-		}
-		return true
+		unknown := func(t kmsg.OffsetFetchRequestGroupTopic) bool { return image.Topic(t.TopicID) == nil }
+		return req.Version < fetchTopicIDs || !slices.ContainsFunc(g.Topics, unknown)
 	})
 	if err != nil {
 		return answer, err
@@ -108,9 +102,7 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 		}
 	}
 	reply, code, err := do[group.FetchReply](ctx, h, c, command)
-	if code == errcode.None {
-		code = reply.Code
-	}
+	code = cmp.Or(code, reply.Code)
 	switch {
 	case err != nil:
 		return answer, err
@@ -161,12 +153,7 @@ func allTopics(image metadata.Reader, version int16, fetched []group.FetchedOffs
 	var out []kmsg.OffsetFetchResponseGroupTopic
 	for i, f := range fetched {
 		if i == 0 || fetched[i-1].Key.Topic != f.Key.Topic {
-			t := kmsg.NewOffsetFetchResponseGroupTopic()
-			t.Topic = f.Key.Topic
-			if topic := image.TopicByName(f.Key.Topic); topic != nil {
-				t.TopicID = topic.ID
-			}
-			out = append(out, t)
+			out = append(out, kmsg.OffsetFetchResponseGroupTopic{Topic: f.Key.Topic, TopicID: topicIDOf(image, f.Key.Topic)})
 		}
 		last := &out[len(out)-1]
 		last.Partitions = append(last.Partitions, fetchedPartition(f))

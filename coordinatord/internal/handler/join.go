@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,30 +18,20 @@ func (h *Handler) joinGroup(ctx context.Context, c call, req *kmsg.JoinGroupRequ
 	session := int64(req.SessionTimeoutMillis)
 	switch {
 	case req.Group == "":
-		return joinError(req.MemberID, errcode.InvalidGroupId), nil
+		return group.JoinError(req.MemberID, errcode.InvalidGroupId), nil
 	case session < h.config.MinSessionTimeout.Milliseconds() || session > h.config.MaxSessionTimeout.Milliseconds():
-		return joinError(req.MemberID, errcode.InvalidSessionTimeout), nil
-	}
-	clientID := ""
-	if c.envelope.ClientId != nil {
-		clientID = c.envelope.GetClientId()
+		return group.JoinError(req.MemberID, errcode.InvalidSessionTimeout), nil
 	}
 	resp, code, err := do[*kmsg.JoinGroupResponse](ctx, h, c, &group.Join{
-		Request: req, ClientID: clientID, ClientHost: c.envelope.GetClientHost(), Image: h.images.Image(),
+		Request: req, ClientID: c.envelope.GetClientId(), ClientHost: c.envelope.GetClientHost(), Image: h.images.Image(),
 	})
 	if err != nil {
 		return nil, err
 	}
 	if code != errcode.None {
-		return joinError("", code), nil
+		return group.JoinError("", code), nil
 	}
 	return resp, nil
-}
-
-func joinError(memberID string, code errcode.Code) kmsg.Response {
-	r := kmsg.NewPtrJoinGroupResponse()
-	r.Generation, r.MemberID, r.ErrorCode = -1, memberID, int16(code)
-	return r
 }
 
 // syncMandatoryProtocol is the first version of SyncGroup that must name the protocol.
@@ -52,24 +43,18 @@ const syncMandatoryProtocol = 5
 func (h *Handler) syncGroup(ctx context.Context, c call, req *kmsg.SyncGroupRequest) (kmsg.Response, error) {
 	switch {
 	case req.Version >= syncMandatoryProtocol && (req.ProtocolType == nil || req.Protocol == nil):
-		return syncError(errcode.InconsistentGroupProtocol), nil
+		return group.SyncError(errcode.InconsistentGroupProtocol), nil
 	case req.Group == "":
-		return syncError(errcode.InvalidGroupId), nil
+		return group.SyncError(errcode.InvalidGroupId), nil
 	}
 	resp, code, err := do[*kmsg.SyncGroupResponse](ctx, h, c, &group.Sync{Request: req})
 	if err != nil {
 		return nil, err
 	}
 	if code != errcode.None {
-		return syncError(code), nil
+		return group.SyncError(code), nil
 	}
 	return resp, nil
-}
-
-func syncError(code errcode.Code) kmsg.Response {
-	r := kmsg.NewPtrSyncGroupResponse()
-	r.ErrorCode, r.MemberAssignment = int16(code), []byte{}
-	return r
 }
 
 // Heartbeat.
@@ -86,16 +71,10 @@ func (h *Handler) heartbeat(ctx context.Context, c call, req *kmsg.HeartbeatRequ
 	answer, code, err := do[errcode.Code](ctx, h, c, &group.Heartbeat{
 		Group: req.Group, MemberID: req.MemberID, InstanceID: req.InstanceID, Generation: req.Generation,
 	})
-	switch {
-	case err != nil:
-		return nil, err
-	case code == errcode.CoordinatorLoadInProgress:
-	case code != errcode.None:
-		r.ErrorCode = int16(code)
-	default:
-		r.ErrorCode = int16(answer)
+	if code != errcode.CoordinatorLoadInProgress {
+		r.ErrorCode = int16(cmp.Or(code, answer))
 	}
-	return r, nil
+	return r, err
 }
 
 // leaveSeveral is the first version of LeaveGroup that names several members.

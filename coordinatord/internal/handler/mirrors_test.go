@@ -201,7 +201,7 @@ func TestShareOffsetsOfAnEndingMirror(t *testing.T) {
 		c.enter(row.state)
 		entries := []sharestate.Entry{{TopicIDPartition: kafka.TopicIDPartition{TopicID: topicID}}}
 		reply, _ := c.Do(t.Context(), 0, 0, &group.AlterShareOffsets{Group: "app", Entries: entries, Image: c.image, Mirrored: row.service})
-		if err, _ := reply.(error); codeOf(err) != row.want {
+		if err, _ := reply.(error); errcode.Of(err) != row.want {
 			t.Errorf("%+v: got %v", row, err)
 		}
 	}

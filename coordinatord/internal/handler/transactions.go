@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -89,17 +90,23 @@ func doTxn[A any](ctx context.Context, h *Transactions, c call, command txn.Comm
 	return own, errcode.None, nil
 }
 
-// newProducerID gets a producer id for a shard that needs one.
-func (h *Transactions) newProducerID(ctx context.Context) (int64, errcode.Code, error) {
-	id, refused := h.config.ProducerID(ctx)
-	switch {
-	case ctx.Err() != nil:
-		return 0, errcode.None, ctx.Err()
-	case refused != nil:
-		// The producer asks again, as it does of a Kafka broker that has run out of ids for the moment.
-		return 0, errcode.CoordinatorLoadInProgress, nil //nolint:nilerr // the code is the answer
+// assignProducer executes an Init or an End. While the shard asks for a producer id, it puts one into newID, which is the command's
+// field for that, and repeats the command. A refusal has no producer.
+func (h *Transactions) assignProducer(ctx context.Context, c call, command txn.Command, newID *int64) (txn.Producer, errcode.Code, error) {
+	none := txn.Producer{ID: recordbatch.NoProducerID, Epoch: recordbatch.NoProducerEpoch}
+	for {
+		reply, code, err := doTxn[txn.ProducerReply](ctx, h, c, command)
+		if code = cmp.Or(code, reply.Code); err != nil || code != errcode.None {
+			return none, code, err
+		}
+		if !reply.NeedsID {
+			return reply.Producer, errcode.None, nil
+		}
+		if *newID, err = h.config.ProducerID(ctx); err != nil || ctx.Err() != nil {
+			// The producer asks again, as it does of a Kafka broker that has run out of ids for the moment.
+			return none, errcode.CoordinatorLoadInProgress, ctx.Err()
+		}
 	}
-	return id, errcode.None, nil
 }
 
 // olderFenced is PRODUCER_FENCED in the words of clients that do not know it.
@@ -127,22 +134,9 @@ func (h *Transactions) initProducerID(ctx context.Context, c call, req *kmsg.Ini
 	if req.ProducerID != -1 {
 		command.Expected = &txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}
 	}
-	reply, code, err := doTxn[txn.InitReply](ctx, h, c, command)
-	for err == nil && code == errcode.None && reply.NeedsID {
-		if command.NewProducerID, code, err = h.newProducerID(ctx); err == nil && code == errcode.None {
-			reply, code, err = doTxn[txn.InitReply](ctx, h, c, command)
-		}
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case code == errcode.None:
-		code = reply.Code
-	}
-	if r.ErrorCode = int16(olderFenced(code, req.Version, fencedInit)); code == errcode.None {
-		r.ProducerID, r.ProducerEpoch = reply.Producer.ID, reply.Producer.Epoch
-	}
-	return r, nil
+	producer, code, err := h.assignProducer(ctx, c, command, &command.NewProducerID)
+	r.ProducerID, r.ProducerEpoch, r.ErrorCode = producer.ID, producer.Epoch, int16(olderFenced(code, req.Version, fencedInit))
+	return r, err
 }
 
 // AddPartitionsToTxn.
@@ -162,10 +156,8 @@ func (h *Transactions) addPartitions(ctx context.Context, c call, req *kmsg.AddP
 	answers := make([]kmsg.AddPartitionsToTxnResponseTransaction, len(list))
 	errs := make([]error, len(list))
 	workers.Each(len(list), maxConcurrentAdds, func(i int) { answers[i], errs[i] = h.addToTransaction(ctx, c, req.Version, &list[i]) })
-	for _, err := range errs {
-		if err != nil {
-			return nil, err
-		}
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
 	}
 	if req.Version >= addSeveral {
 		r.Transactions = answers
@@ -195,13 +187,16 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 			partitions = append(partitions, kafka.TopicPartition{Topic: topic.Topic, Partition: p})
 		}
 	}
-	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool { return missing(image, partitions) == 0 })
+	allExist := func(image metadata.Reader) bool {
+		return !slices.ContainsFunc(partitions, func(p kafka.TopicPartition) bool { return !exists(image, p) })
+	}
+	image, err := h.imageKnowing(ctx, c, allExist)
 	if err != nil {
 		return answer, err
 	}
 	codes := make([]errcode.Code, len(partitions))
 	switch producer := (txn.Producer{ID: t.ProducerID, Epoch: t.ProducerEpoch}); {
-	case missing(image, partitions) > 0:
+	case !allExist(image):
 		for i, p := range partitions {
 			codes[i] = errcode.OperationNotAttempted
 			if !exists(image, p) {
@@ -213,16 +208,11 @@ func (h *Transactions) addToTransaction(ctx context.Context, c call, version int
 		fill(codes, errcode.InvalidRequest)
 	case t.VerifyOnly:
 		reply, code, err := doTxn[txn.VerifyReply](ctx, h, c, &txn.Verify{ID: t.TransactionalID, Producer: producer, Partitions: partitions})
-		switch {
-		case err != nil:
+		if err != nil {
 			return answer, err
-		case code != errcode.None:
-			fill(codes, code)
-		case reply.Code != errcode.None:
-			fill(codes, reply.Code)
-		default:
-			codes = reply.Codes
 		}
+		fill(codes, cmp.Or(code, reply.Code))
+		copy(codes, reply.Codes)
 	default:
 		command := &txn.Add{ID: t.TransactionalID, Producer: producer, Partitions: partitions}
 		if version >= addSeveral {
@@ -289,10 +279,7 @@ func distinct(topics []kmsg.AddPartitionsToTxnRequestTransactionTopic) []kmsg.Ad
 
 func (h *Transactions) add(ctx context.Context, c call, command *txn.Add) (errcode.Code, error) {
 	reply, code, err := doTxn[errcode.Code](ctx, h, c, command)
-	if code == errcode.None {
-		code = reply
-	}
-	return code, err
+	return cmp.Or(code, reply), err
 }
 
 func fill(codes []errcode.Code, code errcode.Code) {
@@ -304,17 +291,6 @@ func fill(codes []errcode.Code, code errcode.Code) {
 func exists(image metadata.Reader, p kafka.TopicPartition) bool {
 	t := image.TopicByName(p.Topic)
 	return t != nil && p.Partition >= 0 && int(p.Partition) < len(t.Partitions)
-}
-
-// missing counts the partitions that do not exist.
-func missing(image metadata.Reader, partitions []kafka.TopicPartition) int {
-	n := 0
-	for _, p := range partitions {
-		if !exists(image, p) {
-			n++
-		}
-	}
-	return n
 }
 
 // AddOffsetsToTxn: adds the partition of the offsets topic that a group's offsets are in.
@@ -359,22 +335,9 @@ func (h *Transactions) endTxn(ctx context.Context, c call, req *kmsg.EndTxnReque
 	if req.Version >= endBumps {
 		command.Version = bumping
 	}
-	reply, code, err := doTxn[txn.EndReply](ctx, h, c, command)
-	for err == nil && code == errcode.None && reply.NeedsID {
-		if command.NewProducerID, code, err = h.newProducerID(ctx); err == nil && code == errcode.None {
-			reply, code, err = doTxn[txn.EndReply](ctx, h, c, command)
-		}
-	}
-	switch {
-	case err != nil:
-		return nil, err
-	case code == errcode.None:
-		code = reply.Code
-	}
-	if r.ErrorCode = int16(olderFenced(code, req.Version, fencedEnd)); code == errcode.None {
-		r.ProducerID, r.ProducerEpoch = reply.Producer.ID, reply.Producer.Epoch
-	}
-	return r, nil
+	producer, code, err := h.assignProducer(ctx, c, command, &command.NewProducerID)
+	r.ProducerID, r.ProducerEpoch, r.ErrorCode = producer.ID, producer.Epoch, int16(olderFenced(code, req.Version, fencedEnd))
+	return r, err
 }
 
 // DescribeTransactions 0. The ids of one request are all of this shard.

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"sync"
 
@@ -12,7 +13,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // The versions of TxnOffsetCommit that matter.
@@ -36,38 +36,38 @@ const verifyAttempts = 3
 //
 // As with OffsetCommit, topics and partitions that do not exist are refused one by one.
 func (h *Handler) txnOffsetCommit(ctx context.Context, c call, req *kmsg.TxnOffsetCommitRequest) (kmsg.Response, error) {
-	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool {
-		for i := range req.Topics {
-			if txnCommitTopic(image, req.Version, &req.Topics[i]) == nil {
-				return false
-			}
-		}
-		return true
-	})
-	if err != nil {
-		return nil, err
-	}
 	command := &group.CommitInTransaction{ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch}
 	command.Group, command.MemberID, command.InstanceID, command.Generation = req.Group, req.MemberID, req.InstanceID, req.Generation
-	command.APIVersion, command.RetentionMs, command.Image = req.Version, -1, image
-	var all answers
-	for i := range req.Topics {
-		addTxnCommits(image, req.Version, &req.Topics[i], command, &all)
+	command.APIVersion, command.RetentionMs = req.Version, -1
+	all := preparedCommit{command: &command.CommitOffsets}
+	if err := h.addOffsetsTo(ctx, c, &all, asPlainCommit(req.Topics), req.Version >= txnCommitTopicIDs); err != nil {
+		return nil, err
 	}
 	if all.none() {
 		return txnCommitResponse(all.finish(group.CommitReply{}, errcode.None)), nil
 	}
-	reply, code, err := h.commitInTransaction(ctx, c, req, image, command)
+	reply, code, err := h.commitInTransaction(ctx, c, req, command)
 	if err != nil {
 		return nil, err
 	}
-	if code == errcode.None {
-		code = reply.Code
-	}
+	code = cmp.Or(code, reply.Code)
 	if code == errcode.CoordinatorLoadInProgress && req.Version < txnCommitLoading {
 		code = errcode.CoordinatorNotAvailable
 	}
 	return txnCommitResponse(all.finish(reply.CommitReply, code)), nil
+}
+
+func asPlainCommit(topics []kmsg.TxnOffsetCommitRequestTopic) []kmsg.OffsetCommitRequestTopic {
+	plain := make([]kmsg.OffsetCommitRequestTopic, len(topics))
+	for i, t := range topics {
+		plain[i].Topic, plain[i].TopicID = t.Topic, t.TopicID
+		for _, p := range t.Partitions {
+			plain[i].Partitions = append(plain[i].Partitions, kmsg.OffsetCommitRequestTopicPartition{
+				Partition: p.Partition, Offset: p.Offset, LeaderEpoch: p.LeaderEpoch, Metadata: p.Metadata,
+			})
+		}
+	}
+	return plain
 }
 
 func txnCommitResponse(topics []topicCodes) *kmsg.TxnOffsetCommitResponse {
@@ -83,7 +83,7 @@ func txnCommitResponse(topics []topicCodes) *kmsg.TxnOffsetCommitResponse {
 }
 
 // commitInTransaction commits offsets, after verification by the transaction coordinator where needed.
-func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.TxnOffsetCommitRequest, image metadata.Reader, command *group.CommitInTransaction) (group.TxnCommitReply, errcode.Code, error) {
+func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.TxnOffsetCommitRequest, command *group.CommitInTransaction) (group.TxnCommitReply, errcode.Code, error) {
 	var none group.TxnCommitReply
 	if req.Group == "" {
 		return none, errcode.InvalidGroupId, nil
@@ -97,13 +97,10 @@ func (h *Handler) commitInTransaction(ctx context.Context, c call, req *kmsg.Txn
 	if req.ProducerEpoch < 0 {
 		// The epoch is invalid. The transaction coordinator decides whether the producer id is wrong too.
 		code, err := h.verifyTransaction(ctx, c, req)
-		if code == errcode.None {
-			code = errcode.InvalidProducerEpoch
-		}
-		return none, code, err
+		return none, cmp.Or(code, errcode.InvalidProducerEpoch), err
 	}
 	// Tenants share this partition, so an unverified commit could fence the producer of another one.
-	command.Trusted = req.Version < txnCommitAdds && !h.config.VerifyTransactions(image) && tenant.PrefixOf(req.Group) == ""
+	command.Trusted = req.Version < txnCommitAdds && !h.config.VerifyTransactions(command.Image) && tenant.PrefixOf(req.Group) == ""
 	for range verifyAttempts {
 		reply, code, err := do[group.TxnCommitReply](ctx, h, c, command)
 		if err != nil || code != errcode.None || reply.Guard == 0 {
@@ -150,38 +147,6 @@ func unverified(code errcode.Code, version int16) errcode.Code {
 	return code
 }
 
-// txnCommitTopic finds the topic that a TxnOffsetCommit names; nil when there is none.
-func txnCommitTopic(image metadata.Reader, version int16, t *kmsg.TxnOffsetCommitRequestTopic) *metadata.Topic {
-	if version >= txnCommitTopicIDs {
-		return image.Topic(t.TopicID)
-	}
-	return image.TopicByName(t.Topic)
-}
-
-// addTxnCommits adds the offsets of one topic to the command, and refuses those that cannot be committed by anyone.
-func addTxnCommits(image metadata.Reader, version int16, t *kmsg.TxnOffsetCommitRequestTopic, command *group.CommitInTransaction, all *answers) {
-	topic := txnCommitTopic(image, version, t)
-	if topic == nil {
-		all.of(t.Topic, t.TopicID) // also without any partition
-	}
-	var asked []partitionCode
-	for j := range t.Partitions {
-		p := &t.Partitions[j]
-		o, code := offsetToCommit(topic, version >= txnCommitTopicIDs, p.Partition)
-		if code != errcode.None {
-			all.refuse(t.Topic, t.TopicID, p.Partition, code)
-			continue
-		}
-		o.Offset, o.LeaderEpoch = p.Offset, p.LeaderEpoch
-		if p.Metadata != nil {
-			o.Metadata = *p.Metadata
-		}
-		command.Offsets = append(command.Offsets, o)
-		asked = append(asked, partitionCode{partition: p.Partition})
-	}
-	all.ask(t.Topic, t.TopicID, asked)
-}
-
 // WriteTxnMarkers, for the partition of the offsets topic that is this shard.
 func (h *Handler) writeTxnMarkers(ctx context.Context, c call, req *kmsg.WriteTxnMarkersRequest) (kmsg.Response, error) {
 	r := kmsg.NewPtrWriteTxnMarkersResponse()
@@ -211,12 +176,7 @@ func (h *Handler) writeTxnMarkers(ctx context.Context, c call, req *kmsg.WriteTx
 		})
 	}
 	written.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return nil, err
-		}
-	}
-	return r, nil
+	return r, cmp.Or(errs...)
 }
 
 // endTransaction writes one marker. A coordinator of transactions expects codes of partitions, not those of groups.

@@ -20,7 +20,7 @@ type Producer struct {
 	Epoch int16
 }
 
-// Init returns a producer its id and epoch, and fences the one before. It is answered with InitReply.
+// Init returns a producer its id and epoch, and fences the one before. It is answered with ProducerReply.
 type Init struct {
 	ID        string
 	TimeoutMs int32
@@ -28,14 +28,6 @@ type Init struct {
 	Expected *Producer
 	// NewProducerID is an unused producer id, or NoProducerID.
 	NewProducerID int64
-}
-
-// InitReply is the answer to Init.
-type InitReply struct {
-	Code     errcode.Code
-	Producer Producer
-	// NeedsID means that nothing was done: repeat the command with a NewProducerID.
-	NeedsID bool
 }
 
 // Add adds partitions to a transaction, which begins with the first ones. It is answered with an errcode.Code.
@@ -60,7 +52,7 @@ type VerifyReply struct {
 	Codes []errcode.Code
 }
 
-// End commits or aborts a transaction. It is answered with EndReply once the decision is durable; the markers follow.
+// End commits or aborts a transaction. It is answered with ProducerReply once the decision is durable; the markers follow.
 type End struct {
 	ID       string
 	Producer Producer
@@ -71,15 +63,15 @@ type End struct {
 	NewProducerID int64
 }
 
-// EndReply answers End and Abandon. Producer is the id and epoch to continue with.
-type EndReply struct {
+// ProducerReply answers Init, End and Abandon. Producer is the id and epoch to continue with.
+type ProducerReply struct {
 	Code     errcode.Code
 	Producer Producer
 	// NeedsID means that nothing was done: repeat the command with a NewProducerID.
 	NeedsID bool
 }
 
-// Abandon aborts a transaction that has taken too long, and fences its producer. It is answered with EndReply.
+// Abandon aborts a transaction that has taken too long, and fences its producer. It is answered with ProducerReply.
 type Abandon struct {
 	ID            string
 	Producer      Producer

@@ -8,14 +8,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
-func failedEnd(code errcode.Code) EndReply { return EndReply{Code: code, Producer: noProducer} }
+func refusal(code errcode.Code) ProducerReply { return ProducerReply{Code: code, Producer: noProducer} }
 
 // end commits or aborts a transaction.
-func (m *Machine) end(now time.Time, c *End, out *Effects) EndReply {
+func (m *Machine) end(now time.Time, c *End, out *Effects) ProducerReply {
 	t := m.newest(c.ID)
 	switch {
 	case t == nil:
-		return failedEnd(errcode.InvalidProducerIdMapping)
+		return refusal(errcode.InvalidProducerIdMapping)
 	case c.Version < epochBumps:
 		return m.endByEpoch(now, t, c, out)
 	}
@@ -24,21 +24,21 @@ func (m *Machine) end(now time.Time, c *End, out *Effects) EndReply {
 
 // endByEpoch ends a transaction without an epoch bump. A retry gets the same reply; asking for the opposite outcome is an
 // error.
-func (m *Machine) endByEpoch(now time.Time, t *Transaction, c *End, out *Effects) EndReply {
+func (m *Machine) endByEpoch(now time.Time, t *Transaction, c *End, out *Effects) ProducerReply {
 	switch {
 	case t.ProducerID != c.Producer.ID:
-		return failedEnd(errcode.InvalidProducerIdMapping)
+		return refusal(errcode.InvalidProducerIdMapping)
 	case t.Epoch != c.Producer.Epoch:
-		return failedEnd(errcode.ProducerFenced)
+		return refusal(errcode.ProducerFenced)
 	case t.State.ending():
-		return failedEnd(errcode.ConcurrentTransactions)
+		return refusal(errcode.ConcurrentTransactions)
 	case t.State == Ongoing:
 		m.write(t.prepared(c.Commit, 0, recordbatch.NoProducerID, now.UnixMilli()), out)
-		return EndReply{Producer: noProducer}
+		return ProducerReply{Producer: noProducer}
 	case t.State == CompleteCommit && c.Commit, t.State == CompleteAbort && !c.Commit:
-		return EndReply{Producer: noProducer}
+		return ProducerReply{Producer: noProducer}
 	}
-	return failedEnd(errcode.InvalidTxnState)
+	return refusal(errcode.InvalidTxnState)
 }
 
 // endWithBump ends a transaction and bumps the epoch. A request with the previous epoch is a retry. One with the current epoch
@@ -49,36 +49,36 @@ func (m *Machine) endByEpoch(now time.Time, t *Transaction, c *End, out *Effects
 //	Empty            fenced    bump  fenced    invalid
 //	CompleteAbort    none      bump  invalid   invalid
 //	CompleteCommit   invalid   bump  none      invalid
-func (m *Machine) endWithBump(now time.Time, t *Transaction, c *End, out *Effects) EndReply {
+func (m *Machine) endWithBump(now time.Time, t *Transaction, c *End, out *Effects) ProducerReply {
 	if t.State.ending() {
 		// The producer may have the id and epoch of its next transaction already.
-		return failedEnd(errcode.ConcurrentTransactions)
+		return refusal(errcode.ConcurrentTransactions)
 	}
 	overflow := t.PrevProducerID == c.Producer.ID && c.Producer.Epoch == math.MaxInt16-1 && t.Epoch == 0
 	repeated := overflow || int(t.Epoch) == int(c.Producer.Epoch)+1
 	complete := t.State == CompleteCommit || t.State == CompleteAbort
 	switch {
 	case t.ProducerID != c.Producer.ID && !overflow:
-		return failedEnd(errcode.InvalidProducerIdMapping)
+		return refusal(errcode.InvalidProducerIdMapping)
 	case t.Epoch != c.Producer.Epoch && (!complete || !repeated):
-		return failedEnd(errcode.ProducerFenced)
+		return refusal(errcode.ProducerFenced)
 	case complete && repeated:
 		if c.Commit == (t.State == CompleteCommit) {
-			return EndReply{Producer: Producer{t.ProducerID, t.Epoch}}
+			return ProducerReply{Producer: Producer{t.ProducerID, t.Epoch}}
 		}
-		return failedEnd(errcode.InvalidTxnState)
+		return refusal(errcode.InvalidTxnState)
 	case t.State != Ongoing && c.Commit:
-		return failedEnd(errcode.InvalidTxnState)
+		return refusal(errcode.InvalidTxnState)
 	}
 	next := recordbatch.NoProducerID
 	if exhausted(t.Epoch) {
 		if c.NewProducerID == recordbatch.NoProducerID {
-			return EndReply{NeedsID: true}
+			return ProducerReply{NeedsID: true}
 		}
 		next = c.NewProducerID
 	}
 	prepared := t.prepared(c.Commit, c.Version, next, now.UnixMilli())
 	m.write(prepared, out)
 	goesOn := prepared.completed(now.UnixMilli())
-	return EndReply{Producer: Producer{goesOn.ProducerID, goesOn.Epoch}}
+	return ProducerReply{Producer: Producer{goesOn.ProducerID, goesOn.Epoch}}
 }

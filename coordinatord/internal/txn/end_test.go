@@ -193,11 +193,11 @@ func TestCommandsWaitForTheEnd(t *testing.T) {
 	for _, ticket := range []Ticket{repeated, first, second} {
 		w.Silent(ticket)
 	}
-	if r := reply[EndReply](w, fenced); r.Code != errcode.ProducerFenced {
+	if r := reply[ProducerReply](w, fenced); r.Code != errcode.ProducerFenced {
 		t.Fatalf("got %+v, want Code ProducerFenced", r)
 	}
 	w.written()
-	if r := reply[EndReply](w, repeated); r.Code != errcode.None {
+	if r := reply[ProducerReply](w, repeated); r.Code != errcode.None {
 		t.Fatalf("got %+v, want Code None", r)
 	}
 	if a, b := reply[errcode.Code](w, first), reply[errcode.Code](w, second); a != errcode.None || b != errcode.None {
@@ -291,7 +291,7 @@ func TestCommandsDoNotWaitForEver(t *testing.T) {
 	if code := reply[errcode.Code](w, add); code != errcode.ConcurrentTransactions {
 		t.Fatalf("got %v, want ConcurrentTransactions", code)
 	}
-	if r := reply[EndReply](w, end); r.Code != errcode.ConcurrentTransactions {
+	if r := reply[ProducerReply](w, end); r.Code != errcode.ConcurrentTransactions {
 		t.Fatalf("got %+v, want Code ConcurrentTransactions", r)
 	}
 }

@@ -21,7 +21,7 @@ func TestATransactionInAFencedTopicIsAbortedAfterTheGrace(t *testing.T) {
 	if w.After(time.Second); len(w.abandoned) != 1 {
 		t.Fatalf("got %+v, want one abandoned transaction", w.abandoned)
 	}
-	if r := reply[EndReply](w, w.Do(&w.abandoned[0])); r.Code != errcode.None {
+	if r := reply[ProducerReply](w, w.Do(&w.abandoned[0])); r.Code != errcode.None {
 		t.Fatalf("got %+v, want Code None", r)
 	}
 	w.state(PrepareAbort)

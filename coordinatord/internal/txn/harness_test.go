@@ -68,18 +68,18 @@ func reply[T any](w *world, t Ticket) T {
 }
 
 // init sends an Init, with a producer id where one is needed.
-func (w *world) init(c Init) InitReply {
+func (w *world) init(c Init) ProducerReply {
 	w.T.Helper()
 	if c.TimeoutMs == 0 {
 		c.TimeoutMs = 60_000
 	}
 	c.NewProducerID = none
-	r := reply[InitReply](w, w.Do(&c))
+	r := reply[ProducerReply](w, w.Do(&c))
 	if r.NeedsID {
 		w.nextID++
 		again := c
 		again.NewProducerID = w.nextID
-		r = reply[InitReply](w, w.Do(&again))
+		r = reply[ProducerReply](w, w.Do(&again))
 	}
 	return r
 }
@@ -110,15 +110,15 @@ func (w *world) mustAdd(p Producer, version int16, partitions ...int32) {
 	}
 }
 
-func (w *world) end(p Producer, version int16, commit bool) EndReply {
+func (w *world) end(p Producer, version int16, commit bool) ProducerReply {
 	w.T.Helper()
 	c := End{ID: "tx", Producer: p, Version: version, Commit: commit, NewProducerID: none}
-	r := reply[EndReply](w, w.Do(&c))
+	r := reply[ProducerReply](w, w.Do(&c))
 	if r.NeedsID {
 		w.nextID++
 		again := c
 		again.NewProducerID = w.nextID
-		r = reply[EndReply](w, w.Do(&again))
+		r = reply[ProducerReply](w, w.Do(&again))
 	}
 	return r
 }

@@ -11,29 +11,29 @@ import (
 var noProducer = Producer{ID: recordbatch.NoProducerID, Epoch: recordbatch.NoProducerEpoch}
 
 // init assigns a producer its id and epoch. Its predecessor's open transaction is aborted first, and the producer retries.
-func (m *Machine) init(now time.Time, c *Init, out *Effects) InitReply {
+func (m *Machine) init(now time.Time, c *Init, out *Effects) ProducerReply {
 	t := m.newest(c.ID)
 	if t == nil {
 		if err := m.checkNewID(c.ID, m.evictFor(now, c.ID, out)); err != nil {
-			return failedInit(errcode.Of(err))
+			return refusal(errcode.Of(err))
 		}
 		if c.NewProducerID == recordbatch.NoProducerID {
-			return InitReply{NeedsID: true}
+			return ProducerReply{NeedsID: true}
 		}
 		t = created(c.ID, c.NewProducerID, c.TimeoutMs, now.UnixMilli())
 	}
 	if t.State.ending() {
-		return failedInit(errcode.ConcurrentTransactions)
+		return refusal(errcode.ConcurrentTransactions)
 	}
 	if c.Expected != nil && !t.mayBe(*c.Expected) {
-		return failedInit(errcode.ProducerFenced)
+		return refusal(errcode.ProducerFenced)
 	}
 	if t.State == Ongoing {
 		reply := m.fence(now, t, c.NewProducerID, out)
 		if reply.NeedsID {
-			return InitReply{NeedsID: true}
+			return ProducerReply{NeedsID: true}
 		}
-		return failedInit(errcode.ConcurrentTransactions)
+		return refusal(errcode.ConcurrentTransactions)
 	}
 	next, reply := m.initialize(now, t, c)
 	if next != nil {
@@ -43,8 +43,6 @@ func (m *Machine) init(now time.Time, c *Init, out *Effects) InitReply {
 	return reply
 }
 
-func failedInit(code errcode.Code) InitReply { return InitReply{Code: code, Producer: noProducer} }
-
 // mayBe reports whether a producer can own the transactional id: it names the current producer id, or the previous one with
 // exhausted epochs, which may be a retry.
 func (t *Transaction) mayBe(p Producer) bool {
@@ -53,51 +51,51 @@ func (t *Transaction) mayBe(p Producer) bool {
 
 // initialize returns the next state of an id without an open transaction: a bumped epoch, a new producer id if epochs are
 // exhausted, or the current state for a retry.
-func (m *Machine) initialize(now time.Time, t *Transaction, c *Init) (*Transaction, InitReply) {
+func (m *Machine) initialize(now time.Time, t *Transaction, c *Init) (*Transaction, ProducerReply) {
 	nowMs := now.UnixMilli()
 	if exhausted(t.Epoch) && (c.Expected == nil || c.Expected.Epoch == t.Epoch) {
 		if c.NewProducerID == recordbatch.NoProducerID {
-			return nil, InitReply{NeedsID: true}
+			return nil, ProducerReply{NeedsID: true}
 		}
 		last := recordbatch.NoProducerEpoch
 		if c.Expected != nil {
 			last = t.Epoch
 		}
-		return t.initialized(c.NewProducerID, 0, last, c.TimeoutMs, nowMs), InitReply{}
+		return t.initialized(c.NewProducerID, 0, last, c.TimeoutMs, nowMs), ProducerReply{}
 	}
 	switch {
 	case c.Expected == nil:
-		return t.initialized(t.ProducerID, t.Epoch+1, recordbatch.NoProducerEpoch, c.TimeoutMs, nowMs), InitReply{}
+		return t.initialized(t.ProducerID, t.Epoch+1, recordbatch.NoProducerEpoch, c.TimeoutMs, nowMs), ProducerReply{}
 	case t.Epoch == recordbatch.NoProducerEpoch, c.Expected.Epoch == t.Epoch:
-		return t.initialized(t.ProducerID, t.Epoch+1, t.Epoch, c.TimeoutMs, nowMs), InitReply{}
+		return t.initialized(t.ProducerID, t.Epoch+1, t.Epoch, c.TimeoutMs, nowMs), ProducerReply{}
 	case c.Expected.Epoch == t.LastEpoch:
-		return t.initialized(t.ProducerID, t.Epoch, t.LastEpoch, c.TimeoutMs, nowMs), InitReply{}
+		return t.initialized(t.ProducerID, t.Epoch, t.LastEpoch, c.TimeoutMs, nowMs), ProducerReply{}
 	}
-	return nil, failedInit(errcode.ProducerFenced)
+	return nil, refusal(errcode.ProducerFenced)
 }
 
 // fence aborts the ongoing transaction of a producer that is not to go on.
-func (m *Machine) fence(now time.Time, t *Transaction, newProducerID int64, out *Effects) EndReply {
+func (m *Machine) fence(now time.Time, t *Transaction, newProducerID int64, out *Effects) ProducerReply {
 	version := m.config.Version()
 	next := recordbatch.NoProducerID
 	if version >= epochBumps && exhausted(t.Epoch) {
 		if newProducerID == recordbatch.NoProducerID {
-			return EndReply{NeedsID: true}
+			return ProducerReply{NeedsID: true}
 		}
 		next = newProducerID
 	}
 	m.write(t.fenced(version, next, now.UnixMilli()), out)
-	return EndReply{Producer: noProducer}
+	return ProducerReply{Producer: noProducer}
 }
 
 // abandon aborts a transaction whose time is over, if it is still the same.
-func (m *Machine) abandon(now time.Time, c *Abandon, out *Effects) EndReply {
+func (m *Machine) abandon(now time.Time, c *Abandon, out *Effects) ProducerReply {
 	t := m.newest(c.ID)
 	if t == nil || t.State != Ongoing || t.ProducerID != c.Producer.ID || t.Epoch != c.Producer.Epoch {
-		return EndReply{Code: errcode.ConcurrentTransactions, Producer: noProducer}
+		return refusal(errcode.ConcurrentTransactions)
 	}
 	if !m.isOverdue(t, now) {
-		return EndReply{Code: errcode.ConcurrentTransactions, Producer: noProducer} // another one has begun
+		return refusal(errcode.ConcurrentTransactions) // another one has begun
 	}
 	return m.fence(now, t, c.NewProducerID, out)
 }

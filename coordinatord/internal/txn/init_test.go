@@ -69,7 +69,7 @@ func TestInitByState(t *testing.T) {
 		ticket := w.Do(&Init{ID: "tx", TimeoutMs: 7, NewProducerID: none})
 		w.Silent(ticket)
 		w.After(parkTime)
-		if r := reply[InitReply](w, ticket); r.Code != errcode.ConcurrentTransactions {
+		if r := reply[ProducerReply](w, ticket); r.Code != errcode.ConcurrentTransactions {
 			t.Errorf("%s: got %+v, want Code ConcurrentTransactions", s, r)
 		}
 	}

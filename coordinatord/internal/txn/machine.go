@@ -141,9 +141,7 @@ func (m *Machine) decideOrPark(now time.Time, t Ticket, id string, c Command, ou
 // isConcurrent reports whether a reply is CONCURRENT_TRANSACTIONS.
 func isConcurrent(reply Reply) bool {
 	switch r := reply.(type) {
-	case InitReply:
-		return r.Code == errcode.ConcurrentTransactions
-	case EndReply:
+	case ProducerReply:
 		return r.Code == errcode.ConcurrentTransactions
 	case errcode.Code:
 		return r == errcode.ConcurrentTransactions

@@ -160,7 +160,7 @@ func TestTimeOut(t *testing.T) {
 		if len(w.abandoned) != 1 || w.abandoned[0].Producer != p {
 			t.Fatalf("got %+v, want one abandoned transaction, of %+v", w.abandoned, p)
 		}
-		if r := reply[EndReply](w, w.Do(&w.abandoned[0])); r.Code != errcode.None {
+		if r := reply[ProducerReply](w, w.Do(&w.abandoned[0])); r.Code != errcode.None {
 			t.Fatalf("got %+v, want Code None", r)
 		}
 		if s := w.state(PrepareAbort); s.Epoch != p.Epoch+1 || w.markers[0].Epoch != p.Epoch+1 {
@@ -175,7 +175,7 @@ func TestTimeOut(t *testing.T) {
 		next := w.begin()
 		w.mustAdd(next, version, 0)
 		late.Producer = next
-		if r := reply[EndReply](w, w.Do(&late)); r.Code != errcode.ConcurrentTransactions {
+		if r := reply[ProducerReply](w, w.Do(&late)); r.Code != errcode.ConcurrentTransactions {
 			t.Fatalf("got %+v, want Code ConcurrentTransactions", r)
 		}
 		w.state(Ongoing)
@@ -187,12 +187,12 @@ func TestTimeOutWithTheLastEpochNeedsAProducerID(t *testing.T) {
 	w.put(Transaction{ProducerID: 5, Epoch: 32766, State: Ongoing, StartMs: w.Now.UnixMilli(), Partitions: map[kafka.TopicPartition]struct{}{{Topic: "t", Partition: 0}: {}}})
 	w.After(71 * time.Second)
 	c := w.abandoned[0]
-	if r := reply[EndReply](w, w.Do(&c)); !r.NeedsID {
+	if r := reply[ProducerReply](w, w.Do(&c)); !r.NeedsID {
 		t.Fatalf("got %+v, want a request for a new producer id", r)
 	}
 	again := c
 	again.NewProducerID = 77
-	if r := reply[EndReply](w, w.Do(&again)); r.Code != errcode.None || r.NeedsID {
+	if r := reply[ProducerReply](w, w.Do(&again)); r.Code != errcode.None || r.NeedsID {
 		t.Fatalf("got %+v, want no error, and no request for another producer id", r)
 	}
 	w.written()
@@ -218,7 +218,7 @@ func TestLateAbortAfterATimeOut(t *testing.T) {
 		if epoch == 32766 {
 			want = Producer{77, 0}
 		}
-		if r := reply[EndReply](w, late); r.Code != errcode.None || r.Producer != want {
+		if r := reply[ProducerReply](w, late); r.Code != errcode.None || r.Producer != want {
 			t.Fatalf("epoch %d: %+v", epoch, r)
 		}
 		if r := w.end(Producer{5, epoch}, 2, true); r.Code != errcode.InvalidTxnState {
@@ -439,7 +439,7 @@ func TestEveryProducerHasItsTransactionsForItself(t *testing.T) {
 				w.Commit()
 				w.Commit()
 				if a, ok := w.Answers[ticket]; ok {
-					if r, _ := a.Reply.(InitReply); a.Reply != nil && r.Code == errcode.None {
+					if r, _ := a.Reply.(ProducerReply); a.Reply != nil && r.Code == errcode.None {
 						if r.Producer.Epoch <= highest[r.Producer.ID] && highest[r.Producer.ID] != 0 {
 							rt.Fatalf("epoch %d of producer %d was given out before", r.Producer.Epoch, r.Producer.ID)
 						}
@@ -459,7 +459,7 @@ func TestEveryProducerHasItsTransactionsForItself(t *testing.T) {
 					ticket := w.Do(&End{ID: "tx", Producer: p, Version: version, Commit: rapid.Bool().Draw(rt, "commit"), NewProducerID: w.nextID})
 					w.Commit()
 					if a := w.Answers[ticket]; a.Reply != nil {
-						if r, _ := a.Reply.(EndReply); r.Code == errcode.None && version == 2 {
+						if r, _ := a.Reply.(ProducerReply); r.Code == errcode.None && version == 2 {
 							producers = append(producers, r.Producer)
 							highest[r.Producer.ID] = max(highest[r.Producer.ID], r.Producer.Epoch)
 						}

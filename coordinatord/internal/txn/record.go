@@ -1,11 +1,9 @@
 package txn
 
 import (
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -47,15 +45,15 @@ func (Codec) Encode(dst []byte, r *Record) (out []byte, valueAt int, hasValue bo
 	v.LastUpdateTimestamp, v.StartTimestamp = t.UpdatedMs, t.StartMs
 	v.PreviousProducerID, v.NextProducerID, v.ClientTransactionVersion = t.PrevProducerID, t.NextProducerID, t.ClientVersion
 	if t.State != Empty {
-		v.Topics = topicsOf(t.Partitions)
+		v.Topics = topicsOf(t.SortedPartitions())
 	}
 	return v.AppendTo(dst), valueAt, true
 }
 
-// topicsOf is the partitions sorted, and never null: Kafka reads null only where the state is Empty.
-func topicsOf(partitions map[kafka.TopicPartition]struct{}) []kmsg.TxnMetadataValueTopic {
+// topicsOf is never null: Kafka reads null only where the state is Empty.
+func topicsOf(sorted []kafka.TopicPartition) []kmsg.TxnMetadataValueTopic {
 	topics := []kmsg.TxnMetadataValueTopic{}
-	for _, p := range sorted(partitions) {
+	for _, p := range sorted {
 		n := len(topics)
 		if n == 0 || topics[n-1].Topic != p.Topic {
 			t := kmsg.NewTxnMetadataValueTopic()
@@ -66,17 +64,6 @@ func topicsOf(partitions map[kafka.TopicPartition]struct{}) []kmsg.TxnMetadataVa
 		topics[n-1].Partitions = append(topics[n-1].Partitions, p.Partition)
 	}
 	return topics
-}
-
-func sorted(partitions map[kafka.TopicPartition]struct{}) []kafka.TopicPartition {
-	list := make([]kafka.TopicPartition, 0, len(partitions))
-	for p := range partitions {
-		list = append(list, p)
-	}
-	slices.SortFunc(list, func(a, b kafka.TopicPartition) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	return list
 }
 
 // Decode reads a record of the log. What a newer broker has written in a form that is not known is left out, as Kafka does.

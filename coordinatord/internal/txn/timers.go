@@ -75,13 +75,10 @@ func (m *Machine) unpark(now time.Time, out *Effects) {
 
 // concurrent is the answer to a command for which the transaction has not ended in time.
 func concurrent(c Command) Reply {
-	switch c.(type) {
-	case *Init:
-		return InitReply{Code: errcode.ConcurrentTransactions, Producer: noProducer}
-	case *End:
-		return EndReply{Code: errcode.ConcurrentTransactions, Producer: noProducer}
+	if _, ok := c.(*Add); ok {
+		return errcode.ConcurrentTransactions
 	}
-	return errcode.ConcurrentTransactions
+	return refusal(errcode.ConcurrentTransactions)
 }
 
 // completeAgain retries completions whose append failed.

@@ -1,8 +1,10 @@
 package txn
 
 import (
+	"cmp"
 	"maps"
 	"math"
+	"slices"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -177,4 +179,8 @@ func (t *Transaction) completed(nowMs int64) *Transaction {
 }
 
 // SortedPartitions are the partitions by topic and number.
-func (t *Transaction) SortedPartitions() []kafka.TopicPartition { return sorted(t.Partitions) }
+func (t *Transaction) SortedPartitions() []kafka.TopicPartition {
+	return slices.SortedFunc(maps.Keys(t.Partitions), func(a, b kafka.TopicPartition) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+}
