@@ -223,7 +223,7 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 		Rolled:               func() { n.rolled = append(n.rolled, k) },
 		CheckReads:           true,
 		Suspected:            func(baseOffset int64) { n.suspect(k, baseOffset) },
-		RecoveryPointLowered: n.recoveryPointFell,
+		CheckpointsLowered:   n.checkpointsFell,
 	})
 	if err != nil {
 		n.o.Logger.Warn("a log cannot be opened", "dir", d.Path, "error", err)
@@ -268,15 +268,15 @@ func (n *Node) place(name kafka.TopicPartition, assigned uuid.UUID) (dir int, is
 	return fewest, true
 }
 
-// recoveryPointFell writes the recovery points down, and leaves the rest of the checkpoints as it is.
-func (n *Node) recoveryPointFell() {
+// checkpointsFell writes the recovery points and log starts down, and leaves the rest of the checkpoints as it is.
+func (n *Node) checkpointsFell() {
 	if n.o.Checkpoint == nil {
 		return
 	}
 	out := maps.Clone(n.o.Checkpoints)
 	for k, c := range n.look() {
 		old := out[k]
-		old.RecoveryPoint = c.RecoveryPoint
+		old.RecoveryPoint, old.LogStart = c.RecoveryPoint, c.LogStart
 		out[k] = old
 	}
 	n.o.Checkpoints = out

@@ -82,9 +82,9 @@ type Options struct {
 	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
 	// one.
 	Rolled func()
-	// RecoveryPointLowered, if set, is called before files considered durable are changed: the recovery point checkpoint must be
-	// written by the time it returns. Crash recovery checks nothing below the checkpoint.
-	RecoveryPointLowered func()
+	// CheckpointsLowered, if set, is called before a cut below the recovery point, the log start or the cleaner's offset. Their
+	// checkpoints must be written by the time it returns.
+	CheckpointsLowered func()
 }
 
 func (o *Options) fill() {
@@ -141,9 +141,9 @@ type Log struct {
 	suspected     func(int64)
 	checkReads    bool
 	minSegmentAge time.Duration
-	// recoveryPointFell and segmentLimit may be nil.
-	segmentLimit      func() int64
-	recoveryPointFell func()
+	// checkpointsFell and segmentLimit may be nil.
+	segmentLimit    func() int64
+	checkpointsFell func()
 
 	// The fields up to mu are owned by the writer. It changes config under the lock, because the cleaner reads it.
 	config    *configdef.Topic
@@ -237,7 +237,7 @@ func Open(o Options) (*Log, error) {
 		err = l.SyncIfDue() // What a crashed process had written is about to count as this replica's.
 	}
 	if err == nil {
-		l.recoveryPointFell = o.RecoveryPointLowered
+		l.checkpointsFell = o.CheckpointsLowered
 		l.aged.Store(l.logEnd)
 		l.aging.Store(l.logEnd)
 		l.mu.Lock()

@@ -43,7 +43,7 @@ func TestRecoveryPointFallsFirst(t *testing.T) {
 			calls := 0
 			f = newFixture(t, t.TempDir(), func(o *Options) {
 				o.Config.SegmentBytes = 200
-				o.RecoveryPointLowered = func() {
+				o.CheckpointsLowered = func() {
 					calls++
 					if f.RecoveryPoint() > c.max {
 						t.Errorf("the recovery point is %d", f.RecoveryPoint())

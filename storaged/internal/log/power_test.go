@@ -23,7 +23,7 @@ func TestPowerLossAfterTruncation(t *testing.T) {
 		}
 		f = newFixture(t, "/d", func(o *Options) {
 			o.FS, o.Config.SegmentBytes = disk, 400
-			o.RecoveryPointLowered = func() { checkpoint = f.RecoveryPoint() }
+			o.CheckpointsLowered = func() { checkpoint = f.RecoveryPoint() }
 		})
 		write := func(name string, epoch int32) {
 			for range rapid.IntRange(1, 12).Draw(t, name) {

@@ -194,6 +194,7 @@ func (l *Log) startLocally(at LocalStart, list []*producer) error {
 			return err
 		}
 	}
+	l.lowerCheckpoints(start, start)
 	if err := l.startAt(at.LocalStart, at.epochs); err != nil {
 		return err
 	}

@@ -39,14 +39,15 @@ func (l *Log) TruncateTo(offset int64) error {
 	return l.fail("truncate", l.truncate(offset))
 }
 
-// lowerRecoveryPoint ensures that crash recovery checks any changes at or after an offset.
-func (l *Log) lowerRecoveryPoint(offset int64) {
+// lowerCheckpoints comes before a cut, after which new records may get the offsets from reused on. After a crash, they must not count as
+// deleted or compacted, and recovery must check the files from the offset changed on.
+func (l *Log) lowerCheckpoints(reused, changed int64) {
 	l.mu.Lock()
-	fell := l.recoveryPoint > offset
-	l.recoveryPoint = min(l.recoveryPoint, offset)
+	fell := l.recoveryPoint > changed || max(l.logStart, l.cleanedTo) > reused
+	l.recoveryPoint, l.logStart, l.cleanedTo = min(l.recoveryPoint, changed), min(l.logStart, reused), min(l.cleanedTo, reused)
 	l.mu.Unlock()
-	if fell && l.recoveryPointFell != nil {
-		l.recoveryPointFell()
+	if fell && l.checkpointsFell != nil {
+		l.checkpointsFell()
 	}
 }
 
@@ -71,7 +72,7 @@ func (l *Log) truncate(offset int64) error {
 	if b.size != 0 {
 		position, end = b.position, min(offset, b.base)
 	}
-	l.lowerRecoveryPoint(end)
+	l.lowerCheckpoints(end, end)
 	removed := l.segments[i+1:]
 	if err := l.cutSegment(s, position, end, removed); err != nil {
 		return err
@@ -119,7 +120,6 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	l.changes++
 	l.segments = l.segments[: l.segmentAt(s.base)+1 : l.segmentAt(s.base)+1]
 	s.size, l.logEnd = position, end
-	l.logStart = min(l.logStart, end)
 	l.cleanedTo = min(l.cleanedTo, end)
 	l.highWatermark = min(l.highWatermark, end)
 	l.recent.cut(position)
@@ -216,7 +216,7 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 // startAt restarts the log at an offset. history holds the leader epochs of the remote records before it.
 func (l *Log) startAt(offset int64, history epochs) error {
 	old := l.segments
-	l.lowerRecoveryPoint(min(offset, old[0].base))
+	l.lowerCheckpoints(offset, min(offset, old[0].base))
 	l.names.Lock()
 	defer l.names.Unlock()
 	leave(old)

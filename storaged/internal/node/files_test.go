@@ -2,6 +2,7 @@ package node_test
 
 import (
 	"bytes"
+	"errors"
 	"os"
 	"path/filepath"
 	"testing"
@@ -102,4 +103,28 @@ func TestACrashAfterRecreatingATopicLosesNothing(t *testing.T) {
 			})
 		})
 	}
+}
+
+// A mirror's log is cut below its start to be copied again, and so is a follower's whose leader has missed a trim.
+func TestACrashAfterACutBelowTheStartLosesNothing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newRottingCluster(t, nil)
+		r := c.replica(2)
+		if err := r.Write(func() error { return r.Log().SetLogStartOffset(2) }); err != nil {
+			t.Fatal(err)
+		}
+		pass(61 * time.Second)
+		crashed := t.TempDir()
+		err := r.Write(func() error { return errors.Join(r.Log().TruncateTo(0), os.CopyFS(crashed, os.DirFS(c.dirs[2]))) })
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.halt(2)
+		c.dirs[2] = crashed
+		c.start(2)
+		if start := c.replica(2).Log().LogStartOffset(); start != 0 {
+			t.Errorf("got the log start %d, want 0", start)
+		}
+		c.await(2, c.written)
+	})
 }

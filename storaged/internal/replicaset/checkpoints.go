@@ -61,6 +61,14 @@ func (s *Set) forgetRemoved() {
 	}
 }
 
+// writeBeforeCut updates the checkpoints of a directory in which a log is about to be cut below them.
+func (s *Set) writeBeforeCut(d *logdir.Dir, disk *space.FS) {
+	c := &s.checkpoints
+	for _, each := range []*checkpoint{&c.logStarts, &c.recoveryPoints, &c.cleanerOffsets} {
+		s.writeCheckpoint(each, d, disk)
+	}
+}
+
 // write updates a checkpoint in every log directory where it has changed, and has space.
 func (s *Set) write(c *checkpoint) {
 	for _, d := range s.dirs.Online() {

@@ -251,13 +251,13 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
 		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
 		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, Logger: s.o.Logger,
-		After:                func(delay time.Duration, remove func()) { dir.Volume().RemoveAfter(topic, delay, remove) },
-		MaxSegmentBytes:      s.segmentLimitOf(topic),
-		MinSegmentAge:        minSegmentAgeOf(topic),
-		CheckReads:           s.o.Static.Bool("log.read.check.enable"),
-		Suspected:            func(baseOffset int64) { s.suspect(k, dir, baseOffset) },
-		ShortOfSpace:         func() bool { return dir.Volume().Level() > space.Normal },
-		RecoveryPointLowered: func() { s.writeCheckpoint(&s.checkpoints.recoveryPoints, dir, disk) },
+		After:              func(delay time.Duration, remove func()) { dir.Volume().RemoveAfter(topic, delay, remove) },
+		MaxSegmentBytes:    s.segmentLimitOf(topic),
+		MinSegmentAge:      minSegmentAgeOf(topic),
+		CheckReads:         s.o.Static.Bool("log.read.check.enable"),
+		Suspected:          func(baseOffset int64) { s.suspect(k, dir, baseOffset) },
+		ShortOfSpace:       func() bool { return dir.Volume().Level() > space.Normal },
+		CheckpointsLowered: func() { s.writeBeforeCut(dir, disk) },
 	}
 }
 
