@@ -1229,7 +1229,9 @@ type ReportTenantsRequest struct {
 	// What the process holds or is about to admit, by the tenants' prefixes.
 	Levels map[string]*TenantLevels `protobuf:"bytes,4,rep,name=levels,proto3" json:"levels,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// Optional. A response means that it is durably in the bill; until then it is resent unchanged.
-	Batch         *TrafficBatch `protobuf:"bytes,5,opt,name=batch,proto3" json:"batch,omitempty"`
+	Batch *TrafficBatch `protobuf:"bytes,5,opt,name=batch,proto3" json:"batch,omitempty"`
+	// The version of the totals that the process has; 0 for none.
+	KnownVersion  int64 `protobuf:"varint,6,opt,name=known_version,json=knownVersion,proto3" json:"known_version,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1297,6 +1299,13 @@ func (x *ReportTenantsRequest) GetBatch() *TrafficBatch {
 		return x.Batch
 	}
 	return nil
+}
+
+func (x *ReportTenantsRequest) GetKnownVersion() int64 {
+	if x != nil {
+		return x.KnownVersion
+	}
+	return 0
 }
 
 type TenantLevels struct {
@@ -1530,7 +1539,10 @@ type ReportTenantsResponse struct {
 	// Some processes may not have reported to this controller yet.
 	Learning bool `protobuf:"varint,1,opt,name=learning,proto3" json:"learning,omitempty"`
 	// The sums over all processes, this request included.
-	Totals        map[string]*TenantLevels `protobuf:"bytes,2,rep,name=totals,proto3" json:"totals,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Totals  map[string]*TenantLevels `protobuf:"bytes,2,rep,name=totals,proto3" json:"totals,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	Version int64                    `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
+	// The totals leave out the tenants whose sums are as in the known version.
+	ChangesOnly   bool `protobuf:"varint,4,opt,name=changes_only,json=changesOnly,proto3" json:"changes_only,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1577,6 +1589,20 @@ func (x *ReportTenantsResponse) GetTotals() map[string]*TenantLevels {
 		return x.Totals
 	}
 	return nil
+}
+
+func (x *ReportTenantsResponse) GetVersion() int64 {
+	if x != nil {
+		return x.Version
+	}
+	return 0
+}
+
+func (x *ReportTenantsResponse) GetChangesOnly() bool {
+	if x != nil {
+		return x.ChangesOnly
+	}
+	return false
 }
 
 type ReportLinksRequest struct {
@@ -2564,13 +2590,14 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\amembers\x18\x02 \x03(\v2$.chancery.controller.v1.QuorumMemberR\amembers\"I\n" +
 	"\fQuorumMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\xf0\x02\n" +
+	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\x95\x03\n" +
 	"\x14ReportTenantsRequest\x127\n" +
 	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\tR\vincarnation\x12P\n" +
 	"\x06levels\x18\x04 \x03(\v28.chancery.controller.v1.ReportTenantsRequest.LevelsEntryR\x06levels\x12:\n" +
-	"\x05batch\x18\x05 \x01(\v2$.chancery.controller.v1.TrafficBatchR\x05batch\x1a_\n" +
+	"\x05batch\x18\x05 \x01(\v2$.chancery.controller.v1.TrafficBatchR\x05batch\x12#\n" +
+	"\rknown_version\x18\x06 \x01(\x03R\fknownVersion\x1a_\n" +
 	"\vLevelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
 	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\xa0\x01\n" +
@@ -2598,10 +2625,12 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	" \x03(\v29.chancery.controller.v1.TenantTraffic.CrossZoneBytesEntryR\x0ecrossZoneBytes\x1aA\n" +
 	"\x13CrossZoneBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xe7\x01\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa4\x02\n" +
 	"\x15ReportTenantsResponse\x12\x1a\n" +
 	"\blearning\x18\x01 \x01(\bR\blearning\x12Q\n" +
-	"\x06totals\x18\x02 \x03(\v29.chancery.controller.v1.ReportTenantsResponse.TotalsEntryR\x06totals\x1a_\n" +
+	"\x06totals\x18\x02 \x03(\v29.chancery.controller.v1.ReportTenantsResponse.TotalsEntryR\x06totals\x12\x18\n" +
+	"\aversion\x18\x03 \x01(\x03R\aversion\x12!\n" +
+	"\fchanges_only\x18\x04 \x01(\bR\vchangesOnly\x1a_\n" +
 	"\vTotalsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
 	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\xca\x01\n" +

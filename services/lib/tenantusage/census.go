@@ -2,6 +2,7 @@ package tenantusage
 
 import (
 	"maps"
+	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -20,6 +21,14 @@ type Census struct {
 	// handover is not billed twice.
 	lowest      map[string]tenant.Amounts
 	lowestSince time.Time
+	// told has the totals as processes have got them. Versions begin at random, so that those of another Census are not among them.
+	told                  map[string]versioned
+	firstVersion, version int64
+}
+
+type versioned struct {
+	total   tenant.Amounts
+	version int64
 }
 
 // member identifies a process. A restart replaces its report, except for a gateway, which need not have a configured id.
@@ -42,6 +51,8 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	defer c.mu.Unlock()
 	if now.Sub(c.lastReport) > silenceTime {
 		c.reports, c.totals, c.lowest, c.began = map[member]holding{}, map[string]tenant.Amounts{}, nil, now
+		c.told, c.version = map[string]versioned{}, 1+rand.Int64N(1<<62)
+		c.firstVersion = c.version
 	}
 	c.lastReport = now
 	from := member{kind: metadata.ServiceKind(req.GetKind()), id: req.GetId()}
@@ -57,10 +68,8 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	c.reports[from] = holding{req.GetLevels(), now}
 	c.add(c.reports[from], 1)
 
-	resp = &controllerv1.ReportTenantsResponse{Learning: now.Sub(c.began) < learningTime, Totals: make(map[string]*controllerv1.TenantLevels, len(c.totals))}
-	for prefix, total := range c.totals {
-		resp.Totals[prefix] = protoOf(&total)
-	}
+	resp = c.totalsSince(req.GetKnownVersion(), image.Tenants())
+	resp.Learning = now.Sub(c.began) < learningTime
 	for prefix, low := range c.lowest {
 		for l, n := range c.totals[prefix] {
 			low[l] = min(low[l], n)
@@ -72,8 +81,30 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 			sustained = c.lowest
 		}
 		c.lowest, c.lowestSince = maps.Clone(c.totals), now
+		maps.DeleteFunc(c.told, func(prefix string, _ versioned) bool { return image.Tenants().Get(tenant.Prefix(prefix)) == nil })
 	}
 	return resp, sustained
+}
+
+// totalsSince returns what has changed since a version, or everything if that is none of this Census.
+func (c *Census) totalsSince(known int64, tenants *tenant.Set) *controllerv1.ReportTenantsResponse {
+	resp := &controllerv1.ReportTenantsResponse{
+		Totals: map[string]*controllerv1.TenantLevels{}, ChangesOnly: c.firstVersion <= known && known <= c.version,
+	}
+	for _, t := range tenants.All() {
+		prefix := string(t.Prefix)
+		told, total := c.told[prefix], c.totals[prefix]
+		if told.total != total {
+			c.version++
+			told = versioned{total, c.version}
+			c.told[prefix] = told
+		}
+		if told.version > known || !resp.ChangesOnly && total != (tenant.Amounts{}) {
+			resp.Totals[prefix] = protoOf(&total)
+		}
+	}
+	resp.Version = c.version
+	return resp
 }
 
 // lostShards reports whether others have taken over what the member reported.

@@ -3,6 +3,7 @@ package tenantusage
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"sync"
 	"time"
 
@@ -60,6 +61,9 @@ type Meter struct {
 	sequence       int64
 	cutAt, ratedAt time.Time
 	failing        bool
+	// totals are the controller's, as of their version.
+	totals  map[string]*controllerv1.TenantLevels
+	version int64
 }
 
 // NewMeter creates a Meter.
@@ -186,6 +190,7 @@ func (m *Meter) cut(now time.Time) {
 		used := t.cutTraffic()
 		if t.observe(m.config.Image().Tenants().Get(p), now); now.Sub(t.existedAt) > tallyRetention {
 			delete(m.tallies, p)
+			delete(m.totals, string(p))
 		}
 		t.mu.Unlock()
 		if used != nil {
@@ -210,6 +215,7 @@ func (m *Meter) report(ctx context.Context) error {
 	}
 	req := &controllerv1.ReportTenantsRequest{
 		Kind: m.config.Kind, Id: m.config.ID, Incarnation: m.incarnation, Levels: map[string]*controllerv1.TenantLevels{},
+		KnownVersion: m.version,
 	}
 	now := time.Now()
 	for _, current := range tenants.All() {
@@ -229,9 +235,13 @@ func (m *Meter) report(ctx context.Context) error {
 	if req.Batch != nil {
 		m.batches = m.batches[1:]
 	}
+	if m.version = resp.GetVersion(); !resp.GetChangesOnly() {
+		m.totals = map[string]*controllerv1.TenantLevels{}
+	}
+	maps.Copy(m.totals, resp.GetTotals())
 	for _, current := range tenants.All() {
 		p := string(current.Prefix)
-		totals, claimed := amountsOf(resp.GetTotals()[p]), amountsOf(req.Levels[p])
+		totals, claimed := amountsOf(m.totals[p]), amountsOf(req.Levels[p])
 		m.Of(current.Prefix).learn(current, &totals, &claimed, resp.GetLearning(), now)
 	}
 	return nil

@@ -3,6 +3,7 @@ package tenantusage
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
@@ -11,6 +12,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"google.golang.org/protobuf/proto"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -27,6 +30,8 @@ type world struct {
 	t     *testing.T
 	image atomic.Pointer[metadata.Image]
 	calls atomic.Int64
+	// sentBytes is the size of the responses.
+	sentBytes atomic.Int64
 
 	mu     sync.Mutex
 	census *Census
@@ -81,6 +86,7 @@ func (w *world) report(_ context.Context, req *controllerv1.ReportTenantsRequest
 	if w.random.Float64() < w.loss {
 		return nil, errors.New("response lost")
 	}
+	w.sentBytes.Add(int64(proto.Size(resp)))
 	return resp, nil
 }
 
@@ -295,5 +301,47 @@ func TestControllerOfAnEarlierRelease(t *testing.T) {
 		if err := m.Of(acme).Check(tenant.Offsets, 1); errcode.Of(err) != errcode.PolicyViolation {
 			t.Errorf("got %v, want the limit to hold for the process's own part", err)
 		}
+	})
+}
+
+func TestAnIdleProcessGetsOnlyChanges(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		gateway, other := w.start(1, 0), w.start(2, 0)
+		var prefixes []tenant.Prefix
+		for i := range 300 {
+			prefix := fmt.Sprintf("_t%06d-", i)
+			w.write([]metarecord.Record{
+				&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: fmt.Sprint("t", i), Name: "prefix", Value: &prefix},
+			}, nil)
+			prefixes = append(prefixes, tenant.Prefix(prefix))
+			other.Of(prefixes[i]).Add(tenant.Connections, 7)
+		}
+		want := func(when string, first int64) {
+			t.Helper()
+			got := [2]int64{gateway.Of(prefixes[0]).Used(tenant.Connections), gateway.Of(prefixes[299]).Used(tenant.Connections)}
+			if got != [2]int64{first, 7} {
+				t.Errorf("%s: the first and the last tenant have %v connections, want %d and 7", when, got, first)
+			}
+		}
+		pass(2 * learningTime)
+		w.sentBytes.Store(0)
+		pass(10 * time.Second)
+		if perSecond := w.sentBytes.Load() / 2 / 10; perSecond > 100 {
+			t.Errorf("each process got %d bytes a second, want at most 100", perSecond)
+		}
+		want("idle", 7)
+
+		w.mu.Lock()
+		w.loss = 0.5
+		w.mu.Unlock()
+		other.Of(prefixes[0]).Add(tenant.Connections, -7)
+		pass(4 * time.Second)
+		w.failOver(0)
+		other.Of(prefixes[0]).Add(tenant.Connections, 2)
+		pass(2 * learningTime)
+		want("after losses and a failover", 2)
+		other.Of(prefixes[0]).Add(tenant.Connections, -2)
+		pass(2 * time.Second)
+		want("with none left", 0)
 	})
 }
