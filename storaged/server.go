@@ -114,7 +114,7 @@ func (s *Server) RegisterReports(r grpc.ServiceRegistrar) {
 	reportv1.RegisterBacklogsServer(r, s.backlogs)
 }
 
-// CountProducers lists how many producers each partition knows that this node leads.
+// CountProducers lists how many producers each tenant has in the partitions that this node leads.
 func (s *Server) CountProducers(add func(topic string, n int64)) { s.replicas.CountProducers(add) }
 
 // BrokerEpoch is the node's epoch; -1 while it is not registered.

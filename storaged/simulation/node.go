@@ -367,6 +367,8 @@ func (h *host) ReplicationStalled(*replica.Replica) {}
 
 func (h *host) ConsumerArrived(*replica.Replica) {}
 
+func (h *host) Changed(*replica.Replica) {}
+
 // LogFailed implements replica.Host.
 func (h *host) LogFailed(_ *logdir.Dir, err error) {
 	h.o.Logger.Error("a log has failed", "error", err)

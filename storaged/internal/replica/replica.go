@@ -41,6 +41,8 @@ type Host interface {
 	ConsumerArrived(r *Replica)
 	// ReplicationStalled reports a follower that asks for no records. It must fetch again once MayReplicate is true.
 	ReplicationStalled(r *Replica)
+	// Changed reports the first change of a replica since it was created, or told to ExpectChange.
+	Changed(r *Replica)
 	// LogFailed reports that a replica's log directory has failed.
 	LogFailed(d *logdir.Dir, err error)
 }
@@ -126,6 +128,8 @@ type Replica struct {
 	suspended atomic.Bool
 	// retaining is set while a call of Retain is queued or running.
 	retaining atomic.Bool
+	// changed is set once the host knows of a change.
+	changed atomic.Bool
 
 	// scratch is set, under the mailbox's mutex, while the loop runs.
 	*scratch

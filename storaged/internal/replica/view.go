@@ -125,4 +125,17 @@ func (r *Replica) publish() {
 	r.view.Store(v)
 	r.forgetRelayed(v)
 	r.waiters.wake(old, v)
+	if old != nil {
+		r.NoteChange()
+	}
 }
+
+// NoteChange tells the host that the view or the log's producers may have changed.
+func (r *Replica) NoteChange() {
+	if !r.changed.Load() && !r.changed.Swap(true) {
+		r.env.Host.Changed(r)
+	}
+}
+
+// ExpectChange makes the next change reach the host again.
+func (r *Replica) ExpectChange() { r.changed.Store(false) }

@@ -71,15 +71,6 @@ func (s *Set) suspect(k kafka.TopicIDPartition, d *logdir.Dir, baseOffset int64)
 	}
 }
 
-// age tells the logs that a second has passed.
-func (s *Set) age() {
-	for _, r := range s.All() {
-		if l := r.Log(); l != nil {
-			l.Age()
-		}
-	}
-}
-
 // Damage returns what the replicas cannot read.
 func (s *Set) Damage() (out []scrub.Finding) {
 	if !s.started.Load() {

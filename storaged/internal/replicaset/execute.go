@@ -197,6 +197,7 @@ func (s *Set) install(r *replica.Replica) {
 	s.mu.Lock()
 	s.replicas[r.Key()] = r
 	s.mu.Unlock()
+	s.Changed(r)
 	if r.Log() != nil {
 		s.openLogs.Add(1)
 		s.resumeMove(r, r.Key().TopicID)

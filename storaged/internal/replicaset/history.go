@@ -33,7 +33,7 @@ type refills struct {
 func (f *refills) run() {
 	s, before := f.set, f.failedAt
 	f.failedAt = map[*replica.Replica]time.Time{}
-	for _, r := range s.All() {
+	for r := range s.eachRecent {
 		if !r.LacksHistory() {
 			continue
 		}

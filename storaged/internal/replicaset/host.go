@@ -3,6 +3,8 @@ package replicaset
 import (
 	"errors"
 	"fmt"
+	"iter"
+	"slices"
 	"sync"
 	"time"
 
@@ -79,9 +81,14 @@ func (s *Set) FetchFailure(r *replica.Replica) string { return s.fetchers.Failur
 // LogReports describes the logs that the controller needs to know about.
 func (s *Set) LogReports() (logs []heartbeat.Log) {
 	image := s.Applied()
-	for _, r := range s.All() {
+	candidates := iter.Seq[*replica.Replica](s.eachRecent)
+	if s.reportedBy.Swap(image) != image {
+		candidates = slices.Values(s.All())
+	}
+	for r := range candidates {
 		if l, ok := r.ReportLog(image); ok {
 			logs = append(logs, l)
+			r.NoteChange()
 		}
 	}
 	return logs

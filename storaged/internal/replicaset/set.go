@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -83,6 +84,11 @@ type Set struct {
 	mu       sync.RWMutex
 	replicas map[kafka.TopicIDPartition]*replica.Replica
 
+	recent recent
+	// reportedBy is the image that LogReports has last compared every replica with.
+	reportedBy atomic.Pointer[metadata.Image]
+	producers  producerCounts
+
 	contacts contacts
 	pools    log.Pools
 	background
@@ -135,6 +141,7 @@ func New(o Options) *Set {
 	s.probing = make(chan struct{}, tierProbes)
 	s.images.init(reconcile.New(o.ID, o.Static))
 	s.checkpoints.init()
+	s.producers.ofReplica, s.producers.ofTenant = map[*replica.Replica]int64{}, map[tenant.Prefix]int64{}
 	s.config.Store(o.Static)
 	s.quotas = newQuotas(o.Static)
 	s.copies = catchup.New(o.ID, o.Static.Long("balancer.move.min.bytes.per.second"))

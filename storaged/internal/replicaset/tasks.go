@@ -63,7 +63,7 @@ func (s *Set) scheduleMaintenance() {
 	s.Schedule(reopenInterval, s.openWaiting)
 	s.Schedule(waitingInterval, s.checkWaiting)
 	s.Schedule(time.Second, s.writeIndexes)
-	s.Schedule(time.Second, s.age)
+	s.Schedule(time.Second, s.review)
 	s.Schedule(time.Second, (&refills{set: s}).run)
 	s.Schedule(time.Second, s.deleteStrays)
 	s.Schedule(dirMoveInterval, (&dirMoves{set: s}).follow)
@@ -102,11 +102,16 @@ func (s *Set) checkISR() {
 
 // checkWaiting ticks leaders with uncommitted records: a lagging follower stops holding back the high watermark by time alone.
 func (s *Set) checkWaiting() {
-	for _, r := range s.All() {
-		if v := r.View(); v.Leads() && v.HighWatermark < v.LogEnd {
+	for r := range s.eachRecent {
+		if awaitsFollowers(r) {
 			r.Tick()
 		}
 	}
+}
+
+func awaitsFollowers(r *replica.Replica) bool {
+	v := r.View()
+	return v.Leads() && v.HighWatermark < v.LogEnd
 }
 
 // indexedPerSecond bounds the work of writeIndexes.
@@ -164,6 +169,7 @@ func (s *Set) expireProducers() {
 	onDisks(s.All(), func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
 			l.ExpireProducers(now, after)
+			r.NoteChange()
 		}
 	})
 }

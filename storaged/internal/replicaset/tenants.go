@@ -1,6 +1,7 @@
 package replicaset
 
 import (
+	"sync"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -90,19 +91,45 @@ func (s *Set) evictProducers() {
 	onDisks(replicas, func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
 			l.EvictProducers(now, tenant.IdleAfter, crowded[tenant.PrefixOf(r.Topic())])
+			r.NoteChange()
 		}
 	})
 }
 
-// CountProducers lists how many producers each partition knows that this node leads.
+// CountProducers lists how many producers each tenant has in the partitions that this node leads.
 func (s *Set) CountProducers(add func(topic string, n int64)) {
-	s.mu.RLock()
-	defer s.mu.RUnlock()
-	for _, r := range s.replicas {
-		if l := r.Log(); l != nil && r.View().Leads() {
-			if n := l.ProducerCount(); n > 0 {
-				add(r.Topic(), n)
-			}
-		}
+	for r := range s.recent.each {
+		s.producers.recount(r, s.hosts(r))
+	}
+	s.producers.mu.Lock()
+	defer s.producers.mu.Unlock()
+	for p, n := range s.producers.ofTenant {
+		add(string(p), n)
+	}
+}
+
+// producerCounts has no entries that are 0.
+type producerCounts struct {
+	mu        sync.Mutex
+	ofReplica map[*replica.Replica]int64
+	ofTenant  map[tenant.Prefix]int64
+}
+
+func (c *producerCounts) recount(r *replica.Replica, hosted bool) {
+	p := tenant.PrefixOf(r.Topic())
+	if p == "" {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	var n int64
+	if l := r.Log(); hosted && l != nil && r.View().Leads() {
+		n = l.ProducerCount()
+	}
+	if c.ofTenant[p] += n - c.ofReplica[r]; c.ofTenant[p] == 0 {
+		delete(c.ofTenant, p)
+	}
+	if c.ofReplica[r] = n; n == 0 {
+		delete(c.ofReplica, r)
 	}
 }
