@@ -92,7 +92,7 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 	}
 	resources := a.resources
 	if a.cluster {
-		resources = append(resources, kafkaadmin.ACL{ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: "kafka-cluster", Pattern: kmsg.ACLResourcePatternTypeLiteral})
+		resources = append(resources, kafkaadmin.ACL{ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: kafkaadmin.ClusterName, Pattern: kmsg.ACLResourcePatternTypeLiteral})
 	}
 	rules := cross([]kafkaadmin.ACL{base}, resources, func(r *kafkaadmin.ACL, v kafkaadmin.ACL) {
 		r.ResourceType, r.ResourceName, r.Pattern = v.ResourceType, v.ResourceName, cmp.Or(v.Pattern, base.Pattern)

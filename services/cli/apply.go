@@ -40,7 +40,8 @@ resources, and resources that match the section "manages". 'chancery export' wri
   quotas:
     - {user: shop, producer_byte_rate: 10MiB}
 
-The other sections are tenants, cluster, nodes, groups and client-metrics.`
+The other sections are tenants, cluster, nodes, groups and client-metrics. Files may also hold Strimzi's KafkaTopic and
+KafkaUser, and the Secrets with their passwords.`
 
 type applyFlags struct {
 	manifest.Options
@@ -75,6 +76,9 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 	m, err := manifest.Parse(files)
 	if err != nil {
 		return err
+	}
+	for _, sentence := range m.LeftOut {
+		s.say("warning: %s", sentence)
 	}
 	var readSecret manifest.ReadSecret
 	if a.execute {
@@ -113,7 +117,7 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 			err = target.Await(ctx, m, a.Prune)
 		}
 	}
-	return errors.Join(err, a.report(s, changes, planned))
+	return errors.Join(err, a.report(s, changes, planned, m.LeftOut))
 }
 
 func (s *session) manifestTarget(ctx context.Context) (manifest.Target, error) {
@@ -147,7 +151,7 @@ func withStatus(changes []manifest.Change, status manifest.Status) (n int) {
 	return n
 }
 
-func (a *applyFlags) report(s *session, changes []manifest.Change, planned int) error {
+func (a *applyFlags) report(s *session, changes []manifest.Change, planned int, leftOut []string) error {
 	var rows []row
 	for _, c := range changes {
 		settings := mapped(c.Settings, func(setting manifest.Setting) string { return describeSetting(c, setting) })
@@ -159,21 +163,30 @@ func (a *applyFlags) report(s *session, changes []manifest.Change, planned int) 
 	if s.format == formatName {
 		rows = mapped(changes, func(c manifest.Change) row { return row{strings.TrimSpace(string(c.Kind) + " " + c.Name)} })
 	}
-	if err := s.print(change[manifest.Change]{a.execute, changes}, table{header: "ACTION KIND NAME STATUS SETTINGS | SOURCE", rows: rows}); err != nil {
+	result := struct {
+		Executed bool              `json:"executed"`
+		Changes  []manifest.Change `json:"changes"`
+		LeftOut  []string          `json:"left_out,omitempty"`
+	}{a.execute, changes, leftOut}
+	if err := s.print(result, table{header: "ACTION KIND NAME STATUS SETTINGS | SOURCE", rows: rows}); err != nil {
 		return err
 	}
 	if kept := withStatus(changes, manifest.Kept); kept > 0 {
 		s.say("Without --prune, the plan leaves out %s.", count(kept, "removal"))
 	}
+	var except string
+	if len(leftOut) > 0 {
+		except = ", leaving out " + count(len(leftOut), "part") + " that the warnings name"
+	}
 	switch done := withStatus(changes, manifest.Done); {
 	case len(changes) == 0:
-		s.note("The cluster matches the files.")
+		s.note("The cluster matches the files%s.", except)
 	case a.check:
 		return fmt.Errorf("%w %s between the files and the cluster", ErrFound, count(len(changes), "difference"))
 	case a.execute && done < planned:
 		s.say("Made %d of %s. Running the command again goes on from there.", done, count(planned, "change"))
 	case a.execute:
-		s.note("Made %s.", count(done, "change"))
+		s.note("Made %s%s.", count(done, "change"), except)
 	case planned > 0:
 		s.previewNote(false)
 	}
@@ -260,6 +273,11 @@ func mayHideFiles(path string, entry fs.DirEntry, roots []string) string {
 			return "the directory is empty, like a submodule that is not checked out; fill it, or remove it"
 		}
 		return ""
+	}
+	if filepath.Ext(path) == ".json" && !slices.Contains(roots, path) { // Most are schemas.
+		if data, _ := config.ReadFileUpTo(path, manifest.MaxBytes); bytes.Contains(data, []byte(`"kafka.strimzi.io/`)) {
+			return "JSON in a directory is not read, and this holds Strimzi's resources; name it with another -f, or remove it"
+		}
 	}
 	if entry.Type()&fs.ModeSymlink == 0 {
 		return ""

@@ -42,9 +42,7 @@ func entityFlags(entity kafkaadmin.QuotaEntity) func(*pflag.FlagSet) {
 	}
 }
 
-func quotaKeys(context.Context, *session, []string) []string {
-	return []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
-}
+func quotaKeys(context.Context, *session, []string) []string { return kafkaadmin.QuotaKeys() }
 
 func isByteRate(key string) bool { return strings.HasSuffix(key, "_byte_rate") }
 

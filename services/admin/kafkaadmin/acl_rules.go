@@ -9,6 +9,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
+// ClusterName is the name of the cluster as a resource.
+const ClusterName = "kafka-cluster"
+
 // OperationNames lists the operations as people write them.
 func OperationNames() []string {
 	return strings.Fields("all read write create delete alter describe describe-configs alter-configs cluster-action " +

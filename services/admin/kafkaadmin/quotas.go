@@ -21,6 +21,11 @@ func (e QuotaEntity) String() string {
 	return strings.Join(parts, " ")
 }
 
+// QuotaKeys lists the limits that an entity can have.
+func QuotaKeys() []string {
+	return []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
+}
+
 // Quota is one limit of an entity.
 type Quota struct {
 	Entity QuotaEntity `json:"entity"`

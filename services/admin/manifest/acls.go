@@ -12,10 +12,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
-const (
-	clusterName = "kafka-cluster"
-	anyHost     = "*"
-)
+const anyHost = "*"
 
 // aclResources are the keys that name a rule's resources, as the flags of 'chancery acls' do.
 var aclResources = []struct {
@@ -61,33 +58,14 @@ func (p *parser) acls(n *yaml.Node) {
 		known = append(known, r.key)
 	}
 	mistakes := len(p.errs)
-	fields := p.fields(n, what, known...)
-	list := func(key string, otherwise ...string) []string {
-		if fields[key] == nil {
-			return otherwise
-		}
-		all := p.texts(fields[key], what+": "+key)
-		if len(all) == 0 || slices.Contains(all, "") {
-			p.fail(fields[key], "%s: %s is empty", what, key)
-		}
-		return all
-	}
-	choices := func(key string, allowed ...string) []string {
-		all := list(key)
-		for i, text := range all {
-			if all[i] = strings.ReplaceAll(strings.ToLower(text), "_", "-"); !slices.Contains(allowed, all[i]) {
-				p.fail(fields[key], "%s: %s has %.100q: want one of %s", what, key, text, strings.Join(allowed, ", "))
-			}
-		}
-		return all
-	}
-	permission, pattern := choices("permission", "allow", "deny"), choices("pattern", "literal", "prefixed")
-	operations, roles := choices("operations", kafkaadmin.OperationNames()...), choices("role", "producer", "consumer")
-	principals, hosts := list("principal"), list("host", anyHost)
+	o := p.object(n, what, known...)
+	permission, pattern := o.choice("permission", "allow", "deny"), o.choice("pattern", "literal", "prefixed")
+	operations, roles := o.choices("operations", kafkaadmin.OperationNames()...), o.choices("role", "producer", "consumer")
+	principals, hosts := o.names("principal"), o.names("host", anyHost)
 	var targets []kafkaadmin.ACL
 	for _, r := range aclResources {
-		for _, name := range list(r.key) {
-			targets = append(targets, p.aclTarget(fields[r.key], r.kind, name))
+		for _, name := range o.names(r.key) {
+			targets = append(targets, p.aclTarget(o.at(r.key), r.kind, name))
 		}
 	}
 	switch {
@@ -95,20 +73,15 @@ func (p *parser) acls(n *yaml.Node) {
 		return
 	case len(principals) == 0 || len(targets) == 0 || len(operations)+len(roles) == 0:
 		p.fail(n, "%s needs a principal, a resource such as topic, and operations or a role", what)
-	case len(permission) > 1 || len(pattern) > 1:
-		p.fail(n, "%s has one permission and one pattern", what)
 	}
 	for _, rule := range targets {
 		// The pattern is meant for the other resources of an entry, if it has any.
-		if slices.Contains(pattern, "prefixed") && (rule.ResourceType != kmsg.ACLResourceTypeCluster || len(targets) == 1) {
+		if pattern == "prefixed" && (rule.ResourceType != kmsg.ACLResourceTypeCluster || len(targets) == 1) {
 			rule.Pattern = kmsg.ACLResourcePatternTypePrefixed
 		}
-		rule.Permission, _ = kmsg.ParseACLPermissionType(cmp.Or(append(permission, "allow")...))
+		rule.Permission, _ = kmsg.ParseACLPermissionType(cmp.Or(permission, "allow"))
 		wanted := kafkaadmin.RoleOperations(rule.ResourceType, slices.Contains(roles, "producer"), slices.Contains(roles, "consumer"))
-		for _, name := range operations {
-			op, _ := kmsg.ParseACLOperation(name)
-			wanted = append(wanted, op)
-		}
+		wanted = append(wanted, parseOperations(operations)...)
 		if len(wanted) == 0 {
 			p.fail(n, "%s: the role needs nothing on %s %q; give operations for it", what, word(rule.ResourceType), rule.ResourceName)
 		}
@@ -116,12 +89,21 @@ func (p *parser) acls(n *yaml.Node) {
 	}
 }
 
+// parseOperations is for names that have been checked.
+func parseOperations(names []string) (operations []kmsg.ACLOperation) {
+	for _, name := range names {
+		op, _ := kmsg.ParseACLOperation(name)
+		operations = append(operations, op)
+	}
+	return operations
+}
+
 func (p *parser) aclTarget(n *yaml.Node, kind kmsg.ACLResourceType, name string) kafkaadmin.ACL {
 	if kind == kmsg.ACLResourceTypeCluster {
 		if name != "true" {
 			p.fail(n, "an ACL: want cluster: true")
 		}
-		name = clusterName
+		name = kafkaadmin.ClusterName
 	}
 	return kafkaadmin.ACL{ResourceType: kind, ResourceName: name, Pattern: kmsg.ACLResourcePatternTypeLiteral}
 }

@@ -251,9 +251,10 @@ func (r run) quota(ctx context.Context, c *Change) error {
 }
 
 func (r run) user(ctx context.Context, c *Change) (err error) {
-	var password string
-	if !c.Action.Removes() && r.readSecret != nil {
-		password, err = r.readSecret(*c.resource.password)
+	secret := cmp.Or(c.resource.password, &Secret{})
+	password := secret.text
+	if password == "" && !c.Action.Removes() && r.readSecret != nil {
+		password, err = r.readSecret(*secret)
 	}
 	for _, s := range c.Settings {
 		credential := kafkaadmin.Credential{User: c.Name, Mechanism: s.Key, Iterations: int32(atoi(s.value))}

@@ -12,10 +12,10 @@ import (
 func isOmitted(n *yaml.Node) bool { return isNull(n) && n.Value == "" }
 
 // checkValue doubts a key that exists only to hold other lines, and has none. yq and jq print null for a key that their input lacks.
-func (p *parser) checkValue(e entry) {
-	if isNull(e.value) {
-		text := fmt.Sprintf("%.100q has no value, as if the file were cut off; complete it, or remove the line", e.name)
-		p.doubts = append(p.doubts, doubt{at: p.place(e.key), text: text})
+func (p *parser) checkValue(name string, key, value *yaml.Node) {
+	if isNull(value) {
+		text := fmt.Sprintf("%.100q has no value, as if the file were cut off; complete it, or remove the line", name)
+		p.doubts = append(p.doubts, doubt{at: p.place(key), text: text})
 	}
 }
 

@@ -77,12 +77,16 @@ func (p Place) errorf(format string, args ...any) error {
 	return fmt.Errorf("%s: %w", p, fmt.Errorf(format, args...))
 }
 
-// Secret says where a value is that must not be in the files. With neither source, the cluster keeps the value that it has.
+// Secret says where a value is that must not be in the files. Without a source, the cluster keeps the value that it has.
 type Secret struct {
 	// Env names an environment variable. File is relative to the file at At.
 	Env, File string
 	At        Place
+	// text is the value itself, if a Kubernetes Secret among the files has it. advice says how to give it a source.
+	text, advice string
 }
+
+func (s *Secret) hasSource() bool { return s.Env+s.File+s.text != "" }
 
 // value is that of a setting. A cluster never shows its secrets, so those only are set or not.
 type value struct {
@@ -150,10 +154,14 @@ func (all resources) of(kind Kind) (some []*resource) {
 
 // Manifest is what files declare.
 type Manifest struct {
+	// LeftOut has a sentence for each part of the files that is not for a cluster to carry out.
+	LeftOut  []string
 	declared resources
 	// manages has the patterns of names that belong to the files. What matches and is not declared can be pruned.
 	manages map[Kind][]string
-	doubts  []doubt
+	// claims has the owners whose resources all belong to the files, or with false never do, whatever manages says.
+	claims map[id]bool
+	doubts []doubt
 }
 
 func sortedKeys[V any](m map[string]V) []string { return slices.Sorted(maps.Keys(m)) }

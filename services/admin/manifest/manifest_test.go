@@ -100,7 +100,7 @@ func TestExportAppliesWithoutChange(t *testing.T) {
 				Pattern: kmsg.ACLResourcePatternType(rapid.IntRange(3, 4).Draw(t, "pattern")),
 			}
 			if r.kind == kmsg.ACLResourceTypeCluster {
-				a.ResourceName = clusterName
+				a.ResourceName = kafkaadmin.ClusterName
 			}
 			live.add(ACL, aclName(a)).acl = a
 		}

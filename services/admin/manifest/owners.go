@@ -21,7 +21,7 @@ func (m *Manifest) leaveOthersACLs(live resources) (left []string) {
 		granted[grant(r.acl)] = true
 	}
 	for _, r := range live.of(ACL) {
-		if !granted[grant(r.acl)] && m.onOthersResource(r.acl) {
+		if !granted[grant(r.acl)] && !m.claims[id{ACL, r.owner()}] && m.onOthersResource(r.acl) {
 			delete(live, r.id)
 			left = append(left, r.name)
 		}

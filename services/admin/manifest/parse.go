@@ -1,6 +1,7 @@
 package manifest
 
 import (
+	"bytes"
 	"errors"
 	"fmt"
 	"math"
@@ -32,6 +33,10 @@ type parser struct {
 	Manifest
 	// bare is the latest resource that has only a name.
 	bare *resource
+	// strimziCluster is the first one that a label names.
+	strimziCluster value
+	secrets        []*kubernetesSecret
+	passwords      []passwordSource
 }
 
 // Parse reads files that belong together. The error lists their mistakes, each with its file and line.
@@ -42,14 +47,22 @@ func Parse(files []File) (*Manifest, error) {
 			return nil, fmt.Errorf("with %s, the files are larger than %d MiB; split them, and apply each part by itself", f.Name, MaxBytes>>20)
 		}
 	}
-	p := &parser{Manifest: Manifest{declared: resources{}, manages: map[Kind][]string{}}}
+	p := &parser{Manifest: Manifest{declared: resources{}, manages: map[Kind][]string{}, claims: map[id]bool{}}}
 	for _, f := range files {
 		p.file = f.Name
+		mistakes := len(p.errs)
 		documents := p.documents(f.Data)
 		for _, document := range documents {
 			p.document(document)
 		}
 		p.checkEnd(f, documents)
+		if len(p.errs) > mistakes && bytes.Contains(f.Data, []byte("{{")) {
+			p.errs = slices.Insert(p.errs, mistakes, fmt.Errorf("%s looks like a template; render it first, as with 'helm template'", f.Name))
+		}
+	}
+	p.findPasswords()
+	if len(p.errs)+len(p.declared)+len(p.manages)+len(p.claims) == 0 && len(p.LeftOut) > 0 {
+		return nil, errors.New("there is nothing to apply:\n" + strings.Join(p.LeftOut, "\n"))
 	}
 	if len(p.errs) > 0 {
 		return nil, errors.Join(p.errs...)
@@ -65,9 +78,13 @@ func sections(kinds []Kind) (names []string) {
 }
 
 func (p *parser) document(n *yaml.Node) {
+	if isKubernetes(n) {
+		p.kubernetes(n)
+		return
+	}
 	for e := range p.entries(n, "the file") {
 		i := slices.Index(sections(Kinds()), e.name)
-		p.checkValue(e)
+		p.checkValue(e.name, e.key, e.value)
 		switch {
 		case strings.HasPrefix(e.name, "x-"): // a place for anchors
 		case e.name == managesKey:
@@ -82,7 +99,7 @@ func (p *parser) document(n *yaml.Node) {
 
 func (p *parser) managed(n *yaml.Node) {
 	kinds := slices.DeleteFunc(Kinds(), func(k Kind) bool { return k == Cluster || k == Node })
-	fields := p.fields(n, managesKey, sections(kinds)...)
+	fields := p.object(n, managesKey, sections(kinds)...).values
 	for _, k := range kinds {
 		if patterns := fields[k.Section()]; patterns != nil {
 			p.manages[k] = append(p.manages[k], p.texts(patterns, managesKey)...)
@@ -150,12 +167,12 @@ func (p *parser) topic(r *resource, e entry) {
 	if internaltopic.ShardKindOf(r.name) != internaltopic.NoShard {
 		p.fail(e.key, "%s is internal: the cluster creates and configures it", r)
 	}
-	fields := map[string]*yaml.Node{}
+	fields := object{&p.reader, e.value, r.String(), map[string]*yaml.Node{}}
 	for f := range p.entries(e.value, r.String()) {
 		switch {
 		case f.name == partitionsKey, f.name == replicasKey, f.name == "configs":
-			fields[f.name] = f.value
-			p.checkValue(f)
+			fields.values[f.name] = f.value
+			p.checkValue(f.name, f.key, f.value)
 		case strings.HasPrefix(strings.ToLower(f.name), "replication"):
 			p.fail(f.key, "%s: unknown key %.100q, did you mean %s?", r, f.name, replicasKey)
 		case definition(Topic, f.name) != nil:
@@ -164,14 +181,16 @@ func (p *parser) topic(r *resource, e entry) {
 			p.unknown(f, r.String(), []string{partitionsKey, replicasKey, "configs"})
 		}
 	}
-	if n := fields["configs"]; n != nil {
-		p.configs(r, n)
-	}
+	p.topicSettings(r, fields, "configs")
+}
+
+func (p *parser) topicSettings(r *resource, fields object, configsKey string) {
+	p.configs(r, fields.at(configsKey))
 	for _, key := range []string{partitionsKey, replicasKey} {
 		if v, misplaced := r.settings[key]; misplaced {
-			p.fail(&yaml.Node{Line: v.at.Line}, "%s: %s belongs beside the key configs, not below it", r, key)
+			p.fail(&yaml.Node{Line: v.at.Line}, "%s: %s belongs beside the key %s, not below it", r, key, configsKey)
 		}
-		if n := fields[key]; n != nil {
+		if n := fields.values[key]; n != nil {
 			r.settings[key] = p.number(n, r.String()+": "+key, 1, map[string]int{partitionsKey: math.MaxInt32, replicasKey: math.MaxInt16}[key])
 		}
 	}
@@ -231,25 +250,21 @@ func (p *parser) user(r *resource, n *yaml.Node) {
 	if strings.HasPrefix(r.name, "User:") {
 		p.fail(&yaml.Node{Line: r.at.Line}, `%s: unlike ACLs, this section names a user without "User:"`, what)
 	}
-	fields := p.fields(n, what, "password", "mechanisms", "iterations")
+	o := p.object(n, what, "password", "mechanisms", "iterations")
 	r.password = &Secret{At: r.at}
-	if n := fields["password"]; n != nil {
-		r.password = p.secret(n, what+": password")
+	if o.has("password") {
+		r.password = p.secret(o.at("password"), what+": password")
 	}
 	// Without a number, any that the cluster has will do.
 	iterations := value{at: r.at}
-	if n := fields["iterations"]; n != nil {
-		iterations = p.number(n, what+": iterations", minIterations, maxIterations)
+	if o.has("iterations") {
+		iterations = p.number(o.at("iterations"), what+": iterations", minIterations, maxIterations)
 	}
-	mechanisms := []string{scramSHA256, scramSHA512}
-	if n := fields["mechanisms"]; n != nil {
-		mechanisms = p.texts(n, what+": mechanisms")
-	}
-	for _, m := range mechanisms {
+	for _, m := range o.texts("mechanisms", scramSHA256, scramSHA512) {
 		r.settings[strings.ToUpper(m)] = iterations
 	}
-	if len(mechanisms) == 0 || slices.ContainsFunc(sortedKeys(r.settings), func(m string) bool { return m != scramSHA256 && m != scramSHA512 }) {
-		p.fail(fields["mechanisms"], "%s: mechanisms: want %s, %s or both", what, scramSHA256, scramSHA512)
+	if len(r.settings) == 0 || slices.ContainsFunc(sortedKeys(r.settings), func(m string) bool { return m != scramSHA256 && m != scramSHA512 }) {
+		o.fail("mechanisms", "mechanisms: want %s, %s or both", scramSHA256, scramSHA512)
 	}
 }
 
@@ -281,9 +296,8 @@ func (p *parser) tenant(r *resource, e entry) {
 const defaultEntity = "<default>"
 
 func (p *parser) quota(n *yaml.Node) {
-	keys := []string{"producer_byte_rate", "consumer_byte_rate", "request_percentage", "controller_mutation_rate", "connection_creation_rate"}
 	entityKinds := []string{"user", "client-id", "ip"}
-	fields := p.fields(n, "a quota", slices.Concat(entityKinds, keys)...)
+	fields := p.object(n, "a quota", slices.Concat(entityKinds, kafkaadmin.QuotaKeys())...).values
 	entity := kafkaadmin.QuotaEntity{}
 	for _, kind := range entityKinds {
 		if f := fields[kind]; f != nil {
@@ -300,19 +314,28 @@ func (p *parser) quota(n *yaml.Node) {
 		p.fail(n, "a quota needs a user, a client-id or an ip, each a name or %s", defaultEntity)
 		return
 	}
-	r := p.declare(Quota, entity.String(), n)
-	r.entity = entity
-	for _, key := range keys {
-		if f := fields[key]; f != nil {
-			text, err := units.Plain(key, p.text(f, key))
-			limit, notNumber := strconv.ParseFloat(text, 64)
-			if err == nil && (notNumber != nil || !(limit > 0) || math.IsInf(limit, 0)) {
-				err = fmt.Errorf("%s is %.100q: want a number above 0", key, text)
-			}
-			if err != nil {
-				p.fail(f, "%s: %v", r, err)
-			}
-			r.settings[key] = value{text: formatQuota(limit), at: p.place(f)}
+	r := p.declareQuota(entity, n)
+	for _, key := range kafkaadmin.QuotaKeys() {
+		if fields[key] != nil {
+			p.limit(r, key, fields[key])
 		}
 	}
+}
+
+func (p *parser) declareQuota(entity kafkaadmin.QuotaEntity, n *yaml.Node) *resource {
+	r := p.declare(Quota, entity.String(), n)
+	r.entity = entity
+	return r
+}
+
+func (p *parser) limit(quota *resource, key string, n *yaml.Node) {
+	text, err := units.Plain(key, p.text(n, key))
+	limit, notNumber := strconv.ParseFloat(text, 64)
+	if err == nil && (notNumber != nil || !(limit > 0) || math.IsInf(limit, 0)) {
+		err = fmt.Errorf("%s is %.100q: want a number above 0", key, text)
+	}
+	if err != nil {
+		p.fail(n, "%s: %v", quota, err)
+	}
+	quota.settings[key] = value{text: formatQuota(limit), at: p.place(n)}
 }

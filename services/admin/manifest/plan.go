@@ -88,16 +88,24 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 	live := resources{}
 	for _, kind := range Kinds() {
 		s := selection{names: map[string]bool{}}
-		for _, r := range m.declared.of(kind) {
+		for owner, claimed := range m.claims {
+			if owner.kind == kind {
+				s.names[owner.name] = claimed
+			}
+		}
+		declared := m.declared.of(kind)
+		for _, r := range declared {
 			s.names[r.name] = true
 		}
 		if patterns := m.manages[kind]; len(patterns) > 0 {
 			s.matches = matcher(kind, patterns)
 		}
-		if len(s.names) > 0 || s.matches != nil {
-			if err := t.read(ctx, live, kind, s); err != nil {
-				return nil, nil, err
-			}
+		if len(s.names) == 0 && s.matches == nil {
+			continue
+		}
+		// A user who has no ACLs needs no cluster that has any.
+		if err := t.read(ctx, live, kind, s); err != nil && (len(declared) > 0 || s.matches != nil || !absent(err)) {
+			return nil, nil, err
 		}
 	}
 	others = m.leaveOthersACLs(live)
@@ -194,7 +202,7 @@ func compare(want, have *resource, o Options) (set, unset Change) {
 		}
 		// A broker hides the values of configs that it does not know, so those only count as set, like secrets.
 		same := isSet && (from.text == to.text || from.secret != nil || to.secret != nil)
-		again := o.UpdateSecrets && (secret != nil && secret.Env+secret.File != "" || secret == nil && from.secret != nil)
+		again := o.UpdateSecrets && (secret != nil && secret.hasSource() || secret == nil && from.secret != nil)
 		if s := (Setting{Key: key, To: shown(key, to), value: to.text}); !same || again {
 			if isSet {
 				s.From = shown(key, from)
@@ -227,9 +235,10 @@ func (c Change) check(have *resource) error {
 		v := r.settings[s.Key]
 		secret := cmp.Or(v.secret, r.password)
 		switch {
-		case secret != nil && secret.Env+secret.File == "":
+		case secret != nil && !secret.hasSource():
 			what := map[bool]string{true: "password", false: s.Key}[c.Kind == User]
-			errs = append(errs, v.at.errorf("%s must be set for %s: add %s: {env: NAME} or {file: PATH}", what, r, what))
+			advice := cmp.Or(secret.advice, "add "+what+": {env: NAME} or {file: PATH}")
+			errs = append(errs, v.at.errorf("%s must be set for %s: %s", what, r, advice))
 		case c.Kind == Topic && s.Key == replicasKey && s.From != nil:
 			errs = append(errs, v.at.errorf("%s has the replication factor %s, and a change copies its records: first run 'chancery topics set-replicas %s %s'", r, *s.From, r.name, s.value))
 		case c.Kind == Topic && s.Key == partitionsKey && s.From != nil && atoi(s.value) < atoi(*s.From):

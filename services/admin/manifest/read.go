@@ -37,7 +37,8 @@ func (t Target) step(ctx context.Context, do func(context.Context) error) error 
 // namesPerRequest keeps a request within what a tenant may ask at once.
 const namesPerRequest = 500
 
-// selection says which resources of a kind are of interest: those with these names, and those whose owner matches.
+// selection says which resources of a kind are of interest: those with these names or owners, and those whose owner matches. An
+// owner that is there with false is left out.
 type selection struct {
 	names   map[string]bool
 	matches func(owner string) bool
@@ -46,8 +47,8 @@ type selection struct {
 // has leaves out what belongs to a tenant unless it is named. The operator sees such names with a prefix, which is another one
 // in each cluster; a tenant manages them with its own login.
 func (s selection) has(r *resource) bool {
-	if s.names[r.name] {
-		return true
+	if claimed, named := s.names[r.owner()]; named || s.names[r.name] {
+		return claimed || s.names[r.name]
 	}
 	owner := r.owner()
 	if name := cmp.Or(r.entity["user"], r.entity["client-id"]); name != nil {

@@ -26,33 +26,25 @@ var errNoRegistry = errors.New("the cluster serves no schema registry: set schem
 	"or the property schema.registry.url")
 
 func (p *parser) schema(r *resource, n *yaml.Node) {
-	what := r.String()
-	fields := p.fields(n, what, "file", schemaKey, "format", levelKey, "references")
-	text := func(key string) string {
-		if fields[key] == nil {
-			return ""
-		}
-		return p.text(fields[key], what+": "+key)
-	}
-	r.schema, r.schemaFile = browse.Version{Subject: r.name, Text: text(schemaKey)}, text("file")
+	o := p.object(n, r.String(), "file", schemaKey, "format", levelKey, "references")
+	r.schema, r.schemaFile = browse.Version{Subject: r.name, Text: o.text(schemaKey)}, o.text("file")
 	r.settings[schemaKey] = value{text: cmp.Or(r.schemaFile, "inline"), at: r.at}
 	var err error
-	if r.schema.Format, err = browse.FormatOf(text("format"), r.schemaFile); (r.schema.Text == "") == (r.schemaFile == "") {
+	if r.schema.Format, err = browse.FormatOf(o.text("format"), r.schemaFile); (r.schema.Text == "") == (r.schemaFile == "") {
 		err = errors.New("want either a file, or the text as schema")
 	}
 	if err != nil {
-		p.fail(&yaml.Node{Line: r.at.Line}, "%s: %v", what, err)
+		p.fail(&yaml.Node{Line: r.at.Line}, "%s: %v", r, err)
 	}
-	if level := strings.ToUpper(text(levelKey)); slices.Contains(browse.Levels(), level) {
-		r.settings[levelKey] = value{text: level, at: p.place(fields[levelKey])}
-	} else if fields[levelKey] != nil {
-		p.fail(fields[levelKey], "%s: %s is %.40q: want one of %s", what, levelKey, level, strings.Join(browse.Levels(), ", "))
+	if level := strings.ToUpper(o.text(levelKey)); slices.Contains(browse.Levels(), level) {
+		r.settings[levelKey] = value{text: level, at: p.place(o.at(levelKey))}
+	} else if o.has(levelKey) {
+		o.fail(levelKey, "%s is %.40q: want one of %s", levelKey, level, strings.Join(browse.Levels(), ", "))
 	}
-	if references := fields["references"]; references != nil {
-		for e := range p.entries(references, what+": references") {
-			subject, version := browse.SplitVersion(p.text(e.value, what+": references"))
-			r.schema.References = append(r.schema.References, sr.SchemaReference{Name: e.name, Subject: subject, Version: version})
-		}
+	what := o.what + ": references"
+	for e := range p.entries(o.at("references"), what) {
+		subject, version := browse.SplitVersion(p.text(e.value, what))
+		r.schema.References = append(r.schema.References, sr.SchemaReference{Name: e.name, Subject: subject, Version: version})
 	}
 }
 

@@ -220,19 +220,6 @@ func (r *reader) merge(n *yaml.Node, what string, depth int, seen map[string]boo
 	return !slices.ContainsFunc(merged, func(m *yaml.Node) bool { return !r.merge(m, what, depth+1, seen, yield) })
 }
 
-// fields returns the values of a mapping whose keys are fixed.
-func (r *reader) fields(n *yaml.Node, what string, known ...string) map[string]*yaml.Node {
-	fields := map[string]*yaml.Node{}
-	for e := range r.entries(n, what) {
-		if slices.Contains(known, e.name) {
-			fields[e.name] = e.value
-		} else {
-			r.unknown(e, what, known)
-		}
-	}
-	return fields
-}
-
 func (r *reader) unknown(e entry, what string, known []string) {
 	if near := spelling.Nearest(strings.ToLower(e.name), known); near != "" {
 		r.fail(e.key, "%s: unknown key %.100q, did you mean %s?", what, e.name, near)
