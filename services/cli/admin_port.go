@@ -31,16 +31,13 @@ type adminPort struct {
 // buildWith is build for a command that can also use the admin port.
 func (e Env) buildWith(p *adminPort, spec command) *cobra.Command {
 	p.Of = "a gateway"
-	flags, run := spec.flags, spec.run
-	spec.flags = func(f *pflag.FlagSet) {
-		if flags != nil {
-			flags(f)
-		}
+	run := spec.run
+	spec.addFlags(func(f *pflag.FlagSet) {
 		f.StringSliceVar(&p.addresses, "admin", nil, "use the gateways' admin ports, `HOST:PORT,...`, instead of Kafka's protocol")
 		f.StringVar(&p.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
 		f.StringVar(&p.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
 		f.BoolVar(&p.json, "json", false, "print one line of JSON, with the admin port's field names")
-	}
+	})
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		kafkaFlags := []string{"bootstrap-server", "command-config", "property", "context"}
 		if err := errors.Join(s.exclusive("admin", kafkaFlags...), s.exclusive("keystore", kafkaFlags...), s.exclusive("json", "output")); err != nil {

@@ -40,8 +40,8 @@ resources, and resources that match the section "manages". 'chancery export' wri
   quotas:
     - {user: shop, producer_byte_rate: 10MiB}
 
-The other sections are tenants, cluster, nodes, groups and client-metrics. Files may also hold Strimzi's KafkaTopic and
-KafkaUser, and the Secrets with their passwords.`
+The other sections are tenants, cluster, nodes, groups, client-metrics, policies and links. Files may also hold Strimzi's
+KafkaTopic and KafkaUser, and the Secrets with their passwords.`
 
 type applyFlags struct {
 	manifest.Options
@@ -52,8 +52,9 @@ type applyFlags struct {
 func (e Env) apply() *cobra.Command {
 	var a applyFlags
 	return e.build(command{
-		use: "apply -f PATH", short: "Make topics, schemas, configs, ACLs, quotas, users and tenants match YAML files, after a preview", long: applyHelp,
-		examples: []string{"apply -f kafka/", "apply -f kafka/ --prune --execute", "apply -f kafka/ --check"}, unbounded: true, asksItself: true,
+		use: "apply -f PATH", short: "Make topics, schemas, configs, ACLs, quotas, users, tenants, policies and links match YAML files, after a preview", long: applyHelp,
+		examples: []string{"apply -f kafka/", "apply -f kafka/ --prune --execute", "apply -f kafka/ --check"},
+		required: []string{"file"}, unbounded: true, asksItself: true,
 		flags: func(f *pflag.FlagSet) {
 			f.StringArrayVarP(&a.paths, "file", "f", nil, "a file, a directory of .yaml and .yml files, or - for standard input; repeatable `PATH`")
 			f.BoolVar(&a.Prune, "prune", false, "also remove what the files manage and do not declare")
@@ -66,7 +67,7 @@ func (e Env) apply() *cobra.Command {
 }
 
 func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
-	if err := errors.Join(s.require("file"), s.exclusive("check", "execute", "update-secrets")); err != nil {
+	if err := s.exclusive("check", "execute", "update-secrets"); err != nil {
 		return err
 	}
 	files, err := s.readManifests(ctx, a.paths)
@@ -88,9 +89,9 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 	if err != nil {
 		return err
 	}
-	changes, others, err := target.Plan(ctx, m, a.Options)
+	changes, spared, err := target.Plan(ctx, m, a.Options)
 	if err == nil {
-		err = a.heed(s, target.Guard(ctx, m, changes), others)
+		err = a.heed(s, target.Guard(ctx, m, changes), spared)
 	}
 	if err == nil {
 		err = target.Check(ctx, changes, readSecret)
@@ -122,17 +123,17 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 
 func (s *session) manifestTarget(ctx context.Context) (manifest.Target, error) {
 	registry, err := s.registry(ctx, "")
-	return manifest.Target{Admin: s.admin, Registry: registry, ReadFile: s.readSecret, Timeout: s.timeout}, err
+	return manifest.Target{Admin: s.admin, Registry: registry, ReadFile: s.readSecret, SetReplicas: s.setReplicas, Timeout: s.timeout}, err
 }
 
 // heed shows what stands against a plan. With --check nothing is changed, and the exit code says only whether something differs.
-func (a *applyFlags) heed(s *session, v manifest.Verdict, othersACLs []string) error {
+func (a *applyFlags) heed(s *session, v manifest.Verdict, spared []string) error {
 	for _, warning := range v.Warnings {
 		s.warn(warning)
 	}
 	if a.Prune {
-		for _, name := range othersACLs {
-			s.say("Not pruned, because the files do not manage its resource: acl %s", name)
+		for _, reason := range spared {
+			s.say("Not pruned, because %s", reason)
 		}
 	}
 	if a.check {
@@ -321,9 +322,10 @@ func (e Env) export() *cobra.Command {
 	var only []string
 	sections := mapped(manifest.Kinds(), manifest.Kind.Section)
 	return e.build(command{
-		use: "export [PATTERN...]", short: "Write topics, schemas, configs, ACLs, quotas, users and tenants as a file for 'chancery apply'",
+		use: "export [PATTERN...]", short: "Write topics, schemas, configs, ACLs, quotas, users, tenants, policies and links as a file for 'chancery apply'",
 		long: "In a pattern, * and ? are wildcards. ACLs are matched by their principal, and quotas by a text such as user=alice.\n" +
-			"Passwords and secret configs are left out, as are internal topics and what tenants have made.",
+			"Passwords and secret configs are left out, as are internal topics and what tenants have made. A tenant's own export\n" +
+			"leaves out what only the operator can change.",
 		examples: []string{"export > cluster.yaml", "export 'shop.*' --only topics > shop.yaml"}, formats: []string{formatYAML}, unbounded: true,
 		flags: func(f *pflag.FlagSet) {
 			f.StringSliceVar(&only, "only", nil, "only `SECTION,...`: "+oneOf(sections))

@@ -130,50 +130,60 @@ func (s *session) planChange(ctx context.Context, change balance.Change, selecti
 	return movePlan{moves: kafkaadmin.MovesFor(change, &status), obstacles: status.Obstacles, change: &change}, nil
 }
 
-// awaitBalancer waits until the balancer has carried out a plan, and reports each new obstacle. Like awaitMoves it outlasts failures
-// shorter than --timeout.
-func (s *session) awaitBalancer(ctx context.Context, plan *movePlan, clearThrottle bool) error {
-	bar, began, lastGood := s.progress(), time.Now(), time.Now()
-	defer bar.clear()
-	told := map[string]bool{}
+// awaitPlan waits until a plan is carried out, and reports each new obstacle that the balancer meets.
+func (s *session) awaitPlan(ctx context.Context, plan *movePlan, clearThrottle bool) error {
+	if plan.change == nil {
+		return s.awaitMoves(ctx, plan.moves, clearThrottle)
+	}
+	told, reached := map[string]bool{}, false
 	for _, o := range plan.obstacles {
 		told[o.Text] = true
 	}
-	for {
-		step, cancel := s.step(ctx)
-		status, err := s.admin.Balancer(step, nil, 1)
-		cancel()
-		if err == nil {
-			if done, err := kafkaadmin.Reached(*plan.change, &status); err != nil {
-				return err
-			} else if done {
-				break
-			}
-			for _, o := range status.Obstacles {
-				if !told[o.Text] && o.Lack != balance.Waiting {
-					bar.clear()
-					s.say("warning: %s", obstacleText(o))
-					told[o.Text] = true
-				}
-			}
-			lastGood = time.Now()
-			planned := plannedTotal(&status)
-			left := count(len(status.Running)+planned.Moves-planned.Waiting, "move")
-			bar.update(lastGood, status.BytesLeft, fmt.Sprintf("%s left, %s to copy", left, size(status.BytesLeft)))
-		} else if time.Since(lastGood) > s.timeout {
-			return explained{err, "The moves go on. " + s.adviceOn(plan, clearThrottle)}
+	err := s.follow(ctx, len(plan.moves), s.adviceOn(plan, clearThrottle), func(ctx context.Context, bar *progress) (bool, error) {
+		status, err := s.admin.Balancer(ctx, nil, 1)
+		if err != nil {
+			return false, err
 		}
-		if kafkaadmin.Pause(ctx, min(time.Second, 20*time.Millisecond+time.Since(began)/2)) != nil {
-			return errors.New("interrupted, but the moves go on. " + s.adviceOn(plan, clearThrottle))
+		if reached, err = kafkaadmin.Reached(*plan.change, &status); err != nil {
+			return true, err
+		} else if reached {
+			return true, s.admin.CheckReplicas(ctx, *plan.change)
 		}
+		for _, o := range status.Obstacles {
+			if !told[o.Text] && o.Lack != balance.Waiting {
+				bar.clear()
+				s.say("warning: %s", obstacleText(o))
+				told[o.Text] = true
+			}
+		}
+		planned := plannedTotal(&status)
+		left := count(len(status.Running)+planned.Moves-planned.Waiting, "move")
+		bar.update(time.Now(), status.BytesLeft, fmt.Sprintf("%s left, %s to copy", left, size(status.BytesLeft)))
+		return false, nil
+	})
+	if reached && clearThrottle {
+		return errors.Join(err, s.clearThrottle(ctx))
 	}
-	bar.clear()
+	return err
+}
+
+// setReplicas is 'topics set-replicas' as a step of apply.
+func (s *session) setReplicas(ctx context.Context, wanted map[string]int, checkOnly bool) error {
 	step, cancel := s.step(ctx)
 	defer cancel()
-	if err := s.admin.CheckReplicas(step, *plan.change); err != nil {
-		return errors.Join(err, s.finishMoves(ctx, 0, began, clearThrottle))
+	plan, err := s.planChange(step, balance.Change{Replicas: wanted})
+	if err != nil {
+		return err
 	}
-	return s.finishMoves(ctx, len(plan.moves), began, clearThrottle)
+	if checkOnly {
+		s.warn(errors.Join(mapped(plan.obstacles, func(o balance.Obstacle) error { return errors.New(obstacleText(o)) })...))
+		s.note("For the replicas of %s: %s.", count(len(wanted), "topic"), summarize(plan.moves))
+		return nil
+	}
+	if err := (&moveFlags{execute: true}).start(ctx, s, &plan); err != nil {
+		return err
+	}
+	return s.awaitPlan(ctx, &plan, false)
 }
 
 func (s *session) adviceOn(plan *movePlan, throttled bool) string {

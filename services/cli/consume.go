@@ -84,11 +84,6 @@ func (e Env) consume() *cobra.Command {
 			if s.cmd.Flags().Changed("limit") && q.MaxRecords < 1 {
 				return usagef("--limit %d: want 1 or more; --from -10 shows the last ten offsets of each partition", q.MaxRecords)
 			}
-			for name, value := range map[string]string{"group": group, "queue": queue} {
-				if s.cmd.Flags().Changed(name) && value == "" {
-					return usagef("--%s is empty", name)
-				}
-			}
 			q.Patience = s.timeout
 			if q.Filter, err = browse.NewFilter(filter, grep); err != nil {
 				return usageError{err}

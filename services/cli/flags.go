@@ -3,12 +3,10 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -95,6 +93,10 @@ func executeFlag(f *pflag.FlagSet, execute *bool) {
 	f.BoolVar(execute, "execute", false, "make the change, instead of showing a preview")
 }
 
+func noWaitFlag(f *pflag.FlagSet, noWait *bool) {
+	f.BoolVar(noWait, "no-wait", false, "return once the moves have started")
+}
+
 func parseSelections(args []string) ([]kafkaadmin.Selection, error) {
 	selections := make([]kafkaadmin.Selection, len(args))
 	for i, arg := range args {
@@ -104,15 +106,6 @@ func parseSelections(args []string) ([]kafkaadmin.Selection, error) {
 		}
 	}
 	return selections, nil
-}
-
-// parseRate reads a positive number of bytes with an optional unit and "/s".
-func parseRate(text string) (int64, error) {
-	n, err := humanize.ParseBytes(strings.TrimSuffix(text, "/s"))
-	if err != nil || n == 0 || n > math.MaxInt64 || strings.Contains(text, ",") { // 1,5MB would be read as 15 MB
-		return 0, errors.New("want bytes a second, such as 1048576, 50MB or 1.5GiB")
-	}
-	return int64(n), nil
 }
 
 // matching keeps the items whose name matches one of the patterns, in which * and ? are wildcards; no patterns keep all.

@@ -1,12 +1,12 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -102,100 +102,55 @@ func staleness(g report.StaleGroup) string {
 
 // linkFlags are the settings of a link, as changes to those that it has.
 type linkFlags struct {
-	changes           []func(*mirror.Link)
+	settings map[string][]string
+	// configs has an empty value for the removal of a key.
+	configs           map[string]string
 	dryRun, unchecked bool
-	// startsAgo means that --from is relative to the current time.
-	startsAgo bool
-}
-
-// parsed adds a flag whose value is checked at once, and applied later.
-func (l *linkFlags) parsed(f *pflag.FlagSet, name, short, usage string, parse func(text string) (func(*mirror.Link), error)) {
-	f.FuncP(name, short, usage, func(text string) error {
-		change, err := parse(text)
-		l.changes = append(l.changes, change)
-		return err
-	})
-}
-
-// expressions adds a repeatable flag that replaces a list. An empty value leaves the list empty.
-func (l *linkFlags) expressions(f *pflag.FlagSet, name, usage string, list func(*mirror.Link) *[]string) {
-	var given []string
-	l.parsed(f, name, "", usage+"; repeatable", func(text string) (func(*mirror.Link), error) {
-		if text != "" {
-			given = append(given, text)
-		}
-		_, err := mirror.Selection{Include: []string{text}}.Compile()
-		return func(link *mirror.Link) { *list(link) = given }, err
-	})
 }
 
 func (l *linkFlags) add(f *pflag.FlagSet) {
-	l.parsed(f, "source", "", "`HOST:PORT,...` of the other cluster", func(text string) (func(*mirror.Link), error) {
-		return func(link *mirror.Link) { link.Source = mapped(strings.Split(text, ","), strings.TrimSpace) }, nil
-	})
-	l.parsed(f, "credentials", "", "connect with the client properties in `NAME`.properties, in mirroring.credentials.dir", func(text string) (func(*mirror.Link), error) {
-		return func(link *mirror.Link) { link.Credentials = text }, nil
-	})
-	l.expressions(f, "topics", "mirror the topics that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Topics.Include })
-	l.expressions(f, "exclude-topics", "except those that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Topics.Exclude })
-	l.expressions(f, "groups", "copy the offsets of the groups that a `REGEXP` matches, '' for none (default: all)", func(k *mirror.Link) *[]string { return &k.Groups.Include })
-	l.expressions(f, "exclude-groups", "except those that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Groups.Exclude })
-	l.expressions(f, "acls", "copy the ACLs of the principals that a `REGEXP` matches, such as 'User:.*'", func(k *mirror.Link) *[]string { return &k.ACLs.Include })
-	l.expressions(f, "quotas", "copy the quotas of the users and client ids that a `REGEXP` matches", func(k *mirror.Link) *[]string { return &k.Quotas.Include })
-	l.parsed(f, "from", "", "where new mirrors begin: start, end or a `TIME`, such as -7d (default start)", l.parseStart)
-	l.parsed(f, "rate", "", "copy at most `BYTES` a second, such as 50MB; 0 for no limit", func(text string) (_ func(*mirror.Link), err error) {
-		var rate int64
-		if text != "0" {
-			rate, err = parseRate(text)
-		}
-		return func(link *mirror.Link) { link.BytesPerSec = rate }, err
-	})
-	const replicasHelp = "`N` replicas for new mirrors (default: the source's, as far as the nodes allow)"
-	l.parsed(f, "replication-factor", "r", replicasHelp, func(text string) (func(*mirror.Link), error) {
-		n, err := strconv.ParseUint(text, 10, 15)
-		if err != nil {
-			err = errors.New("want a number of replicas")
-		}
-		return func(link *mirror.Link) { link.ReplicationFactor = int16(n) }, err
-	})
-	l.parsed(f, "config", "c", "a config of new mirrors as `KEY=VALUE`, in place of the source's; repeatable", parseLinkConfig)
+	const repeatable = "; repeatable"
+	l.settings, l.configs = map[string][]string{}, map[string]string{}
+	setting := func(name, short, usage string) {
+		f.FuncP(name, short, usage, func(text string) error {
+			if !strings.HasSuffix(usage, repeatable) {
+				delete(l.settings, name)
+			}
+			l.settings[name] = append(l.settings[name], text)
+			return kafkaadmin.SetLinkSetting(&mirror.Link{}, name, l.settings[name], time.Now())
+		})
+	}
+	setting("source", "", "`HOST:PORT,...` of the other cluster")
+	setting("credentials", "", "connect with the client properties in `NAME`.properties, in mirroring.credentials.dir")
+	setting("topics", "", "mirror the topics that a `REGEXP` matches"+repeatable)
+	setting("exclude-topics", "", "except those that a `REGEXP` matches"+repeatable)
+	setting("groups", "", "copy the offsets of the groups that a `REGEXP` matches, '' for none (default: all)"+repeatable)
+	setting("exclude-groups", "", "except those that a `REGEXP` matches"+repeatable)
+	setting("acls", "", "copy the ACLs of the principals that a `REGEXP` matches, such as 'User:.*'"+repeatable)
+	setting("quotas", "", "copy the quotas of the users and client ids that a `REGEXP` matches"+repeatable)
+	setting("from", "", "where new mirrors begin: start, end or a `TIME`, such as -7d (default start)")
+	setting("rate", "", "copy at most `BYTES` a second, such as 50MB; 0 for no limit")
+	setting("replication-factor", "r", "`N` replicas for new mirrors (default: the source's, as far as the nodes allow)")
+	pairsFlag(f, l.configs, "config", "c", "a config of new mirrors as `KEY=VALUE`, in place of the source's")
 	f.BoolVar(&l.dryRun, "dry-run", false, "only check the source, and list what would not follow; the exit code is 3 if that is a topic")
 	f.BoolVar(&l.unchecked, "unchecked", false, "do not connect to the source first")
 }
 
-func (l *linkFlags) parseStart(text string) (func(*mirror.Link), error) {
-	position, err := kafkaadmin.ParsePosition(text, time.Now())
-	at, isTime := position.Time()
-	start := at.UnixMilli()
-	l.startsAgo = isTime && strings.HasPrefix(text, "-")
-	switch {
-	case isTime:
-	case position == kafkaadmin.AtOffset(0):
-		start = mirror.Earliest
-	case position == kafkaadmin.BeforeEnd(0):
-		start = mirror.Latest
-	default:
-		err = errors.New("want start, end, a time ago (-7d), a date (2026-03-01) or Unix milliseconds (@1772375400000)")
+func (l *linkFlags) change(link *mirror.Link) (err error) {
+	for name, texts := range l.settings {
+		_ = kafkaadmin.SetLinkSetting(link, name, texts, time.Now()) // The flag has checked it.
 	}
-	return func(link *mirror.Link) { link.StartMs = start }, err
-}
-
-// parseLinkConfig takes an empty value for the removal of the key.
-func parseLinkConfig(text string) (func(*mirror.Link), error) {
-	key, value, ok := strings.Cut(text, "=")
-	if !ok || key == "" {
-		return nil, errors.New("want KEY=VALUE")
+	if link.Configs == nil {
+		link.Configs = map[string]string{}
 	}
-	if value == "" {
-		return func(link *mirror.Link) { delete(link.Configs, key) }, nil
-	}
-	value, err := units.Plain(key, value)
-	return func(link *mirror.Link) {
-		if link.Configs == nil {
-			link.Configs = map[string]string{}
+	for key, value := range l.configs {
+		if value == "" {
+			delete(link.Configs, key)
+		} else if link.Configs[key], err = units.Plain(key, value); err != nil {
+			return usageError{err}
 		}
-		link.Configs[key] = value
-	}, err
+	}
+	return nil
 }
 
 // linkOutcome is the output of a link's creation or change.
@@ -208,8 +163,8 @@ type linkOutcome struct {
 
 // apply has the controller check the link before the source is dialled, and stores it only if the source answers.
 func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action, link mirror.Link, status string) error {
-	for _, change := range l.changes {
-		change(&link)
+	if err := l.change(&link); err != nil {
+		return err
 	}
 	if err := s.admin.ChangeLink(ctx, action, link, true); err != nil {
 		return err
@@ -246,9 +201,9 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 
 func (e Env) linksCreate() *cobra.Command {
 	var flags linkFlags
-	link := mirror.Link{StartMs: mirror.Earliest, Groups: mirror.Selection{Include: []string{".*"}}}
+	link := kafkaadmin.NewLink("")
 	return e.build(command{
-		use: "create LINK --source HOST:PORT --topics REGEXP", short: "Start to mirror the topics of another cluster", risky: true,
+		use: "create LINK --source HOST:PORT --topics REGEXP", short: "Start to mirror the topics of another cluster", required: []string{"source", "topics"}, risky: true,
 		long: "The source is Apache Kafka 2.1 or later, or Chancery, and is only read. A REGEXP must match a whole name. Topics that match\n" +
 			"later are mirrored too. The mirrors have the source's offsets, and are read-only until they are promoted.",
 		examples: []string{
@@ -261,17 +216,11 @@ func (e Env) linksCreate() *cobra.Command {
 			f.StringVar(&link.Tenant, "tenant", "", "put the topics, groups and ACLs into the tenant `NAME`")
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
-			if err := s.require("source", "topics"); err != nil {
-				return err
-			}
-			if s.cmd.Flags().Changed("tenant") && link.Tenant == "" { // An unset shell variable must not select the whole cluster.
-				return usagef("--tenant is empty")
-			}
 			link.Name = args[0]
-			if flags.startsAgo { // A repeated command must not fail because time has passed.
+			if strings.HasPrefix(cmp.Or(flags.settings["from"]...), "-") { // A repeated command must not fail because time has passed.
 				if old, _, err := s.admin.Link(ctx, link.Name); err == nil && old.StartMs > 0 {
 					s.say("warning: the link exists, and keeps its start at %s", time.UnixMilli(old.StartMs).UTC().Format(time.RFC3339))
-					flags.changes = append(flags.changes, func(k *mirror.Link) { k.StartMs = old.StartMs })
+					flags.settings["from"] = kafkaadmin.LinkSettings(old.Link)["from"]
 				}
 			}
 			return flags.apply(ctx, s, mirror.CreateLink, link, "created")
@@ -286,7 +235,7 @@ func (e Env) linksAlter() *cobra.Command {
 		long:     "A flag replaces its whole list, and -c KEY= removes a config. Topics that are mirrored already stay so, with their configs.",
 		examples: []string{"links alter old --rate 20MB", "links alter old --topics 'orders.*' --topics payments"},
 		run: func(ctx context.Context, s *session, args []string) error {
-			if len(flags.changes) == 0 {
+			if len(flags.settings)+len(flags.configs) == 0 {
 				return usagef("nothing to change: want a flag such as --topics or --rate")
 			}
 			old, _, err := s.admin.Link(ctx, args[0])

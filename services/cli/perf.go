@@ -64,7 +64,7 @@ func bytesFlag(f *pflag.FlagSet, value *int64, name, usage string) {
 		usage += " (default " + strings.ReplaceAll(size(*value), " ", "") + ")"
 	}
 	f.Func(name, usage, func(text string) (err error) {
-		if *value, err = parseRate(text); err != nil {
+		if *value, err = kafkaadmin.ParseRate(text); err != nil {
 			return errors.New("want bytes, such as 100, 50MB or 1.5GiB")
 		}
 		return nil

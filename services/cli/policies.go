@@ -11,9 +11,9 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
-	"chancery.example/chancery.git/services/kafka/units"
 )
 
 func (e Env) policies() *cobra.Command {
@@ -30,17 +30,11 @@ type policyScope struct {
 }
 
 func (e Env) buildPolicy(p *policyScope, tenantHelp string, spec command) *cobra.Command {
-	flags, run := spec.flags, spec.run
-	spec.flags = func(f *pflag.FlagSet) {
-		if flags != nil {
-			flags(f)
-		}
+	run := spec.run
+	spec.addFlags(func(f *pflag.FlagSet) {
 		f.StringVar(&p.tenant, "tenant", "", tenantHelp)
-	}
+	})
 	spec.run = func(ctx context.Context, s *session, args []string) error {
-		if s.cmd.Flags().Changed("tenant") && p.tenant == "" { // An unset shell variable must not select the whole cluster.
-			return usagef("--tenant is empty")
-		}
 		if p.json {
 			s.format = formatJSON
 		}
@@ -128,17 +122,9 @@ func (e Env) policiesSet() *cobra.Command {
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			rule.Subject = args[0]
-			for _, bound := range []*string{&rule.Min, &rule.Max} {
-				plain, err := units.Plain(rule.Subject, *bound)
-				if err != nil {
-					return usageError{err}
-				}
-				if *bound != units.Forever {
-					*bound = plain
-				}
-			}
-			if _, err := topicpolicy.Compile(rule); err != nil {
-				return usagef("%v", err)
+			rule, err := kafkaadmin.PlainRule(rule)
+			if err != nil {
+				return usageError{err}
 			}
 			if dryRun {
 				_, err := p.printViolations(ctx, s, &rule)

@@ -49,7 +49,7 @@ func isByteRate(key string) bool { return strings.HasSuffix(key, "_byte_rate") }
 func parseQuota(arg string) (string, float64, error) {
 	key, text, _ := strings.Cut(arg, "=")
 	value, err := strconv.ParseFloat(text, 64)
-	if rate, notRate := parseRate(text); err != nil && isByteRate(key) {
+	if rate, notRate := kafkaadmin.ParseRate(text); err != nil && isByteRate(key) {
 		value, err = float64(rate), notRate
 	}
 	if err != nil || math.IsNaN(value) || math.IsInf(value, 0) {
@@ -137,7 +137,7 @@ func (e Env) quotasDelete() *cobra.Command {
 }
 
 func (s *session) alterQuotas(ctx context.Context, entity kafkaadmin.QuotaEntity, values map[string]*float64, status string) error {
-	if err := s.admin.AlterQuotas(ctx, entity, values); err != nil {
+	if err := s.admin.AlterQuotas(ctx, entity, values, false); err != nil {
 		return err
 	}
 	return s.done("QUOTA", status, nil, slices.Sorted(maps.Keys(values))...)

@@ -57,7 +57,7 @@ func (e Env) nodesReassign() *cobra.Command {
 		var wanted []kafkaadmin.Move
 		for _, a := range plan.Partitions {
 			if slices.ContainsFunc(a.LogDirs, func(dir string) bool { return dir != "any" }) {
-				return movePlan{}, fmt.Errorf(`%s: partition %s: log_dirs must be "any"; kafka-reassign-partitions.sh moves replicas between directories`, file, a.Name())
+				return movePlan{}, fmt.Errorf(`%s: partition %s: log_dirs must be "any"; 'chancery nodes relocate' moves replicas between directories`, file, a.Name())
 			}
 			wanted = append(wanted, kafkaadmin.Move{TopicPartition: a.TopicPartition, To: a.Replicas})
 		}
@@ -109,24 +109,20 @@ type moveFlags struct {
 
 func throttleFlag(f *pflag.FlagSet, rate *int64) {
 	f.Func("throttle", "limit each node's copying to `BYTES` a second, such as 50MiB", func(text string) (err error) {
-		*rate, err = parseRate(text)
+		*rate, err = kafkaadmin.ParseRate(text)
 		return err
 	})
 }
 
 func (e Env) moveCommand(spec command, makePlan func(context.Context, *session, []string) (movePlan, error)) *cobra.Command {
 	var m moveFlags
-	own := spec.flags
 	spec.unbounded, spec.destructive = true, true
-	spec.flags = func(f *pflag.FlagSet) {
-		if own != nil {
-			own(f)
-		}
+	spec.addFlags(func(f *pflag.FlagSet) {
 		throttleFlag(f, &m.throttle)
 		f.StringVar(&m.save, "save", "", "first write the old assignments to `FILE`, for 'chancery nodes reassign --file'")
 		executeFlag(f, &m.execute)
-		f.BoolVar(&m.noWait, "no-wait", false, "return once the moves have started")
-	}
+		noWaitFlag(f, &m.noWait)
+	})
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		step, cancel := s.step(ctx)
 		defer cancel()
@@ -155,10 +151,8 @@ func (e Env) moveCommand(spec command, makePlan func(context.Context, *session, 
 			s.previewNote(false)
 		case m.noWait:
 			s.note("%s", s.adviceOn(&plan, throttled))
-		case plan.change != nil:
-			return s.awaitBalancer(ctx, &plan, throttled)
 		default:
-			return s.awaitMoves(ctx, plan.moves, throttled)
+			return s.awaitPlan(ctx, &plan, throttled)
 		}
 		return nil
 	}
@@ -234,39 +228,47 @@ func summarize(moves []kafkaadmin.Move) string {
 	return fmt.Sprintf("%s to move, %s to copy", count(len(moves), "partition"), amount)
 }
 
-// awaitMoves waits until the partitions are on their new nodes. It outlasts failures shorter than --timeout, such as a
+// follow polls until moves are over, and reports them if that comes with no error. It outlasts other errors for --timeout, such as a
 // controller's failover, or metadata that lags behind the controller.
-func (s *session) awaitMoves(ctx context.Context, moves []kafkaadmin.Move, clearThrottle bool) error {
+func (s *session) follow(ctx context.Context, moves int, advice string, poll func(context.Context, *progress) (over bool, _ error)) error {
 	bar, began, lastGood := s.progress(), time.Now(), time.Now()
 	defer bar.clear()
 	for {
 		step, cancel := s.step(ctx)
-		running, err := s.admin.MovesLeft(step, moves)
-		cancel()
-		if err == nil && len(running) == 0 {
-			break
-		}
-		if err == nil {
+		over, err := poll(step, bar)
+		switch cancel(); {
+		case over:
+			if bar.clear(); err == nil && moves > 0 {
+				s.note("Moved %s in %s.", count(moves, "partition"), age(time.Since(began).Seconds()))
+			}
+			return err
+		case err == nil:
 			lastGood = time.Now()
-			bar.update(lastGood, bytesLeft(running), summarize(running))
-		} else if time.Since(lastGood) > s.timeout {
-			return explained{err, "Other moves go on. " + s.followAdvice(clearThrottle)}
+		case time.Since(lastGood) > s.timeout:
+			return explained{err, "Other moves go on. " + advice}
 		}
 		if kafkaadmin.Pause(ctx, min(time.Second, 20*time.Millisecond+time.Since(began)/2)) != nil {
-			return errors.New("interrupted, but the moves go on. " + s.followAdvice(clearThrottle))
+			return errors.New("interrupted, but the moves go on. " + advice)
 		}
 	}
-	bar.clear()
-	return s.finishMoves(ctx, len(moves), began, clearThrottle)
 }
 
-func (s *session) finishMoves(ctx context.Context, moved int, began time.Time, clearThrottle bool) error {
-	if moved > 0 {
-		s.note("Moved %s in %s.", count(moved, "partition"), age(time.Since(began).Seconds()))
+// awaitMoves waits until the partitions are on their new nodes.
+func (s *session) awaitMoves(ctx context.Context, moves []kafkaadmin.Move, clearThrottle bool) error {
+	err := s.follow(ctx, len(moves), s.followAdvice(clearThrottle), func(ctx context.Context, bar *progress) (bool, error) {
+		running, err := s.admin.MovesLeft(ctx, moves)
+		if len(running) > 0 {
+			bar.update(time.Now(), bytesLeft(running), summarize(running))
+		}
+		return err == nil && len(running) == 0, err
+	})
+	if err != nil || !clearThrottle {
+		return err
 	}
-	if !clearThrottle {
-		return nil
-	}
+	return s.clearThrottle(ctx)
+}
+
+func (s *session) clearThrottle(ctx context.Context) error {
 	ctx, cancel := s.step(ctx)
 	defer cancel()
 	others, err := s.admin.Reassignments(ctx)

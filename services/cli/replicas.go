@@ -79,15 +79,12 @@ func (e Env) topicsRecopy() *cobra.Command {
 			"take turns, and each has one replica fewer while it is copied.\n" +
 			"The balancer leaves them where they are until 'chancery balancer release'.",
 		examples: []string{"topics recopy prices:0 --node 3", "topics recopy prices:0,4 --node 3 --execute"},
-		complete: topicNames, unbounded: true, destructive: true,
+		required: []string{"node"}, complete: topicNames, unbounded: true, destructive: true,
 		flags: func(f *pflag.FlagSet) {
 			f.Int32Var(&node, "node", 0, "the `N` of the node whose replicas are wrong")
 			executeFlag(f, &execute)
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
-			if err := s.require("node"); err != nil {
-				return err
-			}
 			plan, err := s.planRecopy(ctx, node, args...)
 			if err != nil {
 				return err

@@ -46,13 +46,9 @@ type registryRun func(ctx context.Context, s *session, r *browse.Registry, args 
 
 func (e Env) buildSchemas(spec command, run registryRun) *cobra.Command {
 	var address string
-	flags := spec.flags
-	spec.flags = func(f *pflag.FlagSet) {
-		if flags != nil {
-			flags(f)
-		}
+	spec.addFlags(func(f *pflag.FlagSet) {
 		f.StringVar(&address, "schema-registry", "", registryFlagHelp)
-	}
+	})
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		// An unset shell variable must select neither another registry nor the whole of it.
 		if s.cmd.Flags().Changed("schema-registry") && address == "" || slices.Contains(args, "") {

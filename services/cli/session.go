@@ -27,6 +27,8 @@ type command struct {
 	examples []string
 	// formats replaces the usual choices of -o; the first is the default.
 	formats []string
+	// required are the flags that must be given.
+	required []string
 	// complete suggests the next argument.
 	complete completer
 	// unbounded commands apply --timeout to their steps themselves, with session.step.
@@ -43,6 +45,17 @@ type command struct {
 	local bool
 	flags func(f *pflag.FlagSet)
 	run   func(ctx context.Context, s *session, args []string) error
+}
+
+// addFlags puts more flags after the command's own.
+func (c *command) addFlags(more func(*pflag.FlagSet)) {
+	own := c.flags
+	c.flags = func(f *pflag.FlagSet) {
+		if own != nil {
+			own(f)
+		}
+		more(f)
+	}
 }
 
 // session is one run of a command. Its client connects on first use.
@@ -112,11 +125,14 @@ func (s *session) execute(ctx context.Context, spec command, args []string) erro
 	if s.timeout <= 0 {
 		return usagef("--timeout %v: want a positive duration, such as 30s", s.timeout)
 	}
-	// An unset shell variable must not select another cluster, or drop the way back.
-	for _, name := range []string{"bootstrap-server", "command-config", "context", "save"} {
-		if f := s.cmd.Flags().Lookup(name); !spec.local && f != nil && f.Changed && f.Value.String() == "" {
+	// An unset shell variable must not select another cluster or all of one, or drop the way back.
+	for _, name := range []string{"bootstrap-server", "command-config", "context", "save", "tenant", "group", "queue", "owner"} {
+		if f := s.cmd.Flags().Lookup(name); !spec.local && f != nil && f.Changed && f.Value.Type() == "string" && f.Value.String() == "" {
 			return usagef("--%s is empty", name)
 		}
+	}
+	if err := s.require(spec.required...); err != nil {
+		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

@@ -135,7 +135,7 @@ func plainTenantValue(key, value string) (string, error) {
 	if _, err := strconv.ParseInt(value, 10, 64); err == nil || !isLimit || !l.Definition().Unit.IsSize() || value == "" || value == tenant.Unlimited {
 		return value, nil
 	}
-	n, err := parseRate(value)
+	n, err := kafkaadmin.ParseRate(value)
 	if err != nil || strings.HasSuffix(value, "/s") && !l.Definition().Unit.IsRate() {
 		return "", usagef("%s=%s: want a size such as 1048576, 50MB or 1.5GiB, %s, or no value for the default", key, value, tenant.Unlimited)
 	}

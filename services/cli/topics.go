@@ -216,12 +216,9 @@ func (e Env) topicsAddPartitions() *cobra.Command {
 	return e.build(command{
 		use: "add-partitions TOPIC... --total N", short: "Raise the partition count of topics", destructive: true, patterns: true, complete: topicNames,
 		long:     "This cannot be undone, and most keys move to another partition.",
-		examples: []string{"topics add-partitions orders --total 12"},
-		flags:    func(f *pflag.FlagSet) { f.Int32Var(&total, "total", 0, "the new count `N`") },
+		required: []string{"total"}, examples: []string{"topics add-partitions orders --total 12"},
+		flags: func(f *pflag.FlagSet) { f.Int32Var(&total, "total", 0, "the new count `N`") },
 		run: func(ctx context.Context, s *session, args []string) error {
-			if err := s.require("total"); err != nil {
-				return err
-			}
 			f, err := s.findTopics(ctx, args...)
 			if err != nil {
 				return err
@@ -247,9 +244,6 @@ func (e Env) topicsTrim() *cobra.Command {
 	var before kafkaadmin.Position
 	var execute, internal bool
 	planTrim := func(ctx context.Context, s *session, args []string) ([]kafkaadmin.Trim, error) {
-		if err := s.require("before"); err != nil {
-			return nil, err
-		}
 		selections, err := s.selections(ctx, args)
 		if err != nil {
 			return nil, err
@@ -258,8 +252,8 @@ func (e Env) topicsTrim() *cobra.Command {
 	}
 	return e.build(command{
 		use: "trim TOPIC[:PARTITIONS]... --before POSITION", short: "Delete the oldest records of topics, after a preview", long: patternHelp + "\n\n" + positionHelp,
-		examples:    []string{"topics trim orders --before -7d", "topics trim orders:0,1 --before 1200 --execute"},
-		destructive: true, complete: topicNames,
+		examples: []string{"topics trim orders --before -7d", "topics trim orders:0,1 --before 1200 --execute"},
+		required: []string{"before"}, destructive: true, complete: topicNames,
 		flags: func(f *pflag.FlagSet) {
 			positionFlag(f, &before, "before", "the `POSITION` of the first record to keep")
 			internalFlag(f, &internal)

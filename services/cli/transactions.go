@@ -121,7 +121,7 @@ func (e Env) transactionsAbort() *cobra.Command {
 	return e.build(command{
 		use: "abort --topic TOPIC --partition N --start-offset OFFSET", short: "Abort a hanging transaction in one partition", destructive: true,
 		long:     "It refuses a transaction that a coordinator still tracks; 'chancery transactions terminate' ends those.",
-		examples: []string{"transactions abort --topic orders --partition 0 --start-offset 1200"},
+		required: []string{"topic", "partition", "start-offset"}, examples: []string{"transactions abort --topic orders --partition 0 --start-offset 1200"},
 		flags: func(f *pflag.FlagSet) {
 			f.StringVarP(&tp.Topic, "topic", "t", "", "the `TOPIC`")
 			f.Int32VarP(&tp.Partition, "partition", "p", 0, "the partition `N`")
@@ -129,9 +129,6 @@ func (e Env) transactionsAbort() *cobra.Command {
 			f.BoolVar(&force, "force", false, "abort even if the transaction may still commit in other partitions")
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			if err := s.require("topic", "partition", "start-offset"); err != nil {
-				return err
-			}
 			err := s.admin.AbortHanging(ctx, tp, start, force)
 			if live, ok := errors.AsType[*kafkaadmin.NotHangingError](err); ok {
 				return explained{err, "To abort it in all its partitions: " + s.suggest("chancery transactions terminate -- "+shellWord(live.TransactionalID))}

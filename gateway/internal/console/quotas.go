@@ -58,7 +58,7 @@ func editQuota(r *request) (*page, error) {
 			return nil, badInput("Name a user, a client id or an address, or %s for each of them.", defaultEntity)
 		}
 		if r.PostForm.Has("remove") {
-			return r.done(r.admin.AlterQuotas(r.Context(), entity, map[string]*float64{key: nil}), "/quotas", "Removed %s for %s.", key, entity)
+			return r.done(r.admin.AlterQuotas(r.Context(), entity, map[string]*float64{key: nil}, false), "/quotas", "Removed %s for %s.", key, entity)
 		}
 		text := strings.TrimSpace(r.PostFormValue("value"))
 		value, err := strconv.ParseFloat(text, 64)
@@ -68,7 +68,7 @@ func editQuota(r *request) (*page, error) {
 		if err != nil || !(value > 0) || math.IsInf(value, 0) {
 			return nil, badInput("The limit must be a positive number, not %.40q.", text)
 		}
-		return r.done(r.admin.AlterQuotas(r.Context(), entity, map[string]*float64{key: &value}), "/quotas", "Set %s to %s for %s.", key, text, entity)
+		return r.done(r.admin.AlterQuotas(r.Context(), entity, map[string]*float64{key: &value}, false), "/quotas", "Set %s to %s for %s.", key, text, entity)
 	})
 }
 

@@ -63,18 +63,11 @@ func (a *Admin) Quotas(ctx context.Context, filter QuotaEntity) (all []Quota, er
 }
 
 // AlterQuotas sets an entity's quotas by key; a nil value deletes one.
-func (a *Admin) AlterQuotas(ctx context.Context, entity QuotaEntity, values map[string]*float64) error {
-	return alterQuotas(ctx, a.kadm.AlterClientQuotas, entity, values)
-}
-
-// CheckQuotas returns the error that AlterQuotas would.
-func (a *Admin) CheckQuotas(ctx context.Context, entity QuotaEntity, values map[string]*float64) error {
-	return alterQuotas(ctx, a.kadm.ValidateAlterClientQuotas, entity, values)
-}
-
-func alterQuotas(ctx context.Context, send func(context.Context, []kadm.AlterClientQuotaEntry) (kadm.AlteredClientQuotas, error),
-	entity QuotaEntity, values map[string]*float64,
-) error {
+func (a *Admin) AlterQuotas(ctx context.Context, entity QuotaEntity, values map[string]*float64, validateOnly bool) error {
+	send := a.kadm.AlterClientQuotas
+	if validateOnly {
+		send = a.kadm.ValidateAlterClientQuotas
+	}
 	var entry kadm.AlterClientQuotaEntry
 	for kind, name := range entity {
 		entry.Entity = append(entry.Entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: name})

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 // ChangeTenant sends a request from tenant.Request, and returns the tenants after the change. It needs Chancery.
@@ -20,6 +21,19 @@ func (a *Admin) ChangeTenant(ctx context.Context, change *kmsg.IncrementalAlterC
 // ChangePolicy sends a topicpolicy.Request, and returns the rules that apply to the tenant after the change. It needs Chancery.
 func (a *Admin) ChangePolicy(ctx context.Context, tenant, subject, rule string) ([]report.TopicRule, error) {
 	return changeAndReport(ctx, a, topicpolicy.Request(tenant, subject, rule), report.TopicRules, report.Query{TenantName: tenant})
+}
+
+// PlainRule takes the units out of a rule's bounds, and checks it.
+func PlainRule(rule topicpolicy.Rule) (_ topicpolicy.Rule, err error) {
+	for _, bound := range []*string{&rule.Min, &rule.Max} {
+		if *bound != units.Forever && err == nil {
+			*bound, err = units.Plain(rule.Subject, *bound)
+		}
+	}
+	if err == nil {
+		_, err = topicpolicy.Compile(rule)
+	}
+	return rule, err
 }
 
 func changeAndReport[T any](ctx context.Context, a *Admin, change *kmsg.IncrementalAlterConfigsRequest, kind report.Kind[T], q report.Query) ([]T, error) {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,16 +26,21 @@ type run struct {
 	Target
 	readSecret ReadSecret
 	checkOnly  bool
-	// newTopics are those that the plan creates.
-	newTopics map[string]bool
+	// created has what the plan creates, while it is only checked.
+	created map[id]bool
+}
+
+// singly has the kinds of which a request changes only one resource.
+var singly = map[Kind]func(run, context.Context, *Change) error{
+	Tenant: run.tenant, Schema: run.schema, User: run.user, Quota: run.quota, Link: run.link, Policy: run.policy,
 }
 
 // Check has the cluster validate a plan as far as it can without changing anything. With a nil readSecret, secrets are left out,
 // so that a preview needs none.
 func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecret) error {
-	r := run{Target: t, readSecret: readSecret, checkOnly: true, newTopics: map[string]bool{}}
+	r := run{Target: t, readSecret: readSecret, checkOnly: true, created: map[id]bool{}}
 	for _, c := range changes {
-		r.newTopics[c.Name] = r.newTopics[c.Name] || c.Kind == Topic && c.Action == Create
+		r.created[c.resource.id] = r.created[c.resource.id] || c.Action == Create
 	}
 	var errs []error
 	for _, batch := range batches(changes) {
@@ -87,8 +93,7 @@ func batches(changes []Change) (all [][]*Change) {
 		if c.Status != Planned {
 			continue
 		}
-		single := c.Kind == Tenant || c.Kind == User || c.Kind == Quota || c.Kind == Schema
-		if last < 0 || single || len(all[last]) == namesPerRequest || all[last][0].Kind != c.Kind || all[last][0].Action != c.Action ||
+		if last < 0 || singly[c.Kind] != nil || len(all[last]) == namesPerRequest || all[last][0].Kind != c.Kind || all[last][0].Action != c.Action ||
 			all[last][0].resource.acl.Permission != c.resource.acl.Permission {
 			all, last = append(all, nil), last+1
 		}
@@ -115,32 +120,46 @@ func located(batch []*Change, refused kafkaadmin.Refusals) error {
 }
 
 func (r run) send(ctx context.Context, batch []*Change) (refused kafkaadmin.Refusals, err error) {
-	c := batch[0]
-	one := func(do func(context.Context, *Change) error) {
-		refused = kafkaadmin.Refusals{}
-		if err := r.step(ctx, func(ctx context.Context) error { return do(ctx, c) }); err != nil {
-			refused[c.Name] = fmt.Errorf("%s: %w", c.resource, err)
+	step, cancel := context.WithTimeout(ctx, r.Timeout)
+	defer cancel()
+	switch c := batch[0]; {
+	case singly[c.Kind] != nil:
+		if err := singly[c.Kind](r, step, c); err != nil {
+			refused = kafkaadmin.Refusals{c.Name: fmt.Errorf("%s: %w", c.resource, err)}
+		}
+	case c.Kind == ACL:
+		err = r.acls(step, batch)
+	case c.Kind == Topic && c.Action == Create:
+		refused, err = r.createTopics(step, batch)
+	case c.Kind == Topic && c.Action == Delete:
+		err = r.deleteTopics(step, batch)
+	default:
+		// Replicas are added before min.insync.replicas may rise, and removed after it has fallen.
+		if err = r.replicas(ctx, batch, 1); err == nil {
+			refused, err = r.configs(ctx, batch)
+		}
+		if err == nil && len(refused) == 0 {
+			err = r.replicas(ctx, batch, -1)
 		}
 	}
-	switch {
-	case c.Kind == Tenant:
-		one(r.tenant)
-	case c.Kind == Schema:
-		one(r.schema)
-	case c.Kind == User:
-		one(r.user)
-	case c.Kind == Quota:
-		one(r.quota)
-	case c.Kind == ACL:
-		err = r.step(ctx, func(ctx context.Context) error { return r.acls(ctx, batch) })
-	case c.Kind == Topic && c.Action == Create:
-		refused, err = r.createTopics(ctx, batch)
-	case c.Kind == Topic && c.Action == Delete:
-		err = r.deleteTopics(ctx, batch)
-	default:
-		refused, err = r.configs(ctx, batch)
-	}
 	return refused, cmp.Or(err, ctx.Err())
+}
+
+// replicas changes the replication factors that rise, with the direction 1, or that fall, with -1.
+func (r run) replicas(ctx context.Context, batch []*Change, direction int) error {
+	wanted := map[string]int{}
+	for _, c := range batch {
+		waitsForConfig := direction < 0 && slices.ContainsFunc(c.Settings, func(s Setting) bool { return s.Key == "min.insync.replicas" })
+		for _, s := range c.Settings {
+			if c.Kind == Topic && s.Key == replicasKey && cmp.Compare(atoi(s.value), atoi(*s.From)) == direction && (!r.checkOnly || !waitsForConfig) {
+				wanted[c.Name] = atoi(s.value)
+			}
+		}
+	}
+	if len(wanted) == 0 {
+		return nil
+	}
+	return r.SetReplicas(ctx, wanted, r.checkOnly)
 }
 
 func (r run) createTopics(ctx context.Context, batch []*Change) (refused kafkaadmin.Refusals, err error) {
@@ -159,10 +178,7 @@ func (r run) createTopics(ctx context.Context, batch []*Change) (refused kafkaad
 		}
 		specs[c.Name] = spec
 	}
-	err = r.step(ctx, func(ctx context.Context) (err error) {
-		_, refused, err = r.Admin.CreateEach(ctx, specs, r.checkOnly)
-		return err
-	})
+	_, refused, err = r.Admin.CreateEach(ctx, specs, r.checkOnly)
 	return refused, err
 }
 
@@ -174,10 +190,8 @@ func (r run) deleteTopics(ctx context.Context, batch []*Change) error {
 	for _, c := range batch {
 		names = append(names, c.Name)
 	}
-	return r.step(ctx, func(ctx context.Context) error {
-		_, err := r.Admin.DeleteTopics(ctx, names...)
-		return err
-	})
+	_, err := r.Admin.DeleteTopics(ctx, names...)
+	return err
 }
 
 // configs sets and unsets configs, and adds partitions.
@@ -191,10 +205,11 @@ func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals,
 			switch secret := c.resource.settings[s.Key].secret; {
 			case s.To == nil:
 				change.Op = kmsg.IncrementalAlterConfigOpDelete
-			case c.Kind == Topic && s.Key == partitionsKey:
-				change.Name = ""
-				err = r.step(ctx, func(ctx context.Context) error { return grow(ctx, c.Name, int32(atoi(s.value))) })
-			case s.Key == configdef.DeadLetterTopicConfig && r.newTopics[s.value], secret != nil && r.readSecret == nil:
+			case isShape(c.Kind, s.Key):
+				if change.Name = ""; s.Key == partitionsKey {
+					err = r.step(ctx, func(ctx context.Context) error { return grow(ctx, c.Name, int32(atoi(s.value))) })
+				}
+			case s.Key == configdef.DeadLetterTopicConfig && r.created[id{Topic, s.value}], secret != nil && r.readSecret == nil:
 				change.Name = "" // It cannot be checked yet.
 			case secret != nil:
 				change.Value, err = r.readSecret(*secret)
@@ -211,9 +226,7 @@ func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals,
 	}
 	return refused, r.step(ctx, func(ctx context.Context) error {
 		more, err := r.Admin.AlterConfigsOf(ctx, string(batch[0].Kind), r.checkOnly, changes)
-		for name, refusal := range more {
-			refused[name] = refusal
-		}
+		maps.Copy(refused, more)
 		return err
 	})
 }
@@ -244,10 +257,7 @@ func (r run) quota(ctx context.Context, c *Change) error {
 			values[s.Key] = &limit
 		}
 	}
-	if r.checkOnly {
-		return r.Admin.CheckQuotas(ctx, c.resource.entity, values)
-	}
-	return r.Admin.AlterQuotas(ctx, c.resource.entity, values)
+	return r.Admin.AlterQuotas(ctx, c.resource.entity, values, r.checkOnly)
 }
 
 func (r run) user(ctx context.Context, c *Change) (err error) {

@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -18,12 +20,23 @@ import (
 // nothing. Secrets are only marked as set, and it manages nothing beyond what it declares.
 func (t Target) Export(ctx context.Context, kinds []Kind, patterns []string) ([]byte, error) {
 	live := resources{}
+	if len(kinds) == len(Kinds()) && t.isTenant(ctx) { // It sees some of these, but only the operator can apply them.
+		kinds = slices.DeleteFunc(Kinds(), func(k Kind) bool { return slices.Contains([]Kind{Tenant, Cluster, Node, Link, Policy}, k) })
+	}
 	for _, kind := range kinds {
 		if err := t.read(ctx, live, kind, selection{matches: matcher(kind, patterns)}); err != nil && !absent(err) {
 			return nil, err
 		}
 	}
 	return format(live), nil
+}
+
+// isTenant goes by the prefix, which only the operator is told. An error comes up again when the tenants are read.
+func (t Target) isTenant(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	tenants, _ := report.Tenants.Get(ctx, t.Admin.Client(), report.Query{Limit: 1})
+	return len(tenants.Rows) > 0 && tenants.Rows[0].Configs[tenant.PrefixKey] == ""
 }
 
 func format(all resources) []byte {
@@ -70,9 +83,17 @@ func list(items []string) string {
 }
 
 func (r *resource) format(w *bytes.Buffer) {
-	keys := slices.DeleteFunc(sortedKeys(r.settings), func(key string) bool {
-		return strings.Contains(key, ".replication.throttled.") || r.kind == Topic && (key == partitionsKey || key == replicasKey)
-	})
+	var own, keys []string // Topics and links have settings of their own beside their configs.
+	for _, key := range sortedKeys(r.settings) {
+		_, ofLink := linkDefaults[key]
+		switch {
+		case r.settings[key].implied, strings.Contains(key, ".replication.throttled."):
+		case isShape(r.kind, key), r.kind == Link && ofLink:
+			own = append(own, fmt.Sprintf("    %s: %s\n", key, r.settings[key].text))
+		default:
+			keys = append(keys, key)
+		}
+	}
 	if r.kind.onlyConfigs() && len(keys) == 0 {
 		return
 	}
@@ -88,8 +109,11 @@ func (r *resource) format(w *bytes.Buffer) {
 			}
 			fmt.Fprintf(w, "  %s %s: %s\n", map[bool]string{true: "-", false: " "}[i == len(r.entity)-1], kind, name)
 		}
-	case Topic:
-		fmt.Fprintf(w, "  %s:\n    partitions: %s\n    replicas: %s\n", scalar(r.name), r.settings[partitionsKey].text, r.settings[replicasKey].text)
+	case Policy:
+		fmt.Fprintf(w, "  %s: %s\n", scalar(r.name), r.settings[ruleKey].text)
+		return
+	case Topic, Link:
+		fmt.Fprintf(w, "  %s:\n%s", scalar(r.name), strings.Join(own, ""))
 		if indent += "  "; len(keys) > 0 {
 			w.WriteString("    configs:\n")
 		}

@@ -1,5 +1,5 @@
-// Package manifest makes a cluster match files: topics, schemas, configs, ACLs, quotas, users and tenants. Files and the cluster are both
-// read into a list of resources, the difference between the two lists is a plan, and the plan is checked before it is carried out.
+// Package manifest makes a cluster match files: topics, schemas, configs, ACLs, quotas, users, tenants, policies and links. Files and the
+// cluster are both read into a list of resources, their difference is a plan, and the plan is checked before it is carried out.
 //
 // It works with any Kafka, so it stores nothing in the cluster: the files themselves say what they manage. It must never open a
 // file, or put a secret into a plan or an export.
@@ -10,9 +10,12 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
 
 // Kind is a kind of resource.
@@ -29,13 +32,15 @@ const (
 	Schema        Kind = "schema"
 	User          Kind = "user"
 	Quota         Kind = "quota"
+	Link          Kind = "link"
+	Policy        Kind = "policy"
 	ACL           Kind = "acl"
 )
 
-// Kinds lists the kinds in the order in which they are created. A group may name a topic, and ACLs come last because they may take
-// rights from whoever applies them.
+// Kinds lists the kinds in the order in which they are created. A group may name a topic. Policies follow the topics, which
+// were checked without them, and ACLs come last because they may take rights from whoever applies them.
 func Kinds() []Kind {
-	return []Kind{Tenant, Cluster, Node, Topic, Schema, Group, ClientMetrics, User, Quota, ACL}
+	return []Kind{Tenant, Cluster, Node, Topic, Schema, Group, ClientMetrics, User, Quota, Link, Policy, ACL}
 }
 
 // Section returns the key under which files list resources of the kind.
@@ -43,7 +48,7 @@ func (k Kind) Section() string {
 	if k == Cluster || k == ClientMetrics {
 		return string(k)
 	}
-	return string(k) + "s"
+	return strings.Replace(string(k)+"s", "ys", "ies", 1)
 }
 
 // onlyConfigs reports whether a resource of the kind is nothing but its settings, so that it is never created or deleted.
@@ -56,6 +61,9 @@ const (
 	partitionsKey = "partitions"
 	replicasKey   = "replicas"
 )
+
+// configsKey holds the configs of a topic or a link in a file.
+const configsKey = "configs"
 
 // Place is a line of a file. Line is 0 for the whole file. It is zero for what was read from the cluster.
 type Place struct {
@@ -93,6 +101,8 @@ type value struct {
 	text   string
 	secret *Secret
 	at     Place
+	// implied marks a default that the cluster tells like any other value.
+	implied bool
 }
 
 // id names a resource. An ACL's name spells out the whole rule.
@@ -109,6 +119,8 @@ type resource struct {
 	acl      kafkaadmin.ACL
 	entity   kafkaadmin.QuotaEntity
 	password *Secret
+	rule     topicpolicy.Rule
+	link     *mirror.Link
 	// schema is a subject's latest version. A declared one has its text once schemaFile is read.
 	schema     browse.Version
 	schemaFile string

@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
 
 func parse(texts ...string) (*Manifest, error) {
@@ -28,39 +29,48 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		"topics:\n\ta:":         "a.yaml:2: this is not valid YAML: found character that cannot start any token; indent with spaces",
 		"```yaml\ntopics:\n```": "remove the ``` lines",
 		"topics:\n  a:\n    partitions:\u00a01\n    replicas: 1": "the line before has a no-break space",
-		"topics:\n- a":                                          "a.yaml:2: topics: want lines of the form KEY: VALUE",
-		"topics:\n  a:\n  a:":                                   `a.yaml:3: topics: "a" is given twice, first in line 2`,
-		"topics: {a: }\n---\ntopics: {a: }":                     `a.yaml:3: topic "a" is declared twice, first at a.yaml:1`,
-		"topics:\n  a:\n    retention.ms: 1":                    "a.yaml:3: topic \"a\": retention.ms belongs below the key configs",
-		"topics:\n  a:\n    replicationFactor: 1":               "did you mean replicas?",
-		"topics:\n  a:\n    partitions:3":                       "a.yaml:3: topic \"a\": want lines of the form KEY: VALUE, with a space",
-		"topics: {a: {partitions: 0}}":                          "want a whole number from 1",
-		"topics: {a: {configs: {partitions: 3}}}":               "belongs beside the key configs",
-		"topics: {a: {configs: {retention.ms: 7 days}}}":        "such as 500ms",
-		"topics: {a: {configs: {retention.ms: }}}":              "has no value",
-		"topics: {a: {configs: {preallocate: yes}}}":            "true or false",
-		"topics: {__consumer_offsets: }":                        "is internal",
-		"topics: {“a”: }":                                       "typographic quote",
-		"manages:\n  topics: *":                                 "a name that starts with * needs quotes",
-		"users: {a: {password: LEAK}}":                          "must not be in the file",
-		"users: {a: {password: {LEAK: }}}":                      "must not be in the file",
-		"users: {a: {mechanisms: PLAIN}}":                       "want SCRAM-SHA-256",
-		"cluster: {listener.name.a.ssl.key.password: LEAK}":     "must not be in the file",
-		"nodes: {one: {}}":                                      "a node's id",
-		"tenants: {a: {max.topic: 1}}":                          "did you mean max.topics?",
-		"tenants: {a: {max.topics: many}}":                      `a.yaml:1: tenant "a": "max.topics=many"`,
-		"quotas:\n- {producer_byte_rate: 1}":                    "a.yaml:2: a quota needs a user",
-		"quotas:\n- {user: 'User:a', producer_byte_rate: 1}":    "would apply to nobody",
-		"quotas:\n- {user: a, request_percentage: NaN}":         "want a number above 0",
-		"acls:\n- {principal: a, topic: t}":                     "a.yaml:2: an ACL needs a principal",
-		"acls:\n- {principal: a, topic: t, operations: reed}":   "want one of all, read",
-		"acls:\n- {principal: a, group: g, role: producer}":     "the role needs nothing on group",
-		"acls:\n- {principal: '', topic: t, operations: read}":  "principal is empty",
-		"acls:\n- {principal: a, cluster: no, operations: all}": "want cluster: true",
-		"topics: &t\n  <<: *t":                                  "merges are nested",
-		bomb:                                                    "expand to more than",
-		"acls: [" + strings.Repeat("a,", 2_000_000) + "]":       "too many values",
-		strings.Repeat(" ", MaxBytes+1):                         "larger than 16 MiB",
+		"topics:\n- a":                                                "a.yaml:2: topics: want lines of the form KEY: VALUE",
+		"topics:\n  a:\n  a:":                                         `a.yaml:3: topics: "a" is given twice, first in line 2`,
+		"topics: {a: }\n---\ntopics: {a: }":                           `a.yaml:3: topic "a" is declared twice, first at a.yaml:1`,
+		"topics:\n  a:\n    retention.ms: 1":                          "a.yaml:3: topic \"a\": retention.ms belongs below the key configs",
+		"topics:\n  a:\n    replicationFactor: 1":                     "did you mean replicas?",
+		"topics:\n  a:\n    partitions:3":                             "a.yaml:3: topic \"a\": want lines of the form KEY: VALUE, with a space",
+		"topics: {a: {partitions: 0}}":                                "want a whole number from 1",
+		"topics: {a: {configs: {partitions: 3}}}":                     "belongs beside the key configs",
+		"topics: {a: {configs: {retention.ms: 7 days}}}":              "such as 500ms",
+		"topics: {a: {configs: {retention.ms: }}}":                    "has no value",
+		"topics: {a: {configs: {preallocate: yes}}}":                  "true or false",
+		"topics: {__consumer_offsets: }":                              "is internal",
+		"topics: {“a”: }":                                             "typographic quote",
+		"manages:\n  topics: *":                                       "a name that starts with * needs quotes",
+		"users: {a: {password: LEAK}}":                                "must not be in the file",
+		"users: {a: {password: {LEAK: }}}":                            "must not be in the file",
+		"users: {a: {mechanisms: PLAIN}}":                             "want SCRAM-SHA-256",
+		"cluster: {listener.name.a.ssl.key.password: LEAK}":           "must not be in the file",
+		"nodes: {one: {}}":                                            "a node's id",
+		"tenants: {a: {max.topic: 1}}":                                "did you mean max.topics?",
+		"tenants: {a: {max.topics: many}}":                            `a.yaml:1: tenant "a": "max.topics=many"`,
+		"quotas:\n- {producer_byte_rate: 1}":                          "a.yaml:2: a quota needs a user",
+		"quotas:\n- {user: 'User:a', producer_byte_rate: 1}":          "would apply to nobody",
+		"quotas:\n- {user: a, request_percentage: NaN}":               "want a number above 0",
+		"acls:\n- {principal: a, topic: t}":                           "a.yaml:2: an ACL needs a principal",
+		"acls:\n- {principal: a, topic: t, operations: reed}":         "want one of all, read",
+		"acls:\n- {principal: a, group: g, role: producer}":           "the role needs nothing on group",
+		"acls:\n- {principal: '', topic: t, operations: read}":        "principal is empty",
+		"acls:\n- {principal: a, cluster: no, operations: all}":       "want cluster: true",
+		"policies: {replicas: {min: 0}}":                              `a.yaml:1: policy "replicas": invalid rule`,
+		"policies: {/replicas: {min: 1}}":                             "tenant's name before the / is empty",
+		"policies: {flush.ms: {forbid: yes}}":                         "want one of true, false",
+		"links: {l: {topics: a}}":                                     "source is missing",
+		"links: {l: {source: 'u:LEAK@a:1', topics: a}}":               "not HOST:PORT",
+		"links: {l: {source: 'a:1', topics: a, credentials: x=LEAK}}": "credentials names a file",
+		"links: {l: {source: 'a:1', topics: '*'}}":                    "write .* for any text",
+		"links: {l: {source: 'a:1', topics: a, from: -7d}}":           "would differ each time",
+		"links: {l: {source: 'a:1', topics: a, configs: {rate: 1}}}":  "belongs beside the key configs",
+		"topics: &t\n  <<: *t":                                        "merges are nested",
+		bomb:                                                          "expand to more than",
+		"acls: [" + strings.Repeat("a,", 2_000_000) + "]":             "too many values",
+		strings.Repeat(" ", MaxBytes+1):                               "larger than 16 MiB",
 	} {
 		if _, err := parse(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "LEAK") {
 			t.Errorf("%.200q: got %v, want an error with %q and no secret", text, err, want)
@@ -103,6 +113,16 @@ func TestExportAppliesWithoutChange(t *testing.T) {
 				a.ResourceName = kafkaadmin.ClusterName
 			}
 			live.add(ACL, aclName(a)).acl = a
+		}
+		link := kafkaadmin.NewLink("l")
+		link.Source, link.Configs = []string{"[::1]:1", "a:2"}, map[string]string{"retention.ms": "60000"}
+		link.StartMs, link.BytesPerSec = rapid.Int64Range(-2, 1<<42).Draw(t, "start"), rapid.Int64Range(0, 1<<40).Draw(t, "rate")
+		expressions := rapid.SliceOfN(rapid.SampledFrom([]string{".*", "a{1,2}", "null", "a b"}), 0, 2)
+		link.Topics.Include, link.Groups.Include = expressions.Draw(t, "topics"), expressions.Draw(t, "groups")
+		live.addLink(link)
+		for _, rule := range append(topicpolicy.ForNewTenants(), topicpolicy.Rule{Subject: "retention.ms", Max: "-1", Message: name.Draw(t, "message")},
+			topicpolicy.Rule{Subject: "cleanup.policy", Allowed: []string{""}}, topicpolicy.Rule{Subject: "name", Pattern: "[a-z]{1,9}"}) {
+			live.add(Policy, "acme/"+rule.Subject).settings[ruleKey] = value{text: formatRule(rule)}
 		}
 		text := format(live)
 		m, err := parse(string(text))

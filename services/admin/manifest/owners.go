@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
-// leaveOthersACLs takes the rules of other teams out of live, and returns their names. A rule for one team's principal on another
+// leaveOthersACLs takes the rules of other teams out of live, and says why for each. A rule for one team's principal on another
 // team's topic or group may be in the files of either, so it is pruned only if these files also answer for the resource.
 func (m *Manifest) leaveOthersACLs(live resources) (left []string) {
 	// Files that give a principal rights on a resource say which rights those are.
@@ -23,7 +23,7 @@ func (m *Manifest) leaveOthersACLs(live resources) (left []string) {
 	for _, r := range live.of(ACL) {
 		if !granted[grant(r.acl)] && !m.claims[id{ACL, r.owner()}] && m.onOthersResource(r.acl) {
 			delete(live, r.id)
-			left = append(left, r.name)
+			left = append(left, "the files do not manage its resource: acl "+r.name)
 		}
 	}
 	return left

@@ -153,6 +153,10 @@ func (p *parser) named(r *resource, e entry) {
 		p.user(r, e.value)
 	case Tenant:
 		p.tenant(r, e)
+	case Policy:
+		p.policy(r, e)
+	case Link:
+		p.link(r, e)
 	case Node:
 		if p.number(e.key, "a node's id", 0, math.MaxInt32).text != r.name {
 			p.fail(e.key, "node %q: want the plain id", r.name)
@@ -170,7 +174,7 @@ func (p *parser) topic(r *resource, e entry) {
 	fields := object{&p.reader, e.value, r.String(), map[string]*yaml.Node{}}
 	for f := range p.entries(e.value, r.String()) {
 		switch {
-		case f.name == partitionsKey, f.name == replicasKey, f.name == "configs":
+		case f.name == partitionsKey, f.name == replicasKey, f.name == configsKey:
 			fields.values[f.name] = f.value
 			p.checkValue(f.name, f.key, f.value)
 		case strings.HasPrefix(strings.ToLower(f.name), "replication"):
@@ -178,17 +182,17 @@ func (p *parser) topic(r *resource, e entry) {
 		case definition(Topic, f.name) != nil:
 			p.fail(f.key, "%s: %s belongs below the key configs", r, f.name)
 		default:
-			p.unknown(f, r.String(), []string{partitionsKey, replicasKey, "configs"})
+			p.unknown(f, r.String(), []string{partitionsKey, replicasKey, configsKey})
 		}
 	}
-	p.topicSettings(r, fields, "configs")
+	p.topicSettings(r, fields, configsKey)
 }
 
-func (p *parser) topicSettings(r *resource, fields object, configsKey string) {
-	p.configs(r, fields.at(configsKey))
+func (p *parser) topicSettings(r *resource, fields object, configs string) {
+	p.configs(r, fields.at(configs))
 	for _, key := range []string{partitionsKey, replicasKey} {
 		if v, misplaced := r.settings[key]; misplaced {
-			p.fail(&yaml.Node{Line: v.at.Line}, "%s: %s belongs beside the key %s, not below it", r, key, configsKey)
+			p.fail(&yaml.Node{Line: v.at.Line}, "%s: %s belongs beside the key %s, not below it", r, key, configs)
 		}
 		if n := fields.values[key]; n != nil {
 			r.settings[key] = p.number(n, r.String()+": "+key, 1, map[string]int{partitionsKey: math.MaxInt32, replicasKey: math.MaxInt16}[key])

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strconv"
 
@@ -82,9 +83,9 @@ type Options struct {
 	UpdateSecrets bool
 }
 
-// Plan returns what differs, in the order in which it would be changed. The error lists what cannot be changed. Others
-// names the ACLs that are left to other teams, although the files manage their principals.
-func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Change, others []string, err error) {
+// Plan returns what differs, in the order in which it would be changed. The error lists what cannot be changed. Spared
+// says why some resources are not pruned, although the files manage their names.
+func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Change, spared []string, err error) {
 	live := resources{}
 	for _, kind := range Kinds() {
 		s := selection{names: map[string]bool{}}
@@ -108,14 +109,17 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 			return nil, nil, err
 		}
 	}
-	others = m.leaveOthersACLs(live)
+	if spared, err = t.leaveMirrors(ctx, m, live); err != nil {
+		return nil, nil, fmt.Errorf("read the cluster's mirrors: %w", err)
+	}
+	spared = append(spared, m.leaveOthersACLs(live)...)
 	refused := t.matchSchemas(ctx, m.declared, live)
 	changes, err = diff(m.declared, live, o)
 	loses := func(c Change) bool {
 		losses, err := t.configLosses(ctx, nil, alterations([]Change{c}, everySetting))
 		return len(losses) > 0 || err != nil
 	}
-	return orderDefaults(changes, loses), others, errors.Join(err, refused)
+	return orderDefaults(changes, loses), spared, errors.Join(err, refused)
 }
 
 // matcher tests the owners of resources. As in ACLs themselves, the pattern of a principal may leave out "User:".
@@ -212,7 +216,7 @@ func compare(want, have *resource, o Options) (set, unset Change) {
 	}
 	for _, key := range sortedKeys(have.settings) {
 		_, wanted := want.settings[key]
-		if !wanted && !setByTools(want.kind, key) && (want.kind != Topic || key != partitionsKey && key != replicasKey) {
+		if !wanted && !have.settings[key].implied && !setByTools(want.kind, key) && !isShape(want.kind, key) {
 			unset.Settings = append(unset.Settings, Setting{Key: key, From: shown(key, have.settings[key])})
 		}
 	}
@@ -239,8 +243,6 @@ func (c Change) check(have *resource) error {
 			what := map[bool]string{true: "password", false: s.Key}[c.Kind == User]
 			advice := cmp.Or(secret.advice, "add "+what+": {env: NAME} or {file: PATH}")
 			errs = append(errs, v.at.errorf("%s must be set for %s: %s", what, r, advice))
-		case c.Kind == Topic && s.Key == replicasKey && s.From != nil:
-			errs = append(errs, v.at.errorf("%s has the replication factor %s, and a change copies its records: first run 'chancery topics set-replicas %s %s'", r, *s.From, r.name, s.value))
 		case c.Kind == Topic && s.Key == partitionsKey && s.From != nil && atoi(s.value) < atoi(*s.From):
 			errs = append(errs, v.at.errorf("%s has %s partitions, and can never have fewer: write %[2]s, or copy it to a new topic", r, *s.From))
 		case s.From == nil:

@@ -24,6 +24,8 @@ type Target struct {
 	// Registry is nil without one. ReadFile reads the file of a schema.
 	Registry *browse.Registry
 	ReadFile ReadSecret
+	// SetReplicas changes the replication factors of topics and waits for that, or only checks that it can.
+	SetReplicas func(ctx context.Context, wanted map[string]int, checkOnly bool) error
 	// Timeout bounds each exchange with it.
 	Timeout time.Duration
 }
@@ -69,7 +71,7 @@ func (t Target) read(ctx context.Context, live resources, kind Kind, s selection
 		}
 	}
 	for chunk := range slices.Chunk(names, namesPerRequest) {
-		if err == nil && configResource(kind) != 0 {
+		if err == nil && configResource(kind) != 0 && kind != Link {
 			err = t.step(ctx, func(ctx context.Context) error { return t.readConfigs(ctx, live, kind, chunk) })
 		}
 	}
@@ -97,6 +99,10 @@ func (t Target) list(ctx context.Context, found resources, kind Kind, s selectio
 		return err
 	case Schema:
 		return t.listSchemas(ctx, found, s)
+	case Policy:
+		return t.listPolicies(ctx, found, s)
+	case Link:
+		return t.listLinks(ctx, found)
 	case Node:
 		ids, err := t.Admin.LiveNodes(ctx)
 		for _, name := range ids {

@@ -44,7 +44,7 @@ func (p *parser) strimzi(k kubernetesObject) {
 	}
 }
 
-const pausedText = "%s is left as it is, because its annotations tell Strimzi to"
+const pausedText = "%s is left as it is, because an annotation tells Strimzi to leave it"
 
 // spec doubts keys without a value, which Kubernetes takes for absent.
 func (p *parser) spec(k kubernetesObject, known ...string) object {

@@ -14,7 +14,7 @@ import (
 func configResource(kind Kind) configdef.Resource {
 	return map[Kind]configdef.Resource{
 		Cluster: configdef.BrokerResource, Node: configdef.BrokerResource, Topic: configdef.TopicResource, Group: configdef.GroupResource,
-		ClientMetrics: configdef.ClientMetricsResource,
+		ClientMetrics: configdef.ClientMetricsResource, Link: configdef.TopicResource,
 	}[kind]
 }
 
@@ -59,6 +59,11 @@ func canonical(kind Kind, key, text string) (string, error) {
 // setByTools reports whether a config is set by the cluster or during a reassignment, so that files need not mention it.
 func setByTools(kind Kind, key string) bool {
 	return strings.Contains(key, ".replication.throttled.") || kind == Cluster && key == "min.insync.replicas"
+}
+
+// isShape reports whether a setting is one that every topic has beside its configs.
+func isShape(kind Kind, key string) bool {
+	return kind == Topic && (key == partitionsKey || key == replicasKey)
 }
 
 func formatQuota(limit float64) string { return strconv.FormatFloat(limit, 'f', -1, 64) }

@@ -1,0 +1,96 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/units"
+)
+
+// A link's settings have the same names and spellings as flags and in files.
+
+// NewLink returns a link with the defaults.
+func NewLink(name string) mirror.Link {
+	return mirror.Link{Name: name, StartMs: mirror.Earliest, Groups: mirror.Selection{Include: []string{".*"}}}
+}
+
+func linkExpressions(l *mirror.Link) map[string]*[]string {
+	return map[string]*[]string{
+		"topics": &l.Topics.Include, "exclude-topics": &l.Topics.Exclude, "groups": &l.Groups.Include, "exclude-groups": &l.Groups.Exclude,
+		"acls": &l.ACLs.Include, "quotas": &l.Quotas.Include,
+	}
+}
+
+// LinkSettings returns all settings but the configs, as SetLinkSetting reads them.
+func LinkSettings(l mirror.Link) map[string][]string {
+	start := map[int64]string{mirror.Earliest: "start", mirror.Latest: "end"}[l.StartMs]
+	all := map[string][]string{
+		"source": l.Source, "credentials": {l.Credentials}, "tenant": {l.Tenant}, "replication-factor": {fmt.Sprint(l.ReplicationFactor)},
+		"from": {cmp.Or(start, time.UnixMilli(l.StartMs).UTC().Format(time.RFC3339Nano))},
+		"rate": {units.Readable(".bytes", fmt.Sprint(l.BytesPerSec))},
+	}
+	for key, list := range linkExpressions(&l) {
+		all[key] = *list
+	}
+	return all
+}
+
+// SetLinkSetting replaces one of LinkSettings. Now is as for ParsePosition.
+func SetLinkSetting(l *mirror.Link, key string, texts []string, now time.Time) (err error) {
+	switch text := strings.Join(texts, ","); key {
+	case "source":
+		l.Source = strings.Split(text, ",")
+		for i, address := range l.Source {
+			l.Source[i] = strings.TrimSpace(address)
+		}
+	case "credentials":
+		l.Credentials = text
+	case "tenant":
+		l.Tenant = text
+	case "from":
+		l.StartMs, err = parseLinkStart(text, now)
+	case "rate":
+		if l.BytesPerSec = 0; text != "0" {
+			l.BytesPerSec, err = ParseRate(text)
+		}
+	case "replication-factor":
+		n, err := strconv.ParseUint(text, 10, 15)
+		if l.ReplicationFactor = int16(n); err != nil {
+			return errors.New("want a number of replicas")
+		}
+	default:
+		*linkExpressions(l)[key] = slices.DeleteFunc(slices.Clone(texts), func(text string) bool { return text == "" })
+		_, err = mirror.Selection{Include: texts}.Compile()
+	}
+	return err
+}
+
+func parseLinkStart(text string, now time.Time) (int64, error) {
+	switch position, _ := ParsePosition(text, now); {
+	case position.kind == atTime:
+		return position.n, nil
+	case position == AtOffset(0):
+		return mirror.Earliest, nil
+	case position == BeforeEnd(0):
+		return mirror.Latest, nil
+	}
+	return 0, errors.New("want start, end, a time ago (-7d), a date (2026-03-01) or Unix milliseconds (@1772375400000)")
+}
+
+// ParseRate reads a positive number of bytes with an optional unit and "/s".
+func ParseRate(text string) (int64, error) {
+	n, err := humanize.ParseBytes(strings.TrimSuffix(text, "/s"))
+	if err != nil || n == 0 || n > math.MaxInt64 || strings.Contains(text, ",") { // 1,5MB would be read as 15 MB
+		return 0, errors.New("want bytes a second, such as 1048576, 50MB or 1.5GiB")
+	}
+	return int64(n), nil
+}

@@ -1,0 +1,122 @@
+package manifest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+)
+
+// linkDefaults has the settings of a link beside its configs. In a plan and an export, their values are written as files have them.
+var linkDefaults = kafkaadmin.LinkSettings(kafkaadmin.NewLink(""))
+
+func (p *parser) link(r *resource, e entry) {
+	mistakes := len(p.errs)
+	o := p.object(e.value, r.String(), append(sortedKeys(linkDefaults), configsKey)...)
+	o.need("source", "topics")
+	p.configs(r, o.at(configsKey))
+	r.link = new(kafkaadmin.NewLink(r.name))
+	for _, key := range sortedKeys(linkDefaults) {
+		if _, misplaced := r.settings[key]; misplaced {
+			o.fail(configsKey, "%s belongs beside the key configs, not below it", key)
+		}
+		if !o.has(key) {
+			continue
+		}
+		texts := o.texts(key)
+		err := kafkaadmin.SetLinkSetting(r.link, key, texts, time.Now().UTC())
+		if key == "from" && strings.HasPrefix(strings.TrimSpace(cmp.Or(texts...)), "-") {
+			err = errors.New("a time ago would differ each time: want start, end or a date")
+		}
+		if err != nil {
+			o.fail(key, "%s: %v", key, err)
+		}
+		r.settings[key] = value{text: list(kafkaadmin.LinkSettings(*r.link)[key]), at: p.place(o.at(key))}
+	}
+	if err := r.link.Check(); err != nil && len(p.errs) == mistakes {
+		p.fail(e.key, "%s: %s", r, errcode.Text(err))
+	}
+}
+
+func (t Target) listLinks(ctx context.Context, found resources) error {
+	links, _, err := t.Admin.Links(ctx) // What may be missing is their state, and not their settings.
+	for _, l := range links {
+		found.addLink(l.Link)
+	}
+	return err
+}
+
+func (all resources) addLink(l mirror.Link) {
+	r := all.add(Link, l.Name)
+	r.link = &l
+	for key, texts := range kafkaadmin.LinkSettings(l) {
+		r.settings[key] = value{text: list(texts), implied: key != "topics" && slices.Equal(texts, linkDefaults[key])}
+	}
+	for key, text := range l.Configs {
+		text, _ = canonical(Link, key, text) // What the cluster has is valid there.
+		r.settings[key] = value{text: text}
+	}
+}
+
+// leaveMirrors takes the topics that declared links have made out of live, also once they are promoted, and says why for each.
+func (t Target) leaveMirrors(ctx context.Context, m *Manifest, live resources) (left []string, err error) {
+	if len(m.manages[Topic]) == 0 || len(m.declared.of(Link)) == 0 {
+		return nil, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	mirrors, _, err := t.Admin.Mirrors(ctx, "")
+	for _, topic := range mirrors {
+		if key := (id{Topic, topic.Name}); m.declared[id{Link, topic.Link}] != nil && live[key] != nil && m.declared[key] == nil {
+			delete(live, key)
+			left = append(left, fmt.Sprintf("the link %s has made it: topic %s", topic.Link, topic.Name))
+		}
+	}
+	return left, err
+}
+
+// link changes only the planned settings, so that the others stay as the cluster has them.
+func (r run) link(ctx context.Context, c *Change) error {
+	link := kafkaadmin.NewLink(c.Name)
+	if c.Action != Create {
+		old, _, err := r.Admin.Link(ctx, c.Name)
+		if link = old.Link; err != nil {
+			return err
+		}
+	}
+	if c.Action == Delete {
+		return r.Admin.ChangeLink(ctx, mirror.DeleteLink, link, r.checkOnly)
+	}
+	wanted, configs := kafkaadmin.LinkSettings(*c.resource.link), map[string]string{}
+	maps.Copy(configs, link.Configs)
+	for _, s := range c.Settings {
+		if texts, own := wanted[s.Key]; own {
+			_ = kafkaadmin.SetLinkSetting(&link, s.Key, texts, time.Now()) // The parser has checked it.
+		} else if configs[s.Key] = s.value; s.To == nil {
+			delete(configs, s.Key)
+		}
+	}
+	if link.Configs = configs; r.checkOnly && r.created[id{Tenant, link.Tenant}] {
+		return nil // It cannot be checked yet.
+	}
+	action := map[bool]mirror.Action{true: mirror.CreateLink, false: mirror.AlterLink}[c.Action == Create]
+	dials := slices.ContainsFunc(c.Settings, func(s Setting) bool { return s.Key == "source" || s.Key == "credentials" })
+	if err := r.Admin.ChangeLink(ctx, action, link, r.checkOnly); err != nil || !r.checkOnly || !dials {
+		return err
+	}
+	round, err := r.Admin.CheckLink(ctx, link)
+	for _, t := range round.Topics {
+		if link.Tenant == "" && r.created[id{Topic, t.Topic}] {
+			return fmt.Errorf("it cannot mirror topic %q, which the files would create first: remove the topic, or exclude it", t.Topic)
+		}
+	}
+	return err
+}

@@ -1,0 +1,4 @@
+apiVersion: kafka.strimzi.io/v1
+kind: Kafka
+metadata: {name: mail}
+spec: {}
