@@ -21,7 +21,7 @@ type Env struct {
 func (e Env) Commands() []*cobra.Command {
 	return []*cobra.Command{
 		e.topics(), e.produce(), e.consume(), e.groups(), e.configs(), e.transactions(), e.nodes(), e.balancer(), e.clients(),
-		e.acls(), e.users(), e.quotas(), e.tenants(), e.policies(), e.schemas(), e.links(), e.mirrors(),
+		e.acls(), e.users(), e.tokens(), e.quotas(), e.tenants(), e.policies(), e.schemas(), e.links(), e.mirrors(),
 		e.apply(), e.export(), e.perf(), e.diagnose(), e.runbook(), e.bundle(), e.contexts(),
 	}
 }

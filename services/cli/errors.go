@@ -90,6 +90,10 @@ func (s *session) nextStep(err error) string {
 		return "The topic may be a mirror, or a tenant may have reached a limit: see 'chancery mirrors list' and 'chancery tenants usage'."
 	case is(syscall.EPIPE) && s.cmd.Name() == "consume":
 		return "Records that the pipe had taken may be committed unread: use --limit instead of head."
+	case is(kerr.DelegationTokenRequestNotAllowed):
+		return "Log in with a password, a certificate or OAuth (--command-config, --context), and not with a token."
+	case is(kerr.DelegationTokenAuthDisabled):
+		return "Tokens are off: the cluster has no delegation.token.secret.key."
 	case is(kerr.SecurityDisabled):
 		return "ACLs are off: the cluster has no authorizer.class.name."
 	case is(kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed):

@@ -14,7 +14,8 @@ import (
 func (e Env) nodes() *cobra.Command {
 	c := noun("nodes", "Show nodes and their disks, and move replicas and leaders",
 		e.nodesList(), e.nodesServices(), e.nodesReachability(), e.nodesQuorum(), e.nodesLogDirs(), e.nodesSlowReplicas(),
-		e.nodesReassign(), e.nodesDrain(), e.nodesUndrain(), e.nodesResize(), e.nodesBalance(), e.nodesReassignments(), e.nodesElectLeaders(), e.nodesUnregister())
+		e.nodesReassign(), e.nodesRelocate(), e.nodesDrain(), e.nodesUndrain(), e.nodesResize(), e.nodesBalance(), e.nodesReassignments(),
+		e.nodesElectLeaders(), e.nodesUnregister(), e.nodesRemoveController())
 	c.Aliases, c.SuggestFor = append(c.Aliases, "brokers"), []string{"cluster"}
 	return c
 }
@@ -43,9 +44,40 @@ func (e Env) nodesQuorum() *cobra.Command {
 		use: "quorum", short: "Show the controllers, and who follows the metadata log", examples: []string{"nodes quorum"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			members, err := s.admin.Quorum(ctx)
-			return list(s, "controllers", members, err, "NODE ROLE END-OFFSET LAG SINCE-CAUGHT-UP", func(m kafkaadmin.QuorumMember) row {
-				return row{m.ID, m.Role, m.EndOffset, m.Lag, since(m.LastCaughtUp)}
-			})
+			return list(s, "controllers", members, err, quorumHeader, quorumRow)
+		},
+	})
+}
+
+const quorumHeader = "NODE ROLE END-OFFSET LAG SINCE-CAUGHT-UP"
+
+func quorumRow(m kafkaadmin.QuorumMember) row {
+	return row{m.ID, m.Role, m.EndOffset, m.Lag, since(m.LastCaughtUp)}
+}
+
+func (e Env) nodesRemoveController() *cobra.Command {
+	var execute bool
+	return e.build(command{
+		use: "remove-controller NODE", short: "Take a controller out of the quorum, after a preview", destructive: true,
+		long: "The controller then exits. With an external etcd, stop it first. This sets kraft.version=1, which cannot be undone; its\n" +
+			"only effect is that the voters can change.",
+		examples: []string{"nodes remove-controller 4 --execute"}, flags: func(f *pflag.FlagSet) { executeFlag(f, &execute) },
+		run: func(ctx context.Context, s *session, args []string) error {
+			ids, err := parseNodes(args)
+			if err != nil || len(ids) != 1 {
+				return usagef("%q is not the id of one controller", args[0])
+			}
+			voter, err := s.admin.CheckControllerRemoval(ctx, ids[0])
+			if err == nil && execute {
+				err = s.admin.RemoveController(ctx, voter)
+			}
+			if err != nil {
+				return err
+			}
+			defer s.previewNote(execute)
+			status := map[bool]string{true: "removed", false: "to remove"}[execute]
+			shown := table{header: quorumHeader + " STATUS", rows: []row{append(quorumRow(voter), status)}}
+			return s.print(change[kafkaadmin.QuorumMember]{execute, []kafkaadmin.QuorumMember{voter}}, shown)
 		},
 	})
 }

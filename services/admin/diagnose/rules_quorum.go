@@ -9,18 +9,12 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
-const (
-	// voterSilence is how long a voter may be unheard. Kafka's fetch, and ours report, twice a second.
-	voterSilence = 5 * time.Second
-	// voterRecheck is how long a new leader gets to hear from the voters for the first time.
-	voterRecheck = 1500 * time.Millisecond
-)
+// voterRecheck is how long a new leader gets to hear from the voters for the first time.
+const voterRecheck = 1500 * time.Millisecond
 
 // silentVoters returns the voters that the leader has not heard from lately.
 func silentVoters(quorum []kafkaadmin.QuorumMember) []kafkaadmin.QuorumMember {
-	return slices.DeleteFunc(slices.Clone(quorum), func(m kafkaadmin.QuorumMember) bool {
-		return m.Role != "follower" || m.EndOffset != nil && m.Silence < voterSilence
-	})
+	return slices.DeleteFunc(slices.Clone(quorum), func(m kafkaadmin.QuorumMember) bool { return !m.Silent() })
 }
 
 // settledQuorum asks twice if a voter seems silent, because all do just after an election.

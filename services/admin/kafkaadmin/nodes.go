@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Cluster is a cluster's identity and its registered nodes.
@@ -220,6 +221,8 @@ type QuorumMember struct {
 	LastCaughtUp *time.Time `json:"last_caught_up"`
 	// Silence is the time since the leader last heard from it, by the leader's clock; 0 if unknown.
 	Silence time.Duration `json:"-"`
+
+	directory uuid.UUID
 }
 
 // Quorum describes the replication of the metadata log.
@@ -245,6 +248,7 @@ func (a *Admin) Quorum(ctx context.Context) ([]QuorumMember, error) {
 	var members []QuorumMember
 	for i, r := range slices.Concat(p.CurrentVoters, p.Observers) {
 		m := QuorumMember{ID: r.ReplicaID, Role: "follower", EndOffset: known(r.LogEndOffset), LastCaughtUp: knownTime(r.LastCaughtUpTimestamp)}
+		m.directory = r.ReplicaDirectoryID
 		if i >= len(p.CurrentVoters) {
 			m.Role = "observer"
 		} else if m.ID == p.LeaderID {

@@ -44,7 +44,7 @@ func TestManualAddsAController(t *testing.T) {
 		directoryID = regexp.MustCompile(`directory.id=(.*)`).FindStringSubmatch(string(meta))
 		return directoryID != nil
 	})
-	for _, command := range testkit.ManualCommands(t, "docs/production/operations.md", "Adding and removing controllers") {
+	for _, command := range testkit.ManualCommands(t, "docs/production/operations.md", "Controllers and Kafka's scripts") {
 		line := local.Replace(strings.Replace(command, " ID", " "+directoryID[1], 1))
 		if out := k.runLine(t, line); strings.Contains(command, "describe") {
 			out.counts(1, `Follower`)

@@ -1,0 +1,92 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+)
+
+// Token is a delegation token. Its ID and Password are the user name and password of a SCRAM login.
+type Token struct {
+	ID       string    `json:"id"`
+	Owner    string    `json:"owner"`
+	Renewers []string  `json:"renewers"`
+	Issued   time.Time `json:"issued"`
+	// Expires can be put off until Ends. They are nil if they are too far ahead to be written.
+	Expires *time.Time `json:"expires"`
+	Ends    *time.Time `json:"ends"`
+	// Password is only in the result of CreateToken.
+	Password string `json:"password,omitempty"`
+
+	hmac []byte
+}
+
+func tokenOf(d kadm.DelegationToken) Token {
+	t := Token{ID: d.TokenID, Owner: d.Owner.Type + ":" + d.Owner.Name, Issued: d.IssueTimestamp, hmac: d.HMAC}
+	t.Expires, t.Ends = knownTime(d.ExpiryTimestamp.UnixMilli()), knownTime(d.MaxTimestamp.UnixMilli())
+	for _, r := range d.Renewers {
+		t.Renewers = append(t.Renewers, r.Type+":"+r.Name)
+	}
+	return t
+}
+
+func tokenPrincipal(text string) kadm.Principal {
+	kind, name, _ := strings.Cut(Principal(text), ":")
+	return kadm.Principal{Type: kind, Name: name}
+}
+
+// CreateToken issues a token. Without an owner it is the user's own, and a lifetime of 0 is the cluster's longest.
+func (a *Admin) CreateToken(ctx context.Context, owner string, renewers []string, lifetime time.Duration) (Token, error) {
+	req := kadm.CreateDelegationToken{MaxLifetime: lifetime}
+	if owner != "" {
+		req.Owner = new(tokenPrincipal(owner))
+	}
+	for _, r := range renewers {
+		req.Renewers = append(req.Renewers, tokenPrincipal(r))
+	}
+	created, err := a.kadm.CreateDelegationToken(ctx, req)
+	t := tokenOf(created)
+	t.Password = base64.StdEncoding.EncodeToString(t.hmac)
+	return t, withMessage(err, "")
+}
+
+// Tokens returns those that the user may see, the oldest first.
+func (a *Admin) Tokens(ctx context.Context) (all []Token, err error) {
+	described, err := a.kadm.DescribeDelegationTokens(ctx)
+	for _, d := range described {
+		all = append(all, tokenOf(d))
+	}
+	slices.SortStableFunc(all, func(a, b Token) int { return a.Issued.Compare(b.Issued) })
+	return all, withMessage(err, "")
+}
+
+// RenewToken lets a token expire after a period from now, which the cluster may shorten; 0 is its longest.
+func (a *Admin) RenewToken(ctx context.Context, id string, period time.Duration) (Token, error) {
+	return a.changeToken(ctx, a.kadm.RenewDelegationToken, id, period)
+}
+
+// ExpireToken deletes a token. To let it expire later, renew it for that long.
+func (a *Admin) ExpireToken(ctx context.Context, id string) (Token, error) {
+	return a.changeToken(ctx, a.kadm.ExpireDelegationToken, id, -time.Millisecond)
+}
+
+type tokenChange func(ctx context.Context, hmac []byte, period time.Duration) (expires time.Time, err error)
+
+// changeToken looks up the password, by which requests name a token, so that no command line has to hold it.
+func (a *Admin) changeToken(ctx context.Context, change tokenChange, id string, period time.Duration) (Token, error) {
+	all, err := a.Tokens(ctx)
+	i := slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
+	if i < 0 {
+		return Token{}, cmp.Or[error](err, &Error{kerr.DelegationTokenNotFound, fmt.Sprintf("there is no token %.30q that you may see", id)})
+	}
+	expires, err := change(ctx, all[i].hmac, period)
+	all[i].Expires = knownTime(expires.UnixMilli())
+	return all[i], about("token", id, withMessage(err, ""))
+}

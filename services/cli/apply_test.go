@@ -1,0 +1,49 @@
+package cli_test
+
+import (
+	"fmt"
+	"maps"
+	"path/filepath"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func TestApplyBeyondTopics(t *testing.T) {
+	t.Parallel()
+	own, acme, globex := testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
+	properties := testkit.CommandProperties()
+	maps.Copy(properties, map[string]string{
+		"listeners":                      fmt.Sprintf("PLAINTEXT://%s,ACME://%s,GLOBEX://%s", own, acme, globex),
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT,GLOBEX:PLAINTEXT", "tenant.listener.names": "ACME,GLOBEX",
+	})
+	testkit.StartAll(t, testkit.AllOptions{Properties: properties})
+	shell := testkit.NewShell(t, own)
+	shell.Env = append(shell.Env, "ACME="+acme, "GLOBEX="+globex, "TESTDATA="+filepath.Join(testkit.Root(t), "services/cli/testdata"))
+	shell.Replay("testdata/strimzi.txt")
+	shell.Replay("testdata/operator.txt")
+}
+
+func TestReplicasDisksAndControllers(t *testing.T) {
+	t.Parallel()
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
+		Storage: 2, LogDirs: 2, Gateways: 1, Controllers: 3, Coordinators: 1, NoNodePorts: true,
+		Properties: map[string]string{
+			"min.insync.replicas": "1", "balancer.interval.ms": "200", "balancer.mode": "advise",
+			// How full this machine's disk is must not matter.
+			"balancer.disk.high.percent": "100", "balancer.disk.low.percent": "100", "balancer.disk.forecast.ms": "0",
+		},
+	})
+	testkit.NewShell(t, p.Bootstrap[0]).Replay("testdata/machines.txt")
+}
+
+func TestTokens(t *testing.T) {
+	t.Parallel()
+	l := testkit.NewLogins(t)
+	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
+	shell := testkit.NewShell(t, l.SASL)
+	sasl := "-X security.protocol=SASL_SSL -X sasl.mechanism=SCRAM-SHA-512 -X ssl.ca.location=" + l.CA.File
+	shell.Env = append(shell.Env, "OPEN="+l.Open, "SASL="+sasl,
+		fmt.Sprintf("LOGIN=%s -X sasl.username=%s -X sasl.password=%s", sasl, testkit.User, testkit.Password))
+	shell.Replay("testdata/tokens.txt")
+}
