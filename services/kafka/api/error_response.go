@@ -1,9 +1,11 @@
 package api
 
 import (
+	"cmp"
 	"errors"
 	"math"
 	"reflect"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -21,7 +23,7 @@ func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
 	if e, ok := errors.AsType[*errcode.Error](err); ok && e.Text != "" {
 		f.message = new(e.Text)
 	}
-	resp := f.items(req)
+	resp := kmsg.ResponseForKey(req.Key())
 	resp.SetVersion(req.GetVersion())
 	// The generated types have no setters, but all use these two field names.
 	fields := reflect.ValueOf(resp).Elem()
@@ -31,6 +33,10 @@ func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
 	if message := fields.FieldByName("ErrorMessage"); message.IsValid() {
 		message.Set(reflect.ValueOf(f.message))
 	}
+	if from, to := echoedList(req); from != "" {
+		f.echo(reflect.ValueOf(req).Elem().FieldByName(from), fields.FieldByName(to))
+	}
+	f.addSpecifics(req, resp)
 	return resp
 }
 
@@ -40,101 +46,102 @@ type failure struct {
 	message *string
 }
 
-// items builds everything but the top-level error.
-func (f failure) items(req kmsg.Request) kmsg.Response {
-	switch q := req.(type) {
-	case *kmsg.ProduceRequest:
-		return f.produce(q)
-	case *kmsg.FetchRequest:
-		return f.fetch(q)
-	case *kmsg.ListOffsetsRequest:
-		return f.listOffsets(q)
-	case *kmsg.DeleteRecordsRequest:
-		return f.deleteRecords(q)
-	case *kmsg.OffsetForLeaderEpochRequest:
-		return f.offsetForLeaderEpoch(q)
-	case *kmsg.DescribeProducersRequest:
-		return f.describeProducers(q)
-	case *kmsg.AlterReplicaLogDirsRequest:
-		return f.alterReplicaLogDirs(q)
-	case *kmsg.MetadataRequest:
-		return f.metadata(q)
-	case *kmsg.DescribeTopicPartitionsRequest:
-		return f.describeTopicPartitions(q)
-	case *kmsg.CreateTopicsRequest:
-		return f.createTopics(q)
-	case *kmsg.DeleteTopicsRequest:
-		return f.deleteTopics(q)
-	case *kmsg.CreatePartitionsRequest:
-		return f.createPartitions(q)
-	case *kmsg.ElectLeadersRequest:
-		return f.electLeaders(q)
-	case *kmsg.AlterPartitionAssignmentsRequest:
-		return f.alterPartitionAssignments(q)
-	case *kmsg.ListPartitionReassignmentsRequest:
-		return f.listPartitionReassignments(q)
-	case *kmsg.DescribeConfigsRequest:
-		return f.describeConfigs(q)
-	case *kmsg.AlterConfigsRequest:
-		return f.alterConfigs(q)
-	case *kmsg.IncrementalAlterConfigsRequest:
-		return f.incrementalAlterConfigs(q)
-	case *kmsg.CreateACLsRequest:
-		return f.createACLs(q)
-	case *kmsg.DeleteACLsRequest:
-		return f.deleteACLs(q)
-	case *kmsg.AlterClientQuotasRequest:
-		return f.alterClientQuotas(q)
-	case *kmsg.DescribeUserSCRAMCredentialsRequest:
-		return f.describeUserSCRAMCredentials(q)
-	case *kmsg.AlterUserSCRAMCredentialsRequest:
-		return f.alterUserSCRAMCredentials(q)
-	case *kmsg.CreateDelegationTokenRequest:
-		return f.createDelegationToken()
-	case *kmsg.FindCoordinatorRequest:
-		return f.findCoordinator(q)
-	case *kmsg.JoinGroupRequest:
-		return f.joinGroup(q)
-	case *kmsg.OffsetCommitRequest:
-		return f.offsetCommit(q)
-	case *kmsg.OffsetFetchRequest:
-		return f.offsetFetch(q)
-	case *kmsg.DescribeGroupsRequest:
-		return f.describeGroups(q)
-	case *kmsg.ConsumerGroupDescribeRequest:
-		return f.consumerGroupDescribe(q)
-	case *kmsg.StreamsGroupHeartbeatRequest:
-		resp := kmsg.NewPtrStreamsGroupHeartbeatResponse()
-		resp.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
-		return resp
-	case *kmsg.StreamsGroupDescribeRequest:
-		return f.streamsGroupDescribe(q)
-	case *kmsg.DeleteGroupsRequest:
-		return f.deleteGroups(q)
-	case *kmsg.ShareGroupDescribeRequest:
-		return f.shareGroupDescribe(q)
-	case *kmsg.DescribeShareGroupOffsetsRequest:
-		return f.describeShareGroupOffsets(q)
-	case *kmsg.InitializeShareGroupStateRequest:
-		return f.initializeShareGroupState(q)
-	case *kmsg.ReadShareGroupStateRequest:
-		return f.readShareGroupState(q)
-	case *kmsg.WriteShareGroupStateRequest:
-		return f.writeShareGroupState(q)
-	case *kmsg.DeleteShareGroupStateRequest:
-		return f.deleteShareGroupState(q)
-	case *kmsg.ReadShareGroupStateSummaryRequest:
-		return f.readShareGroupStateSummary(q)
-	case *kmsg.InitProducerIDRequest:
-		return f.initProducerID()
-	case *kmsg.AddPartitionsToTxnRequest:
-		return f.addPartitionsToTxn(q)
-	case *kmsg.TxnOffsetCommitRequest:
-		return f.txnOffsetCommit(q)
-	case *kmsg.WriteTxnMarkersRequest:
-		return f.writeTxnMarkers(q)
-	case *kmsg.DescribeTransactionsRequest:
-		return f.describeTransactions(q)
+// echo adds a failed entry to a response's list for each entry of a request's list.
+func (f failure) echo(from, to reflect.Value) {
+	echoOf(from.Type().Elem(), to.Type().Elem()).appendAll(f, from, to)
+}
+
+// echoedList names the list of a request whose entries each get the error, and its counterpart in the response.
+func echoedList(req kmsg.Request) (from, to string) {
+	switch kmsg.Key(req.Key()) {
+	case kmsg.Produce, kmsg.ListOffsets, kmsg.DeleteRecords, kmsg.OffsetForLeaderEpoch, kmsg.DescribeProducers, kmsg.Metadata,
+		kmsg.DescribeTopicPartitions, kmsg.CreateTopics, kmsg.CreatePartitions, kmsg.ElectLeaders,
+		kmsg.AlterPartitionAssignments, kmsg.ListPartitionReassignments, kmsg.OffsetCommit, kmsg.TxnOffsetCommit, kmsg.AddPartitionsToTxn,
+		kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState,
+		kmsg.ReadShareGroupStateSummary:
+		return "Topics", "Topics"
+	case kmsg.OffsetFetch, kmsg.DescribeGroups, kmsg.DeleteGroups, kmsg.ConsumerGroupDescribe, kmsg.StreamsGroupDescribe,
+		kmsg.DescribeShareGroupOffsets:
+		return "Groups", "Groups"
+	case kmsg.ShareGroupDescribe:
+		return "GroupIDs", "Groups"
+	case kmsg.DescribeConfigs, kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs:
+		return "Resources", "Resources"
+	case kmsg.CreateACLs:
+		return "Creations", "Results"
+	case kmsg.DeleteACLs:
+		return "Filters", "Results"
+	case kmsg.DescribeUserSCRAMCredentials:
+		return "Users", "Results"
+	case kmsg.AlterClientQuotas:
+		return "Entries", "Entries"
+	case kmsg.FindCoordinator:
+		return "CoordinatorKeys", "Coordinators"
+	case kmsg.WriteTxnMarkers:
+		return "Markers", "Markers"
+	case kmsg.DescribeTransactions:
+		return "TransactionalIDs", "TransactionStates"
 	}
-	return kmsg.ResponseForKey(req.Key())
+	return "", ""
+}
+
+// addSpecifics adds what only some error responses have.
+func (f failure) addSpecifics(req kmsg.Request, resp kmsg.Response) {
+	echo := func(from, to any) { f.echo(reflect.ValueOf(from), reflect.ValueOf(to).Elem()) }
+	switch r := resp.(type) {
+	case *kmsg.FetchResponse:
+		q := req.(*kmsg.FetchRequest)
+		if r.SessionID = q.SessionID; q.Version < 13 {
+			echo(q.Topics, &r.Topics)
+		}
+	case *kmsg.OffsetFetchResponse:
+		if r.Version < 2 { // It has no top-level error.
+			echo(req.(*kmsg.OffsetFetchRequest).Topics, &r.Topics)
+		}
+	case *kmsg.AlterReplicaLogDirsResponse:
+		var topics []kmsg.AlterReplicaLogDirsRequestDirTopic
+		for _, dir := range req.(*kmsg.AlterReplicaLogDirsRequest).Dirs {
+			topics = append(topics, dir.Topics...)
+		}
+		echo(topics, &r.Topics)
+	case *kmsg.MetadataResponse:
+		for i, t := range r.Topics {
+			r.Topics[i].Topic = cmp.Or(t.Topic, new(""))
+		}
+	case *kmsg.CreateTopicsResponse:
+		for i := range r.Topics {
+			r.Topics[i].Configs = []kmsg.CreateTopicsResponseTopicConfig{}
+		}
+	case *kmsg.DeleteTopicsResponse:
+		q := req.(*kmsg.DeleteTopicsRequest)
+		echo(q.TopicNames, &r.Topics)
+		echo(q.Topics, &r.Topics)
+	case *kmsg.AlterUserSCRAMCredentialsResponse:
+		echo(usersOf(req.(*kmsg.AlterUserSCRAMCredentialsRequest)), &r.Results)
+	case *kmsg.CreateDelegationTokenResponse:
+		r.PrincipalType, r.PrincipalName = "User", "ANONYMOUS"
+		r.TokenRequesterPrincipalType, r.TokenRequesterPrincipalName = "User", "ANONYMOUS"
+		r.IssueTimestamp, r.ExpiryTimestamp, r.MaxTimestamp = -1, -1, -1
+	case *kmsg.FindCoordinatorResponse:
+		r.NodeID, r.Port = -1, -1
+	case *kmsg.JoinGroupResponse:
+		if r.MemberID = req.(*kmsg.JoinGroupRequest).MemberID; r.Version < 7 {
+			r.Protocol = new("") // not nullable yet
+		}
+	case *kmsg.StreamsGroupHeartbeatResponse:
+		r.Status = []kmsg.StreamsGroupHeartbeatResponseStatus{}
+	case *kmsg.InitProducerIDResponse:
+		r.ProducerEpoch = -1
+	}
+}
+
+func usersOf(q *kmsg.AlterUserSCRAMCredentialsRequest) (users []string) {
+	for _, d := range q.Deletions {
+		users = append(users, d.Name)
+	}
+	for _, u := range q.Upsertions {
+		users = append(users, u.Name)
+	}
+	slices.Sort(users)
+	return slices.Compact(users)
 }
