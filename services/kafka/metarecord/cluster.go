@@ -46,8 +46,8 @@ func (r *RegisterBrokerRecord) fields(c *fieldcodec.Codec) {
 	}
 	c.UUID(&r.IncarnationID)
 	c.Int64(&r.BrokerEpoch)
-	endpoints(c, &r.EndPoints)
-	features(c, &r.Features)
+	walkField(c, &r.EndPoints)
+	walkField(c, &r.Features)
 	c.NullableString(&r.Rack)
 	c.Bool(&r.Fenced)
 	if c.Version() >= 1 {
@@ -69,12 +69,6 @@ type UnregisterBrokerRecord struct {
 // RecordType is UnregisterBroker.
 func (*UnregisterBrokerRecord) RecordType() Type { return UnregisterBroker }
 
-func (r *UnregisterBrokerRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.BrokerID)
-	c.Int64(&r.BrokerEpoch)
-	c.Tags()
-}
-
 // FenceBrokerRecord takes a broker out of service.
 type FenceBrokerRecord struct {
 	ID    int32
@@ -84,12 +78,6 @@ type FenceBrokerRecord struct {
 // RecordType is FenceBroker.
 func (*FenceBrokerRecord) RecordType() Type { return FenceBroker }
 
-func (r *FenceBrokerRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.ID)
-	c.Int64(&r.Epoch)
-	c.Tags()
-}
-
 // UnfenceBrokerRecord puts a broker into service.
 type UnfenceBrokerRecord struct {
 	ID    int32
@@ -98,12 +86,6 @@ type UnfenceBrokerRecord struct {
 
 // RecordType is UnfenceBroker.
 func (*UnfenceBrokerRecord) RecordType() Type { return UnfenceBroker }
-
-func (r *UnfenceBrokerRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.ID)
-	c.Int64(&r.Epoch)
-	c.Tags()
-}
 
 // The values of BrokerRegistrationChangeRecord's Fenced and InControlledShutdown.
 const (
@@ -169,15 +151,6 @@ type RegisterControllerRecord struct {
 // RecordType is RegisterController.
 func (*RegisterControllerRecord) RecordType() Type { return RegisterController }
 
-func (r *RegisterControllerRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.ControllerID)
-	c.UUID(&r.IncarnationID)
-	c.Bool(&r.ZkMigrationReady)
-	endpoints(c, &r.EndPoints)
-	features(c, &r.Features)
-	c.Tags()
-}
-
 // UnregisterControllerRecord removes a controller's registration.
 type UnregisterControllerRecord struct {
 	ControllerID int32
@@ -185,11 +158,6 @@ type UnregisterControllerRecord struct {
 
 // RecordType is UnregisterController.
 func (*UnregisterControllerRecord) RecordType() Type { return UnregisterController }
-
-func (r *UnregisterControllerRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.ControllerID)
-	c.Tags()
-}
 
 // FeatureLevelRecord sets the finalized level of a feature; level 0 switches it off.
 type FeatureLevelRecord struct {
@@ -199,12 +167,6 @@ type FeatureLevelRecord struct {
 
 // RecordType is FeatureLevel.
 func (*FeatureLevelRecord) RecordType() Type { return FeatureLevel }
-
-func (r *FeatureLevelRecord) fields(c *fieldcodec.Codec) {
-	c.String(&r.Name)
-	c.Int16(&r.FeatureLevel)
-	c.Tags()
-}
 
 // ProducerIDsRecord allocates a block of producer ids to a broker.
 type ProducerIDsRecord struct {
@@ -217,20 +179,11 @@ type ProducerIDsRecord struct {
 // RecordType is ProducerIDs.
 func (*ProducerIDsRecord) RecordType() Type { return ProducerIDs }
 
-func (r *ProducerIDsRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.BrokerID)
-	c.Int64(&r.BrokerEpoch)
-	c.Int64(&r.NextProducerID)
-	c.Tags()
-}
-
 // NoOpRecord moves the end of the log and changes nothing.
 type NoOpRecord struct{}
 
 // RecordType is NoOp.
 func (*NoOpRecord) RecordType() Type { return NoOp }
-
-func (*NoOpRecord) fields(c *fieldcodec.Codec) { c.Tags() }
 
 // ZkMigrationStateRecord is left over from clusters that once used ZooKeeper; it has no effect.
 type ZkMigrationStateRecord struct {
@@ -239,11 +192,6 @@ type ZkMigrationStateRecord struct {
 
 // RecordType is ZkMigrationState.
 func (*ZkMigrationStateRecord) RecordType() Type { return ZkMigrationState }
-
-func (r *ZkMigrationStateRecord) fields(c *fieldcodec.Codec) {
-	c.Int8(&r.ZkMigrationState)
-	c.Tags()
-}
 
 // BeginTransactionRecord opens a transaction: the records up to its end take effect together or not at all.
 type BeginTransactionRecord struct {
@@ -262,8 +210,6 @@ type EndTransactionRecord struct{}
 
 // RecordType is EndTransaction.
 func (*EndTransactionRecord) RecordType() Type { return EndTransaction }
-
-func (*EndTransactionRecord) fields(c *fieldcodec.Codec) { c.Tags() }
 
 // AbortTransactionRecord rolls the open transaction back.
 type AbortTransactionRecord struct {

@@ -2,8 +2,10 @@ package metarecord
 
 import (
 	"errors"
+	"reflect"
 
 	"chancery.example/chancery.git/services/kafka/fieldcodec"
+	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Decoding errors.
@@ -16,21 +18,56 @@ var (
 	ErrUnknownVersion = errors.New("unknown metadata record version")
 )
 
-func endpoints(c *fieldcodec.Codec, v *[]Endpoint) {
-	fieldcodec.Array(c, v, 7, func(c *fieldcodec.Codec, e *Endpoint) {
-		c.String(&e.Name)
-		c.String(&e.Host)
-		c.Uint16(&e.Port)
-		c.Int16(&e.SecurityProtocol)
-		c.Tags()
-	})
+// irregular is a record with several versions or with tagged fields. It walks its fields itself, in the order of the wire.
+type irregular interface {
+	fields(c *fieldcodec.Codec)
 }
 
-func features(c *fieldcodec.Codec, v *[]Feature) {
-	fieldcodec.Array(c, v, 6, func(c *fieldcodec.Codec, f *Feature) {
-		c.String(&f.Name)
-		c.Int16(&f.MinSupportedVersion)
-		c.Int16(&f.MaxSupportedVersion)
-		c.Tags()
-	})
+// walk reads or writes a record, or an element of one of its arrays. Unless that is irregular, its declaration is its schema.
+func walk[T any](c *fieldcodec.Codec, pointer T) {
+	if r, ok := any(pointer).(irregular); ok {
+		r.fields(c)
+		return
+	}
+	v := reflect.ValueOf(pointer).Elem()
+	for i := range v.NumField() {
+		walkField(c, v.Field(i).Addr().Interface())
+	}
+	c.Tags()
+}
+
+// walkField takes a pointer to a field. TestSamplesAreComplete fails for a record with a type that is missing here.
+func walkField(c *fieldcodec.Codec, field any) {
+	switch p := field.(type) {
+	case *bool:
+		c.Bool(p)
+	case *int8:
+		c.Int8(p)
+	case *int16:
+		c.Int16(p)
+	case *uint16:
+		c.Uint16(p)
+	case *int32:
+		c.Int32(p)
+	case *int64:
+		c.Int64(p)
+	case *float64:
+		c.Float64(p)
+	case *uuid.UUID:
+		c.UUID(p)
+	case *string:
+		c.String(p)
+	case **string:
+		c.NullableString(p)
+	case *[]byte:
+		c.Bytes(p)
+	case *[]string:
+		c.Strings(p)
+	case *[]Endpoint:
+		fieldcodec.Array(c, p, 7, walk)
+	case *[]Feature:
+		fieldcodec.Array(c, p, 6, walk)
+	case *[]QuotaEntity:
+		fieldcodec.Array(c, p, 3, walk)
+	}
 }

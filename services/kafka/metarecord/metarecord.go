@@ -11,8 +11,9 @@
 //	unsigned varint  record version
 //	                 the message: fields in order, all flexible (compact lengths, tag buffers)
 //
-// To add a field: put it at the end of the record's fields method under the new version, raise the record's highest
-// version in the table, and say in the table from which metadata.version on that version is written.
+// A record without a fields method has the fields of its struct, in their order. To add a field: give the record such a method, put the
+// field at its end under the new version, raise the record's highest version in the table, and say in the table from which
+// metadata.version on that version is written.
 package metarecord
 
 import (
@@ -32,8 +33,6 @@ type Type int16
 type Record interface {
 	// RecordType says which record it is.
 	RecordType() Type
-	// fields walks the fields in the order of the wire.
-	fields(c *fieldcodec.Codec)
 }
 
 // Append adds a record's frame to dst, in the version that a cluster at the metadata.version of Kafka 4.4 writes.
@@ -60,7 +59,7 @@ func AppendVersion(dst []byte, r Record, version int16) []byte {
 	dst = binary.AppendUvarint(dst, uint64(version))
 	c := fieldcodec.Write(dst)
 	c.SetVersion(version)
-	r.fields(&c)
+	walk(&c, r)
 	return c.Written()
 }
 
@@ -93,7 +92,7 @@ func Decode(b []byte) (Record, error) {
 	}
 	c.SetVersion(int16(version))
 	r := spec.make()
-	r.fields(&c)
+	walk(&c, r)
 	if err := c.End(); err != nil {
 		return nil, fmt.Errorf("%s version %d: %w", t, version, err)
 	}
@@ -155,9 +154,3 @@ func (t Type) String() string {
 
 // Own reports whether the record type is one of ours, which Kafka's tools cannot read.
 func (t Type) Own() bool { return t >= firstOwnType }
-
-// Known reports whether this package knows the record type.
-func (t Type) Known() bool {
-	_, ok := specs[t]
-	return ok
-}

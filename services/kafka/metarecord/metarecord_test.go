@@ -267,8 +267,8 @@ func TestBatches(t *testing.T) {
 	if _, err := DecodeAll(frames); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "record 3 of") {
 		t.Errorf("got %v, want ErrCorrupt for record 3", err)
 	}
-	if Type(6).Known() || Type(6).String() != "UNKNOWN_RECORD_6" || !Shard.Known() {
-		t.Errorf("%s known: %v, %s known: %v; want UNKNOWN_RECORD_6, false and true", Type(6), Type(6).Known(), Shard, Shard.Known())
+	if Type(6).String() != "UNKNOWN_RECORD_6" || Shard.String() != "SHARD_RECORD" {
+		t.Errorf("got the names %s and %s, want UNKNOWN_RECORD_6 and SHARD_RECORD", Type(6), Shard)
 	}
 }
 

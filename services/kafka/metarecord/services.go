@@ -1,9 +1,6 @@
 package metarecord
 
-import (
-	"chancery.example/chancery.git/services/kafka/fieldcodec"
-	"chancery.example/chancery.git/services/kafka/uuid"
-)
+import "chancery.example/chancery.git/services/kafka/uuid"
 
 // RegisterServiceRecord makes a gateway, coordinator or tiering instance a member, or replaces its registration. A new
 // registration is fenced until a ServiceChangeRecord says otherwise.
@@ -22,18 +19,6 @@ type RegisterServiceRecord struct {
 // RecordType is RegisterService.
 func (*RegisterServiceRecord) RecordType() Type { return RegisterService }
 
-func (r *RegisterServiceRecord) fields(c *fieldcodec.Codec) {
-	c.Int8(&r.Kind)
-	c.Int32(&r.ID)
-	c.Int64(&r.Epoch)
-	c.UUID(&r.IncarnationID)
-	endpoints(c, &r.EndPoints)
-	c.NullableString(&r.Rack)
-	c.String(&r.Version)
-	c.Bool(&r.Fenced)
-	c.Tags()
-}
-
 // ServiceChangeRecord fences or unfences a member.
 type ServiceChangeRecord struct {
 	Kind   int8
@@ -45,14 +30,6 @@ type ServiceChangeRecord struct {
 // RecordType is ServiceChange.
 func (*ServiceChangeRecord) RecordType() Type { return ServiceChange }
 
-func (r *ServiceChangeRecord) fields(c *fieldcodec.Codec) {
-	c.Int8(&r.Kind)
-	c.Int32(&r.ID)
-	c.Int64(&r.Epoch)
-	c.Bool(&r.Fenced)
-	c.Tags()
-}
-
 // UnregisterServiceRecord ends a membership.
 type UnregisterServiceRecord struct {
 	Kind  int8
@@ -62,13 +39,6 @@ type UnregisterServiceRecord struct {
 
 // RecordType is UnregisterService.
 func (*UnregisterServiceRecord) RecordType() Type { return UnregisterService }
-
-func (r *UnregisterServiceRecord) fields(c *fieldcodec.Codec) {
-	c.Int8(&r.Kind)
-	c.Int32(&r.ID)
-	c.Int64(&r.Epoch)
-	c.Tags()
-}
 
 // ShardRecord assigns a coordinator shard to an instance, or to nobody when Owner is -1. Each one has a higher epoch than
 // the one before it for the same shard.
@@ -82,11 +52,3 @@ type ShardRecord struct {
 
 // RecordType is Shard.
 func (*ShardRecord) RecordType() Type { return Shard }
-
-func (r *ShardRecord) fields(c *fieldcodec.Codec) {
-	c.Int8(&r.Kind)
-	c.Int32(&r.Shard)
-	c.Int32(&r.Owner)
-	c.Int32(&r.Epoch)
-	c.Tags()
-}

@@ -31,12 +31,6 @@ type TopicRecord struct {
 // RecordType is Topic.
 func (*TopicRecord) RecordType() Type { return Topic }
 
-func (r *TopicRecord) fields(c *fieldcodec.Codec) {
-	c.String(&r.Name)
-	c.UUID(&r.TopicID)
-	c.Tags()
-}
-
 // RemoveTopicRecord deletes a topic, its partitions and its configs.
 type RemoveTopicRecord struct {
 	TopicID uuid.UUID
@@ -44,11 +38,6 @@ type RemoveTopicRecord struct {
 
 // RecordType is RemoveTopic.
 func (*RemoveTopicRecord) RecordType() Type { return RemoveTopic }
-
-func (r *RemoveTopicRecord) fields(c *fieldcodec.Codec) {
-	c.UUID(&r.TopicID)
-	c.Tags()
-}
 
 // PartitionRecord creates a partition, or replaces its whole state.
 type PartitionRecord struct {
@@ -157,11 +146,6 @@ type ClearElrRecord struct {
 // RecordType is ClearElr.
 func (*ClearElrRecord) RecordType() Type { return ClearElr }
 
-func (r *ClearElrRecord) fields(c *fieldcodec.Codec) {
-	c.String(&r.TopicName)
-	c.Tags()
-}
-
 // ConfigRecord sets a dynamic config of a resource, or removes it when Value is nil.
 type ConfigRecord struct {
 	ResourceType int8
@@ -172,11 +156,3 @@ type ConfigRecord struct {
 
 // RecordType is Config.
 func (*ConfigRecord) RecordType() Type { return Config }
-
-func (r *ConfigRecord) fields(c *fieldcodec.Codec) {
-	c.Int8(&r.ResourceType)
-	c.String(&r.ResourceName)
-	c.String(&r.Name)
-	c.NullableString(&r.Value)
-	c.Tags()
-}
