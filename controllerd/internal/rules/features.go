@@ -227,7 +227,7 @@ func (m *Manager) UpdateControllerListeners(id int32, listeners []metarecord.End
 	c := controllers[i]
 	record := &metarecord.RegisterControllerRecord{ControllerID: id, IncarnationID: c.IncarnationID}
 	if e, ok := c.Endpoint(metadata.GRPCEndpoint); ok {
-		record.EndPoints = append(record.EndPoints, metarecord.Endpoint(e))
+		record.EndPoints = append(record.EndPoints, e)
 	}
 	record.EndPoints = append(record.EndPoints, listeners...)
 	for _, name := range slices.Sorted(maps.Keys(c.SupportedFeatures)) {

@@ -226,13 +226,6 @@ func (d *Delta) Services() iter.Seq[Change[Service]] {
 	})
 }
 
-// Controllers returns the controllers that were registered, unregistered or changed.
-func (d *Delta) Controllers() iter.Seq[Change[Controller]] {
-	return changes(d.base.controllers, d.Image().controllers, func(list []*Controller, c *Controller) (int, bool) {
-		return searchController(list, c.ID)
-	})
-}
-
 // changes compares two sorted lists by pointer, listing new and changed elements first, then removed ones.
 func changes[T any](before, after []*T, search func([]*T, *T) (int, bool)) iter.Seq[Change[T]] {
 	return func(yield func(Change[T]) bool) {
@@ -280,44 +273,13 @@ func (d *Delta) Configs() iter.Seq[ConfigResource] {
 	}
 }
 
-// FeaturesChanged reports whether the level of a feature changed.
-func (d *Delta) FeaturesChanged() bool { return !maps.Equal(d.base.features, d.Image().features) }
-
-// ACLs returns the access rules that were added, removed or changed, in no particular order.
-func (d *Delta) ACLs() iter.Seq[Change[metarecord.AccessControlEntryRecord]] {
-	return touchedChanges(d.touchedACLs, d.base.ACL, d.Image().ACL)
-}
-
-// ScramCredentials returns the credentials that were added, removed or changed, in no particular order.
-func (d *Delta) ScramCredentials() iter.Seq[Change[metarecord.UserScramCredentialRecord]] {
-	in := func(i *Image) func(ScramID) *metarecord.UserScramCredentialRecord {
-		return func(id ScramID) *metarecord.UserScramCredentialRecord {
-			return i.ScramCredential(id.User, id.Mechanism)
-		}
-	}
-	return touchedChanges(d.touchedScram, in(d.base), in(d.Image()))
-}
-
 // DelegationTokens returns the tokens that were added, removed or changed, in no particular order.
 func (d *Delta) DelegationTokens() iter.Seq[Change[metarecord.DelegationTokenRecord]] {
-	return touchedChanges(d.touchedTokens, d.base.DelegationToken, d.Image().DelegationToken)
-}
-
-func touchedChanges[K comparable, T any](touched map[K]struct{}, before, after func(K) *T) iter.Seq[Change[T]] {
-	return func(yield func(Change[T]) bool) {
-		for k := range touched {
-			if b, a := before(k), after(k); b != a && !yield(Change[T]{b, a}) {
-				return
-			}
-		}
-	}
-}
-
-// ClientQuotas returns the entities whose quotas changed, in no particular order.
-func (d *Delta) ClientQuotas() iter.Seq[QuotaEntity] {
-	return func(yield func(QuotaEntity) bool) {
-		for e := range d.touchedQuotas {
-			if !maps.Equal(d.base.ClientQuota(e), d.Image().ClientQuota(e)) && !yield(e) {
+	image := d.Image()
+	return func(yield func(Change[metarecord.DelegationTokenRecord]) bool) {
+		for id := range d.touchedTokens {
+			c := Change[metarecord.DelegationTokenRecord]{d.base.DelegationToken(id), image.DelegationToken(id)}
+			if c.Old != c.New && !yield(c) {
 				return
 			}
 		}

@@ -3,8 +3,6 @@ package metadata
 import (
 	"reflect"
 	"slices"
-
-	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
 // Diff returns the delta between two images that need not be derived from one another: an image and a snapshot, or the
@@ -70,7 +68,7 @@ func (p *Partition) equal(q *Partition) bool {
 		slices.Equal(p.Replicas, q.Replicas) && slices.Equal(p.ISR, q.ISR) &&
 		slices.Equal(p.AddingReplicas, q.AddingReplicas) && slices.Equal(p.RemovingReplicas, q.RemovingReplicas) &&
 		slices.Equal(p.ELR, q.ELR) && slices.Equal(p.LastKnownELR, q.LastKnownELR) &&
-		slices.EqualFunc(p.Directories, q.Directories, func(a, b uuid.UUID) bool { return a == b })
+		slices.Equal(p.Directories, q.Directories)
 }
 
 // share replaces each element of after with its equal from before, if there is one.

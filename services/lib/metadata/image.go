@@ -102,14 +102,8 @@ type Partition struct {
 	RecoveringUnclean bool
 }
 
-// Endpoint is an address of a member.
-type Endpoint struct {
-	// Name is a listener's name: "GRPC" for the address that other services dial, otherwise a Kafka listener.
-	Name             string
-	Host             string
-	Port             uint16
-	SecurityProtocol int16
-}
+// Endpoint is an address of a member. Its name is "GRPC" for the address that other services dial, otherwise that of a Kafka listener.
+type Endpoint = metarecord.Endpoint
 
 // GRPCEndpoint is the name of the endpoint that other services dial.
 const GRPCEndpoint = "GRPC"

@@ -203,14 +203,11 @@ func TestMembers(t *testing.T) {
 	for c := range d.Services() {
 		changed = append(changed, fmt.Sprintf("service old=%v new=%v", c.Old != nil, c.New != nil))
 	}
-	for c := range d.Controllers() {
-		changed = append(changed, fmt.Sprintf("controller old=%v new=%v", c.Old != nil, c.New != nil))
-	}
 	for s, now := range d.Shards() {
 		changed = append(changed, fmt.Sprintf("shard %v %v", s, now))
 	}
 	want := "broker old=true new=true, broker old=true new=false, service old=true new=true, service old=true new=false, " +
-		"controller old=true new=false, shard {1 7} {-1 2}"
+		"shard {1 7} {-1 2}"
 	if got := strings.Join(changed, ", "); got != want {
 		t.Errorf("got %s, want %s", got, want)
 	}
@@ -390,15 +387,6 @@ func describe(d *Delta) string {
 	}
 	for c := range d.Configs() {
 		lines = append(lines, fmt.Sprint("config ", c))
-	}
-	for c := range d.ACLs() {
-		lines = append(lines, fmt.Sprint("acl ", c.Old, c.New))
-	}
-	for c := range d.ClientQuotas() {
-		lines = append(lines, fmt.Sprint("quota ", c))
-	}
-	if d.FeaturesChanged() {
-		lines = append(lines, "features")
 	}
 	slices.Sort(lines)
 	return strings.Join(lines, "\n")

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"fmt"
-	"maps"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/acl"
@@ -81,10 +80,7 @@ func (d *Delta) replayMember(r metarecord.Record) (known bool, err error) {
 	case *metarecord.ShardRecord:
 		if !d.ownsShards {
 			d.ownsShards = true
-			d.next.shards = maps.Clone(d.next.shards)
-			if d.next.shards == nil {
-				d.next.shards = make(map[ShardID]Shard)
-			}
+			d.next.shards = writable(d.next.shards)
 		}
 		d.next.shards[ShardID{ShardKind(r.Kind), r.Shard}] = Shard{Owner: r.Owner, Epoch: r.Epoch}
 	default:
@@ -93,16 +89,8 @@ func (d *Delta) replayMember(r metarecord.Record) (known bool, err error) {
 	return true, nil
 }
 
-func endpoints(es []metarecord.Endpoint) []Endpoint {
-	if len(es) == 0 {
-		return nil
-	}
-	out := make([]Endpoint, len(es))
-	for i, e := range es {
-		out[i] = Endpoint(e)
-	}
-	return out
-}
+// endpoints copies a list; an empty one becomes nil, so that equal registrations are deeply equal.
+func endpoints(list []Endpoint) []Endpoint { return append([]Endpoint(nil), list...) }
 
 func features(fs []metarecord.Feature) map[string]VersionRange {
 	ranges := make(map[string]VersionRange, len(fs))
@@ -203,10 +191,7 @@ func (d *Delta) ownConfig(r ConfigResource) map[string]string {
 	if _, owned := d.ownedConfigs[r]; owned {
 		return config
 	}
-	config = maps.Clone(config)
-	if config == nil {
-		config = make(map[string]string)
-	}
+	config = writable(config)
 	d.configs.set(r, config)
 	mark(&d.ownedConfigs, r)
 	d.touchedConfigs[r] = struct{}{}
@@ -233,10 +218,7 @@ func mark[K comparable](set *map[K]struct{}, k K) {
 func (d *Delta) replayFeatureLevel(r *metarecord.FeatureLevelRecord) {
 	if !d.ownsFeatures {
 		d.ownsFeatures = true
-		d.next.features = maps.Clone(d.next.features)
-		if d.next.features == nil {
-			d.next.features = make(map[string]int16)
-		}
+		d.next.features = writable(d.next.features)
 	}
 	if r.FeatureLevel == 0 {
 		delete(d.next.features, r.Name)
@@ -295,10 +277,7 @@ func (d *Delta) replayClientQuota(r *metarecord.ClientQuotaRecord) error {
 	}
 	quotas, _ := d.quotas.get(entity)
 	if _, owned := d.ownedQuotas[entity]; !owned {
-		quotas = maps.Clone(quotas)
-		if quotas == nil {
-			quotas = make(map[string]float64)
-		}
+		quotas = writable(quotas)
 		d.quotas.set(entity, quotas)
 		mark(&d.ownedQuotas, entity)
 		mark(&d.touchedQuotas, entity)

@@ -4,6 +4,7 @@ import (
 	"hash/maphash"
 	"iter"
 	"maps"
+	"slices"
 )
 
 // shardCount is how many parts a shardMap has. With 100,000 entries a change copies about 400 of them.
@@ -40,6 +41,24 @@ func (m shardMap[K, V]) all() iter.Seq2[K, V] {
 	}
 }
 
+// sortedKeys returns the keys in an order.
+func (m shardMap[K, V]) sortedKeys(compare func(a, b K) int) []K {
+	keys := make([]K, 0, m.size)
+	for k := range m.all() {
+		keys = append(keys, k)
+	}
+	slices.SortFunc(keys, compare)
+	return keys
+}
+
+// writable returns a copy of a map that is never nil.
+func writable[K comparable, V any](m map[K]V) map[K]V {
+	if m == nil {
+		return map[K]V{}
+	}
+	return maps.Clone(m)
+}
+
 // shardMapEditor builds the next version of a shardMap. It copies a part on first write and owns it from then on.
 type shardMapEditor[K comparable, V any] struct {
 	shardMap[K, V]
@@ -56,10 +75,7 @@ func (e *shardMapEditor[K, V]) own(k K) map[K]V {
 	i := e.shard(k)
 	if !e.owned[i] {
 		e.owned[i] = true
-		e.shards[i] = maps.Clone(e.shards[i])
-		if e.shards[i] == nil {
-			e.shards[i] = make(map[K]V)
-		}
+		e.shards[i] = writable(e.shards[i])
 	}
 	return e.shards[i]
 }

@@ -15,78 +15,54 @@ import (
 // the same order.
 func (i *Image) Records() iter.Seq[metarecord.Record] {
 	return func(yield func(metarecord.Record) bool) {
-		parts := []func() iter.Seq[metarecord.Record]{
-			i.featureRecords, i.memberRecords, i.topicRecords, i.configRecords, i.quotaRecords, i.producerIDRecords,
-			i.securityRecords, i.shardRecords,
+		wanted := true
+		emit := func(r metarecord.Record) { wanted = wanted && yield(r) }
+		i.featureRecords(emit)
+		i.memberRecords(emit)
+		i.topicRecords(emit)
+		i.configRecords(emit)
+		i.quotaRecords(emit)
+		if i.nextProducerID > 0 {
+			emit(&metarecord.ProducerIDsRecord{BrokerID: -1, BrokerEpoch: -1, NextProducerID: i.nextProducerID})
 		}
-		for _, part := range parts {
-			for r := range part() {
-				if !yield(r) {
-					return
-				}
-			}
+		i.securityRecords(emit)
+		i.shardRecords(emit)
+	}
+}
+
+// featureRecords emits metadata.version first, since it governs how the rest is read.
+func (i *Image) featureRecords(emit func(metarecord.Record)) {
+	if level, ok := i.features[feature.MetadataVersion]; ok {
+		emit(&metarecord.FeatureLevelRecord{Name: feature.MetadataVersion, FeatureLevel: level})
+	}
+	for _, name := range slices.Sorted(maps.Keys(i.features)) {
+		if name != feature.MetadataVersion {
+			emit(&metarecord.FeatureLevelRecord{Name: name, FeatureLevel: i.features[name]})
 		}
 	}
 }
 
-// featureRecords yields metadata.version first, since it governs how the rest is read.
-func (i *Image) featureRecords() iter.Seq[metarecord.Record] {
-	return func(yield func(metarecord.Record) bool) {
-		if level, ok := i.features[feature.MetadataVersion]; ok {
-			if !yield(&metarecord.FeatureLevelRecord{Name: feature.MetadataVersion, FeatureLevel: level}) {
-				return
-			}
-		}
-		for _, name := range slices.Sorted(maps.Keys(i.features)) {
-			if name != feature.MetadataVersion && !yield(&metarecord.FeatureLevelRecord{Name: name, FeatureLevel: i.features[name]}) {
-				return
-			}
-		}
+func (i *Image) memberRecords(emit func(metarecord.Record)) {
+	for _, c := range i.controllers {
+		emit(&metarecord.RegisterControllerRecord{
+			ControllerID: c.ID, IncarnationID: c.IncarnationID, EndPoints: endpoints(c.Endpoints),
+			Features: recordFeatures(c.SupportedFeatures),
+		})
 	}
-}
-
-func (i *Image) memberRecords() iter.Seq[metarecord.Record] {
-	return func(yield func(metarecord.Record) bool) {
-		for _, c := range i.controllers {
-			r := &metarecord.RegisterControllerRecord{
-				ControllerID: c.ID, IncarnationID: c.IncarnationID, EndPoints: recordEndpoints(c.Endpoints),
-				Features: recordFeatures(c.SupportedFeatures),
-			}
-			if !yield(r) {
-				return
-			}
-		}
-		for _, b := range i.brokers {
-			if !yield(b.record()) {
-				return
-			}
-		}
-		for _, s := range i.services {
-			r := &metarecord.RegisterServiceRecord{
-				Kind: int8(s.Kind), ID: s.ID, Epoch: s.Epoch, IncarnationID: s.IncarnationID,
-				EndPoints: recordEndpoints(s.Endpoints), Rack: s.Rack, Version: s.Version, Fenced: s.Fenced,
-			}
-			if !yield(r) {
-				return
-			}
-		}
+	for _, b := range i.brokers {
+		emit(b.record())
 	}
-}
-
-func recordEndpoints(es []Endpoint) []metarecord.Endpoint {
-	if len(es) == 0 {
-		return nil
+	for _, s := range i.services {
+		emit(&metarecord.RegisterServiceRecord{
+			Kind: int8(s.Kind), ID: s.ID, Epoch: s.Epoch, IncarnationID: s.IncarnationID,
+			EndPoints: endpoints(s.Endpoints), Rack: s.Rack, Version: s.Version, Fenced: s.Fenced,
+		})
 	}
-	out := make([]metarecord.Endpoint, len(es))
-	for i, e := range es {
-		out[i] = metarecord.Endpoint(e)
-	}
-	return out
 }
 
 func (b *Broker) record() *metarecord.RegisterBrokerRecord {
 	return &metarecord.RegisterBrokerRecord{
-		BrokerID: b.ID, IncarnationID: b.IncarnationID, BrokerEpoch: b.Epoch, EndPoints: recordEndpoints(b.Endpoints),
+		BrokerID: b.ID, IncarnationID: b.IncarnationID, BrokerEpoch: b.Epoch, EndPoints: endpoints(b.Endpoints),
 		Rack: b.Rack, Fenced: b.Fenced, InControlledShutdown: b.InControlledShutdown,
 		LogDirs: b.Directories, CordonedLogDirs: b.CordonedDirectories,
 		Features: recordFeatures(b.SupportedFeatures),
@@ -102,18 +78,12 @@ func recordFeatures(ranges map[string]VersionRange) []metarecord.Feature {
 	return features
 }
 
-func (i *Image) topicRecords() iter.Seq[metarecord.Record] {
-	return func(yield func(metarecord.Record) bool) {
-		topics := slices.SortedFunc(i.Topics(), func(a, b *Topic) int { return cmp.Compare(a.Name, b.Name) })
-		for _, t := range topics {
-			if !yield(&metarecord.TopicRecord{Name: t.Name, TopicID: t.ID}) {
-				return
-			}
-			for n, p := range t.Partitions {
-				if !yield(p.Record(t.ID, int32(n))) {
-					return
-				}
-			}
+func (i *Image) topicRecords(emit func(metarecord.Record)) {
+	topics := slices.SortedFunc(i.Topics(), func(a, b *Topic) int { return cmp.Compare(a.Name, b.Name) })
+	for _, t := range topics {
+		emit(&metarecord.TopicRecord{Name: t.Name, TopicID: t.ID})
+		for n, p := range t.Partitions {
+			emit(p.Record(t.ID, int32(n)))
 		}
 	}
 }
@@ -131,50 +101,25 @@ func (p *Partition) Record(topic uuid.UUID, partition int32) *metarecord.Partiti
 	return r
 }
 
-func (i *Image) configRecords() iter.Seq[metarecord.Record] {
-	return func(yield func(metarecord.Record) bool) {
-		resources := make([]ConfigResource, 0, i.configs.size)
-		for r := range i.configs.all() {
-			resources = append(resources, r)
-		}
-		slices.SortFunc(resources, func(a, b ConfigResource) int {
-			return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name))
-		})
-		for _, r := range resources {
-			config := i.Config(r.Type, r.Name)
-			for _, name := range slices.Sorted(maps.Keys(config)) {
-				value := config[name]
-				record := &metarecord.ConfigRecord{ResourceType: int8(r.Type), ResourceName: r.Name, Name: name, Value: &value}
-				if !yield(record) {
-					return
-				}
-			}
+func (i *Image) configRecords(emit func(metarecord.Record)) {
+	resources := i.configs.sortedKeys(func(a, b ConfigResource) int {
+		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name))
+	})
+	for _, r := range resources {
+		config := i.Config(r.Type, r.Name)
+		for _, name := range slices.Sorted(maps.Keys(config)) {
+			value := config[name]
+			record := &metarecord.ConfigRecord{ResourceType: int8(r.Type), ResourceName: r.Name, Name: name, Value: &value}
+			emit(record)
 		}
 	}
 }
 
-func (i *Image) producerIDRecords() iter.Seq[metarecord.Record] {
-	return func(yield func(metarecord.Record) bool) {
-		if i.nextProducerID > 0 {
-			yield(&metarecord.ProducerIDsRecord{BrokerID: -1, BrokerEpoch: -1, NextProducerID: i.nextProducerID})
-		}
-	}
-}
-
-func (i *Image) quotaRecords() iter.Seq[metarecord.Record] {
-	return func(yield func(metarecord.Record) bool) {
-		entities := make([]QuotaEntity, 0, i.quotas.size)
-		for e := range i.quotas.all() {
-			entities = append(entities, e)
-		}
-		slices.SortFunc(entities, compareEntities)
-		for _, e := range entities {
-			quotas := i.ClientQuota(e)
-			for _, key := range slices.Sorted(maps.Keys(quotas)) {
-				if !yield(&metarecord.ClientQuotaRecord{Entity: e.Parts(), Key: key, Value: quotas[key]}) {
-					return
-				}
-			}
+func (i *Image) quotaRecords(emit func(metarecord.Record)) {
+	for _, e := range i.quotas.sortedKeys(compareEntities) {
+		quotas := i.ClientQuota(e)
+		for _, key := range slices.Sorted(maps.Keys(quotas)) {
+			emit(&metarecord.ClientQuotaRecord{Entity: e.Parts(), Key: key, Value: quotas[key]})
 		}
 	}
 }
@@ -196,7 +141,6 @@ func compareEntities(a, b QuotaEntity) int {
 }
 
 // Parts returns the entity as records and requests have it.
-// Parts returns the entity as a record holds it.
 func (e QuotaEntity) Parts() []metarecord.QuotaEntity {
 	var parts []metarecord.QuotaEntity
 	add := func(kind string, n QuotaName) {
@@ -215,49 +159,28 @@ func (e QuotaEntity) Parts() []metarecord.QuotaEntity {
 	return parts
 }
 
-func (i *Image) securityRecords() iter.Seq[metarecord.Record] {
-	return func(yield func(metarecord.Record) bool) {
-		byID := func(a, b *metarecord.AccessControlEntryRecord) int { return slices.Compare(a.ID[:], b.ID[:]) }
-		for _, a := range slices.SortedFunc(i.ACLs(), byID) {
-			if !yield(a) {
-				return
-			}
-		}
-		credentials := make([]*metarecord.UserScramCredentialRecord, 0, i.scram.size)
-		for _, c := range i.scram.all() {
-			credentials = append(credentials, c)
-		}
-		slices.SortFunc(credentials, func(a, b *metarecord.UserScramCredentialRecord) int {
-			return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Mechanism, b.Mechanism))
-		})
-		for _, c := range credentials {
-			if !yield(c) {
-				return
-			}
-		}
-		tokens := make([]*metarecord.DelegationTokenRecord, 0, i.tokens.size)
-		for _, t := range i.tokens.all() {
-			tokens = append(tokens, t)
-		}
-		slices.SortFunc(tokens, func(a, b *metarecord.DelegationTokenRecord) int { return cmp.Compare(a.TokenID, b.TokenID) })
-		for _, t := range tokens {
-			if !yield(t) {
-				return
-			}
-		}
+func (i *Image) securityRecords(emit func(metarecord.Record)) {
+	byID := func(a, b *metarecord.AccessControlEntryRecord) int { return slices.Compare(a.ID[:], b.ID[:]) }
+	for _, a := range slices.SortedFunc(i.ACLs(), byID) {
+		emit(a)
+	}
+	byUser := func(a, b ScramID) int {
+		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Mechanism, b.Mechanism))
+	}
+	for _, id := range i.scram.sortedKeys(byUser) {
+		emit(i.ScramCredential(id.User, id.Mechanism))
+	}
+	for _, id := range i.tokens.sortedKeys(cmp.Compare) {
+		emit(i.DelegationToken(id))
 	}
 }
 
-func (i *Image) shardRecords() iter.Seq[metarecord.Record] {
-	return func(yield func(metarecord.Record) bool) {
-		ids := slices.SortedFunc(maps.Keys(i.shards), func(a, b ShardID) int {
-			return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Shard, b.Shard))
-		})
-		for _, id := range ids {
-			s := i.shards[id]
-			if !yield(&metarecord.ShardRecord{Kind: int8(id.Kind), Shard: id.Shard, Owner: s.Owner, Epoch: s.Epoch}) {
-				return
-			}
-		}
+func (i *Image) shardRecords(emit func(metarecord.Record)) {
+	ids := slices.SortedFunc(maps.Keys(i.shards), func(a, b ShardID) int {
+		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Shard, b.Shard))
+	})
+	for _, id := range ids {
+		s := i.shards[id]
+		emit(&metarecord.ShardRecord{Kind: int8(id.Kind), Shard: id.Shard, Owner: s.Owner, Epoch: s.Epoch})
 	}
 }
