@@ -52,10 +52,8 @@ type Machine[C, R, A any] interface {
 
 // Logger receives a machine's log events; *slog.Logger implements it. Nothing flows back, so the machine stays deterministic.
 type Logger interface {
-	Debug(message string, keysAndValues ...any)
 	Info(message string, keysAndValues ...any)
 	Warn(message string, keysAndValues ...any)
-	Error(message string, keysAndValues ...any)
 }
 
 // Timers is the part of a machine that time drives.

@@ -99,10 +99,7 @@ func (c *Client) Close() error {
 
 // Sender identifies the origin of a request.
 type Sender struct {
-	ClientID   *string
-	Principal  string
-	ClientHost string
-	Listener   string
+	Principal string
 	// MetadataOffset is the offset of the asking service's image.
 	MetadataOffset int64
 	// Trusted marks a service of the cluster itself.
@@ -166,10 +163,7 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request, from Sender) (km
 	reply, err := c.Handle(ctx, &commonv1.Envelope{
 		ApiKey:         int32(req.Key()),
 		ApiVersion:     int32(req.GetVersion()),
-		ClientId:       from.ClientID,
 		Principal:      from.Principal,
-		ClientHost:     from.ClientHost,
-		Listener:       from.Listener,
 		Body:           req.AppendTo(nil),
 		MetadataOffset: from.MetadataOffset,
 		Trusted:        from.Trusted,

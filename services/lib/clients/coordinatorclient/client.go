@@ -6,6 +6,7 @@
 package coordinatorclient
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"sync"
@@ -144,10 +145,8 @@ func (c *Client) HandleAll(ctx context.Context, kind metadata.ShardKind, envelop
 		})
 	}
 	wg.Wait()
-	for _, err := range errs {
-		if err != nil {
-			return nil, err
-		}
+	if err := cmp.Or(errs...); err != nil {
+		return nil, err
 	}
 	return replies, nil
 }
