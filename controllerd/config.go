@@ -18,11 +18,7 @@ import (
 )
 
 // Voter is a controller that takes part in the quorum.
-type Voter struct {
-	ID int32
-	// Address is the "host:port" that the other voters dial.
-	Address string
-}
+type Voter = etcdlog.Voter
 
 // Config configures a controller. DefaultConfig returns the defaults.
 type Config struct {
@@ -158,14 +154,6 @@ func (c *Config) validateVoters() error {
 		return fmt.Errorf("controller.quorum.voters does not name this controller, %d", c.NodeID)
 	}
 	return nil
-}
-
-func (c *Config) voters() []etcdlog.Voter {
-	var voters []etcdlog.Voter
-	for _, v := range c.Voters {
-		voters = append(voters, etcdlog.Voter(v))
-	}
-	return voters
 }
 
 // peerAddress is where the other voters reach this controller.

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -18,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -53,7 +53,7 @@ func (s *Server) mustJoin(ctx context.Context, meta *metaProperties) bool {
 	}
 	c := &candidate{targets: s.config.JoinTargets}
 	if len(c.targets) == 0 {
-		c.targets, c.lostLog = etcdlog.Established(ctx, s.config.NodeID, s.config.voters(), s.deps.Identity)
+		c.targets, c.lostLog = etcdlog.Established(ctx, s.config.NodeID, s.config.Voters, s.deps.Identity)
 	}
 	if len(c.targets) == 0 {
 		return false
@@ -120,12 +120,8 @@ func (s *Server) askToJoin(ctx context.Context, meta metaProperties) ([]metalog.
 				s.fail(err)
 			}
 		}
-		t := time.NewTimer(joinPause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-			return nil, "", ctx.Err()
+		if err := lifecycle.Sleep(ctx, joinPause); err != nil {
+			return nil, "", err
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // lockFile locks other processes, including Apache Kafka, out of a directory.
@@ -71,18 +72,7 @@ func loadMetaProperties(dir string, nodeID int32) (metaProperties, error) {
 // store writes the file atomically.
 func (m metaProperties) store(dir string) error {
 	text := fmt.Sprintf("#\ncluster.id=%s\ndirectory.id=%s\nnode.id=%d\nversion=1\n", m.clusterID, m.directoryID, m.nodeID)
-	path := filepath.Join(dir, metaFile)
-	temporary := path + ".tmp"
-	f, err := os.OpenFile(temporary, os.O_CREATE|os.O_WRONLY|os.O_TRUNC, 0o644)
-	if err != nil {
-		return fmt.Errorf("write meta.properties: %w", err)
-	}
-	_, err = f.WriteString(text)
-	err = errors.Join(err, f.Sync(), f.Close())
-	if err == nil {
-		err = os.Rename(temporary, path)
-	}
-	if err != nil {
+	if err := vfs.WriteFileAtomically(vfs.OS{}, filepath.Join(dir, metaFile), []byte(text), true); err != nil {
 		return fmt.Errorf("write meta.properties: %w", err)
 	}
 	return nil

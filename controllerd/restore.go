@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
@@ -55,9 +56,7 @@ func (s *Server) completeRestore(ctx context.Context) {
 	defer client.Close()
 	for err := client.RaiseEpochs(ctx); err != nil; err = client.RaiseEpochs(ctx) {
 		s.deps.Logger.Warn("cannot complete the restore of the metadata yet", "error", err)
-		select {
-		case <-time.After(time.Second):
-		case <-ctx.Done():
+		if lifecycle.Sleep(ctx, time.Second) != nil {
 			return
 		}
 	}

@@ -1,6 +1,7 @@
 package controllerd
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -160,11 +161,10 @@ func (s *Server) settings() rules.Settings {
 	properties["num.partitions"] = strconv.Itoa(int(s.config.NumPartitions))
 	properties["default.replication.factor"] = strconv.Itoa(int(s.config.DefaultReplicationFactor))
 	properties["delete.topic.enable"] = strconv.FormatBool(s.config.DeleteTopicEnable)
-	settings := rules.Settings{
+	return rules.Settings{
 		Node: configdef.NewNode(properties), SessionTimeout: s.config.SessionTimeout, ControllerID: s.config.NodeID,
 		SingleProcess: s.config.SingleProcess, Refused: s.tenantLimits.Refused,
 	}
-	return settings
 }
 
 // caughtUp reports whether the image has this run's registration, and so everything that was written before the start.
@@ -258,11 +258,7 @@ func (s *Server) openLog(meta metaProperties, join []metalog.Member) (metalog.Lo
 			Username: c.EtcdUsername, Password: c.EtcdPassword, TLS: c.EtcdTLS, Logger: s.deps.Logger,
 		})
 	}
-	token := meta.clusterID
-	if token == "" {
-		token = c.ClusterID
-	}
-	voters := c.voters()
+	token, voters := cmp.Or(meta.clusterID, c.ClusterID), c.Voters
 	if token == "" {
 		// Without an id the voters' addresses tell one new quorum from another.
 		var list []string
@@ -329,10 +325,7 @@ func (s *Server) resolveClusterID(ctx context.Context, meta metaProperties) (str
 	if meta.clusterID != "" {
 		return meta.clusterID, nil
 	}
-	proposed := s.config.ClusterID
-	if proposed == "" {
-		proposed = uuid.Random().String()
-	}
+	proposed := cmp.Or(s.config.ClusterID, uuid.Random().String())
 	for {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		id, err := s.log.ClusterID(attempt, proposed)
@@ -344,12 +337,8 @@ func (s *Server) resolveClusterID(ctx context.Context, meta metaProperties) (str
 			meta.clusterID = id
 			return id, meta.store(s.config.Dir)
 		}
-		t := time.NewTimer(retryPause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
-			return "", ctx.Err()
+		if err := lifecycle.Sleep(ctx, retryPause); err != nil {
+			return "", err
 		}
 	}
 }

@@ -162,13 +162,6 @@ func (f *Feed) nextLocked() int64 {
 	return f.ring[len(f.ring)-1].end
 }
 
-func (f *Feed) epochLocked() int32 {
-	if len(f.ring) == 0 {
-		return f.startEpoch
-	}
-	return f.ring[len(f.ring)-1].epoch
-}
-
 // SetHolder records a claim.
 func (f *Feed) SetHolder(h metalog.Holder) {
 	f.mu.Lock()
@@ -183,9 +176,8 @@ func (f *Feed) SetHolder(h metalog.Holder) {
 // State is the feed at one moment.
 type State struct {
 	Image *metadata.Image
-	// Next is the offset of the next batch; Epoch is that of the last one.
-	Next  int64
-	Epoch int32
+	// Next is the offset of the next batch.
+	Next int64
 	// InTransaction means that the log ends within a transaction.
 	InTransaction bool
 	// Loaded means that there is a state at all.
@@ -201,7 +193,7 @@ type State struct {
 func (f *Feed) State() State {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return State{f.image, f.nextLocked(), f.epochLocked(), f.inTransaction, f.loaded, f.holder, f.timestampMs, f.changed}
+	return State{f.image, f.nextLocked(), f.inTransaction, f.loaded, f.holder, f.timestampMs, f.changed}
 }
 
 // Image returns the image after the last durable batch.
@@ -367,7 +359,7 @@ func (f *Feed) begin(from int64, lastEpoch int32) (needSnapshot bool) {
 func (f *Feed) after(from int64) ([]frame, State, bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	s := State{f.image, f.nextLocked(), f.epochLocked(), f.inTransaction, f.loaded, f.holder, f.timestampMs, f.changed}
+	s := State{f.image, f.nextLocked(), f.inTransaction, f.loaded, f.holder, f.timestampMs, f.changed}
 	if from < f.start || from > s.Next {
 		return nil, s, false
 	}

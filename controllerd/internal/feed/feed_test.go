@@ -57,7 +57,7 @@ func TestOffer(t *testing.T) {
 	offer(t, f, configBatch(0, 1, 3))
 	offer(t, f, configBatch(3, 1, 1))
 	s := f.State()
-	if s.Next != 4 || s.Epoch != 1 || s.Image.Offset() != 3 || len(s.Image.ConfigResources(metadata.ResourceGroup)) != 4 {
+	if s.Next != 4 || s.Image.Epoch() != 1 || s.Image.Offset() != 3 || len(s.Image.ConfigResources(metadata.ResourceGroup)) != 4 {
 		t.Fatalf("got %+v, want 4 records applied in epoch 1", s)
 	}
 	if epoch, ok := f.EpochAt(3); !ok || epoch != 1 {

@@ -13,84 +13,53 @@ import (
 
 const clusterMetadata = "__cluster_metadata"
 
-// checkQuorumRequest validates a request about the quorum, which must name the partition of the metadata log and
-// nothing else.
-func (l *Listener) checkQuorumRequest(clusterID *string, topics []string, partitions []int32) errcode.Code {
+// checkQuorumRequest validates a request about the quorum, which must name one partition: that of the metadata log.
+func (l *Listener) checkQuorumRequest(clusterID *string, namesOne bool) int16 {
 	switch {
 	case clusterID != nil && *clusterID != l.State().Image.ClusterID():
-		return errcode.InconsistentClusterId
-	case len(topics) != 1 || topics[0] != clusterMetadata || len(partitions) != 1 || partitions[0] != 0:
-		return errcode.InvalidRequest
+		return int16(errcode.InconsistentClusterId)
+	case !namesOne:
+		return int16(errcode.InvalidRequest)
 	}
-	return errcode.None
+	return 0
 }
 
 func (l *Listener) vote(req *kmsg.VoteRequest) kmsg.Response {
-	resp := kmsg.NewPtrVoteResponse()
-	var topics []string
-	var partitions []int32
-	for _, t := range req.Topics {
-		topics = append(topics, t.Topic)
-		for _, p := range t.Partitions {
-			partitions = append(partitions, p.Partition)
-		}
+	resp, t := kmsg.NewPtrVoteResponse(), req.Topics
+	named := len(t) == 1 && t[0].Topic == clusterMetadata && len(t[0].Partitions) == 1 && t[0].Partitions[0].Partition == 0
+	if resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named); resp.ErrorCode == 0 {
+		holder := l.State().Holder
+		p := kmsg.VoteResponseTopicPartition{LeaderID: holder.ID, LeaderEpoch: holder.Epoch}
+		resp.Topics = []kmsg.VoteResponseTopic{{Topic: clusterMetadata, Partitions: []kmsg.VoteResponseTopicPartition{p}}}
 	}
-	if code := l.checkQuorumRequest(req.ClusterID, topics, partitions); code != errcode.None {
-		resp.ErrorCode = int16(code)
-		return resp
-	}
-	holder := l.State().Holder
-	p := kmsg.NewVoteResponseTopicPartition()
-	p.LeaderID, p.LeaderEpoch = holder.ID, holder.Epoch
-	t := kmsg.NewVoteResponseTopic()
-	t.Topic, t.Partitions = clusterMetadata, []kmsg.VoteResponseTopicPartition{p}
-	resp.Topics = append(resp.Topics, t)
 	return resp
 }
 
 func (l *Listener) beginQuorumEpoch(req *kmsg.BeginQuorumEpochRequest) kmsg.Response {
-	resp := kmsg.NewPtrBeginQuorumEpochResponse()
-	var topics []string
-	var partitions []int32
-	for _, t := range req.Topics {
-		topics = append(topics, t.Topic)
-		for _, p := range t.Partitions {
-			partitions = append(partitions, p.Partition)
+	resp, t := kmsg.NewPtrBeginQuorumEpochResponse(), req.Topics
+	named := len(t) == 1 && t[0].Topic == clusterMetadata && len(t[0].Partitions) == 1 && t[0].Partitions[0].Partition == 0
+	if resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named); resp.ErrorCode == 0 {
+		holder := l.State().Holder
+		p := kmsg.BeginQuorumEpochResponseTopicPartition{LeaderID: holder.ID, LeaderEpoch: holder.Epoch}
+		p.ErrorCode = int16(errcode.FencedLeaderEpoch)
+		resp.Topics = []kmsg.BeginQuorumEpochResponseTopic{
+			{Topic: clusterMetadata, Partitions: []kmsg.BeginQuorumEpochResponseTopicPartition{p}},
 		}
 	}
-	if code := l.checkQuorumRequest(req.ClusterID, topics, partitions); code != errcode.None {
-		resp.ErrorCode = int16(code)
-		return resp
-	}
-	holder := l.State().Holder
-	p := kmsg.NewBeginQuorumEpochResponseTopicPartition()
-	p.ErrorCode, p.LeaderID, p.LeaderEpoch = int16(errcode.FencedLeaderEpoch), holder.ID, holder.Epoch
-	t := kmsg.NewBeginQuorumEpochResponseTopic()
-	t.Topic, t.Partitions = clusterMetadata, []kmsg.BeginQuorumEpochResponseTopicPartition{p}
-	resp.Topics = append(resp.Topics, t)
 	return resp
 }
 
 func (l *Listener) endQuorumEpoch(req *kmsg.EndQuorumEpochRequest) kmsg.Response {
-	resp := kmsg.NewPtrEndQuorumEpochResponse()
-	var topics []string
-	var partitions []int32
-	for _, t := range req.Topics {
-		topics = append(topics, t.Topic)
-		for _, p := range t.Partitions {
-			partitions = append(partitions, p.Partition)
+	resp, t := kmsg.NewPtrEndQuorumEpochResponse(), req.Topics
+	named := len(t) == 1 && t[0].Topic == clusterMetadata && len(t[0].Partitions) == 1 && t[0].Partitions[0].Partition == 0
+	if resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named); resp.ErrorCode == 0 {
+		holder := l.State().Holder
+		p := kmsg.EndQuorumEpochResponseTopicPartition{LeaderID: holder.ID, LeaderEpoch: holder.Epoch}
+		p.ErrorCode = int16(errcode.FencedLeaderEpoch)
+		resp.Topics = []kmsg.EndQuorumEpochResponseTopic{
+			{Topic: clusterMetadata, Partitions: []kmsg.EndQuorumEpochResponseTopicPartition{p}},
 		}
 	}
-	if code := l.checkQuorumRequest(req.ClusterID, topics, partitions); code != errcode.None {
-		resp.ErrorCode = int16(code)
-		return resp
-	}
-	holder := l.State().Holder
-	p := kmsg.NewEndQuorumEpochResponseTopicPartition()
-	p.ErrorCode, p.LeaderID, p.LeaderEpoch = int16(errcode.FencedLeaderEpoch), holder.ID, holder.Epoch
-	t := kmsg.NewEndQuorumEpochResponseTopic()
-	t.Topic, t.Partitions = clusterMetadata, []kmsg.EndQuorumEpochResponseTopicPartition{p}
-	resp.Topics = append(resp.Topics, t)
 	return resp
 }
 
@@ -100,12 +69,8 @@ const maxSnapshotPart = 1 << 20
 // fetchSnapshot returns a part of a snapshot of this controller's copy of the metadata log.
 func (l *Listener) fetchSnapshot(req *kmsg.FetchSnapshotRequest) kmsg.Response {
 	resp := kmsg.NewPtrFetchSnapshotResponse()
-	if req.ClusterID != nil && *req.ClusterID != l.State().Image.ClusterID() {
-		resp.ErrorCode = int16(errcode.InconsistentClusterId)
-		return resp
-	}
-	if len(req.Topics) != 1 || len(req.Topics[0].Partitions) != 1 {
-		resp.ErrorCode = int16(errcode.InvalidRequest)
+	named := len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1
+	if resp.ErrorCode = l.checkQuorumRequest(req.ClusterID, named); resp.ErrorCode != 0 {
 		return resp
 	}
 	in := &req.Topics[0].Partitions[0]
