@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"maps"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -28,66 +29,44 @@ func (m *Manager) node() *configdef.Node {
 // IncrementalAlterConfigs changes single configs of resources. Each resource has its own result; those that can be changed
 // are changed together.
 func (m *Manager) IncrementalAlterConfigs(req *kmsg.IncrementalAlterConfigsRequest) Decision {
-	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
-	resp.Version = req.Version
-	counts := map[resourceName]int{}
-	for i := range req.Resources {
-		counts[resourceName{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
-	}
-	d, granted := Decision{Reply: resp, Atomic: true}, grants{}
-	for i := range req.Resources {
-		r := &req.Resources[i]
-		name := resourceName{r.ResourceType, r.ResourceName}
-		alterations := make([]configdef.Alteration, len(r.Configs))
-		for j := range r.Configs {
-			alterations[j] = configdef.Alteration{Name: r.Configs[j].Name, Op: configdef.Op(r.Configs[j].Op), Value: r.Configs[j].Value}
-		}
-		records, err := m.alterConfigs(granted, name, counts[name], alterations, func(kind configdef.Resource, current map[string]string) ([]configdef.Change, error) {
-			_, changes, err := configdef.Alter(kind, current, alterations)
-			return changes, err
-		})
-		d.Records = append(d.Records, records...)
-		out := kmsg.NewIncrementalAlterConfigsResponseResource()
-		out.ResourceType, out.ResourceName = r.ResourceType, r.ResourceName
-		out.ErrorCode, out.ErrorMessage = fail(err)
-		resp.Resources = append(resp.Resources, out)
-	}
-	if err := tooMany(d.Records); err != nil {
-		d.Records = nil
-		for i := range resp.Resources {
-			resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage = fail(err)
-		}
-	}
-	d.finishConfigs(m, req.ValidateOnly)
-	return d
+	return m.alterResources(req, false)
 }
 
 // AlterConfigs replaces all configs of resources.
 func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
-	resp := kmsg.NewPtrAlterConfigsResponse()
-	resp.Version = req.Version
-	counts := map[resourceName]int{}
-	for i := range req.Resources {
-		counts[resourceName{req.Resources[i].ResourceType, req.Resources[i].ResourceName}]++
-	}
-	d, granted := Decision{Reply: resp, Atomic: true}, grants{}
-	for i := range req.Resources {
-		r := &req.Resources[i]
-		name := resourceName{r.ResourceType, r.ResourceName}
-		given := make(map[string]string, len(r.Configs))
-		alterations := make([]configdef.Alteration, len(r.Configs))
-		for j := range r.Configs {
-			alterations[j] = configdef.Alteration{Name: r.Configs[j].Name, Op: configdef.OpSet, Value: r.Configs[j].Value}
-			if r.Configs[j].Value != nil {
-				given[r.Configs[j].Name] = *r.Configs[j].Value
-			}
+	sets := &kmsg.IncrementalAlterConfigsRequest{ValidateOnly: req.ValidateOnly}
+	for _, r := range req.Resources {
+		set := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+		for _, c := range r.Configs {
+			set.Configs = append(set.Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: c.Name, Value: c.Value})
 		}
-		records, err := m.alterConfigs(granted, name, counts[name], alterations, func(kind configdef.Resource, current map[string]string) ([]configdef.Change, error) {
-			return configdef.Replace(kind, current, given)
-		})
+		sets.Resources = append(sets.Resources, set)
+	}
+	d, resp := m.alterResources(sets, true), &kmsg.AlterConfigsResponse{Version: req.Version}
+	for _, r := range d.Reply.(*kmsg.IncrementalAlterConfigsResponse).Resources {
+		resp.Resources = append(resp.Resources, kmsg.AlterConfigsResponseResource(r))
+	}
+	d.Reply = resp
+	return d
+}
+
+// alterResources decides on a request. With replace, it only sets configs, and those that it does not name are deleted.
+func (m *Manager) alterResources(req *kmsg.IncrementalAlterConfigsRequest, replace bool) Decision {
+	counts := map[resourceName]int{}
+	for _, r := range req.Resources {
+		counts[resourceName{r.ResourceType, r.ResourceName}]++
+	}
+	resp := &kmsg.IncrementalAlterConfigsResponse{Version: req.Version}
+	d, granted := Decision{Reply: resp, Atomic: true}, grants{}
+	for _, r := range req.Resources {
+		name := resourceName{r.ResourceType, r.ResourceName}
+		alterations := make([]configdef.Alteration, len(r.Configs))
+		for i, c := range r.Configs {
+			alterations[i] = configdef.Alteration{Name: c.Name, Op: configdef.Op(c.Op), Value: c.Value}
+		}
+		records, err := m.alterConfigs(granted, name, counts[name], alterations, replace)
 		d.Records = append(d.Records, records...)
-		out := kmsg.NewAlterConfigsResponseResource()
-		out.ResourceType, out.ResourceName = r.ResourceType, r.ResourceName
+		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
 		out.ErrorCode, out.ErrorMessage = fail(err)
 		resp.Resources = append(resp.Resources, out)
 	}
@@ -97,21 +76,16 @@ func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
 			resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage = fail(err)
 		}
 	}
-	d.finishConfigs(m, req.ValidateOnly)
-	return d
-}
-
-func (d *Decision) finishConfigs(m *Manager, validateOnly bool) {
-	if validateOnly {
+	if req.ValidateOnly {
 		d.Records = nil
-		return
 	}
 	d.Records = append(d.Records, m.clearELR(d.Records)...)
+	return d
 }
 
 // alterConfigs returns the records for one resource; named is how often the request names it.
 func (m *Manager) alterConfigs(granted grants, r resourceName, named int, alterations []configdef.Alteration,
-	alter func(configdef.Resource, map[string]string) ([]configdef.Change, error)) ([]metarecord.Record, error) {
+	replace bool) ([]metarecord.Record, error) {
 	if named > 1 {
 		return nil, errcode.InvalidRequest.Errorf("Each resource must appear at most once.")
 	}
@@ -123,15 +97,22 @@ func (m *Manager) alterConfigs(granted grants, r resourceName, named int, altera
 		return nil, err
 	}
 	current := m.image.Config(metadata.ResourceType(r.kind), r.name)
-	changes, err := alter(kind, current)
+	var changes []configdef.Change
+	if replace {
+		given := make(map[string]string, len(alterations))
+		for _, a := range alterations {
+			given[a.Name] = *a.Value
+		}
+		changes, err = configdef.Replace(kind, current, given)
+	} else {
+		_, changes, err = configdef.Alter(kind, current, alterations)
+	}
 	if err != nil {
 		return nil, err
 	}
 	records := make([]metarecord.Record, len(changes))
 	after := make(map[string]string, len(current)+len(changes))
-	for k, v := range current {
-		after[k] = v
-	}
+	maps.Copy(after, current)
 	for i, c := range changes {
 		if err := m.checkMinISRChange(r, c); err != nil {
 			return nil, err

@@ -181,7 +181,7 @@ func (m *Manager) electLeader(topic string, partition int32, kind election) (met
 	if !unclean && p.Leader == p.Replicas[0] || unclean && p.Leader != metadata.NoLeader {
 		return nil, errcode.ElectionNotNeeded.Err()
 	}
-	c := m.newChange(t, partition, m.isActive, minISR(t.Partitions[partition], m.topicConfig(t.Name)))
+	c := m.activeChange(t, partition)
 	c.election = kind
 	r := c.record()
 	switch {

@@ -51,9 +51,7 @@ func (m *Manager) UpdateFeatures(req *kmsg.UpdateFeaturesRequest) Decision {
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
 	resp.Version = req.Version
 	proposed := map[string]int16{}
-	for name, level := range m.image.Features() {
-		proposed[name] = level
-	}
+	maps.Copy(proposed, m.image.Features())
 	for i := range req.FeatureUpdates {
 		proposed[req.FeatureUpdates[i].Feature] = req.FeatureUpdates[i].MaxVersionLevel
 	}

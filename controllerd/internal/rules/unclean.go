@@ -62,8 +62,7 @@ func (m *Manager) dropLostReplicas(node int32, logs []heartbeat.Log) (records []
 		if !l.Lost || p == nil {
 			continue
 		}
-		t := m.image.Topic(l.TopicID)
-		c := m.newChange(t, l.Partition, m.isActive, minISR(t.Partitions[l.Partition], m.topicConfig(t.Name)))
+		c := m.activeChange(m.image.Topic(l.TopicID), l.Partition)
 		c.noteLoss(node)
 		if r := c.record(); r != nil {
 			records = append(records, r)
