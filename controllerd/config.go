@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"chancery.example/chancery.git/controllerd/internal/etcdlog"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
@@ -63,29 +64,7 @@ type Config struct {
 
 	// SessionTimeout is how long a storage node or another member may be silent (broker.session.timeout.ms).
 	SessionTimeout time.Duration
-	// SnapshotBytes and SnapshotInterval are how much log, or how much time with changes, triggers a snapshot
-	// (metadata.log.max.record.bytes.between.snapshots, metadata.log.max.snapshot.interval.ms).
-	SnapshotBytes    int64
-	SnapshotInterval time.Duration
-	// LogSegmentBytes and LogSegmentAge control when a file of the metadata log's copy in Kafka's format is rolled
-	// (metadata.log.segment.bytes, metadata.log.segment.ms); RetentionBytes and Retention are how much of it is kept
-	// (metadata.max.retention.bytes, metadata.max.retention.ms).
-	LogSegmentBytes int64
-	LogSegmentAge   time.Duration
-	RetentionBytes  int64
-	Retention       time.Duration
-	// LeaderImbalanceCheckInterval is how often leadership moves back to the preferred replicas; 0 means never
-	// (leader.imbalance.check.interval.seconds, auto.leader.rebalance.enable).
-	LeaderImbalanceCheckInterval time.Duration
-	// UncleanElectionCheckInterval is how often partitions without a leader are checked (unclean.leader.election.interval.ms).
-	UncleanElectionCheckInterval time.Duration
-
-	// NumPartitions and DefaultReplicationFactor are the defaults for new topics (num.partitions, default.replication.factor).
-	NumPartitions            int32
-	DefaultReplicationFactor int16
-	// DeleteTopicEnable allows DeleteTopics (delete.topic.enable).
-	DeleteTopicEnable bool
-	// Properties are the static configs as given, for the defaults of topics.
+	// Properties are the static configs as given. The controller reads all other settings from them.
 	Properties map[string]string
 	// Users are more lines for scram.bootstrap.users.file.
 	Users string
@@ -93,27 +72,12 @@ type Config struct {
 
 // DefaultConfig returns Kafka's defaults.
 func DefaultConfig() Config {
-	return Config{
-		EtcdPrefix:                   "/chancery",
-		ReserveBytes:                 128 << 20,
-		SessionTimeout:               9 * time.Second,
-		SnapshotBytes:                20 << 20,
-		SnapshotInterval:             time.Hour,
-		LogSegmentBytes:              1 << 30,
-		LogSegmentAge:                7 * 24 * time.Hour,
-		RetentionBytes:               100 << 20,
-		Retention:                    7 * 24 * time.Hour,
-		LeaderImbalanceCheckInterval: 5 * time.Minute,
-		UncleanElectionCheckInterval: 5 * time.Minute,
-		NumPartitions:                1,
-		DefaultReplicationFactor:     1,
-		DeleteTopicEnable:            true,
-	}
+	return Config{EtcdPrefix: "/chancery", ReserveBytes: 128 << 20, SessionTimeout: 9 * time.Second}
 }
 
 // Validate checks the configuration.
 func (c *Config) Validate() error {
-	switch {
+	switch replicas := int16(configdef.NewNode(c.Properties).Int("default.replication.factor")); {
 	case c.NodeID < 0:
 		return fmt.Errorf("node.id is %d, want 0 or more", c.NodeID)
 	case c.Address == "":
@@ -124,10 +88,8 @@ func (c *Config) Validate() error {
 		return fmt.Errorf("broker.session.timeout.ms is %s, want more than 0", c.SessionTimeout)
 	case (c.EtcdUsername == "") != (c.EtcdPassword == ""):
 		return errors.New("controller.etcd.username and controller.etcd.password must be set together")
-	case c.NumPartitions < 1:
-		return fmt.Errorf("num.partitions is %d, want 1 or more", c.NumPartitions)
-	case c.DefaultReplicationFactor < 1:
-		return fmt.Errorf("default.replication.factor is %d, want 1 or more", c.DefaultReplicationFactor)
+	case replicas < 1:
+		return fmt.Errorf("default.replication.factor is %d, want 1 or more", replicas)
 	}
 	if len(c.JoinTargets) > 0 && c.QuorumAddress == "" {
 		return errors.New("controller.quorum.listener is not set: want the host:port at which the voters of the quorum in " +

@@ -22,7 +22,7 @@ func TestDamagedFolder(t *testing.T) {
 	t.Parallel()
 	const topics = 30
 	c := newCluster(t, 1)
-	c.configs[0].SnapshotBytes = 2 << 10
+	c.configs[0].Properties = map[string]string{"metadata.log.max.record.bytes.between.snapshots": "2048"}
 	c.startAll()
 	n := c.startNode(1)
 	for i := range topics {

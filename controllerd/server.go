@@ -6,11 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"maps"
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,6 +25,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/sessions"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/backup"
@@ -100,12 +99,20 @@ func New(c Config, d Deps) (*Server, error) {
 			OnRestore: s.noticeRestore,
 		},
 	}
-	settings := s.settings()
+	node := configdef.NewNode(c.Properties)
+	settings := rules.Settings{
+		Node: node, SessionTimeout: c.SessionTimeout, ControllerID: c.NodeID,
+		SingleProcess: c.SingleProcess, Refused: s.tenantLimits.Refused,
+	}
+	var balanceInterval time.Duration
+	if node.Bool("auto.leader.rebalance.enable") {
+		balanceInterval = saturate.Duration(node.Long("leader.imbalance.check.interval.seconds"), time.Second)
+	}
 	var err, usersErr error
-	if settings.BootstrapUsers, usersErr = bootstrapUsers(settings.Node, c.Users); usersErr != nil && !errors.Is(usersErr, errNoUsers) {
+	if settings.BootstrapUsers, usersErr = bootstrapUsers(node, c.Users); usersErr != nil && !errors.Is(usersErr, errNoUsers) {
 		return nil, usersErr
 	}
-	if settings.Takeover, err = takeoverTopics(settings.Node, c.Dir); err != nil {
+	if settings.Takeover, err = takeoverTopics(node, c.Dir); err != nil {
 		return nil, err
 	}
 	if settings.Backup, err = backup.ReadImage(filepath.Join(c.Dir, backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -120,10 +127,12 @@ func New(c Config, d Deps) (*Server, error) {
 			s.fail(usersErr)
 			return false
 		},
-		TokenSweepInterval: settings.Node.Duration("delegation.token.expiry.check.interval.ms"),
-		SnapshotBytes:      c.SnapshotBytes, SnapshotInterval: c.SnapshotInterval,
-		BalanceInterval: c.LeaderImbalanceCheckInterval, UncleanInterval: c.UncleanElectionCheckInterval,
-		Logger: d.Logger,
+		TokenSweepInterval: node.Duration("delegation.token.expiry.check.interval.ms"),
+		SnapshotBytes:      node.Long("metadata.log.max.record.bytes.between.snapshots"),
+		SnapshotInterval:   node.Duration("metadata.log.max.snapshot.interval.ms"),
+		BalanceInterval:    balanceInterval,
+		UncleanInterval:    node.Duration("unclean.leader.election.interval.ms"),
+		Logger:             d.Logger,
 	})
 	// This controller redirects the client to the active one.
 	s.client, err = controllerclient.New(controllerclient.Config{Targets: []string{c.Address}, Dialer: d.Dialer, Logger: d.Logger})
@@ -151,20 +160,6 @@ func New(c Config, d Deps) (*Server, error) {
 		return nil, errors.Join(err, s.client.Close())
 	}
 	return s, nil
-}
-
-func (s *Server) settings() rules.Settings {
-	properties := maps.Clone(s.config.Properties)
-	if properties == nil {
-		properties = map[string]string{}
-	}
-	properties["num.partitions"] = strconv.Itoa(int(s.config.NumPartitions))
-	properties["default.replication.factor"] = strconv.Itoa(int(s.config.DefaultReplicationFactor))
-	properties["delete.topic.enable"] = strconv.FormatBool(s.config.DeleteTopicEnable)
-	return rules.Settings{
-		Node: configdef.NewNode(properties), SessionTimeout: s.config.SessionTimeout, ControllerID: s.config.NodeID,
-		SingleProcess: s.config.SingleProcess, Refused: s.tenantLimits.Refused,
-	}
 }
 
 // caughtUp reports whether the image has this run's registration, and so everything that was written before the start.
@@ -309,13 +304,14 @@ func (s *Server) run(ctx context.Context, meta metaProperties, endpoints []metad
 
 // kafkaLog returns the copy of the metadata log that Kafka's tools read.
 func (s *Server) kafkaLog() *kraftlog.Copy {
-	c := s.config
+	c := s.service.Controller
+	node := c.Control.Node
 	return kraftlog.New(kraftlog.Config{
-		Dir:          filepath.Join(c.Dir, kraftlog.DirName),
-		SegmentBytes: c.LogSegmentBytes, SegmentAge: c.LogSegmentAge,
+		Dir:          filepath.Join(s.config.Dir, kraftlog.DirName),
+		SegmentBytes: node.Long("metadata.log.segment.bytes"), SegmentAge: node.Duration("metadata.log.segment.ms"),
 		SnapshotBytes: c.SnapshotBytes, SnapshotInterval: c.SnapshotInterval,
-		RetentionBytes: c.RetentionBytes, Retention: c.Retention, UnsafeNoFsync: c.UnsafeNoFsync,
-		Logger: s.deps.Logger,
+		RetentionBytes: node.Long("metadata.max.retention.bytes"), Retention: node.Duration("metadata.max.retention.ms"),
+		UnsafeNoFsync: s.config.UnsafeNoFsync, Logger: s.deps.Logger,
 	}, s.feed)
 }
 

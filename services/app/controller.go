@@ -5,10 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"chancery.example/chancery.git/controllerd"
-	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -30,20 +28,6 @@ func controllerConfig(p *parts) (controllerd.Config, error) {
 	}
 	c.SingleProcess = p.inOneProcess()
 	c.SessionTimeout = n.Duration("broker.session.timeout.ms")
-	c.SnapshotBytes = n.Long("metadata.log.max.record.bytes.between.snapshots")
-	c.SnapshotInterval = n.Duration("metadata.log.max.snapshot.interval.ms")
-	c.LogSegmentBytes = n.Long("metadata.log.segment.bytes")
-	c.LogSegmentAge = n.Duration("metadata.log.segment.ms")
-	c.RetentionBytes = n.Long("metadata.max.retention.bytes")
-	c.Retention = n.Duration("metadata.max.retention.ms")
-	c.UncleanElectionCheckInterval = n.Duration("unclean.leader.election.interval.ms")
-	c.LeaderImbalanceCheckInterval = 0
-	if n.Bool("auto.leader.rebalance.enable") {
-		c.LeaderImbalanceCheckInterval = saturate.Duration(n.Long("leader.imbalance.check.interval.seconds"), time.Second)
-	}
-	c.NumPartitions = int32(n.Int("num.partitions"))
-	c.DefaultReplicationFactor = int16(n.Int("default.replication.factor"))
-	c.DeleteTopicEnable = n.Bool("delete.topic.enable")
 	c.Properties = p.settings.Map()
 	c.Users = p.users
 	if n.IsSet("controller.quorum.election.timeout.ms") {
