@@ -195,23 +195,6 @@ func TestDescribe(t *testing.T) {
 	}
 }
 
-func TestEffective(t *testing.T) {
-	layers := Layers{
-		Static:   map[string]string{"log.retention.hours": "2", "log.roll.hours": "3", "log.roll.ms": "5"},
-		Resource: map[string]string{"segment.bytes": "2000000"},
-	}
-	want := map[string]string{"retention.ms": "7200000/4", "segment.ms": "5/4", "segment.bytes": "2000000/1", "flush.ms": "9223372036854775807/5"}
-	entries := layers.Effective()
-	if len(entries) != len(topicTable)-9 {
-		t.Errorf("%d entries for %d configs of which one is internal and eight are not Kafka's", len(entries), len(topicTable))
-	}
-	for _, e := range entries {
-		if w, ok := want[e.Name]; ok && w != fmt.Sprintf("%s/%d", text(e.Value), e.Source) {
-			t.Errorf("%s: got %s/%d, want %s", e.Name, text(e.Value), e.Source, w)
-		}
-	}
-}
-
 func TestParse(t *testing.T) {
 	for _, c := range []struct {
 		resource         Resource

@@ -196,22 +196,3 @@ func (l Layers) DescribeClusterDefault(names []string) []Entry {
 	}
 	return entries
 }
-
-// Effective returns a topic's effective configs for a CreateTopics response, without synonyms or documentation. Unlike Describe,
-// it names the static file as the source even if only a coarser unit is set there.
-func (l Layers) Effective() []Entry {
-	var entries []Entry
-	for i := range topicTable {
-		d := &topicTable[i]
-		if _, set := l.Resource[d.Name]; (d.Internal || d.Own) && !set {
-			continue
-		}
-		e := Entry{Name: d.Name, Source: Default, Sensitive: d.Sensitive(), Type: d.Type, Value: d.Format(d.DefaultValue())}
-		if _, text, source, ok := l.lookUp(d); ok {
-			e.Value, e.Source = &text, source
-		}
-		e.Value = hide(d, e.Value)
-		entries = append(entries, e)
-	}
-	return entries
-}

@@ -33,37 +33,14 @@ func (r Resource) resourceSource() Source {
 	return DynamicBroker
 }
 
-// brokerLayers are the layers of broker configs in their order of precedence.
-func (l Layers) brokerLayers() []struct {
+type brokerLayer struct {
 	values map[string]string
 	source Source
-} {
-	return []struct {
-		values map[string]string
-		source Source
-	}{{l.Broker, DynamicBroker}, {l.ClusterDefault, DynamicDefaultBroker}, {l.Static, StaticBroker}}
 }
 
-// lookUp returns the value of a topic's or a group's config from a layer above the default, converted to its unit, and as
-// text. The source of a value that is set on the resource itself is DynamicTopic. It skips values that cannot be parsed.
-func (l Layers) lookUp(d *Def) (v Value, text string, source Source, ok bool) {
-	if text, ok := l.Resource[d.Name]; ok {
-		if v, err := d.Parse(text); err == nil {
-			return v, text, DynamicTopic, true
-		}
-	}
-	for _, layer := range l.brokerLayers() {
-		for _, s := range d.Synonyms {
-			text, ok := layer.values[s.Name]
-			if !ok {
-				continue
-			}
-			if v, err := s.convert(d, text); err == nil {
-				return v, *d.Format(v), layer.source, true
-			}
-		}
-	}
-	return Value{}, "", Default, false
+// brokerLayers are the layers of broker configs in their order of precedence.
+func (l Layers) brokerLayers() []brokerLayer {
+	return []brokerLayer{{l.Broker, DynamicBroker}, {l.ClusterDefault, DynamicDefaultBroker}, {l.Static, StaticBroker}}
 }
 
 // convert reads a broker config's value as the value of the config that it gives the default of.
@@ -84,10 +61,23 @@ func (s Synonym) convert(d *Def, text string) (Value, error) {
 	return v, nil
 }
 
-// effective returns the effective value of a topic's or a group's config.
+// effective returns the effective value of a topic's or a group's config, in its own unit. It skips values that cannot be parsed.
 func (l Layers) effective(d *Def) Value {
-	if v, _, _, ok := l.lookUp(d); ok {
-		return v
+	if text, ok := l.Resource[d.Name]; ok {
+		if v, err := d.Parse(text); err == nil {
+			return v
+		}
+	}
+	for _, layer := range l.brokerLayers() {
+		for _, s := range d.Synonyms {
+			text, ok := layer.values[s.Name]
+			if !ok {
+				continue
+			}
+			if v, err := s.convert(d, text); err == nil {
+				return v
+			}
+		}
 	}
 	// The default of the broker config counts, which is the table's own except for lists of which the first counts.
 	if len(d.Synonyms) > 0 && d.Synonyms[0].First {

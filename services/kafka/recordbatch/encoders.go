@@ -2,6 +2,7 @@ package recordbatch
 
 import (
 	"errors"
+	"io"
 	"sync"
 
 	"github.com/klauspost/compress/gzip"
@@ -36,7 +37,7 @@ func (c *Codecs) encoder(codec Compression, level int, out *bounded) (encoder, e
 			}
 		}
 		w.Reset(out)
-		return &gzipEncoder{pool: pool, w: w}, nil
+		return &pooledEncoder{pool: pool, w: w}, nil
 	case Snappy:
 		return &snappyWriter{out: out}, nil
 	case LZ4:
@@ -54,7 +55,7 @@ func (c *Codecs) encoder(codec Compression, level int, out *bounded) (encoder, e
 			}
 		}
 		w.Reset(out)
-		return &zstdEncoder{pool: pool, w: w}, nil
+		return &pooledEncoder{pool: pool, w: w}, nil
 	}
 	return nil, errors.New("unknown compression type")
 }
@@ -65,44 +66,27 @@ func (plainEncoder) finish() error { return nil }
 
 func (plainEncoder) abandon() {}
 
-type gzipEncoder struct {
+// pooledEncoder is a gzip or zstd writer, which returns to its pool at the end.
+type pooledEncoder struct {
 	pool *sync.Pool
-	w    *gzip.Writer
+	w    interface {
+		io.WriteCloser
+		Reset(io.Writer)
+	}
 }
 
-func (e *gzipEncoder) write(p []byte) error {
+func (e *pooledEncoder) write(p []byte) error {
 	_, err := e.w.Write(p)
 	return err
 }
 
-func (e *gzipEncoder) finish() error {
+func (e *pooledEncoder) finish() error {
 	err := e.w.Close()
 	e.abandon()
 	return err
 }
 
-func (e *gzipEncoder) abandon() {
-	e.w.Reset(nil)
-	e.pool.Put(e.w)
-}
-
-type zstdEncoder struct {
-	pool *sync.Pool
-	w    *zstd.Encoder
-}
-
-func (e *zstdEncoder) write(p []byte) error {
-	_, err := e.w.Write(p)
-	return err
-}
-
-func (e *zstdEncoder) finish() error {
-	err := e.w.Close()
-	e.abandon()
-	return err
-}
-
-func (e *zstdEncoder) abandon() {
+func (e *pooledEncoder) abandon() {
 	e.w.Reset(nil)
 	e.pool.Put(e.w)
 }

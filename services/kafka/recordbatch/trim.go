@@ -14,7 +14,7 @@ func (c *Codecs) TrimBelow(batch []byte, offset int64, limit int) ([]byte, error
 	}
 	opts := NewOptions()
 	opts.BaseOffset, opts.LeaderEpoch, opts.Codec = offset, h.LeaderEpoch(), h.Compression()
-	opts.Level = [...]int{Gzip: DefaultGzipLevel, LZ4: DefaultLZ4Level, Zstd: DefaultZstdLevel, attributeCompression: 0}[opts.Codec]
+	opts.Level = defaultLevel(opts.Codec)
 	opts.ProducerID, opts.ProducerEpoch, opts.Transactional, opts.Control = h.ProducerID(), h.ProducerEpoch(), h.IsTransactional(), h.IsControl()
 	if h.BaseSequence() != NoSequence {
 		opts.BaseSequence = IncrementSequence(h.BaseSequence(), int32(offset-h.BaseOffset()))
