@@ -2,8 +2,6 @@ package testkit
 
 import (
 	"context"
-	"maps"
-	"slices"
 	"testing"
 	"time"
 
@@ -47,34 +45,18 @@ func (a *All) Dir() string { return a.dir }
 // Start restarts the process after Stop, with the same data and addresses.
 func (a *All) Start() {
 	a.t.Helper()
-	var sets []string
-	properties := map[string]string{"admin.listeners": a.Admin}
-	maps.Copy(properties, quickGroups)
-	maps.Copy(properties, a.options.Properties)
-	for _, k := range slices.Sorted(maps.Keys(properties)) {
-		sets = append(sets, k+"="+properties[k])
-	}
+	sets := mergedSettings(map[string]string{"admin.listeners": a.Admin}, quickGroups, a.options.Properties)
 	settings, err := config.Load("", sets)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	Must(a.t, err)
 	flags := app.AllFlags{Dir: a.dir, DirGiven: true, KafkaListen: a.Bootstrap, KafkaListenGiven: true}
-	if err := app.CompleteAll(settings, flags); err != nil {
-		a.t.Fatal(err)
-	}
+	Must(a.t, app.CompleteAll(settings, flags))
 	p, err := app.New(app.Options{Target: app.All, Settings: settings, Version: "test", Logger: Logger(a.t)})
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	Must(a.t, err)
 	ctx, cancel := context.WithTimeout(a.t.Context(), readyTime)
 	defer cancel()
-	if err := p.Start(ctx); err != nil {
-		a.t.Fatal(err)
-	}
+	Must(a.t, p.Start(ctx))
 	a.process = p
-	if err := p.AwaitReady(ctx); err != nil {
-		a.t.Fatal(err)
-	}
+	Must(a.t, p.AwaitReady(ctx))
 }
 
 // Stop shuts the process down gracefully. It does nothing if the process has already stopped.

@@ -22,9 +22,7 @@ var buildBinary = sync.OnceValues(build)
 func Binary(t testing.TB) string {
 	t.Helper()
 	path, err := buildBinary()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return path
 }
 
@@ -32,9 +30,7 @@ func Binary(t testing.TB) string {
 func Root(t testing.TB) string {
 	t.Helper()
 	root, err := moduleRoot()
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return root
 }
 

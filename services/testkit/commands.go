@@ -29,27 +29,18 @@ func ReplayCommands(t *testing.T, bootstrap string) *Shell {
 	for _, name := range []string{"apply", "topics", "records", "offsets", "access", "contexts"} {
 		replay(name)
 	}
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
 	client := func(options ...kgo.Opt) *kgo.Client {
-		c, err := kgo.NewClient(append(options, kgo.SeedBrokers(bootstrap), kgo.ClientID("app"))...)
-		check(err)
-		t.Cleanup(c.Close)
-		return c
+		return NewClient(t, append(options, kgo.SeedBrokers(bootstrap), kgo.ClientID("app"))...)
 	}
 	if out := shell.Run("chancery topics create ledger -o name"); out != "ledger\n" {
 		t.Fatal(out)
 	}
 	producer := client(kgo.TransactionalID("writer"), kgo.TransactionTimeout(10*time.Minute))
 	for _, value := range []string{"aborted", "committed", "open"} {
-		check(producer.BeginTransaction())
-		check(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "ledger", Value: []byte(value)}).FirstErr())
+		Must(t, producer.BeginTransaction())
+		Must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "ledger", Value: []byte(value)}).FirstErr())
 		if value != "open" {
-			check(producer.EndTransaction(t.Context(), value == "committed"))
+			Must(t, producer.EndTransaction(t.Context(), value == "committed"))
 		}
 	}
 	replay("transactions")
@@ -66,7 +57,7 @@ func ReplayCommands(t *testing.T, bootstrap string) *Shell {
 	}
 	for _, join := range []kmsg.Request{consumer, streams} {
 		_, err := producer.SeedBrokers()[0].Request(t.Context(), join)
-		check(err)
+		Must(t, err)
 	}
 	replay("members")
 	replay("copy")

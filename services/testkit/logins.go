@@ -69,9 +69,7 @@ func (l *Logins) AwaitCertificate(t testing.TB, address string, want pki.Identit
 	t.Helper()
 	wait.Until(t, fmt.Sprintf("%s to present certificate %x", address, want.TLS.Leaf.SerialNumber), func() error {
 		c, err := tls.Dial("tcp", address, l.TLS())
-		if err != nil {
-			t.Fatal(err)
-		}
+		Must(t, err)
 		defer c.Close()
 		if got := c.ConnectionState().PeerCertificates[0]; !got.Equal(want.TLS.Leaf) {
 			return fmt.Errorf("it presents %x", got.SerialNumber)

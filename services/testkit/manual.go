@@ -11,9 +11,7 @@ import (
 func ManualCommands(t testing.TB, page, heading string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(Root(t), page))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	_, section, _ := strings.Cut(string(text), "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n#")
 	var commands []string

@@ -1,6 +1,7 @@
 package testkit
 
 import (
+	"context"
 	"io"
 	"net"
 	"os"
@@ -23,8 +24,8 @@ type Network struct {
 	mu      sync.Mutex
 	changed *sync.Cond
 	cut     map[string]bool
-	closed  bool
-	conns   map[net.Conn]struct{}
+	// life ends when the network is closed.
+	life context.Context
 }
 
 // Intercept puts a network between the processes of a playground. It restarts the controllers and storage nodes, which are
@@ -62,9 +63,15 @@ func Intercept(t testing.TB, p *Playground) *Network {
 }
 
 func newNetwork(t testing.TB, source func(net.Conn) string) *Network {
-	n := &Network{source: source, cut: map[string]bool{}, conns: map[net.Conn]struct{}{}}
+	life, end := context.WithCancel(context.Background())
+	n := &Network{source: source, cut: map[string]bool{}, life: life}
 	n.changed = sync.NewCond(&n.mu)
-	t.Cleanup(n.close)
+	t.Cleanup(func() {
+		n.mu.Lock()
+		defer n.mu.Unlock()
+		end()
+		n.changed.Broadcast()
+	})
 	return n
 }
 
@@ -84,9 +91,7 @@ func (p *Playground) replaceProperty(process playground.Process, key, newLine st
 	p.t.Helper()
 	name := filepath.Join(p.dir, process.Name, process.Service+".properties")
 	old, err := os.ReadFile(name)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	Must(p.t, err)
 	var lines []string
 	for line := range strings.Lines(string(old)) {
 		if k, _, _ := strings.Cut(line, "="); strings.TrimSpace(k) != key {
@@ -94,9 +99,7 @@ func (p *Playground) replaceProperty(process playground.Process, key, newLine st
 		}
 	}
 	lines = append(lines, newLine, "")
-	if err := os.WriteFile(name, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
-		p.t.Fatal(err)
-	}
+	Must(p.t, os.WriteFile(name, []byte(strings.Join(lines, "\n")), 0o600))
 }
 
 // Cut blocks all traffic to and from a process. Connections stay open, as when a cable is pulled.
@@ -112,23 +115,11 @@ func (n *Network) set(name string, cut bool) {
 	n.changed.Broadcast()
 }
 
-func (n *Network) close() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	n.closed = true
-	n.changed.Broadcast()
-	for c := range n.conns {
-		_ = c.Close() // The connection is no longer used.
-	}
-}
-
 // listen accepts connections for a process.
 func (n *Network) listen(t testing.TB, name, target string) string {
 	t.Helper()
 	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	t.Cleanup(func() { _ = l.Close() }) // A close error does not matter here.
 	go func() {
 		for {
@@ -154,37 +145,16 @@ func (n *Network) serve(from net.Conn, name, target string) {
 		return
 	}
 	defer to.Close()
-	if !n.keep(from, to) {
-		return
-	}
-	defer n.forget(from, to)
-	var both sync.WaitGroup
+	// The end of either direction, or of the network, closes both ends.
+	ctx, hangUp := context.WithCancel(n.life)
+	defer hangUp()
 	for _, way := range [][2]net.Conn{{from, to}, {to, from}} {
-		both.Go(func() {
+		go func() {
 			n.carry(way[0], way[1], source, name)
-			// Propagate the close to both ends.
-			_ = from.Close()
-			_ = to.Close()
-		})
+			hangUp()
+		}()
 	}
-	both.Wait()
-}
-
-func (n *Network) keep(conns ...net.Conn) bool {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, c := range conns {
-		n.conns[c] = struct{}{}
-	}
-	return !n.closed
-}
-
-func (n *Network) forget(conns ...net.Conn) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, c := range conns {
-		delete(n.conns, c)
-	}
+	<-ctx.Done()
 }
 
 func (n *Network) carry(from io.Reader, to io.Writer, a, b string) {
@@ -209,10 +179,10 @@ func (n *Network) carry(from io.Reader, to io.Writer, a, b string) {
 func (n *Network) pass(a, b string) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for !n.closed && (n.cut[a] || n.cut[b]) {
+	for n.life.Err() == nil && (n.cut[a] || n.cut[b]) {
 		n.changed.Wait()
 	}
-	return !n.closed
+	return n.life.Err() == nil
 }
 
 // owner returns the process that opened a connection; empty if it is not part of the playground.

@@ -82,7 +82,9 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	if shape.Secure {
 		args = append(args, "--secure")
 	}
-	args = append(args, setFlags(quickGroups, o.Properties)...)
+	for _, setting := range mergedSettings(quickGroups, o.Properties) {
+		args = append(args, "--set", setting)
+	}
 	if o.NoNodePorts {
 		args = append(args, "--set", "node.ports=")
 	}
@@ -93,17 +95,9 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	var stderr bytes.Buffer
 	p.cmd.Stderr = &stderr
 	out, err := p.cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := p.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	if o.KeepLogsIn == "" {
-		showLogFiles(t, p.dir)
-	} else {
-		keepLogFiles(t, p.dir, o.KeepLogsIn)
-	}
+	Must(t, err)
+	Must(t, p.cmd.Start())
+	t.Cleanup(func() { reportLogFiles(t, p.dir, o.KeepLogsIn) })
 	t.Cleanup(p.end)
 	if p.Bootstrap, err = readyLine(out); err != nil {
 		_ = p.cmd.Wait() // It fills stderr.
@@ -119,17 +113,16 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 // quickGroups makes a group of one member ready at once instead of after three seconds.
 var quickGroups = map[string]string{"group.initial.rebalance.delay.ms": "0"}
 
-// setFlags converts properties to --set flags; later layers override earlier ones.
-func setFlags(layers ...map[string]string) []string {
+// mergedSettings returns properties as key=value; later layers override earlier ones.
+func mergedSettings(layers ...map[string]string) (settings []string) {
 	merged := map[string]string{}
 	for _, l := range layers {
 		maps.Copy(merged, l)
 	}
-	var flags []string
 	for _, k := range slices.Sorted(maps.Keys(merged)) {
-		flags = append(flags, "--set", k+"="+merged[k])
+		settings = append(settings, k+"="+merged[k])
 	}
-	return flags
+	return settings
 }
 
 // readyLine waits for the line that announces the bootstrap addresses, then drains the remaining output.
@@ -197,9 +190,7 @@ func (p *Playground) command(command, name string) {
 	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), commandTime)
 	defer cancel()
-	if err := playground.Command(ctx, p.dir, command, name); err != nil {
-		p.t.Fatal(err)
-	}
+	Must(p.t, playground.Command(ctx, p.dir, command, name))
 }
 
 // ZoneBootstrap returns the addresses whose clients stay with the gateways of a zone, as behind a zone-aware load balancer.
@@ -218,9 +209,7 @@ func (p *Playground) ZoneBootstrap(zone string) []string {
 func (p *Playground) AddStorage(zone string) Process {
 	p.t.Helper()
 	added, err := playground.AddStorage(p.t.Context(), p.dir, zone)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	Must(p.t, err)
 	return added
 }
 
@@ -237,9 +226,7 @@ func (p *Playground) RemoveStorage(ctx context.Context, name string) {
 func (p *Playground) Processes() []playground.Process {
 	p.t.Helper()
 	processes, err := p.processes()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	Must(p.t, err)
 	return processes
 }
 
@@ -270,19 +257,12 @@ func (p *Playground) HasFailed(name string) bool {
 func (p *Playground) AwaitReady(name string) {
 	p.t.Helper()
 	url := "http://" + p.Process(name).Addresses["admin"] + "/readyz"
-	var last error
-	p.await(name+" to be ready", func(ctx context.Context) bool {
-		last = get(ctx, url)
-		return last == nil
-	}, func() error { return last })
-}
-
-// await polls until the condition is met.
-func (p *Playground) await(what string, met func(context.Context) bool, why func() error) {
-	p.t.Helper()
 	ctx, cancel := context.WithTimeout(p.t.Context(), readyTime)
 	defer cancel()
-	wait.Within(ctx, p.t, what, func() (bool, error) { return met(ctx), why() })
+	wait.Within(ctx, p.t, name+" to be ready", func() (bool, error) {
+		err := get(ctx, url)
+		return err == nil, err
+	})
 }
 
 func get(ctx context.Context, url string) error {
@@ -310,9 +290,7 @@ func (p *Playground) StatusJSON() []playground.Process {
 	cmd := exec.CommandContext(p.t.Context(), Binary(p.t), "playground", "status", "--json", "--data", p.dir)
 	cmd.Stderr = os.Stderr
 	out, err := cmd.Output()
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	Must(p.t, err)
 	var processes []playground.Process
 	if err := json.Unmarshal(out, &processes); err != nil {
 		p.t.Fatalf("%v in %s", err, out)

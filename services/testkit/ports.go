@@ -18,8 +18,6 @@ func FreeAddress(t testing.TB) string {
 func FreePorts(t testing.TB, n int) int {
 	t.Helper()
 	port, err := ports.FreeRun(n)
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	return port
 }

@@ -32,9 +32,7 @@ func LoginFor(bootstrap []string) *Login {
 func (p *Playground) publishLogin() {
 	p.t.Helper()
 	secrets, err := playground.ReadSecrets(p.dir)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	Must(p.t, err)
 	login := &Login{
 		User: playground.SuperUser, Password: secrets.Passwords[playground.SuperUser],
 		CAFile: playground.Certificates(p.dir).CA(), TLS: &tls.Config{RootCAs: x509.NewCertPool()},

@@ -29,9 +29,7 @@ type Snippet struct {
 func (s Snippet) Run(t *testing.T) {
 	t.Helper()
 	page, err := os.ReadFile(filepath.Join(Root(t), "docs/start/developers.md"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	Must(t, err)
 	_, program, _ := strings.Cut(string(page), "\n```"+s.Language+"\n")
 	program, _, found := strings.Cut(program, "```\n")
 	if !found {
@@ -40,13 +38,9 @@ func (s Snippet) Run(t *testing.T) {
 	if s.Dir == "" {
 		s.Dir = t.TempDir()
 	}
-	if err := os.WriteFile(filepath.Join(s.Dir, s.File), []byte(program), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.WriteFile(filepath.Join(s.Dir, s.File), []byte(program), 0o644))
 	bin, temp := t.TempDir(), t.TempDir()
-	if err := os.Symlink(Binary(t), filepath.Join(bin, "chancery")); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.Symlink(Binary(t), filepath.Join(bin, "chancery")))
 
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()

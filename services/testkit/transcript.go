@@ -26,9 +26,7 @@ type Shell struct {
 // NewShell returns a shell whose commands talk to bootstrap.
 func NewShell(t testing.TB, bootstrap string) *Shell {
 	dir := t.TempDir()
-	if err := os.Symlink(Binary(t), filepath.Join(dir, "chancery")); err != nil {
-		t.Fatal(err)
-	}
+	Must(t, os.Symlink(Binary(t), filepath.Join(dir, "chancery")))
 	return &Shell{t, dir, []string{"PATH=" + dir + ":" + os.Getenv("PATH"), "HOME=" + dir, "TZ=UTC", "LC_ALL=C", "CHANCERY_BOOTSTRAP_SERVER=" + bootstrap}}
 }
 
@@ -53,9 +51,7 @@ func (s *Shell) Run(line string) string {
 func (s *Shell) Replay(path string) {
 	s.t.Helper()
 	data, err := os.ReadFile(path)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	Must(s.t, err)
 	update, spaces := os.Getenv("CHANCERY_UPDATE") != "", regexp.MustCompile(` +`)
 	steps := regexp.MustCompile(`(?m)^[$~] .*\n(?:[^$~#\n].*\n|\n)*`)
 	updated := steps.ReplaceAllStringFunc(string(data), func(step string) string {
@@ -76,8 +72,6 @@ func (s *Shell) Replay(path string) {
 		return line + "\n" + got
 	})
 	if update {
-		if err := os.WriteFile(path, []byte(updated), 0o644); err != nil {
-			s.t.Fatal(err)
-		}
+		Must(s.t, os.WriteFile(path, []byte(updated), 0o644))
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -32,16 +33,11 @@ func lockDir(dir string) (unlock func(), err error) {
 
 // encodeProperties writes a properties file, sorted by key.
 func encodeProperties(properties map[string]string) []byte {
-	keys := make([]string, 0, len(properties))
-	for k := range properties {
-		keys = append(keys, k)
-	}
-	slices.Sort(keys)
 	key := strings.NewReplacer(`\`, `\\`, " ", `\ `, ":", `\:`, "=", `\=`, "#", `\#`, "!", `\!`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
 	value := strings.NewReplacer(`\`, `\\`, "\n", `\n`, "\r", `\r`, "\t", `\t`)
 	var b bytes.Buffer
 	b.WriteString("# Written by the playground at each start; what is changed here is lost.\n")
-	for _, k := range keys {
+	for _, k := range slices.Sorted(maps.Keys(properties)) {
 		v := value.Replace(properties[k])
 		if strings.HasPrefix(v, " ") {
 			v = `\` + v // Leading blanks would be skipped.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -164,12 +165,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	p.forward(w, r, f)
 }
 
-// drain reads what is left.
-func drain(r io.Reader) {
-	if _, err := io.Copy(io.Discard, r); err != nil {
-		return // Whoever sent it is gone, which ends the request as well.
-	}
-}
+// drain reads what is left. After an error, whoever sent it is gone, which ends the request as well.
+func drain(r io.Reader) { _, _ = io.Copy(io.Discard, r) }
 
 // reset ends the connection without an answer.
 func reset() {
@@ -201,9 +198,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, f Fault) {
 		reset()
 	}
 	length := response.ContentLength
-	for name, values := range response.Header {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), response.Header)
 	if f.ShortBy > 0 {
 		length = max(0, length-f.ShortBy)
 		w.Header().Set("Content-Length", fmt.Sprint(length))

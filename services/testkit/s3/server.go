@@ -7,15 +7,7 @@ package s3
 import (
 	"bytes"
 	"context"
-	"crypto/ecdsa"
-	"crypto/elliptic"
-	"crypto/rand"
-	"crypto/x509"
-	"crypto/x509/pkix"
-	"encoding/pem"
-	"errors"
 	"fmt"
-	"math/big"
 	"net"
 	"os"
 	"os/exec"
@@ -26,7 +18,9 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/testkit/need"
+	"chancery.example/chancery.git/services/testkit/pki"
 	"chancery.example/chancery.git/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // versitygwVersion is the one that the Makefile installs, too.
@@ -43,7 +37,7 @@ const (
 type Server struct {
 	// Endpoint is its URL.
 	Endpoint string
-	// CAFile has its certificate; empty without TLS.
+	// CAFile has the issuer of its certificate; empty without TLS.
 	CAFile string
 	// Root is the directory with a folder for each bucket and in it a file for each object.
 	Root string
@@ -74,108 +68,48 @@ func Start(t testing.TB, withTLS bool) *Server {
 	t.Helper()
 	binary, err := installOnce()
 	need.Met(t, "an S3 server", err)
-	dir := t.TempDir()
-	s := &Server{Root: filepath.Join(dir, "root")}
-	if err := os.Mkdir(s.Root, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	s := &Server{Root: t.TempDir()}
 	args := []string{"--access", AccessKey, "--secret", SecretKey, "--region", Region, "--keep-alive", "--quiet"}
 	scheme := "http://"
 	if withTLS {
 		scheme = "https://"
-		var key string
-		s.CAFile, key = certificate(t, dir)
-		args = append(args, "--cert", s.CAFile, "--key", key)
+		ca := pki.New(t)
+		identity := ca.Issue("s3 for tests")
+		s.CAFile, args = ca.File, append(args, "--cert", identity.File, "--key", identity.File)
 	}
 	addresses, err := ports.FreeAddresses(1)
 	if err != nil {
 		t.Fatal(err)
 	}
 	s.Endpoint = scheme + addresses[0]
-	if err := s.run(t, binary, append(args, "--port", addresses[0], "posix", s.Root), addresses[0]); err != nil {
-		t.Fatalf("versitygw: %v", err)
-	}
+	run(t, exec.Command(binary, append(args, "--port", addresses[0], "posix", s.Root)...), addresses[0])
 	return s
 }
 
-// run starts the process and waits until it answers.
-func (s *Server) run(t testing.TB, binary string, args []string, address string) error {
+// run starts the process, which ends with the test, and waits until it listens.
+func run(t testing.TB, cmd *exec.Cmd, address string) {
+	t.Helper()
 	var log bytes.Buffer
-	cmd := exec.Command(binary, args...)
 	cmd.Stdout, cmd.Stderr = &log, &log
 	if err := cmd.Start(); err != nil {
-		return err
+		t.Fatal(err)
 	}
-	exited := make(chan struct{})
-	var exit error
-	go func() {
-		defer close(exited)
-		exit = cmd.Wait()
-	}()
-	stop := func() {
-		if cmd.Process.Kill() == nil {
-			<-exited
+	listens := false
+	t.Cleanup(func() {
+		_ = cmd.Process.Kill() // It may have ended by itself.
+		if exit := cmd.Wait(); !listens {
+			t.Logf("versitygw ended with %v: %s", exit, &log)
 		}
-	}
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Second)
 	defer cancel()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		select {
-		case <-exited:
-			return fmt.Errorf("%w: %s", errors.Join(errors.New("it ended"), exit), log.String())
-		case <-ctx.Done():
-			stop()
-			return fmt.Errorf("no answer in time: %s", log.String())
-		case <-tick.C:
+	wait.Within(ctx, t, "versitygw to listen", func() (bool, error) {
+		c, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		if listens = err == nil; listens {
+			c.Close()
 		}
-		if answers(ctx, address) {
-			t.Cleanup(stop)
-			return nil
-		}
-	}
-}
-
-// answers reports whether somebody listens.
-func answers(ctx context.Context, address string) bool {
-	c, err := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, "tcp", address)
-	if err != nil {
-		return false
-	}
-	c.Close()
-	return true
-}
-
-// certificate creates a certificate for localhost that signs itself, and its key.
-func certificate(t testing.TB, dir string) (certFile, keyFile string) {
-	t.Helper()
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
-	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), Subject: pkix.Name{CommonName: "s3 for tests"}, NotBefore: time.Now().Add(-time.Hour),
-		NotAfter: time.Now().Add(24 * time.Hour), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)}, DNSNames: []string{"localhost"},
-		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageDigitalSignature | x509.KeyUsageCertSign,
-	}
-	cert, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	private, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		t.Fatal(err)
-	}
-	certFile, keyFile = filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key")
-	for name, block := range map[string]*pem.Block{
-		certFile: {Type: "CERTIFICATE", Bytes: cert}, keyFile: {Type: "PRIVATE KEY", Bytes: private},
-	} {
-		if err := os.WriteFile(name, pem.EncodeToMemory(block), 0o600); err != nil {
-			t.Fatal(err)
-		}
-	}
-	return certFile, keyFile
+		return listens, err
+	})
 }
 
 // CreateBucket creates a bucket, as an administrator would with a directory.

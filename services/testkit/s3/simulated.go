@@ -60,10 +60,8 @@ type simulatedObject struct {
 }
 
 type simulatedUpload struct {
-	key      string
 	metadata http.Header
 	parts    map[int][]byte
-	begun    time.Time
 }
 
 // NewSimulated starts such a store.
@@ -142,7 +140,7 @@ func (s *Simulated) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		s.mu.Lock()
 		s.serial++
 		id := "upload-" + strconv.Itoa(s.serial)
-		s.uploads[id] = &simulatedUpload{key: key, metadata: metadataOf(r), parts: make(map[int][]byte), begun: time.Now()}
+		s.uploads[id] = &simulatedUpload{metadata: metadataOf(r), parts: make(map[int][]byte)}
 		s.mu.Unlock()
 		answer(w, struct {
 			XMLName     xml.Name `xml:"InitiateMultipartUploadResult"`
@@ -191,13 +189,13 @@ func metadataOf(r *http.Request) http.Header {
 }
 
 // body reads the body of a request at the connection's speed.
-func (s *Simulated) body(r *http.Request) ([]byte, bool) {
+func (s *Simulated) body(r *http.Request) []byte {
 	data := bytes.NewBuffer(make([]byte, 0, max(0, r.ContentLength)))
 	if err := paced(r.Context(), data, r.Body, s.latency.BytesPerSecond); err != nil {
-		return nil, false
+		reset()
 	}
 	s.BytesIn.Add(int64(data.Len()))
-	return data.Bytes(), true
+	return data.Bytes()
 }
 
 func etag(data []byte) string {
@@ -210,10 +208,7 @@ func (s *Simulated) put(w http.ResponseWriter, r *http.Request, key string) {
 	if key == "" { // The bucket.
 		return
 	}
-	data, ok := s.body(r)
-	if !ok {
-		reset()
-	}
+	data := s.body(r)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if _, exists := s.objects[key]; exists && r.Header.Get("If-None-Match") == "*" {
@@ -232,9 +227,7 @@ func (s *Simulated) get(w http.ResponseWriter, r *http.Request, key string) {
 		refuse(w, http.StatusNotFound, "NoSuchKey")
 		return
 	}
-	for name, values := range o.metadata {
-		w.Header()[name] = values
-	}
+	maps.Copy(w.Header(), o.metadata)
 	w.Header().Set("ETag", etag(o.data))
 	w.Header().Set("Last-Modified", o.modified.UTC().Format(http.TimeFormat))
 	first, last := int64(0), int64(len(o.data))-1
@@ -260,9 +253,9 @@ func (s *Simulated) get(w http.ResponseWriter, r *http.Request, key string) {
 }
 
 func (s *Simulated) part(w http.ResponseWriter, r *http.Request, id, number string) {
-	data, ok := s.body(r)
+	data := s.body(r)
 	n, err := strconv.Atoi(number)
-	if !ok || err != nil {
+	if err != nil {
 		reset()
 	}
 	s.mu.Lock()
