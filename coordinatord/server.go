@@ -246,6 +246,13 @@ func (s *Server) Failed() <-chan error { return nil }
 // Ready is nil while the instance is a member. Its shards may still be loading.
 func (s *Server) Ready() error { return s.member.Ready() }
 
+// ServesAll reports whether the instance is a member that has loaded every shard of the cluster.
+func (s *Server) ServesAll(image *metadata.Image) bool {
+	self := image.Service(metadata.Coordinator, s.config.NodeID)
+	return s.Ready() == nil && self != nil && !self.Fenced &&
+		s.groups.ServesAll(image) && s.transactions.ServesAll(image) && s.shareStates.ServesAll(image)
+}
+
 // publish reacts to shard assignments and topic deletions.
 func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *metadata.Image) {
 	s.deletions.Note(delta)

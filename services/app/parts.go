@@ -11,6 +11,7 @@ import (
 	"google.golang.org/grpc"
 
 	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/coordinatord"
 	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
@@ -81,6 +82,7 @@ type parts struct {
 	peers        *peerwatch.Watcher
 	controller   *controllerd.Server
 	storage      *storaged.Server
+	coordinator  *coordinatord.Server
 	tiering      *tiering.Server
 	gateway      *gateway.Gateway
 }

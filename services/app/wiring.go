@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"time"
 
 	"chancery.example/chancery.git/controllerd"
 	"chancery.example/chancery.git/coordinatord"
@@ -315,6 +316,7 @@ func buildCoordinator(p *parts) (lifecycle.Service, error) {
 	if err != nil {
 		return nil, err
 	}
+	p.coordinator = c
 	c.Register(p.registrar(localCoordinator))
 	if p.inOneProcess() {
 		p.coordinators.AddLocal(p.id, p.local.Channel(localCoordinator))
@@ -394,5 +396,31 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 	}
 	p.gateway = g
 	p.warnings = append(p.warnings, g.Warning)
+	if p.inOneProcess() {
+		return lateGateway{g, p}, nil
+	}
 	return g, nil
+}
+
+// lateGateway opens its ports when the services behind it serve, because tests often wait only for the port.
+type lateGateway struct {
+	*gateway.Gateway
+	p *parts
+}
+
+// backendPatience ends that wait, so that clients and the console can say what is wrong with a process that is not ready.
+const backendPatience = 15 * time.Second
+
+// Start waits, and starts the gateway.
+func (g lateGateway) Start(ctx context.Context) error {
+	for began := time.Now(); !g.backendsServe() && time.Since(began) < backendPatience; {
+		if err := lifecycle.Sleep(ctx, readyInterval); err != nil {
+			return err
+		}
+	}
+	return g.Gateway.Start(ctx)
+}
+
+func (g lateGateway) backendsServe() bool {
+	return g.p.storage.Ready() == nil && g.p.coordinator.ServesAll(g.p.follower.Image())
 }

@@ -60,12 +60,16 @@ func startProgram(t testing.TB, binary string, flags ...string) *single {
 	return s
 }
 
-func (s *single) start() {
+func (s *single) launch() {
 	binary := cmp.Or(s.binary, testkit.Binary(s.t))
 	s.cmd = exec.Command(binary, "all", "--data", s.dir, "--kafka-listen", s.address, "--set", "admin.listeners="+s.adminAddress)
 	s.cmd.Args = append(s.cmd.Args, s.flags...)
 	ok(s.t, s.cmd.Start())
 	s.pids = []int{s.cmd.Process.Pid}
+}
+
+func (s *single) start() {
+	s.launch()
 	wait.For(s.t, "the broker to be ready", func() bool {
 		resp, err := http.Get("http://" + s.adminAddress + "/readyz")
 		return err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK

@@ -319,6 +319,17 @@ func (s *Set[C, R, A]) All() map[int32]*Owned[C, R, A] {
 	return maps.Clone(s.owned)
 }
 
+// ServesAll reports whether every shard of the kind is here and loaded.
+func (s *Set[C, R, A]) ServesAll(image *metadata.Image) bool {
+	topic := image.TopicByName(s.config.Kind.Topic())
+	for number := 0; topic != nil && number < len(topic.Partitions); number++ {
+		if o := s.Find(int32(number)); o == nil || !o.Shard.Serving() {
+			return false
+		}
+	}
+	return true
+}
+
 // Tell submits a command to all shards without waiting for replies.
 func (s *Set[C, R, A]) Tell(command C) {
 	for _, o := range s.All() {
