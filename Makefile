@@ -191,7 +191,7 @@ test-jvm: build ## Kafka's own tools, Java clients, Streams and server against t
 .PHONY: test-jvm-short
 test-jvm-short: build ## of those, the tools, transactions, queues, Streams, Connect, key stores and a migration
 	$(CLUSTER_TEST) -tags jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm -skip '^TestStreamsWordCount$$/^classic$$' \
-		-run '^Test(ToolsAgainstPlayground|ReadProcessWrite|ShareConsumers|StreamsWordCount|StreamsAndConnectRunInANewTenant|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
+		-run '^Test(ToolsAgainstPlayground|ReadProcessWrite|ShareConsumers|StreamsWordCount|StreamsAndConnectRunInANewTenant|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
 
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js

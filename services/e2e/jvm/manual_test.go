@@ -3,11 +3,16 @@
 package jvm
 
 import (
+	"fmt"
 	"os/exec"
+	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // scripts are the main classes behind the scripts that the manual uses.
@@ -62,5 +67,38 @@ func TestManualDeliversARecord(t *testing.T) {
 			last = k.runLine(t, strings.ReplaceAll(line, "localhost:9092", s.bootstrap))
 		}
 		last.says(`(^| )hello$`)
+	}
+}
+
+func TestManualRunsConnect(t *testing.T) {
+	const page = "docs/tasks/connect.md"
+	k, s, rest := installFrom(t, "connect/pom.xml"), startAll(t), testkit.FreeAddress(t)
+	shell := testkit.NewShell(t, s.bootstrap)
+	// The file connectors are on the class path here.
+	local := strings.NewReplacer("localhost:9092", s.bootstrap, "localhost:8083", rest, "plugin.path=", "#")
+	says := func(line, pattern string) {
+		t.Helper()
+		wait.Until(t, line, func() error {
+			if out := shell.Run(local.Replace(line)); !regexp.MustCompile(pattern).MatchString(out) {
+				return fmt.Errorf("got %q, want %s", out, pattern)
+			}
+			return nil
+		})
+	}
+	config := filepath.Join(shell.Dir, "worker.properties")
+	pki.Write(t, config, []byte(local.Replace(strings.Join(testkit.ManualCommands(t, page, "Configure a worker"), "\n"))))
+	worker := exec.CommandContext(t.Context(), "java", k.options("org.apache.kafka.connect.cli.ConnectDistributed", config)...)
+	worker.Stderr = t.Output()
+	testkit.Must(t, worker.Start())
+	t.Cleanup(func() { worker.Wait() })
+	says("curl localhost:8083/health", `"healthy"`)
+	for _, line := range testkit.ManualCommands(t, page, "Add connectors") {
+		if out := shell.Run(local.Replace(line)); strings.Contains(out, "[exit status") {
+			t.Fatalf("%s: %s", line, out)
+		}
+	}
+	checks := testkit.ManualCommands(t, page, "See the records")
+	for i, pattern := range []string{`^one\ntwo\n$`, `^one\ntwo\n$`, `(?m)^lines\b`} {
+		says(checks[i], pattern)
 	}
 }

@@ -31,17 +31,22 @@ type tools struct {
 // installTools fetches the jars, once for all runs of the tests on this machine.
 func installTools(t *testing.T) *tools {
 	t.Helper()
+	return installFrom(t, "pom.xml")
+}
+
+func installFrom(t *testing.T, pomPath string) *tools {
+	t.Helper()
 	for _, need := range []string{"java", "javac", "mvn"} {
 		if _, err := exec.LookPath(need); err != nil {
 			t.Fatalf("these tests need %s on the PATH: %v", need, err)
 		}
 	}
-	pom, err := os.ReadFile("pom.xml")
+	pom, err := os.ReadFile(pomPath)
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir := cached(t, fmt.Sprintf("jvm-tests-%.6x", sha256.Sum256(pom)), func(dir string) *exec.Cmd {
-		return exec.Command("mvn", "-q", "-B", "-f", "pom.xml", "dependency:copy-dependencies", "-DoutputDirectory="+dir, "-DincludeScope=runtime")
+		return exec.Command("mvn", "-q", "-B", "-f", pomPath, "dependency:copy-dependencies", "-DoutputDirectory="+dir, "-DincludeScope=runtime")
 	})
 	logging, err := filepath.Abs("log4j2.properties")
 	if err != nil {
