@@ -11,6 +11,8 @@ import (
 	"os"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 func (c *cluster) startFloor(ctx context.Context) error {
@@ -18,10 +20,22 @@ func (c *cluster) startFloor(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if c.floorNodes = c.nodes; c.secure {
+	switch c.floorNodes = c.nodes; c.name {
+	case productionFloorShape:
 		return c.startProductionFloor(ctx, self)
+	case grpcFloorShape:
+		return c.spawnFloor(ctx, self, grpcFloorNode, grpcFloorGateway)
 	}
 	c.bootstrap, err = c.spawnAndWait(ctx, self, "--serve-floor", c.dir)
+	return err
+}
+
+// spawnFloor starts the processes from one number to another, the last of which is the gateway.
+func (c *cluster) spawnFloor(ctx context.Context, self string, first, last int) error {
+	port, err := ports.FreeRun(floorPorts)
+	for process := first; process <= last && err == nil; process++ {
+		c.bootstrap, err = c.spawnAndWait(ctx, self, "--serve-floor", c.dir, "--floor-port", fmt.Sprint(port), "--floor-process", fmt.Sprint(process))
+	}
 	return err
 }
 
@@ -105,7 +119,11 @@ func floorResponse(request []byte) ([]byte, error) {
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
+	return responseFrame(&resp), nil
+}
+
+func responseFrame(resp kmsg.Response) []byte {
 	frame := resp.AppendTo(make([]byte, 4+flexibleResponseHeader))
 	binary.BigEndian.PutUint32(frame, uint32(len(frame)-4))
-	return frame, nil
+	return frame
 }

@@ -5,12 +5,10 @@ import (
 	"crypto/tls"
 	"errors"
 	"net"
-	"strconv"
 
 	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/lib/mtls/certs"
-	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 // The production floor is the least that a gateway and three replicas can do for this program's produce requests. Each is a process, and
@@ -25,23 +23,13 @@ const (
 	floorGateway = floorReplicas
 )
 
-func (c *cluster) startProductionFloor(ctx context.Context, self string) error {
-	port, err := ports.FreeRun(floorPorts)
-	if err != nil {
-		return err
-	}
+func (c *cluster) startProductionFloor(ctx context.Context, self string) (err error) {
 	pki := certificatesIn(c.dir)
 	if err := pki.Issue(certs.Options{}); err != nil {
 		return err
 	}
-	for process := range floorGateway + 1 {
-		c.bootstrap, err = c.spawnAndWait(ctx, self, "--serve-floor", c.dir, "--floor-port", strconv.Itoa(port), "--floor-process", strconv.Itoa(process))
-		if err != nil {
-			return err
-		}
-	}
 	c.tls, err = tlsConfig(pki, "")
-	return err
+	return errors.Join(err, c.spawnFloor(ctx, self, 0, floorGateway))
 }
 
 // floorProcess is one process of the production floor.

@@ -9,8 +9,10 @@ import (
 )
 
 const (
-	pacedWork = "end to end at 2,000 records a second, 1 KiB each"
-	idleWork  = "idle"
+	pacedWork      = "end to end at 2,000 records a second, 1 KiB each"
+	idleWork       = "idle"
+	tailWork       = "fan-out of 8 MiB/s, groups: 10"
+	oldRecordsWork = "fetch of old records"
 
 	releasedProduction = productionShape + releaseSuffix
 )
@@ -27,6 +29,7 @@ func headline() []trial {
 		return slices.DeleteFunc(works(), func(w work) bool { return !slices.Contains(names, w.name) })
 	}
 	paced := clientLoad{topic: "bench-paced", bytesPerSecond: 2000 << 10, recordBytes: 1 << 10}
+	tail := clientLoad{topic: "bench-tail", bytesPerSecond: 8 << 20, recordBytes: 16 << 10, groups: 10}
 	oneNode := []string{splitShape, splitShape + releaseSuffix, kafkaShape}
 	threeNodes := []string{productionShape, releasedProduction, productionKafkaShape}
 	return []trial{
@@ -37,9 +40,25 @@ func headline() []trial {
 		// Apache Kafka comes without a plugin for a store. Only a check of retention removes the local copies of the history.
 		{backfillWorks(), []string{tieredShape, tieredShape + releaseSuffix}, checkingRetention(5 * time.Second)},
 		{named(fanOutWork), oneNode, pacedSettings()},
+		{
+			[]work{{name: tailWork, prepare: produceLoad{topic: tail.topic}.prepare, run: tail.endToEnd, warmUp: joinTime}},
+			[]string{splitTLSShape, splitTLSShape + releaseSuffix, kafkaTLSShape}, saturatingSettings(),
+		},
+		{[]work{oldRecords()}, []string{grpcFloorShape, splitShape, splitShape + releaseSuffix}, saturatingSettings()},
 		{named(wideFetchWork, wideShareWork), oneNode, pacedSettings()},
 		{[]work{idle()}, []string{allShape, allShape + releaseSuffix, productionShape, releasedProduction}, pacedSettings()},
 	}
+}
+
+// oldRecords reads a topic for so long after it was filled that the records are checked for damage.
+func oldRecords() work {
+	bulk := bulkLoad()
+	return work{name: oldRecordsWork, run: bulk.readBack().run, warmUp: 2 * time.Second, prepare: func(ctx context.Context, to target) error {
+		err := bulk.prepare(ctx, to)
+		filling, stop := context.WithTimeout(ctx, 2*time.Second)
+		defer stop()
+		return errors.Join(err, bulk.run(filling, to, new(tally)))
+	}}
 }
 
 // idle leaves a cluster with one topic and the coordinators' own alone.

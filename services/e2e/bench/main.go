@@ -60,7 +60,7 @@ func main() {
 	flag.TextVar(o.work, "work", o.work, "measure only the work whose name matches this regular expression")
 	flag.Func("set", "a broker setting as key=value; repeatable", func(s string) error { o.settings = append(o.settings, s); return nil })
 	flag.StringVar(&o.floorDir, "serve-floor", "", "be the floor's server, with its files in this folder")
-	flag.IntVar(&o.floorPort, "floor-port", 0, "with --serve-floor: be a process of the production floor, whose ports begin here")
+	flag.IntVar(&o.floorPort, "floor-port", 0, "with --serve-floor: be a process of a floor of several, whose ports begin here")
 	flag.IntVar(&o.floorProcess, "floor-process", 0, "with --floor-port: which process to be")
 	flag.DurationVar(&o.measureTime, "time", 8*time.Second, "measured time of each kind of work")
 	flag.DurationVar(&o.warmUp, "warm-up", 2*time.Second, "time before it that does not count")
@@ -80,6 +80,8 @@ func main() {
 
 func run(ctx context.Context, o options) error {
 	switch {
+	case o.floorProcess >= grpcFloorNode:
+		return serveGRPCFloor(ctx, o.floorDir, o.floorPort, o.floorProcess)
 	case o.floorDir != "" && o.floorPort != 0:
 		return serveProductionFloor(ctx, o.floorDir, o.floorPort, o.floorProcess, announceFloor)
 	case o.floorDir != "":

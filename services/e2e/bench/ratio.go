@@ -56,6 +56,10 @@ func headlineRatios() []ratio {
 	for _, s := range []string{splitShape, splitShape + releaseSuffix, kafkaShape} {
 		between("100 partitions, CPU in "+s+": ShareFetch with acknowledgements / Fetch", cpuPerRequest, cell{work: wideShareWork, shape: s}, cell{work: wideFetchWork, shape: s})
 	}
+	shapes("10 groups at the end, CPU", cpuPerGiB, tailWork, splitTLSShape, kafkaTLSShape)
+	shapes("10 groups at the end, CPU", cpuPerGiB, tailWork, splitTLSShape, splitTLSShape+releaseSuffix)
+	shapes("old records, CPU", cpuPerGiB, oldRecordsWork, splitShape, grpcFloorShape)
+	shapes("old records, CPU", cpuPerGiB, oldRecordsWork, splitShape, splitShape+releaseSuffix)
 	shapes("idle, CPU", cores, idleWork, allShape, allShape+releaseSuffix)
 	shapes("idle, CPU", cores, idleWork, productionShape, releasedProduction)
 	return all

@@ -46,7 +46,10 @@ const (
 	noQuotaShape         = "production-no-quota"
 	tieredShape          = "production-tiered"
 	productionFloorShape = "production-floor"
+	grpcFloorShape       = "grpc-floor"
+	splitTLSShape        = "split-tls"
 	kafkaShape           = "kafka"
+	kafkaTLSShape        = "kafka-tls"
 	productionKafkaShape = "production-kafka"
 	// releaseSuffix after the name of one of Chancery's shapes selects the earlier release.
 	releaseSuffix = "@release"
@@ -64,7 +67,10 @@ func shapes() []shape {
 		{name: noQuotaShape, nodes: 3, secure: true},
 		{name: tieredShape, nodes: 3, secure: true, quota: true, tiered: true},
 		{name: productionFloorShape, program: floorProgram, nodes: floorReplicas, secure: true},
+		{name: grpcFloorShape, program: floorProgram, nodes: 1},
+		{name: splitTLSShape, nodes: 1, secure: true},
 		{name: kafkaShape, program: kafkaProgram, nodes: 1},
+		{name: kafkaTLSShape, program: kafkaProgram, nodes: 1, secure: true},
 		{name: productionKafkaShape, program: kafkaProgram, nodes: 3, secure: true, quota: true},
 	}
 }

@@ -19,7 +19,7 @@ type target struct {
 	// tls and login are nil for an open cluster.
 	tls   *tls.Config
 	login sasl.Mechanism
-	// floorNodes is set for a floor, which answers only Produce: partition p is led by node p modulo this number.
+	// floorNodes is set for a floor, which answers no Metadata: partition p is led by node p modulo this number.
 	floorNodes int
 }
 

@@ -59,9 +59,13 @@ const (
 	wideShareWork = "queue of 100 partitions, ShareFetch with acknowledgements"
 )
 
+func bulkLoad() produceLoad {
+	return produceLoad{topic: "bench-bulk", connections: 2, inFlight: 8, batchBytes: 64 << 10, recordBytes: 1 << 10, partitionsPerRequest: 4}
+}
+
 // works are measured in this order: a fetch reads what the produce before it wrote.
 func works() []work {
-	bulk := produceLoad{topic: "bench-bulk", connections: 2, inFlight: 8, batchBytes: 64 << 10, recordBytes: 1 << 10, partitionsPerRequest: 4}
+	bulk := bulkLoad()
 	small := produceLoad{topic: "bench-small", connections: 2, inFlight: 32, batchBytes: 100, recordBytes: 100, partitionsPerRequest: 1}
 	ten := transactionLoad{topic: "bench-transactions", partitions: 10}
 	return slices.Concat([]work{
