@@ -30,6 +30,8 @@ const (
 	// defaultQueuedBytes bounds the requests in memory where queued.max.request.bytes does not; unsent responses have
 	// the same bound.
 	defaultQueuedBytes = 512 << 20
+	// queuedBytesPerSession gives 16,384 fetch sessions by default.
+	queuedBytesPerSession = 32 << 10
 	// maxInFlight bounds the requests of one connection that run concurrently.
 	maxInFlight = 256
 )
@@ -52,6 +54,10 @@ func newSettings(c Config) (*settings, error) {
 	queued := node.Long("queued.max.request.bytes")
 	if queued <= 0 {
 		queued = max(defaultQueuedBytes, node.Long("socket.request.max.bytes"))
+	}
+	if !node.IsSet("max.incremental.fetch.session.cache.slots") {
+		// Kafka's default is for one broker, but a gateway has a consumer's sessions with all nodes.
+		s.sessions = max(s.sessions, int(queued/queuedBytesPerSession))
 	}
 	s.server = server.Config{
 		MaxRequestBytes: int32(node.Int("socket.request.max.bytes")),

@@ -6,7 +6,8 @@ import (
 	"chancery.example/chancery.git/services/lib/config"
 )
 
-// FitMemory lowers the defaults of the large buffers where they would not fit into a memory limit. A limit of 0 means none.
+// FitMemory lowers the defaults of the large buffers where they would not fit into a memory limit, and raises those of the data path
+// under a large one. A limit of 0 means none.
 func FitMemory(t Target, s *config.Settings, limitBytes uint64) {
 	const mib = 1 << 20
 	node := s.Node()
@@ -14,6 +15,20 @@ func FitMemory(t Target, s *config.Settings, limitBytes uint64) {
 		if share := int64(min(limitBytes, 1<<62)) / part; limitBytes > 0 && share < usual {
 			s.SetDefault(key, strconv.FormatInt(max(share, least), 10), "the cgroup's memory limit")
 		}
+	}
+	grow := func(key string, part, usual int64) {
+		if share := int64(min(limitBytes, 1<<40)) / part; share > usual {
+			s.SetDefault(key, strconv.FormatInt(share, 10), "the cgroup's memory limit")
+		}
+	}
+	if t == Storaged {
+		// Most of a node's memory is for the page cache.
+		fit("grpc.append.memory.bytes", 8, 16*mib, 256*mib)
+		grow("grpc.append.memory.bytes", 32, 256*mib)
+		fit("grpc.window.bytes", 64, mib, 16*mib)
+	}
+	if t == Gateway {
+		grow("queued.max.request.bytes", 8, max(512*mib, node.Long("socket.request.max.bytes")))
 	}
 	if t == Gateway || t == All {
 		// Unsent responses may take as much again.

@@ -15,6 +15,11 @@ func TestBuffersFitTheMemoryLimit(t *testing.T) {
 	}{
 		{Gateway, 0, tiered, queue, ""},
 		{Gateway, 2048, tiered, queue, ""},
+		{Gateway, 16384, tiered, queue, "2147483648"},
+		{Storaged, 512, tiered, "grpc.append.memory.bytes", "67108864"},
+		{Storaged, 512, tiered, "grpc.window.bytes", "8388608"},
+		{Storaged, 4096, tiered, "grpc.append.memory.bytes", ""},
+		{Storaged, 32768, tiered, "grpc.append.memory.bytes", "1073741824"},
 		{Gateway, 512, tiered, queue, "134217728"},
 		{Gateway, 128, tiered, queue, "104857600"},
 		{Gateway, 512, queue + "=999999999", queue, "999999999"},

@@ -116,6 +116,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	}
 	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
 	p.options.Descriptors = p.fds
+	p.options.WindowBytes = int32(node.Int("grpc.window.bytes"))
 	p.options.Self = &transport.Self{Role: mtls.Role(o.Target), ID: p.id, Cluster: p.clusterID, IsSibling: p.isOtherController}
 	metrics.Register(p.fds.Collect)
 	metrics.Register(func(to *telemetry.Scrape) {

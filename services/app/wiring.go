@@ -60,9 +60,13 @@ func buildServers(p *parts) (lifecycle.Service, error) {
 	if p.grpcAddress, err = dialable(p.node); err != nil {
 		return nil, err
 	}
+	options := p.options
+	if p.target != Storaged {
+		options.WindowBytes = 0 // Only a storage node bounds the sum of what its callers send.
+	}
 	servers := lifecycle.NewGroup(p.logger)
 	for _, address := range p.node.List("grpc.listeners") {
-		s, err := transport.NewServer(address, p.options, p.logger)
+		s, err := transport.NewServer(address, options, p.logger)
 		if err != nil {
 			return nil, err
 		}
@@ -142,6 +146,7 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 		Connect: func(id int32, address string) (storageclient.RemoteNode, error) {
 			return storagerpc.NewClient(address, storagerpc.ClientConfig{
 				Dialer: p.dialer.To(mtls.Storage).Instance(id), Identity: p.identity, Descriptors: p.fds, Logger: p.logger,
+				BulkConnections: p.node.Int("grpc.bulk.connections"),
 			})
 		},
 	})
@@ -258,7 +263,9 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		return p.storage, nil
 	}
 	served := servedStorage{Server: p.storage, identity: p.identity}
-	served.streams = storagerpc.Register(p.registrar(localStorage), p.storage.Node(), storagerpc.ServerConfig{Pool: p.buffers, Logger: p.logger})
+	served.streams = storagerpc.Register(p.registrar(localStorage), p.storage.Node(), storagerpc.ServerConfig{
+		Pool: p.buffers, AppendBytes: p.node.Long("grpc.append.memory.bytes"), Logger: p.logger,
+	})
 	if p.node.Bool("fetch.file.passing.enable") {
 		served.filesAddress = transport.JoinAddress(endpoint.Host, endpoint.Port)
 	}

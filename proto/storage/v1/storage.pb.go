@@ -315,9 +315,13 @@ func (x *AppendPartition) GetReference() []byte {
 	return nil
 }
 
+// A frame may have only credit.
 type AppendResultFrame struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
-	Results       []*AppendResult        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	state   protoimpl.MessageState `protogen:"open.v1"`
+	Results []*AppendResult        `protobuf:"bytes,1,rep,name=results,proto3" json:"results,omitempty"`
+	// How many bytes of records the stream may have carried since it was opened; the sender begins no frame beyond that. Releases
+	// before 0.7 neither set nor obey it.
+	CreditBytes   int64 `protobuf:"varint,2,opt,name=credit_bytes,json=creditBytes,proto3" json:"credit_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -357,6 +361,13 @@ func (x *AppendResultFrame) GetResults() []*AppendResult {
 		return x.Results
 	}
 	return nil
+}
+
+func (x *AppendResultFrame) GetCreditBytes() int64 {
+	if x != nil {
+		return x.CreditBytes
+	}
+	return 0
 }
 
 type AppendResult struct {
@@ -984,6 +995,10 @@ type FetchResultFrame struct {
 	Partitions []*FetchPartitionResult `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
 	// Confirms a consumer's session. A node that keeps none answers as if the fetch were sessionless.
 	InSession bool `protobuf:"varint,5,opt,name=in_session,json=inSession,proto3" json:"in_session,omitempty"`
+	// How long the node had a consumer's fetch before it began its last read, and whether a cancel had arrived by then. Releases before
+	// 0.7 set neither.
+	WaitedUs    int64 `protobuf:"varint,6,opt,name=waited_us,json=waitedUs,proto3" json:"waited_us,omitempty"`
+	Interrupted bool  `protobuf:"varint,7,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
 	// The records of the partitions, concatenated. The last field on the wire when sent by us.
 	Payload       []byte `protobuf:"bytes,15,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1051,6 +1066,20 @@ func (x *FetchResultFrame) GetPartitions() []*FetchPartitionResult {
 func (x *FetchResultFrame) GetInSession() bool {
 	if x != nil {
 		return x.InSession
+	}
+	return false
+}
+
+func (x *FetchResultFrame) GetWaitedUs() int64 {
+	if x != nil {
+		return x.WaitedUs
+	}
+	return 0
+}
+
+func (x *FetchResultFrame) GetInterrupted() bool {
+	if x != nil {
+		return x.Interrupted
 	}
 	return false
 }
@@ -4642,9 +4671,10 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"end_offset\x18\x04 \x01(\x03R\tendOffset\x12\x17\n" +
 	"\askip_to\x18\x05 \x01(\x03R\x06skipTo\x12!\n" +
 	"\fstart_offset\x18\x06 \x01(\x03R\vstartOffset\x12\x1c\n" +
-	"\treference\x18\x15 \x01(\fR\treference\"P\n" +
+	"\treference\x18\x15 \x01(\fR\treference\"s\n" +
 	"\x11AppendResultFrame\x12;\n" +
-	"\aresults\x18\x01 \x03(\v2!.chancery.storage.v1.AppendResultR\aresults\"j\n" +
+	"\aresults\x18\x01 \x03(\v2!.chancery.storage.v1.AppendResultR\aresults\x12!\n" +
+	"\fcredit_bytes\x18\x02 \x01(\x03R\vcreditBytes\"j\n" +
 	"\fAppendResult\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12J\n" +
 	"\n" +
@@ -4713,7 +4743,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x10log_start_offset\x18\x06 \x01(\x12R\x0elogStartOffset\x12\x1b\n" +
 	"\tmax_bytes\x18\a \x01(\x05R\bmaxBytes\x12#\n" +
 	"\rhas_consumers\x18\b \x01(\bR\fhasConsumers\x12 \n" +
-	"\vtruncations\x18\t \x01(\rR\vtruncations\"\xd9\x01\n" +
+	"\vtruncations\x18\t \x01(\rR\vtruncations\"\x98\x02\n" +
 	"\x10FetchResultFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1d\n" +
@@ -4723,7 +4753,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"partitions\x18\x04 \x03(\v2).chancery.storage.v1.FetchPartitionResultR\n" +
 	"partitions\x12\x1d\n" +
 	"\n" +
-	"in_session\x18\x05 \x01(\bR\tinSession\x12\x18\n" +
+	"in_session\x18\x05 \x01(\bR\tinSession\x12\x1b\n" +
+	"\twaited_us\x18\x06 \x01(\x03R\bwaitedUs\x12 \n" +
+	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x12\x18\n" +
 	"\apayload\x18\x0f \x01(\fR\apayload\"\xcc\a\n" +
 	"\x14FetchPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +

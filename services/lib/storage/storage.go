@@ -7,6 +7,7 @@ package storage
 
 import (
 	"context"
+	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
@@ -218,6 +219,8 @@ type FetchRequest struct {
 	Share *storagev1.ShareFetch
 	// Room, if set, is asked before records from another process are kept in memory. It is not sent.
 	Room Room
+	// AtEnd marks a fetch at the logs' ends, which must not queue behind reads of old records. It is not sent.
+	AtEnd bool
 }
 
 // Room is the memory for the records of a fetch.
@@ -267,6 +270,10 @@ type FetchResult struct {
 	Partitions []FetchPartitionResult
 	// InSession confirms that the node keeps a consumer's session.
 	InSession bool
+	// Waited and Interrupted tell a consumer how recent the result is at least: the node began to read it so long after the fetch had
+	// come, and after the fetch's context was cancelled. Releases before 0.7 set neither.
+	Waited      time.Duration
+	Interrupted bool
 }
 
 // Release frees the records' resources. The result must not be used afterwards. It may be called twice.

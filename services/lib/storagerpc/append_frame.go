@@ -324,7 +324,8 @@ func (d *appendPartitionDecoder) bytes(field protowire.Number, b []byte) error {
 
 // appendResultFrame is an AppendResultFrame.
 type appendResultFrame struct {
-	results []numberedResult
+	results     []numberedResult
+	creditBytes int64
 }
 
 // numberedResult is a result with the id of its append.
@@ -337,7 +338,7 @@ var _ transport.Message = (*appendResultFrame)(nil)
 
 // MarshalBuffers writes the frame into one buffer.
 func (f *appendResultFrame) MarshalBuffers(pool *transport.Pool) (mem.BufferSlice, error) {
-	size := 0
+	size := 16
 	for _, r := range f.results {
 		size += 16 + 64*len(r.result.Partitions)
 	}
@@ -354,7 +355,7 @@ func (f *appendResultFrame) encode(b []byte) []byte {
 		}
 		b = closeNested(b, mark)
 	}
-	return b
+	return appendNumber(b, 2, uint64(f.creditBytes))
 }
 
 func encodeAppendResult(b []byte, p *storage.PartitionAppendResult) []byte {
@@ -385,12 +386,17 @@ func encodeAppendResult(b []byte, p *storage.PartitionAppendResult) []byte {
 
 // UnmarshalBuffers reads a frame.
 func (f *appendResultFrame) UnmarshalBuffers(data mem.BufferSlice) error {
-	f.results = f.results[:0]
+	*f = appendResultFrame{results: f.results[:0]}
 	_, err := decodeFrame(data, 0, f)
 	return err
 }
 
-func (f *appendResultFrame) number(protowire.Number, uint64) error { return nil }
+func (f *appendResultFrame) number(field protowire.Number, v uint64) error {
+	if field == 2 {
+		f.creditBytes = int64(v)
+	}
+	return nil
+}
 
 func (f *appendResultFrame) bytes(field protowire.Number, b []byte) error {
 	if field != 1 {

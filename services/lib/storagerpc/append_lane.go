@@ -51,7 +51,11 @@ type appendStream struct {
 	// unanswered is nil once the stream is broken: it accepts no more appends.
 	unanswered map[uint64]*part
 	nextID     uint64
+	// creditBytes is the node's bound on sentBytes; 0 while it has named none.
+	sentBytes, creditBytes int64
 }
+
+func (s *appendStream) lacksCredit() bool { return s.creditBytes > 0 && s.sentBytes >= s.creditBytes }
 
 func newAppendLane(ctx context.Context, rpc storagev1.StorageClient) *appendLane {
 	return &appendLane{ctx: ctx, rpc: rpc, wake: make(chan struct{}, 1), ended: make(chan struct{})}
@@ -127,10 +131,10 @@ func (s *appendStream) send(frame *appendFrame) {
 	}
 }
 
-// open returns the stream in use, or a new one if there is something to send. It returns nil if there is nothing to send.
+// open returns the stream in use, or a new one if there is something to send. It returns nil if nothing can be sent.
 func (l *appendLane) open() (*appendStream, error) {
 	l.appender.mu.Lock()
-	stream, idle := l.stream, len(l.queue) == 0
+	stream, idle := l.stream, len(l.queue) == 0 || l.stream != nil && l.stream.lacksCredit()
 	l.appender.mu.Unlock()
 	if idle {
 		return nil, nil
@@ -168,6 +172,7 @@ func (l *appendLane) fill(frame *appendFrame, s *appendStream) {
 		s.unanswered[s.nextID] = p
 		frame.appends = append(frame.appends, numberedAppend{id: s.nextID, req: p.req})
 	}
+	s.sentBytes += int64(bytes)
 	rest := copy(l.queue, l.queue[count:])
 	clear(l.queue[rest:])
 	l.queue = l.queue[:rest]
@@ -204,7 +209,7 @@ func (s *appendStream) receive() {
 		if err = s.grpc.RecvMsg(&frame); err != nil {
 			break
 		}
-		s.lane.appender.answered(s, frame.results)
+		s.lane.appender.answered(s, &frame)
 		clear(frame.results)
 	}
 	s.cancel()
@@ -221,6 +226,7 @@ func (s *appendStream) receive() {
 	}
 	a.mu.Unlock()
 	s.sending.Unlock()
+	lifecycle.Wake(s.lane.wake) // Appends may be waiting for this stream's credit.
 	if status.Code(err) == codes.ResourceExhausted && len(lost) > 0 {
 		// Only a batch that has a frame to itself can exceed the node's limit, and then the largest one does.
 		slices.SortFunc(lost, func(a, b *part) int { return b.bytes - a.bytes })

@@ -355,6 +355,9 @@ func TestStockClientsAreUnderstood(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	if credit, err := stream.Recv(); err != nil || credit.GetCreditBytes() == 0 {
+		t.Fatalf("got %v and the error %v, want credit first", credit, err)
+	}
 	id := uuid.Random()
 	if err := stream.Send(&storagev1.AppendFrame{Payload: make([]byte, 50_000), Appends: []*storagev1.Append{
 		{Id: 1, Partitions: []*storagev1.AppendPartition{{TopicId: id[:], Partition: 4, Size: 50_000}}}}}); err != nil {

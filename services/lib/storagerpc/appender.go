@@ -7,15 +7,15 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // appender spreads appends over lanes while preserving per-partition order; the package comment says how. Its mutex guards all
 // its state and that of the lanes; nothing blocks while holding it, and callbacks run outside of it.
 type appender struct {
-	logger    *slog.Logger
-	bulkBytes int
-	// lanes[0] is the small one; the others, if any, are for bulk.
+	logger *slog.Logger
+	// lanes[0] is the small one; the others are for bulk.
 	lanes []*appendLane
 	// receivers are the receiving goroutines of all streams.
 	receivers sync.WaitGroup
@@ -60,8 +60,8 @@ type answer struct {
 	result *storage.AppendResult
 }
 
-func newAppender(lanes []*appendLane, bulkBytes int, logger *slog.Logger) *appender {
-	a := &appender{logger: logger, bulkBytes: bulkBytes, lanes: lanes, pins: map[kafka.TopicIDPartition]*pin{}}
+func newAppender(lanes []*appendLane, logger *slog.Logger) *appender {
+	a := &appender{logger: logger, lanes: lanes, pins: map[kafka.TopicIDPartition]*pin{}}
 	for _, lane := range lanes {
 		lane.start(a)
 	}
@@ -109,12 +109,12 @@ func (a *appender) commonLane(req *storage.AppendRequest, bytes int) (lane *appe
 // mustHold reports whether an append for a pinned partition has to wait for the partition to move: it is bulk and the partition
 // is on the small lane, or others are already waiting.
 func (a *appender) mustHold(p *pin, bytes int) bool {
-	return len(p.held) > 0 || bytes > a.bulkBytes && p.lane == a.lanes[0] && len(a.lanes) > 1
+	return len(p.held) > 0 || bytes > bulkBytes && p.lane == a.lanes[0]
 }
 
 // freeLane chooses a lane for unpinned partitions: for bulk, the one with the fewest bytes on it.
 func (a *appender) freeLane(bytes int) *appendLane {
-	if bytes <= a.bulkBytes || len(a.lanes) == 1 {
+	if bytes <= bulkBytes {
 		return a.lanes[0]
 	}
 	best := a.lanes[1]
@@ -221,7 +221,7 @@ func (a *appender) unpin(key kafka.TopicIDPartition) {
 	}
 	held := p.held
 	p.held = nil
-	p.lane = a.freeLane(a.bulkBytes + 1)
+	p.lane = a.freeLane(bulkBytes + 1)
 	p.unanswered = len(held)
 	for _, h := range held {
 		p.lane.enqueue(h)
@@ -229,10 +229,14 @@ func (a *appender) unpin(key kafka.TopicIDPartition) {
 }
 
 // answered handles the node's results from a lane.
-func (a *appender) answered(s *appendStream, results []numberedResult) {
+func (a *appender) answered(s *appendStream, frame *appendResultFrame) {
 	answers := make([]answer, 0, 64)
 	a.mu.Lock()
-	for _, r := range results {
+	if s.lacksCredit() {
+		lifecycle.Wake(s.lane.wake)
+	}
+	s.creditBytes = frame.creditBytes
+	for _, r := range frame.results {
 		p := s.unanswered[r.id]
 		if p == nil {
 			continue

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -19,10 +20,9 @@ import (
 )
 
 const (
-	// defaultBulkConnections and defaultBulkBytes were measured: sharing a connection with bulk traffic makes small requests
-	// many times slower, and a third bulk connection gains nothing.
-	defaultBulkConnections = 2
-	defaultBulkBytes       = 64 << 10
+	// bulkBytes is the size up to which a request counts as small. Sharing a connection with bulk traffic makes small requests
+	// many times slower.
+	bulkBytes = 64 << 10
 
 	// answerGrace is how far a node may overrun a request's timeout before it is presumed lost.
 	answerGrace = 10 * time.Second
@@ -40,10 +40,8 @@ type ClientConfig struct {
 	Dialer Dialer
 	// Identity authenticates the channel to a peer on this machine; nil without mutual TLS.
 	Identity *mtls.Identity
-	// BulkConnections is how many connections carry requests above BulkBytes; 0 means 2.
+	// BulkConnections is how many connections carry requests above 64 KiB; 0 follows the cores.
 	BulkConnections int
-	// BulkBytes is the size up to which a request counts as small; 0 means 64 KiB.
-	BulkBytes int
 	// Descriptors limits the segment files that a node on the same host passes; nil means no limit.
 	Descriptors *fdbudget.Budget
 	Logger      *slog.Logger
@@ -55,8 +53,9 @@ type Client struct {
 	conns   []transport.Conn
 	control storagev1.StorageClient
 	// small is for small, frequent calls, which share a stream.
-	small    storagev1.StorageClient
-	appends  *appender
+	small   storagev1.StorageClient
+	appends *appender
+	// fetches has the small lane, the bulk lanes, and the lane for the logs' ends.
 	fetches  []*fetchLane
 	nextBulk atomic.Uint32
 	address  string
@@ -73,15 +72,13 @@ var _ storage.Node = (*Client)(nil)
 // NewClient creates a client of the node at an address; it connects when it is first needed.
 func NewClient(address string, config ClientConfig) (*Client, error) {
 	if config.BulkConnections == 0 {
-		config.BulkConnections = defaultBulkConnections
-	}
-	if config.BulkBytes == 0 {
-		config.BulkBytes = defaultBulkBytes
+		// One goroutine copies and encrypts all that a connection sends.
+		config.BulkConnections = min(max(runtime.GOMAXPROCS(0)/4, 2), 8)
 	}
 	ctx, stop := context.WithCancel(context.Background())
 	c := &Client{config: config, address: address, stop: stop, stopped: make(chan struct{})}
 	var lanes []*appendLane
-	for range 1 + config.BulkConnections {
+	for range 2 + config.BulkConnections {
 		conn, err := config.Dialer.DialData(address)
 		if err != nil {
 			stop()
@@ -98,7 +95,7 @@ func NewClient(address string, config ClientConfig) (*Client, error) {
 		lanes = append(lanes, newAppendLane(ctx, rpc))
 		c.fetches = append(c.fetches, newFetchLane(ctx, rpc, c.channel))
 	}
-	c.appends = newAppender(lanes, config.BulkBytes, config.Logger.With("node", address))
+	c.appends = newAppender(lanes[:len(lanes)-1], config.Logger.With("node", address))
 	go c.watch(ctx)
 	return c, nil
 }
@@ -172,8 +169,10 @@ func (c *Client) Append(req *storage.AppendRequest, done func(*storage.AppendRes
 // Fetch reads from the node.
 func (c *Client) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
 	lane := c.fetches[0]
-	if int(req.MaxBytes) > c.config.BulkBytes && len(c.fetches) > 1 {
-		lane = c.fetches[1+int(c.nextBulk.Add(1))%(len(c.fetches)-1)]
+	if req.AtEnd {
+		lane = c.fetches[len(c.fetches)-1]
+	} else if req.MaxBytes > bulkBytes {
+		lane = c.fetches[1+c.nextBulk.Add(1)%uint32(c.config.BulkConnections)]
 	}
 	return lane.fetch(ctx, req)
 }

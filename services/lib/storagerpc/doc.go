@@ -9,7 +9,9 @@
 //
 // A Client has one connection for small requests and the lookups, and a few for bulk (requests above 64 KiB). Each has one
 // Append stream and one Fetch stream, opened when first needed. Small requests can queue behind bulk ones only
-// in the node itself.
+// in the node itself. One more connection carries only the fetches at the logs' ends.
+//
+// A client reads its streams at once, but a node may stop reading appends. So it gives each Append stream credit, out of one bound.
 //
 // # Order of appends
 //

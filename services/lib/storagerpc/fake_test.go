@@ -85,16 +85,23 @@ func serve(t testing.TB, address string, node storage.Node) *fixture {
 // serveLimited is serve with the node's socket.request.max.bytes.
 func serveLimited(t testing.TB, address string, node storage.Node, maxRequestBytes int) *fixture {
 	t.Helper()
+	return serveWith(t, address, node, transport.Options{MaxRequestBytes: maxRequestBytes}, 0)
+}
+
+// serveWith is serve with the node's options and its memory for appends.
+func serveWith(t testing.TB, address string, node storage.Node, options transport.Options, appendBytes int64) *fixture {
+	t.Helper()
 	f := &fixture{clientPool: transport.NewDebugPool(), serverPool: transport.NewDebugPool()}
 	if _, ok := t.(*testing.B); ok {
 		f.clientPool, f.serverPool = transport.NewPool(), transport.NewPool()
 	}
 	var err error
-	f.grpcServer, err = transport.NewServer(address, transport.Options{Pool: f.serverPool, MaxRequestBytes: maxRequestBytes}, discard())
+	options.Pool = f.serverPool
+	f.grpcServer, err = transport.NewServer(address, options, discard())
 	if err != nil {
 		t.Fatal(err)
 	}
-	f.rpcServer = Register(f.grpcServer, node, ServerConfig{Pool: f.serverPool, Logger: discard()})
+	f.rpcServer = Register(f.grpcServer, node, ServerConfig{Pool: f.serverPool, AppendBytes: appendBytes, Logger: discard()})
 	if err := f.grpcServer.Start(t.Context()); err != nil {
 		t.Fatal(err)
 	}
@@ -106,7 +113,9 @@ func serveLimited(t testing.TB, address string, node storage.Node, maxRequestByt
 	}
 	for i, conn := range f.client.conns {
 		rpc := storagev1.NewStorageClient(withoutReplay{conn})
-		f.client.appends.lanes[i].rpc, f.client.fetches[i].rpc = rpc, rpc
+		if f.client.fetches[i].rpc = rpc; i < len(f.client.appends.lanes) {
+			f.client.appends.lanes[i].rpc = rpc
+		}
 	}
 	t.Cleanup(func() {
 		_ = f.client.Close()

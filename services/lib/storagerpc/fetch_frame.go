@@ -1,6 +1,8 @@
 package storagerpc
 
 import (
+	"time"
+
 	"google.golang.org/grpc/mem"
 	"google.golang.org/protobuf/encoding/protowire"
 
@@ -202,11 +204,13 @@ func (d *fetchPartitionDecoder) bytes(field protowire.Number, b []byte) error {
 
 // fetchResultFrame is a FetchResultFrame: a part of the answer to one fetch.
 type fetchResultFrame struct {
-	id         uint64
-	last       bool
-	inSession  bool
-	err        errcode.Code
-	partitions []partitionPart
+	id          uint64
+	last        bool
+	inSession   bool
+	waited      time.Duration
+	interrupted bool
+	err         errcode.Code
+	partitions  []partitionPart
 	// payload holds the records of all partitions in an outgoing frame; in an incoming frame, each part holds its own.
 	payload mem.BufferSlice
 }
@@ -224,7 +228,7 @@ var _ transport.Message = (*fetchResultFrame)(nil)
 
 // MarshalBuffers encodes the frame and transfers ownership of the payload.
 func (f *fetchResultFrame) MarshalBuffers(pool *transport.Pool) (mem.BufferSlice, error) {
-	header := 40
+	header := 56
 	for i := range f.partitions {
 		header += 124 + 24*len(f.partitions[i].AbortedTransactions) + (4+storage.RelayedBatchSize)*len(f.partitions[i].Relayed)
 	}
@@ -242,6 +246,8 @@ func (f *fetchResultFrame) encodeHeader(b []byte) []byte {
 		b = encodePartitionPart(b, &f.partitions[i])
 	}
 	b = appendBool(b, 5, f.inSession)
+	b = appendNumber(b, 6, uint64(f.waited.Microseconds()))
+	b = appendBool(b, 7, f.interrupted)
 	if n := f.payload.Len(); n > 0 {
 		b = protowire.AppendTag(b, payloadField, protowire.BytesType)
 		b = protowire.AppendVarint(b, uint64(n))
@@ -347,6 +353,10 @@ func (f *fetchResultFrame) number(field protowire.Number, v uint64) error {
 		f.err = errcode.Code(v)
 	case 5:
 		f.inSession = protowire.DecodeBool(v)
+	case 6:
+		f.waited = time.Duration(v) * time.Microsecond
+	case 7:
+		f.interrupted = protowire.DecodeBool(v)
 	}
 	return nil
 }

@@ -272,7 +272,7 @@ func (s *fetchStream) take(frame *fetchResultFrame) {
 	if !frame.last {
 		return
 	}
-	call.result.InSession = frame.inSession
+	call.result.InSession, call.result.Waited, call.result.Interrupted = frame.inSession, frame.waited, frame.interrupted
 	if frame.err != errcode.None {
 		call.err = frame.err.Err()
 	}

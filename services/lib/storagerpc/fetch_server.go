@@ -142,7 +142,7 @@ func (f *fetchServer) sendResult(id uint64, result *storage.FetchResult, files f
 		case <-f.ctx.Done():
 			return f.ctx.Err()
 		}
-		frame := &fetchResultFrame{id: id, inSession: result.InSession}
+		frame := &fetchResultFrame{id: id, inSession: result.InSession, waited: result.Waited, interrupted: result.Interrupted}
 		err := c.next(frame, f.server.pool)
 		if err == nil {
 			err = f.sendFrame(frame)

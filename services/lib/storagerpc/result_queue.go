@@ -22,6 +22,9 @@ type resultQueue struct {
 	expected int
 	// finishing is set when no more appends will arrive; the sender exits once expected reaches zero.
 	finishing bool
+	// creditBytes goes out with each frame, and creditDue asks for one even without results. toldBytes is what the last one had.
+	creditBytes, toldBytes int64
+	creditDue              bool
 }
 
 func newResultQueue() *resultQueue { return &resultQueue{wake: make(chan struct{}, 1)} }
@@ -48,6 +51,16 @@ func (q *resultQueue) put(r numberedResult) {
 	}
 }
 
+// grant lets the client send shareBytes beyond what the node has taken. Results tell it, unless they are slower than the records.
+func (q *resultQueue) grant(takenBytes, shareBytes int64) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.creditBytes = takenBytes + shareBytes; q.creditBytes-q.toldBytes >= shareBytes/4 {
+		q.creditDue = true
+		q.signal()
+	}
+}
+
 // finish tells the sender to exit once every append is answered.
 func (q *resultQueue) finish() {
 	q.mu.Lock()
@@ -65,17 +78,20 @@ func (q *resultQueue) busy() bool {
 	return len(q.queue) > 0 && q.expected > len(q.queue)
 }
 
-// take returns up to a frame of results and whether the sender may exit. The slice is valid until the next call.
-func (q *resultQueue) take(into []numberedResult) (results []numberedResult, over bool) {
+// take fills the next frame, and reports whether it must be sent and whether the sender may exit.
+func (q *resultQueue) take(frame *appendResultFrame) (due, over bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := min(len(q.queue), maxFrameAppends)
-	results = append(into[:0], q.queue[:n]...)
+	frame.results, frame.creditBytes = append(frame.results[:0], q.queue[:n]...), q.creditBytes
+	if due = n > 0 || q.creditDue; due {
+		q.toldBytes, q.creditDue = q.creditBytes, false
+	}
 	rest := copy(q.queue, q.queue[n:])
 	clear(q.queue[rest:])
 	q.queue = q.queue[:rest]
 	q.expected -= n
-	return results, q.finishing && q.expected == 0
+	return due, q.finishing && q.expected == 0
 }
 
 // send sends results until the stream ends or is lost. The results of a lost stream are dropped by the next put.
@@ -85,9 +101,8 @@ func (q *resultQueue) send(stream grpc.ServerStream) error {
 		if q.busy() {
 			runtime.Gosched()
 		}
-		var over bool
-		frame.results, over = q.take(frame.results)
-		if len(frame.results) > 0 {
+		due, over := q.take(&frame)
+		if due {
 			if err := stream.SendMsg(&frame); err != nil {
 				return err
 			}

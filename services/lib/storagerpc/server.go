@@ -1,6 +1,7 @@
 package storagerpc
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -18,8 +19,11 @@ import (
 	"chancery.example/chancery.git/services/lib/workers"
 )
 
-// defaultAppendBudget bounds the record batches that wait in a node to be written.
-const defaultAppendBudget = 256 << 20
+const (
+	defaultAppendBytes = 256 << 20
+	// minShareBytes is what a stream may have on its way, however many there are.
+	minShareBytes = 1 << 20
+)
 
 // idleFetchWorkers is how many goroutines are kept for the next fetches. One append ends the waits of all groups that read it.
 const idleFetchWorkers = 128
@@ -28,10 +32,10 @@ const idleFetchWorkers = 128
 type ServerConfig struct {
 	// Pool supplies the buffers for file reads.
 	Pool *transport.Pool
-	// AppendBudget bounds the records of all clients that are in memory; nil means 256 MiB. An append that waits for
-	// followers holds none.
-	AppendBudget *ratelimit.Budget
-	Logger       *slog.Logger
+	// AppendBytes bounds the records of all clients that wait to be written; 0 means 256 MiB. An append that waits for followers
+	// holds none. The streams share as much again for records on their way, which would otherwise fill each stream's window.
+	AppendBytes int64
+	Logger      *slog.Logger
 }
 
 // Server serves a node to other processes.
@@ -47,6 +51,9 @@ type Server struct {
 	files   fileChannels
 	fetches *workers.Pool
 
+	appendBytes   int64
+	appendStreams atomic.Int64
+
 	closing   chan struct{}
 	once      sync.Once
 	stopFiles context.CancelFunc
@@ -54,16 +61,15 @@ type Server struct {
 
 // Register serves a node on a gRPC server.
 func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *Server {
-	if config.AppendBudget == nil {
-		config.AppendBudget = ratelimit.NewBudget(defaultAppendBudget)
-	}
+	appendBytes := cmp.Or(config.AppendBytes, defaultAppendBytes)
 	s := &Server{
-		Node:    node,
-		pool:    config.Pool,
-		budget:  config.AppendBudget,
-		logger:  config.Logger,
-		fetches: workers.New(idleFetchWorkers),
-		closing: make(chan struct{}),
+		appendBytes: appendBytes,
+		Node:        node,
+		pool:        config.Pool,
+		budget:      ratelimit.NewBudget(appendBytes),
+		logger:      config.Logger,
+		fetches:     workers.New(idleFetchWorkers),
+		closing:     make(chan struct{}),
 	}
 	storagev1.RegisterStorageServer(r, s)
 	return s
@@ -115,8 +121,11 @@ func (s *Server) Append(stream grpc.BidiStreamingServer[storagev1.AppendFrame, s
 
 // receiveAppends passes a stream's appends to the node, in order, until the client closes it.
 func (s *Server) receiveAppends(stream grpc.ServerStream, results *resultQueue) error {
+	s.appendStreams.Add(1)
+	defer s.appendStreams.Add(-1)
 	var frame appendFrame
-	for {
+	for takenBytes := int64(0); ; {
+		results.grant(takenBytes, max(s.appendBytes/s.appendStreams.Load(), minShareBytes))
 		if err := stream.RecvMsg(&frame); err != nil {
 			return endOfStream(err)
 		}
@@ -134,6 +143,7 @@ func (s *Server) receiveAppends(stream grpc.ServerStream, results *resultQueue) 
 			accepted := &acceptedAppend{id: a.id, results: results, budget: s.budget}
 			accepted.bytes.Store(taken)
 			a.req.Charge = accepted
+			takenBytes += int64(recordBytes(a.req))
 			s.Node.Append(a.req, accepted.answer)
 		}
 		frame.drop()

@@ -18,11 +18,10 @@ import (
 )
 
 const (
-	// The windows bound what one stream and one connection have in flight; they are static, because gRPC's own estimate
+	// A window bounds what one stream has in flight, and a connection has two. Windows are static, because gRPC's own estimate
 	// starts too small for record batches. 1 MiB for a stream is 1 GB/s at 1 ms.
-	streamWindowBytes = 1 << 20
-	connWindowBytes   = 2 << 20
-	readBufferBytes   = 64 << 10
+	defaultWindowBytes = 1 << 20
+	readBufferBytes    = 64 << 10
 	// writeBufferBytes fits into two of the kernel's largest TCP segments. A multiple of 64 KiB would need one more for a few bytes.
 	writeBufferBytes = 120 << 10
 	unixSocketBuffer = 2 << 20
@@ -55,6 +54,8 @@ type Options struct {
 	// MaxRequestBytes is the largest client request, which a message must be able to carry; 0 means Kafka's default of
 	// socket.request.max.bytes.
 	MaxRequestBytes int
+	// WindowBytes is what a stream of a server or of DialData may have on its way here; 0 means 1 MiB.
+	WindowBytes int32
 	// Descriptors limits the connections that servers accept; nil means no limit.
 	Descriptors *fdbudget.Budget
 	// Self makes servers refuse calls that are meant for another process; nil means that they take all.
@@ -72,6 +73,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.MaxRequestBytes == 0 {
 		o.MaxRequestBytes = defaultMaxRequestBytes
+	}
+	if o.WindowBytes == 0 {
+		o.WindowBytes = defaultWindowBytes
 	}
 	return o
 }
@@ -115,7 +119,7 @@ func (d *Dialer) Dial(address string) (Conn, error) {
 		return nil, err
 	}
 	marking := callMarks{dialer: d, watched: true}
-	return grpc.NewClient(passthroughTo+address, append(d.dialOptions(marking), grpc.WithStatsHandler(sentWatcher{}))...)
+	return grpc.NewClient(passthroughTo+address, append(d.dialOptions(marking, defaultWindowBytes), grpc.WithStatsHandler(sentWatcher{}))...)
 }
 
 // DialData is Dial for record batches: it does not track calls, which would cost allocations for each message, so Unsent is
@@ -124,17 +128,17 @@ func (d *Dialer) DialData(address string) (*grpc.ClientConn, error) {
 	if _, _, err := splitAddress(address); err != nil {
 		return nil, err
 	}
-	return grpc.NewClient(passthroughTo+address, d.dialOptions(callMarks{dialer: d})...)
+	return grpc.NewClient(passthroughTo+address, d.dialOptions(callMarks{dialer: d}, d.options.WindowBytes)...)
 }
 
-func (d *Dialer) dialOptions(marks callMarks) []grpc.DialOption {
+func (d *Dialer) dialOptions(marks callMarks, windowBytes int32) []grpc.DialOption {
 	o := d.options
 	maxBytes := o.maxMessageBytes()
 	return []grpc.DialOption{
 		grpc.WithTransportCredentials(d.credentials()),
 		grpc.WithContextDialer(dialNet),
-		grpc.WithInitialWindowSize(streamWindowBytes),
-		grpc.WithInitialConnWindowSize(connWindowBytes),
+		grpc.WithInitialWindowSize(windowBytes),
+		grpc.WithInitialConnWindowSize(2 * windowBytes),
 		grpc.WithReadBufferSize(readBufferBytes),
 		grpc.WithWriteBufferSize(writeBufferBytes),
 		grpc.WithDisableRetry(),
@@ -159,8 +163,8 @@ func (o Options) serverOptions() []grpc.ServerOption {
 	maxBytes := o.maxMessageBytes()
 	return []grpc.ServerOption{
 		grpc.Creds(o.serverCredentials()),
-		grpc.InitialWindowSize(streamWindowBytes),
-		grpc.InitialConnWindowSize(connWindowBytes),
+		grpc.InitialWindowSize(o.WindowBytes),
+		grpc.InitialConnWindowSize(2 * o.WindowBytes),
 		grpc.ReadBufferSize(readBufferBytes),
 		grpc.WriteBufferSize(writeBufferBytes),
 		grpc.MaxRecvMsgSize(maxBytes),

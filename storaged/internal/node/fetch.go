@@ -236,6 +236,7 @@ func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Du
 	for news := f.missed(); ; news = true {
 		if news {
 			res.Release()
+			res.Waited, res.Interrupted = time.Since(f.at), ctx.Err() != nil
 			if f.read(res, false) || over {
 				return
 			}
