@@ -67,7 +67,7 @@ func (p *parser) kubernetesObject(o object) {
 	switch {
 	case k.kind == "Secret":
 		p.secrets = append(p.secrets, &kubernetesSecret{kubernetesObject: k, encoded: k.child("data"), plain: k.child("stringData")})
-	case spelling.Nearest(k.kind, []string{kafkaTopic, kafkaUser}) != "":
+	case spelling.Nearest(strings.ToLower(k.kind), []string{"kafkatopic", "kafkauser"}) != "":
 		p.strimzi(k)
 	default:
 		p.leaveOut(k.place, "%s is left out: only %s and %s are applied", k.what, kafkaTopic, kafkaUser)

@@ -47,6 +47,7 @@ metadata: {resourceVersion: ""}
 			"topics: {a: {configs: {retention.ms: 7d, segment.bytes: 1MiB, retention.bytes: 9223372036854775807, preallocate: true, " +
 				"unclean.leader.election.enable: false, min.cleanable.dirty.ratio: 0.5, cleanup.policy: 'compact,delete', flush.ms: 10, compression.type: lz4}}}",
 		},
+		{strimzi("KAFKATOPIC", "a", "{}"), "topics: {a: {}}"},
 		{strimzi(kafkaUser, "u", scramUser), "users: {u: {mechanisms: SCRAM-SHA-512}}"},
 		{
 			strimzi(kafkaUser, "u", "{authentication: {type: tls-external}, quotas: {producerByteRate: 1.048576e+06, controllerMutationRate: 0.5}, "+
