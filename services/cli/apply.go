@@ -52,7 +52,8 @@ type applyFlags struct {
 func (e Env) apply() *cobra.Command {
 	var a applyFlags
 	return e.build(command{
-		use: "apply -f PATH", short: "Make topics, schemas, configs, ACLs, quotas, users, tenants, policies and links match YAML files, after a preview", long: applyHelp,
+		use: "apply -f PATH", long: applyHelp,
+		short:    "Make topics, schemas, configs, ACLs, quotas, users, tenants, policies and links match YAML files, after a preview",
 		examples: []string{"apply -f kafka/", "apply -f kafka/ --prune --execute", "apply -f kafka/ --check"},
 		required: []string{"file"}, unbounded: true, asksItself: true,
 		flags: func(f *pflag.FlagSet) {
@@ -322,7 +323,8 @@ func (e Env) export() *cobra.Command {
 	var only []string
 	sections := mapped(manifest.Kinds(), manifest.Kind.Section)
 	return e.build(command{
-		use: "export [PATTERN...]", short: "Write topics, schemas, configs, ACLs, quotas, users, tenants, policies and links as a file for 'chancery apply'",
+		use:   "export [PATTERN...]",
+		short: "Write topics, schemas, configs, ACLs, quotas, users, tenants, policies and links as a file for 'chancery apply'",
 		long: "In a pattern, * and ? are wildcards. ACLs are matched by their principal, and quotas by a text such as user=alice.\n" +
 			"Passwords and secret configs are left out, as are internal topics and what tenants have made. A tenant's own export\n" +
 			"leaves out what only the operator can change.",

@@ -203,7 +203,8 @@ func (e Env) linksCreate() *cobra.Command {
 	var flags linkFlags
 	link := kafkaadmin.NewLink("")
 	return e.build(command{
-		use: "create LINK --source HOST:PORT --topics REGEXP", short: "Start to mirror the topics of another cluster", required: []string{"source", "topics"}, risky: true,
+		use: "create LINK --source HOST:PORT --topics REGEXP", short: "Start to mirror the topics of another cluster", risky: true,
+		required: []string{"source", "topics"},
 		long: "The source is Apache Kafka 2.1 or later, or Chancery, and is only read. A REGEXP must match a whole name. Topics that match\n" +
 			"later are mirrored too. The mirrors have the source's offsets, and are read-only until they are promoted.",
 		examples: []string{

@@ -35,23 +35,40 @@ func limitFlag(f *pflag.FlagSet, q *report.Query) {
 
 const lastMinute = "Figures cover the last minute. Apache Kafka does not provide them."
 
-func (e Env) topicsHot() *cobra.Command {
+// topicsReport is a command that lists a report's rows for some topics, or for all.
+func topicsReport[T any](e Env, spec command, kind report.Kind[T], what, header string, cells func(T) row) *cobra.Command {
 	var q report.Query
-	return e.build(command{
-		use: "hot [TOPIC...]", short: "Show the partitions with the most traffic",
-		long:     "SHARE is the partition's part of what is produced to its topic.\n" + lastMinute,
-		examples: []string{"topics hot", "topics hot orders"}, complete: topicNames, flags: func(f *pflag.FlagSet) { limitFlag(f, &q) },
-		run: func(ctx context.Context, s *session, args []string) error {
-			f, err := s.findTopics(ctx, args...)
-			if err != nil {
-				return err
-			}
-			q.Topics = f.names
-			rows, err := reportRows(ctx, s, report.HotPartitions, q)
-			return list(s, "traffic in the last minute", rows, err, "PARTITION LEADER IN/S RECORDS/S OUT/S SHARE", func(p report.PartitionLoad) row {
-				return row{kafkaadmin.TopicPartition(p.TopicPartition).Name(), p.Leader, size(p.BytesInPerSecond), p.RecordsInPerSecond, size(p.BytesOutPerSecond), percent(p.TopicShare)}
-			})
-		},
+	spec.long, spec.complete = spec.long+"\n"+lastMinute, topicNames
+	spec.flags = func(f *pflag.FlagSet) { limitFlag(f, &q) }
+	spec.run = func(ctx context.Context, s *session, args []string) error {
+		f, err := s.findTopics(ctx, args...)
+		if err != nil {
+			return err
+		}
+		q.Topics = f.names
+		rows, err := reportRows(ctx, s, kind, q)
+		return list(s, what+" in the last minute", rows, err, header, cells)
+	}
+	return e.build(spec)
+}
+
+func (e Env) topicsHot() *cobra.Command {
+	return topicsReport(e, command{
+		use: "hot [TOPIC...]", short: "Show the partitions with the most traffic", examples: []string{"topics hot", "topics hot orders"},
+		long: "SHARE is the partition's part of what is produced to its topic.",
+	}, report.HotPartitions, "traffic", "PARTITION LEADER IN/S RECORDS/S OUT/S SHARE", func(p report.PartitionLoad) row {
+		name := kafkaadmin.TopicPartition(p.TopicPartition).Name()
+		return row{name, p.Leader, size(p.BytesInPerSecond), p.RecordsInPerSecond, size(p.BytesOutPerSecond), percent(p.TopicShare)}
+	})
+}
+
+func (e Env) topicsCrossZone() *cobra.Command {
+	return topicsReport(e, command{
+		use: "cross-zone [TOPIC...]", short: "Show the records that go between zones, by topic and purpose",
+		long:     "ZONE is that of the process that asks, and PEER-ZONE that of the one that answers. 'chancery diagnose' says what would lower the rates.",
+		examples: []string{"topics cross-zone", "topics cross-zone orders"},
+	}, report.CrossZone, "records between zones", "TOPIC PURPOSE ZONE PEER-ZONE BYTES/S", func(f report.ZoneFlow) row {
+		return row{f.Topic, string(f.Purpose), f.Zone, f.PeerZone, size(f.BytesPerSecond)}
 	})
 }
 

@@ -56,7 +56,7 @@ func (e Env) tokensCreate() *cobra.Command {
 		flags: func(f *pflag.FlagSet) {
 			f.StringVar(&owner, "owner", "", "the `PRINCIPAL` whose rights it has (default: you)")
 			f.StringArrayVar(&renewers, "renewer", nil, "a `PRINCIPAL` that may renew and expire it beside the owner; repeatable")
-			periodFlag(f, &lifetime, "lifetime", "the `TIME` after which it ends, even if renewed (default and most: delegation.token.max.lifetime.ms)")
+			periodFlag(f, &lifetime, "lifetime", "the `TIME` until it ends for good (default and most: delegation.token.max.lifetime.ms)")
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			t, err := s.admin.CreateToken(ctx, owner, renewers, lifetime)
@@ -77,7 +77,9 @@ func (e Env) tokensRenew() *cobra.Command {
 			periodFlag(f, &period, "for", "the `TIME` from now (default and most: delegation.token.expiry.time.ms)")
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
-			renewed, err := forEach(ctx, found{names: args}, func(id string) (kafkaadmin.Token, error) { return s.admin.RenewToken(ctx, id, period) })
+			renewed, err := forEach(ctx, found{names: args}, func(id string) (kafkaadmin.Token, error) {
+				return s.admin.SetTokenExpiry(ctx, id, period)
+			})
 			return list(s, "tokens", renewed, err, tokenHeader, tokenRow)
 		},
 	})
@@ -87,8 +89,11 @@ func (e Env) tokensExpire() *cobra.Command {
 	return e.build(command{
 		use: "expire TOKEN...", short: "End tokens now", destructive: true, examples: []string{"tokens expire 4nTz8pX0Q7aVb1cKdE2fGw"},
 		run: func(ctx context.Context, s *session, args []string) error {
-			expired, err := forEach(ctx, found{names: args}, func(id string) (kafkaadmin.Token, error) { return s.admin.ExpireToken(ctx, id) })
-			return s.done("TOKEN", "expired", err, mapped(expired, func(t kafkaadmin.Token) string { return t.ID })...)
+			expired, err := forEach(ctx, found{names: args}, func(id string) (string, error) {
+				_, err := s.admin.SetTokenExpiry(ctx, id, -time.Millisecond)
+				return id, err
+			})
+			return s.done("TOKEN", "expired", err, expired...)
 		},
 	})
 }

@@ -223,12 +223,14 @@ func (e Env) topicsAddPartitions() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			grow, status := s.admin.GrowTopic, "grown"
+			status := "grown"
 			if s.onlyPreview(f) {
-				grow, status = s.admin.CheckGrowth, "to grow"
+				status = "to grow"
 				defer s.previewNote(false)
 			}
-			grown, err := forEach(ctx, f, func(topic string) (string, error) { return topic, grow(ctx, topic, total) })
+			grown, err := forEach(ctx, f, func(topic string) (string, error) {
+				return topic, s.admin.GrowTopic(ctx, topic, total, s.onlyPreview(f))
+			})
 			return s.done("TOPIC", status, err, grown...)
 		},
 	})

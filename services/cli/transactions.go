@@ -121,7 +121,8 @@ func (e Env) transactionsAbort() *cobra.Command {
 	return e.build(command{
 		use: "abort --topic TOPIC --partition N --start-offset OFFSET", short: "Abort a hanging transaction in one partition", destructive: true,
 		long:     "It refuses a transaction that a coordinator still tracks; 'chancery transactions terminate' ends those.",
-		required: []string{"topic", "partition", "start-offset"}, examples: []string{"transactions abort --topic orders --partition 0 --start-offset 1200"},
+		required: []string{"topic", "partition", "start-offset"},
+		examples: []string{"transactions abort --topic orders --partition 0 --start-offset 1200"},
 		flags: func(f *pflag.FlagSet) {
 			f.StringVarP(&tp.Topic, "topic", "t", "", "the `TOPIC`")
 			f.Int32VarP(&tp.Partition, "partition", "p", 0, "the partition `N`")

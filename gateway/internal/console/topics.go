@@ -189,7 +189,7 @@ func growTopic(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	return r.submit(form, func() (*page, error) {
 		total, err := integer("The new total", cmp.Or(r.FormValue("total"), "0"), int64(t.PartitionCount)+1, math.MaxInt32)
 		if err == nil {
-			err = r.admin.GrowTopic(r.Context(), t.Name, int32(total))
+			err = r.admin.GrowTopic(r.Context(), t.Name, int32(total), false)
 		}
 		return r.done(err, topicPath(t.Name), "Topic %s now has %d partitions.", t.Name, total)
 	})

@@ -109,32 +109,38 @@ func (a *Admin) ChangedConfigsOf(ctx context.Context, kind string, names []strin
 
 func (a *Admin) describeConfigs(ctx context.Context, kind string, names, keys []string, onlyChanged bool) (map[string][]Config, error) {
 	all := map[string][]Config{}
-	if len(names) == 0 {
-		return all, nil
-	}
-	req := kmsg.NewPtrDescribeConfigsRequest()
-	req.IncludeSynonyms = !onlyChanged
-	for _, name := range names {
-		req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: resourceType(kind), ResourceName: name, ConfigNames: keys})
-	}
 	var errs []error
-	err := sharded(ctx, a, req, func(_ int32, resp *kmsg.DescribeConfigsResponse) {
-		for _, r := range resp.Resources {
-			errs = append(errs, Resource{kind, r.ResourceName}.refusal(r.ErrorCode, r.ErrorMessage))
-			if onlyChanged {
-				r.Configs = slices.DeleteFunc(r.Configs, func(c kmsg.DescribeConfigsResponseResourceConfig) bool {
-					return c.Source == kmsg.ConfigSourceDefaultConfig
-				})
+	err := a.askForConfigs(ctx, kind, names, keys, !onlyChanged, func(r *kmsg.DescribeConfigsResponseResource) {
+		errs = append(errs, Resource{kind, r.ResourceName}.refusal(r.ErrorCode, r.ErrorMessage))
+		configs := []Config{}
+		for _, c := range r.Configs {
+			if !onlyChanged || c.Source != kmsg.ConfigSourceDefaultConfig {
+				configs = append(configs, Config{c.Name, c.Value, sourceName(c.Source), defaultOf(c), c.ReadOnly, c.IsSensitive})
 			}
-			configs := make([]Config, len(r.Configs))
-			for i, c := range r.Configs {
-				configs[i] = Config{Name: c.Name, Value: c.Value, Source: sourceName(c.Source), ReadOnly: c.ReadOnly, Sensitive: c.IsSensitive, Default: defaultOf(c)}
-			}
-			slices.SortFunc(configs, func(a, b Config) int { return cmp.Compare(a.Name, b.Name) })
-			all[r.ResourceName] = configs
 		}
+		slices.SortFunc(configs, func(a, b Config) int { return cmp.Compare(a.Name, b.Name) })
+		all[r.ResourceName] = configs
 	})
 	return all, errors.Join(append(errs, err)...)
+}
+
+// askForConfigs calls each for the resources that get an answer.
+func (a *Admin) askForConfigs(ctx context.Context, kind string, names, keys []string, synonyms bool,
+	each func(*kmsg.DescribeConfigsResponseResource),
+) (err error) {
+	for chunk := range slices.Chunk(names, maxChangesPerRequest/2) { // A tenant may not ask for more at once.
+		req := &kmsg.DescribeConfigsRequest{IncludeSynonyms: synonyms}
+		for _, name := range chunk {
+			r := kmsg.DescribeConfigsRequestResource{ResourceType: resourceType(kind), ResourceName: name, ConfigNames: keys}
+			req.Resources = append(req.Resources, r)
+		}
+		err = errors.Join(err, sharded(ctx, a, req, func(_ int32, resp *kmsg.DescribeConfigsResponse) {
+			for i := range resp.Resources {
+				each(&resp.Resources[i])
+			}
+		}))
+	}
+	return err
 }
 
 func defaultOf(c kmsg.DescribeConfigsResponseResourceConfig) *string {

@@ -65,7 +65,7 @@ func (c Alteration) Concerns(topic string) bool {
 // loss of unknown size. The error means that the topics which inherit a changed default could not be listed.
 func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteration) (losses []Loss, err error) {
 	var names []string
-	inherited := false
+	inherited, now := false, time.Now()
 	for _, c := range alterations {
 		switch {
 		case c.keepingKey() == "":
@@ -82,22 +82,15 @@ func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteratio
 			names = append(names, t.Name)
 		}
 	}
-	described, now := a.describeLayers(ctx, distinct(names)), time.Now()
-	for _, name := range distinct(names) {
-		l := Loss{Cause: "its configs cannot be read", unknown: true}
-		if configs, answered := described[name]; answered {
-			before, ownBefore := configs.alter(name, given), configs.ownRetention()
-			after, ownAfter := configs.alter(name, alterations), configs.ownRetention()
-			l = configLoss(before, after, now)
-			if len(ownAfter) < len(ownBefore) {
-				l = a.archiveLoss(ctx, name, ownBefore, ownAfter, l)
-			}
+	return a.lossesOf(ctx, distinct(names), func(name string, configs layers) Loss {
+		before, ownBefore := configs.alter(name, given), configs.ownRetention()
+		after, ownAfter := configs.alter(name, alterations), configs.ownRetention()
+		l := configLoss(before, after, now)
+		if len(ownAfter) < len(ownBefore) {
+			return a.archiveLoss(ctx, name, ownBefore, ownAfter, l)
 		}
-		if l.Topic = name; l.Cause != "" {
-			losses = append(losses, l)
-		}
-	}
-	return losses, err
+		return l
+	}), err
 }
 
 // archiveLoss is the loss of a topic from which retention configs are removed. It is the ordinary one unless that ends an archive.
@@ -123,19 +116,12 @@ func (m *Mirror) historyLoss() Loss {
 
 // RetentionCost measures what the topics' retention would delete now. A mirror keeps those records only until it ends.
 func (a *Admin) RetentionCost(ctx context.Context, topics []string) Cost {
-	var losses []Loss
-	described, now := a.describeLayers(ctx, topics), time.Now()
-	for _, name := range topics {
-		l := Loss{Cause: "its configs cannot be read", unknown: true}
-		if configs, answered := described[name]; answered {
-			unlimited := configs.alter(name, nil)
-			unlimited["retention.ms"], unlimited["retention.bytes"] = "-1", "-1"
-			l = configLoss(unlimited, configs.alter(name, nil), now)
-		}
-		if l.Topic = name; l.Cause != "" {
-			losses = append(losses, l)
-		}
-	}
+	now := time.Now()
+	losses := a.lossesOf(ctx, topics, func(name string, configs layers) Loss {
+		unlimited := configs.alter(name, nil)
+		unlimited["retention.ms"], unlimited["retention.bytes"] = "-1", "-1"
+		return configLoss(unlimited, configs.alter(name, nil), now)
+	})
 	c := a.Cost(ctx, losses...)
 	c.topics = slices.DeleteFunc(c.topics, func(t topicCost) bool { return t.records != nil && *t.records == 0 })
 	return c
@@ -144,28 +130,33 @@ func (a *Admin) RetentionCost(ctx context.Context, topics []string) Cost {
 // layers has a topic's values of keepingKeys, by key and then by the source that sets them. It is nil if the topic does not exist.
 type layers map[string]map[string]string
 
+// describeLayers leaves out the topics without an answer.
 func (a *Admin) describeLayers(ctx context.Context, topics []string) map[string]layers {
-	all := map[string]layers{}
-	for chunk := range slices.Chunk(topics, maxChangesPerRequest/2) { // A tenant may not ask for more at once.
-		req := kmsg.NewPtrDescribeConfigsRequest()
-		req.IncludeSynonyms = true
-		for _, name := range chunk {
-			r := kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name, ConfigNames: keepingKeys}
-			req.Resources = append(req.Resources, r)
+	described := map[string]layers{}
+	_ = a.askForConfigs(ctx, TopicResource, topics, keepingKeys, true, func(r *kmsg.DescribeConfigsResponseResource) {
+		switch r.ErrorCode {
+		case 0:
+			described[r.ResourceName] = layersOf(r.Configs)
+		case kerr.UnknownTopicOrPartition.Code, kerr.InvalidTopicException.Code:
+			described[r.ResourceName] = nil
 		}
-		// A topic without an answer stays out of the result.
-		_ = sharded(ctx, a, req, func(_ int32, resp *kmsg.DescribeConfigsResponse) {
-			for _, r := range resp.Resources {
-				switch r.ErrorCode {
-				case 0:
-					all[r.ResourceName] = layersOf(r.Configs)
-				case kerr.UnknownTopicOrPartition.Code, kerr.InvalidTopicException.Code:
-					all[r.ResourceName] = nil
-				}
-			}
-		})
+	})
+	return described
+}
+
+// lossesOf judges topics by their configs. One whose configs cannot be read has a loss of unknown size.
+func (a *Admin) lossesOf(ctx context.Context, topics []string, judge func(topic string, configs layers) Loss) (losses []Loss) {
+	described := a.describeLayers(ctx, topics)
+	for _, name := range topics {
+		l := Loss{Cause: "its configs cannot be read", unknown: true}
+		if configs, answered := described[name]; answered {
+			l = judge(name, configs)
+		}
+		if l.Topic = name; l.Cause != "" {
+			losses = append(losses, l)
+		}
 	}
-	return all
+	return losses
 }
 
 func layersOf(configs []kmsg.DescribeConfigsResponseResourceConfig) layers {

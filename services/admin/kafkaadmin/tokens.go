@@ -67,20 +67,13 @@ func (a *Admin) Tokens(ctx context.Context) (all []Token, err error) {
 	return all, withMessage(err, "")
 }
 
-// RenewToken lets a token expire after a period from now, which the cluster may shorten; 0 is its longest.
-func (a *Admin) RenewToken(ctx context.Context, id string, period time.Duration) (Token, error) {
-	return a.changeToken(ctx, a.kadm.RenewDelegationToken, id, period)
-}
-
-// ExpireToken deletes a token. To let it expire later, renew it for that long.
-func (a *Admin) ExpireToken(ctx context.Context, id string) (Token, error) {
-	return a.changeToken(ctx, a.kadm.ExpireDelegationToken, id, -time.Millisecond)
-}
-
-type tokenChange func(ctx context.Context, hmac []byte, period time.Duration) (expires time.Time, err error)
-
-// changeToken looks up the password, by which requests name a token, so that no command line has to hold it.
-func (a *Admin) changeToken(ctx context.Context, change tokenChange, id string, period time.Duration) (Token, error) {
+// SetTokenExpiry renews a token for a period from now, which the cluster may shorten; 0 is its longest. A negative period deletes the
+// token. It looks up the password, by which requests name a token, so that no command line has to hold it.
+func (a *Admin) SetTokenExpiry(ctx context.Context, id string, period time.Duration) (Token, error) {
+	change := a.kadm.RenewDelegationToken
+	if period < 0 {
+		change = a.kadm.ExpireDelegationToken
+	}
 	all, err := a.Tokens(ctx)
 	i := slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
 	if i < 0 {

@@ -302,14 +302,12 @@ func (a *Admin) DeleteTopics(ctx context.Context, names ...string) (deleted []st
 }
 
 // GrowTopic raises a topic's partition count to total.
-func (a *Admin) GrowTopic(ctx context.Context, name string, total int32) error {
-	results, err := a.kadm.UpdatePartitions(ctx, int(total), name)
-	return cmp.Or(err, topicError(name, results[name].Err, results[name].ErrMessage))
-}
-
-// CheckGrowth returns the error that GrowTopic would.
-func (a *Admin) CheckGrowth(ctx context.Context, name string, total int32) error {
-	results, err := a.kadm.ValidateUpdatePartitions(ctx, int(total), name)
+func (a *Admin) GrowTopic(ctx context.Context, name string, total int32, validateOnly bool) error {
+	grow := a.kadm.UpdatePartitions
+	if validateOnly {
+		grow = a.kadm.ValidateUpdatePartitions
+	}
+	results, err := grow(ctx, int(total), name)
 	return cmp.Or(err, topicError(name, results[name].Err, results[name].ErrMessage))
 }
 

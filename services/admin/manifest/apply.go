@@ -93,8 +93,8 @@ func batches(changes []Change) (all [][]*Change) {
 		if c.Status != Planned {
 			continue
 		}
-		if last < 0 || singly[c.Kind] != nil || len(all[last]) == namesPerRequest || all[last][0].Kind != c.Kind || all[last][0].Action != c.Action ||
-			all[last][0].resource.acl.Permission != c.resource.acl.Permission {
+		if last < 0 || singly[c.Kind] != nil || len(all[last]) == namesPerRequest || all[last][0].Kind != c.Kind ||
+			all[last][0].Action != c.Action || all[last][0].resource.acl.Permission != c.resource.acl.Permission {
 			all, last = append(all, nil), last+1
 		}
 		all[last] = append(all[last], c)
@@ -149,9 +149,8 @@ func (r run) send(ctx context.Context, batch []*Change) (refused kafkaadmin.Refu
 func (r run) replicas(ctx context.Context, batch []*Change, direction int) error {
 	wanted := map[string]int{}
 	for _, c := range batch {
-		waitsForConfig := direction < 0 && slices.ContainsFunc(c.Settings, func(s Setting) bool { return s.Key == "min.insync.replicas" })
 		for _, s := range c.Settings {
-			if c.Kind == Topic && s.Key == replicasKey && cmp.Compare(atoi(s.value), atoi(*s.From)) == direction && (!r.checkOnly || !waitsForConfig) {
+			if c.Kind == Topic && s.Key == replicasKey && cmp.Compare(atoi(s.value), atoi(*s.From)) == direction {
 				wanted[c.Name] = atoi(s.value)
 			}
 		}
@@ -197,7 +196,6 @@ func (r run) deleteTopics(ctx context.Context, batch []*Change) error {
 // configs sets and unsets configs, and adds partitions.
 func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals, error) {
 	refused, changes := kafkaadmin.Refusals{}, map[string][]kafkaadmin.ConfigChange{}
-	grow := map[bool]func(context.Context, string, int32) error{false: r.Admin.GrowTopic, true: r.Admin.CheckGrowth}[r.checkOnly]
 	for _, c := range batch {
 		for _, s := range c.Settings {
 			var err error
@@ -207,7 +205,9 @@ func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals,
 				change.Op = kmsg.IncrementalAlterConfigOpDelete
 			case isShape(c.Kind, s.Key):
 				if change.Name = ""; s.Key == partitionsKey {
-					err = r.step(ctx, func(ctx context.Context) error { return grow(ctx, c.Name, int32(atoi(s.value))) })
+					err = r.step(ctx, func(ctx context.Context) error {
+						return r.Admin.GrowTopic(ctx, c.Name, int32(atoi(s.value)), r.checkOnly)
+					})
 				}
 			case s.Key == configdef.DeadLetterTopicConfig && r.created[id{Topic, s.value}], secret != nil && r.readSecret == nil:
 				change.Name = "" // It cannot be checked yet.

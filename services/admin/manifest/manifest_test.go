@@ -45,7 +45,7 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		"manages:\n  topics: *":                                       "a name that starts with * needs quotes",
 		"users: {a: {password: LEAK}}":                                "must not be in the file",
 		"users: {a: {password: {LEAK: }}}":                            "must not be in the file",
-		"users: {a: {mechanisms: PLAIN}}":                             "want SCRAM-SHA-256",
+		"users: {a: {mechanisms: PLAIN}}":                             "want one of SCRAM-SHA-256",
 		"cluster: {listener.name.a.ssl.key.password: LEAK}":           "must not be in the file",
 		"nodes: {one: {}}":                                            "a node's id",
 		"tenants: {a: {max.topic: 1}}":                                "did you mean max.topics?",

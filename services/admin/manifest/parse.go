@@ -243,11 +243,8 @@ func (p *parser) secret(n *yaml.Node, what string) *Secret {
 	return s
 }
 
-// The mechanisms of a user, and the bounds of their iterations.
-const (
-	scramSHA256, scramSHA512     = "SCRAM-SHA-256", "SCRAM-SHA-512"
-	minIterations, maxIterations = 4096, 16384
-)
+// The bounds of a user's iterations.
+const minIterations, maxIterations = kafkaadmin.DefaultIterations, 16384
 
 func (p *parser) user(r *resource, n *yaml.Node) {
 	what := r.String()
@@ -264,11 +261,12 @@ func (p *parser) user(r *resource, n *yaml.Node) {
 	if o.has("iterations") {
 		iterations = p.number(o.at("iterations"), what+": iterations", minIterations, maxIterations)
 	}
-	for _, m := range o.texts("mechanisms", scramSHA256, scramSHA512) {
-		r.settings[strings.ToUpper(m)] = iterations
+	mechanisms := kafkaadmin.ScramMechanisms()
+	if o.has("mechanisms") {
+		mechanisms = o.choices("mechanisms", mechanisms...)
 	}
-	if len(r.settings) == 0 || slices.ContainsFunc(sortedKeys(r.settings), func(m string) bool { return m != scramSHA256 && m != scramSHA512 }) {
-		o.fail("mechanisms", "mechanisms: want %s, %s or both", scramSHA256, scramSHA512)
+	for _, m := range mechanisms {
+		r.settings[m] = iterations
 	}
 }
 
@@ -276,23 +274,20 @@ func (p *parser) tenant(r *resource, e entry) {
 	if err := tenant.CheckName(r.name); err != nil {
 		p.fail(e.key, "%v", err)
 	}
-	for f := range p.entries(e.value, r.String()) {
-		if !slices.Contains(tenant.Keys(), f.name) {
-			p.unknown(f, r.String(), tenant.Keys())
-			continue
-		}
+	o := p.object(e.value, r.String(), tenant.Keys()...)
+	for _, key := range sortedKeys(o.values) {
 		separator := ","
-		if f.name == "principals" || f.name == "super.users" {
+		if key == "principals" || key == "super.users" {
 			separator = ";"
 		}
-		text, err := units.Plain(f.name, strings.Join(p.texts(f.value, r.String()+": "+f.name), separator))
+		text, err := units.Plain(key, strings.Join(o.texts(key), separator))
 		if err == nil {
-			_, err = tenant.Parse(r.name, map[string]string{f.name: text})
+			_, err = tenant.Parse(r.name, map[string]string{key: text})
 		}
 		if err != nil {
-			p.fail(f.key, "%s: %v", r, err)
+			o.fail(key, "%v", err)
 		}
-		r.settings[f.name] = value{text: text, at: p.place(f.key)}
+		r.settings[key] = value{text: text, at: p.place(o.at(key))}
 	}
 }
 

@@ -135,6 +135,8 @@ func matcher(kind Kind, patterns []string) func(string) bool {
 
 // diff compares all that is declared with what the cluster has of that, and of what the files manage.
 func diff(declared, live resources, o Options) ([]Change, error) {
+	declared.rankDenials(-1)
+	live.rankDenials(1)
 	var changes, removals []Change
 	var errs []error
 	for _, kind := range Kinds() {
@@ -161,27 +163,17 @@ func diff(declared, live resources, o Options) ([]Change, error) {
 		}
 		removals = append(removed, removals...)
 	}
-	all := append(changes, removals...)
-	denialsFirst(all)
-	return all, errors.Join(errs...)
+	return append(changes, removals...), errors.Join(errs...)
 }
 
-// denialsFirst orders ACLs so that nobody has more rights meanwhile than before or after: a rule that denies is created first and
-// deleted last.
-func denialsFirst(changes []Change) {
-	first := slices.IndexFunc(changes, func(c Change) bool { return c.Kind == ACL })
-	if first < 0 {
-		return
+// rankDenials orders ACLs so that nobody has more rights meanwhile than before or after: a rule that denies is created first, with
+// -1, and deleted last, with 1.
+func (all resources) rankDenials(rank int) {
+	for _, r := range all {
+		if r.acl.Permission == kmsg.ACLPermissionTypeDeny {
+			r.rank = rank
+		}
 	}
-	acls := changes[first:]
-	if end := slices.IndexFunc(acls, func(c Change) bool { return c.Kind != ACL }); end >= 0 {
-		acls = acls[:end]
-	}
-	rank := func(c Change) int {
-		deny := c.resource.acl.Permission == kmsg.ACLPermissionTypeDeny
-		return map[[2]bool]int{{false, true}: 0, {false, false}: 1, {true, false}: 2, {true, true}: 3}[[2]bool{c.Action == Delete, deny}]
-	}
-	slices.SortStableFunc(acls, func(a, b Change) int { return cmp.Compare(rank(a), rank(b)) })
 }
 
 // compare returns what must be set, and what the cluster has beyond that. Have is nil if the cluster lacks the resource.

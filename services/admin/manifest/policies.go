@@ -26,7 +26,8 @@ func (p *parser) policy(r *resource, e entry) {
 	o := p.object(e.value, r.String(), "min", "max", "allow", "forbid", "pattern", "or-default", "message")
 	_, subject := splitPolicy(r.name)
 	rule, err := kafkaadmin.PlainRule(topicpolicy.Rule{
-		Subject: subject, Min: o.text("min"), Max: o.text("max"), Allowed: o.texts("allow"), Pattern: o.text("pattern"), Message: o.text("message"),
+		Subject: subject, Min: o.text("min"), Max: o.text("max"), Allowed: o.texts("allow"),
+		Pattern: o.text("pattern"), Message: o.text("message"),
 		Forbidden: o.choice("forbid", "true", "false") == "true", OrDefault: o.choice("or-default", "true", "false") == "true",
 	})
 	if strings.HasPrefix(r.name, "/") {

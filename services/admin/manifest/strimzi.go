@@ -16,6 +16,9 @@ const (
 	kafkaUser  = "KafkaUser"
 )
 
+// scramSHA512 is the one mechanism that Strimzi has.
+const scramSHA512 = "SCRAM-SHA-512"
+
 func (p *parser) strimzi(k kubernetesObject) {
 	const group = "kafka.strimzi.io/"
 	mistakes := len(p.errs)

@@ -5,10 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -101,29 +99,22 @@ func (c *collector) scrubbed(value any, err error) (any, error) {
 
 // clusterConfigs returns the configs that are set, by resource.
 func clusterConfigs(ctx context.Context, a *kafkaadmin.Admin) (map[string]map[string]string, error) {
-	cluster, clusterErr := a.Cluster(ctx)
+	nodes, nodesErr := a.LiveNodes(ctx)
 	topics, topicsErr := a.Topics(ctx)
-	errs, names := []error{clusterErr, topicsErr}, map[string][]string{}
-	for _, n := range cluster.Nodes {
-		if !n.Fenced {
-			names[kafkaadmin.NodeResource] = append(names[kafkaadmin.NodeResource], fmt.Sprint(n.ID))
-		}
-	}
+	errs, names := []error{nodesErr, topicsErr}, map[string][]string{kafkaadmin.NodeResource: nodes}
 	for _, t := range topics {
 		names[kafkaadmin.TopicResource] = append(names[kafkaadmin.TopicResource], t.Name)
 	}
 	all := map[string]map[string]string{}
 	for kind, names := range names {
-		for chunk := range slices.Chunk(names, 500) {
-			described, err := a.ChangedConfigsOf(ctx, kind, chunk)
-			errs = append(errs, err)
-			for name, configs := range described {
-				values := map[string]string{}
-				for _, config := range configs {
-					if config.Value != nil && (kind == kafkaadmin.NodeResource || config.Source == kind) {
-						values[config.Name] = disclose(config.Name, *config.Value)
-						all[kind+" "+name] = values
-					}
+		described, err := a.ChangedConfigsOf(ctx, kind, names)
+		errs = append(errs, err)
+		for name, configs := range described {
+			values := map[string]string{}
+			for _, config := range configs {
+				if config.Value != nil && (kind == kafkaadmin.NodeResource || config.Source == kind) {
+					values[config.Name] = disclose(config.Name, *config.Value)
+					all[kind+" "+name] = values
 				}
 			}
 		}

@@ -1,16 +1,10 @@
 package servers
 
 import (
-	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"log/slog"
-	"maps"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -97,72 +91,4 @@ func runPlayground(c *cobra.Command, shape playground.Config, flags settingFlags
 	}
 	logger := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
 	return playground.Run(c.Context(), shape, c.OutOrStdout(), logger)
-}
-
-// dataFlag names the directory of a playground that runs.
-func dataFlag(c *cobra.Command) *string {
-	return c.Flags().String("data", "playground", "`DIR` of the playground")
-}
-
-func oneProcess(_ *cobra.Command, args []string) error {
-	if len(args) != 1 {
-		return fmt.Errorf("want the name of one process, such as storage-1; got %d names", len(args))
-	}
-	return nil
-}
-
-func processCommand(name, short string) *cobra.Command {
-	c := &cobra.Command{Use: name + " NAME --data DIR", Short: short, Args: oneProcess}
-	dir := dataFlag(c)
-	c.RunE = func(c *cobra.Command, args []string) error {
-		return cli.Failed(playground.Command(c.Context(), *dir, name, args[0]))
-	}
-	return c
-}
-
-func downCommand() *cobra.Command {
-	c := &cobra.Command{Use: "down --data DIR", Short: "Stop the playground", Args: cli.NoArgs}
-	dir := dataFlag(c)
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return cli.Failed(playground.Down(c.Context(), *dir))
-	}
-	return c
-}
-
-func statusCommand() *cobra.Command {
-	c := &cobra.Command{Use: "status [--json] --data DIR", Short: "Show the processes", Args: cli.NoArgs}
-	dir := dataFlag(c)
-	asJSON := c.Flags().Bool("json", false, "print JSON")
-	c.RunE = func(c *cobra.Command, _ []string) error {
-		return cli.Failed(printStatus(c.Context(), c.OutOrStdout(), *dir, *asJSON))
-	}
-	return c
-}
-
-func printStatus(ctx context.Context, w io.Writer, dir string, asJSON bool) error {
-	processes, err := playground.Status(ctx, dir)
-	if err != nil {
-		return err
-	}
-	if asJSON {
-		e := json.NewEncoder(w)
-		e.SetIndent("", "  ")
-		return e.Encode(processes)
-	}
-	var rows [][]any
-	for _, p := range processes {
-		var addresses []string
-		for _, k := range slices.Sorted(maps.Keys(p.Addresses)) {
-			addresses = append(addresses, k+"="+p.Addresses[k])
-		}
-		if p.Zone != "" {
-			addresses = slices.Insert(addresses, 0, "zone="+p.Zone)
-		}
-		pid := "-"
-		if p.PID != 0 {
-			pid = fmt.Sprint(p.PID)
-		}
-		rows = append(rows, []any{p.Name, p.Service, pid, strings.Join(addresses, " "), p.State})
-	}
-	return cli.WriteColumns(w, rows)
 }

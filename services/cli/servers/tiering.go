@@ -1,6 +1,8 @@
 package servers
 
 import (
+	"context"
+	"io"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -9,11 +11,15 @@ import (
 	"chancery.example/chancery.git/services/cli/tieringadmin"
 )
 
-// instanceFlags name the admin ports of tiering instances.
-func instanceFlags(c *cobra.Command, i *tieringadmin.Instances) {
+// askingInstances makes a command ask the admin ports of tiering instances.
+func askingInstances(c *cobra.Command, run func(context.Context, io.Writer, tieringadmin.Instances) error) *cobra.Command {
+	var i tieringadmin.Instances
 	c.Flags().StringSliceVar(&i.Addresses, "admin", []string{"127.0.0.1:9644"}, "admin `HOST:PORT` of each tiering instance (admin.listeners)")
 	adminTLSFlags(c, &i.Keystore, &i.Truststore)
 	c.Flags().BoolVar(&i.JSON, "json", false, "print JSON")
+	c.Args = cli.NoArgs
+	c.RunE = func(c *cobra.Command, _ []string) error { return cli.Failed(run(c.Context(), c.OutOrStdout(), i)) }
+	return c
 }
 
 func adminTLSFlags(c *cobra.Command, keystore, truststore *string) {
@@ -23,23 +29,15 @@ func adminTLSFlags(c *cobra.Command, keystore, truststore *string) {
 }
 
 func tieringStatusCommand() *cobra.Command {
-	var instances tieringadmin.Instances
-	c := &cobra.Command{
+	return askingInstances(&cobra.Command{
 		Use:   "status [--admin HOST:PORT,...] [--json]",
 		Short: "Show each tiered partition's remote segments, backlog and failures",
-		Args:  cli.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return cli.Failed(tieringadmin.Status(c.Context(), c.OutOrStdout(), instances))
-		},
-	}
-	instanceFlags(c, &instances)
-	return c
+	}, tieringadmin.Status)
 }
 
 func tieringCheckCommand() *cobra.Command {
-	var instances tieringadmin.Instances
 	var o tieringadmin.CheckOptions
-	c := &cobra.Command{
+	c := askingInstances(&cobra.Command{
 		Use: "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--forget-orphans] " +
 			"[--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",
 		Short: "Compare the object store with the metadata, and repair differences",
@@ -59,12 +57,9 @@ func tieringCheckCommand() *cobra.Command {
 			"The relay's objects are only counted: nothing refers to them, and tiering instances delete them after relay.retention.ms.\n" +
 			"Objects below an earlier rsm.config.prefix are only looked at with --former-prefix.\n\n" +
 			"Exit code: 0 when nothing is left to be repaired, 3 when there are differences, 1 when not everything could be compared or done, 2 for a wrong command line.",
-		Args: cli.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return cli.Failed(tieringadmin.Check(c.Context(), c.OutOrStdout(), instances, o))
-		},
-	}
-	instanceFlags(c, &instances)
+	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+		return tieringadmin.Check(ctx, out, of, o)
+	})
 	c.Flags().BoolVar(&o.Repair, "repair", false,
 		"adopt or delete orphans, abort unfinished uploads, and restore missing and damaged segments from replicas")
 	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "give up missing segments that no replica has: consumers skip their offsets")
@@ -77,8 +72,7 @@ func tieringCheckCommand() *cobra.Command {
 }
 
 func tieringTakeOverCommand() *cobra.Command {
-	var instances tieringadmin.Instances
-	c := &cobra.Command{
+	return askingInstances(&cobra.Command{
 		Use:   "take-over [--admin HOST:PORT,...] [--json]",
 		Short: "Make a restored cluster the owner of its objects in the store",
 		Long: "Make this cluster the owner of its objects in the store, so that it copies and deletes segments again.\n" +
@@ -86,11 +80,5 @@ func tieringTakeOverCommand() *cobra.Command {
 			"This cluster's retention applies from then on: 'chancery tiering status' shows beforehand what that deletes.\n" +
 			"Never run it in a drill. Name all tiering instances. It has to run on their own machines,\n" +
 			"or with an admin certificate (--keystore).",
-		Args: cli.NoArgs,
-		RunE: func(c *cobra.Command, _ []string) error {
-			return cli.Failed(tieringadmin.TakeOver(c.Context(), c.OutOrStdout(), instances))
-		},
-	}
-	instanceFlags(c, &instances)
-	return c
+	}, tieringadmin.TakeOver)
 }

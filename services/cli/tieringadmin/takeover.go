@@ -1,8 +1,8 @@
 package tieringadmin
 
 import (
+	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,29 +13,14 @@ import (
 
 // TakeOver makes the instances' cluster the owner of its objects in the store. It fails unless that covers all shards.
 func TakeOver(ctx context.Context, out io.Writer, of Instances) error {
-	reports := []tieringclient.TakeOverReport{}
-	var errs []error
+	var reports []tieringclient.TakeOverReport
 	shards, all := 0, 0
-	for _, address := range of.Addresses {
-		var r tieringclient.TakeOverReport
-		if err := of.ask(ctx, http.MethodPost, address, tieringclient.TakeOverPath, nil, &r); err != nil {
-			errs = append(errs, err)
-			continue
-		}
+	err := askAll(ctx, of, http.MethodPost, tieringclient.TakeOverPath, nil, func(address string, r tieringclient.TakeOverReport) {
 		r.Instance = address
 		reports = append(reports, r)
 		shards, all = shards+r.Shards, max(all, r.ShardsInAll)
-		if !of.JSON {
-			fmt.Fprintf(out, "%s: took over the objects of %d of %d shards\n", address, r.Shards, r.ShardsInAll)
-			for _, p := range r.Expiring {
-				fmt.Fprintln(out, expiring(p))
-			}
-		}
-	}
-	if of.JSON {
-		errs = append(errs, json.NewEncoder(out).Encode(reports))
-	}
-	if err := errors.Join(errs...); err != nil {
+	})
+	if err := errors.Join(err, show(out, of, reports, printTakeOvers)); err != nil {
 		return err
 	}
 	if shards < all || all == 0 {
@@ -43,4 +28,13 @@ func TakeOver(ctx context.Context, out io.Writer, of Instances) error {
 			"and try again when none is starting", shards, all)
 	}
 	return nil
+}
+
+func printTakeOvers(out *bufio.Writer, reports []tieringclient.TakeOverReport) {
+	for _, r := range reports {
+		fmt.Fprintf(out, "%s: took over the objects of %d of %d shards\n", r.Instance, r.Shards, r.ShardsInAll)
+		for _, p := range r.Expiring {
+			fmt.Fprintln(out, expiring(p))
+		}
+	}
 }

@@ -6,6 +6,7 @@
 package tieringadmin
 
 import (
+	"bufio"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -31,41 +32,50 @@ type Instances struct {
 	Keystore, Truststore string
 }
 
-func (i Instances) ask(ctx context.Context, method, address, path string, q url.Values, into any) error {
-	c := adminclient.Client{Of: "a tiering instance with remote.log.storage.system.enable=true", Keystore: i.Keystore, Truststore: i.Truststore}
-	return c.Ask(ctx, method, address, path, q, into)
-}
-
-// Status prints how the remote tier of each partition is.
-func Status(ctx context.Context, out io.Writer, of Instances) error {
-	all := []tieringclient.PartitionStatus{}
+// askAll calls each with the answers of the instances that give one.
+func askAll[T any](ctx context.Context, of Instances, method, path string, q url.Values, each func(address string, answer T)) error {
+	c := adminclient.Client{Of: "a tiering instance with remote.log.storage.system.enable=true", Keystore: of.Keystore, Truststore: of.Truststore}
 	var errs []error
 	for _, address := range of.Addresses {
-		var some []tieringclient.PartitionStatus
-		errs = append(errs, of.ask(ctx, http.MethodGet, address, tieringclient.StatusPath, nil, &some))
-		all = append(all, some...)
-	}
-	slices.SortStableFunc(all, func(a, b tieringclient.PartitionStatus) int {
-		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
-	})
-	if of.JSON {
-		errs = append(errs, json.NewEncoder(out).Encode(all))
-	} else {
-		errs = append(errs, printStatus(out, all))
+		var answer T
+		err := c.Ask(ctx, method, address, path, q, &answer)
+		if errs = append(errs, err); err == nil {
+			each(address, answer)
+		}
 	}
 	return errors.Join(errs...)
 }
 
-func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
+// show prints answers as JSON or as text. The text's write errors come up when it is flushed.
+func show[T any](out io.Writer, of Instances, answers []T, text func(*bufio.Writer, []T)) error {
+	if of.JSON {
+		return json.NewEncoder(out).Encode(append([]T{}, answers...))
+	}
+	w := bufio.NewWriter(out)
+	text(w, answers)
+	return w.Flush()
+}
+
+// Status prints how the remote tier of each partition is.
+func Status(ctx context.Context, out io.Writer, of Instances) error {
+	var all []tieringclient.PartitionStatus
+	err := askAll(ctx, of, http.MethodGet, tieringclient.StatusPath, nil, func(_ string, some []tieringclient.PartitionStatus) {
+		all = append(all, some...)
+	})
+	slices.SortStableFunc(all, func(a, b tieringclient.PartitionStatus) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return errors.Join(err, show(out, of, all, printStatus))
+}
+
+func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 	rows := [][]any{{"TOPIC", "PARTITION", "REMOTE SEGMENTS", "REMOTE BYTES", "COPY LAG SEGMENTS", "COPY LAG BYTES",
 		"BEING DELETED", "REASON"}}
 	for _, p := range all {
 		rows = append(rows, []any{p.Topic, p.Partition, p.RemoteSegments, p.RemoteBytes, p.CopyLagSegments, p.CopyLagBytes,
 			p.DeleteLagSegments, p.Reason})
 	}
-	if err := cli.WriteColumns(out, rows); err != nil {
-		return err
-	}
+	_ = cli.WriteColumns(out, rows)
 	printed := map[string]bool{"": true}
 	for _, p := range all {
 		if !printed[p.StoreFailure] {
@@ -89,7 +99,6 @@ func printStatus(out io.Writer, all []tieringclient.PartitionStatus) error {
 			fmt.Fprintf(out, "%s-%d failed %d times in a row, last with: %s\n", p.Topic, p.Partition, p.Failures, p.Failure)
 		}
 	}
-	return nil
 }
 
 func expiring(p tieringclient.PartitionStatus) string {
@@ -133,25 +142,13 @@ func (o *CheckOptions) query() (method string, q url.Values) {
 // another one when not everything could be compared.
 func Check(ctx context.Context, out io.Writer, of Instances, o CheckOptions) error {
 	method, q := o.query()
-	reports := []tieringclient.CheckReport{}
-	var errs []error
-	for _, address := range of.Addresses {
-		var report tieringclient.CheckReport
-		if err := of.ask(ctx, method, address, tieringclient.CheckPath, q, &report); err != nil {
-			errs = append(errs, err)
-			continue
-		}
-		report.Instance = address
-		reports = append(reports, report)
-	}
+	var reports []tieringclient.CheckReport
+	unanswered := askAll(ctx, of, method, tieringclient.CheckPath, q, func(address string, r tieringclient.CheckReport) {
+		r.Instance = address
+		reports = append(reports, r)
+	})
 	left, err := summary(reports)
-	errs = append(errs, err)
-	if of.JSON {
-		errs = append(errs, json.NewEncoder(out).Encode(reports))
-	} else {
-		errs = append(errs, printReports(out, reports))
-	}
-	if err := errors.Join(errs...); err != nil {
+	if err := errors.Join(unanswered, err, show(out, of, reports, printReports)); err != nil {
 		return err
 	}
 	if left > 0 {
@@ -184,7 +181,7 @@ func summary(reports []tieringclient.CheckReport) (left int, err error) {
 	return left, nil
 }
 
-func printReports(out io.Writer, reports []tieringclient.CheckReport) error {
+func printReports(out *bufio.Writer, reports []tieringclient.CheckReport) {
 	rows := [][]any{{"KIND", "STATE", "PARTITION", "SEGMENT", "BYTES", "OBJECT", "DETAIL"}}
 	for _, r := range reports {
 		for _, d := range r.Differences {
@@ -195,28 +192,22 @@ func printReports(out io.Writer, reports []tieringclient.CheckReport) error {
 			rows = append(rows, []any{d.Kind, state, partitionOf(&d), cmp.Or(d.Segment, "-"), d.Bytes, d.Key, d.Detail})
 		}
 	}
-	var errs []error
 	if len(rows) > 1 {
-		errs = append(errs, cli.WriteColumns(out, rows))
+		_ = cli.WriteColumns(out, rows)
 	}
 	for _, r := range reports {
 		for _, e := range r.Errors {
-			_, err := fmt.Fprintf(out, "%s: error: %s\n", r.Instance, e)
-			errs = append(errs, err)
+			fmt.Fprintf(out, "%s: error: %s\n", r.Instance, e)
 		}
-		_, err := fmt.Fprintf(out, "%s: %d of %d shards, %d segments, %d objects, %d differences, %d stale uploads\n",
+		fmt.Fprintf(out, "%s: %d of %d shards, %d segments, %d objects, %d differences, %d stale uploads\n",
 			r.Instance, r.Shards, r.ShardsInAll, r.Segments, r.Objects, len(r.Differences), r.StaleUploads)
-		errs = append(errs, err)
 		if r.NotOwner != "" {
-			_, err := fmt.Fprintf(out, "%s: %s\n", r.Instance, notOwner(r.NotOwner))
-			errs = append(errs, err)
+			fmt.Fprintf(out, "%s: %s\n", r.Instance, notOwner(r.NotOwner))
 		}
 		if r.RelayObjects > 0 {
-			_, err := fmt.Fprintf(out, "%s: the cluster has %d relay objects, of which %d are overdue for deletion\n", r.Instance, r.RelayObjects, r.RelayOverdue)
-			errs = append(errs, err)
+			fmt.Fprintf(out, "%s: the cluster has %d relay objects, of which %d are overdue for deletion\n", r.Instance, r.RelayObjects, r.RelayOverdue)
 		}
 	}
-	return errors.Join(errs...)
 }
 
 // partitionOf names the partition of a difference as well as it is known: the topic of an orphan may be gone.

@@ -1,0 +1,132 @@
+package servers
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/cli/playground"
+)
+
+// controlling makes a command act on the playground that runs in the directory of --data.
+func controlling(c *cobra.Command, run func(ctx context.Context, dir string, args []string) error) *cobra.Command {
+	dir := c.Flags().String("data", "playground", "`DIR` of the playground")
+	c.RunE = func(c *cobra.Command, args []string) error { return cli.Failed(run(c.Context(), *dir, args)) }
+	return c
+}
+
+func oneProcess(_ *cobra.Command, args []string) error {
+	if len(args) != 1 {
+		return fmt.Errorf("want the name of one process, such as storage-1; got %d names", len(args))
+	}
+	return nil
+}
+
+func processCommand(name, short string) *cobra.Command {
+	c := &cobra.Command{Use: name + " NAME --data DIR", Short: short, Args: oneProcess}
+	return controlling(c, func(ctx context.Context, dir string, args []string) error {
+		return playground.Command(ctx, dir, name, args[0])
+	})
+}
+
+func downCommand() *cobra.Command {
+	c := &cobra.Command{Use: "down --data DIR", Short: "Stop the playground", Args: cli.NoArgs}
+	return controlling(c, func(ctx context.Context, dir string, _ []string) error { return playground.Down(ctx, dir) })
+}
+
+func addCommand() *cobra.Command {
+	c := &cobra.Command{
+		Use:   "add [--zone ZONE] --data DIR",
+		Short: "Add a storage node",
+		Long:  "Start another storage node, on the ports that follow the playground's range. It is part of the playground at later starts too.",
+		Args:  cli.NoArgs,
+	}
+	zone := c.Flags().String("zone", "", "put it into this `ZONE`, instead of the one with the fewest storage nodes")
+	return controlling(c, func(ctx context.Context, dir string, _ []string) error {
+		added, err := playground.AddStorage(ctx, dir, *zone)
+		if err != nil {
+			return err
+		}
+		if added.Zone != "" {
+			added.Name += " in zone " + added.Zone
+		}
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is ready. 'chancery balancer status' shows how it is filled.\n", added.Name)
+		return err
+	})
+}
+
+func removeCommand() *cobra.Command {
+	c := &cobra.Command{Use: "remove NAME --data DIR", Short: "Drain a storage node, stop it and delete its directory", Args: oneProcess}
+	return controlling(c, func(ctx context.Context, dir string, args []string) error {
+		binary, err := os.Executable()
+		if err != nil {
+			return err
+		}
+		if err := playground.RemoveStorage(ctx, dir, args[0], binary, c.ErrOrStderr()); err != nil {
+			return err
+		}
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is removed.\n", args[0])
+		return err
+	})
+}
+
+func rollCommand() *cobra.Command {
+	var o playground.RollOptions
+	c := &cobra.Command{
+		Use:   "roll [NAME ...] [--binary FILE] --data DIR",
+		Short: "Restart or upgrade processes one at a time",
+		Long:  "Restart the named processes, or all that are running, one at a time. Each must be ready, with its replicas in sync, before the next stops.",
+	}
+	c.Flags().StringVar(&o.Binary, "binary", "", "run this `FILE` from now on, to upgrade or roll back")
+	c.Flags().DurationVar(&o.Timeout, "timeout", 2*time.Minute, "how long each process may take")
+	c.Flags().DurationVar(&o.GatewayPause, "gateway-pause", 11*time.Second, "how long to wait before each gateway, since clients limit how often they refresh metadata")
+	return controlling(c, func(ctx context.Context, dir string, names []string) error {
+		o.Names = names
+		return playground.Roll(ctx, dir, o, c.OutOrStdout())
+	})
+}
+
+func statusCommand() *cobra.Command {
+	c := &cobra.Command{Use: "status [--json] --data DIR", Short: "Show the processes", Args: cli.NoArgs}
+	asJSON := c.Flags().Bool("json", false, "print JSON")
+	return controlling(c, func(ctx context.Context, dir string, _ []string) error {
+		return printStatus(ctx, c.OutOrStdout(), dir, *asJSON)
+	})
+}
+
+func printStatus(ctx context.Context, w io.Writer, dir string, asJSON bool) error {
+	processes, err := playground.Status(ctx, dir)
+	if err != nil {
+		return err
+	}
+	if asJSON {
+		e := json.NewEncoder(w)
+		e.SetIndent("", "  ")
+		return e.Encode(processes)
+	}
+	var rows [][]any
+	for _, p := range processes {
+		var addresses []string
+		for _, k := range slices.Sorted(maps.Keys(p.Addresses)) {
+			addresses = append(addresses, k+"="+p.Addresses[k])
+		}
+		if p.Zone != "" {
+			addresses = slices.Insert(addresses, 0, "zone="+p.Zone)
+		}
+		pid := "-"
+		if p.PID != 0 {
+			pid = fmt.Sprint(p.PID)
+		}
+		rows = append(rows, []any{p.Name, p.Service, pid, strings.Join(addresses, " "), p.State})
+	}
+	return cli.WriteColumns(w, rows)
+}
