@@ -17,8 +17,8 @@ func strimziRule(rule string) string {
 }
 
 const (
-	scramUser  = "{authentication: {type: scram-sha-512}}"
-	secretHead = "apiVersion: v1\nkind: Secret\nmetadata: {name: u}\n"
+	scramUser = "{authentication: {type: scram-sha-512}}"
+	holderOfU = "apiVersion: v1\nkind: Secret\nmetadata: {name: u}\n"
 )
 
 func TestStrimziMeansTheSameAsOurFiles(t *testing.T) {
@@ -78,7 +78,7 @@ func TestStrimziMistakesNameTheirCause(t *testing.T) {
 	labelled := func(name string) string {
 		return strimzi(kafkaTopic, name+", labels: {strimzi.io/cluster: "+name+"}", "{}")
 	}
-	for text, want := range map[string]string{ //nolint:gosec // The passwords are made up.
+	for text, want := range map[string]string{
 		strimzi(kafkaTopic, "a", "{partition: 3}"):                                                `a.yaml:4: KafkaTopic "a": spec: unknown key "partition", did you mean partitions?`,
 		strimzi(kafkaTopic, "a", "{config: {replicas: 3}}"):                                       "belongs beside the key config,",
 		strimzi(kafkaTopic, "{{ .Values.name }}", "{}"):                                           "looks like a template",
@@ -101,10 +101,10 @@ func TestStrimziMistakesNameTheirCause(t *testing.T) {
 		strimziRule("{resource: {type: topic}, operation: Read}"):                                 "it needs a name",
 		strimziRule("{resource: {type: topic, name: t, patternType: prefixed}, operation: Read}"): "want one of literal, prefix",
 		strimziRule("{resource: {type: topic, name: t}, operation: Read, type: refuse}"):          "want one of allow, deny",
-		user + secretHead + "data: {password: LEAK!}":                                             "not base64",
-		user + secretHead + "stringData: {pass: LEAK}":                                            `"password" is missing`,
-		user + secretHead + "stringData: {password: LEAK}\nsops: {}":                              "it is encrypted",
-		user + secretHead + "---\n" + secretHead:                                                  "it is also at a.yaml:10",
+		user + holderOfU + "data: {password: LEAK!}":                                              "not base64",
+		user + holderOfU + "stringData: {pass: LEAK}":                                             `"password" is missing`,
+		user + holderOfU + "stringData: {password: LEAK}\nsops: {}":                               "it is encrypted",
+		user + holderOfU + "---\n" + holderOfU:                                                    "it is also at a.yaml:10",
 	} {
 		if _, err := parse(text); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "LEAK") {
 			t.Errorf("%q: got %v, want an error with %q and no secret", text, err, want)
@@ -114,10 +114,10 @@ func TestStrimziMistakesNameTheirCause(t *testing.T) {
 
 func TestStrimziPasswordsComeFromSecrets(t *testing.T) {
 	named := "{authentication: {type: scram-sha-512, password: {valueFrom: {secretKeyRef: {name: u, key: k}}}}}"
-	elsewhere := strings.Replace(secretHead, "name: u", "name: u, namespace: b", 1) + "stringData: {password: other}"
+	elsewhere := strings.Replace(holderOfU, "name: u", "name: u, namespace: b", 1) + "stringData: {password: other}"
 	for _, c := range []struct{ user, secret, want string }{
-		{strimzi(kafkaUser, "u", scramUser), secretHead + "data: {password: c2VjcmV0}", "secret"},
-		{strimzi(kafkaUser, "u, namespace: a", named), secretHead + "data: {k: c2VjcmV0}\nstringData: {k: “007”}", "“007”"},
+		{strimzi(kafkaUser, "u", scramUser), holderOfU + "data: {password: c2VjcmV0}", "secret"},
+		{strimzi(kafkaUser, "u, namespace: a", named), holderOfU + "data: {k: c2VjcmV0}\nstringData: {k: “007”}", "“007”"},
 		{strimzi(kafkaUser, "u, namespace: a", scramUser), elsewhere, ""},
 	} {
 		m, err := parse(c.user, c.secret)
@@ -139,7 +139,7 @@ func TestStrimziPartsThatAreLeftOutAreNamed(t *testing.T) {
 		strimzi(kafkaUser, "u, annotations: {strimzi.io/pause-reconciliation: 'true'}", scramUser): "is left as it is",
 		strimzi(kafkaUser, "u", "{authentication: {type: tls, validityDays: 9}}"):                  "issue one for CN=u",
 		strimzi(kafkaUser, "u", "{template: {secret: {}}}"):                                        "no Secret is made",
-		secretHead: "no KafkaUser takes its password",
+		holderOfU: "no KafkaUser takes its password",
 	} {
 		m, err := parse("topics: {a: {}}", text)
 		if err != nil || len(m.declared) != 1 || len(m.LeftOut) != 1 || !strings.Contains(m.LeftOut[0], want) {
