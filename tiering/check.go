@@ -39,12 +39,11 @@ type CheckOptions struct {
 // Check compares the store with the metadata of the shards that this instance owns. Only their owner can identify an
 // orphan: it knows of every copy before its object exists.
 func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.CheckReport, error) {
-	inventory, ok := s.store.(objectstore.Inventory)
-	if !s.settings.enabled || !ok {
+	if s.store == nil {
 		return nil, errors.New("this instance has no store that can be listed")
 	}
 	began := time.Now()
-	c := &check{server: s, inventory: inventory, options: o, began: began, shards: s.serving(), found: map[string]objectstore.Object{}}
+	c := &check{server: s, options: o, began: began, shards: s.serving(), found: map[string]objectstore.Object{}}
 	c.unsound = map[kafka.TopicIDPartition]bool{}
 	c.suspect = map[uuid.UUID]bool{}
 	for _, f := range s.reader.Failures() {
@@ -72,11 +71,10 @@ func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.Chec
 
 // check is a Check in progress.
 type check struct {
-	server    *Server
-	inventory objectstore.Inventory
-	options   CheckOptions
-	began     time.Time
-	shards    map[int32]ownedShard
+	server  *Server
+	options CheckOptions
+	began   time.Time
+	shards  map[int32]ownedShard
 	// found holds the segment objects of these shards, by key.
 	found  map[string]objectstore.Object
 	report tieringclient.CheckReport
@@ -94,7 +92,7 @@ func (c *check) list(ctx context.Context) error {
 	}
 	for _, former := range prefixes {
 		scope := objectstore.Scope{Partition: objectstore.AllPartitions, Former: former}
-		if err := c.inventory.ListObjects(ctx, scope, c.visit); err != nil {
+		if err := c.server.store.ListObjects(ctx, scope, c.visit); err != nil {
 			return err
 		}
 	}
@@ -148,7 +146,7 @@ func (c *check) compare(ctx context.Context) {
 // segment looks for the object of a segment.
 func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.Entry) {
 	m := keeper.SegmentMetadata(e)
-	key, err := c.inventory.ObjectKey(m)
+	key, err := c.server.store.ObjectKey(m)
 	if err != nil {
 		c.failed(fmt.Errorf("segment %s of %s: %w", e.ID, e.Topic, err))
 		c.unsound[e.Partition] = true

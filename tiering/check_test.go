@@ -13,7 +13,7 @@ import (
 
 // oneSegment is a store that lists nothing and answers reads of any segment alike.
 type oneSegment struct {
-	objectstore.InventoryManager
+	objectstore.Manager
 	err error
 }
 
@@ -36,7 +36,7 @@ func TestMissingSegments(t *testing.T) {
 		"store away":           {objectstore.ErrTransient, "", true},
 	} {
 		store := oneSegment{err: x.answer}
-		c := &check{server: &Server{store: store}, inventory: store, began: time.Now(), found: map[string]objectstore.Object{}}
+		c := &check{server: &Server{store: store}, began: time.Now(), found: map[string]objectstore.Object{}}
 		kind, _, err := c.inspect(t.Context(), &objectstore.SegmentMetadata{SizeBytes: 10}, false)
 		if kind != x.kind || (err != nil) != x.fails {
 			t.Errorf("%s: got %q, error %v; want %q, error %v", name, kind, err, x.kind, x.fails)
@@ -46,7 +46,7 @@ func TestMissingSegments(t *testing.T) {
 
 // listing is a store that lists some objects of each partition.
 type listing struct {
-	objectstore.InventoryManager
+	objectstore.Manager
 	objects map[int32][]objectstore.Object
 }
 
@@ -62,7 +62,7 @@ func (s listing) ListObjects(_ context.Context, scope objectstore.Scope, visit f
 // TestDeletedObjectsAreNoOrphans: a segment may be deleted, and forgotten, between the look at the store and that at the metadata.
 func TestDeletedObjectsAreNoOrphans(t *testing.T) {
 	store := listing{objects: map[int32][]objectstore.Object{1: {{Key: "a"}, {Key: "left"}}, 2: {{Key: "gone"}}}}
-	c := &check{inventory: store}
+	c := &check{server: &Server{store: store}}
 	for key, want := range map[string]bool{"left": true, "gone": false} {
 		there, err := c.isListed(t.Context(), objectstore.Object{Key: key}, kafka.TopicIDPartition{Partition: 1})
 		if there != want || err != nil {

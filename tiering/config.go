@@ -16,7 +16,6 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
-	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
@@ -40,8 +39,6 @@ type Config struct {
 	// remote.log.metadata.custom.metadata.max.bytes, the settings of __remote_log_metadata (rlmm.config.), those of the relay, and the topic
 	// defaults. Pool sizes, the cache size and the quotas follow dynamic config changes.
 	Properties map[string]string
-	// Step is called at each named step of a copy or a deletion, for tests that stop there; nil outside tests.
-	Step func(name string) error
 }
 
 // Metadata is the instance's view of the metadata log; *metadata.Follower implements it.
@@ -112,27 +109,23 @@ func (s *Server) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	store, err := stores.Stores().Open(ctx, s.settings.node.String(stores.ClassNameConfig), config, segmentstore.Deps{
-		Metrics: s.deps.Metrics, Logger: s.deps.Logger, HasSegments: s.hasSegments, Step: s.config.Step,
+	store, err := stores.Open(ctx, s.settings.node.String(stores.ClassNameConfig), config, segmentstore.Deps{
+		Metrics: s.deps.Metrics, Logger: s.deps.Logger, HasSegments: s.hasSegments,
 	})
 	if err != nil {
 		return err
 	}
 	reader, err := coldread.New(store, config.ColdRead, coldread.Deps{Metrics: s.deps.Metrics, Logger: s.deps.Logger, FetchLimiter: s.settings.limits.fetching})
 	if err != nil {
-		return fmt.Errorf("cold reads: %w", closeBoth(store, err))
+		return fmt.Errorf("cold reads: %w", errors.Join(err, store.Close()))
 	}
 	reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
-	inventory, ok := store.(objectstore.Inventory)
-	if !ok {
-		return closeBoth(store, errors.Join(errors.New("this store cannot be listed"), reader.Close()))
-	}
-	bare, err := stores.Stores().OpenBare(ctx, s.settings.node.String(stores.ClassNameConfig), config, s.hasSegments)
+	bare, err := stores.OpenBare(ctx, s.settings.node.String(stores.ClassNameConfig), config, s.hasSegments)
 	if err != nil {
-		return closeBoth(store, errors.Join(err, reader.Close()))
+		return errors.Join(err, reader.Close(), store.Close())
 	}
 	s.store, s.reader = store, reader
-	s.env.Store, s.env.Inventory, s.env.Forget = store, inventory, reader.Forget
+	s.env.Store, s.env.Forget = store, reader.Forget
 	s.claims = owner.Claims{Store: bare, ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix, Checksums: config.Store.Checksums}
 	if s.relays() {
 		s.openRelay(config)

@@ -48,15 +48,11 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 	if err != nil {
 		return nil, nil, err
 	}
-	opened, err := stores.Stores().Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: logger})
+	store, err := stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: logger})
 	if err != nil {
 		return nil, nil, err
 	}
-	defer opened.Close()
-	store, ok := opened.(*segmentstore.Manager)
-	if !ok {
-		return nil, nil, errors.New("this store cannot be listed")
-	}
+	defer store.Close()
 
 	scan := &storeScan{
 		store: store, image: image, node: node, skipped: map[string]int{},
@@ -86,7 +82,7 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 
 // storeScan collects the objects of a store.
 type storeScan struct {
-	store *segmentstore.Manager
+	store objectstore.Inventory
 	image *metadata.Image
 	node  *configdef.Node
 

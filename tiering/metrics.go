@@ -70,11 +70,6 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	}
 }
 
-// topicKeeper is a store that keeps per-topic metrics and must be notified of deleted topics.
-type topicKeeper interface {
-	KeepTopics(wanted func(topic string) bool)
-}
-
 // wantedTopics selects the topics whose metrics are still needed: those that exist or still have remote data. The caller holds the
 // mutex.
 func (s *Server) wantedTopics() func(topic string) bool {
@@ -84,8 +79,6 @@ func (s *Server) wantedTopics() func(topic string) bool {
 	}
 	image := s.image.Load()
 	wanted := func(topic string) bool { return left[topic] || image.TopicByName(topic) != nil }
-	if k, ok := s.store.(topicKeeper); ok {
-		k.KeepTopics(wanted)
-	}
+	s.store.KeepTopics(wanted)
 	return wanted
 }

@@ -15,7 +15,7 @@ import (
 
 // countingStore is a store that counts by topic.
 type countingStore struct {
-	objectstore.RemoteStorageManager
+	objectstore.Manager
 	topics map[string]bool
 }
 

@@ -45,7 +45,7 @@ func (c *check) orphan(ctx context.Context, o objectstore.Object) {
 // isListed rechecks that an object exists: it may have been deleted since the listing, along with its metadata.
 func (c *check) isListed(ctx context.Context, o objectstore.Object, p kafka.TopicIDPartition) (there bool, err error) {
 	scope := objectstore.Scope{TopicID: p.TopicID, Partition: p.Partition, Former: &o.Prefix}
-	err = c.inventory.ListObjects(ctx, scope, func(listed objectstore.Object) error {
+	err = c.server.store.ListObjects(ctx, scope, func(listed objectstore.Object) error {
 		there = there || listed.Key == o.Key
 		return nil
 	})
@@ -107,7 +107,7 @@ func (c *check) deleteOrphan(ctx context.Context, shard ownedShard, o objectstor
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(c.inventory.DeleteObjects(ctx, []string{o.Key})...); err != nil {
+	if err := errors.Join(c.server.store.DeleteObjects(ctx, []string{o.Key})...); err != nil {
 		return err
 	}
 	c.server.deps.Logger.Info("deleted an orphan", "key", o.Key, "reason", d.Detail)
@@ -119,7 +119,7 @@ func (c *check) deleteOrphan(ctx context.Context, shard ownedShard, o objectstor
 // this instance's must be allowed to delete.
 func (c *check) staleUploads(ctx context.Context) (int, error) {
 	before := c.began.Add(-c.options.OlderThan)
-	stale, err := c.inventory.AbortStaleUploads(ctx, before, true)
+	stale, err := c.server.store.AbortStaleUploads(ctx, before, true)
 	if err != nil || stale == 0 || !c.options.Repair || len(c.shards) == 0 {
 		return stale, err
 	}
@@ -132,5 +132,5 @@ func (c *check) staleUploads(ctx context.Context) (int, error) {
 		}
 	}
 	c.server.deps.Logger.Info("aborting uploads that nobody has completed", "uploads", stale, "begun_before", before)
-	return c.inventory.AbortStaleUploads(ctx, before, false)
+	return c.server.store.AbortStaleUploads(ctx, before, false)
 }

@@ -111,7 +111,7 @@ func TestLostMetadataIsAdoptedAgain(t *testing.T) {
 		"by a pass": (*world).round,
 		"by fsck":   func(w *world) { w.expectCheck(repairAll, "map[orphan:3], 3 repaired") },
 		"although the copy seems unfinished": func(w *world) {
-			w.s.env.Inventory.ListObjects(w.t.Context(), objectstore.Scope{TopicID: tieredID}, func(o objectstore.Object) error {
+			w.s.env.Store.ListObjects(w.t.Context(), objectstore.Scope{TopicID: tieredID}, func(o objectstore.Object) error {
 				s := keeper.RecordOf("tiered", o.Segment, 0)
 				s.State = remotelog.CopyStarted
 				w.write(s)

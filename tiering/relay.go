@@ -34,7 +34,7 @@ func (s *Server) openRelay(config *stores.Config) {
 		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
 		MemoryBytes: node.Long("relay.memory.bytes"), Retention: node.Duration("relay.retention.ms"), Checksums: config.Store.Checksums,
 	}, relay.Deps{
-		Store: s.claims.Store, MayDelete: s.mayDeleteRelayObjects, Delete: s.env.Inventory.DeleteObjects, LoadIn: s.deps.LoadIn,
+		Store: s.claims.Store, MayDelete: s.mayDeleteRelayObjects, Delete: s.env.Store.DeleteObjects, LoadIn: s.deps.LoadIn,
 		Logger: s.deps.Logger,
 	})
 	unregister := s.deps.Metrics.Register(r.Collect)

@@ -105,7 +105,7 @@ func TestDamagedSegment(t *testing.T) {
 				w.s.deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
 				w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
 				m := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[1])
-				key, _ := w.s.store.(objectstore.Inventory).ObjectKey(m)
+				key, _ := w.s.store.ObjectKey(m)
 				if err := os.WriteFile(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], key), make([]byte, m.SizeBytes), 0o644); err != nil {
 					w.t.Fatal(err)
 				}
@@ -167,17 +167,17 @@ func TestRestartWithoutTheMountGivesNothingUp(t *testing.T) {
 }
 
 // unfindable is a store that lists its objects, but answers every read with "not found".
-type unfindable struct{ objectstore.InventoryManager }
+type unfindable struct{ objectstore.Manager }
 
 func (unfindable) FetchIndexes(context.Context, *objectstore.SegmentMetadata) (*objectstore.Indexes, error) {
 	return nil, objectstore.ErrNotFound
 }
 
 // understating is a store whose listing gives every object a size of 0.
-type understating struct{ objectstore.InventoryManager }
+type understating struct{ objectstore.Manager }
 
 func (s understating) ListObjects(ctx context.Context, scope objectstore.Scope, visit func(objectstore.Object) error) error {
-	return s.InventoryManager.ListObjects(ctx, scope, func(o objectstore.Object) error {
+	return s.Manager.ListObjects(ctx, scope, func(o objectstore.Object) error {
 		o.SizeBytes = 0
 		return visit(o)
 	})
@@ -185,8 +185,8 @@ func (s understating) ListObjects(ctx context.Context, scope objectstore.Scope, 
 
 func TestOnlyWhatWasReadAndFoundWrongIsGivenUp(t *testing.T) {
 	threeRemote(t, func(w *world) {
-		intact := w.s.store.(objectstore.InventoryManager)
-		for _, w.s.store = range []objectstore.RemoteStorageManager{unfindable{intact}, understating{intact}} {
+		intact := w.s.store
+		for _, w.s.store = range []objectstore.Manager{unfindable{intact}, understating{intact}} {
 			report, err := w.s.Check(w.t.Context(), CheckOptions{Verify: true, ForgetDamaged: true, ForgetMissing: true})
 			if err != nil || len(report.Differences) > 0 {
 				t.Errorf("%T: got %+v, %v; want no differences", w.s.store, report, err)

@@ -63,7 +63,7 @@ func copied(t *testing.T, play func(w *world), properties ...string) {
 // deleteObject takes the object of the segment that begins at an offset away, and what was kept of it.
 func (w *world) deleteObject(base int64) {
 	w.t.Helper()
-	inventory := w.s.store.(objectstore.Inventory)
+	inventory := w.s.store
 	for e := range w.view(tiered).Segments.All() {
 		if e.StartOffset == base {
 			m := keeper.SegmentMetadata(&e)
@@ -347,7 +347,7 @@ func (r readerAt) ReadAt(p []byte, at int64) (int, error) { return copy(p, r[at:
 
 // editedStore lists other objects than the store has.
 type editedStore struct {
-	objectstore.InventoryManager
+	objectstore.Manager
 	edit  func(o *objectstore.Object)
 	extra []objectstore.Object
 	stale int
@@ -359,7 +359,7 @@ func (s *editedStore) ListObjects(ctx context.Context, scope objectstore.Scope, 
 			return err
 		}
 	}
-	return s.InventoryManager.ListObjects(ctx, scope, func(o objectstore.Object) error {
+	return s.Manager.ListObjects(ctx, scope, func(o objectstore.Object) error {
 		s.edit(&o)
 		return visit(o)
 	})
@@ -374,7 +374,7 @@ func (s *editedStore) AbortStaleUploads(context.Context, time.Time, bool) (int, 
 func TestCheckOfOddObjects(t *testing.T) {
 	copied(t, func(w *world) {
 		time.Sleep(2 * time.Minute)
-		store := &editedStore{InventoryManager: w.s.store.(objectstore.InventoryManager), stale: 3, edit: func(*objectstore.Object) {}}
+		store := &editedStore{Manager: w.s.store, stale: 3, edit: func(*objectstore.Object) {}}
 		w.s.store = store
 		report, err := w.s.Check(w.t.Context(), CheckOptions{})
 		if err != nil || report.StaleUploads != 3 {
@@ -410,7 +410,7 @@ func TestCheckOfOddObjects(t *testing.T) {
 // TestOrphansAreLookedAtTwice: an object is deleted only when the metadata of now does not know it, and the store of now has it.
 func TestOrphansAreLookedAtTwice(t *testing.T) {
 	copied(t, func(w *world) {
-		inventory := w.s.store.(objectstore.Inventory)
+		inventory := w.s.store
 		known := &slices.Collect(w.view(tiered).Segments.All())[0]
 		key, err := inventory.ObjectKey(keeper.SegmentMetadata(known))
 		if err != nil {
@@ -422,7 +422,7 @@ func TestOrphansAreLookedAtTwice(t *testing.T) {
 			"a copy that was announced since": {Key: key, Segment: keeper.SegmentMetadata(known)},
 			"an object that is gone by now":   {Key: "no such key", Segment: gone},
 		} {
-			c := &check{server: w.s, inventory: inventory, options: CheckOptions{Repair: true, OlderThan: ever}, began: time.Now(), shards: w.s.serving()}
+			c := &check{server: w.s, options: CheckOptions{Repair: true, OlderThan: ever}, began: time.Now(), shards: w.s.serving()}
 			c.orphan(w.t.Context(), o)
 			if len(c.report.Differences) != 0 || len(c.report.Errors) != 0 || w.objects() != 6 {
 				t.Errorf("%s: got %+v, want no differences, and all 6 objects kept", name, c.report)

@@ -272,7 +272,7 @@ func (w *world) remote(p kafka.TopicIDPartition) string {
 // objects is how many objects the store has.
 func (w *world) objects() (n int) {
 	w.t.Helper()
-	inventory := w.s.store.(objectstore.Inventory)
+	inventory := w.s.store
 	if err := inventory.ListObjects(w.t.Context(), objectstore.Scope{Partition: objectstore.AllPartitions}, func(objectstore.Object) error { n++; return nil }); err != nil {
 		w.t.Fatal(err)
 	}

@@ -52,10 +52,8 @@ func (s *Server) unreadable() map[kafka.TopicIDPartition][]tieringclient.Unreada
 
 // storeFailure returns why the object store cannot be used, or "".
 func (s *Server) storeFailure() string {
-	if monitor, ok := s.store.(objectstore.Monitor); ok {
-		if err := monitor.Unavailable(); err != nil {
-			return err.Error()
-		}
+	if err := s.StoreUnavailable(); err != nil {
+		return err.Error()
 	}
 	return ""
 }

@@ -48,7 +48,7 @@ type Server struct {
 	codecs   *recordbatch.Codecs
 	slots    chan struct{}
 	// store and reader are created by Start if remote.log.storage.system.enable is set.
-	store             objectstore.RemoteStorageManager
+	store             objectstore.Manager
 	reader            *coldread.Reader
 	env               *keeper.Env
 	reads             reads
@@ -59,8 +59,6 @@ type Server struct {
 	relay      atomic.Pointer[relay.Relay]
 	closeRelay func()
 
-	// monitor is the store, once it is open, if it knows its own state.
-	monitor atomic.Pointer[objectstore.Monitor]
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
 	image     atomic.Pointer[metadata.Image]
 	deletions metadata.Deletions
@@ -159,10 +157,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.loops.Go(func() { s.sweep(loopCtx) })
 		s.loops.Go(func() { s.tendClaims(loopCtx) })
 		s.loops.Go(func() { s.borrowed.expire(loopCtx, s.reader.Forget) })
-		if monitor, ok := s.store.(objectstore.Monitor); ok {
-			s.monitor.Store(&monitor)
-			s.loops.Go(func() { monitor.Watch(loopCtx) })
-		}
+		s.loops.Go(func() { s.store.Watch(loopCtx) })
 	} else {
 		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.reportMissingStore))
 	}
@@ -183,7 +178,7 @@ func (s *Server) closeStore() error {
 	if s.closeRelay != nil {
 		s.closeRelay()
 	}
-	return closeBoth(s.store, errors.Join(s.claims.Store.Close(), s.reader.Close()))
+	return errors.Join(s.claims.Store.Close(), s.reader.Close(), s.store.Close())
 }
 
 // Stop lets the controller give the shards to other instances, cancels running work, and deregisters.
@@ -202,15 +197,10 @@ func (s *Server) Stop(ctx context.Context) error {
 	return errors.Join(err, s.closeStore())
 }
 
-// closeBoth closes a store and joins its error to another.
-func closeBoth(store objectstore.RemoteStorageManager, err error) error {
-	return errors.Join(err, store.Close())
-}
-
 // StoreUnavailable returns why the object store cannot be used, or nil.
 func (s *Server) StoreUnavailable() error {
-	if monitor := s.monitor.Load(); monitor != nil {
-		return (*monitor).Unavailable()
+	if s.opened.Load() {
+		return s.store.Unavailable()
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func (p *Pass) listUnrecorded(ctx context.Context) ([]objectstore.Object, error)
 	}
 	var objects []objectstore.Object
 	scope := objectstore.Scope{TopicID: p.Partition.TopicID, Partition: p.Partition.Partition}
-	err := p.Env.Inventory.ListObjects(ctx, scope, func(o objectstore.Object) error {
+	err := p.Env.Store.ListObjects(ctx, scope, func(o objectstore.Object) error {
 		if !recorded[o.Segment.ID] {
 			objects = append(objects, o)
 		}
@@ -76,7 +76,7 @@ func (p *Pass) JudgeOrphan(ctx context.Context, o objectstore.Object) (remotesta
 }
 
 func (p *Pass) judge(ctx context.Context, o objectstore.Object) (remotestate.Verdict, *remotelog.Segment, error) {
-	m, _, err := p.Env.Inventory.Describe(ctx, o)
+	m, _, err := p.Env.Store.Describe(ctx, o)
 	if errors.Is(err, objectstore.ErrCorrupt) {
 		return p.line.JudgeDamagedOrphan(o.Segment.BaseOffset, &p.leader.log), nil, nil
 	}

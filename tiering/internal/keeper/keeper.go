@@ -40,8 +40,7 @@ type Owner interface {
 
 // Env is what all passes share.
 type Env struct {
-	Store     objectstore.RemoteStorageManager
-	Inventory objectstore.Inventory
+	Store objectstore.Manager
 	// BrokerID is written into records.
 	BrokerID int32
 	// Copying bounds the bytes copied per second.

@@ -46,7 +46,7 @@ type world struct {
 	t       *testing.T
 	machine *remotestate.Machine
 	fuse    fuse
-	store   objectstore.InventoryManager
+	store   objectstore.Manager
 	leader  *fakeLeader
 	config  configdef.Topic
 	env     *Env
@@ -63,18 +63,18 @@ func newWorld(t *testing.T) *world {
 	if err != nil {
 		t.Fatal(err)
 	}
-	store, err := stores.Stores().Open(t.Context(), "dir", config, segmentstore.Deps{
+	store, err := stores.Open(t.Context(), "dir", config, segmentstore.Deps{
 		Logger: slog.New(slog.DiscardHandler), Step: w.fuse.step,
 	})
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = store.Close() })
-	w.store = store.(objectstore.InventoryManager)
+	w.store = store
 	w.leader = &fakeLeader{world: w, epoch: 4, epochs: []*storagev1.EpochStart{{Epoch: 2}, {Epoch: 4, StartOffset: 25}}}
 	w.config = configdef.Topic{CleanupDelete: true, RemoteStorageEnable: true, RetentionMs: -1, RetentionBytes: -1}
 	w.env = &Env{
-		Store: store, Inventory: w.store, BrokerID: 1, Copying: ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
+		Store: store, BrokerID: 1, Copying: ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
 		Metrics: &Metrics{}, Now: func() time.Time { return w.now }, NewID: uuid.Random, Logger: slog.New(slog.DiscardHandler),
 	}
 	return w

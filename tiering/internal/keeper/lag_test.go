@@ -13,7 +13,7 @@ import (
 
 // awayStore is a store that can go away.
 type awayStore struct {
-	objectstore.RemoteStorageManager
+	objectstore.Manager
 	away bool
 }
 
@@ -25,12 +25,12 @@ func (s *awayStore) CopyLogSegmentData(ctx context.Context, m *objectstore.Segme
 	if s.away {
 		return nil, s.failure(m.ID.String())
 	}
-	return s.RemoteStorageManager.CopyLogSegmentData(ctx, m, d)
+	return s.Manager.CopyLogSegmentData(ctx, m, d)
 }
 
 func (s *awayStore) DeleteLogSegmentData(ctx context.Context, list []*objectstore.SegmentMetadata) []error {
 	if !s.away {
-		return s.RemoteStorageManager.DeleteLogSegmentData(ctx, list)
+		return s.Manager.DeleteLogSegmentData(ctx, list)
 	}
 	errs := make([]error, len(list))
 	for i := range list {
@@ -43,7 +43,7 @@ func (s *awayStore) DeleteLogSegmentData(ctx context.Context, list []*objectstor
 // the first pass after the store is back copies.
 func TestStoreAwayForAnHour(t *testing.T) {
 	w := newWorld(t)
-	store := &awayStore{RemoteStorageManager: w.env.Store, away: true}
+	store := &awayStore{Manager: w.env.Store, away: true}
 	w.env.Store = store
 	w.leader.grow(25)
 	w.config.FileDeleteDelayMs = 60_000
@@ -99,7 +99,7 @@ func TestLagWhileCopying(t *testing.T) {
 // TestRemovalThatFails: a partition that is gone shows what is left of it, and why.
 func TestRemovalThatFails(t *testing.T) {
 	w := newWorld(t)
-	store := &awayStore{RemoteStorageManager: w.env.Store}
+	store := &awayStore{Manager: w.env.Store}
 	w.env.Store = store
 	w.leader.grow(25)
 	w.mustRun()

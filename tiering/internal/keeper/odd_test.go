@@ -163,7 +163,7 @@ func (l *stubbornLeader) UpdateTier(context.Context, *storagev1.UpdateTierReques
 
 // oddStore fails as it is told.
 type oddStore struct {
-	objectstore.RemoteStorageManager
+	objectstore.Manager
 	copied  func() error
 	deleted func(i int) error
 }
@@ -174,14 +174,14 @@ func (s *oddStore) CopyLogSegmentData(ctx context.Context, m *objectstore.Segmen
 			return nil, err
 		}
 	}
-	return s.RemoteStorageManager.CopyLogSegmentData(ctx, m, d)
+	return s.Manager.CopyLogSegmentData(ctx, m, d)
 }
 
 func (s *oddStore) DeleteLogSegmentData(ctx context.Context, list []*objectstore.SegmentMetadata) []error {
 	errs := make([]error, len(list))
 	for i := range list {
 		if errs[i] = s.deleted(i); errs[i] == nil {
-			s.RemoteStorageManager.DeleteLogSegmentData(ctx, list[i:i+1])
+			s.Manager.DeleteLogSegmentData(ctx, list[i:i+1])
 		}
 	}
 	return errs
@@ -193,7 +193,7 @@ func TestSomeDeletionsFail(t *testing.T) {
 	w.leader.grow(47)
 	w.mustRun()
 	broken := errors.New("broken")
-	store := &oddStore{RemoteStorageManager: w.env.Store, deleted: func(i int) error {
+	store := &oddStore{Manager: w.env.Store, deleted: func(i int) error {
 		if i == 1 {
 			return broken
 		}
@@ -219,7 +219,7 @@ func TestFailedCopies(t *testing.T) {
 	w := newWorld(t)
 	w.leader.grow(25)
 	broken := errors.New("broken")
-	w.env.Store = &oddStore{RemoteStorageManager: w.env.Store, copied: func() error { return broken }, deleted: func(int) error { return nil }}
+	w.env.Store = &oddStore{Manager: w.env.Store, copied: func() error { return broken }, deleted: func(int) error { return nil }}
 	if err := w.run(); !errors.Is(err, broken) || errors.Is(err, ErrLeader) {
 		t.Errorf("got %v, want the store's error, not the leader's", err)
 	}
@@ -229,7 +229,7 @@ func TestFailedCopies(t *testing.T) {
 	w = newWorld(t)
 	w.leader.grow(25)
 	ctx, cancel := context.WithCancel(t.Context())
-	w.env.Store = &oddStore{RemoteStorageManager: w.env.Store, copied: func() error { cancel(); return broken }}
+	w.env.Store = &oddStore{Manager: w.env.Store, copied: func() error { cancel(); return broken }}
 	if err := w.runWith(ctx, w.leader); err == nil || !slices.Equal(w.written, []string{"COPY_SEGMENT_STARTED 0-9"}) {
 		t.Errorf("%v, written was %v", err, w.written)
 	}

@@ -7,9 +7,8 @@
 //
 // # Adding a store
 //
-// A third party adds a store in one of two ways. Anything that can put, get, list and delete named objects implements
-// blob.Store, and segmentstore wraps it in a manager, with the retries, deadlines, backoff and the object format that all
-// stores share. Anything else implements RemoteStorageManager itself. Either way it gets a name in a registry.Table, which
+// Anything that can put, get, list and delete named objects implements blob.Store, and segmentstore wraps it in a manager, with the
+// retries, deadlines, backoff and the object format that all stores share. Package stores gives it the name that
 // remote.log.storage.manager.class.name refers to.
 //
 // # What a manager promises

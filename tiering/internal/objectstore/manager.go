@@ -31,7 +31,7 @@ type RemoteStorageManager interface {
 	Close() error
 }
 
-// Inventory lets the sweeper and fsck compare the store with the metadata. A manager whose store cannot list omits it.
+// Inventory lets the sweeper and fsck compare the store with the metadata.
 type Inventory interface {
 	// ListObjects calls visit for the objects in a scope, in no particular order, until it returns an error.
 	ListObjects(ctx context.Context, scope Scope, visit func(Object) error) error
@@ -46,7 +46,7 @@ type Inventory interface {
 	ObjectKey(segment *SegmentMetadata) (string, error)
 }
 
-// Monitor is a manager that can tell an unusable store from single objects that fail.
+// Monitor tells an unusable store from single objects that fail.
 type Monitor interface {
 	// Watch checks the store now and after requests fail, and logs changes, until the context is done.
 	Watch(ctx context.Context)
@@ -54,10 +54,13 @@ type Monitor interface {
 	Unavailable() error
 }
 
-// InventoryManager is a manager that can be compared with the metadata, as all built-in managers can.
-type InventoryManager interface {
+// Manager is all that tiering asks of a store.
+type Manager interface {
 	RemoteStorageManager
 	Inventory
+	Monitor
+	// KeepTopics drops the metrics of topics that are no longer wanted.
+	KeepTopics(wanted func(topic string) bool)
 }
 
 // AllPartitions is the partition number of a Scope that covers a whole topic.

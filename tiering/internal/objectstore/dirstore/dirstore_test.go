@@ -44,7 +44,7 @@ func TestContract(t *testing.T) {
 	for name, layout := range layouts {
 		t.Run(name, func(t *testing.T) {
 			root := t.TempDir()
-			storetest.Run(t, func(t *testing.T) objectstore.RemoteStorageManager { return open(t, root, layout, segmentstore.Deps{}) })
+			storetest.Run(t, func(t *testing.T) objectstore.Manager { return open(t, root, layout, segmentstore.Deps{}) })
 		})
 	}
 }

@@ -378,13 +378,3 @@ func (s *Store) AbortUpload(ctx context.Context, key, uploadID string) error {
 	}
 	return err
 }
-
-// CreateBucket creates the bucket, for tests and first steps; it may be there already.
-func (s *Store) CreateBucket(ctx context.Context) error {
-	_, err := s.client.CreateBucket(ctx, &s3.CreateBucketInput{Bucket: &s.settings.Bucket})
-	var owned *types.BucketAlreadyOwnedByYou
-	if errors.As(err, &owned) {
-		return nil
-	}
-	return s.failed("create_bucket", s.settings.Bucket, err)
-}

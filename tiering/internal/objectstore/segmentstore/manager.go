@@ -114,7 +114,7 @@ type Manager struct {
 	noBatchDelete              atomic.Bool
 }
 
-var _ objectstore.InventoryManager = (*Manager)(nil)
+var _ objectstore.Manager = (*Manager)(nil)
 
 // New creates a manager. It closes the store when it is closed.
 func New(store blob.Store, config Config, deps Deps) (*Manager, error) {

@@ -37,7 +37,7 @@ func manager(t testing.TB, store blob.Store, change func(*segmentstore.Config, *
 
 func TestContract(t *testing.T) {
 	store := newFakeStore()
-	storetest.Run(t, func(t *testing.T) objectstore.RemoteStorageManager { return manager(t, store, nil) })
+	storetest.Run(t, func(t *testing.T) objectstore.Manager { return manager(t, store, nil) })
 }
 
 // Whatever happens to the requests of a copy, the copy is there in the end, with one attempt of its job.

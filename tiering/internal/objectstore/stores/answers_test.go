@@ -57,12 +57,12 @@ func answered(t *testing.T, name, endpoint string, body []byte) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	opened, err := stores.Stores().Open(t.Context(), name, config, deps())
+	opened, err := stores.Open(t.Context(), name, config, deps())
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer opened.Close()
-	m := opened.(objectstore.InventoryManager)
+	m := opened
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 	defer cancel()
 	kind := func(op string, err error) {

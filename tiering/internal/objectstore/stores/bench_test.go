@@ -74,7 +74,7 @@ const (
 	getPrice = 0.0004 / 1000
 )
 
-func benchManager(b *testing.B, endpoint string) objectstore.RemoteStorageManager {
+func benchManager(b *testing.B, endpoint string) objectstore.Manager {
 	b.Helper()
 	values := make(map[string]string)
 	for key, value := range map[string]string{
@@ -86,7 +86,7 @@ func benchManager(b *testing.B, endpoint string) objectstore.RemoteStorageManage
 	if err != nil {
 		b.Fatal(err)
 	}
-	m, err := stores.Stores().Open(b.Context(), "s3", config, deps())
+	m, err := stores.Open(b.Context(), "s3", config, deps())
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -107,7 +107,7 @@ func Problems(values map[string]string, name, prefix string) []Problem {
 	case "minio":
 		err = errors.Join(c.S3.Check(), c.S3.CheckEndpoint())
 	default:
-		return []Problem{{Key: ClassNameConfig, Err: unknownStore(name, Stores())}}
+		return []Problem{{Key: ClassNameConfig, Err: unknownStore(name)}}
 	}
 	if err != nil {
 		return []Problem{{Err: err}}

@@ -43,7 +43,7 @@ func TestExternalStore(t *testing.T) {
 	}
 	for _, client := range []string{"s3", "minio"} {
 		t.Run(client, func(t *testing.T) {
-			storetest.Run(t, func(t *testing.T) objectstore.RemoteStorageManager {
+			storetest.Run(t, func(t *testing.T) objectstore.Manager {
 				return openLogging(t, client, settings, t.Output())
 			})
 		})
@@ -66,7 +66,7 @@ func TestStoresThatLackAFeature(t *testing.T) {
 					}
 					return f
 				})
-				m, topic := open(t, client, bucketAt(proxy.Endpoint)).(objectstore.InventoryManager), uuid.Random()
+				m, topic := open(t, client, bucketAt(proxy.Endpoint)), uuid.Random()
 				for range 2 {
 					refusals.Store(0)
 					for _, size := range []int{1000, 2<<20 + 1} {
@@ -129,7 +129,7 @@ func TestVersionedBucket(t *testing.T) {
 			var log bytes.Buffer
 			settings := bucketAt(server.URL)
 			settings["delete.versions"] = setting
-			errs := openLogging(t, client, settings, &log).(objectstore.Inventory).DeleteObjects(t.Context(), []string{"key"})
+			errs := openLogging(t, client, settings, &log).DeleteObjects(t.Context(), []string{"key"})
 			if errs != nil || int(versions.Load()) != want.left || strings.Count(log.String(), "is versioned") != want.warnings {
 				t.Errorf("%s, delete.versions=%s: errors %v, %d versions left, log %q; want %+v", client, setting, errs, versions.Load(), log.String(), want)
 			}

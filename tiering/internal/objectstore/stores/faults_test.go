@@ -101,7 +101,7 @@ func TestFaults(t *testing.T) {
 }
 
 // copyAll copies some segments, small ones and one in parts.
-func copyAll(t *testing.T, m objectstore.RemoteStorageManager) (segments []coldread.Segment, want []byte) {
+func copyAll(t *testing.T, m objectstore.Manager) (segments []coldread.Segment, want []byte) {
 	t.Helper()
 	topic := uuid.Random()
 	base := int64(0)
@@ -120,7 +120,7 @@ func copyAll(t *testing.T, m objectstore.RemoteStorageManager) (segments []coldr
 }
 
 // readAll reads everything back as a consumer does.
-func readAll(t *testing.T, m objectstore.RemoteStorageManager, segments []coldread.Segment, want []byte) {
+func readAll(t *testing.T, m objectstore.Manager, segments []coldread.Segment, want []byte) {
 	t.Helper()
 	r, err := coldread.New(m, coldread.DefaultConfig(), coldread.Deps{Logger: deps().Logger})
 	if err != nil {
@@ -222,7 +222,7 @@ func TestDamageOnDisk(t *testing.T) {
 	})
 	s, d, log := storetest.Batches(t, uuid.Random(), 0, 30, 100_000)
 	storetest.Copy(t, m, s, d)
-	key, err := m.(objectstore.Inventory).ObjectKey(s)
+	key, err := m.ObjectKey(s)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -289,13 +289,13 @@ func TestCrashAtEachStep(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		start := func(t *testing.T, d segmentstore.Deps) objectstore.InventoryManager {
-			m, err := stores.Stores().Open(t.Context(), client, config, d)
+		start := func(t *testing.T, d segmentstore.Deps) objectstore.Manager {
+			m, err := stores.Open(t.Context(), client, config, d)
 			if err != nil {
 				t.Fatal(err)
 			}
 			t.Cleanup(func() { m.Close() })
-			return m.(objectstore.InventoryManager)
+			return m
 		}
 		for _, step := range segmentstore.Steps {
 			t.Run(client+" "+step, func(t *testing.T) {

@@ -19,7 +19,7 @@ import (
 )
 
 // expectNoVerdict fails unless every operation on an intact segment reports an outage.
-func expectNoVerdict(t *testing.T, m objectstore.InventoryManager, s *objectstore.SegmentMetadata) {
+func expectNoVerdict(t *testing.T, m objectstore.Manager, s *objectstore.SegmentMetadata) {
 	t.Helper()
 	_, read := m.FetchLogSegment(t.Context(), s, 0, 1)
 	_, indexes := m.FetchIndexes(t.Context(), s)
@@ -52,7 +52,7 @@ func TestAnswersOfAProxyAreNoVerdict(t *testing.T) {
 					proxy := s3.NewProxy(t, store.Endpoint)
 					settings := bucketAt(proxy.Endpoint)
 					settings["request.attempts"], settings["delete.versions"] = "1", versions
-					m := open(t, client, settings).(objectstore.InventoryManager)
+					m := open(t, client, settings)
 					s, d, _ := storetest.Segment(uuid.Random(), 0, 100)
 					storetest.Copy(t, m, s, d)
 					proxy.Script(func(string, *http.Request) s3.Fault { return fault })
@@ -85,7 +85,7 @@ func TestAnswersOfACredentialProviderAreNoVerdict(t *testing.T) {
 			t.Setenv(name, value)
 		}
 		settings := map[string]string{"bucket": "segments", "endpoint": store.Endpoint, "region": s3.Region, "request.attempts": "1"}
-		expectNoVerdict(t, open(t, "s3", settings).(objectstore.InventoryManager), s)
+		expectNoVerdict(t, open(t, "s3", settings), s)
 	}
 }
 
@@ -127,7 +127,7 @@ func TestPassingRefusalKeepsBatchDeletion(t *testing.T) {
 	t.Parallel()
 	proxy := s3.NewProxy(t, s3.NewSimulated(t, s3.Latency{}).Endpoint)
 	var log strings.Builder
-	m := openLogging(t, "s3", bucketAt(proxy.Endpoint), &log).(objectstore.Inventory)
+	m := openLogging(t, "s3", bucketAt(proxy.Endpoint), &log)
 	var batches atomic.Int64
 	proxy.Script(func(op string, _ *http.Request) s3.Fault {
 		if op == "delete" && batches.Add(1) == 1 {
@@ -142,7 +142,7 @@ func TestPassingRefusalKeepsBatchDeletion(t *testing.T) {
 
 func TestUnmountedDirectoryIsNoVerdict(t *testing.T) {
 	root := filepath.Join(t.TempDir(), "store")
-	m := open(t, "dir", map[string]string{"dir.path": root, "request.attempts": "1"}).(objectstore.InventoryManager)
+	m := open(t, "dir", map[string]string{"dir.path": root, "request.attempts": "1"})
 	s, d, _ := storetest.Segment(uuid.Random(), 0, 100)
 	storetest.Copy(t, m, s, d)
 	if err := errors.Join(os.Rename(root, root+".away"), os.Mkdir(root, 0o700)); err != nil {

@@ -23,12 +23,12 @@ func deps() segmentstore.Deps {
 }
 
 // open creates a manager of settings.
-func open(t *testing.T, name string, settings map[string]string) objectstore.RemoteStorageManager {
+func open(t *testing.T, name string, settings map[string]string) objectstore.Manager {
 	t.Helper()
 	return openLogging(t, name, settings, io.Discard)
 }
 
-func openLogging(t *testing.T, name string, settings map[string]string, log io.Writer) objectstore.RemoteStorageManager {
+func openLogging(t *testing.T, name string, settings map[string]string, log io.Writer) objectstore.Manager {
 	t.Helper()
 	values := make(map[string]string)
 	for key, value := range settings {
@@ -38,7 +38,7 @@ func openLogging(t *testing.T, name string, settings map[string]string, log io.W
 	if err != nil {
 		t.Fatal(err)
 	}
-	m, err := stores.Stores().Open(t.Context(), name, config, segmentstore.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
+	m, err := stores.Open(t.Context(), name, config, segmentstore.Deps{Logger: slog.New(slog.NewTextHandler(log, nil))})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -74,7 +74,7 @@ func TestContract(t *testing.T) {
 					for key, value := range c.settings {
 						settings[key] = value
 					}
-					storetest.Run(t, func(t *testing.T) objectstore.RemoteStorageManager { return open(t, client, settings) })
+					storetest.Run(t, func(t *testing.T) objectstore.Manager { return open(t, client, settings) })
 				})
 			}
 		})
@@ -89,7 +89,7 @@ func TestSimulatedStore(t *testing.T) {
 		"bucket": "bucket", "endpoint": server.Endpoint, "region": s3.Region, "access.key": "a", "secret.key": "b",
 		"put.max.bytes": "2097152", "part.size.bytes": "5242880",
 	}
-	storetest.Run(t, func(t *testing.T) objectstore.RemoteStorageManager { return open(t, "s3", settings) })
+	storetest.Run(t, func(t *testing.T) objectstore.Manager { return open(t, "s3", settings) })
 }
 
 func TestDir(t *testing.T) {
@@ -134,7 +134,7 @@ func TestBadSettings(t *testing.T) {
 		}
 		config, err := stores.Parse(values, prefix, "cluster")
 		if err == nil {
-			_, err = stores.Stores().Open(t.Context(), c.store, config, deps())
+			_, err = stores.Open(t.Context(), c.store, config, deps())
 		}
 		if err == nil || !strings.Contains(err.Error(), c.message) {
 			t.Errorf("%s %v: %v, want %q in it", c.store, c.settings, err, c.message)

@@ -1,6 +1,6 @@
 // Package storetest is the conformance test suite for every RemoteStorageManager. Run it when adding a store:
 //
-//	contract.Run(t, func(t *testing.T) objectstore.RemoteStorageManager { ... })
+//	contract.Run(t, func(t *testing.T) objectstore.Manager { ... })
 //
 // It owns synthetic segments and the tests; it must never know which store it tests.
 package storetest
@@ -57,7 +57,7 @@ func Segment(topic uuid.UUID, base int64, logBytes int) (*objectstore.SegmentMet
 }
 
 // Copy copies a segment and records the custom metadata that the manager returns.
-func Copy(t testing.TB, m objectstore.RemoteStorageManager, s *objectstore.SegmentMetadata, d *objectstore.SegmentData) {
+func Copy(t testing.TB, m objectstore.Manager, s *objectstore.SegmentMetadata, d *objectstore.SegmentData) {
 	t.Helper()
 	custom, err := m.CopyLogSegmentData(t.Context(), s, d)
 	if err != nil {
@@ -70,10 +70,10 @@ func Copy(t testing.TB, m objectstore.RemoteStorageManager, s *objectstore.Segme
 }
 
 // Run runs the tests. open creates a manager; all managers it creates share one store.
-func Run(t *testing.T, open func(t *testing.T) objectstore.RemoteStorageManager) {
+func Run(t *testing.T, open func(t *testing.T) objectstore.Manager) {
 	for _, c := range []struct {
 		name string
-		run  func(*testing.T, objectstore.RemoteStorageManager)
+		run  func(*testing.T, objectstore.Manager)
 	}{
 		{"reads what was copied", readsWhatWasCopied},
 		{"reads the log once", readsLogOnce},
@@ -98,7 +98,7 @@ func Run(t *testing.T, open func(t *testing.T) objectstore.RemoteStorageManager)
 }
 
 // Read reads a range of a segment's log.
-func Read(t testing.TB, m objectstore.RemoteStorageManager, s *objectstore.SegmentMetadata, start, end int64) []byte {
+func Read(t testing.TB, m objectstore.Manager, s *objectstore.SegmentMetadata, start, end int64) []byte {
 	t.Helper()
 	got, err := tryRead(t.Context(), m, s, start, end)
 	if err != nil {
@@ -107,7 +107,7 @@ func Read(t testing.TB, m objectstore.RemoteStorageManager, s *objectstore.Segme
 	return got
 }
 
-func tryRead(ctx context.Context, m objectstore.RemoteStorageManager, s *objectstore.SegmentMetadata, start, end int64) ([]byte, error) {
+func tryRead(ctx context.Context, m objectstore.Manager, s *objectstore.SegmentMetadata, start, end int64) ([]byte, error) {
 	r, err := m.FetchLogSegment(ctx, s, start, end)
 	if err != nil {
 		return nil, err
@@ -116,7 +116,7 @@ func tryRead(ctx context.Context, m objectstore.RemoteStorageManager, s *objects
 	return got, errors.Join(err, r.Close())
 }
 
-func readsWhatWasCopied(t *testing.T, m objectstore.RemoteStorageManager) {
+func readsWhatWasCopied(t *testing.T, m objectstore.Manager) {
 	for _, n := range []int{1, 777, objectstore.BlockBytes - 1, objectstore.BlockBytes, objectstore.BlockBytes + 1, 11<<20 + 5} {
 		t.Run(fmt.Sprint(n), func(t *testing.T) {
 			s, d, log := Segment(uuid.Random(), 100, n)
@@ -152,7 +152,7 @@ func (r *countingReader) ReadAt(p []byte, at int64) (int, error) {
 	return n, err
 }
 
-func readsLogOnce(t *testing.T, m objectstore.RemoteStorageManager) {
+func readsLogOnce(t *testing.T, m objectstore.Manager) {
 	for _, size := range []int{1000, 6<<20 + 1} {
 		var counted *countingReader
 		for range 2 { // the first copy may have to find out what the store lacks
@@ -172,7 +172,7 @@ func readsLogOnce(t *testing.T, m objectstore.RemoteStorageManager) {
 	}
 }
 
-func readsRanges(t *testing.T, m objectstore.RemoteStorageManager) {
+func readsRanges(t *testing.T, m objectstore.Manager) {
 	const n = 2*objectstore.BlockBytes + 100
 	s, d, log := Segment(uuid.Random(), 0, n)
 	Copy(t, m, s, d)
@@ -189,7 +189,7 @@ func readsRanges(t *testing.T, m objectstore.RemoteStorageManager) {
 	}
 }
 
-func manyAtOnce(t *testing.T, m objectstore.RemoteStorageManager) {
+func manyAtOnce(t *testing.T, m objectstore.Manager) {
 	topic := uuid.Random()
 	var wg sync.WaitGroup
 	for i := range 8 {
@@ -213,7 +213,7 @@ func manyAtOnce(t *testing.T, m objectstore.RemoteStorageManager) {
 	wg.Wait()
 }
 
-func refusesChangedLog(t *testing.T, m objectstore.RemoteStorageManager) {
+func refusesChangedLog(t *testing.T, m objectstore.Manager) {
 	s, d, _ := Segment(uuid.Random(), 0, 5000)
 	d.CRC32C++
 	if _, err := m.CopyLogSegmentData(t.Context(), s, d); !errors.Is(err, objectstore.ErrCorrupt) {
@@ -229,7 +229,7 @@ func refusesChangedLog(t *testing.T, m objectstore.RemoteStorageManager) {
 	}
 }
 
-func copiesAgain(t *testing.T, m objectstore.RemoteStorageManager) {
+func copiesAgain(t *testing.T, m objectstore.Manager) {
 	s, d, log := Segment(uuid.Random(), 0, 5000)
 	Copy(t, m, s, d)
 	first := s.Custom
@@ -242,7 +242,7 @@ func copiesAgain(t *testing.T, m objectstore.RemoteStorageManager) {
 	}
 }
 
-func notThere(t *testing.T, m objectstore.RemoteStorageManager) {
+func notThere(t *testing.T, m objectstore.Manager) {
 	s, d, _ := Segment(uuid.Random(), 0, 5000)
 	Copy(t, m, s, d)
 	s.ID = uuid.Random()
@@ -257,7 +257,7 @@ func notThere(t *testing.T, m objectstore.RemoteStorageManager) {
 	}
 }
 
-func deletes(t *testing.T, m objectstore.RemoteStorageManager) {
+func deletes(t *testing.T, m objectstore.Manager) {
 	topic := uuid.Random()
 	var all []*objectstore.SegmentMetadata
 	for i := range 5 {
@@ -283,15 +283,11 @@ func deletes(t *testing.T, m objectstore.RemoteStorageManager) {
 	}
 }
 
-// objects returns the keys in a scope; none for a manager that cannot list.
-func objects(t *testing.T, m objectstore.RemoteStorageManager, scope objectstore.Scope) []string {
+// objects returns the keys in a scope.
+func objects(t *testing.T, m objectstore.Manager, scope objectstore.Scope) []string {
 	t.Helper()
-	inventory, ok := m.(objectstore.Inventory)
-	if !ok {
-		return nil
-	}
 	var keys []string
-	err := inventory.ListObjects(t.Context(), scope, func(o objectstore.Object) error {
+	err := m.ListObjects(t.Context(), scope, func(o objectstore.Object) error {
 		keys = append(keys, o.Key)
 		return nil
 	})
@@ -302,23 +298,19 @@ func objects(t *testing.T, m objectstore.RemoteStorageManager, scope objectstore
 	return keys
 }
 
-func lists(t *testing.T, m objectstore.RemoteStorageManager) {
-	inventory, ok := m.(objectstore.Inventory)
-	if !ok {
-		t.Skip("the manager does not list")
-	}
+func lists(t *testing.T, m objectstore.Manager) {
 	topic := uuid.Random()
 	var keys []string
 	for p := range int32(3) {
 		s, d, _ := Segment(topic, int64(p), 50)
 		s.Partition = p
 		Copy(t, m, s, d)
-		key, err := inventory.ObjectKey(s)
+		key, err := m.ObjectKey(s)
 		if err != nil {
 			t.Fatal(err)
 		}
 		keys = append(keys, key)
-		err = inventory.ListObjects(t.Context(), objectstore.Scope{TopicID: topic, Partition: p}, func(o objectstore.Object) error {
+		err = m.ListObjects(t.Context(), objectstore.Scope{TopicID: topic, Partition: p}, func(o objectstore.Object) error {
 			if o.Key != key || o.Segment == nil || o.Segment.ID != s.ID || o.Segment.Partition != p || o.SizeBytes <= s.SizeBytes || time.Since(o.LastModified) > time.Hour {
 				t.Errorf("partition %d: got %+v of %+v, want %s", p, o, o.Segment, key)
 			}
@@ -337,19 +329,19 @@ func lists(t *testing.T, m objectstore.RemoteStorageManager) {
 			t.Errorf("%s is missing in the list of all", key)
 		}
 	}
-	if errs := inventory.DeleteObjects(t.Context(), keys[:2]); errs != nil {
+	if errs := m.DeleteObjects(t.Context(), keys[:2]); errs != nil {
 		t.Fatalf("Delete returned %v, want no errors", errs)
 	}
 	if got := objects(t, m, objectstore.Scope{TopicID: topic, Partition: objectstore.AllPartitions}); !slices.Equal(got, keys[2:]) {
 		t.Errorf("after a deletion the topic has %v, want %v", got, keys[2:])
 	}
 	stop := errors.New("stop")
-	if err := inventory.ListObjects(t.Context(), objectstore.Scope{}, func(objectstore.Object) error { return stop }); !errors.Is(err, stop) {
+	if err := m.ListObjects(t.Context(), objectstore.Scope{}, func(objectstore.Object) error { return stop }); !errors.Is(err, stop) {
 		t.Errorf("visit's error came back as %v", err)
 	}
 }
 
-func givesUp(t *testing.T, m objectstore.RemoteStorageManager) {
+func givesUp(t *testing.T, m objectstore.Manager) {
 	s, d, _ := Segment(uuid.Random(), 0, 50)
 	Copy(t, m, s, d)
 	ctx, cancel := context.WithCancel(t.Context())
