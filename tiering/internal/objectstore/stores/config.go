@@ -48,26 +48,14 @@ func (c *Config) s3Settings(logger *slog.Logger) s3wire.Settings {
 	return s
 }
 
-// setting is one of the settings.
-type setting struct {
-	name, initial string
-	set           func(c *Config, value string) error
-	doc           string
-}
-
-// Setting documents a setting.
+// Setting is one of the settings; docs/reference/object-stores.md describes them.
 type Setting struct {
-	Name, Default, Doc string
+	Name, Default string
+	set           func(value string) error
 }
 
 // Settings returns all settings, without the prefix.
-func Settings() []Setting {
-	out := make([]Setting, len(settings))
-	for i, s := range settings {
-		out[i] = Setting{s.name, s.initial, s.doc}
-	}
-	return out
-}
+func Settings() []Setting { return new(Config).settings() }
 
 // Problem is an invalid setting.
 type Problem struct {
@@ -126,24 +114,26 @@ func (c *Config) checkDir() error {
 func parse(values map[string]string, prefix, clusterID string) (*Config, []Problem) {
 	c := &Config{Store: segmentstore.DefaultConfig(), ColdRead: coldread.DefaultConfig(), settingPrefix: prefix}
 	c.Store.ClusterID, c.S3.KeyPrefix = clusterID, prefix
-	known := make(map[string]bool, len(settings))
+	var known []string
 	var problems []Problem
-	for _, s := range settings {
-		known[s.name] = true
-		value, ok := values[prefix+s.name]
+	for _, s := range c.settings() {
+		known = append(known, s.Name)
+		value, ok := values[prefix+s.Name]
 		if !ok {
-			value = s.initial
+			value = s.Default
 		}
-		if value == "" && s.initial == "" {
+		if value == "" && s.Default == "" {
 			continue
 		}
-		if err := s.set(c, strings.TrimSpace(value)); err != nil {
-			problems = append(problems, Problem{Key: prefix + s.name, Err: fmt.Errorf("%s%s is %q: %w", prefix, s.name, value, err)})
+		if err := s.set(strings.TrimSpace(value)); err != nil {
+			problems = append(problems, Problem{Key: prefix + s.Name, Err: fmt.Errorf("%s%s is %q: %w", prefix, s.Name, value, err)})
 		}
 	}
+	slices.Sort(known)
+	all := strings.Join(known, ", ")
 	for _, name := range slices.Sorted(maps.Keys(values)) {
-		if rest, ok := strings.CutPrefix(name, prefix); ok && !known[rest] {
-			problems = append(problems, Problem{Key: name, Unknown: true, Err: fmt.Errorf("%s is not known; there are %s", name, names())})
+		if rest, ok := strings.CutPrefix(name, prefix); ok && !slices.Contains(known, rest) {
+			problems = append(problems, Problem{Key: name, Unknown: true, Err: fmt.Errorf("%s is not known; there are %s", name, all)})
 		}
 	}
 	if _, ok := values[prefix+"path.style"]; !ok {
@@ -152,101 +142,59 @@ func parse(values map[string]string, prefix, clusterID string) (*Config, []Probl
 	return c, problems
 }
 
-func names() string {
-	all := make([]string, len(settings))
-	for i, s := range settings {
-		all[i] = s.name
+// settings returns the table of all settings, which change c.
+func (c *Config) settings() []Setting {
+	return []Setting{
+		{"prefix", "", checked(&c.Store.Prefix, segmentobject.CheckPrefix)},
+		{"dir.path", "", text(&c.DirPath)},
+		{"bucket", "", text(&c.S3.Bucket)},
+		{"endpoint", "", text(&c.S3.Endpoint)},
+		{"region", "", text(&c.S3.Region)},
+		{"path.style", "", flag(&c.S3.PathStyle)},
+		{"access.key", "", text(&c.S3.AccessKey)},
+		{"secret.key", "", text(&c.S3.SecretKey)},
+		{"session.token", "", text(&c.S3.SessionToken)},
+		{"credentials.file", "", text(&c.S3.CredentialsFile)},
+		{"credentials.profile", "", text(&c.S3.Profile)},
+		{"tls.ca.file", "", text(&c.S3.CAFile)},
+		{"checksum", "when_supported", c.setChecksum},
+		{"storage.class", "", text(&c.S3.StorageClass)},
+		{"sse", "", oneOf(&c.S3.SSE, "AES256", "aws:kms")},
+		{"sse.kms.key.id", "", text(&c.S3.SSEKeyID)},
+		{"put.max.bytes", "67108864", number(&c.Store.PutMaxBytes, 1, 5<<30)},
+		{"part.size.bytes", "16777216", wholeMiB(&c.Store.PartBytes, 5<<20, 5<<30)},
+		{"part.concurrency", "4", number(&c.Store.PartConcurrency, 1, 64)},
+		{"request.concurrency", "64", number(&c.Store.RequestConcurrency, 2, 4096)},
+		{"request.attempts", "4", number(&c.Store.Attempts, 1, 100)},
+		{"request.timeout.ms", "10000", millis(&c.Store.RequestTimeout)},
+		{"read.stall.timeout.ms", "5000", millis(&c.Store.StallTimeout)},
+		{"if.none.match", "true", flag(&c.Store.IfAbsent)},
+		{"delete.versions", "false", flag(&c.Store.DeleteVersions)},
+		{"price.put.dollars", "0.000005", price(&c.Store.PutDollars)},
+		{"price.get.dollars", "0.0000004", price(&c.Store.GetDollars)},
+		{"cache.memory.bytes", "268435456", number(&c.ColdRead.MemoryBytes, 8<<20, 1<<40)},
+		{"cache.index.bytes", "67108864", number(&c.ColdRead.IndexBytes, 1<<20, 1<<40)},
+		{"cache.disk.path", "", text(&c.ColdRead.DiskPath)},
+		{"cache.disk.bytes", "10737418240", number(&c.ColdRead.DiskBytes, 64<<20, 1<<50)},
+		{"read.ahead.max.bytes", "67108864", number(&c.ColdRead.ReadAheadMaxBytes, 0, 1<<30)},
+		{"read.concurrency", "32", number(&c.ColdRead.Concurrency, 1, 1024)},
+		{"read.timeout.ms", "30000", millis(&c.ColdRead.FillTimeout)},
 	}
-	slices.Sort(all)
-	return strings.Join(all, ", ")
 }
 
-// settings is the table of all settings.
-var settings = []setting{
-	{"prefix", "", text(func(c *Config) *string { return &c.Store.Prefix }, segmentobject.CheckPrefix),
-		"Prefix of all object keys."},
-	{"dir.path", "", text(func(c *Config) *string { return &c.DirPath }, nil),
-		"Directory of the store \"dir\"."},
-	{"bucket", "", text(func(c *Config) *string { return &c.S3.Bucket }, nil),
-		"Bucket of the stores \"s3\" and \"minio\"."},
-	{"endpoint", "", text(func(c *Config) *string { return &c.S3.Endpoint }, nil),
-		"URL of the store, such as https://minio.example.com:9000. Empty for \"s3\": Amazon's of the region."},
-	{"region", "", text(func(c *Config) *string { return &c.S3.Region }, nil),
-		"Region of the bucket. Empty: AWS_REGION for \"s3\", us-east-1 for \"minio\"."},
-	{"path.style", "", pathStyle, "Name the bucket in the path instead of the host name. Empty: true with an endpoint, false without."},
-	{"access.key", "", text(func(c *Config) *string { return &c.S3.AccessKey }, nil),
-		"Access key. Empty: credentials.file, or the environment, the default files, a web identity token, the machine's role."},
-	{"secret.key", "", text(func(c *Config) *string { return &c.S3.SecretKey }, nil),
-		"Secret key of the access key."},
-	{"session.token", "", text(func(c *Config) *string { return &c.S3.SessionToken }, nil),
-		"Session token of temporary keys."},
-	{"credentials.file", "", text(func(c *Config) *string { return &c.S3.CredentialsFile }, nil),
-		"Credentials file in Amazon's format; it is reloaded when needed."},
-	{"credentials.profile", "", text(func(c *Config) *string { return &c.S3.Profile }, nil),
-		"Profile in that file, or in the default ones."},
-	{"tls.ca.file", "", text(func(c *Config) *string { return &c.S3.CAFile }, nil),
-		"PEM certificates that verify the store, instead of the system's."},
-	{"checksum", "when_supported", checksum, "when_supported: send CRC-32C with uploads unless the store refuses it. when_required: never send it."},
-	{"storage.class", "", text(func(c *Config) *string { return &c.S3.StorageClass }, nil),
-		"Storage class of objects, such as STANDARD_IA. Empty: the bucket's."},
-	{"sse", "", oneOf(func(c *Config) *string { return &c.S3.SSE }, "AES256", "aws:kms"),
-		"Server-side encryption: AES256 or aws:kms. Empty: the bucket's."},
-	{"sse.kms.key.id", "", text(func(c *Config) *string { return &c.S3.SSEKeyID }, nil),
-		"Key for sse=aws:kms. Empty: the account's."},
-	{"put.max.bytes", "67108864", size(func(c *Config) *int64 { return &c.Store.PutMaxBytes }, 1, 5<<30),
-		"Largest segment that is uploaded with one request; larger ones go in parts."},
-	{"part.size.bytes", "16777216", wholeMiB(func(c *Config) *int64 { return &c.Store.PartBytes }, 5<<20, 5<<30),
-		"Size of the parts of an upload, in whole MiB."},
-	{"part.concurrency", "4", number(func(c *Config) *int { return &c.Store.PartConcurrency }, 1, 64),
-		"Parts of one object that are uploaded at the same time."},
-	{"request.concurrency", "64", number(func(c *Config) *int { return &c.Store.RequestConcurrency }, 2, 4096),
-		"Maximum requests in flight. Throttling lowers it for a while."},
-	{"request.attempts", "4", number(func(c *Config) *int { return &c.Store.Attempts }, 1, 100),
-		"Attempts per request before its job fails and backs off."},
-	{"request.timeout.ms", "10000", millis(func(c *Config) *time.Duration { return &c.Store.RequestTimeout }, 100),
-		"Timeout of a request. An upload gets a second more per MiB, counted from its last progress, and longer after timeouts."},
-	{"read.stall.timeout.ms", "5000", millis(func(c *Config) *time.Duration { return &c.Store.StallTimeout }, 100),
-		"How long a read waits for its next byte before it is retried."},
-	{"if.none.match", "true", flag(func(c *Config) *bool { return &c.Store.IfAbsent }),
-		"Send If-None-Match with uploads unless the store refuses it."},
-	{"delete.versions", "false", flag(func(c *Config) *bool { return &c.Store.DeleteVersions }),
-		"Delete objects by version id, so that a versioned bucket frees their space."},
-	{"price.put.dollars", "0.000005", price(func(c *Config) *float64 { return &c.Store.PutDollars }),
-		"Price of a PUT, for the cost metric."},
-	{"price.get.dollars", "0.0000004", price(func(c *Config) *float64 { return &c.Store.GetDollars }),
-		"Price of a GET. A directory costs nothing."},
-	{"cache.memory.bytes", "268435456", size(func(c *Config) *int64 { return &c.ColdRead.MemoryBytes }, 8<<20, 1<<40),
-		"Memory for blocks of segments that were read."},
-	{"cache.index.bytes", "67108864", size(func(c *Config) *int64 { return &c.ColdRead.IndexBytes }, 1<<20, 1<<40),
-		"Memory for the indexes of segments."},
-	{"cache.disk.path", "", text(func(c *Config) *string { return &c.ColdRead.DiskPath }, nil),
-		"Directory for blocks evicted from memory. Empty, or unusable: no disk cache."},
-	{"cache.disk.bytes", "10737418240", size(func(c *Config) *int64 { return &c.ColdRead.DiskBytes }, 64<<20, 1<<50),
-		"Size of the disk cache. At 90 % the oldest blocks are evicted, down to 80 %."},
-	{"read.ahead.max.bytes", "67108864", size(func(c *Config) *int64 { return &c.ColdRead.ReadAheadMaxBytes }, 0, 1<<30),
-		"Maximum read-ahead for a sequential reader."},
-	{"read.concurrency", "32", number(func(c *Config) *int { return &c.ColdRead.Concurrency }, 1, 1024),
-		"Ranges that are read at the same time."},
-	{"read.timeout.ms", "30000", millis(func(c *Config) *time.Duration { return &c.ColdRead.FillTimeout }, 100),
-		"How long a read may go without a byte, over all its attempts."},
-}
+func text(field *string) func(string) error { return checked(field, func(string) error { return nil }) }
 
-// text is a setting of any text that check, if set, lets pass.
-func text(field func(*Config) *string, check func(string) error) func(*Config, string) error {
-	return func(c *Config, value string) error {
-		if check != nil {
-			if err := check(value); err != nil {
-				return err
-			}
-		}
-		*field(c) = value
-		return nil
+// checked is a setting of any text that check lets pass.
+func checked(field *string, check func(string) error) func(string) error {
+	return func(value string) error {
+		*field = value
+		return check(value)
 	}
 }
 
 // oneOf is a setting with a fixed set of values.
-func oneOf(field func(*Config) *string, values ...string) func(*Config, string) error {
-	return text(field, func(value string) error {
+func oneOf(field *string, values ...string) func(string) error {
+	return checked(field, func(value string) error {
 		if !slices.Contains(values, value) {
 			return fmt.Errorf("want one of %s", strings.Join(values, ", "))
 		}
@@ -254,95 +202,65 @@ func oneOf(field func(*Config) *string, values ...string) func(*Config, string) 
 	})
 }
 
-func pathStyle(c *Config, value string) error {
-	return flag(func(c *Config) *bool { return &c.S3.PathStyle })(c, value)
-}
-
-func checksum(c *Config, value string) error {
+func (c *Config) setChecksum(value string) error {
 	switch value {
 	case "when_supported":
 		c.Store.Checksums = blob.ObjectChecksums
-		return nil
 	case "when_required":
 		c.Store.Checksums = blob.NoChecksums
+	default:
+		return errors.New("want when_supported or when_required")
+	}
+	return nil
+}
+
+func number[T ~int | ~int64](field *T, least, most int64) func(string) error {
+	return func(value string) error {
+		n, err := strconv.ParseInt(value, 10, 64)
+		if err != nil || n < least || n > most {
+			return fmt.Errorf("want a whole number from %d to %d", least, most)
+		}
+		*field = T(n)
 		return nil
 	}
-	return errors.New("want when_supported or when_required")
 }
 
-// between parses an integer within a range.
-func between(value string, least, most int64) (int64, error) {
-	n, err := strconv.ParseInt(value, 10, 64)
-	if err != nil || n < least || n > most {
-		return 0, fmt.Errorf("want a whole number from %d to %d", least, most)
-	}
-	return n, nil
-}
-
-func size(field func(*Config) *int64, least, most int64) func(*Config, string) error {
-	return func(c *Config, value string) error {
-		n, err := between(value, least, most)
-		if err == nil {
-			*field(c) = n
-		}
-		return err
-	}
-}
-
-func price(field func(*Config) *float64) func(*Config, string) error {
-	return func(c *Config, value string) error {
+func price(field *float64) func(string) error {
+	return func(value string) error {
 		n, err := strconv.ParseFloat(value, 64)
 		if err != nil || !(n >= 0 && n <= 1) {
 			return errors.New("want a number of dollars from 0 to 1, such as 0.000005")
 		}
-		*field(c) = n
+		*field = n
 		return nil
 	}
 }
 
-func wholeMiB(field func(*Config) *int64, least, most int64) func(*Config, string) error {
-	set := size(field, least, most)
-	return func(c *Config, value string) error {
-		if err := set(c, value); err != nil {
+func wholeMiB(field *int64, least, most int64) func(string) error {
+	return func(value string) error {
+		if err := number(field, least, most)(value); err != nil || *field%(1<<20) == 0 {
 			return err
 		}
-		if n := *field(c); n%(1<<20) != 0 {
-			return fmt.Errorf("want whole MiB, such as %d", (n>>20+1)<<20)
-		}
-		return nil
+		return fmt.Errorf("want whole MiB, such as %d", (*field>>20+1)<<20)
 	}
 }
 
-func number(field func(*Config) *int, least, most int64) func(*Config, string) error {
-	return func(c *Config, value string) error {
-		n, err := between(value, least, most)
-		if err == nil {
-			*field(c) = int(n)
-		}
+func millis(field *time.Duration) func(string) error {
+	return func(value string) error {
+		var ms int64
+		err := number(&ms, 100, 24*60*60*1000)(value)
+		*field = time.Duration(ms) * time.Millisecond
 		return err
 	}
 }
 
-func millis(field func(*Config) *time.Duration, least int64) func(*Config, string) error {
-	return func(c *Config, value string) error {
-		n, err := between(value, least, 24*60*60*1000)
-		if err == nil {
-			*field(c) = time.Duration(n) * time.Millisecond
-		}
-		return err
-	}
-}
-
-func flag(field func(*Config) *bool) func(*Config, string) error {
-	return func(c *Config, value string) error {
-		switch strings.ToLower(value) {
-		case "true":
-			*field(c) = true
-		case "false":
-			*field(c) = false
-		default:
+func flag(field *bool) func(string) error {
+	return func(value string) error {
+		value = strings.ToLower(value)
+		if value != "true" && value != "false" {
 			return errors.New("want true or false")
 		}
+		*field = value == "true"
 		return nil
 	}
 }

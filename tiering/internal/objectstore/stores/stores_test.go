@@ -142,13 +142,9 @@ func TestBadSettings(t *testing.T) {
 	}
 }
 
-// What is written for people says all that Parse does.
-func TestSettingsAreDescribed(t *testing.T) {
+func TestDefaultsAreValid(t *testing.T) {
 	values := make(map[string]string)
 	for _, s := range stores.Settings() {
-		if s.Doc == "" {
-			t.Errorf("%s has no description", s.Name)
-		}
 		if s.Default != "" {
 			values[prefix+s.Name] = s.Default
 		}
