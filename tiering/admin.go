@@ -11,30 +11,27 @@ import (
 
 // Offer registers the routes that the command line uses on an admin port.
 func (s *Server) Offer(a *telemetry.Admin) {
-	a.Handle("GET "+tieringclient.StatusPath, telemetry.Observe, func(w http.ResponseWriter, _ *http.Request) { writeJSON(w, s.Status()) })
+	a.Handle("GET "+tieringclient.StatusPath, telemetry.Observe, func(w http.ResponseWriter, _ *http.Request) { respond(w, s.Status(), nil) })
 	a.Handle("GET "+tieringclient.CheckPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
-		s.check(w, r, CheckOptions{Verify: r.URL.Query().Get("verify") == "true", Former: r.URL.Query()["former-prefix"]})
+		s.check(w, r, tieringclient.CheckOptions{})
 	})
 	a.Handle("POST "+tieringclient.CheckPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
 		q := r.URL.Query()
-		s.check(w, r, CheckOptions{
-			Repair: q.Get("repair") == "true", ForgetMissing: q.Get("forget-missing") == "true", ForgetDamaged: q.Get("forget-damaged") == "true",
-			Verify: q.Get("verify") == "true", Former: q["former-prefix"], ForgetOrphans: q.Get("forget-orphans") == "true",
+		s.check(w, r, tieringclient.CheckOptions{
+			Repair: q.Get("repair") == "true", ForgetMissing: q.Get("forget-missing") == "true",
+			ForgetDamaged: q.Get("forget-damaged") == "true", ForgetOrphans: q.Get("forget-orphans") == "true",
 		})
 	})
 	a.Handle("POST "+tieringclient.TakeOverPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.TakeOver(r.Context())
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		writeJSON(w, report)
+		respond(w, report, err)
 	})
 }
 
-func (s *Server) check(w http.ResponseWriter, r *http.Request, o CheckOptions) {
-	o.OlderThan = sweepAge
-	if text := r.URL.Query().Get("older-than"); text != "" {
+func (s *Server) check(w http.ResponseWriter, r *http.Request, o tieringclient.CheckOptions) {
+	q := r.URL.Query()
+	o.OlderThan, o.Verify, o.FormerPrefixes = sweepAge, q.Get("verify") == "true", q["former-prefix"]
+	if text := q.Get("older-than"); text != "" {
 		d, err := time.ParseDuration(text)
 		if err != nil || d < 0 {
 			http.Error(w, "older-than is "+text+": want a time such as 24h", http.StatusBadRequest)
@@ -43,14 +40,14 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request, o CheckOptions) {
 		o.OlderThan = d
 	}
 	report, err := s.Check(r.Context(), o)
+	respond(w, report, err)
+}
+
+func respond(w http.ResponseWriter, v any, err error) {
 	if err != nil {
 		http.Error(w, err.Error(), http.StatusServiceUnavailable)
 		return
 	}
-	writeJSON(w, report)
-}
-
-func writeJSON(w http.ResponseWriter, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	// Ignore write errors: the client has disconnected.
 	_ = json.NewEncoder(w).Encode(v)

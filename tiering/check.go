@@ -15,30 +15,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
-// CheckOptions control what Check does in addition to comparing.
-type CheckOptions struct {
-	// Repair adopts orphans that a partition lacks, and restores missing and damaged segments from replicas. It deletes orphans that
-	// are known to be needless and aborts incomplete uploads, in both cases only if they are older than OlderThan.
-	Repair    bool
-	OlderThan time.Duration
-	// ForgetMissing and ForgetDamaged give up such segments if no replica has their records.
-	ForgetMissing, ForgetDamaged bool
-	// ForgetOrphans deletes the orphans that Repair keeps, if they are older than OlderThan.
-	ForgetOrphans bool
-	// Former lists previous values of rsm.config.prefix. Objects under them are compared too.
-	Former []string
-	// Verify reads every segment and compares it with its checksums. Those that a consumer found corrupt are always read.
-	Verify bool
-}
-
 // Check compares the store with the metadata of the shards that this instance owns. Only their owner can identify an
 // orphan: it knows of every copy before its object exists.
-func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.CheckReport, error) {
+func (s *Server) Check(ctx context.Context, o tieringclient.CheckOptions) (*tieringclient.CheckReport, error) {
 	if s.store == nil {
 		return nil, errors.New("this instance has no store that can be listed")
 	}
@@ -72,7 +57,7 @@ func (s *Server) Check(ctx context.Context, o CheckOptions) (*tieringclient.Chec
 // check is a Check in progress.
 type check struct {
 	server  *Server
-	options CheckOptions
+	options tieringclient.CheckOptions
 	began   time.Time
 	shards  map[int32]ownedShard
 	// found holds the segment objects of these shards, by key.
@@ -87,8 +72,8 @@ type check struct {
 // list collects the objects in the store.
 func (c *check) list(ctx context.Context) error {
 	prefixes := []*string{nil}
-	for i := range c.options.Former {
-		prefixes = append(prefixes, &c.options.Former[i])
+	for i := range c.options.FormerPrefixes {
+		prefixes = append(prefixes, &c.options.FormerPrefixes[i])
 	}
 	for _, former := range prefixes {
 		scope := objectstore.Scope{Partition: objectstore.AllPartitions, Former: former}
@@ -271,20 +256,12 @@ const (
 
 // sweep periodically deletes leftover objects and uploads, mostly those of an instance that was cut off during a copy.
 func (s *Server) sweep(ctx context.Context) {
-	timer := time.NewTimer(firstSweep)
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-		case <-ctx.Done():
-			return
-		}
-		report, err := s.Check(ctx, CheckOptions{Repair: true, OlderThan: sweepAge})
+	for pause := firstSweep; lifecycle.Sleep(ctx, pause) == nil; pause = sweepInterval {
+		report, err := s.Check(ctx, tieringclient.CheckOptions{Repair: true, OlderThan: sweepAge})
 		if err != nil {
 			s.deps.Logger.Warn("cannot sweep the store", "error", err)
 		} else if n := len(report.Differences); n > 0 || len(report.Errors) > 0 {
 			s.deps.Logger.Warn("the store and the metadata differed", "differences", n, "stale_uploads", report.StaleUploads, "errors", report.Errors)
 		}
-		timer.Reset(sweepInterval)
 	}
 }

@@ -24,7 +24,8 @@ func (s *Server) collect(to *telemetry.Scrape) {
 		int64(len(s.notOwner())))
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for topic, c := range s.env.Metrics.Keep(s.wantedTopics()) {
+	s.dropUnwantedMetrics()
+	for topic, c := range s.env.Metrics.All() {
 		to.Counter("remote_copy_bytes_total", "Bytes of segments copied to the store.", c.CopyBytes.Load(), "topic", topic)
 		to.Counter("remote_copy_requests_total", "Segments copied to the store.", c.Copies.Load(), "topic", topic)
 		to.Counter("remote_copy_errors_total", "Copies that failed.", c.CopyErrors.Load(), "topic", topic)
@@ -70,9 +71,8 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	}
 }
 
-// wantedTopics selects the topics whose metrics are still needed: those that exist or still have remote data. The caller holds the
-// mutex.
-func (s *Server) wantedTopics() func(topic string) bool {
+// dropUnwantedMetrics keeps those of topics that exist or still have remote data. The caller holds the mutex.
+func (s *Server) dropUnwantedMetrics() {
 	left := map[string]bool{}
 	for _, t := range s.tasks {
 		left[t.topic] = true
@@ -80,5 +80,5 @@ func (s *Server) wantedTopics() func(topic string) bool {
 	image := s.image.Load()
 	wanted := func(topic string) bool { return left[topic] || image.TopicByName(topic) != nil }
 	s.store.KeepTopics(wanted)
-	return wanted
+	s.env.Metrics.Keep(wanted)
 }

@@ -32,15 +32,17 @@ func (s countingStore) KeepTopics(wanted func(string) bool) {
 func TestSeriesEndWithTheirTopic(t *testing.T) {
 	store := countingStore{topics: map[string]bool{"deleted": true}}
 	p := kafka.TopicIDPartition{Partition: 3}
-	s := &Server{store: store, tasks: map[kafka.TopicIDPartition]*task{p: {topic: "deleted"}}}
+	s := &Server{store: store, env: &keeper.Env{}, tasks: map[kafka.TopicIDPartition]*task{p: {topic: "deleted"}}}
 	s.image.Store(metadata.Empty("cluster"))
-	m := &keeper.Metrics{}
+	m := &s.env.Metrics
 	m.Of("deleted").CopyBytes.Add(5)
-	if got := m.Keep(s.wantedTopics()); len(got) != 1 || got["deleted"].CopyBytes.Load() != 5 || len(store.topics) != 1 {
+	s.dropUnwantedMetrics()
+	if got := m.All(); len(got) != 1 || got["deleted"].CopyBytes.Load() != 5 || len(store.topics) != 1 {
 		t.Fatalf("got %v, %v, want only the counters of the deleted topic", got, store.topics)
 	}
 	delete(s.tasks, p)
-	if got := m.Keep(s.wantedTopics()); len(got) != 0 || len(store.topics) != 0 {
+	s.dropUnwantedMetrics()
+	if got := m.All(); len(got) != 0 || len(store.topics) != 0 {
 		t.Fatalf("got %v, %v, want no counters", got, store.topics)
 	}
 }

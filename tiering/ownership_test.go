@@ -12,12 +12,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/owner"
 )
 
-var repairAll = CheckOptions{Repair: true, OlderThan: ever}
+var repairAll = tieringclient.CheckOptions{Repair: true, OlderThan: ever}
 
 // clone starts a cluster with copies of the logs and the same store. The original renews its claims afterwards.
 func (w *world) clone() *world {
@@ -72,7 +73,7 @@ func TestACloneChangesNoObject(t *testing.T) {
 				w.round()
 				do(c)
 				c.rounds()
-				report, err := c.s.Check(w.t.Context(), CheckOptions{Repair: true, ForgetOrphans: true, OlderThan: ever})
+				report, err := c.s.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetOrphans: true, OlderThan: ever})
 				if err != nil || report.NotOwner == "" || c.s.Status()[0].NotOwner == "" || w.objects() != 15 {
 					t.Fatalf("got %+v, %v and %d objects; want a cluster that is not the owner, and 15", report, err, w.objects())
 				}
@@ -102,7 +103,7 @@ func TestATakeOverKeepsTopicsThatTheMetadataLacks(t *testing.T) {
 		if w.round(); w.objects() != 9 {
 			t.Errorf("the former owner has left %d objects, want 9", w.objects())
 		}
-		c.expectCheck(CheckOptions{ForgetOrphans: true, OlderThan: ever}, "map[orphan:9], 9 repaired")
+		c.expectCheck(tieringclient.CheckOptions{ForgetOrphans: true, OlderThan: ever}, "map[orphan:9], 9 repaired")
 	})
 }
 

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -32,7 +33,7 @@ func threeRemote(t *testing.T, play func(w *world)) {
 	})
 }
 
-func (w *world) expectCheck(o CheckOptions, want string) {
+func (w *world) expectCheck(o tieringclient.CheckOptions, want string) {
 	w.t.Helper()
 	if got := w.differences(o); !strings.HasSuffix(got, want) {
 		w.t.Fatalf("check with %+v: got %q, want %q", o, got, want)
@@ -52,7 +53,7 @@ func TestReadersGetPastAForgottenSegment(t *testing.T) {
 				if got := w.s.Status()[0].Unreadable; len(got) != 1 || got[0].Reason != "not_found" {
 					t.Errorf("unreadable segments %+v, want one that is not found", got)
 				}
-				w.expectCheck(CheckOptions{ForgetMissing: true}, "map[missing:1], 1 repaired")
+				w.expectCheck(tieringclient.CheckOptions{ForgetMissing: true}, "map[missing:1], 1 repaired")
 				if got := w.s.Status()[0]; w.node.start != tt.logStart || got.LostOffsets != tt.lost || got.Unreadable != nil {
 					t.Errorf("log start %d, status %+v; want %+v", w.node.start, got, tt)
 				}
@@ -89,15 +90,15 @@ func TestLeaderWithoutItsEpochsKeepsTheRemoteLog(t *testing.T) {
 func TestDamagedSegment(t *testing.T) {
 	for name, tt := range map[string]struct {
 		followerStart int64
-		options       CheckOptions
+		options       tieringclient.CheckOptions
 		repaired      int
 		first         int64
 		code          errcode.Code
 	}{
-		"restored from a follower":      {0, CheckOptions{Repair: true}, 1, 13, errcode.None},
-		"restored rather than given up": {0, CheckOptions{ForgetDamaged: true}, 1, 13, errcode.None},
-		"kept without --forget-damaged": {30, CheckOptions{Repair: true, ForgetMissing: true}, 0, -1, errcode.UnknownServerError},
-		"given up":                      {30, CheckOptions{ForgetDamaged: true}, 1, 20, errcode.None},
+		"restored from a follower":      {0, tieringclient.CheckOptions{Repair: true}, 1, 13, errcode.None},
+		"restored rather than given up": {0, tieringclient.CheckOptions{ForgetDamaged: true}, 1, 13, errcode.None},
+		"kept without --forget-damaged": {30, tieringclient.CheckOptions{Repair: true, ForgetMissing: true}, 0, -1, errcode.UnknownServerError},
+		"given up":                      {30, tieringclient.CheckOptions{ForgetDamaged: true}, 1, 20, errcode.None},
 	} {
 		t.Run(name, func(t *testing.T) {
 			threeRemote(t, func(w *world) {
@@ -152,7 +153,7 @@ func TestRestartWithoutTheMountGivesNothingUp(t *testing.T) {
 		if err := errors.Join(w.s.closeStore(), os.Rename(root, root+".away"), w.s.open(w.t.Context())); err != nil {
 			w.t.Fatal(err)
 		}
-		if report, err := w.s.Check(w.t.Context(), CheckOptions{ForgetMissing: true}); !errors.Is(err, objectstore.ErrTransient) {
+		if report, err := w.s.Check(w.t.Context(), tieringclient.CheckOptions{ForgetMissing: true}); !errors.Is(err, objectstore.ErrTransient) {
 			t.Errorf("check: got %+v, %v; want the store to be unavailable", report, err)
 		}
 		w.expectRead("without the mount", -1, errcode.KafkaStorageError, at(13))
@@ -187,7 +188,7 @@ func TestOnlyWhatWasReadAndFoundWrongIsGivenUp(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		intact := w.s.store
 		for _, w.s.store = range []objectstore.Manager{unfindable{intact}, understating{intact}} {
-			report, err := w.s.Check(w.t.Context(), CheckOptions{Verify: true, ForgetDamaged: true, ForgetMissing: true})
+			report, err := w.s.Check(w.t.Context(), tieringclient.CheckOptions{Verify: true, ForgetDamaged: true, ForgetMissing: true})
 			if err != nil || len(report.Differences) > 0 {
 				t.Errorf("%T: got %+v, %v; want no differences", w.s.store, report, err)
 			}

@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -270,7 +271,7 @@ func TestLateReadsLeaveNothing(t *testing.T) {
 }
 
 // differences are what Check finds, by kind, and how many of them it has repaired.
-func (w *world) differences(o CheckOptions) string {
+func (w *world) differences(o tieringclient.CheckOptions) string {
 	w.t.Helper()
 	report, err := w.s.Check(w.t.Context(), o)
 	if err != nil || len(report.Errors) > 0 || report.Shards != 2 {
@@ -292,41 +293,41 @@ const ever = -100 * 365 * 24 * time.Hour
 // TestCheck finds what the store and the metadata do not have in common, and repairs it only when told, and when it is old.
 func TestCheck(t *testing.T) {
 	copied(t, func(w *world) {
-		expect := func(when, want string, o CheckOptions) {
+		expect := func(when, want string, o tieringclient.CheckOptions) {
 			t.Helper()
 			if got := w.differences(o); got != want {
 				t.Errorf("%s: %s, want %s", when, got, want)
 			}
 		}
 		time.Sleep(2 * time.Minute)
-		expect("all is well", "6 objects, 6 segments, map[], 0 repaired", CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})
+		expect("all is well", "6 objects, 6 segments, map[], 0 repaired", tieringclient.CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})
 
 		lost := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[0])
 		lost.ID, lost.Custom = uuid.UUID{5}, nil
 		w.copy(lost)
-		expect("an orphan", "7 objects, 6 segments, map[orphan:1], 0 repaired", CheckOptions{OlderThan: ever})
-		expect("a young orphan", "7 objects, 6 segments, map[orphan:1], 0 repaired", CheckOptions{Repair: true, OlderThan: time.Hour})
-		expect("an old one", "7 objects, 6 segments, map[orphan:1], 1 repaired", CheckOptions{Repair: true, OlderThan: ever})
-		expect("it is gone", "6 objects, 6 segments, map[], 0 repaired", CheckOptions{Repair: true, OlderThan: ever})
+		expect("an orphan", "7 objects, 6 segments, map[orphan:1], 0 repaired", tieringclient.CheckOptions{OlderThan: ever})
+		expect("a young orphan", "7 objects, 6 segments, map[orphan:1], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: time.Hour})
+		expect("an old one", "7 objects, 6 segments, map[orphan:1], 1 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
+		expect("it is gone", "6 objects, 6 segments, map[], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
 
 		begun := &remotelog.Segment{
 			Topic: "tiered", Partition: tiered, ID: uuid.UUID{6}, StartOffset: 20, EndOffset: 24, State: remotelog.CopyStarted, SizeBytes: 10,
 			LeaderEpochs: []kafka.EpochStart{{}},
 		}
 		w.write(begun)
-		expect("a copy of nobody", "6 objects, 7 segments, map[unfinished:1], 0 repaired", CheckOptions{Repair: true, OlderThan: ever})
+		expect("a copy of nobody", "6 objects, 7 segments, map[unfinished:1], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
 		w.s.tasks[tiered].running = true
-		expect("a copy under way", "6 objects, 7 segments, map[], 0 repaired", CheckOptions{Repair: true, OlderThan: ever})
+		expect("a copy under way", "6 objects, 7 segments, map[], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
 		w.s.tasks[tiered].running = false
 		w.round() // it is deleted
 
 		w.deleteObject(10)
-		expect("a lost object", "5 objects, 6 segments, map[missing:1], 0 repaired", CheckOptions{Repair: true, OlderThan: ever})
-		expect("it is to be forgotten", "5 objects, 6 segments, map[missing:1], 1 repaired", CheckOptions{ForgetMissing: true})
+		expect("a lost object", "5 objects, 6 segments, map[missing:1], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
+		expect("it is to be forgotten", "5 objects, 6 segments, map[missing:1], 1 repaired", tieringclient.CheckOptions{ForgetMissing: true})
 		if got := w.remote(tiered); got != "[0 COPY_SEGMENT_FINISHED]" {
 			t.Errorf("got %v, want [0 COPY_SEGMENT_FINISHED]", got)
 		}
-		expect("all is well again", "5 objects, 5 segments, map[], 0 repaired", CheckOptions{Repair: true, OlderThan: ever})
+		expect("all is well again", "5 objects, 5 segments, map[], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
 	})
 }
 
@@ -376,12 +377,12 @@ func TestCheckOfOddObjects(t *testing.T) {
 		time.Sleep(2 * time.Minute)
 		store := &editedStore{Manager: w.s.store, stale: 3, edit: func(*objectstore.Object) {}}
 		w.s.store = store
-		report, err := w.s.Check(w.t.Context(), CheckOptions{})
+		report, err := w.s.Check(w.t.Context(), tieringclient.CheckOptions{})
 		if err != nil || report.StaleUploads != 3 {
 			t.Errorf("got %+v, %v, want 3 stale uploads", report, err)
 		}
 		store.extra = []objectstore.Object{{Key: "readme", SizeBytes: 5}}
-		if got, want := w.differences(CheckOptions{Repair: true, OlderThan: ever}), "6 objects, 6 segments, map[foreign:1], 0 repaired"; got != want {
+		if got, want := w.differences(tieringclient.CheckOptions{Repair: true, OlderThan: ever}), "6 objects, 6 segments, map[foreign:1], 0 repaired"; got != want {
 			t.Errorf("%s, want %s", got, want)
 		}
 		store.extra = nil
@@ -391,11 +392,11 @@ func TestCheckOfOddObjects(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got, want := w.differences(CheckOptions{OlderThan: ever}), "6 objects, 6 segments, map[short:6], 0 repaired"; got != want {
+		if got, want := w.differences(tieringclient.CheckOptions{OlderThan: ever}), "6 objects, 6 segments, map[short:6], 0 repaired"; got != want {
 			t.Errorf("objects without their indexes: %s, want %s", got, want)
 		}
 		w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 2, Epoch: 6})
-		report, err = w.s.Check(w.t.Context(), CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})
+		report, err = w.s.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})
 		if err != nil || report.Shards != 1 || report.Objects != report.Segments || report.Objects == 0 || report.Objects == 6 || w.objects() != 6 {
 			t.Errorf("with one shard: %+v, %v", report, err)
 		}
@@ -422,7 +423,7 @@ func TestOrphansAreLookedAtTwice(t *testing.T) {
 			"a copy that was announced since": {Key: key, Segment: keeper.SegmentMetadata(known)},
 			"an object that is gone by now":   {Key: "no such key", Segment: gone},
 		} {
-			c := &check{server: w.s, options: CheckOptions{Repair: true, OlderThan: ever}, began: time.Now(), shards: w.s.serving()}
+			c := &check{server: w.s, options: tieringclient.CheckOptions{Repair: true, OlderThan: ever}, began: time.Now(), shards: w.s.serving()}
 			c.orphan(w.t.Context(), o)
 			if len(c.report.Differences) != 0 || len(c.report.Errors) != 0 || w.objects() != 6 {
 				t.Errorf("%s: got %+v, want no differences, and all 6 objects kept", name, c.report)
@@ -434,7 +435,7 @@ func TestOrphansAreLookedAtTwice(t *testing.T) {
 // TestCheckWithoutAStore says so.
 func TestCheckWithoutAStore(t *testing.T) {
 	for _, s := range []*Server{{}, {settings: settings{enabled: true}}} {
-		if _, err := s.Check(t.Context(), CheckOptions{}); err == nil {
+		if _, err := s.Check(t.Context(), tieringclient.CheckOptions{}); err == nil {
 			t.Error("a store that is not there was compared")
 		}
 	}

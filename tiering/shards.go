@@ -169,14 +169,16 @@ func (s *Server) find(p kafka.TopicIDPartition) (ownedShard, error) {
 	return ownedShard{}, errcode.NotCoordinator.Wrap(fmt.Errorf("shard %d of remote log metadata is not here", number))
 }
 
+// ask runs a command whose reply is a T.
+func ask[T any](ctx context.Context, o ownedShard, c remotestate.Command) (T, error) {
+	reply, err := o.Shard.Do(ctx, c)
+	answer, _ := reply.(T)
+	return answer, err
+}
+
 // View implements keeper.Metadata.
 func (o ownedShard) View(ctx context.Context, p kafka.TopicIDPartition) (*remotestate.View, error) {
-	reply, err := o.Shard.Do(ctx, remotestate.Get{Partition: p})
-	if err != nil {
-		return nil, err
-	}
-	view, _ := reply.(*remotestate.View)
-	return view, nil
+	return ask[*remotestate.View](ctx, o, remotestate.Get{Partition: p})
 }
 
 // Write implements keeper.Metadata.
@@ -187,26 +189,17 @@ func (o ownedShard) Write(ctx context.Context, r remotelog.Record) error {
 
 // list returns all partitions of the shard.
 func (o ownedShard) list(ctx context.Context) ([]*remotestate.View, error) {
-	reply, err := o.Shard.Do(ctx, remotestate.List{})
-	if err != nil {
-		return nil, err
-	}
-	views, _ := reply.([]*remotestate.View)
-	return views, nil
+	return ask[[]*remotestate.View](ctx, o, remotestate.List{})
 }
 
 // removed reports whether the shard has deleted all of a partition's segments.
 func (o ownedShard) removed(ctx context.Context, p kafka.TopicIDPartition) (bool, error) {
-	reply, err := o.Shard.Do(ctx, remotestate.Removed{Partition: p})
-	removed, _ := reply.(bool)
-	return removed, err
+	return ask[bool](ctx, o, remotestate.Removed{Partition: p})
 }
 
 // Claim implements owner.Shard.
 func (o ownedShard) Claim(ctx context.Context) (remotelog.Claim, error) {
-	reply, err := o.Shard.Do(ctx, remotestate.LastClaim{})
-	claim, _ := reply.(remotelog.Claim)
-	return claim, err
+	return ask[remotelog.Claim](ctx, o, remotestate.LastClaim{})
 }
 
 // Prefixes implements owner.Shard.

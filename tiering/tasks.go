@@ -209,7 +209,7 @@ func (s *Server) forgetTasks(jobs []job) {
 	}
 	s.reads.keep(ours)
 	if forgotten {
-		s.env.Metrics.Keep(s.wantedTopics())
+		s.dropUnwantedMetrics()
 	}
 }
 

@@ -115,7 +115,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		s.env = &keeper.Env{
 			BrokerID: config.NodeID, Copying: s.settings.limits.copying,
 			ShortOfRoom: func(topic string) bool { return deps.Usage.Of(tenant.PrefixOf(topic)).IsHalfFull(tenant.RemoteBytes) },
-			Metrics:     &keeper.Metrics{}, Now: time.Now, NewID: uuid.Random, MaxCustom: s.settings.maxCustom, Logger: deps.Logger,
+			Now:         time.Now, NewID: uuid.Random, MaxCustom: s.settings.maxCustom, Logger: deps.Logger,
 		}
 	}
 	s.member = controllerclient.NewMember(deps.Controller, controllerclient.MemberConfig{

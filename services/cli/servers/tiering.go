@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/tieringadmin"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 )
 
 // askingInstances makes a command ask the admin ports of tiering instances.
@@ -36,7 +37,7 @@ func tieringStatusCommand() *cobra.Command {
 }
 
 func tieringCheckCommand() *cobra.Command {
-	var o tieringadmin.CheckOptions
+	var o tieringclient.CheckOptions
 	c := askingInstances(&cobra.Command{
 		Use: "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--forget-orphans] " +
 			"[--older-than 24h] [--verify] [--former-prefix PREFIX ...] [--json]",

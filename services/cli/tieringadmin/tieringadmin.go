@@ -17,7 +17,6 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
-	"time"
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/adminclient"
@@ -110,23 +109,10 @@ func notOwner(reason string) string {
 	return "this cluster does not own the object store: " + reason + "; if it is to replace the owner, run 'chancery tiering take-over'"
 }
 
-// CheckOptions say what Check looks at and changes.
-type CheckOptions struct {
-	// Repair adopts orphans, deletes needless ones that are older than OlderThan, and restores segments from replicas.
-	// ForgetMissing and ForgetDamaged give up segments that cannot be restored.
-	Repair, ForgetMissing, ForgetDamaged bool
-	OlderThan                            time.Duration
-	// ForgetOrphans deletes the orphans that Repair keeps.
-	ForgetOrphans bool
-	// Verify reads every segment, FormerPrefixes are those that rsm.config.prefix had once.
-	Verify         bool
-	FormerPrefixes []string
-}
-
 // ErrDifferences means that store and metadata were compared, and that differences are left.
 var ErrDifferences = errors.New("differences are left")
 
-func (o *CheckOptions) query() (method string, q url.Values) {
+func checkQuery(o tieringclient.CheckOptions) (method string, q url.Values) {
 	q = url.Values{"older-than": {o.OlderThan.String()}, "former-prefix": o.FormerPrefixes, "verify": {strconv.FormatBool(o.Verify)}}
 	if !o.Repair && !o.ForgetMissing && !o.ForgetDamaged && !o.ForgetOrphans {
 		return http.MethodGet, q
@@ -140,8 +126,8 @@ func (o *CheckOptions) query() (method string, q url.Values) {
 
 // Check prints how the store and the metadata differ. Its error is ErrDifferences when something is left to be repaired, and
 // another one when not everything could be compared.
-func Check(ctx context.Context, out io.Writer, of Instances, o CheckOptions) error {
-	method, q := o.query()
+func Check(ctx context.Context, out io.Writer, of Instances, o tieringclient.CheckOptions) error {
+	method, q := checkQuery(o)
 	var reports []tieringclient.CheckReport
 	unanswered := askAll(ctx, of, method, tieringclient.CheckPath, q, func(address string, r tieringclient.CheckReport) {
 		r.Instance = address

@@ -46,7 +46,7 @@ func TestCheck(t *testing.T) {
 		address := instance(t, c.report, &asked)
 		for _, asJSON := range []bool{false, true} {
 			var out bytes.Buffer
-			err := Check(t.Context(), &out, Instances{Addresses: []string{address}, JSON: asJSON}, CheckOptions{FormerPrefixes: []string{"old"}, Verify: true})
+			err := Check(t.Context(), &out, Instances{Addresses: []string{address}, JSON: asJSON}, tieringclient.CheckOptions{FormerPrefixes: []string{"old"}, Verify: true})
 			if errors.Is(err, ErrDifferences) != c.differences || (err != nil && !c.differences) != (c.problem != "") || err != nil && !strings.Contains(err.Error(), c.problem) {
 				t.Errorf("%s: got %v, want differences %v and problem %v", name, err, c.differences, c.problem)
 			}
@@ -69,7 +69,7 @@ func TestOneInstanceAway(t *testing.T) {
 	var asked http.Request
 	address := instance(t, tieringclient.CheckReport{Shards: 2, ShardsInAll: 2}, &asked)
 	var out bytes.Buffer
-	err := Check(t.Context(), &out, Instances{Addresses: []string{"127.0.0.1:1", address}}, CheckOptions{Repair: true})
+	err := Check(t.Context(), &out, Instances{Addresses: []string{"127.0.0.1:1", address}}, tieringclient.CheckOptions{Repair: true})
 	if err == nil || errors.Is(err, ErrDifferences) || !strings.Contains(out.String(), address+": 2 of 2 shards") || asked.Method != http.MethodPost {
 		t.Errorf("got %v: %s, want an error, and the reachable instance's report after a POST", err, out.String())
 	}

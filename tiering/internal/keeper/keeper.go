@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -52,8 +53,9 @@ type Env struct {
 	// ShortOfRoom, if set, reports whether a topic's tenant will soon need the space of segments that wait for deletion.
 	ShortOfRoom func(topic string) bool
 	// Forget is notified of segments that nobody reads any more.
-	Forget  func(segments ...*objectstore.SegmentMetadata)
-	Metrics *Metrics
+	Forget func(segments ...*objectstore.SegmentMetadata)
+	// Metrics counts what passes and reads do, by topic.
+	Metrics telemetry.Vec[string, Counters]
 	Now     func() time.Time
 	NewID   func() uuid.UUID
 	Logger  *slog.Logger

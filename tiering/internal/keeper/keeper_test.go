@@ -75,7 +75,7 @@ func newWorld(t *testing.T) *world {
 	w.config = configdef.Topic{CleanupDelete: true, RemoteStorageEnable: true, RetentionMs: -1, RetentionBytes: -1}
 	w.env = &Env{
 		Store: store, BrokerID: 1, Copying: ratelimit.NewLimiter(ratelimit.Unlimited, 10*time.Second), Forget: func(...*objectstore.SegmentMetadata) {}, MaxCustom: 128,
-		Metrics: &Metrics{}, Now: func() time.Time { return w.now }, NewID: uuid.Random, Logger: slog.New(slog.DiscardHandler),
+		Now: func() time.Time { return w.now }, NewID: uuid.Random, Logger: slog.New(slog.DiscardHandler),
 	}
 	return w
 }

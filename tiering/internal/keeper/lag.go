@@ -2,9 +2,7 @@ package keeper
 
 import (
 	"errors"
-	"maps"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -89,38 +87,9 @@ func (p *Pass) noteFailure(lag *Lag, err error) {
 
 func oneLine(err error) string { return strings.ReplaceAll(err.Error(), "\n", "; ") }
 
-// Metrics counts what passes and reads do, by topic.
-type Metrics struct {
-	mu     sync.Mutex
-	topics map[string]*Counters
-}
-
 // Counters holds one topic's counters.
 type Counters struct {
 	Copies, CopyBytes, CopyErrors    atomic.Int64
 	Deletes, DeleteErrors, Expired   atomic.Int64
 	Fetches, FetchBytes, FetchErrors atomic.Int64
-}
-
-// Of returns a topic's counters.
-func (m *Metrics) Of(topic string) *Counters {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	c := m.topics[topic]
-	if c == nil {
-		if m.topics == nil {
-			m.topics = map[string]*Counters{}
-		}
-		c = &Counters{}
-		m.topics[topic] = c
-	}
-	return c
-}
-
-// Keep drops the counters of topics that are not wanted any more, and returns the others.
-func (m *Metrics) Keep(wanted func(topic string) bool) map[string]*Counters {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	maps.DeleteFunc(m.topics, func(topic string, _ *Counters) bool { return !wanted(topic) })
-	return maps.Clone(m.topics)
 }

@@ -23,6 +23,7 @@ import (
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
@@ -412,16 +413,9 @@ func (r *Relay) get(ctx context.Context, object storage.RelayObject, into []byte
 
 // expire frees the memory of old objects when no new ones push them out.
 func (r *Relay) expire() {
-	ticker := time.NewTicker(keepTime / 2)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-r.ctx.Done():
-			return
-		case now := <-ticker.C:
-			r.mu.Lock()
-			r.cache.expire(now)
-			r.mu.Unlock()
-		}
+	for lifecycle.Sleep(r.ctx, keepTime/2) == nil {
+		r.mu.Lock()
+		r.cache.expire(time.Now())
+		r.mu.Unlock()
 	}
 }

@@ -1,5 +1,7 @@
 package tieringclient
 
+import "time"
+
 // The paths of the admin port that the command line asks.
 const (
 	StatusPath   = "/tiering/status"
@@ -24,6 +26,22 @@ type Difference struct {
 	Detail string
 	// Repaired says that the difference is gone.
 	Repaired bool
+}
+
+// CheckOptions control what a check does in addition to comparing.
+type CheckOptions struct {
+	// Repair adopts orphans that a partition lacks, and restores missing and damaged segments from replicas. It deletes orphans that
+	// are known to be needless and aborts incomplete uploads, in both cases only if they are older than OlderThan.
+	Repair    bool
+	OlderThan time.Duration
+	// ForgetMissing and ForgetDamaged give up such segments if no replica has their records.
+	ForgetMissing, ForgetDamaged bool
+	// ForgetOrphans deletes the orphans that Repair keeps, if they are older than OlderThan.
+	ForgetOrphans bool
+	// FormerPrefixes are previous values of rsm.config.prefix. Objects under them are compared too.
+	FormerPrefixes []string
+	// Verify reads every segment and compares it with its checksums. Those that a consumer found corrupt are always read.
+	Verify bool
 }
 
 // CheckReport is what Check found for the shards of this instance.
