@@ -1,6 +1,7 @@
 package objectstore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -85,4 +86,12 @@ func KindName(err error) string {
 // MayRetry reports whether the same request may work later without anybody changing the data.
 func MayRetry(err error) bool {
 	return errors.Is(err, ErrThrottled) || errors.Is(err, ErrTransient) || errors.Is(err, ErrCredentials)
+}
+
+// AnyFailed returns the errors of a request for several objects, or nil if there is none among them.
+func AnyFailed(errs []error) []error {
+	if cmp.Or(errs...) == nil {
+		return nil
+	}
+	return errs
 }

@@ -320,16 +320,11 @@ func describe(key, name string, info fs.FileInfo) blob.Info {
 
 // Delete removes objects and any directories left empty.
 func (s *Store) Delete(ctx context.Context, keys []string) []error {
-	var errs []error
+	errs := make([]error, len(keys))
 	for i, key := range keys {
-		if err := s.mounted(ctx, "delete", key, func() error { return s.deleteOne(ctx, key) }); err != nil {
-			if errs == nil {
-				errs = make([]error, len(keys))
-			}
-			errs[i] = err
-		}
+		errs[i] = s.mounted(ctx, "delete", key, func() error { return s.deleteOne(ctx, key) })
 	}
-	return errs
+	return objectstore.AnyFailed(errs)
 }
 
 func (s *Store) deleteOne(ctx context.Context, key string) error {

@@ -4,10 +4,12 @@
 package miniostore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -59,10 +61,7 @@ func Open(settings s3wire.Settings) (*Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	region := settings.Region
-	if region == "" {
-		region = "us-east-1" // MinIO's default; looking it up would cost a request.
-	}
+	region := cmp.Or(settings.Region, "us-east-1") // MinIO's default; looking it up would cost a request.
 	s := &Store{http: client, settings: settings, credentials: credentialsOf(&settings)}
 	lookup := minio.BucketLookupDNS
 	if settings.PathStyle {
@@ -116,9 +115,7 @@ func (s *Store) options(o *blob.PutObject) (minio.PutObjectOptions, error) {
 	options := minio.PutObjectOptions{
 		UserMetadata: make(map[string]string), StorageClass: s.settings.StorageClass, DisableContentSha256: true, DisableMultipart: true,
 	}
-	for name, value := range o.Metadata {
-		options.UserMetadata[name] = value
-	}
+	maps.Copy(options.UserMetadata, o.Metadata)
 	switch s.settings.SSE {
 	case "AES256":
 		options.ServerSideEncryption = encrypt.NewSSE()
@@ -244,13 +241,7 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 		place[key] = i
 	}
 	close(objects)
-	var errs []error
-	fail := func(i int, err error) {
-		if errs == nil {
-			errs = make([]error, len(keys))
-		}
-		errs[i] = err
-	}
+	errs := make([]error, len(keys))
 	// A key missing from the response may still exist, for example if a proxy responded instead of the store.
 	answered := make([]bool, len(keys))
 	for result := range s.core.RemoveObjectsWithResult(ctx, s.settings.Bucket, objects, minio.RemoveObjectsOptions{}) {
@@ -263,13 +254,13 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 		case err == nil:
 		case errors.Is(err, objectstore.ErrNotFound) && known:
 			// The client also reports a 404 for the whole request under each key.
-			fail(i, s3wire.Unanswered(keys[i], nil))
+			errs[i] = s3wire.Unanswered(keys[i], nil)
 		case known:
-			fail(i, err)
+			errs[i] = err
 		default: // The whole request failed. The client may report further errors that only follow from the first.
 			for i := range keys {
 				if !answered[i] {
-					fail(i, err)
+					errs[i] = err
 				}
 				answered[i] = true
 			}
@@ -277,10 +268,10 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 	}
 	for i, key := range keys {
 		if !answered[i] {
-			fail(i, s3wire.Unanswered(key, ctx.Err()))
+			errs[i] = s3wire.Unanswered(key, ctx.Err())
 		}
 	}
-	return errs
+	return objectstore.AnyFailed(errs)
 }
 
 // listPage is how many objects a page has.

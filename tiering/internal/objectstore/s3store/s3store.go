@@ -10,6 +10,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 	"time"
 
@@ -299,19 +300,8 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 	out, err := s.client.DeleteObjects(ctx, &s3.DeleteObjectsInput{
 		Bucket: &s.settings.Bucket, Delete: &types.Delete{Objects: ids},
 	}, contentMD5)
-	var errs []error
-	fail := func(i int, err error) {
-		if errs == nil {
-			errs = make([]error, len(keys))
-		}
-		errs[i] = err
-	}
 	if err != nil {
-		err = s.failed("delete", keys[0], err)
-		for i := range keys {
-			fail(i, err)
-		}
-		return errs
+		return slices.Repeat([]error{s.failed("delete", keys[0], err)}, len(keys))
 	}
 	// A key missing from the response may still exist, for example if a proxy responded instead of the store.
 	answers := make(map[string]*types.Error, len(keys))
@@ -321,15 +311,16 @@ func (s *Store) Delete(ctx context.Context, keys []string) []error {
 	for i := range out.Errors {
 		answers[aws.ToString(out.Errors[i].Key)] = &out.Errors[i]
 	}
+	errs := make([]error, len(keys))
 	for i, key := range keys {
 		switch e, answered := answers[key]; {
 		case !answered:
-			fail(i, s3wire.Unanswered(key, nil))
+			errs[i] = s3wire.Unanswered(key, nil)
 		case e != nil && aws.ToString(e.Code) != "NoSuchKey":
-			fail(i, s.settings.Failed("delete", key, http.StatusInternalServerError, aws.ToString(e.Code), aws.ToString(e.Message), nil))
+			errs[i] = s.settings.Failed("delete", key, http.StatusInternalServerError, aws.ToString(e.Code), aws.ToString(e.Message), nil)
 		}
 	}
-	return errs
+	return objectstore.AnyFailed(errs)
 }
 
 // List returns a page.

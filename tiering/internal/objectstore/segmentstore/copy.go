@@ -2,13 +2,15 @@ package segmentstore
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"strconv"
-	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -265,35 +267,21 @@ func (m *Manager) partBytes(objectBytes int64) int64 {
 
 // uploadParts uploads all parts of an object, a few at a time.
 func (m *Manager) uploadParts(ctx context.Context, store blob.Multipart, uploadID string, o blob.PutObject, blocks []uint32) ([]blob.Part, error) {
-	ctx, cancel := context.WithCancelCause(ctx)
-	defer cancel(nil)
 	size := m.partBytes(o.Bytes)
 	parts := make([]blob.Part, (o.Bytes+size-1)/size)
-	next := make(chan int, len(parts))
+	uploads, ctx := errgroup.WithContext(ctx)
+	uploads.SetLimit(m.config.PartConcurrency)
 	for i := range parts {
-		next <- i
-	}
-	close(next)
-	var running sync.WaitGroup
-	for range min(m.config.PartConcurrency, len(parts)) {
-		running.Go(func() {
-			for i := range next {
-				if ctx.Err() != nil {
-					return
-				}
-				part, err := m.part(o, blocks, int64(i)*size, size)
-				if err == nil {
-					parts[i], err = m.uploadPart(ctx, store, uploadID, int32(i+1), part)
-				}
-				if err != nil {
-					cancel(err)
-				}
+		uploads.Go(func() error {
+			part, err := m.part(o, blocks, int64(i)*size, size)
+			if err = cmp.Or(context.Cause(ctx), err); err == nil {
+				parts[i], err = m.uploadPart(ctx, store, uploadID, int32(i+1), part)
 			}
+			return err
 		})
 	}
-	running.Wait()
-	if ctx.Err() != nil {
-		return nil, withKind("upload_part", o.Key, context.Cause(ctx))
+	if err := uploads.Wait(); err != nil {
+		return nil, withKind("upload_part", o.Key, err)
 	}
 	return parts, m.step(StepPartsUploaded)
 }
@@ -342,7 +330,6 @@ func (m *Manager) complete(ctx context.Context, store blob.Multipart, uploadID s
 		if errors.Is(err, objectstore.ErrNotFound) {
 			return &objectstore.Error{Kind: objectstore.ErrTransient, Op: opComplete, Key: o.Key, Err: fmt.Errorf("the upload is gone: %w", blob.ErrConflict)}
 		}
-		return err
 	}
 	return err
 }

@@ -1,8 +1,10 @@
 package segmentstore
 
 import (
+	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -27,25 +29,21 @@ func (m *Manager) DeleteLogSegmentData(ctx context.Context, segments []*objectst
 // DeleteObjects deletes objects by their keys.
 func (m *Manager) DeleteObjects(ctx context.Context, keys []string) []error {
 	errs := make([]error, len(keys))
-	failed := false
 	for begin := 0; begin < len(keys); begin += blob.MaxDelete {
 		end := min(begin+blob.MaxDelete, len(keys))
-		failed = m.deleteBatch(ctx, keys[begin:end], errs[begin:end]) || failed
+		m.deleteBatch(ctx, keys[begin:end], errs[begin:end])
 	}
-	if !failed {
-		return nil
-	}
-	return errs
+	return objectstore.AnyFailed(errs)
 }
 
 // deleteBatch deletes keys with one request if it can, and otherwise one by one.
-func (m *Manager) deleteBatch(ctx context.Context, keys []string, errs []error) (failed bool) {
+func (m *Manager) deleteBatch(ctx context.Context, keys []string, errs []error) {
 	store, ok := m.store.(blob.SingleDeleter)
 	var refusal error
 	if !ok || !m.config.DeleteVersions && !m.noBatchDelete.Load() {
-		failed = m.deleteSome(ctx, keys, errs)
+		m.deleteSome(ctx, keys, errs)
 		if refusal = allOf(errs); !ok || !errors.Is(refusal, blob.ErrUnsupported) {
-			return failed
+			return
 		}
 	}
 	for i, key := range keys {
@@ -58,7 +56,6 @@ func (m *Manager) deleteBatch(ctx context.Context, keys []string, errs []error) 
 	if refusal != nil && errs[0] == nil && m.refusesBatch(ctx, keys[0]) && !m.noBatchDelete.Swap(true) {
 		m.deps.Logger.Warn("the object store lacks batch deletion; objects are deleted one by one", "error", refusal)
 	}
-	return errors.Join(errs...) != nil
 }
 
 // refusesBatch repeats a refused batch deletion for a key that has been deleted since: the first refusal may have been a passing one.
@@ -88,15 +85,15 @@ func (m *Manager) deleteOne(ctx context.Context, store blob.SingleDeleter, key s
 }
 
 // deleteSome deletes one request's worth of keys, retrying only those that failed.
-func (m *Manager) deleteSome(ctx context.Context, keys []string, errs []error) (failed bool) {
-	fail := func(err error) bool {
+func (m *Manager) deleteSome(ctx context.Context, keys []string, errs []error) {
+	fail := func(err error) {
 		for i := range errs {
 			errs[i] = err
 		}
-		return true
 	}
 	if err := m.step(StepDeleteBegun); err != nil {
-		return fail(err)
+		fail(err)
+		return
 	}
 	left := make([]int, len(keys))
 	for i := range left {
@@ -143,13 +140,9 @@ func (m *Manager) deleteSome(ctx context.Context, keys []string, errs []error) (
 			break
 		}
 	}
-	for _, err := range errs {
-		failed = failed || err != nil
-	}
 	if err := m.step(StepObjectsDeleted); err != nil {
-		return fail(err)
+		fail(err)
 	}
-	return failed
 }
 
 // isDeleted checks an object that the delete response omitted: a proxy may have responded instead of the store. It returns nil
@@ -166,15 +159,10 @@ func (m *Manager) isDeleted(ctx context.Context, key string) error {
 
 // allOf returns the overall error of a multi-key request: the error shared by all keys, or nil if some were deleted.
 func allOf(each []error) error {
-	if len(each) == 0 {
+	if slices.Contains(each, nil) {
 		return nil
 	}
-	for _, err := range each {
-		if err == nil {
-			return nil
-		}
-	}
-	return each[0]
+	return cmp.Or(each...)
 }
 
 // ObjectKey returns the key of a segment's object.

@@ -103,19 +103,20 @@ var errStalled = errors.New("the transfer stalled")
 // open creates a request for what is left of the range.
 func (r *rangeReader) open() error {
 	for {
-		err := r.openOnce()
-		if err == nil {
-			return nil
-		}
-		r.failures++
-		if !r.m.shouldRetry(r.ctx, r.failures, err) {
-			return err
-		}
-		r.m.metrics.ops.Of("get").retries.Add(1)
-		if wait(r.ctx, r.failures, err) != nil {
+		if err := r.openOnce(); err == nil || !r.awaitRetry(err) {
 			return err
 		}
 	}
+}
+
+// awaitRetry counts a failure, and waits for the next attempt. It reports false if there is to be none.
+func (r *rangeReader) awaitRetry(err error) bool {
+	r.failures++
+	if !r.m.shouldRetry(r.ctx, r.failures, err) {
+		return false
+	}
+	r.m.metrics.ops.Of("get").retries.Add(1)
+	return wait(r.ctx, r.failures, err) == nil
 }
 
 func (r *rangeReader) openOnce() error {
@@ -199,7 +200,7 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 		if n > 0 {
 			r.failures = 0
 			if r.at == r.end {
-				r.succeed()
+				return n, r.closeBody(nil)
 			}
 			return n, nil
 		}
@@ -207,49 +208,32 @@ func (r *rangeReader) Read(p []byte) (int, error) {
 			continue
 		}
 		if won := r.progress.winner.Load(); won != nil {
-			r.succeed()
+			_ = r.closeBody(nil) // It adds no error of its own.
 			r.ahead, r.failures = won.data[min(r.at-won.start, int64(len(won.data))):], 0
 			continue
 		}
 		if errors.Is(err, io.EOF) {
 			err = fmt.Errorf("%w: %d bytes are missing", io.ErrUnexpectedEOF, r.end-r.at)
 		}
-		err = r.fail(err)
-		r.failures++
-		if !r.m.shouldRetry(r.ctx, r.failures, err) {
-			return 0, err
-		}
-		r.m.metrics.ops.Of("get").retries.Add(1)
-		if wait(r.ctx, r.failures, err) != nil {
+		if err = r.closeBody(err); !r.awaitRetry(err) {
 			return 0, err
 		}
 	}
 }
 
-// fail ends the current request with an error and classifies it.
-func (r *rangeReader) fail(err error) error {
+// closeBody ends the current request, with an error or because enough has been read. It returns the error, classified.
+func (r *rangeReader) closeBody(err error) error {
 	err = r.finish(err)
-	r.closeBody()
-	return err
-}
-
-// succeed ends the current request once enough has been read.
-func (r *rangeReader) succeed() {
-	if r.finish(nil) == nil {
-		r.closeBody()
-	}
-}
-
-func (r *rangeReader) closeBody() {
 	r.body.Close()
 	r.body = nil
+	return err
 }
 
 // Close stops the request in flight.
 func (r *rangeReader) Close() error {
 	r.closed = true
 	if r.body != nil {
-		r.succeed()
+		return r.closeBody(nil)
 	}
 	return nil
 }
