@@ -11,7 +11,9 @@ import (
 
 // Offer registers the routes that the command line uses on an admin port.
 func (s *Server) Offer(a *telemetry.Admin) {
-	a.Handle("GET "+tieringclient.StatusPath, telemetry.Observe, func(w http.ResponseWriter, _ *http.Request) { respond(w, s.Status(), nil) })
+	a.Handle("GET "+tieringclient.StatusPath, telemetry.Observe, func(w http.ResponseWriter, _ *http.Request) {
+		respond(w, s.Status(), nil)
+	})
 	a.Handle("GET "+tieringclient.CheckPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
 		s.check(w, r, tieringclient.CheckOptions{})
 	})
