@@ -36,6 +36,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/crosszone"
@@ -163,7 +164,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	}
 	shared := inbound.Gateway{
 		Node: s.node, Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Pacer: g.pacer, Addresses: g.addresses,
-		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger,
+		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger, Audit: audit.New(s.node, deps.Logger),
 	}
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	if g.registry, err = g.newRegistry(shared); err != nil {

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/gateway"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/clients/instances"
@@ -45,7 +46,8 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 	}
 	p.admin = telemetry.NewAdmin(telemetry.AdminConfig{
 		Address: addresses[0], Ready: p.ready, Warning: p.warning, Metrics: p.metrics, Identity: p.identity, HideNames: p.hasACLs(), Logger: p.logger,
-		Wrap: func(l net.Listener) net.Listener { return proxies.Optional(p.fds.Listener(l, fdbudget.Admin)) },
+		Wrap:  func(l net.Listener) net.Listener { return proxies.Optional(p.fds.Listener(l, fdbudget.Admin)) },
+		Audit: audit.New(p.node, p.logger),
 	})
 	p.admin.Handle("GET /readyz/replicas", telemetry.Probe, p.readyzReplicas)
 	return p.admin, nil

@@ -1,6 +1,7 @@
 package listener
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,7 +18,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/controllerd/internal/server"
-	"chancery.example/chancery.git/services/kafka/delegation"
+	"chancery.example/chancery.git/services/lib/audit"
 )
 
 const (
@@ -30,6 +31,12 @@ type client struct {
 	host, listener, principal string
 	// tokenRequests means that the client may manage delegation tokens.
 	tokenRequests bool
+	// via is the sender of the envelope that the request came in.
+	via string
+}
+
+func (c client) sender(h header) audit.Client {
+	return audit.Client{Principal: c.principal, Host: c.host, ID: *cmp.Or(h.clientID, new("")), Listener: c.listener, Via: c.via}
 }
 
 // respond returns the response to a request frame, without the length prefix. An error closes the connection.
@@ -41,10 +48,9 @@ func (l *Listener) respond(ctx context.Context, c client, frame []byte) ([]byte,
 	if req == nil {
 		return l.unsupportedAPIVersions(h), nil
 	}
-	if resp := delegation.NotAllowed(req, c.principal); resp != nil && !c.tokenRequests {
-		return resp.AppendTo(response(h)), nil
-	}
+	change := l.audit.Begin(c.sender(h), l.State().Image, audit.Request{Key: h.key, Version: h.version, Body: body})
 	reply, err := l.authorized(ctx, c, h, req, body)
+	change.End(reply)
 	if err != nil {
 		return nil, err
 	}

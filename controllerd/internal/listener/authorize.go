@@ -1,13 +1,13 @@
 package listener
 
 import (
-	"cmp"
 	"context"
 	"errors"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/delegation"
 	"chancery.example/chancery.git/services/lib/authorizer"
 )
 
@@ -16,6 +16,9 @@ var errLoading = errors.New("this controller is still loading the ACLs and serve
 
 // authorized returns the response body for as much of a request as the client is allowed.
 func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.Request, body []byte) ([]byte, error) {
+	if resp := delegation.NotAllowed(req, c.principal); resp != nil && !c.tokenRequests {
+		return resp.AppendTo(nil), nil
+	}
 	if !l.Authorizer.Trusts(c.principal) && kmsg.Key(h.key) != kmsg.ApiVersions && !l.CaughtUp() {
 		return nil, errLoading
 	}
@@ -34,9 +37,7 @@ func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.
 }
 
 func (l *Listener) access(c client, h header) *authorizer.Access {
-	return l.Authorizer.Begin(l.State().Image, api.Lookup(h.key), authorizer.Client{
-		Principal: c.principal, Host: c.host, ID: *cmp.Or(h.clientID, new("")), Listener: c.listener, On: api.Controller,
-	})
+	return l.Authorizer.Begin(l.State().Image, api.Lookup(h.key), authorizer.Client{Client: c.sender(h), On: api.Controller})
 }
 
 func (l *Listener) acls(_ client, req kmsg.Request) (kmsg.Response, error) {

@@ -28,6 +28,7 @@ func (l *Listener) envelope(ctx context.Context, c client, req *kmsg.EnvelopeReq
 		// Only requests served by the active controller may be forwarded.
 		return refuse(errcode.InvalidRequest)
 	}
+	c.via = "Envelope of " + c.principal + " at " + c.host
 	// A sender that may not manage tokens itself cannot do so in another's name either.
 	c.host, c.principal, c.tokenRequests = "/"+host, principal.Type+":"+principal.Name, c.tokenRequests && !principal.TokenAuthenticated
 	answer, err := l.respond(ctx, c, req.RequestData)

@@ -14,6 +14,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -55,6 +56,7 @@ type Listener struct {
 	Config
 	apis   map[int16]*route
 	server *listener.Server
+	audit  *audit.Log
 	cancel context.CancelFunc
 
 	frames, work *ratelimit.Budget
@@ -81,7 +83,7 @@ func New(c Config) (*Listener, error) {
 		return nil, err
 	}
 	l := &Listener{
-		Config: c, apis: map[int16]*route{}, server: server, cancel: func() {},
+		Config: c, apis: map[int16]*route{}, server: server, audit: audit.New(node, c.Logger), cancel: func() {},
 		frames: ratelimit.NewBudget(budgetBytes), work: ratelimit.NewBudget(budgetBytes),
 		maxRequestBytes: node.Int("socket.request.max.bytes"), idleTimeout: node.Duration("connections.max.idle.ms"),
 	}

@@ -36,7 +36,7 @@ type page struct {
 	file     []byte
 }
 
-// done ends a change that returned err. A success is logged, because the audit log records only denials by default.
+// done ends a change that returned err. A success is logged, because sent records and ended transactions are not in the audit log.
 func (r *request) done(err error, next, format string, args ...any) (*page, error) {
 	if err != nil {
 		return nil, err

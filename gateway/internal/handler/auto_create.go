@@ -10,10 +10,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/audit"
 )
 
 // autoCreateGather is how long a topic's creation waits for others that are asked for at the same time. It is well below
@@ -82,7 +82,7 @@ func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string
 		return done
 	}
 	// Creation outlives the request and the connection.
-	r = &Request{ClientID: r.ClientID, Conn: r.Conn, Quota: r.Quota}
+	r = &Request{Key: r.Key, ClientID: r.ClientID, Conn: r.Conn, Quota: r.Quota}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.config.RequestTimeout)
 	time.AfterFunc(pause, func() {
 		defer cancel()
@@ -95,22 +95,12 @@ func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string
 func (h *Handlers) createNow(ctx context.Context, r *Request, names []string) {
 	q := kmsg.NewPtrCreateTopicsRequest()
 	q.SetVersion(h.byKey[q.Key()].Max)
-	q.TimeoutMillis = int32(h.config.RequestTimeout.Milliseconds())
 	for _, name := range names {
 		q.Topics = append(q.Topics, h.autoTopic(name))
 	}
-	r.Key, r.Version = q.Key(), q.Version
-	e := h.envelope(r, q.AppendTo(nil))
-	reply, err := h.Controller.Handle(ctx, e)
-	r.Quota.Charge(h.Now(), throttle.Mutations, reply.GetMutations())
+	resp, err := h.createFor(ctx, r, q)
 	if err != nil {
 		h.Logger.Warn("cannot auto-create topics", "topics", names, "error", err)
-		return
-	}
-	resp := kmsg.NewPtrCreateTopicsResponse()
-	resp.SetVersion(q.Version)
-	if err := resp.ReadFrom(reply.GetBody()); err != nil {
-		h.Logger.Error("cannot decode the controller's CreateTopics response", "error", err)
 		return
 	}
 	for _, t := range resp.Topics {
@@ -118,7 +108,19 @@ func (h *Handlers) createNow(ctx context.Context, r *Request, names []string) {
 			h.Logger.Warn("cannot auto-create a topic", "topic", t.Topic, "code", code.Name(), "reason", *cmp.Or(t.ErrorMessage, new(code.Message())))
 		}
 	}
-	h.awaitReply(ctx, reply)
+}
+
+// createFor creates the topics that a client's request has made necessary.
+func (h *Handlers) createFor(ctx context.Context, cause *Request, q *kmsg.CreateTopicsRequest) (*kmsg.CreateTopicsResponse, error) {
+	q.TimeoutMillis = int32(h.config.RequestTimeout.Milliseconds())
+	r := &Request{Key: q.Key(), Version: q.Version, Body: q.AppendTo(nil), ClientID: cause.ClientID, Conn: cause.Conn, Quota: cause.Quota}
+	sender := r.Sender()
+	sender.Via = h.byKey[cause.Key].Name
+	change := h.Audit.Begin(sender, h.Image(), audit.Request{Key: r.Key, Version: r.Version, Body: r.Body})
+	body, err := h.forward(ctx, r, q, r.Body)
+	change.End(body)
+	resp := &kmsg.CreateTopicsResponse{Version: q.Version}
+	return resp, cmp.Or(err, resp.ReadFrom(body))
 }
 
 // autoTopic describes an auto-created topic. Internal topics have their own settings; others use this gateway's defaults, or

@@ -20,7 +20,6 @@ func (h *Handlers) changeBalancer(ctx context.Context, r *Request, q *kmsg.Incre
 	if _, err := balance.ParseChange(q); err != nil {
 		return api.ErrorResponse(q, err), nil
 	}
-	h.Logger.Info("a client is sending a request to the balancer", "principal", r.Conn.Principal, "host", r.Conn.Host)
 	resp, err := h.ChangeOwnResource(ctx, q)
 	if err != nil {
 		return api.ErrorResponse(q, err), nil

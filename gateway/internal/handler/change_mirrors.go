@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -34,10 +33,6 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 			continue
 		}
 		allowed.Resources, places = append(allowed.Resources, q.Resources[i]), append(places, i)
-		if !q.ValidateOnly {
-			h.Logger.Info("a client is changing a link or a mirror", "action", c.Action, "link", fmt.Sprintf("%.255s", c.LinkName),
-				"topic", fmt.Sprintf("%.255s", c.Topic), "principal", r.Conn.Principal, "host", r.Conn.Host)
-		}
 	}
 	for i, err := range h.forwardMirrorChanges(ctx, allowed) {
 		errs[places[i]] = err

@@ -31,7 +31,6 @@ func (h *Handlers) changeTenant(ctx context.Context, r *Request, q *kmsg.Increme
 	if q.ValidateOnly || slices.ContainsFunc(q.Resources[0].Configs, notSet) {
 		return api.ErrorResponse(q, errcode.InvalidRequest.Errorf("A change to a tenant or a policy supports only SET, without validate_only.")), nil
 	}
-	h.Logger.Info("a client is changing a tenant or a policy", "tenant", q.Resources[0].ResourceName, "principal", r.Conn.Principal, "host", r.Conn.Host)
 	resp, err := h.ChangeOwnResource(ctx, q)
 	if err != nil {
 		return api.ErrorResponse(q, err), nil

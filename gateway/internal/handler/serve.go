@@ -5,6 +5,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/audit"
 )
 
 // Serve runs a batch: requests of one connection, API, version and client id. Only a Batched API gets more than one.
@@ -59,9 +60,11 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 	}
 	r.AdmittedBody = r.Body
 	if r.Conn.Tenant != "" {
-		if refusal, err = h.translate(a, r); refusal != nil || err != nil {
-			return refusal, err
-		}
+		refusal, err = h.translate(a, r)
+	}
+	h.beginAudit(r)
+	if refusal != nil || err != nil {
+		return refusal, err
 	}
 	if a.managesTokens && !r.Conn.TokenRequests {
 		return h.refuseTokenRequest(r)
@@ -72,6 +75,17 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 	return nil, nil
 }
 
+// beginAudit has a change logged when it is answered: with the items that ACLs deny, and before a tenant's names are put back.
+func (h *Handlers) beginAudit(r *Request) {
+	r.Audit = h.Audit.Begin(r.Sender(), h.Image(), audit.Request{Key: r.Key, Version: r.Version, Body: r.Body, Commits: &r.Conn.Commits})
+	if r.Audit != nil {
+		r.Edits = append(r.Edits, func(m *wire.Message) error {
+			r.Audit.End(m.B[r.ResponseBodyAt():])
+			return nil
+		})
+	}
+}
+
 // answer stores the outcome of a request, after the edits that screen has asked for; or the refusal, if memory ran out.
 func (h *Handlers) answer(r *Request, m *wire.Message, err error) {
 	for i := len(r.Edits) - 1; i >= 0 && m != nil && r.Memory.Err() == nil; i-- {
@@ -80,6 +94,7 @@ func (h *Handlers) answer(r *Request, m *wire.Message, err error) {
 			m = nil
 		}
 	}
+	r.Audit.End(nil) // Without a response, nobody knows whether the change was made.
 	if reason := r.Memory.Err(); reason != nil {
 		if m != nil {
 			m.Release()

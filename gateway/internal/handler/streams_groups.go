@@ -69,10 +69,9 @@ func (h *Handlers) createStreamsTopics(ctx context.Context, r *Request, create *
 	if denied != nil {
 		return listFailures("Unauthorized to CREATE on topics", denied)
 	}
-	q.TimeoutMillis = int32(h.config.RequestTimeout.Milliseconds())
-	body, err := h.forward(ctx, &Request{Key: q.Key(), Version: q.Version, ClientID: r.ClientID, Conn: r.Conn}, q, q.AppendTo(nil))
-	resp := kmsg.CreateTopicsResponse{Version: q.Version}
-	if err != nil || resp.ReadFrom(body) != nil {
+	// The application cannot start without these topics, so they do not count towards its quota.
+	resp, err := h.createFor(ctx, &Request{Key: r.Key, ClientID: r.ClientID, Conn: r.Conn}, q)
+	if err != nil {
 		return "; The controller has not confirmed their creation yet."
 	}
 	var failed []string

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/pacer"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -48,6 +49,7 @@ type Gateway struct {
 	Messages *wire.Pool
 	Now      func() time.Time
 	Logger   *slog.Logger
+	Audit    *audit.Log
 }
 
 // AwaitNewer waits until the image is beyond an offset, but not longer than the pause.

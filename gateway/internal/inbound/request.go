@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -60,6 +61,7 @@ type Conn struct {
 	KeysByAddress bool
 	Shares        sharesession.Conn
 	Telemetry     clientmetrics.Conn
+	Commits       audit.Commits
 }
 
 // Owner names who shares a limit with the client: its tenant, or else its principal.
@@ -80,6 +82,8 @@ type Request struct {
 	Index int
 	// Access builds the ACL checks that only a handler can make; it is nil without an authorizer.
 	Access *authorizer.Access
+	// Audit is set if the request is a change.
+	Audit *audit.Pending
 	// Arrived is when the frame was complete.
 	Arrived time.Time
 	// SizeBytes is the size of header and body.
@@ -137,6 +141,11 @@ func (r *Request) ClientIDString() string {
 		return ""
 	}
 	return *r.ClientID
+}
+
+// Sender is the client as ACLs and the audit log see it.
+func (r *Request) Sender() audit.Client {
+	return audit.Client{Principal: r.Conn.Principal, Host: r.Conn.Host, ID: r.ClientIDString(), Listener: r.Conn.Listener}
 }
 
 // ResponseBodyAt is where the body begins in the response: after the length, the correlation id and any tagged fields.

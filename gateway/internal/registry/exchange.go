@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	rules "chancery.example/chancery.git/services/kafka/schema/registry"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -72,7 +74,6 @@ func (x *exchange) answer(ctx context.Context) rules.Response {
 			return rules.Refusal(err)
 		}
 		if err == nil {
-			x.note(resp)
 			return resp
 		}
 		if !errors.Is(err, errMoved) && lifecycle.Sleep(ctx, backoff.Jitter(retryBackoff.Delay(attempt))) != nil || ctx.Err() != nil {
@@ -117,7 +118,10 @@ func (x *exchange) attempt(ctx context.Context) (rules.Response, error) {
 		}
 	}
 	if at.topicID.IsZero() {
-		_, err := x.log.create(ctx, false)
+		exists, err := x.log.create(ctx, false)
+		if err == nil && !exists {
+			x.log.deps.Audit.Change(x.sender(), auditedAPI.Name, audit.OK, audit.Text("change", "created the topic "+x.log.topic))
+		}
 		return resp, cmp.Or(err, errMoved)
 	}
 	unknown, err := x.log.append(ctx, at, resp.Records)
@@ -133,11 +137,22 @@ func (x *exchange) attempt(ctx context.Context) (rules.Response, error) {
 	return resp, err
 }
 
+func (x *exchange) sender() audit.Client {
+	return audit.Client{Principal: x.principal, Host: "/" + x.origin.Address.String(), ID: clientID, Listener: x.kafka.Name(), Tenant: x.tenant}
+}
+
+// note counts and audits a change, or the attempt at one. Registering a schema that is there already is neither.
 func (x *exchange) note(resp rules.Response) {
-	if len(resp.Records) > 0 {
+	request := audit.Text("request", x.Method+" "+x.Path)
+	registers := x.Method == http.MethodPost && strings.HasPrefix(x.Path, "/subjects/") && strings.HasSuffix(x.Path, "/versions")
+	switch log := x.log.deps.Audit; {
+	case len(resp.Records) > 0:
 		x.log.changes.Add(1)
-		x.log.deps.Logger.Info("a client has changed the schema registry", "change", resp.Change, "tenant", x.tenant,
-			"principal", x.principal, "host", x.origin.Address)
+		log.Change(x.sender(), auditedAPI.Name, audit.OK, request, audit.Text("change", resp.Change))
+	case len(x.doubtful) > 0:
+		log.Change(x.sender(), auditedAPI.Name, audit.Unknown, request)
+	case resp.Status != http.StatusOK && (registers || x.Method == http.MethodPut || x.Method == http.MethodDelete):
+		log.Change(x.sender(), auditedAPI.Name, audit.Status(resp.Status), request)
 	}
 	if resp.Exceeded != 0 {
 		tally := x.log.deps.Usage.Of(x.log.prefix)

@@ -142,7 +142,9 @@ func (r *Registry) serve(u user, req *http.Request, send func(rules.Response)) {
 	case len(x.Body) > maxBodyBytes:
 		send(rules.Refusal(rules.TooLarge.Errorf("The body has more than %d bytes; a schema can have %d.", maxBodyBytes, schema.MaxBytes)))
 	default:
-		send(x.answer(ctx))
+		resp := x.answer(ctx)
+		x.note(resp)
+		send(resp)
 	}
 }
 
@@ -163,9 +165,7 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 		x.ProducersRegister = *cmp.Or(t.ProducersRegister, &r.producersRegister)
 		x.principal = prefix.AddToPrincipal(prefix.CutFromPrincipal(u.principal))
 	}
-	access := r.deps.Authorizer.Begin(image, auditedAPI, authorizer.Client{
-		Principal: x.principal, Host: "/" + u.origin.Address.String(), ID: clientID, Listener: u.kafka.Name(), On: api.Broker,
-	})
+	access := r.deps.Authorizer.Begin(image, auditedAPI, authorizer.Client{Client: x.sender(), On: api.Broker})
 	x.Allows = func(op acl.Operation, topic string, audited bool) bool {
 		if audited && !x.trying {
 			return !access.Denies(op, acl.Topic, prefix.Add(topic))

@@ -3,7 +3,7 @@ package configdef
 // securityConfigs are the broker configs for logins, certificates, tokens and ACLs.
 var securityConfigs = table{
 	{Name: "authorizer.audit", Type: String, Default: "denied", Valid: oneOf("none", "denied", "all"), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "Which authorization decisions are logged, regardless of log.level."},
+		Doc: "The audit log, regardless of log.level: denied logs changes and denials, all also grants, none nothing."},
 	{Name: "authorizer.class.name", Type: String, Importance: Low, Mode: ReadOnly,
 		Doc: "Authorizer plugin; empty = no authorization."},
 	{Name: "cluster.ssl.keystore.location", Type: String, DefaultKind: NoDefault, Importance: Medium, Mode: ReadOnly, Own: true,

@@ -5,15 +5,13 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // Client is the sender of a request.
 type Client struct {
-	// Principal is like "User:alice", Host like "/127.0.0.1".
-	Principal, Host string
-	// ID and Listener are for the audit log.
-	ID, Listener string
+	audit.Client
 	// On is the type of the listener.
 	On api.Listeners
 }

@@ -1,19 +1,11 @@
 package authorizer
 
 import (
-	"context"
 	"fmt"
 	"log/slog"
-	"strings"
-	"time"
 
 	"chancery.example/chancery.git/services/kafka/acl"
-)
-
-// These bound how much a client without any rights can write to the audit log with one request.
-const (
-	maxAuditedDenials = 1000
-	maxAuditedBytes   = 512
+	"chancery.example/chancery.git/services/lib/audit"
 )
 
 // record counts a decision and writes its line to the audit log.
@@ -22,21 +14,19 @@ func (a *Access) record(x action, d acl.Decision) {
 	if !d.Allowed {
 		a.z.denials.Add(1)
 		a.denials++
-		message, wanted = "access denied", a.z.auditDenials && a.denials <= maxAuditedDenials
+		message, wanted = "access denied", a.denials <= audit.MaxFailures
 	}
 	if !wanted {
 		return
 	}
-	line := slog.NewRecord(time.Now(), slog.LevelInfo, message, 0)
-	line.Add("principal", a.client.Principal, "host", strings.TrimPrefix(a.client.Host, "/"), "operation", x.op.String(),
-		"resource_type", x.resource.String(), "resource", shorten(x.name), "api", a.spec.Name,
-		"client_id", shorten(a.client.ID), "listener", a.client.Listener, "reason", a.reason(d))
-	if !d.Allowed && a.denials == maxAuditedDenials {
-		line.Add("further_denials_omitted", true)
+	fields := []slog.Attr{
+		audit.Text("operation", x.op.String()), audit.Text("resource_type", x.resource.String()), audit.Text("resource", x.name),
+		audit.Text("reason", a.reason(d)),
 	}
-	// Calling the handler directly bypasses log.level: authorizer.audit alone decides what is audited. As with any log line,
-	// there is nowhere to report a failed write.
-	_ = a.z.audit.Handle(context.Background(), line)
+	if !d.Allowed && a.denials == audit.MaxFailures {
+		fields = append(fields, slog.Bool("further_denials_omitted", true))
+	}
+	a.z.audit.Write(message, a.client.Client, a.spec.Name, fields...)
 }
 
 func (a *Access) reason(d acl.Decision) string {
@@ -49,11 +39,4 @@ func (a *Access) reason(d acl.Decision) string {
 		return "allow.everyone.if.no.acl.found"
 	}
 	return "no matching ACL"
-}
-
-func shorten(s string) string {
-	if len(s) > maxAuditedBytes {
-		return s[:maxAuditedBytes] + "..."
-	}
-	return s
 }

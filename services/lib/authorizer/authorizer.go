@@ -2,7 +2,7 @@
 //
 // It is a layer around the handlers: Access.Check answers a request that is denied, removes the denied items from one that
 // is partly allowed, and completes or filters the response. The API table says which operation an API needs; the rules here
-// say where its resources are named and what a denial looks like. The package also writes the audit log. It must never
+// say where its resources are named and what a denial looks like. Decisions go to the audit log. The package must never
 // execute a request or change an ACL.
 package authorizer
 
@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/audit"
 )
 
 // StandardAuthorizer is the value of authorizer.class.name that turns authorization on.
@@ -24,9 +25,9 @@ type Authorizer struct {
 	superUsers   map[string]bool
 	allowIfNoACL bool
 
-	audit                     slog.Handler
-	auditDenials, auditGrants bool
-	denials                   atomic.Int64
+	audit       *audit.Log
+	auditGrants bool
+	denials     atomic.Int64
 }
 
 // New reads the settings from static properties. It returns nil if authorizer.class.name is not set.
@@ -42,11 +43,7 @@ func New(properties map[string]string, logger *slog.Logger) (*Authorizer, error)
 	default:
 		return nil, fmt.Errorf("authorizer.class.name=%s: Java plug-ins cannot be loaded; want %s, or no value", class, StandardAuthorizer)
 	}
-	audit := node.String("authorizer.audit")
-	z := &Authorizer{
-		superUsers: map[string]bool{},
-		audit:      logger.With("logger", "audit").Handler(), auditDenials: audit != "none", auditGrants: audit == "all",
-	}
+	z := &Authorizer{superUsers: map[string]bool{}, audit: audit.New(node, logger), auditGrants: node.String("authorizer.audit") == "all"}
 	switch value := properties["allow.everyone.if.no.acl.found"]; strings.ToLower(strings.TrimSpace(value)) {
 	case "true":
 		z.allowIfNoACL = true

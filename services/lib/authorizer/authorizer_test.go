@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -46,7 +47,9 @@ func newFixture(t testing.TB, settings map[string]string, records ...metarecord.
 }
 
 func (f *fixture) access(key int16) *Access {
-	return f.Begin(f.image, api.Lookup(key), Client{Principal: "User:alice", Host: "/10.0.0.1", ID: "app", Listener: "CLIENT", On: api.Broker})
+	return f.Begin(f.image, api.Lookup(key), Client{
+		Client: audit.Client{Principal: "User:alice", Host: "/10.0.0.1", ID: "app", Listener: "CLIENT"}, On: api.Broker,
+	})
 }
 
 func (f *fixture) check(req kmsg.Request) Verdict { return f.access(req.Key()).Check(req) }
@@ -96,7 +99,7 @@ func TestAuditLine(t *testing.T) {
 
 func TestWhatIsAudited(t *testing.T) {
 	many := new(kmsg.DescribeGroupsRequest)
-	for i := range 2 * maxAuditedDenials {
+	for i := range 2 * audit.MaxFailures {
 		many.Groups = append(many.Groups, strconv.Itoa(i))
 	}
 	for name, c := range map[string]struct {
@@ -109,7 +112,7 @@ func TestWhatIsAudited(t *testing.T) {
 		"a denial when off":     {"none", &kmsg.HeartbeatRequest{Group: "other"}, 0},
 		"a listing":             {"denied", new(kmsg.ListGroupsRequest), 0},
 		"either of two rights":  {"denied", &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{{Topic: "t"}}}, 1},
-		"more than the maximum": {"denied", many, maxAuditedDenials},
+		"more than the maximum": {"denied", many, audit.MaxFailures},
 	} {
 		f := newFixture(t, map[string]string{"authorizer.audit": c.audit})
 		f.check(c.req)

@@ -86,6 +86,14 @@ func (c *Conn) handshake(first []byte) error {
 	return secured.Handshake()
 }
 
+// Subject returns the name in the peer's certificate, after a handshake that succeeded. It is empty without a certificate.
+func (c *Conn) Subject() string {
+	if secured, ok := c.stream.(*tls.Conn); ok && c.role != "" {
+		return secured.ConnectionState().PeerCertificates[0].Subject.String()
+	}
+	return ""
+}
+
 // Read implements net.Conn.
 func (c *Conn) Read(p []byte) (int, error) {
 	if _, err := c.Handshake(); err != nil {

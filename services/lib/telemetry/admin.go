@@ -15,6 +15,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/mtls"
 )
 
@@ -41,6 +42,7 @@ type AdminConfig struct {
 	// HideNames keeps the names of topics and groups from anonymous callers on other hosts.
 	HideNames bool
 	Logger    *slog.Logger
+	Audit     *audit.Log
 }
 
 // Admin is the HTTP server for operators: /livez, /readyz, /metrics, and Go's profiles under /debug/pprof/ for callers
@@ -99,9 +101,14 @@ func sampled(profile string, setRate func(int)) http.HandlerFunc {
 	}
 }
 
-// Handle adds a route, before Start, for callers that have a right.
+// Handle adds a route, before Start, for callers that have a right. What is not a GET goes to the audit log.
 func (a *Admin) Handle(pattern string, need Right, handler http.HandlerFunc) {
 	a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+		if r.Method != http.MethodGet && r.Method != http.MethodHead {
+			noted := &statusWriter{w, http.StatusOK}
+			defer func() { a.audit(r, noted.status) }()
+			w = noted
+		}
 		if a.rightOf(r) < need {
 			writeText(w, http.StatusForbidden, a.refusal(r, need))
 			return

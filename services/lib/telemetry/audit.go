@@ -1,0 +1,40 @@
+package telemetry
+
+import (
+	"maps"
+	"net/http"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/lib/audit"
+	"chancery.example/chancery.git/services/lib/mtls"
+)
+
+// statusWriter notes the status of a response.
+type statusWriter struct {
+	http.ResponseWriter
+	status int
+}
+
+func (w *statusWriter) WriteHeader(status int) {
+	w.status = status
+	w.ResponseWriter.WriteHeader(status)
+}
+
+// audit logs a change. Each parameter has a line, so that a long one cannot push another out; a refused caller gets only one.
+func (a *Admin) audit(r *http.Request, status int) {
+	const api = "AdminPort"
+	caller := audit.Client{Principal: principal.Anonymous, Host: hostOf(r.RemoteAddr), ID: r.UserAgent(), Listener: "admin"}
+	if c, ok := r.Context().Value(connKey{}).(*mtls.Conn); ok && c.Subject() != "" {
+		caller.Principal = principal.User(c.Subject())
+	}
+	request, params, result := audit.Text("request", r.Method+" "+r.URL.Path), r.URL.Query(), audit.Status(status)
+	if len(params) == 0 || status == http.StatusForbidden {
+		a.config.Audit.Change(caller, api, result, request)
+		return
+	}
+	for _, name := range slices.Sorted(maps.Keys(params)) {
+		a.config.Audit.Change(caller, api, result, request, audit.Text("name", name), audit.Text("value", strings.Join(params[name], ",")))
+	}
+}
