@@ -33,7 +33,7 @@ type aclFlags struct {
 }
 
 func (a *aclFlags) add(f *pflag.FlagSet, patterns ...string) {
-	f.StringArrayVar(&a.principals, "principal", nil, "a `PRINCIPAL`, such as User:alice or just alice; repeatable")
+	f.StringArrayVar(&a.principals, "principal", nil, "a `PRINCIPAL`, such as Group:ops, User:alice or just alice; repeatable")
 	resource := func(name, short, what string, kind kmsg.ACLResourceType) {
 		f.FuncP(name, short, "the `NAME` of "+what+", or '*'; repeatable", func(name string) error {
 			a.resources = append(a.resources, kafkaadmin.ACL{ResourceType: kind, ResourceName: name})

@@ -24,6 +24,7 @@ type All struct {
 	options AllOptions
 	dir     string
 	process *app.Process
+	log     logBuffer
 	// Bootstrap is the address for Kafka clients.
 	Bootstrap string
 	// Admin is the address of the admin port.
@@ -42,6 +43,9 @@ func StartAll(t testing.TB, o AllOptions) *All {
 // Dir returns the data directory.
 func (a *All) Dir() string { return a.dir }
 
+// Log returns the end of the process's log.
+func (a *All) Log() string { return a.log.String() }
+
 // Start restarts the process after Stop, with the same data and addresses.
 func (a *All) Start() {
 	a.t.Helper()
@@ -50,7 +54,7 @@ func (a *All) Start() {
 	Must(a.t, err)
 	flags := app.AllFlags{Dir: a.dir, DirGiven: true, KafkaListen: a.Bootstrap, KafkaListenGiven: true}
 	Must(a.t, app.CompleteAll(settings, flags))
-	p, err := app.New(app.Options{Target: app.All, Settings: settings, Version: "test", Logger: Logger(a.t)})
+	p, err := app.New(app.Options{Target: app.All, Settings: settings, Version: "test", Logger: newLogger(a.t, &a.log)})
 	Must(a.t, err)
 	ctx, cancel := context.WithTimeout(a.t.Context(), readyTime)
 	defer cancel()

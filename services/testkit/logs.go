@@ -15,8 +15,9 @@ import (
 const logTailBytes = 256 << 10
 
 // Logger is a logger whose lines are shown when the test fails.
-func Logger(t testing.TB) *slog.Logger {
-	buffer := &logBuffer{}
+func Logger(t testing.TB) *slog.Logger { return newLogger(t, &logBuffer{}) }
+
+func newLogger(t testing.TB, buffer *logBuffer) *slog.Logger {
 	t.Cleanup(func() {
 		if t.Failed() {
 			t.Logf("log of the test's own process:\n%s", buffer)

@@ -18,6 +18,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
 	"chancery.example/chancery.git/controllerd/internal/server"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/lib/audit"
 )
 
@@ -29,6 +30,7 @@ const (
 // client is the sender of a request.
 type client struct {
 	host, listener, principal string
+	groups                    principal.Groups
 	// tokenRequests means that the client may manage delegation tokens.
 	tokenRequests bool
 	// via is the sender of the envelope that the request came in.

@@ -19,7 +19,7 @@ func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.
 	if resp := delegation.NotAllowed(req, c.principal); resp != nil && !c.tokenRequests {
 		return resp.AppendTo(nil), nil
 	}
-	if !l.Authorizer.Trusts(c.principal) && kmsg.Key(h.key) != kmsg.ApiVersions && !l.CaughtUp() {
+	if !l.Authorizer.Trusts(c.principal, c.groups) && kmsg.Key(h.key) != kmsg.ApiVersions && !l.CaughtUp() {
 		return nil, errLoading
 	}
 	v := l.access(c, h).Check(req)
@@ -37,7 +37,8 @@ func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.
 }
 
 func (l *Listener) access(c client, h header) *authorizer.Access {
-	return l.Authorizer.Begin(l.State().Image, api.Lookup(h.key), authorizer.Client{Client: c.sender(h), On: api.Controller})
+	who := authorizer.Client{Client: c.sender(h), Groups: c.groups, On: api.Controller}
+	return l.Authorizer.Begin(l.State().Image, api.Lookup(h.key), who)
 }
 
 func (l *Listener) acls(_ client, req kmsg.Request) (kmsg.Response, error) {

@@ -121,7 +121,8 @@ type conn struct {
 }
 
 func (c conn) client() client {
-	return client{host: "/" + c.Address.String(), listener: c.Listener, principal: c.Principal, tokenRequests: c.TokenRequests}
+	host := "/" + c.Address.String()
+	return client{host: host, listener: c.Listener, principal: c.Principal, groups: c.Groups, tokenRequests: c.TokenRequests}
 }
 
 func (c conn) APIVersions(frame []byte) ([]byte, error) {

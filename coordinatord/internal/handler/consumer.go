@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -25,7 +26,7 @@ func (h *Handler) consumerGroupHeartbeat(ctx context.Context, c call, image meta
 	}
 	var subject *acl.Subject
 	if e := c.envelope; e.AllowIfNoAcl != nil {
-		subject = new(acl.NewSubject(e.GetPrincipal(), e.GetClientHost(), e.GetAllowIfNoAcl()))
+		subject = new(acl.NewSubject(e.GetPrincipal(), e.GetClientHost(), e.GetAllowIfNoAcl()).In(principal.NewGroups(e.GetGroups()...)))
 	}
 	var invalidRegex error
 	if req.SubscribedTopicRegex != nil {

@@ -23,6 +23,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
@@ -50,7 +51,7 @@ type Deps struct {
 	Logger    *slog.Logger
 	Now       func() time.Time
 	// Registry sends requests to the built-in schema registry as a user. It returns nil if that is off.
-	Registry func(kafka *listener.Local, origin listener.Origin, principal string) http.RoundTripper
+	Registry func(kafka *listener.Local, origin listener.Origin, user string, groups principal.Groups) http.RoundTripper
 	// GatherSignOuts returns the SignOuts report of all reachable gateways.
 	GatherSignOuts func(context.Context) []SignOut
 }

@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"net/http"
+	"strings"
 	"time"
 )
 
@@ -74,19 +75,37 @@ func (r *request) cookie(kind string) (*http.Cookie, sealer) {
 	return c, sealer{r.console.secret, scope}
 }
 
-func (r *request) setCookie(kind string, value any, lifetime time.Duration) (err error) {
+// Browsers drop a cookie of more than 4 KiB, which a session with many groups has. Such a value ends in continued, and goes on in
+// a cookie whose name has that added.
+const maxCookieBytes, continued = 3800, "~"
+
+func (r *request) setCookie(kind string, value any, lifetime time.Duration) error {
 	c, s := r.cookie(kind)
 	c.MaxAge = int(lifetime.Seconds())
-	if c.Value, err = s.seal(value, r.now.Add(lifetime)); err == nil {
+	rest, err := s.seal(value, r.now.Add(lifetime))
+	if err != nil {
+		return err
+	}
+	for ; len(rest) > maxCookieBytes; c.Name += continued {
+		c.Value, rest = rest[:maxCookieBytes]+continued, rest[maxCookieBytes:]
 		http.SetCookie(r.w, c)
 	}
-	return err
+	c.Value = rest
+	http.SetCookie(r.w, c)
+	return nil
 }
 
 func (r *request) readCookie(kind string, into any) bool {
 	c, s := r.cookie(kind)
-	c, err := r.Cookie(c.Name)
-	return err == nil && s.open(c.Value, r.now, into)
+	var text string
+	for name, more := c.Name, true; more; name += continued {
+		part, err := r.Cookie(name)
+		if err != nil {
+			return false
+		}
+		text, more = strings.CutSuffix(text+part.Value, continued)
+	}
+	return s.open(text, r.now, into)
 }
 
 func (r *request) clearCookie(kind string) {

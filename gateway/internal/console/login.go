@@ -36,7 +36,7 @@ func (r *request) identify() (loginURL string, err error) {
 	switch {
 	case !r.readCookie(sessionCookie, &s) || !r.site.kafka.Current(s.Login) || r.console.signOuts.revoked(s.Principal, s.Began):
 	case s.Expires.IsZero() || r.now.Before(s.Expires):
-		r.principal = s.Principal
+		r.principal, r.groups = s.Principal, s.Groups
 		return "", nil
 	case s.SingleSignOn && r.Method == http.MethodGet:
 		loginURL = signOnPath

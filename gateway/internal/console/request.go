@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
@@ -42,6 +43,7 @@ type request struct {
 
 	// These are unset on public routes.
 	principal, tenant string
+	groups            principal.Groups
 	kafka             *kgo.Client
 	admin             *kafkaadmin.Admin
 }
@@ -142,7 +144,7 @@ func (r *request) inSlot(s *ratelimit.Slots, owner string, handle func(*request)
 func (r *request) newClient(options ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(options,
 		kgo.Dialer(func(context.Context, string, string) (net.Conn, error) {
-			return r.site.kafka.Dial(r.origin, r.principal)
+			return r.site.kafka.Dial(r.origin, r.principal, r.groups)
 		}),
 		kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.RetryTimeout(retryTimeout), kgo.MaxDecompressBatchBytes(maxBatchBytes),
 	)...)

@@ -18,7 +18,7 @@ func (r *request) builtInRegistry() *browse.Registry {
 	if r.console.deps.Registry == nil {
 		return nil
 	}
-	transport := r.console.deps.Registry(r.site.kafka, r.origin, r.principal)
+	transport := r.console.deps.Registry(r.site.kafka, r.origin, r.principal, r.groups)
 	if transport == nil {
 		return nil
 	}

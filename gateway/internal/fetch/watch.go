@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -35,6 +36,7 @@ type watch struct {
 // watchTerms are the properties of a request that affect how all its partitions are routed, authorized and read.
 type watchTerms struct {
 	host, rack string
+	groups     principal.Groups
 	node       int32
 	isolation  int8
 }
@@ -87,7 +89,7 @@ func (f *fetching) checkWatch(img metadata.Reader) {
 	if w == nil {
 		return
 	}
-	terms := watchTerms{host: f.r.Conn.Host, rack: f.q.rack, node: f.r.Conn.NodeID, isolation: f.q.isolation}
+	terms := watchTerms{host: f.r.Conn.Host, groups: f.r.Conn.Groups, rack: f.q.rack, node: f.r.Conn.NodeID, isolation: f.q.isolation}
 	stale := w.lost || terms != w.terms
 	if w.imageOffset != img.Offset() || w.aclOffset != f.r.Access.MetadataOffset() {
 		for id, topic := range w.topics {

@@ -11,7 +11,8 @@ import (
 // authorize checks a request against the ACLs. It leaves only what is allowed in the body, and has the denied items added to the
 // response. If nothing is allowed, it returns the response.
 func (h *Handlers) authorize(r *Request) (refusal *wire.Message, err error) {
-	r.Access = h.Authorizer.Begin(h.Image(), api.Lookup(r.Key), authorizer.Client{Client: r.Sender(), On: api.Broker})
+	client := authorizer.Client{Client: r.Sender(), Groups: r.Conn.Groups, On: api.Broker}
+	r.Access = h.Authorizer.Begin(h.Image(), api.Lookup(r.Key), client)
 	// ApiVersions answers versions that cannot be decoded.
 	if key := kmsg.Key(r.Key); authorizer.Inline(key) || key == kmsg.ApiVersions {
 		return nil, nil

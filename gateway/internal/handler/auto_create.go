@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -81,8 +82,10 @@ func (h *Handlers) startCreation(ctx context.Context, r *Request, names []string
 	if len(names) == 0 {
 		return done
 	}
-	// Creation outlives the request and the connection.
-	r = &Request{Key: r.Key, ClientID: r.ClientID, Conn: r.Conn, Quota: r.Quota}
+	// Creation outlives the request and the connection, whose groups a new login may change meanwhile.
+	c := r.Conn
+	conn := &inbound.Conn{Listener: c.Listener, Host: c.Host, Principal: c.Principal, Groups: c.Groups, Tenant: c.Tenant}
+	r = &Request{Key: r.Key, ClientID: r.ClientID, Conn: conn, Quota: r.Quota}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.config.RequestTimeout)
 	time.AfterFunc(pause, func() {
 		defer cancel()

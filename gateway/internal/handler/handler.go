@@ -2,6 +2,7 @@ package handler
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -208,7 +209,12 @@ func (h *Handlers) APIs() []API { return h.apis }
 
 // envelope wraps a request for the service that answers it.
 func (h *Handlers) envelope(r *Request, body []byte) *commonv1.Envelope {
+	var groups []string
+	if kmsg.Key(r.Key) == kmsg.ConsumerGroupHeartbeat { // Only for this does another service consult the ACLs.
+		groups = slices.Collect(r.Conn.Groups.All())
+	}
 	return &commonv1.Envelope{
+		Groups:         groups,
 		ApiKey:         int32(r.Key),
 		ApiVersion:     int32(r.Version),
 		ClientId:       r.ClientID,
@@ -218,7 +224,7 @@ func (h *Handlers) envelope(r *Request, body []byte) *commonv1.Envelope {
 		Body:           body,
 		MetadataOffset: h.Image().Offset(),
 		Timed:          r.Trace != nil,
-		Trusted:        r.Conn.Tenant == "" && h.Authorizer.Trusts(r.Conn.Principal),
-		AllowIfNoAcl:   h.Authorizer.DefaultFor(h.Image().Tenants(), r.Conn.Principal),
+		Trusted:        r.Conn.Tenant == "" && h.Authorizer.Trusts(r.Conn.Principal, r.Conn.Groups),
+		AllowIfNoAcl:   h.Authorizer.DefaultFor(h.Image().Tenants(), r.Conn.Principal, r.Conn.Groups),
 	}
 }

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/authorizer"
@@ -39,6 +40,8 @@ type Conn struct {
 	SourcePort uint16
 	// Principal is who the client is: "User:alice".
 	Principal string
+	// Groups are those of the latest login.
+	Groups principal.Groups
 	// Tenant is the prefix of the client's tenant, empty for none. The name in Principal begins with it.
 	Tenant tenant.Prefix
 	// TenantHost, if set, is advertised for every node, so that the client's next connection selects the same tenant.

@@ -138,7 +138,8 @@ func (x *exchange) attempt(ctx context.Context) (rules.Response, error) {
 }
 
 func (x *exchange) sender() audit.Client {
-	return audit.Client{Principal: x.principal, Host: "/" + x.origin.Address.String(), ID: clientID, Listener: x.kafka.Name(), Tenant: x.tenant}
+	host := "/" + x.origin.Address.String()
+	return audit.Client{Principal: x.principal, Host: host, ID: clientID, Listener: x.kafka.Name(), Tenant: x.tenant}
 }
 
 // note counts and audits a change, or the attempt at one. Registering a schema that is there already is neither.

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/schema"
 	rules "chancery.example/chancery.git/services/kafka/schema/registry"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -41,6 +42,7 @@ type user struct {
 	kafka     *listener.Local
 	origin    listener.Origin
 	principal string
+	groups    principal.Groups
 }
 
 func (r *Registry) handler(at *site) http.HandlerFunc {
@@ -67,22 +69,23 @@ func (r *Registry) handler(at *site) http.HandlerFunc {
 		req = req.WithContext(ctx)
 		peer, _ := netip.ParseAddrPort(req.RemoteAddr)
 		u := user{kafka: at.kafka, origin: listener.Origin{Address: peer.Addr().Unmap().WithZone(""), ServerName: listener.HostOf(req.Host)}}
-		var err error
-		if u.principal, err = r.identify(u.kafka, u.origin, req); err != nil {
+		login, err := r.identify(u.kafka, u.origin, req)
+		if err != nil {
 			send(rules.Refusal(err))
 			return
 		}
+		u.principal, u.groups = login.Principal, login.Groups
 		r.serve(u, req, send)
 	}
 }
 
 // Transport sends requests to the registry in this process, as a user whom the caller has authenticated. The URL's scheme and host
 // do not matter. It returns nil if the registry is off.
-func (r *Registry) Transport(kafka *listener.Local, origin listener.Origin, principal string) http.RoundTripper {
+func (r *Registry) Transport(kafka *listener.Local, origin listener.Origin, name string, groups principal.Groups) http.RoundTripper {
 	if !r.On() {
 		return nil
 	}
-	return transport{r, user{kafka, origin, principal}}
+	return transport{r, user{kafka, origin, name, groups}}
 }
 
 type transport struct {
@@ -165,7 +168,7 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 		x.ProducersRegister = *cmp.Or(t.ProducersRegister, &r.producersRegister)
 		x.principal = prefix.AddToPrincipal(prefix.CutFromPrincipal(u.principal))
 	}
-	access := r.deps.Authorizer.Begin(image, auditedAPI, authorizer.Client{Client: x.sender(), On: api.Broker})
+	access := r.deps.Authorizer.Begin(image, auditedAPI, authorizer.Client{Client: x.sender(), Groups: u.groups, On: api.Broker})
 	x.Allows = func(op acl.Operation, topic string, audited bool) bool {
 		if audited && !x.trying {
 			return !access.Denies(op, acl.Topic, prefix.Add(topic))

@@ -42,23 +42,23 @@ func (l *logins) put(key [sha256.Size]byte, login listener.Login) {
 	l.accepted[key] = login
 }
 
-// identify returns the principal that the Kafka listener would give to a client with the request's credentials.
-func (r *Registry) identify(kafka *listener.Local, origin listener.Origin, req *http.Request) (string, error) {
+// identify returns who the Kafka listener would take a client for that came with the request's credentials.
+func (r *Registry) identify(kafka *listener.Local, origin listener.Origin, req *http.Request) (none listener.Login, _ error) {
 	refusal := rules.Unauthenticated.Errorf("The credentials are not valid for listener %s.", kafka.Name())
 	if !kafka.HasLogin() {
 		if req.TLS == nil || len(req.TLS.VerifiedChains) == 0 {
-			return principal.Anonymous, nil
+			return listener.Login{Principal: principal.Anonymous}, nil
 		}
 		user, err := kafka.PrincipalOf(req.TLS.PeerCertificates[0])
 		if err != nil {
-			return "", refusal
+			return none, refusal
 		}
-		return user, nil
+		return listener.Login{Principal: user}, nil
 	}
 	header, now := req.Header.Get("Authorization"), r.deps.Now()
 	key := sha256.Sum256([]byte(kafka.Name() + "\n" + origin.ServerName + "\n" + header))
 	if login := r.logins.get(key); now.Before(login.Expires) && kafka.Current(login) {
-		return login.Principal, nil
+		return login, nil
 	}
 	var clients []sasl.Mechanism
 	if user, password, ok := req.BasicAuth(); ok {
@@ -66,20 +66,20 @@ func (r *Registry) identify(kafka *listener.Local, origin listener.Origin, req *
 	} else if scheme, token, _ := strings.Cut(header, " "); strings.EqualFold(scheme, "Bearer") {
 		clients = []sasl.Mechanism{oauth.Auth{Token: strings.TrimSpace(token)}.AsMechanism()}
 	} else {
-		return "", rules.Unauthenticated.Errorf("Send the user and password, or the bearer token, with which you log in to Kafka.")
+		return none, rules.Unauthenticated.Errorf("Send the user and password, or the bearer token, with which you log in to Kafka.")
 	}
 	release, err := r.loginSlots.Acquire(req.Context(), origin.Address.String())
 	if err != nil {
-		return "", errBusy
+		return none, errBusy
 	}
 	defer release()
 	login, err := kafka.Authenticate(req.Context(), origin, clients...)
 	if err != nil {
-		return "", refusal
+		return none, refusal
 	}
 	if end := now.Add(loginLife); login.Expires.IsZero() || login.Expires.After(end) {
 		login.Expires = end
 	}
 	r.logins.put(key, login)
-	return login.Principal, nil
+	return login, nil
 }

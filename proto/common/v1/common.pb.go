@@ -47,6 +47,8 @@ type Envelope struct {
 	// The sender's allow.everyone.if.no.acl.found. Present only if ACLs apply to the principal; coordinators then resolve regular
 	// expressions with its rights.
 	AllowIfNoAcl *bool `protobuf:"varint,15,opt,name=allow_if_no_acl,json=allowIfNoAcl,proto3,oneof" json:"allow_if_no_acl,omitempty"`
+	// The groups in the client's OAuth token, without a tenant's prefix, for the same purpose. Release 0.6 ignores them.
+	Groups []string `protobuf:"bytes,21,rep,name=groups,proto3" json:"groups,omitempty"`
 	// The bodies of further requests of the same kind from the same client (pipelined offset commits), to be executed in order
 	// after the first. They are answered together, and all fail if the call fails.
 	More [][]byte `protobuf:"bytes,10,rep,name=more,proto3" json:"more,omitempty"`
@@ -156,6 +158,13 @@ func (x *Envelope) GetAllowIfNoAcl() bool {
 		return *x.AllowIfNoAcl
 	}
 	return false
+}
+
+func (x *Envelope) GetGroups() []string {
+	if x != nil {
+		return x.Groups
+	}
+	return nil
 }
 
 func (x *Envelope) GetMore() [][]byte {
@@ -452,7 +461,7 @@ var File_common_v1_common_proto protoreflect.FileDescriptor
 
 const file_common_v1_common_proto_rawDesc = "" +
 	"\n" +
-	"\x16common/v1/common.proto\x12\x12chancery.common.v1\"\xaf\x03\n" +
+	"\x16common/v1/common.proto\x12\x12chancery.common.v1\"\xc7\x03\n" +
 	"\bEnvelope\x12\x17\n" +
 	"\aapi_key\x18\x01 \x01(\x05R\x06apiKey\x12\x1f\n" +
 	"\vapi_version\x18\x02 \x01(\x05R\n" +
@@ -465,7 +474,8 @@ const file_common_v1_common_proto_rawDesc = "" +
 	"\x04body\x18\a \x01(\fR\x04body\x12'\n" +
 	"\x0fmetadata_offset\x18\b \x01(\x03R\x0emetadataOffset\x12\x18\n" +
 	"\atrusted\x18\t \x01(\bR\atrusted\x12*\n" +
-	"\x0fallow_if_no_acl\x18\x0f \x01(\bH\x01R\fallowIfNoAcl\x88\x01\x01\x12\x12\n" +
+	"\x0fallow_if_no_acl\x18\x0f \x01(\bH\x01R\fallowIfNoAcl\x88\x01\x01\x12\x16\n" +
+	"\x06groups\x18\x15 \x03(\tR\x06groups\x12\x12\n" +
 	"\x04more\x18\n" +
 	" \x03(\fR\x04more\x12\x14\n" +
 	"\x05timed\x18\x0e \x01(\bR\x05timed\x12\x1d\n" +

@@ -33,6 +33,10 @@ func (r ACL) CheckMatchable() error {
 	switch {
 	case kind != "User" && strings.EqualFold(kind, "User"):
 		return fmt.Errorf(`principal %q matches no user: the type is spelled "User"`, r.Principal)
+	case kind != "Group" && strings.EqualFold(kind, "Group"):
+		return fmt.Errorf(`principal %q matches no group: the type is spelled "Group"`, r.Principal)
+	case r.Principal == "Group:*":
+		return fmt.Errorf("the * in %q is no wildcard: want a group's name, or User:* for everybody", r.Principal)
 	case r.Host != "" && r.Host != "*" && net.ParseIP(address) == nil:
 		return fmt.Errorf("host %q matches no client: want an IP address", r.Host)
 	case strings.Contains(r.ResourceName, "*") && (r.ResourceName != "*" || r.Pattern == kmsg.ACLResourcePatternTypePrefixed):

@@ -127,7 +127,7 @@ func (d *Decision) consider(hosts *hostTree, s *Subject, op Operation) {
 
 // match applies the subject's ACLs on the prefixes of a name and, if literal is set, on the name itself.
 func (t typeIndex) match(s *Subject, op Operation, name string, literal bool) (d Decision) {
-	for _, principal := range [...]string{s.principal, s.everyone} {
+	for principal := range s.principals {
 		t.byPrincipal.get(principal).path(name, func(patterns slots[*hostTree], exact bool) {
 			d.consider(patterns.prefixed, s, op)
 			if exact && literal {
@@ -172,10 +172,26 @@ func (x *Index) AuthorizeAny(s *Subject, op Operation, resource ResourceType) De
 		}
 		return d.Allowed
 	}
-	for _, principal := range [...]string{s.principal, s.everyone} {
+	for principal := range s.principals {
 		if d.Allowed || t.byPrincipal.get(principal).any(func(p slots[*hostTree]) bool { return grants(p.prefixed, false) || grants(p.literal, true) }) {
 			return d
 		}
 	}
 	return Decision{}
+}
+
+// DeniesGroupOf reports whether any ACL denies something to one of the subject's groups.
+func (x *Index) DeniesGroupOf(s *Subject) bool {
+	denies := func(list *[]Binding) bool {
+		return slices.ContainsFunc(*list, func(b Binding) bool { return b.Permission == Deny })
+	}
+	inPatterns := func(p slots[*hostTree]) bool { return p.literal.any(denies) || p.prefixed.any(denies) }
+	for principal := range s.principals {
+		for resource := Topic; resource <= User && principal != s.principal && principal != s.everyone; resource++ {
+			if x.of(s.tenant, resource).byPrincipal.get(principal).any(inPatterns) {
+				return true
+			}
+		}
+	}
+	return false
 }

@@ -4,12 +4,14 @@ import (
 	"net/netip"
 	"strings"
 
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Subject is a client that ACLs apply to. Subjects are comparable.
 type Subject struct {
 	principal string
+	groups    principal.Groups
 	tenant    tenant.Prefix
 	// everyone is the wildcard principal of the tenant.
 	everyone string
@@ -20,13 +22,31 @@ type Subject struct {
 
 // NewSubject describes a client. The host is its IP address, with or without the slash that Kafka puts in front;
 // allowIfNoACL is allow.everyone.if.no.acl.found.
-func NewSubject(principal, host string, allowIfNoACL bool) Subject {
-	s := Subject{principal: principal, tenant: tenant.PrefixOfPrincipal(principal), allowIfNoACL: allowIfNoACL}
+func NewSubject(user, host string, allowIfNoACL bool) Subject {
+	s := Subject{principal: user, tenant: tenant.PrefixOfPrincipal(user), allowIfNoACL: allowIfNoACL}
 	s.everyone = s.tenant.AddToPrincipal(Everyone)
 	if addr, err := netip.ParseAddr(strings.TrimPrefix(host, "/")); err == nil {
 		s.address = addressKey(addr, addr.BitLen())
 	}
 	return s
+}
+
+// In returns the subject as a member of groups.
+func (s Subject) In(groups principal.Groups) Subject {
+	s.groups = groups
+	return s
+}
+
+// principals yields all that an ACL can call the subject by. Its groups are those of its own tenant, whatever their names.
+func (s Subject) principals(yield func(string) bool) {
+	if !yield(s.principal) || !yield(s.everyone) {
+		return
+	}
+	for name := range s.groups.All() {
+		if !yield(principal.GroupPrefix + string(s.tenant) + name) {
+			return
+		}
+	}
 }
 
 // hostKey returns a key that is a prefix of the keys of exactly those addresses that an ACL's host matches.

@@ -10,7 +10,7 @@ import (
 )
 
 // OAuthBearer returns an OAUTHBEARER exchange (RFC 7628). Extensions are accepted and ignored.
-func OAuthBearer(validate func(token string, now time.Time) (subject string, expires time.Time, err error)) Exchange {
+func OAuthBearer(validate func(token string, now time.Time) (Identity, error)) Exchange {
 	return func(message []byte, now time.Time) ([]byte, *Identity, error) {
 		authorizationID, pairs, ok := cutGS2Header(string(message))
 		_, auth, _ := strings.Cut(pairs, "\x01auth=")
@@ -19,17 +19,17 @@ func OAuthBearer(validate func(token string, now time.Time) (subject string, exp
 		if !ok || !strings.HasSuffix(pairs, "\x01\x01") || !strings.EqualFold(scheme, "bearer") {
 			return nil, nil, errors.New("malformed message; want a bearer token")
 		}
-		subject, expires, err := validate(strings.TrimSpace(token), now)
+		id, err := validate(strings.TrimSpace(token), now)
 		if errors.Is(err, ErrUnavailable) {
 			return nil, nil, err
 		}
 		if err != nil {
 			return nil, nil, deferred{refusal{err, `{"status":"invalid_token"}`}}
 		}
-		if authorizationID != "" && authorizationID != subject {
+		if subject := strings.TrimPrefix(id.Principal, principal.User("")); authorizationID != "" && authorizationID != subject {
 			return nil, nil, refuse(fmt.Sprintf("Authentication failed: Client requested an authorization id (%.100s) that is different "+
 				"from the token's principal name (%.100s)", authorizationID, subject))
 		}
-		return nil, &Identity{Principal: principal.User(subject), Expires: expires}, nil
+		return nil, &id, nil
 	}
 }

@@ -8,6 +8,8 @@ package sasl
 import (
 	"errors"
 	"time"
+
+	"chancery.example/chancery.git/services/kafka/principal"
 )
 
 // ErrUnavailable means that the server lacks what it needs to judge a login. The client should try again.
@@ -16,6 +18,8 @@ var ErrUnavailable = errors.New("logins cannot be checked yet")
 // Identity is who a client has proved to be.
 type Identity struct {
 	Principal string
+	// Groups come only from an OAuth token.
+	Groups principal.Groups
 	// Token means that the proof was a delegation token.
 	Token bool
 	// Expires is when the credential stops being valid; zero for never.

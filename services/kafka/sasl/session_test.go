@@ -41,9 +41,9 @@ func newSession() *Session {
 		return c, Identity{Principal: "User:" + name}, err
 	}
 	// A bearer token here is its own lifetime.
-	validate := func(token string, now time.Time) (string, time.Time, error) {
+	validate := func(token string, now time.Time) (Identity, error) {
 		left, err := time.ParseDuration(token)
-		return "carol", now.Add(left), err
+		return Identity{Principal: "User:carol", Expires: now.Add(left)}, err
 	}
 	return NewSession([]Mechanism{
 		{"PLAIN", 3 * time.Second, func() Exchange { return Plain(map[string]string{"alice": "a", "bob": "b"}) }},

@@ -43,7 +43,8 @@ func (c *connection) lines(q kmsg.Request, resp kmsg.Response) (lines []string) 
 		resp.SetVersion(q.GetVersion())
 		body = resp.AppendTo(nil)
 	}
-	p := log.Begin(Client{Principal: "User:alice", Host: "/10.0.0.1"}, d.Image(), Request{q.Key(), q.GetVersion(), q.AppendTo(nil), &c.commits})
+	p := log.Begin(Client{Principal: "User:alice", Host: "/10.0.0.1"}, d.Image(),
+		Request{q.Key(), q.GetVersion(), q.AppendTo(nil), &c.commits})
 	p.End(body)
 	p.End(nil)
 	for line := range strings.Lines(out.String()) {
@@ -107,10 +108,12 @@ func TestEveryChangeSaysWhatAndHowItEnded(t *testing.T) {
 			if commit, ok := q.(*kmsg.OffsetCommitRequest); ok {
 				commit.Generation = -1
 			}
-			for result, resp := range map[string]kmsg.Response{Unknown: nil, "POLICY_VIOLATION": api.ErrorResponse(q, errcode.PolicyViolation.Err())} {
+			for result, resp := range map[string]kmsg.Response{Unknown: nil,
+				"POLICY_VIOLATION": api.ErrorResponse(q, errcode.PolicyViolation.Err())} {
 				lines := (&connection{t: t}).lines(q, resp)
 				wrong := func(line string) bool {
-					return !strings.HasSuffix(line, " result="+result) || strings.Contains(line, "secret") || strings.Contains(line, "115,101,99")
+					return !strings.HasSuffix(line, " result="+result) || strings.Contains(line, "secret") ||
+						strings.Contains(line, "115,101,99")
 				}
 				if len(lines) == 0 || slices.ContainsFunc(lines, wrong) {
 					t.Errorf("%s v%d: got %q, want what was asked for, no secret, and the result %s", spec.Name, version, lines, result)
@@ -138,16 +141,19 @@ func TestEachItemHasItsOwnResult(t *testing.T) {
 		ResourceType: 2, ResourceName: "a", ResourcePatternType: 3, Principal: "User:bob", Host: "*", Operation: 3, PermissionType: 3,
 	}
 	c.want(&kmsg.DeleteACLsRequest{Version: 3, Filters: make([]kmsg.DeleteACLsRequestFilter, 2)},
-		&kmsg.DeleteACLsResponse{Results: []kmsg.DeleteACLsResponseResult{{}, {MatchingACLs: []kmsg.DeleteACLsResponseResultMatchingACL{deleted}}}},
+		&kmsg.DeleteACLsResponse{Results: []kmsg.DeleteACLsResponseResult{{},
+			{MatchingACLs: []kmsg.DeleteACLsResponseResultMatchingACL{deleted}}}},
 		rule+"OK")
 }
 
 func TestSecretsStayOut(t *testing.T) {
 	c := connection{t: t}
-	alter := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: 4, ResourceName: "1"}}}
+	alter := &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{ResourceType: 4,
+		ResourceName: "1"}}}
 	var want []string
 	for _, x := range [][2]string{{"listener.name.a.ssl.key.password", "[hidden]"}, {"my.plugin", "[hidden]"}, {"log.retention.ms", "7"}} {
-		alter.Resources[0].Configs = append(alter.Resources[0].Configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: x[0], Value: new("7")})
+		alter.Resources[0].Configs = append(alter.Resources[0].Configs,
+			kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: x[0], Value: new("7")})
 		want = append(want, "resource_type=BROKER resource=1 name="+x[0]+" op=SET value="+x[1]+" result=UNKNOWN")
 	}
 	c.want(alter, nil, want...)
@@ -172,7 +178,8 @@ func TestFailuresCannotHideAChange(t *testing.T) {
 	resp := api.ErrorResponse(q, errcode.InvalidGroupId.Err()).(*kmsg.DeleteGroupsResponse)
 	resp.Groups[3*MaxFailures].ErrorCode = 0
 	lines := (&connection{t: t}).lines(q, resp)
-	if len(lines) != MaxFailures+2 || lines[MaxFailures] != "group=last result=OK" || !strings.Contains(lines[MaxFailures+1], "count=2000") {
+	if len(lines) != MaxFailures+2 || lines[MaxFailures] != "group=last result=OK" ||
+		!strings.Contains(lines[MaxFailures+1], "count=2000") {
 		t.Errorf("got %d lines that end in %q, want %d failures, the change and a count", len(lines), lines[len(lines)-2:], MaxFailures)
 	}
 }
@@ -197,5 +204,6 @@ func TestOnlyResetsAreChanges(t *testing.T) {
 }
 
 func TestValidationIsNoChange(t *testing.T) {
-	(&connection{t: t}).want(&kmsg.CreateTopicsRequest{Version: 7, ValidateOnly: true, Topics: make([]kmsg.CreateTopicsRequestTopic, 1)}, nil)
+	(&connection{t: t}).want(&kmsg.CreateTopicsRequest{Version: 7, ValidateOnly: true, Topics: make([]kmsg.CreateTopicsRequestTopic, 1)},
+		nil)
 }

@@ -4,6 +4,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -12,6 +13,7 @@ import (
 // Client is the sender of a request.
 type Client struct {
 	audit.Client
+	Groups principal.Groups
 	// On is the type of the listener.
 	On api.Listeners
 }
@@ -45,8 +47,8 @@ func (z *Authorizer) Begin(image metadata.Reader, spec *api.Spec, c Client) *Acc
 	if z == nil {
 		return nil
 	}
-	subject := acl.NewSubject(c.Principal, c.Host, z.allowIfNoACL)
-	super := z.superUsers[c.Principal] || image.Tenants().IsSuperUser(c.Principal)
+	subject := acl.NewSubject(c.Principal, c.Host, z.allowIfNoACL).In(c.Groups)
+	super := z.Trusts(c.Principal, c.Groups) || image.Tenants().IsSuperUser(c.Principal)
 	return &Access{z: z, client: c, subject: subject, super: super, spec: spec, image: image}
 }
 

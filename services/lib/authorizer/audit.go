@@ -3,6 +3,8 @@ package authorizer
 import (
 	"fmt"
 	"log/slog"
+	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/lib/audit"
@@ -22,6 +24,9 @@ func (a *Access) record(x action, d acl.Decision) {
 	fields := []slog.Attr{
 		audit.Text("operation", x.op.String()), audit.Text("resource_type", x.resource.String()), audit.Text("resource", x.name),
 		audit.Text("reason", a.reason(d)),
+	}
+	if a.client.Groups != "" {
+		fields = append(fields, audit.Text("groups", strings.Join(slices.Collect(a.client.Groups.All()), ",")))
 	}
 	if !d.Allowed && a.denials == audit.MaxFailures {
 		fields = append(fields, slog.Bool("further_denials_omitted", true))

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/audit"
 )
@@ -62,13 +63,24 @@ func New(properties map[string]string, logger *slog.Logger) (*Authorizer, error)
 	return z, nil
 }
 
-// Trusts reports whether a principal is exempt from ACLs: it is a super user, or authorization is off.
-func (z *Authorizer) Trusts(principal string) bool { return z == nil || z.superUsers[principal] }
+// Trusts reports whether a user is exempt from ACLs: super.users has the user or one of the groups, or authorization is off. The
+// groups of a tenant's user are the tenant's, and so never in super.users.
+func (z *Authorizer) Trusts(user string, groups principal.Groups) bool {
+	if z == nil || z.superUsers[user] {
+		return true
+	}
+	for name := range groups.All() {
+		if z.superUsers[principal.GroupPrefix+name] {
+			return tenant.PrefixOfPrincipal(user) == ""
+		}
+	}
+	return false
+}
 
-// DefaultFor returns allow.everyone.if.no.acl.found for a principal that ACLs apply to, and nil for a trusted one. Envelopes
+// DefaultFor returns allow.everyone.if.no.acl.found for a user that ACLs apply to, and nil for a trusted one. Envelopes
 // carry it, so that coordinators need no authorization settings.
-func (z *Authorizer) DefaultFor(tenants *tenant.Set, principal string) *bool {
-	if z.Trusts(principal) || tenants.IsSuperUser(principal) {
+func (z *Authorizer) DefaultFor(tenants *tenant.Set, user string, groups principal.Groups) *bool {
+	if z.Trusts(user, groups) || tenants.IsSuperUser(user) {
 		return nil
 	}
 	return new(z.allowIfNoACL)

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -75,7 +76,8 @@ func TestInvalidSettingsAreRejected(t *testing.T) {
 func TestOnlySuperUsersAreTrusted(t *testing.T) {
 	f := newFixture(t, map[string]string{"allow.everyone.if.no.acl.found": "TRUE"})
 	for principal, want := range map[string]bool{"User:admin": true, "User:CN=ops,O=x": true, "User:Admin": false, "User:ANONYMOUS": false, "": false} {
-		if got, fallback := f.Trusts(principal), f.DefaultFor(nil, principal); got != want || (fallback == nil) != want || fallback != nil && !*fallback {
+		if got, fallback := f.Trusts(principal, ""), f.DefaultFor(nil, principal, ""); got != want || (fallback == nil) != want ||
+			fallback != nil && !*fallback {
 			t.Errorf("%q: trusted is %v with default %v, want %v, and a default of true only if untrusted", principal, got, fallback, want)
 		}
 	}
@@ -192,6 +194,30 @@ func BenchmarkProduce(b *testing.B) {
 	for b.Loop() {
 		if f.access(kmsg.Produce.Int16()).DeniesTopic(nil, "orders-7919") {
 			b.Fatal("the topic was denied, want it allowed")
+		}
+	}
+}
+
+func TestAGroupStaysInItsUsersTenant(t *testing.T) {
+	const acme, globex = "_t0aaaaa-", "_t0bbbbb-"
+	allow := func(group, topic string) metarecord.Record {
+		pattern := acl.Pattern{Type: acl.Topic, Name: topic, PatternType: acl.Literal}
+		return acl.Binding{Pattern: pattern, Principal: "Group:" + group, Host: "*", Operation: acl.Read,
+			Permission: acl.Allow}.Record(uuid.Random())
+	}
+	f := newFixture(t, map[string]string{"super.users": "Group:root"}, allow("ops", "a"), allow(acme+"ops", "b"))
+	for _, c := range []struct {
+		user, group, topic string
+		want               bool
+	}{
+		{"x", "ops", "a", true}, {"x", "root", "c", true}, {acme + "x", "ops", acme + "b", true},
+		{"x", "ops", acme + "b", false}, {"x", acme + "ops", acme + "b", false}, {"x", acme + "ops", "b", false},
+		{acme + "x", "ops", acme + "a", false}, {acme + "x", "root", acme + "b", false},
+		{globex + "x", "ops", globex + "b", false}, {globex + "x", acme + "ops", globex + "b", false},
+	} {
+		who := Client{Client: audit.Client{Principal: "User:" + c.user}, Groups: principal.NewGroups(c.group)}
+		if got := f.Begin(f.image, api.Lookup(kmsg.Fetch), who).Allows(acl.Read, acl.Topic, c.topic); got != c.want {
+			t.Errorf("%s in %s may read %s: got %v, want %v", c.user, c.group, c.topic, got, c.want)
 		}
 	}
 }

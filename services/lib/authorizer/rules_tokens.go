@@ -10,10 +10,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-// createDelegationToken needs a right only for a token that somebody else will own.
+// createDelegationToken needs a right only for a token that somebody else will own. A token has no groups, so the members of a group
+// to which an ACL denies something get none of their own: it would be a way round that ACL.
 func (a *Access) createDelegationToken(q *kmsg.CreateDelegationTokenRequest) Verdict {
-	owner := delegation.Owner(q, a.client.Principal)
-	if owner == a.client.Principal || a.demand(acl.CreateTokens, acl.User, owner) {
+	switch owner := delegation.Owner(q, a.client.Principal); {
+	case owner != a.client.Principal:
+		if a.demand(acl.CreateTokens, acl.User, owner) {
+			return Verdict{}
+		}
+	case a.super || !a.image.ACLIndex().DeniesGroupOf(&a.subject):
 		return Verdict{}
 	}
 	resp := delegation.NewCreateResponse(q, a.client.Principal)

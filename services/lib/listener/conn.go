@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -25,6 +26,7 @@ type Conn struct {
 	Address netip.Addr
 	// Principal is who the client is, such as "User:alice".
 	Principal string
+	Groups    principal.Groups
 	// TokenRequests means that the client may manage delegation tokens: it has authenticated, and not with a token.
 	TokenRequests bool
 	// Tenant is the prefix of the client's tenant, if it has one. TenantHost is the server name of that tenant that it connected to.

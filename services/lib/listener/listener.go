@@ -39,6 +39,7 @@ type listener struct {
 	// scramAccounts has the user lookup of each SCRAM mechanism.
 	scramAccounts  map[string]sasl.Accounts
 	plainPasswords map[string]string
+	groupsClaim    string
 	forTenants     bool
 }
 

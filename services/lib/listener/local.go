@@ -40,9 +40,10 @@ type Origin struct {
 // Login is a successful authentication.
 type Login struct {
 	Principal, Mechanism string
+	Groups               principal.Groups
 	// Expires is when the credential expires; zero for never.
 	Expires time.Time
-	// Fingerprint changes when the account's password does.
+	// Fingerprint changes when the account's password does, or the claim from which groups are read.
 	Fingerprint uint64
 }
 
@@ -111,7 +112,7 @@ func (l *Local) Authenticate(ctx context.Context, o Origin, clients ...saslclien
 		}
 		if err == nil {
 			l.listener.stats.Authentications.Add(1)
-			return Login{id.Principal, m.Name, id.Expires, l.fingerprint(id.Principal, m.Name)}, nil
+			return Login{id.Principal, m.Name, id.Groups, id.Expires, l.fingerprint(id.Principal, m.Name)}, nil
 		}
 		causes = append(causes, m.Name+": "+err.Error())
 	}
@@ -143,6 +144,8 @@ func (l *Local) fingerprint(user, mechanism string) uint64 {
 		}
 	} else if mechanism == "PLAIN" {
 		secret = []byte(l.listener.plainPasswords[name])
+	} else {
+		secret = []byte(l.listener.groupsClaim)
 	}
 	digest := sha256.Sum256(secret)
 	return binary.BigEndian.Uint64(digest[:])
@@ -164,8 +167,9 @@ func (l *Local) Tenant(o Origin, user string) (string, error) {
 }
 
 // Dial opens a connection for a principal that the caller has authenticated. It must not be called before Serve.
-func (l *Local) Dial(o Origin, user string) (net.Conn, error) {
+func (l *Local) Dial(o Origin, user string, groups principal.Groups) (net.Conn, error) {
 	s, c := l.server, l.conn(o, user)
+	c.Groups = groups
 	if err := c.chooseTenant(); err != nil {
 		return nil, err
 	}

@@ -146,7 +146,7 @@ func (l *login) exchange(frames io.Reader) error {
 			return err
 		}
 		if id, done := l.session.Identity(); done {
-			l.Principal, l.TokenRequests = id.Principal, !id.Token
+			l.Principal, l.Groups, l.TokenRequests = id.Principal, id.Groups, !id.Token
 			return nil
 		}
 	}

@@ -52,6 +52,7 @@ func (l *listener) newMechanism(node *configdef.Node, name string, accounts *acc
 		return nil, err
 	}
 	if name == "OAUTHBEARER" {
+		l.groupsClaim = node.String("sasl.oauthbearer.groups.claim.name")
 		l.oauth, err = oauth.New(node, tlsconfig.SettingsOf(func(key string) string { return options[key] }))
 		return func() sasl.Exchange { return sasl.OAuthBearer(l.oauth.Validate) }, err
 	}

@@ -56,7 +56,7 @@ func TestKeysAsProvidersWriteThem(t *testing.T) {
 		for id, c := range cases {
 			signer, _ := jose.NewSigner(jose.SigningKey{Algorithm: jose.RS256, Key: jose.JSONWebKey{Key: private, KeyID: id}}, nil)
 			token, _ := jwt.Signed(signer).Claims(map[string]any{"sub": "alice", "iss": "i", "iat": now.Unix(), "exp": now.Unix() + 60}).Serialize()
-			if _, _, err := v.Validate(token, now); (err == nil) != (c.logged == "") {
+			if _, err := v.Validate(token, now); (err == nil) != (c.logged == "") {
 				t.Errorf("key %s: got %v, want valid=%v", id, err, c.logged == "")
 			}
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/go-jose/go-jose/v4/jwt"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
 )
@@ -32,6 +33,7 @@ type Validator struct {
 	audiences                []string
 	issuer                   string
 	subjectClaim, scopeClaim string
+	groups                   groupsClaim
 	skew                     time.Duration
 }
 
@@ -48,6 +50,9 @@ func New(node *configdef.Node, providerTLS tlsconfig.Settings) (*Validator, erro
 		subjectClaim: node.String("sasl.oauthbearer.sub.claim.name"),
 		scopeClaim:   node.String("sasl.oauthbearer.scope.claim.name"),
 		skew:         time.Duration(node.Int("sasl.oauthbearer.clock.skew.seconds")) * time.Second,
+	}
+	if v.groups, err = newGroupsClaim(node); err != nil {
+		return nil, err
 	}
 	if len(v.audiences) == 0 && !node.Bool("sasl.oauthbearer.allow.unverified.audience") {
 		return nil, errors.New("set sasl.oauthbearer.expected.audience, or sasl.oauthbearer.allow.unverified.audience=true")
@@ -77,14 +82,14 @@ func (v *Validator) Warning() error {
 	return nil
 }
 
-// Validate returns a token's subject and expiry. Until Ready, the error is sasl.ErrUnavailable.
-func (v *Validator) Validate(token string, now time.Time) (subject string, expires time.Time, err error) {
+// Validate returns who a token's bearer is. Until Ready, the error is sasl.ErrUnavailable.
+func (v *Validator) Validate(token string, now time.Time) (id sasl.Identity, err error) {
 	var registered jwt.Claims
 	var claims map[string]any
 	if err := v.verify(token, &registered, &claims); err != nil {
-		return "", time.Time{}, err
+		return id, err
 	}
-	subject, _ = claims[v.subjectClaim].(string)
+	subject, _ := claims[v.subjectClaim].(string)
 	subject = strings.TrimSpace(subject)
 	switch {
 	case registered.Expiry == nil || registered.IssuedAt == nil:
@@ -103,9 +108,10 @@ func (v *Validator) Validate(token string, now time.Time) (subject string, expir
 	case !validScope(claims[v.scopeClaim]):
 		err = fmt.Errorf("the token's %s claim has blank or repeated entries", v.scopeClaim)
 	default:
-		return subject, registered.Expiry.Time(), nil
+		id = sasl.Identity{Principal: principal.User(subject), Expires: registered.Expiry.Time()}
+		id.Groups, err = v.groups.read(claims)
 	}
-	return "", time.Time{}, err
+	return id, err
 }
 
 // verify checks the signature and decodes the claims.

@@ -59,7 +59,8 @@ func TestValidate(t *testing.T) {
 		{"eyJhbGciOiJub25lIn0." + admin[1] + ".", `algorithm "none"`},
 		{"eyJhbGciOiJIUzI1NiJ9." + admin[1] + "." + admin[2], `algorithm "HS256"`},
 	} {
-		got, _, err := v.Validate(c[0], now)
+		id, err := v.Validate(c[0], now)
+		got := id.Principal
 		if err != nil {
 			got = err.Error()
 		}
@@ -79,7 +80,7 @@ func TestKeyFileIsReloaded(t *testing.T) {
 		}{{"broken", true}, {`{"keys":[]}`, false}, {strings.Replace(string(provider.JWKS()), "[", `[{"kty":"new"},`, 1), true}} {
 			pki.Write(t, path, []byte(step.file))
 			time.Sleep(time.Minute)
-			if _, _, err := v.Validate(provider.Token("alice", nil), time.Now()); (err == nil) != step.valid {
+			if _, err := v.Validate(provider.Token("alice", nil), time.Now()); (err == nil) != step.valid {
 				t.Errorf("after %s: got %v, want valid=%v", step.file, err, step.valid)
 			}
 			if v.Ready() != nil || (v.Warning() == nil) != strings.Contains(step.file, "kty") {
@@ -106,7 +107,7 @@ func TestProviderThatStartsLateAndRotatesKeys(t *testing.T) {
 	if keys := v.keys.current(); keys != nil {
 		t.Fatalf("got keys %v from a provider that is down, want none", keys)
 	}
-	if _, _, err := v.Validate(ca.Token("alice", nil), time.Now()); !errors.Is(err, sasl.ErrUnavailable) || v.Ready() == nil {
+	if _, err := v.Validate(ca.Token("alice", nil), time.Now()); !errors.Is(err, sasl.ErrUnavailable) || v.Ready() == nil {
 		t.Errorf("got %v and the readiness %v, want neither a verdict nor readiness without keys", err, v.Ready())
 	}
 	current.Store(ca)
@@ -114,7 +115,7 @@ func TestProviderThatStartsLateAndRotatesKeys(t *testing.T) {
 	next := pki.New(t)
 	current.Store(next)
 	wait.Until(t, "the refresh for an unknown key", func() error {
-		_, _, err := v.Validate(next.Token("alice", nil), time.Now())
+		_, err := v.Validate(next.Token("alice", nil), time.Now())
 		return err
 	})
 }
@@ -124,8 +125,8 @@ func FuzzValidate(f *testing.F) {
 	v, _ := fromFile(f, provider)
 	f.Add(provider.Token("alice", nil))
 	f.Fuzz(func(t *testing.T, token string) {
-		if subject, _, err := v.Validate(token, time.Now()); err == nil && subject != "alice" {
-			t.Errorf("got subject %q, want alice, the only one signed", subject)
+		if id, err := v.Validate(token, time.Now()); err == nil && id.Principal != "User:alice" {
+			t.Errorf("got subject %q, want alice, the only one signed", id.Principal)
 		}
 	})
 }
