@@ -138,8 +138,8 @@ func logDirRow(d kafkaadmin.LogDir) row {
 	case d.Cordoned:
 		state = "cordoned"
 	}
-	if total > 0 && free >= 0 {
-		used = percent(1 - float64(free)/float64(total))
+	if share := d.UsedShare(); share >= 0 {
+		used = percent(share)
 	}
 	return row{d.Node, state, d.ReplicaCount, size(d.SizeBytes), size(free), size(total), used, d.Path, d.Error}
 }

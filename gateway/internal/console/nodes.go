@@ -9,15 +9,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-// disk is a log directory with the used part of its volume.
-type disk struct {
-	kafkaadmin.LogDir
-	UsedBytes  float64
-	NearlyFull bool
-}
-
-const nearlyFullShare = 0.9
-
 func nodes(r *request) (*page, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
 	defer cancel()
@@ -25,14 +16,7 @@ func nodes(r *request) (*page, error) {
 	defer wg.Wait()
 	return &page{Template: "nodes", Title: "Nodes and disks", Data: fields{
 		"Nodes": load(&wg, r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.Node, error) { return admin.Nodes(ctx) }),
-		"Disks": load(&wg, r, func(admin *kafkaadmin.Admin) (disks []disk, err error) {
-			dirs, err := admin.LogDirs(ctx)
-			for _, d := range dirs {
-				used := number(d.TotalBytes) - number(d.FreeBytes)
-				disks = append(disks, disk{d, used, share(used, d.TotalBytes) > nearlyFullShare})
-			}
-			return disks, err
-		}),
+		"Disks": load(&wg, r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.LogDir, error) { return admin.LogDirs(ctx) }),
 		"Moves": load(&wg, r, func(admin *kafkaadmin.Admin) (*table[kafkaadmin.Move], error) {
 			moves, err := admin.Reassignments(ctx)
 			return paginate(r, moves, nil), err

@@ -31,7 +31,7 @@ func TestRareRows(t *testing.T) {
 	}{
 		{"nodes", "3 KiB", fields{"Moves": fields{"Value": paginate(r, []kafkaadmin.Move{{From: []int32{1}, BytesLeft: new(int64(3072))}}, nil)}}},
 		{"nodes", "out of sync", fields{"Lagging": reported(report.ReplicaLag{})}},
-		{"nodes", "offline", fields{"Disks": fields{"Value": []disk{{LogDir: kafkaadmin.LogDir{Error: "I/O error"}}}}}},
+		{"nodes", "offline", fields{"Disks": fields{"Value": []kafkaadmin.LogDir{{Error: "I/O error"}}}}},
 		{"tenants", "3 KiB", fields{"Bill": reported(report.BillLine{BytesIn: 3072})}},
 		{"transactions", "/0/7\">Abort", fields{"Open": reported(report.OpenTransaction{StartOffset: 7, Late: true})}},
 		{"groups", "<mark>␣</mark>a b<mark>\\n</mark><mark>␣</mark></a>", listing(" a b\n ")},

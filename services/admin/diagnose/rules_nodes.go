@@ -8,12 +8,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-// A disk is nearly full below both of these. A share alone would raise alarms for large volumes with plenty of room.
-const (
-	lowDiskShare = 0.07
-	lowDiskBytes = 10 << 30
-)
-
 func checkServices(f *facts, c *findings) {
 	if f.quorumFailure != "" {
 		c.add(Finding{
@@ -80,11 +74,10 @@ func checkDisks(f *facts, c *findings) {
 				Cause: "The log directory failed with an I/O error, and its replicas are out of service.",
 				Next:  "Find the error in the node's log, repair or replace the disk, and restart the node.",
 			}, "disk", "node %d, %s: %s", d.Node, plain(d.Path), plain(d.Error))
-		case d.FreeBytes == nil || d.TotalBytes == nil:
 		case slices.ContainsFunc(f.fullDisks, func(full report.FullDisk) bool { return full.Node == d.Node && full.Path == d.Path }):
-		case float64(*d.FreeBytes) < min(lowDiskBytes, lowDiskShare*float64(*d.TotalBytes)):
+		case d.NearlyFull():
 			finding.Severity, finding.Check, finding.Summary = Warning, "disk-low", "nearly full"
-			finding.Cause = fmt.Sprintf("Less than %.0f%% of the volume is free.", 100*lowDiskShare)
+			finding.Cause = fmt.Sprintf("Less than %.0f%% of the volume is free.", 100*kafkaadmin.LowDiskShare)
 			c.add(finding, "disk", "node %d, %s: %s of %s free; replicas take %s",
 				d.Node, plain(d.Path), bytesText(*d.FreeBytes), bytesText(*d.TotalBytes), bytesText(d.SizeBytes))
 		}

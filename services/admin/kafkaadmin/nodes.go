@@ -302,3 +302,22 @@ func (a *Admin) Unregister(ctx context.Context, id int32) error {
 	}
 	return about("node", fmt.Sprint(id), codeError(resp.ErrorCode, resp.ErrorMessage))
 }
+
+// A disk is nearly full below both of these. A share alone would raise alarms for large volumes with plenty of room.
+const (
+	LowDiskShare = 0.07
+	lowDiskBytes = 10 << 30
+)
+
+// UsedShare returns how full the volume is, from 0 to 1, or -1 if that is not known.
+func (d LogDir) UsedShare() float64 {
+	if d.FreeBytes == nil || deref(d.TotalBytes) <= 0 {
+		return -1
+	}
+	return max(0, 1-float64(*d.FreeBytes)/float64(*d.TotalBytes))
+}
+
+// NearlyFull reports whether the volume deserves a warning.
+func (d LogDir) NearlyFull() bool {
+	return d.UsedShare() > 1-LowDiskShare && *d.FreeBytes < lowDiskBytes
+}

@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-func TestSizeWithoutRootBytesIsThatOfDf(t *testing.T) {
+func TestSizeIsThatOfDf(t *testing.T) {
 	dir := t.TempDir()
 	out, err := exec.CommandContext(t.Context(), "df", "-Pk", dir).Output()
 	if err != nil {
@@ -17,7 +17,7 @@ func TestSizeWithoutRootBytesIsThatOfDf(t *testing.T) {
 	usedKiB, _ := strconv.ParseFloat(strings.Fields(line)[2], 64)
 	availableKiB, _ := strconv.ParseFloat(strings.Fields(line)[3], 64)
 	total, _, err := Space(dir)
-	if ratio := float64(total-RootBytes(dir)) / 1024 / (usedKiB + availableKiB); err != nil || ratio < 0.99 || ratio > 1.01 {
-		t.Errorf("got %d bytes, of which %d are root's, and %v; df says\n%s", total, RootBytes(dir), err, out)
+	if ratio := float64(total) / 1024 / (usedKiB + availableKiB); err != nil || ratio < 0.99 || ratio > 1.01 {
+		t.Errorf("got %d bytes and %v; df says\n%s", total, err, out)
 	}
 }

@@ -50,9 +50,9 @@ func (m *Monitor) load(now time.Time) *controllerv1.ReportLoadRequest {
 	req := &controllerv1.ReportLoadRequest{NodeId: m.id}
 	for _, d := range m.replicas.Dirs() {
 		if id, u := d.ID(), d.Volume().Usage(); d.Err() == nil {
-			// As in df, so that the balancer and the operator agree on how full a disk is.
-			total := max(u.Total-u.RootBytes, u.Free)
-			req.Directories = append(req.Directories, &controllerv1.DirectoryLoad{Id: id[:], Path: d.Path(), TotalBytes: total, FreeBytes: u.Free})
+			req.Directories = append(req.Directories, &controllerv1.DirectoryLoad{
+				Id: id[:], Path: d.Path(), TotalBytes: u.Total, FreeBytes: u.Free,
+			})
 		}
 	}
 	futures := map[*replica.Replica]int64{}

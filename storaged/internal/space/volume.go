@@ -41,8 +41,6 @@ const (
 type Usage struct {
 	// Total, Free and Floor are in bytes.
 	Total, Free, Floor int64
-	// RootBytes is the part of Total that the file system keeps for root. It is neither used nor Free.
-	RootBytes int64
 	// Inodes is 0 if the file system has no limit.
 	Inodes, FreeInodes int64
 }
@@ -139,7 +137,6 @@ func (v *Volume) measure() {
 	defer v.mu.Unlock()
 	var u Usage
 	u.Total, u.Free, _ = vfs.Space(v.path) // A directory that cannot be measured fails at its next checkpoint.
-	u.RootBytes = vfs.RootBytes(v.path)
 	u.Inodes, u.FreeInodes = inodes(v.path)
 	u.Floor = max(v.minFreeBytes, u.reserveBytes())
 	if v.minFreeBytes < 0 {
