@@ -102,7 +102,7 @@ func TestYAMLMeansTheSameAsJSON(t *testing.T) {
 
 func TestTableAlignsWideCharacters(t *testing.T) {
 	var got strings.Builder
-	table{header: "NAME LAG | MORE", rows: []row{{"日本語", new(int64(7)), 1}, {"a\tb", (*int64)(nil), 2}}}.write(&got, false)
+	table{header: "NAME LAG | MORE", rows: []row{{"日本語", new(int64(7)), 1}, {"a\tb", (*int64)(nil), 2}}}.write(&got, false, nil)
 	if want := "NAME    LAG\n日本語  7\na\\tb    -\n"; got.String() != want {
 		t.Errorf("got\n%swant\n%s", &got, want)
 	}

@@ -45,7 +45,8 @@ func (e Env) groupsList() *cobra.Command {
 		run: func(ctx context.Context, s *session, args []string) error {
 			groups, err := s.admin.Groups(ctx)
 			groups = slices.DeleteFunc(matching(groups, args, groupName), func(g kafkaadmin.Group) bool {
-				return groupType != "" && g.Type != groupType || state != "" && !strings.EqualFold(g.State, state)
+				unwanted := groupType != "" && g.Type != groupType || state != "" && !strings.EqualFold(g.State, state)
+				return unwanted || kafkaadmin.Unlisted(g.Name, args...)
 			})
 			byTopic := s.cmd.Flags().Changed("topic")
 			if byTopic { // a mistyped name would look unused

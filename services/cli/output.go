@@ -48,7 +48,7 @@ func (s *session) print(data any, tables ...table) error {
 			if i > 0 {
 				fmt.Fprintln(w)
 			}
-			t.write(w, s.format == formatWide)
+			t.write(w, s.format == formatWide, s.tenantNames)
 		}
 	}
 	return w.Flush()

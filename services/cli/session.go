@@ -67,10 +67,11 @@ type session struct {
 	timeout                        time.Duration
 	executePatterns                bool
 
-	target connect.Target
-	reach  *reach
-	client *kgo.Client
-	admin  *kafkaadmin.Admin
+	target      connect.Target
+	reach       *reach
+	client      *kgo.Client
+	admin       *kafkaadmin.Admin
+	tenantNames *kafkaadmin.TenantNames
 }
 
 func (e Env) build(spec command) *cobra.Command {
@@ -102,6 +103,7 @@ func (e Env) build(spec command) *cobra.Command {
 		markCommon(f, "output")
 	}
 	if !spec.local {
+		f.VisitAll(acceptTenantNames)
 		connectionFlags(f, &s.flags)
 		f.StringVar(&s.contextName, "context", "", "use the context `NAME` instead of the current one")
 		f.DurationVar(&s.timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
@@ -143,6 +145,9 @@ func (s *session) execute(ctx context.Context, spec command, args []string) erro
 		return s.explain(err)
 	}
 	defer s.client.Close()
+	if err := s.resolveTenants(ctx, args); err != nil {
+		return err
+	}
 	if spec.cost != nil {
 		s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) { return spec.cost(ctx, s, args) })
 	}

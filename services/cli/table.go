@@ -16,6 +16,7 @@ import (
 	"golang.org/x/text/width"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 // row holds the values of a table's line; cell formats them.
@@ -39,7 +40,8 @@ func fields(header string, r row) table { return table{header: header, rows: []r
 // maxColumnWidth keeps one long name from pushing every line off the screen. Nothing is cut.
 const maxColumnWidth = 72
 
-func (t table) write(w io.Writer, wide bool) {
+func (t table) write(w io.Writer, wide bool, names *kafkaadmin.TenantNames) {
+	shown := func(value any) string { return names.Show(cell(value)) }
 	header, extra, _ := strings.Cut(t.header, "|")
 	if wide || t.vertical {
 		header += extra
@@ -48,10 +50,10 @@ func (t table) write(w io.Writer, wide bool) {
 	var lines [][]string
 	if t.vertical {
 		for i, title := range titles {
-			lines = append(lines, []string{title, cell(t.rows[0][i])})
+			lines = append(lines, []string{title, shown(t.rows[0][i])})
 		}
 	} else {
-		lines = slices.Insert(mapped(t.rows, func(r row) []string { return mapped(r[:len(titles)], cell) }), 0, titles)
+		lines = slices.Insert(mapped(t.rows, func(r row) []string { return mapped(r[:len(titles)], shown) }), 0, titles)
 	}
 	_ = writeAligned(w, lines, maxColumnWidth)
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"slices"
 	"sync"
 
 	"chancery.example/chancery.git/services/admin/diagnose"
@@ -14,6 +15,7 @@ func groups(r *request) (*page, error) {
 		return nil, err
 	}
 	type row = report.GroupLag
+	result.Rows = slices.DeleteFunc(result.Rows, func(g row) bool { return kafkaadmin.Unlisted(g.Group, r.FormValue("q")) })
 	rows := matching(r, result.Rows, func(g row) string { return g.Group + " " + g.State })
 	return &page{Template: "groups", Title: "Groups", Data: fields{"Result": result, "Table": paginate(r, rows, orders[row]{
 		"name":    by(func(g row) string { return g.Group }),

@@ -8,6 +8,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 // section is a destination. Name selects its icon, and Key follows "g" in its shortcut.
@@ -61,15 +63,16 @@ const maxMatches = 11
 // jump lists the pages, topics and groups with a text in their name. Submitting the form goes to the best one.
 func jump(r *request) (*page, error) {
 	text, found := strings.ToLower(strings.TrimSpace(r.FormValue("name"))), r.sections()
+	text = r.tenantNames.Show(r.tenantNames.Stored(text)) // Either spelling finds a tenant's name.
 	var incomplete error
 	if text != "" {
 		topics, topicsErr := r.admin.Topics(r.Context())
 		for _, t := range topics {
-			found = append(found, section{Name: "topics", Title: t.Name, Path: topicPath(t.Name)})
+			found = append(found, section{Name: "topics", Title: r.tenantNames.Show(t.Name), Path: topicPath(t.Name)})
 		}
 		groups, groupsErr := r.admin.Groups(r.Context())
-		for _, g := range groups {
-			found = append(found, section{Name: "groups", Title: g.Name, Path: groupPath(g.Name)})
+		for _, g := range slices.DeleteFunc(groups, func(g kafkaadmin.Group) bool { return kafkaadmin.Unlisted(g.Name, text) }) {
+			found = append(found, section{Name: "groups", Title: r.tenantNames.Show(g.Name), Path: groupPath(g.Name)})
 		}
 		incomplete = errors.Join(topicsErr, groupsErr)
 		at := func(s section) int { return strings.Index(strings.ToLower(s.Title), text) }

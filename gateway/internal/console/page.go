@@ -91,6 +91,9 @@ func (v *view) Chosen(name, value string) bool { return slices.Contains(v.reques
 // Field returns a parameter as the value of a form field.
 func (v *view) Field(name string) template.HTML { return verbatim(v.Param(name)) }
 
+// Show returns a text with the names of tenants in place of their prefixes.
+func (v *view) Show(text string) string { return v.request.tenantNames.Show(text) }
+
 // With returns the page's URL with other parameters.
 func (v *view) With(pairs ...any) string { return v.request.with(pairs...) }
 
@@ -137,7 +140,7 @@ func (r *request) respond(section string, p *page) {
 		header.Set("Content-Type", "text/html; charset=utf-8")
 		r.w.WriteHeader(statusOf(p.Problem))
 		// One pass over the whole page, so that no template can forget it.
-		_, _ = fmt.Fprint(r.w, reveal(r.console.base.addTo(html)))
+		_, _ = fmt.Fprint(r.w, reveal(r.console.base.addTo(r.showTenants(html))))
 	}
 }
 

@@ -46,6 +46,8 @@ type request struct {
 	groups            principal.Groups
 	kafka             *kgo.Client
 	admin             *kafkaadmin.Admin
+	// tenantNames is set only for the operator's users.
+	tenantNames *kafkaadmin.TenantNames
 }
 
 func (r *request) posted() bool { return r.Method == http.MethodPost }
@@ -117,6 +119,7 @@ func withClient(handle func(*request) (*page, error)) func(*request) (*page, err
 		}
 		defer r.kafka.Close()
 		r.admin = kafkaadmin.New(r.kafka)
+		r.resolveTenants()
 		return handle(r)
 	}
 }

@@ -34,7 +34,7 @@ func matching[T any](r *request, rows []T, text func(T) string) []T {
 		return rows
 	}
 	return slices.DeleteFunc(slices.Clone(rows), func(row T) bool {
-		have := strings.ToLower(text(row))
+		have := strings.ToLower(text(row) + " " + r.tenantNames.Show(text(row)))
 		return slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(have, word) })
 	})
 }

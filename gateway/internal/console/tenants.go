@@ -1,10 +1,15 @@
 package console
 
 import (
+	"html/template"
+	"net/url"
+	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -53,4 +58,38 @@ func tenants(r *request) (*page, error) {
 		data["Bill"] = bill
 	}
 	return &page{Template: "tenants", Title: "Tenants", Data: data}, nil
+}
+
+// resolveTenants lets the operator's users read and write @acme/orders for a stored name.
+func (r *request) resolveTenants() {
+	if r.tenant != "" {
+		return
+	}
+	r.tenantNames = kafkaadmin.NewTenantNames(func() []report.Tenant {
+		var wg sync.WaitGroup
+		listed := loadReport(&wg, r, report.Tenants, report.Query{})
+		wg.Wait()
+		return listed.Value.Rows
+	})
+	for _, form := range []url.Values{r.Form, r.PostForm} {
+		for _, field := range []string{"name", "principal", "user", "client-id", "to", "topics", "confirm"} {
+			if r.PostForm.Has(field) || field == "topics" && form.Has(field) { // Addresses have stored names.
+				form.Set(field, r.tenantNames.Stored(form.Get(field)))
+			}
+		}
+	}
+}
+
+// isolatedName is how the template function name leaves a name for showTenants, since it knows no request.
+var isolatedName = regexp.MustCompile(`<bdi>.*?</bdi>`)
+
+func isolate(name string) template.HTML {
+	if !strings.Contains(name, "_t") {
+		return markedName(name)
+	}
+	return "<bdi>" + markedName(name) + "</bdi>"
+}
+
+func (r *request) showTenants(html string) string {
+	return isolatedName.ReplaceAllStringFunc(html, r.tenantNames.Show)
 }

@@ -132,7 +132,8 @@ func (p *Plan) prepare(ctx context.Context) error {
 		return err
 	}
 	p.sourceWidth = len(all)
-	p.ID = fmt.Sprintf("chancery-copy-%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", []any{cluster.ID, r.Query.Topic, all[0].TopicID, r.Topic, r.Name})))
+	id := sha256.Sum256(fmt.Appendf(nil, "%q", []any{cluster.ID, r.Query.Topic, all[0].TopicID, r.Topic, r.Name}))
+	p.ID = fmt.Sprintf("%s%.8x", kafkaadmin.CopyPrefix, id)
 	if r.Topic != "" {
 		if err := p.findTarget(ctx, cluster.ID, all); err != nil {
 			return err
@@ -253,7 +254,7 @@ func (p *Plan) findEarlier(ctx context.Context) error {
 	}
 	groups, err := kafkaadmin.New(p.request.Target).Groups(ctx)
 	for _, g := range groups {
-		if !strings.HasPrefix(g.Name, "chancery-copy-") || len(g.Name) != len(p.ID) || g.Name == p.ID {
+		if !strings.HasPrefix(g.Name, kafkaadmin.CopyPrefix) || len(g.Name) != len(p.ID) || g.Name == p.ID {
 			continue
 		}
 		b, err := shelf{p.request.Target, g.Name, p.shelf(nil).topic}.load(ctx, true)

@@ -218,10 +218,10 @@ func TestTenantSeesOnlyItsOwn(t *testing.T) {
 	v.post("/users/delete?name=accountant", "confirm", "delete").want(404)
 	for _, path := range sections {
 		got := v.get(path)
-		got.want(min(got.StatusCode, 403), "!salaries", "!payroll", "!globex", "!-orders")
+		got.want(min(got.StatusCode, 403), "!salaries", "!payroll", "!globex", "!-orders", "!@acme")
 	}
 	operator := visit(t, c.url, nil)
-	operator.get("/topics").want(200, "-orders")
+	operator.get("/topics").want(200, "@acme/orders")
 	operator.get("/tenants").want(200, "acme", "globex", "Topics 1 of 5")
 	operator.get("/tenants?name=nobody").want(404)
 }

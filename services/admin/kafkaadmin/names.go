@@ -1,0 +1,75 @@
+package kafkaadmin
+
+import (
+	"cmp"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// CopyPrefix begins the names of the groups in which copies keep their progress.
+const CopyPrefix = "chancery-copy-"
+
+// Unlisted reports whether lists leave a group out, unless it is asked for. A finished copy needs its group for the next run, but
+// that is no consumer.
+func Unlisted(group string, asked ...string) bool {
+	ofCopy := func(name string) bool { return strings.HasPrefix(name, CopyPrefix) }
+	return ofCopy(group) && !slices.ContainsFunc(asked, ofCopy)
+}
+
+// tenantAtStart finds either spelling of a tenant where a name begins.
+var tenantAtStart = regexp.MustCompile(`(^|[^\w.@/-])(_t\d[a-z0-9]{5}-|@+[a-z0-9-]+/)`)
+
+// TenantNames translates between stored names, such as _t4k3x9q-orders, and the way people read and write them: @acme/orders. A name
+// that really begins with @acme/ gets another @. A nil *TenantNames changes nothing.
+type TenantNames struct {
+	// other has each tenant's two spellings, by the other one.
+	other func() map[string]string
+}
+
+// NewTenantNames calls list at most once, and only for a text that may name a tenant.
+func NewTenantNames(list func() []report.Tenant) *TenantNames {
+	return &TenantNames{sync.OnceValue(func() map[string]string {
+		other := map[string]string{}
+		for _, t := range list() {
+			if prefix, shown := t.Configs[tenant.PrefixKey], "@"+t.Name+"/"; prefix != "" {
+				other[prefix], other[shown] = shown, prefix
+			}
+		}
+		return other
+	})}
+}
+
+// Show returns a text with the tenants' names in place of their prefixes.
+func (n *TenantNames) Show(text string) string {
+	return n.replace(text, func(start string) string {
+		if n.other()["@"+strings.TrimLeft(start, "@")] != "" {
+			return "@" + start
+		}
+		return cmp.Or(n.other()[start], start)
+	})
+}
+
+// Stored reverses Show. Stored names stay as they are.
+func (n *TenantNames) Stored(text string) string {
+	return n.replace(text, func(start string) string {
+		if start[0] != '@' || n.other()["@"+strings.TrimLeft(start, "@")] == "" {
+			return start
+		}
+		return cmp.Or(n.other()[start], start[1:])
+	})
+}
+
+func (n *TenantNames) replace(text string, with func(start string) string) string {
+	if n == nil || !strings.Contains(text, "_t") && !strings.Contains(text, "@") {
+		return text
+	}
+	return tenantAtStart.ReplaceAllStringFunc(text, func(match string) string {
+		parts := tenantAtStart.FindStringSubmatch(match)
+		return parts[1] + with(parts[2])
+	})
+}

@@ -1,0 +1,58 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// nameFlags are the flags whose values can be a tenant's names.
+var nameFlags = []string{"topic", "group", "transactional-id", "principal", "user", "client-id", "token-owner"}
+
+// nameFlag puts off a value that may be written as @tenant/name, until the cluster can be asked for the tenant's prefix.
+type nameFlag struct {
+	pflag.Value
+	later []string
+}
+
+func (f *nameFlag) Set(text string) error {
+	if !strings.Contains(text, "@") {
+		return f.Value.Set(text)
+	}
+	f.later = append(f.later, text)
+	return nil
+}
+
+func acceptTenantNames(f *pflag.Flag) {
+	if slices.Contains(nameFlags, f.Name) {
+		f.Value, f.DefValue = &nameFlag{Value: f.Value}, strings.TrimSuffix(f.DefValue, "[]")
+	}
+}
+
+// resolveTenants puts stored names into the arguments and flags. Whoever may not list the tenants reads and writes stored names.
+func (s *session) resolveTenants(ctx context.Context, args []string) (err error) {
+	if s.cmd.HasParent() && s.cmd.Parent().Name() != "tenants" { // Those commands show the prefix itself.
+		s.tenantNames = kafkaadmin.NewTenantNames(func() []report.Tenant {
+			ctx, cancel := s.step(ctx)
+			defer cancel()
+			tenants, _ := report.Tenants.Get(ctx, s.client, report.Query{})
+			return tenants.Rows
+		})
+	}
+	copy(args, mapped(args, s.tenantNames.Stored))
+	s.cmd.Flags().Visit(func(f *pflag.Flag) {
+		if value, ok := f.Value.(*nameFlag); ok {
+			for _, text := range value.later {
+				if invalid := value.Value.Set(s.tenantNames.Stored(text)); invalid != nil {
+					err = usagef("--%s %q: %v", f.Name, text, invalid)
+				}
+			}
+		}
+	})
+	return err
+}

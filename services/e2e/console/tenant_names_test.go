@@ -1,0 +1,68 @@
+package console
+
+import (
+	"bytes"
+	"os/exec"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// startTenant starts a cluster in which tenant acme and the operator each have a topic orders and a group billing.
+func startTenant(t *testing.T) *cluster {
+	open, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	c := start(t, properties{
+		"listeners": "PLAINTEXT://" + open + ",ACME://" + own, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
+		"tenant.listener.names": "ACME",
+	})
+	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/create?listeners=ACME").want(200)
+	acme := *c
+	acme.kafka = connect(t, own)
+	acme.admin = kadm.NewClient(acme.kafka)
+	for _, in := range []*cluster{c, &acme} {
+		in.topic("orders", 1, kgo.StringRecord("<bdi>_t0aaaaa-a</bdi>"))
+		in.commit("billing", "orders", 0)
+	}
+	return c
+}
+
+func TestTenantsAreShownByName(t *testing.T) {
+	t.Parallel()
+	c := startTenant(t)
+	v := visit(t, c.url, nil)
+	v.get("/topics").want(200, "2 topics", "@acme/orders", "!_t")
+	topic := v.get(v.get("/topics?q=@acme/").want(200, "! orders").attribute("<th><a href")).want(200, "@acme/orders", "@acme/billing",
+		"!_t")
+	v.get("/groups?q=acme").want(200, "@acme/billing", "! billing", "!_t")
+	v.get("/jump?name=@acme/bil").want(200, "Reset offsets")
+	v.get("/tenants").want(200, "prefix=_t")
+
+	run := func(line string, texts ...string) {
+		t.Helper()
+		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), append(strings.Fields(line), "-b", c.Bootstrap)...).CombinedOutput()
+		for _, text := range texts {
+			if text, absent := strings.CutPrefix(text, "!"); err != nil || bytes.Contains(out, []byte(text)) == absent {
+				t.Errorf("%s: got %v and\n%s\nwant %q", line, err, out, texts)
+			}
+		}
+	}
+	run("topics list @acme/*", "@acme/orders", "!\norders", "!_t")
+	run("groups list --topic @acme/orders -o wide", "@acme/billing", "!\nbilling", "!_t")
+	run("groups reset @acme/billing --topic @acme/orders:0 --to end --execute", "@acme/orders")
+	run("topics describe @acme/orders -o json", `"_t`, "!@acme")
+	run("topics list -o name", "_t", "!@acme")
+	run("tenants describe acme", "_t")
+
+	run("topics copy orders copied --create --execute", "Copied 1")
+	run("groups list", "billing", "!chancery-copy")
+	run("groups list chancery-copy-*", "chancery-copy")
+	v.get("/groups").want(200, "2 groups", "!chancery-copy")
+	v.get("/topics/copied").want(200, "!chancery-copy")
+	run("topics copy orders copied --execute", "Nothing is new")
+
+	v.post(topic.Request.URL.Path+"/delete", "confirm", "@acme/orders").want(200, "Deleted topic @acme/orders")
+}
