@@ -123,13 +123,26 @@ func (s *sheet) write(ctx context.Context, r *browse.Record) error {
 	return cmp.Or(s.out.WriteAll([][]string{row}), context.Cause(ctx))
 }
 
-// sheetCell leaves a negative number of JSON a number.
+// A spreadsheet takes these for numbers, and then drops zeros, shows an exponent, or rounds to 15 digits. A formula's text ends at
+// 255 characters.
+var (
+	numberLike  = regexp.MustCompile(`^-?[\d.]{1,240}([eE]\d{1,9})?$`)
+	smallNumber = regexp.MustCompile(`^(0|[1-9]\d{0,10})$`)
+	longInteger = regexp.MustCompile(`^-?\d{16,250}$`)
+)
+
+// sheetCell leaves a number of JSON a number, unless it would lose digits. What must stay text becomes a constant formula, because
+// a spreadsheet would show an apostrophe.
 func sheetCell(text string, plain bool) string {
 	var compact bytes.Buffer
-	if plain || json.Compact(&compact, []byte(text)) != nil {
-		return inert(text)
+	isJSON := !plain && json.Compact(&compact, []byte(text)) == nil
+	if isJSON {
+		text = compact.String()
 	}
-	if text = compact.String(); text[0] == '-' {
+	switch {
+	case longInteger.MatchString(text), !isJSON && numberLike.MatchString(text) && !smallNumber.MatchString(text):
+		return `="` + text + `"`
+	case isJSON && text[0] == '-':
 		return text
 	}
 	return inert(text)

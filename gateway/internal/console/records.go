@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"html/template"
 	"net/http"
-	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -96,7 +95,7 @@ func newRecord(ctx context.Context, r *browse.Record, d detail) record {
 
 // scan is the console's only way to records.
 func (r *request) scan(q browse.Query, emit func(*browse.Record) error) (browse.Progress, error) {
-	q.MaxBytes, q.MaxTime, q.Patience = searchByteLimit, cmp.Or(q.MaxTime, searchTimeLimit), searchTimeLimit/2
+	q.MaxBytes, q.MaxTime, q.Patience = cmp.Or(q.MaxBytes, searchByteLimit), cmp.Or(q.MaxTime, searchTimeLimit), searchTimeLimit/2
 	q.Registry = r.registry()
 	// Before the filter, which would otherwise reveal values one question at a time.
 	if r.console.records != recordsAll {
@@ -116,108 +115,6 @@ func (r *request) recordQuery(topic string, decoding decoding) (browse.Query, er
 		q.Partitions, errs[4] = kafkaadmin.ParseIDs(ids)
 	}
 	return q, errors.Join(decoding.err, errors.Join(errs[:]...))
-}
-
-// searchRecords searches forward. With nothing to search for, it pages backward from the newest records.
-func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
-	newest := cmp.Or(r.FormValue("q"), r.FormValue("filter"), r.FormValue("from"), r.FormValue("to")) == ""
-	p.Data["Newest"], p.Data["FilterFields"], p.Data["Forms"] = newest, browse.FilterFields, kafkaadmin.PositionForms
-	decoding := r.decoding()
-	chosen, columnsErr := r.chosenColumns(maxChosenColumns)
-	columns := newColumns(chosen, r.FormValue("filter"), r.FormValue("q"))
-	q, err := r.recordQuery(t.Name, decoding)
-	q.MaxRecords, p.Problem, p.Data["Decoding"], p.Data["Columns"] = searchRecordLimit, errors.Join(err, columnsErr), decoding, columns
-	if q.Partitions == nil && t.Offline > 0 && t.Offline < t.PartitionCount {
-		p.Data["Offline"] = t.Offline
-		for _, partition := range t.Partitions {
-			if partition.Leader >= 0 {
-				q.Partitions = append(q.Partitions, partition.Partition)
-			}
-		}
-	}
-	valid := p.Problem == nil
-	if valid && newest {
-		q.Resume, p.Problem = r.newestWindow(t, q, p.Data)
-		q.MaxRecords, valid = 4*searchRecordLimit, len(q.Resume) > 0
-	}
-	if !valid {
-		return p, nil
-	}
-	var rows []record
-	var whole browse.Cursor
-	q.OnProgress = func(begun browse.Progress) error {
-		if whole == nil {
-			whole = slices.Clone(begun.Rest)
-		}
-		return nil
-	}
-	progress, err := r.scan(q, func(found *browse.Record) error {
-		row := newRecord(r.Context(), found, inList())
-		row.Fields = columns.read(r.Context(), found)
-		rows = append(rows, row)
-		return nil
-	})
-	p.Data["Exports"] = r.exports(t.Name, columns.Paths, whole.Before(progress.Rest))
-	if deniedOn(err) != "" {
-		return nil, err
-	}
-	// Within one partition the log's order matters more than the producers' clocks.
-	if slices.ContainsFunc(rows, func(row record) bool { return row.Partition != rows[0].Partition }) {
-		slices.SortStableFunc(rows, func(a, b record) int { return a.Time.Compare(b.Time) })
-	}
-	if newest {
-		slices.Reverse(rows)
-	} else {
-		p.Data["Unstable"] = progress.Unstable
-	}
-	p.Data["Rows"], p.Data["Progress"], p.Problem = rows, progress, cmp.Or(p.Problem, err)
-	return p, nil
-}
-
-// newestWindow returns the offsets to show, and puts the earlier ones into data. An offline partition is left out, with an error.
-func (r *request) newestWindow(t *kafkaadmin.Topic, q browse.Query, data fields) (browse.Cursor, error) {
-	spans, err := browse.ParseCursor(r.FormValue("within"))
-	if err == nil && spans == nil {
-		spans, data["Unstable"], err = r.readableSpans(t, q)
-	}
-	window, older := splitNewest(spans, searchRecordLimit)
-	data["Within"], data["Older"] = spans.String(), older.String()
-	if q.Resume != nil {
-		return q.Resume, err
-	}
-	return window, err
-}
-
-func (r *request) readableSpans(t *kafkaadmin.Topic, q browse.Query) (spans browse.Cursor, unstable int64, err error) {
-	partitions, err := kafkaadmin.Selection{Topic: t.Name, Partitions: q.Partitions}.Of(t.Partitions)
-	if err != nil {
-		return nil, 0, err
-	}
-	written, err := r.admin.Bounds(r.Context(), partitions, kafkaadmin.ReadUncommitted)
-	readable := written
-	if !q.Uncommitted {
-		readable, err = r.admin.Bounds(r.Context(), partitions, kafkaadmin.ReadCommitted)
-	}
-	for _, p := range partitions {
-		start, end := readable.Start[p.TopicPartition], readable.End[p.TopicPartition]
-		unstable += max(0, written.End[p.TopicPartition]-end)
-		if start < end {
-			spans = append(spans, browse.Span{Partition: p.Partition, Next: start, End: end})
-		}
-	}
-	return spans, unstable, err
-}
-
-// splitNewest takes about n offsets from the ends of the spans, and at least a record and its transaction marker from each.
-func splitNewest(spans browse.Cursor, n int) (newest, older browse.Cursor) {
-	for _, s := range spans {
-		cut := max(s.Next, s.End-int64(max(2, n/len(spans))))
-		newest = append(newest, browse.Span{Partition: s.Partition, Next: cut, End: s.End})
-		if s.End = cut; s.Next < cut {
-			older = append(older, s)
-		}
-	}
-	return newest, older
 }
 
 // recordInPath reads the record that the path names.

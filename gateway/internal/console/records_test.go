@@ -61,6 +61,24 @@ func TestNoCellIsAFormula(t *testing.T) {
 	}
 }
 
+func TestIdsStayText(t *testing.T) {
+	for _, c := range []struct {
+		text  string
+		plain bool
+		want  string
+	}{
+		{"007", true, `="007"`}, {"1234567890123456789", true, `="1234567890123456789"`},
+		{"-1234567890123456789", false, `="-1234567890123456789"`},
+		{"12E5", true, `="12E5"`}, {"1.10", true, `="1.10"`}, {"42", true, "42"}, {"1772375400000", false, "1772375400000"},
+		{"1.10", false, "1.10"},
+		{`007"&A1&"`, true, `007"&A1&"`}, {"007\n", true, "007\n"},
+	} {
+		if got := sheetCell(c.text, c.plain); got != c.want {
+			t.Errorf("%q: got %q, want %q", c.text, got, c.want)
+		}
+	}
+}
+
 func TestPackedProtosLoseOnlyComments(t *testing.T) {
 	files, err := unpackProtos(packProtos(map[string]string{"a.proto": "// it's\nimport \"a//b  c\"; /* \" */\n\tmessage/**/A {}"}))
 	if want := ` import "a//b  c" ; message A {}`; err != nil || files["a.proto"] != want {

@@ -53,3 +53,5 @@ func TestBrowserRecords(t *testing.T) {
 	c.begin("ledger", "a", "waiting", 0)
 	runScript(t, "records.test.js", c.url)
 }
+
+func TestBrowserTenants(t *testing.T) { runScript(t, "tenants.test.js", startTenant(t).url) }

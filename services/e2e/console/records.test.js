@@ -1,20 +1,7 @@
 // TestBrowserRecords starts the cluster and runs this file.
 const assert = require("node:assert/strict");
 const { readFile } = require("node:fs/promises");
-const axe = require("axe-core");
-const { scenario, shows, click } = require("./scenario.js");
-
-// inspect checks the page as it is now, in both themes.
-async function inspect(page, name) {
-  await page.waitForLoadState();
-  await page.evaluate(axe.source);
-  for (const colorScheme of ["light", "dark"]) {
-    await page.emulateMedia({ colorScheme });
-    if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${colorScheme}.png` });
-    const found = await page.evaluate(async () => (await axe.run({ preload: false, resultTypes: ["violations"] })).violations);
-    assert.deepEqual(found.map((v) => `${name}, ${colorScheme}: ${v.id}: ${v.nodes[0].html}`), []);
-  }
-}
+const { scenario, shows, click, inspect } = require("./scenario.js");
 
 scenario("the field that was found is in view, another is chosen, and both are exported", async (page) => {
   await page.goto("/topics/orders/records?q=köln");
@@ -27,6 +14,8 @@ scenario("the field that was found is in view, another is chosen, and both are e
   const { x, width } = await cell.boundingBox();
   assert.equal(await cell.textContent(), "Köln");
   assert.ok(x + width <= page.viewportSize().width);
+  const widths = await page.locator("tbody tr").first().locator("td").evaluateAll((cells) => cells.map((c) => c.offsetWidth));
+  assert.ok(widths.at(-1) >= 280 && widths.at(-1) === Math.max(...widths), `the value is not the widest of ${widths}`);
   await inspect(page, "columns");
   const [download] = await Promise.all([page.waitForEvent("download"), page.getByRole("link", { name: "CSV" }).first().click()]);
   assert.equal(download.suggestedFilename(), "orders.csv");
@@ -63,4 +52,15 @@ scenario("aborted and open records are marked", async (page) => {
   await page.goto("/topics/ledger/records?uncommitted=on");
   assert.deepEqual(await page.locator("tbody td:nth-child(4)").allTextContents(), ["open", "", "aborted"]);
   await inspect(page, "transactions");
+});
+
+scenario("a search begins at the newest record, and the value has the width", async (page) => {
+  await page.goto("/topics/orders/records?filter=record.offset>=0");
+  await page.getByLabel("Newest first").check();
+  await click(page, "Search");
+  await page.waitForURL(/newest=on/);
+  const table = await page.locator("table").boundingBox();
+  assert.ok((await page.locator("td.value").first().boundingBox()).width > table.width / 2);
+  await page.locator("td.value summary").first().click();
+  await inspect(page, "newest");
 });

@@ -118,7 +118,7 @@ func TestExport(t *testing.T) {
 	}
 	c.topic("t", 3, records...)
 	v := visit(t, c.url, nil)
-	for _, first := range []string{"/topics/t/records", "/topics/t/records?q=J"} {
+	for _, first := range []string{"/topics/t/records", "/topics/t/records?q=J", "/topics/t/records?q=J&newest=on"} {
 		var lines []string
 		for path := first; path != ""; {
 			page := v.get(path).want(200)
@@ -147,6 +147,42 @@ func TestExport(t *testing.T) {
 	shown := v.get("/topics/t/records").links("CSV")[0]
 	v.post("/topics/t/empty", "confirm", "t").want(200)
 	v.get(shown).want(409, "Nothing was exported", "deletion")
+}
+
+func TestSearchFromTheNewest(t *testing.T) {
+	t.Parallel()
+	c := start(t)
+	// A few late matches, a long gap, and then more matches than a page has room for.
+	var records []*kgo.Record
+	var want []string
+	for i := range 6000 {
+		records = append(records, kgo.StringRecord("hay"))
+		if i >= 2000 && i < 2900 || i%1000 == 999 && i > 4000 {
+			records[i].Value, want = []byte("needle"), append(want, fmt.Sprint(i))
+		}
+	}
+	slices.Reverse(want)
+	c.topic("t", 1, records...)
+	v := visit(t, c.url, nil)
+	var got []string
+	for path := "/topics/t/records?q=needle&newest=on"; path != ""; {
+		page := v.get(path).want(200)
+		offsets := page.links(`\d+`)
+		if exported := page.links("JSON lines"); len(offsets) > 0 && strings.Count(v.get(exported[0]).body, "\n") != len(offsets) {
+			t.Errorf("%s: the page's export does not have its %d records", path, len(offsets))
+		}
+		if got == nil && len(offsets) < 100 {
+			t.Errorf("the first page has %d records, want it filled across the gap", len(offsets))
+		}
+		for _, link := range offsets {
+			got = append(got, strings.TrimPrefix(link, "/topics/t/records/0/"))
+		}
+		path = page.attribute(`rel="next" href`)
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("got the offsets %v, want %v", got, want)
+	}
+	v.get("/topics/t/records?q=needle&newest=on&from=2898&to=5000").want(200, "3 records found", "to the start of the range")
 }
 
 func TestResend(t *testing.T) {

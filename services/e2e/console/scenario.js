@@ -1,5 +1,6 @@
 // What the tests in Chromium share.
 const assert = require("node:assert/strict");
+const axe = require("axe-core");
 const { test, before, after } = require("node:test");
 const { launch } = require("./chromium.js");
 
@@ -33,4 +34,16 @@ async function signIn(page, path, user = "alice", password = "alice-secret") {
   await page.waitForURL(path);
 }
 
-module.exports = { scenario, shows, click, signIn };
+// inspect checks the page as it is now, in both themes.
+async function inspect(page, name) {
+  await page.waitForLoadState();
+  await page.evaluate(axe.source);
+  for (const colorScheme of ["light", "dark"]) {
+    await page.emulateMedia({ colorScheme });
+    if (process.env.SCREENSHOTS) await page.screenshot({ path: `${process.env.SCREENSHOTS}/${name}-${colorScheme}.png` });
+    const found = await page.evaluate(async () => (await axe.run({ preload: false, resultTypes: ["violations"] })).violations);
+    assert.deepEqual(found.map((v) => `${name}, ${colorScheme}: ${v.id}: ${v.nodes[0].html}`), []);
+  }
+}
+
+module.exports = { inspect, scenario, shows, click, signIn };
