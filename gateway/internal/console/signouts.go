@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // SignOuts is the report by which gateways exchange sign-outs. It is not offered to clients.
@@ -71,11 +72,7 @@ func (c *Console) SignOuts(context.Context, report.Query) report.Result[SignOut]
 
 // pollSignOuts runs in the background, so that pages never wait for an unreachable gateway.
 func (c *Console) pollSignOuts(ctx context.Context) {
-	for ctx.Err() == nil {
+	for err := ctx.Err(); err == nil; err = lifecycle.Sleep(ctx, signOutPollInterval) {
 		c.signOuts.merge(c.deps.Now(), c.deps.GatherSignOuts(ctx)...)
-		select {
-		case <-ctx.Done():
-		case <-time.After(signOutPollInterval):
-		}
 	}
 }

@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"path/filepath"
 	"slices"
@@ -27,10 +28,14 @@ type outcome struct {
 
 func outcomeOf(err error) outcome { return outcome{code: errcode.Of(err), text: errcode.Text(err)} }
 
-// altered is the part of a config resource that both requests have.
-type altered struct {
+type configResource struct {
 	kind metadata.ResourceType
 	name string
+}
+
+// altered is the part of a config resource that both requests have.
+type altered struct {
+	configResource
 	// keys are the names of the configs; nulls those among them whose value is null where it must not be.
 	keys, nulls []string
 	// cordons are the log directories that a node is told to cordon.
@@ -53,22 +58,19 @@ func (a *altered) set(key, value string) {
 }
 
 // checkAltered returns an error for each invalid resource, by index.
-func checkAltered(img metadata.Reader, resources []altered, loggers bool) map[int]outcome {
-	type key struct {
-		kind metadata.ResourceType
-		name string
+func (h *Handlers) checkAltered(ctx context.Context, r *Request, resources []altered, loggers bool) map[int]outcome {
+	out, times := map[int]outcome{}, map[configResource]int{}
+	for _, x := range resources {
+		times[x.configResource]++
 	}
-	out := make(map[int]outcome)
-	first := make(map[key]int, len(resources))
-	for i, r := range resources {
-		k := key{r.kind, r.name}
-		if j, ok := first[k]; ok {
-			twice := outcome{errcode.InvalidRequest, "Each resource must appear at most once."}
-			out[i], out[j] = twice, twice
-			continue
+	for i, x := range resources {
+		err := checkResource(h.Image(), x, loggers)
+		if times[x.configResource] > 1 {
+			err = errcode.InvalidRequest.Errorf("Each resource must appear at most once.")
+		} else if err == nil && x.kind == metadata.ResourceBroker && x.name != "" {
+			err = cmp.Or(h.checkCordons(ctx, r, x), h.checkStores(x))
 		}
-		first[k] = i
-		if err := checkResource(img, r, loggers); err != nil {
+		if err != nil {
 			out[i] = outcomeOf(err)
 		}
 	}
@@ -120,7 +122,7 @@ func nodeOfResource(img metadata.Reader, name string) (int32, error) {
 func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterConfigsRequest) (kmsg.Response, error) {
 	resources := make([]altered, len(q.Resources))
 	for i, x := range q.Resources {
-		resources[i] = altered{kind: metadata.ResourceType(x.ResourceType), name: x.ResourceName}
+		resources[i].configResource = configResource{metadata.ResourceType(x.ResourceType), x.ResourceName}
 		for _, c := range x.Configs {
 			resources[i].keys = append(resources[i].keys, c.Name)
 			if c.Value == nil {
@@ -130,32 +132,16 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 			}
 		}
 	}
-	outcomes := checkAltered(h.Image(), resources, false)
-	h.checkCordons(ctx, r, resources, outcomes)
-	h.checkStores(resources, outcomes)
-	rest := kmsg.NewPtrAlterConfigsRequest()
-	rest.Version, rest.ValidateOnly = q.Version, q.ValidateOnly
+	outcomes := h.checkAltered(ctx, r, resources, false)
+	rest := &kmsg.AlterConfigsRequest{Version: q.Version, ValidateOnly: q.ValidateOnly}
 	for i, x := range q.Resources {
 		if _, done := outcomes[i]; !done {
 			rest.Resources = append(rest.Resources, x)
 		}
 	}
-	answers := h.alterAtController(ctx, r, rest, len(rest.Resources))
-	resp := kmsg.NewPtrAlterConfigsResponse()
-	for i, x := range q.Resources {
-		out := kmsg.NewAlterConfigsResponseResource()
-		out.ResourceType, out.ResourceName = x.ResourceType, x.ResourceName
-		o, done := outcomes[i]
-		if !done {
-			o = answers.of(x.ResourceType, x.ResourceName)
-		}
-		out.ErrorCode = int16(o.code)
-		if o.code != errcode.None {
-			out.ErrorMessage = &o.text
-		}
-		resp.Resources = append(resp.Resources, out)
-	}
-	return resp, nil
+	resp := &kmsg.AlterConfigsResponse{Version: q.Version}
+	missing := h.alterAtController(ctx, r, rest, len(rest.Resources), resp)
+	return &kmsg.AlterConfigsResponse{Resources: alterResults(resources, outcomes, resp.Resources, missing)}, nil
 }
 
 // ownChanges check a client's rights to change our own resources, and forward the change.
@@ -173,7 +159,7 @@ func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *k
 	}
 	resources := make([]altered, len(q.Resources))
 	for i, x := range q.Resources {
-		resources[i] = altered{kind: metadata.ResourceType(x.ResourceType), name: x.ResourceName}
+		resources[i].configResource = configResource{metadata.ResourceType(x.ResourceType), x.ResourceName}
 		for _, c := range x.Configs {
 			resources[i].keys = append(resources[i].keys, c.Name)
 			switch {
@@ -184,11 +170,8 @@ func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *k
 			}
 		}
 	}
-	outcomes := checkAltered(h.Image(), resources, true)
-	h.checkCordons(ctx, r, resources, outcomes)
-	h.checkStores(resources, outcomes)
-	rest := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	rest.Version, rest.ValidateOnly = q.Version, q.ValidateOnly
+	outcomes := h.checkAltered(ctx, r, resources, true)
+	rest := &kmsg.IncrementalAlterConfigsRequest{Version: q.Version, ValidateOnly: q.ValidateOnly}
 	for i, x := range q.Resources {
 		switch _, done := outcomes[i]; {
 		case done:
@@ -198,107 +181,72 @@ func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *k
 			rest.Resources = append(rest.Resources, x)
 		}
 	}
-	answers := h.alterAtController(ctx, r, rest, len(rest.Resources))
-	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
-	for i, x := range q.Resources {
-		out := kmsg.NewIncrementalAlterConfigsResponseResource()
-		out.ResourceType, out.ResourceName = x.ResourceType, x.ResourceName
-		o, done := outcomes[i]
-		if !done {
-			o = answers.of(x.ResourceType, x.ResourceName)
-		}
-		out.ErrorCode = int16(o.code)
-		if o.code != errcode.None {
-			out.ErrorMessage = &o.text
-		}
-		resp.Resources = append(resp.Resources, out)
-	}
-	return resp, nil
+	resp := &kmsg.IncrementalAlterConfigsResponse{Version: q.Version}
+	missing := h.alterAtController(ctx, r, rest, len(rest.Resources), resp)
+	return &kmsg.IncrementalAlterConfigsResponse{Resources: alterResults(resources, outcomes, resp.Resources, missing)}, nil
 }
 
 // checkCordons refuses to cordon what a node does not have. A node that does not answer is not waited for: it will say in its own
 // log what it does not know.
-func (h *Handlers) checkCordons(ctx context.Context, r *Request, resources []altered, outcomes map[int]outcome) {
-	for i, x := range resources {
-		if _, done := outcomes[i]; done || x.kind != metadata.ResourceBroker || len(x.cordons) == 0 {
-			continue
+func (h *Handlers) checkCordons(ctx context.Context, r *Request, x altered) error {
+	id, err := nodeOfResource(h.Image(), x.name)
+	if err != nil || len(x.cordons) == 0 {
+		return err
+	}
+	q := &kmsg.DescribeLogDirsRequest{Version: 4, Topics: []kmsg.DescribeLogDirsRequestTopic{}} // of no partition
+	resp := kmsg.NewPtrDescribeLogDirsResponse()
+	answered := h.askNode(ctx, r, id, q, resp) == nil
+	for _, dir := range x.cordons {
+		known := func(d kmsg.DescribeLogDirsResponseDir) bool { return filepath.Clean(d.Dir) == filepath.Clean(dir) }
+		if answered && dir != "*" && !slices.ContainsFunc(resp.Dirs, known) {
+			return errcode.InvalidRequest.Errorf("Invalid value %s for configuration %s: node %d has no log directory %s; "+
+				"want some of its log.dirs, or *", strings.Join(x.cordons, ","), cordonedLogDirs, id, dir)
 		}
-		id, err := nodeOfResource(h.Image(), x.name)
+	}
+	return nil
+}
+
+// alterAtController forwards either kind of request and fills resp. It returns the outcome of the resources that resp lacks.
+func (h *Handlers) alterAtController(ctx context.Context, r *Request, q kmsg.Request, resources int, resp kmsg.Response) outcome {
+	if resources > 0 {
+		body, err := h.forward(ctx, r, q, q.AppendTo(nil))
 		if err != nil {
-			continue // the default of all nodes
+			return outcome{forwardCode(err), errcode.Text(err)}
 		}
-		q, resp := kmsg.NewPtrDescribeLogDirsRequest(), kmsg.NewPtrDescribeLogDirsResponse()
-		q.Version, q.Topics = 4, []kmsg.DescribeLogDirsRequestTopic{} // of no partition
-		if err := h.askNode(ctx, r, id, q, resp); err != nil {
-			continue
+		if err := resp.ReadFrom(body); err != nil {
+			h.Logger.Error("cannot decode the controller's response", "api", h.byKey[r.Key].Name, "error", err)
 		}
-		for _, dir := range x.cordons {
-			known := func(d kmsg.DescribeLogDirsResponseDir) bool { return filepath.Clean(d.Dir) == filepath.Clean(dir) }
-			if dir != "*" && !slices.ContainsFunc(resp.Dirs, known) {
-				outcomes[i] = outcomeOf(errcode.InvalidRequest.Errorf("Invalid value %s for configuration %s: node %d has no log directory %s; "+
-					"want some of its log.dirs, or *", strings.Join(x.cordons, ","), cordonedLogDirs, id, dir))
-				break
+	}
+	return outcomeOf(errcode.UnknownServerError.Err())
+}
+
+// alterResults merges the outcomes that were decided here with the controller's answers, in the order of the request.
+func alterResults[R kmsg.AlterConfigsResponseResource | kmsg.IncrementalAlterConfigsResponseResource](
+	resources []altered, outcomes map[int]outcome, answers []R, missing outcome,
+) (results []R) {
+	answered := make(map[configResource]outcome, len(answers))
+	for _, answer := range answers {
+		a := kmsg.AlterConfigsResponseResource(answer)
+		answered[configResource{metadata.ResourceType(a.ResourceType), a.ResourceName}] = outcomeIn(a)
+	}
+	for i, x := range resources {
+		o, known := outcomes[i]
+		if !known {
+			if o, known = answered[x.configResource]; !known {
+				o = missing
 			}
 		}
-	}
-}
-
-// alterAnswers are the controller's answers by resource; failed is what holds for all when there is none.
-type alterAnswers struct {
-	byResource map[string]outcome
-	failed     outcome
-}
-
-func resourceKey(kind kmsg.ConfigResourceType, name string) string {
-	return strconv.Itoa(int(kind)) + "/" + name
-}
-
-func (a *alterAnswers) of(kind kmsg.ConfigResourceType, name string) outcome {
-	if o, ok := a.byResource[resourceKey(kind, name)]; ok {
-		return o
-	}
-	return a.failed
-}
-
-// alterAtController forwards either kind of request and reads the results.
-func (h *Handlers) alterAtController(ctx context.Context, r *Request, q kmsg.Request, resources int) *alterAnswers {
-	out := &alterAnswers{byResource: make(map[string]outcome, resources)}
-	out.failed = outcome{errcode.UnknownServerError, errcode.UnknownServerError.Message()}
-	if resources == 0 {
-		return out
-	}
-	body, err := h.forward(ctx, r, q, q.AppendTo(nil))
-	if err != nil {
-		out.failed = outcome{forwardCode(err), errcode.Text(err)}
-		return out
-	}
-	resp := q.ResponseKind()
-	if err := resp.ReadFrom(body); err != nil {
-		h.Logger.Error("cannot decode the controller's response", "api", h.byKey[r.Key].Name, "error", err)
-		return out
-	}
-	out.read(resp)
-	return out
-}
-
-func (a *alterAnswers) read(resp kmsg.Response) {
-	add := func(kind kmsg.ConfigResourceType, name string, code int16, text *string) {
-		o := outcome{code: errcode.Code(code)}
-		if text != nil {
-			o.text = *text
+		out := kmsg.AlterConfigsResponseResource{ResourceType: kmsg.ConfigResourceType(x.kind), ResourceName: x.name}
+		if o.code != errcode.None {
+			out.ErrorCode, out.ErrorMessage = int16(o.code), &o.text
 		}
-		a.byResource[resourceKey(kind, name)] = o
+		results = append(results, R(out))
 	}
-	switch resp := resp.(type) {
-	case *kmsg.AlterConfigsResponse:
-		for _, x := range resp.Resources {
-			add(x.ResourceType, x.ResourceName, x.ErrorCode, x.ErrorMessage)
-		}
-	case *kmsg.IncrementalAlterConfigsResponse:
-		for _, x := range resp.Resources {
-			add(x.ResourceType, x.ResourceName, x.ErrorCode, x.ErrorMessage)
-		}
-	}
+	return results
+}
+
+func outcomeIn(a kmsg.AlterConfigsResponseResource) outcome {
+	return outcome{errcode.Code(a.ErrorCode), *cmp.Or(a.ErrorMessage, new(""))}
 }
 
 // alterLoggers has a node change its log levels.
@@ -307,16 +255,11 @@ func (h *Handlers) alterLoggers(ctx context.Context, r *Request, q *kmsg.Increme
 	if err != nil {
 		return outcomeOf(err)
 	}
-	one := kmsg.NewPtrIncrementalAlterConfigsRequest()
-	one.Version, one.ValidateOnly = q.Version, q.ValidateOnly
+	one := kmsg.IncrementalAlterConfigsRequest{Version: q.Version, ValidateOnly: q.ValidateOnly}
 	one.Resources = []kmsg.IncrementalAlterConfigsRequestResource{x}
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
-	if err := h.askNode(ctx, r, id, one, resp); err != nil {
-		return outcomeOf(err)
+	if err := h.askNode(ctx, r, id, &one, resp); err != nil || len(resp.Resources) != 1 {
+		return outcomeOf(cmp.Or(err, errcode.UnknownServerError.Err()))
 	}
-	var answers alterAnswers
-	answers.byResource = make(map[string]outcome, 1)
-	answers.failed = outcome{errcode.UnknownServerError, errcode.UnknownServerError.Message()}
-	answers.read(resp)
-	return answers.of(x.ResourceType, x.ResourceName)
+	return outcomeIn(kmsg.AlterConfigsResponseResource(resp.Resources[0]))
 }

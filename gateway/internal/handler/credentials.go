@@ -11,7 +11,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/kafka/scram"
-	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // outsideLogin answers SaslHandshake and SaslAuthenticate. Those of a login never get here: the listener handles them.
@@ -42,13 +41,11 @@ func (h *Handlers) describeTokens(_ context.Context, _ *Request, q *kmsg.Describ
 }
 
 // checkStores rejects broker configs that name unusable key or trust stores.
-func (h *Handlers) checkStores(resources []altered, outcomes map[int]outcome) {
-	for i, x := range resources {
-		if _, done := outcomes[i]; done || x.kind != metadata.ResourceBroker || x.name == "" || h.CheckStores == nil {
-			continue
-		}
+func (h *Handlers) checkStores(x altered) error {
+	if h.CheckStores != nil {
 		if err := h.CheckStores(h.Image().Config(x.kind, x.name), x.values); err != nil {
-			outcomes[i] = outcomeOf(errcode.InvalidRequest.Errorf("Invalid dynamic configuration: %v", err))
+			return errcode.InvalidRequest.Errorf("Invalid dynamic configuration: %v", err)
 		}
 	}
+	return nil
 }

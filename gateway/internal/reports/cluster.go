@@ -8,6 +8,7 @@ import (
 	"strconv"
 
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -57,11 +58,21 @@ func slowReplicas(ctx context.Context, r request) (out report.Result[report.AckW
 	return out, nil
 }
 
-func fullDisks(ctx context.Context, r request) (out report.Result[report.FullDisk], _ error) {
+// forOperator serves the parts of a report as they come.
+func forOperator[T any](kind report.Kind[T], from mtls.Role) row {
+	return serve(kind, func(ctx context.Context, r request) (out report.Result[T], _ error) {
+		if err := r.needOperator(); err != nil {
+			return out, err
+		}
+		return reportrpc.Gather(ctx, r.from, from, kind, r.query), nil
+	})
+}
+
+func balancer(ctx context.Context, r request) (out report.Result[balance.Status], _ error) {
 	if err := r.needOperator(); err != nil {
 		return out, err
 	}
-	return reportrpc.Gather(ctx, r.from, mtls.Storage, report.FullDisks, r.query), nil
+	return reportrpc.AskController(ctx, r.from, report.Balancer, r.query)
 }
 
 func services(_ context.Context, r request) (out report.Result[report.Service], _ error) {

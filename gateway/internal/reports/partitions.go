@@ -89,16 +89,17 @@ func laggingReplicas(ctx context.Context, r request) (report.Result[report.Repli
 	return out, nil
 }
 
-func refusals(ctx context.Context, r request) (report.Result[report.Refusal], error) {
-	out := gatherPartitions(ctx, r, mtls.Storage, report.Refusals, acl.Describe)
-	for i := range out.Rows {
-		r.redact(&out.Rows[i].Message)
-	}
-	return out, nil
-}
-
-func truncations(ctx context.Context, r request) (report.Result[report.Truncation], error) {
-	return gatherPartitions(ctx, r, mtls.Storage, report.Truncations, acl.Describe), nil
+// byPartition serves the rows that gatherPartitions returns, without the internal errors that causes finds in a row.
+func byPartition[T any, P partitionRow[T]](kind report.Kind[T], from mtls.Role, causes func(*T) []*string) row {
+	return serve(kind, func(ctx context.Context, r request) (report.Result[T], error) {
+		out := gatherPartitions[T, P](ctx, r, from, kind, acl.Describe)
+		for i := range out.Rows {
+			for _, text := range causes(&out.Rows[i]) {
+				r.redact(text)
+			}
+		}
+		return out, nil
+	})
 }
 
 func contents(ctx context.Context, r request) (out report.Result[report.ReplicaContents], _ error) {
@@ -118,13 +119,5 @@ func contents(ctx context.Context, r request) (out report.Result[report.ReplicaC
 func openTransactions(ctx context.Context, r request) (report.Result[report.OpenTransaction], error) {
 	out := gatherPartitions(ctx, r, mtls.Storage, report.OpenTransactions, acl.Read)
 	slices.SortStableFunc(out.Rows, func(a, b report.OpenTransaction) int { return cmp.Compare(b.AgeSeconds, a.AgeSeconds) })
-	return out, nil
-}
-
-func tiering(ctx context.Context, r request) (report.Result[report.TierState], error) {
-	out := gatherPartitions(ctx, r, mtls.Tiering, report.Tiering, acl.Describe)
-	for i := range out.Rows {
-		r.redact(&out.Rows[i].Failure)
-	}
 	return out, nil
 }

@@ -10,6 +10,7 @@ import (
 	"errors"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 )
 
@@ -24,17 +25,17 @@ func table() []row {
 		serve(report.HotPartitions, hotPartitions),
 		serve(report.Throughput, throughput),
 		serve(report.LaggingReplicas, laggingReplicas),
-		serve(report.Refusals, refusals),
-		serve(report.Truncations, truncations),
+		byPartition(report.Refusals, mtls.Storage, func(x *report.Refusal) []*string { return []*string{&x.Message} }),
+		byPartition(report.Truncations, mtls.Storage, func(*report.Truncation) []*string { return nil }),
 		serve(report.OpenTransactions, openTransactions),
-		serve(report.Tiering, tiering),
+		byPartition(report.Tiering, mtls.Tiering, func(x *report.TierState) []*string { return []*string{&x.Failure} }),
 		serve(report.CrossZone, crossZone),
-		serve(report.Relays, relays),
+		forOperator(report.Relays, mtls.Tiering),
 		serve(report.SlowReplicas, slowReplicas),
-		serve(report.FullDisks, fullDisks),
-		serve(report.HungDisks, hungDisks),
-		serve(report.Strays, strays),
-		serve(report.Damages, damages),
+		forOperator(report.FullDisks, mtls.Storage),
+		forOperator(report.HungDisks, mtls.Storage),
+		forOperator(report.Strays, mtls.Storage),
+		byPartition(report.Damages, mtls.Storage, func(x *report.Damage) []*string { return []*string{&x.Reason, &x.Failure} }),
 		serve(report.Contents, contents),
 		serve(report.Services, services),
 		serve(report.Reachability, reachability),
