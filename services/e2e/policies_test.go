@@ -26,7 +26,7 @@ func TestTopicPolicies(t *testing.T) {
 	}{
 		{operator, "tenants create acme listeners=ACME", true, "acme"},
 		{acme, "topics create Old -c retention.ms=-1", true, "Old"},
-		{operator, "policies set retention.ms --max 604800000 --dry-run", true, "-Old  retention.ms  forever"},
+		{operator, "policies set retention.ms --max 604800000 --dry-run", true, "@acme/Old  retention.ms  forever"},
 		{admin, "policies set name --pattern [A-Z][a-z]+ --dry-run --json", true, "[]"},
 		{operator, "policies check", true, "No violations"},
 		{admin, "policies set retention.ms --max 604800000 --message <b>One-week.", true, "at most 604800000"},

@@ -37,7 +37,7 @@ func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 		}
 	}
 	if p.Problem != nil {
-		return p, nil
+		return p, nil //nolint:nilerr // The page shows it under the form.
 	}
 	var found results
 	if backward {

@@ -60,10 +60,13 @@ func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	c.wantChange("api=AlterUserScramCredentials what.user=bob what.set=SCRAM-SHA-256 result=OK")
 	must(admin.ValidateCreateTopics(ctx, 1, 1, nil, "orders"))
 	must(admin.CreateTopic(ctx, 1, 1, map[string]*string{"retention.ms": new("7000000")}, "orders"))
-	c.wantChange(alice + `api=CreateTopics what.topic=orders what.partitions=1 what.replication_factor=1 what.configs="retention.ms=7000000" ` +
+	c.wantChange(alice + `api=CreateTopics what.topic=orders what.partitions=1 what.replication_factor=1 ` +
+		`what.configs="retention.ms=7000000" ` +
 		"result=OK client_id=ops listener=SASL")
 	check(t, client.ProduceSync(ctx, &kgo.Record{Topic: "automatic"}).FirstErr())
-	wait.For(t, "the line about an automatic topic", func() bool { return c.changes(alice, "what.topic=automatic", "result=OK", "via=Metadata") != nil })
+	wait.For(t, "the line about an automatic topic", func() bool {
+		return c.changes(alice, "what.topic=automatic", "result=OK", "via=Metadata") != nil
+	})
 	must(admin.CreateACLs(ctx, kadm.NewACLs().Allow("User:bob").AllowHosts().Topics("orders").ResourcePatternType(kadm.ACLPatternLiteral).
 		Operations(kadm.OpRead)))
 	c.wantChange(alice+"api=CreateAcls", "what.resource=orders", "what.principal=User:bob", "what.operation=READ", "result=OK")
@@ -95,14 +98,16 @@ func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	c.wantChange(alice + "api=DeleteTopics what.topic=orders result=OK client_id=chancery-console")
 
 	for _, user := range [][2]string{{"bob", "bob"}, {testkit.User, testkit.Password}, {testkit.User, testkit.Password}} {
-		callRegistry(t, registry+"/subjects/a-value/versions", "POST", `{"schema":"\"int\""}`, func(r *http.Request) { r.SetBasicAuth(user[0], user[1]) })
+		callRegistry(t, registry+"/subjects/a-value/versions", "POST", `{"schema":"\"int\""}`,
+			func(r *http.Request) { r.SetBasicAuth(user[0], user[1]) })
 	}
 	c.wantChange("principal=User:bob", `what.request="POST /subjects/a-value/versions" result=HTTP_403`)
 	c.wantChange(alice+"api=SchemaRegistry", "POST /subjects/a-value/versions", "registered id 1", "result=OK")
 	c.wantChange(alice, "created the topic _schemas")
 
 	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/create?listeners=SSL&super.users=User:alice").want(200)
-	c.wantChange(`host=127.0.0.1 api=AdminPort what.request="POST /tenants/acme/create" what.name=super.users what.value=User:alice result=OK`)
+	c.wantChange(`host=127.0.0.1 api=AdminPort what.request="POST /tenants/acme/create" ` +
+		`what.name=super.users what.value=User:alice result=OK`)
 	must(kadm.NewClient(connect(t, l.MutualTLS, kgo.DialTLSConfig(l.TLS()))).CreateTopic(ctx, 1, 1, nil, "own"))
 	c.wantChange("-alice host=127.0.0.1 api=CreateTopics what.topic=_t", "-own ", "result=OK", "tenant=acme")
 	if strings.Contains(c.Log(), testkit.Password) {

@@ -82,7 +82,7 @@ func TestThePagesOnMirroring(t *testing.T) {
 	target.createTopic("acme.sales", 1)
 	target.write("acme.sales", 0, "a")
 	target.run("tenants create acme")
-	wantOutput(t, target.follow("tasks/mirroring.md", "Tenants", addresses), `-acme.sales +move +promoted `)
+	wantOutput(t, target.follow("tasks/mirroring.md", "Tenants", addresses), `@acme/acme.sales +move +promoted `)
 
 	const runbook = "runbooks/mirror-stopped.md"
 	source.run("topics delete orders")
