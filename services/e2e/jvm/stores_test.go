@@ -168,7 +168,7 @@ func TestKeySetsMeanTheSameAsToKafka(t *testing.T) {
 		}), tlsconfig.Settings{})
 		if err == nil {
 			go v.Run(t.Context(), slog.New(slog.DiscardHandler))
-			_, _, err = v.Validate(token, now)
+			_, err = v.Validate(token, now)
 		}
 		if kafka := k.run(t, "", "Stores", "verify", set, token); (err == nil) != (kafka.exit == 0) {
 			t.Errorf("key set %d: got %v, want as in Kafka: exit code %d %.300s", i, err, kafka.exit, kafka.output)
