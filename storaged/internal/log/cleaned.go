@@ -22,25 +22,19 @@ import (
 //     are renamed from the highest offset down, so no part of a set is ever mistaken for the whole.
 //  3. only .swap files: the set is complete. It replaces the segments in its offset range.
 type CleanedSegment struct {
+	indexBuilder
 	cleaning *Cleaning
-	base     int64
 	file     vfs.File
 	buf      []byte
 
-	size      int64 // in the file and in buf
-	written   int64 // in the file
-	end       int64
-	lastEntry int64
-	offsets   []byte
-	times     []byte
-	aborted   []abortedTxn
-	maxTime   int64
-	maxOffset int64
+	size    int64 // in the file and in buf
+	written int64 // in the file
+	end     int64
 }
 
 // NewSegment starts a new segment. bufferBytes is the size of the write buffer.
 func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, error) {
-	s := &CleanedSegment{cleaning: c, base: base, end: base, maxTime: -1, maxOffset: base, buf: make([]byte, 0, bufferBytes)}
+	s := &CleanedSegment{indexBuilder: newIndexBuilder(base), cleaning: c, end: base, buf: make([]byte, 0, bufferBytes)}
 	if err := s.remove(); err != nil {
 		return nil, err
 	}
@@ -59,19 +53,25 @@ func (s *CleanedSegment) path(suffix string) string {
 	return segmentPath(s.cleaning.log.dir, s.base, suffix) + cleanedSuffix
 }
 
-// modify runs an operation on the segment's files unless the log is closed. The cleaner is the only one besides the
+// unlessClosed runs an operation of the cleaner on files, unless the log is closed. The cleaner is the only one besides the
 // writer that changes files, and once the log is deleted their names may belong to a recreated topic.
-func (s *CleanedSegment) modify(doing string, op func() error) error {
-	l := s.cleaning.log
+func (l *Log) unlessClosed(op func() error) error {
 	l.dirMu.Lock()
 	defer l.dirMu.Unlock()
 	if l.closed.Load() {
 		return ErrCleaningAborted
 	}
-	if err := op(); err != nil {
-		return errcode.KafkaStorageError.Wrap(fmt.Errorf("%s cleaned segment %d of %s: %w", doing, s.base, l.dir, err))
-	}
-	return nil
+	return op()
+}
+
+func (s *CleanedSegment) modify(doing string, op func() error) error {
+	l := s.cleaning.log
+	return l.unlessClosed(func() error {
+		if err := op(); err != nil {
+			return errcode.KafkaStorageError.Wrap(fmt.Errorf("%s cleaned segment %d of %s: %w", doing, s.base, l.dir, err))
+		}
+		return nil
+	})
 }
 
 // SizeBytes is how large the segment is so far.
@@ -91,14 +91,7 @@ func (s *CleanedSegment) Append(batch []byte) error {
 	if h.BaseOffset() < s.end {
 		return fmt.Errorf("cleaned segment %d ends at %d, and gets %s", s.base, s.end, h)
 	}
-	if t := newestIn(h); t > s.maxTime {
-		s.maxTime, s.maxOffset = t, h.LastOffset()
-	}
-	if s.size-s.lastEntry > int64(s.cleaning.config.IndexIntervalBytes) {
-		s.offsets = appendOffsetEntry(s.offsets, h.LastOffset()-s.base, s.size)
-		s.addTime()
-		s.lastEntry = s.size
-	}
+	s.addBatch(h, s.size, s.cleaning.config.IndexIntervalBytes)
 	if len(s.buf)+len(batch) > cap(s.buf) {
 		if err := s.flush(); err != nil {
 			return err
@@ -131,12 +124,6 @@ func (s *CleanedSegment) write(p []byte) error {
 		s.written += int64(len(p))
 		return err
 	})
-}
-
-func (s *CleanedSegment) addTime() {
-	if n := len(s.times); s.maxTime >= 0 && (n == 0 || entryTime(s.times[n-timeEntryBytes:]) < s.maxTime) {
-		s.times = appendTimeEntry(s.times, s.maxTime, s.maxOffset-s.base)
-	}
 }
 
 // AppendAborted records a transaction whose marker has been appended, and that still has records.

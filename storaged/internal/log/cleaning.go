@@ -118,13 +118,13 @@ func (l *Log) sizeOf(s *segment) int64 {
 // firstTimeOf is the largest timestamp of a closed segment's first batch, -1 for none.
 func (l *Log) firstTimeOf(s *segment) (int64, error) {
 	v, ok := l.viewOfSegment(s)
-	if !ok || v.size == 0 {
-		if ok {
-			v.close()
-		}
+	if !ok {
 		return -1, nil
 	}
 	defer v.close()
+	if v.size == 0 {
+		return -1, nil
+	}
 	if err := v.prepare(); err != nil {
 		return -1, v.readError(err)
 	}
@@ -384,11 +384,7 @@ func (c *Cleaning) LastRecords() map[int64]LastRecord {
 	defer p.mu.Unlock()
 	out := make(map[int64]LastRecord, len(p.byID))
 	for id, x := range p.byID {
-		last := LastRecord{LastOffset: -1, Epoch: x.epoch}
-		if x.n > 0 {
-			last.LastOffset = x.batches[x.n-1].lastOffset
-		}
-		out[id] = last
+		out[id] = LastRecord{LastOffset: x.lastOffset(), Epoch: x.epoch}
 	}
 	return out
 }

@@ -67,17 +67,9 @@ var ErrNoSegment = errors.New("no such closed segment")
 // closedAt returns a reference to a closed segment.
 func (l *Log) closedAt(base int64) (segmentView, error) {
 	l.mu.RLock()
-	i := l.segmentAt(base)
-	ok := i >= 0 && i+1 < len(l.segments) && l.segments[i].base == base
-	var s *segment
-	if ok {
-		s = l.segments[i]
-	}
-	l.mu.RUnlock()
-	if ok {
-		if v, ok := l.viewOfSegment(s); ok && !v.active {
-			return v, nil
-		}
+	defer l.mu.RUnlock()
+	if i := l.segmentAt(base); i >= 0 && i+1 < len(l.segments) && l.segments[i].base == base && !l.closed.Load() {
+		return l.viewAt(i), nil
 	}
 	return segmentView{}, fmt.Errorf("%w: %d in %s", ErrNoSegment, base, l.dir)
 }

@@ -297,3 +297,35 @@ func (x *index) close() error {
 	x.file = nil
 	return err
 }
+
+// indexBuilder derives the indexes of a whole segment from its batches, which it must get in order.
+type indexBuilder struct {
+	base int64
+	// lastEntry is the position of the last batch in the offset index.
+	lastEntry      int64
+	offsets, times []byte
+	aborted        []abortedTxn
+	// maxTime is the largest timestamp, -1 for none, and maxOffset the last offset of the first batch that has it.
+	maxTime, maxOffset int64
+}
+
+func newIndexBuilder(base int64) indexBuilder {
+	return indexBuilder{base: base, maxTime: -1, maxOffset: base}
+}
+
+func (b *indexBuilder) addBatch(h header, position int64, intervalBytes int) {
+	if t := newestIn(h); t > b.maxTime {
+		b.maxTime, b.maxOffset = t, h.LastOffset()
+	}
+	if position-b.lastEntry > int64(intervalBytes) {
+		b.offsets = appendOffsetEntry(b.offsets, h.LastOffset()-b.base, position)
+		b.addTime()
+		b.lastEntry = position
+	}
+}
+
+func (b *indexBuilder) addTime() {
+	if n := len(b.times); b.maxTime >= 0 && (n == 0 || entryTime(b.times[n-timeEntryBytes:]) < b.maxTime) {
+		b.times = appendTimeEntry(b.times, b.maxTime, b.maxOffset-b.base)
+	}
+}

@@ -406,10 +406,7 @@ func (l *Log) SetConfig(c *configdef.Topic) {
 
 // SetHighWatermark sets the high watermark, which completes the transactions below it and bounds retention. Writer only.
 func (l *Log) SetHighWatermark(offset int64) {
-	l.producers.mu.Lock()
-	l.producers.committed(offset)
-	unstable := l.producers.firstUnstable()
-	l.producers.mu.Unlock()
+	unstable := l.producers.committed(offset)
 	l.mu.Lock()
 	l.highWatermark, l.firstUnstable = offset, unstable
 	l.mu.Unlock()

@@ -184,13 +184,10 @@ func (l *Log) LastWriteOf(id int64) (LastWrite, bool) {
 	l.producers.mu.Lock()
 	defer l.producers.mu.Unlock()
 	p := l.producers.byID[id]
-	switch {
-	case p == nil:
+	if p == nil {
 		return LastWrite{}, false
-	case p.n == 0:
-		return LastWrite{p.describe(), -1}, true
 	}
-	return LastWrite{p.describe(), p.batches[p.n-1].lastOffset}, true
+	return LastWrite{p.describe(), p.lastOffset()}, true
 }
 
 // EndOffsetAsLeader is EndOffsetForEpoch for a leader. If the history lacks the leader's own epoch, as in a mirror, that epoch

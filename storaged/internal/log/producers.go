@@ -81,6 +81,14 @@ func (p *producer) lastSequence() int32 {
 	return p.batches[p.n-1].lastSequence
 }
 
+// lastOffset is that of the last batch in the producer's epoch; -1 for none.
+func (p *producer) lastOffset() int64 {
+	if p.n == 0 {
+		return -1
+	}
+	return p.batches[p.n-1].lastOffset
+}
+
 func (p *producer) describe() Producer {
 	return Producer{
 		ID: p.id, Epoch: p.epoch, LastSequence: p.lastSequence(), LastTimestampMs: p.lastTimestamp,
@@ -304,16 +312,11 @@ func (s *producers) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (abo
 		return abortedTxn{}, false
 	}
 	offset := h.BaseOffset()
-	for i := range s.ongoing {
-		if s.ongoing[i].first == first {
-			s.ongoing = append(s.ongoing[:i], s.ongoing[i+1:]...)
-			break
-		}
+	if i := slices.IndexFunc(s.ongoing, func(t openTxn) bool { return t.first == first }); i >= 0 {
+		s.ongoing = slices.Delete(s.ongoing, i, i+1)
 	}
 	at := sort.Search(len(s.unreplicated), func(i int) bool { return s.unreplicated[i].first > first })
-	s.unreplicated = append(s.unreplicated, openTxn{})
-	copy(s.unreplicated[at+1:], s.unreplicated[at:])
-	s.unreplicated[at] = openTxn{producerID: p.id, first: first, last: offset}
+	s.unreplicated = slices.Insert(s.unreplicated, at, openTxn{producerID: p.id, first: first, last: offset})
 	if m.Type != recordbatch.Abort {
 		return abortedTxn{}, false
 	}
@@ -337,15 +340,12 @@ func (s *producers) firstUnstable() int64 {
 	return first
 }
 
-// committed forgets finished transactions whose marker lies below an offset.
-func (s *producers) committed(offset int64) {
-	keep := s.unreplicated[:0]
-	for _, t := range s.unreplicated {
-		if t.last >= offset {
-			keep = append(keep, t)
-		}
-	}
-	s.unreplicated = keep
+// committed forgets finished transactions whose marker lies below an offset, and returns the new firstUnstable.
+func (s *producers) committed(offset int64) int64 {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.unreplicated = slices.DeleteFunc(s.unreplicated, func(t openTxn) bool { return t.last < offset })
+	return s.firstUnstable()
 }
 
 func (s *producers) expired(p *producer, now time.Time) bool {

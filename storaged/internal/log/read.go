@@ -101,34 +101,27 @@ type segmentView struct {
 }
 
 // segmentAt returns the index of the segment that an offset belongs to; -1 when it precedes all segments. The lock is held.
-func (l *Log) segmentAt(offset int64) int {
-	lo, hi := 0, len(l.segments)
-	for lo < hi {
-		if mid := (lo + hi) / 2; l.segments[mid].base <= offset {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	return lo - 1
-}
+func (l *Log) segmentAt(offset int64) int { return indexOfSegment(l.segments, offset) }
 
 // viewOf snapshots the state of the segment that contains an offset. The caller holds the lock and must close the view.
 func (l *Log) viewOf(offset int64) (segmentView, bool) {
-	if l.closed.Load() {
+	i := max(0, l.segmentAt(offset))
+	if l.closed.Load() || i == len(l.segments)-1 && offset >= l.logEnd {
 		return segmentView{}, false
 	}
-	i := max(0, l.segmentAt(offset))
+	return l.viewAt(i), true
+}
+
+// viewAt is viewOf for the segment with an index, in a log that is not closed.
+func (l *Log) viewAt(i int) segmentView {
 	s := l.segments[i]
 	v := segmentView{log: l, segment: s, file: s.file, offsets: s.offsets, loaded: s.loaded, size: s.size, end: l.logEnd, changes: l.changes}
 	v.active = i == len(l.segments)-1
 	if !v.active {
 		v.end = l.segments[i+1].base
-	} else if offset >= l.logEnd {
-		return segmentView{}, false
 	}
 	s.retain()
-	return v, true
+	return v
 }
 
 func (v *segmentView) close() { v.segment.release() }

@@ -110,13 +110,8 @@ type recovery struct {
 	end    int64
 	reason error
 
-	position  int64
-	lastEntry int64
-	offsets   []byte
-	times     []byte
-	aborted   []abortedTxn
-	maxTime   int64
-	maxOffset int64
+	position int64
+	indexBuilder
 }
 
 func (r *recovery) run() (cut bool, err error) {
@@ -128,7 +123,7 @@ func (r *recovery) run() (cut bool, err error) {
 	if r.size, err = f.Size(); err != nil {
 		return false, err
 	}
-	r.end, r.maxTime, r.maxOffset = s.base, -1, s.base
+	r.end, r.indexBuilder = s.base, newIndexBuilder(s.base)
 	read := batchReader{file: f, end: r.size}
 	for {
 		batch, err := read.next()
@@ -164,14 +159,7 @@ func (r *recovery) take(batch []byte) error {
 	case h.BaseOffset() < r.end || h.LastOffsetDelta() < 0 || h.LastOffset()-s.base > math.MaxInt32:
 		return fmt.Errorf("%w at %d: offsets %d to %d where %d is next", errBatch, r.position, h.BaseOffset(), h.LastOffset(), r.end)
 	}
-	if t := newestIn(h); t > r.maxTime {
-		r.maxTime, r.maxOffset = t, h.LastOffset()
-	}
-	if r.position-r.lastEntry > int64(r.log.config.IndexIntervalBytes) {
-		r.offsets = appendOffsetEntry(r.offsets, h.LastOffset()-s.base, r.position)
-		r.addTime()
-		r.lastEntry = r.position
-	}
+	r.addBatch(h, r.position, r.log.config.IndexIntervalBytes)
 	if r.producers != nil {
 		if err := r.follow(h, batch); err != nil {
 			return err
@@ -180,12 +168,6 @@ func (r *recovery) take(batch []byte) error {
 	r.position += int64(len(batch))
 	r.end = h.NextOffset()
 	return nil
-}
-
-func (r *recovery) addTime() {
-	if n := len(r.times); r.maxTime >= 0 && (n == 0 || entryTime(r.times[n-timeEntryBytes:]) < r.maxTime) {
-		r.times = appendTimeEntry(r.times, r.maxTime, r.maxOffset-r.segment.base)
-	}
 }
 
 // follow applies a batch to the leader epochs and the producer state.

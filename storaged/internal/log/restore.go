@@ -1,17 +1,15 @@
 package log
 
 import (
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
 	"slices"
 
+	"google.golang.org/grpc/mem"
+
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"google.golang.org/grpc/mem"
 )
 
 // Restore rewrites closed segments from batches that come from anywhere, and swaps them in as the cleaner does. The new segments
@@ -269,14 +267,7 @@ func (r *Restore) fill(from, to int64) error {
 
 // filler returns a batch without records for the offsets from one up to another. Clients know such batches from compacted logs.
 func filler(from, to int64, leaderEpoch int32) header {
-	const lengthEnd = 12 // A batch's length counts the bytes after that field.
-	batch := (&kmsg.RecordBatch{
-		FirstOffset: from, Length: recordbatch.HeaderSize - lengthEnd, PartitionLeaderEpoch: leaderEpoch, Magic: recordbatch.Magic,
-		LastOffsetDelta: int32(to - from - 1), FirstTimestamp: recordbatch.NoTimestamp, MaxTimestamp: recordbatch.NoTimestamp,
-		ProducerID: recordbatch.NoProducerID, ProducerEpoch: recordbatch.NoProducerEpoch, FirstSequence: recordbatch.NoSequence,
-	}).AppendTo(nil)
-	binary.BigEndian.PutUint32(batch[magicAt+1:], recordbatch.ComputeCRC(batch))
-	return batch
+	return recordbatch.EmptyBatch(from, to-1, leaderEpoch)
 }
 
 // isFiller reports whether a batch only stands for offsets without records.

@@ -21,27 +21,17 @@ type Scratch struct {
 // NewScratch creates the file. The caller must Remove it before creating another.
 func (c *Cleaning) NewScratch() (*Scratch, error) {
 	s := &Scratch{log: c.log}
-	return s, s.use(func() (err error) {
+	return s, s.log.unlessClosed(func() (err error) {
 		s.file, err = c.log.fs.OpenFile(filepath.Join(c.log.dir, scratchName), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
 		return err
 	})
-}
-
-// use runs an operation unless the log is closed, after which the file's name may belong to a recreated topic.
-func (s *Scratch) use(op func() error) error {
-	s.log.dirMu.Lock()
-	defer s.log.dirMu.Unlock()
-	if s.log.closed.Load() {
-		return ErrCleaningAborted
-	}
-	return op()
 }
 
 // Append writes bytes and returns their position.
 func (s *Scratch) Append(b []byte) (int64, error) {
 	position := s.size
 	s.size += int64(len(b))
-	return position, s.use(func() error {
+	return position, s.log.unlessClosed(func() error {
 		_, err := s.file.WriteAt(b, position)
 		return err
 	})
@@ -49,13 +39,13 @@ func (s *Scratch) Append(b []byte) (int64, error) {
 
 // Fill reads all of b from a position.
 func (s *Scratch) Fill(b []byte, position int64) error {
-	return s.use(func() error { return readFull(s.file, b, position) })
+	return s.log.unlessClosed(func() error { return readFull(s.file, b, position) })
 }
 
 // Remove deletes the file.
 func (s *Scratch) Remove() {
 	_ = s.file.Close() // Its contents are no longer needed.
-	err := s.use(func() error { return removeIfExists(s.log.fs, filepath.Join(s.log.dir, scratchName)) })
+	err := s.log.unlessClosed(func() error { return removeIfExists(s.log.fs, filepath.Join(s.log.dir, scratchName)) })
 	if err != nil && !errors.Is(err, ErrCleaningAborted) {
 		s.log.logger.Warn("the cleaner's scratch file could not be removed", "error", err)
 	}

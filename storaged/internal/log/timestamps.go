@@ -30,20 +30,11 @@ func (l *Log) OffsetForTimestamp(timestamp int64) (TimestampOffset, bool, error)
 			if largest < timestamp {
 				continue
 			}
-			v, ok := l.viewOfSegment(s)
-			if !ok {
-				continue
-			}
-			t, found, err := v.firstWithTime(timestamp, start)
-			v.close()
-			if err == nil && v.moved() {
-				err = errMoved
-			}
-			if err != nil {
-				return t, false, v.readError(err)
-			}
-			if found {
-				return t, true, nil
+			t, found, err := l.searchSegment(s, func(v *segmentView) (TimestampOffset, bool, error) {
+				return v.firstWithTime(timestamp, start)
+			})
+			if found || err != nil {
+				return t, found, err
 			}
 			// The record with the segment's largest timestamp is below the log start; a later segment may still match.
 		}
@@ -72,20 +63,25 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 		if best == nil {
 			return TimestampOffset{}, false, nil
 		}
-		v, ok := l.viewOfSegment(best)
-		if !ok {
-			return TimestampOffset{}, false, nil
-		}
-		t, found, err := v.recordWithTime(where, largest)
-		v.close()
-		if err == nil && v.moved() {
-			err = errMoved
-		}
-		if err != nil {
-			return t, false, v.readError(err)
-		}
-		return t, found, nil
+		return l.searchSegment(best, func(v *segmentView) (TimestampOffset, bool, error) { return v.recordWithTime(where, largest) })
 	})
+}
+
+// searchSegment finds nothing in a segment that has been deleted.
+func (l *Log) searchSegment(s *segment, search func(*segmentView) (TimestampOffset, bool, error)) (TimestampOffset, bool, error) {
+	v, ok := l.viewOfSegment(s)
+	if !ok {
+		return TimestampOffset{}, false, nil
+	}
+	t, found, err := search(&v)
+	v.close()
+	if err == nil && v.moved() {
+		err = errMoved
+	}
+	if err != nil {
+		return t, false, v.readError(err)
+	}
+	return t, found, nil
 }
 
 func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffset, bool, error) {
@@ -167,13 +163,7 @@ func (l *Log) viewOfSegment(s *segment) (segmentView, bool) {
 	if i < 0 || l.segments[i] != s || l.closed.Load() {
 		return segmentView{}, false
 	}
-	v := segmentView{log: l, segment: s, file: s.file, offsets: s.offsets, loaded: s.loaded, size: s.size, end: l.logEnd, changes: l.changes}
-	v.active = i == len(l.segments)-1
-	if !v.active {
-		v.end = l.segments[i+1].base
-	}
-	s.retain()
-	return v, true
+	return l.viewAt(i), true
 }
 
 // firstWithTime finds the first record at or after start whose timestamp is at least the given one.

@@ -171,10 +171,6 @@ func (l *Log) resetMaxTime(s *segment) error {
 	if last != nil {
 		largest, where = entryTime(last), s.base+entryTimeOffset(last)
 	}
-	f, err := l.open(s)
-	if err != nil {
-		return err
-	}
 	page := l.pools.page()
 	defer l.pools.freePage(page)
 	slot, entry, err := s.offsets.search(where-s.base, entryOffset, *page)
@@ -185,18 +181,14 @@ func (l *Log) resetMaxTime(s *segment) error {
 	if slot >= 0 {
 		position = entryPosition(entry[:])
 	}
-	scan := scanner{file: f, at: position, end: s.size, buf: (*page)[:scanBytes]}
-	for {
-		h, err := scan.next()
-		if err != nil {
-			return err
-		}
-		if h == nil {
-			break
-		}
+	err = l.eachHeader(s, position, func(h header, _ int64) error {
 		if t := newestIn(h); t > largest {
 			largest, where = t, h.LastOffset()
 		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
 	l.mu.Lock()
 	s.maxTime, s.maxTimeOffset = largest, where
@@ -267,7 +259,7 @@ func (l *Log) startAt(offset int64, history epochs) error {
 func (l *Log) removeFiles(segments []*segment, keepHold bool) error {
 	var paths []string
 	for _, s := range segments {
-		for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix} {
+		for _, suffix := range segmentSuffixes {
 			to := s.path(suffix) + deletedSuffix
 			err := l.renameForDeletion(s.path(suffix), to)
 			if err == nil {
@@ -324,10 +316,7 @@ func (l *Log) hideBelow(offset int64) bool {
 	if offset <= l.logStart {
 		return false
 	}
-	l.producers.mu.Lock()
-	l.producers.committed(offset)
-	unstable := l.producers.firstUnstable()
-	l.producers.mu.Unlock()
+	unstable := l.producers.committed(offset)
 	l.mu.Lock()
 	l.logStart, l.firstUnstable = offset, unstable
 	changed := l.epochs.truncateFromStart(offset)
