@@ -33,13 +33,13 @@ func newTransactions(unlisted func(offset int64) error) *transactions {
 // expect registers aborted transactions. One that spans several segments is passed once for each.
 func (t *transactions) expect(list []log.AbortedTxn) {
 	t.coming = append(t.coming, list...)
-	slices.SortStableFunc(t.coming, func(a, b log.AbortedTxn) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
+	slices.SortStableFunc(t.coming, func(a, b log.AbortedTxn) int { return cmp.Compare(a.First, b.First) })
 }
 
 // reach activates the aborted transactions that start at or before an offset.
 func (t *transactions) reach(offset int64) {
 	n := 0
-	for ; n < len(t.coming) && t.coming[n].FirstOffset <= offset; n++ {
+	for ; n < len(t.coming) && t.coming[n].First <= offset; n++ {
 		a := t.coming[n]
 		if t.aborted[a.ProducerID] == nil {
 			t.aborted[a.ProducerID] = &abortedTxn{AbortedTxn: a}

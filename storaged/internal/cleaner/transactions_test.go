@@ -17,7 +17,7 @@ func TestAbortThatTheIndexLacksStopsThePass(t *testing.T) {
 	data, _ := b.Build()
 	marker := recordbatch.MarkerBatch(7, 0, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, 1)
 	recordbatch.Header(marker).SetBaseOffset(1)
-	for want, index := range map[error][]log.AbortedTxn{log.ErrDamaged: nil, nil: {{ProducerID: 7, LastOffset: 1}}} {
+	for want, index := range map[error][]log.AbortedTxn{log.ErrDamaged: nil, nil: {{ProducerID: 7, Last: 1}}} {
 		txns := newTransactions(func(int64) error { return log.ErrDamaged })
 		txns.expect(index)
 		txns.data(data)

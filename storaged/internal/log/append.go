@@ -441,7 +441,7 @@ func (a *appender) flush() error {
 
 // applyProducers applies the written batches to the producer state. It returns the aborted transactions and the first unstable
 // offset.
-func (a *appender) applyProducers() (aborted []abortedTxn, unstable int64) {
+func (a *appender) applyProducers() (aborted []AbortedTxn, unstable int64) {
 	s := &a.log.producers
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -99,7 +99,7 @@ type indexCheck struct {
 	active bool
 	// offsets, times and aborted are the entries that no batch has matched yet.
 	offsets, times []byte
-	aborted        []abortedTxn
+	aborted        []AbortedTxn
 	transactions   *transactions
 	maxTime        int64
 	lastTime       int64
@@ -195,13 +195,13 @@ func (c *indexCheck) checkTransactions(batch header) {
 	if !isMarker {
 		return
 	}
-	switch listed := len(c.aborted) > 0 && c.aborted[0].last == end.last; {
+	switch listed := len(c.aborted) > 0 && c.aborted[0].Last == end.Last; {
 	case listed && end.fits(c.aborted[0]):
 		c.aborted = c.aborted[1:]
 	case listed:
-		c.fail(txnIndexSuffix, "is wrong about the transaction that ends at offset %d", end.last)
+		c.fail(txnIndexSuffix, "is wrong about the transaction that ends at offset %d", end.Last)
 	case end.needsEntry():
-		c.fail(txnIndexSuffix, "lacks the transaction that is aborted at offset %d", end.last)
+		c.fail(txnIndexSuffix, "lacks the transaction that is aborted at offset %d", end.Last)
 	}
 }
 
@@ -219,7 +219,7 @@ func (c *indexCheck) finish() string {
 	case c.lastTime != c.maxTime:
 		c.fail(timeIndexSuffix, "lacks the largest timestamp, %d", c.maxTime)
 	case len(c.aborted) > 0:
-		c.fail(txnIndexSuffix, "has a transaction without a marker at offset %d", c.aborted[0].last)
+		c.fail(txnIndexSuffix, "has a transaction without a marker at offset %d", c.aborted[0].Last)
 	}
 	return c.fault
 }

@@ -127,9 +127,7 @@ func (s *CleanedSegment) write(p []byte) error {
 }
 
 // AppendAborted records a transaction whose marker has been appended, and that still has records.
-func (s *CleanedSegment) AppendAborted(t AbortedTxn) {
-	s.aborted = append(s.aborted, abortedTxn{producerID: t.ProducerID, first: t.FirstOffset, last: t.LastOffset, lastStable: t.LastStableOffset})
-}
+func (s *CleanedSegment) AppendAborted(t AbortedTxn) { s.aborted = append(s.aborted, t) }
 
 // Finish syncs the segment and sets its modification time, which should be that of the newest source.
 func (s *CleanedSegment) Finish(modified time.Time) error {
@@ -159,7 +157,7 @@ func (s *CleanedSegment) persist(modified time.Time) error {
 	return err
 }
 
-func encodeAborted(list []abortedTxn) []byte {
+func encodeAborted(list []AbortedTxn) []byte {
 	var data []byte
 	for _, t := range list {
 		data = appendAbortedTxn(data, t)

@@ -346,23 +346,14 @@ func (r *CleanReader) Next() ([]byte, error) {
 	return b, nil
 }
 
-// AbortedTxn is an aborted transaction as stored in the transaction index.
-type AbortedTxn struct {
-	ProducerID int64
-	// FirstOffset is the offset of its first record, LastOffset that of its marker.
-	FirstOffset, LastOffset int64
-	// LastStableOffset is the last stable offset after the marker.
-	LastStableOffset int64
-}
-
 // Aborted returns the aborted transactions that overlap an offset range.
 func (c *Cleaning) Aborted(from, to int64) (out []AbortedTxn) {
 	for _, s := range c.all[max(0, indexOfSegment(c.all, from)):] {
 		for _, t := range c.log.abortedOf(s) {
-			if t.last >= from && t.first < to {
-				out = append(out, AbortedTxn{t.producerID, t.first, t.last, t.lastStable})
+			if t.Last >= from && t.First < to {
+				out = append(out, t)
 			}
-			if t.lastStable >= to {
+			if t.LastStable >= to {
 				return out
 			}
 		}

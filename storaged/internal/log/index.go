@@ -304,7 +304,7 @@ type indexBuilder struct {
 	// lastEntry is the position of the last batch in the offset index.
 	lastEntry      int64
 	offsets, times []byte
-	aborted        []abortedTxn
+	aborted        []AbortedTxn
 	// maxTime is the largest timestamp, -1 for none, and maxOffset the last offset of the first batch that has it.
 	maxTime, maxOffset int64
 }

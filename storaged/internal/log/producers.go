@@ -302,14 +302,14 @@ func (s *producers) appended(h recordbatch.Header) {
 
 // ended records a transaction marker that is in the log at an offset. It returns the transaction that it aborts, for the
 // transaction index; false when it commits one, or ends none.
-func (s *producers) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (abortedTxn, bool) {
+func (s *producers) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (AbortedTxn, bool) {
 	p := s.get(h.ProducerID())
 	first := p.txnStart
 	p.setEpoch(h.ProducerEpoch())
 	p.coordinatorEpoch, p.lastTimestamp, p.txnStart = m.CoordinatorEpoch, h.MaxTimestamp(), -1
 	s.end = h.NextOffset()
 	if first < 0 {
-		return abortedTxn{}, false
+		return AbortedTxn{}, false
 	}
 	offset := h.BaseOffset()
 	if i := slices.IndexFunc(s.ongoing, func(t openTxn) bool { return t.first == first }); i >= 0 {
@@ -318,13 +318,13 @@ func (s *producers) ended(h recordbatch.Header, m recordbatch.EndTxnMarker) (abo
 	at := sort.Search(len(s.unreplicated), func(i int) bool { return s.unreplicated[i].first > first })
 	s.unreplicated = slices.Insert(s.unreplicated, at, openTxn{producerID: p.id, first: first, last: offset})
 	if m.Type != recordbatch.Abort {
-		return abortedTxn{}, false
+		return AbortedTxn{}, false
 	}
 	stable := offset + 1
 	if len(s.ongoing) > 0 {
 		stable = s.ongoing[0].first
 	}
-	return abortedTxn{producerID: p.id, first: first, last: offset, lastStable: stable}, true
+	return AbortedTxn{ProducerID: p.id, First: first, Last: offset, LastStable: stable}, true
 }
 
 // firstUnstable is the first offset of a transaction that is open or whose marker is not below the high watermark; -1 for

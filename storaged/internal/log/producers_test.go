@@ -377,7 +377,7 @@ func FuzzParseEpochs(f *testing.F) {
 }
 
 func FuzzParseAbortedTxns(f *testing.F) {
-	f.Add(appendAbortedTxn(nil, abortedTxn{producerID: 1, first: 2, last: 3, lastStable: 4}))
+	f.Add(appendAbortedTxn(nil, AbortedTxn{ProducerID: 1, First: 2, Last: 3, LastStable: 4}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		list, err := parseAbortedTxns(data, 0)
 		if err != nil {

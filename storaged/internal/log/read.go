@@ -397,10 +397,10 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 			return nil, errNotHere
 		}
 		for _, t := range l.abortedOf(s) {
-			if t.last >= from && t.first < to {
-				out = append(out, storage.AbortedTransaction{ProducerID: t.producerID, FirstOffset: t.first})
+			if t.Last >= from && t.First < to {
+				out = append(out, storage.AbortedTransaction{ProducerID: t.ProducerID, FirstOffset: t.First})
 			}
-			if t.lastStable >= to {
+			if t.LastStable >= to {
 				return out, nil
 			}
 		}
@@ -409,7 +409,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 }
 
 // abortedOf returns a segment's aborted transactions.
-func (l *Log) abortedOf(s *segment) []abortedTxn {
+func (l *Log) abortedOf(s *segment) []AbortedTxn {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return s.aborted

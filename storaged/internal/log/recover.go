@@ -215,7 +215,7 @@ func (r *recovery) finish(f vfs.File) error {
 	return l.writeAborted(s.path(txnIndexSuffix), r.aborted, false)
 }
 
-func (l *Log) writeAborted(path string, list []abortedTxn, sync bool) error {
+func (l *Log) writeAborted(path string, list []AbortedTxn, sync bool) error {
 	if len(list) == 0 {
 		return removeIfExists(l.fs, path)
 	}
@@ -249,7 +249,7 @@ func (l *Log) replaceIndex(x *index, data []byte, deferTail bool) error {
 }
 
 // applyBatch applies a stored batch to the producer state, and returns the transaction that it aborts.
-func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t abortedTxn, aborted bool, err error) {
+func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t AbortedTxn, aborted bool, err error) {
 	l.producers.mu.Lock()
 	defer l.producers.mu.Unlock()
 	if !h.IsControl() {

@@ -22,7 +22,7 @@ type Restore struct {
 	current *CleanedSegment
 	next    int64
 	// listed are the entries of the old transaction indexes, which may be wrong.
-	listed       []abortedTxn
+	listed       []AbortedTxn
 	transactions *transactions
 }
 
@@ -168,10 +168,10 @@ func (r *Restore) append(batch header) error {
 		}
 	}
 	if end, isMarker := r.transactions.take(batch); isMarker {
-		if old := r.listedFrom(end.last); len(old) > 0 && old[0].last == end.last && end.fits(old[0]) {
+		if old := r.listedFrom(end.Last); len(old) > 0 && old[0].Last == end.Last && end.fits(old[0]) {
 			r.current.aborted = append(r.current.aborted, old[0]) // It may know of records that are not local.
 		} else if end.needsEntry() {
-			r.current.aborted = append(r.current.aborted, end.abortedTxn)
+			r.current.aborted = append(r.current.aborted, end.AbortedTxn)
 		}
 	}
 	r.next = batch.NextOffset()
@@ -179,8 +179,8 @@ func (r *Restore) append(batch header) error {
 }
 
 // listedFrom drops the old entries before an offset, and returns the rest.
-func (r *Restore) listedFrom(offset int64) []abortedTxn {
-	for len(r.listed) > 0 && r.listed[0].last < offset {
+func (r *Restore) listedFrom(offset int64) []AbortedTxn {
+	for len(r.listed) > 0 && r.listed[0].Last < offset {
 		r.listed = r.listed[1:]
 	}
 	return r.listed
@@ -220,19 +220,19 @@ func (r *Restore) roll(base int64) (err error) {
 // the transaction index, so that the records of their transactions stay hidden.
 func (r *Restore) GiveUp(from, to int64) error {
 	for _, t := range r.listedFrom(from) {
-		if t.last < from || t.last >= to {
+		if t.Last < from || t.Last >= to {
 			break
 		}
-		marker := r.cleaning.log.abortMarker(t.producerID, r.current.maxTime)
-		marker.SetBaseOffset(t.last)
-		marker.SetLeaderEpoch(r.epochs.forOffset(t.last))
-		if err := r.fill(from, t.last); err != nil {
+		marker := r.cleaning.log.abortMarker(t.ProducerID, r.current.maxTime)
+		marker.SetBaseOffset(t.Last)
+		marker.SetLeaderEpoch(r.epochs.forOffset(t.Last))
+		if err := r.fill(from, t.Last); err != nil {
 			return err
 		}
 		if err := r.append(marker); err != nil {
 			return err
 		}
-		from = t.last + 1
+		from = t.Last + 1
 	}
 	return r.fill(from, to)
 }

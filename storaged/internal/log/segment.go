@@ -49,7 +49,7 @@ type segment struct {
 	maxTime       int64
 	maxTimeOffset int64
 	// aborted is the transaction index. It is always in memory, so that readers do not depend on the file.
-	aborted []abortedTxn
+	aborted []AbortedTxn
 
 	// The remaining fields are owned by the writer.
 	created time.Time

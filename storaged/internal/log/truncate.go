@@ -101,7 +101,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 		return err
 	}
 	aborted := s.aborted
-	kept := slices.IndexFunc(aborted, func(t abortedTxn) bool { return t.last >= end })
+	kept := slices.IndexFunc(aborted, func(t AbortedTxn) bool { return t.Last >= end })
 	if kept < 0 {
 		kept = len(aborted)
 	}

@@ -21,7 +21,7 @@ const txnSumsName = "txnindex-checksums"
 // txnSums returns the contents of that file; nil if the log needs none.
 func (l *Log) txnSums() (text []byte) {
 	l.mu.RLock()
-	sizes, lists := map[int64]int64{}, map[int64][]abortedTxn{}
+	sizes, lists := map[int64]int64{}, map[int64][]AbortedTxn{}
 	var bases []int64
 	for _, s := range l.segments {
 		if len(s.aborted) > 0 {
@@ -38,7 +38,7 @@ func (l *Log) txnSums() (text []byte) {
 	return textsum.Add(text)
 }
 
-func sumOfAborted(list []abortedTxn) uint32 { return crc32.Checksum(encodeAborted(list), castagnoli) }
+func sumOfAborted(list []AbortedTxn) uint32 { return crc32.Checksum(encodeAborted(list), castagnoli) }
 
 // writeTxnSums brings the file up to date, unless that would have to wait for space. The caller holds ioMu.
 func (l *Log) writeTxnSums() error {
@@ -96,12 +96,12 @@ func (l *Log) rebuildTxnIndex(s *segment) error {
 	}
 	w := v.walk(file, 0)
 	defer w.close()
-	var list []abortedTxn
+	var list []AbortedTxn
 	for {
 		batch, err := w.step(0)
 		if damage, ok := errors.AsType[*Damage](err); ok {
 			t.forget()
-			elsewhere := func(old abortedTxn) bool { return old.last < damage.StartOffset || old.last >= damage.EndOffset }
+			elsewhere := func(old AbortedTxn) bool { return old.Last < damage.StartOffset || old.Last >= damage.EndOffset }
 			list = append(list, slices.DeleteFunc(slices.Clone(s.aborted), elsewhere)...)
 			continue
 		}
@@ -113,7 +113,7 @@ func (l *Log) rebuildTxnIndex(s *segment) error {
 			return l.writeAborted(s.path(txnIndexSuffix), list, true)
 		}
 		if end, isMarker := t.take(batch); isMarker && end.needsEntry() {
-			list = append(list, end.abortedTxn)
+			list = append(list, end.AbortedTxn)
 		}
 	}
 }

@@ -11,36 +11,35 @@ import (
 
 const abortedTxnBytes = 34
 
-// abortedTxn is an aborted transaction, as stored in the transaction index of the segment that holds its marker.
-type abortedTxn struct {
-	producerID int64
-	first      int64
-	// last is the offset of the marker.
-	last int64
-	// lastStable is the last stable offset once this transaction completed: no reader below it needs to look at later entries.
-	lastStable int64
+// AbortedTxn is an aborted transaction, as stored in the transaction index of the segment that holds its marker.
+type AbortedTxn struct {
+	ProducerID int64
+	// First is the offset of its first record, and Last that of its marker.
+	First, Last int64
+	// LastStable is the last stable offset once this transaction completed: no reader below it needs to look at later entries.
+	LastStable int64
 }
 
-func appendAbortedTxn(b []byte, t abortedTxn) []byte {
+func appendAbortedTxn(b []byte, t AbortedTxn) []byte {
 	b = binary.BigEndian.AppendUint16(b, 0)
-	for _, v := range [...]int64{t.producerID, t.first, t.last, t.lastStable} {
+	for _, v := range [...]int64{t.ProducerID, t.First, t.Last, t.LastStable} {
 		b = binary.BigEndian.AppendUint64(b, uint64(v))
 	}
 	return b
 }
 
-func parseAbortedTxns(data []byte, base int64) ([]abortedTxn, error) {
+func parseAbortedTxns(data []byte, base int64) ([]AbortedTxn, error) {
 	if len(data)%abortedTxnBytes != 0 {
 		return nil, fmt.Errorf("%w: a transaction index of %d bytes ends in a partial entry", errIndex, len(data))
 	}
-	out := make([]abortedTxn, 0, len(data)/abortedTxnBytes)
+	out := make([]AbortedTxn, 0, len(data)/abortedTxnBytes)
 	for ; len(data) > 0; data = data[abortedTxnBytes:] {
 		field := func(i int) int64 { return int64(binary.BigEndian.Uint64(data[2+8*i:])) }
-		t := abortedTxn{producerID: field(0), first: field(1), last: field(2), lastStable: field(3)}
+		t := AbortedTxn{ProducerID: field(0), First: field(1), Last: field(2), LastStable: field(3)}
 		if version := binary.BigEndian.Uint16(data); version != 0 {
 			return nil, fmt.Errorf("%w: version %d of an aborted transaction", errIndex, version)
 		}
-		if t.last < base || len(out) > 0 && t.last <= out[len(out)-1].last {
+		if t.Last < base || len(out) > 0 && t.Last <= out[len(out)-1].Last {
 			return nil, fmt.Errorf("%w: aborted transactions out of order", errIndex)
 		}
 		out = append(out, t)
@@ -49,7 +48,7 @@ func parseAbortedTxns(data []byte, base int64) ([]abortedTxn, error) {
 }
 
 // loadAbortedTxns reads a segment's transaction index; a missing file counts as empty.
-func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]abortedTxn, error) {
+func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]AbortedTxn, error) {
 	data, err := fsys.ReadFile(path)
 	if errors.Is(err, os.ErrNotExist) {
 		return nil, nil
@@ -61,7 +60,7 @@ func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]abortedTxn, error)
 }
 
 // writeAbortedTxn writes an entry after the file's n existing ones, without syncing.
-func writeAbortedTxn(fsys vfs.FS, path string, n int, t abortedTxn) error {
+func writeAbortedTxn(fsys vfs.FS, path string, n int, t AbortedTxn) error {
 	f, err := fsys.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
 	if err != nil {
 		return err

@@ -37,22 +37,22 @@ func (l *Log) transactionsAt(s *segment) *transactions {
 
 // txnEnd is a marker, with what the batches before it say about its transaction. first is -1 if none of them belongs to it.
 type txnEnd struct {
-	abortedTxn
+	AbortedTxn
 	committed, exact bool
 	// previous is the offset of the producer's marker before this one, or -1.
 	previous int64
 }
 
 // needsEntry reports whether readers must be told to skip the transaction.
-func (e *txnEnd) needsEntry() bool { return !e.committed && e.first >= 0 }
+func (e *txnEnd) needsEntry() bool { return !e.committed && e.First >= 0 }
 
 // fits reports whether an entry of the index makes readers skip just the right records.
-func (e *txnEnd) fits(entry abortedTxn) bool {
-	first := entry.first > e.previous && entry.first <= e.last
-	if e.first >= 0 {
-		first = entry.first == e.first || first && !e.exact && entry.first < e.first
+func (e *txnEnd) fits(entry AbortedTxn) bool {
+	first := entry.First > e.previous && entry.First <= e.Last
+	if e.First >= 0 {
+		first = entry.First == e.First || first && !e.exact && entry.First < e.First
 	}
-	return !e.committed && entry.producerID == e.producerID && first && entry.lastStable <= e.lastStable
+	return !e.committed && entry.ProducerID == e.ProducerID && first && entry.LastStable <= e.LastStable
 }
 
 // forget is for offsets whose records are lost, and may have begun or ended any transaction.
@@ -82,7 +82,7 @@ func (t *transactions) take(batch header) (end txnEnd, isMarker bool) {
 		first = -1
 	}
 	offset := batch.BaseOffset()
-	end = txnEnd{abortedTxn: abortedTxn{id, first, offset, offset + 1}, committed: !isAbort(batch), exact: t.exact, previous: -1}
+	end = txnEnd{AbortedTxn: AbortedTxn{id, first, offset, offset + 1}, committed: !isAbort(batch), exact: t.exact, previous: -1}
 	if previous, ok := t.ended[id]; ok {
 		end.previous = previous
 	}
@@ -90,7 +90,7 @@ func (t *transactions) take(batch header) (end txnEnd, isMarker bool) {
 	t.ended[id] = offset
 	if !end.committed {
 		for _, other := range t.open {
-			end.lastStable = min(end.lastStable, other)
+			end.LastStable = min(end.LastStable, other)
 		}
 	}
 	return end, true
