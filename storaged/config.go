@@ -33,8 +33,6 @@ type Config struct {
 	Rack string
 	// Endpoints are the addresses that the node is registered with. One must have the name metadata.GRPCEndpoint.
 	Endpoints []metadata.Endpoint
-	// Features are the feature levels that the node supports; nil means those of Kafka 4.4.
-	Features map[string]metadata.VersionRange
 	// Properties are the node's settings as given at start, by Kafka's names; what is missing has its default.
 	Properties map[string]string
 }

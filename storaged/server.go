@@ -67,9 +67,6 @@ func New(c Config, d Deps) (*Server, error) {
 	if err := static.Check(); err != nil {
 		return nil, fmt.Errorf("storage node: %w", err)
 	}
-	if c.Features == nil {
-		c.Features = supportedFeatures()
-	}
 	s := &Server{config: c, deps: d, static: static, failed: make(chan error, 1)}
 	s.epoch.Store(-1)
 	s.diskUsage = diskusage.New(d.Descriptors.FS(vfs.OS{}), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
@@ -144,7 +141,6 @@ func (s *Server) membership() registration.Config {
 		ClusterID:   s.clusterID,
 		Incarnation: heartbeat.Incarnation(uuid.Random(), s.dirs.LockID()),
 		Endpoints:   s.config.Endpoints,
-		Features:    s.config.Features,
 		Rack:        s.config.Rack,
 		LogDirs: func() []uuid.UUID {
 			var ids []uuid.UUID

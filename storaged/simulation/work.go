@@ -17,11 +17,10 @@ import (
 
 // State is what can be seen of a replica.
 type State struct {
-	Leads, Follows, Failed              bool
-	Leader, LeaderEpoch, PartitionEpoch int32
-	LogStart, HighWatermark, LogEnd     int64
-	LastStable                          int64
-	ISR                                 []int32
+	Leads, Failed                   bool
+	LeaderEpoch                     int32
+	LogStart, HighWatermark, LogEnd int64
+	LastStable                      int64
 }
 
 // State tells the state of a replica; false when the node has none.
@@ -32,9 +31,8 @@ func (n *Node) State(k kafka.TopicIDPartition) (State, bool) {
 	}
 	v := r.View()
 	return State{
-		Leads: v.Leads(), Follows: v.Role == partition.Following, Failed: v.Failed,
-		Leader: v.Leader, LeaderEpoch: v.LeaderEpoch, PartitionEpoch: v.PartitionEpoch,
-		LogStart: v.LogStart, HighWatermark: v.HighWatermark, LogEnd: v.LogEnd, LastStable: v.LastStable, ISR: v.ISR,
+		Leads: v.Leads(), Failed: v.Failed, LeaderEpoch: v.LeaderEpoch,
+		LogStart: v.LogStart, HighWatermark: v.HighWatermark, LogEnd: v.LogEnd, LastStable: v.LastStable,
 	}, true
 }
 

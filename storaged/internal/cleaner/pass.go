@@ -30,8 +30,8 @@ type Stats struct {
 	BufferUtilization float64
 	// SpillError is why the pass made do with the offset map, although it had far more keys.
 	SpillError error
-	// MapTime is how long the first phase took, Time how long both did.
-	MapTime, Time time.Duration
+	// Time is how long both phases took.
+	Time time.Duration
 }
 
 // checkEvery is the number of bytes between cancellation checks.

@@ -9,8 +9,8 @@ import (
 
 // Verdict is what Check has found in a segment.
 type Verdict struct {
-	BaseOffset, EndOffset, SizeBytes int64
-	Active                           bool
+	BaseOffset, EndOffset int64
+	Active                bool
 	// Damage lists the parts that cannot be read, in order.
 	Damage []Damage
 	// IndexFault says what is wrong with the indexes of a segment whose records are intact; empty for nothing.
@@ -50,7 +50,7 @@ func (l *Log) Check(offset int64, pace func(bytes int) error) (*Verdict, error) 
 // check shows each intact batch to visit.
 func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)) (*Verdict, error) {
 	l, s := v.log, v.segment
-	verdict := &Verdict{BaseOffset: s.base, EndOffset: v.end, SizeBytes: v.size, Active: v.active}
+	verdict := &Verdict{BaseOffset: s.base, EndOffset: v.end, Active: v.active}
 	// The log's own descriptor would go on reading a file that was removed or replaced.
 	file, err := l.fs.OpenFile(s.path(logSuffix), os.O_RDONLY, 0)
 	if err != nil {

@@ -74,12 +74,6 @@ func (s *CleanedSegment) modify(doing string, op func() error) error {
 	})
 }
 
-// SizeBytes is how large the segment is so far.
-func (s *CleanedSegment) SizeBytes() int64 { return s.size }
-
-// BaseOffset is the offset that the segment is named by.
-func (s *CleanedSegment) BaseOffset() int64 { return s.base }
-
 // Fits reports whether a batch can be added: indexes store positions and relative offsets in 31 bits.
 func (s *CleanedSegment) Fits(size int, lastOffset int64) bool {
 	return s.size == 0 || s.size+int64(size) <= maxSegmentBytes && lastOffset-s.base <= maxSegmentBytes
@@ -286,7 +280,7 @@ func renameIfExists(fsys vfs.FS, from, to string) error {
 // segment returns the finished segment in the log's representation. Its files are opened on demand.
 func (s *CleanedSegment) segment(last *segment) *segment {
 	l := s.cleaning.log
-	out := newSegment(l.fs, l.dir, s.base, last.created)
+	out := newSegment(l.dir, s.base, last.created)
 	out.size = s.size
 	out.jitterMs = last.jitterMs
 	out.aborted = s.aborted

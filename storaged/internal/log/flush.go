@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
@@ -129,7 +130,7 @@ func (l *Log) Delete() error {
 	l.shut()
 	l.dirMu.Lock()
 	defer l.dirMu.Unlock()
-	to := filepath.Join(filepath.Dir(l.dir), deletedDirName(l.topic, l.partition, newDirID()))
+	to := filepath.Join(filepath.Dir(l.dir), deletedDirName(l.topic, l.partition, uuid.Random()))
 	if err := l.renameForDeletion(l.dir, to); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return errcode.KafkaStorageError.Wrap(fmt.Errorf("delete log: %w", err))
 	}

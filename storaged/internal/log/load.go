@@ -239,7 +239,7 @@ func (l *Log) findSegments(entries []os.DirEntry) error {
 			return fmt.Errorf("segment %s has %d bytes, more than the 2 GiB that an index can address", e.Name(), st.Size())
 		}
 		bases[base] = true
-		s := newSegment(l.fs, l.dir, base, st.ModTime())
+		s := newSegment(l.dir, base, st.ModTime())
 		s.size = st.Size()
 		s.jitterMs = segmentJitterMs(l.config, l.jitter)
 		l.segments = append(l.segments, s)

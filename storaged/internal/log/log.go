@@ -282,9 +282,6 @@ func (l *Log) writable() error {
 // Dir is the partition's directory.
 func (l *Log) Dir() string { return l.dir }
 
-// TopicID is the topic's id; zero when the log has none.
-func (l *Log) TopicID() uuid.UUID { return l.topicID }
-
 // LogStartOffset is the first offset that readers may see.
 func (l *Log) LogStartOffset() int64 {
 	l.mu.RLock()

@@ -49,8 +49,8 @@ func TestTopicIDMismatch(t *testing.T) {
 	}
 	f.o.TopicID = uuid.Zero
 	f.open()
-	if f.TopicID() != (uuid.UUID{1, 2, 3}) {
-		t.Fatalf("got TopicID %v; want {1, 2, 3}", f.TopicID())
+	if f.topicID != (uuid.UUID{1, 2, 3}) {
+		t.Fatalf("got TopicID %v; want {1, 2, 3}", f.topicID)
 	}
 }
 
@@ -525,8 +525,8 @@ func TestOpenKafkas(t *testing.T) {
 				t.Fatal(rs.Err())
 			}
 		}
-		if end := f.LogEndOffset(); end == 0 || int64(records) != end || f.LatestEpoch() != 0 || f.TopicID().IsZero() {
-			t.Fatalf("got %d records, end %d, epoch %d, topic id %v; want a record per offset, epoch 0 and an id", records, end, f.LatestEpoch(), f.TopicID())
+		if end := f.LogEndOffset(); end == 0 || int64(records) != end || f.LatestEpoch() != 0 || f.topicID.IsZero() {
+			t.Fatalf("got %d records, end %d, epoch %d, topic id %v; want a record per offset, epoch 0 and an id", records, end, f.LatestEpoch(), f.topicID)
 		}
 	}
 }

@@ -83,7 +83,7 @@ func newRottingTiered(t *testing.T) *rotting {
 func (r *rotting) story() string {
 	aborted, err := r.AbortedTransactions(0, r.LogEndOffset())
 	r.must(err)
-	return fmt.Sprint(r.TopicID(), r.LogStartOffset(), r.LogEndOffset(), r.Epochs(), aborted, r.OpenTransactions(),
+	return fmt.Sprint(r.topicID, r.LogStartOffset(), r.LogEndOffset(), r.Epochs(), aborted, r.OpenTransactions(),
 		r.LastPurge().Below >= 12, len(r.all(r.LocalLogStartOffset())))
 }
 

@@ -61,7 +61,7 @@ func IsDeletedDir(name string) bool {
 
 // FutureDirName returns a unique directory name for a future replica, or false if it would be too long.
 func FutureDirName(topic string, partition int32) (string, bool) {
-	id := newDirID()
+	id := uuid.Random()
 	name := fmt.Sprintf("%s.%x%s", DirName(topic, partition), id[:], futureDirSuffix)
 	return name, len(name) <= maxNameBytes
 }

@@ -21,7 +21,6 @@ const maxSegmentBytes = 1<<31 - 1
 type segment struct {
 	base int64
 	dir  string
-	fs   vfs.FS
 	// jitterMs is how much earlier than segment.ms this segment is rolled, so that not all partitions roll at once.
 	jitterMs int64
 	// done releases a file region. It is stored so that a read does not allocate it.
@@ -64,9 +63,9 @@ type segment struct {
 // noFirstTime means that the first batch's timestamp has not been read.
 const noFirstTime int64 = -1 << 63
 
-func newSegment(fsys vfs.FS, dir string, base int64, created time.Time) *segment {
+func newSegment(dir string, base int64, created time.Time) *segment {
 	s := &segment{
-		base: base, dir: dir, fs: fsys, created: created, maxTime: -1, maxTimeOffset: base, firstTime: noFirstTime,
+		base: base, dir: dir, created: created, maxTime: -1, maxTimeOffset: base, firstTime: noFirstTime,
 		offsets: index{path: segmentPath(dir, base, indexSuffix), entry: offsetEntryBytes},
 		times:   index{path: segmentPath(dir, base, timeIndexSuffix), entry: timeEntryBytes},
 	}
@@ -80,7 +79,7 @@ func newSegment(fsys vfs.FS, dir string, base int64, created time.Time) *segment
 
 // createSegment creates a new, empty segment with its files. Existing files with those names are leftovers and are discarded.
 func (l *Log) createSegment(base int64) (*segment, error) {
-	s := newSegment(l.fs, l.dir, base, l.now())
+	s := newSegment(l.dir, base, l.now())
 	s.loaded = true
 	s.jitterMs = segmentJitterMs(l.config, l.jitter)
 	if err := removeIfExists(l.fs, s.path(txnIndexSuffix)); err != nil {

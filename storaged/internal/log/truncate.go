@@ -8,11 +8,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
-
-func newDirID() uuid.UUID { return uuid.Random() }
 
 // TruncateTo removes everything from an offset on, including the whole batch that contains it. Writer only.
 func (l *Log) TruncateTo(offset int64) error {

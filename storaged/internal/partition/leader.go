@@ -257,24 +257,15 @@ func (p *Partition) LowWatermark() int64 {
 	return low
 }
 
-// Follower returns the leader's view of a follower's log, or false if the replica is not a follower.
-func (p *Partition) Follower(id int32) (logStart, logEnd int64, ok bool) {
-	f := p.follower(id)
-	if f == nil {
-		return UnknownOffset, UnknownOffset, false
-	}
-	return f.logStart, f.logEnd, true
-}
-
 // Readable visits the in-sync followers that have an offset; consumers may be redirected to them.
-func (p *Partition) Readable(offset int64, visit func(id int32, logEnd int64, caughtUp time.Time)) {
+func (p *Partition) Readable(offset int64, visit func(id int32, logEnd int64)) {
 	if p.role != Leading {
 		return
 	}
 	for i := range p.followers {
 		f := &p.followers[i]
 		if slices.Contains(p.isr, f.id) && f.logStart <= offset && offset <= f.logEnd {
-			visit(f.id, f.logEnd, f.caughtUp)
+			visit(f.id, f.logEnd)
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/heartbeat"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backoff"
@@ -46,7 +47,6 @@ type Config struct {
 	ClusterID   func() string
 	Incarnation uuid.UUID
 	Endpoints   []metadata.Endpoint
-	Features    map[string]metadata.VersionRange
 	// Rack is empty for none.
 	Rack string
 	// LogDirs and OfflineDirs are the directories that work and those that have failed; Cordoned those that take no new
@@ -249,10 +249,10 @@ func (m *Member) tryRegister(ctx context.Context) (int64, error) {
 		l.Name, l.Host, l.Port, l.SecurityProtocol = e.Name, e.Host, e.Port, e.SecurityProtocol
 		req.Listeners = append(req.Listeners, l)
 	}
-	for name, r := range m.config.Features {
-		f := kmsg.NewBrokerRegistrationRequestFeature()
-		f.Name, f.MinSupportedVersion, f.MaxSupportedVersion = name, r.Min, r.Max
-		req.Features = append(req.Features, f)
+	for _, f := range feature.All() {
+		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{
+			Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max,
+		})
 	}
 	if m.config.Rack != "" {
 		req.Rack = &m.config.Rack

@@ -496,7 +496,7 @@ func (r *Replica) Readable(offset int64) map[int32]int64 {
 		if r.machine.Role() != partition.Leading {
 			return
 		}
-		r.machine.Readable(offset, func(id int32, end int64, _ time.Time) { out[id] = end })
+		r.machine.Readable(offset, func(id int32, end int64) { out[id] = end })
 		out[r.env.Machine.Self] = r.machine.LogEnd()
 	})
 	if !answered {

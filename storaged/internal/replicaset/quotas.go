@@ -34,15 +34,15 @@ func (q *quotas) configure(c *configdef.Node) {
 // Throttle describes a replication quota.
 type Throttle struct {
 	Name string
-	// Bytes were counted since the start; Rate and Bound are in bytes per second.
-	Bytes, Rate, Bound int64
+	// Bytes were counted since the start; Rate is in bytes per second.
+	Bytes, Rate int64
 }
 
 // Throttles returns the replication quotas.
 func (s *Set) Throttles() []Throttle {
 	now := time.Now()
 	describe := func(name string, q *ratelimit.Quota) Throttle {
-		return Throttle{Name: name, Bytes: q.Total(), Rate: int64(q.Rate(now)), Bound: q.Bound()}
+		return Throttle{Name: name, Bytes: q.Total(), Rate: int64(q.Rate(now))}
 	}
 	return []Throttle{describe("leader", s.quotas.leader), describe("follower", s.quotas.follower), describe("log_dirs", s.quotas.moves)}
 }

@@ -10,16 +10,13 @@
 package replicaset
 
 import (
-	"context"
 	"log/slog"
 	"slices"
 	"sync"
 	"sync/atomic"
 
-	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
@@ -56,7 +53,7 @@ type Options struct {
 	Tiering Tiering
 	// Resolver gets the bytes of references to the relay; nil on a node without a zone.
 	Resolver *resolver.Resolver
-	// Coordinators verify transactions. If nil, appends that need verification are rejected.
+	// Coordinators verify transactions.
 	Coordinators transactionclient.Coordinators
 	// Usage has the tenants' limits and what they use; nil has none.
 	Usage *tenantusage.Meter
@@ -134,9 +131,6 @@ func New(o Options) *Set {
 	if o.Charge == nil {
 		o.Charge = func(string, bool) {}
 	}
-	if o.Coordinators == nil {
-		o.Coordinators = noCoordinators{}
-	}
 	s := &Set{o: o, replicas: map[kafka.TopicIDPartition]*replica.Replica{}, stopping: make(chan struct{})}
 	s.probing = make(chan struct{}, tierProbes)
 	s.images.init(reconcile.New(o.ID, o.Static))
@@ -204,14 +198,6 @@ func New(o Options) *Set {
 	s.cleaner = newCleaner(s)
 	s.scheduleMaintenance()
 	return s
-}
-
-// noCoordinators cannot be asked.
-type noCoordinators struct{}
-
-// Handle implements transactionclient.Coordinators.
-func (noCoordinators) Handle(context.Context, metadata.ShardKind, int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-	return nil, errcode.CoordinatorNotAvailable.Errorf("this node knows no coordinators")
 }
 
 // Start takes over the log directories and starts the background work. It must precede Publish.
