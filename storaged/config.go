@@ -1,12 +1,9 @@
 package storaged
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"log/slog"
-
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
@@ -61,11 +58,6 @@ type Metadata interface {
 	Acknowledge()
 }
 
-// Controller sends requests to the active controller; *controllerclient.Client is one.
-type Controller interface {
-	Request(ctx context.Context, req kmsg.Request, from controllerclient.Sender) (kmsg.Response, error)
-}
-
 // Coordinators takes requests to the owners of coordinator shards; *coordinatorclient.Client is one.
 type Coordinators = sharestateclient.Owners
 
@@ -76,7 +68,7 @@ type Relay = resolver.Relay
 type Deps struct {
 	// Metadata is the node's follower of the metadata log. It acknowledges with the epoch that Server.BrokerEpoch gives.
 	Metadata   Metadata
-	Controller Controller
+	Controller controllerclient.Requester
 	// ReportLoad tells the balancer the node's sizes and rates; nil tells nobody.
 	ReportLoad activity.LoadReporter
 	// Nodes returns other storage nodes by id.

@@ -3,7 +3,6 @@ package outbox
 import (
 	"context"
 	"errors"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -55,27 +54,19 @@ func (o *Outbox) assignReplicas(ctx context.Context, batch map[kafka.TopicIDPart
 		byDir[p.dir][k.TopicID] = append(byDir[p.dir][k.TopicID], k.Partition)
 	}
 	for dir, topics := range byDir {
-		d := kmsg.NewAssignReplicasToDirsRequestDirectory()
-		d.ID = dir
+		d := kmsg.AssignReplicasToDirsRequestDirectory{ID: dir}
 		for id, partitions := range topics {
-			t := kmsg.NewAssignReplicasToDirsRequestDirectoryTopic()
-			t.TopicID = id
+			t := kmsg.AssignReplicasToDirsRequestDirectoryTopic{TopicID: id}
 			for _, p := range partitions {
-				part := kmsg.NewAssignReplicasToDirsRequestDirectoryTopicPartition()
-				part.Partition = p
-				t.Partitions = append(t.Partitions, part)
+				t.Partitions = append(t.Partitions, kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{Partition: p})
 			}
 			d.Topics = append(d.Topics, t)
 		}
 		req.Directories = append(req.Directories, d)
 	}
-	resp, err := o.request(ctx, req)
+	r, err := request[*kmsg.AssignReplicasToDirsResponse](ctx, o, req)
 	if err != nil {
 		return err
-	}
-	r, ok := resp.(*kmsg.AssignReplicasToDirsResponse)
-	if !ok {
-		return fmt.Errorf("unexpected response type %T", resp)
 	}
 	if r.ErrorCode != 0 {
 		return errcode.Code(r.ErrorCode).Err()

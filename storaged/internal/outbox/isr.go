@@ -2,7 +2,6 @@ package outbox
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -38,9 +37,7 @@ func (o *Outbox) sendProposals(ctx context.Context, batch map[Leader]*partition.
 		if !ok {
 			at = len(req.Topics)
 			topics[k.TopicID] = at
-			t := kmsg.NewAlterPartitionRequestTopic()
-			t.TopicID = k.TopicID
-			req.Topics = append(req.Topics, t)
+			req.Topics = append(req.Topics, kmsg.AlterPartitionRequestTopic{TopicID: k.TopicID})
 		}
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, alterRequest(k.Partition, p))
 	}
@@ -72,8 +69,7 @@ func (o *Outbox) sendProposals(ctx context.Context, batch map[Leader]*partition.
 }
 
 func alterRequest(id int32, p *partition.AlterPartition) kmsg.AlterPartitionRequestTopicPartition {
-	out := kmsg.NewAlterPartitionRequestTopicPartition()
-	out.Partition, out.LeaderEpoch, out.PartitionEpoch = id, p.LeaderEpoch, p.PartitionEpoch
+	out := kmsg.AlterPartitionRequestTopicPartition{Partition: id, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch}
 	for _, m := range p.ISR {
 		e := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
 		e.BrokerID, e.BrokerEpoch = m.ID, m.BrokerEpoch
@@ -83,13 +79,9 @@ func alterRequest(id int32, p *partition.AlterPartition) kmsg.AlterPartitionRequ
 }
 
 func (o *Outbox) alterPartition(ctx context.Context, req *kmsg.AlterPartitionRequest) (map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition, error) {
-	resp, err := o.request(ctx, req)
+	r, err := request[*kmsg.AlterPartitionResponse](ctx, o, req)
 	if err != nil {
 		return nil, err
-	}
-	r, ok := resp.(*kmsg.AlterPartitionResponse)
-	if !ok {
-		return nil, fmt.Errorf("unexpected response type %T", resp)
 	}
 	if r.ErrorCode != 0 {
 		return nil, errcode.Code(r.ErrorCode).Err()

@@ -20,17 +20,12 @@ import (
 // requestTimeout bounds one request to the controller.
 const requestTimeout = 15 * time.Second
 
-// Controller sends requests to the active controller.
-type Controller interface {
-	Request(ctx context.Context, req kmsg.Request, from controllerclient.Sender) (kmsg.Response, error)
-}
-
 // Config identifies the sending node.
 type Config struct {
 	NodeID int32
 	// Epoch returns the node's broker epoch.
 	Epoch      func() int64
-	Controller Controller
+	Controller controllerclient.Requester
 	// Hosts reports whether the node still has a replica, so that retrying its assignment is worthwhile.
 	Hosts  func(kafka.TopicIDPartition) bool
 	Logger *slog.Logger
@@ -56,8 +51,8 @@ func (o *Outbox) Close() {
 	o.assignments.Close()
 }
 
-func (o *Outbox) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func request[R kmsg.Response](ctx context.Context, o *Outbox, req kmsg.Request) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return o.config.Controller.Request(ctx, req, controllerclient.Sender{Principal: "User:ANONYMOUS", Trusted: true})
+	return controllerclient.Ask[R](ctx, o.config.Controller, req, controllerclient.Sender{Principal: "User:ANONYMOUS", Trusted: true})
 }

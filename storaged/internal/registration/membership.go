@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -34,11 +35,6 @@ const (
 )
 
 var retryBackoff = backoff.Policy{Base: 50 * time.Millisecond, Max: 2 * time.Second}
-
-// Controller sends requests to the active controller.
-type Controller interface {
-	Request(ctx context.Context, req kmsg.Request, from controllerclient.Sender) (kmsg.Response, error)
-}
 
 // Config describes the node.
 type Config struct {
@@ -81,7 +77,7 @@ type Config struct {
 // Member keeps the node registered. It is safe for concurrent use.
 type Member struct {
 	config     Config
-	controller Controller
+	controller controllerclient.Requester
 	// nudge asks for a heartbeat at once.
 	nudge chan struct{}
 	stop  context.CancelFunc
@@ -104,7 +100,7 @@ type Member struct {
 }
 
 // New creates a member that does nothing until it is started.
-func New(c Config, controller Controller) *Member {
+func New(c Config, controller controllerclient.Requester) *Member {
 	return &Member{
 		config: c, controller: controller, nudge: make(chan struct{}, 1), done: make(chan struct{}),
 		epoch: -1, fenced: true, changed: make(chan struct{}),
@@ -162,12 +158,7 @@ func (m *Member) Nudge() {
 }
 
 // Heartbeat triggers an immediate heartbeat.
-func (m *Member) Heartbeat() {
-	select {
-	case m.nudge <- struct{}{}:
-	default: // a heartbeat is due already
-	}
-}
+func (m *Member) Heartbeat() { lifecycle.Wake(m.nudge) }
 
 // Leave requests a controlled shutdown and waits until the controller allows it or the context is done.
 func (m *Member) Leave(ctx context.Context) error {
@@ -259,13 +250,9 @@ func (m *Member) tryRegister(ctx context.Context) (int64, error) {
 	}
 	req.LogDirs = sorted(m.config.LogDirs())
 	req.PreviousBrokerEpoch = m.config.PreviousEpoch
-	resp, err := m.request(ctx, req)
+	r, err := request[*kmsg.BrokerRegistrationResponse](ctx, m, req)
 	if err != nil {
 		return -1, err
-	}
-	r, ok := resp.(*kmsg.BrokerRegistrationResponse)
-	if !ok {
-		return -1, fmt.Errorf("unexpected response type %T", resp)
 	}
 	return r.BrokerEpoch, errcode.Code(r.ErrorCode).Err()
 }
@@ -280,10 +267,10 @@ func sorted(ids []uuid.UUID) [][16]byte {
 	return out
 }
 
-func (m *Member) request(ctx context.Context, req kmsg.Request) (kmsg.Response, error) {
+func request[R kmsg.Response](ctx context.Context, m *Member, req kmsg.Request) (R, error) {
 	ctx, cancel := context.WithTimeout(ctx, max(m.config.Interval, time.Second))
 	defer cancel()
-	return m.controller.Request(ctx, req, controllerclient.Sender{Principal: "User:ANONYMOUS", Trusted: true})
+	return controllerclient.Ask[R](ctx, m.controller, req, controllerclient.Sender{Principal: "User:ANONYMOUS", Trusted: true})
 }
 
 // beat sends a heartbeat and waits for the next; false when the node must register again or the end has come.
@@ -311,13 +298,9 @@ func (m *Member) beat(ctx context.Context) bool {
 	req.CordonedLogDirs = sorted(m.config.Cordoned())
 	sent := time.Now()
 
-	resp, err := m.request(ctx, req)
+	r, err := request[*kmsg.BrokerHeartbeatResponse](ctx, m, req)
 	if ctx.Err() != nil {
 		return false
-	}
-	r, ok := resp.(*kmsg.BrokerHeartbeatResponse)
-	if err == nil && !ok {
-		err = fmt.Errorf("unexpected response type %T", resp)
 	}
 	if err == nil {
 		err = errcode.Code(r.ErrorCode).Err()

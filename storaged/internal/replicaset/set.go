@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -46,7 +47,7 @@ type Options struct {
 	// Epoch returns the node's broker epoch, or -1 while it is not registered.
 	Epoch      func() int64
 	Nodes      func(id int32) (storage.Node, error)
-	Controller outbox.Controller
+	Controller controllerclient.Requester
 	// FS holds the logs; nil means the operating system's file system.
 	FS vfs.FS
 	// Tiering, if set, is where damaged segments of tiered topics may be restored from.

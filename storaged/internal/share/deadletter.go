@@ -174,8 +174,8 @@ func (m *Manager) missingTopic(ctx context.Context, name string) error {
 		Topic: name, NumPartitions: -1, ReplicationFactor: -1,
 		Configs: []kmsg.CreateTopicsRequestTopicConfig{{Name: "errors.deadletterqueue.group.enable", Value: new("true")}},
 	}}
-	resp, err := m.config.Controller.Request(ctx, req, controllerclient.Sender{Trusted: true})
-	if created, ok := resp.(*kmsg.CreateTopicsResponse); err == nil && ok && len(created.Topics) == 1 {
+	created, err := controllerclient.Ask[*kmsg.CreateTopicsResponse](ctx, m.config.Controller, req, controllerclient.Sender{Trusted: true})
+	if err == nil && len(created.Topics) == 1 {
 		t := created.Topics[0]
 		if err = errcode.Code(t.ErrorCode).Err(); err != nil && t.ErrorMessage != nil {
 			err = errcode.Code(t.ErrorCode).Errorf("%s", *t.ErrorMessage)

@@ -56,16 +56,11 @@ type Tiering interface {
 	FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error)
 }
 
-// Controller creates dead-letter topics; *controllerclient.Client implements it.
-type Controller interface {
-	Request(ctx context.Context, req kmsg.Request, from controllerclient.Sender) (kmsg.Response, error)
-}
-
 // Services are the other services that a Manager calls.
 type Services struct {
 	States     States
 	Tiering    Tiering
-	Controller Controller
+	Controller controllerclient.Requester
 	Nodes      func(id int32) (storage.Node, error)
 }
 

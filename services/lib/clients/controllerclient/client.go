@@ -179,6 +179,21 @@ func (c *Client) Request(ctx context.Context, req kmsg.Request, from Sender) (km
 	return resp, nil
 }
 
+// Requester sends requests to the active controller; *Client is one.
+type Requester interface {
+	Request(ctx context.Context, req kmsg.Request, from Sender) (kmsg.Response, error)
+}
+
+// Ask is Request with a response of the type R.
+func Ask[R kmsg.Response](ctx context.Context, c Requester, req kmsg.Request, from Sender) (R, error) {
+	resp, err := c.Request(ctx, req, from)
+	typed, ok := resp.(R)
+	if err == nil && !ok {
+		err = fmt.Errorf("unexpected response type %T", resp)
+	}
+	return typed, err
+}
+
 // SetActive sets the address of the active controller.
 func (c *Client) SetActive(address string) {
 	if address == "" {
