@@ -49,9 +49,7 @@ func (n *Node) Answer(dir int) {
 }
 
 func (n *Node) resume(r *hosted) {
-	queued := r.queued
-	r.queued = nil
-	for _, event := range queued {
+	for _, event := range drain(&r.queued) {
 		event()
 		n.settle(r)
 	}

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"cmp"
 	"log/slog"
 	"maps"
 	"math"
@@ -96,14 +97,8 @@ type Proposal struct {
 	Key            kafka.TopicIDPartition
 	LeaderEpoch    int32
 	PartitionEpoch int32
-	ISR            []Member
+	ISR            []partition.Member
 	asked          *partition.AlterPartition
-}
-
-// Member is a replica in a proposed ISR; its epoch is -1 where the leader does not know it.
-type Member struct {
-	ID          int32
-	BrokerEpoch int64
 }
 
 // New starts a node, which has no replicas before it has been registered and told the metadata.
@@ -286,10 +281,7 @@ func (n *Node) checkpointsFell() {
 // sorted are the replicas in the order of their partitions.
 func (n *Node) sorted() []*hosted {
 	return slices.SortedFunc(maps.Values(n.replicas), func(a, b *hosted) int {
-		if c := slices.Compare(a.key.TopicID[:], b.key.TopicID[:]); c != 0 {
-			return c
-		}
-		return int(a.key.Partition - b.key.Partition)
+		return cmp.Or(slices.Compare(a.key.TopicID[:], b.key.TopicID[:]), cmp.Compare(a.key.Partition, b.key.Partition))
 	})
 }
 
@@ -338,10 +330,7 @@ var _ replica.Host = (*host)(nil)
 
 // AlterPartition implements replica.Host.
 func (h *host) AlterPartition(r *replica.Replica, p *partition.AlterPartition) {
-	out := Proposal{Key: r.Key(), LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, asked: p}
-	for _, m := range p.ISR {
-		out.ISR = append(out.ISR, Member(m))
-	}
+	out := Proposal{Key: r.Key(), LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: p.ISR, asked: p}
 	h.proposals = append(h.proposals, out)
 }
 

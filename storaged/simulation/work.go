@@ -166,35 +166,28 @@ func (n *Node) DeleteRecords(k kafka.TopicIDPartition, offset int64) errcode.Cod
 }
 
 // TakeProposals are the ISRs that leaders have asked for since the last call.
-func (n *Node) TakeProposals() []Proposal {
-	out := n.proposals
-	n.proposals = nil
-	return out
-}
+func (n *Node) TakeProposals() []Proposal { return drain(&n.proposals) }
 
 // TakeMoved are the partitions whose copying has begun, ended or changed since the last call.
-func (n *Node) TakeMoved() []kafka.TopicIDPartition {
-	out := n.moved
-	n.moved = nil
-	return out
-}
+func (n *Node) TakeMoved() []kafka.TopicIDPartition { return drain(&n.moved) }
 
 // TakeRolled are the partitions in whose logs a segment has ended since the last call: they are to be flushed.
-func (n *Node) TakeRolled() []kafka.TopicIDPartition {
-	out := n.rolled
-	n.rolled = nil
+func (n *Node) TakeRolled() []kafka.TopicIDPartition { return drain(&n.rolled) }
+
+func drain[T any](list *[]T) []T {
+	out := *list
+	*list = nil
 	return out
 }
 
 // TakeSyncs returns the syncs that leaders have started since the last call, each to be run once.
 func (n *Node) TakeSyncs() (syncs []func()) {
-	for _, r := range n.syncs {
+	for _, r := range drain(&n.syncs) {
 		syncs = append(syncs, func() {
 			r.Sync()
 			n.settle(&hosted{Replica: r})
 		})
 	}
-	n.syncs = nil
 	return syncs
 }
 
@@ -234,10 +227,9 @@ func (n *Node) Flush(k kafka.TopicIDPartition) {
 
 // Checkpoints returns the periodic checkpoints, and runs pending file deletions.
 func (n *Node) Checkpoints() map[kafka.TopicIDPartition]Checkpoint {
-	for _, f := range n.removals {
+	for _, f := range drain(&n.removals) {
 		f()
 	}
-	n.removals = nil
 	n.o.Checkpoints = n.look()
 	return n.o.Checkpoints
 }
@@ -255,25 +247,18 @@ func (n *Node) look() map[kafka.TopicIDPartition]Checkpoint {
 }
 
 // FailedDirectories are the directories that cannot be used any more.
-func (n *Node) FailedDirectories() []uuid.UUID {
-	var out []uuid.UUID
-	for i, failed := range n.failed {
-		if failed {
-			out = append(out, n.o.Directories[i].ID)
-		}
-	}
-	return out
-}
+func (n *Node) FailedDirectories() []uuid.UUID { return n.directories(true) }
 
 // OnlineDirectories returns the directories that have not failed.
-func (n *Node) OnlineDirectories() []uuid.UUID {
-	var out []uuid.UUID
-	for i, failed := range n.failed {
-		if !failed {
-			out = append(out, n.o.Directories[i].ID)
+func (n *Node) OnlineDirectories() []uuid.UUID { return n.directories(false) }
+
+func (n *Node) directories(failed bool) (ids []uuid.UUID) {
+	for i, d := range n.o.Directories {
+		if n.failed[i] == failed {
+			ids = append(ids, d.ID)
 		}
 	}
-	return out
+	return ids
 }
 
 // HeededNotices returns the offsets of the notices that the replicas have heeded last.

@@ -28,15 +28,8 @@ func (m *Monitor) ReportLoads(send LoadReporter) {
 		if now.Before(due) || m.replicas.Ready() != nil {
 			return
 		}
-		ctx, cancel := context.WithTimeout(context.Background(), loadInterval)
+		ctx, cancel := context.WithTimeout(m.replicas.Context(), loadInterval)
 		defer cancel()
-		go func() {
-			select {
-			case <-m.replicas.Stopping():
-				cancel()
-			case <-ctx.Done():
-			}
-		}()
 		// A failure is not logged: heartbeats report a controller that is away, and one of an older release has no balancer.
 		due = now.Add(loadInterval)
 		if resp, err := send(ctx, m.load(now)); err == nil && resp.GetIntervalMs() > 0 {

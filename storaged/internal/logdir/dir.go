@@ -38,7 +38,8 @@ type Dir struct {
 	// replicas is how many replicas live here, for placement.
 	replicas atomic.Int64
 
-	highWatermarks, recoveryPoints, logStarts, cleaned Offsets
+	// checkpoints are those from when the directory was opened, by the names of their files.
+	checkpoints map[string]Offsets
 	// ignored are the files that were damaged when the directory was opened.
 	ignored []error
 	// clusterID and nodeID are set by Stamp.
@@ -47,7 +48,7 @@ type Dir struct {
 }
 
 func newDir(path string) *Dir {
-	return &Dir{path: path, epoch: noEpoch, volume: space.New(path), watch: stall.New()}
+	return &Dir{path: path, epoch: noEpoch, volume: space.New(path), watch: stall.New(), checkpoints: map[string]Offsets{}}
 }
 
 // openDir locks a directory and reads the files at its root.
@@ -87,10 +88,8 @@ func (d *Dir) open(nodeID int32) (meta, error) {
 	if d.epoch, d.clean, err = takeCleanShutdown(d.path); err != nil {
 		return m, err
 	}
-	for name, into := range map[string]*Offsets{
-		HighWatermarkFile: &d.highWatermarks, RecoveryPointFile: &d.recoveryPoints, LogStartFile: &d.logStarts, CleanerFile: &d.cleaned,
-	} {
-		if *into, err = ReadOffsets(d.file(name)); d.ignoreDamage(err) != nil {
+	for _, name := range []string{HighWatermarkFile, RecoveryPointFile, LogStartFile, CleanerFile} {
+		if d.checkpoints[name], err = ReadOffsets(d.file(name)); d.ignoreDamage(err) != nil {
 			return m, err
 		}
 	}
@@ -154,16 +153,15 @@ func (d *Dir) Fail(err error) bool { return d.failure.CompareAndSwap(nil, &err) 
 
 // Checkpointed returns what was checkpointed for a replica when the directory was opened; 0 where nothing was.
 func (d *Dir) Checkpointed(r kafka.TopicPartition) (highWatermark, recoveryPoint, logStart int64) {
-	return d.highWatermarks[r], d.recoveryPoints[r], d.logStarts[r]
+	return d.checkpoints[HighWatermarkFile][r], d.checkpoints[RecoveryPointFile][r], d.checkpoints[LogStartFile][r]
 }
 
 // CleanedTo is the offset up to which a replica's log was clean when the directory was opened; 0 when it never was.
-func (d *Dir) CleanedTo(r kafka.TopicPartition) int64 { return d.cleaned[r] }
+func (d *Dir) CleanedTo(r kafka.TopicPartition) int64 { return d.checkpoints[CleanerFile][r] }
 
 // KeepCheckpointed copies a replica's entry of a checkpoint, as it was when the directory was opened, for a log that is not open.
 func (d *Dir) KeepCheckpointed(name string, r kafka.TopicPartition, into Offsets) {
-	found := map[string]Offsets{HighWatermarkFile: d.highWatermarks, RecoveryPointFile: d.recoveryPoints, LogStartFile: d.logStarts, CleanerFile: d.cleaned}
-	if offset, ok := found[name][r]; ok {
+	if offset, ok := d.checkpoints[name][r]; ok {
 		into[r] = offset
 	}
 }

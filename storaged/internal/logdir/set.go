@@ -192,7 +192,7 @@ func (s *Set) PreviousEpoch() int64 {
 
 // MayHaveLost reports whether a replica that was not found may have existed: a directory is blank, or has a checkpoint for it.
 func (s *Set) MayHaveLost(r kafka.TopicPartition) bool {
-	return slices.ContainsFunc(s.dirs, func(d *Dir) bool { return d.blank || d.highWatermarks[r] > 0 })
+	return slices.ContainsFunc(s.dirs, func(d *Dir) bool { return d.blank || d.checkpoints[HighWatermarkFile][r] > 0 })
 }
 
 // All returns the directories in configuration order, including failed ones.
@@ -200,13 +200,7 @@ func (s *Set) All() []*Dir { return s.dirs }
 
 // Online returns the directories that have not failed.
 func (s *Set) Online() []*Dir {
-	var out []*Dir
-	for _, d := range s.dirs {
-		if d.Err() == nil {
-			out = append(out, d)
-		}
-	}
-	return out
+	return slices.DeleteFunc(slices.Clone(s.dirs), func(d *Dir) bool { return !d.works() })
 }
 
 // Offline returns the ids of the failed directories, where known.

@@ -86,9 +86,7 @@ func describeReplicas(replicas []held) []kmsg.DescribeLogDirsResponseDirTopic {
 	var out []kmsg.DescribeLogDirsResponseDirTopic
 	for _, h := range replicas {
 		if len(out) == 0 || out[len(out)-1].Topic != h.replica.Topic() {
-			t := kmsg.NewDescribeLogDirsResponseDirTopic()
-			t.Topic = h.replica.Topic()
-			out = append(out, t)
+			out = append(out, kmsg.DescribeLogDirsResponseDirTopic{Topic: h.replica.Topic()})
 		}
 		p := kmsg.NewDescribeLogDirsResponseDirTopicPartition()
 		p.Partition, p.Size, p.OffsetLag, p.IsFuture = h.replica.Key().Partition, h.size, h.lag, h.future

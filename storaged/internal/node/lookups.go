@@ -94,11 +94,7 @@ func (n *Node) OffsetForLeaderEpoch(ctx context.Context, req *storagev1.OffsetFo
 }
 
 func (n *Node) epochEnd(q *storagev1.OffsetForLeaderEpochPartition, out *storagev1.OffsetForLeaderEpochPartitionResult) errcode.Code {
-	k, ok := keyOf(q.GetTopicId(), q.GetPartition())
-	if !ok {
-		return errcode.UnknownTopicId
-	}
-	r, code, _ := n.find(k)
+	r, code := n.leader(q.GetTopicId(), q.GetPartition())
 	if r == nil {
 		return code
 	}

@@ -24,13 +24,10 @@ func (n *Node) alterReplicaLogDirs(req *kmsg.AlterReplicaLogDirsRequest) *kmsg.A
 			if !ok {
 				i = len(resp.Topics)
 				at[t.Topic] = i
-				out := kmsg.NewAlterReplicaLogDirsResponseTopic()
-				out.Topic = t.Topic
-				resp.Topics = append(resp.Topics, out)
+				resp.Topics = append(resp.Topics, kmsg.AlterReplicaLogDirsResponseTopic{Topic: t.Topic})
 			}
 			for _, p := range t.Partitions {
-				out := kmsg.NewAlterReplicaLogDirsResponseTopicPartition()
-				out.Partition = p
+				out := kmsg.AlterReplicaLogDirsResponseTopicPartition{Partition: p}
 				if err := n.replicas.MoveReplica(t.Topic, p, d.Dir); err != nil {
 					if _, ok := failures.Allow(time.Now(), time.Second, loggedMoveFailures); ok {
 						n.o.Logger.Warn("cannot move a replica", "topic", t.Topic, "partition", p, "to", d.Dir, "error", err)

@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
@@ -76,12 +77,7 @@ func (r *Replica) deleteBelow(offset int64, pruneShard bool) (int64, error) {
 // ForgetDelete cancels the wait of a deletion that timed out.
 func (r *Replica) ForgetDelete(result chan<- Deleted) {
 	r.post(event{do: func() {
-		for i := range r.deletes {
-			if r.deletes[i].result == result {
-				r.dropDelete(i)
-				return
-			}
-		}
+		r.dropDeletes(func(w waitingDelete) bool { return w.result == result })
 	}})
 }
 
@@ -91,25 +87,23 @@ func (r *Replica) finishDeletes() {
 		return
 	}
 	low := r.machine.LowWatermark()
-	for i := len(r.deletes) - 1; i >= 0; i-- {
-		if w := r.deletes[i]; w.offset <= low {
+	r.dropDeletes(func(w waitingDelete) bool {
+		if w.offset <= low {
 			w.result <- Deleted{LowWatermark: low}
-			r.dropDelete(i)
 		}
-	}
+		return w.offset <= low
+	})
 }
 
 func (r *Replica) failDeletes(code errcode.Code) {
-	for i := len(r.deletes) - 1; i >= 0; i-- {
-		r.deletes[i].result <- Deleted{Code: code, LowWatermark: -1}
-		r.dropDelete(i)
-	}
+	r.dropDeletes(func(w waitingDelete) bool {
+		w.result <- Deleted{Code: code, LowWatermark: -1}
+		return true
+	})
 }
 
-func (r *Replica) dropDelete(i int) {
-	r.env.Metrics.WaitingDeletes.Add(-1)
-	last := len(r.deletes) - 1
-	r.deletes[i] = r.deletes[last]
-	r.deletes[last] = waitingDelete{}
-	r.deletes = r.deletes[:last]
+func (r *Replica) dropDeletes(over func(waitingDelete) bool) {
+	before := len(r.deletes)
+	r.deletes = slices.DeleteFunc(r.deletes, over)
+	r.env.Metrics.WaitingDeletes.Add(int64(len(r.deletes) - before))
 }

@@ -39,11 +39,7 @@ func (r *Replica) try(f func()) bool {
 	if r.Disk().Hung {
 		return false
 	}
-	done := make(chan struct{})
-	r.post(event{do: func() {
-		defer close(done)
-		f()
-	}})
+	done := r.begin(f)
 	for check := time.Tick(stall.Tick); ; {
 		select {
 		case <-done:

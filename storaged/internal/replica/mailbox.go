@@ -117,11 +117,14 @@ func (r *Replica) handle(events []event) {
 }
 
 // Do runs a function in the replica's loop and waits for it.
-func (r *Replica) Do(f func()) {
+func (r *Replica) Do(f func()) { <-r.begin(f) }
+
+// begin runs a function in the replica's loop, and returns a channel that is closed when it is done.
+func (r *Replica) begin(f func()) <-chan struct{} {
 	done := make(chan struct{})
 	r.post(event{do: func() {
 		defer close(done)
 		f()
 	}})
-	<-done
+	return done
 }

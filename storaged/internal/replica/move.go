@@ -4,18 +4,11 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/storaged/internal/log"
-	"chancery.example/chancery.git/storaged/internal/logdir"
 )
 
-// Home is where a replica lives after a move.
-type Home struct {
-	Dir *logdir.Dir
-	// Log is nil if the replica lost its log during the move, which leaves it offline.
-	Log *log.Log
-}
-
 // Move switches the replica to another log directory. change runs in the loop, so nothing is written meanwhile; it receives
-// the current log and returns the new location, or false to stay. Move returns that result, or false for an offline replica.
+// the current log and returns the new location, or false to stay. A location without a log leaves the replica offline.
+// Move returns that result, or false for an offline replica.
 func (r *Replica) Move(change func(present *log.Log) (Home, bool)) bool {
 	moved := false
 	r.Do(func() {
@@ -27,13 +20,13 @@ func (r *Replica) Move(change func(present *log.Log) (Home, bool)) bool {
 			return
 		}
 		if to.Log == nil {
-			r.home.Store(&home{to.Dir, r.Log()})
+			r.home.Store(&Home{to.Dir, r.Log()})
 			r.goOffline()
 			return
 		}
 		to.Log.SetConfig(r.config)
 		to.Log.SetRemoteEndOffset(r.Log().RemoteEndOffset())
-		r.home.Store(&home{to.Dir, to.Log})
+		r.home.Store(&to)
 		to.Log.SetHighWatermark(r.machine.HighWatermark())
 		r.publish()
 	})

@@ -100,7 +100,7 @@ type Replica struct {
 	key   kafka.TopicIDPartition
 	topic string
 	env   *Env
-	home  atomic.Pointer[home]
+	home  atomic.Pointer[Home]
 	// shards is the kind of shards whose state the topic holds; 0 for ordinary topics.
 	shards metadata.ShardKind
 	// tally is nil unless the topic is a tenant's.
@@ -156,11 +156,11 @@ type Replica struct {
 	verified      verified
 }
 
-// home is where a replica lives. It changes when the replica moves to another log directory of the node.
-type home struct {
-	// dir is nil when it is not known, log when the replica is offline, because its directory has failed.
-	dir *logdir.Dir
-	log *log.Log
+// Home is where a replica lives. It changes when the replica moves to another log directory of the node.
+type Home struct {
+	// Dir is nil when it is not known, Log when the replica is offline, because its directory has failed.
+	Dir *logdir.Dir
+	Log *log.Log
 }
 
 // Options configures a Replica.
@@ -180,7 +180,7 @@ type Options struct {
 func New(env *Env, o Options) *Replica {
 	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, verified: noneVerified, truncations: 1}
 	r.box.loop, r.tally = r.loop, env.Usage.Of(tenant.PrefixOf(o.Topic))
-	r.home.Store(&home{o.Dir, o.Log})
+	r.home.Store(&Home{o.Dir, o.Log})
 	var start, end int64
 	if o.Log != nil {
 		start, end = o.Log.LogStartOffset(), o.Log.LogEndOffset()
@@ -210,13 +210,13 @@ func (r *Replica) Name() kafka.TopicPartition {
 func (r *Replica) Shards() metadata.ShardKind { return r.shards }
 
 // Dir is the replica's log directory; nil when it is not known.
-func (r *Replica) Dir() *logdir.Dir { return r.home.Load().dir }
+func (r *Replica) Dir() *logdir.Dir { return r.home.Load().Dir }
 
 // View is the current state.
 func (r *Replica) View() *View { return r.view.Load() }
 
 // Log returns the log for reading, or nil if the replica is offline. A move between directories closes and replaces it.
-func (r *Replica) Log() *log.Log { return r.home.Load().log }
+func (r *Replica) Log() *log.Log { return r.home.Load().Log }
 
 // Producers returns the log's active producers.
 func (r *Replica) Producers() []log.Producer { return r.Log().ActiveProducers() }
@@ -297,36 +297,25 @@ func (r *Replica) Configure(c *configdef.Topic) {
 }
 
 // BrokersChanged re-evaluates the ISR after nodes were fenced, unfenced or restarted.
-func (r *Replica) BrokersChanged() {
-	r.post(event{do: func() {
-		now := r.env.now()
-		r.apply(r.machine.BrokersChanged(now))
-	}})
-}
+func (r *Replica) BrokersChanged() { r.step(r.machine.BrokersChanged) }
 
 // Tick looks for followers that lag.
-func (r *Replica) Tick() {
-	r.post(event{do: func() {
-		now := r.env.now()
-		r.apply(r.machine.Tick(now))
-	}})
-}
+func (r *Replica) Tick() { r.step(r.machine.Tick) }
 
 // Altered delivers an accepted ISR proposal.
 func (r *Replica) Altered(p *partition.AlterPartition, a partition.Altered) {
-	r.post(event{do: func() {
-		now := r.env.now()
-		r.apply(r.machine.AlterPartitionDone(now, p, a))
-	}})
+	r.step(func(now time.Time) partition.Effects { return r.machine.AlterPartitionDone(now, p, a) })
 }
 
 // AlterFailed delivers a rejected or undelivered ISR proposal.
 func (r *Replica) AlterFailed(p *partition.AlterPartition, code errcode.Code) {
 	r.env.Metrics.FailedISRUpdates.Add(1)
-	r.post(event{do: func() {
-		now := r.env.now()
-		r.apply(r.machine.AlterPartitionFailed(now, p, code))
-	}})
+	r.step(func(now time.Time) partition.Effects { return r.machine.AlterPartitionFailed(now, p, code) })
+}
+
+// step has the loop give an event to the machine, and carry out the effects.
+func (r *Replica) step(take func(now time.Time) partition.Effects) {
+	r.post(event{do: func() { r.apply(take(r.env.now())) }})
 }
 
 // usable reports whether the log may be written to.

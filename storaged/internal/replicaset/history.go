@@ -52,24 +52,15 @@ func (f *refills) run() {
 
 // refill returns nil also if it is too early.
 func (s *Set) refill(r *replica.Replica) error {
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	go func() {
-		select {
-		case <-s.Stopping():
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
 	var err error
 	switch v := r.View(); {
 	case v.Leads() && !r.Log().Config().RemoteLogDeleteOnDisable:
 		// The objects stay, and consumers read them.
 	case v.Leads():
-		err = s.refillLeader(ctx, r, v)
+		err = s.refillLeader(s.ctx, r, v)
 	case v.Leader >= 0:
 		// A follower waits until its leader has decided where the log starts, and has it all.
-		if err = refill.Fill(ctx, r, []scrub.Copy{s.peerCopy(v.Leader, r.Key())}); errors.Is(err, refill.ErrNoCopy) {
+		if err = refill.Fill(s.ctx, r, []scrub.Copy{s.peerCopy(v.Leader, r.Key())}); errors.Is(err, refill.ErrNoCopy) {
 			return nil
 		}
 	}

@@ -3,8 +3,8 @@ package replicaset
 import (
 	"runtime"
 	"sync"
-	"sync/atomic"
 
+	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 )
 
@@ -21,24 +21,7 @@ func perDir[T any](s *Set, lists map[*logdir.Dir][]T, do func(T)) {
 // ioParallelism is how many goroutines may wait for disks at a time.
 func ioParallelism() int { return 4 * runtime.GOMAXPROCS(0) }
 
-// inParallel processes a list with up to workers goroutines.
-func inParallel[T any](workers int, list []T, do func(T)) {
-	workers = min(len(list), workers)
-	if workers <= 1 {
-		for _, x := range list {
-			do(x)
-		}
-		return
-	}
-	// With a channel, the goroutine that feeds it would queue behind a busy worker while the others idle.
-	var taken atomic.Int64
-	var done sync.WaitGroup
-	for range workers {
-		done.Go(func() {
-			for n := taken.Add(1); n <= int64(len(list)); n = taken.Add(1) {
-				do(list[n-1])
-			}
-		})
-	}
-	done.Wait()
+// inParallel processes a list with up to limit goroutines.
+func inParallel[T any](limit int, list []T, do func(T)) {
+	workers.Each(len(list), max(1, limit), func(i int) { do(list[i]) })
 }

@@ -10,7 +10,9 @@
 package replicaset
 
 import (
+	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -75,9 +77,12 @@ type Set struct {
 	config atomic.Pointer[configdef.Node]
 	images images
 	// dirs is set by Start, before started.
-	dirs     *logdir.Set
-	started  atomic.Bool
-	stopping chan struct{}
+	dirs    *logdir.Set
+	started atomic.Bool
+	// ctx ends, and stopping is closed, when Stop begins.
+	ctx      context.Context
+	cancel   context.CancelFunc
+	stopping <-chan struct{}
 
 	mu       sync.RWMutex
 	replicas map[kafka.TopicIDPartition]*replica.Replica
@@ -132,7 +137,9 @@ func New(o Options) *Set {
 	if o.Charge == nil {
 		o.Charge = func(string, bool) {}
 	}
-	s := &Set{o: o, replicas: map[kafka.TopicIDPartition]*replica.Replica{}, stopping: make(chan struct{})}
+	s := &Set{o: o, replicas: map[kafka.TopicIDPartition]*replica.Replica{}}
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.stopping = s.ctx.Done()
 	s.probing = make(chan struct{}, tierProbes)
 	s.images.init(reconcile.New(o.ID, o.Static))
 	s.checkpoints.init()
@@ -219,7 +226,7 @@ func (s *Set) Start(dirs *logdir.Set) {
 
 // Stop stops the background work, fails waiting requests, closes the logs and writes the checkpoints.
 func (s *Set) Stop() {
-	close(s.stopping)
+	s.cancel()
 	// Outside the lock: a request in flight may be waiting for this node to take an image.
 	s.outbox.Close()
 	s.images.applying.Lock()
@@ -269,17 +276,13 @@ func (s *Set) closeLogs() {
 }
 
 // Running reports whether Start has been called and Stop has not.
-func (s *Set) Running() bool {
-	select {
-	case <-s.stopping:
-		return false
-	default:
-		return s.started.Load()
-	}
-}
+func (s *Set) Running() bool { return s.started.Load() && s.ctx.Err() == nil }
 
 // Stopping is closed when Stop begins.
 func (s *Set) Stopping() <-chan struct{} { return s.stopping }
+
+// Context ends when Stop begins.
+func (s *Set) Context() context.Context { return s.ctx }
 
 // Config returns the node's current configuration, including dynamic broker configs.
 func (s *Set) Config() *configdef.Node { return s.config.Load() }
@@ -291,11 +294,7 @@ func (s *Set) Env() *replica.Env { return s.env }
 func (s *Set) All() []*replica.Replica {
 	s.mu.RLock()
 	defer s.mu.RUnlock()
-	out := make([]*replica.Replica, 0, len(s.replicas))
-	for _, r := range s.replicas {
-		out = append(out, r)
-	}
-	return out
+	return slices.AppendSeq(make([]*replica.Replica, 0, len(s.replicas)), maps.Values(s.replicas))
 }
 
 // Lookup returns the replica of a partition, or nil.

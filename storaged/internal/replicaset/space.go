@@ -78,13 +78,8 @@ func (s *Set) ReplicationStalled(r *replica.Replica) { s.stalled.Store(r, nil) }
 
 // retainFull applies retention in the directories that are short of space.
 func (s *Set) retainFull() {
-	if s.FullDirs() == nil {
-		return
-	}
-	for _, r := range s.All() {
-		if s.Running() && r.SpaceLevel() > space.Normal {
-			s.retainIn(r, time.Now())
-		}
+	if s.FullDirs() != nil {
+		s.retain(func(r *replica.Replica) bool { return r.SpaceLevel() > space.Normal })
 	}
 }
 

@@ -71,9 +71,10 @@ func (s *Set) scheduleMaintenance() {
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.recoveryPoints) })
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.cleanerOffsets) })
 	every("log.flush.start.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.logStarts) })
-	every("log.retention.check.interval.ms", s.retain)
+	every("log.retention.check.interval.ms", func() { s.retain(func(*replica.Replica) bool { return true }) })
 	every("producer.id.expiration.check.interval.ms", s.expireProducers)
-	every("remote.log.manager.task.interval.ms", s.retainTiered)
+	// The local part of a tiered log may be meant to be short.
+	every("remote.log.manager.task.interval.ms", func() { s.retain((*replica.Replica).Tiered) })
 	every("log.flush.scheduler.interval.ms", s.flushDue)
 }
 
@@ -134,31 +135,12 @@ func (s *Set) writeIndexes() {
 	})
 }
 
-// retain applies retention to every log.
-func (s *Set) retain() {
+// retain applies retention to the selected logs, except on disks that hang.
+func (s *Set) retain(selected func(*replica.Replica) bool) {
 	now := time.Now()
 	for _, r := range s.All() {
-		select {
-		case <-s.stopping:
-			return
-		default:
-		}
-		s.retainIn(r, now)
-	}
-}
-
-func (s *Set) retainIn(r *replica.Replica, now time.Time) {
-	if !r.Disk().Hung {
-		s.await(r.Dir(), r.Retain(now))
-	}
-}
-
-// retainTiered is retain for tiered logs alone, whose local part may be meant to be short.
-func (s *Set) retainTiered() {
-	now := time.Now()
-	for _, r := range s.All() {
-		if r.Tiered() {
-			s.retainIn(r, now)
+		if s.ctx.Err() == nil && selected(r) && !r.Disk().Hung {
+			s.await(r.Dir(), r.Retain(now))
 		}
 	}
 }

@@ -61,13 +61,8 @@ func (s *Set) retainForTenants() {
 			full[t.Prefix] = true
 		}
 	}
-	if len(full) == 0 {
-		return
-	}
-	for _, r := range s.All() {
-		if s.Running() && full[tenant.PrefixOf(r.Topic())] {
-			s.await(r.Dir(), r.Retain(time.Now()))
-		}
+	if len(full) > 0 {
+		s.retain(func(r *replica.Replica) bool { return full[tenant.PrefixOf(r.Topic())] })
 	}
 }
 

@@ -113,10 +113,7 @@ func (s *Scrubber) Suspect(r *replica.Replica, baseOffset int64) {
 	defer s.mu.Unlock()
 	if key := (caseKey{r, baseOffset}); s.cases[key] == nil {
 		s.cases[key] = &damageCase{}
-		select {
-		case s.wake <- struct{}{}:
-		default: // already signaled
-		}
+		lifecycle.Wake(s.wake)
 	}
 }
 
