@@ -27,11 +27,11 @@ type Options struct {
 	LogLevel *slog.LevelVar
 }
 
-// Process is the services of one target, wired and in order. It is a lifecycle.Service.
+// Process is the services of one target, wired and in order. It is a lifecycle.Service. The context of Start bounds the start: a
+// service that waits for others, such as controllers that are not there yet, waits as long as it lives.
 type Process struct {
-	target Target
-	parts  *parts
-	group  *lifecycle.Group
+	lifecycle.Service
+	parts *parts
 }
 
 // New puts a process together; nothing runs yet. An error says which setting is wrong or missing.
@@ -60,21 +60,8 @@ func New(o Options) (*Process, error) {
 			group.Add(c.name, s)
 		}
 	}
-	return &Process{target: o.Target, parts: p, group: group}, nil
+	return &Process{Service: group, parts: p}, nil
 }
-
-// Start starts the services in order. The context bounds the start: a service that waits for others, such as controllers
-// that are not there yet, waits as long as it lives.
-func (p *Process) Start(ctx context.Context) error { return p.group.Start(ctx) }
-
-// Stop stops the services in reverse order.
-func (p *Process) Stop(ctx context.Context) error { return p.group.Stop(ctx) }
-
-// Failed returns the first failure of a service.
-func (p *Process) Failed() <-chan error { return p.group.Failed() }
-
-// Ready is nil while every service can take work.
-func (p *Process) Ready() error { return p.group.Ready() }
 
 // AwaitReady waits until every service can take work.
 func (p *Process) AwaitReady(ctx context.Context) error {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 )
@@ -57,10 +58,7 @@ func (g *Gatherer) followForwarder(ctx context.Context) {
 func (g *Gatherer) stayAttached(ctx context.Context, forwarder instance) {
 	for ctx.Err() == nil {
 		_ = g.attach(ctx, forwarder) // Reports name the gateways that are missing.
-		select {
-		case <-ctx.Done():
-		case <-time.After(reattachAfter):
-		}
+		_ = lifecycle.Sleep(ctx, reattachAfter)
 	}
 }
 

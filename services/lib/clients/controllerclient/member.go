@@ -51,24 +51,10 @@ func Endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
 	return out
 }
 
-// controller is what a member needs of a Client.
-type controller interface {
-	register(ctx context.Context, req *controllerv1.RegisterServiceRequest) (*controllerv1.RegisterServiceResponse, error)
-	heartbeat(ctx context.Context, req *controllerv1.ServiceHeartbeatRequest) (*controllerv1.ServiceHeartbeatResponse, error)
-}
-
-func (c *Client) register(ctx context.Context, req *controllerv1.RegisterServiceRequest) (*controllerv1.RegisterServiceResponse, error) {
-	return ask(ctx, c, true, controllerv1.ControllerClient.RegisterService, req)
-}
-
-func (c *Client) heartbeat(ctx context.Context, req *controllerv1.ServiceHeartbeatRequest) (*controllerv1.ServiceHeartbeatResponse, error) {
-	return ask(ctx, c, true, controllerv1.ControllerClient.ServiceHeartbeat, req)
-}
-
 // Member keeps an instance registered: it sends heartbeats, registers again if the controller forgot it, and unregisters at Stop.
 // It is a lifecycle.Service, ready while the instance is registered and unfenced.
 type Member struct {
-	controller  controller
+	controller  *Client
 	config      MemberConfig
 	incarnation uuid.UUID
 
@@ -90,9 +76,7 @@ type Member struct {
 }
 
 // NewMember creates a member; Start registers it.
-func NewMember(c *Client, config MemberConfig) *Member { return newMember(c, config) }
-
-func newMember(c controller, config MemberConfig) *Member {
+func NewMember(c *Client, config MemberConfig) *Member {
 	if config.HeartbeatInterval == 0 {
 		config.HeartbeatInterval = defaultHeartbeatInterval
 	}
@@ -217,7 +201,7 @@ func (m *Member) join(ctx context.Context) bool {
 	}
 	lastCode := errcode.None
 	for attempt := 1; !m.leaving(); attempt++ {
-		resp, err := m.controller.register(ctx, req)
+		resp, err := ask(ctx, m.controller, true, controllerv1.ControllerClient.RegisterService, req)
 		if err == nil {
 			m.update(func() { m.epoch, m.fenced, m.released, m.refusal = resp.GetEpoch(), true, false, nil })
 			m.config.Logger.Info("registered with the controller", "kind", m.config.Kind.String(), "id", m.config.ID, "epoch", resp.GetEpoch())
@@ -261,7 +245,7 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 	m.mu.Unlock()
 	ctx, cancel := context.WithTimeout(ctx, max(m.config.HeartbeatInterval, attemptTimeout))
 	defer cancel()
-	resp, err := m.controller.heartbeat(ctx, req)
+	resp, err := ask(ctx, m.controller, true, controllerv1.ControllerClient.ServiceHeartbeat, req)
 	switch code := errcode.Of(err); {
 	case err == nil:
 		m.update(func() { m.fenced, m.released = resp.GetFenced(), req.WantShutdown && resp.GetShouldShutdown() })

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/instances"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -41,8 +42,8 @@ var retryBackoff = backoff.Policy{Base: 20 * time.Millisecond, Max: 200 * time.M
 
 // Client sends requests to the owners of shards. It is safe for concurrent use.
 type Client struct {
-	config    instances.Config
-	instances *instances.Set
+	*instances.Set
+	config instances.Config
 }
 
 // New creates a client; it connects when it is first needed.
@@ -55,17 +56,8 @@ func New(c instances.Config) *Client {
 		}
 		return transport.Multiplexed(conn), nil
 	}
-	return &Client{config: c, instances: instances.New(metadata.Coordinator, dial)}
+	return &Client{config: c, Set: instances.New(metadata.Coordinator, dial)}
 }
-
-// AddLocal routes calls to an instance over an in-process channel.
-func (c *Client) AddLocal(id int32, conn transport.Conn) { c.instances.AddLocal(id, conn) }
-
-// Update closes the connections to instances that are no longer in the image.
-func (c *Client) Update(image metadata.Reader) { c.instances.Update(image) }
-
-// Close closes all connections.
-func (c *Client) Close() error { return c.instances.Close() }
 
 type ownerWaitKey struct{}
 
@@ -188,18 +180,15 @@ func (c *Client) whileOwned(ctx context.Context, kind metadata.ShardKind, shard,
 				return
 			}
 		}
-		select {
-		case <-time.After(grace):
-			cancel()
-		case <-ctx.Done():
-		}
+		_ = lifecycle.Sleep(ctx, grace) // If the context ends first, cancel does nothing.
+		cancel()
 	})
 	return ctx, func() { timer.Stop(); cancel() }
 }
 
 // attempt sends the request to one instance, without retrying.
 func (c *Client) attempt(ctx context.Context, image metadata.Reader, owner int32, req *coordinatorv1.HandleRequest) (*coordinatorv1.HandleResponse, error) {
-	conn, err := c.instances.Channel(image, owner)
+	conn, err := c.Channel(image, owner)
 	if err != nil {
 		return nil, err
 	}

@@ -251,15 +251,15 @@ func TestLocalInstancesAndUpdates(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if here.calls != 1 || f.client.instances.Connections() != 1 {
-		t.Errorf("%d calls in the process, %d connections", here.calls, f.client.instances.Connections())
+	if here.calls != 1 || f.client.Connections() != 1 {
+		t.Errorf("%d calls in the process, %d connections", here.calls, f.client.Connections())
 	}
 	f.client.Update(&fakeImage{members: []int32{1}})
-	if f.client.instances.Connections() != 1 {
+	if f.client.Connections() != 1 {
 		t.Error("the connection to a live instance was closed")
 	}
 	f.client.Update(&fakeImage{members: []int32{2}})
-	if f.client.instances.Connections() != 0 {
+	if f.client.Connections() != 0 {
 		t.Error("the connection to an instance that is gone stays")
 	}
 	if err := f.client.Close(); err != nil {

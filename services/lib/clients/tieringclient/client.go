@@ -40,23 +40,14 @@ type Config struct {
 
 // Client asks the owners of remote segments. It is safe for concurrent use.
 type Client struct {
-	config    Config
-	instances *instances.Set
+	*instances.Set
+	config Config
 }
 
 // New creates a client; it connects when it is first needed.
 func New(c Config) *Client {
-	return &Client{config: c, instances: instances.New(metadata.Tiering, c.Dial)}
+	return &Client{config: c, Set: instances.New(metadata.Tiering, c.Dial)}
 }
-
-// AddLocal routes calls to the instance with this id over an in-process channel.
-func (c *Client) AddLocal(id int32, conn transport.Conn) { c.instances.AddLocal(id, conn) }
-
-// Update closes the connections to instances that are no longer in the image.
-func (c *Client) Update(image metadata.Reader) { c.instances.Update(image) }
-
-// Close closes all connections.
-func (c *Client) Close() error { return c.instances.Close() }
 
 // Read reads batches, within the context's deadline. It sets the request's metadata offset. It waits while no owner is
 // serving the shard, and returns the context's error if none appears. The caller releases the records.
@@ -148,7 +139,7 @@ func (c *Client) askOwner(ctx context.Context, image metadata.Reader, topicID uu
 
 // askWhile makes one call. Calls have no deadline, so one to an instance that hangs ends only when the metadata no longer fits it.
 func (c *Client) askWhile(ctx context.Context, image metadata.Reader, id int32, question question, fits func(metadata.Reader) bool) error {
-	conn, err := c.instances.Channel(image, id)
+	conn, err := c.Channel(image, id)
 	if err != nil {
 		return err
 	}
@@ -158,7 +149,7 @@ func (c *Client) askWhile(ctx context.Context, image metadata.Reader, id int32, 
 		defer cancel()
 		for {
 			image := c.config.Image()
-			if now, err := c.instances.Channel(image, id); err != nil || now != conn || !fits(image) || lifecycle.Sleep(call, checkInterval) != nil {
+			if now, err := c.Channel(image, id); err != nil || now != conn || !fits(image) || lifecycle.Sleep(call, checkInterval) != nil {
 				return
 			}
 		}

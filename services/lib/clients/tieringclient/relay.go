@@ -22,24 +22,18 @@ var ErrNoRelay = errors.New("the zone has no usable tiering instance that relays
 // Relay calls the relays of tiering instances. It never retries, because the caller can always send the bytes instead. Its
 // connections are its own, so that it does not queue behind remote reads. It is safe for concurrent use.
 type Relay struct {
-	config    instances.Config
-	instances *instances.Set
-	self      metadata.Member
-	zone      string
+	*instances.Set
+	config instances.Config
+	self   metadata.Member
+	zone   string
 	// silent are the instances that have left a call unanswered.
 	silent ratelimit.Pauses[int32]
 }
 
 // NewRelay creates the client of a member in a zone; it connects when it is first needed.
 func NewRelay(c instances.Config, self metadata.Member, zone string) *Relay {
-	return &Relay{config: c, instances: instances.New(metadata.Tiering, c.Dial), self: self, zone: zone}
+	return &Relay{config: c, Set: instances.New(metadata.Tiering, c.Dial), self: self, zone: zone}
 }
-
-// Update closes the connections to instances that are no longer in the image.
-func (r *Relay) Update(image metadata.Reader) { r.instances.Update(image) }
-
-// Close closes all connections.
-func (r *Relay) Close() error { return r.instances.Close() }
 
 // holder returns the instance that keeps an object for a zone. All callers must agree on it, so their own paths do not count.
 func holder(image metadata.Reader, zone string, object storage.RelayObject) (int32, bool) {
@@ -131,7 +125,7 @@ func (r *Relay) resolveIn(ctx context.Context, object storage.RelayObject, refer
 }
 
 func (r *Relay) call(ctx context.Context, image metadata.Reader, id int32, method string, req, resp any) error {
-	conn, err := r.instances.Channel(image, id)
+	conn, err := r.Channel(image, id)
 	if err == nil {
 		err = conn.Invoke(ctx, method, req, resp)
 	}

@@ -73,7 +73,7 @@ func (z *relayZones) client(zone string) *Relay {
 	for id := int32(1); id <= 6; id++ {
 		channel := local.Channel(strconv.Itoa(int(id)))
 		storagerpc.RegisterRelay(channel, relayInstance{id, &z.calls, &z.hangs})
-		r.instances.AddLocal(id, channel)
+		r.AddLocal(id, channel)
 	}
 	return r
 }
