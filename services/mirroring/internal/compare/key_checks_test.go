@@ -39,8 +39,12 @@ func TestKeysAreComparedAcrossReports(t *testing.T) {
 		ask()
 		time.Sleep(keyCheckLease)
 		synctest.Wait()
-		if len(checks.running)+len(checks.turns) > 0 {
+		if len(checks.turns) > 0 {
 			t.Error("a comparison that nobody asks for goes on")
 		}
+		if got := ask(); !got.KeysRunning || starts != 3 {
+			t.Errorf("got %+v after %d starts, want a third one: the abandoned one is forgotten", got, starts)
+		}
+		checks.running.Stop()
 	})
 }

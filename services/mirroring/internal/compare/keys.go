@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // Two logs that are compacted at different times have different records, and must still restore the same keys and values. They do if
@@ -77,10 +78,8 @@ func (p *Pair) awaitCopy(ctx context.Context, offset int64) (reached int64, err 
 		if reached = log.GetHighWatermark(); reached >= offset {
 			return reached, nil
 		}
-		select {
-		case <-ctx.Done():
-			return reached, ctx.Err()
-		case <-time.After(pollInterval):
+		if err := lifecycle.Sleep(ctx, pollInterval); err != nil {
+			return reached, err
 		}
 	}
 }

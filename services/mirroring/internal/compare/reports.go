@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -18,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
@@ -190,15 +190,6 @@ func (t *topic) owns(partition int32) bool {
 // hasTime reports whether another partition may begin. One that begins late would only time out, and is left for the next report.
 func (t *topic) hasTime() bool { return time.Since(t.began) < reportTime/2 }
 
-func each[T any](rows []T, fill func(row *T)) {
-	var group errgroup.Group
-	group.SetLimit(concurrentPartitions)
-	for i := range rows {
-		group.Go(func() error { fill(&rows[i]); return nil })
-	}
-	_ = group.Wait() // The rows have the errors.
-}
-
 func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 	for _, at := range t.query.Positions {
 		if t.owns(at.Partition) {
@@ -208,7 +199,8 @@ func (t *topic) checks(ctx context.Context) (rows []report.Check) {
 			rows = append(rows, report.Check{Position: at})
 		}
 	}
-	each(rows, func(row *report.Check) {
+	workers.Each(len(rows), concurrentPartitions, func(i int) {
+		row := &rows[i]
 		if pair, err := t.pair(row.Partition); err != nil {
 			row.Error = err.Error()
 		} else if t.hasTime() {
@@ -261,7 +253,8 @@ func (t *topic) comparisons(ctx context.Context) (rows []report.Comparison) {
 		past, t.err = t.sourcePast(ctx)
 		past.Overridden = t.differing(ctx, past.OwnRetention())
 	}
-	each(rows, func(row *report.Comparison) {
+	workers.Each(len(rows), concurrentPartitions, func(i int) {
+		row := &rows[i]
 		if t.err == nil && !t.hasTime() {
 			row.Error = report.NotCompared
 		} else if err := t.compare(ctx, row, &past); err != nil {

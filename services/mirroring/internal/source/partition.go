@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // Partition is a partition at its leader in a source, for questions outside a fetch session.
@@ -150,10 +151,8 @@ func (p *Partition) Read(ctx context.Context, offset int64, maxBytes int32) (Chu
 				return chunk, err
 			}
 		}
-		select {
-		case <-ctx.Done():
-			return Chunk{}, fmt.Errorf("the source sends nothing for offset %d, although it ends at %d: %w", offset, chunk.End, ctx.Err())
-		case <-time.After(50 * time.Millisecond):
+		if err := lifecycle.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return Chunk{}, fmt.Errorf("the source sends nothing for offset %d, although it ends at %d: %w", offset, chunk.End, err)
 		}
 	}
 }

@@ -3,12 +3,12 @@ package syncer
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/mirroring/internal/jobs"
 )
 
 const (
@@ -18,67 +18,6 @@ const (
 	abandonTime = 2 * reportrpc.Timeout
 	maxChecks   = 16
 )
-
-// checks are the dry runs in progress, by link. One of a distant or busy source takes longer than a report may, so its client asks
-// again until it has ended.
-type checks struct {
-	mu      sync.Mutex
-	byLink  map[string]*check
-	stopped bool
-	running sync.WaitGroup
-}
-
-type check struct {
-	cancel  context.CancelFunc
-	abandon *time.Timer
-	// done is closed when round and err are set.
-	done  chan struct{}
-	round report.Round
-	err   error
-}
-
-// join returns the check with a key, which it starts if there is none.
-func (all *checks) join(key string, run func(context.Context) (report.Round, error)) (*check, error) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if c := all.byLink[key]; c != nil {
-		c.abandon.Reset(abandonTime)
-		return c, nil
-	}
-	if all.stopped || len(all.byLink) >= maxChecks {
-		return nil, errors.New("the mirroring instance is stopping, or busy with other checks; try again")
-	}
-	ctx, cancel := context.WithCancel(context.Background())
-	c := &check{cancel: cancel, done: make(chan struct{})}
-	c.abandon = time.AfterFunc(abandonTime, func() { all.drop(key, c) })
-	all.byLink[key] = c
-	all.running.Go(func() {
-		defer close(c.done)
-		c.round, c.err = run(ctx)
-	})
-	return c, nil
-}
-
-func (all *checks) drop(key string, c *check) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	c.abandon.Stop()
-	c.cancel()
-	if all.byLink[key] == c {
-		delete(all.byLink, key)
-	}
-}
-
-func (all *checks) stop() {
-	all.mu.Lock()
-	all.stopped = true
-	for _, c := range all.byLink {
-		c.abandon.Stop()
-		c.cancel()
-	}
-	all.mu.Unlock()
-	all.running.Wait()
-}
 
 // proposed returns a worker for dry runs of a query's link.
 func (s *Syncer) proposed(q report.Query) (*worker, error) {
@@ -107,23 +46,16 @@ func (s *Syncer) check(ctx context.Context, q report.Query) report.Result[report
 	if err != nil {
 		return unusable[report.Round](err)
 	}
-	key := mirror.Encode(w.first)
-	c, err := s.checks.join(key, w.dryRun)
-	if err != nil {
-		return unusable[report.Round](err)
-	}
 	ctx, cancel := context.WithTimeout(ctx, answerTime)
 	defer cancel()
-	select {
-	case <-c.done:
-		s.checks.drop(key, c)
-	case <-ctx.Done():
-		return report.Result[report.Round]{Rows: []report.Round{{Link: w.first.Name, Unfinished: true}}}
+	// The dry run of a distant or busy source takes longer than a report may.
+	round, err := s.checks.Await(ctx, mirror.Encode(w.first), w.dryRun)
+	if errors.Is(err, jobs.ErrUnfinished) {
+		round = report.Round{Link: w.first.Name, Unfinished: true}
+	} else if err != nil {
+		return unusable[report.Round](err)
 	}
-	if c.err != nil {
-		return unusable[report.Round](c.err)
-	}
-	return report.Result[report.Round]{Rows: []report.Round{c.round}}
+	return report.Result[report.Round]{Rows: []report.Round{round}}
 }
 
 func (s *Syncer) preview(ctx context.Context, q report.Query) report.Result[report.SourceTopic] {

@@ -1,6 +1,7 @@
 package syncer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -201,12 +202,7 @@ func described(configs []kmsg.DescribeConfigsResponseResourceConfig) plan.Descri
 
 var errNoAnswer = errors.New("there was no answer")
 
-func orNoAnswer(err error) error {
-	if err == nil {
-		return errNoAnswer
-	}
-	return err
-}
+func orNoAnswer(err error) error { return cmp.Or(err, errNoAnswer) }
 
 // offsets has an offset for each of some partitions.
 type offsets = map[kafka.TopicPartition]int64

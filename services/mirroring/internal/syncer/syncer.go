@@ -12,8 +12,10 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/mirroring/internal/jobs"
 	"chancery.example/chancery.git/services/mirroring/internal/local"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
@@ -37,7 +39,8 @@ type Syncer struct {
 	cluster  *local.Cluster
 	settings settings
 	open     func(*mirror.Link) (connection, error)
-	checks   checks
+	// checks are the dry runs in progress, by link.
+	checks *jobs.Set[string, report.Round]
 
 	mu      sync.Mutex
 	workers map[string]*worker
@@ -49,7 +52,8 @@ func New(cluster *local.Cluster) *Syncer {
 	open := func(link *mirror.Link) (connection, error) {
 		return openClient(node.String("mirroring.credentials.dir"), link)
 	}
-	return &Syncer{cluster: cluster, open: open, workers: map[string]*worker{}, checks: checks{byLink: map[string]*check{}}, settings: settings{
+	checks := jobs.New[string, report.Round](abandonTime, maxChecks)
+	return &Syncer{cluster: cluster, open: open, workers: map[string]*worker{}, checks: checks, settings: settings{
 		interval:        node.Duration("mirroring.sync.interval.ms"),
 		configsInterval: node.Duration("mirroring.configs.interval.ms"),
 		offsetsMaxWait:  node.Duration("mirroring.offsets.max.wait.ms"),
@@ -75,7 +79,7 @@ func (s *Syncer) Run(ctx context.Context) {
 	}))
 	var running sync.WaitGroup
 	defer running.Wait()
-	defer s.checks.stop()
+	defer s.checks.Stop()
 	for {
 		select {
 		case <-ctx.Done():
