@@ -21,7 +21,7 @@ func buildPeerWatch(p *parts) (lifecycle.Service, error) {
 	}
 	c := peerwatch.Config{
 		Self:  metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id},
-		Image: images{p.follower}.Image,
+		Image: p.image,
 		Dial: func(to metadata.Member, address string) (transport.Conn, error) {
 			return p.dialer.To(calleeRoles[to.Kind]).Instance(to.ID).Dial(address)
 		},

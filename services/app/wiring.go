@@ -137,14 +137,13 @@ func (p *parts) memberEpoch() int64 {
 
 // buildClients creates the ways to storage nodes, coordinators and tiering instances.
 func buildClients(p *parts) (lifecycle.Service, error) {
-	images := images{p.follower}
 	self, zone := metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id}, p.node.String("broker.rack")
-	p.crossZone = crosszone.New(crosszone.Config{Self: self, Zone: zone, Image: images.Image, Usage: p.usage})
+	p.crossZone = crosszone.New(crosszone.Config{Self: self, Zone: zone, Image: p.image, Usage: p.usage})
 	p.metrics.Register(p.crossZone.Collect)
 	p.nodes = storageclient.New(storageclient.Config{
 		Self:      self,
 		CrossZone: p.crossZone,
-		Image:     images.Image,
+		Image:     p.image,
 		Connect: func(id int32, address string) (storageclient.RemoteNode, error) {
 			return storagerpc.NewClient(address, storagerpc.ClientConfig{
 				Dialer: p.dialer.To(mtls.Storage).Instance(id), Identity: p.identity, Descriptors: p.fds, Logger: p.logger,
@@ -152,33 +151,28 @@ func buildClients(p *parts) (lifecycle.Service, error) {
 			})
 		},
 	})
-	p.coordinators = coordinatorclient.New(instances.Config{Image: images.Image, Await: images.Await, Dialer: p.dialer.To(mtls.Coordinator)})
+	p.coordinators = coordinatorclient.New(instances.Config{Image: p.image, Await: p.follower.Await, Dialer: p.dialer.To(mtls.Coordinator)})
 	p.reports = reportrpc.NewClient(p.dialer)
 	p.tiers = tieringclient.New(tieringclient.Config{
-		Config: instances.Config{Image: images.Image, Await: images.Await, Dialer: p.dialer.To(mtls.Tiering)},
+		Config: instances.Config{Image: p.image, Await: p.follower.Await, Dialer: p.dialer.To(mtls.Tiering)},
 		Self:   self, Zone: zone, CrossZone: p.crossZone,
 	})
+	p.relay = tieringclient.NewRelay(instances.Config{Image: p.image, Dialer: p.dialer.To(mtls.Tiering)}, self, zone)
 	p.follower.Subscribe(metadata.PublisherFunc(func(_ context.Context, delta *metadata.Delta, image *metadata.Image) {
 		p.crossZone.Update(delta)
 		p.nodes.Update(image)
 		p.coordinators.Update(image)
 		p.tiers.Update(image)
 		p.reports.Update(image)
+		p.relay.Update(image)
 	}))
-	closeRelay := p.connectRelay()
 	return closer(func() error {
-		return errors.Join(closeRelay(), p.reports.Close(), p.tiers.Close(), p.coordinators.Close(), p.nodes.Close())
+		return errors.Join(p.relay.Close(), p.reports.Close(), p.tiers.Close(), p.coordinators.Close(), p.nodes.Close())
 	}), nil
 }
 
-// images is a read-only view of the follower.
-type images struct{ follower *metadata.Follower }
-
-// Image is the newest image.
-func (i images) Image() metadata.Reader { return i.follower.Image() }
-
-// Await waits until the image has reached an offset.
-func (i images) Await(ctx context.Context, offset int64) error { return i.follower.Await(ctx, offset) }
+// image is the newest metadata image.
+func (p *parts) image() metadata.Reader { return p.follower.Image() }
 
 // buildController creates a controller.
 func buildController(p *parts) (lifecycle.Service, error) {
@@ -228,10 +222,8 @@ func storageSettings(p *parts) map[string]string {
 
 // buildStorage creates a storage node. Others in this process call it directly.
 func buildStorage(p *parts) (lifecycle.Service, error) {
-	endpoint, err := grpcEndpoint(p.address(localStorage))
-	if err != nil {
-		return nil, err
-	}
+	endpoint := p.endpoint(localStorage)
+	var err error
 	p.storage, err = storaged.New(storaged.Config{
 		NodeID:     p.id,
 		ClusterID:  p.node.String("cluster.id"),
@@ -300,15 +292,11 @@ func (s servedStorage) Stop(ctx context.Context) error {
 
 // buildCoordinator creates a coordinator.
 func buildCoordinator(p *parts) (lifecycle.Service, error) {
-	endpoint, err := grpcEndpoint(p.address(localCoordinator))
-	if err != nil {
-		return nil, err
-	}
 	c, err := coordinatord.New(coordinatord.Config{
 		NodeID:     p.id,
 		ClusterID:  p.node.String("cluster.id"),
 		Rack:       p.node.String("broker.rack"),
-		Endpoints:  []metadata.Endpoint{endpoint},
+		Endpoints:  []metadata.Endpoint{p.endpoint(localCoordinator)},
 		Version:    p.version,
 		Properties: p.settings.Map(),
 	}, coordinatord.Deps{
@@ -334,15 +322,11 @@ func buildCoordinator(p *parts) (lifecycle.Service, error) {
 }
 
 func buildTiering(p *parts) (lifecycle.Service, error) {
-	endpoint, err := grpcEndpoint(p.address(localTiering))
-	if err != nil {
-		return nil, err
-	}
 	t, err := tiering.New(tiering.Config{
 		NodeID:     p.id,
 		ClusterID:  p.node.String("cluster.id"),
 		Rack:       p.node.String("broker.rack"),
-		Endpoints:  []metadata.Endpoint{endpoint},
+		Endpoints:  []metadata.Endpoint{p.endpoint(localTiering)},
 		Version:    p.version,
 		Properties: p.settings.Map(),
 	}, tiering.Deps{
@@ -364,14 +348,13 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 	return t, nil
 }
 
-// grpcEndpoint is how a member registers the address that other services dial.
-func grpcEndpoint(address string) (metadata.Endpoint, error) {
-	host, port, err := transport.SplitAddress(address)
-	return metadata.Endpoint{Name: metadata.GRPCEndpoint, Host: host, Port: port}, err
+// endpoint is how a member registers the address that other services dial.
+func (p *parts) endpoint(local string) metadata.Endpoint {
+	host, port, _ := transport.SplitAddress(p.address(local)) // dialable has checked it.
+	return metadata.Endpoint{Name: metadata.GRPCEndpoint, Host: host, Port: port}
 }
 
 func buildGateway(p *parts) (lifecycle.Service, error) {
-	images := images{p.follower}
 	var peers gateway.Peers
 	if p.peers != nil {
 		peers = p.peers
@@ -379,8 +362,8 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 	g, err := gateway.New(gateway.Config{NodeID: p.id, Properties: p.settings.Map(), Version: p.version}, gateway.Deps{
 		Peers:       peers,
 		CrossZone:   p.crossZone,
-		Image:       images.Image,
-		Await:       images.Await,
+		Image:       p.image,
+		Await:       p.follower.Await,
 		Storage:     p.nodes.Node,
 		Controller:  p.controllers,
 		Allocator:   p.controllers.ReportQuotas,
