@@ -1,13 +1,60 @@
 package gateway_test
 
 import (
+	"bytes"
+	"os"
+	"path/filepath"
 	"slices"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/authorizer"
 )
+
+func TestReadersShareAFileButNotTheirRights(t *testing.T) {
+	const topicResource, literal, read, all, deny, allow = 2, 3, 3, 2, 2, 3
+	c := fake.NewCluster(1)
+	c.AddTopic("a", 1)
+	grant := func(operation, permission int8) {
+		c.Apply(&metarecord.AccessControlEntryRecord{
+			ID: uuid.Random(), ResourceType: topicResource, ResourceName: "a", PatternType: literal, Principal: "User:ANONYMOUS", Host: "*",
+			Operation: operation, PermissionType: permission,
+		})
+	}
+	grant(all, allow)
+	file, err := os.Create(filepath.Join(t.TempDir(), "segment"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = file.Close() })
+	c.Node(1).KeepInFile(file)
+	c.Node(1).ResetSessions(true)
+	g := serve(t, c, map[string]string{"authorizer.class.name": authorizer.StandardAuthorizer})
+	poll := func(k *client, offset int64) kmsg.FetchResponseTopicPartition {
+		return ask[*kmsg.FetchResponse](k, fetch(12, "a", from(0, offset))).Topics[0].Partitions[0]
+	}
+	first, second, third := dial(t, g), dial(t, g), dial(t, g)
+	for _, k := range []*client{first, second, third, first, second, third} {
+		poll(k, 0)
+	}
+	batch := batchOf(t, 1, 30_000, -1)
+	for range 2 {
+		ask[*kmsg.ProduceResponse](first, produce(9, "a", 0, batch))
+	}
+	both := poll(first, 0).RecordBatches
+	if got := poll(second, 1).RecordBatches; len(both) != 2*len(batch) || !bytes.Equal(got, both[len(batch):]) {
+		t.Errorf("got %d and then %d bytes, want two batches of %d and then the second", len(both), len(got), len(batch))
+	}
+	grant(read, deny)
+	if p := poll(third, 0); len(p.RecordBatches) > 0 || errcode.Code(p.ErrorCode) != errcode.TopicAuthorizationFailed {
+		t.Errorf("got %d bytes and the code %d, want TOPIC_AUTHORIZATION_FAILED", len(p.RecordBatches), p.ErrorCode)
+	}
+}
 
 func TestFetchSkipsIdlePartitions(t *testing.T) {
 	const partitions = 40
@@ -39,9 +86,9 @@ func TestFetchSkipsIdlePartitions(t *testing.T) {
 	}{
 		{"nothing", func() {}, 0, 0},
 		{"another topic", func() { c.AddTopic("b", 1) }, 0, 0},
-		{"a new leader", func() { c.Lead("a", 4, 2) }, partitions, 0},
-		{"a lost session", func() { c.Node(1).ResetSessions(true) }, partitions, 0},
-		{"a downgrade", func() { c.Node(1).ResetSessions(false) }, partitions, 19},
+		{"a new leader", func() { c.Lead("a", 4, 2) }, 1, 0},
+		{"a lost session", func() { c.Node(1).ResetSessions(true) }, 19, 0},
+		{"a downgrade", func() { c.Node(1).ResetSessions(false) }, 19, 19},
 		{"an upgrade", func() { c.Node(1).ResetSessions(true) }, 19, 0},
 	} {
 		step.change()

@@ -1,7 +1,8 @@
 // Package gateway is the service that speaks Kafka's protocol with clients.
 //
 // It owns the connections of clients and the state of their fetch sessions, and nothing that outlives the process. It
-// must never keep a copy of what storage nodes, controllers or coordinators own, except for the metadata image that it follows.
+// must never keep a copy of what storage nodes, controllers or coordinators own, except for the metadata image that it follows, and
+// the newest records, which their node confirms for each fetch.
 //
 // A gateway accepts connections before it registers, so that no client is sent to a closed port. It unregisters before it stops,
 // so that clients go elsewhere while requests in flight finish.

@@ -3,9 +3,8 @@
 // Version 5 has log start offsets, 7 sessions (KIP-227), 9 leader epochs, 11 racks and preferred read replicas, 12 is
 // flexible and finds divergence, 13 has topic ids, 16 gives the address of a new leader.
 //
-// The session supplies the partitions and the image their nodes; nodes.go does the fan-out. Records pass from the nodes'
-// results to the response without being read. Followers do not replicate through gateways, so every reader is served as a
-// consumer.
+// The session supplies the partitions and the image their nodes. collect.go waits for records, and nodes.go does the fan-out.
+// Followers do not replicate through gateways, so every reader is served as a consumer.
 //
 // A gateway with a zone chooses the replicas itself (replica.go). At any other, a client with a rack may read from the follower
 // that it is connected to. If the connection's node is unknown, that gateway follows preferred read replicas on the client's behalf.
@@ -13,13 +12,13 @@ package fetch
 
 import (
 	"context"
-	"slices"
 	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/tail"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -38,6 +37,7 @@ type Handler struct {
 	inbound.Gateway
 	gatewayID int32
 	sessions  *fetchsession.Cache
+	tails     *tail.Set
 	tiering   tieringclient.Reader
 	crossZone *crosszone.Meter
 	maxBytes  int32
@@ -48,7 +48,7 @@ type Handler struct {
 // New creates a handler. The meter counts the records for consumers in other zones; it may be nil.
 func New(g inbound.Gateway, gatewayID int32, sessions *fetchsession.Cache, tiering tieringclient.Reader, meter *crosszone.Meter) *Handler {
 	return &Handler{
-		Gateway: g, gatewayID: gatewayID, sessions: sessions, tiering: tiering, crossZone: meter,
+		Gateway: g, gatewayID: gatewayID, sessions: sessions, tails: &tail.Set{Storage: g.Storage}, tiering: tiering, crossZone: meter,
 		maxBytes: int32(g.Node.Int("fetch.max.bytes")), zone: g.Node.String("broker.rack"), inZone: g.Node.Bool("fetch.in.zone.enable"),
 	}
 }
@@ -56,6 +56,8 @@ func New(g inbound.Gateway, gatewayID int32, sessions *fetchsession.Cache, tieri
 // Conn is the state of one connection. The zero value is ready to use.
 type Conn struct {
 	coldReads coldReads
+	// watch is nil while a fetch has it.
+	watch atomic.Pointer[watch]
 	// sentAway has the partitions for which the client was given a preferred read replica. If it comes back, it cannot reach that
 	// replica, or reaches it through this very connection, and would never get a record if it were sent away again.
 	sentAway recent
@@ -211,7 +213,10 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 		return nil, err
 	}
 	f.session = about
-	f.resumeWatch()
+	if !f.parks() {
+		about.WakeAll()
+	}
+	f.grow()
 	if len(f.reads) > 0 && q.replicaID < 0 && !ValidIsolation(q.isolation) {
 		return f.failAll(errcode.UnknownServerError), nil
 	}
@@ -231,6 +236,7 @@ type place struct {
 	// leaderOnly means that a replica in the gateway's zone has failed to serve the partition in this fetch; sentAway, that the
 	// client is given a preferred read replica.
 	leaderOnly, sentAway bool
+	progress
 }
 
 const noNode = inbound.UnknownNode
@@ -245,10 +251,8 @@ type fetching struct {
 	places  []place
 	results []storage.FetchPartitionResult
 	session *fetchsession.Fetch
-	// watch is nil if every partition is read in every fetch.
-	watch *watch
+	watch   *watch
 
-	nodes []int32
 	// image has routed the partitions; view is built from it when it is needed.
 	image metadata.Reader
 	view  *routing.View
@@ -259,6 +263,14 @@ type fetching struct {
 	droppedBytes int32
 	// leaders are the nodes whose addresses go with the response.
 	leaders []int32
+}
+
+// grow makes room for the partitions that the session has added to the fetch.
+func (f *fetching) grow() {
+	f.reads = f.session.Reads
+	more := len(f.reads) - len(f.places)
+	f.places = append(f.places, make([]place, more)...)
+	f.results = append(f.results, make([]storage.FetchPartitionResult, more)...)
 }
 
 // failedResult is the result of a partition that could not be read.
@@ -275,14 +287,11 @@ func (f *fetching) run(ctx context.Context, wait time.Duration) {
 	defer func() { f.r.Waited += f.h.Now().Sub(began) }()
 	f.r.Trace.ExpectWait(wait)
 	retryUntil := began.Add(min(wait, inbound.HandoverWait))
-	for reopened := false; ; {
+	f.takeWatch(ctx)
+	defer f.leaveWatch()
+	for {
 		f.route()
 		if !f.ask(ctx, wait-f.h.Now().Sub(began)) {
-			f.release()
-			continue
-		}
-		if f.lostWatch() && !reopened {
-			reopened = true
 			f.release()
 			continue
 		}
@@ -303,7 +312,7 @@ func (f *fetching) run(ctx context.Context, wait time.Duration) {
 // route finds the node of each partition.
 func (f *fetching) route() {
 	img := f.h.Image()
-	f.image, f.view, f.failed, f.nodes = img, nil, false, f.nodes[:0]
+	f.image, f.view, f.failed = img, nil, false
 	f.checkWatch(img)
 	ids := f.r.Version >= 13
 	for i := range f.reads {
@@ -339,16 +348,8 @@ func (f *fetching) route() {
 				f.refuse(i, errcode.NotLeaderOrFollower)
 			default:
 				at.node = node
-				f.addNode(node)
 			}
 		}
-	}
-	f.watchPlaces()
-}
-
-func (f *fetching) addNode(id int32) {
-	if id != noNode && !slices.Contains(f.nodes, id) {
-		f.nodes = append(f.nodes, id)
 	}
 }
 
@@ -385,7 +386,7 @@ func (f *fetching) outcome() []fetchsession.Outcome {
 	for i := range f.results {
 		res := &f.results[i]
 		outcomes[i] = fetchsession.Outcome{
-			HighWatermark: res.HighWatermark, LogStartOffset: res.LogStartOffset, Bytes: res.Records.Len(), Idle: f.idle(i),
+			HighWatermark: res.HighWatermark, LogStartOffset: res.LogStartOffset, Bytes: res.Records.Len(), Idle: f.places[i].idle,
 			Failed: res.Error != errcode.None, Preferred: res.PreferredReadReplica >= 0, Diverging: res.Diverging != storage.NoDivergence,
 		}
 	}

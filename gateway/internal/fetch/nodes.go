@@ -2,9 +2,11 @@ package fetch
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/gateway/internal/tail"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -14,7 +16,7 @@ import (
 // ask fetches from all nodes, waiting at most wait for the client's minimum of bytes. It reports false if some partitions must
 // be routed again, to their leaders.
 func (f *fetching) ask(ctx context.Context, wait time.Duration) bool {
-	if len(f.nodes) == 0 {
+	if len(f.reads) >= f.session.Size && !slices.ContainsFunc(f.places, func(at place) bool { return at.node != noNode }) {
 		return true
 	}
 	maxBytes := f.r.Conn.Memory.ReserveFetch(min(f.q.maxBytes, f.h.maxBytes))
@@ -25,10 +27,10 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) bool {
 		wait = 0
 	}
 	began := f.h.Now()
-	f.askNodes(ctx, wait, minBytes, maxBytes)
+	f.collect(ctx, wait, minBytes, maxBytes)
 	if f.redirect() {
 		f.release()
-		f.askNodes(ctx, max(wait-f.h.Now().Sub(began), 0), minBytes, maxBytes)
+		f.collect(ctx, max(wait-f.h.Now().Sub(began), 0), minBytes, maxBytes)
 		for i := range f.results {
 			f.results[i].PreferredReadReplica = -1
 		}
@@ -51,86 +53,87 @@ func (f *fetching) recordBytes() (n int) {
 	return n
 }
 
-// askNodes fetches from all nodes; from a single one without starting a goroutine.
-func (f *fetching) askNodes(ctx context.Context, wait time.Duration, minBytes, maxBytes int32) {
-	if len(f.nodes) > 1 {
-		f.askSeveral(ctx, wait, minBytes, maxBytes)
-		return
-	}
-	res, err := f.fetchFrom(ctx, f.nodes[0], wait, minBytes, maxBytes)
-	f.take(f.nodes[0], res, err)
+// nodeCall is the partitions that are asked of a node, and its answer.
+type nodeCall struct {
+	from       tail.Source
+	partitions []int
+	res        *storage.FetchResult
+	err        error
 }
 
-// fetchFrom sends the partitions of a node to it.
-func (f *fetching) fetchFrom(ctx context.Context, node int32, wait time.Duration, minBytes, maxBytes int32) (*storage.FetchResult, error) {
-	to, err := f.h.Storage(node)
+// readNodes asks the nodes for some partitions. They wait for metadata that they lack, but not for records.
+func (f *fetching) readNodes(ctx context.Context, partitions []int, wait time.Duration, maxBytes int) {
+	var calls []nodeCall
+	for _, i := range partitions {
+		from := f.source(i)
+		k := slices.IndexFunc(calls, func(c nodeCall) bool { return c.from == from })
+		if k < 0 {
+			k, calls = len(calls), append(calls, nodeCall{from: from})
+		}
+		calls[k].partitions = append(calls[k].partitions, i)
+	}
+	// Collect all results first: the goroutines read what take writes.
+	workers.Each(len(calls), len(calls), func(k int) {
+		c := &calls[k]
+		asked := make([]storage.FetchPartition, len(c.partitions))
+		for j, i := range c.partitions {
+			asked[j] = f.position(i).FetchPartition
+		}
+		// The limit is shared out, so that the whole stays within it.
+		c.res, c.err = f.fetchFrom(ctx, c.from, asked, wait, int32(max(maxBytes/len(calls), 1)))
+	})
+	for _, c := range calls {
+		f.take(c)
+	}
+}
+
+func (f *fetching) position(i int) tail.Position {
+	read := &f.reads[i]
+	return tail.Position{Source: f.source(i), FetchPartition: storage.FetchPartition{
+		TopicID: f.places[i].topic.ID, Partition: read.Partition, CurrentLeaderEpoch: read.LeaderEpoch,
+		FetchOffset: read.FetchOffset, LastFetchedEpoch: read.LastFetchedEpoch, LogStartOffset: -1, MaxBytes: read.MaxBytes,
+	}}
+}
+
+func (f *fetching) fetchFrom(
+	ctx context.Context, from tail.Source, asked []storage.FetchPartition, wait time.Duration, maxBytes int32,
+) (*storage.FetchResult, error) {
+	to, err := f.h.Storage(from.Node)
 	if err != nil {
 		return nil, err
 	}
-	req := &storage.FetchRequest{
-		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(wait.Milliseconds()),
-		MinBytes: minBytes, MaxBytes: maxBytes, Isolation: f.q.isolation, RackID: f.rackFor(node), MetadataOffset: f.image.Offset(),
-	}
-	if f.watch != nil {
-		req.Session = new(f.watch.nodes[node].next)
-	}
-	n := len(f.reads)
-	if len(f.nodes) > 1 {
-		n = f.countOf(node)
-	}
-	req.Partitions = make([]storage.FetchPartition, 0, n)
-	for i := range f.reads {
-		if f.places[i].node != node {
-			continue
-		}
-		read := &f.reads[i]
-		req.Partitions = append(req.Partitions, storage.FetchPartition{
-			TopicID: f.places[i].topic.ID, Partition: read.Partition, CurrentLeaderEpoch: read.LeaderEpoch,
-			FetchOffset: read.FetchOffset, LastFetchedEpoch: read.LastFetchedEpoch, LogStartOffset: -1, MaxBytes: read.MaxBytes,
-		})
-	}
-	room, first := f.roomOf(node, req.Partitions)
-	req.Room = room
-	swapFirst(req.Partitions, first)
+	room, first := f.roomOf(from.Node, asked)
+	swapFirst(asked, first)
 	called := f.r.Trace.Now()
-	res, err := to.Fetch(ctx, req)
+	res, err := to.Fetch(ctx, &storage.FetchRequest{
+		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(max(wait, 0).Milliseconds()), MaxBytes: maxBytes,
+		Isolation: from.Isolation, RackID: from.Rack, MetadataOffset: f.image.Offset(), Partitions: asked, Room: room,
+	})
 	if err == nil {
 		swapFirst(res.Partitions, first)
 	}
-	f.r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: node, Err: err})
+	f.r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: from.Node, Err: err})
 	return res, err
 }
 
-func (f *fetching) countOf(node int32) int {
-	n := 0
-	for i := range f.places {
-		if f.places[i].node == node {
-			n++
-		}
+// take distributes a node's results.
+func (f *fetching) take(c nodeCall) {
+	defer c.res.Release()
+	if c.err != nil {
+		f.h.Logger.Debug("fetch from a storage node failed", "node", c.from.Node, "error", c.err)
 	}
-	return n
-}
-
-// take distributes a node's results, which are in the order of its partitions.
-func (f *fetching) take(node int32, res *storage.FetchResult, err error) {
-	k := 0
-	for i := range f.places {
-		if f.places[i].node != node {
+	for k, i := range c.partitions {
+		at := &f.places[i]
+		at.progress = progress{read: true}
+		if c.err != nil || k >= len(c.res.Partitions) {
+			f.results[i], f.failed = failedResult(errcode.NotLeaderOrFollower), true
 			continue
 		}
-		if err != nil || k >= len(res.Partitions) {
-			f.results[i] = failedResult(errcode.NotLeaderOrFollower)
-			f.failed = true
-			continue
+		f.takeResult(i, &c.res.Partitions[k])
+		if f.results[i].Error == errcode.None {
+			f.watch.Follow(new(f.position(i)), at.topic.Partitions[f.reads[i].Partition].LeaderEpoch, &f.results[i])
 		}
-		f.takeResult(i, &res.Partitions[k])
-		k++
 	}
-	if err != nil {
-		f.h.Logger.Debug("fetch from a storage node failed", "node", node, "error", err)
-	}
-	f.takeChanged(node, res, k)
-	res.Release()
 }
 
 // takeResult moves a node's result to the i-th partition.
@@ -157,54 +160,4 @@ func (f *fetching) enough(minBytes int32) bool {
 		bytes += res.Records.Len()
 	}
 	return bytes >= int(minBytes) || f.droppedBytes > 0
-}
-
-// nodeAnswer is what came from one node.
-type nodeAnswer struct {
-	node int32
-	res  *storage.FetchResult
-	err  error
-}
-
-// askSeveral asks all nodes without waiting, and then, if that is too little, with the client's wait: the first response ends
-// the wait of the others, which then give what they have.
-func (f *fetching) askSeveral(ctx context.Context, wait time.Duration, minBytes, maxBytes int32) {
-	// The limit is shared out, so that the whole stays within it.
-	share := max(maxBytes/int32(len(f.nodes)), 1)
-	f.askAll(ctx, func(ctx context.Context, node int32) (*storage.FetchResult, error) {
-		return f.fetchFrom(ctx, node, 0, 0, share)
-	}, false)
-	if wait <= 0 || f.lostWatch() || f.enough(minBytes) {
-		return
-	}
-	need := make(map[int32]int32, len(f.nodes))
-	total := int32(0)
-	for i := range f.results {
-		n := int32(f.results[i].Records.Len())
-		total += n
-		need[f.places[i].node] -= n
-	}
-	f.release()
-	f.askAll(ctx, func(ctx context.Context, node int32) (*storage.FetchResult, error) {
-		others := total + need[node]
-		return f.fetchFrom(ctx, node, wait, max(minBytes-others, 1), share)
-	}, true)
-}
-
-// askAll asks every node on a goroutine of its own and takes the responses here.
-func (f *fetching) askAll(ctx context.Context, ask func(context.Context, int32) (*storage.FetchResult, error), firstEnds bool) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	// Collect all results first: the goroutines read what take writes.
-	got := make([]nodeAnswer, len(f.nodes))
-	workers.Each(len(got), len(got), func(i int) {
-		if firstEnds {
-			defer cancel()
-		}
-		res, err := ask(ctx, f.nodes[i])
-		got[i] = nodeAnswer{f.nodes[i], res, err}
-	})
-	for _, a := range got {
-		f.take(a.node, a.res, a.err)
-	}
 }

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/tail"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -51,33 +52,26 @@ func (f *fetching) redirect() (redirected bool) {
 	if f.q.rack == "" || f.r.Conn.NodeID != inbound.UnknownNode || f.readsInZone() {
 		return false
 	}
-	f.nodes = f.nodes[:0]
 	for i := range f.results {
 		at, res := &f.places[i], &f.results[i]
 		if res.PreferredReadReplica >= 0 && res.Error == errcode.None {
 			at.node, _ = f.chooseReplica(i, at.topic.Partitions[f.reads[i].Partition], res.PreferredReadReplica)
 			redirected = true
 		}
-		f.addNode(at.node)
 	}
-	f.watchPlaces()
 	return redirected
 }
 
-// rackFor returns the rack for a request to a node. With one, the node answers as a follower too.
-func (f *fetching) rackFor(node int32) string {
+// source says how the i-th partition is asked for. With a rack, the node answers as a follower too.
+func (f *fetching) source(i int) tail.Source {
+	at := &f.places[i]
+	from := tail.Source{Node: at.node, Isolation: f.q.isolation, Tenant: f.r.Conn.Tenant}
 	if !f.readsInZone() {
-		return f.q.rack
+		from.Rack = f.q.rack
+	} else if !at.leaderOnly && f.inOwnZone(at.node) {
+		from.Rack = f.h.zone
 	}
-	if !f.inOwnZone(node) {
-		return ""
-	}
-	for i := range f.places {
-		if f.places[i].node == node && f.places[i].leaderOnly {
-			return ""
-		}
-	}
-	return f.h.zone
+	return from
 }
 
 func (f *fetching) inOwnZone(node int32) bool {

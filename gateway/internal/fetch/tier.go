@@ -210,11 +210,12 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 // readAfterGap answers a partition with the first local records, if there are any, when the remote tier has only an empty batch up
 // to the local log. kafka-go does not advance past a response without a record.
 func (f *fetching) readAfterGap(ctx context.Context, i int, maxBytes int32, minOne bool) bool {
-	q := *f.q
-	q.rack = "" // the replica has been chosen
-	one := fetching{h: f.h, conn: f.conn, r: f.r, q: &q, image: f.image, reads: slices.Clone(f.reads[i : i+1]), places: f.places[i : i+1]}
-	one.reads[0].FetchOffset, one.reads[0].LastFetchedEpoch = f.results[i].LocalLogStart, -1
-	got, err := one.fetchFrom(ctx, f.places[i].node, 0, 0, maxBytes)
+	p := f.position(i)
+	p.FetchOffset, p.LastFetchedEpoch = f.results[i].LocalLogStart, -1
+	if !f.readsInZone() {
+		p.Rack = "" // the replica has been chosen
+	}
+	got, err := f.fetchFrom(ctx, p.Source, []storage.FetchPartition{p.FetchPartition}, 0, maxBytes)
 	defer got.Release()
 	if err != nil || len(got.Partitions) != 1 || got.Partitions[0].Records.Len() == 0 {
 		return false

@@ -129,6 +129,9 @@ func (p *Pool) Open(key Owner) *Account {
 	return &Account{pool: p, key: key, owner: owner, window: ratelimit.NewBudget(max(p.gateway.limitBytes/connectionDivisor, 1))}
 }
 
+// OpenShared creates an account for what the connections of this one's tenant share. Outside tenants, they all share one owner.
+func (a *Account) OpenShared() *Account { return a.pool.Open(Owner{Tenant: a.key.Tenant}) }
+
 // Close is called once, after the account has released everything.
 func (a *Account) Close() {
 	a.pool.mu.Lock()

@@ -96,7 +96,17 @@ func (a *Account) Keep(bytes int64) bool {
 	return true
 }
 
-// ReleaseKept reverses Keep.
+// Share charges what only saves work, such as records for several readers. It never takes the last half, nor what a fetch waits for.
+func (a *Account) Share(bytes int64) bool {
+	spare := min(a.owner.limitBytes/2-a.owner.unsent.Load(), a.pool.gateway.limitBytes/2-a.pool.gateway.unsent.Load())
+	if bytes > 0 && (bytes > spare || a.pool.waitingReaders.Load() > 0) {
+		return false
+	}
+	a.addShared(bytes)
+	return true
+}
+
+// ReleaseKept reverses Keep and Share.
 func (a *Account) ReleaseKept(bytes int64) {
 	if a != nil {
 		a.addShared(-bytes)

@@ -28,6 +28,7 @@ func (l *life) check() {
 	}
 	for _, t := range l.allTopics() {
 		l.writeAll(t, t.id, record{key: tickKey, outcome: committed})
+		l.shareEnd(t, t.id)(0)
 	}
 	l.checkSites()
 	for _, t := range l.allTopics() {

@@ -47,7 +47,7 @@ func (s scan) read() (read []sighting) {
 			if compacts := slices.ContainsFunc(s.topic.policies, func(p policy) bool { return p.compact }); compacts && time.Since(began) > deleteRetention {
 				read, position, began = nil, 0, time.Now()
 			}
-			fetched, next, err := s.fetch(position)
+			fetched, next, err := s.fetch(s.site.gateways[s.zone], position, 200)
 			if errors.Is(err, kerr.OffsetOutOfRange) {
 				if next, err = s.start(); err == nil && next > position {
 					read, position = nil, next
@@ -76,16 +76,16 @@ func (s scan) read() (read []sighting) {
 	return read
 }
 
-func (s scan) fetch(offset int64) (fetched kgo.FetchPartition, next int64, err error) {
+func (s scan) fetch(client *kgo.Client, offset int64, waitMs int32) (fetched kgo.FetchPartition, next int64, err error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.partition, offset, 1<<20
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.SessionEpoch = 200, 1, -1
+	req.MaxWaitMillis, req.MinBytes, req.SessionEpoch = waitMs, 1, -1
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: s.topic.name, TopicID: s.topicID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	if s.isolation == kgo.ReadCommitted() {
 		req.IsolationLevel = 1
 	}
-	resp, err := req.RequestWith(s.site.l.context(), s.site.gateways[s.zone].SeedBrokers()[0])
+	resp, err := req.RequestWith(s.site.l.context(), client.SeedBrokers()[0])
 	if err != nil {
 		return fetched, offset, err
 	}
@@ -101,6 +101,64 @@ func (s scan) start() (int64, error) {
 	listed, err := kadm.NewClient(s.site.gateways[s.zone]).ListStartOffsets(s.site.l.context(), s.topic.name)
 	start, _ := listed.Lookup(s.topic.name, s.partition)
 	return start.Offset, errors.Join(err, start.Err)
+}
+
+// shareEnd has two connections follow a topic's first partition through one gateway, which from their second fetch on serves them from
+// one tail. The first reads a new record, which must not be behind ListOffsets. The gateway then keeps it for the second, which reads
+// when the returned function is called with an offset below which all is deleted.
+func (l *life) shareEnd(t *topic, n int) (readLate func(start int64)) {
+	s := l.primary
+	if !s.isWhole() || t.lostObject != "" {
+		return func(int64) {}
+	}
+	leader := func() (id, epoch int32) {
+		partitions := s.describe(t).Partitions
+		p := partitions[slices.IndexFunc(partitions, func(p kmsg.MetadataResponseTopicPartition) bool { return p.Partition == 0 })]
+		return p.Leader, p.LeaderEpoch
+	}
+	id, epoch := leader()
+	brokers, err := s.admin.ListBrokers(l.context())
+	l.must("list the nodes", err)
+	i := slices.IndexFunc(brokers, func(b kadm.BrokerDetail) bool { return b.NodeID == id && b.Rack != nil })
+	if i < 0 {
+		return func(int64) {}
+	}
+	// A follower may rightly be behind, so only the leader's zone can be judged, and only while it leads.
+	read := scan{s, *brokers[i].Rack, t, s.describe(t).TopicID, 0, kgo.ReadUncommitted(), 0}
+	stillLeads := func() bool { _, now := leader(); return now == epoch }
+	end := func() (offset int64) {
+		l.await(ruleStuck, "the end of "+t.name, func() error {
+			listed, err := s.admin.ListEndOffsets(l.context(), s.stored(t))
+			found, _ := listed.Lookup(s.stored(t), 0)
+			offset = found.Offset
+			return errors.Join(err, found.Err)
+		})
+		return offset
+	}
+	first, second, from := s.dial(s.ZoneBootstrap(read.zone)), s.dial(s.ZoneBootstrap(read.zone)), end()
+	defer first.Close()
+	for _, client := range []*kgo.Client{first, second, first, second} {
+		read.fetch(client, from, 0)
+	}
+	l.writeAll(t, n, record{key: tickKey, outcome: committed})
+	listed := end()
+	early, _, err := read.fetch(first, from, 0)
+	if err == nil && early.HighWatermark < listed && stillLeads() {
+		l.fail(ruleLost, "a fetch of %s-0 ends at %d, after ListOffsets has said %d", t.name, early.HighWatermark, listed)
+	}
+	return func(start int64) {
+		defer second.Close()
+		late, _, err := read.fetch(second, from, 200)
+		if err == nil && from < start && stillLeads() {
+			l.fail(ruleFalse, "%s-0 is read at offset %d, after all below %d was deleted", t.name, from, start)
+		}
+		p := t.partitions[0]
+		for _, got := range slices.Concat(early.Records, late.Records) {
+			if _, wrong := p.identify(p.sight(got)); wrong != nil {
+				l.fail(wrong.rule, "at the shared end of %s-0: %s", t.name, wrong.detail)
+			}
+		}
+	}
 }
 
 type readerKind string

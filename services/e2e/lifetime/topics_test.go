@@ -219,7 +219,7 @@ func (l *life) trim(t *topic, n int) {
 	if l.skips(t.policy().configs()["cleanup.policy"] == "compact" || !l.primary.serves(t)) {
 		return
 	}
-	p := t.partitions[0]
+	p, readLate := t.partitions[0], l.shareEnd(t, n)
 	before := p.stableEnd() / int64(1+n%2)
 	for _, r := range p.records {
 		r.expired = r.expired || r.offset < before
@@ -231,6 +231,7 @@ func (l *life) trim(t *topic, n int) {
 		deleted, err := l.primary.admin.DeleteRecords(l.context(), offsets)
 		return errors.Join(err, deleted.Error())
 	})
+	readLate(before)
 }
 
 func (l *life) addPartition(t *topic, _ int) {

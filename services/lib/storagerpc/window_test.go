@@ -73,7 +73,8 @@ func serveFar(t *testing.T, node storage.Node) (*fixture, *farLink) {
 			}
 		}
 	}()
-	if f.client, err = NewClient(front.Addr().String(), ClientConfig{Dialer: transport.NewDialer(options, nil), Logger: discard()}); err != nil {
+	config := ClientConfig{Dialer: transport.NewDialer(options, nil), Logger: discard()}
+	if f.client, err = NewClient(front.Addr().String(), config); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() {

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"context"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -10,6 +11,21 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 )
+
+func TestAResultSaysWhenItWasRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		req := fetchRequest(c.topic("a", 1, 1), 0)
+		req.MinBytes, req.MaxWaitMs = 1, 2000
+		for cancelAfter, want := range map[time.Duration]time.Duration{time.Second: time.Second, time.Minute: 2 * time.Second} {
+			ctx, cancel := context.WithTimeout(t.Context(), cancelAfter)
+			res, err := c.node(1).Fetch(ctx, req)
+			if cancel(); err != nil || res.Waited != want || res.Interrupted != (cancelAfter == want) {
+				t.Errorf("with a cancel after %v: got %+v and the error %v, want it read after %v", cancelAfter, res, err, want)
+			}
+		}
+	})
+}
 
 func TestConsumerSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
