@@ -60,8 +60,9 @@ var layers = []layer{
 	{[]string{"services/e2e/wide"}, []string{"services/testkit", "services/kafka"}, "wide requests are generated from the API table"},
 	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/admin/diagnose"}, "reports are tested through their clients"},
 	{[]string{"services/e2e/console"}, []string{"services/e2e", "services/testkit", "services/admin/browse"}, "exports are read as the commands read them"},
-	{[]string{"services/e2e/bench"}, []string{"services/e2e", "services/testkit", "services/admin/load", "services/cli/playground", "services/lib/mtls"},
-		"the benchmark logs in to playgrounds, and gives its floor and Apache Kafka the same certificates"},
+	{[]string{"services/e2e/bench"}, []string{"services/e2e", "services/testkit", "services/admin/load", "services/cli/playground", "services/lib/mtls",
+		"services/lib/transport"},
+		"the benchmark logs in to playgrounds, and gives its yardsticks the same certificates and buffers"},
 	{[]string{"services/e2e"}, []string{"services/e2e", "services/testkit", "services/admin/load"}, "tests with real clients see a cluster from outside"},
 	{[]string{"docs"}, []string{"docs", "services/kafka", "services/testkit"}, "the manual is checked against the tables and the binary"},
 	{[]string{"deploy/monitoring"}, []string{"services/testkit"}, "alerts see a cluster from outside"},
@@ -86,7 +87,7 @@ var layers = []layer{
 
 // external are packages of others that only some folders may import.
 var external = map[string][]string{
-	"google.golang.org/grpc/experimental": {"services/lib/transport"},
+	"google.golang.org/grpc/experimental": {"services/lib/transport", "services/e2e/bench"},
 	"go.etcd.io/":                         {"controllerd"},
 	"github.com/spf13/":                   {"services/cmd", "services/cli"},
 }
