@@ -108,6 +108,8 @@ func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/create?listeners=SSL&super.users=User:alice").want(200)
 	c.wantChange(`host=127.0.0.1 api=AdminPort what.request="POST /tenants/acme/create" ` +
 		`what.name=super.users what.value=User:alice result=OK`)
+	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/alter?password=" + testkit.Password).want(400)
+	c.wantChange(`what.request="POST /tenants/acme/alter" result=HTTP_400`)
 	must(kadm.NewClient(connect(t, l.MutualTLS, kgo.DialTLSConfig(l.TLS()))).CreateTopic(ctx, 1, 1, nil, "own"))
 	c.wantChange("-alice host=127.0.0.1 api=CreateTopics what.topic=_t", "-own ", "result=OK", "tenant=acme")
 	if strings.Contains(c.Log(), testkit.Password) {

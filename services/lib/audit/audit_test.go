@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -157,6 +158,9 @@ func TestSecretsStayOut(t *testing.T) {
 		want = append(want, "resource_type=BROKER resource=1 name="+x[0]+" op=SET value="+x[1]+" result=UNKNOWN")
 	}
 	c.want(alter, nil, want...)
+	misplaced, _ := tenant.Request("acme", tenant.Alter, map[string][]string{"password": {"secret"}})
+	c.want(misplaced, nil, "resource_type=TENANT resource=acme name=action op=SET value=alter result=UNKNOWN",
+		"resource_type=TENANT resource=acme name=password op=SET value=[hidden] result=UNKNOWN")
 	c.want(&kmsg.CreateDelegationTokenRequest{Version: 3}, &kmsg.CreateDelegationTokenResponse{TokenID: "id", HMAC: []byte("secret")},
 		"expires_ms=0 token_id=id token_digest=2bb80d537b1da3e3 result=OK")
 	c.want(&kmsg.ExpireDelegationTokenRequest{Version: 2, HMAC: []byte("secret")}, &kmsg.ExpireDelegationTokenResponse{ExpiryTimestamp: 5},

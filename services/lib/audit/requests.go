@@ -162,10 +162,11 @@ func prepareConfigs(q kmsg.Request) {
 
 // hideSecret also hides the value of an unknown config, which may be a misspelled secret or a plugin's.
 func hideSecret(kind kmsg.ConfigResourceType, name string, value *string) {
-	if value == nil || kind == kmsg.ConfigResourceTypeBrokerLogger || numbers["ResourceType"][int64(kind)] != "" {
-		return
+	plain := kind == kmsg.ConfigResourceTypeBrokerLogger || numbers["ResourceType"][int64(kind)] != ""
+	if metadata.ResourceType(kind) == metadata.ResourceTenant {
+		plain = name == tenant.ActionKey || slices.Contains(tenant.Keys(), name)
 	}
-	if def := configdef.Lookup(configdef.Resource(kind), name); def == nil || def.Sensitive() {
+	if def := configdef.Lookup(configdef.Resource(kind), name); value != nil && !plain && (def == nil || def.Sensitive()) {
 		*value = "[hidden]"
 	}
 }

@@ -22,7 +22,7 @@ func (w *statusWriter) WriteHeader(status int) {
 	w.ResponseWriter.WriteHeader(status)
 }
 
-// audit logs a change. Each parameter has a line, so that a long one cannot push another out; a refused caller gets only one.
+// audit logs a change. Each parameter has a line, so that a long one cannot push another out. Refused ones may be secrets, and get none.
 func (a *Admin) audit(r *http.Request, status int) {
 	const api = "AdminPort"
 	caller := audit.Client{Principal: principal.Anonymous, Host: hostOf(r.RemoteAddr), ID: r.UserAgent(), Listener: "admin"}
@@ -30,7 +30,7 @@ func (a *Admin) audit(r *http.Request, status int) {
 		caller.Principal = principal.User(c.Subject())
 	}
 	request, params, result := audit.Text("request", r.Method+" "+r.URL.Path), r.URL.Query(), audit.Status(status)
-	if len(params) == 0 || status == http.StatusForbidden {
+	if len(params) == 0 || status == http.StatusForbidden || status == http.StatusBadRequest {
 		a.config.Audit.Change(caller, api, result, request)
 		return
 	}
