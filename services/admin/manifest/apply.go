@@ -158,7 +158,10 @@ func (r run) replicas(ctx context.Context, batch []*Change, direction int) error
 	if len(wanted) == 0 {
 		return nil
 	}
-	return r.SetReplicas(ctx, wanted, r.checkOnly)
+	if err := r.SetReplicas(ctx, wanted, r.checkOnly); err != nil {
+		return fmt.Errorf("change the replicas of %.200s: %w", strings.Join(sortedKeys(wanted), ", "), err)
+	}
+	return nil
 }
 
 func (r run) createTopics(ctx context.Context, batch []*Change) (refused kafkaadmin.Refusals, err error) {

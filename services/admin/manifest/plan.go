@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -113,6 +114,7 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 		return nil, nil, fmt.Errorf("read the cluster's mirrors: %w", err)
 	}
 	spared = append(spared, m.leaveOthersACLs(live)...)
+	t.foreseeReplicas(ctx, m.declared, live)
 	refused := t.matchSchemas(ctx, m.declared, live)
 	changes, err = diff(m.declared, live, o)
 	loses := func(c Change) bool {
@@ -120,6 +122,20 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 		return len(losses) > 0 || err != nil
 	}
 	return orderDefaults(changes, loses), spared, errors.Join(err, refused)
+}
+
+// foreseeReplicas gives a topic that seems to match its file the replicas that the balancer has been asked for, as by a run that was
+// interrupted. Only an operator is told, and a plan must not wait long for controllers that are away.
+func (t Target) foreseeReplicas(ctx context.Context, declared, live resources) {
+	ctx, cancel := context.WithTimeout(ctx, min(t.Timeout, 5*time.Second))
+	defer cancel()
+	status, _ := t.Admin.Balancer(ctx, nil, 1)
+	for name, target := range status.Targets {
+		want, have := declared[id{Topic, name}], live[id{Topic, name}]
+		if want != nil && have != nil && have.settings[replicasKey].text == want.settings[replicasKey].text {
+			have.settings[replicasKey] = value{text: strconv.Itoa(target)}
+		}
+	}
 }
 
 // matcher tests the owners of resources. As in ACLs themselves, the pattern of a principal may leave out "User:".
