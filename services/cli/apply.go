@@ -91,6 +91,11 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		return err
 	}
 	changes, spared, err := target.Plan(ctx, m, a.Options)
+	for _, c := range changes {
+		if c.Source != "" && s.tenantNames.Stored(c.Name) != c.Name {
+			s.say("warning: %s: this %s is outside all tenants, because files have stored names", c.Source, c.Kind)
+		}
+	}
 	if err == nil {
 		err = a.heed(s, target.Guard(ctx, m, changes), spared)
 	}

@@ -22,6 +22,8 @@ func TestApplyBeyondTopics(t *testing.T) {
 	shell.Env = append(shell.Env, "ACME="+acme, "GLOBEX="+globex, "TESTDATA="+filepath.Join(testkit.Root(t), "services/cli/testdata"))
 	shell.Replay("testdata/strimzi.txt")
 	shell.Replay("testdata/operator.txt")
+	shell.Env = append(shell.Env, "OTHER="+testkit.StartAll(t, testkit.AllOptions{Properties: testkit.CommandProperties()}).Bootstrap)
+	shell.Replay("testdata/tenant_names.txt")
 }
 
 func TestReplicasDisksAndControllers(t *testing.T) {

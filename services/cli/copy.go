@@ -103,7 +103,7 @@ func (c *copyFlags) otherCluster(s *session) bool {
 }
 
 func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err error) {
-	selections, err := parseSelections(args[:1])
+	selections, err := parseSelections(mapped(args[:1], s.stored))
 	if err = cmp.Or(err, s.exclusive("repartition", "keep-partitions"),
 		s.exclusive("dead-letters", "to-context", "to-bootstrap-server", "to-command-config", "create", "repartition")); err != nil {
 		return err
@@ -119,7 +119,7 @@ func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err e
 	case len(args) > 1 && args[1] != "":
 		r.Topic = args[1]
 	case len(args) == 1 && c.otherCluster(s):
-		r.Topic = q.Topic
+		r.Topic, _, _ = strings.Cut(args[0], ":")
 	default:
 		return usagef("missing TARGET: want a topic, another cluster with --to-context, or --dead-letters")
 	}
@@ -157,11 +157,12 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 		target.Getenv = func(name string) string {
 			return map[bool]string{true: s.Getenv(name)}[name != "CHANCERY_BOOTSTRAP_SERVER"]
 		}
-		if err := target.open(cancel); err != nil {
+		if err := cmp.Or(target.open(cancel), target.resolveTenants(ctx, nil)); err != nil {
 			return fmt.Errorf("the target cluster: %w", err)
 		}
 		defer target.client.Close()
 	}
+	c.request.Topic = target.stored(c.request.Topic)
 	if c.execute {
 		if err := target.confirm(ctx); err != nil {
 			return err

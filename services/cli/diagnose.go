@@ -60,9 +60,9 @@ func (s *session) printDiagnosis(d *diagnose.Diagnosis) error {
 		}
 	}
 	for _, f := range d.Findings {
-		labeled(strings.ToUpper(string(f.Severity)), f.Summary+" ["+f.Check+"]")
-		labeled("  Cause", f.Cause)
-		labeled("  Proof", f.Proof...)
+		labeled(strings.ToUpper(string(f.Severity)), s.tenantNames.Show(f.Summary)+" ["+f.Check+"]")
+		labeled("  Cause", s.tenantNames.Show(f.Cause))
+		labeled("  Proof", mapped(f.Proof, s.tenantNames.Show)...)
 		labeled("  Next", f.Next)
 		labeled("  Run", mapped(f.Commands, s.suggest)...)
 		if page, ok := docs.Find(f.Runbook); ok {

@@ -86,12 +86,12 @@ func (s *session) note(format string, args ...any) {
 
 // say writes a line on standard error, whatever the format.
 func (s *session) say(format string, args ...any) {
-	fmt.Fprintln(s.cmd.ErrOrStderr(), browse.Escape(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(s.cmd.ErrOrStderr(), browse.Escape(s.tenantNames.Show(fmt.Sprintf(format, args...))))
 }
 
 func (s *session) warn(err error) {
 	if err != nil {
-		fmt.Fprintln(s.cmd.ErrOrStderr(), "warning:", explained{cause: err})
+		fmt.Fprintln(s.cmd.ErrOrStderr(), "warning:", s.tenantNames.Show(explained{cause: err}.Error()))
 	}
 }
 

@@ -210,7 +210,8 @@ func (s *session) explain(err error) error {
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted")
 	}
-	return explained{err, s.nextStep(err)}
+	reworded := fmt.Errorf("%s%.0w", s.tenantNames.Show(err.Error()), err) // It wraps the error without repeating it.
+	return explained{reworded, s.nextStep(err)}
 }
 
 // executes reports whether the command is going to change something, and not only show a preview.

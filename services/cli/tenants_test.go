@@ -1,6 +1,11 @@
 package cli
 
-import "testing"
+import (
+	"slices"
+	"testing"
+
+	"github.com/spf13/pflag"
+)
 
 func TestTenantSizesTakeUnits(t *testing.T) {
 	for _, c := range []struct{ key, value, want string }{
@@ -16,5 +21,16 @@ func TestTenantSizesTakeUnits(t *testing.T) {
 		if got != c.want {
 			t.Errorf("%s=%s: got %s, want %s", c.key, c.value, got, c.want)
 		}
+	}
+}
+
+func TestFlagsForGroupsAndPrincipalsTakeTenantsNames(t *testing.T) {
+	for commands := (Env{}).Commands(); len(commands) > 0; commands = append(commands[1:], commands[0].Commands()...) {
+		commands[0].Flags().VisitAll(func(f *pflag.Flag) {
+			placeholder, _ := pflag.UnquoteUsage(f)
+			if _, ok := f.Value.(*nameFlag); !ok && slices.Contains([]string{"TOPIC", "GROUP", "PRINCIPAL"}, placeholder) {
+				t.Errorf("%s --%s: want it in nameFlags", commands[0].CommandPath(), f.Name)
+			}
+		})
 	}
 }

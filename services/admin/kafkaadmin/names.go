@@ -64,6 +64,12 @@ func (n *TenantNames) Stored(text string) string {
 	})
 }
 
+// Unknown reports whether a text names a tenant that the cluster lacks, although it has others.
+func (n *TenantNames) Unknown(text string) bool {
+	found := tenantAtStart.FindStringSubmatch(text)
+	return n != nil && found != nil && found[2][0] == '@' && len(n.other()) > 0 && n.Stored(text) == text
+}
+
 func (n *TenantNames) replace(text string, with func(start string) string) string {
 	if n == nil || !strings.Contains(text, "_t") && !strings.Contains(text, "@") {
 		return text
