@@ -160,8 +160,8 @@ soak: build ## an hour of mixed load with rolling restarts; the end must look li
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) CHANCERY_SOAK_DURATION=$(DURATION) go test -count=1 -v -timeout 0 ./services/e2e/soak
 
 BENCH ?=
-# The release that the benchmark compares with: 0.2.
-BENCH_RELEASE ?= c3ba726
+# The release that the benchmark compares with: 0.6.
+BENCH_RELEASE ?= 8f0e14fc
 bench: build $(TOOLS)/kafka $(TOOLS)/chancery-$(BENCH_RELEASE) ## the production shape beside its floor, a warm Apache Kafka and an earlier release; needs a JDK and Maven
 	go run ./services/e2e/bench --headline --binary $(BINARY) --kafka-jars $(TOOLS)/kafka --release $(TOOLS)/chancery-$(BENCH_RELEASE) $(BENCH)
 

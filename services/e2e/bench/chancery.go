@@ -34,12 +34,7 @@ func (c *cluster) startChancery(ctx context.Context, o options, settings []strin
 		binary = o.release
 	}
 	if c.program == playgroundProgram {
-		if !c.released {
-			settings = append([]string{noFilePassing}, settings...)
-		} else if err := c.blockShortcuts(port); err != nil {
-			return err
-		}
-		return c.startPlayground(ctx, o, binary, port, slices.Concat(settings, o.settings))
+		return c.startPlayground(ctx, o, binary, port, slices.Concat([]string{noFilePassing}, settings, o.settings))
 	}
 	c.admins = map[string]string{"all": hostPort(loopback, port+1)}
 	args := []string{"all", "--data", c.dir, "--kafka-listen", hostPort(loopback, port), "--set", "admin.listeners=" + c.admins["all"]}
@@ -62,8 +57,8 @@ func (c *cluster) startPlayground(ctx context.Context, o options, binary string,
 		tiering, settings = "1", append(c.startStore(), settings...)
 	}
 	args = append(args, "--tiering", tiering)
-	if !c.released && o.mirrorMakerJars == "" {
-		args = append(args, "--mirroring", "0") // Other works have no link, and release 0.2 has no such process.
+	if o.mirrorMakerJars == "" {
+		args = append(args, "--mirroring", "0") // Other works have no link.
 	}
 	if c.secure {
 		args = append(args, "--secure", "--set", "tenant.listener.names="+tenantListener)
@@ -115,8 +110,8 @@ func (c *cluster) createTenant(ctx context.Context, binary string) error {
 	if err := command(args...); err != nil {
 		return err
 	}
-	// A new tenant may not sync every record, which some loads do. Early releases have no such rules.
-	if err := command("policies", "remove", "flush.messages", "--tenant", tenant); err != nil && !c.released {
+	// A new tenant may not sync every record, which some loads do.
+	if err := command("policies", "remove", "flush.messages", "--tenant", tenant); err != nil {
 		return err
 	}
 	if err := c.logInWith(pki, secrets.Passwords[user]); err != nil {
