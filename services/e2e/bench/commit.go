@@ -17,12 +17,10 @@ import (
 const offsetsPartitions = 50
 
 // commitLoad commits one offset with each request, as clients do that assign partitions themselves. Each connection is a
-// group, with several requests in flight.
+// group, with several requests in flight. All groups are in the first partition of __consumer_offsets.
 type commitLoad struct {
 	topic                 string
 	connections, inFlight int
-	// shards is over how many partitions of __consumer_offsets the groups spread.
-	shards int
 }
 
 func (l commitLoad) run(ctx context.Context, to target, t *tally) error {
@@ -31,7 +29,7 @@ func (l commitLoad) run(ctx context.Context, to target, t *tally) error {
 	}
 	groups := make([]string, l.connections)
 	for i := range groups {
-		groups[i] = groupOfShard(i, i%l.shards)
+		groups[i] = groupOfFirstShard(i)
 	}
 	coordinators, err := findCoordinators(ctx, to, groups)
 	if err != nil {
@@ -72,19 +70,13 @@ func findCoordinators(ctx context.Context, to target, groups []string) (found ka
 const commitVersion = 8
 
 func (l commitLoad) request(group string, partition int32) []byte {
-	req := kmsg.NewPtrOffsetCommitRequest()
-	req.Version, req.Group, req.Generation = commitVersion, group, -1
-	topic := kmsg.NewOffsetCommitRequestTopic()
-	topic.Topic = l.topic
-	p := kmsg.NewOffsetCommitRequestTopicPartition()
-	p.Partition, p.Offset, p.LeaderEpoch = partition, 1, -1
-	topic.Partitions = append(topic.Partitions, p)
-	req.Topics = append(req.Topics, topic)
-	return frame(req, 0)
+	partitions := []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: 1, LeaderEpoch: -1}}
+	topics := []kmsg.OffsetCommitRequestTopic{{Topic: l.topic, Partitions: partitions}}
+	return frame(&kmsg.OffsetCommitRequest{Version: commitVersion, Group: group, Generation: -1, Topics: topics}, 0)
 }
 
-// groupOfShard finds the name of an i-th group that lives in a shard.
-func groupOfShard(i, shard int) string {
+// groupOfFirstShard finds the name of an i-th group that lives there.
+func groupOfFirstShard(i int) string {
 	for n := 0; ; n++ {
 		name := fmt.Sprintf("bench-%d-%d", i, n)
 		// Kafka takes the hash of Java's strings without its sign.
@@ -92,7 +84,7 @@ func groupOfShard(i, shard int) string {
 		for _, c := range []byte(name) {
 			h = 31*h + uint32(c)
 		}
-		if int(h&0x7fffffff)%offsetsPartitions == shard {
+		if int(h&0x7fffffff)%offsetsPartitions == 0 {
 			return name
 		}
 	}
@@ -114,8 +106,7 @@ func firstAnswer(c *conn, request []byte) ([]byte, error) {
 
 // commitError is the error code of the answer's only partition.
 func commitError(f []byte) int16 {
-	resp := kmsg.NewPtrOffsetCommitResponse()
-	resp.Version = commitVersion
+	resp := kmsg.OffsetCommitResponse{Version: commitVersion}
 	if err := resp.ReadFrom(f[flexibleResponseHeader:]); err != nil || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
 		return -1
 	}

@@ -30,8 +30,6 @@ type produceLoad struct {
 	storedAs string
 	// synced sets flush.messages=1.
 	synced bool
-	// requestsPerSecond paces the load, and latency then counts from when a request was due. 0 sends at full speed.
-	requestsPerSecond int
 }
 
 func (l produceLoad) prepare(ctx context.Context, to target) error {
@@ -59,7 +57,6 @@ func (l produceLoad) run(ctx context.Context, to target, t *tally) error {
 	if err != nil {
 		return err
 	}
-	l.connections = len(routes)
 	g, ctx := errgroup.WithContext(ctx)
 	for _, r := range routes {
 		c, err := to.dial(ctx, r.address)
@@ -77,29 +74,18 @@ func (l produceLoad) send(ctx context.Context, c *conn, batch []byte, partitions
 	// The frames are built once: the partitions repeat after this many.
 	frames, next := make([][]byte, len(partitions)), 0
 	for i := range frames {
-		req := kmsg.NewPtrProduceRequest()
-		req.Version, req.Acks, req.TimeoutMillis = produceVersion, -1, 30000
-		topic := kmsg.NewProduceRequestTopic()
-		topic.Topic = l.topic
+		topic := kmsg.ProduceRequestTopic{Topic: l.topic}
 		for range min(l.partitionsPerRequest, len(partitions)) {
-			p := kmsg.NewProduceRequestTopicPartition()
-			p.Partition, p.Records = partitions[next%len(partitions)], batch
+			topic.Partitions = append(topic.Partitions, kmsg.ProduceRequestTopicPartition{Partition: partitions[next%len(partitions)], Records: batch})
 			next++
-			topic.Partitions = append(topic.Partitions, p)
 		}
-		req.Topics = append(req.Topics, topic)
-		frames[i] = frame(req, 0)
+		frames[i] = frame(&kmsg.ProduceRequest{Version: produceVersion, Acks: -1, TimeoutMillis: 30000, Topics: []kmsg.ProduceRequestTopic{topic}}, 0)
 	}
-	start := time.Now()
 	for i := 0; ; i++ {
-		f, due := frames[i%len(frames)], time.Now()
+		f := frames[i%len(frames)]
 		binary.BigEndian.PutUint32(f[8:], uint32(i)) // the correlation id
-		if l.requestsPerSecond > 0 {
-			due = start.Add(time.Duration(i*l.connections) * time.Second / time.Duration(l.requestsPerSecond))
-			time.Sleep(time.Until(due))
-		}
 		select {
-		case sent <- due:
+		case sent <- time.Now():
 		case <-ctx.Done():
 			return nil
 		}
@@ -115,8 +101,7 @@ func (l produceLoad) receive(ctx context.Context, c *conn, batchBytes int, sent 
 		if err != nil {
 			return ended(ctx, err)
 		}
-		resp := kmsg.NewPtrProduceResponse()
-		resp.Version = produceVersion
+		resp := kmsg.ProduceResponse{Version: produceVersion}
 		if err := resp.ReadFrom(f[flexibleResponseHeader:]); err != nil {
 			return err
 		}
@@ -163,8 +148,7 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 	for correlation := int32(0); ; correlation++ {
 		req := kmsg.NewPtrFetchRequest()
 		req.Version, req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 12, -1, 500, 1, 50<<20
-		topic := kmsg.NewFetchRequestTopic()
-		topic.Topic = l.topic
+		topic := kmsg.FetchRequestTopic{Topic: l.topic}
 		for j := range min(l.partitionsPerRequest, len(partitions)) {
 			p := kmsg.NewFetchRequestTopicPartition()
 			p.Partition = partitions[(int(correlation)*l.partitionsPerRequest+j)%len(partitions)]
@@ -178,8 +162,7 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 			return err
 		}
 		t.request(time.Since(start))
-		resp := kmsg.NewPtrFetchResponse()
-		resp.Version = 12
+		resp := kmsg.FetchResponse{Version: req.Version}
 		if err := resp.ReadFrom(f[flexibleResponseHeader:]); err != nil {
 			return err
 		}

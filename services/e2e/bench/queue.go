@@ -33,7 +33,6 @@ const (
 	ackEach ackMode = iota
 	// ackWithFetch sends an acknowledge type for each record with the next ShareFetch.
 	ackWithFetch
-	ackNever
 	// plainFetch reads the same records with Fetch, for comparison.
 	plainFetch
 )
@@ -60,9 +59,8 @@ func queueWorks() []work {
 		ten.work("queue of 10 consumers, a request to acknowledge each record", ackEach),
 		ten.work("queue of 10 consumers, each record acknowledged with the next fetch", ackWithFetch),
 		live.work("queue of 10 consumers, produce to delivery at 2 MiB/s", ackWithFetch),
-		wide.work("queue of 100 partitions, Fetch", plainFetch),
-		wide.work("queue of 100 partitions, ShareFetch", ackNever),
-		wide.work("queue of 100 partitions, ShareFetch with acknowledgements", ackWithFetch),
+		wide.work(wideFetchWork, plainFetch),
+		wide.work(wideShareWork, ackWithFetch),
 	}
 }
 

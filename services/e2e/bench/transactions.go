@@ -2,23 +2,17 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kversion"
-	"golang.org/x/sync/errgroup"
 )
 
 // transactionLoad writes transactions with a record in each of some partitions, and commits them.
 type transactionLoad struct {
 	topic      string
 	partitions int32
-	// perSecond is how many transactions are due in a second, spread evenly over the producers. With 0 each producer begins the next
-	// one as soon as the last one is committed.
-	perSecond, producers int
-	// versionOne has the producers speak as those do that know no transaction.version 2: they add partitions themselves.
-	versionOne bool
+	// perSecond is how many transactions are due in a second. With 0 each begins as soon as the last one is committed.
+	perSecond int
 }
 
 // The measured parts of a transaction.
@@ -27,50 +21,28 @@ const (
 	stepEnd     = "EndTxn"
 )
 
-// at is the load at a rate.
-func (l transactionLoad) at(perSecond, producers int, versionOne bool) load {
-	l.perSecond, l.producers, l.versionOne = perSecond, producers, versionOne
-	return l.run
-}
-
 // run measures transactions from the moment each was due until it is committed, so that one that has to wait for the one before,
 // or that is told to come again later, is not forgiven. Without a rate that is from when it begins.
 func (l transactionLoad) run(ctx context.Context, to target, t *tally) error {
 	if err := ensureTopic(ctx, to, l.topic, nil); err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	begin := time.Now()
-	for n := range max(l.producers, 1) {
-		g.Go(func() error { return ended(ctx, l.produce(ctx, to, n, begin, t)) })
-	}
-	return g.Wait()
-}
-
-func (l transactionLoad) produce(ctx context.Context, to target, n int, begin time.Time, t *tally) error {
-	opts := to.options(
-		kgo.DefaultProduceTopic(l.topic), kgo.TransactionalID(fmt.Sprintf("bench-%d", n)),
-		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
-	)
-	if l.versionOne {
-		opts = append(opts, kgo.MaxVersions(kversion.V3_9_0()))
-	}
-	cl, err := kgo.NewClient(opts...)
+	cl, err := kgo.NewClient(to.options(
+		kgo.DefaultProduceTopic(l.topic), kgo.TransactionalID("bench-0"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+	)...)
 	if err != nil {
 		return err
 	}
 	defer cl.Close()
-	for i := n; ctx.Err() == nil; i += max(l.producers, 1) {
+	for i, begin := 0, time.Now(); ctx.Err() == nil && err == nil; i++ {
 		due := time.Now()
 		if l.perSecond > 0 {
 			due = begin.Add(time.Duration(i) * time.Second / time.Duration(l.perSecond))
 			sleepUntil(due)
 		}
-		if err := l.commit(ctx, cl, due, t); err != nil {
-			return err
-		}
+		err = l.commit(ctx, cl, due, t)
 	}
-	return nil
+	return ended(ctx, err)
 }
 
 // commit writes one transaction.

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"time"
@@ -11,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"golang.org/x/sync/errgroup"
 )
 
 // load runs against a cluster until ctx ends.
@@ -68,19 +66,18 @@ func works() []work {
 	bulk := bulkLoad()
 	small := produceLoad{topic: "bench-small", connections: 2, inFlight: 32, batchBytes: 100, recordBytes: 100, partitionsPerRequest: 1}
 	ten := transactionLoad{topic: "bench-transactions", partitions: 10}
+	twenty := transactionLoad{topic: ten.topic, partitions: ten.partitions, perSecond: 20}
+	fanOut := clientLoad{topic: "bench-groups-100", bytesPerSecond: 1 << 20, recordBytes: 16 << 10, groups: 100}
 	return slices.Concat([]work{
 		{name: bulkWork, prepare: bulk.prepare, run: bulk.run, basic: true},
 		{name: smallWork, prepare: small.prepare, run: small.run, basic: true},
 		{name: "fetch from the page cache", run: bulk.readBack().run},
-		{name: "commit of one offset, one shard", run: commitLoad{topic: "bench-bulk", connections: 32, inFlight: 16, shards: 1}.run},
-		{name: "commit of one offset, all shards", run: commitLoad{topic: "bench-bulk", connections: 64, inFlight: 16, shards: offsetsPartitions}.run},
+		{name: "commit of one offset, one shard", run: commitLoad{topic: "bench-bulk", connections: 32, inFlight: 16}.run},
 		{name: "transactions over 10 partitions", run: ten.run},
-		{name: "20 transactions a second over 10 partitions", run: ten.at(20, 1, false)},
-		{name: "40 transactions a second over 10 partitions", run: ten.at(40, 2, false)},
-		{name: "40 transactions a second over 10 partitions, version 1", run: ten.at(40, 2, true)},
-		{name: "produce through a client, 1 KiB records", run: clientLoad{topic: "bench-client", recordBytes: 1 << 10}.produce},
+		{name: "20 transactions a second over 10 partitions", run: twenty.run},
 		{name: "end to end at 10 MiB/s, 1 KiB records", run: clientLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.endToEnd},
-	}, compressionWorks(bulk), fanOutWorks(), mixedWorks(bulk, small, ten), queueWorks(), durableWorks(bulk, small))
+		{name: fanOutWork, run: fanOut.endToEnd, warmUp: joinTime},
+	}, compressionWorks(bulk), queueWorks(), durableWorks(bulk, small))
 }
 
 // compressionWorks count produced bytes before compression, and fetched bytes as stored.
@@ -101,40 +98,6 @@ func compressionWorks(l produceLoad) []work {
 
 // joinTime is how long 100 groups may take to begin reading.
 const joinTime = 2 * time.Second
-
-func fanOutWorks() []work {
-	var all []work
-	for _, groups := range []int{1, 10, 100} {
-		l := clientLoad{topic: fmt.Sprintf("bench-groups-%d", groups), bytesPerSecond: 1 << 20, recordBytes: 16 << 10, groups: groups}
-		all = append(all, work{name: fmt.Sprintf("fan-out of 1 MiB/s, groups: %d", groups), run: l.endToEnd, warmUp: joinTime})
-	}
-	return all
-}
-
-// mixedWorks measure each kind of paced work alone and beside all the others.
-func mixedWorks(bulk, small produceLoad, transactions transactionLoad) []work {
-	bulk.requestsPerSecond, small.requestsPerSecond = 100, 1000
-	kinds := []work{
-		{name: "bulk at 25 MiB/s", run: bulk.run},
-		{name: "1,000 small requests/s", run: small.run},
-		{name: "transactions at 20/s", run: transactions.at(20, 1, false)},
-		{name: "a group at 1 MiB/s", run: clientLoad{topic: "bench-mixed", bytesPerSecond: 1 << 20, recordBytes: 1 << 10, groups: 1}.endToEnd},
-	}
-	prepare := func(ctx context.Context, to target) error {
-		return errors.Join(bulk.prepare(ctx, to), small.prepare(ctx, to))
-	}
-	var all []work
-	for _, kind := range kinds {
-		all = append(all, work{name: "mixed, alone: " + kind.name, prepare: prepare, run: kind.run})
-	}
-	return append(all, work{name: "mixed, together", prepare: prepare, run: func(ctx context.Context, to target, t *tally) error {
-		g, ctx := errgroup.WithContext(ctx)
-		for _, kind := range kinds {
-			g.Go(func() error { return kind.run(ctx, to, &tally{whole: t, name: kind.name}) })
-		}
-		return g.Wait()
-	}})
-}
 
 func boundedTopic() map[string]*string {
 	return map[string]*string{
