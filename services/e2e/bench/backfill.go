@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/testkit/s3"
@@ -75,11 +74,7 @@ func prepareHistory(ctx context.Context, to target) error {
 	if err != nil {
 		return err
 	}
-	admin, err := kadm.NewOptClient(to.options(kgo.MetadataMinAge(100 * time.Millisecond))...)
-	if err != nil {
-		return err
-	}
-	defer admin.Close()
+	admin := to.admin()
 	awaitOffset := func(what string, list func(context.Context, ...string) (kadm.ListedOffsets, error), least int64) (offset int64, _ error) {
 		err := await(ctx, what, func(ctx context.Context) error {
 			listed, err := list(ctx, coldTopic)

@@ -71,12 +71,19 @@ func BenchmarkBystanders(b *testing.B) {
 	b.Run("chancery", func(b *testing.B) {
 		settings["fetch.file.passing.enable"], settings["tenant.listener.names"] = "false", "PLAINTEXT"
 		p := testkit.StartPlayground(b, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: settings})
-		gateway, to := p.Process("gateway-1"), target{bootstrap: p.Bootstrap}
+		gateway, to := p.Process("gateway-1"), targetAt(b, p.Bootstrap)
 		testkit.CreateTenant(b, gateway.Addresses["admin"], tenant, "listeners=PLAINTEXT")
 		testkit.Must(b, awaitBrokers(b.Context(), to, 2))
 		run(b, bystanding{to, []int{gateway.PID}, p.Process("storage-2").PID})
 	})
 	b.Run("chancery relay", smallRelayedRequests)
+}
+
+func targetAt(b *testing.B, bootstrap []string) target {
+	to := target{bootstrap: bootstrap}
+	testkit.Must(b, to.connect())
+	b.Cleanup(to.client.Close)
+	return to
 }
 
 // place is a partition, with its leader's address.
@@ -314,7 +321,7 @@ func smallRelayedRequests(b *testing.B) {
 		"remote.log.storage.system.enable": "true", "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
 		"default.replication.factor": "3", "relay.linger.ms": "500", "relay.min.object.bytes": "0",
 	}})
-	to := target{bootstrap: p.ZoneBootstrap("a")}
+	to := targetAt(b, p.ZoneBootstrap("a"))
 	testkit.Must(b, ensurePartitions(b.Context(), to, "relayed", partitions, map[string]*string{"relay.enable": new("true")}))
 	routes, err := to.routes(b.Context(), "relayed", 1)
 	testkit.Must(b, err)

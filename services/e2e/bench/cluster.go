@@ -82,6 +82,9 @@ func addressesIn(line string) []string {
 
 // stop ends the servers, the last one first, and removes their data.
 func (c *cluster) stop() (err error) {
+	if c.client != nil {
+		c.client.Close()
+	}
 	for _, server := range slices.Backward(c.servers) {
 		if failure := stopServer(server); failure != nil {
 			err = errors.Join(err, fmt.Errorf("stop %s: %w", c.name, failure))

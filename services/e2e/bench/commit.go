@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 )
@@ -55,13 +54,8 @@ func (l commitLoad) run(ctx context.Context, to target, t *tally) error {
 
 // findCoordinators also has the cluster make its internal topic.
 func findCoordinators(ctx context.Context, to target, groups []string) (found kadm.FindCoordinatorResponses, err error) {
-	cl, err := kgo.NewClient(to.options()...)
-	if err != nil {
-		return nil, err
-	}
-	defer cl.Close()
 	err = await(ctx, "the groups' coordinators", func(ctx context.Context) error {
-		found = kadm.NewClient(cl).FindGroupCoordinators(ctx, groups...)
+		found = to.admin().FindGroupCoordinators(ctx, groups...)
 		return found.Error()
 	})
 	return found, err

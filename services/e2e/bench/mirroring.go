@@ -53,7 +53,6 @@ old.consumer.receive.buffer.bytes=-1
 type mirroring struct {
 	options
 	source, target *cluster
-	from, to       *kadm.Client
 	// figures has the values of each figure by round, in the order of names.
 	names   []string
 	figures map[string][]float64
@@ -72,12 +71,6 @@ func measureMirroring(ctx context.Context, o options, dir string) (err error) {
 		return errors.New("--mirror-maker-jars needs --kafka-jars, and one shape in --only")
 	}
 	m := &mirroring{options: o, source: clusters[1], target: clusters[0], figures: map[string][]float64{}}
-	for admin, c := range map[**kadm.Client]*cluster{&m.from: m.source, &m.to: m.target} {
-		if *admin, err = kadm.NewOptClient(kgo.SeedBrokers(c.bootstrap...), kgo.MetadataMinAge(10*time.Millisecond)); err != nil {
-			return err
-		}
-		defer (*admin).Close()
-	}
 	if err := m.catchUps(ctx, dir); err != nil {
 		return err
 	}
@@ -141,7 +134,7 @@ func (m *mirroring) catchUp(ctx context.Context, round int, maker *cluster) erro
 		return err
 	}
 	for _, topic := range []string{copied, linked} {
-		if _, err := m.from.CreateTopic(ctx, historyPartitions, 1, nil, topic); err != nil {
+		if _, err := m.source.admin().CreateTopic(ctx, historyPartitions, 1, nil, topic); err != nil {
 			return err
 		}
 		if err := history(m.source, topic).Produce(ctx, ignore); err != nil {
@@ -173,13 +166,13 @@ func (m *mirroring) catchUp(ctx context.Context, round int, maker *cluster) erro
 	if err := m.command(ctx, "mirrors failover --execute --link "+linked); err != nil {
 		return err
 	}
-	_, err = m.from.DeleteTopics(ctx, copied, linked)
+	_, err = m.source.admin().DeleteTopics(ctx, copied, linked)
 	return errors.Join(err, m.command(ctx, "links delete "+linked), m.command(ctx, "topics delete "+linked+" "+copied))
 }
 
 // produceAndFetch returns the CPU seconds that the target spends on a client that writes a GiB, and one that reads it.
 func (m *mirroring) produceAndFetch(ctx context.Context, topic string) (float64, error) {
-	if _, err := m.to.CreateTopic(ctx, historyPartitions, -1, nil, topic); err != nil {
+	if _, err := m.target.admin().CreateTopic(ctx, historyPartitions, -1, nil, topic); err != nil {
 		return 0, err
 	}
 	before := m.target.usage().cpuSeconds
@@ -199,7 +192,7 @@ func (m *mirroring) produceAndFetch(ctx context.Context, topic string) (float64,
 		left -= fetches.NumRecords()
 	}
 	used := m.target.usage().cpuSeconds - before
-	_, err = m.to.DeleteTopic(ctx, topic)
+	_, err = m.target.admin().DeleteTopic(ctx, topic)
 	return used, err
 }
 
@@ -207,7 +200,7 @@ func (m *mirroring) produceAndFetch(ctx context.Context, topic string) (float64,
 func (m *mirroring) await(ctx context.Context, topic string, records int64) (have int64, err error) {
 	for have < records && err == nil {
 		err = pause(ctx, 20*time.Millisecond, nil)
-		ends, _ := m.to.ListEndOffsets(ctx, topic) // The topic may not exist yet.
+		ends, _ := m.target.admin().ListEndOffsets(ctx, topic) // The topic may not exist yet.
 		have = 0
 		ends.Each(func(o kadm.ListedOffset) { have += max(o.Offset, 0) })
 	}
@@ -234,7 +227,7 @@ func (m *mirroring) watch(ctx context.Context, topic string, counted *cluster) (
 // lag measures from a record's sending at the source to a consumer of the mirror, at 2,000 records a second.
 func (m *mirroring) lag(ctx context.Context) error {
 	const topic = "live"
-	if _, err := m.from.CreateTopic(ctx, historyPartitions, 1, nil, topic); err != nil {
+	if _, err := m.source.admin().CreateTopic(ctx, historyPartitions, 1, nil, topic); err != nil {
 		return err
 	}
 	if err := errors.Join(m.command(ctx, "links create live --topics live --source "+m.source.bootstrap[0]), m.command(ctx, "mirrors list --wait live")); err != nil {
@@ -271,7 +264,7 @@ func (m *mirroring) idle(ctx context.Context) error {
 	var names []string
 	for i := range topics {
 		names = append(names, fmt.Sprint("idle-", i))
-		if _, err := m.from.CreateTopic(ctx, idlePartitions/topics, 1, nil, names[i]); err != nil {
+		if _, err := m.source.admin().CreateTopic(ctx, idlePartitions/topics, 1, nil, names[i]); err != nil {
 			return err
 		}
 	}

@@ -75,17 +75,12 @@ func (l *queueLoad) batch() []byte {
 
 // prepare creates and fills the topic, and has the coordinators' topics created.
 func (l *queueLoad) prepare(ctx context.Context, to target) error {
-	cl, err := kgo.NewClient(to.options()...)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	adm := kadm.NewClient(cl)
+	adm := to.admin()
 	if _, err := adm.CreateTopic(ctx, int32(l.partitions), 1, nil, l.topic); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 		return err
 	}
 	var ends kadm.ListedOffsets
-	err = await(ctx, "the shards of share groups", func(ctx context.Context) error {
+	err := await(ctx, "the shards of share groups", func(ctx context.Context) (err error) {
 		_, groupErr := l.newGroup(ctx, adm, []int32{0})
 		_, loadErr := adm.ListGroups(ctx) // Later groups land on other shards, which may still be loading.
 		ends, err = adm.ListEndOffsets(ctx, l.topic)
@@ -104,7 +99,7 @@ func (l *queueLoad) prepare(ctx context.Context, to target) error {
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, kmsg.ProduceRequestTopicPartition{Partition: p, Records: l.batch()})
 	}
 	for range l.batches - int(ends[l.topic][0].Offset)/l.batchRecords {
-		resp, err := req.RequestWith(ctx, cl)
+		resp, err := req.RequestWith(ctx, to.client)
 		if err != nil {
 			return err
 		}
@@ -128,11 +123,6 @@ func (l *queueLoad) newGroup(ctx context.Context, adm *kadm.Client, partitions [
 }
 
 func (l *queueLoad) run(ctx context.Context, to target, t *tally) error {
-	cl, err := kgo.NewClient(to.options()...)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	g, ctx := errgroup.WithContext(ctx)
 	if l.bytesPerSecond > 0 {
 		live := clientLoad{topic: l.topic, bytesPerSecond: l.bytesPerSecond, recordBytes: queueRecordBytes}.on(to)
@@ -146,7 +136,7 @@ func (l *queueLoad) run(ctx context.Context, to target, t *tally) error {
 		}
 		g.Go(func() error {
 			for {
-				if err := c.drain(ctx, kadm.NewClient(cl), to, to.bootstrap[i%len(to.bootstrap)]); err != nil {
+				if err := c.drain(ctx, to, to.bootstrap[i%len(to.bootstrap)]); err != nil {
 					return ended(ctx, err)
 				}
 			}
@@ -166,7 +156,7 @@ type queueConsumer struct {
 }
 
 // drain reads the consumer's partitions once.
-func (c *queueConsumer) drain(ctx context.Context, adm *kadm.Client, to target, address string) (err error) {
+func (c *queueConsumer) drain(ctx context.Context, to target, address string) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if c.conn, err = to.dial(ctx, address); err != nil {
@@ -175,7 +165,7 @@ func (c *queueConsumer) drain(ctx context.Context, adm *kadm.Client, to target, 
 	if c.mode == plainFetch {
 		return c.drainWithFetch()
 	}
-	group, err := c.newGroup(ctx, adm, c.own)
+	group, err := c.newGroup(ctx, to.admin(), c.own)
 	if err != nil {
 		return err
 	}

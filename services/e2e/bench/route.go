@@ -44,15 +44,10 @@ func (to target) routes(ctx context.Context, topic string, connections int) ([]r
 		}
 		return spread(leaders, connections), nil
 	}
-	cl, err := kgo.NewClient(to.options()...)
-	if err != nil {
-		return nil, err
-	}
-	defer cl.Close()
 	var leaders []route
-	err = await(ctx, "the leaders of "+topic, func(ctx context.Context) error {
+	err := await(ctx, "the leaders of "+topic, func(ctx context.Context) error {
 		req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
-		resp, err := req.RequestWith(ctx, cl)
+		resp, err := req.RequestWith(ctx, to.client)
 		if err == nil {
 			leaders, err = leadersIn(resp)
 		}

@@ -9,7 +9,6 @@ import (
 	"os"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"chancery.example/chancery.git/services/cli/playground"
@@ -55,12 +54,7 @@ func (to *target) logInWith(pki certs.Dir, password string) (err error) {
 }
 
 func setUserQuota(ctx context.Context, to target) error {
-	cl, err := kgo.NewClient(to.options()...)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	results, err := kadm.NewClient(cl).AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
+	results, err := to.admin().AlterClientQuotas(ctx, []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: new(user)}},
 		Ops: []kadm.AlterClientQuotaOp{
 			{Key: "producer_byte_rate", Value: quotaBytesPerSecond}, {Key: "consumer_byte_rate", Value: quotaBytesPerSecond},

@@ -161,6 +161,9 @@ func (s shape) start(ctx context.Context, o options, parent string, settings []s
 	default:
 		err = c.startChancery(ctx, o, settings)
 	}
+	if err == nil {
+		err = c.connect()
+	}
 	if err == nil && s.quota {
 		err = setUserQuota(ctx, c.target)
 	}

@@ -6,7 +6,9 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -21,6 +23,8 @@ type target struct {
 	login sasl.Mechanism
 	// floorNodes is set for a floor, which answers no Metadata: partition p is led by node p modulo this number.
 	floorNodes int
+	// client is for preparations. Loads have connections of their own.
+	client *kgo.Client
 }
 
 // options returns a client's options for the target, followed by more.
@@ -34,6 +38,14 @@ func (to target) options(more ...kgo.Opt) []kgo.Opt {
 	}
 	return append(opts, more...)
 }
+
+// connect creates the client, which the caller must close. Those who poll with it must not get cached metadata.
+func (to *target) connect() (err error) {
+	to.client, err = kgo.NewClient(to.options(kgo.MetadataMinAge(10 * time.Millisecond))...)
+	return err
+}
+
+func (to target) admin() *kadm.Client { return kadm.NewClient(to.client) }
 
 // dial opens a connection for raw frames to one of the target's addresses, and logs in. The connection closes when ctx ends.
 func (to target) dial(ctx context.Context, address string) (*conn, error) {

@@ -7,7 +7,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -111,12 +110,7 @@ func ensureTopic(ctx context.Context, to target, topic string, configs map[strin
 }
 
 func ensurePartitions(ctx context.Context, to target, topic string, partitions int32, configs map[string]*string) error {
-	cl, err := kgo.NewClient(to.options()...)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
-	_, err = kadm.NewClient(cl).CreateTopic(ctx, partitions, -1, configs, topic)
+	_, err := to.admin().CreateTopic(ctx, partitions, -1, configs, topic)
 	if errors.Is(err, kerr.TopicAlreadyExists) {
 		return nil
 	}
