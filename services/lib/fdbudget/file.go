@@ -180,65 +180,42 @@ func (f *file) Unpin() {
 	}
 }
 
-func (f *file) ReadAt(p []byte, offset int64) (int, error) {
+// using runs an operation on the open file.
+func using[T any](f *file, op func(vfs.File) (T, error)) (none T, _ error) {
 	h, err := f.use()
 	if err != nil {
-		return 0, err
+		return none, err
 	}
 	defer f.done()
-	return h.ReadAt(p, offset)
+	return op(h)
+}
+
+// do is using for an operation without a result.
+func (f *file) do(op func(vfs.File) error) error {
+	_, err := using(f, func(h vfs.File) (any, error) { return nil, op(h) })
+	return err
+}
+
+func (f *file) ReadAt(p []byte, offset int64) (int, error) {
+	return using(f, func(h vfs.File) (int, error) { return h.ReadAt(p, offset) })
 }
 
 func (f *file) WriteAt(p []byte, offset int64) (int, error) {
-	h, err := f.use()
-	if err != nil {
-		return 0, err
-	}
-	defer f.done()
-	return h.WriteAt(p, offset)
+	return using(f, func(h vfs.File) (int, error) { return h.WriteAt(p, offset) })
 }
 
 func (f *file) WriteBuffers(buffers [][]byte, offset int64) (int64, error) {
-	h, err := f.use()
-	if err != nil {
-		return 0, err
-	}
-	defer f.done()
-	return h.WriteBuffers(buffers, offset)
+	return using(f, func(h vfs.File) (int64, error) { return h.WriteBuffers(buffers, offset) })
 }
 
-func (f *file) Size() (int64, error) {
-	h, err := f.use()
-	if err != nil {
-		return 0, err
-	}
-	defer f.done()
-	return h.Size()
-}
+func (f *file) Size() (int64, error) { return using(f, vfs.File.Size) }
 
 func (f *file) Reserve(size int64) error {
-	h, err := f.use()
-	if err != nil {
-		return err
-	}
-	defer f.done()
-	return h.Reserve(size)
+	return f.do(func(h vfs.File) error { return h.Reserve(size) })
 }
 
 func (f *file) Truncate(size int64) error {
-	h, err := f.use()
-	if err != nil {
-		return err
-	}
-	defer f.done()
-	return h.Truncate(size)
+	return f.do(func(h vfs.File) error { return h.Truncate(size) })
 }
 
-func (f *file) Sync() error {
-	h, err := f.use()
-	if err != nil {
-		return err
-	}
-	defer f.done()
-	return h.Sync()
-}
+func (f *file) Sync() error { return f.do(vfs.File.Sync) }
