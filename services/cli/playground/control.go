@@ -29,33 +29,22 @@ const commandDown = "down"
 // controlHandler serves the commands of other processes.
 func (s *supervisor) controlHandler(secret string) http.Handler {
 	mux := http.NewServeMux()
-	mux.HandleFunc("GET /status", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(s.processes()) // An error means that the client has disconnected.
-	})
-	mux.HandleFunc("POST /{command}", func(w http.ResponseWriter, r *http.Request) {
-		err := s.command(r.Context(), r.PathValue("command"), r.URL.Query().Get("name"))
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
-		}
-	})
-	mux.HandleFunc("POST /restart", func(w http.ResponseWriter, r *http.Request) {
-		if err := s.restart(r.Context(), r.URL.Query()); err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
-		}
-	})
-	mux.HandleFunc("POST /add", func(w http.ResponseWriter, r *http.Request) {
-		added, err := s.add(r.Context(), r.URL.Query().Get("zone"))
-		if err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
-			return
-		}
-		_ = json.NewEncoder(w).Encode(added) // An error means that the client has disconnected.
-	})
-	mux.HandleFunc("POST /remove", func(w http.ResponseWriter, r *http.Request) {
-		if err := s.remove(r.URL.Query().Get("name")); err != nil {
-			http.Error(w, err.Error(), http.StatusConflict)
-		}
+	handle := func(pattern string, run func(r *http.Request, query url.Values) (answer any, _ error)) {
+		mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
+			if answer, err := run(r, r.URL.Query()); err != nil {
+				http.Error(w, err.Error(), http.StatusConflict)
+			} else if answer != nil {
+				w.Header().Set("Content-Type", "application/json")
+				_ = json.NewEncoder(w).Encode(answer) // An error means that the client has disconnected.
+			}
+		})
+	}
+	handle("GET /status", func(*http.Request, url.Values) (any, error) { return s.processes(), nil })
+	handle("POST /restart", func(r *http.Request, q url.Values) (any, error) { return nil, s.restart(r.Context(), q) })
+	handle("POST /add", func(r *http.Request, q url.Values) (any, error) { return s.add(r.Context(), q.Get("zone")) })
+	handle("POST /remove", func(_ *http.Request, q url.Values) (any, error) { return nil, s.remove(q.Get("name")) })
+	handle("POST /{command}", func(r *http.Request, q url.Values) (any, error) {
+		return nil, s.command(r.Context(), r.PathValue("command"), q.Get("name"))
 	})
 	want := []byte("Bearer " + secret)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -91,63 +80,47 @@ func (s *supervisor) command(ctx context.Context, command, name string) error {
 }
 
 // Status asks the supervisor of a directory for its processes.
-func Status(ctx context.Context, dir string) ([]Process, error) {
-	state, err := readState(dir)
-	if err != nil {
-		return nil, err
-	}
-	body, err := ask(ctx, dir, state, http.MethodGet, "status")
-	if err != nil {
-		return nil, err
-	}
-	var processes []Process
-	return processes, json.Unmarshal(body, &processes)
+func Status(ctx context.Context, dir string) (processes []Process, err error) {
+	err = ask(ctx, dir, http.MethodGet, "status", &processes)
+	return processes, err
 }
 
 // Command has the supervisor of a directory kill, stop, start, pause or resume a process, and waits until that is done.
 func Command(ctx context.Context, dir, command, name string) error {
-	state, err := readState(dir)
-	if err != nil {
-		return err
-	}
-	_, err = ask(ctx, dir, state, http.MethodPost, command+"?name="+url.QueryEscape(name))
-	return err
+	return ask(ctx, dir, http.MethodPost, command+"?name="+url.QueryEscape(name), nil)
 }
 
 // Down stops the playground in a directory, and waits until all its processes have exited.
 func Down(ctx context.Context, dir string) error {
+	return ask(ctx, dir, http.MethodPost, commandDown, nil)
+}
+
+// ask calls the supervisor of a directory. Its answer is decoded unless that is nil.
+func ask(ctx context.Context, dir, method, path string, answer any) error {
 	state, err := readState(dir)
 	if err != nil {
 		return err
 	}
-	_, err = ask(ctx, dir, state, http.MethodPost, commandDown)
-	return err
-}
-
-func ask(ctx context.Context, dir string, state stateOnDisk, method, path string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, method, "http://"+state.Control+"/"+path, http.NoBody)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	req.Header.Set("Authorization", "Bearer "+state.Secret)
 	resp, err := http.DefaultClient.Do(req)
 	if err != nil {
 		if ctx.Err() != nil {
-			return nil, err
+			return err
 		}
-		return nil, gone(dir, state)
+		return fmt.Errorf("no playground runs in %s: process %d, which wrote %s, does not answer", dir, state.PID, stateFile)
 	}
 	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		return nil, err
+	switch body, err := io.ReadAll(resp.Body); {
+	case err != nil:
+		return err
+	case resp.StatusCode != http.StatusOK:
+		return errors.New(strings.TrimSpace(string(bytes.ToValidUTF8(body, nil))))
+	case answer != nil:
+		return json.Unmarshal(body, answer)
 	}
-	if resp.StatusCode != http.StatusOK {
-		return nil, errors.New(strings.TrimSpace(string(bytes.ToValidUTF8(body, nil))))
-	}
-	return body, nil
-}
-
-func gone(dir string, state stateOnDisk) error {
-	return fmt.Errorf("no playground runs in %s: process %d, which wrote %s, does not answer", dir, state.PID, stateFile)
+	return nil
 }

@@ -190,7 +190,11 @@ func TestCommandsThatCannotBe(t *testing.T) {
 		t.Fatal(err)
 	}
 	state.Secret = "guess"
-	if _, err := ask(t.Context(), r.dir, state, http.MethodPost, commandDown); err == nil || !strings.Contains(err.Error(), "not the owner") {
+	other := t.TempDir()
+	if err := writeJSON(filepath.Join(other, stateFile), state); err != nil {
+		t.Fatal(err)
+	}
+	if err := Down(t.Context(), other); err == nil || !strings.Contains(err.Error(), "not the owner") {
 		t.Errorf("a command with a wrong secret: %v", err)
 	}
 	if err := Down(t.Context(), r.dir); err != nil {

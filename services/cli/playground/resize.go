@@ -3,7 +3,6 @@ package playground
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -39,32 +38,18 @@ type addedNode struct {
 	Zone string `json:"zone"`
 }
 
-func readResized(dir string) (r resized, err error) {
-	path := filepath.Join(dir, resizedFile)
-	data, err := os.ReadFile(path)
+func readResized(dir string) (resized, error) {
+	r, err := readJSON[resized](filepath.Join(dir, resizedFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return r, nil
 	}
-	if err == nil {
-		err = json.Unmarshal(data, &r)
-	}
-	if err != nil {
-		return r, fmt.Errorf("read %s: %w", path, err)
-	}
-	return r, nil
+	return r, err
 }
 
 // AddStorage starts another storage node, and returns it once it is ready. Without a zone it goes where the fewest nodes are.
 func AddStorage(ctx context.Context, dir, zone string) (added Process, err error) {
-	state, err := readState(dir)
-	if err != nil {
-		return added, err
-	}
-	body, err := ask(ctx, dir, state, http.MethodPost, "add?zone="+url.QueryEscape(zone))
-	if err != nil {
-		return added, err
-	}
-	return added, json.Unmarshal(body, &added)
+	err = ask(ctx, dir, http.MethodPost, "add?zone="+url.QueryEscape(zone), &added)
+	return added, err
 }
 
 // RemoveStorage drains a storage node with the given binary's own command, whose output goes to out. It then stops the node and
@@ -87,8 +72,7 @@ func RemoveStorage(ctx context.Context, dir, name, binary string, out io.Writer)
 	if err := drain.Run(); err != nil {
 		return fmt.Errorf("%s was not removed, because it could not be drained: %w", name, err)
 	}
-	_, err = ask(ctx, dir, state, http.MethodPost, "remove?name="+url.QueryEscape(name))
-	return err
+	return Command(ctx, dir, "remove", name)
 }
 
 // add is the supervisor's side of AddStorage.

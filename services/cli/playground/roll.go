@@ -33,10 +33,6 @@ type RollOptions struct {
 
 // Roll restarts processes one at a time, each when the previous one is ready and in sync. It stops at the first failure.
 func Roll(ctx context.Context, dir string, o RollOptions, out io.Writer) error {
-	state, err := readState(dir)
-	if err != nil {
-		return err
-	}
 	processes, err := Status(ctx, dir)
 	if err != nil {
 		return err
@@ -71,7 +67,7 @@ func Roll(ctx context.Context, dir string, o RollOptions, out io.Writer) error {
 		}
 		begin := time.Now()
 		query := url.Values{"name": {name}, "binary": {o.Binary}, "timeout": {o.Timeout.String()}}
-		if _, err := ask(ctx, dir, state, http.MethodPost, "restart?"+query.Encode()); err != nil {
+		if err := ask(ctx, dir, http.MethodPost, "restart?"+query.Encode(), nil); err != nil {
 			return err
 		}
 		fmt.Fprintf(out, "%s restarted in %s\n", name, time.Since(begin).Round(time.Millisecond))

@@ -48,15 +48,8 @@ type Secrets struct {
 func Certificates(dir string) certs.Dir { return certs.Dir(filepath.Join(dir, "certs")) }
 
 // ReadSecrets returns the secrets of a secure playground.
-func ReadSecrets(dir string) (s Secrets, err error) {
-	data, err := os.ReadFile(filepath.Join(dir, secretsFile))
-	if err != nil {
-		return s, err
-	}
-	if err := json.Unmarshal(data, &s); err != nil {
-		return s, fmt.Errorf("%s: %w", filepath.Join(dir, secretsFile), err)
-	}
-	return s, nil
+func ReadSecrets(dir string) (Secrets, error) {
+	return readJSON[Secrets](filepath.Join(dir, secretsFile))
 }
 
 // prepareSecrets writes the credentials of a secure playground. A directory stays as open or secure as it was created: the first

@@ -34,18 +34,21 @@ func writeJSON(path string, value any) error {
 	return os.Rename(path+".new", path)
 }
 
-func readState(dir string) (stateOnDisk, error) {
-	var s stateOnDisk
-	path := filepath.Join(dir, stateFile)
+func readJSON[T any](path string) (value T, _ error) {
 	data, err := os.ReadFile(path)
+	if err != nil {
+		return value, err
+	}
+	if err := json.Unmarshal(data, &value); err != nil {
+		return value, fmt.Errorf("%s: %w", path, err)
+	}
+	return value, nil
+}
+
+func readState(dir string) (stateOnDisk, error) {
+	s, err := readJSON[stateOnDisk](filepath.Join(dir, stateFile))
 	if errors.Is(err, fs.ErrNotExist) {
 		return s, fmt.Errorf("no playground runs in %s: there is no %s", dir, stateFile)
 	}
-	if err != nil {
-		return s, err
-	}
-	if err := json.Unmarshal(data, &s); err != nil {
-		return s, fmt.Errorf("%s: %w", path, err)
-	}
-	return s, nil
+	return s, err
 }

@@ -45,10 +45,9 @@ type supervisor struct {
 	resized  resized
 	ending   bool
 
-	// downAsked is closed by the first down command, downDone when every process has exited.
-	askOnce   sync.Once
-	downAsked chan struct{}
-	downDone  chan struct{}
+	// askDown ends the run; downDone is closed when every process has exited.
+	askDown  context.CancelFunc
+	downDone chan struct{}
 
 	// stateMu serializes writes to the state file; closed means that the file has been removed for good.
 	stateMu sync.Mutex
@@ -82,6 +81,8 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 	if err != nil {
 		return err
 	}
+	ctx, s.askDown = context.WithCancel(ctx)
+	defer s.askDown()
 	server, err := s.listen()
 	if err != nil {
 		return err
@@ -102,7 +103,7 @@ func newSupervisor(c Config, spawn *spawner, logger *slog.Logger) (*supervisor, 
 	if err != nil {
 		return nil, err
 	}
-	s := &supervisor{config: c, logger: logger, spawner: spawn, resized: r, downAsked: make(chan struct{}), downDone: make(chan struct{})}
+	s := &supervisor{config: c, logger: logger, spawner: spawn, resized: r, downDone: make(chan struct{})}
 	for _, p := range plan(c, r) {
 		child := newChild(p, c.Binary, spawn, s.save)
 		if err := prepare(child); err != nil {
@@ -164,10 +165,7 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 		fmt.Fprintf(out, "Kafka's tools log in with --command-config %s\n", filepath.Join(s.config.Dir, clientsDir, SuperUser+".properties"))
 	}
 	s.logger.Info("playground is ready", "took", time.Since(begin).Round(time.Millisecond))
-	select {
-	case <-ctx.Done():
-	case <-s.downAsked:
-	}
+	<-ctx.Done()
 	return nil
 }
 
@@ -181,15 +179,6 @@ func prepare(c *child) error {
 
 // awaitReady waits until every process is ready, and fails if one exits first.
 func (s *supervisor) awaitReady(ctx context.Context) error {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	go func() {
-		select {
-		case <-s.downAsked:
-			cancel()
-		case <-ctx.Done():
-		}
-	}()
 	g, groupCtx := errgroup.WithContext(ctx)
 	for _, c := range s.all() {
 		g.Go(func() error { return c.await(groupCtx, c.ready) })
@@ -286,7 +275,7 @@ func (s *supervisor) processes() []Process {
 
 // down requests shutdown and waits for it.
 func (s *supervisor) down(ctx context.Context) error {
-	s.askOnce.Do(func() { close(s.downAsked) })
+	s.askDown()
 	select {
 	case <-s.downDone:
 		return nil
