@@ -309,8 +309,7 @@ func (w *World) pauseController() bool {
 }
 
 func (w *World) reassign() bool {
-	in := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-	in.Partition = int32(w.draw(w.shape.partitions))
+	in := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(w.draw(w.shape.partitions))}
 	for _, i := range w.random.Perm(w.shape.nodes)[:replicationFactor] {
 		in.Replicas = append(in.Replicas, int32(i+1))
 	}
@@ -318,8 +317,7 @@ func (w *World) reassign() bool {
 }
 
 func (w *World) cancelReassignment() bool {
-	in := kmsg.NewAlterPartitionAssignmentsRequestTopicPartition()
-	in.Partition = int32(w.draw(w.shape.partitions))
+	in := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(w.draw(w.shape.partitions))}
 	return w.alterAssignment(in)
 }
 
@@ -335,8 +333,7 @@ func (w *World) alterAssignment(in kmsg.AlterPartitionAssignmentsRequestTopicPar
 
 // electLeader asks for the preferred leader, or, where that is allowed, for any.
 func (w *World) electLeader() bool {
-	t := kmsg.NewElectLeadersRequestTopic()
-	t.Topic, t.Partitions = topicName, []int32{int32(w.draw(w.shape.partitions))}
+	t := kmsg.ElectLeadersRequestTopic{Topic: topicName, Partitions: []int32{int32(w.draw(w.shape.partitions))}}
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.Version = 2
 	if w.shape.unclean && w.chance(30) {

@@ -208,9 +208,7 @@ func (w *World) register(n *node, previous int64) {
 	}
 	slices.SortFunc(req.LogDirs, func(a, b [16]byte) int { return slices.Compare(a[:], b[:]) })
 	for name, level := range w.quorum.image.Features() {
-		f := kmsg.NewBrokerRegistrationRequestFeature()
-		f.Name, f.MaxSupportedVersion = name, level
-		req.Features = append(req.Features, f)
+		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: name, MaxSupportedVersion: level})
 	}
 	slices.SortFunc(req.Features, func(a, b kmsg.BrokerRegistrationRequestFeature) int {
 		return slices.Compare([]byte(a.Name), []byte(b.Name))
@@ -249,25 +247,19 @@ func (w *World) beat(n *node, epoch, previous int64) {
 	}
 	w.request(&n.process, &n.controller, req, func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.BrokerHeartbeatResponse)
-		switch code := codeOf(ok, codeOfHeartbeat(r)); {
-		case code == errcode.StaleBrokerEpoch || code == errcode.BrokerIdNotRegistered:
+		switch {
+		case !ok:
+		case r.ErrorCode == int16(errcode.StaleBrokerEpoch) || r.ErrorCode == int16(errcode.BrokerIdNotRegistered):
 			n.epoch = -1
 			w.use(n, func() { n.core.Registered(-1) })
 			w.register(n, previous)
 			return
-		case code == errcode.None && r.ShouldShutdown && n.leaving:
+		case r.ErrorCode == 0 && r.ShouldShutdown && n.leaving:
 			w.stop(n)
 			return
 		}
 		w.later(&n.process, heartbeatInterval, func() { w.beat(n, epoch, previous) })
 	})
-}
-
-func codeOfHeartbeat(r *kmsg.BrokerHeartbeatResponse) int16 {
-	if r == nil {
-		return 0
-	}
-	return r.ErrorCode
 }
 
 // follow brings the node the metadata.
@@ -345,13 +337,9 @@ func (w *World) replace(n *node) {
 		}
 		req := kmsg.NewPtrAssignReplicasToDirsRequest()
 		req.BrokerID, req.BrokerEpoch = n.id, n.epoch
-		p := kmsg.NewAssignReplicasToDirsRequestDirectoryTopicPartition()
-		p.Partition = k.Partition
-		t := kmsg.NewAssignReplicasToDirsRequestDirectoryTopic()
-		t.TopicID, t.Partitions = k.TopicID, append(t.Partitions, p)
-		d := kmsg.NewAssignReplicasToDirsRequestDirectory()
-		d.ID, d.Topics = dir, append(d.Topics, t)
-		req.Directories = append(req.Directories, d)
+		partitions := []kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{{Partition: k.Partition}}
+		topics := []kmsg.AssignReplicasToDirsRequestDirectoryTopic{{TopicID: k.TopicID, Partitions: partitions}}
+		req.Directories = []kmsg.AssignReplicasToDirsRequestDirectory{{ID: dir, Topics: topics}}
 		w.request(&n.process, &n.controller, req, func(kmsg.Response) {})
 	}
 }
@@ -438,21 +426,16 @@ func (w *World) propose(n *node) {
 }
 
 func (w *World) alterPartition(n *node, p simulation.Proposal) {
-	in := kmsg.NewAlterPartitionRequestTopicPartition()
-	in.Partition, in.LeaderEpoch, in.PartitionEpoch = p.Key.Partition, p.LeaderEpoch, p.PartitionEpoch
+	in := kmsg.AlterPartitionRequestTopicPartition{Partition: p.Key.Partition, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch}
 	for _, m := range p.ISR {
-		e := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
-		e.BrokerID, e.BrokerEpoch = m.ID, m.BrokerEpoch
-		in.NewEpochISR = append(in.NewEpochISR, e)
+		member := kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: m.ID, BrokerEpoch: m.BrokerEpoch}
+		in.NewEpochISR = append(in.NewEpochISR, member)
 	}
-	t := kmsg.NewAlterPartitionRequestTopic()
-	t.TopicID, t.Partitions = p.Key.TopicID, append(t.Partitions, in)
-	req := kmsg.NewPtrAlterPartitionRequest()
-	req.Version, req.BrokerID, req.BrokerEpoch = 3, n.id, n.epoch
-	req.Topics = append(req.Topics, t)
+	req := &kmsg.AlterPartitionRequest{Version: 3, BrokerID: n.id, BrokerEpoch: n.epoch}
+	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: p.Key.TopicID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{in}}}
 	w.request(&n.process, &n.controller, req, func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.AlterPartitionResponse)
-		code := codeOf(ok, 0)
+		code := errcode.NetworkException
 		if ok {
 			code = errcode.Code(r.ErrorCode)
 		}

@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/controllerd/simulation"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -213,12 +212,4 @@ func (w *World) request(from *process, believed *int, req kmsg.Request, done fun
 			})
 		})
 	}, failed)
-}
-
-// codeOf is the error of an answer, or that there was none.
-func codeOf(answered bool, code int16) errcode.Code {
-	if !answered {
-		return errcode.NetworkException
-	}
-	return errcode.Code(code)
 }
