@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -23,35 +24,27 @@ func checkHungDisks(f *facts, c *findings) {
 			Cause: "Operations on the log directory hang. Other replicas have taken over.",
 			Next:  "Check the device, its mount and the kernel's log. The replicas return by themselves once it answers.",
 		}
-		if led := f.ledFrom(d.Node, d.Path); len(led) > 0 {
+		if f.holdsLeader(d.Node, d.Path) {
 			finding.Severity, finding.Cause = Critical, "Operations on the log directory hang, and it still holds the leaders of some partitions."
 		}
 		c.add(finding, "disk", "node %d, %s: a %s has been waiting for %s", d.Node, plain(d.Path), plain(d.Operation), durationText(d.Seconds))
 	}
 }
 
-// heldIn returns the partitions that have a replica in a log directory.
-func (f *facts) heldIn(node int32, path string) map[topicPartition]bool {
-	held := map[topicPartition]bool{}
+// holdsLeader reports whether a log directory has the leader of a partition.
+func (f *facts) holdsLeader(node int32, path string) bool {
+	led := map[kafkaadmin.TopicPartition]bool{}
+	for _, p := range f.partitions {
+		led[p.TopicPartition] = p.Leader == node
+	}
 	for _, d := range f.dirs {
 		for _, r := range d.Replicas {
-			if d.Node == node && d.Path == path {
-				held[topicPartition(r.TopicPartition)] = true
+			if d.Node == node && d.Path == path && led[r.TopicPartition] {
+				return true
 			}
 		}
 	}
-	return held
-}
-
-// ledFrom returns the partitions whose leader is in a log directory.
-func (f *facts) ledFrom(node int32, path string) (led []topicPartition) {
-	held := f.heldIn(node, path)
-	for name, p := range f.partitions {
-		if p.Leader == node && held[name] {
-			led = append(led, name)
-		}
-	}
-	return led
+	return false
 }
 
 func (f *facts) diskHangs(node int32) bool {

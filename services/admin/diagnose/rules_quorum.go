@@ -23,12 +23,10 @@ func (g *gatherer) settledQuorum(ctx context.Context) ([]kafkaadmin.QuorumMember
 	if err != nil || len(silentVoters(quorum)) == 0 {
 		return quorum, err
 	}
-	select {
-	case <-time.After(voterRecheck):
+	if kafkaadmin.Pause(ctx, voterRecheck) == nil {
 		if again, err := g.admin.Quorum(ctx); err == nil {
 			return again, nil
 		}
-	case <-ctx.Done():
 	}
 	return quorum, nil
 }

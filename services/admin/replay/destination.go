@@ -41,16 +41,22 @@ func Describe(ctx context.Context, admin *kafkaadmin.Admin, topic string) (*Dest
 	if err != nil {
 		return nil, err
 	}
-	described, err := admin.ConfigsOf(ctx, kafkaadmin.TopicResource, []string{topic}) // producers often may not read configs
+	configs, err := configsOf(ctx, admin, topic) // producers often may not read configs
+	d := NewDestination(topic, len(partitions), configs)
+	d.Unchecked = err != nil
+	return d, nil
+}
+
+// configsOf returns the values of some configs of a topic, or of all.
+func configsOf(ctx context.Context, admin *kafkaadmin.Admin, topic string, keys ...string) (map[string]string, error) {
+	described, err := admin.ConfigsOf(ctx, kafkaadmin.TopicResource, []string{topic}, keys...)
 	configs := map[string]string{}
 	for _, c := range described[topic] {
 		if c.Value != nil {
 			configs[c.Name] = *c.Value
 		}
 	}
-	d := NewDestination(topic, len(partitions), configs)
-	d.Unchecked = err != nil
-	return d, nil
+	return configs, err
 }
 
 // NewDestination describes a topic with these configs. One that is missing sets no limit.

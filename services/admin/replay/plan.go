@@ -173,7 +173,10 @@ func (p *Plan) findTarget(ctx context.Context, sourceCluster string, source []ka
 }
 
 func (p *Plan) planCreation(ctx context.Context, source []kafkaadmin.Partition, nodes int) error {
-	configs, err := p.meaningfulConfigs(ctx)
+	// These decide which records a topic takes and keeps.
+	configs, err := configsOf(ctx, kafkaadmin.New(p.request.Source), p.request.Query.Topic,
+		"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes", "delete.retention.ms", "min.compaction.lag.ms",
+		mirror.MinISRConfig)
 	if err != nil {
 		return err
 	}
@@ -185,21 +188,6 @@ func (p *Plan) planCreation(ctx context.Context, source []kafkaadmin.Partition, 
 	p.spec = kafkaadmin.TopicSpec{Partitions: int32(p.sourceWidth), Configs: configs}
 	p.planReplication(ctx, nodes)
 	return nil
-}
-
-// meaningfulConfigs are the source's values of the configs that decide which records a topic takes and keeps.
-func (p *Plan) meaningfulConfigs(ctx context.Context) (map[string]string, error) {
-	topic := p.request.Query.Topic
-	described, err := kafkaadmin.New(p.request.Source).ConfigsOf(ctx, kafkaadmin.TopicResource, []string{topic},
-		"cleanup.policy", "retention.ms", "retention.bytes", "max.message.bytes", "delete.retention.ms", "min.compaction.lag.ms",
-		mirror.MinISRConfig)
-	configs := map[string]string{}
-	for _, c := range described[topic] {
-		if c.Value != nil {
-			configs[c.Name] = *c.Value
-		}
-	}
-	return configs, err
 }
 
 func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partitions []kafkaadmin.Partition) error {
