@@ -22,51 +22,47 @@ import (
 // A partition that is named twice counts with its last offset, as in Kafka.
 
 func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.DeleteRecordsRequest) (kmsg.Response, error) {
-	var calls []leaderCall
-	var offsets []int64
+	type result = *storagev1.DeleteRecordsPartitionResult
+	type deletion = leaderCall[int64, result]
+	var calls []deletion
 	seen := make(map[kafka.TopicPartition]int)
 	img := h.Image()
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			key := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 			if i, twice := seen[key]; twice {
-				offsets[i] = p.Offset
+				calls[i].asked = p.Offset
 				continue
 			}
 			seen[key] = len(calls)
-			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true, index: len(calls)}
+			call := deletion{topic: t.Topic, partition: p.Partition, pending: true, asked: p.Offset}
 			if _, known := inbound.PartitionOf(img, uuid.Zero, t.Topic, p.Partition); known != nil && internaltopic.Is(t.Topic) {
 				call.answer(errcode.InvalidTopicException)
 			} else if known != nil && configdef.IsProtected(img.Config(metadata.ResourceTopic, t.Topic)) {
 				call.answer(errcode.PolicyViolation)
 			}
 			calls = append(calls, call)
-			offsets = append(offsets, p.Offset)
 		}
 	}
-	results := make([]*storagev1.DeleteRecordsPartitionResult, len(calls))
 	deadline := r.Arrived.Add(time.Duration(max(0, req.TimeoutMillis)) * time.Millisecond)
-	h.callLeaders(ctx, r, calls, func(ctx context.Context, node storage.Node, offset int64, indexes []int) error {
+	callLeaders(ctx, h, r, calls, func(ctx context.Context, node storage.Node, offset int64, own []*deletion) ([]result, error) {
 		// The leader waits as long as the client does, which may be longer than a lookup.
 		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(forwardSlack))
 		defer cancel()
 		q := &storagev1.DeleteRecordsRequest{MetadataOffset: offset, TimeoutMs: int32(max(0, deadline.Sub(h.Now()).Milliseconds()))}
-		for _, i := range indexes {
-			q.Partitions = append(q.Partitions, &storagev1.DeleteRecordsPartition{TopicId: calls[i].topicID[:], Partition: calls[i].partition, Offset: offsets[i]})
+		for _, c := range own {
+			q.Partitions = append(q.Partitions, &storagev1.DeleteRecordsPartition{TopicId: c.topicID[:], Partition: c.partition, Offset: c.asked})
 		}
 		got, err := node.DeleteRecords(ctx, q)
-		if err != nil {
-			return err
-		}
-		return answerCalls(calls, indexes, got.GetPartitions(), results)
+		return got.GetPartitions(), err
 	})
 	resp := kmsg.NewPtrDeleteRecordsResponse()
-	for _, ofTopic := range groupBy(calls, (*leaderCall).topicName) {
+	for _, ofTopic := range groupBy(calls, (*deletion).topicName) {
 		t := kmsg.DeleteRecordsResponseTopic{Topic: ofTopic[0].topic}
 		for _, call := range ofTopic {
 			p := kmsg.DeleteRecordsResponseTopicPartition{Partition: call.partition, ErrorCode: int16(call.code), LowWatermark: -1}
 			if call.code == errcode.None {
-				p.LowWatermark = results[call.index].GetLowWatermark()
+				p.LowWatermark = call.result.GetLowWatermark()
 			}
 			t.Partitions = append(t.Partitions, p)
 		}

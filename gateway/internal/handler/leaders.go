@@ -23,8 +23,13 @@ const (
 
 var leaderBackoff = backoff.Policy{Base: inbound.MinLeaderRetry, Max: 500 * time.Millisecond}
 
-// leaderCall is an idempotent request to the leader of one partition.
-type leaderCall struct {
+// leaderResult is a leader's answer about one partition.
+type leaderResult interface{ GetErrorCode() int32 }
+
+// leaderCall is an idempotent request to the leader of one partition, for what the client has asked.
+type leaderCall[Q any, R leaderResult] struct {
+	asked     Q
+	result    R
 	topic     string
 	partition int32
 	// invalidEpoch marks a current leader epoch below -1, which Kafka treats as older than any.
@@ -35,40 +40,26 @@ type leaderCall struct {
 	// code is the outcome; pending says that there is none yet.
 	code    errcode.Code
 	pending bool
-	// index is the position among the request's calls, for responses that group them by topic.
-	index int
 }
 
 // answer ends a call.
-func (c *leaderCall) answer(code errcode.Code) { c.code, c.pending = code, false }
+func (c *leaderCall[Q, R]) answer(code errcode.Code) { c.code, c.pending = code, false }
 
-func (c *leaderCall) topicName() string { return c.topic }
+func (c *leaderCall[Q, R]) topicName() string { return c.topic }
 
-// answerCalls ends the calls at some indexes with a leader's answers, and puts those at the same indexes of results.
-func answerCalls[R interface{ GetErrorCode() int32 }](calls []leaderCall, indexes []int, answers, results []R) error {
-	if len(answers) != len(indexes) {
-		return errcode.UnknownServerError.Errorf("a leader's answer has %d partitions, not %d", len(answers), len(indexes))
-	}
-	for k, i := range indexes {
-		results[i] = answers[k]
-		calls[i].answer(errcode.Code(answers[k].GetErrorCode()))
-	}
-	return nil
-}
-
-// askLeader sends the calls at some indexes to their leader and completes them. On error it completes none.
-type askLeader func(ctx context.Context, node storage.Node, metadataOffset int64, indexes []int) error
+// askLeader sends calls to their leader, along with the offset of the metadata, and returns its answers in their order.
+type askLeader[Q any, R leaderResult] func(ctx context.Context, node storage.Node, offset int64, calls []*leaderCall[Q, R]) ([]R, error)
 
 // callLeaders sends pending calls to the leaders of their partitions, all that a node leads at once, and follows the
 // leadership for a while. In the end no call is pending.
-func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCall, ask askLeader) {
+func callLeaders[Q any, R leaderResult](ctx context.Context, h *Handlers, r *Request, calls []leaderCall[Q, R], ask askLeader[Q, R]) {
 	began := h.Now()
 	defer func() { r.Waited += h.Now().Sub(began) }()
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	for attempt := 1; ; attempt++ {
 		img := h.Image()
-		h.askLeaders(ctx, r.Trace, calls, routeCalls(img, calls), img.Offset(), ask)
+		askLeaders(ctx, h, r.Trace, img, calls, ask)
 		settleCalls(calls, h.Now().Sub(began) >= inbound.UnknownTopicGrace)
 		if h.Now().Sub(began) >= inbound.HandoverWait {
 			folded := h.Folded(img, r)
@@ -76,7 +67,7 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 				calls[i].pending = calls[i].pending && !folded && calls[i].leader >= 0
 			}
 		}
-		if !slices.ContainsFunc(calls, func(c leaderCall) bool { return c.pending }) {
+		if !slices.ContainsFunc(calls, func(c leaderCall[Q, R]) bool { return c.pending }) {
 			return
 		}
 		pause := backoff.Jitter(leaderBackoff.Delay(attempt))
@@ -95,9 +86,9 @@ func (h *Handlers) callLeaders(ctx context.Context, r *Request, calls []leaderCa
 	}
 }
 
-// routeCalls finds the leaders of the pending calls: node id to indexes. Those without a leader get the reason.
-func routeCalls(img metadata.Reader, calls []leaderCall) map[int32][]int {
-	routes := make(map[int32][]int)
+// routeCalls finds the leaders of the pending calls, by node id. Those without a leader get the reason.
+func routeCalls[Q any, R leaderResult](img metadata.Reader, calls []leaderCall[Q, R]) map[int32][]*leaderCall[Q, R] {
+	routes := map[int32][]*leaderCall[Q, R]{}
 	for i := range calls {
 		c := &calls[i]
 		if !c.pending {
@@ -113,36 +104,44 @@ func routeCalls(img metadata.Reader, calls []leaderCall) map[int32][]int {
 			c.code, c.leader = errcode.NotLeaderOrFollower, partition.Leader
 		default:
 			c.topicID, c.leader = topic.ID, partition.Leader
-			routes[c.leader] = append(routes[c.leader], i)
+			routes[c.leader] = append(routes[c.leader], c)
 		}
 	}
 	return routes
 }
 
 // askLeaders asks the nodes concurrently. Calls that a node did not answer get NotLeaderOrFollower.
-func (h *Handlers) askLeaders(ctx context.Context, t *trace.Trace, calls []leaderCall, routes map[int32][]int, offset int64, ask askLeader) {
+func askLeaders[Q any, R leaderResult](
+	ctx context.Context, h *Handlers, t *trace.Trace, img metadata.Reader, calls []leaderCall[Q, R], ask askLeader[Q, R],
+) {
+	routes := routeCalls(img, calls)
 	ids := slices.Collect(maps.Keys(routes))
 	workers.Each(len(ids), maxFanOut, func(k int) {
-		id, indexes := ids[k], routes[ids[k]]
+		id, own := ids[k], routes[ids[k]]
+		var results []R
 		node, err := h.Storage(id)
 		if err == nil {
 			called := t.Now()
-			err = ask(ctx, node, offset, indexes)
+			if results, err = ask(ctx, node, img.Offset(), own); err == nil && len(results) != len(own) {
+				err = errcode.UnknownServerError.Errorf("a leader's answer has %d partitions, not %d", len(results), len(own))
+			}
 			t.Add(called, trace.Call{Service: trace.Storage, Node: id, Err: err})
 		}
-		if err == nil {
-			return
+		if err != nil {
+			h.Logger.Debug("request to a partition leader failed", "node", id, "error", err)
 		}
-		h.Logger.Debug("request to a partition leader failed", "node", id, "error", err)
-		for _, i := range indexes {
-			calls[i].code = errcode.NotLeaderOrFollower
+		for i, c := range own {
+			if c.code = errcode.NotLeaderOrFollower; err == nil {
+				c.result = results[i]
+				c.answer(errcode.Code(c.result.GetErrorCode()))
+			}
 		}
 	})
 }
 
 // settleCalls keeps calls with a transient error pending. An unknown topic counts as transient at first, since it may just have
 // been created through another gateway.
-func settleCalls(calls []leaderCall, believeUnknown bool) {
+func settleCalls[Q any, R leaderResult](calls []leaderCall[Q, R], believeUnknown bool) {
 	for i := range calls {
 		c := &calls[i]
 		c.code = inbound.ByName(c.code)

@@ -23,58 +23,47 @@ func (h *Handlers) listOffsets(ctx context.Context, r *Request, req *kmsg.ListOf
 	if !fetch.ValidIsolation(req.IsolationLevel) {
 		return api.ErrorResponse(req, errcode.UnknownServerError.Err()), nil
 	}
-	asked := collectListOffsets(req)
+	calls := collectListOffsets(req)
 	timeoutMs := int32(leaderWait.Milliseconds())
 	if req.Version >= 10 && req.TimeoutMillis > 0 {
 		timeoutMs = min(timeoutMs, req.TimeoutMillis)
 	}
-	h.callLeaders(ctx, r, asked.calls, func(ctx context.Context, node storage.Node, offset int64, indexes []int) error {
+	type result = *storagev1.ListOffsetsPartitionResult
+	callLeaders(ctx, h, r, calls, func(ctx context.Context, node storage.Node, offset int64, own []*offsetCall) ([]result, error) {
 		q := &storagev1.ListOffsetsRequest{ReplicaId: req.ReplicaID, Isolation: int32(req.IsolationLevel), MetadataOffset: offset, TimeoutMs: timeoutMs}
-		for _, i := range indexes {
+		for _, c := range own {
 			q.Partitions = append(q.Partitions, &storagev1.ListOffsetsPartition{
-				TopicId: asked.calls[i].topicID[:], Partition: asked.calls[i].partition,
-				CurrentLeaderEpoch: asked.requests[i].CurrentLeaderEpoch, Timestamp: asked.requests[i].Timestamp,
+				TopicId: c.topicID[:], Partition: c.partition, CurrentLeaderEpoch: c.asked.CurrentLeaderEpoch, Timestamp: c.asked.Timestamp,
 			})
 		}
 		got, err := node.ListOffsets(ctx, q)
-		if err != nil {
-			return err
-		}
-		return answerCalls(asked.calls, indexes, got.GetPartitions(), asked.results)
+		return got.GetPartitions(), err
 	})
-	h.searchTier(ctx, r, req, asked)
-	return asked.response(req.Version), nil
+	h.searchTier(ctx, r, req, calls)
+	return listOffsetsResponse(calls, req.Version), nil
 }
 
-// listOffsetsCalls are the partitions of a request, each once, in its order.
-type listOffsetsCalls struct {
-	calls    []leaderCall
-	requests []kmsg.ListOffsetsRequestTopicPartition
-	results  []*storagev1.ListOffsetsPartitionResult
-}
+type offsetCall = leaderCall[kmsg.ListOffsetsRequestTopicPartition, *storagev1.ListOffsetsPartitionResult]
 
-func collectListOffsets(req *kmsg.ListOffsetsRequest) *listOffsetsCalls {
-	asked := &listOffsetsCalls{}
+// collectListOffsets returns the partitions of a request, each once, in its order.
+func collectListOffsets(req *kmsg.ListOffsetsRequest) (calls []offsetCall) {
 	seen := make(map[kafka.TopicPartition]int)
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
 			key := kafka.TopicPartition{Topic: t.Topic, Partition: p.Partition}
 			if i, twice := seen[key]; twice {
-				asked.calls[i].answer(errcode.InvalidRequest)
+				calls[i].answer(errcode.InvalidRequest)
 				continue
 			}
-			seen[key] = len(asked.calls)
-			call := leaderCall{topic: t.Topic, partition: p.Partition, pending: true, invalidEpoch: p.CurrentLeaderEpoch < -1}
-			call.index = len(asked.calls)
+			seen[key] = len(calls)
+			call := offsetCall{topic: t.Topic, partition: p.Partition, asked: p, pending: true, invalidEpoch: p.CurrentLeaderEpoch < -1}
 			if timestampUnsupported(p.Timestamp, req.Version) {
 				call.answer(errcode.UnsupportedVersion)
 			}
-			asked.calls = append(asked.calls, call)
-			asked.requests = append(asked.requests, p)
+			calls = append(calls, call)
 		}
 	}
-	asked.results = make([]*storagev1.ListOffsetsPartitionResult, len(asked.calls))
-	return asked
+	return calls
 }
 
 // timestampUnsupported reports whether a special position is unknown to a version.
@@ -94,9 +83,9 @@ func timestampUnsupported(timestamp int64, version int16) bool {
 	return timestamp < 0
 }
 
-func (asked *listOffsetsCalls) response(version int16) *kmsg.ListOffsetsResponse {
+func listOffsetsResponse(calls []offsetCall, version int16) *kmsg.ListOffsetsResponse {
 	resp := kmsg.NewPtrListOffsetsResponse()
-	for _, ofTopic := range groupBy(asked.calls, (*leaderCall).topicName) {
+	for _, ofTopic := range groupBy(calls, (*offsetCall).topicName) {
 		t := kmsg.ListOffsetsResponseTopic{Topic: ofTopic[0].topic}
 		for _, call := range ofTopic {
 			if call.code == errcode.OffsetNotAvailable && version < 5 {
@@ -105,7 +94,7 @@ func (asked *listOffsetsCalls) response(version int16) *kmsg.ListOffsetsResponse
 			p := kmsg.NewListOffsetsResponseTopicPartition()
 			p.Partition, p.ErrorCode = call.partition, int16(call.code)
 			p.Timestamp, p.Offset, p.LeaderEpoch = -1, -1, -1
-			if res := asked.results[call.index]; res != nil && call.code == errcode.None {
+			if res := call.result; res != nil && call.code == errcode.None {
 				p.Timestamp, p.Offset = res.GetTimestamp(), res.GetOffset()
 				if version >= 4 {
 					p.LeaderEpoch = res.GetLeaderEpoch()

@@ -18,14 +18,14 @@ const maxTimestamp = -3
 
 // searchTier looks for records by time in the remote part of logs: what is found there comes before what the leader has found
 // in its local part.
-func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOffsetsRequest, asked *listOffsetsCalls) {
-	var cold []int
-	for i, res := range asked.results {
-		code := asked.calls[i].code
+func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOffsetsRequest, calls []offsetCall) {
+	var cold []*offsetCall
+	for i := range calls {
+		res, code := calls[i].result, calls[i].code
 		byTime := res.GetSearchTier() && (code == errcode.None || code == errcode.OffsetNotAvailable)
-		largest := asked.requests[i].Timestamp == maxTimestamp && code == errcode.None && res.GetLocalLogStartOffset() > res.GetLogStartOffset()
+		largest := calls[i].asked.Timestamp == maxTimestamp && code == errcode.None && res.GetLocalLogStartOffset() > res.GetLogStartOffset()
 		if byTime || largest {
-			cold = append(cold, i)
+			cold = append(cold, &calls[i])
 		}
 	}
 	if len(cold) == 0 {
@@ -39,10 +39,9 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	workers.Each(len(cold), maxFanOut, func(k int) {
-		i := cold[k]
-		res := asked.results[i]
+		c, res := cold[k], cold[k].result
 		q := &tieringv1.FindOffsetRequest{
-			TopicId: res.GetTopicId(), Partition: res.GetPartition(), TimestampMs: asked.requests[i].Timestamp, LeaderEpoch: res.GetCurrentLeaderEpoch(),
+			TopicId: res.GetTopicId(), Partition: res.GetPartition(), TimestampMs: c.asked.Timestamp, LeaderEpoch: res.GetCurrentLeaderEpoch(),
 			LogStartOffset: res.GetLogStartOffset(), LocalLogStartOffset: res.GetLocalLogStartOffset(),
 		}
 		if q.TimestampMs == maxTimestamp {
@@ -53,18 +52,18 @@ func (h *Handlers) searchTier(ctx context.Context, r *Request, req *kmsg.ListOff
 		}
 		called := r.Trace.Now()
 		found, err := h.Tiering.FindOffset(ctx, q)
-		r.Trace.Add(called, trace.Call{Service: trace.Tiering, Topic: asked.calls[i].topic, Partition: q.GetPartition(), Err: err})
+		r.Trace.Add(called, trace.Call{Service: trace.Tiering, Topic: c.topic, Partition: q.GetPartition(), Err: err})
 		switch {
 		case err != nil:
-			h.Logger.Debug("cannot search the remote tier", "topic", asked.calls[i].topic, "partition", asked.calls[i].partition, "error", err)
+			h.Logger.Debug("cannot search the remote tier", "topic", c.topic, "partition", c.partition, "error", err)
 			code := errcode.Of(err)
 			if ctx.Err() != nil {
 				code = errcode.RequestTimedOut
 			}
-			asked.calls[i].answer(code)
+			c.answer(code)
 		case found.GetFound():
 			res.Offset, res.Timestamp, res.LeaderEpoch = found.GetOffset(), found.GetTimestampMs(), found.GetLeaderEpoch()
-			asked.calls[i].answer(errcode.None)
+			c.answer(errcode.None)
 		}
 	})
 	r.Waited += h.Now().Sub(began)

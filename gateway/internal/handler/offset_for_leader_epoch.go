@@ -15,28 +15,23 @@ import (
 // Version 3 adds the replica id, 4 is flexible.
 
 func (h *Handlers) offsetForLeaderEpoch(ctx context.Context, r *Request, req *kmsg.OffsetForLeaderEpochRequest) (kmsg.Response, error) {
-	var calls []leaderCall
-	var epochs []kmsg.OffsetForLeaderEpochRequestTopicPartition
+	type result = *storagev1.OffsetForLeaderEpochPartitionResult
+	type lookup = leaderCall[kmsg.OffsetForLeaderEpochRequestTopicPartition, result]
+	var calls []lookup
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			calls = append(calls, leaderCall{topic: t.Topic, partition: p.Partition, pending: true, invalidEpoch: p.CurrentLeaderEpoch < -1})
-			epochs = append(epochs, p)
+			calls = append(calls, lookup{topic: t.Topic, partition: p.Partition, asked: p, pending: true, invalidEpoch: p.CurrentLeaderEpoch < -1})
 		}
 	}
-	results := make([]*storagev1.OffsetForLeaderEpochPartitionResult, len(calls))
-	h.callLeaders(ctx, r, calls, func(ctx context.Context, node storage.Node, offset int64, indexes []int) error {
+	callLeaders(ctx, h, r, calls, func(ctx context.Context, node storage.Node, offset int64, own []*lookup) ([]result, error) {
 		q := &storagev1.OffsetForLeaderEpochRequest{ReplicaId: req.ReplicaID, MetadataOffset: offset}
-		for _, i := range indexes {
+		for _, c := range own {
 			q.Partitions = append(q.Partitions, &storagev1.OffsetForLeaderEpochPartition{
-				TopicId: calls[i].topicID[:], Partition: calls[i].partition,
-				CurrentLeaderEpoch: epochs[i].CurrentLeaderEpoch, LeaderEpoch: epochs[i].LeaderEpoch,
+				TopicId: c.topicID[:], Partition: c.partition, CurrentLeaderEpoch: c.asked.CurrentLeaderEpoch, LeaderEpoch: c.asked.LeaderEpoch,
 			})
 		}
 		got, err := node.OffsetForLeaderEpoch(ctx, q)
-		if err != nil {
-			return err
-		}
-		return answerCalls(calls, indexes, got.GetPartitions(), results)
+		return got.GetPartitions(), err
 	})
 	resp := kmsg.NewPtrOffsetForLeaderEpochResponse()
 	i := 0
@@ -46,8 +41,8 @@ func (h *Handlers) offsetForLeaderEpoch(ctx context.Context, r *Request, req *km
 			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
 			p.Partition, p.ErrorCode = calls[i].partition, int16(calls[i].code)
 			p.LeaderEpoch, p.EndOffset = -1, -1
-			if calls[i].code == errcode.None && results[i] != nil {
-				p.LeaderEpoch, p.EndOffset = results[i].GetLeaderEpoch(), results[i].GetEndOffset()
+			if res := calls[i].result; calls[i].code == errcode.None && res != nil {
+				p.LeaderEpoch, p.EndOffset = res.GetLeaderEpoch(), res.GetEndOffset()
 			}
 			out.Partitions = append(out.Partitions, p)
 			i++
