@@ -10,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -144,7 +145,7 @@ func (h *Handlers) alterConfigs(ctx context.Context, r *Request, q *kmsg.AlterCo
 	return &kmsg.AlterConfigsResponse{Resources: alterResults(resources, outcomes, resp.Resources, missing)}, nil
 }
 
-// ownChanges check a client's rights to change our own resources, and forward the change.
+// ownChanges check a client's rights to change our own resources, and forward the change. An error is for the client.
 var ownChanges = map[metadata.ResourceType]func(*Handlers, context.Context, *Request,
 	*kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error){
 	metadata.ResourceTenant:   (*Handlers).changeTenant,
@@ -155,7 +156,11 @@ var ownChanges = map[metadata.ResourceType]func(*Handlers, context.Context, *Req
 
 func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	if change := ownChanges[metadata.OwnChange(q)]; change != nil {
-		return change(h, ctx, r, q)
+		resp, err := change(h, ctx, r, q)
+		if err != nil {
+			resp = api.ErrorResponse(q, err)
+		}
+		return resp, nil
 	}
 	resources := make([]altered, len(q.Resources))
 	for i, x := range q.Resources {

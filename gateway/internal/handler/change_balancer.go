@@ -6,7 +6,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
@@ -14,15 +13,11 @@ import (
 // changeBalancer forwards a balance.Change. Since it moves replicas, it needs the right to reassign as well as to alter configs.
 func (h *Handlers) changeBalancer(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	if r.Conn.Tenant != "" || r.Access.Denies(acl.Alter, acl.Cluster, acl.ClusterName) {
-		return api.ErrorResponse(q, errcode.ClusterAuthorizationFailed.Errorf(
-			"A request to the balancer needs Alter and AlterConfigs permission on the cluster, and is not for tenants.")), nil
+		return nil, errcode.ClusterAuthorizationFailed.Errorf(
+			"A request to the balancer needs Alter and AlterConfigs permission on the cluster, and is not for tenants.")
 	}
 	if _, err := balance.ParseChange(q); err != nil {
-		return api.ErrorResponse(q, err), nil
+		return nil, err
 	}
-	resp, err := h.ChangeOwnResource(ctx, q)
-	if err != nil {
-		return api.ErrorResponse(q, err), nil
-	}
-	return resp, nil
+	return h.ChangeOwnResource(ctx, q)
 }

@@ -11,7 +11,6 @@ import (
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/mtls"
 )
@@ -20,22 +19,18 @@ import (
 // users, it needs the right to change ACLs as well as configs.
 func (h *Handlers) changeTenant(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {
 	if r.Conn.Tenant != "" || r.Access.Denies(acl.Alter, acl.Cluster, acl.ClusterName) {
-		return api.ErrorResponse(q, errcode.ClusterAuthorizationFailed.Errorf("Changing a tenant or a policy needs Alter and AlterConfigs permission on the cluster.")), nil
+		return nil, errcode.ClusterAuthorizationFailed.Errorf("Changing a tenant or a policy needs Alter and AlterConfigs permission on the cluster.")
 	}
 	if err := h.checkWithoutACLs(r); err != nil {
-		return api.ErrorResponse(q, err), nil
+		return nil, err
 	}
 	notSet := func(c kmsg.IncrementalAlterConfigsRequestResourceConfig) bool {
 		return c.Op != kmsg.IncrementalAlterConfigOpSet
 	}
 	if q.ValidateOnly || slices.ContainsFunc(q.Resources[0].Configs, notSet) {
-		return api.ErrorResponse(q, errcode.InvalidRequest.Errorf("A change to a tenant or a policy supports only SET, without validate_only.")), nil
+		return nil, errcode.InvalidRequest.Errorf("A change to a tenant or a policy supports only SET, without validate_only.")
 	}
-	resp, err := h.ChangeOwnResource(ctx, q)
-	if err != nil {
-		return api.ErrorResponse(q, err), nil
-	}
-	return resp, nil
+	return h.ChangeOwnResource(ctx, q)
 }
 
 // ChangeOwnResource has the active controller change a tenant, a policy, a mirror or the balancer's state, and waits until this

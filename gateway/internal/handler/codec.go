@@ -10,27 +10,33 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 )
 
-// request is a pointer to a request of kmsg.
-type request[Q any] interface {
-	*Q
-	kmsg.Request
-}
-
-// on builds a Handle of a method that takes a decoded request: it decodes, and encodes the response in the request's version. A
-// nil response sends nothing.
-func on[Q any, PQ request[Q]](f func(*Handlers, context.Context, *Request, PQ) (kmsg.Response, error)) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
+// decoding builds a Handle of a method that takes a decoded request. Q is kmsg.Request for one that serves several APIs.
+func decoding[Q kmsg.Request](f func(*Handlers, context.Context, *Request, Q) (*wire.Message, error)) handleFunc {
 	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
-		q := PQ(new(Q))
-		q.SetVersion(r.Version)
-		if err := api.Parse(q, r.Body); err != nil {
+		q, err := api.Decode(r.Key, r.Version, r.Body)
+		if err != nil {
 			return nil, wire.ErrMalformed
 		}
+		return f(h, ctx, r, q.(Q))
+	}
+}
+
+// on is decoding for a method whose response is to be encoded in the request's version. A nil response sends nothing.
+func on[Q kmsg.Request](f func(*Handlers, context.Context, *Request, Q) (kmsg.Response, error)) handleFunc {
+	return decoding(func(h *Handlers, ctx context.Context, r *Request, q Q) (*wire.Message, error) {
 		resp, err := f(h, ctx, r, q)
 		if err != nil || resp == nil {
 			return nil, err
 		}
 		return h.encode(r, resp), nil
-	}
+	})
+}
+
+// passOn builds the response frame around another service's body.
+func (h *Handlers) passOn(r *Request, body []byte) *wire.Message {
+	m := h.NewMessage(r)
+	m.B = append(m.B, body...)
+	return m
 }
 
 // encode builds the response frame, which stays without a body if there is no memory for it.

@@ -5,8 +5,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/delegation"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/sasl"
@@ -14,21 +12,13 @@ import (
 )
 
 // outsideLogin answers SaslHandshake and SaslAuthenticate. Those of a login never get here: the listener handles them.
-func (h *Handlers) outsideLogin(_ context.Context, r *Request) (*wire.Message, error) {
-	q, err := api.Decode(r.Key, r.Version, r.Body)
-	if err != nil {
-		return nil, wire.ErrMalformed
-	}
-	return h.encode(r, sasl.IllegalState(q)), nil
+func (*Handlers) outsideLogin(_ context.Context, _ *Request, q kmsg.Request) (kmsg.Response, error) {
+	return sasl.IllegalState(q), nil
 }
 
 // refuseTokenRequest answers a request about delegation tokens on a connection that may not manage them.
-func (h *Handlers) refuseTokenRequest(r *Request) (*wire.Message, error) {
-	q, err := api.Decode(r.Key, r.Version, r.Body)
-	if err != nil {
-		return nil, wire.ErrMalformed
-	}
-	return h.encode(r, delegation.NotAllowed(q, r.Conn.Principal)), nil
+func (*Handlers) refuseTokenRequest(_ context.Context, r *Request, q kmsg.Request) (kmsg.Response, error) {
+	return delegation.NotAllowed(q, r.Conn.Principal), nil
 }
 
 func (h *Handlers) describeScramCredentials(_ context.Context, _ *Request, q *kmsg.DescribeUserSCRAMCredentialsRequest) (kmsg.Response, error) {

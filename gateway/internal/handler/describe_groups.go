@@ -2,7 +2,6 @@ package handler
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -18,46 +17,30 @@ func perID[Q any, PQ request[Q], S kmsg.Response, I, R any](
 	ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, req PQ,
 	items func(PQ) *[]I, itemID func(*I) string, results func(S) *[]R, resultID func(*R) string,
 ) (kmsg.Response, error) {
-	var ids, distinct []string
-	byID := map[string]I{}
+	var ids []string
+	var distinct []I
+	seen := map[string]bool{}
 	for _, item := range *items(req) {
-		id := itemID(&item)
-		if _, seen := byID[id]; !seen {
-			byID[id], distinct = item, append(distinct, id)
+		if id := itemID(&item); !seen[id] {
+			seen[id], ids, distinct = true, append(ids, id), append(distinct, item)
 		}
-		ids = append(ids, id)
 	}
-	subset := func(indexes []int) PQ {
-		part := PQ(new(*req))
-		*items(part) = nil
-		for _, i := range indexes {
-			*items(part) = append(*items(part), byID[distinct[i]])
-		}
-		return part
-	}
-	answers := make(map[string]R, len(distinct))
-	collect := func(resp kmsg.Response) {
-		for _, result := range *results(resp.(S)) {
+	answers := make(map[string]R, len(ids))
+	collect := func(_ []int, resp S) error {
+		for _, result := range *results(resp) {
 			answers[resultID(&result)] = result
 		}
-	}
-	parts := h.splitByShard(ctx, r, kind, distinct)
-	h.askShards(ctx, r, parts, func(indexes []int) []byte { return subset(indexes).AppendTo(nil) }, func(_ *shardPart, reply []byte) error {
-		resp := req.ResponseKind()
-		if err := resp.ReadFrom(reply); err != nil {
-			return fmt.Errorf("decode the %s response: %w", kmsg.NameForKey(r.Key), err)
-		}
-		collect(resp)
 		return nil
-	})
-	for i, code := range itemCodes(len(distinct), parts) {
-		if _, ok := answers[distinct[i]]; !ok {
-			collect(api.ErrorResponse(subset([]int{i}), code.Err()))
+	}
+	body := func(indexes []int) []byte { return subset(req, items, distinct, indexes...).AppendTo(nil) }
+	for i, code := range askShards(ctx, h, r, kind, ids, body, collect) {
+		if _, ok := answers[ids[i]]; !ok {
+			_ = collect(nil, api.ErrorResponse(subset(req, items, distinct, i), code.Err()).(S)) // It never fails.
 		}
 	}
 	resp := req.ResponseKind().(S)
-	for _, id := range ids {
-		*results(resp) = append(*results(resp), answers[id])
+	for _, item := range *items(req) {
+		*results(resp) = append(*results(resp), answers[itemID(&item)])
 	}
 	return resp, nil
 }

@@ -75,7 +75,7 @@ func (h *Handlers) coordinatorNode(ctx context.Context, r *Request, kind int8, k
 	case groupKey:
 		shard, place = metadata.GroupShard, func(n int) int32 { return hash.GroupPartition(key, n) }
 	case transactionKey:
-		shard, place = metadata.TransactionShard, transactionPlace(key)
+		shard, place = metadata.TransactionShard, func(n int) int32 { return hash.TransactionPartition(key, n) }
 	case shareKey:
 		group, topic, partition, ok := parseShareKey(key)
 		if !ok || r.Version < 6 {

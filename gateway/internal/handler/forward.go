@@ -26,11 +26,7 @@ const forwardSlack = 5 * time.Second
 const createdTopicBytes, maxCreatedTopics = 2 << 10, 10_000
 
 // toController forwards a request to the active controller.
-func (h *Handlers) toController(ctx context.Context, r *Request) (*wire.Message, error) {
-	q, err := api.Decode(r.Key, r.Version, r.Body)
-	if err != nil {
-		return nil, wire.ErrMalformed
-	}
+func (h *Handlers) toController(ctx context.Context, r *Request, q kmsg.Request) (*wire.Message, error) {
 	if create, ok := q.(*kmsg.CreateTopicsRequest); ok {
 		if err := r.Memory.Reach(ctx, createdTopicBytes*int64(min(len(create.Topics), maxCreatedTopics))); err != nil {
 			return nil, err
@@ -40,9 +36,7 @@ func (h *Handlers) toController(ctx context.Context, r *Request) (*wire.Message,
 	if err != nil {
 		return h.encode(r, api.ErrorResponse(q, forwardCode(err).Errorf("%s", errcode.Text(err)))), nil
 	}
-	m := h.NewMessage(r)
-	m.B = append(m.B, reply...)
-	return m, nil
+	return h.passOn(r, reply), nil
 }
 
 // forward sends a request to the active controller and waits until this gateway's image is where the response says.

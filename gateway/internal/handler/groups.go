@@ -29,7 +29,7 @@ func alterShareOffsetsGroup(q *kmsg.AlterShareGroupOffsetsRequest) string   { re
 func deleteShareOffsetsGroup(q *kmsg.DeleteShareGroupOffsetsRequest) string { return q.GroupID }
 
 // toShareGroup is toGroup for requests that initialize share state, and so need __share_group_state to exist.
-func toShareGroup[Q any, PQ request[Q]](group func(PQ) string) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
+func toShareGroup[Q kmsg.Request](group func(Q) string) handleFunc {
 	forward := toGroup(group)
 	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
 		if h.Image().FeatureLevel(feature.ShareVersion) > 0 {

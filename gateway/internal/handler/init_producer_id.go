@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -42,14 +43,11 @@ func (h *Handlers) initTransactional(ctx context.Context, r *Request, id string,
 		failed.ErrorCode = int16(errcode.InvalidRequest)
 		return failed, nil
 	}
-	reply, err := h.askShard(ctx, r, metadata.TransactionShard, transactionPlace(id), r.Body)
-	if err == nil {
-		resp := kmsg.NewPtrInitProducerIDResponse()
-		resp.SetVersion(r.Version)
-		if err = resp.ReadFrom(reply); err == nil {
-			return resp, nil
-		}
+	reply, err := h.askShard(ctx, r, metadata.TransactionShard, id)
+	resp := &kmsg.InitProducerIDResponse{Version: r.Version}
+	if err := cmp.Or(err, resp.ReadFrom(reply.GetBody())); err != nil {
+		failed.ErrorCode = int16(coordinatorCode(err))
+		return failed, nil
 	}
-	failed.ErrorCode = int16(coordinatorCode(err))
-	return failed, nil
+	return resp, nil
 }

@@ -67,8 +67,6 @@ func (h *Handlers) commitPart(ctx context.Context, rs []*Request, p *shardPart, 
 			p.err = err
 			return
 		}
-		m := h.NewMessage(rs[i])
-		m.B = append(m.B, body...)
-		answers[i] = m
+		answers[i] = h.passOn(rs[i], body)
 	}
 }

@@ -67,7 +67,7 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 		return refusal, err
 	}
 	if a.managesTokens && !r.Conn.TokenRequests {
-		return h.refuseTokenRequest(r)
+		return on((*Handlers).refuseTokenRequest)(h, r.Ctx, r)
 	}
 	if h.Authorizer != nil {
 		return h.authorize(r)

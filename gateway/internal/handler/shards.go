@@ -1,6 +1,7 @@
 package handler
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -52,13 +53,21 @@ func (h *Handlers) shardTopic(ctx context.Context, r *Request, kind metadata.Sha
 	return nil
 }
 
-// askShard sends a request, or the part of one, to the owner of a shard and returns the response body.
-func (h *Handlers) askShard(ctx context.Context, r *Request, kind metadata.ShardKind, place func(n int) int32, body []byte) ([]byte, error) {
+// shardOf places a group or a transactional id in the internal topic of its kind.
+func shardOf(kind metadata.ShardKind, topic *metadata.Topic, id string) int32 {
+	if kind == metadata.TransactionShard {
+		return hash.TransactionPartition(id, len(topic.Partitions))
+	}
+	return hash.GroupPartition(id, len(topic.Partitions))
+}
+
+// askShard sends a request to the coordinator of a group or a transactional id.
+func (h *Handlers) askShard(ctx context.Context, r *Request, kind metadata.ShardKind, id string) (*commonv1.EnvelopeReply, error) {
 	topic := h.shardTopic(ctx, r, kind)
 	if topic == nil {
 		return nil, errcode.CoordinatorNotAvailable.Err()
 	}
-	return h.askShardOf(ctx, r, kind, place(len(topic.Partitions)), body)
+	return h.askOwner(ctx, r, kind, shardOf(kind, topic, id), h.envelope(r, r.Body))
 }
 
 func (h *Handlers) askShardOf(ctx context.Context, r *Request, kind metadata.ShardKind, shard int32, body []byte) ([]byte, error) {
@@ -113,38 +122,29 @@ func coordinatorCode(err error) errcode.Code {
 
 // toGroup builds a Handle for a request about one group: it goes to the group's coordinator, unchanged, and so does the response
 // back. The function group finds the group's name.
-func toGroup[Q any, PQ request[Q]](group func(PQ) string) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
-	return toShard(metadata.GroupShard, hash.GroupPartition, group)
+func toGroup[Q kmsg.Request](group func(Q) string) handleFunc {
+	return toShard(metadata.GroupShard, group)
 }
 
 // toTransaction is toGroup for a request about one transactional id.
-func toTransaction[Q any, PQ request[Q]](id func(PQ) string) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
-	return toShard(metadata.TransactionShard, hash.TransactionPartition, id)
+func toTransaction[Q kmsg.Request](id func(Q) string) handleFunc {
+	return toShard(metadata.TransactionShard, id)
 }
 
-func toShard[Q any, PQ request[Q]](kind metadata.ShardKind, place func(id string, n int) int32, id func(PQ) string) func(*Handlers, context.Context, *Request) (*wire.Message, error) {
-	return func(h *Handlers, ctx context.Context, r *Request) (*wire.Message, error) {
-		q := PQ(new(Q))
-		q.SetVersion(r.Version)
-		if err := api.Parse(q, r.Body); err != nil {
-			return nil, wire.ErrMalformed
-		}
+func toShard[Q kmsg.Request](kind metadata.ShardKind, id func(Q) string) handleFunc {
+	return decoding(func(h *Handlers, ctx context.Context, r *Request, q Q) (*wire.Message, error) {
 		began := h.Now()
-		key := id(q)
-		reply, err := h.askShard(ctx, r, kind, func(n int) int32 { return place(key, n) }, r.Body)
+		reply, err := h.askShard(ctx, r, kind, id(q))
 		r.Waited += h.Now().Sub(began)
 		if err != nil {
 			return h.encode(r, api.ErrorResponse(q, coordinatorCode(err).WithMessage())), nil
 		}
-		m := h.NewMessage(r)
-		m.B = append(m.B, reply...)
-		return m, nil
-	}
+		return h.passOn(r, reply.GetBody()), nil
+	})
 }
 
 // shardPart is the part of a request that is for the groups or transactional ids of one shard.
 type shardPart struct {
-	kind  metadata.ShardKind
 	shard int32
 	// items are indexes into the request's list.
 	items []int
@@ -157,46 +157,61 @@ func (h *Handlers) splitByShard(ctx context.Context, r *Request, kind metadata.S
 	if len(ids) == 0 {
 		return nil
 	}
-	topic, place := h.shardTopic(ctx, r, kind), hash.GroupPartition
+	topic := h.shardTopic(ctx, r, kind)
 	if topic == nil {
 		return nil
-	}
-	if kind == metadata.TransactionShard {
-		place = hash.TransactionPartition
 	}
 	var parts []shardPart
 	at := make(map[int32]int)
 	for i, id := range ids {
-		shard := place(id, len(topic.Partitions))
+		shard := shardOf(kind, topic, id)
 		k, known := at[shard]
 		if !known {
 			k = len(parts)
 			at[shard] = k
-			parts = append(parts, shardPart{kind: kind, shard: shard})
+			parts = append(parts, shardPart{shard: shard})
 		}
 		parts[k].items = append(parts[k].items, i)
 	}
 	return parts
 }
 
-// askShards sends each shard its part of a request, concurrently. The function body makes the part of the request, take reads the
-// response; take is called by one goroutine at a time. The items of parts with an error have no response.
-func (h *Handlers) askShards(
-	ctx context.Context, r *Request, parts []shardPart, body func(items []int) []byte, take func(p *shardPart, reply []byte) error,
-) {
-	began := h.Now()
+// askShards sends each shard its part of a request about several ids, concurrently. The function body encodes the request for the ids
+// at some indexes, and take reads its response, on one goroutine at a time. The result is that of itemCodes.
+func askShards[S kmsg.Response](
+	ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, ids []string,
+	body func(indexes []int) []byte, take func(indexes []int, resp S) error,
+) []errcode.Code {
+	parts, began := h.splitByShard(ctx, r, kind, ids), h.Now()
 	var taking sync.Mutex
 	workers.Each(len(parts), maxFanOut, func(i int) {
-		p := &parts[i]
-		reply, err := h.askShardOf(ctx, r, p.kind, p.shard, body(p.items))
-		if err == nil {
+		p, resp := &parts[i], kmsg.ResponseForKey(r.Key)
+		resp.SetVersion(r.Version)
+		reply, err := h.askShardOf(ctx, r, kind, p.shard, body(p.items))
+		if p.err = cmp.Or(err, resp.ReadFrom(reply)); p.err == nil {
 			taking.Lock()
 			defer taking.Unlock()
-			err = take(p, reply)
+			p.err = take(p.items, resp.(S))
 		}
-		p.err = err
 	})
 	r.Waited += h.Now().Sub(began)
+	return itemCodes(len(ids), parts)
+}
+
+// request is a pointer to a request of kmsg.
+type request[Q any] interface {
+	*Q
+	kmsg.Request
+}
+
+// subset returns a copy of a request that has only some of all items.
+func subset[Q any, PQ request[Q], I any](req PQ, items func(PQ) *[]I, all []I, indexes ...int) PQ {
+	part := PQ(new(*req))
+	*items(part) = nil
+	for _, i := range indexes {
+		*items(part) = append(*items(part), all[i])
+	}
+	return part
 }
 
 // itemCodes returns the error code for each of n items, to be used if the item has no response.
@@ -227,31 +242,24 @@ func perItem[Q any, PQ request[Q], S kmsg.Response, I, R any](
 	for i := range all {
 		ids[i] = itemID(&all[i])
 	}
-	parts := h.splitByShard(ctx, r, kind, ids)
 	answers := make([]*R, len(all))
-	h.askShards(ctx, r, parts, func(indexes []int) []byte {
-		if len(parts) == 1 {
+	codes := askShards(ctx, h, r, kind, ids, func(indexes []int) []byte {
+		if len(indexes) == len(all) {
 			return r.Body
 		}
-		part := PQ(new(*req))
-		*items(part) = nil
-		for _, i := range indexes {
-			*items(part) = append(*items(part), all[i])
+		return subset(req, items, all, indexes...).AppendTo(nil)
+	}, func(indexes []int, resp S) error {
+		got := *results(resp)
+		if len(got) != len(indexes) {
+			return fmt.Errorf("answer to %s with %d items, not %d", kmsg.NameForKey(r.Key), len(got), len(indexes))
 		}
-		return part.AppendTo(nil)
-	}, func(p *shardPart, reply []byte) error {
-		resp := req.ResponseKind().(S)
-		got := results(resp)
-		if err := resp.ReadFrom(reply); err != nil || len(*got) != len(p.items) {
-			return fmt.Errorf("answer to %s with %d items, not %d: %w", kmsg.NameForKey(r.Key), len(*got), len(p.items), err)
-		}
-		for k, i := range p.items {
-			answers[i] = &(*got)[k]
+		for k, i := range indexes {
+			answers[i] = &got[k]
 		}
 		return nil
 	})
 	resp := req.ResponseKind().(S)
-	for i, code := range itemCodes(len(all), parts) {
+	for i, code := range codes {
 		if answers[i] == nil {
 			answers[i] = new(failed(&all[i], code))
 		}

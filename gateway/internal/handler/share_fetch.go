@@ -64,12 +64,7 @@ type shareNode struct {
 }
 
 // shareFetch serves ShareFetch (78): it applies the acknowledgements, and then acquires records at the partitions' leaders.
-func (h *Handlers) shareFetch(ctx context.Context, r *Request) (*wire.Message, error) {
-	q := kmsg.NewPtrShareFetchRequest()
-	q.Version = r.Version
-	if api.Parse(q, r.Body) != nil {
-		return nil, wire.ErrMalformed
-	}
+func (h *Handlers) shareFetch(ctx context.Context, r *Request, q *kmsg.ShareFetchRequest) (*wire.Message, error) {
 	deadline := h.Now().Add(time.Duration(q.MaxWaitMillis) * time.Millisecond)
 	r.Trace.ExpectWait(deadline.Sub(r.Arrived))
 	f, err := h.beginShareFetch(r, q)

@@ -12,7 +12,6 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -31,11 +30,7 @@ func topologyDescriptionGroup(q *kmsg.StreamsGroupTopologyDescriptionUpdateReque
 func (h *Handlers) streamsGroupHeartbeat(ctx context.Context, r *Request, req *kmsg.StreamsGroupHeartbeatRequest) (kmsg.Response, error) {
 	began := h.Now()
 	defer func() { r.Waited += h.Now().Sub(began) }()
-	topic := h.shardTopic(ctx, r, metadata.GroupShard)
-	if topic == nil {
-		return api.ErrorResponse(req, errcode.CoordinatorNotAvailable.Err()), nil
-	}
-	reply, err := h.askOwner(ctx, r, metadata.GroupShard, hash.GroupPartition(req.Group, len(topic.Partitions)), h.envelope(r, r.Body))
+	reply, err := h.askShard(ctx, r, metadata.GroupShard, req.Group)
 	if err != nil {
 		return api.ErrorResponse(req, coordinatorCode(err).Err()), nil
 	}

@@ -51,11 +51,6 @@ func failedTransaction(t *kmsg.AddPartitionsToTxnRequestTransaction, code errcod
 	return out
 }
 
-// transactionPlace says which shard has a transactional id.
-func transactionPlace(id string) func(n int) int32 {
-	return func(n int) int32 { return hash.TransactionPartition(id, n) }
-}
-
 // addOffsetsToTxn adds a group to a transaction, by the partition of the offsets topic that it is in: so there must be one.
 func (h *Handlers) addOffsetsToTxn(ctx context.Context, r *Request) (*wire.Message, error) {
 	if h.shardTopic(ctx, r, metadata.GroupShard) == nil {
