@@ -1,10 +1,10 @@
 package produce
 
 import (
-	"encoding/binary"
 	"math"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -18,22 +18,22 @@ type gap struct {
 	next batchID
 }
 
-// batchID is a producer id and epoch, as they are encoded, with a sequence number. It is zero for other producers.
+// batchID is a producer id and epoch with a sequence number. It is zero for other producers.
 type batchID struct {
-	producer   [batchSequenceAt - batchProducerIDAt]byte
-	sequence   uint32
+	producer   int64
+	sequence   int32
+	epoch      int16
 	idempotent bool
 }
 
 // batchIDs returns the id of a batch, and that of its successor. Only with an id does the leader know a batch when it comes again.
-func batchIDs(b []byte) (own, next batchID) {
-	if b[batchMagicAt] != 2 || int64(binary.BigEndian.Uint64(b[batchProducerIDAt:])) < 0 {
+func batchIDs(h recordbatch.Header) (own, next batchID) {
+	if h.Magic() != recordbatch.Magic || !h.HasProducerID() {
 		return own, next
 	}
-	own.idempotent, own.sequence = true, binary.BigEndian.Uint32(b[batchSequenceAt:])
-	copy(own.producer[:], b[batchProducerIDAt:])
+	own = batchID{producer: h.ProducerID(), epoch: h.ProducerEpoch(), sequence: h.BaseSequence(), idempotent: true}
 	next = own
-	next.sequence = (own.sequence + binary.BigEndian.Uint32(b[batchLastDeltaAt:]) + 1) & math.MaxInt32
+	next.sequence = (own.sequence + h.LastOffsetDelta() + 1) & math.MaxInt32
 	return own, next
 }
 

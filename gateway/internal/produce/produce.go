@@ -12,7 +12,6 @@ package produce
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"fmt"
 	"slices"
 	"strings"
@@ -23,6 +22,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -31,17 +31,6 @@ import (
 
 // adminClientID is the client id with which Kafka's tools may write to internal topics.
 const adminClientID = "__admin_client"
-
-// Positions in the header of a record batch.
-const (
-	batchHeaderSize   = 61
-	batchMagicAt      = 16
-	batchAttributesAt = 21
-	batchLastDeltaAt  = 23
-	batchProducerIDAt = 43
-	batchSequenceAt   = 53
-	transactionalBit  = 1 << 4
-)
 
 // Handler answers the produce requests of a gateway. Its methods may be called from any goroutine.
 type Handler struct {
@@ -245,9 +234,10 @@ func (p *produce) decode(r *inbound.Request) bool {
 			if in.Failed() {
 				return false
 			}
-			if part.size >= batchHeaderSize {
-				part.id, part.nextID = batchIDs(r.Body[part.at:])
-				p.transactional = p.transactional || batchFlag(r.Body[part.at:], transactionalBit)
+			if part.size >= recordbatch.HeaderSize {
+				first := recordbatch.Header(r.Body[part.at:])
+				part.id, part.nextID = batchIDs(first)
+				p.transactional = p.transactional || first.Magic() == recordbatch.Magic && first.IsTransactional()
 			}
 			p.parts = append(p.parts, part)
 		}
@@ -329,11 +319,6 @@ func (p *produce) dropRepeated() {
 		}
 	}
 	p.parts = kept
-}
-
-// batchFlag reports whether the first batch of some records is of the current format and has an attribute.
-func batchFlag(records []byte, bit uint16) bool {
-	return records[batchMagicAt] == 2 && binary.BigEndian.Uint16(records[batchAttributesAt:])&bit != 0
 }
 
 func (p *produce) fail(part *producePart, code errcode.Code) {

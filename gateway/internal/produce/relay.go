@@ -11,6 +11,7 @@ import (
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -90,7 +91,7 @@ func (h *Handler) planUploads(img metadata.Reader, ps []*produce) (uploads []*up
 		relayed := false
 		for i := range p.parts {
 			part := &p.parts[i]
-			if !part.admitted || part.size < batchHeaderSize {
+			if !part.admitted || part.size < recordbatch.HeaderSize {
 				continue
 			}
 			if part.knownTopic != topic {
