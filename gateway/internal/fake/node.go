@@ -36,8 +36,8 @@ type partitionLog struct {
 
 // Node is a storage node that keeps batches in memory. The fields that are functions are set before it is used.
 type Node struct {
-	storage.Tier
-	storage.Shares
+	// Node is nil, and stands for the methods that no test of a gateway calls.
+	storage.Node
 	cluster *Cluster
 	id      int32
 	// sessions is nil if the node keeps none; mu guards it.
@@ -301,19 +301,4 @@ func (n *Node) Copy(from *Node) {
 	for k, l := range from.logs {
 		n.logs[k] = &partitionLog{batches: l.batches, next: l.next}
 	}
-}
-
-// ReadIntact is part of storage.Node. Gateways never call it.
-func (*Node) ReadIntact(context.Context, *storagev1.ReadIntactRequest) (*storagev1.ReadIntactResponse, error) {
-	return nil, errcode.UnsupportedVersion.Err()
-}
-
-// DescribeMirror is part of storage.Node. Gateways never call it.
-func (*Node) DescribeMirror(context.Context, *storagev1.DescribeMirrorRequest) (*storagev1.DescribeMirrorResponse, error) {
-	return nil, errcode.UnsupportedVersion.Err()
-}
-
-// EndMirror is part of storage.Node. Gateways never call it.
-func (*Node) EndMirror(context.Context, *storagev1.EndMirrorRequest) (*storagev1.EndMirrorResponse, error) {
-	return nil, errcode.UnsupportedVersion.Err()
 }
