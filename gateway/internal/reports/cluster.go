@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 
-	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -17,9 +16,6 @@ import (
 )
 
 func connections(ctx context.Context, r request) (out report.Result[report.Connection], _ error) {
-	if err := r.needCluster(acl.Describe); err != nil {
-		return out, err
-	}
 	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Connections, r.query)
 	out.Rows = keep(out.Rows, func(c *report.Connection) bool { return r.revealClient(&c.Identity) })
 	slices.SortStableFunc(out.Rows, func(a, b report.Connection) int { return r.query.By.Compare(a.Traffic, b.Traffic) })
@@ -27,9 +23,6 @@ func connections(ctx context.Context, r request) (out report.Result[report.Conne
 }
 
 func clients(ctx context.Context, r request) (out report.Result[report.Client], _ error) {
-	if err := r.needCluster(acl.Describe); err != nil {
-		return out, err
-	}
 	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Clients, r.query)
 	out.Rows = merge(out.Rows, func(c *report.Client) report.Identity { return c.Identity }, func(into, from *report.Client) {
 		into.Connections += from.Connections
@@ -49,9 +42,6 @@ func (v Viewer) revealClient(who *report.Identity) bool {
 }
 
 func slowReplicas(ctx context.Context, r request) (out report.Result[report.AckWait], _ error) {
-	if err := r.needOperator(); err != nil {
-		return out, err
-	}
 	out = reportrpc.Gather(ctx, r.from, mtls.Storage, report.SlowReplicas, r.query)
 	total := func(w report.AckWait) float64 { return float64(w.Appends)*w.MeanWaitMs + w.PendingMs }
 	slices.SortFunc(out.Rows, func(a, b report.AckWait) int { return cmp.Compare(total(b), total(a)) })
@@ -60,25 +50,16 @@ func slowReplicas(ctx context.Context, r request) (out report.Result[report.AckW
 
 // forOperator serves the parts of a report as they come.
 func forOperator[T any](kind report.Kind[T], from mtls.Role) row {
-	return serve(kind, func(ctx context.Context, r request) (out report.Result[T], _ error) {
-		if err := r.needOperator(); err != nil {
-			return out, err
-		}
+	return serve(kind, func(ctx context.Context, r request) (report.Result[T], error) {
 		return reportrpc.Gather(ctx, r.from, from, kind, r.query), nil
-	})
+	}, request.needOperator)
 }
 
 func balancer(ctx context.Context, r request) (out report.Result[balance.Status], _ error) {
-	if err := r.needOperator(); err != nil {
-		return out, err
-	}
 	return reportrpc.AskController(ctx, r.from, report.Balancer, r.query)
 }
 
 func services(_ context.Context, r request) (out report.Result[report.Service], _ error) {
-	if err := r.needOperator(); err != nil {
-		return out, err
-	}
 	for _, kind := range metadata.ServiceKinds() {
 		for _, s := range r.from.Image().Services(kind) {
 			row := report.Service{Kind: kind.String(), ID: s.ID, Version: s.Version, Fenced: s.Fenced}
@@ -97,9 +78,6 @@ func services(_ context.Context, r request) (out report.Result[report.Service], 
 
 func reachability(_ context.Context, r request) (report.Result[report.Path], error) {
 	out := report.Result[report.Path]{Rows: []report.Path{}}
-	if err := r.needOperator(); err != nil {
-		return out, err
-	}
 	paths := r.from.Image().Reachability()
 	for _, l := range paths.Sorted() {
 		row := report.Path{From: l.Caller.String(), To: l.Callee.String(), State: report.PathDown}

@@ -25,9 +25,6 @@ func (r request) needOneGroup() error {
 
 // lagHistory joins the samples of every coordinator that has had the group.
 func lagHistory(ctx context.Context, r request) (out report.Result[report.LagSeries], _ error) {
-	if err := r.needOneGroup(); err != nil {
-		return out, err
-	}
 	out = reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.LagHistory, r.query)
 	out.Rows = merge(out.Rows, func(s *report.LagSeries) string { return s.Topic }, func(into, from *report.LagSeries) {
 		into.Samples, into.IntervalMs = append(into.Samples, from.Samples...), max(into.IntervalMs, from.IntervalMs)
@@ -42,9 +39,6 @@ func lagHistory(ctx context.Context, r request) (out report.Result[report.LagSer
 }
 
 func queue(ctx context.Context, r request) (out report.Result[report.QueuePartition], _ error) {
-	if err := r.needOneGroup(); err != nil {
-		return out, err
-	}
 	out = gatherPartitions(ctx, r, mtls.Storage, report.Queue, acl.Describe)
 	// While a leader moves, both nodes may answer.
 	out.Rows = merge(out.Rows, func(p *report.QueuePartition) report.TopicPartition { return p.TopicPartition }, func(_, _ *report.QueuePartition) {})

@@ -107,9 +107,6 @@ func linkRounds(ctx context.Context, r request) (report.Result[report.Round], er
 
 func revocations(_ context.Context, r request) (report.Result[report.Revoked], error) {
 	out, image := report.Result[report.Revoked]{Rows: []report.Revoked{}}, r.from.Image()
-	if err := r.needCluster(acl.Describe); err != nil {
-		return out, err
-	}
 	tookOver := map[string]bool{}
 	for _, state := range image.Mirrors().Topics() {
 		tookOver[state.Link] = tookOver[state.Link] || !state.IsReadOnly()

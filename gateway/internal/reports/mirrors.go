@@ -37,9 +37,6 @@ func fromInstances[T any](ctx context.Context, r request, kind report.Kind[T], q
 
 func mirrorLinks(ctx context.Context, r request) (report.Result[report.MirrorLink], error) {
 	out, image := report.Result[report.MirrorLink]{Rows: []report.MirrorLink{}}, r.from.Image()
-	if err := r.needOperator(); err != nil {
-		return out, err
-	}
 	links := slices.DeleteFunc(image.Mirrors().Links(), func(l *mirror.Link) bool { return cmp.Or(r.query.Link, l.Name) != l.Name })
 	if len(links) == 0 {
 		return out, nil

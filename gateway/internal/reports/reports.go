@@ -9,19 +9,22 @@ import (
 	"encoding/json"
 	"errors"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 )
 
-// table lists the reports.
+// table lists the reports, with the rights that they need as a whole. Those that depend on the query or on a row are checked there.
 func table() []row {
+	describer := func(r request) error { return r.needCluster(acl.Describe) }
+	operator, oneGroup := request.needOperator, request.needOneGroup
 	return []row{
 		serve(report.Lag, lag),
-		serve(report.LagHistory, lagHistory),
-		serve(report.Queue, queue),
-		serve(report.Connections, connections),
-		serve(report.Clients, clients),
+		serve(report.LagHistory, lagHistory, oneGroup),
+		serve(report.Queue, queue, oneGroup),
+		serve(report.Connections, connections, describer),
+		serve(report.Clients, clients, describer),
 		serve(report.HotPartitions, hotPartitions),
 		serve(report.Throughput, throughput),
 		serve(report.LaggingReplicas, laggingReplicas),
@@ -31,14 +34,14 @@ func table() []row {
 		byPartition(report.Tiering, mtls.Tiering, func(x *report.TierState) []*string { return []*string{&x.Failure} }),
 		serve(report.CrossZone, crossZone),
 		forOperator(report.Relays, mtls.Tiering),
-		serve(report.SlowReplicas, slowReplicas),
+		serve(report.SlowReplicas, slowReplicas, operator),
 		forOperator(report.FullDisks, mtls.Storage),
 		forOperator(report.HungDisks, mtls.Storage),
 		forOperator(report.Strays, mtls.Storage),
 		byPartition(report.Damages, mtls.Storage, func(x *report.Damage) []*string { return []*string{&x.Reason, &x.Failure} }),
 		serve(report.Contents, contents),
-		serve(report.Services, services),
-		serve(report.Reachability, reachability),
+		serve(report.Services, services, operator),
+		serve(report.Reachability, reachability, operator),
 		serve(report.Throttles, throttles),
 		serve(report.QuotaHistory, quotaHistory),
 		serve(report.Tenants, tenants),
@@ -46,12 +49,12 @@ func table() []row {
 		serve(report.Bill, bill),
 		serve(report.TopicRules, topicRules),
 		serve(report.Violations, violations),
-		serve(report.Balancer, balancer),
-		serve(report.Links, mirrorLinks),
+		serve(report.Balancer, balancer, operator),
+		serve(report.Links, mirrorLinks, operator),
 		serve(report.LinkPreview, linkPreview),
 		serve(report.LinkCheck, linkCheck),
 		serve(report.LinkRounds, linkRounds),
-		serve(report.Revocations, revocations),
+		serve(report.Revocations, revocations, describer),
 		serve(report.Mirrors, mirrors),
 		serve(report.MirrorComparisons, mirrorComparisons),
 		serve(report.MirrorChecks, mirrorChecks),
@@ -71,8 +74,13 @@ type row struct {
 	build func(context.Context, request) (any, error)
 }
 
-func serve[T any](kind report.Kind[T], build func(context.Context, request) (report.Result[T], error)) row {
+func serve[T any](kind report.Kind[T], build func(context.Context, request) (report.Result[T], error), needs ...func(request) error) row {
 	return row{string(kind), func(ctx context.Context, r request) (any, error) {
+		for _, need := range needs {
+			if err := need(r); err != nil {
+				return nil, err
+			}
+		}
 		result, err := build(ctx, r)
 		result.Truncate(r.query.Limit)
 		return result, err
