@@ -11,7 +11,7 @@ import (
 
 func (g *Gateway) newConsole() (*console.Console, error) {
 	return console.New(g.settings.node, console.Deps{
-		Listeners: g.listeners.Locals(), Listen: g.deps.Listen, ClusterID: func() string { return g.deps.Image().ClusterID() },
+		Listeners: g.listeners.Locals(), ClusterID: func() string { return g.deps.Image().ClusterID() },
 		Version: g.config.Version, Logger: g.deps.Logger, Now: g.deps.Now, Registry: g.registry.Transport,
 		GatherSignOuts: func(ctx context.Context) []console.SignOut {
 			return reportrpc.Gather(ctx, g.reports, mtls.Gateway, console.SignOuts, report.Query{}).Rows

@@ -10,7 +10,7 @@ import (
 
 func (g *Gateway) newRegistry(shared inbound.Gateway) (*registry.Registry, error) {
 	return registry.New(registry.Deps{
-		Gateway: shared, Listeners: g.listeners.Locals(), Listen: g.deps.Listen, Controller: g.deps.Controller, Coordinator: g.deps.Coordinator,
+		Gateway: shared, Listeners: g.listeners.Locals(), Controller: g.deps.Controller, Coordinator: g.deps.Coordinator,
 		Authorizer: g.acls, Quotas: g.quotas, Usage: g.deps.Usage, Version: g.config.Version,
 	})
 }

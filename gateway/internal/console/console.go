@@ -8,16 +8,13 @@ package console
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"html/template"
 	"log/slog"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http/httpproxy"
@@ -44,8 +41,6 @@ const (
 // Deps are the dependencies of a console.
 type Deps struct {
 	Listeners []*listener.Local
-	// Listen opens a socket; nil means TCP.
-	Listen    func(address string) (net.Listener, error)
 	ClusterID func() string
 	Version   string
 	Logger    *slog.Logger
@@ -70,18 +65,14 @@ type Console struct {
 	signOuts    signOuts
 	stopPolling func()
 
-	urls    atomic.Value
-	servers []*http.Server
-	serving sync.WaitGroup
+	http    listener.FrontEnd
+	polling sync.WaitGroup
 }
 
 // New checks the settings. With no console.listeners the console does nothing.
 func New(node *configdef.Node, deps Deps) (c *Console, err error) {
-	if deps.Listen == nil {
-		deps.Listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
-	}
 	c = &Console{
-		deps: deps, templates: sync.OnceValues(parseTemplates),
+		deps: deps, http: listener.FrontEnd{Name: "console"}, templates: sync.OnceValues(parseTemplates),
 		pageSlots: ratelimit.NewSlots(16, 6), loginSlots: ratelimit.NewSlots(8, 2), formSlots: ratelimit.NewSlots(8, 2),
 	}
 	if c.settings, err = readSettings(node, deps.Listeners); err != nil || len(c.sites) == 0 {
@@ -109,53 +100,28 @@ func (c *Console) Start() error {
 	if slices.ContainsFunc(c.sites, (*site).hasLogin) {
 		ctx, cancel := context.WithCancel(context.Background())
 		c.stopPolling = cancel
-		c.serving.Go(func() { c.pollSignOuts(ctx) })
+		c.polling.Go(func() { c.pollSignOuts(ctx) })
 	}
 	for _, at := range c.sites {
-		socket, err := c.deps.Listen(at.address)
-		if err != nil && c.auto {
-			socket, err = c.deps.Listen("127.0.0.1:0")
-		}
-		if err != nil {
-			return fmt.Errorf("console.listeners: %w", err)
-		}
-		c.urls.Store(append(c.URLs(), at.scheme+"://"+socket.Addr().String()))
-		if at.scheme == "https" {
-			socket = at.kafka.Secure(socket)
-		}
 		server := &http.Server{
 			Handler: c.handler(at), MaxHeaderBytes: maxHeaderBytes,
 			ReadTimeout: 2 * requestTimeout, ReadHeaderTimeout: requestTimeout, WriteTimeout: 3 * requestTimeout, IdleTimeout: idleTimeout,
-			// Anyone can provoke handshake errors.
-			ErrorLog: slog.NewLogLogger(c.deps.Logger.Handler(), slog.LevelDebug),
 		}
-		c.servers = append(c.servers, server)
-		c.serving.Go(func() {
-			if err := server.Serve(socket); !errors.Is(err, http.ErrServerClosed) {
-				c.deps.Logger.Error("the console stopped listening", "address", at.address, "error", err)
-			}
-		})
+		if err := c.http.Serve(at.kafka, at.scheme, at.address, c.auto, server); err != nil {
+			return fmt.Errorf("console.listeners: %w", err)
+		}
 	}
 	return nil
 }
 
 // URLs returns where the console listens, after Start.
-func (c *Console) URLs() []string {
-	urls, _ := c.urls.Load().([]string)
-	return urls
-}
+func (c *Console) URLs() []string { return c.http.URLs() }
 
 // Stop gives the requests in flight a moment, and then aborts them.
 func (c *Console) Stop(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, stopGrace)
-	defer cancel()
-	for _, server := range c.servers {
-		if server.Shutdown(ctx) != nil {
-			_ = server.Close()
-		}
-	}
+	c.http.Stop(ctx, stopGrace)
 	if c.stopPolling != nil {
 		c.stopPolling()
 	}
-	c.serving.Wait()
+	c.polling.Wait()
 }

@@ -6,10 +6,7 @@ package registry
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"log/slog"
-	"net"
 	"net/http"
 	"runtime"
 	"sync"
@@ -42,9 +39,7 @@ const (
 // Deps are the dependencies of a Registry.
 type Deps struct {
 	inbound.Gateway
-	Listeners []*listener.Local
-	// Listen opens a socket; nil means TCP.
-	Listen     func(address string) (net.Listener, error)
+	Listeners  []*listener.Local
 	Controller interface {
 		Handle(context.Context, *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
 	}
@@ -72,8 +67,7 @@ type Registry struct {
 	ctx     context.Context
 	cancel  func()
 	running sync.WaitGroup
-	urls    atomic.Value
-	servers []*http.Server
+	http    listener.FrontEnd
 
 	mu   sync.Mutex
 	logs map[tenant.Prefix]*log
@@ -85,14 +79,11 @@ type Registry struct {
 
 // New checks the settings.
 func New(deps Deps) (r *Registry, err error) {
-	if deps.Listen == nil {
-		deps.Listen = func(address string) (net.Listener, error) { return net.Listen("tcp", address) }
-	}
 	parsers := max(2, runtime.GOMAXPROCS(0)/2)
 	r = &Registry{
 		deps: deps, producersRegister: deps.Node.Bool(tenant.ProducersRegisterKey), codecs: recordbatch.NewCodecs(), logs: map[tenant.Prefix]*log{},
 		requestSlots: ratelimit.NewSlots(maxRequests, maxRequestsPerOwner), loginSlots: ratelimit.NewSlots(8, 2),
-		parseSlots: ratelimit.NewSlots(parsers, parsers/2),
+		parseSlots: ratelimit.NewSlots(parsers, parsers/2), http: listener.FrontEnd{Name: "schema registry"},
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())
 	if deps.Usage != nil {
@@ -109,46 +100,23 @@ func (r *Registry) On() bool { return len(r.sites) > 0 }
 // Start listens and serves.
 func (r *Registry) Start() error {
 	for _, at := range r.sites {
-		socket, err := r.deps.Listen(at.address)
-		if err != nil && at.auto {
-			socket, err = r.deps.Listen("127.0.0.1:0")
-		}
-		if err != nil {
-			return fmt.Errorf("schema.registry.listeners: %w", err)
-		}
-		r.urls.Store(append(r.URLs(), at.scheme+"://"+socket.Addr().String()))
-		if at.scheme == "https" {
-			socket = at.kafka.Secure(socket)
-		}
 		server := &http.Server{
 			Handler: r.handler(at), MaxHeaderBytes: maxHeaderBytes, ReadTimeout: requestTimeout, WriteTimeout: 3 * requestTimeout,
-			IdleTimeout: idleTimeout, ErrorLog: slog.NewLogLogger(r.deps.Logger.Handler(), slog.LevelDebug), // Anyone can provoke errors.
+			IdleTimeout: idleTimeout,
 		}
-		r.servers = append(r.servers, server)
-		r.running.Go(func() {
-			if err := server.Serve(socket); !errors.Is(err, http.ErrServerClosed) {
-				r.deps.Logger.Error("the schema registry stopped listening", "address", at.address, "error", err)
-			}
-		})
+		if err := r.http.Serve(at.kafka, at.scheme, at.address, at.auto, server); err != nil {
+			return fmt.Errorf("schema.registry.listeners: %w", err)
+		}
 	}
 	return nil
 }
 
 // URLs returns where the registry listens, after Start.
-func (r *Registry) URLs() []string {
-	urls, _ := r.urls.Load().([]string)
-	return urls
-}
+func (r *Registry) URLs() []string { return r.http.URLs() }
 
 // Stop gives the requests in flight a moment, and then aborts them.
 func (r *Registry) Stop(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, stopGrace)
-	defer cancel()
-	for _, server := range r.servers {
-		if server.Shutdown(ctx) != nil {
-			_ = server.Close()
-		}
-	}
+	r.http.Stop(ctx, stopGrace)
 	r.mu.Lock()
 	r.cancel()
 	r.mu.Unlock()

@@ -1,12 +1,19 @@
 package listener
 
 import (
+	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
+	"log/slog"
 	"net"
+	"net/http"
 	"net/url"
 	"slices"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
@@ -27,9 +34,56 @@ func (l *Local) NeedsCertificate() bool {
 // Open reports whether the listener admits users without any credential.
 func (l *Local) Open() bool { return !l.HasLogin() && !l.NeedsCertificate() }
 
-// Secure adds the listener's TLS to a front end's socket.
-func (l *Local) Secure(socket net.Listener) net.Listener {
-	return tls.NewListener(socket, &tls.Config{GetConfigForClient: func(*tls.ClientHelloInfo) (*tls.Config, error) { return l.TLS(), nil }})
+// FrontEnd runs the HTTP servers of one front end. Name is for the log.
+type FrontEnd struct {
+	Name    string
+	urls    atomic.Value
+	servers []*http.Server
+	serving sync.WaitGroup
+}
+
+// Serve runs a server at an address, for https with the TLS of a Kafka listener. With anyPort it takes a free port on loopback if it
+// cannot have that address.
+func (f *FrontEnd) Serve(kafka *Local, scheme, address string, anyPort bool, server *http.Server) error {
+	deps := kafka.server.deps
+	socket, err := deps.Listen(address)
+	if err != nil && anyPort {
+		socket, err = deps.Listen("127.0.0.1:0")
+	}
+	if err != nil {
+		return err
+	}
+	f.urls.Store(append(f.URLs(), scheme+"://"+socket.Addr().String()))
+	if scheme == "https" {
+		current := func(*tls.ClientHelloInfo) (*tls.Config, error) { return kafka.TLS(), nil }
+		socket = tls.NewListener(socket, &tls.Config{GetConfigForClient: current})
+	}
+	server.ErrorLog = slog.NewLogLogger(deps.Logger.Handler(), slog.LevelDebug) // Anyone can provoke handshake errors.
+	f.servers = append(f.servers, server)
+	f.serving.Go(func() {
+		if err := server.Serve(socket); !errors.Is(err, http.ErrServerClosed) {
+			deps.Logger.Error("the "+f.Name+" stopped listening", "address", address, "error", err)
+		}
+	})
+	return nil
+}
+
+// URLs returns where the servers listen.
+func (f *FrontEnd) URLs() []string {
+	urls, _ := f.urls.Load().([]string)
+	return urls
+}
+
+// Stop gives the requests in flight a moment, and then aborts them.
+func (f *FrontEnd) Stop(ctx context.Context, grace time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, grace)
+	defer cancel()
+	for _, server := range f.servers {
+		if server.Shutdown(ctx) != nil {
+			_ = server.Close()
+		}
+	}
+	f.serving.Wait()
 }
 
 // Choose returns the Kafka listener for each of a front end's count addresses: the one that is named, or else the most secure.
