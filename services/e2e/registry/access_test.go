@@ -206,7 +206,8 @@ func TestATopicThatWouldExpireIsRefused(t *testing.T) {
 	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 2, 1, "cleanup.policy=compact")
 	c.want("POST /subjects/s/versions", avro("a"), `"id":1,`)
 
-	c.run("topics delete _schemas")
+	// Other partitions are checked when reading begins, and a registry that is in use may begin before the record is there.
+	c = start(t, nil)
 	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 2, 1)
 	c.run("produce _schemas:1 unseen")
 	c.want("GET /subjects", "", "has records in partition 1")
