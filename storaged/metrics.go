@@ -26,7 +26,8 @@ func collectRequests(to *telemetry.Scrape, n *node.Node) {
 	m := n.Replicas().Env().Metrics
 	to.Counter("chancery_storage_bytes_in_total", "Bytes appended by clients.", m.BytesIn.Load())
 	to.Counter("chancery_storage_messages_in_total", "Records appended by clients.", m.MessagesIn.Load())
-	to.Counter("chancery_storage_bytes_out_total", "Bytes read for consumers; those at one gateway share new records.", m.BytesOut.Load())
+	to.Counter("chancery_storage_bytes_out_total", "Bytes read by consumers.", m.BytesOut.Load())
+	to.Counter("chancery_storage_shared_bytes_total", "Bytes read by consumers that a gateway already had.", m.SharedBytes.Load())
 	to.Counter("chancery_storage_replication_bytes_in_total", "Bytes copied from leaders.", m.ReplicationBytesIn.Load())
 	to.Counter("chancery_storage_replication_bytes_out_total", "Bytes copied by followers.", m.ReplicationBytesOut.Load())
 	to.Counter("chancery_storage_produce_partitions_total", "Appends, counted for each partition.", m.ProducePartitions.Load())

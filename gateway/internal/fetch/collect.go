@@ -45,7 +45,7 @@ func (f *fetching) collect(ctx context.Context, wait time.Duration, minBytes, ma
 			}
 			f.watch.Confirm(over) // in the same round trip
 			f.readNodes(ctx, outside, left, int(maxBytes)-own-min(shared, int(maxBytes)/2))
-		case !over && own+shared < int(minBytes) && !f.enough(minBytes):
+		case !over && own+shared < int(minBytes) && !f.enough(int(minBytes)-shared):
 			if !f.moveToTails() {
 				f.watch.Await(ctx, int(minBytes)-shared, timer.C)
 			}
@@ -101,20 +101,21 @@ func (f *fetching) moveToTails() (moved bool) {
 	return moved
 }
 
-// takeTails adds the remaining results, with up to left bytes. Only the first partition with records may exceed its limits.
+// takeTails adds the remaining results, with up to left bytes. Only the first partition with records may exceed that. A node's large
+// batch stays as long as the whole fits, or it would cross again with every fetch in which an earlier tail has records.
 func (f *fetching) takeTails(ctx context.Context, left int) {
 	var outside []int
 	first, shared := true, false
 	for i := range f.places {
-		at, res, limit := &f.places[i], &f.results[i], int(f.reads[i].MaxBytes)
+		at, res := &f.places[i], &f.results[i]
 		switch n := res.Records.Len(); {
 		case at.node == noNode:
 		case at.read:
-			if shared && (left < 0 || n > limit) {
+			if shared && left < 0 {
 				res.Records.Release()
 				res.AbortedTransactions, left = nil, left+n
 			}
-		case f.takeTail(i, min(left, limit), first):
+		case f.takeTail(i, min(left, int(f.reads[i].MaxBytes)), first):
 			left, shared = left-res.Records.Len(), shared || res.Records.Len() > 0
 		default:
 			outside = append(outside, i)

@@ -93,6 +93,60 @@ func TestTheMinimumCountsOverAllNodes(t *testing.T) {
 	})
 }
 
+// Kafka cuts the last batch at the limit, and so reaches a minimum that equals it. Whole batches stay just below.
+func TestAFullPartitionMeetsTheMinimum(t *testing.T) {
+	for _, limit := range []int32{50_000, 1 << 20} {
+		inWorld(t, 1, func(t *testing.T, w *world) {
+			c := w.consumer(uncommitted, true)
+			c.req.MinBytes, c.at[0].PartitionMaxBytes = limit, limit
+			c.fetch(usualWait)
+			time.AfterFunc(usualWait/5, func() {
+				w.change(func() {
+					for range 200 {
+						w.logs[0].add(30_000)
+					}
+				})
+			})
+			for _, where := range []string{"at the end", "in a backlog", "further in the backlog"} {
+				began := time.Now()
+				if got, took := c.fetch(usualWait), time.Since(began); got.batches == 0 || took > usualWait/2 {
+					t.Errorf("%s, with a limit and a minimum of %d: got %d records after %v, want some at once", where, limit, got.batches, took)
+				}
+				time.Sleep(2 * time.Second)
+			}
+		})
+	}
+}
+
+func TestTheNodeCountsWhatEachReaderGets(t *testing.T) {
+	for _, groups := range []int{1, 10} {
+		inWorld(t, 1, func(t *testing.T, w *world) {
+			const records = 50
+			var readers sync.WaitGroup
+			for n := range groups {
+				readers.Go(func() {
+					c := w.consumer(uncommitted, n%2 == 0)
+					for c.at[0].FetchOffset < records {
+						c.fetch(usualWait)
+						time.Sleep(time.Duration(n) * 3 * time.Millisecond)
+					}
+					c.fetch(0) // Its poll tells the node of the last records.
+				})
+			}
+			for range records {
+				time.Sleep(10 * time.Millisecond)
+				w.produce(0, 2000)
+			}
+			readers.Wait()
+			w.change(func() {
+				if want := groups * records * len(w.logs[0].batches[0]); w.bytesOut != want {
+					t.Errorf("the node has counted %d bytes for %d groups, want %d", w.bytesOut, groups, want)
+				}
+			})
+		})
+	}
+}
+
 // held returns a reader for which the gateway holds some records, because another has read them.
 func held(w *world, isolation int8, write func(*modelLog)) *consumer {
 	early, late := w.follower(isolation), w.follower(isolation)
@@ -335,6 +389,23 @@ func TestARecordThatNoTailHoldsComesFromTheNode(t *testing.T) {
 		got := c.fetch(usualWait)
 		if _, bytes := w.count(0, 0); got.batches != 1 || bytes > 19<<20 {
 			t.Errorf("got %d records for %d bytes, want one that the node has sent at most twice", got.batches, bytes)
+		}
+	})
+}
+
+func TestALargeBatchBesideABusyTailLeavesItsNodeOnce(t *testing.T) {
+	inWorld(t, 2, func(t *testing.T, w *world) {
+		const size = 2 << 20
+		c := w.follower(uncommitted)
+		time.Sleep(usualWait)
+		w.produce(1, 100)
+		w.produce(1, size)
+		for range 5 {
+			w.produce(0, 100)
+			c.fetch(0)
+		}
+		if _, bytes := w.count(0, 0); c.at[1].FetchOffset != 2 || bytes > size*3/2 {
+			t.Errorf("the reader is at offset %d after %d bytes from the nodes, want 2 and each batch once", c.at[1].FetchOffset, bytes)
 		}
 	})
 }

@@ -77,6 +77,8 @@ type world struct {
 	release         string
 	hung            bool
 	messages, bytes int
+	// bytesOut is the nodes' count of what consumers have read.
+	bytesOut int
 }
 
 func inWorld(t *testing.T, nodes int, test func(*testing.T, *world)) {
@@ -208,6 +210,10 @@ func (w *world) read(req *storage.FetchRequest, enough bool) (*storage.FetchResu
 	}
 	for _, p := range positions {
 		session[p.Partition] = &watched{p, w.logs[p.Partition].offsets}
+	}
+	w.bytesOut += bytes
+	for _, p := range req.Partitions {
+		w.bytesOut += int(p.SharedBytes)
 	}
 	w.bytes += bytes + frameBytes*(1+len(positions))
 	return res, nil

@@ -146,8 +146,8 @@ func (f *fetching) takeResult(i int, p *storage.FetchPartitionResult) {
 	f.noteDropped(i)
 }
 
-// enough reports whether the results so far end the wait.
-func (f *fetching) enough(minBytes int32) bool {
+// enough reports whether the results so far end the wait. One that stops short counts as its limit, which whole batches never fill.
+func (f *fetching) enough(minBytes int) bool {
 	bytes := 0
 	for i := range f.results {
 		res := &f.results[i]
@@ -157,7 +157,11 @@ func (f *fetching) enough(minBytes int32) bool {
 		if res.Error != errcode.None || res.Diverging != storage.NoDivergence || res.PreferredReadReplica >= 0 || res.Tiered {
 			return true
 		}
-		bytes += res.Records.Len()
+		n := res.Records.Len()
+		if n > 0 && tail.StopsShort(res, f.q.isolation) {
+			n = max(n, int(f.reads[i].MaxBytes))
+		}
+		bytes += n
 	}
-	return bytes >= int(minBytes) || f.droppedBytes > 0
+	return bytes >= minBytes || f.droppedBytes > 0
 }

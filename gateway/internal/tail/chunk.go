@@ -55,6 +55,14 @@ func newChunk(p *storage.FetchPartitionResult, now time.Time) *chunk {
 	return c
 }
 
+// StopsShort reports whether a node's result has records, and its log has more after them.
+func StopsShort(p *storage.FetchPartitionResult, isolation int8) bool {
+	c := &chunk{records: p.Records}
+	c.index()
+	offsets, _ := stateOf(p, isolation)
+	return c.size() > 0 && c.last.EndOffset < offsets.end
+}
+
 func (c *chunk) index() {
 	add := func(h recordbatch.Header) {
 		c.last = storage.EpochEndOffset{Epoch: h.LeaderEpoch(), EndOffset: h.NextOffset()}

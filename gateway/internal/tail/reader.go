@@ -245,6 +245,9 @@ func (r *Reader) Take(p *Position, maxBytes int, minOne bool) (res storage.Fetch
 		res.Records.Release() // A response cannot mix the two. Files come from this host, where to ask again is cheap.
 		return res, false
 	}
+	if c.tail.uncountedBytes += int64(res.Records.Len()); c.tail.uncountedBytes > 0 {
+		c.link.sub.tell(c.tail)
+	}
 	c.offset = next
 	return res, true
 }

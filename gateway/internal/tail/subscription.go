@@ -20,6 +20,9 @@ const (
 	// pollBytes is the credit that a node gets, and pollWait how long a poll stands if nothing happens.
 	pollBytes = 8 << 20
 	pollWait  = 5 * time.Second
+	// leastPartitionBytes is the lowest limit of a partition in a poll. It is far above what a poll waits for, or the node would hold back
+	// a partition that is full.
+	leastPartitionBytes = 1 << 20
 	// patience is how long a poll may be overdue. It may hang on one partition's disk, which must not stop the readers of the others.
 	patience = 2 * time.Second
 	// chunkBytes is the memory of a chunk without its records.
@@ -171,11 +174,12 @@ func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.
 		Isolation: s.source.Isolation, RackID: s.source.Rack, Session: new(s.session), AtEnd: true,
 	}
 	if len(s.asking) == 0 {
-		req.MaxWaitMs, req.MinBytes = int32(pollWait.Milliseconds()), min(s.wantedBytes, req.MaxBytes/8)
+		req.MaxWaitMs, req.MinBytes = int32(pollWait.Milliseconds()), min(s.wantedBytes, req.MaxBytes/8, leastPartitionBytes/4)
 	}
 	for _, t := range s.due {
 		if t.due = false; t.firstPoll > 0 {
 			req.Partitions = append(req.Partitions, t.position())
+			t.uncountedBytes = min(t.uncountedBytes, 0)
 		} else {
 			req.Session.Forgotten = append(req.Session.Forgotten, t.key)
 		}
@@ -188,7 +192,7 @@ func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.
 	return ctx, req
 }
 
-// position asks for no more than the readers would, so that a lone one which is slow gets no bytes in vain.
+// position asks for about what the readers would, so that a lone one which is slow gets few bytes in vain.
 func (t *tail) position() storage.FetchPartition {
 	bytes := 0
 	for _, c := range t.cursors {
@@ -196,7 +200,8 @@ func (t *tail) position() storage.FetchPartition {
 	}
 	return storage.FetchPartition{
 		TopicID: t.key.TopicID, Partition: t.key.Partition, CurrentLeaderEpoch: t.epoch, FetchOffset: t.state.end,
-		LastFetchedEpoch: -1, LogStartOffset: -1, MaxBytes: int32(min(bytes, maxTailBytes/2)),
+		LastFetchedEpoch: -1, LogStartOffset: -1, MaxBytes: int32(min(max(bytes, leastPartitionBytes), maxTailBytes/2)),
+		SharedBytes: max(t.uncountedBytes, 0),
 	}
 }
 
@@ -242,6 +247,9 @@ func (s *subscription) take(res *storage.FetchResult, sentAt time.Time) {
 func (s *subscription) update(p *storage.FetchPartitionResult, c *chunk, now time.Time) {
 	t := s.tails[kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}]
 	polled := t != nil && t.firstPoll > 0 && t.firstPoll <= s.sent
+	if c != nil && t != nil {
+		t.uncountedBytes -= int64(c.size())
+	}
 	if c != nil && polled && s.account.Share(int64(c.size()+chunkBytes)) {
 		c.from, t.last, t.chunks = t.state.end, c.last, append(t.chunks, c)
 		t.bytes += c.size()

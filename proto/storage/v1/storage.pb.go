@@ -886,7 +886,9 @@ type FetchPartition struct {
 	// Set by a follower that consumers read from: a new high watermark ends the wait of its session. Releases before 0.5 ignore it.
 	HasConsumers bool `protobuf:"varint,8,opt,name=has_consumers,json=hasConsumers,proto3" json:"has_consumers,omitempty"`
 	// Set by a mirror's follower. It begins at 1 and grows with each divergence that the follower has applied.
-	Truncations   uint32 `protobuf:"varint,9,opt,name=truncations,proto3" json:"truncations,omitempty"`
+	Truncations uint32 `protobuf:"varint,9,opt,name=truncations,proto3" json:"truncations,omitempty"`
+	// What a gateway's readers have received beyond what the node sent for them, since it last said so. Releases before 0.7 ignore it.
+	SharedBytes   int64 `protobuf:"varint,10,opt,name=shared_bytes,json=sharedBytes,proto3" json:"shared_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -980,6 +982,13 @@ func (x *FetchPartition) GetHasConsumers() bool {
 func (x *FetchPartition) GetTruncations() uint32 {
 	if x != nil {
 		return x.Truncations
+	}
+	return 0
+}
+
+func (x *FetchPartition) GetSharedBytes() int64 {
+	if x != nil {
+		return x.SharedBytes
 	}
 	return 0
 }
@@ -4733,7 +4742,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x05share\x18\x1e \x01(\v2\x1f.chancery.storage.v1.ShareFetchR\x05share\"G\n" +
 	"\fPartitionKey\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\x05R\tpartition\"\xda\x02\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\"\xfd\x02\n" +
 	"\x0eFetchPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x120\n" +
@@ -4743,7 +4752,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x10log_start_offset\x18\x06 \x01(\x12R\x0elogStartOffset\x12\x1b\n" +
 	"\tmax_bytes\x18\a \x01(\x05R\bmaxBytes\x12#\n" +
 	"\rhas_consumers\x18\b \x01(\bR\fhasConsumers\x12 \n" +
-	"\vtruncations\x18\t \x01(\rR\vtruncations\"\x98\x02\n" +
+	"\vtruncations\x18\t \x01(\rR\vtruncations\x12!\n" +
+	"\fshared_bytes\x18\n" +
+	" \x01(\x03R\vsharedBytes\"\x98\x02\n" +
 	"\x10FetchResultFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1d\n" +

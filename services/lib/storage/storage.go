@@ -263,6 +263,8 @@ type FetchPartition struct {
 	HasConsumers bool
 	// Truncations is set by a mirror's follower. It begins at 1 and grows with each Diverging that the follower has applied.
 	Truncations uint32
+	// SharedBytes is what a gateway's readers have received beyond what the node sent for them, since the gateway last said so.
+	SharedBytes int64
 }
 
 // FetchResult answers a FetchRequest; Partitions is in the order of the request.

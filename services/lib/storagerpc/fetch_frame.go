@@ -77,6 +77,7 @@ func (f *fetchFrame) encode(b []byte) []byte {
 		b = appendNumber(b, 7, uint64(p.MaxBytes))
 		b = appendBool(b, 8, p.HasConsumers)
 		b = appendNumber(b, 9, uint64(p.Truncations))
+		b = appendNumber(b, 10, uint64(p.SharedBytes))
 		b = closeNested(b, mark)
 	}
 	return b
@@ -191,6 +192,8 @@ func (d *fetchPartitionDecoder) number(field protowire.Number, v uint64) error {
 		d.HasConsumers = protowire.DecodeBool(v)
 	case 9:
 		d.Truncations = uint32(v)
+	case 10:
+		d.SharedBytes = int64(v)
 	}
 	return nil
 }

@@ -200,7 +200,8 @@ func toProtoFetch(f *fetchFrame) *storagev1.FetchFrame {
 	for _, p := range r.Partitions {
 		frame.Partitions = append(frame.Partitions, &storagev1.FetchPartition{TopicId: bytes.Clone(p.TopicID[:]), Partition: p.Partition,
 			CurrentLeaderEpoch: p.CurrentLeaderEpoch, FetchOffset: p.FetchOffset, LastFetchedEpoch: p.LastFetchedEpoch,
-			LogStartOffset: p.LogStartOffset, MaxBytes: p.MaxBytes, HasConsumers: p.HasConsumers, Truncations: p.Truncations})
+			LogStartOffset: p.LogStartOffset, MaxBytes: p.MaxBytes, HasConsumers: p.HasConsumers, Truncations: p.Truncations,
+			SharedBytes: p.SharedBytes})
 	}
 	if f.files.number != 0 {
 		frame.FileChannel, frame.FileNumber = bytes.Clone(f.files.token[:]), f.files.number
@@ -224,7 +225,8 @@ func TestFetchFrameIsTheProtobufMessage(t *testing.T) {
 			frame.req.Partitions = append(frame.req.Partitions, storage.FetchPartition{TopicID: drawID(t), Partition: rapid.Int32().Draw(t, "partition"),
 				CurrentLeaderEpoch: rapid.Int32().Draw(t, "leader epoch"), FetchOffset: rapid.Int64().Draw(t, "offset"),
 				LastFetchedEpoch: rapid.Int32().Draw(t, "fetched epoch"), LogStartOffset: rapid.Int64().Draw(t, "start"), MaxBytes: rapid.Int32().Draw(t, "bytes"),
-				HasConsumers: rapid.Bool().Draw(t, "consumers"), Truncations: rapid.Uint32().Draw(t, "truncations")})
+				HasConsumers: rapid.Bool().Draw(t, "consumers"), Truncations: rapid.Uint32().Draw(t, "truncations"),
+				SharedBytes: rapid.Int64Min(0).Draw(t, "shared")})
 		}
 		if rapid.Bool().Draw(t, "with a channel") {
 			frame.files = fileTarget{[channelTokenBytes]byte(drawID(t)), max(1, rapid.Uint64().Draw(t, "number"))}

@@ -27,6 +27,21 @@ func TestAResultSaysWhenItWasRead(t *testing.T) {
 	})
 }
 
+func TestWhatReadersShareCountsAsRead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		topic := c.topic("a", 1, 1)
+		req := fetchRequest(topic, 0)
+		req.Partitions[0].SharedBytes = 700
+		fetch(t, c.node(1), req)
+		set := c.node(1).Replicas()
+		m, partition := set.Env().Metrics, &set.Lookup(kafka.TopicIDPartition{TopicID: topic}).Activity
+		if got := []int64{m.BytesOut.Load(), m.SharedBytes.Load(), partition.BytesOut.Load()}; !slices.Equal(got, []int64{700, 700, 700}) {
+			t.Errorf("got %v as the node's bytes out, its shared bytes and the partition's bytes out, want 700 each", got)
+		}
+	})
+}
+
 func TestConsumerSession(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, nil)

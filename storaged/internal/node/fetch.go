@@ -263,13 +263,17 @@ func (f *fetch) missed() bool {
 	return false
 }
 
-// countFetch records the metrics of a fetch.
+// countFetch records the metrics of a fetch. What goes out is what consumers get, also where they share it at a gateway.
 func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 	follower := req.ReplicaID >= 0
 	bytes, failed := 0, 0
 	for i := range res.Partitions {
 		p := &res.Partitions[i]
 		size := p.RecordBytes()
+		if i < len(req.Partitions) && req.Partitions[i].SharedBytes > 0 {
+			size += int(req.Partitions[i].SharedBytes)
+			n.metrics.SharedBytes.Add(req.Partitions[i].SharedBytes)
+		}
 		bytes += size
 		if p.Error != errcode.None {
 			failed++

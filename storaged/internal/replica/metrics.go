@@ -8,7 +8,7 @@ import (
 // Metrics counts replica activity. The Waiting fields are gauges; the rest are counters.
 type Metrics struct {
 	BytesIn, MessagesIn                     atomic.Int64
-	BytesOut                                atomic.Int64
+	BytesOut, SharedBytes                   atomic.Int64
 	ReplicationBytesIn, ReplicationBytesOut atomic.Int64
 	ProducePartitions                       atomic.Int64
 	FailedProducePartitions                 atomic.Int64
