@@ -263,17 +263,13 @@ func (n *Node) place(name kafka.TopicPartition, assigned uuid.UUID) (dir int, is
 	return fewest, true
 }
 
-// checkpointsFell writes the recovery points and log starts down, and leaves the rest of the checkpoints as it is.
+// checkpointsFell writes the checkpoints of the open logs down, and leaves the others as they are.
 func (n *Node) checkpointsFell() {
 	if n.o.Checkpoint == nil {
 		return
 	}
 	out := maps.Clone(n.o.Checkpoints)
-	for k, c := range n.look() {
-		old := out[k]
-		old.RecoveryPoint, old.LogStart = c.RecoveryPoint, c.LogStart
-		out[k] = old
-	}
+	maps.Copy(out, n.look())
 	n.o.Checkpoints = out
 	n.o.Checkpoint(out)
 }

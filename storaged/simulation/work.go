@@ -241,7 +241,8 @@ func (n *Node) look() map[kafka.TopicIDPartition]Checkpoint {
 		if r.dir < 0 || n.failed[r.dir] {
 			continue
 		}
-		out[k] = Checkpoint{HighWatermark: r.View().HighWatermark, RecoveryPoint: r.Log().RecoveryPoint(), LogStart: r.Log().LogStartOffset()}
+		_, highWatermark := r.Log().Truncations()
+		out[k] = Checkpoint{HighWatermark: highWatermark, RecoveryPoint: r.Log().RecoveryPoint(), LogStart: r.Log().LogStartOffset()}
 	}
 	return out
 }

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"math/rand/v2"
 	"path/filepath"
 	"slices"
@@ -82,8 +83,8 @@ type Options struct {
 	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
 	// one.
 	Rolled func()
-	// CheckpointsLowered, if set, is called before a cut below the recovery point, the log start or the cleaner's offset. Their
-	// checkpoints must be written by the time it returns.
+	// CheckpointsLowered, if set, is called before a cut below the recovery point, the log start, the cleaner's offset or the high
+	// watermark. Their checkpoints must be written by the time it returns.
 	CheckpointsLowered func()
 }
 
@@ -206,6 +207,8 @@ type Log struct {
 	// concurrently modified file from a corrupt one.
 	cuts    uint64
 	changes uint64
+	// lowestCut is what TakeLowestCut returns next.
+	lowestCut int64
 	// names is held from when files are removed or renamed until the segment list reflects it. Readers that find a leaving
 	// segment wait on it. Acquire it before mu.
 	names sync.RWMutex
@@ -325,6 +328,14 @@ func (l *Log) Truncations() (count uint64, highWatermark int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.cuts, l.highWatermark
+}
+
+// TakeLowestCut returns the offset below which no truncation has reached since the last call. The first call returns 0.
+func (l *Log) TakeLowestCut() (offset int64) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	offset, l.lowestCut = l.lowestCut, math.MaxInt64
+	return offset
 }
 
 // LastFlush is when Flush last made everything durable, or when the log was opened.

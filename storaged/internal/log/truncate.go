@@ -37,11 +37,12 @@ func (l *Log) TruncateTo(offset int64) error {
 }
 
 // lowerCheckpoints comes before a cut, after which new records may get the offsets from reused on. After a crash, they must not count as
-// deleted or compacted, and recovery must check the files from the offset changed on.
+// deleted, compacted or committed, and recovery must check the files from the offset changed on.
 func (l *Log) lowerCheckpoints(reused, changed int64) {
 	l.mu.Lock()
-	fell := l.recoveryPoint > changed || max(l.logStart, l.cleanedTo) > reused
+	fell := l.recoveryPoint > changed || max(l.logStart, l.cleanedTo, l.highWatermark) > reused
 	l.recoveryPoint, l.logStart, l.cleanedTo = min(l.recoveryPoint, changed), min(l.logStart, reused), min(l.cleanedTo, reused)
+	l.highWatermark = min(l.highWatermark, reused)
 	l.mu.Unlock()
 	if fell && l.checkpointsFell != nil {
 		l.checkpointsFell()
@@ -118,7 +119,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	l.segments = l.segments[: l.segmentAt(s.base)+1 : l.segmentAt(s.base)+1]
 	s.size, l.logEnd = position, end
 	l.cleanedTo = min(l.cleanedTo, end)
-	l.highWatermark = min(l.highWatermark, end)
+	l.lowestCut = min(l.lowestCut, end)
 	l.recent.cut(position)
 	if len(removed) > 0 {
 		l.recent.clear()
@@ -229,7 +230,7 @@ func (l *Log) startAt(offset int64, history epochs) error {
 	l.segments = []*segment{s}
 	l.logStart, l.logEnd, l.highWatermark, l.firstUnstable = offset, offset, offset, -1
 	l.recoveryPoint = offset
-	l.cleanedTo = 0
+	l.cleanedTo, l.lowestCut = 0, 0
 	l.epochs = history
 	l.recent.clear()
 	l.dirDirty = true

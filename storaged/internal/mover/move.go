@@ -49,9 +49,6 @@ type move struct {
 	future   *log.Log
 	// unflushed is how many bytes were copied since the last flush.
 	unflushed int
-	// truncations and committed are those of the source log before the last copy.
-	truncations uint64
-	committed   int64
 
 	// The set's mutex guards the fields below.
 	stage stage
@@ -81,7 +78,8 @@ func (m *move) turn(cancelled bool) next {
 		m.abort()
 		return next{over: true}
 	}
-	if m.to.Volume().Level() > space.Normal {
+	// Only its first role tells a replica whether it is a mirror.
+	if m.to.Volume().Level() > space.Normal || m.replica.View().LeaderEpoch < 0 {
 		return next{pause: pollInterval}
 	}
 	if wait := m.set.config.Quota.Wait(time.Now()); wait > 0 && m.future.LogEndOffset() < source.LogEndOffset() {
@@ -163,15 +161,14 @@ func (m *move) abort() {
 	m.set.config.Logger.Info("replica move aborted", "partition", m.replica.String(), "to", m.to.Path())
 }
 
-// dropMirroredTail drops what was copied uncommitted from a mirror that has been truncated since. Its leader epochs would not show
+// dropMirroredTail drops what a mirror has cut since it was copied; after a restart that may be all. Its leader epochs would not show
 // that it now has other batches at those offsets.
 func (m *move) dropMirroredTail(source *log.Log) error {
-	truncations, committed := m.truncations, m.committed
-	m.truncations, m.committed = source.Truncations()
-	if m.replica.View().Mirror == nil || truncations == m.truncations || committed >= m.future.LogEndOffset() {
+	cut := source.TakeLowestCut()
+	if m.replica.View().Mirror == nil || cut >= m.future.LogEndOffset() {
 		return nil
 	}
-	return errors.Join(m.future.TruncateTo(committed), m.future.TrimGap())
+	return errors.Join(m.future.TruncateTo(cut), m.future.TrimGap())
 }
 
 // copy copies one chunk from the source log and returns its size in bytes.

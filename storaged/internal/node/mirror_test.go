@@ -18,7 +18,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/log"
 )
@@ -497,19 +496,16 @@ func TestProducersAfterAMirror(t *testing.T) {
 func TestMirrorIsCompactedAndExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMirror(t, 1, 2)
-		configure := func(name, value string) {
-			m.commit(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: "a", Name: name, Value: &value})
-		}
-		configure("cleanup.policy", "compact")
-		configure("min.cleanable.dirty.ratio", "0")
+		m.configure("cleanup.policy", "compact")
+		m.configure("min.cleanable.dirty.ratio", "0")
 		m.copy(storage.PartitionAppend{SkipTo: 20}, at(0, 3), at(10, 4))
 		for id := range int32(2) {
 			m.node(id + 1).Replicas().All()[0].Write(m.log(id + 1).Roll)
 			eventually(t, "the log is clean", func() bool { return m.log(id+1).CleanedTo() == 20 })
 		}
 		m.expect("from 0: 10-11@4, empty 12-19@4")
-		configure("cleanup.policy", "delete")
-		configure("retention.ms", "1000")
+		m.configure("cleanup.policy", "delete")
+		m.configure("retention.ms", "1000")
 		pass(10 * time.Minute)
 		m.expect("from 20: ")
 		if d := m.describe(); d.GetEndOffset() != 20 || d.GetLastEpoch() != 4 {

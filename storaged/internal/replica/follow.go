@@ -175,6 +175,11 @@ func (r *Replica) cut(leader storage.EpochEndOffset) error {
 		// The producer state at that offset is not known here. The leader has the records or a snapshot to start from.
 		return r.restartAt(l.LogStartOffset())
 	}
+	if start := r.Log().LogStartOffset(); r.mirror.Topic != nil && r.config.CleanupCompact && start < to && to < r.machine.HighWatermark() {
+		// Only the leader's keys are compared with the source's, and each replica compacts by itself.
+		r.env.Logger.Info("copying the log again, because compaction may have replaced records by those that are cut", "partition", r.String())
+		return r.restartAt(start)
+	}
 	return r.truncateTo(to)
 }
 

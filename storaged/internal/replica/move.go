@@ -26,8 +26,8 @@ func (r *Replica) Move(change func(present *log.Log) (Home, bool)) bool {
 		}
 		to.Log.SetConfig(r.config)
 		to.Log.SetRemoteEndOffset(r.Log().RemoteEndOffset())
-		r.home.Store(&to)
 		to.Log.SetHighWatermark(r.machine.HighWatermark())
+		r.home.Store(&to)
 		r.publish()
 	})
 	return moved

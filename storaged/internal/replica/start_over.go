@@ -24,6 +24,10 @@ func (r *Replica) readForFollower(
 		Blank: p.LastFetchedEpoch < 0 && p.FetchOffset <= p.LogStartOffset,
 	}
 	switch {
+	case v.Mirror != nil && copier.Blank && p.FetchOffset > v.LogStart && !r.electable(req.ReplicaID, v):
+		// It has missed a cut below its start. As a leader it would hide the earlier records, and the others would delete them.
+		res.Diverging = storage.EpochEndOffset{EndOffset: v.LogStart}
+		return res
 	case p.FetchOffset >= v.HighWatermark && (p.FetchOffset >= state.Below || r.electable(req.ReplicaID, v)):
 		l.ReleaseCopier(req.ReplicaID)
 	case l.AdmitCopier(copier, state):

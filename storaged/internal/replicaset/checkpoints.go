@@ -36,7 +36,8 @@ type checkpointFile struct {
 
 func (c *checkpoints) init() {
 	c.highWatermarks = checkpoint{file: logdir.HighWatermarkFile, offset: func(r *replica.Replica) (int64, bool) {
-		return r.View().HighWatermark, true
+		_, highWatermark := r.Log().Truncations() // Unlike the view's, it falls before a cut.
+		return highWatermark, true
 	}}
 	c.recoveryPoints = checkpoint{file: logdir.RecoveryPointFile, offset: func(r *replica.Replica) (int64, bool) {
 		return r.Log().RecoveryPoint(), true
@@ -52,19 +53,21 @@ func (c *checkpoints) init() {
 	}}
 }
 
-// forgetRemoved takes the replicas that are gone out of the checkpoints. Those go by names, so after a crash they would describe the next
-// replica of that name, and trim it to the old one's start.
+func (c *checkpoints) all() []*checkpoint {
+	return []*checkpoint{&c.logStarts, &c.recoveryPoints, &c.cleanerOffsets, &c.highWatermarks}
+}
+
+// forgetRemoved takes the replicas that have left a directory out of its checkpoints. Those go by names, so after a crash they would
+// describe the next replica of that name, and trim it to the old one's start.
 func (s *Set) forgetRemoved() {
-	c := &s.checkpoints
-	for _, each := range []*checkpoint{&c.logStarts, &c.recoveryPoints, &c.cleanerOffsets, &c.highWatermarks} {
+	for _, each := range s.checkpoints.all() {
 		s.write(each)
 	}
 }
 
 // writeBeforeCut updates the checkpoints of a directory in which a log is about to be cut below them.
 func (s *Set) writeBeforeCut(d *logdir.Dir, disk *space.FS) {
-	c := &s.checkpoints
-	for _, each := range []*checkpoint{&c.logStarts, &c.recoveryPoints, &c.cleanerOffsets} {
+	for _, each := range s.checkpoints.all() {
 		s.writeCheckpoint(each, d, disk)
 	}
 }

@@ -56,6 +56,7 @@ func newMoves(s *Set) *mover.Set {
 
 func (s *Set) moved(r *replica.Replica, from, to *logdir.Dir) {
 	s.dirs.Moved(from, to)
+	s.forgetRemoved()
 	if p := s.Newest().Partition(r.Key().TopicID, r.Key().Partition); p != nil {
 		s.charge(r, p)
 	}
