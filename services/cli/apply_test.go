@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -41,11 +42,27 @@ func TestReplicasDisksAndControllers(t *testing.T) {
 
 func TestTokens(t *testing.T) {
 	t.Parallel()
+	shell, _ := startWithLogins(t, nil)
+	shell.Replay("testdata/tokens.txt")
+}
+
+func TestApplyAndTokensWithoutRights(t *testing.T) {
+	t.Parallel()
+	shell, all := startWithLogins(t, testkit.CommandProperties())
+	shell.Replay("testdata/without_rights.txt")
+	if log := all.Log(); !strings.Contains(log, "api=CreateDelegationToken") || strings.Contains(log, "api=DescribeCluster") {
+		t.Errorf("want the refused token in the audit log, and no denial of what apply only tried:\n%s", log)
+	}
+}
+
+func startWithLogins(t *testing.T, properties map[string]string) (*testkit.Shell, *testkit.All) {
+	t.Helper()
 	l := testkit.NewLogins(t)
-	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
+	maps.Copy(l.Properties, properties)
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
 	shell := testkit.NewShell(t, l.SASL)
 	sasl := "-X security.protocol=SASL_SSL -X sasl.mechanism=SCRAM-SHA-512 -X ssl.ca.location=" + l.CA.File
 	shell.Env = append(shell.Env, "OPEN="+l.Open, "SASL="+sasl,
 		fmt.Sprintf("LOGIN=%s -X sasl.username=%s -X sasl.password=%s", sasl, testkit.User, testkit.Password))
-	shell.Replay("testdata/tokens.txt")
+	return shell, all
 }

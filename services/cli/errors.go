@@ -74,6 +74,8 @@ func (s *session) nextStep(err error) string {
 		return "See 'chancery groups list'."
 	case is(kerr.TransactionalIDNotFound):
 		return "See 'chancery transactions list'."
+	case is(kerr.TopicAlreadyExists) && s.cmd.Name() == "apply":
+		return "The cluster did not list it. Check that this user has Describe on the topic."
 	case is(kerr.TopicAlreadyExists):
 		return "Add --if-not-exists to skip topics that exist."
 	case is(kerr.ReassignmentInProgress):
@@ -92,6 +94,8 @@ func (s *session) nextStep(err error) string {
 		return "Records that the pipe had taken may be committed unread: use --limit instead of head."
 	case is(kerr.DelegationTokenRequestNotAllowed):
 		return "Log in with a password, a certificate or OAuth (--command-config, --context), and not with a token."
+	case is(kerr.DelegationTokenAuthorizationFailed) && s.cmd.Name() == "create": // The response has no message.
+		return "--owner needs CreateTokens on that user. A user gets no token while a DENY names one of the user's groups."
 	case is(kerr.DelegationTokenAuthDisabled):
 		return "Tokens are off: the cluster has no delegation.token.secret.key."
 	case is(kerr.SecurityDisabled):

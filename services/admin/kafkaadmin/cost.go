@@ -96,14 +96,21 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 // listGroups also notes the cluster's id, and whether the list is whole. Without Describe on the cluster, brokers leave groups out
 // without an error.
 func (c *Cost) listGroups(ctx context.Context, a *Admin) []Group {
-	req := kmsg.NewPtrDescribeClusterRequest()
-	req.IncludeClusterAuthorizedOperations = true
-	if resp, err := req.RequestWith(ctx, a.client); err == nil {
-		c.clusterID, c.allGroups = resp.ClusterID, resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribe) != 0
-	}
+	c.clusterID, c.allGroups = a.MayDescribeCluster(ctx)
 	groups, err := a.Groups(ctx)
 	c.allGroups = c.allGroups && err == nil
 	return groups
+}
+
+// MayDescribeCluster asks for the client's rights, which leaves no denial in the audit log. Without an answer it reports false.
+func (a *Admin) MayDescribeCluster(ctx context.Context) (clusterID string, may bool) {
+	req := kmsg.NewPtrDescribeClusterRequest()
+	req.IncludeClusterAuthorizedOperations = true
+	resp, err := req.RequestWith(ctx, a.client)
+	if err != nil {
+		return "", false
+	}
+	return resp.ClusterID, resp.ClusterAuthorizedOperations&(1<<kmsg.ACLOperationDescribe) != 0
 }
 
 // lookUp asks once for each timestamp that losses name.

@@ -38,6 +38,11 @@ var singly = map[Kind]func(run, context.Context, *Change) error{
 // Check has the cluster validate a plan as far as it can without changing anything. With a nil readSecret, secrets are left out,
 // so that a preview needs none.
 func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecret) error {
+	// The cluster cannot validate these kinds, so it would refuse them only after the changes before them were made.
+	ofOperator := func(c Change) bool { return c.Status == Planned && (c.Kind == Tenant || c.Kind == Policy) }
+	if i := slices.IndexFunc(changes, ofOperator); i >= 0 && t.isTenant(ctx) {
+		return changes[i].resource.at.errorf("%s: only the cluster's operator can change it, and this login is a tenant's", changes[i].resource)
+	}
 	r := run{Target: t, readSecret: readSecret, checkOnly: true, created: map[id]bool{}}
 	for _, c := range changes {
 		r.created[c.resource.id] = r.created[c.resource.id] || c.Action == Create
@@ -78,7 +83,11 @@ func (t Target) Await(ctx context.Context, m *Manifest, prune bool) error {
 		changes, _, err := t.Plan(ctx, m, Options{Prune: prune})
 		i := slices.IndexFunc(changes, func(c Change) bool { return c.Status == Planned })
 		if err == nil && i >= 0 {
-			err = changes[i].resource.at.errorf("the cluster accepted the changes, but %s still differs", changes[i].resource)
+			text := "the cluster accepted the changes, but %s still differs"
+			if changes[i].Action == Create {
+				text = "the cluster accepted the changes, but does not show %s; check that this user may describe it"
+			}
+			err = changes[i].resource.at.errorf(text, changes[i].resource)
 		}
 		if err == nil || time.Since(began) > t.Timeout || kafkaadmin.Pause(ctx, 200*time.Millisecond) != nil {
 			return err

@@ -129,6 +129,9 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 func (t Target) foreseeReplicas(ctx context.Context, declared, live resources) {
 	ctx, cancel := context.WithTimeout(ctx, min(t.Timeout, 5*time.Second))
 	defer cancel()
+	if _, may := t.Admin.MayDescribeCluster(ctx); !may { // Each plan would put a denial into the audit log.
+		return
+	}
 	status, _ := t.Admin.Balancer(ctx, nil, 1)
 	for name, target := range status.Targets {
 		want, have := declared[id{Topic, name}], live[id{Topic, name}]
