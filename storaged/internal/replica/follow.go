@@ -177,7 +177,7 @@ func (r *Replica) cut(leader storage.EpochEndOffset) error {
 	}
 	if start := r.Log().LogStartOffset(); r.mirror.Topic != nil && r.config.CleanupCompact && start < to && to < r.machine.HighWatermark() {
 		// Only the leader's keys are compared with the source's, and each replica compacts by itself.
-		r.env.Logger.Info("copying the log again, because compaction may have replaced records by those that are cut", "partition", r.String())
+		r.env.Logger.Info("copying the log again, because it may have been compacted with records that are cut", "partition", r.String())
 		return r.restartAt(start)
 	}
 	return r.truncateTo(to)
