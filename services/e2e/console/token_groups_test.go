@@ -24,7 +24,7 @@ import (
 func TestGroupsOfATokenHaveRights(t *testing.T) {
 	t.Parallel()
 	l, registry, ctx := testkit.NewLogins(t), "http://"+testkit.FreeAddress(t), t.Context()
-	c := startSecure(t, l, nil, properties{
+	c := startSecure(t, l, nil, properties{ //nolint:gosec // A claim's name is no credential.
 		"sasl.oauthbearer.groups.claim.name": "$.realm.roles", "super.users": "User:ANONYMOUS;Group:root",
 		"schema.registry.listeners": registry,
 		"connections.max.reauth.ms": "0",
@@ -53,8 +53,7 @@ func TestGroupsOfATokenHaveRights(t *testing.T) {
 	}
 
 	t.Run("a coordinator matches expressions with them", func(t *testing.T) {
-		next := context.WithValue(context.Background(), "opt_in_kafka_next_gen_balancer_beta",
-			true) //nolint:revive,staticcheck // The client's key.
+		next := context.WithValue(context.Background(), "opt_in_kafka_next_gen_balancer_beta", true) //nolint:staticcheck // The client's key.
 		member := as([]string{"staff", "temps"}, kgo.WithContext(next), kgo.ConsumerGroup("g"), kgo.ConsumeRegex(),
 			kgo.ConsumeTopics("orders|payroll"))
 		waiting, cancel := context.WithTimeout(ctx, time.Minute)
