@@ -2,6 +2,7 @@ package compare
 
 import (
 	"context"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,13 +13,13 @@ import (
 
 func TestKeysAreComparedAcrossReports(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		checks, starts := newKeyChecks(), 0
+		checks, starts := newKeyChecks(), new(atomic.Int32)
 		ask := func() report.Check {
 			ctx, cancel := context.WithTimeout(t.Context(), reportTime)
 			defer cancel()
 			c := report.Check{Position: report.Position{KeysLeft: true}}
 			checks.complete(ctx, uuid.UUID{}, &c, func(ctx context.Context) (string, error) {
-				starts++
+				starts.Add(1)
 				select {
 				case <-time.After(time.Hour):
 					return "a key", nil
@@ -32,8 +33,8 @@ func TestKeysAreComparedAcrossReports(t *testing.T) {
 		for got.KeysRunning {
 			got = ask()
 		}
-		if got.KeysLeft || got.Difference != "a key" || starts != 1 {
-			t.Errorf("got %+v after %d starts, want the difference after one", got, starts)
+		if got.KeysLeft || got.Difference != "a key" || starts.Load() != 1 {
+			t.Errorf("got %+v after %d starts, want the difference after one", got, starts.Load())
 		}
 
 		ask()
@@ -42,8 +43,8 @@ func TestKeysAreComparedAcrossReports(t *testing.T) {
 		if len(checks.turns) > 0 {
 			t.Error("a comparison that nobody asks for goes on")
 		}
-		if got := ask(); !got.KeysRunning || starts != 3 {
-			t.Errorf("got %+v after %d starts, want a third one: the abandoned one is forgotten", got, starts)
+		if got := ask(); !got.KeysRunning || starts.Load() != 3 {
+			t.Errorf("got %+v after %d starts, want a third one: the abandoned one is forgotten", got, starts.Load())
 		}
 		checks.running.Stop()
 	})
