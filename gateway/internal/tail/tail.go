@@ -53,7 +53,7 @@ type tail struct {
 	bytes   int
 	cursors []*cursor
 	active  int
-	// uncountedBytes is what readers have taken, less what the node has sent or has been told of. It counts both as read by consumers.
+	// uncountedBytes is what readers have taken, less what the node has sent or polls have reported. It counts both as read by consumers.
 	uncountedBytes int64
 	// due means that the next poll tells the node of a change.
 	due bool
