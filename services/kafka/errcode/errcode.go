@@ -10,284 +10,146 @@ import "strconv"
 // Code is an error code of the Kafka protocol, as clients see it on the wire.
 type Code int16
 
-// The error codes of Apache Kafka 4.4.
+// The error codes of Apache Kafka 4.4. The table below says what each one means.
 const (
-	// UnknownServerError: unexpected failure inside the broker.
-	UnknownServerError Code = -1
-	// None: success.
-	None Code = 0
-	// OffsetOutOfRange: fetch or delete offset below log start or above the end.
-	OffsetOutOfRange Code = 1
-	// CorruptMessage: bad CRC, bad size, keyless record on a compacted topic or otherwise broken batch.
-	CorruptMessage Code = 2
-	// UnknownTopicOrPartition: topic or partition unknown here, or hidden by ACLs.
-	UnknownTopicOrPartition Code = 3
-	// InvalidFetchSize: negative fetch size.
-	InvalidFetchSize Code = 4
-	// LeaderNotAvailable: partition has no leader for now.
-	LeaderNotAvailable Code = 5
-	// NotLeaderOrFollower: this broker does not lead (or hold) the partition.
-	NotLeaderOrFollower Code = 6
-	// RequestTimedOut: operation did not finish within its timeout.
-	RequestTimedOut Code = 7
-	// BrokerNotAvailable: broker unreachable (not sent by current brokers).
-	BrokerNotAvailable Code = 8
-	// ReplicaNotAvailable: replica missing for a log directory or metadata request.
-	ReplicaNotAvailable Code = 9
-	// MessageTooLarge: record batch over max.message.bytes.
-	MessageTooLarge Code = 10
-	// StaleControllerEpoch: controller changed during the operation.
-	StaleControllerEpoch Code = 11
-	// OffsetMetadataTooLarge: offset metadata string over offset.metadata.max.bytes.
-	OffsetMetadataTooLarge Code = 12
-	// NetworkException: client side: connection lost before the response.
-	NetworkException Code = 13
-	// CoordinatorLoadInProgress: coordinator still loads its partition.
-	CoordinatorLoadInProgress Code = 14
-	// CoordinatorNotAvailable: coordinator unknown or not yet created.
-	CoordinatorNotAvailable Code = 15
-	// NotCoordinator: this broker does not coordinate that group or transactional id.
-	NotCoordinator Code = 16
-	// InvalidTopicException: illegal topic name or operation on an internal topic.
-	InvalidTopicException Code = 17
-	// RecordListTooLarge: batch larger than a segment.
-	RecordListTooLarge Code = 18
-	// NotEnoughReplicas: in-sync replicas below min.insync.replicas, nothing written.
-	NotEnoughReplicas Code = 19
-	// NotEnoughReplicasAfterAppend: written, but in-sync replicas fell below the minimum before the ack.
-	NotEnoughReplicasAfterAppend Code = 20
-	// InvalidRequiredAcks: acks not 0, 1 or -1.
-	InvalidRequiredAcks Code = 21
-	// IllegalGeneration: generation of the member is outdated.
-	IllegalGeneration Code = 22
-	// InconsistentGroupProtocol: protocol type or assignor list does not fit the group.
-	InconsistentGroupProtocol Code = 23
-	// InvalidGroupId: empty or illegal group id.
-	InvalidGroupId Code = 24
-	// UnknownMemberId: member id not in the group.
-	UnknownMemberId Code = 25
-	// InvalidSessionTimeout: session timeout outside group.min/max.session.timeout.ms.
-	InvalidSessionTimeout Code = 26
-	// RebalanceInProgress: rebalance under way, member must rejoin.
-	RebalanceInProgress Code = 27
-	// InvalidCommitOffsetSize: offset commit record too large.
-	InvalidCommitOffsetSize Code = 28
-	// TopicAuthorizationFailed: topic authorization failed.
-	TopicAuthorizationFailed Code = 29
-	// GroupAuthorizationFailed: group authorization failed.
-	GroupAuthorizationFailed Code = 30
-	// ClusterAuthorizationFailed: cluster authorization failed.
-	ClusterAuthorizationFailed Code = 31
-	// InvalidTimestamp: record timestamp outside the allowed window, or set with LogAppendTime.
-	InvalidTimestamp Code = 32
-	// UnsupportedSaslMechanism: SASL mechanism not enabled.
-	UnsupportedSaslMechanism Code = 33
-	// IllegalSaslState: request not allowed in this SASL step.
-	IllegalSaslState Code = 34
-	// UnsupportedVersion: request version not supported.
-	UnsupportedVersion Code = 35
-	// TopicAlreadyExists: topic exists already.
-	TopicAlreadyExists Code = 36
-	// InvalidPartitions: partition count below 1 or not an increase.
-	InvalidPartitions Code = 37
-	// InvalidReplicationFactor: replication factor below 1 or above the brokers alive.
-	InvalidReplicationFactor Code = 38
-	// InvalidReplicaAssignment: manual replica assignment broken.
-	InvalidReplicaAssignment Code = 39
-	// InvalidConfig: config name or value refused.
-	InvalidConfig Code = 40
-	// NotController: request needs the active controller.
-	NotController Code = 41
-	// InvalidRequest: malformed or contradictory request.
-	InvalidRequest Code = 42
-	// UnsupportedForMessageFormat: message format too old for the request.
-	UnsupportedForMessageFormat Code = 43
-	// PolicyViolation: create or alter policy plugin refused.
-	PolicyViolation Code = 44
-	// OutOfOrderSequenceNumber: gap in the sequence numbers of the producer.
-	OutOfOrderSequenceNumber Code = 45
-	// DuplicateSequenceNumber: sequence number already written (client treats it as success).
-	DuplicateSequenceNumber Code = 46
-	// InvalidProducerEpoch: producer epoch too old.
-	InvalidProducerEpoch Code = 47
-	// InvalidTxnState: transactional call not allowed in the current state.
-	InvalidTxnState Code = 48
-	// InvalidProducerIdMapping: producer id does not belong to that transactional id.
-	InvalidProducerIdMapping Code = 49
-	// InvalidTransactionTimeout: transaction timeout above transaction.max.timeout.ms.
-	InvalidTransactionTimeout Code = 50
-	// ConcurrentTransactions: previous transaction of the id not finished yet.
-	ConcurrentTransactions Code = 51
-	// TransactionCoordinatorFenced: marker from an outdated transaction coordinator.
-	TransactionCoordinatorFenced Code = 52
-	// TransactionalIdAuthorizationFailed: transactional id authorization failed.
-	TransactionalIdAuthorizationFailed Code = 53
-	// SecurityDisabled: authorizer not configured.
-	SecurityDisabled Code = 54
-	// OperationNotAttempted: skipped because another part of the batch failed.
-	OperationNotAttempted Code = 55
-	// KafkaStorageError: disk or log directory failure on the leader.
-	KafkaStorageError Code = 56
-	// LogDirNotFound: log directory path unknown.
-	LogDirNotFound Code = 57
-	// SaslAuthenticationFailed: SASL credentials refused.
-	SaslAuthenticationFailed Code = 58
-	// UnknownProducerId: producer state gone, for example after retention.
-	UnknownProducerId Code = 59
-	// ReassignmentInProgress: another reassignment of the partition is under way.
-	ReassignmentInProgress Code = 60
-	// DelegationTokenAuthDisabled: delegation tokens off (no secret key).
-	DelegationTokenAuthDisabled Code = 61
-	// DelegationTokenNotFound: token unknown.
-	DelegationTokenNotFound Code = 62
-	// DelegationTokenOwnerMismatch: principal neither owns nor may renew the token.
-	DelegationTokenOwnerMismatch Code = 63
-	// DelegationTokenRequestNotAllowed: token requests not allowed over this channel.
-	DelegationTokenRequestNotAllowed Code = 64
-	// DelegationTokenAuthorizationFailed: token authorization failed.
-	DelegationTokenAuthorizationFailed Code = 65
-	// DelegationTokenExpired: token expired.
-	DelegationTokenExpired Code = 66
-	// InvalidPrincipalType: principal type other than User.
-	InvalidPrincipalType Code = 67
-	// NonEmptyGroup: group still has members.
-	NonEmptyGroup Code = 68
-	// GroupIdNotFound: group does not exist.
-	GroupIdNotFound Code = 69
-	// FetchSessionIdNotFound: fetch session unknown to this broker.
-	FetchSessionIdNotFound Code = 70
-	// InvalidFetchSessionEpoch: fetch session epoch not the expected one.
-	InvalidFetchSessionEpoch Code = 71
-	// ListenerNotFound: leader has no endpoint for the listener the client used.
-	ListenerNotFound Code = 72
-	// TopicDeletionDisabled: delete.topic.enable is false.
-	TopicDeletionDisabled Code = 73
-	// FencedLeaderEpoch: leader epoch of the client is older.
-	FencedLeaderEpoch Code = 74
-	// UnknownLeaderEpoch: leader epoch of the client is newer.
-	UnknownLeaderEpoch Code = 75
-	// UnsupportedCompressionType: client version cannot read the compression of the data.
-	UnsupportedCompressionType Code = 76
-	// StaleBrokerEpoch: broker epoch outdated (broker to controller).
-	StaleBrokerEpoch Code = 77
-	// OffsetNotAvailable: new leader cannot yet vouch for the end offset.
-	OffsetNotAvailable Code = 78
-	// MemberIdRequired: first join: retry with the member id returned.
-	MemberIdRequired Code = 79
-	// PreferredLeaderNotAvailable: preferred leader not alive or not in sync.
-	PreferredLeaderNotAvailable Code = 80
-	// GroupMaxSizeReached: group at its member limit.
-	GroupMaxSizeReached Code = 81
-	// FencedInstanceId: static member id taken over by a newer instance.
-	FencedInstanceId Code = 82
-	// EligibleLeadersNotAvailable: no eligible leader for the election.
-	EligibleLeadersNotAvailable Code = 83
-	// ElectionNotNeeded: leader already as wanted.
-	ElectionNotNeeded Code = 84
-	// NoReassignmentInProgress: nothing to cancel.
-	NoReassignmentInProgress Code = 85
-	// GroupSubscribedToTopic: a member still subscribes to the topic.
-	GroupSubscribedToTopic Code = 86
-	// InvalidRecord: record refused by validation.
-	InvalidRecord Code = 87
-	// UnstableOffsetCommit: transactional offsets pending for the partition.
-	UnstableOffsetCommit Code = 88
-	// ThrottlingQuotaExceeded: controller mutation quota exceeded, retry after throttle time.
-	ThrottlingQuotaExceeded Code = 89
-	// ProducerFenced: a newer producer with this transactional id exists.
-	ProducerFenced Code = 90
-	// ResourceNotFound: named resource does not exist.
-	ResourceNotFound Code = 91
-	// DuplicateResource: resource named twice in the request.
-	DuplicateResource Code = 92
-	// UnacceptableCredential: SCRAM credential unacceptable (for example iterations).
-	UnacceptableCredential Code = 93
-	// InconsistentVoterSet: sender or receiver is not a voter.
-	InconsistentVoterSet Code = 94
-	// InvalidUpdateVersion: feature level outside the supported range.
-	InvalidUpdateVersion Code = 95
-	// FeatureUpdateFailed: feature update refused.
-	FeatureUpdateFailed Code = 96
-	// PrincipalDeserializationFailure: forwarded principal unreadable.
-	PrincipalDeserializationFailure Code = 97
-	// SnapshotNotFound: snapshot gone.
-	SnapshotNotFound Code = 98
-	// PositionOutOfRange: snapshot position outside the file.
-	PositionOutOfRange Code = 99
-	// UnknownTopicId: topic id unknown here.
-	UnknownTopicId Code = 100
-	// DuplicateBrokerRegistration: another live broker uses this id.
-	DuplicateBrokerRegistration Code = 101
-	// BrokerIdNotRegistered: broker id not registered.
-	BrokerIdNotRegistered Code = 102
-	// InconsistentTopicId: topic id differs from the one on disk or in the session.
-	InconsistentTopicId Code = 103
-	// InconsistentClusterId: cluster id differs.
-	InconsistentClusterId Code = 104
-	// TransactionalIdNotFound: transactional id unknown.
-	TransactionalIdNotFound Code = 105
-	// FetchSessionTopicIdError: fetch session mixes topic names and ids.
-	FetchSessionTopicIdError Code = 106
-	// IneligibleReplica: proposed ISR has a fenced or shutting-down broker.
-	IneligibleReplica Code = 107
-	// NewLeaderElected: ISR change accepted but a new leader was elected.
-	NewLeaderElected Code = 108
-	// OffsetMovedToTieredStorage: offset only in tiered storage (to followers).
-	OffsetMovedToTieredStorage Code = 109
-	// FencedMemberEpoch: member epoch fenced: give up partitions and rejoin with epoch 0.
-	FencedMemberEpoch Code = 110
-	// UnreleasedInstanceId: static id still held by another member.
-	UnreleasedInstanceId Code = 111
-	// UnsupportedAssignor: assignor unknown to the coordinator.
-	UnsupportedAssignor Code = 112
-	// StaleMemberEpoch: member epoch outdated: refresh by heartbeat and retry.
-	StaleMemberEpoch Code = 113
-	// MismatchedEndpointType: endpoint type of the listener differs from the one asked for.
-	MismatchedEndpointType Code = 114
-	// UnsupportedEndpointType: endpoint type unknown.
-	UnsupportedEndpointType Code = 115
-	// UnknownControllerId: controller id unknown.
-	UnknownControllerId Code = 116
-	// UnknownSubscriptionId: telemetry subscription id outdated.
-	UnknownSubscriptionId Code = 117
-	// TelemetryTooLarge: telemetry payload over telemetry.max.bytes.
-	TelemetryTooLarge Code = 118
-	// InvalidRegistration: controller refused the registration.
-	InvalidRegistration Code = 119
-	// TransactionAbortable: abort the transaction, then go on.
-	TransactionAbortable Code = 120
-	// InvalidRecordState: acknowledgement does not fit the record state.
-	InvalidRecordState Code = 121
-	// ShareSessionNotFound: share session unknown to this broker.
-	ShareSessionNotFound Code = 122
-	// InvalidShareSessionEpoch: share session epoch not the expected one.
-	InvalidShareSessionEpoch Code = 123
-	// FencedStateEpoch: share state epoch outdated.
-	FencedStateEpoch Code = 124
-	// InvalidVoterKey: voter key differs.
-	InvalidVoterKey Code = 125
-	// DuplicateVoter: voter exists already.
-	DuplicateVoter Code = 126
-	// VoterNotFound: voter unknown.
-	VoterNotFound Code = 127
-	// InvalidRegularExpression: RE2 expression does not compile.
-	InvalidRegularExpression Code = 128
-	// RebootstrapRequired: client metadata outdated: bootstrap again.
-	RebootstrapRequired Code = 129
-	// StreamsInvalidTopology: Streams topology invalid.
-	StreamsInvalidTopology Code = 130
-	// StreamsInvalidTopologyEpoch: Streams topology epoch invalid.
-	StreamsInvalidTopologyEpoch Code = 131
-	// StreamsTopologyFenced: Streams topology epoch outdated.
-	StreamsTopologyFenced Code = 132
-	// ShareSessionLimitReached: share sessions at their limit on this broker.
-	ShareSessionLimitReached Code = 133
-	// GroupDeletionFailed: group not deleted; message says why.
-	GroupDeletionFailed Code = 134
-	// StreamsTopologyDescriptionUpdateFailed: topology description not stored; message says why.
+	UnknownServerError                     Code = -1
+	None                                   Code = 0
+	OffsetOutOfRange                       Code = 1
+	CorruptMessage                         Code = 2
+	UnknownTopicOrPartition                Code = 3
+	InvalidFetchSize                       Code = 4
+	LeaderNotAvailable                     Code = 5
+	NotLeaderOrFollower                    Code = 6
+	RequestTimedOut                        Code = 7
+	BrokerNotAvailable                     Code = 8
+	ReplicaNotAvailable                    Code = 9
+	MessageTooLarge                        Code = 10
+	StaleControllerEpoch                   Code = 11
+	OffsetMetadataTooLarge                 Code = 12
+	NetworkException                       Code = 13
+	CoordinatorLoadInProgress              Code = 14
+	CoordinatorNotAvailable                Code = 15
+	NotCoordinator                         Code = 16
+	InvalidTopicException                  Code = 17
+	RecordListTooLarge                     Code = 18
+	NotEnoughReplicas                      Code = 19
+	NotEnoughReplicasAfterAppend           Code = 20
+	InvalidRequiredAcks                    Code = 21
+	IllegalGeneration                      Code = 22
+	InconsistentGroupProtocol              Code = 23
+	InvalidGroupId                         Code = 24
+	UnknownMemberId                        Code = 25
+	InvalidSessionTimeout                  Code = 26
+	RebalanceInProgress                    Code = 27
+	InvalidCommitOffsetSize                Code = 28
+	TopicAuthorizationFailed               Code = 29
+	GroupAuthorizationFailed               Code = 30
+	ClusterAuthorizationFailed             Code = 31
+	InvalidTimestamp                       Code = 32
+	UnsupportedSaslMechanism               Code = 33
+	IllegalSaslState                       Code = 34
+	UnsupportedVersion                     Code = 35
+	TopicAlreadyExists                     Code = 36
+	InvalidPartitions                      Code = 37
+	InvalidReplicationFactor               Code = 38
+	InvalidReplicaAssignment               Code = 39
+	InvalidConfig                          Code = 40
+	NotController                          Code = 41
+	InvalidRequest                         Code = 42
+	UnsupportedForMessageFormat            Code = 43
+	PolicyViolation                        Code = 44
+	OutOfOrderSequenceNumber               Code = 45
+	DuplicateSequenceNumber                Code = 46
+	InvalidProducerEpoch                   Code = 47
+	InvalidTxnState                        Code = 48
+	InvalidProducerIdMapping               Code = 49
+	InvalidTransactionTimeout              Code = 50
+	ConcurrentTransactions                 Code = 51
+	TransactionCoordinatorFenced           Code = 52
+	TransactionalIdAuthorizationFailed     Code = 53
+	SecurityDisabled                       Code = 54
+	OperationNotAttempted                  Code = 55
+	KafkaStorageError                      Code = 56
+	LogDirNotFound                         Code = 57
+	SaslAuthenticationFailed               Code = 58
+	UnknownProducerId                      Code = 59
+	ReassignmentInProgress                 Code = 60
+	DelegationTokenAuthDisabled            Code = 61
+	DelegationTokenNotFound                Code = 62
+	DelegationTokenOwnerMismatch           Code = 63
+	DelegationTokenRequestNotAllowed       Code = 64
+	DelegationTokenAuthorizationFailed     Code = 65
+	DelegationTokenExpired                 Code = 66
+	InvalidPrincipalType                   Code = 67
+	NonEmptyGroup                          Code = 68
+	GroupIdNotFound                        Code = 69
+	FetchSessionIdNotFound                 Code = 70
+	InvalidFetchSessionEpoch               Code = 71
+	ListenerNotFound                       Code = 72
+	TopicDeletionDisabled                  Code = 73
+	FencedLeaderEpoch                      Code = 74
+	UnknownLeaderEpoch                     Code = 75
+	UnsupportedCompressionType             Code = 76
+	StaleBrokerEpoch                       Code = 77
+	OffsetNotAvailable                     Code = 78
+	MemberIdRequired                       Code = 79
+	PreferredLeaderNotAvailable            Code = 80
+	GroupMaxSizeReached                    Code = 81
+	FencedInstanceId                       Code = 82
+	EligibleLeadersNotAvailable            Code = 83
+	ElectionNotNeeded                      Code = 84
+	NoReassignmentInProgress               Code = 85
+	GroupSubscribedToTopic                 Code = 86
+	InvalidRecord                          Code = 87
+	UnstableOffsetCommit                   Code = 88
+	ThrottlingQuotaExceeded                Code = 89
+	ProducerFenced                         Code = 90
+	ResourceNotFound                       Code = 91
+	DuplicateResource                      Code = 92
+	UnacceptableCredential                 Code = 93
+	InconsistentVoterSet                   Code = 94
+	InvalidUpdateVersion                   Code = 95
+	FeatureUpdateFailed                    Code = 96
+	PrincipalDeserializationFailure        Code = 97
+	SnapshotNotFound                       Code = 98
+	PositionOutOfRange                     Code = 99
+	UnknownTopicId                         Code = 100
+	DuplicateBrokerRegistration            Code = 101
+	BrokerIdNotRegistered                  Code = 102
+	InconsistentTopicId                    Code = 103
+	InconsistentClusterId                  Code = 104
+	TransactionalIdNotFound                Code = 105
+	FetchSessionTopicIdError               Code = 106
+	IneligibleReplica                      Code = 107
+	NewLeaderElected                       Code = 108
+	OffsetMovedToTieredStorage             Code = 109
+	FencedMemberEpoch                      Code = 110
+	UnreleasedInstanceId                   Code = 111
+	UnsupportedAssignor                    Code = 112
+	StaleMemberEpoch                       Code = 113
+	MismatchedEndpointType                 Code = 114
+	UnsupportedEndpointType                Code = 115
+	UnknownControllerId                    Code = 116
+	UnknownSubscriptionId                  Code = 117
+	TelemetryTooLarge                      Code = 118
+	InvalidRegistration                    Code = 119
+	TransactionAbortable                   Code = 120
+	InvalidRecordState                     Code = 121
+	ShareSessionNotFound                   Code = 122
+	InvalidShareSessionEpoch               Code = 123
+	FencedStateEpoch                       Code = 124
+	InvalidVoterKey                        Code = 125
+	DuplicateVoter                         Code = 126
+	VoterNotFound                          Code = 127
+	InvalidRegularExpression               Code = 128
+	RebootstrapRequired                    Code = 129
+	StreamsInvalidTopology                 Code = 130
+	StreamsInvalidTopologyEpoch            Code = 131
+	StreamsTopologyFenced                  Code = 132
+	ShareSessionLimitReached               Code = 133
+	GroupDeletionFailed                    Code = 134
 	StreamsTopologyDescriptionUpdateFailed Code = 135
-	// ControllerIdNotRegistered: controller id not registered.
-	ControllerIdNotRegistered Code = 136
+	ControllerIdNotRegistered              Code = 136
 )
 
 type entry struct {
