@@ -129,7 +129,7 @@ func ownedOf(list []grouprecord.TopicPartitions, memberEpoch int32) Owned {
 		partitions := make(map[int32]int32, len(t.Partitions))
 		for i, p := range t.Partitions {
 			partitions[p] = max(memberEpoch, 0)
-			if t.Epochs != nil {
+			if len(t.Epochs) == len(t.Partitions) {
 				partitions[p] = t.Epochs[i]
 			}
 		}

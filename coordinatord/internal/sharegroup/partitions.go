@@ -66,7 +66,7 @@ func (g *Group) PartitionsRecord(p Partitions) *grouprecord.Entry {
 			v.Initialized = append(v.Initialized, grouprecord.ShareTopic{ID: id, Name: t.Name, Partitions: t.Initialized})
 		}
 		if t.Deleting {
-			v.Deleting = append(v.Deleting, grouprecord.ShareTopic{ID: id, Name: t.Name})
+			v.Deleting = append(v.Deleting, grouprecord.DeletingTopic{ID: id, Name: t.Name})
 		}
 	}
 	return g.Record(grouprecord.TypeSharePartitions, "", v)

@@ -95,7 +95,7 @@ func tasksOf(stored grouprecord.TasksByRole, memberEpoch int32) Tasks {
 		for _, ids := range list {
 			for i, p := range ids.Partitions {
 				grant := Grant{Role: Role(role)}
-				if ids.Epochs != nil {
+				if len(ids.Epochs) == len(ids.Partitions) {
 					grant.Since = ids.Epochs[i]
 				} else if grant.Role == Active {
 					grant.Since = max(memberEpoch, 0)

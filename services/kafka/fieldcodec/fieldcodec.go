@@ -9,6 +9,7 @@ import (
 	"encoding/binary"
 	"fmt"
 	"math"
+	"reflect"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -31,12 +32,6 @@ func Read(b []byte, corrupt error) Codec { return Codec{buf: b, reading: true, c
 
 // Write returns a codec that appends to dst.
 func Write(dst []byte) Codec { return Codec{buf: dst} }
-
-// Reading reports whether the codec decodes.
-func (c *Codec) Reading() bool { return c.reading }
-
-// Version is the version of the record.
-func (c *Codec) Version() int16 { return c.version }
 
 // SetVersion sets the version of the record.
 func (c *Codec) SetVersion(version int16) { c.version = version }
@@ -253,31 +248,6 @@ func (c *Codec) NullableBytes(v *[]byte) {
 	}
 }
 
-// Int32s reads or writes an array that is never null; an empty one is read as nil.
-func (c *Codec) Int32s(v *[]int32) {
-	Array(c, v, 4, (*Codec).Int32)
-}
-
-// NullableInt32s reads or writes an array that may be null.
-func (c *Codec) NullableInt32s(v *[]int32) {
-	NullableArray(c, v, 4, (*Codec).Int32)
-}
-
-// UUIDs reads or writes an array that is never null.
-func (c *Codec) UUIDs(v *[]uuid.UUID) {
-	Array(c, v, 16, (*Codec).UUID)
-}
-
-// NullableUUIDs reads or writes an array that may be null.
-func (c *Codec) NullableUUIDs(v *[]uuid.UUID) {
-	NullableArray(c, v, 16, (*Codec).UUID)
-}
-
-// Strings reads or writes an array that is never null.
-func (c *Codec) Strings(v *[]string) {
-	Array(c, v, 1, (*Codec).String)
-}
-
 // Array reads or writes an array that is never null. Its elements take at least elementBytes each. An empty one is read as nil.
 func Array[T any](c *Codec, v *[]T, elementBytes int, element func(*Codec, *T)) {
 	n := c.length(len(*v), elementBytes)
@@ -297,25 +267,6 @@ func Array[T any](c *Codec, v *[]T, elementBytes int, element func(*Codec, *T)) 
 	}
 }
 
-// NullableArray reads or writes an array that may be null; nil is null, and an empty one is read as not nil.
-func NullableArray[T any](c *Codec, v *[]T, elementBytes int, element func(*Codec, *T)) {
-	n := len(*v)
-	if *v == nil {
-		n = -1
-	}
-	n = c.length(n, elementBytes)
-	if c.reading {
-		*v = nil
-		if n < 0 || c.err != nil {
-			return
-		}
-		*v = make([]T, n)
-	}
-	for i := range *v {
-		element(c, &(*v)[i])
-	}
-}
-
 // Tagged is a field of a tag buffer. It is written only when Present says that it differs from its default.
 type Tagged struct {
 	Tag uint32
@@ -323,6 +274,17 @@ type Tagged struct {
 	Since   int16
 	Present bool
 	Walk    func(*Codec)
+	// declared stands in for Walk in a field that Struct has found.
+	declared reflect.Value
+	nullable bool
+}
+
+func (t *Tagged) walk(c *Codec) {
+	if t.Walk != nil {
+		t.Walk(c)
+		return
+	}
+	c.value(t.declared, t.nullable)
 }
 
 // Tags reads or writes the tag buffer at the end of a struct. The fields are in the order of their tags. Unknown tags are
@@ -344,14 +306,14 @@ func (c *Codec) Tags(fields ...Tagged) {
 			continue
 		}
 		c.Uvarint(&fields[i].Tag)
-		c.writeSized(fields[i].Walk)
+		c.writeSized(&fields[i])
 	}
 }
 
 // writeSized writes a field with its size before it.
-func (c *Codec) writeSized(walk func(*Codec)) {
+func (c *Codec) writeSized(field *Tagged) {
 	start := len(c.buf)
-	walk(c)
+	field.walk(c)
 	size := len(c.buf) - start
 	var prefix [binary.MaxVarintLen32]byte
 	n := binary.PutUvarint(prefix[:], uint64(size))
@@ -374,7 +336,7 @@ func (c *Codec) readTags(fields []Tagged) {
 		for j := range fields {
 			if fields[j].Tag == tag && c.version >= fields[j].Since {
 				c.buf = c.buf[:size]
-				fields[j].Walk(c)
+				fields[j].walk(c)
 				if len(c.buf) > 0 {
 					c.fail("trailing bytes in a tagged field")
 				}

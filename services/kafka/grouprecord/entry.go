@@ -21,8 +21,8 @@ type Entry struct {
 	Value Value
 }
 
-// Value is the value of an Entry. One walk over its fields both reads and writes it.
-type Value interface{ walk(c *fieldcodec.Codec) }
+// Value is the value of an Entry: a pointer to the struct of its type, whose declaration is its schema; see fieldcodec's Struct.
+type Value any
 
 // The types of groups, as ListGroups names them.
 const (
@@ -72,7 +72,7 @@ var entryTypes = map[int16]struct {
 	TypeShareCurrent:      {ShareGroup, true, func() Value { return &ShareCurrent{} }},
 	TypeSharePartitions:   {ShareGroup, false, func() Value { return &SharePartitions{} }},
 
-	TypeStreamsGroup:        {StreamsGroup, false, func() Value { return &StreamsEpoch{ValidatedTopologyEpoch: NoEpoch} }},
+	TypeStreamsGroup:        {StreamsGroup, false, func() Value { return &StreamsEpoch{} }},
 	TypeStreamsMember:       {StreamsGroup, true, func() Value { return &StreamsMember{} }},
 	TypeStreamsTarget:       {StreamsGroup, false, func() Value { return &TargetEpoch{} }},
 	TypeStreamsTargetMember: {StreamsGroup, true, func() Value { return &TargetTasks{} }},
@@ -103,7 +103,7 @@ func AppendValue(dst []byte, v Value) ([]byte, bool) {
 		return dst, false
 	}
 	c := fieldcodec.Write(kbin.AppendInt16(dst, entryValueVersion))
-	v.walk(&c)
+	c.Struct(v)
 	return c.Written(), true
 }
 
@@ -136,7 +136,10 @@ func decodeEntry(recordType int16, key, value []byte) (*Entry, error) {
 		return nil, fmt.Errorf("record type %d of group %q: unknown value version %d", recordType, e.Group, version)
 	}
 	e.Value = spec.newValue()
-	if e.Value.walk(&c); c.Err() != nil {
+	if recordType == TypeConsumerPartitions {
+		return e, nil
+	}
+	if c.Struct(e.Value); c.Err() != nil {
 		return nil, fmt.Errorf("record type %d of group %q: %w", recordType, e.Group, c.Err())
 	}
 	return e, nil
@@ -145,61 +148,15 @@ func decodeEntry(recordType int16, key, value []byte) (*Entry, error) {
 // TargetEpoch is the group epoch for which the target assignment was computed, and when; 0 if that is unknown.
 type TargetEpoch struct {
 	Epoch       int32
-	TimestampMs int64
-}
-
-func (v *TargetEpoch) walk(c *fieldcodec.Codec) {
-	c.Int32(&v.Epoch)
-	c.Tags(int64Tag(&v.TimestampMs))
+	TimestampMs int64 `tag:"0"`
 }
 
 // TargetPartitions is the target assignment of a member of a consumer or share group.
 type TargetPartitions struct{ Topics []TopicPartitions }
 
-func (v *TargetPartitions) walk(c *fieldcodec.Codec) {
-	walkTopics(c, &v.Topics)
-	c.Tags()
-}
-
-// TopicPartitions are partitions of a topic. Epochs is nil or holds the member epoch at which each was assigned.
+// TopicPartitions are partitions of a topic. Epochs holds the member epoch at which each was assigned, if it is of the same length.
 type TopicPartitions struct {
 	TopicID    uuid.UUID
 	Partitions []int32
-	Epochs     []int32
-}
-
-func walkTopics(c *fieldcodec.Codec, topics *[]TopicPartitions) {
-	fieldcodec.Array(c, topics, 18, func(c *fieldcodec.Codec, t *TopicPartitions) {
-		c.UUID(&t.TopicID)
-		walkPartitions(c, &t.Partitions, &t.Epochs)
-	})
-}
-
-// walkPartitions walks the end of a struct: partitions, and their assignment epochs as tag 0.
-func walkPartitions(c *fieldcodec.Codec, partitions, epochs *[]int32) {
-	c.Int32s(partitions)
-	c.Tags(fieldcodec.Tagged{Present: *epochs != nil, Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(epochs) }})
-	if c.Reading() && len(*epochs) != len(*partitions) {
-		*epochs = nil
-	}
-}
-
-// int64Tag is tag 0 with the default 0.
-func int64Tag(v *int64) fieldcodec.Tagged {
-	return fieldcodec.Tagged{Present: *v != 0, Walk: func(c *fieldcodec.Codec) { c.Int64(v) }}
-}
-
-// walkNullable walks a nullable struct, which starts with a byte that is positive if it is present.
-func walkNullable[T any](c *fieldcodec.Codec, v **T, walk func(*fieldcodec.Codec, *T)) {
-	present := int8(-1)
-	if *v != nil {
-		present = 1
-	}
-	if c.Int8(&present); present <= 0 {
-		return
-	}
-	if c.Reading() {
-		*v = new(T)
-	}
-	walk(c, *v)
+	Epochs     []int32 `tag:"0" nullable:"true"`
 }

@@ -25,7 +25,7 @@ func goldenEntries() []goldenEntry {
 		{TypeShareGroup, &ShareEpoch{Epoch: 2}, "00000002 0000000000000000 00"},
 		{TypeShareCurrent, &ShareCurrent{Epoch: 3, PreviousEpoch: 2, Assigned: []TopicPartitions{{TopicID: id, Partitions: []int32{4}}}},
 			"00000003 00000002 00 02" + idHex + "0200000004 00 00"},
-		{TypeSharePartitions, &SharePartitions{Initialized: []ShareTopic{{id, "t", []int32{4}}}, Deleting: []ShareTopic{{id, "u", nil}}},
+		{TypeSharePartitions, &SharePartitions{Initialized: []ShareTopic{{id, "t", []int32{4}}}, Deleting: []DeletingTopic{{id, "u"}}},
 			"01 02" + idHex + "0274 0200000004 00 02" + idHex + "0275 00 00"},
 		{TypeStreamsGroup, &StreamsEpoch{Epoch: 2, ValidatedTopologyEpoch: NoEpoch}, "00000002 0000000000000000 00"},
 		{TypeStreamsGroup, &StreamsEpoch{Epoch: 2, AssignmentConfigs: []KeyValue{{"k", "v"}}}, "00000002 0000000000000000 02 0004 00000000 0106 02026b027600"},
@@ -41,6 +41,12 @@ func goldenEntries() []goldenEntry {
 		{TypeStreamsTopology, &StreamsTopology{Description: &kmsg.TopologyDescription{Subtopologies: []kmsg.TopologyDescriptionSubtopology{{
 			SubtopologyID: "0", Nodes: []kmsg.TopologyDescriptionNode{{Name: "n", NodeType: 2}},
 		}}}}, "00000000 01 01 904e10 01 02 0230 02 026e 02 01 00 01 01 00 00 01 00 "},
+		{TypeStreamsTopology, &StreamsTopology{Subtopologies: []Subtopology{{
+			RepartitionSourceTopics: []kmsg.TopicInfo{{Configs: []kmsg.TopicInfoConfig{{Key: "k", Value: "v"}}}},
+		}}}, "00000000 02 01 01 01 01 01 02 01 00000000 0000 02 026b 0276 00 00 01 00 00"},
+		{TypeStreamsTopology, &StreamsTopology{Description: &kmsg.TopologyDescription{GlobalStores: []kmsg.TopologyDescriptionGlobalStore{{
+			Source: kmsg.TopologyDescriptionNode{Name: "n"},
+		}}}}, "00000000 01 01 904e14 01 01 02 026e 00 01 00 01 01 00 01 00 01 00 01 01 00 00 00"},
 	}
 }
 

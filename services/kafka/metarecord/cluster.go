@@ -1,9 +1,6 @@
 package metarecord
 
-import (
-	"chancery.example/chancery.git/services/kafka/fieldcodec"
-	"chancery.example/chancery.git/services/kafka/uuid"
-)
+import "chancery.example/chancery.git/services/kafka/uuid"
 
 // Endpoint is where a broker or a controller listens.
 type Endpoint struct {
@@ -23,42 +20,21 @@ type Feature struct {
 // RegisterBrokerRecord makes a broker a member of the cluster, or replaces its registration.
 type RegisterBrokerRecord struct {
 	BrokerID             int32
-	IsMigratingZkBroker  bool
+	IsMigratingZkBroker  bool `since:"2"`
 	IncarnationID        uuid.UUID
 	BrokerEpoch          int64
 	EndPoints            []Endpoint
 	Features             []Feature
 	Rack                 *string
 	Fenced               bool
-	InControlledShutdown bool
-	LogDirs              []uuid.UUID
+	InControlledShutdown bool        `since:"1"`
+	LogDirs              []uuid.UUID `tag:"0" since:"3"`
 	// CordonedLogDirs is nil until the broker has reported them.
-	CordonedLogDirs []uuid.UUID
+	CordonedLogDirs []uuid.UUID `tag:"1" since:"4" nullable:"true"`
 }
 
 // RecordType is RegisterBroker.
 func (*RegisterBrokerRecord) RecordType() Type { return RegisterBroker }
-
-func (r *RegisterBrokerRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.BrokerID)
-	if c.Version() >= 2 {
-		c.Bool(&r.IsMigratingZkBroker)
-	}
-	c.UUID(&r.IncarnationID)
-	c.Int64(&r.BrokerEpoch)
-	walkField(c, &r.EndPoints)
-	walkField(c, &r.Features)
-	c.NullableString(&r.Rack)
-	c.Bool(&r.Fenced)
-	if c.Version() >= 1 {
-		c.Bool(&r.InControlledShutdown)
-	}
-	c.Tags(
-		fieldcodec.Tagged{Tag: 0, Since: 3, Present: len(r.LogDirs) > 0, Walk: func(c *fieldcodec.Codec) { c.UUIDs(&r.LogDirs) }},
-		fieldcodec.Tagged{Tag: 1, Since: 4, Present: r.CordonedLogDirs != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableUUIDs(&r.CordonedLogDirs) }},
-	)
-}
 
 // UnregisterBrokerRecord ends a broker's membership.
 type UnregisterBrokerRecord struct {
@@ -103,29 +79,16 @@ const (
 type BrokerRegistrationChangeRecord struct {
 	BrokerID             int32
 	BrokerEpoch          int64
-	Fenced               int8
-	InControlledShutdown int8
+	Fenced               int8 `tag:"0"`
+	InControlledShutdown int8 `tag:"1" since:"1"`
 	// LogDirs replaces the log directories unless it is empty.
-	LogDirs []uuid.UUID
+	LogDirs []uuid.UUID `tag:"2" since:"2"`
 	// CordonedLogDirs replaces the cordoned log directories unless it is nil.
-	CordonedLogDirs []uuid.UUID
+	CordonedLogDirs []uuid.UUID `tag:"3" since:"3" nullable:"true"`
 }
 
 // RecordType is BrokerRegistrationChange.
 func (*BrokerRegistrationChangeRecord) RecordType() Type { return BrokerRegistrationChange }
-
-func (r *BrokerRegistrationChangeRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.BrokerID)
-	c.Int64(&r.BrokerEpoch)
-	c.Tags(
-		fieldcodec.Tagged{Tag: 0, Present: r.Fenced != 0, Walk: func(c *fieldcodec.Codec) { c.Int8(&r.Fenced) }},
-		fieldcodec.Tagged{Tag: 1, Since: 1, Present: r.InControlledShutdown != 0,
-			Walk: func(c *fieldcodec.Codec) { c.Int8(&r.InControlledShutdown) }},
-		fieldcodec.Tagged{Tag: 2, Since: 2, Present: len(r.LogDirs) > 0, Walk: func(c *fieldcodec.Codec) { c.UUIDs(&r.LogDirs) }},
-		fieldcodec.Tagged{Tag: 3, Since: 3, Present: r.CordonedLogDirs != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableUUIDs(&r.CordonedLogDirs) }},
-	)
-}
 
 func (r *BrokerRegistrationChangeRecord) lowestVersion() int16 {
 	switch {
@@ -195,15 +158,11 @@ func (*ZkMigrationStateRecord) RecordType() Type { return ZkMigrationState }
 
 // BeginTransactionRecord opens a transaction: the records up to its end take effect together or not at all.
 type BeginTransactionRecord struct {
-	Name *string
+	Name *string `tag:"0"`
 }
 
 // RecordType is BeginTransaction.
 func (*BeginTransactionRecord) RecordType() Type { return BeginTransaction }
-
-func (r *BeginTransactionRecord) fields(c *fieldcodec.Codec) {
-	c.Tags(fieldcodec.Tagged{Tag: 0, Present: r.Name != nil, Walk: func(c *fieldcodec.Codec) { c.NullableString(&r.Name) }})
-}
 
 // EndTransactionRecord commits the open transaction.
 type EndTransactionRecord struct{}
@@ -213,12 +172,8 @@ func (*EndTransactionRecord) RecordType() Type { return EndTransaction }
 
 // AbortTransactionRecord rolls the open transaction back.
 type AbortTransactionRecord struct {
-	Reason *string
+	Reason *string `tag:"0"`
 }
 
 // RecordType is AbortTransaction.
 func (*AbortTransactionRecord) RecordType() Type { return AbortTransaction }
-
-func (r *AbortTransactionRecord) fields(c *fieldcodec.Codec) {
-	c.Tags(fieldcodec.Tagged{Tag: 0, Present: r.Reason != nil, Walk: func(c *fieldcodec.Codec) { c.NullableString(&r.Reason) }})
-}

@@ -11,16 +11,26 @@
 //	unsigned varint  record version
 //	                 the message: fields in order, all flexible (compact lengths, tag buffers)
 //
-// A record without a fields method has the fields of its struct, in their order. To add a field: give the record such a method, put the
-// field at its end under the new version, raise the record's highest version in the table, and say in the table from which
-// metadata.version on that version is written.
+// A record's struct is its schema; see fieldcodec's Struct. To add a field: put it at the struct's end with the new version as its
+// since, raise the record's highest version in the table, and say in the table from which metadata.version on that version is written.
 package metarecord
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 
 	"chancery.example/chancery.git/services/kafka/fieldcodec"
+)
+
+// Decoding errors.
+var (
+	// ErrCorrupt: the bytes are truncated, have a length beyond their end, or have trailing data.
+	ErrCorrupt = errors.New("corrupt metadata record")
+	// ErrUnknownType: a record type that this package does not know.
+	ErrUnknownType = errors.New("unknown metadata record type")
+	// ErrUnknownVersion: a version of a known record, or of the frame, that this package does not know.
+	ErrUnknownVersion = errors.New("unknown metadata record version")
 )
 
 // frameVersion is the only version of the frame that Kafka has.
@@ -59,7 +69,7 @@ func AppendVersion(dst []byte, r Record, version int16) []byte {
 	dst = binary.AppendUvarint(dst, uint64(version))
 	c := fieldcodec.Write(dst)
 	c.SetVersion(version)
-	walk(&c, r)
+	c.Struct(r)
 	return c.Written()
 }
 
@@ -92,7 +102,7 @@ func Decode(b []byte) (Record, error) {
 	}
 	c.SetVersion(int16(version))
 	r := spec.make()
-	walk(&c, r)
+	c.Struct(r)
 	if err := c.End(); err != nil {
 		return nil, fmt.Errorf("%s version %d: %w", t, version, err)
 	}

@@ -1,9 +1,6 @@
 package metarecord
 
-import (
-	"chancery.example/chancery.git/services/kafka/fieldcodec"
-	"chancery.example/chancery.git/services/kafka/uuid"
-)
+import "chancery.example/chancery.git/services/kafka/uuid"
 
 // The special leaders of partition records.
 const (
@@ -48,40 +45,18 @@ type PartitionRecord struct {
 	RemovingReplicas    []int32
 	AddingReplicas      []int32
 	Leader              int32
-	LeaderRecoveryState int8
+	LeaderRecoveryState int8 `tag:"0"`
 	LeaderEpoch         int32
 	PartitionEpoch      int32
 	// Directories is the log directory of each replica, by index of Replicas; empty when none is known.
-	Directories []uuid.UUID
+	Directories []uuid.UUID `since:"1"`
 	// EligibleLeaderReplicas and LastKnownELR are nil when there are none, to save space.
-	EligibleLeaderReplicas []int32
-	LastKnownELR           []int32
+	EligibleLeaderReplicas []int32 `tag:"1" since:"2" nullable:"true"`
+	LastKnownELR           []int32 `tag:"2" since:"2" nullable:"true"`
 }
 
 // RecordType is Partition.
 func (*PartitionRecord) RecordType() Type { return Partition }
-
-func (r *PartitionRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.PartitionID)
-	c.UUID(&r.TopicID)
-	c.Int32s(&r.Replicas)
-	c.Int32s(&r.ISR)
-	c.Int32s(&r.RemovingReplicas)
-	c.Int32s(&r.AddingReplicas)
-	c.Int32(&r.Leader)
-	c.Int32(&r.LeaderEpoch)
-	c.Int32(&r.PartitionEpoch)
-	if c.Version() >= 1 {
-		c.UUIDs(&r.Directories)
-	}
-	c.Tags(
-		fieldcodec.Tagged{Tag: 0, Present: r.LeaderRecoveryState != 0, Walk: func(c *fieldcodec.Codec) { c.Int8(&r.LeaderRecoveryState) }},
-		fieldcodec.Tagged{Tag: 1, Since: 2, Present: r.EligibleLeaderReplicas != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(&r.EligibleLeaderReplicas) }},
-		fieldcodec.Tagged{Tag: 2, Since: 2, Present: r.LastKnownELR != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(&r.LastKnownELR) }},
-	)
-}
 
 // PartitionChangeRecord changes parts of a partition. A nil list means no change.
 //
@@ -89,15 +64,15 @@ func (r *PartitionRecord) fields(c *fieldcodec.Codec) {
 type PartitionChangeRecord struct {
 	PartitionID            int32
 	TopicID                uuid.UUID
-	ISR                    []int32
-	Leader                 int32
-	Replicas               []int32
-	RemovingReplicas       []int32
-	AddingReplicas         []int32
-	LeaderRecoveryState    int8
-	EligibleLeaderReplicas []int32
-	LastKnownELR           []int32
-	Directories            []uuid.UUID
+	ISR                    []int32     `tag:"0" nullable:"true"`
+	Leader                 int32       `tag:"1" default:"-2"`
+	Replicas               []int32     `tag:"2" nullable:"true"`
+	RemovingReplicas       []int32     `tag:"3" nullable:"true"`
+	AddingReplicas         []int32     `tag:"4" nullable:"true"`
+	LeaderRecoveryState    int8        `tag:"5" default:"-1"`
+	EligibleLeaderReplicas []int32     `tag:"6" since:"2" nullable:"true"`
+	LastKnownELR           []int32     `tag:"7" since:"2" nullable:"true"`
+	Directories            []uuid.UUID `tag:"8" since:"1" nullable:"true"`
 }
 
 // NewPartitionChange returns a record that changes nothing yet.
@@ -112,31 +87,6 @@ func NewPartitionChange(topicID uuid.UUID, partition int32) *PartitionChangeReco
 
 // RecordType is PartitionChange.
 func (*PartitionChangeRecord) RecordType() Type { return PartitionChange }
-
-func (r *PartitionChangeRecord) fields(c *fieldcodec.Codec) {
-	c.Int32(&r.PartitionID)
-	c.UUID(&r.TopicID)
-	if c.Reading() {
-		r.Leader, r.LeaderRecoveryState = NoLeaderChange, RecoveryNoChange
-	}
-	c.Tags(
-		fieldcodec.Tagged{Tag: 0, Present: r.ISR != nil, Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(&r.ISR) }},
-		fieldcodec.Tagged{Tag: 1, Present: r.Leader != NoLeaderChange, Walk: func(c *fieldcodec.Codec) { c.Int32(&r.Leader) }},
-		fieldcodec.Tagged{Tag: 2, Present: r.Replicas != nil, Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(&r.Replicas) }},
-		fieldcodec.Tagged{Tag: 3, Present: r.RemovingReplicas != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(&r.RemovingReplicas) }},
-		fieldcodec.Tagged{Tag: 4, Present: r.AddingReplicas != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(&r.AddingReplicas) }},
-		fieldcodec.Tagged{Tag: 5, Present: r.LeaderRecoveryState != RecoveryNoChange,
-			Walk: func(c *fieldcodec.Codec) { c.Int8(&r.LeaderRecoveryState) }},
-		fieldcodec.Tagged{Tag: 6, Since: 2, Present: r.EligibleLeaderReplicas != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(&r.EligibleLeaderReplicas) }},
-		fieldcodec.Tagged{Tag: 7, Since: 2, Present: r.LastKnownELR != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableInt32s(&r.LastKnownELR) }},
-		fieldcodec.Tagged{Tag: 8, Since: 1, Present: r.Directories != nil,
-			Walk: func(c *fieldcodec.Codec) { c.NullableUUIDs(&r.Directories) }},
-	)
-}
 
 // ClearElrRecord empties the ELR and the last known ELR of a topic's partitions, of all topics when the name is empty.
 type ClearElrRecord struct {
