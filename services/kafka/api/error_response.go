@@ -19,10 +19,7 @@ const OperationsOmitted int32 = math.MinInt32
 // uses: the error is at the top level, on every item of the request, or both. Error messages are null unless err has a text
 // of its own.
 func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
-	f := failure{code: int16(errcode.Of(err))}
-	if e, ok := errors.AsType[*errcode.Error](err); ok && e.Text != "" {
-		f.message = new(e.Text)
-	}
+	f := failureOf(err)
 	resp := kmsg.ResponseForKey(req.Key())
 	resp.SetVersion(req.GetVersion())
 	// The generated types have no setters, but all use these two field names.
@@ -44,6 +41,31 @@ func ErrorResponse(req kmsg.Request, err error) kmsg.Response {
 type failure struct {
 	code    int16
 	message *string
+}
+
+func failureOf(err error) failure {
+	f := failure{code: int16(errcode.Of(err))}
+	if e, ok := errors.AsType[*errcode.Error](err); ok && e.Text != "" {
+		f.message = new(e.Text)
+	}
+	return f
+}
+
+// ErrorResult returns the result R of one item of a request that has failed, in the shape that it has in an ErrorResponse.
+func ErrorResult[R, I any](item I, err error) R {
+	var results []R
+	failureOf(err).echo(reflect.ValueOf([]I{item}), reflect.ValueOf(&results).Elem())
+	return results[0]
+}
+
+// ListOf returns the list of a request or response that has entries of the type T; nil if it has none.
+func ListOf[T any](message any) *[]T {
+	for _, field := range reflect.ValueOf(message).Elem().Fields() {
+		if list, ok := field.Addr().Interface().(*[]T); ok {
+			return list
+		}
+	}
+	return nil
 }
 
 // echo adds a failed entry to a response's list for each entry of a request's list.

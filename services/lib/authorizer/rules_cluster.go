@@ -41,23 +41,22 @@ func (a *Access) config(kind kmsg.ConfigResourceType, name string) error {
 }
 
 func (a *Access) describeConfigs(q *kmsg.DescribeConfigsRequest) Verdict {
-	return each(q, &q.Resources, func(r *kmsg.DescribeConfigsResponse) *[]kmsg.DescribeConfigsResponseResource { return &r.Resources },
-		func(r kmsg.DescribeConfigsRequestResource) error { return a.config(r.ResourceType, r.ResourceName) })
+	return each[kmsg.DescribeConfigsResponseResource](q, &q.Resources, func(r kmsg.DescribeConfigsRequestResource) error {
+		return a.config(r.ResourceType, r.ResourceName)
+	})
 }
 
 func (a *Access) alterConfigs(q *kmsg.AlterConfigsRequest) Verdict {
-	return each(q, &q.Resources, func(r *kmsg.AlterConfigsResponse) *[]kmsg.AlterConfigsResponseResource { return &r.Resources },
-		func(r kmsg.AlterConfigsRequestResource) error { return a.config(r.ResourceType, r.ResourceName) })
+	return each[kmsg.AlterConfigsResponseResource](q, &q.Resources, func(r kmsg.AlterConfigsRequestResource) error {
+		return a.config(r.ResourceType, r.ResourceName)
+	})
 }
 
 func (a *Access) incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest) Verdict {
 	if metadata.OwnChange(q) == metadata.ResourceMirror && a.client.On != api.Controller {
 		return Verdict{} // The rights depend on each change's action, so the gateway's handler checks them.
 	}
-	return each(q, &q.Resources, func(r *kmsg.IncrementalAlterConfigsResponse) *[]kmsg.IncrementalAlterConfigsResponseResource {
-		return &r.Resources
-	},
-		func(r kmsg.IncrementalAlterConfigsRequestResource) error {
-			return a.config(r.ResourceType, r.ResourceName)
-		})
+	return each[kmsg.IncrementalAlterConfigsResponseResource](q, &q.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) error {
+		return a.config(r.ResourceType, r.ResourceName)
+	})
 }

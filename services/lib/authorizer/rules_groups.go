@@ -58,15 +58,13 @@ func (a *Access) findCoordinator(q *kmsg.FindCoordinatorRequest) Verdict {
 		}
 		return Verdict{}
 	}
-	denied := split(&q.CoordinatorKeys, func(key string) []kmsg.FindCoordinatorResponseCoordinator {
+	denied := split(&q.CoordinatorKeys, func(key string) *kmsg.FindCoordinatorResponseCoordinator {
 		if code := check(key); code != errcode.None {
-			return []kmsg.FindCoordinatorResponseCoordinator{{Key: key, NodeID: -1, Port: -1, ErrorCode: int16(code), ErrorMessage: new("")}}
+			return &kmsg.FindCoordinatorResponseCoordinator{Key: key, NodeID: -1, Port: -1, ErrorCode: int16(code), ErrorMessage: new("")}
 		}
 		return nil
 	})
-	return narrowed(denied, func(r *kmsg.FindCoordinatorResponse) *[]kmsg.FindCoordinatorResponseCoordinator {
-		return &r.Coordinators
-	})
+	return narrowed(denied)
 }
 
 func (a *Access) joinGroup(q *kmsg.JoinGroupRequest) Verdict {
@@ -104,11 +102,11 @@ func (a *Access) listGroups(*kmsg.ListGroupsRequest) Verdict {
 
 func (a *Access) deleteGroups(q *kmsg.DeleteGroupsRequest) Verdict {
 	q.Groups = slices.Compact(slices.Sorted(slices.Values(q.Groups)))
-	return each(q, &q.Groups, func(r *kmsg.DeleteGroupsResponse) *[]kmsg.DeleteGroupsResponseGroup { return &r.Groups }, a.groupError)
+	return each[kmsg.DeleteGroupsResponseGroup](q, &q.Groups, a.groupError)
 }
 
 func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Verdict {
-	v := each(q, &q.Groups, func(r *kmsg.DescribeGroupsResponse) *[]kmsg.DescribeGroupsResponseGroup { return &r.Groups }, a.groupError)
+	v := each[kmsg.DescribeGroupsResponseGroup](q, &q.Groups, a.groupError)
 	return amending(v, func(r *kmsg.DescribeGroupsResponse) {
 		for i := range r.Groups {
 			a.operations(&r.Groups[i].AuthorizedOperations, acl.Group, r.Groups[i].Group)
@@ -117,9 +115,7 @@ func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Verdict {
 }
 
 func (a *Access) consumerGroupDescribe(q *kmsg.ConsumerGroupDescribeRequest) Verdict {
-	v := each(q, &q.Groups, func(r *kmsg.ConsumerGroupDescribeResponse) *[]kmsg.ConsumerGroupDescribeResponseGroup {
-		return &r.Groups
-	}, a.groupError)
+	v := each[kmsg.ConsumerGroupDescribeResponseGroup](q, &q.Groups, a.groupError)
 	return amending(v, func(r *kmsg.ConsumerGroupDescribeResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]

@@ -9,44 +9,22 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// unlessFailed returns a response's list of results, or nil if the response has a top-level error instead.
-func unlessFailed[O any](code int16, results *[]O) *[]O {
-	if code != 0 {
-		return nil
-	}
-	return results
-}
-
 func (a *Access) offsetCommit(q *kmsg.OffsetCommitRequest) Verdict {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
-	return each(q, &q.Topics, func(r *kmsg.OffsetCommitResponse) *[]kmsg.OffsetCommitResponseTopic { return &r.Topics },
-		func(t kmsg.OffsetCommitRequestTopic) error {
-			return a.topicRef(q.Version >= 10, t.TopicID, t.Topic).Err()
-		})
+	return each[kmsg.OffsetCommitResponseTopic](q, &q.Topics, func(t kmsg.OffsetCommitRequestTopic) error {
+		return a.topicRef(q.Version >= 10, t.TopicID, t.Topic).Err()
+	})
 }
 
 func (a *Access) offsetDelete(q *kmsg.OffsetDeleteRequest) Verdict {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
-	denied := split(&q.Topics, func(t kmsg.OffsetDeleteRequestTopic) []kmsg.OffsetDeleteResponseTopic {
-		code := a.topic(t.Topic)
-		if code == errcode.None {
-			return nil
-		}
-		out := kmsg.OffsetDeleteResponseTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			out.Partitions = append(out.Partitions, kmsg.OffsetDeleteResponseTopicPartition{
-				Partition: p.Partition, ErrorCode: int16(code),
-			})
-		}
-		return []kmsg.OffsetDeleteResponseTopic{out}
-	})
-	return narrowed(denied, func(r *kmsg.OffsetDeleteResponse) *[]kmsg.OffsetDeleteResponseTopic {
-		return unlessFailed(r.ErrorCode, &r.Topics)
-	})
+	return narrowed(refuse[kmsg.OffsetDeleteResponseTopic](&q.Topics, func(t kmsg.OffsetDeleteRequestTopic) error {
+		return a.topic(t.Topic).Err()
+	}))
 }
 
 func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Verdict {
@@ -56,46 +34,20 @@ func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Verdict {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
-	denied := split(&q.Topics, func(t kmsg.OffsetFetchRequestTopic) []kmsg.OffsetFetchResponseTopic {
-		code := a.topic(t.Topic)
-		if code == errcode.None {
-			return nil
-		}
-		out := kmsg.OffsetFetchResponseTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			out.Partitions = append(out.Partitions, kmsg.OffsetFetchResponseTopicPartition{
-				Partition: p, Offset: -1, LeaderEpoch: -1, Metadata: new(""), ErrorCode: int16(code),
-			})
-		}
-		return []kmsg.OffsetFetchResponseTopic{out}
-	})
-	v := narrowed(denied, func(r *kmsg.OffsetFetchResponse) *[]kmsg.OffsetFetchResponseTopic {
-		return unlessFailed(r.ErrorCode, &r.Topics)
-	})
-	return amending(v, func(r *kmsg.OffsetFetchResponse) {
+	denied := refuse[kmsg.OffsetFetchResponseTopic](&q.Topics, func(t kmsg.OffsetFetchRequestTopic) error { return a.topic(t.Topic).Err() })
+	return amending(narrowed(denied), func(r *kmsg.OffsetFetchResponse) {
 		r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.OffsetFetchResponseTopic) bool { return a.Hides(t.Topic) })
 	})
 }
 
 func (a *Access) offsetFetchGroups(q *kmsg.OffsetFetchRequest) Verdict {
 	byID := q.Version >= 10
-	v := each(q, &q.Groups, func(r *kmsg.OffsetFetchResponse) *[]kmsg.OffsetFetchResponseGroup { return &r.Groups },
-		func(g kmsg.OffsetFetchRequestGroup) error { return a.groupError(g.Group) })
+	v := each[kmsg.OffsetFetchResponseGroup](q, &q.Groups, func(g kmsg.OffsetFetchRequestGroup) error { return a.groupError(g.Group) })
 	denied := map[string][]kmsg.OffsetFetchResponseGroupTopic{}
 	for i := range q.Groups {
 		g := &q.Groups[i]
-		topics := split(&g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) []kmsg.OffsetFetchResponseGroupTopic {
-			code := a.topicRef(byID, t.TopicID, t.Topic)
-			if code == errcode.None {
-				return nil
-			}
-			out := kmsg.OffsetFetchResponseGroupTopic{Topic: t.Topic, TopicID: t.TopicID}
-			for _, p := range t.Partitions {
-				out.Partitions = append(out.Partitions, kmsg.OffsetFetchResponseGroupTopicPartition{
-					Partition: p, Offset: -1, LeaderEpoch: -1, Metadata: new(""), ErrorCode: int16(code),
-				})
-			}
-			return []kmsg.OffsetFetchResponseGroupTopic{out}
+		topics := refuse[kmsg.OffsetFetchResponseGroupTopic](&g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) error {
+			return a.topicRef(byID, t.TopicID, t.Topic).Err()
 		})
 		denied[g.Group] = append(denied[g.Group], topics...)
 		v.Narrowed = v.Narrowed || len(topics) > 0

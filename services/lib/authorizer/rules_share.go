@@ -31,7 +31,7 @@ func (a *Access) shareSession(q kmsg.Request, group *string) Verdict {
 }
 
 func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Verdict {
-	v := each(q, &q.GroupIDs, func(r *kmsg.ShareGroupDescribeResponse) *[]kmsg.ShareGroupDescribeResponseGroup { return &r.Groups }, a.groupError)
+	v := each[kmsg.ShareGroupDescribeResponseGroup](q, &q.GroupIDs, a.groupError)
 	return amending(v, func(r *kmsg.ShareGroupDescribeResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]
@@ -54,25 +54,25 @@ func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Verdict {
 }
 
 func (a *Access) describeShareGroupOffsets(q *kmsg.DescribeShareGroupOffsetsRequest) Verdict {
-	v := each(q, &q.Groups, func(r *kmsg.DescribeShareGroupOffsetsResponse) *[]kmsg.DescribeShareGroupOffsetsResponseGroup {
-		return &r.Groups
-	},
-		func(g kmsg.DescribeShareGroupOffsetsRequestGroup) error { return a.groupError(g.GroupID) })
-	denied := map[string][]kmsg.DescribeShareGroupOffsetsResponseGroupTopic{}
+	v := each[kmsg.DescribeShareGroupOffsetsResponseGroup](q, &q.Groups, func(g kmsg.DescribeShareGroupOffsetsRequestGroup) error {
+		return a.groupError(g.GroupID)
+	})
+	type result = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
+	denied := map[string][]result{}
 	for i := range q.Groups {
 		g := &q.Groups[i]
-		topics := split(&g.Topics, func(t kmsg.DescribeShareGroupOffsetsRequestGroupTopic) []kmsg.DescribeShareGroupOffsetsResponseGroupTopic {
+		topics := split(&g.Topics, func(t kmsg.DescribeShareGroupOffsetsRequestGroupTopic) *result {
 			code := a.topic(t.Topic)
 			if code == errcode.None {
 				return nil
 			}
-			out := kmsg.DescribeShareGroupOffsetsResponseGroupTopic{Topic: t.Topic}
+			out := result{Topic: t.Topic}
 			for _, p := range t.Partitions {
 				out.Partitions = append(out.Partitions, kmsg.DescribeShareGroupOffsetsResponseGroupTopicPartition{
 					Partition: p, StartOffset: -1, Lag: -1, ErrorCode: int16(code), ErrorMessage: new(code.Message()),
 				})
 			}
-			return []kmsg.DescribeShareGroupOffsetsResponseGroupTopic{out}
+			return &out
 		})
 		denied[g.GroupID] = append(denied[g.GroupID], topics...)
 		v.Narrowed = v.Narrowed || len(topics) > 0
@@ -80,7 +80,7 @@ func (a *Access) describeShareGroupOffsets(q *kmsg.DescribeShareGroupOffsetsRequ
 	return amending(v, func(r *kmsg.DescribeShareGroupOffsetsResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]
-			g.Topics = slices.DeleteFunc(g.Topics, func(t kmsg.DescribeShareGroupOffsetsResponseGroupTopic) bool { return a.Hides(t.Topic) })
+			g.Topics = slices.DeleteFunc(g.Topics, func(t result) bool { return a.Hides(t.Topic) })
 			if g.ErrorCode == 0 {
 				g.Topics = append(g.Topics, denied[g.GroupID]...)
 				delete(denied, g.GroupID)
@@ -93,35 +93,16 @@ func (a *Access) alterShareGroupOffsets(q *kmsg.AlterShareGroupOffsetsRequest) V
 	if err := a.group(q.GroupID).WithMessage(); err != nil {
 		return Verdict{Response: api.ErrorResponse(q, err)}
 	}
-	denied := split(&q.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) []kmsg.AlterShareGroupOffsetsResponseTopic {
-		code := a.topic(t.Topic)
-		if code == errcode.None {
-			return nil
-		}
-		out := kmsg.AlterShareGroupOffsetsResponseTopic{Topic: t.Topic}
-		for _, p := range t.Partitions {
-			out.Partitions = append(out.Partitions, kmsg.AlterShareGroupOffsetsResponseTopicPartition{
-				Partition: p.Partition, ErrorCode: int16(code), ErrorMessage: new(code.Message()),
-			})
-		}
-		return []kmsg.AlterShareGroupOffsetsResponseTopic{out}
-	})
-	return narrowed(denied, func(r *kmsg.AlterShareGroupOffsetsResponse) *[]kmsg.AlterShareGroupOffsetsResponseTopic {
-		return unlessFailed(r.ErrorCode, &r.Topics)
-	})
+	return narrowed(refuse[kmsg.AlterShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) error {
+		return a.topic(t.Topic).WithMessage()
+	}))
 }
 
 func (a *Access) deleteShareGroupOffsets(q *kmsg.DeleteShareGroupOffsetsRequest) Verdict {
 	if err := a.group(q.GroupID).WithMessage(); err != nil {
 		return Verdict{Response: api.ErrorResponse(q, err)}
 	}
-	denied := split(&q.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) []kmsg.DeleteShareGroupOffsetsResponseTopic {
-		if code := a.topic(t.Topic); code != errcode.None {
-			return []kmsg.DeleteShareGroupOffsetsResponseTopic{{Topic: t.Topic, ErrorCode: int16(code), ErrorMessage: new(code.Message())}}
-		}
-		return nil
-	})
-	return narrowed(denied, func(r *kmsg.DeleteShareGroupOffsetsResponse) *[]kmsg.DeleteShareGroupOffsetsResponseTopic {
-		return unlessFailed(r.ErrorCode, &r.Topics)
-	})
+	return narrowed(refuse[kmsg.DeleteShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) error {
+		return a.topic(t.Topic).WithMessage()
+	}))
 }

@@ -65,28 +65,28 @@ func (a *Access) describeTopicPartitions(q *kmsg.DescribeTopicPartitionsRequest)
 }
 
 func (a *Access) listOffsets(q *kmsg.ListOffsetsRequest) Verdict {
-	return each(q, &q.Topics, func(r *kmsg.ListOffsetsResponse) *[]kmsg.ListOffsetsResponseTopic { return &r.Topics },
-		func(t kmsg.ListOffsetsRequestTopic) error { return a.topic(t.Topic).Err() })
+	return each[kmsg.ListOffsetsResponseTopic](q, &q.Topics, func(t kmsg.ListOffsetsRequestTopic) error { return a.topic(t.Topic).Err() })
 }
 
 func (a *Access) deleteRecords(q *kmsg.DeleteRecordsRequest) Verdict {
-	return each(q, &q.Topics, func(r *kmsg.DeleteRecordsResponse) *[]kmsg.DeleteRecordsResponseTopic { return &r.Topics },
-		func(t kmsg.DeleteRecordsRequestTopic) error { return a.topic(t.Topic).Err() })
+	return each[kmsg.DeleteRecordsResponseTopic](q, &q.Topics, func(t kmsg.DeleteRecordsRequestTopic) error {
+		return a.topic(t.Topic).Err()
+	})
 }
 
 func (a *Access) offsetForLeaderEpoch(q *kmsg.OffsetForLeaderEpochRequest) Verdict {
-	return each(q, &q.Topics, func(r *kmsg.OffsetForLeaderEpochResponse) *[]kmsg.OffsetForLeaderEpochResponseTopic { return &r.Topics },
-		func(t kmsg.OffsetForLeaderEpochRequestTopic) error { return a.topic(t.Topic).Err() })
+	return each[kmsg.OffsetForLeaderEpochResponseTopic](q, &q.Topics, func(t kmsg.OffsetForLeaderEpochRequestTopic) error {
+		return a.topic(t.Topic).Err()
+	})
 }
 
 func (a *Access) describeProducers(q *kmsg.DescribeProducersRequest) Verdict {
-	return each(q, &q.Topics, func(r *kmsg.DescribeProducersResponse) *[]kmsg.DescribeProducersResponseTopic { return &r.Topics },
-		func(t kmsg.DescribeProducersRequestTopic) error {
-			if err := kafka.CheckTopicName(t.Topic); err != nil {
-				return err // Kafka checks this first
-			}
-			return a.topic(t.Topic).WithMessage()
-		})
+	return each[kmsg.DescribeProducersResponseTopic](q, &q.Topics, func(t kmsg.DescribeProducersRequestTopic) error {
+		if err := kafka.CheckTopicName(t.Topic); err != nil {
+			return err // Kafka checks this first
+		}
+		return a.topic(t.Topic).WithMessage()
+	})
 }
 
 // denyOnce wraps the check of a topic for the APIs in which a repeated name is an error of its own, reported once, that takes
@@ -107,7 +107,7 @@ func denyOnce[I any](items *[]I, name func(I) string, check func(string) error) 
 func (a *Access) createPartitions(q *kmsg.CreatePartitionsRequest) Verdict {
 	check := denyOnce(&q.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic },
 		func(name string) error { return a.topic(name).Err() })
-	return each(q, &q.Topics, func(r *kmsg.CreatePartitionsResponse) *[]kmsg.CreatePartitionsResponseTopic { return &r.Topics }, check)
+	return each[kmsg.CreatePartitionsResponseTopic](q, &q.Topics, check)
 }
 
 func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
@@ -117,7 +117,7 @@ func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
 		}
 		return nil
 	})
-	v := each(q, &q.Topics, func(r *kmsg.CreateTopicsResponse) *[]kmsg.CreateTopicsResponseTopic { return &r.Topics }, check)
+	v := each[kmsg.CreateTopicsResponseTopic](q, &q.Topics, check)
 	return amending(v, func(r *kmsg.CreateTopicsResponse) {
 		for i := range r.Topics {
 			t := &r.Topics[i]
@@ -136,11 +136,10 @@ func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Verdict {
 	if a.clusterGrants(a.spec.Needs.OrCluster) {
 		return Verdict{}
 	}
-	results := func(r *kmsg.DeleteTopicsResponse) *[]kmsg.DeleteTopicsResponseTopic { return &r.Topics }
 	if q.Version < 6 {
-		return each(q, &q.TopicNames, results, func(name string) error { return a.deleteByName(name).WithMessage() })
+		return each[kmsg.DeleteTopicsResponseTopic](q, &q.TopicNames, func(name string) error { return a.deleteByName(name).WithMessage() })
 	}
-	denied := split(&q.Topics, func(t kmsg.DeleteTopicsRequestTopic) []kmsg.DeleteTopicsResponseTopic {
+	denied := split(&q.Topics, func(t kmsg.DeleteTopicsRequestTopic) *kmsg.DeleteTopicsResponseTopic {
 		var code errcode.Code
 		switch {
 		case (t.Topic == nil) == (t.TopicID == uuid.Zero):
@@ -156,9 +155,9 @@ func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Verdict {
 		if code == errcode.None {
 			return nil
 		}
-		return []kmsg.DeleteTopicsResponseTopic{{Topic: t.Topic, TopicID: t.TopicID, ErrorCode: int16(code), ErrorMessage: new(code.Message())}}
+		return new(api.ErrorResult[kmsg.DeleteTopicsResponseTopic](t, code.WithMessage()))
 	})
-	return answerIfEmpty(q, len(q.Topics), narrowed(denied, results))
+	return answerIfEmpty(q, len(q.Topics), narrowed(denied))
 }
 
 // deleteByName reveals that a topic does not exist to those who may describe it, even if they may not delete it.

@@ -65,17 +65,15 @@ func (a *Access) txnOffsetCommit(q *kmsg.TxnOffsetCommitRequest) Verdict {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
-	return each(q, &q.Topics, func(r *kmsg.TxnOffsetCommitResponse) *[]kmsg.TxnOffsetCommitResponseTopic { return &r.Topics },
-		func(t kmsg.TxnOffsetCommitRequestTopic) error {
-			return a.topicRef(q.Version >= 6, t.TopicID, t.Topic).Err()
-		})
+	return each[kmsg.TxnOffsetCommitResponseTopic](q, &q.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) error {
+		return a.topicRef(q.Version >= 6, t.TopicID, t.Topic).Err()
+	})
 }
 
 func (a *Access) describeTransactions(q *kmsg.DescribeTransactionsRequest) Verdict {
-	v := each(q, &q.TransactionalIDs, func(r *kmsg.DescribeTransactionsResponse) *[]kmsg.DescribeTransactionsResponseTransactionState {
-		return &r.TransactionStates
-	},
-		func(id string) error { return a.transaction(id).Err() })
+	v := each[kmsg.DescribeTransactionsResponseTransactionState](q, &q.TransactionalIDs, func(id string) error {
+		return a.transaction(id).Err()
+	})
 	return amending(v, func(r *kmsg.DescribeTransactionsResponse) {
 		for i := range r.TransactionStates {
 			s := &r.TransactionStates[i]

@@ -2,6 +2,7 @@ package authorizer
 
 import (
 	"fmt"
+	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -55,13 +56,13 @@ func amending[R kmsg.Response](v Verdict, step func(R)) Verdict {
 	return v
 }
 
-// split removes the items that deny returns results for, and returns those. An emptied list does not become nil, which
+// split removes the items that deny returns a result for, and returns those. An emptied list does not become nil, which
 // several APIs read as "all".
-func split[I, O any](items *[]I, deny func(I) []O) (denied []O) {
+func split[I, O any](items *[]I, deny func(I) *O) (denied []O) {
 	kept := (*items)[:0]
 	for _, item := range *items {
-		if results := deny(item); results != nil {
-			denied = append(denied, results...)
+		if result := deny(item); result != nil {
+			denied = append(denied, *result)
 		} else {
 			kept = append(kept, item)
 		}
@@ -70,31 +71,41 @@ func split[I, O any](items *[]I, deny func(I) []O) (denied []O) {
 	return denied
 }
 
-// narrowed is the verdict on a request that split has run on: results points to the response's list for the denied items, or
-// is nil if the response has no place for them.
-func narrowed[R kmsg.Response, O any](denied []O, results func(R) *[]O) Verdict {
+// refuse is split for a check: an item that fails it gets the result O that it would have in an error response.
+func refuse[O, I any](items *[]I, check func(I) error) []O {
+	return split(items, func(item I) *O {
+		if err := check(item); err != nil {
+			return new(api.ErrorResult[O](item, err))
+		}
+		return nil
+	})
+}
+
+// narrowed is the verdict on a request that split has run on. The response gets the denied items, unless it has failed as a whole.
+func narrowed[O any](denied []O) Verdict {
 	if len(denied) == 0 {
 		return Verdict{}
 	}
-	return amending(Verdict{Narrowed: true}, func(resp R) {
-		if list := results(resp); list != nil {
+	return amending(Verdict{Narrowed: true}, func(resp kmsg.Response) {
+		if code := reflect.ValueOf(resp).Elem().FieldByName("ErrorCode"); !code.IsValid() || code.IsZero() {
+			list := api.ListOf[O](resp)
 			*list = append(*list, denied...)
 		}
 	})
 }
 
-// each checks the items of a request one by one. A denied item gets the result it would have in the error response to a
+// each checks the items of a request one by one. A denied item gets the result O that it would have in the error response to a
 // request for it alone. If no item is left, the request is answered here.
-func each[R kmsg.Response, I, O any](q kmsg.Request, items *[]I, results func(R) *[]O, check func(I) error) Verdict {
-	denied := split(items, func(item I) []O {
+func each[O, I any](q kmsg.Request, items *[]I, check func(I) error) Verdict {
+	denied := split(items, func(item I) *O {
 		err := check(item)
 		if err == nil {
 			return nil
 		}
 		*items = []I{item}
-		return *results(api.ErrorResponse(q, err).(R))
+		return &(*api.ListOf[O](api.ErrorResponse(q, err)))[0]
 	})
-	return answerIfEmpty(q, len(*items), narrowed(denied, results))
+	return answerIfEmpty(q, len(*items), narrowed(denied))
 }
 
 func answerIfEmpty(q kmsg.Request, left int, v Verdict) Verdict {
