@@ -148,7 +148,7 @@ func decodeFetch(r *inbound.Request) (*fetchRequest, bool) {
 // decodeTopic reads the name or id of a topic.
 func decodeTopic(in *wire.Reader, prefix tenant.Prefix, flexible, ids bool) fetchsession.Key {
 	if ids {
-		return fetchsession.Key{TopicID: in.UUID()}
+		return fetchsession.Key{TopicID: in.Uuid()}
 	}
 	return fetchsession.Key{Topic: prefix.Add(string(in.String(flexible)))}
 }

@@ -253,7 +253,7 @@ func (p *produce) decode(r *inbound.Request) bool {
 // decodeTopic reads a topic's id or its stored name. It allocates only if the name differs from the last one.
 func (c *Conn) decodeTopic(in *wire.Reader, prefix tenant.Prefix, version int16) produceTopic {
 	if version >= 13 {
-		return produceTopic{id: in.UUID()}
+		return produceTopic{id: in.Uuid()}
 	}
 	name := in.String(version >= 9)
 	if rest, ok := strings.CutPrefix(c.lastTopic, string(prefix)); !ok || rest != string(name) {

@@ -83,7 +83,7 @@ func (f *frame) leaveToRequests() {
 // add parses the header of the request at a position in the frame.
 func (b *batch) add(at, size int, arrived time.Time) error {
 	c, data := b.conn, b.frame.data[at:at+size:at+size]
-	key, version, _ := wire.PeekKey(data)
+	key, version := wire.PeekKey(data)
 	api := c.s.deps.Handlers.API(key)
 	if api == nil || !api.Serves(version) && key != apiVersionsKey && !handler.Legacy(key, version) {
 		return fmt.Errorf("%w: API %d version %d", wire.ErrMalformed, key, version)

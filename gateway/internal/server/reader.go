@@ -146,7 +146,7 @@ func (r *frameReader) peek(previous *string) (head, error) {
 		return head{}, wire.ErrMalformed
 	}
 	b := (*r.chunk)[r.from+sizeLength : r.to]
-	key, version, _ := wire.PeekKey(b)
+	key, version := wire.PeekKey(b)
 	n := clientIDAt + int(max(0, int16(binary.BigEndian.Uint16(b[wire.MinHeaderSize:]))))
 	if key == produceKey {
 		n += produceHeadSize
@@ -183,7 +183,7 @@ func (r *frameReader) next(ctx context.Context, f *frame, party memory.Party, li
 	r.from += sizeLength
 	r.large = size >= largeFrame
 	buffered := (*r.chunk)[r.from:r.to]
-	key, _, _ := wire.PeekKey(buffered)
+	key, _ := wire.PeekKey(buffered)
 	following, count := r.following(buffered, int(size), limit)
 	f.size, f.count = int(size), count
 	length := f.size + len(following)

@@ -1,9 +1,6 @@
 package wire
 
-import (
-	"encoding/binary"
-	"errors"
-)
+import "errors"
 
 // MinHeaderSize is the size of the shortest request header: API key, version and correlation id.
 const MinHeaderSize = 8
@@ -22,23 +19,21 @@ type Header struct {
 	Size int
 }
 
-// PeekKey reads the API key and version of a request without looking at the rest.
-func PeekKey(b []byte) (key, version int16, ok bool) {
-	if len(b) < 4 {
-		return 0, 0, false
-	}
-	return int16(binary.BigEndian.Uint16(b)), int16(binary.BigEndian.Uint16(b[2:])), true
+// PeekKey reads the API key and version of a request without looking at the rest. What is missing reads as zero.
+func PeekKey(b []byte) (key, version int16) {
+	r := NewReader(b)
+	return r.Int16(), r.Int16()
 }
 
 // ParseHeader reads a request header; flexible says whether it is of version 2, which ends with tagged fields. previous
 // is the last header of the connection: its client id string is used again when it is equal, which it nearly always is.
 func ParseHeader(b []byte, flexible bool, previous *string) (Header, error) {
 	var h Header
-	r := Reader{b: b}
+	r := NewReader(b)
 	h.Key, h.Version, h.CorrelationID = r.Int16(), r.Int16(), r.Int32()
 	if n := r.Int16(); n >= 0 {
 		id := r.Bytes(int(n))
-		if r.failed {
+		if r.Failed() {
 			return h, ErrMalformed
 		}
 		if previous != nil && *previous == string(id) {
@@ -49,9 +44,9 @@ func ParseHeader(b []byte, flexible bool, previous *string) (Header, error) {
 		}
 	}
 	r.SkipTags(flexible)
-	if r.failed {
+	if r.Failed() {
 		return h, ErrMalformed
 	}
-	h.Size = r.at
+	h.Size = r.Offset()
 	return h, nil
 }

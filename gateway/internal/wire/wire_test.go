@@ -43,7 +43,7 @@ func FuzzReader(f *testing.F) {
 			case 3:
 				r.Int64()
 			case 4:
-				r.UUID()
+				r.Uuid()
 			case 5:
 				r.Uvarint()
 			case 6:
