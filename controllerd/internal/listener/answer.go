@@ -10,16 +10,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/server"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/metadata"
-
-	"chancery.example/chancery.git/controllerd/internal/rules"
-	"chancery.example/chancery.git/controllerd/internal/server"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/lib/audit"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (
@@ -120,25 +119,9 @@ func (l *Listener) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 		return resp
 	}
 	for spec := range api.On(api.Controller) {
-		if l.apis[spec.Key] != nil {
-			resp.ApiKeys = append(resp.ApiKeys, spec.Advertised())
-		}
+		resp.ApiKeys = append(resp.ApiKeys, spec.Advertised())
 	}
-	for _, f := range rules.ControllerFeatures() {
-		if f.MinSupportedVersion > 0 || req.Version >= 4 {
-			resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
-				Name: f.Name, MinVersion: f.MinSupportedVersion, MaxVersion: f.MaxSupportedVersion,
-			})
-		}
-	}
-	for name, level := range state.Image.Features() {
-		if level > 0 {
-			resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
-				Name: name, MinVersionLevel: level, MaxVersionLevel: level,
-			})
-		}
-	}
-	resp.FinalizedFeaturesEpoch = state.Image.Offset()
+	feature.Advertise(resp, req.Version, state.Image.Features(), state.Image.Offset())
 	return resp
 }
 

@@ -87,8 +87,7 @@ func New(c Config) (*Listener, error) {
 		frames: ratelimit.NewBudget(budgetBytes), work: ratelimit.NewBudget(budgetBytes),
 		maxRequestBytes: node.Int("socket.request.max.bytes"), idleTimeout: node.Duration("connections.max.idle.ms"),
 	}
-	for key, r := range table() {
-		r.Spec = api.Lookup(key)
+	for _, r := range table() {
 		l.apis[r.Key] = &r
 	}
 	return l, nil

@@ -26,49 +26,28 @@ func here[Q kmsg.Request](answer func(l *Listener, req Q) kmsg.Response) func(*L
 	}
 }
 
-// table lists the APIs that a controller serves and advertises. Names and versions come from package api.
+// table has the APIs that package api puts on controller listeners. Those without a handler here go to the active controller.
 func table() map[kmsg.Key]route {
-	return map[kmsg.Key]route{
+	routes := map[kmsg.Key]route{
 		kmsg.SASLHandshake:                {answer: here((*Listener).outsideLogin)},
 		kmsg.SASLAuthenticate:             {answer: here((*Listener).outsideLogin)},
-		kmsg.AlterUserSCRAMCredentials:    {},
 		kmsg.DescribeUserSCRAMCredentials: {answer: here((*Listener).describeScramCredentials)},
-		kmsg.CreateDelegationToken:        {},
-		kmsg.RenewDelegationToken:         {},
-		kmsg.ExpireDelegationToken:        {},
 		kmsg.DescribeDelegationToken:      {answer: here((*Listener).describeTokens)},
 		kmsg.ApiVersions:                  {answer: here((*Listener).apiVersions)},
-		kmsg.CreateTopics:                 {},
-		kmsg.DeleteTopics:                 {},
 		kmsg.DescribeACLs:                 {answer: (*Listener).acls},
 		kmsg.CreateACLs:                   {answer: (*Listener).acls, forwards: true},
 		kmsg.DeleteACLs:                   {answer: (*Listener).acls, forwards: true},
 		kmsg.DescribeConfigs:              {answer: here((*Listener).describeConfigs)},
-		kmsg.AlterConfigs:                 {},
-		kmsg.CreatePartitions:             {},
-		kmsg.ElectLeaders:                 {},
-		kmsg.IncrementalAlterConfigs:      {},
-		kmsg.AlterPartitionAssignments:    {},
-		kmsg.ListPartitionReassignments:   {},
-		kmsg.AlterClientQuotas:            {},
 		kmsg.Vote:                         {answer: here((*Listener).vote)},
 		kmsg.BeginQuorumEpoch:             {answer: here((*Listener).beginQuorumEpoch)},
 		kmsg.EndQuorumEpoch:               {answer: here((*Listener).endQuorumEpoch)},
-		kmsg.DescribeQuorum:               {},
-		kmsg.AlterPartition:               {},
-		kmsg.UpdateFeatures:               {},
-		kmsg.Envelope:                     {},
 		kmsg.FetchSnapshot:                {answer: here((*Listener).fetchSnapshot)},
 		kmsg.DescribeCluster:              {answer: (*Listener).describeCluster},
-		kmsg.BrokerRegistration:           {},
-		kmsg.BrokerHeartbeat:              {},
-		kmsg.UnregisterBroker:             {},
-		kmsg.AllocateProducerIDs:          {},
-		kmsg.ControllerRegistration:       {},
-		kmsg.AssignReplicasToDirs:         {},
-		kmsg.AddRaftVoter:                 {},
-		kmsg.RemoveRaftVoter:              {},
-		kmsg.UpdateRaftVoter:              {},
-		kmsg.UnregisterController:         {},
 	}
+	for spec := range api.On(api.Controller) {
+		r := routes[kmsg.Key(spec.Key)]
+		r.Spec = spec
+		routes[kmsg.Key(spec.Key)] = r
+	}
+	return routes
 }

@@ -3,8 +3,6 @@ package handler
 import (
 	"context"
 	"regexp"
-	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -58,25 +56,7 @@ func (h *Handlers) apiVersionsFor(_ context.Context, r *Request, req *kmsg.ApiVe
 	for i := range h.apis {
 		resp.ApiKeys = append(resp.ApiKeys, h.apis[i].Advertised())
 	}
-	for _, f := range feature.All() {
-		if f.Min > 0 || req.Version >= 4 {
-			resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
-				Name: f.Name, MinVersion: f.Min, MaxVersion: f.Max,
-			})
-		}
-	}
-	for name, level := range img.Features() {
-		if level == 0 {
-			continue
-		}
-		resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
-			Name: name, MinVersionLevel: level, MaxVersionLevel: level,
-		})
-	}
-	slices.SortFunc(resp.FinalizedFeatures, func(a, b kmsg.ApiVersionsResponseFinalizedFeature) int {
-		return strings.Compare(a.Name, b.Name)
-	})
-	resp.FinalizedFeaturesEpoch = img.Offset()
+	feature.Advertise(resp, req.Version, img.Features(), img.Offset())
 	return resp, nil
 }
 

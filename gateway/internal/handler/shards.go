@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"reflect"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
@@ -120,27 +122,46 @@ func coordinatorCode(err error) errcode.Code {
 	}
 }
 
-// toGroup builds a Handle for a request about one group: it goes to the group's coordinator, unchanged, and so does the response
-// back. The function group finds the group's name.
-func toGroup[Q kmsg.Request](group func(Q) string) handleFunc {
-	return toShard(metadata.GroupShard, group)
+// toGroup sends a request about one group to the group's coordinator, unchanged, and so the response back.
+func (h *Handlers) toGroup(ctx context.Context, r *Request, q kmsg.Request) (*wire.Message, error) {
+	return h.toShard(ctx, r, metadata.GroupShard, q), nil
+}
+
+// toShareGroup is toGroup for requests that initialize share state, and so need __share_group_state to exist.
+func (h *Handlers) toShareGroup(ctx context.Context, r *Request, q kmsg.Request) (*wire.Message, error) {
+	if h.Image().FeatureLevel(feature.ShareVersion) > 0 {
+		h.shardTopic(ctx, r, metadata.ShareShard)
+	}
+	return h.toGroup(ctx, r, q)
 }
 
 // toTransaction is toGroup for a request about one transactional id.
-func toTransaction[Q kmsg.Request](id func(Q) string) handleFunc {
-	return toShard(metadata.TransactionShard, id)
+func (h *Handlers) toTransaction(ctx context.Context, r *Request, q kmsg.Request) (*wire.Message, error) {
+	return h.toShard(ctx, r, metadata.TransactionShard, q), nil
 }
 
-func toShard[Q kmsg.Request](kind metadata.ShardKind, id func(Q) string) handleFunc {
-	return decoding(func(h *Handlers, ctx context.Context, r *Request, q Q) (*wire.Message, error) {
-		began := h.Now()
-		reply, err := h.askShard(ctx, r, kind, id(q))
-		r.Waited += h.Now().Sub(began)
-		if err != nil {
-			return h.encode(r, api.ErrorResponse(q, coordinatorCode(err).WithMessage())), nil
-		}
-		return h.passOn(r, reply.GetBody()), nil
-	})
+func (h *Handlers) toShard(ctx context.Context, r *Request, kind metadata.ShardKind, q kmsg.Request) *wire.Message {
+	began := h.Now()
+	reply, err := h.askShard(ctx, r, kind, idOf(kind, q))
+	r.Waited += h.Now().Sub(began)
+	if err != nil {
+		return h.encode(r, api.ErrorResponse(q, coordinatorCode(err).WithMessage()))
+	}
+	return h.passOn(r, reply.GetBody())
+}
+
+// idOf returns the group id or the transactional id of a request, or of an entry in the list of a request or a response.
+func idOf(kind metadata.ShardKind, message any) string {
+	v := reflect.ValueOf(message).Elem()
+	switch {
+	case v.Kind() == reflect.String:
+		return v.String()
+	case kind == metadata.TransactionShard:
+		return v.FieldByName("TransactionalID").String()
+	case v.FieldByName("Group").IsValid():
+		return v.FieldByName("Group").String()
+	}
+	return v.FieldByName("GroupID").String()
 }
 
 // shardPart is the part of a request that is for the groups or transactional ids of one shard.
@@ -178,9 +199,9 @@ func (h *Handlers) splitByShard(ctx context.Context, r *Request, kind metadata.S
 
 // askShards sends each shard its part of a request about several ids, concurrently. The function body encodes the request for the ids
 // at some indexes, and take reads its response, on one goroutine at a time. The result is that of itemCodes.
-func askShards[S kmsg.Response](
+func askShards(
 	ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, ids []string,
-	body func(indexes []int) []byte, take func(indexes []int, resp S) error,
+	body func(indexes []int) []byte, take func(indexes []int, resp kmsg.Response) error,
 ) []errcode.Code {
 	parts, began := h.splitByShard(ctx, r, kind, ids), h.Now()
 	var taking sync.Mutex
@@ -191,25 +212,21 @@ func askShards[S kmsg.Response](
 		if p.err = cmp.Or(err, resp.ReadFrom(reply)); p.err == nil {
 			taking.Lock()
 			defer taking.Unlock()
-			p.err = take(p.items, resp.(S))
+			p.err = take(p.items, resp)
 		}
 	})
 	r.Waited += h.Now().Sub(began)
 	return itemCodes(len(ids), parts)
 }
 
-// request is a pointer to a request of kmsg.
-type request[Q any] interface {
-	*Q
-	kmsg.Request
-}
-
-// subset returns a copy of a request that has only some of all items.
-func subset[Q any, PQ request[Q], I any](req PQ, items func(PQ) *[]I, all []I, indexes ...int) PQ {
-	part := PQ(new(*req))
-	*items(part) = nil
+// subset returns a copy of a request whose list has only some of all items.
+func subset[I any](req kmsg.Request, all []I, indexes ...int) kmsg.Request {
+	part := kmsg.RequestForKey(req.Key())
+	reflect.ValueOf(part).Elem().Set(reflect.ValueOf(req).Elem())
+	items := api.ListOf[I](part)
+	*items = nil
 	for _, i := range indexes {
-		*items(part) = append(*items(part), all[i])
+		*items = append(*items, all[i])
 	}
 	return part
 }
@@ -232,24 +249,21 @@ func itemCodes(n int, parts []shardPart) []errcode.Code {
 	return codes
 }
 
-// perItem is perID for an API whose coordinators answer each item, in its position. failed builds the result of an item without one.
-func perItem[Q any, PQ request[Q], S kmsg.Response, I, R any](
-	ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, req PQ,
-	items func(PQ) *[]I, itemID func(*I) string, results func(S) *[]R, failed func(*I, errcode.Code) R,
-) (kmsg.Response, error) {
-	all := *items(req)
+// perItem is perID for an API whose coordinators answer each item, in its position.
+func perItem[I, R any](ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, req kmsg.Request) kmsg.Response {
+	all := *api.ListOf[I](req)
 	ids := make([]string, len(all))
 	for i := range all {
-		ids[i] = itemID(&all[i])
+		ids[i] = idOf(kind, &all[i])
 	}
 	answers := make([]*R, len(all))
 	codes := askShards(ctx, h, r, kind, ids, func(indexes []int) []byte {
 		if len(indexes) == len(all) {
 			return r.Body
 		}
-		return subset(req, items, all, indexes...).AppendTo(nil)
-	}, func(indexes []int, resp S) error {
-		got := *results(resp)
+		return subset(req, all, indexes...).AppendTo(nil)
+	}, func(indexes []int, resp kmsg.Response) error {
+		got := *api.ListOf[R](resp)
 		if len(got) != len(indexes) {
 			return fmt.Errorf("answer to %s with %d items, not %d", kmsg.NameForKey(r.Key), len(got), len(indexes))
 		}
@@ -258,12 +272,13 @@ func perItem[Q any, PQ request[Q], S kmsg.Response, I, R any](
 		}
 		return nil
 	})
-	resp := req.ResponseKind().(S)
+	resp := req.ResponseKind()
+	results := api.ListOf[R](resp)
 	for i, code := range codes {
 		if answers[i] == nil {
-			answers[i] = new(failed(&all[i], code))
+			answers[i] = new(api.ErrorResult[R](all[i], code.Err()))
 		}
-		*results(resp) = append(*results(resp), *answers[i])
+		*results = append(*results, *answers[i])
 	}
-	return resp, nil
+	return resp
 }

@@ -22,10 +22,6 @@ const (
 	streamsTopicsWait = 2 * time.Second
 )
 
-func topologyDescriptionGroup(q *kmsg.StreamsGroupTopologyDescriptionUpdateRequest) string {
-	return q.Group
-}
-
 // streamsGroupHeartbeat forwards a heartbeat and creates the internal topics that the coordinator finds missing.
 func (h *Handlers) streamsGroupHeartbeat(ctx context.Context, r *Request, req *kmsg.StreamsGroupHeartbeatRequest) (kmsg.Response, error) {
 	began := h.Now()

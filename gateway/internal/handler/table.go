@@ -1,44 +1,45 @@
 package handler
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
 
 // table binds a handler to every API that a gateway serves and advertises. Names and versions come from package api.
 func table() map[kmsg.Key]API {
-	return map[kmsg.Key]API{
+	type shareOffsetsItem = kmsg.DescribeShareGroupOffsetsRequestGroup
+	type shareOffsetsResult = kmsg.DescribeShareGroupOffsetsResponseGroup
+	type transactionState = kmsg.DescribeTransactionsResponseTransactionState
+	handlers := map[kmsg.Key]API{
 		kmsg.Produce:                      {Order: producesOrder, Batched: true, HandleBatch: (*Handlers).produce},
 		kmsg.Fetch:                        {Order: fetchesOrder, EndsOnDrain: true, HandleBatch: (*Handlers).fetch},
 		kmsg.ListOffsets:                  {Handle: on((*Handlers).listOffsets)},
 		kmsg.Metadata:                     {Handle: on((*Handlers).metadata)},
 		kmsg.OffsetCommit:                 {Batched: true, HandleBatch: (*Handlers).offsetCommits},
-		kmsg.OffsetFetch:                  {Handle: (*Handlers).offsetFetch},
+		kmsg.OffsetFetch:                  {Handle: decoding((*Handlers).offsetFetch)},
 		kmsg.FindCoordinator:              {Handle: on((*Handlers).findCoordinator)},
-		kmsg.JoinGroup:                    {EndsOnDrain: true, Handle: toGroup(joinGroupGroup)},
-		kmsg.Heartbeat:                    {Handle: toGroup(heartbeatGroup)},
-		kmsg.LeaveGroup:                   {Handle: toGroup(leaveGroupGroup)},
-		kmsg.SyncGroup:                    {EndsOnDrain: true, Handle: toGroup(syncGroupGroup)},
-		kmsg.DescribeGroups:               {Handle: on((*Handlers).describeGroups)},
+		kmsg.JoinGroup:                    {EndsOnDrain: true, Handle: decoding((*Handlers).toGroup)},
+		kmsg.Heartbeat:                    {Handle: decoding((*Handlers).toGroup)},
+		kmsg.LeaveGroup:                   {Handle: decoding((*Handlers).toGroup)},
+		kmsg.SyncGroup:                    {EndsOnDrain: true, Handle: decoding((*Handlers).toGroup)},
+		kmsg.DescribeGroups:               {Handle: perID[string, kmsg.DescribeGroupsResponseGroup](metadata.GroupShard)},
 		kmsg.ListGroups:                   {Handle: on((*Handlers).listGroups)},
 		kmsg.SASLHandshake:                {Handle: on((*Handlers).outsideLogin)},
 		kmsg.SASLAuthenticate:             {Handle: on((*Handlers).outsideLogin)},
-		kmsg.AlterUserSCRAMCredentials:    {Handle: decoding((*Handlers).toController)},
 		kmsg.DescribeUserSCRAMCredentials: {Handle: scanning(on((*Handlers).describeScramCredentials))},
-		kmsg.CreateDelegationToken:        {Handle: decoding((*Handlers).toController)},
-		kmsg.RenewDelegationToken:         {Handle: decoding((*Handlers).toController)},
-		kmsg.ExpireDelegationToken:        {Handle: decoding((*Handlers).toController)},
 		kmsg.DescribeDelegationToken:      {Handle: scanning(on((*Handlers).describeTokens))},
 		kmsg.DescribeClientQuotas:         {Handle: scanning(on((*Handlers).describeClientQuotas))},
-		kmsg.AlterClientQuotas:            {Handle: decoding((*Handlers).toController)},
 		kmsg.ApiVersions:                  {Handle: (*Handlers).apiVersions},
-		kmsg.CreateTopics:                 {Handle: decoding((*Handlers).toController)},
-		kmsg.DeleteTopics:                 {Handle: decoding((*Handlers).toController)},
 		kmsg.DeleteRecords:                {Handle: on((*Handlers).deleteRecords)},
 		kmsg.InitProducerID:               {Handle: on((*Handlers).initProducerID)},
 		kmsg.OffsetForLeaderEpoch:         {Handle: on((*Handlers).offsetForLeaderEpoch)},
-		kmsg.AddPartitionsToTxn:           {Handle: (*Handlers).addPartitionsToTxn},
-		kmsg.AddOffsetsToTxn:              {Handle: (*Handlers).addOffsetsToTxn},
-		kmsg.EndTxn:                       {Handle: toTransaction(endTxnID)},
+		kmsg.AddPartitionsToTxn:           {Handle: decoding((*Handlers).addPartitionsToTxn)},
+		kmsg.AddOffsetsToTxn:              {Handle: decoding((*Handlers).addOffsetsToTxn)},
+		kmsg.EndTxn:                       {Handle: decoding((*Handlers).toTransaction)},
 		kmsg.WriteTxnMarkers:              {Handle: on((*Handlers).writeTxnMarkers)},
-		kmsg.TxnOffsetCommit:              {Handle: toGroup(txnOffsetCommitGroup)},
+		kmsg.TxnOffsetCommit:              {Handle: decoding((*Handlers).toGroup)},
 		kmsg.DescribeACLs:                 {Handle: scanning(decoding((*Handlers).acls))},
 		kmsg.CreateACLs:                   {Handle: decoding((*Handlers).acls)},
 		kmsg.DeleteACLs:                   {Handle: decoding((*Handlers).acls)},
@@ -46,39 +47,29 @@ func table() map[kmsg.Key]API {
 		kmsg.AlterConfigs:                 {Handle: on((*Handlers).alterConfigs)},
 		kmsg.AlterReplicaLogDirs:          {Handle: on((*Handlers).alterReplicaLogDirs)},
 		kmsg.DescribeLogDirs:              {Handle: on((*Handlers).describeLogDirs)},
-		kmsg.CreatePartitions:             {Handle: decoding((*Handlers).toController)},
 		kmsg.DeleteGroups:                 {Handle: on((*Handlers).deleteGroups)},
-		kmsg.ElectLeaders:                 {Handle: decoding((*Handlers).toController)},
 		kmsg.IncrementalAlterConfigs:      {Handle: on((*Handlers).incrementalAlterConfigs)},
-		kmsg.AlterPartitionAssignments:    {Handle: decoding((*Handlers).toController)},
-		kmsg.ListPartitionReassignments:   {Handle: decoding((*Handlers).toController)},
-		kmsg.OffsetDelete:                 {Handle: toGroup(offsetDeleteGroup)},
-		kmsg.DescribeQuorum:               {Handle: decoding((*Handlers).toController)},
-		kmsg.UpdateFeatures:               {Handle: decoding((*Handlers).toController)},
+		kmsg.OffsetDelete:                 {Handle: decoding((*Handlers).toGroup)},
 		kmsg.DescribeCluster:              {Handle: on((*Handlers).describeCluster)},
 		kmsg.DescribeProducers:            {Handle: on((*Handlers).describeProducers)},
-		kmsg.UnregisterBroker:             {Handle: decoding((*Handlers).toController)},
-		kmsg.DescribeTransactions:         {Handle: on((*Handlers).describeTransactions)},
+		kmsg.DescribeTransactions:         {Handle: perID[string, transactionState](metadata.TransactionShard)},
 		kmsg.ListTransactions:             {Handle: on((*Handlers).listTransactions)},
-		kmsg.ConsumerGroupHeartbeat:       {Handle: toGroup(consumerHeartbeatGroup)},
-		kmsg.ConsumerGroupDescribe:        {Handle: on((*Handlers).consumerGroupDescribe)},
+		kmsg.ConsumerGroupHeartbeat:       {Handle: decoding((*Handlers).toGroup)},
+		kmsg.ConsumerGroupDescribe:        {Handle: perID[string, kmsg.ConsumerGroupDescribeResponseGroup](metadata.GroupShard)},
 		kmsg.GetTelemetrySubscriptions:    {Handle: on((*Handlers).getTelemetrySubscriptions)},
 		kmsg.PushTelemetry:                {Handle: on((*Handlers).pushTelemetry)},
 		kmsg.ListConfigResources:          {Handle: scanning(on((*Handlers).listConfigResources))},
 		kmsg.DescribeTopicPartitions:      {Handle: scanning(on((*Handlers).describeTopicPartitions))},
-		kmsg.AddRaftVoter:                 {Handle: decoding((*Handlers).toController)},
-		kmsg.RemoveRaftVoter:              {Handle: decoding((*Handlers).toController)},
-		kmsg.UnregisterController:         {Handle: decoding((*Handlers).toController)},
 
-		kmsg.ShareGroupHeartbeat:       {Handle: toShareGroup(shareHeartbeatGroup)},
-		kmsg.ShareGroupDescribe:        {Handle: on((*Handlers).shareGroupDescribe)},
-		kmsg.DescribeShareGroupOffsets: {Handle: on((*Handlers).describeShareGroupOffsets)},
-		kmsg.AlterShareGroupOffsets:    {Handle: toShareGroup(alterShareOffsetsGroup)},
-		kmsg.DeleteShareGroupOffsets:   {Handle: toGroup(deleteShareOffsetsGroup)},
+		kmsg.ShareGroupHeartbeat:       {Handle: decoding((*Handlers).toShareGroup)},
+		kmsg.ShareGroupDescribe:        {Handle: perID[string, kmsg.ShareGroupDescribeResponseGroup](metadata.GroupShard)},
+		kmsg.DescribeShareGroupOffsets: {Handle: perID[shareOffsetsItem, shareOffsetsResult](metadata.GroupShard)},
+		kmsg.AlterShareGroupOffsets:    {Handle: decoding((*Handlers).toShareGroup)},
+		kmsg.DeleteShareGroupOffsets:   {Handle: decoding((*Handlers).toGroup)},
 
 		kmsg.StreamsGroupHeartbeat:                 {Handle: on((*Handlers).streamsGroupHeartbeat)},
-		kmsg.StreamsGroupDescribe:                  {Handle: on((*Handlers).streamsGroupDescribe)},
-		kmsg.StreamsGroupTopologyDescriptionUpdate: {Handle: toGroup(topologyDescriptionGroup)},
+		kmsg.StreamsGroupDescribe:                  {Handle: perID[string, kmsg.StreamsGroupDescribeResponseGroup](metadata.GroupShard)},
+		kmsg.StreamsGroupTopologyDescriptionUpdate: {Handle: decoding((*Handlers).toGroup)},
 		kmsg.ShareFetch:                            {Order: watchedOrder, EndsOnDrain: true, Handle: decoding((*Handlers).shareFetch)},
 		kmsg.ShareAcknowledge:                      {Handle: on((*Handlers).shareAcknowledge)},
 		kmsg.InitializeShareGroupState:             {Handle: on((*Handlers).shareState)},
@@ -87,4 +78,11 @@ func table() map[kmsg.Key]API {
 		kmsg.DeleteShareGroupState:                 {Handle: on((*Handlers).shareState)},
 		kmsg.ReadShareGroupStateSummary:            {Handle: on((*Handlers).shareState)},
 	}
+	// The other APIs that both kinds of listener have are the active controller's.
+	for spec := range api.On(api.Broker) {
+		if _, own := handlers[kmsg.Key(spec.Key)]; !own && spec.On&api.Controller != 0 {
+			handlers[kmsg.Key(spec.Key)] = API{Handle: decoding((*Handlers).toController)}
+		}
+	}
+	return handlers
 }

@@ -20,59 +20,21 @@ import (
 // addPartitionsSeveral is the first version of AddPartitionsToTxn that is about several transactions.
 const addPartitionsSeveral = 4
 
-func (h *Handlers) addPartitionsToTxn(ctx context.Context, r *Request) (*wire.Message, error) {
+func (h *Handlers) addPartitionsToTxn(ctx context.Context, r *Request, q *kmsg.AddPartitionsToTxnRequest) (*wire.Message, error) {
 	if r.Version < addPartitionsSeveral {
-		return toTransaction(addPartitionsID)(h, ctx, r)
+		return h.toTransaction(ctx, r, q)
 	}
-	return on((*Handlers).addPartitionsToTxns)(h, ctx, r)
-}
-
-func addPartitionsID(q *kmsg.AddPartitionsToTxnRequest) string { return q.TransactionalID }
-
-// addPartitionsToTxns sends each shard its transactions.
-func (h *Handlers) addPartitionsToTxns(ctx context.Context, r *Request, q *kmsg.AddPartitionsToTxnRequest) (kmsg.Response, error) {
 	type transaction = kmsg.AddPartitionsToTxnRequestTransaction
 	type result = kmsg.AddPartitionsToTxnResponseTransaction
-	return perItem(ctx, h, r, metadata.TransactionShard, q,
-		func(q *kmsg.AddPartitionsToTxnRequest) *[]transaction { return &q.Transactions },
-		func(t *transaction) string { return t.TransactionalID },
-		func(s *kmsg.AddPartitionsToTxnResponse) *[]result { return &s.Transactions }, failedTransaction)
-}
-
-func failedTransaction(t *kmsg.AddPartitionsToTxnRequestTransaction, code errcode.Code) kmsg.AddPartitionsToTxnResponseTransaction {
-	out := kmsg.AddPartitionsToTxnResponseTransaction{TransactionalID: t.TransactionalID}
-	for _, topic := range t.Topics {
-		o := kmsg.AddPartitionsToTxnResponseTransactionTopic{Topic: topic.Topic}
-		for _, p := range topic.Partitions {
-			o.Partitions = append(o.Partitions, kmsg.AddPartitionsToTxnResponseTransactionTopicPartition{Partition: p, ErrorCode: int16(code)})
-		}
-		out.Topics = append(out.Topics, o)
-	}
-	return out
+	return h.encode(r, perItem[transaction, result](ctx, h, r, metadata.TransactionShard, q)), nil
 }
 
 // addOffsetsToTxn adds a group to a transaction, by the partition of the offsets topic that it is in: so there must be one.
-func (h *Handlers) addOffsetsToTxn(ctx context.Context, r *Request) (*wire.Message, error) {
+func (h *Handlers) addOffsetsToTxn(ctx context.Context, r *Request, q *kmsg.AddOffsetsToTxnRequest) (*wire.Message, error) {
 	if h.shardTopic(ctx, r, metadata.GroupShard) == nil {
-		return h.encode(r, api.ErrorResponse(kmsg.NewPtrAddOffsetsToTxnRequest(), errcode.CoordinatorNotAvailable.Err())), nil
+		return h.encode(r, api.ErrorResponse(q, errcode.CoordinatorNotAvailable.Err())), nil
 	}
-	return toTransaction(addOffsetsID)(h, ctx, r)
-}
-
-func addOffsetsID(q *kmsg.AddOffsetsToTxnRequest) string { return q.TransactionalID }
-
-func endTxnID(q *kmsg.EndTxnRequest) string { return q.TransactionalID }
-
-func txnOffsetCommitGroup(q *kmsg.TxnOffsetCommitRequest) string { return q.Group }
-
-// DescribeTransactions (65): each id is described by the coordinator that has it.
-func (h *Handlers) describeTransactions(ctx context.Context, r *Request, q *kmsg.DescribeTransactionsRequest) (kmsg.Response, error) {
-	return perID(ctx, h, r, metadata.TransactionShard, q,
-		func(q *kmsg.DescribeTransactionsRequest) *[]string { return &q.TransactionalIDs }, plainID,
-		func(s *kmsg.DescribeTransactionsResponse) *[]kmsg.DescribeTransactionsResponseTransactionState {
-			return &s.TransactionStates
-		},
-		func(t *kmsg.DescribeTransactionsResponseTransactionState) string { return t.TransactionalID })
+	return h.toTransaction(ctx, r, q)
 }
 
 // ListTransactions (66): the transactions of a node, or of the cluster where the client has not said which node it means.

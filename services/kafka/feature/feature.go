@@ -3,7 +3,12 @@
 // It owns names, ranges and defaults. It must never know which level a cluster has finalized: that is in the metadata image.
 package feature
 
-import "slices"
+import (
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
 
 // The names of the features.
 const (
@@ -59,4 +64,23 @@ func Bootstrap() []Spec {
 // LossyDowngrade reports whether lowering metadata.version crosses a level that added records or fields.
 func LossyDowngrade(from, to int16) bool {
 	return slices.ContainsFunc([]int16{8, 11, 13, 14, 15, 17, 23, 30, 32, 33}, func(v int16) bool { return v > to && v <= from })
+}
+
+// Advertise adds the supported levels to an ApiVersions response, and those that a cluster has finalized at a metadata offset.
+func Advertise(resp *kmsg.ApiVersionsResponse, version int16, finalized map[string]int16, offset int64) {
+	for _, f := range All() {
+		if f.Min > 0 || version >= 4 {
+			resp.SupportedFeatures = append(resp.SupportedFeatures, kmsg.ApiVersionsResponseSupportedFeature{
+				Name: f.Name, MinVersion: f.Min, MaxVersion: f.Max,
+			})
+		}
+	}
+	for _, name := range slices.Sorted(maps.Keys(finalized)) {
+		if level := finalized[name]; level > 0 {
+			resp.FinalizedFeatures = append(resp.FinalizedFeatures, kmsg.ApiVersionsResponseFinalizedFeature{
+				Name: name, MinVersionLevel: level, MaxVersionLevel: level,
+			})
+		}
+	}
+	resp.FinalizedFeaturesEpoch = offset
 }
