@@ -6,20 +6,15 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
+
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // compactEvery drops the history that heartbeats and truncation leave behind. Compaction affects every user of an etcd, so one
 // interval of history is kept for the others' watches.
 func (e *External) compactEvery(ctx context.Context, interval time.Duration) {
-	ticker := time.NewTicker(interval)
-	defer ticker.Stop()
 	var previous int64
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for lifecycle.Sleep(ctx, interval) == nil {
 		e.mu.Lock()
 		active, revision := e.own != nil, e.revision
 		e.mu.Unlock()

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
 	"go.etcd.io/etcd/server/v3/etcdserver/api/v3client"
 	"go.etcd.io/etcd/server/v3/features"
@@ -177,7 +178,7 @@ func Start(c Config) (*Member, error) {
 		client:  v3client.New(m.etcd.Server),
 		prefix:  embeddedPrefix,
 		id:      c.ID,
-		read:    serializable(),
+		read:    []clientv3.OpOption{clientv3.WithSerializable()},
 		compact: true,
 		reclaim: m.makeRoom,
 		fail:    m.fail,
@@ -188,10 +189,10 @@ func Start(c Config) (*Member, error) {
 	if err := m.servePeers(c, config.AdvertisePeerUrls[0].Host); err != nil {
 		return nil, errors.Join(err, lifecycle.Abort(context.Background(), m.Close))
 	}
-	m.watchers.Go(func() { m.announce(identity{c.ID, c.DirectoryID}, config.AdvertisePeerUrls[0].String()) })
+	m.watchers.Go(func() { m.announce(running, identity{c.ID, c.DirectoryID}, config.AdvertisePeerUrls[0].String()) })
 	m.watchers.Go(m.watchLeader)
 	m.watchers.Go(func() { m.confirm(running) })
-	m.watchers.Go(m.watchSize)
+	m.watchers.Go(func() { m.watchSize(running) })
 	m.watchers.Go(m.watchEnd)
 	m.watchers.Go(func() { m.watchVoters(running, c.Identity) })
 	if c.ReserveBytes > 0 {
@@ -304,15 +305,8 @@ func (m *Member) watchEnd() {
 }
 
 // watchSize defragments the database before it reaches the quota, which counts free pages too.
-func (m *Member) watchSize() {
-	ticker := time.NewTicker(defragCheck)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-m.stop:
-			return
-		}
+func (m *Member) watchSize(ctx context.Context) {
+	for lifecycle.Tick(ctx, defragCheck) == nil {
 		backend := m.etcd.Server.Backend()
 		size, used := backend.Size(), backend.SizeInUse()
 		if size > m.quota/10*8 && used < size/2 {
@@ -386,10 +380,8 @@ func (m *Member) leave() {
 		defer close(done)
 		_ = m.etcd.Server.TryTransferLeadershipOnShutdown() // On failure, the others elect a leader shortly afterwards.
 	}()
-	t := time.NewTimer(leaveTimeout)
-	defer t.Stop()
 	select {
 	case <-done:
-	case <-t.C:
+	case <-time.After(leaveTimeout):
 	}
 }

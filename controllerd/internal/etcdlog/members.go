@@ -1,10 +1,12 @@
 package etcdlog
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -14,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -34,7 +37,7 @@ func (s *store) identityKey(member uint64) string {
 }
 
 // announce stores this member's identity and address as soon as there is a quorum.
-func (m *Member) announce(self identity, ownURL string) {
+func (m *Member) announce(running context.Context, self identity, ownURL string) {
 	for {
 		ctx, cancel := context.WithTimeout(context.Background(), withdrawTimeout)
 		err := m.putIdentity(ctx, uint64(m.etcd.Server.MemberID()), self)
@@ -42,14 +45,7 @@ func (m *Member) announce(self identity, ownURL string) {
 			err = m.updateAddress(ctx, ownURL)
 		}
 		cancel()
-		if err == nil {
-			return
-		}
-		t := time.NewTimer(membershipPause)
-		select {
-		case <-t.C:
-		case <-m.stop:
-			t.Stop()
+		if err == nil || lifecycle.Sleep(running, membershipPause) != nil {
 			return
 		}
 	}
@@ -123,7 +119,8 @@ func (m *Member) Voters(ctx context.Context) ([]metalog.Voter, error) {
 			voters = append(voters, metalog.Voter{ID: e.who.ID, DirectoryID: e.who.DirectoryID, Leader: e.ID == leader})
 		}
 	}
-	return sortVoters(voters), nil
+	slices.SortFunc(voters, func(a, b metalog.Voter) int { return cmp.Compare(a.ID, b.ID) })
+	return voters, nil
 }
 
 // Members returns the member list that a joining member needs.
@@ -190,11 +187,7 @@ func (m *Member) persist(ctx context.Context, change func() error) error {
 		if err == nil || errors.Is(err, rpctypes.ErrPeerURLExist) || errors.Is(err, rpctypes.ErrMemberExist) || errors.Is(err, rpctypes.ErrMemberNotFound) {
 			return err
 		}
-		t := time.NewTimer(membershipPause)
-		select {
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		if lifecycle.Sleep(ctx, membershipPause) != nil {
 			return errors.Join(err, ctx.Err())
 		}
 	}

@@ -11,16 +11,16 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/feed"
+	"chancery.example/chancery.git/controllerd/internal/metalog"
+	"chancery.example/chancery.git/controllerd/internal/rules"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
-
-	"chancery.example/chancery.git/controllerd/internal/feed"
-	"chancery.example/chancery.git/controllerd/internal/metalog"
-	"chancery.example/chancery.git/controllerd/internal/rules"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -68,16 +68,12 @@ func (j *joiners) all(now time.Time) map[int32]joiner {
 
 // await waits until a controller has asked to join.
 func (j *joiners) await(ctx context.Context, id int32, directoryID uuid.UUID) (joiner, error) {
-	ticker := time.NewTicker(joinerPoll)
-	defer ticker.Stop()
 	for {
 		if who, ok := j.all(time.Now())[id]; ok && who.directoryID == directoryID {
 			return who, nil
 		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return joiner{}, ctx.Err()
+		if err := lifecycle.Sleep(ctx, joinerPoll); err != nil {
+			return joiner{}, err
 		}
 	}
 }

@@ -220,7 +220,7 @@ func (f *appendFrame) share(payload mem.BufferSlice) error {
 	return nil
 }
 
-func (f *appendFrame) number(protowire.Number, uint64) error { return nil }
+func (f *appendFrame) number(protowire.Number, uint64) {}
 
 func (f *appendFrame) bytes(field protowire.Number, b []byte) error {
 	if field != 1 {
@@ -245,7 +245,7 @@ type appendDecoder struct {
 	partition appendPartitionDecoder
 }
 
-func (d *appendDecoder) number(field protowire.Number, v uint64) error {
+func (d *appendDecoder) number(field protowire.Number, v uint64) {
 	switch field {
 	case 1:
 		d.id = v
@@ -268,7 +268,6 @@ func (d *appendDecoder) number(field protowire.Number, v uint64) error {
 	case relayField:
 		d.req.Chain = v
 	}
-	return nil
 }
 
 func (d *appendDecoder) bytes(field protowire.Number, b []byte) error {
@@ -294,7 +293,7 @@ type appendPartitionDecoder struct {
 	size int32
 }
 
-func (d *appendPartitionDecoder) number(field protowire.Number, v uint64) error {
+func (d *appendPartitionDecoder) number(field protowire.Number, v uint64) {
 	switch field {
 	case 2:
 		d.Partition = int32(v)
@@ -307,7 +306,6 @@ func (d *appendPartitionDecoder) number(field protowire.Number, v uint64) error 
 	case 6:
 		d.StartOffset = int64(v)
 	}
-	return nil
 }
 
 func (d *appendPartitionDecoder) bytes(field protowire.Number, b []byte) error {
@@ -391,11 +389,10 @@ func (f *appendResultFrame) UnmarshalBuffers(data mem.BufferSlice) error {
 	return err
 }
 
-func (f *appendResultFrame) number(field protowire.Number, v uint64) error {
+func (f *appendResultFrame) number(field protowire.Number, v uint64) {
 	if field == 2 {
 		f.creditBytes = int64(v)
 	}
-	return nil
 }
 
 func (f *appendResultFrame) bytes(field protowire.Number, b []byte) error {
@@ -409,11 +406,10 @@ func (f *appendResultFrame) bytes(field protowire.Number, b []byte) error {
 // appendResultDecoder reads one AppendResult.
 type appendResultDecoder numberedResult
 
-func (d *appendResultDecoder) number(field protowire.Number, v uint64) error {
+func (d *appendResultDecoder) number(field protowire.Number, v uint64) {
 	if field == 1 {
 		d.id = v
 	}
-	return nil
 }
 
 func (d *appendResultDecoder) bytes(field protowire.Number, b []byte) error {
@@ -428,7 +424,7 @@ func (d *appendResultDecoder) bytes(field protowire.Number, b []byte) error {
 // partitionAppendResultDecoder reads one AppendPartitionResult.
 type partitionAppendResultDecoder storage.PartitionAppendResult
 
-func (d *partitionAppendResultDecoder) number(field protowire.Number, v uint64) error {
+func (d *partitionAppendResultDecoder) number(field protowire.Number, v uint64) {
 	switch field {
 	case 2:
 		d.Partition = int32(v)
@@ -455,7 +451,6 @@ func (d *partitionAppendResultDecoder) number(field protowire.Number, v uint64) 
 	case relayField:
 		d.Unresolved = protowire.DecodeBool(v)
 	}
-	return nil
 }
 
 func (d *partitionAppendResultDecoder) bytes(field protowire.Number, b []byte) error {
@@ -477,11 +472,10 @@ func (d *partitionAppendResultDecoder) bytes(field protowire.Number, b []byte) e
 // recordErrorDecoder reads one RecordError.
 type recordErrorDecoder storage.RecordError
 
-func (d *recordErrorDecoder) number(field protowire.Number, v uint64) error {
+func (d *recordErrorDecoder) number(field protowire.Number, v uint64) {
 	if field == 1 {
 		d.BatchIndex = int32(v)
 	}
-	return nil
 }
 
 func (d *recordErrorDecoder) bytes(field protowire.Number, b []byte) error {

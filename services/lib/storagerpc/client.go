@@ -14,6 +14,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/fdbudget"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
@@ -148,15 +149,8 @@ func (c *Client) closeConns() error {
 // watch expires requests that the node has left unanswered for too long.
 func (c *Client) watch(ctx context.Context) {
 	defer close(c.stopped)
-	ticks := time.NewTicker(watchInterval)
-	defer ticks.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case now := <-ticks.C:
-			c.appends.expire(now)
-		}
+	for lifecycle.Sleep(ctx, watchInterval) == nil {
+		c.appends.expire(time.Now())
 	}
 }
 

@@ -91,7 +91,7 @@ func (f *fetchFrame) UnmarshalBuffers(data mem.BufferSlice) error {
 	return err
 }
 
-func (f *fetchFrame) number(field protowire.Number, v uint64) error {
+func (f *fetchFrame) number(field protowire.Number, v uint64) {
 	switch field {
 	case 1:
 		f.id = v
@@ -120,7 +120,6 @@ func (f *fetchFrame) number(field protowire.Number, v uint64) error {
 	case relayField:
 		f.req.TakesReferences = protowire.DecodeBool(v)
 	}
-	return nil
 }
 
 // session returns the fetch's session, creating it when the first session field is decoded.
@@ -157,11 +156,10 @@ func (f *fetchFrame) bytes(field protowire.Number, b []byte) error {
 // partitionKeyDecoder reads one PartitionKey.
 type partitionKeyDecoder kafka.TopicIDPartition
 
-func (d *partitionKeyDecoder) number(field protowire.Number, v uint64) error {
+func (d *partitionKeyDecoder) number(field protowire.Number, v uint64) {
 	if field == 2 {
 		d.Partition = int32(v)
 	}
-	return nil
 }
 
 func (d *partitionKeyDecoder) bytes(field protowire.Number, b []byte) error {
@@ -174,7 +172,7 @@ func (d *partitionKeyDecoder) bytes(field protowire.Number, b []byte) error {
 // fetchPartitionDecoder reads one FetchPartition.
 type fetchPartitionDecoder storage.FetchPartition
 
-func (d *fetchPartitionDecoder) number(field protowire.Number, v uint64) error {
+func (d *fetchPartitionDecoder) number(field protowire.Number, v uint64) {
 	switch field {
 	case 2:
 		d.Partition = int32(v)
@@ -195,7 +193,6 @@ func (d *fetchPartitionDecoder) number(field protowire.Number, v uint64) error {
 	case 10:
 		d.SharedBytes = int64(v)
 	}
-	return nil
 }
 
 func (d *fetchPartitionDecoder) bytes(field protowire.Number, b []byte) error {
@@ -346,7 +343,7 @@ func (f *fetchResultFrame) release() {
 	clear(f.partitions)
 }
 
-func (f *fetchResultFrame) number(field protowire.Number, v uint64) error {
+func (f *fetchResultFrame) number(field protowire.Number, v uint64) {
 	switch field {
 	case 1:
 		f.id = v
@@ -361,7 +358,6 @@ func (f *fetchResultFrame) number(field protowire.Number, v uint64) error {
 	case 7:
 		f.interrupted = protowire.DecodeBool(v)
 	}
-	return nil
 }
 
 func (f *fetchResultFrame) bytes(field protowire.Number, b []byte) error {
@@ -372,7 +368,7 @@ func (f *fetchResultFrame) bytes(field protowire.Number, b []byte) error {
 	return decodeNested(b, &f.partitions[len(f.partitions)-1])
 }
 
-func (p *partitionPart) number(field protowire.Number, v uint64) error {
+func (p *partitionPart) number(field protowire.Number, v uint64) {
 	switch field {
 	case 2:
 		p.Partition = int32(v)
@@ -411,7 +407,6 @@ func (p *partitionPart) number(field protowire.Number, v uint64) error {
 	case withheldField:
 		p.WithheldBytes = int32(v)
 	}
-	return nil
 }
 
 func (p *partitionPart) bytes(field protowire.Number, b []byte) error {
@@ -444,7 +439,7 @@ func (p *partitionPart) bytes(field protowire.Number, b []byte) error {
 // regionDecoder reads one PassedRegion.
 type regionDecoder passedRegion
 
-func (d *regionDecoder) number(field protowire.Number, v uint64) error {
+func (d *regionDecoder) number(field protowire.Number, v uint64) {
 	switch field {
 	case 1:
 		d.file = int32(v)
@@ -453,7 +448,6 @@ func (d *regionDecoder) number(field protowire.Number, v uint64) error {
 	case 3:
 		d.length = int64(v)
 	}
-	return nil
 }
 
 func (d *regionDecoder) bytes(protowire.Number, []byte) error { return nil }
@@ -461,14 +455,13 @@ func (d *regionDecoder) bytes(protowire.Number, []byte) error { return nil }
 // abortedDecoder reads one AbortedTransaction.
 type abortedDecoder storage.AbortedTransaction
 
-func (d *abortedDecoder) number(field protowire.Number, v uint64) error {
+func (d *abortedDecoder) number(field protowire.Number, v uint64) {
 	switch field {
 	case 1:
 		d.ProducerID = int64(v)
 	case 2:
 		d.FirstOffset = int64(v)
 	}
-	return nil
 }
 
 func (d *abortedDecoder) bytes(protowire.Number, []byte) error { return nil }

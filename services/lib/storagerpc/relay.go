@@ -46,7 +46,7 @@ func (r *RelayBytes) UnmarshalBuffers(data mem.BufferSlice) error {
 	return nil
 }
 
-func (r *RelayBytes) number(protowire.Number, uint64) error { return nil }
+func (r *RelayBytes) number(protowire.Number, uint64) {}
 
 func (r *RelayBytes) bytes(field protowire.Number, b []byte) error {
 	if field != 1 {

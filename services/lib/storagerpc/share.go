@@ -57,7 +57,7 @@ func appendAcquired(b []byte, ranges []storage.AcquiredRange) []byte {
 // acquiredDecoder reads one AcquiredRange.
 type acquiredDecoder storage.AcquiredRange
 
-func (d *acquiredDecoder) number(field protowire.Number, v uint64) error {
+func (d *acquiredDecoder) number(field protowire.Number, v uint64) {
 	switch field {
 	case 1:
 		d.FirstOffset = int64(v)
@@ -66,7 +66,6 @@ func (d *acquiredDecoder) number(field protowire.Number, v uint64) error {
 	case 3:
 		d.DeliveryCount = int16(v)
 	}
-	return nil
 }
 
 func (d *acquiredDecoder) bytes(protowire.Number, []byte) error { return nil }

@@ -89,14 +89,13 @@ func (r *TierRead) UnmarshalBuffers(data mem.BufferSlice) error {
 	return nil
 }
 
-func (r *TierRead) number(field protowire.Number, v uint64) error {
+func (r *TierRead) number(field protowire.Number, v uint64) {
 	switch field {
 	case 3:
 		r.EndOffset = int64(v)
 	case 6:
 		r.WithheldBytes = int32(v)
 	}
-	return nil
 }
 
 func (r *TierRead) bytes(field protowire.Number, b []byte) error {

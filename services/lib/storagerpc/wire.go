@@ -27,7 +27,7 @@ var (
 // skipped before they get here.
 type fields interface {
 	// number is called for a field that is a varint on the wire.
-	number(field protowire.Number, v uint64) error
+	number(field protowire.Number, v uint64)
 	// bytes is called for a length-delimited field. b is only valid during the call.
 	bytes(field protowire.Number, b []byte) error
 }
@@ -51,9 +51,7 @@ func decodeFrame(data mem.BufferSlice, payloadField protowire.Number, f fields) 
 			if err != nil {
 				return payload, err
 			}
-			if err := f.number(num, v); err != nil {
-				return payload, err
-			}
+			f.number(num, v)
 		case protowire.BytesType:
 			n, err := c.varint()
 			if err != nil {
@@ -121,9 +119,7 @@ func decodeNested(b []byte, f fields) error {
 				return protowire.ParseError(n)
 			}
 			b = b[n:]
-			if err := f.number(num, v); err != nil {
-				return err
-			}
+			f.number(num, v)
 		case protowire.BytesType:
 			v, n := protowire.ConsumeBytes(b)
 			if n < 0 {

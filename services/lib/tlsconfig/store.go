@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const (
@@ -166,15 +167,8 @@ func (s *Store) Reload(logger *slog.Logger) {
 
 // Watch calls Reload every PollInterval until ctx is done.
 func (s *Store) Watch(ctx context.Context, logger *slog.Logger) {
-	ticker := time.NewTicker(PollInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			s.Reload(logger)
-		case <-ctx.Done():
-			return
-		}
+	for lifecycle.Sleep(ctx, PollInterval) == nil {
+		s.Reload(logger)
 	}
 }
 
