@@ -31,7 +31,7 @@ END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list ./services/e2e/.
 HEAVY       = $(shell go list ./services/cli ./services/testkit/sim ./tiering/internal/objectstore/stores)
 LIGHT       = $(filter-out $(END_TO_END) $(HEAVY),$(PACKAGES))
 
-.PHONY: build install run test test-cluster stress check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-works bench-zones bench-bystanders bench-mirroring test-jvm fuzz s3-server clean
+.PHONY: build install run test test-cluster stress check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-works bench-zones bench-bystanders test-jvm fuzz s3-server clean
 
 build: ## the binary
 	$(STATIC) go build -o $(BINARY) ./services/cmd/chancery
@@ -173,14 +173,6 @@ bench-zones: build ## the bytes that cross between three zones, and what they co
 
 bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients and a wide group cost others, beside Apache Kafka; needs Linux, a JDK and Maven
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench Bystanders -benchtime 1x ./services/e2e/bench -args -kafka-jars $(TOOLS)/kafka
-
-bench-mirroring: build $(TOOLS)/kafka $(TOOLS)/mirror-maker ## links from Apache Kafka beside MirrorMaker 2; needs a JDK and Maven
-	for shape in all split; do echo $$shape; go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka \
-		--mirror-maker-jars $(TOOLS)/mirror-maker --only $$shape --rounds 5 || exit 1; done
-
-$(TOOLS)/mirror-maker: services/e2e/jvm/earlier/pom.xml
-	rm -rf $@ && mvn -q -B -f $< -Dartifact=connect-mirror -Drelease=4.3.1 dependency:copy-dependencies -DoutputDirectory=$@ \
-		-DincludeScope=runtime || { rm -rf $@; exit 1; }
 
 $(TOOLS)/kafka: services/e2e/jvm/pom.xml
 	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }

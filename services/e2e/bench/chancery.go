@@ -34,7 +34,7 @@ func (c *cluster) startChancery(ctx context.Context, o options, settings []strin
 		binary = o.release
 	}
 	if c.program == playgroundProgram {
-		return c.startPlayground(ctx, o, binary, port, slices.Concat([]string{noFilePassing}, settings, o.settings))
+		return c.startPlayground(ctx, binary, port, slices.Concat([]string{noFilePassing}, settings, o.settings))
 	}
 	c.admins = map[string]string{"all": hostPort(loopback, port+1)}
 	args := []string{"all", "--data", c.dir, "--kafka-listen", hostPort(loopback, port), "--set", "admin.listeners=" + c.admins["all"]}
@@ -49,17 +49,14 @@ func setFlags(settings []string) (flags []string) {
 	return flags
 }
 
-func (c *cluster) startPlayground(ctx context.Context, o options, binary string, port int, settings []string) (err error) {
+func (c *cluster) startPlayground(ctx context.Context, binary string, port int, settings []string) (err error) {
 	args := []string{"playground", "--data", c.dir, "--base-port", strconv.Itoa(port), "--storage", strconv.Itoa(c.nodes),
-		"--gateways", "1", "--controllers", "1", "--coordinators", "1"}
+		"--gateways", "1", "--controllers", "1", "--coordinators", "1", "--mirroring", "0"}
 	tiering := "0"
 	if c.tiered {
 		tiering, settings = "1", append(c.startStore(), settings...)
 	}
 	args = append(args, "--tiering", tiering)
-	if o.mirrorMakerJars == "" {
-		args = append(args, "--mirroring", "0") // Other works have no link.
-	}
 	if c.secure {
 		args = append(args, "--secure", "--set", "tenant.listener.names="+tenantListener)
 	}

@@ -44,3 +44,5 @@ func (l clientLoad) endToEnd(ctx context.Context, to target, t *tally) error {
 	}
 	return l.on(to).EndToEnd(ctx, groups, t.record)
 }
+
+func ignore(int, time.Duration) {}

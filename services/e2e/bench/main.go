@@ -4,11 +4,10 @@
 // It owns the load and the figures; it must never judge them: speed is compared by people, side by side, not by tests.
 // The load costs little itself: prebuilt batches, raw frames, requests pipelined on each connection.
 //
-//	bench --headline                                measures the works that matter most, each in its own shapes, and gives their ratios
-//	bench --only all,production                     measures every work in these shapes
-//	bench --release FILE                            starts and measures an earlier release too
-//	bench --kafka-jars DIR                          starts and measures Apache Kafka too
-//	bench --mirror-maker-jars DIR --kafka-jars DIR  measures mirroring instead
+//	bench --headline             measures the works that matter most, each in its own shapes, and gives their ratios
+//	bench --only all,production  measures every work in these shapes
+//	bench --release FILE         starts and measures an earlier release too
+//	bench --kafka-jars DIR       starts and measures Apache Kafka too
 package main
 
 import (
@@ -43,8 +42,6 @@ type options struct {
 	warmUp                  time.Duration
 	rounds                  int
 	kafkaJars               string
-	// mirrorMakerJars selects the measurement of mirroring.
-	mirrorMakerJars string
 	// firstWarmUp is the least for Apache Kafka, since a JVM compiles the code of each kind of work while it does it.
 	firstWarmUp time.Duration
 }
@@ -66,7 +63,6 @@ func main() {
 	flag.DurationVar(&o.warmUp, "warm-up", 2*time.Second, "time before it that does not count")
 	flag.IntVar(&o.rounds, "rounds", 5, "how often each shape does each kind of work, in turns; the table has the medians and ranges")
 	flag.StringVar(&o.kafkaJars, "kafka-jars", "", "also start and measure Apache Kafka, from the jars in this folder")
-	flag.StringVar(&o.mirrorMakerJars, "mirror-maker-jars", "", "measure only links from Apache Kafka, beside MirrorMaker 2 from the jars in this folder")
 	flag.DurationVar(&o.firstWarmUp, "jvm-warm-up", 45*time.Second, fmt.Sprintf("the least warm-up in the first round of each work, for Apache Kafka; it lasts while the CPU per request falls, up to %d times as long", maxWarmUpFactor))
 	flag.Parse()
 
@@ -88,17 +84,12 @@ func run(ctx context.Context, o options) error {
 		return serveFloor(ctx, o.floorDir)
 	case o.rounds < 1:
 		return fmt.Errorf("--rounds %d: want at least 1", o.rounds)
-	case o.headline && o.mirrorMakerJars != "":
-		return errors.New("--headline starts its own clusters; leave out --mirror-maker-jars")
 	}
 	dir, err := dataDir(o)
 	if err != nil {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	if o.mirrorMakerJars != "" {
-		return measureMirroring(ctx, o, dir)
-	}
 	var rows []row
 	if o.headline {
 		rows, err = measureHeadline(ctx, o, dir)
@@ -115,7 +106,11 @@ func run(ctx context.Context, o options) error {
 
 // measureAll measures every selected work on the same clusters. After an error it goes on with the rest.
 func measureAll(ctx context.Context, o options, dir string) (rows []row, err error) {
-	clusters, err := startChosen(ctx, o, dir)
+	chosen, err := chosenShapes(o)
+	if err != nil {
+		return nil, err
+	}
+	clusters, err := startAll(ctx, o, chosen, dir, saturatingSettings())
 	for _, w := range works() {
 		if o.work.MatchString(w.name) {
 			suited := slices.DeleteFunc(slices.Clone(clusters), func(c *cluster) bool { return !w.runsOn(c.shape) })
@@ -143,15 +138,6 @@ func chosenShapes(o options) (chosen []shape, err error) {
 		return append(chosen, kafka), err
 	}
 	return chosen, nil
-}
-
-// startChosen returns the clusters that the flags name, also if some have not started.
-func startChosen(ctx context.Context, o options, dir string) ([]*cluster, error) {
-	chosen, err := chosenShapes(o)
-	if err != nil {
-		return nil, err
-	}
-	return startAll(ctx, o, chosen, dir, saturatingSettings())
 }
 
 // dataDir makes a folder for the servers. A memory file system takes the disk out of the figures, which the production shapes must not.

@@ -30,7 +30,7 @@ func measureInTurns(ctx context.Context, o options, clusters []*cluster, works .
 				if failures[pair] == maxFailedTurns {
 					continue
 				}
-				got, failure := takeTurn(ctx, o, c, w, round)
+				got, failure := measure(ctx, o, c, w, round)
 				if rows = append(rows, got...); ctx.Err() != nil {
 					return rows, err
 				}
@@ -46,38 +46,18 @@ func measureInTurns(ctx context.Context, o options, clusters []*cluster, works .
 	return rows, err
 }
 
-func takeTurn(ctx context.Context, o options, c *cluster, w work, round int) ([]row, error) {
-	rows, err := measure(ctx, o, c, w, round)
-	if err != nil {
-		return nil, err
-	}
-	f := rows[0].figures
-	fmt.Fprintf(os.Stderr, "measured %s in %s, round %d: %s MiB/s, %s requests/s, %s cores\n", w.name, c.name, round+1,
-		digits(f[mibPerSecond]), digits(f[requestsPerSecond]), digits(f[cores]))
-	if w.bare == nil {
-		return rows, nil
-	}
-	bare, err := measureBare(ctx, o, c, w, round)
-	if err != nil {
-		return rows, fmt.Errorf("on bare files: %w", err)
-	}
-	return append(rows, bare...), nil
-}
-
 // reading is what has been counted and used up to a moment.
 type reading struct {
 	at              time.Time
 	bytes, requests int64
 	usage
-	// clientCPUSeconds is this program's, unless it is the one that is measured.
+	// clientCPUSeconds is this program's.
 	clientCPUSeconds float64
 }
 
 func read(c *cluster, t *tally) reading {
 	r := reading{at: time.Now(), bytes: t.bytes.Load(), requests: t.requests.Load(), usage: c.usage()}
-	if !slices.Contains(c.pids, os.Getpid()) {
-		r.clientCPUSeconds, _ = cpuSeconds(os.Getpid()) // Without the clock there are no figures of CPU at all.
-	}
+	r.clientCPUSeconds, _ = cpuSeconds(os.Getpid()) // Without the clock there are no figures of CPU at all.
 	return r
 }
 
@@ -138,6 +118,8 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 	if f[requestsPerSecond] == 0 && !w.silent {
 		return nil, fmt.Errorf("no request was answered in %s", o.measureTime)
 	}
+	fmt.Fprintf(os.Stderr, "measured %s in %s, round %d: %s MiB/s, %s requests/s, %s cores\n", w.name, c.name, round+1,
+		digits(f[mibPerSecond]), digits(f[requestsPerSecond]), digits(f[cores]))
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	var rows []row

@@ -28,8 +28,8 @@ type work struct {
 	silent bool
 	// basic work also runs on the floor, without prepare, and on the replicated cluster.
 	basic bool
-	// bare, if set, returns the same work on plain files in a folder. Such work also runs on the replicated cluster.
-	bare func(dir string, replicas int) load
+	// replicated work also runs on the replicated cluster.
+	replicated bool
 }
 
 // topicPartitions is the number of partitions of each topic that is loaded.
@@ -44,7 +44,7 @@ const (
 
 // runsOn reports whether the work is measured in a shape when all works are.
 func (w work) runsOn(s shape) bool {
-	return w.basic || s.program != floorProgram && (s.name != replicatedShape && s.name != replicatedShape+releaseSuffix || w.bare != nil)
+	return w.basic || s.program != floorProgram && (s.name != replicatedShape && s.name != replicatedShape+releaseSuffix || w.replicated)
 }
 
 // The names of the works that the headline has too.
@@ -93,6 +93,16 @@ func compressionWorks(l produceLoad) []work {
 	}
 	l.topic, l.codec, l.storedAs = "bench-recompressed", kgo.Lz4Compression(), "zstd"
 	return append(all, work{name: "compression: produce lz4, stored as zstd", prepare: l.prepare, run: l.run})
+}
+
+// durableWorks produce to topics with flush.messages=1. They say nothing unless --data is on a disk.
+func durableWorks(bulk, small produceLoad) []work {
+	bulk.topic, bulk.synced = "bench-durable-bulk", true
+	small.topic, small.synced = "bench-durable-small", true
+	return []work{
+		{name: "flush.messages=1, 64 KiB batches", prepare: bulk.prepare, run: bulk.run, replicated: true},
+		{name: "flush.messages=1, one 100 B record a request", prepare: small.prepare, run: small.run, replicated: true},
+	}
 }
 
 // joinTime is how long 100 groups may take to begin reading.

@@ -1,5 +1,5 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!-- A part of an earlier Apache Kafka, which the properties artifact and release name: a link's source, or MirrorMaker 2. -->
+<!-- A part of an earlier Apache Kafka, which the properties artifact and release name: a link's source. -->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>chancery</groupId>
