@@ -19,6 +19,7 @@ const (
 	backfillBesideWork = "backfill from the store, beside the producer"
 	producerStep       = "the producer"
 
+	hotTopic         = "bench-hot"
 	coldTopic        = "bench-cold"
 	coldSegmentBytes = 64 << 20
 	coldBytes        = 5 * coldSegmentBytes
@@ -44,12 +45,18 @@ func (c *cluster) startStore() []string {
 // backfillWorks read one partition from the store again and again, 1 MiB at a time as a consumer does by default.
 func backfillWorks() []work {
 	backfill := fetchLoad{topic: coldTopic, connections: 1, partitionsPerRequest: 1}
-	producer := clientLoad{topic: "bench-hot", bytesPerSecond: 500 << 10, recordBytes: 1 << 10}
+	producer := clientLoad{topic: hotTopic, bytesPerSecond: 500 << 10, recordBytes: 1 << 10}
+	alone := func(ctx context.Context, to target, t *tally) error { return producer.on(to).Produce(ctx, t.record) }
 	// The producer is there first, as it is in a cluster that is in use.
 	const headStart = time.Second
 	both := func(ctx context.Context, to target, t *tally) error {
 		g, ctx := errgroup.WithContext(ctx)
-		g.Go(func() error { return producer.produce(ctx, to, &tally{whole: t, name: producerStep}) })
+		g.Go(func() error {
+			return producer.on(to).Produce(ctx, func(_ int, latency time.Duration) {
+				t.requests.Add(1)
+				t.step(producerStep, latency)
+			})
+		})
 		g.Go(func() error {
 			if err := pause(ctx, headStart, nil); err != nil {
 				return err
@@ -60,7 +67,7 @@ func backfillWorks() []work {
 	}
 	return []work{
 		{name: backfillAloneWork, prepare: prepareHistory, run: backfill.run},
-		{name: producerAloneWork, prepare: prepareHistory, run: producer.produce},
+		{name: producerAloneWork, prepare: prepareHistory, run: alone},
 		{name: backfillBesideWork, prepare: prepareHistory, run: both, warmUp: 3 * headStart, leastTime: pacerCycle},
 	}
 }
@@ -71,7 +78,7 @@ func prepareHistory(ctx context.Context, to target) error {
 		"remote.storage.enable": new("true"), "local.retention.ms": new("1000"), "segment.bytes": new(strconv.Itoa(coldSegmentBytes)),
 		"file.delete.delay.ms": new("0"),
 	})
-	if err != nil {
+	if err := errors.Join(err, ensureTopic(ctx, to, hotTopic, boundedTopic())); err != nil {
 		return err
 	}
 	admin := to.admin()

@@ -81,7 +81,7 @@ func (c *cluster) startPlayground(ctx context.Context, binary string, port int, 
 	return nil
 }
 
-// createTenant makes the load's user the super user of a tenant, and waits until it is served as such.
+// createTenant makes the load's user the super user of a tenant.
 func (c *cluster) createTenant(ctx context.Context, binary string) error {
 	secrets, err := playground.ReadSecrets(c.dir)
 	if err != nil {
@@ -111,8 +111,5 @@ func (c *cluster) createTenant(ctx context.Context, binary string) error {
 	if err := command("policies", "remove", "flush.messages", "--tenant", tenant); err != nil {
 		return err
 	}
-	if err := c.logInWith(pki, secrets.Passwords[user]); err != nil {
-		return err
-	}
-	return awaitBrokers(ctx, c.target, c.nodes)
+	return c.logInWith(pki, secrets.Passwords[user])
 }

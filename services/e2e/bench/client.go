@@ -27,13 +27,6 @@ func (t *tally) record(bytes int, latency time.Duration) {
 	t.request(latency)
 }
 
-func (l clientLoad) produce(ctx context.Context, to target, t *tally) error {
-	if err := ensureTopic(ctx, to, l.topic, boundedTopic()); err != nil {
-		return err
-	}
-	return l.on(to).Produce(ctx, t.record)
-}
-
 func (l clientLoad) endToEnd(ctx context.Context, to target, t *tally) error {
 	if err := ensureTopic(ctx, to, l.topic, nil); err != nil {
 		return err

@@ -3,13 +3,11 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 )
 
 // offsetsPartitions is Kafka's default of offsets.topic.num.partitions, by which groups are placed.
@@ -34,22 +32,13 @@ func (l commitLoad) run(ctx context.Context, to target, t *tally) error {
 	if err != nil {
 		return ended(ctx, err)
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	for i, group := range groups {
-		c, err := to.dial(ctx, hostPort(coordinators[group].Host, int(coordinators[group].Port)))
-		if err != nil {
-			return ended(ctx, err)
-		}
-		request := l.request(group, int32(i%topicPartitions))
-		answer, err := firstAnswer(c, request)
-		if err != nil {
-			return ended(ctx, err)
-		}
-		sent := make(chan time.Time, l.inFlight)
-		g.Go(func() error { return ended(ctx, l.send(ctx, c, request, sent)) })
-		g.Go(func() error { return ended(ctx, l.receive(c, answer, sent, t)) })
+	var routes []route
+	for _, group := range groups {
+		routes = append(routes, route{address: hostPort(coordinators[group].Host, int(coordinators[group].Port))})
 	}
-	return g.Wait()
+	return to.onEach(ctx, routes, func(ctx context.Context, c *conn, i int) error {
+		return l.commit(ctx, c, l.request(groups[i], int32(i%topicPartitions)), t)
+	})
 }
 
 // findCoordinators also has the cluster make its internal topic.
@@ -84,18 +73,25 @@ func groupOfFirstShard(i int) string {
 	}
 }
 
-// firstAnswer repeats a request until it succeeds, since the coordinator may still have to load, and gives the answer.
-func firstAnswer(c *conn, request []byte) ([]byte, error) {
-	for {
+// commit compares answers with the first one that succeeds, which costs less than decoding them.
+func (l commitLoad) commit(ctx context.Context, c *conn, request []byte, t *tally) error {
+	var expected []byte
+	err := await(ctx, "the coordinator to load", func(context.Context) error {
 		f, err := c.roundTrip(request)
-		if err != nil {
-			return nil, err
+		if expected = bytes.Clone(f); err != nil {
+			return err
 		}
-		if commitError(f) == 0 {
-			return bytes.Clone(f), nil
-		}
-		time.Sleep(100 * time.Millisecond)
+		return kerr.ErrorForCode(commitError(f))
+	})
+	if err != nil {
+		return err
 	}
+	return pipeline{frames: [][]byte{request}, inFlight: l.inFlight, gathered: true}.run(ctx, c, t, func(f []byte) error {
+		if !bytes.Equal(f[correlationBytes:], expected[correlationBytes:]) {
+			t.check(commitError(f))
+		}
+		return nil
+	})
 }
 
 // commitError is the error code of the answer's only partition.
@@ -105,45 +101,4 @@ func commitError(f []byte) int16 {
 		return -1
 	}
 	return resp.Topics[0].Partitions[0].ErrorCode
-}
-
-// correlationAt is where the correlation id is in a request's frame.
-const correlationAt = 8
-
-// send writes as many requests at once as there is room for.
-func (l commitLoad) send(ctx context.Context, c *conn, request []byte, sent chan<- time.Time) error {
-	var run []byte
-	for correlation := uint32(1); ; correlation++ {
-		select {
-		case sent <- time.Now():
-		case <-ctx.Done():
-			return nil
-		}
-		run = append(run, request...)
-		binary.BigEndian.PutUint32(run[len(run)-len(request)+correlationAt:], correlation)
-		if len(sent) < cap(sent) {
-			continue
-		}
-		if _, err := c.Write(run); err != nil {
-			return err
-		}
-		run = run[:0]
-	}
-}
-
-// receive compares answers with the first one, which costs less than decoding them.
-func (l commitLoad) receive(c *conn, expected []byte, sent <-chan time.Time, t *tally) error {
-	for correlation := uint32(1); ; correlation++ {
-		f, err := c.readFrame()
-		if err != nil {
-			return err
-		}
-		if len(f) < correlationBytes || binary.BigEndian.Uint32(f) != correlation {
-			return fmt.Errorf("answer %x where that to request %d was due", f, correlation)
-		}
-		if !bytes.Equal(f[correlationBytes:], expected[correlationBytes:]) {
-			t.failed(commitError(f))
-		}
-		t.request(time.Since(<-sent))
-	}
 }

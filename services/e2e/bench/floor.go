@@ -12,44 +12,51 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/lib/mtls/certs"
 	"chancery.example/chancery.git/services/testkit/ports"
 )
 
+// floor is a shape whose processes are this program again.
+type floor struct {
+	processes int
+	// serve runs one of them until ctx ends. It calls ready with the clients' address once it listens itself.
+	serve func(ctx context.Context, dir string, firstPort, process int, ready func(address string)) error
+}
+
+func floors() map[string]floor {
+	return map[string]floor{
+		floorShape: {1, serveFloor}, productionFloorShape: {floorGateway + 1, serveProductionFloor}, grpcFloorShape: {2, serveGRPCFloor},
+	}
+}
+
+// startFloor starts the floor's processes. The last of them is the one that clients talk to.
 func (c *cluster) startFloor(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err
 	}
-	switch c.floorNodes = c.nodes; c.name {
-	case productionFloorShape:
-		return c.startProductionFloor(ctx, self)
-	case grpcFloorShape:
-		return c.spawnFloor(ctx, self, grpcFloorNode, grpcFloorGateway)
-	}
-	c.bootstrap, err = c.spawnAndWait(ctx, self, "--serve-floor", c.dir)
-	return err
-}
-
-// spawnFloor starts the processes from one number to another, the last of which is the gateway.
-func (c *cluster) spawnFloor(ctx context.Context, self string, first, last int) error {
 	port, err := ports.FreeRun(floorPorts)
-	for process := first; process <= last && err == nil; process++ {
-		c.bootstrap, err = c.spawnAndWait(ctx, self, "--serve-floor", c.dir, "--floor-port", fmt.Sprint(port), "--floor-process", fmt.Sprint(process))
+	if c.floorNodes = c.nodes; err == nil && c.secure {
+		err = certificatesIn(c.dir).Issue(certs.Options{})
+	}
+	if err == nil && c.secure {
+		c.tls, err = tlsConfig(certificatesIn(c.dir), "")
+	}
+	for process := 0; process < floors()[c.name].processes && err == nil; process++ {
+		c.bootstrap, err = c.spawnAndWait(ctx, self, "--serve-floor", c.name, "--data", c.dir,
+			"--floor-port", fmt.Sprint(port), "--floor-process", fmt.Sprint(process))
 	}
 	return err
 }
-
-// announceFloor prints the line that spawnAndWait looks for.
-func announceFloor(address string) { fmt.Println("the floor is ready: Kafka on", address) }
 
 // serveFloor is the least that a broker can do for this program's produce requests: read each, append it to a file, and answer. It
 // validates, indexes and routes nothing, so its figures are what the machine and the client cost.
-func serveFloor(ctx context.Context, dir string) error {
-	l, err := net.Listen("tcp", hostPort(loopback, 0))
-	if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil {
+func serveFloor(ctx context.Context, dir string, port, _ int, ready func(address string)) error {
+	l, err := net.Listen("tcp", hostPort(loopback, port))
+	if err != nil {
 		return err
 	}
-	announceFloor(l.Addr().String())
+	ready(l.Addr().String())
 	return acceptAll(ctx, l, func(_ context.Context, c net.Conn) error {
 		return serveFloorConn(c, &floorLog{dir: dir, retained: topicPartitions / 2 * retainedBytes / segmentBytes})
 	})
@@ -81,25 +88,21 @@ func serveFloorConn(c net.Conn, log *floorLog) error {
 	in := newConn(c, 8<<10)
 	responses, records := bufio.NewWriter(c), bufio.NewWriter(log)
 	var response []byte
-	for {
-		request, err := in.readFrame()
-		if err == nil && response == nil {
-			response, err = floorResponse(request)
-		}
-		if err != nil {
-			return err
+	return in.each(func(request []byte) (err error) {
+		if response == nil {
+			if response, err = floorResponse(request); err != nil {
+				return err
+			}
 		}
 		copy(response[4:], request[4:8]) // the correlation id
 		// Flush reports the errors.
 		_, _ = records.Write(request)
 		_, _ = responses.Write(response)
 		if in.in.Buffered() >= len(request) {
-			continue
+			return nil
 		}
-		if err := errors.Join(records.Flush(), responses.Flush()); err != nil {
-			return err
-		}
-	}
+		return errors.Join(records.Flush(), responses.Flush())
+	})
 }
 
 // floorResponse builds the frame that acknowledges a connection's requests, which all have the same shape.

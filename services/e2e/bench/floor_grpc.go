@@ -21,8 +21,6 @@ import (
 // and sends it on a stream, and the gateway writes it to the client. Neither looks at the request or at the records.
 
 const (
-	grpcFloorNode, grpcFloorGateway = floorGateway + 1, floorGateway + 2
-
 	grpcFloorWindowBytes, grpcFloorBufferBytes = 16 << 20, 120 << 10
 	// grpcFloorResponses fill a file of the size of a bounded topic, so that both miss the processor's caches alike.
 	grpcFloorResponses = topicPartitions * retainedBytes / (4 << 20)
@@ -45,14 +43,14 @@ func (buffersCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	return nil
 }
 
-func serveGRPCFloor(ctx context.Context, dir string, firstPort, process int) error {
-	node, address := hostPort(loopback, firstPort), hostPort(loopback, firstPort+process-grpcFloorNode)
+func serveGRPCFloor(ctx context.Context, dir string, firstPort, process int, ready func(address string)) error {
+	node, address := hostPort(loopback, firstPort), hostPort(loopback, firstPort+process)
 	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return err
 	}
-	if process == grpcFloorNode {
-		return serveResponses(ctx, l, filepath.Join(dir, "responses"))
+	if process == 0 {
+		return serveResponses(ctx, l, filepath.Join(dir, "responses"), ready)
 	}
 	link, err := grpc.NewClient(node, grpc.WithTransportCredentials(insecure.NewCredentials()), experimental.WithBufferPool(transport.NewPool()),
 		grpc.WithStaticStreamWindowSize(grpcFloorWindowBytes), grpc.WithStaticConnWindowSize(grpcFloorWindowBytes),
@@ -60,26 +58,27 @@ func serveGRPCFloor(ctx context.Context, dir string, firstPort, process int) err
 	if err != nil {
 		return err
 	}
-	announceFloor(address)
+	ready(address)
 	return acceptAll(ctx, l, func(ctx context.Context, c net.Conn) error {
 		stream, err := link.NewStream(ctx, &grpc.StreamDesc{ClientStreams: true, ServerStreams: true}, "/floor/Fetch")
-		for client := newConn(c, 8<<10); err == nil; {
+		if err != nil {
+			return err
+		}
+		return newConn(c, 8<<10).each(func([]byte) error {
 			var response mem.BufferSlice
-			if _, err = client.readFrame(); err == nil {
-				err = errors.Join(stream.SendMsg(&mem.BufferSlice{}), stream.RecvMsg(&response))
-			}
+			err := errors.Join(stream.SendMsg(&mem.BufferSlice{}), stream.RecvMsg(&response))
 			parts := make(net.Buffers, len(response))
 			for i, b := range response {
 				parts[i] = b.ReadOnlyData()
 			}
 			_, _ = parts.WriteTo(c) // The next read has the error.
 			response.Free()
-		}
-		return err
+			return err
+		})
 	})
 }
 
-func serveResponses(ctx context.Context, l net.Listener, path string) error {
+func serveResponses(ctx context.Context, l net.Listener, path string, ready func(address string)) error {
 	part := kmsg.FetchResponseTopicPartition{RecordBatches: bytes.Repeat(buildBatch(64<<10, 1<<10), 16)}
 	topic := kmsg.FetchResponseTopic{Partitions: []kmsg.FetchResponseTopicPartition{part, part, part, part}}
 	response := responseFrame(&kmsg.FetchResponse{Version: 12, Topics: []kmsg.FetchResponseTopic{topic}})
@@ -103,6 +102,6 @@ func serveResponses(ctx context.Context, l net.Listener, path string) error {
 			return err
 		}))
 	context.AfterFunc(ctx, server.Stop)
-	announceFloor(l.Addr().String())
+	ready(l.Addr().String())
 	return server.Serve(l)
 }

@@ -87,16 +87,3 @@ func (l *link) flush() error {
 	}
 	return l.socket.flush()
 }
-
-// each passes on the link's frames until that fails or the link ends.
-func (l *link) each(use func(f []byte) error) error {
-	for {
-		f, err := l.readFrame()
-		if err == nil {
-			err = use(f)
-		}
-		if err != nil {
-			return err
-		}
-	}
-}

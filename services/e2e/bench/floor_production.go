@@ -7,8 +7,6 @@ import (
 	"net"
 
 	"golang.org/x/sync/errgroup"
-
-	"chancery.example/chancery.git/services/lib/mtls/certs"
 )
 
 // The production floor is the least that a gateway and three replicas can do for this program's produce requests. Each is a process, and
@@ -22,15 +20,6 @@ const (
 	// floorGateway is the gateway's number among the processes. The nodes have those before it.
 	floorGateway = floorReplicas
 )
-
-func (c *cluster) startProductionFloor(ctx context.Context, self string) (err error) {
-	pki := certificatesIn(c.dir)
-	if err := pki.Issue(certs.Options{}); err != nil {
-		return err
-	}
-	c.tls, err = tlsConfig(pki, "")
-	return errors.Join(err, c.spawnFloor(ctx, self, 0, floorGateway))
-}
 
 // floorProcess is one process of the production floor.
 type floorProcess struct {
@@ -47,7 +36,6 @@ func (p *floorProcess) followerAddress(node int) string {
 	return hostPort(loopback, p.firstPort+2+2*node)
 }
 
-// serveProductionFloor runs a process until ctx ends. It calls ready with the gateway's address once it listens itself.
 func serveProductionFloor(ctx context.Context, dir string, firstPort, number int, ready func(address string)) (err error) {
 	p, pki := &floorProcess{number: number, firstPort: firstPort}, certificatesIn(dir)
 	if p.front, err = tlsConfig(pki, pki.Listener()); err != nil {

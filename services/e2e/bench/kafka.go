@@ -52,7 +52,7 @@ func kafkaProperties(node, nodes, firstPort int, dir string) []string {
 	}
 }
 
-// startKafka starts Apache Kafka with the heap and the collector of its own start script, and waits until all brokers are known.
+// startKafka starts Apache Kafka with the heap and the collector of its own start script.
 func (c *cluster) startKafka(ctx context.Context, o options, settings []string) error {
 	port, err := ports.FreeRun(c.nodes * kafkaPorts)
 	if err != nil {
@@ -101,5 +101,5 @@ func (c *cluster) startKafka(ctx context.Context, o options, settings []string) 
 		}
 		c.bootstrap = append(c.bootstrap, hostPort(loopback, port+node*kafkaPorts))
 	}
-	return awaitBrokers(ctx, c.target, c.nodes)
+	return nil
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"time"
@@ -8,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"golang.org/x/sync/errgroup"
 )
 
 // ended tells whether an error only means that the measurement is over.
@@ -57,21 +57,14 @@ func (l produceLoad) run(ctx context.Context, to target, t *tally) error {
 	if err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	for _, r := range routes {
-		c, err := to.dial(ctx, r.address)
-		if err != nil {
-			return err
-		}
-		sent := make(chan time.Time, l.inFlight)
-		g.Go(func() error { return l.send(ctx, c, batch, r.partitions, sent) })
-		g.Go(func() error { return l.receive(ctx, c, len(plain), sent, t) })
-	}
-	return g.Wait()
+	return to.onEach(ctx, routes, func(ctx context.Context, c *conn, i int) error {
+		requests := pipeline{frames: l.frames(batch, routes[i].partitions), inFlight: l.inFlight}
+		return requests.run(ctx, c, t, func(answer []byte) error { return countProduced(answer, len(plain), t) })
+	})
 }
 
-func (l produceLoad) send(ctx context.Context, c *conn, batch []byte, partitions []int32, sent chan<- time.Time) error {
-	// The frames are built once: the partitions repeat after this many.
+// frames are built once: the partitions repeat after as many.
+func (l produceLoad) frames(batch []byte, partitions []int32) [][]byte {
 	frames, next := make([][]byte, len(partitions)), 0
 	for i := range frames {
 		topic := kmsg.ProduceRequestTopic{Topic: l.topic}
@@ -81,50 +74,32 @@ func (l produceLoad) send(ctx context.Context, c *conn, batch []byte, partitions
 		}
 		frames[i] = frame(&kmsg.ProduceRequest{Version: produceVersion, Acks: -1, TimeoutMillis: 30000, Topics: []kmsg.ProduceRequestTopic{topic}}, 0)
 	}
-	for i := 0; ; i++ {
-		f := frames[i%len(frames)]
-		binary.BigEndian.PutUint32(f[8:], uint32(i)) // the correlation id
-		select {
-		case sent <- time.Now():
-		case <-ctx.Done():
-			return nil
-		}
-		if _, err := c.Write(f); err != nil {
-			return ended(ctx, err)
-		}
-	}
+	return frames
 }
 
-func (l produceLoad) receive(ctx context.Context, c *conn, batchBytes int, sent <-chan time.Time, t *tally) error {
-	for {
-		f, err := c.readFrame()
-		if err != nil {
-			return ended(ctx, err)
-		}
-		resp := kmsg.ProduceResponse{Version: produceVersion}
-		if err := resp.ReadFrom(f[flexibleResponseHeader:]); err != nil {
-			return err
-		}
-		if resp.ThrottleMillis > 0 {
-			t.failed(kerr.ThrottlingQuotaExceeded.Code)
-		}
-		for _, topic := range resp.Topics {
-			for _, p := range topic.Partitions {
-				if p.ErrorCode != 0 {
-					t.failed(p.ErrorCode)
-					continue
-				}
-				t.bytes.Add(int64(batchBytes))
-			}
-		}
-		t.request(time.Since(<-sent))
+func countProduced(answer []byte, batchBytes int, t *tally) error {
+	resp := kmsg.ProduceResponse{Version: produceVersion}
+	if err := resp.ReadFrom(answer[flexibleResponseHeader:]); err != nil {
+		return err
 	}
+	if resp.ThrottleMillis > 0 {
+		t.check(kerr.ThrottlingQuotaExceeded.Code)
+	}
+	for _, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			t.check(p.ErrorCode)
+			t.bytes.Add(int64(batchBytes))
+		}
+	}
+	return nil
 }
 
 // fetchLoad reads a topic from its start, again and again.
 type fetchLoad struct {
 	topic                             string
 	connections, partitionsPerRequest int
+	// bytesPerPartition is the most that a request asks of each; 0 means 1 MiB, as for a consumer.
+	bytesPerPartition int
 }
 
 func (l fetchLoad) run(ctx context.Context, to target, t *tally) error {
@@ -132,48 +107,36 @@ func (l fetchLoad) run(ctx context.Context, to target, t *tally) error {
 	if err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	for _, r := range routes {
-		c, err := to.dial(ctx, r.address)
-		if err != nil {
-			return err
-		}
-		g.Go(func() error { return ended(ctx, l.read(c, r.partitions, t)) })
-	}
-	return g.Wait()
+	return to.onEach(ctx, routes, func(_ context.Context, c *conn, i int) error { return l.read(c, routes[i].partitions, t) })
 }
 
 func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 	offsets := map[int32]int64{}
-	for correlation := int32(0); ; correlation++ {
+	for round := 0; ; round++ {
 		req := kmsg.NewPtrFetchRequest()
 		req.Version, req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 12, -1, 500, 1, 50<<20
 		topic := kmsg.FetchRequestTopic{Topic: l.topic}
 		for j := range min(l.partitionsPerRequest, len(partitions)) {
 			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition = partitions[(int(correlation)*l.partitionsPerRequest+j)%len(partitions)]
-			p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = -1, offsets[p.Partition], 1<<20
+			p.Partition = partitions[(round*l.partitionsPerRequest+j)%len(partitions)]
+			p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = -1, offsets[p.Partition], int32(cmp.Or(l.bytesPerPartition, 1<<20))
 			topic.Partitions = append(topic.Partitions, p)
 		}
 		req.Topics = append(req.Topics, topic)
+		var resp kmsg.FetchResponse
 		start := time.Now()
-		f, err := c.roundTrip(frame(req, correlation))
-		if err != nil {
+		if err := c.exchange(req, &resp); err != nil {
 			return err
 		}
 		t.request(time.Since(start))
-		resp := kmsg.FetchResponse{Version: req.Version}
-		if err := resp.ReadFrom(f[flexibleResponseHeader:]); err != nil {
-			return err
-		}
+		t.check(resp.ErrorCode)
 		for _, topic := range resp.Topics {
 			for _, p := range topic.Partitions {
 				if p.ErrorCode == kerr.OffsetOutOfRange.Code {
 					offsets[p.Partition] += 1000 // Retention has moved the start, and the error does not say where.
 					continue
 				}
-				if p.ErrorCode != 0 {
-					t.failed(p.ErrorCode)
+				if t.check(p.ErrorCode); p.ErrorCode != 0 {
 					continue
 				}
 				t.bytes.Add(int64(len(p.RecordBatches)))
@@ -189,7 +152,7 @@ func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
 // nextOffset is the offset after the last whole batch, or 0 if there is none.
 func nextOffset(batches []byte) int64 {
 	var next int64
-	for len(batches) >= 61 {
+	for len(batches) >= batchHeaderBytes {
 		n := int(binary.BigEndian.Uint32(batches[8:])) + 12
 		if n > len(batches) {
 			break

@@ -37,7 +37,7 @@ type options struct {
 	headline   bool
 	// The floor's processes are this program again.
 	floorPort, floorProcess int
-	floorDir                string
+	floor                   string
 	measureTime             time.Duration
 	warmUp                  time.Duration
 	rounds                  int
@@ -56,9 +56,9 @@ func main() {
 	flag.StringVar(&o.profileDir, "profile", "", "save a CPU profile of each Chancery process during each measured time in this folder")
 	flag.TextVar(o.work, "work", o.work, "measure only the work whose name matches this regular expression")
 	flag.Func("set", "a broker setting as key=value; repeatable", func(s string) error { o.settings = append(o.settings, s); return nil })
-	flag.StringVar(&o.floorDir, "serve-floor", "", "be the floor's server, with its files in this folder")
-	flag.IntVar(&o.floorPort, "floor-port", 0, "with --serve-floor: be a process of a floor of several, whose ports begin here")
-	flag.IntVar(&o.floorProcess, "floor-process", 0, "with --floor-port: which process to be")
+	flag.StringVar(&o.floor, "serve-floor", "", "be a process of this floor, with its files in --data")
+	flag.IntVar(&o.floorPort, "floor-port", 0, "with --serve-floor: where the floor's ports begin")
+	flag.IntVar(&o.floorProcess, "floor-process", 0, "with --serve-floor: which process to be")
 	flag.DurationVar(&o.measureTime, "time", 8*time.Second, "measured time of each kind of work")
 	flag.DurationVar(&o.warmUp, "warm-up", 2*time.Second, "time before it that does not count")
 	flag.IntVar(&o.rounds, "rounds", 5, "how often each shape does each kind of work, in turns; the table has the medians and ranges")
@@ -75,14 +75,11 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
-	switch {
-	case o.floorProcess >= grpcFloorNode:
-		return serveGRPCFloor(ctx, o.floorDir, o.floorPort, o.floorProcess)
-	case o.floorDir != "" && o.floorPort != 0:
-		return serveProductionFloor(ctx, o.floorDir, o.floorPort, o.floorProcess, announceFloor)
-	case o.floorDir != "":
-		return serveFloor(ctx, o.floorDir)
-	case o.rounds < 1:
+	if f, ok := floors()[o.floor]; ok {
+		announce := func(address string) { fmt.Println("the floor is ready: Kafka on", address) } // spawnAndWait looks for this line.
+		return f.serve(ctx, o.dataDir, o.floorPort, o.floorProcess, announce)
+	}
+	if o.rounds < 1 {
 		return fmt.Errorf("--rounds %d: want at least 1", o.rounds)
 	}
 	dir, err := dataDir(o)

@@ -133,10 +133,8 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 
 // pause waits for d, and stops early when the work ends by itself, which is a failure.
 func pause(ctx context.Context, d time.Duration, done <-chan error) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
 	select {
-	case <-timer.C:
+	case <-time.After(d):
 		return nil
 	case err := <-done:
 		return errors.Join(errors.New("the load ended early"), err)

@@ -25,18 +25,6 @@ const (
 	batchHeaderBytes = 61
 )
 
-// ackMode is how a queueLoad acknowledges.
-type ackMode int
-
-const (
-	// ackEach sends a ShareAcknowledge for each record and waits for it.
-	ackEach ackMode = iota
-	// ackWithFetch sends an acknowledge type for each record with the next ShareFetch.
-	ackWithFetch
-	// plainFetch reads the same records with Fetch, for comparison.
-	plainFetch
-)
-
 // queueLoad consumes a topic of one broker through share groups. Consumers do not join a group: each takes a fixed part of the
 // partitions, and starts over under a new group when it has drained them.
 type queueLoad struct {
@@ -46,7 +34,8 @@ type queueLoad struct {
 	batches, batchRecords, batchesPerFetch int
 	// bytesPerSecond instead produces during the run. Latency is then from when a record was due until its delivery.
 	bytesPerSecond int
-	mode           ackMode
+	// ackEach sends a ShareAcknowledge for each record and waits for it. Otherwise the next ShareFetch has a type for each record.
+	ackEach bool
 
 	topicID [16]byte
 }
@@ -55,18 +44,16 @@ func queueWorks() []work {
 	ten := queueLoad{topic: "bench-queue", partitions: 10, consumers: 10, batches: 2000, batchRecords: 20, batchesPerFetch: 25}
 	live := queueLoad{topic: "bench-queue-live", partitions: 10, consumers: 10, batchRecords: 500, batchesPerFetch: 1, bytesPerSecond: 2 << 20}
 	wide := queueLoad{topic: "bench-queue-wide", partitions: 100, consumers: 1, batches: 1000, batchRecords: 2, batchesPerFetch: 1}
+	each := ten
+	each.ackEach = true
+	plain := fetchLoad{topic: wide.topic, connections: 1, partitionsPerRequest: wide.partitions, bytesPerPartition: len(wide.batch())}
 	return []work{
-		ten.work("queue of 10 consumers, a request to acknowledge each record", ackEach),
-		ten.work("queue of 10 consumers, each record acknowledged with the next fetch", ackWithFetch),
-		live.work("queue of 10 consumers, produce to delivery at 2 MiB/s", ackWithFetch),
-		wide.work(wideFetchWork, plainFetch),
-		wide.work(wideShareWork, ackWithFetch),
+		{name: "queue of 10 consumers, a request to acknowledge each record", prepare: each.prepare, run: each.run},
+		{name: "queue of 10 consumers, each record acknowledged with the next fetch", prepare: ten.prepare, run: ten.run},
+		{name: "queue of 10 consumers, produce to delivery at 2 MiB/s", prepare: live.prepare, run: live.run},
+		{name: wideFetchWork, prepare: wide.prepare, run: plain.run},
+		{name: wideShareWork, prepare: wide.prepare, run: wide.run},
 	}
-}
-
-func (l queueLoad) work(name string, mode ackMode) work {
-	l.mode = mode
-	return work{name: name, prepare: l.prepare, run: l.run}
 }
 
 func (l *queueLoad) batch() []byte {
@@ -162,9 +149,6 @@ func (c *queueConsumer) drain(ctx context.Context, to target, address string) (e
 	if c.conn, err = to.dial(ctx, address); err != nil {
 		return err
 	}
-	if c.mode == plainFetch {
-		return c.drainWithFetch()
-	}
 	group, err := c.newGroup(ctx, to.admin(), c.own)
 	if err != nil {
 		return err
@@ -191,24 +175,12 @@ func (c *queueConsumer) drain(ctx context.Context, to target, address string) (e
 
 // call sends a request and decodes its response, whose bytes are valid until the next call.
 func (c *queueConsumer) call(req kmsg.Request, resp kmsg.Response) error {
-	request, began := frame(req, 0), time.Now()
-	f, err := c.conn.roundTrip(request)
-	if err != nil {
-		return err
-	}
+	began := time.Now()
+	err := c.conn.exchange(req, resp)
 	if c.tally.requests.Add(1); c.bytesPerSecond == 0 {
-		c.tally.latency(time.Since(began))
+		c.tally.step("", time.Since(began))
 	}
-	resp.SetVersion(req.GetVersion())
-	return resp.ReadFrom(f[flexibleResponseHeader:])
-}
-
-func (c *queueConsumer) check(codes ...int16) {
-	for _, code := range codes {
-		if code != 0 {
-			c.tally.failed(code)
-		}
-	}
+	return err
 }
 
 func (c *queueConsumer) shareFetch() (records int64, err error) {
@@ -222,13 +194,13 @@ func (c *queueConsumer) shareFetch() (records int64, err error) {
 		return 0, kerr.ErrorForCode(resp.ErrorCode)
 	}
 	for _, p := range resp.Topics[0].Partitions {
-		if c.check(p.ErrorCode, p.AcknowledgeErrorCode); c.bytesPerSecond > 0 {
+		if c.tally.check(p.ErrorCode, p.AcknowledgeErrorCode); c.bytesPerSecond > 0 {
 			c.noteDelays(p.Records)
 		}
 		acks := kmsg.ShareFetchRequestTopicPartition{Partition: p.Partition}
 		for _, a := range p.AcquiredRecords {
 			n := a.LastOffset - a.FirstOffset + 1
-			if records += n; c.mode == ackEach {
+			if records += n; c.ackEach {
 				err = errors.Join(err, c.acknowledgeEach(p.Partition, a.FirstOffset, a.LastOffset))
 				continue
 			}
@@ -237,7 +209,7 @@ func (c *queueConsumer) shareFetch() (records int64, err error) {
 				FirstOffset: a.FirstOffset, LastOffset: a.LastOffset, AcknowledgeTypes: slices.Repeat([]int8{acceptType}, int(n)),
 			})
 		}
-		if c.mode == ackWithFetch {
+		if !c.ackEach {
 			next.Partitions = append(next.Partitions, acks)
 		}
 	}
@@ -256,7 +228,7 @@ func (c *queueConsumer) acknowledgeEach(partition int32, first, last int64) erro
 		if err := c.call(req, &resp); err != nil || resp.ErrorCode != 0 {
 			return errors.Join(err, kerr.ErrorForCode(resp.ErrorCode))
 		}
-		c.check(resp.Topics[0].Partitions[0].ErrorCode)
+		c.tally.check(resp.Topics[0].Partitions[0].ErrorCode)
 		c.tally.bytes.Add(queueRecordBytes)
 	}
 	return nil
@@ -272,31 +244,8 @@ func (c *queueConsumer) noteDelays(batches []byte) {
 		for at := batchHeaderBytes; at < size; {
 			length, n := binary.Varint(batches[at:])
 			at += n + int(length)
-			c.tally.latency(generator.Age(batches[at-1-queueRecordBytes:]))
+			c.tally.step("", generator.Age(batches[at-1-queueRecordBytes:]))
 		}
 		batches = batches[size:]
 	}
-}
-
-func (c *queueConsumer) drainWithFetch() error {
-	req := kmsg.NewPtrFetchRequest()
-	req.Version, req.MaxWaitMillis, req.MinBytes, req.Topics = 12, 500, 1, []kmsg.FetchRequestTopic{{Topic: c.topic}}
-	step := int64(c.batchesPerFetch * c.batchRecords)
-	for offset := int64(0); offset < int64(c.batches*c.batchRecords); offset += step {
-		req.Topics[0].Partitions = req.Topics[0].Partitions[:0]
-		for _, partition := range c.own {
-			p := kmsg.NewFetchRequestTopicPartition()
-			p.Partition, p.FetchOffset, p.PartitionMaxBytes = partition, offset, int32(c.bytesPerPartition)
-			req.Topics[0].Partitions = append(req.Topics[0].Partitions, p)
-		}
-		var resp kmsg.FetchResponse
-		if err := c.call(req, &resp); err != nil || resp.ErrorCode != 0 {
-			return errors.Join(err, kerr.ErrorForCode(resp.ErrorCode))
-		}
-		for _, p := range resp.Topics[0].Partitions {
-			c.check(p.ErrorCode)
-			c.tally.bytes.Add(max(0, nextOffset(p.RecordBatches)-offset) * queueRecordBytes)
-		}
-	}
-	return nil
 }

@@ -1,16 +1,15 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"net"
 	"slices"
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
@@ -46,49 +45,31 @@ func (to target) routes(ctx context.Context, topic string, connections int) ([]r
 	}
 	var leaders []route
 	err := await(ctx, "the leaders of "+topic, func(ctx context.Context) error {
-		req := kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}
-		resp, err := req.RequestWith(ctx, to.client)
-		if err == nil {
-			leaders, err = leadersIn(resp)
+		metadata, err := to.admin().Metadata(ctx, topic)
+		if err = cmp.Or(err, metadata.Topics.Error()); err == nil {
+			leaders, err = leadersIn(metadata.Brokers, metadata.Topics[topic].Partitions.Sorted())
 		}
 		return err
 	})
 	return spread(leaders, connections), err
 }
 
-func leadersIn(resp *kmsg.MetadataResponse) ([]route, error) {
-	addresses, led := map[int32]string{}, map[int32][]int32{}
-	for _, b := range resp.Brokers {
-		addresses[b.NodeID] = hostPort(b.Host, int(b.Port))
-	}
-	for _, topic := range resp.Topics {
-		if err := kerr.ErrorForCode(topic.ErrorCode); err != nil {
-			return nil, err
+func leadersIn(brokers kadm.BrokerDetails, partitions []kadm.PartitionDetail) ([]route, error) {
+	leaders := make([]route, len(brokers))
+	for _, p := range partitions {
+		i := slices.Index(brokers.NodeIDs(), p.Leader)
+		if i < 0 {
+			return nil, fmt.Errorf("partition %d has no leader", p.Partition)
 		}
-		for _, p := range topic.Partitions {
-			if addresses[p.Leader] == "" {
-				return nil, fmt.Errorf("partition %d has no leader", p.Partition)
-			}
-			led[p.Leader] = append(led[p.Leader], p.Partition)
-		}
+		leaders[i] = route{hostPort(brokers[i].Host, int(brokers[i].Port)), append(leaders[i].partitions, p.Partition)}
 	}
-	var leaders []route
-	for _, id := range slices.Sorted(maps.Keys(led)) {
-		slices.Sort(led[id])
-		leaders = append(leaders, route{addresses[id], led[id]})
-	}
-	return leaders, nil
+	return slices.DeleteFunc(leaders, func(r route) bool { return r.partitions == nil }), nil
 }
 
 // awaitBrokers waits until the metadata of the target lists a number of brokers.
 func awaitBrokers(ctx context.Context, to target, brokers int) error {
-	cl, err := kgo.NewClient(to.options()...)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	return await(ctx, "the brokers behind "+to.bootstrap[0], func(ctx context.Context) error {
-		resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, cl)
+		resp, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{}}).RequestWith(ctx, to.client)
 		if err == nil && len(resp.Brokers) < brokers {
 			err = fmt.Errorf("%d of %d are there", len(resp.Brokers), brokers)
 		}

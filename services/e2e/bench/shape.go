@@ -164,6 +164,9 @@ func (s shape) start(ctx context.Context, o options, parent string, settings []s
 	if err == nil {
 		err = c.connect()
 	}
+	if err == nil && s.program != floorProgram {
+		err = awaitBrokers(ctx, c.target, s.nodes)
+	}
 	if err == nil && s.quota {
 		err = setUserQuota(ctx, c.target)
 	}

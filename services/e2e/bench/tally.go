@@ -10,10 +10,6 @@ import (
 
 // tally is what a load counts. Latencies are kept while counting is on.
 type tally struct {
-	// whole is set for one load of a mix, which adds its requests there, and its latencies as the step of this name.
-	whole *tally
-	name  string
-
 	bytes, requests, failures atomic.Int64
 	counting                  atomic.Bool
 	failureCode               atomic.Int32
@@ -24,17 +20,8 @@ type tally struct {
 }
 
 func (t *tally) request(latency time.Duration) {
-	if t.requests.Add(1); t.whole != nil {
-		t.whole.requests.Add(1)
-	}
-	t.latency(latency)
-}
-
-func (t *tally) latency(d time.Duration) {
-	if t.whole != nil {
-		t.whole.step(t.name, d)
-	}
-	t.step("", d)
+	t.requests.Add(1)
+	t.step("", latency)
 }
 
 // step notes the latency of a part of a request.
@@ -47,16 +34,14 @@ func (t *tally) step(name string, d time.Duration) {
 	t.latencies[name] = append(t.latencies[name], d)
 }
 
-// failed notes an error code of a partition.
-func (t *tally) failed(code int16) {
-	if t.whole != nil {
-		t = t.whole
+// check notes the error codes of an answer, unless it is too early: a new topic may have no leader yet.
+func (t *tally) check(codes ...int16) {
+	for _, code := range codes {
+		if code != 0 && t.counting.Load() {
+			t.failureCode.CompareAndSwap(0, int32(code))
+			t.failures.Add(1)
+		}
 	}
-	if !t.counting.Load() {
-		return // A new topic may have no leader yet.
-	}
-	t.failureCode.CompareAndSwap(0, int32(code))
-	t.failures.Add(1)
 }
 
 // quantile is in milliseconds. It sorts in place.

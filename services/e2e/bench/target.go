@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl"
+	"golang.org/x/sync/errgroup"
 )
 
 // target is how a load reaches a cluster.
@@ -65,6 +66,21 @@ func (to target) dial(ctx context.Context, address string) (*conn, error) {
 		}
 	}
 	return c, nil
+}
+
+// onEach runs a function on a connection of its own for each route, until ctx ends or one of them fails.
+func (to target) onEach(ctx context.Context, routes []route, run func(ctx context.Context, c *conn, i int) error) error {
+	g, ctx := errgroup.WithContext(ctx)
+	for i, r := range routes {
+		g.Go(func() error {
+			c, err := to.dial(ctx, r.address)
+			if err == nil {
+				err = run(ctx, c, i)
+			}
+			return ended(ctx, err)
+		})
+	}
+	return g.Wait()
 }
 
 func logIn(ctx context.Context, c *conn, login sasl.Mechanism, address string) error {
