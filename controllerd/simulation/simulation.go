@@ -28,8 +28,8 @@ type Options struct {
 	Static         *configdef.Node
 	SessionTimeout time.Duration
 	Random         *rand.Rand
-	Logger         *slog.Logger
-	// Edit, if set, sees the records of each decision before they take effect: a simulation breaks rules with it, to check
+	NewID          func() uuid.UUID
+	// Edit sees the records of each decision before they take effect: a simulation breaks rules with it, to check
 	// that violations are detected.
 	Edit func([]metarecord.Record)
 }
@@ -45,19 +45,12 @@ type Controller struct {
 
 // New creates a controller, which begins to decide with Activate.
 func New(o Options) *Controller {
-	newID := func() uuid.UUID {
-		var id uuid.UUID
-		for i := range id {
-			id[i] = byte(o.Random.Uint32())
-		}
-		return id
-	}
 	settings := rules.Settings{Node: o.Static, SessionTimeout: o.SessionTimeout, ControllerID: o.ID}
-	return &Controller{o: o, manager: rules.New(settings, o.Random, newID, o.Logger)}
+	return &Controller{o: o, manager: rules.New(settings, o.Random, o.NewID, slog.New(slog.DiscardHandler))}
 }
 
 // Activate starts a term from the image at the end of the log.
-func (c *Controller) Activate(now time.Time, image *metadata.Image, epoch int32) (Decided, error) {
+func (c *Controller) Activate(now time.Time, image *metadata.Image, epoch int32) Decided {
 	c.working, c.epoch = metadata.NewLoader(image), epoch
 	c.balancer = balancer.New(c.o.Static)
 	c.manager.Reset(image, c.working.NextOffset(), now)
@@ -69,29 +62,24 @@ type Decided struct {
 	BaseOffset int64
 	Records    []metarecord.Record
 	Reply      kmsg.Response
+	// Err is set if the controller cannot apply its own decision.
+	Err error
 }
 
 // Handle decides on a request.
-func (c *Controller) Handle(now time.Time, req kmsg.Request) (Decided, error) {
+func (c *Controller) Handle(now time.Time, req kmsg.Request) Decided {
 	c.manager.At(now)
 	d, ok := c.manager.Handle(req, "", true)
 	if !ok {
-		return Decided{}, fmt.Errorf("controllers do not answer %T", req)
+		return Decided{Err: fmt.Errorf("controllers do not answer %T", req)}
 	}
 	return c.accept(d)
 }
 
 // Bootstrap returns the first records of a new cluster.
-func (c *Controller) Bootstrap(now time.Time) (Decided, error) {
+func (c *Controller) Bootstrap(now time.Time) Decided {
 	c.manager.At(now)
 	return c.accept(c.manager.Bootstrap())
-}
-
-// FenceSilent fences one node that has been silent for too long, if there is one.
-func (c *Controller) FenceSilent(now time.Time) (Decided, error) {
-	c.manager.At(now)
-	d, _ := c.manager.FenceSilent()
-	return c.accept(d)
 }
 
 // ReportLinks notes which nodes a node cannot reach.
@@ -100,55 +88,38 @@ func (c *Controller) ReportLinks(now time.Time, req *controllerv1.ReportLinksReq
 	c.manager.ReportLinks(req)
 }
 
-// CheckReachability rates the reported links, or moves work away from the broken ones.
-func (c *Controller) CheckReachability(now time.Time) (Decided, error) {
+// Upkeep is one round of what an active controller does by itself in a cluster of so many nodes. Each decision is submitted before the
+// next one is made.
+func (c *Controller) Upkeep(now time.Time, nodes, round int, submit func(Decided)) {
 	c.manager.At(now)
-	d, _ := c.manager.CheckReachability()
-	return c.accept(d)
-}
-
-// FollowUp advances handovers, and puts removed replicas on record.
-func (c *Controller) FollowUp(now time.Time) (Decided, error) {
-	c.manager.At(now)
-	return c.accept(c.manager.FollowUp())
-}
-
-// Balance moves leaders to the preferred replicas.
-func (c *Controller) Balance(now time.Time) (Decided, error) {
-	c.manager.At(now)
-	d, _ := c.manager.BalanceLeaders()
-	return c.accept(d)
-}
-
-// ElectUnclean elects leaders for partitions whose topics allow unclean election.
-func (c *Controller) ElectUnclean(now time.Time) (Decided, error) {
-	c.manager.At(now)
-	d, _ := c.manager.ElectUncleanLeaders()
-	return c.accept(d)
+	decide := func(d rules.Decision, _ bool) { submit(c.accept(d)) }
+	for range nodes {
+		decide(c.manager.FenceSilent())
+	}
+	decide(c.manager.CheckReachability())
+	submit(c.accept(c.manager.FollowUp()))
+	if round%30 == 29 {
+		decide(c.manager.BalanceLeaders())
+	}
+	if round%10 == 9 {
+		decide(c.manager.ElectUncleanLeaders())
+	}
 }
 
 // accept applies records so that later decisions see them. They round-trip through their encoded form, as they do in the
 // log.
-func (c *Controller) accept(d rules.Decision) (Decided, error) {
+func (c *Controller) accept(d rules.Decision) Decided {
 	reply, _ := d.Reply.(kmsg.Response)
 	out := Decided{BaseOffset: c.working.NextOffset(), Reply: reply}
 	if len(d.Records) == 0 {
-		return out, nil
+		return out
 	}
-	if c.o.Edit != nil {
-		c.o.Edit(d.Records)
+	c.o.Edit(d.Records)
+	if out.Records, out.Err = metarecord.DecodeAll(metarecord.EncodeAll(d.Records)); out.Err == nil {
+		out.Err = c.working.Add(out.BaseOffset, c.epoch, out.Records)
 	}
-	records, err := metarecord.DecodeAll(metarecord.EncodeAll(d.Records))
-	if err != nil {
-		return out, fmt.Errorf("records of a decision: %w", err)
+	if out.Err == nil {
+		c.manager.Apply(c.working.Take(), c.working.NextOffset())
 	}
-	if err := c.working.Add(out.BaseOffset, c.epoch, records); err != nil {
-		return out, fmt.Errorf("records of a decision: %w", err)
-	}
-	c.manager.Apply(c.working.Take(), c.working.NextOffset())
-	out.Records = records
-	return out, nil
+	return out
 }
-
-// Image returns the image of all that has been decided.
-func (c *Controller) Image() *metadata.Image { return c.manager.Image() }

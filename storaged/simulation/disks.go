@@ -43,15 +43,11 @@ func (n *Node) Answer(dir int) {
 	d.stuck = nil
 	for _, r := range n.sorted() {
 		if r.dir == dir {
-			n.resume(r)
+			for _, event := range drain(&r.queued) {
+				event()
+				n.settle(r)
+			}
 		}
-	}
-}
-
-func (n *Node) resume(r *hosted) {
-	for _, event := range drain(&r.queued) {
-		event()
-		n.settle(r)
 	}
 }
 

@@ -33,7 +33,7 @@ type Directory struct {
 	Path string
 	ID   uuid.UUID
 	FS   vfs.FS
-	// Failed says that it cannot be used from the start.
+	// Failed says that it cannot be used. The node sets it when the directory fails.
 	Failed bool
 }
 
@@ -64,17 +64,13 @@ type Node struct {
 	newest   *metadata.Image
 	base     *metadata.Image
 	replicas map[kafka.TopicIDPartition]*hosted
-	failed   []bool
 	disks    []diskState
 
 	// What follows collects what the replicas ask for until it is taken.
-	proposals []Proposal
-	moved     []kafka.TopicIDPartition
+	asked     Asked
 	broken    bool
 	completed []func()
 	removals  []func()
-	rolled    []kafka.TopicIDPartition
-	syncs     []*replica.Replica
 }
 
 // hosted is a replica and where it is.
@@ -92,21 +88,26 @@ type hosted struct {
 	verdict  *log.Verdict
 }
 
+// Asked is what a node's replicas have asked for.
+type Asked struct {
+	// Moved are the partitions whose copying has begun, ended or changed, and Rolled those to be flushed because a segment has ended.
+	Moved, Rolled []kafka.TopicIDPartition
+	Proposals     []Proposal
+	// Syncs are those that leaders have started, each to be run once.
+	Syncs []func()
+}
+
 // Proposal is an ISR that a leader asks the controller for.
 type Proposal struct {
-	Key            kafka.TopicIDPartition
-	LeaderEpoch    int32
-	PartitionEpoch int32
-	ISR            []partition.Member
-	asked          *partition.AlterPartition
+	Key kafka.TopicIDPartition
+	*partition.AlterPartition
 }
 
 // New starts a node, which has no replicas before it has been registered and told the metadata.
 func New(o Options) *Node {
 	empty := metadata.Empty(o.ClusterID)
-	n := &Node{o: o, epoch: -1, newest: empty, base: empty, pools: &log.Pools{}, replicas: map[kafka.TopicIDPartition]*hosted{}, failed: make([]bool, len(o.Directories))}
-	for i, d := range o.Directories {
-		n.failed[i] = d.Failed
+	n := &Node{o: o, epoch: -1, newest: empty, base: empty, pools: &log.Pools{}, replicas: map[kafka.TopicIDPartition]*hosted{}}
+	for range o.Directories {
 		n.disks = append(n.disks, diskState{watch: stall.New()})
 	}
 	n.planner = reconcile.New(o.ID, o.Static)
@@ -117,12 +118,17 @@ func New(o Options) *Node {
 			Broker:    func(id int32) (partition.BrokerState, bool) { return reconcile.BrokerState(n.newest, o.ID, id) },
 			SelfEpoch: func() int64 { return n.epoch },
 		},
-		Codecs:    recordbatch.NewCodecs(),
-		Image:     func() metadata.Reader { return n.newest },
-		Metrics:   &replica.Metrics{},
-		Logger:    o.Logger,
-		Now:       o.Now,
-		StartSync: func(r *replica.Replica) { n.syncs = append(n.syncs, r) },
+		Codecs:  recordbatch.NewCodecs(),
+		Image:   func() metadata.Reader { return n.newest },
+		Metrics: &replica.Metrics{},
+		Logger:  o.Logger,
+		Now:     o.Now,
+		StartSync: func(r *replica.Replica) {
+			n.asked.Syncs = append(n.asked.Syncs, func() {
+				r.Sync()
+				n.settle(&hosted{Replica: r})
+			})
+		},
 	}
 	return n
 }
@@ -185,10 +191,14 @@ func (n *Node) withSmallSegments(config configdef.Topic) *configdef.Topic {
 func (n *Node) remove(r *hosted) {
 	r.queued = nil // Their senders time out.
 	delete(n.replicas, r.key)
-	if err := r.Close(true); err != nil {
+	n.close(r, true)
+	n.asked.Moved = append(n.asked.Moved, r.key)
+}
+
+func (n *Node) close(r *hosted, remove bool) {
+	if err := r.Close(remove); err != nil {
 		n.broken = true
 	}
-	n.moved = append(n.moved, r.key)
 	n.finishFailures()
 	n.complete()
 }
@@ -215,7 +225,7 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 		Jitter: func(int64) int64 { return 0 },
 		// The records of a simulation have timestamps by which nothing must expire.
 		ProducerIDExpiration: math.MaxInt64,
-		Rolled:               func() { n.rolled = append(n.rolled, k) },
+		Rolled:               func() { n.asked.Rolled = append(n.asked.Rolled, k) },
 		CheckReads:           true,
 		Suspected:            func(baseOffset int64) { n.suspect(k, baseOffset) },
 		CheckpointsLowered:   n.checkpointsFell,
@@ -231,34 +241,29 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 
 // place finds the directory of a replica as a storage node does; -1 when it must not be recreated.
 func (n *Node) place(name kafka.TopicPartition, assigned uuid.UUID) (dir int, isNew bool) {
-	path := log.DirName(name.Topic, name.Partition)
-	fewest, online := -1, 0
-	counts := make([]int, len(n.failed))
+	counts := make([]int, len(n.disks))
 	for _, r := range n.replicas {
 		if r.dir >= 0 {
 			counts[r.dir]++
 		}
 	}
-	for i := range n.o.Directories {
-		d := &n.o.Directories[i]
-		if n.failed[i] {
+	fewest, own := -1, -1
+	for i, d := range n.o.Directories {
+		if d.Failed {
 			continue
 		}
-		online++
-		if _, err := d.FS.Stat(filepath.Join(d.Path, path)); err == nil {
+		if _, err := d.FS.Stat(filepath.Join(d.Path, log.DirName(name.Topic, name.Partition))); err == nil {
 			return i, false
+		}
+		if d.ID == assigned {
+			own = i
 		}
 		if fewest < 0 || counts[i] < counts[fewest] {
 			fewest = i
 		}
 	}
-	for i := range n.o.Directories {
-		if !n.failed[i] && n.o.Directories[i].ID == assigned {
-			return i, true
-		}
-	}
-	if assigned != uuid.UnassignedDir && online < len(n.failed) {
-		return -1, false
+	if own >= 0 || assigned != uuid.UnassignedDir && n.FailedDirectories() != nil {
+		return own, true
 	}
 	return fewest, true
 }
@@ -294,15 +299,17 @@ func (n *Node) finishFailures() {
 	}
 	n.broken = false
 	for _, r := range n.sorted() {
-		if r.dir >= 0 && r.View().Failed && !n.failed[r.dir] {
+		if n.isOnline(r) && r.View().Failed {
 			n.failDirectory(r.dir)
 		}
 	}
 }
 
+func (n *Node) isOnline(r *hosted) bool { return r.dir >= 0 && !n.o.Directories[r.dir].Failed }
+
 // failDirectory takes a directory out of service with all that is in it.
 func (n *Node) failDirectory(dir int) {
-	n.failed[dir] = true
+	n.o.Directories[dir].Failed = true
 	for _, r := range n.sorted() {
 		if r.dir == dir {
 			r.GoOffline(nil)
@@ -322,18 +329,15 @@ func (n *Node) complete() {
 // host is the node as its replicas see it. It is called from their loops, for which the node's goroutine waits.
 type host Node
 
-var _ replica.Host = (*host)(nil)
-
 // AlterPartition implements replica.Host.
 func (h *host) AlterPartition(r *replica.Replica, p *partition.AlterPartition) {
-	out := Proposal{Key: r.Key(), LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch, ISR: p.ISR, asked: p}
-	h.proposals = append(h.proposals, out)
+	h.asked.Proposals = append(h.asked.Proposals, Proposal{r.Key(), p})
 }
 
 // StartFetching implements replica.Host.
 func (h *host) StartFetching(r *replica.Replica, from partition.FetchFrom) {
 	h.replicas[r.Key()].from = &from
-	h.moved = append(h.moved, r.Key())
+	h.asked.Moved = append(h.asked.Moved, r.Key())
 }
 
 // StopFetching implements replica.Host.
@@ -341,7 +345,7 @@ func (h *host) StopFetching(r *replica.Replica) {
 	if hosted := h.replicas[r.Key()]; hosted != nil {
 		hosted.from = nil
 	}
-	h.moved = append(h.moved, r.Key())
+	h.asked.Moved = append(h.asked.Moved, r.Key())
 }
 
 // PositionMoved implements replica.Host. Each fetch of the simulation tells the follower's position, so there is nothing to do.

@@ -1,6 +1,7 @@
 package simulation
 
 import (
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
@@ -165,46 +166,31 @@ func (n *Node) DeleteRecords(k kafka.TopicIDPartition, offset int64) errcode.Cod
 	}
 }
 
-// TakeProposals are the ISRs that leaders have asked for since the last call.
-func (n *Node) TakeProposals() []Proposal { return drain(&n.proposals) }
-
-// TakeMoved are the partitions whose copying has begun, ended or changed since the last call.
-func (n *Node) TakeMoved() []kafka.TopicIDPartition { return drain(&n.moved) }
-
-// TakeRolled are the partitions in whose logs a segment has ended since the last call: they are to be flushed.
-func (n *Node) TakeRolled() []kafka.TopicIDPartition { return drain(&n.rolled) }
-
-func drain[T any](list *[]T) []T {
-	out := *list
-	*list = nil
+func drain[T any](collected *T) (out T) {
+	out, *collected = *collected, out
 	return out
 }
 
-// TakeSyncs returns the syncs that leaders have started since the last call, each to be run once.
-func (n *Node) TakeSyncs() (syncs []func()) {
-	for _, r := range drain(&n.syncs) {
-		syncs = append(syncs, func() {
-			r.Sync()
-			n.settle(&hosted{Replica: r})
-		})
-	}
-	return syncs
-}
+// TakeAsked returns what the replicas have asked for since the last call.
+func (n *Node) TakeAsked() Asked { return drain(&n.asked) }
 
-// Altered delivers an accepted ISR proposal.
-func (n *Node) Altered(p Proposal, leaderEpoch, partitionEpoch int32, isr []int32) {
-	if r := n.replicas[p.Key]; r != nil {
-		r.Altered(p.asked, partition.Altered{LeaderEpoch: leaderEpoch, PartitionEpoch: partitionEpoch, ISR: isr})
-		n.settle(r)
+// Altered delivers the controller's answer to a proposal, which is nil if there was none.
+func (n *Node) Altered(p Proposal, resp *kmsg.AlterPartitionResponse) {
+	r := n.replicas[p.Key]
+	switch {
+	case r == nil:
+		return
+	case resp == nil:
+		r.AlterFailed(p.AlterPartition, errcode.NetworkException)
+	case resp.ErrorCode != 0:
+		r.AlterFailed(p.AlterPartition, errcode.Code(resp.ErrorCode))
+	case resp.Topics[0].Partitions[0].ErrorCode != 0:
+		r.AlterFailed(p.AlterPartition, errcode.Code(resp.Topics[0].Partitions[0].ErrorCode))
+	default:
+		out := resp.Topics[0].Partitions[0]
+		r.Altered(p.AlterPartition, partition.Altered{LeaderEpoch: out.LeaderEpoch, PartitionEpoch: out.PartitionEpoch, ISR: out.ISR})
 	}
-}
-
-// AlterFailed delivers a rejected ISR proposal.
-func (n *Node) AlterFailed(p Proposal, code errcode.Code) {
-	if r := n.replicas[p.Key]; r != nil {
-		r.AlterFailed(p.asked, code)
-		n.settle(r)
-	}
+	n.settle(r)
 }
 
 // Tick looks for followers that lag.
@@ -238,11 +224,10 @@ func (n *Node) Checkpoints() map[kafka.TopicIDPartition]Checkpoint {
 func (n *Node) look() map[kafka.TopicIDPartition]Checkpoint {
 	out := map[kafka.TopicIDPartition]Checkpoint{}
 	for k, r := range n.replicas {
-		if r.dir < 0 || n.failed[r.dir] {
-			continue
+		if n.isOnline(r) {
+			_, highWatermark := r.Log().Truncations()
+			out[k] = Checkpoint{HighWatermark: highWatermark, RecoveryPoint: r.Log().RecoveryPoint(), LogStart: r.Log().LogStartOffset()}
 		}
-		_, highWatermark := r.Log().Truncations()
-		out[k] = Checkpoint{HighWatermark: highWatermark, RecoveryPoint: r.Log().RecoveryPoint(), LogStart: r.Log().LogStartOffset()}
 	}
 	return out
 }
@@ -254,8 +239,8 @@ func (n *Node) FailedDirectories() []uuid.UUID { return n.directories(true) }
 func (n *Node) OnlineDirectories() []uuid.UUID { return n.directories(false) }
 
 func (n *Node) directories(failed bool) (ids []uuid.UUID) {
-	for i, d := range n.o.Directories {
-		if n.failed[i] == failed {
+	for _, d := range n.o.Directories {
+		if d.Failed == failed {
 			ids = append(ids, d.ID)
 		}
 	}
@@ -282,19 +267,14 @@ func (n *Node) LogReports() (logs []heartbeat.Log) {
 	return logs
 }
 
-// Misplaced returns the replicas whose directory differs from the controller's record.
-func (n *Node) Misplaced() map[kafka.TopicIDPartition]uuid.UUID {
-	out := map[kafka.TopicIDPartition]uuid.UUID{}
-	for k, r := range n.replicas {
-		reg := n.base.Partition(k.TopicID, k.Partition)
-		if reg == nil || r.dir < 0 || n.failed[r.dir] {
-			continue
-		}
-		if actual := n.o.Directories[r.dir].ID; actual != reconcile.AssignedDir(reg, n.o.ID) {
-			out[k] = actual
-		}
+// Misplaced returns the directory of a replica, and whether it differs from the controller's record.
+func (n *Node) Misplaced(k kafka.TopicIDPartition) (actual uuid.UUID, differs bool) {
+	r, reg := n.replicas[k], n.base.Partition(k.TopicID, k.Partition)
+	if reg == nil || !n.isOnline(r) {
+		return actual, false
 	}
-	return out
+	actual = n.o.Directories[r.dir].ID
+	return actual, actual != reconcile.AssignedDir(reg, n.o.ID)
 }
 
 // Records are the batches of a replica's log from an offset on, as they are on disk.
@@ -324,12 +304,8 @@ func (n *Node) Records(k kafka.TopicIDPartition, from int64) ([]byte, error) {
 func (n *Node) Stop() map[kafka.TopicIDPartition]Checkpoint {
 	before := n.Checkpoints()
 	for _, r := range n.sorted() {
-		if err := r.Close(false); err != nil {
-			n.broken = true
-		}
-		n.finishFailures()
-		n.complete()
-		if c, ok := before[r.key]; ok && r.dir >= 0 && !n.failed[r.dir] {
+		n.close(r, false)
+		if c, ok := before[r.key]; ok && n.isOnline(r) {
 			c.RecoveryPoint, c.LogStart = r.Log().RecoveryPoint(), r.Log().LogStartOffset()
 			before[r.key] = c
 		}

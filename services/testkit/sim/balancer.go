@@ -36,19 +36,19 @@ type fate struct {
 	drained, full, gone bool
 }
 
-func balancerFaults() []fault {
+func (w *World) balancerFaults() []fault {
 	return []fault{
-		{"node joins", 14, (*World).joinNode},
-		{"node leaves", 10, (*World).drainNode},
-		{"node dies", 8, (*World).buryNode},
-		{"node fills", 6, (*World).fillNode},
-		{"kill", 4, (*World).killNode},
-		{"controlled shutdown", 4, (*World).shutDown},
-		{"partition", 3, (*World).isolate},
-		{"log directory failure", 3, (*World).breakDisk},
-		{"controller failover", 3, (*World).failOver},
-		{"controller pause", 2, (*World).pauseController},
-		{"cancelled reassignment", 2, (*World).cancelReassignment},
+		{"node joins", 14, w.joinNode},
+		{"node leaves", 10, on(w.dispensable, w.drainNode)},
+		{"node dies", 8, w.buryNode},
+		{"node fills", 6, on(w.dispensable, w.fillNode)},
+		{"kill", 4, on(w.anyNode, w.killNode)},
+		{"controlled shutdown", 4, w.shutDown},
+		{"partition", 3, always(w.isolate)},
+		{"log directory failure", 3, on(w.anyNode, w.breakDisk)},
+		{"controller failover", 3, on(w.live, w.failOver)},
+		{"controller pause", 2, on(w.live, w.pauseController)},
+		{"cancelled reassignment", 2, always(w.cancelReassignment)},
 	}
 }
 
@@ -59,23 +59,23 @@ func (w *World) balanceRounds(c *controller, epoch int32) {
 	if !c.active || c.epoch != epoch {
 		return
 	}
-	round := c.core.PlanRound(w.clock(&c.process))
+	apply := c.core.PlanRound(w.clock(&c.process))
 	w.later(&c.process, w.between(0, 100*time.Millisecond), func() {
 		if !c.active || c.epoch != epoch {
 			return
 		}
-		d, started, err := c.core.ApplyRound(w.clock(&c.process), round)
+		d, started := apply(w.clock(&c.process))
 		for _, m := range started {
 			w.note("the balancer moves partition %d from %v to %v: %s", m.Partition, m.From, m.To, m.Reason)
 			w.report.Faults["moves for "+string(m.Goal)]++
 		}
-		w.submit(c, d, err, func(bool) {
+		w.submit(c, d, func(bool) {
 			w.later(&c.process, roundInterval, func() { w.balanceRounds(c, epoch) })
 		})
 		if len(d.Records) > 0 && w.chance(25) {
 			w.later(&c.process, w.between(0, 5*time.Millisecond), func() {
 				w.report.Faults["controller kill in a round"]++
-				w.killThisController(c)
+				w.killController(c)
 			})
 		}
 	})
@@ -97,12 +97,7 @@ func (w *World) reportLoad(n *node) {
 			{Partition: k.Partition, LocalBytes: recordBytes * (s.LogEnd - s.LogStart), LogEndOffset: s.LogEnd},
 		}})
 	}
-	to := w.controllers[n.controller]
-	w.send(&n.process, &to.process, func() {
-		if to.active {
-			to.core.ReportLoad(w.clock(&to.process), req)
-		}
-	}, nil)
+	w.tell(n, func(c *controller, now time.Time) { c.core.ReportLoad(now, req) })
 	w.later(&n.process, roundInterval, func() { w.reportLoad(n) })
 }
 
@@ -113,9 +108,9 @@ func (w *World) askBalancer(change balance.Change, stored func(*metadata.Image) 
 	}
 	for _, c := range w.controllers {
 		if c.up && c.active && w.now >= c.heldUntil {
-			d, refusal, err := c.core.ChangeBalancer(w.clock(&c.process), change)
+			d, refusal := c.core.ChangeBalancer(w.clock(&c.process), change)
 			w.note("%s is asked for %+v: %v", c.name, change, refusal)
-			w.submit(c, d, err, func(bool) {})
+			w.submit(c, d, ignore)
 		}
 	}
 	w.after(time.Second, func() { w.askBalancer(change, stored) })
@@ -150,11 +145,7 @@ func (w *World) dispensable() *node {
 	return n
 }
 
-func (w *World) drainNode() bool {
-	n := w.dispensable()
-	if n == nil {
-		return false
-	}
+func (w *World) drainNode(n *node) {
 	w.note("FAULT: %s is drained", n.name)
 	n.fate.drained = true
 	w.askBalancer(balance.Change{Drain: []int32{n.id}}, func(image *metadata.Image) bool {
@@ -162,7 +153,6 @@ func (w *World) drainNode() bool {
 		return leaving || n.fate.gone
 	})
 	w.removeWhenEmpty(n)
-	return true
 }
 
 func (w *World) removeWhenEmpty(n *node) {
@@ -187,13 +177,9 @@ func (w *World) buryNode() bool {
 	return true
 }
 
-func (w *World) fillNode() bool {
-	n := w.dispensable()
-	if n != nil {
-		w.note("FAULT: the disks of %s fill up", n.name)
-		n.fate.full = true
-	}
-	return n != nil
+func (w *World) fillNode(n *node) {
+	w.note("FAULT: the disks of %s fill up", n.name)
+	n.fate.full = true
 }
 
 func (w *World) replicasOn(n *node) (count int) {

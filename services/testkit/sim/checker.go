@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"maps"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -60,15 +61,9 @@ type truth struct {
 
 // checker knows what must hold.
 type checker struct {
-	batches   map[int64]*batch
-	nextBatch int64
-	nextPID   int64
-	truths    map[kafka.TopicIDPartition]*truth
-	copies    map[int32]map[kafka.TopicIDPartition]*copied
-}
-
-func newChecker() checker {
-	return checker{batches: map[int64]*batch{}, truths: map[kafka.TopicIDPartition]*truth{}, copies: map[int32]map[kafka.TopicIDPartition]*copied{}}
+	batches map[int64]*batch
+	nextPID int64
+	truths  map[kafka.TopicIDPartition]*truth
 }
 
 func (c *checker) newProducerID() int64 {
@@ -77,8 +72,7 @@ func (c *checker) newProducerID() int64 {
 }
 
 func (c *checker) newBatch(b *batch) {
-	c.nextBatch++
-	b.id = c.nextBatch
+	b.id = int64(len(c.batches) + 1)
 	c.batches[b.id] = b
 }
 
@@ -97,27 +91,15 @@ func (t *truth) recount() {
 	t.seen, t.sequences, t.rewritten = map[int64]int64{}, map[int64]int32{}, map[int64]bool{}
 }
 
-func (c *checker) copyOf(node int32, k kafka.TopicIDPartition) *copied {
-	if c.copies[node] == nil {
-		c.copies[node] = map[kafka.TopicIDPartition]*copied{}
+func (n *node) copyOf(k kafka.TopicIDPartition) *copied {
+	if n.logs[k] == nil {
+		n.logs[k] = &copied{stale: true}
 	}
-	l := c.copies[node][k]
-	if l == nil {
-		l = &copied{stale: true}
-		c.copies[node][k] = l
-	}
-	return l
+	return n.logs[k]
 }
 
 // mayHaveLost says that an election was allowed to lose records of a partition.
 func (c *checker) mayHaveLost(k kafka.TopicIDPartition) bool { return c.truth(k).unclean >= 0 }
-
-// booted says that a node has started: what its logs hold is read when they have been opened.
-func (c *checker) booted(_ *World, n *node) {
-	for _, l := range c.copies[n.id] {
-		l.stale = true
-	}
-}
 
 // look sees what has become of a node's replicas.
 func (c *checker) look(w *World, n *node) {
@@ -132,11 +114,7 @@ func (c *checker) look(w *World, n *node) {
 	if n.core.AppliedOffset() < 0 {
 		return
 	}
-	for k := range c.copies[n.id] {
-		if !slices.Contains(keys, k) {
-			delete(c.copies[n.id], k)
-		}
-	}
+	maps.DeleteFunc(n.logs, func(k kafka.TopicIDPartition, _ *copied) bool { return !slices.Contains(keys, k) })
 }
 
 func (c *checker) lookAt(w *World, n *node, k kafka.TopicIDPartition, s *simulation.State) {
@@ -160,7 +138,7 @@ func (c *checker) lookAt(w *World, n *node, k kafka.TopicIDPartition, s *simulat
 		w.fail("%s partition %d: log start %d, high watermark %d, log end %d", n.name, k.Partition, s.LogStart, s.HighWatermark, s.LogEnd)
 		return
 	}
-	l := c.copyOf(n.id, k)
+	l := n.copyOf(k)
 	if !c.update(w, n, k, l, s) {
 		return
 	}
@@ -207,14 +185,10 @@ func (c *checker) update(w *World, n *node, k kafka.TopicIDPartition, l *copied,
 		w.fail("%s partition %d cannot be read from offset %d: %w", n.name, k.Partition, from, err)
 		return false
 	}
-	for int64(len(l.records)) < from {
-		l.records = append(l.records, record{})
-	}
+	l.records = padded(l.records, from)
 	// A repair leaves out deleted records, and a crash may then move the log start back before them.
 	if it := recordbatch.Iterate(data); it.Next() && it.Header().BaseOffset() <= c.truth(k).deleted {
-		for int64(len(l.records)) < it.Header().BaseOffset() {
-			l.records = append(l.records, record{})
-		}
+		l.records = padded(l.records, it.Header().BaseOffset())
 	}
 	l.records = appendRecords(l.records, data, w.o.Mirror)
 	if int64(len(l.records)) != s.LogEnd {
@@ -225,12 +199,17 @@ func (c *checker) update(w *World, n *node, k kafka.TopicIDPartition, l *copied,
 	return true
 }
 
+// padded has no records at the offsets that are missing up to an end.
+func padded(records []record, end int64) []record {
+	return append(records, make([]record, max(0, end-int64(len(records))))...)
+}
+
 // appendRecords adds the records of batches behind those that are there.
 func appendRecords(records []record, data []byte, gaps bool) []record {
 	for it := recordbatch.Iterate(data); it.Next(); {
 		h := it.Header()
-		for gaps && int64(len(records)) < h.BaseOffset() {
-			records = append(records, record{})
+		if gaps {
+			records = padded(records, h.BaseOffset())
 		}
 		for i, r := range recordsOf(h) {
 			if offset := h.BaseOffset() + int64(i); offset == int64(len(records)) {
@@ -269,8 +248,8 @@ func (c *checker) cutTo(w *World, k kafka.TopicIDPartition, t *truth, l *copied)
 	// What was deleted elsewhere was not compared: here it may be something else, which counts from now on.
 	copy(t.committed[:min(l.agrees, t.deleted)], l.records)
 	t.recount()
-	for _, copies := range c.copies {
-		if other := copies[k]; other != nil {
+	for _, n := range w.nodes {
+		if other := n.logs[k]; other != nil {
 			other.agrees = min(other.agrees, l.agrees)
 		}
 	}
@@ -335,17 +314,14 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 		return
 	}
 	for _, id := range slices.Concat(p.ISR, p.ELR) {
-		l := c.copies[id][k]
+		l := w.nodeOf(id).logs[k]
 		if w.nodeOf(id).lostData || l == nil && len(t.committed) == 0 {
 			continue
 		}
-		if l != nil {
-			l.doubtful = false
-			l.compare(t)
-		}
 		has := int64(0)
 		if l != nil {
-			has = l.agrees
+			l.compare(t)
+			l.doubtful, has = false, l.agrees
 		}
 		if t.lacks(w, has) {
 			w.fail("partition %d: node %d has %d of %d committed records, and may be elected: ISR %v, ELR %v", k.Partition, id, has, len(t.committed), p.ISR, p.ELR)
@@ -356,7 +332,7 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 
 // acknowledgedBy sees to it that a node acknowledges only what is so.
 func (c *checker) acknowledgedBy(w *World, n *node, b *batch, base int64) {
-	t, l := c.truth(b.key), c.copyOf(n.id, b.key)
+	t, l := c.truth(b.key), n.copyOf(b.key)
 	s, _ := n.core.State(b.key)
 	if t.cut || s.LeaderEpoch < t.unclean {
 		b.forgiven = true
@@ -388,13 +364,7 @@ func (t *truth) forgotten(b *batch) bool {
 
 // holds reports whether a batch is in a node's log, or has been deleted from it.
 func (c *checker) holds(n *node, b *batch) bool {
-	return c.truth(b.key).forgotten(b) || slices.ContainsFunc(c.copyOf(n.id, b.key).records, func(r record) bool { return r.batch == b.id })
-}
-
-// acknowledged counts what a producer was told.
-func (c *checker) acknowledged(w *World, b *batch) {
-	w.stamp(7, b.id, b.acknowledged)
-	w.report.Acknowledged += int(b.count)
+	return c.truth(b.key).forgotten(b) || slices.ContainsFunc(n.copyOf(b.key).records, func(r record) bool { return r.batch == b.id })
 }
 
 // consumed sees to it that a consumer gets every committed record once, in order.
@@ -514,7 +484,7 @@ func (c *checker) checkNotEmpty(w *World, k kafka.TopicIDPartition, t *truth, p 
 		return
 	}
 	for _, id := range p.Replicas {
-		n, l := w.nodeOf(id), c.copies[id][k]
+		n, l := w.nodeOf(id), w.nodeOf(id).logs[k]
 		if l == nil || l.doubtful || n.isBlank(k) || w.shape.unclean && (!n.up || l.stale || !isAble(w.quorum.image, p, id)) {
 			continue
 		}
@@ -547,7 +517,7 @@ func (c *checker) maySafelyLose(w *World, n *node) bool {
 		}
 		others := 0
 		for _, id := range eligible {
-			l := c.copies[id][k]
+			l := w.nodeOf(id).logs[k]
 			if l != nil {
 				l.compare(t)
 			}
@@ -569,7 +539,7 @@ func (c *checker) maySafelyLose(w *World, n *node) bool {
 // lost says that a node's disks have lost something.
 func (c *checker) lost(n *node) {
 	n.lostData, n.lostIn = true, n.incarnation
-	for _, l := range c.copies[n.id] {
+	for _, l := range n.logs {
 		l.stale, l.doubtful, l.agrees, l.records = true, true, 0, nil
 	}
 }

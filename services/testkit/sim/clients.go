@@ -28,10 +28,14 @@ type client struct {
 }
 
 func (w *World) newClient(format string, args ...any) *client {
-	c := &client{process: w.newProcess(format, args...)}
-	w.add(&c.process)
-	c.image = w.quorum.image
+	c := &client{image: w.quorum.image}
+	w.add(&c.process, format, args...)
 	return c
+}
+
+func (w *World) launch(c *client) {
+	w.start(&c.process)
+	w.refresh(c)
 }
 
 func (w *World) refresh(c *client) {
@@ -155,7 +159,9 @@ func (w *World) sendBatch(p *producer, b *batch, to *node) {
 		records := b.encode()
 		if reference != nil {
 			if records = w.resolve(reference).Materialize(); records == nil {
-				answer(func() { w.sentBatch(p, b, &storage.PartitionAppendResult{Error: errcode.NotLeaderOrFollower}, -1) })
+				answer(func() {
+					w.sentBatch(p, b, &storage.PartitionAppendResult{Error: errcode.NotLeaderOrFollower}, -1, false)
+				})
 				return
 			}
 		}
@@ -167,31 +173,29 @@ func (w *World) sendBatch(p *producer, b *batch, to *node) {
 					w.checker.acknowledgedBy(w, to, b, res.BaseOffset)
 				}
 				w.note("%s answers batch %d of partition %d: %s, offset %d, unknown %v", to.name, b.id, b.key.Partition, res.Error.Name(), res.BaseOffset, res.OutcomeUnknown)
-				forgotten := res.Error == errcode.OutOfOrderSequenceNumber && w.checker.holds(to, b)
-				answer(func() {
-					if forgotten {
-						w.repeated(p, b)
-						return
-					}
-					w.sentBatch(p, b, &res, s.LeaderEpoch)
-				})
+				repeated := res.Error == errcode.OutOfOrderSequenceNumber && w.checker.holds(to, b)
+				answer(func() { w.sentBatch(p, b, &res, s.LeaderEpoch, repeated) })
 			})
 		})
 	}, func() {
-		w.sentBatch(p, b, &storage.PartitionAppendResult{Error: errcode.RequestTimedOut, OutcomeUnknown: true}, -1)
+		w.sentBatch(p, b, &storage.PartitionAppendResult{Error: errcode.RequestTimedOut, OutcomeUnknown: true}, -1, false)
 	})
 }
 
-// sentBatch takes the outcome of a batch in.
-func (w *World) sentBatch(p *producer, b *batch, res *storage.PartitionAppendResult, leaderEpoch int32) {
+// sentBatch takes the outcome of a batch in. A repeated one is in the leader's log, though the leader does not know it for a repetition:
+// the snapshots of producers have only the last batch of each, as Kafka's do, and that is all that is known after a restart in order.
+func (w *World) sentBatch(p *producer, b *batch, res *storage.PartitionAppendResult, leaderEpoch int32, repeated bool) {
 	p.flying--
 	b.sent = false
 	switch {
+	case repeated:
+		p.drop(b)
 	case res.Error == errcode.None:
 		b.acknowledged = res.BaseOffset
 		// The answer may come when an election out of sync has given up what it tells of.
 		b.forgiven = b.forgiven || leaderEpoch < w.checker.truth(p.key).unclean
-		w.checker.acknowledged(w, b)
+		w.stamp(7, b.id, b.acknowledged)
+		w.report.Acknowledged += int(b.count)
 		p.established = true
 		p.drop(b)
 	case b.pid < 0 && res.OutcomeUnknown:
@@ -203,19 +207,6 @@ func (w *World) sentBatch(p *producer, b *batch, res *storage.PartitionAppendRes
 	default:
 		p.waiting = true
 	}
-	if p.waiting {
-		w.hold(p)
-		return
-	}
-	w.flush(p)
-}
-
-// repeated ends a batch that is in the leader's log, though the leader does not know it for a repetition: the snapshots of
-// producers have only the last batch of each, as Kafka's do, and that is all that is known after a restart in order.
-func (w *World) repeated(p *producer, b *batch) {
-	p.flying--
-	b.sent = false
-	p.drop(b)
 	if p.waiting {
 		w.hold(p)
 		return
@@ -288,10 +279,6 @@ type consumer struct {
 	latest   int64
 }
 
-func (w *World) newConsumer(k kafka.TopicIDPartition) *consumer {
-	return &consumer{client: w.newClient("consumer of %d", k.Partition), key: k}
-}
-
 func (w *World) consume(c *consumer) {
 	w.later(&c.process, w.between(20*time.Millisecond, 300*time.Millisecond), func() {
 		to, epoch := w.leader(c.client, c.key)
@@ -307,69 +294,52 @@ func (w *World) consume(c *consumer) {
 		if w.o.FollowerReads {
 			isr := c.image.Partition(c.key.TopicID, c.key.Partition).ISR
 			if follower := w.nodeOf(isr[w.draw(len(isr))]); follower != to {
-				w.fetchInZone(c, follower, epoch, again, func() { w.fetch(c, to, epoch, again) })
+				w.fetch(c, follower, epoch, again, func() { w.fetch(c, to, epoch, again, nil) })
 				return
 			}
 		}
-		w.fetch(c, to, epoch, again)
+		w.fetch(c, to, epoch, again, nil)
 	})
 }
 
-func (c *consumer) request(epoch int32) *storage.FetchRequest {
-	return &storage.FetchRequest{ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, Partitions: []storage.FetchPartition{{
+// fetch reads from the leader, or with askLeader from a follower as a gateway does: it takes only records from that one.
+func (w *World) fetch(c *consumer, to *node, epoch int32, again, askLeader func()) {
+	req := &storage.FetchRequest{ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, Partitions: []storage.FetchPartition{{
 		TopicID: c.key.TopicID, Partition: c.key.Partition, CurrentLeaderEpoch: epoch, FetchOffset: c.position,
 		LastFetchedEpoch: -1, LogStartOffset: -1, MaxBytes: 4000,
 	}}}
-}
-
-// fetchInZone reads from a follower as a gateway does: it takes only records from it, and otherwise asks the leader.
-func (w *World) fetchInZone(c *consumer, to *node, epoch int32, again, askLeader func()) {
-	req := c.request(epoch)
-	req.RackID = "zone"
-	w.call(&c.process, &to.process, requestTimeout, func(answer func(func())) {
-		var res storage.FetchPartitionResult
-		if w.use(to, func() { res = to.core.Fetch(req) }); !to.up {
-			return // Its last disk broke under the read.
-		}
-		answer(func() {
-			if res.Error != errcode.None {
-				w.report.FollowerRefusals++
-				askLeader()
-				return
-			}
-			if res.Records.Len() > 0 {
-				w.report.FollowerReads++
-			}
-			w.checker.consumed(w, c, res.Records.Buffers.Materialize(), epoch)
-			again()
-		})
-	}, askLeader)
-}
-
-func (w *World) fetch(c *consumer, to *node, epoch int32, again func()) {
-	req := c.request(epoch)
+	failed := again
+	if askLeader != nil {
+		req.RackID, failed = "zone", askLeader
+	}
 	w.call(&c.process, &to.process, requestTimeout, func(answer func(func())) {
 		var res storage.FetchPartitionResult
 		var start int64
 		w.use(to, func() {
-			res = to.core.Fetch(req)
-			start, _ = to.core.FindOffset(c.key, storage.ConsumerReplicaID, epoch, simulation.Earliest)
+			if res = to.core.Fetch(req); askLeader == nil {
+				start, _ = to.core.FindOffset(c.key, storage.ConsumerReplicaID, epoch, simulation.Earliest)
+			}
 		})
 		if !to.up {
 			return // Its last disk broke under the read.
 		}
 		answer(func() {
-			switch res.Error {
-			case errcode.None:
+			switch {
+			case res.Error == errcode.None:
+				if askLeader != nil && res.Records.Len() > 0 {
+					w.report.FollowerReads++
+				}
 				w.checker.consumed(w, c, res.Records.Buffers.Materialize(), epoch)
-			case errcode.OffsetOutOfRange:
+				again()
+				return
+			case askLeader != nil:
+				w.report.FollowerRefusals++
+			case res.Error == errcode.OffsetOutOfRange:
 				w.outOfRange(c, start, epoch)
-			default:
-				// The client looks again where the leader is.
 			}
-			again()
+			failed()
 		})
-	}, again)
+	}, failed)
 }
 
 // outOfRange brings a consumer to the start of the log when its records were deleted. There is no other good reason.

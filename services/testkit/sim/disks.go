@@ -60,8 +60,8 @@ type diskFaults struct {
 // faultsOfSeed adds the faults of disks to the others, and leaves out those that the seed's mix does not have.
 func (w *World) faultsOfSeed(others []fault) []fault {
 	w.disks.rotten = map[kafka.TopicIDPartition]*node{}
-	hangs := []fault{{"hung disk", 6, (*World).hangDisk}, {"flapping disk", 1, (*World).flapDisk}}
-	flips := fault{"flipped bit", 20, (*World).flipBit}
+	hangs := []fault{{"hung disk", 6, w.hangDisk}, {"flapping disk", 1, w.flapDisk}}
+	flips := fault{"flipped bit", 20, w.flipBit}
 	switch w.mix() {
 	case withoutRestarts:
 		ends := []string{"kill", "power loss", "controlled shutdown", "log directory failure", "log directory gone", "outage with a lost disk"}

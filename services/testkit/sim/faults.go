@@ -2,6 +2,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -17,51 +18,62 @@ type fault struct {
 	// weight is how often it happens beside the others.
 	weight int
 	// strike does it, and reports whether it could.
-	strike func(w *World) bool
+	strike func() bool
 }
 
+// on strikes whom choose draws, unless that is nil.
+func on[T any](choose func() *T, strike func(*T)) func() bool {
+	return func() bool {
+		victim := choose()
+		if victim != nil {
+			strike(victim)
+		}
+		return victim != nil
+	}
+}
+
+// always is a fault that needs nothing to happen.
+func always(strike func()) func() bool { return func() bool { strike(); return true } }
+
 // faults are all that can happen to a cluster.
-func faults() []fault {
+func (w *World) faults() []fault {
 	return []fault{
-		{"kill", 12, (*World).killNode},
-		{"power loss", 8, (*World).losePower},
-		{"pause", 10, (*World).pauseNode},
-		{"partition", 14, (*World).isolate},
-		{"one-way partition", 6, (*World).isolateOneWay},
-		{"partial partition", 4, (*World).severNodes},
-		{"controlled shutdown", 8, (*World).shutDown},
-		{"log directory failure", 5, (*World).breakDisk},
-		{"log directory gone", 3, (*World).wipeDisk},
-		{"outage with a lost disk", 3, (*World).crashAllAndWipe},
-		{"slow disk", 6, (*World).slowDisk},
-		{"clock jump", 5, (*World).jumpClock},
-		{"controller failover", 6, (*World).failOver},
-		{"controller kill", 5, (*World).killController},
-		{"controller pause", 4, (*World).pauseController},
-		{"reassignment", 8, (*World).reassign},
-		{"cancelled reassignment", 3, (*World).cancelReassignment},
-		{"election", 4, (*World).electLeader},
-		{"deleted records", 3, (*World).deleteRecords},
+		{"kill", 12, on(w.anyNode, w.killNode)},
+		{"power loss", 8, on(w.safeToLose, w.losePower)},
+		{"pause", 10, on(w.anyNode, w.pauseNode)},
+		{"partition", 14, always(w.isolate)},
+		{"one-way partition", 6, always(w.isolateOneWay)},
+		{"partial partition", 4, always(w.severNodes)},
+		{"controlled shutdown", 8, w.shutDown},
+		{"log directory failure", 5, on(w.anyNode, w.breakDisk)},
+		{"log directory gone", 3, on(w.safeToLose, w.wipeDisk)},
+		{"outage with a lost disk", 3, on(w.safeToLose, w.crashAllAndWipe)},
+		{"slow disk", 6, always(w.slowDisk)},
+		{"clock jump", 5, always(w.jumpClock)},
+		{"controller failover", 6, on(w.live, w.failOver)},
+		{"controller kill", 5, on(w.live, w.killController)},
+		{"controller pause", 4, on(w.live, w.pauseController)},
+		{"reassignment", 8, always(w.reassign)},
+		{"cancelled reassignment", 3, always(w.cancelReassignment)},
+		{"election", 4, always(w.electLeader)},
+		{"deleted records", 3, w.deleteRecords},
 	}
 }
 
 // strike lets one fault after the other happen, until the cluster is healed.
-func (w *World) strike(all []fault, total int) {
+func (w *World) strike(all []fault) {
 	w.after(w.between(50*time.Millisecond, 1500*time.Millisecond), func() {
 		if w.healed {
 			return
 		}
-		at := w.draw(total)
+		var lots []fault
 		for _, f := range all {
-			if at -= f.weight; at >= 0 {
-				continue
-			}
-			if f.strike(w) {
-				w.report.Faults[f.name]++
-			}
-			break
+			lots = append(lots, slices.Repeat([]fault{f}, f.weight)...)
 		}
-		w.strike(all, total)
+		if f := pick(w, lots); f.strike() {
+			w.report.Faults[f.name]++
+		}
+		w.strike(all)
 	})
 }
 
@@ -73,44 +85,32 @@ func (w *World) anyNode() *node {
 	return nil
 }
 
-func (w *World) killNode() bool {
-	n := w.anyNode()
-	if n == nil {
-		return false
+// safeToLose is such a node whose records are elsewhere, too.
+func (w *World) safeToLose() *node {
+	if n := w.anyNode(); n != nil && w.checker.maySafelyLose(w, n) {
+		return n
 	}
+	return nil
+}
+
+func (w *World) killNode(n *node) {
 	w.note("FAULT: %s is killed", n.name)
 	w.kill(n)
 	w.after(w.between(50*time.Millisecond, 8*time.Second), func() { w.boot(n) })
-	return true
 }
 
-func (w *World) losePower() bool {
-	n := w.anyNode()
-	if n == nil || !w.checker.maySafelyLose(w, n) {
-		return false
-	}
-	w.note("FAULT: %s loses its power", n.name)
-	w.kill(n)
-	for _, d := range n.disks {
-		d.memory.LosePower(w.draw)
-	}
-	w.checker.lost(n)
+func (w *World) losePower(n *node) {
+	w.dropUnsynced(n)
 	w.after(w.between(50*time.Millisecond, 8*time.Second), func() { w.boot(n) })
-	return true
 }
 
-func (w *World) pauseNode() bool {
-	n := w.anyNode()
-	if n == nil {
-		return false
-	}
+func (w *World) pauseNode(n *node) {
 	n.heldUntil = w.now + w.between(500*time.Millisecond, 10*time.Second)
 	w.note("FAULT: %s is paused until %s", n.name, n.heldUntil)
-	return true
 }
 
 // isolate takes some processes off from the others.
-func (w *World) isolate() bool {
+func (w *World) isolate() {
 	some := map[*process]bool{}
 	name := ""
 	for range 1 + w.draw(2) {
@@ -122,20 +122,18 @@ func (w *World) isolate() bool {
 	for _, p := range w.processes {
 		for _, q := range w.processes {
 			if some[p] != some[q] {
-				w.cutLink(p, q, true)
+				w.cut[[2]int{p.index, q.index}] = true
 			}
 		}
 	}
 	w.mendLater()
-	return true
 }
 
-func (w *World) isolateOneWay() bool {
+func (w *World) isolateOneWay() {
 	p, q := pick(w, w.processes), pick(w, w.processes)
 	w.note("FAULT: nothing comes from %s to %s", p.name, q.name)
-	w.cutLink(p, q, false)
+	w.cut[[2]int{p.index, q.index}] = true
 	w.mendLater()
-	return true
 }
 
 // mendLater brings all connections back.
@@ -164,11 +162,7 @@ func (w *World) shutDown() bool {
 	return true
 }
 
-func (w *World) breakDisk() bool {
-	n := w.anyNode()
-	if n == nil {
-		return false
-	}
+func (w *World) breakDisk(n *node) {
 	d := pick(w, n.disks)
 	d.broken, d.left = true, 0
 	if w.chance(60) {
@@ -182,31 +176,21 @@ func (w *World) breakDisk() bool {
 		w.kill(n)
 		w.after(w.between(50*time.Millisecond, time.Second), func() { w.boot(n) })
 	})
-	return true
 }
 
 // wipeDisk has a node start again with an empty log directory.
-func (w *World) wipeDisk() bool {
-	n := w.anyNode()
-	if n == nil || !w.checker.maySafelyLose(w, n) {
-		return false
-	}
+func (w *World) wipeDisk(n *node) {
 	d := pick(w, n.disks)
 	w.note("FAULT: %s of %s is lost", d.path, n.name)
 	w.kill(n)
 	w.checker.lost(n)
 	w.format(n, d)
 	w.after(w.between(50*time.Millisecond, 5*time.Second), func() { w.boot(n) })
-	return true
 }
 
 // crashAllAndWipe kills every node, and replaces the log directories of one, or one of them. Another replica still has every
 // committed record, but no replica is eligible once all have returned.
-func (w *World) crashAllAndWipe() bool {
-	victim := w.anyNode()
-	if victim == nil || !w.checker.maySafelyLose(w, victim) {
-		return false
-	}
+func (w *World) crashAllAndWipe(victim *node) {
 	w.note("FAULT: all nodes are killed, and %s loses a disk", victim.name)
 	for _, n := range w.nodes {
 		w.kill(n)
@@ -216,22 +200,19 @@ func (w *World) crashAllAndWipe() bool {
 	for _, d := range victim.disks[w.draw(len(victim.disks)):] {
 		w.format(victim, d)
 	}
-	return true
 }
 
-func (w *World) slowDisk() bool {
+func (w *World) slowDisk() {
 	n := pick(w, w.nodes)
 	n.slow = w.between(time.Millisecond, 200*time.Millisecond)
 	w.note("FAULT: the disks of %s are slow by %s", n.name, n.slow)
 	w.after(w.between(time.Second, 8*time.Second), func() { n.slow = 0 })
-	return true
 }
 
-func (w *World) jumpClock() bool {
+func (w *World) jumpClock() {
 	p := pick(w, w.processes)
 	p.skew += w.between(-time.Hour, time.Hour) / time.Duration(1+w.draw(3000))
 	w.note("FAULT: the clock of %s jumps to %s from the right time", p.name, p.skew)
-	return true
 }
 
 // live is a controller that runs; nil when the one that was drawn does not.
@@ -242,26 +223,13 @@ func (w *World) live() *controller {
 	return nil
 }
 
-func (w *World) failOver() bool {
-	c := w.live()
-	if c == nil {
-		return false
-	}
+func (w *World) failOver(c *controller) {
 	w.note("FAULT: %s is elected", c.name)
 	w.claim(c)
-	return true
 }
 
 // killController ends a controller; another one takes over soon, if it was the active one.
-func (w *World) killController() bool {
-	c := w.live()
-	if c != nil {
-		w.killThisController(c)
-	}
-	return c != nil
-}
-
-func (w *World) killThisController(c *controller) {
+func (w *World) killController(c *controller) {
 	w.note("FAULT: %s is killed", c.name)
 	wasActive := c.active && c.epoch == w.quorum.epoch
 	w.end(&c.process)
@@ -290,11 +258,7 @@ func (w *World) takeOver() {
 	w.after(200*time.Millisecond, w.takeOver)
 }
 
-func (w *World) pauseController() bool {
-	c := w.live()
-	if c == nil {
-		return false
-	}
+func (w *World) pauseController(c *controller) {
 	c.heldUntil = w.now + w.between(500*time.Millisecond, 8*time.Second)
 	w.note("FAULT: %s is paused until %s", c.name, c.heldUntil)
 	if c.active && w.chance(70) {
@@ -305,34 +269,29 @@ func (w *World) pauseController() bool {
 			}
 		})
 	}
-	return true
 }
 
-func (w *World) reassign() bool {
-	in := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(w.draw(w.shape.partitions))}
+func (w *World) reassign() { w.alterAssignment(w.draw(w.shape.partitions), w.drawReplicas()) }
+
+func (w *World) drawReplicas() (replicas []int32) {
 	for _, i := range w.random.Perm(w.shape.nodes)[:replicationFactor] {
-		in.Replicas = append(in.Replicas, int32(i+1))
+		replicas = append(replicas, int32(i+1))
 	}
-	return w.alterAssignment(in)
+	return replicas
 }
 
-func (w *World) cancelReassignment() bool {
-	in := kmsg.AlterPartitionAssignmentsRequestTopicPartition{Partition: int32(w.draw(w.shape.partitions))}
-	return w.alterAssignment(in)
-}
+func (w *World) cancelReassignment() { w.alterAssignment(w.draw(w.shape.partitions), nil) }
 
-func (w *World) alterAssignment(in kmsg.AlterPartitionAssignmentsRequestTopicPartition) bool {
-	w.note("FAULT: partition %d is assigned to %v", in.Partition, in.Replicas)
-	t := kmsg.NewAlterPartitionAssignmentsRequestTopic()
-	t.Topic, t.Partitions = topicName, append(t.Partitions, in)
+func (w *World) alterAssignment(partition int, replicas []int32) {
+	w.note("FAULT: partition %d is assigned to %v", partition, replicas)
+	in := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: int32(partition), Replicas: replicas}}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
-	req.Topics = append(req.Topics, t)
-	w.request(&w.admin.process, &w.admin.controller, req, func(kmsg.Response) {})
-	return true
+	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topicName, Partitions: in}}
+	w.request(&w.admin.process, &w.admin.controller, req, ignore)
 }
 
 // electLeader asks for the preferred leader, or, where that is allowed, for any.
-func (w *World) electLeader() bool {
+func (w *World) electLeader() {
 	t := kmsg.ElectLeadersRequestTopic{Topic: topicName, Partitions: []int32{int32(w.draw(w.shape.partitions))}}
 	req := kmsg.NewPtrElectLeadersRequest()
 	req.Version = 2
@@ -341,8 +300,7 @@ func (w *World) electLeader() bool {
 	}
 	req.Topics = append(req.Topics, t)
 	w.note("FAULT: an election of type %d is asked for", req.ElectionType)
-	w.request(&w.admin.process, &w.admin.controller, req, func(kmsg.Response) {})
-	return true
+	w.request(&w.admin.process, &w.admin.controller, req, ignore)
 }
 
 // deleteRecords has a leader delete its oldest records.
@@ -443,7 +401,7 @@ func (w *World) missing(k kafka.TopicIDPartition) string {
 		}
 		s, ok := n.core.State(k)
 		w.checker.look(w, n)
-		if !ok || s.LogEnd != committed || s.HighWatermark != committed || w.checker.copyOf(id, k).agrees != committed {
+		if !ok || s.LogEnd != committed || s.HighWatermark != committed || n.copyOf(k).agrees != committed {
 			return fmt.Sprintf("%s has records up to %d and the high watermark %d of %d", n.name, s.LogEnd, s.HighWatermark, committed)
 		}
 	}

@@ -88,7 +88,7 @@ func (w *World) uncopied() string {
 		t := w.checker.truth(s.key)
 		want := make([]record, s.end)
 		for _, b := range s.batches {
-			copy(want[b.base:], recordsOf(b.bytes))
+			copy(want[b.BaseOffset():], recordsOf(b))
 		}
 		for offset := max(s.start, t.deleted); offset < max(s.end, int64(len(t.committed))); offset++ {
 			var theirs, own record

@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -34,7 +33,7 @@ func (w *World) change(c *client, change mirror.Change) {
 	if change.Link == nil {
 		change.Topic = topicName
 	}
-	w.request(&c.process, &c.controller, mirror.Request(false, change), func(kmsg.Response) {})
+	w.request(&c.process, &c.controller, mirror.Request(false, change), ignore)
 }
 
 // createMirror takes the place of createTopic.
@@ -72,8 +71,7 @@ func (w *World) beginMirroring() {
 	for i := range 2 {
 		c := w.newClient("copier %d", i+1)
 		c.repeats = true
-		w.start(&c.process)
-		w.refresh(c)
+		w.launch(c)
 		for _, s := range m.sources {
 			w.copySource(c, s)
 		}

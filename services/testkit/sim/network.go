@@ -20,13 +20,9 @@ type process struct {
 	skew time.Duration
 }
 
-func (w *World) newProcess(format string, args ...any) process {
-	return process{index: -1, name: fmt.Sprintf(format, args...)}
-}
-
 // add makes a process known to the network.
-func (w *World) add(p *process) {
-	p.index = len(w.processes)
+func (w *World) add(p *process, format string, args ...any) {
+	p.index, p.name = len(w.processes), fmt.Sprintf(format, args...)
 	w.processes = append(w.processes, p)
 }
 
@@ -117,12 +113,4 @@ func (w *World) call(from, to *process, timeout time.Duration, serve func(answer
 		ask()
 	}
 	w.later(from, timeout, func() { settle(failed) })
-}
-
-// cutLink stops all messages between two processes, in one direction or both.
-func (w *World) cutLink(a, b *process, both bool) {
-	w.cut[[2]int{a.index, b.index}] = true
-	if both {
-		w.cut[[2]int{b.index, a.index}] = true
-	}
 }

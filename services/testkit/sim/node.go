@@ -74,6 +74,8 @@ type node struct {
 	// slow is by how much each use of the disks may take longer.
 	slow time.Duration
 	fate fate
+	// logs are what the checker has seen of its replicas.
+	logs map[kafka.TopicIDPartition]*copied
 }
 
 // disk is a log directory.
@@ -101,14 +103,12 @@ func (d *disk) fs() vfs.FS {
 }
 
 func (w *World) newNode(id int32) *node {
-	n := &node{process: w.newProcess("node %d", id), id: id, cleanEpoch: -1, checkpoints: map[kafka.TopicIDPartition]simulation.Checkpoint{}}
-	n.repeats = true
-	w.add(&n.process)
+	n := &node{id: id, cleanEpoch: -1, checkpoints: map[kafka.TopicIDPartition]simulation.Checkpoint{}}
+	n.repeats, n.logs = true, map[kafka.TopicIDPartition]*copied{}
+	w.add(&n.process, "node %d", id)
 	for i := range 1 + w.draw(2) {
 		n.disks = append(n.disks, &disk{path: fmt.Sprintf("/disk%d", i)})
-	}
-	for _, d := range n.disks {
-		w.format(n, d)
+		w.format(n, n.disks[i])
 	}
 	return n
 }
@@ -164,7 +164,9 @@ func (w *World) boot(n *node) {
 	n.proposals, n.proposing, n.copies = map[kafka.TopicIDPartition]simulation.Proposal{}, false, map[kafka.TopicIDPartition]int{}
 	previous := n.cleanEpoch
 	n.foundEpoch, n.bootedClean, n.cleanEpoch = previous, previous >= 0, -1
-	w.checker.booted(w, n)
+	for _, l := range n.logs {
+		l.stale = true // What the logs hold is read when they have been opened.
+	}
 	if w.o.Wrong.ClaimCleanStops {
 		previous = before
 	}
@@ -329,9 +331,8 @@ func (w *World) replace(n *node) {
 	if !n.up || n.epoch < 0 {
 		return
 	}
-	misplaced := n.core.Misplaced()
 	for _, k := range n.core.Keys() {
-		dir, ok := misplaced[k]
+		dir, ok := n.core.Misplaced(k)
 		if !ok {
 			continue
 		}
@@ -340,7 +341,7 @@ func (w *World) replace(n *node) {
 		partitions := []kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{{Partition: k.Partition}}
 		topics := []kmsg.AssignReplicasToDirsRequestDirectoryTopic{{TopicID: k.TopicID, Partitions: partitions}}
 		req.Directories = []kmsg.AssignReplicasToDirsRequestDirectory{{ID: dir, Topics: topics}}
-		w.request(&n.process, &n.controller, req, func(kmsg.Response) {})
+		w.request(&n.process, &n.controller, req, ignore)
 	}
 }
 
@@ -357,17 +358,18 @@ func (w *World) use(n *node, do func()) {
 	if n.slow > 0 {
 		n.heldUntil = max(n.heldUntil, w.now+w.between(0, n.slow))
 	}
-	for _, k := range n.core.TakeMoved() {
+	asked := n.core.TakeAsked()
+	for _, k := range asked.Moved {
 		w.startCopying(n, k)
 	}
-	for _, p := range n.core.TakeProposals() {
+	for _, p := range asked.Proposals {
 		n.proposals[p.Key] = p
 		w.propose(n)
 	}
-	for _, sync := range n.core.TakeSyncs() {
+	for _, sync := range asked.Syncs {
 		w.later(&n.process, w.between(0, 100*time.Millisecond), func() { w.use(n, sync) })
 	}
-	for _, k := range n.core.TakeRolled() {
+	for _, k := range asked.Rolled {
 		w.later(&n.process, w.between(0, 500*time.Millisecond), func() { w.use(n, func() { n.core.Flush(k) }) })
 	}
 	if failed := len(n.core.FailedDirectories()); failed > n.failures {
@@ -434,23 +436,8 @@ func (w *World) alterPartition(n *node, p simulation.Proposal) {
 	req := &kmsg.AlterPartitionRequest{Version: 3, BrokerID: n.id, BrokerEpoch: n.epoch}
 	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: p.Key.TopicID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{in}}}
 	w.request(&n.process, &n.controller, req, func(resp kmsg.Response) {
-		r, ok := resp.(*kmsg.AlterPartitionResponse)
-		code := errcode.NetworkException
-		if ok {
-			code = errcode.Code(r.ErrorCode)
-		}
-		w.use(n, func() {
-			if code != errcode.None {
-				n.core.AlterFailed(p, code)
-				return
-			}
-			out := r.Topics[0].Partitions[0]
-			if out.ErrorCode != 0 {
-				n.core.AlterFailed(p, errcode.Code(out.ErrorCode))
-				return
-			}
-			n.core.Altered(p, out.LeaderEpoch, out.PartitionEpoch, out.ISR)
-		})
+		r, _ := resp.(*kmsg.AlterPartitionResponse)
+		w.use(n, func() { n.core.Altered(p, r) })
 	})
 }
 

@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"log/slog"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -47,22 +46,18 @@ type pendingAppend struct {
 }
 
 func (w *World) newController(id int32) *controller {
-	c := &controller{process: w.newProcess("controller %d", id), id: id}
-	w.add(&c.process)
-	var edit func([]metarecord.Record)
-	if w.o.Wrong.ForgetELR {
-		edit = forgetELR
-	}
+	c := &controller{id: id}
+	w.add(&c.process, "controller %d", id)
 	c.core = simulation.New(simulation.Options{
-		ID: id, Static: staticConfig(), SessionTimeout: sessionTimeout, Random: w.random,
-		Logger: slog.New(slog.DiscardHandler), Edit: edit,
+		ID: id, Static: staticConfig(), SessionTimeout: sessionTimeout, Random: w.random, NewID: w.newID, Edit: w.forgetELR,
 	})
 	return c
 }
 
-func forgetELR(records []metarecord.Record) {
+// forgetELR does nothing unless the run asks for that bug.
+func (w *World) forgetELR(records []metarecord.Record) {
 	for _, r := range records {
-		if p, ok := r.(*metarecord.PartitionChangeRecord); ok && len(p.EligibleLeaderReplicas) > 0 {
+		if p, ok := r.(*metarecord.PartitionChangeRecord); ok && w.o.Wrong.ForgetELR && len(p.EligibleLeaderReplicas) > 0 {
 			p.EligibleLeaderReplicas = nil
 		}
 	}
@@ -72,13 +67,11 @@ func forgetELR(records []metarecord.Record) {
 func (w *World) claim(c *controller) {
 	w.quorum.epoch++
 	c.active, c.epoch, c.pending, c.appending = true, w.quorum.epoch, nil, false
-	first, err := c.core.Activate(w.clock(&c.process), w.quorum.image, c.epoch)
-	w.submit(c, first, err, func(bool) {})
+	w.submit(c, c.core.Activate(w.clock(&c.process), w.quorum.image, c.epoch), ignore)
 	w.stamp(3, int64(c.id), int64(c.epoch))
 	w.note("%s is active in epoch %d", c.name, c.epoch)
-	if c.core.Image().FeatureLevel(feature.MetadataVersion) == 0 {
-		d, err := c.core.Bootstrap(w.clock(&c.process))
-		w.submit(c, d, err, func(bool) {})
+	if w.quorum.image.FeatureLevel(feature.MetadataVersion) == 0 {
+		w.submit(c, c.core.Bootstrap(w.clock(&c.process)), ignore)
 	}
 	for _, other := range w.controllers {
 		if other != c && other.active {
@@ -102,30 +95,14 @@ func (w *World) periodic(c *controller, epoch int32, round int) {
 	if !c.active || c.epoch != epoch {
 		return
 	}
-	now := w.clock(&c.process)
-	for range len(w.nodes) {
-		d, err := c.core.FenceSilent(now)
-		w.submit(c, d, err, func(bool) {})
-	}
-	d, err := c.core.CheckReachability(now)
-	w.submit(c, d, err, func(bool) {})
-	d, err = c.core.FollowUp(now)
-	w.submit(c, d, err, func(bool) {})
-	if round%30 == 29 {
-		d, err := c.core.Balance(now)
-		w.submit(c, d, err, func(bool) {})
-	}
-	if round%10 == 9 {
-		d, err := c.core.ElectUnclean(now)
-		w.submit(c, d, err, func(bool) {})
-	}
+	c.core.Upkeep(w.clock(&c.process), len(w.nodes), round, func(d simulation.Decided) { w.submit(c, d, ignore) })
 	w.later(&c.process, 200*time.Millisecond, func() { w.periodic(c, epoch, round+1) })
 }
 
 // submit appends what was decided; the answer goes out when that is durable, and all that was decided before.
-func (w *World) submit(c *controller, d simulation.Decided, err error, answer func(ok bool)) {
-	if err != nil {
-		w.fail("%s cannot apply its own decision: %w", c.name, err)
+func (w *World) submit(c *controller, d simulation.Decided, answer func(ok bool)) {
+	if d.Err != nil {
+		w.fail("%s cannot apply its own decision: %w", c.name, d.Err)
 		return
 	}
 	if len(d.Records) == 0 && len(c.pending) == 0 && !c.appending {
@@ -201,15 +178,25 @@ func (w *World) request(from *process, believed *int, req kmsg.Request, done fun
 			answer(failed)
 			return
 		}
-		d, err := to.core.Handle(w.clock(&to.process), req)
-		w.submit(to, d, err, func(ok bool) {
-			answer(func() {
-				if !ok {
-					failed()
-					return
-				}
-				done(d.Reply)
-			})
+		d := to.core.Handle(w.clock(&to.process), req)
+		w.submit(to, d, func(ok bool) {
+			if ok {
+				answer(func() { done(d.Reply) })
+			} else {
+				answer(failed)
+			}
 		})
 	}, failed)
 }
+
+// tell sends something to the controller that a node takes for the active one, without waiting for an answer.
+func (w *World) tell(n *node, take func(c *controller, now time.Time)) {
+	to := w.controllers[n.controller]
+	w.send(&n.process, &to.process, func() {
+		if to.active {
+			take(to, w.clock(&to.process))
+		}
+	}, nil)
+}
+
+func ignore[T any](T) {}

@@ -36,12 +36,8 @@ func (w *World) watchLinks(n *node, unanswered map[int32]int, owed bool) {
 			func(answer func(func())) { answer(func() { delete(unanswered, b.ID) }) }, func() {})
 	}
 	broken := len(req.GetUnreachable()) > 0
-	if to := w.controllers[n.controller]; broken || owed {
-		w.send(&n.process, &to.process, func() {
-			if to.active {
-				to.core.ReportLinks(w.clock(&to.process), req)
-			}
-		}, nil)
+	if broken || owed {
+		w.tell(n, func(c *controller, now time.Time) { c.core.ReportLinks(now, req) })
 	}
 	w.later(&n.process, probeInterval, func() { w.watchLinks(n, unanswered, broken) })
 }
@@ -69,7 +65,7 @@ func (w *World) sever(links [][2]int, severed bool) {
 }
 
 // severNodes cuts nodes off from each other but not from the controllers, for long enough that the controller acts.
-func (w *World) severNodes() bool {
+func (w *World) severNodes() {
 	links, what := w.drawLinks()
 	w.note("FAULT: a partial partition between %s", what)
 	w.sever(links, true)
@@ -78,7 +74,6 @@ func (w *World) severNodes() bool {
 			w.sever(links, false)
 		}
 	})
-	return true
 }
 
 // surviveBrokenLinks breaks links in a cluster that is otherwise well, first for good and then again and again.

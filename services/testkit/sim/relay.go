@@ -22,33 +22,29 @@ type relay struct {
 }
 
 // relayFaults come on top of the others in a run with the relay.
-func relayFaults() []fault {
-	recent := func(change func(w *World, object []byte) []byte) func(*World) bool {
-		return func(w *World) bool {
+func (w *World) relayFaults() []fault {
+	recent := func(change func(object []byte) []byte) func() bool {
+		return func() bool {
 			objects := w.relay.objects[max(0, len(w.relay.objects)-20):]
 			for i := range objects {
-				objects[i] = change(w, objects[i])
+				objects[i] = change(objects[i])
 			}
 			return len(objects) > 0
 		}
 	}
 	return []fault{
-		{"relay objects deleted", 8, recent(func(*World, []byte) []byte { return nil })},
-		{"relay objects damaged", 8, recent(func(w *World, object []byte) []byte {
+		{"relay objects deleted", 8, recent(func([]byte) []byte { return nil })},
+		{"relay objects damaged", 8, recent(func(object []byte) []byte {
 			if object = slices.Clone(object); len(object) > 0 {
 				object[w.draw(len(object))] ^= 1 << w.draw(8)
 			}
 			return object
 		})},
-		{"store stopped", 5, func(w *World) bool {
-			w.relay.awayUntil = w.now + w.between(100*time.Millisecond, 3*time.Second)
-			return true
-		}},
-		{"relay switched off", 5, func(w *World) bool {
+		{"store stopped", 5, always(func() { w.relay.awayUntil = w.now + w.between(100*time.Millisecond, 3*time.Second) })},
+		{"relay switched off", 5, always(func() {
 			w.relay.off = true
 			w.after(w.between(10*time.Millisecond, 2*time.Second), func() { w.relay.off = false })
-			return true
-		}},
+		})},
 	}
 }
 

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"hash/fnv"
 	"math/rand/v2"
 	"strconv"
 	"time"
@@ -25,7 +26,8 @@ const (
 func Run(o Options) (Report, error) {
 	w := &World{
 		o: o, random: rand.New(rand.NewPCG(o.Seed, 0x5eed)), cut: map[[2]int]bool{}, lastArrival: map[[2]int]time.Duration{},
-		severed: map[[2]int]bool{}, checker: newChecker(), digest: newDigest(),
+		severed: map[[2]int]bool{}, digest: fnv.New64a(),
+		checker: checker{batches: map[int64]*batch{}, truths: map[kafka.TopicIDPartition]*truth{}},
 	}
 	w.report.Faults = map[string]int{}
 	w.shape = shape{nodes: 3 + w.draw(3), partitions: 1 + w.draw(3), minISR: 2, unclean: w.chance(25)}
@@ -78,8 +80,7 @@ func (w *World) build() {
 	}
 	w.claim(w.controllers[0])
 	w.admin = w.newClient("admin")
-	w.start(&w.admin.process)
-	w.refresh(w.admin)
+	w.launch(w.admin)
 	w.healed = true // Nothing goes wrong before there is a topic.
 	w.after(100*time.Millisecond, func() {
 		for _, n := range w.nodes {
@@ -93,11 +94,7 @@ func (w *World) createTopic() {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = topicName, -1, -1
 	for i := range w.shape.partitions {
-		a := kmsg.NewCreateTopicsRequestTopicReplicaAssignment()
-		a.Partition = int32(i)
-		for _, r := range w.random.Perm(w.shape.nodes)[:replicationFactor] {
-			a.Replicas = append(a.Replicas, int32(r+1))
-		}
+		a := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: w.drawReplicas()}
 		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
 	}
 	set := func(name, value string) {
@@ -176,35 +173,30 @@ func (w *World) begin() string {
 		if w.chance(30) {
 			w.producers = append(w.producers, w.newProducer(k, storage.AcksLeader, false))
 		}
-		w.consumers = append(w.consumers, w.newConsumer(k))
+		w.consumers = append(w.consumers, &consumer{client: w.newClient("consumer of %d", k.Partition), key: k})
 	}
 	for _, p := range w.producers {
-		w.start(&p.process)
-		w.refresh(p.client)
+		w.launch(p.client)
 		w.produce(p)
 	}
 	for _, c := range w.consumers {
-		w.start(&c.process)
-		w.refresh(c.client)
+		w.launch(c.client)
 		w.consume(c)
 	}
 	if w.o.Mirror {
 		w.beginMirroring()
 	}
-	all, total := w.faultsOfSeed(faults()), 0
+	all := w.faultsOfSeed(w.faults())
 	if w.o.Durable {
-		all = durableFaults()
+		all = w.durableFaults()
 	}
 	if w.o.Relay {
-		all = append(all, relayFaults()...)
+		all = append(all, w.relayFaults()...)
 	}
 	if w.o.Balancer {
-		all = balancerFaults()
+		all = w.balancerFaults()
 		w.releaseTopic()
 	}
-	for _, f := range all {
-		total += f.weight
-	}
-	w.strike(all, total)
+	w.strike(all)
 	return ""
 }

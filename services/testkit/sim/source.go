@@ -15,18 +15,13 @@ const sourceProducers = 4
 
 // source is a partition of the cluster that is mirrored. It is a model, which is never out of reach.
 type source struct {
-	key     kafka.TopicIDPartition
-	batches []sourceBatch
+	key kafka.TopicIDPartition
+	// batches lack those that compaction has removed.
+	batches []recordbatch.Header
 	// epochs reach back to offset 0. The last is the leader's.
 	epochs     []kafka.EpochStart
 	start, end int64
 	sequences  [sourceProducers + 1]int32
-}
-
-// sourceBatch is a batch as the source has it. Compaction has left out those for the offsets between two.
-type sourceBatch struct {
-	base, next int64
-	bytes      []byte
 }
 
 func (s *source) epoch() int32 { return s.epochs[len(s.epochs)-1].Epoch }
@@ -52,7 +47,7 @@ func (w *World) grow(s *source) {
 		case at < 50+w.mirroring.truncations:
 			w.truncateSource(s)
 		case at < 70 && len(s.batches) > 0:
-			s.start = max(s.start, pick(w, s.batches).base)
+			s.start = max(s.start, pick(w, s.batches).BaseOffset())
 		case at < 110:
 			w.compactSource(s)
 		case at < 190:
@@ -76,19 +71,19 @@ func (w *World) electAtSource(s *source, end int64) {
 // truncateSource is an unclean election.
 func (w *World) truncateSource(s *source) {
 	kept := len(s.batches) - 1 - w.draw(6)
-	if kept < 0 || s.batches[kept].base < s.start {
+	if kept < 0 || s.batches[kept].BaseOffset() < s.start {
 		return
 	}
-	w.note("FAULT: the source of partition %d loses its records from offset %d", s.key.Partition, s.batches[kept].base)
-	w.electAtSource(s, s.batches[kept].base)
+	w.note("FAULT: the source of partition %d loses its records from offset %d", s.key.Partition, s.batches[kept].BaseOffset())
+	w.electAtSource(s, s.batches[kept].BaseOffset())
 	s.batches = s.batches[:kept]
 }
 
 // compactSource removes one of the last batches, which some replicas of the mirror may have already.
 func (w *World) compactSource(s *source) {
-	if i := len(s.batches) - 1 - w.draw(8); i >= 0 && !recordbatch.Header(s.batches[i].bytes).IsTransactional() {
-		w.note("the source of partition %d compacts offset %d", s.key.Partition, s.batches[i].base)
-		w.checker.batches[recordbatch.Header(s.batches[i].bytes).BaseTimestamp()].origin.compacted = true
+	if i := len(s.batches) - 1 - w.draw(8); i >= 0 && !s.batches[i].IsTransactional() {
+		w.note("the source of partition %d compacts offset %d", s.key.Partition, s.batches[i].BaseOffset())
+		w.checker.batches[s.batches[i].BaseTimestamp()].origin.compacted = true
 		s.batches = slices.Delete(s.batches, i, i+1)
 	}
 }
@@ -113,7 +108,7 @@ func (w *World) produceAtSource(s *source) {
 	}
 	bytes.SetBaseOffset(s.end)
 	bytes.SetLeaderEpoch(s.epoch())
-	s.batches = append(s.batches, sourceBatch{s.end, bytes.NextOffset(), bytes})
+	s.batches = append(s.batches, bytes)
 	s.end = bytes.NextOffset()
 }
 
@@ -121,8 +116,8 @@ func (w *World) produceAtSource(s *source) {
 func (s *source) read(from int64, count int) (records []byte, next int64) {
 	next = from
 	for _, b := range s.batches {
-		if b.base >= from && count > 0 {
-			records, next, count = append(records, b.bytes...), b.next, count-1
+		if b.BaseOffset() >= from && count > 0 {
+			records, next, count = append(records, b...), b.NextOffset(), count-1
 		}
 	}
 	return records, next

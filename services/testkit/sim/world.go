@@ -1,12 +1,13 @@
 package sim
 
 import (
-	"container/heap"
+	"encoding/binary"
 	"fmt"
 	"hash"
-	"hash/fnv"
 	"io"
 	"math/rand/v2"
+	"slices"
+	"sort"
 	"time"
 )
 
@@ -80,8 +81,8 @@ type World struct {
 	o      Options
 	random *rand.Rand
 	now    time.Duration
-	queue  events
-	seq    uint64
+	// queue has the next event last. Events of one time happen in the order in which they were added.
+	queue  []event
 	report Report
 	digest hash.Hash64
 	// failure is the first thing that must not be.
@@ -117,41 +118,21 @@ type shape struct {
 
 // event is something that happens at a time.
 type event struct {
-	at  time.Duration
-	seq uint64
-	do  func()
-}
-
-type events []event
-
-func (e events) Len() int { return len(e) }
-func (e events) Less(i, j int) bool {
-	return e[i].at < e[j].at || e[i].at == e[j].at && e[i].seq < e[j].seq
-}
-func (e events) Swap(i, j int) { e[i], e[j] = e[j], e[i] }
-
-// Push implements heap.Interface.
-func (e *events) Push(x any) { *e = append(*e, x.(event)) }
-
-// Pop implements heap.Interface.
-func (e *events) Pop() any {
-	last := len(*e) - 1
-	x := (*e)[last]
-	(*e)[last] = event{}
-	*e = (*e)[:last]
-	return x
+	at time.Duration
+	do func()
 }
 
 // after lets something happen later, whoever is up by then.
 func (w *World) after(delay time.Duration, do func()) {
-	w.seq++
-	heap.Push(&w.queue, event{at: w.now + delay, seq: w.seq, do: do})
+	at := w.now + delay
+	i := sort.Search(len(w.queue), func(i int) bool { return w.queue[i].at <= at })
+	w.queue = slices.Insert(w.queue, i, event{at, do})
 }
 
 // step lets the next event happen.
 func (w *World) step() {
-	e := heap.Pop(&w.queue).(event)
-	w.now = e.at
+	e := w.queue[len(w.queue)-1]
+	w.now, w.queue = e.at, w.queue[:len(w.queue)-1]
 	w.report.Events++
 	e.do()
 }
@@ -186,13 +167,5 @@ func (w *World) note(format string, args ...any) {
 
 // stamp adds numbers to the digest.
 func (w *World) stamp(numbers ...int64) {
-	var buf [8]byte
-	for _, n := range append(numbers, int64(w.now)) {
-		for i := range buf {
-			buf[i] = byte(n >> (8 * i))
-		}
-		_, _ = w.digest.Write(buf[:]) // A hash never fails.
-	}
+	_ = binary.Write(w.digest, binary.LittleEndian, append(numbers, int64(w.now))) // A hash never fails.
 }
-
-func newDigest() hash.Hash64 { return fnv.New64a() }
