@@ -233,12 +233,12 @@ func (n *Node) look() map[kafka.TopicIDPartition]Checkpoint {
 }
 
 // FailedDirectories are the directories that cannot be used any more.
-func (n *Node) FailedDirectories() []uuid.UUID { return n.directories(true) }
+func (n *Node) FailedDirectories() [][16]byte { return n.directories(true) }
 
 // OnlineDirectories returns the directories that have not failed.
-func (n *Node) OnlineDirectories() []uuid.UUID { return n.directories(false) }
+func (n *Node) OnlineDirectories() [][16]byte { return n.directories(false) }
 
-func (n *Node) directories(failed bool) (ids []uuid.UUID) {
+func (n *Node) directories(failed bool) (ids [][16]byte) {
 	for _, d := range n.o.Directories {
 		if d.Failed == failed {
 			ids = append(ids, d.ID)

@@ -23,8 +23,7 @@ const (
 // client follows the metadata at its own pace.
 type client struct {
 	process
-	image      *metadata.Image
-	controller int
+	image *metadata.Image
 }
 
 func (w *World) newClient(format string, args ...any) *client {

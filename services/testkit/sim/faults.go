@@ -287,7 +287,7 @@ func (w *World) alterAssignment(partition int, replicas []int32) {
 	in := []kmsg.AlterPartitionAssignmentsRequestTopicPartition{{Partition: int32(partition), Replicas: replicas}}
 	req := kmsg.NewPtrAlterPartitionAssignmentsRequest()
 	req.Topics = []kmsg.AlterPartitionAssignmentsRequestTopic{{Topic: topicName, Partitions: in}}
-	w.request(&w.admin.process, &w.admin.controller, req, ignore)
+	w.request(&w.admin.process, req, ignore)
 }
 
 // electLeader asks for the preferred leader, or, where that is allowed, for any.
@@ -300,7 +300,7 @@ func (w *World) electLeader() {
 	}
 	req.Topics = append(req.Topics, t)
 	w.note("FAULT: an election of type %d is asked for", req.ElectionType)
-	w.request(&w.admin.process, &w.admin.controller, req, ignore)
+	w.request(&w.admin.process, req, ignore)
 }
 
 // deleteRecords has a leader delete its oldest records.

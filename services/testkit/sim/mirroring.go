@@ -33,7 +33,7 @@ func (w *World) change(c *client, change mirror.Change) {
 	if change.Link == nil {
 		change.Topic = topicName
 	}
-	w.request(&c.process, &c.controller, mirror.Request(false, change), ignore)
+	w.request(&c.process, mirror.Request(false, change), ignore)
 }
 
 // createMirror takes the place of createTopic.

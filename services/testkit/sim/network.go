@@ -18,6 +18,8 @@ type process struct {
 	repeats bool
 	// skew is by how much its clock is wrong.
 	skew time.Duration
+	// controller is the one that it takes for the active one.
+	controller int
 }
 
 // add makes a process known to the network.

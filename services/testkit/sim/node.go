@@ -50,7 +50,6 @@ type node struct {
 	image       *metadata.Image
 	incarnation uuid.UUID
 	epoch       int64
-	controller  int
 	leaving     bool
 	// cleanEpoch is the epoch of the last run when it ended in order; -1 otherwise.
 	cleanEpoch int64
@@ -205,9 +204,7 @@ func (w *World) register(n *node, previous int64) {
 	if w.o.Balancer {
 		req.Rack = new(rackOf(n.id))
 	}
-	for _, d := range n.core.OnlineDirectories() {
-		req.LogDirs = append(req.LogDirs, d)
-	}
+	req.LogDirs = n.core.OnlineDirectories()
 	slices.SortFunc(req.LogDirs, func(a, b [16]byte) int { return slices.Compare(a[:], b[:]) })
 	for name, level := range w.quorum.image.Features() {
 		req.Features = append(req.Features, kmsg.BrokerRegistrationRequestFeature{Name: name, MaxSupportedVersion: level})
@@ -215,7 +212,7 @@ func (w *World) register(n *node, previous int64) {
 	slices.SortFunc(req.Features, func(a, b kmsg.BrokerRegistrationRequestFeature) int {
 		return slices.Compare([]byte(a.Name), []byte(b.Name))
 	})
-	w.request(&n.process, &n.controller, req, func(resp kmsg.Response) {
+	w.request(&n.process, req, func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.BrokerRegistrationResponse)
 		if !ok || r.ErrorCode != 0 {
 			w.later(&n.process, w.between(50*time.Millisecond, 500*time.Millisecond), func() { w.register(n, previous) })
@@ -244,10 +241,8 @@ func (w *World) beat(n *node, epoch, previous int64) {
 	if !w.o.Wrong.HideDiskTrouble {
 		heartbeat.SetDisks(req, n.core.Disks())
 	}
-	for _, d := range n.core.FailedDirectories() {
-		req.OfflineLogDirs = append(req.OfflineLogDirs, d)
-	}
-	w.request(&n.process, &n.controller, req, func(resp kmsg.Response) {
+	req.OfflineLogDirs = n.core.FailedDirectories()
+	w.request(&n.process, req, func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.BrokerHeartbeatResponse)
 		switch {
 		case !ok:
@@ -341,7 +336,7 @@ func (w *World) replace(n *node) {
 		partitions := []kmsg.AssignReplicasToDirsRequestDirectoryTopicPartition{{Partition: k.Partition}}
 		topics := []kmsg.AssignReplicasToDirsRequestDirectoryTopic{{TopicID: k.TopicID, Partitions: partitions}}
 		req.Directories = []kmsg.AssignReplicasToDirsRequestDirectory{{ID: dir, Topics: topics}}
-		w.request(&n.process, &n.controller, req, ignore)
+		w.request(&n.process, req, ignore)
 	}
 }
 
@@ -435,7 +430,7 @@ func (w *World) alterPartition(n *node, p simulation.Proposal) {
 	}
 	req := &kmsg.AlterPartitionRequest{Version: 3, BrokerID: n.id, BrokerEpoch: n.epoch}
 	req.Topics = []kmsg.AlterPartitionRequestTopic{{TopicID: p.Key.TopicID, Partitions: []kmsg.AlterPartitionRequestTopicPartition{in}}}
-	w.request(&n.process, &n.controller, req, func(resp kmsg.Response) {
+	w.request(&n.process, req, func(resp kmsg.Response) {
 		r, _ := resp.(*kmsg.AlterPartitionResponse)
 		w.use(n, func() { n.core.Altered(p, r) })
 	})

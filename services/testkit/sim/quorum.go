@@ -167,10 +167,10 @@ func (w *World) commit(b metadataBatch) {
 
 // request sends a request of a process to the controller that it takes for the active one. done gets the answer, or nil when
 // there was none.
-func (w *World) request(from *process, believed *int, req kmsg.Request, done func(kmsg.Response)) {
-	to := w.controllers[*believed]
+func (w *World) request(from *process, req kmsg.Request, done func(kmsg.Response)) {
+	to := w.controllers[from.controller]
 	failed := func() {
-		*believed = (*believed + 1) % len(w.controllers)
+		from.controller = (from.controller + 1) % len(w.controllers)
 		done(nil)
 	}
 	w.call(from, &to.process, time.Second, func(answer func(func())) {

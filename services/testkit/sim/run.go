@@ -2,7 +2,9 @@ package sim
 
 import (
 	"hash/fnv"
+	"maps"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"time"
 
@@ -97,25 +99,21 @@ func (w *World) createTopic() {
 		a := kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: int32(i), Replicas: w.drawReplicas()}
 		t.ReplicaAssignment = append(t.ReplicaAssignment, a)
 	}
-	set := func(name, value string) {
-		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: &value})
-	}
-	set("min.insync.replicas", strconv.Itoa(w.shape.minISR))
+	configs := map[string]string{"min.insync.replicas": strconv.Itoa(w.shape.minISR)}
+	configs["unclean.leader.election.enable"] = strconv.FormatBool(w.shape.unclean)
 	if w.o.Durable && !w.o.Wrong.NeverSync {
-		set("flush.messages", "1")
+		configs["flush.messages"] = "1"
 	}
-	set("unclean.leader.election.enable", strconv.FormatBool(w.shape.unclean))
 	if w.o.Mirror {
-		configs := map[string]string{}
-		for _, c := range t.Configs {
-			configs[c.Name] = *c.Value
-		}
 		w.createMirror(configs)
 		return
 	}
+	for _, name := range slices.Sorted(maps.Keys(configs)) {
+		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: name, Value: new(configs[name])})
+	}
 	req := kmsg.NewPtrCreateTopicsRequest()
 	req.Version, req.Topics = 7, append(req.Topics, t)
-	w.request(&w.admin.process, &w.admin.controller, req, func(resp kmsg.Response) {
+	w.request(&w.admin.process, req, func(resp kmsg.Response) {
 		r, ok := resp.(*kmsg.CreateTopicsResponse)
 		if !ok || r.Topics[0].ErrorCode != 0 && errcode.Code(r.Topics[0].ErrorCode) != errcode.TopicAlreadyExists {
 			w.later(&w.admin.process, time.Second, w.createTopic)
