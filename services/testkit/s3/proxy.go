@@ -1,11 +1,13 @@
 package s3
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
+	"math"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -71,7 +73,6 @@ type Proxy struct {
 	Endpoint string
 
 	target    *url.URL
-	stopped   chan struct{}
 	transport *http.Transport
 
 	mu     sync.Mutex
@@ -87,16 +88,21 @@ func NewProxy(t testing.TB, endpoint string) *Proxy {
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &Proxy{target: target, transport: &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true}, counts: make(map[string]int), stopped: make(chan struct{})}
-	server := httptest.NewServer(p)
-	p.Endpoint = server.URL
-	t.Cleanup(func() {
-		close(p.stopped)
-		server.CloseClientConnections()
-		server.Close()
-		p.transport.CloseIdleConnections()
-	})
+	p := &Proxy{target: target, transport: &http.Transport{MaxIdleConnsPerHost: 64, DisableCompression: true}, counts: make(map[string]int)}
+	var stop func()
+	p.Endpoint, stop = serve(p)
+	t.Cleanup(p.transport.CloseIdleConnections)
+	t.Cleanup(stop)
 	return p
+}
+
+// serve starts a server. stop also ends the requests in progress.
+func serve(h http.Handler) (endpoint string, stop func()) {
+	server := httptest.NewServer(h)
+	return server.URL, func() {
+		server.Config.Close()
+		server.Close()
+	}
 }
 
 // Script sets who decides what happens to each request; nil means no faults.
@@ -117,14 +123,7 @@ func (p *Proxy) Down(down bool) {
 func (p *Proxy) Requests(op string) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if op != "" {
-		return p.counts[op]
-	}
-	n := 0
-	for _, c := range p.counts {
-		n += c
-	}
-	return n
+	return p.counts[op]
 }
 
 // ServeHTTP implements http.Handler.
@@ -132,6 +131,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	op := Operation(r)
 	p.mu.Lock()
 	p.counts[op]++
+	p.counts[""]++
 	var f Fault
 	if p.script != nil {
 		f = p.script(op, r)
@@ -146,23 +146,17 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	case f.Hang:
 		// Only behind the body does the server notice that the client has given up.
 		drain(r.Body)
-		select {
-		case <-r.Context().Done():
-		case <-p.stopped:
-		}
+		<-r.Context().Done()
 		reset()
 	case f.Page != "":
 		drain(r.Body)
 		http.Error(w, f.Page, f.Status)
-		return
 	case f.Status != 0:
 		drain(r.Body)
-		w.Header().Set("Content-Type", "application/xml")
-		w.WriteHeader(f.Status)
-		fmt.Fprintf(w, `<?xml version="1.0" encoding="UTF-8"?><Error><Code>%s</Code><Message>a fault</Message></Error>`, f.Code)
-		return
+		refuse(w, f.Status, f.Code)
+	default:
+		p.forward(w, r, f)
 	}
-	p.forward(w, r, f)
 }
 
 // drain reads what is left. After an error, whoever sent it is gone, which ends the request as well.
@@ -174,16 +168,11 @@ func reset() {
 }
 
 func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, f Fault) {
-	body := r.Body
-	if f.FlipRequestAt > 0 {
-		body = io.NopCloser(&flipper{r: r.Body, at: f.FlipRequestAt})
-	}
 	// A store finishes what it has begun, so the request outlives the client.
 	out := r.Clone(context.WithoutCancel(r.Context()))
 	out.URL.Scheme, out.URL.Host, out.RequestURI = p.target.Scheme, p.target.Host, ""
-	out.Body = body
-	if r.ContentLength == 0 {
-		out.Body = http.NoBody
+	if r.ContentLength != 0 {
+		out.Body = io.NopCloser(&flipper{r: r.Body, at: f.FlipRequestAt})
 	}
 	response, err := p.transport.RoundTrip(out)
 	if err != nil {
@@ -194,9 +183,7 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, f Fault) {
 		drain(response.Body)
 		reset()
 	}
-	if f.FirstByteDelay > 0 && pause(r.Context(), f.FirstByteDelay) != nil {
-		reset()
-	}
+	pause(r.Context(), f.FirstByteDelay)
 	length := response.ContentLength
 	maps.Copy(w.Header(), response.Header)
 	if f.ShortBy > 0 {
@@ -204,12 +191,9 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, f Fault) {
 		w.Header().Set("Content-Length", fmt.Sprint(length))
 	}
 	w.WriteHeader(response.StatusCode)
-	from := io.Reader(response.Body)
+	from := io.Reader(&flipper{r: response.Body, at: f.FlipAt})
 	if length >= 0 {
 		from = io.LimitReader(from, length)
-	}
-	if f.FlipAt > 0 {
-		from = &flipper{r: from, at: f.FlipAt}
 	}
 	if f.CutAfter > 0 {
 		if _, err := io.CopyN(w, from, f.CutAfter); err == nil && http.NewResponseController(w).Flush() == nil {
@@ -217,55 +201,43 @@ func (p *Proxy) forward(w http.ResponseWriter, r *http.Request, f Fault) {
 		}
 		return
 	}
-	if f.BytesPerSecond > 0 {
-		err = paced(r.Context(), w, from, f.BytesPerSecond)
-	} else {
-		_, err = io.Copy(w, from)
+	paced(r.Context(), w, from, f.BytesPerSecond)
+}
+
+// pause waits, and ends the connection if the client gives up.
+func pause(ctx context.Context, d time.Duration) {
+	if d <= 0 {
+		return
 	}
-	if err != nil {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
 		reset()
 	}
 }
 
-// pause waits.
-func pause(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}
-
-// paced copies at a rate.
-func paced(ctx context.Context, w io.Writer, r io.Reader, bytesPerSecond int) error {
+// paced copies at a rate, or for 0 at once. A failure ends the connection.
+func paced(ctx context.Context, w io.Writer, r io.Reader, bytesPerSecond int) {
 	const maxPiece = 128 << 10
-	piece := int64(min(maxPiece, bytesPerSecond))
-	begun, sent := time.Now(), int64(0)
-	for {
-		n, err := io.CopyN(w, r, piece)
-		if f, ok := w.(http.ResponseWriter); ok && bytesPerSecond < maxPiece {
-			http.NewResponseController(f).Flush()
+	bytesPerSecond = cmp.Or(bytesPerSecond, math.MaxInt)
+	for due := time.Now(); ; {
+		n, err := io.CopyN(w, r, int64(min(maxPiece, bytesPerSecond)))
+		if f, ok := w.(http.Flusher); ok && bytesPerSecond < maxPiece {
+			f.Flush()
 		}
-		sent += n
 		if errors.Is(err, io.EOF) {
-			return nil
+			return
 		}
 		if err != nil {
-			return err
+			reset()
 		}
-		due := time.Duration(float64(sent) / float64(bytesPerSecond) * float64(time.Second))
-		if early := due - time.Since(begun); early > time.Millisecond {
-			if err := pause(ctx, early); err != nil {
-				return err
-			}
+		if due = due.Add(time.Duration(n) * time.Second / time.Duration(bytesPerSecond)); time.Until(due) > time.Millisecond {
+			pause(ctx, time.Until(due))
 		}
 	}
 }
 
-// flipper flips a bit of one byte, counted from 1.
+// flipper flips a bit of one byte, counted from 1; 0 for none.
 type flipper struct {
 	r  io.Reader
 	at int64

@@ -2,15 +2,12 @@ package s3
 
 import (
 	"bytes"
-	"crypto/md5" //nolint:gosec // S3's ETag is an MD5.
-	"encoding/hex"
 	"encoding/json"
 	"encoding/xml"
 	"fmt"
 	"maps"
 	"math/rand/v2"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strconv"
 	"strings"
@@ -45,9 +42,8 @@ type Simulated struct {
 
 	mu      sync.Mutex
 	objects map[string]*simulatedObject
-	uploads map[string]*simulatedUpload
+	uploads map[string]*simulatedObject
 	counts  map[string]int64
-	serial  int
 
 	// BytesIn and BytesOut count the bodies.
 	BytesIn, BytesOut atomic.Int64
@@ -57,11 +53,8 @@ type simulatedObject struct {
 	data     []byte
 	metadata http.Header
 	modified time.Time
-}
-
-type simulatedUpload struct {
-	metadata http.Header
-	parts    map[int][]byte
+	// parts are what an upload has got, by number.
+	parts map[string][]byte
 }
 
 // NewSimulated starts such a store.
@@ -73,16 +66,10 @@ func NewSimulated(t testing.TB, latency Latency) *Simulated {
 
 // OpenSimulated starts such a store outside a test; stop ends it.
 func OpenSimulated(latency Latency) (s *Simulated, stop func()) {
-	if latency.BytesPerSecond == 0 {
-		latency.BytesPerSecond = 1 << 40
-	}
-	s = &Simulated{latency: latency, objects: make(map[string]*simulatedObject), uploads: make(map[string]*simulatedUpload), counts: make(map[string]int64)}
-	server := httptest.NewServer(s)
-	s.Endpoint = server.URL
-	return s, func() {
-		server.CloseClientConnections()
-		server.Close()
-	}
+	s = &Simulated{latency: latency, counts: map[string]int64{}}
+	s.objects, s.uploads = map[string]*simulatedObject{}, map[string]*simulatedObject{}
+	s.Endpoint, stop = serve(s)
+	return s, stop
 }
 
 // wait is the time until the first byte.
@@ -94,9 +81,7 @@ func (s *Simulated) wait(r *http.Request) {
 	if rand.Float64() < s.latency.SlowShare {
 		d += s.latency.Slow
 	}
-	if d > 0 && pause(r.Context(), d) != nil {
-		reset()
-	}
+	pause(r.Context(), d)
 }
 
 // Stats are the requests of a simulated store by operation, and the bytes of bodies.
@@ -126,97 +111,84 @@ func (s *Simulated) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	s.mu.Unlock()
 	_, key, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/"), "/")
 	s.wait(r)
-	q := r.URL.Query()
-	switch op {
-	case "put":
-		s.put(w, r, key)
-	case "get", "head":
+	if op == "get" || op == "head" {
 		s.get(w, r, key)
-	case "delete":
-		s.deleteMany(w, r)
-	case "list":
+		return
+	}
+	body := bytes.NewBuffer(make([]byte, 0, max(0, r.ContentLength)))
+	paced(r.Context(), body, r.Body, s.latency.BytesPerSecond)
+	if r.Method == http.MethodPut {
+		s.BytesIn.Add(int64(body.Len()))
+		w.Header().Set("ETag", etag)
+	}
+	s.apply(w, r, key, body.Bytes())
+}
+
+// apply carries out a request whose body has arrived.
+func (s *Simulated) apply(w http.ResponseWriter, r *http.Request, key string, body []byte) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	q := r.URL.Query()
+	id := q.Get("uploadId")
+	switch op, upload := Operation(r), s.uploads[id]; {
+	case op == "put" && key == "": // The bucket.
+	case op == "put" && s.objects[key] != nil && r.Header.Get("If-None-Match") == "*":
+		refuse(w, http.StatusPreconditionFailed, "PreconditionFailed")
+	case op == "put":
+		s.objects[key] = &simulatedObject{data: body, metadata: metadataOf(r), modified: time.Now()}
+	case op == "delete":
+		s.deleteMany(w, body)
+	case op == "list":
 		s.list(w, q.Get("prefix"), q.Get("continuation-token")+q.Get("start-after"))
-	case "create_upload":
-		s.mu.Lock()
-		s.serial++
-		id := "upload-" + strconv.Itoa(s.serial)
-		s.uploads[id] = &simulatedUpload{metadata: metadataOf(r), parts: make(map[int][]byte)}
-		s.mu.Unlock()
-		answer(w, struct {
-			XMLName     xml.Name `xml:"InitiateMultipartUploadResult"`
-			Bucket, Key string
-			UploadID    string `xml:"UploadId"`
-		}{Bucket: "bucket", Key: key, UploadID: id})
-	case "upload_part":
-		s.part(w, r, q.Get("uploadId"), q.Get("partNumber"))
-	case "complete_upload":
-		s.complete(w, q.Get("uploadId"), key)
-	case "abort_upload":
-		s.mu.Lock()
-		delete(s.uploads, q.Get("uploadId"))
-		s.mu.Unlock()
+	case op == "create_upload":
+		id = strconv.FormatUint(rand.Uint64(), 16)
+		s.uploads[id] = &simulatedObject{metadata: metadataOf(r), parts: map[string][]byte{}}
+		answer(w, "InitiateMultipartUploadResult", uploadResult{Bucket: "bucket", Key: key, UploadID: id})
+	case op == "abort_upload":
+		delete(s.uploads, id)
 		w.WriteHeader(http.StatusNoContent)
+	case id != "" && upload == nil:
+		refuse(w, http.StatusNotFound, "NoSuchUpload")
+	case op == "upload_part":
+		upload.parts[q.Get("partNumber")] = body
+	case op == "complete_upload":
+		for i := range len(upload.parts) {
+			upload.data = append(upload.data, upload.parts[strconv.Itoa(i+1)]...)
+		}
+		delete(s.uploads, id)
+		s.objects[key], upload.parts, upload.modified = upload, nil, time.Now()
+		answer(w, "CompleteMultipartUploadResult", uploadResult{Bucket: "bucket", Key: key, ETag: etag})
 	default:
 		refuse(w, http.StatusNotImplemented, "NotImplemented")
 	}
 }
 
-func answer(w http.ResponseWriter, v any) {
+// etag is that of every object and part: clients only pass it on.
+const etag = `"simulated"`
+
+type uploadResult struct {
+	Bucket, Key, ETag string
+	UploadID          string `xml:"UploadId"`
+}
+
+func answer(w http.ResponseWriter, root string, v any) {
 	w.Header().Set("Content-Type", "application/xml")
-	data, err := xml.Marshal(v)
-	if err == nil {
-		_, err = w.Write(append([]byte(xml.Header), data...))
-	}
-	if err != nil {
+	if xml.NewEncoder(w).EncodeElement(v, xml.StartElement{Name: xml.Name{Local: root}}) != nil {
 		reset()
 	}
 }
 
 func refuse(w http.ResponseWriter, status int, code string) {
+	w.Header().Set("Content-Type", "application/xml")
 	w.WriteHeader(status)
-	fmt.Fprintf(w, `%s<Error><Code>%s</Code></Error>`, xml.Header, code)
+	fmt.Fprintf(w, `%s<Error><Code>%s</Code><Message>a fault</Message></Error>`, xml.Header, code)
 }
 
 // metadataOf keeps the metadata's headers.
 func metadataOf(r *http.Request) http.Header {
-	kept := make(http.Header)
-	for name, values := range r.Header {
-		if strings.HasPrefix(name, "X-Amz-Meta-") {
-			kept[name] = values
-		}
-	}
+	kept := r.Header.Clone()
+	maps.DeleteFunc(kept, func(name string, _ []string) bool { return !strings.HasPrefix(name, "X-Amz-Meta-") })
 	return kept
-}
-
-// body reads the body of a request at the connection's speed.
-func (s *Simulated) body(r *http.Request) []byte {
-	data := bytes.NewBuffer(make([]byte, 0, max(0, r.ContentLength)))
-	if err := paced(r.Context(), data, r.Body, s.latency.BytesPerSecond); err != nil {
-		reset()
-	}
-	s.BytesIn.Add(int64(data.Len()))
-	return data.Bytes()
-}
-
-func etag(data []byte) string {
-	n := min(len(data), 1<<10) // A tag, not a checksum.
-	sum := md5.Sum(data[:n])   //nolint:gosec // S3's ETag is an MD5.
-	return `"` + hex.EncodeToString(sum[:]) + `"`
-}
-
-func (s *Simulated) put(w http.ResponseWriter, r *http.Request, key string) {
-	if key == "" { // The bucket.
-		return
-	}
-	data := s.body(r)
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if _, exists := s.objects[key]; exists && r.Header.Get("If-None-Match") == "*" {
-		refuse(w, http.StatusPreconditionFailed, "PreconditionFailed")
-		return
-	}
-	s.objects[key] = &simulatedObject{data, metadataOf(r), time.Now()}
-	w.Header().Set("ETag", etag(data))
 }
 
 func (s *Simulated) get(w http.ResponseWriter, r *http.Request, key string) {
@@ -228,83 +200,38 @@ func (s *Simulated) get(w http.ResponseWriter, r *http.Request, key string) {
 		return
 	}
 	maps.Copy(w.Header(), o.metadata)
-	w.Header().Set("ETag", etag(o.data))
+	w.Header().Set("ETag", etag)
 	w.Header().Set("Last-Modified", o.modified.UTC().Format(http.TimeFormat))
-	first, last := int64(0), int64(len(o.data))-1
+	first, last, status := int64(0), int64(len(o.data))-1, http.StatusOK
 	if n, _ := fmt.Sscanf(r.Header.Get("Range"), "bytes=%d-%d", &first, &last); n > 0 {
 		if first >= int64(len(o.data)) {
 			refuse(w, http.StatusRequestedRangeNotSatisfiable, "InvalidRange")
 			return
 		}
-		last = min(last, int64(len(o.data))-1)
+		last, status = min(last, int64(len(o.data))-1), http.StatusPartialContent
 		w.Header().Set("Content-Range", fmt.Sprintf("bytes %d-%d/%d", first, last, len(o.data)))
-		w.Header().Set("Content-Length", strconv.FormatInt(last-first+1, 10))
-		w.WriteHeader(http.StatusPartialContent)
-	} else {
-		w.Header().Set("Content-Length", strconv.Itoa(len(o.data)))
 	}
+	w.Header().Set("Content-Length", strconv.FormatInt(last-first+1, 10))
+	w.WriteHeader(status)
 	if r.Method == http.MethodHead {
 		return
 	}
 	s.BytesOut.Add(last - first + 1)
-	if paced(r.Context(), w, bytes.NewReader(o.data[first:last+1]), s.latency.BytesPerSecond) != nil {
-		reset()
-	}
+	paced(r.Context(), w, bytes.NewReader(o.data[first:last+1]), s.latency.BytesPerSecond)
 }
 
-func (s *Simulated) part(w http.ResponseWriter, r *http.Request, id, number string) {
-	data := s.body(r)
-	n, err := strconv.Atoi(number)
-	if err != nil {
-		reset()
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	u := s.uploads[id]
-	if u == nil {
-		refuse(w, http.StatusNotFound, "NoSuchUpload")
-		return
-	}
-	u.parts[n] = data
-	w.Header().Set("ETag", etag(data))
-}
-
-func (s *Simulated) complete(w http.ResponseWriter, id, key string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	u := s.uploads[id]
-	if u == nil {
-		refuse(w, http.StatusNotFound, "NoSuchUpload")
-		return
-	}
-	var data []byte
-	for i := 1; i <= len(u.parts); i++ {
-		data = append(data, u.parts[i]...)
-	}
-	delete(s.uploads, id)
-	s.objects[key] = &simulatedObject{data, u.metadata, time.Now()}
-	answer(w, struct {
-		XMLName           xml.Name `xml:"CompleteMultipartUploadResult"`
-		Bucket, Key, ETag string
-	}{Bucket: "bucket", Key: key, ETag: etag(data)})
-}
-
-func (s *Simulated) deleteMany(w http.ResponseWriter, r *http.Request) {
+func (s *Simulated) deleteMany(w http.ResponseWriter, body []byte) {
 	var request struct {
 		Object []struct{ Key string }
 	}
-	if err := xml.NewDecoder(r.Body).Decode(&request); err != nil {
+	if err := xml.Unmarshal(body, &request); err != nil {
 		refuse(w, http.StatusBadRequest, "MalformedXML")
 		return
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
 	for _, o := range request.Object {
 		delete(s.objects, o.Key)
 	}
-	answer(w, struct {
-		XMLName xml.Name `xml:"DeleteResult"`
-	}{})
+	answer(w, "DeleteResult", struct{}{})
 }
 
 func (s *Simulated) list(w http.ResponseWriter, prefix, after string) {
@@ -314,24 +241,20 @@ func (s *Simulated) list(w http.ResponseWriter, prefix, after string) {
 		LastModified string
 	}
 	var result struct {
-		XMLName               xml.Name `xml:"ListBucketResult"`
 		IsTruncated           bool
 		NextContinuationToken string `xml:",omitempty"`
 		Contents              []entry
 	}
-	s.mu.Lock()
-	for key, o := range s.objects {
-		if strings.HasPrefix(key, prefix) && key > after {
+	for _, key := range slices.Sorted(maps.Keys(s.objects)) {
+		if o := s.objects[key]; strings.HasPrefix(key, prefix) && key > after {
 			result.Contents = append(result.Contents, entry{key, len(o.data), o.modified.UTC().Format("2006-01-02T15:04:05.000Z")})
 		}
 	}
-	s.mu.Unlock()
-	slices.SortFunc(result.Contents, func(a, b entry) int { return strings.Compare(a.Key, b.Key) })
 	if len(result.Contents) > 1000 {
 		result.Contents = result.Contents[:1000]
 		result.IsTruncated, result.NextContinuationToken = true, result.Contents[999].Key
 	}
-	answer(w, result)
+	answer(w, "ListBucketResult", result)
 }
 
 // statsPath is where Stats are asked for. No bucket has such a name.
