@@ -7,8 +7,8 @@
 package memfs
 
 import (
-	"fmt"
-	"io"
+	"archive/tar"
+	"bytes"
 	"io/fs"
 	"maps"
 	"os"
@@ -25,6 +25,7 @@ import (
 type Disk struct {
 	now func() time.Time
 
+	// mu also guards the inodes.
 	mu sync.Mutex
 	// names are the files and directories, durable those that a power loss cannot undo, and journal the changes in between.
 	names   map[string]*inode
@@ -46,7 +47,6 @@ func New(now func() time.Time) *Disk {
 // inode is a file or a directory.
 type inode struct {
 	isDir    bool
-	mu       sync.Mutex
 	data     []byte
 	durable  []byte
 	modified time.Time
@@ -78,54 +78,39 @@ func (d *Disk) OpenFile(name string, flag int, _ os.FileMode) (vfs.File, error) 
 	switch {
 	case n != nil && n.isDir:
 		return nil, pathError("open", name, fs.ErrInvalid)
-	case n == nil && flag&os.O_CREATE == 0:
+	case n == nil && (flag&os.O_CREATE == 0 || !d.hasDir(filepath.Dir(name))):
 		return nil, pathError("open", name, fs.ErrNotExist)
 	case n == nil:
-		if dir := d.names[filepath.Dir(name)]; dir == nil || !dir.isDir {
-			return nil, pathError("open", name, fs.ErrNotExist)
-		}
 		n = &inode{modified: d.now()}
 		d.apply(change{name: n})
 	}
-	f := &file{inode: n, now: d.now}
 	if flag&os.O_TRUNC != 0 {
-		if err := f.Truncate(0); err != nil {
-			return nil, err
-		}
+		n.data, n.modified = n.data[:0], d.now()
 	}
-	return f, nil
+	return &file{n, d}, nil
 }
 
 // ReadFile reads a whole file.
 func (d *Disk) ReadFile(name string) ([]byte, error) {
-	n, err := d.find("read", name, false)
-	if err != nil {
-		return nil, err
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	n := d.names[filepath.Clean(name)]
+	if n == nil || n.isDir {
+		return nil, pathError("read", name, fs.ErrNotExist)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	return slices.Clone(n.data), nil
 }
 
-func (d *Disk) find(op, name string, isDir bool) (*inode, error) {
-	name = filepath.Clean(name)
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	n := d.names[name]
-	if n == nil || n.isDir != isDir {
-		return nil, pathError(op, name, fs.ErrNotExist)
-	}
-	return n, nil
-}
+func (d *Disk) hasDir(name string) bool { return d.names[name] != nil && d.names[name].isDir }
 
 // ReadDir lists a directory, sorted by name.
 func (d *Disk) ReadDir(name string) ([]fs.DirEntry, error) {
-	if _, err := d.find("readdir", name, true); err != nil {
-		return nil, err
-	}
 	name = filepath.Clean(name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if !d.hasDir(name) {
+		return nil, pathError("readdir", name, fs.ErrNotExist)
+	}
 	var out []fs.DirEntry
 	for path, n := range d.names {
 		if filepath.Dir(path) == name && path != name {
@@ -179,20 +164,23 @@ func (d *Disk) Rename(from, to string) error {
 		return &os.LinkError{Op: "rename", Old: from, New: to, Err: fs.ErrNotExist}
 	}
 	moved := change{}
-	for name, n := range d.names {
-		if rest, ok := below(name, from); ok {
-			moved[name] = nil
-			moved[to+rest] = n
-		}
+	for name := range d.removalOf(from) {
+		moved[name] = nil
+		moved[to+strings.TrimPrefix(name, from)] = d.names[name]
 	}
 	d.apply(moved)
 	return nil
 }
 
-// below returns the part of a path after one of its parents, or after itself.
-func below(name, parent string) (rest string, ok bool) {
-	rest, ok = strings.CutPrefix(name, parent)
-	return rest, ok && (rest == "" || rest[0] == filepath.Separator)
+// removalOf is the change that removes a name and all below it.
+func (d *Disk) removalOf(parent string) change {
+	gone := change{}
+	for name := range d.names {
+		if name == parent || strings.HasPrefix(name, parent+string(filepath.Separator)) {
+			gone[name] = nil
+		}
+	}
+	return gone
 }
 
 // Remove removes a file or an empty directory.
@@ -203,10 +191,8 @@ func (d *Disk) Remove(name string) error {
 	if d.names[name] == nil {
 		return pathError("remove", name, fs.ErrNotExist)
 	}
-	for other := range d.names {
-		if _, ok := below(other, name); ok && other != name {
-			return pathError("remove", name, fs.ErrExist)
-		}
+	if len(d.removalOf(name)) > 1 {
+		return pathError("remove", name, fs.ErrExist)
 	}
 	d.apply(change{name: nil})
 	return nil
@@ -217,13 +203,7 @@ func (d *Disk) RemoveAll(name string) error {
 	name = filepath.Clean(name)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	gone := change{}
-	for other := range d.names {
-		if _, ok := below(other, name); ok {
-			gone[other] = nil
-		}
-	}
-	if len(gone) > 0 {
+	if gone := d.removalOf(name); len(gone) > 0 {
 		d.apply(gone)
 	}
 	return nil
@@ -233,24 +213,22 @@ func (d *Disk) RemoveAll(name string) error {
 func (d *Disk) Chtimes(name string, modified time.Time) error {
 	name = filepath.Clean(name)
 	d.mu.Lock()
+	defer d.mu.Unlock()
 	n := d.names[name]
-	d.mu.Unlock()
 	if n == nil {
 		return pathError("chtimes", name, fs.ErrNotExist)
 	}
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	n.modified = modified
 	return nil
 }
 
 // SyncDir makes all changes of names so far durable.
 func (d *Disk) SyncDir(name string) error {
-	if _, err := d.find("sync", name, true); err != nil {
-		return err
-	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if !d.hasDir(filepath.Clean(name)) {
+		return pathError("sync", name, fs.ErrNotExist)
+	}
 	d.commit(len(d.journal))
 	return nil
 }
@@ -278,8 +256,6 @@ func (d *Disk) LosePower(draw func(n int) int) {
 
 // afterPowerLoss is what is left of a file.
 func (n *inode) afterPowerLoss(draw func(n int) int) *inode {
-	n.mu.Lock()
-	defer n.mu.Unlock()
 	same := 0
 	for same < len(n.data) && same < len(n.durable) && n.data[same] == n.durable[same] {
 		same++
@@ -304,71 +280,38 @@ func (n *inode) afterPowerLoss(draw func(n int) int) *inode {
 
 // info describes a file under a name.
 func (n *inode) info(name string) fs.FileInfo {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	return fileInfo{name: filepath.Base(name), size: int64(len(n.data)), modified: n.modified, isDir: n.isDir}
-}
-
-type fileInfo struct {
-	name     string
-	size     int64
-	modified time.Time
-	isDir    bool
-}
-
-func (i fileInfo) Name() string       { return i.name }
-func (i fileInfo) Size() int64        { return i.size }
-func (i fileInfo) ModTime() time.Time { return i.modified }
-func (i fileInfo) IsDir() bool        { return i.isDir }
-func (i fileInfo) Sys() any           { return nil }
-
-func (i fileInfo) Mode() fs.FileMode {
-	if i.isDir {
-		return fs.ModeDir | 0o755
+	// An archive's entry is an fs.FileInfo that can be built from its fields.
+	entry := tar.Header{Name: filepath.Base(name), Size: int64(len(n.data)), ModTime: n.modified, Mode: 0o644}
+	if n.isDir {
+		entry.Typeflag, entry.Mode = tar.TypeDir, 0o755
 	}
-	return 0o644
+	return entry.FileInfo()
 }
 
 // file is an open file.
 type file struct {
 	*inode
-	now func() time.Time
+	disk *Disk
 }
 
-var _ vfs.File = (*file)(nil)
-
 func (f *file) ReadAt(p []byte, off int64) (int, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
-	if off >= int64(len(f.data)) {
-		return 0, io.EOF
-	}
-	n := copy(p, f.data[off:])
-	if n < len(p) {
-		return n, io.EOF
-	}
-	return n, nil
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
+	return bytes.NewReader(f.data).ReadAt(p, off)
 }
 
 func (f *file) WriteAt(p []byte, off int64) (int, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
 	f.resize(max(len(f.data), int(off)+len(p)))
 	copy(f.data[off:], p)
-	f.modified = f.now()
+	f.modified = f.disk.now()
 	return len(p), nil
 }
 
 func (f *file) WriteBuffers(buffers [][]byte, offset int64) (int64, error) {
-	var written int64
-	for _, b := range buffers {
-		n, err := f.WriteAt(b, offset+written)
-		written += int64(n)
-		if err != nil {
-			return written, err
-		}
-	}
-	return written, nil
+	n, err := f.WriteAt(bytes.Join(buffers, nil), offset)
+	return int64(n), err
 }
 
 // resize cuts the data, or adds zeros.
@@ -383,23 +326,23 @@ func (n *inode) resize(size int) {
 func (f *file) Reserve(int64) error { return nil }
 
 func (f *file) Truncate(size int64) error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
 	f.resize(int(size))
-	f.modified = f.now()
+	f.modified = f.disk.now()
 	return nil
 }
 
 func (f *file) Sync() error {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
 	f.durable = slices.Clone(f.data)
 	return nil
 }
 
 func (f *file) Size() (int64, error) {
-	f.mu.Lock()
-	defer f.mu.Unlock()
+	f.disk.mu.Lock()
+	defer f.disk.mu.Unlock()
 	return int64(len(f.data)), nil
 }
 
@@ -409,15 +352,3 @@ func (f *file) Close() error { return nil }
 func (f *file) Pin() (*os.File, error) { return nil, nil }
 
 func (f *file) Unpin() {}
-
-// String helps when a test prints a disk.
-func (d *Disk) String() string {
-	d.mu.Lock()
-	defer d.mu.Unlock()
-	var b strings.Builder
-	for _, name := range slices.Sorted(maps.Keys(d.names)) {
-		n := d.names[name]
-		fmt.Fprintf(&b, "%s %d bytes, %d durable\n", name, len(n.data), len(n.durable))
-	}
-	return b.String()
-}
