@@ -2,7 +2,6 @@ package testkit
 
 import (
 	"context"
-	"io"
 	"net/http"
 	"os/exec"
 	"strings"
@@ -60,12 +59,7 @@ func CreateTopic(ctx context.Context, t testing.TB, admin *kadm.Client, name str
 // Metrics returns the page of metrics at an admin port.
 func Metrics(t testing.TB, adminAddress string) string {
 	t.Helper()
-	req, err := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+adminAddress+"/metrics", http.NoBody)
-	Must(t, err)
-	resp, err := (&http.Client{Timeout: 2 * commandTime}).Do(req)
-	Must(t, err)
-	defer resp.Body.Close()
-	page, err := io.ReadAll(resp.Body)
+	page, err := get("http://"+adminAddress+"/metrics", 2*commandTime)
 	Must(t, err)
 	return string(page)
 }

@@ -1,7 +1,9 @@
 package testkit
 
 import (
+	"context"
 	"encoding/hex"
+	"fmt"
 	"io"
 	"maps"
 	"net/http"
@@ -16,6 +18,8 @@ import (
 	metricspb "go.opentelemetry.io/proto/otlp/metrics/v1"
 	tracepb "go.opentelemetry.io/proto/otlp/trace/v1"
 	"google.golang.org/protobuf/proto"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // Collector is an OTLP/HTTP receiver that keeps what it gets.
@@ -23,9 +27,8 @@ type Collector struct {
 	// URL is the value for otlp.endpoint.
 	URL string
 
-	mu      sync.Mutex
-	items   []Item
-	changed chan struct{}
+	mu    sync.Mutex
+	items []Item
 }
 
 // Item is a metric or a span.
@@ -41,7 +44,7 @@ type Item struct {
 
 // StartCollector runs a collector until the test ends.
 func StartCollector(t testing.TB) *Collector {
-	c := &Collector{changed: make(chan struct{})}
+	c := &Collector{}
 	decoders := map[string]func([]byte) ([]Item, error){"/v1/metrics": decodeMetrics, "/v1/traces": decodeSpans}
 	mux := http.NewServeMux()
 	for path, decode := range decoders {
@@ -56,8 +59,7 @@ func StartCollector(t testing.TB) *Collector {
 			}
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			close(c.changed)
-			c.items, c.changed = append(c.items, items...), make(chan struct{})
+			c.items = append(c.items, items...)
 		})
 	}
 	server := httptest.NewServer(mux)
@@ -67,29 +69,25 @@ func StartCollector(t testing.TB) *Collector {
 }
 
 // Await returns the first item whose name has a prefix and that has the attributes, given as pairs of name and value.
-func (c *Collector) Await(t testing.TB, prefix string, attributes ...string) Item {
+func (c *Collector) Await(t testing.TB, prefix string, attributes ...string) (nearest Item) {
 	t.Helper()
-	timeout, names := time.After(time.Minute), map[string]bool{}
-	var nearest Item
-	for seen := 0; ; {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	wait.Within(ctx, t, fmt.Sprintf("the collector to get %s with %q", prefix, attributes), func() (bool, error) {
 		c.mu.Lock()
-		items, changed := c.items, c.changed
-		c.mu.Unlock()
-		for _, item := range items[seen:] {
+		defer c.mu.Unlock()
+		names := map[string]bool{}
+		for _, item := range c.items {
 			if names[item.Name] = true; !strings.HasPrefix(item.Name, prefix) {
 				continue
 			}
 			if nearest = item; item.has(attributes) {
-				return item
+				return true, nil
 			}
 		}
-		seen = len(items)
-		select {
-		case <-changed:
-		case <-timeout:
-			t.Fatalf("the collector got no %s with %q; the nearest is %v, of %v", prefix, attributes, nearest, slices.Sorted(maps.Keys(names)))
-		}
-	}
+		return false, fmt.Errorf("the nearest is %v, of %v", nearest, slices.Sorted(maps.Keys(names)))
+	})
+	return nearest
 }
 
 func (i Item) has(attributes []string) bool {

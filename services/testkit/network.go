@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -36,28 +37,19 @@ func Intercept(t testing.TB, p *Playground) *Network {
 		t.Skip("who has made a connection is known on Linux only")
 	}
 	n := newNetwork(t, p.owner)
-	var controllers, others []playground.Process
-	bootstrap := map[string]string{}
-	var addresses []string
-	for _, process := range p.Processes() {
-		if process.Service != "controllerd" && process.Service != "storaged" {
-			continue
+	var controllers []string
+	for _, service := range []string{"controllerd", "storaged"} {
+		for _, process := range slices.DeleteFunc(p.Processes(), func(other Process) bool { return other.Service != service }) {
+			address := n.listen(t, process.Name, process.Addresses["grpc"])
+			p.Stop(process.Name)
+			p.SetProperty(process, "advertised.grpc.listeners", address)
+			if service == "controllerd" {
+				controllers = append(controllers, address)
+			} else {
+				p.SetProperty(process, "controller.quorum.bootstrap.servers", strings.Join(controllers, ","))
+			}
+			p.Restart(process.Name)
 		}
-		bootstrap[process.Name] = n.listen(t, process.Name, process.Addresses["grpc"])
-		if process.Service == "controllerd" {
-			controllers = append(controllers, process)
-			addresses = append(addresses, bootstrap[process.Name])
-		} else {
-			others = append(others, process)
-		}
-	}
-	for _, process := range append(controllers, others...) {
-		p.Stop(process.Name)
-		p.SetProperty(process, "advertised.grpc.listeners", bootstrap[process.Name])
-		if process.Service == "storaged" {
-			p.SetProperty(process, "controller.quorum.bootstrap.servers", strings.Join(addresses, ","))
-		}
-		p.Restart(process.Name)
 	}
 	return n
 }
@@ -122,11 +114,7 @@ func (n *Network) listen(t testing.TB, name, target string) string {
 	Must(t, err)
 	t.Cleanup(func() { _ = l.Close() }) // A close error does not matter here.
 	go func() {
-		for {
-			c, err := l.Accept()
-			if err != nil {
-				return
-			}
+		for c, err := l.Accept(); err == nil; c, err = l.Accept() {
 			go n.serve(c, name, target)
 		}
 	}()
@@ -150,29 +138,24 @@ func (n *Network) serve(from net.Conn, name, target string) {
 	defer hangUp()
 	for _, way := range [][2]net.Conn{{from, to}, {to, from}} {
 		go func() {
-			n.carry(way[0], way[1], source, name)
+			_, _ = io.Copy(gate{way[1], func() bool { return n.pass(source, name) }}, way[0])
 			hangUp()
 		}()
 	}
 	<-ctx.Done()
 }
 
-func (n *Network) carry(from io.Reader, to io.Writer, a, b string) {
-	buf := make([]byte, 64<<10)
-	for {
-		read, err := from.Read(buf)
-		if read > 0 {
-			if !n.pass(a, b) {
-				return
-			}
-			if _, err := to.Write(buf[:read]); err != nil {
-				return
-			}
-		}
-		if err != nil {
-			return
-		}
+// gate holds each write back until pass returns.
+type gate struct {
+	to   io.Writer
+	pass func() bool
+}
+
+func (g gate) Write(p []byte) (int, error) {
+	if !g.pass() {
+		return 0, net.ErrClosed
 	}
+	return g.to.Write(p)
 }
 
 // pass waits until two processes can reach each other. It returns false once the network is closed.
@@ -205,10 +188,7 @@ func (p *Playground) owner(c net.Conn) string {
 
 func hasSocket(pid int, inode string) bool {
 	dir := filepath.Join("/proc", strconv.Itoa(pid), "fd")
-	entries, err := os.ReadDir(dir)
-	if err != nil {
-		return false
-	}
+	entries, _ := os.ReadDir(dir) // A process that has ended has none.
 	for _, e := range entries {
 		if link, err := os.Readlink(filepath.Join(dir, e.Name())); err == nil && link == "socket:["+inode+"]" {
 			return true

@@ -1,12 +1,10 @@
 package testkit
 
 import (
-	"bufio"
 	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -15,12 +13,12 @@ import (
 	"os/exec"
 	"slices"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"chancery.example/chancery.git/services/cli/playground"
+	"chancery.example/chancery.git/services/testkit/ports"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -99,7 +97,7 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	Must(t, p.cmd.Start())
 	t.Cleanup(func() { reportLogFiles(t, p.dir, o.KeepLogsIn) })
 	t.Cleanup(p.end)
-	if p.Bootstrap, err = readyLine(out); err != nil {
+	if p.Bootstrap, err = ports.Announced(out); err != nil {
 		_ = p.cmd.Wait() // It fills stderr.
 		p.cmd = nil
 		t.Fatalf("playground: %v\n%s", err, stderr.String())
@@ -123,22 +121,6 @@ func mergedSettings(layers ...map[string]string) (settings []string) {
 		settings = append(settings, k+"="+merged[k])
 	}
 	return settings
-}
-
-// readyLine waits for the line that announces the bootstrap addresses, then drains the remaining output.
-func readyLine(out io.Reader) ([]string, error) {
-	lines := bufio.NewScanner(out)
-	for lines.Scan() {
-		if _, rest, ok := strings.Cut(lines.Text(), "Kafka on "); ok {
-			go func() {
-				for lines.Scan() {
-				}
-			}()
-			list, _, _ := strings.Cut(rest, " ")
-			return strings.Split(strings.TrimRight(list, ",;."), ","), nil
-		}
-	}
-	return nil, errors.Join(errors.New("ended before it was ready"), lines.Err())
 }
 
 func (p *Playground) end() {
@@ -260,28 +242,22 @@ func (p *Playground) AwaitReady(name string) {
 	ctx, cancel := context.WithTimeout(p.t.Context(), readyTime)
 	defer cancel()
 	wait.Within(ctx, p.t, name+" to be ready", func() (bool, error) {
-		err := get(ctx, url)
+		_, err := get(url, time.Second)
 		return err == nil, err
 	})
 }
 
-func get(ctx context.Context, url string) error {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, http.NoBody)
+func get(url string, limit time.Duration) ([]byte, error) {
+	resp, err := (&http.Client{Timeout: limit}).Get(url)
 	if err != nil {
-		return err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return err
+		return nil, err
 	}
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
 	if err == nil && resp.StatusCode != http.StatusOK {
 		err = fmt.Errorf("%s: %s", resp.Status, bytes.TrimSpace(body))
 	}
-	return err
+	return body, err
 }
 
 // StatusJSON is what `chancery playground status --json` prints, for tests of the command line itself.

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -9,10 +8,11 @@ import (
 	"os"
 	"os/exec"
 	"slices"
-	"strings"
 	"sync"
 	"syscall"
 	"time"
+
+	"chancery.example/chancery.git/services/testkit/ports"
 )
 
 const (
@@ -58,26 +58,7 @@ func (c *cluster) spawnAndWait(ctx context.Context, binary string, args ...strin
 		return nil, err
 	}
 	defer time.AfterFunc(startTimeout, func() { _ = server.Cancel() }).Stop()
-	for lines := bufio.NewScanner(out); lines.Scan(); {
-		if addresses := addressesIn(lines.Text()); len(addresses) > 0 {
-			go func() {
-				for lines.Scan() { // Drained, so that the server never blocks on its output.
-				}
-			}()
-			return addresses, nil
-		}
-	}
-	return nil, fmt.Errorf("%s ended before it was ready", server)
-}
-
-// addressesIn finds the Kafka addresses in the line that a server prints when it is ready: what follows "Kafka on".
-func addressesIn(line string) []string {
-	_, rest, ok := strings.Cut(line, "Kafka on ")
-	if !ok {
-		return nil
-	}
-	list, _, _ := strings.Cut(rest, " ")
-	return strings.Split(strings.TrimRight(list, ",;."), ",")
+	return ports.Announced(out)
 }
 
 // stop ends the servers, the last one first, and removes their data.

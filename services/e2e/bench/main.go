@@ -16,6 +16,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
+	"maps"
 	"os"
 	"os/signal"
 	"regexp"
@@ -75,11 +76,13 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
-	if f, ok := floors()[o.floor]; ok {
+	switch floor, known := floors()[o.floor]; {
+	case known:
 		announce := func(address string) { fmt.Println("the floor is ready: Kafka on", address) } // spawnAndWait looks for this line.
-		return f.serve(ctx, o.dataDir, o.floorPort, o.floorProcess, announce)
-	}
-	if o.rounds < 1 {
+		return floor.serve(ctx, o.dataDir, o.floorPort, o.floorProcess, announce)
+	case o.floor != "":
+		return fmt.Errorf("--serve-floor %s: want one of %v", o.floor, slices.Sorted(maps.Keys(floors())))
+	case o.rounds < 1:
 		return fmt.Errorf("--rounds %d: want at least 1", o.rounds)
 	}
 	dir, err := dataDir(o)
@@ -87,12 +90,11 @@ func run(ctx context.Context, o options) error {
 		return err
 	}
 	defer os.RemoveAll(dir)
-	var rows []row
+	measure := measureAll
 	if o.headline {
-		rows, err = measureHeadline(ctx, o, dir)
-	} else {
-		rows, err = measureAll(ctx, o, dir)
+		measure = measureHeadline
 	}
+	rows, err := measure(ctx, o, dir)
 	if len(rows) == 0 && err == nil {
 		return errors.New("--work and --only select nothing")
 	}

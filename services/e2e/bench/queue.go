@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"math"
@@ -195,7 +194,7 @@ func (c *queueConsumer) shareFetch() (records int64, err error) {
 	}
 	for _, p := range resp.Topics[0].Partitions {
 		if c.tally.check(p.ErrorCode, p.AcknowledgeErrorCode); c.bytesPerSecond > 0 {
-			c.noteDelays(p.Records)
+			err = errors.Join(err, c.noteDelays(p.Records))
 		}
 		acks := kmsg.ShareFetchRequestTopicPartition{Partition: p.Partition}
 		for _, a := range p.AcquiredRecords {
@@ -234,18 +233,12 @@ func (c *queueConsumer) acknowledgeEach(partition int32, first, last int64) erro
 	return nil
 }
 
-// noteDelays reads the due time at the start of each value. A record ends with its value and one byte for no headers.
-func (c *queueConsumer) noteDelays(batches []byte) {
-	for len(batches) >= batchHeaderBytes {
-		size := int(binary.BigEndian.Uint32(batches[8:])) + 12
-		if size > len(batches) {
-			return
-		}
-		for at := batchHeaderBytes; at < size; {
-			length, n := binary.Varint(batches[at:])
-			at += n + int(length)
-			c.tally.step("", generator.Age(batches[at-1-queueRecordBytes:]))
-		}
-		batches = batches[size:]
+// noteDelays reads the due time at the start of each value.
+func (c *queueConsumer) noteDelays(batches []byte) error {
+	fetched := &kmsg.FetchResponseTopicPartition{RecordBatches: batches}
+	decoded, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{}, fetched, kgo.DefaultDecompressor(), nil)
+	for _, r := range decoded.Records {
+		c.tally.step("", generator.Age(r.Value))
 	}
+	return decoded.Err
 }

@@ -101,13 +101,10 @@ func shapeNames() string {
 // shapesNamed looks up a comma-separated list.
 func shapesNamed(names string) (found []shape, err error) {
 	for name := range strings.SplitSeq(names, ",") {
-		s, err := shapeNamed(name)
-		if err != nil {
-			return nil, err
-		}
-		found = append(found, s)
+		s, unknown := shapeNamed(name)
+		found, err = append(found, s), errors.Join(err, unknown)
 	}
-	return found, nil
+	return found, err
 }
 
 // inRelease is the same shape with the binary of --release.

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -86,9 +87,7 @@ func (c *Clients) awaitGroups(admin *kadm.Client) {
 
 func (c *Clients) connect() *kadm.Client {
 	admin, err := kadm.NewOptClient(kgo.SeedBrokers(c.address))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	testkit.Must(c.t, err)
 	return admin
 }
 

@@ -24,9 +24,7 @@ type Front struct {
 // StartFront listens until the test ends. Forward is io.Copy, unless the test changes what clients send.
 func StartFront(t *testing.T, forward func(io.Writer, io.Reader) (int64, error)) *Front {
 	listener, err := net.Listen("tcp", testkit.FreeAddress(t))
-	if err != nil {
-		t.Fatal(err)
-	}
+	testkit.Must(t, err)
 	f := &Front{listener: listener, forward: forward}
 	f.running.Go(func() {
 		for client, err := listener.Accept(); err == nil; client, err = listener.Accept() {

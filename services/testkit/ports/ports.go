@@ -5,11 +5,14 @@
 package ports
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
 	"net"
 	"strconv"
+	"strings"
 	"sync"
 )
 
@@ -90,4 +93,18 @@ func FreeAddresses(n int) ([]string, error) {
 		addresses = append(addresses, net.JoinHostPort("127.0.0.1", strconv.Itoa(port+i)))
 	}
 	return addresses, nil
+}
+
+// Announced waits for the line in which a server says where it serves Kafka, and returns those addresses. It drains the rest of the
+// output, so that the server never blocks on it.
+func Announced(out io.Reader) ([]string, error) {
+	lines := bufio.NewScanner(out)
+	for lines.Scan() {
+		if _, rest, ok := strings.Cut(lines.Text(), "Kafka on "); ok {
+			go func() { _, _ = io.Copy(io.Discard, out) }()
+			list, _, _ := strings.Cut(rest, " ")
+			return strings.Split(strings.TrimRight(list, ",;."), ","), nil
+		}
+	}
+	return nil, errors.Join(errors.New("it ended before it was ready"), lines.Err())
 }
