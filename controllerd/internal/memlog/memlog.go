@@ -8,8 +8,8 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"maps"
 	"slices"
-	"sort"
 	"sync"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
@@ -31,21 +31,17 @@ const (
 type Store struct {
 	mu        sync.Mutex
 	clusterID string
-	holder    *metalog.Holder
+	// holder has epoch 0 before the first claim.
+	holder metalog.Holder
 	// batches holds the log from start on, in offset order.
 	batches []*metalog.Batch
-	// snapshots are the last two, the newer one last.
-	snapshots []snapshot
-	nodes     map[int32]*Node
+	// snapshot is the latest, if there is one.
+	snapshot *metalog.Snapshot
+	nodes    map[int32]*Node
 	// changed is closed and replaced at each change that followers see.
 	changed chan struct{}
 	// fault decides what happens to the next change; nil means none.
 	fault func() Fault
-}
-
-type snapshot struct {
-	info    metalog.SnapshotInfo
-	records [][]byte
 }
 
 // NewStore creates an empty one.
@@ -73,7 +69,7 @@ func (s *Store) Node(id int32) *Node {
 	defer s.mu.Unlock()
 	n := s.nodes[id]
 	if n == nil {
-		n = &Node{store: s, id: id, leadership: make(chan bool, 1), failed: make(chan error, 1), closed: make(chan struct{})}
+		n = &Node{store: s, id: id, leadership: make(chan bool, 1), closed: make(chan struct{})}
 		n.leadership <- false
 		s.nodes[id] = n
 	}
@@ -113,7 +109,6 @@ type Node struct {
 	store      *Store
 	id         int32
 	leadership chan bool
-	failed     chan error
 	closed     chan struct{}
 	// leader is guarded by the store's lock.
 	leader bool
@@ -157,7 +152,7 @@ func (n *Node) InContact() bool {
 }
 
 // Failed never reports anything.
-func (n *Node) Failed() <-chan error { return n.failed }
+func (n *Node) Failed() <-chan error { return nil }
 
 // Close ends all Follows and forgets the node.
 func (n *Node) Close(context.Context) error {
@@ -175,10 +170,9 @@ func (n *Node) Voters(context.Context) ([]metalog.Voter, error) {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
 	var voters []metalog.Voter
-	for id, other := range n.store.nodes {
-		voters = append(voters, metalog.Voter{ID: id, Leader: other.leader})
+	for _, id := range slices.Sorted(maps.Keys(n.store.nodes)) {
+		voters = append(voters, metalog.Voter{ID: id, Leader: n.store.nodes[id].leader})
 	}
-	sort.Slice(voters, func(i, j int) bool { return voters[i].ID < voters[j].ID })
 	return voters, nil
 }
 
@@ -200,16 +194,12 @@ func (n *Node) Claim(_ context.Context, address string) (metalog.Term, error) {
 	if fault == LostRequest {
 		return nil, metalog.ErrUnknown
 	}
-	holder := metalog.Holder{Epoch: 1, ID: n.id, Address: address}
-	if s.holder != nil {
-		holder.Epoch = s.holder.Epoch + 1
-	}
-	s.holder = &holder
+	s.holder = metalog.Holder{Epoch: s.holder.Epoch + 1, ID: n.id, Address: address}
 	s.signalLocked()
 	if fault == LostAnswer {
 		return nil, metalog.ErrUnknown
 	}
-	return &term{store: s, epoch: holder.Epoch, start: s.endLocked(), next: s.endLocked()}, nil
+	return &term{store: s, epoch: s.holder.Epoch, start: s.endLocked(), next: s.endLocked()}, nil
 }
 
 type term struct {
@@ -259,15 +249,13 @@ func (t *term) PutSnapshot(_ context.Context, info metalog.SnapshotInfo, records
 	if s.holder.Epoch != t.epoch {
 		return metalog.ErrFenced
 	}
-	s.snapshots = append(s.snapshots, snapshot{info, copied})
-	if len(s.snapshots) < 2 {
-		return nil
-	}
-	s.snapshots = slices.Clone(s.snapshots[len(s.snapshots)-2:])
-	// The newest batch stays, so that the end of the log is known.
-	for len(s.batches) > 1 && s.batches[0].EndOffset() <= s.snapshots[0].info.EndOffset {
+	// The log reaches back to the snapshot before this one. The newest batch stays, so that the end of the log is known.
+	for s.snapshot != nil && len(s.batches) > 1 && s.batches[0].EndOffset() <= s.snapshot.EndOffset {
 		s.batches = s.batches[1:]
 	}
+	s.snapshot = &metalog.Snapshot{SnapshotInfo: info, Records: func(yield func([]byte, error) bool) {
+		slices.Values(copied)(func(r []byte) bool { return yield(r, nil) })
+	}}
 	return nil
 }
 
@@ -276,17 +264,10 @@ func (n *Node) Snapshot(context.Context) (metalog.Snapshot, error) {
 	s := n.store
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if len(s.snapshots) == 0 {
+	if s.snapshot == nil {
 		return metalog.Snapshot{}, metalog.ErrNoSnapshot
 	}
-	last := s.snapshots[len(s.snapshots)-1]
-	return metalog.Snapshot{SnapshotInfo: last.info, Records: func(yield func([]byte, error) bool) {
-		for _, r := range last.records {
-			if !yield(r, nil) {
-				return
-			}
-		}
-	}}, nil
+	return *s.snapshot, nil
 }
 
 // Follow returns the holder, the batches and what comes.
@@ -309,9 +290,6 @@ func (n *Node) Follow(ctx context.Context, from int64) iter.Seq2[metalog.Event, 
 					return
 				}
 			}
-			if len(events) > 0 {
-				continue
-			}
 			select {
 			case <-changed:
 			case <-ctx.Done():
@@ -331,9 +309,8 @@ func (n *Node) after(from int64, epoch int32) ([]metalog.Event, <-chan struct{},
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	var events []metalog.Event
-	if s.holder != nil && s.holder.Epoch > epoch {
-		holder := *s.holder
-		events = append(events, metalog.Event{Holder: &holder})
+	if s.holder.Epoch > epoch {
+		events = append(events, metalog.Event{Holder: new(s.holder)})
 	}
 	if len(s.batches) > 0 && from < s.batches[0].BaseOffset {
 		return nil, nil, &metalog.TruncatedError{Start: s.batches[0].BaseOffset}

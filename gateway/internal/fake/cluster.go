@@ -7,6 +7,7 @@ package fake
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -157,11 +158,7 @@ func (c *Cluster) Handle(ctx context.Context, e *commonv1.Envelope) (*commonv1.E
 	for _, t := range q.Topics {
 		out := kmsg.NewCreateTopicsResponseTopic()
 		out.Topic = t.Topic
-		leaders := make([]int32, max(t.NumPartitions, 1))
-		for i := range leaders {
-			leaders[i] = 1
-		}
-		out.TopicID = c.AddTopic(t.Topic, leaders...)
+		out.TopicID = c.AddTopic(t.Topic, slices.Repeat([]int32{1}, int(max(t.NumPartitions, 1)))...)
 		resp.Topics = append(resp.Topics, out)
 	}
 	return &commonv1.EnvelopeReply{Body: resp.AppendTo(nil), MetadataOffset: c.Image().Offset()}, nil

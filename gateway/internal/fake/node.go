@@ -2,7 +2,6 @@ package fake
 
 import (
 	"context"
-	"encoding/binary"
 	"os"
 	"sync"
 	"time"
@@ -10,27 +9,16 @@ import (
 	"google.golang.org/grpc/mem"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-// key names a partition of a node.
-type key struct {
-	topic     uuid.UUID
-	partition int32
-}
-
-// batch is a stored batch with the offset after its last record.
-type batch struct {
-	bytes []byte
-	base  int64
-	next  int64
-}
-
 // partitionLog is what a node has of a partition.
 type partitionLog struct {
-	batches []batch
+	batches []recordbatch.Header
 	next    int64
 }
 
@@ -61,7 +49,7 @@ type Node struct {
 
 	mu      sync.Mutex
 	changed chan struct{}
-	logs    map[key]*partitionLog
+	logs    map[kafka.TopicIDPartition]*partitionLog
 	file    *os.File
 	fileEnd int64
 	// Appends and Fetches are the requests that came; a Fetch without its result.
@@ -70,14 +58,14 @@ type Node struct {
 }
 
 func newNode(c *Cluster, id int32) *Node {
-	return &Node{cluster: c, id: id, logs: make(map[key]*partitionLog), changed: make(chan struct{})}
+	return &Node{cluster: c, id: id, logs: make(map[kafka.TopicIDPartition]*partitionLog), changed: make(chan struct{})}
 }
 
 // KeepInFile builds the node answer fetches with regions of this file, to which batches are appended.
 func (n *Node) KeepInFile(f *os.File) { n.file = f }
 
 func (n *Node) log(id uuid.UUID, partition int32) *partitionLog {
-	k := key{id, partition}
+	k := kafka.TopicIDPartition{TopicID: id, Partition: partition}
 	if n.logs[k] == nil {
 		n.logs[k] = &partitionLog{}
 	}
@@ -119,21 +107,19 @@ func (n *Node) appendOne(req *storage.AppendRequest, p *storage.PartitionAppend)
 			return out
 		}
 	}
-	bytes := p.Records.Materialize()
+	batch := recordbatch.Header(p.Records.Materialize())
 	switch {
 	case !n.leads(p.TopicID, p.Partition):
 		out.Error = errcode.NotLeaderOrFollower
 		return out
-	case len(bytes) < 61:
+	case len(batch) < recordbatch.HeaderSize:
 		out.Error = errcode.InvalidRecord
 		return out
 	}
 	l := n.log(p.TopicID, p.Partition)
-	count := int64(binary.BigEndian.Uint32(bytes[23:])) + 1
-	binary.BigEndian.PutUint64(bytes, uint64(l.next))
+	batch.SetBaseOffset(l.next)
 	out.BaseOffset, out.LogStartOffset = l.next, 0
-	l.batches = append(l.batches, batch{bytes: bytes, base: l.next, next: l.next + count})
-	l.next += count
+	l.batches, l.next = append(l.batches, batch), batch.NextOffset()
 	return out
 }
 
@@ -229,13 +215,13 @@ func (n *Node) records(l *partitionLog, p *storage.FetchPartition, left int, fir
 	limit := min(left, int(p.MaxBytes))
 	var bytes []byte
 	for _, b := range l.batches {
-		if b.next <= p.FetchOffset {
+		if b.NextOffset() <= p.FetchOffset {
 			continue
 		}
-		if len(bytes)+len(b.bytes) > limit && (len(bytes) > 0 || !first) {
+		if len(bytes)+len(b) > limit && (len(bytes) > 0 || !first) {
 			break
 		}
-		bytes = append(bytes, b.bytes...)
+		bytes = append(bytes, b...)
 	}
 	if len(bytes) == 0 {
 		return storage.Records{}
@@ -272,16 +258,6 @@ func (n *Node) ListOffsets(_ context.Context, req *storagev1.ListOffsetsRequest)
 		})
 	}
 	return resp, nil
-}
-
-// OffsetForLeaderEpoch is part of storage.Node.
-func (n *Node) OffsetForLeaderEpoch(context.Context, *storagev1.OffsetForLeaderEpochRequest) (*storagev1.OffsetForLeaderEpochResponse, error) {
-	return nil, errcode.UnsupportedVersion.Err()
-}
-
-// DeleteRecords is part of storage.Node.
-func (n *Node) DeleteRecords(context.Context, *storagev1.DeleteRecordsRequest) (*storagev1.DeleteRecordsResponse, error) {
-	return nil, errcode.UnsupportedVersion.Err()
 }
 
 // Handle is part of storage.Node.

@@ -158,6 +158,17 @@ func (c *collector) next(t *testing.T) metalog.Event {
 	return metalog.Event{}
 }
 
+// end waits for the error with which following ends.
+func (c *collector) end(t *testing.T) (err error) {
+	t.Helper()
+	select {
+	case err = <-c.err:
+	case <-time.After(maxWait):
+		t.Fatal("it goes on following, want an error")
+	}
+	return err
+}
+
 func (c *collector) wantHolder(t *testing.T, epoch int32, id int32) {
 	t.Helper()
 	if e := c.next(t); e.Holder == nil || e.Holder.Epoch != epoch || e.Holder.ID != id || e.Holder.Address != "controller:1" {
@@ -194,13 +205,7 @@ func testFollow(t *testing.T, one, two metalog.Log) {
 	mustAppend(t, other, 5, 1)
 	fromStart.wantBatch(t, 5, 1, 2)
 	fromEnd.wantBatch(t, 5, 1, 2)
-	beyond := follow(t, one, 100)
-	select {
-	case err := <-beyond.err:
-		t.Log(err)
-	case <-time.After(maxWait):
-		t.Fatal("followed from beyond the end")
-	}
+	t.Log(follow(t, one, 100).end(t)) // That is beyond the log.
 }
 
 func testSnapshots(t *testing.T, one, two metalog.Log) {
@@ -214,15 +219,7 @@ func testSnapshots(t *testing.T, one, two metalog.Log) {
 		for range 3 {
 			next = mustAppend(t, term, next, 2)
 		}
-		var records [][]byte
-		for _, r := range want {
-			records = append(records, []byte(r))
-		}
-		info := metalog.SnapshotInfo{EndOffset: next, Epoch: term.Epoch()}
-		if err := term.PutSnapshot(t.Context(), info, slices.Values(records)); err != nil {
-			t.Fatal(err)
-		}
-		wantSnapshot(t, two, info, want...)
+		wantSnapshot(t, two, putSnapshot(t, term, next, want), want)
 	}
 	put("a")
 	follow(t, two, 0).wantHolder(t, 1, 1)
@@ -232,15 +229,8 @@ func testSnapshots(t *testing.T, one, two metalog.Log) {
 	reader := follow(t, two, 12)
 	reader.wantHolder(t, 1, 1)
 	reader.wantBatch(t, 12, 2, 1)
-	gone := follow(t, two, 0)
-	var truncated *metalog.TruncatedError
-	select {
-	case err := <-gone.err:
-		if !errors.As(err, &truncated) {
-			t.Fatalf("got %v, want truncated", err)
-		}
-	case <-time.After(maxWait):
-		t.Fatal("no error")
+	if err := follow(t, two, 0).end(t); !errors.As(err, new(*metalog.TruncatedError)) {
+		t.Fatalf("got %v, want truncated", err)
 	}
 	// The end is known even when snapshots cover everything.
 	put()
@@ -249,61 +239,57 @@ func testSnapshots(t *testing.T, one, two metalog.Log) {
 	}
 }
 
-// wantSnapshot waits until a view has a snapshot, since a standby's may be slightly stale.
-func wantSnapshot(t *testing.T, l metalog.Log, info metalog.SnapshotInfo, want ...string) {
+func putSnapshot(t *testing.T, term metalog.Term, end int64, texts []string) metalog.SnapshotInfo {
 	t.Helper()
-	deadline := time.After(maxWait)
-	tick := time.NewTicker(10 * time.Millisecond)
-	defer tick.Stop()
-	for {
-		s, err := l.Snapshot(t.Context())
-		if err == nil && s.SnapshotInfo == info {
-			var got []string
-			for r, err := range s.Records {
-				if err != nil {
-					t.Fatal(err)
-				}
-				got = append(got, string(r))
-			}
-			if !slices.Equal(got, want) {
-				t.Fatalf("got %q, want %q", got, want)
-			}
-			return
-		}
+	var records [][]byte
+	for _, r := range texts {
+		records = append(records, []byte(r))
+	}
+	info := metalog.SnapshotInfo{EndOffset: end, Epoch: term.Epoch()}
+	if err := term.PutSnapshot(t.Context(), info, slices.Values(records)); err != nil {
+		t.Fatal(err)
+	}
+	return info
+}
+
+// wantSnapshot waits until a view has a snapshot, since a standby's may be slightly stale.
+func wantSnapshot(t *testing.T, l metalog.Log, info metalog.SnapshotInfo, want []string) {
+	t.Helper()
+	s, err := l.Snapshot(t.Context())
+	for deadline := time.After(maxWait); err != nil || s.SnapshotInfo != info; s, err = l.Snapshot(t.Context()) {
 		select {
-		case <-tick.C:
+		case <-time.After(10 * time.Millisecond):
 		case <-deadline:
 			t.Fatalf("got %+v, %v; want %+v", s.SnapshotInfo, err, info)
 		}
+	}
+	wantRecords(t, s, want)
+}
+
+func wantRecords(t *testing.T, s metalog.Snapshot, want []string) {
+	t.Helper()
+	var got []string
+	for r, err := range s.Records {
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, string(r))
+	}
+	if !slices.Equal(got, want) {
+		t.Fatalf("got %d records, want %d: %.200s, want %.200s", len(got), len(want), fmt.Sprint(got), fmt.Sprint(want))
 	}
 }
 
 func testLargeSnapshot(t *testing.T, one, _ metalog.Log) {
 	term := claim(t, one)
-	next := mustAppend(t, term, 0, 1)
-	var records [][]byte
+	var records []string
 	for i := range 3000 {
-		records = append(records, fmt.Appendf(nil, "%d %01000d", i, i))
+		records = append(records, fmt.Sprintf("%d %01000d", i, i))
 	}
-	info := metalog.SnapshotInfo{EndOffset: next, Epoch: 1}
-	if err := term.PutSnapshot(t.Context(), info, slices.Values(records)); err != nil {
-		t.Fatal(err)
-	}
+	putSnapshot(t, term, mustAppend(t, term, 0, 1), records)
 	s, err := one.Snapshot(t.Context())
 	if err != nil {
 		t.Fatal(err)
 	}
-	i := 0
-	for r, err := range s.Records {
-		if err != nil {
-			t.Fatal(err)
-		}
-		if string(r) != string(records[i]) {
-			t.Fatalf("record %d differs", i)
-		}
-		i++
-	}
-	if i != len(records) {
-		t.Fatalf("%d records, want %d", i, len(records))
-	}
+	wantRecords(t, s, records)
 }

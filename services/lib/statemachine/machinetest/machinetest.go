@@ -4,6 +4,7 @@
 package machinetest
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -64,10 +65,9 @@ func (p *Player[C, R, A]) Restart(m statemachine.Machine[C, R, A]) {
 // CarryOut does what the machine has put into the effects.
 func (p *Player[C, R, A]) CarryOut() {
 	records := append([]R(nil), p.Effects.Records()...)
-	var after []waiting[A]
 	p.Effects.Answers(func(t Ticket, reply A, code errcode.Code, durable bool) {
-		if w := (waiting[A]{t, Answer[A]{reply, code}}); durable {
-			after = append(after, w)
+		if w := (waiting[A]{t, Answer[A]{reply, code}}); durable && len(p.Pending)+len(records) > 0 {
+			p.waiting = append(p.waiting, w)
 		} else {
 			p.tell(w)
 		}
@@ -77,13 +77,6 @@ func (p *Player[C, R, A]) CarryOut() {
 		p.Machine.Apply(r)
 	}
 	p.Pending = append(p.Pending, records...)
-	for _, w := range after {
-		if len(p.Pending) == 0 {
-			p.tell(w)
-		} else {
-			p.waiting = append(p.waiting, w)
-		}
-	}
 	if !p.Manual && len(p.Pending) > 0 {
 		p.Commit()
 	}
@@ -125,11 +118,7 @@ func (p *Player[C, R, A]) Fail(code errcode.Code) {
 		w.answer = Answer[A]{Code: code}
 		p.tell(w)
 	}
-	reasons := make([]errcode.Code, len(records))
-	for i := range reasons {
-		reasons[i] = code
-	}
-	p.Machine.Rollback(p.Now, records, reasons, &p.Effects)
+	p.Machine.Rollback(p.Now, records, slices.Repeat([]errcode.Code{code}, len(records)), &p.Effects)
 	p.CarryOut()
 }
 

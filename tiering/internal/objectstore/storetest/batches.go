@@ -3,7 +3,6 @@ package storetest
 import (
 	"bytes"
 	"encoding/binary"
-	"math/rand/v2"
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -16,19 +15,13 @@ import (
 // Batches builds a segment of real record batches, one record each, so that it can be read with coldread as well.
 func Batches(t testing.TB, topic uuid.UUID, base int64, batches, recordBytes int) (*objectstore.SegmentMetadata, *objectstore.SegmentData, []byte) {
 	t.Helper()
-	random := rand.New(rand.NewPCG(uint64(base), uint64(batches)))
-	codecs := recordbatch.NewCodecs()
 	var log, offsets, times []byte
 	since := 0
 	for i := range batches {
 		options := recordbatch.NewOptions()
 		options.BaseOffset, options.LeaderEpoch = base+int64(i), 5
-		b := recordbatch.NewBuilder(codecs, options)
-		value := make([]byte, recordBytes)
-		for k := 0; k+8 <= recordBytes; k += 8 {
-			binary.LittleEndian.PutUint64(value[k:], random.Uint64())
-		}
-		b.Append(options.BaseOffset*1000, nil, value)
+		b := recordbatch.NewBuilder(nil, options)
+		b.Append(options.BaseOffset*1000, nil, randomBytes(recordBytes, options.BaseOffset))
 		batch, err := b.Build()
 		if err != nil {
 			t.Fatal(err)

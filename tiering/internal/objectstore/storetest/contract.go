@@ -8,7 +8,7 @@ package storetest
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
@@ -33,14 +33,7 @@ const maxCustomBytes = 128
 
 // Segment creates a segment of a topic's partition 0 with random bytes for a log.
 func Segment(topic uuid.UUID, base int64, logBytes int) (*objectstore.SegmentMetadata, *objectstore.SegmentData, []byte) {
-	random := rand.New(rand.NewPCG(uint64(base), uint64(logBytes)))
-	log := make([]byte, logBytes)
-	for i := 0; i+8 <= logBytes; i += 8 {
-		binary.LittleEndian.PutUint64(log[i:], random.Uint64())
-	}
-	for i := logBytes &^ 7; i < logBytes; i++ {
-		log[i] = byte(random.Uint32())
-	}
+	log := randomBytes(logBytes, base)
 	m := &objectstore.SegmentMetadata{
 		TopicID: topic, Topic: "orders", Partition: 0, ID: uuid.Random(), BaseOffset: base, EndOffset: base + 99,
 		MaxTimestampMs: 1000, SizeBytes: int64(logBytes),
@@ -54,6 +47,13 @@ func Segment(topic uuid.UUID, base int64, logBytes int) (*objectstore.SegmentMet
 		},
 	}
 	return m, d, log
+}
+
+// randomBytes are the same for the same arguments.
+func randomBytes(n int, seed int64) []byte {
+	data := make([]byte, n)
+	_, _ = rand.NewChaCha8(sha256.Sum256(fmt.Append(nil, n, seed))).Read(data) // It never fails.
+	return data
 }
 
 // Copy copies a segment and records the custom metadata that the manager returns.
@@ -71,22 +71,19 @@ func Copy(t testing.TB, m objectstore.Manager, s *objectstore.SegmentMetadata, d
 
 // Run runs the tests. open creates a manager; all managers it creates share one store.
 func Run(t *testing.T, open func(t *testing.T) objectstore.Manager) {
-	for _, c := range []struct {
-		name string
-		run  func(*testing.T, objectstore.Manager)
-	}{
-		{"reads what was copied", readsWhatWasCopied},
-		{"reads the log once", readsLogOnce},
-		{"reads ranges", readsRanges},
-		{"many at once", manyAtOnce},
-		{"refuses a log that has changed", refusesChangedLog},
-		{"copies again after a lost answer", copiesAgain},
-		{"what is not there", notThere},
-		{"deletes", deletes},
-		{"lists", lists},
-		{"gives up with its caller", givesUp},
+	for name, test := range map[string]func(*testing.T, objectstore.Manager){
+		"reads what was copied":            readsWhatWasCopied,
+		"reads the log once":               readsLogOnce,
+		"reads ranges":                     readsRanges,
+		"many at once":                     manyAtOnce,
+		"refuses a log that has changed":   refusesChangedLog,
+		"copies again after a lost answer": copiesAgain,
+		"what is not there":                notThere,
+		"deletes":                          deletes,
+		"lists":                            lists,
+		"gives up with its caller":         givesUp,
 	} {
-		t.Run(c.name, func(t *testing.T) { c.run(t, open(t)) })
+		t.Run(name, func(t *testing.T) { test(t, open(t)) })
 	}
 	t.Run("another instance reads", func(t *testing.T) {
 		s, d, log := Segment(uuid.Random(), 0, 1000)
@@ -195,12 +192,11 @@ func manyAtOnce(t *testing.T, m objectstore.Manager) {
 	for i := range 8 {
 		wg.Go(func() {
 			s, d, log := Segment(topic, int64(i*100), 100_000+i)
-			custom, err := m.CopyLogSegmentData(t.Context(), s, d)
-			if err != nil {
+			var err error
+			if s.Custom, err = m.CopyLogSegmentData(t.Context(), s, d); err != nil {
 				t.Error(err)
 				return
 			}
-			s.Custom = custom
 			for range 5 {
 				start := rand.Int64N(s.SizeBytes)
 				got, err := tryRead(t.Context(), m, s, start, s.SizeBytes)
