@@ -7,16 +7,11 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
-
-func (e Env) acls() *cobra.Command {
-	return noun("acls", "List, add and delete access rules", e.aclsList(), e.aclsAdd(), e.aclsDelete())
-}
 
 const aclHeader = "PRINCIPAL PERMISSION OPERATION RESOURCE NAME PATTERN HOST"
 
@@ -106,12 +101,12 @@ func setOperation(r *kafkaadmin.ACL, op kmsg.ACLOperation) { r.Operation = op }
 
 const aclFilterHelp = "A flag that is left out matches everything. --pattern match finds all rules that apply to a name, prefixes and '*' included."
 
-func (e Env) aclsList() *cobra.Command {
+func aclsList(f *pflag.FlagSet) command {
 	var flags aclFlags
-	return e.build(command{
+	flags.add(f, "literal", "prefixed", "match")
+	return command{
 		use: "list", short: "List access rules", long: aclFilterHelp,
 		examples: []string{"acls list --principal alice", "acls list --topic orders --pattern match"},
-		flags:    func(f *pflag.FlagSet) { flags.add(f, "literal", "prefixed", "match") },
 		run: func(ctx context.Context, s *session, _ []string) error {
 			filters, err := flags.rules()
 			if err != nil {
@@ -120,23 +115,20 @@ func (e Env) aclsList() *cobra.Command {
 			acls, err := s.admin.ACLs(ctx, filters...)
 			return list(s, "ACLs", acls, err, aclHeader, aclRow)
 		},
-	})
+	}
 }
 
-func (e Env) aclsAdd() *cobra.Command {
+func aclsAdd(f *pflag.FlagSet) command {
 	flags := aclFlags{pattern: "literal"}
-	var producer, consumer bool
-	c := e.build(command{
-		use: "add --principal PRINCIPAL", short: "Add access rules", risky: true,
+	flags.add(f, "literal", "prefixed")
+	producer := f.Bool("producer", false, "write and describe the topics and transactional ids, and create the topics")
+	consumer := f.Bool("consumer", false, "read and describe the topics, and read the groups")
+	return command{
+		use: "add --principal PRINCIPAL", short: "Add access rules", aliases: []string{"create"}, risky: true,
 		long: "There is a rule for each combination of principal, resource, operation and host. By default they allow, from any host.",
 		examples: []string{
 			"acls add --principal alice --consumer --topic orders --group billing",
 			"acls add --principal shop --producer --topic shop. --pattern prefixed", "acls add --principal ops --cluster --operation describe,alter",
-		},
-		flags: func(f *pflag.FlagSet) {
-			flags.add(f, "literal", "prefixed")
-			f.BoolVar(&producer, "producer", false, "write and describe the topics and transactional ids, and create the topics")
-			f.BoolVar(&consumer, "consumer", false, "read and describe the topics, and read the groups")
 		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			given, err := flags.rules()
@@ -146,7 +138,7 @@ func (e Env) aclsAdd() *cobra.Command {
 			var rules []kafkaadmin.ACL
 			for _, r := range given {
 				r.Host, r.Permission = cmp.Or(r.Host, "*"), cmp.Or(r.Permission, kmsg.ACLPermissionTypeAllow)
-				operations := kafkaadmin.RoleOperations(r.ResourceType, producer, consumer)
+				operations := kafkaadmin.RoleOperations(r.ResourceType, *producer, *consumer)
 				switch {
 				case r.ResourceName == "":
 					return usagef("want a resource: --topic, --group, --transactional-id or --cluster")
@@ -161,21 +153,16 @@ func (e Env) aclsAdd() *cobra.Command {
 			created, err := s.admin.CreateACLs(ctx, rules)
 			return list(s, "ACLs", created, err, aclHeader, aclRow)
 		},
-	})
-	c.Aliases = []string{"create"}
-	return c
+	}
 }
 
-func (e Env) aclsDelete() *cobra.Command {
+func aclsDelete(f *pflag.FlagSet) command {
 	var flags aclFlags
-	var execute bool
-	return e.build(command{
+	flags.add(f, "literal", "prefixed", "match")
+	return command{
 		use: "delete", short: "Delete the access rules that match, after a preview", long: aclFilterHelp, destructive: true,
 		examples: []string{"acls delete --principal alice", "acls delete --principal alice --topic orders --execute"},
-		flags: func(f *pflag.FlagSet) {
-			flags.add(f, "literal", "prefixed", "match")
-			executeFlag(f, &execute)
-		},
+		previews: true,
 		run: func(ctx context.Context, s *session, _ []string) error {
 			filters, err := flags.rules()
 			if err != nil {
@@ -185,19 +172,19 @@ func (e Env) aclsDelete() *cobra.Command {
 				return usagef("want at least one filter, such as --principal or --topic")
 			}
 			acls, err := s.admin.ACLs(ctx, filters...)
-			if err == nil && execute {
+			if err == nil && s.execute {
 				err = s.admin.DeleteACLs(ctx, acls)
 			}
 			if err != nil {
 				return err
 			}
-			err = s.print(change[kafkaadmin.ACL]{execute, acls}, tableOf(acls, aclHeader, aclRow))
-			if execute || len(acls) == 0 {
+			err = s.print(change[kafkaadmin.ACL]{s.execute, acls}, tableOf(acls, aclHeader, aclRow))
+			if s.execute || len(acls) == 0 {
 				s.note("Deleted %s.", count(len(acls), "rule"))
 			} else {
 				s.previewNote(false)
 			}
 			return err
 		},
-	})
+	}
 }

@@ -2,7 +2,6 @@ package cli
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"net"
 	"net/http"
@@ -11,7 +10,6 @@ import (
 	"sync"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/connect"
@@ -28,19 +26,23 @@ type adminPort struct {
 	json      bool
 }
 
-// buildWith is build for a command that can also use the admin port.
-func (e Env) buildWith(p *adminPort, spec command) *cobra.Command {
+func (p *adminPort) add(c *cobra.Command) {
+	f := c.Flags()
 	p.Of = "a gateway"
-	run := spec.run
-	spec.addFlags(func(f *pflag.FlagSet) {
-		f.StringSliceVar(&p.addresses, "admin", nil, "use the gateways' admin ports, `HOST:PORT,...`, instead of Kafka's protocol")
-		f.StringVar(&p.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
-		f.StringVar(&p.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
-		f.BoolVar(&p.json, "json", false, "print one line of JSON, with the admin port's field names")
-	})
-	spec.run = func(ctx context.Context, s *session, args []string) error {
+	f.StringSliceVar(&p.addresses, "admin", nil, "use the gateways' admin ports, `HOST:PORT,...`, instead of Kafka's protocol")
+	f.StringVar(&p.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin port")
+	f.StringVar(&p.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
+	f.BoolVar(&p.json, "json", false, "print one line of JSON, with the admin port's field names")
+	c.MarkFlagsRequiredTogether("keystore", "truststore")
+}
+
+// choosingPort settles whether a run uses the admin port.
+func choosingPort(run runner) runner {
+	return func(ctx context.Context, s *session, args []string) error {
+		p := &s.port
 		kafkaFlags := []string{"bootstrap-server", "command-config", "property", "context"}
-		if err := errors.Join(s.exclusive("admin", kafkaFlags...), s.exclusive("keystore", kafkaFlags...), s.exclusive("json", "output")); err != nil {
+		alone := func(flag string) error { return s.exclusive(append([]string{flag}, kafkaFlags...)...) }
+		if err := errors.Join(alone("admin"), alone("keystore"), s.exclusive("json", "output")); err != nil {
 			return err
 		}
 		servers, _ := s.target.Servers() // The session has checked them.
@@ -59,11 +61,11 @@ func (e Env) buildWith(p *adminPort, spec command) *cobra.Command {
 			ctx, cancel = s.step(s.cmd.Context()) // The failed connection has ended the other one.
 			defer cancel()
 		}
+		if p.json {
+			s.format = formatLine
+		}
 		return run(ctx, s, args)
 	}
-	c := e.build(spec)
-	c.MarkFlagsRequiredTogether("keystore", "truststore")
-	return c
 }
 
 // onlyAdminPortAnswers keeps command lines working that rely on the local admin port, on a host whose Kafka listener has another
@@ -99,5 +101,15 @@ func askEach[T any](ctx context.Context, p *adminPort, path string, q url.Values
 	return answers, errors.Join(errs...)
 }
 
-// printLine is the output of --json.
-func (s *session) printLine(data any) error { return json.NewEncoder(s.cmd.OutOrStdout()).Encode(data) }
+// portRows gets a report, or the same rows from a route of the admin port.
+func portRows[T any](ctx context.Context, s *session, kind report.Kind[T], path string, q report.Query) (rows []T, err error) {
+	if !s.port.used() {
+		return reportRows(ctx, s, kind, q)
+	}
+	params := url.Values{"tenant": {q.TenantName}, "from": {q.From}, "to": {q.To}}
+	if q.Rule != nil {
+		params.Set("rule", q.Rule.Encode())
+	}
+	err = s.port.Ask(ctx, http.MethodGet, s.port.addresses[0], path, params, &rows)
+	return rows, err
+}

@@ -14,7 +14,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -45,32 +44,26 @@ KafkaTopic and KafkaUser, and the Secrets with their passwords.`
 
 type applyFlags struct {
 	manifest.Options
-	paths          []string
-	execute, check bool
+	paths []string
+	check bool
 }
 
-func (e Env) apply() *cobra.Command {
+func applyCommand(f *pflag.FlagSet) command {
 	var a applyFlags
-	return e.build(command{
+	f.StringArrayVarP(&a.paths, "file", "f", nil, "a file, a directory of .yaml and .yml files, or - for standard input; repeatable `PATH`")
+	f.BoolVar(&a.Prune, "prune", false, "also remove what the files manage and do not declare")
+	f.BoolVar(&a.UpdateSecrets, "update-secrets", false, "set all passwords and secret configs again; a cluster cannot tell whether they differ")
+	f.BoolVar(&a.check, "check", false, "exit with 3 if the cluster differs from the files")
+	return command{
 		use: "apply -f PATH", long: applyHelp,
 		short:    "Make topics, schemas, configs, ACLs, quotas, users, tenants, policies and links match YAML files, after a preview",
 		examples: []string{"apply -f kafka/", "apply -f kafka/ --prune --execute", "apply -f kafka/ --check"},
-		required: []string{"file"}, unbounded: true, asksItself: true,
-		flags: func(f *pflag.FlagSet) {
-			f.StringArrayVarP(&a.paths, "file", "f", nil, "a file, a directory of .yaml and .yml files, or - for standard input; repeatable `PATH`")
-			f.BoolVar(&a.Prune, "prune", false, "also remove what the files manage and do not declare")
-			f.BoolVar(&a.UpdateSecrets, "update-secrets", false, "set all passwords and secret configs again; a cluster cannot tell whether they differ")
-			f.BoolVar(&a.check, "check", false, "exit with 3 if the cluster differs from the files")
-			executeFlag(f, &a.execute)
-		},
-		run: a.run,
-	})
+		required: []string{"file"}, unbounded: true, asksItself: true, previews: true,
+		exclusive: []string{"check", "execute", "update-secrets"}, run: a.run,
+	}
 }
 
 func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
-	if err := s.exclusive("check", "execute", "update-secrets"); err != nil {
-		return err
-	}
 	files, err := s.readManifests(ctx, a.paths)
 	if err != nil {
 		return err
@@ -83,7 +76,7 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		s.say("warning: %s", sentence)
 	}
 	var readSecret manifest.ReadSecret
-	if a.execute {
+	if s.execute {
 		readSecret = s.readSecret
 	}
 	target, err := s.manifestTarget(ctx)
@@ -109,13 +102,13 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		cost, err := target.Cost(ctx, changes)
 		return cost, onlyForCost(err)
 	})
-	if a.execute {
+	if s.execute {
 		if err := s.confirm(ctx); err != nil {
 			return err
 		}
 	}
 	planned := withStatus(changes, manifest.Planned)
-	if a.execute && planned > 0 {
+	if s.execute && planned > 0 {
 		bar := s.progress()
 		err = target.Apply(ctx, changes, readSecret, func(done int) {
 			bar.update(time.Now(), int64(planned-done), fmt.Sprintf("%d of %s made", done, count(planned, "change")))
@@ -174,7 +167,7 @@ func (a *applyFlags) report(s *session, changes []manifest.Change, planned int, 
 		Executed bool              `json:"executed"`
 		Changes  []manifest.Change `json:"changes"`
 		LeftOut  []string          `json:"left_out,omitempty"`
-	}{a.execute, changes, leftOut}
+	}{s.execute, changes, leftOut}
 	if err := s.print(result, table{header: "ACTION KIND NAME STATUS SETTINGS | SOURCE", rows: rows}); err != nil {
 		return err
 	}
@@ -190,9 +183,9 @@ func (a *applyFlags) report(s *session, changes []manifest.Change, planned int, 
 		s.note("The cluster matches the files%s.", except)
 	case a.check:
 		return fmt.Errorf("%w %s between the files and the cluster", ErrFound, count(len(changes), "difference"))
-	case a.execute && done < planned:
+	case s.execute && done < planned:
 		s.say("Made %d of %s. Running the command again goes on from there.", done, count(planned, "change"))
-	case a.execute:
+	case s.execute:
 		s.note("Made %s%s.", count(done, "change"), except)
 	case planned > 0:
 		s.previewNote(false)
@@ -324,25 +317,22 @@ func (s *session) readSecret(secret manifest.Secret) (string, error) {
 	return value, err
 }
 
-func (e Env) export() *cobra.Command {
-	var only []string
+func exportCommand(f *pflag.FlagSet) command {
 	sections := mapped(manifest.Kinds(), manifest.Kind.Section)
-	return e.build(command{
+	only := f.StringSlice("only", nil, "only `SECTION,...`: "+oneOf(sections))
+	return command{
 		use:   "export [PATTERN...]",
 		short: "Write topics, schemas, configs, ACLs, quotas, users, tenants, policies and links as a file for 'chancery apply'",
 		long: "In a pattern, * and ? are wildcards. ACLs are matched by their principal, and quotas by a text such as user=alice.\n" +
 			"Passwords and secret configs are left out, as are internal topics and what tenants have made. A tenant's own export\n" +
 			"leaves out what only the operator can change.",
 		examples: []string{"export > cluster.yaml", "export 'shop.*' --only topics > shop.yaml"}, formats: []string{formatYAML}, unbounded: true,
-		flags: func(f *pflag.FlagSet) {
-			f.StringSliceVar(&only, "only", nil, "only `SECTION,...`: "+oneOf(sections))
-		},
 		run: func(ctx context.Context, s *session, patterns []string) error {
 			kinds := manifest.Kinds()
-			if i := slices.IndexFunc(only, func(name string) bool { return !slices.Contains(sections, name) }); i >= 0 {
-				return usagef("--only %s: want %s", only[i], oneOf(sections))
-			} else if len(only) > 0 {
-				kinds = slices.DeleteFunc(kinds, func(k manifest.Kind) bool { return !slices.Contains(only, k.Section()) })
+			if i := slices.IndexFunc(*only, func(name string) bool { return !slices.Contains(sections, name) }); i >= 0 {
+				return usagef("--only %s: want %s", *only[i], oneOf(sections))
+			} else if len(*only) > 0 {
+				kinds = slices.DeleteFunc(kinds, func(k manifest.Kind) bool { return !slices.Contains(*only, k.Section()) })
 			}
 			if len(patterns) == 0 {
 				patterns = []string{"*"}
@@ -361,5 +351,5 @@ func (e Env) export() *cobra.Command {
 			_, err = s.cmd.OutOrStdout().Write(text)
 			return err
 		},
-	})
+	}
 }

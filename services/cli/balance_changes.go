@@ -9,7 +9,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -17,17 +16,15 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-func (e Env) nodesDrain() *cobra.Command {
+func nodesDrain(f *pflag.FlagSet) command {
 	var change balance.Change
-	return e.moveCommand(command{
+	f.BoolVar(&change.AllowFewerRacks, "allow-fewer-racks", false, "even if partitions are then on fewer racks")
+	f.StringVar(&change.By, "by", "", "store `NAME` with the marks, for 'undrain --by', and skip nodes that do not exist")
+	return moveCommand(f, command{
 		use: "drain NODE...", short: "Move all replicas off nodes, after a preview",
 		long: "The nodes may be dead. They are marked as leaving, so they get no new replicas, and are unregistered once they are empty and stopped.\n" +
 			"Without a balancer there is no such mark: drain a live node again just before you stop it.",
 		examples: []string{"nodes drain 4", "nodes drain 4 --throttle 50MiB --execute"}, complete: nodeIDs,
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&change.AllowFewerRacks, "allow-fewer-racks", false, "even if partitions are then on fewer racks")
-			f.StringVar(&change.By, "by", "", "store `NAME` with the marks, for 'undrain --by', and skip nodes that do not exist")
-		},
 	}, func(ctx context.Context, s *session, args []string) (_ movePlan, err error) {
 		if change.Drain, err = parseNodes(args); err != nil {
 			return movePlan{}, err
@@ -36,14 +33,12 @@ func (e Env) nodesDrain() *cobra.Command {
 	})
 }
 
-func (e Env) nodesUndrain() *cobra.Command {
+func nodesUndrain(f *pflag.FlagSet) command {
 	var change balance.Change
-	return e.build(command{
+	f.StringVar(&change.By, "by", "", "clear only the marks of 'drain --by `NAME`', and skip nodes that do not exist")
+	return command{
 		use: "undrain NODE...", short: "Let leaving nodes stay, and get their share again",
 		examples: []string{"nodes undrain 4"}, risky: true, complete: nodeIDs,
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&change.By, "by", "", "clear only the marks of 'drain --by `NAME`', and skip nodes that do not exist")
-		},
 		run: func(ctx context.Context, s *session, args []string) (err error) {
 			if change.Undrain, err = parseNodes(args); err != nil {
 				return err
@@ -67,11 +62,11 @@ func (e Env) nodesUndrain() *cobra.Command {
 			}
 			return s.done("NODE", "undrained", nil, cleared...)
 		},
-	})
+	}
 }
 
-func (e Env) nodesBalance() *cobra.Command {
-	return e.moveCommand(command{
+func nodesBalance(f *pflag.FlagSet) command {
+	return moveCommand(f, command{
 		use: "balance [TOPIC...]", short: "Even out replicas, leaders, bytes and traffic over the nodes, after a preview",
 		long: "It does once what the balancer does by itself in the mode full, and also repairs racks. Manual placements end\n" +
 			"for the topics that you name, and stay otherwise.\n" +
@@ -87,8 +82,8 @@ func (e Env) nodesBalance() *cobra.Command {
 	})
 }
 
-func (e Env) topicsSetReplicas() *cobra.Command {
-	return e.moveCommand(command{
+func topicsSetReplicas(f *pflag.FlagSet) command {
+	return moveCommand(f, command{
 		use: "set-replicas TOPIC... N", short: "Change the replication factor of topics, after a preview",
 		long:     "Each partition stays on as many racks as it can.",
 		examples: []string{"topics set-replicas orders 3", "topics set-replicas orders 3 --execute"}, complete: topicNames,
@@ -180,7 +175,7 @@ func (s *session) setReplicas(ctx context.Context, wanted map[string]int, checkO
 		s.note("For the replicas of %s: %s.", count(len(wanted), "topic"), summarize(plan.moves))
 		return nil
 	}
-	if err := (&moveFlags{execute: true}).start(ctx, s, &plan); err != nil {
+	if err := new(moveFlags).start(ctx, s, &plan); err != nil {
 		return err
 	}
 	return s.awaitPlan(ctx, &plan, false)

@@ -8,20 +8,12 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
 )
-
-func (e Env) balancer() *cobra.Command {
-	c := noun("balancer", "Show and steer what moves replicas and leaders by itself",
-		e.balancerStatus(), e.balancerPlan(), e.balancerPause(true), e.balancerPause(false), e.balancerMode(), e.balancerRelease(), e.balancerCancel())
-	c.Aliases, c.SuggestFor = nil, []string{"balance", "rebalance"}
-	return c
-}
 
 // balanceView is the balancer's report, or the client's own plan for a cluster in which no balancer plans.
 type balanceView struct {
@@ -97,8 +89,8 @@ func obstacleTable(obstacles []balance.Obstacle) table {
 	return tableOf(obstacles, "GOAL OBSTACLE", func(o balance.Obstacle) row { return row{o.Goal, obstacleText(o)} })
 }
 
-func (e Env) balancerStatus() *cobra.Command {
-	return e.build(command{
+func balancerStatus(*pflag.FlagSet) command {
+	return command{
 		use: "status", short: "Show each node's load, the running moves, and what stands in the way",
 		long:     "SHARE is what a node would have if all were even. TRAFFIC is that of clients, on the partitions that a node should lead.",
 		examples: []string{"balancer status", "balancer status -o json"},
@@ -130,7 +122,7 @@ func (e Env) balancerStatus() *cobra.Command {
 			planned := tableOf(v.Planned, "GOAL PLANNED TO-COPY WAITING", func(t balance.Total) row { return row{t.Goal, t.Moves, size(t.Bytes), t.Waiting} })
 			return s.print(v, summary, nodes, running, planned, topicWishes(&v.Status), obstacleTable(v.Obstacles))
 		},
-	})
+	}
 }
 
 // topicWishes lists the topics with a replication factor to reach, or with manual placements.
@@ -159,44 +151,41 @@ func (s *session) noteWaiting(v *balanceView) {
 
 const defaultPlanRows = 20
 
-func (e Env) balancerPlan() *cobra.Command {
+func balancerPlan(f *pflag.FlagSet) command {
 	var preview balance.Preview
-	var limit int
-	return e.build(command{
+	f.Func("without", "imagine that the `NODES` leave; repeatable", func(text string) error {
+		ids, err := kafkaadmin.ParseIDs(text)
+		preview.Drain = append(preview.Drain, ids...)
+		return err
+	})
+	f.Func("add-node", "imagine a new node in a rack, as `rack=NAME`, or rack= for none; repeatable", func(text string) error {
+		rack, ok := strings.CutPrefix(text, "rack=")
+		if !ok {
+			return errors.New("want rack=NAME, or rack= for a node without a rack")
+		}
+		preview.AddNodes = append(preview.AddNodes, rack)
+		return nil
+	})
+	limit := f.IntP("limit", "n", defaultPlanRows, "show the first `N` moves, or all for 0")
+	return command{
 		use: "plan", short: "Show the moves that come next, or those that other nodes would bring",
 		long:     "It changes nothing. An imagined node gets the next id, and the mean disk of the others.",
 		examples: []string{"balancer plan", "balancer plan --without 4 --add-node rack=b", "balancer plan --limit 0 -o json"},
-		flags: func(f *pflag.FlagSet) {
-			f.Func("without", "imagine that the `NODES` leave; repeatable", func(text string) error {
-				ids, err := kafkaadmin.ParseIDs(text)
-				preview.Drain = append(preview.Drain, ids...)
-				return err
-			})
-			f.Func("add-node", "imagine a new node in a rack, as `rack=NAME`, or rack= for none; repeatable", func(text string) error {
-				rack, ok := strings.CutPrefix(text, "rack=")
-				if !ok {
-					return errors.New("want rack=NAME, or rack= for a node without a rack")
-				}
-				preview.AddNodes = append(preview.AddNodes, rack)
-				return nil
-			})
-			f.IntVarP(&limit, "limit", "n", defaultPlanRows, "show the first `N` moves, or all for 0")
-		},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			if limit < 0 {
-				return usagef("--limit %d: want 0 for all, or more", limit)
+			if *limit < 0 {
+				return usagef("--limit %d: want 0 for all, or more", *limit)
 			}
 			var imagined *balance.Preview
 			if len(preview.Drain)+len(preview.AddNodes) > 0 {
 				imagined = &preview
 			}
-			v, err := s.viewBalance(ctx, imagined, limit)
+			v, err := s.viewBalance(ctx, imagined, *limit)
 			if err != nil {
 				return err
 			}
 			return s.printPlan(&v, imagined != nil)
 		},
-	})
+	}
 }
 
 func (s *session) printPlan(v *balanceView, imagined bool) error {
@@ -231,13 +220,22 @@ func (s *session) printPlan(v *balanceView, imagined bool) error {
 	return nil
 }
 
-func (e Env) balancerPause(pause bool) *cobra.Command {
-	spec, outcome := command{use: "resume", short: "Let the balancer start moves again"}, "resumed"
-	if pause {
-		spec, outcome = command{use: "pause", short: "Keep the balancer from starting any move", long: "Running moves go on to their end. Repairs and drains wait too."}, "paused"
+func balancerPause(*pflag.FlagSet) command {
+	return command{
+		use: "pause", short: "Keep the balancer from starting any move", long: "Running moves go on to their end. Repairs and drains wait too.",
+		examples: []string{"balancer pause"}, risky: true, run: setPaused(true, "paused"),
 	}
-	spec.examples, spec.risky = []string{"balancer " + spec.use}, true
-	spec.run = func(ctx context.Context, s *session, _ []string) error {
+}
+
+func balancerResume(*pflag.FlagSet) command {
+	return command{
+		use: "resume", short: "Let the balancer start moves again",
+		examples: []string{"balancer resume"}, risky: true, run: setPaused(false, "resumed"),
+	}
+}
+
+func setPaused(pause bool, outcome string) runner {
+	return func(ctx context.Context, s *session, _ []string) error {
 		status, err := s.admin.ChangeBalancer(ctx, balance.Change{Pause: &pause})
 		if err != nil {
 			return err
@@ -247,15 +245,14 @@ func (e Env) balancerPause(pause bool) *cobra.Command {
 		}
 		return s.done("NAME", outcome, nil, "balancer")
 	}
-	return e.build(spec)
 }
 
 func balancerModes(context.Context, *session, []string) []string {
 	return []string{string(balance.Off), string(balance.Advise), string(balance.Repair), string(balance.Full)}
 }
 
-func (e Env) balancerMode() *cobra.Command {
-	return e.build(command{
+func balancerMode(*pflag.FlagSet) command {
+	return command{
 		use: "mode MODE", short: "Set what the balancer does unasked",
 		long: "off plans nothing. advise plans, but moves only what you ask for. repair also rebuilds replicas, repairs racks, relieves disks\n" +
 			"and fills new nodes. full also evens out load. It sets the cluster-wide config balancer.mode.",
@@ -269,18 +266,17 @@ func (e Env) balancerMode() *cobra.Command {
 			}
 			return s.done("NAME", args[0], nil, "balancer")
 		},
-	})
+	}
 }
 
-func (e Env) balancerRelease() *cobra.Command {
-	var all bool
-	return e.build(command{
+func balancerRelease(f *pflag.FlagSet) command {
+	all := f.Bool("all", false, "release the partitions of all topics")
+	return command{
 		use: "release [TOPIC...]", short: "Let the balancer move partitions that were placed by hand",
 		long:     "A partition that you or another tool has reassigned stays there, unless a node dies or leaves, or a disk fills.",
 		examples: []string{"balancer release orders", "balancer release --all"}, destructive: true, complete: topicNames,
-		flags: func(f *pflag.FlagSet) { f.BoolVar(&all, "all", false, "release the partitions of all topics") },
 		run: func(ctx context.Context, s *session, args []string) error {
-			if all == (len(args) > 0) {
+			if *all == (len(args) > 0) {
 				return usagef("want either topics or --all")
 			}
 			f, err := s.findTopics(ctx, args...)
@@ -289,19 +285,19 @@ func (e Env) balancerRelease() *cobra.Command {
 			}
 			before, err := s.admin.Balancer(ctx, nil, 1)
 			if err == nil {
-				_, err = s.admin.ChangeBalancer(ctx, balance.Change{Release: f.names, ReleaseAll: all})
+				_, err = s.admin.ChangeBalancer(ctx, balance.Change{Release: f.names, ReleaseAll: *all})
 			}
 			if err != nil {
 				return err
 			}
-			released := slices.DeleteFunc(slices.Sorted(maps.Keys(before.Manual)), func(topic string) bool { return !all && !slices.Contains(f.names, topic) })
+			released := slices.DeleteFunc(slices.Sorted(maps.Keys(before.Manual)), func(topic string) bool { return !*all && !slices.Contains(f.names, topic) })
 			return s.done("TOPIC", "released", nil, released...)
 		},
-	})
+	}
 }
 
-func (e Env) balancerCancel() *cobra.Command {
-	return e.build(command{
+func balancerCancel(*pflag.FlagSet) command {
+	return command{
 		use: "cancel [TOPIC...]", short: "Withdraw 'nodes balance', or 'topics set-replicas' for topics",
 		long:     "Running moves go on to their end, and nothing moves back. 'chancery nodes undrain' withdraws a drain.",
 		examples: []string{"balancer cancel", "balancer cancel orders"}, risky: true, complete: topicNames,
@@ -322,5 +318,5 @@ func (e Env) balancerCancel() *cobra.Command {
 			}
 			return s.done("NAME", "withdrawn", nil, f.names...)
 		},
-	})
+	}
 }

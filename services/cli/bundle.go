@@ -20,23 +20,21 @@ line in errors.txt, so it works on a broken or stopped cluster too.
 It holds no records. Of settings it shows only numbers, switches and a fixed list of keys. Logs are searched for secrets.
 Names of topics, groups, users and hosts are included: look through it before you send it.`
 
-func (e Env) bundle() *cobra.Command {
-	o := bundle.Options{Version: e.Version}
+func bundleCommand(f *pflag.FlagSet) command {
+	var o bundle.Options
 	o.AdminClient.Of = "a Chancery process"
-	c := e.build(command{
+	f.StringSliceVar(&o.AdminPorts, "admin", nil, "add metrics, goroutines and a heap profile from the admin ports `HOST:PORT,...`")
+	f.StringVar(&o.AdminClient.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin ports")
+	f.StringVar(&o.AdminClient.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
+	f.DurationVar(&o.ScrapeInterval, "scrape-interval", 5*time.Second, "the time between the two scrapes of metrics")
+	f.StringArrayVar(&o.Configs, "config", nil, "add the settings and disk use of the properties files that match `PATTERN`; repeatable")
+	f.StringArrayVar(&o.Logs, "log", nil, "add the last 8 MiB of the logs that match `PATTERN`, or of standard input for -; repeatable")
+	f.StringArrayVar(&o.DataDirs, "data", nil, "add the disk use of `DIR`; repeatable")
+	return command{
 		use: "bundle [FILE]", short: "Collect what a bug report needs, without secrets", long: bundleHelp, unbounded: true,
 		examples: []string{
 			"bundle --admin 127.0.0.1:9644 --data ./data",
 			"journalctl -u 'chancery@*' --since -1h | chancery bundle --config '/etc/chancery/*.properties' --log -",
-		},
-		flags: func(f *pflag.FlagSet) {
-			f.StringSliceVar(&o.AdminPorts, "admin", nil, "add metrics, goroutines and a heap profile from the admin ports `HOST:PORT,...`")
-			f.StringVar(&o.AdminClient.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin ports")
-			f.StringVar(&o.AdminClient.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
-			f.DurationVar(&o.ScrapeInterval, "scrape-interval", 5*time.Second, "the time between the two scrapes of metrics")
-			f.StringArrayVar(&o.Configs, "config", nil, "add the settings and disk use of the properties files that match `PATTERN`; repeatable")
-			f.StringArrayVar(&o.Logs, "log", nil, "add the last 8 MiB of the logs that match `PATTERN`, or of standard input for -; repeatable")
-			f.StringArrayVar(&o.DataDirs, "data", nil, "add the disk use of `DIR`; repeatable")
 		},
 		run: func(kafka context.Context, s *session, args []string) error {
 			path := append(args, time.Now().Format("chancery-bundle-20060102-150405.zip"))[0]
@@ -45,7 +43,7 @@ func (e Env) bundle() *cobra.Command {
 				return err
 			}
 			ctx := s.cmd.Context() // the session's own ends when no bootstrap server answers
-			o.Timeout, o.ClientProperties = s.timeout, s.target.Properties
+			o.Version, o.Timeout, o.ClientProperties = s.Version, s.timeout, s.target.Properties
 			o.Connect = func() (*kafkaadmin.Admin, error) {
 				step, cancel := s.step(kafka)
 				defer cancel()
@@ -72,7 +70,6 @@ func (e Env) bundle() *cobra.Command {
 				bundle.Summary
 			}{path, summary}, fields("BUNDLE FILES ERRORS", row{path, len(summary.Files), len(summary.Errors)}))
 		},
-	})
-	c.MarkFlagsRequiredTogether("keystore", "truststore")
-	return c
+		adjust: func(c *cobra.Command) { c.MarkFlagsRequiredTogether("keystore", "truststore") },
+	}
 }

@@ -19,26 +19,56 @@ type Env struct {
 
 // Commands returns the top-level client commands.
 func (e Env) Commands() []*cobra.Command {
+	nodes := e.noun("nodes", "Show nodes and their disks, and move replicas and leaders",
+		nodesList, nodesServices, nodesReachability, nodesQuorum, nodesLogDirs, nodesSlowReplicas, nodesReassign, nodesRelocate,
+		nodesDrain, nodesUndrain, nodesResize, nodesBalance, nodesReassignments, nodesElectLeaders, nodesUnregister, nodesRemoveController)
+	nodes.Aliases, nodes.SuggestFor = append(nodes.Aliases, "brokers"), []string{"cluster"}
+	balancer := e.noun("balancer", "Show and steer what moves replicas and leaders by itself",
+		balancerStatus, balancerPlan, balancerPause, balancerResume, balancerMode, balancerRelease, balancerCancel)
+	balancer.Aliases, balancer.SuggestFor = nil, []string{"balance", "rebalance"}
+	policies := e.noun("policies", "Set rules for the topics of the cluster or of a tenant",
+		policiesList, policiesSet, policiesRemove, policiesCheck)
+	policies.Aliases = []string{"policy"}
 	return []*cobra.Command{
-		e.topics(), e.produce(), e.consume(), e.groups(), e.configs(), e.transactions(), e.nodes(), e.balancer(), e.clients(),
-		e.acls(), e.users(), e.tokens(), e.quotas(), e.tenants(), e.policies(), e.schemas(), e.links(), e.mirrors(),
-		e.apply(), e.export(), e.perf(), e.diagnose(), e.runbook(), e.bundle(), e.contexts(),
+		e.noun("topics", "List, describe, create, copy and delete topics", topicsList, topicsDescribe, topicsCreate, topicsDelete,
+			topicsAddPartitions, topicsSetReplicas, topicsTrim, topicsCopy, topicsVerify, topicsRecopy, topicsHot, topicsCrossZone),
+		e.build(produceCommand), e.build(consumeCommand),
+		e.noun("groups", "Show the lag and members of groups, and reset their offsets",
+			groupsList, groupsDescribe, groupsReset, groupsCopy, groupsRestore, groupsDelete, groupsDeleteOffsets, groupsRemoveMembers),
+		e.noun("configs", "Show and change the configs of topics, nodes, groups and the cluster",
+			configsList, configsGet, configsSet, configsDelete),
+		e.noun("transactions", "Show transactions, and find and abort hanging ones", transactionsList, transactionsDescribe,
+			transactionsProducers, transactionsFindHanging, transactionsAbort, transactionsTerminate),
+		nodes, balancer,
+		e.noun("clients", "Show the heaviest and the slowest clients", clientsList, clientsConnections),
+		e.noun("acls", "List, add and delete access rules", aclsList, aclsAdd, aclsDelete),
+		e.noun("users", "Manage SCRAM users and their passwords", usersList, usersSet, usersDelete),
+		e.noun("tokens", "Create, renew and expire delegation tokens", tokensList, tokensCreate, tokensRenew, tokensExpire),
+		e.noun("quotas", "Set quotas, and explain throttling", quotasList, quotasSet, quotasDelete, quotasStatus, quotasDryRun),
+		e.noun("tenants", "Manage tenants, and show their usage and bills",
+			tenantsList, tenantsDescribe, tenantsCreate, tenantsAlter, tenantsDelete, tenantsUsage, tenantsBill),
+		policies,
+		e.noun("schemas", "List, register, compare and import the schemas of a registry",
+			schemasList, schemasShow, schemasRegister, schemasCheck, schemasCompare, schemasSetLevel, schemasImport),
+		e.noun("links", "Connect this cluster to another Kafka, whose topics it mirrors",
+			linksList, linksDescribe, linksCreate, linksAlter, linksDelete),
+		e.noun("mirrors", "Watch, repair and promote the topics that follow another cluster",
+			mirrorsList, mirrorsVerify, mirrorsPause, mirrorsResume, mirrorsResync, mirrorsPromote, mirrorsFailover, mirrorsReverse),
+		e.build(applyCommand), e.build(exportCommand),
+		e.noun("perf", "Measure the throughput and latency of a cluster", perfProduce, perfConsume, perfLatency),
+		e.build(diagnoseCommand), e.build(runbookCommand), e.build(bundleCommand),
+		e.noun("contexts", "Save the addresses and logins of clusters under names", contextsList, contextsSet, contextsUse, contextsDelete),
 	}
 }
 
 // noun is a command that only holds others. It also answers to its singular.
-func noun(name, short string, verbs ...*cobra.Command) *cobra.Command {
+func (e Env) noun(name, short string, verbs ...definition) *cobra.Command {
 	c := &cobra.Command{Use: name, Aliases: []string{strings.TrimSuffix(name, "s")}, Short: short, Args: NoArgs, SuggestionsMinimumDistance: 2}
 	c.RunE = func(c *cobra.Command, _ []string) error { return Failed(c.Help()) }
 	// A mistyped verb is the mistake to report, not the flags that follow it.
 	c.Flags().SetInterspersed(false)
 	c.SetFlagErrorFunc(explainFlagError)
-	for _, verb := range verbs {
-		if verb.Name() == "list" {
-			verb.Aliases = append(verb.Aliases, "ls")
-		}
-	}
-	c.AddCommand(verbs...)
+	c.AddCommand(mapped(verbs, e.build)...)
 	return c
 }
 

@@ -145,7 +145,7 @@ func TestNoFallbackToTheDefaultCluster(t *testing.T) {
 }
 
 func TestManPage(t *testing.T) {
-	page := manPage(Env{}.produce())
+	page := manPage(Env{}.build(produceCommand))
 	for _, want := range []string{".TH PRODUCE 1", `\fB\-k, \-\-key KEY\fP`, `\(aq\et\(aq`, `\-\-bootstrap\-server`, ".SH EXAMPLES\n.nf\n"} {
 		if !strings.Contains(page, want) {
 			t.Errorf("no %q in\n%s", want, page)

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -16,10 +15,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/spelling"
 )
-
-func (e Env) configs() *cobra.Command {
-	return noun("configs", "Show and change the configs of topics, nodes, groups and the cluster", e.configsList(), e.configsGet(), e.configsSet(), e.configsDelete())
-}
 
 const resourceHelp = `A RESOURCE is one of:
 
@@ -115,8 +110,8 @@ func completeConfigs(ctx context.Context, s *session, args []string) []string {
 	return names
 }
 
-func (e Env) configsList() *cobra.Command {
-	return e.build(command{
+func configsList(*pflag.FlagSet) command {
+	return command{
 		use: "list KIND", short: "List the resources of a kind that can have configs", complete: completeConfigs,
 		long: "KIND is topic, group, node, logger or client-metrics.", examples: []string{"configs list client-metrics"},
 		run: func(ctx context.Context, s *session, args []string) error {
@@ -130,16 +125,15 @@ func (e Env) configsList() *cobra.Command {
 			names, err := s.admin.ConfigResources(ctx, kind)
 			return list(s, "resources", names, err, "NAME", func(name string) row { return row{name} })
 		},
-	})
+	}
 }
 
-func (e Env) configsGet() *cobra.Command {
-	var all bool
-	c := e.build(command{
-		use: "get RESOURCE [KEY...]", short: "Show the configs that are set, or the given ones",
+func configsGet(f *pflag.FlagSet) command {
+	all := f.BoolP("all", "a", false, "include the defaults")
+	return command{
+		use: "get RESOURCE [KEY...]", short: "Show the configs that are set, or the given ones", aliases: []string{"describe"},
 		long:     "In a key, * and ? are wildcards. SOURCE says where the value is set.\n\n" + resourceHelp,
 		examples: []string{"configs get topic orders", "configs get node 1 'log.retention.*'"}, complete: completeConfigs,
-		flags: func(f *pflag.FlagSet) { f.BoolVarP(&all, "all", "a", false, "include the defaults") },
 		run: func(ctx context.Context, s *session, args []string) error {
 			r, keys, err := parseResource(args)
 			if err != nil {
@@ -150,13 +144,13 @@ func (e Env) configsGet() *cobra.Command {
 				return err
 			}
 			if f.several {
-				return s.listConfigs(ctx, r.Kind, f.names, keys, all)
+				return s.listConfigs(ctx, r.Kind, f.names, keys, *all)
 			}
 			configs, err := s.admin.Configs(ctx, r)
 			if err != nil {
 				return err
 			}
-			if len(keys) == 0 && !all {
+			if len(keys) == 0 && !*all {
 				return list(s, "configs are set; --all shows the defaults", kafkaadmin.Changed(configs), nil, configHeader, configRow)
 			}
 			if r.Kind != kafkaadmin.ClusterResource { // which lists only what is set
@@ -166,9 +160,7 @@ func (e Env) configsGet() *cobra.Command {
 			}
 			return list(s, "such configs are set", matching(configs, keys, configName), err, configHeader, configRow)
 		},
-	})
-	c.Aliases = []string{"describe"}
-	return c
+	}
 }
 
 func unknownKey(configs []kafkaadmin.Config, keys []string) error {
@@ -185,8 +177,8 @@ func unknownKey(configs []kafkaadmin.Config, keys []string) error {
 	return nil
 }
 
-func (e Env) configsSet() *cobra.Command {
-	return e.alterConfigs(command{
+func configsSet(f *pflag.FlagSet) command {
+	return alterConfigs(f, command{
 		use: "set RESOURCE KEY=VALUE...", short: "Set configs", long: "Sizes and times may have units, such as 1.5GiB or 7d. KEY+=VALUE adds to a list and KEY-=VALUE removes from it.\n\n" + resourceHelp,
 		examples: []string{"configs set topic orders retention.ms=7d cleanup.policy+=compact", "configs set topic 'logs.*' retention.ms=3d --execute", "configs set cluster min.insync.replicas=2"},
 	}, "set", func(arg string) (kafkaadmin.ConfigChange, bool) {
@@ -201,8 +193,8 @@ func (e Env) configsSet() *cobra.Command {
 	})
 }
 
-func (e Env) configsDelete() *cobra.Command {
-	return e.alterConfigs(command{
+func configsDelete(f *pflag.FlagSet) command {
+	return alterConfigs(f, command{
 		use: "delete RESOURCE KEY...", short: "Return configs to their defaults", long: resourceHelp,
 		examples: []string{"configs delete topic orders retention.ms"},
 	}, "deleted", func(arg string) (kafkaadmin.ConfigChange, bool) {
@@ -210,10 +202,9 @@ func (e Env) configsDelete() *cobra.Command {
 	})
 }
 
-func (e Env) alterConfigs(spec command, status string, parse changeParser) *cobra.Command {
-	var dryRun bool
+func alterConfigs(f *pflag.FlagSet, spec command, status string, parse changeParser) command {
+	dryRun := f.Bool("dry-run", false, "only let the cluster check the change")
 	spec.complete, spec.patterns, spec.destructive = completeConfigs, true, true // a shorter retention deletes records
-	spec.flags = func(f *pflag.FlagSet) { f.BoolVar(&dryRun, "dry-run", false, "only let the cluster check the change") }
 	spec.cost = func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
 		r, changes, err := s.parseChanges(args, parse)
 		if err != nil {
@@ -242,20 +233,20 @@ func (e Env) alterConfigs(spec command, status string, parse changeParser) *cobr
 		if err != nil {
 			return err
 		}
-		if s.onlyPreview(f) && !dryRun {
-			dryRun = true
+		if s.onlyPreview(f) && !*dryRun {
+			*dryRun = true
 			defer s.previewNote(false)
 		}
 		s.warn(s.misspelled(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: f.names[0]}, keys))
 		changed, err := forEach(ctx, f, func(name string) (string, error) {
-			return name, s.admin.AlterConfigs(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: name}, dryRun, changes...)
+			return name, s.admin.AlterConfigs(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: name}, *dryRun, changes...)
 		})
 		if f.several || err != nil {
-			return s.done(strings.ToUpper(r.Kind), unlessDryRun(dryRun, "changed"), err, changed...)
+			return s.done(strings.ToUpper(r.Kind), unlessDryRun(*dryRun, "changed"), err, changed...)
 		}
-		return s.done("CONFIG", unlessDryRun(dryRun, status), nil, keys...)
+		return s.done("CONFIG", unlessDryRun(*dryRun, status), nil, keys...)
 	}
-	return e.build(spec)
+	return spec
 }
 
 // changeParser reads one argument, and reports whether it has the right form.

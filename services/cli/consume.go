@@ -11,7 +11,6 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
@@ -42,12 +41,24 @@ A filter is a CEL expression. A record that lacks a field which the filter uses 
 
 ` + positionHelp
 
-func (e Env) consume() *cobra.Command {
+func consumeCommand(f *pflag.FlagSet) command {
 	var q browse.Query
 	var decoding decoderFlags
-	var filter, grep, registry, group, queue, delimiter string
 	ack := ackAccept
-	return e.build(command{
+	positionFlag(f, &q.From, "from", "the `POSITION` of the first record (default start)")
+	positionFlag(f, &q.To, "to", "stop before this `POSITION` (default end)")
+	f.BoolVarP(&q.Follow, "follow", "f", false, "wait for new records until interrupted")
+	f.Int64VarP(&q.MaxRecords, "limit", "n", 0, "stop after `N` matching records")
+	filter := f.String("filter", "", "only records for which a CEL `EXPRESSION` is true")
+	grep := f.String("grep", "", "only records with `TEXT`, in any case, in their key, value or headers")
+	f.BoolVar(&q.Uncommitted, "uncommitted", false, "include the records of open and aborted transactions")
+	group := f.StringP("group", "g", "", "follow as a member of `GROUP`, and commit what has been printed")
+	queue := f.String("queue", "", "follow as a member of the share `GROUP`")
+	choiceFlag(f, &ack, "ack", "", "with --queue, the `ANSWER` for each record", ackAccept, ackRelease, ackReject)
+	registry := f.String("schema-registry", "", registryFlagHelp)
+	decoding.add(f)
+	delimiter := f.String("delimiter", "", "the `TEXT` after each value of -o raw and -o value (default: a line feed)")
+	return command{
 		use: "consume TOPIC[:PARTITIONS]...", short: "Read, search or follow the records of topics", long: consumeHelp,
 		examples: []string{
 			"consume orders --from -10m", "consume orders --from end --follow", "consume orders:3 --from 1200 -n 1 -o value | jq .",
@@ -57,38 +68,23 @@ func (e Env) consume() *cobra.Command {
 		},
 		formats:   []string{formatTable, formatWide, formatJSON, formatYAML, formatName, formatValue, formatRaw},
 		unbounded: true, asksItself: true, complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			positionFlag(f, &q.From, "from", "the `POSITION` of the first record (default start)")
-			positionFlag(f, &q.To, "to", "stop before this `POSITION` (default end)")
-			f.BoolVarP(&q.Follow, "follow", "f", false, "wait for new records until interrupted")
-			f.Int64VarP(&q.MaxRecords, "limit", "n", 0, "stop after `N` matching records")
-			f.StringVar(&filter, "filter", "", "only records for which a CEL `EXPRESSION` is true")
-			f.StringVar(&grep, "grep", "", "only records with `TEXT`, in any case, in their key, value or headers")
-			f.BoolVar(&q.Uncommitted, "uncommitted", false, "include the records of open and aborted transactions")
-			f.StringVarP(&group, "group", "g", "", "follow as a member of `GROUP`, and commit what has been printed")
-			f.StringVar(&queue, "queue", "", "follow as a member of the share `GROUP`")
-			choiceFlag(f, &ack, "ack", "", "with --queue, the `ANSWER` for each record", ackAccept, ackRelease, ackReject)
-			f.StringVar(&registry, "schema-registry", "", registryFlagHelp)
-			decoding.add(f)
-			f.StringVar(&delimiter, "delimiter", "", "the `TEXT` after each value of -o raw and -o value (default: a line feed)")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			selections, err := parseSelections(args)
 			if err = cmp.Or(err, s.exclusive("follow", "to"), s.exclusive("group", "from", "to", "filter", "grep"),
 				s.exclusive("queue", "group", "from", "to", "filter", "grep", "uncommitted")); err != nil {
 				return err
 			}
-			if s.cmd.Flags().Changed("ack") && queue == "" {
+			if s.cmd.Flags().Changed("ack") && *queue == "" {
 				return usagef("--ack needs --queue GROUP")
 			}
 			if s.cmd.Flags().Changed("limit") && q.MaxRecords < 1 {
 				return usagef("--limit %d: want 1 or more; --from -10 shows the last ten offsets of each partition", q.MaxRecords)
 			}
 			q.Patience = s.timeout
-			if q.Filter, err = browse.NewFilter(filter, grep); err != nil {
+			if q.Filter, err = browse.NewFilter(*filter, *grep); err != nil {
 				return usageError{err}
 			}
-			if q.Registry, err = s.target.Registry(registry); err != nil {
+			if q.Registry, err = s.target.Registry(*registry); err != nil {
 				return err
 			}
 			if q.Decoders, err = decoding.decoders(ctx); err != nil {
@@ -105,26 +101,26 @@ func (e Env) consume() *cobra.Command {
 				}
 			}
 			out.checksKeys = decoding.key != ""
-			out.withOutcome = q.Uncommitted && group == ""
+			out.withOutcome = q.Uncommitted && *group == ""
 			out.withTopic = len(args) > 1 || isPattern(args[0])
 			if s.cmd.Flags().Changed("delimiter") {
-				out.delimiter = unescapeFlag(delimiter)
+				out.delimiter = unescapeFlag(*delimiter)
 			}
 			switch {
-			case group != "":
-				err = s.asMember(ctx, selections, func(topics []string) error { return s.consumeInGroup(ctx, group, topics, q, out) })
-			case queue != "":
-				err = s.asMember(ctx, selections, func(topics []string) error { return s.consumeQueue(ctx, queue, ack, topics, q, out) })
+			case *group != "":
+				err = s.asMember(ctx, selections, func(topics []string) error { return s.consumeInGroup(ctx, *group, topics, q, out) })
+			case *queue != "":
+				err = s.asMember(ctx, selections, func(topics []string) error { return s.consumeQueue(ctx, *queue, ack, topics, q, out) })
 			default:
 				err = s.scanAll(ctx, selections, q, out)
 			}
 			s.warn(out.undecoded)
-			if (q.Follow || group+queue != "") && s.cmd.Context().Err() != nil && errors.Is(err, context.Cause(ctx)) {
+			if (q.Follow || *group+*queue != "") && s.cmd.Context().Err() != nil && errors.Is(err, context.Cause(ctx)) {
 				return nil // the usual way to stop following
 			}
 			return err
 		},
-	})
+	}
 }
 
 // maxFollowed bounds the topics that are followed at once: their fetches wait in line on each connection.

@@ -8,20 +8,22 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/cli/connect"
 )
 
-func (e Env) contexts() *cobra.Command {
-	use := e.editContexts(command{use: "use NAME", short: "Make a context the current one", examples: []string{"contexts use prod"}},
+func contextsUse(*pflag.FlagSet) command {
+	return editContexts(command{use: "use NAME", short: "Make a context the current one", examples: []string{"contexts use prod"}},
 		"current", func(_ *session, all *connect.Contexts, name string) error {
 			_, err := all.Find(name)
 			all.Current = name
 			return err
 		})
-	remove := e.editContexts(command{use: "delete NAME", short: "Delete a context", examples: []string{"contexts delete prod"}},
+}
+
+func contextsDelete(*pflag.FlagSet) command {
+	return editContexts(command{use: "delete NAME", short: "Delete a context", examples: []string{"contexts delete prod"}},
 		"deleted", func(_ *session, all *connect.Contexts, name string) error {
 			_, err := all.Find(name)
 			if delete(all.Contexts, name); all.Current == name {
@@ -29,10 +31,9 @@ func (e Env) contexts() *cobra.Command {
 			}
 			return err
 		})
-	return noun("contexts", "Save the addresses and logins of clusters under names", e.contextsList(), e.contextsSet(), use, remove)
 }
 
-func (e Env) contextsList() *cobra.Command {
+func contextsList(*pflag.FlagSet) command {
 	type listed struct {
 		Name             string   `json:"name"`
 		Current          bool     `json:"current"`
@@ -41,7 +42,7 @@ func (e Env) contextsList() *cobra.Command {
 		SecurityProtocol string   `json:"security_protocol"`
 		CommandConfig    string   `json:"command_config"`
 	}
-	return e.build(command{
+	return command{
 		use: "list", short: "List the contexts, without their secrets", examples: []string{"contexts list"}, local: true,
 		run: func(_ context.Context, s *session, _ []string) error {
 			all, err := connect.LoadContexts(s.Getenv)
@@ -63,24 +64,20 @@ func (e Env) contextsList() *cobra.Command {
 				return row{l.Name, l.Current, l.Protected, l.BootstrapServers, l.SecurityProtocol, l.CommandConfig}
 			})
 		},
-	})
+	}
 }
 
-func (e Env) contextsSet() *cobra.Command {
+func contextsSet(f *pflag.FlagSet) command {
 	var given connect.Context
-	var unset []string
-	var use bool
-	return e.editContexts(command{
+	connectionFlags(f, &given)
+	unset := f.StringArray("unset", nil, "remove the property `KEY`; repeatable")
+	f.BoolVar(&given.Protected, "protected", false, "ask for the context's name before destructive commands")
+	use := f.Bool("use", false, "make it the current context")
+	return editContexts(command{
 		use: "set NAME", short: "Create or change a context",
 		long: "Contexts are in ~/.config/chancery/config.yaml, which only you can read. A properties file is referred to, not copied.",
 		examples: []string{
 			"contexts set local -b localhost:9092 --use", "contexts set prod -b kafka.example.com:9093 --command-config client.properties --protected",
-		},
-		flags: func(f *pflag.FlagSet) {
-			connectionFlags(f, &given)
-			f.StringArrayVar(&unset, "unset", nil, "remove the property `KEY`; repeatable")
-			f.BoolVar(&given.Protected, "protected", false, "ask for the context's name before destructive commands")
-			f.BoolVar(&use, "use", false, "make it the current context")
 		},
 	}, "saved", func(s *session, all *connect.Contexts, name string) error {
 		c, changed := all.Contexts[name], s.cmd.Flags().Changed
@@ -100,11 +97,11 @@ func (e Env) contextsSet() *cobra.Command {
 				merged[key] = absolute(value)
 			}
 		}
-		for _, key := range unset {
+		for _, key := range *unset {
 			delete(merged, key)
 		}
 		c.Properties = merged
-		if all.Contexts[name] = c; use {
+		if all.Contexts[name] = c; *use {
 			all.Current = name
 		}
 		p, err := c.Load()
@@ -124,7 +121,7 @@ func absolute(path string) string {
 	return cmp.Or(abs, path)
 }
 
-func (e Env) editContexts(spec command, status string, edit func(s *session, all *connect.Contexts, name string) error) *cobra.Command {
+func editContexts(spec command, status string, edit func(s *session, all *connect.Contexts, name string) error) command {
 	spec.local, spec.complete = true, contextNames
 	spec.run = func(_ context.Context, s *session, args []string) error {
 		if args[0] == "" {
@@ -142,5 +139,5 @@ func (e Env) editContexts(spec command, status string, edit func(s *session, all
 		}
 		return s.done("CONTEXT", status, nil, args[0])
 	}
-	return e.build(spec)
+	return spec
 }

@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -61,39 +60,36 @@ func remedy(t replay.Trouble) string {
 
 type copyFlags struct {
 	replayFlags
-	request              replay.Request
-	from, registry       string
-	to                   connect.Context
-	toContext            string
-	deadLetters, execute bool
+	request        replay.Request
+	from, registry string
+	to             connect.Context
+	toContext      string
+	deadLetters    bool
 }
 
-func (e Env) topicsCopy() *cobra.Command {
+func topicsCopy(f *pflag.FlagSet) command {
 	var c copyFlags
-	return e.build(command{
+	f.StringVar(&c.from, "from", "", "the `POSITION` of the first record (default start)")
+	positionFlag(f, &c.request.Query.To, "to", "stop before this `POSITION` (default end)")
+	f.StringVar(&c.request.Filter, "filter", "", "only records for which a CEL `EXPRESSION` is true, as in 'chancery consume'")
+	f.StringVar(&c.request.Grep, "grep", "", "only records with `TEXT`, in any case, in their key, value or headers")
+	f.StringVar(&c.registry, "schema-registry", "", "the `URL` of a schema registry, for the filter")
+	f.BoolVar(&c.deadLetters, "dead-letters", false, "send dead letters back to where they came from")
+	f.StringVar(&c.toContext, "to-context", "", "write to the cluster of the context `NAME`")
+	f.StringVar(&c.to.BootstrapServers, "to-bootstrap-server", "", "write to the cluster at `HOST:PORT,...`")
+	f.StringVar(&c.to.CommandConfig, "to-command-config", "", "the client properties `FILE` for that cluster")
+	f.BoolVar(&c.request.Create, "create", false, "create a missing target with the source's partitions, replicas, cleanup and retention")
+	c.add(f)
+	f.BoolVar(&c.request.Again, "again", false, "copy from the beginning, even what an earlier run has copied")
+	return command{
 		use: "copy SOURCE[:PARTITIONS] [TARGET]", short: "Copy records to another topic or cluster, after a preview", long: copyHelp,
 		examples: []string{
 			"topics copy orders orders-v2 --execute", "topics copy orders --to-context staging --create --from -1h --filter 'record.value.amount > 100'",
 			"topics copy dlq.jobs --dead-letters --execute",
 		},
-		unbounded: true, asksItself: true, complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&c.from, "from", "", "the `POSITION` of the first record (default start)")
-			positionFlag(f, &c.request.Query.To, "to", "stop before this `POSITION` (default end)")
-			f.StringVar(&c.request.Filter, "filter", "", "only records for which a CEL `EXPRESSION` is true, as in 'chancery consume'")
-			f.StringVar(&c.request.Grep, "grep", "", "only records with `TEXT`, in any case, in their key, value or headers")
-			f.StringVar(&c.registry, "schema-registry", "", "the `URL` of a schema registry, for the filter")
-			f.BoolVar(&c.deadLetters, "dead-letters", false, "send dead letters back to where they came from")
-			f.StringVar(&c.toContext, "to-context", "", "write to the cluster of the context `NAME`")
-			f.StringVar(&c.to.BootstrapServers, "to-bootstrap-server", "", "write to the cluster at `HOST:PORT,...`")
-			f.StringVar(&c.to.CommandConfig, "to-command-config", "", "the client properties `FILE` for that cluster")
-			f.BoolVar(&c.request.Create, "create", false, "create a missing target with the source's partitions, replicas, cleanup and retention")
-			c.add(f)
-			f.BoolVar(&c.request.Again, "again", false, "copy from the beginning, even what an earlier run has copied")
-			executeFlag(f, &c.execute)
-		},
+		unbounded: true, asksItself: true, complete: topicNames, previews: true,
 		run: c.run,
-	})
+	}
 }
 
 // otherCluster reports whether a flag names the cluster to write to.
@@ -163,7 +159,7 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 		defer target.client.Close()
 	}
 	c.request.Topic = target.stored(c.request.Topic)
-	if c.execute {
+	if s.execute {
 		if err := target.confirm(ctx); err != nil {
 			return err
 		}
@@ -193,7 +189,7 @@ func (c *copyFlags) planAndCopy(ctx context.Context, s *session) (_ *replay.Plan
 	if bar.clear(); err != nil {
 		return nil, 0, err
 	}
-	if !c.execute || len(plan.Problems) > 0 {
+	if !s.execute || len(plan.Problems) > 0 {
 		return plan, 0, nil
 	}
 	bar, total := s.progress(), plannedRecords(plan)
@@ -216,7 +212,7 @@ func (c *copyFlags) report(s *session, plan *replay.Plan, copied int64, failure 
 		Executed bool  `json:"executed"`
 		Copied   int64 `json:"copied"`
 		*replay.Plan
-	}{c.execute && len(plan.Problems) == 0, copied, plan}
+	}{s.execute && len(plan.Problems) == 0, copied, plan}
 	placement := map[bool]string{true: "as they are", false: "by key, like " + string(plan.Placement)}[plan.Placement == replay.Keep]
 	if err := s.print(result, tableOf(plan.Targets, "TARGET PARTITIONS RECORDS SIZE PLACED", func(t *replay.Target) row {
 		return row{t.Topic, t.Partitions, t.Records, size(t.Bytes), placement}
@@ -237,7 +233,7 @@ func (c *copyFlags) report(s *session, plan *replay.Plan, copied int64, failure 
 		s.note("Nothing is new since the last run; --again copies from the beginning.")
 	case total == 0:
 		s.note("Nothing to copy among %s.", count(plan.Scanned, "record"))
-	case c.execute:
+	case s.execute:
 		s.note("Copied %s.", count(copied, "record"))
 	default:
 		s.previewNote(false)

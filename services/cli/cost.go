@@ -52,8 +52,8 @@ func onlyForCost(err error) error {
 	return errors.Join(errCostUnknown, err)
 }
 
-func internalFlag(f *pflag.FlagSet, allowed *bool) {
-	f.BoolVar(allowed, "internal", false, "allow an internal topic, although the cluster keeps its own state there")
+func internalFlag(f *pflag.FlagSet) *bool {
+	return f.Bool("internal", false, "allow an internal topic, although the cluster keeps its own state there")
 }
 
 // checkInternal refuses internal topics without --internal.

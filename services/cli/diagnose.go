@@ -15,18 +15,16 @@ import (
 	"chancery.example/chancery.git/services/admin/diagnose"
 )
 
-func (e Env) diagnose() *cobra.Command {
+func diagnoseCommand(f *pflag.FlagSet) command {
 	var o diagnose.Options
-	c := e.build(command{
+	f.StringArrayVarP(&o.Topics, "topic", "t", nil, "only what affects `TOPIC`; repeatable")
+	f.StringArrayVarP(&o.Groups, "group", "g", nil, "only what affects `GROUP`; repeatable")
+	f.DurationVar(&o.OlderThan, "older-than", diagnose.DefaultOlderThan, "how long a group must stand still, or a transaction stay open")
+	return command{
 		use: "diagnose", short: "Explain what is wrong: cause, proof and next step",
 		long: "It looks for offline and under-replicated partitions, refused writes, groups that stand still, hanging transactions,\n" +
 			"late tiering and throttled clients. It changes nothing. The exit code is 3 if it finds a problem.",
 		examples: []string{"diagnose", "diagnose --group billing", "diagnose --topic orders -o json"},
-		flags: func(f *pflag.FlagSet) {
-			f.StringArrayVarP(&o.Topics, "topic", "t", nil, "only what affects `TOPIC`; repeatable")
-			f.StringArrayVarP(&o.Groups, "group", "g", nil, "only what affects `GROUP`; repeatable")
-			f.DurationVar(&o.OlderThan, "older-than", diagnose.DefaultOlderThan, "how long a group must stand still, or a transaction stay open")
-		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			d, err := diagnose.Run(ctx, s.client, o)
 			if err != nil {
@@ -41,9 +39,8 @@ func (e Env) diagnose() *cobra.Command {
 			problems := slices.DeleteFunc(d.Findings, func(f diagnose.Finding) bool { return f.Severity == diagnose.Info })
 			return fmt.Errorf("%w %s", ErrFound, count(len(problems), "problem"))
 		},
-	})
-	c.SuggestFor = []string{"health", "status", "doctor"}
-	return c
+		adjust: func(c *cobra.Command) { c.SuggestFor = []string{"health", "status", "doctor"} },
+	}
 }
 
 func (s *session) printDiagnosis(d *diagnose.Diagnosis) error {

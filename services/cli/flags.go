@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // choice is a flag with a fixed set of values.
@@ -89,12 +90,8 @@ func selectionsFlag(f *pflag.FlagSet, selections *[]kafkaadmin.Selection, usage 
 	})
 }
 
-func executeFlag(f *pflag.FlagSet, execute *bool) {
-	f.BoolVar(execute, "execute", false, "make the change, instead of showing a preview")
-}
-
-func noWaitFlag(f *pflag.FlagSet, noWait *bool) {
-	f.BoolVar(noWait, "no-wait", false, "return once the moves have started")
+func noWaitFlag(f *pflag.FlagSet) *bool {
+	return f.Bool("no-wait", false, "return once the moves have started")
 }
 
 func parseSelections(args []string) ([]kafkaadmin.Selection, error) {
@@ -136,9 +133,10 @@ func (s *session) require(flags ...string) error {
 }
 
 // exclusive refuses the first flag together with any of the others.
-func (s *session) exclusive(flag string, others ...string) error {
-	if i := slices.IndexFunc(others, s.cmd.Flags().Changed); i >= 0 && s.cmd.Flags().Changed(flag) {
-		return usagef("--%s and --%s cannot be combined", flag, others[i])
+func (s *session) exclusive(flags ...string) error {
+	given := lists.Filter(flags, s.cmd.Flags().Changed)
+	if len(given) > 1 && given[0] == flags[0] {
+		return usagef("--%s and --%s cannot be combined", given[0], given[1])
 	}
 	return nil
 }

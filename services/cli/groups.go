@@ -7,16 +7,10 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
-
-func (e Env) groups() *cobra.Command {
-	return noun("groups", "Show the lag and members of groups, and reset their offsets",
-		e.groupsList(), e.groupsDescribe(), e.groupsReset(), e.groupsCopy(), e.groupsRestore(), e.groupsDelete(), e.groupsDeleteOffsets(), e.groupsRemoveMembers())
-}
 
 func groupName(g kafkaadmin.Group) string { return g.Name }
 
@@ -28,20 +22,18 @@ func groupRow(g kafkaadmin.GroupSummary) row {
 
 const lagHelp = "LAG counts the records that are left to read. BEHIND is the age of the first of them."
 
-func (e Env) groupsList() *cobra.Command {
-	var groupType, state, topic string
+func groupsList(f *pflag.FlagSet) command {
+	var groupType, state string
 	by := "name"
-	return e.build(command{
+	topic := f.StringP("topic", "t", "", "only groups that read `TOPIC`, which may be a pattern")
+	choiceFlag(f, &groupType, "type", "", "only groups of a `TYPE`", kafkaadmin.GroupTypes()...)
+	choiceFlag(f, &state, "state", "", "only groups in a `STATE`",
+		"Stable", "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady")
+	choiceFlag(f, &by, "by", "", "sort by `KEY`", "name", "lag", "behind")
+	return command{
 		use: "list [PATTERN...]", short: "List groups of all types with their lag", long: "In a pattern, * and ? are wildcards.\n" + lagHelp,
 		examples: []string{"groups list --by lag", "groups list --topic orders", "groups list 'test-*' --state empty -o name"},
 		complete: groupNames,
-		flags: func(f *pflag.FlagSet) {
-			f.StringVarP(&topic, "topic", "t", "", "only groups that read `TOPIC`, which may be a pattern")
-			choiceFlag(f, &groupType, "type", "", "only groups of a `TYPE`", kafkaadmin.GroupTypes()...)
-			choiceFlag(f, &state, "state", "", "only groups in a `STATE`",
-				"Stable", "Empty", "PreparingRebalance", "CompletingRebalance", "Assigning", "Reconciling", "NotReady")
-			choiceFlag(f, &by, "by", "", "sort by `KEY`", "name", "lag", "behind")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			groups, err := s.admin.Groups(ctx)
 			groups = slices.DeleteFunc(matching(groups, args, groupName), func(g kafkaadmin.Group) bool {
@@ -50,16 +42,16 @@ func (e Env) groupsList() *cobra.Command {
 			})
 			byTopic := s.cmd.Flags().Changed("topic")
 			if byTopic { // a mistyped name would look unused
-				f, unknown := s.findTopics(ctx, topic)
+				f, unknown := s.findTopics(ctx, *topic)
 				if !f.byPattern && unknown == nil {
-					_, unknown = s.admin.Topics(ctx, topic)
+					_, unknown = s.admin.Topics(ctx, *topic)
 				}
 				s.warn(unknown)
 			}
 			if s.format != formatName || by != "name" || byTopic {
 				err = errors.Join(err, s.admin.Inspect(ctx, groups))
 			}
-			wanted := kafkaadmin.Wildcards([]string{topic})
+			wanted := kafkaadmin.Wildcards([]string{*topic})
 			groups = slices.DeleteFunc(groups, func(g kafkaadmin.Group) bool { return byTopic && !slices.ContainsFunc(g.Topics, wanted) })
 			switch by {
 			case "lag":
@@ -69,11 +61,11 @@ func (e Env) groupsList() *cobra.Command {
 			}
 			return list(s, "groups", mapped(groups, func(g kafkaadmin.Group) kafkaadmin.GroupSummary { return g.GroupSummary }), err, groupHeader, groupRow)
 		},
-	})
+	}
 }
 
-func (e Env) groupsDescribe() *cobra.Command {
-	return e.build(command{
+func groupsDescribe(*pflag.FlagSet) command {
+	return command{
 		use: "describe GROUP...", short: "Show the members of groups, and their lag in each partition",
 		long:     patternHelp + "\n" + lagHelp + "\nEND is the last stable offset. For a share group, COMMITTED is its start offset.",
 		examples: []string{"groups describe billing", "groups describe billing -o json | jq .lag"}, complete: groupNames,
@@ -85,7 +77,7 @@ func (e Env) groupsDescribe() *cobra.Command {
 			groups, err := forEach(ctx, f, func(name string) (kafkaadmin.Group, error) { return s.admin.Group(ctx, name) })
 			return errors.Join(err, printEach(s, f, groups, groupTables))
 		},
-	})
+	}
 }
 
 func groupTables(g kafkaadmin.Group) []table {
@@ -116,8 +108,8 @@ func partitionList(partitions []kafkaadmin.TopicPartition) string {
 	return strings.TrimPrefix(b.String(), " ")
 }
 
-func (e Env) groupsDelete() *cobra.Command {
-	return e.build(command{
+func groupsDelete(*pflag.FlagSet) command {
+	return command{
 		use: "delete GROUP...", short: "Delete groups that have no members, with their offsets", destructive: true, patterns: true, complete: groupNames,
 		examples: []string{"groups delete billing", "groups delete 'test-*' --execute"},
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
@@ -138,11 +130,11 @@ func (e Env) groupsDelete() *cobra.Command {
 			deleted, err := s.admin.DeleteGroups(ctx, f.names...)
 			return s.done("GROUP", "deleted", err, deleted...)
 		},
-	})
+	}
 }
 
-func (e Env) groupsDeleteOffsets() *cobra.Command {
-	return e.build(command{
+func groupsDeleteOffsets(*pflag.FlagSet) command {
+	return command{
 		use: "delete-offsets GROUP TOPIC[:PARTITIONS]...", short: "Delete a group's offsets in topics that it no longer reads",
 		examples: []string{"groups delete-offsets billing old-orders"}, destructive: true, patterns: true, complete: firstThen(groupNames, topicNames),
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
@@ -157,13 +149,13 @@ func (e Env) groupsDeleteOffsets() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(args[1:], isPattern) && !s.executePatterns {
+			if slices.ContainsFunc(args[1:], isPattern) && !s.execute {
 				return s.preview("OFFSET-IN", "to delete", found{names: mapped(selections, func(s kafkaadmin.Selection) string { return s.Topic })})
 			}
 			deleted, err := s.admin.DeleteOffsets(ctx, args[0], selections...)
 			return s.done("OFFSET-IN", "deleted", err, mapped(deleted, kafkaadmin.TopicPartition.Name)...)
 		},
-	})
+	}
 }
 
 // committedIn reads selections, and matches their patterns with the topics in which a group has offsets.
@@ -179,24 +171,23 @@ func (s *session) committedIn(ctx context.Context, group string, args []string) 
 	return expandSelections(selections, fmt.Sprintf("topic of group %q", group), func() ([]string, error) { return g.Topics, nil })
 }
 
-func (e Env) groupsRemoveMembers() *cobra.Command {
-	var all bool
+func groupsRemoveMembers(f *pflag.FlagSet) command {
 	members := func(ctx context.Context, s *session, args []string) []string {
 		g, _ := s.admin.Group(ctx, args[0])
 		return mapped(g.Members, func(m kafkaadmin.Member) string { return m.ID })
 	}
-	return e.build(command{
+	all := f.Bool("all", false, "remove all members")
+	return command{
 		use: "remove-members GROUP [MEMBER...]", short: "Remove stopped members without waiting for their session timeout",
 		long:        "A MEMBER is a member id or a group.instance.id, in a classic or consumer group. One that is still running joins again.",
 		examples:    []string{"groups remove-members billing billing-2", "groups remove-members billing --all"},
 		destructive: true, complete: firstThen(groupNames, members),
-		flags: func(f *pflag.FlagSet) { f.BoolVar(&all, "all", false, "remove all members") },
 		run: func(ctx context.Context, s *session, args []string) error {
-			if all == (len(args) > 1) {
+			if *all == (len(args) > 1) {
 				return usagef("want either members or --all")
 			}
 			removed, err := s.admin.RemoveMembers(ctx, args[0], args[1:]...)
 			return s.done("MEMBER", "removed", err, removed...)
 		},
-	})
+	}
 }

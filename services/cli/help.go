@@ -198,7 +198,7 @@ func reference(root *cobra.Command) string {
 		fmt.Fprintf(&b, "| [%s](#%s) | %s |\n", c.Name(), pageName(c), escape(c.Short))
 	}
 	b.WriteString("\nThe commands that talk to a cluster share these flags:\n\n")
-	_, common := splitFlags(Env{}.build(command{}))
+	_, common := splitFlags(Env{}.build(func(*pflag.FlagSet) command { return command{} }))
 	flags(common)
 	shared := sharedFlags(root)
 	b.WriteString("These flags mean the same for every command that names them:\n\n")

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -19,11 +18,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/units"
 )
-
-func (e Env) links() *cobra.Command {
-	return noun("links", "Connect this cluster to another Kafka, whose topics it mirrors",
-		e.linksList(), e.linksDescribe(), e.linksCreate(), e.linksAlter(), e.linksDelete())
-}
 
 func linkNames(ctx context.Context, s *session, _ []string) []string {
 	links, _, _ := s.admin.Links(ctx)
@@ -42,8 +36,8 @@ func ageOf(ms int64) string {
 	return since(new(time.UnixMilli(ms)))
 }
 
-func (e Env) linksList() *cobra.Command {
-	return e.build(command{
+func linksList(*pflag.FlagSet) command {
+	return command{
 		use: "list", short: "List the links", examples: []string{"links list"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			links, missing, err := s.admin.Links(ctx)
@@ -52,11 +46,11 @@ func (e Env) linksList() *cobra.Command {
 				return row{l.Name, l.Status(), l.Source, l.Topics, l.Tenant, l.Credentials, ageOf(l.ContactMs), l.Error}
 			})
 		},
-	})
+	}
 }
 
-func (e Env) linksDescribe() *cobra.Command {
-	return e.build(command{
+func linksDescribe(*pflag.FlagSet) command {
+	return command{
 		use: "describe LINK", short: "Show a link's settings, its topics, and what it leaves out", complete: linkNames,
 		long:     "OFFSETS-AGE is how long ago the source had the oldest group offsets that are here. It is empty if that is not known.",
 		examples: []string{"links describe old"},
@@ -86,7 +80,7 @@ func (e Env) linksDescribe() *cobra.Command {
 				Mirrors []kafkaadmin.Mirror `json:"mirrors"`
 			}{l, mirrors}, summary, mirrorTable(mirrors), skippedTable(l.Skipped), stale)
 		},
-	})
+	}
 }
 
 func skippedTable(skipped []report.Skipped) table {
@@ -199,10 +193,12 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 	return errors.Join(found, s.print(out, summary, topics, skippedTable(out.Skipped), users))
 }
 
-func (e Env) linksCreate() *cobra.Command {
+func linksCreate(f *pflag.FlagSet) command {
 	var flags linkFlags
 	link := kafkaadmin.NewLink("")
-	return e.build(command{
+	flags.add(f)
+	f.StringVar(&link.Tenant, "tenant", "", "put the topics, groups and ACLs into the tenant `NAME`")
+	return command{
 		use: "create LINK --source HOST:PORT --topics REGEXP", short: "Start to mirror the topics of another cluster", risky: true,
 		required: []string{"source", "topics"},
 		long: "The source is Apache Kafka 2.1 or later, or Chancery, and is only read. A REGEXP must match a whole name. Topics that match\n" +
@@ -211,10 +207,6 @@ func (e Env) linksCreate() *cobra.Command {
 			"links create old --source kafka1:9092 --topics 'orders.*' --dry-run",
 			"links create old --source kafka1:9093 --credentials old --topics '.*' --acls 'User:.*' --tenant acme",
 			"links create archive --source kafka1:9092 --topics events -c remote.storage.enable=true -c retention.ms=365d",
-		},
-		flags: func(f *pflag.FlagSet) {
-			flags.add(f)
-			f.StringVar(&link.Tenant, "tenant", "", "put the topics, groups and ACLs into the tenant `NAME`")
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			link.Name = args[0]
@@ -226,13 +218,14 @@ func (e Env) linksCreate() *cobra.Command {
 			}
 			return flags.apply(ctx, s, mirror.CreateLink, link, "created")
 		},
-	})
+	}
 }
 
-func (e Env) linksAlter() *cobra.Command {
+func linksAlter(f *pflag.FlagSet) command {
 	var flags linkFlags
-	return e.build(command{
-		use: "alter LINK", short: "Change a link's settings", risky: true, complete: linkNames, flags: flags.add,
+	flags.add(f)
+	return command{
+		use: "alter LINK", short: "Change a link's settings", risky: true, complete: linkNames,
 		long:     "A flag replaces its whole list, and -c KEY= removes a config. Topics that are mirrored already stay so, with their configs.",
 		examples: []string{"links alter old --rate 20MB", "links alter old --topics 'orders.*' --topics payments"},
 		run: func(ctx context.Context, s *session, args []string) error {
@@ -245,27 +238,24 @@ func (e Env) linksAlter() *cobra.Command {
 			}
 			return flags.apply(ctx, s, mirror.AlterLink, old.Link, "altered")
 		},
-	})
+	}
 }
 
-func (e Env) linksDelete() *cobra.Command {
-	var dryRun, ifExists bool
-	return e.build(command{
+func linksDelete(f *pflag.FlagSet) command {
+	ifExists := f.Bool("if-exists", false, "succeed if there is no such link")
+	dryRun := f.Bool("dry-run", false, "only let the cluster check the request")
+	return command{
 		use: "delete LINK", short: "Delete a link", destructive: true, complete: linkNames,
 		long: "No record is deleted. The link's mirrors must have been promoted, failed over or deleted. To give a mirror up, first take it\n" +
 			"out of the link with 'links alter --exclude-topics', and then delete the topic.",
 		examples: []string{"links delete old"},
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&ifExists, "if-exists", false, "succeed if there is no such link")
-			f.BoolVar(&dryRun, "dry-run", false, "only let the cluster check the request")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			l, _, err := s.admin.Link(ctx, args[0])
-			if ifExists && errors.Is(err, kerr.ResourceNotFound) {
+			if *ifExists && errors.Is(err, kerr.ResourceNotFound) {
 				return s.done("LINK", "absent", nil, args[0])
 			}
 			if err == nil {
-				err = s.admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, dryRun)
+				err = s.admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, *dryRun)
 			}
 			switch {
 			case err != nil:
@@ -275,5 +265,5 @@ func (e Env) linksDelete() *cobra.Command {
 			}
 			return s.done("LINK", "deleted", nil, l.Name)
 		},
-	})
+	}
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -20,24 +19,23 @@ import (
 // ending is a promotion or a failover.
 type ending struct {
 	mirrorScope
-	execute, noWait, hold bool
+	noWait, hold bool
 }
 
 func (n *ending) flags(f *pflag.FlagSet) {
 	f.BoolVar(&n.noWait, "no-wait", false, "return once it has begun; the cluster finishes it")
-	executeFlag(f, &n.execute)
 }
 
 // run checks all topics before it changes any, since an application needs all of its topics in one cluster. It returns them as they
 // are afterwards. Those whose end has begun get no change, so that a repeated command only waits.
 func (n *ending) run(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror, change func(*kafkaadmin.Mirror) mirror.Change) ([]kafkaadmin.Mirror, error) {
 	open := slices.DeleteFunc(slices.Clone(mirrors), func(m kafkaadmin.Mirror) bool { return m.Ended() || m.State == mirror.Sealed })
-	if !n.execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) { // No client waits for it.
+	if !s.execute || slices.ContainsFunc(open, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() }) { // No client waits for it.
 		s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 			return s.admin.RetentionCost(ctx, mapped(open, mirrorName)), nil
 		})
 	}
-	if _, err := s.changeMirrors(ctx, true, open, change); err != nil || !n.execute {
+	if _, err := s.changeMirrors(ctx, true, open, change); err != nil || !s.execute {
 		return mirrors, err
 	}
 	if _, err := s.changeMirrors(ctx, false, open, change); err != nil {
@@ -82,22 +80,19 @@ func (n *ending) findMirrors(ctx context.Context, s *session) ([]kafkaadmin.Mirr
 	return mirrors, err
 }
 
-func (e Env) mirrorsPromote() *cobra.Command {
+func mirrorsPromote(f *pflag.FlagSet) command {
 	var n ending
-	var fence, partial bool
-	return e.buildMirror(&n.mirrorScope, true, command{
-		use: "promote [TOPIC...]", short: "Make mirrors writable without losing a record, after a preview", destructive: true,
+	fence := f.Bool("fence", false, "deny writes to the topics at the source with an ACL")
+	partial := f.Bool("partial", false, "also promote mirrors that lack the source's oldest records")
+	f.BoolVar(&n.hold, "hold", false, "only make clients wait here, so that you can move them; run it again without --hold to finish")
+	n.flags(f)
+	return n.command(f, true, command{
+		use: "promote [TOPIC...]", short: "Make mirrors writable without losing a record, after a preview", destructive: true, previews: true,
 		long: "Producers and the followed groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
 			"and everything is copied. A Chancery source is made read-only. Elsewhere the writers must move or stop, or --fence denies\n" +
 			"them with an ACL, which super users ignore. With running clients, use --hold first, move them, and then finish.\n" +
 			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. " + patternHelp,
 		examples: []string{"mirrors promote --link old", "mirrors promote --link old --hold --execute", "mirrors promote orders --fence --execute"},
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&fence, "fence", false, "deny writes to the topics at the source with an ACL")
-			f.BoolVar(&partial, "partial", false, "also promote mirrors that lack the source's oldest records")
-			f.BoolVar(&n.hold, "hold", false, "only make clients wait here, so that you can move them; run it again without --hold to finish")
-			n.flags(f)
-		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			scope := n.mirrorScope
 			mirrors, gap, err := n.findAll(ctx, s)
@@ -109,22 +104,22 @@ func (e Env) mirrorsPromote() *cobra.Command {
 			}
 			if now, _, err := n.read(ctx, s); err != nil { // A mirror that has just begun to copy may not have known.
 				return err
-			} else if err := checkComplete(now); err != nil && !partial {
+			} else if err := checkComplete(now); err != nil && !*partial {
 				return fmt.Errorf("nothing was changed, because %w\nAdd --partial to do without them", err)
 			}
 			warnOfExpired(ctx, s, mirrors)
 			mirrors, err = n.run(ctx, s, mirrors, func(m *kafkaadmin.Mirror) mirror.Change {
 				change := m.Change(mirror.Promote)
-				change.Fence, change.Hold = fence, n.hold
+				change.Fence, change.Hold = *fence, n.hold
 				return change
 			})
 			if err != nil {
 				return err
 			}
-			if n.execute && !n.hold && !n.noWait && scope.isOpen() {
+			if s.execute && !n.hold && !n.noWait && scope.isOpen() {
 				gap = leftBehind(ctx, s, scope)
 			}
-			defer s.previewNote(n.execute)
+			defer s.previewNote(s.execute)
 			defer s.noteTrouble(mirrors)
 			return errors.Join(gap, s.print(mirrors, mirrorTable(mirrors)))
 		},
@@ -148,7 +143,7 @@ func (n *ending) findAll(ctx context.Context, s *session) (mirrors []kafkaadmin.
 	mirrors, err = n.findMirrors(ctx, s)
 	begun := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.HoldsClients() })
 	open := slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return m.RefusesClients() })
-	if covered.gap != nil && n.execute && open && !begun {
+	if covered.gap != nil && s.execute && open && !begun {
 		err = fmt.Errorf("nothing was changed, because %w\nSee 'chancery links describe', or name '*' to promote the others", covered.gap)
 	}
 	return mirrors, covered.gap, err
@@ -173,7 +168,7 @@ func (n *ending) checkLag(ctx context.Context, s *session, mirrors []kafkaadmin.
 	if pending == "" {
 		return err
 	}
-	if !n.execute {
+	if !s.execute {
 		s.say("warning: %s; the promotion would begin only when it has caught up", pending)
 		return nil
 	}
@@ -188,13 +183,14 @@ func (n *ending) checkLag(ctx context.Context, s *session, mirrors []kafkaadmin.
 	return err
 }
 
-func (e Env) mirrorsFailover() *cobra.Command {
+func mirrorsFailover(f *pflag.FlagSet) command {
 	var n ending
-	return e.buildMirror(&n.mirrorScope, true, command{
-		use: "failover [TOPIC...]", short: "Make mirrors writable without their source, after a preview", destructive: true,
+	n.flags(f)
+	return n.command(f, true, command{
+		use: "failover [TOPIC...]", short: "Make mirrors writable without their source, after a preview", destructive: true, previews: true,
 		long: "What is not copied yet stays behind, and open transactions are aborted. NOT-COPIED counts the offsets up to the source's last\n" +
 			"known end; it may have taken more before it failed. Run it again to see the result once more. " + patternHelp,
-		examples: []string{"mirrors failover --link primary", "mirrors failover --link primary --execute"}, flags: n.flags,
+		examples: []string{"mirrors failover --link primary", "mirrors failover --link primary --execute"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			mirrors, err := n.findMirrors(ctx, s)
 			if err != nil {
@@ -210,7 +206,7 @@ func (e Env) mirrorsFailover() *cobra.Command {
 			if mirrors, err = n.run(ctx, s, mirrors, (*kafkaadmin.Mirror).Failover); err != nil {
 				return err
 			}
-			defer s.previewNote(n.execute)
+			defer s.previewNote(s.execute)
 			if lagSeconds > 0 {
 				defer s.note("What the source had until %s ago is here. Later writes may be missing even where NOT-COPIED is 0.", estimate(lagSeconds))
 			}
@@ -225,7 +221,7 @@ func (e Env) mirrorsFailover() *cobra.Command {
 				}
 			}
 			return s.print(losses, tableOf(losses, "PARTITION END NOT-COPIED ABORTED-TRANSACTIONS", func(l kafkaadmin.FailoverLoss) row {
-				if !n.execute && l.AbortedCount == 0 {
+				if !s.execute && l.AbortedCount == 0 {
 					return row{l.Name(), l.EndOffset, l.NotCopied, nil}
 				}
 				return row{l.Name(), l.EndOffset, l.NotCopied, l.AbortedCount}

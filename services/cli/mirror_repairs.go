@@ -1,14 +1,12 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -20,14 +18,13 @@ const repairColumns = "DROPPED counts the offsets that are removed here, beginni
 
 // repairing is a resync or a reversal, which may drop records.
 type repairing struct {
-	save             string
-	discard, execute bool
+	save    string
+	discard bool
 }
 
 func (r *repairing) flags(f *pflag.FlagSet) {
 	f.StringVar(&r.save, "save", "", "first write the dropped records to the new `FILE`, for 'chancery produce' (default: a file in ~/.local/state/chancery)")
 	f.BoolVar(&r.discard, "discard", false, "do not save the dropped records")
-	executeFlag(f, &r.execute)
 }
 
 func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.RepairPlan) error {
@@ -44,7 +41,7 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 	for _, p := range plans {
 		noteOwnRetention(s, &p)
 	}
-	if r.execute {
+	if s.execute {
 		if err := change(true); err != nil {
 			return err
 		}
@@ -56,7 +53,7 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 		}
 	}
 	if len(repairs) > 0 {
-		defer s.previewNote(r.execute)
+		defer s.previewNote(s.execute)
 	}
 	return list(s, "changes", repairs, nil, "PARTITION REMEDY DROPPED FROM-OFFSET SKIPPED TO-COPY", func(p kafkaadmin.Repair) row {
 		if p.DropFrom >= p.DropTo {
@@ -81,35 +78,30 @@ func noteOwnRetention(s *session, p *kafkaadmin.RepairPlan) {
 	}
 }
 
-func (e Env) mirrorsResync() *cobra.Command {
+func mirrorsResync(f *pflag.FlagSet) command {
 	var scope mirrorScope
 	var r repairing
-	var recreate bool
-	return e.buildMirror(&scope, true, command{
-		use: "resync [TOPIC...]", short: "Bring stopped partitions back in line with their source, after a preview", destructive: true,
+	recreate := f.Bool("recreate", false, "delete the topics and mirror them again, even if less would do")
+	r.flags(f)
+	return scope.command(f, true, command{
+		use: "resync [TOPIC...]", short: "Bring stopped partitions back in line with their source, after a preview",
+		destructive: true, previews: true, exclusive: []string{"save", "discard"},
 		long: "truncate drops the records that the source no longer has. skip goes on after the gap that the source's retention has left,\n" +
 			"and drops the records before it unless the topic has a retention of its own.\n" +
 			"recreate deletes the topic, which is then mirrored again under a new id.\n" + repairColumns + patternHelp,
 		examples: []string{"mirrors resync orders", "mirrors resync orders --save dropped.jsonl --execute"},
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&recreate, "recreate", false, "delete the topics and mirror them again, even if less would do")
-			r.flags(f)
-		},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			if err := s.exclusive("save", "discard"); err != nil {
-				return err
-			}
 			mirrors, err := scope.find(ctx, s)
 			if err != nil {
 				return err
 			}
 			var plans []kafkaadmin.RepairPlan
 			for _, m := range mirrors {
-				if !m.IsMirror() || m.Stopped == 0 && !recreate {
+				if !m.IsMirror() || m.Stopped == 0 && !*recreate {
 					continue
 				}
 				step, cancel := s.step(ctx)
-				plan, err := s.admin.PlanResync(step, &m, recreate)
+				plan, err := s.admin.PlanResync(step, &m, *recreate)
 				if cancel(); err != nil {
 					return err
 				}
@@ -120,33 +112,28 @@ func (e Env) mirrorsResync() *cobra.Command {
 	})
 }
 
-func (e Env) mirrorsReverse() *cobra.Command {
-	var link string
+func mirrorsReverse(f *pflag.FlagSet) command {
 	var r repairing
-	return e.build(command{
+	link := f.String("link", "", "the link `NAME` to the new primary")
+	r.flags(f)
+	return command{
 		use: "reverse TOPIC... --link LINK", short: "Turn topics into mirrors of the cluster that has taken them over, after a preview",
 		long: "Run it on the old primary, with a link to the new one. The topics stop taking writes, and the records that never reached the\n" +
 			"new primary are dropped. The committed ones are saved first, with those of transactions that the failover aborted although they\n" +
 			"were committed here. Only what the new primary has written since is then copied.\n" + repairColumns + patternHelp,
 		examples:    []string{"mirrors reverse orders --link standby", "mirrors reverse '*' --link standby --save surplus.jsonl --execute"},
-		destructive: true, unbounded: true, complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&link, "link", "", "the link `NAME` to the new primary")
-			r.flags(f)
-		},
+		destructive: true, previews: true, unbounded: true, complete: topicNames,
+		required: []string{"link"}, exclusive: []string{"save", "discard"},
 		run: func(ctx context.Context, s *session, args []string) error {
-			if err := cmp.Or(s.require("link"), s.exclusive("save", "discard")); err != nil {
-				return err
-			}
-			topics, err := s.topicsToReverse(ctx, link, args)
+			topics, err := s.topicsToReverse(ctx, *link, args)
 			if err != nil {
 				return err
 			}
-			plans, err := s.planReversals(ctx, link, topics)
+			plans, err := s.planReversals(ctx, *link, topics)
 			if err != nil {
 				return err
 			}
-			if !r.execute {
+			if !s.execute {
 				return r.run(ctx, s, plans)
 			}
 			// What was planned while producers could still write only shows that all topics can be reversed.
@@ -154,7 +141,7 @@ func (e Env) mirrorsReverse() *cobra.Command {
 				return err
 			}
 			if err = r.fence(ctx, s, topics); err == nil {
-				plans, err = s.planReversals(ctx, link, topics)
+				plans, err = s.planReversals(ctx, *link, topics)
 			}
 			if err == nil {
 				err = r.run(ctx, s, plans)
@@ -164,7 +151,7 @@ func (e Env) mirrorsReverse() *cobra.Command {
 			}
 			return nil
 		},
-	})
+	}
 }
 
 // checkReversals finds the mistakes that would otherwise leave the topics fenced.

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -16,11 +15,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 )
-
-func (e Env) mirrors() *cobra.Command {
-	return noun("mirrors", "Watch, repair and promote the topics that follow another cluster",
-		e.mirrorsList(), e.mirrorsVerify(), e.mirrorsPause(), e.mirrorsResume(), e.mirrorsResync(), e.mirrorsPromote(), e.mirrorsFailover(), e.mirrorsReverse())
-}
 
 func mirrorName(m kafkaadmin.Mirror) string { return m.Name }
 
@@ -35,25 +29,19 @@ type mirrorScope struct {
 	topics []string
 }
 
-// buildMirror adds --link to a command. One that changes topics wants them named, or the link.
-func (e Env) buildMirror(scope *mirrorScope, changes bool, spec command) *cobra.Command {
-	flags, run := spec.flags, spec.run
+// command adds --link to a command. One that changes topics wants them named, or the link.
+func (m *mirrorScope) command(f *pflag.FlagSet, changes bool, spec command) command {
+	f.StringVar(&m.link, "link", "", "the topics of the link `NAME`")
+	run := spec.run
 	spec.complete, spec.unbounded = mirrorNames, true
-	spec.flags = func(f *pflag.FlagSet) {
-		f.StringVar(&scope.link, "link", "", "the topics of the link `NAME`")
-		flags(f)
-	}
 	spec.run = func(ctx context.Context, s *session, args []string) error {
-		if s.cmd.Flags().Changed("link") && scope.link == "" { // An unset shell variable must not select all links.
-			return usagef("--link is empty")
-		}
-		if changes && len(args) == 0 && scope.link == "" {
+		if changes && len(args) == 0 && m.link == "" {
 			return usagef("want topics, '*' for all, or --link NAME")
 		}
-		scope.topics = args
+		m.topics = args
 		return run(ctx, s, args)
 	}
-	return e.build(spec)
+	return spec
 }
 
 // read returns the topics as they are now, whether or not each name stands for any.
@@ -225,21 +213,18 @@ func (s *session) noteTrouble(mirrors []kafkaadmin.Mirror) {
 	}
 }
 
-func (e Env) mirrorsList() *cobra.Command {
+func mirrorsList(f *pflag.FlagSet) command {
 	var scope mirrorScope
-	var partitions, wait bool
-	return e.buildMirror(&scope, false, command{
+	partitions := f.BoolP("partitions", "p", false, "show each partition")
+	wait := f.Bool("wait", false, "first wait until all that the links select is at most "+kafkaadmin.CaughtUpLag.String()+" behind")
+	return scope.command(f, false, command{
 		use: "list [TOPIC...]", short: "Show the mirrors, and how far they are behind",
 		long: "LAG counts offsets. LAG-TIME is how long ago the mirror last had everything that the source had; TIME-LEFT estimates when\n" +
 			"it will have caught up. Topics whose mirror has ended stay in the list. " + patternHelp,
 		examples: []string{"mirrors list", "mirrors list 'orders.*' --partitions", "mirrors list --link old --wait"},
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVarP(&partitions, "partitions", "p", false, "show each partition")
-			f.BoolVar(&wait, "wait", false, "first wait until all that the links select is at most "+kafkaadmin.CaughtUpLag.String()+" behind")
-		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			covered := coverage{scope: scope}
-			if wait {
+			if *wait {
 				if err := scope.checkLink(ctx, s); err != nil {
 					return err
 				}
@@ -263,7 +248,7 @@ func (e Env) mirrorsList() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if !wait {
+			if !*wait {
 				scope.warnLeftOut(ctx, s, mirrors)
 			}
 			switch {
@@ -310,14 +295,14 @@ func unfinished(topic string, c *report.Check) error {
 	return nil
 }
 
-func (e Env) mirrorsVerify() *cobra.Command {
+func mirrorsVerify(f *pflag.FlagSet) command {
 	var scope mirrorScope
-	return e.buildMirror(&scope, false, command{
+	return scope.command(f, false, command{
 		use: "verify [TOPIC...]", short: "Compare every batch of mirrors with the source's; the exit code is 3 if one differs",
 		long: "It reads all that the source has, from its first offset or the link's --from to its last. What is not here is a\n" +
 			"difference. A mirror that has ended is compared up to that end. NOT-COMPARED counts the offsets that only this cluster has,\n" +
 			"that lie before --from, or that compaction has removed on one side. " + patternHelp,
-		examples: []string{"mirrors verify orders", "mirrors verify --link old"}, flags: func(*pflag.FlagSet) {},
+		examples: []string{"mirrors verify orders", "mirrors verify --link old"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			covered := coverage{scope: scope}
 			if _, err := covered.await(ctx, s); err != nil {
@@ -363,11 +348,10 @@ func (s *session) changeMirrors(ctx context.Context, validateOnly bool, mirrors 
 }
 
 // switchCommand is a change that takes effect at once, and that another one takes back.
-func (e Env) switchCommand(spec command, status string, change func(*kafkaadmin.Mirror) mirror.Change) *cobra.Command {
+func switchCommand(f *pflag.FlagSet, spec command, status string, change func(*kafkaadmin.Mirror) mirror.Change) command {
 	var scope mirrorScope
-	var dryRun bool
+	dryRun := f.Bool("dry-run", false, "only let the cluster check the request")
 	spec.risky = true
-	spec.flags = func(f *pflag.FlagSet) { f.BoolVar(&dryRun, "dry-run", false, "only let the cluster check the request") }
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		mirrors, err := scope.find(ctx, s)
 		if err != nil {
@@ -375,24 +359,21 @@ func (e Env) switchCommand(spec command, status string, change func(*kafkaadmin.
 		}
 		// A link or a pattern stands for the topics that are still mirrors.
 		mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return !m.IsMirror() && !slices.Contains(args, m.Name) })
-		changed, err := s.changeMirrors(ctx, dryRun, mirrors, change)
-		if dryRun {
-			return s.done("TOPIC", "valid", err, changed...)
-		}
-		return s.done("TOPIC", status, err, changed...)
+		changed, err := s.changeMirrors(ctx, *dryRun, mirrors, change)
+		return s.done("TOPIC", unlessDryRun(*dryRun, status), err, changed...)
 	}
-	return e.buildMirror(&scope, true, spec)
+	return scope.command(f, true, spec)
 }
 
-func (e Env) mirrorsPause() *cobra.Command {
-	return e.switchCommand(command{
+func mirrorsPause(f *pflag.FlagSet) command {
+	return switchCommand(f, command{
 		use: "pause [TOPIC...]", short: "Stop copying for a while", examples: []string{"mirrors pause orders", "mirrors pause --link old"},
 		long: "The topics stay readable. Resume before the source's retention removes what is not copied yet. " + patternHelp,
 	}, "paused", func(m *kafkaadmin.Mirror) mirror.Change { return m.Change(mirror.Pause) })
 }
 
-func (e Env) mirrorsResume() *cobra.Command {
-	return e.switchCommand(command{
+func mirrorsResume(f *pflag.FlagSet) command {
+	return switchCommand(f, command{
 		use: "resume [TOPIC...]", short: "Go on copying, or take back a promotion that is still waiting",
 		long: "Run on the source of a promotion, it lets the fenced topics that you name take writes again. If the promotion has ended,\n" +
 			"both clusters then take writes, and their logs part. " + patternHelp,

@@ -5,20 +5,10 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
-
-func (e Env) nodes() *cobra.Command {
-	c := noun("nodes", "Show nodes and their disks, and move replicas and leaders",
-		e.nodesList(), e.nodesServices(), e.nodesReachability(), e.nodesQuorum(), e.nodesLogDirs(), e.nodesSlowReplicas(),
-		e.nodesReassign(), e.nodesRelocate(), e.nodesDrain(), e.nodesUndrain(), e.nodesResize(), e.nodesBalance(), e.nodesReassignments(),
-		e.nodesElectLeaders(), e.nodesUnregister(), e.nodesRemoveController())
-	c.Aliases, c.SuggestFor = append(c.Aliases, "brokers"), []string{"cluster"}
-	return c
-}
 
 func liveness(fenced bool) string {
 	if fenced {
@@ -27,8 +17,8 @@ func liveness(fenced bool) string {
 	return "live"
 }
 
-func (e Env) nodesList() *cobra.Command {
-	return e.build(command{
+func nodesList(*pflag.FlagSet) command {
+	return command{
 		use: "list", short: "List the storage nodes, which clients see as brokers", examples: []string{"nodes list"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			nodes, err := s.admin.Nodes(ctx)
@@ -36,17 +26,17 @@ func (e Env) nodesList() *cobra.Command {
 				return row{n.ID, liveness(n.Fenced), n.Address, n.Rack, n.Leaders, n.Replicas, n.OutOfSync}
 			})
 		},
-	})
+	}
 }
 
-func (e Env) nodesQuorum() *cobra.Command {
-	return e.build(command{
+func nodesQuorum(*pflag.FlagSet) command {
+	return command{
 		use: "quorum", short: "Show the controllers, and who follows the metadata log", examples: []string{"nodes quorum"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			members, err := s.admin.Quorum(ctx)
 			return list(s, "controllers", members, err, quorumHeader, quorumRow)
 		},
-	})
+	}
 }
 
 const quorumHeader = "NODE ROLE END-OFFSET LAG SINCE-CAUGHT-UP"
@@ -55,31 +45,31 @@ func quorumRow(m kafkaadmin.QuorumMember) row {
 	return row{m.ID, m.Role, m.EndOffset, m.Lag, since(m.LastCaughtUp)}
 }
 
-func (e Env) nodesRemoveController() *cobra.Command {
-	var execute bool
-	return e.build(command{
+func nodesRemoveController(*pflag.FlagSet) command {
+	return command{
 		use: "remove-controller NODE", short: "Take a controller out of the quorum, after a preview", destructive: true,
 		long: "The controller then exits. With an external etcd, stop it first. This sets kraft.version=1, which cannot be undone; its\n" +
 			"only effect is that the voters can change.",
-		examples: []string{"nodes remove-controller 4 --execute"}, flags: func(f *pflag.FlagSet) { executeFlag(f, &execute) },
+		examples: []string{"nodes remove-controller 4 --execute"},
+		previews: true,
 		run: func(ctx context.Context, s *session, args []string) error {
 			ids, err := parseNodes(args)
 			if err != nil || len(ids) != 1 {
 				return usagef("%q is not the id of one controller", args[0])
 			}
 			voter, err := s.admin.CheckControllerRemoval(ctx, ids[0])
-			if err == nil && execute {
+			if err == nil && s.execute {
 				err = s.admin.RemoveController(ctx, voter)
 			}
 			if err != nil {
 				return err
 			}
-			defer s.previewNote(execute)
-			status := map[bool]string{true: "removed", false: "to remove"}[execute]
+			defer s.previewNote(s.execute)
+			status := map[bool]string{true: "removed", false: "to remove"}[s.execute]
 			shown := table{header: quorumHeader + " STATUS", rows: []row{append(quorumRow(voter), status)}}
-			return s.print(change[kafkaadmin.QuorumMember]{execute, []kafkaadmin.QuorumMember{voter}}, shown)
+			return s.print(change[kafkaadmin.QuorumMember]{s.execute, []kafkaadmin.QuorumMember{voter}}, shown)
 		},
-	})
+	}
 }
 
 func parseNodes(args []string) (all []int32, err error) {
@@ -93,16 +83,12 @@ func parseNodes(args []string) (all []int32, err error) {
 	return all, nil
 }
 
-func (e Env) nodesLogDirs() *cobra.Command {
-	var replicas bool
-	var topics []string
-	return e.build(command{
+func nodesLogDirs(f *pflag.FlagSet) command {
+	replicas := f.Bool("replicas", false, "list the replicas instead, the largest first")
+	topics := f.StringArrayP("topic", "t", nil, "list the replicas of the topics that match `PATTERN`; repeatable")
+	return command{
 		use: "log-dirs [NODE...]", short: "Show how full the log directories of the live nodes are, and with what",
 		examples: []string{"nodes log-dirs", "nodes log-dirs 2 --replicas | head"}, complete: nodeIDs,
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&replicas, "replicas", false, "list the replicas instead, the largest first")
-			f.StringArrayVarP(&topics, "topic", "t", nil, "list the replicas of the topics that match `PATTERN`; repeatable")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			ids, err := parseNodes(args)
 			if err != nil {
@@ -115,17 +101,17 @@ func (e Env) nodesLogDirs() *cobra.Command {
 					err = fmt.Errorf("there is no live node %d: see 'chancery nodes list'", id)
 				}
 			}
-			if !replicas && len(topics) == 0 {
+			if !*replicas && len(*topics) == 0 {
 				return list(s, "log directories", dirs, err, "NODE STATE REPLICAS SIZE FREE TOTAL USED PATH | ERROR", logDirRow)
 			}
 			all := slices.Concat(mapped(dirs, func(d kafkaadmin.LogDir) []kafkaadmin.Replica { return d.Replicas })...)
-			all = matching(all, topics, func(r kafkaadmin.Replica) string { return r.Topic })
+			all = matching(all, *topics, func(r kafkaadmin.Replica) string { return r.Topic })
 			largestFirst(all, func(r kafkaadmin.Replica) *int64 { return &r.SizeBytes })
 			return list(s, "replicas", all, err, "PARTITION NODE SIZE PATH | OFFSET-LAG FUTURE", func(r kafkaadmin.Replica) row {
 				return row{r.Name(), r.Node, size(r.SizeBytes), r.Path, r.OffsetLag, r.Future}
 			})
 		},
-	})
+	}
 }
 
 func logDirRow(d kafkaadmin.LogDir) row {
@@ -146,16 +132,13 @@ func logDirRow(d kafkaadmin.LogDir) row {
 
 func percent(share float64) string { return fmt.Sprintf("%.0f%%", 100*share) }
 
-func (e Env) nodesElectLeaders() *cobra.Command {
-	var unclean bool
-	return e.build(command{
+func nodesElectLeaders(f *pflag.FlagSet) command {
+	unclean := f.Bool("unclean", false, "instead let any live replica lead an offline partition; the records that it lacks are lost")
+	return command{
 		use: "elect-leaders [TOPIC[:PARTITIONS]...]", short: "Move leadership back to the preferred replicas",
 		examples: []string{"nodes elect-leaders", "nodes elect-leaders --unclean orders:3"}, destructive: true, complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&unclean, "unclean", false, "instead let any live replica lead an offline partition; the records that it lacks are lost")
-		},
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
-			if !unclean {
+			if !*unclean {
 				return kafkaadmin.Cost{}, nil
 			}
 			selections, err := s.selections(ctx, args)
@@ -171,21 +154,20 @@ func (e Env) nodesElectLeaders() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			elected, err := s.admin.ElectLeaders(ctx, unclean, selections...)
+			elected, err := s.admin.ElectLeaders(ctx, *unclean, selections...)
 			return s.done("PARTITION", "elected", err, mapped(elected, kafkaadmin.TopicPartition.Name)...)
 		},
-	})
+	}
 }
 
-func (e Env) nodesUnregister() *cobra.Command {
-	var force bool
-	return e.build(command{
+func nodesUnregister(f *pflag.FlagSet) command {
+	force := f.Bool("force", false, "even if it is live or has replicas")
+	return command{
 		use: "unregister NODE", short: "Remove a node that is drained and stopped",
 		examples: []string{"nodes unregister 4"}, destructive: true, complete: nodeIDs,
-		flags: func(f *pflag.FlagSet) { f.BoolVar(&force, "force", false, "even if it is live or has replicas") },
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
 			ids, err := parseNodes(args)
-			if err != nil || !force {
+			if err != nil || !*force {
 				return kafkaadmin.Cost{}, err
 			}
 			partitions, err := s.admin.Partitions(ctx)
@@ -216,5 +198,5 @@ func (e Env) nodesUnregister() *cobra.Command {
 			}
 			return s.done("NODE", "unregistered", nil, args[0])
 		},
-	})
+	}
 }

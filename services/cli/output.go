@@ -22,6 +22,8 @@ const (
 	formatJSON  = "json"
 	formatYAML  = "yaml"
 	formatName  = "name"
+	// formatLine is that of --json instead.
+	formatLine = "line"
 )
 
 func (s *session) forPeople() bool { return s.format == formatTable || s.format == formatWide }
@@ -30,6 +32,8 @@ func (s *session) forPeople() bool { return s.format == formatTable || s.format 
 func (s *session) print(data any, tables ...table) error {
 	w := bufio.NewWriter(s.cmd.OutOrStdout())
 	switch s.format {
+	case formatLine:
+		return json.NewEncoder(s.cmd.OutOrStdout()).Encode(data)
 	case formatJSON, formatYAML:
 		text, err := marshal(data)
 		if err == nil && s.format == formatYAML {
@@ -75,6 +79,14 @@ type outcome struct {
 func (s *session) done(kind, status string, err error, names ...string) error {
 	outcomes := mapped(names, func(name string) outcome { return outcome{name, status} })
 	return list(s, "changes", outcomes, err, kind+" STATUS", func(o outcome) row { return row{o.Name, o.Status} })
+}
+
+// doneOne is done for a single name, for which --json prints no list.
+func (s *session) doneOne(kind, status, name string) error {
+	if s.port.json {
+		return s.print(outcome{name, status})
+	}
+	return s.done(kind, status, nil, name)
 }
 
 // note adds a line on standard error to a table.

@@ -115,7 +115,7 @@ func (s *session) selections(ctx context.Context, args []string) ([]kafkaadmin.S
 }
 
 // onlyPreview reports whether a command with patterns has to stop at showing the names.
-func (s *session) onlyPreview(f found) bool { return f.byPattern && !s.executePatterns }
+func (s *session) onlyPreview(f found) bool { return f.byPattern && !s.execute }
 
 // preview shows the names that a change would concern.
 func (s *session) preview(kind, status string, f found) error {

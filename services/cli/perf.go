@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -40,23 +39,28 @@ type perfRun struct {
 	force             bool
 }
 
-func (e Env) perf() *cobra.Command {
-	return noun("perf", "Measure the throughput and latency of a cluster",
-		e.perfCommand(command{
-			use: "produce", short: "Measure how fast records are acknowledged",
-			long:     "Without --rate the latency includes the wait in a full buffer of 32 MiB.",
-			examples: []string{"perf produce", "perf produce --record-size 100 --rate 5MiB -p 12 --duration 1m"},
-		}, &perfRun{Load: load.Load{MaxBytes: perfMaxBytes}}),
-		e.perfCommand(command{
-			use: "consume", short: "Measure how fast records are read",
-			long:     "It fills its topic, and then reads it again and again, mostly from the cluster's memory. With --topic it only reads.",
-			examples: []string{"perf consume", "perf consume --topic orders"},
-		}, &perfRun{Load: load.Load{MaxBytes: perfFillBytes}}),
-		e.perfCommand(command{
-			use: "latency", short: "Measure the time from a producer to a consumer",
-			long:     "A record's latency counts from when it was due, so a stall counts for all the records that it holds back.",
-			examples: []string{"perf latency", "perf latency --rate 10MiB -c min.insync.replicas=2"},
-		}, &perfRun{Load: load.Load{MaxBytes: perfMaxBytes, BytesPerSecond: 1 << 20}}))
+func perfProduce(f *pflag.FlagSet) command {
+	return perfCommand(f, command{
+		use: "produce", short: "Measure how fast records are acknowledged",
+		long:     "Without --rate the latency includes the wait in a full buffer of 32 MiB.",
+		examples: []string{"perf produce", "perf produce --record-size 100 --rate 5MiB -p 12 --duration 1m"},
+	}, &perfRun{Load: load.Load{MaxBytes: perfMaxBytes}})
+}
+
+func perfConsume(f *pflag.FlagSet) command {
+	return perfCommand(f, command{
+		use: "consume", short: "Measure how fast records are read",
+		long:     "It fills its topic, and then reads it again and again, mostly from the cluster's memory. With --topic it only reads.",
+		examples: []string{"perf consume", "perf consume --topic orders"},
+	}, &perfRun{Load: load.Load{MaxBytes: perfFillBytes}})
+}
+
+func perfLatency(f *pflag.FlagSet) command {
+	return perfCommand(f, command{
+		use: "latency", short: "Measure the time from a producer to a consumer",
+		long:     "A record's latency counts from when it was due, so a stall counts for all the records that it holds back.",
+		examples: []string{"perf latency", "perf latency --rate 10MiB -c min.insync.replicas=2"},
+	}, &perfRun{Load: load.Load{MaxBytes: perfMaxBytes, BytesPerSecond: 1 << 20}})
 }
 
 func bytesFlag(f *pflag.FlagSet, value *int64, name, usage string) {
@@ -71,26 +75,25 @@ func bytesFlag(f *pflag.FlagSet, value *int64, name, usage string) {
 	})
 }
 
-func (e Env) perfCommand(spec command, r *perfRun) *cobra.Command {
+func perfCommand(f *pflag.FlagSet, spec command, r *perfRun) command {
 	recordBytes := int64(1 << 10)
 	r.spec.Configs, r.acks, r.compression = map[string]string{"retention.ms": "3600000"}, "all", "none"
 	spec.long, spec.unbounded, spec.risky = spec.long+"\n"+perfHelp, true, true
-	spec.flags = func(f *pflag.FlagSet) {
-		f.DurationVar(&r.duration, "duration", 10*time.Second, "how long to measure")
-		f.DurationVar(&r.warmUp, "warm-up", 2*time.Second, "how long to run before that")
-		bytesFlag(f, &recordBytes, "record-size", "the `SIZE` of each value")
-		bytesFlag(f, &r.BytesPerSecond, "rate", "produce this `SIZE` a second")
-		bytesFlag(f, &r.MaxBytes, "limit", "write no more than this `SIZE` in all")
-		choiceFlag(f, &r.acks, "acks", "", "the `REPLICAS` that acknowledge a record", "all", "1")
-		compressionFlag(f, &r.compression)
-		f.DurationVar(&r.linger, "linger", 0, "how long the producer waits to fill a batch")
-		f.Int32VarP(&r.spec.Partitions, "partitions", "p", 6, "`N` partitions")
-		f.Int16VarP(&r.spec.ReplicationFactor, "replication-factor", "r", 0, "`N` replicas (default: the cluster's default.replication.factor)")
-		pairsFlag(f, r.spec.Configs, "config", "c", "a topic config as `KEY=VALUE`")
-		f.StringVarP(&r.Topic, "topic", "t", "", "use the existing `TOPIC` instead, and leave it as it is afterwards")
-		if spec.use != "consume" {
-			f.BoolVar(&r.force, "force", false, "write to --topic even if it has records")
-		}
+	spec.exclusive = []string{"topic", "partitions", "replication-factor", "config"}
+	f.DurationVar(&r.duration, "duration", 10*time.Second, "how long to measure")
+	f.DurationVar(&r.warmUp, "warm-up", 2*time.Second, "how long to run before that")
+	bytesFlag(f, &recordBytes, "record-size", "the `SIZE` of each value")
+	bytesFlag(f, &r.BytesPerSecond, "rate", "produce this `SIZE` a second")
+	bytesFlag(f, &r.MaxBytes, "limit", "write no more than this `SIZE` in all")
+	choiceFlag(f, &r.acks, "acks", "", "the `REPLICAS` that acknowledge a record", "all", "1")
+	compressionFlag(f, &r.compression)
+	f.DurationVar(&r.linger, "linger", 0, "how long the producer waits to fill a batch")
+	f.Int32VarP(&r.spec.Partitions, "partitions", "p", 6, "`N` partitions")
+	f.Int16VarP(&r.spec.ReplicationFactor, "replication-factor", "r", 0, "`N` replicas (default: the cluster's default.replication.factor)")
+	pairsFlag(f, r.spec.Configs, "config", "c", "a topic config as `KEY=VALUE`")
+	f.StringVarP(&r.Topic, "topic", "t", "", "use the existing `TOPIC` instead, and leave it as it is afterwards")
+	if spec.use != "consume" {
+		f.BoolVar(&r.force, "force", false, "write to --topic even if it has records")
 	}
 	spec.run = func(ctx context.Context, s *session, _ []string) (err error) {
 		switch {
@@ -100,9 +103,6 @@ func (e Env) perfCommand(spec command, r *perfRun) *cobra.Command {
 			return usagef("--record-size %d: want %d bytes to %s", recordBytes, load.MinRecordBytes, size[int64](perfMaxRecordBytes))
 		case s.cmd.Flags().Changed("topic") && r.Topic == "":
 			return usagef("--topic is empty")
-		}
-		if err := s.exclusive("topic", "partitions", "replication-factor", "config"); err != nil {
-			return err
 		}
 		r.RecordBytes, r.Client = int(recordBytes), append(s.client.Opts(), r.producerOptions(int32(recordBytes), s.timeout)...)
 		own := r.Topic == ""
@@ -117,7 +117,7 @@ func (e Env) perfCommand(spec command, r *perfRun) *cobra.Command {
 		}
 		return r.measure(ctx, s, work)
 	}
-	return e.build(spec)
+	return spec
 }
 
 func (r *perfRun) producerOptions(recordBytes int32, timeout time.Duration) []kgo.Opt {

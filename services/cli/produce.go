@@ -15,7 +15,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -44,9 +43,26 @@ type produceFlags struct {
 	create            bool
 }
 
-func (e Env) produce() *cobra.Command {
+func produceCommand(f *pflag.FlagSet) command {
 	p := produceFlags{recordReader: recordReader{input: inputAuto, partition: browse.AnyPartition}, acks: "all", compression: "none"}
-	return e.build(command{
+	f.FuncP("key", "k", "the `KEY` of all records", func(key string) error { p.key = []byte(key); return nil })
+	f.StringVar(&p.keySeparator, "key-separator", "", "split each line into key and value at the first `TEXT`, such as : or '\\t'")
+	f.FuncP("header", "H", "add a header `KEY=VALUE`; repeatable", func(text string) error {
+		key, value, ok := strings.Cut(text, "=")
+		if !ok {
+			return errors.New("want KEY=VALUE")
+		}
+		p.headers = append(p.headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
+		return nil
+	})
+	f.BoolVar(&p.tombstone, "tombstone", false, "send empty values as null; with --key, send one tombstone")
+	choiceFlag(f, &p.input, "input", "i", "input `FORMAT`", inputAuto, inputLines, formatJSON, formatRaw)
+	p.add(f)
+	p.schemas.add(f)
+	f.BoolVar(&p.create, "create", false, "create the topic with the cluster's defaults if it does not exist")
+	compressionFlag(f, &p.compression)
+	choiceFlag(f, &p.acks, "acks", "", "how many `REPLICAS` must confirm", "all", "1")
+	return command{
 		use: "produce TOPIC[:PARTITION] [VALUE...]", short: "Send records to a topic", long: produceHelp,
 		examples: []string{
 			`produce orders -k alice -H trace=7 '{"amount": 120}'`, "produce orders --key-separator : < keyed.txt",
@@ -54,27 +70,8 @@ func (e Env) produce() *cobra.Command {
 			"produce orders --repartition < saved.jsonl", `produce orders --value-schema orders-value '{"amount": 120}'`,
 		},
 		unbounded: true, risky: true, complete: firstThen(topicNames, nil),
-		flags: func(f *pflag.FlagSet) {
-			f.FuncP("key", "k", "the `KEY` of all records", func(key string) error { p.key = []byte(key); return nil })
-			f.StringVar(&p.keySeparator, "key-separator", "", "split each line into key and value at the first `TEXT`, such as : or '\\t'")
-			f.FuncP("header", "H", "add a header `KEY=VALUE`; repeatable", func(text string) error {
-				key, value, ok := strings.Cut(text, "=")
-				if !ok {
-					return errors.New("want KEY=VALUE")
-				}
-				p.headers = append(p.headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
-				return nil
-			})
-			f.BoolVar(&p.tombstone, "tombstone", false, "send empty values as null; with --key, send one tombstone")
-			choiceFlag(f, &p.input, "input", "i", "input `FORMAT`", inputAuto, inputLines, formatJSON, formatRaw)
-			p.add(f)
-			p.schemas.add(f)
-			f.BoolVar(&p.create, "create", false, "create the topic with the cluster's defaults if it does not exist")
-			compressionFlag(f, &p.compression)
-			choiceFlag(f, &p.acks, "acks", "", "how many `REPLICAS` must confirm", "all", "1")
-		},
 		run: p.run,
-	})
+	}
 }
 
 func (p *produceFlags) run(ctx context.Context, s *session, args []string) error {

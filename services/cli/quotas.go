@@ -10,36 +10,31 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
-func (e Env) quotas() *cobra.Command {
-	return noun("quotas", "Set quotas, and explain throttling", e.quotasList(), e.quotasSet(), e.quotasDelete(), e.quotasStatus(), e.quotasDryRun())
-}
-
-func entityFlags(entity kafkaadmin.QuotaEntity) func(*pflag.FlagSet) {
-	return func(f *pflag.FlagSet) {
-		for _, flag := range [][2]string{{"user", "a user's `NAME`"}, {"client-id", "a client `ID`"}, {"ip", "an IP `ADDRESS`"}} {
-			kind := flag[0]
-			set := func(name *string) error {
-				if old, ok := entity[kind]; ok && cell(old) != cell(name) {
-					return fmt.Errorf("want one --%s or --default-%[1]s", kind)
-				}
-				entity[kind] = name
-				return nil
+func entityFlags(f *pflag.FlagSet) kafkaadmin.QuotaEntity {
+	entity := kafkaadmin.QuotaEntity{}
+	for _, flag := range [][2]string{{"user", "a user's `NAME`"}, {"client-id", "a client `ID`"}, {"ip", "an IP `ADDRESS`"}} {
+		kind := flag[0]
+		set := func(name *string) error {
+			if old, ok := entity[kind]; ok && cell(old) != cell(name) {
+				return fmt.Errorf("want one --%s or --default-%[1]s", kind)
 			}
-			f.Func(kind, flag[1], func(name string) error { return set(&name) })
-			f.BoolFunc("default-"+kind, "the default for each "+kind, func(text string) error {
-				if on, err := strconv.ParseBool(text); !on {
-					return err
-				}
-				return set(nil)
-			})
+			entity[kind] = name
+			return nil
 		}
+		f.Func(kind, flag[1], func(name string) error { return set(&name) })
+		f.BoolFunc("default-"+kind, "the default for each "+kind, func(text string) error {
+			if on, err := strconv.ParseBool(text); !on {
+				return err
+			}
+			return set(nil)
+		})
 	}
+	return entity
 }
 
 func quotaKeys(context.Context, *session, []string) []string { return kafkaadmin.QuotaKeys() }
@@ -60,10 +55,10 @@ func parseQuota(arg string) (string, float64, error) {
 
 const noEntity = "want --user, --client-id, --ip or one of their --default flags"
 
-func (e Env) quotasList() *cobra.Command {
-	entity := kafkaadmin.QuotaEntity{}
-	return e.build(command{
-		use: "list", short: "List the quotas that are set", examples: []string{"quotas list", "quotas list --user alice"}, flags: entityFlags(entity),
+func quotasList(f *pflag.FlagSet) command {
+	entity := entityFlags(f)
+	return command{
+		use: "list", short: "List the quotas that are set", examples: []string{"quotas list", "quotas list --user alice"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			quotas, err := s.admin.Quotas(ctx, entity)
 			return list(s, "quotas", quotas, err, "ENTITY QUOTA VALUE | EXACT", func(q kafkaadmin.Quota) row {
@@ -74,12 +69,12 @@ func (e Env) quotasList() *cobra.Command {
 				return row{q.Entity, q.Key, exact, exact}
 			})
 		},
-	})
+	}
 }
 
-func (e Env) quotasSet() *cobra.Command {
-	entity := kafkaadmin.QuotaEntity{}
-	return e.build(command{
+func quotasSet(f *pflag.FlagSet) command {
+	entity := entityFlags(f)
+	return command{
 		use: "set KEY=VALUE...", short: "Set quotas for a user, a client id, both, or an IP address", risky: true,
 		long: `The keys are:
 
@@ -88,7 +83,7 @@ func (e Env) quotasSet() *cobra.Command {
   controller_mutation_rate                 partitions created or deleted a second
   connection_creation_rate                 connections a second, for an IP address`,
 		examples: []string{"quotas set --user alice producer_byte_rate=10MiB", "quotas set --default-ip connection_creation_rate=50"},
-		flags:    entityFlags(entity), complete: quotaKeys,
+		complete: quotaKeys,
 		run: func(ctx context.Context, s *session, args []string) error {
 			if len(entity) == 0 {
 				return usagef(noEntity)
@@ -106,14 +101,14 @@ func (e Env) quotasSet() *cobra.Command {
 			}
 			return s.alterQuotas(ctx, entity, values, "set")
 		},
-	})
+	}
 }
 
-func (e Env) quotasDelete() *cobra.Command {
-	entity := kafkaadmin.QuotaEntity{}
-	return e.build(command{
+func quotasDelete(f *pflag.FlagSet) command {
+	entity := entityFlags(f)
+	return command{
 		use: "delete [KEY...]", short: "Delete the given quotas of an entity, or all", destructive: true,
-		examples: []string{"quotas delete --user alice producer_byte_rate"}, flags: entityFlags(entity), complete: quotaKeys,
+		examples: []string{"quotas delete --user alice producer_byte_rate"}, complete: quotaKeys,
 		run: func(ctx context.Context, s *session, keys []string) error {
 			if len(entity) == 0 {
 				return usagef(noEntity)
@@ -133,7 +128,7 @@ func (e Env) quotasDelete() *cobra.Command {
 			}
 			return s.alterQuotas(ctx, entity, values, "deleted")
 		},
-	})
+	}
 }
 
 func (s *session) alterQuotas(ctx context.Context, entity kafkaadmin.QuotaEntity, values map[string]*float64, status string) error {

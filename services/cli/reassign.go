@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -33,31 +32,28 @@ type assignment struct {
 	LogDirs  []string `json:"log_dirs,omitempty"`
 }
 
-func (e Env) nodesReassign() *cobra.Command {
-	var file string
-	return e.moveCommand(command{
+func nodesReassign(f *pflag.FlagSet) command {
+	file := f.String("file", "", "read the assignments from a `FILE` of --save or kafka-reassign-partitions.sh")
+	return moveCommand(f, command{
 		use: "reassign [TOPIC[:PARTITIONS]=NODES...]", short: "Put partitions on the given nodes, after a preview",
 		long: "The first node is the preferred leader. A longer or shorter list changes the replication factor.\n" +
 			"The balancer leaves the partitions there until 'chancery balancer release', unless a node dies or leaves, or a disk fills.",
 		examples: []string{"nodes reassign orders:0=1,2,3 orders:1=2,3,4", "nodes reassign --file plan.json --throttle 50MiB --execute"},
 		complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&file, "file", "", "read the assignments from a `FILE` of --save or kafka-reassign-partitions.sh")
-		},
 	}, func(ctx context.Context, s *session, args []string) (movePlan, error) {
-		if (file == "") == (len(args) == 0) {
+		if (*file == "") == (len(args) == 0) {
 			return movePlan{}, usagef("want either assignments, such as orders:0=1,2,3, or --file")
 		}
 		var plan assignmentFile
-		if file != "" {
-			if err := s.readJSON(ctx, file, &plan); err != nil {
+		if *file != "" {
+			if err := s.readJSON(ctx, *file, &plan); err != nil {
 				return movePlan{}, err
 			}
 		}
 		var wanted []kafkaadmin.Move
 		for _, a := range plan.Partitions {
 			if slices.ContainsFunc(a.LogDirs, func(dir string) bool { return dir != "any" }) {
-				return movePlan{}, fmt.Errorf(`%s: partition %s: log_dirs must be "any"; 'chancery nodes relocate' moves replicas between directories`, file, a.Name())
+				return movePlan{}, fmt.Errorf(`%s: partition %s: log_dirs must be "any"; 'chancery nodes relocate' moves replicas between directories`, *file, a.Name())
 			}
 			wanted = append(wanted, kafkaadmin.Move{TopicPartition: a.TopicPartition, To: a.Replicas})
 		}
@@ -102,9 +98,8 @@ func (p *movePlan) table() table {
 }
 
 type moveFlags struct {
-	throttle        int64
-	save            string
-	execute, noWait bool
+	throttle int64
+	save     string
 }
 
 func throttleFlag(f *pflag.FlagSet, rate *int64) {
@@ -114,15 +109,12 @@ func throttleFlag(f *pflag.FlagSet, rate *int64) {
 	})
 }
 
-func (e Env) moveCommand(spec command, makePlan func(context.Context, *session, []string) (movePlan, error)) *cobra.Command {
+func moveCommand(f *pflag.FlagSet, spec command, makePlan func(context.Context, *session, []string) (movePlan, error)) command {
 	var m moveFlags
-	spec.unbounded, spec.destructive = true, true
-	spec.addFlags(func(f *pflag.FlagSet) {
-		throttleFlag(f, &m.throttle)
-		f.StringVar(&m.save, "save", "", "first write the old assignments to `FILE`, for 'chancery nodes reassign --file'")
-		executeFlag(f, &m.execute)
-		noWaitFlag(f, &m.noWait)
-	})
+	spec.unbounded, spec.destructive, spec.previews = true, true, true
+	throttleFlag(f, &m.throttle)
+	f.StringVar(&m.save, "save", "", "first write the old assignments to `FILE`, for 'chancery nodes reassign --file'")
+	noWait := noWaitFlag(f)
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		step, cancel := s.step(ctx)
 		defer cancel()
@@ -133,7 +125,7 @@ func (e Env) moveCommand(spec command, makePlan func(context.Context, *session, 
 		if err != nil {
 			return err
 		}
-		if err := s.print(change[kafkaadmin.Move]{m.execute, plan.moves}, plan.table()); err != nil {
+		if err := s.print(change[kafkaadmin.Move]{s.execute, plan.moves}, plan.table()); err != nil {
 			return err
 		}
 		for _, o := range plan.obstacles {
@@ -147,16 +139,16 @@ func (e Env) moveCommand(spec command, makePlan func(context.Context, *session, 
 		throttled := m.throttle > 0 && len(plan.moves) > 0
 		switch {
 		case !plan.hasEffect():
-		case !m.execute:
+		case !s.execute:
 			s.previewNote(false)
-		case m.noWait:
+		case *noWait:
 			s.note("%s", s.adviceOn(&plan, throttled))
 		default:
 			return s.awaitPlan(ctx, &plan, throttled)
 		}
 		return nil
 	}
-	return e.build(spec)
+	return spec
 }
 
 func (m *moveFlags) start(ctx context.Context, s *session, plan *movePlan) error {
@@ -169,7 +161,7 @@ func (m *moveFlags) start(ctx context.Context, s *session, plan *movePlan) error
 			return fmt.Errorf("nothing was changed: %w", err)
 		}
 	}
-	if !m.execute {
+	if !s.execute {
 		return nil
 	}
 	ctx, cancel := s.step(ctx)
@@ -280,23 +272,17 @@ func (s *session) clearThrottle(ctx context.Context) error {
 	return s.admin.ClearThrottle(ctx)
 }
 
-func (e Env) nodesReassignments() *cobra.Command {
-	var wait, revert, clearThrottle bool
+func nodesReassignments(f *pflag.FlagSet) command {
 	var throttle int64
-	return e.build(command{
+	wait := f.Bool("wait", false, "wait until they are done")
+	revert := f.Bool("cancel", false, "return the partitions to their old nodes")
+	throttleFlag(f, &throttle)
+	clearThrottle := f.Bool("clear-throttle", false, "then remove the replication throttles of all topics and live nodes")
+	return command{
 		use: "reassignments [PATTERN...]", short: "Show, follow, throttle or cancel the running moves", long: "Patterns select topics; * and ? are wildcards. The balancer plans a cancelled move of its own again, unless it is paused.",
 		examples:  []string{"nodes reassignments --wait --clear-throttle", "nodes reassignments --throttle 200MiB", "nodes reassignments orders --cancel"},
-		unbounded: true, risky: true, complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&wait, "wait", false, "wait until they are done")
-			f.BoolVar(&revert, "cancel", false, "return the partitions to their old nodes")
-			throttleFlag(f, &throttle)
-			f.BoolVar(&clearThrottle, "clear-throttle", false, "then remove the replication throttles of all topics and live nodes")
-		},
+		unbounded: true, risky: true, complete: topicNames, exclusive: []string{"cancel", "wait", "throttle"},
 		run: func(ctx context.Context, s *session, args []string) error {
-			if err := s.exclusive("cancel", "wait", "throttle"); err != nil {
-				return err
-			}
 			step, cancel := s.step(ctx)
 			defer cancel()
 			moves, err := s.admin.Reassignments(step)
@@ -313,11 +299,11 @@ func (e Env) nodesReassignments() *cobra.Command {
 			switch {
 			case err != nil:
 			case wait:
-				err = s.awaitMoves(ctx, moves, clearThrottle)
+				err = s.awaitMoves(ctx, moves, *clearThrottle)
 			case clearThrottle:
 				err = s.admin.ClearThrottle(step)
 			}
 			return err
 		},
-	})
+	}
 }

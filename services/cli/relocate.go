@@ -8,31 +8,24 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
-func (e Env) nodesRelocate() *cobra.Command {
-	var node int32
-	var from, to string
-	var execute, noWait bool
-	return e.build(command{
+func nodesRelocate(f *pflag.FlagSet) command {
+	node := f.Int32("node", 0, "the `N` of the node")
+	from := f.String("from", "", "only the replicas in the log directory `DIR`; without a topic, all of them")
+	to := f.String("to", "", "the log directory `DIR` that they go to")
+	noWait := noWaitFlag(f)
+	return command{
 		use: "relocate [TOPIC[:PARTITIONS]...] --node N --to DIR", short: "Move replicas to another disk of their node, after a preview",
 		long: "The replicas stay in use meanwhile. To cancel a move, relocate the replica to the directory that it is in.\n" +
 			"The node's config replica.alter.log.dirs.io.max.bytes.per.second limits the copying.",
 		examples: []string{"nodes relocate orders:0,1 --node 2 --to /disk2", "nodes relocate --node 2 --from /disk1 --to /disk2 --execute"},
-		required: []string{"node", "to"}, unbounded: true, destructive: true, complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			f.Int32Var(&node, "node", 0, "the `N` of the node")
-			f.StringVar(&from, "from", "", "only the replicas in the log directory `DIR`; without a topic, all of them")
-			f.StringVar(&to, "to", "", "the log directory `DIR` that they go to")
-			executeFlag(f, &execute)
-			noWaitFlag(f, &noWait)
-		},
+		required: []string{"node", "to"}, unbounded: true, destructive: true, complete: topicNames, previews: true,
 		run: func(ctx context.Context, s *session, args []string) error {
-			if len(args) == 0 && from == "" {
+			if len(args) == 0 && *from == "" {
 				return usagef("want topics, or --from DIR for all the replicas in a directory")
 			}
 			step, cancel := s.step(ctx)
@@ -45,26 +38,26 @@ func (e Env) nodesRelocate() *cobra.Command {
 				return err
 			}
 			plan := func(ctx context.Context) ([]kafkaadmin.Relocation, error) {
-				return s.admin.Relocations(ctx, node, strings.TrimSuffix(from, "/"), strings.TrimSuffix(to, "/"), selections...)
+				return s.admin.Relocations(ctx, *node, strings.TrimSuffix(*from, "/"), strings.TrimSuffix(*to, "/"), selections...)
 			}
 			moves, err := plan(step)
 			if err != nil {
 				return err
 			}
-			advice := "To follow them: " + s.suggest(fmt.Sprintf("chancery nodes log-dirs %d --replicas -o wide", node))
-			if execute && len(moves) > 0 {
+			advice := "To follow them: " + s.suggest(fmt.Sprintf("chancery nodes log-dirs %d --replicas -o wide", *node))
+			if s.execute && len(moves) > 0 {
 				if err := s.admin.Relocate(step, moves); err != nil {
 					return explained{err, "Some moves may have started. " + advice}
 				}
 			}
 			shown := tableOf(moves, moveHeader, func(m kafkaadmin.Relocation) row { return row{m.Name(), m.From, m.To, size(m.BytesLeft)} })
-			switch err = s.print(change[kafkaadmin.Relocation]{execute, moves}, shown); {
+			switch err = s.print(change[kafkaadmin.Relocation]{s.execute, moves}, shown); {
 			case err != nil:
 			case len(moves) == 0:
-				s.note("Nothing on node %d needs to move.", node)
+				s.note("Nothing on node %d needs to move.", *node)
 			case !execute:
 				s.previewNote(false)
-			case noWait:
+			case *noWait:
 				s.note("%s", advice)
 			default:
 				err = s.follow(ctx, len(moves), advice, func(ctx context.Context, bar *progress) (bool, error) {
@@ -74,7 +67,7 @@ func (e Env) nodesRelocate() *cobra.Command {
 			}
 			return err
 		},
-	})
+	}
 }
 
 // showRelocations fails if the node works on none of the moves that are left.

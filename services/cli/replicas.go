@@ -7,14 +7,13 @@ import (
 	"fmt"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
-func (e Env) topicsVerify() *cobra.Command {
-	return e.build(command{
+func topicsVerify(*pflag.FlagSet) command {
+	return command{
 		use: "verify [TOPIC[:PARTITIONS]...]", short: "Compare the replicas of topics; the exit code is 3 if they differ",
 		long: "It compares what each replica would give a read_committed consumer: all records, or the last value of each key of a\n" +
 			"compacted topic. The nodes read their logs whole, and the command needs about 100 bytes for each key of each replica\n" +
@@ -37,7 +36,7 @@ func (e Env) topicsVerify() *cobra.Command {
 				return row{c.Name(), c.Node, c.Leader, c.Records, c.Fingerprint, cmp.Or(c.Difference, c.Error, "ok")}
 			})
 		},
-	})
+	}
 }
 
 func (s *session) verifyReplicas(ctx context.Context, partitions []kafkaadmin.Partition) (all []kafkaadmin.ReplicaCheck, err error) {
@@ -70,37 +69,32 @@ func (s *session) verifyReplicas(ctx context.Context, partitions []kafkaadmin.Pa
 	return all, err
 }
 
-func (e Env) topicsRecopy() *cobra.Command {
-	var node int32
-	var execute bool
-	return e.build(command{
+func topicsRecopy(f *pflag.FlagSet) command {
+	node := f.Int32("node", 0, "the `N` of the node whose replicas are wrong")
+	return command{
 		use: "recopy TOPIC[:PARTITIONS]... --node N", short: "Replace a node's replicas by new copies of their leaders', after a preview",
 		long: "It repairs what 'chancery topics verify' has found. Make sure first that the leader is the right one. The partitions\n" +
 			"take turns, and each has one replica fewer while it is copied.\n" +
 			"The balancer leaves them where they are until 'chancery balancer release'.",
 		examples: []string{"topics recopy prices:0 --node 3", "topics recopy prices:0,4 --node 3 --execute"},
-		required: []string{"node"}, complete: topicNames, unbounded: true, destructive: true,
-		flags: func(f *pflag.FlagSet) {
-			f.Int32Var(&node, "node", 0, "the `N` of the node whose replicas are wrong")
-			executeFlag(f, &execute)
-		},
+		required: []string{"node"}, complete: topicNames, unbounded: true, destructive: true, previews: true,
 		run: func(ctx context.Context, s *session, args []string) error {
-			plan, err := s.planRecopy(ctx, node, args...)
+			plan, err := s.planRecopy(ctx, *node, args...)
 			if err != nil {
 				return err
 			}
-			if execute {
+			if s.execute {
 				for i, m := range plan {
-					if err := s.recopy(ctx, node, m.Name()); err != nil {
+					if err := s.recopy(ctx, *node, m.Name()); err != nil {
 						return fmt.Errorf("%d of %s were copied again: %w", i, count(len(plan), "partition"), err)
 					}
 				}
 			}
-			defer s.previewNote(execute)
-			shown := tableOf(plan, "PARTITION REPLACED-ON KEPT-ON", func(m kafkaadmin.Move) row { return row{m.Name(), node, m.To} })
-			return s.print(change[kafkaadmin.Move]{execute, plan}, shown)
+			defer s.previewNote(s.execute)
+			shown := tableOf(plan, "PARTITION REPLACED-ON KEPT-ON", func(m kafkaadmin.Move) row { return row{m.Name(), *node, m.To} })
+			return s.print(change[kafkaadmin.Move]{s.execute, plan}, shown)
 		},
-	})
+	}
 }
 
 func (s *session) planRecopy(ctx context.Context, node int32, args ...string) ([]kafkaadmin.Move, error) {

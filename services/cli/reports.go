@@ -4,7 +4,6 @@ import (
 	"context"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -36,10 +35,10 @@ func limitFlag(f *pflag.FlagSet, q *report.Query) {
 const lastMinute = "Figures cover the last minute. Apache Kafka does not provide them."
 
 // topicsReport is a command that lists a report's rows for some topics, or for all.
-func topicsReport[T any](e Env, spec command, kind report.Kind[T], what, header string, cells func(T) row) *cobra.Command {
+func topicsReport[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], what, header string, cells func(T) row) command {
 	var q report.Query
 	spec.long, spec.complete = spec.long+"\n"+lastMinute, topicNames
-	spec.flags = func(f *pflag.FlagSet) { limitFlag(f, &q) }
+	limitFlag(f, &q)
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		f, err := s.findTopics(ctx, args...)
 		if err != nil {
@@ -49,11 +48,11 @@ func topicsReport[T any](e Env, spec command, kind report.Kind[T], what, header 
 		rows, err := reportRows(ctx, s, kind, q)
 		return list(s, what+" in the last minute", rows, err, header, cells)
 	}
-	return e.build(spec)
+	return spec
 }
 
-func (e Env) topicsHot() *cobra.Command {
-	return topicsReport(e, command{
+func topicsHot(f *pflag.FlagSet) command {
+	return topicsReport(f, command{
 		use: "hot [TOPIC...]", short: "Show the partitions with the most traffic", examples: []string{"topics hot", "topics hot orders"},
 		long: "SHARE is the partition's part of what is produced to its topic.",
 	}, report.HotPartitions, "traffic", "PARTITION LEADER IN/S RECORDS/S OUT/S SHARE", func(p report.PartitionLoad) row {
@@ -62,8 +61,8 @@ func (e Env) topicsHot() *cobra.Command {
 	})
 }
 
-func (e Env) topicsCrossZone() *cobra.Command {
-	return topicsReport(e, command{
+func topicsCrossZone(f *pflag.FlagSet) command {
+	return topicsReport(f, command{
 		use: "cross-zone [TOPIC...]", short: "Show the records that go between zones, by topic and purpose",
 		long:     "ZONE is that of the process that asks, and PEER-ZONE that of the one that answers. 'chancery diagnose' says what would lower the rates.",
 		examples: []string{"topics cross-zone", "topics cross-zone orders"},
@@ -72,44 +71,48 @@ func (e Env) topicsCrossZone() *cobra.Command {
 	})
 }
 
-func (e Env) clients() *cobra.Command {
-	const traffic = " IN/S OUT/S REQUESTS/S MEAN-MS MAX-MS "
-	cells := func(id report.Identity, t report.Traffic, where, which any) row {
-		return row{
-			id.ClientID, id.Principal, where, which, size(t.BytesInPerSecond), size(t.BytesOutPerSecond), t.RequestsPerSecond, t.MeanLatencyMs, t.MaxLatencyMs,
-			strings.Trim(id.SoftwareName+"/"+id.SoftwareVersion, "/"),
-		}
+const trafficHeader = " IN/S OUT/S REQUESTS/S MEAN-MS MAX-MS | SOFTWARE"
+
+func trafficRow(id report.Identity, t report.Traffic, where, which any) row {
+	return row{
+		id.ClientID, id.Principal, where, which, size(t.BytesInPerSecond), size(t.BytesOutPerSecond), t.RequestsPerSecond,
+		t.MeanLatencyMs, t.MaxLatencyMs, strings.Trim(id.SoftwareName+"/"+id.SoftwareVersion, "/"),
 	}
-	return noun("clients", "Show the heaviest and the slowest clients",
-		clientsCommand(e, command{use: "list", short: "List clients by their traffic or latency", examples: []string{"clients list", "clients list --by latency"}},
-			report.Clients, "CLIENT PRINCIPAL HOST CONNECTIONS"+traffic+"| SOFTWARE",
-			func(c report.Client) row { return cells(c.Identity, c.Traffic, c.Host, c.Connections) }),
-		clientsCommand(e, command{use: "connections", short: "List the open connections of all gateways", examples: []string{"clients connections --user alice -o wide"}},
-			report.Connections, "CLIENT PRINCIPAL ADDRESS GATEWAY"+traffic+"| SOFTWARE LISTENER AGE IDLE THROTTLED",
-			func(c report.Connection) row {
-				return append(cells(c.Identity, c.Traffic, c.Address, c.Gateway), c.Listener, since(&c.Opened), age(c.IdleSeconds), c.Throttled)
-			}))
 }
 
-func clientsCommand[T any](e Env, spec command, kind report.Kind[T], header string, cells func(T) row) *cobra.Command {
+func clientsList(f *pflag.FlagSet) command {
+	return clientsCommand(f, command{
+		use: "list", short: "List clients by their traffic or latency", examples: []string{"clients list", "clients list --by latency"},
+	}, report.Clients, "CLIENT PRINCIPAL HOST CONNECTIONS"+trafficHeader, func(c report.Client) row {
+		return trafficRow(c.Identity, c.Traffic, c.Host, c.Connections)
+	})
+}
+
+func clientsConnections(f *pflag.FlagSet) command {
+	return clientsCommand(f, command{
+		use: "connections", short: "List the open connections of all gateways", examples: []string{"clients connections --user alice -o wide"},
+	}, report.Connections, "CLIENT PRINCIPAL ADDRESS GATEWAY"+trafficHeader+" LISTENER AGE IDLE THROTTLED", func(c report.Connection) row {
+		return append(trafficRow(c.Identity, c.Traffic, c.Address, c.Gateway), c.Listener, since(&c.Opened), age(c.IdleSeconds), c.Throttled)
+	})
+}
+
+func clientsCommand[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], header string, cells func(T) row) command {
 	q := report.Query{By: report.ByBytes}
 	spec.long = lastMinute
-	spec.flags = func(f *pflag.FlagSet) {
-		choiceFlag(f, (*string)(&q.By), "by", "", "sort by `KEY`", string(report.ByBytes), string(report.ByRequests), string(report.ByLatency))
-		f.StringVar(&q.User, "user", "", "only the user `NAME`")
-		f.StringVar(&q.ClientID, "client-id", "", "only the client `ID`")
-		limitFlag(f, &q)
-	}
+	choiceFlag(f, (*string)(&q.By), "by", "", "sort by `KEY`", string(report.ByBytes), string(report.ByRequests), string(report.ByLatency))
+	f.StringVar(&q.User, "user", "", "only the user `NAME`")
+	f.StringVar(&q.ClientID, "client-id", "", "only the client `ID`")
+	limitFlag(f, &q)
 	spec.run = func(ctx context.Context, s *session, _ []string) error {
 		q.User = strings.TrimPrefix(q.User, "User:")
 		rows, err := reportRows(ctx, s, kind, q)
 		return list(s, string(kind), rows, err, header, cells)
 	}
-	return e.build(spec)
+	return spec
 }
 
-func (e Env) nodesServices() *cobra.Command {
-	return e.build(command{
+func nodesServices(*pflag.FlagSet) command {
+	return command{
 		use: "services", short: "List Chancery's gateways, coordinators and tiering instances", examples: []string{"nodes services"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := reportRows(ctx, s, report.Services, report.Query{})
@@ -121,25 +124,26 @@ func (e Env) nodesServices() *cobra.Command {
 				return row{r.ID, state, r.Version, r.Rack, r.Kind, r.Address}
 			})
 		},
-	})
+	}
 }
 
-func (e Env) nodesReachability() *cobra.Command {
-	return e.build(command{
+func nodesReachability(*pflag.FlagSet) command {
+	return command{
 		use: "reachability", short: "Show which of Chancery's processes cannot reach each other", examples: []string{"nodes reachability"},
 		long: "AVOIDED is the end whose work others do meanwhile. A link on probation works again, but is not relied on yet.",
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := reportRows(ctx, s, report.Reachability, report.Query{})
 			return list(s, "broken links", rows, err, "FROM TO STATE AVOIDED", func(l report.Path) row { return row{l.From, l.To, l.State, l.Avoided} })
 		},
-	})
+	}
 }
 
-func (e Env) nodesSlowReplicas() *cobra.Command {
+func nodesSlowReplicas(f *pflag.FlagSet) command {
 	var q report.Query
-	return e.build(command{
+	limitFlag(f, &q)
+	return command{
 		use: "slow-replicas", short: "Show the replicas that are behind, and the followers that acks=all waits for", long: lastMinute,
-		examples: []string{"nodes slow-replicas"}, flags: func(f *pflag.FlagSet) { limitFlag(f, &q) },
+		examples: []string{"nodes slow-replicas"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			lagging, err := reportRows(ctx, s, report.LaggingReplicas, q)
 			if err != nil {
@@ -170,5 +174,5 @@ func (e Env) nodesSlowReplicas() *cobra.Command {
 					return row{w.Follower, w.Leader, w.Appends, w.MeanWaitMs, w.PendingMs}
 				}))
 		},
-	})
+	}
 }

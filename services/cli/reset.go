@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -20,21 +19,18 @@ type savedFile struct {
 	kafkaadmin.SavedOffsets
 }
 
-type resetFlags struct {
-	save    string
-	execute bool
+func saveFlag(f *pflag.FlagSet) *string {
+	return f.String("save", "", "first write the old offsets to `FILE`, for 'chancery groups restore' (default: a new file in ~/.local/state/chancery)")
 }
 
-func (r *resetFlags) add(f *pflag.FlagSet) {
-	f.StringVar(&r.save, "save", "", "first write the old offsets to `FILE`, for 'chancery groups restore' (default: a new file in ~/.local/state/chancery)")
-	executeFlag(f, &r.execute)
-}
-
-func (e Env) groupsReset() *cobra.Command {
+func groupsReset(f *pflag.FlagSet) command {
 	var reset kafkaadmin.Reset
-	var flags resetFlags
-	var share bool
-	return e.build(command{
+	positionFlag(f, &reset.To, "to", "the `POSITION` to read from next")
+	f.Int64Var(&reset.Shift, "shift", 0, "move the committed offsets by `N`, backwards if negative")
+	selectionsFlag(f, &reset.Topics, "only `TOPIC[:PARTITIONS]`, instead of all the group's topics")
+	share := f.Bool("share", false, "if the group does not exist, create it as a share group")
+	save := saveFlag(f)
+	return command{
 		use: "reset GROUP... (--to POSITION | --shift N)", short: "Move the offsets of groups, after a preview",
 		long: "The preview shows how many offsets would be read again or skipped, and names the members that must stop first.\n" +
 			"With --topic, a group that does not exist is created. " + patternHelp + "\n\n" + positionHelp,
@@ -42,19 +38,12 @@ func (e Env) groupsReset() *cobra.Command {
 			"groups reset billing --to -1h", "groups reset billing --to -1h --save before.json --execute",
 			"groups reset billing --topic orders:3 --shift 1 --execute",
 		},
-		destructive: true, complete: groupNames,
-		flags: func(f *pflag.FlagSet) {
-			positionFlag(f, &reset.To, "to", "the `POSITION` to read from next")
-			f.Int64Var(&reset.Shift, "shift", 0, "move the committed offsets by `N`, backwards if negative")
-			selectionsFlag(f, &reset.Topics, "only `TOPIC[:PARTITIONS]`, instead of all the group's topics")
-			f.BoolVar(&share, "share", false, "if the group does not exist, create it as a share group")
-			flags.add(f)
-		},
+		destructive: true, previews: true, complete: groupNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			if s.cmd.Flags().Changed("to") == (reset.Shift != 0) {
 				return usagef("want either --to POSITION or a --shift other than 0")
 			}
-			if share {
+			if *share {
 				reset.Type = kafkaadmin.ShareGroup
 			}
 			f, err := s.findGroups(ctx, args...)
@@ -71,24 +60,20 @@ func (e Env) groupsReset() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return flags.apply(ctx, s, f, plans...)
+			return s.applyResets(ctx, *save, f, plans...)
 		},
-	})
+	}
 }
 
-func (e Env) groupsCopy() *cobra.Command {
-	var flags resetFlags
+func groupsCopy(f *pflag.FlagSet) command {
 	var topics []kafkaadmin.Selection
-	var share bool
-	return e.build(command{
+	selectionsFlag(f, &topics, "only `TOPIC[:PARTITIONS]`, instead of all the group's topics")
+	share := f.Bool("share", false, "if TO-GROUP does not exist, create it as a share group (default: like FROM-GROUP)")
+	save := saveFlag(f)
+	return command{
 		use: "copy FROM-GROUP TO-GROUP", short: "Give a group the offsets of another, after a preview",
 		long:     "TO-GROUP is created if it does not exist, and must have no members. Its offsets in other partitions stay.",
-		examples: []string{"groups copy billing billing-v2", "groups copy billing billing-v2 --topic 'orders.*' --execute"}, destructive: true, complete: groupNames,
-		flags: func(f *pflag.FlagSet) {
-			selectionsFlag(f, &topics, "only `TOPIC[:PARTITIONS]`, instead of all the group's topics")
-			f.BoolVar(&share, "share", false, "if TO-GROUP does not exist, create it as a share group (default: like FROM-GROUP)")
-			flags.add(f)
-		},
+		examples: []string{"groups copy billing billing-v2", "groups copy billing billing-v2 --topic 'orders.*' --execute"}, destructive: true, previews: true, complete: groupNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			if args[0] == args[1] {
 				return usagef("both groups are %q", args[0])
@@ -98,7 +83,7 @@ func (e Env) groupsCopy() *cobra.Command {
 				return err
 			}
 			saved := kafkaadmin.SavedOffsets{Group: args[1], Type: kafkaadmin.ClassicGroup}
-			if share || from.Type == kafkaadmin.ShareGroup && !s.cmd.Flags().Changed("share") {
+			if *share || from.Type == kafkaadmin.ShareGroup && !s.cmd.Flags().Changed("share") {
 				saved.Type = kafkaadmin.ShareGroup
 			}
 			if saved.Offsets, err = committedOffsets(from, topics); err != nil {
@@ -111,9 +96,9 @@ func (e Env) groupsCopy() *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return flags.apply(ctx, s, found{}, plan)
+			return s.applyResets(ctx, *save, found{}, plan)
 		},
-	})
+	}
 }
 
 // committedOffsets returns a group's offsets in the selected partitions, or in all.
@@ -139,29 +124,24 @@ func committedOffsets(g kafkaadmin.Group, selections []kafkaadmin.Selection) (of
 	return offsets, nil
 }
 
-func (e Env) groupsRestore() *cobra.Command {
-	var flags resetFlags
-	var group string
-	var anyCluster bool
-	return e.build(command{
-		use: "restore FILE", short: "Give groups the offsets in a file, after a preview", destructive: true,
+func groupsRestore(f *pflag.FlagSet) command {
+	group := f.StringP("group", "g", "", "give the offsets to `GROUP`, instead of the one in the file")
+	anyCluster := f.Bool("any-cluster", false, "accept offsets that were saved in another cluster")
+	save := saveFlag(f)
+	return command{
+		use: "restore FILE", short: "Give groups the offsets in a file, after a preview", destructive: true, previews: true,
 		long: "FILE is what a reset saved, or CSV as from 'kafka-consumer-groups.sh --reset-offsets --export'. Its lines are\n" +
 			"GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for the group that --group names.",
 		examples: []string{"groups restore before.json --execute", "groups restore offsets.csv --group billing --execute"},
-		flags: func(f *pflag.FlagSet) {
-			f.StringVarP(&group, "group", "g", "", "give the offsets to `GROUP`, instead of the one in the file")
-			f.BoolVar(&anyCluster, "any-cluster", false, "accept offsets that were saved in another cluster")
-			flags.add(f)
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
-			groups, err := s.readOffsets(ctx, args[0], anyCluster)
+			groups, err := s.readOffsets(ctx, args[0], *anyCluster)
 			switch named := s.cmd.Flags().Changed("group"); {
 			case err != nil:
 				return err
 			case named && len(groups) > 1:
 				return usagef("%s has the offsets of %d groups, so --group cannot name one for them", args[0], len(groups))
 			case named:
-				groups[0].Group = group
+				groups[0].Group = *group
 			case groups[0].Group == "":
 				return usagef("%s names no group: add --group GROUP", args[0])
 			}
@@ -172,9 +152,9 @@ func (e Env) groupsRestore() *cobra.Command {
 					return err
 				}
 			}
-			return flags.apply(ctx, s, found{several: len(plans) > 1}, plans...)
+			return s.applyResets(ctx, *save, found{several: len(plans) > 1}, plans...)
 		},
-	})
+	}
 }
 
 // readOffsets returns the offsets of at least one group.
@@ -213,9 +193,9 @@ func (s *session) skipDeletedTopics(ctx context.Context, saved *kafkaadmin.Saved
 
 // saveOld returns the file with the way back, if there is one. Only a file that the user named must be written: containers often
 // have no writable home.
-func (r *resetFlags) saveOld(ctx context.Context, s *session, plan kafkaadmin.ResetPlan) (string, error) {
-	replaces := r.execute && slices.ContainsFunc(plan.Changes, func(c kafkaadmin.OffsetChange) bool { return c.Old != nil })
-	if r.save == "" && !replaces {
+func (s *session) saveOld(ctx context.Context, file string, plan kafkaadmin.ResetPlan) (string, error) {
+	replaces := s.execute && slices.ContainsFunc(plan.Changes, func(c kafkaadmin.OffsetChange) bool { return c.Old != nil })
+	if file == "" && !replaces {
 		return "", nil
 	}
 	cluster, err := s.admin.Cluster(ctx)
@@ -223,8 +203,8 @@ func (r *resetFlags) saveOld(ctx context.Context, s *session, plan kafkaadmin.Re
 		return "", err
 	}
 	old := savedFile{cluster.ID, plan.Saved()}
-	if r.save != "" {
-		return r.save, saveJSON(r.save, old)
+	if file != "" {
+		return file, saveJSON(file, old)
 	}
 	path, err := s.saveState("offsets", old)
 	if err != nil {
@@ -241,24 +221,24 @@ type resetOutcome struct {
 	kafkaadmin.ResetPlan
 }
 
-// apply changes no group if one of them is in use, and stops at the first failure.
-func (r *resetFlags) apply(ctx context.Context, s *session, f found, plans ...kafkaadmin.ResetPlan) error {
-	if r.save != "" && len(plans) > 1 {
+// applyResets changes no group if one of them is in use, and stops at the first failure.
+func (s *session) applyResets(ctx context.Context, file string, f found, plans ...kafkaadmin.ResetPlan) error {
+	if file != "" && len(plans) > 1 {
 		return usagef("--save takes the offsets of one group, and these are %d; without it, each gets a file", len(plans))
 	}
 	blocked := errors.Join(mapped(plans, kafkaadmin.ResetPlan.Blocked)...)
-	if blocked != nil && r.execute {
+	if blocked != nil && s.execute {
 		return blocked
 	}
 	var outcomes []resetOutcome
 	var undo []string
 	var failure error
 	for i, plan := range plans {
-		saved, err := r.saveOld(ctx, s, plan)
+		saved, err := s.saveOld(ctx, file, plan)
 		if err != nil && i == 0 {
 			return fmt.Errorf("nothing was changed: %w", err)
 		}
-		if err == nil && r.execute {
+		if err == nil && s.execute {
 			if saved != "" { // also after a failure, which may have changed some partitions
 				undo = append(undo, s.suggest("chancery groups restore "+shellWord(saved)+" --execute"))
 			}
@@ -270,12 +250,12 @@ func (r *resetFlags) apply(ctx context.Context, s *session, f found, plans ...ka
 			}
 			break
 		}
-		outcomes = append(outcomes, resetOutcome{r.execute, saved, plan})
+		outcomes = append(outcomes, resetOutcome{s.execute, saved, plan})
 	}
 	if len(outcomes) > 0 {
 		failure = errors.Join(failure, s.printResets(f, outcomes))
 		s.warn(blocked)
-		s.previewNote(r.execute)
+		s.previewNote(s.execute)
 	}
 	for _, line := range undo {
 		s.note("To undo: %s", line)

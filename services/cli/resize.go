@@ -15,18 +15,15 @@ import (
 // resizeMark tells the marks of this command from those that an operator has set, which it leaves alone.
 const resizeMark = "resize"
 
-func (e Env) nodesResize() *cobra.Command {
-	var nextHost string
+func nodesResize(f *pflag.FlagSet) command {
 	// drains is set once the cluster has said that there are nodes to drain.
 	var drains bool
-	c := e.moveCommand(command{
+	nextHost := f.String("next-host", "", "succeed without the cluster's answer if this `NAME`, that of node COUNT, does not exist")
+	spec := moveCommand(f, command{
 		use: "resize COUNT", short: "Drain the nodes whose ids are COUNT or higher, after a preview",
 		long: "This is for nodes that are numbered from 0, as in the Helm chart, whose Job runs it. Nodes below COUNT that an earlier\n" +
 			"resize has marked as leaving stay.",
 		examples: []string{"nodes resize 3 --execute"},
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&nextHost, "next-host", "", "succeed without the cluster's answer if this `NAME`, that of node COUNT, does not exist")
-		},
 	}, func(ctx context.Context, s *session, args []string) (movePlan, error) {
 		n, err := strconv.ParseInt(args[0], 10, 32)
 		if err != nil || n < 1 {
@@ -38,17 +35,19 @@ func (e Env) nodesResize() *cobra.Command {
 		}
 		return s.planChange(ctx, change)
 	})
-	run := c.RunE
-	c.RunE = func(c *cobra.Command, args []string) error {
-		err := run(c, args)
-		// A release that removes no node must get through to a cluster that is down, since it may be what repairs it.
-		if _, failed := errors.AsType[Failure](err); failed && !drains && nextHost != "" && !mayExist(c.Context(), nextHost) {
-			c.PrintErrf("warning: %v\nNo node has to be drained, because there is no host %s.\n", err, nextHost)
-			return nil
+	spec.adjust = func(c *cobra.Command) {
+		run := c.RunE
+		c.RunE = func(c *cobra.Command, args []string) error {
+			err := run(c, args)
+			// A release that removes no node must get through to a cluster that is down, since it may be what repairs it.
+			if _, failed := errors.AsType[Failure](err); failed && !drains && *nextHost != "" && !mayExist(c.Context(), *nextHost) {
+				c.PrintErrf("warning: %v\nNo node has to be drained, because there is no host %s.\n", err, *nextHost)
+				return nil
+			}
+			return err
 		}
-		return err
 	}
-	return c
+	return spec
 }
 
 func (s *session) resizeChange(ctx context.Context, count int32) (balance.Change, error) {

@@ -7,12 +7,13 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/docs"
 )
 
-func (e Env) runbook() *cobra.Command {
-	c := e.build(command{
+func runbookCommand(*pflag.FlagSet) command {
+	return command{
 		use: "runbook [NAME]", short: "Print a runbook or another page of the manual, or list them",
 		long: "The pages are part of this binary. NAME may also be the name of an alert or of a finding of diagnose,\n" +
 			"or the path that an alert, a finding, a log line or another page cites.",
@@ -39,11 +40,12 @@ func (e Env) runbook() *cobra.Command {
 			_, err := io.WriteString(s.cmd.OutOrStdout(), page.Markdown)
 			return err
 		},
-	})
-	c.Aliases, c.SuggestFor = []string{"runbooks"}, []string{"docs", "manual"}
-	c.ValidArgsFunction = func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
-		names := mapped(docs.Pages(), func(p docs.Page) string { return p.Name })
-		return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, typed) }), cobra.ShellCompDirectiveNoFileComp
+		adjust: func(c *cobra.Command) {
+			c.Aliases, c.SuggestFor = []string{"runbooks"}, []string{"docs", "manual"}
+			c.ValidArgsFunction = func(_ *cobra.Command, _ []string, typed string) ([]string, cobra.ShellCompDirective) {
+				names := mapped(docs.Pages(), func(p docs.Page) string { return p.Name })
+				return slices.DeleteFunc(names, func(name string) bool { return !strings.HasPrefix(name, typed) }), cobra.ShellCompDirectiveNoFileComp
+			}
+		},
 	}
-	return c
 }

@@ -10,7 +10,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -37,39 +36,31 @@ func (s *session) registry(ctx context.Context, address string) (*browse.Registr
 	return nil, nil
 }
 
-func (e Env) schemas() *cobra.Command {
-	return noun("schemas", "List, register, compare and import the schemas of a registry",
-		e.schemasList(), e.schemasShow(), e.schemasRegister(), e.schemasCheck(), e.schemasCompare(), e.schemasSetLevel(), e.schemasImport())
-}
-
 type registryRun func(ctx context.Context, s *session, r *browse.Registry, args []string) error
 
-func (e Env) buildSchemas(spec command, run registryRun) *cobra.Command {
-	var address string
-	spec.addFlags(func(f *pflag.FlagSet) {
-		f.StringVar(&address, "schema-registry", "", registryFlagHelp)
-	})
+func schemasCommand(f *pflag.FlagSet, spec command, run registryRun) command {
+	address := f.String("schema-registry", "", registryFlagHelp)
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		// An unset shell variable must select neither another registry nor the whole of it.
-		if s.cmd.Flags().Changed("schema-registry") && address == "" || slices.Contains(args, "") {
+		if s.cmd.Flags().Changed("schema-registry") && *address == "" || slices.Contains(args, "") {
 			return usagef("--schema-registry or an argument is empty")
 		}
-		registry, err := s.registry(ctx, address)
+		registry, err := s.registry(ctx, *address)
 		if err != nil || registry == nil {
 			return cmp.Or(err, errors.New("the cluster names no schema registry for this listener: "+
 				"see schema.registry.listeners and schema.registry.listener.names on its gateways, or add --schema-registry URL"))
 		}
 		return run(ctx, s, registry, args)
 	}
-	return e.build(spec)
+	return spec
 }
 
 func versionRow(v browse.Version) row { return row{v.Subject, v.Version, v.ID, string(v.Format)} }
 
 const versionHeader = "SUBJECT VERSION ID FORMAT"
 
-func (e Env) schemasList() *cobra.Command {
-	return e.buildSchemas(command{
+func schemasList(f *pflag.FlagSet) command {
+	return schemasCommand(f, command{
 		use: "list [PATTERN...]", short: "List the subjects with their latest versions", examples: []string{"schemas list 'orders-*'"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, patterns []string) error {
 		all, err := r.Subjects(ctx)
@@ -84,8 +75,8 @@ func (s *session) printLines(lines []string) error {
 	return err
 }
 
-func (e Env) schemasShow() *cobra.Command {
-	return e.buildSchemas(command{
+func schemasShow(f *pflag.FlagSet) command {
+	return schemasCommand(f, command{
 		use: "show SUBJECT", short: "Show the latest schema of a subject, or that of SUBJECT@VERSION",
 		examples: []string{"schemas show orders-value", "schemas show orders-value@1 > order.avsc"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
@@ -146,10 +137,11 @@ func (d *draftFlags) check(ctx context.Context, s *session, r *browse.Registry, 
 	return draft, found, err
 }
 
-func (e Env) schemasRegister() *cobra.Command {
+func schemasRegister(f *pflag.FlagSet) command {
 	var d draftFlags
-	return e.buildSchemas(command{
-		use: "register SUBJECT FILE", short: "Add a schema to a subject, unless it is there or is not compatible", flags: d.add, risky: true,
+	d.add(f)
+	return schemasCommand(f, command{
+		use: "register SUBJECT FILE", short: "Add a schema to a subject, unless it is there or is not compatible", risky: true,
 		examples: []string{"schemas register orders-value order.avsc", "schemas register orders-value order.proto --reference money.proto=money"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
 		draft, found, err := d.check(ctx, s, r, args)
@@ -174,10 +166,11 @@ func (s *session) noteNewSubject(ctx context.Context, r *browse.Registry, subjec
 	}
 }
 
-func (e Env) schemasCheck() *cobra.Command {
+func schemasCheck(f *pflag.FlagSet) command {
 	var d draftFlags
-	return e.buildSchemas(command{
-		use: "check SUBJECT FILE", short: "Explain why a schema is not compatible with a subject; the exit code is then 3", flags: d.add,
+	d.add(f)
+	return schemasCommand(f, command{
+		use: "check SUBJECT FILE", short: "Explain why a schema is not compatible with a subject; the exit code is then 3",
 		examples: []string{"schemas check orders-value order.avsc"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
 		_, found, err := d.check(ctx, s, r, args)
@@ -192,8 +185,8 @@ func (e Env) schemasCheck() *cobra.Command {
 	})
 }
 
-func (e Env) schemasCompare() *cobra.Command {
-	return e.buildSchemas(command{
+func schemasCompare(f *pflag.FlagSet) command {
+	return schemasCommand(f, command{
 		use: "compare FROM TO", short: "Show what differs between two schemas, and whether each can read the other",
 		long: "Each is SUBJECT@VERSION, or a SUBJECT for its latest version.", examples: []string{"schemas compare orders-value@1 orders-value"},
 		formats: []string{formatTable, formatJSON, formatYAML},
@@ -223,8 +216,8 @@ func (e Env) schemasCompare() *cobra.Command {
 	})
 }
 
-func (e Env) schemasSetLevel() *cobra.Command {
-	return e.buildSchemas(command{
+func schemasSetLevel(f *pflag.FlagSet) command {
+	return schemasCommand(f, command{
 		use: "set-level SUBJECT LEVEL", short: "Set how compatible a subject's new versions must be", risky: true,
 		long: "LEVEL is " + oneOf(browse.Levels()) + ".", examples: []string{"schemas set-level orders-value FULL"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
@@ -240,17 +233,14 @@ func (e Env) schemasSetLevel() *cobra.Command {
 	})
 }
 
-func (e Env) schemasImport() *cobra.Command {
+func schemasImport(f *pflag.FlagSet) command {
 	var from connect.Context
-	var execute bool
-	return e.buildSchemas(command{
+	f.StringVar(&from.CommandConfig, "from-config", "", "a properties `FILE` with the login and certificates for the other registry")
+	return schemasCommand(f, command{
 		use: "import URL", short: "Copy another registry's schemas with their ids, versions and configs, after a preview",
 		long:     "Nobody else can register meanwhile, and after a failure until it is run again. It copies only what is missing.",
 		examples: []string{"schemas import https://registry.example.com --from-config old.properties --execute"}, unbounded: true, risky: true,
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&from.CommandConfig, "from-config", "", "a properties `FILE` with the login and certificates for the other registry")
-			executeFlag(f, &execute)
-		},
+		previews: true,
 	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
 		properties, err := from.Load()
 		if err != nil {
@@ -264,7 +254,7 @@ func (e Env) schemasImport() *cobra.Command {
 		if err != nil {
 			return err
 		}
-		if execute {
+		if s.execute {
 			bar := s.progress()
 			err = browse.Import(ctx, steps, func(done int) {
 				bar.update(time.Now(), int64(len(steps)-done), fmt.Sprintf("%d of %s made", done, count(len(steps), "change")))
@@ -273,13 +263,13 @@ func (e Env) schemasImport() *cobra.Command {
 				err = errors.Join(err, errors.New("the import is not complete; running it again goes on from there"))
 			}
 		}
-		err = errors.Join(err, s.print(change[browse.ImportStep]{execute, steps}, tableOf(steps, "ACTION SUBJECT DETAIL DONE", func(i browse.ImportStep) row {
+		err = errors.Join(err, s.print(change[browse.ImportStep]{s.execute, steps}, tableOf(steps, "ACTION SUBJECT DETAIL DONE", func(i browse.ImportStep) row {
 			return row{i.Action, i.Subject, i.Detail, i.Done}
 		})))
 		if len(steps) == 0 {
 			s.note("The registry has all versions of the source, and the configs of their subjects.")
 		} else {
-			s.previewNote(execute)
+			s.previewNote(s.execute)
 		}
 		return err
 	})

@@ -20,15 +20,21 @@ import (
 
 const defaultTimeout = 30 * time.Second
 
+// definition declares the flags of a command, and describes it.
+type definition func(*pflag.FlagSet) command
+
 // command describes a command. Its arguments are checked against use.
 type command struct {
 	use, short, long string
+	aliases          []string
 	// examples are command lines without the leading "chancery", unless they contain it.
 	examples []string
 	// formats replaces the usual choices of -o; the first is the default.
 	formats []string
 	// required are the flags that must be given.
 	required []string
+	// exclusive has flags of which the first cannot be combined with the others.
+	exclusive []string
 	// complete suggests the next argument.
 	complete completer
 	// unbounded commands apply --timeout to their steps themselves, with session.step.
@@ -39,24 +45,18 @@ type command struct {
 	asksItself bool
 	// cost finds out what run would destroy. It is shown first, so also before a prompt.
 	cost func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error)
-	// patterns commands change what is named at once, and what a pattern matches only with --execute.
-	patterns bool
+	// previews commands change nothing without --execute. patterns commands need it only for what a pattern matches.
+	previews, patterns bool
+	// adminPort commands can also use the gateways' admin ports.
+	adminPort bool
 	// local commands have no connection flags and no client.
 	local bool
-	flags func(f *pflag.FlagSet)
-	run   func(ctx context.Context, s *session, args []string) error
+	// adjust sets what only cobra knows.
+	adjust func(*cobra.Command)
+	run    runner
 }
 
-// addFlags puts more flags after the command's own.
-func (c *command) addFlags(more func(*pflag.FlagSet)) {
-	own := c.flags
-	c.flags = func(f *pflag.FlagSet) {
-		if own != nil {
-			own(f)
-		}
-		more(f)
-	}
-}
+type runner func(ctx context.Context, s *session, args []string) error
 
 // session is one run of a command. Its client connects on first use.
 type session struct {
@@ -65,7 +65,8 @@ type session struct {
 	flags                          connect.Context
 	contextName, confirmed, format string
 	timeout                        time.Duration
-	executePatterns                bool
+	execute                        bool
+	port                           adminPort
 
 	target      connect.Target
 	reach       *reach
@@ -74,21 +75,30 @@ type session struct {
 	tenantNames *kafkaadmin.TenantNames
 }
 
-func (e Env) build(spec command) *cobra.Command {
-	c := &cobra.Command{Use: spec.use, Short: spec.short, Long: strings.TrimSpace(spec.short + ".\n\n" + spec.long), Args: argsFromUse}
+func (e Env) build(define definition) *cobra.Command {
+	c := &cobra.Command{Args: argsFromUse}
+	s, f := &session{Env: e, cmd: c, timeout: defaultTimeout}, c.Flags()
+	f.SortFlags = false
+	spec := define(f)
+	c.Use, c.Short, c.Long, c.Aliases = spec.use, spec.short, strings.TrimSpace(spec.short+".\n\n"+spec.long), spec.aliases
+	if c.Name() == "list" {
+		c.Aliases = []string{"ls"}
+	}
 	for _, example := range spec.examples {
 		if !strings.Contains(example, "chancery ") {
 			example = "chancery " + example
 		}
 		c.Example = strings.TrimPrefix(c.Example+"\n  "+example, "\n")
 	}
-	s, f := &session{Env: e, cmd: c, timeout: defaultTimeout}, c.Flags()
-	f.SortFlags = false
-	if spec.flags != nil {
-		spec.flags(f)
+	if spec.adminPort {
+		s.port.add(c)
+		spec.run = choosingPort(spec.run)
+	}
+	if spec.previews {
+		f.BoolVar(&s.execute, "execute", false, "make the change, instead of showing a preview")
 	}
 	if spec.patterns {
-		f.BoolVar(&s.executePatterns, "execute", false, "change what a pattern with * or ? matches, instead of showing a preview")
+		f.BoolVar(&s.execute, "execute", false, "change what a pattern with * or ? matches, instead of showing a preview")
 	}
 	if spec.destructive || spec.risky || spec.asksItself {
 		f.StringVar(&s.confirmed, "confirm", "", "the `NAME` of a protected context, in place of the prompt")
@@ -112,7 +122,10 @@ func (e Env) build(spec command) *cobra.Command {
 	s.addCompletions(spec.complete)
 	c.SetUsageFunc(writeUsage)
 	c.SetFlagErrorFunc(explainFlagError)
-	c.RunE = func(c *cobra.Command, args []string) error { return Failed(s.execute(c.Context(), spec, args)) }
+	c.RunE = func(c *cobra.Command, args []string) error { return Failed(s.run(c.Context(), spec, args)) }
+	if spec.adjust != nil {
+		spec.adjust(c)
+	}
 	return c
 }
 
@@ -123,17 +136,17 @@ func connectionFlags(f *pflag.FlagSet, c *connect.Context) {
 	pairsFlag(f, c.Properties, "property", "X", "a client property as `KEY=VALUE`")
 }
 
-func (s *session) execute(ctx context.Context, spec command, args []string) error {
+func (s *session) run(ctx context.Context, spec command, args []string) error {
 	if s.timeout <= 0 {
 		return usagef("--timeout %v: want a positive duration, such as 30s", s.timeout)
 	}
 	// An unset shell variable must not select another cluster or all of one, or drop the way back.
-	for _, name := range []string{"bootstrap-server", "command-config", "context", "save", "tenant", "group", "queue", "owner"} {
+	for _, name := range []string{"bootstrap-server", "command-config", "context", "save", "tenant", "group", "queue", "owner", "link"} {
 		if f := s.cmd.Flags().Lookup(name); !spec.local && f != nil && f.Changed && f.Value.Type() == "string" && f.Value.String() == "" {
 			return usagef("--%s is empty", name)
 		}
 	}
-	if err := s.require(spec.required...); err != nil {
+	if err := cmp.Or(s.require(spec.required...), s.exclusive(spec.exclusive...)); err != nil {
 		return err
 	}
 	ctx, cancel := context.WithCancel(ctx)

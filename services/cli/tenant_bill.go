@@ -10,22 +10,18 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-func (e Env) tenantsUsage() *cobra.Command {
-	var p adminPort
-	return e.buildWith(&p, command{
+func tenantsUsage(*pflag.FlagSet) command {
+	return command{
 		use: "usage [NAME]", short: "Show each limit with its use", examples: []string{"tenants usage acme"}, complete: tenantNames,
+		adminPort: true,
 		run: func(ctx context.Context, s *session, args []string) error {
-			rows, err := tenantRows(ctx, s, &p, report.TenantUsage, report.UsagePath, report.Query{TenantName: cmp.Or(args...)})
-			if p.json && err == nil {
-				return s.printLine(rows)
-			}
+			rows, err := portRows(ctx, s, report.TenantUsage, report.UsagePath, report.Query{TenantName: cmp.Or(args...)})
 			return list(s, "tenants", rows, err, "TENANT KEY USED LIMIT USE | UNIT DEFAULT", func(u report.Usage) row {
 				if u.Limit == 0 {
 					return row{u.Tenant, u.Key, u.Used, "none", nil, u.Unit, nil}
@@ -33,7 +29,7 @@ func (e Env) tenantsUsage() *cobra.Command {
 				return row{u.Tenant, u.Key, u.Used, u.Limit, fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit))), u.Unit, u.Default}
 			})
 		},
-	})
+	}
 }
 
 const billColumns = "day tenant prefix bytes_in bytes_out cold_read_bytes requests stored_local_bytes stored_remote_bytes"
@@ -59,42 +55,34 @@ func billLayout(zones bool) (columns string, cells func(report.BillLine) row) {
 	}
 }
 
-func (e Env) tenantsBill() *cobra.Command {
-	var p adminPort
+func tenantsBill(f *pflag.FlagSet) command {
 	var q report.Query
-	var asCSV, zones bool
-	return e.buildWith(&p, command{
+	f.StringVar(&q.From, "from", "", "first `DAY`, as YYYY-MM-DD in UTC")
+	f.StringVar(&q.To, "to", "", "last `DAY`")
+	asCSV := f.Bool("csv", false, "print CSV")
+	zones := f.Bool("zones", false, "add the bytes between zones, in all and by purpose")
+	return command{
 		use: "bill [NAME]", short: "Show traffic and stored bytes by day", examples: []string{"tenants bill acme --from 2026-01-01 --csv"}, complete: tenantNames,
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&q.From, "from", "", "first `DAY`, as YYYY-MM-DD in UTC")
-			f.StringVar(&q.To, "to", "", "last `DAY`")
-			f.BoolVar(&asCSV, "csv", false, "print CSV")
-			f.BoolVar(&zones, "zones", false, "add the bytes between zones, in all and by purpose")
-		},
+		adminPort: true, exclusive: []string{"csv", "json", "output"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			if err := q.CheckDays(); err != nil {
 				return usagef("%s", errcode.Text(err))
 			}
-			if err := s.exclusive("csv", "json", "output"); err != nil {
-				return err
-			}
 			q.TenantName = cmp.Or(args...)
-			lines, err := tenantRows(ctx, s, &p, report.Bill, report.BillPath, q)
+			lines, err := portRows(ctx, s, report.Bill, report.BillPath, q)
 			switch {
 			case err != nil:
 				return err
-			case p.json:
-				return s.printLine(lines)
 			case asCSV:
-				return writeBillCSV(s.cmd.OutOrStdout(), lines, zones)
+				return writeBillCSV(s.cmd.OutOrStdout(), lines, *zones)
 			}
-			if !zones && slices.ContainsFunc(lines, func(l report.BillLine) bool { return l.CrossZoneBytes.Total() > 0 }) {
+			if !*zones && !s.port.json && slices.ContainsFunc(lines, func(l report.BillLine) bool { return l.CrossZoneBytes.Total() > 0 }) {
 				s.say("Records went between zones; --zones shows how many bytes.")
 			}
-			columns, cells := billLayout(zones)
+			columns, cells := billLayout(*zones)
 			return list(s, "usage on these days", lines, nil, strings.ToUpper(strings.ReplaceAll(columns, "_", "-")), cells)
 		},
-	})
+	}
 }
 
 func writeBillCSV(out io.Writer, lines []report.BillLine, zones bool) error {

@@ -32,8 +32,8 @@ func quotaRate(v float64) string {
 	return strconv.FormatFloat(v, 'g', 4, 64)
 }
 
-func (p *adminPort) throttles(ctx context.Context, s *session, user, clientID *string) ([]report.Throttle, error) {
-	if !p.used() {
+func (s *session) throttles(ctx context.Context, user, clientID *string) ([]report.Throttle, error) {
+	if !s.port.used() {
 		return reportRows(ctx, s, report.Throttles, report.Query{User: *cmp.Or(user, new("")), ClientID: *cmp.Or(clientID, new(""))})
 	}
 	q := url.Values{}
@@ -42,24 +42,23 @@ func (p *adminPort) throttles(ctx context.Context, s *session, user, clientID *s
 			q.Set(key, *value)
 		}
 	}
-	answers, err := askEach[[]report.AdminThrottle](ctx, p, report.ThrottlesPath, q)
+	answers, err := askEach[[]report.AdminThrottle](ctx, &s.port, report.ThrottlesPath, q)
 	rows := mapped(slices.Concat(answers...), func(t report.AdminThrottle) report.Throttle { return report.Throttle(t) })
 	clientquota.MergeThrottles(rows)
 	return rows, err
 }
 
-func (e Env) quotasStatus() *cobra.Command {
-	var p adminPort
+func quotasStatus(f *pflag.FlagSet) command {
 	var user, clientID *string
-	return e.buildWith(&p, command{
+	clientFlags(f, &user, &clientID)
+	return command{
 		use: "status", short: "Show which quotas apply to clients, their rates, and how long they are throttled",
 		long:     "Without DescribeConfigs on the cluster, you see the quotas that apply to you.",
-		examples: []string{"quotas status", "quotas status --user alice --client-id importer"},
-		flags:    func(f *pflag.FlagSet) { clientFlags(f, &user, &clientID) },
+		examples: []string{"quotas status", "quotas status --user alice --client-id importer"}, adminPort: true,
 		run: func(ctx context.Context, s *session, _ []string) error {
-			rows, err := p.throttles(ctx, s, user, clientID)
-			if p.json && (err == nil || len(rows) > 0) {
-				return errors.Join(err, s.printLine(mapped(rows, func(t report.Throttle) report.AdminThrottle { return report.AdminThrottle(t) })))
+			rows, err := s.throttles(ctx, user, clientID)
+			if s.port.json && (err == nil || len(rows) > 0) {
+				return errors.Join(err, s.print(mapped(rows, func(t report.Throttle) report.AdminThrottle { return report.AdminThrottle(t) })))
 			}
 			if s.format == formatName {
 				return list(s, "", rows, err, "CLIENTS", func(t report.Throttle) row { return row{t.Clients} })
@@ -67,7 +66,7 @@ func (e Env) quotasStatus() *cobra.Command {
 			const header = "GATEWAY CLIENTS QUOTA SET-ON LIMIT RATE CLUSTER-RATE CONNECTIONS LAST-THROTTLE TOTAL-WAIT | SCOPE"
 			return list(s, "quota applies to a matching client that is connected or was throttled in the last hour", rows, err, header, throttleCells)
 		},
-	})
+	}
 }
 
 func throttleCells(t report.Throttle) row {
@@ -82,58 +81,56 @@ func throttleCells(t report.Throttle) row {
 }
 
 // histories fails unless every gateway answers: a verdict without some would look harmless.
-func (p *adminPort) histories(ctx context.Context, s *session, proposal *report.Proposal) ([]report.History, error) {
+func (s *session) histories(ctx context.Context, proposal *report.Proposal) ([]report.History, error) {
 	stored, err := clientquota.Propose(proposal, "")
 	if err != nil {
 		return nil, usagef("%s", errcode.Text(err))
 	}
-	if !p.used() {
+	if !s.port.used() {
 		result, err := report.QuotaHistory.Get(ctx, s.client, report.Query{Proposal: proposal})
 		return result.Rows, errors.Join(append(mapped(result.Missing, errors.New), err)...)
 	}
 	encoded, _ := json.Marshal(stored) // Its value is finite.
-	answers, err := askEach[report.AdminHistory](ctx, p, report.HistoryPath, url.Values{"proposal": {string(encoded)}})
+	answers, err := askEach[report.AdminHistory](ctx, &s.port, report.HistoryPath, url.Values{"proposal": {string(encoded)}})
 	return mapped(answers, func(h report.AdminHistory) report.History { return report.History(h) }), err
 }
 
-func (e Env) quotasDryRun() *cobra.Command {
-	var p adminPort
+func quotasDryRun(f *pflag.FlagSet) command {
 	var q report.Proposal
-	c := e.buildWith(&p, command{
+	clientFlags(f, &q.User, &q.ClientID)
+	f.BoolVar(&q.DefaultUser, "default-user", false, "the default for each user")
+	f.BoolVar(&q.DefaultClientID, "default-client-id", false, "the default for each client id")
+	return command{
 		use: "dry-run KEY=VALUE", short: "Show who would have been throttled by a quota in the last hour",
 		long:     "KEY is producer_byte_rate, consumer_byte_rate or request_percentage.",
-		examples: []string{"quotas dry-run --default-client-id producer_byte_rate=10MiB"},
-		flags: func(f *pflag.FlagSet) {
-			clientFlags(f, &q.User, &q.ClientID)
-			f.BoolVar(&q.DefaultUser, "default-user", false, "the default for each user")
-			f.BoolVar(&q.DefaultClientID, "default-client-id", false, "the default for each client id")
-		},
+		examples: []string{"quotas dry-run --default-client-id producer_byte_rate=10MiB"}, adminPort: true,
 		run: func(ctx context.Context, s *session, args []string) (err error) {
 			if q.Quota, q.Value, err = parseQuota(args[0]); err != nil {
 				return err
 			}
-			histories, err := p.histories(ctx, s, &q)
+			histories, err := s.histories(ctx, &q)
 			if err != nil {
 				return err
 			}
-			return p.printVerdict(s, clientquota.Judge(histories, q.Value))
+			return s.printVerdict(clientquota.Judge(histories, q.Value))
 		},
-	})
-	c.MarkFlagsMutuallyExclusive("user", "default-user")
-	c.MarkFlagsMutuallyExclusive("client-id", "default-client-id")
-	c.MarkFlagsOneRequired("user", "default-user", "client-id", "default-client-id")
-	return c
+		adjust: func(c *cobra.Command) {
+			c.MarkFlagsMutuallyExclusive("user", "default-user")
+			c.MarkFlagsMutuallyExclusive("client-id", "default-client-id")
+			c.MarkFlagsOneRequired("user", "default-user", "client-id", "default-client-id")
+		},
+	}
 }
 
-func (p *adminPort) printVerdict(s *session, v clientquota.Verdict) error {
-	if p.json {
+func (s *session) printVerdict(v clientquota.Verdict) error {
+	if s.port.json {
 		type untagged struct {
 			Clients, Gateway                  string
 			PeakRate, OverSeconds, LagSeconds float64
 			LastOver                          time.Time
 		}
 		throttled := mapped(v.Throttled, func(t clientquota.Throttled) untagged { return untagged(t) })
-		return s.printLine(map[string]any{"Since": v.Since, "Incomplete": v.Incomplete, "Covered": v.Covered, "Throttled": throttled})
+		return s.print(map[string]any{"Since": v.Since, "Incomplete": v.Incomplete, "Covered": v.Covered, "Throttled": throttled})
 	}
 	s.note("Groups of clients that this quota would have applied to since %s: %d", cell(v.Since), v.Covered)
 	if v.Incomplete {

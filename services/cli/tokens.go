@@ -6,16 +6,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/units"
 )
-
-func (e Env) tokens() *cobra.Command {
-	return noun("tokens", "Create, renew and expire delegation tokens", e.tokensList(), e.tokensCreate(), e.tokensRenew(), e.tokensExpire())
-}
 
 const tokenHeader = "TOKEN OWNER RENEWERS EXPIRES | ENDS ISSUED"
 
@@ -34,59 +29,53 @@ func periodFlag(f *pflag.FlagSet, period *time.Duration, name, usage string) {
 	})
 }
 
-func (e Env) tokensList() *cobra.Command {
-	return e.build(command{
+func tokensList(*pflag.FlagSet) command {
+	return command{
 		use: "list", short: "List the tokens that you may see, without their passwords", examples: []string{"tokens list"},
 		long: "A token can be renewed until ENDS.",
 		run: func(ctx context.Context, s *session, _ []string) error {
 			all, err := s.admin.Tokens(ctx)
 			return list(s, "tokens", all, err, tokenHeader, tokenRow)
 		},
-	})
+	}
 }
 
-func (e Env) tokensCreate() *cobra.Command {
-	var owner string
-	var renewers []string
+func tokensCreate(f *pflag.FlagSet) command {
 	var lifetime time.Duration
-	return e.build(command{
+	owner := f.String("owner", "", "the `PRINCIPAL` whose rights it has (default: you)")
+	renewers := f.StringArray("renewer", nil, "a `PRINCIPAL` that may renew and expire it beside the owner; repeatable")
+	periodFlag(f, &lifetime, "lifetime", "the `TIME` until it ends for good (default and most: delegation.token.max.lifetime.ms)")
+	return command{
 		use: "create", short: "Create a token, and show its password", risky: true,
 		long:     `A client logs in with SCRAM, the token as its user name, the password, and the JAAS option tokenauth="true".`,
 		examples: []string{"tokens create", "tokens create --owner batch --renewer scheduler --lifetime 2d -o json"},
-		flags: func(f *pflag.FlagSet) {
-			f.StringVar(&owner, "owner", "", "the `PRINCIPAL` whose rights it has (default: you)")
-			f.StringArrayVar(&renewers, "renewer", nil, "a `PRINCIPAL` that may renew and expire it beside the owner; repeatable")
-			periodFlag(f, &lifetime, "lifetime", "the `TIME` until it ends for good (default and most: delegation.token.max.lifetime.ms)")
-		},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			t, err := s.admin.CreateToken(ctx, owner, renewers, lifetime)
+			t, err := s.admin.CreateToken(ctx, *owner, *renewers, lifetime)
 			if err != nil {
 				return err
 			}
 			return s.print(t, fields(tokenHeader+" PASSWORD", append(tokenRow(t), t.Password)))
 		},
-	})
+	}
 }
 
-func (e Env) tokensRenew() *cobra.Command {
+func tokensRenew(f *pflag.FlagSet) command {
 	var period time.Duration
-	return e.build(command{
+	periodFlag(f, &period, "for", "the `TIME` from now (default and most: delegation.token.expiry.time.ms)")
+	return command{
 		use: "renew TOKEN...", short: "Set when tokens expire, within their lifetime", risky: true,
 		examples: []string{"tokens renew 4nTz8pX0Q7aVb1cKdE2fGw --for 12h"},
-		flags: func(f *pflag.FlagSet) {
-			periodFlag(f, &period, "for", "the `TIME` from now (default and most: delegation.token.expiry.time.ms)")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			renewed, err := forEach(ctx, found{names: args}, func(id string) (kafkaadmin.Token, error) {
 				return s.admin.SetTokenExpiry(ctx, id, period)
 			})
 			return list(s, "tokens", renewed, err, tokenHeader, tokenRow)
 		},
-	})
+	}
 }
 
-func (e Env) tokensExpire() *cobra.Command {
-	return e.build(command{
+func tokensExpire(*pflag.FlagSet) command {
+	return command{
 		use: "expire TOKEN...", short: "End tokens now", destructive: true, examples: []string{"tokens expire 4nTz8pX0Q7aVb1cKdE2fGw"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			expired, err := forEach(ctx, found{names: args}, func(id string) (string, error) {
@@ -95,5 +84,5 @@ func (e Env) tokensExpire() *cobra.Command {
 			})
 			return s.done("TOKEN", "expired", err, expired...)
 		},
-	})
+	}
 }

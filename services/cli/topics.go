@@ -6,18 +6,11 @@ import (
 	"errors"
 	"slices"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
-
-func (e Env) topics() *cobra.Command {
-	return noun("topics", "List, describe, create, copy and delete topics",
-		e.topicsList(), e.topicsDescribe(), e.topicsCreate(), e.topicsDelete(), e.topicsAddPartitions(), e.topicsSetReplicas(),
-		e.topicsTrim(), e.topicsCopy(), e.topicsVerify(), e.topicsRecopy(), e.topicsHot(), e.topicsCrossZone())
-}
 
 func topicName(t kafkaadmin.Topic) string { return t.Name }
 
@@ -66,27 +59,24 @@ func (s *session) measure(ctx context.Context, topics []kafkaadmin.Topic) {
 	}
 }
 
-func (e Env) topicsList() *cobra.Command {
-	var internal, unhealthy bool
+func topicsList(f *pflag.FlagSet) command {
 	by := "name"
-	return e.build(command{
+	internal := f.BoolP("internal", "i", false, "include internal topics")
+	unhealthy := f.Bool("unhealthy", false, "only topics with offline or under-replicated partitions, internal ones too")
+	choiceFlag(f, &by, "by", "", "sort by `KEY`", "name", "size", "records")
+	return command{
 		use: "list [PATTERN...]", short: "List topics with their size and health",
 		long: "In a pattern, * and ? are wildcards. RECORDS counts offsets, so it includes transaction markers and compacted records.\n" +
 			"SIZE is one copy, on the leaders' disks. For a tiered topic, the size in the remote tier follows: 16MiB+3.1GiB(remote).",
 		examples: []string{"topics list", "topics list 'orders.*' --by size", "topics list --unhealthy -o name"},
 		complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVarP(&internal, "internal", "i", false, "include internal topics")
-			f.BoolVar(&unhealthy, "unhealthy", false, "only topics with offline or under-replicated partitions, internal ones too")
-			choiceFlag(f, &by, "by", "", "sort by `KEY`", "name", "size", "records")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			topics, err := s.admin.Topics(ctx)
 			topics = slices.DeleteFunc(matching(topics, args, topicName), func(t kafkaadmin.Topic) bool {
-				if unhealthy {
+				if *unhealthy {
 					return t.Offline+t.UnderReplicated == 0
 				}
-				return t.Internal && !internal && !slices.Contains(args, t.Name)
+				return t.Internal && !*internal && !slices.Contains(args, t.Name)
 			})
 			if s.format != formatName || by != "name" {
 				s.measure(ctx, topics)
@@ -102,11 +92,11 @@ func (e Env) topicsList() *cobra.Command {
 			}
 			return list(s, "topics", topics, err, topicHeader, topicRow)
 		},
-	})
+	}
 }
 
-func (e Env) topicsDescribe() *cobra.Command {
-	return e.build(command{
+func topicsDescribe(*pflag.FlagSet) command {
+	return command{
 		use: "describe TOPIC...", short: "Show topics' partitions and the configs that differ from the default",
 		long:     patternHelp + " 'chancery groups list --topic TOPIC' shows who reads a topic.",
 		examples: []string{"topics describe orders", "topics describe 'orders.*' payments"}, complete: topicNames,
@@ -127,7 +117,7 @@ func (e Env) topicsDescribe() *cobra.Command {
 			described := mapped(topics, func(t kafkaadmin.Topic) describedTopic { return describedTopic{t, kafkaadmin.Changed(configs[t.Name])} })
 			return errors.Join(err, printEach(s, f, described, describedTopic.tables))
 		},
-	})
+	}
 }
 
 type describedTopic struct {
@@ -145,18 +135,16 @@ func (t describedTopic) tables() []table {
 	return []table{fields(topicHeader, topicRow(t.Topic)), tableOf(t.Configs, configHeader, configRow), partitions}
 }
 
-func (e Env) topicsCreate() *cobra.Command {
+func topicsCreate(f *pflag.FlagSet) command {
 	spec := kafkaadmin.TopicSpec{Configs: map[string]string{}}
-	return e.build(command{
+	f.Int32VarP(&spec.Partitions, "partitions", "p", 0, "`N` partitions (default: the cluster's num.partitions)")
+	f.Int16VarP(&spec.ReplicationFactor, "replication-factor", "r", 0, "`N` replicas (default: the cluster's default.replication.factor)")
+	pairsFlag(f, spec.Configs, "config", "c", "a topic config as `KEY=VALUE`")
+	f.BoolVar(&spec.IfNotExists, "if-not-exists", false, "skip topics that exist")
+	f.BoolVar(&spec.ValidateOnly, "dry-run", false, "only let the cluster check the request")
+	return command{
 		use: "create TOPIC...", short: "Create topics", risky: true,
 		examples: []string{"topics create orders -p 6", "topics create prices -r 3 -c cleanup.policy=compact --if-not-exists"},
-		flags: func(f *pflag.FlagSet) {
-			f.Int32VarP(&spec.Partitions, "partitions", "p", 0, "`N` partitions (default: the cluster's num.partitions)")
-			f.Int16VarP(&spec.ReplicationFactor, "replication-factor", "r", 0, "`N` replicas (default: the cluster's default.replication.factor)")
-			pairsFlag(f, spec.Configs, "config", "c", "a topic config as `KEY=VALUE`")
-			f.BoolVar(&spec.IfNotExists, "if-not-exists", false, "skip topics that exist")
-			f.BoolVar(&spec.ValidateOnly, "dry-run", false, "only let the cluster check the request")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			if given := s.cmd.Flags().Changed; given("partitions") && spec.Partitions == 0 || given("replication-factor") && spec.ReplicationFactor == 0 {
 				return usagef("a topic needs at least one partition and one replica")
@@ -166,7 +154,7 @@ func (e Env) topicsCreate() *cobra.Command {
 				return row{t.Name, t.PartitionCount, t.ReplicationFactor, unlessDryRun(spec.ValidateOnly, "created")}
 			})
 		},
-	})
+	}
 }
 
 func unlessDryRun(dryRun bool, status string) string {
@@ -176,25 +164,22 @@ func unlessDryRun(dryRun bool, status string) string {
 	return status
 }
 
-func (e Env) topicsDelete() *cobra.Command {
-	var ifExists, internal bool
-	return e.build(command{
+func topicsDelete(f *pflag.FlagSet) command {
+	ifExists := f.Bool("if-exists", false, "skip topics that do not exist")
+	internal := internalFlag(f)
+	return command{
 		use: "delete TOPIC...", short: "Delete topics with all their records", destructive: true, patterns: true, complete: topicNames,
 		examples: []string{"topics delete orders", "topics delete 'test-*' --execute"},
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&ifExists, "if-exists", false, "skip topics that do not exist")
-			internalFlag(f, &internal)
-		},
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
 			f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
-			if err != nil || unmatched != nil && !ifExists {
+			if err != nil || unmatched != nil && !*ifExists {
 				return kafkaadmin.Cost{}, err
 			}
 			return s.admin.Cost(ctx, kafkaadmin.Deletions(f.names...)...), nil
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
-			switch err = cmp.Or(err, checkInternal(internal, f.names)); {
+			switch err = cmp.Or(err, checkInternal(*internal, f.names)); {
 			case err != nil:
 				return err
 			case unmatched != nil && !ifExists:
@@ -203,21 +188,20 @@ func (e Env) topicsDelete() *cobra.Command {
 				return s.preview("TOPIC", "to delete", f)
 			}
 			deleted, err := s.admin.DeleteTopics(ctx, f.names...)
-			if joined, ok := err.(interface{ Unwrap() []error }); ok && ifExists {
+			if joined, ok := err.(interface{ Unwrap() []error }); ok && *ifExists {
 				err = errors.Join(slices.DeleteFunc(joined.Unwrap(), func(err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })...)
 			}
 			return s.done("TOPIC", "deleted", err, deleted...)
 		},
-	})
+	}
 }
 
-func (e Env) topicsAddPartitions() *cobra.Command {
-	var total int32
-	return e.build(command{
+func topicsAddPartitions(f *pflag.FlagSet) command {
+	total := f.Int32("total", 0, "the new count `N`")
+	return command{
 		use: "add-partitions TOPIC... --total N", short: "Raise the partition count of topics", destructive: true, patterns: true, complete: topicNames,
 		long:     "This cannot be undone, and most keys move to another partition.",
 		required: []string{"total"}, examples: []string{"topics add-partitions orders --total 12"},
-		flags: func(f *pflag.FlagSet) { f.Int32Var(&total, "total", 0, "the new count `N`") },
 		run: func(ctx context.Context, s *session, args []string) error {
 			f, err := s.findTopics(ctx, args...)
 			if err != nil {
@@ -229,11 +213,11 @@ func (e Env) topicsAddPartitions() *cobra.Command {
 				defer s.previewNote(false)
 			}
 			grown, err := forEach(ctx, f, func(topic string) (string, error) {
-				return topic, s.admin.GrowTopic(ctx, topic, total, s.onlyPreview(f))
+				return topic, s.admin.GrowTopic(ctx, topic, *total, s.onlyPreview(f))
 			})
 			return s.done("TOPIC", status, err, grown...)
 		},
-	})
+	}
 }
 
 // change is the output of a command with a preview.
@@ -242,9 +226,8 @@ type change[T any] struct {
 	Changes  []T  `json:"changes"`
 }
 
-func (e Env) topicsTrim() *cobra.Command {
+func topicsTrim(f *pflag.FlagSet) command {
 	var before kafkaadmin.Position
-	var execute, internal bool
 	planTrim := func(ctx context.Context, s *session, args []string) ([]kafkaadmin.Trim, error) {
 		selections, err := s.selections(ctx, args)
 		if err != nil {
@@ -252,34 +235,31 @@ func (e Env) topicsTrim() *cobra.Command {
 		}
 		return s.admin.PlanTrim(ctx, before, selections...)
 	}
-	return e.build(command{
+	positionFlag(f, &before, "before", "the `POSITION` of the first record to keep")
+	internal := internalFlag(f)
+	return command{
 		use: "trim TOPIC[:PARTITIONS]... --before POSITION", short: "Delete the oldest records of topics, after a preview", long: patternHelp + "\n\n" + positionHelp,
 		examples: []string{"topics trim orders --before -7d", "topics trim orders:0,1 --before 1200 --execute"},
-		required: []string{"before"}, destructive: true, complete: topicNames,
-		flags: func(f *pflag.FlagSet) {
-			positionFlag(f, &before, "before", "the `POSITION` of the first record to keep")
-			internalFlag(f, &internal)
-			executeFlag(f, &execute)
-		},
+		required: []string{"before"}, destructive: true, complete: topicNames, previews: true,
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
 			plan, err := planTrim(ctx, s, args)
 			return s.admin.Cost(ctx, kafkaadmin.TrimLosses(plan)...), err
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			plan, err := planTrim(ctx, s, args)
-			if err == nil && execute {
-				err = checkInternal(internal, mapped(plan, func(t kafkaadmin.Trim) string { return t.Topic }))
+			if err == nil && s.execute {
+				err = checkInternal(*internal, mapped(plan, func(t kafkaadmin.Trim) string { return t.Topic }))
 			}
-			if err == nil && execute {
+			if err == nil && s.execute {
 				err = s.admin.Trim(ctx, plan)
 			}
 			if err != nil {
 				return err
 			}
-			defer s.previewNote(execute)
-			return s.print(change[kafkaadmin.Trim]{execute, plan}, tableOf(plan, "PARTITION OLD-START NEW-START DELETED KEPT", func(t kafkaadmin.Trim) row {
+			defer s.previewNote(s.execute)
+			return s.print(change[kafkaadmin.Trim]{s.execute, plan}, tableOf(plan, "PARTITION OLD-START NEW-START DELETED KEPT", func(t kafkaadmin.Trim) row {
 				return row{t.Name(), t.OldStartOffset, t.NewStartOffset, t.NewStartOffset - t.OldStartOffset, t.EndOffset - t.NewStartOffset}
 			}))
 		},
-	})
+	}
 }

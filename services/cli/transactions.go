@@ -7,16 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
-
-func (e Env) transactions() *cobra.Command {
-	return noun("transactions", "Show transactions, and find and abort hanging ones", e.transactionsList(), e.transactionsDescribe(),
-		e.transactionsProducers(), e.transactionsFindHanging(), e.transactionsAbort(), e.transactionsTerminate())
-}
 
 func transactionID(t kafkaadmin.Transaction) string { return t.ID }
 
@@ -35,28 +29,24 @@ func producerRow(p kafkaadmin.Producer) row {
 	return row{p.Name(), p.ProducerID, p.ProducerEpoch, p.TransactionStartOffset, since(p.LastWrite), p.LastSequence, p.CoordinatorEpoch}
 }
 
-func (e Env) transactionsList() *cobra.Command {
-	var open bool
-	var olderThan time.Duration
-	return e.build(command{
+func transactionsList(f *pflag.FlagSet) command {
+	open := f.Bool("open", false, "only open transactions")
+	olderThan := f.Duration("older-than", 0, "only transactions that have been open for longer")
+	return command{
 		use: "list [PATTERN...]", short: "List transactional ids", long: "In a pattern, * and ? are wildcards.",
 		examples: []string{"transactions list", "transactions list --older-than 1m -o wide"}, complete: transactionIDs,
-		flags: func(f *pflag.FlagSet) {
-			f.BoolVar(&open, "open", false, "only open transactions")
-			f.DurationVar(&olderThan, "older-than", 0, "only transactions that have been open for longer")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			all, err := s.admin.Transactions(ctx)
 			all = slices.DeleteFunc(matching(all, args, transactionID), func(t kafkaadmin.Transaction) bool {
-				return (open || olderThan > 0) && !t.Open() || olderThan > 0 && (t.Started == nil || time.Since(*t.Started) < olderThan)
+				return (*open || *olderThan > 0) && !t.Open() || *olderThan > 0 && (t.Started == nil || time.Since(*t.Started) < *olderThan)
 			})
 			return list(s, "transactions", all, err, transactionHeader, transactionRow)
 		},
-	})
+	}
 }
 
-func (e Env) transactionsDescribe() *cobra.Command {
-	return e.build(command{
+func transactionsDescribe(*pflag.FlagSet) command {
+	return command{
 		use: "describe ID", short: "Show the state and the partitions of a transactional id",
 		examples: []string{"transactions describe billing-1"}, complete: transactionIDs,
 		run: func(ctx context.Context, s *session, args []string) error {
@@ -66,11 +56,11 @@ func (e Env) transactionsDescribe() *cobra.Command {
 			}
 			return s.print(found[0], fields(transactionHeader, transactionRow(found[0])))
 		},
-	})
+	}
 }
 
-func (e Env) transactionsProducers() *cobra.Command {
-	return e.build(command{
+func transactionsProducers(*pflag.FlagSet) command {
+	return command{
 		use: "producers TOPIC[:PARTITIONS]...", short: "Show the idempotent and transactional producers of partitions",
 		long: "START-OFFSET is where the producer's open transaction begins.", examples: []string{"transactions producers orders:0"}, complete: topicNames,
 		run: func(ctx context.Context, s *session, args []string) error {
@@ -81,27 +71,24 @@ func (e Env) transactionsProducers() *cobra.Command {
 			producers, err := s.admin.Producers(ctx, selections...)
 			return list(s, "producers", producers, err, producerHeader, producerRow)
 		},
-	})
+	}
 }
 
-func (e Env) transactionsFindHanging() *cobra.Command {
-	var olderThan time.Duration
+func transactionsFindHanging(f *pflag.FlagSet) command {
 	var selections []kafkaadmin.Selection
-	return e.build(command{
+	olderThan := f.Duration("older-than", 15*time.Minute, "only transactions whose last record is older")
+	selectionsFlag(f, &selections, "only in `TOPIC[:PARTITIONS]`")
+	return command{
 		use: "find-hanging", short: "Find open transactions that no coordinator will end",
 		long: "Such a transaction stops read_committed consumers, compaction and tiering. The exit code is 3 if there is one.\n" +
 			"It needs the right to describe all transactional ids.",
 		examples: []string{"transactions find-hanging", "transactions find-hanging --topic orders --older-than 1m"},
-		flags: func(f *pflag.FlagSet) {
-			f.DurationVar(&olderThan, "older-than", 15*time.Minute, "only transactions whose last record is older")
-			selectionsFlag(f, &selections, "only in `TOPIC[:PARTITIONS]`")
-		},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			selections, err := s.findSelections(ctx, selections)
 			if err != nil {
 				return err
 			}
-			hanging, err := s.admin.FindHanging(ctx, olderThan, selections...)
+			hanging, err := s.admin.FindHanging(ctx, *olderThan, selections...)
 			if err := list(s, "hanging transactions", hanging, err, producerHeader, producerRow); err != nil || len(hanging) == 0 {
 				return err
 			}
@@ -111,26 +98,22 @@ func (e Env) transactionsFindHanging() *cobra.Command {
 			}
 			return fmt.Errorf("%w %s", ErrFound, count(len(hanging), "hanging transaction"))
 		},
-	})
+	}
 }
 
-func (e Env) transactionsAbort() *cobra.Command {
+func transactionsAbort(f *pflag.FlagSet) command {
 	var tp kafkaadmin.TopicPartition
-	var start int64
-	var force bool
-	return e.build(command{
+	f.StringVarP(&tp.Topic, "topic", "t", "", "the `TOPIC`")
+	f.Int32VarP(&tp.Partition, "partition", "p", 0, "the partition `N`")
+	start := f.Int64("start-offset", 0, "the transaction's first `OFFSET`")
+	force := f.Bool("force", false, "abort even if the transaction may still commit in other partitions")
+	return command{
 		use: "abort --topic TOPIC --partition N --start-offset OFFSET", short: "Abort a hanging transaction in one partition", destructive: true,
 		long:     "It refuses a transaction that a coordinator still tracks; 'chancery transactions terminate' ends those.",
 		required: []string{"topic", "partition", "start-offset"},
 		examples: []string{"transactions abort --topic orders --partition 0 --start-offset 1200"},
-		flags: func(f *pflag.FlagSet) {
-			f.StringVarP(&tp.Topic, "topic", "t", "", "the `TOPIC`")
-			f.Int32VarP(&tp.Partition, "partition", "p", 0, "the partition `N`")
-			f.Int64Var(&start, "start-offset", 0, "the transaction's first `OFFSET`")
-			f.BoolVar(&force, "force", false, "abort even if the transaction may still commit in other partitions")
-		},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			err := s.admin.AbortHanging(ctx, tp, start, force)
+			err := s.admin.AbortHanging(ctx, tp, *start, *force)
 			if live, ok := errors.AsType[*kafkaadmin.NotHangingError](err); ok {
 				return explained{err, "To abort it in all its partitions: " + s.suggest("chancery transactions terminate -- "+shellWord(live.TransactionalID))}
 			}
@@ -139,11 +122,11 @@ func (e Env) transactionsAbort() *cobra.Command {
 			}
 			return s.done("TRANSACTION-IN", "aborted", nil, tp.Name())
 		},
-	})
+	}
 }
 
-func (e Env) transactionsTerminate() *cobra.Command {
-	return e.build(command{
+func transactionsTerminate(*pflag.FlagSet) command {
+	return command{
 		use: "terminate ID", short: "Fence the producer of a transactional id, and abort its open transaction",
 		examples: []string{"transactions terminate billing-1"}, destructive: true, complete: transactionIDs,
 		run: func(ctx context.Context, s *session, args []string) error {
@@ -152,5 +135,5 @@ func (e Env) transactionsTerminate() *cobra.Command {
 			}
 			return s.done("TRANSACTIONAL-ID", "terminated", nil, args[0])
 		},
-	})
+	}
 }

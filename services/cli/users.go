@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
@@ -17,14 +16,10 @@ import (
 	"chancery.example/chancery.git/services/lib/config"
 )
 
-func (e Env) users() *cobra.Command {
-	return noun("users", "Manage SCRAM users and their passwords", e.usersList(), e.usersSet(), e.usersDelete())
-}
-
 func credentialUser(c kafkaadmin.Credential) string { return c.User }
 
-func (e Env) usersList() *cobra.Command {
-	return e.build(command{
+func usersList(*pflag.FlagSet) command {
+	return command{
 		use: "list [PATTERN...]", short: "List users with their mechanisms", examples: []string{"users list"}, complete: userNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			all, err := s.admin.Credentials(ctx)
@@ -32,23 +27,20 @@ func (e Env) usersList() *cobra.Command {
 				return row{c.User, c.Mechanism, c.Iterations}
 			})
 		},
-	})
+	}
 }
 
-func (e Env) usersSet() *cobra.Command {
+func usersSet(f *pflag.FlagSet) command {
 	var only string
-	var iterations int32
-	return e.build(command{
+	choiceFlag(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
+	iterations := f.Int32("iterations", kafkaadmin.DefaultIterations, "hash the password `N` times")
+	return command{
 		use: "set USER", short: "Create a user, or change a password", risky: true,
 		long:     "It asks for the password, or reads it from standard input, and sets it for both SCRAM mechanisms.",
 		examples: []string{"users set alice", "users set alice --mechanism SCRAM-SHA-512 < password.txt"}, unbounded: true, complete: userNames,
-		flags: func(f *pflag.FlagSet) {
-			choiceFlag(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
-			f.Int32Var(&iterations, "iterations", kafkaadmin.DefaultIterations, "hash the password `N` times")
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
-			if iterations < 4096 || iterations > 16384 {
-				return usagef("--iterations %d: want 4096 to 16384", iterations)
+			if *iterations < 4096 || *iterations > 16384 {
+				return usagef("--iterations %d: want 4096 to 16384", *iterations)
 			}
 			password, err := s.readPassword(ctx)
 			if err != nil {
@@ -60,13 +52,13 @@ func (e Env) usersSet() *cobra.Command {
 			ctx, cancel := s.step(ctx)
 			defer cancel()
 			for _, mechanism := range slices.DeleteFunc(kafkaadmin.ScramMechanisms(), func(m string) bool { return only != "" && m != only }) {
-				if err := s.admin.SetCredential(ctx, kafkaadmin.Credential{User: args[0], Mechanism: mechanism, Iterations: iterations}, password); err != nil {
+				if err := s.admin.SetCredential(ctx, kafkaadmin.Credential{User: args[0], Mechanism: mechanism, Iterations: *iterations}, password); err != nil {
 					return fmt.Errorf("%s: %w", mechanism, err)
 				}
 			}
 			return s.done("USER", "set", nil, args[0])
 		},
-	})
+	}
 }
 
 func (s *session) readPassword(ctx context.Context) (string, error) {
@@ -96,14 +88,12 @@ func (s *session) readPassword(ctx context.Context) (string, error) {
 	return password, nil
 }
 
-func (e Env) usersDelete() *cobra.Command {
+func usersDelete(f *pflag.FlagSet) command {
 	var only string
-	return e.build(command{
+	choiceFlag(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
+	return command{
 		use: "delete USER...", short: "Delete the passwords of users", long: "Their ACLs and quotas stay.",
 		examples: []string{"users delete alice"}, destructive: true, complete: userNames,
-		flags: func(f *pflag.FlagSet) {
-			choiceFlag(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
-		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			all, err := s.admin.Credentials(ctx, args...)
 			var deleted []string
@@ -116,5 +106,5 @@ func (e Env) usersDelete() *cobra.Command {
 			}
 			return s.done("USER", "deleted", err, slices.Compact(deleted)...)
 		},
-	})
+	}
 }
