@@ -11,6 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/acl"
 )
 
 const aclHeader = "PRINCIPAL PERMISSION OPERATION RESOURCE NAME PATTERN HOST"
@@ -78,7 +80,7 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 		base.Permission = kmsg.ACLPermissionTypeDeny
 	}
 	var operations []kmsg.ACLOperation
-	for _, name := range slices.Concat(mapped(a.operations, func(list string) []string { return strings.Split(list, ",") })...) {
+	for _, name := range lists.Flat(a.operations, func(list string) []string { return strings.Split(list, ",") }) {
 		op, err := kmsg.ParseACLOperation(name)
 		if err != nil {
 			return nil, usagef("unknown operation %q: want %s", name, oneOf(kafkaadmin.OperationNames()))
@@ -87,7 +89,7 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 	}
 	resources := a.resources
 	if a.cluster {
-		resources = append(resources, kafkaadmin.ACL{ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: kafkaadmin.ClusterName, Pattern: kmsg.ACLResourcePatternTypeLiteral})
+		resources = append(resources, kafkaadmin.ACL{ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: acl.ClusterName, Pattern: kmsg.ACLResourcePatternTypeLiteral})
 	}
 	rules := cross([]kafkaadmin.ACL{base}, resources, func(r *kafkaadmin.ACL, v kafkaadmin.ACL) {
 		r.ResourceType, r.ResourceName, r.Pattern = v.ResourceType, v.ResourceName, cmp.Or(v.Pattern, base.Pattern)

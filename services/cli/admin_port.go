@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/cli/adminclient"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -86,7 +87,7 @@ func (p *adminPort) used() bool { return len(p.addresses) > 0 }
 
 // askEach returns the responses of the admin ports that answer, and the errors of the rest.
 func askEach[T any](ctx context.Context, p *adminPort, path string, q url.Values) (answers []T, _ error) {
-	addresses := slices.Compact(slices.Sorted(slices.Values(p.addresses)))
+	addresses := lists.Distinct(p.addresses)
 	all, errs := make([]T, len(addresses)), make([]error, len(addresses))
 	var asking sync.WaitGroup
 	for i, address := range addresses {

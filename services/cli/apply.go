@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/lib/config"
 )
@@ -52,7 +53,8 @@ func applyCommand(f *pflag.FlagSet) command {
 	var a applyFlags
 	f.StringArrayVarP(&a.paths, "file", "f", nil, "a file, a directory of .yaml and .yml files, or - for standard input; repeatable `PATH`")
 	f.BoolVar(&a.Prune, "prune", false, "also remove what the files manage and do not declare")
-	f.BoolVar(&a.UpdateSecrets, "update-secrets", false, "set all passwords and secret configs again; a cluster cannot tell whether they differ")
+	f.BoolVar(&a.UpdateSecrets, "update-secrets", false,
+		"set all passwords and secret configs again; a cluster cannot tell whether they differ")
 	f.BoolVar(&a.check, "check", false, "exit with 3 if the cluster differs from the files")
 	return command{
 		use: "apply -f PATH", long: applyHelp,
@@ -142,13 +144,8 @@ func (a *applyFlags) heed(s *session, v manifest.Verdict, spared []string) error
 	return v.Refusal
 }
 
-func withStatus(changes []manifest.Change, status manifest.Status) (n int) {
-	for _, c := range changes {
-		if c.Status == status {
-			n++
-		}
-	}
-	return n
+func withStatus(changes []manifest.Change, status manifest.Status) int {
+	return len(lists.Filter(changes, func(c manifest.Change) bool { return c.Status == status }))
 }
 
 func (a *applyFlags) report(s *session, changes []manifest.Change, planned int, leftOut []string) error {
@@ -330,7 +327,7 @@ func exportCommand(f *pflag.FlagSet) command {
 		run: func(ctx context.Context, s *session, patterns []string) error {
 			kinds := manifest.Kinds()
 			if i := slices.IndexFunc(*only, func(name string) bool { return !slices.Contains(sections, name) }); i >= 0 {
-				return usagef("--only %s: want %s", *only[i], oneOf(sections))
+				return usagef("--only %s: want %s", (*only)[i], oneOf(sections))
 			} else if len(*only) > 0 {
 				kinds = slices.DeleteFunc(kinds, func(k manifest.Kind) bool { return !slices.Contains(*only, k.Section()) })
 			}

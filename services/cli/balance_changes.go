@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -97,12 +98,12 @@ func topicsSetReplicas(f *pflag.FlagSet) command {
 		if err != nil {
 			return movePlan{}, err
 		}
-		change := balance.Change{Replicas: map[string]int{}}
-		for _, topic := range f.names {
-			change.Replicas[topic] = n
-		}
-		return s.planChange(ctx, change)
+		return s.planChange(ctx, replicasChange(f.names, n))
 	})
+}
+
+func replicasChange(topics []string, n int) balance.Change {
+	return balance.Change{Replicas: lists.Index(topics, func(topic string) (string, int) { return topic, n })}
 }
 
 // planChange leaves a change to the balancer if there is one. That knows only whole topics.
@@ -130,10 +131,7 @@ func (s *session) awaitPlan(ctx context.Context, plan *movePlan, clearThrottle b
 	if plan.change == nil {
 		return s.awaitMoves(ctx, plan.moves, clearThrottle)
 	}
-	told, reached := map[string]bool{}, false
-	for _, o := range plan.obstacles {
-		told[o.Text] = true
-	}
+	told, reached := lists.Index(plan.obstacles, func(o balance.Obstacle) (string, bool) { return o.Text, true }), false
 	err := s.follow(ctx, len(plan.moves), s.adviceOn(plan, clearThrottle), func(ctx context.Context, bar *progress) (bool, error) {
 		status, err := s.admin.Balancer(ctx, nil, 1)
 		if err != nil {

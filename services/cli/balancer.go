@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -128,8 +129,7 @@ func balancerStatus(*pflag.FlagSet) command {
 // topicWishes lists the topics with a replication factor to reach, or with manual placements.
 func topicWishes(status *balance.Status) table {
 	topics := slices.AppendSeq(slices.Collect(maps.Keys(status.Targets)), maps.Keys(status.Manual))
-	slices.Sort(topics)
-	return tableOf(slices.Compact(topics), "TOPIC TARGET-REPLICAS MANUALLY-PLACED", func(topic string) row {
+	return tableOf(lists.Distinct(topics), "TOPIC TARGET-REPLICAS MANUALLY-PLACED", func(topic string) row {
 		if target, ok := status.Targets[topic]; ok {
 			return row{topic, target, status.Manual[topic]}
 		}
@@ -222,7 +222,8 @@ func (s *session) printPlan(v *balanceView, imagined bool) error {
 
 func balancerPause(*pflag.FlagSet) command {
 	return command{
-		use: "pause", short: "Keep the balancer from starting any move", long: "Running moves go on to their end. Repairs and drains wait too.",
+		use: "pause", short: "Keep the balancer from starting any move",
+		long:     "Running moves go on to their end. Repairs and drains wait too.",
 		examples: []string{"balancer pause"}, risky: true, run: setPaused(true, "paused"),
 	}
 }
@@ -306,10 +307,7 @@ func balancerCancel(*pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			change := balance.Change{Replicas: map[string]int{}}
-			for _, topic := range f.names {
-				change.Replicas[topic] = 0
-			}
+			change := replicasChange(f.names, 0)
 			if len(args) == 0 {
 				change.Balance, f.names = new(false), []string{"balance"}
 			}

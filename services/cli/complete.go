@@ -77,7 +77,7 @@ func (s *session) completion(candidates completer) cobra.CompletionFunc {
 
 func topicNames(ctx context.Context, s *session, _ []string) []string {
 	topics, _ := s.admin.Topics(ctx)
-	return mapped(topics, topicName)
+	return kafkaadmin.TopicNames(topics)
 }
 
 func groupNames(ctx context.Context, s *session, _ []string) []string {

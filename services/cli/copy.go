@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/replay"
 	"chancery.example/chancery.git/services/cli/connect"
 )
@@ -200,11 +201,8 @@ func (c *copyFlags) planAndCopy(ctx context.Context, s *session) (_ *replay.Plan
 	return plan, copied, err
 }
 
-func plannedRecords(plan *replay.Plan) (n int64) {
-	for _, t := range plan.Targets {
-		n += t.Records
-	}
-	return n
+func plannedRecords(plan *replay.Plan) int64 {
+	return lists.Sum(plan.Targets, func(t *replay.Target) int64 { return t.Records })
 }
 
 func (c *copyFlags) report(s *session, plan *replay.Plan, copied int64, failure error) error {

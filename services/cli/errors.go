@@ -37,6 +37,14 @@ type usageError struct{ error }
 
 func usagef(format string, args ...any) error { return usageError{fmt.Errorf(format, args...)} }
 
+// asUsage marks an error, if there is one, as a usageError.
+func asUsage(err error) error {
+	if err == nil {
+		return nil
+	}
+	return usageError{err}
+}
+
 // explained is an error in the form in which it is shown.
 type explained struct {
 	cause error
@@ -54,10 +62,7 @@ func (e explained) Error() string {
 	if e.next != "" {
 		lines = append(lines, e.next)
 	}
-	for i, line := range lines {
-		lines[i] = browse.Escape(line)
-	}
-	return strings.Join(lines, "\n")
+	return strings.Join(mapped(lines, browse.Escape), "\n")
 }
 
 // nextStep returns advice for an error, if there is any.

@@ -95,14 +95,8 @@ func noWaitFlag(f *pflag.FlagSet) *bool {
 }
 
 func parseSelections(args []string) ([]kafkaadmin.Selection, error) {
-	selections := make([]kafkaadmin.Selection, len(args))
-	for i, arg := range args {
-		var err error
-		if selections[i], err = kafkaadmin.ParseSelection(arg); err != nil {
-			return nil, usageError{err}
-		}
-	}
-	return selections, nil
+	selections, err := lists.Try(args, kafkaadmin.ParseSelection)
+	return selections, asUsage(err)
 }
 
 // matching keeps the items whose name matches one of the patterns, in which * and ? are wildcards; no patterns keep all.

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 func groupName(g kafkaadmin.Group) string { return g.Name }
@@ -81,10 +82,7 @@ func groupsDescribe(*pflag.FlagSet) command {
 }
 
 func groupTables(g kafkaadmin.Group) []table {
-	clients := map[string]string{}
-	for _, m := range g.Members {
-		clients[m.ID] = m.ClientID + "@" + m.Host
-	}
+	clients := lists.Index(g.Members, func(m kafkaadmin.Member) (string, string) { return m.ID, m.ClientID + "@" + m.Host })
 	offsets := tableOf(g.Offsets, "PARTITION COMMITTED END LAG BEHIND CLIENT | START MEMBER METADATA", func(o kafkaadmin.GroupOffset) row {
 		readers := slices.Compact(mapped(o.Members, func(id string) string { return clients[id] }))
 		return row{o.Name(), o.Committed, o.EndOffset, o.Lag, age(orUnknown(o.LagSeconds)), readers, o.StartOffset, o.Members, o.Metadata}

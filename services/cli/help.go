@@ -9,6 +9,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 const (
@@ -72,21 +74,12 @@ func ManCommand() *cobra.Command {
 	return c
 }
 
-func children(c *cobra.Command) (visible []*cobra.Command) {
-	for _, child := range c.Commands() {
-		if child.IsAvailableCommand() {
-			visible = append(visible, child)
-		}
-	}
-	return visible
+func children(c *cobra.Command) []*cobra.Command {
+	return lists.Filter(c.Commands(), (*cobra.Command).IsAvailableCommand)
 }
 
 func descendants(c *cobra.Command) []*cobra.Command {
-	all := []*cobra.Command{c}
-	for _, child := range children(c) {
-		all = append(all, descendants(child)...)
-	}
-	return all
+	return append([]*cobra.Command{c}, lists.Flat(children(c), descendants)...)
 }
 
 func pageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }

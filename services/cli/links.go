@@ -260,7 +260,7 @@ func linksDelete(f *pflag.FlagSet) command {
 			switch {
 			case err != nil:
 				return fmt.Errorf("link %q was not deleted: %w", args[0], err)
-			case dryRun:
+			case *dryRun:
 				return s.done("LINK", "valid", nil, l.Name)
 			}
 			return s.done("LINK", "deleted", nil, l.Name)

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -87,7 +88,8 @@ func mirrorsPromote(f *pflag.FlagSet) command {
 	f.BoolVar(&n.hold, "hold", false, "only make clients wait here, so that you can move them; run it again without --hold to finish")
 	n.flags(f)
 	return n.command(f, true, command{
-		use: "promote [TOPIC...]", short: "Make mirrors writable without losing a record, after a preview", destructive: true, previews: true,
+		use: "promote [TOPIC...]", short: "Make mirrors writable without losing a record, after a preview",
+		destructive: true, previews: true,
 		long: "Producers and the followed groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
 			"and everything is copied. A Chancery source is made read-only. Elsewhere the writers must move or stop, or --fence denies\n" +
 			"them with an ACL, which super users ignore. With running clients, use --hold first, move them, and then finish.\n" +
@@ -210,7 +212,7 @@ func mirrorsFailover(f *pflag.FlagSet) command {
 			if lagSeconds > 0 {
 				defer s.note("What the source had until %s ago is here. Later writes may be missing even where NOT-COPIED is 0.", estimate(lagSeconds))
 			}
-			losses := slices.Concat(mapped(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.FailoverLoss { return m.Losses() })...)
+			losses := lists.Flat(mirrors, func(m kafkaadmin.Mirror) []kafkaadmin.FailoverLoss { return m.Losses() })
 			if slices.ContainsFunc(losses, func(l kafkaadmin.FailoverLoss) bool { return l.NotCopied == nil || *l.NotCopied > 0 }) {
 				defer s.note("If a mirror has never caught up, groups may have no offsets here. They skip records unless they have auto.offset.reset=earliest.")
 			}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
@@ -28,7 +29,7 @@ func (r *repairing) flags(f *pflag.FlagSet) {
 }
 
 func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.RepairPlan) error {
-	repairs := slices.Concat(mapped(plans, func(p kafkaadmin.RepairPlan) []kafkaadmin.Repair { return p.Repairs })...)
+	repairs := lists.Flat(plans, func(p kafkaadmin.RepairPlan) []kafkaadmin.Repair { return p.Repairs })
 	change := func(validateOnly bool) error {
 		ctx, cancel := s.step(ctx)
 		defer cancel()
@@ -95,17 +96,14 @@ func mirrorsResync(f *pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			var plans []kafkaadmin.RepairPlan
-			for _, m := range mirrors {
-				if !m.IsMirror() || m.Stopped == 0 && !*recreate {
-					continue
-				}
-				step, cancel := s.step(ctx)
-				plan, err := s.admin.PlanResync(step, &m, *recreate)
-				if cancel(); err != nil {
-					return err
-				}
-				plans = append(plans, plan)
+			mirrors = lists.Filter(mirrors, func(m kafkaadmin.Mirror) bool { return m.IsMirror() && (m.Stopped > 0 || *recreate) })
+			plans, err := lists.Try(mirrors, func(m kafkaadmin.Mirror) (kafkaadmin.RepairPlan, error) {
+				ctx, cancel := s.step(ctx)
+				defer cancel()
+				return s.admin.PlanResync(ctx, &m, *recreate)
+			})
+			if err != nil {
+				return err
 			}
 			return r.run(ctx, s, plans)
 		},
@@ -187,10 +185,7 @@ func (s *session) topicsToReverse(ctx context.Context, link string, args []strin
 		return nil, err
 	}
 	mirrors, _, err := s.admin.Mirrors(ctx, link)
-	reversed := map[string]bool{}
-	for _, m := range mirrors {
-		reversed[m.Name] = m.IsMirror()
-	}
+	reversed := lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, m.IsMirror() })
 	return slices.DeleteFunc(f.names, func(topic string) bool { return reversed[topic] }), err
 }
 

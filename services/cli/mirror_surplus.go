@@ -12,19 +12,17 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
 // This file saves the records that a resync or a reversal takes from readers.
 
 // lostSpans are the offsets among which those records are.
-func lostSpans(p *kafkaadmin.RepairPlan) (spans browse.Cursor) {
-	for _, r := range p.Repairs {
-		if r.LosesAny() {
-			spans = append(spans, browse.Span{Partition: r.Partition, Next: r.LostFrom(), End: r.DropTo})
-		}
-	}
-	return spans
+func lostSpans(p *kafkaadmin.RepairPlan) browse.Cursor {
+	return lists.Pick(p.Repairs, func(r kafkaadmin.Repair) (browse.Span, bool) {
+		return browse.Span{Partition: r.Partition, Next: r.LostFrom(), End: r.DropTo}, r.LosesAny()
+	})
 }
 
 func withLosses(plans []kafkaadmin.RepairPlan) []kafkaadmin.RepairPlan {
@@ -56,7 +54,7 @@ func (r *repairing) checkSaving(ctx context.Context, s *session, plans []kafkaad
 func (s *session) checkUnprotected(ctx context.Context, topics []string) error {
 	configs, err := s.admin.ConfigsOf(ctx, kafkaadmin.TopicResource, topics, configdef.DeletionProtection)
 	for _, topic := range topics {
-		if slices.ContainsFunc(configs[topic], func(c kafkaadmin.Config) bool { return c.Value != nil && *c.Value == "true" }) {
+		if kafkaadmin.Values(configs[topic])[configdef.DeletionProtection] == "true" {
 			return fmt.Errorf("topic %q has %s=true, so its records must be saved: leave out --discard", topic, configdef.DeletionProtection)
 		}
 	}
@@ -103,10 +101,8 @@ func (r *repairing) saveDropped(ctx context.Context, s *session, plans []kafkaad
 
 // writeLost reads past a mirror's open transactions, since committed records can lie behind them. It leaves out the aborted ones.
 func (s *session) writeLost(ctx context.Context, out *recordWriter, plan *kafkaadmin.RepairPlan) error {
-	repairs, doubtful := map[int32]*kafkaadmin.Repair{}, int64(0)
-	for i := range plan.Repairs {
-		repairs[plan.Repairs[i].Partition] = &plan.Repairs[i]
-	}
+	var doubtful int64
+	repairs := lists.Index(plan.Repairs, func(r kafkaadmin.Repair) (int32, *kafkaadmin.Repair) { return r.Partition, &r })
 	q := browse.Query{Topic: plan.Change.Topic, Resume: lostSpans(plan), Uncommitted: true, Patience: s.timeout}
 	_, err := browse.Scan(ctx, s.client, q, func(r *browse.Record) error {
 		lost, sure := repairs[r.Partition].Loses(r.Offset, r.ProducerID, r.Attrs.IsTransactional())

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -91,16 +92,10 @@ func (m *mirrorScope) leftOut(ctx context.Context, s *session, mirrors []kafkaad
 	ctx, cancel := s.step(ctx)
 	defer cancel()
 	link, _, _ := s.admin.Link(ctx, m.link) // Tenants may not see links, and a failover must not depend on the answer.
-	mirrored := map[string]bool{}
-	for _, m := range mirrors {
-		mirrored[m.Name] = true
-	}
-	var missing []report.SourceTopic
-	for _, k := range link.Skipped {
-		if k.Kind == report.SkippedTopic && !mirrored[link.Prefix.Add(k.Name)] {
-			missing = append(missing, report.SourceTopic{Topic: k.Name, Skipped: k.Reason})
-		}
-	}
+	mirrored := lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, true })
+	missing := lists.Pick(link.Skipped, func(k report.Skipped) (report.SourceTopic, bool) {
+		return report.SourceTopic{Topic: k.Name, Skipped: k.Reason}, k.Kind == report.SkippedTopic && !mirrored[link.Prefix.Add(k.Name)]
+	})
 	if len(missing) == 0 {
 		return ""
 	}
@@ -254,7 +249,7 @@ func mirrorsList(f *pflag.FlagSet) command {
 			switch {
 			case len(mirrors) == 0:
 				s.note("No mirrors.")
-			case partitions:
+			case *partitions:
 				return errors.Join(covered.gap, s.print(mirrors, copyTable(mirrors)))
 			}
 			defer s.noteTrouble(mirrors)

@@ -8,6 +8,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 func liveness(fenced bool) string {
@@ -72,15 +73,9 @@ func nodesRemoveController(*pflag.FlagSet) command {
 	}
 }
 
-func parseNodes(args []string) (all []int32, err error) {
-	for _, arg := range args {
-		ids, err := kafkaadmin.ParseIDs(arg)
-		if err != nil {
-			return nil, usageError{err}
-		}
-		all = append(all, ids...)
-	}
-	return all, nil
+func parseNodes(args []string) ([]int32, error) {
+	ids, err := lists.Try(args, kafkaadmin.ParseIDs)
+	return slices.Concat(ids...), asUsage(err)
 }
 
 func nodesLogDirs(f *pflag.FlagSet) command {
@@ -104,7 +99,7 @@ func nodesLogDirs(f *pflag.FlagSet) command {
 			if !*replicas && len(*topics) == 0 {
 				return list(s, "log directories", dirs, err, "NODE STATE REPLICAS SIZE FREE TOTAL USED PATH | ERROR", logDirRow)
 			}
-			all := slices.Concat(mapped(dirs, func(d kafkaadmin.LogDir) []kafkaadmin.Replica { return d.Replicas })...)
+			all := lists.Flat(dirs, func(d kafkaadmin.LogDir) []kafkaadmin.Replica { return d.Replicas })
 			all = matching(all, *topics, func(r kafkaadmin.Replica) string { return r.Topic })
 			largestFirst(all, func(r kafkaadmin.Replica) *int64 { return &r.SizeBytes })
 			return list(s, "replicas", all, err, "PARTITION NODE SIZE PATH | OFFSET-LAG FUTURE", func(r kafkaadmin.Replica) row {
@@ -187,7 +182,7 @@ func nodesUnregister(f *pflag.FlagSet) command {
 				return usagef("%q is not the id of one node", args[0])
 			}
 			switch i := slices.IndexFunc(nodes, func(n kafkaadmin.Node) bool { return n.ID == ids[0] }); {
-			case i < 0 || force:
+			case i < 0 || *force:
 			case nodes[i].Replicas > 0:
 				return fmt.Errorf("node %d has %s: first run 'chancery nodes drain %[1]d', or add --force", ids[0], count(nodes[i].Replicas, "replica"))
 			case !nodes[i].Fenced:

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 const patternHelp = "In a name, * and ? are wildcards."
@@ -131,9 +132,9 @@ func printEach[T any](s *session, f found, items []T, tables func(T) []table) er
 	if !f.several {
 		return s.print(items[0], tables(items[0])...)
 	}
-	all := slices.Concat(mapped(items, tables)...)
+	all := lists.Flat(items, tables)
 	if s.format == formatName {
-		all = []table{{rows: slices.Concat(mapped(items, func(item T) []row { return tables(item)[0].rows })...)}}
+		all = []table{{rows: lists.Flat(items, func(item T) []row { return tables(item)[0].rows })}}
 	}
 	return s.print(items, all...)
 }

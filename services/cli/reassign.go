@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 )
 
@@ -205,11 +206,8 @@ func (s *session) followAdvice(throttled bool) string {
 	return advice
 }
 
-func bytesLeft(moves []kafkaadmin.Move) (n int64) {
-	for _, m := range moves {
-		n += max(0, orUnknown(m.BytesLeft))
-	}
-	return n
+func bytesLeft(moves []kafkaadmin.Move) int64 {
+	return lists.Sum(moves, func(m kafkaadmin.Move) int64 { return max(0, orUnknown(m.BytesLeft)) })
 }
 
 func summarize(moves []kafkaadmin.Move) string {
@@ -289,7 +287,7 @@ func nodesReassignments(f *pflag.FlagSet) command {
 			moves = matching(moves, args, func(m kafkaadmin.Move) string { return m.Topic })
 			switch err = list(s, "reassignments", moves, err, moveHeader+" | REASON", reasonedMoveRow); {
 			case err != nil || len(moves) == 0:
-			case revert:
+			case *revert:
 				if err = s.admin.Reassign(step, mapped(moves, func(m kafkaadmin.Move) kafkaadmin.Move { m.To = nil; return m })); err == nil {
 					s.note("Canceled %s.", count(len(moves), "move"))
 				}
@@ -298,9 +296,9 @@ func nodesReassignments(f *pflag.FlagSet) command {
 			}
 			switch {
 			case err != nil:
-			case wait:
+			case *wait:
 				err = s.awaitMoves(ctx, moves, *clearThrottle)
-			case clearThrottle:
+			case *clearThrottle:
 				err = s.admin.ClearThrottle(step)
 			}
 			return err

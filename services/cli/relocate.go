@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 func nodesRelocate(f *pflag.FlagSet) command {
@@ -55,7 +56,7 @@ func nodesRelocate(f *pflag.FlagSet) command {
 			case err != nil:
 			case len(moves) == 0:
 				s.note("Nothing on node %d needs to move.", *node)
-			case !execute:
+			case !s.execute:
 				s.previewNote(false)
 			case *noWait:
 				s.note("%s", advice)
@@ -72,10 +73,7 @@ func nodesRelocate(f *pflag.FlagSet) command {
 
 // showRelocations fails if the node works on none of the moves that are left.
 func showRelocations(bar *progress, left []kafkaadmin.Relocation) error {
-	var bytes int64
-	for _, m := range left {
-		bytes += m.BytesLeft
-	}
+	bytes := lists.Sum(left, func(m kafkaadmin.Relocation) int64 { return m.BytesLeft })
 	bar.update(time.Now(), bytes, fmt.Sprintf("%s to move, %s to copy", count(len(left), "partition"), size(bytes)))
 	if len(left) > 0 && !slices.ContainsFunc(left, func(m kafkaadmin.Relocation) bool { return m.Running }) {
 		return fmt.Errorf("%s is still in %s: its move has failed or was canceled; the node's log says which", left[0].Name(), left[0].From)

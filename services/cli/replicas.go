@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 func topicsVerify(*pflag.FlagSet) command {
@@ -51,14 +52,8 @@ func (s *session) verifyReplicas(ctx context.Context, partitions []kafkaadmin.Pa
 			break
 		}
 	}
-	var different, unread int
-	for _, c := range all {
-		if c.Difference != "" {
-			different++
-		} else if c.Error != "" {
-			unread++
-		}
-	}
+	different := len(lists.Filter(all, func(c kafkaadmin.ReplicaCheck) bool { return c.Difference != "" }))
+	unread := len(lists.Filter(all, func(c kafkaadmin.ReplicaCheck) bool { return c.Difference == "" && c.Error != "" }))
 	if unread > 0 {
 		err = errors.Join(err, fmt.Errorf("%s could not be compared", count(unread, "replica")))
 	}

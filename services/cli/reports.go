@@ -90,7 +90,8 @@ func clientsList(f *pflag.FlagSet) command {
 
 func clientsConnections(f *pflag.FlagSet) command {
 	return clientsCommand(f, command{
-		use: "connections", short: "List the open connections of all gateways", examples: []string{"clients connections --user alice -o wide"},
+		use: "connections", short: "List the open connections of all gateways",
+		examples: []string{"clients connections --user alice -o wide"},
 	}, report.Connections, "CLIENT PRINCIPAL ADDRESS GATEWAY"+trafficHeader+" LISTENER AGE IDLE THROTTLED", func(c report.Connection) row {
 		return append(trafficRow(c.Identity, c.Traffic, c.Address, c.Gateway), c.Listener, since(&c.Opened), age(c.IdleSeconds), c.Throttled)
 	})

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // savedFile is the content of --save. Offsets mean something else in another cluster.
@@ -179,7 +180,7 @@ func (s *session) readOffsets(ctx context.Context, path string, anyCluster bool)
 
 // skipDeletedTopics keeps one deleted topic from blocking the way back for the others.
 func (s *session) skipDeletedTopics(ctx context.Context, saved *kafkaadmin.SavedOffsets) {
-	names := slices.Compact(slices.Sorted(slices.Values(mapped(saved.Offsets, func(o kafkaadmin.SavedOffset) string { return o.Topic }))))
+	names := lists.Distinct(mapped(saved.Offsets, func(o kafkaadmin.SavedOffset) string { return o.Topic }))
 	if left, err := s.admin.Topics(ctx, names...); err == nil || len(left) == 0 {
 		return
 	}

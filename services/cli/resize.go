@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 )
 
@@ -56,20 +58,13 @@ func (s *session) resizeChange(ctx context.Context, count int32) (balance.Change
 	if err != nil {
 		return change, err
 	}
-	for _, n := range cluster.Nodes {
-		if n.ID >= count {
-			change.Drain = append(change.Drain, n.ID)
-		}
-	}
+	change.Drain = lists.Pick(cluster.Nodes, func(n kafkaadmin.Node) (int32, bool) { return n.ID, n.ID >= count })
 	status, err := s.admin.Balancer(ctx, nil, 1)
 	if lacksBalancer(&status, err) {
 		return change, nil
 	}
-	for _, n := range status.Nodes {
-		if n.ID < count && n.LeavingBy == resizeMark {
-			change.Undrain = append(change.Undrain, n.ID)
-		}
-	}
+	marked := func(n balance.NodeBalance) (int32, bool) { return n.ID, n.ID < count && n.LeavingBy == resizeMark }
+	change.Undrain = lists.Pick(status.Nodes, marked)
 	return change, err
 }
 

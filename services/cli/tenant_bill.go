@@ -73,7 +73,7 @@ func tenantsBill(f *pflag.FlagSet) command {
 			switch {
 			case err != nil:
 				return err
-			case asCSV:
+			case *asCSV:
 				return writeBillCSV(s.cmd.OutOrStdout(), lines, *zones)
 			}
 			if !*zones && !s.port.json && slices.ContainsFunc(lines, func(l report.BillLine) bool { return l.CrossZoneBytes.Total() > 0 }) {

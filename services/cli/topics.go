@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 func topicName(t kafkaadmin.Topic) string { return t.Name }
@@ -46,14 +47,8 @@ func largestFirst[T any](items []T, figure func(T) *int64) {
 // measure warns of leaders that do not answer: the metadata shows them as healthy until they are fenced.
 func (s *session) measure(ctx context.Context, topics []kafkaadmin.Topic) {
 	s.admin.Measure(ctx, topics)
-	silent := 0
-	for _, t := range topics {
-		for _, p := range t.Partitions {
-			if p.Leader >= 0 && p.EndOffset == nil {
-				silent++
-			}
-		}
-	}
+	partitions := lists.Flat(topics, func(t kafkaadmin.Topic) []kafkaadmin.Partition { return t.Partitions })
+	silent := len(lists.Filter(partitions, func(p kafkaadmin.Partition) bool { return p.Leader >= 0 && p.EndOffset == nil }))
 	if silent > 0 {
 		s.say("warning: the offsets of %s did not arrive in time; see 'chancery diagnose'", count(silent, "partition"))
 	}
@@ -110,7 +105,7 @@ func topicsDescribe(*pflag.FlagSet) command {
 				return err
 			}
 			s.measure(ctx, topics)
-			configs, configsErr := s.admin.ConfigsOf(ctx, kafkaadmin.TopicResource, mapped(topics, topicName))
+			configs, configsErr := s.admin.ConfigsOf(ctx, kafkaadmin.TopicResource, kafkaadmin.TopicNames(topics))
 			if configsErr != nil {
 				s.say("warning: configs are left out: %v", configsErr)
 			}
@@ -182,7 +177,7 @@ func topicsDelete(f *pflag.FlagSet) command {
 			switch err = cmp.Or(err, checkInternal(*internal, f.names)); {
 			case err != nil:
 				return err
-			case unmatched != nil && !ifExists:
+			case unmatched != nil && !*ifExists:
 				return unmatched
 			case s.onlyPreview(f) || len(f.names) == 0:
 				return s.preview("TOPIC", "to delete", f)

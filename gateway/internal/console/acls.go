@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/acl"
 )
 
@@ -47,18 +48,10 @@ func (r *request) namedRule() (rule kafkaadmin.ACL, _ error) {
 	return rule, err
 }
 
-// word spells one of Kafka's constants as the commands do: describe-configs.
-func word(constant fmt.Stringer) string {
-	return strings.ReplaceAll(strings.ToLower(constant.String()), "_", "-")
-}
-
 func describeRule(rule kafkaadmin.ACL, operations ...kmsg.ACLOperation) string {
-	var names []string
-	for _, op := range operations {
-		names = append(names, word(op))
-	}
-	return fmt.Sprintf("%s %s to %s on %s %s (%s) from host %s",
-		word(rule.Permission), rule.Principal, strings.Join(names, ", "), word(rule.ResourceType), rule.ResourceName, word(rule.Pattern), rule.Host)
+	names := strings.Join(lists.Map(operations, func(op kmsg.ACLOperation) string { return kafkaadmin.Word(op) }), ", ")
+	return fmt.Sprintf("%s %s to %s on %s %s (%s) from host %s", kafkaadmin.Word(rule.Permission), rule.Principal, names,
+		kafkaadmin.Word(rule.ResourceType), rule.ResourceName, kafkaadmin.Word(rule.Pattern), rule.Host)
 }
 
 // postedRules returns a rule for each of the form's operations.
@@ -87,9 +80,8 @@ func (r *request) postedRules() (rules []kafkaadmin.ACL, operations []kmsg.ACLOp
 		}
 		operations = append(operations, op)
 	}
-	slices.Sort(operations)
-	if operations = slices.Compact(operations); len(operations) == 0 {
-		return nil, nil, badInput("Choose an operation, or a role that applies to a %s.", word(rule.ResourceType))
+	if operations = lists.Distinct(operations); len(operations) == 0 {
+		return nil, nil, badInput("Choose an operation, or a role that applies to a %s.", kafkaadmin.Word(rule.ResourceType))
 	}
 	for _, rule.Operation = range operations {
 		rules = append(rules, rule)
@@ -108,8 +100,9 @@ func editACL(r *request) (*page, error) {
 		}
 		if old, title = append(old, rule), "Edit an ACL"; !r.posted() {
 			r.Form = url.Values{
-				"principal": {rule.Principal}, "permission": {word(rule.Permission)}, "operation": {word(rule.Operation)},
-				"resource": {word(rule.ResourceType)}, "name": {rule.ResourceName}, "pattern": {word(rule.Pattern)}, "host": {rule.Host},
+				"principal": {rule.Principal}, "permission": {kafkaadmin.Word(rule.Permission)}, "operation": {kafkaadmin.Word(rule.Operation)},
+				"resource": {kafkaadmin.Word(rule.ResourceType)}, "pattern": {kafkaadmin.Word(rule.Pattern)},
+				"name": {rule.ResourceName}, "host": {rule.Host},
 			}
 		}
 	}

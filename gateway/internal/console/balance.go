@@ -6,6 +6,7 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 )
 
@@ -75,10 +76,7 @@ func balancer(r *request) (*page, error) {
 	}
 	all := measures()
 	shown := all[max(0, slices.IndexFunc(all, func(m measure) bool { return m.Name == r.FormValue("show") }))]
-	planned := 0
-	for _, t := range status.Planned {
-		planned += t.Moves
-	}
+	planned := lists.Sum(status.Planned, func(t balance.Total) int { return t.Moves })
 	return &page{Template: "balance", Title: "Balance", Data: fields{
 		"Status": status, "Planned": planned, "Running": paginate(r, status.Running, nil), "Picture": draw(&status, shown),
 		"Measures": all, "Shown": shown, "May": r.clusterRights(),
@@ -159,10 +157,7 @@ func arcsOf(running []balance.Running, centers map[int32]float64, width float64)
 		}
 	}
 	for _, pair := range slices.SortedFunc(maps.Keys(between), func(a, b [2]int32) int { return slices.Compare(a[:], b[:]) }) {
-		var left int64
-		for _, r := range between[pair] {
-			left += r.BytesLeft
-		}
+		left := lists.Sum(between[pair], func(r balance.Running) int64 { return r.BytesLeft })
 		from, to := centers[pair[0]], centers[pair[1]]
 		distance := max(from-to, to-from) / width
 		// Arcs from different sources end beside each other.

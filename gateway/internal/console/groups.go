@@ -2,10 +2,10 @@ package console
 
 import (
 	"slices"
-	"sync"
 
 	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -28,20 +28,14 @@ func groups(r *request) (*page, error) {
 
 func group(r *request) (*page, error) {
 	name := groupName(r.PathValue("group"))
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	diagnosis := r.loadDiagnosis(&wg, sideTimeout, diagnose.Options{Groups: []string{name}})
-	history := loadReport(&wg, r, report.LagHistory, report.Query{Groups: []string{name}})
+	diagnosis := r.loadDiagnosis(sideTimeout, diagnose.Options{Groups: []string{name}})
+	history := loadReport(r, report.LagHistory, report.Query{Groups: []string{name}})
 	g, err := r.admin.Group(r.Context(), name)
 	if err != nil && g.Type == "" {
 		return nil, err
 	}
 	p := &page{Template: "group", Title: clip(name, 300), Data: fields{"Group": g, "Err": err, "Diagnosis": diagnosis, "May": r.groupRights(name)}}
-	clients := map[string]string{}
-	for _, m := range g.Members {
-		clients[m.ID] = m.ClientID
-	}
-	p.Data["Clients"] = clients
+	p.Data["Clients"] = lists.Index(g.Members, func(m kafkaadmin.Member) (string, string) { return m.ID, m.ClientID })
 	type row = kafkaadmin.GroupOffset
 	switch tab := r.FormValue("tab"); {
 	case tab == "members":
@@ -54,7 +48,7 @@ func group(r *request) (*page, error) {
 			"behind": by(func(o row) float64 { return number(o.LagSeconds) }),
 		})
 	}
-	wg.Wait()
+	r.loading.Wait()
 	p.Data["History"], p.Data["Plots"] = history, plotLag(history.Value.Rows, g, r.now)
 	return p, nil
 }

@@ -2,11 +2,11 @@ package console
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -14,14 +14,14 @@ import (
 // topRows is the length of the rankings on the health page.
 const topRows = 6
 
-func loadReport[T any](wg *sync.WaitGroup, r *request, kind report.Kind[T], q report.Query) *panel[report.Result[T]] {
-	return load(wg, r, func(admin *kafkaadmin.Admin) (report.Result[T], error) {
+func loadReport[T any](r *request, kind report.Kind[T], q report.Query) *panel[report.Result[T]] {
+	return load(r, func(admin *kafkaadmin.Admin) (report.Result[T], error) {
 		return kind.Get(r.Context(), admin.Client(), q)
 	})
 }
 
-func (r *request) loadDiagnosis(wg *sync.WaitGroup, timeout time.Duration, o diagnose.Options) *panel[*diagnose.Diagnosis] {
-	return load(wg, r, func(admin *kafkaadmin.Admin) (*diagnose.Diagnosis, error) {
+func (r *request) loadDiagnosis(timeout time.Duration, o diagnose.Options) *panel[*diagnose.Diagnosis] {
+	return load(r, func(admin *kafkaadmin.Admin) (*diagnose.Diagnosis, error) {
 		ctx, cancel := context.WithTimeout(r.Context(), timeout)
 		defer cancel()
 		return diagnose.Run(ctx, admin.Client(), o)
@@ -59,28 +59,19 @@ func listServices(ctx context.Context, admin *kafkaadmin.Admin) (services []serv
 		{metadata.Coordinator.String(), "Coordinators", "transactions"},
 		{metadata.Tiering.String(), "Tiering", "tiering"},
 	} {
-		s := service{Title: tile.title, Icon: tile.icon}
-		for _, instance := range all.Rows {
-			if instance.Kind != tile.kind {
-				continue
-			}
-			s.Instances = append(s.Instances, instance)
-			if !instance.Fenced && !instance.Avoided {
-				s.Running++
-			}
-		}
-		if len(s.Instances) > 0 {
-			services = append(services, s)
+		instances := lists.Filter(all.Rows, func(s report.Service) bool { return s.Kind == tile.kind })
+		running := lists.Filter(instances, func(s report.Service) bool { return !s.Fenced && !s.Avoided })
+		if len(instances) > 0 {
+			services = append(services, service{tile.title, tile.icon, instances, len(running)})
 		}
 	}
 	return services, nil
 }
 
 func health(r *request) (*page, error) {
-	var wg sync.WaitGroup
-	diagnosis, throughput := r.loadDiagnosis(&wg, requestTimeout, diagnose.Options{}), loadReport(&wg, r, report.Throughput, report.Query{})
-	services := load(&wg, r, func(admin *kafkaadmin.Admin) ([]service, error) { return listServices(r.Context(), admin) })
-	wg.Wait()
+	diagnosis, throughput := r.loadDiagnosis(requestTimeout, diagnose.Options{}), loadReport(r, report.Throughput, report.Query{})
+	services := load(r, func(admin *kafkaadmin.Admin) ([]service, error) { return listServices(r.Context(), admin) })
+	r.loading.Wait()
 	data := fields{"Cluster": r.console.deps.ClusterID(), "Diagnosis": diagnosis, "Throughput": throughput, "Services": services}
 	if d := diagnosis.Value; d != nil {
 		data["Lag"], data["Hot"] = d.Lags[:min(len(d.Lags), topRows)], d.Loads[:min(len(d.Loads), topRows)]

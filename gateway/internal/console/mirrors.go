@@ -3,29 +3,24 @@ package console
 import (
 	"net/http"
 	"net/url"
-	"sync"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
 func mirrors(r *request) (*page, error) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
 	data := fields{}
 	if r.tenant == "" {
-		data["Links"] = loadReport(&wg, r, report.Links, report.Query{})
+		data["Links"] = loadReport(r, report.Links, report.Query{})
 	}
 	all, missing, err := r.admin.Mirrors(r.Context(), "")
 	if err != nil {
 		return nil, err
 	}
 	type row = *kafkaadmin.Mirror
-	rows := make([]row, len(all))
-	for i := range all {
-		rows[i] = &all[i]
-	}
+	rows := lists.Map(all, func(m kafkaadmin.Mirror) row { return &m })
 	data["Missing"], data["Count"] = missing, len(all)
 	data["Table"] = paginate(r, matching(r, rows, func(m row) string { return m.Name }), orders[row]{
 		"lag":    by(func(m row) float64 { return number(m.LagRecords) }),
@@ -51,10 +46,7 @@ func mirrorPartitions(r *request) (*page, error) {
 		return nil, err
 	}
 	type row = *report.Copy
-	rows := make([]row, len(m.Copies))
-	for i := range rows {
-		rows[i] = &m.Copies[i]
-	}
+	rows := lists.Map(m.Copies, func(c report.Copy) row { return &c })
 	table := paginate(r, rows, orders[row]{"lag": by(row.LagRecords)})
 	return &page{Template: "mirror", Title: m.Name, Data: fields{"Mirror": m, "Missing": missing, "Table": table, "May": r.topicRights(m.Name)}}, nil
 }

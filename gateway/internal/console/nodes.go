@@ -3,7 +3,6 @@ package console
 import (
 	"context"
 	"slices"
-	"sync"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -12,22 +11,21 @@ import (
 func nodes(r *request) (*page, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
 	defer cancel()
-	var wg sync.WaitGroup
-	defer wg.Wait()
+	defer r.loading.Wait() // The panels need the context.
 	return &page{Template: "nodes", Title: "Nodes and disks", Data: fields{
-		"Nodes": load(&wg, r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.Node, error) { return admin.Nodes(ctx) }),
-		"Disks": load(&wg, r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.LogDir, error) { return admin.LogDirs(ctx) }),
-		"Moves": load(&wg, r, func(admin *kafkaadmin.Admin) (*table[kafkaadmin.Move], error) {
+		"Nodes": load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.Node, error) { return admin.Nodes(ctx) }),
+		"Disks": load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.LogDir, error) { return admin.LogDirs(ctx) }),
+		"Moves": load(r, func(admin *kafkaadmin.Admin) (*table[kafkaadmin.Move], error) {
 			moves, err := admin.Reassignments(ctx)
 			return paginate(r, moves, nil), err
 		}),
-		"Quorum": load(&wg, r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.QuorumMember, error) {
+		"Quorum": load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.QuorumMember, error) {
 			members, err := admin.Quorum(ctx)
 			return slices.DeleteFunc(members, func(m kafkaadmin.QuorumMember) bool { return m.Role == "observer" }), err
 		}),
-		"Lagging":  loadReport(&wg, r, report.LaggingReplicas, report.Query{Limit: topRows}),
-		"Services": loadReport(&wg, r, report.Services, report.Query{}),
-		"Links":    loadReport(&wg, r, report.Reachability, report.Query{}),
+		"Lagging":  loadReport(r, report.LaggingReplicas, report.Query{Limit: topRows}),
+		"Services": loadReport(r, report.Services, report.Query{}),
+		"Links":    loadReport(r, report.Reachability, report.Query{}),
 		"May":      r.clusterRights(),
 	}}, nil
 }

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -52,11 +51,11 @@ type panel[T any] struct {
 	Err   error
 }
 
-// load fills a panel in the background; it is complete after wg.Wait. Each has its own client, because a connection answers in
-// order and one slow request would hold up the other panels.
-func load[T any](wg *sync.WaitGroup, r *request, get func(*kafkaadmin.Admin) (T, error)) *panel[T] {
+// load fills a panel in the background; it is complete after r.loading.Wait, and when the page is rendered. Each has its own client,
+// because a connection answers in order and one slow request would hold up the other panels.
+func load[T any](r *request, get func(*kafkaadmin.Admin) (T, error)) *panel[T] {
 	p := new(panel[T])
-	wg.Go(func() {
+	r.loading.Go(func() {
 		defer func() {
 			if cause := recover(); cause != nil {
 				p.Err = fmt.Errorf("internal error: %v", cause)

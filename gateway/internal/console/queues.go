@@ -3,16 +3,15 @@ package console
 import (
 	"cmp"
 	"context"
-	"errors"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -42,22 +41,18 @@ type deadLetter struct {
 
 // addQueue adds a share group's locks, deliveries and dead letters to its page.
 func (r *request) addQueue(p *page, group string) {
-	var wg sync.WaitGroup
-	queue := loadReport(&wg, r, report.Queue, report.Query{Groups: []string{group}})
+	queue := loadReport(r, report.Queue, report.Query{Groups: []string{group}})
 	configs, err := r.admin.Configs(r.Context(), kafkaadmin.Resource{Kind: kafkaadmin.GroupResource, Name: group})
-	settings := map[string]string{}
-	for _, c := range configs {
-		settings[c.Name] = valueOf(c.Value)
-	}
+	settings := kafkaadmin.Values(configs)
 	topic := settings["errors.deadletterqueue.topic.name"]
 	if topic != "" && r.console.records == recordsAll {
-		p.Data["Letters"] = load(&wg, r, func(admin *kafkaadmin.Admin) ([]deadLetter, error) {
+		p.Data["Letters"] = load(r, func(admin *kafkaadmin.Admin) ([]deadLetter, error) {
 			return newestLetters(r.Context(), admin, topic, group)
 		})
 		filter := `record.headers["` + letterPrefix + `group"] == ` + strconv.Quote(group)
 		p.Data["AllLetters"] = topicPath(topic) + "/records?" + url.Values{"filter": {filter}}.Encode()
 	}
-	wg.Wait()
+	r.loading.Wait()
 	var total report.QueuePartition
 	var rows []inFlight
 	for _, partition := range queue.Value.Rows {
@@ -77,32 +72,15 @@ func (r *request) addQueue(p *page, group string) {
 func newestLetters(ctx context.Context, admin *kafkaadmin.Admin, topic, group string) (letters []deadLetter, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*sideTimeout)
 	defer cancel()
-	partitions, err := admin.Partitions(ctx, kafkaadmin.Selection{Topic: topic})
-	if err != nil {
-		return nil, err
-	}
-	bounds, err := admin.Bounds(ctx, partitions, kafkaadmin.ReadUncommitted)
-	from := kafkaadmin.Offsets{}
-	for tp, end := range bounds.End {
-		from[tp] = max(bounds.Start[tp], end-lettersSearched)
-	}
-	for err == nil {
-		partitions = slices.DeleteFunc(partitions, func(p kafkaadmin.Partition) bool { return from[p.TopicPartition] >= bounds.End[p.TopicPartition] })
-		if len(partitions) == 0 {
-			break
-		}
-		for _, f := range admin.Fetch(ctx, partitions, from, kafkaadmin.FetchOptions{PartitionMaxBytes: 1 << 20, MaxWait: 500 * time.Millisecond}) {
-			records, next, failed := f.Records()
-			from[f.TopicPartition], err = next, errors.Join(err, failed)
-			for _, record := range records {
-				if letter, of := readLetter(record); of == group {
-					letters = append(letters, letter)
-				}
-			}
+	q := browse.Query{Topic: topic, From: kafkaadmin.BeforeEnd(lettersSearched), Uncommitted: true}
+	_, err := browse.Scan(ctx, admin.Client(), q, func(found *browse.Record) error {
+		if letter, of := readLetter(found.Record); of == group {
+			letters = append(letters, letter)
 			slices.SortFunc(letters, func(a, b deadLetter) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Offset, a.Offset)) })
 			letters = letters[:min(len(letters), lettersShown)]
 		}
-	}
+		return nil
+	})
 	return letters, err
 }
 

@@ -6,7 +6,6 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/dustin/go-humanize"
 
@@ -23,10 +22,9 @@ type quota struct {
 }
 
 func quotas(r *request) (*page, error) {
-	var wg sync.WaitGroup
-	throttles := loadReport(&wg, r, report.Throttles, report.Query{})
+	throttles := loadReport(r, report.Throttles, report.Query{})
 	all, err := r.admin.Quotas(r.Context(), nil)
-	wg.Wait()
+	r.loading.Wait()
 	throttles.Value.Rows = matching(r, throttles.Value.Rows, func(t report.Throttle) string { return t.Clients + " " + t.Quota })
 	throttles.Value.Truncate(4 * topRows)
 	var rows []quota

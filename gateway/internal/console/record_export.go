@@ -14,7 +14,10 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // maxExportBytes bounds a file. It is built in memory, so that a failure is a page and never a file that looks whole.
@@ -86,9 +89,7 @@ func newSheet(file *bytes.Buffer, paths []string, withValues bool) *sheet {
 	file.WriteString("\ufeff") // Without the mark, Excel does not read UTF-8.
 	s := &sheet{csv.NewWriter(file), slices.DeleteFunc(slices.Clone(paths), func(path string) bool { return path == "key" || path == "value" }), withValues}
 	titles := []string{"topic", "partition", "offset", "timestamp", "transaction", "key"}
-	for _, path := range s.paths {
-		titles = append(titles, inert(path))
-	}
+	titles = append(titles, lists.Map(s.paths, inert)...)
 	if withValues {
 		titles = append(titles, "value", "headers")
 	}
@@ -114,10 +115,7 @@ func (s *sheet) write(ctx context.Context, r *browse.Record) error {
 		string(r.Transaction), whole(r.DecodedKey(ctx)),
 	}, cells...)
 	if s.withValues {
-		var headers []string
-		for _, h := range r.Headers {
-			headers = append(headers, h.Key+"="+plainText(browse.Decode(h.Value)))
-		}
+		headers := lists.Map(r.Headers, func(h kgo.RecordHeader) string { return h.Key + "=" + plainText(browse.Decode(h.Value)) })
 		row = append(row, whole(r.DecodedValue(ctx)), inert(strings.Join(headers, "\n")))
 	}
 	return cmp.Or(s.out.WriteAll([][]string{row}), context.Cause(ctx))

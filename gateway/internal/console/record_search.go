@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // results are what a page of a search has found.
@@ -30,11 +31,7 @@ func searchRecords(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	q.MaxRecords, p.Problem, p.Data["Decoding"], p.Data["Columns"] = searchRecordLimit, errors.Join(err, columnsErr), decoding, columns
 	if q.Partitions == nil && t.Offline > 0 && t.Offline < t.PartitionCount {
 		p.Data["Offline"] = t.Offline
-		for _, partition := range t.Partitions {
-			if partition.Leader >= 0 {
-				q.Partitions = append(q.Partitions, partition.Partition)
-			}
-		}
+		q.Partitions = lists.Pick(t.Partitions, func(p kafkaadmin.Partition) (int32, bool) { return p.Partition, p.Leader >= 0 })
 	}
 	if p.Problem != nil {
 		return p, nil //nolint:nilerr // The page shows it under the form.
@@ -135,23 +132,11 @@ func (r *request) searchedSpans(t *kafkaadmin.Topic, q browse.Query) (spans brow
 	if err != nil {
 		return nil, 0, err
 	}
-	written, err := r.admin.Bounds(r.Context(), partitions, kafkaadmin.ReadUncommitted)
-	readable := written
-	if !q.Uncommitted {
-		readable, err = r.admin.Bounds(r.Context(), partitions, kafkaadmin.ReadCommitted)
-	}
-	from, fromErr := r.admin.Resolve(r.Context(), partitions, readable, cmp.Or(q.From, kafkaadmin.AtOffset(0)))
-	to, toErr := r.admin.Resolve(r.Context(), partitions, readable, cmp.Or(q.To, kafkaadmin.BeforeEnd(0)))
-	for _, p := range partitions {
-		start, end := from[p.TopicPartition], to[p.TopicPartition]
-		if end == readable.End[p.TopicPartition] {
-			unstable += max(0, written.End[p.TopicPartition]-end)
-		}
-		if start < end {
-			spans = append(spans, browse.Span{Partition: p.Partition, Next: start, End: end})
-		}
-	}
-	return spans, unstable, cmp.Or(err, fromErr, toErr)
+	stretches, err := r.admin.Stretches(r.Context(), partitions, q.From, q.To, q.Isolation())
+	spans = lists.Pick(stretches, func(s kafkaadmin.Stretch) (browse.Span, bool) {
+		return browse.Span{Partition: s.Partition, Next: s.From, End: s.To}, s.From < s.To
+	})
+	return spans, lists.Sum(stretches, func(s kafkaadmin.Stretch) int64 { return s.Unstable }), err
 }
 
 // splitNewest takes about n offsets from the ends of the spans, and at least a record and its transaction marker from each.

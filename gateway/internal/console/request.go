@@ -10,6 +10,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -40,7 +41,8 @@ type request struct {
 	site    *site
 	now     time.Time
 	origin  listener.Origin
-
+	// loading has the panels that are not complete.
+	loading sync.WaitGroup
 	// These are unset on public routes.
 	principal, tenant string
 	groups            principal.Groups
@@ -120,6 +122,7 @@ func withClient(handle func(*request) (*page, error)) func(*request) (*page, err
 		defer r.kafka.Close()
 		r.admin = kafkaadmin.New(r.kafka)
 		r.resolveTenants()
+		defer r.loading.Wait()
 		return handle(r)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 func (r *request) resetPage() (name string, p *page) {
@@ -29,12 +30,8 @@ func (r *request) planReset(name string) (plan kafkaadmin.ResetPlan, err error) 
 	if reset.To, err = kafkaadmin.ParsePosition(r.FormValue("to"), r.now.UTC()); err != nil {
 		return plan, err
 	}
-	for text := range strings.FieldsSeq(r.FormValue("topics")) {
-		selection, err := kafkaadmin.ParseSelection(text)
-		if err != nil {
-			return plan, err
-		}
-		reset.Topics = append(reset.Topics, selection)
+	if reset.Topics, err = lists.Try(strings.Fields(r.FormValue("topics")), kafkaadmin.ParseSelection); err != nil {
+		return plan, err
 	}
 	return r.admin.PlanReset(r.Context(), reset)
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/units"
 )
@@ -49,24 +50,15 @@ func (r *request) settingsTable(rows []setting) *table[setting] {
 func topicSettings(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	owner := kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: t.Name}
 	configs, err := r.admin.Configs(r.Context(), owner)
-	var rows []setting
-	for _, c := range configs {
-		rows = append(rows, setting{Config: c, Owner: owner})
-	}
+	rows := lists.Map(configs, func(c kafkaadmin.Config) setting { return setting{Config: c, Owner: owner} })
 	p.Data["Table"], p.Problem = r.settingsTable(rows), err
 	return p, nil
 }
 
 func clusterSettings(r *request) (*page, error) {
-	cluster, err := r.admin.Cluster(r.Context())
+	ids, err := r.admin.LiveNodes(r.Context())
 	if err != nil {
 		return nil, err
-	}
-	var ids []string
-	for _, n := range cluster.Nodes {
-		if !n.Fenced {
-			ids = append(ids, fmt.Sprint(n.ID))
-		}
 	}
 	configs, err := r.admin.ConfigsOf(r.Context(), kafkaadmin.NodeResource, ids)
 	if deniedOn(err) != "" {
@@ -117,10 +109,8 @@ func editSetting(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	current := kafkaadmin.Config{Name: key}
-	if i := slices.IndexFunc(configs, func(c kafkaadmin.Config) bool { return c.Name == key }); i >= 0 {
-		current = configs[i]
-	}
+	current, _ := lists.Find(configs, func(c kafkaadmin.Config) bool { return c.Name == key })
+	current.Name = key
 	if !r.posted() {
 		r.Form.Set("value", units.Readable(key, valueOf(current.Value)))
 	}

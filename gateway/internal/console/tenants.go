@@ -6,10 +6,10 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -35,25 +35,19 @@ func newTenantRow(t report.Tenant, usage []report.Usage) tenantRow {
 }
 
 func tenants(r *request) (*page, error) {
-	var wg sync.WaitGroup
 	q := report.Query{TenantName: r.FormValue("name")}
-	listed, usage := loadReport(&wg, r, report.Tenants, q), loadReport(&wg, r, report.TenantUsage, q)
-	if wg.Wait(); listed.Err != nil {
+	listed, usage := loadReport(r, report.Tenants, q), loadReport(r, report.TenantUsage, q)
+	if r.loading.Wait(); listed.Err != nil {
 		return nil, listed.Err
 	}
-	used := map[string][]report.Usage{}
-	for _, u := range usage.Value.Rows {
-		used[u.Tenant] = append(used[u.Tenant], u)
-	}
-	var rows []tenantRow
-	for _, t := range matching(r, listed.Value.Rows, func(t report.Tenant) string { return t.Name }) {
-		rows = append(rows, newTenantRow(t, used[t.Name]))
-	}
+	used := lists.Group(usage.Value.Rows, func(u report.Usage) string { return u.Tenant })
+	shown := matching(r, listed.Value.Rows, func(t report.Tenant) string { return t.Name })
+	rows := lists.Map(shown, func(t report.Tenant) tenantRow { return newTenantRow(t, used[t.Name]) })
 	data := fields{"Table": paginate(r, rows, nil), "Count": len(listed.Value.Rows), "Usage": usage}
 	if len(rows) == 1 {
-		bill := loadReport(&wg, r, report.Bill, report.Query{TenantName: rows[0].Name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
-		data["Rules"] = loadReport(&wg, r, report.TopicRules, report.Query{TenantName: rows[0].Name})
-		wg.Wait()
+		bill := loadReport(r, report.Bill, report.Query{TenantName: rows[0].Name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
+		data["Rules"] = loadReport(r, report.TopicRules, report.Query{TenantName: rows[0].Name})
+		r.loading.Wait()
 		slices.Reverse(bill.Value.Rows)
 		data["Bill"] = bill
 	}
@@ -66,10 +60,13 @@ func (r *request) resolveTenants() {
 		return
 	}
 	r.tenantNames = kafkaadmin.NewTenantNames(func() []report.Tenant {
-		var wg sync.WaitGroup
-		listed := loadReport(&wg, r, report.Tenants, report.Query{})
-		wg.Wait()
-		return listed.Value.Rows
+		client, err := r.newClient() // The page's own is closed by the time that the page is rendered.
+		if err != nil {
+			return nil
+		}
+		defer client.Close()
+		listed, _ := report.Tenants.Get(r.Context(), client, report.Query{})
+		return listed.Rows
 	})
 	for _, form := range []url.Values{r.Form, r.PostForm} {
 		for _, field := range []string{"name", "principal", "user", "client-id", "to", "topics", "confirm"} {

@@ -7,18 +7,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
 func topics(r *request) (*page, error) {
-	var wg sync.WaitGroup
-	hot := loadReport(&wg, r, report.HotPartitions, report.Query{})
+	hot := loadReport(r, report.HotPartitions, report.Query{})
 	all, err := r.admin.Topics(r.Context())
-	if wg.Wait(); err != nil && all == nil {
+	if r.loading.Wait(); err != nil && all == nil {
 		return nil, err
 	}
 	type row = kafkaadmin.Topic
@@ -71,10 +70,7 @@ func (r *request) weigh(topics []kafkaadmin.Topic) (weights map[string]int64, er
 			weights[tp.Topic] += size
 		}
 	case "records":
-		var partitions []kafkaadmin.Partition
-		for _, t := range topics {
-			partitions = append(partitions, t.Partitions...)
-		}
+		partitions := lists.Flat(topics, func(t kafkaadmin.Topic) []kafkaadmin.Partition { return t.Partitions })
 		var bounds kafkaadmin.Bounds
 		bounds, err = r.admin.Bounds(r.Context(), partitions, kafkaadmin.ReadUncommitted)
 		for tp, end := range bounds.End {
@@ -97,13 +93,12 @@ func ofTopic(template string, handle func(*request, *kafkaadmin.Topic, *page) (*
 }
 
 func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
-	var wg sync.WaitGroup
 	q := report.Query{Topics: []string{t.Name}}
-	p.Data["Throughput"] = loadReport(&wg, r, report.Throughput, q)
-	p.Data["Diagnosis"] = r.loadDiagnosis(&wg, sideTimeout, diagnose.Options{Topics: q.Topics})
-	p.Data["Lag"] = loadReport(&wg, r, report.Lag, report.Query{Topics: q.Topics, Limit: 2 * topRows})
-	hot := loadReport(&wg, r, report.HotPartitions, q)
-	p.Data["Retention"] = load(&wg, r, func(admin *kafkaadmin.Admin) ([]string, error) {
+	p.Data["Throughput"] = loadReport(r, report.Throughput, q)
+	p.Data["Diagnosis"] = r.loadDiagnosis(sideTimeout, diagnose.Options{Topics: q.Topics})
+	p.Data["Lag"] = loadReport(r, report.Lag, report.Query{Topics: q.Topics, Limit: 2 * topRows})
+	hot := loadReport(r, report.HotPartitions, q)
+	p.Data["Retention"] = load(r, func(admin *kafkaadmin.Admin) ([]string, error) {
 		configs, err := admin.Configs(r.Context(), kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: q.Topics[0]})
 		if err != nil {
 			return nil, err
@@ -113,18 +108,15 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	measured := []kafkaadmin.Topic{*t}
 	r.admin.Measure(r.Context(), measured)
 	*t = measured[0]
-	wg.Wait()
+	r.loading.Wait()
 	type row struct {
 		kafkaadmin.Partition
 		BytesInPerSecond, Records float64
 	}
-	rates, rows := map[int32]float64{}, make([]row, len(t.Partitions))
-	for _, l := range hot.Value.Rows {
-		rates[l.Partition] = l.BytesInPerSecond
-	}
-	for i, partition := range t.Partitions {
-		rows[i] = row{partition, rates[partition.Partition], number(partition.EndOffset) - max(0, number(partition.StartOffset))}
-	}
+	rates := lists.Index(hot.Value.Rows, func(l report.PartitionLoad) (int32, float64) { return l.Partition, l.BytesInPerSecond })
+	rows := lists.Map(t.Partitions, func(p kafkaadmin.Partition) row {
+		return row{p, rates[p.Partition], number(p.EndOffset) - max(0, number(p.StartOffset))}
+	})
 	p.Data["Table"] = paginate(r, rows, orders[row]{
 		"in":      by(func(p row) float64 { return p.BytesInPerSecond }),
 		"size":    by(func(p row) float64 { return number(p.SizeBytes) + max(0, number(p.RemoteBytes)) }),
@@ -135,10 +127,7 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 
 // retention says how long a topic keeps records: a headline, and then qualifiers.
 func retention(configs []kafkaadmin.Config) []string {
-	values := map[string]string{}
-	for _, c := range configs {
-		values[c.Name] = valueOf(c.Value)
-	}
+	values := kafkaadmin.Values(configs)
 	limit := func(key string) (int64, bool) {
 		n, err := strconv.ParseInt(values[key], 10, 64)
 		return n, err == nil && n >= 0 && n < math.MaxInt64 && strings.Contains(values["cleanup.policy"], "delete")
@@ -161,10 +150,8 @@ func retention(configs []kafkaadmin.Config) []string {
 
 // topicRules returns the rules for the user's new topics; none if the user may not see them, since a refusal explains itself.
 func (r *request) topicRules() []report.TopicRule {
-	var wg sync.WaitGroup
-	rules := loadReport(&wg, r, report.TopicRules, report.Query{})
-	wg.Wait()
-	return slices.DeleteFunc(rules.Value.Rows, func(rule report.TopicRule) bool { return rule.Tenant != "" && r.tenant == "" })
+	rules, _ := report.TopicRules.Get(r.Context(), r.kafka, report.Query{})
+	return slices.DeleteFunc(rules.Rows, func(rule report.TopicRule) bool { return rule.Tenant != "" && r.tenant == "" })
 }
 
 func createTopic(r *request) (*page, error) {

@@ -4,16 +4,13 @@ import (
 	"fmt"
 	"math"
 	"slices"
-	"sync"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
 func transactions(r *request) (*page, error) {
-	var wg sync.WaitGroup
-	defer wg.Wait()
-	open := loadReport(&wg, r, report.OpenTransactions, report.Query{Limit: 2 * topRows})
+	open := loadReport(r, report.OpenTransactions, report.Query{Limit: 2 * topRows})
 	all, err := r.admin.Transactions(r.Context())
 	type row = kafkaadmin.Transaction
 	slices.SortStableFunc(all, by(func(t row) int64 {

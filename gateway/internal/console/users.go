@@ -2,12 +2,15 @@ package console
 
 import (
 	"errors"
+	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // user is a name with its SCRAM credentials.
@@ -21,14 +24,8 @@ func users(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	var all []user
-	for _, c := range credentials {
-		if len(all) == 0 || all[len(all)-1].Name != c.User {
-			all = append(all, user{Name: c.User})
-		}
-		last := &all[len(all)-1]
-		last.Credentials = append(last.Credentials, c)
-	}
+	byUser := lists.Group(credentials, func(c kafkaadmin.Credential) string { return c.User })
+	all := lists.Map(slices.Sorted(maps.Keys(byUser)), func(name string) user { return user{name, byUser[name]} })
 	rows := matching(r, all, func(u user) string { return u.Name })
 	return &page{Template: "users", Title: "Users", Data: fields{"Count": len(all), "Table": paginate(r, rows, nil), "MayEdit": r.clusterRights().Alter}}, nil
 }
@@ -54,10 +51,9 @@ func createUser(r *request) (*page, error) {
 		case err != nil && !errors.Is(err, kerr.ResourceNotFound):
 			return nil, err
 		}
-		var credentials []kafkaadmin.Credential
-		for _, mechanism := range kafkaadmin.ScramMechanisms() {
-			credentials = append(credentials, kafkaadmin.Credential{User: name, Mechanism: mechanism, Iterations: kafkaadmin.DefaultIterations})
-		}
+		credentials := lists.Map(kafkaadmin.ScramMechanisms(), func(mechanism string) kafkaadmin.Credential {
+			return kafkaadmin.Credential{User: name, Mechanism: mechanism, Iterations: kafkaadmin.DefaultIterations}
+		})
 		return r.done(r.setPassword(credentials), "/users", "Created user %s.", name)
 	})
 }

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/avro"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/schema"
 )
 
@@ -104,10 +105,7 @@ func (f *avroFitter) fit(n *avro.SchemaNode, input any) (any, *schema.FieldError
 }
 
 func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *schema.FieldError) {
-	names := make([]string, len(n.Fields))
-	for i := range n.Fields {
-		names[i] = n.Fields[i].Name
-	}
+	names := lists.Map(n.Fields, func(field avro.SchemaField) string { return field.Name })
 	for _, name := range slices.Sorted(maps.Keys(object)) {
 		if !slices.Contains(names, name) {
 			return nil, &schema.FieldError{Path: []string{name}, Reason: fmt.Sprintf("%s has no such field, only %.300s", n.Name, strings.Join(names, ", "))}
@@ -248,11 +246,7 @@ func (f *avroFitter) describe(n *avro.SchemaNode) string {
 	n = f.Resolve(n)
 	switch clock := avroClockOf(logicalType(n)); {
 	case n.Type == "union":
-		branches := make([]string, len(n.Branches))
-		for i := range branches {
-			branches[i] = f.describe(&n.Branches[i])
-		}
-		return strings.Join(branches, " or ")
+		return strings.Join(lists.Map(n.Branches, func(branch avro.SchemaNode) string { return f.describe(&branch) }), " or ")
 	case n.Type == "enum":
 		return fmt.Sprintf("one of %.300s", strings.Join(n.Symbols, ", "))
 	case clock.layout != "":

@@ -3,6 +3,8 @@ package browse
 import (
 	"fmt"
 	"strings"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // Span is the offsets of a partition from Next up to, but not including, End.
@@ -18,11 +20,7 @@ const spanFormat = "%d:%d-%d"
 
 // String returns a form such as "0:5-100,2:0-7".
 func (c Cursor) String() string {
-	spans := make([]string, len(c))
-	for i, s := range c {
-		spans[i] = fmt.Sprintf(spanFormat, s.Partition, s.Next, s.End)
-	}
-	return strings.Join(spans, ",")
+	return strings.Join(lists.Map(c, func(s Span) string { return fmt.Sprintf(spanFormat, s.Partition, s.Next, s.End) }), ",")
 }
 
 // ParseCursor is the inverse of String.
@@ -45,10 +43,7 @@ func ParseCursor(text string) (Cursor, error) {
 
 // Before returns what a scan that began with c has read, if rest is left.
 func (c Cursor) Before(rest Cursor) (read Cursor) {
-	next := map[int32]int64{}
-	for _, s := range rest {
-		next[s.Partition] = s.Next
-	}
+	next := lists.Index(rest, func(s Span) (int32, int64) { return s.Partition, s.Next })
 	for _, s := range c {
 		if end, unfinished := next[s.Partition]; unfinished {
 			s.End = end
@@ -61,9 +56,4 @@ func (c Cursor) Before(rest Cursor) (read Cursor) {
 }
 
 // Offsets counts the offsets that are left. It means nothing for a scan that follows.
-func (c Cursor) Offsets() (n int64) {
-	for _, s := range c {
-		n += s.End - s.Next
-	}
-	return n
-}
+func (c Cursor) Offsets() int64 { return lists.Sum(c, func(s Span) int64 { return s.End - s.Next }) }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/hex"
 	"encoding/json"
+	"slices"
 	"unicode/utf8"
 )
 
@@ -58,10 +59,5 @@ func asHex(b []byte) Decoded { return Decoded{Format: Hex, Text: hex.EncodeToStr
 
 // isText excludes the lowest control characters, because small binary integers are valid UTF-8.
 func isText(b []byte) bool {
-	for _, c := range b {
-		if c < '\a' {
-			return false
-		}
-	}
-	return utf8.Valid(b)
+	return !slices.ContainsFunc(b, func(c byte) bool { return c < '\a' }) && utf8.Valid(b)
 }

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // Decoder reads keys or values in a way that the user chose. The zero value tells the format by the bytes' look and by the
@@ -44,11 +46,8 @@ func plainDecoders() []Decoder {
 }
 
 // DecoderNames lists the decoders that need no .proto files.
-func DecoderNames() (names []string) {
-	for _, d := range plainDecoders() {
-		names = append(names, d.name)
-	}
-	return names
+func DecoderNames() []string {
+	return lists.Map(plainDecoders(), func(d Decoder) string { return d.name })
 }
 
 // NewDecoder takes nothing, one of DecoderNames, or the name of a message in protos, which may be nil.

@@ -13,6 +13,7 @@ import (
 	"cel.dev/cel-go/common/types"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/schema"
 )
 
@@ -155,11 +156,7 @@ func (a *activation) resolve(name string) any {
 	case "record.value_text":
 		return r.DecodedValue(a.ctx).Text
 	case "record.headers":
-		last := map[string]string{}
-		for _, h := range r.Headers {
-			last[h.Key] = Decode(h.Value).Text
-		}
-		return last
+		return lists.Index(r.Headers, func(h kgo.RecordHeader) (string, string) { return h.Key, Decode(h.Value).Text })
 	case "record.header_values":
 		all := map[string][]string{}
 		for _, h := range r.Headers {

@@ -9,6 +9,10 @@ import (
 	"net/url"
 	"reflect"
 	"slices"
+
+	"github.com/twmb/franz-go/pkg/sr"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // ImportStep is one change of an import. Its JSON is a contract.
@@ -32,17 +36,12 @@ type inventory struct {
 
 func (r *Registry) inventory(ctx context.Context) (inventory, error) {
 	live, err := r.list(ctx, url.Values{})
-	in := inventory{byName: map[string]Version{}, live: map[string]bool{}}
+	var all []Version
 	if err == nil {
-		in.ordered, err = r.list(ctx, on("deleted"))
+		all, err = r.list(ctx, on("deleted"))
 	}
-	for _, v := range live {
-		in.live[v.String()] = true
-	}
-	for _, v := range in.ordered {
-		in.byName[v.String()] = v
-	}
-	return in, err
+	byName := lists.Index(all, func(v Version) (string, Version) { return v.String(), v })
+	return inventory{all, byName, lists.Index(live, func(v Version) (string, bool) { return v.String(), true })}, err
 }
 
 // referencesFirst returns the versions, each after those that it refers to.
@@ -78,10 +77,7 @@ func (r *Registry) PlanImport(ctx context.Context, source *Registry) (steps []Im
 	if err != nil {
 		return nil, err
 	}
-	byID := map[int]Version{}
-	for _, v := range ours.ordered {
-		byID[v.ID] = v
-	}
+	byID := lists.Index(ours.ordered, func(v Version) (int, Version) { return v.ID, v })
 	var deletions []ImportStep
 	var conflicts []error
 	subjects := map[string]bool{"": true}
@@ -115,13 +111,9 @@ func (r *Registry) PlanImport(ctx context.Context, source *Registry) (steps []Im
 }
 
 func (r *Registry) isSame(ctx context.Context, own Version, source *Registry, other Version) bool {
-	if own.Format != other.Format || len(own.References) != len(other.References) {
+	lacks := func(ref sr.SchemaReference) bool { return !slices.Contains(other.References, ref) }
+	if own.Format != other.Format || len(own.References) != len(other.References) || slices.ContainsFunc(own.References, lacks) {
 		return false
-	}
-	for _, ref := range own.References {
-		if !slices.Contains(other.References, ref) {
-			return false
-		}
 	}
 	if own.Text == other.Text {
 		return true

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // Record is a record whose key and value are decoded on first use. It is not safe for concurrent use.
@@ -37,31 +39,26 @@ func (r *Record) decodes() bool {
 
 // DecodedKey returns the key in readable form.
 func (r *Record) DecodedKey(ctx context.Context) Decoded {
-	if r.key.Format == "" && r.decoders.Key.decode != nil {
-		r.key = r.decoders.Key.apply(r.Key)
-	} else if r.key.Format == "" && !r.decodeInternal() {
-		r.key = r.registry.decode(ctx, r.Record, KeyPart)
-	}
-	return r.key
+	return r.decoded(ctx, KeyPart, r.decoders.Key, &r.key)
 }
 
 // DecodedValue returns the value in readable form.
 func (r *Record) DecodedValue(ctx context.Context) Decoded {
-	if r.value.Format == "" && r.decoders.Value.decode != nil {
-		r.value = r.decoders.Value.apply(r.Value)
-	} else if r.value.Format == "" && !r.decodeInternal() {
-		r.value = r.registry.decode(ctx, r.Record, ValuePart)
+	return r.decoded(ctx, ValuePart, r.decoders.Value, &r.value)
+}
+
+func (r *Record) decoded(ctx context.Context, part Part, chosen Decoder, kept *Decoded) Decoded {
+	if kept.Format == "" && chosen.decode != nil {
+		*kept = chosen.apply(*part.Of(r.Record))
+	} else if kept.Format == "" && !r.decodeInternal() {
+		*kept = r.registry.decode(ctx, r.Record, part)
 	}
-	return r.value
+	return *kept
 }
 
 // Size returns the bytes of key, value and headers.
 func (r *Record) Size() int {
-	size := len(r.Key) + len(r.Value)
-	for _, h := range r.Headers {
-		size += len(h.Key) + len(h.Value)
-	}
-	return size
+	return len(r.Key) + len(r.Value) + lists.Sum(r.Headers, func(h kgo.RecordHeader) int { return len(h.Key) + len(h.Value) })
 }
 
 // Clone returns a copy that does not keep the fetch response in memory.

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // Query selects records of a topic.
@@ -47,6 +48,14 @@ type Query struct {
 	OnProgress func(Progress) error
 }
 
+// Isolation returns the level at which the query reads.
+func (q Query) Isolation() kafkaadmin.Isolation {
+	if q.Uncommitted {
+		return kafkaadmin.ReadUncommitted
+	}
+	return kafkaadmin.ReadCommitted
+}
+
 // Progress is how far a scan has come.
 type Progress struct {
 	// Scanned and Matched count records, Bytes their uncompressed size.
@@ -77,9 +86,7 @@ var errLimit = errors.New("limit reached")
 type scan struct {
 	Query
 	Progress
-	client     *kgo.Client
 	admin      *kafkaadmin.Admin
-	isolation  kafkaadmin.Isolation
 	emit       func(*Record) error
 	partitions []kafkaadmin.Partition // by id
 	refreshed  time.Time
@@ -95,12 +102,9 @@ type scan struct {
 // Scan calls emit for each record that matches, in offset order within each partition. A record shares memory with its whole
 // fetch response: keep a Clone. If emit fails, Rest starts at that record.
 func Scan(ctx context.Context, client *kgo.Client, q Query, emit func(*Record) error) (Progress, error) {
-	s := &scan{Query: q, client: client, admin: kafkaadmin.New(client), isolation: kafkaadmin.ReadCommitted, emit: emit, stuckSince: map[int32]time.Time{}}
+	s := &scan{Query: q, admin: kafkaadmin.New(client), emit: emit, stuckSince: map[int32]time.Time{}}
 	s.Patience, s.begun = cmp.Or(q.Patience, 30*time.Second), map[int32]bool{}
 	s.aligned = map[int32]bool{}
-	if q.Uncommitted {
-		s.isolation = kafkaadmin.ReadUncommitted
-	}
 	if q.MaxTime > 0 {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeoutCause(ctx, q.MaxTime, errLimit)
@@ -132,36 +136,21 @@ func (s *scan) plan(ctx context.Context) (err error) {
 	s.refreshed = time.Now()
 	ids := s.Partitions
 	if len(s.Resume) > 0 {
-		s.Rest, ids = slices.Clone(s.Resume), nil
-		for _, span := range s.Rest {
-			ids = append(ids, span.Partition)
-		}
+		s.Rest, ids = slices.Clone(s.Resume), lists.Map(s.Resume, func(span Span) int32 { return span.Partition })
 	}
 	selected, err := kafkaadmin.Selection{Topic: s.Topic, Partitions: ids}.Of(s.partitions)
 	if err != nil || len(s.Resume) > 0 {
 		return err
 	}
-	// The high watermarks come first, so that records written meanwhile do not count as unstable.
-	written, err := s.admin.HighWatermarks(ctx, selected)
-	if err != nil {
-		return err
-	}
-	bounds, err := s.admin.Bounds(ctx, selected, s.isolation)
-	if err != nil {
-		return err
-	}
-	from, fromErr := s.admin.Resolve(ctx, selected, bounds, cmp.Or(s.From, kafkaadmin.AtOffset(0)))
-	to, toErr := s.admin.Resolve(ctx, selected, bounds, cmp.Or(s.To, kafkaadmin.BeforeEnd(0)))
-	for _, p := range selected {
-		span := Span{p.Partition, from[p.TopicPartition], to[p.TopicPartition]}
-		if s.Follow {
-			span.End = math.MaxInt64
-		} else if span.End == bounds.End[p.TopicPartition] {
-			s.Unstable += max(0, written[p.TopicPartition]-span.End)
+	stretches, err := s.admin.Stretches(ctx, selected, s.From, s.To, s.Isolation())
+	for _, stretch := range stretches {
+		span := Span{stretch.Partition, stretch.From, math.MaxInt64}
+		if !s.Follow {
+			span.End, s.Unstable = stretch.To, s.Unstable+stretch.Unstable
 		}
 		s.Rest = append(s.Rest, span)
 	}
-	return cmp.Or(fromErr, toErr)
+	return err
 }
 
 // refresh looks up the leaders again. Passing failures are left to the next fetch to report.
@@ -241,7 +230,7 @@ func (s *scan) fetch(ctx context.Context) ([]kafkaadmin.Fetched, error) {
 		p := s.partitions[span.Partition]
 		ask, from[p.TopicPartition] = append(ask, p), span.Next
 	}
-	o := kafkaadmin.FetchOptions{Isolation: s.isolation, PartitionMaxBytes: partitionMaxBytes, MaxWait: fetchWait}
+	o := kafkaadmin.FetchOptions{Isolation: s.Isolation(), PartitionMaxBytes: partitionMaxBytes, MaxWait: fetchWait}
 	if s.Follow { // a round lasts as long as its idlest node waits
 		if o.MaxWait = followWait; s.busy {
 			o.MaxWait = 0
@@ -275,7 +264,7 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	s.aligned[f.Partition] = s.aligned[f.Partition] || next > span.Next
 	var judge *outcomes
 	if s.Uncommitted {
-		judge = newOutcomes(s.client, s.partitions[f.Partition], records)
+		judge = newOutcomes(s.admin.Client(), s.partitions[f.Partition], records)
 	}
 	for _, r := range records {
 		if r.Offset < span.End && !r.Attrs.IsControl() && !s.early(r) {
@@ -353,7 +342,7 @@ func passing(err error) bool {
 }
 
 func (s *scan) skipDeleted(ctx context.Context, f *kafkaadmin.Fetched, span *Span) error {
-	bounds, err := s.admin.Bounds(ctx, s.partitions[f.Partition:f.Partition+1], s.isolation)
+	bounds, err := s.admin.Bounds(ctx, s.partitions[f.Partition:f.Partition+1], s.Isolation())
 	start := min(bounds.Start[f.TopicPartition], span.End)
 	if start <= span.Next {
 		return cmp.Or(context.Cause(ctx), err, fmt.Errorf("offset %d: %w", span.Next, f.Err))

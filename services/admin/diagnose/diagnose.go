@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -89,8 +90,6 @@ func Run(ctx context.Context, client *kgo.Client, o Options) (*Diagnosis, error)
 	slices.Sort(g.unchecked)
 	d := &Diagnosis{Findings: judge(&g.facts), Unchecked: slices.Compact(g.unchecked), Nodes: len(g.nodes), Topics: len(g.topics), Groups: len(g.groups)}
 	d.Lags, d.Loads = g.groups, g.loads
-	for _, t := range g.topics {
-		d.Partitions += len(t.Partitions)
-	}
+	d.Partitions = lists.Sum(g.topics, func(t kafkaadmin.Topic) int { return len(t.Partitions) })
 	return d, nil
 }

@@ -92,14 +92,7 @@ func (f *facts) down(node int32) bool {
 	return len(f.nodes) > 0 && !slices.ContainsFunc(f.nodes, func(n kafkaadmin.Node) bool { return n.ID == node && !n.Fenced })
 }
 
-func (f *facts) config(topic, key string) string {
-	for _, c := range f.configs[topic] {
-		if c.Name == key && c.Value != nil {
-			return *c.Value
-		}
-	}
-	return ""
-}
+func (f *facts) config(topic, key string) string { return kafkaadmin.Values(f.configs[topic])[key] }
 
 // minISR is 0 if unknown. Brokers cap it at the number of replicas.
 func (f *facts) minISR(p *kafkaadmin.Partition) int {

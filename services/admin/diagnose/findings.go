@@ -70,9 +70,11 @@ func (c *findings) add(f Finding, noun, format string, args ...any) *draft {
 	return d
 }
 
+// about notes a topic that is affected.
+func (d *draft) about(topic string) { d.Topics = include(d.Topics, topic) }
+
 func (c *findings) partition(f Finding, p topicPartition, format string, args ...any) {
-	d := c.add(f, "partition", "%s:%d: "+format, append([]any{p.Topic, p.Partition}, args...)...)
-	d.Topics = include(d.Topics, p.Topic)
+	c.add(f, "partition", "%s:%d: "+format, append([]any{p.Topic, p.Partition}, args...)...).about(p.Topic)
 }
 
 func (c *findings) group(f Finding, name, format string, args ...any) {

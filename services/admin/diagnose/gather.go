@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -150,19 +151,13 @@ func (g *gatherer) narrow() {
 }
 
 func (g *gatherer) gatherConfigs(ctx context.Context) {
-	var names []string
-	for _, t := range g.topics {
-		if t.UnderReplicated > 0 || slices.Contains(g.Topics, t.Name) {
-			names = append(names, t.Name)
-		}
-	}
+	names := lists.Pick(g.topics, func(t kafkaadmin.Topic) (string, bool) {
+		return t.Name, t.UnderReplicated > 0 || slices.Contains(g.Topics, t.Name)
+	})
 	keys := []string{"min.insync.replicas"}
 	if busy := g.busyWriters(); len(busy) > 0 {
 		keys = append(keys, relayKey)
-		for _, flow := range busy {
-			names = append(names, flow.Topic)
-		}
-		names = slices.Compact(slices.Sorted(slices.Values(names)))
+		names = lists.Distinct(append(names, lists.Map(busy, func(flow report.ZoneFlow) string { return flow.Topic })...))
 	}
 	if len(g.Topics) > 0 {
 		keys = append(keys, "remote.storage.enable", "segment.bytes", "segment.ms")

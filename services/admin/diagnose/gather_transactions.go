@@ -9,6 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -33,8 +34,8 @@ func (g *gatherer) gatherTransactions(ctx context.Context) {
 // transactionsFromKafka dates transactions by their last record, which findOwners corrects for those that are alive.
 func (g *gatherer) transactionsFromKafka(ctx context.Context) (open []report.OpenTransaction, err error) {
 	var selections []kafkaadmin.Selection
-	for i := 0; g.narrowed() && i < len(g.topics); i++ {
-		selections = append(selections, kafkaadmin.Selection{Topic: g.topics[i].Name})
+	if g.narrowed() {
+		selections = kafkaadmin.Whole(kafkaadmin.TopicNames(g.topics)...)
 	}
 	producers, err := g.admin.Producers(ctx, selections...)
 	for _, p := range producers {
@@ -49,11 +50,10 @@ func (g *gatherer) transactionsFromKafka(ctx context.Context) (open []report.Ope
 }
 
 func (g *gatherer) findOwners(ctx context.Context, open []report.OpenTransaction) (out []transaction, _ error) {
-	var ids []int64
-	var selections []kafkaadmin.Selection
-	for _, t := range open {
-		ids, selections = append(ids, t.ProducerID), append(selections, kafkaadmin.Selection{Topic: t.Topic, Partitions: []int32{t.Partition}})
-	}
+	ids := lists.Map(open, func(t report.OpenTransaction) int64 { return t.ProducerID })
+	selections := lists.Map(open, func(t report.OpenTransaction) kafkaadmin.Selection {
+		return kafkaadmin.TopicPartition(t.TopicPartition).Only()
+	})
 	hanging, findErr := g.admin.FindHanging(ctx, 0, selections...)
 	var owners []kafkaadmin.Transaction
 	listed, err := kadm.NewClient(g.admin.Client()).ListTransactions(ctx, ids, nil)

@@ -37,14 +37,10 @@ func (f *facts) holdsLeader(node int32, path string) bool {
 	for _, p := range f.partitions {
 		led[p.TopicPartition] = p.Leader == node
 	}
-	for _, d := range f.dirs {
-		for _, r := range d.Replicas {
-			if d.Node == node && d.Path == path && led[r.TopicPartition] {
-				return true
-			}
-		}
-	}
-	return false
+	return slices.ContainsFunc(f.dirs, func(d kafkaadmin.LogDir) bool {
+		return d.Node == node && d.Path == path &&
+			slices.ContainsFunc(d.Replicas, func(r kafkaadmin.Replica) bool { return led[r.TopicPartition] })
+	})
 }
 
 func (f *facts) diskHangs(node int32) bool {
@@ -76,8 +72,7 @@ func checkDamages(f *facts, c *findings) {
 				proof += "; " + plain(detail)
 			}
 		}
-		added := c.add(finding, "range", "%s", proof)
-		added.Topics = include(added.Topics, d.Topic)
+		c.add(finding, "range", "%s", proof).about(d.Topic)
 	}
 }
 

@@ -96,8 +96,7 @@ func checkMirrors(f *facts, c *findings) {
 	for _, m := range f.mirrors {
 		topic := func(finding Finding, format string, args ...any) {
 			finding.Runbook = mirrorRunbook
-			d := c.add(finding, "topic", "%s: "+format, append([]any{m.Name}, args...)...)
-			d.Topics = include(d.Topics, m.Name)
+			c.add(finding, "topic", "%s: "+format, append([]any{m.Name}, args...)...).about(m.Name)
 		}
 		seconds := f.secondsSince(m.SinceMs)
 		switch {

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -71,10 +73,7 @@ func dominates(share float64, partitions int) bool {
 }
 
 func checkHotPartitions(f *facts, c *findings) {
-	sizes := map[string]int{}
-	for _, t := range f.topics {
-		sizes[t.Name] = len(t.Partitions)
-	}
+	sizes := lists.Index(f.topics, func(t kafkaadmin.Topic) (string, int) { return t.Name, len(t.Partitions) })
 	for _, l := range f.loads {
 		if dominates(l.TopicShare, sizes[l.Topic]) && (l.BytesInPerSecond >= hotBytesPerSecond || slices.Contains(f.Topics, l.Topic)) {
 			c.partition(Finding{

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -21,13 +22,8 @@ const (
 	recentTruncationSeconds = 3600
 )
 
-func outOfSync(p *kafkaadmin.Partition) (ids []int32) {
-	for _, id := range p.Replicas {
-		if !slices.Contains(p.ISR, id) {
-			ids = append(ids, id)
-		}
-	}
-	return ids
+func outOfSync(p *kafkaadmin.Partition) []int32 {
+	return lists.Filter(p.Replicas, func(id int32) bool { return !slices.Contains(p.ISR, id) })
 }
 
 func checkOffline(f *facts, c *findings) {
@@ -89,9 +85,8 @@ func checkTruncations(f *facts, c *findings) {
 		if t.AgeSeconds > recentTruncationSeconds {
 			finding.Severity, finding.Cause = f.ifAsked(), finding.Cause+" That was over an hour ago."
 		}
-		d := c.add(finding, "replica", "%s:%d: node %d lost offsets %d to %d, %s ago",
-			t.Topic, t.Partition, t.Node, t.EndOffset, t.HighWatermark-1, durationText(t.AgeSeconds))
-		d.Topics = include(d.Topics, t.Topic)
+		c.add(finding, "replica", "%s:%d: node %d lost offsets %d to %d, %s ago",
+			t.Topic, t.Partition, t.Node, t.EndOffset, t.HighWatermark-1, durationText(t.AgeSeconds)).about(t.Topic)
 	}
 }
 
@@ -100,10 +95,9 @@ func checkReplicas(f *facts, c *findings) {
 		topicPartition
 		node int32
 	}
-	lags := map[replica]*report.ReplicaLag{}
-	for i, l := range f.replicas {
-		lags[replica{l.TopicPartition, l.Follower}] = &f.replicas[i]
-	}
+	lags := lists.Index(f.replicas, func(l report.ReplicaLag) (replica, *report.ReplicaLag) {
+		return replica{l.TopicPartition, l.Follower}, &l
+	})
 	reasons := map[topicPartition]string{}
 	for _, r := range f.balancer.Running {
 		reasons[topicPartition{Topic: r.Topic, Partition: r.Partition}] = fmt.Sprintf("; %s left; %s", bytesText(r.BytesLeft), plain(r.Reason))

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -30,10 +31,7 @@ func checkTiering(f *facts, c *findings) {
 			}, "topic", "%s: remote.storage.enable=false", topic)
 		}
 	}
-	held := map[topicPartition]*transaction{}
-	for i, t := range f.transactions {
-		held[t.TopicPartition] = &f.transactions[i]
-	}
+	held := lists.Index(f.transactions, func(t transaction) (topicPartition, *transaction) { return t.TopicPartition, &t })
 	outlook := diskOutlook(f)
 	for _, t := range f.tiers {
 		if finding, proof := whyNotTiered(f, t, held[t.TopicPartition], outlook); finding.Cause != "" {
@@ -86,10 +84,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 
 // diskOutlook estimates when the first disk fills up if nothing is copied.
 func diskOutlook(f *facts) (text string) {
-	growth := map[topicPartition]float64{}
-	for _, t := range f.tiers {
-		growth[t.TopicPartition] = 0
-	}
+	growth := lists.Index(f.tiers, func(t report.TierState) (topicPartition, float64) { return t.TopicPartition, 0 })
 	for _, l := range f.loads {
 		if _, tiered := growth[l.TopicPartition]; tiered {
 			growth[l.TopicPartition] = l.BytesInPerSecond
@@ -97,10 +92,7 @@ func diskOutlook(f *facts) (text string) {
 	}
 	soonest := math.Inf(1)
 	for _, d := range f.dirs {
-		rate := 0.0
-		for _, r := range d.Replicas {
-			rate += growth[topicPartition(r.TopicPartition)]
-		}
+		rate := lists.Sum(d.Replicas, func(r kafkaadmin.Replica) float64 { return growth[topicPartition(r.TopicPartition)] })
 		if rate > 0 && d.FreeBytes != nil && float64(*d.FreeBytes)/rate < soonest {
 			soonest = float64(*d.FreeBytes) / rate
 			text = fmt.Sprintf(" At %s/s a disk of node %d is full in about %s.", bytesText(rate), d.Node, durationText(soonest))

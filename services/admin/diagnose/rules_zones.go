@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -29,18 +30,14 @@ func checkZones(f *facts, c *findings) {
 	if len(zones) > 1 && !f.narrowed() {
 		checkZoneLayout(f, c, zones)
 	}
-	byName := make(map[string]*kafkaadmin.Topic, len(f.topics))
-	for i := range f.topics {
-		byName[f.topics[i].Name] = &f.topics[i]
-	}
+	byName := lists.Index(f.topics, func(t kafkaadmin.Topic) (string, *kafkaadmin.Topic) { return t.Name, &t })
 	for _, flow := range f.zoneFlows {
 		if flow.BytesPerSecond < notableZoneRate && !slices.Contains(f.Topics, flow.Topic) {
 			continue
 		}
 		if finding := whyItCrosses(f, flow, byName[flow.Topic], zones); finding.Cause != "" {
 			finding.Severity, finding.Check = Info, "cross-zone"
-			d := c.add(finding, "", "%s: %s/s between %q and %q", flow.Topic, bytesText(flow.BytesPerSecond), flow.Zone, flow.PeerZone)
-			d.Topics = include(d.Topics, flow.Topic)
+			c.add(finding, "", "%s: %s/s between %q and %q", flow.Topic, bytesText(flow.BytesPerSecond), flow.Zone, flow.PeerZone).about(flow.Topic)
 		}
 	}
 	checkRelay(f, c)
@@ -104,12 +101,7 @@ func whyConsumersCross(f *facts, zone string, topic *kafkaadmin.Topic, zones []s
 	if !slices.Contains(zones, zone) {
 		return fmt.Sprintf("Zone %q has a gateway, but no storage node.", zone), "Add a storage node there, or move the consumers and the gateway."
 	}
-	var here []int32
-	for _, n := range f.nodes {
-		if n.Rack == zone {
-			here = append(here, n.ID)
-		}
-	}
+	here := lists.Pick(f.nodes, func(n kafkaadmin.Node) (int32, bool) { return n.ID, n.Rack == zone })
 	lacks := func(replicas func(kafkaadmin.Partition) []int32) bool {
 		return topic != nil && slices.ContainsFunc(topic.Partitions, func(p kafkaadmin.Partition) bool {
 			return !slices.ContainsFunc(replicas(p), func(id int32) bool { return slices.Contains(here, id) })
@@ -144,8 +136,7 @@ func checkRelay(f *facts, c *findings) {
 			finding.Summary, finding.Cause = "whose records bypass the relay", "The relay is on, but records are sent as bytes."
 			finding.Next = "Check the object store, that each zone has a tiering instance, and the size of the batches; see docs/production/relay.md."
 		}
-		d := c.add(finding, "topic", "%s: %s/s between zones", busy.Topic, bytesText(busy.BytesPerSecond))
-		d.Topics = include(d.Topics, busy.Topic)
+		c.add(finding, "topic", "%s: %s/s between zones", busy.Topic, bytesText(busy.BytesPerSecond)).about(busy.Topic)
 	}
 }
 
@@ -189,14 +180,8 @@ func (f *facts) busyWriters() (busy []report.ZoneFlow) {
 }
 
 // storageZones returns the zones of the storage nodes, sorted.
-func (f *facts) storageZones() (zones []string) {
-	for _, n := range f.nodes {
-		if n.Rack != "" {
-			zones = append(zones, n.Rack)
-		}
-	}
-	slices.Sort(zones)
-	return slices.Compact(zones)
+func (f *facts) storageZones() []string {
+	return lists.Distinct(lists.Pick(f.nodes, func(n kafkaadmin.Node) (string, bool) { return n.Rack, n.Rack != "" }))
 }
 
 // runsIn reports whether a zone has a live instance of a service. A client that may not list the services is told that it has.

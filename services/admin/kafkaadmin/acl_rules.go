@@ -9,8 +9,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ClusterName is the name of the cluster as a resource.
-const ClusterName = "kafka-cluster"
+// Word spells one of Kafka's constants as people write it: describe-configs for DESCRIBE_CONFIGS.
+func Word(constant fmt.Stringer) string {
+	return strings.ReplaceAll(strings.ToLower(constant.String()), "_", "-")
+}
 
 // OperationNames lists the operations as people write them.
 func OperationNames() []string {

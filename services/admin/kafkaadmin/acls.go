@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // ACL is an access rule. As a filter, its zero fields match everything. In JSON the enums have Kafka's names.
@@ -58,13 +60,12 @@ func (a *Admin) ACLs(ctx context.Context, filters ...ACL) ([]ACL, error) {
 
 // CreateACLs adds rules.
 func (a *Admin) CreateACLs(ctx context.Context, acls []ACL) (created []ACL, err error) {
-	req := kmsg.NewPtrCreateACLsRequest()
-	for _, r := range acls {
-		req.Creations = append(req.Creations, kmsg.CreateACLsRequestCreation{
+	req := &kmsg.CreateACLsRequest{Creations: lists.Map(acls, func(r ACL) kmsg.CreateACLsRequestCreation {
+		return kmsg.CreateACLsRequestCreation{
 			Principal: r.Principal, Host: r.Host, PermissionType: r.Permission, Operation: r.Operation,
 			ResourceType: r.ResourceType, ResourceName: r.ResourceName, ResourcePatternType: r.Pattern,
-		})
-	}
+		}
+	})}
 	resp, err := req.RequestWith(ctx, a.client)
 	if err != nil {
 		return nil, err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -96,23 +97,19 @@ func (a *Admin) CheckReplicas(ctx context.Context, change balance.Change) error 
 
 // MovesFor returns the running and planned moves of a preview that its change asks for, one for each partition.
 func MovesFor(change balance.Change, status *balance.Status) []Move {
-	var steps []balance.Move
-	for _, r := range status.Running {
+	steps := lists.Map(status.Running, func(r balance.Running) balance.Move {
 		r.Bytes = r.BytesLeft
-		steps = append(steps, r.Move)
-	}
+		return r.Move
+	})
 	steps = append(steps, status.Moves...)
-	asked := map[TopicPartition]bool{}
-	for i := range steps {
-		if asksFor(change, &steps[i]) {
-			asked[TopicPartition{steps[i].Topic, steps[i].Partition}] = true
-		}
-	}
+	asked := setOf(lists.Pick(steps, func(m balance.Move) (TopicPartition, bool) { return partitionOf(&m), asksFor(change, &m) }))
 	plan := balance.Plan{Moves: slices.DeleteFunc(steps, func(m balance.Move) bool {
-		return !asked[TopicPartition{m.Topic, m.Partition}] || m.Waits != "" && !status.Paused && !asksFor(change, &m)
+		return !asked.Lookup(m.Topic, m.Partition) || m.Waits != "" && !status.Paused && !asksFor(change, &m)
 	})}
 	return movesOf(&plan)
 }
+
+func partitionOf(m *balance.Move) TopicPartition { return TopicPartition{m.Topic, m.Partition} }
 
 func asksFor(change balance.Change, m *balance.Move) bool {
 	source, removes := m.Source()
@@ -122,7 +119,7 @@ func asksFor(change balance.Change, m *balance.Move) bool {
 
 func movesOf(plan *balance.Plan) (moves []Move) {
 	for _, m := range plan.Reassignments() {
-		moves = append(moves, Move{TopicPartition: TopicPartition{m.Topic, m.Partition}, From: m.From, To: m.To, BytesLeft: &m.Bytes, Reason: m.Reason})
+		moves = append(moves, Move{TopicPartition: partitionOf(&m), From: m.From, To: m.To, BytesLeft: &m.Bytes, Reason: m.Reason})
 	}
 	return sortByPartition(moves)
 }
@@ -133,10 +130,7 @@ func (a *Admin) addReasons(ctx context.Context, moves []Move) {
 		return
 	}
 	status, _ := a.Balancer(ctx, nil, 1)
-	running := map[TopicPartition]balance.Running{}
-	for _, r := range status.Running {
-		running[TopicPartition{r.Topic, r.Partition}] = r
-	}
+	running := lists.Index(status.Running, func(r balance.Running) (TopicPartition, balance.Running) { return partitionOf(&r.Move), r })
 	for i := range moves {
 		if r, ok := running[moves[i].key()]; ok && r.Dir == nil {
 			moves[i].Reason, moves[i].BytesLeft, moves[i].balancers = r.Reason, &r.BytesLeft, true

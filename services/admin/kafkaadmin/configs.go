@@ -9,9 +9,11 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -157,13 +159,13 @@ func defaultOf(c kmsg.DescribeConfigsResponseResourceConfig) *string {
 }
 
 // Changed returns the configs that somebody has set.
-func Changed(configs []Config) (changed []Config) {
-	for _, c := range configs {
-		if c.Source != DefaultSource {
-			changed = append(changed, c)
-		}
-	}
-	return changed
+func Changed(configs []Config) []Config {
+	return lists.Filter(configs, func(c Config) bool { return c.Source != DefaultSource })
+}
+
+// Values returns the values of configs by name. One that is unset or sensitive is empty.
+func Values(configs []Config) map[string]string {
+	return lists.Index(configs, func(c Config) (string, string) { return c.Name, deref(c.Value) })
 }
 
 // ConfigChange sets a config, deletes it, or adds to or removes from a list. The zero Op sets.
@@ -196,11 +198,7 @@ func (r Refusals) add(name string, err error) {
 
 // Err joins the refusals in the order of their names.
 func (r Refusals) Err() error {
-	var errs []error
-	for _, name := range sortedKeys(r) {
-		errs = append(errs, r[name])
-	}
-	return errors.Join(errs...)
+	return errors.Join(lists.Map(sortedKeys(r), func(name string) error { return r[name] })...)
 }
 
 // AlterConfigsOf changes many resources by name. Sizes and times may have units. After an error, any of the changes may have been made.
@@ -255,11 +253,6 @@ const maxChangesPerRequest = 1000
 // ConfigResources returns the names of the resources of a kind.
 func (a *Admin) ConfigResources(ctx context.Context, kind string) ([]string, error) {
 	listed, err := a.kadm.ListConfigResources(ctx, resourceType(kind))
-	var names []string
-	for _, r := range listed.Resources {
-		if r.Type == resourceType(kind) {
-			names = append(names, r.Name)
-		}
-	}
-	return distinct(names), withMessage(cmp.Or(err, listed.Err), "")
+	names := lists.Pick(listed.Resources, func(r kadm.ConfigResource) (string, bool) { return r.Name, r.Type == resourceType(kind) })
+	return lists.Distinct(names), withMessage(cmp.Or(err, listed.Err), "")
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -56,10 +57,7 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, detailTimeout)
 	defer cancel()
-	var names []string
-	for _, l := range losses {
-		names = append(names, l.Topic)
-	}
+	names := lists.Map(losses, func(l Loss) string { return l.Topic })
 	var groups []Group
 	var configs map[string][]Config
 	var wg sync.WaitGroup
@@ -68,7 +66,7 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 		err := a.addMembersAndOffsets(ctx, groups)
 		c.allGroups = c.allGroups && err == nil
 	})
-	wg.Go(func() { configs, _ = a.ConfigsOf(ctx, TopicResource, distinct(names), tieringKey) })
+	wg.Go(func() { configs, _ = a.ConfigsOf(ctx, TopicResource, lists.Distinct(names), tieringKey) })
 	topics, refused, err := a.metadata(ctx, names)
 	var found map[int64]Offsets
 	partitions := byTopic(partitionsOf(topics))
@@ -84,7 +82,7 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 		}
 		if len(selected) > 0 && err == nil {
 			t := weigh(l, selected, found, positions[l.Topic])
-			t.tiered = slices.ContainsFunc(configs[l.Topic], func(c Config) bool { return deref(c.Value) == "true" })
+			t.tiered = Values(configs[l.Topic])[tieringKey] == "true"
 			c.topics = append(c.topics, t)
 		} else if !allAnswered && measured[l.Topic] == nil {
 			c.topics = append(c.topics, topicCost{Loss: l})
@@ -149,9 +147,7 @@ func positionsByTopic(groups []Group) map[string]positions {
 // weigh sums a loss over measured partitions. A group that has committed nothing in a partition has read nothing of it.
 func weigh(l Loss, partitions []Partition, found map[int64]Offsets, groups positions) topicCost {
 	t := topicCost{Loss: l, records: new(int64), localBytes: new(int64), remoteBytes: new(int64)}
-	for _, name := range sortedKeys(groups) {
-		t.readers = append(t.readers, reader{name, new(int64)})
-	}
+	t.readers = lists.Map(sortedKeys(groups), func(name string) reader { return reader{name, new(int64)} })
 	for _, p := range partitions {
 		lost, ok := l.spanIn(p, found)
 		if !ok {
@@ -214,21 +210,11 @@ func (a *Admin) TenantCost(ctx context.Context, owner report.Tenant) (Cost, erro
 	owns := tenant.Prefix(owner.Configs[tenant.PrefixKey]).Owns
 	topics, topicsErr := a.Topics(ctx)
 	groups, groupsErr := a.Groups(ctx)
-	var losses []Loss
-	for _, t := range topics {
-		if owns(t.Name) {
-			losses = append(losses, Deletions(t.Name)...)
-		}
-	}
+	losses := Deletions(lists.Filter(TopicNames(topics), owns)...)
 	if len(losses) < owner.Topics {
 		topicsErr = errors.Join(topicsErr, errors.New("some of the tenant's topics are hidden from the user"))
 	}
-	var names []string
-	for _, g := range groups {
-		if owns(g.Name) {
-			names = append(names, g.Name)
-		}
-	}
+	names := lists.Pick(groups, func(g Group) (string, bool) { return g.Name, owns(g.Name) })
 	c, offsets := a.Cost(ctx, losses...), a.OffsetsCost(ctx, names)
 	c.clusterID, c.groups = cmp.Or(c.clusterID, offsets.clusterID), offsets.groups
 	return c, errors.Join(topicsErr, groupsErr)

@@ -6,6 +6,8 @@ import (
 	"strings"
 
 	"github.com/dustin/go-humanize"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // maxListed bounds the groups or topics that one line names.
@@ -58,14 +60,12 @@ func (t topicCost) bytes() string {
 }
 
 func (t topicCost) readersText(allGroups bool) string {
-	var groups []string
-	for _, r := range t.readers {
-		unread := "unknown"
-		if r.unread != nil {
-			unread = fmt.Sprint(*r.unread)
+	groups := lists.Map(t.readers, func(r reader) string {
+		if r.unread == nil {
+			return fmt.Sprintf("%q (unread: unknown)", r.group)
 		}
-		groups = append(groups, fmt.Sprintf("%q (unread: %s)", r.group, unread))
-	}
+		return fmt.Sprintf("%q (unread: %d)", r.group, *r.unread)
+	})
 	switch {
 	case len(groups) > 0 && allGroups:
 		return "it is read by " + abridged(groups)

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
@@ -45,10 +46,7 @@ type Fetched struct {
 // Fetch sends one sessionless request to the leader of each partition, and returns a result for each. Unlike the client's
 // consumer it keeps no state, so many readers can share a client. Earlier partitions are served first.
 func (a *Admin) Fetch(ctx context.Context, partitions []Partition, from Offsets, o FetchOptions) []Fetched {
-	byLeader := map[int32][]Partition{}
-	for _, p := range partitions {
-		byLeader[p.Leader] = append(byLeader[p.Leader], p)
-	}
+	byLeader := lists.Group(partitions, func(p Partition) int32 { return p.Leader })
 	results := make([][]Fetched, len(byLeader))
 	var wg sync.WaitGroup
 	for i, leader := range sortedKeys(byLeader) {

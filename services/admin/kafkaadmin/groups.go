@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
@@ -80,13 +81,9 @@ func (a *Admin) Inspect(ctx context.Context, groups []Group) error {
 }
 
 func (a *Admin) addMembersAndOffsets(ctx context.Context, groups []Group) error {
-	names := map[string][]string{}
-	for _, g := range groups {
-		names[g.Type] = append(names[g.Type], g.Name)
-	}
 	d := describer{Admin: a, found: map[string]Group{}}
-	for groupType, names := range names {
-		d.describe(ctx, groupType, names)
+	for groupType, some := range lists.Group(groups, func(g Group) string { return g.Type }) {
+		d.describe(ctx, groupType, lists.Map(some, func(g Group) string { return g.Name }))
 	}
 	for i, g := range groups {
 		if described, ok := d.found[g.Name]; ok {
@@ -169,7 +166,7 @@ func (a *Admin) groupError(ctx context.Context, name string, err error) error {
 
 // DeleteGroups deletes empty groups with their offsets.
 func (a *Admin) DeleteGroups(ctx context.Context, names ...string) (deleted []string, err error) {
-	results, err := a.kadm.DeleteGroups(ctx, distinct(names)...)
+	results, err := a.kadm.DeleteGroups(ctx, lists.Distinct(names)...)
 	errs := []error{withMessage(err, "")}
 	for _, r := range results.Sorted() {
 		if r.Err == nil {
@@ -193,7 +190,7 @@ func (a *Admin) RemoveMembers(ctx context.Context, group string, ids ...string) 
 	if len(ids) == 0 {
 		members = g.Members
 	}
-	for _, id := range distinct(ids) {
+	for _, id := range lists.Distinct(ids) {
 		i := slices.IndexFunc(g.Members, func(m Member) bool { return id != "" && (m.ID == id || m.InstanceID == id) })
 		if i < 0 {
 			return nil, fmt.Errorf("group %q has no member with the member id or instance id %q", group, id)
@@ -203,8 +200,7 @@ func (a *Admin) RemoveMembers(ctx context.Context, group string, ids ...string) 
 	if len(members) == 0 {
 		return nil, nil
 	}
-	req := kmsg.NewPtrLeaveGroupRequest()
-	req.Group = group
+	req := &kmsg.LeaveGroupRequest{Group: group}
 	for _, m := range members {
 		req.Members = append(req.Members, kmsg.LeaveGroupRequestMember{MemberID: m.ID, InstanceID: optional(m.InstanceID), Reason: new("removed by an operator")})
 	}

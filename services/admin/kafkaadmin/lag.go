@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/sharestate"
 )
@@ -93,7 +94,7 @@ func (g *Group) setOffsets(committed []GroupOffset) {
 	for _, o := range index {
 		g.Offsets, g.Topics = append(g.Offsets, o), append(g.Topics, o.Topic)
 	}
-	g.Offsets, g.Topics = sortByPartition(g.Offsets), distinct(g.Topics)
+	g.Offsets, g.Topics = sortByPartition(g.Offsets), lists.Distinct(g.Topics)
 }
 
 // addLag leaves the lag unknown where a partition's leader does not answer.

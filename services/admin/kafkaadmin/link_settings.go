@@ -12,6 +12,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/units"
 )
@@ -48,10 +49,7 @@ func LinkSettings(l mirror.Link) map[string][]string {
 func SetLinkSetting(l *mirror.Link, key string, texts []string, now time.Time) (err error) {
 	switch text := strings.Join(texts, ","); key {
 	case "source":
-		l.Source = strings.Split(text, ",")
-		for i, address := range l.Source {
-			l.Source[i] = strings.TrimSpace(address)
-		}
+		l.Source = lists.Map(strings.Split(text, ","), strings.TrimSpace)
 	case "credentials":
 		l.Credentials = text
 	case "tenant":

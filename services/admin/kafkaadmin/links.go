@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -68,9 +69,5 @@ func (a *Admin) ChangeLink(ctx context.Context, action mirror.Action, link mirro
 
 // whole turns the missing parts of a report into an error.
 func whole[T any](result report.Result[T], err error) ([]T, error) {
-	errs := []error{err}
-	for _, sentence := range result.Missing {
-		errs = append(errs, errors.New(sentence))
-	}
-	return result.Rows, errors.Join(errs...)
+	return result.Rows, errors.Join(err, errors.Join(lists.Map(result.Missing, errors.New)...))
 }

@@ -1,6 +1,10 @@
 package kafkaadmin
 
-import "math"
+import (
+	"math"
+
+	"chancery.example/chancery.git/services/admin/lists"
+)
 
 // Loss says which records of a topic a change destroys. Admin.Cost measures it.
 type Loss struct {
@@ -21,11 +25,8 @@ type Loss struct {
 type span struct{ from, to int64 }
 
 // Deletions are the losses of all records of topics.
-func Deletions(topics ...string) (losses []Loss) {
-	for _, topic := range topics {
-		losses = append(losses, Loss{Selection: Selection{Topic: topic}, all: true})
-	}
-	return losses
+func Deletions(topics ...string) []Loss {
+	return lists.Map(Whole(topics...), func(s Selection) Loss { return Loss{Selection: s, all: true} })
 }
 
 // TrimLosses are those of a plan of PlanTrim.

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -78,11 +79,9 @@ func (a *Admin) ConfigLosses(ctx context.Context, given, alterations []Alteratio
 	if inherited {
 		var topics []Topic
 		topics, _, err = a.metadata(ctx, nil)
-		for _, t := range topics {
-			names = append(names, t.Name)
-		}
+		names = append(names, TopicNames(topics)...)
 	}
-	return a.lossesOf(ctx, distinct(names), func(name string, configs layers) Loss {
+	return a.lossesOf(ctx, lists.Distinct(names), func(name string, configs layers) Loss {
 		before, ownBefore := configs.alter(name, given), configs.ownRetention()
 		after, ownAfter := configs.alter(name, alterations), configs.ownRetention()
 		l := configLoss(before, after, now)

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -99,11 +100,9 @@ func (a *Admin) compareMirror(ctx context.Context, topic, link string) ([]report
 	// A report is too short for many partitions of a distant source.
 	for left := len(rows); err == nil; {
 		q := report.Query{Topics: []string{topic}, Link: link}
-		for _, row := range rows {
-			if row.Error == report.NotCompared {
-				q.Positions = append(q.Positions, report.Position{Partition: row.Partition})
-			}
-		}
+		q.Positions = lists.Pick(rows, func(row report.Comparison) (report.Position, bool) {
+			return report.Position{Partition: row.Partition}, row.Error == report.NotCompared
+		})
 		if len(q.Positions) == 0 || len(q.Positions) >= left {
 			break
 		}
@@ -218,10 +217,7 @@ func planReverse(topic, link string, comparisons []report.Comparison) (RepairPla
 
 // CheckReverse finds out, before anything is fenced, whether the user may reverse the topics.
 func (a *Admin) CheckReverse(ctx context.Context, plans []RepairPlan) error {
-	var changes []mirror.Change
-	for _, p := range plans {
-		changes = append(changes, p.Change)
-	}
+	changes := lists.Map(plans, func(p RepairPlan) mirror.Change { return p.Change })
 	// The controller refuses a topic that is not fenced yet, but only after the gateway has checked the rights.
 	if _, err := a.ChangeMirrors(ctx, true, changes...); errors.Is(err, errcode.ClusterAuthorizationFailed.Err()) {
 		return err
@@ -231,16 +227,12 @@ func (a *Admin) CheckReverse(ctx context.Context, plans []RepairPlan) error {
 
 // AwaitTransactions waits until fenced topics have no open transaction. Until then, nobody knows which of their records are committed.
 func (a *Admin) AwaitTransactions(ctx context.Context, topics []string) error {
-	var selections []Selection
-	for _, topic := range topics {
-		selections = append(selections, Selection{Topic: topic})
-	}
 	for {
-		open, err := a.Partitions(ctx, selections...)
+		open, err := a.Partitions(ctx, Whole(topics...)...)
 		if err != nil {
 			return err
 		}
-		ends, endsErr := a.HighWatermarks(ctx, open)
+		ends, endsErr := a.listOffsets(ctx, open, latestTimestamp, ReadUncommitted)
 		stable, stableErr := a.listOffsets(ctx, open, latestTimestamp, ReadCommitted)
 		if err := cmp.Or(endsErr, stableErr); err != nil {
 			return err

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -71,17 +72,10 @@ func (m *Mirror) CheckComplete() error {
 
 // Expired counts, for each archive, the source's offsets that it has deleted by its own retention, as far as that is known.
 func (a *Admin) Expired(ctx context.Context, mirrors []Mirror) (map[string]int64, error) {
-	var names []string
-	for _, m := range mirrors {
-		names = append(names, m.Name)
-	}
-	var archives []Selection
-	configs := a.describeLayers(ctx, names)
-	for _, m := range mirrors {
-		if m.IsMirror() && !m.FollowsStart(configs[m.Name].ownRetention()) {
-			archives = append(archives, Selection{Topic: m.Name})
-		}
-	}
+	configs := a.describeLayers(ctx, lists.Map(mirrors, func(m Mirror) string { return m.Name }))
+	archives := lists.Pick(mirrors, func(m Mirror) (Selection, bool) {
+		return Selection{Topic: m.Name}, m.IsMirror() && !m.FollowsStart(configs[m.Name].ownRetention())
+	})
 	if len(archives) == 0 {
 		return map[string]int64{}, nil
 	}
@@ -119,9 +113,7 @@ func (m *Mirror) Status() string {
 // Mirrors returns the topics of a link, or of all for "", and a sentence for each mirroring instance that did not answer.
 func (a *Admin) Mirrors(ctx context.Context, link string, topics ...string) (mirrors []Mirror, missing []string, err error) {
 	result, err := report.Mirrors.Get(ctx, a.client, report.Query{Link: link, Topics: topics})
-	for _, row := range result.Rows {
-		mirrors = append(mirrors, SummarizeMirror(row))
-	}
+	mirrors = lists.Map(result.Rows, SummarizeMirror)
 	slices.SortFunc(mirrors, func(a, b Mirror) int { return cmp.Compare(a.Name, b.Name) })
 	return mirrors, result.Missing, err
 }

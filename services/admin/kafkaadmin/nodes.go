@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
@@ -61,14 +62,9 @@ func (a *Admin) Cluster(ctx context.Context) (Cluster, error) {
 }
 
 // LiveNodes returns the ids of the unfenced nodes as names of config resources.
-func (a *Admin) LiveNodes(ctx context.Context) (names []string, err error) {
+func (a *Admin) LiveNodes(ctx context.Context) ([]string, error) {
 	c, err := a.Cluster(ctx)
-	for _, n := range c.Nodes {
-		if !n.Fenced {
-			names = append(names, fmt.Sprint(n.ID))
-		}
-	}
-	return names, err
+	return lists.Pick(c.Nodes, func(n Node) (string, bool) { return fmt.Sprint(n.ID), !n.Fenced }), err
 }
 
 // Nodes returns the nodes with their counts.

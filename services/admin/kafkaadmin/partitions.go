@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // TopicPartition names a partition.
@@ -48,19 +50,11 @@ func setOf[T partitioned](s []T) kadm.TopicsSet {
 }
 
 func indexOf[T partitioned](s []T) map[TopicPartition]T {
-	index := make(map[TopicPartition]T, len(s))
-	for _, p := range s {
-		index[p.key()] = p
-	}
-	return index
+	return lists.Index(s, func(p T) (TopicPartition, T) { return p.key(), p })
 }
 
 func byTopic[T partitioned](s []T) map[string][]T {
-	topics := map[string][]T{}
-	for _, p := range s {
-		topics[p.key().Topic] = append(topics[p.key().Topic], p)
-	}
-	return topics
+	return lists.Group(s, func(p T) string { return p.key().Topic })
 }
 
 // Partition is a partition's placement and, where a method says so, its offsets and size.
@@ -93,12 +87,20 @@ type Selection struct {
 	Partitions []int32
 }
 
+// Whole selects all partitions of topics.
+func Whole(topics ...string) []Selection {
+	return lists.Map(topics, func(topic string) Selection { return Selection{Topic: topic} })
+}
+
+// Only selects just this partition.
+func (tp TopicPartition) Only() Selection { return Selection{tp.Topic, []int32{tp.Partition}} }
+
 // Of picks the selected ones from all partitions of the topic.
 func (s Selection) Of(all []Partition) (selected []Partition, err error) {
 	if len(s.Partitions) == 0 {
 		return all, nil
 	}
-	for _, id := range distinct(s.Partitions) {
+	for _, id := range lists.Distinct(s.Partitions) {
 		if id < 0 || int(id) >= len(all) {
 			return nil, fmt.Errorf("topic %q has no partition %d: it has 0 to %d", s.Topic, id, len(all)-1)
 		}
@@ -136,31 +138,17 @@ func ParseIDs(text string) ([]int32, error) {
 
 // Partitions returns the placement of the selected partitions, which must exist, or of all without a selection.
 func (a *Admin) Partitions(ctx context.Context, selections ...Selection) ([]Partition, error) {
-	var names []string
-	for _, s := range selections {
-		names = append(names, s.Topic)
-	}
-	topics, refused, err := a.metadata(ctx, names)
+	topics, refused, err := a.metadata(ctx, lists.Map(selections, func(s Selection) string { return s.Topic }))
 	if err = errors.Join(append(refused, err)...); err != nil || len(selections) == 0 {
 		return partitionsOf(topics), err
 	}
 	all := byTopic(partitionsOf(topics))
-	var selected []Partition
-	for _, s := range selections {
-		partitions, err := s.Of(all[s.Topic])
-		if err != nil {
-			return nil, err
-		}
-		selected = append(selected, partitions...)
-	}
-	return slices.CompactFunc(sortByPartition(selected), func(a, b Partition) bool { return a.key() == b.key() }), nil
+	selected, err := lists.Try(selections, func(s Selection) ([]Partition, error) { return s.Of(all[s.Topic]) })
+	return slices.CompactFunc(sortByPartition(slices.Concat(selected...)), func(a, b Partition) bool { return a.key() == b.key() }), err
 }
 
-func partitionsOf(topics []Topic) (all []Partition) {
-	for _, t := range topics {
-		all = append(all, t.Partitions...)
-	}
-	return all
+func partitionsOf(topics []Topic) []Partition {
+	return lists.Flat(topics, func(t Topic) []Partition { return t.Partitions })
 }
 
 // existing returns those of the wanted partitions that exist and that the user may see.
@@ -239,11 +227,6 @@ func (a *Admin) Bounds(ctx context.Context, partitions []Partition, isolation Is
 	answering := slices.DeleteFunc(slices.Clone(partitions), func(p Partition) bool { return lookup(start, p.key()) == nil })
 	end, endErr := a.listOffsets(ctx, answering, latestTimestamp, isolation)
 	return Bounds{start, end}, errors.Join(startErr, endErr)
-}
-
-// HighWatermarks returns the offset after the last replicated record of each partition.
-func (a *Admin) HighWatermarks(ctx context.Context, partitions []Partition) (Offsets, error) {
-	return a.listOffsets(ctx, partitions, latestTimestamp, ReadUncommitted)
 }
 
 func lookup[K comparable](m map[K]int64, key K) *int64 {

@@ -1,12 +1,15 @@
 package kafkaadmin
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math"
 	"strconv"
 	"strings"
 	"time"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // PositionForms describes what ParsePosition reads, for help texts.
@@ -133,6 +136,32 @@ func (a *Admin) Resolve(ctx context.Context, partitions []Partition, bounds Boun
 		offsets[p.key()] = bounds.clamp(p.key(), offset)
 	}
 	return offsets, nil
+}
+
+// Stretch is the offsets of a partition between two positions.
+type Stretch struct {
+	TopicPartition
+	// From and To are within the log, which begins at Start. To is exclusive.
+	Start, From, To int64
+	// Unstable counts the offsets that are left out at the end, because they are behind an open transaction.
+	Unstable int64
+}
+
+// Stretches resolves two positions, which default to the start and the end. With an error, partitions that did not answer have no offsets.
+func (a *Admin) Stretches(ctx context.Context, partitions []Partition, from, to Position, isolation Isolation) ([]Stretch, error) {
+	// The high watermarks come first, so that records written meanwhile do not count as unstable.
+	written, writtenErr := a.listOffsets(ctx, partitions, latestTimestamp, ReadUncommitted)
+	answering := lists.Filter(partitions, func(p Partition) bool { return lookup(written, p.key()) != nil })
+	bounds, err := a.Bounds(ctx, answering, isolation)
+	starts, fromErr := a.Resolve(ctx, partitions, bounds, cmp.Or(from, AtOffset(0)))
+	ends, toErr := a.Resolve(ctx, partitions, bounds, cmp.Or(to, BeforeEnd(0)))
+	return lists.Map(partitions, func(p Partition) Stretch {
+		s := Stretch{TopicPartition: p.key(), Start: bounds.Start[p.key()], From: starts[p.key()], To: ends[p.key()]}
+		if s.To == bounds.End[p.key()] {
+			s.Unstable = max(0, written[p.key()]-s.To)
+		}
+		return s
+	}), cmp.Or(writtenErr, err, fromErr, toErr)
 }
 
 func (b Bounds) clamp(tp TopicPartition, offset int64) int64 {

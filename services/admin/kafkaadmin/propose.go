@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -28,10 +29,7 @@ func (a *Admin) Propose(ctx context.Context, preview balance.Preview, selections
 
 // PlanChange returns the reassignments that carry out a change where no balancer does.
 func (a *Admin) PlanChange(ctx context.Context, change balance.Change, selections ...Selection) ([]Move, []balance.Obstacle, error) {
-	concerned := slices.Clone(selections)
-	for topic := range change.Replicas {
-		concerned = append(concerned, Selection{Topic: topic})
-	}
+	concerned := slices.Concat(selections, Whole(sortedKeys(change.Replicas)...))
 	var plan balance.Plan
 	moves, err := a.planMoves(ctx, concerned, func([]Node, []Partition) (_ []Move, err error) {
 		plan, err = a.Propose(ctx, balance.Preview{Change: change}, selections...)
@@ -69,11 +67,7 @@ func (a *Admin) plannerInput(ctx context.Context, resized map[string]int, select
 	cluster := &planner.Cluster{Nodes: plannerNodes(c.Nodes, dirs, topics), Topics: plannerTopics(topics, running, dirs, loads.Rows)}
 	for i := range cluster.Topics {
 		t := &cluster.Topics[i]
-		for _, c := range configs[t.Name] {
-			if c.Name == "min.insync.replicas" {
-				t.MinISR, _ = strconv.Atoi(deref(c.Value))
-			}
-		}
+		t.MinISR, _ = strconv.Atoi(Values(configs[t.Name])["min.insync.replicas"])
 		pinUnselected(t, selections)
 	}
 	return cluster, nil
@@ -120,10 +114,10 @@ func plannerNodes(registered []Node, dirs []LogDir, topics []Topic) []planner.No
 }
 
 func plannerTopics(topics []Topic, running []Move, dirs []LogDir, loads []report.PartitionLoad) []planner.Topic {
-	moves, sizes, rates := indexOf(running), sizesOf(dirs), map[TopicPartition]report.Rates{}
-	for _, l := range loads {
-		rates[TopicPartition(l.TopicPartition)] = l.Rates
-	}
+	moves, sizes := indexOf(running), sizesOf(dirs)
+	rates := lists.Index(loads, func(l report.PartitionLoad) (TopicPartition, report.Rates) {
+		return TopicPartition(l.TopicPartition), l.Rates
+	})
 	out := make([]planner.Topic, len(topics))
 	for i, t := range topics {
 		out[i] = planner.Topic{Name: t.Name, Internal: t.Internal}

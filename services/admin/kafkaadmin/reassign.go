@@ -9,6 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // Move is a planned or running change of a partition's replicas.
@@ -30,22 +32,15 @@ func without(ids, drop []int32) []int32 {
 
 // PlanMoves checks and completes moves of which the partition and To are given.
 func (a *Admin) PlanMoves(ctx context.Context, wanted []Move) ([]Move, error) {
-	var selections []Selection
-	for _, m := range wanted {
-		selections = append(selections, Selection{m.Topic, []int32{m.Partition}})
-	}
 	index := indexOf(wanted)
 	if len(wanted) == 0 || len(index) < len(wanted) {
 		return nil, errors.New("want at least one partition, each listed once")
 	}
-	return a.planMoves(ctx, selections, func(nodes []Node, partitions []Partition) (moves []Move, _ error) {
-		var ids []int32
-		for _, n := range nodes {
-			ids = append(ids, n.ID)
-		}
+	return a.planMoves(ctx, lists.Map(wanted, Move.Only), func(nodes []Node, partitions []Partition) (moves []Move, _ error) {
+		ids := lists.Map(nodes, func(n Node) int32 { return n.ID })
 		for _, p := range partitions {
 			m := Move{TopicPartition: p.key(), From: p.Replicas, To: index[p.key()].To}
-			if len(m.To) == 0 || len(distinct(m.To)) < len(m.To) {
+			if len(m.To) == 0 || len(lists.Distinct(m.To)) < len(m.To) {
 				return nil, m.wrap(fmt.Errorf("replicas %v: want at least one node, each listed once", m.To))
 			}
 			if unknown := without(m.To, ids); len(unknown) > 0 {
@@ -93,10 +88,7 @@ func (a *Admin) addBytesLeft(ctx context.Context, moves []Move) error {
 		m := &moves[i]
 		p := index[m.key()]
 		if size, ok := sizes[replicaKey{m.key(), p.Leader}]; ok {
-			m.BytesLeft = new(int64)
-			for _, id := range without(m.To, p.ISR) {
-				*m.BytesLeft += max(0, size-sizes[replicaKey{m.key(), id}])
-			}
+			m.BytesLeft = new(lists.Sum(without(m.To, p.ISR), func(id int32) int64 { return max(0, size-sizes[replicaKey{m.key(), id}]) }))
 		}
 	}
 	return err
@@ -200,12 +192,9 @@ func (a *Admin) Throttle(ctx context.Context, planned []Move, bytesPerSecond int
 	for topic, moves := range byTopic(append(running, planned...)) {
 		var sources, targets []string
 		for _, m := range moves {
-			for _, id := range m.From {
-				sources = append(sources, fmt.Sprintf("%d:%d", m.Partition, id))
-			}
-			for _, id := range without(m.To, m.From) {
-				targets = append(targets, fmt.Sprintf("%d:%d", m.Partition, id))
-			}
+			replica := func(id int32) string { return fmt.Sprintf("%d:%d", m.Partition, id) }
+			sources = append(sources, lists.Map(m.From, replica)...)
+			targets = append(targets, lists.Map(without(m.To, m.From), replica)...)
 		}
 		topics[topic] = []ConfigChange{{Name: leaderReplicas, Value: strings.Join(sources, ",")}, {Name: followerReplicas, Value: strings.Join(targets, ",")}}
 	}

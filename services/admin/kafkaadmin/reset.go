@@ -101,9 +101,7 @@ func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []
 		return g, nil, bounds, err
 	}
 	if len(r.Topics) == 0 {
-		for _, topic := range g.Topics {
-			r.Topics = append(r.Topics, Selection{Topic: topic})
-		}
+		r.Topics = Whole(g.Topics...)
 	}
 	if len(r.Topics) == 0 {
 		return g, nil, bounds, fmt.Errorf("group %q has no offsets: name a topic", r.Group)
@@ -144,7 +142,7 @@ func (a *Admin) PlanRestore(ctx context.Context, saved SavedOffsets) (ResetPlan,
 		if o.Offset == nil || *o.Offset < -1 {
 			return ResetPlan{}, o.wrap(errors.New("no saved offset: want a number, or -1 for none"))
 		}
-		r.Topics = append(r.Topics, Selection{o.Topic, []int32{o.Partition}})
+		r.Topics = append(r.Topics, o.Only())
 	}
 	if r.Group == "" || len(r.Topics) == 0 || len(indexOf(saved.Offsets)) < len(saved.Offsets) {
 		return ResetPlan{}, errors.New("saved offsets need a group and at least one partition, each listed once")

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // Token is a delegation token. Its ID and Password are the user name and password of a SCRAM login.
@@ -31,9 +33,7 @@ type Token struct {
 func tokenOf(d kadm.DelegationToken) Token {
 	t := Token{ID: d.TokenID, Owner: d.Owner.Type + ":" + d.Owner.Name, Issued: d.IssueTimestamp, hmac: d.HMAC}
 	t.Expires, t.Ends = knownTime(d.ExpiryTimestamp.UnixMilli()), knownTime(d.MaxTimestamp.UnixMilli())
-	for _, r := range d.Renewers {
-		t.Renewers = append(t.Renewers, r.Type+":"+r.Name)
-	}
+	t.Renewers = lists.Map(d.Renewers, func(r kadm.Principal) string { return r.Type + ":" + r.Name })
 	return t
 }
 
@@ -44,12 +44,9 @@ func tokenPrincipal(text string) kadm.Principal {
 
 // CreateToken issues a token. Without an owner it is the user's own, and a lifetime of 0 is the cluster's longest.
 func (a *Admin) CreateToken(ctx context.Context, owner string, renewers []string, lifetime time.Duration) (Token, error) {
-	req := kadm.CreateDelegationToken{MaxLifetime: lifetime}
+	req := kadm.CreateDelegationToken{MaxLifetime: lifetime, Renewers: lists.Map(renewers, tokenPrincipal)}
 	if owner != "" {
 		req.Owner = new(tokenPrincipal(owner))
-	}
-	for _, r := range renewers {
-		req.Renewers = append(req.Renewers, tokenPrincipal(r))
 	}
 	created, err := a.kadm.CreateDelegationToken(ctx, req)
 	t := tokenOf(created)
@@ -60,9 +57,7 @@ func (a *Admin) CreateToken(ctx context.Context, owner string, renewers []string
 // Tokens returns those that the user may see, the oldest first.
 func (a *Admin) Tokens(ctx context.Context) (all []Token, err error) {
 	described, err := a.kadm.DescribeDelegationTokens(ctx)
-	for _, d := range described {
-		all = append(all, tokenOf(d))
-	}
+	all = lists.Map(described, tokenOf)
 	slices.SortStableFunc(all, func(a, b Token) int { return a.Issued.Compare(b.Issued) })
 	return all, withMessage(err, "")
 }

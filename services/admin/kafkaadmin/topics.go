@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -35,6 +36,11 @@ type Topic struct {
 	// RemoteBytes sums that of the partitions.
 	RemoteBytes *int64      `json:"remote_bytes,omitempty"`
 	Partitions  []Partition `json:"partitions,omitempty"`
+}
+
+// TopicNames returns the names of topics.
+func TopicNames(topics []Topic) []string {
+	return lists.Map(topics, func(t Topic) string { return t.Name })
 }
 
 // Topics returns the named topics, or all, internal ones included. It costs one request, and another if a replica is
@@ -84,9 +90,8 @@ func (a *Admin) discountAdding(ctx context.Context, topics []Topic) {
 }
 
 func (a *Admin) metadata(ctx context.Context, names []string) (topics []Topic, refused []error, err error) {
-	req := kmsg.NewPtrMetadataRequest()
-	req.AllowAutoTopicCreation = false
-	for _, name := range distinct(names) {
+	req := &kmsg.MetadataRequest{AllowAutoTopicCreation: false}
+	for _, name := range lists.Distinct(names) {
 		req.Topics = append(req.Topics, kmsg.MetadataRequestTopic{Topic: &name})
 	}
 	resp, err := req.RequestWith(ctx, a.client)
@@ -168,21 +173,17 @@ func (a *Admin) Measure(ctx context.Context, topics []Topic) {
 // protocol has no such figure.
 func (a *Admin) RemoteSizes(ctx context.Context, topics []Topic) map[TopicPartition]int64 {
 	const maxNamed = 1000 // for the size of the request
-	sizes := map[TopicPartition]int64{}
 	if len(topics) == 0 {
-		return sizes
+		return nil
 	}
 	var q report.Query
 	if len(topics) <= maxNamed {
-		for _, t := range topics {
-			q.Topics = append(q.Topics, t.Name)
-		}
+		q.Topics = TopicNames(topics)
 	}
 	result, _ := report.Tiering.Get(ctx, a.client, q)
-	for _, s := range result.Rows {
-		sizes[TopicPartition{s.Topic, s.Partition}] = s.RemoteBytes
-	}
-	return sizes
+	return lists.Index(result.Rows, func(s report.TierState) (TopicPartition, int64) {
+		return TopicPartition(s.TopicPartition), s.RemoteBytes
+	})
 }
 
 // StoredBytes ranks topics by size in both tiers; nil if neither is known.
@@ -212,10 +213,7 @@ type CreatedTopic struct {
 
 // CreateTopics creates topics that are all alike.
 func (a *Admin) CreateTopics(ctx context.Context, spec TopicSpec, names ...string) ([]CreatedTopic, error) {
-	specs := map[string]TopicSpec{}
-	for _, name := range names {
-		specs[name] = spec
-	}
+	specs := lists.Index(names, func(name string) (string, TopicSpec) { return name, spec })
 	created, refused, err := a.CreateEach(ctx, specs, spec.ValidateOnly)
 	maps.DeleteFunc(refused, func(_ string, err error) bool { return spec.IfNotExists && errors.Is(err, kerr.TopicAlreadyExists) })
 	return created, errors.Join(err, refused.Err())
@@ -289,7 +287,7 @@ func CheckOrdinary(topics ...string) error {
 
 // DeleteTopics deletes topics.
 func (a *Admin) DeleteTopics(ctx context.Context, names ...string) (deleted []string, err error) {
-	results, err := a.kadm.DeleteTopics(ctx, distinct(names)...)
+	results, err := a.kadm.DeleteTopics(ctx, lists.Distinct(names)...)
 	errs := []error{err}
 	for _, name := range sortedKeys(results) {
 		r := results[name]

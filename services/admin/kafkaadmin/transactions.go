@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
@@ -37,7 +38,7 @@ func (a *Admin) Transactions(ctx context.Context, ids ...string) ([]Transaction,
 	if len(ids) == 0 {
 		return a.transactionsOf(ctx, nil)
 	}
-	return a.describeTransactions(ctx, distinct(ids), true)
+	return a.describeTransactions(ctx, lists.Distinct(ids), true)
 }
 
 func (a *Admin) transactionsOf(ctx context.Context, producerIDs []int64) ([]Transaction, error) {
@@ -131,7 +132,7 @@ func (a *Admin) FindHanging(ctx context.Context, olderThan time.Duration, select
 	for _, p := range open {
 		if _, owned := owners[p.producerKey()]; !owned {
 			suspects[p.producerKey()] = *p.TransactionStartOffset
-			again = append(again, Selection{p.Topic, []int32{p.Partition}})
+			again = append(again, p.Only())
 		}
 	}
 	if len(again) == 0 {
@@ -159,14 +160,11 @@ func (p Producer) startsAt(offset int64) bool {
 // owners returns the transactional ids of the transactions that a coordinator tracks.
 func (a *Admin) owners(ctx context.Context, producers []Producer) (map[producerKey]string, error) {
 	owners := map[producerKey]string{}
-	var ids []int64
-	for _, p := range producers {
-		ids = append(ids, p.ProducerID)
-	}
+	ids := lists.Map(producers, func(p Producer) int64 { return p.ProducerID })
 	if len(ids) == 0 {
 		return owners, nil
 	}
-	transactions, err := a.transactionsOf(ctx, distinct(ids))
+	transactions, err := a.transactionsOf(ctx, lists.Distinct(ids))
 	for _, t := range transactions {
 		for _, tp := range t.Partitions {
 			owners[producerKey{tp, t.ProducerID}] = t.ID
@@ -197,7 +195,7 @@ func (e *NotHangingError) Error() string {
 
 // AbortHanging writes an abort marker for the transaction that starts at an offset. With force no coordinator is asked first.
 func (a *Admin) AbortHanging(ctx context.Context, tp TopicPartition, startOffset int64, force bool) error {
-	producers, err := a.Producers(ctx, Selection{tp.Topic, []int32{tp.Partition}})
+	producers, err := a.Producers(ctx, tp.Only())
 	i := slices.IndexFunc(producers, func(p Producer) bool { return p.startsAt(startOffset) })
 	if i < 0 {
 		return cmp.Or(err, tp.wrap(fmt.Errorf("no open transaction starts at offset %d", startOffset)))

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 const (
@@ -39,7 +41,7 @@ func (c Credential) mechanism() (kadm.ScramMechanism, error) {
 
 // Credentials returns the credentials of the given users, or of all.
 func (a *Admin) Credentials(ctx context.Context, users ...string) (all []Credential, err error) {
-	described, err := a.kadm.DescribeUserSCRAMs(ctx, distinct(users)...)
+	described, err := a.kadm.DescribeUserSCRAMs(ctx, lists.Distinct(users)...)
 	errs := []error{withMessage(err, "")}
 	for _, u := range described {
 		errs = append(errs, about("user", u.User, withMessage(u.Err, u.ErrMessage)))

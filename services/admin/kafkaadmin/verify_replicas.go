@@ -10,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -37,10 +38,7 @@ func (a *Admin) replicasOf(ctx context.Context, p TopicPartition) readReplicas {
 	return func(from map[int32]int64) (map[int32]report.ReplicaContents, error) {
 		q := report.Query{Topics: []string{p.Topic}, Read: &report.ReplicaRead{Partition: p.Partition, From: from}}
 		result, err := report.Contents.Get(ctx, a.client, q)
-		rows := map[int32]report.ReplicaContents{}
-		for _, row := range result.Rows {
-			rows[row.Node] = row
-		}
+		rows := lists.Index(result.Rows, func(row report.ReplicaContents) (int32, report.ReplicaContents) { return row.Node, row })
 		return rows, p.wrap(err)
 	}
 }

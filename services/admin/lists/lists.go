@@ -29,6 +29,18 @@ func Pick[T, U any](items []T, f func(T) (U, bool)) (out []U) {
 	return out
 }
 
+// Try is Map for a function that can fail. It stops at the first error.
+func Try[T, U any](items []T, f func(T) (U, error)) (out []U, _ error) {
+	for _, item := range items {
+		value, err := f(item)
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, value)
+	}
+	return out, nil
+}
+
 // Filter returns the items that pass a test.
 func Filter[T any](items []T, test func(T) bool) []T {
 	return Pick(items, func(item T) (T, bool) { return item, test(item) })

@@ -10,6 +10,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/acl"
 )
 
 const anyHost = "*"
@@ -23,14 +25,10 @@ var aclResources = []struct {
 	{"delegation-token", kmsg.ACLResourceTypeDelegationToken}, {"token-owner", kmsg.ACLResourceTypeUser}, {"cluster", kmsg.ACLResourceTypeCluster},
 }
 
-// word is how files spell one of Kafka's constants: describe-configs for DESCRIBE_CONFIGS.
-func word(constant fmt.Stringer) string {
-	return strings.ReplaceAll(strings.ToLower(constant.String()), "_", "-")
-}
-
 // aclName spells out a rule. Names are quoted, so that two rules never have the same.
 func aclName(a kafkaadmin.ACL) string {
-	name := fmt.Sprintf("%s %s %s on %s", plainOrQuoted(a.Principal), word(a.Permission), word(a.Operation), word(a.ResourceType))
+	name := fmt.Sprintf("%s %s %s on %s",
+		plainOrQuoted(a.Principal), kafkaadmin.Word(a.Permission), kafkaadmin.Word(a.Operation), kafkaadmin.Word(a.ResourceType))
 	if a.Pattern != kmsg.ACLResourcePatternTypeLiteral {
 		name += " prefix"
 	}
@@ -83,18 +81,15 @@ func (p *parser) acls(n *yaml.Node) {
 		wanted := kafkaadmin.RoleOperations(rule.ResourceType, slices.Contains(roles, "producer"), slices.Contains(roles, "consumer"))
 		wanted = append(wanted, parseOperations(operations)...)
 		if len(wanted) == 0 {
-			p.fail(n, "%s: the role needs nothing on %s %q; give operations for it", what, word(rule.ResourceType), rule.ResourceName)
+			p.fail(n, "%s: the role needs nothing on %s %q; give operations for it", what, kafkaadmin.Word(rule.ResourceType), rule.ResourceName)
 		}
 		p.combine(n, rule, principals, hosts, wanted)
 	}
 }
 
 // parseOperations is for names that have been checked.
-func parseOperations(names []string) (operations []kmsg.ACLOperation) {
-	for _, name := range names {
-		op, _ := kmsg.ParseACLOperation(name)
-		operations = append(operations, op)
-	}
+func parseOperations(names []string) []kmsg.ACLOperation {
+	operations, _ := lists.Try(names, kmsg.ParseACLOperation)
 	return operations
 }
 
@@ -103,7 +98,7 @@ func (p *parser) aclTarget(n *yaml.Node, kind kmsg.ACLResourceType, name string)
 		if name != "true" {
 			p.fail(n, "an ACL: want cluster: true")
 		}
-		name = kafkaadmin.ClusterName
+		name = acl.ClusterName
 	}
 	return kafkaadmin.ACL{ResourceType: kind, ResourceName: name, Pattern: kmsg.ACLResourcePatternTypeLiteral}
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -197,11 +198,7 @@ func (r run) deleteTopics(ctx context.Context, batch []*Change) error {
 	if r.checkOnly {
 		return nil
 	}
-	var names []string
-	for _, c := range batch {
-		names = append(names, c.Name)
-	}
-	_, err := r.Admin.DeleteTopics(ctx, names...)
+	_, err := r.Admin.DeleteTopics(ctx, lists.Map(batch, func(c *Change) string { return c.Name })...)
 	return err
 }
 
@@ -244,10 +241,7 @@ func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals,
 }
 
 func (r run) acls(ctx context.Context, batch []*Change) (err error) {
-	var rules []kafkaadmin.ACL
-	for _, c := range batch {
-		rules = append(rules, c.resource.acl)
-	}
+	rules := lists.Map(batch, func(c *Change) kafkaadmin.ACL { return c.resource.acl })
 	switch {
 	case r.checkOnly:
 	case batch[0].Action == Create:

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -75,11 +76,7 @@ func list(items []string) string {
 	if len(items) == 1 {
 		return scalar(items[0])
 	}
-	quoted := make([]string, len(items))
-	for i, item := range items {
-		quoted[i] = scalar(item)
-	}
-	return "[" + strings.Join(quoted, ", ") + "]"
+	return "[" + strings.Join(lists.Map(items, scalar), ", ") + "]"
 }
 
 func (r *resource) format(w *bytes.Buffer) {
@@ -148,7 +145,7 @@ func formatACLs(w *bytes.Buffer, all []*resource) {
 		if target.Operation = 0; operations[target] == nil {
 			targets = append(targets, target)
 		}
-		operations[target] = append(operations[target], word(r.acl.Operation))
+		operations[target] = append(operations[target], kafkaadmin.Word(r.acl.Operation))
 	}
 	for _, a := range targets {
 		fmt.Fprintf(w, "  - principal: %s\n", scalar(a.Principal))
@@ -158,11 +155,11 @@ func formatACLs(w *bytes.Buffer, all []*resource) {
 			}
 		}
 		if a.Pattern != kmsg.ACLResourcePatternTypeLiteral {
-			fmt.Fprintf(w, "    pattern: %s\n", word(a.Pattern))
+			fmt.Fprintf(w, "    pattern: %s\n", kafkaadmin.Word(a.Pattern))
 		}
 		fmt.Fprintf(w, "    operations: %s\n", list(operations[a]))
 		if a.Permission != kmsg.ACLPermissionTypeAllow {
-			fmt.Fprintf(w, "    permission: %s\n", word(a.Permission))
+			fmt.Fprintf(w, "    permission: %s\n", kafkaadmin.Word(a.Permission))
 		}
 		if a.Host != anyHost {
 			fmt.Fprintf(w, "    host: %s\n", scalar(a.Host))

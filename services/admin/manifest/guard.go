@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
@@ -54,11 +55,8 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 			v.Warnings = append(v.Warnings, c.resource.at.errorf(text, c.resource))
 		}
 	}
-	for _, r := range m.declared.of(Schema) {
-		if r.superseded != nil {
-			v.Warnings = append(v.Warnings, r.superseded)
-		}
-	}
+	superseded := lists.Pick(m.declared.of(Schema), func(r *resource) (error, bool) { return r.superseded, r.superseded != nil })
+	v.Warnings = append(v.Warnings, superseded...)
 	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes))...)
 	return v
 }
@@ -81,12 +79,7 @@ func (t Target) checkUnsets(ctx context.Context, m *Manifest, changes []Change) 
 		if r := m.declared[id{Topic, l.Topic}]; r != nil {
 			at = r.at
 		}
-		var keys []string
-		for _, c := range unsets {
-			if c.Concerns(l.Topic) {
-				keys = append(keys, c.Name)
-			}
-		}
+		keys := lists.Pick(unsets, func(c kafkaadmin.Alteration) (string, bool) { return c.Name, c.Concerns(l.Topic) })
 		const text = "the files leave out %s, so topic %q may lose records: %s; write the value that you want"
 		errs = append(errs, at.errorf(text, strings.Join(keys, ", "), l.Topic, l.Cause))
 	}

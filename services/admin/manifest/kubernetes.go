@@ -11,6 +11,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/spelling"
 )
 
@@ -80,10 +81,7 @@ func (p *parser) leaveOut(at Place, format string, args ...any) {
 
 // findPasswords gives users the passwords in the files' Secrets. A user without one can still exist in the cluster.
 func (p *parser) findPasswords() {
-	byName := map[string][]*kubernetesSecret{}
-	for _, s := range p.secrets {
-		byName[s.name] = append(byName[s.name], s)
-	}
+	byName := lists.Group(p.secrets, func(s *kubernetesSecret) string { return s.name })
 	for _, from := range p.passwords {
 		// kubectl gives an object without a namespace the one on its command line.
 		found := slices.DeleteFunc(slices.Clone(byName[from.secret]), func(s *kubernetesSecret) bool {

@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
@@ -154,12 +155,8 @@ func (all resources) add(kind Kind, name string) *resource {
 }
 
 // of returns the resources of a kind, sorted by rank and name.
-func (all resources) of(kind Kind) (some []*resource) {
-	for _, r := range all {
-		if r.kind == kind {
-			some = append(some, r)
-		}
-	}
+func (all resources) of(kind Kind) []*resource {
+	some := lists.Filter(slices.Collect(maps.Values(all)), func(r *resource) bool { return r.kind == kind })
 	slices.SortFunc(some, func(a, b *resource) int { return cmp.Or(a.rank-b.rank, cmp.Compare(a.name, b.name)) })
 	return some
 }

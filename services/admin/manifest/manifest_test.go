@@ -11,6 +11,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
 
@@ -110,7 +111,7 @@ func TestExportAppliesWithoutChange(t *testing.T) {
 				Pattern: kmsg.ACLResourcePatternType(rapid.IntRange(3, 4).Draw(t, "pattern")),
 			}
 			if r.kind == kmsg.ACLResourceTypeCluster {
-				a.ResourceName = kafkaadmin.ClusterName
+				a.ResourceName = acl.ClusterName
 			}
 			live.add(ACL, aclName(a)).acl = a
 		}

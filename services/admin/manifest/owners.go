@@ -6,20 +6,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // leaveOthersACLs takes the rules of other teams out of live, and says why for each. A rule for one team's principal on another
 // team's topic or group may be in the files of either, so it is pruned only if these files also answer for the resource.
 func (m *Manifest) leaveOthersACLs(live resources) (left []string) {
 	// Files that give a principal rights on a resource say which rights those are.
-	granted := map[kafkaadmin.ACL]bool{}
 	grant := func(a kafkaadmin.ACL) kafkaadmin.ACL {
 		a.Operation, a.Host = 0, ""
 		return a
 	}
-	for _, r := range m.declared.of(ACL) {
-		granted[grant(r.acl)] = true
-	}
+	granted := lists.Index(m.declared.of(ACL), func(r *resource) (kafkaadmin.ACL, bool) { return grant(r.acl), true })
 	for _, r := range live.of(ACL) {
 		if !granted[grant(r.acl)] && !m.claims[id{ACL, r.owner()}] && m.onOthersResource(r.acl) {
 			delete(live, r.id)

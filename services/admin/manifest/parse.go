@@ -12,6 +12,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -70,12 +71,7 @@ func Parse(files []File) (*Manifest, error) {
 	return &p.Manifest, nil
 }
 
-func sections(kinds []Kind) (names []string) {
-	for _, k := range kinds {
-		names = append(names, k.Section())
-	}
-	return names
-}
+func sections(kinds []Kind) []string { return lists.Map(kinds, Kind.Section) }
 
 func (p *parser) document(n *yaml.Node) {
 	if isKubernetes(n) {

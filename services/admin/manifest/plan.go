@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/spelling"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -271,11 +272,7 @@ func misspelled(kind Kind, key string) string {
 	if resource == 0 || definition(kind, key) != nil || resource == configdef.BrokerResource && configdef.KnownBrokerName(key) {
 		return ""
 	}
-	var names []string
-	for _, d := range configdef.All(resource) {
-		names = append(names, d.Name)
-	}
-	return spelling.Nearest(key, names)
+	return spelling.Nearest(key, lists.Map(configdef.All(resource), func(d configdef.Def) string { return d.Name }))
 }
 
 // atoi is for numbers that have been checked.

@@ -14,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // The settings of a subject. The value of schemaKey only says where the text is.
@@ -53,10 +54,7 @@ func (t Target) listSchemas(ctx context.Context, found resources, s selection) e
 		return errNoRegistry
 	}
 	all, err := t.Registry.Subjects(ctx)
-	latest := map[string]int{}
-	for _, v := range all {
-		latest[v.Subject] = v.Version
-	}
+	latest := lists.Index(all, func(v browse.Version) (string, int) { return v.Subject, v.Version })
 	for _, v := range all {
 		r := found.add(Schema, v.Subject)
 		if !s.has(r) {

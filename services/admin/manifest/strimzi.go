@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 )
 
@@ -147,7 +148,7 @@ func (p *parser) strimziLogin(k kubernetesObject, login object) string {
 func (p *parser) strimziACL(principal string, o object) {
 	target := o.child("resource", "type", "name", "patternType")
 	target.need("type")
-	rule := kafkaadmin.ACL{ResourceName: kafkaadmin.ClusterName, Pattern: kmsg.ACLResourcePatternTypeLiteral}
+	rule := kafkaadmin.ACL{ResourceName: acl.ClusterName, Pattern: kmsg.ACLResourcePatternTypeLiteral}
 	rule.ResourceType, _ = kmsg.ParseACLResourceType(target.choice("type", "topic", "group", "cluster", "transactionalId"))
 	rule.Permission, _ = kmsg.ParseACLPermissionType(cmp.Or(o.choice("type", "allow", "deny"), "allow"))
 	if rule.ResourceType != kmsg.ACLResourceTypeCluster {

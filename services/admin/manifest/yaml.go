@@ -13,6 +13,7 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/spelling"
 )
 
@@ -153,14 +154,11 @@ func isPasted(c rune) bool {
 }
 
 // texts returns a list of scalars, or the one scalar that stands in its place.
-func (r *reader) texts(n *yaml.Node, what string) (all []string) {
+func (r *reader) texts(n *yaml.Node, what string) []string {
 	if resolve(n).Kind != yaml.SequenceNode {
 		return []string{r.text(n, what)}
 	}
-	for _, item := range r.items(n, what) {
-		all = append(all, r.text(item, what))
-	}
-	return all
+	return lists.Map(r.items(n, what), func(item *yaml.Node) string { return r.text(item, what) })
 }
 
 func (r *reader) items(n *yaml.Node, what string) []*yaml.Node {

@@ -50,13 +50,7 @@ func Describe(ctx context.Context, admin *kafkaadmin.Admin, topic string) (*Dest
 // configsOf returns the values of some configs of a topic, or of all.
 func configsOf(ctx context.Context, admin *kafkaadmin.Admin, topic string, keys ...string) (map[string]string, error) {
 	described, err := admin.ConfigsOf(ctx, kafkaadmin.TopicResource, []string{topic}, keys...)
-	configs := map[string]string{}
-	for _, c := range described[topic] {
-		if c.Value != nil {
-			configs[c.Name] = *c.Value
-		}
-	}
-	return configs, err
+	return kafkaadmin.Values(described[topic]), err
 }
 
 // NewDestination describes a topic with these configs. One that is missing sets no limit.

@@ -192,35 +192,21 @@ func (p *Plan) planCreation(ctx context.Context, source []kafkaadmin.Partition, 
 
 func (p *Plan) findOffsets(ctx context.Context, source *kafkaadmin.Admin, partitions []kafkaadmin.Partition) error {
 	q := p.request.Query
-	written, err := source.HighWatermarks(ctx, partitions)
-	if err != nil {
-		return err
-	}
-	bounds, err := source.Bounds(ctx, partitions, kafkaadmin.ReadCommitted)
-	if err != nil {
-		return err
-	}
-	from, fromErr := source.Resolve(ctx, partitions, bounds, cmp.Or(q.From, kafkaadmin.AtOffset(0)))
-	to, toErr := source.Resolve(ctx, partitions, bounds, cmp.Or(q.To, kafkaadmin.BeforeEnd(0)))
+	stretches, err := source.Stretches(ctx, partitions, q.From, q.To, kafkaadmin.ReadCommitted)
 	p.from = make([]int64, p.sourceWidth)
-	for _, partition := range partitions {
-		tp := partition.TopicPartition
-		span := browse.Span{Partition: tp.Partition, Next: from[tp], End: to[tp]}
-		if p.Resumed && int(tp.Partition) < len(p.saved.Next) {
-			span.Next = max(p.saved.Next[tp.Partition], bounds.Start[tp])
-			p.Deleted += max(0, min(span.Next, span.End)-p.saved.Next[tp.Partition])
+	for _, s := range stretches {
+		if p.Resumed && int(s.Partition) < len(p.saved.Next) {
+			s.From = max(p.saved.Next[s.Partition], s.Start)
+			p.Deleted += max(0, min(s.From, s.To)-p.saved.Next[s.Partition])
 		}
-		if span.End == bounds.End[tp] {
-			p.Unstable += max(0, written[tp]-span.End)
-		}
-		span.End = max(span.End, span.Next)
-		p.rest, p.from[tp.Partition] = append(p.rest, span), span.Next
+		p.rest = append(p.rest, browse.Span{Partition: s.Partition, Next: s.From, End: max(s.To, s.From)})
+		p.from[s.Partition], p.Unstable = s.From, p.Unstable+s.Unstable
 	}
 	// With a registry, the same filter selects other records than without one.
 	if p.Resumed && p.saved.Choice == p.choice {
 		copy(p.from, p.saved.From)
 	}
-	return cmp.Or(fromErr, toErr)
+	return err
 }
 
 // scan reads a part of the source.

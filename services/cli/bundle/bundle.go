@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/cli/adminclient"
 )
 
@@ -63,7 +64,7 @@ func Write(ctx context.Context, w io.Writer, o Options) (Summary, error) {
 		"version": o.Version, "go": runtime.Version(), "os": runtime.GOOS, "arch": runtime.GOARCH, "cpus": runtime.NumCPU(), "time": time.Now(),
 	}, nil)
 	c.tasks.Go(func() { c.cluster(ctx) })
-	for _, address := range distinct(o.AdminPorts) {
+	for _, address := range lists.Distinct(o.AdminPorts) {
 		c.tasks.Go(func() { c.process(ctx, address) })
 	}
 	c.logs()
@@ -104,5 +105,3 @@ func (c *collector) addJSON(name string, value any, failure error) {
 func flatName(text string) string {
 	return strings.Trim(strings.Join(strings.FieldsFunc(text, func(r rune) bool { return r <= ' ' || strings.ContainsRune(`/\:*?"<>|`, r) }), "_"), "._")
 }
-
-func distinct(s []string) []string { return slices.Compact(slices.Sorted(slices.Values(s))) }

@@ -101,10 +101,8 @@ func (c *collector) scrubbed(value any, err error) (any, error) {
 func clusterConfigs(ctx context.Context, a *kafkaadmin.Admin) (map[string]map[string]string, error) {
 	nodes, nodesErr := a.LiveNodes(ctx)
 	topics, topicsErr := a.Topics(ctx)
-	errs, names := []error{nodesErr, topicsErr}, map[string][]string{kafkaadmin.NodeResource: nodes}
-	for _, t := range topics {
-		names[kafkaadmin.TopicResource] = append(names[kafkaadmin.TopicResource], t.Name)
-	}
+	errs := []error{nodesErr, topicsErr}
+	names := map[string][]string{kafkaadmin.NodeResource: nodes, kafkaadmin.TopicResource: kafkaadmin.TopicNames(topics)}
 	all := map[string]map[string]string{}
 	for kind, names := range names {
 		described, err := a.ChangedConfigsOf(ctx, kind, names)

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strings"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/config"
 )
@@ -28,7 +29,7 @@ func expand(patterns []string) (paths []string) {
 		}
 		paths = append(paths, matches...)
 	}
-	return distinct(paths)
+	return lists.Distinct(paths)
 }
 
 func (c *collector) settings() {
@@ -111,7 +112,7 @@ func (c *collector) disks(ctx context.Context) {
 		Files int   `json:"files"`
 		Bytes int64 `json:"bytes"`
 	}
-	for _, root := range distinct(c.DataDirs) {
+	for _, root := range lists.Distinct(c.DataDirs) {
 		dirs := map[string]usage{}
 		var failure error
 		err := fs.WalkDir(os.DirFS(root), ".", func(path string, entry fs.DirEntry, err error) error {
