@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"net/url"
 	"strings"
@@ -72,9 +73,9 @@ func (s *supervisor) command(ctx context.Context, command, name string) error {
 	case Start:
 		return c.start()
 	case Pause:
-		return c.pause()
+		return c.signal(Running, syscall.SIGSTOP, Paused)
 	case Resume:
-		return c.resume()
+		return c.signal(Paused, syscall.SIGCONT, Running)
 	}
 	return fmt.Errorf("unknown command %q", command)
 }
@@ -101,26 +102,38 @@ func ask(ctx context.Context, dir, method, path string, answer any) error {
 	if err != nil {
 		return err
 	}
-	req, err := http.NewRequestWithContext(ctx, method, "http://"+state.Control+"/"+path, http.NoBody)
-	if err != nil {
-		return err
-	}
-	req.Header.Set("Authorization", "Bearer "+state.Secret)
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		if ctx.Err() != nil {
-			return err
-		}
+	switch got, err := call(ctx, method, state.Control+"/"+path, http.Header{"Authorization": {"Bearer " + state.Secret}}); {
+	case got.status == 0 && ctx.Err() == nil:
 		return fmt.Errorf("no playground runs in %s: process %d, which wrote %s, does not answer", dir, state.PID, stateFile)
+	case err != nil || answer == nil:
+		return err
+	default:
+		return json.Unmarshal(got.body, answer)
+	}
+}
+
+// reply is the answer of a supervisor or an admin port. Its status is 0 if there was none.
+type reply struct {
+	status   int
+	location string
+	body     []byte
+}
+
+// call sends a request to HOST:PORT/PATH, and follows no redirect. Any status but 200 is an error with the text of the answer.
+func call(ctx context.Context, method, target string, header http.Header) (reply, error) {
+	req, err := http.NewRequestWithContext(ctx, method, "http://"+target, http.NoBody)
+	if err != nil {
+		return reply{}, err
+	}
+	maps.Copy(req.Header, header)
+	resp, err := http.DefaultTransport.RoundTrip(req)
+	if err != nil {
+		return reply{}, err
 	}
 	defer resp.Body.Close()
-	switch body, err := io.ReadAll(resp.Body); {
-	case err != nil:
-		return err
-	case resp.StatusCode != http.StatusOK:
-		return errors.New(strings.TrimSpace(string(bytes.ToValidUTF8(body, nil))))
-	case answer != nil:
-		return json.Unmarshal(body, answer)
+	body, err := io.ReadAll(resp.Body)
+	if err == nil && resp.StatusCode != http.StatusOK {
+		err = errors.New(strings.TrimSpace(string(bytes.ToValidUTF8(body, nil))))
 	}
-	return nil
+	return reply{resp.StatusCode, resp.Header.Get("Location"), body}, err
 }

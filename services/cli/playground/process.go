@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"sync"
 	"syscall"
 )
@@ -41,7 +42,6 @@ type child struct {
 	binary     string
 	configPath string
 	logPath    string
-	spawner    *spawner
 	// changed is called after each change of the state, without the lock.
 	changed func()
 
@@ -52,16 +52,14 @@ type child struct {
 	exited chan struct{}
 }
 
-func newChild(p processPlan, binary string, s *spawner, changed func()) *child {
-	return &child{
-		plan:       p,
-		binary:     binary,
-		configPath: filepath.Join(p.dir, p.service+".properties"),
-		logPath:    filepath.Join(p.dir, p.service+".log"),
-		spawner:    s,
-		changed:    changed,
-		state:      Stopped,
+// newChild creates a process's directory and writes its properties.
+func (s *supervisor) newChild(p processPlan) (*child, error) {
+	base := filepath.Join(p.dir, p.service)
+	c := &child{plan: p, binary: s.config.Binary, configPath: base + ".properties", logPath: base + ".log", changed: s.save, state: Stopped}
+	if err := os.MkdirAll(p.dir, 0o755); err != nil {
+		return nil, err
 	}
+	return c, os.WriteFile(c.configPath, encodeProperties(p.properties), 0o600)
 }
 
 func (c *child) info() Process {
@@ -93,18 +91,26 @@ func (c *child) start() error {
 	defer log.Close() // The child has its own copy.
 	cmd := exec.Command(c.binary, c.plan.service, "--config", c.configPath)
 	cmd.Stdout, cmd.Stderr = log, log
-	if err := c.spawner.start(cmd); err != nil {
+	tieToParent(cmd)
+	started, exited := make(chan error), make(chan struct{})
+	go c.run(cmd, started, exited)
+	if err := <-started; err != nil {
 		return fmt.Errorf("start %s: %w", c.plan.name, err)
 	}
-	exited := make(chan struct{})
 	c.cmd, c.exited, c.state = cmd, exited, Running
-	go c.wait(cmd, exited)
 	go c.changed()
 	return nil
 }
 
-// wait records the process's exit. If it was asked to stop, its state is already set.
-func (c *child) wait(cmd *exec.Cmd, exited chan struct{}) {
+// run starts the process and records its exit. If it was asked to stop, its state is already set.
+func (c *child) run(cmd *exec.Cmd, started chan<- error, exited chan struct{}) {
+	// The kernel ties a child's lifetime to the thread that started it, not to the process, so that thread must outlive the child.
+	runtime.LockOSThread()
+	err := cmd.Start()
+	started <- err
+	if err != nil {
+		return
+	}
 	state := Failed
 	if cmd.Wait() == nil {
 		state = Stopped // Such as a controller that was removed from the quorum.
@@ -140,9 +146,6 @@ func (c *child) end(ctx context.Context, signal syscall.Signal, state State) err
 		return fmt.Errorf("%s (process %d) has not exited yet: %w", c.plan.name, process.Pid, ctx.Err())
 	}
 }
-
-func (c *child) pause() error  { return c.signal(Running, syscall.SIGSTOP, Paused) }
-func (c *child) resume() error { return c.signal(Paused, syscall.SIGCONT, Running) }
 
 // signal sends a signal that takes the process from one state to another.
 func (c *child) signal(from State, signal syscall.Signal, to State) error {

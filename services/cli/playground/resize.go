@@ -106,8 +106,8 @@ func (s *supervisor) startNode(zone string) (*child, error) {
 	grown := resized{Added: append(slices.Clone(s.resized.Added), addedNode{ID: id, Zone: zone}), Removed: s.resized.Removed}
 	plans := plan(s.config, grown)
 	at := slices.IndexFunc(plans, func(p processPlan) bool { return p.name == "storage-"+strconv.Itoa(id) })
-	c := newChild(plans[at], s.config.Binary, s.spawner, s.save)
-	if err := prepare(c); err != nil {
+	c, err := s.newChild(plans[at])
+	if err != nil {
 		return nil, err
 	}
 	if err := writeJSON(filepath.Join(s.config.Dir, resizedFile), grown); err != nil {

@@ -107,7 +107,7 @@ func (s *supervisor) restart(ctx context.Context, query url.Values) error {
 
 // inSync probes /readyz/replicas. For a release without that route it asks all leaders for under-replicated partitions.
 func (s *supervisor) inSync(ctx context.Context, c *child) error {
-	if _, err := c.get(ctx, "/readyz/replicas"); !errors.Is(err, errNoRoute) {
+	if got, err := c.get(ctx, "/readyz/replicas"); got.status != http.StatusNotFound {
 		return err
 	}
 	if err := c.ready(ctx); err != nil || c.plan.service != serviceStorage {
@@ -117,7 +117,8 @@ func (s *supervisor) inSync(ctx context.Context, c *child) error {
 		if node.plan.service != serviceStorage || node.info().State != Running {
 			continue
 		}
-		if metrics, err := node.get(ctx, "/metrics"); !strings.Contains(metrics, "\nchancery_storage_under_replicated_partitions 0\n") {
+		metrics, err := node.get(ctx, "/metrics")
+		if !strings.Contains(string(metrics.body), "\nchancery_storage_under_replicated_partitions 0\n") {
 			return cmp.Or(err, fmt.Errorf("%s leads under-replicated partitions", node.plan.name))
 		}
 	}

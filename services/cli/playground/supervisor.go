@@ -35,9 +35,8 @@ const (
 
 // supervisor owns the processes of a playground.
 type supervisor struct {
-	config  Config
-	logger  *slog.Logger
-	spawner *spawner
+	config Config
+	logger *slog.Logger
 
 	// mu guards the set of processes. The slice is replaced and never changed.
 	mu       sync.Mutex
@@ -61,12 +60,11 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 	if err := c.Validate(); err != nil {
 		return err
 	}
-	dir, err := filepath.Abs(c.Dir)
-	if err != nil {
+	var err error
+	if c.Dir, err = filepath.Abs(c.Dir); err != nil {
 		return err
 	}
-	c.Dir = dir
-	unlock, err := lockDir(dir)
+	unlock, err := lockDir(c.Dir)
 	if err != nil {
 		return err
 	}
@@ -75,9 +73,7 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 	if c.secrets, err = prepareSecrets(c); err != nil {
 		return err
 	}
-	spawn := newSpawner()
-	defer close(spawn.ended)
-	s, err := newSupervisor(c, spawn, logger)
+	s, err := newSupervisor(c, logger)
 	if err != nil {
 		return err
 	}
@@ -98,15 +94,15 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 }
 
 // newSupervisor writes what the processes need; none runs yet.
-func newSupervisor(c Config, spawn *spawner, logger *slog.Logger) (*supervisor, error) {
+func newSupervisor(c Config, logger *slog.Logger) (*supervisor, error) {
 	r, err := readResized(c.Dir)
 	if err != nil {
 		return nil, err
 	}
-	s := &supervisor{config: c, logger: logger, spawner: spawn, resized: r, downDone: make(chan struct{})}
+	s := &supervisor{config: c, logger: logger, resized: r, downDone: make(chan struct{})}
 	for _, p := range plan(c, r) {
-		child := newChild(p, c.Binary, spawn, s.save)
-		if err := prepare(child); err != nil {
+		child, err := s.newChild(p)
+		if err != nil {
 			return nil, err
 		}
 		s.children = append(s.children, child)
@@ -169,12 +165,14 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 	return nil
 }
 
-// prepare creates a process's directory and writes its properties.
-func prepare(c *child) error {
-	if err := os.MkdirAll(c.plan.dir, 0o755); err != nil {
-		return err
+// frontEndLine says where the first gateway serves the console or the schema registry; it is empty if that has none. The gateway
+// chooses the port, and a route of its admin port leads there.
+func (s *supervisor) frontEndLine(ctx context.Context, what, route string) string {
+	children := s.all()
+	if got, _ := children[len(children)-s.config.Gateways].get(ctx, route); got.status == http.StatusFound {
+		return "The " + what + " is at " + got.location + "\n"
 	}
-	return os.WriteFile(c.configPath, encodeProperties(c.plan.properties), 0o600)
+	return ""
 }
 
 // awaitReady waits until every process is ready, and fails if one exits first.
@@ -213,30 +211,12 @@ func (c *child) ready(ctx context.Context) error {
 	return err
 }
 
-var errNoRoute = errors.New("the admin port has no such route")
-
 // get reads a route of the admin port.
-func (c *child) get(ctx context.Context, path string) (string, error) {
+func (c *child) get(ctx context.Context, path string) (reply, error) {
 	// Another program on that port may accept the connection and never answer.
 	ctx, cancel := context.WithTimeout(ctx, readyTimeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.plan.addresses[addressAdmin]+path, http.NoBody)
-	if err != nil {
-		return "", err
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return "", err
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(resp.Body)
-	switch resp.StatusCode {
-	case http.StatusOK:
-		return string(body), err
-	case http.StatusNotFound:
-		return "", errNoRoute
-	}
-	return "", errors.New(strings.TrimSpace(string(body)))
+	return call(ctx, http.MethodGet, c.plan.addresses[addressAdmin]+path, nil)
 }
 
 // tail returns the end of a log, cut at a line boundary if truncated.
@@ -247,9 +227,7 @@ func tail(path string) string {
 	}
 	if len(data) > logTailBytes {
 		data = data[len(data)-logTailBytes:]
-		if i := slices.Index(data, '\n'); i >= 0 {
-			data = data[i+1:]
-		}
+		data = data[slices.Index(data, '\n')+1:]
 	}
 	return strings.TrimSpace(string(data))
 }
@@ -316,26 +294,20 @@ func (s *supervisor) endAll() error {
 	children := s.children
 	s.mu.Unlock()
 	var errs []error
-	for i := len(children); i > 0; {
-		j := i
-		for j > 0 && children[j-1].plan.service == children[i-1].plan.service {
-			j--
-		}
+	for len(children) > 0 {
+		last := children[len(children)-1].plan.service
+		first := slices.IndexFunc(children, func(c *child) bool { return c.plan.service == last })
 		var g errgroup.Group
-		for _, c := range children[j:i] {
+		for _, c := range children[first:] {
 			g.Go(c.endSoon)
 		}
-		errs = append(errs, g.Wait())
-		i = j
+		errs, children = append(errs, g.Wait()), children[:first]
 	}
 	return errors.Join(errs...)
 }
 
 func (c *child) endSoon() error {
-	c.mu.Lock()
-	runs := c.runsLocked()
-	c.mu.Unlock()
-	if !runs {
+	if c.info().PID == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), stopTimeout)
