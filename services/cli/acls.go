@@ -89,7 +89,9 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 	}
 	resources := a.resources
 	if a.cluster {
-		resources = append(resources, kafkaadmin.ACL{ResourceType: kmsg.ACLResourceTypeCluster, ResourceName: acl.ClusterName, Pattern: kmsg.ACLResourcePatternTypeLiteral})
+		cluster := kafkaadmin.ACL{ResourceType: kmsg.ACLResourceTypeCluster, Pattern: kmsg.ACLResourcePatternTypeLiteral}
+		cluster.ResourceName = acl.ClusterName
+		resources = append(resources, cluster)
 	}
 	rules := cross([]kafkaadmin.ACL{base}, resources, func(r *kafkaadmin.ACL, v kafkaadmin.ACL) {
 		r.ResourceType, r.ResourceName, r.Pattern = v.ResourceType, v.ResourceName, cmp.Or(v.Pattern, base.Pattern)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -209,14 +208,9 @@ func (s *session) readManifests(ctx context.Context, paths []string) (files []ma
 	var skipped []manifest.File
 	left := int64(manifest.MaxBytes)
 	read := func(path string) error {
-		in, err := s.openInput(ctx, path)
-		if err != nil {
-			return err
-		}
-		defer in.Close()
-		data, err := io.ReadAll(io.LimitReader(config.UTF8(in), left+1))
+		data, err := s.readUpTo(ctx, path, left+1)
 		if left -= int64(len(data)); err != nil {
-			return fmt.Errorf("%s: %w", path, err)
+			return err
 		} else if left < 0 {
 			return fmt.Errorf("with %s, the files are larger than %s; split them, and apply each part by itself", path, size(int64(manifest.MaxBytes)))
 		}

@@ -52,16 +52,11 @@ func nodesUndrain(f *pflag.FlagSet) command {
 			if err == nil {
 				_, err = s.admin.ChangeBalancer(ctx, change)
 			}
-			if err != nil {
-				return err
-			}
-			var cleared []string
-			for _, n := range before.Nodes {
-				if n.State == balance.NodeLeaving && slices.Contains(change.Undrain, n.ID) && (change.By == "" || change.By == n.LeavingBy) {
-					cleared = append(cleared, fmt.Sprint(n.ID))
-				}
-			}
-			return s.done("NODE", "undrained", nil, cleared...)
+			cleared := lists.Pick(before.Nodes, func(n balance.NodeBalance) (string, bool) {
+				marked := n.State == balance.NodeLeaving && (change.By == "" || change.By == n.LeavingBy)
+				return fmt.Sprint(n.ID), marked && slices.Contains(change.Undrain, n.ID)
+			})
+			return s.doneUnless(err, "NODE", "undrained", cleared...)
 		},
 	}
 }
@@ -74,7 +69,7 @@ func nodesBalance(f *pflag.FlagSet) command {
 			"Without a balancer it changes only the preferred leaders; 'chancery nodes elect-leaders' then moves the leaders.",
 		examples: []string{"nodes balance", "nodes balance orders --save before.json --execute"}, complete: topicNames,
 	}, func(ctx context.Context, s *session, args []string) (movePlan, error) {
-		selections, err := s.selections(ctx, args)
+		selections, err := s.selections(ctx, args...)
 		if err != nil {
 			return movePlan{}, err
 		}

@@ -238,13 +238,10 @@ func balancerResume(*pflag.FlagSet) command {
 func setPaused(pause bool, outcome string) runner {
 	return func(ctx context.Context, s *session, _ []string) error {
 		status, err := s.admin.ChangeBalancer(ctx, balance.Change{Pause: &pause})
-		if err != nil {
-			return err
-		}
 		if pause && len(status.Running) > 0 {
 			defer s.note("%s still running.", count(len(status.Running), "move"))
 		}
-		return s.done("NAME", outcome, nil, "balancer")
+		return s.doneUnless(err, "NAME", outcome, "balancer")
 	}
 }
 
@@ -262,10 +259,7 @@ func balancerMode(*pflag.FlagSet) command {
 			if modes := balancerModes(ctx, s, nil); !slices.Contains(modes, args[0]) {
 				return usagef("%q is not a mode: want %s", args[0], oneOf(modes))
 			}
-			if err := s.admin.SetBalancerMode(ctx, balance.Mode(args[0])); err != nil {
-				return err
-			}
-			return s.done("NAME", args[0], nil, "balancer")
+			return s.doneUnless(s.admin.SetBalancerMode(ctx, balance.Mode(args[0])), "NAME", args[0], "balancer")
 		},
 	}
 }
@@ -288,11 +282,8 @@ func balancerRelease(f *pflag.FlagSet) command {
 			if err == nil {
 				_, err = s.admin.ChangeBalancer(ctx, balance.Change{Release: f.names, ReleaseAll: *all})
 			}
-			if err != nil {
-				return err
-			}
-			released := slices.DeleteFunc(slices.Sorted(maps.Keys(before.Manual)), func(topic string) bool { return !*all && !slices.Contains(f.names, topic) })
-			return s.done("TOPIC", "released", nil, released...)
+			named := func(topic string) bool { return *all || slices.Contains(f.names, topic) }
+			return s.doneUnless(err, "TOPIC", "released", lists.Filter(slices.Sorted(maps.Keys(before.Manual)), named)...)
 		},
 	}
 }
@@ -311,10 +302,8 @@ func balancerCancel(*pflag.FlagSet) command {
 			if len(args) == 0 {
 				change.Balance, f.names = new(false), []string{"balance"}
 			}
-			if _, err := s.admin.ChangeBalancer(ctx, change); err != nil {
-				return err
-			}
-			return s.done("NAME", "withdrawn", nil, f.names...)
+			_, err = s.admin.ChangeBalancer(ctx, change)
+			return s.doneUnless(err, "NAME", "withdrawn", f.names...)
 		},
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,7 +16,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 // decoderFlags choose how keys and values are shown.
@@ -70,12 +68,7 @@ func readProtos(paths []string) (map[string]string, error) {
 			if left < 0 || len(files) > browse.MaxProtoFiles {
 				return fs.SkipAll
 			}
-			f, err := os.Open(path) //nolint:gosec // The user names the folder.
-			if err != nil {
-				return err
-			}
-			defer f.Close()
-			text, err := io.ReadAll(io.LimitReader(config.UTF8(f), left+1))
+			text, err := readStart(path, left+1)
 			files[name], left = string(text), left-int64(len(text))
 			return err
 		})

@@ -134,10 +134,7 @@ func editContexts(spec command, status string, edit func(s *session, all *connec
 		if err := edit(s, all, args[0]); err != nil {
 			return err
 		}
-		if err := all.Save(); err != nil {
-			return err
-		}
-		return s.done("CONTEXT", status, nil, args[0])
+		return s.doneUnless(all.Save(), "CONTEXT", status, args[0])
 	}
 	return spec
 }

@@ -70,14 +70,10 @@ func groupsDescribe(*pflag.FlagSet) command {
 		use: "describe GROUP...", short: "Show the members of groups, and their lag in each partition",
 		long:     patternHelp + "\n" + lagHelp + "\nEND is the last stable offset. For a share group, COMMITTED is its start offset.",
 		examples: []string{"groups describe billing", "groups describe billing -o json | jq .lag"}, complete: groupNames,
-		run: func(ctx context.Context, s *session, args []string) error {
-			f, err := s.findGroups(ctx, args...)
-			if err != nil {
-				return err
-			}
+		run: after((*session).findGroups, func(ctx context.Context, s *session, f found) error {
 			groups, err := forEach(ctx, f, func(name string) (kafkaadmin.Group, error) { return s.admin.Group(ctx, name) })
 			return errors.Join(err, printEach(s, f, groups, groupTables))
-		},
+		}),
 	}
 }
 
@@ -117,17 +113,13 @@ func groupsDelete(*pflag.FlagSet) command {
 			}
 			return s.admin.OffsetsCost(ctx, f.names), nil
 		},
-		run: func(ctx context.Context, s *session, args []string) error {
-			f, err := s.findGroups(ctx, args...)
-			if err != nil {
-				return err
-			}
+		run: after((*session).findGroups, func(ctx context.Context, s *session, f found) error {
 			if s.onlyPreview(f) {
 				return s.preview("GROUP", "to delete", f)
 			}
 			deleted, err := s.admin.DeleteGroups(ctx, f.names...)
 			return s.done("GROUP", "deleted", err, deleted...)
-		},
+		}),
 	}
 }
 

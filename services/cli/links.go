@@ -257,13 +257,10 @@ func linksDelete(f *pflag.FlagSet) command {
 			if err == nil {
 				err = s.admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, *dryRun)
 			}
-			switch {
-			case err != nil:
+			if err != nil {
 				return fmt.Errorf("link %q was not deleted: %w", args[0], err)
-			case *dryRun:
-				return s.done("LINK", "valid", nil, l.Name)
 			}
-			return s.done("LINK", "deleted", nil, l.Name)
+			return s.done("LINK", unlessDryRun(*dryRun, "deleted"), nil, l.Name)
 		},
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -24,7 +25,7 @@ type coverage struct {
 }
 
 func leftOutOf(topics []report.SourceTopic) []report.SourceTopic {
-	return slices.DeleteFunc(slices.Clone(topics), func(t report.SourceTopic) bool { return t.Skipped == "" })
+	return lists.Filter(topics, func(t report.SourceTopic) bool { return t.Skipped != "" })
 }
 
 func leftOutSentence(link string, topics []report.SourceTopic) string {

@@ -136,7 +136,7 @@ func nodesElectLeaders(f *pflag.FlagSet) command {
 			if !*unclean {
 				return kafkaadmin.Cost{}, nil
 			}
-			selections, err := s.selections(ctx, args)
+			selections, err := s.selections(ctx, args...)
 			if err != nil {
 				return kafkaadmin.Cost{}, err
 			}
@@ -144,14 +144,10 @@ func nodesElectLeaders(f *pflag.FlagSet) command {
 			offline := slices.DeleteFunc(partitions, func(p kafkaadmin.Partition) bool { return p.Leader >= 0 })
 			return s.admin.Cost(ctx, kafkaadmin.AbandonLosses(offline, kafkaadmin.UncleanCause)...), err
 		},
-		run: func(ctx context.Context, s *session, args []string) error {
-			selections, err := s.selections(ctx, args)
-			if err != nil {
-				return err
-			}
+		run: after((*session).selections, func(ctx context.Context, s *session, selections []kafkaadmin.Selection) error {
 			elected, err := s.admin.ElectLeaders(ctx, *unclean, selections...)
 			return s.done("PARTITION", "elected", err, mapped(elected, kafkaadmin.TopicPartition.Name)...)
-		},
+		}),
 	}
 }
 
@@ -188,10 +184,7 @@ func nodesUnregister(f *pflag.FlagSet) command {
 			case !nodes[i].Fenced:
 				return fmt.Errorf("node %d is live: first stop it, or add --force", ids[0])
 			}
-			if err := s.admin.Unregister(ctx, ids[0]); err != nil {
-				return err
-			}
-			return s.done("NODE", "unregistered", nil, args[0])
+			return s.doneUnless(s.admin.Unregister(ctx, ids[0]), "NODE", "unregistered", args[0])
 		},
 	}
 }

@@ -81,12 +81,15 @@ func (s *session) done(kind, status string, err error, names ...string) error {
 	return list(s, "changes", outcomes, err, kind+" STATUS", func(o outcome) row { return row{o.Name, o.Status} })
 }
 
-// doneOne is done for a single name, for which --json prints no list.
-func (s *session) doneOne(kind, status, name string) error {
-	if s.port.json {
-		return s.print(outcome{name, status})
+// doneUnless is done for a change that succeeds or fails as a whole. With --json it has one name, and prints no list.
+func (s *session) doneUnless(err error, kind, status string, names ...string) error {
+	switch {
+	case err != nil:
+		return err
+	case s.port.json:
+		return s.print(outcome{names[0], status})
 	}
-	return s.done(kind, status, nil, name)
+	return s.done(kind, status, nil, names...)
 }
 
 // note adds a line on standard error to a table.

@@ -66,6 +66,17 @@ func (s *session) ordinaryTopics(ctx context.Context) func() ([]string, error) {
 	})
 }
 
+// after lets a run begin with what its arguments stand for.
+func after[T any](find func(*session, context.Context, ...string) (T, error), run func(context.Context, *session, T) error) runner {
+	return func(ctx context.Context, s *session, args []string) error {
+		subjects, err := find(s, ctx, args...)
+		if err != nil {
+			return err
+		}
+		return run(ctx, s, subjects)
+	}
+}
+
 func (s *session) findTopics(ctx context.Context, args ...string) (found, error) {
 	f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
 	return f, cmp.Or(err, unmatched)
@@ -107,7 +118,7 @@ func (s *session) findSelections(ctx context.Context, selections []kafkaadmin.Se
 }
 
 // selections reads arguments of the form TOPIC[:PARTITIONS].
-func (s *session) selections(ctx context.Context, args []string) ([]kafkaadmin.Selection, error) {
+func (s *session) selections(ctx context.Context, args ...string) ([]kafkaadmin.Selection, error) {
 	selections, err := parseSelections(args)
 	if err != nil {
 		return nil, err

@@ -16,14 +16,6 @@ import (
 	"chancery.example/chancery.git/services/lib/config"
 )
 
-// saveState writes a new file in the user's state directory.
-func (s *session) saveState(kind string, value any) (path string, err error) {
-	if path, err = s.newStatePath(kind, ".json"); err != nil {
-		return "", err
-	}
-	return path, saveJSON(path, value)
-}
-
 // newStatePath returns an unused name in the user's state directory, which it creates.
 func (s *session) newStatePath(kind, extension string) (string, error) {
 	base, home := s.Getenv("XDG_STATE_HOME"), s.Getenv("HOME")
@@ -66,24 +58,11 @@ const maxFileBytes = 256 << 20
 
 // readFile reads a text file of at most limit bytes, or standard input for "-".
 func (s *session) readFile(ctx context.Context, path string, limit int64) ([]byte, error) {
-	in, err := s.openInput(ctx, path)
-	if err != nil {
-		return nil, err
-	}
-	defer in.Close()
-	data, err := io.ReadAll(io.LimitReader(config.UTF8(in), limit+1))
+	data, err := s.readUpTo(ctx, path, limit+1)
 	if err == nil && (len(data) == 0 || int64(len(data)) > limit) {
 		err = fmt.Errorf("%s is empty, or larger than %s", path, size(limit))
 	}
 	return data, err
-}
-
-func (s *session) readJSON(ctx context.Context, path string, into any) error {
-	data, err := s.readFile(ctx, path, maxFileBytes)
-	if err != nil {
-		return err
-	}
-	return parseJSON(path, data, into)
 }
 
 func parseJSON(path string, data []byte, into any) error {
@@ -118,9 +97,19 @@ func checkPartitionsNamed(path string, data []byte) error {
 	return err
 }
 
-func (s *session) openInput(ctx context.Context, path string) (io.ReadCloser, error) {
+// readUpTo reads the first bytes of a text file, or of standard input for "-".
+func (s *session) readUpTo(ctx context.Context, path string, limit int64) ([]byte, error) {
 	if path == "-" {
-		return io.NopCloser(interruptible(ctx, s.cmd.InOrStdin())), nil
+		return io.ReadAll(io.LimitReader(config.UTF8(interruptible(ctx, s.cmd.InOrStdin())), limit))
 	}
-	return os.Open(path)
+	return readStart(path, limit)
+}
+
+func readStart(path string, limit int64) ([]byte, error) {
+	f, err := os.Open(path)
+	if err != nil {
+		return nil, err
+	}
+	defer f.Close()
+	return io.ReadAll(io.LimitReader(config.UTF8(f), limit))
 }

@@ -94,10 +94,8 @@ func policiesRemove(f *pflag.FlagSet) command {
 		use: "remove SUBJECT", short: "Remove the rule for a subject", risky: true,
 		examples: []string{"policies remove flush.messages --tenant acme"}, adminPort: true,
 		run: func(ctx context.Context, s *session, args []string) error {
-			if _, err := s.changeRule(ctx, *tenant, args[0], ""); err != nil {
-				return err
-			}
-			return s.doneOne("SUBJECT", "removed", args[0])
+			_, err := s.changeRule(ctx, *tenant, args[0], "")
+			return s.doneUnless(err, "SUBJECT", "removed", args[0])
 		},
 	}
 }

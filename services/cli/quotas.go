@@ -132,8 +132,5 @@ func quotasDelete(f *pflag.FlagSet) command {
 }
 
 func (s *session) alterQuotas(ctx context.Context, entity kafkaadmin.QuotaEntity, values map[string]*float64, status string) error {
-	if err := s.admin.AlterQuotas(ctx, entity, values, false); err != nil {
-		return err
-	}
-	return s.done("QUOTA", status, nil, slices.Sorted(maps.Keys(values))...)
+	return s.doneUnless(s.admin.AlterQuotas(ctx, entity, values, false), "QUOTA", status, slices.Sorted(maps.Keys(values))...)
 }

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +48,8 @@ func nodesReassign(f *pflag.FlagSet) command {
 		}
 		var plan assignmentFile
 		if *file != "" {
-			if err := s.readJSON(ctx, *file, &plan); err != nil {
+			data, err := s.readFile(ctx, *file, maxFileBytes)
+			if err = cmp.Or(err, parseJSON(*file, data, &plan)); err != nil {
 				return movePlan{}, err
 			}
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/lib/config"
 )
 
@@ -162,11 +163,12 @@ func (p *recordReader) detect(line []byte) error {
 // fromConsume tells the output of consume -o json from a value that happens to be JSON, by having all its fields.
 func fromConsume(line []byte) bool {
 	var object map[string]json.RawMessage
-	all := json.Unmarshal(line, &object) == nil
-	for _, field := range []string{"topic", "partition", "offset", "timestamp", "key", "value", "headers"} {
-		all = all && object[field] != nil
-	}
-	return all
+	fields := []string{"topic", "partition", "offset", "timestamp", "key", "value", "headers"}
+	return json.Unmarshal(line, &object) == nil && present(object, fields...) == len(fields)
+}
+
+func present(object map[string]json.RawMessage, fields ...string) int {
+	return len(lists.Filter(fields, func(field string) bool { return object[field] != nil }))
 }
 
 // nearlyFromConsume reports whether a line is more likely a whole record than a value: it has "value" and another of consume's
@@ -179,14 +181,7 @@ func nearlyFromConsume(line []byte) bool {
 	if json.Unmarshal(line, &object) != nil {
 		return bytes.HasPrefix(line, []byte(`{"topic":`)) && bytes.Contains(line, []byte(`"partition":`)) || bytes.Contains(line, []byte(`,"headers":[`))
 	}
-	has := func(fields ...string) (n int) {
-		for _, field := range fields {
-			if object[field] != nil {
-				n++
-			}
-		}
-		return n
-	}
+	has := func(fields ...string) int { return present(object, fields...) }
 	telling := has("topic", "partition", "offset", "key", "headers")
 	return has("value") == 1 && (telling >= 3 || telling > 0 && telling+has("value", "timestamp", "decoded_key", "decoded_value") == len(object))
 }

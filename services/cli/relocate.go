@@ -31,7 +31,7 @@ func nodesRelocate(f *pflag.FlagSet) command {
 			}
 			step, cancel := s.step(ctx)
 			defer cancel()
-			selections, err := s.selections(step, args)
+			selections, err := s.selections(step, args...)
 			if err == nil {
 				_, err = s.admin.Partitions(step, selections...) // A mistyped name would look as if it had moved.
 			}

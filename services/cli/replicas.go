@@ -23,7 +23,7 @@ func topicsVerify(*pflag.FlagSet) command {
 		run: func(ctx context.Context, s *session, args []string) error {
 			step, cancel := s.step(ctx)
 			defer cancel()
-			selections, err := s.selections(step, args)
+			selections, err := s.selections(step, args...)
 			if err != nil {
 				return err
 			}
@@ -95,7 +95,7 @@ func topicsRecopy(f *pflag.FlagSet) command {
 func (s *session) planRecopy(ctx context.Context, node int32, args ...string) ([]kafkaadmin.Move, error) {
 	ctx, cancel := s.step(ctx)
 	defer cancel()
-	selections, err := s.selections(ctx, args)
+	selections, err := s.selections(ctx, args...)
 	if err != nil {
 		return nil, err
 	}

@@ -39,15 +39,11 @@ func topicsReport[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], wh
 	var q report.Query
 	spec.long, spec.complete = spec.long+"\n"+lastMinute, topicNames
 	limitFlag(f, &q)
-	spec.run = func(ctx context.Context, s *session, args []string) error {
-		f, err := s.findTopics(ctx, args...)
-		if err != nil {
-			return err
-		}
+	spec.run = after((*session).findTopics, func(ctx context.Context, s *session, f found) error {
 		q.Topics = f.names
 		rows, err := reportRows(ctx, s, kind, q)
 		return list(s, what+" in the last minute", rows, err, header, cells)
-	}
+	})
 	return spec
 }
 

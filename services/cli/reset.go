@@ -207,7 +207,10 @@ func (s *session) saveOld(ctx context.Context, file string, plan kafkaadmin.Rese
 	if file != "" {
 		return file, saveJSON(file, old)
 	}
-	path, err := s.saveState("offsets", old)
+	path, err := s.newStatePath("offsets", ".json")
+	if err == nil {
+		err = saveJSON(path, old)
+	}
 	if err != nil {
 		s.say("warning: the old offsets are not saved (see --save): %v", err)
 		path = ""

@@ -14,7 +14,6 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/schema"
@@ -64,8 +63,7 @@ func schemasList(f *pflag.FlagSet) command {
 		use: "list [PATTERN...]", short: "List the subjects with their latest versions", examples: []string{"schemas list 'orders-*'"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, patterns []string) error {
 		all, err := r.Subjects(ctx)
-		matches := kafkaadmin.Wildcards(patterns)
-		all = slices.DeleteFunc(all, func(v browse.Version) bool { return len(patterns) > 0 && !matches(v.Subject) })
+		all = matching(all, patterns, func(v browse.Version) string { return v.Subject })
 		return list(s, "subjects", all, err, versionHeader, versionRow)
 	})
 }

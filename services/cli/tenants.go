@@ -172,7 +172,7 @@ func tenantsDelete(f *pflag.FlagSet) command {
 				return err
 			}
 			s.warn(freedPrincipals(before, args[0]))
-			return s.doneOne("TENANT", "deleted", args[0])
+			return s.doneUnless(nil, "TENANT", "deleted", args[0])
 		},
 	}
 }

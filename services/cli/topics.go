@@ -95,11 +95,7 @@ func topicsDescribe(*pflag.FlagSet) command {
 		use: "describe TOPIC...", short: "Show topics' partitions and the configs that differ from the default",
 		long:     patternHelp + " 'chancery groups list --topic TOPIC' shows who reads a topic.",
 		examples: []string{"topics describe orders", "topics describe 'orders.*' payments"}, complete: topicNames,
-		run: func(ctx context.Context, s *session, args []string) error {
-			f, err := s.findTopics(ctx, args...)
-			if err != nil {
-				return err
-			}
+		run: after((*session).findTopics, func(ctx context.Context, s *session, f found) error {
 			topics, err := s.admin.Topics(ctx, f.names...)
 			if len(topics) == 0 {
 				return err
@@ -111,7 +107,7 @@ func topicsDescribe(*pflag.FlagSet) command {
 			}
 			described := mapped(topics, func(t kafkaadmin.Topic) describedTopic { return describedTopic{t, kafkaadmin.Changed(configs[t.Name])} })
 			return errors.Join(err, printEach(s, f, described, describedTopic.tables))
-		},
+		}),
 	}
 }
 
@@ -197,11 +193,7 @@ func topicsAddPartitions(f *pflag.FlagSet) command {
 		use: "add-partitions TOPIC... --total N", short: "Raise the partition count of topics", destructive: true, patterns: true, complete: topicNames,
 		long:     "This cannot be undone, and most keys move to another partition.",
 		required: []string{"total"}, examples: []string{"topics add-partitions orders --total 12"},
-		run: func(ctx context.Context, s *session, args []string) error {
-			f, err := s.findTopics(ctx, args...)
-			if err != nil {
-				return err
-			}
+		run: after((*session).findTopics, func(ctx context.Context, s *session, f found) error {
 			status := "grown"
 			if s.onlyPreview(f) {
 				status = "to grow"
@@ -211,7 +203,7 @@ func topicsAddPartitions(f *pflag.FlagSet) command {
 				return topic, s.admin.GrowTopic(ctx, topic, *total, s.onlyPreview(f))
 			})
 			return s.done("TOPIC", status, err, grown...)
-		},
+		}),
 	}
 }
 
@@ -224,7 +216,7 @@ type change[T any] struct {
 func topicsTrim(f *pflag.FlagSet) command {
 	var before kafkaadmin.Position
 	planTrim := func(ctx context.Context, s *session, args []string) ([]kafkaadmin.Trim, error) {
-		selections, err := s.selections(ctx, args)
+		selections, err := s.selections(ctx, args...)
 		if err != nil {
 			return nil, err
 		}

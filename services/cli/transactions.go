@@ -63,14 +63,10 @@ func transactionsProducers(*pflag.FlagSet) command {
 	return command{
 		use: "producers TOPIC[:PARTITIONS]...", short: "Show the idempotent and transactional producers of partitions",
 		long: "START-OFFSET is where the producer's open transaction begins.", examples: []string{"transactions producers orders:0"}, complete: topicNames,
-		run: func(ctx context.Context, s *session, args []string) error {
-			selections, err := s.selections(ctx, args)
-			if err != nil {
-				return err
-			}
+		run: after((*session).selections, func(ctx context.Context, s *session, selections []kafkaadmin.Selection) error {
 			producers, err := s.admin.Producers(ctx, selections...)
 			return list(s, "producers", producers, err, producerHeader, producerRow)
-		},
+		}),
 	}
 }
 
@@ -117,10 +113,7 @@ func transactionsAbort(f *pflag.FlagSet) command {
 			if live, ok := errors.AsType[*kafkaadmin.NotHangingError](err); ok {
 				return explained{err, "To abort it in all its partitions: " + s.suggest("chancery transactions terminate -- "+shellWord(live.TransactionalID))}
 			}
-			if err != nil {
-				return err
-			}
-			return s.done("TRANSACTION-IN", "aborted", nil, tp.Name())
+			return s.doneUnless(err, "TRANSACTION-IN", "aborted", tp.Name())
 		},
 	}
 }
@@ -130,10 +123,7 @@ func transactionsTerminate(*pflag.FlagSet) command {
 		use: "terminate ID", short: "Fence the producer of a transactional id, and abort its open transaction",
 		examples: []string{"transactions terminate billing-1"}, destructive: true, complete: transactionIDs,
 		run: func(ctx context.Context, s *session, args []string) error {
-			if err := s.admin.Terminate(ctx, args[0]); err != nil {
-				return err
-			}
-			return s.done("TRANSACTIONAL-ID", "terminated", nil, args[0])
+			return s.doneUnless(s.admin.Terminate(ctx, args[0]), "TRANSACTIONAL-ID", "terminated", args[0])
 		},
 	}
 }

@@ -13,7 +13,6 @@ import (
 	"golang.org/x/term"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
-	"chancery.example/chancery.git/services/lib/config"
 )
 
 func credentialUser(c kafkaadmin.Credential) string { return c.User }
@@ -62,10 +61,9 @@ func usersSet(f *pflag.FlagSet) command {
 }
 
 func (s *session) readPassword(ctx context.Context) (string, error) {
-	in := interruptible(ctx, s.cmd.InOrStdin())
 	tty, ok := s.cmd.InOrStdin().(*os.File)
 	if !ok || !isTerminal(tty) {
-		data, err := io.ReadAll(io.LimitReader(config.UTF8(in), 2*kafkaadmin.MaxPasswordBytes))
+		data, err := s.readUpTo(ctx, "-", 2*kafkaadmin.MaxPasswordBytes)
 		return strings.TrimRight(string(data), "\r\n"), err
 	}
 	// In raw mode Ctrl-C is input, so the terminal is always restored.
@@ -77,7 +75,7 @@ func (s *session) readPassword(ctx context.Context) (string, error) {
 	prompt := term.NewTerminal(struct {
 		io.Reader
 		io.Writer
-	}{in, s.cmd.ErrOrStderr()}, "")
+	}{interruptible(ctx, tty), s.cmd.ErrOrStderr()}, "")
 	password, err := prompt.ReadPassword("Password: ")
 	if err != nil {
 		return "", context.Canceled

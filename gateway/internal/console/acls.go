@@ -100,9 +100,9 @@ func editACL(r *request) (*page, error) {
 		}
 		if old, title = append(old, rule), "Edit an ACL"; !r.posted() {
 			r.Form = url.Values{
-				"principal": {rule.Principal}, "permission": {kafkaadmin.Word(rule.Permission)}, "operation": {kafkaadmin.Word(rule.Operation)},
-				"resource": {kafkaadmin.Word(rule.ResourceType)}, "pattern": {kafkaadmin.Word(rule.Pattern)},
-				"name": {rule.ResourceName}, "host": {rule.Host},
+				"principal": {rule.Principal}, "permission": {kafkaadmin.Word(rule.Permission)},
+				"operation": {kafkaadmin.Word(rule.Operation)}, "resource": {kafkaadmin.Word(rule.ResourceType)},
+				"pattern": {kafkaadmin.Word(rule.Pattern)}, "name": {rule.ResourceName}, "host": {rule.Host},
 			}
 		}
 	}

@@ -54,6 +54,7 @@ func topicRules(_ context.Context, r request) (out report.Result[report.TopicRul
 	if err != nil {
 		return out, err
 	}
+	out.Rows = []report.TopicRule{}
 	for _, p := range all {
 		for _, rule := range p.rules {
 			out.Rows = append(out.Rows, report.TopicRule{Tenant: p.tenant, Rule: rule.Rule})
@@ -73,6 +74,7 @@ func violations(ctx context.Context, r request) (out report.Result[report.Violat
 	if selected != "" {
 		topics = image.TopicsOf(selected)
 	}
+	out.Rows = []report.Violation{}
 	for t := range topics {
 		if ctx.Err() != nil {
 			return report.Result[report.Violation]{}, errcode.RequestTimedOut.Wrap(ctx.Err())
@@ -112,22 +114,6 @@ func breaks(rule *topicpolicy.Compiled, topic topicpolicy.Topic, partitions []*m
 	return value, broken
 }
 
-// policyRows answers a GET with a report's rows.
-func policyRows[T any](a Routes, build func(context.Context, request) (report.Result[T], error)) func(*http.Request) ([]T, error) {
-	return func(r *http.Request) ([]T, error) {
-		q := report.Query{TenantName: r.URL.Query().Get("tenant")}
-		if text := r.URL.Query().Get("rule"); text != "" && r.Method == http.MethodGet {
-			rule, err := topicpolicy.Decode(text)
-			if err != nil {
-				return nil, errcode.InvalidRequest.Errorf("%v", err)
-			}
-			q.Rule = &rule.Rule
-		}
-		result, err := build(r.Context(), request{from: a.From, query: q})
-		return append([]T{}, result.Rows...), err
-	}
-}
-
 func (a Routes) changeRule(r *http.Request) ([]report.TopicRule, error) {
 	q := r.URL.Query()
 	if !q.Has("rule") { // A parameter that cannot be parsed must not pass for a removal.
@@ -136,5 +122,5 @@ func (a Routes) changeRule(r *http.Request) ([]report.TopicRule, error) {
 	if err := a.forward(r.Context(), topicpolicy.Request(q.Get("tenant"), q.Get("subject"), q.Get("rule"))); err != nil {
 		return nil, err
 	}
-	return policyRows(a, topicRules)(r)
+	return rowsOf(a.From, topicRules)(r)
 }

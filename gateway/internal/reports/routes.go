@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/lib/clientquota"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -32,8 +33,8 @@ func (a Routes) Offer(admin *telemetry.Admin) {
 	admin.Handle("GET "+report.UsagePath, telemetry.Observe, asJSON(rowsOf(a.From, tenantUsage)))
 	admin.Handle("GET "+report.BillPath, telemetry.Observe, asJSON(rowsOf(a.From, bill)))
 	admin.Handle("POST "+report.TenantsPath+"/{name}/{action}", telemetry.Operate, asJSON(a.change))
-	admin.Handle("GET "+report.RulesPath, telemetry.Observe, asJSON(policyRows(a, topicRules)))
-	admin.Handle("GET "+report.ViolationsPath, telemetry.Inspect, asJSON(policyRows(a, violations)))
+	admin.Handle("GET "+report.RulesPath, telemetry.Observe, asJSON(rowsOf(a.From, topicRules)))
+	admin.Handle("GET "+report.ViolationsPath, telemetry.Inspect, asJSON(rowsOf(a.From, violations)))
 	admin.Handle("POST "+report.RulesPath, telemetry.Operate, asJSON(a.changeRule))
 	admin.Handle("GET "+report.ThrottlesPath, telemetry.Observe, asJSON(a.throttles))
 	admin.Handle("GET "+report.HistoryPath, telemetry.Inspect, asJSON(a.history))
@@ -55,8 +56,16 @@ func asJSON[T any](answer func(*http.Request) (T, error)) http.HandlerFunc {
 
 func rowsOf[T any](from *reportrpc.Gatherer, build func(context.Context, request) (report.Result[T], error)) func(*http.Request) ([]T, error) {
 	return func(r *http.Request) ([]T, error) {
-		q := r.URL.Query()
-		result, err := build(r.Context(), request{from: from, query: report.Query{TenantName: q.Get("tenant"), From: q.Get("from"), To: q.Get("to")}})
+		params := r.URL.Query()
+		q := report.Query{TenantName: params.Get("tenant"), From: params.Get("from"), To: params.Get("to")}
+		if text := params.Get("rule"); text != "" && r.Method == http.MethodGet {
+			rule, err := topicpolicy.Decode(text)
+			if err != nil {
+				return nil, errcode.InvalidRequest.Errorf("%v", err)
+			}
+			q.Rule = &rule.Rule
+		}
+		result, err := build(r.Context(), request{from: from, query: q})
 		return result.Rows, err
 	}
 }

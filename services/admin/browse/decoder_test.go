@@ -37,7 +37,7 @@ func TestChosenDecoders(t *testing.T) {
 	} {
 		d, err := NewDecoder(c.name, protos)
 		check(t, err)
-		r := NewRecord(&kgo.Record{Value: []byte(c.bytes)}, nil).With(Decoders{d, d}).Clone()
+		r := NewRecord(&kgo.Record{Value: []byte(c.bytes)}, nil).With(Decoders{d, d})
 		got := r.DecodedValue(t.Context())
 		if got.Text != c.want || (got.Err != nil) != (c.failure != "") || got.Err != nil && !strings.Contains(got.Err.Error(), c.failure) {
 			t.Errorf("%s %q: got %+v, want %q, %q", c.name, c.bytes, got, c.want, c.failure)

@@ -1,9 +1,7 @@
 package browse
 
 import (
-	"bytes"
 	"context"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -59,16 +57,4 @@ func (r *Record) decoded(ctx context.Context, part Part, chosen Decoder, kept *D
 // Size returns the bytes of key, value and headers.
 func (r *Record) Size() int {
 	return len(r.Key) + len(r.Value) + lists.Sum(r.Headers, func(h kgo.RecordHeader) int { return len(h.Key) + len(h.Value) })
-}
-
-// Clone returns a copy that does not keep the fetch response in memory.
-func (r *Record) Clone() *Record {
-	raw := *r.Record
-	raw.Key, raw.Value, raw.Headers, raw.Context = bytes.Clone(r.Key), bytes.Clone(r.Value), nil, nil
-	for _, h := range r.Headers {
-		raw.Headers = append(raw.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: bytes.Clone(h.Value)})
-	}
-	clone := *r
-	clone.Record = &raw
-	return &clone
 }

@@ -21,7 +21,7 @@ func TestJSONKeepsEveryByte(t *testing.T) {
 		for _, key := range rapid.SliceOf(data).Draw(t, "header keys") {
 			want.Headers = append(want.Headers, kgo.RecordHeader{Key: string(key), Value: data.Draw(t, "header")})
 		}
-		line := NewRecord(want, nil).Clone().AppendJSON(ctx, nil)
+		line := NewRecord(want, nil).AppendJSON(ctx, nil)
 		if got, err := ParseJSON(line); err != nil || !reflect.DeepEqual(got, want) || Escape(string(line)) != string(line) {
 			t.Fatalf("%q: got %+v, %v; want %+v from a line that is safe to print", line, got, err, want)
 		}

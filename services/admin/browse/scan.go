@@ -100,7 +100,7 @@ type scan struct {
 }
 
 // Scan calls emit for each record that matches, in offset order within each partition. A record shares memory with its whole
-// fetch response: keep a Clone. If emit fails, Rest starts at that record.
+// fetch response. If emit fails, Rest starts at that record.
 func Scan(ctx context.Context, client *kgo.Client, q Query, emit func(*Record) error) (Progress, error) {
 	s := &scan{Query: q, admin: kafkaadmin.New(client), emit: emit, stuckSince: map[int32]time.Time{}}
 	s.Patience, s.begun = cmp.Or(q.Patience, 30*time.Second), map[int32]bool{}

@@ -37,7 +37,8 @@ func checkZones(f *facts, c *findings) {
 		}
 		if finding := whyItCrosses(f, flow, byName[flow.Topic], zones); finding.Cause != "" {
 			finding.Severity, finding.Check = Info, "cross-zone"
-			c.add(finding, "", "%s: %s/s between %q and %q", flow.Topic, bytesText(flow.BytesPerSecond), flow.Zone, flow.PeerZone).about(flow.Topic)
+			c.add(finding, "", "%s: %s/s between %q and %q",
+				flow.Topic, bytesText(flow.BytesPerSecond), flow.Zone, flow.PeerZone).about(flow.Topic)
 		}
 	}
 	checkRelay(f, c)

@@ -163,9 +163,10 @@ func Changed(configs []Config) []Config {
 	return lists.Filter(configs, func(c Config) bool { return c.Source != DefaultSource })
 }
 
-// Values returns the values of configs by name. One that is unset or sensitive is empty.
+// Values returns the values of configs by name, without those that are unset or sensitive.
 func Values(configs []Config) map[string]string {
-	return lists.Index(configs, func(c Config) (string, string) { return c.Name, deref(c.Value) })
+	shown := lists.Filter(configs, func(c Config) bool { return c.Value != nil })
+	return lists.Index(shown, func(c Config) (string, string) { return c.Name, *c.Value })
 }
 
 // ConfigChange sets a config, deletes it, or adds to or removes from a list. The zero Op sets.

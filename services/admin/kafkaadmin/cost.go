@@ -131,14 +131,11 @@ type positions map[string]map[int32]*int64
 func positionsByTopic(groups []Group) map[string]positions {
 	all := map[string]positions{}
 	for _, g := range groups {
-		for _, o := range g.Offsets {
-			if all[o.Topic] == nil {
-				all[o.Topic] = positions{}
+		for topic, offsets := range byTopic(g.Offsets) {
+			if all[topic] == nil {
+				all[topic] = positions{}
 			}
-			if all[o.Topic][g.Name] == nil {
-				all[o.Topic][g.Name] = map[int32]*int64{}
-			}
-			all[o.Topic][g.Name][o.Partition] = o.Committed
+			all[topic][g.Name] = lists.Index(offsets, func(o GroupOffset) (int32, *int64) { return o.Partition, o.Committed })
 		}
 	}
 	return all

@@ -141,10 +141,9 @@ func noGroup(name string) error {
 // activeError names the members that keep a group from being changed, which Kafka's own error does not.
 func activeError(group string, members []Member) error {
 	const shown = 10
-	var names []string
-	for _, m := range members[:min(shown, len(members))] {
-		names = append(names, fmt.Sprintf("client %q on %s (member %q)", m.ClientID, m.Host, cmp.Or(m.InstanceID, m.ID)))
-	}
+	names := lists.Map(members[:min(shown, len(members))], func(m Member) string {
+		return fmt.Sprintf("client %q on %s (member %q)", m.ClientID, m.Host, cmp.Or(m.InstanceID, m.ID))
+	})
 	if len(members) > shown {
 		names = append(names, fmt.Sprintf("and %d more", len(members)-shown))
 	}

@@ -3,6 +3,7 @@ package kafkaadmin
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"time"
 
@@ -38,15 +39,11 @@ type GroupOffset struct {
 func (o *GroupOffset) position() int64 { return max(deref(o.Committed), deref(o.StartOffset)) }
 
 func (a *Admin) addOffsets(ctx context.Context, groups []Group) error {
-	var committing []string
+	committing := lists.Pick(groups, func(g Group) (string, bool) { return g.Name, g.Type != ShareGroup })
 	sharing := kmsg.NewPtrDescribeShareGroupOffsetsRequest()
-	for _, g := range groups {
-		if g.Type == ShareGroup {
-			sharing.Groups = append(sharing.Groups, sharestate.DescribePastFinished(g.Name))
-		} else {
-			committing = append(committing, g.Name)
-		}
-	}
+	sharing.Groups = lists.Pick(groups, func(g Group) (kmsg.DescribeShareGroupOffsetsRequestGroup, bool) {
+		return sharestate.DescribePastFinished(g.Name), g.Type == ShareGroup
+	})
 	var errs []error
 	offsets := map[string][]GroupOffset{}
 	add := func(group string, o GroupOffset, err error) {
@@ -90,11 +87,8 @@ func (g *Group) setOffsets(committed []GroupOffset) {
 			index[tp] = o
 		}
 	}
-	g.Offsets, g.Topics = nil, nil
-	for _, o := range index {
-		g.Offsets, g.Topics = append(g.Offsets, o), append(g.Topics, o.Topic)
-	}
-	g.Offsets, g.Topics = sortByPartition(g.Offsets), lists.Distinct(g.Topics)
+	g.Offsets = sortByPartition(slices.Collect(maps.Values(index)))
+	g.Topics = sortedKeys(setOf(g.Offsets))
 }
 
 // addLag leaves the lag unknown where a partition's leader does not answer.
@@ -128,12 +122,8 @@ type groupPartition struct {
 
 // reportedLag returns what Chancery knows; Apache Kafka reports nothing.
 func (a *Admin) reportedLag(ctx context.Context, groups []Group) map[groupPartition]report.PartitionLag {
-	q, bytes := report.Query{Partitions: true}, 0
-	for _, g := range groups {
-		if len(g.Offsets) > 0 {
-			q.Groups, bytes = append(q.Groups, g.Name), bytes+len(g.Name)+len(`"",`)
-		}
-	}
+	q := report.Query{Partitions: true, Groups: lists.Pick(groups, func(g Group) (string, bool) { return g.Name, len(g.Offsets) > 0 })}
+	bytes := lists.Sum(q.Groups, func(name string) int { return len(name) + len(`"",`) })
 	if bytes == 0 {
 		return nil
 	}

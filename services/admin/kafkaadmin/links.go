@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
@@ -22,14 +21,11 @@ func (a *Admin) Links(ctx context.Context) (links []report.MirrorLink, missing [
 // Link returns one link.
 func (a *Admin) Link(ctx context.Context, name string) (link report.MirrorLink, missing []string, err error) {
 	links, missing, err := a.Links(ctx)
-	if err != nil {
-		return link, nil, err
+	link, found := lists.Find(links, func(l report.MirrorLink) bool { return l.Name == name })
+	if err == nil && !found {
+		err = &Error{kerr.ResourceNotFound, fmt.Sprintf("there is no link %q", name)}
 	}
-	i := slices.IndexFunc(links, func(l report.MirrorLink) bool { return l.Name == name })
-	if i < 0 {
-		return link, nil, &Error{kerr.ResourceNotFound, fmt.Sprintf("there is no link %q", name)}
-	}
-	return links[i], missing, nil
+	return link, missing, err
 }
 
 // CheckLink has a mirroring instance go through a round of a link that changes nothing.

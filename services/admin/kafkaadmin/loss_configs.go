@@ -42,19 +42,12 @@ type Alteration struct {
 
 // keepingKey returns the one of keepingKeys that the alteration sets or gives a default, or nothing.
 func (c Alteration) keepingKey() string {
-	for _, key := range keepingKeys {
-		switch c.Resource.Kind {
-		case TopicResource:
-			if c.Name == key {
-				return key
-			}
-		case NodeResource, ClusterResource:
-			if synonyms := configdef.Lookup(configdef.TopicResource, key).Synonyms; len(synonyms) > 0 && synonyms[0].Name == c.Name {
-				return key
-			}
-		}
-	}
-	return ""
+	key, _ := lists.Find(keepingKeys, func(key string) bool {
+		synonyms := configdef.Lookup(configdef.TopicResource, key).Synonyms
+		inherited := c.Resource.Kind == NodeResource || c.Resource.Kind == ClusterResource
+		return c.Resource.Kind == TopicResource && c.Name == key || inherited && len(synonyms) > 0 && synonyms[0].Name == c.Name
+	})
+	return key
 }
 
 // Concerns reports whether the alteration has a say in which records a topic keeps.

@@ -130,12 +130,8 @@ func (a *Admin) PlanResync(ctx context.Context, m *Mirror, recreate bool) (Repai
 }
 
 func planResync(m *Mirror, comparisons []report.Comparison, recreate bool) (RepairPlan, error) {
-	stops := map[int32]mirror.Reason{}
-	for _, c := range m.Copies {
-		if c.Stop != nil {
-			stops[c.Number] = c.Stop.Reason
-		}
-	}
+	halted := lists.Filter(m.Copies, func(c report.Copy) bool { return c.Stop != nil })
+	stops := lists.Index(halted, func(c report.Copy) (int32, mirror.Reason) { return c.Number, c.Stop.Reason })
 	for _, c := range comparisons {
 		reason, stopped := stops[c.Partition]
 		if c.Error != "" && (stopped || recreate) {

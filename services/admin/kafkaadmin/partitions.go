@@ -180,23 +180,17 @@ type Offsets map[TopicPartition]int64
 
 func (a *Admin) listOffsets(ctx context.Context, partitions []Partition, timestamp int64, isolation Isolation) (Offsets, error) {
 	offsets := make(Offsets, len(partitions))
-	var errs []error
+	partitions, errs := online(partitions)
 	req := kmsg.NewPtrListOffsetsRequest()
 	req.IsolationLevel = int8(isolation)
 	for topic, partitions := range byTopic(partitions) {
 		rt := kmsg.ListOffsetsRequestTopic{Topic: topic}
 		for _, p := range partitions {
-			if p.Leader < 0 { // the client would retry until its timeout
-				errs = append(errs, p.wrap(errOffline()))
-				continue
-			}
 			rp := kmsg.NewListOffsetsRequestTopicPartition()
 			rp.Partition, rp.Timestamp = p.Partition, timestamp
 			rt.Partitions = append(rt.Partitions, rp)
 		}
-		if len(rt.Partitions) > 0 {
-			req.Topics = append(req.Topics, rt)
-		}
+		req.Topics = append(req.Topics, rt)
 	}
 	if len(req.Topics) == 0 {
 		return offsets, errors.Join(errs...)
@@ -213,6 +207,13 @@ func (a *Admin) listOffsets(ctx context.Context, partitions []Partition, timesta
 		}
 	})
 	return offsets, errors.Join(append(errs, err)...)
+}
+
+// online leaves out the partitions without a leader, for which the client would retry until its timeout, and has an error for each.
+func online(partitions []Partition) ([]Partition, []error) {
+	offline := lists.Filter(partitions, func(p Partition) bool { return p.Leader < 0 })
+	errs := lists.Map(offline, func(p Partition) error { return p.wrap(errOffline()) })
+	return lists.Filter(partitions, func(p Partition) bool { return p.Leader >= 0 }), errs
 }
 
 func errOffline() error { return &Error{kerr.LeaderNotAvailable, "it has no leader"} }

@@ -87,18 +87,13 @@ type Producer struct {
 // Producers returns the producers of the selected partitions, or of all.
 func (a *Admin) Producers(ctx context.Context, selections ...Selection) ([]Producer, error) {
 	partitions, err := a.Partitions(ctx, selections...)
-	errs := []error{err}
-	req := kmsg.NewPtrDescribeProducersRequest()
-	online := slices.DeleteFunc(partitions, func(p Partition) bool {
-		if p.Leader < 0 {
-			errs = append(errs, p.wrap(errOffline()))
-		}
-		return p.Leader < 0
-	})
-	if len(online) == 0 {
+	partitions, errs := online(partitions)
+	errs = slices.Insert(errs, 0, err)
+	if len(partitions) == 0 {
 		return nil, errors.Join(errs...)
 	}
-	for topic, ids := range setOf(online) {
+	req := kmsg.NewPtrDescribeProducersRequest()
+	for topic, ids := range setOf(partitions) {
 		req.Topics = append(req.Topics, kmsg.DescribeProducersRequestTopic{Topic: topic, Partitions: sortedKeys(ids)})
 	}
 	var all []Producer

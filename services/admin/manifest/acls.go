@@ -81,7 +81,8 @@ func (p *parser) acls(n *yaml.Node) {
 		wanted := kafkaadmin.RoleOperations(rule.ResourceType, slices.Contains(roles, "producer"), slices.Contains(roles, "consumer"))
 		wanted = append(wanted, parseOperations(operations)...)
 		if len(wanted) == 0 {
-			p.fail(n, "%s: the role needs nothing on %s %q; give operations for it", what, kafkaadmin.Word(rule.ResourceType), rule.ResourceName)
+			p.fail(n, "%s: the role needs nothing on %s %q; give operations for it",
+				what, kafkaadmin.Word(rule.ResourceType), rule.ResourceName)
 		}
 		p.combine(n, rule, principals, hosts, wanted)
 	}

@@ -46,14 +46,6 @@ func (p *parser) link(r *resource, e entry) {
 	}
 }
 
-func (t Target) listLinks(ctx context.Context, found resources) error {
-	links, _, err := t.Admin.Links(ctx) // What may be missing is their state, and not their settings.
-	for _, l := range links {
-		found.addLink(l.Link)
-	}
-	return err
-}
-
 func (all resources) addLink(l mirror.Link) {
 	r := all.add(Link, l.Name)
 	r.link = &l

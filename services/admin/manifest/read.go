@@ -102,7 +102,11 @@ func (t Target) list(ctx context.Context, found resources, kind Kind, s selectio
 	case Policy:
 		return t.listPolicies(ctx, found, s)
 	case Link:
-		return t.listLinks(ctx, found)
+		links, _, err := t.Admin.Links(ctx) // What may be missing is their state, and not their settings.
+		for _, l := range links {
+			found.addLink(l.Link)
+		}
+		return err
 	case Node:
 		ids, err := t.Admin.LiveNodes(ctx)
 		for _, name := range ids {

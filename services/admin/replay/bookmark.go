@@ -111,7 +111,9 @@ func (s shelf) save(ctx context.Context, b bookmark) error {
 	}
 	for i := 0; err == nil && i < len(parts); i++ {
 		text, _ := json.Marshal(bookmark{b.Placement, parts[i], from[i], b.Choice, nil, i+1 < len(parts)}) // It holds only strings and numbers.
-		err = s.commit(ctx, id, epoch, s.group(i), string(text))
+		if err = s.commit(ctx, id, epoch, s.group(i), string(text)); err != nil {
+			err = fmt.Errorf("save the progress in group %q: %w", s.group(i), err)
+		}
 	}
 	return err
 }
@@ -123,7 +125,7 @@ func (s shelf) commit(ctx context.Context, id int64, epoch int16, group, metadat
 		err = kerr.ErrorForCode(added.ErrorCode)
 	}
 	if err != nil {
-		return fmt.Errorf("save the progress in group %q: %w", group, err)
+		return err
 	}
 	commit := kmsg.NewPtrTxnOffsetCommitRequest()
 	commit.TransactionalID, commit.ProducerID, commit.ProducerEpoch, commit.Group = s.id, id, epoch, group
@@ -131,13 +133,8 @@ func (s shelf) commit(ctx context.Context, id int64, epoch int16, group, metadat
 		Topic: s.topic, Partitions: []kmsg.TxnOffsetCommitRequestTopicPartition{{Offset: -1, LeaderEpoch: -1, Metadata: &metadata}},
 	}}
 	committed, err := commit.RequestWith(ctx, s.client)
-	if err == nil && (len(committed.Topics) != 1 || len(committed.Topics[0].Partitions) != 1) {
-		err = errors.New("the response does not name the partition")
-	} else if err == nil {
-		err = kerr.ErrorForCode(committed.Topics[0].Partitions[0].ErrorCode)
+	if err != nil || len(committed.Topics) != 1 || len(committed.Topics[0].Partitions) != 1 {
+		return cmp.Or(err, errors.New("the response does not name the partition"))
 	}
-	if err != nil {
-		return fmt.Errorf("save the progress in group %q: %w", group, err)
-	}
-	return nil
+	return kerr.ErrorForCode(committed.Topics[0].Partitions[0].ErrorCode)
 }
