@@ -1,16 +1,21 @@
 // Package errcode is the one table of Kafka's error codes and the one place where they become Go errors and
 // gRPC statuses.
 //
-// It owns the numbers and names of the protocol; it must never decide which code fits a situation: that is the
-// job of the package that detects it.
+// It owns the numbers of the protocol, and takes their names and messages from kerr. It must never decide which code fits a
+// situation: that is the job of the package that detects it.
 package errcode
 
-import "strconv"
+import (
+	"cmp"
+	"strconv"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+)
 
 // Code is an error code of the Kafka protocol, as clients see it on the wire.
 type Code int16
 
-// The error codes of Apache Kafka 4.4. The table below says what each one means.
+// The error codes of Apache Kafka 4.4. Package kerr says what each one means.
 const (
 	UnknownServerError                     Code = -1
 	None                                   Code = 0
@@ -152,166 +157,44 @@ const (
 	ControllerIdNotRegistered              Code = 136
 )
 
-type entry struct {
-	name      string
-	retriable bool
-	message   string
+// corrections has the codes that kerr lacks, or describes differently from a broker of Kafka 4.4.
+var corrections = map[Code]kerr.Error{
+	None:                               {Message: "NONE", Description: "Success."},
+	NotLeaderOrFollower:                {Message: "NOT_LEADER_OR_FOLLOWER", Description: "This broker does not lead the partition."},
+	TopicAuthorizationFailed:           {Description: "Topic authorization failed."},
+	GroupAuthorizationFailed:           {Description: "Group authorization failed."},
+	TransactionalIdAuthorizationFailed: {Description: "Transactional Id authorization failed."},
 }
 
-var table = map[Code]entry{
-	UnknownServerError:                     {"UNKNOWN_SERVER_ERROR", false, "Unexpected failure inside the broker."},
-	None:                                   {"NONE", false, "Success."},
-	OffsetOutOfRange:                       {"OFFSET_OUT_OF_RANGE", false, "Fetch or delete offset below log start or above the end."},
-	CorruptMessage:                         {"CORRUPT_MESSAGE", true, "Bad CRC, bad size, keyless record on a compacted topic or otherwise broken batch."},
-	UnknownTopicOrPartition:                {"UNKNOWN_TOPIC_OR_PARTITION", true, "Topic or partition unknown here, or hidden by ACLs."},
-	InvalidFetchSize:                       {"INVALID_FETCH_SIZE", false, "Negative fetch size."},
-	LeaderNotAvailable:                     {"LEADER_NOT_AVAILABLE", true, "Partition has no leader for now."},
-	NotLeaderOrFollower:                    {"NOT_LEADER_OR_FOLLOWER", true, "This broker does not lead (or hold) the partition."},
-	RequestTimedOut:                        {"REQUEST_TIMED_OUT", true, "Operation did not finish within its timeout."},
-	BrokerNotAvailable:                     {"BROKER_NOT_AVAILABLE", false, "Broker unreachable (not sent by current brokers)."},
-	ReplicaNotAvailable:                    {"REPLICA_NOT_AVAILABLE", true, "Replica missing for a log directory or metadata request."},
-	MessageTooLarge:                        {"MESSAGE_TOO_LARGE", false, "Record batch over max.message.bytes."},
-	StaleControllerEpoch:                   {"STALE_CONTROLLER_EPOCH", false, "Controller changed during the operation."},
-	OffsetMetadataTooLarge:                 {"OFFSET_METADATA_TOO_LARGE", false, "Offset metadata string over offset.metadata.max.bytes."},
-	NetworkException:                       {"NETWORK_EXCEPTION", true, "Client side: connection lost before the response."},
-	CoordinatorLoadInProgress:              {"COORDINATOR_LOAD_IN_PROGRESS", true, "Coordinator still loads its partition."},
-	CoordinatorNotAvailable:                {"COORDINATOR_NOT_AVAILABLE", true, "Coordinator unknown or not yet created."},
-	NotCoordinator:                         {"NOT_COORDINATOR", true, "This broker does not coordinate that group or transactional id."},
-	InvalidTopicException:                  {"INVALID_TOPIC_EXCEPTION", false, "Illegal topic name or operation on an internal topic."},
-	RecordListTooLarge:                     {"RECORD_LIST_TOO_LARGE", false, "Batch larger than a segment."},
-	NotEnoughReplicas:                      {"NOT_ENOUGH_REPLICAS", true, "In-sync replicas below min.insync.replicas, nothing written."},
-	NotEnoughReplicasAfterAppend:           {"NOT_ENOUGH_REPLICAS_AFTER_APPEND", true, "Written, but in-sync replicas fell below the minimum before the ack."},
-	InvalidRequiredAcks:                    {"INVALID_REQUIRED_ACKS", false, "Acks not 0, 1 or -1."},
-	IllegalGeneration:                      {"ILLEGAL_GENERATION", false, "Generation of the member is outdated."},
-	InconsistentGroupProtocol:              {"INCONSISTENT_GROUP_PROTOCOL", false, "Protocol type or assignor list does not fit the group."},
-	InvalidGroupId:                         {"INVALID_GROUP_ID", false, "Empty or illegal group id."},
-	UnknownMemberId:                        {"UNKNOWN_MEMBER_ID", false, "Member id not in the group."},
-	InvalidSessionTimeout:                  {"INVALID_SESSION_TIMEOUT", false, "Session timeout outside group.min/max.session.timeout.ms."},
-	RebalanceInProgress:                    {"REBALANCE_IN_PROGRESS", false, "Rebalance under way, member must rejoin."},
-	InvalidCommitOffsetSize:                {"INVALID_COMMIT_OFFSET_SIZE", false, "Offset commit record too large."},
-	TopicAuthorizationFailed:               {"TOPIC_AUTHORIZATION_FAILED", false, "Topic authorization failed."},
-	GroupAuthorizationFailed:               {"GROUP_AUTHORIZATION_FAILED", false, "Group authorization failed."},
-	ClusterAuthorizationFailed:             {"CLUSTER_AUTHORIZATION_FAILED", false, "Cluster authorization failed."},
-	InvalidTimestamp:                       {"INVALID_TIMESTAMP", false, "Record timestamp outside the allowed window, or set with LogAppendTime."},
-	UnsupportedSaslMechanism:               {"UNSUPPORTED_SASL_MECHANISM", false, "SASL mechanism not enabled."},
-	IllegalSaslState:                       {"ILLEGAL_SASL_STATE", false, "Request not allowed in this SASL step."},
-	UnsupportedVersion:                     {"UNSUPPORTED_VERSION", false, "Request version not supported."},
-	TopicAlreadyExists:                     {"TOPIC_ALREADY_EXISTS", false, "Topic exists already."},
-	InvalidPartitions:                      {"INVALID_PARTITIONS", false, "Partition count below 1 or not an increase."},
-	InvalidReplicationFactor:               {"INVALID_REPLICATION_FACTOR", false, "Replication factor below 1 or above the brokers alive."},
-	InvalidReplicaAssignment:               {"INVALID_REPLICA_ASSIGNMENT", false, "Manual replica assignment broken."},
-	InvalidConfig:                          {"INVALID_CONFIG", false, "Config name or value refused."},
-	NotController:                          {"NOT_CONTROLLER", true, "Request needs the active controller."},
-	InvalidRequest:                         {"INVALID_REQUEST", false, "Malformed or contradictory request."},
-	UnsupportedForMessageFormat:            {"UNSUPPORTED_FOR_MESSAGE_FORMAT", false, "Message format too old for the request."},
-	PolicyViolation:                        {"POLICY_VIOLATION", false, "Create or alter policy plugin refused."},
-	OutOfOrderSequenceNumber:               {"OUT_OF_ORDER_SEQUENCE_NUMBER", false, "Gap in the sequence numbers of the producer."},
-	DuplicateSequenceNumber:                {"DUPLICATE_SEQUENCE_NUMBER", false, "Sequence number already written (client treats it as success)."},
-	InvalidProducerEpoch:                   {"INVALID_PRODUCER_EPOCH", false, "Producer epoch too old."},
-	InvalidTxnState:                        {"INVALID_TXN_STATE", false, "Transactional call not allowed in the current state."},
-	InvalidProducerIdMapping:               {"INVALID_PRODUCER_ID_MAPPING", false, "Producer id does not belong to that transactional id."},
-	InvalidTransactionTimeout:              {"INVALID_TRANSACTION_TIMEOUT", false, "Transaction timeout above transaction.max.timeout.ms."},
-	ConcurrentTransactions:                 {"CONCURRENT_TRANSACTIONS", true, "Previous transaction of the id not finished yet."},
-	TransactionCoordinatorFenced:           {"TRANSACTION_COORDINATOR_FENCED", false, "Marker from an outdated transaction coordinator."},
-	TransactionalIdAuthorizationFailed:     {"TRANSACTIONAL_ID_AUTHORIZATION_FAILED", false, "Transactional Id authorization failed."},
-	SecurityDisabled:                       {"SECURITY_DISABLED", false, "Authorizer not configured."},
-	OperationNotAttempted:                  {"OPERATION_NOT_ATTEMPTED", false, "Skipped because another part of the batch failed."},
-	KafkaStorageError:                      {"KAFKA_STORAGE_ERROR", true, "Disk or log directory failure on the leader."},
-	LogDirNotFound:                         {"LOG_DIR_NOT_FOUND", false, "Log directory path unknown."},
-	SaslAuthenticationFailed:               {"SASL_AUTHENTICATION_FAILED", false, "SASL credentials refused."},
-	UnknownProducerId:                      {"UNKNOWN_PRODUCER_ID", false, "Producer state gone, for example after retention."},
-	ReassignmentInProgress:                 {"REASSIGNMENT_IN_PROGRESS", false, "Another reassignment of the partition is under way."},
-	DelegationTokenAuthDisabled:            {"DELEGATION_TOKEN_AUTH_DISABLED", false, "Delegation tokens off (no secret key)."},
-	DelegationTokenNotFound:                {"DELEGATION_TOKEN_NOT_FOUND", false, "Token unknown."},
-	DelegationTokenOwnerMismatch:           {"DELEGATION_TOKEN_OWNER_MISMATCH", false, "Principal neither owns nor may renew the token."},
-	DelegationTokenRequestNotAllowed:       {"DELEGATION_TOKEN_REQUEST_NOT_ALLOWED", false, "Token requests not allowed over this channel."},
-	DelegationTokenAuthorizationFailed:     {"DELEGATION_TOKEN_AUTHORIZATION_FAILED", false, "Delegation Token authorization failed."},
-	DelegationTokenExpired:                 {"DELEGATION_TOKEN_EXPIRED", false, "Token expired."},
-	InvalidPrincipalType:                   {"INVALID_PRINCIPAL_TYPE", false, "Principal type other than User."},
-	NonEmptyGroup:                          {"NON_EMPTY_GROUP", false, "Group still has members."},
-	GroupIdNotFound:                        {"GROUP_ID_NOT_FOUND", false, "Group does not exist."},
-	FetchSessionIdNotFound:                 {"FETCH_SESSION_ID_NOT_FOUND", true, "Fetch session unknown to this broker."},
-	InvalidFetchSessionEpoch:               {"INVALID_FETCH_SESSION_EPOCH", true, "Fetch session epoch not the expected one."},
-	ListenerNotFound:                       {"LISTENER_NOT_FOUND", true, "Leader has no endpoint for the listener the client used."},
-	TopicDeletionDisabled:                  {"TOPIC_DELETION_DISABLED", false, "Delete.topic.enable is false."},
-	FencedLeaderEpoch:                      {"FENCED_LEADER_EPOCH", true, "Leader epoch of the client is older."},
-	UnknownLeaderEpoch:                     {"UNKNOWN_LEADER_EPOCH", true, "Leader epoch of the client is newer."},
-	UnsupportedCompressionType:             {"UNSUPPORTED_COMPRESSION_TYPE", false, "Client version cannot read the compression of the data."},
-	StaleBrokerEpoch:                       {"STALE_BROKER_EPOCH", false, "Broker epoch outdated (broker to controller)."},
-	OffsetNotAvailable:                     {"OFFSET_NOT_AVAILABLE", true, "New leader cannot yet vouch for the end offset."},
-	MemberIdRequired:                       {"MEMBER_ID_REQUIRED", false, "First join: retry with the member id returned."},
-	PreferredLeaderNotAvailable:            {"PREFERRED_LEADER_NOT_AVAILABLE", true, "Preferred leader not alive or not in sync."},
-	GroupMaxSizeReached:                    {"GROUP_MAX_SIZE_REACHED", false, "Group at its member limit."},
-	FencedInstanceId:                       {"FENCED_INSTANCE_ID", false, "Static member id taken over by a newer instance."},
-	EligibleLeadersNotAvailable:            {"ELIGIBLE_LEADERS_NOT_AVAILABLE", true, "No eligible leader for the election."},
-	ElectionNotNeeded:                      {"ELECTION_NOT_NEEDED", true, "Leader already as wanted."},
-	NoReassignmentInProgress:               {"NO_REASSIGNMENT_IN_PROGRESS", false, "Nothing to cancel."},
-	GroupSubscribedToTopic:                 {"GROUP_SUBSCRIBED_TO_TOPIC", false, "A member still subscribes to the topic."},
-	InvalidRecord:                          {"INVALID_RECORD", false, "Record refused by validation."},
-	UnstableOffsetCommit:                   {"UNSTABLE_OFFSET_COMMIT", true, "Transactional offsets pending for the partition."},
-	ThrottlingQuotaExceeded:                {"THROTTLING_QUOTA_EXCEEDED", true, "Controller mutation quota exceeded, retry after throttle time."},
-	ProducerFenced:                         {"PRODUCER_FENCED", false, "A newer producer with this transactional id exists."},
-	ResourceNotFound:                       {"RESOURCE_NOT_FOUND", false, "Named resource does not exist."},
-	DuplicateResource:                      {"DUPLICATE_RESOURCE", false, "Resource named twice in the request."},
-	UnacceptableCredential:                 {"UNACCEPTABLE_CREDENTIAL", false, "SCRAM credential unacceptable (for example iterations)."},
-	InconsistentVoterSet:                   {"INCONSISTENT_VOTER_SET", false, "Sender or receiver is not a voter."},
-	InvalidUpdateVersion:                   {"INVALID_UPDATE_VERSION", false, "Feature level outside the supported range."},
-	FeatureUpdateFailed:                    {"FEATURE_UPDATE_FAILED", false, "Feature update refused."},
-	PrincipalDeserializationFailure:        {"PRINCIPAL_DESERIALIZATION_FAILURE", false, "Forwarded principal unreadable."},
-	SnapshotNotFound:                       {"SNAPSHOT_NOT_FOUND", false, "Snapshot gone."},
-	PositionOutOfRange:                     {"POSITION_OUT_OF_RANGE", false, "Snapshot position outside the file."},
-	UnknownTopicId:                         {"UNKNOWN_TOPIC_ID", true, "Topic id unknown here."},
-	DuplicateBrokerRegistration:            {"DUPLICATE_BROKER_REGISTRATION", false, "Another live broker uses this id."},
-	BrokerIdNotRegistered:                  {"BROKER_ID_NOT_REGISTERED", false, "Broker id not registered."},
-	InconsistentTopicId:                    {"INCONSISTENT_TOPIC_ID", true, "Topic id differs from the one on disk or in the session."},
-	InconsistentClusterId:                  {"INCONSISTENT_CLUSTER_ID", false, "Cluster id differs."},
-	TransactionalIdNotFound:                {"TRANSACTIONAL_ID_NOT_FOUND", false, "Transactional id unknown."},
-	FetchSessionTopicIdError:               {"FETCH_SESSION_TOPIC_ID_ERROR", true, "Fetch session mixes topic names and ids."},
-	IneligibleReplica:                      {"INELIGIBLE_REPLICA", false, "Proposed ISR has a fenced or shutting-down broker."},
-	NewLeaderElected:                       {"NEW_LEADER_ELECTED", false, "ISR change accepted but a new leader was elected."},
-	OffsetMovedToTieredStorage:             {"OFFSET_MOVED_TO_TIERED_STORAGE", false, "Offset only in tiered storage (to followers)."},
-	FencedMemberEpoch:                      {"FENCED_MEMBER_EPOCH", false, "Member epoch fenced: give up partitions and rejoin with epoch 0."},
-	UnreleasedInstanceId:                   {"UNRELEASED_INSTANCE_ID", false, "Static id still held by another member."},
-	UnsupportedAssignor:                    {"UNSUPPORTED_ASSIGNOR", false, "Assignor unknown to the coordinator."},
-	StaleMemberEpoch:                       {"STALE_MEMBER_EPOCH", false, "Member epoch outdated: refresh by heartbeat and retry."},
-	MismatchedEndpointType:                 {"MISMATCHED_ENDPOINT_TYPE", false, "Endpoint type of the listener differs from the one asked for."},
-	UnsupportedEndpointType:                {"UNSUPPORTED_ENDPOINT_TYPE", false, "Endpoint type unknown."},
-	UnknownControllerId:                    {"UNKNOWN_CONTROLLER_ID", false, "Controller id unknown."},
-	UnknownSubscriptionId:                  {"UNKNOWN_SUBSCRIPTION_ID", false, "Telemetry subscription id outdated."},
-	TelemetryTooLarge:                      {"TELEMETRY_TOO_LARGE", false, "Telemetry payload over telemetry.max.bytes."},
-	InvalidRegistration:                    {"INVALID_REGISTRATION", false, "Controller refused the registration."},
-	TransactionAbortable:                   {"TRANSACTION_ABORTABLE", false, "Abort the transaction, then go on."},
-	InvalidRecordState:                     {"INVALID_RECORD_STATE", false, "Acknowledgement does not fit the record state."},
-	ShareSessionNotFound:                   {"SHARE_SESSION_NOT_FOUND", true, "Share session unknown to this broker."},
-	InvalidShareSessionEpoch:               {"INVALID_SHARE_SESSION_EPOCH", true, "Share session epoch not the expected one."},
-	FencedStateEpoch:                       {"FENCED_STATE_EPOCH", false, "Share state epoch outdated."},
-	InvalidVoterKey:                        {"INVALID_VOTER_KEY", false, "Voter key differs."},
-	DuplicateVoter:                         {"DUPLICATE_VOTER", false, "Voter exists already."},
-	VoterNotFound:                          {"VOTER_NOT_FOUND", false, "Voter unknown."},
-	InvalidRegularExpression:               {"INVALID_REGULAR_EXPRESSION", false, "RE2 expression does not compile."},
-	RebootstrapRequired:                    {"REBOOTSTRAP_REQUIRED", false, "Client metadata outdated: bootstrap again."},
-	StreamsInvalidTopology:                 {"STREAMS_INVALID_TOPOLOGY", false, "Streams topology invalid."},
-	StreamsInvalidTopologyEpoch:            {"STREAMS_INVALID_TOPOLOGY_EPOCH", false, "Streams topology epoch invalid."},
-	StreamsTopologyFenced:                  {"STREAMS_TOPOLOGY_FENCED", false, "Streams topology epoch outdated."},
-	ShareSessionLimitReached:               {"SHARE_SESSION_LIMIT_REACHED", true, "Share sessions at their limit on this broker."},
-	GroupDeletionFailed:                    {"GROUP_DELETION_FAILED", false, "Group not deleted; message says why."},
-	StreamsTopologyDescriptionUpdateFailed: {"STREAMS_TOPOLOGY_DESCRIPTION_UPDATE_FAILED", false, "Topology description not stored; message says why."},
-	ControllerIdNotRegistered:              {"CONTROLLER_ID_NOT_REGISTERED", false, "Controller id not registered."},
+// described returns kerr's entry, which is empty for a code that it does not know.
+func (c Code) described() kerr.Error {
+	if e := kerr.TypedErrorForCode(int16(c)); e != nil && e.Code == int16(c) {
+		return *e
+	}
+	return kerr.Error{}
 }
 
 // Name is the code's name in Kafka's protocol, such as NOT_LEADER_OR_FOLLOWER.
 func (c Code) Name() string {
-	if e, ok := table[c]; ok {
-		return e.name
+	if name := cmp.Or(corrections[c].Message, c.described().Message); name != "" {
+		return name
 	}
 	return "UNKNOWN_ERROR_CODE_" + strconv.Itoa(int(c))
 }
 
 // Retriable reports whether Kafka's clients retry after this code.
-func (c Code) Retriable() bool { return table[c].retriable }
+func (c Code) Retriable() bool {
+	switch c { // Java's clients and kerr disagree about these.
+	case ConcurrentTransactions, ShareSessionNotFound, InvalidShareSessionEpoch:
+		return true
+	case BrokerNotAvailable:
+		return false
+	}
+	return c.described().Retriable
+}
 
 // Message is the code's default message.
-func (c Code) Message() string { return table[c].message }
+func (c Code) Message() string { return cmp.Or(corrections[c].Description, c.described().Description) }
 
 // String is the code's name.
 func (c Code) String() string { return c.Name() }
