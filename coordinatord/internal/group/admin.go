@@ -47,26 +47,27 @@ func (m *Machine) listGroups(c *ListGroups) []kmsg.ListGroupsResponseGroup {
 	return list
 }
 
-func (m *Machine) describeGroups(c *DescribeGroups) []DescribedGroup {
-	list := make([]DescribedGroup, len(c.IDs))
+func (m *Machine) describeGroups(c *DescribeGroups) []kmsg.DescribeGroupsResponseGroup {
+	list := make([]kmsg.DescribeGroupsResponseGroup, len(c.IDs))
 	for i, id := range c.IDs {
-		list[i] = DescribedGroup{ID: id, State: stateDead, Missing: "Group " + id + " not found."}
-		s := m.groups[id]
-		if s == nil || s.durable == nil {
-			continue
+		missing := "Group " + id + " not found."
+		if s := m.groups[id]; s != nil && s.durable != nil {
+			if g, ok := s.durable.(*Group); ok {
+				list[i] = describe(g)
+				continue
+			}
+			missing = "Group " + id + " is not a classic group."
 		}
-		if g, ok := s.durable.(*Group); ok {
-			list[i] = describe(g)
-		} else {
-			list[i].Missing = "Group " + id + " is not a classic group."
+		list[i] = kmsg.DescribeGroupsResponseGroup{
+			Group: id, State: stateDead, ErrorCode: int16(errcode.GroupIdNotFound), ErrorMessage: &missing,
 		}
 	}
 	return list
 }
 
 // describe describes a classic group. Protocol metadata is only included while the group is stable.
-func describe(g *Group) DescribedGroup {
-	d := DescribedGroup{ID: g.id, Exists: true, State: g.state.String(), ProtocolType: g.protocolType}
+func describe(g *Group) kmsg.DescribeGroupsResponseGroup {
+	d := kmsg.DescribeGroupsResponseGroup{Group: g.id, State: g.state.String(), ProtocolType: g.protocolType}
 	if g.state == stable {
 		d.Protocol = g.chosenProtocol()
 	}

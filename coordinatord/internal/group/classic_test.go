@@ -538,7 +538,8 @@ func TestStaticMember(t *testing.T) {
 			t.Fatalf("heartbeat: got %v, want None", c.Name())
 		}
 		inst := "one"
-		lr := reply[LeaveReply](w, w.Do(&Leave{Group: "g", Members: []LeavingMember{{InstanceID: &inst}, {InstanceID: &inst}}}))
+		twice := []kmsg.LeaveGroupRequestMember{{InstanceID: &inst}, {InstanceID: &inst}}
+		lr := reply[LeaveReply](w, w.Do(&Leave{Group: "g", Members: twice}))
 		if lr.Codes[0] != errcode.None || lr.Codes[1] != errcode.UnknownMemberId {
 			t.Fatalf("got %+v, want NONE for the first member and UNKNOWN_MEMBER_ID for the second", lr)
 		}
@@ -661,7 +662,7 @@ func TestLeaveAnswersWhoWaits(t *testing.T) {
 	waiting = c.ticket
 	c.leave()
 	w.code("join of one that left", reply[*kmsg.JoinGroupResponse](w, waiting).ErrorCode, errcode.UnknownMemberId)
-	if r := reply[LeaveReply](w, w.Do(&Leave{Group: "other", Members: []LeavingMember{{ID: "x"}}})); r.Found {
+	if r := reply[LeaveReply](w, w.Do(&Leave{Group: "other", Members: []kmsg.LeaveGroupRequestMember{{MemberID: "x"}}})); r.Found {
 		t.Fatal("a group that does not exist was found")
 	}
 }

@@ -64,15 +64,9 @@ type Heartbeat struct {
 
 // Leave removes members, answered with LeaveReply.
 type Leave struct {
-	Group   string
-	Members []LeavingMember
-}
-
-// LeavingMember is a member by its id or, when that is empty, by its instance.
-type LeavingMember struct {
-	ID         string
-	InstanceID *string
-	Reason     string
+	Group string
+	// Members are named by their ids or, where that is empty, by their instances.
+	Members []kmsg.LeaveGroupRequestMember
 }
 
 // LeaveReply has a code for each member, in the order of the command. Found is false when there is no such group.
@@ -188,20 +182,8 @@ type ListGroups struct {
 	States, Types Filter
 }
 
-// DescribeGroups asks for groups, answered with []DescribedGroup in the order of the command.
+// DescribeGroups asks for groups, answered with []kmsg.DescribeGroupsResponseGroup in the order of the command.
 type DescribeGroups struct{ IDs []string }
-
-// DescribedGroup is a group with its members.
-type DescribedGroup struct {
-	ID     string
-	Exists bool
-	// Missing says why there is no such group, when Exists is false.
-	Missing      string
-	State        string
-	ProtocolType string
-	Protocol     string
-	Members      []kmsg.DescribeGroupsResponseGroupMember
-}
 
 // DeleteGroups deletes groups without members, with all their offsets. It is answered with []errcode.Code in the order of
 // the command. An id must not be named twice.

@@ -40,18 +40,18 @@ func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) C
 			return CommitReply{Code: code}
 		}
 	}
-	if batchOverhead+commitBytes(c) > m.config.MaxBatchBytes {
-		return CommitReply{Code: errcode.UnknownServerError}
-	}
 	expireMs := grouprecord.NoTimestamp
 	if c.RetentionMs != -1 {
 		expireMs = saturate.Add(now.UnixMilli(), c.RetentionMs)
 	}
-	return CommitReply{Codes: m.appendOffsets(now, c, Record{kind: offsetRecord, groupID: c.Group, producerID: noProducer, group: g}, expireMs, out)}
+	return m.appendOffsets(now, c, Record{kind: offsetRecord, groupID: c.Group, producerID: noProducer, group: g}, expireMs, out)
 }
 
 // appendOffsets has offsets written, each by a copy of a record, and returns a code for each.
-func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, expireMs int64, out *Effects) []errcode.Code {
+func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, expireMs int64, out *Effects) CommitReply {
+	if batchOverhead+commitBytes(c) > m.config.MaxBatchBytes {
+		return CommitReply{Code: errcode.UnknownServerError}
+	}
 	codes := make([]errcode.Code, len(c.Offsets))
 	records := make([]Record, len(c.Offsets))
 	var grown commitGrowth
@@ -81,7 +81,7 @@ func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, ex
 		}
 		out.Append(&records[i])
 	}
-	return codes
+	return CommitReply{Codes: codes}
 }
 
 // validateCommitTo checks who commits to a group of whatever type.

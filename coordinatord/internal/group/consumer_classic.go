@@ -200,12 +200,12 @@ func (m *Machine) leaveConsumer(now time.Time, g *consumerGroup, c *Leave, out *
 	reply := LeaveReply{Found: true, Codes: make([]errcode.Code, len(c.Members))}
 	var leaving, reasons []string
 	for i, who := range c.Members {
-		if who.ID == "" && who.InstanceID != nil {
-			who.ID = g.Static[*who.InstanceID]
+		if who.MemberID == "" && who.InstanceID != nil {
+			who.MemberID = g.Static[*who.InstanceID]
 		}
-		_, err := g.Find(who.ID, who.InstanceID)
+		_, err := g.Find(who.MemberID, who.InstanceID)
 		if reply.Codes[i] = errcode.Of(err); err == nil {
-			leaving, reasons = append(leaving, who.ID), append(reasons, who.Reason)
+			leaving, reasons = append(leaving, who.MemberID), append(reasons, *cmp.Or(who.Reason, new("")))
 		}
 	}
 	if len(leaving) > 0 {

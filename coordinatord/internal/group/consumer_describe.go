@@ -67,9 +67,7 @@ func (m *Machine) named(p assignor.Partitions) []kmsg.AssignmentTopicPartition {
 	list := []kmsg.AssignmentTopicPartition{}
 	for _, topic := range assignor.SortedTopics(p) {
 		if t := m.image.Topic(topic); t != nil {
-			x := kmsg.NewAssignmentTopicPartition()
-			x.TopicID, x.Topic, x.Partitions = topic, t.Name, p[topic]
-			list = append(list, x)
+			list = append(list, kmsg.AssignmentTopicPartition{TopicID: topic, Topic: t.Name, Partitions: p[topic]})
 		}
 	}
 	return list

@@ -188,7 +188,7 @@ func (p *consumerPlay) stepOld() {
 	case 3:
 		p.w.Do(&Heartbeat{Group: c.group, MemberID: c.id, InstanceID: c.instance, Generation: c.generation})
 	case 4:
-		p.w.Do(&Leave{Group: c.group, Members: []LeavingMember{{ID: c.id, InstanceID: c.instance}}})
+		p.w.Do(&Leave{Group: c.group, Members: []kmsg.LeaveGroupRequestMember{{MemberID: c.id, InstanceID: c.instance}}})
 		c.id = ""
 	}
 }

@@ -340,7 +340,7 @@ func TestListsTellTypes(t *testing.T) {
 			t.Errorf("%+v: got %v, want %v", tt, got, tt.want)
 		}
 	}
-	if d := w.describe("g"); d.Exists || d.Missing != "Group g is not a classic group." {
+	if d := w.describe("g"); d.ErrorCode != int16(errcode.GroupIdNotFound) || *d.ErrorMessage != "Group g is not a classic group." {
 		t.Fatalf("describe: got %+v, want the message that g is not a classic group", d)
 	}
 	if d := w.describeConsumers("h"); errcode.Code(d.ErrorCode) != errcode.GroupIdNotFound {

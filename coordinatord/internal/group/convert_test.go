@@ -377,7 +377,8 @@ func TestClassicMembersOfConsumerGroups(t *testing.T) {
 	}
 	w.m.config.Consumer.Upgrade, w.m.config.Consumer.Downgrade = false, false
 	w.code("migration is off", int16(join(func(*kmsg.JoinGroupRequest) {})), errcode.InconsistentGroupProtocol)
-	left := reply[LeaveReply](w, w.Do(&Leave{Group: "g", Members: []LeavingMember{{ID: first.id}, {ID: "nobody"}, {ID: first.id}, {InstanceID: &other}}}))
+	leaving := []kmsg.LeaveGroupRequestMember{{MemberID: first.id}, {MemberID: "nobody"}, {MemberID: first.id}, {InstanceID: &other}}
+	left := reply[LeaveReply](w, w.Do(&Leave{Group: "g", Members: leaving}))
 	if !slices.Equal(left.Codes, []errcode.Code{errcode.None, errcode.UnknownMemberId, errcode.None, errcode.UnknownMemberId}) {
 		t.Fatalf("got %v, want []Code{None, UnknownMemberId, None, UnknownMemberId}", left.Codes)
 	}

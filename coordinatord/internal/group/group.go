@@ -156,10 +156,6 @@ func groupFromRecord(id string, v *kmsg.GroupMetadataValue) *Group {
 	if v.Leader != nil {
 		g.leader = *v.Leader
 	}
-	chosen := ""
-	if v.Protocol != nil {
-		chosen = *v.Protocol
-	}
 	for i := range v.Members {
 		from := &v.Members[i]
 		m := &member{
@@ -169,7 +165,7 @@ func groupFromRecord(id string, v *kmsg.GroupMetadataValue) *Group {
 			clientHost:         from.ClientHost,
 			rebalanceTimeoutMs: from.RebalanceTimeoutMillis,
 			sessionTimeoutMs:   from.SessionTimeoutMillis,
-			protocols:          []protocol{{Name: chosen, Metadata: from.Subscription}},
+			protocols:          []protocol{{Name: g.chosenProtocol(), Metadata: from.Subscription}},
 			assignment:         from.Assignment,
 		}
 		if m.rebalanceTimeoutMs == -1 {

@@ -188,7 +188,7 @@ func (c *client) heartbeat() errcode.Code {
 
 func (c *client) leave() errcode.Code {
 	c.w.T.Helper()
-	r := reply[LeaveReply](c.w, c.w.Do(&Leave{Group: c.group, Members: []LeavingMember{{ID: c.id}}}))
+	r := reply[LeaveReply](c.w, c.w.Do(&Leave{Group: c.group, Members: []kmsg.LeaveGroupRequestMember{{MemberID: c.id}}}))
 	return r.Codes[0]
 }
 
@@ -222,9 +222,9 @@ func (w *world) fetch(group, topic string, partition int32, stable bool) Fetched
 	return r.Offsets[0]
 }
 
-func (w *world) describe(id string) DescribedGroup {
+func (w *world) describe(id string) kmsg.DescribeGroupsResponseGroup {
 	w.T.Helper()
-	return reply[[]DescribedGroup](w, w.Do(&DescribeGroups{IDs: []string{id}}))[0]
+	return reply[[]kmsg.DescribeGroupsResponseGroup](w, w.Do(&DescribeGroups{IDs: []string{id}}))[0]
 }
 
 func (w *world) state(id, want string) {

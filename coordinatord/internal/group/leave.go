@@ -1,7 +1,10 @@
 package group
 
 import (
+	"cmp"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
@@ -52,25 +55,25 @@ func (m *Machine) leave(now time.Time, c *Leave, out *Effects) LeaveReply {
 	return reply
 }
 
-func (m *Machine) leaveOne(g *Group, who LeavingMember, out *Effects) errcode.Code {
+func (m *Machine) leaveOne(g *Group, who kmsg.LeaveGroupRequestMember, out *Effects) errcode.Code {
 	var mem *member
 	switch {
-	case who.ID == "":
+	case who.MemberID == "":
 		if who.InstanceID != nil {
 			mem = g.static[*who.InstanceID]
 		}
 		if mem == nil {
 			return errcode.UnknownMemberId
 		}
-	case m.forgetPending(g, who.ID):
+	case m.forgetPending(g, who.MemberID):
 		return errcode.None
 	default:
 		var code errcode.Code
-		if mem, code = g.validateMember(who.ID, who.InstanceID); code != errcode.None {
+		if mem, code = g.validateMember(who.MemberID, who.InstanceID); code != errcode.None {
 			return code
 		}
 	}
-	m.config.Logger.Info("member left", "group", g.id, "member", mem.id, "reason", who.Reason)
+	m.config.Logger.Info("member left", "group", g.id, "member", mem.id, "reason", *cmp.Or(who.Reason, new("")))
 	m.remove(g, mem, out)
 	return errcode.None
 }

@@ -118,7 +118,7 @@ func (p *play) clientStep() {
 	case 5:
 		p.w.Do(c.commitCommand("t", 1, rapid.Int64Range(0, 9).Draw(p.rt, "offset")))
 	case 6:
-		p.w.Do(&Leave{Group: c.group, Members: []LeavingMember{{ID: c.id, InstanceID: c.instance}}})
+		p.w.Do(&Leave{Group: c.group, Members: []kmsg.LeaveGroupRequestMember{{MemberID: c.id, InstanceID: c.instance}}})
 		c.id = ""
 	}
 }

@@ -84,11 +84,8 @@ func (m *Machine) commitTransactional(now time.Time, c *CommitInTransaction, out
 	if code := m.validateTransactional(g, &c.CommitOffsets); code != errcode.None {
 		return CommitReply{Code: code}
 	}
-	if batchOverhead+commitBytes(&c.CommitOffsets) > m.config.MaxBatchBytes {
-		return CommitReply{Code: errcode.UnknownServerError}
-	}
 	like := Record{kind: offsetRecord, groupID: c.Group, producerID: c.ProducerID, producerEpoch: c.ProducerEpoch, group: g}
-	return CommitReply{Codes: m.appendOffsets(now, &c.CommitOffsets, like, grouprecord.NoTimestamp, out)}
+	return m.appendOffsets(now, &c.CommitOffsets, like, grouprecord.NoTimestamp, out)
 }
 
 // validateTransactional checks who commits in a transaction. Older clients name neither member nor generation, and the

@@ -8,46 +8,28 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
-	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
-const (
-	// describeNotFound is the first version of DescribeGroups that tells an unknown group from a dead one.
-	describeNotFound = 6
-	// describeOperations is the first version with authorized operations.
-	describeOperations = 3
-)
+// describeNotFound is the first version of DescribeGroups that tells an unknown group from a dead one.
+const describeNotFound = 6
 
 // DescribeGroups. The groups of one request are all of this shard.
 //
 //	v3 authorized operations   v4 static members   v5 flexible   v6 error message, GROUP_ID_NOT_FOUND
 func (h *Handler) describeGroups(ctx context.Context, c call, req *kmsg.DescribeGroupsRequest) (kmsg.Response, error) {
-	list, code, err := do[[]group.DescribedGroup](ctx, h, c, &group.DescribeGroups{IDs: req.Groups})
+	list, err := decide[[]kmsg.DescribeGroupsResponseGroup](ctx, h, c, &group.DescribeGroups{IDs: req.Groups})
 	if err != nil {
-		return nil, err
+		return refused(ctx, req, err)
 	}
-	r := kmsg.NewPtrDescribeGroupsResponse()
-	for i, id := range req.Groups {
-		g := kmsg.NewDescribeGroupsResponseGroup()
-		g.Group = id
-		if code != errcode.None {
-			g.ErrorCode = int16(code)
-			r.Groups = append(r.Groups, g)
-			continue
+	for i := range list {
+		if req.Version < describeNotFound {
+			list[i].ErrorCode = 0
 		}
-		d := &list[i]
-		g.State, g.ProtocolType, g.Protocol, g.Members = d.State, d.ProtocolType, d.Protocol, d.Members
-		if !d.Exists && req.Version >= describeNotFound {
-			g.ErrorCode, g.ErrorMessage = int16(errcode.GroupIdNotFound), &d.Missing
-		}
-		if req.Version >= describeOperations && req.IncludeAuthorizedOperations && g.ErrorCode == 0 {
-			g.AuthorizedOperations = acl.GroupOperations
-		}
-		r.Groups = append(r.Groups, g)
+		list[i].AuthorizedOperations = groupOperations(req.IncludeAuthorizedOperations, list[i].ErrorCode)
 	}
-	return r, nil
+	return &kmsg.DescribeGroupsResponse{Groups: list}, nil
 }
 
 // ListGroups, for all shards of this instance.
@@ -68,11 +50,7 @@ func (h *Handler) listGroups(ctx context.Context, c call, req *kmsg.ListGroupsRe
 		replies[0], err = h.shards.Do(ctx, c.shard, c.envelope.GetMetadataOffset(), command)
 	}
 	if err != nil {
-		if elsewhere(ctx, err) {
-			return nil, err
-		}
-		r.ErrorCode = int16(errcode.Of(err))
-		return r, nil
+		return refused(ctx, req, err)
 	}
 	for _, reply := range replies {
 		list, _ := reply.([]kmsg.ListGroupsResponseGroup)
@@ -94,21 +72,17 @@ func (h *Handler) deleteGroups(ctx context.Context, c call, req *kmsg.DeleteGrou
 			ids = append(ids, id)
 		}
 	}
-	codes, code, err := do[[]errcode.Code](ctx, h, c, &group.DeleteGroups{IDs: ids})
+	req.Groups = ids
+	codes, err := decide[[]errcode.Code](ctx, h, c, &group.DeleteGroups{IDs: ids})
 	if err != nil {
-		return nil, err
+		return refused(ctx, req, err)
 	}
 	r := kmsg.NewPtrDeleteGroupsResponse()
 	for i, id := range ids {
-		g := kmsg.NewDeleteGroupsResponseGroup()
-		g.Group, g.ErrorCode = id, int16(code)
-		if code == errcode.None {
-			if codes[i] == group.ShareStateRemains {
-				codes[i] = h.deleteShareGroup(ctx, c, id)
-			}
-			g.ErrorCode = int16(codes[i])
+		if codes[i] == group.ShareStateRemains {
+			codes[i] = h.deleteShareGroup(ctx, c, id)
 		}
-		r.Groups = append(r.Groups, g)
+		r.Groups = append(r.Groups, kmsg.DeleteGroupsResponseGroup{Group: id, ErrorCode: int16(codes[i])})
 	}
 	return r, nil
 }

@@ -174,10 +174,8 @@ func (p *preparedCommit) addTopic(topic *metadata.Topic, byID bool, t *kmsg.Offs
 
 // OffsetDelete 0.
 func (h *Handler) offsetDelete(ctx context.Context, c call, req *kmsg.OffsetDeleteRequest) (kmsg.Response, error) {
-	r := kmsg.NewPtrOffsetDeleteResponse()
 	if req.Group == "" {
-		r.ErrorCode = int16(errcode.InvalidGroupId)
-		return r, nil
+		return api.ErrorResponse(req, errcode.InvalidGroupId.Err()), nil
 	}
 	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool {
 		return !slices.ContainsFunc(req.Topics, func(t kmsg.OffsetDeleteRequestTopic) bool { return image.TopicByName(t.Topic) == nil })
@@ -186,15 +184,12 @@ func (h *Handler) offsetDelete(ctx context.Context, c call, req *kmsg.OffsetDele
 		return nil, err
 	}
 	command, all := offsetsToDelete(image, req)
-	reply, code, err := do[group.CommitReply](ctx, h, c, command)
-	if err != nil {
-		return nil, err
+	reply, err := decide[group.CommitReply](ctx, h, c, command)
+	if err = cmp.Or(err, reply.Code.Err()); err != nil {
+		return refused(ctx, req, err)
 	}
-	if code = cmp.Or(code, reply.Code); code != errcode.None {
-		r.ErrorCode = int16(code)
-		return r, nil
-	}
-	for _, t := range all.finish(reply, code) {
+	r := kmsg.NewPtrOffsetDeleteResponse()
+	for _, t := range all.finish(reply, errcode.None) {
 		to := kmsg.OffsetDeleteResponseTopic{Topic: t.topic}
 		for _, p := range t.partitions {
 			to.Partitions = append(to.Partitions, kmsg.OffsetDeleteResponseTopicPartition{Partition: p.partition, ErrorCode: int16(p.code)})

@@ -31,10 +31,8 @@ func (h *Handler) offsetFetch(ctx context.Context, c call, req *kmsg.OffsetFetch
 	if req.Version < fetchSeveralGroups {
 		g := kmsg.NewOffsetFetchRequestGroup() // of nobody's member
 		g.Group = req.Group
-		for i := range req.Topics {
-			t := kmsg.NewOffsetFetchRequestGroupTopic()
-			t.Topic, t.Partitions = req.Topics[i].Topic, req.Topics[i].Partitions
-			g.Topics = append(g.Topics, t)
+		for _, t := range req.Topics {
+			g.Topics = append(g.Topics, kmsg.OffsetFetchRequestGroupTopic{Topic: t.Topic, Partitions: t.Partitions})
 		}
 		if req.Topics != nil && g.Topics == nil {
 			g.Topics = []kmsg.OffsetFetchRequestGroupTopic{}

@@ -197,3 +197,11 @@ func (h *Handler) imageKnowing(ctx context.Context, c call, satisfied func(metad
 	}
 	return h.images.Image(), nil
 }
+
+// refused answers a request whose command has failed, unless the caller must ask elsewhere.
+func refused(ctx context.Context, req kmsg.Request, err error) (kmsg.Response, error) {
+	if elsewhere(ctx, err) {
+		return nil, err
+	}
+	return api.ErrorResponse(req, errcode.Of(err).Err()), nil
+}

@@ -7,6 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -47,12 +48,9 @@ func (h *Handler) syncGroup(ctx context.Context, c call, req *kmsg.SyncGroupRequ
 	case req.Group == "":
 		return group.SyncError(errcode.InvalidGroupId), nil
 	}
-	resp, code, err := do[*kmsg.SyncGroupResponse](ctx, h, c, &group.Sync{Request: req})
+	resp, err := decide[*kmsg.SyncGroupResponse](ctx, h, c, &group.Sync{Request: req})
 	if err != nil {
-		return nil, err
-	}
-	if code != errcode.None {
-		return group.SyncError(code), nil
+		return refused(ctx, req, err)
 	}
 	return resp, nil
 }
@@ -84,42 +82,27 @@ const leaveSeveral = 3
 //
 //	v3 several members, also by instance   v4 flexible   v5 reason
 func (h *Handler) leaveGroup(ctx context.Context, c call, req *kmsg.LeaveGroupRequest) (kmsg.Response, error) {
-	r := kmsg.NewPtrLeaveGroupResponse()
 	if req.Group == "" {
-		r.ErrorCode = int16(errcode.InvalidGroupId)
-		return r, nil
+		return api.ErrorResponse(req, errcode.InvalidGroupId.Err()), nil
 	}
 	members := req.Members
 	if req.Version < leaveSeveral {
 		members = []kmsg.LeaveGroupRequestMember{{MemberID: req.MemberID}}
 	}
-	command := &group.Leave{Group: req.Group, Members: make([]group.LeavingMember, len(members))}
-	for i, m := range members {
-		command.Members[i] = group.LeavingMember{ID: m.MemberID, InstanceID: m.InstanceID}
-		if m.Reason != nil {
-			command.Members[i].Reason = *m.Reason
-		}
-	}
-	reply, code, err := do[group.LeaveReply](ctx, h, c, command)
+	reply, err := decide[group.LeaveReply](ctx, h, c, &group.Leave{Group: req.Group, Members: members})
 	if err != nil {
-		return nil, err
+		return refused(ctx, req, err)
 	}
-	if code != errcode.None {
-		r.ErrorCode = int16(code)
-		return r, nil
-	}
+	r := kmsg.NewPtrLeaveGroupResponse()
 	for i, m := range members {
 		code := errcode.UnknownMemberId
 		if reply.Found {
 			code = reply.Codes[i]
 		}
 		if req.Version < leaveSeveral {
-			r.ErrorCode = int16(code)
-			return r, nil
+			return &kmsg.LeaveGroupResponse{ErrorCode: int16(code)}, nil
 		}
-		x := kmsg.NewLeaveGroupResponseMember()
-		x.MemberID, x.InstanceID, x.ErrorCode = m.MemberID, m.InstanceID, int16(code)
-		r.Members = append(r.Members, x)
+		r.Members = append(r.Members, kmsg.LeaveGroupResponseMember{MemberID: m.MemberID, InstanceID: m.InstanceID, ErrorCode: int16(code)})
 	}
 	return r, nil
 }

@@ -43,11 +43,6 @@ func topicIDOf(image metadata.Reader, name string) uuid.UUID {
 	return uuid.Zero
 }
 
-func partitionExists(image metadata.Reader, p kafka.TopicIDPartition) bool {
-	t := image.Topic(p.TopicID)
-	return t != nil && p.Partition >= 0 && int(p.Partition) < len(t.Partitions)
-}
-
 func (h *Handler) describeShareGroupOffsets(ctx context.Context, c call, image metadata.Reader, req *kmsg.DescribeShareGroupOffsetsRequest) (kmsg.Response, error) {
 	resp := kmsg.NewPtrDescribeShareGroupOffsetsResponse()
 	for _, g := range req.Groups {
@@ -79,7 +74,7 @@ func (h *Handler) shareOffsetsOf(ctx context.Context, image metadata.Reader, g k
 	for _, t := range g.Topics {
 		for _, n := range t.Partitions {
 			p := kafka.TopicIDPartition{TopicID: topicIDOf(image, t.Topic), Partition: n}
-			if partitionExists(image, p) && image.TopicByName(internaltopic.ShareGroupState) != nil {
+			if image.Partition(p.TopicID, n) != nil && image.TopicByName(internaltopic.ShareGroupState) != nil {
 				states[p] = sharestate.Entry{TopicIDPartition: p, State: sharestate.SummaryFor(&g)}
 			}
 		}
@@ -143,7 +138,8 @@ func (h *Handler) checkStartOffsets(ctx context.Context, image metadata.Reader, 
 	wanted, failures := map[kafka.TopicIDPartition]int64{}, map[kafka.TopicIDPartition]error{}
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
-			if key := (kafka.TopicIDPartition{TopicID: topicIDOf(image, t.Topic), Partition: p.Partition}); partitionExists(image, key) {
+			key := kafka.TopicIDPartition{TopicID: topicIDOf(image, t.Topic), Partition: p.Partition}
+			if image.Partition(key.TopicID, key.Partition) != nil {
 				wanted[key] = max(p.StartOffset, noOffset) // a negative offset defers to share.auto.offset.reset
 			} else {
 				failures[key] = errcode.UnknownTopicOrPartition.Err()

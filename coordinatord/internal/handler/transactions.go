@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/hash"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
@@ -75,19 +76,15 @@ func NewTransactions(config TransactionConfig, shards TransactionShards, images 
 
 // doTxn executes a command on the call's shard, as do does on that of a group.
 func doTxn[A any](ctx context.Context, h *Transactions, c call, command txn.Command) (A, errcode.Code, error) {
-	var none A
 	reply, err := h.shards.DoTransaction(ctx, c.shard, c.envelope.GetMetadataOffset(), command)
-	if err != nil {
-		if elsewhere(ctx, err) {
-			return none, errcode.None, err
-		}
-		return none, errcode.Of(err), nil
-	}
 	own, ok := reply.(A)
-	if !ok {
-		return none, errcode.None, fmt.Errorf("unexpected reply type %T", reply)
+	switch {
+	case err == nil && !ok:
+		return own, errcode.None, fmt.Errorf("unexpected reply type %T", reply)
+	case err != nil && elsewhere(ctx, err):
+		return own, errcode.None, err
 	}
-	return own, errcode.None, nil
+	return own, errcode.Of(err), nil
 }
 
 // assignProducer executes an Init or an End. While the shard asks for a producer id, it puts one into newID, which is the command's
@@ -295,10 +292,8 @@ func exists(image metadata.Reader, p kafka.TopicPartition) bool {
 
 // AddOffsetsToTxn: adds the partition of the offsets topic that a group's offsets are in.
 func (h *Transactions) addOffsets(ctx context.Context, c call, req *kmsg.AddOffsetsToTxnRequest) (kmsg.Response, error) {
-	r := kmsg.NewPtrAddOffsetsToTxnResponse()
 	if req.TransactionalID == "" {
-		r.ErrorCode = int16(errcode.InvalidRequest)
-		return r, nil
+		return api.ErrorResponse(req, errcode.InvalidRequest.Err()), nil
 	}
 	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool { return image.TopicByName(internaltopic.ConsumerOffsets) != nil })
 	if err != nil {
@@ -306,18 +301,13 @@ func (h *Transactions) addOffsets(ctx context.Context, c call, req *kmsg.AddOffs
 	}
 	topic := image.TopicByName(internaltopic.ConsumerOffsets)
 	if topic == nil {
-		r.ErrorCode = int16(errcode.CoordinatorNotAvailable)
-		return r, nil
+		return api.ErrorResponse(req, errcode.CoordinatorNotAvailable.Err()), nil
 	}
 	partition := kafka.TopicPartition{Topic: internaltopic.ConsumerOffsets, Partition: hash.GroupPartition(req.Group, len(topic.Partitions))}
 	code, err := h.add(ctx, c, &txn.Add{
 		ID: req.TransactionalID, Producer: txn.Producer{ID: req.ProducerID, Epoch: req.ProducerEpoch}, Partitions: []kafka.TopicPartition{partition},
 	})
-	if err != nil {
-		return nil, err
-	}
-	r.ErrorCode = int16(olderFenced(code, req.Version, fencedAdd))
-	return r, nil
+	return &kmsg.AddOffsetsToTxnResponse{ErrorCode: int16(olderFenced(code, req.Version, fencedAdd))}, err
 }
 
 // From version 5 on, EndTxn returns the producer's next id and epoch.
