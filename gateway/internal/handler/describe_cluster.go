@@ -2,12 +2,12 @@ package handler
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/reportrpc"
@@ -28,19 +28,15 @@ const (
 const maxReports, maxReportsPerOwner = 24, 8
 
 func (h *Handlers) describeCluster(ctx context.Context, r *Request, req *kmsg.DescribeClusterRequest) (kmsg.Response, error) {
-	resp := kmsg.NewPtrDescribeClusterResponse()
 	switch req.EndpointType {
 	case brokerEndpoints:
 	case controllerEndpoints:
-		resp.ErrorCode = int16(errcode.MismatchedEndpointType)
-		resp.ErrorMessage = kmsg.StringPtr("The request was sent to an endpoint of type BROKER, but it asks for endpoints of type CONTROLLER")
-		return resp, nil
+		const text = "The request was sent to an endpoint of type BROKER, but it asks for endpoints of type CONTROLLER"
+		return api.ErrorResponse(req, errcode.MismatchedEndpointType.Errorf(text)), nil
 	default:
-		resp.ErrorCode = int16(errcode.UnsupportedEndpointType)
-		resp.ErrorMessage = kmsg.StringPtr(fmt.Sprintf("Unsupported endpoint type %d", req.EndpointType))
-		return resp, nil
+		return api.ErrorResponse(req, errcode.UnsupportedEndpointType.Errorf("Unsupported endpoint type %d", req.EndpointType)), nil
 	}
-	img := h.Image()
+	img, resp := h.Image(), kmsg.NewPtrDescribeClusterResponse()
 	resp.ClusterID = img.ClusterID()
 	nodes := h.Addresses.Nodes(img, r.Conn.Listener, h.Client(r), req.Version >= 2 && req.IncludeFencedBrokers)
 	for _, n := range nodes {

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -17,21 +18,15 @@ import (
 // Kafka answers for the partitions that the asked node leads; here each leader is asked for its own.
 
 func (h *Handlers) describeProducers(ctx context.Context, r *Request, q *kmsg.DescribeProducersRequest) (kmsg.Response, error) {
-	resp := kmsg.NewPtrDescribeProducersResponse()
+	// Each partition has this error until its leader answers.
+	resp := api.ErrorResponse(q, errcode.NotLeaderOrFollower.WithMessage()).(*kmsg.DescribeProducersResponse)
 	img := h.Image()
 	// places are the partitions of each node, in the order in which they are asked for.
 	places := make(map[int32][]*kmsg.DescribeProducersResponseTopicPartition)
 	asked := make(map[int32]*kmsg.DescribeProducersRequest)
-	resp.Topics = make([]kmsg.DescribeProducersResponseTopic, len(q.Topics))
 	for i, t := range q.Topics {
-		out := &resp.Topics[i]
-		out.Default()
-		out.Topic = t.Topic
-		out.Partitions = make([]kmsg.DescribeProducersResponseTopicPartition, len(t.Partitions))
 		for j, p := range t.Partitions {
-			place := &out.Partitions[j]
-			place.Default()
-			place.Partition = p
+			place := &resp.Topics[i].Partitions[j]
 			node, code := leaderOf(img, t.Topic, p)
 			if code != errcode.None {
 				failProducers(place, code)
@@ -73,14 +68,13 @@ func failProducers(place *kmsg.DescribeProducersResponseTopicPartition, code err
 
 func (h *Handlers) describeProducersAt(ctx context.Context, r *Request, node int32, q *kmsg.DescribeProducersRequest, places []*kmsg.DescribeProducersResponseTopicPartition) {
 	resp := kmsg.NewPtrDescribeProducersResponse()
-	err := h.askNode(ctx, r, node, q, resp)
+	if h.askNode(ctx, r, node, q, resp) != nil {
+		return
+	}
 	for i, place := range places {
-		switch {
-		case err != nil:
-			failProducers(place, errcode.NotLeaderOrFollower)
-		case i < len(resp.Topics) && len(resp.Topics[i].Partitions) == 1:
+		if i < len(resp.Topics) && len(resp.Topics[i].Partitions) == 1 {
 			*place = resp.Topics[i].Partitions[0]
-		default:
+		} else {
 			failProducers(place, errcode.UnknownServerError)
 		}
 	}

@@ -66,7 +66,7 @@ type partitionsPage struct {
 // add puts a topic's partitions from first on into the page; false when the page is full.
 func (p *partitionsPage) add(name string, first int32, onlyExisting bool) bool {
 	if p.left == 0 {
-		p.stopAt(name, 0)
+		p.resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name}
 		return false
 	}
 	out := kmsg.NewDescribeTopicPartitionsResponseTopic()
@@ -91,15 +91,10 @@ func (p *partitionsPage) add(name string, first int32, onlyExisting bool) bool {
 	p.left -= len(out.Partitions)
 	p.resp.Topics = append(p.resp.Topics, out)
 	if end < len(t.Partitions) {
-		p.stopAt(name, int32(end))
+		p.resp.NextCursor = &kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: int32(end)}
 		return false
 	}
 	return true
-}
-
-func (p *partitionsPage) stopAt(name string, partition int32) {
-	cursor := kmsg.DescribeTopicPartitionsResponseNextCursor{Topic: name, Partition: partition}
-	p.resp.NextCursor = &cursor
 }
 
 func (p *partitionsPage) describe(part *metadata.Partition, i int32) kmsg.DescribeTopicPartitionsResponseTopicPartition {

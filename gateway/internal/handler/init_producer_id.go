@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -17,37 +18,24 @@ import (
 // has already, 4 PRODUCER_FENCED, 5 TRANSACTION_ABORTABLE.
 
 func (h *Handlers) initProducerID(ctx context.Context, r *Request, req *kmsg.InitProducerIDRequest) (kmsg.Response, error) {
-	resp := kmsg.NewPtrInitProducerIDResponse()
-	resp.ProducerID, resp.ProducerEpoch = -1, -1
-	if (req.ProducerID == -1) != (req.ProducerEpoch == -1) {
-		resp.ErrorCode = int16(errcode.InvalidRequest)
+	id := req.TransactionalID
+	if (req.ProducerID == -1) != (req.ProducerEpoch == -1) || id != nil && *id == "" {
+		return api.ErrorResponse(req, errcode.InvalidRequest.Err()), nil
+	}
+	if id != nil {
+		reply, err := h.askShard(ctx, r, metadata.TransactionShard, *id)
+		resp := req.ResponseKind()
+		if err := cmp.Or(err, resp.ReadFrom(reply.GetBody())); err != nil {
+			return api.ErrorResponse(req, coordinatorCode(err).Err()), nil
+		}
 		return resp, nil
 	}
-	if req.TransactionalID != nil {
-		return h.initTransactional(ctx, r, *req.TransactionalID, resp)
-	}
 	h.producerIDs.Follow(h.Image())
-	id, err := h.producerIDs.Next(ctx)
+	producerID, err := h.producerIDs.Next(ctx)
 	if err != nil {
 		h.Logger.Warn("cannot allocate producer ids", "error", err)
 		// The producer asks again, as it does of a Kafka broker that has run out of ids for the moment.
-		resp.ErrorCode = int16(errcode.CoordinatorLoadInProgress)
-		return resp, nil
+		return api.ErrorResponse(req, errcode.CoordinatorLoadInProgress.Err()), nil
 	}
-	resp.ProducerID, resp.ProducerEpoch = id, 0
-	return resp, nil
-}
-
-func (h *Handlers) initTransactional(ctx context.Context, r *Request, id string, failed *kmsg.InitProducerIDResponse) (kmsg.Response, error) {
-	if id == "" {
-		failed.ErrorCode = int16(errcode.InvalidRequest)
-		return failed, nil
-	}
-	reply, err := h.askShard(ctx, r, metadata.TransactionShard, id)
-	resp := &kmsg.InitProducerIDResponse{Version: r.Version}
-	if err := cmp.Or(err, resp.ReadFrom(reply.GetBody())); err != nil {
-		failed.ErrorCode = int16(coordinatorCode(err))
-		return failed, nil
-	}
-	return resp, nil
+	return &kmsg.InitProducerIDResponse{ProducerID: producerID}, nil
 }

@@ -3,9 +3,7 @@ package handler
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"reflect"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -150,7 +148,7 @@ func (h *Handlers) toShard(ctx context.Context, r *Request, kind metadata.ShardK
 	return h.passOn(r, reply.GetBody())
 }
 
-// idOf returns the group id or the transactional id of a request, or of an entry in the list of a request or a response.
+// idOf returns the group id or the transactional id of a request, or of one of its items.
 func idOf(kind metadata.ShardKind, message any) string {
 	v := reflect.ValueOf(message).Elem()
 	switch {
@@ -197,40 +195,6 @@ func (h *Handlers) splitByShard(ctx context.Context, r *Request, kind metadata.S
 	return parts
 }
 
-// askShards sends each shard its part of a request about several ids, concurrently. The function body encodes the request for the ids
-// at some indexes, and take reads its response, on one goroutine at a time. The result is that of itemCodes.
-func askShards(
-	ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, ids []string,
-	body func(indexes []int) []byte, take func(indexes []int, resp kmsg.Response) error,
-) []errcode.Code {
-	parts, began := h.splitByShard(ctx, r, kind, ids), h.Now()
-	var taking sync.Mutex
-	workers.Each(len(parts), maxFanOut, func(i int) {
-		p, resp := &parts[i], kmsg.ResponseForKey(r.Key)
-		resp.SetVersion(r.Version)
-		reply, err := h.askShardOf(ctx, r, kind, p.shard, body(p.items))
-		if p.err = cmp.Or(err, resp.ReadFrom(reply)); p.err == nil {
-			taking.Lock()
-			defer taking.Unlock()
-			p.err = take(p.items, resp)
-		}
-	})
-	r.Waited += h.Now().Sub(began)
-	return itemCodes(len(ids), parts)
-}
-
-// subset returns a copy of a request whose list has only some of all items.
-func subset[I any](req kmsg.Request, all []I, indexes ...int) kmsg.Request {
-	part := kmsg.RequestForKey(req.Key())
-	reflect.ValueOf(part).Elem().Set(reflect.ValueOf(req).Elem())
-	items := api.ListOf[I](part)
-	*items = nil
-	for _, i := range indexes {
-		*items = append(*items, all[i])
-	}
-	return part
-}
-
 // itemCodes returns the error code for each of n items, to be used if the item has no response.
 func itemCodes(n int, parts []shardPart) []errcode.Code {
 	codes := make([]errcode.Code, n)
@@ -249,36 +213,47 @@ func itemCodes(n int, parts []shardPart) []errcode.Code {
 	return codes
 }
 
-// perItem is perID for an API whose coordinators answer each item, in its position.
+// perItem answers a request with a list of items I, each about a group or a transactional id, and a list of results R in its response.
+// Each shard gets its part concurrently, and answers each item in its position.
 func perItem[I, R any](ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, req kmsg.Request) kmsg.Response {
-	all := *api.ListOf[I](req)
-	ids := make([]string, len(all))
-	for i := range all {
-		ids[i] = idOf(kind, &all[i])
+	items := *api.ListOf[I](req)
+	ids := make([]string, len(items))
+	for i := range items {
+		ids[i] = idOf(kind, &items[i])
 	}
-	answers := make([]*R, len(all))
-	codes := askShards(ctx, h, r, kind, ids, func(indexes []int) []byte {
-		if len(indexes) == len(all) {
-			return r.Body
+	results, answered := make([]R, len(items)), make([]bool, len(items))
+	parts, began := h.splitByShard(ctx, r, kind, ids), h.Now()
+	workers.Each(len(parts), maxFanOut, func(i int) {
+		p, resp := &parts[i], req.ResponseKind()
+		reply, err := h.askShardOf(ctx, r, kind, p.shard, subset(req, items, p.items).AppendTo(nil))
+		if p.err = cmp.Or(err, resp.ReadFrom(reply)); p.err != nil {
+			return
 		}
-		return subset(req, all, indexes...).AppendTo(nil)
-	}, func(indexes []int, resp kmsg.Response) error {
-		got := *api.ListOf[R](resp)
-		if len(got) != len(indexes) {
-			return fmt.Errorf("answer to %s with %d items, not %d", kmsg.NameForKey(r.Key), len(got), len(indexes))
+		if got := *api.ListOf[R](resp); len(got) == len(p.items) {
+			for k, i := range p.items {
+				results[i], answered[i] = got[k], true
+			}
 		}
-		for k, i := range indexes {
-			answers[i] = &got[k]
-		}
-		return nil
 	})
-	resp := req.ResponseKind()
-	results := api.ListOf[R](resp)
-	for i, code := range codes {
-		if answers[i] == nil {
-			answers[i] = new(api.ErrorResult[R](all[i], code.Err()))
+	r.Waited += h.Now().Sub(began)
+	for i, code := range itemCodes(len(items), parts) {
+		if !answered[i] {
+			results[i] = api.ErrorResult[R](items[i], code.Err())
 		}
-		*results = append(*results, *answers[i])
 	}
+	resp := req.ResponseKind()
+	*api.ListOf[R](resp) = results
 	return resp
+}
+
+// subset returns a copy of a request whose list has only some of all items.
+func subset[I any](req kmsg.Request, all []I, indexes []int) kmsg.Request {
+	part := kmsg.RequestForKey(req.Key())
+	reflect.ValueOf(part).Elem().Set(reflect.ValueOf(req).Elem())
+	items := api.ListOf[I](part)
+	*items = nil
+	for _, i := range indexes {
+		*items = append(*items, all[i])
+	}
+	return part
 }
