@@ -127,12 +127,8 @@ func (l *Listener) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {
 
 // describeCluster lists each controller at the listener that the client came in on, so that its security protocol fits.
 func (l *Listener) describeCluster(c client, req kmsg.Request) (kmsg.Response, error) {
-	q, ok := req.(*kmsg.DescribeClusterRequest)
-	if !ok {
-		return nil, errMalformed
-	}
 	state := l.State()
-	resp := server.DescribeCluster(q, state)
+	resp := server.DescribeCluster(req.(*kmsg.DescribeClusterRequest), state)
 	for _, controller := range state.Image.Controllers() {
 		i := slices.IndexFunc(resp.Brokers, func(b kmsg.DescribeClusterResponseBroker) bool { return b.NodeID == controller.ID })
 		if e, ok := controller.Endpoint(c.listener); ok && i >= 0 {

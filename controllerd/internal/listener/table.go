@@ -18,11 +18,7 @@ type route struct {
 // here adapts a handler of one request type.
 func here[Q kmsg.Request](answer func(l *Listener, req Q) kmsg.Response) func(*Listener, client, kmsg.Request) (kmsg.Response, error) {
 	return func(l *Listener, _ client, req kmsg.Request) (kmsg.Response, error) {
-		q, ok := req.(Q)
-		if !ok {
-			return nil, errMalformed
-		}
-		return answer(l, q), nil
+		return answer(l, req.(Q)), nil
 	}
 }
 

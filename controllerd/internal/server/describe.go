@@ -133,16 +133,10 @@ func replicaState(id int32, ack feed.Ack) kmsg.DescribeQuorumResponseTopicPartit
 func controllerNodes(image *metadata.Image, voters []kmsg.DescribeQuorumResponseTopicPartitionReplicaState) []kmsg.DescribeQuorumResponseNode {
 	var nodes []kmsg.DescribeQuorumResponseNode
 	for _, v := range voters {
-		e, ok := controllerEndpoint(image, v.ReplicaID)
-		if !ok {
-			continue
+		if e, ok := controllerEndpoint(image, v.ReplicaID); ok {
+			listeners := []kmsg.DescribeQuorumResponseNodeListener{{Name: e.Name, Host: e.Host, Port: e.Port}}
+			nodes = append(nodes, kmsg.DescribeQuorumResponseNode{NodeID: v.ReplicaID, Listeners: listeners})
 		}
-		n := kmsg.NewDescribeQuorumResponseNode()
-		n.NodeID = v.ReplicaID
-		l := kmsg.NewDescribeQuorumResponseNodeListener()
-		l.Name, l.Host, l.Port = e.Name, e.Host, e.Port
-		n.Listeners = append(n.Listeners, l)
-		nodes = append(nodes, n)
 	}
 	return nodes
 }
@@ -187,13 +181,9 @@ func DescribeCluster(req *kmsg.DescribeClusterRequest, state feed.State) *kmsg.D
 		resp.ClusterAuthorizedOperations = acl.ClusterOperations
 	}
 	for _, c := range state.Image.Controllers() {
-		e, ok := controllerEndpoint(state.Image, c.ID)
-		if !ok {
-			continue
+		if e, ok := controllerEndpoint(state.Image, c.ID); ok {
+			resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: c.ID, Host: e.Host, Port: int32(e.Port)})
 		}
-		b := kmsg.NewDescribeClusterResponseBroker()
-		b.NodeID, b.Host, b.Port = c.ID, e.Host, int32(e.Port)
-		resp.Brokers = append(resp.Brokers, b)
 	}
 	return resp
 }

@@ -264,10 +264,8 @@ func (m *Member) beat(ctx context.Context) time.Duration {
 
 // pause waits until the next heartbeat is due or the member has something to report.
 func (m *Member) pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 	case <-m.wake:
 	case <-ctx.Done():
 	}

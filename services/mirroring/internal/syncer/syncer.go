@@ -126,12 +126,10 @@ func (s signal) send() { lifecycle.Wake(s) }
 
 // wait returns after a pause or a send, and reports whether the context is still live.
 func (s signal) wait(ctx context.Context, pause time.Duration) bool {
-	timer := time.NewTimer(pause)
-	defer timer.Stop()
 	select {
 	case <-ctx.Done():
 	case <-s:
-	case <-timer.C:
+	case <-time.After(pause):
 	}
 	return ctx.Err() == nil
 }
