@@ -71,27 +71,22 @@ func (m *mirrorScope) find(ctx context.Context, s *session) ([]kafkaadmin.Mirror
 	return mirrors, nil
 }
 
-// checkLink fails only for a link that is known not to exist. Tenants may not see links.
-func (m *mirrorScope) checkLink(ctx context.Context, s *session) error {
-	if m.link == "" {
-		return nil
+// readLink returns nothing if no link is named. Tenants may not see links, so only a link that is known not to exist is a mistake.
+func (m *mirrorScope) readLink(ctx context.Context, s *session) (link report.MirrorLink, err error) {
+	if m.link != "" {
+		ctx, cancel := s.step(ctx)
+		defer cancel()
+		link, _, err = s.admin.Link(ctx, m.link)
 	}
-	ctx, cancel := s.step(ctx)
-	defer cancel()
-	if _, _, err := s.admin.Link(ctx, m.link); errors.Is(err, kerr.ResourceNotFound) {
-		return err
-	}
-	return nil
+	return link, err
 }
 
 // leftOut returns a sentence if the command is about a whole link, and that link selects topics which are not among its mirrors.
 func (m *mirrorScope) leftOut(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror) string {
-	if m.link == "" || len(m.topics) > 0 {
+	if len(m.topics) > 0 {
 		return ""
 	}
-	ctx, cancel := s.step(ctx)
-	defer cancel()
-	link, _, _ := s.admin.Link(ctx, m.link) // Tenants may not see links, and a failover must not depend on the answer.
+	link, _ := m.readLink(ctx, s) // A failover must not depend on the answer.
 	mirrored := lists.Index(mirrors, func(m kafkaadmin.Mirror) (string, bool) { return m.Name, true })
 	missing := lists.Pick(link.Skipped, func(k report.Skipped) (report.SourceTopic, bool) {
 		return report.SourceTopic{Topic: k.Name, Skipped: k.Reason}, k.Kind == report.SkippedTopic && !mirrored[link.Prefix.Add(k.Name)]
@@ -220,7 +215,7 @@ func mirrorsList(f *pflag.FlagSet) command {
 		run: func(ctx context.Context, s *session, _ []string) error {
 			covered := coverage{scope: scope}
 			if *wait {
-				if err := scope.checkLink(ctx, s); err != nil {
+				if _, err := scope.readLink(ctx, s); errors.Is(err, kerr.ResourceNotFound) {
 					return err
 				}
 				began := time.Now()

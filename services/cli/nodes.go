@@ -99,8 +99,7 @@ func nodesLogDirs(f *pflag.FlagSet) command {
 			if !*replicas && len(*topics) == 0 {
 				return list(s, "log directories", dirs, err, "NODE STATE REPLICAS SIZE FREE TOTAL USED PATH | ERROR", logDirRow)
 			}
-			all := lists.Flat(dirs, func(d kafkaadmin.LogDir) []kafkaadmin.Replica { return d.Replicas })
-			all = matching(all, *topics, func(r kafkaadmin.Replica) string { return r.Topic })
+			all := matching(kafkaadmin.ReplicasOf(dirs), *topics, func(r kafkaadmin.Replica) string { return r.Topic })
 			largestFirst(all, func(r kafkaadmin.Replica) *int64 { return &r.SizeBytes })
 			return list(s, "replicas", all, err, "PARTITION NODE SIZE PATH | OFFSET-LAG FUTURE", func(r kafkaadmin.Replica) row {
 				return row{r.Name(), r.Node, size(r.SizeBytes), r.Path, r.OffsetLag, r.Future}

@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -67,11 +67,10 @@ func tenantsDescribe(*pflag.FlagSet) command {
 }
 
 func (s *session) printTenant(all []report.Tenant, err error, name string) error {
-	i := slices.IndexFunc(all, func(t report.Tenant) bool { return t.Name == name })
-	if i < 0 {
+	t, found := tenantNamed(all, name)
+	if !found {
 		return cmp.Or(err, fmt.Errorf("there is no tenant %q", name))
 	}
-	t := all[i]
 	if s.port.json {
 		return s.print(report.AdminTenant(t))
 	}
@@ -160,8 +159,9 @@ func tenantsDelete(f *pflag.FlagSet) command {
 				return err
 			}
 			ctx = s.cmd.Context() // Neither the cost nor the prompt counts towards --timeout.
-			if i := slices.IndexFunc(before, func(t report.Tenant) bool { return t.Name == args[0] }); i >= 0 {
-				s.showTenantCost(ctx, before[i])
+			doomed, found := tenantNamed(before, args[0])
+			if found {
+				s.showTenantCost(ctx, doomed)
 			}
 			if err := s.confirm(ctx); err != nil {
 				return err
@@ -171,19 +171,18 @@ func tenantsDelete(f *pflag.FlagSet) command {
 			if _, err := s.changeTenant(ctx, args[0], action, nil); err != nil {
 				return err
 			}
-			s.warn(freedPrincipals(before, args[0]))
+			if principals := doomed.Configs["principals"]; principals != "" {
+				s.warn(fmt.Errorf(freedPrincipals, doomed.Name, principals))
+			}
 			return s.doneUnless(nil, "TENANT", "deleted", args[0])
 		},
 	}
 }
 
-// freedPrincipals returns a warning if deleting a tenant releases users of the whole cluster, whom only its claim kept inside it.
-func freedPrincipals(all []report.Tenant, name string) error {
-	i := slices.IndexFunc(all, func(t report.Tenant) bool { return t.Name == name })
-	if i < 0 || all[i].Configs["principals"] == "" {
-		return nil
-	}
-	return fmt.Errorf("the principals of tenant %s (%q) keep their credentials, and now belong to no tenant. They can log in on the "+
-		"operator's listeners, and on that of any tenant without principals. Revoke their credentials, or deny them with ACLs",
-		name, all[i].Configs["principals"])
+// freedPrincipals is the warning about users of the whole cluster, whom only a tenant's claim kept inside it.
+const freedPrincipals = "the principals of tenant %s (%q) keep their credentials, and now belong to no tenant. They can log in on the " +
+	"operator's listeners, and on that of any tenant without principals. Revoke their credentials, or deny them with ACLs"
+
+func tenantNamed(all []report.Tenant, name string) (report.Tenant, bool) {
+	return lists.Find(all, func(t report.Tenant) bool { return t.Name == name })
 }

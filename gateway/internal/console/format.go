@@ -11,6 +11,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/dustin/go-humanize"
+
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/units"
 )
@@ -50,14 +52,10 @@ func formatCount(v any) string {
 	if number(v) < 0 {
 		return unknown
 	}
-	digits := strconv.FormatFloat(number(v), 'f', 0, 64)
 	if exact, ok := v.(int64); ok {
-		digits = strconv.FormatInt(exact, 10)
+		return humanize.Comma(exact)
 	}
-	for i := len(digits) - 3; i > 0; i -= 3 {
-		digits = digits[:i] + "," + digits[i:]
-	}
-	return digits
+	return humanize.Commaf(math.RoundToEven(number(v)))
 }
 
 func plural(v any, noun string) string {

@@ -58,10 +58,8 @@ func (r *request) weigh(topics []kafkaadmin.Topic) (weights map[string]int64, er
 		var dirs []kafkaadmin.LogDir
 		dirs, err = r.admin.LogDirs(r.Context())
 		sizes := map[kafkaadmin.TopicPartition]int64{}
-		for _, d := range dirs {
-			for _, replica := range d.Replicas {
-				sizes[replica.TopicPartition] = max(sizes[replica.TopicPartition], replica.SizeBytes)
-			}
+		for _, replica := range kafkaadmin.ReplicasOf(dirs) {
+			sizes[replica.TopicPartition] = max(sizes[replica.TopicPartition], replica.SizeBytes)
 		}
 		for tp, size := range sizes {
 			weights[tp.Topic] += size

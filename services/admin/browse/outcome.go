@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // Outcome is the state of a record's transaction at the time of reading.
@@ -35,13 +36,8 @@ type outcomes struct {
 }
 
 func newOutcomes(client *kgo.Client, p kafkaadmin.Partition, fetched []*kgo.Record) *outcomes {
-	o := &outcomes{client: client, partition: p, markers: map[int64][]*kgo.Record{}, asked: map[int64]Outcome{}}
-	for _, r := range fetched {
-		if r.Attrs.IsControl() && len(r.Key) >= 4 {
-			o.markers[r.ProducerID] = append(o.markers[r.ProducerID], r)
-		}
-	}
-	return o
+	markers := lists.Filter(fetched, func(r *kgo.Record) bool { return r.Attrs.IsControl() && len(r.Key) >= 4 })
+	return &outcomes{client, p, lists.Group(markers, func(r *kgo.Record) int64 { return r.ProducerID }), map[int64]Outcome{}}
 }
 
 // of takes nil for a fetch of committed records.

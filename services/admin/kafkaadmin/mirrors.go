@@ -61,11 +61,9 @@ func (m *Mirror) CaughtUp() bool {
 
 // CheckComplete fails for a mirror that lacks its source's oldest records. No waiting brings those.
 func (m *Mirror) CheckComplete() error {
-	for _, c := range m.Copies {
-		if c.Missing > 0 && m.IsMirror() {
-			return fmt.Errorf("%s:%d lacks %d of the source's oldest offsets, which 'chancery mirrors resync --recreate' copies",
-				m.Name, c.Number, c.Missing)
-		}
+	if c, found := lists.Find(m.Copies, func(c report.Copy) bool { return c.Missing > 0 }); found && m.IsMirror() {
+		return fmt.Errorf("%s:%d lacks %d of the source's oldest offsets, which 'chancery mirrors resync --recreate' copies",
+			m.Name, c.Number, c.Missing)
 	}
 	return nil
 }

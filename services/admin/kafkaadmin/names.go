@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -78,4 +79,12 @@ func (n *TenantNames) replace(text string, with func(start string) string) strin
 		parts := tenantAtStart.FindStringSubmatch(match)
 		return parts[1] + with(parts[2])
 	})
+}
+
+// Wildcards returns a test of whether a name matches one of the patterns, in which * stands for any text and ? for one character.
+func Wildcards(patterns []string) func(name string) bool {
+	replacer := strings.NewReplacer(`\\`, `\\`, `\*`, ".*", `\?`, ".")
+	alternatives := lists.Map(patterns, func(p string) string { return replacer.Replace(regexp.QuoteMeta(strings.ToValidUTF8(p, "?"))) })
+	pattern, err := regexp.Compile("(?s)^(?:" + strings.Join(alternatives, "|") + ")$")
+	return func(name string) bool { return err == nil && len(patterns) > 0 && pattern.MatchString(name) }
 }

@@ -119,6 +119,11 @@ type Replica struct {
 	Future bool `json:"future"`
 }
 
+// ReplicasOf returns the replicas in some directories.
+func ReplicasOf(dirs []LogDir) []Replica {
+	return lists.Flat(dirs, func(d LogDir) []Replica { return d.Replicas })
+}
+
 // LogDirs returns the directories of the live nodes.
 func (a *Admin) LogDirs(ctx context.Context) ([]LogDir, error) {
 	var disks report.Result[report.HungDisk]
@@ -196,15 +201,8 @@ func (a *Admin) replicaSizes(ctx context.Context, partitions []Partition) map[re
 }
 
 func sizesOf(dirs []LogDir) map[replicaKey]int64 {
-	sizes := map[replicaKey]int64{}
-	for _, d := range dirs {
-		for _, r := range d.Replicas {
-			if !r.Future {
-				sizes[replicaKey{r.key(), r.Node}] = r.SizeBytes
-			}
-		}
-	}
-	return sizes
+	current := lists.Filter(ReplicasOf(dirs), func(r Replica) bool { return !r.Future })
+	return lists.Index(current, func(r Replica) (replicaKey, int64) { return replicaKey{r.key(), r.Node}, r.SizeBytes })
 }
 
 // QuorumMember is a controller, or a node that follows the metadata log.

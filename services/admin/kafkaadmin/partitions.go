@@ -125,15 +125,13 @@ func ParseSelection(text string) (Selection, error) {
 
 // ParseIDs reads a comma-separated list of partition or node ids.
 func ParseIDs(text string) ([]int32, error) {
-	var ids []int32
-	for field := range strings.SplitSeq(text, ",") {
+	return lists.Try(strings.Split(text, ","), func(field string) (int32, error) {
 		id, err := strconv.ParseUint(strings.TrimSpace(field), 10, 31)
 		if err != nil {
-			return nil, fmt.Errorf("%q is not an id: want a whole number from 0", field)
+			return 0, fmt.Errorf("%q is not an id: want a whole number from 0", field)
 		}
-		ids = append(ids, int32(id))
-	}
-	return ids, nil
+		return int32(id), nil
+	})
 }
 
 // Partitions returns the placement of the selected partitions, which must exist, or of all without a selection.

@@ -7,6 +7,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chancery.example/chancery.git/services/admin/lists"
 )
 
 // QuotaEntity maps "user", "client-id" or "ip" to a name, or to nil for the default.
@@ -45,20 +47,14 @@ func (a *Admin) Quotas(ctx context.Context, filter QuotaEntity) (all []Quota, er
 		components = append(components, c)
 	}
 	described, err := a.kadm.DescribeClientQuotas(ctx, false, components)
-	byName := map[string][]Quota{}
 	for _, d := range described {
-		entity := QuotaEntity{}
-		for _, c := range d.Entity {
-			entity[c.Type] = c.Name
-		}
+		entity := lists.Index(d.Entity, func(c kadm.ClientQuotaEntityComponent) (string, *string) { return c.Type, c.Name })
 		for _, v := range d.Values {
-			name := entity.String() + "\x00" + v.Key
-			byName[name] = append(byName[name], Quota{entity, v.Key, v.Value})
+			all = append(all, Quota{entity, v.Key, v.Value})
 		}
 	}
-	for _, name := range sortedKeys(byName) {
-		all = append(all, byName[name]...)
-	}
+	order := func(q Quota) string { return q.Entity.String() + "\x00" + q.Key }
+	slices.SortStableFunc(all, func(a, b Quota) int { return cmp.Compare(order(a), order(b)) })
 	return all, err
 }
 

@@ -181,11 +181,7 @@ func (a *Admin) Throttle(ctx context.Context, planned []Move, bytesPerSecond int
 	if err != nil {
 		return err
 	}
-	live, err := a.LiveNodes(ctx)
-	if err != nil {
-		return err
-	}
-	topics, nodes := map[string][]ConfigChange{}, map[string][]ConfigChange{}
+	topics := map[string][]ConfigChange{}
 	// The balancer's moves obey the rates without being listed, and would be charged for new records if they were.
 	a.addReasons(ctx, running)
 	running = slices.DeleteFunc(running, func(m Move) bool { return m.balancers })
@@ -198,27 +194,17 @@ func (a *Admin) Throttle(ctx context.Context, planned []Move, bytesPerSecond int
 		}
 		topics[topic] = []ConfigChange{{Name: leaderReplicas, Value: strings.Join(sources, ",")}, {Name: followerReplicas, Value: strings.Join(targets, ",")}}
 	}
-	for _, node := range live {
-		nodes[node] = []ConfigChange{{Name: leaderRate, Value: fmt.Sprint(bytesPerSecond)}, {Name: followerRate, Value: fmt.Sprint(bytesPerSecond)}}
-	}
-	return errors.Join(a.alterConfigs(ctx, NodeResource, false, nodes), a.alterConfigs(ctx, TopicResource, false, topics))
+	return a.alterThrottles(ctx, ConfigChange{Value: fmt.Sprint(bytesPerSecond)}, topics)
 }
 
 // ClearThrottle removes the replication throttles of all topics and live nodes.
 func (a *Admin) ClearThrottle(ctx context.Context) error {
-	live, err := a.LiveNodes(ctx)
-	if err != nil {
-		return err
-	}
 	partitions, err := a.Partitions(ctx)
 	if err != nil {
 		return err
 	}
 	const remove = kmsg.IncrementalAlterConfigOpDelete
-	topics, nodes := map[string][]ConfigChange{}, map[string][]ConfigChange{}
-	for _, node := range live {
-		nodes[node] = []ConfigChange{{Name: leaderRate, Op: remove}, {Name: followerRate, Op: remove}}
-	}
+	topics := map[string][]ConfigChange{}
 	configs, err := a.ConfigsOf(ctx, TopicResource, setOf(partitions).Topics(), leaderReplicas, followerReplicas)
 	for topic, configs := range configs {
 		for _, c := range Changed(configs) {
@@ -227,5 +213,16 @@ func (a *Admin) ClearThrottle(ctx context.Context) error {
 			}
 		}
 	}
-	return errors.Join(err, a.alterConfigs(ctx, NodeResource, false, nodes), a.alterConfigs(ctx, TopicResource, false, topics))
+	return errors.Join(err, a.alterThrottles(ctx, ConfigChange{Op: remove}, topics))
+}
+
+// alterThrottles makes a change to both rates of every live node, and then changes the topics' lists of replicas.
+func (a *Admin) alterThrottles(ctx context.Context, rate ConfigChange, topics map[string][]ConfigChange) error {
+	live, err := a.LiveNodes(ctx)
+	if err != nil {
+		return err
+	}
+	rates := []ConfigChange{{leaderRate, rate.Value, rate.Op}, {followerRate, rate.Value, rate.Op}}
+	nodes := lists.Index(live, func(node string) (string, []ConfigChange) { return node, rates })
+	return errors.Join(a.alterConfigs(ctx, NodeResource, false, nodes), a.alterConfigs(ctx, TopicResource, false, topics))
 }
