@@ -1,13 +1,15 @@
 package coldread
 
 import (
-	"container/list"
+	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"log/slog"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -16,7 +18,6 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
@@ -36,106 +37,65 @@ type disk struct {
 	capacity int64
 	logger   *slog.Logger
 
-	queue   chan *block
-	done    chan struct{}
-	stopped chan struct{}
+	queue chan *block
 
-	mu     sync.Mutex
-	blocks map[blockKey]*list.Element
-	// recent lists the files, most recently used first.
-	recent *list.List
-	used   int64
+	mu    sync.Mutex
+	files lru[blockKey, diskBlock]
 	// pausedUntil is set when the disk was full.
 	pausedUntil time.Time
 }
 
 type diskBlock struct {
-	key   blockKey
-	crc   uint32
-	bytes int64
+	key blockKey
+	crc uint32
 }
 
-func (b *diskBlock) name() string {
+func (b diskBlock) name() string {
 	return fmt.Sprintf("%s-%d-%08x%s", b.key.segment, b.key.index, b.crc, blockSuffix)
 }
 
-// parseName parses a file name from the end, because an id may contain hyphens.
-func parseName(name string) (*diskBlock, bool) {
-	rest, ok := strings.CutSuffix(name, blockSuffix)
-	i := strings.LastIndexByte(rest, '-')
-	if !ok || i < 0 {
-		return nil, false
-	}
-	crc, err1 := strconv.ParseUint(rest[i+1:], 16, 32)
-	rest = rest[:i]
-	if i = strings.LastIndexByte(rest, '-'); i < 0 {
-		return nil, false
-	}
-	index, err2 := strconv.ParseInt(rest[i+1:], 10, 32)
-	segment, err3 := uuid.Parse(rest[:i])
-	b := &diskBlock{key: blockKey{segment, int32(index)}, crc: uint32(crc)}
-	return b, err1 == nil && err2 == nil && err3 == nil && index >= 0 && b.name() == name
-}
+var blockName = regexp.MustCompile(`^(.+)-(\d+)-([0-9a-f]{8})\.`)
 
-// diskOf returns the cache on disk, or nil where there is none. A cache that cannot be used is no reason to copy and read nothing.
-func diskOf(config Config, logger *slog.Logger) *disk {
-	if config.DiskPath == "" {
-		return nil
+// parseName accepts only what name returns, which also rules out the parts that cannot be parsed.
+func parseName(name string) (diskBlock, bool) {
+	m := blockName.FindStringSubmatch(name)
+	if m == nil {
+		return diskBlock{}, false
 	}
-	d, err := openDisk(config.DiskPath, config.DiskBytes, logger)
-	if err != nil {
-		logger.Warn("the disk cache is disabled until the next start: its directory cannot be used", "dir", config.DiskPath, "error", err)
-		return nil
-	}
-	return d
+	segment, _ := uuid.Parse(m[1])
+	index, _ := strconv.ParseInt(m[2], 10, 32)
+	crc, _ := strconv.ParseUint(m[3], 16, 32)
+	b := diskBlock{blockKey{segment, int32(index)}, uint32(crc)}
+	return b, b.name() == name
 }
 
 // openDisk recovers the files left by a previous process.
 func openDisk(dir string, capacity int64, logger *slog.Logger) (*disk, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return nil, fmt.Errorf("directory of the block cache: %w", err)
+		return nil, err
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, fmt.Errorf("directory of the block cache: %w", err)
+		return nil, err
 	}
-	d := &disk{
-		dir: dir, capacity: capacity, logger: logger, blocks: make(map[blockKey]*list.Element), recent: list.New(),
-		queue: make(chan *block, diskQueue), done: make(chan struct{}), stopped: make(chan struct{}),
-	}
-	type found struct {
-		block *diskBlock
-		used  time.Time
-	}
-	var all []found
+	var found []fs.FileInfo
 	for _, e := range entries {
 		if strings.HasSuffix(e.Name(), temporarySuffix) {
 			os.Remove(filepath.Join(dir, e.Name()))
-			continue
+		} else if info, err := e.Info(); err == nil {
+			found = append(found, info)
 		}
-		b, ok := parseName(e.Name())
-		info, err := e.Info()
-		if !ok || err != nil {
-			continue
+	}
+	slices.SortFunc(found, func(a, b fs.FileInfo) int { return a.ModTime().Compare(b.ModTime()) })
+	d := &disk{dir: dir, capacity: capacity, logger: logger, queue: make(chan *block, diskQueue)}
+	for _, info := range found {
+		if b, ok := parseName(info.Name()); ok {
+			d.drop(b.key) // Only one file of a block can be right.
+			d.files.put(b.key, b, info.Size())
 		}
-		b.bytes = info.Size()
-		all = append(all, found{b, info.ModTime()})
 	}
-	slices.SortFunc(all, func(a, b found) int { return a.used.Compare(b.used) })
-	for _, f := range all {
-		d.blocks[f.block.key] = d.recent.PushFront(f.block)
-		d.used += f.block.bytes
-	}
-	d.mu.Lock()
 	d.trim()
-	d.mu.Unlock()
-	go d.write()
 	return d, nil
-}
-
-func (d *disk) close() {
-	close(d.done)
-	<-d.stopped
 }
 
 // offer queues a block for writing, or drops it if the writer is behind.
@@ -148,11 +108,11 @@ func (d *disk) offer(b *block) {
 	}
 }
 
-func (d *disk) write() {
-	defer close(d.stopped)
+// write stores the queued blocks until the context ends.
+func (d *disk) write(ctx context.Context) {
 	for {
 		select {
-		case <-d.done:
+		case <-ctx.Done():
 			return
 		case b := <-d.queue:
 			d.store(b)
@@ -163,13 +123,12 @@ func (d *disk) write() {
 
 func (d *disk) store(b *block) {
 	d.mu.Lock()
-	_, there := d.blocks[b.key]
 	paused := time.Now().Before(d.pausedUntil)
 	d.mu.Unlock()
-	if there || paused {
+	if paused || d.has(b.key) {
 		return
 	}
-	entry := &diskBlock{key: b.key, crc: b.crc, bytes: int64(b.data.Len())}
+	entry := diskBlock{b.key, b.crc}
 	name := filepath.Join(d.dir, entry.name())
 	err := os.WriteFile(name+temporarySuffix, b.data.ReadOnlyData(), 0o644)
 	if err == nil {
@@ -182,34 +141,33 @@ func (d *disk) store(b *block) {
 		d.pausedUntil = time.Now().Add(diskPause)
 		if errors.Is(err, syscall.ENOSPC) {
 			// Others need the space more than a cache does.
-			d.trimTo(d.used / 2)
+			d.trimTo(d.files.size / 2)
 		}
 		d.logger.Warn("cannot write to the disk cache; pausing writes", "file", name, "pause", diskPause, "error", err)
 		return
 	}
-	d.blocks[b.key] = d.recent.PushFront(entry)
-	d.used += entry.bytes
+	d.files.put(b.key, entry, int64(b.data.Len()))
 	d.trim()
 }
 
 // trim evicts the oldest blocks once usage reaches 90%, down to 80%. The caller holds the lock.
 func (d *disk) trim() {
-	if d.used > d.capacity/10*9 {
+	if d.files.size > d.capacity/10*9 {
 		d.trimTo(d.capacity / 10 * 8)
 	}
 }
 
 func (d *disk) trimTo(bytes int64) {
-	for d.used > bytes && d.recent.Len() > 0 {
-		d.drop(d.recent.Back())
+	for d.files.size > bytes {
+		d.drop(d.files.oldest())
 	}
 }
 
-func (d *disk) drop(e *list.Element) {
-	b := e.Value.(*diskBlock)
-	d.recent.Remove(e)
-	delete(d.blocks, b.key)
-	d.used -= b.bytes
+func (d *disk) drop(key blockKey) {
+	b, ok := d.files.remove(key)
+	if !ok {
+		return
+	}
 	if err := os.Remove(filepath.Join(d.dir, b.name())); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		d.logger.Warn("cannot remove a block from the disk cache", "file", b.name(), "error", err)
 	}
@@ -219,23 +177,19 @@ func (d *disk) drop(e *list.Element) {
 func (d *disk) has(key blockKey) bool {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	_, ok := d.blocks[key]
-	return ok
+	return d.files.elements[key] != nil
 }
 
 // get reads a block and checks it.
 func (d *disk) get(key blockKey, want []byte, crc uint32) bool {
 	d.mu.Lock()
-	e, ok := d.blocks[key]
+	b, ok := d.files.get(key)
+	d.mu.Unlock()
 	if !ok {
-		d.mu.Unlock()
 		return false
 	}
-	b := e.Value.(*diskBlock)
-	d.recent.MoveToFront(e)
-	d.mu.Unlock()
 	name := filepath.Join(d.dir, b.name())
-	if b.crc == crc && b.bytes == int64(len(want)) && readInto(name, want) == nil && segmentobject.Checksum(want) == crc {
+	if b.crc == crc && readInto(name, want) == nil && segmentobject.Checksum(want) == crc {
 		now := time.Now()
 		if err := os.Chtimes(name, now, now); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			d.logger.Debug("cannot update the access time of a cached block", "file", name, "error", err)
@@ -244,9 +198,7 @@ func (d *disk) get(key blockKey, want []byte, crc uint32) bool {
 	}
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if now, ok := d.blocks[key]; ok && now == e {
-		d.drop(e)
-	}
+	d.drop(key)
 	return false
 }
 
@@ -256,19 +208,17 @@ func readInto(name string, p []byte) error {
 		return err
 	}
 	defer f.Close()
-	if n, err := f.ReadAt(p, 0); n < len(p) {
-		return errors.Join(err, objectstore.ErrCorrupt)
-	}
-	return nil
+	_, err = io.ReadFull(f, p)
+	return err
 }
 
 // forget drops the blocks of a segment.
 func (d *disk) forget(segment uuid.UUID) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	for key, e := range d.blocks {
+	for key := range d.files.elements {
 		if key.segment == segment {
-			d.drop(e)
+			d.drop(key)
 		}
 	}
 }
@@ -277,5 +227,5 @@ func (d *disk) forget(segment uuid.UUID) {
 func (d *disk) bytes() int64 {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	return d.used
+	return d.files.size
 }

@@ -47,9 +47,13 @@ type failedPart struct {
 	retryAt time.Time
 }
 
-// check returns the remembered error of a part until its next attempt is due. A block also needs the indexes, for its checksum.
-func (f failures) check(segment uuid.UUID, part int32) error {
-	if s := f[segment]; s != nil {
+// refusal returns why a part may not be read now: the reader is closed, or the part has failed and its next attempt is not due. A block
+// also needs the indexes, for its checksum. The caller holds the lock.
+func (r *Reader) refusal(segment uuid.UUID, part int32) error {
+	if r.ctx.Err() != nil {
+		return errClosed
+	}
+	if s := r.failures[segment]; s != nil {
 		for _, p := range [...]failedPart{s.parts[part], s.parts[indexesPart]} {
 			if time.Now().Before(p.retryAt) {
 				return p.err
@@ -66,7 +70,7 @@ func (f failures) expire() {
 // recordResult remembers how the read of a part ended, and logs when a segment starts or stops failing. The caller holds the lock.
 func (r *Reader) recordResult(s *objectstore.SegmentMetadata, part int32, err error) {
 	known := r.failures[s.ID]
-	if r.closed || known == nil && err == nil {
+	if r.ctx.Err() != nil || known == nil && err == nil {
 		return
 	}
 	logger := r.deps.Logger.With("topic", s.Topic, "partition", s.Partition, "segment", s.ID.String(),

@@ -101,17 +101,13 @@ func (r *Reader) demand(ctx context.Context, s *objectstore.SegmentMetadata, key
 			r.mu.Unlock()
 			return f, false, nil
 		}
-		if r.closed {
-			r.mu.Unlock()
-			return nil, false, errClosed
-		}
-		if err := r.failures.check(s.ID, key.index); err != nil {
+		if err := r.refusal(s.ID, key.index); err != nil {
 			r.mu.Unlock()
 			return nil, false, err
 		}
 		if flights := r.startFlights(s, key.index, count, true); flights != nil {
 			flights[0].wait()
-			r.running.Go(func() { r.fill(s, flights, nil) })
+			r.running.Go(func() { r.fill(s, flights) })
 			r.mu.Unlock()
 			return flights[0], true, nil
 		}
@@ -132,7 +128,7 @@ func (r *Reader) startFlights(s *objectstore.SegmentMetadata, first, count int32
 	last := min(int64(first)+int64(count), segmentobject.Blocks(s.SizeBytes))
 	for i := first; int64(i) < last; i++ {
 		key := blockKey{s.ID, i}
-		if r.memory.has(key) || r.flights[key] != nil || r.failures.check(s.ID, i) != nil {
+		if r.memory.has(key) || r.flights[key] != nil || r.refusal(s.ID, i) != nil {
 			break
 		}
 		n := blockBytes(s, i)
@@ -149,48 +145,36 @@ func (r *Reader) startFlights(s *objectstore.SegmentMetadata, first, count int32
 
 // prefetch starts reading a range's missing blocks in the background; false if there is currently no room.
 func (r *Reader) prefetch(s *objectstore.SegmentMetadata, first, count int32) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	for end := first + count; first < end; {
-		r.mu.Lock()
-		key := blockKey{s.ID, first}
-		if r.memory.has(key) || r.flights[key] != nil {
-			r.mu.Unlock()
+		if key := (blockKey{s.ID, first}); r.memory.has(key) || r.flights[key] != nil {
 			first++
 			continue
 		}
-		if r.closed {
-			r.mu.Unlock()
-			return false
-		}
-		select {
-		case r.ahead <- struct{}{}:
-		default:
-			r.mu.Unlock()
+		if !r.ahead.TryAcquire(1) {
 			return false
 		}
 		flights := r.startFlights(s, first, end-first, false)
 		if flights == nil {
-			<-r.ahead
-			r.mu.Unlock()
+			r.ahead.Release(1)
 			return false
 		}
-		r.running.Go(func() { r.fill(s, flights, r.ahead) })
-		r.mu.Unlock()
+		r.running.Go(func() {
+			defer r.ahead.Release(1)
+			r.fill(s, flights)
+		})
 		first += int32(len(flights))
 	}
 	return true
 }
 
 // fill reads blocks from disk if they are cached there, and otherwise from the store. It continues even if no waiters remain.
-// It frees the slot in release when done.
-func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight, release chan struct{}) {
-	ctx := r.ctx
-	if release != nil {
-		defer func() { <-release }()
-	}
-	left := flights
-	err := r.slot(ctx)
+func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight) {
+	ctx, left := r.ctx, flights
+	err := r.slots.Acquire(ctx, 1)
 	if err == nil {
-		defer func() { <-r.slots }()
+		defer r.slots.Release(1)
 		for len(left) > 0 && err == nil {
 			n := 0
 			for n < len(left) && (r.disk == nil || !r.disk.has(left[n].key)) {
@@ -210,16 +194,6 @@ func (r *Reader) fill(s *objectstore.SegmentMetadata, flights []*flight, release
 	}
 	for _, f := range left {
 		r.finishFlight(f, nil, 0, err)
-	}
-}
-
-// slot waits for one of the slots for reads at the same time.
-func (r *Reader) slot(ctx context.Context) error {
-	select {
-	case r.slots <- struct{}{}:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
 	}
 }
 

@@ -1,13 +1,11 @@
 package coldread
 
 import (
-	"container/list"
 	"context"
 	"encoding/binary"
 	"fmt"
 	"sort"
 
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
@@ -58,21 +56,6 @@ func abortedTxns(x *objectstore.Indexes) ([]abortedTxn, error) {
 	return out, nil
 }
 
-// indexCache is a size-bounded cache of segment indexes. The reader's lock guards it.
-type indexCache struct {
-	capacity int64
-	kept     int64
-	entries  map[uuid.UUID]*list.Element
-	recent   *list.List
-	flights  map[uuid.UUID]*indexFlight
-}
-
-type indexEntry struct {
-	segment uuid.UUID
-	indexes *objectstore.Indexes
-	bytes   int64
-}
-
 // indexFlight is an in-flight read of a segment's indexes.
 type indexFlight struct {
 	done    chan struct{}
@@ -80,59 +63,25 @@ type indexFlight struct {
 	err     error
 }
 
-func newIndexCache(capacity int64) *indexCache {
-	return &indexCache{capacity: capacity, entries: make(map[uuid.UUID]*list.Element), recent: list.New(), flights: make(map[uuid.UUID]*indexFlight)}
-}
-
-func (c *indexCache) get(segment uuid.UUID) (*objectstore.Indexes, bool) {
-	e, ok := c.entries[segment]
-	if !ok {
-		return nil, false
-	}
-	c.recent.MoveToFront(e)
-	return e.Value.(*indexEntry).indexes, true
-}
-
-// resize changes the bound.
-func (c *indexCache) resize(capacity int64) {
-	c.capacity = capacity
-	c.shrink()
-}
-
-// shrink evicts the least recently used entries down to the limit; the newest always stays.
-func (c *indexCache) shrink() {
-	for c.kept > c.capacity && c.recent.Len() > 1 {
-		c.remove(c.recent.Back())
+// shrinkIndexes evicts the least recently used indexes down to the limit; the newest always stay. The caller holds the lock.
+func (r *Reader) shrinkIndexes() {
+	for r.indexes.size > r.indexLimitBytes && len(r.indexes.elements) > 1 {
+		r.indexes.remove(r.indexes.oldest())
 	}
 }
 
-func (c *indexCache) keep(segment uuid.UUID, x *objectstore.Indexes) {
+func indexBytes(x *objectstore.Indexes) int64 {
 	const overhead = 256
-	entry := &indexEntry{segment: segment, indexes: x, bytes: overhead + int64(len(x.Offset)+len(x.Time)+len(x.ProducerSnapshot)+
-		len(x.Transaction)+16*len(x.LeaderEpochs)+4*len(x.BlockCRCs))}
-	c.entries[segment] = c.recent.PushFront(entry)
-	c.kept += entry.bytes
-	c.shrink()
-}
-
-func (c *indexCache) remove(e *list.Element) {
-	entry := e.Value.(*indexEntry)
-	c.recent.Remove(e)
-	delete(c.entries, entry.segment)
-	c.kept -= entry.bytes
-}
-
-func (c *indexCache) forget(segment uuid.UUID) {
-	if e, ok := c.entries[segment]; ok {
-		c.remove(e)
-	}
+	return int64(overhead + len(x.Offset) + len(x.Time) + len(x.ProducerSnapshot) + len(x.Transaction) +
+		16*len(x.LeaderEpochs) + 4*len(x.BlockCRCs))
 }
 
 // SetIndexBytes changes the memory limit for indexes, capped at the value the reader was created with.
 func (r *Reader) SetIndexBytes(most int64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.indexes.resize(min(most, r.config.IndexBytes))
+	r.indexLimitBytes = min(most, r.config.IndexBytes)
+	r.shrinkIndexes()
 }
 
 // Indexes returns the indexes of a segment: those for reading it, its producer snapshot and its leader epochs.
@@ -143,18 +92,14 @@ func (r *Reader) Indexes(ctx context.Context, s *objectstore.SegmentMetadata) (*
 		r.metrics.indexes.count(true)
 		return x, nil
 	}
-	f := r.indexes.flights[s.ID]
+	f := r.indexFlights[s.ID]
 	if f == nil {
-		if r.closed {
-			r.mu.Unlock()
-			return nil, errClosed
-		}
-		if err := r.failures.check(s.ID, indexesPart); err != nil {
+		if err := r.refusal(s.ID, indexesPart); err != nil {
 			r.mu.Unlock()
 			return nil, err
 		}
 		f = &indexFlight{done: make(chan struct{})}
-		r.indexes.flights[s.ID] = f
+		r.indexFlights[s.ID] = f
 		r.running.Go(func() { r.fillIndexes(s, f) })
 	}
 	r.mu.Unlock()
@@ -172,9 +117,10 @@ func (r *Reader) fillIndexes(s *objectstore.SegmentMetadata, f *indexFlight) {
 	f.indexes, f.err = r.manager.FetchIndexes(r.ctx, s)
 	r.mu.Lock()
 	r.recordResult(s, indexesPart, f.err)
-	delete(r.indexes.flights, s.ID)
+	delete(r.indexFlights, s.ID)
 	if f.err == nil {
-		r.indexes.keep(s.ID, f.indexes)
+		r.indexes.put(s.ID, f.indexes, indexBytes(f.indexes))
+		r.shrinkIndexes()
 	}
 	r.mu.Unlock()
 	close(f.done)

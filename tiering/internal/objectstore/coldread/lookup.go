@@ -3,7 +3,6 @@ package coldread
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"math"
 	"slices"
@@ -118,18 +117,10 @@ func (r *Reader) search(ctx context.Context, s Segment, q *timeSearch) error {
 		return err
 	}
 	for w.position < s.SizeBytes && (q.largest || !q.ok) {
-		h, err := w.header(ctx)
-		if w.guessed && w.position > 0 && (errors.Is(err, errNoBatch) || h != nil && h.BaseOffset() > from) {
-			w.position, w.guessed = 0, false
-			continue
-		}
-		if errors.Is(err, errNoBatch) {
-			return r.malformed(&s, err)
-		}
+		h, err := w.nextHeader(ctx)
 		if err != nil || h.BaseOffset() > s.LastOffset {
 			return err
 		}
-		w.guessed = false
 		if !q.wants(h.MaxTimestamp(), h.LastOffset()) {
 			r.readAhead(w.req.Segments, 0, w.position, &w.stream)
 		} else if err := w.searchBatch(ctx, h.Size(), q); err != nil {

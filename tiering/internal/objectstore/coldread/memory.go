@@ -27,7 +27,7 @@ type memory struct {
 	// stopped, and unread those only prefetched. They are evicted in that order, after those whose reader has not come back.
 	passed, current, unread *list.List
 	// evicted is notified of each block that goes, while its bytes are still there.
-	evicted func(b *block, unread bool)
+	evicted func(b *block)
 }
 
 type block struct {
@@ -44,7 +44,7 @@ type block struct {
 // readerTimeout is how long after its last read a reader is still expected back.
 const readerTimeout = 2 * time.Minute
 
-func newMemory(capacity int64, evicted func(*block, bool)) *memory {
+func newMemory(capacity int64, evicted func(*block)) *memory {
 	return &memory{
 		capacity: capacity, blocks: make(map[blockKey]*list.Element), passed: list.New(), current: list.New(), unread: list.New(), evicted: evicted,
 	}
@@ -125,7 +125,7 @@ func (m *memory) remove(e *list.Element, tell bool) {
 	delete(m.blocks, b.key)
 	m.kept -= int64(b.data.Len())
 	if tell {
-		m.evicted(b, b.unread)
+		m.evicted(b)
 	}
 	b.data.Free()
 }

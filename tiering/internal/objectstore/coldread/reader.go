@@ -8,12 +8,15 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
@@ -31,30 +34,31 @@ type Reader struct {
 	manager           objectstore.RemoteStorageManager
 	config            Config
 	deps              Deps
-	metrics           *metrics
+	metrics           metrics
 	unregisterMetrics func()
 	codecs            *recordbatch.Codecs
-	// ctx is the context of all reads from the store; Close cancels it.
+	// ctx is the context of all reads from the store; Close cancels it under mu.
 	ctx    context.Context
 	cancel context.CancelFunc
-	// running tracks every goroutine of the reader. Nothing is added once closed is set.
+	// running tracks every goroutine of the reader. Nothing is added once ctx has ended.
 	running sync.WaitGroup
 	// slots bound the concurrent reads; ahead are those of them that reading ahead may take.
-	slots, ahead chan struct{}
+	slots, ahead *semaphore.Weighted
 	pool         blockPool
 	// disk is nil without a disk tier.
 	disk *disk
 
 	// mu guards the fields below. It is never held while blocking.
 	mu      sync.Mutex
-	closed  bool
 	memory  *memory
 	flights map[blockKey]*flight
 	// freed is closed, and replaced, whenever a flight has ended.
-	freed    chan struct{}
-	indexes  *indexCache
-	streams  *streams
-	failures failures
+	freed           chan struct{}
+	indexes         lru[uuid.UUID, *objectstore.Indexes]
+	indexLimitBytes int64
+	indexFlights    map[uuid.UUID]*indexFlight
+	streams         streams
+	failures        failures
 }
 
 // New creates a reader. It does not close the manager.
@@ -64,44 +68,46 @@ func New(manager objectstore.RemoteStorageManager, config Config, deps Deps) (*R
 	}
 	r := &Reader{
 		manager: manager, config: config, deps: deps, codecs: recordbatch.NewCodecs(),
-		slots: make(chan struct{}, config.Concurrency), ahead: make(chan struct{}, max(1, config.Concurrency*3/4)),
-		flights: make(map[blockKey]*flight), freed: make(chan struct{}), indexes: newIndexCache(config.IndexBytes),
-		streams: newStreams(config.ReadAheadMaxBytes), failures: failures{},
+		slots: semaphore.NewWeighted(int64(config.Concurrency)), ahead: semaphore.NewWeighted(int64(max(1, config.Concurrency*3/4))),
+		flights: map[blockKey]*flight{}, freed: make(chan struct{}), failures: failures{},
+		indexLimitBytes: config.IndexBytes, indexFlights: map[uuid.UUID]*indexFlight{},
+		streams: streams{largest: config.ReadAheadMaxBytes, partitions: map[kafka.TopicIDPartition]time.Time{}},
+	}
+	r.ctx, r.cancel = context.WithCancel(context.Background())
+	if config.DiskPath != "" {
+		var err error
+		// A cache that cannot be used is no reason to copy and read nothing.
+		if r.disk, err = openDisk(config.DiskPath, config.DiskBytes, deps.Logger); err != nil {
+			deps.Logger.Warn("the disk cache is disabled until the next start: its directory cannot be used",
+				"dir", config.DiskPath, "error", err)
+		}
 	}
 	capacity := config.MemoryBytes
-	if r.disk = diskOf(config, deps.Logger); r.disk != nil {
+	if r.disk != nil {
+		r.running.Go(func() { r.disk.write(r.ctx) })
 		// Blocks queued for the disk use memory too.
 		capacity = max(capacity/2, capacity-diskQueue*objectstore.BlockBytes)
 	}
 	r.memory = newMemory(capacity, r.evicted)
-	r.metrics = newMetrics()
+	r.metrics.windows = telemetry.NewSizeHistogram(0, 1<<20, 2<<20, 4<<20, 8<<20, 16<<20, 32<<20, 64<<20)
 	r.unregisterMetrics = deps.Metrics.Register(r.collect)
-	r.ctx, r.cancel = context.WithCancel(context.Background())
 	return r, nil
 }
 
 // Close stops the reads in flight.
 func (r *Reader) Close() error {
 	r.mu.Lock()
-	wasClosed := r.closed
-	r.closed = true
-	r.mu.Unlock()
-	if wasClosed {
-		return nil
-	}
 	r.cancel()
+	r.mu.Unlock()
 	r.running.Wait()
-	if r.disk != nil {
-		r.disk.close()
-	}
 	r.unregisterMetrics()
 	return nil
 }
 
 // evicted is notified of blocks that leave the memory; the caller holds the lock.
-func (r *Reader) evicted(b *block, unread bool) {
-	r.metrics.evicted(unread)
-	if unread {
+func (r *Reader) evicted(b *block) {
+	r.metrics.evictions.count(!b.unread)
+	if b.unread {
 		r.streams.pressure(time.Now())
 	}
 	if r.disk != nil {
@@ -119,7 +125,7 @@ func (r *Reader) Forget(segments ...*objectstore.SegmentMetadata) {
 				f.forgotten = true
 			}
 		}
-		r.indexes.forget(s.ID)
+		r.indexes.remove(s.ID)
 		delete(r.failures, s.ID)
 		r.mu.Unlock()
 		if r.disk != nil {
@@ -148,7 +154,7 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 	}
 	topic, partition, began := req.Segments[i].TopicID, req.Segments[i].Partition, time.Now()
 	r.mu.Lock()
-	st, sequential := r.streams.get(streamKey{topic, partition, req.Offset})
+	st, sequential := r.streams.expected.get(streamKey{topic, partition, req.Offset})
 	partitions := r.streams.notePartition(began, kafka.TopicIDPartition{TopicID: topic, Partition: partition})
 	if sequential {
 		r.streams.grow(began, &st, r.config.ReadAheadMaxBytes)
@@ -301,24 +307,29 @@ func (w *walk) run(ctx context.Context) error {
 			}
 			continue
 		}
-		h, err := w.header(ctx)
-		if w.guessed && w.position > 0 && (errors.Is(err, errNoBatch) || h != nil && h.BaseOffset() > w.next) {
-			// The index is wrong, but the log may be intact.
-			w.position, w.guessed = 0, false
-			continue
-		}
-		if errors.Is(err, errNoBatch) {
-			return w.r.malformed(s, err)
-		}
-		if err != nil || h == nil {
+		h, err := w.nextHeader(ctx)
+		if h == nil {
 			return err
 		}
-		w.guessed = false
 		done, err := w.batch(ctx, s, h)
 		if done || err != nil {
 			return err
 		}
 	}
+}
+
+// nextHeader is header, but starts the segment over if the index has led to no batch, or past the next offset: the log may be intact.
+func (w *walk) nextHeader(ctx context.Context) (recordbatch.Header, error) {
+	h, err := w.header(ctx)
+	if w.guessed && w.position > 0 && (errors.Is(err, errNoBatch) || h != nil && h.BaseOffset() > w.next) {
+		w.position = 0
+		h, err = w.header(ctx)
+	}
+	w.guessed = false
+	if errors.Is(err, errNoBatch) {
+		return nil, w.r.malformed(w.segment(), err)
+	}
+	return h, err
 }
 
 // errNoBatch means that there is no batch at a position.

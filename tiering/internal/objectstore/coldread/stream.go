@@ -1,7 +1,6 @@
 package coldread
 
 import (
-	"container/list"
 	"iter"
 	"maps"
 	"time"
@@ -56,23 +55,14 @@ type stream struct {
 
 // streams tracks the most recent readers. The reader's lock guards it.
 type streams struct {
-	byKey  map[streamKey]*list.Element
-	recent *list.List
+	// expected has each reader under the offset that it reads next. An entry stays when it is used: others may read at the same pace.
+	expected lru[streamKey, stream]
 	// largest caps all windows. It shrinks when blocks are evicted unread.
 	largest int64
 	shrunk  time.Time
 	// partitions holds the time of each partition's last read; idle ones were last removed at pruned.
 	partitions map[kafka.TopicIDPartition]time.Time
 	pruned     time.Time
-}
-
-type streamEntry struct {
-	key    streamKey
-	stream stream
-}
-
-func newStreams(largest int64) *streams {
-	return &streams{byKey: make(map[streamKey]*list.Element), recent: list.New(), largest: largest, partitions: map[kafka.TopicIDPartition]time.Time{}}
 }
 
 // notePartition records a read, and returns how many partitions are being read.
@@ -85,26 +75,10 @@ func (s *streams) notePartition(now time.Time, p kafka.TopicIDPartition) int64 {
 	return int64(len(s.partitions))
 }
 
-// get finds the reader expected at an offset. The entry is kept, since others may read at the same pace.
-func (s *streams) get(key streamKey) (stream, bool) {
-	e, ok := s.byKey[key]
-	if !ok {
-		return stream{}, false
-	}
-	s.recent.MoveToFront(e)
-	return e.Value.(*streamEntry).stream, true
-}
-
 func (s *streams) put(key streamKey, value stream) {
-	if e, ok := s.byKey[key]; ok {
-		s.recent.MoveToFront(e)
-		e.Value.(*streamEntry).stream = value
-		return
-	}
-	s.byKey[key] = s.recent.PushFront(&streamEntry{key, value})
-	if s.recent.Len() > maxStreams {
-		oldest := s.recent.Back()
-		delete(s.byKey, s.recent.Remove(oldest).(*streamEntry).key)
+	s.expected.put(key, value, 1)
+	if s.expected.size > maxStreams {
+		s.expected.remove(s.expected.oldest())
 	}
 }
 
@@ -174,21 +148,13 @@ func (r *Reader) readAhead(segments []Segment, i int, position int64, st *stream
 	ahead := int64(at)*objectstore.BlockBytes - position
 	// Resume from the read-ahead position, unless the reader has passed it.
 	skipped := ahead
-	for j := i; j < len(segments) && skipped <= st.window; j++ {
-		if segments[j].ID == st.aheadSegment && (j > i || st.aheadBlock >= at) {
-			first := int32(0)
-			if j == i {
-				first = at
-			}
+	for j, first := i, at; j < len(segments) && skipped <= st.window; j, first = j+1, 0 {
+		if segments[j].ID == st.aheadSegment && st.aheadBlock >= first {
 			ahead = skipped + int64(st.aheadBlock-first)*objectstore.BlockBytes
 			at, ai = st.aheadBlock, j
 			break
 		}
-		first := int64(0)
-		if j == i {
-			first = int64(at)
-		}
-		skipped += (segmentobject.Blocks(segments[j].SizeBytes) - first) * objectstore.BlockBytes
+		skipped += (segmentobject.Blocks(segments[j].SizeBytes) - int64(first)) * objectstore.BlockBytes
 	}
 	for ai < len(segments) && ahead+int64(count)*objectstore.BlockBytes <= st.window {
 		left := segmentobject.Blocks(segments[ai].SizeBytes) - int64(at)

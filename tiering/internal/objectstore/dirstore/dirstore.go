@@ -37,12 +37,12 @@ const (
 	indexesSuffix = ".indexes"
 )
 
-// indexesOf returns the path or key of a log's indexes file; empty for a single-file object.
-func indexesOf(name string) string {
+// filesOf returns the paths of an object's files, the log first.
+func filesOf(name string) []string {
 	if rest, ok := strings.CutSuffix(name, logSuffix); ok {
-		return rest + indexesSuffix
+		return []string{name, rest + indexesSuffix}
 	}
-	return ""
+	return []string{name}
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -126,8 +126,8 @@ func (s *Store) put(ctx context.Context, o blob.PutObject) error {
 		}
 	}
 	pieces := []piece{{name: name, end: o.Bytes}}
-	if indexes := indexesOf(name); indexes != "" {
-		pieces = []piece{{name: name, end: o.LogBytes}, {name: indexes, start: o.LogBytes, end: o.Bytes}}
+	if files := filesOf(name); len(files) > 1 {
+		pieces = []piece{{name: name, end: o.LogBytes}, {name: files[1], start: o.LogBytes, end: o.Bytes}}
 	}
 	for i := range pieces {
 		pieces[i].temporary = filepath.Join(s.root, unfinished, uuid.Random().String())
@@ -220,13 +220,13 @@ func (c *contextReader) Read(p []byte) (int, error) {
 
 // Get opens a part of an object.
 func (s *Store) Get(ctx context.Context, key string, start, end int64) (io.ReadCloser, int64, error) {
-	name, err := s.file(key)
-	if err != nil {
-		return nil, 0, failed("get", key, err)
-	}
 	b := &body{key: key, contextReader: contextReader{ctx: ctx}}
 	var size int64
-	err = s.mounted(ctx, "get", key, func() error {
+	err := s.mounted(ctx, "get", key, func() error {
+		name, err := s.file(key)
+		if err != nil {
+			return err
+		}
 		if size, err = b.open(name, start, end); err == nil && start >= size && end > start {
 			return fmt.Errorf("%w: the object has %d bytes, the range begins at %d", objectstore.ErrCorrupt, size, start)
 		}
@@ -249,10 +249,7 @@ type body struct {
 // open opens the files that cover a range of an object, and returns the object's total size.
 func (b *body) open(name string, start, end int64) (size int64, err error) {
 	var readers []io.Reader
-	for _, name := range []string{name, indexesOf(name)} {
-		if name == "" {
-			continue
-		}
+	for _, name := range filesOf(name) {
 		f, err := os.Open(name)
 		if errors.Is(err, fs.ErrNotExist) && len(b.files) > 0 {
 			// A deletion removes the log first, so a log without its indexes is damage.
@@ -310,7 +307,7 @@ func (s *Store) Head(ctx context.Context, key string) (blob.Info, error) {
 // describe describes an object whose file or log exists. Missing indexes add nothing to its size.
 func describe(key, name string, info fs.FileInfo) blob.Info {
 	out := blob.Info{Key: key, Bytes: info.Size(), LastModified: info.ModTime()}
-	if indexes := indexesOf(name); indexes != "" {
+	for _, indexes := range filesOf(name)[1:] {
 		if more, err := os.Stat(indexes); err == nil {
 			out.Bytes += more.Size()
 		}
@@ -335,15 +332,12 @@ func (s *Store) deleteOne(ctx context.Context, key string) error {
 	if err != nil {
 		return err
 	}
-	return s.removeFiles(name, indexesOf(name))
+	return s.removeFiles(filesOf(name)...)
 }
 
 // removeFiles sequentially removes files from one directory, then any directories left empty.
 func (s *Store) removeFiles(names ...string) error {
 	for _, name := range names {
-		if name == "" {
-			continue
-		}
 		if err := remove(name); err != nil {
 			return err
 		}
@@ -366,45 +360,30 @@ func (s *Store) List(ctx context.Context, prefix, _ string) (blob.Page, error) {
 		}
 		begin = dir
 	}
-	visit := func(name, key string, e fs.DirEntry) error {
-		if !strings.HasPrefix(key, prefix) || strings.HasSuffix(key, indexesSuffix) {
-			return nil
+	visit := func(name, key string, info fs.FileInfo) error {
+		if strings.HasPrefix(key, prefix) && !strings.HasPrefix(key, unfinished+"/") && !strings.HasSuffix(key, indexesSuffix) {
+			page.Objects = append(page.Objects, describe(key, name, info))
 		}
-		info, err := e.Info()
-		if errors.Is(err, fs.ErrNotExist) {
-			return nil
-		}
-		if err != nil {
-			return err
-		}
-		page.Objects = append(page.Objects, describe(key, name, info))
 		return nil
 	}
 	err := s.mounted(ctx, "list", prefix, func() error { return s.walk(ctx, begin, visit) })
 	return page, err
 }
 
-// walk calls visit for the files in a directory, other than those that are being written.
-func (s *Store) walk(ctx context.Context, begin string, visit func(name, key string, e fs.DirEntry) error) error {
-	writing := filepath.Join(s.root, unfinished)
-	return filepath.WalkDir(begin, func(name string, e fs.DirEntry, err error) error {
-		switch {
-		case errors.Is(err, fs.ErrNotExist): // Deleted concurrently.
-			return nil
-		case err != nil:
+// walk calls visit for the files below a directory.
+func (s *Store) walk(ctx context.Context, begin string, visit func(name, key string, info fs.FileInfo) error) error {
+	return filepath.Walk(begin, func(name string, info fs.FileInfo, err error) error {
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // Deleted concurrently.
+		}
+		if err := cmp.Or(err, ctx.Err()); err != nil || info.IsDir() {
 			return err
-		case ctx.Err() != nil:
-			return ctx.Err()
-		case e.IsDir() && name == writing:
-			return fs.SkipDir
-		case e.IsDir():
-			return nil
 		}
 		relative, err := filepath.Rel(s.root, name)
 		if err != nil {
 			return err
 		}
-		return visit(name, filepath.ToSlash(relative), e)
+		return visit(name, filepath.ToSlash(relative), info)
 	})
 }
 
@@ -414,16 +393,10 @@ func (s *Store) ListUploads(ctx context.Context, _ string, visit func(blob.Uploa
 	if err := s.checkMounted(ctx, "list_uploads", ""); err != nil || !s.marked.Load() {
 		return err
 	}
-	entries, err := os.ReadDir(filepath.Join(s.root, unfinished))
-	if err != nil {
-		return failed("list_uploads", "", err)
-	}
-	for _, e := range entries {
-		if err := visitUpload(e, blob.Upload{UploadID: e.Name()}, visit); err != nil {
-			return err
+	return s.walk(ctx, s.root, func(name, key string, info fs.FileInfo) error {
+		if path.Dir(key) == unfinished {
+			return visit(blob.Upload{UploadID: info.Name(), Begun: info.ModTime()})
 		}
-	}
-	return s.walk(ctx, s.root, func(name, key string, e fs.DirEntry) error {
 		rest, ok := strings.CutSuffix(name, indexesSuffix)
 		if !ok {
 			return nil
@@ -431,53 +404,31 @@ func (s *Store) ListUploads(ctx context.Context, _ string, visit func(blob.Uploa
 		if _, err := os.Stat(rest + logSuffix); !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
-		return visitUpload(e, blob.Upload{Key: strings.TrimSuffix(key, indexesSuffix) + logSuffix}, visit)
+		return visit(blob.Upload{Key: strings.TrimSuffix(key, indexesSuffix) + logSuffix, Begun: info.ModTime()})
 	})
-}
-
-func visitUpload(e fs.DirEntry, u blob.Upload, visit func(blob.Upload) error) error {
-	info, err := e.Info()
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return failed("list_uploads", e.Name(), err)
-	}
-	u.Begun = info.ModTime()
-	return visit(u)
 }
 
 // AbortUpload removes such a file.
 func (s *Store) AbortUpload(ctx context.Context, key, uploadID string) error {
-	if err := s.checkMounted(ctx, "abort_upload", key); err != nil {
-		return err
-	}
-	if uploadID == "" {
-		return s.abortIndexes(key)
-	}
-	if filepath.Base(uploadID) != uploadID {
-		return failed("abort_upload", uploadID, syscall.EINVAL)
-	}
-	if err := remove(filepath.Join(s.root, unfinished, uploadID)); err != nil {
-		return failed("abort_upload", uploadID, err)
-	}
-	return nil
+	return s.mounted(ctx, "abort_upload", cmp.Or(key, uploadID), func() error {
+		switch {
+		case uploadID == "":
+			return s.abortIndexes(key)
+		case filepath.Base(uploadID) != uploadID:
+			return syscall.EINVAL
+		}
+		return remove(filepath.Join(s.root, unfinished, uploadID))
+	})
 }
 
 // abortIndexes removes indexes that have no log.
 func (s *Store) abortIndexes(key string) error {
 	name, err := s.file(key)
-	if err == nil && indexesOf(name) == "" {
-		err = syscall.EINVAL
-	}
-	if err != nil {
-		return failed("abort_upload", key, err)
+	if err != nil || !strings.HasSuffix(name, logSuffix) {
+		return cmp.Or(err, error(syscall.EINVAL))
 	}
 	if _, err := os.Stat(name); !errors.Is(err, fs.ErrNotExist) {
 		return err // the object has since been written
 	}
-	if err := s.removeFiles(indexesOf(name)); err != nil {
-		return failed("abort_upload", key, err)
-	}
-	return nil
+	return s.removeFiles(filesOf(name)[1])
 }

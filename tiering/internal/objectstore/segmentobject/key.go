@@ -1,8 +1,10 @@
 package segmentobject
 
 import (
+	"cmp"
 	"encoding/binary"
 	"fmt"
+	"regexp"
 	"strconv"
 	"strings"
 
@@ -32,11 +34,7 @@ const (
 
 const (
 	// keyVersion is the key component that identifies the format of the rest.
-	keyVersion    = "v1"
-	byIDSuffix    = ".seg"
-	byNameSuffix  = ".log"
-	byIDDivider   = "-"
-	byNameDivider = "."
+	keyVersion = "v1"
 	// MaxPrefixBytes keeps the custom metadata, which includes the prefix, within Kafka's default limit.
 	MaxPrefixBytes = 96
 )
@@ -84,56 +82,36 @@ func partitionRoot(prefix, clusterID string, topic uuid.UUID, partition int32) s
 // Key returns the key of a segment's object. No key begins with another key and a slash, which some stores would not allow.
 func (l Layout) Key(prefix, clusterID string, s *objectstore.SegmentMetadata) string {
 	if l == ByTopicName {
-		return fmt.Sprintf("%s%s/%s/%d/%020d%s%d-%s%s", Root(prefix, clusterID), s.Topic, s.TopicID, s.Partition,
-			s.BaseOffset, byNameDivider, s.LastLeaderEpoch(), s.ID, byNameSuffix)
+		return fmt.Sprintf("%s%s/%s/%d/%020d.%d-%s.log", Root(prefix, clusterID), s.Topic, s.TopicID, s.Partition,
+			s.BaseOffset, s.LastLeaderEpoch(), s.ID)
 	}
-	return fmt.Sprintf("%s%020d%s%d-%s%s", partitionRoot(prefix, clusterID, s.TopicID, s.Partition),
-		s.BaseOffset, byIDDivider, s.LastLeaderEpoch(), s.ID, byIDSuffix)
+	return fmt.Sprintf("%s%020d-%d-%s.seg", partitionRoot(prefix, clusterID, s.TopicID, s.Partition),
+		s.BaseOffset, s.LastLeaderEpoch(), s.ID)
 }
+
+// keyParts splits what follows the root of a key in either layout. An unknown epoch is -1, and an id may contain a hyphen.
+var keyParts = regexp.MustCompile(`^([^/]*)/([^/]+)/(-?\d+)/(\d+)[-.](-?\d+)-([^/]+)\.(seg|log)$`)
 
 // ParseKey returns the segment identified by a key of any layout; false if the key does not belong to this prefix and
 // cluster.
 func ParseKey(prefix, clusterID, key string) (*objectstore.SegmentMetadata, bool) {
 	rest, ok := strings.CutPrefix(key, Root(prefix, clusterID))
-	if !ok {
+	m := keyParts.FindStringSubmatch(rest)
+	if !ok || m == nil {
 		return nil, false
 	}
-	parts := strings.Split(rest, "/")
-	if len(parts) != 4 {
-		return nil, false
-	}
-	layout, divider := ByTopicID, byIDDivider
-	name, ok := strings.CutSuffix(parts[3], byIDSuffix)
-	if !ok {
-		layout, divider = ByTopicName, byNameDivider
-		if name, ok = strings.CutSuffix(parts[3], byNameSuffix); !ok {
-			return nil, false
-		}
-	}
-	offset, name, ok := strings.Cut(name, divider)
-	if !ok {
-		return nil, false
-	}
-	// An unknown epoch is -1, and an id may contain a hyphen.
-	sign := ""
-	if strings.HasPrefix(name, "-") {
-		sign, name = "-", name[1:]
-	}
-	epochText, idText, ok := strings.Cut(name, "-")
-	if !ok {
-		return nil, false
-	}
-	topic, err1 := uuid.Parse(parts[1])
-	partition, err2 := strconv.ParseInt(parts[2], 10, 32)
-	base, err3 := strconv.ParseInt(offset, 10, 64)
-	epoch, err4 := strconv.ParseInt(sign+epochText, 10, 32)
-	id, err5 := uuid.Parse(idText)
-	if err1 != nil || err2 != nil || err3 != nil || err4 != nil || err5 != nil {
+	topic, err1 := uuid.Parse(m[2])
+	partition, err2 := strconv.ParseInt(m[3], 10, 32)
+	base, err3 := strconv.ParseInt(m[4], 10, 64)
+	epoch, err4 := strconv.ParseInt(m[5], 10, 32)
+	id, err5 := uuid.Parse(m[6])
+	if cmp.Or(err1, err2, err3, err4, err5) != nil {
 		return nil, false
 	}
 	s := &objectstore.SegmentMetadata{TopicID: topic, Partition: int32(partition), BaseOffset: base, ID: id}
-	if layout == ByTopicName {
-		s.Topic = parts[0]
+	layout := ByTopicID
+	if m[7] == "log" {
+		layout, s.Topic = ByTopicName, m[1]
 	}
 	if epoch >= 0 {
 		s.LeaderEpochs = []kafka.EpochStart{{Epoch: int32(epoch), StartOffset: base}}

@@ -36,6 +36,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+	"slices"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -46,7 +47,6 @@ const (
 	magic      = "CHSEGMNT"
 	version    = 1
 	entryBytes = 16
-	epochBytes = 12
 )
 
 // FooterBytes is the length of the footer.
@@ -85,50 +85,52 @@ func EncodeTail(id uuid.UUID, logBytes int64, x *objectstore.Indexes) ([]byte, e
 		{kindTimeIndex, x.Time},
 		{kindProducerSnapshot, x.ProducerSnapshot},
 		{kindTransactionIndex, x.Transaction},
-		{kindLeaderEpochs, encodeEpochs(x.LeaderEpochs)},
-		{kindBlockCRCs, encodeCRCs(x.BlockCRCs)},
+		{kindLeaderEpochs, encode(x.LeaderEpochs)},
+		{kindBlockCRCs, encode(x.BlockCRCs)},
 	}
-	size := FooterBytes + len(sections)*entryBytes
-	for _, s := range sections {
-		size += len(s.data)
-	}
-	out := make([]byte, 0, size)
-	table := make([]byte, 0, len(sections)*entryBytes)
+	var out, table []byte
 	for _, s := range sections {
 		if uint64(len(s.data)) > 1<<32-1 {
 			return nil, fmt.Errorf("section %d has %d bytes, which is too much", s.kind, len(s.data))
 		}
 		out = append(out, s.data...)
-		table = binary.BigEndian.AppendUint16(table, s.kind)
-		table = binary.BigEndian.AppendUint16(table, 0)
-		table = binary.BigEndian.AppendUint32(table, uint32(len(s.data)))
-		table = binary.BigEndian.AppendUint32(table, Checksum(s.data))
-		table = binary.BigEndian.AppendUint32(table, 0)
+		table = append(table, encode(entry{Kind: s.kind, Bytes: uint32(len(s.data)), CRC: Checksum(s.data)})...)
 	}
-	out = append(out, table...)
-	footer := len(out)
-	out = append(out, magic...)
-	out = binary.BigEndian.AppendUint16(out, version)
-	out = binary.BigEndian.AppendUint16(out, uint16(len(sections)))
-	out = binary.BigEndian.AppendUint32(out, objectstore.BlockBytes)
-	out = binary.BigEndian.AppendUint64(out, uint64(logBytes))
-	out = binary.BigEndian.AppendUint64(out, uint64(size))
-	out = binary.BigEndian.AppendUint32(out, x.SegmentCRC)
-	out = binary.BigEndian.AppendUint32(out, Checksum(table))
-	out = append(out, id[:]...)
-	out = binary.BigEndian.AppendUint32(out, 0)
-	out = binary.BigEndian.AppendUint32(out, Checksum(out[footer:]))
-	return out, nil
+	end := encode(footer{
+		Magic: [8]byte([]byte(magic)), Version: version, Entries: uint16(len(sections)), BlockBytes: objectstore.BlockBytes, ID: id,
+		LogBytes: logBytes, TailBytes: int64(len(out) + len(table) + FooterBytes), SegmentCRC: x.SegmentCRC, TableCRC: Checksum(table),
+	})
+	return slices.Concat(out, table, end, encode(Checksum(end))), nil
 }
 
-// footer is a footer that has been checked.
+// entry is stored in the table, field by field.
+type entry struct {
+	Kind, _       uint16
+	Bytes, CRC, _ uint32
+}
+
+// footer is stored before the footer's checksum, field by field.
 type footer struct {
-	entries    int
-	logBytes   int64
-	tailBytes  int64
-	segmentCRC uint32
-	tableCRC   uint32
-	id         uuid.UUID
+	Magic                [8]byte
+	Version, Entries     uint16
+	BlockBytes           uint32
+	LogBytes, TailBytes  int64
+	SegmentCRC, TableCRC uint32
+	ID                   uuid.UUID
+	_                    uint32
+}
+
+// encode returns the bytes of numbers, and of structs and slices of them, which cannot fail.
+func encode(value any) []byte {
+	out, _ := binary.Append(nil, binary.BigEndian, value)
+	return out
+}
+
+// decode reads as many values as the bytes hold.
+func decode[T any](b []byte) []T {
+	values := make([]T, len(b)/binary.Size(new(T)))
+	_, _ = binary.Decode(b, binary.BigEndian, values) // The bytes suffice.
+	return values
 }
 
 func corrupt(format string, args ...any) error {
@@ -136,25 +138,19 @@ func corrupt(format string, args ...any) error {
 }
 
 func decodeFooter(b []byte) (footer, error) {
-	var f footer
-	if string(b[:8]) != magic {
+	f := decode[footer](b)[0]
+	if string(f.Magic[:]) != magic {
 		return f, corrupt("the object has no segment footer")
 	}
 	if got, want := Checksum(b[:60]), binary.BigEndian.Uint32(b[60:]); got != want {
 		return f, corrupt("the footer's checksum is %08x, want %08x", got, want)
 	}
-	if v := binary.BigEndian.Uint16(b[8:]); v != version {
-		return f, corrupt("object format %d, this program knows %d", v, version)
+	if f.Version != version {
+		return f, corrupt("object format %d, this program knows %d", f.Version, version)
 	}
-	if n := binary.BigEndian.Uint32(b[12:]); n != objectstore.BlockBytes {
-		return f, corrupt("blocks of %d bytes, want %d", n, objectstore.BlockBytes)
+	if f.BlockBytes != objectstore.BlockBytes {
+		return f, corrupt("blocks of %d bytes, want %d", f.BlockBytes, objectstore.BlockBytes)
 	}
-	f.entries = int(binary.BigEndian.Uint16(b[10:]))
-	f.logBytes = int64(binary.BigEndian.Uint64(b[16:]))
-	f.tailBytes = int64(binary.BigEndian.Uint64(b[24:]))
-	f.segmentCRC = binary.BigEndian.Uint32(b[32:])
-	f.tableCRC = binary.BigEndian.Uint32(b[36:])
-	copy(f.id[:], b[40:])
 	return f, nil
 }
 
@@ -169,32 +165,31 @@ func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes
 	if err != nil {
 		return nil, err
 	}
-	if f.id != id || f.logBytes != logBytes || f.tailBytes != int64(len(tail)) {
+	if f.ID != id || f.LogBytes != logBytes || f.TailBytes != int64(len(tail)) {
 		return nil, corrupt("the object is of segment %s with %d bytes and %d behind it, want segment %s with %d and %d",
-			f.id, f.logBytes, f.tailBytes, id, logBytes, len(tail))
+			f.ID, f.LogBytes, f.TailBytes, id, logBytes, len(tail))
 	}
-	if f.entries*entryBytes > at {
-		return nil, corrupt("a table of %d sections does not fit", f.entries)
+	if int(f.Entries)*entryBytes > at {
+		return nil, corrupt("a table of %d sections does not fit", f.Entries)
 	}
-	at -= f.entries * entryBytes
+	at -= int(f.Entries) * entryBytes
 	table := tail[at : len(tail)-FooterBytes]
-	if got := Checksum(table); got != f.tableCRC {
-		return nil, corrupt("the table's checksum is %08x, want %08x", got, f.tableCRC)
+	if got := Checksum(table); got != f.TableCRC {
+		return nil, corrupt("the table's checksum is %08x, want %08x", got, f.TableCRC)
 	}
-	x := &objectstore.Indexes{SegmentCRC: f.segmentCRC}
+	x := &objectstore.Indexes{SegmentCRC: f.SegmentCRC}
 	rest := tail[:at]
-	for ; len(table) > 0; table = table[entryBytes:] {
-		kind, n := binary.BigEndian.Uint16(table), uint64(binary.BigEndian.Uint32(table[4:]))
-		if n > uint64(len(rest)) {
-			return nil, corrupt("section %d of %d bytes does not fit", kind, n)
+	for _, e := range decode[entry](table) {
+		if uint64(e.Bytes) > uint64(len(rest)) {
+			return nil, corrupt("section %d of %d bytes does not fit", e.Kind, e.Bytes)
 		}
-		section := rest[:n:n]
-		rest = rest[n:]
-		if got, want := Checksum(section), binary.BigEndian.Uint32(table[8:]); got != want {
-			return nil, corrupt("the checksum of section %d is %08x, want %08x", kind, got, want)
+		section := rest[:e.Bytes:e.Bytes]
+		rest = rest[e.Bytes:]
+		if got := Checksum(section); got != e.CRC {
+			return nil, corrupt("the checksum of section %d is %08x, want %08x", e.Kind, got, e.CRC)
 		}
-		if err := addSection(x, kind, section); err != nil {
-			return nil, err
+		if len(section)%addSection(x, e.Kind, section) != 0 {
+			return nil, corrupt("section %d of %d bytes has no whole entries", e.Kind, len(section))
 		}
 	}
 	if len(rest) > 0 {
@@ -206,73 +201,23 @@ func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes
 	return x, nil
 }
 
-func addSection(x *objectstore.Indexes, kind uint16, section []byte) error {
-	whole := func(entry int) error {
-		if len(section)%entry != 0 {
-			return corrupt("section %d of %d bytes has no whole entries", kind, len(section))
-		}
-		return nil
-	}
+// addSection returns the size of the section's entries.
+func addSection(x *objectstore.Indexes, kind uint16, section []byte) (itemBytes int) {
 	switch kind {
 	case kindOffsetIndex:
-		x.Offset = section
-		return whole(8)
+		x.Offset, itemBytes = section, 8
 	case kindTimeIndex:
-		x.Time = section
-		return whole(12)
+		x.Time, itemBytes = section, 12
 	case kindProducerSnapshot:
 		x.ProducerSnapshot = section
 	case kindTransactionIndex:
-		x.Transaction = section
-		return whole(34)
+		x.Transaction, itemBytes = section, 34
 	case kindLeaderEpochs:
-		if err := whole(epochBytes); err != nil {
-			return err
-		}
-		x.LeaderEpochs = decodeEpochs(section)
+		x.LeaderEpochs, itemBytes = decode[kafka.EpochStart](section), 12
 	case kindBlockCRCs:
-		if err := whole(4); err != nil {
-			return err
-		}
-		x.BlockCRCs = decodeCRCs(section)
+		x.BlockCRCs, itemBytes = decode[uint32](section), 4
 	}
-	return nil
-}
-
-func encodeEpochs(epochs []kafka.EpochStart) []byte {
-	out := make([]byte, 0, len(epochs)*epochBytes)
-	for _, e := range epochs {
-		out = binary.BigEndian.AppendUint32(out, uint32(e.Epoch))
-		out = binary.BigEndian.AppendUint64(out, uint64(e.StartOffset))
-	}
-	return out
-}
-
-func decodeEpochs(b []byte) []kafka.EpochStart {
-	out := make([]kafka.EpochStart, 0, len(b)/epochBytes)
-	for ; len(b) > 0; b = b[epochBytes:] {
-		out = append(out, kafka.EpochStart{
-			Epoch:       int32(binary.BigEndian.Uint32(b)),
-			StartOffset: int64(binary.BigEndian.Uint64(b[4:])),
-		})
-	}
-	return out
-}
-
-func encodeCRCs(crcs []uint32) []byte {
-	out := make([]byte, 0, len(crcs)*4)
-	for _, c := range crcs {
-		out = binary.BigEndian.AppendUint32(out, c)
-	}
-	return out
-}
-
-func decodeCRCs(b []byte) []uint32 {
-	out := make([]uint32, 0, len(b)/4)
-	for ; len(b) > 0; b = b[4:] {
-		out = append(out, binary.BigEndian.Uint32(b))
-	}
-	return out
+	return max(itemBytes, 1)
 }
 
 // Locate recovers a segment's custom metadata from its object's key, size and footer. s is the result of ParseKey.
@@ -281,10 +226,10 @@ func Locate(prefix string, s *objectstore.SegmentMetadata, objectBytes int64, la
 	if err != nil {
 		return Custom{}, err
 	}
-	if f.tailBytes < FooterBytes || f.tailBytes > min(objectBytes, math.MaxUint32) || f.logBytes != objectBytes-f.tailBytes {
-		return Custom{}, corrupt("the footer describes %d and %d bytes, but the object has %d", f.logBytes, f.tailBytes, objectBytes)
+	if f.TailBytes < FooterBytes || f.TailBytes > min(objectBytes, math.MaxUint32) || f.LogBytes != objectBytes-f.TailBytes {
+		return Custom{}, corrupt("the footer describes %d and %d bytes, but the object has %d", f.LogBytes, f.TailBytes, objectBytes)
 	}
-	c := Custom{TailBytes: uint32(f.tailBytes), SegmentCRC: f.segmentCRC, LastLeaderEpoch: s.LastLeaderEpoch(), Prefix: prefix}
+	c := Custom{TailBytes: uint32(f.TailBytes), SegmentCRC: f.SegmentCRC, LastLeaderEpoch: s.LastLeaderEpoch(), Prefix: prefix}
 	if s.Topic != "" {
 		c.Layout = ByTopicName
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"hash/crc32"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -338,4 +339,16 @@ func FuzzParseKey(f *testing.F) {
 			t.Fatalf("%q is of %+v", key, got)
 		}
 	})
+}
+
+// The tail is encoded from structs, so a change of their fields would change what is stored.
+func TestTailStays(t *testing.T) {
+	x := &objectstore.Indexes{
+		Offset: []byte("8 bytes."), Time: []byte("twelve bytes"), ProducerSnapshot: []byte("producers"), Transaction: make([]byte, 34),
+		LeaderEpochs: []kafka.EpochStart{{Epoch: 2, StartOffset: 3}, {Epoch: 5, StartOffset: 7}}, BlockCRCs: []uint32{11}, SegmentCRC: 13,
+	}
+	tail, err := segmentobject.EncodeTail(uuid.UUID{1, 2, 3}, 17, x)
+	if got, want := crc32.ChecksumIEEE(tail), uint32(0xc9f4c425); got != want || err != nil {
+		t.Errorf("the tail's checksum is %#x (%v), want %#x", got, err, want)
+	}
 }

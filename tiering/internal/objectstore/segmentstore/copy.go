@@ -48,7 +48,7 @@ func (m *Manager) CopyLogSegmentData(ctx context.Context, s *objectstore.Segment
 		return nil, err
 	}
 	key := m.config.Layout.Key(m.config.Prefix, m.config.ClusterID, s)
-	o, custom, blocks, err := m.object(ctx, key, s, d)
+	o, custom, blocks, err := m.object(key, s, d)
 	if err != nil {
 		return nil, fmt.Errorf("copy segment %s: %w", s.ID, err)
 	}
@@ -81,10 +81,8 @@ func (m *Manager) verify(ctx context.Context, s *objectstore.SegmentMetadata, o 
 }
 
 func (m *Manager) verifyOnce(ctx context.Context, s *objectstore.SegmentMetadata, o blob.PutObject) error {
-	r := &rangeReader{m: m, ctx: ctx, key: o.Key, topic: s.Topic, at: o.Bytes - segmentobject.FooterBytes, end: o.Bytes, objectBytes: o.Bytes}
-	defer r.Close()
-	footer := make([]byte, segmentobject.FooterBytes)
-	if _, err := io.ReadFull(r, footer); err != nil {
+	footer, err := m.readEnd(ctx, o.Key, s.Topic, o.Bytes, segmentobject.FooterBytes)
+	if err != nil {
 		return err
 	}
 	want := make([]byte, segmentobject.FooterBytes)
@@ -98,12 +96,16 @@ func (m *Manager) verifyOnce(ctx context.Context, s *objectstore.SegmentMetadata
 }
 
 // object joins log and indexes. It reads the log only if the caller has no block checksums, which it returns as blocks.
-func (m *Manager) object(ctx context.Context, key string, s *objectstore.SegmentMetadata, d *objectstore.SegmentData) (o blob.PutObject, custom []byte, blocks []uint32, err error) {
+func (m *Manager) object(key string, s *objectstore.SegmentMetadata, d *objectstore.SegmentData,
+) (o blob.PutObject, custom []byte, blocks []uint32, err error) {
 	x := d.Indexes
 	if len(x.BlockCRCs) == 0 {
 		var sums storage.Checksummer
-		if err := readLog(ctx, d.Log, s.SizeBytes, &sums); err != nil {
-			return o, nil, nil, err
+		switch n, err := io.CopyBuffer(&sums, io.NewSectionReader(d.Log, 0, s.SizeBytes), make([]byte, 256<<10)); {
+		case err != nil:
+			return o, nil, nil, fmt.Errorf("%w: read the log at %d: %w", objectstore.ErrTransient, n, err)
+		case n < s.SizeBytes:
+			return o, nil, nil, fmt.Errorf("%w: the log ends at %d, want %d bytes", objectstore.ErrCorrupt, n, s.SizeBytes)
 		}
 		x.BlockCRCs, _ = sums.Sums()
 	}
@@ -124,41 +126,13 @@ func (m *Manager) object(ctx context.Context, key string, s *objectstore.Segment
 		CRC32C:   segmentobject.CombineChecksums(x.SegmentCRC, segmentobject.Checksum(tail), int64(len(tail))),
 	}
 	o.Metadata = map[string]string{
-		metaCRC:       checksumText(o.CRC32C),
+		metaCRC:       fmt.Sprintf("%08x", o.CRC32C),
 		metaTopic:     s.Topic,
 		metaPartition: strconv.Itoa(int(s.Partition)),
 		metaOffsets:   fmt.Sprintf("%d-%d", s.BaseOffset, s.EndOffset),
 	}
 	c := segmentobject.Custom{TailBytes: uint32(len(tail)), SegmentCRC: x.SegmentCRC, LastLeaderEpoch: s.LastLeaderEpoch(), Layout: m.config.Layout, Prefix: m.config.Prefix}
 	return o, c.Encode(), x.BlockCRCs, nil
-}
-
-// checksumText formats a checksum for display and for confirm.
-func checksumText(crc uint32) string { return fmt.Sprintf("%08x", crc) }
-
-// readLog writes a whole log to w.
-func readLog(ctx context.Context, log io.ReaderAt, size int64, w io.Writer) error {
-	buf := make([]byte, min(size, 256<<10))
-	for at := int64(0); at < size; {
-		if err := ctx.Err(); err != nil {
-			return fmt.Errorf("%w: %w", objectstore.ErrTransient, err)
-		}
-		n, err := log.ReadAt(buf[:min(int64(len(buf)), size-at)], at)
-		if n == 0 && err == nil {
-			err = io.ErrNoProgress
-		}
-		if n == 0 {
-			if errors.Is(err, io.EOF) {
-				return fmt.Errorf("%w: the log ends at %d, want %d bytes", objectstore.ErrCorrupt, at, size)
-			}
-			return fmt.Errorf("%w: read the log at %d: %w", objectstore.ErrTransient, at, err)
-		}
-		if _, err := w.Write(buf[:n]); err != nil {
-			return err
-		}
-		at += int64(n)
-	}
-	return nil
 }
 
 // put creates an object in one request.
@@ -208,10 +182,7 @@ const uploadRounds = 3
 func (m *Manager) putParts(ctx context.Context, store blob.Multipart, o blob.PutObject, blocks []uint32) error {
 	for round := 1; ; round++ {
 		err := m.putPartsOnce(ctx, store, o, blocks)
-		if err == nil || round == uploadRounds || !errors.Is(err, blob.ErrConflict) {
-			return err
-		}
-		if wait(ctx, round, err) != nil {
+		if round == uploadRounds || !errors.Is(err, blob.ErrConflict) || wait(ctx, round, err) != nil {
 			return err
 		}
 	}
@@ -219,8 +190,7 @@ func (m *Manager) putParts(ctx context.Context, store blob.Multipart, o blob.Put
 
 func (m *Manager) putPartsOnce(ctx context.Context, store blob.Multipart, o blob.PutObject, blocks []uint32) error {
 	var uploadID string
-	err := m.do(ctx, "create_upload", o.Key, 0, func(ctx context.Context) error {
-		var err error
+	err := m.do(ctx, "create_upload", o.Key, 0, func(ctx context.Context) (err error) {
 		uploadID, err = store.CreateUpload(ctx, o)
 		return err
 	})
@@ -343,28 +313,14 @@ type joined struct {
 
 // ReadAt implements io.ReaderAt.
 func (j *joined) ReadAt(p []byte, at int64) (n int, err error) {
-	if at < j.firstBytes {
-		n, err = j.first.ReadAt(p[:min(int64(len(p)), j.firstBytes-at)], at)
-		if at+int64(n) < j.firstBytes {
-			if err == nil && n < len(p) {
-				err = io.ErrNoProgress
-			}
-			if n == len(p) {
-				err = nil
-			}
-			return n, err
+	if inFirst := min(int64(len(p)), j.firstBytes-at); inFirst > 0 {
+		if n, err = j.first.ReadAt(p[:inFirst], at); int64(n) < inFirst {
+			return n, cmp.Or(err, io.ErrNoProgress)
 		}
 	}
 	if n == len(p) {
 		return n, nil
 	}
-	from := at + int64(n) - j.firstBytes
-	if from >= int64(len(j.second)) {
-		return n, io.EOF
-	}
-	n += copy(p[n:], j.second[from:])
-	if n < len(p) {
-		return n, io.EOF
-	}
-	return n, nil
+	more, err := bytes.NewReader(j.second).ReadAt(p[n:], at+int64(n)-j.firstBytes)
+	return n + more, err
 }

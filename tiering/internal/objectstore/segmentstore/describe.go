@@ -13,17 +13,15 @@ import (
 
 // Describe rebuilds the metadata of a segment from its object alone. It makes three small reads.
 func (m *Manager) Describe(ctx context.Context, o objectstore.Object) (*objectstore.SegmentMetadata, *objectstore.Indexes, error) {
-	var footer [segmentobject.FooterBytes]byte
 	if o.SizeBytes < segmentobject.FooterBytes {
 		return nil, nil, fmt.Errorf("%w: the object has only %d bytes", objectstore.ErrCorrupt, o.SizeBytes)
 	}
-	r := &rangeReader{m: m, ctx: ctx, key: o.Key, at: o.SizeBytes - segmentobject.FooterBytes, end: o.SizeBytes, objectBytes: o.SizeBytes}
-	defer r.Close()
-	if _, err := io.ReadFull(r, footer[:]); err != nil {
+	footer, err := m.readEnd(ctx, o.Key, "", o.SizeBytes, segmentobject.FooterBytes)
+	if err != nil {
 		return nil, nil, err
 	}
 	s := *o.Segment
-	custom, err := segmentobject.Locate(o.Prefix, &s, o.SizeBytes, footer)
+	custom, err := segmentobject.Locate(o.Prefix, &s, o.SizeBytes, [segmentobject.FooterBytes]byte(footer))
 	if err != nil {
 		return nil, nil, err
 	}

@@ -28,22 +28,29 @@ func (m *Manager) DeleteLogSegmentData(ctx context.Context, segments []*objectst
 
 // DeleteObjects deletes objects by their keys.
 func (m *Manager) DeleteObjects(ctx context.Context, keys []string) []error {
-	errs := make([]error, len(keys))
-	for begin := 0; begin < len(keys); begin += blob.MaxDelete {
-		end := min(begin+blob.MaxDelete, len(keys))
-		m.deleteBatch(ctx, keys[begin:end], errs[begin:end])
+	var errs []error
+	for batch := range slices.Chunk(keys, blob.MaxDelete) {
+		errs = append(errs, m.deleteBatch(ctx, batch)...)
 	}
 	return objectstore.AnyFailed(errs)
 }
 
 // deleteBatch deletes keys with one request if it can, and otherwise one by one.
-func (m *Manager) deleteBatch(ctx context.Context, keys []string, errs []error) {
+func (m *Manager) deleteBatch(ctx context.Context, keys []string) []error {
+	errs := make([]error, len(keys))
 	store, ok := m.store.(blob.SingleDeleter)
 	var refusal error
 	if !ok || !m.config.DeleteVersions && !m.noBatchDelete.Load() {
-		m.deleteSome(ctx, keys, errs)
+		err := m.step(StepDeleteBegun)
+		if err == nil {
+			errs = m.deleteSome(ctx, keys, 1)
+			err = m.step(StepObjectsDeleted)
+		}
+		if err != nil {
+			return slices.Repeat([]error{err}, len(keys))
+		}
 		if refusal = allOf(errs); !ok || !errors.Is(refusal, blob.ErrUnsupported) {
-			return
+			return errs
 		}
 	}
 	for i, key := range keys {
@@ -56,6 +63,7 @@ func (m *Manager) deleteBatch(ctx context.Context, keys []string, errs []error) 
 	if refusal != nil && errs[0] == nil && m.refusesBatch(ctx, keys[0]) && !m.noBatchDelete.Swap(true) {
 		m.deps.Logger.Warn("the object store lacks batch deletion; objects are deleted one by one", "error", refusal)
 	}
+	return errs
 }
 
 // refusesBatch repeats a refused batch deletion for a key that has been deleted since: the first refusal may have been a passing one.
@@ -85,64 +93,36 @@ func (m *Manager) deleteOne(ctx context.Context, store blob.SingleDeleter, key s
 }
 
 // deleteSome deletes one request's worth of keys, retrying only those that failed.
-func (m *Manager) deleteSome(ctx context.Context, keys []string, errs []error) {
-	fail := func(err error) {
-		for i := range errs {
-			errs[i] = err
+func (m *Manager) deleteSome(ctx context.Context, keys []string, attempt int) []error {
+	errs := make([]error, len(keys))
+	err := m.do(ctx, "delete", keys[0], 0, func(ctx context.Context) error {
+		clear(errs)
+		copy(errs, m.store.Delete(ctx, keys))
+		if slices.ContainsFunc(errs, func(err error) bool { return errors.Is(err, blob.ErrUnanswered) }) {
+			return nil
+		}
+		return allOf(errs)
+	})
+	if err != nil {
+		return slices.Repeat([]error{err}, len(keys))
+	}
+	var again []string
+	var places []int
+	var cause error
+	for i, key := range keys {
+		if errors.Is(errs[i], blob.ErrUnanswered) {
+			errs[i] = m.isDeleted(ctx, key)
+		}
+		if objectstore.MayRetry(errs[i]) {
+			again, places, cause = append(again, key), append(places, i), errs[i]
 		}
 	}
-	if err := m.step(StepDeleteBegun); err != nil {
-		fail(err)
-		return
-	}
-	left := make([]int, len(keys))
-	for i := range left {
-		left[i] = i
-	}
-	for attempt := 1; len(left) > 0; attempt++ {
-		some := make([]string, len(left))
-		for i, k := range left {
-			some[i] = keys[k]
-		}
-		var each []error
-		var unsure []int
-		err := m.do(ctx, "delete", some[0], 0, func(ctx context.Context) error {
-			each, unsure = m.store.Delete(ctx, some), nil
-			for i, err := range each {
-				if errors.Is(err, blob.ErrUnanswered) {
-					each[i], unsure = nil, append(unsure, i)
-				}
-			}
-			return allOf(each)
-		})
-		for _, i := range unsure {
-			each[i] = m.isDeleted(ctx, some[i])
-		}
-		if err != nil {
-			for _, k := range left {
-				errs[k] = err
-			}
-			break
-		}
-		var again []int
-		var cause error
-		for i, k := range left {
-			errs[k] = nil
-			if each != nil {
-				errs[k] = each[i]
-			}
-			if errs[k] != nil && objectstore.MayRetry(errs[k]) {
-				again, cause = append(again, k), errs[k]
-			}
-		}
-		left = again
-		if cause == nil || !m.shouldRetry(ctx, attempt, cause) || wait(ctx, attempt, cause) != nil {
-			break
+	if m.shouldRetry(ctx, attempt, cause) && wait(ctx, attempt, cause) == nil {
+		for i, err := range m.deleteSome(ctx, again, attempt+1) {
+			errs[places[i]] = err
 		}
 	}
-	if err := m.step(StepObjectsDeleted); err != nil {
-		fail(err)
-	}
+	return errs
 }
 
 // isDeleted checks an object that the delete response omitted: a proxy may have responded instead of the store. It returns nil

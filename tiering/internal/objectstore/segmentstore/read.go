@@ -59,11 +59,8 @@ func (m *Manager) FetchIndexes(ctx context.Context, s *objectstore.SegmentMetada
 }
 
 func (m *Manager) fetchTail(ctx context.Context, key string, s *objectstore.SegmentMetadata, c segmentobject.Custom) (*objectstore.Indexes, error) {
-	size := s.SizeBytes + int64(c.TailBytes)
-	r := &rangeReader{m: m, ctx: ctx, key: key, topic: s.Topic, at: s.SizeBytes, end: size, objectBytes: size}
-	defer r.Close()
-	tail := make([]byte, c.TailBytes)
-	if _, err := io.ReadFull(r, tail); err != nil {
+	tail, err := m.readEnd(ctx, key, s.Topic, s.SizeBytes+int64(c.TailBytes), int64(c.TailBytes))
+	if err != nil {
 		return nil, err
 	}
 	x, err := segmentobject.DecodeTail(s.ID, s.SizeBytes, tail)
@@ -74,6 +71,15 @@ func (m *Manager) fetchTail(ctx context.Context, key string, s *objectstore.Segm
 		return nil, &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "get", Key: key, Err: err}
 	}
 	return x, nil
+}
+
+// readEnd reads the last bytes of an object.
+func (m *Manager) readEnd(ctx context.Context, key, topic string, objectBytes, bytes int64) ([]byte, error) {
+	r := &rangeReader{m: m, ctx: ctx, key: key, topic: topic, at: objectBytes - bytes, end: objectBytes, objectBytes: objectBytes}
+	defer r.Close()
+	end := make([]byte, bytes)
+	_, err := io.ReadFull(r, end)
+	return end, err
 }
 
 // rangeReader reads a range of an object with as many requests as it takes.
