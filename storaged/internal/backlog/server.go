@@ -10,15 +10,13 @@ import (
 	"sync"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
 )
@@ -36,16 +34,11 @@ const (
 	generationSize = 100_000
 )
 
-// Tiering reads the remote tier.
-type Tiering interface {
-	Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error)
-}
-
 // Server implements reportv1.BacklogsServer.
 type Server struct {
 	reportv1.UnimplementedBacklogsServer
 	replicas *replicaset.Set
-	tiering  Tiering
+	tiering  replicaset.Tiering
 	buffers  sync.Pool
 
 	mu           sync.Mutex
@@ -62,7 +55,7 @@ type key struct {
 }
 
 // New creates the server of a replica set that has not started yet.
-func New(replicas *replicaset.Set, tiering Tiering) *Server {
+func New(replicas *replicaset.Set, tiering replicaset.Tiering) *Server {
 	s := &Server{replicas: replicas, tiering: tiering, fresh: map[key]count{}}
 	s.buffers.New = func() any { return new([]byte) }
 	replicas.Schedule(generation, func() {
@@ -76,7 +69,7 @@ func New(replicas *replicaset.Set, tiering Tiering) *Server {
 // Measure implements reportv1.BacklogsServer.
 func (s *Server) Measure(ctx context.Context, req *reportv1.MeasureRequest) (*reportv1.MeasureResponse, error) {
 	began, resp := time.Now(), &reportv1.MeasureResponse{}
-	var remote []func() error
+	var remote []func()
 	for _, p := range req.GetPartitions() {
 		out, id := &reportv1.PartitionBacklogs{}, kafka.TopicIDPartition{Partition: p.GetPartition()}
 		resp.Partitions = append(resp.Partitions, out)
@@ -97,18 +90,11 @@ func (s *Server) Measure(ctx context.Context, req *reportv1.MeasureRequest) (*re
 				out.Backlogs[i] = m.from(ctx, offset)
 				continue
 			}
-			remote = append(remote, func() error {
-				out.Backlogs[i] = m.from(ctx, offset)
-				return nil
-			})
+			remote = append(remote, func() { out.Backlogs[i] = m.from(ctx, offset) })
 		}
 	}
-	var readers errgroup.Group
-	readers.SetLimit(remoteReaders)
-	for _, measure := range remote {
-		readers.Go(measure)
-	}
-	return resp, readers.Wait()
+	workers.Each(len(remote), remoteReaders, func(i int) { remote[i]() })
+	return resp, nil
 }
 
 // measurement is one request's work on one partition.

@@ -11,7 +11,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/storaged/internal/catchup"
-	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
 const (
@@ -23,20 +22,6 @@ const (
 	uploadPatience, maxUploadWait = 45 * time.Second, 4 * time.Minute
 	slowUploadBytes               = 8 << 20
 )
-
-// Regroup gives a replica to the right worker after it has begun or ceased to be one that the balancer adds.
-func (s *Set) Regroup(k kafka.TopicIDPartition) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	w := s.placed[k]
-	if s.stopped || w == nil {
-		return
-	}
-	w.mu.Lock()
-	p := w.parts[k]
-	w.mu.Unlock()
-	s.startLocked(p.replica, partition.FetchFrom{Leader: w.leader, LeaderEpoch: p.leaderEpoch})
-}
 
 // copyOf returns nil unless the balancer is adding the replica.
 func (c *Config) copyOf(k kafka.TopicIDPartition) *catchup.Copy { return c.Copies.To(k, c.Self) }
@@ -110,21 +95,12 @@ func (w *worker) has(p *part) bool {
 
 // describeBehindRemote returns nil after any failure. The usual one is a leader that has not learned of its epoch yet.
 func (w *worker) describeBehindRemote(ctx context.Context, p *part, roll bool) *storagev1.TierDescription {
-	c, k := w.config, p.replica.Key()
-	node, err := c.Nodes(w.leader)
-	if err != nil {
-		return nil
-	}
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, w.config.Timeout)
 	defer cancel()
-	resp, err := node.DescribeTier(ctx, &storagev1.DescribeTierRequest{MetadataOffset: c.MetadataOffset(), Partitions: []*storagev1.DescribeTierPartition{{
-		TopicId: k.TopicID[:], Partition: k.Partition, CurrentLeaderEpoch: p.leaderEpoch, WithProducers: true, BehindRemote: true, Roll: roll,
-	}}})
-	if err != nil || len(resp.GetPartitions()) != 1 {
-		return nil
-	}
-	if d := resp.GetPartitions()[0]; errcode.Code(d.GetErrorCode()) == errcode.None && len(d.GetSegments()) > 0 {
-		return d
+	q := p.describeRequest()
+	q.BehindRemote, q.Roll = true, roll
+	if d := w.describe(ctx, q); d != nil && errcode.Code(d[0].GetErrorCode()) == errcode.None && len(d[0].GetSegments()) > 0 {
+		return d[0]
 	}
 	return nil
 }

@@ -12,6 +12,7 @@ package fetcher
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -72,8 +73,7 @@ type Set struct {
 	cancel context.CancelFunc
 	done   sync.WaitGroup
 
-	mu      sync.Mutex
-	stopped bool
+	mu sync.Mutex
 	// fetchers is the current number of workers for each leader.
 	fetchers int
 	workers  map[workerID]*worker
@@ -98,13 +98,13 @@ func New(c Config) *Set {
 func (s *Set) Start(r *replica.Replica, from partition.FetchFrom) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped {
-		return
-	}
 	s.startLocked(r, from)
 }
 
 func (s *Set) startLocked(r *replica.Replica, from partition.FetchFrom) {
+	if s.ctx.Err() != nil {
+		return
+	}
 	s.removeLocked(r.Key())
 	id := workerID{leader: from.Leader, index: spread(r.Key(), s.fetchers), adding: s.config.copyOf(r.Key()) != nil}
 	w := s.workers[id]
@@ -129,35 +129,63 @@ func spread(k kafka.TopicIDPartition, n int) int {
 func (s *Set) Reconfigure(fetchers int) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped || fetchers == s.fetchers {
-		return
-	}
+	before := s.fetchers
 	s.fetchers = fetchers
-	for id, w := range s.workers {
-		for _, p := range w.all() {
-			if id.index != spread(p.replica.Key(), fetchers) {
-				s.startLocked(p.replica, partition.FetchFrom{Leader: id.leader, LeaderEpoch: p.leaderEpoch})
-			}
+	for k := range maps.Clone(s.placed) {
+		if spread(k, before) != spread(k, fetchers) {
+			s.regroupLocked(k)
 		}
 	}
 }
 
-// Touch resends a replica's position after its log start offset has advanced.
-func (s *Set) Touch(k kafka.TopicIDPartition) {
+// Regroup gives a replica to the right worker after it has begun or ceased to be one that the balancer adds.
+func (s *Set) Regroup(k kafka.TopicIDPartition) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	s.regroupLocked(k)
+}
+
+// regroupLocked may read a worker's parts, because only holders of the set's mutex change them.
+func (s *Set) regroupLocked(k kafka.TopicIDPartition) {
 	if w := s.placed[k]; w != nil {
-		w.touch(k)
+		s.startLocked(w.parts[k].replica, partition.FetchFrom{Leader: w.leader, LeaderEpoch: w.parts[k].leaderEpoch})
 	}
 }
 
-// Hurry resends a replica's position at once. It ends the wait of the fetch in flight, which brings the high watermark.
-func (s *Set) Hurry(k kafka.TopicIDPartition) {
+// withPart calls f under the mutex of a replica's worker, if it has one.
+func (s *Set) withPart(k kafka.TopicIDPartition, f func(*worker, *part)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if w := s.placed[k]; w != nil {
-		w.hurry(k)
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		f(w, w.parts[k])
 	}
+}
+
+// Touch resends a replica's position after its log start offset has advanced.
+func (s *Set) Touch(k kafka.TopicIDPartition) { s.withPart(k, (*worker).queue) }
+
+// Hurry resends a replica's position at once. It ends the wait of the fetch in flight, which brings the high watermark.
+func (s *Set) Hurry(k kafka.TopicIDPartition) {
+	s.withPart(k, func(w *worker, p *part) {
+		w.queue(p)
+		if w.lastFailure.Load() == nil { // A worker that backs off from its leader keeps doing so.
+			w.wake()
+		}
+	})
+}
+
+// Failure returns why the last fetch for a replica failed, or "" if it did not.
+func (s *Set) Failure(k kafka.TopicIDPartition) (why string) {
+	s.withPart(k, func(w *worker, p *part) {
+		if text := w.lastFailure.Load(); text != nil {
+			why = *text
+		} else if p.failures > 0 {
+			why = p.lastFailure.Name()
+		}
+	})
+	return why
 }
 
 // Stop stops replicating. A response in flight is still offered to the replica.
@@ -177,8 +205,7 @@ func (s *Set) removeLocked(k kafka.TopicIDPartition) {
 // Close stops all fetchers and waits for them.
 func (s *Set) Close() {
 	s.mu.Lock()
-	s.stopped = true
-	s.mu.Unlock()
 	s.cancel()
+	s.mu.Unlock()
 	s.done.Wait()
 }

@@ -1,6 +1,7 @@
 package fetcher
 
 import (
+	"cmp"
 	"context"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
@@ -37,11 +38,7 @@ func (w *worker) rejoin(ctx context.Context, lost []*part) {
 	}
 	for i, p := range lost {
 		start, end := resp.GetPartitions()[2*i], resp.GetPartitions()[2*i+1]
-		code := errcode.Code(start.GetErrorCode())
-		if code == errcode.None {
-			code = errcode.Code(end.GetErrorCode())
-		}
-		if code != errcode.None {
+		if code := errcode.Code(cmp.Or(start.GetErrorCode(), end.GetErrorCode())); code != errcode.None {
 			w.delay(p, code)
 			continue
 		}

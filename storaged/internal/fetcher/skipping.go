@@ -24,38 +24,48 @@ var ErrNotInTier = errors.New("the remote tier lacks records that a replica has"
 // startLocally restarts replicas at the leader's local log start. The leader supplies all the state they need about the
 // earlier, remote records.
 func (w *worker) startLocally(ctx context.Context, tiered []*part) {
-	c := w.config
-	node, err := c.Nodes(w.leader)
-	if err != nil {
-		w.delayAll(tiered)
-		return
-	}
-	ask := &storagev1.DescribeTierRequest{MetadataOffset: c.MetadataOffset()}
-	for _, p := range tiered {
-		k := p.replica.Key()
-		ask.Partitions = append(ask.Partitions, &storagev1.DescribeTierPartition{
-			TopicId: k.TopicID[:], Partition: k.Partition, CurrentLeaderEpoch: p.leaderEpoch,
-			FromOffset: math.MaxInt64, WithProducers: true,
-		})
-	}
-	resp, err := node.DescribeTier(ctx, ask)
-	if err != nil || len(resp.GetPartitions()) != len(tiered) {
-		w.delayAll(tiered)
-		return
-	}
+	ask := make([]*storagev1.DescribeTierPartition, len(tiered))
 	for i, p := range tiered {
-		d := resp.GetPartitions()[i]
+		ask[i] = p.describeRequest()
+		ask[i].FromOffset = math.MaxInt64
+	}
+	described := w.describe(ctx, ask...)
+	if described == nil {
+		w.delayAll(tiered)
+	}
+	for i, d := range described {
+		p := tiered[i]
 		if code := errcode.Code(d.GetErrorCode()); code != errcode.None {
 			w.delay(p, code)
 			continue
 		}
 		w.whileSkipping(p, func() {
-			if c.BehindRemote() && p.replica.Empty() && w.skipRemote(p, w.describeBehindRemote(w.set.ctx, p, false)) {
+			if w.config.BehindRemote() && p.replica.Empty() && w.skipRemote(p, w.describeBehindRemote(w.set.ctx, p, false)) {
 				return
 			}
 			w.skipDeleted(p, d)
 		})
 	}
+}
+
+func (p *part) describeRequest() *storagev1.DescribeTierPartition {
+	k := p.replica.Key()
+	return &storagev1.DescribeTierPartition{
+		TopicId: k.TopicID[:], Partition: k.Partition, CurrentLeaderEpoch: p.leaderEpoch, WithProducers: true,
+	}
+}
+
+// describe returns the leader's answer for each partition, or nil after any failure.
+func (w *worker) describe(ctx context.Context, partitions ...*storagev1.DescribeTierPartition) []*storagev1.TierDescription {
+	node, err := w.config.Nodes(w.leader)
+	if err != nil {
+		return nil
+	}
+	resp, err := node.DescribeTier(ctx, &storagev1.DescribeTierRequest{MetadataOffset: w.config.MetadataOffset(), Partitions: partitions})
+	if err != nil || len(resp.GetPartitions()) != len(partitions) {
+		return nil
+	}
+	return resp.GetPartitions()
 }
 
 // whileSkipping keeps a replica from fetching while it asks the remote tier, which the worker's other replicas must not wait for.

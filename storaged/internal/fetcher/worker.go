@@ -101,9 +101,6 @@ func (w *worker) remove(k kafka.TopicIDPartition) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p := w.parts[k]
-	if p == nil {
-		return
-	}
 	delete(w.parts, k)
 	p.removed = true
 	if p.sent {
@@ -113,37 +110,6 @@ func (w *worker) remove(k kafka.TopicIDPartition) {
 	if len(w.parts) == 0 || time.Since(w.askedAt) > w.config.MaxWait+overdueTime {
 		w.wake()
 	}
-}
-
-// touch records that a replica's position differs from the one sent to the leader, although nothing was fetched.
-func (w *worker) touch(k kafka.TopicIDPartition) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if p := w.parts[k]; p != nil {
-		w.queue(p)
-	}
-}
-
-// hurry is touch without waiting for the fetch in flight. A worker that backs off from its leader keeps doing so.
-func (w *worker) hurry(k kafka.TopicIDPartition) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if p := w.parts[k]; p != nil {
-		if w.queue(p); w.lastFailure.Load() == nil {
-			w.wake()
-		}
-	}
-}
-
-// all returns the worker's replicas.
-func (w *worker) all() []*part {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	out := make([]*part, 0, len(w.parts))
-	for _, p := range w.parts {
-		out = append(out, p)
-	}
-	return out
 }
 
 // queue adds a partition to the due list. The caller holds mu.

@@ -1,18 +1,19 @@
 package logdir
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/space"
 	"chancery.example/chancery.git/storaged/internal/stall"
@@ -187,12 +188,15 @@ func (d *Dir) Volume() *space.Volume { return d.volume }
 // Watch tracks whether the directory answers.
 func (d *Dir) Watch() *stall.Watch { return d.watch }
 
-// Found is a replica's directory on disk.
-type Found struct {
+// foundIn is a replica's directory on disk.
+type foundIn struct {
 	Replica kafka.TopicPartition
 	// TopicID is zero when the directory does not record one.
 	TopicID uuid.UUID
 	Path    string
+	dir     *Dir
+	// isCopy is set for a future replica whose original is on disk too.
+	isCopy bool
 }
 
 // metadataDir is the metadata log's directory, which a controller may keep beside the partitions.
@@ -200,7 +204,7 @@ const metadataDir = "__cluster_metadata-0"
 
 // listing is the contents of a log directory: replicas, future replicas, strays, and directories awaiting deletion.
 type listing struct {
-	replicas, futures []Found
+	replicas, futures []foundIn
 	strays, deleted   []string
 }
 
@@ -212,47 +216,34 @@ func (d *Dir) list() (out listing, err error) {
 	}
 	for _, e := range entries {
 		name := e.Name()
+		found := func(topic string, partition int32) foundIn {
+			return foundIn{Replica: kafka.TopicPartition{Topic: topic, Partition: partition}, Path: d.file(name), dir: d}
+		}
 		switch {
 		case !e.IsDir() || name == metadataDir:
-			continue
 		case strings.HasSuffix(name, straySuffix):
 			out.strays = append(out.strays, d.file(name))
-			continue
 		case log.IsDeletedDir(name):
 			out.deleted = append(out.deleted, d.file(name))
-			continue
-		}
-		topic, partition, future := log.ParseFutureDirName(name)
-		if !future {
-			var ok bool
-			if topic, partition, ok = log.ParseDirName(name); !ok {
-				continue // something that is not ours, such as lost+found
+		default:
+			if topic, partition, ok := log.ParseFutureDirName(name); ok {
+				out.futures = append(out.futures, found(topic, partition))
+			} else if topic, partition, ok := log.ParseDirName(name); ok { // Others are not ours, such as lost+found.
+				out.replicas = append(out.replicas, found(topic, partition))
 			}
-		}
-		f := Found{Replica: kafka.TopicPartition{Topic: topic, Partition: partition}, Path: d.file(name)}
-		if future {
-			out.futures = append(out.futures, f)
-		} else {
-			out.replicas = append(out.replicas, f)
 		}
 	}
 	return out, errors.Join(readTopicIDs(out.replicas), readTopicIDs(out.futures))
 }
 
 // readTopicIDs fills in the ids, reading several files at a time.
-func readTopicIDs(found []Found) error {
-	var errs [8]error
-	var done sync.WaitGroup
-	for worker := range min(len(errs), len(found)) {
-		done.Go(func() {
-			for i := worker; i < len(found) && errs[worker] == nil; i += len(errs) {
-				var err error
-				if found[i].TopicID, err = log.ReadTopicID(vfs.OS{}, found[i].Path); !errors.Is(err, fs.ErrNotExist) {
-					errs[worker] = err
-				}
-			}
-		})
-	}
-	done.Wait()
-	return errors.Join(errs[:]...)
+func readTopicIDs(found []foundIn) error {
+	errs := make([]error, len(found))
+	workers.Each(len(found), 8, func(i int) {
+		var err error
+		if found[i].TopicID, err = log.ReadTopicID(vfs.OS{}, found[i].Path); !errors.Is(err, fs.ErrNotExist) {
+			errs[i] = err
+		}
+	})
+	return cmp.Or(errs...)
 }

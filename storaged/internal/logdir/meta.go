@@ -1,8 +1,6 @@
 package logdir
 
 import (
-	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,9 +58,8 @@ func InUse(path string) bool {
 
 func parseMeta(data []byte) (meta, error) {
 	values := map[string]string{}
-	lines := bufio.NewScanner(bytes.NewReader(data))
-	for lines.Scan() {
-		line := strings.TrimSpace(lines.Text())
+	for line := range strings.Lines(string(data)) {
+		line = strings.TrimSpace(line)
 		if line == "" || line[0] == '#' || line[0] == '!' {
 			continue
 		}
@@ -70,9 +67,6 @@ func parseMeta(data []byte) (meta, error) {
 		values[strings.TrimSpace(key)] = strings.TrimSpace(value)
 	}
 	var m meta
-	if err := lines.Err(); err != nil {
-		return m, err
-	}
 	if values["version"] == "" || textsum.Check(data) != nil {
 		return m, errDamaged
 	}

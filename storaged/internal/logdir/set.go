@@ -35,13 +35,6 @@ type Set struct {
 	preferred map[kafka.TopicPartition]*Dir
 }
 
-type foundIn struct {
-	Found
-	dir *Dir
-	// isCopy is set for a future replica whose original is on disk too.
-	isCopy bool
-}
-
 // Open locks and reads the directories. An unusable one is marked offline. It fails if none is left, or if one belongs to
 // another node, cluster or process. Those among the paths that are hung are offline without being touched.
 func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger, hung ...string) (*Set, error) {
@@ -71,11 +64,10 @@ func Open(paths []string, nodeID int32, clusterID string, logger *slog.Logger, h
 		if identity := (*identityError)(nil); errors.As(err, &identity) {
 			return nil, errors.Join(err, s.Close())
 		}
-		if err != nil {
-			s.fail(d, err)
-			continue
+		if err == nil {
+			err = s.find(d)
 		}
-		if err := s.find(d); err != nil {
+		if err != nil {
 			s.fail(d, err)
 		}
 	}
@@ -114,7 +106,7 @@ func (s *Set) find(d *Dir) error {
 			list.deleted = append(list.deleted, f.Path)
 			continue
 		}
-		s.futures[f.Replica] = foundIn{Found: f, dir: d}
+		s.futures[f.Replica] = f
 	}
 	for _, path := range list.strays {
 		s.strays = append(s.strays, earlierStray(d, path))
@@ -129,10 +121,10 @@ func (s *Set) find(d *Dir) error {
 	}
 	for _, f := range list.replicas {
 		if _, ok := s.found[f.Replica]; ok {
-			s.twins[f.Replica] = append(s.twins[f.Replica], foundIn{Found: f, dir: d})
+			s.twins[f.Replica] = append(s.twins[f.Replica], f)
 			continue
 		}
-		s.found[f.Replica] = foundIn{Found: f, dir: d}
+		s.found[f.Replica] = f
 		d.replicas.Add(1)
 	}
 	return nil

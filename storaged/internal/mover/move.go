@@ -4,12 +4,14 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/storaged/internal/catchup"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
@@ -28,18 +30,6 @@ const (
 	pollInterval = 100 * time.Millisecond
 )
 
-// stage tracks the controller's approval of a move.
-type stage int8
-
-const (
-	// stageCopying has not asked yet: the copy has not caught up.
-	stageCopying stage = iota
-	// stageAsking has asked the controller for approval.
-	stageAsking
-	// stageAgreed may take the replica's place as soon as it has caught up again.
-	stageAgreed
-)
-
 // move is one replica's move.
 type move struct {
 	set      *Set
@@ -50,33 +40,28 @@ type move struct {
 	// unflushed is how many bytes were copied since the last flush.
 	unflushed int
 
-	// The set's mutex guards the fields below.
-	stage stage
-	// woken means that something happened during the turn that is in progress.
-	queued, running, woken, cancelled, finished bool
-	// gone, if set, is closed when the move is over.
-	gone chan struct{}
+	// asked means that the copy has caught up once, and the controller was asked for its approval. Once that has agreed, the copy may
+	// take the replica's place as soon as it has caught up again.
+	asked             bool
+	agreed, cancelled atomic.Bool
+	// wake ends the pause between two turns; gone is closed when the move is over.
+	wake, gone chan struct{}
 }
 
 // next is what follows a turn: another turn, immediately or after a pause, or the end of the move.
 type next struct {
-	again, over bool
-	pause       time.Duration
+	over  bool
+	pause time.Duration
 }
 
 // errSource means that the source log could not be read: the fault is in its directory, not the copy's.
 var errSource = errors.New("the source log cannot be read")
 
 // turn does one step of a move.
-func (m *move) turn(cancelled bool) next {
-	if cancelled {
-		m.abort()
-		return next{over: true}
-	}
+func (m *move) turn() next {
 	source := m.replica.Log()
-	if source == nil || m.replica.View().Failed {
-		m.abort()
-		return next{over: true}
+	if m.cancelled.Load() || source == nil || m.replica.View().Failed {
+		return m.abort()
 	}
 	// Only its first role tells a replica whether it is a mirror.
 	if m.to.Volume().Level() > space.Normal || m.replica.View().LeaderEpoch < 0 {
@@ -101,36 +86,26 @@ func (m *move) turn(cancelled bool) next {
 		return m.failed(err)
 	}
 	if n >= chunkBytes/2 && m.future.LogEndOffset() < source.LogEndOffset() {
-		return next{again: true}
+		return next{}
 	}
-	switch m.currentStage() {
-	case stageCopying:
-		m.ask()
-		return next{pause: pollInterval}
-	case stageAsking:
-		return next{pause: pollInterval}
-	case stageAgreed:
+	if m.agreed.Load() {
+		return m.finish()
 	}
-	return m.finish()
+	if !m.asked {
+		m.asked = true
+		// The source log keeps serving until the controller has assigned the replica to the new directory.
+		m.set.config.Assign(m.replica.Key(), m.to.ID(), func() {
+			m.agreed.Store(true)
+			lifecycle.Wake(m.wake)
+		})
+	}
+	return next{pause: pollInterval}
 }
 
-func (m *move) currentStage() stage {
-	m.set.mu.Lock()
-	defer m.set.mu.Unlock()
-	return m.stage
-}
-
-// ask asks the controller to assign the replica to the new directory. The source log keeps serving until then.
-func (m *move) ask() {
-	m.set.mu.Lock()
-	m.stage = stageAsking
-	m.set.mu.Unlock()
-	m.set.config.Assign(m.replica.Key(), m.to.ID(), func() {
-		m.set.mu.Lock()
-		defer m.set.mu.Unlock()
-		m.stage = stageAgreed
-		m.set.enqueueLocked(m)
-	})
+// cancel has the next turn abort the move.
+func (m *move) cancel() {
+	m.cancelled.Store(true)
+	lifecycle.Wake(m.wake)
 }
 
 // failed ends a move whose directory has failed. One that has met a damaged segment waits for its repair.
@@ -145,12 +120,11 @@ func (m *move) failed(err error) next {
 	case code != errcode.CorruptMessage && code != errcode.InvalidRecord: // Those are about the source's bytes.
 		m.set.config.DirFailed(m.to, err)
 	}
-	m.abort()
-	return next{over: true}
+	return m.abort()
 }
 
 // abort removes the copy and reverts the assignment sent to the controller, whether by this move or by one before a restart.
-func (m *move) abort() {
+func (m *move) abort() next {
 	if source := m.replica.Log(); source != nil {
 		source.ReleaseCopier(catchup.OtherDirectory)
 	}
@@ -159,6 +133,7 @@ func (m *move) abort() {
 	}
 	m.set.config.Assign(m.replica.Key(), m.from.ID(), func() {})
 	m.set.config.Logger.Info("replica move aborted", "partition", m.replica.String(), "to", m.to.Path())
+	return next{over: true}
 }
 
 // dropMirroredTail drops what a mirror has cut since it was copied; after a restart that may be all. Its leader epochs would not show
@@ -308,10 +283,9 @@ func (m *move) finish() next {
 	case !swapped && err != nil:
 		return m.failed(err)
 	case !swapped && m.replica.View().Failed:
-		m.abort()
-		return next{over: true}
+		return m.abort()
 	case !swapped:
-		return next{again: true}
+		return next{}
 	}
 	if err != nil {
 		m.set.config.DirFailed(m.to, err)

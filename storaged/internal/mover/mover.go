@@ -1,10 +1,13 @@
 package mover
 
 import (
+	"context"
 	"fmt"
 	"log/slog"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -49,34 +52,31 @@ type OpenAs struct {
 // Set manages a node's moves. It is safe for concurrent use.
 type Set struct {
 	config Config
-	done   sync.WaitGroup
+	// ctx ends with Close, under mu.
+	ctx  context.Context
+	stop context.CancelFunc
+	done sync.WaitGroup
+	// turns has a slot for each thread, and gives them out in the order of asking.
+	turns *semaphore.Weighted
 
 	mu    sync.Mutex
 	moves map[kafka.TopicIDPartition]*move
-	// queue holds the runnable moves, in turn order.
-	queue   []*move
-	running int
-	stopped bool
 }
 
 // New creates an empty set.
 func New(c Config) *Set {
-	return &Set{config: c, moves: map[kafka.TopicIDPartition]*move{}}
+	s := &Set{config: c, turns: semaphore.NewWeighted(int64(max(1, c.Threads))), moves: map[kafka.TopicIDPartition]*move{}}
+	s.ctx, s.stop = context.WithCancel(context.Background())
+	return s
 }
 
 // Begin starts moving a replica to a directory, or resumes the future replica with the given name. It does nothing if that
 // move is already running.
 func (s *Set) Begin(r *replica.Replica, to *logdir.Dir, name string) error {
-	s.mu.Lock()
-	old := s.moves[r.Key()]
-	if s.stopped || old != nil && old.to == to {
-		s.mu.Unlock()
+	if old := s.lookup(r.Key()); s.ctx.Err() != nil || old != nil && old.to == to {
 		return nil
 	}
-	s.mu.Unlock()
-	if old != nil {
-		s.Cancel(r.Key())
-	}
+	s.Cancel(r.Key())
 	source := r.Log()
 	if name == "" {
 		name, _ = log.FutureDirName(r.Topic(), r.Key().Partition)
@@ -87,93 +87,56 @@ func (s *Set) Begin(r *replica.Replica, to *logdir.Dir, name string) error {
 		return fmt.Errorf("open the copy of %s in %s: %w", r, to.Path(), err)
 	}
 	m := &move{set: s, replica: r, from: r.Dir(), to: to, name: name, future: future}
+	m.wake, m.gone = make(chan struct{}, 1), make(chan struct{})
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.stopped || s.moves[r.Key()] != nil {
+	if s.ctx.Err() != nil || s.moves[r.Key()] != nil {
 		future.Abandon()
 		return nil
 	}
 	s.moves[r.Key()] = m
 	s.config.Logger.Info("replica move started", "partition", r.String(), "from", m.from.Path(), "to", to.Path())
-	s.enqueueLocked(m)
+	s.done.Go(func() { s.run(m) })
 	return nil
 }
 
-// enqueueLocked schedules a turn for a move, after any that is running. The caller holds mu.
-func (s *Set) enqueueLocked(m *move) {
-	if s.stopped || m.queued || m.finished {
-		return
-	}
-	if m.running {
-		m.woken = true
-		return
-	}
-	m.queued = true
-	s.queue = append(s.queue, m)
-	if s.running < max(1, s.config.Threads) {
-		s.running++
-		s.done.Go(s.work)
-	}
-}
-
-func (s *Set) enqueue(m *move) {
+func (s *Set) lookup(k kafka.TopicIDPartition) *move {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.enqueueLocked(m)
+	return s.moves[k]
 }
 
-// work runs turns until there is nothing left to do.
-func (s *Set) work() {
-	for {
+// run gives a move its turns until it is over, or the set is closed.
+func (s *Set) run(m *move) {
+	defer func() {
 		s.mu.Lock()
-		if len(s.queue) == 0 || s.stopped {
-			s.running--
-			s.mu.Unlock()
+		defer s.mu.Unlock()
+		delete(s.moves, m.replica.Key())
+		close(m.gone)
+	}()
+	for s.turns.Acquire(s.ctx, 1) == nil {
+		next := m.turn()
+		s.turns.Release(1)
+		if next.over {
 			return
 		}
-		m := s.queue[0]
-		s.queue = s.queue[1:]
-		m.queued, m.woken, m.running = false, false, true
-		cancelled := m.cancelled
-		s.mu.Unlock()
-		next := m.turn(cancelled)
-		s.mu.Lock()
-		m.running = false
-		switch {
-		case next.over:
-			m.finished = true
-			if s.moves[m.replica.Key()] == m {
-				delete(s.moves, m.replica.Key())
-			}
-			if m.gone != nil {
-				close(m.gone)
-			}
-		case next.again || m.woken:
-			s.enqueueLocked(m)
-		default:
-			time.AfterFunc(next.pause, func() { s.enqueue(m) })
+		select {
+		case <-time.After(next.pause):
+		case <-m.wake:
+		case <-s.ctx.Done():
 		}
-		s.mu.Unlock()
+	}
+	if err := m.future.Close(); err != nil {
+		s.config.DirFailed(m.to, err)
 	}
 }
 
-// Cancel aborts a replica's move, waits until its copy is deleted, and reports whether there was one.
-func (s *Set) Cancel(k kafka.TopicIDPartition) bool {
-	s.mu.Lock()
-	m := s.moves[k]
-	if m == nil || s.stopped {
-		s.mu.Unlock()
-		return false
+// Cancel aborts a replica's move, if it has one, and waits until its copy is deleted.
+func (s *Set) Cancel(k kafka.TopicIDPartition) {
+	if m := s.lookup(k); m != nil {
+		m.cancel()
+		<-m.gone
 	}
-	m.cancelled = true
-	if m.gone == nil {
-		m.gone = make(chan struct{})
-	}
-	gone := m.gone
-	s.enqueueLocked(m)
-	s.mu.Unlock()
-	<-gone
-	return true
 }
 
 // DirFailed aborts the moves from and to a failed directory, without waiting.
@@ -182,8 +145,7 @@ func (s *Set) DirFailed(d *logdir.Dir) {
 	defer s.mu.Unlock()
 	for _, m := range s.moves {
 		if m.from == d || m.to == d {
-			m.cancelled = true
-			s.enqueueLocked(m)
+			m.cancel()
 		}
 	}
 }
@@ -209,9 +171,7 @@ func (s *Set) Copies() []Copy {
 
 // To returns a replica's destination, or nil if it is not moving.
 func (s *Set) To(k kafka.TopicIDPartition) *logdir.Dir {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if m := s.moves[k]; m != nil && !m.cancelled {
+	if m := s.lookup(k); m != nil && !m.cancelled.Load() {
 		return m.to
 	}
 	return nil
@@ -220,21 +180,7 @@ func (s *Set) To(k kafka.TopicIDPartition) *logdir.Dir {
 // Close stops all moves and closes their copies; the next start resumes them.
 func (s *Set) Close() {
 	s.mu.Lock()
-	s.stopped = true
+	s.stop()
 	s.mu.Unlock()
 	s.done.Wait()
-	s.mu.Lock()
-	left := s.moves
-	s.moves = map[kafka.TopicIDPartition]*move{}
-	for _, m := range left {
-		if m.gone != nil {
-			close(m.gone)
-		}
-	}
-	s.mu.Unlock()
-	for _, m := range left {
-		if err := m.future.Close(); err != nil {
-			s.config.DirFailed(m.to, err)
-		}
-	}
 }

@@ -102,36 +102,23 @@ func (n *Node) describeLoggers(req *kmsg.DescribeConfigsRequest, names []string)
 	return []kmsg.DescribeConfigsResponseResourceConfig{c}
 }
 
+// levelNames are Kafka's names of the levels, which in slog are levelStep apart, from lowestLevel on.
+var levelNames = []string{"TRACE", "DEBUG", "INFO", "WARN", "ERROR"}
+
+const levelStep, lowestLevel = 4, slog.LevelDebug - 4
+
 // levelName returns Kafka's name for a level.
 func levelName(l slog.Level) string {
-	switch {
-	case l < slog.LevelDebug:
-		return "TRACE"
-	case l < slog.LevelInfo:
-		return "DEBUG"
-	case l < slog.LevelWarn:
-		return "INFO"
-	case l < slog.LevelError:
-		return "WARN"
-	}
-	return "ERROR"
+	return levelNames[(min(max(l, lowestLevel), slog.LevelError)-lowestLevel)/levelStep]
 }
 
 // levelOf parses a Kafka level name.
 func levelOf(name string) (slog.Level, bool) {
-	switch strings.ToUpper(name) {
-	case "TRACE":
-		return slog.LevelDebug - 4, true
-	case "DEBUG":
-		return slog.LevelDebug, true
-	case "INFO":
-		return slog.LevelInfo, true
-	case "WARN":
-		return slog.LevelWarn, true
-	case "ERROR", "FATAL":
+	if strings.EqualFold(name, "FATAL") {
 		return slog.LevelError, true
 	}
-	return 0, false
+	i := slices.Index(levelNames, strings.ToUpper(name))
+	return lowestLevel + slog.Level(i)*levelStep, i >= 0
 }
 
 func (n *Node) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) *kmsg.IncrementalAlterConfigsResponse {

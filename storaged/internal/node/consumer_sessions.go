@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/fairshare"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -197,9 +198,6 @@ func (e *watchedPartition) Woken(soft bool) {
 	}
 	x.mu.Unlock()
 	if !soft {
-		select {
-		case x.wake <- struct{}{}:
-		default: // already signaled
-		}
+		lifecycle.Wake(x.wake)
 	}
 }

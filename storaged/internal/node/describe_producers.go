@@ -13,8 +13,7 @@ import (
 func (n *Node) describeProducers(req *kmsg.DescribeProducersRequest, room *api.Room) *kmsg.DescribeProducersResponse {
 	resp := kmsg.NewPtrDescribeProducersResponse()
 	for _, t := range req.Topics {
-		out := kmsg.NewDescribeProducersResponseTopic()
-		out.Topic = t.Topic
+		out := kmsg.DescribeProducersResponseTopic{Topic: t.Topic}
 		for _, id := range t.Partitions {
 			p := n.describePartitionProducers(t.Topic, id)
 			if !room.Take(&p) {
@@ -28,12 +27,14 @@ func (n *Node) describeProducers(req *kmsg.DescribeProducersRequest, room *api.R
 }
 
 func (n *Node) describePartitionProducers(topic string, id int32) kmsg.DescribeProducersResponseTopicPartition {
-	out := kmsg.NewDescribeProducersResponseTopicPartition()
-	out.Partition = id
-	r, code := n.leaderByName(topic, id)
+	out := kmsg.DescribeProducersResponseTopicPartition{Partition: id}
+	var r *replica.Replica
+	code := errcode.UnknownTopicOrPartition
+	if t := n.replicas.Applied().TopicByName(topic); t != nil {
+		r, code = n.leader(t.ID[:], id)
+	}
 	if code != errcode.None {
-		text := code.Message()
-		out.ErrorCode, out.ErrorMessage = int16(code), &text
+		out.ErrorCode, out.ErrorMessage = int16(code), new(code.Message())
 		return out
 	}
 	for _, p := range r.Producers() {
@@ -44,12 +45,4 @@ func (n *Node) describePartitionProducers(topic string, id int32) kmsg.DescribeP
 		out.ActiveProducers = append(out.ActiveProducers, a)
 	}
 	return out
-}
-
-func (n *Node) leaderByName(topic string, id int32) (*replica.Replica, errcode.Code) {
-	t := n.replicas.Applied().TopicByName(topic)
-	if t == nil {
-		return nil, errcode.UnknownTopicOrPartition
-	}
-	return n.leader(t.ID[:], id)
 }

@@ -21,12 +21,8 @@ func timeoutOf(ms int32) time.Duration {
 
 // stale reports whether an error may be due to this node's image lagging the sender's.
 func stale(code errcode.Code) bool {
-	switch code {
-	case errcode.UnknownTopicId, errcode.UnknownTopicOrPartition, errcode.NotLeaderOrFollower, errcode.UnknownLeaderEpoch:
-		return true
-	default:
-		return false
-	}
+	return code == errcode.UnknownTopicId || code == errcode.UnknownTopicOrPartition ||
+		code == errcode.NotLeaderOrFollower || code == errcode.UnknownLeaderEpoch
 }
 
 // ask runs a lookup. If the result may be due to this node's image lagging the sender's, it retries once after catching up.
@@ -58,17 +54,12 @@ func (n *Node) ListOffsets(ctx context.Context, req *storagev1.ListOffsetsReques
 }
 
 func (n *Node) findOffset(req *storagev1.ListOffsetsRequest, q *storagev1.ListOffsetsPartition) replica.Offset {
-	refusal := replica.Offset{Code: errcode.UnknownTopicId, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
-	k, ok := keyOf(q.GetTopicId(), q.GetPartition())
-	if !ok {
-		return refusal
-	}
+	refusal := replica.Offset{Code: errcode.NotLeaderOrFollower, Timestamp: -1, Offset: -1, LeaderEpoch: -1}
 	// A coordinator can rely on the log end offset only once the node has seen the coordinator's epoch.
 	if q.GetLogEnd() && n.AppliedOffset() < req.GetMetadataOffset() {
-		refusal.Code = errcode.NotLeaderOrFollower
 		return refusal
 	}
-	r, code, _ := n.find(k)
+	r, code, _ := n.find(keyOf(q.GetTopicId(), q.GetPartition()))
 	if r == nil {
 		refusal.Code = code
 		return refusal
@@ -103,20 +94,13 @@ func (n *Node) epochEnd(q *storagev1.OffsetForLeaderEpochPartition, out *storage
 	return code
 }
 
-// deletion is a partition of DeleteRecords in progress.
-type deletion struct {
-	replica *replica.Replica
-	result  chan replica.Deleted
-	out     *storagev1.DeleteRecordsPartitionResult
-}
-
 // DeleteRecords implements storage.Node.
 func (n *Node) DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRequest) (*storagev1.DeleteRecordsResponse, error) {
 	resp := &storagev1.DeleteRecordsResponse{}
 	timeout := timeoutOf(req.GetTimeoutMs())
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	var under []deletion
+	var waits []func()
 	for _, q := range req.GetPartitions() {
 		out := &storagev1.DeleteRecordsPartitionResult{TopicId: q.GetTopicId(), Partition: q.GetPartition(), LowWatermark: -1}
 		resp.Partitions = append(resp.Partitions, out)
@@ -130,36 +114,29 @@ func (n *Node) DeleteRecords(ctx context.Context, req *storagev1.DeleteRecordsRe
 		if out.ErrorCode != 0 {
 			continue
 		}
-		d := deletion{replica: r, result: make(chan replica.Deleted, 1), out: out}
-		r.DeleteRecords(q.GetOffset(), req.GetPruneShard(), d.result)
-		under = append(under, d)
+		result := make(chan replica.Deleted, 1)
+		r.DeleteRecords(q.GetOffset(), req.GetPruneShard(), result)
+		waits = append(waits, func() {
+			select {
+			case got := <-result:
+				out.ErrorCode, out.LowWatermark = int32(got.Code), got.LowWatermark
+			case <-ctx.Done():
+				r.ForgetDelete(result)
+				out.ErrorCode = int32(errcode.RequestTimedOut)
+			}
+		})
 	}
-	for _, d := range under {
-		d.await(ctx)
+	for _, wait := range waits {
+		wait()
 	}
 	return resp, nil
 }
 
 // leader looks up a leader replica.
 func (n *Node) leader(topicID []byte, partition int32) (*replica.Replica, errcode.Code) {
-	k, ok := keyOf(topicID, partition)
-	if !ok {
-		return nil, errcode.UnknownTopicId
-	}
-	r, code, _ := n.find(k)
+	r, code, _ := n.find(keyOf(topicID, partition))
 	if r == nil {
 		return nil, code
 	}
 	return r, r.View().Check(-1, true)
-}
-
-func (d *deletion) await(ctx context.Context) {
-	var got replica.Deleted
-	select {
-	case got = <-d.result:
-	case <-ctx.Done():
-		d.replica.ForgetDelete(d.result)
-		got = replica.Deleted{Code: errcode.RequestTimedOut, LowWatermark: -1}
-	}
-	d.out.ErrorCode, d.out.LowWatermark = int32(got.Code), got.LowWatermark
 }

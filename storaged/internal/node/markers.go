@@ -25,34 +25,28 @@ func (n *Node) writeTxnMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersReq
 	var written sync.WaitGroup
 	for i := range req.Markers {
 		m, out := &req.Markers[i], &resp.Markers[i]
-		out.Default()
 		out.ProducerID = m.ProducerID
 		var parts []storage.PartitionAppend
 		var places []*int16
 		for _, t := range m.Topics {
-			topic := kmsg.NewWriteTxnMarkersResponseMarkerTopic()
-			topic.Topic = t.Topic
+			topic := kmsg.WriteTxnMarkersResponseMarkerTopic{Topic: t.Topic}
 			topic.Partitions = make([]kmsg.WriteTxnMarkersResponseMarkerTopicPartition, len(t.Partitions))
 			known := n.replicas.Applied().TopicByName(t.Topic)
 			for j, p := range t.Partitions {
 				place := &topic.Partitions[j]
-				place.Default()
 				place.Partition = p
-				if known == nil || n.replicas.Lookup(kafka.TopicIDPartition{TopicID: known.ID, Partition: p}) == nil {
-					place.ErrorCode = int16(errcode.UnknownTopicOrPartition)
-					continue
-				}
 				switch {
+				case known == nil || n.replicas.Lookup(kafka.TopicIDPartition{TopicID: known.ID, Partition: p}) == nil:
+					place.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 				case m.ProducerID < 0 || m.ProducerEpoch == recordbatch.NoProducerEpoch:
 					// The id is invalid. Apache Kafka fails to build a batch with it and returns only this generic error.
 					place.ErrorCode = int16(errcode.UnknownServerError)
-					continue
 				case m.ProducerEpoch < 0:
 					place.ErrorCode = int16(errcode.InvalidProducerEpoch)
-					continue
+				default:
+					parts = append(parts, storage.PartitionAppend{TopicID: known.ID, Partition: p})
+					places = append(places, &place.ErrorCode)
 				}
-				parts = append(parts, storage.PartitionAppend{TopicID: known.ID, Partition: p})
-				places = append(places, &place.ErrorCode)
 			}
 			out.Topics = append(out.Topics, topic)
 		}

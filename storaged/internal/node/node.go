@@ -129,7 +129,8 @@ func (n *Node) await(ctx context.Context, offset int64, timeout time.Duration) b
 	return false
 }
 
-func keyOf(topicID []byte, partition int32) (kafka.TopicIDPartition, bool) {
-	id, ok := uuid.FromBytes(topicID)
-	return kafka.TopicIDPartition{TopicID: id, Partition: partition}, ok
+// keyOf turns a malformed topic id into the zero id, which no topic has.
+func keyOf(topicID []byte, partition int32) kafka.TopicIDPartition {
+	id, _ := uuid.FromBytes(topicID)
+	return kafka.TopicIDPartition{TopicID: id, Partition: partition}
 }

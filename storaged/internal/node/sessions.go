@@ -9,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -87,8 +88,7 @@ func (s *sessions) take(n *Node, req *storage.FetchRequest, now time.Time) (*ses
 		return x, nil
 	}
 	if x != nil {
-		close(x.over)
-		go x.drop()
+		s.discard(id)
 	}
 	x = &session{
 		node: n, replicaEpoch: req.ReplicaEpoch, used: now, turn: make(chan struct{}, 1), over: make(chan struct{}),
@@ -107,9 +107,7 @@ func (s *sessions) abandon(req *storage.FetchRequest, x *session) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if id := (sessionID{req.ReplicaID, req.Session.ID}); s.byID[id] == x {
-		delete(s.byID, id)
-		close(x.over)
-		go x.drop()
+		s.discard(id)
 	}
 }
 
@@ -120,11 +118,16 @@ func (s *sessions) expire() {
 	defer s.mu.Unlock()
 	for id, x := range s.byID {
 		if now.Sub(x.used) >= sessionIdle {
-			delete(s.byID, id)
-			close(x.over)
-			go x.drop()
+			s.discard(id)
 		}
 	}
+}
+
+// discard needs the mutex.
+func (s *sessions) discard(id sessionID) {
+	close(s.byID[id].over)
+	go s.byID[id].drop()
+	delete(s.byID, id)
 }
 
 // drop cancels the session's registrations, after any in-flight fetch.
@@ -147,10 +150,7 @@ func (e *sessionEntry) forget() {
 // Woken implements replica.Listener.
 func (e *sessionEntry) Woken(soft bool) {
 	if e.queue(); !soft || e.hasConsumers.Load() {
-		select {
-		case e.session.wake <- struct{}{}:
-		default: // already signaled
-		}
+		lifecycle.Wake(e.session.wake)
 	}
 }
 
@@ -191,8 +191,7 @@ func (n *Node) fetchInSession(ctx context.Context, req *storage.FetchRequest, at
 
 // update applies the follower's request to the session.
 func (x *session) update(ctx context.Context, req *storage.FetchRequest, maxWait time.Duration) {
-	for _, k := range req.Session.Forgotten {
-		key := k
+	for _, key := range req.Session.Forgotten {
 		if e := x.entries[key]; e != nil {
 			e.forget()
 			delete(x.entries, key)

@@ -68,15 +68,12 @@ func (o *Outbox) assignReplicas(ctx context.Context, batch map[kafka.TopicIDPart
 	if err != nil {
 		return err
 	}
-	if r.ErrorCode != 0 {
-		return errcode.Code(r.ErrorCode).Err()
-	}
 	return assignmentErrors(r)
 }
 
 // assignmentErrors returns the rejections, except those of replicas that have left this node.
 func assignmentErrors(r *kmsg.AssignReplicasToDirsResponse) error {
-	var errs []error
+	errs := []error{errcode.Code(r.ErrorCode).Err()}
 	for _, d := range r.Directories {
 		for _, t := range d.Topics {
 			for _, p := range t.Partitions {

@@ -41,7 +41,10 @@ func (o *Outbox) sendProposals(ctx context.Context, batch map[Leader]*partition.
 		}
 		req.Topics[at].Partitions = append(req.Topics[at].Partitions, alterRequest(k.Partition, p))
 	}
-	answers, err := o.alterPartition(ctx, req)
+	resp, err := request[*kmsg.AlterPartitionResponse](ctx, o, req)
+	if err == nil {
+		err = errcode.Code(resp.ErrorCode).Err()
+	}
 	if err != nil {
 		// The replicas propose again; returning the error makes that wait for a back-off.
 		o.config.Logger.Warn("cannot change in-sync replicas", "partitions", len(batch), "error", err)
@@ -53,6 +56,12 @@ func (o *Outbox) sendProposals(ctx context.Context, batch map[Leader]*partition.
 			r.AlterFailed(p, code)
 		}
 		return err
+	}
+	answers := map[kafka.TopicIDPartition]kmsg.AlterPartitionResponseTopicPartition{}
+	for _, t := range resp.Topics {
+		for _, p := range t.Partitions {
+			answers[kafka.TopicIDPartition{TopicID: t.TopidID, Partition: p.Partition}] = p
+		}
 	}
 	for k, r := range byKey {
 		a, ok := answers[k]
@@ -71,27 +80,8 @@ func (o *Outbox) sendProposals(ctx context.Context, batch map[Leader]*partition.
 func alterRequest(id int32, p *partition.AlterPartition) kmsg.AlterPartitionRequestTopicPartition {
 	out := kmsg.AlterPartitionRequestTopicPartition{Partition: id, LeaderEpoch: p.LeaderEpoch, PartitionEpoch: p.PartitionEpoch}
 	for _, m := range p.ISR {
-		e := kmsg.NewAlterPartitionRequestTopicPartitionNewEpochISR()
-		e.BrokerID, e.BrokerEpoch = m.ID, m.BrokerEpoch
+		e := kmsg.AlterPartitionRequestTopicPartitionNewEpochISR{BrokerID: m.ID, BrokerEpoch: m.BrokerEpoch}
 		out.NewEpochISR = append(out.NewEpochISR, e)
 	}
 	return out
-}
-
-func (o *Outbox) alterPartition(ctx context.Context, req *kmsg.AlterPartitionRequest) (map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition, error) {
-	r, err := request[*kmsg.AlterPartitionResponse](ctx, o, req)
-	if err != nil {
-		return nil, err
-	}
-	if r.ErrorCode != 0 {
-		return nil, errcode.Code(r.ErrorCode).Err()
-	}
-	out := map[kafka.TopicIDPartition]*kmsg.AlterPartitionResponseTopicPartition{}
-	for i := range r.Topics {
-		t := &r.Topics[i]
-		for j := range t.Partitions {
-			out[kafka.TopicIDPartition{TopicID: t.TopidID, Partition: t.Partitions[j].Partition}] = &t.Partitions[j]
-		}
-	}
-	return out, nil
 }

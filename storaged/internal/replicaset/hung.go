@@ -1,6 +1,7 @@
 package replicaset
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -27,7 +28,7 @@ var errHung = errors.New("the log directory hangs")
 
 // watchdog is the state of the goroutines that watch the directories. They outlive the tasks, because Stop relies on them.
 type watchdog struct {
-	stop    chan struct{}
+	stop    context.CancelFunc
 	ticking sync.WaitGroup
 	// probed has a channel for each directory, which is closed when its last probe has returned.
 	probed map[*logdir.Dir]chan struct{}
@@ -45,10 +46,11 @@ func (s *Set) ioTimeout() time.Duration { return s.Config().Duration("log.dir.io
 
 func (s *Set) startWatchdog() {
 	w := &s.watchdog
-	w.stop, w.probed = make(chan struct{}), map[*logdir.Dir]chan struct{}{}
-	w.ticking.Go(func() { task{stall.Tick, s.checkDisks}.repeat(w.stop) })
+	ctx, stop := context.WithCancel(context.Background())
+	w.stop, w.probed = stop, map[*logdir.Dir]chan struct{}{}
+	w.ticking.Go(func() { task{stall.Tick, s.checkDisks}.repeat(ctx) })
 	for _, d := range s.dirs.Online() {
-		w.probed[d] = inBackground(func() { task{probeInterval, func() { s.probe(d) }}.repeat(s.stopping) })
+		w.probed[d] = inBackground(func() { task{probeInterval, func() { s.probe(d) }}.repeat(s.ctx) })
 	}
 }
 
@@ -65,7 +67,7 @@ func (s *Set) stopWatchdog() {
 			s.leaveUnclosed(d)
 		}
 	}
-	close(s.watchdog.stop)
+	s.watchdog.stop()
 	s.watchdog.ticking.Wait()
 }
 

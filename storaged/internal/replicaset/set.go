@@ -17,6 +17,8 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"golang.org/x/sync/semaphore"
+
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -111,8 +113,8 @@ type background struct {
 	tasks       []task
 	running     sync.WaitGroup
 	scrubbers   scrubbers
-	// probing has a token for each probe of the remote tier that is in flight.
-	probing  chan struct{}
+	// probing has a slot for each probe of the remote tier that is in flight.
+	probing  *semaphore.Weighted
 	watchdog watchdog
 	strays   strays
 	// stalled holds the followers, and postponed the compactions, that wait for disk space. The keys are replicas.
@@ -140,7 +142,7 @@ func New(o Options) *Set {
 	s := &Set{o: o, replicas: map[kafka.TopicIDPartition]*replica.Replica{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	s.stopping = s.ctx.Done()
-	s.probing = make(chan struct{}, tierProbes)
+	s.probing = semaphore.NewWeighted(tierProbes)
 	s.images.init(reconcile.New(o.ID, o.Static))
 	s.checkpoints.init()
 	s.producers.ofReplica, s.producers.ofTenant = map[*replica.Replica]int64{}, map[tenant.Prefix]int64{}
@@ -216,7 +218,7 @@ func (s *Set) Start(dirs *logdir.Set) {
 	s.moves = newMoves(s)
 	s.startScrubbers()
 	for _, t := range s.tasks {
-		s.running.Go(func() { t.repeat(s.stopping) })
+		s.running.Go(func() { t.repeat(s.ctx) })
 	}
 	if s.o.Static.Bool("log.cleaner.enable") {
 		s.cleaner.Start(cleanerConfig(s.Config()))

@@ -75,12 +75,10 @@ func (s *Set) probeOffset(ctx context.Context, k kafka.TopicIDPartition, d *stor
 	if s.o.Tiering == nil {
 		return errNoTiering
 	}
-	select {
-	case s.probing <- struct{}{}:
-		defer func() { <-s.probing }()
-	case <-ctx.Done():
-		return ctx.Err()
+	if err := s.probing.Acquire(ctx, 1); err != nil {
+		return err
 	}
+	defer s.probing.Release(1)
 	ctx, cancel := context.WithTimeout(ctx, tierProbeTimeout)
 	defer cancel()
 	req := &tieringv1.ReadRequest{

@@ -37,17 +37,9 @@ func (s *Set) ScheduleOnDisks(dirs []*logdir.Dir, interval time.Duration, run fu
 	}
 }
 
-func (t task) repeat(stop <-chan struct{}) {
-	timer := time.NewTimer(lifecycle.UntilTick(time.Now(), t.interval))
-	defer timer.Stop()
-	for {
-		select {
-		case <-timer.C:
-			timer.Reset(lifecycle.UntilTick(time.Now(), t.interval))
-			t.run()
-		case <-stop:
-			return
-		}
+func (t task) repeat(ctx context.Context) {
+	for lifecycle.Tick(ctx, t.interval) == nil {
+		t.run()
 	}
 }
 
