@@ -27,7 +27,7 @@ func (i *Image) ConfigResources(t ResourceType) []string {
 // listConfigNames brings the listed names of the next image up to date.
 func (d *Delta) listConfigNames() {
 	changed := map[ResourceType][]string{}
-	for r := range d.touchedConfigs {
+	for r := range d.configs.touched {
 		if isListed(r.Type) && (d.base.Config(r.Type, r.Name) == nil) != (d.next.Config(r.Type, r.Name) == nil) {
 			changed[r.Type] = append(changed[r.Type], r.Name)
 		}

@@ -1,6 +1,7 @@
 package metadata
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"iter"
@@ -23,27 +24,13 @@ type Delta struct {
 	next *Image
 
 	topics  shardMapEditor[uuid.UUID, *Topic]
-	names   shardMapEditor[string, uuid.UUID]
+	names   shardMapEditor[string, *uuid.UUID]
 	configs shardMapEditor[ConfigResource, map[string]string]
 	acls    shardMapEditor[uuid.UUID, *metarecord.AccessControlEntryRecord]
 	scram   shardMapEditor[ScramID, *metarecord.UserScramCredentialRecord]
 	tokens  shardMapEditor[string, *metarecord.DelegationTokenRecord]
 	quotas  shardMapEditor[QuotaEntity, map[string]float64]
 
-	// What was touched; whether it really changed is seen by comparing base and next.
-	touchedTopics  map[uuid.UUID]struct{}
-	touchedConfigs map[ConfigResource]struct{}
-	touchedACLs    map[uuid.UUID]struct{}
-	touchedScram   map[ScramID]struct{}
-	touchedTokens  map[string]struct{}
-	touchedQuotas  map[QuotaEntity]struct{}
-	touchedTenants map[string]struct{}
-
-	// ownedTopics are the topics whose structs this delta allocated and may change in place; likewise for the maps of configs
-	// and quotas. An entry is removed when its entity is deleted.
-	ownedTopics  map[uuid.UUID]struct{}
-	ownedConfigs map[ConfigResource]struct{}
-	ownedQuotas  map[QuotaEntity]struct{}
 	// The small maps of next are copied on first write.
 	ownsShards, ownsFeatures bool
 	sealed                   bool
@@ -55,11 +42,7 @@ type Delta struct {
 // NewDelta returns an empty delta.
 func NewDelta(base *Image) *Delta {
 	next := *base
-	d := &Delta{
-		base: base, next: &next,
-		touchedTopics:  make(map[uuid.UUID]struct{}),
-		touchedConfigs: make(map[ConfigResource]struct{}),
-	}
+	d := &Delta{base: base, next: &next}
 	d.topics.shardMap = base.topics
 	d.names.shardMap = base.names
 	d.configs.shardMap = base.configs
@@ -106,8 +89,8 @@ func (d *Delta) checkPartitions(records []metarecord.Record) error {
 		if !ok {
 			continue
 		}
-		t, ok := d.topics.get(p.TopicID)
-		if !ok {
+		t := d.topics.get(p.TopicID)
+		if t == nil {
 			continue // Created and deleted in one batch.
 		}
 		if n := slices.Index(t.Partitions, nil); n >= 0 {
@@ -124,17 +107,19 @@ func (d *Delta) Image() *Image {
 		n := d.next
 		n.topics, n.names, n.configs = d.topics.shardMap, d.names.shardMap, d.configs.shardMap
 		n.acls, n.scram, n.tokens, n.quotas = d.acls.shardMap, d.scram.shardMap, d.tokens.shardMap, d.quotas.shardMap
-		if d.touchedTenants != nil {
-			changed := make(map[string]map[string]string, len(d.touchedTenants))
-			for name := range d.touchedTenants {
-				changed[name] = n.Config(ResourceTenant, name)
+		tenants := map[string]map[string]string{}
+		for r := range d.configs.touched {
+			if r.Type == ResourceTenant {
+				tenants[r.Name] = n.configs.get(r)
 			}
-			n.tenants = n.tenants.With(changed)
+		}
+		if len(tenants) > 0 {
+			n.tenants = n.tenants.With(tenants)
 		}
 		d.countHoldings()
 		d.listConfigNames()
 		d.parseMirrors()
-		_, pathsTouched := d.touchedConfigs[ConfigResource{Type: ResourceReachability}]
+		pathsTouched := d.configs.touched[ConfigResource{Type: ResourceReachability}]
 		if pathsTouched || n.epoch != d.base.epoch || !slices.Equal(n.brokers, d.base.brokers) || !slices.Equal(n.services, d.base.services) {
 			n.reachability = parseReachability(n)
 		}
@@ -157,33 +142,19 @@ type PartitionChange struct {
 }
 
 // ID returns the topic's id.
-func (c TopicChange) ID() uuid.UUID {
-	if c.New != nil {
-		return c.New.ID
-	}
-	return c.Old.ID
-}
+func (c TopicChange) ID() uuid.UUID { return cmp.Or(c.New, c.Old).ID }
 
 // Name returns the topic's name.
-func (c TopicChange) Name() string {
-	if c.New != nil {
-		return c.New.Name
-	}
-	return c.Old.Name
-}
+func (c TopicChange) Name() string { return cmp.Or(c.New, c.Old).Name }
 
 // Partitions returns the partitions that differ, in order.
 func (c TopicChange) Partitions() iter.Seq[PartitionChange] {
 	return func(yield func(PartitionChange) bool) {
-		n := 0
-		if c.Old != nil {
-			n = len(c.Old.Partitions)
-		}
-		if c.New != nil {
-			n = max(n, len(c.New.Partitions))
-		}
-		for p := range int32(n) {
+		for p := int32(0); ; p++ {
 			before, after := c.Old.partition(p), c.New.partition(p)
+			if before == nil && after == nil {
+				return
+			}
 			if before != after && !yield(PartitionChange{p, before, after}) {
 				return
 			}
@@ -195,12 +166,12 @@ func (c TopicChange) Partitions() iter.Seq[PartitionChange] {
 // the name of a deleted one.
 func (d *Delta) Topics() iter.Seq[TopicChange] {
 	return func(yield func(TopicChange) bool) {
-		for id := range d.touchedTopics {
+		for id := range d.topics.touched {
 			if before := d.base.Topic(id); before != nil && d.Image().Topic(id) == nil && !yield(TopicChange{Old: before}) {
 				return
 			}
 		}
-		for id := range d.touchedTopics {
+		for id := range d.topics.touched {
 			after := d.Image().Topic(id)
 			if before := d.base.Topic(id); after != nil && after != before && !yield(TopicChange{before, after}) {
 				return
@@ -265,7 +236,7 @@ func (d *Delta) Shards() iter.Seq2[ShardID, Shard] {
 // Configs returns the resources whose dynamic configs changed, in no particular order, including deleted topics.
 func (d *Delta) Configs() iter.Seq[ConfigResource] {
 	return func(yield func(ConfigResource) bool) {
-		for r := range d.touchedConfigs {
+		for r := range d.configs.touched {
 			if !maps.Equal(d.base.Config(r.Type, r.Name), d.Image().Config(r.Type, r.Name)) && !yield(r) {
 				return
 			}
@@ -277,7 +248,7 @@ func (d *Delta) Configs() iter.Seq[ConfigResource] {
 func (d *Delta) DelegationTokens() iter.Seq[Change[metarecord.DelegationTokenRecord]] {
 	image := d.Image()
 	return func(yield func(Change[metarecord.DelegationTokenRecord]) bool) {
-		for id := range d.touchedTokens {
+		for id := range d.tokens.touched {
 			c := Change[metarecord.DelegationTokenRecord]{d.base.DelegationToken(id), image.DelegationToken(id)}
 			if c.Old != c.New && !yield(c) {
 				return

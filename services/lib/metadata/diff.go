@@ -20,25 +20,22 @@ func Diff(before, after *Image) *Delta {
 	n.controllers = share(before.controllers, n.controllers, func(list []*Controller, c *Controller) (int, bool) {
 		return searchController(list, c.ID)
 	})
-	d.touchedConfigs = keys(before.configs, after.configs)
-	d.touchedQuotas = keys(before.quotas, after.quotas)
-	d.touchedACLs = shareValues(before.acls, &d.acls)
-	d.touchedScram = shareValues(before.scram, &d.scram)
-	d.touchedTokens = shareValues(before.tokens, &d.tokens)
+	d.configs.touchAll(before.configs)
+	d.quotas.touchAll(before.quotas)
+	shareValues(before.acls, &d.acls)
+	shareValues(before.scram, &d.scram)
+	shareValues(before.tokens, &d.tokens)
 	d.Image()
 	return d
 }
 
 func (d *Delta) diffTopics() {
-	for id := range d.base.topics.all() {
-		d.touchedTopics[id] = struct{}{}
-	}
-	for id, t := range d.topics.all() {
-		d.touchedTopics[id] = struct{}{}
-		if old := d.base.Topic(id); old != nil {
-			d.topics.set(id, shareTopic(old, t))
+	for t := range d.topics.values {
+		if old := d.base.Topic(t.ID); old != nil {
+			d.topics.set(t.ID, shareTopic(old, t))
 		}
 	}
+	d.topics.touchAll(d.base.topics)
 }
 
 // shareTopic returns a topic equal to after with as many parts of before as possible.
@@ -82,27 +79,22 @@ func share[T any](before, after []*T, search func([]*T, *T) (int, bool)) []*T {
 	return after
 }
 
-// keys returns the keys of both maps.
-func keys[K comparable, V any](before, after shardMap[K, V]) map[K]struct{} {
-	set := make(map[K]struct{}, after.size)
-	for k := range before.all() {
-		set[k] = struct{}{}
+// touchAll counts the keys of both maps as touched. Nothing may be set afterwards.
+func (e *shardMapEditor[K, V]) touchAll(before shardMap[K, V]) {
+	e.touched = make(map[K]bool, e.size)
+	for _, m := range []shardMap[K, V]{before, e.shardMap} {
+		for k := range m.all() {
+			e.touched[k] = true
+		}
 	}
-	for k := range after.all() {
-		set[k] = struct{}{}
-	}
-	return set
 }
 
-// shareValues replaces each value that has an equal one in before by that one, and returns the keys of both maps.
-func shareValues[K comparable, T any](before shardMap[K, *T], after *shardMapEditor[K, *T]) map[K]struct{} {
-	set := keys(before, after.shardMap)
-	for k := range set {
-		old, okOld := before.get(k)
-		v, ok := after.get(k)
-		if ok && okOld && old != v && reflect.DeepEqual(old, v) {
+// shareValues replaces each value that has an equal one in before by that one, and touches the keys of both maps.
+func shareValues[K comparable, T any](before shardMap[K, *T], after *shardMapEditor[K, *T]) {
+	for k, old := range before.all() {
+		if v := after.get(k); old != v && reflect.DeepEqual(old, v) {
 			after.set(k, old)
 		}
 	}
-	return set
+	after.touchAll(before)
 }

@@ -19,7 +19,7 @@ type holding struct {
 
 // TenantUsage returns what a tenant uses of the limits that the controller counts.
 func (i *Image) TenantUsage(p tenant.Prefix) tenant.Amounts {
-	if h, ok := i.holdings.get(p); ok {
+	if h := i.holdings.get(p); h != nil {
 		return h.usage
 	}
 	return tenant.Amounts{}
@@ -31,8 +31,8 @@ func (i *Image) TopicsOf(p tenant.Prefix) iter.Seq[*Topic] {
 		return i.Topics()
 	}
 	return func(yield func(*Topic) bool) {
-		h, ok := i.holdings.get(p)
-		for n := 0; ok && n < len(h.topics); n++ {
+		h := i.holdings.get(p)
+		for n, ok := 0, h != nil; ok && n < len(h.topics); n++ {
 			ok = yield(i.TopicByName(h.topics[n]))
 		}
 	}
@@ -126,7 +126,7 @@ func (r *recount) add(c Charge, sign int64) {
 	h := r.changed[c.Tenant]
 	if h == nil {
 		h = &holding{}
-		if old, ok := r.base.holdings.get(c.Tenant); ok {
+		if old := r.base.holdings.get(c.Tenant); old != nil {
 			*h = *old
 		}
 		r.changed[c.Tenant] = h
@@ -176,27 +176,27 @@ func (r *recount) topic(c TopicChange) {
 
 // countEntries counts the touched entries other than topics, as one of the two images has them.
 func (d *Delta) countEntries(r *recount, in *Image, sign int64) {
-	for resource := range d.touchedConfigs {
+	for resource := range d.configs.touched {
 		r.add(ConfigCharge(resource, in.Config(resource.Type, resource.Name)), sign)
 	}
-	for id := range d.touchedACLs {
+	for id := range d.acls.touched {
 		if a := in.ACL(id); a != nil {
 			r.add(ACLCharge(a), sign)
 		}
 	}
 	counted := map[string]bool{}
-	for id := range d.touchedScram {
+	for id := range d.scram.touched {
 		if !counted[id.User] && in.HasScramUser(id.User) {
 			counted[id.User] = true
 			r.add(UserCharge(id.User), sign)
 		}
 	}
-	for id := range d.touchedTokens {
+	for id := range d.tokens.touched {
 		if t := in.DelegationToken(id); t != nil {
 			r.add(TokenCharge(t), sign)
 		}
 	}
-	for e := range d.touchedQuotas {
+	for e := range d.quotas.touched {
 		if in.ClientQuota(e) != nil {
 			r.add(QuotaCharge(e), sign)
 		}

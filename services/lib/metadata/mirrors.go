@@ -58,7 +58,7 @@ func (m *Mirrors) Topics() iter.Seq2[uuid.UUID, *mirror.Topic] {
 // parseMirrors brings the next image's mirrors up to date.
 func (d *Delta) parseMirrors() {
 	var next *Mirrors
-	for r := range d.touchedConfigs {
+	for r := range d.configs.touched {
 		if r.Type != ResourceMirror {
 			continue
 		}

@@ -23,7 +23,7 @@ func (d *Delta) replay(r metarecord.Record) error {
 	case *metarecord.ClearElrRecord:
 		return d.replayClearElr(r)
 	case *metarecord.ConfigRecord:
-		d.replayConfig(r)
+		setEntry(&d.configs, ConfigResource{ResourceType(r.ResourceType), r.ResourceName}, r.Name, r.Value)
 	case *metarecord.FeatureLevelRecord:
 		d.replayFeatureLevel(r)
 	case *metarecord.ProducerIDsRecord:
@@ -32,16 +32,13 @@ func (d *Delta) replay(r metarecord.Record) error {
 	case *metarecord.BeginTransactionRecord, *metarecord.EndTransactionRecord, *metarecord.AbortTransactionRecord:
 		// The loader gives these their meaning; here they only move the offset.
 	default:
-		if known, err := d.replayMember(r); known {
-			return err
-		}
-		return d.replaySecurity(r)
+		return d.replayMember(r)
 	}
 	return nil
 }
 
-// replayMember changes registrations and shards. It says false for other records.
-func (d *Delta) replayMember(r metarecord.Record) (known bool, err error) {
+// replayMember changes registrations and shards. It passes other records on.
+func (d *Delta) replayMember(r metarecord.Record) error {
 	switch r := r.(type) {
 	case *metarecord.RegisterBrokerRecord:
 		d.replayRegisterBroker(r)
@@ -50,11 +47,11 @@ func (d *Delta) replayMember(r metarecord.Record) (known bool, err error) {
 			d.next.brokers = withoutElement(d.next.brokers, at)
 		}
 	case *metarecord.FenceBrokerRecord:
-		return true, d.changeBroker(r.ID, r.Epoch, func(b *Broker) { b.Fenced = true })
+		return d.changeBroker(r.ID, r.Epoch, func(b *Broker) { b.Fenced = true })
 	case *metarecord.UnfenceBrokerRecord:
-		return true, d.changeBroker(r.ID, r.Epoch, func(b *Broker) { b.Fenced = false })
+		return d.changeBroker(r.ID, r.Epoch, func(b *Broker) { b.Fenced = false })
 	case *metarecord.BrokerRegistrationChangeRecord:
-		return true, d.replayBrokerRegistrationChange(r)
+		return d.replayBrokerRegistrationChange(r)
 	case *metarecord.RegisterControllerRecord:
 		at, found := searchController(d.next.controllers, r.ControllerID)
 		d.next.controllers = withElement(d.next.controllers, at, found, &Controller{
@@ -72,7 +69,7 @@ func (d *Delta) replayMember(r metarecord.Record) (known bool, err error) {
 			Endpoints: endpoints(r.EndPoints), Rack: r.Rack, Fenced: r.Fenced, Version: r.Version,
 		})
 	case *metarecord.ServiceChangeRecord:
-		return true, d.replayServiceChange(r)
+		return d.replayServiceChange(r)
 	case *metarecord.UnregisterServiceRecord:
 		if at, ok := searchService(d.next.services, ServiceID{ServiceKind(r.Kind), r.ID}); ok {
 			d.next.services = withoutElement(d.next.services, at)
@@ -84,9 +81,9 @@ func (d *Delta) replayMember(r metarecord.Record) (known bool, err error) {
 		}
 		d.next.shards[ShardID{ShardKind(r.Kind), r.Shard}] = Shard{Owner: r.Owner, Epoch: r.Epoch}
 	default:
-		return false, nil
+		return d.replaySecurity(r)
 	}
-	return true, nil
+	return nil
 }
 
 // endpoints copies a list; an empty one becomes nil, so that equal registrations are deeply equal.
@@ -169,52 +166,6 @@ func (d *Delta) replayServiceChange(r *metarecord.ServiceChangeRecord) error {
 	return nil
 }
 
-func (d *Delta) replayConfig(r *metarecord.ConfigRecord) {
-	resource := ConfigResource{ResourceType(r.ResourceType), r.ResourceName}
-	if resource.Type == ResourceTenant {
-		mark(&d.touchedTenants, resource.Name)
-	}
-	config := d.ownConfig(resource)
-	if r.Value == nil {
-		delete(config, r.Name)
-	} else {
-		config[r.Name] = *r.Value
-	}
-	if len(config) == 0 {
-		d.removeConfig(resource)
-	}
-}
-
-// ownConfig returns the configs of a resource, which this delta may change.
-func (d *Delta) ownConfig(r ConfigResource) map[string]string {
-	config, _ := d.configs.get(r)
-	if _, owned := d.ownedConfigs[r]; owned {
-		return config
-	}
-	config = writable(config)
-	d.configs.set(r, config)
-	mark(&d.ownedConfigs, r)
-	d.touchedConfigs[r] = struct{}{}
-	return config
-}
-
-func (d *Delta) removeConfig(r ConfigResource) {
-	if _, ok := d.configs.get(r); !ok {
-		return
-	}
-	d.configs.remove(r)
-	delete(d.ownedConfigs, r)
-	d.touchedConfigs[r] = struct{}{}
-}
-
-// mark adds to a set that is made at its first use.
-func mark[K comparable](set *map[K]struct{}, k K) {
-	if *set == nil {
-		*set = make(map[K]struct{})
-	}
-	(*set)[k] = struct{}{}
-}
-
 func (d *Delta) replayFeatureLevel(r *metarecord.FeatureLevelRecord) {
 	if !d.ownsFeatures {
 		d.ownsFeatures = true
@@ -231,37 +182,30 @@ func (d *Delta) replayFeatureLevel(r *metarecord.FeatureLevelRecord) {
 func (d *Delta) replaySecurity(r metarecord.Record) error {
 	switch r := r.(type) {
 	case *metarecord.AccessControlEntryRecord:
-		if old, ok := d.acls.get(r.ID); ok {
+		if old := d.acls.get(r.ID); old != nil {
 			d.next.aclIndex = d.next.aclIndex.Without(acl.FromRecord(old))
 		}
 		d.next.aclIndex = d.next.aclIndex.With(acl.FromRecord(r))
 		d.acls.set(r.ID, r)
-		mark(&d.touchedACLs, r.ID)
 	case *metarecord.RemoveAccessControlEntryRecord:
-		old, ok := d.acls.get(r.ID)
-		if !ok {
+		old := d.acls.get(r.ID)
+		if old == nil {
 			return fmt.Errorf("there is no access rule %s", r.ID)
 		}
 		d.next.aclIndex = d.next.aclIndex.Without(acl.FromRecord(old))
 		d.acls.remove(r.ID)
-		mark(&d.touchedACLs, r.ID)
 	case *metarecord.UserScramCredentialRecord:
-		id := ScramID{r.Name, r.Mechanism}
-		d.scram.set(id, r)
-		mark(&d.touchedScram, id)
+		d.scram.set(ScramID{r.Name, r.Mechanism}, r)
 	case *metarecord.RemoveUserScramCredentialRecord:
 		id := ScramID{r.Name, r.Mechanism}
-		if _, ok := d.scram.get(id); !ok {
+		if d.scram.get(id) == nil {
 			return fmt.Errorf("user %s has no credential for mechanism %d", r.Name, r.Mechanism)
 		}
 		d.scram.remove(id)
-		mark(&d.touchedScram, id)
 	case *metarecord.DelegationTokenRecord:
 		d.tokens.set(r.TokenID, r)
-		mark(&d.touchedTokens, r.TokenID)
 	case *metarecord.RemoveDelegationTokenRecord:
 		d.tokens.remove(r.TokenID)
-		mark(&d.touchedTokens, r.TokenID)
 	case *metarecord.ClientQuotaRecord:
 		return d.replayClientQuota(r)
 	default:
@@ -275,22 +219,11 @@ func (d *Delta) replayClientQuota(r *metarecord.ClientQuotaRecord) error {
 	if err != nil {
 		return err
 	}
-	quotas, _ := d.quotas.get(entity)
-	if _, owned := d.ownedQuotas[entity]; !owned {
-		quotas = writable(quotas)
-		d.quotas.set(entity, quotas)
-		mark(&d.ownedQuotas, entity)
-		mark(&d.touchedQuotas, entity)
-	}
+	value := &r.Value
 	if r.Remove {
-		delete(quotas, r.Key)
-	} else {
-		quotas[r.Key] = r.Value
+		value = nil
 	}
-	if len(quotas) == 0 {
-		d.quotas.remove(entity)
-		delete(d.ownedQuotas, entity)
-	}
+	setEntry(&d.quotas, entity, r.Key, value)
 	return nil
 }
 

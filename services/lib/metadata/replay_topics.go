@@ -13,40 +13,32 @@ func (d *Delta) replayTopic(r *metarecord.TopicRecord) error {
 		return fmt.Errorf("topic %s has no name", r.TopicID)
 	}
 	d.topics.set(r.TopicID, &Topic{ID: r.TopicID, Name: r.Name})
-	d.names.set(r.Name, r.TopicID)
-	d.touchedTopics[r.TopicID] = struct{}{}
-	mark(&d.ownedTopics, r.TopicID)
+	d.names.set(r.Name, new(r.TopicID))
 	return nil
 }
 
 func (d *Delta) replayRemoveTopic(r *metarecord.RemoveTopicRecord) error {
-	t, ok := d.topics.get(r.TopicID)
-	if !ok {
+	t := d.topics.get(r.TopicID)
+	if t == nil {
 		return fmt.Errorf("there is no topic %s", r.TopicID)
 	}
 	d.topics.remove(r.TopicID)
-	if id, _ := d.names.get(t.Name); id == r.TopicID {
+	if id := d.names.get(t.Name); id != nil && *id == r.TopicID {
 		d.names.remove(t.Name)
 	}
-	d.removeConfig(ConfigResource{ResourceTopic, t.Name})
-	d.touchedTopics[r.TopicID] = struct{}{}
-	delete(d.ownedTopics, r.TopicID)
+	if configs := (ConfigResource{ResourceTopic, t.Name}); d.configs.get(configs) != nil {
+		d.configs.remove(configs)
+	}
 	return nil
 }
 
 // ownTopic returns a topic that this delta may change; nil when there is none.
 func (d *Delta) ownTopic(id uuid.UUID) *Topic {
-	t, ok := d.topics.get(id)
-	if !ok {
-		return nil
+	t := d.topics.get(id)
+	if t != nil && !d.topics.touched[id] {
+		t = &Topic{ID: t.ID, Name: t.Name, Partitions: slices.Clone(t.Partitions)}
+		d.topics.set(id, t)
 	}
-	if _, owned := d.ownedTopics[id]; owned {
-		return t
-	}
-	t = &Topic{ID: t.ID, Name: t.Name, Partitions: slices.Clone(t.Partitions)}
-	d.topics.set(id, t)
-	d.touchedTopics[id] = struct{}{}
-	mark(&d.ownedTopics, id)
 	return t
 }
 
@@ -88,7 +80,7 @@ func (d *Delta) replayPartitionChange(r *metarecord.PartitionChangeRecord) error
 	if before == nil {
 		return fmt.Errorf("there is no partition %d of topic %s", r.PartitionID, r.TopicID)
 	}
-	after, err := before.changed(r)
+	after, err := before.Changed(r)
 	if err != nil {
 		return fmt.Errorf("topic %s partition %d: %w", t.Name, r.PartitionID, err)
 	}
@@ -96,9 +88,9 @@ func (d *Delta) replayPartitionChange(r *metarecord.PartitionChangeRecord) error
 	return nil
 }
 
-// changed returns the partition after a change. The partition epoch always grows; the leader epoch grows exactly when
+// Changed returns the partition after a change. The partition epoch always grows; the leader epoch grows exactly when
 // the record names a leader, even the same one.
-func (p *Partition) changed(r *metarecord.PartitionChangeRecord) (*Partition, error) {
+func (p *Partition) Changed(r *metarecord.PartitionChangeRecord) (*Partition, error) {
 	n := *p
 	n.PartitionEpoch++
 	replace(&n.Replicas, r.Replicas)
@@ -149,39 +141,26 @@ func (p *Partition) normalize() error {
 
 func (d *Delta) replayClearElr(r *metarecord.ClearElrRecord) error {
 	if r.TopicName != "" {
-		id, ok := d.names.get(r.TopicName)
-		if !ok {
+		id := d.names.get(r.TopicName)
+		if id == nil {
 			return fmt.Errorf("there is no topic %s whose ELR could be cleared", r.TopicName)
 		}
-		d.clearElr(id)
+		d.clearElr(*id)
 		return nil
 	}
-	var ids []uuid.UUID
-	for id, t := range d.topics.all() {
-		if slices.ContainsFunc(t.Partitions, hasElr) {
-			ids = append(ids, id)
-		}
-	}
-	for _, id := range ids {
+	for id := range d.topics.all() {
 		d.clearElr(id)
 	}
 	return nil
 }
 
-func hasElr(p *Partition) bool { return p != nil && (p.ELR != nil || p.LastKnownELR != nil) }
-
 func (d *Delta) clearElr(id uuid.UUID) {
-	if t, _ := d.topics.get(id); !slices.ContainsFunc(t.Partitions, hasElr) {
-		return
-	}
-	t := d.ownTopic(id)
-	for i, p := range t.Partitions {
-		if !hasElr(p) {
-			continue
+	for i, p := range d.topics.get(id).Partitions {
+		if p != nil && (p.ELR != nil || p.LastKnownELR != nil) {
+			n := *p
+			n.ELR, n.LastKnownELR = nil, nil
+			n.PartitionEpoch++
+			d.ownTopic(id).Partitions[i] = &n
 		}
-		n := *p
-		n.ELR, n.LastKnownELR = nil, nil
-		n.PartitionEpoch++
-		t.Partitions[i] = &n
 	}
 }

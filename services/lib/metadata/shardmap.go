@@ -10,29 +10,34 @@ import (
 // shardCount is how many parts a shardMap has. With 100,000 entries a change copies about 400 of them.
 const shardCount = 256
 
-// shardMap is an immutable map in parts, so that a new version shares the parts that did not change.
+var shardSeed = maphash.MakeSeed()
+
+// shardMap is an immutable map in parts, so that a new version shares the parts that did not change. The zero value is empty.
 type shardMap[K comparable, V any] struct {
-	seed   maphash.Seed
 	shards *[shardCount]map[K]V
 	size   int
 }
 
-func newShardMap[K comparable, V any](seed maphash.Seed) shardMap[K, V] {
-	return shardMap[K, V]{seed: seed, shards: new([shardCount]map[K]V)}
+func shardOf[K comparable](k K) uint8 { return uint8(maphash.Comparable(shardSeed, k)) }
+
+// get returns the zero value for a missing key. No map stores that.
+func (m shardMap[K, V]) get(k K) (v V) {
+	if m.shards != nil {
+		v = m.shards[shardOf(k)][k]
+	}
+	return v
 }
 
-func (m shardMap[K, V]) shard(k K) uint8 { return uint8(maphash.Comparable(m.seed, k)) }
-
-func (m shardMap[K, V]) get(k K) (V, bool) {
-	v, ok := m.shards[m.shard(k)][k]
-	return v, ok
+// values returns the values in no order.
+func (m shardMap[K, V]) values(yield func(V) bool) {
+	m.all()(func(_ K, v V) bool { return yield(v) })
 }
 
 // all returns the entries in no order.
 func (m shardMap[K, V]) all() iter.Seq2[K, V] {
 	return func(yield func(K, V) bool) {
-		for _, shard := range m.shards {
-			for k, v := range shard {
+		for i := 0; m.shards != nil && i < shardCount; i++ {
+			for k, v := range m.shards[i] {
 				if !yield(k, v) {
 					return
 				}
@@ -62,17 +67,21 @@ func writable[K comparable, V any](m map[K]V) map[K]V {
 // shardMapEditor builds the next version of a shardMap. It copies a part on first write and owns it from then on.
 type shardMapEditor[K comparable, V any] struct {
 	shardMap[K, V]
-	changed bool
-	owned   [shardCount]bool
+	owned [shardCount]bool
+	// touched has the keys that were set or removed; their values may still equal the old ones.
+	touched map[K]bool
 }
 
 func (e *shardMapEditor[K, V]) own(k K) map[K]V {
-	if !e.changed {
-		shards := *e.shards
-		e.shards = &shards
-		e.changed = true
+	if e.touched == nil {
+		shards := new([shardCount]map[K]V)
+		if e.shards != nil {
+			*shards = *e.shards
+		}
+		e.shards, e.touched = shards, map[K]bool{}
 	}
-	i := e.shard(k)
+	e.touched[k] = true
+	i := shardOf(k)
 	if !e.owned[i] {
 		e.owned[i] = true
 		e.shards[i] = writable(e.shards[i])
@@ -92,4 +101,21 @@ func (e *shardMapEditor[K, V]) remove(k K) {
 	before := len(shard)
 	delete(shard, k)
 	e.size += len(shard) - before
+}
+
+// setEntry sets an entry of the map under a key, or with nil removes it. The map is copied first, and goes with its last entry.
+func setEntry[K comparable, V any](e *shardMapEditor[K, map[string]V], k K, name string, value *V) {
+	entries := e.get(k)
+	if entries == nil || !e.touched[k] {
+		entries = writable(entries)
+		e.set(k, entries)
+	}
+	if value != nil {
+		entries[name] = *value
+		return
+	}
+	delete(entries, name)
+	if len(entries) == 0 {
+		e.remove(k)
+	}
 }

@@ -2,7 +2,6 @@ package metadata
 
 import (
 	"cmp"
-	"hash/maphash"
 	"iter"
 	"maps"
 	"slices"
@@ -61,7 +60,7 @@ type Image struct {
 	epoch     int32
 
 	topics  shardMap[uuid.UUID, *Topic]
-	names   shardMap[string, uuid.UUID]
+	names   shardMap[string, *uuid.UUID]
 	configs shardMap[ConfigResource, map[string]string]
 	acls    shardMap[uuid.UUID, *metarecord.AccessControlEntryRecord]
 	scram   shardMap[ScramID, *metarecord.UserScramCredentialRecord]
@@ -92,20 +91,7 @@ var _ Reader = (*Image)(nil)
 
 // Empty is the image before the first record.
 func Empty(clusterID string) *Image {
-	seed := maphash.MakeSeed()
-	return &Image{
-		clusterID: clusterID,
-		offset:    -1,
-		epoch:     -1,
-		topics:    newShardMap[uuid.UUID, *Topic](seed),
-		names:     newShardMap[string, uuid.UUID](seed),
-		configs:   newShardMap[ConfigResource, map[string]string](seed),
-		acls:      newShardMap[uuid.UUID, *metarecord.AccessControlEntryRecord](seed),
-		scram:     newShardMap[ScramID, *metarecord.UserScramCredentialRecord](seed),
-		tokens:    newShardMap[string, *metarecord.DelegationTokenRecord](seed),
-		quotas:    newShardMap[QuotaEntity, map[string]float64](seed),
-		holdings:  newShardMap[tenant.Prefix, *holding](seed),
-	}
+	return &Image{clusterID: clusterID, offset: -1, epoch: -1}
 }
 
 // Offset is the offset of the last record applied; -1 for none.
@@ -118,30 +104,18 @@ func (i *Image) Epoch() int32 { return i.epoch }
 func (i *Image) ClusterID() string { return i.clusterID }
 
 // Topic finds a topic by id; nil when there is none.
-func (i *Image) Topic(id uuid.UUID) *Topic {
-	t, _ := i.topics.get(id)
-	return t
-}
+func (i *Image) Topic(id uuid.UUID) *Topic { return i.topics.get(id) }
 
 // TopicByName finds a topic by name; nil when there is none.
 func (i *Image) TopicByName(name string) *Topic {
-	id, ok := i.names.get(name)
-	if !ok {
-		return nil
+	if id := i.names.get(name); id != nil {
+		return i.Topic(*id)
 	}
-	return i.Topic(id)
+	return nil
 }
 
 // Topics are all topics, in no order.
-func (i *Image) Topics() iter.Seq[*Topic] {
-	return func(yield func(*Topic) bool) {
-		for _, t := range i.topics.all() {
-			if !yield(t) {
-				return
-			}
-		}
-	}
-}
+func (i *Image) Topics() iter.Seq[*Topic] { return i.topics.values }
 
 // TopicCount is the number of topics.
 func (i *Image) TopicCount() int { return i.topics.size }
@@ -204,8 +178,7 @@ func (i *Image) Shards() iter.Seq2[ShardID, Shard] { return maps.All(i.shards) }
 
 // Config returns the dynamic configs of a resource; broker "" is the default of all brokers. Nil when there are none.
 func (i *Image) Config(t ResourceType, name string) map[string]string {
-	c, _ := i.configs.get(ConfigResource{t, name})
-	return c
+	return i.configs.get(ConfigResource{t, name})
 }
 
 // FeatureLevel is the finalized level of a feature, 0 when it is off.
@@ -218,15 +191,7 @@ func (i *Image) Features() map[string]int16 { return i.features }
 func (i *Image) NextProducerID() int64 { return i.nextProducerID }
 
 // ACLs are the access rules, in no order. They are shared and must not be changed.
-func (i *Image) ACLs() iter.Seq[*metarecord.AccessControlEntryRecord] {
-	return func(yield func(*metarecord.AccessControlEntryRecord) bool) {
-		for _, a := range i.acls.all() {
-			if !yield(a) {
-				return
-			}
-		}
-	}
-}
+func (i *Image) ACLs() iter.Seq[*metarecord.AccessControlEntryRecord] { return i.acls.values }
 
 // ACLIndex returns the ACLs, indexed for authorization. The pointer stays the same until they change.
 func (i *Image) ACLIndex() *acl.Index { return i.aclIndex }
@@ -235,15 +200,11 @@ func (i *Image) ACLIndex() *acl.Index { return i.aclIndex }
 func (i *Image) Tenants() *tenant.Set { return i.tenants }
 
 // ACL finds an access rule; nil when there is none.
-func (i *Image) ACL(id uuid.UUID) *metarecord.AccessControlEntryRecord {
-	a, _ := i.acls.get(id)
-	return a
-}
+func (i *Image) ACL(id uuid.UUID) *metarecord.AccessControlEntryRecord { return i.acls.get(id) }
 
 // ScramCredential finds a user's credential for a mechanism; nil when there is none.
 func (i *Image) ScramCredential(user string, mechanism int8) *metarecord.UserScramCredentialRecord {
-	c, _ := i.scram.get(ScramID{user, mechanism})
-	return c
+	return i.scram.get(ScramID{user, mechanism})
 }
 
 // ScramCredentials are all SCRAM credentials, in no order.
@@ -252,10 +213,7 @@ func (i *Image) ScramCredentials() iter.Seq2[ScramID, *metarecord.UserScramCrede
 }
 
 // DelegationToken finds a token by its id; nil when there is none.
-func (i *Image) DelegationToken(id string) *metarecord.DelegationTokenRecord {
-	t, _ := i.tokens.get(id)
-	return t
-}
+func (i *Image) DelegationToken(id string) *metarecord.DelegationTokenRecord { return i.tokens.get(id) }
 
 // DelegationTokens are all tokens by id, in no order.
 func (i *Image) DelegationTokens() iter.Seq2[string, *metarecord.DelegationTokenRecord] {
@@ -267,8 +225,7 @@ func (i *Image) ClientQuota(e QuotaEntity) map[string]float64 {
 	if i.quotas.size == 0 {
 		return nil
 	}
-	q, _ := i.quotas.get(e)
-	return q
+	return i.quotas.get(e)
 }
 
 // SameClientQuotas reports in constant time whether two images share their quotas. Equal quotas may still report false.
