@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
+
+	"google.golang.org/protobuf/encoding/protowire"
 )
 
 // BatchOptions is what a Builder puts into the header. The zero value is a plain uncompressed batch only with the
@@ -121,14 +123,7 @@ func fieldSize(n int, null bool) int {
 	return varintSize(int64(n)) + n
 }
 
-func varintSize(v int64) int {
-	u := uint64(v<<1) ^ uint64(v>>63)
-	n := 1
-	for ; u >= 0x80; u >>= 7 {
-		n++
-	}
-	return n
-}
+func varintSize(v int64) int { return protowire.SizeVarint(protowire.EncodeZigZag(v)) }
 
 // Build finishes the batch and returns it in a new buffer. An error comes only from a codec.
 func (b *Builder) Build() ([]byte, error) {

@@ -2,16 +2,17 @@ package recordbatch
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"sync"
 
-	"chancery.example/chancery.git/services/kafka/errcode"
-
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/zstd"
 	"github.com/pierrec/lz4/v4"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // The levels that stand for "the codec's own default", as Kafka's configs have them.
@@ -77,11 +78,8 @@ func (c *Codecs) Decompress(dst []byte, codec Compression, src []byte, limit int
 	defer s.close()
 	for {
 		p, err := s.next()
-		if err != nil {
-			return dst, err
-		}
 		if p == nil {
-			return dst, nil
+			return dst, err
 		}
 		dst = append(dst, p...)
 	}
@@ -94,11 +92,8 @@ func (c *Codecs) Compress(dst []byte, codec Compression, level int, src []byte) 
 	if err != nil {
 		return dst, err
 	}
-	if err := e.write(src); err != nil {
-		e.abandon()
-		return dst, err
-	}
-	if err := e.finish(); err != nil {
+	_, err = e.Write(src)
+	if err := cmp.Or(err, e.Close()); err != nil {
 		return dst, err
 	}
 	return out.buf, nil
@@ -153,16 +148,14 @@ type stream struct {
 
 // open begins to decompress src. The stream must be closed.
 func (c *Codecs) open(codec Compression, src []byte, limit int64) (*stream, error) {
-	s, _ := c.streams.Get().(*stream)
-	if s == nil {
-		s = &stream{}
-	}
+	s := take[stream](&c.streams)
 	s.codecs, s.codec, s.limit, s.given = c, codec, limit, 0
 	s.in.Reset(src)
 	var err error
 	switch codec {
 	case Gzip:
-		err = s.openGzip()
+		s.gzip = take[gzip.Reader](&c.gzipReaders)
+		err = s.gzip.Reset(&s.in)
 	case Snappy:
 		err = s.snappy.reset(src)
 	case LZ4:
@@ -177,15 +170,6 @@ func (c *Codecs) open(codec Compression, src []byte, limit int64) (*stream, erro
 		return nil, broken(codec, err)
 	}
 	return s, nil
-}
-
-func (s *stream) openGzip() error {
-	r, _ := s.codecs.gzipReaders.Get().(*gzip.Reader)
-	if r == nil {
-		r = new(gzip.Reader)
-	}
-	s.gzip = r
-	return r.Reset(&s.in)
 }
 
 func (s *stream) openZstd(src []byte) error {
@@ -290,10 +274,7 @@ func (s *stream) close() {
 
 // scratch returns an empty buffer with room for n bytes.
 func (c *Codecs) scratch(n int) *[]byte {
-	b, _ := c.buffers.Get().(*[]byte)
-	if b == nil {
-		b = new([]byte)
-	}
+	b := take[[]byte](&c.buffers)
 	if cap(*b) < n {
 		*b = make([]byte, 0, n)
 	}
@@ -307,50 +288,39 @@ func (c *Codecs) freeScratch(b *[]byte) {
 	}
 }
 
-// bounded collects bytes up to a limit. It is a sink and an io.Writer.
+// bounded collects bytes up to a limit. It is also the encoder without compression.
 type bounded struct {
 	buf   []byte
 	limit int
 }
 
-func (b *bounded) write(p []byte) error {
+func (b *bounded) Write(p []byte) (int, error) {
 	if len(b.buf)+len(p) > b.limit {
-		return errCompressed
+		return 0, errCompressed
 	}
 	b.buf = append(b.buf, p...)
-	return nil
+	return len(p), nil
 }
 
-// Write makes it an io.Writer for the encoders that need one.
-func (b *bounded) Write(p []byte) (int, error) {
-	if err := b.write(p); err != nil {
-		return 0, err
+func (*bounded) Close() error { return nil }
+
+// take returns a value from a pool, or a new one.
+func take[T any](pool *sync.Pool) *T {
+	if v, ok := pool.Get().(*T); ok {
+		return v
 	}
-	return len(p), nil
+	return new(T)
 }
 
 // lz4Block compresses one block: with the fast compressor at the default level, as Kafka does, else with the other.
 func (c *Codecs) lz4Block(level int, src, dst []byte) (int, error) {
 	if level == DefaultLZ4Level {
-		f, _ := c.lz4Fast.Get().(*lz4.Compressor)
-		if f == nil {
-			f = new(lz4.Compressor)
-		}
+		f := take[lz4.Compressor](&c.lz4Fast)
 		defer c.lz4Fast.Put(f)
 		return f.CompressBlock(src, dst)
 	}
-	h, _ := c.lz4High.Get().(*lz4.CompressorHC)
-	if h == nil {
-		h = new(lz4.CompressorHC)
-	}
+	h := take[lz4.CompressorHC](&c.lz4High)
 	defer c.lz4High.Put(h)
-	h.Level = lz4HighLevel(level)
+	h.Level = lz4.Level1 << (min(max(level, 1), 9) - 1)
 	return h.CompressBlock(src, dst)
-}
-
-func lz4HighLevel(level int) lz4.CompressionLevel {
-	levels := [...]lz4.CompressionLevel{
-		lz4.Level1, lz4.Level2, lz4.Level3, lz4.Level4, lz4.Level5, lz4.Level6, lz4.Level7, lz4.Level8, lz4.Level9,
-	}
-	return levels[min(max(level, 1), len(levels))-1]
 }

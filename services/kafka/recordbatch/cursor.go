@@ -1,6 +1,8 @@
 package recordbatch
 
 import (
+	"io"
+
 	"google.golang.org/grpc/mem"
 )
 
@@ -24,20 +26,20 @@ func (s *bufferSource) next() ([]byte, error) {
 			s.skip -= len(p)
 			continue
 		}
-		p = p[s.skip:]
+		p = p[s.skip:min(len(p), s.skip+s.length)]
 		s.skip = 0
-		if len(p) > s.length {
-			p = p[:s.length]
-		}
 		s.length -= len(p)
 		return p, nil
 	}
 	return nil, nil
 }
 
-// sink takes bytes of records that are being rewritten.
-type sink interface {
-	write(p []byte) error
+// appendTo appends all that is left.
+func (s *bufferSource) appendTo(out []byte) []byte {
+	for p, _ := s.next(); p != nil; p, _ = s.next() { // A source of buffers has no errors.
+		out = append(out, p...)
+	}
+	return out
 }
 
 // cursor reads varints and skips over a source. Errors stick; after one every read returns zero. The reads are plain
@@ -46,7 +48,7 @@ type cursor struct {
 	buf  []byte
 	at   int
 	src  source
-	out  sink // what copy writes to
+	out  io.Writer // what copy writes to
 	err  error
 	read int64 // bytes in the pieces before buf
 }
@@ -149,12 +151,9 @@ func (c *cursor) skip(n int64) {
 			c.fail(errTruncated)
 			return
 		}
-		take := len(c.buf) - c.at
-		if int64(take) > n {
-			take = int(n)
-		}
+		take := int(min(int64(len(c.buf)-c.at), n))
 		if c.out != nil {
-			if err := c.out.write(c.buf[c.at : c.at+take]); err != nil {
+			if _, err := c.out.Write(c.buf[c.at : c.at+take]); err != nil {
 				c.fail(err)
 				return
 			}

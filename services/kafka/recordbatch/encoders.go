@@ -9,19 +9,11 @@ import (
 	"github.com/klauspost/compress/zstd"
 )
 
-// encoder compresses what is written to it into a bounded buffer. After an error from write it must be abandoned; finish
-// ends it in any case.
-type encoder interface {
-	sink
-	finish() error
-	abandon()
-}
-
-// encoder returns a compressor that writes to out.
-func (c *Codecs) encoder(codec Compression, level int, out *bounded) (encoder, error) {
+// encoder returns a compressor that writes to out. It must be closed, also after an error.
+func (c *Codecs) encoder(codec Compression, level int, out *bounded) (io.WriteCloser, error) {
 	switch codec {
 	case None:
-		return plainEncoder{out}, nil
+		return out, nil
 	case Gzip:
 		if level == DefaultGzipLevel {
 			level = gzip.DefaultCompression
@@ -37,11 +29,11 @@ func (c *Codecs) encoder(codec Compression, level int, out *bounded) (encoder, e
 			}
 		}
 		w.Reset(out)
-		return &pooledEncoder{pool: pool, w: w}, nil
+		return &pooledEncoder{w, pool}, nil
 	case Snappy:
-		return &snappyWriter{out: out}, nil
+		return newSnappyWriter(out), nil
 	case LZ4:
-		return &lz4Writer{codecs: c, level: level, out: out}, nil
+		return c.newLZ4Writer(level, out), nil
 	case Zstd:
 		speed := zstd.EncoderLevelFromZstd(level)
 		pool := &c.zstdWriters[speed-zstd.SpeedFastest]
@@ -55,38 +47,65 @@ func (c *Codecs) encoder(codec Compression, level int, out *bounded) (encoder, e
 			}
 		}
 		w.Reset(out)
-		return &pooledEncoder{pool: pool, w: w}, nil
+		return &pooledEncoder{w, pool}, nil
 	}
 	return nil, errors.New("unknown compression type")
 }
 
-type plainEncoder struct{ *bounded }
-
-func (plainEncoder) finish() error { return nil }
-
-func (plainEncoder) abandon() {}
+type resettable interface {
+	io.WriteCloser
+	Reset(io.Writer)
+}
 
 // pooledEncoder is a gzip or zstd writer, which returns to its pool at the end.
 type pooledEncoder struct {
+	resettable
 	pool *sync.Pool
-	w    interface {
-		io.WriteCloser
-		Reset(io.Writer)
+}
+
+func (e *pooledEncoder) Close() error {
+	defer e.pool.Put(e.resettable)
+	defer e.Reset(nil)
+	return e.resettable.Close()
+}
+
+// blockWriter compresses in independent blocks, as snappy's and LZ4's frames have them.
+type blockWriter struct {
+	out *bounded
+	// head and end surround the blocks; head is nil once it is written.
+	head, end []byte
+	blockSize int
+	// compress returns a block as it is stored, which is valid until the next call.
+	compress func(block []byte) ([]byte, error)
+	block    []byte
+}
+
+func (w *blockWriter) Write(p []byte) (int, error) {
+	for done := 0; done < len(p); {
+		n := min(len(p)-done, w.blockSize-len(w.block))
+		w.block, done = append(w.block, p[done:done+n]...), done+n
+		if len(w.block) < w.blockSize {
+			break
+		}
+		if err := w.flush(nil); err != nil {
+			return done, err
+		}
 	}
+	return len(p), nil
 }
 
-func (e *pooledEncoder) write(p []byte) error {
-	_, err := e.w.Write(p)
+func (w *blockWriter) Close() error { return w.flush(w.end) }
+
+func (w *blockWriter) flush(end []byte) (err error) {
+	var stored []byte
+	if len(w.block) > 0 {
+		stored, err = w.compress(w.block)
+	}
+	for _, part := range [...][]byte{w.head, stored, end} {
+		if err == nil {
+			_, err = w.out.Write(part)
+		}
+	}
+	w.head, w.block = nil, w.block[:0]
 	return err
-}
-
-func (e *pooledEncoder) finish() error {
-	err := e.w.Close()
-	e.abandon()
-	return err
-}
-
-func (e *pooledEncoder) abandon() {
-	e.w.Reset(nil)
-	e.pool.Put(e.w)
 }

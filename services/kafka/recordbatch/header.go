@@ -252,11 +252,8 @@ func continueCRC(crc uint32, b mem.BufferSlice, at, n int) uint32 {
 			at -= len(p)
 			continue
 		}
-		p = p[at:]
+		p = p[at:min(len(p), at+n)]
 		at = 0
-		if len(p) > n {
-			p = p[:n]
-		}
 		crc = crc32.Update(crc, castagnoli, p)
 		n -= len(p)
 	}

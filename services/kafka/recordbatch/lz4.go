@@ -130,72 +130,22 @@ func (r *lz4Reader) release() {
 	}
 }
 
-// lz4Writer compresses into one frame of independent blocks.
-type lz4Writer struct {
-	codecs *Codecs
-	level  int
-	out    *bounded
-	block  []byte
-	work   []byte
-	begun  bool
-}
-
-func (w *lz4Writer) write(p []byte) error {
-	for len(p) > 0 {
-		n := min(len(p), lz4BlockSize-len(w.block))
-		w.block = append(w.block, p[:n]...)
-		p = p[n:]
-		if len(w.block) == lz4BlockSize {
-			if err := w.flush(); err != nil {
-				return err
-			}
+// newLZ4Writer compresses into one frame of independent blocks.
+func (c *Codecs) newLZ4Writer(level int, out *bounded) *blockWriter {
+	head := append(binary.LittleEndian.AppendUint32(nil, lz4Magic), lz4Version|lz4Independent, lz4BlockKind<<4)
+	head = append(head, byte(xxh32(head[4:6])>>8))
+	work := make([]byte, lz4.CompressBlockBound(lz4BlockSize)+4)
+	return &blockWriter{out: out, head: head, end: make([]byte, 4), blockSize: lz4BlockSize, compress: func(block []byte) ([]byte, error) {
+		n, err := c.lz4Block(level, block, work[4:])
+		word := uint32(n)
+		if n == 0 || n >= len(block) {
+			n = copy(work[4:], block)
+			word = uint32(n) | lz4Uncompressed
 		}
-	}
-	return nil
+		binary.LittleEndian.PutUint32(work, word)
+		return work[:4+n], err
+	}}
 }
-
-func (w *lz4Writer) begin() error {
-	if w.begun {
-		return nil
-	}
-	w.begun = true
-	head := binary.LittleEndian.AppendUint32(make([]byte, 0, 7), lz4Magic)
-	head = append(head, lz4Version|lz4Independent, lz4BlockKind<<4)
-	return w.out.write(append(head, byte(xxh32(head[4:6])>>8)))
-}
-
-func (w *lz4Writer) flush() error {
-	if err := w.begin(); err != nil {
-		return err
-	}
-	if len(w.block) == 0 {
-		return nil
-	}
-	if w.work == nil {
-		w.work = make([]byte, lz4.CompressBlockBound(lz4BlockSize)+4)
-	}
-	n, err := w.codecs.lz4Block(w.level, w.block, w.work[4:])
-	if err != nil {
-		return err
-	}
-	if n == 0 || n >= len(w.block) {
-		n = copy(w.work[4:], w.block)
-		binary.LittleEndian.PutUint32(w.work, uint32(n)|lz4Uncompressed)
-	} else {
-		binary.LittleEndian.PutUint32(w.work, uint32(n))
-	}
-	w.block = w.block[:0]
-	return w.out.write(w.work[:4+n])
-}
-
-func (w *lz4Writer) finish() error {
-	if err := w.flush(); err != nil {
-		return err
-	}
-	return w.out.write([]byte{0, 0, 0, 0})
-}
-
-func (w *lz4Writer) abandon() {}
 
 // The primes of xxHash32.
 const (

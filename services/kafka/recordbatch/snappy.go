@@ -120,50 +120,13 @@ func (s *snappyReader) release() {
 	}
 }
 
-// snappyWriter compresses with xerial's framing.
-type snappyWriter struct {
-	out   *bounded
-	block []byte // what is not yet compressed, up to a block
-	work  []byte
-	begun bool
+// newSnappyWriter compresses with xerial's framing.
+func newSnappyWriter(out *bounded) *blockWriter {
+	head := binary.BigEndian.AppendUint32(binary.BigEndian.AppendUint32([]byte(xerialMagic), xerialVersion), xerialVersion)
+	work := make([]byte, s2.MaxEncodedLen(xerialBlockSize)+4)
+	return &blockWriter{out: out, head: head, blockSize: xerialBlockSize, compress: func(block []byte) ([]byte, error) {
+		n := len(s2.EncodeSnappy(work[4:], block))
+		binary.BigEndian.PutUint32(work, uint32(n))
+		return work[:4+n], nil
+	}}
 }
-
-func (w *snappyWriter) write(p []byte) error {
-	for len(p) > 0 {
-		n := min(len(p), xerialBlockSize-len(w.block))
-		w.block = append(w.block, p[:n]...)
-		p = p[n:]
-		if len(w.block) == xerialBlockSize {
-			if err := w.flush(); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
-func (w *snappyWriter) flush() error {
-	if !w.begun {
-		w.begun = true
-		head := append(make([]byte, 0, xerialHeaderSize), xerialMagic...)
-		head = binary.BigEndian.AppendUint32(head, xerialVersion)
-		head = binary.BigEndian.AppendUint32(head, xerialVersion)
-		if err := w.out.write(head); err != nil {
-			return err
-		}
-	}
-	if len(w.block) == 0 {
-		return nil
-	}
-	if w.work == nil {
-		w.work = make([]byte, s2.MaxEncodedLen(xerialBlockSize)+4)
-	}
-	z := s2.EncodeSnappy(w.work[4:], w.block)
-	binary.BigEndian.PutUint32(w.work, uint32(len(z)))
-	w.block = w.block[:0]
-	return w.out.write(w.work[:4+len(z)])
-}
-
-func (w *snappyWriter) finish() error { return w.flush() }
-
-func (w *snappyWriter) abandon() {}

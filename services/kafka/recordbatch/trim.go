@@ -35,11 +35,8 @@ func (c *Codecs) TrimBelow(batch []byte, offset int64, limit int) ([]byte, error
 		return nil, err
 	}
 	b.lastDelta = int32(h.LastOffset() - offset)
-	if b.count > 0 {
-		return b.Build()
+	if b.count == 0 {
+		b.opts.Codec = None
 	}
-	b.opts.Codec = None
-	empty := make([]byte, HeaderSize)
-	b.writeHeader(empty)
-	return empty, nil
+	return b.Build()
 }

@@ -1,14 +1,17 @@
 package recordbatch
 
 import (
+	"bufio"
+	"cmp"
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"io"
 	"strings"
 
-	"chancery.example/chancery.git/services/kafka/errcode"
-
 	"google.golang.org/grpc/mem"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 // Origin is who writes a batch, which decides what is checked.
@@ -76,13 +79,7 @@ func (b *Batch) Bytes() []byte {
 	out := make([]byte, 0, b.Size())
 	out = append(out, b.header[:]...)
 	src := bufferSource{buffers: b.Body, skip: b.Skip, length: b.Size() - HeaderSize}
-	for {
-		p, _ := src.next() // a source of buffers has no errors
-		if p == nil {
-			return out
-		}
-		out = append(out, p...)
-	}
+	return src.appendTo(out)
 }
 
 // BatchOf takes a contiguous batch as validated, without checking anything: for batches that were just
@@ -299,12 +296,9 @@ func outOfBounds(timestamp int64, r *Rules) bool {
 
 // walk iterates over all records and collects what is wrong with them. With out set it also writes them there, with
 // their offsets corrected.
-func (v *validation) walk(out sink) error {
+func (v *validation) walk(out io.Writer) error {
 	h := v.batch.Header()
-	state, _ := v.codecs.walks.Get().(*walkState)
-	if state == nil {
-		state = &walkState{}
-	}
+	state := take[walkState](&v.codecs.walks)
 	defer func() {
 		*state = walkState{} // do not retain buffers in the pool
 		v.codecs.walks.Put(state)
@@ -369,13 +363,8 @@ func (c *Codecs) contiguous(b mem.BufferSlice, at, n int) (p []byte, free func()
 	}
 	scratch := c.scratch(n)
 	src := bufferSource{buffers: b, skip: at, length: n}
-	for {
-		piece, _ := src.next() // a source of buffers has no errors
-		if piece == nil {
-			return *scratch, func() { c.freeScratch(scratch) }
-		}
-		*scratch = append(*scratch, piece...)
-	}
+	*scratch = src.appendTo(*scratch)
+	return *scratch, func() { c.freeScratch(scratch) }
 }
 
 // checkRecord reports whether a record is valid.
@@ -438,11 +427,8 @@ func (v *validation) structureError(err error) error {
 	if errors.Is(err, errCompressed) {
 		return v.tooLarge(v.rules.MaxMessageBytes + 1)
 	}
-	if errcode.Of(err) == errcode.UnknownServerError {
-		var e *errcode.Error
-		if !errors.As(err, &e) {
-			err = invalid(err)
-		}
+	if _, hasCode := errors.AsType[*errcode.Error](err); !hasCode && errcode.Of(err) == errcode.UnknownServerError {
+		err = invalid(err)
 	}
 	return refuseWith(true, err)
 }
@@ -482,6 +468,9 @@ func (v *validation) setTimestamps() bool {
 	return true
 }
 
+// gatherBytes is how much of the small writes of a walk is gathered before an encoder sees it.
+const gatherBytes = 2048
+
 // rebuild recompresses the records with the topic's codec and corrected offsets. Nothing larger than max.message.bytes
 // and a chunk of records is held in memory on the way, however much the records grow in between.
 func (v *validation) rebuild() error {
@@ -492,16 +481,12 @@ func (v *validation) rebuild() error {
 	if err != nil {
 		return refuseWith(true, err)
 	}
-	w := &gather{out: e}
+	w := bufio.NewWriterSize(e, gatherBytes)
 	if err := v.walk(w); err != nil {
-		e.abandon()
+		_ = e.Close() // The batch is refused either way.
 		return err
 	}
-	if err := w.flush(); err != nil {
-		e.abandon()
-		return v.structureError(err)
-	}
-	if err := e.finish(); err != nil {
+	if err := cmp.Or(w.Flush(), e.Close()); err != nil {
 		return v.structureError(err)
 	}
 	h := b.Header()

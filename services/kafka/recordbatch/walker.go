@@ -1,13 +1,16 @@
 package recordbatch
 
-import "encoding/binary"
+import (
+	"encoding/binary"
+	"io"
+)
 
 // walker reads the records of a batch one after the other as far as a leader needs them, without holding more than the
 // piece that the cursor is in. With out set it copies each record there, with the offset delta that it should have.
 type walker struct {
 	cursor *cursor
 	header Header
-	out    sink
+	out    io.Writer
 
 	offsetDelta int32
 	timestamp   int64
@@ -139,7 +142,7 @@ func (w *walker) number() int32 {
 		u |= uint64(raw[i]&0x7f) << (7 * i)
 		if raw[i] < 0x80 {
 			if w.cursor.err == nil && u>>32 == 0 {
-				if err := w.out.write(raw[:i+1]); err != nil {
+				if _, err := w.out.Write(raw[:i+1]); err != nil {
 					w.cursor.fail(err)
 				}
 				return int32(uint32(u)>>1) ^ -int32(u&1)
@@ -158,41 +161,11 @@ func (w *walker) begin(attributes byte, timestampDelta int64, index int32, rest 
 	head = binary.AppendVarint(head, timestampDelta)
 	head = binary.AppendVarint(head, int64(index))
 	var length [binary.MaxVarintLen64]byte
-	err := w.out.write(binary.AppendVarint(length[:0], int64(len(head))+rest))
+	_, err := w.out.Write(binary.AppendVarint(length[:0], int64(len(head))+rest))
 	if err == nil {
-		err = w.out.write(head)
+		_, err = w.out.Write(head)
 	}
 	if err != nil {
 		w.cursor.fail(err)
 	}
-}
-
-// gather coalesces small writes before an encoder sees them.
-type gather struct {
-	out sink
-	n   int
-	buf [2048]byte
-}
-
-func (g *gather) write(p []byte) error {
-	large := len(p) > len(g.buf)/2
-	if large || g.n+len(p) > len(g.buf) {
-		if err := g.flush(); err != nil {
-			return err
-		}
-	}
-	if large {
-		return g.out.write(p) // what was gathered before has just gone out
-	}
-	g.n += copy(g.buf[g.n:], p)
-	return nil
-}
-
-func (g *gather) flush() error {
-	n := g.n
-	g.n = 0
-	if n == 0 {
-		return nil
-	}
-	return g.out.write(g.buf[:n])
 }
