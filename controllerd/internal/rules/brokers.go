@@ -31,8 +31,7 @@ func (m *Manager) checkBrokerEpoch(id int32, epoch int64) (*metadata.Broker, err
 
 // RegisterBroker registers a storage node.
 func (m *Manager) RegisterBroker(req *kmsg.BrokerRegistrationRequest) Decision {
-	resp := kmsg.NewPtrBrokerRegistrationResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.BrokerRegistrationResponse)
 	records, epoch, err := m.registerBroker(req)
 	if err != nil {
 		m.logger.Info("refusing the registration of a storage node", "node", req.BrokerID, "error", err)
@@ -174,8 +173,7 @@ const (
 
 // BrokerHeartbeat renews a storage node's session and advances its lifecycle state.
 func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
-	resp := kmsg.NewPtrBrokerHeartbeatResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.BrokerHeartbeatResponse)
 	b, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch)
 	if err != nil {
 		resp.ErrorCode, _ = fail(err)
@@ -319,14 +317,13 @@ func (m *Manager) directoriesOffline(b *metadata.Broker, offline [][16]byte) []m
 	if !slices.ContainsFunc(b.Directories, lost) {
 		return nil
 	}
-	c := m.newChanges(removal{gone: b.ID, back: metadata.NoLeader, unclean: metadata.NoLeader})
-	m.partitionsWhere(func(p *metadata.Partition) bool {
+	records := m.changesWhere(leaving(b.ID), func(p *metadata.Partition) bool {
 		dir := directoryOf(p, b.ID)
 		return slices.Contains(p.Replicas, b.ID) && lost(dir) && slices.Contains(b.Directories, dir)
-	}, c.visit)
+	})
 	online := slices.DeleteFunc(slices.Clone(b.Directories), lost)
-	m.logger.Warn("log directories of a storage node have failed", "node", b.ID, "left", len(online), "partitions_changed", len(c.records))
-	return append(c.records, &metarecord.BrokerRegistrationChangeRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch, LogDirs: online})
+	m.logger.Warn("log directories of a storage node have failed", "node", b.ID, "left", len(online), "partitions_changed", len(records))
+	return append(records, &metarecord.BrokerRegistrationChangeRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch, LogDirs: online})
 }
 
 // directoriesCordoned returns the record for log directories that take no more replicas, if they have changed.
@@ -348,18 +345,12 @@ func (m *Manager) directoriesCordoned(b *metadata.Broker, req *kmsg.BrokerHeartb
 
 // UnregisterBroker ends a storage node's membership.
 func (m *Manager) UnregisterBroker(req *kmsg.UnregisterBrokerRequest) Decision {
-	resp := kmsg.NewPtrUnregisterBrokerResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)
 	b := m.image.Broker(req.BrokerID)
 	if b == nil {
 		resp.ErrorCode, resp.ErrorMessage = fail(errcode.BrokerIdNotRegistered.Errorf("Broker ID %d is not currently registered", req.BrokerID))
 		return Decision{Reply: resp}
 	}
-	c := m.newChanges(removal{gone: b.ID, back: metadata.NoLeader, unclean: metadata.NoLeader})
-	m.partitionsWhere(inISROrELR(b.ID), c.visit)
-	c.records = append(c.records, forgetRemovals(m.image, b.ID, math.MaxInt64)...)
-	return Decision{
-		Records: append(c.records, &metarecord.UnregisterBrokerRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch}),
-		Reply:   resp,
-	}
+	records := append(m.changesWhere(leaving(b.ID), inISROrELR(b.ID)), forgetRemovals(m.image, b.ID, math.MaxInt64)...)
+	return Decision{Records: append(records, &metarecord.UnregisterBrokerRecord{BrokerID: b.ID, BrokerEpoch: b.Epoch}), Reply: resp}
 }

@@ -111,6 +111,14 @@ func (c *change) record() *metarecord.PartitionChangeRecord {
 	return r
 }
 
+// decide is record for callers that take any kind of record.
+func (c *change) decide() metarecord.Record {
+	if r := c.record(); r != nil {
+		return r
+	}
+	return nil
+}
+
 func isNoChange(r *metarecord.PartitionChangeRecord) bool {
 	return r.ISR == nil && r.EligibleLeaderReplicas == nil && r.LastKnownELR == nil && r.Leader == metarecord.NoLeaderChange &&
 		r.Replicas == nil && r.RemovingReplicas == nil && r.AddingReplicas == nil &&
@@ -250,7 +258,7 @@ func (c *change) setAssignment(r *metarecord.PartitionChangeRecord) {
 		}
 		directories[i] = dir
 	}
-	if !slices.Equal(directories, directoriesOf(c.was)) {
+	if !slices.Equal(directories, c.was.Directories) {
 		r.Directories = directories
 	}
 	if !slices.Equal(c.replicas, c.was.Replicas) {
@@ -272,14 +280,6 @@ func directoryOf(p *metadata.Partition, node int32) uuid.UUID {
 	return uuid.MigratingDir
 }
 
-// directoriesOf returns the directories of all replicas.
-func directoriesOf(p *metadata.Partition) []uuid.UUID {
-	if len(p.Directories) == len(p.Replicas) {
-		return p.Directories
-	}
-	return make([]uuid.UUID, len(p.Replicas))
-}
-
 // listed returns a list that is not nil, since nil means no change in a record.
 func listed(list []int32) []int32 {
 	if list == nil {
@@ -290,20 +290,9 @@ func listed(list []int32) []int32 {
 
 // without returns the list without some nodes.
 func without(list, out []int32) []int32 {
-	kept := make([]int32, 0, len(list))
-	for _, n := range list {
-		if !slices.Contains(out, n) {
-			kept = append(kept, n)
-		}
-	}
-	return kept
+	return slices.DeleteFunc(append([]int32{}, list...), func(n int32) bool { return slices.Contains(out, n) })
 }
 
 func containsAll(list, all []int32) bool {
-	for _, n := range all {
-		if !slices.Contains(list, n) {
-			return false
-		}
-	}
-	return true
+	return !slices.ContainsFunc(all, func(n int32) bool { return !slices.Contains(list, n) })
 }

@@ -42,6 +42,18 @@ type changes struct {
 
 func (m *Manager) newChanges(r removal) *changes { return &changes{m: m, removal: r} }
 
+// leaving is the removal of a node that goes out of service.
+func leaving(node int32) removal {
+	return removal{gone: node, back: metadata.NoLeader, unclean: metadata.NoLeader}
+}
+
+// changesWhere returns the records of a removal in the selected partitions.
+func (m *Manager) changesWhere(r removal, selected func(*metadata.Partition) bool) []metarecord.Record {
+	c := m.newChanges(r)
+	m.partitionsWhere(selected, c.visit)
+	return c.records
+}
+
 func (c *changes) canLead(node int32) bool {
 	if node == c.removal.gone || node == c.removal.unclean {
 		return false
@@ -62,13 +74,7 @@ func (c *changes) visit(t *metadata.Topic, partition int32) {
 		p.noteCrash(p.unclean)
 	}
 	p.isr = without(p.isr, []int32{c.removal.gone, c.removal.unclean})
-	if r := p.record(); r != nil {
-		c.records = append(c.records, r)
-	}
-}
-
-func inISR(node int32) func(*metadata.Partition) bool {
-	return func(p *metadata.Partition) bool { return slices.Contains(p.ISR, node) }
+	c.records = appendRecord(c.records, p.decide())
 }
 
 func inISROrELR(node int32) func(*metadata.Partition) bool {
@@ -79,29 +85,22 @@ func leaderless(p *metadata.Partition) bool { return p.Leader == metadata.NoLead
 
 // withoutNode returns the records by which a node leaves the ISRs it is in.
 func (m *Manager) withoutNode(node int32) []metarecord.Record {
-	c := m.newChanges(removal{gone: node, back: metadata.NoLeader, unclean: metadata.NoLeader})
-	m.partitionsWhere(inISR(node), c.visit)
-	return c.records
+	return m.changesWhere(leaving(node), func(p *metadata.Partition) bool { return slices.Contains(p.ISR, node) })
 }
 
 // withNode returns the records by which a node that is back leads partitions that have no leader.
 func (m *Manager) withNode(node int32) []metarecord.Record {
-	c := m.newChanges(removal{gone: metadata.NoLeader, back: node, unclean: metadata.NoLeader})
-	m.partitionsWhere(leaderless, c.visit)
-	return c.records
+	return m.changesWhere(removal{gone: metadata.NoLeader, back: node, unclean: metadata.NoLeader}, leaderless)
 }
 
 // afterUncleanShutdown returns the records by which a node that may have lost records leaves ISRs and ELRs.
 func (m *Manager) afterUncleanShutdown(node int32) []metarecord.Record {
-	c := m.newChanges(removal{gone: metadata.NoLeader, back: metadata.NoLeader, unclean: node})
-	m.partitionsWhere(inISROrELR(node), c.visit)
-	return c.records
+	return m.changesWhere(removal{gone: metadata.NoLeader, back: metadata.NoLeader, unclean: node}, inISROrELR(node))
 }
 
 // ElectLeaders elects leaders at a client's request.
 func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
-	resp := kmsg.NewPtrElectLeadersResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	if req.TimeoutMillis <= 0 {
 		return refuseElections(req, resp, errcode.RequestTimedOut.Errorf("The timeout is %d ms; an election needs a positive one.", req.TimeoutMillis))
 	}
@@ -118,9 +117,7 @@ func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 		if all && errcode.Of(err) == errcode.ElectionNotNeeded {
 			return
 		}
-		if record != nil {
-			d.Records = append(d.Records, record)
-		}
+		d.Records = appendRecord(d.Records, record)
 		p := kmsg.NewElectLeadersResponseTopicPartition()
 		p.Partition = partition
 		p.ErrorCode, p.ErrorMessage = fail(err)
@@ -209,9 +206,7 @@ func (m *Manager) BalanceLeaders() (d Decision, more bool) {
 		}
 		p := m.newChange(t, partition, m.isActive, minISR(t.Partitions[partition], c.config))
 		p.election = electPreferred
-		if r := p.record(); r != nil {
-			c.records = append(c.records, r)
-		}
+		c.records = appendRecord(c.records, p.decide())
 	})
 	return Decision{Records: c.records}, more
 }

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -60,10 +61,7 @@ func (c *change) handTo(successor int32) metarecord.Record {
 // electOnly returns the record of a change in which one node, a valid leader, takes over from another.
 func (c *change) electOnly(successor int32) metarecord.Record {
 	c.successor = successor
-	if r := c.record(); r != nil {
-		return r
-	}
-	return nil
+	return c.decide()
 }
 
 // takeBack returns the records that give a node the leaderships that it handed over, where it is in sync and fit again.
@@ -90,10 +88,7 @@ func (m *Manager) takeBack(node int32) (records []metarecord.Record) {
 }
 
 func comparePartitions(a, b kafka.TopicIDPartition) int {
-	if c := slices.Compare(a.TopicID[:], b.TopicID[:]); c != 0 {
-		return c
-	}
-	return int(a.Partition - b.Partition)
+	return cmp.Or(slices.Compare(a.TopicID[:], b.TopicID[:]), cmp.Compare(a.Partition, b.Partition))
 }
 
 // appendRecord appends a record unless it is nil.

@@ -16,8 +16,7 @@ const noBrokerEpoch = -1
 
 // AlterPartition changes the ISRs of partitions at their leader's request.
 func (m *Manager) AlterPartition(req *kmsg.AlterPartitionRequest) Decision {
-	resp := kmsg.NewPtrAlterPartitionResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.AlterPartitionResponse)
 	if len(req.Topics) == 0 {
 		return Decision{Reply: resp} // A no-op request succeeds.
 	}
@@ -69,7 +68,7 @@ func (m *Manager) alterPartition(req *kmsg.AlterPartitionRequest, t *metadata.To
 			out.ErrorCode = int16(errcode.NewLeaderElected)
 			return r
 		}
-		after = altered(after, r)
+		after, _ = after.Changed(r) // The record was made for this partition.
 	}
 	out.LeaderID, out.LeaderEpoch = after.Leader, after.LeaderEpoch
 	out.ISR, out.PartitionEpoch = after.ISR, after.PartitionEpoch
@@ -80,22 +79,6 @@ func (m *Manager) alterPartition(req *kmsg.AlterPartitionRequest, t *metadata.To
 		return nil
 	}
 	return r
-}
-
-// altered returns the partition state reported to a leader that keeps its leadership after a change.
-func altered(p *metadata.Partition, r *metarecord.PartitionChangeRecord) *metadata.Partition {
-	q := *p
-	q.PartitionEpoch++
-	if r.Leader != metarecord.NoLeaderChange {
-		q.LeaderEpoch++
-	}
-	if r.ISR != nil {
-		q.ISR = r.ISR
-	}
-	if r.LeaderRecoveryState != metarecord.RecoveryNoChange {
-		q.RecoveringUnclean = r.LeaderRecoveryState == metarecord.Recovering
-	}
-	return &q
 }
 
 // proposedISR returns the ISR that a leader asks for, and the epoch of each node in it as the leader knows it.
@@ -158,8 +141,7 @@ func isISROf(p *metadata.Partition, isr []int32) bool {
 
 // AssignReplicasToDirs records the log directories in which a node keeps its replicas.
 func (m *Manager) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest) Decision {
-	resp := kmsg.NewPtrAssignReplicasToDirsResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.AssignReplicasToDirsResponse)
 	b, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch)
 	if err != nil {
 		resp.ErrorCode, _ = fail(err)
@@ -167,7 +149,7 @@ func (m *Manager) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest) De
 	}
 	d := Decision{Reply: resp}
 	// Replicas in a directory that is no longer online cannot stay in sync.
-	offline := m.newChanges(removal{gone: b.ID, back: metadata.NoLeader, unclean: metadata.NoLeader})
+	offline := m.newChanges(leaving(b.ID))
 	for i := range req.Directories {
 		dir := &req.Directories[i]
 		out := kmsg.NewAssignReplicasToDirsResponseDirectory()
@@ -179,9 +161,7 @@ func (m *Manager) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest) De
 				p := kmsg.NewAssignReplicasToDirsResponseDirectoryTopicPartition()
 				p.Partition = dir.Topics[j].Partitions[k].Partition
 				record, code := m.assignDirectory(b, topic.TopicID, p.Partition, dir.ID)
-				if record != nil {
-					d.Records = append(d.Records, record)
-				}
+				d.Records = appendRecord(d.Records, record)
 				if code == errcode.None && !m.hasOnlineDirectory(b.ID, dir.ID) {
 					offline.visit(m.image.Topic(topic.TopicID), p.Partition)
 				}
@@ -217,10 +197,7 @@ func (m *Manager) assignDirectory(b *metadata.Broker, topic uuid.UUID, partition
 		c.noteLoss(b.ID)
 		m.electionsWait = true
 	}
-	if r := c.record(); r != nil {
-		return r, errcode.None
-	}
-	return nil, errcode.None
+	return c.decide(), errcode.None
 }
 
 // producerIDBlock is how many producer ids are allocated at a time.
@@ -228,8 +205,7 @@ const producerIDBlock = 1000
 
 // AllocateProducerIDs returns a block of producer ids to a node.
 func (m *Manager) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, trusted bool) Decision {
-	resp := kmsg.NewPtrAllocateProducerIDsResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.AllocateProducerIDsResponse)
 	// A gateway is not a storage node and has no broker epoch; losing a block is harmless.
 	if _, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch); err != nil && (!trusted || req.BrokerEpoch != noBrokerEpoch) {
 		resp.ErrorCode, _ = fail(err)

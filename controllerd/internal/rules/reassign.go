@@ -14,8 +14,7 @@ import (
 
 // AlterPartitionReassignments starts or cancels partition reassignments.
 func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignmentsRequest) Decision {
-	resp := kmsg.NewPtrAlterPartitionAssignmentsResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.AlterPartitionAssignmentsResponse)
 	resp.AllowReplicationFactorChange = req.AllowReplicationFactorChange
 	d := Decision{Reply: resp, Atomic: true}
 	var placed placedManually
@@ -25,9 +24,7 @@ func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignment
 		for j := range req.Topics[i].Partitions {
 			in := &req.Topics[i].Partitions[j]
 			record, err := m.reassign(topic.Topic, in, req.Version < 1 || req.AllowReplicationFactorChange)
-			if record != nil {
-				d.Records = append(d.Records, record)
-			}
+			d.Records = appendRecord(d.Records, record)
 			if err == nil && in.Replicas != nil {
 				placed.add(m.image.TopicByName(topic.Topic).ID, int(in.Partition), 1)
 			}
@@ -66,10 +63,7 @@ func (m *Manager) reassign(topic string, in *kmsg.AlterPartitionAssignmentsReque
 	if err != nil {
 		return nil, err
 	}
-	if r := c.record(); r != nil {
-		return r, nil
-	}
-	return nil, nil
+	return c.decide(), nil
 }
 
 // cancelReassignment restores a partition's original replicas.
@@ -118,8 +112,7 @@ func (m *Manager) beginReassignment(c *change, target []int32, allowFactor bool)
 
 // ListPartitionReassignments lists the running reassignments.
 func (m *Manager) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, client tenant.Prefix) Decision {
-	resp := kmsg.NewPtrListPartitionReassignmentsResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 	list := func(t *metadata.Topic, wanted func(int32) bool) {
 		out := kmsg.NewListPartitionReassignmentsResponseTopic()
 		out.Topic = t.Name

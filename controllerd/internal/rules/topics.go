@@ -21,8 +21,7 @@ type doomed struct {
 
 // DeleteTopics deletes topics, given by name or by id.
 func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
-	resp := kmsg.NewPtrDeleteTopicsResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.DeleteTopicsResponse)
 	wanted := make([]doomed, 0, len(req.TopicNames)+len(req.Topics))
 	for i := range req.TopicNames {
 		wanted = append(wanted, doomed{name: &req.TopicNames[i]})
@@ -125,8 +124,7 @@ func (m *Manager) resolveDeletions(wanted []doomed, refuse func(*string, uuid.UU
 
 // CreatePartitions adds partitions to topics.
 func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
-	resp := kmsg.NewPtrCreatePartitionsResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	add := func(name string, err error) {
 		t := kmsg.NewCreatePartitionsResponseTopic()
 		t.Topic = name

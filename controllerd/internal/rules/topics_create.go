@@ -20,8 +20,7 @@ const maxPartitionsPerRequest = 10_000
 
 // CreateTopics creates the valid topics of a request together. Each topic has its own result.
 func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
-	resp := kmsg.NewPtrCreateTopicsResponse()
-	resp.Version = req.Version
+	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 	if err := m.checkPartitionCount(req); err != nil {
 		return m.refuseTopics(req, resp, err)
 	}
