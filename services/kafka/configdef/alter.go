@@ -67,10 +67,7 @@ func Alter(r Resource, current map[string]string, alterations []Alteration) (map
 	if err := CheckAlterations(alterations); err != nil {
 		return nil, nil, err
 	}
-	after := maps.Clone(current)
-	if after == nil {
-		after = make(map[string]string)
-	}
+	after := maps.Collect(maps.All(current))
 	var changes []Change
 	for _, a := range alterations {
 		value, err := a.apply(r, current)
@@ -129,23 +126,17 @@ func (a Alteration) apply(r Resource, current map[string]string) (*string, error
 // Replace returns the changes with which AlterConfigs replaces all configs of a resource. Values must not be null and names must
 // be unique, which CheckAlterations with OpSet ensures.
 func Replace(r Resource, current, given map[string]string) ([]Change, error) {
-	var changes []Change
+	var alterations []Alteration
 	for _, name := range slices.Sorted(maps.Keys(given)) {
-		value := given[name]
-		if len(value) > maxValueBytes {
-			return nil, errcode.InvalidConfig.Errorf("The configuration value cannot be added because it exceeds the "+
-				"maximum value size of %d bytes.", maxValueBytes)
-		}
-		if old, was := current[name]; r == BrokerResource || !was || old != value {
-			changes = append(changes, Change{name, &value})
-		}
+		alterations = append(alterations, Alteration{name, OpSet, new(given[name])})
 	}
 	for _, name := range slices.Sorted(maps.Keys(current)) {
 		if _, ok := given[name]; !ok {
-			changes = append(changes, Change{Name: name})
+			alterations = append(alterations, Alteration{Name: name, Op: OpDelete})
 		}
 	}
-	return changes, nil
+	_, changes, err := Alter(r, current, alterations)
+	return changes, err
 }
 
 // NullValues is the error of a topic that is created with null values.

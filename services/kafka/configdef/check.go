@@ -1,6 +1,7 @@
 package configdef
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -15,10 +16,7 @@ import (
 // CheckTopic validates the configs of a topic on this node. Existing are those that it had before, nil for
 // a new one.
 func (n *Node) CheckTopic(configs, existing map[string]string) error {
-	if err := checkNames(TopicResource, configs, "Unknown topic config name: "); err != nil {
-		return err
-	}
-	if err := firstBad(TopicResource, configs); err != nil {
+	if err := cmp.Or(checkNames(TopicResource, configs, "Unknown topic config name: "), firstBad(TopicResource, configs)); err != nil {
 		return err
 	}
 	t, _ := n.Topic(configs)
@@ -55,19 +53,19 @@ func checkNames(r Resource, configs map[string]string, text string) error {
 	return nil
 }
 
-// firstBad returns the error of the first config, by name, whose value is refused.
-func firstBad(r Resource, configs map[string]string) error {
+// badValues returns the errors of the values that are refused, in the order of their names. Unknown names are left alone.
+func badValues(r Resource, configs map[string]string) (errs []error) {
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		d := Lookup(r, name)
-		if d == nil {
-			continue
-		}
-		if _, err := d.Parse(configs[name]); err != nil {
-			return err
+		if d := Lookup(r, name); d != nil {
+			if _, err := d.Parse(configs[name]); err != nil {
+				errs = append(errs, err)
+			}
 		}
 	}
-	return nil
+	return errs
 }
+
+func firstBad(r Resource, configs map[string]string) error { return cmp.Or(badValues(r, configs)...) }
 
 // checkRemote checks a topic with tiered storage.
 func (t *Topic) checkRemote() error {
@@ -142,7 +140,8 @@ func (n *Node) CheckGroup(configs map[string]string) error {
 		return err
 	}
 	for _, name := range slices.Sorted(maps.Keys(configs)) {
-		if err := n.checkGroupConfig(groupTable.get(name), configs[name]); err != nil {
+		d := groupTable.get(name)
+		if err := n.checkGroupConfig(d, n.Layers(configs).effective(d)); err != nil {
 			return err
 		}
 	}
@@ -160,11 +159,7 @@ func (n *Node) CheckGroup(configs map[string]string) error {
 }
 
 // checkGroupConfig checks one config of a group against what this node allows.
-func (n *Node) checkGroupConfig(d *Def, text string) error {
-	v, err := d.Parse(text)
-	if err != nil {
-		return err
-	}
+func (n *Node) checkGroupConfig(d *Def, v Value) error {
 	switch {
 	case d.LowerBound != "" && d.UpperBound != "":
 		if low, high := n.Long(d.LowerBound), n.Long(d.UpperBound); v.Int < low || v.Int > high {

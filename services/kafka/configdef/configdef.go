@@ -215,13 +215,6 @@ func BrokerNamePatterns() []string {
 // KnownBrokerName reports whether a key may appear in a properties file: a broker config, one with a listener's prefix, or one
 // for a plugin.
 func KnownBrokerName(name string) bool {
-	if Lookup(BrokerResource, name) != nil || slices.Contains(pluginNames, name) {
-		return true
-	}
-	for _, p := range pluginPrefixes {
-		if strings.HasPrefix(name, p) {
-			return true
-		}
-	}
-	return false
+	return Lookup(BrokerResource, name) != nil || slices.Contains(pluginNames, name) ||
+		slices.ContainsFunc(pluginPrefixes, func(p string) bool { return strings.HasPrefix(name, p) })
 }

@@ -51,7 +51,7 @@ func wanted(names []string, name string) bool { return len(names) == 0 || slices
 func (l Layers) describe(r Resource, d *Def) Entry {
 	e := Entry{Name: d.Name, Value: hide(d, d.Format(l.effective(d))), Source: Default, Sensitive: d.Sensitive(), Type: d.Type, Doc: d.Doc}
 	if _, set := l.Resource[d.Name]; set {
-		e.Synonyms = append(e.Synonyms, EntrySynonym{d.Name, e.Value, r.resourceSource()})
+		e.Synonyms = append(e.Synonyms, EntrySynonym{d.Name, e.Value, ownSources[r]})
 	}
 	switch {
 	case len(d.Synonyms) > 0:

@@ -40,10 +40,7 @@ type Node struct {
 
 // NewNode creates the configuration of a process from its properties. It does not validate them; Check does.
 func NewNode(static map[string]string) *Node {
-	static = maps.Clone(static)
-	if static == nil {
-		static = make(map[string]string)
-	}
+	static = maps.Collect(maps.All(static))
 	// Kafka has two names for the id of a node.
 	for _, names := range [][2]string{{"node.id", "broker.id"}, {"broker.id", "node.id"}} {
 		if v, ok := static[names[0]]; ok {
@@ -115,18 +112,10 @@ func (n *Node) List(name string) []string { return n.value(name, List).List }
 // Duration returns a config in milliseconds as a duration of at most saturate.Forever.
 func (n *Node) Duration(name string) time.Duration { return saturate.Millis(n.Long(name)) }
 
-// LogRetentionMs, LogRollMs and LogRollJitterMs are broker configs that have several names for several
-// units, the finest of which wins.
-
 // LogRetentionMs is how long records are kept by default; -1 forever.
 func (n *Node) LogRetentionMs() int64 { return n.fromSynonyms("retention.ms") }
 
-// LogRollMs is the default age at which a segment rolls.
-func (n *Node) LogRollMs() int64 { return n.fromSynonyms("segment.ms") }
-
-// LogRollJitterMs is the default random part of that age.
-func (n *Node) LogRollJitterMs() int64 { return n.fromSynonyms("segment.jitter.ms") }
-
+// fromSynonyms returns a default that has several names for several units, the finest of which wins.
 func (n *Node) fromSynonyms(topicConfig string) int64 {
 	return n.layers.effective(topicTable.get(topicConfig)).Int
 }
@@ -134,15 +123,7 @@ func (n *Node) fromSynonyms(topicConfig string) int64 {
 // Check validates the static properties: values that cannot be parsed or are out of bounds, and values that
 // are inconsistent.
 func (n *Node) Check() error {
-	var errs []error
-	for _, name := range slices.Sorted(maps.Keys(n.layers.Static)) {
-		if d := Lookup(BrokerResource, name); d != nil {
-			if _, err := d.Parse(n.layers.Static[name]); err != nil {
-				errs = append(errs, err)
-			}
-		}
-	}
-	if len(errs) > 0 {
+	if errs := badValues(BrokerResource, n.layers.Static); errs != nil {
 		return errors.Join(errs...)
 	}
 	if err := n.CheckTogether(); err != nil {
@@ -169,8 +150,8 @@ func (n *Node) CheckTogether() error {
 		text  string
 	}{
 		{n.Long("node.id") == n.Long("broker.id") || n.IsNull("node.id"), "`node.id` and `broker.id` must be set to the same value"},
-		{n.LogRollMs() >= 1, "log.roll.ms must be greater than or equal to 1"},
-		{n.LogRollJitterMs() >= 0, "log.roll.jitter.ms must be greater than or equal to 0"},
+		{n.fromSynonyms("segment.ms") >= 1, "log.roll.ms must be greater than or equal to 1"},
+		{n.fromSynonyms("segment.jitter.ms") >= 0, "log.roll.jitter.ms must be greater than or equal to 0"},
 		{retention >= 1 || retention == -1, "log.retention.ms must be unlimited (-1) or, greater than or equal to 1"},
 		{n.Long("log.cleaner.dedupe.buffer.size")/max(1, n.Long("log.cleaner.threads")) > 1<<20,
 			"log.cleaner.dedupe.buffer.size must be at least 1MB per cleaner thread."},

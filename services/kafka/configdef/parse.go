@@ -16,19 +16,14 @@ func invalid(name, value, why string) error {
 // Parse reads a value as the config's type and checks it.
 func (d *Def) Parse(text string) (Value, error) {
 	v, err := d.parseType(text)
-	if err != nil {
+	if err != nil || d.Valid == nil {
 		return v, err
 	}
-	if d.Type == List && d.Valid != nil {
+	if d.Type == List {
 		// Kafka drops repeated entries of the lists that it checks.
 		v.List = unique(v.List)
 	}
-	if d.Valid != nil {
-		if err := d.Valid(d, v); err != nil {
-			return v, err
-		}
-	}
-	return v, nil
+	return v, d.Valid(d, v)
 }
 
 func unique(list []string) []string {
@@ -66,7 +61,7 @@ func (d *Def) parseType(text string) (Value, error) {
 		}
 		return Value{Double: f}, nil
 	case List:
-		return Value{List: splitList(trimmed)}, nil
+		return Value{List: SplitList(text)}, nil
 	case String, Class, Password, Unknown:
 	}
 	return Value{Text: trimmed}, nil
@@ -76,9 +71,8 @@ func (d *Def) parseType(text string) (Value, error) {
 func trim(s string) string { return strings.TrimFunc(s, func(r rune) bool { return r <= ' ' }) }
 
 // SplitList returns the entries of a list, which is written with commas.
-func SplitList(text string) []string { return splitList(trim(text)) }
-
-func splitList(trimmed string) []string {
+func SplitList(text string) []string {
+	trimmed := trim(text)
 	if trimmed == "" {
 		return nil
 	}

@@ -17,21 +17,8 @@ const (
 	DynamicGroup         Source = 8
 )
 
-// resourceSource is the source of values that are set on the resource itself.
-func (r Resource) resourceSource() Source {
-	switch r {
-	case TopicResource:
-		return DynamicTopic
-	case GroupResource:
-		return DynamicGroup
-	case ClientMetricsResource:
-		return DynamicClientMetrics
-	case BrokerLoggerResource:
-		return DynamicBrokerLogger
-	case BrokerResource:
-	}
-	return DynamicBroker
-}
+// ownSources are the sources of values that are set on a resource itself.
+var ownSources = map[Resource]Source{TopicResource: DynamicTopic, GroupResource: DynamicGroup, ClientMetricsResource: DynamicClientMetrics}
 
 type brokerLayer struct {
 	values map[string]string
@@ -225,7 +212,7 @@ func (n *Node) Topic(configs map[string]string) (Topic, error) {
 	if v := get("internal.segment.bytes"); !v.Null {
 		t.SegmentBytes = int(v.Int)
 	}
-	return t, checkValues(TopicResource, configs)
+	return t, errors.Join(badValues(TopicResource, configs)...)
 }
 
 // GroupValue returns the effective value of a group's config.
@@ -249,17 +236,4 @@ func (n *Node) withinBounds(d *Def, v Value) Value {
 		v.Int = min(v.Int, n.Long(d.UpperBound))
 	}
 	return v
-}
-
-// checkValues parses the values of a resource's configs; names that are not known are left alone.
-func checkValues(r Resource, configs map[string]string) error {
-	var errs []error
-	for name, text := range configs {
-		if d := Lookup(r, name); d != nil {
-			if _, err := d.Parse(text); err != nil {
-				errs = append(errs, err)
-			}
-		}
-	}
-	return errors.Join(errs...)
 }

@@ -1,6 +1,7 @@
 package configdef
 
 import (
+	"math"
 	"regexp"
 	"slices"
 	"strconv"
@@ -27,20 +28,12 @@ func (d *Def) show(v Value) string {
 	return "null"
 }
 
-func atLeast(low float64) Validator {
+func atLeast(low float64) Validator { return between(low, math.Inf(1)) }
+
+func between(low, high float64) Validator {
 	return func(d *Def, v Value) error {
 		if d.number(v) < low {
 			return invalid(d.Name, d.show(v), "Value must be at least "+formatBound(low))
-		}
-		return nil
-	}
-}
-
-func between(low, high float64) Validator {
-	atLeastLow := atLeast(low)
-	return func(d *Def, v Value) error {
-		if err := atLeastLow(d, v); err != nil {
-			return err
 		}
 		if d.number(v) > high {
 			return invalid(d.Name, d.show(v), "Value must be no more than "+formatBound(high))
