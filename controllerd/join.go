@@ -73,11 +73,10 @@ func (s *Server) join(ctx context.Context, meta metaProperties, endpoints []meta
 		return // The context is done.
 	}
 	meta.clusterID = clusterID
-	if err := meta.store(s.config.Dir); err != nil {
-		s.fail(err)
-		return
+	var log metalog.Log
+	if err = meta.store(s.config.Dir); err == nil {
+		log, err = s.openLog(meta, members)
 	}
-	log, err := s.openLog(meta, members)
 	if err != nil {
 		s.fail(err)
 		return
@@ -137,33 +136,28 @@ func (s *Server) Join(ctx context.Context, replace bool) error {
 		return err
 	}
 	defer client.Close()
-	quorum := quorumAdmin{client}
-	if err := quorum.allowChanges(ctx); err != nil {
+	// The requests are those that Kafka's tools send.
+	allow := []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature.KRaftVersion, MaxVersionLevel: 1, UpgradeType: 1}}
+	if err := changeQuorum(ctx, client, &kmsg.UpdateFeaturesRequest{Version: 2, FeatureUpdates: allow}); err != nil {
 		return fmt.Errorf("set kraft.version=1, which takes a majority of the voters: %w", err)
 	}
-	switch old, found, err := quorum.voter(ctx, id); {
+	switch old, found, err := findVoter(ctx, client, id); {
 	case err != nil:
 		return fmt.Errorf("describe the quorum: %w", err)
 	case found && !replace:
 		return fmt.Errorf("the quorum already has a voter %d, with directory %s; if its disk is lost, repeat with --replace", id, old)
 	case found:
-		if err := quorum.remove(ctx, id, old); err != nil {
+		if err := changeQuorum(ctx, client, &kmsg.RemoveRaftVoterRequest{VoterID: id, VoterDirectoryID: old}); err != nil {
 			return fmt.Errorf("remove the old voter %d: %w", id, err)
 		}
 	}
-	if err := quorum.add(ctx, id, c.directoryID); err != nil {
+	// Only the listener's name is checked: the new voter registers its addresses itself.
+	listeners := []kmsg.AddRaftVoterRequestListener{{Name: "CONTROLLER"}}
+	add := &kmsg.AddRaftVoterRequest{VoterID: id, VoterDirectoryID: c.directoryID, Listeners: listeners}
+	if err := changeQuorum(ctx, client, add); err != nil {
 		return fmt.Errorf("add voter %d, which takes all other voters to be running: %w", id, err)
 	}
 	return nil
-}
-
-// quorumAdmin changes the voters with the requests that Kafka's tools send.
-type quorumAdmin struct{ client *controllerclient.Client }
-
-func ask[R kmsg.Response](ctx context.Context, q quorumAdmin, req kmsg.Request) (R, error) {
-	resp, err := q.client.Request(ctx, req, controllerclient.Sender{Trusted: true})
-	typed, _ := resp.(R)
-	return typed, err
 }
 
 func refusal(code int16, message *string) error {
@@ -173,20 +167,26 @@ func refusal(code int16, message *string) error {
 	return errcode.Code(code).Errorf("%s", *message)
 }
 
-func (q quorumAdmin) allowChanges(ctx context.Context) error {
-	resp, err := ask[*kmsg.UpdateFeaturesResponse](ctx, q, &kmsg.UpdateFeaturesRequest{
-		Version: 2, FeatureUpdates: []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: feature.KRaftVersion, MaxVersionLevel: 1, UpgradeType: 1}},
-	})
+func changeQuorum(ctx context.Context, client *controllerclient.Client, req kmsg.Request) error {
+	resp, err := client.Request(ctx, req, controllerclient.Sender{Trusted: true})
 	if err != nil {
 		return err
 	}
-	return refusal(resp.ErrorCode, resp.ErrorMessage)
+	switch r := resp.(type) {
+	case *kmsg.UpdateFeaturesResponse:
+		return refusal(r.ErrorCode, r.ErrorMessage)
+	case *kmsg.RemoveRaftVoterResponse:
+		return refusal(r.ErrorCode, r.ErrorMessage)
+	case *kmsg.AddRaftVoterResponse:
+		return refusal(r.ErrorCode, r.ErrorMessage)
+	}
+	return fmt.Errorf("unexpected response type %T", resp)
 }
 
-func (q quorumAdmin) voter(ctx context.Context, id int32) (directoryID uuid.UUID, found bool, err error) {
-	resp, err := ask[*kmsg.DescribeQuorumResponse](ctx, q, &kmsg.DescribeQuorumRequest{
+func findVoter(ctx context.Context, client *controllerclient.Client, id int32) (directoryID uuid.UUID, found bool, err error) {
+	resp, err := controllerclient.Ask[*kmsg.DescribeQuorumResponse](ctx, client, &kmsg.DescribeQuorumRequest{
 		Version: 2, Topics: []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}},
-	})
+	}, controllerclient.Sender{Trusted: true})
 	if err != nil {
 		return uuid.Zero, false, err
 	}
@@ -200,23 +200,4 @@ func (q quorumAdmin) voter(ctx context.Context, id int32) (directoryID uuid.UUID
 		}
 	}
 	return uuid.Zero, false, refusal(resp.ErrorCode, resp.ErrorMessage)
-}
-
-func (q quorumAdmin) remove(ctx context.Context, id int32, directoryID uuid.UUID) error {
-	resp, err := ask[*kmsg.RemoveRaftVoterResponse](ctx, q, &kmsg.RemoveRaftVoterRequest{VoterID: id, VoterDirectoryID: directoryID})
-	if err != nil {
-		return err
-	}
-	return refusal(resp.ErrorCode, resp.ErrorMessage)
-}
-
-func (q quorumAdmin) add(ctx context.Context, id int32, directoryID uuid.UUID) error {
-	// Only the listener's name is checked: the new voter registers its addresses itself.
-	resp, err := ask[*kmsg.AddRaftVoterResponse](ctx, q, &kmsg.AddRaftVoterRequest{
-		VoterID: id, VoterDirectoryID: directoryID, Listeners: []kmsg.AddRaftVoterRequestListener{{Name: "CONTROLLER"}},
-	})
-	if err != nil {
-		return err
-	}
-	return refusal(resp.ErrorCode, resp.ErrorMessage)
 }

@@ -35,17 +35,14 @@ func loadMetaProperties(dir string, nodeID int32) (metaProperties, error) {
 	path := filepath.Join(dir, metaFile)
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		if err := os.MkdirAll(dir, 0o755); err != nil {
-			return m, fmt.Errorf("metadata.log.dir: %w", err)
-		}
-		return m, nil
+		err = os.MkdirAll(dir, 0o755)
 	}
 	if err != nil {
 		return m, fmt.Errorf("metadata.log.dir: %w", err)
 	}
 	for line := range strings.Lines(string(data)) {
 		key, value, ok := strings.Cut(strings.TrimSpace(line), "=")
-		if !ok || strings.HasPrefix(key, "#") {
+		if !ok {
 			continue
 		}
 		switch key {

@@ -4,7 +4,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -31,7 +30,7 @@ func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 			}
 		}
 		if err := tooMany(d.Records); err != nil {
-			return Decision{Reply: api.ErrorResponse(req, err)}
+			return refuseAll(req, err)
 		}
 		resp.Results = append(resp.Results, result)
 	}

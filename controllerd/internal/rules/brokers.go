@@ -31,15 +31,12 @@ func (m *Manager) checkBrokerEpoch(id int32, epoch int64) (*metadata.Broker, err
 
 // RegisterBroker registers a storage node.
 func (m *Manager) RegisterBroker(req *kmsg.BrokerRegistrationRequest) Decision {
-	resp := req.ResponseKind().(*kmsg.BrokerRegistrationResponse)
 	records, epoch, err := m.registerBroker(req)
 	if err != nil {
 		m.logger.Info("refusing the registration of a storage node", "node", req.BrokerID, "error", err)
-		resp.ErrorCode, _ = fail(err)
-		return Decision{Reply: resp}
+		return refuseAll(req, err)
 	}
-	resp.BrokerEpoch = epoch
-	return Decision{Records: records, Reply: resp}
+	return Decision{Records: records, Reply: &kmsg.BrokerRegistrationResponse{Version: req.Version, BrokerEpoch: epoch}}
 }
 
 func (m *Manager) registerBroker(req *kmsg.BrokerRegistrationRequest) ([]metarecord.Record, int64, error) {
@@ -176,8 +173,7 @@ func (m *Manager) BrokerHeartbeat(req *kmsg.BrokerHeartbeatRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.BrokerHeartbeatResponse)
 	b, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch)
 	if err != nil {
-		resp.ErrorCode, _ = fail(err)
-		return Decision{Reply: resp}
+		return refuseAll(req, err)
 	}
 	s := m.sessions.Node(b.ID)
 	m.sessions.Hear(s, m.now)

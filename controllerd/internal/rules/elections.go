@@ -5,6 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -98,14 +99,19 @@ func (m *Manager) afterUncleanShutdown(node int32) []metarecord.Record {
 	return m.changesWhere(removal{gone: metadata.NoLeader, back: metadata.NoLeader, unclean: node}, inISROrELR(node))
 }
 
+// refuseAll refuses a request as a whole.
+func refuseAll(req kmsg.Request, err error) Decision {
+	return Decision{Reply: api.ErrorResponse(req, err)}
+}
+
 // ElectLeaders elects leaders at a client's request.
 func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.ElectLeadersResponse)
 	if req.TimeoutMillis <= 0 {
-		return refuseElections(req, resp, errcode.RequestTimedOut.Errorf("The timeout is %d ms; an election needs a positive one.", req.TimeoutMillis))
+		return refuseAll(req, errcode.RequestTimedOut.Errorf("The timeout is %d ms; an election needs a positive one.", req.TimeoutMillis))
 	}
 	if req.ElectionType != ElectionTypePreferred && req.ElectionType != electionTypeUnclean {
-		return refuseElections(req, resp, errcode.InvalidRequest.Errorf("Unknown election type %d", req.ElectionType))
+		return refuseAll(req, errcode.InvalidRequest.Errorf("Unknown election type %d", req.ElectionType))
 	}
 	kind := electPreferred
 	if req.ElectionType == electionTypeUnclean {
@@ -118,15 +124,13 @@ func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 			return
 		}
 		d.Records = appendRecord(d.Records, record)
-		p := kmsg.NewElectLeadersResponseTopicPartition()
-		p.Partition = partition
+		p := kmsg.ElectLeadersResponseTopicPartition{Partition: partition}
 		p.ErrorCode, p.ErrorMessage = fail(err)
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	if req.Topics == nil {
 		for t := range m.image.Topics() {
-			topic := kmsg.NewElectLeadersResponseTopic()
-			topic.Topic = t.Name
+			topic := kmsg.ElectLeadersResponseTopic{Topic: t.Name}
 			for i := range t.Partitions {
 				elect(&topic, int32(i), true)
 			}
@@ -136,33 +140,16 @@ func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 		}
 	}
 	for i := range req.Topics {
-		topic := kmsg.NewElectLeadersResponseTopic()
-		topic.Topic = req.Topics[i].Topic
+		topic := kmsg.ElectLeadersResponseTopic{Topic: req.Topics[i].Topic}
 		for _, partition := range req.Topics[i].Partitions {
 			elect(&topic, partition, false)
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
 	if err := tooMany(d.Records); err != nil {
-		return refuseElections(req, resp, err)
+		return refuseAll(req, err)
 	}
 	return d
-}
-
-func refuseElections(req *kmsg.ElectLeadersRequest, resp *kmsg.ElectLeadersResponse, err error) Decision {
-	code, message := fail(err)
-	resp.ErrorCode, resp.Topics = code, nil
-	for i := range req.Topics {
-		topic := kmsg.NewElectLeadersResponseTopic()
-		topic.Topic = req.Topics[i].Topic
-		for _, partition := range req.Topics[i].Partitions {
-			p := kmsg.NewElectLeadersResponseTopicPartition()
-			p.Partition, p.ErrorCode, p.ErrorMessage = partition, code, message
-			topic.Partitions = append(topic.Partitions, p)
-		}
-		resp.Topics = append(resp.Topics, topic)
-	}
-	return Decision{Reply: resp}
 }
 
 func (m *Manager) electLeader(topic string, partition int32, kind election) (metarecord.Record, error) {

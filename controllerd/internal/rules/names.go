@@ -8,8 +8,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
-const clusterMetadata = "__cluster_metadata"
-
 // unified returns what names have in common that collide in metrics, and whether a name can collide at all.
 func unified(name string) (string, bool) {
 	return strings.ReplaceAll(name, ".", "_"), strings.ContainsAny(name, "._")
@@ -23,10 +21,7 @@ func (m *Manager) noteName(name string) {
 }
 
 func (m *Manager) forgetName(name string) {
-	key, collides := unified(name)
-	if !collides {
-		return
-	}
+	key, _ := unified(name)
 	rest := slices.DeleteFunc(slices.Clone(m.similar[key]), func(n string) bool { return n == name })
 	if len(rest) == 0 {
 		delete(m.similar, key)

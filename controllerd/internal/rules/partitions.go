@@ -21,18 +21,15 @@ func (m *Manager) AlterPartition(req *kmsg.AlterPartitionRequest) Decision {
 		return Decision{Reply: resp} // A no-op request succeeds.
 	}
 	if _, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch); err != nil {
-		resp.ErrorCode, _ = fail(err)
-		return Decision{Reply: resp}
+		return refuseAll(req, err)
 	}
 	d := Decision{Reply: resp}
 	for i := range req.Topics {
 		in := &req.Topics[i]
-		out := kmsg.NewAlterPartitionResponseTopic()
-		out.TopidID = in.TopicID
+		out := kmsg.AlterPartitionResponseTopic{TopidID: in.TopicID}
 		t := m.image.Topic(in.TopicID)
 		for j := range in.Partitions {
-			p := kmsg.NewAlterPartitionResponseTopicPartition()
-			p.Partition = in.Partitions[j].Partition
+			p := kmsg.AlterPartitionResponseTopicPartition{Partition: in.Partitions[j].Partition}
 			if t == nil {
 				p.ErrorCode = int16(errcode.UnknownTopicId)
 			} else if record := m.alterPartition(req, t, &in.Partitions[j], &p); record != nil {
@@ -144,22 +141,18 @@ func (m *Manager) AssignReplicasToDirs(req *kmsg.AssignReplicasToDirsRequest) De
 	resp := req.ResponseKind().(*kmsg.AssignReplicasToDirsResponse)
 	b, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch)
 	if err != nil {
-		resp.ErrorCode, _ = fail(err)
-		return Decision{Reply: resp}
+		return refuseAll(req, err)
 	}
 	d := Decision{Reply: resp}
 	// Replicas in a directory that is no longer online cannot stay in sync.
 	offline := m.newChanges(leaving(b.ID))
 	for i := range req.Directories {
 		dir := &req.Directories[i]
-		out := kmsg.NewAssignReplicasToDirsResponseDirectory()
-		out.ID = dir.ID
+		out := kmsg.AssignReplicasToDirsResponseDirectory{ID: dir.ID}
 		for j := range dir.Topics {
-			topic := kmsg.NewAssignReplicasToDirsResponseDirectoryTopic()
-			topic.TopicID = dir.Topics[j].TopicID
+			topic := kmsg.AssignReplicasToDirsResponseDirectoryTopic{TopicID: dir.Topics[j].TopicID}
 			for k := range dir.Topics[j].Partitions {
-				p := kmsg.NewAssignReplicasToDirsResponseDirectoryTopicPartition()
-				p.Partition = dir.Topics[j].Partitions[k].Partition
+				p := kmsg.AssignReplicasToDirsResponseDirectoryTopicPartition{Partition: dir.Topics[j].Partitions[k].Partition}
 				record, code := m.assignDirectory(b, topic.TopicID, p.Partition, dir.ID)
 				d.Records = appendRecord(d.Records, record)
 				if code == errcode.None && !m.hasOnlineDirectory(b.ID, dir.ID) {
@@ -208,8 +201,7 @@ func (m *Manager) AllocateProducerIDs(req *kmsg.AllocateProducerIDsRequest, trus
 	resp := req.ResponseKind().(*kmsg.AllocateProducerIDsResponse)
 	// A gateway is not a storage node and has no broker epoch; losing a block is harmless.
 	if _, err := m.checkBrokerEpoch(req.BrokerID, req.BrokerEpoch); err != nil && (!trusted || req.BrokerEpoch != noBrokerEpoch) {
-		resp.ErrorCode, _ = fail(err)
-		return Decision{Reply: resp}
+		return refuseAll(req, err)
 	}
 	first := m.nextProducerID()
 	if first > 1<<63-1-producerIDBlock {

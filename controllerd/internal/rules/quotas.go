@@ -7,7 +7,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/clientquota"
@@ -46,7 +45,7 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 	}
 	records := slices.Concat(changes...)
 	if err := tooMany(records); err != nil {
-		return Decision{Reply: api.ErrorResponse(req, err)}
+		return refuseAll(req, err)
 	}
 	if req.ValidateOnly {
 		records = nil

@@ -19,8 +19,7 @@ func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignment
 	d := Decision{Reply: resp, Atomic: true}
 	var placed placedManually
 	for i := range req.Topics {
-		topic := kmsg.NewAlterPartitionAssignmentsResponseTopic()
-		topic.Topic = req.Topics[i].Topic
+		topic := kmsg.AlterPartitionAssignmentsResponseTopic{Topic: req.Topics[i].Topic}
 		for j := range req.Topics[i].Partitions {
 			in := &req.Topics[i].Partitions[j]
 			record, err := m.reassign(topic.Topic, in, req.Version < 1 || req.AllowReplicationFactorChange)
@@ -28,8 +27,7 @@ func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignment
 			if err == nil && in.Replicas != nil {
 				placed.add(m.image.TopicByName(topic.Topic).ID, int(in.Partition), 1)
 			}
-			p := kmsg.NewAlterPartitionAssignmentsResponseTopicPartition()
-			p.Partition = in.Partition
+			p := kmsg.AlterPartitionAssignmentsResponseTopicPartition{Partition: in.Partition}
 			p.ErrorCode, p.ErrorMessage = fail(err)
 			topic.Partitions = append(topic.Partitions, p)
 		}
@@ -114,14 +112,12 @@ func (m *Manager) beginReassignment(c *change, target []int32, allowFactor bool)
 func (m *Manager) ListPartitionReassignments(req *kmsg.ListPartitionReassignmentsRequest, client tenant.Prefix) Decision {
 	resp := req.ResponseKind().(*kmsg.ListPartitionReassignmentsResponse)
 	list := func(t *metadata.Topic, wanted func(int32) bool) {
-		out := kmsg.NewListPartitionReassignmentsResponseTopic()
-		out.Topic = t.Name
+		out := kmsg.ListPartitionReassignmentsResponseTopic{Topic: t.Name}
 		for i, p := range t.Partitions {
 			if !p.IsReassigning() || !wanted(int32(i)) {
 				continue
 			}
-			moving := kmsg.NewListPartitionReassignmentsResponseTopicPartition()
-			moving.Partition = int32(i)
+			moving := kmsg.ListPartitionReassignmentsResponseTopicPartition{Partition: int32(i)}
 			moving.Replicas, moving.AddingReplicas, moving.RemovingReplicas = p.Replicas, p.AddingReplicas, p.RemovingReplicas
 			out.Partitions = append(out.Partitions, moving)
 		}

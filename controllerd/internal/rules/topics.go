@@ -30,8 +30,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		wanted = append(wanted, doomed{req.Topics[i].Topic, req.Topics[i].TopicID})
 	}
 	add := func(name *string, id uuid.UUID, err error) {
-		t := kmsg.NewDeleteTopicsResponseTopic()
-		t.Topic, t.TopicID = name, id
+		t := kmsg.DeleteTopicsResponseTopic{Topic: name, TopicID: id}
 		t.ErrorCode, t.ErrorMessage = fail(err)
 		resp.Topics = append(resp.Topics, t)
 	}
@@ -126,8 +125,7 @@ func (m *Manager) resolveDeletions(wanted []doomed, refuse func(*string, uuid.UU
 func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	add := func(name string, err error) {
-		t := kmsg.NewCreatePartitionsResponseTopic()
-		t.Topic = name
+		t := kmsg.CreatePartitionsResponseTopic{Topic: name}
 		t.ErrorCode, t.ErrorMessage = fail(err)
 		resp.Topics = append(resp.Topics, t)
 	}

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -22,7 +23,7 @@ const maxPartitionsPerRequest = 10_000
 func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.CreateTopicsResponse)
 	if err := m.checkPartitionCount(req); err != nil {
-		return m.refuseTopics(req, resp, err)
+		return refuseAll(req, err)
 	}
 	var d Decision
 	var placed placedManually
@@ -33,7 +34,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	planned, granted := map[string]string{}, grants{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		if counts[t.Topic] > 1 || t.Topic == clusterMetadata {
+		if counts[t.Topic] > 1 || t.Topic == internaltopic.ClusterMetadata {
 			continue
 		}
 		result, records, err := m.createTopic(t, granted, planned, m.identify)
@@ -47,7 +48,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 			placed.add(result.TopicID, 0, len(t.ReplicaAssignment))
 		}
 		if err := tooMany(d.Records); err != nil {
-			return m.refuseTopics(req, resp, err)
+			return refuseAll(req, err)
 		}
 	}
 	resp.Topics = append(resp.Topics, refusedNames(req, counts)...)
@@ -72,8 +73,8 @@ func refusedNames(req *kmsg.CreateTopicsRequest, counts map[string]int) []kmsg.C
 			continue
 		case counts[name] > 1:
 			err = errcode.InvalidRequest.Errorf("Duplicate topic name.")
-		case name == clusterMetadata:
-			err = errcode.InvalidRequest.Errorf("Creation of internal topic %s is prohibited.", clusterMetadata)
+		case name == internaltopic.ClusterMetadata:
+			err = errcode.InvalidRequest.Errorf("Creation of internal topic %s is prohibited.", internaltopic.ClusterMetadata)
 		default:
 			continue
 		}
@@ -81,14 +82,6 @@ func refusedNames(req *kmsg.CreateTopicsRequest, counts map[string]int) []kmsg.C
 		results = append(results, failedTopic(name, err))
 	}
 	return results
-}
-
-func (m *Manager) refuseTopics(req *kmsg.CreateTopicsRequest, resp *kmsg.CreateTopicsResponse, err error) Decision {
-	resp.Topics = nil
-	for i := range req.Topics {
-		resp.Topics = append(resp.Topics, failedTopic(req.Topics[i].Topic, err))
-	}
-	return Decision{Reply: resp}
 }
 
 func failedTopic(name string, err error) kmsg.CreateTopicsResponseTopic {

@@ -64,9 +64,7 @@ func (m *Manager) dropLostReplicas(node int32, logs []heartbeat.Log) (records []
 		}
 		c := m.activeChange(m.image.Topic(l.TopicID), l.Partition)
 		c.noteLoss(node)
-		if r := c.record(); r != nil {
-			records = append(records, r)
-		}
+		records = appendRecord(records, c.decide())
 	}
 	if len(records) > 0 {
 		m.logger.Warn("a storage node has lost replicas; others are preferred as their leaders", "node", node, "partitions", len(records))
@@ -80,9 +78,7 @@ func (m *Manager) resumeElections() []metarecord.Record {
 		return nil
 	}
 	m.electionsWait = false
-	c := m.newChanges(removal{gone: metadata.NoLeader, back: metadata.NoLeader, unclean: metadata.NoLeader})
-	m.partitionsWhere(leaderless, c.visit)
-	return c.records
+	return m.changesWhere(leaving(metadata.NoLeader), leaderless)
 }
 
 // contents ranks what a replica is known to hold.
