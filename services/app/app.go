@@ -65,15 +65,13 @@ func New(o Options) (*Process, error) {
 
 // AwaitReady waits until every service can take work.
 func (p *Process) AwaitReady(ctx context.Context) error {
-	tick := time.NewTicker(readyInterval)
-	defer tick.Stop()
 	for {
 		err := p.Ready()
 		if err == nil {
 			return nil
 		}
 		select {
-		case <-tick.C:
+		case <-time.After(readyInterval):
 		case failure := <-p.Failed():
 			return failure
 		case <-ctx.Done():

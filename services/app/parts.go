@@ -210,20 +210,15 @@ func (f followed) Start(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	watched := make(chan struct{})
-	go func() {
-		defer close(watched)
+	defer background(ctx, func(ctx context.Context) {
 		select {
 		case err := <-f.Failed():
 			cancel(err)
 		case <-ctx.Done():
 		}
-	}()
-	err := f.AwaitReady(ctx)
-	if err != nil {
-		err = errors.Join(context.Cause(ctx), lifecycle.Abort(ctx, f.Stop))
+	})()
+	if f.AwaitReady(ctx) != nil {
+		return errors.Join(context.Cause(ctx), lifecycle.Abort(ctx, f.Stop))
 	}
-	cancel(nil)
-	<-watched
-	return err
+	return nil
 }

@@ -4,6 +4,7 @@
 package activity
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -86,14 +87,9 @@ func (m *Monitor) timeOf(sample int) time.Time { return m.sampledAt[sample%len(m
 func (m *Monitor) windowStart() int { return max(0, m.samples-windowSlots) }
 
 // selected returns the replicas of the topics that a query is about.
-func (m *Monitor) selected(q report.Query) (out []*replica.Replica) {
+func (m *Monitor) selected(q report.Query) []*replica.Replica {
 	selects := q.Selects(q.Topics)
-	for _, r := range m.replicas.All() {
-		if selects(r.Topic()) {
-			out = append(out, r)
-		}
-	}
-	return out
+	return slices.DeleteFunc(m.replicas.All(), func(r *replica.Replica) bool { return !selects(r.Topic()) })
 }
 
 func nameOf(r *replica.Replica) report.TopicPartition {

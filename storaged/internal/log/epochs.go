@@ -131,15 +131,13 @@ func parseEpochs(data []byte) (epochs, error) {
 	}
 	var out epochs
 	for _, line := range lines[2:] {
-		var x kafka.EpochStart
 		epoch, start, ok := strings.Cut(line, " ")
 		v, err1 := strconv.ParseInt(epoch, 10, 32)
 		w, err2 := strconv.ParseInt(strings.TrimSpace(start), 10, 64)
 		if !ok || err1 != nil || err2 != nil {
 			return nil, fmt.Errorf("line %q is not an epoch and an offset", line)
 		}
-		x.Epoch, x.StartOffset = int32(v), w
-		out.assign(x.Epoch, x.StartOffset)
+		out.assign(int32(v), w)
 	}
 	return out, nil
 }

@@ -51,11 +51,7 @@ func ParseDirName(name string) (topic string, partition int32, ok bool) {
 
 // IsDeletedDir reports whether a directory is the remains of a deleted partition.
 func IsDeletedDir(name string) bool {
-	i := strings.LastIndexByte(name, '.')
-	if i < 0 || !strings.HasSuffix(name, deleteDirSuffix) {
-		return false
-	}
-	_, _, ok := ParseDirName(name[:i])
+	_, _, ok := parseMarkedDirName(name, deleteDirSuffix)
 	return ok
 }
 
@@ -68,7 +64,11 @@ func FutureDirName(topic string, partition int32) (string, bool) {
 
 // ParseFutureDirName parses the directory name of a future replica.
 func ParseFutureDirName(name string) (topic string, partition int32, ok bool) {
-	rest, ok := strings.CutSuffix(name, futureDirSuffix)
+	return parseMarkedDirName(name, futureDirSuffix)
+}
+
+func parseMarkedDirName(name, suffix string) (topic string, partition int32, ok bool) {
+	rest, ok := strings.CutSuffix(name, suffix)
 	i := strings.LastIndexByte(rest, '.')
 	if !ok || i < 0 {
 		return "", 0, false

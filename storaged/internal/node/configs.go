@@ -23,8 +23,7 @@ func (n *Node) describeConfigs(req *kmsg.DescribeConfigsRequest) *kmsg.DescribeC
 	resp := kmsg.NewPtrDescribeConfigsResponse()
 	for i := range req.Resources {
 		res := &req.Resources[i]
-		out := kmsg.NewDescribeConfigsResponseResource()
-		out.ResourceType, out.ResourceName = res.ResourceType, res.ResourceName
+		out := kmsg.DescribeConfigsResponseResource{ResourceType: res.ResourceType, ResourceName: res.ResourceName}
 		configs, err := n.describeResource(req, res)
 		text := ""
 		if err != nil {
@@ -125,8 +124,7 @@ func (n *Node) alterLoggers(req *kmsg.IncrementalAlterConfigsRequest) *kmsg.Incr
 	resp := kmsg.NewPtrIncrementalAlterConfigsResponse()
 	for i := range req.Resources {
 		res := &req.Resources[i]
-		out := kmsg.NewIncrementalAlterConfigsResponseResource()
-		out.ResourceType, out.ResourceName = res.ResourceType, res.ResourceName
+		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: res.ResourceType, ResourceName: res.ResourceName}
 		if err := n.alterLogger(res, req.ValidateOnly); err != nil {
 			text := errcode.Text(err)
 			out.ErrorCode, out.ErrorMessage = int16(errcode.Of(err)), &text

@@ -358,10 +358,8 @@ func (m *Member) applyHeartbeat(r *kmsg.BrokerHeartbeatResponse) {
 
 // pause waits until the timeout has expired, someone has something to say, or the end.
 func (m *Member) pause(ctx context.Context, d time.Duration) {
-	t := time.NewTimer(d)
-	defer t.Stop()
 	select {
-	case <-t.C:
+	case <-time.After(d):
 	case <-m.nudge:
 	case <-ctx.Done():
 	}

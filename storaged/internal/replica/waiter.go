@@ -3,6 +3,8 @@ package replica
 import (
 	"slices"
 	"sync"
+
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // Listener is notified when a replica changes. It must not block or call the replica.
@@ -62,10 +64,7 @@ func (w *Waiter) Woken(soft bool) {
 	if soft {
 		return
 	}
-	select {
-	case w.C <- struct{}{}:
-	default: // already signaled
-	}
+	lifecycle.Wake(w.C)
 }
 
 // Watch registers the waiter for records at an offset. The caller must check View again afterwards, to catch earlier changes.

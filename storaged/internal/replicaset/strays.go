@@ -44,15 +44,10 @@ func (s *strays) judge(image *metadata.Image) {
 }
 
 // list returns the strays that are doomed, or the others, from the directories that work.
-func (s *strays) list(doomed bool) (selected []stray) {
+func (s *strays) list(doomed bool) []stray {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for _, one := range s.all {
-		if one.doomed == doomed && one.Dir.Err() == nil {
-			selected = append(selected, one)
-		}
-	}
-	return selected
+	return slices.DeleteFunc(slices.Clone(s.all), func(one stray) bool { return one.doomed != doomed || one.Dir.Err() != nil })
 }
 
 func (s *strays) forget(path string) {
