@@ -1,8 +1,10 @@
 package log
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -25,16 +27,14 @@ type CleanedSegment struct {
 	indexBuilder
 	cleaning *Cleaning
 	file     vfs.File
-	buf      []byte
-
-	size    int64 // in the file and in buf
-	written int64 // in the file
-	end     int64
+	buf      *bufio.Writer
+	size     int64 // in the file and in buf
+	end      int64
 }
 
 // NewSegment starts a new segment. bufferBytes is the size of the write buffer.
 func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, error) {
-	s := &CleanedSegment{indexBuilder: newIndexBuilder(base), cleaning: c, end: base, buf: make([]byte, 0, bufferBytes)}
+	s := &CleanedSegment{indexBuilder: newIndexBuilder(base), cleaning: c, end: base}
 	if err := s.remove(); err != nil {
 		return nil, err
 	}
@@ -45,6 +45,7 @@ func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, err
 	if err != nil {
 		return nil, err
 	}
+	s.buf = bufio.NewWriterSize(io.NewOffsetWriter(s.file, 0), bufferBytes)
 	c.written = append(c.written, s)
 	return s, nil
 }
@@ -86,36 +87,10 @@ func (s *CleanedSegment) Append(batch []byte) error {
 		return fmt.Errorf("cleaned segment %d ends at %d, and gets %s", s.base, s.end, h)
 	}
 	s.addBatch(h, s.size, s.cleaning.config.IndexIntervalBytes)
-	if len(s.buf)+len(batch) > cap(s.buf) {
-		if err := s.flush(); err != nil {
-			return err
-		}
-	}
-	if len(batch) > cap(s.buf) {
-		if err := s.write(batch); err != nil {
-			return err
-		}
-	} else {
-		s.buf = append(s.buf, batch...)
-	}
 	s.size += int64(len(batch))
 	s.end = h.NextOffset()
-	return nil
-}
-
-func (s *CleanedSegment) flush() error {
-	if len(s.buf) == 0 {
-		return nil
-	}
-	err := s.write(s.buf)
-	s.buf = s.buf[:0]
-	return err
-}
-
-func (s *CleanedSegment) write(p []byte) error {
 	return s.modify("write", func() error {
-		_, err := s.file.WriteAt(p, s.written)
-		s.written += int64(len(p))
+		_, err := s.buf.Write(batch)
 		return err
 	})
 }
@@ -125,7 +100,7 @@ func (s *CleanedSegment) AppendAborted(t AbortedTxn) { s.aborted = append(s.abor
 
 // Finish syncs the segment and sets its modification time, which should be that of the newest source.
 func (s *CleanedSegment) Finish(modified time.Time) error {
-	if err := s.flush(); err != nil {
+	if err := s.modify("write", s.buf.Flush); err != nil {
 		return err
 	}
 	s.addTime()
@@ -160,17 +135,14 @@ func encodeAborted(list []AbortedTxn) []byte {
 }
 
 func writeSynced(fsys vfs.FS, path string, data []byte) error {
-	f, err := fsys.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	if len(data) > 0 {
-		_, err = f.WriteAt(data, 0)
-	}
-	if err == nil {
-		err = f.Sync()
-	}
-	return errors.Join(err, f.Close())
+	return withFile(fsys, path, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, func(f vfs.File) error {
+		if len(data) > 0 {
+			if _, err := f.WriteAt(data, 0); err != nil {
+				return err
+			}
+		}
+		return f.Sync()
+	})
 }
 
 // remove deletes the files. Those of a closed log go with its directory, or when it is next opened.
@@ -232,9 +204,7 @@ func (c *Cleaning) Replace(first, count int) error {
 	l.dirDirty = true
 	l.segments = slices.Concat(l.segments[:at], fresh, l.segments[at+count:])
 	l.mu.Unlock()
-	for _, s := range old {
-		s.release()
-	}
+	releaseAll(old)
 	return l.fail("remove producer snapshots", l.removeSnapshots(func(o int64) bool {
 		return slices.ContainsFunc(old, func(s *segment) bool { return s.base == o }) &&
 			!slices.ContainsFunc(fresh, func(s *segment) bool { return s.base == o })

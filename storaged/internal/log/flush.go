@@ -69,14 +69,7 @@ func (l *Log) syncPath(name string) error { return syncFile(l.fs, filepath.Join(
 
 // syncFile syncs a file, if it exists.
 func syncFile(fsys vfs.FS, path string) error {
-	f, err := fsys.OpenFile(path, os.O_RDWR, 0)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
+	return unlessMissing(withFile(fsys, path, os.O_RDWR, vfs.File.Sync))
 }
 
 // Close flushes and closes the log. File regions already returned stay valid. Writer only.
@@ -118,9 +111,7 @@ func (l *Log) shut() {
 	l.mu.Lock()
 	segments := l.segments
 	l.mu.Unlock()
-	for _, s := range segments {
-		s.release()
-	}
+	releaseAll(segments)
 }
 
 // Delete closes the log and renames its directory, as Kafka does. The files are removed after file.delete.delay.ms. Writer

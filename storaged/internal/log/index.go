@@ -150,8 +150,8 @@ func (l *Log) WriteIndexes() {
 
 // load reads the file and trusts it if it passes a sanity check: complete, increasing entries within the segment. Otherwise it
 // returns errIndex, and the segment must be recovered.
-func (x *index) load(fsys vfs.FS, check func(entry []byte) bool) (index, error) {
-	out := index{path: x.path, entry: x.entry}
+func (x *index) load(fsys vfs.FS, check func(entry []byte) bool) (out index, err error) {
+	out = index{path: x.path, entry: x.entry}
 	f, err := fsys.OpenFile(x.path, os.O_RDWR, 0)
 	if errors.Is(err, os.ErrNotExist) {
 		return out, fmt.Errorf("%w: %s is missing", errIndex, x.path)
@@ -159,9 +159,8 @@ func (x *index) load(fsys vfs.FS, check func(entry []byte) bool) (index, error) 
 	if err != nil {
 		return out, err
 	}
-	keep := false
 	defer func() {
-		if !keep {
+		if err != nil {
 			_ = f.Close()
 		}
 	}()
@@ -185,7 +184,7 @@ func (x *index) load(fsys vfs.FS, check func(entry []byte) bool) (index, error) 
 		}
 	}
 	out.setAll(data)
-	out.file, keep = f, true
+	out.file = f
 	return out, nil
 }
 

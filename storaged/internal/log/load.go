@@ -1,6 +1,7 @@
 package log
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -15,6 +16,23 @@ import (
 )
 
 func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }
+
+// withFile opens a file, uses it and closes it.
+func withFile(fsys vfs.FS, path string, flag int, use func(vfs.File) error) error {
+	f, err := fsys.OpenFile(path, flag, 0o644)
+	if err != nil {
+		return err
+	}
+	return errors.Join(use(f), f.Close())
+}
+
+// unlessMissing drops the error of an operation on a file that need not exist.
+func unlessMissing(err error) error {
+	if isNotExist(err) {
+		return nil
+	}
+	return err
+}
 
 // load opens or creates the files and runs recovery where needed.
 func (l *Log) load(clean, verified bool) error {
@@ -244,7 +262,7 @@ func (l *Log) findSegments(entries []os.DirEntry) error {
 		s.jitterMs = segmentJitterMs(l.config, l.jitter)
 		l.segments = append(l.segments, s)
 	}
-	slices.SortFunc(l.segments, func(a, b *segment) int { return int(min(1, max(-1, a.base-b.base))) })
+	slices.SortFunc(l.segments, func(a, b *segment) int { return cmp.Compare(a.base, b.base) })
 	for _, e := range entries {
 		base, suffix, ok := parseSegmentName(e.Name())
 		switch {

@@ -15,11 +15,7 @@ func (l *Log) markLost() error {
 	if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
 		return err
 	}
-	f, err := l.fs.OpenFile(filepath.Join(l.dir, lostMarkerName), os.O_CREATE|os.O_WRONLY, 0o644)
-	if err != nil {
-		return err
-	}
-	return f.Close()
+	return withFile(l.fs, filepath.Join(l.dir, lostMarkerName), os.O_CREATE|os.O_WRONLY, func(vfs.File) error { return nil })
 }
 
 // Lost reports whether the log was created with Options.Lost, in this run or an earlier one, and ClearLost has not been called.

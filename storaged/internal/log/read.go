@@ -156,6 +156,13 @@ func (v *segmentView) prepare() error {
 	return nil
 }
 
+// guarded reads a field that the log's lock guards. The caller must not hold the lock.
+func guarded[T any](l *Log, field *T) T {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return *field
+}
+
 // awaitNames waits until the list of segments agrees with the names of the files.
 func (l *Log) awaitNames() {
 	l.names.RLock()
@@ -353,11 +360,9 @@ func (s *scanner) next() (recordbatch.Header, error) {
 		return nil, nil
 	}
 	if s.at < s.start || s.at+recordbatch.HeaderSize > s.start+s.n {
-		want := min(int64(len(s.buf)), s.end-s.at)
-		if err := readFull(s.file, s.buf[:want], s.at); err != nil {
+		if err := s.fill(); err != nil {
 			return nil, err
 		}
-		s.start, s.n = s.at, want
 	}
 	rest := s.buf[s.at-s.start : s.n]
 	if len(rest) < recordbatch.HeaderSize {
@@ -369,6 +374,25 @@ func (s *scanner) next() (recordbatch.Header, error) {
 	}
 	s.at += int64(h.Size())
 	return h, nil
+}
+
+// batch returns the whole batch whose header next has just returned, and invalidates that header.
+func (s *scanner) batch() ([]byte, error) {
+	if s.at > s.start+s.n {
+		if size := s.at - s.position; size > int64(len(s.buf)) {
+			s.buf = make([]byte, size)
+		}
+		if err := s.fill(); err != nil {
+			return nil, err
+		}
+	}
+	return s.buf[s.position-s.start : s.at-s.start], nil
+}
+
+// fill reads the buffer from the current batch on. The scan must not go on after an error.
+func (s *scanner) fill() error {
+	s.start, s.n = s.position, min(int64(len(s.buf)), s.end-s.position)
+	return readFull(s.file, s.buf[:s.n], s.start)
 }
 
 // headerAt reads the header of the batch at a position. Writer only.
@@ -409,11 +433,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 }
 
 // abortedOf returns a segment's aborted transactions.
-func (l *Log) abortedOf(s *segment) []AbortedTxn {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return s.aborted
-}
+func (l *Log) abortedOf(s *segment) []AbortedTxn { return guarded(l, &s.aborted) }
 
 // ReadCommitted is Read, with the aborted transactions that a reader of offsets below limit has to skip.
 func (l *Log) ReadCommitted(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, []storage.AbortedTransaction, error) {

@@ -124,20 +124,11 @@ func (r *recovery) run() (cut bool, err error) {
 		return false, err
 	}
 	r.end, r.indexBuilder = s.base, newIndexBuilder(s.base)
-	read := batchReader{file: f, end: r.size}
-	for {
-		batch, err := read.next()
-		if err == nil && batch == nil {
-			break
-		}
-		if err == nil {
-			err = r.take(batch)
-		}
-		if errors.Is(err, errBatch) {
+	scan := scanner{file: f, end: r.size, buf: make([]byte, min(r.size, recoverBuffer))}
+	for r.position < r.size && r.reason == nil {
+		if err := r.take(&scan); errors.Is(err, errBatch) {
 			r.reason = err
-			break
-		}
-		if err != nil {
+		} else if err != nil {
 			return false, err
 		}
 	}
@@ -150,8 +141,17 @@ func (r *recovery) run() (cut bool, err error) {
 // errBatch means that the bytes on disk are not a valid batch.
 var errBatch = errors.New("corrupt batch")
 
-// take validates one batch and updates the recovery state.
-func (r *recovery) take(batch []byte) error {
+// take reads and validates one batch, and updates the recovery state.
+func (r *recovery) take(scan *scanner) error {
+	if _, err := scan.next(); errcode.Of(err) == errcode.CorruptMessage {
+		return fmt.Errorf("%w: %s", errBatch, errcode.Text(err))
+	} else if err != nil {
+		return err
+	}
+	batch, err := scan.batch()
+	if err != nil {
+		return err
+	}
 	h, s := header(batch), r.segment
 	switch {
 	case !recordbatch.CheckCRC(batch):
@@ -266,19 +266,19 @@ func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t AbortedTxn, aborted
 
 // replayBatch applies the batch at a position; only a control batch has to be read for that.
 func (l *Log) replayBatch(s *segment, h header, position int64) error {
-	if !h.IsControl() {
-		_, _, err := l.applyBatch(h, nil)
-		return err
+	var whole mem.BufferSlice
+	if h.IsControl() {
+		f, err := l.open(s)
+		if err != nil {
+			return err
+		}
+		batch := make([]byte, h.Size())
+		if _, err := f.ReadAt(batch, position); err != nil {
+			return err
+		}
+		whole = mem.BufferSlice{mem.SliceBuffer(batch)}
 	}
-	f, err := l.open(s)
-	if err != nil {
-		return err
-	}
-	batch := make([]byte, h.Size())
-	if _, err := f.ReadAt(batch, position); err != nil {
-		return err
-	}
-	_, _, err = l.applyBatch(batch, mem.BufferSlice{mem.SliceBuffer(batch)})
+	_, _, err := l.applyBatch(h, whole)
 	return err
 }
 
@@ -306,63 +306,4 @@ func (l *Log) eachHeader(s *segment, position int64, f func(h header, position i
 			return err
 		}
 	}
-}
-
-// batchReader reads whole batches sequentially.
-type batchReader struct {
-	file vfs.File
-	at   int64 // file position of the byte after buf
-	end  int64
-
-	buf  []byte
-	rest []byte // the unconsumed part of buf
-}
-
-// next returns the next batch, valid until the next call; nil at the end of the file. It returns errBatch for anything that is
-// not a batch.
-func (b *batchReader) next() ([]byte, error) {
-	if err := b.want(recordbatch.HeaderSize); err != nil {
-		return nil, err
-	}
-	if len(b.rest) == 0 {
-		return nil, nil
-	}
-	position := b.at - int64(len(b.rest))
-	if len(b.rest) < recordbatch.HeaderSize {
-		return nil, fmt.Errorf("%w at %d: only %d bytes", errBatch, position, len(b.rest))
-	}
-	h := header(b.rest)
-	size := h.Size()
-	if h.Magic() != recordbatch.Magic || size < recordbatch.HeaderSize || int64(size) > b.end-position {
-		return nil, fmt.Errorf("%w at %d: format %d, size %d", errBatch, position, h.Magic(), size)
-	}
-	if err := b.want(size); err != nil {
-		return nil, err
-	}
-	batch := b.rest[:size]
-	b.rest = b.rest[size:]
-	return batch, nil
-}
-
-// want reads until rest has n bytes or the input ends.
-func (b *batchReader) want(n int) error {
-	if len(b.rest) >= n || b.at >= b.end {
-		return nil
-	}
-	left := len(b.rest) + int(b.end-b.at)
-	if size := max(n, min(recoverBuffer, left)); cap(b.buf) < size {
-		old := b.rest
-		b.buf = make([]byte, size)
-		b.rest = b.buf[:copy(b.buf, old)]
-	} else {
-		b.rest = b.buf[:copy(b.buf, b.rest)]
-	}
-	have := len(b.rest)
-	fill := int(min(int64(len(b.buf)-have), b.end-b.at))
-	if err := readFull(b.file, b.buf[have:have+fill], b.at); err != nil {
-		return err
-	}
-	b.at += int64(fill)
-	b.rest = b.buf[:have+fill]
-	return nil
 }

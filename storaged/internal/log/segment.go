@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"os"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -158,18 +159,12 @@ func (l *Log) openWriter(s *segment) (vfs.File, error) { return l.openOnce(s, &s
 
 // openOnce fills a field of the segment under the log's lock, because readers copy it.
 func (l *Log) openOnce(s *segment, field *vfs.File, flag int) (vfs.File, error) {
-	l.mu.RLock()
-	f := *field
-	l.mu.RUnlock()
-	if f != nil {
+	if f := guarded(l, field); f != nil {
 		return f, nil
 	}
 	s.loadMu.Lock()
 	defer s.loadMu.Unlock()
-	l.mu.RLock()
-	f = *field
-	l.mu.RUnlock()
-	if f != nil {
+	if f := guarded(l, field); f != nil {
 		return f, nil
 	}
 	f, err := l.fs.OpenFile(s.path(logSuffix), flag, 0)
@@ -193,10 +188,7 @@ func (l *Log) loadIndexes(s *segment) error {
 	}
 	s.loadMu.Lock()
 	defer s.loadMu.Unlock()
-	l.mu.RLock()
-	loaded = s.loaded
-	l.mu.RUnlock()
-	if loaded {
+	if guarded(l, &s.loaded) {
 		return nil
 	}
 	offsets, err := s.offsets.load(l.fs, func(e []byte) bool {
@@ -231,10 +223,7 @@ func (l *Log) largestTime(s *segment) (int64, error) {
 	if err := l.loadIndexes(s); err != nil {
 		return 0, err
 	}
-	l.mu.RLock()
-	t := s.maxTime
-	l.mu.RUnlock()
-	if t >= 0 {
+	if t := guarded(l, &s.maxTime); t >= 0 {
 		return t, nil
 	}
 	st, err := l.fs.Stat(s.path(logSuffix))
@@ -290,18 +279,10 @@ func (r *recentBatches) find(offset int64) (recentBatch, bool) {
 	if r.n == 0 || offset < r.at(0).base {
 		return recentBatch{}, false
 	}
-	lo, hi := 0, r.n
-	for lo < hi {
-		if mid := (lo + hi) / 2; r.at(mid).last < offset {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
+	if i := sort.Search(r.n, func(i int) bool { return r.at(i).last >= offset }); i < r.n {
+		return *r.at(i), true
 	}
-	if lo == r.n {
-		return recentBatch{}, false
-	}
-	return *r.at(lo), true
+	return recentBatch{}, false
 }
 
 // floor returns the end of the last batch that ends at or before a position, if the cache reaches that far back.

@@ -247,9 +247,4 @@ func (l *Log) restoreProducers(upTo int64) error {
 	return nil
 }
 
-func removeIfExists(fsys vfs.FS, path string) error {
-	if err := fsys.Remove(path); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return err
-	}
-	return nil
-}
+func removeIfExists(fsys vfs.FS, path string) error { return unlessMissing(fsys.Remove(path)) }

@@ -51,11 +51,7 @@ func (l *Log) LocalLogStartOffset() int64 {
 func (l *Log) localStart() int64 { return max(l.logStart, l.segments[0].base) }
 
 // RemoteEndOffset is the offset after the last record that is in the remote tier, as last reported; 0 for none.
-func (l *Log) RemoteEndOffset() int64 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.remoteEnd
-}
+func (l *Log) RemoteEndOffset() int64 { return guarded(l, &l.remoteEnd) }
 
 // LocalAndRemoteSize returns the bytes of the segments, and of those among them that are wholly in the remote tier too.
 func (l *Log) LocalAndRemoteSize() (local, remote int64) {
@@ -220,8 +216,4 @@ func (l *Log) syncSnapshot(offset int64) error {
 }
 
 // Epochs returns the leader epochs from the log start offset on.
-func (l *Log) Epochs() []kafka.EpochStart {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return slices.Clone(l.epochs)
-}
+func (l *Log) Epochs() []kafka.EpochStart { return slices.Clone(guarded(l, &l.epochs)) }

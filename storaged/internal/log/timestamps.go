@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // TimestampOffset is a record's offset and timestamp.
@@ -46,12 +45,9 @@ func (l *Log) OffsetForTimestamp(timestamp int64) (TimestampOffset, bool, error)
 // call it.
 func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 	return l.retryTimes(func() (TimestampOffset, bool, error) {
-		l.mu.RLock()
-		segments := l.segments
-		l.mu.RUnlock()
 		var best *segment
 		largest, where := int64(-1), int64(0)
-		for _, s := range segments {
+		for _, s := range guarded(l, &l.segments) {
 			t, offset, err := l.maxTimeOf(s)
 			if err != nil {
 				return TimestampOffset{}, false, err
@@ -63,7 +59,9 @@ func (l *Log) OffsetOfMaxTimestamp() (TimestampOffset, bool, error) {
 		if best == nil {
 			return TimestampOffset{}, false, nil
 		}
-		return l.searchSegment(best, func(v *segmentView) (TimestampOffset, bool, error) { return v.recordWithTime(where, largest) })
+		return l.searchSegment(best, func(v *segmentView) (TimestampOffset, bool, error) {
+			return v.findRecord(where, func(_, ms int64) bool { return ms == largest })
+		})
 	})
 }
 
@@ -73,12 +71,12 @@ func (l *Log) searchSegment(s *segment, search func(*segmentView) (TimestampOffs
 	if !ok {
 		return TimestampOffset{}, false, nil
 	}
-	t, found, err := search(&v)
-	v.close()
-	if err == nil && v.moved() {
-		err = errMoved
+	defer v.close()
+	if err := v.prepare(); err != nil {
+		return TimestampOffset{}, false, v.readError(err)
 	}
-	if err != nil {
+	t, found, err := search(&v)
+	if err != nil || v.moved() {
 		return t, false, v.readError(err)
 	}
 	return t, found, nil
@@ -168,15 +166,9 @@ func (l *Log) viewOfSegment(s *segment) (segmentView, bool) {
 
 // firstWithTime finds the first record at or after start whose timestamp is at least the given one.
 func (v *segmentView) firstWithTime(timestamp, start int64) (TimestampOffset, bool, error) {
-	if err := v.prepare(); err != nil {
-		return TimestampOffset{}, false, err
-	}
 	page := v.log.pools.page()
 	defer v.log.pools.freePage(page)
-	from := start
-	v.log.mu.RLock()
-	times := v.segment.times
-	v.log.mu.RUnlock()
+	from, times := start, guarded(v.log, &v.segment.times)
 	// No record up to the entry's offset is later than the entry's time.
 	slot, entry, err := times.search(timestamp-1, entryTime, *page)
 	if err != nil {
@@ -185,65 +177,33 @@ func (v *segmentView) firstWithTime(timestamp, start int64) (TimestampOffset, bo
 	if slot >= 0 {
 		from = max(from, v.segment.base+entryTimeOffset(entry[:]))
 	}
-	position, err := v.seek(from-v.segment.base, entryOffset, *page)
-	if err != nil {
-		return TimestampOffset{}, false, err
-	}
-	scan := scanner{file: v.file, at: position, end: v.size, buf: (*page)[:scanBytes]}
-	for {
-		h, err := scan.next()
-		if err != nil || h == nil {
-			return TimestampOffset{}, false, err
-		}
-		if h.MaxTimestamp() < timestamp || h.LastOffset() < start {
-			continue
-		}
-		t, found, err := v.searchBatch(scan.position, h.Size(), func(offset, ms int64) bool {
-			return ms >= timestamp && offset >= start
-		})
-		if err != nil || found {
-			return t, found, err
-		}
-	}
+	return v.findRecord(from, func(offset, ms int64) bool { return ms >= timestamp && offset >= start })
 }
 
-// recordWithTime finds the first record with exactly the given timestamp, in the first batch at or after an offset that has it
-// as its largest timestamp.
-func (v *segmentView) recordWithTime(offset, timestamp int64) (TimestampOffset, bool, error) {
-	if err := v.prepare(); err != nil {
-		return TimestampOffset{}, false, err
-	}
+// findRecord returns the first record that matches, from the index entry before an offset on. It reads only the batches whose last
+// offset and largest timestamp match.
+func (v *segmentView) findRecord(from int64, match func(offset, timestamp int64) bool) (t TimestampOffset, found bool, err error) {
 	page := v.log.pools.page()
 	defer v.log.pools.freePage(page)
-	position, err := v.seek(offset-v.segment.base, entryOffset, *page)
-	if err != nil {
-		return TimestampOffset{}, false, err
-	}
+	position, err := v.seek(from-v.segment.base, entryOffset, *page)
 	scan := scanner{file: v.file, at: position, end: v.size, buf: (*page)[:scanBytes]}
-	for {
-		h, err := scan.next()
-		if err != nil || h == nil {
-			return TimestampOffset{}, false, err
+	for err == nil && !found {
+		var h header
+		if h, err = scan.next(); h == nil {
+			break
 		}
-		if h.MaxTimestamp() == timestamp {
-			return v.searchBatch(scan.position, h.Size(), func(_, ms int64) bool { return ms == timestamp })
+		if !match(h.LastOffset(), h.MaxTimestamp()) {
+			continue
 		}
+		if h, err = scan.batch(); err != nil {
+			break
+		}
+		err = v.log.codecs.Stamps(h, func(offset, timestamp int64) bool {
+			if found = match(offset, timestamp); found {
+				t = TimestampOffset{Timestamp: timestamp, Offset: offset, LeaderEpoch: h.LeaderEpoch()}
+			}
+			return !found
+		})
 	}
-}
-
-// searchBatch looks for a record in the batch at a position.
-func (v *segmentView) searchBatch(position int64, size int, match func(offset, timestamp int64) bool) (TimestampOffset, bool, error) {
-	batch := make([]byte, size)
-	if err := readFull(v.file, batch, position); err != nil {
-		return TimestampOffset{}, false, err
-	}
-	var found TimestampOffset
-	ok := false
-	err := v.log.codecs.Stamps(batch, func(offset, timestamp int64) bool {
-		if ok = match(offset, timestamp); ok {
-			found = TimestampOffset{Timestamp: timestamp, Offset: offset, LeaderEpoch: recordbatch.Header(batch).LeaderEpoch()}
-		}
-		return !ok
-	})
-	return found, ok, err
+	return t, found, err
 }

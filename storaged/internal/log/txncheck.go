@@ -20,17 +20,13 @@ const txnSumsName = "txnindex-checksums"
 
 // txnSums returns the contents of that file; nil if the log needs none.
 func (l *Log) txnSums() (text []byte) {
-	l.mu.RLock()
-	sizes, lists := map[int64]int64{}, map[int64][]AbortedTxn{}
-	var bases []int64
-	for _, s := range l.segments {
-		if len(s.aborted) > 0 {
-			bases, sizes[s.base], lists[s.base] = append(bases, s.base), s.size, s.aborted
+	for _, s := range guarded(l, &l.segments) {
+		l.mu.RLock()
+		size, aborted := s.size, s.aborted
+		l.mu.RUnlock()
+		if len(aborted) > 0 {
+			text = fmt.Appendf(text, "%d %d %d\n", s.base, size, sumOfAborted(aborted))
 		}
-	}
-	l.mu.RUnlock()
-	for _, base := range bases {
-		text = fmt.Appendf(text, "%d %d %d\n", base, sizes[base], sumOfAborted(lists[base]))
 	}
 	if text == nil {
 		return nil

@@ -2,7 +2,6 @@ package log
 
 import (
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"os"
 
@@ -50,33 +49,21 @@ func parseAbortedTxns(data []byte, base int64) ([]AbortedTxn, error) {
 // loadAbortedTxns reads a segment's transaction index; a missing file counts as empty.
 func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]AbortedTxn, error) {
 	data, err := fsys.ReadFile(path)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil, nil
-	}
 	if err != nil {
-		return nil, err
+		return nil, unlessMissing(err)
 	}
 	return parseAbortedTxns(data, base)
 }
 
 // writeAbortedTxn writes an entry after the file's n existing ones, without syncing.
 func writeAbortedTxn(fsys vfs.FS, path string, n int, t AbortedTxn) error {
-	f, err := fsys.OpenFile(path, os.O_CREATE|os.O_WRONLY, 0o644)
-	if err != nil {
+	return withFile(fsys, path, os.O_CREATE|os.O_WRONLY, func(f vfs.File) error {
+		_, err := f.WriteAt(appendAbortedTxn(make([]byte, 0, abortedTxnBytes), t), int64(n*abortedTxnBytes))
 		return err
-	}
-	_, err = f.WriteAt(appendAbortedTxn(make([]byte, 0, abortedTxnBytes), t), int64(n*abortedTxnBytes))
-	return errors.Join(err, f.Close())
+	})
 }
 
 // cutAbortedTxns truncates the file to n entries.
 func cutAbortedTxns(fsys vfs.FS, path string, n int) error {
-	f, err := fsys.OpenFile(path, os.O_WRONLY, 0)
-	if errors.Is(err, os.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Truncate(int64(n*abortedTxnBytes)), f.Close())
+	return unlessMissing(withFile(fsys, path, os.O_WRONLY, func(f vfs.File) error { return f.Truncate(int64(n * abortedTxnBytes)) }))
 }

@@ -497,18 +497,7 @@ func (r *Replica) Readable(offset int64) map[int32]int64 {
 // fetchReports holds the latest follower fetches reported to the loop, so that a fetch with no progress needs no event.
 type fetchReports struct {
 	mu      sync.Mutex
-	entries []fetchReport
-}
-
-type fetchReport struct {
-	replica     int32
-	brokerEpoch int64
-	leaderEpoch int32
-	offset      int64
-	logStart    int64
-	caughtUp    bool
-	stalled     bool
-	at          time.Time
+	entries []partition.FollowerFetch
 }
 
 // reportEvery bounds the staleness of a follower's last fetch time, from which its lag is measured.
@@ -516,17 +505,18 @@ const reportEvery = time.Second
 
 // Fetched records a follower's progress.
 func (r *Replica) Fetched(f partition.FollowerFetch) {
-	n := fetchReport{f.Replica, f.BrokerEpoch, f.LeaderEpoch, f.FetchOffset, f.LogStart, f.FetchOffset >= f.LeaderEnd, f.Stalled, f.At}
+	n := f
+	n.LeaderEnd = max(f.LeaderEnd, f.FetchOffset) // It is the offset itself for a follower that has caught up.
 	l := &r.reports
 	l.mu.Lock()
-	i := slices.IndexFunc(l.entries, func(e fetchReport) bool { return e.replica == f.Replica })
+	i := slices.IndexFunc(l.entries, func(e partition.FollowerFetch) bool { return e.Replica == f.Replica })
 	if i < 0 {
 		l.entries = append(l.entries, n)
 	} else {
 		old := l.entries[i]
 		sameBut := n
-		sameBut.at = old.at
-		if old == sameBut && n.caughtUp && f.At.Sub(old.at) < reportEvery {
+		sameBut.At = old.At
+		if old == sameBut && n.FetchOffset == n.LeaderEnd && f.At.Sub(old.At) < reportEvery {
 			l.mu.Unlock()
 			return
 		}

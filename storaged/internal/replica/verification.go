@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -102,9 +103,9 @@ func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 			r.verifications[id] = v.higher
 		}
 	case v.void:
-		// Ask again to get the transaction's current state.
-		if first, ok := v.firstWaiting(); ok {
-			r.ask(id, v, first)
+		// Ask again to get the transaction's current state, unless all appends have timed out.
+		if i := slices.IndexFunc(v.waiting, func(a appendEvent) bool { return !a.op.Settled(a.index) }); i >= 0 {
+			r.ask(id, v, v.waiting[i])
 		} else {
 			delete(r.verifications, id)
 		}
@@ -120,16 +121,6 @@ func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 		r.verified = noneVerified
 		r.endVerified(id, v)
 	}
-}
-
-// firstWaiting returns the first append that has not timed out.
-func (v *verification) firstWaiting() (appendEvent, bool) {
-	for _, a := range v.waiting {
-		if !a.op.Settled(a.index) {
-			return a, true
-		}
-	}
-	return appendEvent{}, false
 }
 
 // endVerified forgets a verification once the transaction is open in the log, after which its batches need no verification.
@@ -183,15 +174,10 @@ func (r *Replica) refuseWaiting(v *verification, code errcode.Code) {
 	v.waiting = nil
 	for _, a := range waiting {
 		code, text := unverified(code, a.op.req.APIVersion)
-		r.refuseUnverified(a, code, text)
+		r.env.Metrics.FailedProducePartitions.Add(1)
+		a.op.free(a.index)
+		a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.ErrorMessage = code, text })
 	}
-}
-
-// refuseUnverified fails an append before the log has checked it.
-func (r *Replica) refuseUnverified(a appendEvent, code errcode.Code, text string) {
-	r.env.Metrics.FailedProducePartitions.Add(1)
-	a.op.free(a.index)
-	a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.ErrorMessage = code, text })
 }
 
 // failVerifications fails all waiting appends, because this replica is no longer the leader.
@@ -199,8 +185,7 @@ func (r *Replica) failVerifications(code errcode.Code) {
 	leader := r.View().CurrentLeader()
 	for _, v := range r.verifications {
 		for _, a := range v.waiting {
-			a.op.free(a.index)
-			a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.Leader = code, leader })
+			a.op.Refuse(a.index, code, leader)
 		}
 	}
 	r.verifications = nil
