@@ -35,21 +35,23 @@ func (b build) program() []file {
 	return append([]file{{path: "bin/chancery", mode: 0o755, data: b.binary}}, b.licenses...)
 }
 
-// installation returns the files below the prefix, such as /usr, and those of /etc/chancery.
-func (b build) installation() (prefixed, settings []file, err error) {
-	prefixed = append(b.program(), b.manuals...)
+// commonFiles returns what is the same for all architectures: the files below the prefix, such as /usr, and those of /etc/chancery.
+func (r release) commonFiles(native string) (prefixed, settings []file, err error) {
+	if prefixed, err = r.generateManuals(native); err != nil {
+		return nil, nil, err
+	}
 	for _, f := range []struct{ name, dir string }{
 		{"chancery@.service", "lib/systemd/system"},
 		{"order.conf", "lib/systemd/system/chancery@controllerd.service.d"},
 		{"chancery.conf", "lib/sysusers.d"},
 	} {
-		files, err := readFiles(b.source, "deploy/linux/"+f.name)
+		files, err := readFiles(r.source, "deploy/linux/"+f.name)
 		if err != nil {
 			return nil, nil, err
 		}
 		prefixed = append(prefixed, under(f.dir, files)...)
 	}
-	settings, err = readFiles(b.source, "deploy/*.properties", "deploy/linux/*.properties")
+	settings, err = readFiles(r.source, "deploy/*.properties", "deploy/linux/*.properties")
 	return prefixed, settings, err
 }
 

@@ -4,9 +4,9 @@ import (
 	"crypto/sha256"
 	"encoding/json"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"maps"
+	"time"
 
 	"golang.org/x/crypto/x509roots/fallback/bundle"
 )
@@ -40,10 +40,15 @@ func (b build) image() ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	var l layout
-	layer, layerPath := l.addBlob("layer.v1.tar+gzip", compress(root))
-	config, configPath := l.addBlob("config.v1+json", l.encode(object{
-		"created": b.time, "os": "linux", "architecture": b.arch,
+	var blobs []file
+	addBlob := func(kind string, data []byte) (descriptor object, path string) {
+		path = fmt.Sprintf("blobs/sha256/%x", sha256.Sum256(data))
+		blobs = append(blobs, regular(path, data))
+		return object{"mediaType": mediaType + kind, "digest": digest(data), "size": len(data)}, path
+	}
+	layer, layerPath := addBlob("layer.v1.tar+gzip", compress(root))
+	config, configPath := addBlob("config.v1+json", encode(object{
+		"created": b.time.Format(time.RFC3339), "os": "linux", "architecture": b.arch,
 		"rootfs": object{"type": "layers", "diff_ids": []string{digest(root)}},
 		"config": object{
 			"User": fmt.Sprintf("%d:%[1]d", imageUser), "WorkingDir": "/var/lib/chancery", "Env": []string{"PATH=/usr/bin"},
@@ -56,7 +61,7 @@ func (b build) image() ([]byte, error) {
 			},
 		},
 	}))
-	manifest, _ := l.addBlob("manifest.v1+json", l.encode(object{
+	manifest, _ := addBlob("manifest.v1+json", encode(object{
 		"schemaVersion": 2, "mediaType": mediaType + "manifest.v1+json", "config": config, "layers": []object{layer},
 	}))
 	// Tools copy a layout without further arguments only if it has one entry, so it has one tag. Docker also gets the version as one.
@@ -65,30 +70,19 @@ func (b build) image() ([]byte, error) {
 		"platform":    object{"os": "linux", "architecture": b.arch},
 		"annotations": object{"io.containerd.image.name": reference, "org.opencontainers.image.ref.name": "latest"},
 	})
-	data, err := b.archive(append(l.blobs,
-		regular("oci-layout", l.encode(object{"imageLayoutVersion": "1.0.0"})),
-		regular("index.json", l.encode(object{"schemaVersion": 2, "mediaType": mediaType + "index.v1+json", "manifests": []object{manifest}})),
-		regular("manifest.json", l.encode([]object{{"Config": configPath, "RepoTags": []string{reference, imageName + ":" + b.version}, "Layers": []string{layerPath}}})),
+	index := encode(object{"schemaVersion": 2, "mediaType": mediaType + "index.v1+json", "manifests": []object{manifest}})
+	tags := []string{reference, imageName + ":" + b.version}
+	forDocker := encode([]object{{"Config": configPath, "RepoTags": tags, "Layers": []string{layerPath}}})
+	return b.archive(append(blobs,
+		regular("oci-layout", encode(object{"imageLayoutVersion": "1.0.0"})),
+		regular("index.json", index),
+		regular("manifest.json", forDocker),
 	))
-	return data, errors.Join(l.err, err)
 }
 
-// layout collects an image's blobs and any encoding errors.
-type layout struct {
-	blobs []file
-	err   error
-}
-
-func (l *layout) encode(v any) []byte {
-	data, err := json.Marshal(v)
-	l.err = errors.Join(l.err, err)
+func encode(v any) []byte {
+	data, _ := json.Marshal(v) // Strings and integers always encode.
 	return data
-}
-
-func (l *layout) addBlob(kind string, data []byte) (descriptor object, path string) {
-	path = fmt.Sprintf("blobs/sha256/%x", sha256.Sum256(data))
-	l.blobs = append(l.blobs, regular(path, data))
-	return object{"mediaType": mediaType + kind, "digest": digest(data), "size": len(data)}, path
 }
 
 func digest(data []byte) string { return fmt.Sprintf("sha256:%x", sha256.Sum256(data)) }

@@ -31,6 +31,8 @@ type release struct {
 	work    string // a temporary directory
 	version string
 	time    time.Time
+	// prefixed and settings are the results of commonFiles.
+	prefixed, settings []file
 }
 
 // build is a release compiled for one architecture.
@@ -39,8 +41,8 @@ type build struct {
 	arch   string
 	binary []byte
 	info   *buildinfo.BuildInfo
-	// licenses and manuals have paths relative to the installation prefix.
-	licenses, manuals []file
+	// licenses have paths relative to the installation prefix.
+	licenses []file
 }
 
 func main() {
@@ -77,13 +79,12 @@ func run(r release, archs []string, out string) (err error) {
 	if err != nil {
 		return err
 	}
-	manuals, err := r.generateManuals(native)
-	if err != nil {
+	if r.prefixed, r.settings, err = r.commonFiles(native); err != nil {
 		return err
 	}
 	var sums []byte
 	for _, arch := range archs {
-		b, err := r.build(arch, manuals)
+		b, err := r.build(arch)
 		if err != nil {
 			return err
 		}
@@ -104,8 +105,8 @@ func run(r release, archs []string, out string) (err error) {
 	return os.WriteFile(filepath.Join(out, "SHA256SUMS"), sums, 0o644)
 }
 
-func (r release) build(arch string, manuals []file) (build, error) {
-	b := build{release: r, arch: arch, manuals: manuals}
+func (r release) build(arch string) (build, error) {
+	b := build{release: r, arch: arch}
 	path, err := r.compile("linux", arch)
 	if err != nil {
 		return b, err

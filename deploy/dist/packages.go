@@ -6,6 +6,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/goreleaser/nfpm/v2"
@@ -18,10 +19,6 @@ func (b build) deb() ([]byte, error) { return b.pack(deb.Default) }
 func (b build) rpm() ([]byte, error) { return b.pack(rpm.DefaultRPM) }
 
 func (b build) pack(packager nfpm.Packager) ([]byte, error) {
-	prefixed, settings, err := b.installation()
-	if err != nil {
-		return nil, err
-	}
 	info := &nfpm.Info{
 		Name: "chancery", Arch: b.arch, Version: b.packageVersion(), VersionSchema: "none", Section: "net",
 		Maintainer: "The Chancery authors", Description: description, License: license, MTime: b.time, DisableGlobbing: true,
@@ -32,7 +29,7 @@ func (b build) pack(packager nfpm.Packager) ([]byte, error) {
 	for _, dir := range []string{"/etc/chancery", "/usr/share/doc/chancery"} {
 		info.Contents = append(info.Contents, &files.Content{Destination: dir, Type: files.TypeDir})
 	}
-	for _, f := range append(under("/usr", prefixed), under("/etc/chancery", settings)...) {
+	for _, f := range slices.Concat(under("/usr", b.program()), under("/usr", b.prefixed), under("/etc/chancery", b.settings)) {
 		staged := filepath.Join(b.work, "root", f.path)
 		if err := errors.Join(os.MkdirAll(filepath.Dir(staged), 0o755), os.WriteFile(staged, f.data, 0o644)); err != nil {
 			return nil, err
@@ -44,7 +41,7 @@ func (b build) pack(packager nfpm.Packager) ([]byte, error) {
 		info.Contents = append(info.Contents, c)
 	}
 	var out bytes.Buffer
-	err = packager.Package(nfpm.WithDefaults(info), &out)
+	err := packager.Package(nfpm.WithDefaults(info), &out)
 	return out.Bytes(), err
 }
 

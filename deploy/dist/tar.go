@@ -11,11 +11,7 @@ import (
 
 // tarball is laid out like /usr/local, below one directory.
 func (b build) tarball() ([]byte, error) {
-	prefixed, settings, err := b.installation()
-	if err != nil {
-		return nil, err
-	}
-	data, err := b.archive(under(b.name(), append(prefixed, under("share/chancery", settings)...)))
+	data, err := b.archive(under(b.name(), slices.Concat(b.program(), b.prefixed, under("share/chancery", b.settings))))
 	return compress(data), err
 }
 
