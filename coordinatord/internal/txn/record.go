@@ -54,14 +54,11 @@ func (Codec) Encode(dst []byte, r *Record) (out []byte, valueAt int, hasValue bo
 func topicsOf(sorted []kafka.TopicPartition) []kmsg.TxnMetadataValueTopic {
 	topics := []kmsg.TxnMetadataValueTopic{}
 	for _, p := range sorted {
-		n := len(topics)
-		if n == 0 || topics[n-1].Topic != p.Topic {
-			t := kmsg.NewTxnMetadataValueTopic()
-			t.Topic = p.Topic
-			topics = append(topics, t)
-			n++
+		if len(topics) == 0 || topics[len(topics)-1].Topic != p.Topic {
+			topics = append(topics, kmsg.TxnMetadataValueTopic{Topic: p.Topic})
 		}
-		topics[n-1].Partitions = append(topics[n-1].Partitions, p.Partition)
+		t := &topics[len(topics)-1]
+		t.Partitions = append(t.Partitions, p.Partition)
 	}
 	return topics
 }

@@ -21,28 +21,22 @@ const (
 	PrepareAbort
 	CompleteCommit
 	CompleteAbort
-	dead
-	prepareEpochFence
 )
+
+var stateNames = []string{
+	"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence",
+}
 
 // String is Kafka's name of a state, as it stands in answers and filters.
 func (s State) String() string {
-	names := [...]string{"Empty", "Ongoing", "PrepareCommit", "PrepareAbort", "CompleteCommit", "CompleteAbort", "Dead", "PrepareEpochFence"}
-	if s < 0 || int(s) >= len(names) {
+	if s < 0 || int(s) >= len(stateNames) {
 		return "Unknown"
 	}
-	return names[s]
+	return stateNames[s]
 }
 
 // KnownState reports whether a name in a filter is that of a state.
-func KnownState(name string) bool {
-	for s := Empty; s <= prepareEpochFence; s++ {
-		if s.String() == name {
-			return true
-		}
-	}
-	return false
-}
+func KnownState(name string) bool { return slices.Contains(stateNames, name) }
 
 // ending means that markers are being written.
 func (s State) ending() bool { return s == PrepareCommit || s == PrepareAbort }
