@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
+	"chancery.example/chancery.git/storaged/internal/share"
 )
 
 const (
@@ -38,7 +39,7 @@ const (
 type Server struct {
 	reportv1.UnimplementedBacklogsServer
 	replicas *replicaset.Set
-	tiering  replicaset.Tiering
+	tiering  share.Tiering
 	buffers  sync.Pool
 
 	mu           sync.Mutex
@@ -55,7 +56,7 @@ type key struct {
 }
 
 // New creates the server of a replica set that has not started yet.
-func New(replicas *replicaset.Set, tiering replicaset.Tiering) *Server {
+func New(replicas *replicaset.Set, tiering share.Tiering) *Server {
 	s := &Server{replicas: replicas, tiering: tiering, fresh: map[key]count{}}
 	s.buffers.New = func() any { return new([]byte) }
 	replicas.Schedule(generation, func() {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -106,8 +107,9 @@ func New(o Options) *Cleaner {
 	}
 }
 
-// Start starts the cleaner threads.
+// Start starts the cleaner threads, in the place of any that run with other settings.
 func (c *Cleaner) Start(config Config) {
+	c.Stop()
 	c.stopMu.Lock()
 	defer c.stopMu.Unlock()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -130,12 +132,6 @@ func (c *Cleaner) Stop() {
 		c.threads.Wait()
 		c.cancel = nil
 	}
-}
-
-// Reconfigure restarts the threads with new settings.
-func (c *Cleaner) Reconfigure(config Config) {
-	c.Stop()
-	c.Start(config)
 }
 
 // run is the main loop of a cleaner thread.
@@ -213,7 +209,7 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.lastRun = now
-	c.forgetRemoved(targets)
+	maps.DeleteFunc(c.uncleanable, func(t Target, _ uint64) bool { return !slices.Contains(targets, t) })
 	// Another thread may have taken or even cleaned a log meanwhile.
 	candidates = slices.DeleteFunc(candidates, func(x candidate) bool { return c.busy[x.target] || x.log.CleanedTo() > x.bounds.FirstDirty })
 	next, s := choose(candidates)
@@ -223,8 +219,7 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 	}
 	c.delay = s.delay
 	c.busy[next.target] = true
-	found := *next
-	return &found
+	return next
 }
 
 // measure finds the cleanable range of a log. That may read files, so the lock is not held meanwhile.
@@ -257,22 +252,6 @@ func (c *Cleaner) measure(t Target, now time.Time) (candidate, bool) {
 		c.uncleanable[t] = rewrites
 	}
 	return candidate{t, l, bounds}, err == nil
-}
-
-// forgetRemoved drops the state of removed replicas.
-func (c *Cleaner) forgetRemoved(targets []Target) {
-	if len(c.uncleanable) == 0 {
-		return
-	}
-	here := make(map[Target]bool, len(targets))
-	for _, t := range targets {
-		here[t] = true
-	}
-	for t := range c.uncleanable {
-		if !here[t] {
-			delete(c.uncleanable, t)
-		}
-	}
 }
 
 func (c *Cleaner) release(t Target) {

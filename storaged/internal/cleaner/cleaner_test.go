@@ -173,7 +173,7 @@ func TestCleanerCleans(t *testing.T) {
 		}
 		next := testCleanerConfig
 		next.Threads = 1
-		c.Reconfigure(next)
+		c.Start(next)
 		c.Stop()
 	})
 }

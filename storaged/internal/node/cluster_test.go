@@ -78,7 +78,7 @@ type cluster struct {
 	relay resolver.Relay
 	// charged says of each replica's directory whether it counts for its tenant.
 	charged sync.Map
-	tiering replicaset.Tiering
+	tiering share.Tiering
 }
 
 func newBenchCluster(b *testing.B, nodes int) *cluster {

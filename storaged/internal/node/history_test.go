@@ -24,10 +24,10 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/storaged/internal/log"
-	"chancery.example/chancery.git/storaged/internal/replicaset"
+	"chancery.example/chancery.git/storaged/internal/share"
 )
 
-func newTieredCluster(t *testing.T, nodes int32, props map[string]string, tiering replicaset.Tiering) *cluster {
+func newTieredCluster(t *testing.T, nodes int32, props map[string]string, tiering share.Tiering) *cluster {
 	c := newCluster(t, 0, props)
 	c.tiering, c.coordinator = tiering, &fakeCoordinator{answer: allInTransaction}
 	for id := range nodes {

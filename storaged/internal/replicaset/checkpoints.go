@@ -75,9 +75,7 @@ func (s *Set) writeBeforeCut(d *logdir.Dir, disk *space.FS) {
 // write updates a checkpoint in every log directory where it has changed, and has space.
 func (s *Set) write(c *checkpoint) {
 	for _, d := range s.dirs.Online() {
-		disk := s.diskOf(d)
-		disk.MayWait = func() bool { return false }
-		onDisk(d, func() { s.writeCheckpoint(c, d, disk) })
+		onDisk(d, func() { s.writeCheckpoint(c, d, s.diskOf(d, never)) })
 	}
 }
 

@@ -43,7 +43,7 @@ func cleanerConfig(c *configdef.Node) cleaner.Config {
 // reconfigureCleaner lets the cleaner continue with new settings, if they are different.
 func (s *Set) reconfigureCleaner(before, now *configdef.Node) {
 	if next := cleanerConfig(now); s.o.Static.Bool("log.cleaner.enable") && next != cleanerConfig(before) {
-		s.cleaner.Reconfigure(next)
+		s.cleaner.Start(next)
 	}
 }
 

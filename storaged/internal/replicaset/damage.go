@@ -10,7 +10,6 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/scrub"
@@ -25,12 +24,6 @@ const (
 	tierName                 = "the remote tier"
 )
 
-// Tiering reads the remote tier.
-type Tiering interface {
-	Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error)
-	FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error)
-}
-
 // scrubbers has one scrubber for each directory. It does not change after Start.
 type scrubbers struct {
 	byDir  map[*logdir.Dir]*scrub.Scrubber
@@ -42,12 +35,11 @@ func (s *Set) startScrubbers() {
 	ctx, cancel := context.WithCancel(context.Background())
 	s.scrubbers = scrubbers{byDir: map[*logdir.Dir]*scrub.Scrubber{}, done: map[*logdir.Dir]chan struct{}{}, cancel: cancel}
 	for _, d := range s.dirs.Online() {
-		disk := s.diskOf(d)
-		disk.MayWait = func() bool { return false }
 		scrubber := scrub.New(scrub.Options{
-			Dir: d, FS: disk, Ready: func() bool { return s.Ready() == nil }, Copies: s.copiesOf, Config: s.Config, Logger: s.o.Logger,
+			Dir: d, FS: s.diskOf(d, never), Copies: s.copiesOf, Config: s.Config, Logger: s.o.Logger,
+			Ready:    func() bool { return s.Ready() == nil },
 			Replicas: func() []*replica.Replica { return byDir(s.All())[d] },
-			Hosts:    func(r *replica.Replica) bool { return s.Lookup(r.Key()) == r && r.Dir() == d },
+			Hosts:    func(r *replica.Replica) bool { return s.hosts(r) && r.Dir() == d },
 			Failed:   func(err error) { s.LogFailed(d, err) },
 		})
 		s.scrubbers.byDir[d], s.scrubbers.done[d] = scrubber, inBackground(func() { scrubber.Run(ctx) })

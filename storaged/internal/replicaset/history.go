@@ -80,7 +80,7 @@ func (s *Set) refillLeader(ctx context.Context, r *replica.Replica, v *replica.V
 	for _, id := range v.Replicas {
 		d, err := s.describePeer(ctx, id, k, math.MaxInt64)
 		if err != nil {
-			return err
+			return fmt.Errorf("describe the log on node %d: %w", id, err)
 		}
 		if d.GetLocalLogStartOffset() < d.GetLogEndOffset() {
 			e.KeptFrom = min(e.KeptFrom, d.GetLocalLogStartOffset())
@@ -118,7 +118,7 @@ func (s *Set) describePeer(ctx context.Context, id int32, k kafka.TopicIDPartiti
 	}
 	if r := s.Lookup(k); id == s.o.ID && r != nil {
 		d := &storagev1.TierDescription{}
-		return d, describeError(id, r.DescribeTier(q, d))
+		return d, r.DescribeTier(q, d).Err()
 	}
 	node, err := s.o.Nodes(id)
 	if err != nil {
@@ -130,18 +130,11 @@ func (s *Set) describePeer(ctx context.Context, id int32, k kafka.TopicIDPartiti
 		MetadataOffset: s.Newest().Offset(), Partitions: []*storagev1.DescribeTierPartition{q},
 	})
 	if err != nil {
-		return nil, fmt.Errorf("describe the log on node %d: %w", id, err)
+		return nil, err
 	}
 	if len(resp.GetPartitions()) != 1 {
-		return nil, fmt.Errorf("node %d has described %d logs, want 1", id, len(resp.GetPartitions()))
+		return nil, fmt.Errorf("the answer has %d logs, want 1", len(resp.GetPartitions()))
 	}
 	d := resp.GetPartitions()[0]
-	return d, describeError(id, errcode.Code(d.GetErrorCode()))
-}
-
-func describeError(id int32, code errcode.Code) error {
-	if code == errcode.None {
-		return nil
-	}
-	return fmt.Errorf("describe the log on node %d: %w", id, code.Err())
+	return d, errcode.Code(d.GetErrorCode()).Err()
 }

@@ -63,9 +63,6 @@ func (s *Set) FollowerFetched(node int32, at time.Time) {
 	c := &s.contacts
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.at == nil {
-		c.at = map[int32]time.Time{}
-	}
 	c.at[node] = at
 }
 

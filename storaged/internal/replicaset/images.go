@@ -21,13 +21,6 @@ type images struct {
 	planner  *reconcile.Machine
 }
 
-func (i *images) init(planner *reconcile.Machine) {
-	empty := metadata.Empty("")
-	i.newest.Store(empty)
-	i.applied.Store(empty)
-	i.planner = planner
-}
-
 // Newest returns the latest image that the node has received.
 func (s *Set) Newest() *metadata.Image { return s.images.newest.Load() }
 

@@ -16,6 +16,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"golang.org/x/sync/semaphore"
 
@@ -42,6 +43,7 @@ import (
 	"chancery.example/chancery.git/storaged/internal/reconcile"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/resolver"
+	"chancery.example/chancery.git/storaged/internal/share"
 )
 
 // Options configures a Set.
@@ -55,7 +57,7 @@ type Options struct {
 	// FS holds the logs; nil means the operating system's file system.
 	FS vfs.FS
 	// Tiering, if set, is where damaged segments of tiered topics may be restored from.
-	Tiering Tiering
+	Tiering share.Tiering
 	// Resolver gets the bytes of references to the relay; nil on a node without a zone.
 	Resolver *resolver.Resolver
 	// Coordinators verify transactions.
@@ -81,10 +83,9 @@ type Set struct {
 	// dirs is set by Start, before started.
 	dirs    *logdir.Set
 	started atomic.Bool
-	// ctx ends, and stopping is closed, when Stop begins.
-	ctx      context.Context
-	cancel   context.CancelFunc
-	stopping <-chan struct{}
+	// ctx ends when Stop begins.
+	ctx    context.Context
+	cancel context.CancelFunc
 
 	mu       sync.RWMutex
 	replicas map[kafka.TopicIDPartition]*replica.Replica
@@ -141,11 +142,13 @@ func New(o Options) *Set {
 	}
 	s := &Set{o: o, replicas: map[kafka.TopicIDPartition]*replica.Replica{}}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
-	s.stopping = s.ctx.Done()
 	s.probing = semaphore.NewWeighted(tierProbes)
-	s.images.init(reconcile.New(o.ID, o.Static))
+	s.images.planner = reconcile.New(o.ID, o.Static)
+	s.images.newest.Store(metadata.Empty(""))
+	s.images.applied.Store(s.Newest())
 	s.checkpoints.init()
 	s.producers.ofReplica, s.producers.ofTenant = map[*replica.Replica]int64{}, map[tenant.Prefix]int64{}
+	s.contacts.at = map[int32]time.Time{}
 	s.config.Store(o.Static)
 	s.quotas = newQuotas(o.Static)
 	s.copies = catchup.New(o.ID, o.Static.Long("balancer.move.min.bytes.per.second"))
@@ -281,7 +284,7 @@ func (s *Set) closeLogs() {
 func (s *Set) Running() bool { return s.started.Load() && s.ctx.Err() == nil }
 
 // Stopping is closed when Stop begins.
-func (s *Set) Stopping() <-chan struct{} { return s.stopping }
+func (s *Set) Stopping() <-chan struct{} { return s.ctx.Done() }
 
 // Context ends when Stop begins.
 func (s *Set) Context() context.Context { return s.ctx }

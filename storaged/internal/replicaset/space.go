@@ -23,20 +23,23 @@ const (
 	noSpaceBackoff = time.Minute
 )
 
-// diskOf returns the file system for writing to a log directory.
-func (s *Set) diskOf(d *logdir.Dir) *space.FS {
-	return &space.FS{FS: d.Watch().FS(s.o.FS), Volume: d.Volume(), Stop: s.stopping, Disposable: log.IsCleanerOutput, Doomed: log.IsDoomed}
+// diskOf returns the file system for writing to a log directory. mayWait says whether a write should wait for space.
+func (s *Set) diskOf(d *logdir.Dir, mayWait func() bool) *space.FS {
+	return &space.FS{
+		FS: d.Watch().FS(s.o.FS), Volume: d.Volume(), Stop: s.Stopping(), MayWait: mayWait,
+		Disposable: log.IsCleanerOutput, Doomed: log.IsDoomed,
+	}
 }
+
+func never() bool { return false }
 
 // logDiskOf is diskOf for a replica's log. Its writes wait for space only while the replica is in service: not while it is being
 // opened, and not once it has been removed.
 func (s *Set) logDiskOf(k kafka.TopicIDPartition, d *logdir.Dir) *space.FS {
-	disk := s.diskOf(d)
-	disk.MayWait = func() bool {
+	return s.diskOf(d, func() bool {
 		r := s.Lookup(k)
 		return r != nil && r.Log() != nil
-	}
-	return disk
+	})
 }
 
 // FullDirs returns the online directories that refuse produce, or have replicas that there is no room for.

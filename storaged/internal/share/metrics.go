@@ -39,10 +39,12 @@ func (m *Manager) Collect(to *telemetry.Scrape) {
 	type totals struct{ partitions, locks, deadLetters, backlog int64 }
 	groups := map[string]totals{}
 	for _, p := range m.all() {
-		if s, loaded := p.summary(); loaded {
-			t := groups[p.group.id]
+		p.mu.Lock()
+		if p.window != nil {
+			s, t := p.window.Summary(), groups[p.group.id]
 			groups[p.group.id] = totals{t.partitions + 1, t.locks + s.Locks, t.deadLetters + s.DeadLetters, t.backlog + max(0, p.endOffset()-s.EndOffset)}
 		}
+		p.mu.Unlock()
 	}
 	for id, t := range groups {
 		to.Gauge("chancery_share_partitions", "Share-partitions loaded on this node.", t.partitions, "group", id)
@@ -50,13 +52,4 @@ func (m *Manager) Collect(to *telemetry.Scrape) {
 		to.Gauge("chancery_share_pending_dead_letters", "Records that wait to be written to the dead-letter topic.", t.deadLetters, "group", id)
 		to.Gauge("chancery_share_undelivered_records", "Offsets of loaded share-partitions that were never delivered.", t.backlog, "group", id)
 	}
-}
-
-func (p *partition) summary() (s sharewindow.Summary, loaded bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.window == nil {
-		return s, false
-	}
-	return p.window.Summary(), true
 }

@@ -12,20 +12,13 @@ func (m *Manager) Queue(_ context.Context, q report.Query) (out report.Result[re
 		return out
 	}
 	for _, p := range m.partitionsOf(q.Groups[0]) {
-		if row, loaded := p.report(); loaded {
+		p.mu.Lock()
+		if p.window != nil && p.closed == nil {
+			row := p.window.Report(m.now())
+			row.Topic, row.Partition = p.replica.Topic(), p.replica.Key().Partition
 			out.Rows = append(out.Rows, row)
 		}
+		p.mu.Unlock()
 	}
 	return out
-}
-
-func (p *partition) report() (row report.QueuePartition, loaded bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.window == nil || p.closed != nil {
-		return row, false
-	}
-	row = p.window.Report(p.manager.now())
-	row.Topic, row.Partition = p.replica.Topic(), p.replica.Key().Partition
-	return row, true
 }
