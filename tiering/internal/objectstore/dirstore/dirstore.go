@@ -360,13 +360,14 @@ func (s *Store) List(ctx context.Context, prefix, _ string) (blob.Page, error) {
 		}
 		begin = dir
 	}
-	visit := func(name, key string, info fs.FileInfo) error {
-		if strings.HasPrefix(key, prefix) && !strings.HasPrefix(key, unfinished+"/") && !strings.HasSuffix(key, indexesSuffix) {
-			page.Objects = append(page.Objects, describe(key, name, info))
-		}
-		return nil
-	}
-	err := s.mounted(ctx, "list", prefix, func() error { return s.walk(ctx, begin, visit) })
+	err := s.mounted(ctx, "list", prefix, func() error {
+		return s.walk(ctx, begin, func(name, key string, info fs.FileInfo) error {
+			if strings.HasPrefix(key, prefix) && !strings.HasPrefix(key, unfinished+"/") && !strings.HasSuffix(key, indexesSuffix) {
+				page.Objects = append(page.Objects, describe(key, name, info))
+			}
+			return nil
+		})
+	})
 	return page, err
 }
 
