@@ -34,15 +34,12 @@ func (n *Node) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeL
 	for _, d := range n.replicas.Dirs() {
 		out := kmsg.NewDescribeLogDirsResponseDir()
 		out.Dir = d.Path()
-		total, usable, err := spaceOf(d)
-		if err != nil || d.Err() != nil {
+		if total, usable, err := spaceOf(d); err != nil || d.Err() != nil {
 			out.ErrorCode = int16(errcode.KafkaStorageError)
-			resp.Dirs = append(resp.Dirs, out)
-			continue
+		} else {
+			out.TotalBytes, out.UsableBytes = total, usable
+			out.IsCordoned, out.Topics = slices.Contains(cordoned, d.ID()), describeReplicas(byDir[d])
 		}
-		out.TotalBytes, out.UsableBytes = total, usable
-		out.IsCordoned = slices.Contains(cordoned, d.ID())
-		out.Topics = describeReplicas(byDir[d])
 		resp.Dirs = append(resp.Dirs, out)
 	}
 	return resp

@@ -6,6 +6,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
@@ -74,24 +75,17 @@ func (n *Node) OffsetForLeaderEpoch(ctx context.Context, req *storagev1.OffsetFo
 	for _, q := range req.GetPartitions() {
 		out := &storagev1.OffsetForLeaderEpochPartitionResult{TopicId: q.GetTopicId(), Partition: q.GetPartition()}
 		n.ask(ctx, req.GetMetadataOffset(), time.Until(until), func() errcode.Code {
-			out.LeaderEpoch, out.EndOffset = -1, -1
-			code := n.epochEnd(q, out)
-			out.ErrorCode = int32(code)
+			end := storage.NoDivergence
+			r, code := n.leader(q.GetTopicId(), q.GetPartition())
+			if r != nil {
+				end, code = r.EpochEnd(q.GetCurrentLeaderEpoch(), q.GetLeaderEpoch())
+			}
+			out.LeaderEpoch, out.EndOffset, out.ErrorCode = end.Epoch, end.EndOffset, int32(code)
 			return code
 		})
 		resp.Partitions = append(resp.Partitions, out)
 	}
 	return resp, nil
-}
-
-func (n *Node) epochEnd(q *storagev1.OffsetForLeaderEpochPartition, out *storagev1.OffsetForLeaderEpochPartitionResult) errcode.Code {
-	r, code := n.leader(q.GetTopicId(), q.GetPartition())
-	if r == nil {
-		return code
-	}
-	end, code := r.EpochEnd(q.GetCurrentLeaderEpoch(), q.GetLeaderEpoch())
-	out.LeaderEpoch, out.EndOffset = end.Epoch, end.EndOffset
-	return code
 }
 
 // DeleteRecords implements storage.Node.

@@ -75,10 +75,7 @@ func (n *Node) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegme
 		}
 		return failed
 	})
-	if failed != errcode.None {
-		return nil, failed.Err()
-	}
-	return resp, nil
+	return resp, failed.Err()
 }
 
 // ReadSegment implements storage.Node.

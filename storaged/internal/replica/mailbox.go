@@ -10,11 +10,10 @@ import (
 // event is something for the loop to do: exactly one of the fields is set.
 type event struct {
 	append appendEvent
-	// fetched is a follower's progress, when its Replica is not 0 or hasFetched is set.
-	fetched    partition.FollowerFetch
-	hasFetched bool
-	copied     *Copied
-	do         func()
+	// fetched is a follower's progress. It counts if no other field is set.
+	fetched partition.FollowerFetch
+	copied  *Copied
+	do      func()
 }
 
 // mailbox queues events for the loop.
@@ -105,12 +104,12 @@ func (r *Replica) handle(events []event) {
 			r.appendAll(events[i:end])
 			i = end
 			continue
-		case e.hasFetched:
-			r.followerFetched(e.fetched)
 		case e.copied != nil:
 			r.takeCopied(e.copied)
-		default:
+		case e.do != nil:
 			e.do()
+		default:
+			r.followerFetched(e.fetched)
 		}
 		i++
 	}

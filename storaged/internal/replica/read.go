@@ -113,11 +113,6 @@ func (r *Replica) readRecords(
 		// Waiting would hold up the other partitions of the fetch.
 		return FailedFetch(p, errcode.KafkaStorageError, v.CurrentLeader())
 	}
-	return r.readLocal(req, p, v, res, end, maxBytes, minOne)
-}
-
-// readLocal adds the records below end to a result.
-func (r *Replica) readLocal(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res storage.FetchPartitionResult, end int64, maxBytes int, minOne bool) storage.FetchPartitionResult {
 	var err error
 	if req.Isolation == storage.ReadCommitted && req.ReplicaID < 0 {
 		res.Records, res.AbortedTransactions, err = r.Log().ReadCommitted(p.FetchOffset, maxBytes, end, minOne)

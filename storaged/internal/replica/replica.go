@@ -523,7 +523,7 @@ func (r *Replica) Fetched(f partition.FollowerFetch) {
 		l.entries[i] = n
 	}
 	l.mu.Unlock()
-	r.post(event{fetched: f, hasFetched: true})
+	r.post(event{fetched: f})
 }
 
 func (r *Replica) followerFetched(f partition.FollowerFetch) {
