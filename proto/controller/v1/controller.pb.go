@@ -2165,6 +2165,104 @@ func (*RaiseEpochsResponse) Descriptor() ([]byte, []int) {
 	return file_controller_v1_controller_proto_rawDescGZIP(), []int{30}
 }
 
+type BackupRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The metadata is left out unless it is newer than this offset.
+	KnownOffset   int64 `protobuf:"varint,1,opt,name=known_offset,json=knownOffset,proto3" json:"known_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupRequest) Reset() {
+	*x = BackupRequest{}
+	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupRequest) ProtoMessage() {}
+
+func (x *BackupRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
+func (*BackupRequest) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *BackupRequest) GetKnownOffset() int64 {
+	if x != nil {
+		return x.KnownOffset
+	}
+	return 0
+}
+
+type BackupResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// No change that was committed before the call has a higher offset.
+	Offset        int64  `protobuf:"varint,1,opt,name=offset,proto3" json:"offset,omitempty"`
+	Sealed        []byte `protobuf:"bytes,2,opt,name=sealed,proto3" json:"sealed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *BackupResponse) Reset() {
+	*x = BackupResponse{}
+	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *BackupResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*BackupResponse) ProtoMessage() {}
+
+func (x *BackupResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
+func (*BackupResponse) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *BackupResponse) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *BackupResponse) GetSealed() []byte {
+	if x != nil {
+		return x.Sealed
+	}
+	return nil
+}
+
 type ReportQuotasRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	GatewayId int32                  `protobuf:"varint,1,opt,name=gateway_id,json=gatewayId,proto3" json:"gateway_id,omitempty"`
@@ -2178,7 +2276,7 @@ type ReportQuotasRequest struct {
 
 func (x *ReportQuotasRequest) Reset() {
 	*x = ReportQuotasRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	mi := &file_controller_v1_controller_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2190,7 +2288,7 @@ func (x *ReportQuotasRequest) String() string {
 func (*ReportQuotasRequest) ProtoMessage() {}
 
 func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	mi := &file_controller_v1_controller_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2203,7 +2301,7 @@ func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ReportQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{31}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *ReportQuotasRequest) GetGatewayId() int32 {
@@ -2254,7 +2352,7 @@ type QuotaUsage struct {
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	mi := &file_controller_v1_controller_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2266,7 +2364,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	mi := &file_controller_v1_controller_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2279,7 +2377,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{32}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *QuotaUsage) GetId() uint64 {
@@ -2378,7 +2476,7 @@ type ReportQuotasResponse struct {
 
 func (x *ReportQuotasResponse) Reset() {
 	*x = ReportQuotasResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[33]
+	mi := &file_controller_v1_controller_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2390,7 +2488,7 @@ func (x *ReportQuotasResponse) String() string {
 func (*ReportQuotasResponse) ProtoMessage() {}
 
 func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[33]
+	mi := &file_controller_v1_controller_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2403,7 +2501,7 @@ func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ReportQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{33}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReportQuotasResponse) GetLearning() bool {
@@ -2437,7 +2535,7 @@ type QuotaGrant struct {
 
 func (x *QuotaGrant) Reset() {
 	*x = QuotaGrant{}
-	mi := &file_controller_v1_controller_proto_msgTypes[34]
+	mi := &file_controller_v1_controller_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2449,7 +2547,7 @@ func (x *QuotaGrant) String() string {
 func (*QuotaGrant) ProtoMessage() {}
 
 func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[34]
+	mi := &file_controller_v1_controller_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2462,7 +2560,7 @@ func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaGrant.ProtoReflect.Descriptor instead.
 func (*QuotaGrant) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{34}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *QuotaGrant) GetId() uint64 {
@@ -2671,7 +2769,12 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
 	"intervalMs\"\x14\n" +
 	"\x12RaiseEpochsRequest\"\x15\n" +
-	"\x13RaiseEpochsResponse\"\x8b\x01\n" +
+	"\x13RaiseEpochsResponse\"2\n" +
+	"\rBackupRequest\x12!\n" +
+	"\fknown_offset\x18\x01 \x01(\x03R\vknownOffset\"@\n" +
+	"\x0eBackupResponse\x12\x16\n" +
+	"\x06offset\x18\x01 \x01(\x03R\x06offset\x12\x16\n" +
+	"\x06sealed\x18\x02 \x01(\fR\x06sealed\"\x8b\x01\n" +
 	"\x13ReportQuotasRequest\x12\x1d\n" +
 	"\n" +
 	"gateway_id\x18\x01 \x01(\x05R\tgatewayId\x128\n" +
@@ -2711,7 +2814,7 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x14SERVICE_KIND_TIERING\x10\x03\x12\x18\n" +
 	"\x14SERVICE_KIND_STORAGE\x10\x04\x12\x1b\n" +
 	"\x17SERVICE_KIND_CONTROLLER\x10\x05\x12\x1a\n" +
-	"\x16SERVICE_KIND_MIRRORING\x10\a\"\x04\b\x06\x10\x062\xaa\b\n" +
+	"\x16SERVICE_KIND_MIRRORING\x10\a\"\x04\b\x06\x10\x062\x83\t\n" +
 	"\n" +
 	"Controller\x12I\n" +
 	"\x06Handle\x12\x1c.chancery.common.v1.Envelope\x1a!.chancery.common.v1.EnvelopeReply\x12r\n" +
@@ -2721,7 +2824,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\n" +
 	"JoinQuorum\x12).chancery.controller.v1.JoinQuorumRequest\x1a*.chancery.controller.v1.JoinQuorumResponse\x12i\n" +
 	"\fReportQuotas\x12+.chancery.controller.v1.ReportQuotasRequest\x1a,.chancery.controller.v1.ReportQuotasResponse\x12f\n" +
-	"\vRaiseEpochs\x12*.chancery.controller.v1.RaiseEpochsRequest\x1a+.chancery.controller.v1.RaiseEpochsResponse\x12l\n" +
+	"\vRaiseEpochs\x12*.chancery.controller.v1.RaiseEpochsRequest\x1a+.chancery.controller.v1.RaiseEpochsResponse\x12W\n" +
+	"\x06Backup\x12%.chancery.controller.v1.BackupRequest\x1a&.chancery.controller.v1.BackupResponse\x12l\n" +
 	"\rReportTenants\x12,.chancery.controller.v1.ReportTenantsRequest\x1a-.chancery.controller.v1.ReportTenantsResponse\x12f\n" +
 	"\vReportLinks\x12*.chancery.controller.v1.ReportLinksRequest\x1a+.chancery.controller.v1.ReportLinksResponse\x12c\n" +
 	"\n" +
@@ -2740,7 +2844,7 @@ func file_controller_v1_controller_proto_rawDescGZIP() []byte {
 }
 
 var file_controller_v1_controller_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 39)
+var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
 var file_controller_v1_controller_proto_goTypes = []any{
 	(ServiceKind)(0),                 // 0: chancery.controller.v1.ServiceKind
 	(*Endpoint)(nil),                 // 1: chancery.controller.v1.Endpoint
@@ -2774,16 +2878,18 @@ var file_controller_v1_controller_proto_goTypes = []any{
 	(*ReportLoadResponse)(nil),       // 29: chancery.controller.v1.ReportLoadResponse
 	(*RaiseEpochsRequest)(nil),       // 30: chancery.controller.v1.RaiseEpochsRequest
 	(*RaiseEpochsResponse)(nil),      // 31: chancery.controller.v1.RaiseEpochsResponse
-	(*ReportQuotasRequest)(nil),      // 32: chancery.controller.v1.ReportQuotasRequest
-	(*QuotaUsage)(nil),               // 33: chancery.controller.v1.QuotaUsage
-	(*ReportQuotasResponse)(nil),     // 34: chancery.controller.v1.ReportQuotasResponse
-	(*QuotaGrant)(nil),               // 35: chancery.controller.v1.QuotaGrant
-	nil,                              // 36: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
-	nil,                              // 37: chancery.controller.v1.TrafficBatch.TrafficEntry
-	nil,                              // 38: chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
-	nil,                              // 39: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
-	(*v1.Envelope)(nil),              // 40: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),         // 41: chancery.common.v1.EnvelopeReply
+	(*BackupRequest)(nil),            // 32: chancery.controller.v1.BackupRequest
+	(*BackupResponse)(nil),           // 33: chancery.controller.v1.BackupResponse
+	(*ReportQuotasRequest)(nil),      // 34: chancery.controller.v1.ReportQuotasRequest
+	(*QuotaUsage)(nil),               // 35: chancery.controller.v1.QuotaUsage
+	(*ReportQuotasResponse)(nil),     // 36: chancery.controller.v1.ReportQuotasResponse
+	(*QuotaGrant)(nil),               // 37: chancery.controller.v1.QuotaGrant
+	nil,                              // 38: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	nil,                              // 39: chancery.controller.v1.TrafficBatch.TrafficEntry
+	nil,                              // 40: chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
+	nil,                              // 41: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	(*v1.Envelope)(nil),              // 42: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),         // 43: chancery.common.v1.EnvelopeReply
 }
 var file_controller_v1_controller_proto_depIdxs = []int32{
 	0,  // 0: chancery.controller.v1.RegisterServiceRequest.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -2799,44 +2905,46 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	13, // 10: chancery.controller.v1.FollowMetadataResponse.heartbeat:type_name -> chancery.controller.v1.Heartbeat
 	16, // 11: chancery.controller.v1.JoinQuorumResponse.members:type_name -> chancery.controller.v1.QuorumMember
 	0,  // 12: chancery.controller.v1.ReportTenantsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	36, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	38, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
 	19, // 14: chancery.controller.v1.ReportTenantsRequest.batch:type_name -> chancery.controller.v1.TrafficBatch
-	37, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
-	38, // 16: chancery.controller.v1.TenantTraffic.cross_zone_bytes:type_name -> chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
-	39, // 17: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	39, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
+	40, // 16: chancery.controller.v1.TenantTraffic.cross_zone_bytes:type_name -> chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
+	41, // 17: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
 	0,  // 18: chancery.controller.v1.ReportLinksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
 	23, // 19: chancery.controller.v1.ReportLinksRequest.unreachable:type_name -> chancery.controller.v1.Peer
 	0,  // 20: chancery.controller.v1.Peer.kind:type_name -> chancery.controller.v1.ServiceKind
 	26, // 21: chancery.controller.v1.ReportLoadRequest.directories:type_name -> chancery.controller.v1.DirectoryLoad
 	27, // 22: chancery.controller.v1.ReportLoadRequest.topics:type_name -> chancery.controller.v1.TopicLoad
 	28, // 23: chancery.controller.v1.TopicLoad.replicas:type_name -> chancery.controller.v1.ReplicaLoad
-	33, // 24: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
-	35, // 25: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
+	35, // 24: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
+	37, // 25: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
 	18, // 26: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
 	20, // 27: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
 	18, // 28: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	40, // 29: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
+	42, // 29: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
 	2,  // 30: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
 	4,  // 31: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
 	6,  // 32: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
 	14, // 33: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
-	32, // 34: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
+	34, // 34: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
 	30, // 35: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
-	17, // 36: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
-	22, // 37: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
-	25, // 38: chancery.controller.v1.Controller.ReportLoad:input_type -> chancery.controller.v1.ReportLoadRequest
-	41, // 39: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
-	3,  // 40: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
-	5,  // 41: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
-	8,  // 42: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
-	15, // 43: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
-	34, // 44: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
-	31, // 45: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
-	21, // 46: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
-	24, // 47: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
-	29, // 48: chancery.controller.v1.Controller.ReportLoad:output_type -> chancery.controller.v1.ReportLoadResponse
-	39, // [39:49] is the sub-list for method output_type
-	29, // [29:39] is the sub-list for method input_type
+	32, // 36: chancery.controller.v1.Controller.Backup:input_type -> chancery.controller.v1.BackupRequest
+	17, // 37: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
+	22, // 38: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
+	25, // 39: chancery.controller.v1.Controller.ReportLoad:input_type -> chancery.controller.v1.ReportLoadRequest
+	43, // 40: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
+	3,  // 41: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
+	5,  // 42: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
+	8,  // 43: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
+	15, // 44: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
+	36, // 45: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
+	31, // 46: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
+	33, // 47: chancery.controller.v1.Controller.Backup:output_type -> chancery.controller.v1.BackupResponse
+	21, // 48: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
+	24, // 49: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
+	29, // 50: chancery.controller.v1.Controller.ReportLoad:output_type -> chancery.controller.v1.ReportLoadResponse
+	40, // [40:51] is the sub-list for method output_type
+	29, // [29:40] is the sub-list for method input_type
 	29, // [29:29] is the sub-list for extension type_name
 	29, // [29:29] is the sub-list for extension extendee
 	0,  // [0:29] is the sub-list for field type_name
@@ -2855,14 +2963,14 @@ func file_controller_v1_controller_proto_init() {
 		(*FollowMetadataResponse_Batch)(nil),
 		(*FollowMetadataResponse_Heartbeat)(nil),
 	}
-	file_controller_v1_controller_proto_msgTypes[34].OneofWrappers = []any{}
+	file_controller_v1_controller_proto_msgTypes[36].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_v1_controller_proto_rawDesc), len(file_controller_v1_controller_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   39,
+			NumMessages:   41,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -29,6 +29,7 @@ const (
 	Controller_JoinQuorum_FullMethodName       = "/chancery.controller.v1.Controller/JoinQuorum"
 	Controller_ReportQuotas_FullMethodName     = "/chancery.controller.v1.Controller/ReportQuotas"
 	Controller_RaiseEpochs_FullMethodName      = "/chancery.controller.v1.Controller/RaiseEpochs"
+	Controller_Backup_FullMethodName           = "/chancery.controller.v1.Controller/Backup"
 	Controller_ReportTenants_FullMethodName    = "/chancery.controller.v1.Controller/ReportTenants"
 	Controller_ReportLinks_FullMethodName      = "/chancery.controller.v1.Controller/ReportLinks"
 	Controller_ReportLoad_FullMethodName       = "/chancery.controller.v1.Controller/ReportLoad"
@@ -59,6 +60,8 @@ type ControllerClient interface {
 	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
 	// from a backup. Repeating it is harmless.
 	RaiseEpochs(ctx context.Context, in *RaiseEpochsRequest, opts ...grpc.CallOption) (*RaiseEpochsResponse, error)
+	// Backup returns the metadata for a recovery point. Releases before 0.7 do not serve it.
+	Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (*BackupResponse, error)
 	// ReportTenants exchanges a process's part of the tenants' usage for the totals. Repeating it is harmless.
 	ReportTenants(ctx context.Context, in *ReportTenantsRequest, opts ...grpc.CallOption) (*ReportTenantsResponse, error)
 	// ReportLinks says which members the caller cannot reach, and replaces its earlier report. It is sent when that changes, and
@@ -149,6 +152,16 @@ func (c *controllerClient) RaiseEpochs(ctx context.Context, in *RaiseEpochsReque
 	return out, nil
 }
 
+func (c *controllerClient) Backup(ctx context.Context, in *BackupRequest, opts ...grpc.CallOption) (*BackupResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(BackupResponse)
+	err := c.cc.Invoke(ctx, Controller_Backup_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *controllerClient) ReportTenants(ctx context.Context, in *ReportTenantsRequest, opts ...grpc.CallOption) (*ReportTenantsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReportTenantsResponse)
@@ -204,6 +217,8 @@ type ControllerServer interface {
 	// RaiseEpochs moves leader epochs, shard epochs and producer ids past any that were issued before the metadata was restored
 	// from a backup. Repeating it is harmless.
 	RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error)
+	// Backup returns the metadata for a recovery point. Releases before 0.7 do not serve it.
+	Backup(context.Context, *BackupRequest) (*BackupResponse, error)
 	// ReportTenants exchanges a process's part of the tenants' usage for the totals. Repeating it is harmless.
 	ReportTenants(context.Context, *ReportTenantsRequest) (*ReportTenantsResponse, error)
 	// ReportLinks says which members the caller cannot reach, and replaces its earlier report. It is sent when that changes, and
@@ -241,6 +256,9 @@ func (UnimplementedControllerServer) ReportQuotas(context.Context, *ReportQuotas
 }
 func (UnimplementedControllerServer) RaiseEpochs(context.Context, *RaiseEpochsRequest) (*RaiseEpochsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method RaiseEpochs not implemented")
+}
+func (UnimplementedControllerServer) Backup(context.Context, *BackupRequest) (*BackupResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Backup not implemented")
 }
 func (UnimplementedControllerServer) ReportTenants(context.Context, *ReportTenantsRequest) (*ReportTenantsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportTenants not implemented")
@@ -387,6 +405,24 @@ func _Controller_RaiseEpochs_Handler(srv interface{}, ctx context.Context, dec f
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Controller_Backup_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(BackupRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControllerServer).Backup(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Controller_Backup_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControllerServer).Backup(ctx, req.(*BackupRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Controller_ReportTenants_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReportTenantsRequest)
 	if err := dec(in); err != nil {
@@ -471,6 +507,10 @@ var Controller_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "RaiseEpochs",
 			Handler:    _Controller_RaiseEpochs_Handler,
+		},
+		{
+			MethodName: "Backup",
+			Handler:    _Controller_Backup_Handler,
 		},
 		{
 			MethodName: "ReportTenants",

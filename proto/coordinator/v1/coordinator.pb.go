@@ -190,6 +190,105 @@ func (x *HandleResponse) GetReply() *v1.EnvelopeReply {
 	return nil
 }
 
+type HoldMarkersRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Never 0.
+	Id int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
+	// How long the hold lasts at most. With 0 the call ends the hold, and fails if that has not lasted until then.
+	TimeoutMs     int32 `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldMarkersRequest) Reset() {
+	*x = HoldMarkersRequest{}
+	mi := &file_coordinator_v1_coordinator_proto_msgTypes[2]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldMarkersRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldMarkersRequest) ProtoMessage() {}
+
+func (x *HoldMarkersRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_coordinator_v1_coordinator_proto_msgTypes[2]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldMarkersRequest.ProtoReflect.Descriptor instead.
+func (*HoldMarkersRequest) Descriptor() ([]byte, []int) {
+	return file_coordinator_v1_coordinator_proto_rawDescGZIP(), []int{2}
+}
+
+func (x *HoldMarkersRequest) GetId() int64 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *HoldMarkersRequest) GetTimeoutMs() int32 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+type HoldMarkersResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The epochs of the transaction shards that the instance serves, by their numbers.
+	ShardEpochs   map[int32]int32 `protobuf:"bytes,1,rep,name=shard_epochs,json=shardEpochs,proto3" json:"shard_epochs,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldMarkersResponse) Reset() {
+	*x = HoldMarkersResponse{}
+	mi := &file_coordinator_v1_coordinator_proto_msgTypes[3]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldMarkersResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldMarkersResponse) ProtoMessage() {}
+
+func (x *HoldMarkersResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_coordinator_v1_coordinator_proto_msgTypes[3]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldMarkersResponse.ProtoReflect.Descriptor instead.
+func (*HoldMarkersResponse) Descriptor() ([]byte, []int) {
+	return file_coordinator_v1_coordinator_proto_rawDescGZIP(), []int{3}
+}
+
+func (x *HoldMarkersResponse) GetShardEpochs() map[int32]int32 {
+	if x != nil {
+		return x.ShardEpochs
+	}
+	return nil
+}
+
 var File_coordinator_v1_coordinator_proto protoreflect.FileDescriptor
 
 const file_coordinator_v1_coordinator_proto_rawDesc = "" +
@@ -200,15 +299,25 @@ const file_coordinator_v1_coordinator_proto_rawDesc = "" +
 	"\x05shard\x18\x02 \x01(\x05R\x05shard\x128\n" +
 	"\benvelope\x18\x03 \x01(\v2\x1c.chancery.common.v1.EnvelopeR\benvelope\"I\n" +
 	"\x0eHandleResponse\x127\n" +
-	"\x05reply\x18\x01 \x01(\v2!.chancery.common.v1.EnvelopeReplyR\x05reply*\x8a\x01\n" +
+	"\x05reply\x18\x01 \x01(\v2!.chancery.common.v1.EnvelopeReplyR\x05reply\"C\n" +
+	"\x12HoldMarkersRequest\x12\x0e\n" +
+	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x02 \x01(\x05R\ttimeoutMs\"\xb7\x01\n" +
+	"\x13HoldMarkersResponse\x12`\n" +
+	"\fshard_epochs\x18\x01 \x03(\v2=.chancery.coordinator.v1.HoldMarkersResponse.ShardEpochsEntryR\vshardEpochs\x1a>\n" +
+	"\x10ShardEpochsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01*\x8a\x01\n" +
 	"\tShardKind\x12\x1a\n" +
 	"\x16SHARD_KIND_UNSPECIFIED\x10\x00\x12\x14\n" +
 	"\x10SHARD_KIND_GROUP\x10\x01\x12\x1a\n" +
 	"\x16SHARD_KIND_TRANSACTION\x10\x02\x12\x14\n" +
 	"\x10SHARD_KIND_SHARE\x10\x03\x12\x19\n" +
-	"\x15SHARD_KIND_REMOTE_LOG\x10\x042h\n" +
+	"\x15SHARD_KIND_REMOTE_LOG\x10\x042\xd2\x01\n" +
 	"\vCoordinator\x12Y\n" +
-	"\x06Handle\x12&.chancery.coordinator.v1.HandleRequest\x1a'.chancery.coordinator.v1.HandleResponseBBZ@chancery.example/chancery.git/proto/coordinator/v1;coordinatorv1b\x06proto3"
+	"\x06Handle\x12&.chancery.coordinator.v1.HandleRequest\x1a'.chancery.coordinator.v1.HandleResponse\x12h\n" +
+	"\vHoldMarkers\x12+.chancery.coordinator.v1.HoldMarkersRequest\x1a,.chancery.coordinator.v1.HoldMarkersResponseBBZ@chancery.example/chancery.git/proto/coordinator/v1;coordinatorv1b\x06proto3"
 
 var (
 	file_coordinator_v1_coordinator_proto_rawDescOnce sync.Once
@@ -223,25 +332,31 @@ func file_coordinator_v1_coordinator_proto_rawDescGZIP() []byte {
 }
 
 var file_coordinator_v1_coordinator_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_coordinator_v1_coordinator_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_coordinator_v1_coordinator_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
 var file_coordinator_v1_coordinator_proto_goTypes = []any{
-	(ShardKind)(0),           // 0: chancery.coordinator.v1.ShardKind
-	(*HandleRequest)(nil),    // 1: chancery.coordinator.v1.HandleRequest
-	(*HandleResponse)(nil),   // 2: chancery.coordinator.v1.HandleResponse
-	(*v1.Envelope)(nil),      // 3: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil), // 4: chancery.common.v1.EnvelopeReply
+	(ShardKind)(0),              // 0: chancery.coordinator.v1.ShardKind
+	(*HandleRequest)(nil),       // 1: chancery.coordinator.v1.HandleRequest
+	(*HandleResponse)(nil),      // 2: chancery.coordinator.v1.HandleResponse
+	(*HoldMarkersRequest)(nil),  // 3: chancery.coordinator.v1.HoldMarkersRequest
+	(*HoldMarkersResponse)(nil), // 4: chancery.coordinator.v1.HoldMarkersResponse
+	nil,                         // 5: chancery.coordinator.v1.HoldMarkersResponse.ShardEpochsEntry
+	(*v1.Envelope)(nil),         // 6: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),    // 7: chancery.common.v1.EnvelopeReply
 }
 var file_coordinator_v1_coordinator_proto_depIdxs = []int32{
 	0, // 0: chancery.coordinator.v1.HandleRequest.kind:type_name -> chancery.coordinator.v1.ShardKind
-	3, // 1: chancery.coordinator.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
-	4, // 2: chancery.coordinator.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
-	1, // 3: chancery.coordinator.v1.Coordinator.Handle:input_type -> chancery.coordinator.v1.HandleRequest
-	2, // 4: chancery.coordinator.v1.Coordinator.Handle:output_type -> chancery.coordinator.v1.HandleResponse
-	4, // [4:5] is the sub-list for method output_type
-	3, // [3:4] is the sub-list for method input_type
-	3, // [3:3] is the sub-list for extension type_name
-	3, // [3:3] is the sub-list for extension extendee
-	0, // [0:3] is the sub-list for field type_name
+	6, // 1: chancery.coordinator.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
+	7, // 2: chancery.coordinator.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
+	5, // 3: chancery.coordinator.v1.HoldMarkersResponse.shard_epochs:type_name -> chancery.coordinator.v1.HoldMarkersResponse.ShardEpochsEntry
+	1, // 4: chancery.coordinator.v1.Coordinator.Handle:input_type -> chancery.coordinator.v1.HandleRequest
+	3, // 5: chancery.coordinator.v1.Coordinator.HoldMarkers:input_type -> chancery.coordinator.v1.HoldMarkersRequest
+	2, // 6: chancery.coordinator.v1.Coordinator.Handle:output_type -> chancery.coordinator.v1.HandleResponse
+	4, // 7: chancery.coordinator.v1.Coordinator.HoldMarkers:output_type -> chancery.coordinator.v1.HoldMarkersResponse
+	6, // [6:8] is the sub-list for method output_type
+	4, // [4:6] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_coordinator_v1_coordinator_proto_init() }
@@ -255,7 +370,7 @@ func file_coordinator_v1_coordinator_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_coordinator_v1_coordinator_proto_rawDesc), len(file_coordinator_v1_coordinator_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   2,
+			NumMessages:   5,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -21,7 +21,8 @@ import (
 const _ = grpc.SupportPackageIsVersion9
 
 const (
-	Coordinator_Handle_FullMethodName = "/chancery.coordinator.v1.Coordinator/Handle"
+	Coordinator_Handle_FullMethodName      = "/chancery.coordinator.v1.Coordinator/Handle"
+	Coordinator_HoldMarkers_FullMethodName = "/chancery.coordinator.v1.Coordinator/HoldMarkers"
 )
 
 // CoordinatorClient is the client API for Coordinator service.
@@ -33,6 +34,9 @@ const (
 type CoordinatorClient interface {
 	// Handle answers a request that names exactly one shard, or the part of a larger request that belongs to one shard.
 	Handle(ctx context.Context, in *HandleRequest, opts ...grpc.CallOption) (*HandleResponse, error)
+	// HoldMarkers keeps back the markers of new commits, and answers when those of earlier ones are written. Releases before 0.7 do not
+	// serve it.
+	HoldMarkers(ctx context.Context, in *HoldMarkersRequest, opts ...grpc.CallOption) (*HoldMarkersResponse, error)
 }
 
 type coordinatorClient struct {
@@ -53,6 +57,16 @@ func (c *coordinatorClient) Handle(ctx context.Context, in *HandleRequest, opts 
 	return out, nil
 }
 
+func (c *coordinatorClient) HoldMarkers(ctx context.Context, in *HoldMarkersRequest, opts ...grpc.CallOption) (*HoldMarkersResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HoldMarkersResponse)
+	err := c.cc.Invoke(ctx, Coordinator_HoldMarkers_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // CoordinatorServer is the server API for Coordinator service.
 // All implementations must embed UnimplementedCoordinatorServer
 // for forward compatibility.
@@ -62,6 +76,9 @@ func (c *coordinatorClient) Handle(ctx context.Context, in *HandleRequest, opts 
 type CoordinatorServer interface {
 	// Handle answers a request that names exactly one shard, or the part of a larger request that belongs to one shard.
 	Handle(context.Context, *HandleRequest) (*HandleResponse, error)
+	// HoldMarkers keeps back the markers of new commits, and answers when those of earlier ones are written. Releases before 0.7 do not
+	// serve it.
+	HoldMarkers(context.Context, *HoldMarkersRequest) (*HoldMarkersResponse, error)
 	mustEmbedUnimplementedCoordinatorServer()
 }
 
@@ -74,6 +91,9 @@ type UnimplementedCoordinatorServer struct{}
 
 func (UnimplementedCoordinatorServer) Handle(context.Context, *HandleRequest) (*HandleResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Handle not implemented")
+}
+func (UnimplementedCoordinatorServer) HoldMarkers(context.Context, *HoldMarkersRequest) (*HoldMarkersResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HoldMarkers not implemented")
 }
 func (UnimplementedCoordinatorServer) mustEmbedUnimplementedCoordinatorServer() {}
 func (UnimplementedCoordinatorServer) testEmbeddedByValue()                     {}
@@ -114,6 +134,24 @@ func _Coordinator_Handle_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Coordinator_HoldMarkers_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HoldMarkersRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(CoordinatorServer).HoldMarkers(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Coordinator_HoldMarkers_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(CoordinatorServer).HoldMarkers(ctx, req.(*HoldMarkersRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Coordinator_ServiceDesc is the grpc.ServiceDesc for Coordinator service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -124,6 +162,10 @@ var Coordinator_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Handle",
 			Handler:    _Coordinator_Handle_Handler,
+		},
+		{
+			MethodName: "HoldMarkers",
+			Handler:    _Coordinator_HoldMarkers_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -2623,8 +2623,10 @@ type TierDescription struct {
 	Segments []*LocalSegment `protobuf:"bytes,12,rep,name=segments,proto3" json:"segments,omitempty"`
 	// The producer state at local_log_start_offset, in snapshot file format; empty for none.
 	ProducerSnapshot []byte `protobuf:"bytes,13,opt,name=producer_snapshot,json=producerSnapshot,proto3" json:"producer_snapshot,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Releases before 0.7 leave it out.
+	Compaction    *Compaction `protobuf:"bytes,14,opt,name=compaction,proto3" json:"compaction,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *TierDescription) Reset() {
@@ -2748,6 +2750,67 @@ func (x *TierDescription) GetProducerSnapshot() []byte {
 	return nil
 }
 
+func (x *TierDescription) GetCompaction() *Compaction {
+	if x != nil {
+		return x.Compaction
+	}
+	return nil
+}
+
+type Compaction struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// No record from this offset on has replaced an older one, not even in a pass that is still running.
+	CleanedOffset int64 `protobuf:"varint,1,opt,name=cleaned_offset,json=cleanedOffset,proto3" json:"cleaned_offset,omitempty"`
+	// No tombstone or marker from this offset on has been dropped.
+	PurgedOffset  int64 `protobuf:"varint,2,opt,name=purged_offset,json=purgedOffset,proto3" json:"purged_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *Compaction) Reset() {
+	*x = Compaction{}
+	mi := &file_storage_v1_storage_proto_msgTypes[33]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *Compaction) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*Compaction) ProtoMessage() {}
+
+func (x *Compaction) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[33]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use Compaction.ProtoReflect.Descriptor instead.
+func (*Compaction) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{33}
+}
+
+func (x *Compaction) GetCleanedOffset() int64 {
+	if x != nil {
+		return x.CleanedOffset
+	}
+	return 0
+}
+
+func (x *Compaction) GetPurgedOffset() int64 {
+	if x != nil {
+		return x.PurgedOffset
+	}
+	return 0
+}
+
 type LocalSegment struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	BaseOffset int64                  `protobuf:"varint,1,opt,name=base_offset,json=baseOffset,proto3" json:"base_offset,omitempty"`
@@ -2761,7 +2824,7 @@ type LocalSegment struct {
 
 func (x *LocalSegment) Reset() {
 	*x = LocalSegment{}
-	mi := &file_storage_v1_storage_proto_msgTypes[33]
+	mi := &file_storage_v1_storage_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2773,7 +2836,7 @@ func (x *LocalSegment) String() string {
 func (*LocalSegment) ProtoMessage() {}
 
 func (x *LocalSegment) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[33]
+	mi := &file_storage_v1_storage_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2786,7 +2849,7 @@ func (x *LocalSegment) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LocalSegment.ProtoReflect.Descriptor instead.
 func (*LocalSegment) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{33}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *LocalSegment) GetBaseOffset() int64 {
@@ -2827,7 +2890,7 @@ type UpdateTierRequest struct {
 
 func (x *UpdateTierRequest) Reset() {
 	*x = UpdateTierRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[34]
+	mi := &file_storage_v1_storage_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2839,7 +2902,7 @@ func (x *UpdateTierRequest) String() string {
 func (*UpdateTierRequest) ProtoMessage() {}
 
 func (x *UpdateTierRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[34]
+	mi := &file_storage_v1_storage_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2852,7 +2915,7 @@ func (x *UpdateTierRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTierRequest.ProtoReflect.Descriptor instead.
 func (*UpdateTierRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{34}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *UpdateTierRequest) GetMetadataOffset() int64 {
@@ -2882,13 +2945,16 @@ type UpdateTierPartition struct {
 	RemoteEndOffset int64 `protobuf:"varint,6,opt,name=remote_end_offset,json=remoteEndOffset,proto3" json:"remote_end_offset,omitempty"`
 	// The new log start offset, applied only if it is higher than the current one; -1 for no change.
 	LogStartOffset int64 `protobuf:"zigzag64,7,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Makes the empty log of a partition that is being restored begin behind its remote part. The shard and the offsets above are
+	// not used then.
+	RestoredStart *TierDescription `protobuf:"bytes,8,opt,name=restored_start,json=restoredStart,proto3" json:"restored_start,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *UpdateTierPartition) Reset() {
 	*x = UpdateTierPartition{}
-	mi := &file_storage_v1_storage_proto_msgTypes[35]
+	mi := &file_storage_v1_storage_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2900,7 +2966,7 @@ func (x *UpdateTierPartition) String() string {
 func (*UpdateTierPartition) ProtoMessage() {}
 
 func (x *UpdateTierPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[35]
+	mi := &file_storage_v1_storage_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2913,7 +2979,7 @@ func (x *UpdateTierPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTierPartition.ProtoReflect.Descriptor instead.
 func (*UpdateTierPartition) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{35}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *UpdateTierPartition) GetTopicId() []byte {
@@ -2965,6 +3031,13 @@ func (x *UpdateTierPartition) GetLogStartOffset() int64 {
 	return 0
 }
 
+func (x *UpdateTierPartition) GetRestoredStart() *TierDescription {
+	if x != nil {
+		return x.RestoredStart
+	}
+	return nil
+}
+
 // Partitions are in the order of the request.
 type UpdateTierResponse struct {
 	state         protoimpl.MessageState       `protogen:"open.v1"`
@@ -2975,7 +3048,7 @@ type UpdateTierResponse struct {
 
 func (x *UpdateTierResponse) Reset() {
 	*x = UpdateTierResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[36]
+	mi := &file_storage_v1_storage_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2987,7 +3060,7 @@ func (x *UpdateTierResponse) String() string {
 func (*UpdateTierResponse) ProtoMessage() {}
 
 func (x *UpdateTierResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[36]
+	mi := &file_storage_v1_storage_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3000,7 +3073,7 @@ func (x *UpdateTierResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTierResponse.ProtoReflect.Descriptor instead.
 func (*UpdateTierResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{36}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *UpdateTierResponse) GetPartitions() []*UpdateTierPartitionResult {
@@ -3023,7 +3096,7 @@ type UpdateTierPartitionResult struct {
 
 func (x *UpdateTierPartitionResult) Reset() {
 	*x = UpdateTierPartitionResult{}
-	mi := &file_storage_v1_storage_proto_msgTypes[37]
+	mi := &file_storage_v1_storage_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3035,7 +3108,7 @@ func (x *UpdateTierPartitionResult) String() string {
 func (*UpdateTierPartitionResult) ProtoMessage() {}
 
 func (x *UpdateTierPartitionResult) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[37]
+	mi := &file_storage_v1_storage_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3048,7 +3121,7 @@ func (x *UpdateTierPartitionResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use UpdateTierPartitionResult.ProtoReflect.Descriptor instead.
 func (*UpdateTierPartitionResult) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{37}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *UpdateTierPartitionResult) GetTopicId() []byte {
@@ -3094,7 +3167,7 @@ type DescribeSegmentRequest struct {
 
 func (x *DescribeSegmentRequest) Reset() {
 	*x = DescribeSegmentRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[38]
+	mi := &file_storage_v1_storage_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3106,7 +3179,7 @@ func (x *DescribeSegmentRequest) String() string {
 func (*DescribeSegmentRequest) ProtoMessage() {}
 
 func (x *DescribeSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[38]
+	mi := &file_storage_v1_storage_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3119,7 +3192,7 @@ func (x *DescribeSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeSegmentRequest.ProtoReflect.Descriptor instead.
 func (*DescribeSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{38}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *DescribeSegmentRequest) GetMetadataOffset() int64 {
@@ -3187,7 +3260,7 @@ type DescribeSegmentResponse struct {
 
 func (x *DescribeSegmentResponse) Reset() {
 	*x = DescribeSegmentResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[39]
+	mi := &file_storage_v1_storage_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3199,7 +3272,7 @@ func (x *DescribeSegmentResponse) String() string {
 func (*DescribeSegmentResponse) ProtoMessage() {}
 
 func (x *DescribeSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[39]
+	mi := &file_storage_v1_storage_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3212,7 +3285,7 @@ func (x *DescribeSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeSegmentResponse.ProtoReflect.Descriptor instead.
 func (*DescribeSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{39}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *DescribeSegmentResponse) GetEndOffset() int64 {
@@ -3301,7 +3374,7 @@ type ReadSegmentRequest struct {
 
 func (x *ReadSegmentRequest) Reset() {
 	*x = ReadSegmentRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[40]
+	mi := &file_storage_v1_storage_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3313,7 +3386,7 @@ func (x *ReadSegmentRequest) String() string {
 func (*ReadSegmentRequest) ProtoMessage() {}
 
 func (x *ReadSegmentRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[40]
+	mi := &file_storage_v1_storage_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3326,7 +3399,7 @@ func (x *ReadSegmentRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSegmentRequest.ProtoReflect.Descriptor instead.
 func (*ReadSegmentRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{40}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *ReadSegmentRequest) GetTopicId() []byte {
@@ -3390,7 +3463,7 @@ type ReadSegmentResponse struct {
 
 func (x *ReadSegmentResponse) Reset() {
 	*x = ReadSegmentResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[41]
+	mi := &file_storage_v1_storage_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3402,7 +3475,7 @@ func (x *ReadSegmentResponse) String() string {
 func (*ReadSegmentResponse) ProtoMessage() {}
 
 func (x *ReadSegmentResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[41]
+	mi := &file_storage_v1_storage_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3415,7 +3488,7 @@ func (x *ReadSegmentResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadSegmentResponse.ProtoReflect.Descriptor instead.
 func (*ReadSegmentResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{41}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *ReadSegmentResponse) GetData() []byte {
@@ -3452,7 +3525,7 @@ type ReadIntactRequest struct {
 
 func (x *ReadIntactRequest) Reset() {
 	*x = ReadIntactRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[42]
+	mi := &file_storage_v1_storage_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3464,7 +3537,7 @@ func (x *ReadIntactRequest) String() string {
 func (*ReadIntactRequest) ProtoMessage() {}
 
 func (x *ReadIntactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[42]
+	mi := &file_storage_v1_storage_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3477,7 +3550,7 @@ func (x *ReadIntactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIntactRequest.ProtoReflect.Descriptor instead.
 func (*ReadIntactRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{42}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *ReadIntactRequest) GetTopicId() []byte {
@@ -3523,7 +3596,7 @@ type ReadIntactResponse struct {
 
 func (x *ReadIntactResponse) Reset() {
 	*x = ReadIntactResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	mi := &file_storage_v1_storage_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3535,7 +3608,7 @@ func (x *ReadIntactResponse) String() string {
 func (*ReadIntactResponse) ProtoMessage() {}
 
 func (x *ReadIntactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	mi := &file_storage_v1_storage_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3548,7 +3621,7 @@ func (x *ReadIntactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIntactResponse.ProtoReflect.Descriptor instead.
 func (*ReadIntactResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{43}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *ReadIntactResponse) GetRecords() []byte {
@@ -3594,7 +3667,7 @@ type ShareSession struct {
 
 func (x *ShareSession) Reset() {
 	*x = ShareSession{}
-	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	mi := &file_storage_v1_storage_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3606,7 +3679,7 @@ func (x *ShareSession) String() string {
 func (*ShareSession) ProtoMessage() {}
 
 func (x *ShareSession) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	mi := &file_storage_v1_storage_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3619,7 +3692,7 @@ func (x *ShareSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSession.ProtoReflect.Descriptor instead.
 func (*ShareSession) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{44}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *ShareSession) GetGroup() []byte {
@@ -3667,7 +3740,7 @@ type ShareFetch struct {
 
 func (x *ShareFetch) Reset() {
 	*x = ShareFetch{}
-	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	mi := &file_storage_v1_storage_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3752,7 @@ func (x *ShareFetch) String() string {
 func (*ShareFetch) ProtoMessage() {}
 
 func (x *ShareFetch) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	mi := &file_storage_v1_storage_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3765,7 @@ func (x *ShareFetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareFetch.ProtoReflect.Descriptor instead.
 func (*ShareFetch) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{45}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *ShareFetch) GetSession() *ShareSession {
@@ -3741,7 +3814,7 @@ type AcquiredRange struct {
 
 func (x *AcquiredRange) Reset() {
 	*x = AcquiredRange{}
-	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	mi := &file_storage_v1_storage_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3753,7 +3826,7 @@ func (x *AcquiredRange) String() string {
 func (*AcquiredRange) ProtoMessage() {}
 
 func (x *AcquiredRange) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	mi := &file_storage_v1_storage_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3766,7 +3839,7 @@ func (x *AcquiredRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquiredRange.ProtoReflect.Descriptor instead.
 func (*AcquiredRange) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{46}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *AcquiredRange) GetFirstOffset() int64 {
@@ -3805,7 +3878,7 @@ type ShareAcknowledgeRequest struct {
 
 func (x *ShareAcknowledgeRequest) Reset() {
 	*x = ShareAcknowledgeRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[47]
+	mi := &file_storage_v1_storage_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3817,7 +3890,7 @@ func (x *ShareAcknowledgeRequest) String() string {
 func (*ShareAcknowledgeRequest) ProtoMessage() {}
 
 func (x *ShareAcknowledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[47]
+	mi := &file_storage_v1_storage_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3830,7 +3903,7 @@ func (x *ShareAcknowledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeRequest.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{47}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ShareAcknowledgeRequest) GetMetadataOffset() int64 {
@@ -3878,7 +3951,7 @@ type ShareAcknowledgePartition struct {
 
 func (x *ShareAcknowledgePartition) Reset() {
 	*x = ShareAcknowledgePartition{}
-	mi := &file_storage_v1_storage_proto_msgTypes[48]
+	mi := &file_storage_v1_storage_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +3963,7 @@ func (x *ShareAcknowledgePartition) String() string {
 func (*ShareAcknowledgePartition) ProtoMessage() {}
 
 func (x *ShareAcknowledgePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[48]
+	mi := &file_storage_v1_storage_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +3976,7 @@ func (x *ShareAcknowledgePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgePartition.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgePartition) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{48}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ShareAcknowledgePartition) GetKey() *PartitionKey {
@@ -3932,7 +4005,7 @@ type AcknowledgementBatch struct {
 
 func (x *AcknowledgementBatch) Reset() {
 	*x = AcknowledgementBatch{}
-	mi := &file_storage_v1_storage_proto_msgTypes[49]
+	mi := &file_storage_v1_storage_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3944,7 +4017,7 @@ func (x *AcknowledgementBatch) String() string {
 func (*AcknowledgementBatch) ProtoMessage() {}
 
 func (x *AcknowledgementBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[49]
+	mi := &file_storage_v1_storage_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3957,7 +4030,7 @@ func (x *AcknowledgementBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgementBatch.ProtoReflect.Descriptor instead.
 func (*AcknowledgementBatch) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{49}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *AcknowledgementBatch) GetFirstOffset() int64 {
@@ -3991,7 +4064,7 @@ type ShareAcknowledgeResponse struct {
 
 func (x *ShareAcknowledgeResponse) Reset() {
 	*x = ShareAcknowledgeResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[50]
+	mi := &file_storage_v1_storage_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4003,7 +4076,7 @@ func (x *ShareAcknowledgeResponse) String() string {
 func (*ShareAcknowledgeResponse) ProtoMessage() {}
 
 func (x *ShareAcknowledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[50]
+	mi := &file_storage_v1_storage_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4016,7 +4089,7 @@ func (x *ShareAcknowledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeResponse.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{50}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *ShareAcknowledgeResponse) GetPartitions() []*ShareAcknowledgeResult {
@@ -4036,7 +4109,7 @@ type ShareAcknowledgeResult struct {
 
 func (x *ShareAcknowledgeResult) Reset() {
 	*x = ShareAcknowledgeResult{}
-	mi := &file_storage_v1_storage_proto_msgTypes[51]
+	mi := &file_storage_v1_storage_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4048,7 +4121,7 @@ func (x *ShareAcknowledgeResult) String() string {
 func (*ShareAcknowledgeResult) ProtoMessage() {}
 
 func (x *ShareAcknowledgeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[51]
+	mi := &file_storage_v1_storage_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4061,7 +4134,7 @@ func (x *ShareAcknowledgeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeResult.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeResult) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{51}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ShareAcknowledgeResult) GetErrorCode() int32 {
@@ -4088,7 +4161,7 @@ type ShareForgetRequest struct {
 
 func (x *ShareForgetRequest) Reset() {
 	*x = ShareForgetRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[52]
+	mi := &file_storage_v1_storage_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4100,7 +4173,7 @@ func (x *ShareForgetRequest) String() string {
 func (*ShareForgetRequest) ProtoMessage() {}
 
 func (x *ShareForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[52]
+	mi := &file_storage_v1_storage_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4113,7 +4186,7 @@ func (x *ShareForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareForgetRequest.ProtoReflect.Descriptor instead.
 func (*ShareForgetRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{52}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ShareForgetRequest) GetGroup() []byte {
@@ -4138,7 +4211,7 @@ type ShareForgetResponse struct {
 
 func (x *ShareForgetResponse) Reset() {
 	*x = ShareForgetResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[53]
+	mi := &file_storage_v1_storage_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4150,7 +4223,7 @@ func (x *ShareForgetResponse) String() string {
 func (*ShareForgetResponse) ProtoMessage() {}
 
 func (x *ShareForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[53]
+	mi := &file_storage_v1_storage_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4163,7 +4236,7 @@ func (x *ShareForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareForgetResponse.ProtoReflect.Descriptor instead.
 func (*ShareForgetResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{53}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{54}
 }
 
 type MirrorPartition struct {
@@ -4176,7 +4249,7 @@ type MirrorPartition struct {
 
 func (x *MirrorPartition) Reset() {
 	*x = MirrorPartition{}
-	mi := &file_storage_v1_storage_proto_msgTypes[54]
+	mi := &file_storage_v1_storage_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4188,7 +4261,7 @@ func (x *MirrorPartition) String() string {
 func (*MirrorPartition) ProtoMessage() {}
 
 func (x *MirrorPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[54]
+	mi := &file_storage_v1_storage_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4201,7 +4274,7 @@ func (x *MirrorPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorPartition.ProtoReflect.Descriptor instead.
 func (*MirrorPartition) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{54}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *MirrorPartition) GetTopicId() []byte {
@@ -4230,7 +4303,7 @@ type DescribeMirrorRequest struct {
 
 func (x *DescribeMirrorRequest) Reset() {
 	*x = DescribeMirrorRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[55]
+	mi := &file_storage_v1_storage_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4242,7 +4315,7 @@ func (x *DescribeMirrorRequest) String() string {
 func (*DescribeMirrorRequest) ProtoMessage() {}
 
 func (x *DescribeMirrorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[55]
+	mi := &file_storage_v1_storage_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4255,7 +4328,7 @@ func (x *DescribeMirrorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMirrorRequest.ProtoReflect.Descriptor instead.
 func (*DescribeMirrorRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{55}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *DescribeMirrorRequest) GetMetadataOffset() int64 {
@@ -4289,7 +4362,7 @@ type DescribeMirrorResponse struct {
 
 func (x *DescribeMirrorResponse) Reset() {
 	*x = DescribeMirrorResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[56]
+	mi := &file_storage_v1_storage_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4301,7 +4374,7 @@ func (x *DescribeMirrorResponse) String() string {
 func (*DescribeMirrorResponse) ProtoMessage() {}
 
 func (x *DescribeMirrorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[56]
+	mi := &file_storage_v1_storage_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4314,7 +4387,7 @@ func (x *DescribeMirrorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMirrorResponse.ProtoReflect.Descriptor instead.
 func (*DescribeMirrorResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{56}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *DescribeMirrorResponse) GetPartitions() []*MirrorLog {
@@ -4342,7 +4415,7 @@ type MirrorLog struct {
 
 func (x *MirrorLog) Reset() {
 	*x = MirrorLog{}
-	mi := &file_storage_v1_storage_proto_msgTypes[57]
+	mi := &file_storage_v1_storage_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4354,7 +4427,7 @@ func (x *MirrorLog) String() string {
 func (*MirrorLog) ProtoMessage() {}
 
 func (x *MirrorLog) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[57]
+	mi := &file_storage_v1_storage_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4367,7 +4440,7 @@ func (x *MirrorLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorLog.ProtoReflect.Descriptor instead.
 func (*MirrorLog) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{57}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{58}
 }
 
 func (x *MirrorLog) GetErrorCode() int32 {
@@ -4430,7 +4503,7 @@ type EndMirrorRequest struct {
 
 func (x *EndMirrorRequest) Reset() {
 	*x = EndMirrorRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[58]
+	mi := &file_storage_v1_storage_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4442,7 +4515,7 @@ func (x *EndMirrorRequest) String() string {
 func (*EndMirrorRequest) ProtoMessage() {}
 
 func (x *EndMirrorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[58]
+	mi := &file_storage_v1_storage_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4455,7 +4528,7 @@ func (x *EndMirrorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndMirrorRequest.ProtoReflect.Descriptor instead.
 func (*EndMirrorRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{58}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *EndMirrorRequest) GetMetadataOffset() int64 {
@@ -4489,7 +4562,7 @@ type EndMirrorResponse struct {
 
 func (x *EndMirrorResponse) Reset() {
 	*x = EndMirrorResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[59]
+	mi := &file_storage_v1_storage_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4501,7 +4574,7 @@ func (x *EndMirrorResponse) String() string {
 func (*EndMirrorResponse) ProtoMessage() {}
 
 func (x *EndMirrorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[59]
+	mi := &file_storage_v1_storage_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4514,7 +4587,7 @@ func (x *EndMirrorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndMirrorResponse.ProtoReflect.Descriptor instead.
 func (*EndMirrorResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{59}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *EndMirrorResponse) GetPartitions() []*MirrorEnd {
@@ -4538,7 +4611,7 @@ type MirrorEnd struct {
 
 func (x *MirrorEnd) Reset() {
 	*x = MirrorEnd{}
-	mi := &file_storage_v1_storage_proto_msgTypes[60]
+	mi := &file_storage_v1_storage_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4550,7 +4623,7 @@ func (x *MirrorEnd) String() string {
 func (*MirrorEnd) ProtoMessage() {}
 
 func (x *MirrorEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[60]
+	mi := &file_storage_v1_storage_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4563,7 +4636,7 @@ func (x *MirrorEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorEnd.ProtoReflect.Descriptor instead.
 func (*MirrorEnd) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{60}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *MirrorEnd) GetErrorCode() int32 {
@@ -4604,7 +4677,7 @@ type MirrorTransaction struct {
 
 func (x *MirrorTransaction) Reset() {
 	*x = MirrorTransaction{}
-	mi := &file_storage_v1_storage_proto_msgTypes[61]
+	mi := &file_storage_v1_storage_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4616,7 +4689,7 @@ func (x *MirrorTransaction) String() string {
 func (*MirrorTransaction) ProtoMessage() {}
 
 func (x *MirrorTransaction) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[61]
+	mi := &file_storage_v1_storage_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4629,7 +4702,7 @@ func (x *MirrorTransaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorTransaction.ProtoReflect.Descriptor instead.
 func (*MirrorTransaction) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{61}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MirrorTransaction) GetProducerId() int64 {
@@ -4910,7 +4983,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x14DescribeTierResponse\x12D\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2$.chancery.storage.v1.TierDescriptionR\n" +
-	"partitions\"\xb7\x04\n" +
+	"partitions\"\xf8\x04\n" +
 	"\x0fTierDescription\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
@@ -4926,7 +4999,14 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	" \x01(\x03R\x0fremoteEndOffset\x127\n" +
 	"\x06epochs\x18\v \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\x12=\n" +
 	"\bsegments\x18\f \x03(\v2!.chancery.storage.v1.LocalSegmentR\bsegments\x12+\n" +
-	"\x11producer_snapshot\x18\r \x01(\fR\x10producerSnapshot\"\x97\x01\n" +
+	"\x11producer_snapshot\x18\r \x01(\fR\x10producerSnapshot\x12?\n" +
+	"\n" +
+	"compaction\x18\x0e \x01(\v2\x1f.chancery.storage.v1.CompactionR\n" +
+	"compaction\"X\n" +
+	"\n" +
+	"Compaction\x12%\n" +
+	"\x0ecleaned_offset\x18\x01 \x01(\x03R\rcleanedOffset\x12#\n" +
+	"\rpurged_offset\x18\x02 \x01(\x03R\fpurgedOffset\"\x97\x01\n" +
 	"\fLocalSegment\x12\x1f\n" +
 	"\vbase_offset\x18\x01 \x01(\x03R\n" +
 	"baseOffset\x12\x1d\n" +
@@ -4939,7 +5019,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\x12H\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2(.chancery.storage.v1.UpdateTierPartitionR\n" +
-	"partitions\"\xfe\x01\n" +
+	"partitions\"\xcb\x02\n" +
 	"\x13UpdateTierPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -4948,7 +5028,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\vshard_epoch\x18\x05 \x01(\x05R\n" +
 	"shardEpoch\x12*\n" +
 	"\x11remote_end_offset\x18\x06 \x01(\x03R\x0fremoteEndOffset\x12(\n" +
-	"\x10log_start_offset\x18\a \x01(\x12R\x0elogStartOffset\"d\n" +
+	"\x10log_start_offset\x18\a \x01(\x12R\x0elogStartOffset\x12K\n" +
+	"\x0erestored_start\x18\b \x01(\v2$.chancery.storage.v1.TierDescriptionR\rrestoredStart\"d\n" +
 	"\x12UpdateTierResponse\x12N\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2..chancery.storage.v1.UpdateTierPartitionResultR\n" +
@@ -5137,7 +5218,7 @@ func file_storage_v1_storage_proto_rawDescGZIP() []byte {
 	return file_storage_v1_storage_proto_rawDescData
 }
 
-var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 62)
+var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
 var file_storage_v1_storage_proto_goTypes = []any{
 	(*AppendFrame)(nil),                         // 0: chancery.storage.v1.AppendFrame
 	(*Append)(nil),                              // 1: chancery.storage.v1.Append
@@ -5172,37 +5253,38 @@ var file_storage_v1_storage_proto_goTypes = []any{
 	(*DescribeTierPartition)(nil),               // 30: chancery.storage.v1.DescribeTierPartition
 	(*DescribeTierResponse)(nil),                // 31: chancery.storage.v1.DescribeTierResponse
 	(*TierDescription)(nil),                     // 32: chancery.storage.v1.TierDescription
-	(*LocalSegment)(nil),                        // 33: chancery.storage.v1.LocalSegment
-	(*UpdateTierRequest)(nil),                   // 34: chancery.storage.v1.UpdateTierRequest
-	(*UpdateTierPartition)(nil),                 // 35: chancery.storage.v1.UpdateTierPartition
-	(*UpdateTierResponse)(nil),                  // 36: chancery.storage.v1.UpdateTierResponse
-	(*UpdateTierPartitionResult)(nil),           // 37: chancery.storage.v1.UpdateTierPartitionResult
-	(*DescribeSegmentRequest)(nil),              // 38: chancery.storage.v1.DescribeSegmentRequest
-	(*DescribeSegmentResponse)(nil),             // 39: chancery.storage.v1.DescribeSegmentResponse
-	(*ReadSegmentRequest)(nil),                  // 40: chancery.storage.v1.ReadSegmentRequest
-	(*ReadSegmentResponse)(nil),                 // 41: chancery.storage.v1.ReadSegmentResponse
-	(*ReadIntactRequest)(nil),                   // 42: chancery.storage.v1.ReadIntactRequest
-	(*ReadIntactResponse)(nil),                  // 43: chancery.storage.v1.ReadIntactResponse
-	(*ShareSession)(nil),                        // 44: chancery.storage.v1.ShareSession
-	(*ShareFetch)(nil),                          // 45: chancery.storage.v1.ShareFetch
-	(*AcquiredRange)(nil),                       // 46: chancery.storage.v1.AcquiredRange
-	(*ShareAcknowledgeRequest)(nil),             // 47: chancery.storage.v1.ShareAcknowledgeRequest
-	(*ShareAcknowledgePartition)(nil),           // 48: chancery.storage.v1.ShareAcknowledgePartition
-	(*AcknowledgementBatch)(nil),                // 49: chancery.storage.v1.AcknowledgementBatch
-	(*ShareAcknowledgeResponse)(nil),            // 50: chancery.storage.v1.ShareAcknowledgeResponse
-	(*ShareAcknowledgeResult)(nil),              // 51: chancery.storage.v1.ShareAcknowledgeResult
-	(*ShareForgetRequest)(nil),                  // 52: chancery.storage.v1.ShareForgetRequest
-	(*ShareForgetResponse)(nil),                 // 53: chancery.storage.v1.ShareForgetResponse
-	(*MirrorPartition)(nil),                     // 54: chancery.storage.v1.MirrorPartition
-	(*DescribeMirrorRequest)(nil),               // 55: chancery.storage.v1.DescribeMirrorRequest
-	(*DescribeMirrorResponse)(nil),              // 56: chancery.storage.v1.DescribeMirrorResponse
-	(*MirrorLog)(nil),                           // 57: chancery.storage.v1.MirrorLog
-	(*EndMirrorRequest)(nil),                    // 58: chancery.storage.v1.EndMirrorRequest
-	(*EndMirrorResponse)(nil),                   // 59: chancery.storage.v1.EndMirrorResponse
-	(*MirrorEnd)(nil),                           // 60: chancery.storage.v1.MirrorEnd
-	(*MirrorTransaction)(nil),                   // 61: chancery.storage.v1.MirrorTransaction
-	(*v1.Envelope)(nil),                         // 62: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),                    // 63: chancery.common.v1.EnvelopeReply
+	(*Compaction)(nil),                          // 33: chancery.storage.v1.Compaction
+	(*LocalSegment)(nil),                        // 34: chancery.storage.v1.LocalSegment
+	(*UpdateTierRequest)(nil),                   // 35: chancery.storage.v1.UpdateTierRequest
+	(*UpdateTierPartition)(nil),                 // 36: chancery.storage.v1.UpdateTierPartition
+	(*UpdateTierResponse)(nil),                  // 37: chancery.storage.v1.UpdateTierResponse
+	(*UpdateTierPartitionResult)(nil),           // 38: chancery.storage.v1.UpdateTierPartitionResult
+	(*DescribeSegmentRequest)(nil),              // 39: chancery.storage.v1.DescribeSegmentRequest
+	(*DescribeSegmentResponse)(nil),             // 40: chancery.storage.v1.DescribeSegmentResponse
+	(*ReadSegmentRequest)(nil),                  // 41: chancery.storage.v1.ReadSegmentRequest
+	(*ReadSegmentResponse)(nil),                 // 42: chancery.storage.v1.ReadSegmentResponse
+	(*ReadIntactRequest)(nil),                   // 43: chancery.storage.v1.ReadIntactRequest
+	(*ReadIntactResponse)(nil),                  // 44: chancery.storage.v1.ReadIntactResponse
+	(*ShareSession)(nil),                        // 45: chancery.storage.v1.ShareSession
+	(*ShareFetch)(nil),                          // 46: chancery.storage.v1.ShareFetch
+	(*AcquiredRange)(nil),                       // 47: chancery.storage.v1.AcquiredRange
+	(*ShareAcknowledgeRequest)(nil),             // 48: chancery.storage.v1.ShareAcknowledgeRequest
+	(*ShareAcknowledgePartition)(nil),           // 49: chancery.storage.v1.ShareAcknowledgePartition
+	(*AcknowledgementBatch)(nil),                // 50: chancery.storage.v1.AcknowledgementBatch
+	(*ShareAcknowledgeResponse)(nil),            // 51: chancery.storage.v1.ShareAcknowledgeResponse
+	(*ShareAcknowledgeResult)(nil),              // 52: chancery.storage.v1.ShareAcknowledgeResult
+	(*ShareForgetRequest)(nil),                  // 53: chancery.storage.v1.ShareForgetRequest
+	(*ShareForgetResponse)(nil),                 // 54: chancery.storage.v1.ShareForgetResponse
+	(*MirrorPartition)(nil),                     // 55: chancery.storage.v1.MirrorPartition
+	(*DescribeMirrorRequest)(nil),               // 56: chancery.storage.v1.DescribeMirrorRequest
+	(*DescribeMirrorResponse)(nil),              // 57: chancery.storage.v1.DescribeMirrorResponse
+	(*MirrorLog)(nil),                           // 58: chancery.storage.v1.MirrorLog
+	(*EndMirrorRequest)(nil),                    // 59: chancery.storage.v1.EndMirrorRequest
+	(*EndMirrorResponse)(nil),                   // 60: chancery.storage.v1.EndMirrorResponse
+	(*MirrorEnd)(nil),                           // 61: chancery.storage.v1.MirrorEnd
+	(*MirrorTransaction)(nil),                   // 62: chancery.storage.v1.MirrorTransaction
+	(*v1.Envelope)(nil),                         // 63: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),                    // 64: chancery.common.v1.EnvelopeReply
 }
 var file_storage_v1_storage_proto_depIdxs = []int32{
 	1,  // 0: chancery.storage.v1.AppendFrame.appends:type_name -> chancery.storage.v1.Append
@@ -5212,74 +5294,76 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	6,  // 4: chancery.storage.v1.AppendPartitionResult.record_errors:type_name -> chancery.storage.v1.RecordError
 	9,  // 5: chancery.storage.v1.FetchFrame.partitions:type_name -> chancery.storage.v1.FetchPartition
 	8,  // 6: chancery.storage.v1.FetchFrame.forgotten:type_name -> chancery.storage.v1.PartitionKey
-	45, // 7: chancery.storage.v1.FetchFrame.share:type_name -> chancery.storage.v1.ShareFetch
+	46, // 7: chancery.storage.v1.FetchFrame.share:type_name -> chancery.storage.v1.ShareFetch
 	11, // 8: chancery.storage.v1.FetchResultFrame.partitions:type_name -> chancery.storage.v1.FetchPartitionResult
 	13, // 9: chancery.storage.v1.FetchPartitionResult.aborted_transactions:type_name -> chancery.storage.v1.AbortedTransaction
 	12, // 10: chancery.storage.v1.FetchPartitionResult.regions:type_name -> chancery.storage.v1.PassedRegion
-	46, // 11: chancery.storage.v1.FetchPartitionResult.acquired:type_name -> chancery.storage.v1.AcquiredRange
+	47, // 11: chancery.storage.v1.FetchPartitionResult.acquired:type_name -> chancery.storage.v1.AcquiredRange
 	15, // 12: chancery.storage.v1.ListOffsetsRequest.partitions:type_name -> chancery.storage.v1.ListOffsetsPartition
 	17, // 13: chancery.storage.v1.ListOffsetsResponse.partitions:type_name -> chancery.storage.v1.ListOffsetsPartitionResult
 	19, // 14: chancery.storage.v1.OffsetForLeaderEpochRequest.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartition
 	21, // 15: chancery.storage.v1.OffsetForLeaderEpochResponse.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartitionResult
 	23, // 16: chancery.storage.v1.DeleteRecordsRequest.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartition
 	25, // 17: chancery.storage.v1.DeleteRecordsResponse.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartitionResult
-	62, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
-	63, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
+	63, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
+	64, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
 	30, // 20: chancery.storage.v1.DescribeTierRequest.partitions:type_name -> chancery.storage.v1.DescribeTierPartition
 	32, // 21: chancery.storage.v1.DescribeTierResponse.partitions:type_name -> chancery.storage.v1.TierDescription
 	28, // 22: chancery.storage.v1.TierDescription.epochs:type_name -> chancery.storage.v1.EpochStart
-	33, // 23: chancery.storage.v1.TierDescription.segments:type_name -> chancery.storage.v1.LocalSegment
-	35, // 24: chancery.storage.v1.UpdateTierRequest.partitions:type_name -> chancery.storage.v1.UpdateTierPartition
-	37, // 25: chancery.storage.v1.UpdateTierResponse.partitions:type_name -> chancery.storage.v1.UpdateTierPartitionResult
-	28, // 26: chancery.storage.v1.DescribeSegmentResponse.epochs:type_name -> chancery.storage.v1.EpochStart
-	44, // 27: chancery.storage.v1.ShareFetch.session:type_name -> chancery.storage.v1.ShareSession
-	44, // 28: chancery.storage.v1.ShareAcknowledgeRequest.session:type_name -> chancery.storage.v1.ShareSession
-	48, // 29: chancery.storage.v1.ShareAcknowledgeRequest.partitions:type_name -> chancery.storage.v1.ShareAcknowledgePartition
-	8,  // 30: chancery.storage.v1.ShareAcknowledgePartition.key:type_name -> chancery.storage.v1.PartitionKey
-	49, // 31: chancery.storage.v1.ShareAcknowledgePartition.batches:type_name -> chancery.storage.v1.AcknowledgementBatch
-	51, // 32: chancery.storage.v1.ShareAcknowledgeResponse.partitions:type_name -> chancery.storage.v1.ShareAcknowledgeResult
-	8,  // 33: chancery.storage.v1.ShareForgetRequest.partitions:type_name -> chancery.storage.v1.PartitionKey
-	54, // 34: chancery.storage.v1.DescribeMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
-	57, // 35: chancery.storage.v1.DescribeMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorLog
-	28, // 36: chancery.storage.v1.MirrorLog.epochs:type_name -> chancery.storage.v1.EpochStart
-	54, // 37: chancery.storage.v1.EndMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
-	60, // 38: chancery.storage.v1.EndMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorEnd
-	61, // 39: chancery.storage.v1.MirrorEnd.aborted:type_name -> chancery.storage.v1.MirrorTransaction
-	0,  // 40: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
-	7,  // 41: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
-	14, // 42: chancery.storage.v1.Storage.ListOffsets:input_type -> chancery.storage.v1.ListOffsetsRequest
-	18, // 43: chancery.storage.v1.Storage.OffsetForLeaderEpoch:input_type -> chancery.storage.v1.OffsetForLeaderEpochRequest
-	22, // 44: chancery.storage.v1.Storage.DeleteRecords:input_type -> chancery.storage.v1.DeleteRecordsRequest
-	26, // 45: chancery.storage.v1.Storage.Handle:input_type -> chancery.storage.v1.HandleRequest
-	29, // 46: chancery.storage.v1.Storage.DescribeTier:input_type -> chancery.storage.v1.DescribeTierRequest
-	34, // 47: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
-	38, // 48: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
-	40, // 49: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
-	42, // 50: chancery.storage.v1.Storage.ReadIntact:input_type -> chancery.storage.v1.ReadIntactRequest
-	47, // 51: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
-	52, // 52: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
-	55, // 53: chancery.storage.v1.Storage.DescribeMirror:input_type -> chancery.storage.v1.DescribeMirrorRequest
-	58, // 54: chancery.storage.v1.Storage.EndMirror:input_type -> chancery.storage.v1.EndMirrorRequest
-	3,  // 55: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
-	10, // 56: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
-	16, // 57: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
-	20, // 58: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
-	24, // 59: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
-	27, // 60: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
-	31, // 61: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
-	36, // 62: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
-	39, // 63: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
-	41, // 64: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
-	43, // 65: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
-	50, // 66: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
-	53, // 67: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
-	56, // 68: chancery.storage.v1.Storage.DescribeMirror:output_type -> chancery.storage.v1.DescribeMirrorResponse
-	59, // 69: chancery.storage.v1.Storage.EndMirror:output_type -> chancery.storage.v1.EndMirrorResponse
-	55, // [55:70] is the sub-list for method output_type
-	40, // [40:55] is the sub-list for method input_type
-	40, // [40:40] is the sub-list for extension type_name
-	40, // [40:40] is the sub-list for extension extendee
-	0,  // [0:40] is the sub-list for field type_name
+	34, // 23: chancery.storage.v1.TierDescription.segments:type_name -> chancery.storage.v1.LocalSegment
+	33, // 24: chancery.storage.v1.TierDescription.compaction:type_name -> chancery.storage.v1.Compaction
+	36, // 25: chancery.storage.v1.UpdateTierRequest.partitions:type_name -> chancery.storage.v1.UpdateTierPartition
+	32, // 26: chancery.storage.v1.UpdateTierPartition.restored_start:type_name -> chancery.storage.v1.TierDescription
+	38, // 27: chancery.storage.v1.UpdateTierResponse.partitions:type_name -> chancery.storage.v1.UpdateTierPartitionResult
+	28, // 28: chancery.storage.v1.DescribeSegmentResponse.epochs:type_name -> chancery.storage.v1.EpochStart
+	45, // 29: chancery.storage.v1.ShareFetch.session:type_name -> chancery.storage.v1.ShareSession
+	45, // 30: chancery.storage.v1.ShareAcknowledgeRequest.session:type_name -> chancery.storage.v1.ShareSession
+	49, // 31: chancery.storage.v1.ShareAcknowledgeRequest.partitions:type_name -> chancery.storage.v1.ShareAcknowledgePartition
+	8,  // 32: chancery.storage.v1.ShareAcknowledgePartition.key:type_name -> chancery.storage.v1.PartitionKey
+	50, // 33: chancery.storage.v1.ShareAcknowledgePartition.batches:type_name -> chancery.storage.v1.AcknowledgementBatch
+	52, // 34: chancery.storage.v1.ShareAcknowledgeResponse.partitions:type_name -> chancery.storage.v1.ShareAcknowledgeResult
+	8,  // 35: chancery.storage.v1.ShareForgetRequest.partitions:type_name -> chancery.storage.v1.PartitionKey
+	55, // 36: chancery.storage.v1.DescribeMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
+	58, // 37: chancery.storage.v1.DescribeMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorLog
+	28, // 38: chancery.storage.v1.MirrorLog.epochs:type_name -> chancery.storage.v1.EpochStart
+	55, // 39: chancery.storage.v1.EndMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
+	61, // 40: chancery.storage.v1.EndMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorEnd
+	62, // 41: chancery.storage.v1.MirrorEnd.aborted:type_name -> chancery.storage.v1.MirrorTransaction
+	0,  // 42: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
+	7,  // 43: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
+	14, // 44: chancery.storage.v1.Storage.ListOffsets:input_type -> chancery.storage.v1.ListOffsetsRequest
+	18, // 45: chancery.storage.v1.Storage.OffsetForLeaderEpoch:input_type -> chancery.storage.v1.OffsetForLeaderEpochRequest
+	22, // 46: chancery.storage.v1.Storage.DeleteRecords:input_type -> chancery.storage.v1.DeleteRecordsRequest
+	26, // 47: chancery.storage.v1.Storage.Handle:input_type -> chancery.storage.v1.HandleRequest
+	29, // 48: chancery.storage.v1.Storage.DescribeTier:input_type -> chancery.storage.v1.DescribeTierRequest
+	35, // 49: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
+	39, // 50: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
+	41, // 51: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
+	43, // 52: chancery.storage.v1.Storage.ReadIntact:input_type -> chancery.storage.v1.ReadIntactRequest
+	48, // 53: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
+	53, // 54: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
+	56, // 55: chancery.storage.v1.Storage.DescribeMirror:input_type -> chancery.storage.v1.DescribeMirrorRequest
+	59, // 56: chancery.storage.v1.Storage.EndMirror:input_type -> chancery.storage.v1.EndMirrorRequest
+	3,  // 57: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
+	10, // 58: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
+	16, // 59: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
+	20, // 60: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
+	24, // 61: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
+	27, // 62: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
+	31, // 63: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
+	37, // 64: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
+	40, // 65: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
+	42, // 66: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
+	44, // 67: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
+	51, // 68: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
+	54, // 69: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
+	57, // 70: chancery.storage.v1.Storage.DescribeMirror:output_type -> chancery.storage.v1.DescribeMirrorResponse
+	60, // 71: chancery.storage.v1.Storage.EndMirror:output_type -> chancery.storage.v1.EndMirrorResponse
+	57, // [57:72] is the sub-list for method output_type
+	42, // [42:57] is the sub-list for method input_type
+	42, // [42:42] is the sub-list for extension type_name
+	42, // [42:42] is the sub-list for extension extendee
+	0,  // [0:42] is the sub-list for field type_name
 }
 
 func init() { file_storage_v1_storage_proto_init() }
@@ -5293,7 +5377,7 @@ func file_storage_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_storage_v1_storage_proto_rawDesc), len(file_storage_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   62,
+			NumMessages:   63,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

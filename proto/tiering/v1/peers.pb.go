@@ -499,6 +499,96 @@ func (x *UploadResponse) GetCustomMetadata() []byte {
 	return nil
 }
 
+type PackRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The JSON of the job, in gzip.
+	Job           []byte `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PackRequest) Reset() {
+	*x = PackRequest{}
+	mi := &file_tiering_v1_peers_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PackRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PackRequest) ProtoMessage() {}
+
+func (x *PackRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tiering_v1_peers_proto_msgTypes[7]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PackRequest.ProtoReflect.Descriptor instead.
+func (*PackRequest) Descriptor() ([]byte, []int) {
+	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *PackRequest) GetJob() []byte {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
+type PackResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The JSON of the job with its results, in gzip.
+	Job           []byte `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PackResponse) Reset() {
+	*x = PackResponse{}
+	mi := &file_tiering_v1_peers_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PackResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PackResponse) ProtoMessage() {}
+
+func (x *PackResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tiering_v1_peers_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PackResponse.ProtoReflect.Descriptor instead.
+func (*PackResponse) Descriptor() ([]byte, []int) {
+	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *PackResponse) GetJob() []byte {
+	if x != nil {
+		return x.Job
+	}
+	return nil
+}
+
 var File_tiering_v1_peers_proto protoreflect.FileDescriptor
 
 const file_tiering_v1_peers_proto_rawDesc = "" +
@@ -542,11 +632,16 @@ const file_tiering_v1_peers_proto_rawDesc = "" +
 	"\vdescription\x18\a \x01(\v2,.chancery.storage.v1.DescribeSegmentResponseR\vdescription\x127\n" +
 	"\x06epochs\x18\b \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\"9\n" +
 	"\x0eUploadResponse\x12'\n" +
-	"\x0fcustom_metadata\x18\x01 \x01(\fR\x0ecustomMetadata2\x8d\x02\n" +
+	"\x0fcustom_metadata\x18\x01 \x01(\fR\x0ecustomMetadata\"\x1f\n" +
+	"\vPackRequest\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\fR\x03job\" \n" +
+	"\fPackResponse\x12\x10\n" +
+	"\x03job\x18\x01 \x01(\fR\x03job2\xda\x02\n" +
 	"\x05Peers\x12O\n" +
 	"\x06Locate\x12 .chancery.tiering.v1.ReadRequest\x1a#.chancery.tiering.v1.LocateResponse\x12`\n" +
 	"\vFindAborted\x12'.chancery.tiering.v1.FindAbortedRequest\x1a(.chancery.tiering.v1.FindAbortedResponse\x12Q\n" +
-	"\x06Upload\x12\".chancery.tiering.v1.UploadRequest\x1a#.chancery.tiering.v1.UploadResponseB:Z8chancery.example/chancery.git/proto/tiering/v1;tieringv1b\x06proto3"
+	"\x06Upload\x12\".chancery.tiering.v1.UploadRequest\x1a#.chancery.tiering.v1.UploadResponse\x12K\n" +
+	"\x04Pack\x12 .chancery.tiering.v1.PackRequest\x1a!.chancery.tiering.v1.PackResponseB:Z8chancery.example/chancery.git/proto/tiering/v1;tieringv1b\x06proto3"
 
 var (
 	file_tiering_v1_peers_proto_rawDescOnce sync.Once
@@ -560,7 +655,7 @@ func file_tiering_v1_peers_proto_rawDescGZIP() []byte {
 	return file_tiering_v1_peers_proto_rawDescData
 }
 
-var file_tiering_v1_peers_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
+var file_tiering_v1_peers_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
 var file_tiering_v1_peers_proto_goTypes = []any{
 	(*RemoteSegment)(nil),              // 0: chancery.tiering.v1.RemoteSegment
 	(*LocatedSegment)(nil),             // 1: chancery.tiering.v1.LocatedSegment
@@ -569,28 +664,32 @@ var file_tiering_v1_peers_proto_goTypes = []any{
 	(*FindAbortedResponse)(nil),        // 4: chancery.tiering.v1.FindAbortedResponse
 	(*UploadRequest)(nil),              // 5: chancery.tiering.v1.UploadRequest
 	(*UploadResponse)(nil),             // 6: chancery.tiering.v1.UploadResponse
-	(*v1.EpochStart)(nil),              // 7: chancery.storage.v1.EpochStart
-	(*ReadRequest)(nil),                // 8: chancery.tiering.v1.ReadRequest
-	(*AbortedTransaction)(nil),         // 9: chancery.tiering.v1.AbortedTransaction
-	(*v1.DescribeSegmentResponse)(nil), // 10: chancery.storage.v1.DescribeSegmentResponse
+	(*PackRequest)(nil),                // 7: chancery.tiering.v1.PackRequest
+	(*PackResponse)(nil),               // 8: chancery.tiering.v1.PackResponse
+	(*v1.EpochStart)(nil),              // 9: chancery.storage.v1.EpochStart
+	(*ReadRequest)(nil),                // 10: chancery.tiering.v1.ReadRequest
+	(*AbortedTransaction)(nil),         // 11: chancery.tiering.v1.AbortedTransaction
+	(*v1.DescribeSegmentResponse)(nil), // 12: chancery.storage.v1.DescribeSegmentResponse
 }
 var file_tiering_v1_peers_proto_depIdxs = []int32{
-	7,  // 0: chancery.tiering.v1.RemoteSegment.leader_epochs:type_name -> chancery.storage.v1.EpochStart
+	9,  // 0: chancery.tiering.v1.RemoteSegment.leader_epochs:type_name -> chancery.storage.v1.EpochStart
 	0,  // 1: chancery.tiering.v1.LocatedSegment.segment:type_name -> chancery.tiering.v1.RemoteSegment
 	1,  // 2: chancery.tiering.v1.LocateResponse.segments:type_name -> chancery.tiering.v1.LocatedSegment
-	8,  // 3: chancery.tiering.v1.FindAbortedRequest.read:type_name -> chancery.tiering.v1.ReadRequest
-	9,  // 4: chancery.tiering.v1.FindAbortedResponse.aborted_transactions:type_name -> chancery.tiering.v1.AbortedTransaction
+	10, // 3: chancery.tiering.v1.FindAbortedRequest.read:type_name -> chancery.tiering.v1.ReadRequest
+	11, // 4: chancery.tiering.v1.FindAbortedResponse.aborted_transactions:type_name -> chancery.tiering.v1.AbortedTransaction
 	0,  // 5: chancery.tiering.v1.UploadRequest.segment:type_name -> chancery.tiering.v1.RemoteSegment
-	10, // 6: chancery.tiering.v1.UploadRequest.description:type_name -> chancery.storage.v1.DescribeSegmentResponse
-	7,  // 7: chancery.tiering.v1.UploadRequest.epochs:type_name -> chancery.storage.v1.EpochStart
-	8,  // 8: chancery.tiering.v1.Peers.Locate:input_type -> chancery.tiering.v1.ReadRequest
+	12, // 6: chancery.tiering.v1.UploadRequest.description:type_name -> chancery.storage.v1.DescribeSegmentResponse
+	9,  // 7: chancery.tiering.v1.UploadRequest.epochs:type_name -> chancery.storage.v1.EpochStart
+	10, // 8: chancery.tiering.v1.Peers.Locate:input_type -> chancery.tiering.v1.ReadRequest
 	3,  // 9: chancery.tiering.v1.Peers.FindAborted:input_type -> chancery.tiering.v1.FindAbortedRequest
 	5,  // 10: chancery.tiering.v1.Peers.Upload:input_type -> chancery.tiering.v1.UploadRequest
-	2,  // 11: chancery.tiering.v1.Peers.Locate:output_type -> chancery.tiering.v1.LocateResponse
-	4,  // 12: chancery.tiering.v1.Peers.FindAborted:output_type -> chancery.tiering.v1.FindAbortedResponse
-	6,  // 13: chancery.tiering.v1.Peers.Upload:output_type -> chancery.tiering.v1.UploadResponse
-	11, // [11:14] is the sub-list for method output_type
-	8,  // [8:11] is the sub-list for method input_type
+	7,  // 11: chancery.tiering.v1.Peers.Pack:input_type -> chancery.tiering.v1.PackRequest
+	2,  // 12: chancery.tiering.v1.Peers.Locate:output_type -> chancery.tiering.v1.LocateResponse
+	4,  // 13: chancery.tiering.v1.Peers.FindAborted:output_type -> chancery.tiering.v1.FindAbortedResponse
+	6,  // 14: chancery.tiering.v1.Peers.Upload:output_type -> chancery.tiering.v1.UploadResponse
+	8,  // 15: chancery.tiering.v1.Peers.Pack:output_type -> chancery.tiering.v1.PackResponse
+	12, // [12:16] is the sub-list for method output_type
+	8,  // [8:12] is the sub-list for method input_type
 	8,  // [8:8] is the sub-list for extension type_name
 	8,  // [8:8] is the sub-list for extension extendee
 	0,  // [0:8] is the sub-list for field type_name
@@ -608,7 +707,7 @@ func file_tiering_v1_peers_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tiering_v1_peers_proto_rawDesc), len(file_tiering_v1_peers_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   7,
+			NumMessages:   9,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -24,6 +24,7 @@ const (
 	Peers_Locate_FullMethodName      = "/chancery.tiering.v1.Peers/Locate"
 	Peers_FindAborted_FullMethodName = "/chancery.tiering.v1.Peers/FindAborted"
 	Peers_Upload_FullMethodName      = "/chancery.tiering.v1.Peers/Upload"
+	Peers_Pack_FullMethodName        = "/chancery.tiering.v1.Peers/Pack"
 )
 
 // PeersClient is the client API for Peers service.
@@ -38,6 +39,8 @@ type PeersClient interface {
 	FindAborted(ctx context.Context, in *FindAbortedRequest, opts ...grpc.CallOption) (*FindAbortedResponse, error)
 	// Upload asks any instance to copy a segment from its leader into the store. The owner has recorded that the copy begins.
 	Upload(ctx context.Context, in *UploadRequest, opts ...grpc.CallOption) (*UploadResponse, error)
+	// Pack asks any instance to copy batches for a recovery point. Only instances that announce POINTS serve it.
+	Pack(ctx context.Context, in *PackRequest, opts ...grpc.CallOption) (*PackResponse, error)
 }
 
 type peersClient struct {
@@ -78,6 +81,16 @@ func (c *peersClient) Upload(ctx context.Context, in *UploadRequest, opts ...grp
 	return out, nil
 }
 
+func (c *peersClient) Pack(ctx context.Context, in *PackRequest, opts ...grpc.CallOption) (*PackResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PackResponse)
+	err := c.cc.Invoke(ctx, Peers_Pack_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // PeersServer is the server API for Peers service.
 // All implementations must embed UnimplementedPeersServer
 // for forward compatibility.
@@ -90,6 +103,8 @@ type PeersServer interface {
 	FindAborted(context.Context, *FindAbortedRequest) (*FindAbortedResponse, error)
 	// Upload asks any instance to copy a segment from its leader into the store. The owner has recorded that the copy begins.
 	Upload(context.Context, *UploadRequest) (*UploadResponse, error)
+	// Pack asks any instance to copy batches for a recovery point. Only instances that announce POINTS serve it.
+	Pack(context.Context, *PackRequest) (*PackResponse, error)
 	mustEmbedUnimplementedPeersServer()
 }
 
@@ -108,6 +123,9 @@ func (UnimplementedPeersServer) FindAborted(context.Context, *FindAbortedRequest
 }
 func (UnimplementedPeersServer) Upload(context.Context, *UploadRequest) (*UploadResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Upload not implemented")
+}
+func (UnimplementedPeersServer) Pack(context.Context, *PackRequest) (*PackResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Pack not implemented")
 }
 func (UnimplementedPeersServer) mustEmbedUnimplementedPeersServer() {}
 func (UnimplementedPeersServer) testEmbeddedByValue()               {}
@@ -184,6 +202,24 @@ func _Peers_Upload_Handler(srv interface{}, ctx context.Context, dec func(interf
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Peers_Pack_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PackRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(PeersServer).Pack(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Peers_Pack_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(PeersServer).Pack(ctx, req.(*PackRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Peers_ServiceDesc is the grpc.ServiceDesc for Peers service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -202,6 +238,10 @@ var Peers_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Upload",
 			Handler:    _Peers_Upload_Handler,
+		},
+		{
+			MethodName: "Pack",
+			Handler:    _Peers_Pack_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},

@@ -8,6 +8,9 @@ const DeletionProtection = "deletion.protection.enable"
 // RelayEnable is the topic config that sends a topic's records between zones through the object store.
 const RelayEnable = "relay.enable"
 
+// RecoveryExclude is the topic config that keeps a topic's records out of recovery points.
+const RecoveryExclude = "recovery.points.exclude"
+
 // IsProtected reports whether a topic's own configs protect it from deletion.
 func IsProtected(configs map[string]string) bool {
 	return strings.EqualFold(trim(configs[DeletionProtection]), "true")

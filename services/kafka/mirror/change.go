@@ -42,6 +42,9 @@ const (
 	// Reverse makes a fenced topic a mirror of the link Change.LinkName, and takes SourceID, KeepHistory, KeepPolicy and the
 	// partitions' CutOffset, Recopy, StartOffset and SourceEpoch. It needs the rights of a link's actions.
 	Reverse Action = "reverse"
+	// RestoreTopic creates a topic, and takes Restore, PartitionCount, SourceReplicas, Configs and the SourceEpoch of one partition,
+	// which counts for all. It needs Create on the topic and Read on the restore's, and not Alter.
+	RestoreTopic Action = "restore"
 )
 
 // The actions of mirroring instances, which are refused to clients.
@@ -64,6 +67,8 @@ const (
 	Seal Action = "seal"
 	// Finish opens a sealed topic for writes. It takes the End of every partition.
 	Finish Action = "finish"
+	// Recover is RestoreTopic for a tiering instance that restores the cluster. It also takes TopicID.
+	Recover Action = "recover"
 	// Remember sets Change.Configs in the CreatedResource of the link Change.LinkName. An empty value removes a key.
 	Remember Action = "remember"
 )
@@ -84,6 +89,8 @@ type Change struct {
 	Hold           bool              `json:"hold,omitempty"`
 	Recreate       bool              `json:"recreate,omitempty"`
 	Partitions     []PartitionChange `json:"partitions,omitempty"`
+	// Restore is also set in the FailOver and the Finish that end a restore.
+	Restore *Restore `json:"restore,omitempty"`
 	// KeepHistory makes a topic that is reversed an archive, with the limits that it has now. KeepPolicy adds its cleanup.policy.
 	KeepHistory bool `json:"keep_history,omitempty"`
 	KeepPolicy  bool `json:"keep_policy,omitempty"`

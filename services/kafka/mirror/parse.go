@@ -28,9 +28,9 @@ func (a Action) Scope() Scope {
 	switch a {
 	case CreateLink, AlterLink, DeleteLink, Reverse:
 		return OfLink
-	case Pause, Resume, Promote, FailOver, Resync, Fence, Unfence:
+	case Pause, Resume, Promote, FailOver, Resync, Fence, Unfence, RestoreTopic:
 		return OfTopic
-	case Identify, Follow, RaiseEpochs, StopPartitions, Review, ConfirmCut, Seal, Finish, Remember:
+	case Identify, Follow, RaiseEpochs, StopPartitions, Review, ConfirmCut, Seal, Finish, Recover, Remember:
 		return OfInstance
 	default:
 		return Unknown
@@ -85,6 +85,8 @@ func ParseChange(r *kmsg.IncrementalAlterConfigsRequestResource) (Change, error)
 		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs the name of a topic.", c.Action)
 	case c.Link == nil && (c.Action == CreateLink || c.Action == AlterLink || c.Action == Identify):
 		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs a link.", c.Action)
+	case (c.Action == RestoreTopic || c.Action == Recover) && (c.Restore == nil || len(c.Partitions) != 1):
+		return Change{}, errcode.InvalidRequest.Errorf("The action %s needs a restore and one partition.", c.Action)
 	}
 	return c, checkPartitions(c.Partitions)
 }

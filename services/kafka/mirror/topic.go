@@ -60,8 +60,28 @@ type Topic struct {
 	Overridden []string `json:"overridden,omitempty"`
 	// FollowedStart says of a mirror that has ended that it was no archive then. Each partition's End says what it had.
 	FollowedStart bool `json:"followed_start,omitempty"`
+	// Restore is set if the source is a recovery point. There is no link then, and the mirror ends as FailedOver.
+	Restore *Restore `json:"restore,omitempty"`
 	// Partitions has only those with something to remember. They are stored apart, one in each record.
 	Partitions map[int32]Partition `json:"-"`
+}
+
+// Restore is a topic in a recovery point, from which a tiering instance fills a mirror.
+type Restore struct {
+	Point int64  `json:"point"`
+	Topic string `json:"topic"`
+	// Partial skips what is missing or damaged.
+	Partial bool `json:"partial,omitempty"`
+	// Cluster says that the whole cluster is restored. The topic then keeps its id and its remote segments.
+	Cluster bool `json:"cluster,omitempty"`
+}
+
+// Restoring returns the restore that is in progress, or nil.
+func (t *Topic) Restoring() *Restore {
+	if !t.IsReadOnly() {
+		return nil
+	}
+	return t.Restore
 }
 
 // IsMirror reports whether the log has only the source's batches, and so no leader epoch of this cluster.

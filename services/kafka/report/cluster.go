@@ -45,6 +45,8 @@ type Service struct {
 	Avoided bool `json:"avoided,omitempty"`
 	// Address is the first one that it advertises. Gateways behind a load balancer all have the same.
 	Address string `json:"address,omitempty"`
+	// KeepsPoints is set for a tiering instance with recovery.points.enable.
+	KeepsPoints bool `json:"keeps_points,omitempty"`
 }
 
 // Path is the way from one process to another that it calls. They have names such as "gateway 7" and "node 1".

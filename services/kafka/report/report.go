@@ -9,6 +9,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -57,6 +58,8 @@ type Query struct {
 	// From and To are the first and the last day, as YYYY-MM-DD in UTC.
 	From string `json:"from,omitempty"`
 	To   string `json:"to,omitempty"`
+	// At selects the newest recovery point that was complete then.
+	At time.Time `json:"at,omitzero"`
 	// Limit keeps only the first rows, in any report.
 	Limit int `json:"limit,omitempty"`
 	// Tenant is set by the gateway, whatever the client sends.

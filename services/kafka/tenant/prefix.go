@@ -36,6 +36,9 @@ func PrefixOf(name string) Prefix {
 	return Prefix(name[:PrefixLength])
 }
 
+// IsPrefix reports whether a name is a tenant's prefix and nothing else.
+func IsPrefix(name string) bool { return len(name) == PrefixLength && PrefixOf(name) != "" }
+
 // PrefixOfPrincipal is PrefixOf for a principal such as "User:_t4k3x9q-alice".
 func PrefixOfPrincipal(principal string) Prefix {
 	_, name, _ := strings.Cut(principal, ":")

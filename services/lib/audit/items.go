@@ -49,7 +49,7 @@ var numbers = map[string]map[int64]string{
 	"ElectionType": {0: "PREFERRED", 1: "UNCLEAN"},
 	"ResourceType": {
 		int64(metadata.ResourceTenant): "TENANT", int64(metadata.ResourcePolicy): "POLICY",
-		int64(metadata.ResourceMirror): "MIRROR", int64(metadata.ResourceBalancer): "BALANCER",
+		int64(metadata.ResourceMirror): "MIRROR", int64(metadata.ResourceBalancer): "BALANCER", int64(metadata.ResourceRecovery): "RECOVERY",
 	},
 }
 

@@ -53,7 +53,7 @@ func (a *Access) alterConfigs(q *kmsg.AlterConfigsRequest) Verdict {
 }
 
 func (a *Access) incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest) Verdict {
-	if metadata.OwnChange(q) == metadata.ResourceMirror && a.client.On != api.Controller {
+	if metadata.OwnChange(q).Own().Prefixed && a.client.On != api.Controller {
 		return Verdict{} // The rights depend on each change's action, so the gateway's handler checks them.
 	}
 	return each[kmsg.IncrementalAlterConfigsResponseResource](q, &q.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) error {

@@ -13,6 +13,9 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
+// maxFileBytes is far above the metadata of the largest cluster.
+const maxFileBytes = 2 << 30
+
 // Content is a Metadata or an Inventory.
 type Content interface{ format() string }
 
@@ -55,7 +58,7 @@ func Write(path string, c Content) error {
 
 // Read verifies a file and decodes it.
 func Read(path string, into Content) error {
-	data, err := config.ReadFileUpTo(path, 2<<30) // Far above the metadata of the largest cluster.
+	data, err := config.ReadFileUpTo(path, maxFileBytes)
 	if err != nil {
 		return err
 	}

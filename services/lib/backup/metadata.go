@@ -1,7 +1,7 @@
 // Package backup defines the files from which a cluster is restored: a backup of its metadata, and an inventory of its object
 // store.
 //
-// It owns their format and integrity. It must never talk to a cluster or a store.
+// It owns their format, integrity and sealing. It must never talk to a cluster or a store.
 package backup
 
 import (

@@ -13,6 +13,8 @@ const (
 	HeedsNotices Capability = "HANDOVER"
 	// Relays means that a storage node resolves references to the relay, or that a tiering instance serves it.
 	Relays Capability = "RELAY"
+	// KeepsPoints is a tiering instance's. One without it would delete segments that recovery points need.
+	KeepsPoints Capability = "POINTS"
 )
 
 // Announce returns a member's endpoints with a capability added.

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
@@ -27,6 +28,7 @@ const (
 	ResourceBill         ResourceType = 126
 	ResourceBalancer     ResourceType = balance.ResourceType
 	ResourceMirror       ResourceType = mirror.ResourceType
+	ResourceRecovery     ResourceType = recovery.ResourceType
 	ResourceReachability ResourceType = 120
 	ResourcePast         ResourceType = 112
 	ResourceNotices      ResourceType = 111
@@ -53,6 +55,7 @@ var ownResources = map[ResourceType]OwnResource{
 	ResourceBill:         {listed: true, Frequent: true},                   // one day of the tenants' bill
 	ResourceBalancer:     {maxPerRequest: 1, listed: true, Frequent: true}, // marks on nodes, topics and moves
 	ResourceMirror:       {maxPerRequest: math.MaxInt, Prefixed: true},     // links to other clusters, and the states of mirrors
+	ResourceRecovery:     {maxPerRequest: 1, Prefixed: true},               // purges, and a restore from the bucket
 	ResourceReachability: {},                                               // broken paths between members
 	ResourcePast:         {},                                               // deleted topics, and the last restore
 	ResourceNotices:      {},                                               // leaders that are about to be replaced

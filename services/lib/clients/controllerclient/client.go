@@ -11,6 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"sync"
 	"time"
 
@@ -151,6 +152,12 @@ func (c *Client) RaiseEpochs(ctx context.Context) error {
 	// It is sent as not repeatable, because in a large cluster it takes longer than attemptTimeout.
 	_, err := ask(ctx, c, false, controllerv1.ControllerClient.RaiseEpochs, &controllerv1.RaiseEpochsRequest{})
 	return err
+}
+
+// Backup returns the active controller's metadata offset, and its sealed metadata if that is newer than an offset.
+func (c *Client) Backup(ctx context.Context, knownOffset int64) (*controllerv1.BackupResponse, error) {
+	// Sealing may take longer than attemptTimeout, so only the question for the offset is sent as repeatable.
+	return ask(ctx, c, knownOffset == math.MaxInt64, controllerv1.ControllerClient.Backup, &controllerv1.BackupRequest{KnownOffset: knownOffset})
 }
 
 // ReportTenants sends a process's part of the tenants' usage to the active controller.

@@ -151,6 +151,15 @@ func (c *Client) HandleAt(ctx context.Context, kind metadata.ShardKind, owner in
 	return resp.GetReply(), err
 }
 
+// HoldMarkers calls one instance, once.
+func (c *Client) HoldMarkers(ctx context.Context, id int32, req *coordinatorv1.HoldMarkersRequest) (*coordinatorv1.HoldMarkersResponse, error) {
+	conn, err := c.Channel(c.config.Image(), id)
+	if err != nil {
+		return nil, err
+	}
+	return coordinatorv1.NewCoordinatorClient(conn).HoldMarkers(ctx, req)
+}
+
 // Owners returns the instances that own shards of a kind, by id.
 func Owners(image metadata.Reader, kind metadata.ShardKind) []int32 {
 	topic := image.TopicByName(kind.Topic())

@@ -37,6 +37,15 @@ func (c *Client) Upload(ctx context.Context, id int32, req *tieringv1.UploadRequ
 	return resp, err
 }
 
+// Pack has an instance copy batches for a recovery point. It makes one attempt.
+func (c *Client) Pack(ctx context.Context, id int32, req *tieringv1.PackRequest) (resp *tieringv1.PackResponse, _ error) {
+	err := c.askPicked(ctx, id, func(ctx context.Context, to target) (err error) {
+		resp, err = tieringv1.NewPeersClient(to.conn).Pack(ctx, req)
+		return err
+	})
+	return resp, err
+}
+
 // askPicked makes one call to an instance that need not own anything. The call ends when the instance is no longer usable.
 func (c *Client) askPicked(ctx context.Context, id int32, question question) error {
 	return c.askWhile(ctx, c.config.Image(), id, question, func(image metadata.Reader) bool {

@@ -1,0 +1,72 @@
+// Package recovery defines what the metadata knows of purges and of a cluster's restore from the bucket, and the requests that change it.
+//
+// It owns their stored form. It must never decide whether a change is allowed: the gateway and the active controller do.
+package recovery
+
+import "github.com/twmb/franz-go/pkg/kmsg"
+
+// ResourceType is the type of the config resources below.
+const ResourceType = 109
+
+// The resources.
+const (
+	// ClusterResource exists in a restored cluster. It has the JSON of a Cluster under ValueKey, and a Stage under StageKey.
+	ClusterResource    = "cluster"
+	ValueKey, StageKey = "value", "stage"
+	// PurgesResource has the time of each purge, by the name of a topic or the prefix of a tenant.
+	PurgesResource = "purges"
+	// MirrorPrefix and a mirror.TopicResource name a topic's state as a mirror, while the topic is being restored.
+	MirrorPrefix = "mirror:"
+)
+
+// Cluster is the restore that has made a cluster.
+type Cluster struct {
+	// Point identifies the recovery point: it is the time of its cut, in milliseconds.
+	Point   int64 `json:"point"`
+	SinceMs int64 `json:"since_ms"`
+	// Nodes is how many storage nodes must be up before replicas are placed.
+	Nodes int `json:"nodes"`
+	// Partial lets the restore skip what is missing or damaged.
+	Partial bool `json:"partial,omitempty"`
+}
+
+// Stage is how far the restore of a cluster is. It is empty in other clusters.
+type Stage string
+
+// The stages, in their order.
+const (
+	// Filling admits no clients.
+	Filling Stage = "filling"
+	// Unconfirmed serves clients, but changes no object, expires nothing and runs no link. A drill stays here.
+	Unconfirmed Stage = "unconfirmed"
+	Confirmed   Stage = "confirmed"
+)
+
+// IsPending reports whether a restore has begun and is not confirmed.
+func (s Stage) IsPending() bool { return s == Filling || s == Unconfirmed }
+
+// The actions. Repeating one succeeds.
+const (
+	// Purge takes the name of a topic or the prefix of a deleted tenant, and covers the topics that have been deleted so far.
+	Purge = "purge"
+	// Confirm lets a restored cluster take the bucket over.
+	Confirm = "confirm"
+	// Admit is the request of a tiering instance that has filled all logs.
+	Admit = "admit"
+)
+
+// Request returns the request for an action, which is the name of its only config.
+func Request(action, name string) *kmsg.IncrementalAlterConfigsRequest {
+	return &kmsg.IncrementalAlterConfigsRequest{Version: 1, Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
+		ResourceType: ResourceType, ResourceName: name, Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: action}},
+	}}}
+}
+
+// Parse returns the action and the name of a request with one resource. The action is empty if the request is malformed.
+func Parse(req *kmsg.IncrementalAlterConfigsRequest) (action, name string) {
+	r := &req.Resources[0]
+	if len(r.Configs) != 1 || req.ValidateOnly {
+		return "", ""
+	}
+	return r.Configs[0].Name, r.ResourceName
+}

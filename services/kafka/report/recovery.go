@@ -1,0 +1,90 @@
+package report
+
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recovery"
+)
+
+const (
+	// Recovery has one row, from the tiering instance that writes the recovery points. It has none if they are off.
+	Recovery Kind[RecoveryState] = "recovery"
+	// Restorable has the topics that the points have, and those that were restored. It takes Topics.
+	Restorable Kind[RestorableTopic] = "restorable"
+	// RestorePreview has one row for the one topic of Topics, and takes At. It has no row while it is being worked out.
+	RestorePreview Kind[TopicPreview] = "restore-preview"
+)
+
+// RecoveryState is the state of the recovery points.
+type RecoveryState struct {
+	IntervalMs int64 `json:"interval_ms"`
+	// The times are those of cuts. They are zero while there is no such point.
+	Oldest       time.Time `json:"oldest,omitzero"`
+	Newest       time.Time `json:"newest,omitzero"`
+	NewestAtomic time.Time `json:"newest_atomic,omitzero"`
+	// The ages count from the instance's start while there is no such point.
+	AgeSeconds       float64 `json:"age_seconds"`
+	AtomicAgeSeconds float64 `json:"atomic_age_seconds"`
+	// Doubt says why the newest point is not atomic, and Failure why the last attempt has written none.
+	Doubt   string `json:"doubt,omitempty"`
+	Failure string `json:"failure,omitempty"`
+	// These are set in a cluster that was restored from the bucket: how far that is, the point's cut, and when it began.
+	Stage         recovery.Stage `json:"stage,omitempty"`
+	RestoredPoint time.Time      `json:"restored_point,omitzero"`
+	RestoredAt    time.Time      `json:"restored_at,omitzero"`
+}
+
+// IsOld reports whether points of some age are overdue.
+func (s *RecoveryState) IsOld(ageSeconds float64) bool {
+	return ageSeconds*1000 > 3*float64(s.IntervalMs)
+}
+
+// The states of a RestorableTopic.
+const (
+	TopicExists    = "exists"
+	TopicDeleted   = "deleted"
+	TopicPurging   = "purging"
+	TopicRestoring = "restoring"
+)
+
+// RestorableTopic is one topic, by its id.
+type RestorableTopic struct {
+	Topic   string `json:"topic"`
+	TopicID string `json:"topic_id"`
+	State   string `json:"state"`
+	// From and To are the times of the first and the last point that have the topic.
+	From time.Time `json:"from,omitzero"`
+	To   time.Time `json:"to,omitzero"`
+	// Restore is set if a restore has made the topic.
+	Restore *mirror.Restore `json:"restore,omitempty"`
+	// Percent and Failure are those of a restore in progress. Notes name the groups and records that it has left out.
+	Percent int      `json:"percent,omitempty"`
+	Failure string   `json:"failure,omitempty"`
+	Notes   []string `json:"notes,omitempty"`
+}
+
+// NotWhole is in the Failure of a restore that cannot go on, because an object is missing or damaged.
+const NotWhole = "is not whole"
+
+// TopicPreview is a topic as a recovery point has it.
+type TopicPreview struct {
+	// Refusal says why there is no such point. All else is empty then.
+	Refusal string    `json:"refusal,omitempty"`
+	Point   int64     `json:"point"`
+	Time    time.Time `json:"time"`
+	// Doubt says why the point is not atomic.
+	Doubt       string            `json:"doubt,omitempty"`
+	Replicas    int               `json:"replicas"`
+	Configs     map[string]string `json:"configs"`
+	LeaderEpoch int32             `json:"leader_epoch"`
+	Partitions  []OffsetRange     `json:"partitions"`
+	// Damage names what is missing, and the newest point that is whole.
+	Damage string `json:"damage,omitempty"`
+}
+
+// OffsetRange has the offsets from Start up to but excluding End.
+type OffsetRange struct {
+	Start int64 `json:"start"`
+	End   int64 `json:"end"`
+}
