@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/marker"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -146,6 +147,21 @@ func (h *transactionHost) abandon(c *txn.Abandon) {
 		h.server.deps.Logger.Info("aborting a transaction that timed out", slog.String("transactional_id", c.ID),
 			slog.Int64("producer_id", c.Producer.ID))
 	}
+}
+
+// HoldMarkers is part of the Coordinator service.
+func (g service) HoldMarkers(ctx context.Context, req *coordinatorv1.HoldMarkersRequest) (*coordinatorv1.HoldMarkersResponse, error) {
+	resp := &coordinatorv1.HoldMarkersResponse{ShardEpochs: map[int32]int32{}}
+	if req.GetTimeoutMs() == 0 {
+		return resp, g.s.markers.Release(req.GetId())
+	}
+	err := g.s.markers.Hold(ctx, req.GetId(), time.Duration(req.GetTimeoutMs())*time.Millisecond)
+	for number, o := range g.s.transactions.All() {
+		if o.Shard.Serving() {
+			resp.ShardEpochs[number] = o.Epoch
+		}
+	}
+	return resp, err
 }
 
 // newMarkerSender creates the sender of transaction markers.

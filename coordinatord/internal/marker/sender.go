@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -92,6 +93,8 @@ type pending struct {
 	began time.Time
 	mu    sync.Mutex
 	left  int
+	// passed is set while the gate counts the marker as being written.
+	passed atomic.Bool
 }
 
 // Sender sends markers. It is safe for concurrent use.
@@ -105,6 +108,8 @@ type Sender struct {
 	closed  bool
 	queues  map[destination]*queue
 	running sync.WaitGroup
+
+	gate gate
 }
 
 type queue struct {
@@ -132,8 +137,14 @@ func (s *Sender) Close() {
 // Send has a marker written. It returns at once.
 func (s *Sender) Send(m Marker) {
 	p := &pending{Marker: m, left: len(m.Partitions), began: time.Now()}
-	parts := make([]part, len(m.Partitions))
-	for i, partition := range m.Partitions {
+	if !m.Commit || s.gate.pass(p) {
+		s.begin(p)
+	}
+}
+
+func (s *Sender) begin(p *pending) {
+	parts := make([]part, len(p.Partitions))
+	for i, partition := range p.Partitions {
 		parts[i] = part{pending: p, partition: partition}
 	}
 	s.route(parts)
@@ -146,6 +157,7 @@ func (s *Sender) route(parts []part) {
 	byDestination := map[destination][]part{}
 	for _, p := range parts {
 		if !p.Wanted() {
+			s.gate.leave(p.pending)
 			continue
 		}
 		d, found := s.find(image, p)
@@ -155,7 +167,7 @@ func (s *Sender) route(parts []part) {
 		case gone:
 			s.config.Logger.Info("skipping the transaction marker of a deleted partition", slog.String("topic", p.partition.Topic),
 				slog.Int("partition", int(p.partition.Partition)), slog.String("transactional_id", p.TransactionalID))
-			p.done()
+			s.done(p)
 		case unclear:
 			later = append(later, p)
 		}
@@ -247,12 +259,12 @@ func (s *Sender) send(d destination, batch []part) {
 		}
 		switch {
 		case code == errcode.None, code == errcode.UnsupportedForMessageFormat:
-			p.done()
+			s.done(p)
 			continue
 		case code == errcode.InvalidProducerEpoch:
 			// The producer has a newer epoch in this partition, so the transaction cannot be open there.
 			s.config.Logger.Warn("transaction marker is stale: the producer has a newer epoch", s.about(p, code)...)
-			p.done()
+			s.done(p)
 			continue
 		case code == errcode.TransactionCoordinatorFenced, !retriable(code):
 			s.config.Logger.Warn("transaction marker was refused", s.about(p, code)...)
@@ -286,12 +298,13 @@ func retriable(code errcode.Code) bool {
 }
 
 // done notes that one partition has its marker.
-func (p part) done() {
+func (s *Sender) done(p part) {
 	p.mu.Lock()
 	p.left--
 	last := p.left == 0
 	p.mu.Unlock()
 	if last {
+		s.gate.leave(p.pending)
 		p.Done()
 	}
 }

@@ -48,6 +48,9 @@ func (l *Log) CleanedTo() int64 {
 	return l.cleanedTo
 }
 
+// CleaningTo is CleanedTo, or the end of a pass that has begun: no record from there on has replaced an older one.
+func (l *Log) CleaningTo() int64 { return max(l.CleanedTo(), l.cleaningTo.Load()) }
+
 // SetCleanedTo records that the log is clean below an offset, unless it was truncated during the cleaning.
 func (c *Cleaning) SetCleanedTo(offset int64) {
 	c.log.mu.Lock()
@@ -175,6 +178,7 @@ func (l *Log) BeginCleaning(b CleanBounds) (*Cleaning, error) {
 			return nil, err
 		}
 	}
+	l.cleaningTo.Store(max(l.cleaningTo.Load(), b.FirstUncleanable))
 	c, err := l.beginRewrite(b.Config, func(s *segment) bool { return s.base < b.FirstUncleanable })
 	if err != nil {
 		return nil, err

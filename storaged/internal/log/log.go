@@ -203,6 +203,8 @@ type Log struct {
 	dirDirty      bool
 	// cleanedTo is the offset below which the cleaner has deduplicated all keys; 0 before the first pass.
 	cleanedTo int64
+	// cleaningTo is the end of the last pass that has begun.
+	cleaningTo atomic.Int64
 	// cuts counts truncations; changes counts both truncations and cleaner swaps. Readers use them to distinguish a
 	// concurrently modified file from a corrupt one.
 	cuts    uint64

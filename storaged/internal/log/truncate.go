@@ -119,6 +119,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	l.segments = l.segments[: l.segmentAt(s.base)+1 : l.segmentAt(s.base)+1]
 	s.size, l.logEnd = position, end
 	l.cleanedTo = min(l.cleanedTo, end)
+	l.cleaningTo.Store(min(l.cleaningTo.Load(), end))
 	l.lowestCut = min(l.lowestCut, end)
 	l.recent.cut(position)
 	if len(removed) > 0 {
@@ -231,6 +232,7 @@ func (l *Log) startAt(offset int64, history epochs) error {
 	l.logStart, l.logEnd, l.highWatermark, l.firstUnstable = offset, offset, offset, -1
 	l.recoveryPoint = offset
 	l.cleanedTo, l.lowestCut = 0, 0
+	l.cleaningTo.Store(0)
 	l.epochs = history
 	l.recent.clear()
 	l.dirDirty = true

@@ -13,6 +13,7 @@ import (
 // These are also the messages that producers get.
 var (
 	ErrPromoting = errors.New("the topic is a mirror that is being promoted; writes are accepted as soon as that is done")
+	ErrRestoring = errors.New("the topic is being restored; writes are accepted as soon as that is done")
 	ErrFenced    = errors.New("the topic is fenced, because another cluster takes it over; send writes to that cluster")
 )
 
@@ -65,6 +66,8 @@ func (m *Mirror) Admit(name fmt.Stringer, mirrored, marker bool) error {
 		return errcode.PolicyViolation.Errorf("%s is not a mirror that is being copied", name)
 	case mirrored:
 		return nil
+	case m.Restoring() != nil && !marker:
+		return errcode.NotEnoughReplicas.Wrap(ErrRestoring)
 	case m.RefusesClients(), m.IsMirror() && marker:
 		return errcode.PolicyViolation.Errorf("The topic is a read-only mirror of the link '%s'. "+
 			"Write to the source, or promote the mirror.", m.Link)

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/storaged/internal/partition"
@@ -198,7 +199,8 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 	var changed []*metadata.Topic
 	for res := range delta.Configs() {
 		switch {
-		case res.Type == metadata.ResourceBroker && (res.Name == "" || res.Name == self):
+		case res.Type == metadata.ResourceBroker && (res.Name == "" || res.Name == self),
+			res.Type == metadata.ResourceRecovery && res.Name == recovery.ClusterResource:
 			m.config = m.config.WithDynamic(m.image.Config(metadata.ResourceBroker, ""), m.image.Config(metadata.ResourceBroker, self))
 			plan.NodeConfig, m.defaults = m.config, nil
 		case res.Type == metadata.ResourceTopic:
@@ -233,6 +235,10 @@ func (m *Machine) topicConfig(plan *Plan, topic *metadata.Topic) *configdef.Topi
 		config.MaxMessageBytes = max(config.MaxMessageBytes, internaltopic.MinMessageBytes)
 	}
 	config = state.Retaining(config, overrides)
+	if metadata.RestoreStage(m.image).IsPending() { // The operator has yet to see what an old point's retention would delete.
+		config.LocalRetentionMs, config.LocalRetentionBytes = config.LocalRetention()
+		config.RetentionMs, config.RetentionBytes = -1, -1
+	}
 	if plain {
 		m.defaults = &config
 	}

@@ -301,7 +301,7 @@ func refusalText(err error, invalid *recordbatch.ValidationError, mirrored bool)
 	if e := (*errcode.Error)(nil); invalid != nil && len(invalid.Records) > 0 && errors.As(err, &e) {
 		return e.Text
 	}
-	for _, reason := range []error{errDiskFull, partition.ErrPromoting, partition.ErrFenced} {
+	for _, reason := range []error{errDiskFull, partition.ErrPromoting, partition.ErrRestoring, partition.ErrFenced} {
 		if errors.Is(err, reason) {
 			return reason.Error()
 		}

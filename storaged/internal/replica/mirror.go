@@ -100,6 +100,9 @@ func (r *Replica) admitMirrored(op *AppendOp, part *storage.PartitionAppend) err
 	if err := r.checkEndOffset(part, r.machine.LogEnd()); err != nil || r.tally == nil || part.Records.Len() == 0 {
 		return err
 	}
+	if restore := r.mirror.Restoring(); restore != nil && restore.Cluster {
+		return nil // The tenant has had these records, and nobody could raise its limit now.
+	}
 	return r.tally.CheckRoom(r.config.RemoteStorageEnable)
 }
 

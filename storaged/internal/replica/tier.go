@@ -73,6 +73,7 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 	}
 	out.HighWatermark, out.LastStableOffset, out.LogEndOffset, out.RemoteEndOffset = v.HighWatermark, v.LastStable, v.LogEnd, v.RemoteEnd
 	out.LeaderEpoch, out.Epochs = v.LeaderEpoch, protoEpochs(r.Log().Epochs())
+	out.Compaction = &storagev1.Compaction{CleanedOffset: r.Log().CleaningTo(), PurgedOffset: r.Log().LastPurge().Below}
 	// The start is read after the epochs, which must reach back to it. The view may not show yet that it has moved.
 	out.LogStartOffset = max(v.LogStart, min(r.Log().LogStartOffset(), v.HighWatermark))
 	out.LocalLogStartOffset = max(v.LocalStart, out.GetLogStartOffset())
@@ -135,6 +136,9 @@ func (r *Replica) tierFailed(err error) errcode.Code {
 // UpdateTier applies an update from the partition's tiering instance.
 func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition, metadataOffset int64) (logStart int64, code errcode.Code) {
 	logStart = -1
+	if d := q.GetRestoredStart(); d != nil {
+		return logStart, r.startRestored(q.GetLeaderEpoch(), d)
+	}
 	r.Do(func() {
 		if code = r.admitTier(q, metadataOffset); code != errcode.None {
 			return
@@ -215,6 +219,17 @@ func (r *Replica) Empty() bool {
 // StartLocally restarts a follower at the leader's local log start, because the next records it needs are in the remote tier.
 // It refuses a description that it cannot trust, and does not wait long for the disk.
 func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) errcode.Code {
+	return r.startLocally(leaderEpoch, d, func() bool { return r.machine.FollowsIn(leaderEpoch) })
+}
+
+// startRestored is StartLocally for the leader of a partition that is being restored, and has no records yet.
+func (r *Replica) startRestored(leaderEpoch int32, d *storagev1.TierDescription) errcode.Code {
+	return r.startLocally(leaderEpoch, d, func() bool {
+		return r.View().Check(leaderEpoch, true) == errcode.None && r.mirror.IsMirror() && r.mirror.Restore != nil && r.Empty()
+	})
+}
+
+func (r *Replica) startLocally(leaderEpoch int32, d *storagev1.TierDescription, hasRole func() bool) errcode.Code {
 	at := log.LocalStart{LogStart: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), Producers: d.GetProducerSnapshot()}
 	for _, e := range d.GetEpochs() {
 		at.Epochs = append(at.Epochs, kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()})
@@ -225,7 +240,7 @@ func (r *Replica) StartLocally(leaderEpoch int32, d *storagev1.TierDescription) 
 		return errcode.CorruptMessage
 	}
 	done := r.try(func() {
-		if !r.usable() || !r.machine.FollowsIn(leaderEpoch) || at.LocalStart <= r.machine.LogEnd() {
+		if !r.usable() || !hasRole() || at.LocalStart <= r.machine.LogEnd() {
 			return
 		}
 		r.env.Logger.Info("restarting the log at the leader's local log start offset", "partition", r.String(), "own_end", r.machine.LogEnd(),

@@ -93,7 +93,7 @@ func (c *Copier) assign(ctx context.Context, image *metadata.Image, running *syn
 			delete(c.links, name)
 		}
 	}
-	for _, settings := range image.Mirrors().Links() {
+	for _, settings := range metadata.ActiveLinks(image) {
 		l := c.links[settings.Name]
 		if l == nil {
 			l = newLink(ctx, c, settings)

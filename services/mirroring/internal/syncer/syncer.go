@@ -104,7 +104,7 @@ func (s *Syncer) assign(ctx context.Context, running *sync.WaitGroup) {
 			delete(s.workers, name)
 		}
 	}
-	for _, link := range image.Mirrors().Links() {
+	for _, link := range metadata.ActiveLinks(image) {
 		if live.LinkOwner(link.Name) != s.cluster.ID {
 			continue
 		}

@@ -1,0 +1,61 @@
+package marker
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+)
+
+func TestAHoldLeavesNoCommitHalfMarked(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		s := w.sender()
+		defer s.Close()
+		both := []kafka.TopicPartition{{Topic: "t", Partition: 0}, {Topic: "t", Partition: 2}}
+		breakNode := func(broken bool) {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.broken[destination{id: 2}] = broken
+		}
+		send := func(change func(*Marker)) chan time.Time {
+			m, done := marker(both...)
+			change(&m)
+			s.Send(m)
+			synctest.Wait()
+			return done
+		}
+		commit := func(m *Marker) { m.Commit = true }
+
+		breakNode(true)
+		half := send(commit)
+		if err := s.Hold(t.Context(), 1, time.Second); err == nil || s.Release(1) == nil {
+			t.Fatal("a hold was granted while a commit had only one of its markers")
+		}
+		breakNode(false)
+		if err := s.Hold(t.Context(), 2, time.Minute); err != nil || w.count() != 2 {
+			t.Fatalf("got %v with %d markers, want the hold after both", err, w.count())
+		}
+		<-half
+		held := send(commit)
+		<-send(func(m *Marker) { m.Commit = false })
+		if got := w.count(); got != 4 || s.Hold(t.Context(), 3, time.Second) == nil {
+			t.Fatalf("got %d markers, want only the abort's two more, and no second hold", got)
+		}
+		if err := s.Release(2); err != nil {
+			t.Fatal(err)
+		}
+		<-held
+
+		// A holder that dies keeps nobody waiting, and a transaction that another instance began to end spoils the hold.
+		for id, spoil := range []func(){func() { <-send(commit) }, func() { send(func(m *Marker) { m.Commit, m.Resumed = true, true }) }} {
+			if err := s.Hold(t.Context(), int64(4+id), time.Second); err != nil {
+				t.Fatal(err)
+			}
+			if spoil(); s.Release(int64(4+id)) == nil {
+				t.Errorf("case %d: the release has succeeded, want it to fail", id)
+			}
+		}
+	})
+}
