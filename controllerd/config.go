@@ -1,6 +1,7 @@
 package controllerd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -12,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/etcdlog"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
@@ -133,6 +135,8 @@ type Dialer interface {
 
 // Deps holds a controller's dependencies.
 type Deps struct {
+	// Bucket is set if a new cluster is to be restored from it.
+	Bucket Bucket
 	// Registrar is where the controller registers its gRPC service: a server, a local channel, or both.
 	Registrar grpc.ServiceRegistrar
 	// Dialer reaches the other controllers.
@@ -143,4 +147,11 @@ type Deps struct {
 	Logger   *slog.Logger
 	// Listen opens the sockets of the Kafka listeners; nil means plain TCP sockets.
 	Listen func(address string) (net.Listener, error)
+}
+
+// Bucket has the recovery points of a lost cluster.
+type Bucket interface {
+	ClusterID(ctx context.Context) (string, error)
+	// Point returns the point that the settings select.
+	Point(ctx context.Context, clusterID string) (backup.Point, error)
 }

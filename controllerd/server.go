@@ -118,14 +118,22 @@ func New(c Config, d Deps) (*Server, error) {
 	if settings.Backup, err = backup.ReadImage(filepath.Join(c.Dir, backupFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
+	if d.Bucket != nil {
+		settings.Point = new(backup.Point)
+	}
 	s.service.Controller = controller.New(controller.Options{
 		ID: c.NodeID, Address: c.Address, Feed: s.feed, Acks: acks, Control: settings,
-		MayBootstrap: func() bool {
-			if usersErr == nil || settings.Backup != nil {
-				return true
+		MayBootstrap: func(ctx context.Context) bool {
+			err := usersErr
+			if settings.Backup != nil {
+				err = nil
+			} else if settings.Point != nil {
+				*settings.Point, err = d.Bucket.Point(ctx, s.service.Controller.ClusterID)
 			}
-			s.fail(usersErr)
-			return false
+			if err != nil && ctx.Err() == nil {
+				s.fail(err)
+			}
+			return err == nil
 		},
 		TokenSweepInterval: node.Duration("delegation.token.expiry.check.interval.ms"),
 		SnapshotBytes:      node.Long("metadata.log.max.record.bytes.between.snapshots"),
@@ -179,6 +187,11 @@ func (s *Server) Start(ctx context.Context) error {
 	meta, err := loadMetaProperties(s.config.Dir, s.config.NodeID)
 	if err != nil {
 		return err
+	}
+	if s.deps.Bucket != nil && meta.clusterID == "" {
+		if s.config.ClusterID, err = s.deps.Bucket.ClusterID(ctx); err != nil {
+			return err
+		}
 	}
 	if s.config.ClusterID != "" && meta.clusterID != "" && s.config.ClusterID != meta.clusterID {
 		return fmt.Errorf("%s belongs to the cluster %s, but cluster.id is %s", s.config.Dir, meta.clusterID, s.config.ClusterID)
@@ -417,10 +430,14 @@ func (s *Server) Ready() error {
 
 // Warning reports missing voters and what is wrong with the listener for Kafka's tools, which leave the controller ready.
 func (s *Server) Warning() error {
-	if s.listener == nil {
-		return s.missingVoters()
+	err := s.missingVoters()
+	if s.deps.Bucket != nil && s.Ready() == nil && metadata.RestoreStage(s.feed.Image()) == "" {
+		err = errors.Join(err, errors.New("recovery.restore.nodes is set, but nothing is restored: that needs empty directories"))
 	}
-	return errors.Join(s.missingVoters(), s.listener.Warning())
+	if s.listener == nil {
+		return err
+	}
+	return errors.Join(err, s.listener.Warning())
 }
 
 func (s *Server) whyNoContact() error {

@@ -49,7 +49,7 @@ type Options struct {
 	Acks      *feed.Acks
 	Control   rules.Settings
 	// MayBootstrap, if set, is asked before a cluster is created. After a refusal the caller must stop the controller.
-	MayBootstrap func() bool
+	MayBootstrap func(context.Context) bool
 	// Corrupt, if set, is called instead of retrying when this controller's copy of the log is corrupt. The caller must stop it.
 	Corrupt func(error)
 

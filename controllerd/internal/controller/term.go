@@ -84,7 +84,7 @@ func (c *Controller) runTerm(ctx context.Context) error {
 	}
 	t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.BeginTerm(t.term.Epoch()), nil })
 	if c.manager.Image().FeatureLevel(feature.MetadataVersion) == 0 {
-		if c.MayBootstrap != nil && !c.MayBootstrap() {
+		if c.MayBootstrap != nil && !c.MayBootstrap(ctx) {
 			<-ctx.Done()
 			return ctx.Err()
 		}

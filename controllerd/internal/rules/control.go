@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
@@ -41,6 +42,8 @@ type Settings struct {
 	BootstrapUsers []*metarecord.UserScramCredentialRecord
 	// Backup, if set, is what an empty log starts with.
 	Backup *metadata.Image
+	// Point has an image once the controller has found its log empty, if it is to restore the cluster from the bucket.
+	Point *backup.Point
 	// Takeover has the topics that keep the identity they had in another cluster, by name.
 	Takeover map[string]configdef.TakeoverTopic
 	// SingleProcess is set when all members run in the controller's own process.
@@ -170,6 +173,7 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 		m.removals.note(change)
 		m.shardsChanged = m.shardsChanged || isShardTopic(change.Name())
 	}
+	m.shardsChanged = m.shardsChanged || metadata.RestoreStage(delta.Base()) != metadata.RestoreStage(m.image)
 	for range delta.Services() {
 		m.shardsChanged = true
 		break

@@ -21,6 +21,9 @@ func (m *Manager) Bootstrap() Decision {
 	if m.settings.Backup != nil {
 		return restored(m.settings.Backup)
 	}
+	if p := m.settings.Point; p != nil {
+		return m.fromPoint(p)
+	}
 	name := "Bootstrap records"
 	records := []metarecord.Record{&metarecord.BeginTransactionRecord{Name: &name}}
 	for _, f := range feature.Bootstrap() {

@@ -9,9 +9,10 @@ import (
 
 // ownChanges decide on our own resources. The balancer's changes are planned first, off the event loop, and come as ChangeBalancer.
 var ownChanges = map[metadata.ResourceType]func(*Manager, *kmsg.IncrementalAlterConfigsRequest) Decision{
-	metadata.ResourceTenant: (*Manager).changeTenant,
-	metadata.ResourcePolicy: (*Manager).changePolicy,
-	metadata.ResourceMirror: func(m *Manager, r *kmsg.IncrementalAlterConfigsRequest) Decision { return m.mirrors().changeMirrors(r) },
+	metadata.ResourceTenant:   (*Manager).changeTenant,
+	metadata.ResourcePolicy:   (*Manager).changePolicy,
+	metadata.ResourceRecovery: (*Manager).changeRecovery,
+	metadata.ResourceMirror:   func(m *Manager, r *kmsg.IncrementalAlterConfigsRequest) Decision { return m.mirrors().changeMirrors(r) },
 }
 
 // Handle decides on a request in Kafka's format. Trusted says that a service of the cluster asks. False means that

@@ -105,6 +105,12 @@ func (m *mirrorRules) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]m
 		return nil, err
 	}
 	e := m.editMirror(t)
+	if e.state.Restore != nil && (e.state.IsReadOnly() || c.Restore != nil) {
+		return e.endRestore(c)
+	}
+	if c.Restore != nil {
+		return nil, nil // The restore has ended, and the topic has its earlier state again.
+	}
 	if recreate {
 		return e.recreate(q)
 	}
@@ -373,7 +379,7 @@ func (e *mirrorEdit) fence() error {
 func (e *mirrorEdit) unfence() {
 	switch {
 	case !e.is(mirror.Fenced):
-	case e.state.Link == "":
+	case e.state.Link == "" && e.state.Restore == nil:
 		e.state.State = ""
 	default:
 		e.enter(e.ended())
@@ -410,7 +416,7 @@ func (e *mirrorEdit) reverse(q *mirrorRequest, c *mirror.Change) error {
 	if c.KeepHistory {
 		e.keepLimits(c.KeepPolicy)
 	}
-	e.state.FollowedStart = false
+	e.state.FollowedStart, e.state.Restore = false, nil
 	e.enter(mirror.Mirroring)
 	e.state.BeganMs = e.state.SinceMs
 	e.state.Link, e.state.SourceID, e.state.Fence, e.state.Failover = link.Name, c.SourceID, false, false

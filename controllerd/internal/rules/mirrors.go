@@ -34,6 +34,7 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 	createTopic(*kmsg.CreateTopicsRequestTopic, grants, map[string]string,
 		func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error)
 	createPartitions(*kmsg.CreatePartitionsRequestTopic, grants, int) ([]metarecord.Record, error)
+	newPartitions(*kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error)
 	newPlacer(replicationFactor int16) *placer
 	newTopicID() uuid.UUID
 	retire([]uuid.UUID) []metarecord.Record
@@ -141,6 +142,8 @@ func (m *mirrorRules) mirrorRecords(q *mirrorRequest, c *mirror.Change) ([]metar
 		return m.rememberCreated(c.LinkName, c.Configs)
 	case mirror.Follow:
 		return m.follow(q, c)
+	case mirror.RestoreTopic, mirror.Recover:
+		return m.restoreTopic(q, c)
 	default:
 		return m.changeMirrorTopic(q, c)
 	}
@@ -189,6 +192,8 @@ func (m *mirrorRules) checkNotMirror(name string) error {
 		return nil
 	}
 	switch state := m.image.Mirrors().Topic(t.ID); {
+	case state.Restoring() != nil:
+		return errRestoring(name)
 	case state.IsReadOnly():
 		return errcode.PolicyViolation.Errorf("Topic '%s' is a mirror of link %s. Add partitions at the source, or promote it first.", name, state.Link)
 	case state != nil && state.State == mirror.Fenced:

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -180,6 +181,9 @@ func isShardTopic(name string) bool { return internaltopic.ShardKindOf(name) != 
 
 // assignShards distributes the shards that services of a kind own.
 func (m *Manager) assignShards(owners metadata.ServiceKind, live []int32) []metarecord.Record {
+	if metadata.RestoreStage(m.image) == recovery.Filling {
+		return nil // An owner would load a part of its state.
+	}
 	var records []metarecord.Record
 	for kind := range internaltopic.ShardKinds {
 		if metadata.OwnerOf(kind) == owners {

@@ -51,19 +51,27 @@ func (m *Manager) retire(ids []uuid.UUID) (records []metarecord.Record) {
 }
 
 // listIDs returns the records that add ids to a list, and drop its oldest beyond a limit.
-func (m *Manager) listIDs(kind metadata.ResourceType, list string, ids []uuid.UUID, limit int) (records []metarecord.Record) {
+func (m *Manager) listIDs(kind metadata.ResourceType, list string, ids []uuid.UUID, limit int) []metarecord.Record {
+	names := make([]string, len(ids))
+	for i, id := range ids {
+		names[i] = id.String()
+	}
+	return m.listNames(kind, list, names, limit)
+}
+
+func (m *Manager) listNames(kind metadata.ResourceType, list string, names []string, limit int) (records []metarecord.Record) {
 	set := func(id string, value *string) {
 		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(kind), ResourceName: list, Name: id, Value: value})
 	}
-	for _, id := range ids {
-		set(id.String(), new(strconv.FormatInt(m.now.UnixMilli(), 10)))
-	}
 	listed := m.image.Config(kind, list)
-	if excess := min(len(listed)+len(ids)-limit, len(listed)); excess > 0 {
+	if excess := min(len(listed)+len(names)-limit, len(listed)); excess > 0 {
 		byAge := func(a, b string) int { return cmp.Or(cmp.Compare(listed[a], listed[b]), cmp.Compare(a, b)) }
 		for _, id := range slices.SortedFunc(maps.Keys(listed), byAge)[:excess] {
 			set(id, nil)
 		}
+	}
+	for _, name := range names {
+		set(name, new(strconv.FormatInt(m.now.UnixMilli(), 10)))
 	}
 	return records
 }

@@ -72,3 +72,8 @@ func (r Relay) ReportLinks(ctx context.Context, req *controllerv1.ReportLinksReq
 func (r Relay) ReportLoad(ctx context.Context, req *controllerv1.ReportLoadRequest) (*controllerv1.ReportLoadResponse, error) {
 	return relay(ctx, r, req, true, r.Server.ReportLoad, controllerClient.ReportLoad)
 }
+
+// Backup answers or relays.
+func (r Relay) Backup(ctx context.Context, req *controllerv1.BackupRequest) (*controllerv1.BackupResponse, error) {
+	return relay(ctx, r, req, false, r.Server.Backup, controllerClient.Backup)
+}

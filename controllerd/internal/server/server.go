@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/stopwatch"
@@ -204,6 +205,23 @@ func call[R any](ctx context.Context, s *Server, decide func(*rules.Manager) (ru
 // FollowMetadata streams the metadata log.
 func (s *Server) FollowMetadata(stream grpc.BidiStreamingServer[controllerv1.FollowMetadataRequest, controllerv1.FollowMetadataResponse]) error {
 	return s.Follow.Serve(stream)
+}
+
+// Backup seals the metadata, unless the caller has it.
+func (s *Server) Backup(ctx context.Context, req *controllerv1.BackupRequest) (*controllerv1.BackupResponse, error) {
+	image, err := call[metadata.Image](ctx, s, func(m *rules.Manager) (rules.Decision, error) { return rules.Decision{Reply: m.Image()}, nil })
+	if err != nil {
+		return nil, err
+	}
+	resp := &controllerv1.BackupResponse{Offset: image.Offset()}
+	if image.Offset() > req.GetKnownOffset() {
+		keys, err := backup.ReadKeys(s.Controller.Control.Node.String("recovery.points.key.file"))
+		if err != nil {
+			return nil, errcode.InvalidConfig.Errorf("controller %d: %v", s.Controller.ID, err)
+		}
+		resp.Sealed = keys.Seal(backup.Of(image, time.Now()))
+	}
+	return resp, nil
 }
 
 // RaiseEpochs completes a restore from a backup.
