@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -55,6 +56,8 @@ type Deps struct {
 	Controller *controllerclient.Client
 	// Nodes returns the storage nodes by id.
 	Nodes func(id int32) (storage.Node, error)
+	// Coordinators take part in the cuts of recovery points.
+	Coordinators *coordinatorclient.Client
 	// Peers reaches the other instances.
 	Peers *tieringclient.Client
 	// CrossZone has the process's bytes between zones, for the report.

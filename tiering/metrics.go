@@ -14,6 +14,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	if !s.settings.enabled {
 		return
 	}
+	s.collectPoints(to)
 	to.Gauge("remote_log_reader_avg_idle_percent", "Share of the reader pool that is idle.", s.settings.limits.readers.IdlePercent())
 	to.Gauge("remote_log_reader_task_queue_size", "Reads that wait for the reader pool.", s.reads.waiting.Load())
 	serving := int64(len(s.serving()))

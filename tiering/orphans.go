@@ -3,10 +3,12 @@ package tiering
 import (
 	"context"
 	"errors"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/owner"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
@@ -97,6 +99,11 @@ func (c *check) judge(ctx context.Context, j job, o objectstore.Object) (remotes
 
 func (c *check) deleteOrphan(ctx context.Context, shard ownedShard, o objectstore.Object, d *tieringclient.Difference) error {
 	if c.began.Sub(o.LastModified) < c.options.OlderThan {
+		return nil
+	}
+	// What the lost cluster copied after the restored point is an orphan here, but its later points may need it.
+	if since := metadata.ClusterRestore(c.server.image.Load()).SinceMs; since > 0 && c.server.pointsNeed(ctx, d.Topic, o.Segment.TopicID, time.UnixMilli(since)) {
+		d.Detail += "; it is kept while points from before the restore are"
 		return nil
 	}
 	err := c.server.guardOf(shard).MayDelete(ctx, o.Prefix)

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -76,7 +77,7 @@ func (s *Server) tendClaims(ctx context.Context) {
 		if !s.usesStore() {
 			continue
 		}
-		err := s.eachGuard(ctx, (*owner.Guard).Tend)
+		err := errors.Join(s.takeOverConfirmed(ctx), s.eachGuard(ctx, (*owner.Guard).Tend))
 		if err != nil && !failing && ctx.Err() == nil {
 			s.deps.Logger.Warn("cannot renew the claim to the object store; nothing is deleted there meanwhile", "error", err)
 		}
@@ -87,12 +88,30 @@ func (s *Server) tendClaims(ctx context.Context) {
 func (s *Server) usesStore() bool {
 	image := s.image.Load()
 	tiered := func(name string) bool { return s.topicConfig(image, name).RemoteStorageEnable }
-	if slices.ContainsFunc(image.ConfigResources(metadata.ResourceTopic), tiered) {
+	if s.keepsPoints() || metadata.RestoreStage(image) != "" || slices.ContainsFunc(image.ConfigResources(metadata.ResourceTopic), tiered) {
 		return true
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.tasks) > 0
+}
+
+// takeOverConfirmed takes over the shards that have made no claim since a restore which the operator has confirmed.
+func (s *Server) takeOverConfirmed(ctx context.Context) error {
+	image := s.image.Load()
+	if metadata.RestoreStage(image) != recovery.Confirmed {
+		return nil
+	}
+	for _, o := range s.serving() {
+		claim, err := o.Claim(ctx)
+		if err == nil && claim.ShardEpoch < metadata.RestoreEpoch(image) {
+			err = s.takeOverShard(ctx, o)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // renewBeforeStop lets the store show that this cluster has outlived its snapshots.
@@ -108,6 +127,9 @@ func (s *Server) renewBeforeStop(ctx context.Context) {
 func (s *Server) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, error) {
 	if !s.opened.Load() {
 		return nil, errors.New("this instance has no object store, or is starting or stopping")
+	}
+	if s.unconfirmed() {
+		return nil, errors.New("this cluster was restored from a recovery point; run 'chancery recovery confirm'")
 	}
 	report := &tieringclient.TakeOverReport{ShardsInAll: shardCount(s.image.Load())}
 	report.Expiring = slices.DeleteFunc(s.Status(), func(p tieringclient.PartitionStatus) bool { return p.ExpiredSegments == 0 })

@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
@@ -20,10 +21,14 @@ func (s *Server) relays() bool {
 
 // announced returns the endpoints that the instance registers.
 func (s *Server) announced() []metadata.Endpoint {
-	if !s.relays() {
-		return s.config.Endpoints
+	endpoints := s.config.Endpoints
+	if s.relays() {
+		endpoints = metadata.Announce(endpoints, metadata.Relays)
 	}
-	return metadata.Announce(s.config.Endpoints, metadata.Relays)
+	if s.keepsPoints() {
+		endpoints = metadata.Announce(endpoints, metadata.KeepsPoints)
+	}
+	return endpoints
 }
 
 // openRelay starts the relay.
@@ -46,6 +51,9 @@ func (s *Server) openRelay(config *stores.Config) {
 }
 
 func (s *Server) mayDeleteRelayObjects() error {
+	if s.unconfirmed() {
+		return errors.New("the restore of this cluster is not confirmed")
+	}
 	if problem := s.whyNotOwner(); problem != "" {
 		return fmt.Errorf("this cluster does not own the store: %s", problem)
 	}
@@ -62,11 +70,11 @@ func (s *Server) relayStates(context.Context, report.Query) (out report.Result[r
 // relayService serves the relay, which is registered before it is started.
 type relayService struct{ s *Server }
 
-var errNoRelay = errcode.CoordinatorNotAvailable.Errorf("this tiering instance does not relay: it is starting, or lacks broker.rack or an object store")
+var errNoRelay = errcode.CoordinatorNotAvailable.Errorf("this tiering instance does not relay: it is starting or in a drill, or lacks broker.rack or an object store")
 
 // Upload implements storagerpc.Relay.
 func (v relayService) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
-	if r := v.s.relay.Load(); r != nil {
+	if r := v.s.relay.Load(); r != nil && !v.s.unconfirmed() {
 		return r.Upload(ctx, req)
 	}
 	req.Payload.Free()

@@ -12,6 +12,9 @@ func (s *Server) reports() *reportrpc.Sources {
 	sources := new(reportrpc.Sources)
 	reportrpc.Provide(sources, report.Tiering, s.tierStates)
 	reportrpc.Provide(sources, report.Relays, s.relayStates)
+	reportrpc.Provide(sources, report.Recovery, s.recoveryState)
+	reportrpc.Provide(sources, report.Restorable, s.restorable)
+	reportrpc.Provide(sources, report.RestorePreview, s.restorePreview)
 	s.deps.CrossZone.Provide(sources)
 	return sources
 }

@@ -58,11 +58,16 @@ func (s *Server) storeFailure() string {
 	return ""
 }
 
-// RemoteSizes lists the size of each partition's remote segments, including those that wait for deletion.
+// RemoteSizes lists the size of each partition's remote segments, including those that wait for deletion. With recovery points
+// those wait for a day, so they are left out: deleting must free a tenant's room.
 func (s *Server) RemoteSizes(add func(topic string, bytes int64)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, t := range s.tasks {
-		add(t.topic, t.lag.SizeBytes)
+		if s.keepsPoints() {
+			add(t.topic, t.lag.RemoteBytes)
+		} else {
+			add(t.topic, t.lag.SizeBytes)
+		}
 	}
 }

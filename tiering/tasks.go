@@ -221,6 +221,7 @@ func (s *Server) topicConfig(image *metadata.Image, name string) *configdef.Topi
 	if t := image.TopicByName(name); t != nil {
 		c = image.Mirrors().Topic(t.ID).Retaining(c, own)
 	}
+	c.RemoteLogCopyDisable = c.RemoteLogCopyDisable || metadata.RestoreStage(image).IsPending()
 	return &c
 }
 
@@ -282,6 +283,7 @@ func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *ke
 	}
 	switch {
 	case s.deletions.Has(image, j.partition.TopicID):
+		p.Deleted = true
 		return p.Remove(ctx, lag, "the topic was deleted")
 	case view != nil && view.Deleting:
 		return p.Remove(ctx, lag, "an earlier pass has begun to delete them")

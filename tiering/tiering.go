@@ -59,6 +59,9 @@ type Server struct {
 	relay      atomic.Pointer[relay.Relay]
 	closeRelay func()
 
+	// points is set by Start if recovery points are on.
+	points atomic.Pointer[recoveryPoints]
+
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
 	image     atomic.Pointer[metadata.Image]
 	deletions metadata.Deletions
@@ -152,6 +155,7 @@ func (s *Server) Start(ctx context.Context) error {
 	s.cancel = cancel
 	if s.settings.enabled {
 		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.publish))
+		s.startPoints(loopCtx)
 		s.loops.Go(func() { s.ensureTopic(loopCtx) })
 		s.loops.Go(func() { s.schedule(loopCtx) })
 		s.loops.Go(func() { s.sweep(loopCtx) })

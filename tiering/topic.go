@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -28,7 +29,8 @@ func (s *Server) ensureTopic(ctx context.Context) {
 	told := false
 	for ctx.Err() == nil {
 		image := s.image.Load()
-		if image.Offset() < 0 || image.TopicByName(internaltopic.RemoteLogMetadata) != nil || !enoughNodes(image, s.spec().ReplicationFactor) {
+		waits := image.Offset() < 0 || metadata.RestoreStage(image) == recovery.Filling
+		if waits || image.TopicByName(internaltopic.RemoteLogMetadata) != nil || !enoughNodes(image, s.spec().ReplicationFactor) {
 			s.pause(ctx, image)
 			continue
 		}

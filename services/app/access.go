@@ -34,8 +34,10 @@ var callers = map[string][]mtls.Role{
 	controllerv1.Controller_ReportLoad_FullMethodName:       {mtls.Storage, mtls.Controller},
 	controllerv1.Controller_JoinQuorum_FullMethodName:       {mtls.Controller},
 	controllerv1.Controller_RaiseEpochs_FullMethodName:      {mtls.Controller},
+	controllerv1.Controller_Backup_FullMethodName:           {mtls.Tiering, mtls.Controller},
 
-	coordinatorv1.Coordinator_Handle_FullMethodName: {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Mirroring},
+	coordinatorv1.Coordinator_Handle_FullMethodName:      {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
+	coordinatorv1.Coordinator_HoldMarkers_FullMethodName: {mtls.Tiering},
 
 	storagev1.Storage_Append_FullMethodName:               {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
 	storagev1.Storage_Fetch_FullMethodName:                {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
@@ -48,8 +50,8 @@ var callers = map[string][]mtls.Role{
 	storagev1.Storage_DescribeSegment_FullMethodName:      {mtls.Tiering},
 	storagev1.Storage_ReadSegment_FullMethodName:          {mtls.Tiering},
 	storagev1.Storage_ReadIntact_FullMethodName:           {mtls.Storage},
-	storagev1.Storage_DescribeMirror_FullMethodName:       {mtls.Mirroring},
-	storagev1.Storage_EndMirror_FullMethodName:            {mtls.Mirroring},
+	storagev1.Storage_DescribeMirror_FullMethodName:       {mtls.Tiering, mtls.Mirroring},
+	storagev1.Storage_EndMirror_FullMethodName:            {mtls.Tiering, mtls.Mirroring},
 	storagev1.Storage_ShareAcknowledge_FullMethodName:     {mtls.Gateway},
 	storagev1.Storage_ShareForget_FullMethodName:          {mtls.Coordinator},
 
@@ -63,11 +65,12 @@ var callers = map[string][]mtls.Role{
 	tieringv1.Relay_Load_FullMethodName:    {mtls.Tiering},
 	tieringv1.Relay_Resolve_FullMethodName: {mtls.Storage},
 
-	tieringv1.Tiering_Read_FullMethodName:       {mtls.Gateway, mtls.Storage, mtls.Mirroring},
+	tieringv1.Tiering_Read_FullMethodName:       {mtls.Gateway, mtls.Storage, mtls.Tiering, mtls.Mirroring},
 	tieringv1.Tiering_FindOffset_FullMethodName: {mtls.Gateway, mtls.Storage},
 	tieringv1.Peers_Locate_FullMethodName:       {mtls.Tiering},
 	tieringv1.Peers_FindAborted_FullMethodName:  {mtls.Tiering},
 	tieringv1.Peers_Upload_FullMethodName:       {mtls.Tiering},
+	tieringv1.Peers_Pack_FullMethodName:         {mtls.Tiering},
 }
 
 // ownRequests are the Kafka requests that each service sends on its own behalf. DescribeQuorum finds the active controller;
@@ -83,7 +86,7 @@ var ownRequests = map[mtls.Role][]kmsg.Key{
 		kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.AddPartitionsToTxn, kmsg.WriteTxnMarkers,
 		kmsg.InitializeShareGroupState, kmsg.DeleteShareGroupState, kmsg.ReadShareGroupStateSummary,
 	},
-	mtls.Tiering: {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.CreateTopics},
+	mtls.Tiering: {kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.CreateTopics, kmsg.IncrementalAlterConfigs, kmsg.OffsetCommit},
 	mtls.Mirroring: {
 		kmsg.DescribeQuorum, kmsg.AllocateProducerIDs, kmsg.IncrementalAlterConfigs, kmsg.CreateTopics, kmsg.CreateACLs, kmsg.DeleteACLs,
 		kmsg.AlterClientQuotas, kmsg.ListGroups, kmsg.OffsetFetch, kmsg.OffsetCommit, kmsg.DescribeShareGroupOffsets, kmsg.AlterShareGroupOffsets,

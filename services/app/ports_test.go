@@ -108,9 +108,10 @@ func (s secured) testCalls(t *testing.T) {
 			&controllerv1.RegisterServiceRequest{Kind: controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR},
 			[]mtls.Role{mtls.Coordinator, mtls.Controller}}, // A standby relays it.
 		{"coordinator-1", coordinatorv1.Coordinator_Handle_FullMethodName,
-			&coordinatorv1.HandleRequest{Envelope: trusted(kmsg.OffsetCommit)}, []mtls.Role{mtls.Gateway, mtls.Mirroring}},
+			&coordinatorv1.HandleRequest{Envelope: trusted(kmsg.OffsetCommit)}, []mtls.Role{mtls.Gateway, mtls.Tiering, mtls.Mirroring}},
 		{"storage-1", storagev1.Storage_UpdateTier_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Tiering}},
-		{"tiering-1", tieringv1.Tiering_Read_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Gateway, mtls.Storage, mtls.Mirroring}},
+		{"tiering-1", tieringv1.Tiering_Read_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Gateway, mtls.Storage, mtls.Tiering, mtls.Mirroring}},
+		{"controller-1", controllerv1.Controller_Backup_FullMethodName, &emptypb.Empty{}, []mtls.Role{mtls.Tiering, mtls.Controller}},
 	} {
 		for _, role := range mtls.Services() {
 			plain := s.dial(t, role, c.process)

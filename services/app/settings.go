@@ -156,6 +156,9 @@ func checkSettings(t Target, s *config.Settings) error {
 	if len(errs) > 0 {
 		return errors.Join(errs...)
 	}
+	if err := checkRecovery(t, node); err != nil {
+		return err
+	}
 	if t == All || t == Storaged {
 		if err := checkLogDirs(node.List("log.dirs"), s.Where("log.dirs")); err != nil {
 			return err

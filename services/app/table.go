@@ -58,7 +58,8 @@ func components() []component {
 		{name: "coordinatord", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildCoordinator},
 		{name: "tiering", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildTiering},
 		{name: "mirroring", needs: []string{"grpc", "clients", "tenant usage", "links"}, build: buildMirroring},
-		{name: "gateway", needs: []string{"clients", "tenant usage", "links"}, build: buildGateway},
+		{name: "restore from the bucket", needs: []string{"metadata"}, build: buildRestoreWait},
+		{name: "gateway", needs: []string{"clients", "tenant usage", "links", "restore from the bucket"}, build: buildGateway},
 	}
 }
 

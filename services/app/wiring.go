@@ -182,7 +182,7 @@ func buildController(p *parts) (lifecycle.Service, error) {
 	}
 	server, err := controllerd.New(c, controllerd.Deps{
 		Registrar: p.registrar(localController), Dialer: p.dialer.To(mtls.Controller), Identity: p.identity,
-		Listen: p.fds.ListenFunc(fdbudget.Client), Metrics: p.metrics, Logger: p.logger,
+		Listen: p.fds.ListenFunc(fdbudget.Client), Metrics: p.metrics, Logger: p.logger, Bucket: restoreSource(p),
 	})
 	if err != nil {
 		return nil, err
@@ -331,7 +331,7 @@ func buildTiering(p *parts) (lifecycle.Service, error) {
 		Properties: p.settings.Map(),
 	}, tiering.Deps{
 		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
-		Peers: p.tiers, LoadIn: p.relay.Load, CrossZone: p.crossZone,
+		Peers: p.tiers, Coordinators: p.coordinators, LoadIn: p.relay.Load, CrossZone: p.crossZone,
 	})
 	if err != nil {
 		return nil, err

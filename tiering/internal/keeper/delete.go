@@ -57,8 +57,12 @@ func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 	return p.deleteOrPostpone(ctx, due)
 }
 
-// deleteOrPostpone deletes marked segments if the store is this cluster's. Otherwise they stay marked for a later pass.
+// deleteOrPostpone deletes marked segments if the store is this cluster's, and no recovery point needs them. The others stay marked
+// for a later pass.
 func (p *Pass) deleteOrPostpone(ctx context.Context, due []remotestate.Entry) error {
+	due = slices.DeleteFunc(due, func(e remotestate.Entry) bool {
+		return e.CustomMetadata != nil && p.Env.Needed != nil && p.Env.Needed(ctx, p.Topic, p.Partition.TopicID, time.UnixMilli(e.EventTimestampMs))
+	})
 	if len(due) == 0 {
 		return nil
 	}
@@ -127,12 +131,14 @@ func (p *Pass) remove(ctx context.Context, reason string) error {
 	if p.view.Deleting {
 		begin = p.view.Delete + 1
 	}
-	for state := begin; state <= remotelog.PartitionStarted; state++ {
+	// A partition that is marked copies nothing, and recovery points may keep its segments for longer than it stays untiered.
+	marks := p.Deleted || p.view.Deleting || p.Env.Needed == nil
+	for state := begin; marks && state <= remotelog.PartitionStarted; state++ {
 		if err := p.mark(ctx, state); err != nil {
 			return err
 		}
 	}
-	if !p.view.Deleting {
+	if !p.view.Deleting && (marks || p.view.Segments.Total(remotelog.CopyFinished).Segments > 0) {
 		p.Env.Logger.Info("marked all remote segments of a partition for deletion", "partition", p.name(), "reason", reason)
 	}
 	for e := range p.view.Segments.All() {
@@ -142,8 +148,11 @@ func (p *Pass) remove(ctx context.Context, reason string) error {
 			}
 		}
 	}
+	if err := p.reload(ctx); err != nil {
+		return err
+	}
 	segments := slices.Collect(p.view.Segments.All())
-	if err := p.deleteOrPostpone(ctx, segments); err != nil {
+	if err := p.deleteOrPostpone(ctx, slices.Clone(segments)); err != nil {
 		return err
 	}
 	if err := p.reload(ctx); err != nil || p.view.Segments.Len() > 0 {

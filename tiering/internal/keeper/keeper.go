@@ -52,6 +52,8 @@ type Env struct {
 	MaxCustom int
 	// ShortOfRoom, if set, reports whether a topic's tenant will soon need the space of segments that wait for deletion.
 	ShortOfRoom func(topic string) bool
+	// Needed, if set, reports whether a recovery point may need a segment that was marked for deletion at a time.
+	Needed func(ctx context.Context, topic string, id uuid.UUID, marked time.Time) bool
 	// Forget is notified of segments that nobody reads any more.
 	Forget func(segments ...*objectstore.SegmentMetadata)
 	// Metrics counts what passes and reads do, by topic.
@@ -76,6 +78,8 @@ type Pass struct {
 	MetadataOffset int64
 	// RestoreEpoch is metadata.RestoreEpoch.
 	RestoreEpoch int32
+	// Deleted says that the topic is gone, so that it cannot be tiered again.
+	Deleted bool
 	// Uploader, if set, copies from the leader in place of this instance. After its first failure the pass goes on without it.
 	Uploader Uploader
 	// Report, if set, is notified of the lag while the pass copies.

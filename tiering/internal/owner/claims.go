@@ -68,19 +68,10 @@ func (c Claims) read(ctx context.Context, prefix string, shard int32) (remotelog
 	return decode(data)
 }
 
-// write replaces a shard's claim under a prefix. Some stores refuse a checksum, and a bucket with Object Lock demands one.
+// write replaces a shard's claim under a prefix.
 func (c Claims) write(ctx context.Context, prefix string, shard int32, claim remotelog.Claim) error {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	data := encode(claim)
-	object := blob.PutObject{
-		Key: c.key(prefix, shard), Body: bytes.NewReader(data), Bytes: int64(len(data)),
-		CRC32C: segmentobject.Checksum(data), Checksums: c.Checksums,
-	}
-	err := c.Store.Put(ctx, object)
-	if errors.Is(err, blob.ErrUnsupported) {
-		object.Checksums = blob.NoChecksums
-		return c.Store.Put(ctx, object)
-	}
-	return err
+	return blob.PutBytes(ctx, c.Store, c.key(prefix, shard), data, segmentobject.Checksum(data), c.Checksums)
 }

@@ -165,6 +165,19 @@ func (g *Guard) MayDelete(ctx context.Context, morePrefixes ...string) error {
 	})
 }
 
+// MayWrite returns nil if the store has no other cluster's claim now.
+func (g *Guard) MayWrite(ctx context.Context) error {
+	return g.inTurn(ctx, func() error {
+		if err := g.tend(ctx); err != nil {
+			return err
+		}
+		if _, err := g.look(ctx, g.prefixes); err != nil || g.Problem() == "" {
+			return err
+		}
+		return fmt.Errorf("%w: this cluster does not own it: %s", ErrRefused, g.Problem())
+	})
+}
+
 // TakeOver replaces whatever claim the store has, even a damaged one.
 func (g *Guard) TakeOver(ctx context.Context) error {
 	return g.inTurn(ctx, func() error {
@@ -249,7 +262,8 @@ func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, e
 	}
 	standing := remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)
 	if !standing.Owns() && standing.Problem() != g.Problem() {
-		g.config.Logger.Error("this cluster does not own the object store; if it is to replace the owner, run 'chancery tiering take-over'",
+		g.config.Logger.Error("this cluster does not own the object store; if it is to replace the owner, run 'chancery tiering take-over', "+
+			"or 'chancery recovery confirm' after a restore from the bucket",
 			"shard", g.config.Number, "reason", standing.Problem())
 	}
 	if !standing.Owns() {

@@ -122,6 +122,14 @@ func (m *Machine) Decide(_ time.Time, t statemachine.Ticket, command Command, ou
 	}
 }
 
+// Segments returns a partition's segments, for a caller that has replayed a log itself.
+func (m *Machine) Segments(k kafka.TopicIDPartition) Segments {
+	if p := m.partitions[k]; p != nil {
+		return p.look(k).Segments
+	}
+	return Segments{}
+}
+
 // mayFollow reports whether a record may be written after all that are there and on their way.
 func (m *Machine) mayFollow(r remotelog.Record) bool {
 	p := m.partitions[r.Of()]

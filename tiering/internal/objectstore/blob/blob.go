@@ -6,7 +6,9 @@
 package blob
 
 import (
+	"bytes"
 	"context"
+	"errors"
 	"io"
 	"time"
 )
@@ -120,4 +122,15 @@ type Upload struct {
 	Key      string
 	UploadID string
 	Begun    time.Time
+}
+
+// PutBytes creates or replaces a small object. Some stores refuse a checksum, and a bucket with Object Lock demands one.
+func PutBytes(ctx context.Context, s Store, key string, data []byte, crc32c uint32, checksums Checksums) error {
+	object := PutObject{Key: key, Body: bytes.NewReader(data), Bytes: int64(len(data)), CRC32C: crc32c, Checksums: checksums}
+	err := s.Put(ctx, object)
+	if errors.Is(err, ErrUnsupported) {
+		object.Checksums = NoChecksums
+		return s.Put(ctx, object)
+	}
+	return err
 }

@@ -1,0 +1,58 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"chancery.example/chancery.git/controllerd"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering"
+)
+
+// restoreSource returns the bucket from which a new controller is to restore the cluster, or nil.
+func restoreSource(p *parts) controllerd.Bucket {
+	if p.node.Int("recovery.restore.nodes") == 0 {
+		return nil
+	}
+	return tiering.Bucket{Properties: p.settings.Map(), Logger: p.logger}
+}
+
+// checkRecovery refuses settings with which an operator would wrongly count on recovery points.
+func checkRecovery(t Target, node *configdef.Node) error {
+	points, restore := node.Bool("recovery.points.enable"), node.Int("recovery.restore.nodes")
+	switch {
+	case points && (t == All || t == Tiering) && !node.Bool("remote.log.storage.system.enable"):
+		return errors.New("recovery.points.enable needs an object store: set remote.log.storage.system.enable=true")
+	case t == All && restore > 1:
+		return fmt.Errorf("recovery.restore.nodes is %d, but chancery all is one storage node: want 1", restore)
+	case (points || restore > 0) && (t == All || t == Controllerd):
+		_, err := backup.ReadKeys(node.String("recovery.points.key.file"))
+		return err
+	}
+	return nil
+}
+
+// awaitRestore keeps a gateway's ports closed until the logs of a restored cluster are filled.
+type awaitRestore struct {
+	closer
+	p *parts
+}
+
+func buildRestoreWait(p *parts) (lifecycle.Service, error) {
+	return awaitRestore{func() error { return nil }, p}, nil
+}
+
+// Start waits.
+func (w awaitRestore) Start(ctx context.Context) error {
+	for image := w.p.image(); metadata.RestoreStage(image) == recovery.Filling; image = w.p.image() {
+		if err := w.p.follower.Await(ctx, image.Offset()+1); err != nil {
+			return err
+		}
+	}
+	return nil
+}

@@ -1,0 +1,161 @@
+package tiering
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/points"
+)
+
+// Bucket reads the recovery points of a lost cluster, as the settings recovery.restore.* say. It needs no cluster and changes no object.
+type Bucket struct {
+	Properties map[string]string
+	Logger     *slog.Logger
+}
+
+func (b Bucket) open(ctx context.Context, clusterID string) (points.Bucket, *stores.Config, error) {
+	node := configdef.NewNode(b.Properties)
+	if !node.Bool("remote.log.storage.system.enable") {
+		return points.Bucket{}, nil, errors.New("a restore needs the settings of the object store, and remote.log.storage.system.enable=true")
+	}
+	config, err := stores.Parse(b.Properties, node.String("remote.log.storage.manager.impl.prefix"), clusterID)
+	if err != nil {
+		return points.Bucket{}, nil, err
+	}
+	store, err := stores.OpenBare(ctx, node.String(stores.ClassNameConfig), config, nil)
+	return points.Bucket{Store: store, Prefix: config.Store.Prefix, ClusterID: clusterID}, config, err
+}
+
+// ClusterID returns the id of the lost cluster. If the store has several, cluster.id names it.
+func (b Bucket) ClusterID(ctx context.Context) (string, error) {
+	bucket, _, err := b.open(ctx, configdef.NewNode(b.Properties).String("cluster.id"))
+	if err != nil {
+		return "", err
+	}
+	defer bucket.Store.Close()
+	return bucket.FindCluster(ctx)
+}
+
+// Point returns what a new cluster begins with.
+func (b Bucket) Point(ctx context.Context, clusterID string) (backup.Point, error) {
+	preview, err := b.read(ctx, clusterID, false)
+	if err != nil {
+		return backup.Point{}, fmt.Errorf("cannot restore the cluster: %w", err)
+	}
+	b.Logger.Warn("restoring the cluster from a recovery point", "cluster", clusterID, "point", preview.Time, "topics", len(preview.Topics),
+		"warnings", preview.Warnings)
+	return preview.point, nil
+}
+
+// Preview is what a restore would bring back.
+type Preview struct {
+	ClusterID string
+	Time      time.Time
+	// Topics has the offsets of each topic's partitions.
+	Topics map[string][]report.OffsetRange
+	// Warnings name what recovery.restore.partial accepts, and the rights and passwords that were revoked after the point.
+	Warnings []string
+	point    backup.Point
+}
+
+// Preview checks all objects of the point that a new cluster would take.
+func (b Bucket) Preview(ctx context.Context) (*Preview, error) {
+	clusterID, err := b.ClusterID(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return b.read(ctx, clusterID, true)
+}
+
+func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*Preview, error) {
+	node := configdef.NewNode(b.Properties)
+	keys, err := backup.ReadKeys(node.String("recovery.points.key.file"))
+	if err != nil {
+		return nil, err
+	}
+	var at time.Time
+	if text := node.String("recovery.restore.at"); text != "" {
+		if at, err = time.Parse(time.RFC3339, text); err != nil {
+			return nil, fmt.Errorf("recovery.restore.at is %q: want a time with its zone, such as 2026-03-01T12:00:00Z", text)
+		}
+	}
+	bucket, config, err := b.open(ctx, clusterID)
+	if err != nil {
+		return nil, err
+	}
+	defer bucket.Store.Close()
+	var segments objectstore.Manager
+	if thoroughly {
+		if segments, err = stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: b.Logger}); err != nil {
+			return nil, err
+		}
+		defer segments.Close()
+	}
+	p, err := bucket.Choose(ctx, at)
+	if err != nil {
+		return nil, err
+	}
+	out := &Preview{ClusterID: clusterID, Time: p.Time, Topics: map[string][]report.OffsetRange{}}
+	out.point.Restore = recovery.Cluster{Point: int64(p.ID), Nodes: node.Int("recovery.restore.nodes"), Partial: node.Bool("recovery.restore.partial")}
+	if out.point.Purged, err = bucket.Obey(ctx, p); err != nil {
+		return nil, err
+	}
+	for _, t := range p.Topics {
+		out.Topics[t.Name] = t.Offsets()
+	}
+	flaws := bucket.Check(ctx, segments, p)
+	if flaws != nil && !errors.Is(flaws, points.ErrDamaged) {
+		return nil, flaws
+	}
+	if flaws = errors.Join(flaws, bucket.CheckAtomic(ctx, p)); flaws != nil && !out.point.Restore.Partial {
+		return nil, fmt.Errorf("%w\nset recovery.restore.at to the time of another point, or accept this one with recovery.restore.partial=true", flaws)
+	} else if flaws != nil {
+		out.Warnings = append(out.Warnings, flaws.Error())
+	}
+	if out.point.Image, err = openMetadata(ctx, bucket, keys, p); err != nil {
+		return nil, errors.Join(err, flaws)
+	}
+	if newest, err := bucket.Choose(ctx, time.Time{}); err == nil && newest.Metadata != p.Metadata {
+		if later, err := openMetadata(ctx, bucket, keys, newest); err == nil {
+			out.Warnings = append(out.Warnings, revoked(out.point.Image, later)...)
+		}
+	}
+	return out, nil
+}
+
+func openMetadata(ctx context.Context, bucket points.Bucket, keys backup.Keys, p *points.Point) (*metadata.Image, error) {
+	sealed, err := bucket.Read(ctx, p.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	return keys.Open(sealed)
+}
+
+// revoked names the rights and passwords of an image that a later one has changed.
+func revoked(image, later *metadata.Image) (names []string) {
+	for a := range image.ACLs() {
+		if later.ACL(a.ID) == nil {
+			names = append(names, fmt.Sprintf("an ACL of %q on %q comes back, which was deleted later", a.Principal, a.ResourceName))
+		}
+	}
+	for id, c := range image.ScramCredentials() {
+		if now := later.ScramCredential(id.User, id.Mechanism); now == nil || !bytes.Equal(now.Salt, c.Salt) {
+			names = append(names, fmt.Sprintf("a password of user %q comes back, which was changed or deleted later", id.User))
+		}
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
+}

@@ -1,0 +1,233 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
+)
+
+// The folders below {prefix}/recovery/{cluster id}/. The name of a pack begins with the id of the point that has written it.
+const (
+	pointsFolder   = "points/" // {id}.{parent}
+	purgesFolder   = "purges/" // {time}.{checksum of the name}
+	packsFolder    = "packs/"
+	metadataFolder = "packs/metadata/" // {id}.{zero}.{random}
+	topicsFolder   = "packs/topics/"   // {topic}/{id}.{topic id}.{random}
+	sharedFolder   = "packs/shared/"   // {tenant's prefix}packs/{id}.{zero}.{random}
+)
+
+const (
+	attempts       = 3
+	requestTimeout = 2 * time.Minute
+	retryPause     = 200 * time.Millisecond
+)
+
+// Bucket is the part of a store that has one cluster's points.
+type Bucket struct {
+	Store blob.Store
+	// Prefix is rsm.config.prefix.
+	Prefix, ClusterID string
+	Checksums         blob.Checksums
+}
+
+func (b Bucket) root() string { return path.Join(b.Prefix, "recovery", b.ClusterID) + "/" }
+
+// clusters is the folder with an object for each cluster, which tells a new cluster the id of the lost one.
+func (b Bucket) clusters() Bucket {
+	b.ClusterID = "clusters"
+	return b
+}
+
+func packKey(folder string, id ID, topic uuid.UUID) string {
+	return fmt.Sprintf("%s%d.%s.%s", folder, id, topic, uuid.Random())
+}
+
+// parseName returns the number with which an object's name begins, and the part after it.
+func parseName(key string) (id ID, second string) {
+	first, rest, _ := strings.Cut(path.Base(key), ".")
+	number, _ := strconv.ParseInt(first, 10, 64) // A foreign object has 0.
+	second, _, _ = strings.Cut(rest, ".")
+	return ID(number), second
+}
+
+func retry(ctx context.Context, request func(context.Context) error) error {
+	for attempt := 1; ; attempt++ {
+		bounded, cancel := context.WithTimeout(ctx, requestTimeout)
+		err := request(bounded)
+		cancel()
+		if attempt == attempts || !objectstore.MayRetry(err) || lifecycle.Sleep(ctx, backoff.Jitter(retryPause)) != nil {
+			return err
+		}
+	}
+}
+
+func (b Bucket) put(ctx context.Context, key string, data []byte) error {
+	return retry(ctx, func(ctx context.Context) error {
+		return blob.PutBytes(ctx, b.Store, b.root()+key, data, segmentobject.Checksum(data), b.Checksums)
+	})
+}
+
+func (b Bucket) get(ctx context.Context, key string, position, length int64) (data []byte, _ error) {
+	err := retry(ctx, func(ctx context.Context) error {
+		body, _, err := b.Store.Get(ctx, b.root()+key, position, position+length)
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		data, err = io.ReadAll(body)
+		return err
+	})
+	return data, err
+}
+
+func (b Bucket) corrupt(key string, cause error) error {
+	return &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "get", Key: b.root() + key, Err: cause}
+}
+
+func isDamage(err error) bool {
+	return errors.Is(err, objectstore.ErrNotFound) || errors.Is(err, objectstore.ErrCorrupt)
+}
+
+// Read returns the verified bytes of a piece.
+func (b Bucket) Read(ctx context.Context, p Piece) ([]byte, error) {
+	data, err := b.get(ctx, p.Key, p.Position, p.Bytes)
+	if err == nil && segmentobject.Checksum(data) != p.CRC32C {
+		return nil, b.corrupt(p.Key, fmt.Errorf("the %d bytes at %d do not match their checksum", p.Bytes, p.Position))
+	}
+	return data, err
+}
+
+// decode reads a listed object that backup.Compress has made.
+func (b Bucket) decode(ctx context.Context, o blob.Info, into any) error {
+	data, err := b.get(ctx, o.Key, 0, max(1, o.Bytes))
+	if err != nil {
+		return err
+	}
+	if err := backup.Decompress(data, into); err != nil {
+		return b.corrupt(o.Key, err)
+	}
+	return nil
+}
+
+// listAll returns the objects whose keys begin with a prefix, sorted by what follows root in their keys.
+func (b Bucket) listAll(ctx context.Context, root, prefix string) (objects []blob.Info, _ error) {
+	for page, more := (blob.Page{}), true; more; more = page.Next != "" {
+		token := page.Next
+		err := retry(ctx, func(ctx context.Context) (err error) {
+			page, err = b.Store.List(ctx, root+prefix, token)
+			return err
+		})
+		if err != nil {
+			return nil, err
+		}
+		for _, o := range page.Objects {
+			o.Key = strings.TrimPrefix(o.Key, root)
+			objects = append(objects, o)
+		}
+	}
+	slices.SortFunc(objects, func(a, b blob.Info) int { return cmp.Compare(a.Key, b.Key) })
+	return objects, nil
+}
+
+func (b Bucket) list(ctx context.Context, prefix string) ([]blob.Info, error) {
+	return b.listAll(ctx, b.root(), prefix)
+}
+
+// FindCluster returns the id of the only cluster that has points under the prefix.
+func (b Bucket) FindCluster(ctx context.Context) (string, error) {
+	objects, err := b.clusters().list(ctx, "")
+	var ids []string
+	for _, o := range objects {
+		ids = append(ids, o.Key)
+	}
+	switch {
+	case err != nil:
+		return "", err
+	case len(ids) == 0:
+		return "", fmt.Errorf("the store has no recovery points under the prefix %q; check the bucket and rsm.config.prefix", b.Prefix)
+	case len(ids) == 1 && b.ClusterID == "":
+		return ids[0], nil
+	case !slices.Contains(ids, b.ClusterID):
+		return "", fmt.Errorf("the store has recovery points of the clusters %s; set cluster.id to one of them", strings.Join(ids, ", "))
+	}
+	return b.ClusterID, nil
+}
+
+func (b Bucket) putPoint(ctx context.Context, p *Point) error {
+	return b.put(ctx, fmt.Sprintf("%s%013d.%d", pointsFolder, p.ID, p.Parent), backup.Compress(p))
+}
+
+func (b Bucket) load(ctx context.Context, o blob.Info) (*Point, error) {
+	p := new(Point)
+	if err := b.decode(ctx, o, p); err != nil {
+		return nil, fmt.Errorf("read a recovery point: %w", err)
+	}
+	return p, nil
+}
+
+// point reads the point of an id.
+func (b Bucket) point(ctx context.Context, id ID) (*Point, error) {
+	objects, err := b.list(ctx, fmt.Sprintf("%s%013d.", pointsFolder, id))
+	if err == nil && len(objects) == 0 {
+		err = fmt.Errorf("the recovery point that was cut at %s is no longer kept: %w", stamp(id.Time()), objectstore.ErrNotFound)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return b.load(ctx, objects[0])
+}
+
+// newest returns the newest readable point that was complete at a time, or nil. The zero time sets no bound. skipped is the error of
+// the newest point in between whose manifest is damaged.
+func (b Bucket) newest(ctx context.Context, at time.Time) (_ *Point, skipped, _ error) {
+	objects, err := b.list(ctx, pointsFolder)
+	for _, o := range slices.Backward(objects) {
+		if id, _ := parseName(o.Key); !at.IsZero() && id.Time().After(at) {
+			continue
+		}
+		switch p, err := b.load(ctx, o); {
+		case isDamage(err):
+			skipped = cmp.Or(skipped, err)
+		case err != nil || at.IsZero() || !p.Time.After(at):
+			return p, skipped, err
+		}
+	}
+	return nil, skipped, err
+}
+
+// Choose returns the point to restore for a time: the newest one, or the newest atomic one if that loses at most two intervals more.
+func (b Bucket) Choose(ctx context.Context, at time.Time) (*Point, error) {
+	p, skipped, err := b.newest(ctx, at)
+	switch {
+	case err != nil:
+		return nil, err
+	case skipped != nil && p != nil:
+		return nil, fmt.Errorf("%w; %s", skipped, newChecker(b, nil, false).newestWhole(ctx, uuid.Zero))
+	case skipped != nil:
+		return nil, skipped
+	case p == nil && at.IsZero():
+		return nil, fmt.Errorf("the store has no recovery point of cluster %s", b.ClusterID)
+	case p == nil:
+		return nil, fmt.Errorf("no recovery point is as old as %s; 'chancery recovery list' shows what is kept", stamp(at))
+	case p.Doubt != "" && int64(p.ID-p.Atomic) <= 2*p.IntervalMs:
+		if atomic, err := b.point(ctx, p.Atomic); !isDamage(err) {
+			return atomic, err
+		}
+	}
+	return p, nil
+}

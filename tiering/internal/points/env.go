@@ -1,0 +1,196 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+)
+
+// Metadata is the instance's view of the metadata log.
+type Metadata interface {
+	Image() *metadata.Image
+	Await(ctx context.Context, offset int64) error
+}
+
+// Env is what the parts of one tiering instance share.
+type Env struct {
+	// ID is the instance's, and Node has its settings.
+	ID           int32
+	Node         *configdef.Node
+	Bucket       Bucket
+	Segments     objectstore.Manager
+	Metadata     Metadata
+	Controller   *controllerclient.Client
+	Coordinators *coordinatorclient.Client
+	Peers        *tieringclient.Client
+	Nodes        func(id int32) (storage.Node, error)
+	Logger       *slog.Logger
+}
+
+// callTimeout bounds a call to another service that moves no records.
+const callTimeout = 10 * time.Second
+
+func (e *Env) interval() time.Duration  { return e.Node.Duration("recovery.points.interval.ms") }
+func (e *Env) retention() time.Duration { return e.Node.Duration("recovery.points.retention.ms") }
+
+// sweepInterval is how often expired points are deleted.
+func (e *Env) sweepInterval() time.Duration {
+	return min(max(e.retention()/24, e.interval()), time.Hour)
+}
+
+// layers returns a topic's own configs with the cluster's defaults below them.
+func (e *Env) layers(image *metadata.Image, own map[string]string) configdef.Layers {
+	layers := e.Node.Layers(own)
+	layers.ClusterDefault = image.Config(metadata.ResourceBroker, "")
+	return layers
+}
+
+func (e *Env) config(image *metadata.Image, own map[string]string) configdef.Topic {
+	c, _ := e.Node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil).Topic(own) // An invalid value counts as not set.
+	return c
+}
+
+// defaults returns the values for Point.Defaults.
+func (e *Env) defaults(image *metadata.Image) map[string]string {
+	c := e.config(image, nil)
+	return map[string]string{
+		mirror.RetentionMs: strconv.FormatInt(c.RetentionMs, 10), mirror.RetentionBytes: strconv.FormatInt(c.RetentionBytes, 10),
+		mirror.CleanupPolicy: strings.Join(e.layers(image, nil).TopicValue(mirror.CleanupPolicy).List, ","),
+	}
+}
+
+// pick returns the instance that is to do the work of a key, by rendezvous hashing. It prefers those of a zone.
+func (e *Env) pick(image *metadata.Image, zone string, key uint64) int32 {
+	if id, ok := tieringclient.InZone(image, metadata.Member{Kind: metadata.Tiering, ID: e.ID}, zone, key); ok {
+		return id
+	}
+	id, best := e.ID, uint64(0)
+	for _, s := range image.Services(metadata.Tiering) {
+		cutOff := image.Reachability().Avoided[metadata.Member{Kind: metadata.Tiering, ID: s.ID}]
+		if score := hash.Rendezvous(key, s.ID); !s.Fenced && !cutOff && score > best {
+			id, best = s.ID, score
+		}
+	}
+	return id
+}
+
+// partition names a partition of a topic.
+type partition struct {
+	Topic  string
+	ID     uuid.UUID
+	Number int32
+}
+
+func (p partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Number) }
+
+// leader returns a partition's leader, and what the metadata has of the partition.
+func (e *Env) leader(image *metadata.Image, p partition) (storage.Node, *metadata.Partition, error) {
+	at := image.Partition(p.ID, p.Number)
+	if at == nil || at.Leader == metadata.NoLeader {
+		return nil, nil, errors.New("it has no leader")
+	}
+	node, err := e.Nodes(at.Leader)
+	return node, at, err
+}
+
+func refusal(code int32) error {
+	if errcode.Code(code) == errcode.None {
+		return nil
+	}
+	return errcode.Code(code).Errorf("its leader answers %s", errcode.Code(code).Name())
+}
+
+// described is a leader's description of a log, or why there is none.
+type described struct {
+	*storagev1.TierDescription
+	err error
+}
+
+// describe asks all leaders at once.
+func (e *Env) describe(ctx context.Context, image *metadata.Image, partitions []partition) []described {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	out, byLeader := make([]described, len(partitions)), map[int32][]int{}
+	for i, p := range partitions {
+		leader := metadata.NoLeader
+		if at := image.Partition(p.ID, p.Number); at != nil {
+			leader = at.Leader
+		}
+		byLeader[leader] = append(byLeader[leader], i)
+	}
+	var calls sync.WaitGroup
+	for _, places := range byLeader {
+		calls.Go(func() {
+			req := &storagev1.DescribeTierRequest{MetadataOffset: image.Offset()}
+			for _, i := range places {
+				req.Partitions = append(req.Partitions, &storagev1.DescribeTierPartition{
+					TopicId: partitions[i].ID[:], Partition: partitions[i].Number, CurrentLeaderEpoch: -1, FromOffset: math.MaxInt64,
+				})
+			}
+			var resp *storagev1.DescribeTierResponse
+			node, _, err := e.leader(image, partitions[places[0]])
+			if err == nil {
+				resp, err = node.DescribeTier(ctx, req)
+			}
+			for n, i := range places {
+				if out[i].err = cmp.Or(err, errors.ErrUnsupported); n < len(resp.GetPartitions()) {
+					out[i] = described{resp.GetPartitions()[n], refusal(resp.GetPartitions()[n].GetErrorCode())}
+				}
+			}
+		})
+	}
+	calls.Wait()
+	return out
+}
+
+// change asks the controller for a change of one of our own resources, and returns when the image has it.
+func (e *Env) change(ctx context.Context, req *kmsg.IncrementalAlterConfigsRequest) error {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	resp, err := e.Controller.Request(ctx, req, controllerclient.Sender{MetadataOffset: e.Metadata.Image().Offset(), Trusted: true})
+	if err != nil {
+		return err
+	}
+	refusals, err := mirror.Refusals(req, resp)
+	if err := cmp.Or(err, errors.Join(refusals...)); err != nil {
+		return err
+	}
+	_, err = e.CurrentImage(ctx)
+	return err
+}
+
+// CurrentImage returns an image with all that the controller had committed before the call.
+func (e *Env) CurrentImage(ctx context.Context) (*metadata.Image, error) {
+	ctx, cancel := context.WithTimeout(ctx, callTimeout)
+	defer cancel()
+	resp, err := e.Controller.Backup(ctx, math.MaxInt64)
+	if err == nil {
+		err = e.Metadata.Await(ctx, resp.GetOffset())
+	}
+	if err != nil {
+		return nil, fmt.Errorf("ask the controller: %w", err)
+	}
+	return e.Metadata.Image(), nil
+}

@@ -1,0 +1,293 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"golang.org/x/sync/errgroup"
+	"google.golang.org/grpc/mem"
+
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+)
+
+const (
+	appendTimeout       = 30 * time.Second
+	offsetCommitVersion = 8
+	// maxNotes bounds what a restore remembers of what it has left out. The log has all of it.
+	maxNotes = 100
+)
+
+// filler restores one topic.
+type filler struct {
+	*Restorer
+	state  *restore
+	from   mirror.Restore
+	source *reader
+	// old is the topic in the point, and id that of the new one.
+	old *Topic
+	id  uuid.UUID
+}
+
+// restoreTopic fills a topic's logs, and ends its mirror, which aborts the transactions that were open at the cut.
+func (r *Restorer) restoreTopic(ctx context.Context, id uuid.UUID, from mirror.Restore, state *restore) error {
+	source, err := r.open(ctx, ID(from.Point))
+	if err != nil {
+		return err
+	}
+	f, image := &filler{r, state, from, source, source.point.topic(from.Topic), id}, r.Metadata.Image()
+	if f.old == nil || len(f.old.Logs) != len(state.done) || metadata.IsPurged(image, f.old.Name, f.old.ID) {
+		return fmt.Errorf("the recovery point %w: it has no topic %s with %d partitions, or that was purged", ErrDamaged, from.Topic, len(state.done))
+	}
+	end := mirror.Change{Action: mirror.FailOver, Topic: state.topic, TopicID: id.String(), Restore: &from}
+	// A mirror of a link goes on as one, and its source decides about its open transactions.
+	staysMirror := mirror.ParseTopic(image.Config(metadata.ResourceRecovery, recovery.MirrorPrefix+mirror.TopicResource(id))).IsMirror()
+	if image.Mirrors().Topic(id).IsMirror() {
+		if err := f.fillAll(ctx); err != nil {
+			return err
+		}
+	}
+	if !staysMirror {
+		if err := r.change(ctx, mirror.Request(false, end)); err != nil {
+			return err
+		}
+		if end.Partitions, err = f.ends(ctx); err != nil {
+			return err
+		}
+	}
+	if !from.Cluster {
+		r.Logger.Info("restored a topic", "topic", state.topic, "from", from.Topic, "point", stamp(source.point.Time))
+	}
+	end.Action = mirror.Finish
+	return r.change(ctx, mirror.Request(false, end))
+}
+
+func (f *filler) fillAll(ctx context.Context) error {
+	logs, logsCtx := errgroup.WithContext(ctx)
+	for number := range int32(len(f.old.Logs)) {
+		if f.slots.Acquire(logsCtx, 1) != nil {
+			break
+		}
+		logs.Go(func() error {
+			defer f.slots.Release(1)
+			return f.fill(logsCtx, number)
+		})
+	}
+	err := cmp.Or(logs.Wait(), ctx.Err())
+	if d, ok := errors.AsType[*damage](err); ok {
+		c := newChecker(f.Bucket, f.Segments, true)
+		c.bad[d.key] = d.cause
+		return fmt.Errorf("the recovery point of %s %w: %w; %s", stamp(f.source.point.Time), ErrDamaged, d, c.newestWhole(ctx, f.old.ID))
+	}
+	if err != nil || f.from.Cluster {
+		return err
+	}
+	return f.commitPositions(ctx)
+}
+
+func (f *filler) note(format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	f.Logger.Warn("a restore leaves something out", "topic", f.state.topic, "what", text)
+	f.update(func() {
+		if len(f.state.notes) < maxNotes && !slices.Contains(f.state.notes, text) {
+			f.state.notes = append(f.state.notes, text)
+		}
+	})
+}
+
+// skip lets a partial restore go on behind damage.
+func (f *filler) skip(err error) error {
+	if d, ok := errors.AsType[*damage](err); ok && f.from.Partial {
+		f.note("skipped %v", d)
+		return nil
+	}
+	return err
+}
+
+// fill appends a log's batches from where the new log ends.
+func (f *filler) fill(ctx context.Context, number int32) error {
+	l, of, to := &f.old.Logs[number], partition{f.old.Name, f.old.ID, number}, partition{f.state.topic, f.id, number}
+	d := f.describe(ctx, f.Metadata.Image(), []partition{to})[0]
+	if d.err != nil {
+		return fmt.Errorf("%s: %w", to, d.err)
+	}
+	end := d.GetLogEndOffset()
+	if end > l.End {
+		return fmt.Errorf("%s ends at %d, and in the point at %d: a restore needs storage nodes with empty directories", to, end, l.End)
+	}
+	if f.from.Cluster && end == d.GetLocalLogStartOffset() && end < l.Base && f.config(f.Metadata.Image(), f.old.Configs).RemoteStorageEnable {
+		start, err := f.startBehindSegments(ctx, to, l, d.GetLeaderEpoch())
+		if err != nil {
+			return err
+		}
+		end = max(end, start)
+	}
+	add := func(run []byte, skipTo int64) error {
+		part := storage.PartitionAppend{TopicID: f.id, Partition: number, EndOffset: end, SkipTo: skipTo, StartOffset: l.Start}
+		if end = max(end, skipTo); len(run) > 0 {
+			part.Records = storage.Buffers{mem.SliceBuffer(run)}
+		}
+		for it := recordbatch.Iterate(run); it.Next(); {
+			end = it.Header().NextOffset()
+		}
+		if err := f.append(ctx, to, part); err != nil {
+			return fmt.Errorf("append to %s: %w", to, err)
+		}
+		f.update(func() { f.state.done[number], f.state.failure = float64(end-l.Start+1)/float64(l.End-l.Start+1), "" })
+		return nil
+	}
+	if err := f.source.batches(ctx, of, l, max(end, l.Start), func(run []byte) error { return add(run, 0) }, f.skip); err != nil {
+		return err
+	}
+	return add(nil, l.End) // It is answered when the in-sync replicas have it all, and moves the start.
+}
+
+// startBehindSegments lets an empty log begin where the last whole remote segment ends, and returns that offset.
+func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, leaderEpoch int32) (int64, error) {
+	spans, _, err := f.source.spans(ctx, of, l) // The cluster had the gaps too, and reports them as before.
+	if err != nil {
+		return 0, f.skip(err)
+	}
+	for _, s := range slices.Backward(spans) {
+		if s.Last != s.EndOffset {
+			continue
+		}
+		indexes, err := f.Segments.FetchIndexes(ctx, keeper.SegmentMetadata(&s.Entry))
+		if err != nil {
+			if err := f.skip(f.source.spanDamage(err, of, s)); err != nil {
+				return 0, err
+			}
+			continue
+		}
+		start := &storagev1.TierDescription{LogStartOffset: l.Start, LocalLogStartOffset: s.Last + 1, ProducerSnapshot: indexes.ProducerSnapshot}
+		for _, e := range l.Epochs {
+			start.Epochs = append(start.Epochs, &storagev1.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset})
+		}
+		return s.Last + 1, f.withLeader(ctx, of, func(ctx context.Context, node storage.Node, metadataOffset int64) (int32, error) {
+			resp, err := node.UpdateTier(ctx, &storagev1.UpdateTierRequest{MetadataOffset: metadataOffset, Partitions: []*storagev1.UpdateTierPartition{{
+				TopicId: of.ID[:], Partition: of.Number, LeaderEpoch: leaderEpoch, LogStartOffset: -1, RestoredStart: start,
+			}}})
+			return cmp.Or(resp.GetPartitions()...).GetErrorCode(), err
+		})
+	}
+	return 0, nil
+}
+
+// withLeader makes a call, which returns the partition's error code.
+func (f *filler) withLeader(ctx context.Context, of partition, call func(context.Context, storage.Node, int64) (int32, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, appendTimeout)
+	defer cancel()
+	image := f.Metadata.Image()
+	node, _, err := f.leader(image, of)
+	if err != nil {
+		return err
+	}
+	code, err := call(ctx, node, image.Offset())
+	return cmp.Or(err, refusal(code))
+}
+
+func (f *filler) append(ctx context.Context, to partition, part storage.PartitionAppend) error {
+	return f.withLeader(ctx, to, func(ctx context.Context, node storage.Node, metadataOffset int64) (int32, error) {
+		answer := make(chan storage.PartitionAppendResult, 1)
+		node.Append(&storage.AppendRequest{
+			Acks: storage.AcksAll, TimeoutMs: int32(appendTimeout.Milliseconds()), MetadataOffset: metadataOffset,
+			WriterEpoch: storage.AdminWriterEpoch, CheckEndOffset: true, Mirrored: true, Partitions: []storage.PartitionAppend{part},
+		}, func(result *storage.AppendResult) { answer <- result.Partitions[0] })
+		select {
+		case result := <-answer:
+			if result.ErrorMessage != "" {
+				return 0, errors.New(result.ErrorMessage)
+			}
+			return int32(result.Error), nil
+		case <-ctx.Done():
+			return 0, ctx.Err()
+		}
+	})
+}
+
+// ends waits until the leaders of a sealed topic have aborted the open transactions, and checks that no election has cost records.
+func (f *filler) ends(ctx context.Context) ([]mirror.PartitionChange, error) {
+	ends := make([]mirror.PartitionChange, len(f.old.Logs))
+	logs, ctx := errgroup.WithContext(ctx)
+	logs.SetLimit(logsAtOnce)
+	for number := range int32(len(ends)) {
+		of := partition{f.state.topic, f.id, number}
+		logs.Go(func() error {
+			return f.withLeader(ctx, of, func(ctx context.Context, node storage.Node, metadataOffset int64) (int32, error) {
+				resp, err := node.EndMirror(ctx, &storagev1.EndMirrorRequest{
+					MetadataOffset: metadataOffset, TimeoutMs: int32(callTimeout.Milliseconds()),
+					Partitions: []*storagev1.MirrorPartition{{TopicId: of.ID[:], Partition: number}},
+				})
+				got, l := cmp.Or(resp.GetPartitions()...), &f.old.Logs[number]
+				ends[number] = mirror.PartitionChange{Number: number, Partition: mirror.Partition{End: &mirror.End{Offset: got.GetOffset(), Epoch: got.GetEpoch()}}}
+				if err == nil && got.GetErrorCode() == 0 && got.GetOffset() < l.End && l.Start < l.End {
+					err = fmt.Errorf("%s ends at %d instead of %d, because it has lost its replicas; restore it again", of, got.GetOffset(), l.End)
+				}
+				return got.GetErrorCode(), err
+			})
+		})
+	}
+	return ends, logs.Wait()
+}
+
+// commitPositions gives the groups their offsets back. The coordinator refuses that for a group with members.
+func (f *filler) commitPositions(ctx context.Context) error {
+	offsets, err := f.source.positions(ctx, f.old)
+	if d, ok := errors.AsType[*damage](err); ok {
+		f.note("no group has got its offsets back: %v", d)
+		return nil
+	}
+	byGroup := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
+	for p, o := range offsets {
+		if tenant.PrefixOf(p.group) == tenant.PrefixOf(f.state.topic) {
+			byGroup[p.group] = append(byGroup[p.group], kmsg.OffsetCommitRequestTopicPartition{
+				Partition: p.partition, Offset: min(o.Offset, f.old.Logs[p.partition].End), LeaderEpoch: -1, Metadata: &o.Metadata,
+			})
+		}
+	}
+	shards := f.Metadata.Image().TopicByName(internaltopic.ConsumerOffsets)
+	if err != nil || shards == nil {
+		return err
+	}
+	for group, partitions := range byGroup {
+		req := &kmsg.OffsetCommitRequest{
+			Version: offsetCommitVersion, Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: f.state.topic, Partitions: partitions}},
+		}
+		envelope := &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: offsetCommitVersion, Body: req.AppendTo(nil), Trusted: true}
+		reply, err := f.Coordinators.Handle(ctx, metadata.GroupShard, hash.GroupPartition(group, len(shards.Partitions)), envelope)
+		resp := kmsg.OffsetCommitResponse{Version: offsetCommitVersion}
+		if err := cmp.Or(err, resp.ReadFrom(reply.GetBody())); err != nil {
+			return fmt.Errorf("commit the offsets of a group: %w", err)
+		}
+		for _, t := range resp.Topics {
+			for _, p := range t.Partitions {
+				switch code := errcode.Code(p.ErrorCode); {
+				case code == errcode.UnknownMemberId:
+					f.note("group %s has members, so it has not got its offsets back", group)
+				case kerr.IsRetriable(kerr.ErrorForCode(p.ErrorCode)):
+					return fmt.Errorf("commit the offsets of a group: %w", code.Err())
+				case code != errcode.None:
+					f.note("group %s has not got its offsets back: %s", group, code.Name())
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,143 @@
+package points
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+)
+
+const (
+	// maxPreviews bounds the previews in progress, and previewTimeout each of them.
+	maxPreviews, previewTimeout = 8, 10 * time.Minute
+	// unclaimedFor is how long a finished preview waits for its question to be repeated.
+	unclaimedFor = 2 * time.Second
+)
+
+// Previews answers report.RestorePreview. A preview may take longer than a report, so it goes on until the question is repeated.
+type Previews struct {
+	*Env
+	mu      sync.Mutex
+	running map[string]chan report.TopicPreview
+	wait    sync.WaitGroup
+}
+
+// Get returns a preview, or no row if it is not ready soon. life ends the work.
+func (p *Previews) Get(life, ctx context.Context, topic string, at time.Time) (out report.Result[report.TopicPreview]) {
+	key := topic + " " + stamp(at)
+	p.mu.Lock()
+	result := p.running[key]
+	if result == nil && len(p.running) < maxPreviews && life.Err() == nil {
+		if result = make(chan report.TopicPreview); p.running == nil {
+			p.running = map[string]chan report.TopicPreview{}
+		}
+		p.running[key] = result
+		p.wait.Go(func() { p.work(life, key, topic, at, result) })
+	}
+	p.mu.Unlock()
+	select {
+	case preview := <-result:
+		out.Rows = append(out.Rows, preview)
+	case <-time.After(reportrpc.Timeout / 2):
+	case <-ctx.Done():
+	}
+	return out
+}
+
+// Wait returns when all work has ended.
+func (p *Previews) Wait() { p.wait.Wait() }
+
+func (p *Previews) work(life context.Context, key, topic string, at time.Time, result chan<- report.TopicPreview) {
+	ctx, cancel := context.WithTimeout(life, previewTimeout)
+	defer cancel()
+	preview, err := p.preview(ctx, topic, at)
+	if err != nil {
+		preview = report.TopicPreview{Refusal: err.Error()}
+	}
+	select {
+	case result <- preview:
+	case <-time.After(unclaimedFor):
+	case <-life.Done():
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.running, key)
+}
+
+// find returns the point from which a topic is restored. Without a time that is the last one of the topic that was deleted last, if
+// there is one: clients often create a topic of the same name again.
+func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Topic, error) {
+	p, _, err := e.Bucket.newest(ctx, at)
+	if p != nil && err == nil {
+		_, err = e.Bucket.Obey(ctx, p)
+	}
+	if err != nil {
+		return nil, nil, err
+	}
+	image := e.Metadata.Image()
+	usable := func(t *Topic) bool {
+		return t != nil && t.Name == name && !t.Restoring && !metadata.IsPurged(image, name, t.ID)
+	}
+	p = cmp.Or(p, new(Point))
+	wanted := p.topic(name)
+	if !usable(wanted) || at.IsZero() && image.Topic(wanted.ID) != nil {
+		for _, t := range p.Deleted {
+			if usable(&t) {
+				wanted, at = &t, t.To
+			}
+		}
+	}
+	chosen, err := e.Bucket.Choose(ctx, at)
+	if err != nil {
+		return nil, nil, err
+	}
+	if !usable(wanted) {
+		return nil, nil, fmt.Errorf("the recovery point of %s has no topic %s; 'chancery recovery list' shows what can be restored", stamp(p.Time), name)
+	}
+	if t := chosen.topic(name); usable(t) && t.ID == wanted.ID {
+		return chosen, t, nil
+	}
+	// The atomic point is older than the topic.
+	if chosen, _, err = e.Bucket.newest(ctx, at); err != nil || chosen == nil || !usable(chosen.topic(name)) {
+		return nil, nil, cmp.Or(err, fmt.Errorf("the last recovery point with topic %s has just expired", name))
+	}
+	return chosen, chosen.topic(name), nil
+}
+
+func (e *Env) preview(ctx context.Context, name string, at time.Time) (report.TopicPreview, error) {
+	p, t, err := e.find(ctx, name, at)
+	if err != nil {
+		return report.TopicPreview{}, err
+	}
+	out := report.TopicPreview{
+		Point: int64(p.ID), Time: p.Time, Doubt: p.Doubt, Replicas: t.Replicas, Configs: e.configsOf(p, t), LeaderEpoch: t.leaderEpoch(),
+		Partitions: t.Offsets(),
+	}
+	if err = newChecker(e.Bucket, e.Segments, false).check(ctx, p, t.ID); errors.Is(err, ErrDamaged) {
+		out.Damage, err = err.Error(), nil
+	}
+	return out, err
+}
+
+// configsOf returns the configs of a restored topic. Where today's default would keep other records, it gets the point's as its own.
+func (e *Env) configsOf(p *Point, t *Topic) map[string]string {
+	configs := map[string]string{}
+	for key, value := range e.defaults(e.Metadata.Image()) {
+		if then, ok := p.Defaults[key]; ok && then != value && !internaltopic.Is(t.Name) {
+			configs[key] = then
+		}
+	}
+	maps.Copy(configs, t.Configs)
+	// They name the nodes of moves that were running then.
+	delete(configs, "leader.replication.throttled.replicas")
+	delete(configs, "follower.replication.throttled.replicas")
+	return configs
+}

@@ -1,0 +1,172 @@
+package points
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"path"
+	"slices"
+
+	"golang.org/x/sync/errgroup"
+
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// mark is a purge's object. Restores obey it, because manifests never change.
+type mark struct {
+	Topics []uuid.UUID `json:"topics,omitempty"`
+	// Tenant is set if a whole tenant is purged.
+	Tenant tenant.Prefix `json:"tenant,omitempty"`
+	// Done is set once no pack has their records.
+	Done bool `json:"done,omitempty"`
+}
+
+func purgeKey(name, askedMs string) string {
+	return fmt.Sprintf("%s%s.%08x", purgesFolder, askedMs, crc32.ChecksumIEEE([]byte(name)))
+}
+
+// marks returns all purges, by their keys.
+func (b Bucket) marks(ctx context.Context) (map[string]mark, error) {
+	objects, err := b.list(ctx, purgesFolder)
+	marks := map[string]mark{}
+	for _, o := range objects {
+		var m mark
+		if err := b.decode(ctx, o, &m); err != nil {
+			return nil, fmt.Errorf("read the mark of a purge: %w", err)
+		}
+		marks[o.Key] = m
+	}
+	return marks, err
+}
+
+func purgedIDs(marks map[string]mark) map[uuid.UUID]bool {
+	ids := map[uuid.UUID]bool{}
+	for _, m := range marks {
+		for _, id := range m.Topics {
+			ids[id] = true
+		}
+	}
+	return ids
+}
+
+// Obey takes the purged topics out of a point that has just been read, and returns the purged tenants.
+func (b Bucket) Obey(ctx context.Context, p *Point) (tenants []tenant.Prefix, _ error) {
+	marks, err := b.marks(ctx)
+	for _, m := range marks {
+		if m.Tenant != "" {
+			tenants = append(tenants, m.Tenant)
+		}
+	}
+	ids := purgedIDs(marks)
+	purged := func(t Topic) bool { return ids[t.ID] }
+	p.Topics, p.Deleted = slices.DeleteFunc(p.Topics, purged), slices.DeleteFunc(p.Deleted, purged)
+	return tenants, err
+}
+
+// purge carries out the purges in the metadata. The passes over the topics' partitions delete their remote segments.
+func (w *Writer) purge(ctx context.Context) error {
+	image := w.Metadata.Image()
+	for name, askedMs := range image.Config(metadata.ResourceRecovery, recovery.PurgesResource) {
+		key, prefix := purgeKey(name, askedMs), tenant.PrefixOf(name)
+		covers := func(topic string, id uuid.UUID) bool {
+			return (topic == name || tenant.IsPrefix(name) && prefix.Owns(topic)) && metadata.IsPurged(image, topic, id)
+		}
+		if w.purged[key].Done || slices.ContainsFunc(w.last.Topics, func(t Topic) bool { return covers(t.Name, t.ID) }) {
+			continue // The next point has such a topic as deleted.
+		}
+		var m mark
+		for _, t := range w.last.Deleted {
+			if covers(t.Name, t.ID) {
+				m.Topics = append(m.Topics, t.ID)
+			}
+		}
+		if tenant.IsPrefix(name) {
+			m.Tenant = prefix
+		}
+		if err := w.owner.MayDelete(ctx); err != nil {
+			return err
+		}
+		if err := w.Bucket.put(ctx, key, backup.Compress(m)); err != nil {
+			return err
+		}
+		w.Logger.Warn("purging deleted topics from all recovery points, as a request asks", "name", name, "topics", len(m.Topics))
+		if err := w.scrub(ctx, name, covers); err != nil {
+			return err
+		}
+		m.Done = true
+		if err := w.Bucket.put(ctx, key, backup.Compress(m)); err != nil {
+			return err
+		}
+		w.mu.Lock()
+		w.purged[key] = m
+		w.mu.Unlock()
+	}
+	return nil
+}
+
+// scrub deletes the topics' own objects, and overwrites their runs in shared packs. The other runs keep their positions.
+func (w *Writer) scrub(ctx context.Context, name string, covers func(string, uuid.UUID) bool) error {
+	own, err := w.Bucket.list(ctx, topicsFolder+name)
+	if err != nil {
+		return err
+	}
+	var keys []string
+	for _, o := range own {
+		_, text := parseName(o.Key)
+		if id, err := uuid.Parse(text); err == nil && covers(path.Base(path.Dir(o.Key)), id) {
+			keys = append(keys, o.Key)
+		}
+	}
+	shared, err := w.Bucket.list(ctx, sharedFolderOf(tenant.PrefixOf(name)))
+	if err != nil {
+		return err
+	}
+	packs, packsCtx := errgroup.WithContext(ctx)
+	packs.SetLimit(logsAtOnce)
+	for _, o := range shared {
+		packs.Go(func() error {
+			data, err := w.Bucket.get(packsCtx, o.Key, 0, max(1, o.Bytes))
+			if isDamage(err) || err == nil && !erase(data, covers) {
+				return nil
+			} else if err != nil {
+				return err
+			}
+			return w.Bucket.put(packsCtx, o.Key, data)
+		})
+	}
+	return errors.Join(packs.Wait(), w.delete(ctx, keys))
+}
+
+// A run in a shared pack follows a header: its length, its topic's id, and the length and the bytes of that topic's name. A purge
+// needs it, because a pack also has runs that no point names any more.
+const headerBytes = 4 + 16 + 2
+
+func appendHeader(pack []byte, of partition, runBytes int) []byte {
+	pack = append(binary.BigEndian.AppendUint32(pack, uint32(runBytes)), of.ID[:]...)
+	return append(binary.BigEndian.AppendUint16(pack, uint16(len(of.Topic))), of.Topic...)
+}
+
+// erase zeroes the names and runs of some topics in a shared pack, and reports whether there were any. Behind a damaged header
+// nobody can tell whose the bytes are, so those go too.
+func erase(pack []byte, covers func(string, uuid.UUID) bool) (changed bool) {
+	for len(pack) >= headerBytes {
+		nameEnd := headerBytes + int64(binary.BigEndian.Uint16(pack[20:]))
+		end := nameEnd + int64(binary.BigEndian.Uint32(pack))
+		if end > int64(len(pack)) {
+			clear(pack[headerBytes:])
+			return true
+		}
+		if covers(string(pack[headerBytes:nameEnd]), uuid.UUID(pack[4:20])) {
+			clear(pack[headerBytes:end])
+			changed = true
+		}
+		pack = pack[end:]
+	}
+	return changed
+}

@@ -1,0 +1,238 @@
+package points
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// reader reads the logs of one point. It is safe for concurrent use.
+type reader struct {
+	bucket Bucket
+	// segments may be nil if no remote segment is read.
+	segments objectstore.Manager
+	point    *Point
+	codecs   *recordbatch.Codecs
+
+	mu sync.Mutex
+	// shards are the partitions of the point's __remote_log_metadata that have been replayed.
+	shards map[int32]*remotestate.Machine
+}
+
+func newReader(b Bucket, segments objectstore.Manager, p *Point) *reader {
+	return &reader{bucket: b, segments: segments, point: p, codecs: recordbatch.NewCodecs(), shards: map[int32]*remotestate.Machine{}}
+}
+
+// damage is a part of a point that the store lacks, or has with other bytes.
+type damage struct {
+	what string
+	// key is empty if no object ever had that part. Otherwise no point before since needs it.
+	key   string
+	since ID
+	cause error
+}
+
+func (d *damage) Error() string { return fmt.Sprintf("%s: %v", d.what, d.cause) }
+
+// damageOf passes on an error that says nothing about the object.
+func damageOf(err error, of partition, from, next int64, key string, since ID) error {
+	if !isDamage(err) {
+		return err
+	}
+	return &damage{fmt.Sprintf("offsets %d to %d of %s", from, next-1, of), key, since, err}
+}
+
+func (r *reader) spanDamage(err error, of partition, s remotestate.Span) error {
+	key, _ := r.segments.ObjectKey(keeper.SegmentMetadata(&s.Entry)) // Without a key, the read has failed for that.
+	return damageOf(err, of, s.First, s.Last+1, key, ID(s.Segment.EventTimestampMs))
+}
+
+// spans returns the remote segments that have a log's offsets below its base, and the offsets that none has.
+func (r *reader) spans(ctx context.Context, of partition, l *Log) (_ []remotestate.Span, gaps []error, _ error) {
+	if l.Start >= l.Base {
+		return nil, nil, nil
+	}
+	var segments remotestate.Segments
+	if t := r.point.topic(internaltopic.RemoteLogMetadata); t != nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		number := hash.RemoteLogMetadataPartition(of.ID, of.Number, len(t.Logs))
+		if r.shards[number] == nil {
+			machine := remotestate.New()
+			err := r.records(ctx, t, number, func(h recordbatch.Header, record *recordbatch.Record) error {
+				decoded, ok, err := remotestate.Codec{}.Decode(h, record)
+				if ok {
+					machine.Apply(decoded)
+					machine.Commit(time.Time{}, record.Offset, decoded, nil)
+				}
+				return err
+			})
+			if err != nil {
+				return nil, nil, err
+			}
+			r.shards[number] = machine
+		}
+		segments = r.shards[number].Segments(kafka.TopicIDPartition{TopicID: of.ID, Partition: of.Number})
+	}
+	log := &remotestate.Log{Epochs: l.Epochs, Start: l.Start, LocalStart: l.Base, End: l.Base}
+	line := remotestate.LineageOf(segments, log)
+	for _, g := range line.Lacks(log) {
+		gaps = append(gaps, damageOf(fmt.Errorf("their remote segment is %w", objectstore.ErrNotFound), of, g.Start, g.End, "", r.point.ID))
+	}
+	return slices.Collect(line.Spans(0)), gaps, nil
+}
+
+// batches calls visit with runs of whole batches, from an offset to the log's end. It goes on behind damage if skip returns nil for it.
+func (r *reader) batches(ctx context.Context, of partition, l *Log, from int64, visit func([]byte) error, skip func(error) error) error {
+	var spans []remotestate.Span
+	if from < l.Base {
+		var gaps []error
+		var err error
+		if spans, gaps, err = r.spans(ctx, of, l); err != nil {
+			return err
+		}
+		for _, gap := range gaps {
+			if err := skip(gap); err != nil {
+				return err
+			}
+		}
+	}
+	take := func(data []byte, end int64) error {
+		run, err := wholeBatches(data, from, end, &from)
+		if err != nil || len(run) == 0 {
+			return err
+		}
+		return visit(run)
+	}
+	for _, s := range spans {
+		if s.Last >= from {
+			err := r.readSegment(ctx, s, func(data []byte) error { return take(data, s.Last+1) })
+			if err := skip(r.spanDamage(err, of, s)); err != nil {
+				return err
+			}
+		}
+	}
+	for _, p := range l.Pieces {
+		if p.Next <= from {
+			continue
+		}
+		data, err := r.bucket.Read(ctx, p)
+		if err == nil {
+			err = take(data, l.End)
+		}
+		if err := skip(damageOf(err, of, from, p.Next, p.Key, writtenBy(p))); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// readSegment passes a segment's log on in chunks that begin with a batch.
+func (r *reader) readSegment(ctx context.Context, s remotestate.Span, visit func([]byte) error) error {
+	segment := keeper.SegmentMetadata(&s.Entry)
+	body, err := r.segments.FetchLogSegment(ctx, segment, 0, segment.SizeBytes)
+	if err != nil {
+		return err
+	}
+	defer body.Close()
+	var rest []byte
+	for {
+		chunk := bytes.NewBuffer(slices.Clone(rest))
+		n, err := chunk.ReadFrom(io.LimitReader(body, fetchBytes))
+		if err == nil && n == 0 && len(rest) > 0 {
+			err = fmt.Errorf("the segment ends with %d bytes that are no batch: %w", len(rest), objectstore.ErrCorrupt)
+		}
+		if err != nil || n == 0 {
+			return err
+		}
+		rest = chunk.Bytes()
+		for it := recordbatch.Iterate(chunk.Bytes()); it.Next(); {
+			rest = rest[len(it.Bytes()):]
+		}
+		if err := visit(chunk.Bytes()); err != nil {
+			return err
+		}
+	}
+}
+
+// records replays a partition of an internal topic.
+func (r *reader) records(ctx context.Context, t *Topic, number int32, visit func(recordbatch.Header, *recordbatch.Record) error) error {
+	l := &t.Logs[number]
+	return r.batches(ctx, partition{t.Name, t.ID, number}, l, l.Start, func(run []byte) error {
+		for it := recordbatch.Iterate(run); it.Next(); {
+			records := r.codecs.Records(it.Bytes(), math.MaxInt32)
+			for records.Next() {
+				if err := visit(it.Header(), records.Record()); err != nil {
+					return err
+				}
+			}
+			if err := records.Err(); err != nil {
+				return err
+			}
+		}
+		return nil
+	}, func(err error) error { return err })
+}
+
+// position is where a group is in one partition of a topic.
+type position struct {
+	group     string
+	partition int32
+}
+
+// positions returns the committed offsets in a topic of its tenant's groups.
+func (r *reader) positions(ctx context.Context, of *Topic) (map[position]*grouprecord.Offset, error) {
+	type commit struct {
+		position
+		offset *grouprecord.Offset
+		at     int64
+	}
+	newest, t := map[position]commit{}, cmp.Or(r.point.topic(internaltopic.ConsumerOffsets), new(Topic))
+	for number := range int32(len(t.Logs)) {
+		open := map[int64][]commit{}
+		err := r.records(ctx, t, number, func(h recordbatch.Header, record *recordbatch.Record) error {
+			var commits []commit
+			if h.IsControl() {
+				if marker, err := recordbatch.ParseEndTxnMarker(record); err == nil && marker.Type == recordbatch.Commit {
+					commits = open[h.ProducerID()]
+				}
+				delete(open, h.ProducerID())
+			} else if g, err := grouprecord.Decode(record.Key, record.Value); err == nil && g.Topic == of.Name {
+				if commits = []commit{{position{g.Group, g.Partition}, g.Offset, record.Offset}}; h.IsTransactional() {
+					open[h.ProducerID()], commits = append(open[h.ProducerID()], commits...), nil
+				}
+			}
+			for _, c := range commits {
+				if c.at >= newest[c.position].at {
+					newest[c.position] = c
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	offsets := map[position]*grouprecord.Offset{}
+	for p, c := range newest {
+		if c.offset != nil && (c.offset.TopicID.IsZero() || c.offset.TopicID == of.ID) && int(p.partition) < len(of.Logs) {
+			offsets[p] = c.offset
+		}
+	}
+	return offsets, nil
+}

@@ -1,0 +1,220 @@
+package points
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"time"
+
+	"golang.org/x/sync/semaphore"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+const (
+	// lookInterval is how often restores are looked for, and the pause after a failure. After damage the pause is damagePause.
+	lookInterval, damagePause = 200 * time.Millisecond, 30 * time.Second
+	// topicsAtOnce is how many topics an instance restores at a time, and topicsPerRequest how many it creates at once.
+	topicsAtOnce, topicsPerRequest = 8, 10
+	// patience is how long a restore may fail before it shows that: leaders of new partitions take a moment.
+	patience = 5 * time.Second
+)
+
+// Restorer fills the topics that are being restored and hash to this instance. Every append names the end that it expects, so two
+// instances at once do no harm, and the next one goes on where a log ends.
+type Restorer struct {
+	*Env
+	slots *semaphore.Weighted
+
+	mu       sync.Mutex
+	readers  map[ID]*reader
+	restores map[uuid.UUID]*restore
+}
+
+// restore is one topic's. The restorer's mutex guards it.
+type restore struct {
+	topic string
+	// cancel is nil once it has stopped.
+	cancel context.CancelFunc
+	// done has the share of each partition that is filled.
+	done    []float64
+	failure string
+	notes   []string
+}
+
+// NewRestorer creates a restorer; Run makes it work.
+func NewRestorer(e *Env) *Restorer {
+	return &Restorer{Env: e, slots: semaphore.NewWeighted(logsAtOnce), readers: map[ID]*reader{}, restores: map[uuid.UUID]*restore{}}
+}
+
+// Run works until the context ends. It rests until the metadata changes.
+func (r *Restorer) Run(ctx context.Context) {
+	var running sync.WaitGroup
+	defer running.Wait()
+	if metadata.RestoreStage(r.Metadata.Image()) == recovery.Filling {
+		running.Go(func() { r.restoreCluster(ctx) })
+	}
+	for {
+		image := r.Metadata.Image()
+		if !r.assign(ctx, image, &running) && r.Metadata.Await(ctx, image.Offset()+1) != nil || lifecycle.Sleep(ctx, lookInterval) != nil {
+			return
+		}
+	}
+}
+
+// assign starts and stops restores, and reports whether any runs.
+func (r *Restorer) assign(ctx context.Context, image *metadata.Image, running *sync.WaitGroup) bool {
+	mine := func(id uuid.UUID) bool {
+		return image.Topic(id) != nil && image.Mirrors().Topic(id).Restoring() != nil && r.pick(image, "", tieringclient.PartitionKey(id, 0)) == r.ID
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	busy := 0
+	for id, x := range r.restores {
+		switch {
+		case x.cancel == nil && (image.Topic(id) == nil || len(x.notes) == 0):
+			delete(r.restores, id)
+		case x.cancel == nil:
+		case !mine(id):
+			x.cancel()
+		case x.failure == "": // One that is stuck must not keep the others waiting.
+			busy++
+		}
+	}
+	for id, state := range image.Mirrors().Topics() {
+		if x := r.restores[id]; busy < topicsAtOnce && (x == nil || x.cancel == nil) && mine(id) {
+			ctx, cancel := context.WithCancel(ctx)
+			x = &restore{topic: image.Topic(id).Name, cancel: cancel, done: make([]float64, len(image.Topic(id).Partitions))}
+			r.restores[id], busy = x, busy+1
+			running.Go(func() {
+				defer r.update(func() { x.cancel = nil })
+				defer cancel()
+				r.persist(ctx, id, *state.Restore, x)
+			})
+		}
+	}
+	if busy == 0 && metadata.RestoreStage(image) != recovery.Filling {
+		clear(r.readers)
+	}
+	return busy > 0
+}
+
+func (r *Restorer) update(change func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change()
+}
+
+// persist tries a restore until it succeeds.
+func (r *Restorer) persist(ctx context.Context, id uuid.UUID, from mirror.Restore, x *restore) {
+	for began := time.Now(); ; {
+		err, pause := r.restoreTopic(ctx, id, from, x), lookInterval
+		if err == nil || ctx.Err() != nil {
+			r.update(func() { x.failure = "" })
+			return
+		}
+		if errors.Is(err, ErrDamaged) || time.Since(began) > patience {
+			r.Logger.Error("a restore cannot go on; it keeps trying", "topic", x.topic, "error", err)
+			r.update(func() { x.failure = err.Error() })
+			if pause = patience; errors.Is(err, ErrDamaged) {
+				pause = damagePause
+			}
+		}
+		if lifecycle.Sleep(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+// Topics returns this instance's rows of report.Restorable.
+func (r *Restorer) Topics() (rows []report.RestorableTopic) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for id, x := range r.restores {
+		done := 0.0
+		for _, share := range x.done {
+			done += share
+		}
+		rows = append(rows, report.RestorableTopic{
+			Topic: x.topic, TopicID: id.String(), Percent: int(100 * done / float64(len(x.done))), Failure: x.failure, Notes: slices.Clone(x.notes),
+		})
+	}
+	return rows
+}
+
+// open returns the reader of a point, which has no purged topics.
+func (r *Restorer) open(ctx context.Context, id ID) (*reader, error) {
+	r.mu.Lock()
+	known := r.readers[id]
+	r.mu.Unlock()
+	if known != nil {
+		return known, nil
+	}
+	p, err := r.Bucket.point(ctx, id)
+	if err == nil {
+		_, err = r.Bucket.Obey(ctx, p)
+	}
+	if err != nil {
+		return nil, err
+	}
+	known = newReader(r.Bucket, r.Segments, p)
+	r.update(func() { r.readers[id] = known })
+	return known, nil
+}
+
+// restoreCluster creates the point's topics once the nodes are up, and admits clients when all are filled. One instance does so.
+func (r *Restorer) restoreCluster(ctx context.Context) {
+	var said time.Time
+	for metadata.RestoreStage(r.Metadata.Image()) == recovery.Filling && lifecycle.Sleep(ctx, lookInterval) == nil {
+		if image := r.Metadata.Image(); r.pick(image, "", 0) == r.ID {
+			if err := r.advanceCluster(ctx, image); err != nil && time.Since(said) > patience {
+				r.Logger.Warn("restoring the cluster from the bucket", "state", err)
+				said = time.Now()
+			}
+		}
+	}
+}
+
+func (r *Restorer) advanceCluster(ctx context.Context, image *metadata.Image) error {
+	from := metadata.ClusterRestore(image)
+	source, err := r.open(ctx, ID(from.Point))
+	if err != nil {
+		return err
+	}
+	var changes []mirror.Change
+	filling := 0
+	for _, t := range source.point.Topics {
+		if image.Topic(t.ID) == nil {
+			changes = append(changes, mirror.Change{
+				Action: mirror.Recover, Topic: t.Name, TopicID: t.ID.String(), PartitionCount: int32(len(t.Logs)), SourceReplicas: t.Replicas,
+				Configs: r.configsOf(source.point, &t), Partitions: []mirror.PartitionChange{{SourceEpoch: t.leaderEpoch()}},
+				Restore: &mirror.Restore{Point: from.Point, Topic: t.Name, Partial: from.Partial},
+			})
+		} else if state := image.Mirrors().Topic(t.ID).Restoring(); state != nil && state.Cluster {
+			filling++
+		}
+	}
+	up := len(slices.DeleteFunc(slices.Clone(image.Brokers()), func(b *metadata.Broker) bool { return b.Fenced }))
+	if len(changes) > 0 && up < from.Nodes {
+		return fmt.Errorf("%d storage nodes are up, and recovery.restore.nodes is %d", up, from.Nodes)
+	}
+	for chunk := range slices.Chunk(changes, topicsPerRequest) {
+		if err := r.change(ctx, mirror.Request(false, chunk...)); err != nil {
+			return err
+		}
+	}
+	if left := filling + len(changes); left > 0 {
+		return fmt.Errorf("%d of %d topics are still being filled", left, len(source.point.Topics))
+	}
+	r.Logger.Warn("the cluster is restored, and admits clients; unless this is a drill, run 'chancery recovery confirm'",
+		"point", stamp(source.point.Time))
+	return r.change(ctx, recovery.Request(recovery.Admit, recovery.ClusterResource))
+}
