@@ -31,7 +31,7 @@ func (e Env) Commands() []*cobra.Command {
 	policies.Aliases = []string{"policy"}
 	return []*cobra.Command{
 		e.noun("topics", "List, describe, create, copy and delete topics", topicsList, topicsDescribe, topicsCreate, topicsDelete,
-			topicsAddPartitions, topicsSetReplicas, topicsTrim, topicsCopy, topicsVerify, topicsRecopy, topicsHot, topicsCrossZone),
+			topicsAddPartitions, topicsSetReplicas, topicsTrim, topicsRestore, topicsCopy, topicsVerify, topicsRecopy, topicsHot, topicsCrossZone),
 		e.build(produceCommand), e.build(consumeCommand),
 		e.noun("groups", "Show the lag and members of groups, and reset their offsets",
 			groupsList, groupsDescribe, groupsReset, groupsCopy, groupsRestore, groupsDelete, groupsDeleteOffsets, groupsRemoveMembers),
@@ -54,6 +54,8 @@ func (e Env) Commands() []*cobra.Command {
 			linksList, linksDescribe, linksCreate, linksAlter, linksDelete),
 		e.noun("mirrors", "Watch, repair and promote the topics that follow another cluster",
 			mirrorsList, mirrorsVerify, mirrorsPause, mirrorsResume, mirrorsResync, mirrorsPromote, mirrorsFailover, mirrorsReverse),
+		e.noun("recovery", "Show the recovery points, purge deleted topics from them, and confirm a restore",
+			recoveryStatus, recoveryList, recoveryPurge, recoveryConfirm),
 		e.build(applyCommand), e.build(exportCommand),
 		e.noun("perf", "Measure the throughput and latency of a cluster", perfProduce, perfConsume, perfLatency),
 		e.build(diagnoseCommand), e.build(runbookCommand), e.build(bundleCommand),

@@ -1,9 +1,13 @@
 package cli
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"io"
 	"time"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 const (
@@ -57,5 +61,27 @@ func (p *progress) clear() {
 	if p.visible {
 		fmt.Fprint(p.out, "\r\x1b[K")
 		p.visible = false
+	}
+}
+
+// poll asks until something that the cluster does by itself is over. It outlasts other errors for --timeout, such as a controller's
+// failover, or metadata that lags behind the controller. The texts are for when it gives up, and for when it is interrupted.
+func (s *session) poll(ctx context.Context, advice, goesOn string, poll func(context.Context, *progress) (over bool, _ error)) error {
+	bar, began, lastGood := s.progress(), time.Now(), time.Now()
+	defer bar.clear()
+	for {
+		step, cancel := s.step(ctx)
+		over, err := poll(step, bar)
+		switch cancel(); {
+		case over:
+			return err
+		case err == nil:
+			lastGood = time.Now()
+		case time.Since(lastGood) > s.timeout:
+			return explained{err, advice}
+		}
+		if kafkaadmin.Pause(ctx, min(time.Second, 20*time.Millisecond+time.Since(began)/2)) != nil {
+			return errors.New("interrupted, but " + goesOn)
+		}
 	}
 }

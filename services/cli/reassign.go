@@ -3,7 +3,6 @@ package cli
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -220,29 +219,14 @@ func summarize(moves []kafkaadmin.Move) string {
 	return fmt.Sprintf("%s to move, %s to copy", count(len(moves), "partition"), amount)
 }
 
-// follow polls until moves are over, and reports them if that comes with no error. It outlasts other errors for --timeout, such as a
-// controller's failover, or metadata that lags behind the controller.
+// follow polls until moves are over, and reports them if that comes with no error.
 func (s *session) follow(ctx context.Context, moves int, advice string, poll func(context.Context, *progress) (over bool, _ error)) error {
-	bar, began, lastGood := s.progress(), time.Now(), time.Now()
-	defer bar.clear()
-	for {
-		step, cancel := s.step(ctx)
-		over, err := poll(step, bar)
-		switch cancel(); {
-		case over:
-			if bar.clear(); err == nil && moves > 0 {
-				s.note("Moved %s in %s.", count(moves, "partition"), age(time.Since(began).Seconds()))
-			}
-			return err
-		case err == nil:
-			lastGood = time.Now()
-		case time.Since(lastGood) > s.timeout:
-			return explained{err, "Other moves go on. " + advice}
-		}
-		if kafkaadmin.Pause(ctx, min(time.Second, 20*time.Millisecond+time.Since(began)/2)) != nil {
-			return errors.New("interrupted, but the moves go on. " + advice)
-		}
+	began := time.Now()
+	err := s.poll(ctx, "Other moves go on. "+advice, "the moves go on. "+advice, poll)
+	if err == nil && moves > 0 {
+		s.note("Moved %s in %s.", count(moves, "partition"), age(time.Since(began).Seconds()))
 	}
+	return err
 }
 
 // awaitMoves waits until the partitions are on their new nodes.

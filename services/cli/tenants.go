@@ -145,10 +145,11 @@ func (s *session) showTenantCost(ctx context.Context, t report.Tenant) {
 
 func tenantsDelete(f *pflag.FlagSet) command {
 	withTopics := f.Bool("delete-topics", false, "also delete its topics and all their records")
+	purge := purgeFlag(f)
 	return command{
 		use: "delete NAME", short: "Delete a tenant with its users, tokens, ACLs and quotas", asksItself: true, complete: tenantNames,
 		examples:  []string{"tenants delete acme --delete-topics"},
-		adminPort: true,
+		adminPort: true, exclusive: []string{"purge", "admin", "json"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			action := tenant.Delete
 			if *withTopics {
@@ -174,7 +175,10 @@ func tenantsDelete(f *pflag.FlagSet) command {
 			if principals := doomed.Configs["principals"]; principals != "" {
 				s.warn(fmt.Errorf(freedPrincipals, doomed.Name, principals))
 			}
-			return s.doneUnless(nil, "TENANT", "deleted", args[0])
+			if *purge {
+				err = s.purge(s.cmd.Context(), doomed.Configs[tenant.PrefixKey])
+			}
+			return s.doneUnless(err, "TENANT", "deleted", args[0])
 		},
 	}
 }

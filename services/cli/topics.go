@@ -157,6 +157,7 @@ func unlessDryRun(dryRun bool, status string) string {
 
 func topicsDelete(f *pflag.FlagSet) command {
 	ifExists := f.Bool("if-exists", false, "skip topics that do not exist")
+	purge := purgeFlag(f)
 	internal := internalFlag(f)
 	return command{
 		use: "delete TOPIC...", short: "Delete topics with all their records", destructive: true, patterns: true, complete: topicNames,
@@ -181,6 +182,9 @@ func topicsDelete(f *pflag.FlagSet) command {
 			deleted, err := s.admin.DeleteTopics(ctx, f.names...)
 			if joined, ok := err.(interface{ Unwrap() []error }); ok && *ifExists {
 				err = errors.Join(slices.DeleteFunc(joined.Unwrap(), func(err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })...)
+			}
+			if *purge && len(deleted) > 0 {
+				err = errors.Join(err, s.purge(s.cmd.Context(), deleted...))
 			}
 			return s.done("TOPIC", "deleted", err, deleted...)
 		},

@@ -24,6 +24,7 @@ func (r *request) sections() []section {
 		{"", "groups", "Groups", "/groups", "g"},
 		{"", "transactions", "Transactions", "/transactions", "x"},
 		{"", "tiering", "Tiering", "/tiering", "i"},
+		{"", "recovery", "Recovery", "/recovery", "v"},
 		{"", "mirrors", "Mirrors", "/mirrors", "m"},
 		{"", "zones", "Zones", "/zones", "z"},
 		{"Clients", "connections", "Connections", "/connections", "c"},

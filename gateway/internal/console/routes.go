@@ -66,6 +66,7 @@ func routes() []route {
 		{post, "/balance/pause", "balance", changes, pauseBalancer},
 		{post, "/balance/resume", "balance", changes, resumeBalancer},
 		{get, "/tiering", "tiering", reads, tiering},
+		{get, "/recovery", "recovery", reads, recoveryPoints},
 		{get, "/mirrors", "mirrors", reads, mirrors},
 		{get, "/mirrors/{topic}", "mirrors", reads, mirrorPartitions},
 		{post, "/mirrors/{topic}/pause", "mirrors", changes, changeMirror(mirror.Pause, "The mirror is paused.")},

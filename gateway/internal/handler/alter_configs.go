@@ -152,6 +152,7 @@ var ownChanges = map[metadata.ResourceType]func(*Handlers, context.Context, *Req
 	metadata.ResourcePolicy:   (*Handlers).changeTenant,
 	metadata.ResourceMirror:   (*Handlers).changeMirrors,
 	metadata.ResourceBalancer: (*Handlers).changeBalancer,
+	metadata.ResourceRecovery: (*Handlers).changeRecovery,
 }
 
 func (h *Handlers) incrementalAlterConfigs(ctx context.Context, r *Request, q *kmsg.IncrementalAlterConfigsRequest) (kmsg.Response, error) {

@@ -32,7 +32,11 @@ func (h *Handlers) changeMirrors(ctx context.Context, r *Request, q *kmsg.Increm
 		if errs[i] = err; err != nil {
 			continue
 		}
-		allowed.Resources, places = append(allowed.Resources, q.Resources[i]), append(places, i)
+		resource := q.Resources[i]
+		if c.Action == mirror.RestoreTopic {
+			resource = mirror.Request(false, c).Resources[0]
+		}
+		allowed.Resources, places = append(allowed.Resources, resource), append(places, i)
 	}
 	for i, err := range h.forwardMirrorChanges(ctx, allowed) {
 		errs[places[i]] = err
@@ -64,6 +68,13 @@ func (h *Handlers) forwardMirrorChanges(ctx context.Context, q *kmsg.Incremental
 }
 
 func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
+	if c.Action == mirror.RestoreTopic {
+		c.Restore.Topic = r.Conn.Tenant.Add(c.Restore.Topic)
+		return authorizeRestore(r, c)
+	}
+	if c.Restore != nil {
+		return errcode.ClusterAuthorizationFailed.Errorf("Only tiering instances may end a restore.")
+	}
 	switch c.Action.Scope() {
 	case mirror.OfLink:
 		return h.viewer(r).MayChangeLink(c.Link)

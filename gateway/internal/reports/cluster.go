@@ -62,7 +62,7 @@ func balancer(ctx context.Context, r request) (out report.Result[balance.Status]
 func services(_ context.Context, r request) (out report.Result[report.Service], _ error) {
 	for _, kind := range metadata.ServiceKinds() {
 		for _, s := range r.from.Image().Services(kind) {
-			row := report.Service{Kind: kind.String(), ID: s.ID, Version: s.Version, Fenced: s.Fenced}
+			row := report.Service{Kind: kind.String(), ID: s.ID, Version: s.Version, Fenced: s.Fenced, KeepsPoints: s.Supports(metadata.KeepsPoints)}
 			row.Avoided = r.from.Image().Reachability().Avoided[metadata.Member{Kind: kind, ID: s.ID}]
 			if s.Rack != nil {
 				row.Rack = *s.Rack

@@ -88,7 +88,10 @@ func mirrorsInImage(r request) []report.Mirror {
 	image, selects, rows := r.from.Image(), r.query.Selects(r.query.Topics), []report.Mirror{}
 	for id, state := range image.Mirrors().Topics() {
 		t := image.Topic(id)
-		if t == nil || !selects(t.Name) || cmp.Or(r.query.Link, state.Link) != state.Link || !r.Access.Allows(acl.Describe, acl.Topic, t.Name) {
+		if t == nil || state.Restore != nil && state.State != mirror.Fenced {
+			continue
+		}
+		if !selects(t.Name) || cmp.Or(r.query.Link, state.Link) != state.Link || !r.Access.Allows(acl.Describe, acl.Topic, t.Name) {
 			continue
 		}
 		row := report.Mirror{Name: t.Name, TopicID: id.String(), Topic: *state}

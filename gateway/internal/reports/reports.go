@@ -58,6 +58,9 @@ func table() []row {
 		serve(report.Mirrors, mirrors),
 		serve(report.MirrorComparisons, mirrorComparisons),
 		serve(report.MirrorChecks, mirrorChecks),
+		forOperator(report.Recovery, mtls.Tiering),
+		serve(report.Restorable, restorable),
+		serve(report.RestorePreview, restorePreview),
 		serve(report.SchemaRegistry, schemaRegistry),
 	}
 }

@@ -46,6 +46,7 @@ type facts struct {
 	loads        []report.PartitionLoad
 	tiers        []report.TierState
 	relays       []report.Relay
+	recovery     []report.RecoveryState
 	zoneFlows    []report.ZoneFlow
 	throttles    []report.Throttle
 	tenantUsage  []report.Usage

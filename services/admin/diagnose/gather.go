@@ -190,6 +190,9 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	if slices.ContainsFunc(g.services, func(s report.Service) bool { return s.Kind == tieringKind && s.Rack != "" && !s.Fenced }) {
 		g.relays = rows(ctx, g, report.Relays, q)
 	}
+	if slices.ContainsFunc(g.services, func(s report.Service) bool { return s.Kind == tieringKind && s.KeepsPoints }) {
+		g.recovery = rows(ctx, g, report.Recovery, q)
+	}
 }
 
 func (g *gatherer) gatherFromController(ctx context.Context) {

@@ -1,9 +1,11 @@
 package diagnose
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"slices"
+	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
@@ -34,8 +36,34 @@ func checkTiering(f *facts, c *findings) {
 	held := lists.Index(f.transactions, func(t transaction) (topicPartition, *transaction) { return t.TopicPartition, &t })
 	outlook := diskOutlook(f)
 	for _, t := range f.tiers {
+		if slices.ContainsFunc(f.recovery, func(s report.RecoveryState) bool { return s.Stage.IsPending() }) {
+			t.NotOwner = "" // checkRecovery says so, and what to do.
+		}
 		if finding, proof := whyNotTiered(f, t, held[t.TopicPartition], outlook); finding.Cause != "" {
 			c.partition(finding, t.TopicPartition, "%s", proof)
+		}
+	}
+}
+
+// checkRecovery finds recovery points that are overdue.
+func checkRecovery(f *facts, c *findings) {
+	finding := Finding{Severity: Warning, Check: "recovery-point-old", Runbook: "recovery-point-old"}
+	if len(f.recovery) == 0 && slices.ContainsFunc(f.services, func(s report.Service) bool { return s.KeepsPoints }) {
+		finding.Summary, finding.Cause = "No recovery points are written", "No tiering instance has loaded the first shard of __remote_log_metadata."
+		finding.Next = "Start a tiering instance, and see that the topic has its leaders."
+		c.add(finding, "", "no instance reports on the points")
+	}
+	for _, s := range f.recovery {
+		switch {
+		case s.Stage.IsPending():
+			finding.Summary, finding.Cause = "The restore of this cluster is not confirmed", "It writes no recovery points, and tiers and expires nothing."
+			finding.Next, finding.Commands = "Confirm it, unless it is a drill.", []string{"chancery recovery confirm"}
+			c.add(finding, "", "it was restored from the point of %s", s.RestoredPoint.Format(time.RFC3339))
+		case s.IsOld(s.AtomicAgeSeconds):
+			finding.Summary, finding.Cause = "The newest atomic recovery point is old", "A restore would lose everything since then, or tear transactions."
+			finding.Next, finding.Commands = "Remove the failure that the proof names; the next point follows by itself.", []string{"chancery recovery status"}
+			c.add(finding, "", "it is %.0f s old, and the newest of all %.0f s: %s", s.AtomicAgeSeconds, s.AgeSeconds,
+				plain(cmp.Or(s.Failure, s.Doubt, "a point takes longer than its interval")))
 		}
 	}
 }
@@ -45,7 +73,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	proof = fmt.Sprintf("%s (%s) waiting", counted(t.CopyLagSegments, "segment"), bytesText(t.CopyLagBytes))
 	switch {
 	case t.NotOwner != "":
-		out.Check, out.Summary, out.Runbook = "store-not-owned", "in an object store that this cluster does not own", "restore-cluster"
+		out.Check, out.Summary, out.Runbook = "store-not-owned", "in an object store that this cluster does not own", "restore-from-backup"
 		out.Cause = "This cluster is a copy, was restored, or was replaced: " + plain(t.NotOwner) + "."
 		out.Next = "In a drill, do nothing. If this cluster is to own the store, see in `chancery tiering status` what its retention " +
 			"would delete, and run `chancery tiering take-over`." + outlook

@@ -69,6 +69,28 @@ func (s Stopped) RestoreController(path string) error {
 	return nil
 }
 
+// PreviewRestore prints what a restore from the bucket would bring back.
+func (s Stopped) PreviewRestore(ctx context.Context) error {
+	p, err := tiering.Bucket{Properties: s.Settings.Map(), Logger: s.Logger}.Preview(ctx)
+	if err != nil {
+		return err
+	}
+	rows := [][]any{{"TOPIC", "PARTITIONS", "OFFSETS"}}
+	for _, name := range slices.Sorted(maps.Keys(p.Topics)) {
+		offsets := int64(0)
+		for _, r := range p.Topics[name] {
+			offsets += r.End - r.Start
+		}
+		rows = append(rows, []any{name, len(p.Topics[name]), offsets})
+	}
+	_ = cli.WriteColumns(s.Out, rows)
+	for _, warning := range p.Warnings {
+		fmt.Fprintf(s.Out, "Warning: %s\n", warning)
+	}
+	fmt.Fprintf(s.Out, "Cluster %s would come back as it was at %s.\n", p.ClusterID, p.Time.Format("2006-01-02T15:04:05.000Z"))
+	return nil
+}
+
 // InventoryOptions are the arguments of TakeInventory.
 type InventoryOptions struct {
 	// Backup is the file to read, and To the one to write.

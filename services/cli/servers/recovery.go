@@ -18,6 +18,8 @@ func recoveryCommands(target app.Target) []*cobra.Command {
 	switch target {
 	case app.Controllerd:
 		return []*cobra.Command{backupCommand(), joinCommand(), recoverCommand(),
+			offlineCommand("preview-restore --config FILE.properties", "Check the recovery point from which new controllers would restore the cluster",
+				func(ctx context.Context, s recovery.Stopped) error { return s.PreviewRestore(ctx) }),
 			restoreCommand("Prepare an empty controller to start from a backup", "chancery controllerd backup", recovery.Stopped.RestoreController)}
 	case app.Storaged:
 		return []*cobra.Command{

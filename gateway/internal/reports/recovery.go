@@ -1,0 +1,85 @@
+package reports
+
+import (
+	"cmp"
+	"context"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+)
+
+// restorable joins the points' topics with the restores and purges that tiering instances work on. The states are this gateway's,
+// which has seen what its client has asked for.
+func restorable(ctx context.Context, r request) (report.Result[report.RestorableTopic], error) {
+	out, image := reportrpc.Gather(ctx, r.from, mtls.Tiering, report.Restorable, r.query), r.from.Image()
+	// The instance that writes the points adds a row without a topic.
+	if !slices.ContainsFunc(out.Rows, func(t report.RestorableTopic) bool { return t.Topic == "" }) {
+		if !slices.ContainsFunc(image.Services(metadata.Tiering), func(s *metadata.Service) bool { return s.Supports(metadata.KeepsPoints) }) {
+			return out, errcode.PolicyViolation.Errorf("The cluster keeps no recovery points: no tiering instance has recovery.points.enable=true.")
+		}
+		out.Missing = append(out.Missing, "no tiering instance has read the recovery points yet")
+	}
+	for id, state := range image.Mirrors().Topics() {
+		if t := image.Topic(id); t != nil && state.Restore != nil && !state.Restore.Cluster {
+			out.Rows = append(out.Rows, report.RestorableTopic{Topic: t.Name, TopicID: id.String()})
+		}
+	}
+	out.Rows = merge(out.Rows, func(t *report.RestorableTopic) string { return t.TopicID + t.Topic }, func(into, from *report.RestorableTopic) {
+		into.From, into.To = cmp.Or(into.From, from.From), cmp.Or(into.To, from.To)
+		into.Percent, into.Failure, into.Notes = max(into.Percent, from.Percent), cmp.Or(into.Failure, from.Failure), append(into.Notes, from.Notes...)
+	})
+	selects := r.query.Selects(r.query.Topics)
+	out.Rows = keep(out.Rows, func(t *report.RestorableTopic) bool {
+		id, err := uuid.Parse(t.TopicID)
+		state := image.Mirrors().Topic(id)
+		switch {
+		case err != nil || !selects(t.Topic):
+			return false
+		case metadata.IsPurged(image, t.Topic, id):
+			t.State = report.TopicPurging
+		case image.Topic(id) == nil:
+			t.State = report.TopicDeleted
+		case state.Restoring() != nil:
+			t.State = report.TopicRestoring
+		default:
+			t.State = report.TopicExists
+		}
+		if state != nil && state.Restore != nil && !state.Restore.Cluster {
+			t.Restore = &mirror.Restore{Point: state.Restore.Point, Topic: r.Tenant.Cut(state.Restore.Topic)}
+		}
+		t.Failure = r.Tenant.CutFromText(t.Failure)
+		for i := range t.Notes {
+			t.Notes[i] = r.Tenant.CutFromText(t.Notes[i])
+		}
+		return r.reveal(acl.Describe, acl.Topic, &t.Topic)
+	})
+	slices.SortFunc(out.Rows, func(a, b report.RestorableTopic) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.To.Compare(b.To))
+	})
+	return out, nil
+}
+
+func restorePreview(ctx context.Context, r request) (out report.Result[report.TopicPreview], _ error) {
+	if len(r.query.Topics) != 1 {
+		return out, errcode.InvalidRequest.Errorf("This report needs one topic.")
+	}
+	if topic := r.query.Topics[0]; r.Access.Denies(acl.Read, acl.Topic, topic) {
+		return out, errcode.TopicAuthorizationFailed.Errorf("A restore needs Read permission on topic %.249q.", r.Tenant.Cut(topic))
+	}
+	out, _ = reportrpc.AskOne(ctx, r.from, mtls.Tiering, report.RestorePreview, r.query)
+	for i := range out.Rows {
+		p := &out.Rows[i]
+		p.Refusal, p.Damage = r.Tenant.CutFromText(p.Refusal), r.Tenant.CutFromText(p.Damage)
+		if p.Doubt != "" && !r.isOperator() {
+			p.Doubt = "a partition or a coordinator could not take part in its cut" // The reason may name another tenant's topic.
+		}
+	}
+	return out, nil
+}

@@ -1,0 +1,56 @@
+package kafkaadmin
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// Restorable returns the topics of the recovery points that have one of some names, or all. It fails if it may lack any.
+func (a *Admin) Restorable(ctx context.Context, names ...string) ([]report.RestorableTopic, error) {
+	result, err := report.Restorable.Get(ctx, a.client, report.Query{Topics: names})
+	if err == nil && len(result.Missing) > 0 {
+		err = errors.New(strings.Join(result.Missing, "; "))
+	}
+	return result.Rows, err
+}
+
+// PreviewRestore returns a topic as the newest recovery point of a time has it. The zero time means the last one with the topic.
+func (a *Admin) PreviewRestore(ctx context.Context, topic string, at time.Time) (report.TopicPreview, error) {
+	for {
+		result, err := report.RestorePreview.Get(ctx, a.client, report.Query{Topics: []string{topic}, At: at})
+		switch {
+		case err != nil:
+			return report.TopicPreview{}, err
+		case len(result.Rows) > 0 && result.Rows[0].Refusal != "":
+			return report.TopicPreview{}, errors.New(result.Rows[0].Refusal)
+		case len(result.Rows) > 0:
+			return result.Rows[0], nil
+		case len(result.Missing) > 0:
+			return report.TopicPreview{}, errors.New(strings.Join(result.Missing, "; "))
+		}
+		if err := Pause(ctx, 100*time.Millisecond); err != nil {
+			return report.TopicPreview{}, err
+		}
+	}
+}
+
+// RestoreTopic creates a topic, which the cluster then fills from a preview's point.
+func (a *Admin) RestoreTopic(ctx context.Context, name string, from mirror.Restore, p report.TopicPreview, validateOnly bool) error {
+	_, err := a.ChangeMirrors(ctx, validateOnly, mirror.Change{
+		Action: mirror.RestoreTopic, Topic: name, Restore: &from, PartitionCount: int32(len(p.Partitions)), SourceReplicas: p.Replicas,
+		Configs: p.Configs, Partitions: []mirror.PartitionChange{{SourceEpoch: p.LeaderEpoch}},
+	})
+	return err
+}
+
+// ChangeRecovery sends a recovery.Request.
+func (a *Admin) ChangeRecovery(ctx context.Context, action, name string) error {
+	_, err := changeAndReport(ctx, a, recovery.Request(action, name), report.Restorable, report.Query{Limit: 1})
+	return err
+}

@@ -1,0 +1,202 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// pointTime shows a point's time with its milliseconds, so that it selects that point when it is pasted.
+func pointTime(t time.Time) string {
+	if t.IsZero() {
+		return ""
+	}
+	return t.Local().Format("2006-01-02T15:04:05.000Z07:00")
+}
+
+// recoveryState waits for a tiering instance that is starting.
+func (s *session) recoveryState(ctx context.Context) (report.RecoveryState, error) {
+	for {
+		result, err := report.Recovery.Get(ctx, s.client, report.Query{})
+		if len(result.Rows) > 0 || err != nil {
+			return cmp.Or(result.Rows...), err
+		}
+		// That report says so if points are off.
+		if _, err = s.admin.Restorable(ctx); errcode.Of(err) == errcode.PolicyViolation || kafkaadmin.Pause(ctx, 200*time.Millisecond) != nil {
+			return report.RecoveryState{}, cmp.Or(err, ctx.Err())
+		}
+	}
+}
+
+func recoveryStatus(*pflag.FlagSet) command {
+	return command{
+		use: "status", short: "Show the age of the newest recovery point", examples: []string{"recovery status"},
+		run: func(ctx context.Context, s *session, _ []string) error {
+			state, err := s.recoveryState(ctx)
+			if err != nil {
+				return err
+			}
+			ageOf := func(cut time.Time, seconds float64) string {
+				if cut.IsZero() {
+					return "no point"
+				}
+				return age(seconds)
+			}
+			return s.print(state, fields("AGE ATOMIC-AGE OLDEST NOT-ATOMIC FAILURE RESTORE", row{
+				ageOf(state.Newest, state.AgeSeconds), ageOf(state.NewestAtomic, state.AtomicAgeSeconds), pointTime(state.Oldest),
+				state.Doubt, state.Failure, string(state.Stage),
+			}))
+		},
+	}
+}
+
+const restorableHeader = "TOPIC STATE FROM TO | ID"
+
+func restorableRow(t report.RestorableTopic) row {
+	state := t.State
+	if state == report.TopicRestoring {
+		state += fmt.Sprintf("(%d%%)", t.Percent)
+	}
+	return row{t.Topic, state, pointTime(t.From), pointTime(t.To), t.TopicID}
+}
+
+func recoveryList(*pflag.FlagSet) command {
+	return command{
+		use: "list [PATTERN...]", short: "List the topics that can be restored, and the times to choose from",
+		examples: []string{"recovery list", "recovery list 'orders*'"},
+		run: func(ctx context.Context, s *session, args []string) error {
+			topics, err := s.admin.Restorable(ctx)
+			topics = matching(topics, args, func(t report.RestorableTopic) string { return t.Topic })
+			return list(s, "topics in the recovery points", topics, err, restorableHeader, restorableRow)
+		},
+	}
+}
+
+func recoveryPurge(*pflag.FlagSet) command {
+	return command{
+		use: "purge NAME", short: "Remove a deleted topic or tenant from all recovery points, after a preview",
+		long:     "NAME is a topic's, or the prefix with which 'chancery recovery list' shows the topics of a deleted tenant. This cannot be undone.",
+		examples: []string{"recovery purge orders --execute"}, destructive: true, previews: true, unbounded: true,
+		run: func(ctx context.Context, s *session, args []string) error {
+			step, cancel := s.step(ctx)
+			defer cancel()
+			topics, err := s.purgeable(step, args[0])
+			if err == nil && len(topics) == 0 && !tenant.IsPrefix(args[0]) {
+				err = fmt.Errorf("the recovery points have no deleted topic %s", args[0])
+			}
+			if err != nil {
+				return err
+			}
+			if s.execute {
+				return s.doneUnless(s.purge(ctx, args[0]), "NAME", "purged", args[0])
+			}
+			defer s.previewNote(false)
+			return list(s, "topics", topics, nil, restorableHeader, restorableRow)
+		},
+	}
+}
+
+func purgeFlag(f *pflag.FlagSet) *bool {
+	return f.Bool("purge", false, "also remove the records from all recovery points, and wait for that")
+}
+
+// purgeable returns the deleted topics that a purge of a name covers.
+func (s *session) purgeable(ctx context.Context, name string) ([]report.RestorableTopic, error) {
+	topics, err := s.admin.Restorable(ctx)
+	return lists.Filter(topics, func(t report.RestorableTopic) bool {
+		covered := t.Topic == name || tenant.IsPrefix(name) && strings.HasPrefix(t.Topic, name)
+		return covered && (t.State == report.TopicDeleted || t.State == report.TopicPurging)
+	}), err
+}
+
+// purge returns when no point has the records any more.
+func (s *session) purge(ctx context.Context, names ...string) error {
+	for _, name := range names {
+		step, cancel := s.step(ctx)
+		err := s.admin.ChangeRecovery(step, recovery.Purge, name)
+		if cancel(); err != nil {
+			return fmt.Errorf("%s is not purged: %w", name, err)
+		}
+	}
+	s.note("The purge follows the next recovery point. If it takes much longer, 'chancery recovery status' says why.")
+	return s.await(ctx, "the purge", func(ctx context.Context, _ *progress) (bool, error) {
+		for ; len(names) > 0; names = names[1:] {
+			left, err := s.purgeable(ctx, names[0])
+			if err != nil || slices.ContainsFunc(left, func(t report.RestorableTopic) bool { return t.State == report.TopicPurging }) {
+				return false, err
+			}
+		}
+		return true, nil
+	})
+}
+
+func (s *session) await(ctx context.Context, what string, poll func(context.Context, *progress) (over bool, _ error)) error {
+	return s.poll(ctx, "The cluster goes on with "+what+"; repeat the command to follow it.", what+" goes on; repeat the command to follow it", poll)
+}
+
+func recoveryConfirm(f *pflag.FlagSet) command {
+	force := f.Bool("force", false, "take the bucket over although another cluster still writes recovery points to it")
+	return command{
+		use: "confirm", short: "Let a restored cluster replace the lost one, after a preview",
+		long:     "The cluster takes the bucket over and writes recovery points. Retention applies again, and links run. Never confirm a drill.",
+		examples: []string{"recovery confirm --execute"}, destructive: true, previews: true, unbounded: true,
+		run: func(ctx context.Context, s *session, _ []string) error {
+			step, cancel := s.step(ctx)
+			defer cancel()
+			state, err := s.recoveryState(step)
+			switch {
+			case err != nil:
+				return err
+			case state.Stage == "":
+				return errors.New("this cluster was not restored from a recovery point")
+			case state.Stage.IsPending() && state.Newest.After(state.RestoredAt) && !state.IsOld(state.AgeSeconds) && !*force:
+				return fmt.Errorf("another cluster wrote a recovery point %s ago, and would lose the bucket; stop it, or add --force", age(state.AgeSeconds))
+			case state.Newest.IsZero():
+				return fmt.Errorf("the bucket cannot be read: %s", state.Failure)
+			case !s.execute:
+				defer s.previewNote(false)
+				return s.previewRetention(step)
+			}
+			if err := s.admin.ChangeRecovery(step, recovery.Confirm, recovery.ClusterResource); err != nil {
+				return err
+			}
+			return s.doneUnless(s.await(ctx, "the first recovery point", func(ctx context.Context, _ *progress) (bool, error) {
+				now, err := s.recoveryState(ctx)
+				return err == nil && now.Stage == recovery.Confirmed && now.Failure == "", err
+			}), "RESTORE", "confirmed", pointTime(state.RestoredPoint))
+		},
+	}
+}
+
+// previewRetention lists the limits that a confirmation puts in force.
+func (s *session) previewRetention(ctx context.Context) error {
+	type limits struct {
+		Topic string `json:"topic"`
+		Ms    string `json:"retention_ms"`
+		Bytes string `json:"retention_bytes"`
+	}
+	topics, err := s.admin.Topics(ctx)
+	configs, configsErr := s.admin.ConfigsOf(ctx, kafkaadmin.TopicResource, kafkaadmin.TopicNames(topics))
+	limited := lists.Pick(topics, func(t kafkaadmin.Topic) (limits, bool) {
+		values := lists.Index(configs[t.Name], func(c kafkaadmin.Config) (string, string) { return c.Name, cell(c.Value) })
+		l := limits{t.Name, values[mirror.RetentionMs], values[mirror.RetentionBytes]}
+		return l, strings.Contains(values[mirror.CleanupPolicy], "delete") && (l.Ms != "-1" || l.Bytes != "-1")
+	})
+	s.note("Retention applies again to these topics. Raise it first where it would delete records that you still need.")
+	return list(s, "topics with a retention", limited, errors.Join(err, configsErr), "TOPIC RETENTION.MS RETENTION.BYTES",
+		func(l limits) row { return row{l.Topic, l.Ms, l.Bytes} })
+}

@@ -1,0 +1,142 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// restoredTopic is the output of topics restore.
+type restoredTopic struct {
+	Executed bool   `json:"executed"`
+	Topic    string `json:"topic"`
+	report.TopicPreview
+	// Notes name what the restore has left out.
+	Notes []string `json:"notes"`
+}
+
+func topicsRestore(f *pflag.FlagSet) command {
+	var at kafkaadmin.Position
+	overrides := map[string]string{}
+	positionFlag(f, &at, "at", "restore the topic as it was at a `TIME`, such as -2h or 2026-03-01T14:30 (default: as it was last)")
+	as := f.String("as", "", "give the topic the `NAME` instead of its old one")
+	pairsFlag(f, overrides, "config", "c", "change a topic config, as `KEY=VALUE`")
+	partial := f.Bool("partial", false, "skip the records whose objects are missing or damaged")
+	noWait := noWaitFlag(f)
+	return command{
+		use: "restore TOPIC", short: "Bring a topic back from a recovery point, after a preview", previews: true, risky: true, unbounded: true,
+		long: "This undoes a deletion, a trim or a wrong retention. It creates a new topic with the old offsets and configs, and gives groups\n" +
+			"without members their offsets back. The cluster does the work; repeat the command to follow it. See 'chancery recovery list'.",
+		examples: []string{"topics restore orders --execute", "topics restore orders --at -2h --as orders-before -c retention.ms=-1"},
+		run: func(ctx context.Context, s *session, args []string) error {
+			var when time.Time
+			if t, isTime := at.Time(); isTime {
+				when = t
+			} else if s.cmd.Flags().Changed("at") {
+				return usagef("--at: want a time, such as -2h or 2026-03-01T14:30")
+			}
+			if s.cmd.Flags().Changed("as") && *as == "" {
+				return usagef("--as is empty")
+			}
+			out := restoredTopic{Executed: s.execute, Topic: cmp.Or(s.stored(*as), args[0])}
+			err := s.beginRestore(ctx, &out, mirror.Restore{Topic: args[0], Partial: *partial}, when, overrides)
+			if err == nil && s.execute && !*noWait {
+				out.Notes, err = s.followRestore(ctx, out.Topic)
+			}
+			if err != nil {
+				return err
+			}
+			for _, note := range out.Notes {
+				s.say("warning: %s", note)
+			}
+			defer s.previewNote(s.execute)
+			offsets := table{header: "PARTITION START END"}
+			for number, p := range out.Partitions {
+				offsets.rows = append(offsets.rows, row{number, p.Start, p.End})
+			}
+			configs := tableOf(slices.Sorted(maps.Keys(out.Configs)), "CONFIG VALUE", func(key string) row { return row{key, out.Configs[key]} })
+			return s.print(out, fields("TOPIC FROM POINT", row{out.Topic, args[0], pointTime(out.Time)}), configs, offsets)
+		},
+	}
+}
+
+// restoreOf returns the row of the topic that has a name now, if a restore has made it.
+func (s *session) restoreOf(ctx context.Context, name string) (report.RestorableTopic, bool, error) {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	topics, err := s.admin.Restorable(ctx, name)
+	topic, found := lists.Find(topics, func(t report.RestorableTopic) bool { return t.Restore != nil })
+	return topic, found, err
+}
+
+// beginRestore fills the preview in, and with --execute creates the topic unless an earlier run has done so.
+func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mirror.Restore, at time.Time, overrides map[string]string) error {
+	earlier, repeated, err := s.restoreOf(ctx, out.Topic)
+	if err != nil {
+		return err
+	}
+	if repeated = repeated && earlier.Restore.Topic == from.Topic; repeated && at.IsZero() {
+		s.say("Topic %s was created by an earlier restore of %s, whose point was cut at %s.", out.Topic, from.Topic,
+			pointTime(time.UnixMilli(earlier.Restore.Point)))
+		out.Point = earlier.Restore.Point
+		return nil
+	}
+	if out.TopicPreview, err = s.admin.PreviewRestore(ctx, from.Topic, at); err != nil {
+		return err
+	}
+	maps.Copy(out.Configs, overrides)
+	if out.Doubt != "" {
+		s.say("warning: the point is not atomic, so transactions may be torn: %s", out.Doubt)
+	}
+	if out.Configs[configdef.RecoveryExclude] == "true" {
+		s.say("warning: the topic has %s=true, so it comes back without records", configdef.RecoveryExclude)
+	}
+	if out.Damage != "" && !from.Partial {
+		return explained{errors.New(out.Damage), "Choose another point with --at, or add --partial to do without those records."}
+	} else if out.Damage != "" {
+		s.say("warning: %s", out.Damage)
+	}
+	if from.Point = out.Point; repeated && earlier.Restore.Point == out.Point {
+		return nil
+	}
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	err = s.admin.RestoreTopic(ctx, out.Topic, from, out.TopicPreview, !s.execute)
+	if errcode.Of(err) == errcode.TopicAlreadyExists {
+		return explained{err, "Restore it under another name with --as, or delete the topic first and choose the time with --at."}
+	}
+	return err
+}
+
+func (s *session) followRestore(ctx context.Context, name string) (notes []string, _ error) {
+	err := s.await(ctx, "the restore", func(ctx context.Context, bar *progress) (bool, error) {
+		topic, found, err := s.restoreOf(ctx, name)
+		switch notes = topic.Notes; {
+		case err != nil:
+			return false, err
+		case !found:
+			return false, fmt.Errorf("topic %s has been deleted", name)
+		case strings.Contains(topic.Failure, report.NotWhole):
+			return true, explained{errors.New(topic.Failure), "Delete topic " + name + ", and restore it with --at or --partial."}
+		case topic.Failure != "":
+			return false, errors.New(topic.Failure)
+		}
+		bar.update(time.Now(), int64(100-topic.Percent), fmt.Sprintf("Restored %d%%", topic.Percent))
+		return topic.State != report.TopicRestoring, nil
+	})
+	return notes, err
+}
