@@ -164,6 +164,7 @@ func scenarios() []scenario {
 		{"disk failed", "LogDirectoryFailed", series{"s3 storage_offline_replicas": "12"}, 2},
 		{"uncleanable", "CompactionStuck", series{"s1 storage_log_cleaner_uncleanable_partitions_count": "1"}, 0},
 		{"store away", "ObjectStoreUnavailable TieringBehind", series{"t1 objectstore_unavailable": "1", "t1 remote_copy_lag_bytes": "301"}, 35},
+		{"no recovery point", "RecoveryPointOld", series{"t1 recovery_atomic_point_age_seconds": "181", "t1 recovery_point_interval_seconds": "60"}, 0},
 		{"relay suspended", "RelaySuspended", series{"t1 tiering_relay_suspended": "1"}, 0},
 		{"a week left", "CertificateExpiring", series{`g1 listener_certificate_expiry_timestamp_seconds listener="SSL"`: "604800"}, 0},
 		{"a day left", "CertificateExpiring CertificateAboutToExpire", series{"g1 cluster_certificate_expiry_timestamp_seconds": "86400"}, 0},

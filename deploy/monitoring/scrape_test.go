@@ -6,6 +6,7 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -115,8 +116,10 @@ func missing(text, query, legend string) (lacks []string) {
 
 func TestNamesAndLabelsAreScraped(t *testing.T) {
 	t.Parallel()
-	logins := testkit.NewLogins(t)
+	logins, key := testkit.NewLogins(t), filepath.Join(t.TempDir(), "key")
+	testkit.Must(t, os.WriteFile(key, []byte(strings.Repeat("k", 32)), 0o600))
 	properties := map[string]string{
+		"recovery.points.enable": "true", "recovery.points.key.file": key,
 		"otlp.endpoint": testkit.StartCollector(t).URL, "remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "100",
 		"rlmm.config.remote.log.metadata.topic.num.partitions": "1", "offsets.topic.num.partitions": "1",
 	}

@@ -344,6 +344,14 @@ func tiering() []signal {
 				action:   "The log of a tiering instance has the store's error.",
 				runbooks: []string{"runbooks/store-away.md"},
 			}}},
+		{title: "Age of the newest atomic recovery point", unit: "s",
+			query: "min by (CLUSTER) (chancery_recovery_atomic_point_age_seconds)",
+			alerts: []alert{{
+				name: "RecoveryPointOld", severity: warning, pending: "5m", when: "> 3 * max by (CLUSTER) (chancery_recovery_point_interval_seconds)",
+				summary:  "No atomic recovery point has been written for three intervals, so a restore would lose more than it should.",
+				action:   "`chancery recovery status` says why.",
+				runbooks: []string{"runbooks/recovery-point-old.md"},
+			}}},
 		{title: "Relay suspended", unit: "short",
 			query: "max by (CLUSTER) (chancery_tiering_relay_suspended)",
 			alerts: []alert{{

@@ -64,6 +64,18 @@ schemaRegistry:
   # On port 9681 of the clients' Service, and of gateway.external's, with the TLS and the logins of their Kafka listeners.
   enabled: false
 
+recovery:
+  # Recovery points in the bucket of tiering.config, from which a topic or the whole cluster comes back. Requires tiering.enabled.
+  enabled: false
+  # A Secret whose key "keys" has the keys that seal the metadata. Only controllers get it. Keep a copy outside this cluster.
+  existingSecret: ""
+  restore:
+    # A new release restores the cluster from the bucket. Its controllers then reach the store as tiering does: they get its
+    # rsm.config settings, env, envFrom and egress. Set this to false again when the restore is confirmed.
+    enabled: false
+    # A time such as "2026-03-01T12:00:00Z". If empty, the newest point.
+    at: ""
+
 networkPolicy:
   enabled: false
   # NetworkPolicy peers that may reach the Kafka listeners and the schema registry, the console, and the admin ports.

@@ -31,6 +31,8 @@ func TestChartRefusesMistakes(t *testing.T) {
 		"--set=console.ingress.enabled=true":                                       "auth.enabled",
 		"--set=tiering.enabled=true":                                               "requires rsm.config.bucket",
 		"--set=gateway.external.enabled=true,gateway.external.host=kafka.example":  "allowAnonymous",
+		"--set=recovery.enabled=true":                                              "requires tiering.enabled",
+		"--set=recovery.restore.enabled=true":                                      "requires recovery.enabled",
 		"--set=schemaRegistry.enable=true":                                         "enable",
 		locked + withRegistry + " " + withExternal + ",gateway.external.port=9681": "choose another",
 		values("large") + " --set=gateway.replicas=31":                             "maxReplicas",
@@ -77,6 +79,33 @@ func TestChartSchemaRegistry(t *testing.T) {
 		"schema.registry.advertised.listeners=https://chancery.shop.svc.cluster.local:9681,https://kafka.example:9681\n",
 		"{name: schemas, port: 9681, targetPort: ext-schemas}", "{name: ext-schemas, containerPort: 9682}",
 		"- ports: [{port: 9681}]\n      from:", "- ports: [{port: 9682}]\n      from:", "{port: 9094}, {port: 9681}]\n      to:")
+}
+
+func TestChartRestoresFromTheBucket(t *testing.T) {
+	workloads := func(flags ...string) (controller, others string) {
+		out := run(t, "helm", append([]string{
+			"template", "chancery", chart, "--show-only=templates/workloads.yaml", "--set=recovery.enabled=true,recovery.existingSecret=sealing",
+			`--set-json=tiering={"enabled":true,"config":{"rsm.config.bucket":"history"},"envFrom":[{"secretRef":{"name":"store-login"}}]}`,
+		}, flags...)...)
+		for document := range strings.SplitSeq(out, "\n---\n") {
+			if strings.Contains(document, "args: [controllerd,") {
+				controller += document
+			} else {
+				others += document
+			}
+		}
+		return controller, others
+	}
+	controller, others := workloads()
+	contains(t, "a controller", controller, "recovery.points.enable=true\n", "recovery.points.key.file=/etc/chancery/recovery/keys\n",
+		`secretName: "sealing"`, "mountPath: /etc/chancery/recovery")
+	contains(t, "tiering", others, "recovery.points.enable=true\n")
+	if strings.Contains(others, "sealing") || strings.Contains(controller, "store-login") || strings.Contains(controller, "recovery.restore") {
+		t.Error("another service has the key, or the controller reaches the store without a restore")
+	}
+	controller, _ = workloads("--set=recovery.restore.enabled=true,storage.replicas=2,recovery.restore.at=2026-03-01T12:00:00Z")
+	contains(t, "a controller that restores", controller, "recovery.restore.nodes=2\n", "recovery.restore.at=2026-03-01T12:00:00Z\n",
+		"rsm.config.bucket=history\n", "remote.log.storage.manager.class.name=s3\n", "store-login")
 }
 
 func TestChartHookRunsWhereServicesDo(t *testing.T) {

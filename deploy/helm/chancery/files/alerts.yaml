@@ -365,6 +365,15 @@ groups:
           summary: "The object store is unreachable, refuses the credentials or lacks the bucket."
           description: "The log of a tiering instance has the store's error."
           runbook: "docs/runbooks/store-away.md"
+      - alert: ChanceryRecoveryPointOld
+        expr: "(min by (namespace, job) (chancery_recovery_atomic_point_age_seconds)) > 3 * max by (namespace, job) (chancery_recovery_point_interval_seconds)"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "No atomic recovery point has been written for three intervals, so a restore would lose more than it should."
+          description: "`chancery recovery status` says why."
+          runbook: "docs/runbooks/recovery-point-old.md"
       - alert: ChanceryRelaySuspended
         expr: "(max by (namespace, job) (chancery_tiering_relay_suspended)) > 0"
         for: 15m

@@ -39,6 +39,12 @@ metadata:
   {{- range list $.Values.pods (get $.Values $name) -}}
     {{- range $key, $value := . }}{{ $_ := set $s $key $value }}{{ end -}}
   {{- end -}}
+  {{- if and (eq $name "controller") (($.Values.recovery).restore).enabled -}}
+    {{- range $key := list "env" "envFrom" "egress" "volumes" "volumeMounts" -}}
+      {{- $tierings := get $.Values.tiering $key | default list -}}
+      {{- $_ := set $s $key (concat (get $s $key | default list) $tierings | uniq) -}}
+    {{- end -}}
+  {{- end -}}
   {{- $_ := set $s "selector" (set (include "chancery.selector" $ | fromYaml) "app.kubernetes.io/component" $name) -}}
   {{- $ports := eq $name "gateway" | ternary (dict "kafka" 9092 "external" 9094 "console" 9680) (dict "grpc" 9090) -}}
   {{- if eq $name "controller" }}{{ $_ := set $ports "quorum" 9093 }}{{ end -}}

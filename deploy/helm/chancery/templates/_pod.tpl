@@ -1,6 +1,7 @@
 {{/* A service's pod template. Takes the root context and the service. */}}
 {{- define "chancery.pod" -}}
 {{- $ := first . }}{{ $s := last . }}{{ $v := $.Values }}
+{{- $seals := and ($v.recovery).enabled (eq $s.name "controller") }}
 {{- $settings := include "chancery.settings" . | fromJson -}}
 metadata:
   labels: {{ merge (dict) $s.selector $s.labels | toJson }}
@@ -109,6 +110,9 @@ spec:
         {{- if $s.credentialsSecret }}
         - {name: credentials, mountPath: /etc/chancery/credentials, readOnly: true}
         {{- end }}
+        {{- if $seals }}
+        - {name: recovery, mountPath: /etc/chancery/recovery, readOnly: true}
+        {{- end }}
         {{- with $s.volumeMounts }}{{ toYaml . | nindent 8 }}{{ end }}
   volumes:
     - name: config
@@ -129,6 +133,10 @@ spec:
     {{- with $s.credentialsSecret }}
     - name: credentials
       secret: {secretName: {{ quote . }}, defaultMode: 288} # 0440
+    {{- end }}
+    {{- if $seals }}
+    - name: recovery
+      secret: {secretName: {{ quote $v.recovery.existingSecret }}, defaultMode: 288} # 0440
     {{- end }}
     {{- with $s.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
 {{- end }}

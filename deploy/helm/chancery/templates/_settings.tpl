@@ -66,6 +66,22 @@ log.dirs: {{ range $i, $disk := $s.disks }}{{ if $i }},{{ end }}/var/lib/chancer
 {{- if eq $s.name "tiering" }}
 remote.log.storage.manager.class.name: s3
 {{- end }}
+{{- if and ($v.recovery).enabled (has $s.name (list "controller" "tiering")) }}
+recovery.points.enable: true
+{{- end }}
+{{- if and ($v.recovery).enabled (eq $s.name "controller") }}
+recovery.points.key.file: /etc/chancery/recovery/keys
+  {{- if ($v.recovery.restore).enabled }}
+recovery.restore.nodes: {{ $v.storage.replicas }}
+recovery.restore.at: {{ quote $v.recovery.restore.at }}
+remote.log.storage.manager.class.name: {{ get $v.tiering.config "remote.log.storage.manager.class.name" | default "s3" }}
+    {{- range $key, $value := $v.tiering.config }}
+      {{- if hasPrefix "rsm.config." $key }}
+{{ $key }}: {{ toJson $value }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- if $s.credentialsSecret }}
 mirroring.credentials.dir: /etc/chancery/credentials
 {{- end }}

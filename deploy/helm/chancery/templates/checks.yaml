@@ -46,6 +46,13 @@
     {{- end }}
   {{- end }}
 {{- end }}
+{{- with $v.recovery }}
+  {{- if and .enabled (not (and $v.tiering.enabled .existingSecret)) }}
+    {{- fail "recovery.enabled requires tiering.enabled and recovery.existingSecret" }}
+  {{- else if and (.restore).enabled (not .enabled) }}
+    {{- fail "recovery.restore.enabled requires recovery.enabled" }}
+  {{- end }}
+{{- end }}
 {{- with $services.mirroring }}
   {{- if not .replicas }}
     {{- fail "mirroring.replicas is missing, as after --reuse-values from an older chart; use --reset-then-reuse-values" }}
