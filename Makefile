@@ -63,11 +63,11 @@ stress: build ## repeat TEST=TestName COUNT times beside LOAD busy loops; TAGS a
 	grep -F -e '--- PASS: $(TEST) (' $$dir/output || { echo "$(TEST) was skipped or did not run; it may need TAGS or a variable"; exit 1; }
 
 .PHONY: lifetime
-lifetime: build ## the fixed seeds; or from SEED on, LIVES lives or new ones FOR=60m; or the STEPS in a file, which SHORTEN=1 shortens
+lifetime: build ## the fixed seeds; or from SEED on, LIVES lives or new ones FOR=60m, WITH a trait; or the STEPS in a file, which SHORTEN=1 shortens
 	$(CLUSTER_TEST) -v -timeout 0 -run '^TestLifetime$$' ./services/e2e/lifetime -args -at-once $(CORES) \
 		$(if $(SEED)$(LIVES)$(FOR),-seed $(or $(SEED),1) $(if $(FOR),-for $(FOR),-seeds $(or $(LIVES),1)),-fixed) \
 		$(if $(STEPS),-steps "$$(realpath '$(STEPS)' || echo '$(STEPS)')") \
-		$(if $(filter 1,$(SHORTEN)),-shorten) $(if $(filter 1,$(NO_EXCLUSIONS)),-no-exclusions)
+		$(if $(WITH),-with $(WITH)) $(if $(filter 1,$(SHORTEN)),-shorten) $(if $(filter 1,$(NO_EXCLUSIONS)),-no-exclusions)
 
 check: fmt lint lint-js generated platforms test race ## what must be clean before a commit; .ci/run has the rest
 
@@ -108,14 +108,15 @@ test-relay-faults: build s3-server ## one round of each fault on relayed topics,
 	CHANCERY_E2E_RELAY_FAULTS=1 $(CLUSTER_TEST) -timeout 20m -run '^TestFaultsWithRelay$$' ./services/e2e
 
 MINIO_ADDRESS ?= 127.0.0.1:9900
-test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering and the relay against MinIO, with both clients of S3; needs micromamba and curl
+test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering, the relay and restores against MinIO, with both clients of S3; needs micromamba and curl
 	@dir=$$(mktemp -d) && mkdir -p $$dir/data/scratch || exit 1; \
 	MINIO_ROOT_USER=scratch MINIO_ROOT_PASSWORD=scratch-secret MINIO_BROWSER=off MINIO_UPDATE=off \
 		$(word 2,$^)/bin/minio server --quiet --certs-dir $$dir/certs --address $(MINIO_ADDRESS) $$dir/data & \
 	trap "kill $$!; wait; rm -rf $$dir" EXIT; \
 	curl -fs --noproxy '*' --retry 30 --retry-delay 1 --retry-all-errors http://$(MINIO_ADDRESS)/minio/health/cluster || { echo "MinIO has not started"; exit 1; }; \
 	CHANCERY_TEST_STORE='endpoint=http://$(MINIO_ADDRESS) bucket=scratch access.key=scratch secret.key=scratch-secret' \
-		$(CLUSTER_TEST) -p 1 -run '^TestExternalStore$$' ./tiering/internal/objectstore/stores ./services/e2e
+		$(CLUSTER_TEST) -p 1 -run '^Test(ExternalStore|ClusterComesBack.*|TenantsRestore.*|DamageIsNamed)$$' \
+		./tiering/internal/objectstore/stores ./services/e2e ./services/e2e/restore
 
 $(TOOLS)/minio-$(MINIO_VERSION):
 	micromamba create -q -y -p $@ -c conda-forge 'minio-server=$(MINIO_VERSION)'
@@ -236,7 +237,7 @@ test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the c
 
 .PHONY: test-chart
 test-chart: $(TOOLS)/helm ## of those, what the chart renders and what it refuses; needs Linux, root and micromamba
-	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|HookRunsWhereServicesDo|AdaptsToVersions)$$' ./services/e2e/deploy
+	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions)$$' ./services/e2e/deploy
 
 $(TOOLS)/helm:
 	micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION)

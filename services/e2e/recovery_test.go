@@ -310,17 +310,17 @@ func recoverWholeCluster(t *testing.T, properties map[string]string) {
 		o.destroy(p.Name)
 		os.RemoveAll(o.dataOf(p.Name) + "-2")
 	}
-	inventory := testkit.ManualCommands(t, "docs/runbooks/restore-cluster.md", "Take an inventory")[0]
+	inventory := testkit.ManualCommands(t, "docs/runbooks/restore-from-backup.md", "Take an inventory")[0]
 	o.refused("tiering-1", inventory, "the backup has no partition 0")
 	o.run("tiering-1", inventory+" --partial")
-	o.follow("restore-cluster", "Restore the controllers", "controller-1")
-	o.follow("restore-cluster", "Restore the storage nodes", "storage-1", "storage-2")
+	o.follow("restore-from-backup", "Restore the controllers", "controller-1")
+	o.follow("restore-from-backup", "Restore the storage nodes", "storage-1", "storage-2")
 	o.refused("storage-1", "chancery storaged restore --from store.inventory --config storaged.properties", "has been used")
 	o.startAll()
 	fill(t, o.Bootstrap, "archive", 0, 3000, 3100)
 	readFrom(t, o.Bootstrap, "archive", 0, 0, 3100)
 	o.refused("tiering-1", "chancery tiering fsck --repair --older-than 0s --admin localhost:9644", "does not own the object store")
-	o.follow("restore-cluster", "Take the store over", "tiering-1")
+	o.follow("restore-from-backup", "Take the store over", "tiering-1")
 	o.refused("tiering-1", "chancery tiering fsck --repair --older-than 0s --admin localhost:9644", "no record of deleting it; it is kept")
 	awaitOffset(t, o.Bootstrap, "archive", 0, earliestLocal, 3100)
 	o.run("gateway-1", "chancery playground roll storage-1 storage-2 tiering-1 --data /tmp/pg")

@@ -27,6 +27,7 @@ var (
 	duration     = flag.Duration("for", 0, "start new seeds for this long")
 	atOnce       = flag.Int("at-once", 2, "how many lives to play at the same time")
 	noExclusions = flag.Bool("no-exclusions", false, "also draw the combinations with known faults")
+	withTrait    = flag.String("with", "", "play only the seeds whose cluster has this trait")
 	stepsFile    = flag.String("steps", "", "play the steps in this file")
 	shortening   = flag.Bool("shorten", false, "with -steps: remove steps for as long as the same rule is broken")
 	patience     = flag.Duration("patience", time.Minute, "how long anything may take that needs no command")
@@ -56,7 +57,9 @@ func TestLifetime(t *testing.T) {
 				if !ok {
 					return
 				}
-				play(t, fmt.Sprint("seed-", seed), draw(seed, excluded))
+				if p := draw(seed, excluded); *withTrait == "" || slices.Contains(p[0], *withTrait) {
+					play(t, fmt.Sprint("seed-", seed), p)
+				}
 			}
 		})
 	}
@@ -169,7 +172,7 @@ func (l *life) step(s step) {
 		a, _ := findAction(s[0])
 		n, _ := strconv.Atoi(s[2])
 		t := l.topics[s[1]]
-		if !l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil || a.needs == validated && !l.has(validated)) {
+		if !l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil || a.class >= registry && !l.has(a.needs)) {
 			l.random = rand.New(rand.NewPCG(uint64(n), 1))
 			l.faulted = l.faulted || a.class == fault
 			a.run(l, t, n)

@@ -68,7 +68,7 @@ func (s step) validate(first bool) error {
 	case first != (s[0] == "cluster"):
 		return fmt.Errorf("want cluster as the first step, and only there")
 	case first:
-		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated)
+		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable)
 	case s[0] == "link":
 		return traits(s[1:], fromEnd, archive, defaultReplicas)
 	case s[0] == "check":
@@ -124,7 +124,9 @@ func draw(seed uint64, excluded []exclusion) plan {
 		p.phase()
 	}
 	p.random = rand.New(rand.NewPCG(seed, 1))
-	return p.withSchemas()
+	p.plan = p.withSchemas()
+	p.random = rand.New(rand.NewPCG(seed, 2))
+	return p.withRestores()
 }
 
 func (p *planner) add(s step) { p.plan = append(p.plan, s) }

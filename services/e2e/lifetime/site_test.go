@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -91,6 +92,14 @@ func startSite(l *life, name string) *site {
 	}
 	if l.has(mirrored) {
 		o.Mirroring = 1
+	}
+	if l.has(recoverable) {
+		key := filepath.Join(dir, "key")
+		l.must("write a key", os.WriteFile(key, []byte(strings.Repeat(name, 10)), 0o600))
+		maps.Copy(o.Properties, map[string]string{
+			"recovery.points.enable": "true", "recovery.points.key.file": key,
+			"recovery.points.interval.ms": "1000", "recovery.points.retention.ms": millis(pointRetention),
+		})
 	}
 	s.Playground = testkit.StartPlayground(l.t, o)
 	s.operator = s.dial(s.Bootstrap)

@@ -11,6 +11,8 @@ const (
 	fault
 	// registry actions surround the faults and operations of a life that validates.
 	registry
+	// restore actions come at random moments of a life that keeps recovery points.
+	restore
 )
 
 // action is one thing that can happen in a life. Its step names a topic and a number, which picks a replica, a zone or a variant.
@@ -33,6 +35,8 @@ const (
 	acksOne   = "acks-one"
 	// validated lives have a schema registry, and their topics decode each value.
 	validated = "validated"
+	// recoverable lives keep recovery points.
+	recoverable = "recoverable"
 	// mirrored lives have a standby. Its link may begin at the end, be an archive, or leave the number of replicas to the cluster.
 	mirrored        = "mirrored"
 	fromEnd         = "from-end"
@@ -100,6 +104,10 @@ func actions() []action {
 		{name: "register", class: registry, needs: validated, run: (*life).register},
 		{name: "purge-subject", class: registry, needs: validated, run: (*life).purgeSubject},
 		{name: "write-invalid", class: registry, needs: validated, run: (*life).writeInvalid},
+
+		{name: "restore-cluster", class: restore, needs: recoverable, run: (*life).restoreCluster},
+		{name: "restore-topic", class: restore, needs: recoverable, run: (*life).restoreTopic},
+		{name: "restore-copy", class: restore, needs: recoverable, run: (*life).restoreCopy},
 	}
 }
 

@@ -1,0 +1,153 @@
+package lifetime
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+const pointRetention = 8 * time.Second
+
+// withRestores makes some lives keep recovery points, and puts restores between their steps.
+func (p *planner) withRestores() plan {
+	if p.maybe(40, recoverable) == nil {
+		return p.plan
+	}
+	drawn, begun := p.plan, false
+	p.plan = plan{append(drawn[0], recoverable)}
+	restores := slices.DeleteFunc(actions(), func(a action) bool { return a.class != restore || !p.pick(a.name) })
+	for _, s := range drawn[1:] {
+		a, _ := findAction(s[0])
+		begun = begun || a.class != frame
+		if p.add(s); begun && len(s) == 3 && len(restores) > 0 && p.random.IntN(len(drawn)) < 5 {
+			p.act(restores[p.random.IntN(len(restores))].name, s[1])
+		}
+	}
+	return p.plan
+}
+
+// mayRestore reports whether a site can write an atomic point that is whole.
+func (l *life) mayRestore(s *site) bool {
+	return s.isWhole() && !slices.ContainsFunc(l.allTopics(), func(t *topic) bool { return t.ruined || t.lostObject != "" })
+}
+
+// awaitPoint returns when an atomic point has all that the model has, and a time that selects it.
+func (s *site) awaitPoint() string {
+	since := time.Now()
+	s.l.await(ruleStuck, "an atomic recovery point of "+s.name, func() error {
+		var state struct {
+			Cut time.Time `json:"newest_atomic"`
+		}
+		r := s.run("recovery", "status", "-o", "json")
+		if err := json.Unmarshal([]byte(r.out), &state); err != nil || !state.Cut.After(since) {
+			return fmt.Errorf("it says %s%s", r.out, r.errors)
+		}
+		return nil
+	})
+	return time.Now().Format(time.RFC3339Nano)
+}
+
+// restoreCluster kills all processes of a site under a writer, loses all their disks, and restores the cluster from the store.
+func (l *life) restoreCluster(t *topic, n int) {
+	s := l.sites()[n%len(l.sites())]
+	if l.skips(!l.mayRestore(l.primary) || !l.mayRestore(s) || l.link != nil && !l.link.works(l)) {
+		return
+	}
+	l.faulted = true
+	s.awaitInSync()
+	s.awaitPoint()
+	kept := l.ids
+	if l.link == nil { // A standby that is ahead of its restored primary rightly stops.
+		producer := l.producer(n)
+		for until := time.Now().Add(time.Duration(l.random.IntN(2000)) * time.Millisecond); time.Now().Before(until); {
+			l.must("a producer", l.send(l.context(), producer, t, record{key: fmt.Sprint("late-", l.ids), outcome: committed}))
+		}
+		producer.Close()
+	}
+	s.killAll()
+	for _, disk := range s.disks() {
+		l.must("lose a disk", os.RemoveAll(filepath.Join(s.Dir(), disk)))
+	}
+	for _, p := range s.processesOf("controllerd") {
+		s.SetProperty(p, "recovery.restore.nodes", strconv.Itoa(len(s.nodes())))
+	}
+	s.heal()
+	s.backup = ""
+	if s == l.primary {
+		l.forgetLateRecords(t, kept)
+	}
+	s.mustRun("recovery", "confirm", "--execute", "--force")
+	l.await(ruleLeftOver, "the segments from after the point to be given up", func() error {
+		return s.fsck("--repair", "--forget-orphans", "--older-than", "1s").want(0)
+	})
+}
+
+// forgetLateRecords takes the records out of the model that were written after a point, and are beyond the restored ends.
+func (l *life) forgetLateRecords(t *topic, keptID int) {
+	for _, t := range l.allTopics() {
+		if t.transaction != nil {
+			t.transactionEnded(aborted)
+		}
+	}
+	var ends kadm.ListedOffsets
+	l.await(ruleStuck, "the ends of "+t.name, func() (err error) {
+		ends, err = l.primary.admin.ListEndOffsets(l.context(), l.primary.stored(t))
+		return errors.Join(err, ends.Error())
+	})
+	for number, p := range t.partitions {
+		restored := map[int]bool{}
+		read := scan{l.primary, zones[0], t, l.primary.describe(t).TopicID, int32(number), kgo.ReadCommitted(), 0}.read()
+		for _, s := range read {
+			restored[s.id] = true
+		}
+		// An abort marker may have taken the offset of the first record that is lost.
+		end := ends[l.primary.stored(t)][int32(number)].Offset
+		p.records = slices.DeleteFunc(p.records, func(r *record) bool { return r.id > keptID && !restored[r.id] && r.offset >= end-1 })
+	}
+}
+
+// restoreTopic deletes a topic, and brings it back.
+func (l *life) restoreTopic(t *topic, _ int) {
+	s := l.primary
+	if l.skips(!l.mayRestore(s) || l.has(mirrored)) {
+		return
+	}
+	if t.transaction != nil { // Its coordinator would write the marker into the new topic.
+		l.endTransaction(t, aborted)
+	}
+	l.must("lift the protection of "+t.name, l.configure(t, map[string]string{"deletion.protection.enable": "false"}))
+	s.awaitPoint()
+	s.mustRun("topics", "delete", s.stored(t))
+	s.mustRun("topics", "restore", s.stored(t), "--execute")
+	delete(t.readers, queue) // Queues begin again.
+	t.id, t.shrunk = l.nextID(), true
+}
+
+// restoreCopy restores a topic under another name, reads that, and purges it.
+func (l *life) restoreCopy(t *topic, _ int) {
+	s := l.primary
+	if l.skips(!l.mayRestore(s) || l.has(mirrored)) {
+		return
+	}
+	copied := *t
+	copied.name = "copy"
+	s.mustRun("topics", "restore", s.stored(t), "--at", s.awaitPoint(), "--as", s.stored(&copied), "--execute",
+		"-c", "deletion.protection.enable=false")
+	for number, p := range t.partitions {
+		read := scan{s, zones[number%len(zones)], &copied, s.describe(&copied).TopicID, int32(number), kgo.ReadCommitted(), p.stableEnd()}.read()
+		t.allowRemovals()
+		// The copy has aborted the open transaction, so it also has the records behind that.
+		if wrong := p.judge(read, viewpoint{site: s.name}); wrong != nil {
+			l.fail(wrong.rule, "in the restored copy of %s-%d: %s", t.name, number, wrong.detail)
+		}
+	}
+	s.mustRun("topics", "delete", s.stored(&copied), "--purge")
+}

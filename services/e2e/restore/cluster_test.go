@@ -1,0 +1,215 @@
+package restore
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"maps"
+	mathrand "math/rand/v2"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+func startBanks(t *testing.T, b *bucket) (p *testkit.Playground, old *site, d *door, banks []*bank, stop func()) {
+	d, settings := b.open()
+	p = testkit.StartPlayground(t, testkit.PlaygroundOptions{
+		Zones: 3, Controllers: 1, Coordinators: 2, Tiering: 2, NoNodePorts: true, Properties: settings,
+	})
+	old = siteAt(t, p.Bootstrap...)
+	ctx, cancel := context.WithCancel(t.Context())
+	running := new(sync.WaitGroup)
+	stop = func() {
+		cancel()
+		running.Wait()
+	}
+	t.Cleanup(stop)
+	sites, prefixes := old.tenants(p, "north", "south")
+	for i, s := range sites {
+		banks = append(banks, openBank(ctx, s, prefixes[i], running))
+	}
+	for _, bank := range banks {
+		wait.For(t, "each application to have worked", func() bool {
+			queue, _ := bank.admin.DescribeShareGroupOffsets(t.Context(), "workers")
+			credits := queue["workers"].Offsets["credits"]
+			local, _ := bank.admin.ListLocalLogStartOffsets(t.Context(), "debits")
+			offsets, _ := bank.admin.FetchOffsets(t.Context(), "counter")
+			return bank.transfers() > 50 && credits[0].StartOffset > 0 && credits[1].StartOffset > 0 && local["debits"][0].Offset > 0 && len(offsets) > 0
+		})
+	}
+	return p, old, d, banks, stop
+}
+
+func killAll(p *testkit.Playground) {
+	processes := p.Processes()
+	mathrand.Shuffle(len(processes), func(i, j int) { processes[i], processes[j] = processes[j], processes[i] })
+	for _, process := range processes {
+		if process.PID != 0 {
+			p.KillIfRunning(process.Name)
+		}
+	}
+}
+
+func TestClusterComesBackFromTheBucket(t *testing.T) {
+	b := newBucket(t)
+	p, old, oldDoor, banks, stop := startBanks(t, b)
+	old.create("quiet", 1, "remote.storage.enable=true")
+	old.write("quiet", "a=1", "b=2")
+	old.create("settings", 1, compacted...)
+	old.write("settings", "kept=old", "kept=new", "gone=soon")
+	old.create("scratch", 1, "recovery.points.exclude=true")
+	old.write("scratch", "not=copied")
+	old.commit("readers", "quiet", 1)
+	salt := "salt-that-must-be-sealed"
+	users, err := old.admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{
+		User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Salt: []byte(salt), SaltedPassword: bytes.Repeat([]byte{1}, 32),
+	}})
+	testkit.Must(t, errors.Join(err, users.Error()))
+	old.awaitPoint()
+	old.write("settings", "gone")
+	old.awaitPoint()
+
+	// A drill beside the running cluster.
+	drill, drillDoor, drillProcess := b.single("recovery.restore.nodes=1")
+	for _, bank := range banks {
+		bank.audit(drill, time.Time{})
+	}
+	drill.create("written-in-a-drill", 1, tiered...)
+	drill.write("written-in-a-drill", "a=1")
+	drill.run("topics", "delete", banks[0].prefix+"debits")
+	drill.refuses([]string{"recovery", "purge", banks[0].prefix + "debits", "--execute"}, "confirmed")
+	old.awaitPoint()
+	wait.For(t, "the drill to see that the original runs", func() bool {
+		out, _ := drill.try("recovery", "confirm")
+		return strings.Contains(out, "another cluster wrote")
+	})
+	drillProcess.Stop()
+	if n := drillDoor.count(changes); n > 0 {
+		t.Fatalf("the drill has tried to change %d objects, want none", n)
+	}
+
+	since := time.Now()
+	old.awaitPoint()
+	before := banks[0].transfers() + mathrand.IntN(100)
+	wait.For(t, "a random moment", func() bool { return banks[0].transfers() >= before })
+	killAll(p)
+	stop()
+
+	newDoor, settings := b.open("recovery.restore.nodes=2")
+	newDoor.readOnly.Store(true)
+	restored := siteAt(t, testkit.StartPlayground(t, testkit.PlaygroundOptions{
+		Storage: 2, Gateways: 1, Coordinators: 1, Tiering: 2, NoNodePorts: true, Properties: settings,
+	}).Bootstrap...)
+	if n := newDoor.count(`^get .*\.seg bytes=0-`); n > 0 {
+		t.Errorf("the restore has downloaded %d remote segments, want none", n)
+	}
+	for _, bank := range banks {
+		bank.audit(restored, since.Add(-interval))
+	}
+	restored.has("quiet", "0:a=1", "1:b=2")
+	restored.has("scratch")
+	if got := restored.table("settings"); !maps.Equal(got, map[string]string{"kept": "new"}) {
+		t.Errorf("the compacted topic has %v, want only the new value of kept", got)
+	}
+	if got := restored.position("readers", "quiet", 0); got != 1 {
+		t.Errorf("the group is at offset %d, want 1", got)
+	}
+	if out := restored.run("users", "list") + restored.run("tenants", "list"); !strings.Contains(out, "alice") || !strings.Contains(out, "south") {
+		t.Errorf("got %s, want the user and the tenants", out)
+	}
+	if keys := slices.Concat(b.holding(salt), b.holding("alice"), b.holding("copied")); len(keys) > 0 {
+		t.Errorf("%q have a credential, or a record of the excluded topic", keys)
+	}
+	restored.refuses([]string{"diagnose"}, "is not confirmed")
+	if n := newDoor.count(changes); n > 0 {
+		t.Fatalf("the restored cluster has tried to change %d objects before it was confirmed", n)
+	}
+
+	newDoor.readOnly.Store(false)
+	restored.run("recovery", "confirm", "--execute")
+	restored.write("quiet", "c=3")
+	restored.awaitPoint()
+
+	// The old cluster wakes up, and deletes a tiered topic.
+	changed := oldDoor.count(`^delete |^put .*/recovery/`)
+	for _, process := range p.Processes() {
+		p.Start(process.Name)
+	}
+	wait.For(t, "the old cluster to notice", func() bool { return strings.Contains(old.state().Failure, "does not own") })
+	old.run("topics", "delete", banks[0].prefix+"debits")
+	restored.awaitPoint()
+	restored.awaitPoint()
+	if n := oldDoor.count(`^delete |^put .*/recovery/`) - changed; n > 0 {
+		t.Errorf("the old cluster has deleted objects or written points with %d requests, want none", n)
+	}
+	killAll(p)
+
+	again, _, _ := b.single("recovery.restore.nodes=1")
+	again.has("quiet", "0:a=1", "1:b=2", "2:c=3")
+	banks[0].audit(again, since.Add(-interval))
+}
+
+// Without the hold on markers, some of these points have a debit without its credit.
+func TestEveryAtomicPointHasWholeTransactions(t *testing.T) {
+	b := newBucket(t)
+	p, old, d, banks, stop := startBanks(t, b)
+	var times []string
+	for round := range 6 {
+		d.failing.Store(round%2 == 1)
+		if round == 3 {
+			// The next cut begins about now.
+			due := old.state().Newest.Add(interval)
+			wait.For(t, "the next cut", func() bool { return time.Now().After(due) })
+			p.Kill("storage-2")
+			p.Kill("coordinator-1")
+			p.Restart("storage-2")
+			p.Restart("coordinator-1")
+		}
+		times = append(times, old.awaitPoint())
+	}
+	stop()
+	killAll(p)
+	for _, at := range times {
+		restored, _, process := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at)
+		for _, bank := range banks {
+			bank.audit(restored, time.Time{})
+		}
+		process.Stop()
+	}
+}
+
+func TestAPointThatIsNotAtomicSaysSo(t *testing.T) {
+	b := newBucket(t)
+	_, settings := b.open("broker.session.timeout.ms=3000")
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1, Gateways: 1, Tiering: 1, Properties: settings})
+	s := siteAt(t, p.Bootstrap...)
+	s.create("safe", 1)
+	testkit.CreateTopic(t.Context(), t, s.admin, "single", 3, 1)
+	s.write("single", "a=1")
+	s.awaitPoint()
+	p.Stop("storage-1")
+	s.write("safe", "b=2")
+	written := time.Now()
+	wait.For(t, "points that are not atomic", func() bool {
+		state := s.state()
+		return state.Newest.After(written) && state.Newest.Sub(state.NewestAtomic) > 3*interval && strings.Contains(state.Doubt, "single-")
+	})
+	s.refuses([]string{"diagnose"}, "atomic recovery point is old")
+	page := testkit.Metrics(t, p.Process("tiering-1").Addresses["admin"])
+	if !regexp.MustCompile(`chancery_recovery_atomic_point_age_seconds\S* ([3-9]|\d\d)`).MatchString(page) {
+		t.Error("no metric has an age of the atomic point of 3 s or more")
+	}
+	s.refuses(b.preview(), "is not atomic", "single-", "the newest one that is atomic is that of")
+	killAll(p)
+	restored, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.partial=true")
+	restored.has("safe", "0:b=2")
+	restored.has("single", "0:a=1")
+}

@@ -1,0 +1,178 @@
+package restore
+
+import (
+	"bytes"
+	"crypto/rand"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+func TestTopicComesBack(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single()
+	s.create("orders", 2, tiered...)
+	s.write("orders", "a=1", "b=2")
+	s.awaitRemote("orders")
+	s.run("configs", "set", "topic", "orders", "local.retention.ms=3600000", "segment.ms=3600000")
+	s.write("orders", "c=3")
+	open := s.dial(kgo.TransactionalID("open"))
+	testkit.Must(t, open.BeginTransaction())
+	testkit.Must(t, open.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("never")}).FirstErr())
+	s.commit("readers", "orders", 2)
+	beforeTrim := s.awaitPoint()
+	all := []string{"0:a=1", "1:b=2", "2:c=3"}
+
+	s.run("topics", "trim", "orders:0", "--before", "3", "--execute")
+	s.awaitPoint()
+	s.refuses([]string{"topics", "restore", "orders", "--at", beforeTrim}, "--as")
+	if out := s.run("topics", "restore", "orders", "--at", beforeTrim, "--as", "untrimmed"); !regexp.MustCompile(`0 +0 +4\n`).MatchString(out) {
+		t.Errorf("the preview says %s, want the offsets 0 to 4", out)
+	}
+	s.refuses([]string{"topics", "describe", "untrimmed"}, "untrimmed")
+	s.run("topics", "restore", "orders", "--at", beforeTrim, "--as", "untrimmed", "--execute", "--no-wait")
+	process.Stop()
+	process.Start()
+	wait.Until(t, "the repeated command", func() error {
+		_, err := s.try("topics", "restore", "orders", "--at", beforeTrim, "--as", "untrimmed", "--execute")
+		return err
+	})
+	s.has("untrimmed", all...)
+	if got := s.position("readers", "untrimmed", 0); got != 2 {
+		t.Errorf("the group is at offset %d, want 2", got)
+	}
+
+	// A client creates the deleted topic again, as clients do.
+	s.write("untrimmed", "d=4")
+	s.awaitPoint()
+	s.run("topics", "delete", "untrimmed")
+	s.create("untrimmed", 1)
+	s.awaitPoint()
+	if out := s.run("recovery", "list", "untrimmed"); !strings.Contains(out, "deleted") || !strings.Contains(out, "exists") {
+		t.Errorf("got %s, want the deleted topic and the new one", out)
+	}
+	s.run("topics", "restore", "untrimmed", "--as", "back", "--execute")
+	s.has("back", append(all, "5:d=4")...)
+	s.awaitPoint()
+	s.run("topics", "delete", "back")
+	s.run("topics", "restore", "back", "--execute")
+	s.run("topics", "restore", "back", "--execute")
+	s.has("back", append(all, "5:d=4")...)
+	s.refuses([]string{"topics", "restore", "never-was"}, "has no topic never-was")
+	s.refuses([]string{"topics", "restore", "orders", "--at", "-2h", "--as", "x"}, "is as old as")
+	if out := s.run("mirrors", "list"); strings.Contains(out, "back") {
+		t.Errorf("a restored topic is listed as a mirror: %s", out)
+	}
+}
+
+func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	_, settings := b.open()
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Zones: 3, Controllers: 1, Coordinators: 1, Tiering: 2, NoNodePorts: true, Properties: settings})
+	operator := siteAt(t, p.Bootstrap...)
+	sites, prefixes := operator.tenants(p, "north", "south")
+	north, south := sites[0], sites[1]
+	for _, s := range sites {
+		s.create("keep", 1)
+		s.write("keep", "k=stays")
+	}
+	north.create("patients", 1, tiered...)
+	north.write("patients", "name=remote-secret")
+	north.awaitRemote("patients")
+	north.create("notes", 1)
+	north.write("notes", "name=packed-secret")
+	south.create("scans", 1, "max.message.bytes=1000000")
+	south.write("scans", slices.Repeat([]string{"name=large-secret" + strings.Repeat("x", 900_000)}, 30)...)
+	at := operator.awaitPoint()
+	operator.awaitPoint()
+	if len(b.holding("remote-secret")) == 0 || len(b.holding("packed-secret")) == 0 || len(b.objects("/packs/topics/")) == 0 {
+		t.Fatal("the bucket lacks a segment, a shared pack or a topic's own object")
+	}
+
+	north.run("topics", "delete", "patients")
+	south.refuses([]string{"topics", "restore", "patients"}, "has no topic patients")
+	south.refuses([]string{"topics", "restore", prefixes[0] + "patients", "--as", "stolen", "--execute"}, "has no topic")
+	south.refuses([]string{"recovery", "purge", "patients", "--execute"}, "no deleted topic")
+	south.refuses([]string{"recovery", "status"}, "operator")
+	if out := south.run("recovery", "list"); strings.Contains(out, "patients") || !strings.Contains(out, "scans") {
+		t.Errorf("the other tenant sees %s", out)
+	}
+	north.run("topics", "restore", "patients", "--execute")
+	north.has("patients", "0:name=remote-secret")
+	south.run("topics", "restore", "scans", "--as", "copy", "--execute")
+	if got := len(south.read("copy")); got != 30 {
+		t.Errorf("got %d large records, want 30", got)
+	}
+
+	north.run("topics", "delete", "patients", "notes", "--purge")
+	operator.run("tenants", "delete", "south", "--delete-topics", "--purge")
+	if keys := b.holding("-secret"); len(keys) > 0 {
+		t.Errorf("after the purges %q have their records", keys)
+	}
+	north.refuses([]string{"topics", "restore", "notes", "--at", at}, "has no topic notes")
+	killAll(p)
+	restored, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at)
+	restored.has(prefixes[0]+"keep", "0:k=stays")
+	if out := restored.run("topics", "list") + restored.run("tenants", "list"); regexp.MustCompile("patients|notes|south|" + prefixes[1]).MatchString(out) {
+		t.Errorf("a point from before the purges brings back %s", out)
+	}
+}
+
+func TestDamageIsNamed(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single()
+	s.create("orders", 1)
+	s.create("history", 1, tiered...)
+	s.write("orders", "a=first")
+	s.awaitPoint()
+	s.write("orders", "b=second")
+	s.awaitPoint()
+	s.write("orders", "c=third")
+	s.awaitPoint()
+	s.run("topics", "delete", "orders")
+	s.awaitPoint()
+	pack := b.holding("second")[0]
+	b.write(pack, bytes.ReplaceAll(b.read(pack), []byte("second"), []byte("secend")))
+
+	out := s.refuses([]string{"topics", "restore", "orders", "--execute"}, "offsets 1 to 1 of orders-0", pack, "the newest whole point is that of")
+	whole := regexp.MustCompile(`whole point is that of (\S+Z)`).FindStringSubmatch(out)[1]
+	s.run("topics", "restore", "orders", "--at", whole, "--as", "earlier", "--execute")
+	s.has("earlier", "0:a=first")
+	s.run("topics", "delete", "orders")
+	if out := s.run("topics", "restore", "orders", "--partial", "--execute"); !strings.Contains(out, "skipped offsets 1 to 1") {
+		t.Errorf("got %s, want a warning of the skipped record", out)
+	}
+	s.has("orders", "0:a=first", "2:c=third")
+
+	s.write("history", "h=remote")
+	s.awaitPoint()
+	s.awaitRemote("history")
+	s.write("orders", "d=fourth")
+	s.awaitPoint()
+	process.Stop()
+	s.run(b.preview()...)
+	s.refuses(b.preview("recovery.points.key.file="+keyFile(t)), "is sealed with the key")
+	s.refuses(b.preview("rsm.config.prefix=elsewhere"), "no recovery points", "rsm.config.prefix")
+	rotated, _ := os.ReadFile(b.settings["recovery.points.key.file"])
+	testkit.Must(t, os.WriteFile(b.settings["recovery.points.key.file"], append([]byte(rand.Text()+rand.Text()+"\r\n"), rotated...), 0o600))
+	s.run(b.preview()...)
+	b.remove(b.objects(".seg")[0].Key)
+	s.refuses(b.preview(), "offsets 0 to 0 of history-0", "not found", "the newest whole point is that of")
+	b.remove(b.holding("fourth")[0])
+	start := slices.Concat([]string{"all", "--data", t.TempDir(), "--kafka-listen", testkit.FreeAddress(t)},
+		b.preview("recovery.restore.nodes=1", "admin.listeners=")[2:])
+	s.refuses(start, "offsets 3 to 3 of orders-0", "the newest whole point is that of", "recovery.restore.at")
+	points := b.objects("/points/")
+	b.write(points[len(points)-1].Key, []byte("no manifest"))
+	s.refuses(b.preview(), points[len(points)-1].Key, "corrupt", "the newest whole point is that of")
+}
