@@ -37,6 +37,7 @@ func TestOrdinaryTasksAreOneLinkFromTheReadme(t *testing.T) {
 		"limit a client":       "chancery quotas set",
 		"remove a node":        "chancery nodes drain",
 		"migrate from Kafka":   "chancery links create",
+		"undelete a topic":     "chancery topics restore",
 		"back up the metadata": "chancery controllerd backup",
 	} {
 		if !strings.Contains(linked, "\n    "+command) {
