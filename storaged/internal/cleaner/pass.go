@@ -144,13 +144,8 @@ func (p *pass) readKeys(from int64) error {
 }
 
 func (p *pass) readKeysOf(source int, from int64, txns *transactions) (full bool, err error) {
-	batches, err := p.cleaning.Read(source, from, p.limits.IOBufferBytes)
-	if err != nil {
-		return false, err
-	}
-	for {
-		batch, err := batches.Next()
-		if err != nil || batch == nil {
+	for batch, err := range p.cleaning.Batches(source, from, p.limits.IOBufferBytes) {
+		if err != nil {
 			return false, err
 		}
 		h := recordbatch.Header(batch)
@@ -171,6 +166,7 @@ func (p *pass) readKeysOf(source int, from int64, txns *transactions) (full bool
 			p.keys.latest = h.LastOffset()
 		}
 	}
+	return false, nil
 }
 
 func (p *pass) readKeysIn(batch []byte, from int64) (full bool, err error) {
@@ -219,14 +215,9 @@ func (p *pass) begin(base int64) (err error) {
 }
 
 func (p *pass) rewriteSource(source int, last map[int64]log.LastRecord) error {
-	batches, err := p.cleaning.Read(source, 0, p.limits.IOBufferBytes)
-	if err != nil {
-		return err
-	}
 	modified := p.cleaning.Sources()[source].Modified
-	for {
-		batch, err := batches.Next()
-		if err != nil || batch == nil {
+	for batch, err := range p.cleaning.Batches(source, 0, p.limits.IOBufferBytes) {
+		if err != nil {
 			return err
 		}
 		kept, marker, err := p.filterBatch(batch, last)
@@ -262,6 +253,7 @@ func (p *pass) rewriteSource(source int, last map[int64]log.LastRecord) error {
 			p.out.AppendAborted(*marker)
 		}
 	}
+	return nil
 }
 
 // filterBatch decides what to retain from a batch. For an abort marker whose transaction's records were seen, it returns the

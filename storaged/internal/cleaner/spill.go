@@ -106,13 +106,8 @@ func (s *spill) readKeys() error {
 
 func (s *spill) readKeysOf(source int, txns *transactions) (full bool, err error) {
 	p := s.pass
-	batches, err := p.cleaning.Read(source, 0, p.limits.IOBufferBytes)
-	if err != nil {
-		return false, err
-	}
-	for {
-		batch, err := batches.Next()
-		if err != nil || batch == nil {
+	for batch, err := range p.cleaning.Batches(source, 0, p.limits.IOBufferBytes) {
+		if err != nil {
 			return false, err
 		}
 		h := recordbatch.Header(batch)
@@ -132,6 +127,7 @@ func (s *spill) readKeysOf(source int, txns *transactions) (full bool, err error
 		}
 		s.ranks, s.latest = s.ranks+ranksIn(h), h.LastOffset()
 	}
+	return false, nil
 }
 
 func (s *spill) readKeysIn(batch recordbatch.Header) error {

@@ -3,7 +3,9 @@ package log
 import (
 	"errors"
 	"fmt"
+	"iter"
 	"math"
+	"sort"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -42,11 +44,7 @@ func (b *CleanBounds) DirtyRatio() float64 {
 }
 
 // CleanedTo is the offset below which the log is clean; 0 before its first cleaning.
-func (l *Log) CleanedTo() int64 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.cleanedTo
-}
+func (l *Log) CleanedTo() int64 { return guarded(l, &l.cleanedTo) }
 
 // CleaningTo is CleanedTo, or the end of a pass that has begun: no record from there on has replaced an older one.
 func (l *Log) CleaningTo() int64 { return max(l.CleanedTo(), l.cleaningTo.Load()) }
@@ -89,7 +87,7 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 	b.FirstUncleanable = segments[max(0, indexOfSegment(segments, min(limit, active)))].base
 	oldest := int64(1<<63 - 1)
 	for i, s := range segments[:len(segments)-1] {
-		size := l.sizeOf(s)
+		size := guarded(l, &s.size)
 		if s.base < b.FirstDirty {
 			b.CleanBytes += size
 		}
@@ -110,12 +108,6 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 		b.Overdue = saturate.Millis(until - oldest)
 	}
 	return b, nil
-}
-
-func (l *Log) sizeOf(s *segment) int64 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return s.size
 }
 
 // firstTimeOf is the largest timestamp of a closed segment's first batch, -1 for none.
@@ -235,20 +227,14 @@ func (c *Cleaning) Sources() []CleanSource { return c.sources }
 func (c *Cleaning) Config() *configdef.Topic { return c.config }
 
 // HighWatermark returns the log's current high watermark.
-func (c *Cleaning) HighWatermark() int64 {
-	c.log.mu.RLock()
-	defer c.log.mu.RUnlock()
-	return c.log.highWatermark
-}
+func (c *Cleaning) HighWatermark() int64 { return guarded(c.log, &c.log.highWatermark) }
 
 // Alive returns an error once the cleaning's output can no longer be used.
 func (c *Cleaning) Alive() error {
 	if err := c.log.writable(); err != nil {
 		return err
 	}
-	c.log.mu.RLock()
-	defer c.log.mu.RUnlock()
-	if c.log.cuts != c.cuts {
+	if guarded(c.log, &c.log.cuts) != c.cuts {
 		return ErrCleaningAborted
 	}
 	return nil
@@ -276,7 +262,7 @@ func (c *Cleaning) Discard() {
 
 // readError classifies a failed read of a source: it is a disk error unless the log changed under the cleaner.
 func (c *Cleaning) readError(s *CleanSource, err error) error {
-	if c.Alive() != nil || s.segment.leaving.Load() {
+	if c.Alive() != nil || s.segment.leaving.Load() || errors.Is(err, ErrCleaningAborted) {
 		return ErrCleaningAborted
 	}
 	if errors.Is(err, ErrDamaged) || errors.Is(err, errIndex) || errcode.Of(err) == errcode.CorruptMessage || c.log.isFileFault(err) {
@@ -296,30 +282,26 @@ func (c *Cleaning) Unlisted(offset int64) error {
 	return c.readError(&CleanSource{Base: s.base, segment: s}, err)
 }
 
-// CleanReader reads the batches of a source. It checks them, because the cleaner would give damaged ones a new checksum.
-type CleanReader struct {
-	cleaning *Cleaning
-	source   *CleanSource
-	batches  *walker
-}
-
-// Read begins at the batch that holds an offset, or at the start of the segment. bufferBytes is how much is read at once.
-func (c *Cleaning) Read(source int, from int64, bufferBytes int) (*CleanReader, error) {
-	s := &c.sources[source]
-	f, err := c.log.open(s.segment)
-	if err != nil {
-		return nil, c.readError(s, err)
-	}
-	position := int64(0)
-	if from > s.Base {
-		if position, err = c.positionOf(s, from); err != nil {
-			return nil, err
+// Batches yields the batches of a source, each valid until the next, or else one error. It begins at the batch that holds an offset, or
+// at the start of the segment. It checks them, because the cleaner would give damaged ones a new checksum. bufferBytes is how much is
+// read at once.
+func (c *Cleaning) Batches(source int, from int64, bufferBytes int) iter.Seq2[[]byte, error] {
+	return func(yield func([]byte, error) bool) {
+		s, position := &c.sources[source], int64(0)
+		f, err := c.log.open(s.segment)
+		if err == nil && from > s.Base {
+			position, err = c.positionOf(s, from)
 		}
+		v := segmentView{log: c.log, segment: s.segment, size: s.SizeBytes, end: s.End}
+		w := v.walk(f, position)
+		for w.ahead = bufferBytes; err == nil; {
+			var batch []byte
+			if batch, err = w.step(0); err == nil && (batch == nil || !yield(batch, nil)) {
+				return
+			}
+		}
+		yield(nil, c.readError(s, err))
 	}
-	v := segmentView{log: c.log, segment: s.segment, size: s.SizeBytes, end: s.End}
-	w := v.walk(f, position)
-	w.ahead = bufferBytes
-	return &CleanReader{cleaning: c, source: s, batches: w}, nil
 }
 
 // positionOf returns the position of an index entry before an offset.
@@ -330,24 +312,11 @@ func (c *Cleaning) positionOf(s *CleanSource, offset int64) (int64, error) {
 	}
 	defer v.close()
 	if err := v.prepare(); err != nil {
-		return 0, c.readError(s, err)
+		return 0, err
 	}
 	page := c.log.pools.page()
 	defer c.log.pools.freePage(page)
-	position, err := v.seek(offset-s.Base, entryOffset, *page)
-	if err != nil {
-		return 0, c.readError(s, err)
-	}
-	return position, nil
-}
-
-// Next returns the next batch, valid until the next call; nil at the end.
-func (r *CleanReader) Next() ([]byte, error) {
-	b, err := r.batches.step(0)
-	if err != nil {
-		return nil, r.cleaning.readError(r.source, err)
-	}
-	return b, nil
+	return v.seek(offset-s.Base, entryOffset, *page)
 }
 
 // Aborted returns the aborted transactions that overlap an offset range.
@@ -386,20 +355,8 @@ func (c *Cleaning) LastRecords() map[int64]LastRecord {
 
 // indexOfSegment is segmentAt for a list of segments; -1 when the offset precedes them all.
 func indexOfSegment(segments []*segment, offset int64) int {
-	lo, hi := 0, len(segments)
-	for lo < hi {
-		if mid := (lo + hi) / 2; segments[mid].base <= offset {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	return lo - 1
+	return sort.Search(len(segments), func(i int) bool { return segments[i].base > offset }) - 1
 }
 
 // Compacted reports whether the topic's cleanup.policy includes compact. It is safe for concurrent use.
-func (l *Log) Compacted() bool {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.config.CleanupCompact
-}
+func (l *Log) Compacted() bool { return l.Config().CleanupCompact }

@@ -29,17 +29,9 @@ func (f *fixture) dropped(n int, keep func(h recordbatch.Header) bool) {
 		f.t.Fatal(err)
 	}
 	for i := range n {
-		r, err := c.Read(i, 0, 100)
-		if err != nil {
-			f.t.Fatal(err)
-		}
-		for {
-			batch, err := r.Next()
+		for batch, err := range c.Batches(i, 0, 100) {
 			if err != nil {
 				f.t.Fatal(err)
-			}
-			if batch == nil {
-				break
 			}
 			if keep(batch) {
 				if err := out.Append(batch); err != nil {

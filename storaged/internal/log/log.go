@@ -7,7 +7,6 @@ import (
 	"math"
 	"math/rand/v2"
 	"path/filepath"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -252,9 +251,7 @@ func Open(o Options) (*Log, error) {
 		l.mu.Unlock()
 		return l, nil
 	}
-	for _, s := range l.segments {
-		s.release()
-	}
+	releaseAll(l.segments)
 	if errors.Is(err, ErrTopicID) {
 		return nil, err
 	}
@@ -288,18 +285,10 @@ func (l *Log) writable() error {
 func (l *Log) Dir() string { return l.dir }
 
 // LogStartOffset is the first offset that readers may see.
-func (l *Log) LogStartOffset() int64 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.logStart
-}
+func (l *Log) LogStartOffset() int64 { return guarded(l, &l.logStart) }
 
 // LogEndOffset is the offset that the next record gets.
-func (l *Log) LogEndOffset() int64 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.logEnd
-}
+func (l *Log) LogEndOffset() int64 { return guarded(l, &l.logEnd) }
 
 // LastStableOffset is the offset below which no transaction is open, bounded by the high watermark.
 func (l *Log) LastStableOffset() int64 {
@@ -312,18 +301,10 @@ func (l *Log) LastStableOffset() int64 {
 }
 
 // RecoveryPoint is the offset below which everything is durable.
-func (l *Log) RecoveryPoint() int64 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.recoveryPoint
-}
+func (l *Log) RecoveryPoint() int64 { return guarded(l, &l.recoveryPoint) }
 
 // Rewrites returns the number of truncations, compactions and repairs since the log was opened.
-func (l *Log) Rewrites() uint64 {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.changes
-}
+func (l *Log) Rewrites() uint64 { return guarded(l, &l.changes) }
 
 // Truncations returns the number of truncations since the log was opened, and the high watermark.
 func (l *Log) Truncations() (count uint64, highWatermark int64) {
@@ -341,11 +322,7 @@ func (l *Log) TakeLowestCut() (offset int64) {
 }
 
 // LastFlush is when Flush last made everything durable, or when the log was opened.
-func (l *Log) LastFlush() time.Time {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.lastFlush
-}
+func (l *Log) LastFlush() time.Time { return guarded(l, &l.lastFlush) }
 
 // LatestEpoch is the newest leader epoch in the log; -1 for none.
 func (l *Log) LatestEpoch() int32 {
@@ -401,11 +378,7 @@ func (l *Log) Segments() []SegmentInfo {
 }
 
 // Config returns the topic's current configs.
-func (l *Log) Config() *configdef.Topic {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	return l.config
-}
+func (l *Log) Config() *configdef.Topic { return guarded(l, &l.config) }
 
 // SetConfig changes the topic's configs. Writer only.
 func (l *Log) SetConfig(c *configdef.Topic) {
@@ -458,9 +431,7 @@ func (l *Log) CopyEpochs(from *Log) error {
 	if err := l.writable(); err != nil {
 		return err
 	}
-	from.mu.RLock()
-	copied := slices.Clone(from.epochs)
-	from.mu.RUnlock()
+	copied := from.Epochs()
 	l.mu.Lock()
 	l.epochs = copied
 	l.mu.Unlock()

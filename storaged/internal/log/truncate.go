@@ -237,9 +237,7 @@ func (l *Log) startAt(offset int64, history epochs) error {
 	l.recent.clear()
 	l.dirDirty = true
 	l.mu.Unlock()
-	for _, o := range old {
-		o.release()
-	}
+	releaseAll(old)
 	if len(history) == 0 {
 		if err := l.writeEpochs(); err != nil {
 			return err

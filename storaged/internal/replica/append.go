@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"sort"
 	"time"
 
@@ -212,9 +213,7 @@ func (r *Replica) await(w waitingAck) {
 	if at > 0 && r.acks[at-1].offset > w.offset {
 		at = sort.Search(at, func(i int) bool { return r.acks[i].offset > w.offset })
 	}
-	r.acks = append(r.acks, waitingAck{})
-	copy(r.acks[at+1:], r.acks[at:])
-	r.acks[at] = w
+	r.acks = slices.Insert(r.acks, at, w)
 }
 
 // acknowledge answers the appends that the high watermark has reached.
@@ -247,9 +246,7 @@ func (r *Replica) dropAcks(n int) {
 		return
 	}
 	r.env.Metrics.WaitingProduces.Add(-int64(n))
-	rest := copy(r.acks, r.acks[n:])
-	clear(r.acks[rest:])
-	r.acks = r.acks[:rest]
+	r.acks = slices.Delete(r.acks, 0, n)
 }
 
 // refuse answers an append that was not written.
