@@ -14,6 +14,7 @@ import (
 	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
@@ -93,12 +94,7 @@ func (h *transactionHost) tell(wanted func() bool, c txn.Command) {
 		return
 	}
 	h.server.background.Go(func() {
-		for {
-			select {
-			case <-time.After(tellPause):
-			case <-h.server.life.Done():
-				return
-			}
+		for lifecycle.Sleep(h.server.life, tellPause) == nil {
 			if h.shard.Tell(c) || !wanted() {
 				return
 			}

@@ -22,16 +22,8 @@ const (
 	Mirroring    Target = "mirroring"
 )
 
-// targets are the components that each target is about; what they need comes by itself.
-var targets = map[Target][]string{
-	All:          {"controllerd", "storaged", "coordinatord", "tiering", "mirroring", "gateway"},
-	Gateway:      {"gateway"},
-	Storaged:     {"storaged"},
-	Controllerd:  {"controllerd"},
-	Coordinatord: {"coordinatord"},
-	Tiering:      {"tiering"},
-	Mirroring:    {"mirroring"},
-}
+// targets are All, which runs every component, and those that are named after a component; what that needs comes by itself.
+var targets = []string{"all", "controllerd", "coordinatord", "gateway", "mirroring", "storaged", "tiering"}
 
 // component is a part of a process.
 type component struct {
@@ -65,29 +57,16 @@ func components() []component {
 
 // componentsOf returns the parts of a target in the order of the start.
 func componentsOf(t Target) ([]component, error) {
-	roots, ok := targets[t]
-	if !ok {
-		return nil, fmt.Errorf("no target %q; there are %s", t, strings.Join(targetNames(), ", "))
+	if !slices.Contains(targets, string(t)) {
+		return nil, fmt.Errorf("no target %q; there are %s", t, strings.Join(targets, ", "))
 	}
 	all := components()
-	wanted := map[string]bool{}
-	for _, r := range roots {
-		wanted[r] = true
-	}
+	wanted := map[string]bool{string(t): true}
 	// Dependencies come earlier in the table, so one backward pass finds all.
 	for _, c := range slices.Backward(all) {
 		for _, n := range c.needs {
 			wanted[n] = wanted[n] || wanted[c.name]
 		}
 	}
-	return slices.DeleteFunc(all, func(c component) bool { return !wanted[c.name] }), nil
-}
-
-func targetNames() []string {
-	var names []string
-	for t := range targets {
-		names = append(names, string(t))
-	}
-	slices.Sort(names)
-	return names
+	return slices.DeleteFunc(all, func(c component) bool { return t != All && !wanted[c.name] }), nil
 }

@@ -51,8 +51,7 @@ const (
 
 // UpdateFeatures sets the levels of the named features, all or nothing.
 func (m *Manager) UpdateFeatures(req *kmsg.UpdateFeaturesRequest) Decision {
-	resp := kmsg.NewPtrUpdateFeaturesResponse()
-	resp.Version = req.Version
+	resp := &kmsg.UpdateFeaturesResponse{Version: req.Version}
 	proposed := map[string]int16{}
 	maps.Copy(proposed, m.image.Features())
 	for i := range req.FeatureUpdates {
@@ -76,13 +75,8 @@ func (m *Manager) UpdateFeatures(req *kmsg.UpdateFeaturesRequest) Decision {
 		}
 		records = append(records, updated...)
 	}
-	for i := range req.FeatureUpdates {
-		if req.Version > 1 {
-			break
-		}
-		result := kmsg.NewUpdateFeaturesResponseResult()
-		result.Feature = req.FeatureUpdates[i].Feature
-		resp.Results = append(resp.Results, result)
+	for i := 0; req.Version <= 1 && i < len(req.FeatureUpdates); i++ {
+		resp.Results = append(resp.Results, kmsg.UpdateFeaturesResponseResult{Feature: req.FeatureUpdates[i].Feature})
 	}
 	if req.ValidateOnly {
 		records = nil
@@ -198,8 +192,7 @@ func (m *Manager) elrSafety() []metarecord.Record {
 
 // RegisterController registers a controller and its endpoints. Only controllers may call it.
 func (m *Manager) RegisterController(req *kmsg.ControllerRegistrationRequest, trusted bool) Decision {
-	resp := kmsg.NewPtrControllerRegistrationResponse()
-	resp.Version = req.Version
+	resp := &kmsg.ControllerRegistrationResponse{Version: req.Version}
 	if !trusted {
 		resp.ErrorCode, resp.ErrorMessage = fail(errcode.ClusterAuthorizationFailed.Err())
 		return Decision{Reply: resp}
@@ -240,8 +233,7 @@ func (m *Manager) UpdateControllerListeners(id int32, listeners []metarecord.End
 
 // UnregisterController removes a controller's registration.
 func (m *Manager) UnregisterController(req *kmsg.UnregisterControllerRequest) Decision {
-	resp := kmsg.NewPtrUnregisterControllerResponse()
-	resp.Version = req.Version
+	resp := &kmsg.UnregisterControllerResponse{Version: req.Version}
 	if !slices.ContainsFunc(m.image.Controllers(), func(c *metadata.Controller) bool { return c.ID == req.ControllerID }) {
 		resp.ErrorCode, resp.ErrorMessage = fail(errcode.ControllerIdNotRegistered.Errorf("Controller ID %d is not currently registered.", req.ControllerID))
 		return Decision{Reply: resp}
@@ -253,9 +245,7 @@ func (m *Manager) UnregisterController(req *kmsg.UnregisterControllerRequest) De
 func ControllerFeatures() []kmsg.ControllerRegistrationRequestFeature {
 	var list []kmsg.ControllerRegistrationRequestFeature
 	for _, f := range feature.All() {
-		e := kmsg.NewControllerRegistrationRequestFeature()
-		e.Name, e.MinSupportedVersion, e.MaxSupportedVersion = f.Name, f.Min, f.Max
-		list = append(list, e)
+		list = append(list, kmsg.ControllerRegistrationRequestFeature{Name: f.Name, MinSupportedVersion: f.Min, MaxSupportedVersion: f.Max})
 	}
 	return list
 }

@@ -40,8 +40,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 		Kind: int8(kind), ID: req.GetId(), Epoch: m.next, IncarnationID: incarnation, Version: req.GetVersion(), Fenced: true,
 	}
 	if req.GetRack() != "" {
-		rack := req.GetRack()
-		record.Rack = &rack
+		record.Rack = new(req.GetRack())
 	}
 	for _, e := range req.GetEndpoints() {
 		if e.GetPort() > 65535 {
@@ -214,6 +213,7 @@ func (m *Manager) assignKind(kind metadata.ShardKind, topic *metadata.Topic, liv
 			orphans = append(orphans, shard)
 		}
 	}
+	byLoad := func(a, b int32) int { return len(held[a]) - len(held[b]) }
 	give := func(shard, to int32) {
 		owners[shard] = to
 		held[to] = append(held[to], shard)
@@ -223,10 +223,10 @@ func (m *Manager) assignKind(kind metadata.ShardKind, topic *metadata.Topic, liv
 			owners[shard] = -1
 			continue
 		}
-		give(shard, fewest(live, held))
+		give(shard, slices.MinFunc(live, byLoad))
 	}
 	for len(live) > 1 {
-		from, to := most(live, held), fewest(live, held)
+		from, to := slices.MaxFunc(live, byLoad), slices.MinFunc(live, byLoad)
 		if len(held[from])-len(held[to]) < 2 {
 			break
 		}
@@ -236,14 +236,6 @@ func (m *Manager) assignKind(kind metadata.ShardKind, topic *metadata.Topic, liv
 		give(shard, to)
 	}
 	return m.shardRecords(kind, int32(count), owners)
-}
-
-func fewest(live []int32, held map[int32][]int32) int32 {
-	return slices.MinFunc(live, func(a, b int32) int { return len(held[a]) - len(held[b]) })
-}
-
-func most(live []int32, held map[int32][]int32) int32 {
-	return slices.MaxFunc(live, func(a, b int32) int { return len(held[a]) - len(held[b]) })
 }
 
 // shardRecords returns the records for new owners. Each ownership change bumps the epoch, which lets storage nodes recognize
