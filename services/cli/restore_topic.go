@@ -40,7 +40,7 @@ func topicsRestore(f *pflag.FlagSet) command {
 	return command{
 		use: "restore TOPIC", short: "Bring a topic back from a recovery point, after a preview", previews: true, risky: true, unbounded: true,
 		long: "This undoes a deletion, a trim or a wrong retention. It creates a new topic with the old offsets and configs, and gives groups\n" +
-			"without members their offsets back. The cluster does the work; repeat the command to follow it. See 'chancery recovery list'.",
+			"without members their offsets back. The cluster does the work; to follow it, repeat the command, without --at if that is relative.",
 		examples: []string{"topics restore orders --execute", "topics restore orders --at -2h --as orders-before -c retention.ms=-1"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			var when time.Time
@@ -89,14 +89,20 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 	if err != nil {
 		return err
 	}
-	if repeated = repeated && earlier.Restore.Topic == from.Topic; repeated && at.IsZero() {
-		s.say("Topic %s was created by an earlier restore of %s, whose point was cut at %s.", out.Topic, from.Topic,
-			pointTime(time.UnixMilli(earlier.Restore.Point)))
-		out.Point = earlier.Restore.Point
-		return nil
+	if repeated = repeated && earlier.Restore.Topic == from.Topic; !repeated || !at.IsZero() {
+		if out.TopicPreview, err = s.admin.PreviewRestore(ctx, from.Topic, at); err != nil {
+			return err
+		}
 	}
-	if out.TopicPreview, err = s.admin.PreviewRestore(ctx, from.Topic, at); err != nil {
-		return err
+	if repeated {
+		cut := time.UnixMilli(earlier.Restore.Point)
+		story := fmt.Sprintf("an earlier restore of %s has created topic %s from the point that was cut at %s", from.Topic, out.Topic, pointTime(cut))
+		if !at.IsZero() && out.Point != earlier.Restore.Point {
+			return explained{errors.New(story + ", but --at now selects another one"), "Leave --at out to follow that restore, or choose another name with --as."}
+		}
+		s.say("Nothing is changed, not even configs: %s.", story)
+		out.Point, out.Time, out.Configs = earlier.Restore.Point, cmp.Or(out.Time, cut), nil
+		return nil
 	}
 	maps.Copy(out.Configs, overrides)
 	if out.Doubt != "" {
@@ -110,9 +116,7 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 	} else if out.Damage != "" {
 		s.say("warning: %s", out.Damage)
 	}
-	if from.Point = out.Point; repeated && earlier.Restore.Point == out.Point {
-		return nil
-	}
+	from.Point = out.Point
 	ctx, cancel := s.step(ctx)
 	defer cancel()
 	err = s.admin.RestoreTopic(ctx, out.Topic, from, out.TopicPreview, !s.execute)

@@ -7,7 +7,7 @@ import (
 )
 
 // fixedSeeds are the lives that CI plays. A change of the table or of the exclusions changes what they do.
-func fixedSeeds() []uint64 { return []uint64{35, 72, 119, 366, 381, 531, 536, 543} }
+func fixedSeeds() []uint64 { return []uint64{12, 35, 72, 119, 366, 381, 531, 536, 543} }
 
 func TestFixedSeedsDrawEveryAction(t *testing.T) {
 	var words []string

@@ -46,6 +46,10 @@ func TestTopicComesBack(t *testing.T) {
 		return err
 	})
 	s.has("untrimmed", all...)
+	s.refuses([]string{"topics", "restore", "orders", "--at", s.awaitPoint(), "--as", "untrimmed", "--execute"}, "Leave --at out")
+	if out := s.run("topics", "restore", "orders", "--as", "untrimmed", "--execute", "-c", "retention.ms=-1"); !strings.Contains(out, "not even configs") {
+		t.Errorf("got %s, want to hear that the config is not applied", out)
+	}
 	if got := s.position("readers", "untrimmed", 0); got != 2 {
 		t.Errorf("the group is at offset %d, want 2", got)
 	}
@@ -67,7 +71,7 @@ func TestTopicComesBack(t *testing.T) {
 	s.run("topics", "restore", "back", "--execute")
 	s.has("back", append(all, "5:d=4")...)
 	s.refuses([]string{"topics", "restore", "never-was"}, "has no topic never-was")
-	s.refuses([]string{"topics", "restore", "orders", "--at", "-2h", "--as", "x"}, "is as old as")
+	s.refuses([]string{"topics", "restore", "orders", "--at", "-2h", "--as", "x"}, "is as old as", "the oldest was cut at")
 	if out := s.run("mirrors", "list"); strings.Contains(out, "back") {
 		t.Errorf("a restored topic is listed as a mirror: %s", out)
 	}

@@ -54,6 +54,8 @@ type Config struct {
 	Number, Epoch int32
 	// RestoreEpoch is metadata.RestoreEpoch.
 	RestoreEpoch int32
+	// Unconfirmed, if set, reports whether the cluster is a restore from the bucket that is not meant to own it yet.
+	Unconfirmed func() bool
 	// Interval is remote.log.manager.task.interval.ms.
 	Interval time.Duration
 	Logger   *slog.Logger
@@ -261,9 +263,8 @@ func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, e
 		}
 	}
 	standing := remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)
-	if !standing.Owns() && standing.Problem() != g.Problem() {
-		g.config.Logger.Error("this cluster does not own the object store; if it is to replace the owner, run 'chancery tiering take-over', "+
-			"or 'chancery recovery confirm' after a restore from the bucket",
+	if !standing.Owns() && standing.Problem() != g.Problem() && (g.config.Unconfirmed == nil || !g.config.Unconfirmed()) {
+		g.config.Logger.Error("this cluster does not own the object store; if it is to replace the owner, run 'chancery tiering take-over'",
 			"shard", g.config.Number, "reason", standing.Problem())
 	}
 	if !standing.Owns() {

@@ -203,7 +203,7 @@ func (b Bucket) newest(ctx context.Context, at time.Time) (_ *Point, skipped, _ 
 		switch p, err := b.load(ctx, o); {
 		case isDamage(err):
 			skipped = cmp.Or(skipped, err)
-		case err != nil || at.IsZero() || !p.Time.After(at):
+		case err != nil || at.IsZero() || !p.Time.After(at) || p.ID.Time().Equal(at): // Some reports name a point by its cut.
 			return p, skipped, err
 		}
 	}
@@ -220,10 +220,13 @@ func (b Bucket) Choose(ctx context.Context, at time.Time) (*Point, error) {
 		return nil, fmt.Errorf("%w; %s", skipped, newChecker(b, nil, false).newestWhole(ctx, uuid.Zero))
 	case skipped != nil:
 		return nil, skipped
-	case p == nil && at.IsZero():
-		return nil, fmt.Errorf("the store has no recovery point of cluster %s", b.ClusterID)
 	case p == nil:
-		return nil, fmt.Errorf("no recovery point is as old as %s; 'chancery recovery list' shows what is kept", stamp(at))
+		objects, err := b.list(ctx, pointsFolder)
+		if err != nil || len(objects) == 0 {
+			return nil, cmp.Or(err, fmt.Errorf("the store has no recovery point of cluster %s", b.ClusterID))
+		}
+		oldest, _ := parseName(objects[0].Key)
+		return nil, fmt.Errorf("no recovery point is as old as %s; the oldest was cut at %s", stamp(at), stamp(oldest.Time()))
 	case p.Doubt != "" && int64(p.ID-p.Atomic) <= 2*p.IntervalMs:
 		if atomic, err := b.point(ctx, p.Atomic); !isDamage(err) {
 			return atomic, err

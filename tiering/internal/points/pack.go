@@ -129,8 +129,8 @@ func (t *task) checkCompaction(now described, whole bool, took time.Duration) {
 	// A value is dropped delete.retention.ms before its tombstone, so a whole copy that takes less has both or neither.
 	case !whole && purgedTo > t.From, whole && purgedTo > t.Compaction.PurgedTo && took.Milliseconds() >= t.Compaction.KeptMs:
 		t.Failure = "compaction has dropped tombstones while it was copied"
-	case now.GetCompaction().GetCleanedOffset() > t.Log.End:
-		t.Doubt = "compaction has replaced records by ones after the cut"
+	case now.GetCompaction().GetCleanedOffset() > t.Compaction.StableTo:
+		t.Doubt = "compaction has replaced records by ones that were written or committed after the cut"
 	}
 }
 

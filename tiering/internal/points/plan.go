@@ -31,6 +31,8 @@ type task struct {
 type compaction struct {
 	// PurgedTo is the offset from which the log had all its tombstones and markers at the cut, and KeptMs is delete.retention.ms.
 	PurgedTo, KeptMs int64
+	// StableTo is the last stable offset at the cut. A later record may count only through a commit that the point lacks.
+	StableTo int64
 }
 
 // rules are what a plan depends on beside the two logs.
@@ -77,7 +79,7 @@ func plan(prev Log, d *storagev1.TierDescription, r rules) task {
 	l.Pieces = slices.Clip(pieces[:keep])
 	t := task{Log: l, From: from}
 	if r.config.CleanupCompact || cleanedTo > 0 {
-		t.Compaction = &compaction{PurgedTo: purgedTo, KeptMs: r.config.DeleteRetentionMs}
+		t.Compaction = &compaction{PurgedTo: purgedTo, KeptMs: r.config.DeleteRetentionMs, StableTo: d.GetLastStableOffset()}
 	}
 	return t
 }

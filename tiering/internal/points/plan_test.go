@@ -8,6 +8,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -113,10 +114,13 @@ func TestCompactionDuringACopy(t *testing.T) {
 		"a tombstone that may be lost": {purged: 31, fails: true},
 		"a quick whole copy":           {purged: 35, whole: true, took: time.Second},
 		"a slow whole copy":            {purged: 35, whole: true, took: time.Minute, fails: true},
-		"a record from after the cut":  {cleaned: 41, doubts: true},
+		"a record from after the cut":  {cleaned: 46, doubts: true},
+		"a commit from after the cut":  {cleaned: 41, doubts: true},
 		"a slow copy that missed none": {purged: 10, whole: true, took: time.Minute},
 	} {
-		got := task{Log: Log{End: 40}, From: 30, Compaction: &compaction{PurgedTo: 10, KeptMs: 2000}}
+		atCut := &storagev1.TierDescription{HighWatermark: 45, LastStableOffset: 40, Compaction: &storagev1.Compaction{PurgedOffset: 10}}
+		got := plan(Log{}, atCut, rules{config: configdef.Topic{CleanupCompact: true, DeleteRetentionMs: 2000}})
+		got.From = 30
 		now := &storagev1.TierDescription{Compaction: &storagev1.Compaction{CleanedOffset: c.cleaned, PurgedOffset: c.purged}}
 		if got.checkCompaction(described{now, nil}, c.whole, c.took); got.Failure != "" != c.fails || got.Doubt != "" != c.doubts {
 			t.Errorf("%s: got the failure %q and the doubt %q", name, got.Failure, got.Doubt)
