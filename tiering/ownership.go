@@ -34,7 +34,7 @@ func (s *Server) guardOf(o ownedShard) *owner.Guard {
 		s.guards[o] = owner.New(owner.Config{
 			Claims: s.claims, Shard: o, Number: o.Number, Epoch: o.Epoch, Interval: s.settings.interval, Logger: s.deps.Logger,
 			RestoreEpoch: metadata.RestoreEpoch(s.image.Load()),
-			Unconfirmed:  func() bool { return metadata.RestoreStage(s.image.Load()).IsPending() },
+			Unconfirmed:  s.unconfirmed,
 		})
 	}
 	return s.guards[o]

@@ -149,7 +149,7 @@ func (s *session) await(ctx context.Context, what string, poll func(context.Cont
 }
 
 func recoveryConfirm(f *pflag.FlagSet) command {
-	force := f.Bool("force", false, "take the bucket over although another cluster still writes recovery points to it")
+	force := f.Bool("force", false, "take the bucket over although another cluster has recently written a recovery point")
 	return command{
 		use: "confirm", short: "Let a restored cluster replace the lost one, after a preview",
 		long:     "The cluster takes the bucket over and writes recovery points. Retention applies again, and links run. Never confirm a drill.",
@@ -163,10 +163,13 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 				return err
 			case state.Stage == "":
 				return errors.New("this cluster was not restored from a recovery point")
-			case state.Stage.IsPending() && state.Newest.After(state.RestoredAt) && !state.IsOld(state.AgeSeconds) && !*force:
-				return fmt.Errorf("another cluster wrote a recovery point %s ago, and would lose the bucket; stop it, or add --force", age(state.AgeSeconds))
 			case state.Newest.IsZero():
 				return fmt.Errorf("the bucket cannot be read: %s", state.Failure)
+			case state.Stage.IsPending() && !state.IsOld(state.AgeSeconds) && !*force:
+				return explained{
+					fmt.Errorf("another cluster wrote a recovery point %s ago, so it may still be running", age(state.AgeSeconds)),
+					"It would lose the bucket. Repeat this when it has been silent for three intervals, or add --force if you know that it is gone.",
+				}
 			case !s.execute:
 				defer s.previewNote(false)
 				return s.previewRetention(step)

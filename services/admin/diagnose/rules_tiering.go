@@ -45,7 +45,7 @@ func checkTiering(f *facts, c *findings) {
 	}
 }
 
-// checkRecovery finds recovery points that are overdue.
+// checkRecovery finds recovery points that are overdue, or kept for too long.
 func checkRecovery(f *facts, c *findings) {
 	finding := Finding{Severity: Warning, Check: "recovery-point-old", Runbook: "recovery-point-old"}
 	if len(f.recovery) == 0 && slices.ContainsFunc(f.services, func(s report.Service) bool { return s.KeepsPoints }) {
@@ -64,6 +64,10 @@ func checkRecovery(f *facts, c *findings) {
 			finding.Next, finding.Commands = "Remove the failure that the proof names; the next point follows by itself.", []string{"chancery recovery status"}
 			c.add(finding, "", "it is %.0f s old, and the newest of all %.0f s: %s", s.AtomicAgeSeconds, s.AgeSeconds,
 				plain(cmp.Or(s.Failure, s.Doubt, "a point takes longer than its interval")))
+		case s.KeptFor != "":
+			finding.Summary, finding.Cause = "A restore keeps expired recovery points", "Until it ends, the bucket keeps all that was deleted since."
+			finding.Next, finding.Commands = "Remove what holds the restore up, or delete its topic.", []string{"chancery recovery list"}
+			c.add(finding, "", "topic %s is still being restored", plain(s.KeptFor))
 		}
 	}
 }

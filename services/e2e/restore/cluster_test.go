@@ -86,11 +86,6 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	drill.write("written-in-a-drill", "a=1")
 	drill.run("topics", "delete", banks[0].prefix+"debits")
 	drill.refuses([]string{"recovery", "purge", banks[0].prefix + "debits", "--execute"}, "confirmed")
-	old.awaitPoint()
-	wait.For(t, "the drill to see that the original runs", func() bool {
-		out, _ := drill.try("recovery", "confirm")
-		return strings.Contains(out, "another cluster wrote")
-	})
 	drillProcess.Stop()
 	if n := drillDoor.count(changes); n > 0 {
 		t.Fatalf("the drill has tried to change %d objects, want none", n)
@@ -134,7 +129,10 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	}
 
 	newDoor.readOnly.Store(false)
-	restored.run("recovery", "confirm", "--execute")
+	wait.Until(t, "the old cluster to have been silent for long enough", func() error {
+		_, err := restored.try("recovery", "confirm", "--execute")
+		return err
+	})
 	restored.write("quiet", "c=3")
 	restored.awaitPoint()
 
@@ -212,4 +210,15 @@ func TestAPointThatIsNotAtomicSaysSo(t *testing.T) {
 	restored, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.partial=true")
 	restored.has("safe", "0:b=2")
 	restored.has("single", "0:a=1")
+}
+
+func TestADrillIsNotConfirmedBetweenTwoPoints(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.create("orders", 1)
+	old.awaitPoint()
+	process.Stop()
+	drill, _, _ := b.single("recovery.restore.nodes=1", "recovery.points.interval.ms=60000")
+	drill.refuses([]string{"recovery", "confirm", "--execute"}, "may still be running")
 }

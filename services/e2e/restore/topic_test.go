@@ -180,3 +180,22 @@ func TestDamageIsNamed(t *testing.T) {
 	b.write(points[len(points)-1].Key, []byte("no manifest"))
 	s.refuses(b.preview(), points[len(points)-1].Key, "corrupt", "the newest whole point is that of")
 }
+
+func TestAStuckRestoreIsReported(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, _ := b.single("recovery.points.retention.ms=10000")
+	s.create("orders", 1)
+	s.write("orders", "a=first")
+	at := s.awaitPoint()
+	pack := b.holding("first")[0]
+	b.write(pack, bytes.ReplaceAll(b.read(pack), []byte("first"), []byte("frost")))
+	s.run("topics", "restore", "orders", "--at", at, "--as", "stuck", "--execute", "--no-wait")
+	named := func() bool {
+		out, _ := s.try("diagnose")
+		return strings.Contains(out, "topic stuck is still being restored")
+	}
+	wait.For(t, "diagnose to name the restore", named)
+	s.run("topics", "delete", "stuck")
+	wait.For(t, "the expired pack to go", func() bool { return !named() && len(b.holding("frost")) == 0 })
+}

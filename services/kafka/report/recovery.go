@@ -29,10 +29,11 @@ type RecoveryState struct {
 	// Doubt says why the newest point is not atomic, and Failure why the last attempt has written none.
 	Doubt   string `json:"doubt,omitempty"`
 	Failure string `json:"failure,omitempty"`
-	// These are set in a cluster that was restored from the bucket: how far that is, the point's cut, and when it began.
+	// KeptFor names a topic whose restore has not ended, and keeps points that have expired.
+	KeptFor string `json:"kept_for,omitempty"`
+	// These are set in a cluster that was restored from the bucket: how far that is, and the point's cut.
 	Stage         recovery.Stage `json:"stage,omitempty"`
 	RestoredPoint time.Time      `json:"restored_point,omitzero"`
-	RestoredAt    time.Time      `json:"restored_at,omitzero"`
 }
 
 // IsOld reports whether points of some age are overdue.

@@ -67,8 +67,10 @@ type applier struct {
 	timestampMs int64
 	// loaded is set after the first image. unusable means that the image has diverged from the log and needs a snapshot.
 	loaded, unusable bool
-	publishers       []Publisher
-	session          *session
+	// caughtUp is set from the heartbeat that says so until the follower is ready.
+	caughtUp   bool
+	publishers []Publisher
+	session    *session
 	// acked is the last offset acknowledged on the session, lastAck when.
 	acked   int64
 	lastAck time.Time
@@ -86,6 +88,7 @@ func (f *Follower) apply(ctx context.Context) {
 				a.handle(ctx, <-f.events)
 			}
 			a.publish(ctx, a.loader.Take())
+			a.becomeReady()
 		case <-f.wake:
 		case <-ctx.Done():
 			return
@@ -236,7 +239,13 @@ func (a *applier) heartbeat(ctx context.Context, h *controllerv1.Heartbeat) {
 	}
 	// Ready means that publishers are up to date, so publish pending changes first.
 	a.publish(ctx, a.loader.Take())
-	if a.loaded && a.loader.NextOffset() > h.GetHighWatermark() {
+	a.caughtUp = a.loaded && a.loader.NextOffset() > h.GetHighWatermark()
+}
+
+// becomeReady also waits for the first records of a new cluster, which say whether it is being restored.
+func (a *applier) becomeReady() {
+	if a.caughtUp && len(a.Image().Features()) > 0 {
+		a.caughtUp = false
 		a.ready.Store(true)
 		a.broadcast()
 	}

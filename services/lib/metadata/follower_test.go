@@ -357,10 +357,15 @@ func TestFollowTransaction(t *testing.T) {
 	follow(t, nil, func(t *testing.T, f *Follower, source *fakeSource) {
 		s := <-source.opened
 		s.snapshot("c", -1, -1)
+		s.heartbeat(-1)
 		s.batch(0, 1, &metarecord.BeginTransactionRecord{}, featureLevel("a", 1))
+		s.heartbeat(1)
 		synctest.Wait()
 		if f.Image().Offset() != -1 || f.Image().FeatureLevel("a") != 0 {
 			t.Error("half a transaction is to be seen")
+		}
+		if f.Ready() == nil {
+			t.Error("ready before the cluster has its first records")
 		}
 		// The rest comes over another stream.
 		close(s.out)
@@ -373,6 +378,9 @@ func TestFollowTransaction(t *testing.T) {
 		synctest.Wait()
 		if f.Image().Offset() != 3 || len(f.Image().Features()) != 2 {
 			t.Errorf("features %v at %d, want a and b at 3", f.Image().Features(), f.Image().Offset())
+		}
+		if err := f.Ready(); err != nil {
+			t.Errorf("not ready until the next heartbeat: %v", err)
 		}
 	})
 }

@@ -46,10 +46,14 @@ func (w *Writer) sweep(ctx context.Context) error {
 		return err
 	}
 	keepFrom := min(w.last.ID, ID(time.Now().Add(-w.retention()).UnixMilli()))
-	for _, state := range w.Metadata.Image().Mirrors().Topics() {
-		if r := state.Restoring(); r != nil {
-			keepFrom = min(keepFrom, ID(r.Point))
+	image, keptFor := w.Metadata.Image(), ""
+	for id, state := range image.Mirrors().Topics() {
+		if r, t := state.Restoring(), image.Topic(id); r != nil && t != nil && ID(r.Point) < keepFrom {
+			keepFrom, keptFor = ID(r.Point), t.Name
 		}
+	}
+	if keptFor != "" {
+		w.Logger.Warn("expired recovery points are kept until a restore ends, or its topic is deleted", "topic", keptFor, "from", keepFrom.Time())
 	}
 	expired, needed, oldest, err := w.Bucket.sort(ctx, points, keepFrom)
 	if err != nil || oldest == nil {
@@ -79,7 +83,7 @@ func (w *Writer) sweep(ctx context.Context) error {
 		return err
 	}
 	w.mu.Lock()
-	w.oldest = oldest.Time
+	w.oldest, w.keptFor = oldest.Time, keptFor
 	w.mu.Unlock()
 	w.sweepDue = time.Now().Add(w.sweepInterval())
 	return w.delete(ctx, unneeded)

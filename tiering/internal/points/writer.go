@@ -56,6 +56,8 @@ type Writer struct {
 	// oldest is the Time of the oldest point; it is zero until a sweep has read that.
 	oldest  time.Time
 	failure error
+	// keptFor is the topic for whose restore the last sweep has kept expired points.
+	keptFor string
 	// purged has the purges that have been carried out, by their keys.
 	purged map[string]mark
 }
@@ -322,12 +324,11 @@ func (w *Writer) State() report.RecoveryState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	p, image := cmp.Or(w.shown, new(Point)), w.Metadata.Image()
-	restore := metadata.ClusterRestore(image)
 	age := func(id ID) float64 { return time.Since(cmp.Or(id.Time(), w.began)).Seconds() }
 	s := report.RecoveryState{
 		IntervalMs: w.interval().Milliseconds(), Oldest: w.oldest, Newest: p.ID.Time(), NewestAtomic: p.Atomic.Time(),
 		AgeSeconds: age(p.ID), AtomicAgeSeconds: age(p.Atomic), Doubt: p.Doubt,
-		Stage: metadata.RestoreStage(image), RestoredPoint: ID(restore.Point).Time(), RestoredAt: ID(restore.SinceMs).Time(),
+		Stage: metadata.RestoreStage(image), RestoredPoint: ID(metadata.ClusterRestore(image).Point).Time(), KeptFor: w.keptFor,
 	}
 	if w.failure != nil {
 		s.Failure = w.failure.Error()
