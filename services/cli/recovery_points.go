@@ -95,7 +95,7 @@ func recoveryPurge(*pflag.FlagSet) command {
 			step, cancel := s.step(ctx)
 			defer cancel()
 			topics, err := s.purgeable(step, args[0])
-			if err == nil && len(topics) == 0 && !tenant.IsPrefix(args[0]) {
+			if err == nil && len(topics) == 0 {
 				err = fmt.Errorf("the recovery points have no deleted topic %s", args[0])
 			}
 			if err != nil {

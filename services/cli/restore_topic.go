@@ -104,6 +104,11 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 		out.Point, out.Time, out.Configs = earlier.Restore.Point, cmp.Or(out.Time, cut), nil
 		return nil
 	}
+	for _, key := range []string{mirror.RetentionMs, mirror.RetentionBytes} {
+		if value := out.Configs[key]; value != "" && value != "-1" && overrides[key] == "" {
+			s.say("warning: %s=%s applies again, and may delete restored records at once; -c changes it", key, value)
+		}
+	}
 	maps.Copy(out.Configs, overrides)
 	if out.Doubt != "" {
 		s.say("warning: the point is not atomic, so transactions may be torn: %s", out.Doubt)

@@ -111,6 +111,9 @@ func (m *mirrorRules) changeMirrorTopic(q *mirrorRequest, c *mirror.Change) ([]m
 	if c.Restore != nil {
 		return nil, nil // The restore has ended, and the topic has its earlier state again.
 	}
+	if slices.Contains([]mirror.Action{mirror.Promote, mirror.FailOver, mirror.Reverse}, c.Action) && metadata.RestoreStage(m.image).IsPending() {
+		return nil, errcode.PolicyViolation.Errorf("No link runs until the restore of this cluster is confirmed with 'chancery recovery confirm'.")
+	}
 	if recreate {
 		return e.recreate(q)
 	}

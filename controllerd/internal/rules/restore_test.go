@@ -6,7 +6,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -59,4 +62,14 @@ func TestADeletionIsOnRecordAndOutlastsARestore(t *testing.T) {
 	if !new(metadata.Deletions).Has(delta.Image(), id) {
 		t.Error("the deletion is not on record")
 	}
+}
+
+func TestNoMirrorEndsBeforeARestoreIsConfirmed(t *testing.T) {
+	w := linked(t, nil)
+	w.mustMirror(following("t", 1))
+	w.apply(Decision{Records: []metarecord.Record{stageRecord(recovery.Unconfirmed)}})
+	w.wantRefusal(onTopic(mirror.Promote), errcode.PolicyViolation, "chancery recovery confirm")
+	w.wantRefusal(onTopic(mirror.FailOver), errcode.PolicyViolation, "chancery recovery confirm")
+	w.apply(Decision{Records: []metarecord.Record{stageRecord(recovery.Confirmed)}})
+	w.mustMirror(onTopic(mirror.FailOver))
 }

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"maps"
 	mathrand "math/rand/v2"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -14,6 +16,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -98,10 +101,10 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	killAll(p)
 	stop()
 
-	newDoor, settings := b.open("recovery.restore.nodes=2")
+	newDoor, settings := b.open("recovery.restore.nodes=2", "transaction.state.log.replication.factor=3")
 	newDoor.readOnly.Store(true)
 	restored := siteAt(t, testkit.StartPlayground(t, testkit.PlaygroundOptions{
-		Storage: 2, Gateways: 1, Coordinators: 1, Tiering: 2, NoNodePorts: true, Properties: settings,
+		Controllers: 3, Storage: 2, Gateways: 1, Coordinators: 1, Tiering: 2, NoNodePorts: true, Properties: settings,
 	}).Bootstrap...)
 	if n := newDoor.count(`^get .*\.seg bytes=0-`); n > 0 {
 		t.Errorf("the restore has downloaded %d remote segments, want none", n)
@@ -111,6 +114,11 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	}
 	restored.has("quiet", "0:a=1", "1:b=2")
 	restored.has("scratch")
+	initCtx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if _, _, err := restored.dial(kgo.TransactionalID("again")).ProducerID(initCtx); err != nil {
+		t.Errorf("no transaction can begin on fewer nodes: %v", err)
+	}
 	if got := restored.table("settings"); !maps.Equal(got, map[string]string{"kept": "new"}) {
 		t.Errorf("the compacted topic has %v, want only the new value of kept", got)
 	}
@@ -221,4 +229,23 @@ func TestADrillIsNotConfirmedBetweenTwoPoints(t *testing.T) {
 	process.Stop()
 	drill, _, _ := b.single("recovery.restore.nodes=1", "recovery.points.interval.ms=60000")
 	drill.refuses([]string{"recovery", "confirm", "--execute"}, "may still be running")
+}
+
+func TestARestoreLeavesSurvivingDisksAlone(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single()
+	s.create("orders", 1)
+	s.awaitPoint()
+	process.Stop()
+	testkit.Must(t, os.RemoveAll(filepath.Join(process.Dir(), "metadata")))
+	args := []string{"all", "--data", process.Dir(), "--kafka-listen", process.Bootstrap}
+	_, settings := b.open("recovery.restore.nodes=1", "admin.listeners="+process.Admin)
+	for key, value := range settings {
+		args = append(args, "--set", key+"="+value)
+	}
+	s.refuses(args, "is being restored from the bucket")
+	if kept, _ := filepath.Glob(filepath.Join(process.Dir(), "*", "orders-0")); len(kept) != 1 {
+		t.Errorf("got %q, want the replica where it was", kept)
+	}
 }

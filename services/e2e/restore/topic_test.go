@@ -22,7 +22,7 @@ func TestTopicComesBack(t *testing.T) {
 	s.create("orders", 2, tiered...)
 	s.write("orders", "a=1", "b=2")
 	s.awaitRemote("orders")
-	s.run("configs", "set", "topic", "orders", "local.retention.ms=3600000", "segment.ms=3600000")
+	s.run("configs", "set", "topic", "orders", "local.retention.ms=3600000", "segment.ms=3600000", "retention.ms=86400000")
 	s.write("orders", "c=3")
 	open := s.dial(kgo.TransactionalID("open"))
 	testkit.Must(t, open.BeginTransaction())
@@ -63,7 +63,9 @@ func TestTopicComesBack(t *testing.T) {
 	if out := s.run("recovery", "list", "untrimmed"); !strings.Contains(out, "deleted") || !strings.Contains(out, "exists") {
 		t.Errorf("got %s, want the deleted topic and the new one", out)
 	}
-	s.run("topics", "restore", "untrimmed", "--as", "back", "--execute")
+	if out := s.run("topics", "restore", "untrimmed", "--as", "back", "--execute"); !strings.Contains(out, "warning: retention.ms=86400000 applies") {
+		t.Errorf("got %s, want a warning of the retention", out)
+	}
 	s.has("back", append(all, "5:d=4")...)
 	s.awaitPoint()
 	s.run("topics", "delete", "back")
@@ -106,6 +108,7 @@ func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
 	south.refuses([]string{"topics", "restore", "patients"}, "has no topic patients")
 	south.refuses([]string{"topics", "restore", prefixes[0] + "patients", "--as", "stolen", "--execute"}, "has no topic")
 	south.refuses([]string{"recovery", "purge", "patients", "--execute"}, "no deleted topic")
+	south.refuses([]string{"recovery", "purge", prefixes[0], "--execute"}, "no deleted topic")
 	south.refuses([]string{"recovery", "status"}, "operator")
 	if out := south.run("recovery", "list"); strings.Contains(out, "patients") || !strings.Contains(out, "scans") {
 		t.Errorf("the other tenant sees %s", out)
@@ -198,4 +201,21 @@ func TestAStuckRestoreIsReported(t *testing.T) {
 	wait.For(t, "diagnose to name the restore", named)
 	s.run("topics", "delete", "stuck")
 	wait.For(t, "the expired pack to go", func() bool { return !named() && len(b.holding("frost")) == 0 })
+}
+
+func TestAPurgeFindsTheSegmentsFromAfterARestoredPoint(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.create("patients", 1, tiered...)
+	at := old.awaitPoint()
+	old.write("patients", "name=late-secret")
+	old.awaitRemote("patients")
+	process.Stop()
+	s, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at)
+	s.run("recovery", "confirm", "--force", "--execute")
+	s.run("topics", "delete", "patients", "--purge")
+	if keys := b.holding("late-secret"); len(keys) > 0 {
+		t.Errorf("after the purge %q have its records", keys)
+	}
 }

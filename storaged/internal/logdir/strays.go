@@ -45,6 +45,17 @@ func earlierStray(d *Dir, path string) Stray {
 	return stray
 }
 
+// Unclaimed returns the paths of the replicas on disk that nobody has claimed yet, by their topics' ids.
+func (s *Set) Unclaimed() map[uuid.UUID]string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	paths := map[uuid.UUID]string{}
+	for _, f := range s.found {
+		paths[f.TopicID] = f.Path
+	}
+	return paths
+}
+
 // Strays sets aside the replicas that nobody has claimed, and returns all strays. It deletes only future replicas that are mere copies.
 func (s *Set) Strays() []Stray {
 	s.mu.Lock()

@@ -1,6 +1,7 @@
 package replicaset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -63,7 +64,7 @@ func (s *Set) applyNewest(delta *metadata.Delta) {
 	if plan == nil {
 		return
 	}
-	if err := s.dirs.Stamp(image.ClusterID()); err != nil {
+	if err := cmp.Or(s.checkEmptyForRestore(image), s.dirs.Stamp(image.ClusterID())); err != nil {
 		s.images.planner = nil // Later plans would build on this one.
 		s.o.Fatal(err)
 		return

@@ -2,10 +2,12 @@ package replicaset
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"slices"
 	"sync"
 
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/storaged/internal/logdir"
@@ -81,4 +83,18 @@ func (s *Set) Strays() (kept []report.Stray) {
 		}
 	}
 	return kept
+}
+
+// checkEmptyForRestore keeps a restore from the bucket from replacing logs that have survived, and are newer than its point.
+func (s *Set) checkEmptyForRestore(image *metadata.Image) error {
+	if metadata.RestoreStage(image) != recovery.Filling {
+		return nil
+	}
+	for topic, path := range s.dirs.Unclaimed() {
+		if image.Topic(topic) == nil {
+			return fmt.Errorf("the cluster is being restored from the bucket, which would replace %s by an older copy; to go on, empty this "+
+				"node's directories; to keep them, remove recovery.restore.* from the controllers and restore only the metadata", path)
+		}
+	}
+	return nil
 }

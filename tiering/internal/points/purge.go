@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -16,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // mark is a purge's object. Restores obey it, because manifests never change.
@@ -96,7 +98,7 @@ func (w *Writer) purge(ctx context.Context) error {
 			return err
 		}
 		w.Logger.Warn("purging deleted topics from all recovery points, as a request asks", "name", name, "topics", len(m.Topics))
-		if err := w.scrub(ctx, name, covers); err != nil {
+		if err := errors.Join(w.scrub(ctx, name, covers), w.deleteOrphans(ctx, m.Topics)); err != nil {
 			return err
 		}
 		m.Done = true
@@ -108,6 +110,21 @@ func (w *Writer) purge(ctx context.Context) error {
 		w.mu.Unlock()
 	}
 	return nil
+}
+
+// deleteOrphans lists all segments in a cluster that was restored, because no pass knows those that were copied after its point.
+func (w *Writer) deleteOrphans(ctx context.Context, topics []uuid.UUID) error {
+	if len(topics) == 0 || metadata.RestoreEpoch(w.Metadata.Image()) <= 0 {
+		return nil
+	}
+	var keys []string
+	err := w.Segments.ListObjects(ctx, objectstore.Scope{}, func(o objectstore.Object) error {
+		if o.Segment != nil && slices.Contains(topics, o.Segment.TopicID) {
+			keys = append(keys, o.Key)
+		}
+		return nil
+	})
+	return cmp.Or(err, cmp.Or(w.Segments.DeleteObjects(ctx, keys)...))
 }
 
 // scrub deletes the topics' own objects, and overwrites their runs in shared packs. The other runs keep their positions.

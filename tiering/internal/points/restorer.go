@@ -204,7 +204,8 @@ func (r *Restorer) advanceCluster(ctx context.Context, image *metadata.Image) er
 	}
 	up := len(slices.DeleteFunc(slices.Clone(image.Brokers()), func(b *metadata.Broker) bool { return b.Fenced }))
 	if len(changes) > 0 && up < from.Nodes {
-		return fmt.Errorf("%d storage nodes are up, and recovery.restore.nodes is %d", up, from.Nodes)
+		return fmt.Errorf("%d storage nodes are up, and the restore began with recovery.restore.nodes=%d; "+
+			"start the others, or empty all directories and begin again", up, from.Nodes)
 	}
 	for chunk := range slices.Chunk(changes, topicsPerRequest) {
 		if err := r.change(ctx, mirror.Request(false, chunk...)); err != nil {

@@ -270,7 +270,7 @@ func takeResults(j *job, resp *tieringv1.PackResponse) error {
 // last point. A topic that has been deleted meanwhile is left out, since its logs may have gone during the copy.
 func (w *Writer) addTopics(p *Point, c *cut, tasks map[partition]*task, now *metadata.Image) (doubts []string) {
 	for t := range c.image.Topics() {
-		if stageOf(t.Name) == notCopied || now.Topic(t.ID) == nil {
+		if now.Topic(t.ID) == nil {
 			continue
 		}
 		first := t.Partitions[0]
@@ -290,7 +290,7 @@ func (w *Writer) addTopics(p *Point, c *cut, tasks map[partition]*task, now *met
 				doubt = done.Failure
 			} else if err := c.failures[key]; err != nil {
 				doubt = err.Error()
-			} // Otherwise it is newer than its stage of the cut, in which it would have been empty.
+			} // Otherwise it is not copied, or is newer than its stage of the cut, in which it would have been empty.
 			if topic.Logs = append(topic.Logs, l); doubt != "" {
 				doubts = append(doubts, fmt.Sprintf("%s: %s", key, doubt))
 			}
