@@ -138,7 +138,7 @@ func (s *session) followRestore(ctx context.Context, name string) (notes []strin
 		case err != nil:
 			return false, err
 		case !found:
-			return false, fmt.Errorf("topic %s has been deleted", name)
+			return false, fmt.Errorf("topic %s has been deleted, or you lack Describe on it", name)
 		case strings.Contains(topic.Failure, report.NotWhole):
 			return true, explained{errors.New(topic.Failure), "Delete topic " + name + ", and restore it with --at or --partial."}
 		case topic.Failure != "":

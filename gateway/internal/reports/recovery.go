@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"strconv"
+	"strings"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -56,7 +58,7 @@ func restorable(ctx context.Context, r request) (report.Result[report.Restorable
 		}
 		t.Failure = r.Tenant.CutFromText(t.Failure)
 		for i := range t.Notes {
-			t.Notes[i] = r.Tenant.CutFromText(t.Notes[i])
+			t.Notes[i] = r.restoreNote(t.Notes[i])
 		}
 		return r.reveal(acl.Describe, acl.Topic, &t.Topic)
 	})
@@ -64,6 +66,17 @@ func restorable(ctx context.Context, r request) (report.Result[report.Restorable
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), a.To.Compare(b.To))
 	})
 	return out, nil
+}
+
+// restoreNote takes the name out of a note about a group that the client may not describe.
+func (v Viewer) restoreNote(note string) string {
+	rest := strings.TrimPrefix(note, report.GroupNote)
+	if quoted, err := strconv.QuotedPrefix(rest); err == nil {
+		if group, _ := strconv.Unquote(quoted); !v.reveal(acl.Describe, acl.Group, &group) {
+			note = "a group" + rest[len(quoted):]
+		}
+	}
+	return v.Tenant.CutFromText(note)
 }
 
 func restorePreview(ctx context.Context, r request) (out report.Result[report.TopicPreview], _ error) {

@@ -41,6 +41,9 @@ func (s *RecoveryState) IsOld(ageSeconds float64) bool {
 	return ageSeconds*1000 > 3*float64(s.IntervalMs)
 }
 
+// GroupNote begins a note about a group, whose quoted name follows.
+const GroupNote = "group "
+
 // The states of a RestorableTopic.
 const (
 	TopicExists    = "exists"

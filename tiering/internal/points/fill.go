@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -280,11 +281,11 @@ func (f *filler) commitPositions(ctx context.Context) error {
 			for _, p := range t.Partitions {
 				switch code := errcode.Code(p.ErrorCode); {
 				case code == errcode.UnknownMemberId:
-					f.note("group %s has members, so it has not got its offsets back", group)
+					f.note(report.GroupNote+"%q has members, so it has not got its offsets back", group)
 				case kerr.IsRetriable(kerr.ErrorForCode(p.ErrorCode)):
 					return fmt.Errorf("commit the offsets of a group: %w", code.Err())
 				case code != errcode.None:
-					f.note("group %s has not got its offsets back: %s", group, code.Name())
+					f.note(report.GroupNote+"%q has not got its offsets back: %s", group, code.Name())
 				}
 			}
 		}
