@@ -114,7 +114,7 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 		s.say("warning: the point is not atomic, so transactions may be torn: %s", out.Doubt)
 	}
 	if out.Configs[configdef.RecoveryExclude] == "true" {
-		s.say("warning: the topic has %s=true, so it comes back without records", configdef.RecoveryExclude)
+		s.say("warning: the topic has %s=true, so only the records in remote segments come back", configdef.RecoveryExclude)
 	}
 	if out.Damage != "" && !from.Partial {
 		return explained{errors.New(out.Damage), "Choose another point with --at, or add --partial to do without those records."}

@@ -219,3 +219,23 @@ func TestAPurgeFindsTheSegmentsFromAfterARestoredPoint(t *testing.T) {
 		t.Errorf("after the purge %q have its records", keys)
 	}
 }
+
+func TestAnExcludedTopicKeepsItsRemoteSegments(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.create("history", 1, append([]string{"recovery.points.exclude=true"}, tiered...)...)
+	old.write("history", "a=1", "b=2")
+	old.awaitRemote("history")
+	old.run("configs", "set", "topic", "history", "segment.ms=3600000")
+	old.write("history", "c=3")
+	old.awaitPoint()
+	process.Stop()
+	s, _, _ := b.single("recovery.restore.nodes=1")
+	s.run("recovery", "confirm", "--force", "--execute")
+	s.run("topics", "restore", "history", "--as", "copy", "--execute")
+	for _, topic := range []string{"history", "copy"} {
+		s.write(topic, "d=4")
+		s.has(topic, "0:a=1", "1:b=2", "3:d=4")
+	}
+}

@@ -11,8 +11,9 @@ const ResourceType = 109
 // The resources.
 const (
 	// ClusterResource exists in a restored cluster. It has the JSON of a Cluster under ValueKey, and a Stage under StageKey.
-	ClusterResource    = "cluster"
-	ValueKey, StageKey = "value", "stage"
+	ClusterResource = "cluster"
+	ValueKey        = "value"
+	StageKey        = "stage"
 	// PurgesResource has the time of each purge, by the name of a topic or the prefix of a tenant.
 	PurgesResource = "purges"
 	// MirrorPrefix and a mirror.TopicResource name a topic's state as a mirror, while the topic is being restored.

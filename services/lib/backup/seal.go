@@ -65,7 +65,7 @@ func ReadKeys(path string) (keys Keys, _ error) {
 
 // Seal compresses and encrypts a backup.
 func (keys Keys) Seal(m *Metadata) []byte {
-	return keys[0].aead.Seal(slices.Clone(keys[0].id), nil, Compress(m), nil)
+	return keys[0].aead.Seal(slices.Clone(keys[0].id), nil, Compress(m), nil) //nolint:gosec // This AEAD draws its own nonce.
 }
 
 // Open returns the image of a sealed backup.

@@ -51,9 +51,6 @@ func plan(prev Log, d *storagev1.TierDescription, r rules) task {
 		Start: min(d.GetLogStartOffset(), end), End: end, LeaderEpoch: d.GetLeaderEpoch(), Epochs: keeper.Epochs(d.GetEpochs()),
 		CleanedTo: prev.CleanedTo, WholeBytes: prev.WholeBytes, CompactedMirror: r.mirror && r.config.CleanupCompact,
 	}
-	if r.excluded {
-		l.Start = end
-	}
 	from, newLeader := min(commonEnd(prev, l.Epochs), end), prev.LeaderEpoch != l.LeaderEpoch
 	l.Base = max(l.Start, d.GetLocalLogStartOffset())
 	if r.config.RemoteStorageEnable {
@@ -62,7 +59,12 @@ func plan(prev Log, d *storagev1.TierDescription, r rules) task {
 			l.Base = max(l.Base, min(prev.Base, from)) // A new leader has yet to be told what is remote.
 		}
 	}
-	l.Base = min(l.Base, end)
+	if l.Base = min(l.Base, end); r.excluded {
+		if l.Base == l.Start { // Otherwise its remote segments come back, with a gap behind them.
+			l.Start, l.Base = end, end
+		}
+		return task{Log: l, From: end}
+	}
 
 	first, _ := slices.BinarySearchFunc(prev.Pieces, l.Base+1, func(p Piece, offset int64) int { return cmp.Compare(p.Next, offset) })
 	pieces := prev.Pieces[first:]
