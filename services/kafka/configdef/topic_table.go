@@ -73,7 +73,7 @@ var topicTable = table{
 	{Name: "preallocate", Type: Boolean, Default: "false", Importance: Medium, Synonyms: []Synonym{{Name: "log.preallocate"}},
 		Doc: "Allocate segment files in full."},
 	{Name: RecoveryExclude, Type: Boolean, Default: "false", Importance: Medium, Own: true,
-		Doc: "Leave the records out of recovery points. A restore brings the topic back empty."},
+		Doc: "Leave the records out of recovery points. A restore brings back only those in remote segments."},
 	{Name: RelayEnable, Type: Boolean, Default: "false", Importance: Medium, Own: true, Synonyms: []Synonym{{Name: "log.relay.enable"}},
 		Doc: "Send records between zones through the object store, which is cheaper and slower."},
 	{Name: "remote.copy.lag.bytes", Type: Long, Default: "-1", Valid: atLeast(-1), Importance: Medium, Synonyms: []Synonym{{Name: "log.remote.copy.lag.bytes"}},
