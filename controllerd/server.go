@@ -431,7 +431,7 @@ func (s *Server) Ready() error {
 // Warning reports missing voters and what is wrong with the listener for Kafka's tools, which leave the controller ready.
 func (s *Server) Warning() error {
 	err := s.missingVoters()
-	if s.deps.Bucket != nil && s.Ready() == nil && metadata.RestoreStage(s.feed.Image()) == "" {
+	if image := s.feed.Image(); s.deps.Bucket != nil && s.Ready() == nil && len(image.Features()) > 0 && metadata.RestoreStage(image) == "" {
 		err = errors.Join(err, errors.New("recovery.restore.nodes is set, but nothing is restored: that needs empty directories"))
 	}
 	if s.listener == nil {

@@ -133,7 +133,8 @@ func (s *session) purge(ctx context.Context, names ...string) error {
 		}
 	}
 	s.note("The purge follows the next recovery point. If it takes much longer, 'chancery recovery status' says why.")
-	return s.await(ctx, "the purge", func(ctx context.Context, _ *progress) (bool, error) {
+	const follow = "'chancery recovery list' shows the topics until it has ended"
+	return s.poll(ctx, "The cluster goes on with the purge; "+follow+".", "the purge goes on; "+follow, func(ctx context.Context, _ *progress) (bool, error) {
 		for ; len(names) > 0; names = names[1:] {
 			left, err := s.purgeable(ctx, names[0])
 			if err != nil || slices.ContainsFunc(left, func(t report.RestorableTopic) bool { return t.State == report.TopicPurging }) {
@@ -179,6 +180,10 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 			}
 			return s.doneUnless(s.await(ctx, "the first recovery point", func(ctx context.Context, _ *progress) (bool, error) {
 				now, err := s.recoveryState(ctx)
+				if now.Failure != "" && now.Failure != state.Failure {
+					s.say("No point is written yet: %s", now.Failure)
+					state.Failure = now.Failure
+				}
 				return err == nil && now.Stage == recovery.Confirmed && now.Failure == "", err
 			}), "RESTORE", "confirmed", pointTime(state.RestoredPoint))
 		},

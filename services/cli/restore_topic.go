@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 // restoredTopic is the output of topics restore.
@@ -104,12 +105,17 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 		out.Point, out.Time, out.Configs = earlier.Restore.Point, cmp.Or(out.Time, cut), nil
 		return nil
 	}
+	out.Configs = maps.Collect(maps.All(out.Configs)) // It may be nil.
 	for _, key := range []string{mirror.RetentionMs, mirror.RetentionBytes} {
 		if value := out.Configs[key]; value != "" && value != "-1" && overrides[key] == "" {
 			s.say("warning: %s=%s applies again, and may delete restored records at once; -c changes it", key, value)
 		}
 	}
-	maps.Copy(out.Configs, overrides)
+	for key, value := range overrides {
+		if out.Configs[key], err = units.Plain(key, value); err != nil {
+			return err
+		}
+	}
 	if out.Doubt != "" {
 		s.say("warning: the point is not atomic, so transactions may be torn: %s", out.Doubt)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -64,6 +65,10 @@ func checkRecovery(f *facts, c *findings) {
 			finding.Next, finding.Commands = "Remove the failure that the proof names; the next point follows by itself.", []string{"chancery recovery status"}
 			c.add(finding, "", "it is %.0f s old, and the newest of all %.0f s: %s", s.AtomicAgeSeconds, s.AgeSeconds,
 				plain(cmp.Or(s.Failure, s.Doubt, "a point takes longer than its interval")))
+		case strings.HasPrefix(s.Failure, report.CannotDelete):
+			finding.Summary, finding.Cause = "Recovery points cannot be deleted", "The bucket keeps growing, and no purge ends."
+			finding.Next, finding.Commands = "Let the tiering instances delete under recovery/.", []string{"chancery recovery status"}
+			c.add(finding, "", "%s", plain(s.Failure))
 		case s.KeptFor != "":
 			finding.Summary, finding.Cause = "A restore keeps expired recovery points", "Until it ends, the bucket keeps all that was deleted since."
 			finding.Next, finding.Commands = "Remove what holds the restore up, or delete its topic.", []string{"chancery recovery list"}

@@ -129,9 +129,9 @@ func (b *bucket) holding(text string) (keys []string) {
 type door struct {
 	*s3.Proxy
 	// readOnly refuses changes as a store does for such credentials. failing fails every third request.
-	readOnly, failing atomic.Bool
-	mu                sync.Mutex
-	requests          []string
+	readOnly, failing, noDeletes atomic.Bool
+	mu                           sync.Mutex
+	requests                     []string
 }
 
 // count returns how many requests have matched a pattern, as "OPERATION PATH RANGE".
@@ -157,7 +157,7 @@ func (b *bucket) open(more ...string) (*door, map[string]string) {
 		defer d.mu.Unlock()
 		d.requests = append(d.requests, op+" "+r.URL.Path+" "+r.Header.Get("Range"))
 		switch {
-		case d.readOnly.Load() && op != "get" && op != "head" && op != "list":
+		case d.readOnly.Load() && op != "get" && op != "head" && op != "list", d.noDeletes.Load() && op == "delete":
 			return s3.Fault{Status: http.StatusForbidden, Code: "AccessDenied"}
 		case d.failing.Load() && len(d.requests)%3 == 0:
 			return s3.Fault{Status: http.StatusServiceUnavailable, Code: "SlowDown"}

@@ -69,7 +69,9 @@ func TestTopicComesBack(t *testing.T) {
 	s.has("back", append(all, "5:d=4")...)
 	s.awaitPoint()
 	s.run("topics", "delete", "back")
-	s.run("topics", "restore", "back", "--execute")
+	if out := s.run("topics", "restore", "back", "--execute", "-c", "retention.ms=2d"); !strings.Contains(out, "172800000") {
+		t.Errorf("got %s, want the retention in milliseconds", out)
+	}
 	s.run("topics", "restore", "back", "--execute")
 	s.has("back", append(all, "5:d=4")...)
 	s.refuses([]string{"topics", "restore", "never-was"}, "has no topic never-was")
@@ -238,4 +240,17 @@ func TestAnExcludedTopicKeepsItsRemoteSegments(t *testing.T) {
 		s.write(topic, "d=4")
 		s.has(topic, "0:a=1", "1:b=2", "3:d=4")
 	}
+}
+
+func TestPointsThatCannotExpireAreReported(t *testing.T) {
+	t.Parallel()
+	s, d, _ := newBucket(t).single("recovery.points.interval.ms=200", "recovery.points.retention.ms=3000")
+	named := func() bool {
+		out, _ := s.try("diagnose")
+		return strings.Contains(out, "cannot be deleted")
+	}
+	d.noDeletes.Store(true)
+	wait.For(t, "diagnose to say that deletions fail", named)
+	d.noDeletes.Store(false)
+	wait.For(t, "the finding to go", func() bool { return !named() })
 }

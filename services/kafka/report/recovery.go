@@ -26,7 +26,7 @@ type RecoveryState struct {
 	// The ages count from the instance's start while there is no such point.
 	AgeSeconds       float64 `json:"age_seconds"`
 	AtomicAgeSeconds float64 `json:"atomic_age_seconds"`
-	// Doubt says why the newest point is not atomic, and Failure why the last attempt has written none.
+	// Doubt says why the newest point is not atomic, and Failure why the last attempt has written none, or could not delete.
 	Doubt   string `json:"doubt,omitempty"`
 	Failure string `json:"failure,omitempty"`
 	// KeptFor names a topic whose restore has not ended, and keeps points that have expired.
@@ -40,6 +40,9 @@ type RecoveryState struct {
 func (s *RecoveryState) IsOld(ageSeconds float64) bool {
 	return ageSeconds*1000 > 3*float64(s.IntervalMs)
 }
+
+// CannotDelete begins the Failure of a cluster that writes points, but can neither purge them nor let them expire.
+const CannotDelete = "cannot delete from the points"
 
 // GroupNote begins a note about a group, whose quoted name follows.
 const GroupNote = "group "

@@ -48,7 +48,8 @@ type Writer struct {
 	sealedOffset int64
 	sweepDue     time.Time
 	// missing has the packs that the last sweep has not found.
-	missing map[string]bool
+	missing         map[string]bool
+	deletionFailure error
 
 	// mu guards what reports show.
 	mu    sync.Mutex
@@ -86,7 +87,7 @@ func (w *Writer) Run(ctx context.Context) {
 			w.Logger.Warn("no atomic recovery point can be written", "reason", cmp.Or(err, errors.New(cmp.Or(w.last, &Point{}).Doubt)))
 		}
 		w.mu.Lock()
-		w.failure = err
+		w.failure = cmp.Or(err, w.deletionFailure)
 		w.mu.Unlock()
 		if lifecycle.Sleep(ctx, max(pause-time.Since(began), w.interval()/10)) != nil {
 			return
@@ -117,7 +118,9 @@ func (w *Writer) round(ctx context.Context) error {
 	w.mu.Lock()
 	w.shown = p
 	w.mu.Unlock()
+	w.deletionFailure = nil
 	if err := errors.Join(w.purge(ctx), w.sweep(ctx)); err != nil && !errors.Is(err, owner.ErrRefused) && ctx.Err() == nil {
+		w.deletionFailure = fmt.Errorf("%s: %w", report.CannotDelete, err)
 		w.Logger.Warn("cannot delete from the recovery points; trying again after the next one", "error", err)
 	}
 	return nil
