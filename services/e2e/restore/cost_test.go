@@ -149,3 +149,23 @@ func BenchmarkLatency(bench *testing.B) {
 }
 
 var benchInterval = flag.String("interval", "1000", "recovery.points.interval.ms of BenchmarkLatency")
+
+// BenchmarkRestore measures the time until a restored cluster serves, for two amounts of tiered history. Run it with -benchtime 1x.
+func BenchmarkRestore(bench *testing.B) {
+	record := "k=" + strings.Repeat("x", 1<<19)
+	for _, mebibytes := range []int{16, 1024} {
+		b := newBucket(bench)
+		s, _, process := b.single()
+		s.create("history", 1, "remote.storage.enable=true", "local.retention.ms=1", "segment.ms=2000", "segment.bytes=8388608")
+		for range mebibytes / 16 {
+			s.write("history", slices.Repeat([]string{record}, 32)...)
+		}
+		s.awaitRemote("history")
+		s.awaitPoint()
+		process.Stop()
+		began := time.Now()
+		_, _, restored := b.single("recovery.restore.nodes=1")
+		bench.ReportMetric(time.Since(began).Seconds(), fmt.Sprintf("%d-MiB-s", mebibytes))
+		restored.Stop()
+	}
+}
