@@ -221,11 +221,10 @@ func (b Bucket) Choose(ctx context.Context, at time.Time) (*Point, error) {
 	case skipped != nil:
 		return nil, skipped
 	case p == nil:
-		objects, err := b.list(ctx, pointsFolder)
-		if err != nil || len(objects) == 0 {
+		oldest, err := b.oldest(ctx)
+		if oldest == 0 {
 			return nil, cmp.Or(err, fmt.Errorf("the store has no recovery point of cluster %s", b.ClusterID))
 		}
-		oldest, _ := parseName(objects[0].Key)
 		return nil, fmt.Errorf("no recovery point is as old as %s; the oldest was cut at %s", stamp(at), stamp(oldest.Time()))
 	case p.Doubt != "" && int64(p.ID-p.Atomic) <= 2*p.IntervalMs:
 		if atomic, err := b.point(ctx, p.Atomic); !isDamage(err) {
