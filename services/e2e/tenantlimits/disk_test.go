@@ -48,6 +48,17 @@ func (c *cluster) wantWithinLimit() {
 	}
 }
 
+// awaitMeasured waits until the tenant is charged what is on disk, which still changes after the last write has been answered.
+func (c *cluster) awaitMeasured() {
+	c.t.Helper()
+	wait.Until(c.t, "the disk to be measured", func() error {
+		if got, want := c.usage("max.local.bytes").Used, c.onDisk(); got != want {
+			return fmt.Errorf("got a use of %d bytes, want %d", got, want)
+		}
+		return nil
+	})
+}
+
 func (c *cluster) awaitRoom(topic string) {
 	c.t.Helper()
 	wait.Until(c.t, "room for a record", func() error { return c.ask(produce(topic, 1, nil)) })
@@ -65,7 +76,7 @@ func TestPreallocationAndTinySegments(t *testing.T) {
 	})
 	c.Stop()
 	c.Start()
-	c.awaitUsed("max.local.bytes", c.onDisk(), c.onDisk())
+	c.awaitMeasured()
 }
 
 func TestFullTenantFreesSpace(t *testing.T) {
@@ -99,8 +110,14 @@ func TestRetryOfAStoredBatchIsAnsweredAtTheLimit(t *testing.T) {
 		return produce("orders", 1, func(b *kmsg.RecordBatch) { b.ProducerID, b.ProducerEpoch, b.FirstSequence = 7, 0, sequence })
 	}
 	c.ok(c.ask(numbered(0)))
-	c.fill(func(int) kmsg.Request { return produce("orders", 500_000, nil) })
-	c.awaitUsed("max.local.bytes", c.onDisk(), c.onDisk())
+	// A first refusal is not enough: writes count for more until they are measured, and then there may be room again.
+	wait.Until(t, "the disk to be full", func() error {
+		if err := c.ask(produce("orders", 500_000, nil)); c.onDisk() < limitBytes {
+			return fmt.Errorf("got %d bytes on disk, and %w", c.onDisk(), err)
+		}
+		return nil
+	})
+	c.awaitMeasured()
 	c.ok(c.ask(numbered(0)))
 	if err := c.ask(numbered(1)); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("got %v for a new batch, want POLICY_VIOLATION", err)
@@ -114,7 +131,7 @@ func TestFilesThatWaitForDeletionCount(t *testing.T) {
 	_, err := c.admin.DeleteTopic(t.Context(), "orders")
 	c.ok(err)
 	c.topic("later") // The node has applied the deletion by now.
-	c.awaitUsed("max.local.bytes", c.onDisk(), c.onDisk())
+	c.awaitMeasured()
 	if c.onDisk() < 500_000 {
 		t.Errorf("got %d bytes on disk, want the deleted topic's", c.onDisk())
 	}
