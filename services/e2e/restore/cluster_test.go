@@ -23,11 +23,7 @@ import (
 )
 
 func startBanks(t *testing.T, b *bucket) (p *testkit.Playground, old *site, d *door, banks []*bank, stop func()) {
-	d, settings := b.open()
-	p = testkit.StartPlayground(t, testkit.PlaygroundOptions{
-		Zones: 3, Controllers: 1, Coordinators: 2, Tiering: 2, NoNodePorts: true, Properties: settings,
-	})
-	old = siteAt(t, p.Bootstrap...)
+	old, d, p = b.replicated(testkit.PlaygroundOptions{Zones: 3, Coordinators: 2, Tiering: 2})
 	ctx, cancel := context.WithCancel(t.Context())
 	running := new(sync.WaitGroup)
 	stop = func() {
@@ -194,9 +190,7 @@ func TestEveryAtomicPointHasWholeTransactions(t *testing.T) {
 
 func TestAPointThatIsNotAtomicSaysSo(t *testing.T) {
 	b := newBucket(t)
-	_, settings := b.open("broker.session.timeout.ms=3000")
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1, Gateways: 1, Tiering: 1, Properties: settings})
-	s := siteAt(t, p.Bootstrap...)
+	s, _, p := b.replicated(testkit.PlaygroundOptions{Coordinators: 1, Gateways: 1, Tiering: 1}, "broker.session.timeout.ms=3000")
 	s.create("safe", 1)
 	testkit.CreateTopic(t.Context(), t, s.admin, "single", 3, 1)
 	s.write("single", "a=1")

@@ -116,9 +116,8 @@ func BenchmarkLatency(bench *testing.B) {
 	var commits, produces [2][]time.Duration
 	var clients [2][2]*kgo.Client
 	for i, on := range []string{"false", "true"} {
-		_, settings := newBucket(bench).open("recovery.points.enable="+on, "remote.log.manager.task.interval.ms=30000", "recovery.points.interval.ms="+*benchInterval)
-		p := testkit.StartPlayground(bench, testkit.PlaygroundOptions{Controllers: 1, Gateways: 1, Tiering: 1, Properties: settings})
-		s := siteAt(bench, p.Bootstrap...)
+		s, _, _ := newBucket(bench).replicated(testkit.PlaygroundOptions{Gateways: 1, Tiering: 1},
+			"recovery.points.enable="+on, "remote.log.manager.task.interval.ms=30000", "recovery.points.interval.ms="+*benchInterval)
 		s.create("load", 12)
 		clients[i] = [2]*kgo.Client{s.dial(), s.dial(kgo.TransactionalID("load"))}
 	}

@@ -195,6 +195,14 @@ func (b *bucket) single(more ...string) (*site, *door, *testkit.All) {
 	return siteAt(b.t, all.Bootstrap), d, all
 }
 
+// replicated starts a cluster of separate processes, whose topics have three replicas as with the Helm chart.
+func (b *bucket) replicated(shape testkit.PlaygroundOptions, more ...string) (*site, *door, *testkit.Playground) {
+	d, settings := b.open(append(more, "default.replication.factor=3", "min.insync.replicas=2")...)
+	shape.Properties, shape.Controllers, shape.NoNodePorts = settings, 1, true
+	p := testkit.StartPlayground(b.t, shape)
+	return siteAt(b.t, p.Bootstrap...), d, p
+}
+
 func (s *site) dial(options ...kgo.Opt) *kgo.Client {
 	return testkit.NewClient(s.t, append([]kgo.Opt{
 		kgo.SeedBrokers(s.bootstrap...), kgo.MetadataMinAge(20 * time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()),
@@ -275,6 +283,8 @@ func (s *site) write(topic string, records ...string) {
 	}
 	producer := s.dial()
 	defer producer.Close()
+	// Closing also fails a batch that is in flight, which the end of a context does not.
+	defer time.AfterFunc(wait.DefaultLimit, producer.Close).Stop()
 	testkit.Must(s.t, producer.ProduceSync(s.t.Context(), batch...).FirstErr())
 }
 

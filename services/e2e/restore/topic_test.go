@@ -84,9 +84,7 @@ func TestTopicComesBack(t *testing.T) {
 func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
 	t.Parallel()
 	b := newBucket(t)
-	_, settings := b.open()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Zones: 3, Controllers: 1, Coordinators: 1, Tiering: 2, NoNodePorts: true, Properties: settings})
-	operator := siteAt(t, p.Bootstrap...)
+	operator, _, p := b.replicated(testkit.PlaygroundOptions{Zones: 3, Coordinators: 1, Tiering: 2})
 	sites, prefixes := operator.tenants(p, "north", "south")
 	north, south := sites[0], sites[1]
 	for _, s := range sites {
@@ -229,7 +227,7 @@ func TestAnExcludedTopicKeepsItsRemoteSegments(t *testing.T) {
 	old.create("history", 1, append([]string{"recovery.points.exclude=true"}, tiered...)...)
 	old.write("history", "a=1", "b=2")
 	old.awaitRemote("history")
-	old.run("configs", "set", "topic", "history", "segment.ms=3600000")
+	old.run("configs", "set", "topic", "history", "segment.ms=3600000", "local.retention.ms=3600000")
 	old.write("history", "c=3")
 	old.awaitPoint()
 	process.Stop()
