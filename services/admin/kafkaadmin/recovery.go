@@ -11,13 +11,16 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-// Restorable returns the topics of the recovery points that have one of some names, or all. It fails if it may lack any.
+// Restorable returns the topics of the recovery points that have one of some names, or all. It waits while it may lack any.
 func (a *Admin) Restorable(ctx context.Context, names ...string) ([]report.RestorableTopic, error) {
-	result, err := report.Restorable.Get(ctx, a.client, report.Query{Topics: names})
-	if err == nil && len(result.Missing) > 0 {
-		err = errors.New(strings.Join(result.Missing, "; "))
+	for {
+		result, err := report.Restorable.Get(ctx, a.client, report.Query{Topics: names})
+		if err != nil || len(result.Missing) == 0 {
+			return result.Rows, err
+		} else if Pause(ctx, 200*time.Millisecond) != nil {
+			return nil, errors.New(strings.Join(result.Missing, "; "))
+		}
 	}
-	return result.Rows, err
 }
 
 // PreviewRestore returns a topic as the newest recovery point of a time has it. The zero time means the last one with the topic.

@@ -128,10 +128,12 @@ func (b *bucket) holding(text string) (keys []string) {
 // door is one cluster's way to the bucket.
 type door struct {
 	*s3.Proxy
-	// readOnly refuses changes as a store does for such credentials. failing fails every third request.
-	readOnly, failing, noDeletes atomic.Bool
-	mu                           sync.Mutex
-	requests                     []string
+	// readOnly refuses changes as a store does for such credentials. failing fails every third request. stuckPacks answers
+	// no read of a pack, and slowLists delays each listing.
+	readOnly, failing, noDeletes, stuckPacks, slowLists atomic.Bool
+
+	mu       sync.Mutex
+	requests []string
 }
 
 // count returns how many requests have matched a pattern, as "OPERATION PATH RANGE".
@@ -159,6 +161,10 @@ func (b *bucket) open(more ...string) (*door, map[string]string) {
 		switch {
 		case d.readOnly.Load() && op != "get" && op != "head" && op != "list", d.noDeletes.Load() && op == "delete":
 			return s3.Fault{Status: http.StatusForbidden, Code: "AccessDenied"}
+		case d.stuckPacks.Load() && op == "get" && strings.Contains(r.URL.Path, "/packs/"):
+			return s3.Fault{Hang: true}
+		case d.slowLists.Load() && op == "list":
+			return s3.Fault{FirstByteDelay: interval / 2}
 		case d.failing.Load() && len(d.requests)%3 == 0:
 			return s3.Fault{Status: http.StatusServiceUnavailable, Code: "SlowDown"}
 		}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -41,10 +43,7 @@ func TestTopicComesBack(t *testing.T) {
 	s.run("topics", "restore", "orders", "--at", beforeTrim, "--as", "untrimmed", "--execute", "--no-wait")
 	process.Stop()
 	process.Start()
-	wait.Until(t, "the repeated command", func() error {
-		_, err := s.try("topics", "restore", "orders", "--at", beforeTrim, "--as", "untrimmed", "--execute")
-		return err
-	})
+	s.run("topics", "restore", "orders", "--at", beforeTrim, "--as", "untrimmed", "--execute")
 	s.has("untrimmed", all...)
 	s.refuses([]string{"topics", "restore", "orders", "--at", s.awaitPoint(), "--as", "untrimmed", "--execute"}, "Leave --at out")
 	if out := s.run("topics", "restore", "orders", "--as", "untrimmed", "--execute", "-c", "retention.ms=-1"); !strings.Contains(out, "not even configs") {
@@ -218,6 +217,41 @@ func TestAPurgeFindsTheSegmentsFromAfterARestoredPoint(t *testing.T) {
 	if keys := b.holding("late-secret"); len(keys) > 0 {
 		t.Errorf("after the purge %q have its records", keys)
 	}
+}
+
+func TestARestoreWaitsForTheWriterAfterARestart(t *testing.T) {
+	t.Parallel()
+	s, d, process := newBucket(t).single()
+	s.create("orders", 1)
+	s.write("orders", "a=1")
+	s.awaitPoint()
+	process.Stop()
+	d.slowLists.Store(true)
+	process.Start()
+	s.run("topics", "restore", "orders", "--as", "copy", "--execute")
+	s.has("copy", "0:a=1")
+}
+
+func TestPointsGoOnDuringAPurge(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, d, process := b.single()
+	s.create("patients", 1)
+	s.write("patients", "name=secret")
+	s.awaitPoint()
+	s.run("topics", "delete", "patients")
+	d.stuckPacks.Store(true)
+	testkit.Must(t, kafkaadmin.New(s.client).ChangeRecovery(t.Context(), recovery.Purge, "patients"))
+	wait.For(t, "the purge to read a pack", func() bool { return d.count(`^get .*/packs/`) > 0 })
+	s.awaitPoint()
+	s.awaitPoint()
+	if out := s.run("recovery", "list"); !strings.Contains(out, "purging") {
+		t.Errorf("got %s, want the topic that is being purged", out)
+	}
+	process.Stop()
+	d.stuckPacks.Store(false)
+	process.Start()
+	wait.For(t, "the next writer to end the purge", func() bool { return len(b.holding("secret")) == 0 })
 }
 
 func TestAnExcludedTopicKeepsItsRemoteSegments(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/crc32"
+	"maps"
 	"path"
 	"slices"
 
@@ -71,19 +72,22 @@ func (b Bucket) Obey(ctx context.Context, p *Point) (tenants []tenant.Prefix, _ 
 	return tenants, err
 }
 
-// purge carries out the purges in the metadata. The passes over the topics' partitions delete their remote segments.
-func (w *Writer) purge(ctx context.Context) error {
-	image := w.Metadata.Image()
+// purge carries out the purges in an image from between a point and the next cut, which thus copies none of their topics. The passes
+// over those topics' partitions delete their remote segments.
+func (w *Writer) purge(ctx context.Context, after *Point, image *metadata.Image) error {
+	w.mu.Lock()
+	purged := maps.Clone(w.purged)
+	w.mu.Unlock()
 	for name, askedMs := range image.Config(metadata.ResourceRecovery, recovery.PurgesResource) {
 		key, prefix := purgeKey(name, askedMs), tenant.PrefixOf(name)
 		covers := func(topic string, id uuid.UUID) bool {
 			return (topic == name || tenant.IsPrefix(name) && prefix.Owns(topic)) && metadata.IsPurged(image, topic, id)
 		}
-		if w.purged[key].Done || slices.ContainsFunc(w.last.Topics, func(t Topic) bool { return covers(t.Name, t.ID) }) {
+		if purged[key].Done || slices.ContainsFunc(after.Topics, func(t Topic) bool { return covers(t.Name, t.ID) }) {
 			continue // The next point has such a topic as deleted.
 		}
 		var m mark
-		for _, t := range w.last.Deleted {
+		for _, t := range after.Deleted {
 			if covers(t.Name, t.ID) {
 				m.Topics = append(m.Topics, t.ID)
 			}

@@ -48,15 +48,16 @@ type Writer struct {
 	sealedOffset int64
 	sweepDue     time.Time
 	// missing has the packs that the last sweep has not found.
-	missing         map[string]bool
-	deletionFailure error
+	missing map[string]bool
+	// purging has the purge that runs. It reads all of a tenant's shared packs, so the points do not wait for it.
+	purging errgroup.Group
 
 	// mu guards what reports show.
 	mu    sync.Mutex
 	shown *Point
 	// oldest is the Time of the oldest point; it is zero until a sweep has read that.
-	oldest  time.Time
-	failure error
+	oldest                              time.Time
+	failure, purgeFailure, sweepFailure error
 	// keptFor is the topic for whose restore the last sweep has kept expired points.
 	keptFor string
 	// purged has the purges that have been carried out, by their keys.
@@ -70,6 +71,8 @@ func NewWriter(e *Env, owner Owner) *Writer {
 
 // Run works until the context ends.
 func (w *Writer) Run(ctx context.Context) {
+	w.purging.SetLimit(1)
+	defer func() { _ = w.purging.Wait() }() // Its failures are noted.
 	for troubles := 0; ; {
 		began, pause := time.Now(), w.interval()
 		err := w.round(ctx)
@@ -87,7 +90,7 @@ func (w *Writer) Run(ctx context.Context) {
 			w.Logger.Warn("no atomic recovery point can be written", "reason", cmp.Or(err, errors.New(cmp.Or(w.last, &Point{}).Doubt)))
 		}
 		w.mu.Lock()
-		w.failure = cmp.Or(err, w.deletionFailure)
+		w.failure = err
 		w.mu.Unlock()
 		if lifecycle.Sleep(ctx, max(pause-time.Since(began), w.interval()/10)) != nil {
 			return
@@ -118,12 +121,23 @@ func (w *Writer) round(ctx context.Context) error {
 	w.mu.Lock()
 	w.shown = p
 	w.mu.Unlock()
-	w.deletionFailure = nil
-	if err := errors.Join(w.purge(ctx), w.sweep(ctx)); err != nil && !errors.Is(err, owner.ErrRefused) && ctx.Err() == nil {
-		w.deletionFailure = fmt.Errorf("%s: %w", report.CannotDelete, err)
+	image := w.Metadata.Image()
+	w.purging.TryGo(func() error {
+		w.noteDeletion(ctx, &w.purgeFailure, w.purge(ctx, p, image))
+		return nil
+	})
+	w.noteDeletion(ctx, &w.sweepFailure, w.sweep(ctx))
+	return nil
+}
+
+// noteDeletion keeps the outcome of a purge or a sweep for reports.
+func (w *Writer) noteDeletion(ctx context.Context, failure *error, err error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if *failure = nil; err != nil && !errors.Is(err, owner.ErrRefused) && ctx.Err() == nil {
+		*failure = fmt.Errorf("%s: %w", report.CannotDelete, err)
 		w.Logger.Warn("cannot delete from the recovery points; trying again after the next one", "error", err)
 	}
-	return nil
 }
 
 // resume reads the newest point. It may be another history's, which the leader epochs show.
@@ -333,8 +347,8 @@ func (w *Writer) State() report.RecoveryState {
 		AgeSeconds: age(p.ID), AtomicAgeSeconds: age(p.Atomic), Doubt: p.Doubt,
 		Stage: metadata.RestoreStage(image), RestoredPoint: ID(metadata.ClusterRestore(image).Point).Time(), KeptFor: w.keptFor,
 	}
-	if w.failure != nil {
-		s.Failure = w.failure.Error()
+	if err := cmp.Or(w.failure, w.purgeFailure, w.sweepFailure); err != nil {
+		s.Failure = err.Error()
 	}
 	return s
 }
