@@ -168,7 +168,7 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 				return fmt.Errorf("the bucket cannot be read: %s", state.Failure)
 			case state.Stage.IsPending() && !state.IsOld(state.AgeSeconds) && !*force:
 				return explained{
-					fmt.Errorf("another cluster wrote a recovery point %s ago, so it may still be running", age(state.AgeSeconds)),
+					fmt.Errorf("another cluster may still be running: its newest point was %s old when the bucket was last read", age(state.AgeSeconds)),
 					"It would lose the bucket. Repeat this when it has been silent for three intervals, or add --force if you know that it is gone.",
 				}
 			case !s.execute:

@@ -225,6 +225,19 @@ func TestADrillIsNotConfirmedBetweenTwoPoints(t *testing.T) {
 	drill.refuses([]string{"recovery", "confirm", "--execute"}, "may still be running")
 }
 
+func TestADrillIsNotConfirmedWhileItCannotSeeThePoints(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, _ := b.single()
+	old.create("orders", 1)
+	old.awaitPoint()
+	drill, d, _ := b.single("recovery.restore.nodes=1", "recovery.points.interval.ms=100")
+	drill.run("recovery", "status")
+	d.Down(true)
+	wait.For(t, "the last point that the drill has seen to be old", func() bool { return time.Since(drill.state().Newest) > 5*interval })
+	drill.refuses([]string{"recovery", "confirm"}, "may still be running")
+}
+
 func TestARestoreLeavesSurvivingDisksAlone(t *testing.T) {
 	t.Parallel()
 	b := newBucket(t)

@@ -55,6 +55,8 @@ type Writer struct {
 	// mu guards what reports show.
 	mu    sync.Mutex
 	shown *Point
+	// readAt is when the store last had no newer point than the one that was read from it.
+	readAt time.Time
 	// oldest is the Time of the oldest point; it is zero until a sweep has read that.
 	oldest                              time.Time
 	failure, purgeFailure, sweepFailure error
@@ -142,6 +144,7 @@ func (w *Writer) noteDeletion(ctx context.Context, failure *error, err error) {
 
 // resume reads the newest point. It may be another history's, which the leader epochs show.
 func (w *Writer) resume(ctx context.Context) error {
+	began := time.Now()
 	last, _, err := w.Bucket.newest(ctx, time.Time{})
 	if err != nil {
 		return err
@@ -154,7 +157,7 @@ func (w *Writer) resume(ctx context.Context) error {
 	w.last, w.sealedOffset = cmp.Or(last, new(Point)), -1
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.shown, w.purged = w.last, marks
+	w.shown, w.readAt, w.purged = w.last, began, marks
 	return nil
 }
 
@@ -340,10 +343,13 @@ func (w *Writer) HasLooked() bool {
 func (w *Writer) State() report.RecoveryState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p, image := cmp.Or(w.shown, new(Point)), w.Metadata.Image()
-	age := func(id ID) float64 { return time.Since(cmp.Or(id.Time(), w.began)).Seconds() }
+	p, image, until := cmp.Or(w.shown, new(Point)), w.Metadata.Image(), time.Now()
+	if w.shown != nil && metadata.RestoreStage(image).IsPending() { // Another cluster may have written points since.
+		until = w.readAt
+	}
+	age := func(id ID) float64 { return max(0, until.Sub(cmp.Or(id.Time(), w.began)).Seconds()) }
 	s := report.RecoveryState{
-		IntervalMs: w.interval().Milliseconds(), Oldest: w.oldest, Newest: p.ID.Time(), NewestAtomic: p.Atomic.Time(),
+		IntervalMs: max(w.interval().Milliseconds(), p.IntervalMs), Oldest: w.oldest, Newest: p.ID.Time(), NewestAtomic: p.Atomic.Time(),
 		AgeSeconds: age(p.ID), AtomicAgeSeconds: age(p.Atomic), Doubt: p.Doubt,
 		Stage: metadata.RestoreStage(image), RestoredPoint: ID(metadata.ClusterRestore(image).Point).Time(), KeptFor: w.keptFor,
 	}
