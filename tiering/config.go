@@ -32,13 +32,7 @@ type Config struct {
 	// Endpoints are the addresses that the instance is registered with.
 	Endpoints []metadata.Endpoint
 	Version   string
-	// Properties are the startup settings, by Kafka's names; missing ones take their defaults. These are read:
-	// remote.log.storage.system.enable, without which the instance does nothing, remote.log.storage.manager.class.name and
-	// .impl.prefix with the store's own settings, remote.log.manager.task.interval.ms, .task.retry.backoff.ms,
-	// .task.retry.backoff.max.ms, .task.retry.jitter, .copier.thread.pool.size, .copy and .fetch.max.bytes.per.second with their
-	// windows, remote.log.reader.threads, remote.log.reader.max.pending.tasks, remote.log.index.file.cache.total.size.bytes,
-	// remote.log.metadata.custom.metadata.max.bytes, the settings of __remote_log_metadata (rlmm.config.), those of the relay, and the topic
-	// defaults. Pool sizes, the cache size and the quotas follow dynamic config changes.
+	// Properties are the startup settings, by Kafka's names; missing ones take their defaults.
 	Properties map[string]string
 }
 
