@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -41,18 +42,30 @@ func (l *life) mayRestore(s *site) bool {
 
 // awaitPoint returns when an atomic point has all that the model has, and a time that selects it.
 func (s *site) awaitPoint() string {
+	var state struct {
+		Cut time.Time `json:"newest_atomic"`
+	}
 	since := time.Now()
 	s.l.await(ruleStuck, "an atomic recovery point of "+s.name, func() error {
-		var state struct {
-			Cut time.Time `json:"newest_atomic"`
-		}
 		r := s.run("recovery", "status", "-o", "json")
 		if err := json.Unmarshal([]byte(r.out), &state); err != nil || !state.Cut.After(since) {
 			return fmt.Errorf("it says %s%s", r.out, r.errors)
 		}
 		return nil
 	})
-	return time.Now().Format(time.RFC3339Nano)
+	return state.Cut.Format(time.RFC3339Nano)
+}
+
+// checkPoint previews the restore of a lost site, as the runbook does. If its last point is not atomic, it returns the time of one that is.
+func (s *site) checkPoint() (at string) {
+	settings := filepath.Join(s.Dir(), s.processesOf("controllerd")[0].Name, "controllerd.properties")
+	preview := s.run("controllerd", "preview-restore", "--config", settings, "--set", "recovery.restore.at=")
+	_, rest, named := strings.Cut(preview.errors, "the newest one that is atomic is that of ")
+	if !named {
+		s.l.must("in "+s.name, preview.want(0))
+	}
+	at, _, _ = strings.Cut(rest, "\n")
+	return at
 }
 
 // restoreCluster kills all processes of a site under a writer, loses all their disks, and restores the cluster from the store.
@@ -76,7 +89,9 @@ func (l *life) restoreCluster(t *topic, n int) {
 	for _, disk := range s.disks() {
 		l.must("lose a disk", os.RemoveAll(filepath.Join(s.Dir(), disk)))
 	}
+	at := s.checkPoint()
 	for _, p := range s.processesOf("controllerd") {
+		s.SetProperty(p, "recovery.restore.at", at)
 		s.SetProperty(p, "recovery.restore.nodes", strconv.Itoa(len(s.nodes())))
 	}
 	s.heal()

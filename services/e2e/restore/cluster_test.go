@@ -74,10 +74,9 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	testkit.Must(t, errors.Join(err, users.Error()))
 	old.awaitPoint()
 	old.write("settings", "gone")
-	old.awaitPoint()
 
 	// A drill beside the running cluster.
-	drill, drillDoor, drillProcess := b.single("recovery.restore.nodes=1")
+	drill, drillDoor, drillProcess := b.single("recovery.restore.nodes=1", "recovery.restore.at="+old.awaitPoint())
 	for _, bank := range banks {
 		bank.audit(drill, time.Time{})
 	}
@@ -97,7 +96,7 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	killAll(p)
 	stop()
 
-	newDoor, settings := b.open("recovery.restore.nodes=2", "transaction.state.log.replication.factor=3")
+	newDoor, settings := b.open("recovery.restore.nodes=2", b.checked(), "transaction.state.log.replication.factor=3")
 	newDoor.readOnly.Store(true)
 	restored := siteAt(t, testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Controllers: 3, Storage: 2, Gateways: 1, Coordinators: 1, Tiering: 2, NoNodePorts: true, Properties: settings,
@@ -154,7 +153,7 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	}
 	killAll(p)
 
-	again, _, _ := b.single("recovery.restore.nodes=1")
+	again, _, _ := b.single("recovery.restore.nodes=1", b.checked())
 	again.has("quiet", "0:a=1", "1:b=2", "2:c=3")
 	banks[0].audit(again, since.Add(-interval))
 }

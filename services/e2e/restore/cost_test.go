@@ -83,6 +83,7 @@ func TestTheBucketKeepsOnlyWhatPointsNeed(t *testing.T) {
 		b.remove(key)
 	}
 	wait.For(t, "the quiet topic to be copied again", func() bool { return len(b.holding("quiet-record")) > 0 })
+	s.awaitPoint()
 	d.Script(func(string, *http.Request) s3.Fault { return s3.Fault{Hang: true} })
 	producer := s.dial(kgo.TransactionalID("during-the-outage"))
 	for range 3 {
@@ -91,7 +92,7 @@ func TestTheBucketKeepsOnlyWhatPointsNeed(t *testing.T) {
 		testkit.Must(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
 	}
 	s.has("quiet", "0:q=quiet-record")
-	restored, _, _ := b.single("recovery.restore.nodes=1")
+	restored, _, _ := b.single("recovery.restore.nodes=1", b.checked())
 	restored.has("quiet", "0:q=quiet-record")
 	if got := restored.table("table"); !maps.Equal(got, map[string]string{"k": "current", "tick": "1"}) {
 		t.Errorf("got the table %v", got)

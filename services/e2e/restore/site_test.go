@@ -252,17 +252,18 @@ func (s *site) state() report.RecoveryState {
 	return cmp.Or(result.Rows...)
 }
 
-// awaitPoint waits for an atomic point that has all that has happened, and returns a time that selects it or a later one.
+// awaitPoint waits for an atomic point that has all that has happened, and returns a time that selects it.
 func (s *site) awaitPoint() string {
 	s.t.Helper()
+	var state report.RecoveryState
 	since := time.Now()
 	wait.Until(s.t, "a recovery point", func() error {
-		if state := s.state(); !state.NewestAtomic.After(since) {
+		if state = s.state(); !state.NewestAtomic.After(since) {
 			return fmt.Errorf("got %+v", state)
 		}
 		return nil
 	})
-	return time.Now().UTC().Format(time.RFC3339Nano)
+	return state.NewestAtomic.Format(time.RFC3339Nano)
 }
 
 // tiered are the configs of a topic whose records soon are only remote.
@@ -415,4 +416,16 @@ func (b *bucket) preview(more ...string) []string {
 		args = append(args, "--set", key+"="+value)
 	}
 	return args
+}
+
+// checked returns the setting with which the runbook's check of a lost cluster ends. Its last points need not be atomic, and on a busy
+// machine they can be so far apart that a restore does not go back by itself.
+func (b *bucket) checked() string {
+	out, err := (&site{t: b.t}).try(b.preview()...)
+	_, rest, named := strings.Cut(out, "the newest one that is atomic is that of ")
+	if err != nil && !named {
+		b.t.Fatalf("the preview of the restore: %v\n%s", err, out)
+	}
+	at, _, _ := strings.Cut(rest, "\n")
+	return "recovery.restore.at=" + at
 }

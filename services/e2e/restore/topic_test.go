@@ -265,7 +265,7 @@ func TestAnExcludedTopicKeepsItsRemoteSegments(t *testing.T) {
 	old.write("history", "c=3")
 	old.awaitPoint()
 	process.Stop()
-	s, _, _ := b.single("recovery.restore.nodes=1")
+	s, _, _ := b.single("recovery.restore.nodes=1", b.checked())
 	s.run("recovery", "confirm", "--force", "--execute")
 	s.run("topics", "restore", "history", "--as", "copy", "--execute")
 	for _, topic := range []string{"history", "copy"} {
