@@ -150,7 +150,7 @@ func (s *session) await(ctx context.Context, what string, poll func(context.Cont
 }
 
 func recoveryConfirm(f *pflag.FlagSet) command {
-	force := f.Bool("force", false, "take the bucket over although another cluster has recently written a recovery point")
+	force := f.Bool("force", false, "take the bucket over although another cluster may be running, or has removed what this one needs")
 	return command{
 		use: "confirm", short: "Let a restored cluster replace the lost one, after a preview",
 		long:     "The cluster takes the bucket over and writes recovery points. Retention applies again, and links run. Never confirm a drill.",
@@ -171,7 +171,12 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 					fmt.Errorf("another cluster may still be running: its newest point was %s old when the bucket was last read", age(state.AgeSeconds)),
 					"It would lose the bucket. Repeat this when it has been silent for three intervals, or add --force if you know that it is gone.",
 				}
-			case !s.execute:
+			case state.Outdated != "" && !*force:
+				return explained{errors.New(state.Outdated), "Restore the cluster again from the newest point, or add --force to go on with this one."}
+			case state.Outdated != "":
+				s.say("warning: %s", state.Outdated)
+			}
+			if !s.execute {
 				defer s.previewNote(false)
 				return s.previewRetention(step)
 			}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"maps"
 	mathrand "math/rand/v2"
 	"os"
@@ -235,6 +236,58 @@ func TestADrillIsNotConfirmedWhileItCannotSeeThePoints(t *testing.T) {
 	d.Down(true)
 	wait.For(t, "the last point that the drill has seen to be old", func() bool { return time.Since(drill.state().Newest) > 5*interval })
 	drill.refuses([]string{"recovery", "confirm"}, "may still be running")
+}
+
+func TestADrillKeepsATopicThatTheOriginalHasPurged(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.create("orders", 1)
+	old.write("orders", "a=1")
+	at := old.awaitPoint()
+	drill, _, drillProcess := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at)
+	old.run("topics", "delete", "orders", "--purge")
+	process.Stop()
+	drill.awaitRefusedConfirmation("topic orders has been purged")
+	if out := drill.run("recovery", "confirm", "--force", "--execute"); !strings.Contains(out, "has been purged") {
+		t.Errorf("got %s, want a warning of the purge", out)
+	}
+	drill.write("orders", "b=2")
+	drill.awaitPoint()
+	if out := drill.run("recovery", "list"); !strings.Contains(out, "orders") {
+		t.Errorf("got %s, want the topic", out)
+	}
+	drill.refuses([]string{"topics", "restore", "orders", "--at", at, "--as", "purged"}, "has no topic orders")
+	drillProcess.Stop()
+	restored, _, _ := b.single("recovery.restore.nodes=1", b.checked())
+	restored.has("orders", "0:a=1", "1:b=2")
+}
+
+func TestADrillIsNotConfirmedOnceItsPointHasExpired(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, d, process := b.single("recovery.points.retention.ms=3000")
+	old.create("orders", 1)
+	old.awaitPoint()
+	d.noDeletes.Store(true)
+	drill, _, _ := b.single("recovery.restore.nodes=1")
+	drill.run("recovery", "status")
+	d.noDeletes.Store(false)
+	wait.For(t, "the drill's point to expire", func() bool {
+		return len(b.objects(fmt.Sprint("/points/", drill.state().RestoredPoint.UnixMilli()))) == 0
+	})
+	process.Stop()
+	drill.awaitRefusedConfirmation("its point has expired")
+}
+
+// awaitRefusedConfirmation waits until the old cluster's silence is no longer the reason of a refusal, and wants another.
+func (s *site) awaitRefusedConfirmation(reason string) {
+	s.t.Helper()
+	wait.For(s.t, "the old cluster to have been silent for long enough", func() bool {
+		state := s.state()
+		return state.IsOld(state.AgeSeconds)
+	})
+	s.refuses([]string{"recovery", "confirm", "--execute"}, reason)
 }
 
 func TestARestoreLeavesSurvivingDisksAlone(t *testing.T) {

@@ -119,6 +119,12 @@ func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
 		t.Errorf("got %d large records, want 30", got)
 	}
 
+	north.commit("readers", "keep", 1)
+	out := operator.run("topics", "restore", prefixes[0]+"keep", "--at", operator.awaitPoint(), "--as", prefixes[1]+"given", "--execute")
+	if !strings.Contains(out, "no group has got its offsets back") {
+		t.Errorf("got %s, want to hear that the groups stay with their tenant", out)
+	}
+
 	north.run("topics", "delete", "patients", "notes", "--purge")
 	operator.run("tenants", "delete", "south", "--delete-topics", "--purge")
 	if keys := b.holding("-secret"); len(keys) > 0 {
@@ -217,6 +223,24 @@ func TestAPurgeFindsTheSegmentsFromAfterARestoredPoint(t *testing.T) {
 	if keys := b.holding("late-secret"); len(keys) > 0 {
 		t.Errorf("after the purge %q have its records", keys)
 	}
+}
+
+func TestAPurgeBeforeARestoredPointSparesALaterTopicOfTheName(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.create("orders", 1)
+	old.awaitPoint()
+	old.run("topics", "delete", "orders", "--purge")
+	at := old.awaitPoint()
+	old.create("orders", 1)
+	old.write("orders", "a=1")
+	old.awaitPoint()
+	process.Stop()
+	s, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at)
+	s.run("recovery", "confirm", "--force", "--execute")
+	s.run("topics", "restore", "orders", "--execute")
+	s.has("orders", "0:a=1")
 }
 
 func TestARestoreWaitsForTheWriterAfterARestart(t *testing.T) {

@@ -34,6 +34,8 @@ type RecoveryState struct {
 	// These are set in a cluster that was restored from the bucket: how far that is, and the point's cut.
 	Stage         recovery.Stage `json:"stage,omitempty"`
 	RestoredPoint time.Time      `json:"restored_point,omitzero"`
+	// Outdated says what the original has removed from the bucket, of what an unconfirmed cluster was restored with.
+	Outdated string `json:"outdated,omitempty"`
 }
 
 // IsOld reports whether points of some age are overdue.

@@ -1,7 +1,9 @@
 package metadata
 
 import (
+	"cmp"
 	"encoding/json"
+	"strconv"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recovery"
@@ -28,9 +30,11 @@ func ActiveLinks(image Reader) []*mirror.Link {
 	return image.Mirrors().Links()
 }
 
-// IsPurged reports whether a topic was deleted before a purge of its name or its tenant. A deletion that is not on record is an old one.
+// IsPurged reports whether a topic was deleted before a purge of its name or its tenant. A deletion that is not on record is an old one,
+// or happened with the cluster's restore, if the topic is newer than the restored point.
 func IsPurged(image Reader, name string, id uuid.UUID) bool {
 	purges := image.Config(ResourceRecovery, recovery.PurgesResource)
 	purgedMs := max(purges[name], purges[string(tenant.PrefixOf(name))]) // The times have equally many digits.
-	return purgedMs != "" && image.Topic(id) == nil && image.Config(ResourcePast, DeletedTopics)[id.String()] <= purgedMs
+	return purgedMs != "" && image.Topic(id) == nil &&
+		cmp.Or(image.Config(ResourcePast, DeletedTopics)[id.String()], strconv.FormatInt(ClusterRestore(image).SinceMs, 10)) <= purgedMs
 }

@@ -255,6 +255,10 @@ func (f *filler) commitPositions(ctx context.Context) error {
 		f.note("no group has got its offsets back: %v", d)
 		return nil
 	}
+	if len(offsets) > 0 && tenant.PrefixOf(f.old.Name) != tenant.PrefixOf(f.state.topic) {
+		f.note("no group has got its offsets back, because the topic was another tenant's")
+		return nil
+	}
 	byGroup := map[string][]kmsg.OffsetCommitRequestTopicPartition{}
 	for p, o := range offsets {
 		if tenant.PrefixOf(p.group) == tenant.PrefixOf(f.state.topic) {

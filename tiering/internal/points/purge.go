@@ -10,6 +10,7 @@ import (
 	"maps"
 	"path"
 	"slices"
+	"time"
 
 	"golang.org/x/sync/errgroup"
 
@@ -26,6 +27,8 @@ type mark struct {
 	Topics []uuid.UUID `json:"topics,omitempty"`
 	// Tenant is set if a whole tenant is purged.
 	Tenant tenant.Prefix `json:"tenant,omitempty"`
+	// Until is the Time of the last point that it covers. A later one has these only if a cluster that was restored before has taken over.
+	Until time.Time `json:"until"`
 	// Done is set once no pack has their records.
 	Done bool `json:"done,omitempty"`
 }
@@ -48,28 +51,44 @@ func (b Bucket) marks(ctx context.Context) (map[string]mark, error) {
 	return marks, err
 }
 
-func purgedIDs(marks map[string]mark) map[uuid.UUID]bool {
-	ids := map[uuid.UUID]bool{}
+// purgedIn returns a function that reports whether a topic of a point is purged.
+func purgedIn(p *Point, marks map[string]mark) func(Topic) bool {
+	until := map[uuid.UUID][]time.Time{}
 	for _, m := range marks {
 		for _, id := range m.Topics {
-			ids[id] = true
+			until[id] = append(until[id], m.Until)
 		}
 	}
-	return ids
+	return func(t Topic) bool {
+		return slices.ContainsFunc(until[t.ID], func(until time.Time) bool { return !cmp.Or(t.To, p.Time).After(until) })
+	}
 }
 
 // Obey takes the purged topics out of a point that has just been read, and returns the purged tenants.
 func (b Bucket) Obey(ctx context.Context, p *Point) (tenants []tenant.Prefix, _ error) {
 	marks, err := b.marks(ctx)
 	for _, m := range marks {
-		if m.Tenant != "" {
+		if m.Tenant != "" && !p.Time.After(m.Until) {
 			tenants = append(tenants, m.Tenant)
 		}
 	}
-	ids := purgedIDs(marks)
-	purged := func(t Topic) bool { return ids[t.ID] }
+	purged := purgedIn(p, marks)
 	p.Topics, p.Deleted = slices.DeleteFunc(p.Topics, purged), slices.DeleteFunc(p.Deleted, purged)
 	return tenants, err
+}
+
+// outdated says what the bucket has lost, of what a cluster was restored with; empty for nothing.
+func (b Bucket) outdated(ctx context.Context, image *metadata.Image, marks map[string]mark) (string, error) {
+	for _, m := range marks {
+		if i := slices.IndexFunc(m.Topics, func(id uuid.UUID) bool { return image.Topic(id) != nil }); i >= 0 {
+			return "topic " + image.Topic(m.Topics[i]).Name + " has been purged from the bucket since this cluster was restored", nil
+		}
+	}
+	oldest, err := b.oldest(ctx)
+	if oldest > ID(metadata.ClusterRestore(image).Point) {
+		return "its point has expired since this cluster was restored, so remote segments that it needs may be gone", nil
+	}
+	return "", err
 }
 
 // purge carries out the purges in an image from between a point and the next cut, which thus copies none of their topics. The passes
@@ -86,7 +105,7 @@ func (w *Writer) purge(ctx context.Context, after *Point, image *metadata.Image)
 		if purged[key].Done || slices.ContainsFunc(after.Topics, func(t Topic) bool { return covers(t.Name, t.ID) }) {
 			continue // The next point has such a topic as deleted.
 		}
-		var m mark
+		m := mark{Until: after.Time}
 		for _, t := range after.Deleted {
 			if covers(t.Name, t.ID) {
 				m.Topics = append(m.Topics, t.ID)

@@ -55,8 +55,9 @@ type Writer struct {
 	// mu guards what reports show.
 	mu    sync.Mutex
 	shown *Point
-	// readAt is when the store last had no newer point than the one that was read from it.
-	readAt time.Time
+	// readAt is when the newest point was last read from the store, and outdated what a restore had lost there by then.
+	readAt   time.Time
+	outdated string
 	// oldest is the Time of the oldest point; it is zero until a sweep has read that.
 	oldest                              time.Time
 	failure, purgeFailure, sweepFailure error
@@ -153,11 +154,17 @@ func (w *Writer) resume(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	outdated := ""
+	if image := w.Metadata.Image(); metadata.RestoreStage(image).IsPending() {
+		if outdated, err = w.Bucket.outdated(ctx, image, marks); err != nil {
+			return err
+		}
+	}
 	maps.DeleteFunc(marks, func(_ string, m mark) bool { return !m.Done })
 	w.last, w.sealedOffset = cmp.Or(last, new(Point)), -1
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.shown, w.readAt, w.purged = w.last, began, marks
+	w.shown, w.readAt, w.outdated, w.purged = w.last, began, outdated, marks
 	return nil
 }
 
@@ -343,14 +350,14 @@ func (w *Writer) HasLooked() bool {
 func (w *Writer) State() report.RecoveryState {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p, image, until := cmp.Or(w.shown, new(Point)), w.Metadata.Image(), time.Now()
+	p, image, until, outdated := cmp.Or(w.shown, new(Point)), w.Metadata.Image(), time.Now(), ""
 	if w.shown != nil && metadata.RestoreStage(image).IsPending() { // Another cluster may have written points since.
-		until = w.readAt
+		until, outdated = w.readAt, w.outdated
 	}
 	age := func(id ID) float64 { return max(0, until.Sub(cmp.Or(id.Time(), w.began)).Seconds()) }
 	s := report.RecoveryState{
 		IntervalMs: max(w.interval().Milliseconds(), p.IntervalMs), Oldest: w.oldest, Newest: p.ID.Time(), NewestAtomic: p.Atomic.Time(),
-		AgeSeconds: age(p.ID), AtomicAgeSeconds: age(p.Atomic), Doubt: p.Doubt,
+		AgeSeconds: age(p.ID), AtomicAgeSeconds: age(p.Atomic), Doubt: p.Doubt, Outdated: outdated,
 		Stage: metadata.RestoreStage(image), RestoredPoint: ID(metadata.ClusterRestore(image).Point).Time(), KeptFor: w.keptFor,
 	}
 	if err := cmp.Or(w.failure, w.purgeFailure, w.sweepFailure); err != nil {
@@ -367,13 +374,13 @@ func (w *Writer) Topics() (rows []report.RestorableTopic) {
 		return nil
 	}
 	rows = append(rows, report.RestorableTopic{})
-	purged := purgedIDs(w.purged)
+	purged := purgedIn(w.shown, w.purged)
 	for _, t := range slices.Concat(w.shown.Topics, w.shown.Deleted) {
 		row := report.RestorableTopic{Topic: t.Name, TopicID: t.ID.String()}
 		if !t.Restoring {
 			row.From, row.To = slices.MaxFunc([]time.Time{t.From, w.oldest}, time.Time.Compare), cmp.Or(t.To, w.shown.Time)
 		}
-		if !purged[t.ID] && !internaltopic.Is(t.Name) {
+		if !purged(t) && !internaltopic.Is(t.Name) {
 			rows = append(rows, row)
 		}
 	}
