@@ -29,20 +29,7 @@ import (
 )
 
 // Config identifies this instance and holds its settings.
-type Config struct {
-	// NodeID is the instance's id, unlike that of any other coordinator.
-	NodeID int32
-	// ClusterID is the cluster that the instance belongs to; empty takes the controllers' word.
-	ClusterID string
-	// Rack is broker.rack; empty means none.
-	Rack string
-	// Endpoints are the addresses that the instance is registered with. One must have the name metadata.GRPCEndpoint.
-	Endpoints []metadata.Endpoint
-	// Version is the product's version.
-	Version string
-	// Properties are the settings as given at start, by Kafka's names; what is missing has its default.
-	Properties map[string]string
-}
+type Config = controllerclient.Instance
 
 // Metadata is the instance's view of the metadata log; *metadata.Follower is one.
 type Metadata interface {

@@ -137,17 +137,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		MaxTimeout: set.node.Duration("transaction.max.timeout.ms"), ProducerID: s.producerIDs.Next,
 	}, s, images{deps.Metadata})
 	s.handler = handler.New(set.bounds, s, images{deps.Metadata})
-	s.member = controllerclient.NewMember(deps.Controller, controllerclient.MemberConfig{
-		Kind:              controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR,
-		ID:                config.NodeID,
-		ClusterID:         config.ClusterID,
-		Rack:              config.Rack,
-		Endpoints:         controllerclient.Endpoints(config.Endpoints),
-		Version:           config.Version,
-		AppliedOffset:     func() int64 { return deps.Metadata.Image().Offset() },
-		HeartbeatInterval: set.node.Duration("broker.heartbeat.interval.ms"),
-		Logger:            logger,
-	})
+	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR, deps.Metadata.Image, logger)
 	s.unregisterMetrics = deps.Metrics.Register(s.collect)
 	return s, nil
 }

@@ -23,18 +23,8 @@ import (
 	"chancery.example/chancery.git/tiering/internal/owner"
 )
 
-// Config identifies this instance. Kafka's broker configs are passed in Properties.
-type Config struct {
-	NodeID    int32
-	ClusterID string
-	// Rack is broker.rack; empty means none.
-	Rack string
-	// Endpoints are the addresses that the instance is registered with.
-	Endpoints []metadata.Endpoint
-	Version   string
-	// Properties are the startup settings, by Kafka's names; missing ones take their defaults.
-	Properties map[string]string
-}
+// Config identifies this instance and holds its settings.
+type Config = controllerclient.Instance
 
 // Metadata is the instance's view of the metadata log; *metadata.Follower implements it.
 type Metadata interface {

@@ -121,17 +121,8 @@ func New(config Config, deps Deps) (*Server, error) {
 			Now:         time.Now, NewID: uuid.Random, MaxCustom: s.settings.maxCustom, Logger: deps.Logger,
 		}
 	}
-	s.member = controllerclient.NewMember(deps.Controller, controllerclient.MemberConfig{
-		Kind:              controllerv1.ServiceKind_SERVICE_KIND_TIERING,
-		ID:                config.NodeID,
-		ClusterID:         config.ClusterID,
-		Rack:              config.Rack,
-		Endpoints:         controllerclient.Endpoints(s.announced()),
-		Version:           config.Version,
-		AppliedOffset:     func() int64 { return deps.Metadata.Image().Offset() },
-		HeartbeatInterval: s.settings.node.Duration("broker.heartbeat.interval.ms"),
-		Logger:            deps.Logger,
-	})
+	config.Endpoints = s.announced()
+	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_TIERING, deps.Metadata.Image, deps.Logger)
 	return s, nil
 }
 

@@ -6,8 +6,7 @@ import (
 )
 
 func buildMirroring(p *parts) (lifecycle.Service, error) {
-	endpoint := p.endpoint(localMirroring)
-	m, err := mirroring.New(mirroring.Config{NodeID: p.id, Endpoint: endpoint, Version: p.version, Properties: p.settings.Map()}, mirroring.Deps{
+	m, err := mirroring.New(p.instance(localMirroring), mirroring.Deps{
 		Metadata: p.follower, Controller: p.controllers, Coordinators: p.coordinators, Nodes: p.nodes.Node, Tiering: p.tiers,
 		CrossZone: p.crossZone, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
 	})

@@ -290,16 +290,15 @@ func (s servedStorage) Stop(ctx context.Context) error {
 	return s.Server.Stop(ctx)
 }
 
-// buildCoordinator creates a coordinator.
+func (p *parts) instance(local string) controllerclient.Instance {
+	return controllerclient.Instance{
+		NodeID: p.id, ClusterID: p.node.String("cluster.id"), Rack: p.node.String("broker.rack"), Version: p.version,
+		Endpoints: []metadata.Endpoint{p.endpoint(local)}, Properties: p.settings.Map(),
+	}
+}
+
 func buildCoordinator(p *parts) (lifecycle.Service, error) {
-	c, err := coordinatord.New(coordinatord.Config{
-		NodeID:     p.id,
-		ClusterID:  p.node.String("cluster.id"),
-		Rack:       p.node.String("broker.rack"),
-		Endpoints:  []metadata.Endpoint{p.endpoint(localCoordinator)},
-		Version:    p.version,
-		Properties: p.settings.Map(),
-	}, coordinatord.Deps{
+	c, err := coordinatord.New(p.instance(localCoordinator), coordinatord.Deps{
 		Leaders:      p.reports,
 		CrossZone:    p.crossZone,
 		Usage:        p.usage,
@@ -322,14 +321,7 @@ func buildCoordinator(p *parts) (lifecycle.Service, error) {
 }
 
 func buildTiering(p *parts) (lifecycle.Service, error) {
-	t, err := tiering.New(tiering.Config{
-		NodeID:     p.id,
-		ClusterID:  p.node.String("cluster.id"),
-		Rack:       p.node.String("broker.rack"),
-		Endpoints:  []metadata.Endpoint{p.endpoint(localTiering)},
-		Version:    p.version,
-		Properties: p.settings.Map(),
-	}, tiering.Deps{
+	t, err := tiering.New(p.instance(localTiering), tiering.Deps{
 		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
 		Peers: p.tiers, Coordinators: p.coordinators, LoadIn: p.relay.Load, CrossZone: p.crossZone,
 	})

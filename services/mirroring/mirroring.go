@@ -20,7 +20,6 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -30,15 +29,8 @@ import (
 	"chancery.example/chancery.git/services/mirroring/internal/syncer"
 )
 
-// Config identifies this instance.
-type Config struct {
-	NodeID int32
-	// Endpoint is the address that the instance is registered with.
-	Endpoint metadata.Endpoint
-	Version  string
-	// Properties are the startup settings, by Kafka's names; missing ones take their defaults.
-	Properties map[string]string
-}
+// Config identifies this instance and holds its settings.
+type Config = controllerclient.Instance
 
 // Deps are the dependencies of the instance.
 type Deps struct {
@@ -87,17 +79,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	s := &Server{deps: deps}
 	s.parts = append(s.parts, syncer.New(cluster), copier.New(cluster))
-	s.member = controllerclient.NewMember(deps.Controller, controllerclient.MemberConfig{
-		Kind:              controllerv1.ServiceKind_SERVICE_KIND_MIRRORING,
-		ID:                config.NodeID,
-		ClusterID:         cluster.Node.String("cluster.id"),
-		Rack:              cluster.Node.String("broker.rack"),
-		Endpoints:         []*controllerv1.Endpoint{{Name: config.Endpoint.Name, Host: config.Endpoint.Host, Port: uint32(config.Endpoint.Port)}},
-		Version:           config.Version,
-		AppliedOffset:     func() int64 { return deps.Metadata.Image().Offset() },
-		HeartbeatInterval: cluster.Node.Duration("broker.heartbeat.interval.ms"),
-		Logger:            deps.Logger,
-	})
+	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_MIRRORING, deps.Metadata.Image, deps.Logger)
 	return s, nil
 }
 

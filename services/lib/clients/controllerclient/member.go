@@ -9,6 +9,7 @@ import (
 	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backoff"
@@ -42,13 +43,27 @@ type MemberConfig struct {
 	Logger            *slog.Logger
 }
 
-// Endpoints converts addresses for a MemberConfig.
-func Endpoints(list []metadata.Endpoint) []*controllerv1.Endpoint {
-	out := make([]*controllerv1.Endpoint, len(list))
-	for i, e := range list {
-		out[i] = &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port)}
+// Instance identifies a coordinator, or an instance of tiering or mirroring, and holds its settings.
+type Instance struct {
+	NodeID int32
+	// ClusterID may be empty, which takes the controllers' word. Rack is broker.rack.
+	ClusterID, Rack, Version string
+	// Endpoints are the addresses that it is registered with. One must have the name metadata.GRPCEndpoint.
+	Endpoints []metadata.Endpoint
+	// Properties are the startup settings, by Kafka's names; missing ones take their defaults.
+	Properties map[string]string
+}
+
+// Member creates the member of an instance that follows the metadata as image shows it.
+func (i Instance) Member(c *Client, kind controllerv1.ServiceKind, image func() *metadata.Image, logger *slog.Logger) *Member {
+	config := MemberConfig{
+		Kind: kind, ID: i.NodeID, ClusterID: i.ClusterID, Rack: i.Rack, Version: i.Version, AppliedOffset: func() int64 { return image().Offset() },
+		HeartbeatInterval: configdef.NewNode(i.Properties).Duration("broker.heartbeat.interval.ms"), Logger: logger,
 	}
-	return out
+	for _, e := range i.Endpoints {
+		config.Endpoints = append(config.Endpoints, &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port)})
+	}
+	return NewMember(c, config)
 }
 
 // Member keeps an instance registered: it sends heartbeats, registers again if the controller forgot it, and unregisters at Stop.
