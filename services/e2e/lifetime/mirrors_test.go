@@ -27,6 +27,8 @@ type link struct {
 	switched bool
 	// discarded is set once an archive has been told to go on after a gap.
 	discarded bool
+	// purged is set from the purge of a subject until the standby has caught up.
+	purged bool
 	// unsaved are the stranded records that the reversal must save, unless they expire first.
 	unsaved []*record
 }
@@ -253,7 +255,8 @@ func (l *life) readSaved(file string) map[int]bool {
 	}
 }
 
-// awaitMirrors waits until the standby follows. Only an archive may need a command, if its source has removed records first.
+// awaitMirrors waits until the standby follows. Only an archive or the registry's protected topic may need a command, if
+// the source has removed records first.
 func (l *life) awaitMirrors() {
 	s := l.standby
 	l.excuseHistory()
@@ -267,14 +270,21 @@ func (l *life) awaitMirrors() {
 	}
 	l.await(ruleStuck, "the standby to catch up", func() error {
 		listed := s.run("mirrors", "list", "--link", l.primary.name, "--wait")
-		if listed.code != 0 && l.mayHaveOutrunTheArchive() {
-			s.mustRun("mirrors", "resync", "--link", l.primary.name, "--discard", "--execute")
+		switch {
+		case listed.code == 0 || l.resyncSchemas():
+		case l.mayHaveOutrunTheArchive():
+			command := []string{"mirrors", "resync", "--link", l.primary.name, "--discard", "--execute"}
+			for _, t := range l.allTopics() {
+				command = append(command, s.stored(t))
+			}
+			s.mustRun(command...)
 			l.link.discarded = true
-		} else if strings.Contains(listed.errors, "has stopped") {
+		case strings.Contains(listed.errors, "has stopped"):
 			l.fail(ruleStuck, "%v%s", listed.want(0), s.run("mirrors", "list", "--partitions").out)
 		}
 		return listed.want(0)
 	})
+	l.link.purged = false
 }
 
 // isArchived reports whether a topic's mirror has its own retention, from its link or from a reversal that has said so.

@@ -126,6 +126,9 @@ func (l *life) purgeSubject(t *topic, n int) {
 	}
 	l.primary.callRegistry(n+1, "DELETE /subjects/"+subjectOf(n), "")
 	l.primary.callRegistry(n+2, "DELETE /subjects/"+subjectOf(n)+"?permanent=true", "")
+	if l.link != nil {
+		l.link.purged = true
+	}
 }
 
 // writeInvalid sends a value without a schema, with an id that nobody has, or with a payload that is too short.
@@ -178,6 +181,19 @@ func (l *life) awaitSubjects() {
 func (l *life) reverseSchemas() {
 	s := l.standby
 	s.mustRun("mirrors", "reverse", s.prefix+schemasTopic, "--link", l.primary.name, "--save", filepath.Join(l.t.TempDir(), "schemas.jsonl"), "--execute")
+}
+
+// resyncSchemas follows the runbook if the registry's mirror has stopped because it has missed a purge, and reports whether it has.
+func (l *life) resyncSchemas() bool {
+	s := l.standby
+	name := s.prefix + schemasTopic
+	if !l.link.purged || !strings.Contains(s.run("mirrors", "list", name, "--partitions").out, "protected from deletion") {
+		return false
+	}
+	s.mustRun("configs", "set", "topic", name, "deletion.protection.enable=false")
+	s.mustRun("mirrors", "resync", name, "--discard", "--execute")
+	l.await(ruleStuck, "the registry's topic to be mirrored again", func() error { return s.run("mirrors", "list", name, "--wait").want(0) })
+	return true
 }
 
 // withSchemas makes some lives validate their topics, and adds the registry's actions around their faults and operations. It has a
