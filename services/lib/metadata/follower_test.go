@@ -272,7 +272,7 @@ func TestFollowBadBatches(t *testing.T) {
 		"gap":            func(s *fakeStream) { s.batch(12, 2, featureLevel("x", 1)) },
 		"old epoch":      func(s *fakeStream) { s.batch(11, 1, featureLevel("x", 1)) },
 		"does not fit":   func(s *fakeStream) { s.batch(11, 2, featureLevel("x", 1), &metarecord.RemoveTopicRecord{}) },
-		"broken records": func(s *fakeStream) { s.batch(11, 2); s.batch(11, 2, &metarecord.TopicRecord{}) },
+		"broken records": func(s *fakeStream) { s.batch(11, 2, &metarecord.TopicRecord{}) },
 	} {
 		t.Run(what, func(t *testing.T) {
 			follow(t, nil, func(t *testing.T, f *Follower, source *fakeSource) {
