@@ -11,7 +11,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -265,7 +264,8 @@ func TestPointsGoOnDuringAPurge(t *testing.T) {
 	s.awaitPoint()
 	s.run("topics", "delete", "patients")
 	d.stuckPacks.Store(true)
-	testkit.Must(t, kafkaadmin.New(s.client).ChangeRecovery(t.Context(), recovery.Purge, "patients"))
+	_, err := recovery.Request(recovery.Purge, "patients").RequestWith(t.Context(), s.client.SeedBrokers()[0]) // The command would wait.
+	testkit.Must(t, err)
 	wait.For(t, "the purge to read a pack", func() bool { return d.count(`^get .*/packs/`) > 0 })
 	s.awaitPoint()
 	s.awaitPoint()
