@@ -1,6 +1,13 @@
 package gateway
 
-import "chancery.example/chancery.git/services/lib/telemetry"
+import (
+	"context"
+
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
 
 // Collect lets tests read the metrics.
 func (g *Gateway) Collect(to *telemetry.Scrape) { g.collect(to) }
+
+// StartWatching lets a gateway withdraw that is not registered with a controller.
+func (g *Gateway) StartWatching(ctx context.Context) (stop func()) { return g.startWatching(ctx) }

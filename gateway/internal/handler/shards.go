@@ -26,10 +26,6 @@ import (
 // timeouts; this only keeps a lost request from living forever.
 const rebalanceWait = time.Hour
 
-// withdrawnWait bounds a request at a gateway that has withdrawn. Only an error makes some clients look for their coordinator again,
-// so it must come before the connection is aborted.
-const withdrawnWait = time.Second
-
 // shardTopicWait bounds how long a request waits for the internal topic that it needs.
 const shardTopicWait = time.Second
 
@@ -87,9 +83,6 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 			timeout = maxWideRebalanceWait
 		}
 	}
-	if h.withdrawn(r) {
-		timeout = withdrawnWait
-	}
 	if img := h.Image(); h.Folded(img, r) {
 		// The connection also carries the client's partitions, which must not wait for a shard that cannot answer.
 		if _, p := inbound.PartitionOf(img, uuid.Zero, kind.Topic(), shard); p != nil && p.Leader < 0 {
@@ -99,6 +92,9 @@ func (h *Handlers) askOwner(ctx context.Context, r *Request, kind metadata.Shard
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
+	if r.Conn.Evicted != nil {
+		defer context.AfterFunc(r.Conn.Evicted, cancel)()
+	}
 	called := r.Trace.Now()
 	reply, err := callService(ctx, r, e, func() (*commonv1.EnvelopeReply, error) { return h.Coordinator.Handle(ctx, kind, shard, e) })
 	r.Trace.Add(called, trace.Call{Service: trace.Coordinator, Topic: kind.Topic(), Partition: shard, Timing: reply.GetTiming(), Err: err})

@@ -8,9 +8,6 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// withdrawn reports whether the sender of a request should go to another gateway.
-func (h *Handlers) withdrawn(r *Request) bool { return h.Addresses.Withdrawn() && !r.Conn.Local }
-
 // rotate narrows the nodes in a log directory tool's metadata refresh to the one whose turn it is; see routing.Rotation.
 func rotate(img metadata.Reader, r *Request, nodes []routing.Node) []routing.Node {
 	if !rotates(r) || routing.OwnPorts(nodes) {

@@ -60,6 +60,9 @@ type Conn struct {
 	Memory *memory.Account
 	// Gone reports whether the connection has been closed by either side. It costs a system call.
 	Gone func() bool
+	// Evicted, if set, is done shortly before a gateway that has withdrawn aborts the connection. A request that waits for a coordinator
+	// must fail then, because only an error makes some clients look for their coordinator again.
+	Evicted context.Context
 	// KeysByAddress means that the client takes two nodes with one address for the same node.
 	KeysByAddress bool
 	Shares        sharesession.Conn

@@ -62,9 +62,6 @@ func (a *Addresses) Omit(ownID int32, omit bool) {
 	}
 }
 
-// Withdrawn reports whether this gateway is left out.
-func (a *Addresses) Withdrawn() bool { return a.omitted.Load() != nil }
-
 // serves reports whether clients may be sent to a gateway.
 func (a *Addresses) serves(gateway *metadata.Service) bool {
 	omitted := a.omitted.Load()

@@ -44,6 +44,8 @@ type conn struct {
 	cancel    context.CancelFunc
 	waits     context.Context
 	stopWaits context.CancelFunc
+	// endGrace cancels info.Evicted.
+	endGrace context.CancelFunc
 	// active is when something was last read or written, in nanoseconds since the server began.
 	active atomic.Int64
 	// used is set by the first request other than ApiVersions, retiring by retire, rebalancing during JoinGroup and SyncGroup.
@@ -89,6 +91,7 @@ func (c *conn) open() {
 	s := c.s
 	c.ctx, c.cancel = context.WithCancel(s.ctx)
 	c.waits, c.stopWaits = context.WithCancel(c.ctx)
+	c.info.Evicted, c.endGrace = context.WithCancel(c.ctx)
 	c.changed.L = &c.mu
 	c.identify()
 	c.info.Gone = c.clientGone
@@ -122,7 +125,7 @@ func (c *conn) Serve() {
 	}
 	defer c.s.serving.Done()
 	if c.s.withdrawn.Load() {
-		c.evict()
+		c.evict(evictionGrace / 2)
 	}
 	c.openMeter()
 	defer c.s.traffic.Close(&c.meter.Meter)

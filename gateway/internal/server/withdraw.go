@@ -5,8 +5,13 @@ import (
 	"time"
 )
 
-// evictionGrace is how long a withdrawn gateway waits for a connection's requests, which may hang on a broken link.
-const evictionGrace = 2 * time.Second
+const (
+	// evictionGrace is how long a withdrawn gateway waits for the requests that it has, which may hang on a broken link. A gateway
+	// that is cut off has been fenced by then, so the others no longer send clients back to it. A new connection gets half as long.
+	evictionGrace = 2 * time.Second
+	// abortDelay is the time to send the errors with which requests end after the grace.
+	abortDelay = 250 * time.Millisecond
+)
 
 // Withdraw starts or stops sending clients away. Meanwhile a new connection gets one answer, so that a client that knows only this
 // gateway can learn of the others, and a client behind a load balancer tries its luck again.
@@ -15,17 +20,18 @@ func (s *Server) Withdraw(on bool) {
 		return
 	}
 	for _, c := range s.connections() {
-		c.evict()
+		c.evict(evictionGrace)
 	}
 }
 
 // evict retires a connection, and aborts it after a grace. The console keeps its connections, so that it can show what is wrong.
-func (c *conn) evict() {
+func (c *conn) evict(grace time.Duration) {
 	if c.info.Local {
 		return
 	}
 	c.retire()
-	timer := time.AfterFunc(evictionGrace, func() {
+	time.AfterFunc(grace, c.endGrace)
+	timer := time.AfterFunc(evictionGrace+abortDelay, func() {
 		resetOnClose(c.client.Socket)
 		c.close()
 	})
