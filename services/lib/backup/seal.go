@@ -26,6 +26,9 @@ const (
 	keyHint      = "make one with: openssl rand -base64 32"
 )
 
+// ErrSealed is in the error for a backup that none of the keys has sealed.
+var ErrSealed = errors.New("the metadata is sealed")
+
 // Keys seal backups with AES-256-GCM. The first one seals, and each opens what it has sealed.
 type Keys []key
 
@@ -52,6 +55,10 @@ func ReadKeys(path string) (keys Keys, _ error) {
 			return nil, fmt.Errorf("recovery.points.key.file: key %d in %s is not %d or more ASCII characters without spaces; %s",
 				len(keys)+1, path, minKeyLength, keyHint)
 		}
+		if secret[0] == '#' || strings.Contains(strings.TrimRight(secret, "="), "=") { // Sealing with it would use a key that nobody has saved.
+			return nil, fmt.Errorf("recovery.points.key.file: key %d in %s is a comment, or two keys in one line; want only keys, one on each line",
+				len(keys)+1, path)
+		}
 		derived, _ := hkdf.Key(sha256.New, []byte(secret), nil, "chancery recovery point", 32+keyIDBytes) // The lengths are valid.
 		block, _ := aes.NewCipher(derived[:32])
 		aead, _ := cipher.NewGCMWithRandomNonce(block)
@@ -72,8 +79,8 @@ func (keys Keys) Seal(m *Metadata) []byte {
 func (keys Keys) Open(sealed []byte) (*metadata.Image, error) {
 	i := slices.IndexFunc(keys, func(k key) bool { return bytes.HasPrefix(sealed, k.id) })
 	if i < 0 {
-		return nil, fmt.Errorf("the metadata is sealed with the key %x, but recovery.points.key.file has only others, such as %x",
-			sealed[:min(len(sealed), keyIDBytes)], keys[0].id)
+		return nil, fmt.Errorf("%w with the key %x, but recovery.points.key.file has only others, such as %x",
+			ErrSealed, sealed[:min(len(sealed), keyIDBytes)], keys[0].id)
 	}
 	var m Metadata
 	plain, err := keys[i].aead.Open(nil, nil, sealed[keyIDBytes:], nil)

@@ -33,6 +33,8 @@ func TestSealedBackupsOpenOnlyWithTheirKey(t *testing.T) {
 		{newKey, sealed, "is sealed with the key"},
 		{oldKey, damaged, "is damaged"},
 		{"\n", sealed, "has no key"},
+		{"#" + newKey + "\n" + oldKey, sealed, "is a comment"},
+		{newKey + oldKey, sealed, "two keys"},
 		{"secret", sealed, "32 or more"},
 		{strings.Repeat("\x01\x9f", 16), sealed, "openssl rand -base64 32"},
 	} {
