@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,6 +10,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -19,6 +21,9 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 	"chancery.example/chancery.git/tiering/internal/points"
 )
+
+// searchTimeout bounds the search for a point that the keys open, which a wrong key takes through all points.
+const searchTimeout = 30 * time.Second
 
 // Bucket reads the recovery points of a lost cluster, as the settings recovery.restore.* say. It needs no cluster and changes no object.
 type Bucket struct {
@@ -97,6 +102,7 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 		return nil, err
 	}
 	defer bucket.Store.Close()
+	bucket.Keys = keys
 	var segments objectstore.Manager
 	if thoroughly {
 		if segments, err = stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: b.Logger}); err != nil {
@@ -116,6 +122,12 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	for _, t := range p.Topics {
 		out.Topics[t.Name] = t.Offsets()
 	}
+	if out.point.Image, err = bucket.Metadata(ctx, p); err != nil {
+		search, cancel := context.WithTimeout(ctx, searchTimeout)
+		defer cancel()
+		return nil, fmt.Errorf("%w\nevery restore needs the metadata; correct recovery.points.key.file, or set recovery.restore.at",
+			cmp.Or(bucket.Check(search, nil, p), err))
+	}
 	flaws := bucket.Check(ctx, segments, p)
 	if flaws != nil && !errors.Is(flaws, points.ErrDamaged) {
 		return nil, flaws
@@ -125,23 +137,12 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	} else if flaws != nil {
 		out.Warnings = append(out.Warnings, flaws.Error())
 	}
-	if out.point.Image, err = openMetadata(ctx, bucket, keys, p); err != nil {
-		return nil, errors.Join(err, flaws)
-	}
 	if newest, err := bucket.Choose(ctx, time.Time{}); err == nil && newest.Metadata != p.Metadata {
-		if later, err := openMetadata(ctx, bucket, keys, newest); err == nil {
+		if later, err := bucket.Metadata(ctx, newest); err == nil {
 			out.Warnings = append(out.Warnings, revoked(out.point.Image, later)...)
 		}
 	}
 	return out, nil
-}
-
-func openMetadata(ctx context.Context, bucket points.Bucket, keys backup.Keys, p *points.Point) (*metadata.Image, error) {
-	sealed, err := bucket.Read(ctx, p.Metadata)
-	if err != nil {
-		return nil, err
-	}
-	return keys.Open(sealed)
 }
 
 // revoked names the rights and passwords of an image that a later one has changed.
@@ -149,6 +150,18 @@ func revoked(image, later *metadata.Image) (names []string) {
 	for a := range image.ACLs() {
 		if later.ACL(a.ID) == nil {
 			names = append(names, fmt.Sprintf("an ACL of %q on %q comes back, which was deleted later", a.Principal, a.ResourceName))
+		}
+	}
+	for a := range later.ACLs() {
+		if a.PermissionType == int8(acl.Deny) && image.ACL(a.ID) == nil {
+			names = append(names, fmt.Sprintf("an ACL that denies %q access to %q is lost, because it was added later", a.Principal, a.ResourceName))
+		}
+	}
+	for _, t := range image.Tenants().All() {
+		for _, user := range t.SuperUsers {
+			if now := later.Tenants().Get(t.Prefix); now == nil || !slices.Contains(now.SuperUsers, user) {
+				names = append(names, fmt.Sprintf("%q is a super user of tenant %s again, although that was revoked later", user, t.Name))
+			}
 		}
 	}
 	for id, c := range image.ScramCredentials() {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 
-	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -129,7 +128,7 @@ func (s *Server) uploaderNear(image *metadata.Image, p kafka.TopicIDPartition) k
 	return func(ctx context.Context, u keeper.Upload) ([]byte, error) {
 		resp, err := s.deps.Peers.Upload(ctx, id, &tieringv1.UploadRequest{
 			TopicId: p.TopicID[:], Partition: p.Partition, Leader: leader, LeaderEpoch: u.LeaderEpoch,
-			Segment: protoSegment(u.Segment), Description: u.Description, Epochs: protoEpochs(u.Epochs),
+			Segment: protoSegment(u.Segment), Description: u.Description, Epochs: keeper.ProtoEpochs(u.Epochs),
 		})
 		if err != nil {
 			return nil, fmt.Errorf("tiering instance %d: %w", id, err)
@@ -166,7 +165,7 @@ func (g peers) Upload(ctx context.Context, req *tieringv1.UploadRequest) (*tieri
 func protoSegment(s *objectstore.SegmentMetadata) *tieringv1.RemoteSegment {
 	return &tieringv1.RemoteSegment{
 		Id: s.ID[:], Topic: s.Topic, BaseOffset: s.BaseOffset, EndOffset: s.EndOffset, MaxTimestampMs: s.MaxTimestampMs, SizeBytes: s.SizeBytes,
-		LeaderEpochs: protoEpochs(s.LeaderEpochs), TxnIndexEmpty: s.TxnIndexEmpty, CustomMetadata: s.Custom,
+		LeaderEpochs: keeper.ProtoEpochs(s.LeaderEpochs), TxnIndexEmpty: s.TxnIndexEmpty, CustomMetadata: s.Custom,
 	}
 }
 
@@ -180,12 +179,4 @@ func segmentOf(p kafka.TopicIDPartition, s *tieringv1.RemoteSegment) (*objectsto
 		MaxTimestampMs: s.GetMaxTimestampMs(), SizeBytes: s.GetSizeBytes(), LeaderEpochs: keeper.Epochs(s.GetLeaderEpochs()),
 		TxnIndexEmpty: s.GetTxnIndexEmpty(), Custom: s.GetCustomMetadata(),
 	}, nil
-}
-
-func protoEpochs(list []kafka.EpochStart) []*storagev1.EpochStart {
-	out := make([]*storagev1.EpochStart, len(list))
-	for i, e := range list {
-		out[i] = &storagev1.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset}
-	}
-	return out
 }

@@ -166,9 +166,9 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 				return errors.New("this cluster was not restored from a recovery point")
 			case state.Newest.IsZero():
 				return fmt.Errorf("the bucket cannot be read: %s", state.Failure)
-			case state.Stage.IsPending() && !state.IsOld(state.AgeSeconds) && !*force:
+			case state.Stage.IsPending() && !state.IsOld(state.SilenceSeconds) && !*force:
 				return explained{
-					fmt.Errorf("another cluster may still be running: its newest point was %s old when the bucket was last read", age(state.AgeSeconds)),
+					fmt.Errorf("another cluster may still be running: this one has seen it silent for only %s", age(state.SilenceSeconds)),
 					"It would lose the bucket. Repeat this when it has been silent for three intervals, or add --force if you know that it is gone.",
 				}
 			case state.Outdated != "" && !*force:

@@ -101,6 +101,9 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 		if !at.IsZero() && out.Point != earlier.Restore.Point {
 			return explained{errors.New(story + ", but --at now selects another one"), "Leave --at out to follow that restore, or choose another name with --as."}
 		}
+		if earlier.Restore.Partial {
+			story += ", with --partial, so it may lack records"
+		}
 		s.say("Nothing is changed, not even configs: %s.", story)
 		out.Point, out.Time, out.Configs = earlier.Restore.Point, cmp.Or(out.Time, cut), nil
 		return nil

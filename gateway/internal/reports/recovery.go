@@ -54,7 +54,7 @@ func restorable(ctx context.Context, r request) (report.Result[report.Restorable
 			t.State = report.TopicExists
 		}
 		if state != nil && state.Restore != nil && !state.Restore.Cluster {
-			t.Restore = &mirror.Restore{Point: state.Restore.Point, Topic: r.Tenant.Cut(state.Restore.Topic)}
+			t.Restore = &mirror.Restore{Point: state.Restore.Point, Topic: r.Tenant.Cut(state.Restore.Topic), Partial: state.Restore.Partial}
 		}
 		t.Failure = r.Tenant.CutFromText(t.Failure)
 		for i := range t.Notes {

@@ -238,6 +238,39 @@ func TestADrillIsNotConfirmedWhileItCannotSeeThePoints(t *testing.T) {
 	drill.refuses([]string{"recovery", "confirm"}, "may still be running")
 }
 
+func TestAnOutageOfTheStoreIsNoSilenceOfTheOriginal(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, oldDoor, _ := b.single("recovery.points.interval.ms=3000")
+	old.create("orders", 1)
+	old.awaitPoint()
+	drill, d, _ := b.single("recovery.restore.nodes=1", "recovery.points.interval.ms=100")
+	drill.run("recovery", "status")
+	oldDoor.Down(true)
+	d.Down(true)
+	wait.For(t, "the newest point to be old", func() bool { return time.Since(old.state().Newest) > 10*time.Second })
+	d.Down(false)
+	wait.For(t, "the drill to read the bucket again", func() bool { return strings.Contains(drill.state().Failure, "is not confirmed") })
+	drill.refuses([]string{"recovery", "confirm"}, "may still be running")
+}
+
+func TestAnOlderPointWarnsOfRightsThatComeBack(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
+	s.run("tenants", "create", "acme", "super.users=User:eve")
+	at := s.awaitPoint()
+	s.run("tenants", "alter", "acme", "super.users=")
+	_, err := s.admin.CreateACLs(t.Context(), kadm.NewACLs().Deny("User:bob").Topics("orders").Operations(kadm.OpRead).
+		ResourcePatternType(kadm.ACLPatternLiteral))
+	testkit.Must(t, err)
+	s.awaitPoint()
+	process.Stop()
+	if out := s.run(b.preview("recovery.restore.at=" + at)...); !strings.Contains(out, "User:bob") || !strings.Contains(out, "User:eve") {
+		t.Errorf("got %s, want warnings of the denial and of the super user", out)
+	}
+}
+
 func TestADrillKeepsATopicThatTheOriginalHasPurged(t *testing.T) {
 	t.Parallel()
 	b := newBucket(t)
@@ -285,7 +318,7 @@ func (s *site) awaitRefusedConfirmation(reason string) {
 	s.t.Helper()
 	wait.For(s.t, "the old cluster to have been silent for long enough", func() bool {
 		state := s.state()
-		return state.IsOld(state.AgeSeconds)
+		return state.IsOld(state.SilenceSeconds)
 	})
 	s.refuses([]string{"recovery", "confirm", "--execute"}, reason)
 }

@@ -2,8 +2,6 @@ package restore
 
 import (
 	"bytes"
-	"crypto/rand"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -136,56 +134,6 @@ func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
 	if out := restored.run("topics", "list") + restored.run("tenants", "list"); regexp.MustCompile("patients|notes|south|" + prefixes[1]).MatchString(out) {
 		t.Errorf("a point from before the purges brings back %s", out)
 	}
-}
-
-func TestDamageIsNamed(t *testing.T) {
-	t.Parallel()
-	b := newBucket(t)
-	s, _, process := b.single()
-	s.create("orders", 1)
-	s.create("history", 1, tiered...)
-	s.write("orders", "a=first")
-	s.awaitPoint()
-	s.write("orders", "b=second")
-	s.awaitPoint()
-	s.write("orders", "c=third")
-	s.awaitPoint()
-	s.run("topics", "delete", "orders")
-	s.awaitPoint()
-	pack := b.holding("second")[0]
-	b.write(pack, bytes.ReplaceAll(b.read(pack), []byte("second"), []byte("secend")))
-
-	out := s.refuses([]string{"topics", "restore", "orders", "--execute"}, "offsets 1 to 1 of orders-0", pack, "the newest whole point is that of")
-	whole := regexp.MustCompile(`whole point is that of (\S+Z)`).FindStringSubmatch(out)[1]
-	s.run("topics", "restore", "orders", "--at", whole, "--as", "earlier", "--execute")
-	s.has("earlier", "0:a=first")
-	s.run("topics", "delete", "orders")
-	if out := s.run("topics", "restore", "orders", "--partial", "--execute"); !strings.Contains(out, "skipped offsets 1 to 1") {
-		t.Errorf("got %s, want a warning of the skipped record", out)
-	}
-	s.has("orders", "0:a=first", "2:c=third")
-
-	s.write("history", "h=remote")
-	s.awaitPoint()
-	s.awaitRemote("history")
-	s.write("orders", "d=fourth")
-	s.awaitPoint()
-	process.Stop()
-	s.run(b.preview()...)
-	s.refuses(b.preview("recovery.points.key.file="+keyFile(t)), "is sealed with the key")
-	s.refuses(b.preview("rsm.config.prefix=elsewhere"), "no recovery points", "rsm.config.prefix")
-	rotated, _ := os.ReadFile(b.settings["recovery.points.key.file"])
-	testkit.Must(t, os.WriteFile(b.settings["recovery.points.key.file"], append([]byte(rand.Text()+rand.Text()+"\r\n"), rotated...), 0o600))
-	s.run(b.preview()...)
-	b.remove(b.objects(".seg")[0].Key)
-	s.refuses(b.preview(), "offsets 0 to 0 of history-0", "not found", "the newest whole point is that of")
-	b.remove(b.holding("fourth")[0])
-	start := slices.Concat([]string{"all", "--data", t.TempDir(), "--kafka-listen", testkit.FreeAddress(t)},
-		b.preview("recovery.restore.nodes=1", "admin.listeners=")[2:])
-	s.refuses(start, "offsets 3 to 3 of orders-0", "the newest whole point is that of", "recovery.restore.at")
-	points := b.objects("/points/")
-	b.write(points[len(points)-1].Key, []byte("no manifest"))
-	s.refuses(b.preview(), points[len(points)-1].Key, "corrupt", "the newest whole point is that of")
 }
 
 func TestAStuckRestoreIsReported(t *testing.T) {

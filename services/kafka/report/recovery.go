@@ -34,6 +34,8 @@ type RecoveryState struct {
 	// These are set in a cluster that was restored from the bucket: how far that is, and the point's cut.
 	Stage         recovery.Stage `json:"stage,omitempty"`
 	RestoredPoint time.Time      `json:"restored_point,omitzero"`
+	// SilenceSeconds is for how long the writer has read the bucket without a failure, and has seen no new point.
+	SilenceSeconds float64 `json:"silence_seconds"`
 	// Outdated says what the original has removed from the bucket, of what an unconfirmed cluster was restored with.
 	Outdated string `json:"outdated,omitempty"`
 }

@@ -79,6 +79,14 @@ func Epochs(list []*storagev1.EpochStart) []kafka.EpochStart {
 	return out
 }
 
+// ProtoEpochs is the reverse of Epochs.
+func ProtoEpochs(list []kafka.EpochStart) (out []*storagev1.EpochStart) {
+	for _, e := range list {
+		out = append(out, &storagev1.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset})
+	}
+	return out
+}
+
 // Leader returns the leader's log and epoch as the pass saw them; false if it has not fetched them.
 func (p *Pass) Leader() (remotestate.Log, int32, bool) {
 	return p.leader.log, p.leader.epoch, p.leader.pass != nil && len(p.leader.log.Epochs) > 0

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
@@ -43,6 +44,8 @@ type Bucket struct {
 	// Prefix is rsm.config.prefix.
 	Prefix, ClusterID string
 	Checksums         blob.Checksums
+	// Keys open the metadata. Only a controller has them.
+	Keys backup.Keys
 }
 
 func (b Bucket) root() string { return path.Join(b.Prefix, "recovery", b.ClusterID) + "/" }
@@ -112,6 +115,15 @@ func (b Bucket) Read(ctx context.Context, p Piece) ([]byte, error) {
 	return data, err
 }
 
+// Metadata opens a point's metadata.
+func (b Bucket) Metadata(ctx context.Context, p *Point) (*metadata.Image, error) {
+	sealed, err := b.Read(ctx, p.Metadata)
+	if err != nil {
+		return nil, err
+	}
+	return b.Keys.Open(sealed)
+}
+
 // decode reads a listed object that backup.Compress has made.
 func (b Bucket) decode(ctx context.Context, o blob.Info, into any) error {
 	data, err := b.get(ctx, o.Key, 0, max(1, o.Bytes))
@@ -148,8 +160,11 @@ func (b Bucket) list(ctx context.Context, prefix string) ([]blob.Info, error) {
 	return b.listAll(ctx, b.root(), prefix)
 }
 
-// FindCluster returns the id of the only cluster that has points under the prefix.
+// FindCluster returns the bucket's cluster id if that has points, or else the id of the only cluster under the prefix.
 func (b Bucket) FindCluster(ctx context.Context) (string, error) {
+	if oldest, _ := b.oldest(ctx); oldest > 0 { // The next request fails too if this one has.
+		return b.ClusterID, nil
+	}
 	objects, err := b.clusters().list(ctx, "")
 	var ids []string
 	for _, o := range objects {
@@ -159,13 +174,11 @@ func (b Bucket) FindCluster(ctx context.Context) (string, error) {
 	case err != nil:
 		return "", err
 	case len(ids) == 0:
-		return "", fmt.Errorf("the store has no recovery points under the prefix %q; check the bucket and rsm.config.prefix", b.Prefix)
+		return "", fmt.Errorf("found no recovery points under the prefix %q; check the bucket and rsm.config.prefix, or set cluster.id", b.Prefix)
 	case len(ids) == 1 && b.ClusterID == "":
 		return ids[0], nil
-	case !slices.Contains(ids, b.ClusterID):
-		return "", fmt.Errorf("the store has recovery points of the clusters %s; set cluster.id to one of them", strings.Join(ids, ", "))
 	}
-	return b.ClusterID, nil
+	return "", fmt.Errorf("the store knows the clusters %s; set cluster.id to one that has recovery points", strings.Join(ids, ", "))
 }
 
 func (b Bucket) putPoint(ctx context.Context, p *Point) error {
@@ -193,11 +206,16 @@ func (b Bucket) point(ctx context.Context, id ID) (*Point, error) {
 }
 
 // newest returns the newest readable point that was complete at a time, or nil. The zero time sets no bound. skipped is the error of
-// the newest point in between whose manifest is damaged.
+// the newest point in between whose manifest is damaged, or missing although a later one names it as its parent.
 func (b Bucket) newest(ctx context.Context, at time.Time) (_ *Point, skipped, _ error) {
 	objects, err := b.list(ctx, pointsFolder)
+	var parent ID
 	for _, o := range slices.Backward(objects) {
-		if id, _ := parseName(o.Key); !at.IsZero() && id.Time().After(at) {
+		id, itsParent := parseName(o.Key)
+		if parent > id && !parent.Time().After(at) {
+			skipped = cmp.Or(skipped, fmt.Errorf("the recovery point that was cut at %s is %w", stamp(parent.Time()), objectstore.ErrNotFound))
+		}
+		if parent, _ = parseName(itsParent); !at.IsZero() && id.Time().After(at) {
 			continue
 		}
 		switch p, err := b.load(ctx, o); {
@@ -217,7 +235,7 @@ func (b Bucket) Choose(ctx context.Context, at time.Time) (*Point, error) {
 	case err != nil:
 		return nil, err
 	case skipped != nil && p != nil:
-		return nil, fmt.Errorf("%w; %s", skipped, newChecker(b, nil, false).newestWhole(ctx, uuid.Zero))
+		return nil, fmt.Errorf("%w; %s", skipped, newChecker(b, nil, false).newestWhole(ctx, uuid.Zero, at))
 	case skipped != nil:
 		return nil, skipped
 	case p == nil:

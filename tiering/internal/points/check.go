@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
@@ -70,13 +71,13 @@ func (c *checker) check(ctx context.Context, p *Point, topic uuid.UUID) error {
 	if len(found) > maxNamed {
 		parts = append(parts, fmt.Sprintf("and %d more", len(found)-maxNamed))
 	}
-	return fmt.Errorf("the recovery point of %s %w: %s; %s", stamp(p.Time), ErrDamaged, strings.Join(parts, "; "), c.newestWhole(ctx, topic))
+	return fmt.Errorf("the recovery point of %s %w: %s; %s", stamp(p.Time), ErrDamaged, strings.Join(parts, "; "), c.newestWhole(ctx, topic, time.Time{}))
 }
 
-// newestWhole returns a sentence about the newest point that has a topic, or everything, without damage.
-func (c *checker) newestWhole(ctx context.Context, topic uuid.UUID) string {
+// newestWhole returns a sentence about the newest point up to a time that has a topic, or everything, without damage.
+func (c *checker) newestWhole(ctx context.Context, topic uuid.UUID, at time.Time) string {
 	isTopic := func(t Topic) bool { return t.ID == topic }
-	for at := (time.Time{}); ; {
+	for {
 		p, _, err := c.bucket.newest(ctx, at)
 		var found []*damage
 		if p != nil && err == nil {
@@ -109,11 +110,14 @@ func (c *checker) damages(ctx context.Context, p *Point, topic uuid.UUID) (found
 		}
 	}
 	if topic.IsZero() {
-		if err := c.piece(ctx, p.Metadata); isDamage(err) {
-			note(&damage{"the metadata", p.Metadata.Key, writtenBy(p.Metadata), err})
-		} else {
-			note(err)
+		err := c.piece(ctx, p.Metadata)
+		if err == nil && c.bucket.Keys != nil {
+			_, err = c.bucket.Metadata(ctx, p)
 		}
+		if isDamage(err) || errors.Is(err, backup.ErrSealed) { // Nothing else matters then.
+			return []*damage{{"its metadata", p.Metadata.Key, writtenBy(p.Metadata), err}}, nil
+		}
+		note(err)
 	}
 	r := newReader(c.bucket, c.segments, p)
 	for _, t := range p.Topics {

@@ -95,7 +95,7 @@ func (f *filler) fillAll(ctx context.Context) error {
 	if d, ok := errors.AsType[*damage](err); ok {
 		c := newChecker(f.Bucket, f.Segments, true)
 		c.bad[d.key] = d.cause
-		return fmt.Errorf("the recovery point of %s %w: %w; %s", stamp(f.source.point.Time), ErrDamaged, d, c.newestWhole(ctx, f.old.ID))
+		return fmt.Errorf("the recovery point of %s %w: %w; %s", stamp(f.source.point.Time), ErrDamaged, d, c.newestWhole(ctx, f.old.ID, time.Time{}))
 	}
 	if err != nil || f.from.Cluster {
 		return err
@@ -164,7 +164,7 @@ func (f *filler) fill(ctx context.Context, number int32) error {
 func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, leaderEpoch int32) (int64, error) {
 	spans, _, err := f.source.spans(ctx, of, l) // The cluster had the gaps too, and reports them as before.
 	if err != nil {
-		return 0, f.skip(err)
+		return 0, err
 	}
 	for _, s := range slices.Backward(spans) {
 		if s.Last != s.EndOffset {
@@ -178,9 +178,7 @@ func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, 
 			continue
 		}
 		start := &storagev1.TierDescription{LogStartOffset: l.Start, LocalLogStartOffset: s.Last + 1, ProducerSnapshot: indexes.ProducerSnapshot}
-		for _, e := range l.Epochs {
-			start.Epochs = append(start.Epochs, &storagev1.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset})
-		}
+		start.Epochs = keeper.ProtoEpochs(l.Epochs)
 		return s.Last + 1, f.withLeader(ctx, of, func(ctx context.Context, node storage.Node, metadataOffset int64) (int32, error) {
 			resp, err := node.UpdateTier(ctx, &storagev1.UpdateTierRequest{MetadataOffset: metadataOffset, Partitions: []*storagev1.UpdateTierPartition{{
 				TopicId: of.ID[:], Partition: of.Number, LeaderEpoch: leaderEpoch, LogStartOffset: -1, RestoredStart: start,

@@ -37,18 +37,20 @@ func purgeKey(name, askedMs string) string {
 	return fmt.Sprintf("%s%s.%08x", purgesFolder, askedMs, crc32.ChecksumIEEE([]byte(name)))
 }
 
-// marks returns all purges, by their keys.
+// marks returns the purges, by their keys. If the error is damage, it has all the others.
 func (b Bucket) marks(ctx context.Context) (map[string]mark, error) {
-	objects, err := b.list(ctx, purgesFolder)
+	objects, failure := b.list(ctx, purgesFolder)
 	marks := map[string]mark{}
 	for _, o := range objects {
 		var m mark
-		if err := b.decode(ctx, o, &m); err != nil {
-			return nil, fmt.Errorf("read the mark of a purge: %w", err)
+		if err := b.decode(ctx, o, &m); isDamage(err) {
+			failure = fmt.Errorf("read the mark of a purge: %w; restart the tiering instances, which write it again, or if the cluster is lost "+
+				"delete it, so that a restore no longer leaves the purged topics and tenant out", err)
+		} else if marks[o.Key] = m; err != nil {
+			return nil, err
 		}
-		marks[o.Key] = m
 	}
-	return marks, err
+	return marks, failure
 }
 
 // purgedIn returns a function that reports whether a topic of a point is purged.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -29,13 +30,18 @@ type reader struct {
 	point    *Point
 	codecs   *recordbatch.Codecs
 
-	mu sync.Mutex
-	// shards are the partitions of the point's __remote_log_metadata that have been replayed.
-	shards map[int32]*remotestate.Machine
+	mu     sync.Mutex
+	shards map[int32]*shard
+}
+
+// shard is a partition of the point's __remote_log_metadata that has been replayed, without the damaged parts. lost is the first of those.
+type shard struct {
+	*remotestate.Machine
+	lost *damage
 }
 
 func newReader(b Bucket, segments objectstore.Manager, p *Point) *reader {
-	return &reader{bucket: b, segments: segments, point: p, codecs: recordbatch.NewCodecs(), shards: map[int32]*remotestate.Machine{}}
+	return &reader{bucket: b, segments: segments, point: p, codecs: recordbatch.NewCodecs(), shards: map[int32]*shard{}}
 }
 
 // damage is a part of a point that the store lacks, or has with other bytes.
@@ -48,6 +54,7 @@ type damage struct {
 }
 
 func (d *damage) Error() string { return fmt.Sprintf("%s: %v", d.what, d.cause) }
+func (d *damage) Unwrap() error { return d.cause }
 
 // damageOf passes on an error that says nothing about the object.
 func damageOf(err error, of partition, from, next int64, key string, since ID) error {
@@ -68,17 +75,23 @@ func (r *reader) spans(ctx context.Context, of partition, l *Log) (_ []remotesta
 		return nil, nil, nil
 	}
 	var segments remotestate.Segments
+	why := &damage{what: "their remote segment", since: r.point.ID, cause: objectstore.ErrNotFound}
 	if t := r.point.topic(internaltopic.RemoteLogMetadata); t != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		number := hash.RemoteLogMetadataPartition(of.ID, of.Number, len(t.Logs))
 		if r.shards[number] == nil {
-			machine := remotestate.New()
+			machine := &shard{Machine: remotestate.New()}
 			err := r.records(ctx, t, number, func(h recordbatch.Header, record *recordbatch.Record) error {
 				decoded, ok, err := remotestate.Codec{}.Decode(h, record)
 				if ok {
 					machine.Apply(decoded)
 					machine.Commit(time.Time{}, record.Offset, decoded, nil)
+				}
+				return err
+			}, func(err error) error {
+				if d, ok := errors.AsType[*damage](err); ok {
+					machine.lost, err = cmp.Or(machine.lost, d), nil
 				}
 				return err
 			})
@@ -87,12 +100,12 @@ func (r *reader) spans(ctx context.Context, of partition, l *Log) (_ []remotesta
 			}
 			r.shards[number] = machine
 		}
-		segments = r.shards[number].Segments(kafka.TopicIDPartition{TopicID: of.ID, Partition: of.Number})
+		segments, why = r.shards[number].Segments(kafka.TopicIDPartition{TopicID: of.ID, Partition: of.Number}), cmp.Or(r.shards[number].lost, why)
 	}
 	log := &remotestate.Log{Epochs: l.Epochs, Start: l.Start, LocalStart: l.Base, End: l.Base}
 	line := remotestate.LineageOf(segments, log)
 	for _, g := range line.Lacks(log) {
-		gaps = append(gaps, damageOf(fmt.Errorf("their remote segment is %w", objectstore.ErrNotFound), of, g.Start, g.End, "", r.point.ID))
+		gaps = append(gaps, damageOf(why, of, g.Start, g.End, why.key, why.since))
 	}
 	return slices.Collect(line.Spans(0)), gaps, nil
 }
@@ -170,8 +183,8 @@ func (r *reader) readSegment(ctx context.Context, s remotestate.Span, visit func
 	}
 }
 
-// records replays a partition of an internal topic.
-func (r *reader) records(ctx context.Context, t *Topic, number int32, visit func(recordbatch.Header, *recordbatch.Record) error) error {
+// records replays a partition of an internal topic. skip is as for batches.
+func (r *reader) records(ctx context.Context, t *Topic, number int32, visit func(recordbatch.Header, *recordbatch.Record) error, skip func(error) error) error {
 	l := &t.Logs[number]
 	return r.batches(ctx, partition{t.Name, t.ID, number}, l, l.Start, func(run []byte) error {
 		for it := recordbatch.Iterate(run); it.Next(); {
@@ -186,7 +199,7 @@ func (r *reader) records(ctx context.Context, t *Topic, number int32, visit func
 			}
 		}
 		return nil
-	}, func(err error) error { return err })
+	}, skip)
 }
 
 // position is where a group is in one partition of a topic.
@@ -223,7 +236,7 @@ func (r *reader) positions(ctx context.Context, of *Topic) (map[position]*groupr
 				}
 			}
 			return nil
-		})
+		}, func(err error) error { return err })
 		if err != nil {
 			return nil, err
 		}

@@ -55,9 +55,10 @@ type Writer struct {
 	// mu guards what reports show.
 	mu    sync.Mutex
 	shown *Point
-	// readAt is when the newest point was last read from the store, and outdated what a restore had lost there by then.
-	readAt   time.Time
-	outdated string
+	// readAt is when the newest point was last read from the store, and outdated what a restore had lost there by then. blindAt is
+	// when that last failed, or the writer began.
+	readAt, blindAt time.Time
+	outdated        string
 	// oldest is the Time of the oldest point; it is zero until a sweep has read that.
 	oldest                              time.Time
 	failure, purgeFailure, sweepFailure error
@@ -69,7 +70,7 @@ type Writer struct {
 
 // NewWriter creates a writer; Run makes it work.
 func NewWriter(e *Env, owner Owner) *Writer {
-	return &Writer{Env: e, owner: owner, began: time.Now(), failure: errStarting}
+	return &Writer{Env: e, owner: owner, began: time.Now(), blindAt: time.Now(), failure: errStarting}
 }
 
 // Run works until the context ends.
@@ -104,6 +105,9 @@ func (w *Writer) Run(ctx context.Context) {
 func (w *Writer) round(ctx context.Context) error {
 	if w.last == nil {
 		if err := w.resume(ctx); err != nil {
+			w.mu.Lock()
+			defer w.mu.Unlock()
+			w.blindAt = time.Now()
 			return err
 		}
 	}
@@ -151,7 +155,7 @@ func (w *Writer) resume(ctx context.Context) error {
 		return err
 	}
 	marks, err := w.Bucket.marks(ctx)
-	if err != nil {
+	if err != nil && !isDamage(err) { // A purge without its mark is carried out again.
 		return err
 	}
 	outdated := ""
@@ -359,6 +363,7 @@ func (w *Writer) State() report.RecoveryState {
 		IntervalMs: max(w.interval().Milliseconds(), p.IntervalMs), Oldest: w.oldest, Newest: p.ID.Time(), NewestAtomic: p.Atomic.Time(),
 		AgeSeconds: age(p.ID), AtomicAgeSeconds: age(p.Atomic), Doubt: p.Doubt, Outdated: outdated,
 		Stage: metadata.RestoreStage(image), RestoredPoint: ID(metadata.ClusterRestore(image).Point).Time(), KeptFor: w.keptFor,
+		SilenceSeconds: max(0, min(age(p.ID), until.Sub(w.blindAt).Seconds())),
 	}
 	if err := cmp.Or(w.failure, w.purgeFailure, w.sweepFailure); err != nil {
 		s.Failure = err.Error()

@@ -1,0 +1,172 @@
+package restore
+
+import (
+	"bytes"
+	"crypto/rand"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// wholePoint returns the time of the point that an error recommends.
+func wholePoint(refusal string) string {
+	return regexp.MustCompile(`whole point is that of (\S+Z)`).FindStringSubmatch(refusal)[1]
+}
+
+func TestDamageIsNamed(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single()
+	s.create("orders", 1)
+	s.create("history", 1, tiered...)
+	s.write("orders", "a=first")
+	s.awaitPoint()
+	s.write("orders", "b=second")
+	s.awaitPoint()
+	s.write("orders", "c=third")
+	s.awaitPoint()
+	s.run("topics", "delete", "orders")
+	s.awaitPoint()
+	pack := b.holding("second")[0]
+	b.write(pack, bytes.ReplaceAll(b.read(pack), []byte("second"), []byte("secend")))
+
+	out := s.refuses([]string{"topics", "restore", "orders", "--execute"}, "offsets 1 to 1 of orders-0", pack, "the newest whole point is that of")
+	s.run("topics", "restore", "orders", "--at", wholePoint(out), "--as", "earlier", "--execute")
+	s.has("earlier", "0:a=first")
+	s.run("topics", "delete", "orders")
+	if out := s.run("topics", "restore", "orders", "--partial", "--execute"); !strings.Contains(out, "skipped offsets 1 to 1") {
+		t.Errorf("got %s, want a warning of the skipped record", out)
+	}
+	s.has("orders", "0:a=first", "2:c=third")
+
+	s.write("history", "h=remote")
+	s.awaitPoint()
+	s.awaitRemote("history")
+	s.write("orders", "d=fourth")
+	s.awaitPoint()
+	process.Stop()
+	s.run(b.preview()...)
+	s.refuses(b.preview("recovery.points.key.file="+keyFile(t)), "is sealed with the key")
+	s.refuses(b.preview("rsm.config.prefix=elsewhere"), "no recovery points", "rsm.config.prefix")
+	rotated, _ := os.ReadFile(b.settings["recovery.points.key.file"])
+	testkit.Must(t, os.WriteFile(b.settings["recovery.points.key.file"], append([]byte(rand.Text()+rand.Text()+"\r\n"), rotated...), 0o600))
+	s.run(b.preview()...)
+	b.remove(b.objects(".seg")[0].Key)
+	s.refuses(b.preview(), "offsets 0 to 0 of history-0", "not found", "the newest whole point is that of")
+	b.remove(b.holding("fourth")[0])
+	start := slices.Concat([]string{"all", "--data", t.TempDir(), "--kafka-listen", testkit.FreeAddress(t)},
+		b.preview("recovery.restore.nodes=1", "admin.listeners=")[2:])
+	s.refuses(start, "offsets 3 to 3 of orders-0", "the newest whole point is that of", "recovery.restore.at")
+	points := b.objects("/points/")
+	b.write(points[len(points)-1].Key, []byte("no manifest"))
+	s.refuses(b.preview(), points[len(points)-1].Key, "corrupt", "the newest whole point is that of")
+}
+
+func TestAPartialRestoreDoesWithoutTheRecordOfASegment(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single("rlmm.config.remote.log.metadata.topic.num.partitions=1")
+	old.create("history", 1, tiered...)
+	old.write("history", "a=1")
+	old.awaitRemote("history")
+	old.awaitPoint()
+	lost := slices.DeleteFunc(b.holding("__remote_log_metadata"), func(key string) bool { return !strings.Contains(key, "/packs/shared/") })
+	old.create("intact", 1, tiered...)
+	old.write("intact", "i=1")
+	old.awaitRemote("intact")
+	old.write("history", "b=2")
+	old.awaitRemote("history")
+	at := old.awaitPoint()
+	for _, key := range lost {
+		b.remove(key)
+	}
+
+	old.run("topics", "restore", "intact", "--at", at, "--as", "whole", "--execute")
+	old.has("whole", "0:i=1")
+	restore := []string{"topics", "restore", "history", "--at", at, "--as", "part", "--execute"}
+	old.refuses(restore, "offsets 0 to 0 of history-0", "__remote_log_metadata-0")
+	if out := old.run(append(restore, "--partial")...); !strings.Contains(out, "skipped offsets 0 to 0") {
+		t.Errorf("got %s, want a warning of the skipped record", out)
+	}
+	if out := old.run(restore...); !strings.Contains(out, "with --partial") {
+		t.Errorf("a repeated command prints %s, want a warning that the restore was partial", out)
+	}
+	old.has("part", "1:b=2")
+	process.Stop()
+
+	old.refuses(b.preview("recovery.restore.at="+at), "offsets 0 to 0 of history-0")
+	s, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at, "recovery.restore.partial=true")
+	s.has("intact", "0:i=1")
+	s.run("recovery", "confirm", "--force", "--execute")
+	wait.For(t, "the cluster to find the segment", func() bool { return len(s.read("history")) > 1 })
+	s.has("history", "0:a=1", "1:b=2")
+}
+
+func TestAMissingManifestIsNamed(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, _ := b.single()
+	s.create("orders", 1)
+	s.write("orders", "a=1")
+	s.awaitPoint()
+	s.write("orders", "b=2")
+	s.awaitPoint()
+	s.run("topics", "delete", "orders")
+	s.awaitPoint()
+	last := regexp.MustCompile(`"point": *(\d+)`).FindStringSubmatch(s.run("topics", "restore", "orders", "-o", "json"))[1]
+	b.remove(b.objects("/points/" + last + ".")[0].Key)
+	out := s.refuses([]string{"topics", "restore", "orders", "--execute"}, "not found", "the newest whole point is that of")
+	s.run("topics", "restore", "orders", "--at", wholePoint(out), "--execute")
+}
+
+func TestADamagedMarkOfAPurgeIsWrittenAgain(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single()
+	s.create("patients", 1)
+	at := s.awaitPoint()
+	s.run("topics", "delete", "patients", "--purge")
+	process.Stop()
+	mark := b.objects("/purges/")[0].Key
+	b.write(mark, []byte("no mark"))
+	s.refuses(b.preview(), mark, "restart the tiering instances")
+	process.Start()
+	s.awaitPoint()
+	wait.For(t, "the mark to be written again", func() bool { return string(b.read(mark)) != "no mark" })
+	if out := s.run(b.preview("recovery.restore.at=" + at)...); strings.Contains(out, "patients") {
+		t.Errorf("got %s, want no purged topic", out)
+	}
+}
+
+func TestALostKeyNamesTheLastPointOfTheOthers(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single()
+	s.awaitPoint()
+	path, saved := b.settings["recovery.points.key.file"], t.TempDir()+"/saved"
+	testkit.Must(t, os.Link(path, saved))
+	testkit.Must(t, os.Rename(keyFile(t), path))
+	s.create("orders", 1)
+	s.awaitPoint()
+	process.Stop()
+	out := s.refuses(b.preview("recovery.points.key.file="+saved, "recovery.restore.partial=true"),
+		"is sealed with the key", "the newest whole point is that of")
+	s.run(b.preview("recovery.points.key.file="+saved, "recovery.restore.at="+wholePoint(out))...)
+}
+
+func TestAClusterIsFoundByItsIDAlone(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single()
+	s.awaitPoint()
+	process.Stop()
+	at, entry := b.checked(), b.objects("/recovery/clusters/")[0].Key
+	b.remove(entry)
+	s.refuses(b.preview(at), "cluster.id")
+	s.run(b.preview(at, "cluster.id="+entry[strings.LastIndex(entry, "/")+1:])...)
+}
