@@ -2,6 +2,7 @@ package planner
 
 import (
 	"math"
+	"slices"
 
 	"chancery.example/chancery.git/services/kafka/balance"
 )
@@ -267,12 +268,7 @@ func (pl *planner) anyLevel(m Measure, t *topic, test func(level) bool) bool {
 		return false
 	}
 	if t.counts != nil || t.totals[0]*t.fractions.largest >= 1-epsilon {
-		for _, n := range pl.open {
-			if test(pl.level(m, t, n)) {
-				return true
-			}
-		}
-		return false
+		return slices.ContainsFunc(pl.open, func(n *node) bool { return test(pl.level(m, t, n)) })
 	}
 	for i := range t.parts {
 		for _, n := range t.parts[i].at {

@@ -289,12 +289,7 @@ func ledBy(list []*node, leader *node) []*node {
 
 // inRack reports whether a node of the list, other than except, is in a rack.
 func inRack(list []*node, rack int, except *node) bool {
-	for _, n := range list {
-		if n.rack == rack && n != except {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(list, func(n *node) bool { return n.rack == rack && n != except })
 }
 
 func racksOf(list []*node) (count int) {

@@ -5,6 +5,7 @@
 package memlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"iter"
@@ -129,9 +130,7 @@ func (n *Node) setLeaderLocked(leader bool) {
 func (n *Node) ClusterID(_ context.Context, proposed string) (string, error) {
 	n.store.mu.Lock()
 	defer n.store.mu.Unlock()
-	if n.store.clusterID == "" {
-		n.store.clusterID = proposed
-	}
+	n.store.clusterID = cmp.Or(n.store.clusterID, proposed)
 	return n.store.clusterID, nil
 }
 

@@ -4,6 +4,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -20,11 +21,11 @@ func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 		}
 		result := kmsg.CreateACLsResponseResult{ErrorMessage: new("")}
 		if err := b.Validate(m.image.FeatureLevel(feature.MetadataVersion)); err != nil {
-			result.ErrorCode, result.ErrorMessage = fail(err)
+			result.ErrorCode, result.ErrorMessage = errcode.Fields(err)
 		} else if !added[b] && !m.image.ACLIndex().Contains(b) {
 			record := b.Record(m.newID())
 			if err := m.grant(granted, metadata.ACLCharge(record)); err != nil {
-				result.ErrorCode, result.ErrorMessage = fail(err)
+				result.ErrorCode, result.ErrorMessage = errcode.Fields(err)
 			} else {
 				added[b], d.Records = true, append(d.Records, record)
 			}

@@ -99,7 +99,7 @@ func (m *Manager) DeleteACLs(req *kmsg.DeleteACLsRequest, client tenant.Prefix) 
 	var comparisons, matches, matchBytes int
 	for k := range req.Filters {
 		filter, result := (*acl.Filter)(&req.Filters[k]), &resp.Results[k]
-		if result.ErrorCode, result.ErrorMessage = fail(filter.Validate()); result.ErrorCode != 0 {
+		if result.ErrorCode, result.ErrorMessage = errcode.Fields(filter.Validate()); result.ErrorCode != 0 {
 			continue
 		}
 		candidates := index.of(filter)

@@ -344,7 +344,7 @@ func (m *Manager) UnregisterBroker(req *kmsg.UnregisterBrokerRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.UnregisterBrokerResponse)
 	b := m.image.Broker(req.BrokerID)
 	if b == nil {
-		resp.ErrorCode, resp.ErrorMessage = fail(errcode.BrokerIdNotRegistered.Errorf("Broker ID %d is not currently registered", req.BrokerID))
+		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(errcode.BrokerIdNotRegistered.Errorf("Broker ID %d is not currently registered", req.BrokerID))
 		return Decision{Reply: resp}
 	}
 	records := append(m.changesWhere(leaving(b.ID), inISROrELR(b.ID)), forgetRemovals(m.image, b.ID, math.MaxInt64)...)

@@ -67,13 +67,13 @@ func (m *Manager) alterResources(req *kmsg.IncrementalAlterConfigsRequest, repla
 		records, err := m.alterConfigs(granted, name, counts[name], alterations, replace)
 		d.Records = append(d.Records, records...)
 		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
-		out.ErrorCode, out.ErrorMessage = fail(err)
+		out.ErrorCode, out.ErrorMessage = errcode.Fields(err)
 		resp.Resources = append(resp.Resources, out)
 	}
 	if err := tooMany(d.Records); err != nil {
 		d.Records = nil
 		for i := range resp.Resources {
-			resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage = fail(err)
+			resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage = errcode.Fields(err)
 		}
 	}
 	if req.ValidateOnly {

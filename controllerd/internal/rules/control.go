@@ -10,8 +10,6 @@ import (
 	"maps"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"chancery.example/chancery.git/controllerd/internal/reachability"
 	"chancery.example/chancery.git/controllerd/internal/sessions"
 	"chancery.example/chancery.git/services/kafka"
@@ -196,14 +194,6 @@ func (m *Manager) FollowUp() Decision {
 	records := m.advanceNotices()
 	removed := m.removals.store(m.image, m.next+int64(len(records)))
 	return Decision{Records: append(records, removed...)}
-}
-
-// fail is the code and the message of a response for an error.
-func fail(err error) (int16, *string) {
-	if err == nil {
-		return 0, nil
-	}
-	return int16(errcode.Of(err)), kmsg.StringPtr(errcode.Text(err))
 }
 
 // tooMany refuses operations that would lead to too many records.

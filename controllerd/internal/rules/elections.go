@@ -125,7 +125,7 @@ func (m *Manager) ElectLeaders(req *kmsg.ElectLeadersRequest) Decision {
 		}
 		d.Records = appendRecord(d.Records, record)
 		p := kmsg.ElectLeadersResponseTopicPartition{Partition: partition}
-		p.ErrorCode, p.ErrorMessage = fail(err)
+		p.ErrorCode, p.ErrorMessage = errcode.Fields(err)
 		topic.Partitions = append(topic.Partitions, p)
 	}
 	if req.Topics == nil {

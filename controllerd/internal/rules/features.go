@@ -194,7 +194,7 @@ func (m *Manager) elrSafety() []metarecord.Record {
 func (m *Manager) RegisterController(req *kmsg.ControllerRegistrationRequest, trusted bool) Decision {
 	resp := &kmsg.ControllerRegistrationResponse{Version: req.Version}
 	if !trusted {
-		resp.ErrorCode, resp.ErrorMessage = fail(errcode.ClusterAuthorizationFailed.Err())
+		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(errcode.ClusterAuthorizationFailed.Err())
 		return Decision{Reply: resp}
 	}
 	record := &metarecord.RegisterControllerRecord{ControllerID: req.ControllerID, IncarnationID: uuid.UUID(req.IncarnationID)}
@@ -235,7 +235,7 @@ func (m *Manager) UpdateControllerListeners(id int32, listeners []metarecord.End
 func (m *Manager) UnregisterController(req *kmsg.UnregisterControllerRequest) Decision {
 	resp := &kmsg.UnregisterControllerResponse{Version: req.Version}
 	if !slices.ContainsFunc(m.image.Controllers(), func(c *metadata.Controller) bool { return c.ID == req.ControllerID }) {
-		resp.ErrorCode, resp.ErrorMessage = fail(errcode.ControllerIdNotRegistered.Errorf("Controller ID %d is not currently registered.", req.ControllerID))
+		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(errcode.ControllerIdNotRegistered.Errorf("Controller ID %d is not currently registered.", req.ControllerID))
 		return Decision{Reply: resp}
 	}
 	return Decision{Records: []metarecord.Record{&metarecord.UnregisterControllerRecord{ControllerID: req.ControllerID}}, Reply: resp}

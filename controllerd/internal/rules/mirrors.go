@@ -107,7 +107,7 @@ func (m *mirrorRules) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) De
 			d.Records = append(d.Records, records...)
 		}
 		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
-		out.ErrorCode, out.ErrorMessage = fail(err)
+		out.ErrorCode, out.ErrorMessage = errcode.Fields(err)
 		if err == nil && q.triesLink(c) && m.image.TopicByName(c.Topic) == nil {
 			out.ErrorMessage = new(outcomeOf(records))
 		}

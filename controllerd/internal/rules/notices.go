@@ -142,7 +142,7 @@ func (m *Manager) ElectionOutcome(began *kmsg.ElectLeadersResponse) (_ *kmsg.Ele
 		for j := range topic.Partitions {
 			if p := &topic.Partitions[j]; p.ErrorCode == 0 {
 				err := m.checkElected(topic.Topic, p.Partition)
-				p.ErrorCode, p.ErrorMessage = fail(err)
+				p.ErrorCode, p.ErrorMessage = errcode.Fields(err)
 				waiting = waiting || errcode.Of(err) == errcode.RequestTimedOut
 			}
 		}

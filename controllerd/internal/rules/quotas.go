@@ -21,7 +21,7 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 	for _, entry := range req.Entries {
 		parts, identity := distinctParts(entry.Entity)
 		if i, ok := seen[identity]; ok {
-			resp.Entries[i].ErrorCode, resp.Entries[i].ErrorMessage = fail(errcode.InvalidRequest.Errorf("The entity appears more than once in the request."))
+			resp.Entries[i].ErrorCode, resp.Entries[i].ErrorMessage = errcode.Fields(errcode.InvalidRequest.Errorf("The entity appears more than once in the request."))
 			changes[i] = nil
 			continue
 		}
@@ -38,7 +38,7 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 		if err == nil {
 			err = m.grantQuotas(granted, entity, records)
 		}
-		if result.ErrorCode, result.ErrorMessage = fail(err); err != nil {
+		if result.ErrorCode, result.ErrorMessage = errcode.Fields(err); err != nil {
 			records = nil
 		}
 		resp.Entries, changes = append(resp.Entries, result), append(changes, records)

@@ -28,13 +28,13 @@ func (m *Manager) AlterPartitionReassignments(req *kmsg.AlterPartitionAssignment
 				placed.add(m.image.TopicByName(topic.Topic).ID, int(in.Partition), 1)
 			}
 			p := kmsg.AlterPartitionAssignmentsResponseTopicPartition{Partition: in.Partition}
-			p.ErrorCode, p.ErrorMessage = fail(err)
+			p.ErrorCode, p.ErrorMessage = errcode.Fields(err)
 			topic.Partitions = append(topic.Partitions, p)
 		}
 		resp.Topics = append(resp.Topics, topic)
 	}
 	if err := tooMany(d.Records); err != nil {
-		resp.ErrorCode, resp.ErrorMessage = fail(err)
+		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(err)
 		resp.Topics = nil
 		return Decision{Reply: resp}
 	}

@@ -51,7 +51,7 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 		if c.err == nil {
 			c.err = m.grantUser(granted, user)
 		}
-		result.ErrorCode, result.ErrorMessage = fail(c.err)
+		result.ErrorCode, result.ErrorMessage = errcode.Fields(c.err)
 		resp.Results = append(resp.Results, result)
 		if c.err == nil {
 			d.Records = append(d.Records, c.record)

@@ -31,7 +31,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 	}
 	add := func(name *string, id uuid.UUID, err error) {
 		t := kmsg.DeleteTopicsResponseTopic{Topic: name, TopicID: id}
-		t.ErrorCode, t.ErrorMessage = fail(err)
+		t.ErrorCode, t.ErrorMessage = errcode.Fields(err)
 		resp.Topics = append(resp.Topics, t)
 	}
 	if !m.settings.Node.Bool("delete.topic.enable") {
@@ -126,7 +126,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 	resp := req.ResponseKind().(*kmsg.CreatePartitionsResponse)
 	add := func(name string, err error) {
 		t := kmsg.CreatePartitionsResponseTopic{Topic: name}
-		t.ErrorCode, t.ErrorMessage = fail(err)
+		t.ErrorCode, t.ErrorMessage = errcode.Fields(err)
 		resp.Topics = append(resp.Topics, t)
 	}
 	counts, granted := map[string]int{}, grants{}

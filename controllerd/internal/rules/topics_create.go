@@ -87,7 +87,7 @@ func refusedNames(req *kmsg.CreateTopicsRequest, counts map[string]int) []kmsg.C
 func failedTopic(name string, err error) kmsg.CreateTopicsResponseTopic {
 	t := kmsg.NewCreateTopicsResponseTopic()
 	t.Topic = name
-	t.ErrorCode, t.ErrorMessage = fail(err)
+	t.ErrorCode, t.ErrorMessage = errcode.Fields(err)
 	t.Configs = []kmsg.CreateTopicsResponseTopicConfig{}
 	return t
 }

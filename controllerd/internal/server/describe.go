@@ -173,7 +173,7 @@ func DescribeCluster(req *kmsg.DescribeClusterRequest, state feed.State) *kmsg.D
 		case req.EndpointType != endpointBrokers:
 			err = errcode.UnsupportedEndpointType.Errorf("Unsupported endpoint type %d", req.EndpointType)
 		}
-		resp.ErrorCode, resp.ErrorMessage = int16(errcode.Of(err)), kmsg.StringPtr(errcode.Text(err))
+		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(err)
 		return resp
 	}
 	resp.EndpointType, resp.ClusterID, resp.ControllerID = endpointControllers, state.Image.ClusterID(), state.Holder.ID

@@ -119,17 +119,17 @@ func (s *Server) changeVoters(ctx context.Context, req kmsg.Request) (*commonv1.
 	case *kmsg.AddRaftVoterRequest:
 		resp := kmsg.NewPtrAddRaftVoterResponse()
 		resp.Version = r.Version
-		resp.ErrorCode, resp.ErrorMessage = codeOf(s.addVoter(ctx, r))
+		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(s.addVoter(ctx, r))
 		return reply(nil, resp, 0)
 	case *kmsg.RemoveRaftVoterRequest:
 		resp := kmsg.NewPtrRemoveRaftVoterResponse()
 		resp.Version = r.Version
-		resp.ErrorCode, resp.ErrorMessage = codeOf(s.removeVoter(ctx, r))
+		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(s.removeVoter(ctx, r))
 		return reply(nil, resp, 0)
 	case *kmsg.UpdateRaftVoterRequest:
 		resp := kmsg.NewPtrUpdateRaftVoterResponse()
 		resp.Version = r.Version
-		resp.ErrorCode, _ = codeOf(s.updateVoter(ctx, r))
+		resp.ErrorCode, _ = errcode.Fields(s.updateVoter(ctx, r))
 		state := s.Feed.State()
 		resp.CurrentLeader.LeaderID, resp.CurrentLeader.LeaderEpoch = state.Holder.ID, state.Holder.Epoch
 		if e, ok := controllerEndpoint(state.Image, state.Holder.ID); ok {
@@ -138,13 +138,6 @@ func (s *Server) changeVoters(ctx context.Context, req kmsg.Request) (*commonv1.
 		return reply(nil, resp, 0)
 	}
 	return nil, errcode.UnsupportedVersion.Errorf("a controller does not answer %s", kmsg.NameForKey(req.Key()))
-}
-
-func codeOf(err error) (int16, *string) {
-	if err == nil {
-		return 0, nil
-	}
-	return int16(errcode.Of(err)), kmsg.StringPtr(errcode.Text(err))
 }
 
 // checkVoterChange reports why the voter set cannot be changed at all; doing is a verb such as "adding".

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"cmp"
 	"errors"
 	"slices"
 	"time"
@@ -217,9 +218,7 @@ func (g *Group) transition(to state, nowMs int64) {
 
 // insert adds a member. The first one leads.
 func (g *Group) insert(m *member) {
-	if g.leader == "" {
-		g.leader = m.id
-	}
+	g.leader = cmp.Or(g.leader, m.id)
 	g.members[m.id] = m
 	g.order = append(g.order, m)
 	if m.instanceID != nil {

@@ -1,6 +1,7 @@
 package group
 
 import (
+	"maps"
 	"math"
 	"time"
 
@@ -184,9 +185,5 @@ func (m *Machine) seen(now time.Time, id int64) { m.producerOf(id).seen = now }
 
 // expireProducers forgets the producers that have been silent for long.
 func (m *Machine) expireProducers(now time.Time) {
-	for id, p := range m.producers {
-		if !p.open && now.Sub(p.seen) >= m.config.ProducerIDExpiration {
-			delete(m.producers, id)
-		}
-	}
+	maps.DeleteFunc(m.producers, func(_ int64, p *producer) bool { return !p.open && now.Sub(p.seen) >= m.config.ProducerIDExpiration })
 }

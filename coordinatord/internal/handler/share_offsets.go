@@ -28,13 +28,6 @@ type EndOffset struct {
 // noOffset stands for a start offset or lag that is not known.
 const noOffset = -1
 
-func errorFields(err error) (int16, *string) {
-	if err == nil {
-		return 0, nil
-	}
-	return int16(errcode.Of(err)), new(errcode.Text(err))
-}
-
 // topicIDOf returns the zero id for a topic that does not exist.
 func topicIDOf(image metadata.Reader, name string) uuid.UUID {
 	if t := image.TopicByName(name); t != nil {
@@ -100,7 +93,7 @@ func (h *Handler) shareOffsetsOf(ctx context.Context, image metadata.Reader, g k
 			if listed && end.Err == nil {
 				p.Lag = max(0, end.Offset-s.StartOffset-int64(s.DeliveryCompleteCount))
 			}
-			p.ErrorCode, p.ErrorMessage = errorFields(cmp.Or(s.Err, end.Err))
+			p.ErrorCode, p.ErrorMessage = errcode.Fields(cmp.Or(s.Err, end.Err))
 			topic.Partitions = append(topic.Partitions, p)
 		}
 		out.Topics = append(out.Topics, topic)
@@ -125,7 +118,7 @@ func (h *Handler) alterShareGroupOffsets(ctx context.Context, c call, image meta
 		for _, p := range t.Partitions {
 			result := kmsg.AlterShareGroupOffsetsResponseTopicPartition{Partition: p.Partition}
 			failure := failures[kafka.TopicIDPartition{TopicID: topic.TopicID, Partition: p.Partition}]
-			result.ErrorCode, result.ErrorMessage = errorFields(cmp.Or(failure, outcomes[topic.TopicID]))
+			result.ErrorCode, result.ErrorMessage = errcode.Fields(cmp.Or(failure, outcomes[topic.TopicID]))
 			topic.Partitions = append(topic.Partitions, result)
 		}
 		resp.Topics = append(resp.Topics, topic)
@@ -186,7 +179,7 @@ func (h *Handler) deleteShareGroupOffsets(ctx context.Context, c call, image met
 		default:
 			topic.TopicID = id
 		}
-		topic.ErrorCode, topic.ErrorMessage = errorFields(err)
+		topic.ErrorCode, topic.ErrorMessage = errcode.Fields(err)
 		resp.Topics = append(resp.Topics, topic)
 	}
 	return resp, nil

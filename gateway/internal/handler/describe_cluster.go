@@ -66,7 +66,7 @@ func (h *Handlers) addReport(ctx context.Context, r *Request, asked []byte, resp
 		err = errcode.RequestTimedOut.Errorf("Too many reports are in progress; a gateway runs %d at a time for one user or tenant.", maxReportsPerOwner)
 	}
 	if err != nil {
-		resp.ErrorCode, resp.ErrorMessage = int16(errcode.Of(err)), kmsg.StringPtr(errcode.Text(err))
+		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(err)
 	} else if body != nil {
 		resp.UnknownTags.Set(report.Tag, body)
 	}

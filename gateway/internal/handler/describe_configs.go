@@ -81,7 +81,7 @@ func (h *Handlers) describeResource(ctx context.Context, r *Request, img metadat
 		out.Configs = configdef.Response(q, layers.Describe(configdef.Resource(kind), x.ConfigNames))
 	}
 	if err != nil {
-		out.ErrorCode, out.ErrorMessage = int16(errcode.Of(err)), new(errcode.Text(err))
+		out.ErrorCode, out.ErrorMessage = errcode.Fields(err)
 	}
 	return out
 }

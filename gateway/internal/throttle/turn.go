@@ -2,6 +2,7 @@ package throttle
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/lib/fairshare"
@@ -68,12 +69,7 @@ func (f *flow) turnCost(r Arrival) (cost int64) {
 
 // TakesTurns reports whether a request is large for one of the limits, or the connection's first under it.
 func (a *Account) TakesTurns(r Arrival) bool {
-	for _, f := range a.all() {
-		if f.turnCost(r) > 0 {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(a.all(), func(f *flow) bool { return f.turnCost(r) > 0 })
 }
 
 // AwaitTurn waits until such a request may run, but no longer than its client would. It also returns what Bind would.

@@ -71,6 +71,14 @@ func Of(err error) Code {
 	return UnknownServerError
 }
 
+// Fields returns the code and the message of a response for an error, which may be nil.
+func Fields(err error) (int16, *string) {
+	if err == nil {
+		return 0, nil
+	}
+	return int16(Of(err)), new(Text(err))
+}
+
 // Text returns the message that a client gets with err's code: the error's own text, or the code's default message.
 // An error without a code has UnknownServerError's message, so that internals do not leak.
 func Text(err error) string {

@@ -1,6 +1,7 @@
 package ratelimit
 
 import (
+	"maps"
 	"sync"
 	"time"
 
@@ -36,11 +37,7 @@ func (p *Pauses[K]) Failed(peer K, now time.Time) {
 	if now.Before(last.until) {
 		return
 	}
-	for other, old := range p.peers {
-		if now.Sub(old.until) > peerBackoff.Max {
-			delete(p.peers, other)
-		}
-	}
+	maps.DeleteFunc(p.peers, func(_ K, old pause) bool { return now.Sub(old.until) > peerBackoff.Max })
 	if p.peers == nil {
 		p.peers = map[K]pause{}
 	}

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -71,9 +72,7 @@ func (o Options) withDefaults() Options {
 	if o.Pool == nil {
 		o.Pool = NewPool()
 	}
-	if o.MaxRequestBytes == 0 {
-		o.MaxRequestBytes = defaultMaxRequestBytes
-	}
+	o.MaxRequestBytes = cmp.Or(o.MaxRequestBytes, defaultMaxRequestBytes)
 	if o.WindowBytes == 0 {
 		o.WindowBytes = defaultWindowBytes
 	}

@@ -23,7 +23,7 @@ type callMarks struct {
 
 // unaryClient gives each call a deadline, turns its status into a Kafka error and notes whether it was sent at all.
 func (c callMarks) unaryClient(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) error {
-	ctx, cancel := withDefaultDeadline(ctx)
+	ctx, cancel := WithDefaultDeadline(ctx)
 	defer cancel()
 	callCtx, mark := c.mark(c.dialer.naming(ctx))
 	var to peer.Peer
@@ -49,8 +49,8 @@ func (c callMarks) mark(ctx context.Context) (context.Context, *sentMark) {
 	return context.WithValue(ctx, sentKey{}, m), m
 }
 
-// withDefaultDeadline adds a deadline to a call that has none.
-func withDefaultDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
+// WithDefaultDeadline adds a deadline to a call that has none.
+func WithDefaultDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
 	if _, ok := ctx.Deadline(); ok {
 		return ctx, func() {}
 	}

@@ -95,7 +95,7 @@ func (c *Channel) Invoke(ctx context.Context, fullMethod string, args, reply any
 	if err != nil {
 		return err
 	}
-	ctx, cancel := withDefaultDeadline(ctx)
+	ctx, cancel := WithDefaultDeadline(ctx)
 	defer cancel()
 	if ctx.Err() != nil {
 		return &unsentError{FromStatus(ctx, ToStatus(ctx.Err()))}

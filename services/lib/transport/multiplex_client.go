@@ -88,7 +88,7 @@ func (c *multiplexer) Invoke(ctx context.Context, method string, args, reply any
 	if err != nil {
 		return err
 	}
-	ctx, cancel := withDefaultDeadline(ctx)
+	ctx, cancel := WithDefaultDeadline(ctx)
 	defer cancel()
 	call := &pendingCall{method: method, request: request, done: make(chan callAnswer, 1)}
 	call.deadline, _ = ctx.Deadline()

@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -193,11 +194,9 @@ func (r *Replica) failVerifications(code errcode.Code) {
 
 // expireVerifications drops verifications whose producer never retried.
 func (r *Replica) expireVerifications(now time.Time) {
-	for id, v := range r.verifications {
-		if !v.asked && len(v.waiting) == 0 && now.Sub(v.at) > verificationKept {
-			delete(r.verifications, id)
-		}
-	}
+	maps.DeleteFunc(r.verifications, func(_ int64, v *verification) bool {
+		return !v.asked && len(v.waiting) == 0 && now.Sub(v.at) > verificationKept
+	})
 }
 
 // unverified maps a failed verification to the error for the producer, as Kafka does.

@@ -1,6 +1,7 @@
 package controllerclient
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -92,9 +93,7 @@ type Member struct {
 
 // NewMember creates a member; Start registers it.
 func NewMember(c *Client, config MemberConfig) *Member {
-	if config.HeartbeatInterval == 0 {
-		config.HeartbeatInterval = defaultHeartbeatInterval
-	}
+	config.HeartbeatInterval = cmp.Or(config.HeartbeatInterval, defaultHeartbeatInterval)
 	return &Member{
 		controller:  c,
 		config:      config,

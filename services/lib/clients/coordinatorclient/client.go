@@ -24,8 +24,6 @@ import (
 )
 
 const (
-	// defaultTimeout bounds a request whose context has no deadline.
-	defaultTimeout = 30 * time.Second
 	// ownerWait is the longest that a request waits for its shard to have a reachable owner. Then it is answered with
 	// COORDINATOR_NOT_AVAILABLE, which clients retry at their own pace.
 	ownerWait = 5 * time.Second
@@ -79,7 +77,7 @@ func ownerWaitOf(ctx context.Context) time.Duration {
 // moving, the client waits for the metadata to name the new one. The owner's response is returned unchanged.
 // CoordinatorNotAvailable means that no owner could be reached, or that it was lost and the request is not idempotent.
 func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int32, envelope *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := transport.WithDefaultDeadline(ctx)
 	defer cancel()
 	req := &coordinatorv1.HandleRequest{Kind: coordinatorv1.ShardKind(kind), Shard: shard, Envelope: envelope}
 	giveUp := time.Now().Add(ownerWaitOf(ctx))
@@ -115,7 +113,7 @@ func (c *Client) Handle(ctx context.Context, kind metadata.ShardKind, shard int3
 // HandleAll sends a request for all shards of a kind, such as ListGroups, to every instance that owns one. It returns all
 // replies, or the first error.
 func (c *Client) HandleAll(ctx context.Context, kind metadata.ShardKind, envelope *commonv1.Envelope) ([]*commonv1.EnvelopeReply, error) {
-	ctx, cancel := withDeadline(ctx)
+	ctx, cancel := transport.WithDefaultDeadline(ctx)
 	defer cancel()
 	image := c.config.Image()
 	envelope.MetadataOffset = image.Offset()
@@ -202,11 +200,4 @@ func (c *Client) attempt(ctx context.Context, image metadata.Reader, owner int32
 		return nil, err
 	}
 	return coordinatorv1.NewCoordinatorClient(conn).Handle(ctx, req)
-}
-
-func withDeadline(ctx context.Context) (context.Context, context.CancelFunc) {
-	if _, ok := ctx.Deadline(); ok {
-		return ctx, func() {}
-	}
-	return context.WithTimeout(ctx, defaultTimeout)
 }

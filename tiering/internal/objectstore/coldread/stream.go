@@ -1,6 +1,7 @@
 package coldread
 
 import (
+	"cmp"
 	"iter"
 	"maps"
 	"time"
@@ -109,9 +110,7 @@ const speedWeight = 0.25
 func (st *stream) took(began time.Time, bytes int64) {
 	if d := began.Sub(st.read); !st.read.IsZero() && d > 0 {
 		speed := float64(bytes) / d.Seconds()
-		if st.perSecond == 0 {
-			st.perSecond = speed
-		}
+		st.perSecond = cmp.Or(st.perSecond, speed)
 		st.perSecond += speedWeight * (speed - st.perSecond)
 	}
 	st.read = began

@@ -4,6 +4,7 @@
 package s3store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -114,9 +115,7 @@ const fileCredentialsLife = time.Minute
 
 // fileCredentials reads a file repeatedly, so that whoever renews it needs no restart.
 func fileCredentials(file, profile string) aws.CredentialsProvider {
-	if profile == "" {
-		profile = "default"
-	}
+	profile = cmp.Or(profile, "default")
 	return aws.CredentialsProviderFunc(func(ctx context.Context) (aws.Credentials, error) {
 		shared, err := config.LoadSharedConfigProfile(ctx, profile, func(o *config.LoadSharedConfigOptions) {
 			o.CredentialsFiles, o.ConfigFiles = []string{file}, []string{}

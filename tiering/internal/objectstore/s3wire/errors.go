@@ -1,6 +1,7 @@
 package s3wire
 
 import (
+	"cmp"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/binary"
@@ -196,9 +197,7 @@ func hintFor(code, message string, err error) string {
 
 // Unanswered returns the error for a key missing from a multi-key response; cause may be nil.
 func Unanswered(key string, cause error) error {
-	if cause == nil {
-		cause = blob.ErrUnanswered
-	}
+	cause = cmp.Or(cause, blob.ErrUnanswered)
 	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "delete", Key: key, Err: cause}
 }
 
