@@ -48,13 +48,7 @@ func Partition(h int32, n int) int32 {
 	if n <= 0 {
 		return 0
 	}
-	if h < 0 {
-		h = -h
-	}
-	if h < 0 {
-		h = 0
-	}
-	return h % int32(n)
+	return max(h, -h, 0) % int32(n)
 }
 
 // GroupPartition is the partition of __consumer_offsets that keeps a group. TransactionPartition and SharePartition
