@@ -140,6 +140,8 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	if newest, err := bucket.Choose(ctx, time.Time{}); err == nil && newest.Metadata != p.Metadata {
 		if later, err := bucket.Metadata(ctx, newest); err == nil {
 			out.Warnings = append(out.Warnings, revoked(out.point.Image, later)...)
+		} else {
+			out.Warnings = append(out.Warnings, "rights that were revoked after this point come back, and cannot be named: "+err.Error())
 		}
 	}
 	return out, nil
@@ -159,7 +161,7 @@ func revoked(image, later *metadata.Image) (names []string) {
 	}
 	for _, t := range image.Tenants().All() {
 		for _, user := range t.SuperUsers {
-			if now := later.Tenants().Get(t.Prefix); now == nil || !slices.Contains(now.SuperUsers, user) {
+			if now := later.Tenants().Get(t.Prefix); now != nil && !slices.Contains(now.SuperUsers, user) {
 				names = append(names, fmt.Sprintf("%q is a super user of tenant %s again, although that was revoked later", user, t.Name))
 			}
 		}

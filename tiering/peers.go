@@ -128,7 +128,7 @@ func (s *Server) uploaderNear(image *metadata.Image, p kafka.TopicIDPartition) k
 	return func(ctx context.Context, u keeper.Upload) ([]byte, error) {
 		resp, err := s.deps.Peers.Upload(ctx, id, &tieringv1.UploadRequest{
 			TopicId: p.TopicID[:], Partition: p.Partition, Leader: leader, LeaderEpoch: u.LeaderEpoch,
-			Segment: protoSegment(u.Segment), Description: u.Description, Epochs: keeper.ProtoEpochs(u.Epochs),
+			Segment: protoSegment(u.Segment), Description: u.Description, Epochs: storage.ProtoEpochs(u.Epochs),
 		})
 		if err != nil {
 			return nil, fmt.Errorf("tiering instance %d: %w", id, err)
@@ -157,7 +157,7 @@ func (g peers) Upload(ctx context.Context, req *tieringv1.UploadRequest) (*tieri
 	}
 	defer s.settings.limits.uploads.Release()
 	custom, err := s.env.Upload(ctx, keeper.Node{ID: req.GetLeader(), Tier: node}, keeper.Upload{
-		Segment: segment, LeaderEpoch: req.GetLeaderEpoch(), Description: req.GetDescription(), Epochs: keeper.Epochs(req.GetEpochs()),
+		Segment: segment, LeaderEpoch: req.GetLeaderEpoch(), Description: req.GetDescription(), Epochs: storage.Epochs(req.GetEpochs()),
 	})
 	return &tieringv1.UploadResponse{CustomMetadata: custom}, err
 }
@@ -165,7 +165,7 @@ func (g peers) Upload(ctx context.Context, req *tieringv1.UploadRequest) (*tieri
 func protoSegment(s *objectstore.SegmentMetadata) *tieringv1.RemoteSegment {
 	return &tieringv1.RemoteSegment{
 		Id: s.ID[:], Topic: s.Topic, BaseOffset: s.BaseOffset, EndOffset: s.EndOffset, MaxTimestampMs: s.MaxTimestampMs, SizeBytes: s.SizeBytes,
-		LeaderEpochs: keeper.ProtoEpochs(s.LeaderEpochs), TxnIndexEmpty: s.TxnIndexEmpty, CustomMetadata: s.Custom,
+		LeaderEpochs: storage.ProtoEpochs(s.LeaderEpochs), TxnIndexEmpty: s.TxnIndexEmpty, CustomMetadata: s.Custom,
 	}
 }
 
@@ -176,7 +176,7 @@ func segmentOf(p kafka.TopicIDPartition, s *tieringv1.RemoteSegment) (*objectsto
 	}
 	return &objectstore.SegmentMetadata{
 		TopicID: p.TopicID, Topic: s.GetTopic(), Partition: p.Partition, ID: id, BaseOffset: s.GetBaseOffset(), EndOffset: s.GetEndOffset(),
-		MaxTimestampMs: s.GetMaxTimestampMs(), SizeBytes: s.GetSizeBytes(), LeaderEpochs: keeper.Epochs(s.GetLeaderEpochs()),
+		MaxTimestampMs: s.GetMaxTimestampMs(), SizeBytes: s.GetSizeBytes(), LeaderEpochs: storage.Epochs(s.GetLeaderEpochs()),
 		TxnIndexEmpty: s.GetTxnIndexEmpty(), Custom: s.GetCustomMetadata(),
 	}, nil
 }

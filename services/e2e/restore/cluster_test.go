@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -252,6 +253,42 @@ func TestAnOutageOfTheStoreIsNoSilenceOfTheOriginal(t *testing.T) {
 	d.Down(false)
 	wait.For(t, "the drill to read the bucket again", func() bool { return strings.Contains(drill.state().Failure, "is not confirmed") })
 	drill.refuses([]string{"recovery", "confirm"}, "may still be running")
+}
+
+func TestAStoreThatHangsIsNoSilenceOfTheOriginal(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, oldDoor, _ := b.single("recovery.points.interval.ms=2000")
+	old.create("orders", 1)
+	old.awaitPoint()
+	drill, d, _ := b.single("recovery.restore.nodes=1", "recovery.points.interval.ms=100")
+	drill.run("recovery", "status")
+	d.listsWait.Lock()
+	oldDoor.Down(true)
+	wait.For(t, "the newest point to be old", func() bool { return time.Since(old.state().Newest) > 10*time.Second })
+	d.listsWait.Unlock()
+	var state report.RecoveryState
+	wait.For(t, "the drill to see that", func() bool {
+		state = drill.state()
+		return state.IsOld(state.AgeSeconds)
+	})
+	if state.SilenceSeconds > state.AgeSeconds-5 {
+		t.Errorf("got %+v, want no silence for the time in which the store hung", state)
+	}
+}
+
+func TestADrillIsNotConfirmedPastADamagedMark(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.create("patients", 1)
+	drill, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+old.awaitPoint())
+	old.run("topics", "delete", "patients", "--purge")
+	process.Stop()
+	mark := b.objects("/purges/")[0].Key
+	b.write(mark, []byte("no mark"))
+	wait.For(t, "the drill to read the mark", func() bool { return !strings.Contains(drill.state().Outdated, "patients") })
+	drill.awaitRefusedConfirmation(mark)
 }
 
 func TestAnOlderPointWarnsOfRightsThatComeBack(t *testing.T) {

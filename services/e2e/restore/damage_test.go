@@ -107,6 +107,64 @@ func TestAPartialRestoreDoesWithoutTheRecordOfASegment(t *testing.T) {
 	s.has("history", "0:a=1", "1:b=2")
 }
 
+// A gap in the local log would be tiered, and the real segment deleted as a spare copy.
+func TestAPartialRestoreFindsTheNewestSegmentAgain(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single("rlmm.config.remote.log.metadata.topic.num.partitions=1")
+	old.create("history", 1, tiered...)
+	old.write("history", "a=1")
+	old.awaitRemote("history")
+	old.awaitPoint()
+	kept := b.holding("__remote_log_metadata")
+	old.create("quiet", 1, tiered...)
+	for _, topic := range []string{"history", "quiet"} {
+		old.write(topic, "b=2")
+		old.awaitRemote(topic)
+	}
+	at := old.awaitPoint()
+	process.Stop()
+	for _, key := range b.holding("__remote_log_metadata") {
+		if strings.Contains(key, "/packs/shared/") && !slices.Contains(kept, key) {
+			b.remove(key)
+		}
+	}
+	s, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at, "recovery.restore.partial=true")
+	s.run("recovery", "confirm", "--force", "--execute")
+	for topic, want := range map[string][]string{"history": {"0:a=1", "1:b=2"}, "quiet": {"0:b=2"}} {
+		if local, err := s.admin.ListLocalLogStartOffsets(t.Context(), topic); err != nil || local[topic][0].Offset != int64(len(want)) {
+			t.Errorf("got %v and %v, want the local log of %s to begin behind the lost segment", local, err, topic)
+		}
+		s.has(topic, want...)
+	}
+}
+
+func TestASegmentThatWasGivenUpIsNoDamage(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.create("history", 1, tiered...)
+	for _, record := range []string{"a=1", "b=lost", "c=3"} {
+		old.write("history", record)
+		old.awaitRemote("history")
+	}
+	for _, o := range b.objects(".seg") {
+		if bytes.Contains(b.read(o.Key), []byte("lost")) {
+			b.remove(o.Key)
+		}
+	}
+	wait.Until(t, "the segment to be given up", func() error {
+		_, err := old.try("tiering", "fsck", "--admin", process.Admin, "--forget-missing")
+		return err
+	})
+	at := old.awaitPoint()
+	if out := old.run("topics", "restore", "history", "--as", "copy", "--execute"); !strings.Contains(out, "skipped offsets 1 to 1") {
+		t.Errorf("got %s, want a warning of the gap", out)
+	}
+	old.has("copy", "0:a=1", "2:c=3")
+	old.run(b.preview("recovery.restore.at=" + at)...)
+}
+
 func TestAMissingManifestIsNamed(t *testing.T) {
 	t.Parallel()
 	b := newBucket(t)
@@ -134,7 +192,7 @@ func TestADamagedMarkOfAPurgeIsWrittenAgain(t *testing.T) {
 	process.Stop()
 	mark := b.objects("/purges/")[0].Key
 	b.write(mark, []byte("no mark"))
-	s.refuses(b.preview(), mark, "restart the tiering instances")
+	s.refuses(b.preview(), mark, "delete it")
 	process.Start()
 	s.awaitPoint()
 	wait.For(t, "the mark to be written again", func() bool { return string(b.read(mark)) != "no mark" })
@@ -156,7 +214,9 @@ func TestALostKeyNamesTheLastPointOfTheOthers(t *testing.T) {
 	process.Stop()
 	out := s.refuses(b.preview("recovery.points.key.file="+saved, "recovery.restore.partial=true"),
 		"is sealed with the key", "the newest whole point is that of")
-	s.run(b.preview("recovery.points.key.file="+saved, "recovery.restore.at="+wholePoint(out))...)
+	if out := s.run(b.preview("recovery.points.key.file="+saved, "recovery.restore.at="+wholePoint(out))...); !strings.Contains(out, "revoked") {
+		t.Errorf("got %s, want a warning that revoked rights cannot be named", out)
+	}
 }
 
 func TestAClusterIsFoundByItsIDAlone(t *testing.T) {

@@ -131,6 +131,8 @@ type door struct {
 	// readOnly refuses changes as a store does for such credentials. failing fails every third request. stuckPacks answers
 	// no read of a pack, and slowLists delays each listing.
 	readOnly, failing, noDeletes, stuckPacks, slowLists atomic.Bool
+	// listsWait holds all listings back while it is locked.
+	listsWait sync.RWMutex
 
 	mu       sync.Mutex
 	requests []string
@@ -155,6 +157,10 @@ const changes = `^(put|delete|create_upload|abort_upload) `
 func (b *bucket) open(more ...string) (*door, map[string]string) {
 	d := &door{Proxy: s3.NewProxy(b.t, b.upstream)}
 	d.Script(func(op string, r *http.Request) s3.Fault {
+		if op == "list" {
+			d.listsWait.RLock()
+			defer d.listsWait.RUnlock()
+		}
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.requests = append(d.requests, op+" "+r.URL.Path+" "+r.Header.Get("Range"))

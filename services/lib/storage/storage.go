@@ -341,3 +341,20 @@ type EpochEndOffset struct {
 
 // NoDivergence means that the logs agree, or that the epoch is unknown.
 var NoDivergence = EpochEndOffset{Epoch: -1, EndOffset: -1}
+
+// Epochs converts leader epochs from their form in calls.
+func Epochs(list []*storagev1.EpochStart) []kafka.EpochStart {
+	out := make([]kafka.EpochStart, len(list))
+	for i, e := range list {
+		out[i] = kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()}
+	}
+	return out
+}
+
+// ProtoEpochs is the reverse of Epochs.
+func ProtoEpochs(list []kafka.EpochStart) (out []*storagev1.EpochStart) {
+	for _, e := range list {
+		out = append(out, &storagev1.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset})
+	}
+	return out
+}

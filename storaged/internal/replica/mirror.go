@@ -160,7 +160,7 @@ func (r *Replica) DescribeMirror(withEpochs bool) *storagev1.MirrorLog {
 			out.LastEpoch = v.LastEpoch // It outlasts the retention of the last batch.
 		}
 		if withEpochs {
-			out.Epochs = protoEpochs(r.Log().Epochs())
+			out.Epochs = storage.ProtoEpochs(r.Log().Epochs())
 		}
 	})
 	if !answered {

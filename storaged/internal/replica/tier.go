@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -72,7 +71,7 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 		})
 	}
 	out.HighWatermark, out.LastStableOffset, out.LogEndOffset, out.RemoteEndOffset = v.HighWatermark, v.LastStable, v.LogEnd, v.RemoteEnd
-	out.LeaderEpoch, out.Epochs = v.LeaderEpoch, protoEpochs(r.Log().Epochs())
+	out.LeaderEpoch, out.Epochs = v.LeaderEpoch, storage.ProtoEpochs(r.Log().Epochs())
 	out.Compaction = &storagev1.Compaction{CleanedOffset: r.Log().CleaningTo(), PurgedOffset: r.Log().LastPurge().Below}
 	// The start is read after the epochs, which must reach back to it. The view may not show yet that it has moved.
 	out.LogStartOffset = max(v.LogStart, min(r.Log().LogStartOffset(), v.HighWatermark))
@@ -110,14 +109,6 @@ func startAfter(segments []log.TierSegment, v *View) int64 {
 		}
 	}
 	return start
-}
-
-func protoEpochs(list []kafka.EpochStart) []*storagev1.EpochStart {
-	out := make([]*storagev1.EpochStart, len(list))
-	for i, e := range list {
-		out[i] = &storagev1.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset}
-	}
-	return out
 }
 
 // tierFailed maps a log error to a code.
@@ -195,7 +186,7 @@ func (r *Replica) DescribeSegment(q *storagev1.DescribeSegmentRequest) (*storage
 	return &storagev1.DescribeSegmentResponse{
 		EndOffset: s.EndOffset, SizeBytes: s.SizeBytes, MaxTimestampMs: s.MaxTimestampMs, Crc32C: s.CRC32C, BlockCrc32C: s.BlockCRCs,
 		OffsetIndex: s.OffsetIndex, TimeIndex: s.TimeIndex, TransactionIndex: s.TransactionIndex, ProducerSnapshot: s.ProducerSnapshot,
-		Epochs: protoEpochs(s.Epochs),
+		Epochs: storage.ProtoEpochs(s.Epochs),
 	}, errcode.None
 }
 
@@ -231,9 +222,7 @@ func (r *Replica) startRestored(leaderEpoch int32, d *storagev1.TierDescription)
 
 func (r *Replica) startLocally(leaderEpoch int32, d *storagev1.TierDescription, hasRole func() bool) errcode.Code {
 	at := log.LocalStart{LogStart: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), Producers: d.GetProducerSnapshot()}
-	for _, e := range d.GetEpochs() {
-		at.Epochs = append(at.Epochs, kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()})
-	}
+	at.Epochs = storage.Epochs(d.GetEpochs())
 	if err := at.Check(leaderEpoch); err != nil {
 		r.env.Logger.Warn("not skipping the remote part of the log, because the leader's account of it is damaged",
 			"partition", r.String(), "error", err)

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -191,7 +192,7 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 // segmentEpochs returns the epochs of the segment's records. An empty segment, which transactions and retention can leave
 // behind, gets the epoch of its offset.
 func (p *Pass) segmentEpochs(d *storagev1.DescribeSegmentResponse) []kafka.EpochStart {
-	list := Epochs(d.GetEpochs())
+	list := storage.Epochs(d.GetEpochs())
 	if len(list) > 0 {
 		return list
 	}

@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
@@ -469,7 +470,7 @@ func TestRefusals(t *testing.T) {
 	w.leader.epochs = []*storagev1.EpochStart{{Epoch: 2}, {Epoch: 6, StartOffset: 33}}
 	w.leader.epoch = 6
 	view, _ := w.View(t.Context(), partition)
-	line := remotestate.LineageOf(view.Segments, &remotestate.Log{Epochs: Epochs(w.leader.epochs), End: 47})
+	line := remotestate.LineageOf(view.Segments, &remotestate.Log{Epochs: storage.Epochs(w.leader.epochs), End: 47})
 	if line.End != 25 {
 		t.Fatalf("got %v, want 25", line.End)
 	}

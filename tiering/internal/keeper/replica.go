@@ -61,30 +61,13 @@ func (l *replica) describe(ctx context.Context, from int64) error {
 		return err
 	}
 	l.epoch, l.remoteEnd, l.lastStable = d.GetLeaderEpoch(), d.GetRemoteEndOffset(), d.GetLastStableOffset()
-	l.log = remotestate.Log{Start: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), End: d.GetLogEndOffset(), Epochs: Epochs(d.GetEpochs())}
+	l.log = remotestate.Log{Start: d.GetLogStartOffset(), LocalStart: d.GetLocalLogStartOffset(), End: d.GetLogEndOffset(), Epochs: storage.Epochs(d.GetEpochs())}
 	l.log.RestoreEpoch = p.RestoreEpoch
 	l.segments = l.segments[:0]
 	for _, s := range d.GetSegments() {
 		l.segments = append(l.segments, Local{s.GetBaseOffset(), s.GetEndOffset(), s.GetSizeBytes(), s.GetMaxTimestampMs()})
 	}
 	return nil
-}
-
-// Epochs converts leader epochs from their form in calls.
-func Epochs(list []*storagev1.EpochStart) []kafka.EpochStart {
-	out := make([]kafka.EpochStart, len(list))
-	for i, e := range list {
-		out[i] = kafka.EpochStart{Epoch: e.GetEpoch(), StartOffset: e.GetStartOffset()}
-	}
-	return out
-}
-
-// ProtoEpochs is the reverse of Epochs.
-func ProtoEpochs(list []kafka.EpochStart) (out []*storagev1.EpochStart) {
-	for _, e := range list {
-		out = append(out, &storagev1.EpochStart{Epoch: e.Epoch, StartOffset: e.StartOffset})
-	}
-	return out
 }
 
 // Leader returns the leader's log and epoch as the pass saw them; false if it has not fetched them.

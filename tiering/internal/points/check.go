@@ -131,7 +131,7 @@ func (c *checker) damages(ctx context.Context, p *Point, topic uuid.UUID) (found
 func (c *checker) log(ctx context.Context, r *reader, of partition, l *Log, note func(error)) {
 	if c.segments != nil {
 		spans, gaps, err := r.spans(ctx, of, l)
-		for _, err := range append(gaps, err) {
+		for _, err := range append(slices.DeleteFunc(gaps, func(err error) bool { return errors.Is(err, errGivenUp) }), err) {
 			note(err)
 		}
 		for _, s := range spans {

@@ -34,6 +34,8 @@ const (
 	offsetCommitVersion = 8
 	// maxNotes bounds what a restore remembers of what it has left out. The log has all of it.
 	maxNotes = 100
+	// noProducers is an empty producer snapshot in Kafka's format: version 1, a checksum, and a count of 0.
+	noProducers = "\x00\x01\x48\x67\x4b\xc7\x00\x00\x00\x00"
 )
 
 // filler restores one topic.
@@ -113,9 +115,9 @@ func (f *filler) note(format string, args ...any) {
 	})
 }
 
-// skip lets a partial restore go on behind damage.
+// skip lets a partial restore go on behind damage, and any restore behind a gap that the cluster had too.
 func (f *filler) skip(err error) error {
-	if d, ok := errors.AsType[*damage](err); ok && f.from.Partial {
+	if d, ok := errors.AsType[*damage](err); ok && (f.from.Partial || errors.Is(err, errGivenUp)) {
 		f.note("skipped %v", d)
 		return nil
 	}
@@ -160,33 +162,38 @@ func (f *filler) fill(ctx context.Context, number int32) error {
 	return add(nil, l.End) // It is answered when the in-sync replicas have it all, and moves the start.
 }
 
-// startBehindSegments lets an empty log begin where the last whole remote segment ends, and returns that offset.
+// startBehindSegments lets an empty log begin where the last whole remote segment ends, and returns that offset. If there is a gap
+// behind that, it begins at its base, without producers: a gap in the local log would be tiered, and replace a segment that can be found again.
 func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, leaderEpoch int32) (int64, error) {
-	spans, _, err := f.source.spans(ctx, of, l) // The cluster had the gaps too, and reports them as before.
+	spans, _, err := f.source.spans(ctx, of, l) // The cluster reports the gaps.
 	if err != nil {
 		return 0, err
 	}
+	next := l.Base
+	start := &storagev1.TierDescription{LogStartOffset: l.Start, LocalLogStartOffset: next, Epochs: storage.ProtoEpochs(l.Epochs), ProducerSnapshot: []byte(noProducers)}
 	for _, s := range slices.Backward(spans) {
-		if s.Last != s.EndOffset {
-			continue
+		if s.Last+1 < next {
+			break
 		}
-		indexes, err := f.Segments.FetchIndexes(ctx, keeper.SegmentMetadata(&s.Entry))
-		if err != nil {
-			if err := f.skip(f.source.spanDamage(err, of, s)); err != nil {
+		if s.Last == s.EndOffset {
+			indexes, err := f.Segments.FetchIndexes(ctx, keeper.SegmentMetadata(&s.Entry))
+			if err == nil {
+				start.LocalLogStartOffset, start.ProducerSnapshot = s.Last+1, indexes.ProducerSnapshot
+				break
+			} else if err := f.skip(f.source.spanDamage(err, of, s)); err != nil {
 				return 0, err
 			}
-			continue
 		}
-		start := &storagev1.TierDescription{LogStartOffset: l.Start, LocalLogStartOffset: s.Last + 1, ProducerSnapshot: indexes.ProducerSnapshot}
-		start.Epochs = keeper.ProtoEpochs(l.Epochs)
-		return s.Last + 1, f.withLeader(ctx, of, func(ctx context.Context, node storage.Node, metadataOffset int64) (int32, error) {
-			resp, err := node.UpdateTier(ctx, &storagev1.UpdateTierRequest{MetadataOffset: metadataOffset, Partitions: []*storagev1.UpdateTierPartition{{
-				TopicId: of.ID[:], Partition: of.Number, LeaderEpoch: leaderEpoch, LogStartOffset: -1, RestoredStart: start,
-			}}})
-			return cmp.Or(resp.GetPartitions()...).GetErrorCode(), err
-		})
+		if next = s.First; next <= l.Start {
+			return 0, nil
+		}
 	}
-	return 0, nil
+	return start.LocalLogStartOffset, f.withLeader(ctx, of, func(ctx context.Context, node storage.Node, metadataOffset int64) (int32, error) {
+		resp, err := node.UpdateTier(ctx, &storagev1.UpdateTierRequest{MetadataOffset: metadataOffset, Partitions: []*storagev1.UpdateTierPartition{{
+			TopicId: of.ID[:], Partition: of.Number, LeaderEpoch: leaderEpoch, LogStartOffset: -1, RestoredStart: start,
+		}}})
+		return cmp.Or(resp.GetPartitions()...).GetErrorCode(), err
+	})
 }
 
 // withLeader makes a call, which returns the partition's error code.

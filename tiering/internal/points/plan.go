@@ -7,7 +7,7 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
-	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 const (
@@ -48,7 +48,7 @@ type rules struct {
 func plan(prev Log, d *storagev1.TierDescription, r rules) task {
 	end, cleanedTo, purgedTo := d.GetHighWatermark(), d.GetCompaction().GetCleanedOffset(), d.GetCompaction().GetPurgedOffset()
 	l := Log{
-		Start: min(d.GetLogStartOffset(), end), End: end, LeaderEpoch: d.GetLeaderEpoch(), Epochs: keeper.Epochs(d.GetEpochs()),
+		Start: min(d.GetLogStartOffset(), end), End: end, LeaderEpoch: d.GetLeaderEpoch(), Epochs: storage.Epochs(d.GetEpochs()),
 		CleanedTo: prev.CleanedTo, WholeBytes: prev.WholeBytes, CompactedMirror: r.mirror && r.config.CleanupCompact,
 	}
 	from, newLeader := min(commonEnd(prev, l.Epochs), end), prev.LeaderEpoch != l.LeaderEpoch

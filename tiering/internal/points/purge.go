@@ -44,8 +44,8 @@ func (b Bucket) marks(ctx context.Context) (map[string]mark, error) {
 	for _, o := range objects {
 		var m mark
 		if err := b.decode(ctx, o, &m); isDamage(err) {
-			failure = fmt.Errorf("read the mark of a purge: %w; restart the tiering instances, which write it again, or if the cluster is lost "+
-				"delete it, so that a restore no longer leaves the purged topics and tenant out", err)
+			failure = fmt.Errorf("read the mark of a purge: %w; delete it, and restart the tiering instances, which write it again if "+
+				"they know the purge; without it, a restore does not leave the purged topics and tenant out", err)
 		} else if marks[o.Key] = m; err != nil {
 			return nil, err
 		}

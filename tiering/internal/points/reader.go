@@ -47,11 +47,14 @@ func newReader(b Bucket, segments objectstore.Manager, p *Point) *reader {
 // damage is a part of a point that the store lacks, or has with other bytes.
 type damage struct {
 	what string
-	// key is empty if no object ever had that part. Otherwise no point before since needs it.
+	// No point before since needs the object with that key.
 	key   string
 	since ID
 	cause error
 }
+
+// errGivenUp is the cause of a gap that the cluster had at the point, so that another point is no better.
+var errGivenUp = fmt.Errorf("%w already when the point was cut", objectstore.ErrNotFound)
 
 func (d *damage) Error() string { return fmt.Sprintf("%s: %v", d.what, d.cause) }
 func (d *damage) Unwrap() error { return d.cause }
@@ -75,7 +78,7 @@ func (r *reader) spans(ctx context.Context, of partition, l *Log) (_ []remotesta
 		return nil, nil, nil
 	}
 	var segments remotestate.Segments
-	why := &damage{what: "their remote segment", since: r.point.ID, cause: objectstore.ErrNotFound}
+	why := &damage{what: "their remote segment", cause: errGivenUp}
 	if t := r.point.topic(internaltopic.RemoteLogMetadata); t != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()

@@ -56,7 +56,7 @@ type Writer struct {
 	mu    sync.Mutex
 	shown *Point
 	// readAt is when the newest point was last read from the store, and outdated what a restore had lost there by then. blindAt is
-	// when that last failed, or the writer began.
+	// when that last failed or took over an interval, or when the writer began.
 	readAt, blindAt time.Time
 	outdated        string
 	// oldest is the Time of the oldest point; it is zero until a sweep has read that.
@@ -104,10 +104,13 @@ func (w *Writer) Run(ctx context.Context) {
 
 func (w *Writer) round(ctx context.Context) error {
 	if w.last == nil {
-		if err := w.resume(ctx); err != nil {
-			w.mu.Lock()
-			defer w.mu.Unlock()
+		began := time.Now()
+		err := w.resume(ctx, began)
+		w.mu.Lock()
+		if err != nil || time.Since(began) > max(w.interval(), time.Duration(w.last.IntervalMs)*time.Millisecond) {
 			w.blindAt = time.Now()
+		}
+		if w.mu.Unlock(); err != nil {
 			return err
 		}
 	}
@@ -148,18 +151,18 @@ func (w *Writer) noteDeletion(ctx context.Context, failure *error, err error) {
 }
 
 // resume reads the newest point. It may be another history's, which the leader epochs show.
-func (w *Writer) resume(ctx context.Context) error {
-	began := time.Now()
+func (w *Writer) resume(ctx context.Context, began time.Time) error {
 	last, _, err := w.Bucket.newest(ctx, time.Time{})
 	if err != nil {
 		return err
 	}
 	marks, err := w.Bucket.marks(ctx)
-	if err != nil && !isDamage(err) { // A purge without its mark is carried out again.
-		return err
-	}
 	outdated := ""
-	if image := w.Metadata.Image(); metadata.RestoreStage(image).IsPending() {
+	if isDamage(err) { // A purge without its mark is carried out again.
+		outdated = err.Error()
+	} else if err != nil {
+		return err
+	} else if image := w.Metadata.Image(); metadata.RestoreStage(image).IsPending() {
 		if outdated, err = w.Bucket.outdated(ctx, image, marks); err != nil {
 			return err
 		}
