@@ -195,7 +195,10 @@ type HoldMarkersRequest struct {
 	// Never 0.
 	Id int64 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	// How long the hold lasts at most. With 0 the call ends the hold, and fails if that has not lasted until then.
-	TimeoutMs     int32 `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	TimeoutMs int32 `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	// How long the call waits for the markers of earlier commits before it answers with unmarked_topics. It does not wait for
+	// partitions without a leader. With 0, and in releases before 0.8, the call fails unless all those markers are written.
+	WaitMs        int32 `protobuf:"varint,3,opt,name=wait_ms,json=waitMs,proto3" json:"wait_ms,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -244,12 +247,21 @@ func (x *HoldMarkersRequest) GetTimeoutMs() int32 {
 	return 0
 }
 
+func (x *HoldMarkersRequest) GetWaitMs() int32 {
+	if x != nil {
+		return x.WaitMs
+	}
+	return 0
+}
+
 type HoldMarkersResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The epochs of the transaction shards that the instance serves, by their numbers.
-	ShardEpochs   map[int32]int32 `protobuf:"bytes,1,rep,name=shard_epochs,json=shardEpochs,proto3" json:"shard_epochs,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ShardEpochs map[int32]int32 `protobuf:"bytes,1,rep,name=shard_epochs,json=shardEpochs,proto3" json:"shard_epochs,omitempty" protobuf_key:"varint,1,opt,name=key" protobuf_val:"varint,2,opt,name=value"`
+	// The topics that may lack the marker of a commit which other partitions have.
+	UnmarkedTopics []string `protobuf:"bytes,2,rep,name=unmarked_topics,json=unmarkedTopics,proto3" json:"unmarked_topics,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *HoldMarkersResponse) Reset() {
@@ -289,6 +301,13 @@ func (x *HoldMarkersResponse) GetShardEpochs() map[int32]int32 {
 	return nil
 }
 
+func (x *HoldMarkersResponse) GetUnmarkedTopics() []string {
+	if x != nil {
+		return x.UnmarkedTopics
+	}
+	return nil
+}
+
 var File_coordinator_v1_coordinator_proto protoreflect.FileDescriptor
 
 const file_coordinator_v1_coordinator_proto_rawDesc = "" +
@@ -299,13 +318,15 @@ const file_coordinator_v1_coordinator_proto_rawDesc = "" +
 	"\x05shard\x18\x02 \x01(\x05R\x05shard\x128\n" +
 	"\benvelope\x18\x03 \x01(\v2\x1c.chancery.common.v1.EnvelopeR\benvelope\"I\n" +
 	"\x0eHandleResponse\x127\n" +
-	"\x05reply\x18\x01 \x01(\v2!.chancery.common.v1.EnvelopeReplyR\x05reply\"C\n" +
+	"\x05reply\x18\x01 \x01(\v2!.chancery.common.v1.EnvelopeReplyR\x05reply\"\\\n" +
 	"\x12HoldMarkersRequest\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x03R\x02id\x12\x1d\n" +
 	"\n" +
-	"timeout_ms\x18\x02 \x01(\x05R\ttimeoutMs\"\xb7\x01\n" +
+	"timeout_ms\x18\x02 \x01(\x05R\ttimeoutMs\x12\x17\n" +
+	"\await_ms\x18\x03 \x01(\x05R\x06waitMs\"\xe0\x01\n" +
 	"\x13HoldMarkersResponse\x12`\n" +
-	"\fshard_epochs\x18\x01 \x03(\v2=.chancery.coordinator.v1.HoldMarkersResponse.ShardEpochsEntryR\vshardEpochs\x1a>\n" +
+	"\fshard_epochs\x18\x01 \x03(\v2=.chancery.coordinator.v1.HoldMarkersResponse.ShardEpochsEntryR\vshardEpochs\x12'\n" +
+	"\x0funmarked_topics\x18\x02 \x03(\tR\x0eunmarkedTopics\x1a>\n" +
 	"\x10ShardEpochsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\x05R\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\x05R\x05value:\x028\x01*\x8a\x01\n" +

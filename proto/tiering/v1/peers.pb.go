@@ -501,8 +501,16 @@ func (x *UploadResponse) GetCustomMetadata() []byte {
 
 type PackRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The JSON of the job, in gzip.
-	Job           []byte `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// Release 0.7 sends only this: its job as JSON in gzip. Later releases refuse that, and the sender then copies by itself.
+	Job []byte `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// The id of the recovery point, which is also that of its hold on the logs.
+	Point          int64 `protobuf:"varint,2,opt,name=point,proto3" json:"point,omitempty"`
+	MetadataOffset int64 `protobuf:"varint,3,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
+	// The storage node that led the partitions at the cut.
+	Node   int32        `protobuf:"varint,4,opt,name=node,proto3" json:"node,omitempty"`
+	Ranges []*PackRange `protobuf:"bytes,5,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// Once it has read so many bytes, the instance stores what it has and answers.
+	MaxBytes      int64 `protobuf:"varint,6,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -544,17 +552,159 @@ func (x *PackRequest) GetJob() []byte {
 	return nil
 }
 
+func (x *PackRequest) GetPoint() int64 {
+	if x != nil {
+		return x.Point
+	}
+	return 0
+}
+
+func (x *PackRequest) GetMetadataOffset() int64 {
+	if x != nil {
+		return x.MetadataOffset
+	}
+	return 0
+}
+
+func (x *PackRequest) GetNode() int32 {
+	if x != nil {
+		return x.Node
+	}
+	return 0
+}
+
+func (x *PackRequest) GetRanges() []*PackRange {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *PackRequest) GetMaxBytes() int64 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+// The offsets of a partition from from_offset up to but excluding end_offset.
+type PackRange struct {
+	state       protoimpl.MessageState `protogen:"open.v1"`
+	Topic       string                 `protobuf:"bytes,1,opt,name=topic,proto3" json:"topic,omitempty"`
+	TopicId     []byte                 `protobuf:"bytes,2,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition   int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	LeaderEpoch int32                  `protobuf:"varint,4,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	FromOffset  int64                  `protobuf:"varint,5,opt,name=from_offset,json=fromOffset,proto3" json:"from_offset,omitempty"`
+	EndOffset   int64                  `protobuf:"varint,6,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	// Whether the node held the log at the cut.
+	Held bool `protobuf:"varint,7,opt,name=held,proto3" json:"held,omitempty"`
+	// Whether the log is or was compacted.
+	Compacted     bool `protobuf:"varint,8,opt,name=compacted,proto3" json:"compacted,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PackRange) Reset() {
+	*x = PackRange{}
+	mi := &file_tiering_v1_peers_proto_msgTypes[8]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PackRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PackRange) ProtoMessage() {}
+
+func (x *PackRange) ProtoReflect() protoreflect.Message {
+	mi := &file_tiering_v1_peers_proto_msgTypes[8]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PackRange.ProtoReflect.Descriptor instead.
+func (*PackRange) Descriptor() ([]byte, []int) {
+	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{8}
+}
+
+func (x *PackRange) GetTopic() string {
+	if x != nil {
+		return x.Topic
+	}
+	return ""
+}
+
+func (x *PackRange) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *PackRange) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *PackRange) GetLeaderEpoch() int32 {
+	if x != nil {
+		return x.LeaderEpoch
+	}
+	return 0
+}
+
+func (x *PackRange) GetFromOffset() int64 {
+	if x != nil {
+		return x.FromOffset
+	}
+	return 0
+}
+
+func (x *PackRange) GetEndOffset() int64 {
+	if x != nil {
+		return x.EndOffset
+	}
+	return 0
+}
+
+func (x *PackRange) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *PackRange) GetCompacted() bool {
+	if x != nil {
+		return x.Compacted
+	}
+	return false
+}
+
 type PackResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The JSON of the job with its results, in gzip.
-	Job           []byte `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// Release 0.7's answer to a job.
+	Job []byte `protobuf:"bytes,1,opt,name=job,proto3" json:"job,omitempty"`
+	// One for each range of the request.
+	Ranges []*PackedRange `protobuf:"bytes,2,rep,name=ranges,proto3" json:"ranges,omitempty"`
+	// Why the object store has not taken everything. The ranges have what it has taken.
+	StoreFailure  string `protobuf:"bytes,3,opt,name=store_failure,json=storeFailure,proto3" json:"store_failure,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *PackResponse) Reset() {
 	*x = PackResponse{}
-	mi := &file_tiering_v1_peers_proto_msgTypes[8]
+	mi := &file_tiering_v1_peers_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -566,7 +716,7 @@ func (x *PackResponse) String() string {
 func (*PackResponse) ProtoMessage() {}
 
 func (x *PackResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_tiering_v1_peers_proto_msgTypes[8]
+	mi := &file_tiering_v1_peers_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -579,7 +729,7 @@ func (x *PackResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PackResponse.ProtoReflect.Descriptor instead.
 func (*PackResponse) Descriptor() ([]byte, []int) {
-	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{8}
+	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *PackResponse) GetJob() []byte {
@@ -587,6 +737,176 @@ func (x *PackResponse) GetJob() []byte {
 		return x.Job
 	}
 	return nil
+}
+
+func (x *PackResponse) GetRanges() []*PackedRange {
+	if x != nil {
+		return x.Ranges
+	}
+	return nil
+}
+
+func (x *PackResponse) GetStoreFailure() string {
+	if x != nil {
+		return x.StoreFailure
+	}
+	return ""
+}
+
+type PackedRange struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// These are in the store, and have the range's batches below next_offset.
+	Pieces     []*PackedPiece `protobuf:"bytes,1,rep,name=pieces,proto3" json:"pieces,omitempty"`
+	NextOffset int64          `protobuf:"varint,2,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
+	// The log's start, if a deletion has moved it beyond next_offset; otherwise 0.
+	LogStartOffset int64 `protobuf:"varint,3,opt,name=log_start_offset,json=logStartOffset,proto3" json:"log_start_offset,omitempty"`
+	// Why the rest cannot be read.
+	Failure string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
+	// How far a compacted log was cleaned after the copy. It is absent if all was read from the hold.
+	Compaction    *v1.Compaction `protobuf:"bytes,5,opt,name=compaction,proto3" json:"compaction,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PackedRange) Reset() {
+	*x = PackedRange{}
+	mi := &file_tiering_v1_peers_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PackedRange) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PackedRange) ProtoMessage() {}
+
+func (x *PackedRange) ProtoReflect() protoreflect.Message {
+	mi := &file_tiering_v1_peers_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PackedRange.ProtoReflect.Descriptor instead.
+func (*PackedRange) Descriptor() ([]byte, []int) {
+	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *PackedRange) GetPieces() []*PackedPiece {
+	if x != nil {
+		return x.Pieces
+	}
+	return nil
+}
+
+func (x *PackedRange) GetNextOffset() int64 {
+	if x != nil {
+		return x.NextOffset
+	}
+	return 0
+}
+
+func (x *PackedRange) GetLogStartOffset() int64 {
+	if x != nil {
+		return x.LogStartOffset
+	}
+	return 0
+}
+
+func (x *PackedRange) GetFailure() string {
+	if x != nil {
+		return x.Failure
+	}
+	return ""
+}
+
+func (x *PackedRange) GetCompaction() *v1.Compaction {
+	if x != nil {
+		return x.Compaction
+	}
+	return nil
+}
+
+type PackedPiece struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	Key           string                 `protobuf:"bytes,1,opt,name=key,proto3" json:"key,omitempty"`
+	Position      int64                  `protobuf:"varint,2,opt,name=position,proto3" json:"position,omitempty"`
+	SizeBytes     int64                  `protobuf:"varint,3,opt,name=size_bytes,json=sizeBytes,proto3" json:"size_bytes,omitempty"`
+	Crc32C        uint32                 `protobuf:"fixed32,4,opt,name=crc32c,proto3" json:"crc32c,omitempty"`
+	NextOffset    int64                  `protobuf:"varint,5,opt,name=next_offset,json=nextOffset,proto3" json:"next_offset,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PackedPiece) Reset() {
+	*x = PackedPiece{}
+	mi := &file_tiering_v1_peers_proto_msgTypes[11]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PackedPiece) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PackedPiece) ProtoMessage() {}
+
+func (x *PackedPiece) ProtoReflect() protoreflect.Message {
+	mi := &file_tiering_v1_peers_proto_msgTypes[11]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PackedPiece.ProtoReflect.Descriptor instead.
+func (*PackedPiece) Descriptor() ([]byte, []int) {
+	return file_tiering_v1_peers_proto_rawDescGZIP(), []int{11}
+}
+
+func (x *PackedPiece) GetKey() string {
+	if x != nil {
+		return x.Key
+	}
+	return ""
+}
+
+func (x *PackedPiece) GetPosition() int64 {
+	if x != nil {
+		return x.Position
+	}
+	return 0
+}
+
+func (x *PackedPiece) GetSizeBytes() int64 {
+	if x != nil {
+		return x.SizeBytes
+	}
+	return 0
+}
+
+func (x *PackedPiece) GetCrc32C() uint32 {
+	if x != nil {
+		return x.Crc32C
+	}
+	return 0
+}
+
+func (x *PackedPiece) GetNextOffset() int64 {
+	if x != nil {
+		return x.NextOffset
+	}
+	return 0
 }
 
 var File_tiering_v1_peers_proto protoreflect.FileDescriptor
@@ -632,11 +952,46 @@ const file_tiering_v1_peers_proto_rawDesc = "" +
 	"\vdescription\x18\a \x01(\v2,.chancery.storage.v1.DescribeSegmentResponseR\vdescription\x127\n" +
 	"\x06epochs\x18\b \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\"9\n" +
 	"\x0eUploadResponse\x12'\n" +
-	"\x0fcustom_metadata\x18\x01 \x01(\fR\x0ecustomMetadata\"\x1f\n" +
+	"\x0fcustom_metadata\x18\x01 \x01(\fR\x0ecustomMetadata\"\xc7\x01\n" +
 	"\vPackRequest\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\fR\x03job\" \n" +
+	"\x03job\x18\x01 \x01(\fR\x03job\x12\x14\n" +
+	"\x05point\x18\x02 \x01(\x03R\x05point\x12'\n" +
+	"\x0fmetadata_offset\x18\x03 \x01(\x03R\x0emetadataOffset\x12\x12\n" +
+	"\x04node\x18\x04 \x01(\x05R\x04node\x126\n" +
+	"\x06ranges\x18\x05 \x03(\v2\x1e.chancery.tiering.v1.PackRangeR\x06ranges\x12\x1b\n" +
+	"\tmax_bytes\x18\x06 \x01(\x03R\bmaxBytes\"\xef\x01\n" +
+	"\tPackRange\x12\x14\n" +
+	"\x05topic\x18\x01 \x01(\tR\x05topic\x12\x19\n" +
+	"\btopic_id\x18\x02 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12!\n" +
+	"\fleader_epoch\x18\x04 \x01(\x05R\vleaderEpoch\x12\x1f\n" +
+	"\vfrom_offset\x18\x05 \x01(\x03R\n" +
+	"fromOffset\x12\x1d\n" +
+	"\n" +
+	"end_offset\x18\x06 \x01(\x03R\tendOffset\x12\x12\n" +
+	"\x04held\x18\a \x01(\bR\x04held\x12\x1c\n" +
+	"\tcompacted\x18\b \x01(\bR\tcompacted\"\x7f\n" +
 	"\fPackResponse\x12\x10\n" +
-	"\x03job\x18\x01 \x01(\fR\x03job2\xda\x02\n" +
+	"\x03job\x18\x01 \x01(\fR\x03job\x128\n" +
+	"\x06ranges\x18\x02 \x03(\v2 .chancery.tiering.v1.PackedRangeR\x06ranges\x12#\n" +
+	"\rstore_failure\x18\x03 \x01(\tR\fstoreFailure\"\xed\x01\n" +
+	"\vPackedRange\x128\n" +
+	"\x06pieces\x18\x01 \x03(\v2 .chancery.tiering.v1.PackedPieceR\x06pieces\x12\x1f\n" +
+	"\vnext_offset\x18\x02 \x01(\x03R\n" +
+	"nextOffset\x12(\n" +
+	"\x10log_start_offset\x18\x03 \x01(\x03R\x0elogStartOffset\x12\x18\n" +
+	"\afailure\x18\x04 \x01(\tR\afailure\x12?\n" +
+	"\n" +
+	"compaction\x18\x05 \x01(\v2\x1f.chancery.storage.v1.CompactionR\n" +
+	"compaction\"\x93\x01\n" +
+	"\vPackedPiece\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x1a\n" +
+	"\bposition\x18\x02 \x01(\x03R\bposition\x12\x1d\n" +
+	"\n" +
+	"size_bytes\x18\x03 \x01(\x03R\tsizeBytes\x12\x16\n" +
+	"\x06crc32c\x18\x04 \x01(\aR\x06crc32c\x12\x1f\n" +
+	"\vnext_offset\x18\x05 \x01(\x03R\n" +
+	"nextOffset2\xda\x02\n" +
 	"\x05Peers\x12O\n" +
 	"\x06Locate\x12 .chancery.tiering.v1.ReadRequest\x1a#.chancery.tiering.v1.LocateResponse\x12`\n" +
 	"\vFindAborted\x12'.chancery.tiering.v1.FindAbortedRequest\x1a(.chancery.tiering.v1.FindAbortedResponse\x12Q\n" +
@@ -655,7 +1010,7 @@ func file_tiering_v1_peers_proto_rawDescGZIP() []byte {
 	return file_tiering_v1_peers_proto_rawDescData
 }
 
-var file_tiering_v1_peers_proto_msgTypes = make([]protoimpl.MessageInfo, 9)
+var file_tiering_v1_peers_proto_msgTypes = make([]protoimpl.MessageInfo, 12)
 var file_tiering_v1_peers_proto_goTypes = []any{
 	(*RemoteSegment)(nil),              // 0: chancery.tiering.v1.RemoteSegment
 	(*LocatedSegment)(nil),             // 1: chancery.tiering.v1.LocatedSegment
@@ -665,34 +1020,42 @@ var file_tiering_v1_peers_proto_goTypes = []any{
 	(*UploadRequest)(nil),              // 5: chancery.tiering.v1.UploadRequest
 	(*UploadResponse)(nil),             // 6: chancery.tiering.v1.UploadResponse
 	(*PackRequest)(nil),                // 7: chancery.tiering.v1.PackRequest
-	(*PackResponse)(nil),               // 8: chancery.tiering.v1.PackResponse
-	(*v1.EpochStart)(nil),              // 9: chancery.storage.v1.EpochStart
-	(*ReadRequest)(nil),                // 10: chancery.tiering.v1.ReadRequest
-	(*AbortedTransaction)(nil),         // 11: chancery.tiering.v1.AbortedTransaction
-	(*v1.DescribeSegmentResponse)(nil), // 12: chancery.storage.v1.DescribeSegmentResponse
+	(*PackRange)(nil),                  // 8: chancery.tiering.v1.PackRange
+	(*PackResponse)(nil),               // 9: chancery.tiering.v1.PackResponse
+	(*PackedRange)(nil),                // 10: chancery.tiering.v1.PackedRange
+	(*PackedPiece)(nil),                // 11: chancery.tiering.v1.PackedPiece
+	(*v1.EpochStart)(nil),              // 12: chancery.storage.v1.EpochStart
+	(*ReadRequest)(nil),                // 13: chancery.tiering.v1.ReadRequest
+	(*AbortedTransaction)(nil),         // 14: chancery.tiering.v1.AbortedTransaction
+	(*v1.DescribeSegmentResponse)(nil), // 15: chancery.storage.v1.DescribeSegmentResponse
+	(*v1.Compaction)(nil),              // 16: chancery.storage.v1.Compaction
 }
 var file_tiering_v1_peers_proto_depIdxs = []int32{
-	9,  // 0: chancery.tiering.v1.RemoteSegment.leader_epochs:type_name -> chancery.storage.v1.EpochStart
+	12, // 0: chancery.tiering.v1.RemoteSegment.leader_epochs:type_name -> chancery.storage.v1.EpochStart
 	0,  // 1: chancery.tiering.v1.LocatedSegment.segment:type_name -> chancery.tiering.v1.RemoteSegment
 	1,  // 2: chancery.tiering.v1.LocateResponse.segments:type_name -> chancery.tiering.v1.LocatedSegment
-	10, // 3: chancery.tiering.v1.FindAbortedRequest.read:type_name -> chancery.tiering.v1.ReadRequest
-	11, // 4: chancery.tiering.v1.FindAbortedResponse.aborted_transactions:type_name -> chancery.tiering.v1.AbortedTransaction
+	13, // 3: chancery.tiering.v1.FindAbortedRequest.read:type_name -> chancery.tiering.v1.ReadRequest
+	14, // 4: chancery.tiering.v1.FindAbortedResponse.aborted_transactions:type_name -> chancery.tiering.v1.AbortedTransaction
 	0,  // 5: chancery.tiering.v1.UploadRequest.segment:type_name -> chancery.tiering.v1.RemoteSegment
-	12, // 6: chancery.tiering.v1.UploadRequest.description:type_name -> chancery.storage.v1.DescribeSegmentResponse
-	9,  // 7: chancery.tiering.v1.UploadRequest.epochs:type_name -> chancery.storage.v1.EpochStart
-	10, // 8: chancery.tiering.v1.Peers.Locate:input_type -> chancery.tiering.v1.ReadRequest
-	3,  // 9: chancery.tiering.v1.Peers.FindAborted:input_type -> chancery.tiering.v1.FindAbortedRequest
-	5,  // 10: chancery.tiering.v1.Peers.Upload:input_type -> chancery.tiering.v1.UploadRequest
-	7,  // 11: chancery.tiering.v1.Peers.Pack:input_type -> chancery.tiering.v1.PackRequest
-	2,  // 12: chancery.tiering.v1.Peers.Locate:output_type -> chancery.tiering.v1.LocateResponse
-	4,  // 13: chancery.tiering.v1.Peers.FindAborted:output_type -> chancery.tiering.v1.FindAbortedResponse
-	6,  // 14: chancery.tiering.v1.Peers.Upload:output_type -> chancery.tiering.v1.UploadResponse
-	8,  // 15: chancery.tiering.v1.Peers.Pack:output_type -> chancery.tiering.v1.PackResponse
-	12, // [12:16] is the sub-list for method output_type
-	8,  // [8:12] is the sub-list for method input_type
-	8,  // [8:8] is the sub-list for extension type_name
-	8,  // [8:8] is the sub-list for extension extendee
-	0,  // [0:8] is the sub-list for field type_name
+	15, // 6: chancery.tiering.v1.UploadRequest.description:type_name -> chancery.storage.v1.DescribeSegmentResponse
+	12, // 7: chancery.tiering.v1.UploadRequest.epochs:type_name -> chancery.storage.v1.EpochStart
+	8,  // 8: chancery.tiering.v1.PackRequest.ranges:type_name -> chancery.tiering.v1.PackRange
+	10, // 9: chancery.tiering.v1.PackResponse.ranges:type_name -> chancery.tiering.v1.PackedRange
+	11, // 10: chancery.tiering.v1.PackedRange.pieces:type_name -> chancery.tiering.v1.PackedPiece
+	16, // 11: chancery.tiering.v1.PackedRange.compaction:type_name -> chancery.storage.v1.Compaction
+	13, // 12: chancery.tiering.v1.Peers.Locate:input_type -> chancery.tiering.v1.ReadRequest
+	3,  // 13: chancery.tiering.v1.Peers.FindAborted:input_type -> chancery.tiering.v1.FindAbortedRequest
+	5,  // 14: chancery.tiering.v1.Peers.Upload:input_type -> chancery.tiering.v1.UploadRequest
+	7,  // 15: chancery.tiering.v1.Peers.Pack:input_type -> chancery.tiering.v1.PackRequest
+	2,  // 16: chancery.tiering.v1.Peers.Locate:output_type -> chancery.tiering.v1.LocateResponse
+	4,  // 17: chancery.tiering.v1.Peers.FindAborted:output_type -> chancery.tiering.v1.FindAbortedResponse
+	6,  // 18: chancery.tiering.v1.Peers.Upload:output_type -> chancery.tiering.v1.UploadResponse
+	9,  // 19: chancery.tiering.v1.Peers.Pack:output_type -> chancery.tiering.v1.PackResponse
+	16, // [16:20] is the sub-list for method output_type
+	12, // [12:16] is the sub-list for method input_type
+	12, // [12:12] is the sub-list for extension type_name
+	12, // [12:12] is the sub-list for extension extendee
+	0,  // [0:12] is the sub-list for field type_name
 }
 
 func init() { file_tiering_v1_peers_proto_init() }
@@ -707,7 +1070,7 @@ func file_tiering_v1_peers_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tiering_v1_peers_proto_rawDesc), len(file_tiering_v1_peers_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   9,
+			NumMessages:   12,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

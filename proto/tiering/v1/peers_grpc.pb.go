@@ -39,7 +39,7 @@ type PeersClient interface {
 	FindAborted(ctx context.Context, in *FindAbortedRequest, opts ...grpc.CallOption) (*FindAbortedResponse, error)
 	// Upload asks any instance to copy a segment from its leader into the store. The owner has recorded that the copy begins.
 	Upload(ctx context.Context, in *UploadRequest, opts ...grpc.CallOption) (*UploadResponse, error)
-	// Pack asks any instance to copy batches for a recovery point. Only instances that announce POINTS serve it.
+	// Pack asks any instance to copy batches for a recovery point. Only instances that announce POINT_INDEX serve ranges.
 	Pack(ctx context.Context, in *PackRequest, opts ...grpc.CallOption) (*PackResponse, error)
 }
 
@@ -103,7 +103,7 @@ type PeersServer interface {
 	FindAborted(context.Context, *FindAbortedRequest) (*FindAbortedResponse, error)
 	// Upload asks any instance to copy a segment from its leader into the store. The owner has recorded that the copy begins.
 	Upload(context.Context, *UploadRequest) (*UploadResponse, error)
-	// Pack asks any instance to copy batches for a recovery point. Only instances that announce POINTS serve it.
+	// Pack asks any instance to copy batches for a recovery point. Only instances that announce POINT_INDEX serve ranges.
 	Pack(context.Context, *PackRequest) (*PackResponse, error)
 	mustEmbedUnimplementedPeersServer()
 }

@@ -29,6 +29,8 @@ type RecoveryState struct {
 	// Doubt says why the newest point is not atomic, and Failure why the last attempt has written none, or could not delete.
 	Doubt   string `json:"doubt,omitempty"`
 	Failure string `json:"failure,omitempty"`
+	// Copying is set while a point's records are being copied.
+	Copying *PointProgress `json:"copying,omitempty"`
 	// KeptFor names a topic whose restore has not ended, and keeps points that have expired.
 	KeptFor string `json:"kept_for,omitempty"`
 	// These are set in a cluster that was restored from the bucket: how far that is, and the point's cut.
@@ -38,6 +40,14 @@ type RecoveryState struct {
 	SilenceSeconds float64 `json:"silence_seconds"`
 	// Outdated says what the original has removed from the bucket, of what an unconfirmed cluster was restored with.
 	Outdated string `json:"outdated,omitempty"`
+}
+
+// PointProgress is how far the next recovery point is. It includes what interrupted attempts have stored.
+type PointProgress struct {
+	// Percent is the share of the offsets to copy that are in the store, and Bytes is their size.
+	Percent        int   `json:"percent"`
+	Bytes          int64 `json:"bytes"`
+	PartitionsLeft int   `json:"partitions_left"`
 }
 
 // IsOld reports whether points of some age are overdue.

@@ -15,6 +15,8 @@ const (
 	Relays Capability = "RELAY"
 	// KeepsPoints is a tiering instance's. One without it would delete segments that recovery points need.
 	KeepsPoints Capability = "POINTS"
+	// IndexesPoints means that a tiering instance reads recovery points whose logs are in an index, and copies ranges for them.
+	IndexesPoints Capability = "POINT_INDEX"
 )
 
 // Announce returns a member's endpoints with a capability added.
