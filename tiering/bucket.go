@@ -31,7 +31,7 @@ type Bucket struct {
 	Logger     *slog.Logger
 }
 
-func (b Bucket) open(ctx context.Context, clusterID string) (points.Bucket, *stores.Config, error) {
+func (b Bucket) open(ctx context.Context, clusterID string) (points.Bucket, objectstore.Manager, error) {
 	node := configdef.NewNode(b.Properties)
 	if !node.Bool("remote.log.storage.system.enable") {
 		return points.Bucket{}, nil, errors.New("a restore needs the settings of the object store, and remote.log.storage.system.enable=true")
@@ -40,17 +40,22 @@ func (b Bucket) open(ctx context.Context, clusterID string) (points.Bucket, *sto
 	if err != nil {
 		return points.Bucket{}, nil, err
 	}
-	store, err := stores.OpenBare(ctx, node.String(stores.ClassNameConfig), config, nil)
-	return points.Bucket{Store: store, Prefix: config.Store.Prefix, ClusterID: clusterID}, config, err
+	// The manager needs an id only for the keys of segments, which nobody asks for while the cluster is being looked for.
+	config.Store.ClusterID = cmp.Or(clusterID, "unknown")
+	store, err := stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: b.Logger})
+	if err != nil {
+		return points.Bucket{}, nil, err
+	}
+	return points.Bucket{Store: store.Objects(objectstore.ForPoints), Prefix: config.Store.Prefix, ClusterID: clusterID}, store, nil
 }
 
 // ClusterID returns the id of the lost cluster. If the store has several, cluster.id names it.
 func (b Bucket) ClusterID(ctx context.Context) (string, error) {
-	bucket, _, err := b.open(ctx, configdef.NewNode(b.Properties).String("cluster.id"))
+	bucket, store, err := b.open(ctx, configdef.NewNode(b.Properties).String("cluster.id"))
 	if err != nil {
 		return "", err
 	}
-	defer bucket.Store.Close()
+	defer store.Close()
 	return bucket.FindCluster(ctx)
 }
 
@@ -97,18 +102,15 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 			return nil, fmt.Errorf("recovery.restore.at is %q: want a time with its zone, such as 2026-03-01T12:00:00Z", text)
 		}
 	}
-	bucket, config, err := b.open(ctx, clusterID)
+	bucket, store, err := b.open(ctx, clusterID)
 	if err != nil {
 		return nil, err
 	}
-	defer bucket.Store.Close()
+	defer store.Close()
 	bucket.Keys = keys
 	var segments objectstore.Manager
 	if thoroughly {
-		if segments, err = stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: b.Logger}); err != nil {
-			return nil, err
-		}
-		defer segments.Close()
+		segments = store
 	}
 	p, err := bucket.Choose(ctx, at)
 	if err != nil {

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
@@ -107,13 +108,9 @@ func (s *Server) open(ctx context.Context) error {
 		return fmt.Errorf("cold reads: %w", errors.Join(err, store.Close()))
 	}
 	reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
-	bare, err := stores.OpenBare(ctx, s.settings.node.String(stores.ClassNameConfig), config, s.hasSegments)
-	if err != nil {
-		return errors.Join(err, reader.Close(), store.Close())
-	}
 	s.store, s.reader = store, reader
 	s.env.Store, s.env.Forget = store, reader.Forget
-	s.claims = owner.Claims{Store: bare, ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix, Checksums: config.Store.Checksums}
+	s.claims = owner.Claims{Store: store.Objects(objectstore.ForClaims), ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix}
 	if s.relays() {
 		s.openRelay(config)
 	}

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/points"
 )
 
@@ -44,7 +45,7 @@ func (s *Server) startPoints(ctx context.Context) {
 	env := &points.Env{
 		ID: s.config.NodeID, Node: s.settings.node, Segments: s.store, Metadata: s.deps.Metadata, Controller: s.deps.Controller,
 		Coordinators: s.deps.Coordinators, Peers: s.deps.Peers, Nodes: s.deps.Nodes, Logger: s.deps.Logger,
-		Bucket: points.Bucket{Store: s.claims.Store, Prefix: s.claims.Prefix, ClusterID: s.claims.ClusterID, Checksums: s.claims.Checksums},
+		Bucket: points.Bucket{Store: s.store.Objects(objectstore.ForPoints), Prefix: s.claims.Prefix, ClusterID: s.claims.ClusterID},
 	}
 	p := &recoveryPoints{env: env, restorer: points.NewRestorer(env), life: ctx}
 	p.horizon.Env, p.previews.Env = env, env

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 	"chancery.example/chancery.git/tiering/internal/relay"
 )
@@ -37,10 +38,10 @@ func (s *Server) openRelay(config *stores.Config) {
 	r := relay.New(relay.Config{
 		ID: s.config.NodeID, Zone: s.config.Rack, Prefix: relay.Prefix(config.Store.Prefix, config.Store.ClusterID),
 		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
-		MemoryBytes: node.Long("relay.memory.bytes"), Retention: node.Duration("relay.retention.ms"), Checksums: config.Store.Checksums,
+		MemoryBytes: node.Long("relay.memory.bytes"), Retention: node.Duration("relay.retention.ms"),
 	}, relay.Deps{
-		Store: s.claims.Store, MayDelete: s.mayDeleteRelayObjects, Delete: s.env.Store.DeleteObjects, LoadIn: s.deps.LoadIn,
-		Logger: s.deps.Logger,
+		Store: s.store.Objects(objectstore.ForRelay), Sweeps: s.store.Objects(objectstore.ForRelaySweep),
+		MayDelete: s.mayDeleteRelayObjects, LoadIn: s.deps.LoadIn, Logger: s.deps.Logger,
 	})
 	unregister := s.deps.Metrics.Register(r.Collect)
 	s.relay.Store(r)

@@ -68,7 +68,7 @@ type Server struct {
 
 	shards *shardSet
 
-	// claims is set with store. Its client also serves the relay, so that neither waits for copies or remote reads.
+	// claims is set with store.
 	claims   owner.Claims
 	guardsMu sync.Mutex
 	guards   map[ownedShard]*owner.Guard
@@ -173,7 +173,7 @@ func (s *Server) closeStore() error {
 	if s.closeRelay != nil {
 		s.closeRelay()
 	}
-	return errors.Join(s.claims.Store.Close(), s.reader.Close(), s.store.Close())
+	return errors.Join(s.reader.Close(), s.store.Close())
 }
 
 // Stop lets the controller give the shards to other instances, cancels running work, and deregisters.

@@ -22,6 +22,9 @@ var (
 	ErrCorrupt = errors.New("corrupt")
 	// ErrRejected means that the store understood the request and will never do it: no such bucket, a bad setting.
 	ErrRejected = errors.New("rejected")
+	// ErrArchived means that the object exists, but cannot be read until somebody has restored it from the store's archive. It is also an
+	// ErrRejected, and has that label in the metrics.
+	ErrArchived = fmt.Errorf("%w because the object is archived", ErrRejected)
 )
 
 // Error is a failed operation of a store.
@@ -86,6 +89,14 @@ func KindName(err error) string {
 // MayRetry reports whether the same request may work later without anybody changing the data.
 func MayRetry(err error) bool {
 	return errors.Is(err, ErrThrottled) || errors.Is(err, ErrTransient) || errors.Is(err, ErrCredentials)
+}
+
+// IsRefusal reports whether the store has answered that it will not carry a request out.
+func IsRefusal(err error) bool {
+	if errors.Is(err, ErrTransient) { // Credentials that could not be fetched have both kinds.
+		return false
+	}
+	return errors.Is(err, ErrCredentials) || errors.Is(err, ErrRejected)
 }
 
 // AnyFailed returns the errors of a request for several objects, or nil if there is none among them.

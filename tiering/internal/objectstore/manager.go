@@ -59,6 +59,8 @@ type Manager interface {
 	RemoteStorageManager
 	Inventory
 	Monitor
+	// Objects returns the way to the objects that are not segments.
+	Objects(use Use) Objects
 	// KeepTopics drops the metrics of topics that are no longer wanted.
 	KeepTopics(wanted func(topic string) bool)
 }

@@ -2,32 +2,33 @@ package owner
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"io"
+	"math"
 	"path"
+	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
-	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
-// requestTimeout bounds a request for a claim. None is repeated here: the next look at the claim does that.
+// requestTimeout bounds the reading or the writing of a claim, with all its attempts. The next look at the claim tries again.
 const requestTimeout = 10 * time.Second
 
-// Claims are a cluster's claims in a store: an object for each shard and prefix, beside the segments.
+// Claims are a cluster's claims in a store, beside the segments. Under each prefix a shard has one object, which it overwrites, and which
+// is all that releases before 0.8 know. Where the bucket refuses that, each claim becomes a numbered object instead.
 type Claims struct {
-	Store     blob.Store
+	Store     objectstore.Objects
 	ClusterID string
 	// Prefix is the current rsm.config.prefix.
 	Prefix string
-	// Checksums are the most that the store is asked to verify.
-	Checksums blob.Checksums
 }
 
 func (c Claims) key(prefix string, shard int32) string {
@@ -49,29 +50,116 @@ func decode(data []byte) (remotelog.Claim, error) {
 	return remotelog.Claim{Number: n, Token: id}, nil
 }
 
-// read returns a shard's claim under a prefix; the zero claim if the store says that there is none.
-func (c Claims) read(ctx context.Context, prefix string, shard int32) (remotelog.Claim, error) {
-	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
-	defer cancel()
-	body, _, err := c.Store.Get(ctx, c.key(prefix, shard), 0, int64(len(encode(remotelog.Claim{}))))
-	if errors.Is(err, objectstore.ErrNotFound) {
-		return remotelog.Claim{}, nil
-	}
-	if err != nil {
-		return remotelog.Claim{}, err
-	}
-	defer body.Close()
-	data, err := io.ReadAll(body)
-	if err != nil {
-		return remotelog.Claim{}, err
-	}
-	return decode(data)
+// numberedFolder lies beside the overwritten object: some stores let no key begin with another key and a slash.
+func (c Claims) numberedFolder(prefix string, shard int32) string {
+	return c.key(prefix, shard) + ".claims/"
 }
 
-// write replaces a shard's claim under a prefix.
-func (c Claims) write(ctx context.Context, prefix string, shard int32, claim remotelog.Claim) error {
+// numberedName holds the whole claim, so that a listing is enough to read it. It counts down, so that the newest is listed first.
+func numberedName(claim remotelog.Claim) string {
+	return fmt.Sprintf("%019d.%s", math.MaxInt64-claim.Number, claim.Token)
+}
+
+func parseNumberedName(name string) (remotelog.Claim, bool) {
+	claim, err := decode([]byte(strings.Replace(name, ".", " ", 1)))
+	claim.Number = math.MaxInt64 - claim.Number
+	return claim, err == nil && claim.Number > 0 && numberedName(claim) == name
+}
+
+// read returns a shard's claims under a prefix. If the overwritten object is damaged, it returns the others with the error.
+//
+// Credentials need not be allowed to list the claims' folder, unless the caller knows that claims are numbered.
+func (c Claims) read(ctx context.Context, prefix string, shard int32, areNumbered bool) ([]remotelog.Claim, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	data := encode(claim)
-	return blob.PutBytes(ctx, c.Store, c.key(prefix, shard), data, segmentobject.Checksum(data), c.Checksums)
+	claims, err := c.readNumbered(ctx, prefix, shard)
+	if err != nil && (areNumbered || !objectstore.IsRefusal(err)) {
+		return nil, err
+	}
+	key := c.key(prefix, shard)
+	data, err := c.Store.Get(ctx, key, 0, int64(len(encode(remotelog.Claim{}))))
+	if objectstore.IsRefusal(err) && c.isAbsent(ctx, key) { // Ceph answers 403 for a missing object if listing is limited to a prefix.
+		return claims, nil
+	}
+	if errors.Is(err, objectstore.ErrNotFound) {
+		return claims, nil
+	}
+	if err != nil {
+		return claims, err
+	}
+	claim, err := decode(data)
+	if claim.Number > 0 {
+		claims = append(claims, claim)
+	}
+	return claims, err
+}
+
+// errEnough ends a listing early.
+var errEnough = errors.New("the rest of the listing is not needed")
+
+// sortedRun is how many keys in order show that a store sorts its listings. Directory buckets do not.
+const sortedRun = 100
+
+// readNumbered returns at least the newest numbered claims. A locked bucket may have many thousands.
+func (c Claims) readNumbered(ctx context.Context, prefix string, shard int32) ([]remotelog.Claim, error) {
+	var claims []remotelog.Claim
+	err := c.Store.List(ctx, c.numberedFolder(prefix, shard), func(page []blob.Info) error {
+		for _, o := range page {
+			if claim, ok := parseNumberedName(path.Base(o.Key)); ok {
+				claims = append(claims, claim)
+			}
+		}
+		newestFirst := func(a, b remotelog.Claim) int { return cmp.Compare(b.Number, a.Number) }
+		if len(claims) >= sortedRun && slices.IsSortedFunc(claims, newestFirst) {
+			return errEnough
+		}
+		return nil
+	})
+	if errors.Is(err, errEnough) {
+		return claims, nil
+	}
+	return claims, err
+}
+
+// isAbsent reports whether a whole listing lacks an object.
+func (c Claims) isAbsent(ctx context.Context, key string) bool {
+	err := c.Store.List(ctx, key, func(page []blob.Info) error {
+		if slices.ContainsFunc(page, func(o blob.Info) bool { return o.Key == key }) {
+			return errEnough
+		}
+		return nil
+	})
+	return err == nil
+}
+
+// write stores a shard's claim under a prefix, and reports whether it had to be numbered.
+func (c Claims) write(ctx context.Context, prefix string, shard int32, claim remotelog.Claim) (numbered bool, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	err := c.Store.Put(ctx, c.key(prefix, shard), encode(claim))
+	if !objectstore.IsRefusal(err) {
+		return false, err
+	}
+	return true, c.Store.Put(ctx, c.numberedFolder(prefix, shard)+numberedName(claim), encode(claim))
+}
+
+// prune deletes the numbered claims below one that is stored, the oldest first, since their locks end first.
+func (c Claims) prune(ctx context.Context, prefix string, shard int32, below int64) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	var keys []string
+	err := c.Store.List(ctx, c.numberedFolder(prefix, shard), func(page []blob.Info) error {
+		for _, o := range page {
+			if claim, ok := parseNumberedName(path.Base(o.Key)); ok && claim.Number < below {
+				keys = append(keys, o.Key)
+			}
+		}
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	slices.Reverse(keys)
+	errs := c.Store.Delete(ctx, keys)
+	return cmp.Or(errs...)
 }

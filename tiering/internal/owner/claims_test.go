@@ -2,11 +2,14 @@ package owner
 
 import (
 	"context"
+	"slices"
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/objectstore/dirstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 )
 
 // pickyStore takes uploads only with a checksum, or only without.
@@ -17,7 +20,7 @@ type pickyStore struct {
 
 func (s pickyStore) Put(ctx context.Context, o blob.PutObject) error {
 	if s.wantsChecksum == (o.Checksums == blob.NoChecksums) {
-		return blob.ErrUnsupported
+		return &objectstore.Error{Kind: objectstore.ErrRejected, Err: blob.ErrUnsupported}
 	}
 	return s.Store.Put(ctx, o)
 }
@@ -28,11 +31,11 @@ func TestAClaimIsStoredWhateverTheStoreThinksOfChecksums(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		claims, want := Claims{Store: pickyStore{store, wantsChecksum}, ClusterID: "c"}, remotelog.Claim{Number: 7}
-		if err := claims.write(t.Context(), "", 0, want); err != nil {
+		claims, want := Claims{Store: storetest.Objects(t, pickyStore{store, wantsChecksum}), ClusterID: "c"}, remotelog.Claim{Number: 7}
+		if _, err := claims.write(t.Context(), "", 0, want); err != nil {
 			t.Fatalf("a store that wants a checksum: %v: %v", wantsChecksum, err)
 		}
-		if got, err := claims.read(t.Context(), "", 0); err != nil || got != want {
+		if got, err := claims.read(t.Context(), "", 0, false); err != nil || !slices.Equal(got, []remotelog.Claim{want}) {
 			t.Errorf("got %v, %v, want %v", got, err, want)
 		}
 	}

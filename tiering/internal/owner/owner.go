@@ -1,8 +1,8 @@
 // Package owner keeps a copy of a cluster from deleting the original's objects.
 //
 // It owns a shard's claim: a number that the shard's holder keeps raising, first in the shard's log and then in the store. A copy's log
-// stops at its snapshot, so the store soon has a number that the copy has no record of. It must never delete an object, nor replace
-// another cluster's claim unless it is told to.
+// stops at its snapshot, so the store soon has a number that the copy has no record of. It must never delete anything but claims, nor
+// replace another cluster's claim unless it is told to.
 package owner
 
 import (
@@ -78,11 +78,13 @@ type Guard struct {
 	due time.Time
 	// prefixes are all that the shard has objects under: a copy with a prefix of its own still has segments under the original's.
 	prefixes []string
+	// numbered is set for the prefixes under which the last claim could not overwrite the one before.
+	numbered map[string]bool
 }
 
 // New creates the guard of a shard that has been loaded.
 func New(config Config) *Guard {
-	return &Guard{config: config, token: uuid.Random(), turn: semaphore.NewWeighted(1)}
+	return &Guard{config: config, token: uuid.Random(), turn: semaphore.NewWeighted(1), numbered: map[string]bool{}}
 }
 
 func (g *Guard) postpone(intervals int64) {
@@ -192,11 +194,13 @@ func (g *Guard) TakeOver(ctx context.Context) error {
 		}
 		number := recorded.Number
 		for _, prefix := range g.prefixes {
-			stored, err := g.config.Claims.read(ctx, prefix, g.config.Number)
+			stored, err := g.config.Claims.read(ctx, prefix, g.config.Number, g.numbered[prefix])
 			if err != nil && !errors.Is(err, objectstore.ErrCorrupt) {
 				return err
 			}
-			number = max(number, stored.Number)
+			for _, claim := range stored {
+				number = max(number, claim.Number)
+			}
 		}
 		return g.claimNow(ctx, remotestate.FirmAfter(number, takeOverSteps))
 	})
@@ -253,14 +257,12 @@ func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, e
 	}
 	var stored []remotelog.Claim
 	for _, prefix := range prefixes {
-		claim, err := g.config.Claims.read(ctx, prefix, g.config.Number)
+		claims, err := g.config.Claims.read(ctx, prefix, g.config.Number, g.numbered[prefix])
 		if err != nil {
 			g.standing.CompareAndSwap(nil, new(remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)))
 			return recorded, fmt.Errorf("read the claim %s: %w", g.config.Claims.key(prefix, g.config.Number), err)
 		}
-		if claim.Number > 0 {
-			stored = append(stored, claim)
-		}
+		stored = append(stored, claims...)
 	}
 	standing := remotestate.StandingOf(recorded, g.config.Epoch, g.config.RestoreEpoch, g.incumbent, stored)
 	if !standing.Owns() && standing.Problem() != g.Problem() && (g.config.Unconfirmed == nil || !g.config.Unconfirmed()) {
@@ -294,7 +296,7 @@ func (g *Guard) record(ctx context.Context, number int64) error {
 
 func (g *Guard) store(ctx context.Context) error {
 	for _, prefix := range g.prefixes {
-		if err := g.config.Claims.write(ctx, prefix, g.config.Number, *g.unstored); err != nil {
+		if err := g.storeUnder(ctx, prefix); err != nil {
 			return fmt.Errorf("store the claim of shard %d: %w", g.config.Number, err)
 		}
 	}
@@ -305,5 +307,20 @@ func (g *Guard) store(ctx context.Context) error {
 	} else {
 		g.postpone(waitIntervals)
 	}
+	return nil
+}
+
+func (g *Guard) storeUnder(ctx context.Context, prefix string) error {
+	numbered, err := g.config.Claims.write(ctx, prefix, g.config.Number, *g.unstored)
+	if err != nil {
+		return err
+	}
+	// The lock of the overwritten object has ended, and with it the locks of all claims from before that was last written.
+	if g.numbered[prefix] && !numbered {
+		if err := g.config.Claims.prune(ctx, prefix, g.config.Number, g.unstored.Number); err != nil {
+			g.config.Logger.Debug("some outdated claims stay in the object store", "shard", g.config.Number, "error", err)
+		}
+	}
+	g.numbered[prefix] = numbered
 	return nil
 }

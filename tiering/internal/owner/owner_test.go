@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/objectstore/dirstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -53,7 +54,7 @@ func (c *cluster) Put(ctx context.Context, o blob.PutObject) error {
 func (c *cluster) restart() *cluster {
 	c.epoch++
 	c.guard = New(Config{
-		Claims: Claims{Store: c, ClusterID: "c", Prefix: c.prefix}, Shard: c, Epoch: c.epoch, Interval: interval,
+		Claims: Claims{Store: storetest.Objects(c.t, c), ClusterID: "c", Prefix: c.prefix}, Shard: c, Epoch: c.epoch, Interval: interval,
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	return c

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"path"
 	"slices"
 	"strconv"
@@ -13,9 +12,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/backup"
-	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
@@ -32,18 +29,13 @@ const (
 	sharedFolder   = "packs/shared/"   // {tenant's prefix}packs/{id}.{zero}.{random}
 )
 
-const (
-	attempts       = 3
-	requestTimeout = 2 * time.Minute
-	retryPause     = 200 * time.Millisecond
-)
+const requestTimeout = 2 * time.Minute
 
 // Bucket is the part of a store that has one cluster's points.
 type Bucket struct {
-	Store blob.Store
+	Store objectstore.Objects
 	// Prefix is rsm.config.prefix.
 	Prefix, ClusterID string
-	Checksums         blob.Checksums
 	// Keys open the metadata. Only a controller has them.
 	Keys backup.Keys
 }
@@ -68,34 +60,22 @@ func parseName(key string) (id ID, second string) {
 	return ID(number), second
 }
 
-func retry(ctx context.Context, request func(context.Context) error) error {
-	for attempt := 1; ; attempt++ {
-		bounded, cancel := context.WithTimeout(ctx, requestTimeout)
-		err := request(bounded)
-		cancel()
-		if attempt == attempts || !objectstore.MayRetry(err) || lifecycle.Sleep(ctx, backoff.Jitter(retryPause)) != nil {
-			return err
-		}
-	}
-}
-
 func (b Bucket) put(ctx context.Context, key string, data []byte) error {
-	return retry(ctx, func(ctx context.Context) error {
-		return blob.PutBytes(ctx, b.Store, b.root()+key, data, segmentobject.Checksum(data), b.Checksums)
-	})
+	return b.Store.Put(ctx, b.root()+key, data)
 }
 
-func (b Bucket) get(ctx context.Context, key string, position, length int64) (data []byte, _ error) {
-	err := retry(ctx, func(ctx context.Context) error {
-		body, _, err := b.Store.Get(ctx, b.root()+key, position, position+length)
-		if err != nil {
-			return err
-		}
-		defer body.Close()
-		data, err = io.ReadAll(body)
-		return err
-	})
-	return data, err
+func (b Bucket) get(ctx context.Context, key string, position, length int64) ([]byte, error) {
+	return b.Store.Get(ctx, b.root()+key, position, length)
+}
+
+// delete deletes as many of the objects as it can, and returns the first failure.
+func (b Bucket) delete(ctx context.Context, keys []string) error {
+	full := make([]string, len(keys))
+	for i, key := range keys {
+		full[i] = b.root() + key
+	}
+	errs := b.Store.Delete(ctx, full)
+	return cmp.Or(errs...)
 }
 
 func (b Bucket) corrupt(key string, cause error) error {
@@ -138,19 +118,15 @@ func (b Bucket) decode(ctx context.Context, o blob.Info, into any) error {
 
 // listAll returns the objects whose keys begin with a prefix, sorted by what follows root in their keys.
 func (b Bucket) listAll(ctx context.Context, root, prefix string) (objects []blob.Info, _ error) {
-	for page, more := (blob.Page{}), true; more; more = page.Next != "" {
-		token := page.Next
-		err := retry(ctx, func(ctx context.Context) (err error) {
-			page, err = b.Store.List(ctx, root+prefix, token)
-			return err
-		})
-		if err != nil {
-			return nil, err
-		}
-		for _, o := range page.Objects {
+	err := b.Store.List(ctx, root+prefix, func(page []blob.Info) error {
+		for _, o := range page {
 			o.Key = strings.TrimPrefix(o.Key, root)
 			objects = append(objects, o)
 		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	slices.SortFunc(objects, func(a, b blob.Info) int { return cmp.Compare(a.Key, b.Key) })
 	return objects, nil

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore/dirstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 )
 
 func newTestBucket(t *testing.T) Bucket {
@@ -17,7 +18,7 @@ func newTestBucket(t *testing.T) Bucket {
 	if err != nil {
 		t.Fatal(err)
 	}
-	return Bucket{Store: store, ClusterID: "cluster"}
+	return Bucket{Store: storetest.Objects(t, store), ClusterID: "cluster"}
 }
 
 func (b Bucket) add(t *testing.T, p Point) {

@@ -182,7 +182,7 @@ func (w *Writer) scrub(ctx context.Context, name string, covers func(string, uui
 			return w.Bucket.put(packsCtx, o.Key, data)
 		})
 	}
-	return errors.Join(packs.Wait(), w.delete(ctx, keys))
+	return errors.Join(packs.Wait(), w.Bucket.delete(ctx, keys))
 }
 
 // A run in a shared pack follows a header: its length, its topic's id, and the length and the bytes of that topic's name. A purge

@@ -3,7 +3,6 @@ package points
 import (
 	"cmp"
 	"context"
-	"errors"
 	"maps"
 	"slices"
 	"strconv"
@@ -21,16 +20,6 @@ func (b Bucket) oldest(ctx context.Context) (ID, error) {
 	}
 	id, _ := parseName(objects[0].Key)
 	return id, nil
-}
-
-func (e *Env) delete(ctx context.Context, keys []string) (err error) {
-	for chunk := range slices.Chunk(keys, blob.MaxDelete) {
-		for i := range chunk {
-			chunk[i] = e.Bucket.root() + chunk[i]
-		}
-		err = errors.Join(err, cmp.Or(e.Segments.DeleteObjects(ctx, chunk)...))
-	}
-	return err
 }
 
 // sweep deletes the points that have expired, and then the packs that only those have needed.
@@ -79,14 +68,14 @@ func (w *Writer) sweep(ctx context.Context) error {
 			"objects", len(w.missing), "first", w.Bucket.root()+slices.Min(slices.Collect(maps.Keys(w.missing))))
 	}
 	w.Logger.Debug("deleting recovery points that have expired", "points", len(expired), "packs", len(unneeded), "before", keepFrom.Time())
-	if err := w.delete(ctx, expired); err != nil {
+	if err := w.Bucket.delete(ctx, expired); err != nil {
 		return err
 	}
 	w.mu.Lock()
 	w.oldest, w.keptFor = oldest.Time, keptFor
 	w.mu.Unlock()
 	w.sweepDue = time.Now().Add(w.sweepInterval())
-	return w.delete(ctx, unneeded)
+	return w.Bucket.delete(ctx, unneeded)
 }
 
 // sort returns the keys of the points before an id, and the oldest of the others. A point needs only its own packs and what its parent

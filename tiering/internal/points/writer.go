@@ -119,7 +119,7 @@ func (w *Writer) round(ctx context.Context) error {
 	}
 	p, err := w.build(ctx)
 	if err == nil { // Another cluster may have taken the store over during a long copy.
-		err = cmp.Or(retry(ctx, w.owner.MayWrite), ctx.Err())
+		err = cmp.Or(w.owner.MayWrite(ctx), ctx.Err())
 	}
 	if err == nil {
 		err = w.Bucket.putPoint(ctx, p)
@@ -185,7 +185,7 @@ func (w *Writer) mayWrite(ctx context.Context) error {
 			return fmt.Errorf("tiering instance %d would delete what points need; upgrade it, and set recovery.points.enable=true", s.ID)
 		}
 	}
-	if err := retry(ctx, w.owner.MayWrite); err != nil || w.sealedOffset >= 0 {
+	if err := w.owner.MayWrite(ctx); err != nil || w.sealedOffset >= 0 {
 		return err
 	}
 	return w.Bucket.clusters().put(ctx, w.Bucket.ClusterID, []byte(w.Bucket.ClusterID))

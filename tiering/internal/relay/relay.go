@@ -6,17 +6,14 @@
 package relay
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -26,7 +23,7 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
-	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // Config configures a Relay.
@@ -42,17 +39,14 @@ type Config struct {
 	MemoryBytes    int64
 	// Retention is how long objects stay in the store.
 	Retention time.Duration
-	// Checksums are those that the store is asked to verify.
-	Checksums blob.Checksums
 }
 
 // Deps are the dependencies of a Relay.
 type Deps struct {
-	Store blob.Store
+	// Store carries the objects, and Sweeps lists and deletes them.
+	Store, Sweeps objectstore.Objects
 	// MayDelete fails unless this cluster owns the store. The owner's relay.retention.ms may be longer.
 	MayDelete func() error
-	// Delete deletes objects; errs is nil, or has an error or nil for each.
-	Delete func(ctx context.Context, keys []string) (errs []error)
 	// LoadIn makes another zone load an object.
 	LoadIn func(ctx context.Context, zone string, object storage.RelayObject) error
 	Logger *slog.Logger
@@ -70,8 +64,6 @@ type Relay struct {
 	// usedAt is when an object was last stored or loaded.
 	usedAt atomic.Pointer[time.Time]
 	stuck  atomic.Int32
-	// checksumRefusedAt is when the store last took an object only without a checksum.
-	checksumRefusedAt atomic.Pointer[time.Time]
 
 	mu        sync.Mutex
 	admission admission
@@ -277,29 +269,10 @@ func (r *Relay) within(ctx context.Context, request func() error) error {
 
 func checksum(data []byte) uint32 { return storage.Checksum(storage.Buffers{mem.SliceBuffer(data)}) }
 
-// withoutChecksumFor is how long objects go without a checksum once the store has refused one.
-const withoutChecksumFor = time.Hour
-
-// put stores an object. Every zone checks what it loads, but a bucket with Object Lock takes nothing without a checksum.
 func (r *Relay) put(ctx context.Context, object storage.RelayObject, data []byte) error {
 	r.usedAt.Store(new(time.Now()))
 	r.metrics.puts.Add(1)
-	o := blob.PutObject{
-		Key: key(r.config.Prefix, object), Body: bytes.NewReader(data), Bytes: int64(len(data)), CRC32C: object.CRC32C, Checksums: r.config.Checksums,
-	}
-	if at := r.checksumRefusedAt.Load(); at != nil && time.Since(*at) < withoutChecksumFor {
-		o.Checksums = blob.NoChecksums
-	}
-	err := r.deps.Store.Put(ctx, o)
-	// A store that refuses the header may also close the connection while the body is being sent.
-	refused := errors.Is(err, blob.ErrUnsupported) || errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET)
-	if refused && o.Checksums != blob.NoChecksums {
-		o.Checksums = blob.NoChecksums
-		r.metrics.puts.Add(1)
-		if err = r.deps.Store.Put(ctx, o); err == nil {
-			r.checksumRefusedAt.Store(new(time.Now()))
-		}
-	}
+	err := r.deps.Store.Put(ctx, key(r.config.Prefix, object), data)
 	if err == nil {
 		r.metrics.putBytes.Add(int64(len(data)))
 	}
@@ -385,30 +358,32 @@ func (r *Relay) obtain(ctx context.Context, object storage.RelayObject) ([]byte,
 func (r *Relay) load(e *entry) {
 	ctx, cancel := context.WithTimeout(r.ctx, r.config.Timeout)
 	defer cancel()
-	data := make([]byte, e.object.Bytes)
-	err := r.within(ctx, func() error { return r.get(ctx, e.object, data) })
+	var loaded, data []byte
+	err := r.within(ctx, func() (err error) {
+		loaded, err = r.get(ctx, e.object)
+		return err
+	})
+	if err == nil { // Otherwise the request may still be running.
+		data = loaded
+	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cache.settle(time.Now(), e, data, err)
 }
 
-func (r *Relay) get(ctx context.Context, object storage.RelayObject, into []byte) error {
+func (r *Relay) get(ctx context.Context, object storage.RelayObject) ([]byte, error) {
 	r.usedAt.Store(new(time.Now()))
 	r.metrics.gets.Add(1)
 	name := key(r.config.Prefix, object)
-	body, _, err := r.deps.Store.Get(ctx, name, 0, int64(len(into)))
+	data, err := r.deps.Store.Get(ctx, name, 0, int64(object.Bytes))
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer body.Close()
-	if _, err := io.ReadFull(body, into); err != nil {
-		return fmt.Errorf("read %s: %w", name, err)
+	r.metrics.gotBytes.Add(int64(len(data)))
+	if sum := checksum(data); sum != object.CRC32C || len(data) != int(object.Bytes) {
+		return nil, fmt.Errorf("%s is damaged: it has %d bytes with the checksum %08x, want %d with %08x", name, len(data), sum, object.Bytes, object.CRC32C)
 	}
-	r.metrics.gotBytes.Add(int64(len(into)))
-	if sum := checksum(into); sum != object.CRC32C {
-		return fmt.Errorf("%s is damaged: its checksum is %08x, want %08x", name, sum, object.CRC32C)
-	}
-	return nil
+	return data, nil
 }
 
 // expire frees the memory of old objects when no new ones push them out.

@@ -21,7 +21,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 )
 
 const (
@@ -57,11 +59,19 @@ func inWorld(t *testing.T, test func(*world)) {
 		for id, zone := range []string{"a", "b", "c"} {
 			w.zones[zone] = New(Config{
 				ID: int32(id), Zone: zone, Prefix: prefix, Linger: linger, Timeout: timeout, MinObjectBytes: minBytes, MemoryBytes: memoryBytes, Retention: retention,
-			}, Deps{Store: w, MayDelete: func() error { return nil }, Delete: w.Delete, LoadIn: w.loadIn, Logger: slog.New(slog.DiscardHandler)})
+			}, w.deps(w))
 			defer w.zones[zone].Close()
 		}
 		test(w)
 	})
+}
+
+func (w *world) deps(store blob.Store) Deps {
+	m := storetest.Manager(w.t, store)
+	return Deps{
+		Store: m.Objects(objectstore.ForRelay), Sweeps: m.Objects(objectstore.ForRelaySweep),
+		MayDelete: func() error { return nil }, LoadIn: w.loadIn, Logger: slog.New(slog.DiscardHandler),
+	}
 }
 
 func (w *world) loadIn(ctx context.Context, zone string, object storage.RelayObject) error {

@@ -63,26 +63,16 @@ func (r *Relay) Count(ctx context.Context) (objects, overdue int, err error) {
 
 // list visits the relay's objects, a page at a time.
 func (r *Relay) list(ctx context.Context, visit func([]blob.Info) error) error {
-	for token := ""; ; {
+	return r.deps.Sweeps.List(ctx, r.config.Prefix, func(page []blob.Info) error {
 		r.metrics.lists.Add(1)
-		page, err := r.deps.Store.List(ctx, r.config.Prefix, token)
-		if err != nil {
-			return err
-		}
 		var own []blob.Info
-		for _, info := range page.Objects {
+		for _, info := range page {
 			if _, ok := madeAt(r.config.Prefix, info); ok {
 				own = append(own, info)
 			}
 		}
-		if err := visit(own); err != nil || page.Next == "" {
-			return err
-		}
-		if page.Next == token {
-			return errors.New("the store repeats a page of the listing")
-		}
-		token = page.Next
-	}
+		return visit(own)
+	})
 }
 
 // sweep deletes old objects, whichever instance made them. After its first listing it asks nothing of the store until the relay
@@ -124,10 +114,7 @@ func (r *Relay) deleteOld() (kept int, err error) {
 			return err
 		}
 		r.deps.Logger.Debug("deleting relay objects that are older than relay.retention.ms", "objects", len(old))
-		old, err := r.deleteVersions(ctx, old)
-		if len(old) > 0 {
-			err = cmp.Or(err, cmp.Or(r.deps.Delete(ctx, old)...))
-		}
+		err := r.delete(ctx, old)
 		failure = cmp.Or(failure, err)
 		return ctx.Err()
 	})

@@ -3,68 +3,33 @@ package relay
 import (
 	"cmp"
 	"context"
-	"errors"
 
-	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
-// versionDeleters is how many versions an instance deletes at once. At 40 ms a request, that is 200 objects a second.
-const versionDeleters = 16
-
-// deleteVersions deletes objects by their version, because a versioned bucket would keep and bill every relayed byte. It returns the
-// keys that are left to an ordinary deletion: all if the bucket has no versions, and else those whose version the store will not delete.
-func (r *Relay) deleteVersions(ctx context.Context, keys []string) (plain []string, failure error) {
-	store, ok := r.deps.Store.(blob.SingleDeleter)
-	if !ok {
-		return keys, nil
-	}
-	deleteOne := func(key string) error {
-		info, err := r.deps.Store.Head(ctx, key)
-		switch {
-		case err != nil:
-			return err
-		case info.VersionID == "":
-			return errUnversioned
+// delete deletes objects with their versions, because a versioned bucket would keep and bill every relayed byte. Where the store
+// refuses that, they get an ordinary deletion. The next sweep finds again what has failed.
+func (r *Relay) delete(ctx context.Context, keys []string) error {
+	var refused []string
+	var refusal, failure error
+	for i, err := range r.deps.Sweeps.Erase(ctx, keys) {
+		if objectstore.IsRefusal(err) {
+			refused = append(refused, keys[i])
+			refusal = err
+		} else if err != nil {
+			failure = err
 		}
-		return store.DeleteOne(ctx, key, info.VersionID)
 	}
-	// The newest object tells what the bucket does now. Other instances get to it last.
-	last := len(keys) - 1
-	errs := make([]error, len(keys))
-	if errs[last] = deleteOne(keys[last]); isRefusal(errs[last]) || errors.Is(errs[last], errUnversioned) {
-		r.noteVersions(errs[last])
-		return keys, nil
-	}
-	workers.Each(last, versionDeleters, func(i int) { errs[i] = deleteOne(keys[i]) })
-	var refusal error
-	for i, err := range errs {
-		switch {
-		case err == nil, errors.Is(err, objectstore.ErrNotFound), errors.Is(err, blob.ErrNoReason):
-		case errors.Is(err, errUnversioned):
-			plain = append(plain, keys[i])
-		case isRefusal(err):
-			plain, refusal = append(plain, keys[i]), err
-		default:
-			failure = cmp.Or(failure, err) // The next sweep finds the object again.
-		}
+	errs := r.deps.Sweeps.Delete(ctx, refused)
+	if errs != nil { // The refusal was not about versions.
+		return cmp.Or(errs...)
 	}
 	r.noteVersions(refusal)
-	return plain, failure
-}
-
-var errUnversioned = errors.New("the object has no version")
-
-func isRefusal(err error) bool {
-	return errors.Is(err, objectstore.ErrCredentials) || errors.Is(err, objectstore.ErrRejected)
+	return failure
 }
 
 // noteVersions records whether the bucket keeps versions against the relay's will.
 func (r *Relay) noteVersions(err error) {
-	if !isRefusal(err) {
-		err = nil
-	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if err != nil && r.versionErr == nil {

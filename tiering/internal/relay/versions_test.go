@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -12,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 )
 
 // versionedBucket keeps what is deleted without a version.
@@ -21,8 +21,13 @@ type versionedBucket struct {
 	refusal  error
 }
 
-func (b *versionedBucket) Head(ctx context.Context, _ string) (blob.Info, error) {
+func (b *versionedBucket) Head(ctx context.Context, key string) (blob.Info, error) {
 	_, err := b.request(ctx, "head", 40*time.Millisecond, nil)
+	b.locked(func() {
+		if _, exists := b.objects[key]; !exists {
+			err = objectstore.ErrNotFound
+		}
+	})
 	return blob.Info{VersionID: "v"}, err
 }
 
@@ -49,13 +54,12 @@ func TestAVersionedBucketKeepsNothingInSilence(t *testing.T) {
 	const objects = 1000
 	for refusal, wantKept := range map[error]int{nil: 0, objectstore.ErrCredentials: objects} {
 		synctest.Test(t, func(t *testing.T) {
-			b := &versionedBucket{&world{objects: map[string][]byte{}, requests: map[string]int{}}, map[string]bool{}, refusal}
+			b := &versionedBucket{&world{t: t, objects: map[string][]byte{}, requests: map[string]int{}}, map[string]bool{}, refusal}
 			for i := range objects {
 				key := fmt.Sprintf("%s19990101T0000/00-1-%016x", prefix, i)
 				b.objects[key], b.versions[key] = nil, true
 			}
-			r := New(Config{Prefix: prefix, Linger: linger, Timeout: timeout, Retention: retention},
-				Deps{Store: b, MayDelete: func() error { return nil }, Delete: b.Delete, Logger: slog.New(slog.DiscardHandler)})
+			r := New(Config{Prefix: prefix, Linger: linger, Timeout: timeout, Retention: retention}, b.deps(b))
 			defer r.Close()
 			time.Sleep(100 * time.Second) // The first sweep begins within 90 s.
 			synctest.Wait()
@@ -85,7 +89,7 @@ func (s *pickyStore) Put(_ context.Context, o blob.PutObject) error {
 func TestObjectsHaveAChecksumUnlessTheStoreRefusesIt(t *testing.T) {
 	for needsChecksum, wantRefused := range map[bool]int{true: 0, false: 1} {
 		s := &pickyStore{needsChecksum: needsChecksum}
-		r := &Relay{deps: Deps{Store: s}}
+		r := &Relay{deps: Deps{Store: storetest.Manager(t, s).Objects(objectstore.ForRelay)}}
 		for range 3 {
 			if err := r.put(t.Context(), storage.RelayObject{}, []byte("x")); err != nil {
 				t.Errorf("a store that needs a checksum: %t: %v", needsChecksum, err)

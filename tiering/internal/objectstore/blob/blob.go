@@ -6,9 +6,7 @@
 package blob
 
 import (
-	"bytes"
 	"context"
-	"errors"
 	"io"
 	"time"
 )
@@ -50,6 +48,8 @@ type PutObject struct {
 	Metadata map[string]string
 	// IfAbsent makes the store refuse to replace an object. A store that cannot do so ignores it.
 	IfAbsent bool
+	// DefaultClass chooses the bucket's storage class instead of the configured one.
+	DefaultClass bool
 	// Checksums are those to send to the store.
 	Checksums Checksums
 }
@@ -79,11 +79,22 @@ type Info struct {
 	Key          string
 	Bytes        int64
 	LastModified time.Time
+	// StorageClass is set by List, if the store has classes.
+	StorageClass string
 	// VersionID is set by Head in a versioned bucket.
 	VersionID string
 	// Metadata is set only by Head, with lowercase names.
 	Metadata map[string]string
 }
+
+// MayBeArchived reports whether objects of this class can be unreadable. Only a read tells: an object keeps its class when it is
+// restored from the archive, and Intelligent-Tiering archives only if it is set up to.
+func (i Info) MayBeArchived() bool {
+	return IsArchiveClass(i.StorageClass) || i.StorageClass == "INTELLIGENT_TIERING"
+}
+
+// IsArchiveClass reports whether Amazon S3 serves the objects of a storage class only after a restore.
+func IsArchiveClass(class string) bool { return class == "GLACIER" || class == "DEEP_ARCHIVE" }
 
 // Page is a part of a listing; Next is empty at the end.
 type Page struct {
@@ -124,13 +135,27 @@ type Upload struct {
 	Begun    time.Time
 }
 
-// PutBytes creates or replaces a small object. Some stores refuse a checksum, and a bucket with Object Lock demands one.
-func PutBytes(ctx context.Context, s Store, key string, data []byte, crc32c uint32, checksums Checksums) error {
-	object := PutObject{Key: key, Body: bytes.NewReader(data), Bytes: int64(len(data)), CRC32C: crc32c, Checksums: checksums}
-	err := s.Put(ctx, object)
-	if errors.Is(err, ErrUnsupported) {
-		object.Checksums = NoChecksums
-		return s.Put(ctx, object)
+// Version is one version of an object.
+type Version struct {
+	// Without an ID, a deletion means the object as such, and leaves a delete marker in a versioned bucket.
+	Key, ID string
+	// Listings set these.
+	IsLatest, IsDeleteMarker bool
+}
+
+// Unversioned names objects by their keys alone.
+func Unversioned(keys []string) []Version {
+	objects := make([]Version, len(keys))
+	for i, key := range keys {
+		objects[i].Key = key
 	}
-	return err
+	return objects
+}
+
+// Versioned is a store whose buckets may keep versions.
+type Versioned interface {
+	// ListVersions calls visit for each version and delete marker whose key has the prefix.
+	ListVersions(ctx context.Context, prefix string, visit func(Version)) error
+	// DeleteVersions is as Store.Delete.
+	DeleteVersions(ctx context.Context, versions []Version) (errs []error)
 }

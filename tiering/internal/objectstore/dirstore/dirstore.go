@@ -373,7 +373,8 @@ func (s *Store) List(ctx context.Context, prefix, _ string) (blob.Page, error) {
 
 // walk calls visit for the files below a directory.
 func (s *Store) walk(ctx context.Context, begin string, visit func(name, key string, info fs.FileInfo) error) error {
-	return filepath.Walk(begin, func(name string, info fs.FileInfo, err error) error {
+	// With a final separator, Walk enters a directory that is a symbolic link.
+	return filepath.Walk(begin+string(filepath.Separator), func(name string, info fs.FileInfo, err error) error {
 		if errors.Is(err, fs.ErrNotExist) {
 			return nil // Deleted concurrently.
 		}

@@ -41,6 +41,7 @@ type Store struct {
 
 var (
 	_ blob.Store      = (*Store)(nil)
+	_ blob.Versioned  = (*Store)(nil)
 	_ blob.Multipart  = (*Store)(nil)
 	_ blob.Unfinished = (*Store)(nil)
 )
@@ -113,7 +114,7 @@ func (s *Store) failed(op, key string, err error) error {
 // options returns the headers of an object. Those that begin with x-amz-checksum- pass through the metadata unchanged.
 func (s *Store) options(o *blob.PutObject) (minio.PutObjectOptions, error) {
 	options := minio.PutObjectOptions{
-		UserMetadata: make(map[string]string), StorageClass: s.settings.StorageClass, DisableContentSha256: true, DisableMultipart: true,
+		UserMetadata: make(map[string]string), StorageClass: s.settings.ClassOf(o), DisableContentSha256: true, DisableMultipart: true,
 	}
 	maps.Copy(options.UserMetadata, o.Metadata)
 	switch s.settings.SSE {
@@ -234,44 +235,44 @@ func (s *Store) DeleteOne(ctx context.Context, key, versionID string) error {
 
 // Delete deletes objects.
 func (s *Store) Delete(ctx context.Context, keys []string) []error {
-	objects := make(chan minio.ObjectInfo, len(keys))
-	place := make(map[string]int, len(keys))
-	for i, key := range keys {
-		objects <- minio.ObjectInfo{Key: key}
-		place[key] = i
+	return s.DeleteVersions(ctx, blob.Unversioned(keys))
+}
+
+// DeleteVersions implements blob.Versioned.
+func (s *Store) DeleteVersions(ctx context.Context, versions []blob.Version) []error {
+	objects := make(chan minio.ObjectInfo, len(versions))
+	for _, v := range versions {
+		objects <- minio.ObjectInfo{Key: v.Key, VersionID: v.ID}
 	}
 	close(objects)
-	errs := make([]error, len(keys))
-	// A key missing from the response may still exist, for example if a proxy responded instead of the store.
-	answered := make([]bool, len(keys))
+	answers := s3wire.Deletions{}
+	var failure error
 	for result := range s.core.RemoveObjectsWithResult(ctx, s.settings.Bucket, objects, minio.RemoveObjectsOptions{}) {
-		i, known := place[result.ObjectName]
 		err := s.failed("delete", result.ObjectName, result.Err)
-		if known {
-			answered[i] = true
-		}
 		switch {
-		case err == nil:
-		case errors.Is(err, objectstore.ErrNotFound) && known:
-			// The client also reports a 404 for the whole request under each key.
-			errs[i] = s3wire.Unanswered(keys[i], nil)
-		case known:
-			errs[i] = err
-		default: // The whole request failed. The client may report further errors that only follow from the first.
-			for i := range keys {
-				if !answered[i] {
-					errs[i] = err
-				}
-				answered[i] = true
-			}
+		case result.ObjectName == "": // The whole request failed. Further errors only follow from the first.
+			failure = cmp.Or(failure, err)
+		case errors.Is(err, objectstore.ErrNotFound): // That is no answer: the client also reports a 404 for the whole request under each key.
+		default:
+			answers.Note(result.ObjectName, result.ObjectVersionID, err)
 		}
 	}
-	for i, key := range keys {
-		if !answered[i] {
-			errs[i] = s3wire.Unanswered(key, ctx.Err())
-		}
+	if failure == nil {
+		failure = s.failed("delete", versions[0].Key, ctx.Err())
 	}
-	return objectstore.AnyFailed(errs)
+	return answers.Of(versions, failure)
+}
+
+// ListVersions implements blob.Versioned.
+func (s *Store) ListVersions(ctx context.Context, prefix string, visit func(blob.Version)) error {
+	options := minio.ListObjectsOptions{Prefix: prefix, Recursive: true, WithVersions: true}
+	for o := range s.core.ListObjectsIter(ctx, s.settings.Bucket, options) {
+		if o.Err != nil {
+			return s.failed("list_versions", prefix, o.Err)
+		}
+		visit(blob.Version{Key: o.Key, ID: o.VersionID, IsLatest: o.IsLatest, IsDeleteMarker: o.IsDeleteMarker})
+	}
+	return s.failed("list_versions", prefix, ctx.Err())
 }
 
 // listPage is how many objects a page has.
@@ -287,7 +288,7 @@ func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, erro
 		if o.Err != nil {
 			return page, s.failed("list", prefix, o.Err)
 		}
-		page.Objects = append(page.Objects, blob.Info{Key: o.Key, Bytes: o.Size, LastModified: o.LastModified})
+		page.Objects = append(page.Objects, blob.Info{Key: o.Key, Bytes: o.Size, LastModified: o.LastModified, StorageClass: o.StorageClass})
 		if len(page.Objects) == listPage {
 			page.Next = o.Key
 			break

@@ -11,7 +11,6 @@ import (
 	"io"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"time"
 
@@ -40,6 +39,7 @@ type Store struct {
 
 var (
 	_ blob.Store      = (*Store)(nil)
+	_ blob.Versioned  = (*Store)(nil)
 	_ blob.Multipart  = (*Store)(nil)
 	_ blob.Unfinished = (*Store)(nil)
 )
@@ -173,7 +173,7 @@ func unsigned(o *s3.Options) {
 func (s *Store) Put(ctx context.Context, o blob.PutObject) error {
 	in := &s3.PutObjectInput{
 		Bucket: &s.settings.Bucket, Key: &o.Key, Body: io.NewSectionReader(o.Body, 0, o.Bytes), ContentLength: &o.Bytes,
-		Metadata: o.Metadata, StorageClass: types.StorageClass(s.settings.StorageClass),
+		Metadata: o.Metadata, StorageClass: types.StorageClass(s.settings.ClassOf(&o)),
 		ServerSideEncryption: types.ServerSideEncryption(s.settings.SSE), SSEKMSKeyId: optional(s.settings.SSEKeyID),
 	}
 	if o.Checksums != blob.NoChecksums {
@@ -196,7 +196,7 @@ func optional(value string) *string {
 // CreateUpload begins a multipart upload.
 func (s *Store) CreateUpload(ctx context.Context, o blob.PutObject) (string, error) {
 	in := &s3.CreateMultipartUploadInput{
-		Bucket: &s.settings.Bucket, Key: &o.Key, Metadata: o.Metadata, StorageClass: types.StorageClass(s.settings.StorageClass),
+		Bucket: &s.settings.Bucket, Key: &o.Key, Metadata: o.Metadata, StorageClass: types.StorageClass(s.settings.ClassOf(&o)),
 		ServerSideEncryption: types.ServerSideEncryption(s.settings.SSE), SSEKMSKeyId: optional(s.settings.SSEKeyID),
 	}
 	if o.Checksums != blob.NoChecksums {
@@ -292,34 +292,59 @@ func (s *Store) DeleteOne(ctx context.Context, key, versionID string) error {
 
 // Delete deletes objects.
 func (s *Store) Delete(ctx context.Context, keys []string) []error {
-	ids := make([]types.ObjectIdentifier, len(keys))
-	for i := range keys {
-		ids[i] = types.ObjectIdentifier{Key: &keys[i]}
+	return s.DeleteVersions(ctx, blob.Unversioned(keys))
+}
+
+// DeleteVersions implements blob.Versioned.
+func (s *Store) DeleteVersions(ctx context.Context, versions []blob.Version) []error {
+	ids := make([]types.ObjectIdentifier, len(versions))
+	for i, v := range versions {
+		ids[i] = types.ObjectIdentifier{Key: &v.Key, VersionId: optional(v.ID)}
 	}
 	out, err := s.client.DeleteObjects(ctx, &s3.DeleteObjectsInput{
 		Bucket: &s.settings.Bucket, Delete: &types.Delete{Objects: ids},
 	}, contentMD5)
+	answers := s3wire.Deletions{}
 	if err != nil {
-		return slices.Repeat([]error{s.failed("delete", keys[0], err)}, len(keys))
+		return answers.Of(versions, s.failed("delete", versions[0].Key, err))
 	}
-	// A key missing from the response may still exist, for example if a proxy responded instead of the store.
-	answers := make(map[string]*types.Error, len(keys))
-	for i := range out.Deleted {
-		answers[aws.ToString(out.Deleted[i].Key)] = nil
+	for _, d := range out.Deleted {
+		answers.Note(aws.ToString(d.Key), aws.ToString(d.VersionId), nil)
 	}
-	for i := range out.Errors {
-		answers[aws.ToString(out.Errors[i].Key)] = &out.Errors[i]
-	}
-	errs := make([]error, len(keys))
-	for i, key := range keys {
-		switch e, answered := answers[key]; {
-		case !answered:
-			errs[i] = s3wire.Unanswered(key, nil)
-		case e != nil && aws.ToString(e.Code) != "NoSuchKey":
-			errs[i] = s.settings.Failed("delete", key, http.StatusInternalServerError, aws.ToString(e.Code), aws.ToString(e.Message), nil)
+	for _, e := range out.Errors {
+		key := aws.ToString(e.Key)
+		err = s.settings.Failed("delete", key, http.StatusInternalServerError, aws.ToString(e.Code), aws.ToString(e.Message), nil)
+		if errors.Is(err, objectstore.ErrNotFound) {
+			err = nil
 		}
+		answers.Note(key, aws.ToString(e.VersionId), err)
 	}
-	return objectstore.AnyFailed(errs)
+	return answers.Of(versions, nil)
+}
+
+// ListVersions implements blob.Versioned.
+func (s *Store) ListVersions(ctx context.Context, prefix string, visit func(blob.Version)) error {
+	in := &s3.ListObjectVersionsInput{Bucket: &s.settings.Bucket, Prefix: &prefix}
+	for {
+		out, err := s.client.ListObjectVersions(ctx, in)
+		if err != nil {
+			return s.failed("list_versions", prefix, err)
+		}
+		for _, v := range out.Versions {
+			visit(blob.Version{Key: aws.ToString(v.Key), ID: aws.ToString(v.VersionId), IsLatest: aws.ToBool(v.IsLatest)})
+		}
+		for _, v := range out.DeleteMarkers {
+			visit(blob.Version{Key: aws.ToString(v.Key), ID: aws.ToString(v.VersionId), IsLatest: aws.ToBool(v.IsLatest), IsDeleteMarker: true})
+		}
+		if !aws.ToBool(out.IsTruncated) {
+			return nil
+		}
+		key, id := aws.ToString(out.NextKeyMarker), aws.ToString(out.NextVersionIdMarker)
+		if key == "" || key == aws.ToString(in.KeyMarker) && id == aws.ToString(in.VersionIdMarker) {
+			return s.failed("list_versions", prefix, errors.New("the listing is truncated, but does not say where it goes on"))
+		}
+		in.KeyMarker, in.VersionIdMarker = &key, optional(id)
+	}
 }
 
 // List returns a page.
@@ -330,7 +355,7 @@ func (s *Store) List(ctx context.Context, prefix, token string) (blob.Page, erro
 	}
 	page := blob.Page{Objects: make([]blob.Info, len(out.Contents))}
 	for i, o := range out.Contents {
-		page.Objects[i] = blob.Info{Key: aws.ToString(o.Key), Bytes: aws.ToInt64(o.Size), LastModified: aws.ToTime(o.LastModified)}
+		page.Objects[i] = blob.Info{Key: aws.ToString(o.Key), Bytes: aws.ToInt64(o.Size), LastModified: aws.ToTime(o.LastModified), StorageClass: string(o.StorageClass)}
 	}
 	if aws.ToBool(out.IsTruncated) {
 		if page.Next = aws.ToString(out.NextContinuationToken); page.Next == "" {

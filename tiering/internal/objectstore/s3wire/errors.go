@@ -1,7 +1,6 @@
 package s3wire
 
 import (
-	"cmp"
 	"crypto/x509"
 	"encoding/base64"
 	"encoding/binary"
@@ -58,7 +57,11 @@ var codes = map[string]error{
 	"AuthorizationHeaderMalformed":           objectstore.ErrCredentials,
 	"UnrecognizedClientException":            objectstore.ErrCredentials,
 	"AccountProblem":                         objectstore.ErrCredentials,
-	"InvalidObjectState":                     objectstore.ErrRejected,
+	"InvalidObjectState":                     objectstore.ErrArchived,
+	"NoSuchVersion":                          objectstore.ErrNotFound,
+	"RetentionPolicyNotMet":                  objectstore.ErrRejected, // Google's lock, with status 403
+	"ObjectLockedByBucketPolicy":             objectstore.ErrRejected, // R2's, with status 409
+	"InvalidRequest":                         objectstore.ErrRejected, // MinIO's, inside the answer to a batch deletion
 	"AccessDeniedByDefaultEncryptionContext": objectstore.ErrCredentials,
 }
 
@@ -94,6 +97,8 @@ func (s *Settings) Failed(op, key string, status int, code, message string, err 
 	switch {
 	case errors.Is(err, errRedirect):
 		kind = objectstore.ErrRejected
+	case errors.Is(err, errNoVersions):
+		kind, meaning = objectstore.ErrRejected, blob.ErrUnsupported
 	case status == http.StatusPreconditionFailed:
 		kind, meaning = objectstore.ErrRejected, blob.ErrExists
 	case code == "ConditionalRequestConflict":
@@ -195,10 +200,31 @@ func hintFor(code, message string, err error) string {
 	return ""
 }
 
-// Unanswered returns the error for a key missing from a multi-key response; cause may be nil.
-func Unanswered(key string, cause error) error {
-	cause = cmp.Or(cause, blob.ErrUnanswered)
-	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "delete", Key: key, Err: cause}
+// Deletions has the store's answers to a batch deletion, by key and version id.
+type Deletions map[blob.Version]error
+
+// Note records the answer about one object. A store may name a version although the request has named none.
+func (d Deletions) Note(key, versionID string, err error) {
+	d[blob.Version{Key: key, ID: versionID}] = err
+	d[blob.Version{Key: key}] = err
+}
+
+// Of returns the errors of the requested objects. One that the response omits may still exist, for example if a proxy responded
+// instead of the store; it gets the failure of the whole request, if there was one.
+func (d Deletions) Of(objects []blob.Version, failure error) []error {
+	errs := make([]error, len(objects))
+	for i, o := range objects {
+		err, answered := d[blob.Version{Key: o.Key, ID: o.ID}]
+		switch {
+		case answered:
+			errs[i] = err
+		case failure != nil:
+			errs[i] = failure
+		default:
+			errs[i] = &objectstore.Error{Kind: objectstore.ErrTransient, Op: "delete", Key: o.Key, Err: blob.ErrUnanswered}
+		}
+	}
+	return objectstore.AnyFailed(errs)
 }
 
 // Checksum formats a CRC-32C for S3.

@@ -17,6 +17,7 @@ import (
 	"golang.org/x/net/http/httpproxy"
 
 	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
 // Settings say where the bucket is and how it is used.
@@ -80,10 +81,18 @@ func (s *Settings) Check() error {
 
 // CheckStorageClass refuses Amazon's archive classes.
 func (s *Settings) CheckStorageClass() error {
-	if class := strings.ToUpper(s.StorageClass); class == "GLACIER" || class == "DEEP_ARCHIVE" {
+	if class := strings.ToUpper(s.StorageClass); blob.IsArchiveClass(class) {
 		return fmt.Errorf("%sstorage.class is %s, whose objects cannot be read without a restore: use STANDARD_IA or GLACIER_IR", s.KeyPrefix, class)
 	}
 	return nil
+}
+
+// ClassOf returns the storage class to ask for; empty for the bucket's.
+func (s *Settings) ClassOf(o *blob.PutObject) string {
+	if o.DefaultClass {
+		return ""
+	}
+	return s.StorageClass
 }
 
 // CheckEndpoint requires an endpoint, for stores that have no default.

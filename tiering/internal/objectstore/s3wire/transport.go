@@ -14,6 +14,7 @@ import (
 
 var (
 	errRedirect    = errors.New("the store redirects")
+	errNoVersions  = errors.New("the store has not answered with a list of versions")
 	errNotTheStore = errors.New("the answer is not from an S3 store")
 )
 
@@ -55,6 +56,12 @@ func checkResponse(r *http.Request, resp *http.Response) error {
 	switch query := r.URL.Query(); {
 	case query.Has("list-type"):
 		return expectDocument(resp, "ListBucketResult")
+	case query.Has("versions"):
+		err := expectDocument(resp, "ListVersionsResult")
+		if errors.Is(err, errNotTheStore) { // A store that does not know the parameter lists its objects.
+			return errNoVersions
+		}
+		return err
 	case query.Has("uploads") && r.Method == http.MethodGet:
 		return expectDocument(resp, "ListMultipartUploadsResult")
 	}

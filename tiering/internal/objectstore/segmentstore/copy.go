@@ -160,21 +160,6 @@ func (m *Manager) confirm(ctx context.Context, o blob.PutObject) error {
 	return nil
 }
 
-// head describes an object. If the answer is a bare 404, a read of one byte finds out whether the store itself calls it missing.
-func (m *Manager) head(ctx context.Context, key string) (info blob.Info, err error) {
-	err = m.do(ctx, "head", key, 0, func(ctx context.Context) error {
-		if info, err = m.store.Head(ctx, key); !errors.Is(err, blob.ErrNoReason) {
-			return err
-		}
-		body, _, reason := m.store.Get(ctx, key, 0, 1)
-		if reason != nil {
-			return reason
-		}
-		return errors.Join(err, body.Close())
-	})
-	return info, err
-}
-
 // uploadRounds is how often a multipart upload is begun.
 const uploadRounds = 3
 
@@ -222,7 +207,7 @@ func (m *Manager) abort(ctx context.Context, key, uploadID string) {
 	// Try even if the breaker is open: this upload's own failures opened it.
 	begun := time.Now()
 	err := store.AbortUpload(ctx, key, uploadID)
-	m.metrics.requested("abort_upload", err, time.Since(begun))
+	m.metrics.requested(m.use, "abort_upload", err, time.Since(begun))
 	if err != nil {
 		m.deps.Logger.Warn("an unfinished upload stays in the object store until the sweeper finds it", "key", key, "upload", uploadID, "error", err)
 	}

@@ -58,18 +58,18 @@ func (m *Manager) probe(ctx context.Context) error {
 }
 
 // observe tells Watch how a request ended.
-func (m *Manager) observe(err error) {
+func (s *shared) observe(err error) {
 	switch {
 	case err == nil:
-		m.unavailable.Store(nil)
+		s.unavailable.Store(nil)
 	case errors.Is(err, objectstore.ErrTransient), errors.Is(err, objectstore.ErrCredentials), errors.Is(err, objectstore.ErrRejected):
-		lifecycle.Wake(m.requestFailed)
+		lifecycle.Wake(s.requestFailed)
 	}
 }
 
 // Unavailable implements objectstore.Monitor.
-func (m *Manager) Unavailable() error {
-	if err := m.unavailable.Load(); err != nil {
+func (s *shared) Unavailable() error {
+	if err := s.unavailable.Load(); err != nil {
 		return *err
 	}
 	return nil

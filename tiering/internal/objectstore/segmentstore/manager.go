@@ -1,8 +1,8 @@
-// Package segmentstore builds a RemoteStorageManager on any blob.Store.
+// Package segmentstore builds a RemoteStorageManager on any blob.Store, and makes all other requests to that store too.
 //
 // It owns what all stores share: single and multipart uploads, fallbacks for missing features, retries, timeouts, the concurrency
-// limit, the circuit breaker, the health check and the metrics. It must never know which store is used, nor keep a segment's
-// state between calls.
+// limit, the circuit breaker, object versions, the health check and the metrics. It must never know which store is used, nor keep
+// a segment's state between calls.
 package segmentstore
 
 import (
@@ -10,12 +10,9 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"math/rand/v2"
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/backoff"
-	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
@@ -93,25 +90,30 @@ type Deps struct {
 	Step func(name string) error
 }
 
-// Manager is a RemoteStorageManager with an Inventory.
-type Manager struct {
-	store             blob.Store
-	config            Config
-	deps              Deps
-	gate              *gate
-	breaker           breaker
-	races             raceBudget
-	metrics           *metrics
-	unregisterMetrics func()
+// shared is what the lanes of a store have in common.
+type shared struct {
+	store   blob.Store
+	config  Config
+	deps    Deps
+	metrics *metrics
 
 	// requestFailed wakes Watch; unavailable is its verdict.
 	requestFailed chan struct{}
 	unavailable   atomic.Pointer[error]
+	// noBatchDelete is set once the store is known to lack that request.
+	noBatchDelete atomic.Bool
+}
 
-	// What was learned about the store: how it takes segments up to and above PutMaxBytes, how slow it is, and what it lacks.
+// Manager is a RemoteStorageManager with an Inventory.
+type Manager struct {
+	// lane is that of the segments.
+	*lane
+	lanes             map[objectstore.Use]*lane
+	races             raceBudget
+	unregisterMetrics func()
+
+	// How the store was found to take segments up to and above PutMaxBytes.
 	smallUploads, largeUploads atomic.Pointer[fallback]
-	slowness                   atomic.Int32
-	noBatchDelete              atomic.Bool
 }
 
 var _ objectstore.Manager = (*Manager)(nil)
@@ -121,8 +123,15 @@ func New(store blob.Store, config Config, deps Deps) (*Manager, error) {
 	if err := config.Check(); err != nil {
 		return nil, err
 	}
-	m := &Manager{store: store, config: config, deps: deps, gate: newGate(config.RequestConcurrency), requestFailed: make(chan struct{}, 1)}
-	m.metrics = newMetrics()
+	common := &shared{store: store, config: config, deps: deps, metrics: newMetrics(), requestFailed: make(chan struct{}, 1)}
+	lanes := map[objectstore.Use]*lane{}
+	for _, use := range []objectstore.Use{
+		objectstore.ForSegments, objectstore.ForPoints, objectstore.ForClaims, objectstore.ForRelay, objectstore.ForRelaySweep,
+	} {
+		lanes[use] = &lane{shared: common, use: use, gate: newGate(config.RequestConcurrency)}
+	}
+	m := &Manager{lane: lanes[objectstore.ForSegments], lanes: lanes}
+	m.breaker = new(breaker)
 	m.unregisterMetrics = deps.Metrics.Register(m.collect)
 	return m, nil
 }
@@ -133,133 +142,5 @@ func (m *Manager) Close() error {
 	return m.store.Close()
 }
 
-// errStopped marks the error of a Step.
-var errStopped = errors.New("stopped at a step")
-
-func (m *Manager) step(name string) error {
-	if m.deps.Step == nil {
-		return nil
-	}
-	if err := m.deps.Step(name); err != nil {
-		return fmt.Errorf("%w %s: %w", errStopped, name, err)
-	}
-	return nil
-}
-
-// The waits before a request is retried. They are short, since a caller is waiting.
-var (
-	retryBackoff    = backoff.Policy{Base: 50 * time.Millisecond, Max: 2 * time.Second}
-	throttleBackoff = backoff.Policy{Base: 300 * time.Millisecond, Max: 5 * time.Second}
-)
-
-// opComplete ends a multipart upload; after a conflict it cannot be made again, only the whole upload can.
-const opComplete = "complete_upload"
-
-// credentialAttempts is the number of attempts when credentials are rejected: they may just have been renewed.
-const credentialAttempts = 2
-
-// do is retry with a deadline for each attempt. bytes is how much data the store has to process.
-func (m *Manager) do(ctx context.Context, op, key string, bytes int64, request func(context.Context) error) error {
-	return m.retry(ctx, op, key, func(ctx context.Context) error {
-		ctx, cancel := context.WithTimeout(ctx, m.timeout(bytes))
-		defer cancel()
-		return request(ctx)
-	})
-}
-
-// retry sends a request until it succeeds, fails permanently, or runs out of attempts.
-func (m *Manager) retry(ctx context.Context, op, key string, request func(context.Context) error) error {
-	for attempt := 1; ; attempt++ {
-		err := m.once(ctx, op, key, request)
-		if err == nil || !m.shouldRetry(ctx, attempt, err) || op == opComplete && errors.Is(err, blob.ErrConflict) {
-			return err
-		}
-		m.metrics.ops.Of(op).retries.Add(1)
-		m.deps.Logger.Debug("retrying a request to the object store", "op", op, "key", key, "attempt", attempt, "error", err)
-		if wait(ctx, attempt, err) != nil {
-			return err
-		}
-	}
-}
-
-// shouldRetry reports whether a request is worth another attempt.
-func (m *Manager) shouldRetry(ctx context.Context, attempt int, err error) bool {
-	limit := m.config.Attempts
-	if errors.Is(err, objectstore.ErrCredentials) {
-		limit = min(limit, credentialAttempts)
-	}
-	return objectstore.MayRetry(err) && !errors.Is(err, errCircuitOpen) && attempt < limit && ctx.Err() == nil
-}
-
-// wait waits before the next attempt.
-func wait(ctx context.Context, failures int, err error) error {
-	policy := retryBackoff
-	if errors.Is(err, objectstore.ErrThrottled) {
-		policy = throttleBackoff
-	}
-	return lifecycle.Sleep(ctx, backoff.Jitter(policy.Delay(failures)))
-}
-
-// errCircuitOpen is the cause when a request was not made because the store is unavailable.
-var errCircuitOpen = errors.New("too many consecutive failures")
-
-// circuitOpen says why no request is made, and for how long.
-func (m *Manager) circuitOpen(wait time.Duration) error {
-	var last *objectstore.Error
-	if errors.As(m.breaker.reason(), &last) && last.Err != nil {
-		return fmt.Errorf("%w: %w; next attempt in %s", errCircuitOpen, last.Err, wait.Round(time.Millisecond))
-	}
-	return fmt.Errorf("%w; next attempt in %s", errCircuitOpen, wait.Round(time.Millisecond))
-}
-
-// enter takes a slot for a request, unless the store is unavailable.
-func (m *Manager) enter(ctx context.Context, op, key string) error {
-	if err := m.gate.enter(ctx); err != nil {
-		return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: err}
-	}
-	if d, ok := m.breaker.allow(time.Now(), key); !ok {
-		m.gate.leave(time.Now(), false, false)
-		return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: m.circuitOpen(d)}
-	}
-	return nil
-}
-
-// leave releases a request's slot and records its outcome.
-func (m *Manager) leave(ctx context.Context, key string, err error) {
-	o := answered
-	switch {
-	case err != nil && ctx.Err() != nil:
-		o = unknown
-	case errors.Is(err, objectstore.ErrTransient):
-		o = unreachable
-	}
-	if o != unknown {
-		m.observe(err)
-	}
-	m.breaker.done(time.Now(), key, o, err, rand.Float64())
-	m.gate.leave(time.Now(), errors.Is(err, objectstore.ErrThrottled), err == nil)
-}
-
-func (m *Manager) once(ctx context.Context, op, key string, request func(context.Context) error) error {
-	if err := m.enter(ctx, op, key); err != nil {
-		return err
-	}
-	begun := time.Now()
-	err := withKind(op, key, request(ctx))
-	m.metrics.requested(op, err, time.Since(begun))
-	m.leave(ctx, key, err)
-	return err
-}
-
-// timeout returns the timeout for a request with a body.
-func (m *Manager) timeout(bytes int64) time.Duration {
-	return m.config.RequestTimeout + time.Duration(bytes/m.config.MinBytesPerSecond)*time.Second
-}
-
-// withKind makes sure that an error is of a kind.
-func withKind(op, key string, err error) error {
-	if err == nil || objectstore.KindName(err) != "other" {
-		return err
-	}
-	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: err}
-}
+// Objects implements objectstore.Manager.
+func (m *Manager) Objects(use objectstore.Use) objectstore.Objects { return m.lanes[use] }

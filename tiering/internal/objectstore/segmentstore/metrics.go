@@ -14,6 +14,8 @@ type metrics struct {
 	ops         telemetry.Vec[string, opMetrics]
 	crcFailures telemetry.Vec[string, atomic.Int64]
 	topics      telemetry.Vec[topicOp, topicMetrics]
+	// answered counts the requests that a store may bill.
+	answered telemetry.Vec[useOp, atomic.Int64]
 
 	racesWon, racesLost atomic.Int64
 }
@@ -23,6 +25,11 @@ type opMetrics struct {
 	results                   telemetry.Vec[string, atomic.Int64]
 	retries, throttles, bytes atomic.Int64
 	firstByte, total          *telemetry.Histogram
+}
+
+type useOp struct {
+	use objectstore.Use
+	op  string
 }
 
 type topicOp struct{ topic, op string }
@@ -41,10 +48,13 @@ func newMetrics() *metrics {
 	return m
 }
 
-func (m *metrics) requested(op string, err error, took time.Duration) {
+func (m *metrics) requested(use objectstore.Use, op string, err error, took time.Duration) {
 	result := "ok"
 	if err != nil {
 		result = objectstore.KindName(err)
+	}
+	if !errors.Is(err, objectstore.ErrTransient) && !errors.Is(err, objectstore.ErrThrottled) {
+		m.answered.Of(useOp{use, op}).Add(1)
 	}
 	o := m.ops.Of(op)
 	o.results.Of(result).Add(1)
@@ -84,14 +94,30 @@ func (m *Manager) collect(to *telemetry.Scrape) {
 	for where, n := range m.metrics.crcFailures.All() {
 		to.Counter("chancery_objectstore_crc_failures_total", "Checksum mismatches.", n.Load(), "where", where)
 	}
-	prices := map[string]float64{"put": m.config.PutDollars, "get": m.config.GetDollars}
+	for of, n := range m.metrics.answered.All() {
+		if price := m.config.price(of.op); price > 0 {
+			to.FloatCounter("chancery_objectstore_cost_dollars_total", "Cost of all requests, by their use: segments, points, claims, relay or relay_sweep.",
+				price*float64(n.Load()), "op", of.op, "use", string(of.use))
+		}
+	}
 	for of, t := range m.metrics.topics.All() {
 		to.Counter("chancery_objectstore_topic_bytes_total", "Bytes copied and read.", t.bytes.Load(), "op", of.op, "topic", of.topic)
 		to.Counter("chancery_objectstore_topic_requests_total", "Requests that copied and read.",
 			t.requests.Load(), "op", of.op, "topic", of.topic)
-		if price := prices[of.op]; price > 0 {
+		if price := m.config.price(of.op); price > 0 {
 			to.FloatCounter("chancery_objectstore_topic_cost_dollars_total", "Cost of the requests that copied and read.",
 				price*float64(t.requests.Load()), "op", of.op, "topic", of.topic)
 		}
 	}
+}
+
+// price returns what a request costs. Amazon bills listings and the steps of an upload like a PUT, and deletions not at all.
+func (c *Config) price(op string) float64 {
+	switch op {
+	case "get", "head":
+		return c.GetDollars
+	case "delete", "abort_upload":
+		return 0
+	}
+	return c.PutDollars
 }

@@ -56,9 +56,7 @@ func (m *Manager) upload(ctx context.Context, s *objectstore.SegmentMetadata, o 
 		mode = known.mode
 	}
 	err := m.uploadAs(ctx, mode, s.Topic, o, blocks)
-	// A store that refuses the headers may close the connection while the body is being sent.
-	hungUp := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
-	if !errors.Is(err, blob.ErrUnsupported) && !hungUp {
+	if !mayLackFeature(err) {
 		return err
 	}
 	next := m.negotiate(ctx, *s, mode)
@@ -129,4 +127,11 @@ func (m *Manager) uploadAs(ctx context.Context, mode uploadMode, topic string, o
 		m.metrics.chargeTopic(topic, "put", o.Bytes, requests)
 	}
 	return err
+}
+
+// mayLackFeature reports whether an upload may have failed for its headers. A store that refuses those may close the connection while
+// the body is being sent.
+func mayLackFeature(err error) bool {
+	hungUp := errors.Is(err, syscall.EPIPE) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, net.ErrClosed)
+	return hungUp || errors.Is(err, blob.ErrUnsupported)
 }

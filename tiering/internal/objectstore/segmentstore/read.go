@@ -164,7 +164,7 @@ func (r *rangeReader) finish(err error) error {
 		err = &objectstore.Error{Kind: objectstore.ErrTransient, Op: "get", Key: r.key, Err: errStalled}
 	}
 	err = withKind("get", r.key, err)
-	r.m.metrics.requested("get", err, time.Since(r.begun))
+	r.m.metrics.requested(r.m.use, "get", err, time.Since(r.begun))
 	r.m.metrics.ops.Of("get").bytes.Add(r.got)
 	r.m.metrics.chargeTopic(r.topic, "get", r.got, 1)
 	r.m.races.earn(float64(r.got) / bytesPerRace)

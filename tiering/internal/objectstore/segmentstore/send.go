@@ -10,34 +10,34 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
-// maxSlowness bounds Manager.slowness. Each level quadruples the request timeout of uploads; by default the last one lets 6 MB of
+// maxSlowness bounds lane.slowness. Each level quadruples the request timeout of uploads; by default the last one lets 6 MB of
 // socket buffers drain at 10 KB/s.
 const maxSlowness = 3
 
 // send uploads a body, with retries. An attempt times out only when the body stops moving. Socket buffers hide the progress of
 // the last megabytes, so each timeout against a store that otherwise responds lengthens the next one.
-func (m *Manager) send(ctx context.Context, op string, o blob.PutObject, request func(context.Context, blob.PutObject) error) error {
-	return m.retry(ctx, op, o.Key, func(ctx context.Context) error {
+func (l *lane) send(ctx context.Context, op string, o blob.PutObject, request func(context.Context, blob.PutObject) error) error {
+	return l.retry(ctx, op, o.Key, func(ctx context.Context) error {
 		ctx, cancel := context.WithCancelCause(ctx)
 		defer cancel(nil)
-		slowness, began := m.slowness.Load(), time.Now()
-		timeout := max(m.timeout(o.Bytes), m.config.RequestTimeout<<(2*slowness))
+		slowness, began := l.slowness.Load(), time.Now()
+		timeout := max(l.timeout(o.Bytes), l.config.RequestTimeout<<(2*slowness))
 		timer := time.AfterFunc(timeout, func() { cancel(errStalled) })
 		defer timer.Stop()
 		watched := o
 		watched.Body = progressReader{o.Body, func() { timer.Reset(timeout) }}
-		m.metrics.ops.Of("put").bytes.Add(o.Bytes)
+		l.metrics.ops.Of("put").bytes.Add(o.Bytes)
 		err := request(ctx, watched)
 		switch {
 		case err != nil && errors.Is(context.Cause(ctx), errStalled):
 			next := min(slowness+1, maxSlowness)
-			if m.Unavailable() != nil {
+			if l.Unavailable() != nil {
 				next = 0
 			}
-			m.slowness.CompareAndSwap(slowness, next)
+			l.slowness.CompareAndSwap(slowness, next)
 			return fmt.Errorf("the upload made no progress for %s", timeout)
 		case err == nil && time.Since(began) < timeout/4:
-			m.slowness.CompareAndSwap(slowness, max(0, slowness-1))
+			l.slowness.CompareAndSwap(slowness, max(0, slowness-1))
 		}
 		return err
 	})

@@ -217,7 +217,7 @@ func (r readerAt) ReadAt(p []byte, at int64) (int, error) {
 
 // TestPartBytes are whole blocks, as many as configured, or as many as it takes to have few enough.
 func TestPartBytes(t *testing.T) {
-	m := &Manager{config: DefaultConfig()}
+	m := &Manager{lane: &lane{shared: &shared{config: DefaultConfig()}}}
 	for object, want := range map[int64]int64{
 		1: 16 << 20, maxParts * (16 << 20): 16 << 20, maxParts*(16<<20) + 1: 17 << 20, maxParts * (17 << 20): 17 << 20,
 	} {

@@ -7,7 +7,7 @@ import (
 )
 
 func TestTopicsAreChargedUntilTheyAreDropped(t *testing.T) {
-	m := &Manager{config: Config{PutDollars: 0.25}, gate: newGate(1), metrics: newMetrics()}
+	m := &Manager{lane: &lane{shared: &shared{config: Config{PutDollars: 0.25}, metrics: newMetrics()}, gate: newGate(1)}}
 	m.metrics.chargeTopic("a", "put", 10, 1)
 	m.metrics.chargeTopic("a", "put", 10, 2)
 	m.metrics.chargeTopic("a", "get", 5, 5)

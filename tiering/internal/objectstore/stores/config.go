@@ -41,7 +41,7 @@ func (c *Config) s3Settings(logger *slog.Logger) s3wire.Settings {
 	}
 	if !c.Store.DeleteVersions {
 		s.OnVersioned = sync.OnceFunc(func() {
-			logger.Warn("the bucket is versioned, so deleted segments still take space: expire noncurrent versions with a lifecycle rule, or set "+
+			logger.Warn("the bucket is versioned, so deleted objects still take space and keep their records: expire noncurrent versions with a lifecycle rule, or set "+
 				c.settingPrefix+"delete.versions=true", "bucket", s.Bucket)
 		})
 	}

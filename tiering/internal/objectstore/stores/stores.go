@@ -41,15 +41,6 @@ func Open(ctx context.Context, name string, config *Config, deps segmentstore.De
 	return m, nil
 }
 
-// OpenBare opens the store of a name for objects that live for minutes, such as the relay's and claims.
-// They get the default storage class, because the others
-// bill weeks. It repeats none of the warnings of Open.
-func OpenBare(ctx context.Context, name string, config *Config, hasSegments func(context.Context) (bool, error)) (blob.Store, error) {
-	bare := *config
-	bare.S3.StorageClass = ""
-	return open(ctx, name, &bare, slog.New(slog.DiscardHandler), hasSegments)
-}
-
 func open(ctx context.Context, name string, config *Config, logger *slog.Logger, hasSegments func(context.Context) (bool, error),
 ) (store blob.Store, err error) {
 	switch name {

@@ -1,0 +1,164 @@
+package segmentstore
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"sync/atomic"
+
+	"chancery.example/chancery.git/services/lib/workers"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+)
+
+// requestsAtOnce is how many requests a deletion has in flight where the store takes no batch.
+const requestsAtOnce = 16
+
+// Delete implements objectstore.Objects.
+func (l *lane) Delete(ctx context.Context, keys []string) []error {
+	if l.config.DeleteVersions {
+		return l.Erase(ctx, keys)
+	}
+	return l.DeleteVersions(ctx, blob.Unversioned(keys))
+}
+
+// DeleteVersions implements objectstore.Versions.
+func (l *lane) DeleteVersions(ctx context.Context, objects []blob.Version) []error {
+	var errs []error
+	for batch := range slices.Chunk(objects, blob.MaxDelete) {
+		errs = append(errs, l.deleteBatch(ctx, batch)...)
+	}
+	return objectstore.AnyFailed(errs)
+}
+
+// deleteBatch deletes objects with one request if it can, and otherwise one by one.
+func (l *lane) deleteBatch(ctx context.Context, objects []blob.Version) []error {
+	store, deletesSingly := l.store.(blob.SingleDeleter)
+	var refusal error
+	if !l.noBatchDelete.Load() {
+		if err := l.step(StepDeleteBegun); err != nil {
+			return slices.Repeat([]error{err}, len(objects))
+		}
+		errs := l.deleteSome(ctx, objects, 1)
+		if err := l.step(StepObjectsDeleted); err != nil {
+			return slices.Repeat([]error{err}, len(objects))
+		}
+		refusal = allOf(errs)
+		if !deletesSingly || !errors.Is(refusal, blob.ErrUnsupported) {
+			return errs
+		}
+	}
+	errs := l.each(len(objects), func(i int) error { return l.deleteOne(ctx, store, objects[i]) })
+	if refusal == nil || errs[0] != nil {
+		return errs
+	}
+	// The refusal may have been a passing one, so it is tried again with an object that is gone.
+	err := l.do(ctx, "delete", objects[0].Key, 0, func(ctx context.Context) error { return allOf(l.sendBatch(ctx, objects[:1])) })
+	if errors.Is(err, blob.ErrUnsupported) {
+		l.noBatchDelete.Store(true)
+		l.deps.Logger.Warn("the object store lacks batch deletion; objects are deleted one by one", "error", refusal)
+	}
+	return errs
+}
+
+// each runs some requests side by side. Once one has failed and the store is unavailable, the rest fail without being made.
+func (l *lane) each(count int, request func(i int) error) []error {
+	errs := make([]error, count)
+	var failed atomic.Bool
+	workers.Each(count, requestsAtOnce, func(i int) {
+		if away := l.Unavailable(); away != nil && failed.Load() {
+			errs[i] = away
+			return
+		}
+		errs[i] = request(i)
+		if errs[i] != nil {
+			failed.Store(true)
+		}
+	})
+	return errs
+}
+
+func (l *lane) sendBatch(ctx context.Context, objects []blob.Version) []error {
+	if store, ok := l.store.(blob.Versioned); ok {
+		return store.DeleteVersions(ctx, objects)
+	}
+	keys := make([]string, len(objects))
+	for i, o := range objects {
+		keys[i] = o.Key
+	}
+	return l.store.Delete(ctx, keys)
+}
+
+func (l *lane) deleteOne(ctx context.Context, store blob.SingleDeleter, o blob.Version) error {
+	err := l.do(ctx, "delete", o.Key, 0, func(ctx context.Context) error { return store.DeleteOne(ctx, o.Key, o.ID) })
+	switch {
+	case errors.Is(err, objectstore.ErrNotFound):
+		return nil
+	case err != nil:
+		return err
+	}
+	return l.isDeleted(ctx, o) // The answer has no body, so a proxy may have given it.
+}
+
+// deleteSome deletes one request's worth of objects, retrying only those that failed.
+func (l *lane) deleteSome(ctx context.Context, objects []blob.Version, attempt int) []error {
+	errs := make([]error, len(objects))
+	err := l.do(ctx, "delete", objects[0].Key, 0, func(ctx context.Context) error {
+		clear(errs)
+		copy(errs, l.sendBatch(ctx, objects))
+		if slices.ContainsFunc(errs, func(err error) bool { return errors.Is(err, blob.ErrUnanswered) }) {
+			return nil
+		}
+		return allOf(errs)
+	})
+	if err != nil {
+		return slices.Repeat([]error{err}, len(objects))
+	}
+	var again []blob.Version
+	var places []int
+	var cause error
+	for i, o := range objects {
+		if errors.Is(errs[i], blob.ErrUnanswered) {
+			errs[i] = l.isDeleted(ctx, o)
+		}
+		if objectstore.MayRetry(errs[i]) {
+			again = append(again, o)
+			places = append(places, i)
+			cause = errs[i]
+		}
+	}
+	if l.shouldRetry(ctx, attempt, cause) && wait(ctx, attempt, cause) == nil {
+		for i, err := range l.deleteSome(ctx, again, attempt+1) {
+			errs[places[i]] = err
+		}
+	}
+	return errs
+}
+
+// isDeleted returns nil if the store itself says that an object or a version is gone.
+func (l *lane) isDeleted(ctx context.Context, o blob.Version) error {
+	stillThere := &objectstore.Error{Kind: objectstore.ErrTransient, Op: "delete", Key: o.Key, Err: blob.ErrUnanswered}
+	if o.ID != "" {
+		left, err := l.ListVersions(ctx, o.Key, func(v blob.Version) bool { return v.Key == o.Key && v.ID == o.ID })
+		if len(left) > 0 {
+			return stillThere
+		}
+		return err
+	}
+	switch _, err := l.head(ctx, o.Key); {
+	case errors.Is(err, objectstore.ErrNotFound):
+		return nil
+	case err != nil:
+		return err
+	}
+	return stillThere
+}
+
+// allOf returns the overall error of a multi-key request: the error shared by all keys, or nil if some were deleted.
+func allOf(each []error) error {
+	if slices.Contains(each, nil) {
+		return nil
+	}
+	return cmp.Or(each...)
+}

@@ -1,0 +1,28 @@
+package storetest
+
+import (
+	"log/slog"
+	"testing"
+
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
+)
+
+// Manager returns the manager of the cluster "cluster" in a store, with the default settings.
+func Manager(t testing.TB, store blob.Store) objectstore.Manager {
+	t.Helper()
+	config := segmentstore.DefaultConfig()
+	config.ClusterID = "cluster"
+	m, err := segmentstore.New(store, config, segmentstore.Deps{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return m
+}
+
+// Objects returns a store as recovery points use it.
+func Objects(t testing.TB, store blob.Store) objectstore.Objects {
+	t.Helper()
+	return Manager(t, store).Objects(objectstore.ForPoints)
+}
