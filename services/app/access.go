@@ -49,6 +49,8 @@ var callers = map[string][]mtls.Role{
 	storagev1.Storage_UpdateTier_FullMethodName:           {mtls.Tiering},
 	storagev1.Storage_DescribeSegment_FullMethodName:      {mtls.Tiering},
 	storagev1.Storage_ReadSegment_FullMethodName:          {mtls.Tiering},
+	storagev1.Storage_HoldLogs_FullMethodName:             {mtls.Tiering},
+	storagev1.Storage_ReadHeld_FullMethodName:             {mtls.Tiering},
 	storagev1.Storage_ReadIntact_FullMethodName:           {mtls.Storage},
 	storagev1.Storage_DescribeMirror_FullMethodName:       {mtls.Tiering, mtls.Mirroring},
 	storagev1.Storage_EndMirror_FullMethodName:            {mtls.Tiering, mtls.Mirroring},

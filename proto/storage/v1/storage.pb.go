@@ -888,7 +888,9 @@ type FetchPartition struct {
 	// Set by a mirror's follower. It begins at 1 and grows with each divergence that the follower has applied.
 	Truncations uint32 `protobuf:"varint,9,opt,name=truncations,proto3" json:"truncations,omitempty"`
 	// What a gateway's readers have received beyond what the node sent for them, since it last said so. Releases before 0.7 ignore it.
-	SharedBytes   int64 `protobuf:"varint,10,opt,name=shared_bytes,json=sharedBytes,proto3" json:"shared_bytes,omitempty"`
+	SharedBytes int64 `protobuf:"varint,10,opt,name=shared_bytes,json=sharedBytes,proto3" json:"shared_bytes,omitempty"`
+	// What the node has sent and no reader has received. So much of the result is not counted as read again. Releases before 0.8 ignore it.
+	CountedBytes  int64 `protobuf:"varint,11,opt,name=counted_bytes,json=countedBytes,proto3" json:"counted_bytes,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -989,6 +991,13 @@ func (x *FetchPartition) GetTruncations() uint32 {
 func (x *FetchPartition) GetSharedBytes() int64 {
 	if x != nil {
 		return x.SharedBytes
+	}
+	return 0
+}
+
+func (x *FetchPartition) GetCountedBytes() int64 {
+	if x != nil {
+		return x.CountedBytes
 	}
 	return 0
 }
@@ -1134,6 +1143,12 @@ type FetchPartitionResult struct {
 	// In place of records, consecutive batches from the fetch offset on: each is its 61-byte header in the leader's log, followed by
 	// a reference as in AppendPartition.
 	Relayed [][]byte `protobuf:"bytes,21,rep,name=relayed,proto3" json:"relayed,omitempty"`
+	// Tells a consumer that its offset is in an earlier segment than the end up to which it may read. Releases before 0.8 set neither
+	// this nor the next two.
+	InOlderSegment bool `protobuf:"varint,22,opt,name=in_older_segment,json=inOlderSegment,proto3" json:"in_older_segment,omitempty"`
+	// If purged_known is set, purged_offset tells a follower from where the leader's log has all its tombstones and markers.
+	PurgedKnown  bool  `protobuf:"varint,23,opt,name=purged_known,json=purgedKnown,proto3" json:"purged_known,omitempty"`
+	PurgedOffset int64 `protobuf:"varint,24,opt,name=purged_offset,json=purgedOffset,proto3" json:"purged_offset,omitempty"`
 	// The records that a share fetch has locked. For such a fetch, tiered says that the records came from the remote tier.
 	Acquired []*AcquiredRange `protobuf:"bytes,30,rep,name=acquired,proto3" json:"acquired,omitempty"`
 	// The size of a batch that a share fetch has left alone because of ShareFetch.max_first_batch_bytes.
@@ -1317,6 +1332,27 @@ func (x *FetchPartitionResult) GetRelayed() [][]byte {
 		return x.Relayed
 	}
 	return nil
+}
+
+func (x *FetchPartitionResult) GetInOlderSegment() bool {
+	if x != nil {
+		return x.InOlderSegment
+	}
+	return false
+}
+
+func (x *FetchPartitionResult) GetPurgedKnown() bool {
+	if x != nil {
+		return x.PurgedKnown
+	}
+	return false
+}
+
+func (x *FetchPartitionResult) GetPurgedOffset() int64 {
+	if x != nil {
+		return x.PurgedOffset
+	}
+	return 0
 }
 
 func (x *FetchPartitionResult) GetAcquired() []*AcquiredRange {
@@ -2405,8 +2441,10 @@ type DescribeTierRequest struct {
 	state          protoimpl.MessageState   `protogen:"open.v1"`
 	MetadataOffset int64                    `protobuf:"varint,1,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
 	Partitions     []*DescribeTierPartition `protobuf:"bytes,2,rep,name=partitions,proto3" json:"partitions,omitempty"`
-	unknownFields  protoimpl.UnknownFields
-	sizeCache      protoimpl.SizeCache
+	// Asks for the logs as this hold has them, and ends the hold on each at the described high watermark; 0 for none.
+	HoldId        int64 `protobuf:"varint,3,opt,name=hold_id,json=holdId,proto3" json:"hold_id,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *DescribeTierRequest) Reset() {
@@ -2451,6 +2489,13 @@ func (x *DescribeTierRequest) GetPartitions() []*DescribeTierPartition {
 		return x.Partitions
 	}
 	return nil
+}
+
+func (x *DescribeTierRequest) GetHoldId() int64 {
+	if x != nil {
+		return x.HoldId
+	}
+	return 0
 }
 
 type DescribeTierPartition struct {
@@ -2624,7 +2669,11 @@ type TierDescription struct {
 	// The producer state at local_log_start_offset, in snapshot file format; empty for none.
 	ProducerSnapshot []byte `protobuf:"bytes,13,opt,name=producer_snapshot,json=producerSnapshot,proto3" json:"producer_snapshot,omitempty"`
 	// Releases before 0.7 leave it out.
-	Compaction    *Compaction `protobuf:"bytes,14,opt,name=compaction,proto3" json:"compaction,omitempty"`
+	Compaction *Compaction `protobuf:"bytes,14,opt,name=compaction,proto3" json:"compaction,omitempty"`
+	// Whether the request's hold has the log. The start offsets, the epochs and the compaction are then those of the held log.
+	Held bool `protobuf:"varint,15,opt,name=held,proto3" json:"held,omitempty"`
+	// The offset to which DeleteRecords has last moved the start on this replica since its node started; 0 for none.
+	TrimmedOffset int64 `protobuf:"varint,16,opt,name=trimmed_offset,json=trimmedOffset,proto3" json:"trimmed_offset,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2755,6 +2804,20 @@ func (x *TierDescription) GetCompaction() *Compaction {
 		return x.Compaction
 	}
 	return nil
+}
+
+func (x *TierDescription) GetHeld() bool {
+	if x != nil {
+		return x.Held
+	}
+	return false
+}
+
+func (x *TierDescription) GetTrimmedOffset() int64 {
+	if x != nil {
+		return x.TrimmedOffset
+	}
+	return 0
 }
 
 type Compaction struct {
@@ -3512,6 +3575,244 @@ func (x *ReadSegmentResponse) GetProducedPerSecond() int64 {
 	return 0
 }
 
+type HoldLogsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Identifies the recovery point. A request with another id and with partitions ends the previous point's holds.
+	HoldId int64 `protobuf:"varint,1,opt,name=hold_id,json=holdId,proto3" json:"hold_id,omitempty"`
+	// How long all holds with this id last from now on; 0 releases them.
+	TimeoutMs      int32 `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
+	MetadataOffset int64 `protobuf:"varint,3,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
+	// The logs to add.
+	Partitions    []*PartitionKey `protobuf:"bytes,4,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldLogsRequest) Reset() {
+	*x = HoldLogsRequest{}
+	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldLogsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldLogsRequest) ProtoMessage() {}
+
+func (x *HoldLogsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldLogsRequest.ProtoReflect.Descriptor instead.
+func (*HoldLogsRequest) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{43}
+}
+
+func (x *HoldLogsRequest) GetHoldId() int64 {
+	if x != nil {
+		return x.HoldId
+	}
+	return 0
+}
+
+func (x *HoldLogsRequest) GetTimeoutMs() int32 {
+	if x != nil {
+		return x.TimeoutMs
+	}
+	return 0
+}
+
+func (x *HoldLogsRequest) GetMetadataOffset() int64 {
+	if x != nil {
+		return x.MetadataOffset
+	}
+	return 0
+}
+
+func (x *HoldLogsRequest) GetPartitions() []*PartitionKey {
+	if x != nil {
+		return x.Partitions
+	}
+	return nil
+}
+
+type HoldLogsResponse struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *HoldLogsResponse) Reset() {
+	*x = HoldLogsResponse{}
+	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *HoldLogsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*HoldLogsResponse) ProtoMessage() {}
+
+func (x *HoldLogsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use HoldLogsResponse.ProtoReflect.Descriptor instead.
+func (*HoldLogsResponse) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{44}
+}
+
+type ReadHeldRequest struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	HoldId    int64                  `protobuf:"varint,1,opt,name=hold_id,json=holdId,proto3" json:"hold_id,omitempty"`
+	TopicId   []byte                 `protobuf:"bytes,2,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition int32                  `protobuf:"varint,3,opt,name=partition,proto3" json:"partition,omitempty"`
+	Offset    int64                  `protobuf:"varint,4,opt,name=offset,proto3" json:"offset,omitempty"`
+	// The first batch may exceed it.
+	MaxBytes      int32 `protobuf:"varint,5,opt,name=max_bytes,json=maxBytes,proto3" json:"max_bytes,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadHeldRequest) Reset() {
+	*x = ReadHeldRequest{}
+	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadHeldRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadHeldRequest) ProtoMessage() {}
+
+func (x *ReadHeldRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadHeldRequest.ProtoReflect.Descriptor instead.
+func (*ReadHeldRequest) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{45}
+}
+
+func (x *ReadHeldRequest) GetHoldId() int64 {
+	if x != nil {
+		return x.HoldId
+	}
+	return 0
+}
+
+func (x *ReadHeldRequest) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *ReadHeldRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ReadHeldRequest) GetOffset() int64 {
+	if x != nil {
+		return x.Offset
+	}
+	return 0
+}
+
+func (x *ReadHeldRequest) GetMaxBytes() int32 {
+	if x != nil {
+		return x.MaxBytes
+	}
+	return 0
+}
+
+type ReadHeldResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Whole batches, from the one that contains or follows the offset. Empty if there is none before the hold's end.
+	Records []byte `protobuf:"bytes,1,opt,name=records,proto3" json:"records,omitempty"`
+	// Set if the node does not hold that offset, for example because its disk is nearly full.
+	Lost          bool `protobuf:"varint,2,opt,name=lost,proto3" json:"lost,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ReadHeldResponse) Reset() {
+	*x = ReadHeldResponse{}
+	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ReadHeldResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ReadHeldResponse) ProtoMessage() {}
+
+func (x *ReadHeldResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ReadHeldResponse.ProtoReflect.Descriptor instead.
+func (*ReadHeldResponse) Descriptor() ([]byte, []int) {
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{46}
+}
+
+func (x *ReadHeldResponse) GetRecords() []byte {
+	if x != nil {
+		return x.Records
+	}
+	return nil
+}
+
+func (x *ReadHeldResponse) GetLost() bool {
+	if x != nil {
+		return x.Lost
+	}
+	return false
+}
+
 type ReadIntactRequest struct {
 	state       protoimpl.MessageState `protogen:"open.v1"`
 	TopicId     []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
@@ -3525,7 +3826,7 @@ type ReadIntactRequest struct {
 
 func (x *ReadIntactRequest) Reset() {
 	*x = ReadIntactRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	mi := &file_storage_v1_storage_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3537,7 +3838,7 @@ func (x *ReadIntactRequest) String() string {
 func (*ReadIntactRequest) ProtoMessage() {}
 
 func (x *ReadIntactRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[43]
+	mi := &file_storage_v1_storage_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3550,7 +3851,7 @@ func (x *ReadIntactRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIntactRequest.ProtoReflect.Descriptor instead.
 func (*ReadIntactRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{43}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *ReadIntactRequest) GetTopicId() []byte {
@@ -3596,7 +3897,7 @@ type ReadIntactResponse struct {
 
 func (x *ReadIntactResponse) Reset() {
 	*x = ReadIntactResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	mi := &file_storage_v1_storage_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3608,7 +3909,7 @@ func (x *ReadIntactResponse) String() string {
 func (*ReadIntactResponse) ProtoMessage() {}
 
 func (x *ReadIntactResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[44]
+	mi := &file_storage_v1_storage_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3621,7 +3922,7 @@ func (x *ReadIntactResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadIntactResponse.ProtoReflect.Descriptor instead.
 func (*ReadIntactResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{44}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ReadIntactResponse) GetRecords() []byte {
@@ -3667,7 +3968,7 @@ type ShareSession struct {
 
 func (x *ShareSession) Reset() {
 	*x = ShareSession{}
-	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	mi := &file_storage_v1_storage_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3679,7 +3980,7 @@ func (x *ShareSession) String() string {
 func (*ShareSession) ProtoMessage() {}
 
 func (x *ShareSession) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[45]
+	mi := &file_storage_v1_storage_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3692,7 +3993,7 @@ func (x *ShareSession) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareSession.ProtoReflect.Descriptor instead.
 func (*ShareSession) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{45}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ShareSession) GetGroup() []byte {
@@ -3740,7 +4041,7 @@ type ShareFetch struct {
 
 func (x *ShareFetch) Reset() {
 	*x = ShareFetch{}
-	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	mi := &file_storage_v1_storage_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3752,7 +4053,7 @@ func (x *ShareFetch) String() string {
 func (*ShareFetch) ProtoMessage() {}
 
 func (x *ShareFetch) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[46]
+	mi := &file_storage_v1_storage_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3765,7 +4066,7 @@ func (x *ShareFetch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareFetch.ProtoReflect.Descriptor instead.
 func (*ShareFetch) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{46}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ShareFetch) GetSession() *ShareSession {
@@ -3814,7 +4115,7 @@ type AcquiredRange struct {
 
 func (x *AcquiredRange) Reset() {
 	*x = AcquiredRange{}
-	mi := &file_storage_v1_storage_proto_msgTypes[47]
+	mi := &file_storage_v1_storage_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3826,7 +4127,7 @@ func (x *AcquiredRange) String() string {
 func (*AcquiredRange) ProtoMessage() {}
 
 func (x *AcquiredRange) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[47]
+	mi := &file_storage_v1_storage_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3839,7 +4140,7 @@ func (x *AcquiredRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcquiredRange.ProtoReflect.Descriptor instead.
 func (*AcquiredRange) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{47}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{51}
 }
 
 func (x *AcquiredRange) GetFirstOffset() int64 {
@@ -3878,7 +4179,7 @@ type ShareAcknowledgeRequest struct {
 
 func (x *ShareAcknowledgeRequest) Reset() {
 	*x = ShareAcknowledgeRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[48]
+	mi := &file_storage_v1_storage_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3890,7 +4191,7 @@ func (x *ShareAcknowledgeRequest) String() string {
 func (*ShareAcknowledgeRequest) ProtoMessage() {}
 
 func (x *ShareAcknowledgeRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[48]
+	mi := &file_storage_v1_storage_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3903,7 +4204,7 @@ func (x *ShareAcknowledgeRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeRequest.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{48}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ShareAcknowledgeRequest) GetMetadataOffset() int64 {
@@ -3951,7 +4252,7 @@ type ShareAcknowledgePartition struct {
 
 func (x *ShareAcknowledgePartition) Reset() {
 	*x = ShareAcknowledgePartition{}
-	mi := &file_storage_v1_storage_proto_msgTypes[49]
+	mi := &file_storage_v1_storage_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3963,7 +4264,7 @@ func (x *ShareAcknowledgePartition) String() string {
 func (*ShareAcknowledgePartition) ProtoMessage() {}
 
 func (x *ShareAcknowledgePartition) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[49]
+	mi := &file_storage_v1_storage_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3976,7 +4277,7 @@ func (x *ShareAcknowledgePartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgePartition.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgePartition) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{49}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *ShareAcknowledgePartition) GetKey() *PartitionKey {
@@ -4005,7 +4306,7 @@ type AcknowledgementBatch struct {
 
 func (x *AcknowledgementBatch) Reset() {
 	*x = AcknowledgementBatch{}
-	mi := &file_storage_v1_storage_proto_msgTypes[50]
+	mi := &file_storage_v1_storage_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4017,7 +4318,7 @@ func (x *AcknowledgementBatch) String() string {
 func (*AcknowledgementBatch) ProtoMessage() {}
 
 func (x *AcknowledgementBatch) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[50]
+	mi := &file_storage_v1_storage_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4030,7 +4331,7 @@ func (x *AcknowledgementBatch) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AcknowledgementBatch.ProtoReflect.Descriptor instead.
 func (*AcknowledgementBatch) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{50}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *AcknowledgementBatch) GetFirstOffset() int64 {
@@ -4064,7 +4365,7 @@ type ShareAcknowledgeResponse struct {
 
 func (x *ShareAcknowledgeResponse) Reset() {
 	*x = ShareAcknowledgeResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[51]
+	mi := &file_storage_v1_storage_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4076,7 +4377,7 @@ func (x *ShareAcknowledgeResponse) String() string {
 func (*ShareAcknowledgeResponse) ProtoMessage() {}
 
 func (x *ShareAcknowledgeResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[51]
+	mi := &file_storage_v1_storage_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4089,7 +4390,7 @@ func (x *ShareAcknowledgeResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeResponse.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{51}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *ShareAcknowledgeResponse) GetPartitions() []*ShareAcknowledgeResult {
@@ -4109,7 +4410,7 @@ type ShareAcknowledgeResult struct {
 
 func (x *ShareAcknowledgeResult) Reset() {
 	*x = ShareAcknowledgeResult{}
-	mi := &file_storage_v1_storage_proto_msgTypes[52]
+	mi := &file_storage_v1_storage_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4121,7 +4422,7 @@ func (x *ShareAcknowledgeResult) String() string {
 func (*ShareAcknowledgeResult) ProtoMessage() {}
 
 func (x *ShareAcknowledgeResult) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[52]
+	mi := &file_storage_v1_storage_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4134,7 +4435,7 @@ func (x *ShareAcknowledgeResult) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareAcknowledgeResult.ProtoReflect.Descriptor instead.
 func (*ShareAcknowledgeResult) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{52}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *ShareAcknowledgeResult) GetErrorCode() int32 {
@@ -4161,7 +4462,7 @@ type ShareForgetRequest struct {
 
 func (x *ShareForgetRequest) Reset() {
 	*x = ShareForgetRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[53]
+	mi := &file_storage_v1_storage_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4173,7 +4474,7 @@ func (x *ShareForgetRequest) String() string {
 func (*ShareForgetRequest) ProtoMessage() {}
 
 func (x *ShareForgetRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[53]
+	mi := &file_storage_v1_storage_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4186,7 +4487,7 @@ func (x *ShareForgetRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareForgetRequest.ProtoReflect.Descriptor instead.
 func (*ShareForgetRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{53}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *ShareForgetRequest) GetGroup() []byte {
@@ -4211,7 +4512,7 @@ type ShareForgetResponse struct {
 
 func (x *ShareForgetResponse) Reset() {
 	*x = ShareForgetResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[54]
+	mi := &file_storage_v1_storage_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4223,7 +4524,7 @@ func (x *ShareForgetResponse) String() string {
 func (*ShareForgetResponse) ProtoMessage() {}
 
 func (x *ShareForgetResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[54]
+	mi := &file_storage_v1_storage_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4236,7 +4537,7 @@ func (x *ShareForgetResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ShareForgetResponse.ProtoReflect.Descriptor instead.
 func (*ShareForgetResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{54}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{58}
 }
 
 type MirrorPartition struct {
@@ -4249,7 +4550,7 @@ type MirrorPartition struct {
 
 func (x *MirrorPartition) Reset() {
 	*x = MirrorPartition{}
-	mi := &file_storage_v1_storage_proto_msgTypes[55]
+	mi := &file_storage_v1_storage_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4261,7 +4562,7 @@ func (x *MirrorPartition) String() string {
 func (*MirrorPartition) ProtoMessage() {}
 
 func (x *MirrorPartition) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[55]
+	mi := &file_storage_v1_storage_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4274,7 +4575,7 @@ func (x *MirrorPartition) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorPartition.ProtoReflect.Descriptor instead.
 func (*MirrorPartition) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{55}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *MirrorPartition) GetTopicId() []byte {
@@ -4303,7 +4604,7 @@ type DescribeMirrorRequest struct {
 
 func (x *DescribeMirrorRequest) Reset() {
 	*x = DescribeMirrorRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[56]
+	mi := &file_storage_v1_storage_proto_msgTypes[60]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4315,7 +4616,7 @@ func (x *DescribeMirrorRequest) String() string {
 func (*DescribeMirrorRequest) ProtoMessage() {}
 
 func (x *DescribeMirrorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[56]
+	mi := &file_storage_v1_storage_proto_msgTypes[60]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4328,7 +4629,7 @@ func (x *DescribeMirrorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMirrorRequest.ProtoReflect.Descriptor instead.
 func (*DescribeMirrorRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{56}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{60}
 }
 
 func (x *DescribeMirrorRequest) GetMetadataOffset() int64 {
@@ -4362,7 +4663,7 @@ type DescribeMirrorResponse struct {
 
 func (x *DescribeMirrorResponse) Reset() {
 	*x = DescribeMirrorResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[57]
+	mi := &file_storage_v1_storage_proto_msgTypes[61]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4374,7 +4675,7 @@ func (x *DescribeMirrorResponse) String() string {
 func (*DescribeMirrorResponse) ProtoMessage() {}
 
 func (x *DescribeMirrorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[57]
+	mi := &file_storage_v1_storage_proto_msgTypes[61]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4387,7 +4688,7 @@ func (x *DescribeMirrorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DescribeMirrorResponse.ProtoReflect.Descriptor instead.
 func (*DescribeMirrorResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{57}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{61}
 }
 
 func (x *DescribeMirrorResponse) GetPartitions() []*MirrorLog {
@@ -4415,7 +4716,7 @@ type MirrorLog struct {
 
 func (x *MirrorLog) Reset() {
 	*x = MirrorLog{}
-	mi := &file_storage_v1_storage_proto_msgTypes[58]
+	mi := &file_storage_v1_storage_proto_msgTypes[62]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4427,7 +4728,7 @@ func (x *MirrorLog) String() string {
 func (*MirrorLog) ProtoMessage() {}
 
 func (x *MirrorLog) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[58]
+	mi := &file_storage_v1_storage_proto_msgTypes[62]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4440,7 +4741,7 @@ func (x *MirrorLog) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorLog.ProtoReflect.Descriptor instead.
 func (*MirrorLog) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{58}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{62}
 }
 
 func (x *MirrorLog) GetErrorCode() int32 {
@@ -4503,7 +4804,7 @@ type EndMirrorRequest struct {
 
 func (x *EndMirrorRequest) Reset() {
 	*x = EndMirrorRequest{}
-	mi := &file_storage_v1_storage_proto_msgTypes[59]
+	mi := &file_storage_v1_storage_proto_msgTypes[63]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4515,7 +4816,7 @@ func (x *EndMirrorRequest) String() string {
 func (*EndMirrorRequest) ProtoMessage() {}
 
 func (x *EndMirrorRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[59]
+	mi := &file_storage_v1_storage_proto_msgTypes[63]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4528,7 +4829,7 @@ func (x *EndMirrorRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndMirrorRequest.ProtoReflect.Descriptor instead.
 func (*EndMirrorRequest) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{59}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{63}
 }
 
 func (x *EndMirrorRequest) GetMetadataOffset() int64 {
@@ -4562,7 +4863,7 @@ type EndMirrorResponse struct {
 
 func (x *EndMirrorResponse) Reset() {
 	*x = EndMirrorResponse{}
-	mi := &file_storage_v1_storage_proto_msgTypes[60]
+	mi := &file_storage_v1_storage_proto_msgTypes[64]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4574,7 +4875,7 @@ func (x *EndMirrorResponse) String() string {
 func (*EndMirrorResponse) ProtoMessage() {}
 
 func (x *EndMirrorResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[60]
+	mi := &file_storage_v1_storage_proto_msgTypes[64]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4587,7 +4888,7 @@ func (x *EndMirrorResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use EndMirrorResponse.ProtoReflect.Descriptor instead.
 func (*EndMirrorResponse) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{60}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{64}
 }
 
 func (x *EndMirrorResponse) GetPartitions() []*MirrorEnd {
@@ -4611,7 +4912,7 @@ type MirrorEnd struct {
 
 func (x *MirrorEnd) Reset() {
 	*x = MirrorEnd{}
-	mi := &file_storage_v1_storage_proto_msgTypes[61]
+	mi := &file_storage_v1_storage_proto_msgTypes[65]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4623,7 +4924,7 @@ func (x *MirrorEnd) String() string {
 func (*MirrorEnd) ProtoMessage() {}
 
 func (x *MirrorEnd) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[61]
+	mi := &file_storage_v1_storage_proto_msgTypes[65]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4636,7 +4937,7 @@ func (x *MirrorEnd) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorEnd.ProtoReflect.Descriptor instead.
 func (*MirrorEnd) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{61}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{65}
 }
 
 func (x *MirrorEnd) GetErrorCode() int32 {
@@ -4677,7 +4978,7 @@ type MirrorTransaction struct {
 
 func (x *MirrorTransaction) Reset() {
 	*x = MirrorTransaction{}
-	mi := &file_storage_v1_storage_proto_msgTypes[62]
+	mi := &file_storage_v1_storage_proto_msgTypes[66]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4689,7 +4990,7 @@ func (x *MirrorTransaction) String() string {
 func (*MirrorTransaction) ProtoMessage() {}
 
 func (x *MirrorTransaction) ProtoReflect() protoreflect.Message {
-	mi := &file_storage_v1_storage_proto_msgTypes[62]
+	mi := &file_storage_v1_storage_proto_msgTypes[66]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4702,7 +5003,7 @@ func (x *MirrorTransaction) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MirrorTransaction.ProtoReflect.Descriptor instead.
 func (*MirrorTransaction) Descriptor() ([]byte, []int) {
-	return file_storage_v1_storage_proto_rawDescGZIP(), []int{62}
+	return file_storage_v1_storage_proto_rawDescGZIP(), []int{66}
 }
 
 func (x *MirrorTransaction) GetProducerId() int64 {
@@ -4815,7 +5116,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x05share\x18\x1e \x01(\v2\x1f.chancery.storage.v1.ShareFetchR\x05share\"G\n" +
 	"\fPartitionKey\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
-	"\tpartition\x18\x02 \x01(\x05R\tpartition\"\xfd\x02\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\"\xa2\x03\n" +
 	"\x0eFetchPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x120\n" +
@@ -4827,7 +5128,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\rhas_consumers\x18\b \x01(\bR\fhasConsumers\x12 \n" +
 	"\vtruncations\x18\t \x01(\rR\vtruncations\x12!\n" +
 	"\fshared_bytes\x18\n" +
-	" \x01(\x03R\vsharedBytes\"\x98\x02\n" +
+	" \x01(\x03R\vsharedBytes\x12#\n" +
+	"\rcounted_bytes\x18\v \x01(\x03R\fcountedBytes\"\x98\x02\n" +
 	"\x10FetchResultFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1d\n" +
@@ -4840,7 +5142,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"in_session\x18\x05 \x01(\bR\tinSession\x12\x1b\n" +
 	"\twaited_us\x18\x06 \x01(\x03R\bwaitedUs\x12 \n" +
 	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x12\x18\n" +
-	"\apayload\x18\x0f \x01(\fR\apayload\"\xcc\a\n" +
+	"\apayload\x18\x0f \x01(\fR\apayload\"\xbe\b\n" +
 	"\x14FetchPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
@@ -4864,7 +5166,10 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x11remote_end_offset\x18\x12 \x01(\x03R\x0fremoteEndOffset\x12;\n" +
 	"\aregions\x18\x13 \x03(\v2!.chancery.storage.v1.PassedRegionR\aregions\x12.\n" +
 	"\x13tiered_leader_epoch\x18\x14 \x01(\x11R\x11tieredLeaderEpoch\x12\x18\n" +
-	"\arelayed\x18\x15 \x03(\fR\arelayed\x12>\n" +
+	"\arelayed\x18\x15 \x03(\fR\arelayed\x12(\n" +
+	"\x10in_older_segment\x18\x16 \x01(\bR\x0einOlderSegment\x12!\n" +
+	"\fpurged_known\x18\x17 \x01(\bR\vpurgedKnown\x12#\n" +
+	"\rpurged_offset\x18\x18 \x01(\x03R\fpurgedOffset\x12>\n" +
 	"\bacquired\x18\x1e \x03(\v2\".chancery.storage.v1.AcquiredRangeR\bacquired\x12%\n" +
 	"\x0ewithheld_bytes\x18\x1f \x01(\x05R\rwithheldBytes\"R\n" +
 	"\fPassedRegion\x12\x12\n" +
@@ -4963,12 +5268,13 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"EpochStart\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x05R\x05epoch\x12!\n" +
-	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\"\x8a\x01\n" +
+	"\fstart_offset\x18\x02 \x01(\x03R\vstartOffset\"\xa3\x01\n" +
 	"\x13DescribeTierRequest\x12'\n" +
 	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\x12J\n" +
 	"\n" +
 	"partitions\x18\x02 \x03(\v2*.chancery.storage.v1.DescribeTierPartitionR\n" +
-	"partitions\"\xa4\x02\n" +
+	"partitions\x12\x17\n" +
+	"\ahold_id\x18\x03 \x01(\x03R\x06holdId\"\xa4\x02\n" +
 	"\x15DescribeTierPartition\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x120\n" +
@@ -4983,7 +5289,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x14DescribeTierResponse\x12D\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2$.chancery.storage.v1.TierDescriptionR\n" +
-	"partitions\"\xf8\x04\n" +
+	"partitions\"\xb3\x05\n" +
 	"\x0fTierDescription\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
@@ -5002,7 +5308,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x11producer_snapshot\x18\r \x01(\fR\x10producerSnapshot\x12?\n" +
 	"\n" +
 	"compaction\x18\x0e \x01(\v2\x1f.chancery.storage.v1.CompactionR\n" +
-	"compaction\"X\n" +
+	"compaction\x12\x12\n" +
+	"\x04held\x18\x0f \x01(\bR\x04held\x12%\n" +
+	"\x0etrimmed_offset\x18\x10 \x01(\x03R\rtrimmedOffset\"X\n" +
 	"\n" +
 	"Compaction\x12%\n" +
 	"\x0ecleaned_offset\x18\x01 \x01(\x03R\rcleanedOffset\x12#\n" +
@@ -5077,7 +5385,25 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x13ReadSegmentResponse\x12\x12\n" +
 	"\x04data\x18\x01 \x01(\fR\x04data\x12\x16\n" +
 	"\x06crc32c\x18\x02 \x01(\aR\x06crc32c\x12.\n" +
-	"\x13produced_per_second\x18\x03 \x01(\x03R\x11producedPerSecond\"\x8e\x01\n" +
+	"\x13produced_per_second\x18\x03 \x01(\x03R\x11producedPerSecond\"\xb5\x01\n" +
+	"\x0fHoldLogsRequest\x12\x17\n" +
+	"\ahold_id\x18\x01 \x01(\x03R\x06holdId\x12\x1d\n" +
+	"\n" +
+	"timeout_ms\x18\x02 \x01(\x05R\ttimeoutMs\x12'\n" +
+	"\x0fmetadata_offset\x18\x03 \x01(\x03R\x0emetadataOffset\x12A\n" +
+	"\n" +
+	"partitions\x18\x04 \x03(\v2!.chancery.storage.v1.PartitionKeyR\n" +
+	"partitions\"\x12\n" +
+	"\x10HoldLogsResponse\"\x98\x01\n" +
+	"\x0fReadHeldRequest\x12\x17\n" +
+	"\ahold_id\x18\x01 \x01(\x03R\x06holdId\x12\x19\n" +
+	"\btopic_id\x18\x02 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x03 \x01(\x05R\tpartition\x12\x16\n" +
+	"\x06offset\x18\x04 \x01(\x03R\x06offset\x12\x1b\n" +
+	"\tmax_bytes\x18\x05 \x01(\x05R\bmaxBytes\"@\n" +
+	"\x10ReadHeldResponse\x12\x18\n" +
+	"\arecords\x18\x01 \x01(\fR\arecords\x12\x12\n" +
+	"\x04lost\x18\x02 \x01(\bR\x04lost\"\x8e\x01\n" +
 	"\x11ReadIntactRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12!\n" +
@@ -5186,7 +5512,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\x11MirrorTransaction\x12\x1f\n" +
 	"\vproducer_id\x18\x01 \x01(\x03R\n" +
 	"producerId\x12!\n" +
-	"\ffirst_offset\x18\x02 \x01(\x03R\vfirstOffset2\xdd\v\n" +
+	"\ffirst_offset\x18\x02 \x01(\x03R\vfirstOffset2\x8f\r\n" +
 	"\aStorage\x12V\n" +
 	"\x06Append\x12 .chancery.storage.v1.AppendFrame\x1a&.chancery.storage.v1.AppendResultFrame(\x010\x01\x12S\n" +
 	"\x05Fetch\x12\x1f.chancery.storage.v1.FetchFrame\x1a%.chancery.storage.v1.FetchResultFrame(\x010\x01\x12`\n" +
@@ -5198,7 +5524,9 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"UpdateTier\x12&.chancery.storage.v1.UpdateTierRequest\x1a'.chancery.storage.v1.UpdateTierResponse\x12l\n" +
 	"\x0fDescribeSegment\x12+.chancery.storage.v1.DescribeSegmentRequest\x1a,.chancery.storage.v1.DescribeSegmentResponse\x12`\n" +
-	"\vReadSegment\x12'.chancery.storage.v1.ReadSegmentRequest\x1a(.chancery.storage.v1.ReadSegmentResponse\x12]\n" +
+	"\vReadSegment\x12'.chancery.storage.v1.ReadSegmentRequest\x1a(.chancery.storage.v1.ReadSegmentResponse\x12W\n" +
+	"\bHoldLogs\x12$.chancery.storage.v1.HoldLogsRequest\x1a%.chancery.storage.v1.HoldLogsResponse\x12W\n" +
+	"\bReadHeld\x12$.chancery.storage.v1.ReadHeldRequest\x1a%.chancery.storage.v1.ReadHeldResponse\x12]\n" +
 	"\n" +
 	"ReadIntact\x12&.chancery.storage.v1.ReadIntactRequest\x1a'.chancery.storage.v1.ReadIntactResponse\x12o\n" +
 	"\x10ShareAcknowledge\x12,.chancery.storage.v1.ShareAcknowledgeRequest\x1a-.chancery.storage.v1.ShareAcknowledgeResponse\x12`\n" +
@@ -5218,7 +5546,7 @@ func file_storage_v1_storage_proto_rawDescGZIP() []byte {
 	return file_storage_v1_storage_proto_rawDescData
 }
 
-var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 63)
+var file_storage_v1_storage_proto_msgTypes = make([]protoimpl.MessageInfo, 67)
 var file_storage_v1_storage_proto_goTypes = []any{
 	(*AppendFrame)(nil),                         // 0: chancery.storage.v1.AppendFrame
 	(*Append)(nil),                              // 1: chancery.storage.v1.Append
@@ -5263,28 +5591,32 @@ var file_storage_v1_storage_proto_goTypes = []any{
 	(*DescribeSegmentResponse)(nil),             // 40: chancery.storage.v1.DescribeSegmentResponse
 	(*ReadSegmentRequest)(nil),                  // 41: chancery.storage.v1.ReadSegmentRequest
 	(*ReadSegmentResponse)(nil),                 // 42: chancery.storage.v1.ReadSegmentResponse
-	(*ReadIntactRequest)(nil),                   // 43: chancery.storage.v1.ReadIntactRequest
-	(*ReadIntactResponse)(nil),                  // 44: chancery.storage.v1.ReadIntactResponse
-	(*ShareSession)(nil),                        // 45: chancery.storage.v1.ShareSession
-	(*ShareFetch)(nil),                          // 46: chancery.storage.v1.ShareFetch
-	(*AcquiredRange)(nil),                       // 47: chancery.storage.v1.AcquiredRange
-	(*ShareAcknowledgeRequest)(nil),             // 48: chancery.storage.v1.ShareAcknowledgeRequest
-	(*ShareAcknowledgePartition)(nil),           // 49: chancery.storage.v1.ShareAcknowledgePartition
-	(*AcknowledgementBatch)(nil),                // 50: chancery.storage.v1.AcknowledgementBatch
-	(*ShareAcknowledgeResponse)(nil),            // 51: chancery.storage.v1.ShareAcknowledgeResponse
-	(*ShareAcknowledgeResult)(nil),              // 52: chancery.storage.v1.ShareAcknowledgeResult
-	(*ShareForgetRequest)(nil),                  // 53: chancery.storage.v1.ShareForgetRequest
-	(*ShareForgetResponse)(nil),                 // 54: chancery.storage.v1.ShareForgetResponse
-	(*MirrorPartition)(nil),                     // 55: chancery.storage.v1.MirrorPartition
-	(*DescribeMirrorRequest)(nil),               // 56: chancery.storage.v1.DescribeMirrorRequest
-	(*DescribeMirrorResponse)(nil),              // 57: chancery.storage.v1.DescribeMirrorResponse
-	(*MirrorLog)(nil),                           // 58: chancery.storage.v1.MirrorLog
-	(*EndMirrorRequest)(nil),                    // 59: chancery.storage.v1.EndMirrorRequest
-	(*EndMirrorResponse)(nil),                   // 60: chancery.storage.v1.EndMirrorResponse
-	(*MirrorEnd)(nil),                           // 61: chancery.storage.v1.MirrorEnd
-	(*MirrorTransaction)(nil),                   // 62: chancery.storage.v1.MirrorTransaction
-	(*v1.Envelope)(nil),                         // 63: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),                    // 64: chancery.common.v1.EnvelopeReply
+	(*HoldLogsRequest)(nil),                     // 43: chancery.storage.v1.HoldLogsRequest
+	(*HoldLogsResponse)(nil),                    // 44: chancery.storage.v1.HoldLogsResponse
+	(*ReadHeldRequest)(nil),                     // 45: chancery.storage.v1.ReadHeldRequest
+	(*ReadHeldResponse)(nil),                    // 46: chancery.storage.v1.ReadHeldResponse
+	(*ReadIntactRequest)(nil),                   // 47: chancery.storage.v1.ReadIntactRequest
+	(*ReadIntactResponse)(nil),                  // 48: chancery.storage.v1.ReadIntactResponse
+	(*ShareSession)(nil),                        // 49: chancery.storage.v1.ShareSession
+	(*ShareFetch)(nil),                          // 50: chancery.storage.v1.ShareFetch
+	(*AcquiredRange)(nil),                       // 51: chancery.storage.v1.AcquiredRange
+	(*ShareAcknowledgeRequest)(nil),             // 52: chancery.storage.v1.ShareAcknowledgeRequest
+	(*ShareAcknowledgePartition)(nil),           // 53: chancery.storage.v1.ShareAcknowledgePartition
+	(*AcknowledgementBatch)(nil),                // 54: chancery.storage.v1.AcknowledgementBatch
+	(*ShareAcknowledgeResponse)(nil),            // 55: chancery.storage.v1.ShareAcknowledgeResponse
+	(*ShareAcknowledgeResult)(nil),              // 56: chancery.storage.v1.ShareAcknowledgeResult
+	(*ShareForgetRequest)(nil),                  // 57: chancery.storage.v1.ShareForgetRequest
+	(*ShareForgetResponse)(nil),                 // 58: chancery.storage.v1.ShareForgetResponse
+	(*MirrorPartition)(nil),                     // 59: chancery.storage.v1.MirrorPartition
+	(*DescribeMirrorRequest)(nil),               // 60: chancery.storage.v1.DescribeMirrorRequest
+	(*DescribeMirrorResponse)(nil),              // 61: chancery.storage.v1.DescribeMirrorResponse
+	(*MirrorLog)(nil),                           // 62: chancery.storage.v1.MirrorLog
+	(*EndMirrorRequest)(nil),                    // 63: chancery.storage.v1.EndMirrorRequest
+	(*EndMirrorResponse)(nil),                   // 64: chancery.storage.v1.EndMirrorResponse
+	(*MirrorEnd)(nil),                           // 65: chancery.storage.v1.MirrorEnd
+	(*MirrorTransaction)(nil),                   // 66: chancery.storage.v1.MirrorTransaction
+	(*v1.Envelope)(nil),                         // 67: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),                    // 68: chancery.common.v1.EnvelopeReply
 }
 var file_storage_v1_storage_proto_depIdxs = []int32{
 	1,  // 0: chancery.storage.v1.AppendFrame.appends:type_name -> chancery.storage.v1.Append
@@ -5294,19 +5626,19 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	6,  // 4: chancery.storage.v1.AppendPartitionResult.record_errors:type_name -> chancery.storage.v1.RecordError
 	9,  // 5: chancery.storage.v1.FetchFrame.partitions:type_name -> chancery.storage.v1.FetchPartition
 	8,  // 6: chancery.storage.v1.FetchFrame.forgotten:type_name -> chancery.storage.v1.PartitionKey
-	46, // 7: chancery.storage.v1.FetchFrame.share:type_name -> chancery.storage.v1.ShareFetch
+	50, // 7: chancery.storage.v1.FetchFrame.share:type_name -> chancery.storage.v1.ShareFetch
 	11, // 8: chancery.storage.v1.FetchResultFrame.partitions:type_name -> chancery.storage.v1.FetchPartitionResult
 	13, // 9: chancery.storage.v1.FetchPartitionResult.aborted_transactions:type_name -> chancery.storage.v1.AbortedTransaction
 	12, // 10: chancery.storage.v1.FetchPartitionResult.regions:type_name -> chancery.storage.v1.PassedRegion
-	47, // 11: chancery.storage.v1.FetchPartitionResult.acquired:type_name -> chancery.storage.v1.AcquiredRange
+	51, // 11: chancery.storage.v1.FetchPartitionResult.acquired:type_name -> chancery.storage.v1.AcquiredRange
 	15, // 12: chancery.storage.v1.ListOffsetsRequest.partitions:type_name -> chancery.storage.v1.ListOffsetsPartition
 	17, // 13: chancery.storage.v1.ListOffsetsResponse.partitions:type_name -> chancery.storage.v1.ListOffsetsPartitionResult
 	19, // 14: chancery.storage.v1.OffsetForLeaderEpochRequest.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartition
 	21, // 15: chancery.storage.v1.OffsetForLeaderEpochResponse.partitions:type_name -> chancery.storage.v1.OffsetForLeaderEpochPartitionResult
 	23, // 16: chancery.storage.v1.DeleteRecordsRequest.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartition
 	25, // 17: chancery.storage.v1.DeleteRecordsResponse.partitions:type_name -> chancery.storage.v1.DeleteRecordsPartitionResult
-	63, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
-	64, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
+	67, // 18: chancery.storage.v1.HandleRequest.envelope:type_name -> chancery.common.v1.Envelope
+	68, // 19: chancery.storage.v1.HandleResponse.reply:type_name -> chancery.common.v1.EnvelopeReply
 	30, // 20: chancery.storage.v1.DescribeTierRequest.partitions:type_name -> chancery.storage.v1.DescribeTierPartition
 	32, // 21: chancery.storage.v1.DescribeTierResponse.partitions:type_name -> chancery.storage.v1.TierDescription
 	28, // 22: chancery.storage.v1.TierDescription.epochs:type_name -> chancery.storage.v1.EpochStart
@@ -5316,54 +5648,59 @@ var file_storage_v1_storage_proto_depIdxs = []int32{
 	32, // 26: chancery.storage.v1.UpdateTierPartition.restored_start:type_name -> chancery.storage.v1.TierDescription
 	38, // 27: chancery.storage.v1.UpdateTierResponse.partitions:type_name -> chancery.storage.v1.UpdateTierPartitionResult
 	28, // 28: chancery.storage.v1.DescribeSegmentResponse.epochs:type_name -> chancery.storage.v1.EpochStart
-	45, // 29: chancery.storage.v1.ShareFetch.session:type_name -> chancery.storage.v1.ShareSession
-	45, // 30: chancery.storage.v1.ShareAcknowledgeRequest.session:type_name -> chancery.storage.v1.ShareSession
-	49, // 31: chancery.storage.v1.ShareAcknowledgeRequest.partitions:type_name -> chancery.storage.v1.ShareAcknowledgePartition
-	8,  // 32: chancery.storage.v1.ShareAcknowledgePartition.key:type_name -> chancery.storage.v1.PartitionKey
-	50, // 33: chancery.storage.v1.ShareAcknowledgePartition.batches:type_name -> chancery.storage.v1.AcknowledgementBatch
-	52, // 34: chancery.storage.v1.ShareAcknowledgeResponse.partitions:type_name -> chancery.storage.v1.ShareAcknowledgeResult
-	8,  // 35: chancery.storage.v1.ShareForgetRequest.partitions:type_name -> chancery.storage.v1.PartitionKey
-	55, // 36: chancery.storage.v1.DescribeMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
-	58, // 37: chancery.storage.v1.DescribeMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorLog
-	28, // 38: chancery.storage.v1.MirrorLog.epochs:type_name -> chancery.storage.v1.EpochStart
-	55, // 39: chancery.storage.v1.EndMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
-	61, // 40: chancery.storage.v1.EndMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorEnd
-	62, // 41: chancery.storage.v1.MirrorEnd.aborted:type_name -> chancery.storage.v1.MirrorTransaction
-	0,  // 42: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
-	7,  // 43: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
-	14, // 44: chancery.storage.v1.Storage.ListOffsets:input_type -> chancery.storage.v1.ListOffsetsRequest
-	18, // 45: chancery.storage.v1.Storage.OffsetForLeaderEpoch:input_type -> chancery.storage.v1.OffsetForLeaderEpochRequest
-	22, // 46: chancery.storage.v1.Storage.DeleteRecords:input_type -> chancery.storage.v1.DeleteRecordsRequest
-	26, // 47: chancery.storage.v1.Storage.Handle:input_type -> chancery.storage.v1.HandleRequest
-	29, // 48: chancery.storage.v1.Storage.DescribeTier:input_type -> chancery.storage.v1.DescribeTierRequest
-	35, // 49: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
-	39, // 50: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
-	41, // 51: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
-	43, // 52: chancery.storage.v1.Storage.ReadIntact:input_type -> chancery.storage.v1.ReadIntactRequest
-	48, // 53: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
-	53, // 54: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
-	56, // 55: chancery.storage.v1.Storage.DescribeMirror:input_type -> chancery.storage.v1.DescribeMirrorRequest
-	59, // 56: chancery.storage.v1.Storage.EndMirror:input_type -> chancery.storage.v1.EndMirrorRequest
-	3,  // 57: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
-	10, // 58: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
-	16, // 59: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
-	20, // 60: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
-	24, // 61: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
-	27, // 62: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
-	31, // 63: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
-	37, // 64: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
-	40, // 65: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
-	42, // 66: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
-	44, // 67: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
-	51, // 68: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
-	54, // 69: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
-	57, // 70: chancery.storage.v1.Storage.DescribeMirror:output_type -> chancery.storage.v1.DescribeMirrorResponse
-	60, // 71: chancery.storage.v1.Storage.EndMirror:output_type -> chancery.storage.v1.EndMirrorResponse
-	57, // [57:72] is the sub-list for method output_type
-	42, // [42:57] is the sub-list for method input_type
-	42, // [42:42] is the sub-list for extension type_name
-	42, // [42:42] is the sub-list for extension extendee
-	0,  // [0:42] is the sub-list for field type_name
+	8,  // 29: chancery.storage.v1.HoldLogsRequest.partitions:type_name -> chancery.storage.v1.PartitionKey
+	49, // 30: chancery.storage.v1.ShareFetch.session:type_name -> chancery.storage.v1.ShareSession
+	49, // 31: chancery.storage.v1.ShareAcknowledgeRequest.session:type_name -> chancery.storage.v1.ShareSession
+	53, // 32: chancery.storage.v1.ShareAcknowledgeRequest.partitions:type_name -> chancery.storage.v1.ShareAcknowledgePartition
+	8,  // 33: chancery.storage.v1.ShareAcknowledgePartition.key:type_name -> chancery.storage.v1.PartitionKey
+	54, // 34: chancery.storage.v1.ShareAcknowledgePartition.batches:type_name -> chancery.storage.v1.AcknowledgementBatch
+	56, // 35: chancery.storage.v1.ShareAcknowledgeResponse.partitions:type_name -> chancery.storage.v1.ShareAcknowledgeResult
+	8,  // 36: chancery.storage.v1.ShareForgetRequest.partitions:type_name -> chancery.storage.v1.PartitionKey
+	59, // 37: chancery.storage.v1.DescribeMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
+	62, // 38: chancery.storage.v1.DescribeMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorLog
+	28, // 39: chancery.storage.v1.MirrorLog.epochs:type_name -> chancery.storage.v1.EpochStart
+	59, // 40: chancery.storage.v1.EndMirrorRequest.partitions:type_name -> chancery.storage.v1.MirrorPartition
+	65, // 41: chancery.storage.v1.EndMirrorResponse.partitions:type_name -> chancery.storage.v1.MirrorEnd
+	66, // 42: chancery.storage.v1.MirrorEnd.aborted:type_name -> chancery.storage.v1.MirrorTransaction
+	0,  // 43: chancery.storage.v1.Storage.Append:input_type -> chancery.storage.v1.AppendFrame
+	7,  // 44: chancery.storage.v1.Storage.Fetch:input_type -> chancery.storage.v1.FetchFrame
+	14, // 45: chancery.storage.v1.Storage.ListOffsets:input_type -> chancery.storage.v1.ListOffsetsRequest
+	18, // 46: chancery.storage.v1.Storage.OffsetForLeaderEpoch:input_type -> chancery.storage.v1.OffsetForLeaderEpochRequest
+	22, // 47: chancery.storage.v1.Storage.DeleteRecords:input_type -> chancery.storage.v1.DeleteRecordsRequest
+	26, // 48: chancery.storage.v1.Storage.Handle:input_type -> chancery.storage.v1.HandleRequest
+	29, // 49: chancery.storage.v1.Storage.DescribeTier:input_type -> chancery.storage.v1.DescribeTierRequest
+	35, // 50: chancery.storage.v1.Storage.UpdateTier:input_type -> chancery.storage.v1.UpdateTierRequest
+	39, // 51: chancery.storage.v1.Storage.DescribeSegment:input_type -> chancery.storage.v1.DescribeSegmentRequest
+	41, // 52: chancery.storage.v1.Storage.ReadSegment:input_type -> chancery.storage.v1.ReadSegmentRequest
+	43, // 53: chancery.storage.v1.Storage.HoldLogs:input_type -> chancery.storage.v1.HoldLogsRequest
+	45, // 54: chancery.storage.v1.Storage.ReadHeld:input_type -> chancery.storage.v1.ReadHeldRequest
+	47, // 55: chancery.storage.v1.Storage.ReadIntact:input_type -> chancery.storage.v1.ReadIntactRequest
+	52, // 56: chancery.storage.v1.Storage.ShareAcknowledge:input_type -> chancery.storage.v1.ShareAcknowledgeRequest
+	57, // 57: chancery.storage.v1.Storage.ShareForget:input_type -> chancery.storage.v1.ShareForgetRequest
+	60, // 58: chancery.storage.v1.Storage.DescribeMirror:input_type -> chancery.storage.v1.DescribeMirrorRequest
+	63, // 59: chancery.storage.v1.Storage.EndMirror:input_type -> chancery.storage.v1.EndMirrorRequest
+	3,  // 60: chancery.storage.v1.Storage.Append:output_type -> chancery.storage.v1.AppendResultFrame
+	10, // 61: chancery.storage.v1.Storage.Fetch:output_type -> chancery.storage.v1.FetchResultFrame
+	16, // 62: chancery.storage.v1.Storage.ListOffsets:output_type -> chancery.storage.v1.ListOffsetsResponse
+	20, // 63: chancery.storage.v1.Storage.OffsetForLeaderEpoch:output_type -> chancery.storage.v1.OffsetForLeaderEpochResponse
+	24, // 64: chancery.storage.v1.Storage.DeleteRecords:output_type -> chancery.storage.v1.DeleteRecordsResponse
+	27, // 65: chancery.storage.v1.Storage.Handle:output_type -> chancery.storage.v1.HandleResponse
+	31, // 66: chancery.storage.v1.Storage.DescribeTier:output_type -> chancery.storage.v1.DescribeTierResponse
+	37, // 67: chancery.storage.v1.Storage.UpdateTier:output_type -> chancery.storage.v1.UpdateTierResponse
+	40, // 68: chancery.storage.v1.Storage.DescribeSegment:output_type -> chancery.storage.v1.DescribeSegmentResponse
+	42, // 69: chancery.storage.v1.Storage.ReadSegment:output_type -> chancery.storage.v1.ReadSegmentResponse
+	44, // 70: chancery.storage.v1.Storage.HoldLogs:output_type -> chancery.storage.v1.HoldLogsResponse
+	46, // 71: chancery.storage.v1.Storage.ReadHeld:output_type -> chancery.storage.v1.ReadHeldResponse
+	48, // 72: chancery.storage.v1.Storage.ReadIntact:output_type -> chancery.storage.v1.ReadIntactResponse
+	55, // 73: chancery.storage.v1.Storage.ShareAcknowledge:output_type -> chancery.storage.v1.ShareAcknowledgeResponse
+	58, // 74: chancery.storage.v1.Storage.ShareForget:output_type -> chancery.storage.v1.ShareForgetResponse
+	61, // 75: chancery.storage.v1.Storage.DescribeMirror:output_type -> chancery.storage.v1.DescribeMirrorResponse
+	64, // 76: chancery.storage.v1.Storage.EndMirror:output_type -> chancery.storage.v1.EndMirrorResponse
+	60, // [60:77] is the sub-list for method output_type
+	43, // [43:60] is the sub-list for method input_type
+	43, // [43:43] is the sub-list for extension type_name
+	43, // [43:43] is the sub-list for extension extendee
+	0,  // [0:43] is the sub-list for field type_name
 }
 
 func init() { file_storage_v1_storage_proto_init() }
@@ -5377,7 +5714,7 @@ func file_storage_v1_storage_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_storage_v1_storage_proto_rawDesc), len(file_storage_v1_storage_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   63,
+			NumMessages:   67,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -31,6 +31,8 @@ const (
 	Storage_UpdateTier_FullMethodName           = "/chancery.storage.v1.Storage/UpdateTier"
 	Storage_DescribeSegment_FullMethodName      = "/chancery.storage.v1.Storage/DescribeSegment"
 	Storage_ReadSegment_FullMethodName          = "/chancery.storage.v1.Storage/ReadSegment"
+	Storage_HoldLogs_FullMethodName             = "/chancery.storage.v1.Storage/HoldLogs"
+	Storage_ReadHeld_FullMethodName             = "/chancery.storage.v1.Storage/ReadHeld"
 	Storage_ReadIntact_FullMethodName           = "/chancery.storage.v1.Storage/ReadIntact"
 	Storage_ShareAcknowledge_FullMethodName     = "/chancery.storage.v1.Storage/ShareAcknowledge"
 	Storage_ShareForget_FullMethodName          = "/chancery.storage.v1.Storage/ShareForget"
@@ -66,6 +68,10 @@ type StorageClient interface {
 	DescribeSegment(ctx context.Context, in *DescribeSegmentRequest, opts ...grpc.CallOption) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(ctx context.Context, in *ReadSegmentRequest, opts ...grpc.CallOption) (*ReadSegmentResponse, error)
+	// HoldLogs keeps logs readable for a recovery point as if nothing were trimmed, expired or compacted. Releases before 0.8 lack it.
+	HoldLogs(ctx context.Context, in *HoldLogsRequest, opts ...grpc.CallOption) (*HoldLogsResponse, error)
+	// ReadHeld reads record batches of a held log, from a replica in any role.
+	ReadHeld(ctx context.Context, in *ReadHeldRequest, opts ...grpc.CallOption) (*ReadHeldResponse, error)
 	// ReadIntact reads checked record batches from a replica in any role, for another replica that repairs its log.
 	ReadIntact(ctx context.Context, in *ReadIntactRequest, opts ...grpc.CallOption) (*ReadIntactResponse, error)
 	// ShareAcknowledge applies a share consumer's acknowledgements and returns when they are durable.
@@ -192,6 +198,26 @@ func (c *storageClient) ReadSegment(ctx context.Context, in *ReadSegmentRequest,
 	return out, nil
 }
 
+func (c *storageClient) HoldLogs(ctx context.Context, in *HoldLogsRequest, opts ...grpc.CallOption) (*HoldLogsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(HoldLogsResponse)
+	err := c.cc.Invoke(ctx, Storage_HoldLogs_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *storageClient) ReadHeld(ctx context.Context, in *ReadHeldRequest, opts ...grpc.CallOption) (*ReadHeldResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ReadHeldResponse)
+	err := c.cc.Invoke(ctx, Storage_ReadHeld_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *storageClient) ReadIntact(ctx context.Context, in *ReadIntactRequest, opts ...grpc.CallOption) (*ReadIntactResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(ReadIntactResponse)
@@ -270,6 +296,10 @@ type StorageServer interface {
 	DescribeSegment(context.Context, *DescribeSegmentRequest) (*DescribeSegmentResponse, error)
 	// ReadSegment reads a part of the records of a closed segment.
 	ReadSegment(context.Context, *ReadSegmentRequest) (*ReadSegmentResponse, error)
+	// HoldLogs keeps logs readable for a recovery point as if nothing were trimmed, expired or compacted. Releases before 0.8 lack it.
+	HoldLogs(context.Context, *HoldLogsRequest) (*HoldLogsResponse, error)
+	// ReadHeld reads record batches of a held log, from a replica in any role.
+	ReadHeld(context.Context, *ReadHeldRequest) (*ReadHeldResponse, error)
 	// ReadIntact reads checked record batches from a replica in any role, for another replica that repairs its log.
 	ReadIntact(context.Context, *ReadIntactRequest) (*ReadIntactResponse, error)
 	// ShareAcknowledge applies a share consumer's acknowledgements and returns when they are durable.
@@ -319,6 +349,12 @@ func (UnimplementedStorageServer) DescribeSegment(context.Context, *DescribeSegm
 }
 func (UnimplementedStorageServer) ReadSegment(context.Context, *ReadSegmentRequest) (*ReadSegmentResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadSegment not implemented")
+}
+func (UnimplementedStorageServer) HoldLogs(context.Context, *HoldLogsRequest) (*HoldLogsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method HoldLogs not implemented")
+}
+func (UnimplementedStorageServer) ReadHeld(context.Context, *ReadHeldRequest) (*ReadHeldResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method ReadHeld not implemented")
 }
 func (UnimplementedStorageServer) ReadIntact(context.Context, *ReadIntactRequest) (*ReadIntactResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReadIntact not implemented")
@@ -514,6 +550,42 @@ func _Storage_ReadSegment_Handler(srv interface{}, ctx context.Context, dec func
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Storage_HoldLogs_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(HoldLogsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).HoldLogs(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_HoldLogs_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).HoldLogs(ctx, req.(*HoldLogsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Storage_ReadHeld_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ReadHeldRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(StorageServer).ReadHeld(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Storage_ReadHeld_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(StorageServer).ReadHeld(ctx, req.(*ReadHeldRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Storage_ReadIntact_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(ReadIntactRequest)
 	if err := dec(in); err != nil {
@@ -642,6 +714,14 @@ var Storage_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReadSegment",
 			Handler:    _Storage_ReadSegment_Handler,
+		},
+		{
+			MethodName: "HoldLogs",
+			Handler:    _Storage_HoldLogs_Handler,
+		},
+		{
+			MethodName: "ReadHeld",
+			Handler:    _Storage_ReadHeld_Handler,
 		},
 		{
 			MethodName: "ReadIntact",

@@ -57,7 +57,7 @@ func (n *countedNode) Fetch(ctx context.Context, req *storage.FetchRequest) (*st
 	}
 	for i := range res.Partitions {
 		p := &res.Partitions[i]
-		if bytes := p.Records.Len() + len(p.Relayed)*storage.RelayedBatchSize; bytes > 0 {
+		if bytes := req.UncountedBytes(i, p.Records.Len()+len(p.Relayed)*storage.RelayedBatchSize); bytes > 0 {
 			n.meter.Add(n.purposeOf(req, p), n.zone, p.TopicID, bytes)
 		}
 	}
@@ -84,6 +84,14 @@ func (n *countedNode) ReadSegment(ctx context.Context, req *storagev1.ReadSegmen
 	resp, err := n.Node.ReadSegment(ctx, req)
 	topic, _ := uuid.FromBytes(req.GetTopicId())
 	n.meter.Add(report.ZoneCopy, n.zone, topic, len(resp.GetData()))
+	return resp, err
+}
+
+// ReadHeld implements storage.Node.
+func (n *countedNode) ReadHeld(ctx context.Context, req *storagev1.ReadHeldRequest) (*storagev1.ReadHeldResponse, error) {
+	resp, err := n.Node.ReadHeld(ctx, req)
+	topic, _ := uuid.FromBytes(req.GetTopicId())
+	n.meter.Add(report.ZoneInternal, n.zone, topic, len(resp.GetRecords()))
 	return resp, err
 }
 

@@ -5,6 +5,8 @@ import (
 	"os"
 
 	"google.golang.org/grpc/mem"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 )
 
 // Buffers is a byte sequence in one or more reference-counted buffers. Ownership rules:
@@ -51,6 +53,43 @@ func (r *Records) Release() {
 	r.Files = nil
 	r.Buffers.Free()
 	r.Buffers = nil
+}
+
+// Headers iterates over the headers of the batches, each valid until the next. It stops at one that cannot be read.
+func (r *Records) Headers(yield func(recordbatch.Header) bool) {
+	for it := recordbatch.IterateBuffers(r.Buffers); it.Next(); {
+		if it.Header().Magic() != recordbatch.Magic || !yield(it.Header()) {
+			return
+		}
+	}
+	for _, f := range r.Files {
+		header := make(recordbatch.Header, recordbatch.HeaderSize)
+		for at := 0; at < f.Length; at += header.Size() {
+			_, err := f.File.ReadAt(header, f.Offset+int64(at))
+			if err != nil || header.Size() < recordbatch.HeaderSize || !yield(header) {
+				return
+			}
+		}
+	}
+}
+
+// Truncate releases all but the first bytes.
+func (r *Records) Truncate(bytes int) {
+	var kept Records
+	for i := 0; i < len(r.Files) && bytes > 0; i++ {
+		region := r.Files[i]
+		region.Length = min(region.Length, bytes)
+		kept.Files = append(kept.Files, region)
+		r.Files[i].Done = nil
+		bytes -= region.Length
+	}
+	for i := 0; i < len(r.Buffers) && bytes > 0; i++ {
+		length := min(r.Buffers[i].Len(), bytes)
+		kept.Buffers = append(kept.Buffers, r.Buffers[i].Slice(0, length))
+		bytes -= length
+	}
+	r.Release()
+	*r = kept
 }
 
 // ReadAll copies the bytes. It is for readers that parse them (followers, coordinators), not for sending to a client.

@@ -64,6 +64,10 @@ type Tier interface {
 	DescribeSegment(ctx context.Context, req *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, error)
 	// ReadSegment reads a byte range of a closed segment's records. It never returns a short read.
 	ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error)
+	// HoldLogs keeps logs readable for a recovery point as if nothing were trimmed, expired or compacted.
+	HoldLogs(ctx context.Context, req *storagev1.HoldLogsRequest) (*storagev1.HoldLogsResponse, error)
+	// ReadHeld reads record batches of a held log.
+	ReadHeld(ctx context.Context, req *storagev1.ReadHeldRequest) (*storagev1.ReadHeldResponse, error)
 }
 
 // Mirror is the part of a node that the mirroring service uses, beside mirrored appends.
@@ -265,6 +269,16 @@ type FetchPartition struct {
 	Truncations uint32
 	// SharedBytes is what a gateway's readers have received beyond what the node sent for them, since the gateway last said so.
 	SharedBytes int64
+	// CountedBytes is the opposite: what the node has sent and no reader has received. So much of the result is not counted again.
+	CountedBytes int64
+}
+
+// UncountedBytes returns how much of the records in the i-th partition of the result has yet to be counted as read.
+func (r *FetchRequest) UncountedBytes(i, recordBytes int) int {
+	if i >= len(r.Partitions) { // A session has added it.
+		return recordBytes
+	}
+	return max(recordBytes-int(max(r.Partitions[i].CountedBytes, 0)), 0)
 }
 
 // FetchResult answers a FetchRequest; Partitions is in the order of the request.
@@ -319,6 +333,11 @@ type FetchPartitionResult struct {
 	// WithheldBytes is the size of the records that are missing for lack of memory: they did not fit the request's Room, or the
 	// MaxFirstBatchBytes of a share fetch.
 	WithheldBytes int32
+	// InOlderSegment tells a consumer that its offset is in an earlier segment than the end up to which it may read.
+	InOlderSegment bool
+	// If PurgedKnown is set, PurgedOffset tells a follower from where the leader's log has all its tombstones and markers.
+	PurgedKnown  bool
+	PurgedOffset int64
 }
 
 // ExpectsPosition reports whether the follower must send a new position after applying this result, which is the case for

@@ -211,6 +211,16 @@ func (c *Client) ReadSegment(ctx context.Context, req *storagev1.ReadSegmentRequ
 	return c.control.ReadSegment(ctx, req)
 }
 
+// HoldLogs implements storage.Node.
+func (c *Client) HoldLogs(ctx context.Context, req *storagev1.HoldLogsRequest) (*storagev1.HoldLogsResponse, error) {
+	return c.control.HoldLogs(ctx, req)
+}
+
+// ReadHeld implements storage.Node.
+func (c *Client) ReadHeld(ctx context.Context, req *storagev1.ReadHeldRequest) (*storagev1.ReadHeldResponse, error) {
+	return c.control.ReadHeld(ctx, req)
+}
+
 // ReadIntact implements storage.Node.
 func (c *Client) ReadIntact(ctx context.Context, req *storagev1.ReadIntactRequest) (*storagev1.ReadIntactResponse, error) {
 	return c.control.ReadIntact(ctx, req)

@@ -78,6 +78,7 @@ func (f *fetchFrame) encode(b []byte) []byte {
 		b = appendBool(b, 8, p.HasConsumers)
 		b = appendNumber(b, 9, uint64(p.Truncations))
 		b = appendNumber(b, 10, uint64(p.SharedBytes))
+		b = appendNumber(b, 11, uint64(p.CountedBytes))
 		b = closeNested(b, mark)
 	}
 	return b
@@ -192,6 +193,8 @@ func (d *fetchPartitionDecoder) number(field protowire.Number, v uint64) {
 		d.Truncations = uint32(v)
 	case 10:
 		d.SharedBytes = int64(v)
+	case 11:
+		d.CountedBytes = int64(v)
 	}
 }
 
@@ -297,6 +300,9 @@ func encodePartitionPart(b []byte, p *partitionPart) []byte {
 	for i := range p.Relayed {
 		b = p.Relayed[i].Append(protowire.AppendVarint(protowire.AppendTag(b, relayField, protowire.BytesType), storage.RelayedBatchSize))
 	}
+	b = appendNumber(b, 22, protowire.EncodeBool(p.InOlderSegment))
+	b = appendNumber(b, 23, protowire.EncodeBool(p.PurgedKnown))
+	b = appendNumber(b, 24, uint64(p.PurgedOffset))
 	b = appendAcquired(b, p.Acquired)
 	return closeNested(appendNumber(b, withheldField, uint64(p.WithheldBytes)), mark)
 }
@@ -404,6 +410,12 @@ func (p *partitionPart) number(field protowire.Number, v uint64) {
 		p.RemoteEndOffset = int64(v)
 	case 20:
 		p.TieredLeaderEpoch = zigZag32(v)
+	case 22:
+		p.InOlderSegment = protowire.DecodeBool(v)
+	case 23:
+		p.PurgedKnown = protowire.DecodeBool(v)
+	case 24:
+		p.PurgedOffset = int64(v)
 	case withheldField:
 		p.WithheldBytes = int32(v)
 	}

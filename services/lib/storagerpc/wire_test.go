@@ -201,7 +201,7 @@ func toProtoFetch(f *fetchFrame) *storagev1.FetchFrame {
 		frame.Partitions = append(frame.Partitions, &storagev1.FetchPartition{TopicId: bytes.Clone(p.TopicID[:]), Partition: p.Partition,
 			CurrentLeaderEpoch: p.CurrentLeaderEpoch, FetchOffset: p.FetchOffset, LastFetchedEpoch: p.LastFetchedEpoch,
 			LogStartOffset: p.LogStartOffset, MaxBytes: p.MaxBytes, HasConsumers: p.HasConsumers, Truncations: p.Truncations,
-			SharedBytes: p.SharedBytes})
+			SharedBytes: p.SharedBytes, CountedBytes: p.CountedBytes})
 	}
 	if f.files.number != 0 {
 		frame.FileChannel, frame.FileNumber = bytes.Clone(f.files.token[:]), f.files.number
@@ -226,7 +226,7 @@ func TestFetchFrameIsTheProtobufMessage(t *testing.T) {
 				CurrentLeaderEpoch: rapid.Int32().Draw(t, "leader epoch"), FetchOffset: rapid.Int64().Draw(t, "offset"),
 				LastFetchedEpoch: rapid.Int32().Draw(t, "fetched epoch"), LogStartOffset: rapid.Int64().Draw(t, "start"), MaxBytes: rapid.Int32().Draw(t, "bytes"),
 				HasConsumers: rapid.Bool().Draw(t, "consumers"), Truncations: rapid.Uint32().Draw(t, "truncations"),
-				SharedBytes: rapid.Int64Min(0).Draw(t, "shared")})
+				SharedBytes: rapid.Int64Min(0).Draw(t, "shared"), CountedBytes: rapid.Int64Min(0).Draw(t, "counted")})
 		}
 		if rapid.Bool().Draw(t, "with a channel") {
 			frame.files = fileTarget{[channelTokenBytes]byte(drawID(t)), max(1, rapid.Uint64().Draw(t, "number"))}
@@ -260,7 +260,8 @@ func toProtoFetchResult(f *fetchResultFrame) *storagev1.FetchResultFrame {
 		q := &storagev1.FetchPartitionResult{TopicId: bytes.Clone(p.TopicID[:]), Partition: p.Partition, ErrorCode: int32(p.Error),
 			HighWatermark: p.HighWatermark, LastStableOffset: p.LastStableOffset, LogStartOffset: p.LogStartOffset,
 			PreferredReadReplica: p.PreferredReadReplica, DivergingEpoch: p.Diverging.Epoch, DivergingEndOffset: p.Diverging.EndOffset,
-			LeaderId: p.Leader.ID, LeaderEpoch: p.Leader.Epoch, Size: p.size, More: p.more, WithheldBytes: p.WithheldBytes}
+			LeaderId: p.Leader.ID, LeaderEpoch: p.Leader.Epoch, Size: p.size, More: p.more, WithheldBytes: p.WithheldBytes,
+			InOlderSegment: p.InOlderSegment, PurgedKnown: p.PurgedKnown, PurgedOffset: p.PurgedOffset}
 		for _, a := range p.AbortedTransactions {
 			q.AbortedTransactions = append(q.AbortedTransactions, &storagev1.AbortedTransaction{ProducerId: a.ProducerID, FirstOffset: a.FirstOffset})
 		}
@@ -288,6 +289,8 @@ func TestFetchResultFrameIsTheProtobufMessage(t *testing.T) {
 				PreferredReadReplica: rapid.Int32().Draw(t, "preferred"), Diverging: storage.EpochEndOffset{Epoch: rapid.Int32().Draw(t, "epoch"), EndOffset: rapid.Int64().Draw(t, "end")},
 				Leader: storage.CurrentLeader{ID: rapid.Int32().Draw(t, "leader"), Epoch: rapid.Int32().Draw(t, "leader epoch")}}}
 			p.WithheldBytes = rapid.Int32().Draw(t, "withheld")
+			p.InOlderSegment = rapid.Bool().Draw(t, "older")
+			p.PurgedKnown, p.PurgedOffset = rapid.Bool().Draw(t, "known"), rapid.Int64().Draw(t, "purged")
 			for range rapid.IntRange(0, 2).Draw(t, "aborted") {
 				p.AbortedTransactions = append(p.AbortedTransactions, storage.AbortedTransaction{ProducerID: rapid.Int64().Draw(t, "producer"), FirstOffset: rapid.Int64().Draw(t, "first")})
 			}

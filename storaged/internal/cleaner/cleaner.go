@@ -272,6 +272,9 @@ func (c *Cleaner) clean(ctx context.Context, next *candidate, limits Limits, fil
 		spend: c.throttle.Wait, replace: next.target.Write,
 	}
 	end, err := p.run(next.bounds)
+	if err == nil && next.log.CleanedTo() == 0 {
+		err = next.target.Write(next.log.StorePurge)
+	}
 	if err == nil {
 		cleaning.SetCleanedTo(end)
 	}

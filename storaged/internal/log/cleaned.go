@@ -226,6 +226,7 @@ func (c *Cleaning) swap(old []*segment) error {
 		return err
 	}
 	leave(old)
+	l.passToHold(old)
 	if err := l.removeFiles(old, true); err != nil {
 		return err
 	}

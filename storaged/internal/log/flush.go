@@ -112,6 +112,7 @@ func (l *Log) shut() {
 	segments := l.segments
 	l.mu.Unlock()
 	releaseAll(segments)
+	l.releaseHoldAbove(-1)
 }
 
 // Delete closes the log and renames its directory, as Kafka does. The files are removed after file.delete.delay.ms. Writer
@@ -131,7 +132,7 @@ func (l *Log) Delete() error {
 
 // later schedules file removal after file.delete.delay.ms. A failed removal is retried at the next startup.
 func (l *Log) later(remove func() error) {
-	l.after(saturate.Millis(l.config.FileDeleteDelayMs), func() {
+	l.after(saturate.Millis(l.Config().FileDeleteDelayMs), func() {
 		if err := remove(); err != nil {
 			l.logger.Warn("files could not be removed", "error", err)
 		}

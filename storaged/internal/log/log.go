@@ -215,6 +215,8 @@ type Log struct {
 	names sync.RWMutex
 	// recent are the newest batches of the active segment.
 	recent recentBatches
+	// hold is that of the recovery point in progress, or nil.
+	hold *Hold
 }
 
 // Open opens or creates a log. After an unclean shutdown it validates everything from the recovery point on, truncates a torn

@@ -57,6 +57,16 @@ func (l *Log) preparePurge(below int64) (*Purge, error) {
 	return next, l.fail("write "+purgedName, vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, purgedName), next.encode(), true))
 }
 
+// StorePurge must precede the end of a log's first compaction. Without its file, the log would later assume that the
+// compaction had purged. Writer only.
+func (l *Log) StorePurge() error {
+	if err := l.writable(); err != nil {
+		return err
+	}
+	_, err := l.preparePurge(0)
+	return err
+}
+
 // InheritPurge records that the log is a copy of one that may have purged below an offset. Writer only.
 func (l *Log) InheritPurge(below int64) error {
 	if below <= l.LastPurge().Below {

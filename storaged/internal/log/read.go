@@ -61,17 +61,9 @@ func (l *Log) read(req readRequest) (storage.Records, error) {
 	v, ok := l.viewOf(offset)
 	l.mu.RUnlock()
 	for ok && req.offset < req.limit {
-		r, found, err := v.read(req)
-		v.close()
-		if err != nil {
-			return storage.Records{}, v.readError(err)
-		}
-		if v.moved() {
-			r.Release()
-			return storage.Records{}, errMoved
-		}
-		if found {
-			return r, nil
+		r, found, err := v.readAndClose(req)
+		if found || err != nil {
+			return r, err
 		}
 		// The cleaner removed everything at or after the offset in this segment. Continue in the next one.
 		req.offset = v.end
@@ -103,6 +95,13 @@ type segmentView struct {
 // segmentAt returns the index of the segment that an offset belongs to; -1 when it precedes all segments. The lock is held.
 func (l *Log) segmentAt(offset int64) int { return indexOfSegment(l.segments, offset) }
 
+// InOlderSegment reports whether an offset is in an earlier segment than a higher one. It is safe for concurrent use.
+func (l *Log) InOlderSegment(offset, higher int64) bool {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.segmentAt(offset) < l.segmentAt(higher)
+}
+
 // viewOf snapshots the state of the segment that contains an offset. The caller holds the lock and must close the view.
 func (l *Log) viewOf(offset int64) (segmentView, bool) {
 	i := max(0, l.segmentAt(offset))
@@ -114,14 +113,18 @@ func (l *Log) viewOf(offset int64) (segmentView, bool) {
 
 // viewAt is viewOf for the segment with an index, in a log that is not closed.
 func (l *Log) viewAt(i int) segmentView {
-	s := l.segments[i]
-	v := segmentView{log: l, segment: s, file: s.file, offsets: s.offsets, loaded: s.loaded, size: s.size, end: l.logEnd, changes: l.changes}
-	v.active = i == len(l.segments)-1
-	if !v.active {
-		v.end = l.segments[i+1].base
+	if i+1 < len(l.segments) {
+		return l.viewUpTo(l.segments[i], l.segments[i+1].base)
 	}
-	s.retain()
+	v := l.viewUpTo(l.segments[i], l.logEnd)
+	v.active = true
 	return v
+}
+
+// viewUpTo is viewOf for a segment that ends at an offset.
+func (l *Log) viewUpTo(s *segment, end int64) segmentView {
+	s.retain()
+	return segmentView{log: l, segment: s, file: s.file, offsets: s.offsets, loaded: s.loaded, size: s.size, end: end, changes: l.changes}
 }
 
 func (v *segmentView) close() { v.segment.release() }
@@ -199,6 +202,20 @@ func (v *segmentView) span(r readRequest) (first recentBatch, end int64, err err
 		end, err = v.cut(first, max(r.maxBytes, 0), r.minOne)
 	}
 	return first, end, err
+}
+
+// readAndClose is read, but returns errMoved if the view has not stayed valid.
+func (v *segmentView) readAndClose(req readRequest) (storage.Records, bool, error) {
+	records, found, err := v.read(req)
+	v.close()
+	if err != nil {
+		return storage.Records{}, false, v.readError(err)
+	}
+	if v.moved() {
+		records.Release()
+		return storage.Records{}, false, errMoved
+	}
+	return records, found, nil
 }
 
 // read returns the batches of this segment; false when there is none at or after the offset.

@@ -22,6 +22,8 @@ const maxSegmentBytes = 1<<31 - 1
 type segment struct {
 	base int64
 	dir  string
+	// ending follows the usual names of the files. It is empty unless the segment belongs to a Hold.
+	ending string
 	// jitterMs is how much earlier than segment.ms this segment is rolled, so that not all partitions roll at once.
 	jitterMs int64
 	// done releases a file region. It is stored so that a read does not allocate it.
@@ -109,7 +111,18 @@ func segmentJitterMs(c *configdef.Topic, random func(int64) int64) int64 {
 	return random(n)
 }
 
-func (s *segment) path(suffix string) string { return segmentPath(s.dir, s.base, suffix) }
+func (s *segment) path(suffix string) string { return segmentPath(s.dir, s.base, suffix) + s.ending }
+
+// renamed returns what a closed segment becomes when an ending is added to the names of its files.
+func (s *segment) renamed(ending string) *segment {
+	out := newSegment(s.dir, s.base, s.created)
+	out.ending = ending
+	out.offsets.path += ending
+	out.times.path += ending
+	out.size = s.size
+	out.sparse.Store(s.sparse.Load())
+	return out
+}
 
 // leave is called before the files of segments are renamed.
 func leave(segments []*segment) {

@@ -70,6 +70,7 @@ func (l *Log) truncate(offset int64) error {
 	if b.size != 0 {
 		position, end = b.position, min(offset, b.base)
 	}
+	l.releaseHoldAbove(end)
 	l.lowerCheckpoints(end, end)
 	removed := l.segments[i+1:]
 	if err := l.cutSegment(s, position, end, removed); err != nil {
@@ -210,6 +211,7 @@ func (l *Log) startAt(offset int64, history epochs) error {
 	l.lowerCheckpoints(offset, min(offset, old[0].base))
 	l.names.Lock()
 	defer l.names.Unlock()
+	l.releaseHoldAbove(-1)
 	leave(old)
 	// Remove the old files first: one of them may have the new segment's name.
 	if err := l.removeFiles(old, true); err != nil {
@@ -253,8 +255,8 @@ func (l *Log) startAt(offset int64, history epochs) error {
 }
 
 // removeFiles removes the files of segments, freeing their names immediately and their space after file.delete.delay.ms. It
-// also releases the segments, unless keepHold leaves that to the caller.
-func (l *Log) removeFiles(segments []*segment, keepHold bool) error {
+// also releases the segments, unless keepReferences leaves that to the caller.
+func (l *Log) removeFiles(segments []*segment, keepReferences bool) error {
 	var paths []string
 	for _, s := range segments {
 		for _, suffix := range segmentSuffixes {
@@ -266,7 +268,7 @@ func (l *Log) removeFiles(segments []*segment, keepHold bool) error {
 				return err
 			}
 		}
-		if !keepHold {
+		if !keepReferences {
 			s.release()
 		}
 	}
@@ -508,10 +510,13 @@ func (l *Log) deleteOldest(n int, reason string) error {
 	if err != nil {
 		return err
 	}
+	l.names.Lock()
+	leave(old)
+	l.passToHold(old)
 	l.mu.Lock()
 	l.segments = slices.Clone(l.segments[n:])
 	l.mu.Unlock()
-	leave(old)
+	l.names.Unlock()
 	l.logger.Info("segments deleted", "first", old[0].base, "up to", next, "reason", reason, "kept_remotely", l.copied())
 	if err := errors.Join(l.removeFiles(old, false), l.unmarkHistory()); err != nil {
 		return err

@@ -269,7 +269,7 @@ func (n *Node) countFetch(req *storage.FetchRequest, res *storage.FetchResult) {
 	bytes, failed := 0, 0
 	for i := range res.Partitions {
 		p := &res.Partitions[i]
-		size := p.RecordBytes()
+		size := req.UncountedBytes(i, p.RecordBytes())
 		if i < len(req.Partitions) && req.Partitions[i].SharedBytes > 0 {
 			size += int(req.Partitions[i].SharedBytes)
 			n.metrics.SharedBytes.Add(req.Partitions[i].SharedBytes)

@@ -292,3 +292,22 @@ func TestRepairFromAReplicaThatWasAwayBringsNothingBack(t *testing.T) {
 		}
 	})
 }
+
+func TestCompactionWithoutTombstonesMakesNoReplicaStartAgain(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		base := newCluster(t, 2, nil)
+		c := compact(base, base.topic("a", 1, 1))
+		c.churn(5 * time.Second)
+		c.stop(1)
+		c.start(1)
+		c.elect(c.id, 1, 1)
+		c.assign(c.id, 1, 2)
+		c.awaitISR(t, c.id, 1, 2)
+		if c.logOf(1).CleanedTo() == 0 {
+			t.Fatal("the log is not compacted")
+		}
+		if restarted, copied := c.logOf(1).LastPurge().Below, c.logOf(2).LastPurge().Below; restarted != 0 || copied != 0 {
+			t.Errorf("got purges below %d after a restart and below %d in a copy, want none", restarted, copied)
+		}
+	})
+}

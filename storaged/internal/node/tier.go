@@ -29,6 +29,9 @@ func (n *Node) DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequ
 			if code == errcode.None {
 				code = r.DescribeTier(q, out)
 			}
+			if code == errcode.None && req.GetHoldId() != 0 {
+				n.describeHeld(req.GetHoldId(), r, out)
+			}
 			out.ErrorCode = int32(code)
 			return code
 		})

@@ -65,6 +65,7 @@ func (r *Replica) deleteBelow(offset int64, pruneShard bool) (int64, error) {
 			reason = "later snapshots in the shard's log supersede them"
 		}
 		r.env.Logger.Info("deleting records", "partition", r.String(), "from", r.machine.LogStart(), "to", offset, "reason", reason)
+		r.trimmedTo.Store(offset) // Whoever sees the new start must see this too.
 		if err := r.Log().SetLogStartOffset(offset); err != nil {
 			r.fail(fmt.Errorf("delete records below %d: %w", offset, err))
 			return 0, errcode.KafkaStorageError.Wrap(err)

@@ -127,7 +127,7 @@ func (r *Replica) appendCopied(c *Copied) error {
 		// are back because a crash lost its log start offset.
 		return r.cut(storage.EpochEndOffset{Epoch: -1, EndOffset: it.Header().BaseOffset()})
 	}
-	if err := r.inheritPurge(r.Log().CompactedEnd(buffers), c.Result.HighWatermark); err != nil {
+	if err := r.inheritPurge(r.Log().CompactedEnd(buffers), c.Result); err != nil {
 		return err
 	}
 	if err := r.appendFrom(buffers, c.LeaderEpoch); err != nil {

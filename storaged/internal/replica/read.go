@@ -93,6 +93,9 @@ func (r *Replica) Read(req *storage.FetchRequest, p *storage.FetchPartition, max
 	if follower {
 		return r.readForFollower(req, p, v, res, maxBytes, minOne), v
 	}
+	if end := v.End(BoundOf(req)); p.FetchOffset < end {
+		res.InOlderSegment = r.Log().InOlderSegment(p.FetchOffset, end)
+	}
 	return r.readRecords(req, p, v, res, maxBytes, minOne), v
 }
 

@@ -128,6 +128,8 @@ type Replica struct {
 	suspended atomic.Bool
 	// retaining is set while a call of Retain is queued or running.
 	retaining atomic.Bool
+	// trimmedTo is the offset to which DeleteRecords has last moved the start.
+	trimmedTo atomic.Int64
 	// changed is set once the host knows of a change.
 	changed atomic.Bool
 

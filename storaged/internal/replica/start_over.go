@@ -43,6 +43,10 @@ func (r *Replica) readForFollower(
 		res.Records.Release()
 		return FailedFetch(p, errcode.OffsetNotAvailable, v.CurrentLeader())
 	}
+	// What a mirror has copied may lack tombstones that its source has dropped.
+	if v.Mirror == nil {
+		res.PurgedKnown, res.PurgedOffset = true, state.Below
+	}
 	return res
 }
 
@@ -60,12 +64,15 @@ func (r *Replica) startAgain(leaderStart int64) error {
 	return r.restartAt(leaderStart)
 }
 
-// inheritPurge must precede the append of a leader's batches. Whatever they lack may have been a tombstone, which other replicas
-// will ask this one for if it leads.
-func (r *Replica) inheritPurge(compactedEnd, leaderHighWatermark int64) error {
-	if compactedEnd <= r.Log().LastPurge().Below {
+// inheritPurge must precede the append of a leader's batches. What they lack may have been a tombstone, which other replicas will ask
+// this one for if it leads.
+func (r *Replica) inheritPurge(compactedEnd int64, from *storage.FetchPartitionResult) error {
+	switch {
+	case compactedEnd <= r.Log().LastPurge().Below:
 		return nil
+	case from.PurgedKnown:
+		return r.Log().InheritPurge(from.PurgedOffset)
 	}
 	// The high watermark covers the following fetches too, which saves a sync for each.
-	return r.Log().InheritPurge(max(compactedEnd, leaderHighWatermark))
+	return r.Log().InheritPurge(max(compactedEnd, from.HighWatermark))
 }

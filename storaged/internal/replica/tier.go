@@ -76,6 +76,7 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 	// The start is read after the epochs, which must reach back to it. The view may not show yet that it has moved.
 	out.LogStartOffset = max(v.LogStart, min(r.Log().LogStartOffset(), v.HighWatermark))
 	out.LocalLogStartOffset = max(v.LocalStart, out.GetLogStartOffset())
+	out.TrimmedOffset = r.trimmedTo.Load()
 	if q.GetBehindRemote() {
 		out.LocalLogStartOffset = max(startAfter(segments, v), out.GetLogStartOffset())
 	}

@@ -95,6 +95,7 @@ type Set struct {
 	reportedBy atomic.Pointer[metadata.Image]
 	producers  producerCounts
 
+	holds    holds
 	contacts contacts
 	pools    log.Pools
 	background

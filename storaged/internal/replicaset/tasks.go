@@ -48,6 +48,7 @@ func (s *Set) scheduleMaintenance() {
 	// As in Kafka, a lagging follower leaves the ISR after at most 1.5 times the lag limit.
 	s.Schedule(max(time.Millisecond, s.o.Static.Duration("replica.lag.time.max.ms")/2), s.checkISR)
 	s.Schedule(spaceInterval, s.checkSpace)
+	s.Schedule(spaceInterval, s.limitHolds)
 	s.Schedule(fullRetentionInterval, s.retainFull)
 	s.Schedule(spaceInterval, s.removeForTenants)
 	s.Schedule(tenantRetentionInterval, s.retainForTenants)

@@ -57,13 +57,19 @@ func (s *Set) removeForTenants() {
 func (s *Set) retainForTenants() {
 	full := map[tenant.Prefix]bool{}
 	for _, t := range s.Newest().Tenants().All() {
-		if limit := t.Limits[tenant.LocalBytes]; limit > 0 && s.o.Usage.Of(t.Prefix).Used(tenant.LocalBytes) >= limit-limit/10 {
+		if s.isNearlyFull(t) {
 			full[t.Prefix] = true
 		}
 	}
 	if len(full) > 0 {
 		s.retain(func(r *replica.Replica) bool { return full[tenant.PrefixOf(r.Topic())] })
 	}
+}
+
+// isNearlyFull reports whether a tenant has used nine tenths of its max.local.bytes.
+func (s *Set) isNearlyFull(t *tenant.Tenant) bool {
+	limit := t.Limits[tenant.LocalBytes]
+	return limit > 0 && s.o.Usage.Of(t.Prefix).Used(tenant.LocalBytes) >= limit-limit/10
 }
 
 // evictProducers forgets the idle producers of tenants that are running out of producer ids. Only leaders count towards the total,

@@ -112,6 +112,12 @@ func New(path string) *Volume {
 // Level is cheap enough to call for each append.
 func (v *Volume) Level() Level { return Level(v.level.Load()) }
 
+// IsNearlyFull reports whether producers are refused, or soon will be: less than twice the floor is free.
+func (v *Volume) IsNearlyFull() bool {
+	u := v.Usage()
+	return v.Level() > Normal || u.Total > 0 && u.Free/2 < u.Floor
+}
+
 // Blocked reports whether writes are waiting for space.
 func (v *Volume) Blocked() bool { return v.blocked.Load() > 0 }
 

@@ -182,6 +182,7 @@ func (w *world) checkBucket() []string {
 
 // fakeLeader has segments of ten records each.
 type fakeLeader struct {
+	storage.Tier
 	world               *world
 	epoch               int32
 	epochs              []*storagev1.EpochStart
