@@ -115,14 +115,14 @@ func (m *Manager) advanceNotices() (records []metarecord.Record) {
 	return records
 }
 
-// replaceLeader returns the change that has waited for a notice, as far as it is still possible. If another leader epoch has begun,
-// only a reassignment goes on, with a new notice.
+// replaceLeader returns the change that has waited for a notice, as far as it is still possible. If the leader has not heeded the
+// notice in time, or another leader epoch has begun, only a reassignment goes on, with a new notice.
 func (m *Manager) replaceLeader(k kafka.TopicIDPartition, given *notice) metarecord.Record {
 	t := m.image.Topic(k.TopicID)
 	c := m.activeChange(t, k.Partition)
-	c.noticeServed = given.holds(c.was)
-	if c.noticeServed && !given.heeded {
-		m.logger.Warn("a leader has not handed over in time; records that it acknowledged with acks=1 may be lost",
+	c.noticeServed = given.holds(c.was) && given.heeded
+	if given.holds(c.was) && !given.heeded {
+		m.logger.Warn("a leader stays for now, because its followers lack records that it has acknowledged",
 			"topic", t.Name, "partition", k.Partition, "leader", c.was.Leader, "waited", metadata.HandoverTimeout)
 	}
 	if c.noticeServed && c.isFitLeader(given.successor) {
@@ -160,6 +160,9 @@ func (m *Manager) checkElected(topic string, partition int32) error {
 		return nil
 	case m.notices[kafka.TopicIDPartition{TopicID: t.ID, Partition: partition}] != nil:
 		return errcode.RequestTimedOut.Errorf("Node %d is still handing over; the election goes on.", p.Leader)
+	case !leaderless(p):
+		return errcode.PreferredLeaderNotAvailable.Errorf("Node %d stays the leader, because node %d or another follower has not caught up with it. "+
+			"Try again when all replicas keep up.", p.Leader, p.Replicas[0])
 	}
 	return errcode.PreferredLeaderNotAvailable.Err()
 }

@@ -84,8 +84,20 @@ func TestAFitLeaderIsReplacedOnlyAfterANotice(t *testing.T) {
 		},
 	}
 	ends := map[string]func(w *world){
-		"it is heeded":     func(w *world) { w.heedNotices(1) },
-		"it times out":     func(w *world) { w.advance(metadata.HandoverTimeout) },
+		"it is heeded": func(w *world) { w.heedNotices(1) },
+		"it is heeded late": func(w *world) {
+			w.advance(metadata.HandoverTimeout)
+			w.followUp()
+			p := w.partition("t", 0)
+			if p.Leader != 1 {
+				w.t.Fatalf("got the leader %d after a notice that was not heeded, want node 1 to stay", p.Leader)
+			}
+			if !p.IsReassigning() {
+				w.electPreferred()
+				w.followUp()
+			}
+			w.heedNotices(1)
+		},
 		"the leader stops": func(w *world) { w.beat(1, func(req *kmsg.BrokerHeartbeatRequest) { req.WantShutdown = true }) },
 		"after a failover": func(w *world) {
 			w.m.Reset(w.m.Image(), w.loader.NextOffset(), w.now)

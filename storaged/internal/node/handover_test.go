@@ -56,9 +56,11 @@ func TestALeaderUnderNoticePromisesOnlyWhatItsFollowersHave(t *testing.T) {
 			c.appendAcksOne(topic)
 			answer = c.appendAcksOne(topic)
 			c.commit(metadata.NoticeRecord(k, metadata.Stamp{}))
-			if got := <-c.appendAcksOne(topic); got != errcode.None {
-				t.Errorf("got %s after the notice was withdrawn, want no error", got.Name())
+			if got := <-c.appendAcksOne(topic); got != errcode.None || len(answer) != 1 {
+				t.Errorf("got %s and %d earlier answers after the notice was withdrawn, want no error and one", got.Name(), len(answer))
 			}
+			c.commit(metadata.NoticeRecord(k, metadata.Stamp{LeaderEpoch: c.partition(topic).LeaderEpoch, Offset: 78}))
+			answer = c.appendAcksOne(topic)
 			c.elect(topic, 2, 1, 2)
 			if got := <-answer; got != errcode.NotLeaderOrFollower {
 				t.Errorf("got %s for a record that the successor lacks, want NOT_LEADER_OR_FOLLOWER", got.Name())
@@ -87,4 +89,25 @@ func TestANodeLeavesOnceItsFollowersHaveWhatItPromised(t *testing.T) {
 		}
 		<-answer
 	})
+}
+
+func TestANodeLeavesOnlyFollowersThatHaveCaughtUpInTheISR(t *testing.T) {
+	for name, tt := range map[string]struct {
+		bothLag bool
+		want    []int32
+	}{"one lags": {false, []int32{1, 3}}, "both lag": {true, []int32{1, 2, 3}}} {
+		synctest.Test(t, func(t *testing.T) {
+			c := newCluster(t, 3, map[string]string{"replica.lag.time.max.ms": "30000"})
+			topic := c.topic("t", 1, 1, 2, 3)
+			produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("everywhere")))
+			c.set(func() { c.cut[2], c.cut[3] = true, tt.bothLag })
+			for range 2 {
+				<-c.appendAcksOne(topic)
+			}
+			c.node(1).Replicas().PrepareToLeave(t.Context())
+			if got := c.partition(topic).ISR; !slices.Equal(got, tt.want) {
+				t.Errorf("%s: got the ISR %v, want %v", name, got, tt.want)
+			}
+		})
+	}
 }

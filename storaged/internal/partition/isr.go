@@ -29,7 +29,7 @@ func (p *Partition) maybeExpandISR(f *follower, out *Effects) {
 		return
 	}
 	// A position from an earlier epoch is not enough: a mirror's follower may have truncated since.
-	if f.stalled || !f.compared || f.logEnd < p.highWatermark || f.logEnd < p.epochStart || !p.mayJoin(f) {
+	if f.stalled || !f.compared || f.logEnd < max(p.highWatermark, p.epochStart, f.joinsAt) || !p.mayJoin(f) {
 		return
 	}
 	p.propose(append(slices.Clone(p.isr), f.id), f.id, out)
@@ -70,6 +70,37 @@ func (p *Partition) Tick(now time.Time) Effects {
 		return out
 	}
 	p.expandISR(&out)
+	return out
+}
+
+// BestFollowerEnd is the end of the longest log among the in-sync followers, or that of the leader's if there are none.
+func (p *Partition) BestFollowerEnd() int64 {
+	best := p.CopiedTo()
+	for i := range p.followers {
+		if f := &p.followers[i]; slices.Contains(p.isr, f.id) {
+			best = max(best, f.logEnd)
+		}
+	}
+	return best
+}
+
+// ShrinkISRTo proposes removing the followers whose logs end before an offset, however briefly they have lagged. They stay out
+// until they have reached it.
+func (p *Partition) ShrinkISRTo(offset int64) Effects {
+	var out Effects
+	if p.role != Leading || p.pending != nil || offset <= 0 {
+		return out
+	}
+	for i := range p.followers {
+		p.followers[i].joinsAt = offset
+	}
+	keep := slices.DeleteFunc(slices.Clone(p.isr), func(id int32) bool {
+		f := p.follower(id)
+		return f != nil && f.logEnd < offset
+	})
+	if len(keep) < len(p.isr) {
+		p.propose(keep, -1, &out)
+	}
 	return out
 }
 

@@ -57,7 +57,15 @@ func (e *Env) Leave() { e.leaving.Store(true) }
 
 // Heed takes a notice, or with the zero Stamp its end. It calls report from the loop once Heeded has the notice's offset.
 func (r *Replica) Heed(notice metadata.Stamp, report func()) {
-	r.post(event{do: func() { r.handover.notice = notice }})
+	r.post(event{do: func() {
+		r.handover.notice = notice
+		// If the notice has ended and this replica still leads, its producers need not wait for the followers any longer.
+		held := r.handover.held
+		r.handover.held = nil
+		for _, w := range held {
+			r.settleAsLeader(w)
+		}
+	}})
 	if notice.Offset == 0 {
 		return
 	}
@@ -76,6 +84,21 @@ func (r *Replica) WhenCopied(done func()) {
 		r.handover.waiters = append(r.handover.waiters, done)
 		r.advanceHandover()
 	}})
+}
+
+// DropLaggingSuccessors proposes an ISR without the followers that lack acknowledged records which another follower has. It calls
+// done from the loop once they have left it.
+func (r *Replica) DropLaggingSuccessors(done func()) {
+	r.post(event{do: func() {
+		h := &r.handover
+		if best := r.machine.BestFollowerEnd(); max(best, 0) < h.promisedTo {
+			r.env.Logger.Warn("no follower has caught up in time for the shutdown; records that were acknowledged with acks=1 may be lost",
+				"partition", r.String(), "from", best, "to", h.promisedTo)
+			h.promisedTo = best
+		}
+		r.apply(r.machine.ShrinkISRTo(h.promisedTo))
+	}})
+	r.WhenCopied(done)
 }
 
 func (r *Replica) isHandingOver() bool {
