@@ -1,6 +1,7 @@
 package server
 
 import (
+	"net"
 	"sync/atomic"
 	"time"
 )
@@ -18,9 +19,10 @@ type transfer struct {
 	steps atomic.Uint64
 	// bytes belongs to the goroutine that transfers.
 	bytes int
-	// seenSteps and seenAt belong to the caller of stalled.
-	seenSteps uint64
-	seenAt    time.Duration
+	// The other fields belong to the caller of stalled.
+	seenSteps        uint64
+	seenAcknowledged uint64
+	seenAt           time.Duration
 }
 
 func (t *transfer) begin() {
@@ -49,12 +51,27 @@ func (t *transfer) stalled(now time.Duration) bool {
 	return now-t.seenAt >= stallTimeout
 }
 
+// sendStalled is stalled for responses. Writes alone say too little: the kernel buffers megabytes, and takes more only once a third of
+// them is gone. So what the client has acknowledged counts too.
+func (t *transfer) sendStalled(now time.Duration, socket net.Conn) bool {
+	if !t.active.Load() {
+		return false
+	}
+	if acknowledged := acknowledgedBytes(socket); acknowledged >= t.seenAcknowledged+stallBytes {
+		t.seenAcknowledged = acknowledged
+		t.seenAt = now
+	}
+	return t.stalled(now)
+}
+
 // closeStalled closes the stalled connections that hold memory which others need. Slowness alone is no reason to close one.
 func (s *Server) closeStalled(now time.Duration) {
 	var stalled []*conn
 	s.mu.Lock()
 	for c := range s.conns {
-		if c.reader.receiving.stalled(now) && c.info.Memory.BlocksRequests() || c.sending.stalled(now) && c.info.Memory.BlocksResponses() {
+		blocksRequests := c.reader.receiving.stalled(now) && c.info.Memory.BlocksRequests()
+		blocksResponses := c.sending.sendStalled(now, c.client.Socket) && c.info.Memory.BlocksResponses()
+		if blocksRequests || blocksResponses {
 			stalled = append(stalled, c)
 		}
 	}
