@@ -91,6 +91,13 @@ type hungNode struct {
 	c *troubled
 }
 
+func (n hungNode) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
+	if req.Share != nil {
+		return acquire(req), nil
+	}
+	return n.Node.Fetch(ctx, req)
+}
+
 func (n hungNode) Append(req *storage.AppendRequest, done func(*storage.AppendResult)) {
 	n.c.atEnd(func() { n.Node.Append(req, done) })
 }
@@ -124,7 +131,9 @@ func acquire(req *storage.FetchRequest) *storage.FetchResult {
 	res := &storage.FetchResult{Partitions: make([]storage.FetchPartitionResult, len(req.Partitions))}
 	for i, asked := range req.Partitions {
 		p := &res.Partitions[i]
-		if asked.Partition > 0 {
+		if asked.Partition > 0 && int(req.Share.GetMaxFirstBatchBytes()) < len("small") {
+			p.WithheldBytes = int32(len("small"))
+		} else if asked.Partition > 0 {
 			p.Records.Buffers = storage.Buffers{mem.SliceBuffer("small")}
 		} else if i == 0 {
 			p.Records, p.WithheldBytes = largeRecord(req.Share.GetMaxFirstBatchBytes())
@@ -341,6 +350,24 @@ func TestTheRoomThatAShareFetchHasWaitedForGoesToThePartitionThatLackedIt(t *tes
 	}
 	if most != largeRecordBytes {
 		t.Errorf("the largest batch had %d bytes, want %d", most, largeRecordBytes)
+	}
+}
+
+func TestOnlyTheFirstBatchOfAShareFetchExceedsItsLimit(t *testing.T) {
+	c := startTroubled(t)
+	consumer, id := dial(t, c.g), c.AddTopic("spread", 1, 1, 2)
+	topics := []kmsg.ShareFetchRequestTopic{{TopicID: id, Partitions: []kmsg.ShareFetchRequestTopicPartition{{Partition: 1}, {Partition: 2}}}}
+	for epoch, tt := range []struct{ maxBytes, want int }{{1, 5}, {9, 5}, {10, 10}} {
+		resp := ask[*kmsg.ShareFetchResponse](consumer, &kmsg.ShareFetchRequest{
+			Version: 1, GroupID: new("g"), MemberID: new("m"), ShareSessionEpoch: int32(epoch), Topics: topics, MaxBytes: int32(tt.maxBytes), MaxRecords: 10,
+		})
+		got := 0
+		for _, p := range resp.Topics[0].Partitions {
+			got += len(p.Records)
+		}
+		if got != tt.want {
+			t.Errorf("got %d bytes from two nodes for a limit of %d, want %d", got, tt.maxBytes, tt.want)
+		}
 	}
 }
 

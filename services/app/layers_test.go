@@ -40,7 +40,8 @@ type layer struct {
 var shared = []string{"services/lib", "services/kafka", "proto"}
 
 // leaves are parts of testkit that know nothing of a cluster, so that tests of shared packages may use them, too.
-var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services/testkit/pki", "services/testkit/wait", "services/testkit/need", "services/testkit/fakeregistry"}
+var leaves = []string{"services/testkit/s3", "services/testkit/ports", "services/testkit/pki", "services/testkit/wait", "services/testkit/need", "services/testkit/fakeregistry",
+	"services/testkit/golden", "services/testkit/fetchmodel"}
 
 // layers is the picture of ARCHITECTURE.md: arrows run from cmd to app to services to shared packages to proto.
 var layers = []layer{

@@ -8,7 +8,6 @@ import (
 	"chancery.example/chancery.git/gateway/internal/tail"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // A fetch waits only at the gateway's tails (package tail). What they cannot answer is read from the nodes without a wait.
@@ -45,8 +44,8 @@ func (f *fetching) collect(ctx context.Context, wait time.Duration, minBytes, ma
 			}
 			f.watch.Confirm(over) // in the same round trip
 			f.readNodes(ctx, outside, left, int(maxBytes)-own-min(shared, int(maxBytes)/2))
-		case !over && own+shared < int(minBytes) && !f.enough(int(minBytes)-shared):
-			if !f.moveToTails() {
+		case !over && !f.enough(int(minBytes), shared):
+			if !f.moveToTails(own+shared > 0) {
 				f.watch.Await(ctx, int(minBytes)-shared, timer.C)
 			}
 		case f.watch.Confirm(over || own+shared == 0):
@@ -85,12 +84,13 @@ func (f *fetching) look() (bytes int, outside []int) {
 }
 
 // moveToTails gives up the nodes' own results, because a fetch that waits must hold no records. It reports whether there were any.
-func (f *fetching) moveToTails() (moved bool) {
+func (f *fetching) moveToTails(hasRecords bool) (moved bool) {
 	for i := range f.places {
 		if at, res := &f.places[i], &f.results[i]; at.read {
-			at.progress, moved = progress{checked: true, end: res.HighWatermark, skippedBytes: res.Records.Len()}, true
-			if f.q.isolation == storage.ReadCommitted {
-				at.end = res.LastStableOffset
+			moved = true
+			at.progress = progress{checked: true, end: f.readableEnd(res)}
+			if hasRecords {
+				at.skippedBytes = f.availableBytes(i)
 			}
 		}
 	}
@@ -101,24 +101,17 @@ func (f *fetching) moveToTails() (moved bool) {
 	return moved
 }
 
-// takeTails adds the remaining results, with up to left bytes. Only the first partition with records may exceed that. A node's large
-// batch stays as long as the whole fits, or it would cross again with every fetch in which an earlier tail has records.
+// takeTails adds the remaining results, with up to left bytes. Only the first partition with records may exceed that.
 func (f *fetching) takeTails(ctx context.Context, left int) {
 	var outside []int
-	first, shared := true, false
+	first := true
 	for i := range f.places {
 		at, res := &f.places[i], &f.results[i]
-		switch n := res.Records.Len(); {
-		case at.node == noNode:
-		case at.read:
-			if shared && left < 0 {
-				res.Records.Release()
-				res.AbortedTransactions, left = nil, left+n
+		if at.node != noNode && !at.read {
+			if !f.takeTail(i, min(left, int(f.reads[i].MaxBytes)), first) {
+				outside = append(outside, i)
 			}
-		case f.takeTail(i, min(left, int(f.reads[i].MaxBytes)), first):
-			left, shared = left-res.Records.Len(), shared || res.Records.Len() > 0
-		default:
-			outside = append(outside, i)
+			left -= res.Records.Len()
 		}
 		first = first && res.Records.Len() == 0
 	}
@@ -139,6 +132,7 @@ func (f *fetching) takeTail(i, maxBytes int, minOne bool) bool {
 	}
 	// Each response is charged in full, because it keeps the records after the tail has let go of them.
 	if n := res.Records.Buffers.Len(); n > 0 && !f.r.Records.Grow(0, n) {
+		f.noteUnsent(i, n)
 		res.Records.Release()
 		res.WithheldBytes = int32(n)
 	}

@@ -3,7 +3,8 @@
 // Version 5 has log start offsets, 7 sessions (KIP-227), 9 leader epochs, 11 racks and preferred read replicas, 12 is
 // flexible and finds divergence, 13 has topic ids, 16 gives the address of a new leader.
 //
-// The session supplies the partitions and the image their nodes. collect.go waits for records, and nodes.go does the fan-out.
+// The session supplies the partitions and the image their nodes. collect.go waits for records, nodes.go does the fan-out, and
+// limits.go decides when there are enough and how many the response has.
 // Followers do not replicate through gateways, so every reader is served as a consumer.
 //
 // A gateway with a zone chooses the replicas itself (replica.go). At any other, a client with a rack may read from the follower
@@ -376,6 +377,7 @@ func (f *fetching) worthRetrying() bool {
 func (f *fetching) release() {
 	f.r.Records.Forget()
 	for i := range f.results {
+		f.noteUnsent(i, f.results[i].Records.Len())
 		f.results[i].Records.Release()
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/pacer"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -53,6 +54,9 @@ type modelLog struct {
 	batches [][]byte
 	// aborted has the first offsets of transactions by the offsets of their markers.
 	aborted map[int64]int64
+	// rolledAt is where the second of its two segments begins. With remote, the first is only in the remote tier.
+	rolledAt int64
+	remote   bool
 }
 
 type watched struct {
@@ -82,20 +86,29 @@ type world struct {
 }
 
 func inWorld(t *testing.T, nodes int, test func(*testing.T, *world)) {
+	var leaders []int32
+	for id := range int32(nodes) {
+		leaders = append(leaders, id+1)
+	}
+	inWorldOf(t, leaders, test)
+}
+
+// inWorldOf takes the node of each partition.
+func inWorldOf(t *testing.T, leaders []int32, test func(*testing.T, *world)) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithCancel(context.Background())
 		w := &world{t: t, ctx: ctx, pool: memory.NewPool(memoryBytes), changed: make(chan struct{})}
 		w.sessions = map[uint64]map[int32]*watched{}
-		var ids []int32
-		for id := range int32(nodes) {
-			ids, w.logs = append(ids, id+1), append(w.logs, &modelLog{offsets: offsets{open: -1}, aborted: map[int64]int64{}})
+		for range leaders {
+			w.logs = append(w.logs, &modelLog{offsets: offsets{open: -1}, aborted: map[int64]int64{}})
 		}
-		w.cluster = fake.NewCluster(ids...)
-		w.cluster.AddTopic("t", ids...)
+		w.cluster = fake.NewCluster(slices.Compact(slices.Sorted(slices.Values(leaders)))...)
+		w.cluster.AddTopic("t", leaders...)
 		w.handler = fetch.New(inbound.Gateway{
 			Node: configdef.NewNode(nil), Image: w.cluster.Image, Await: w.cluster.Await, Messages: new(wire.Pool), Now: time.Now,
 			Storage: func(int32) (storage.Node, error) { return w, nil }, Logger: slog.New(slog.DiscardHandler),
-		}, 1, fetchsession.NewCache(100, time.Minute), nil, nil)
+			Pacer: pacer.New(configdef.NewNode(nil), time.Now),
+		}, 1, fetchsession.NewCache(100, time.Minute), w, nil)
 		defer func() {
 			cancel()
 			time.Sleep(time.Second)
@@ -211,7 +224,9 @@ func (w *world) read(req *storage.FetchRequest, enough bool) (*storage.FetchResu
 	for _, p := range positions {
 		session[p.Partition] = &watched{p, w.logs[p.Partition].offsets}
 	}
-	w.bytesOut += bytes
+	for i, p := range res.Partitions {
+		w.bytesOut += req.UncountedBytes(i, p.Records.Len())
+	}
 	for _, p := range req.Partitions {
 		w.bytesOut += int(p.SharedBytes)
 	}
@@ -236,15 +251,16 @@ func (l *modelLog) read(p storage.FetchPartition, isolation int8, maxBytes int, 
 	case p.FetchOffset < l.start || p.FetchOffset > l.end:
 		out.Error = errcode.OffsetOutOfRange
 		return out
+	case l.remote && p.FetchOffset < l.rolledAt:
+		out.Tiered, out.LocalLogStart = true, l.rolledAt
+		return out
 	}
-	var records []byte
-	next, end := p.FetchOffset, l.end
+	out.InOlderSegment = p.FetchOffset < l.rolledAt
+	end := l.segmentEnd(p.FetchOffset)
 	if isolation == storage.ReadCommitted {
-		end = l.stable()
+		end = min(end, l.stable())
 	}
-	for ; next < end && (len(records)+len(l.batches[next]) <= maxBytes || minOne && records == nil); next++ {
-		records = append(records, l.batches[next]...)
-	}
+	records, next := l.slice(p.FetchOffset, end, maxBytes, minOne)
 	if records != nil {
 		out.Records.Buffers = storage.Buffers{mem.SliceBuffer(records[:70]), mem.SliceBuffer(records[70:])}
 	}
@@ -254,6 +270,20 @@ func (l *modelLog) read(p storage.FetchPartition, isolation int8, maxBytes int, 
 		}
 	}
 	return out
+}
+
+func (l *modelLog) segmentEnd(offset int64) int64 {
+	if offset < l.rolledAt {
+		return l.rolledAt
+	}
+	return l.end
+}
+
+func (l *modelLog) slice(from, end int64, maxBytes int, minOne bool) (records []byte, next int64) {
+	for next = from; next < end && (len(records)+len(l.batches[next]) <= maxBytes || minOne && records == nil); next++ {
+		records = append(records, l.batches[next]...)
+	}
+	return records, next
 }
 
 // consumer is a connection that reads all partitions.

@@ -42,6 +42,7 @@ func (f *fetching) ask(ctx context.Context, wait time.Duration) bool {
 	if f.turnToLeaders() {
 		return false
 	}
+	f.fit(int(maxBytes))
 	f.holdFailedColdReads(ctx, began.Add(wait))
 	return true
 }
@@ -57,6 +58,7 @@ func (f *fetching) recordBytes() (n int) {
 type nodeCall struct {
 	from       tail.Source
 	partitions []int
+	asked      []storage.FetchPartition
 	res        *storage.FetchResult
 	err        error
 }
@@ -70,17 +72,15 @@ func (f *fetching) readNodes(ctx context.Context, partitions []int, wait time.Du
 		if k < 0 {
 			k, calls = len(calls), append(calls, nodeCall{from: from})
 		}
+		p := f.position(i)
+		p.CountedBytes = f.watch.TakeUnsent(&p)
 		calls[k].partitions = append(calls[k].partitions, i)
+		calls[k].asked = append(calls[k].asked, p.FetchPartition)
 	}
 	// Collect all results first: the goroutines read what take writes.
 	workers.Each(len(calls), len(calls), func(k int) {
 		c := &calls[k]
-		asked := make([]storage.FetchPartition, len(c.partitions))
-		for j, i := range c.partitions {
-			asked[j] = f.position(i).FetchPartition
-		}
-		// The limit is shared out, so that the whole stays within it.
-		c.res, c.err = f.fetchFrom(ctx, c.from, asked, wait, int32(max(maxBytes/len(calls), 1)))
+		c.res, c.err = f.fetchFrom(ctx, c.from, c.asked, wait, int32(max(maxBytes/len(calls), 1)))
 	})
 	for _, c := range calls {
 		f.take(c)
@@ -103,7 +103,10 @@ func (f *fetching) fetchFrom(
 		return nil, err
 	}
 	room, first := f.roomOf(from.Node, asked)
-	swapFirst(asked, first)
+	if first > 0 {
+		asked = slices.Clone(asked)
+		swapFirst(asked, first)
+	}
 	called := f.r.Trace.Now()
 	res, err := to.Fetch(ctx, &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(max(wait, 0).Milliseconds()), MaxBytes: maxBytes,
@@ -132,6 +135,9 @@ func (f *fetching) take(c nodeCall) {
 		f.takeResult(i, &c.res.Partitions[k])
 		if f.results[i].Error == errcode.None {
 			f.watch.Follow(new(f.position(i)), at.topic.Partitions[f.reads[i].Partition].LeaderEpoch, &f.results[i])
+			// The node has counted whichever is more: what it had counted in advance, or what it has sent now.
+			received := f.results[i].Records.Len()
+			f.noteUnsent(i, max(int(c.asked[k].CountedBytes), received+int(f.results[i].WithheldBytes))-received)
 		}
 	}
 }
@@ -144,24 +150,4 @@ func (f *fetching) takeResult(i int, p *storage.FetchPartitionResult) {
 	}
 	p.Records = storage.Records{}
 	f.noteDropped(i)
-}
-
-// enough reports whether the results so far end the wait. One that stops short counts as its limit, which whole batches never fill.
-func (f *fetching) enough(minBytes int) bool {
-	bytes := 0
-	for i := range f.results {
-		res := &f.results[i]
-		if f.places[i].unknown {
-			continue
-		}
-		if res.Error != errcode.None || res.Diverging != storage.NoDivergence || res.PreferredReadReplica >= 0 || res.Tiered {
-			return true
-		}
-		n := res.Records.Len()
-		if n > 0 && tail.StopsShort(res, f.q.isolation) {
-			n = max(n, int(f.reads[i].MaxBytes))
-		}
-		bytes += n
-	}
-	return bytes >= minBytes || f.droppedBytes > 0
 }

@@ -247,6 +247,14 @@ func (f *shareFetching) awaitAny(ctx context.Context, wait time.Duration) {
 	}
 }
 
+// maxFirstBatchBytes bounds the first batch of the next node. Only the first batch of the whole response may exceed MaxBytes.
+func (f *shareFetching) maxFirstBatchBytes() int32 {
+	if f.bytes > 0 {
+		return int32(f.maxBytes - f.bytes)
+	}
+	return max(int32(f.maxBytes), f.r.Records.ReservedBytes(), memory.OrdinaryBatchBytes)
+}
+
 // ask returns nil if the node did not respond.
 func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, wait time.Duration) *storage.FetchResult {
 	maxBytes := int32(f.maxBytes - f.bytes)
@@ -256,7 +264,7 @@ func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, 
 		Partitions: make([]storage.FetchPartition, len(n.indexes)),
 		Share: &storagev1.ShareFetch{
 			Session: f.h.lockOwner(f.ref), MaxRecords: maxRecords, BatchSize: f.q.BatchSize, RecordLimit: f.q.ShareAcquireMode == recordLimit,
-			MaxFirstBatchBytes: max(maxBytes, f.r.Records.ReservedBytes(), memory.OrdinaryBatchBytes),
+			MaxFirstBatchBytes: f.maxFirstBatchBytes(),
 		},
 	}
 	for k, i := range n.indexes {
@@ -288,7 +296,7 @@ func (f *shareFetching) take(n shareNode, res *storage.FetchResult) {
 		out.code, out.records, out.acquired = survivable(got.Error), got.Records, got.Acquired
 		f.failed = f.failed || out.code != errcode.None
 		f.bytes += got.Records.Len()
-		if got.WithheldBytes > 0 {
+		if got.WithheldBytes > memory.OrdinaryBatchBytes { // A smaller batch needs no room, only its turn to be the first.
 			f.partitions[i].Withheld, f.withheldBytes = true, max(f.withheldBytes, got.WithheldBytes)
 		}
 		if got.Tiered {

@@ -7,7 +7,6 @@ import (
 
 	"google.golang.org/grpc/mem"
 
-	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -47,7 +46,11 @@ func newChunk(p *storage.FetchPartitionResult, now time.Time) *chunk {
 		p.Records.Buffers = storage.Buffers{mem.SliceBuffer(b)}
 	}
 	c := &chunk{records: p.Records, aborted: p.AbortedTransactions, cameAt: now}
-	if c.index(); c.size() != size {
+	for h := range c.records.Headers {
+		c.last = storage.EpochEndOffset{Epoch: h.LeaderEpoch(), EndOffset: h.NextOffset()}
+		c.batches = append(c.batches, batch{h.NextOffset(), c.size() + h.Size()})
+	}
+	if c.size() != size || len(c.records.Files) > 1 {
 		return nil
 	}
 	p.Records = storage.Records{}
@@ -55,30 +58,9 @@ func newChunk(p *storage.FetchPartitionResult, now time.Time) *chunk {
 	return c
 }
 
-// StopsShort reports whether a node's result has records, and its log has more after them.
-func StopsShort(p *storage.FetchPartitionResult, isolation int8) bool {
-	c := &chunk{records: p.Records}
-	c.index()
-	offsets, _ := stateOf(p, isolation)
-	return c.size() > 0 && c.last.EndOffset < offsets.end
-}
-
-func (c *chunk) index() {
-	add := func(h recordbatch.Header) {
-		c.last = storage.EpochEndOffset{Epoch: h.LeaderEpoch(), EndOffset: h.NextOffset()}
-		c.batches = append(c.batches, batch{h.NextOffset(), c.size() + h.Size()})
-	}
-	for it := recordbatch.IterateBuffers(c.records.Buffers); it.Next() && it.Header().Magic() == recordbatch.Magic; {
-		add(it.Header())
-	}
-	if len(c.records.Files) != 1 {
-		return
-	}
-	for f, h := c.records.Files[0], make(recordbatch.Header, recordbatch.HeaderSize); c.size() < f.Length; add(h) {
-		if _, err := f.File.ReadAt(h, f.Offset+int64(c.size())); err != nil || h.Size() < recordbatch.HeaderSize {
-			return
-		}
-	}
+// memoryBytes is what the chunk is charged. With small batches, its index is a considerable part of that.
+func (c *chunk) memoryBytes() int64 {
+	return int64(c.size() + chunkBytes + (cap(c.batches)+cap(c.aborted))*entryBytes)
 }
 
 func (c *chunk) size() int { return c.start(len(c.batches)) }

@@ -25,8 +25,8 @@ const (
 	leastPartitionBytes = 1 << 20
 	// patience is how long a poll may be overdue. It may hang on one partition's disk, which must not stop the readers of the others.
 	patience = 2 * time.Second
-	// chunkBytes is the memory of a chunk without its records.
-	chunkBytes = 256
+	// chunkBytes is the memory of a chunk without its records and its lists, and entryBytes that of a batch or an abort in those.
+	chunkBytes, entryBytes = 256, 16
 )
 
 // Source is what the readers of one subscription have in common.
@@ -250,7 +250,7 @@ func (s *subscription) update(p *storage.FetchPartitionResult, c *chunk, now tim
 	if c != nil && t != nil {
 		t.uncountedBytes -= int64(c.size())
 	}
-	if c != nil && polled && s.account.Share(int64(c.size()+chunkBytes)) {
+	if c != nil && polled && s.account.Share(c.memoryBytes()) {
 		c.from, t.last, t.chunks = t.state.end, c.last, append(t.chunks, c)
 		t.bytes += c.size()
 		s.chunks++
@@ -309,7 +309,7 @@ func (s *subscription) dropChunk(t *tail) {
 	t.chunks[0], t.chunks = nil, t.chunks[1:]
 	t.bytes -= c.size()
 	s.chunks--
-	s.account.ReleaseKept(int64(c.size() + chunkBytes))
+	s.account.ReleaseKept(c.memoryBytes())
 	c.release()
 }
 

@@ -1,0 +1,30 @@
+package tail
+
+import "chancery.example/chancery.git/services/kafka"
+
+// A node counts what it sends as read by consumers, and a counter cannot fall. So bytes that the gateway has dropped are set off
+// against the next ones that it reads from that partition, which are usually the same records again.
+
+// AddUnsent notes bytes of a partition that count as read, and that no client has received.
+func (r *Reader) AddUnsent(key kafka.TopicIDPartition, bytes int64) {
+	c := r.cursors[key]
+	if c == nil || bytes == 0 {
+		return
+	}
+	c.link.sub.mu.Lock()
+	defer c.link.sub.mu.Unlock()
+	c.tail.uncountedBytes -= bytes
+}
+
+// TakeUnsent returns the bytes for storage.FetchPartition.CountedBytes. What the read does not use up goes back to AddUnsent.
+func (r *Reader) TakeUnsent(p *Position) int64 {
+	c := r.cursors[p.key()]
+	if c == nil || c.link.sub.source != p.Source {
+		return 0
+	}
+	c.link.sub.mu.Lock()
+	defer c.link.sub.mu.Unlock()
+	bytes := max(-c.tail.uncountedBytes, 0)
+	c.tail.uncountedBytes += bytes
+	return bytes
+}
