@@ -112,6 +112,8 @@ type Group struct {
 	generation int32
 	// assigning is the generation for which the leader has sent its assignment, which is accepted only once.
 	assigning int32
+	// refusedBytes is the size of the last assignment's record, if that was too large for the log.
+	refusedBytes int
 	// leader is a member's id; empty when there are no members.
 	leader string
 

@@ -56,6 +56,9 @@ func (m *Machine) listPositions(c *ListPositions) (list []Positions) {
 		}
 		g := s.durable
 		p := Positions{GroupLag: report.GroupLag{Group: id, Type: g.typeName(), State: g.State(), Members: g.Size(), WaitingFor: awaited(g)}}
+		if classic, ok := g.(*Group); ok {
+			p.RefusedAssignmentBytes = classic.refusedBytes
+		}
 		for k, v := range m.offsets.AllDurable(id) {
 			if c.SelectsTopic(k.Topic) {
 				p.Offsets = append(p.Offsets, Position{

@@ -108,6 +108,7 @@ func (m *Machine) storeAssignment(now time.Time, g *Group, req *kmsg.SyncGroupRe
 	g.assigning = g.generation
 	r := g.record(assignments)
 	r.settled = func(now time.Time, reason errcode.Code, out *Effects) {
+		m.noteRefusal(g, r, reason)
 		switch {
 		case g.state != completingRebalance || g.generation != r.metadata.Generation: // A rebalance has begun meanwhile.
 		case reason == errcode.None:
@@ -119,6 +120,19 @@ func (m *Machine) storeAssignment(now time.Time, g *Group, req *kmsg.SyncGroupRe
 		}
 	}
 	out.Append(r)
+}
+
+// noteRefusal remembers an assignment that is too large for the log. Its members get only UNKNOWN_SERVER_ERROR, as from Kafka.
+func (m *Machine) noteRefusal(g *Group, r *Record, reason errcode.Code) {
+	g.refusedBytes = 0
+	if reason != errcode.UnknownServerError {
+		return
+	}
+	encoded, _, _ := Codec{}.Encode(nil, r)
+	if size := batchOverhead + recordOverhead + len(encoded); size > m.config.MaxBatchBytes {
+		g.refusedBytes = size
+		m.config.Logger.Warn("a group's assignment is too large to store; raise max.message.bytes of __consumer_offsets", "group", g.id, "bytes", size)
+	}
 }
 
 // propagate stores the members' assignments, or an error, and answers their parked SyncGroup requests.

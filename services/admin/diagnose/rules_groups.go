@@ -16,6 +16,14 @@ func checkGroups(f *facts, c *findings) {
 		}
 	}
 	for _, g := range f.groups {
+		if g.RefusedAssignmentBytes > 0 {
+			c.group(Finding{
+				Severity: Warning, Check: "assignment-too-large", Summary: "unable to finish a rebalance", Runbook: "stuck-group",
+				Cause: "The members' subscriptions and assignments together exceed max.message.bytes of __consumer_offsets.",
+				Next:  "Raise max.message.bytes of that topic above this size, or set group.protocol=consumer in the consumers.",
+			}, g.Group, "the assignment takes %d bytes", g.RefusedAssignmentBytes)
+			continue
+		}
 		s := summarize(g)
 		if s.Expired > 0 && (f.narrowed() || g.Members > 0 && s.Records > 0) {
 			c.group(Finding{

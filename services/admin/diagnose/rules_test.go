@@ -150,6 +150,7 @@ func TestRules(t *testing.T) {
 		`warning .*does not advance.*unchanged for 10m0s.*`:                      stall,
 		`info .*no members.*`:                                                    func() { stall(); g.Members = 0 },
 		`warning .*no members.*`:                                                 func() { stall(); g.Members, f.Groups, f.refusals = 0, []string{"billing"}, nil },
+		`warning .*max.message.bytes of __consumer_offsets.*2000000 bytes.*`:     func() { g.RefusedAssignmentBytes = 2_000_000 },
 		`warning .*rebalance.*"app at 10.0.0.7".*`:                               func() { stall(); g.State, g.WaitingFor = "PreparingRebalance", []string{"app at 10.0.0.7"} },
 		`info 1 group behind: The group has no members at the moment.*`:          func() { g.Topics[0].Seconds, g.Members, g.State = 1e6, 0, "Empty" },
 		`(a short delay at 1 % of the limit){0}`:                                 func() { f.throttles[0].LastThrottled, f.throttles[0].Rate, f.throttles[0].ThrottleMs = f.now, 1e4, 3 },

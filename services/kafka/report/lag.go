@@ -43,6 +43,8 @@ type GroupLag struct {
 	Members int    `json:"members"`
 	// WaitingFor lists a few of the members that a rebalance waits for, as "client id at host".
 	WaitingFor []string `json:"waiting_for,omitempty"`
+	// RefusedAssignmentBytes is the size of a classic group's last assignment, if that was too large for __consumer_offsets.
+	RefusedAssignmentBytes int `json:"refused_assignment_bytes,omitempty"`
 	Backlog
 	// Topics are sorted by name.
 	Topics []TopicLag `json:"topics,omitempty"`
