@@ -20,6 +20,9 @@ const (
 const commitGroupNotFound = 9
 
 func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) CommitReply {
+	if m.isFenced(c.Group) {
+		return CommitReply{Code: errcode.CoordinatorLoadInProgress}
+	}
 	code, accepted := m.checkMirroredCommit(now, c)
 	if code != errcode.None {
 		return CommitReply{Code: code}

@@ -43,6 +43,10 @@ type slot struct {
 	newest, durable anyGroup
 	// arriving is set once a member of the group in a link's source has sent a request here. It is not in the log.
 	arriving bool
+	// replayedMs is the timestamp of the last record about the group's members that was loaded from the log.
+	replayedMs int64
+	// fencing is set until the members from before a restore have been removed.
+	fencing *alarm
 }
 
 // New creates an empty machine.
@@ -173,6 +177,9 @@ func (m *Machine) Apply(r *Record) {
 		}
 	case modernRecord:
 		m.applyModern(r)
+	}
+	if r.replayedMs != 0 && m.groups[r.groupID] != nil {
+		m.groups[r.groupID].replayedMs = r.replayedMs
 	}
 }
 
@@ -347,6 +354,7 @@ func (m *Machine) Loaded(now time.Time, out *Effects) {
 			m.prepareRebalance(now, g, "the loaded group is larger than group.max.size", out)
 		}
 	}
+	m.fenceRestoredGroups(now)
 }
 
 // Due is when Tick has something to do.

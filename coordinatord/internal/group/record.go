@@ -56,9 +56,12 @@ type Record struct {
 	entry *grouprecord.Entry
 	undo  func()
 
+	// replayedMs is the timestamp of a group's record that was read from the log; 0 for others, and for offsets.
+	replayedMs int64
+
 	// group is the group that the record was decided for; nil for a replayed record.
 	group anyGroup
-	// settled, if set, follows when a classic group's record is durable, with None, or rolled back, with the reason.
+	// settled, if set, follows when the record is durable, with None, or rolled back, with the reason.
 	settled func(now time.Time, reason errcode.Code, out *Effects)
 }
 
@@ -109,10 +112,12 @@ func (Codec) Decode(batch recordbatch.Header, record *recordbatch.Record) (*Reco
 	r := &Record{groupID: decoded.Group, producerID: noProducer}
 	if decoded.Entry != nil {
 		r.kind, r.entry = modernRecord, decoded.Entry
+		r.replayedMs = record.Timestamp
 		return r, true, nil
 	}
 	if decoded.Type == grouprecord.TypeGroupMetadata {
 		r.kind, r.metadata = groupRecord, decoded.Metadata
+		r.replayedMs = record.Timestamp
 		return r, true, nil
 	}
 	r.kind, r.key = offsetRecord, kafka.TopicPartition{Topic: decoded.Topic, Partition: decoded.Partition}

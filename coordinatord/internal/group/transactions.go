@@ -69,7 +69,7 @@ func (m *Machine) commitInTransaction(now time.Time, c *CommitInTransaction, out
 
 // commitTransactional checks who commits and has the offsets written.
 func (m *Machine) commitTransactional(now time.Time, c *CommitInTransaction, out *Effects) CommitReply {
-	if m.holdsTransactional(&c.CommitOffsets) {
+	if m.isFenced(c.Group) || m.holdsTransactional(&c.CommitOffsets) {
 		return CommitReply{Code: errcode.CoordinatorLoadInProgress}
 	}
 	g := m.find(c.Group)
