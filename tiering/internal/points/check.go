@@ -8,7 +8,10 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -16,6 +19,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
 // maxNamed is how many damaged parts an error names.
@@ -27,14 +31,21 @@ type checker struct {
 	// Remote segments are looked for unless segments is nil. With deep, pieces are also read.
 	segments objectstore.Manager
 	deep     bool
-	// sizes has the objects of the folders that were listed, and those folders. bad has the keys of damaged objects.
-	sizes  map[string]int64
-	bad    map[string]error
-	intact map[Piece]bool
+	// bad has the keys of objects that are known to be damaged. It does not change during a check.
+	bad map[string]error
+
+	mu sync.Mutex
+	// folders lists each folder once.
+	folders map[string]func() ([]blob.Info, error)
+	// intact has the keys of the packs that need no further request.
+	intact map[string]bool
 }
 
 func newChecker(b Bucket, segments objectstore.Manager, deep bool) *checker {
-	return &checker{bucket: b, segments: segments, deep: deep, sizes: map[string]int64{}, bad: map[string]error{}, intact: map[Piece]bool{}}
+	return &checker{
+		bucket: b, segments: segments, deep: deep,
+		bad: map[string]error{}, folders: map[string]func() ([]blob.Info, error){}, intact: map[string]bool{},
+	}
 }
 
 // Check returns an error that names what a point lacks, and the newest point that is whole. Without segments it looks only for the
@@ -101,77 +112,177 @@ func (c *checker) newestWhole(ctx context.Context, topic uuid.UUID, at time.Time
 	}
 }
 
-func (c *checker) damages(ctx context.Context, p *Point, topic uuid.UUID) (found []*damage, failure error) {
-	note := func(err error) {
-		if d, ok := errors.AsType[*damage](err); ok {
-			found = append(found, d)
-		} else {
-			failure = cmp.Or(failure, err)
-		}
+// damages returns what a point lacks of one topic, or of everything if the id is zero.
+func (c *checker) damages(ctx context.Context, p *Point, topic uuid.UUID) ([]*damage, error) {
+	topics := p.Topics
+	if !topic.IsZero() {
+		topics = slices.DeleteFunc(slices.Clone(topics), func(t Topic) bool { return t.ID != topic })
+	}
+	r := newReader(c.bucket, c.segments, p)
+	var pieces *pieceReader
+	if c.deep {
+		pieces = newPieceReader(c.bucket, windowBytes, topics...)
 	}
 	if topic.IsZero() {
-		err := c.piece(ctx, p.Metadata)
+		err := c.piece(ctx, pieces, p.Metadata)
 		if err == nil && c.bucket.Keys != nil {
 			_, err = c.bucket.Metadata(ctx, p)
 		}
-		if isDamage(err) || errors.Is(err, backup.ErrSealed) { // Nothing else matters then.
+		if isUnreadable(err) || errors.Is(err, backup.ErrSealed) { // Nothing else matters then.
 			return []*damage{{"its metadata", p.Metadata.Key, writtenBy(p.Metadata), err}}, nil
 		}
-		note(err)
-	}
-	r := newReader(c.bucket, c.segments, p)
-	for _, t := range p.Topics {
-		for number := 0; number < len(t.Logs) && failure == nil && (topic.IsZero() || topic == t.ID); number++ {
-			c.log(ctx, r, partition{t.Name, t.ID, int32(number)}, &t.Logs[number], note)
+		if err != nil {
+			return nil, err
 		}
 	}
-	return found, failure
+
+	logs, ctx := errgroup.WithContext(ctx)
+	logs.SetLimit(logsAtOnce)
+	var results []*findings
+	for _, t := range topics {
+		for number := range t.Logs {
+			result := new(findings)
+			results = append(results, result)
+			logs.Go(func() error {
+				of := partition{t.Name, t.ID, int32(number)}
+				if err := c.remotePart(ctx, r, of, &t.Logs[number], result); err != nil {
+					return err
+				}
+				return c.packedPart(ctx, pieces, of, &t.Logs[number], result)
+			})
+		}
+	}
+	err := logs.Wait()
+	var found []*damage
+	for _, result := range results {
+		found = append(found, *result...)
+	}
+	return found, err
 }
 
-func (c *checker) log(ctx context.Context, r *reader, of partition, l *Log, note func(error)) {
-	if c.segments != nil {
-		spans, gaps, err := r.spans(ctx, of, l)
-		for _, err := range append(slices.DeleteFunc(gaps, func(err error) bool { return errors.Is(err, errGivenUp) }), err) {
-			note(err)
+// findings is the damage of one log.
+type findings []*damage
+
+// note keeps damage, and returns any other error.
+func (f *findings) note(err error) error {
+	if d, ok := errors.AsType[*damage](err); ok {
+		*f = append(*f, d)
+		return nil
+	}
+	return err
+}
+
+// remotePart looks for a log's remote segments.
+func (c *checker) remotePart(ctx context.Context, r *reader, of partition, l *Log, found *findings) error {
+	if c.segments == nil {
+		return nil
+	}
+	spans, gaps, err := r.spans(ctx, of, l)
+	if err != nil {
+		return found.note(err)
+	}
+	for _, gap := range gaps {
+		if errors.Is(gap, errGivenUp) {
+			continue
 		}
-		for _, s := range spans {
-			key, err := c.segments.ObjectKey(keeper.SegmentMetadata(&s.Entry))
-			note(r.spanDamage(cmp.Or(err, c.bad[key], c.find(ctx, key, int64(s.SizeBytes))), of, s))
+		if err := found.note(gap); err != nil {
+			return err
 		}
 	}
+	for i, s := range spans {
+		err := c.segment(ctx, s, i == 0, i == len(spans)-1)
+		if err := found.note(r.spanDamage(err, of, s)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// segment looks for a remote segment. A listing does not show whether an object can be read, and months of history are too many
+// to try. So it reads the last segment's indexes, as a cluster's restore will, and tries those that are likely to be archived.
+func (c *checker) segment(ctx context.Context, s remotestate.Span, isFirst, isLast bool) error {
+	segment := keeper.SegmentMetadata(&s.Entry)
+	key, err := c.segments.ObjectKey(segment)
+	if err != nil {
+		return err
+	}
+	if err := c.bad[key]; err != nil {
+		return err
+	}
+	object, err := c.find(ctx, key, int64(s.SizeBytes))
+	switch {
+	case err != nil:
+	case isLast:
+		_, err = c.segments.FetchIndexes(ctx, segment)
+	case blob.IsArchiveClass(object.StorageClass), isFirst && object.MayBeArchived():
+		_, err = c.bucket.Store.Get(ctx, key, 0, 1)
+	}
+	return err
+}
+
+// packedPart looks for a log's pieces.
+func (c *checker) packedPart(ctx context.Context, pieces *pieceReader, of partition, l *Log, found *findings) error {
 	from := l.Base
 	for _, p := range l.Pieces {
-		note(damageOf(c.piece(ctx, p), of, from, p.Next, p.Key, writtenBy(p)))
+		if err := c.piece(ctx, pieces, p); err != nil {
+			if err := found.note(damageOf(err, of, from, p.Next, p.Key, writtenBy(p))); err != nil {
+				return err
+			}
+		}
 		from = p.Next
 	}
+	return nil
 }
 
-func (c *checker) piece(ctx context.Context, p Piece) error {
-	err := cmp.Or(c.bad[p.Key], c.find(ctx, c.bucket.root()+p.Key, p.Position+p.Bytes))
-	if err == nil && c.deep && !c.intact[p] {
-		_, err = c.bucket.Read(ctx, p)
-		c.intact[p] = err == nil
+func (c *checker) piece(ctx context.Context, pieces *pieceReader, p Piece) error {
+	if err := c.bad[p.Key]; err != nil {
+		return err
+	}
+	object, err := c.find(ctx, c.bucket.root()+p.Key, p.Position+p.Bytes)
+	if err != nil {
+		return err
+	}
+	c.mu.Lock()
+	intact := c.intact[p.Key]
+	c.mu.Unlock()
+	switch {
+	case intact:
+		return nil
+	case c.deep:
+		_, err = pieces.read(ctx, p)
+		intact = err == nil && !p.isShared()
+	case blob.IsArchiveClass(object.StorageClass):
+		_, err = c.bucket.get(ctx, p.Key, 0, 1)
+		intact = err == nil
+	}
+	if intact {
+		c.mu.Lock()
+		c.intact[p.Key] = true
+		c.mu.Unlock()
 	}
 	return err
 }
 
 // find looks for an object of at least a size, by listing its folder.
-func (c *checker) find(ctx context.Context, key string, atLeast int64) error {
-	folder := path.Dir(key) + "/"
-	if _, listed := c.sizes[folder]; !listed {
-		objects, err := c.bucket.listAll(ctx, "", folder)
-		if err != nil {
-			return err
-		}
-		for _, o := range append(objects, blob.Info{Key: folder}) {
-			c.sizes[o.Key] = o.Bytes
-		}
+func (c *checker) find(ctx context.Context, key string, atLeast int64) (blob.Info, error) {
+	folder, name := path.Split(key)
+	c.mu.Lock()
+	list := c.folders[folder]
+	if list == nil {
+		list = sync.OnceValues(func() ([]blob.Info, error) { return c.bucket.listAll(ctx, folder, "") })
+		c.folders[folder] = list
 	}
-	switch size, ok := c.sizes[key]; {
-	case !ok:
-		return fmt.Errorf("the object %s is %w", key, objectstore.ErrNotFound)
-	case size < atLeast:
-		return fmt.Errorf("the object %s is %w: it has %d bytes, want at least %d", key, objectstore.ErrCorrupt, size, atLeast)
+	c.mu.Unlock()
+	objects, err := list()
+	if err != nil {
+		return blob.Info{}, err
 	}
-	return nil
+	i, found := slices.BinarySearchFunc(objects, name, func(o blob.Info, name string) int { return cmp.Compare(o.Key, name) })
+	switch {
+	case !found:
+		return blob.Info{}, fmt.Errorf("the object %s is %w", key, objectstore.ErrNotFound)
+	case objects[i].Bytes < atLeast:
+		return blob.Info{}, fmt.Errorf("the object %s is %w: it has %d bytes, want at least %d", key, objectstore.ErrCorrupt, objects[i].Bytes, atLeast)
+	}
+	return objects[i], nil
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 	"google.golang.org/grpc/mem"
@@ -27,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 const (
@@ -44,6 +44,7 @@ type filler struct {
 	state  *restore
 	from   mirror.Restore
 	source *reader
+	pieces *pieceReader
 	// old is the topic in the point, and id that of the new one.
 	old *Topic
 	id  uuid.UUID
@@ -55,7 +56,8 @@ func (r *Restorer) restoreTopic(ctx context.Context, id uuid.UUID, from mirror.R
 	if err != nil {
 		return err
 	}
-	f, image := &filler{r, state, from, source, source.point.topic(from.Topic), id}, r.Metadata.Image()
+	f := &filler{Restorer: r, state: state, from: from, source: source, old: source.point.topic(from.Topic), id: id}
+	image := r.Metadata.Image()
 	if f.old == nil || len(f.old.Logs) != len(state.done) || metadata.IsPurged(image, f.old.Name, f.old.ID) {
 		return fmt.Errorf("the recovery point %w: it has no topic %s with %d partitions, or that was purged", ErrDamaged, from.Topic, len(state.done))
 	}
@@ -82,18 +84,36 @@ func (r *Restorer) restoreTopic(ctx context.Context, id uuid.UUID, from mirror.R
 	return r.change(ctx, mirror.Request(false, end))
 }
 
-func (f *filler) fillAll(ctx context.Context) error {
-	logs, logsCtx := errgroup.WithContext(ctx)
+// startLogs begins to fill each log, as slots become free.
+func (f *filler) startLogs(ctx context.Context, logs *errgroup.Group) {
+	if f.from.Cluster {
+		// The topics share the pieces that are read ahead, so their logs must not be interleaved.
+		if f.turn.Acquire(ctx, 1) != nil {
+			return
+		}
+		defer f.turn.Release(1)
+		f.pieces = f.source.allPieces()
+	} else {
+		f.pieces = newPieceReader(f.Bucket, topicWindowBytes, *f.old)
+	}
 	for number := range int32(len(f.old.Logs)) {
-		if f.slots.Acquire(logsCtx, 1) != nil {
-			break
+		if f.slots.Acquire(ctx, 1) != nil {
+			return
 		}
 		logs.Go(func() error {
 			defer f.slots.Release(1)
-			return f.fill(logsCtx, number)
+			return f.fill(ctx, number)
 		})
 	}
-	err := cmp.Or(logs.Wait(), ctx.Err())
+}
+
+func (f *filler) fillAll(ctx context.Context) error {
+	logs, logsCtx := errgroup.WithContext(ctx)
+	f.startLogs(logsCtx, logs)
+	err := logs.Wait()
+	if err == nil {
+		err = ctx.Err()
+	}
 	if d, ok := errors.AsType[*damage](err); ok {
 		c := newChecker(f.Bucket, f.Segments, true)
 		c.bad[d.key] = d.cause
@@ -156,7 +176,7 @@ func (f *filler) fill(ctx context.Context, number int32) error {
 		f.update(func() { f.state.done[number], f.state.failure = float64(end-l.Start+1)/float64(l.End-l.Start+1), "" })
 		return nil
 	}
-	if err := f.source.batches(ctx, of, l, max(end, l.Start), func(run []byte) error { return add(run, 0) }, f.skip); err != nil {
+	if err := f.source.batches(ctx, storedLog{of, l, f.pieces}, max(end, l.Start), func(run []byte) error { return add(run, 0) }, f.skip); err != nil {
 		return err
 	}
 	return add(nil, l.End) // It is answered when the in-sync replicas have it all, and moves the start.
@@ -180,8 +200,12 @@ func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, 
 			if err == nil {
 				start.LocalLogStartOffset, start.ProducerSnapshot = s.Last+1, indexes.ProducerSnapshot
 				break
-			} else if err := f.skip(f.source.spanDamage(err, of, s)); err != nil {
+			}
+			if err := f.skip(f.source.spanDamage(err, of, s)); err != nil {
 				return 0, err
+			}
+			if errors.Is(err, objectstore.ErrArchived) {
+				break // It stays a part of the log, and can be read once it is restored from the archive.
 			}
 		}
 		if next = s.First; next <= l.Start {
@@ -291,7 +315,7 @@ func (f *filler) commitPositions(ctx context.Context) error {
 				switch code := errcode.Code(p.ErrorCode); {
 				case code == errcode.UnknownMemberId:
 					f.note(report.GroupNote+"%q has members, so it has not got its offsets back", group)
-				case kerr.IsRetriable(kerr.ErrorForCode(p.ErrorCode)):
+				case code.Retriable():
 					return fmt.Errorf("commit the offsets of a group: %w", code.Err())
 				case code != errcode.None:
 					f.note(report.GroupNote+"%q has not got its offsets back: %s", group, code.Name())

@@ -29,6 +29,10 @@ type reader struct {
 	segments objectstore.Manager
 	point    *Point
 	codecs   *recordbatch.Codecs
+	// allPieces is for the restore of a cluster, which fills the topics one after the other.
+	allPieces func() *pieceReader
+	// replayedPieces has a reader for each internal topic that records can replay.
+	replayedPieces map[string]*pieceReader
 
 	mu     sync.Mutex
 	shards map[int32]*shard
@@ -41,10 +45,25 @@ type shard struct {
 }
 
 func newReader(b Bucket, segments objectstore.Manager, p *Point) *reader {
-	return &reader{bucket: b, segments: segments, point: p, codecs: recordbatch.NewCodecs(), shards: map[int32]*shard{}}
+	r := &reader{bucket: b, segments: segments, point: p, codecs: recordbatch.NewCodecs(), shards: map[int32]*shard{}}
+	r.allPieces = sync.OnceValue(func() *pieceReader { return newPieceReader(b, windowBytes, p.Topics...) })
+	r.replayedPieces = map[string]*pieceReader{}
+	for _, name := range []string{internaltopic.RemoteLogMetadata, internaltopic.ConsumerOffsets} {
+		if t := p.topic(name); t != nil {
+			r.replayedPieces[name] = newPieceReader(b, topicWindowBytes, *t)
+		}
+	}
+	return r
 }
 
-// damage is a part of a point that the store lacks, or has with other bytes.
+// storedLog is a log of the point, and the reader of its pieces.
+type storedLog struct {
+	partition partition
+	*Log
+	pieces *pieceReader
+}
+
+// damage is a part of a point that the store lacks, has with other bytes, or has archived.
 type damage struct {
 	what string
 	// No point before since needs the object with that key.
@@ -59,9 +78,12 @@ var errGivenUp = fmt.Errorf("%w already when the point was cut", objectstore.Err
 func (d *damage) Error() string { return fmt.Sprintf("%s: %v", d.what, d.cause) }
 func (d *damage) Unwrap() error { return d.cause }
 
+// isUnreadable reports whether an object cannot be read until somebody acts.
+func isUnreadable(err error) bool { return isDamage(err) || errors.Is(err, objectstore.ErrArchived) }
+
 // damageOf passes on an error that says nothing about the object.
 func damageOf(err error, of partition, from, next int64, key string, since ID) error {
-	if !isDamage(err) {
+	if !isUnreadable(err) {
 		return err
 	}
 	return &damage{fmt.Sprintf("offsets %d to %d of %s", from, next-1, of), key, since, err}
@@ -82,28 +104,14 @@ func (r *reader) spans(ctx context.Context, of partition, l *Log) (_ []remotesta
 	if t := r.point.topic(internaltopic.RemoteLogMetadata); t != nil {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		number := hash.RemoteLogMetadataPartition(of.ID, of.Number, len(t.Logs))
-		if r.shards[number] == nil {
-			machine := &shard{Machine: remotestate.New()}
-			err := r.records(ctx, t, number, func(h recordbatch.Header, record *recordbatch.Record) error {
-				decoded, ok, err := remotestate.Codec{}.Decode(h, record)
-				if ok {
-					machine.Apply(decoded)
-					machine.Commit(time.Time{}, record.Offset, decoded, nil)
-				}
-				return err
-			}, func(err error) error {
-				if d, ok := errors.AsType[*damage](err); ok {
-					machine.lost, err = cmp.Or(machine.lost, d), nil
-				}
-				return err
-			})
-			if err != nil {
-				return nil, nil, err
-			}
-			r.shards[number] = machine
+		replayed, err := r.shard(ctx, t, hash.RemoteLogMetadataPartition(of.ID, of.Number, len(t.Logs)))
+		if err != nil {
+			return nil, nil, err
 		}
-		segments, why = r.shards[number].Segments(kafka.TopicIDPartition{TopicID: of.ID, Partition: of.Number}), cmp.Or(r.shards[number].lost, why)
+		segments = replayed.Segments(kafka.TopicIDPartition{TopicID: of.ID, Partition: of.Number})
+		if replayed.lost != nil {
+			why = replayed.lost
+		}
 	}
 	log := &remotestate.Log{Epochs: l.Epochs, Start: l.Start, LocalStart: l.Base, End: l.Base}
 	line := remotestate.LineageOf(segments, log)
@@ -113,49 +121,103 @@ func (r *reader) spans(ctx context.Context, of partition, l *Log) (_ []remotesta
 	return slices.Collect(line.Spans(0)), gaps, nil
 }
 
+// shard replays a partition of __remote_log_metadata, once. The caller has the lock.
+func (r *reader) shard(ctx context.Context, t *Topic, number int32) (*shard, error) {
+	if s := r.shards[number]; s != nil {
+		return s, nil
+	}
+	s := &shard{Machine: remotestate.New()}
+	apply := func(h recordbatch.Header, record *recordbatch.Record) error {
+		decoded, ok, err := remotestate.Codec{}.Decode(h, record)
+		if ok {
+			s.Apply(decoded)
+			s.Commit(time.Time{}, record.Offset, decoded, nil)
+		}
+		return err
+	}
+	var lost findings
+	if err := r.records(ctx, t, number, apply, lost.note); err != nil {
+		return nil, err
+	}
+	if len(lost) > 0 {
+		s.lost = lost[0]
+	}
+	r.shards[number] = s
+	return s, nil
+}
+
+// joinedBytes is the size up to which small pieces are joined, because a restore waits for the replicas after each run.
+const joinedBytes = 1 << 20
+
 // batches calls visit with runs of whole batches, from an offset to the log's end. It goes on behind damage if skip returns nil for it.
-func (r *reader) batches(ctx context.Context, of partition, l *Log, from int64, visit func([]byte) error, skip func(error) error) error {
-	var spans []remotestate.Span
-	if from < l.Base {
-		var gaps []error
-		var err error
-		if spans, gaps, err = r.spans(ctx, of, l); err != nil {
-			return err
-		}
-		for _, gap := range gaps {
-			if err := skip(gap); err != nil {
-				return err
-			}
-		}
+func (r *reader) batches(ctx context.Context, l storedLog, from int64, visit func([]byte) error, skip func(error) error) error {
+	from, err := r.remoteBatches(ctx, l, from, visit, skip)
+	if err != nil {
+		return err
 	}
-	take := func(data []byte, end int64) error {
-		run, err := wholeBatches(data, from, end, &from)
-		if err != nil || len(run) == 0 {
-			return err
-		}
-		return visit(run)
-	}
-	for _, s := range spans {
-		if s.Last >= from {
-			err := r.readSegment(ctx, s, func(data []byte) error { return take(data, s.Last+1) })
-			if err := skip(r.spanDamage(err, of, s)); err != nil {
-				return err
-			}
-		}
-	}
+	var run []byte
 	for _, p := range l.Pieces {
 		if p.Next <= from {
 			continue
 		}
-		data, err := r.bucket.Read(ctx, p)
+		data, err := l.pieces.read(ctx, p)
 		if err == nil {
-			err = take(data, l.End)
+			data, err = wholeBatches(data, from, l.End, &from)
 		}
-		if err := skip(damageOf(err, of, from, p.Next, p.Key, writtenBy(p))); err != nil {
-			return err
+		if err != nil {
+			if err := skip(damageOf(err, l.partition, from, p.Next, p.Key, writtenBy(p))); err != nil {
+				return err
+			}
+			continue
+		}
+		if len(run) > 0 && len(run)+len(data) > joinedBytes {
+			if err := visit(run); err != nil {
+				return err
+			}
+			run = nil
+		}
+		if run == nil {
+			run = data
+		} else {
+			run = append(run, data...)
 		}
 	}
-	return nil
+	if len(run) == 0 {
+		return nil
+	}
+	return visit(run)
+}
+
+// remoteBatches is batches for the offsets below the log's base. It returns the offset after the last batch.
+func (r *reader) remoteBatches(ctx context.Context, l storedLog, from int64, visit func([]byte) error, skip func(error) error) (int64, error) {
+	if from >= l.Base {
+		return from, nil
+	}
+	spans, gaps, err := r.spans(ctx, l.partition, l.Log)
+	if err != nil {
+		return 0, err
+	}
+	for _, gap := range gaps {
+		if err := skip(gap); err != nil {
+			return 0, err
+		}
+	}
+	for _, s := range spans {
+		if s.Last < from {
+			continue
+		}
+		err := r.readSegment(ctx, s, func(data []byte) error {
+			run, err := wholeBatches(data, from, s.Last+1, &from)
+			if err != nil || len(run) == 0 {
+				return err
+			}
+			return visit(run)
+		})
+		if err := skip(r.spanDamage(err, l.partition, s)); err != nil {
+			return 0, err
+		}
+	}
+	return from, nil
 }
 
 // readSegment passes a segment's log on in chunks that begin with a batch.
@@ -188,8 +250,8 @@ func (r *reader) readSegment(ctx context.Context, s remotestate.Span, visit func
 
 // records replays a partition of an internal topic. skip is as for batches.
 func (r *reader) records(ctx context.Context, t *Topic, number int32, visit func(recordbatch.Header, *recordbatch.Record) error, skip func(error) error) error {
-	l := &t.Logs[number]
-	return r.batches(ctx, partition{t.Name, t.ID, number}, l, l.Start, func(run []byte) error {
+	l := storedLog{partition{t.Name, t.ID, number}, &t.Logs[number], r.replayedPieces[t.Name]}
+	return r.batches(ctx, l, l.Start, func(run []byte) error {
 		for it := recordbatch.Iterate(run); it.Next(); {
 			records := r.codecs.Records(it.Bytes(), math.MaxInt32)
 			for records.Next() {

@@ -1,6 +1,7 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -32,7 +33,10 @@ const (
 // instances at once do no harm, and the next one goes on where a log ends.
 type Restorer struct {
 	*Env
-	slots *semaphore.Weighted
+	// slots bounds the logs that are being filled. In a cluster's restore, the topic that has the turn takes the free ones.
+	slots, turn *semaphore.Weighted
+	// opening keeps the topics of one point from each loading its manifest.
+	opening sync.Mutex
 
 	mu       sync.Mutex
 	readers  map[ID]*reader
@@ -52,7 +56,10 @@ type restore struct {
 
 // NewRestorer creates a restorer; Run makes it work.
 func NewRestorer(e *Env) *Restorer {
-	return &Restorer{Env: e, slots: semaphore.NewWeighted(logsAtOnce), readers: map[ID]*reader{}, restores: map[uuid.UUID]*restore{}}
+	return &Restorer{
+		Env: e, slots: semaphore.NewWeighted(logsAtOnce), turn: semaphore.NewWeighted(1),
+		readers: map[ID]*reader{}, restores: map[uuid.UUID]*restore{},
+	}
 }
 
 // Run works until the context ends. It rests until the metadata changes.
@@ -89,17 +96,27 @@ func (r *Restorer) assign(ctx context.Context, image *metadata.Image, running *s
 			busy++
 		}
 	}
-	for id, state := range image.Mirrors().Topics() {
+	var waiting []*metadata.Topic
+	for id := range image.Mirrors().Topics() {
 		if x := r.restores[id]; busy < topicsAtOnce && (x == nil || x.cancel == nil) && mine(id) {
-			ctx, cancel := context.WithCancel(ctx)
-			x = &restore{topic: image.Topic(id).Name, cancel: cancel, done: make([]float64, len(image.Topic(id).Partitions))}
-			r.restores[id], busy = x, busy+1
-			running.Go(func() {
-				defer r.update(func() { x.cancel = nil })
-				defer cancel()
-				r.persist(ctx, id, *state.Restore, x)
-			})
+			waiting = append(waiting, image.Topic(id))
 		}
+	}
+	// In this order their pieces follow each other in the packs.
+	slices.SortFunc(waiting, func(a, b *metadata.Topic) int { return cmp.Compare(a.Name, b.Name) })
+	for _, t := range waiting {
+		if busy >= topicsAtOnce {
+			break
+		}
+		busy++
+		ctx, cancel := context.WithCancel(ctx)
+		x := &restore{topic: t.Name, cancel: cancel, done: make([]float64, len(t.Partitions))}
+		r.restores[t.ID] = x
+		running.Go(func() {
+			defer r.update(func() { x.cancel = nil })
+			defer cancel()
+			r.persist(ctx, t.ID, *image.Mirrors().Topic(t.ID).Restore, x)
+		})
 	}
 	if busy == 0 && metadata.RestoreStage(image) != recovery.Filling {
 		clear(r.readers)
@@ -152,6 +169,8 @@ func (r *Restorer) Topics() (rows []report.RestorableTopic) {
 
 // open returns the reader of a point, which has no purged topics.
 func (r *Restorer) open(ctx context.Context, id ID) (*reader, error) {
+	r.opening.Lock()
+	defer r.opening.Unlock()
 	r.mu.Lock()
 	known := r.readers[id]
 	r.mu.Unlock()
@@ -176,11 +195,41 @@ func (r *Restorer) restoreCluster(ctx context.Context) {
 	for metadata.RestoreStage(r.Metadata.Image()) == recovery.Filling && lifecycle.Sleep(ctx, lookInterval) == nil {
 		if image := r.Metadata.Image(); r.pick(image, "", 0) == r.ID {
 			if err := r.advanceCluster(ctx, image); err != nil && time.Since(said) > patience {
-				r.Logger.Warn("restoring the cluster from the bucket", "state", err)
+				r.Logger.Warn("restoring the cluster from the bucket", "state", err, "progress", r.progress(ctx, image))
 				said = time.Now()
 			}
 		}
 	}
+}
+
+// progress says how much of a cluster's point is in the new logs. It asks their leaders, because other instances fill some of them.
+func (r *Restorer) progress(ctx context.Context, image *metadata.Image) string {
+	source, err := r.open(ctx, ID(metadata.ClusterRestore(image).Point))
+	if err != nil {
+		return "unknown"
+	}
+	var total, done int64
+	var filling []partition
+	for _, t := range source.point.Topics {
+		for number, l := range t.Logs {
+			total += bytesOf(l.Pieces)
+			switch {
+			case image.Topic(t.ID) == nil:
+			case image.Mirrors().Topic(t.ID).Restoring() == nil:
+				done += bytesOf(l.Pieces)
+			case len(l.Pieces) > 0:
+				filling = append(filling, partition{t.Name, t.ID, int32(number)})
+			}
+		}
+	}
+	for i, d := range r.describe(ctx, image, filling) {
+		for _, p := range source.point.topic(filling[i].Topic).Logs[filling[i].Number].Pieces {
+			if p.Next <= d.GetLogEndOffset() {
+				done += p.Bytes
+			}
+		}
+	}
+	return fmt.Sprintf("%d %%, %d of %d MiB", 100*done/max(total, 1), done>>20, total>>20)
 }
 
 func (r *Restorer) advanceCluster(ctx context.Context, image *metadata.Image) error {
