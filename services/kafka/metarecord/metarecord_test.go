@@ -14,8 +14,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// golden reads a file of lines that end in the hex of a record; what stands before it is returned too.
-func golden(t testing.TB, file string) (labels []string, frames [][]byte) {
+// goldenFrames reads a file of lines that end in the hex of a record; what stands before it is returned too.
+func goldenFrames(t testing.TB, file string) (labels []string, frames [][]byte) {
 	t.Helper()
 	data, err := os.ReadFile("testdata/" + file)
 	if err != nil {
@@ -37,7 +37,7 @@ func golden(t testing.TB, file string) (labels []string, frames [][]byte) {
 
 // TestKafkaLog reads what Apache Kafka wrote, and must write the same bytes again in the same version.
 func TestKafkaLog(t *testing.T) {
-	offsets, frames := golden(t, "apache-kafka-4.4.txt")
+	offsets, frames := goldenFrames(t, "apache-kafka-4.4.txt")
 	seen := make(map[Type]int)
 	for i, frame := range frames {
 		r, err := Decode(frame)
@@ -60,7 +60,7 @@ func TestKafkaLog(t *testing.T) {
 // TestKafkaReadsOurs pins the bytes of records of each type that Kafka's own decoder has read back with the right value in
 // each field (testdata/kafka-decoder.txt has what it showed, for the record types that Kafka knows).
 func TestKafkaReadsOurs(t *testing.T) {
-	names, frames := golden(t, "ours.txt")
+	names, frames := goldenFrames(t, "ours.txt")
 	for i, r := range samples() {
 		if i >= len(frames) || names[i] != r.RecordType().String() || !bytes.Equal(Encode(r), frames[i]) {
 			t.Errorf("%s %x is not in testdata/ours.txt", r.RecordType(), Encode(r))
@@ -276,7 +276,7 @@ func FuzzDecode(f *testing.F) {
 	for _, r := range samples() {
 		f.Add(Encode(r))
 	}
-	_, frames := golden(f, "apache-kafka-4.4.txt")
+	_, frames := goldenFrames(f, "apache-kafka-4.4.txt")
 	for _, frame := range frames {
 		f.Add(frame)
 	}

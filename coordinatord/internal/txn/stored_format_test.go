@@ -1,0 +1,33 @@
+package txn
+
+import (
+	"fmt"
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/testkit/golden"
+)
+
+func TestStoredFormats(t *testing.T) {
+	for version := range int16(newestValueVersion + 1) {
+		golden.Format[*Transaction]{
+			Sample: func(fill func(any)) (x *Transaction) {
+				fill(&x)
+				x.State = Ongoing
+				return x
+			},
+			Encode: func(x *Transaction) []byte {
+				data, valueAt, _ := Codec{}.Encode(nil, &Record{id: x.ID, state: x, version: version})
+				return golden.Join(data[:valueAt], data[valueAt:])
+			},
+			Decode: func(data []byte) (*Transaction, error) {
+				key, value := golden.Split(data)
+				r, _, err := Codec{}.Decode(make([]byte, recordbatch.HeaderSize), &recordbatch.Record{Key: key, Value: value})
+				if r == nil {
+					return nil, err
+				}
+				return r.state, nil
+			},
+		}.Check(t, fmt.Sprint("transaction-v", version))
+	}
+}
