@@ -208,8 +208,8 @@ pictures: $(TOOLS)/browser ## the screenshots of docs/start/tour.md; needs the s
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
 
-# The git revisions of releases 0.1, 0.2 and 0.6.
-RELEASES ?= 0981161 c3ba726 8f0e14fc
+# The git revisions of releases 0.1, 0.2, 0.6 and 0.7.
+RELEASES ?= 0981161 c3ba726 8f0e14fc 34c9d318
 .PHONY: test-upgrade test-recovery
 test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load
 	@status=0; for release in $(RELEASES); do echo "from $$release"; CHANCERY_RELEASED_BINARY=$(TOOLS)/chancery-$$release \
