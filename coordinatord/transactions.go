@@ -151,7 +151,10 @@ func (g service) HoldMarkers(ctx context.Context, req *coordinatorv1.HoldMarkers
 	if req.GetTimeoutMs() == 0 {
 		return resp, g.s.markers.Release(req.GetId())
 	}
-	err := g.s.markers.Hold(ctx, req.GetId(), time.Duration(req.GetTimeoutMs())*time.Millisecond)
+	timeout := time.Duration(req.GetTimeoutMs()) * time.Millisecond
+	wait := time.Duration(req.GetWaitMs()) * time.Millisecond
+	unmarked, err := g.s.markers.Hold(ctx, req.GetId(), timeout, wait)
+	resp.UnmarkedTopics = unmarked
 	for number, o := range g.s.transactions.All() {
 		if o.Shard.Serving() {
 			resp.ShardEpochs[number] = o.Epoch

@@ -2,10 +2,12 @@ package marker
 
 import (
 	"context"
+	"slices"
 	"sync"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 // While no commit has only some of its markers, the ends of all logs are a cut that has each transaction whole or open. A hold
@@ -13,13 +15,13 @@ import (
 
 var errHoldLapsed = errcode.RequestTimedOut.Errorf("the hold on commit markers has lapsed, or a shard was loaded during it")
 
-// gate counts the commit markers that are being written, and keeps new ones during a hold.
+// gate knows the commit markers that are being written, and keeps new ones during a hold.
 type gate struct {
 	mu      sync.Mutex
-	writing int
-	// id is that of the hold; 0 for none. settled is closed once the hold has ended or nothing is being written.
+	writing map[*pending]struct{}
+	// id is that of the hold; 0 for none. changed wakes the caller of Hold when a marker is written or the hold ends.
 	id      int64
-	settled chan struct{}
+	changed chan struct{}
 	held    []*pending
 	// broken means that a marker has come of which another instance may have written a part.
 	broken bool
@@ -30,55 +32,91 @@ func (g *gate) pass(p *pending) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.id != 0 {
-		g.held, g.broken = append(g.held, p), g.broken || p.Resumed
+		g.held = append(g.held, p)
+		g.broken = g.broken || p.Resumed
 		return false
 	}
-	g.writing++
-	p.passed.Store(true)
+	g.writing[p] = struct{}{}
 	return true
 }
 
-// leave stops counting a marker that is written, or is another instance's business now.
-func (g *gate) leave(p *pending) {
-	if !p.passed.Swap(false) {
+// advance notes that one partition has a marker. With ended, all have it, or it is another instance's business now.
+func (g *gate) advance(p *pending, ended bool) {
+	if !p.Commit {
 		return
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.writing--
-	g.settle()
+	if ended {
+		delete(g.writing, p)
+	}
+	lifecycle.Wake(g.changed)
 }
 
-func (g *gate) settle() {
-	if g.settled != nil && (g.writing == 0 || g.id == 0) {
-		close(g.settled)
-		g.settled = nil
-	}
-}
-
-// Hold keeps back the markers of commits until Release or the timeout. It returns when those that had begun are written.
-func (s *Sender) Hold(ctx context.Context, id int64, timeout time.Duration) error {
-	g, settled := &s.gate, make(chan struct{})
-	g.mu.Lock()
-	if g.id != 0 {
-		g.mu.Unlock()
-		return errcode.ConcurrentTransactions.Errorf("another recovery point is being cut")
-	}
-	g.id, g.settled, g.broken = id, settled, false
-	g.settle()
-	g.mu.Unlock()
-	time.AfterFunc(timeout, func() { _ = s.Release(id) }) // The holder learns of it from its own Release.
-	select {
-	case <-settled:
-	case <-ctx.Done():
-		return ctx.Err()
-	}
+// unwritten returns the partitions that still lack the marker of a commit from before a hold.
+func (g *gate) unwritten(id int64) (parts []part, _ error) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.id != id {
-		return errHoldLapsed
+		return nil, errHoldLapsed
 	}
-	return nil
+	for p := range g.writing {
+		parts = append(parts, p.unwritten()...)
+	}
+	return parts, nil
+}
+
+// Hold keeps back the markers of commits until Release or the timeout. It returns when those that had begun are written.
+//
+// With a positive wait it returns after that time at the latest, and does not wait for partitions without a leader. It then names
+// the topics that lack a marker. Those may get it at any moment, but in all other topics each transaction is whole or open.
+func (s *Sender) Hold(ctx context.Context, id int64, timeout, wait time.Duration) (unmarked []string, _ error) {
+	g := &s.gate
+	changed := make(chan struct{}, 1)
+	g.mu.Lock()
+	if g.id != 0 {
+		g.mu.Unlock()
+		return nil, errcode.ConcurrentTransactions.Errorf("another recovery point is being cut")
+	}
+	g.id = id
+	g.changed = changed
+	g.broken = false
+	g.mu.Unlock()
+	time.AfterFunc(timeout, func() { _ = s.Release(id) }) // The holder learns of it from its own Release.
+
+	var waited <-chan time.Time
+	if wait > 0 {
+		waited = time.After(wait)
+	}
+	for late := false; ; {
+		parts, err := g.unwritten(id)
+		if err != nil || len(parts) == 0 {
+			return nil, err
+		}
+		if late || wait > 0 && !slices.ContainsFunc(parts, s.hasLeader) {
+			return topicsOf(parts), nil
+		}
+		select {
+		case <-changed:
+		case <-waited:
+			late = true
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+	}
+}
+
+func (s *Sender) hasLeader(p part) bool {
+	_, found := s.find(s.config.Image(), p)
+	return found == there
+}
+
+func topicsOf(parts []part) (topics []string) {
+	for _, p := range parts {
+		topics = append(topics, p.partition.Topic)
+	}
+	slices.Sort(topics)
+	return slices.Compact(topics)
 }
 
 // Release ends a hold. It fails unless the hold has lasted until now.
@@ -90,8 +128,10 @@ func (s *Sender) Release(id int64) error {
 		return errHoldLapsed
 	}
 	held, broken := g.held, g.broken
-	g.id, g.held = 0, nil
-	g.settle()
+	lifecycle.Wake(g.changed)
+	g.id = 0
+	g.held = nil
+	g.changed = nil
 	g.mu.Unlock()
 	for _, p := range held {
 		if g.pass(p) {

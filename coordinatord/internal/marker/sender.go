@@ -10,7 +10,6 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -84,7 +83,9 @@ type destination struct {
 type part struct {
 	*pending
 	partition kafka.TopicPartition
-	attempts  int
+	// number is the partition's place in the marker.
+	number   int
+	attempts int
 }
 
 // pending is a marker that is not yet written everywhere.
@@ -92,9 +93,21 @@ type pending struct {
 	Marker
 	began time.Time
 	mu    sync.Mutex
-	left  int
-	// passed is set while the gate counts the marker as being written.
-	passed atomic.Bool
+	// written has an element for each partition, of which left are false.
+	written []bool
+	left    int
+}
+
+func (p *pending) unwritten() []part {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	parts := make([]part, 0, p.left)
+	for i, partition := range p.Partitions {
+		if !p.written[i] {
+			parts = append(parts, part{pending: p, partition: partition, number: i})
+		}
+	}
+	return parts
 }
 
 // Sender sends markers. It is safe for concurrent use.
@@ -120,6 +133,7 @@ type queue struct {
 // New creates a sender.
 func New(c Config) *Sender {
 	s := &Sender{config: c, queues: map[destination]*queue{}, workers: workers.New(maxInFlight)}
+	s.gate.writing = map[*pending]struct{}{}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	return s
 }
@@ -136,19 +150,13 @@ func (s *Sender) Close() {
 
 // Send has a marker written. It returns at once.
 func (s *Sender) Send(m Marker) {
-	p := &pending{Marker: m, left: len(m.Partitions), began: time.Now()}
+	p := &pending{Marker: m, written: make([]bool, len(m.Partitions)), left: len(m.Partitions), began: time.Now()}
 	if !m.Commit || s.gate.pass(p) {
 		s.begin(p)
 	}
 }
 
-func (s *Sender) begin(p *pending) {
-	parts := make([]part, len(p.Partitions))
-	for i, partition := range p.Partitions {
-		parts[i] = part{pending: p, partition: partition}
-	}
-	s.route(parts)
-}
+func (s *Sender) begin(p *pending) { s.route(p.unwritten()) }
 
 // route puts parts where they go by the newest metadata.
 func (s *Sender) route(parts []part) {
@@ -157,7 +165,7 @@ func (s *Sender) route(parts []part) {
 	byDestination := map[destination][]part{}
 	for _, p := range parts {
 		if !p.Wanted() {
-			s.gate.leave(p.pending)
+			s.gate.advance(p.pending, true)
 			continue
 		}
 		d, found := s.find(image, p)
@@ -300,11 +308,12 @@ func retriable(code errcode.Code) bool {
 // done notes that one partition has its marker.
 func (s *Sender) done(p part) {
 	p.mu.Lock()
+	p.written[p.number] = true
 	p.left--
 	last := p.left == 0
 	p.mu.Unlock()
+	s.gate.advance(p.pending, last)
 	if last {
-		s.gate.leave(p.pending)
 		p.Done()
 	}
 }
