@@ -28,6 +28,7 @@ func (s *Server) announced() []metadata.Endpoint {
 	}
 	if s.keepsPoints() {
 		endpoints = metadata.Announce(endpoints, metadata.KeepsPoints)
+		endpoints = metadata.Announce(endpoints, metadata.IndexesPoints)
 	}
 	return endpoints
 }

@@ -56,9 +56,13 @@ func recoveryStatus(*pflag.FlagSet) command {
 				}
 				return age(seconds)
 			}
-			return s.print(state, fields("AGE ATOMIC-AGE OLDEST NOT-ATOMIC FAILURE RESTORE", row{
+			copying := ""
+			if c := state.Copying; c != nil {
+				copying = fmt.Sprintf("%d %% (%d MiB stored, partitions left: %d)", c.Percent, c.Bytes>>20, c.PartitionsLeft)
+			}
+			return s.print(state, fields("AGE ATOMIC-AGE OLDEST NOT-ATOMIC FAILURE RESTORE COPYING", row{
 				ageOf(state.Newest, state.AgeSeconds), ageOf(state.NewestAtomic, state.AtomicAgeSeconds), pointTime(state.Oldest),
-				state.Doubt, state.Failure, string(state.Stage),
+				state.Doubt, state.Failure, string(state.Stage), copying,
 			}))
 		},
 	}

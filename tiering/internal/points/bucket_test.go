@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/json"
-	"maps"
 	"slices"
 	"testing"
 
@@ -38,10 +37,30 @@ func TestAForkKeepsThePacksOfBothBranches(t *testing.T) {
 	} {
 		b.add(t, p)
 	}
-	points, _ := b.list(t.Context(), pointsFolder)
-	expired, needed, oldest, err := b.sort(t.Context(), points, 250)
-	if want := map[string]bool{"first": true, "successor's": true}; err != nil || len(expired) != 2 || oldest.ID != 250 || !maps.Equal(needed, want) {
-		t.Errorf("got %q, %v, %+v and %v; want two expired points, and %v", expired, needed, oldest, err, want)
+	points, _ := b.listPoints(t.Context(), pointsFolder)
+	if e := expire(points, 250, 400, nil); len(e.expired) != 2 || len(e.roots) != 2 || e.roots[0].id != 250 || e.roots[1].id != 300 {
+		t.Errorf("got %+v, want two expired points, and the first of each branch as roots", e)
+	}
+	if e := expire(points, 250, 500, nil); len(e.expired) > 0 || e.edge != 0 {
+		t.Errorf("got %+v for a listing without the writer's last point, want nothing to go", e)
+	}
+}
+
+func TestATenantIsNotSetBackByAnother(t *testing.T) {
+	b := newTestBucket(t)
+	first, second := Point{ID: 100, Atomic: 100}, Point{ID: 200}
+	second.judge(&first, []doubt{{north + "orders", "it has no leader"}})
+	b.add(t, first)
+	b.add(t, second)
+	for topic, want := range map[string]ID{north + "payments": 100, south + "orders": 200, "orders": 200} {
+		if p, err := b.chooseFor(t.Context(), topic, ID(0).Time()); err != nil || p.ID != want {
+			t.Errorf("%s: got %+v and %v, want point %d", topic, p, err, want)
+		}
+	}
+	third := Point{ID: 300}
+	third.judge(&second, []doubt{{"__consumer_offsets", "it has no leader"}})
+	if n, s := third.atomicityFor(north+"orders"), third.atomicityFor(south+"orders"); n.Atomic != 100 || s.Atomic != 200 || s.Doubt == "" {
+		t.Errorf("got %+v and %+v after a trouble of all tenants, want their last atomic points 100 and 200", n, s)
 	}
 }
 
@@ -57,7 +76,7 @@ func TestChoose(t *testing.T) {
 	}
 }
 
-// A later release must read this.
+// Release 0.7 has written this, and reads it from a writer that runs beside it.
 func TestManifestFormat(t *testing.T) {
 	const text = `{"id":2,"parent":1,"time":"2026-03-01T12:00:00Z","interval_ms":60000,"doubt":"d","atomic":1,` +
 		`"metadata":{"key":"m","bytes":3,"crc32c":4},"defaults":{"retention.ms":"5"},"topics":[{"name":"t",` +
@@ -66,7 +85,7 @@ func TestManifestFormat(t *testing.T) {
 		`"leader_epoch":4,"epochs":[{"Epoch":4,"StartOffset":1}],"cleaned_to":2,"whole_bytes":61,"compacted_mirror":true}]}]}`
 	var p Point
 	err := json.Unmarshal([]byte(text), &p)
-	if got, _ := json.Marshal(p); err != nil || string(got) != text {
+	if got, _ := json.Marshal(manifestOf(&p)); err != nil || string(got) != text {
 		t.Errorf("got %s and %v, want %s", got, err, text)
 	}
 }

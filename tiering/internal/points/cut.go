@@ -1,164 +1,223 @@
 package points
 
 import (
-	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
-	"sync"
+	"strings"
 
-	coordinatorv1 "chancery.example/chancery.git/proto/coordinator/v1"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// cut is the ends of all logs. If it has no doubt, each transaction is committed in all its partitions or in none, no group is ahead
-// of its input or its output, and each record has its schema.
-type cut struct {
-	*Env
-	image *metadata.Image
-	logs  map[partition]*storagev1.TierDescription
-	// failures has the partitions that are not in logs. doubt is what has gone wrong with the hold.
-	failures map[partition]error
-	doubt    error
-}
+// stage is a topic's turn in a cut. What the logs of one stage refer to is read in a later one.
+type stage int
 
-// The stages of a cut. What a stage's logs refer to is read in a later one.
 const (
-	notCopied = iota
-	positions
-	records
-	schemas
-	segments
+	notCopied stage = iota
+	positionsStage
+	recordsStage
+	schemasStage
+	// excludedStage comes after the markers are released, so that a leader which does not answer cannot let their hold lapse.
+	excludedStage
+	segmentsStage
 )
 
-func stageOf(topic string) int {
+func stageOf(image *metadata.Image, topic string) stage {
+	exclude := image.Config(metadata.ResourceTopic, topic)[configdef.RecoveryExclude]
 	switch {
 	case topic == internaltopic.TransactionState:
 		return notCopied
 	case topic == internaltopic.RemoteLogMetadata:
-		return segments
+		return segmentsStage
 	case internaltopic.Is(topic):
-		return positions
+		return positionsStage
+	case strings.EqualFold(strings.TrimSpace(exclude), "true"):
+		return excludedStage
 	case tenant.PrefixOf(topic).Cut(topic) == configdef.SchemaTopic:
-		return schemas
+		return schemasStage
 	}
-	return records
+	return recordsStage
 }
 
-func (e *Env) takeCut(ctx context.Context, id ID) (_ *cut, err error) {
-	c := &cut{Env: e, logs: map[partition]*storagev1.TierDescription{}, failures: map[partition]error{}}
-	before, err := e.CurrentImage(ctx)
-	if err != nil {
-		return nil, err
-	}
-	release := c.hold(ctx, before, id)
-	for stage := positions; stage <= schemas && err == nil; stage++ {
-		// A partition that is newer than the image would be missing from the cut, though an earlier stage may refer to it.
-		if c.image, err = e.CurrentImage(ctx); err == nil {
-			c.read(ctx, c.partitions(stage))
+// partitionsOf returns the partitions of some stages.
+func partitionsOf(image *metadata.Image, stages ...stage) (list []partition) {
+	for t := range image.Topics() {
+		if !slices.Contains(stages, stageOf(image, t.Name)) {
+			continue
 		}
-	}
-	release()
-	if err != nil {
-		return nil, err
-	}
-	for shard, now := range c.image.Shards() {
-		if shard.Kind == internaltopic.TransactionShard && before.Shard(shard.Kind, shard.Shard) != now {
-			c.doubt = cmp.Or(c.doubt, fmt.Errorf("transaction shard %d has moved during the cut", shard.Shard))
-		}
-	}
-	c.read(ctx, c.partitions(segments))
-	c.followStarts(ctx)
-	return c, ctx.Err()
-}
-
-func (c *cut) partitions(stage int) (list []partition) {
-	for t := range c.image.Topics() {
 		for number := range t.Partitions {
-			if stageOf(t.Name) == stage {
-				list = append(list, partition{t.Name, t.ID, int32(number)})
-			}
+			list = append(list, partition{t.Name, t.ID, int32(number)})
 		}
 	}
 	return list
 }
 
-func (c *cut) read(ctx context.Context, partitions []partition) {
-	for i, d := range c.describe(ctx, c.image, partitions) {
-		epochs := d.GetEpochs()
-		if n := len(epochs) - 1; n >= 0 && epochs[n].GetEpoch() == d.GetLeaderEpoch() && d.GetHighWatermark() < epochs[n].GetStartOffset() {
-			d.err = errors.New("its new leader does not know yet what is committed")
-		}
-		if d.err != nil {
-			c.failures[partitions[i]] = d.err
-		} else {
-			c.logs[partitions[i]] = d.TierDescription
+// cutter reads the ends of all logs for one point.
+type cutter struct {
+	*Env
+	id ID
+	// image is the newest one that the cut has used.
+	image  *metadata.Image
+	logs   map[partition]cutLog
+	doubts []doubt
+}
+
+// run takes the cut. The leaders must hold their logs already: an application may trim its input as soon as its commit is
+// answered, even while the markers of that commit are held back.
+func (c *cutter) run(ctx context.Context) error {
+	before := c.image
+	markers := c.holdMarkers(ctx, before, c.id)
+	err := c.readInOrder(ctx, positionsStage, recordsStage, schemasStage)
+	c.doubts = markers.release(ctx, c.image)
+	if err != nil {
+		return err
+	}
+	c.read(ctx, excludedStage, 0)
+	c.read(ctx, segmentsStage, c.id)
+	c.followStarts(ctx)
+
+	for t := range c.image.Topics() {
+		wasExcluded := stageOf(before, t.Name) == excludedStage
+		if wasExcluded && stageOf(c.image, t.Name) != excludedStage {
+			c.doubts = append(c.doubts, doubt{t.Name, fmt.Sprintf("topic %s was still excluded when the cut began", t.Name)})
 		}
 	}
+	return ctx.Err()
+}
+
+func (c *cutter) readInOrder(ctx context.Context, stages ...stage) error {
+	for _, s := range stages {
+		// A partition that is newer than the image would be missing from the cut, though an earlier stage may refer to it. One
+		// that is newer than its own stage is not read, and rightly stays empty.
+		image, err := c.CurrentImage(ctx)
+		if err != nil {
+			return err
+		}
+		c.image = image
+		c.read(ctx, s, c.id)
+	}
+	return nil
+}
+
+func (c *cutter) read(ctx context.Context, s stage, hold ID) {
+	partitions := partitionsOf(c.image, s)
+	for i, d := range c.describeHeld(ctx, c.image, partitions, hold) {
+		p := partitions[i]
+		switch {
+		case d.err != nil:
+			c.logs[p] = cutLog{doubt: d.err.Error()}
+		case isCatchingUp(d.TierDescription):
+			c.logs[p] = cutLog{doubt: "its new leader does not know yet what is committed"}
+		default:
+			c.logs[p] = cutLog{TierDescription: d.TierDescription, node: leaderOf(c.image, p)}
+		}
+	}
+}
+
+// isCatchingUp reports whether a leader's high watermark has yet to reach its own epoch, and so may be behind its predecessor's.
+func isCatchingUp(d *storagev1.TierDescription) bool {
+	epochs := d.GetEpochs()
+	if len(epochs) == 0 {
+		return false
+	}
+	newest := epochs[len(epochs)-1]
+	return newest.GetEpoch() == d.GetLeaderEpoch() && d.GetHighWatermark() < newest.GetStartOffset()
 }
 
 // followStarts reads the starts of logs with a remote part again. A start moves before segments are marked for deletion, so the cut
 // then needs no segment that its __remote_log_metadata has marked.
-func (c *cut) followStarts(ctx context.Context) {
+func (c *cutter) followStarts(ctx context.Context) {
 	var remote []partition
-	for p, d := range c.logs {
-		if d.GetLogStartOffset() < max(d.GetLocalLogStartOffset(), d.GetRemoteEndOffset()) {
+	for p, l := range c.logs {
+		if l.GetLogStartOffset() < max(l.GetLocalLogStartOffset(), l.GetRemoteEndOffset()) {
 			remote = append(remote, p)
 		}
 	}
-	for i, d := range c.describe(ctx, c.image, remote) {
-		if p := remote[i]; d.err != nil {
-			c.failures[p] = d.err
-			delete(c.logs, p)
-		} else {
-			c.logs[p].LogStartOffset = d.GetLogStartOffset()
+	for i, now := range c.describe(ctx, c.image, remote) {
+		p := remote[i]
+		if now.err != nil {
+			c.logs[p] = cutLog{doubt: now.err.Error()}
+			continue
 		}
+		l := c.logs[p]
+		l.follow(now.TierDescription)
+		c.logs[p] = l
 	}
 }
 
-// hold has all coordinators hold back the markers of commits, until the returned function is called.
-func (c *cut) hold(ctx context.Context, image *metadata.Image, id ID) (release func()) {
-	shards := image.TopicByName(internaltopic.TransactionState)
-	for t := range image.Topics() {
-		if shards == nil || slices.ContainsFunc(t.Partitions, func(p *metadata.Partition) bool { return p.Leader == metadata.NoLeader }) {
-			if shards != nil {
-				c.doubt = fmt.Errorf("topic %s has a partition without a leader", t.Name) // Its markers would keep every hold waiting.
-			}
-			return func() {}
+// follow gives up the remote segments below a start that has moved during the cut.
+func (l *cutLog) follow(now *storagev1.TierDescription) {
+	atCut := l.GetLogStartOffset()
+	start := now.GetLogStartOffset()
+	if start <= atCut {
+		return
+	}
+	// Retention has removed records that a restored cluster would remove as well. A trim may have removed the input of results
+	// that the point lacks, so the point takes from the hold what that still has.
+	trimmed := now.GetTrimmedOffset() > atCut || !l.GetHeld()
+	if trimmed && l.GetHeld() && start > l.GetLocalLogStartOffset() {
+		start = max(atCut, l.GetLocalLogStartOffset())
+		l.localOnly = true
+	}
+	l.LogStartOffset = start
+	if trimmed && start > atCut {
+		l.doubt = "remote records were deleted during the cut"
+	}
+}
+
+// hasAnswers reports whether any leader has described a log.
+func (c *cutter) hasAnswers() bool {
+	for _, l := range c.logs {
+		if l.TierDescription != nil {
+			return true
 		}
 	}
-	owners, timeout := coordinatorclient.Owners(image, internaltopic.TransactionShard), c.Node.Duration("recovery.points.hold.max.ms")
-	callAll := func(timeoutMs int32) (served map[int32]int32) {
-		ctx, cancel := context.WithTimeout(ctx, 2*timeout)
-		defer cancel()
-		answers, errs := make([]*coordinatorv1.HoldMarkersResponse, len(owners)), make([]error, len(owners))
-		var calls sync.WaitGroup
-		for i, owner := range owners {
-			calls.Go(func() {
-				answers[i], errs[i] = c.Coordinators.HoldMarkers(ctx, owner, &coordinatorv1.HoldMarkersRequest{Id: int64(id), TimeoutMs: timeoutMs})
-			})
-		}
-		calls.Wait()
-		served = map[int32]int32{}
-		for i, owner := range owners {
-			if maps.Copy(served, answers[i].GetShardEpochs()); errs[i] != nil {
-				c.doubt = cmp.Or(c.doubt, fmt.Errorf("coordinator %d: %w", owner, errs[i]))
-			}
-		}
-		return served
-	}
-	served := callAll(int32(timeout.Milliseconds()))
-	for number := range int32(len(shards.Partitions)) {
-		if epoch, ok := served[number]; !ok || epoch != image.Shard(internaltopic.TransactionShard, number).Epoch {
-			c.doubt = cmp.Or(c.doubt, fmt.Errorf("transaction shard %d is not loaded", number))
+	return false
+}
+
+// result returns the cut. sealed is at least as new as the point's metadata. A topic that it lacks is left out, because a restored
+// cluster would find that topic's deletion on record.
+func (c *cutter) result(sealed *metadata.Image) *cut {
+	out := &cut{id: c.id, doubts: c.doubts}
+	for t := range c.image.Topics() {
+		topic := c.topic(t)
+		switch {
+		case sealed.Topic(t.ID) != nil:
+			out.topics = append(out.topics, topic)
+		case !topic.rules.excluded:
+			out.doubts = append(out.doubts, doubt{t.Name, fmt.Sprintf("topic %s was deleted during the cut", t.Name)})
 		}
 	}
-	return func() { callAll(0) }
+	slices.SortFunc(out.topics, func(a, b cutTopic) int { return compareTopics(a.Topic, b.Topic) })
+	return out
+}
+
+func (c *cutter) topic(t *metadata.Topic) cutTopic {
+	own := c.image.Config(metadata.ResourceTopic, t.Name)
+	config := c.config(c.image, internaltopic.WithRequired(t.Name, own))
+	mirror := c.image.Mirrors().Topic(t.ID)
+	first := t.Partitions[0]
+	out := cutTopic{
+		Topic: Topic{
+			Name: t.Name, ID: t.ID, Configs: own,
+			Replicas:  len(first.Replicas) - len(first.RemovingReplicas),
+			Restoring: mirror.Restoring() != nil,
+		},
+		rules: rules{
+			excluded:         stageOf(c.image, t.Name) == excludedStage,
+			tiered:           config.RemoteStorageEnable,
+			compacted:        config.CleanupCompact,
+			mirror:           mirror.IsMirror(),
+			tombstonesKeptMs: config.DeleteRetentionMs,
+			restoreEpoch:     metadata.RestoreEpoch(c.image),
+		},
+	}
+	for number := range t.Partitions {
+		out.logs = append(out.logs, c.logs[partition{t.Name, t.ID, int32(number)}])
+	}
+	return out
 }

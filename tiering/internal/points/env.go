@@ -1,7 +1,6 @@
 package points
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -48,6 +47,11 @@ type Env struct {
 	Nodes        func(id int32) (storage.Node, error)
 	Logger       *slog.Logger
 }
+
+var (
+	errNoLeader = errors.New("it has no leader")
+	errNoAnswer = errors.New("its leader has left it out of the answer")
+)
 
 // callTimeout bounds a call to another service that moves no records.
 const callTimeout = 10 * time.Second
@@ -109,7 +113,7 @@ func (p partition) String() string { return fmt.Sprintf("%s-%d", p.Topic, p.Numb
 func (e *Env) leader(image *metadata.Image, p partition) (storage.Node, *metadata.Partition, error) {
 	at := image.Partition(p.ID, p.Number)
 	if at == nil || at.Leader == metadata.NoLeader {
-		return nil, nil, errors.New("it has no leader")
+		return nil, nil, errNoLeader
 	}
 	node, err := e.Nodes(at.Leader)
 	return node, at, err
@@ -128,41 +132,68 @@ type described struct {
 	err error
 }
 
+// leaderOf returns the id of a partition's leader, or metadata.NoLeader.
+func leaderOf(image *metadata.Image, p partition) int32 {
+	if at := image.Partition(p.ID, p.Number); at != nil {
+		return at.Leader
+	}
+	return metadata.NoLeader
+}
+
 // describe asks all leaders at once.
 func (e *Env) describe(ctx context.Context, image *metadata.Image, partitions []partition) []described {
+	return e.describeHeld(ctx, image, partitions, 0)
+}
+
+// describeHeld is describe for the logs as a point's hold has them.
+func (e *Env) describeHeld(ctx context.Context, image *metadata.Image, partitions []partition, hold ID) []described {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
-	out, byLeader := make([]described, len(partitions)), map[int32][]int{}
+	byLeader := map[int32][]int{}
 	for i, p := range partitions {
-		leader := metadata.NoLeader
-		if at := image.Partition(p.ID, p.Number); at != nil {
-			leader = at.Leader
-		}
+		leader := leaderOf(image, p)
 		byLeader[leader] = append(byLeader[leader], i)
 	}
+	out := make([]described, len(partitions))
 	var calls sync.WaitGroup
-	for _, places := range byLeader {
+	for leader, places := range byLeader {
 		calls.Go(func() {
-			req := &storagev1.DescribeTierRequest{MetadataOffset: image.Offset()}
+			req := &storagev1.DescribeTierRequest{MetadataOffset: image.Offset(), HoldId: int64(hold)}
 			for _, i := range places {
 				req.Partitions = append(req.Partitions, &storagev1.DescribeTierPartition{
 					TopicId: partitions[i].ID[:], Partition: partitions[i].Number, CurrentLeaderEpoch: -1, FromOffset: math.MaxInt64,
 				})
 			}
-			var resp *storagev1.DescribeTierResponse
-			node, _, err := e.leader(image, partitions[places[0]])
-			if err == nil {
-				resp, err = node.DescribeTier(ctx, req)
-			}
+			answers, err := e.describeOn(ctx, leader, req)
 			for n, i := range places {
-				if out[i].err = cmp.Or(err, errors.ErrUnsupported); n < len(resp.GetPartitions()) {
-					out[i] = described{resp.GetPartitions()[n], refusal(resp.GetPartitions()[n].GetErrorCode())}
+				if err != nil {
+					out[i] = described{err: err}
+				} else {
+					out[i] = described{answers[n], refusal(answers[n].GetErrorCode())}
 				}
 			}
 		})
 	}
 	calls.Wait()
 	return out
+}
+
+func (e *Env) describeOn(ctx context.Context, leader int32, req *storagev1.DescribeTierRequest) ([]*storagev1.TierDescription, error) {
+	if leader == metadata.NoLeader {
+		return nil, errNoLeader
+	}
+	node, err := e.Nodes(leader)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := node.DescribeTier(ctx, req)
+	if err != nil {
+		return nil, err
+	}
+	if len(resp.GetPartitions()) != len(req.GetPartitions()) {
+		return nil, errNoAnswer
+	}
+	return resp.GetPartitions(), nil
 }
 
 // change asks the controller for a change of one of our own resources, and returns when the image has it.
@@ -174,7 +205,10 @@ func (e *Env) change(ctx context.Context, req *kmsg.IncrementalAlterConfigsReque
 		return err
 	}
 	refusals, err := mirror.Refusals(req, resp)
-	if err := cmp.Or(err, errors.Join(refusals...)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := errors.Join(refusals...); err != nil {
 		return err
 	}
 	_, err = e.CurrentImage(ctx)

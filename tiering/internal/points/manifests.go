@@ -1,67 +1,280 @@
 package points
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 )
 
-func (b Bucket) putPoint(ctx context.Context, p *Point) error {
-	return b.put(ctx, fmt.Sprintf("%s%013d.%d", pointsFolder, p.ID, p.Parent), backup.Compress(p))
+const (
+	// These folders are below that of the packs, and their objects expire as packs do.
+	indexFolder       = "packs/index/"       // {id}.{zero}.{random}
+	checkpointsFolder = "packs/checkpoints/" // {id}.{parent}.{time}
+
+	// indexedFormat is that of a manifest whose topics are in an index.
+	indexedFormat = 2
+	// partsAtOnce is how many parts of an index are downloaded at a time.
+	partsAtOnce = 8
+)
+
+// manifest is the stored form of a point, as JSON in gzip. Release 0.7 knows only the embedded Point, with all topics in it.
+//
+// In indexedFormat the point is in Indexed, and the embedded one is there for a process of 0.7, which cannot be told that a format is
+// newer. If it could not read the manifest, it would take it for damage and delete its packs. Instead it reads a point with the id 0,
+// before which no pack is old enough to go. That point has no topics and its metadata does not exist, so nothing is restored from it,
+// and a writer that goes on from it copies everything again.
+type manifest struct {
+	Point
+	Format  int    `json:"format,omitempty"`
+	Indexed *Point `json:"indexed,omitempty"`
+	Index   index  `json:"index,omitzero"`
 }
 
-func (b Bucket) load(ctx context.Context, o blob.Info) (*Point, error) {
-	p := new(Point)
-	if err := b.decode(ctx, o, p); err != nil {
+// manifestOf returns a point's manifest, which is in 0.7's format if the point has no index.
+func manifestOf(p *Point) manifest {
+	if len(p.index.Snapshot) == 0 {
+		return manifest{Point: *p}
+	}
+	indexed := *p
+	indexed.Topics = nil
+	indexed.Deleted = nil
+	absent := Piece{Key: metadataFolder + "this-point-needs-release-0.8-or-later", Bytes: 1}
+	return manifest{
+		Point:  Point{Time: p.Time, IntervalMs: p.IntervalMs, Metadata: absent},
+		Format: indexedFormat, Indexed: &indexed, Index: p.index,
+	}
+}
+
+// listedPoint is a manifest, with what its name says.
+type listedPoint struct {
+	blob.Info
+	id, parent ID
+}
+
+// listPoints returns the manifests in a folder, the oldest first. It leaves foreign objects out.
+func (b Bucket) listPoints(ctx context.Context, folder string) ([]listedPoint, error) {
+	objects, err := b.list(ctx, folder)
+	if err != nil {
+		return nil, err
+	}
+	var points []listedPoint
+	for _, o := range objects {
+		id, second := parseName(o.Key)
+		parent, _ := parseName(second)
+		if id > 0 {
+			points = append(points, listedPoint{Info: o, id: id, parent: parent})
+		}
+	}
+	return points, nil
+}
+
+// oldest returns the oldest point; 0 for none.
+func (b Bucket) oldest(ctx context.Context) (ID, error) {
+	points, err := b.listPoints(ctx, pointsFolder)
+	if len(points) == 0 {
+		return 0, err
+	}
+	return points[0].id, nil
+}
+
+// putPack stores an object that is one piece, under a key that has never been used.
+func (b Bucket) putPack(ctx context.Context, folder string, id ID, topic uuid.UUID, data []byte) (Piece, error) {
+	piece := Piece{Key: packKey(folder, id, topic), Bytes: int64(len(data)), CRC32C: segmentobject.Checksum(data)}
+	err := b.put(ctx, piece.Key, data)
+	return piece, err
+}
+
+// putIndex gives a point its index, by storing how it differs from an earlier one. For the empty point that is a snapshot.
+func (b Bucket) putIndex(ctx context.Context, earlier, p *Point) error {
+	var parts []Piece
+	err := diffPoints(earlier, p, func(part *tieringv1.IndexPart) error {
+		data, err := encodePart(part)
+		if err != nil {
+			return err
+		}
+		piece, err := b.putPack(ctx, indexFolder, p.ID, uuid.Zero, data)
+		parts = append(parts, piece)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("store the index of a recovery point: %w", err)
+	}
+	if len(earlier.index.Snapshot) == 0 {
+		p.index = index{Snapshot: parts}
+	} else {
+		p.index = index{Snapshot: earlier.index.Snapshot, Changes: slices.Concat(earlier.index.Changes, parts)}
+	}
+	return nil
+}
+
+// putPoint stores a point's manifest, with which the point exists.
+func (b Bucket) putPoint(ctx context.Context, p *Point) error {
+	key := fmt.Sprintf("%s%013d.%d", pointsFolder, p.ID, p.Parent)
+	return b.put(ctx, key, backup.Compress(manifestOf(p)))
+}
+
+// putCheckpoint stores the manifest of a point that is still being copied. Only the next writer reads it.
+func (b Bucket) putCheckpoint(ctx context.Context, p *Point) error {
+	key := fmt.Sprintf("%s%013d.%d.%013d", checkpointsFolder, p.ID, p.Parent, p.Time.UnixMilli())
+	return b.put(ctx, key, backup.Compress(manifestOf(p)))
+}
+
+// loadManifest reads a point without the topics that are in its index.
+func (b Bucket) loadManifest(ctx context.Context, o listedPoint) (*Point, error) {
+	var m manifest
+	if err := b.decode(ctx, o.Info, &m); err != nil {
 		return nil, fmt.Errorf("read a recovery point: %w", err)
 	}
+	if m.Format == 0 {
+		return &m.Point, nil
+	}
+	if m.Format != indexedFormat || m.Indexed == nil {
+		return nil, fmt.Errorf("the recovery point %s has format %d; use the release that has written it", b.root()+o.Key, m.Format)
+	}
+	m.Indexed.index = m.Index
+	return m.Indexed, nil
+}
+
+// readIndex visits the parts of a point's index in order. An error of visit means that the part is corrupt.
+func (b Bucket) readIndex(ctx context.Context, p *Point, visit func(*tieringv1.IndexPart) error) error {
+	for pieces := range slices.Chunk(p.index.parts(), partsAtOnce) {
+		objects := make([][]byte, len(pieces))
+		var reads errgroup.Group
+		for i, piece := range pieces {
+			reads.Go(func() (err error) {
+				objects[i], err = b.Read(ctx, piece)
+				return err
+			})
+		}
+		if err := reads.Wait(); err != nil {
+			return fmt.Errorf("read the index of the recovery point of %s: %w", stamp(p.Time), err)
+		}
+		for i, data := range objects {
+			part, err := decodePart(data)
+			if err != nil {
+				return b.corrupt(pieces[i].Key, err)
+			}
+			if err := visit(part); err != nil {
+				return b.corrupt(pieces[i].Key, err)
+			}
+		}
+	}
+	return nil
+}
+
+// loadTopics completes what loadManifest has returned.
+func (b Bucket) loadTopics(ctx context.Context, p *Point) (*Point, error) {
+	if len(p.index.Snapshot) == 0 {
+		return p, nil
+	}
+	r := newReplay()
+	if err := b.readIndex(ctx, p, r.apply); err != nil {
+		return nil, err
+	}
+	r.finish(p)
 	return p, nil
+}
+
+// load reads a point. It returns nil if that was not complete at a time; the zero time sets no bound.
+func (b Bucket) load(ctx context.Context, o listedPoint, at time.Time) (*Point, error) {
+	if !at.IsZero() && o.id.Time().After(at) {
+		return nil, nil
+	}
+	p, err := b.loadManifest(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	namedByCut := o.id.Time().Equal(at) // Some reports do that.
+	if !at.IsZero() && p.Time.After(at) && !namedByCut {
+		return nil, nil
+	}
+	return b.loadTopics(ctx, p)
 }
 
 // point reads the point of an id.
 func (b Bucket) point(ctx context.Context, id ID) (*Point, error) {
-	objects, err := b.list(ctx, fmt.Sprintf("%s%013d.", pointsFolder, id))
-	if err == nil && len(objects) == 0 {
-		err = fmt.Errorf("the recovery point that was cut at %s is no longer kept: %w", stamp(id.Time()), objectstore.ErrNotFound)
-	}
+	points, err := b.listPoints(ctx, pointsFolder)
 	if err != nil {
 		return nil, err
 	}
-	return b.load(ctx, objects[0])
+	i := slices.IndexFunc(points, func(o listedPoint) bool { return o.id == id })
+	if i < 0 {
+		return nil, fmt.Errorf("the recovery point that was cut at %s is no longer kept: %w", stamp(id.Time()), objectstore.ErrNotFound)
+	}
+	return b.load(ctx, points[i], time.Time{})
+}
+
+// checkpoint reads the newest checkpoint that goes on from a point in the same history; nil for none.
+func (b Bucket) checkpoint(ctx context.Context, parent *Point) (*Point, error) {
+	checkpoints, err := b.listPoints(ctx, checkpointsFolder)
+	if err != nil {
+		return nil, err
+	}
+	for _, o := range slices.Backward(checkpoints) {
+		if o.parent != parent.ID {
+			continue
+		}
+		p, err := b.load(ctx, o, time.Time{})
+		if isDamage(err) {
+			continue
+		}
+		if err != nil || p.RestoreEpoch != parent.RestoreEpoch {
+			return nil, err
+		}
+		return p, nil
+	}
+	return nil, nil
 }
 
 // newest returns the newest readable point that was complete at a time, or nil. The zero time sets no bound. skipped is the error of
-// the newest point in between whose manifest is damaged, or missing although a later one names it as its parent.
+// the newest point in between that is damaged, or missing although a later one names it as its parent.
 func (b Bucket) newest(ctx context.Context, at time.Time) (_ *Point, skipped, _ error) {
-	objects, err := b.list(ctx, pointsFolder)
-	var parent ID
-	for _, o := range slices.Backward(objects) {
-		id, itsParent := parseName(o.Key)
-		if parent > id && !parent.Time().After(at) {
-			skipped = cmp.Or(skipped, fmt.Errorf("the recovery point that was cut at %s is %w", stamp(parent.Time()), objectstore.ErrNotFound))
+	points, err := b.listPoints(ctx, pointsFolder)
+	if err != nil {
+		return nil, nil, err
+	}
+	var expected ID
+	for _, o := range slices.Backward(points) {
+		if skipped == nil && expected > o.id && !expected.Time().After(at) {
+			skipped = fmt.Errorf("the recovery point that was cut at %s is %w", stamp(expected.Time()), objectstore.ErrNotFound)
 		}
-		if parent, _ = parseName(itsParent); !at.IsZero() && id.Time().After(at) {
-			continue
-		}
-		switch p, err := b.load(ctx, o); {
-		case isDamage(err):
-			skipped = cmp.Or(skipped, err)
-		case err != nil || at.IsZero() || !p.Time.After(at) || p.ID.Time().Equal(at): // Some reports name a point by its cut.
-			return p, skipped, err
+		expected = o.parent
+
+		p, err := b.load(ctx, o, at)
+		switch {
+		case p != nil:
+			return p, skipped, nil
+		case err != nil && !isDamage(err):
+			return nil, skipped, err
+		case skipped == nil:
+			skipped = err
 		}
 	}
-	return nil, skipped, err
+	return nil, skipped, nil
 }
 
-// Choose returns the point to restore for a time: the newest one, or the newest atomic one if that loses at most two intervals more.
+// Choose returns the point from which to restore the cluster for a time: the newest one, or the newest atomic one if that loses at
+// most two intervals more.
 func (b Bucket) Choose(ctx context.Context, at time.Time) (*Point, error) {
+	return b.choose(ctx, at, (*Point).atomicity)
+}
+
+// chooseFor is Choose for a topic, for which a point need only be atomic within its tenant.
+func (b Bucket) chooseFor(ctx context.Context, topic string, at time.Time) (*Point, error) {
+	return b.choose(ctx, at, func(p *Point) Atomicity { return p.atomicityFor(topic) })
+}
+
+func (b Bucket) choose(ctx context.Context, at time.Time, atomicityOf func(*Point) Atomicity) (*Point, error) {
 	p, skipped, err := b.newest(ctx, at)
 	switch {
 	case err != nil:
@@ -71,15 +284,31 @@ func (b Bucket) Choose(ctx context.Context, at time.Time) (*Point, error) {
 	case skipped != nil:
 		return nil, skipped
 	case p == nil:
-		oldest, err := b.oldest(ctx)
-		if oldest == 0 {
-			return nil, cmp.Or(err, fmt.Errorf("the store has no recovery point of cluster %s", b.ClusterID))
-		}
-		return nil, fmt.Errorf("no recovery point is as old as %s; the oldest was cut at %s", stamp(at), stamp(oldest.Time()))
-	case p.Doubt != "" && int64(p.ID-p.Atomic) <= 2*p.IntervalMs:
-		if atomic, err := b.point(ctx, p.Atomic); !isDamage(err) {
-			return atomic, err
-		}
+		return nil, b.whyNoPoint(ctx, at)
 	}
-	return p, nil
+	a := atomicityOf(p)
+	if a.Doubt == "" || int64(p.ID-a.Atomic) > 2*p.IntervalMs {
+		return p, nil
+	}
+	atomic, err := b.point(ctx, a.Atomic)
+	switch {
+	case isDamage(err):
+		return p, nil
+	case err != nil:
+		return nil, err
+	case atomic.RestoreEpoch != p.RestoreEpoch: // It may have what a rollback was meant to undo.
+		return p, nil
+	}
+	return atomic, nil
+}
+
+func (b Bucket) whyNoPoint(ctx context.Context, at time.Time) error {
+	oldest, err := b.oldest(ctx)
+	if err != nil {
+		return err
+	}
+	if oldest == 0 {
+		return fmt.Errorf("the store has no recovery point of cluster %s", b.ClusterID)
+	}
+	return fmt.Errorf("no recovery point is as old as %s; the oldest was cut at %s", stamp(at), stamp(oldest.Time()))
 }

@@ -5,90 +5,107 @@ import (
 	"slices"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
-const (
-	// maxSharedPieces is how many pieces in shared packs a log has before its last ones are copied again as one.
-	maxSharedPieces = 32
-	// mergeFactor keeps that from copying a piece again before the later ones have so many times its bytes.
-	mergeFactor = 4
-)
-
-// task is the work on one log: to add its batches from an offset on to its pieces.
-type task struct {
-	Partition partition
-	Log       Log
-	From      int64
-	// Compaction is set if the log is or was compacted.
-	Compaction *compaction
-	// Failure says why the log could not be copied. Doubt says why the copy may lack records.
-	Failure, Doubt string
-}
-
-type compaction struct {
-	// PurgedTo is the offset from which the log had all its tombstones and markers at the cut, and KeptMs is delete.retention.ms.
-	PurgedTo, KeptMs int64
-	// StableTo is the last stable offset at the cut. A later record may count only through a commit that the point lacks.
-	StableTo int64
-}
-
-// rules are what a plan depends on beside the two logs.
+// rules are what the plans for a topic's logs depend on beside the logs.
 type rules struct {
-	config           configdef.Topic
-	excluded, mirror bool
+	excluded, tiered, compacted, mirror bool
+	// tombstonesKeptMs is delete.retention.ms.
+	tombstonesKeptMs int64
 	restoreEpoch     int32
-	// Pieces of points before oldBefore keep packs alive of which little else is needed, or values that compaction has dropped.
-	oldBefore ID
 }
 
-// plan decides which pieces of the last point's log a leader's log can go on from.
-func plan(prev Log, d *storagev1.TierDescription, r rules) task {
-	end, cleanedTo, purgedTo := d.GetHighWatermark(), d.GetCompaction().GetCleanedOffset(), d.GetCompaction().GetPurgedOffset()
-	l := Log{
-		Start: min(d.GetLogStartOffset(), end), End: end, LeaderEpoch: d.GetLeaderEpoch(), Epochs: storage.Epochs(d.GetEpochs()),
-		CleanedTo: prev.CleanedTo, WholeBytes: prev.WholeBytes, CompactedMirror: r.mirror && r.config.CleanupCompact,
+// cutLog is a partition as a cut has found it.
+type cutLog struct {
+	// The description is nil if the partition has failed, or is not copied.
+	*storagev1.TierDescription
+	// node has described it.
+	node int32
+	// localOnly says that the point must count on none of its remote segments.
+	localOnly bool
+	// doubt says why it has failed, or lacks records that it had at the cut.
+	doubt string
+}
+
+// task is the work on one log for one point.
+type task struct {
+	partition partition
+	point     ID
+	at        cutLog
+	rules     rules
+
+	// log is what the store has. It is valid at all times, and its End moves up to the cut's high watermark.
+	log Log
+	// again are pieces of log that are yet to be copied again. The point is right without that.
+	again stretch
+	// failed says that the log cannot be completed. doubt says why, or else why it may lack records.
+	failed bool
+	doubt  string
+}
+
+// stretch is the pieces of a log from first up to but excluding end.
+type stretch struct{ first, end int }
+
+func (s stretch) count() int { return s.end - s.first }
+
+// plan returns the task that goes on from those pieces of a stored log which the leader's log still agrees with.
+func plan(point ID, stored Log, at cutLog, r rules) *task {
+	t := &task{point: point, at: at, rules: r, log: stored, doubt: at.doubt}
+	if at.TierDescription == nil {
+		t.failed = at.doubt != ""
+		return t
 	}
-	from, newLeader := min(commonEnd(prev, l.Epochs), end), prev.LeaderEpoch != l.LeaderEpoch
-	l.Base = max(l.Start, d.GetLocalLogStartOffset())
-	if r.config.RemoteStorageEnable {
-		l.Base = max(l.Base, d.GetRemoteEndOffset())
-		if d.GetRemoteEndOffset() == 0 && newLeader && prev.LeaderEpoch >= r.restoreEpoch {
-			l.Base = max(l.Base, min(prev.Base, from)) // A new leader has yet to be told what is remote.
+	end := at.GetHighWatermark()
+	newLeader := stored.LeaderEpoch != at.GetLeaderEpoch()
+	l := &t.log
+	l.LeaderEpoch = at.GetLeaderEpoch()
+	l.Epochs = storage.Epochs(at.GetEpochs())
+	l.CompactedMirror = r.mirror && r.compacted
+	common := min(commonEnd(stored, l.Epochs), end)
+
+	l.Start = min(at.GetLogStartOffset(), end)
+	l.Base = max(l.Start, at.GetLocalLogStartOffset())
+	if r.tiered && !at.localOnly {
+		l.Base = max(l.Base, at.GetRemoteEndOffset())
+		if at.GetRemoteEndOffset() == 0 && newLeader && stored.LeaderEpoch >= r.restoreEpoch {
+			l.Base = max(l.Base, min(stored.Base, common)) // A new leader has yet to be told what is remote.
 		}
 	}
-	if l.Base = min(l.Base, end); r.excluded {
-		if l.Base == l.Start { // Otherwise its remote segments come back, with a gap behind them.
-			l.Start, l.Base = end, end
-		}
-		return task{Log: l, From: end}
+	l.Base = min(l.Base, end)
+	if r.excluded {
+		t.exclude()
+		return t
 	}
 
-	first, _ := slices.BinarySearchFunc(prev.Pieces, l.Base+1, func(p Piece, offset int64) int { return cmp.Compare(p.Next, offset) })
-	pieces := prev.Pieces[first:]
-	keep := worthKeeping(pieces, from, r.oldBefore)
-	if keep > 0 && (keep < len(pieces) || from < prev.End) {
-		from = pieces[keep-1].Next
+	if !at.GetHeld() && at.GetTrimmedOffset() > stored.Start {
+		// The trim may have followed a commit whose markers the cut has held back.
+		t.doubt = "it was trimmed, and its leader has not held it for the point"
 	}
-	outdated := cleanedTo > prev.CleanedTo && keep > 0 && (bytesOf(pieces) > 2*prev.WholeBytes || writtenBy(pieces[0]) < r.oldBefore)
-	// A value that the pieces have would come back if its tombstone were dropped before it is copied.
-	lacksTombstones := purgedTo > from
-	if keep == 0 || l.Base < prev.Base || outdated || lacksTombstones || prev.CompactedMirror && newLeader {
-		keep, from, l.CleanedTo, l.WholeBytes = 0, l.Base, cleanedTo, 0
+	if gone := piecesBelow(l.Pieces, l.Base); gone > 0 {
+		l.CopiedFrom = l.offsetOf(gone)
+		l.Pieces = l.Pieces[gone:]
 	}
-	l.Pieces = slices.Clip(pieces[:keep])
-	t := task{Log: l, From: from}
-	if r.config.CleanupCompact || cleanedTo > 0 {
-		t.Compaction = &compaction{PurgedTo: purgedTo, KeptMs: r.config.DeleteRetentionMs, StableTo: d.GetLastStableOffset()}
+	if common < stored.End {
+		t.keep(piecesBelow(l.Pieces, common))
+	}
+	if newLeader {
+		l.Unfinished = Unfinished{} // Each replica compacts on its own.
+	}
+	lacksFront := l.Base < stored.Base
+	mayBeReplaced := stored.CompactedMirror && newLeader
+	if len(l.Pieces) == 0 || lacksFront || mayBeReplaced || t.lacksTombstones(at.GetCompaction(), point) {
+		t.restart()
 	}
 	return t
 }
 
-func writtenBy(p Piece) ID {
-	id, _ := parseName(p.Key)
-	return id
+// piecesBelow returns how many pieces have only offsets below one.
+func piecesBelow(pieces []Piece, offset int64) int {
+	n, _ := slices.BinarySearchFunc(pieces, offset+1, func(p Piece, next int64) int { return cmp.Compare(p.Next, next) })
+	return n
 }
 
 // commonEnd returns the offset up to which a log has the same history as a leader's, whose epochs are given.
@@ -107,20 +124,149 @@ func commonEnd(l Log, epochs []kafka.EpochStart) int64 {
 	return 0
 }
 
-// worthKeeping returns how many pieces are below an offset, and are neither old nor among too many small ones.
-func worthKeeping(pieces []Piece, end int64, oldBefore ID) int {
-	shared, later := 0, bytesOf(pieces)
-	for _, p := range pieces {
-		if p.isShared() {
-			shared++
+// exclude leaves the log its offsets and its remote segments, which come back with a gap behind them.
+func (t *task) exclude() {
+	l := &t.log
+	l.Pieces = nil
+	l.Unfinished = Unfinished{}
+	l.End = t.at.GetHighWatermark()
+	if l.Base == l.Start {
+		l.Start = l.End
+		l.Base = l.End
+	}
+}
+
+// keep drops all but the first pieces, so that the log is copied from there on.
+func (t *task) keep(pieces int) {
+	t.log.End = t.log.offsetOf(pieces)
+	t.log.Pieces = t.log.Pieces[:pieces]
+}
+
+// restart has the whole log copied.
+func (t *task) restart() {
+	l := &t.log
+	l.Pieces = nil
+	l.CopiedFrom = l.Base
+	l.End = l.Base
+	l.CleanedTo = t.at.GetCompaction().GetCleanedOffset()
+	l.WholeBytes = 0
+	l.Unfinished = Unfinished{}
+	if t.isBehind() {
+		l.Unfinished = Unfinished{Since: t.point, PurgedTo: t.at.GetCompaction().GetPurgedOffset()}
+	}
+	t.again = stretch{}
+}
+
+// lacksTombstones reports whether the cleaner may have dropped a tombstone behind the log's end, whose value the pieces have. That
+// value would come back in a restore.
+func (t *task) lacksTombstones(c *storagev1.Compaction, now ID) bool {
+	if c.GetPurgedOffset() <= t.log.End {
+		return false
+	}
+	whole := t.log.Unfinished
+	if whole.Since == 0 {
+		return true
+	}
+	// A value is dropped delete.retention.ms before its tombstone, so a whole copy that takes less has both or neither.
+	return c.GetPurgedOffset() > whole.PurgedTo && int64(now-whole.Since) >= t.rules.tombstonesKeptMs
+}
+
+// isCompacted reports whether the log is or was compacted.
+func (t *task) isCompacted() bool {
+	return t.rules.compacted || t.at.GetCompaction().GetCleanedOffset() > 0
+}
+
+// isBehind reports whether there are records left to copy.
+func (t *task) isBehind() bool { return !t.failed && t.log.End < t.at.GetHighWatermark() }
+
+// hasWork reports whether next has a range.
+func (t *task) hasWork() bool { return t.isBehind() || !t.failed && t.again.count() > 0 }
+
+// next returns the range to copy now: first what the log lacks, and then what is copied again.
+func (t *task) next() *tieringv1.PackRange {
+	r := &tieringv1.PackRange{
+		Topic: t.partition.Topic, TopicId: t.partition.ID[:], Partition: t.partition.Number, LeaderEpoch: t.log.LeaderEpoch,
+		FromOffset: t.log.End, EndOffset: t.at.GetHighWatermark(), Held: t.at.GetHeld(), Compacted: t.isCompacted(),
+	}
+	if !t.isBehind() {
+		r.FromOffset = t.log.offsetOf(t.again.first)
+		r.EndOffset = t.log.offsetOf(t.again.end)
+	}
+	return r
+}
+
+// apply takes the result for the range that next has returned, with its pieces. It may cover a part of the range, or nothing.
+func (t *task) apply(result *tieringv1.PackedRange, pieces []Piece, now ID) {
+	if t.isBehind() {
+		t.extend(result, pieces, now)
+	} else {
+		t.replace(result, pieces)
+	}
+}
+
+func (t *task) extend(result *tieringv1.PackedRange, pieces []Piece, now ID) {
+	l := &t.log
+	if start := result.GetLogStartOffset(); start > 0 {
+		// An application may have processed these records after the cut and then deleted them, so that the point has neither
+		// them nor their results.
+		t.doubt = "records were deleted before they could be copied"
+		l.Start = min(start, t.at.GetHighWatermark())
+		l.Base = l.Start
+		t.restart()
+		return
+	}
+	if t.lacksTombstones(result.GetCompaction(), now) {
+		t.fail("compaction has dropped tombstones while it was copied")
+		return
+	}
+	// A record from the cut's last stable offset on may count only through a commit that the point lacks.
+	if result.GetCompaction().GetCleanedOffset() > t.at.GetLastStableOffset() {
+		t.doubt = "compaction has replaced records by ones that were written or committed after the cut"
+	}
+	if len(pieces) > 0 {
+		l.Pieces = slices.Concat(l.Pieces, pieces)
+	}
+	l.End = result.GetNextOffset()
+	if result.GetFailure() != "" {
+		t.fail(result.GetFailure())
+		return
+	}
+	if !t.isBehind() && l.Unfinished.Since != 0 {
+		l.Unfinished = Unfinished{}
+		l.WholeBytes = bytesOf(l.Pieces)
+	}
+}
+
+func (t *task) replace(result *tieringv1.PackedRange, pieces []Piece) {
+	l := &t.log
+	troubled := result.GetFailure() != "" || result.GetLogStartOffset() > 0
+	if !troubled && result.GetNextOffset() == l.offsetOf(t.again.first) {
+		return // The request has ended before its turn.
+	}
+	// Only pieces that end where the old ones did can stand in for them.
+	if len(pieces) > 0 && pieces[len(pieces)-1].Next == l.offsetOf(t.again.end) {
+		l.Pieces = slices.Concat(l.Pieces[:t.again.first], pieces, l.Pieces[t.again.end:])
+		if t.again.first == 0 {
+			l.CopiedFrom = l.Base
 		}
 	}
-	for i, p := range pieces {
-		later -= p.Bytes
-		small := shared > maxSharedPieces && p.Bytes*mergeFactor <= later
-		if p.Next > end || p.isShared() && (small || writtenBy(p) < oldBefore) {
-			return i
-		}
+	t.again = stretch{}
+}
+
+func (t *task) fail(reason string) {
+	t.failed = true
+	t.doubt = reason
+}
+
+// outcome returns the log for the point, given that of its parent. One that has failed keeps what was copied, unless the parent has
+// more. A part of a compacted log's whole copy may have less however far it reaches, since later records have replaced some of it.
+func (t *task) outcome(parent Log) Log {
+	if !t.failed {
+		return t.log
 	}
-	return len(pieces)
+	lacksKeys := t.log.Unfinished.Since != 0 && t.log.CleanedTo > 0 && parent.Unfinished.Since == 0 && len(parent.Pieces) > 0
+	if t.log.End <= parent.End || lacksKeys {
+		return parent
+	}
+	return t.log
 }

@@ -1,15 +1,15 @@
 package points
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
 func shared(point ID, next, bytes int64) Piece {
@@ -24,7 +24,7 @@ func TestPlan(t *testing.T) {
 		}
 		return list
 	}
-	tiered := func(r *rules) { r.config.RemoteStorageEnable = true }
+	tiered := func(r *rules) { r.tiered = true }
 	type result struct{ Start, Base, From, Kept int64 }
 	for name, c := range map[string]struct {
 		change func(*Log, *leader, *rules)
@@ -52,11 +52,16 @@ func TestPlan(t *testing.T) {
 			l.Base, d.LeaderEpoch, d.Epochs, r.restoreEpoch = 10, 2, epochs(1, 0, 2, 35), 2
 		}, result{0, 0, 0, 0}},
 		"tiering switched off": {func(l *Log, _ *leader, _ *rules) { l.Base = 10 }, result{0, 0, 0, 0}},
-		"old packs":            {func(l *Log, _ *leader, r *rules) { l.Pieces[0].Position, r.oldBefore = 0, 3 }, result{0, 0, 10, 1}},
 		"tombstones that it has": {
 			func(_ *Log, d *leader, _ *rules) { d.Compaction.PurgedOffset = 30 }, result{0, 0, 30, 3}},
 		"a tombstone that it lacks": {
 			func(_ *Log, d *leader, _ *rules) { d.Compaction.PurgedOffset = 31 }, result{0, 0, 0, 0}},
+		"an interrupted copy of a log whose tombstones had gone before": {func(l *Log, d *leader, _ *rules) {
+			l.Unfinished, d.Compaction.PurgedOffset = Unfinished{Since: 1, PurgedTo: 35}, 35
+		}, result{0, 0, 30, 3}},
+		"an interrupted copy of a log that has lost tombstones since": {func(l *Log, d *leader, _ *rules) {
+			l.Unfinished, d.Compaction.PurgedOffset = Unfinished{Since: 1, PurgedTo: 35}, 36
+		}, result{0, 0, 0, 0}},
 		"compacted a little": {
 			func(l *Log, d *leader, _ *rules) { l.WholeBytes, d.Compaction.CleanedOffset = 200, 20 }, result{0, 0, 30, 3}},
 		"compacted, and doubled": {
@@ -69,37 +74,88 @@ func TestPlan(t *testing.T) {
 		}
 		d, r := &leader{HighWatermark: 40, LeaderEpoch: 1, Epochs: epochs(1, 0), Compaction: &storagev1.Compaction{}}, rules{}
 		c.change(&prev, d, &r)
-		task := plan(prev, d, r)
-		if got := (result{task.Log.Start, task.Log.Base, task.From, int64(len(task.Log.Pieces))}); got != c.want {
+		planned := plan(4, prev, cutLog{TierDescription: d}, r)
+		upkeep{pointsKept: 1}.schedule([]*task{planned})
+		l := planned.log
+		if got := (result{l.Start, l.Base, l.End, int64(len(l.Pieces))}); got != c.want {
 			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }
 
-// Each offset stands for one byte. A week of points must leave few pieces, and copy each byte only a few times.
-func TestPiecesStayFewAndCheap(t *testing.T) {
-	const day, week = 1440, 7 * 1440
-	for seed, most := range []int64{10, 10_000, 1 << 20, 6 << 20, 30 << 20} {
-		random, l, copied := rand.New(rand.NewPCG(uint64(seed), 0)), Log{}, int64(0)
-		for point := ID(1); point <= week; point++ {
-			d := &storagev1.TierDescription{HighWatermark: l.End + random.Int64N(most), Epochs: []*storagev1.EpochStart{{}}}
-			d.LogStartOffset = max(0, d.GetHighWatermark()-2<<30)
-			task := plan(l, d, rules{oldBefore: point - day})
-			l, copied = task.Log, copied+task.Log.End-task.From
-			for from := task.From; from < l.End; from += maxPackBytes {
-				p := shared(point, min(from+maxPackBytes, l.End), min(maxPackBytes, l.End-from))
-				if l.End-task.From >= ownBytes {
-					p.Position = 0
-				}
-				l.Pieces = append(l.Pieces, p)
-			}
-			if limit := 2*maxSharedPieces + 2*int((l.End-l.Start)/ownBytes); len(l.Pieces) > limit || bytesOf(l.Pieces) < l.End-l.Start {
-				t.Fatalf("up to %d bytes a point: got %d pieces with %d of %d bytes, want at most %d with all",
-					most, len(l.Pieces), bytesOf(l.Pieces), l.End-l.Start, limit)
-			}
+func TestOldPiecesAreCopiedAgainOnlyBesideDeletedRecords(t *testing.T) {
+	pieces := []Piece{shared(1, 10, 100), shared(2, 20, 100), {Key: "own", Bytes: ownBytes, Next: 30}}
+	for name, c := range map[string]struct {
+		start, deadBytes int64
+		oldBefore        ID
+		want             stretch
+	}{
+		"packs that are needed whole":     {oldBefore: 3},
+		"an old pack with a deleted run":  {oldBefore: 3, deadBytes: 1, want: stretch{1, 2}},
+		"a young pack with a deleted run": {oldBefore: 2, deadBytes: 1},
+		"a trim into an old piece":        {oldBefore: 3, start: 5, want: stretch{0, 2}},
+		"a trim between two pieces":       {oldBefore: 3, start: 10},
+	} {
+		l := Log{End: 30, Epochs: []kafka.EpochStart{{}}, Pieces: pieces}
+		p := &Point{Topics: []Topic{{Name: "t", Logs: []Log{l}}}}
+		packs := []blob.Info{{Key: pieces[1].Key, Bytes: headerBytes + 1 + 100 + c.deadBytes}}
+		d := &storagev1.TierDescription{LogStartOffset: c.start, HighWatermark: 30, Epochs: []*storagev1.EpochStart{{}}}
+		planned := plan(4, l, cutLog{TierDescription: d}, rules{})
+		upkeep{oldBefore: c.oldBefore, pointsKept: 1, inspection: inspect(p.usedBytes(), packs, c.oldBefore)}.schedule([]*task{planned})
+		if planned.again != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, planned.again, c.want)
 		}
-		if t.Log(most, float64(copied)/float64(l.End)); copied > 10*l.End {
-			t.Errorf("up to %d bytes a point: each was copied %d times, want at most 10", most, copied/l.End)
+	}
+}
+
+func TestCompactedLogsThatComeDueTogetherTakeTurns(t *testing.T) {
+	var tasks []*task
+	for range 100 {
+		l := Log{End: 100, WholeBytes: 4 << 20, Epochs: []kafka.EpochStart{{}}, Pieces: []Piece{{Key: "own", Bytes: 10 << 20, Next: 100}}}
+		d := &storagev1.TierDescription{HighWatermark: 101, Epochs: []*storagev1.EpochStart{{}}, Compaction: &storagev1.Compaction{CleanedOffset: 90}}
+		tasks = append(tasks, plan(4, l, cutLog{TierDescription: d}, rules{compacted: true}))
+	}
+	upkeep{pointsKept: day}.schedule(tasks)
+	if whole := slices.DeleteFunc(tasks, func(t *task) bool { return t.log.End > 0 }); len(whole) != 2 {
+		t.Errorf("%d logs are copied whole, want the 2 that cost as much as the new records", len(whole))
+	}
+}
+
+func TestATrimIsADoubtOnlyWithoutAHold(t *testing.T) {
+	for _, held := range []bool{false, true} {
+		d := &storagev1.TierDescription{Held: held, LogStartOffset: 10, TrimmedOffset: 10, HighWatermark: 10}
+		first := plan(1, Log{}, cutLog{TierDescription: d}, rules{})
+		second := plan(2, first.log, cutLog{TierDescription: d}, rules{})
+		if (first.doubt == "") != held || second.doubt != "" {
+			t.Errorf("held=%t: got the doubt %q, and %q for the next point", held, first.doubt, second.doubt)
+		}
+	}
+}
+
+func TestAStartThatMovesDuringTheCut(t *testing.T) {
+	type result struct {
+		start, base int64
+		doubts      bool
+	}
+	for name, c := range map[string]struct {
+		held                bool
+		local, now, trimmed int64
+		want                result
+	}{
+		"it stays":                 {true, 20, 10, 10, result{10, 30, false}},
+		"retention":                {true, 20, 20, 0, result{20, 30, false}},
+		"a trim of held records":   {true, 10, 35, 35, result{10, 10, false}},
+		"a trim of remote records": {true, 20, 15, 15, result{15, 30, true}},
+		"a trim of both":           {true, 20, 35, 35, result{20, 20, true}},
+		"anything without a hold":  {false, 10, 20, 0, result{20, 30, true}},
+	} {
+		at := cutLog{TierDescription: &storagev1.TierDescription{
+			Held: c.held, LogStartOffset: 10, LocalLogStartOffset: c.local, RemoteEndOffset: 30, HighWatermark: 40,
+		}}
+		at.follow(&storagev1.TierDescription{LogStartOffset: c.now, TrimmedOffset: c.trimmed})
+		planned := plan(1, Log{}, at, rules{tiered: true})
+		if got := (result{planned.log.Start, planned.log.Base, planned.doubt != ""}); got != c.want {
+			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
 		}
 	}
 }
@@ -121,11 +177,15 @@ func TestCompactionDuringACopy(t *testing.T) {
 		"a slow copy that missed none": {purged: 10, whole: true, took: time.Minute},
 	} {
 		atCut := &storagev1.TierDescription{HighWatermark: 45, LastStableOffset: 40, Compaction: &storagev1.Compaction{PurgedOffset: 10}}
-		got := plan(Log{}, atCut, rules{config: configdef.Topic{CleanupCompact: true, DeleteRetentionMs: 2000}})
-		got.From = 30
-		now := &storagev1.TierDescription{Compaction: &storagev1.Compaction{CleanedOffset: c.cleaned, PurgedOffset: c.purged}}
-		if got.checkCompaction(described{now, nil}, c.whole, c.took); got.Failure != "" != c.fails || got.Doubt != "" != c.doubts {
-			t.Errorf("%s: got the failure %q and the doubt %q", name, got.Failure, got.Doubt)
+		got := plan(1, Log{}, cutLog{TierDescription: atCut}, rules{compacted: true, tombstonesKeptMs: 2000})
+		got.log.End = 30
+		if !c.whole {
+			got.log.Unfinished = Unfinished{}
+		}
+		now := &storagev1.Compaction{CleanedOffset: c.cleaned, PurgedOffset: c.purged}
+		got.apply(&tieringv1.PackedRange{NextOffset: 45, Compaction: now}, nil, 1+ID(c.took.Milliseconds()))
+		if got.failed != c.fails || (got.doubt != "") != (c.fails || c.doubts) {
+			t.Errorf("%s: got failed=%t and the doubt %q", name, got.failed, got.doubt)
 		}
 	}
 }

@@ -2,6 +2,9 @@
 //
 // It owns their format, the cut that makes them consistent, and when their objects are deleted. Produce and fetch must never wait for
 // it, and it must never see the metadata's secrets, which the controller seals.
+//
+// The decisions of the writing side are pure: plan.go and recopy.go say what to copy, draft.go makes a point of the results, index.go
+// encodes it, and garbage.go says what may be deleted. writer.go, cut.go, copy.go, pack.go and sweep.go do the IO around them.
 package points
 
 import (
@@ -25,23 +28,34 @@ func (id ID) Time() time.Time {
 	return time.UnixMilli(int64(id)).UTC()
 }
 
-// Point is the manifest of a recovery point. It is written after all that it names, and never changes. Fields may only be added.
+// Point is a recovery point. Its manifest is written after all that it names, and never changes. Successive points share the slices
+// of logs that have not changed, so nobody may change those in place.
+//
+// The JSON of Point and of the types in it is a stored format, to which fields may only be added.
 type Point struct {
 	ID ID `json:"id"`
-	// Parent is the point that this one goes on from. This one needs no object that is neither its own nor needed by that one.
+	// Parent is the point that this one goes on from. Each object that this one needs is needed by that one, or is named after a
+	// later cut than that one's.
 	Parent ID `json:"parent,omitempty"`
 	// Time is when it was complete. Nothing that happened later shows in it, so that is the time by which people choose it.
 	Time       time.Time `json:"time"`
 	IntervalMs int64     `json:"interval_ms"`
-	// Doubt says why it is not atomic. Atomic is the newest point that is, which may be this one.
-	Doubt    string `json:"doubt,omitempty"`
-	Atomic   ID     `json:"atomic,omitempty"`
-	Metadata Piece  `json:"metadata"`
+	// RestoreEpoch is that of the cluster which has written it. It tells the histories before and after a restore apart.
+	RestoreEpoch int32 `json:"restore_epoch,omitempty"`
+	// Doubt says why it is not atomic for the whole cluster. Atomic is the newest point that is, which may be this one.
+	Doubt  string `json:"doubt,omitempty"`
+	Atomic ID     `json:"atomic,omitempty"`
+	// Tenants says the same for each tenant. Without it, they all fare as the cluster does.
+	Tenants  *TenantAtomicity `json:"tenants,omitempty"`
+	Metadata Piece            `json:"metadata"`
 	// Defaults are the cluster's defaults of the configs that decide which records a topic keeps.
 	Defaults map[string]string `json:"defaults"`
 	// Topics are sorted by name. Deleted has those that only earlier points have, without configs and logs, the latest last.
 	Topics  []Topic `json:"topics"`
 	Deleted []Topic `json:"deleted,omitempty"`
+
+	// index is where Topics and Deleted are stored. It is empty if the manifest itself has them.
+	index index
 }
 
 // Topic is a topic in a point.
@@ -68,11 +82,30 @@ type Log struct {
 	Pieces      []Piece            `json:"pieces,omitempty"`
 	LeaderEpoch int32              `json:"leader_epoch,omitempty"`
 	Epochs      []kafka.EpochStart `json:"epochs,omitempty"`
+	// CopiedFrom is the offset from which the first piece was copied. If that is below Start, the piece has deleted records.
+	CopiedFrom int64 `json:"copied_from,omitempty"`
 	// CleanedTo and WholeBytes are how far the log was compacted, and its size, when it was last copied whole.
 	CleanedTo  int64 `json:"cleaned_to,omitempty"`
 	WholeBytes int64 `json:"whole_bytes,omitempty"`
 	// CompactedMirror says that the log may be copied again from its source, with other records in the same epochs.
 	CompactedMirror bool `json:"compacted_mirror,omitempty"`
+	// Unfinished is set while a copy from Base on has not yet reached the end of a cut.
+	Unfinished Unfinished `json:"unfinished,omitzero"`
+}
+
+// Unfinished describes the beginning of a log's whole copy.
+type Unfinished struct {
+	// Since is the cut for which it began. PurgedTo is the offset from which the log had all its tombstones and markers then.
+	Since    ID    `json:"since"`
+	PurgedTo int64 `json:"purged_to,omitempty"`
+}
+
+// offsetOf returns the first offset for which a piece is needed.
+func (l *Log) offsetOf(piece int) int64 {
+	if piece == 0 {
+		return l.Base
+	}
+	return l.Pieces[piece-1].Next
 }
 
 // Piece is a range of an object. That of a log has whole batches.
@@ -87,6 +120,12 @@ type Piece struct {
 
 // isShared reports whether the piece is in a pack with those of other partitions, where a header precedes it.
 func (p Piece) isShared() bool { return p.Position > 0 }
+
+// writtenBy returns the cut for which a piece was stored.
+func writtenBy(p Piece) ID {
+	id, _ := parseName(p.Key)
+	return id
+}
 
 func bytesOf(pieces []Piece) (sum int64) {
 	for _, p := range pieces {
@@ -112,17 +151,37 @@ func (p *Point) log(name string, id uuid.UUID, partition int) Log {
 	return Log{}
 }
 
-// pieces iterates over all that the point names.
-func (p *Point) pieces(yield func(Piece) bool) {
-	wanted := yield(p.Metadata)
+// usedBytes returns how much the point needs of each object, by its key. A run in a shared pack counts with its header.
+func (p *Point) usedBytes() map[string]int64 {
+	used := map[string]int64{p.Metadata.Key: p.Metadata.Bytes}
+	for _, part := range p.index.parts() {
+		used[part.Key] = part.Bytes
+	}
 	for _, t := range p.Topics {
 		for _, l := range t.Logs {
 			for _, piece := range l.Pieces {
-				wanted = wanted && yield(piece)
+				size := piece.Bytes
+				if piece.isShared() {
+					size += int64(headerBytes + len(t.Name))
+				}
+				used[piece.Key] += size
 			}
 		}
 	}
+	return used
 }
+
+// withoutLogs returns the point for those who keep it for long, and need only its times and the names of its topics.
+func (p *Point) withoutLogs() *Point {
+	light := *p
+	light.Topics = slices.Clone(p.Topics)
+	for i := range light.Topics {
+		light.Topics[i].Logs = nil
+	}
+	return &light
+}
+
+func compareTopics(a, b Topic) int { return cmp.Compare(a.Name, b.Name) }
 
 // Offsets returns those of each partition.
 func (t *Topic) Offsets() (offsets []report.OffsetRange) {

@@ -95,7 +95,7 @@ func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Top
 			}
 		}
 	}
-	chosen, err := e.Bucket.Choose(ctx, at)
+	chosen, err := e.Bucket.chooseFor(ctx, name, at)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -118,7 +118,7 @@ func (e *Env) preview(ctx context.Context, name string, at time.Time) (report.To
 		return report.TopicPreview{}, err
 	}
 	out := report.TopicPreview{
-		Point: int64(p.ID), Time: p.Time, Doubt: p.Doubt, Replicas: t.Replicas, Configs: e.configsOf(p, t), LeaderEpoch: t.leaderEpoch(),
+		Point: int64(p.ID), Time: p.Time, Doubt: p.atomicityFor(name).Doubt, Replicas: t.Replicas, Configs: e.configsOf(p, t), LeaderEpoch: t.leaderEpoch(),
 		Partitions: t.Offsets(),
 	}
 	if err = newChecker(e.Bucket, e.Segments, false).check(ctx, p, t.ID); errors.Is(err, ErrDamaged) {

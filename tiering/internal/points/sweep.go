@@ -1,134 +1,136 @@
 package points
 
 import (
-	"cmp"
 	"context"
+	"fmt"
 	"maps"
 	"slices"
-	"strconv"
-	"sync"
 	"time"
 
-	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 )
 
-// oldest returns the oldest point; 0 for none.
-func (b Bucket) oldest(ctx context.Context) (ID, error) {
-	objects, err := b.list(ctx, pointsFolder)
-	if len(objects) == 0 {
-		return 0, err
-	}
-	id, _ := parseName(objects[0].Key)
-	return id, nil
+// sweep is one round of deleting what has expired. It runs beside the writer, and shares nothing with it.
+type sweep struct {
+	bucket   Bucket
+	keepFrom ID
+	// last is the writer's newest point, and used is what that needs.
+	last ID
+	used map[string]int64
+	// pinned are the points that stay however old they are.
+	pinned []ID
 }
 
-// sweep deletes the points that have expired, and then the packs that only those have needed.
-func (w *Writer) sweep(ctx context.Context) error {
-	if time.Now().Before(w.sweepDue) {
-		return nil
+func newSweep(b Bucket, last *Point, keepFrom ID) *sweep {
+	return &sweep{bucket: b, keepFrom: keepFrom, last: last.ID, used: last.usedBytes(), pinned: last.lastAtomic()}
+}
+
+// run deletes the points that have expired, and then the packs that only those have needed. It passes its inspection on before it
+// deletes, which may be slow or refused. It returns the Time of the oldest point that is left, or zero if it does not know that.
+func (s *sweep) run(ctx context.Context, found func(inspection)) (oldest time.Time, _ error) {
+	packs, err := s.bucket.list(ctx, packsFolder)
+	if err != nil {
+		return time.Time{}, err
 	}
+	found(inspect(s.used, packs, s.keepFrom))
+
+	points, err := s.bucket.listPoints(ctx, pointsFolder)
+	if err != nil {
+		return time.Time{}, err
+	}
+	e := expire(points, s.keepFrom, s.last, s.pinned)
+	// The manifests go first, so that an interrupted sweep leaves no point without its packs.
+	if err := s.bucket.delete(ctx, e.expired); err != nil {
+		return time.Time{}, err
+	}
+	needed := map[string]bool{}
+	for _, root := range e.roots {
+		p, err := s.addNeeds(ctx, root, needed)
+		if err != nil {
+			return oldest, fmt.Errorf("all packs are kept until this point can be read or has expired: %w", err)
+		}
+		if oldest.IsZero() {
+			oldest = p.Time
+		}
+	}
+	return oldest, s.bucket.delete(ctx, e.garbage(packs, needed))
+}
+
+// addNeeds notes the objects of a point, and returns its manifest. It takes all packs that the index has ever named, which saves
+// building the point in memory, and keeps some of them for as long as that index is in use.
+func (s *sweep) addNeeds(ctx context.Context, o listedPoint, needed map[string]bool) (*Point, error) {
+	p, err := s.bucket.loadManifest(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	for key := range p.usedBytes() {
+		needed[key] = true
+	}
+	err = s.bucket.readIndex(ctx, p, func(part *tieringv1.IndexPart) error {
+		for _, key := range part.GetPacks() {
+			needed[key] = true
+		}
+		return nil
+	})
+	return p, err
+}
+
+// startSweep begins a sweep after a point, if one is due and none runs.
+func (w *Writer) startSweep(ctx context.Context, last *Point) {
+	w.sweeping.TryGo(func() error {
+		if time.Now().Before(w.sweepDue) {
+			return nil
+		}
+		s := newSweep(w.Bucket, last, ID(time.Now().Add(-w.retention()).UnixMilli()))
+		last = nil // A slow sweep must not keep the point in memory beside its successors.
+		w.noteDeletion(ctx, &w.sweepFailure, w.runSweep(ctx, s))
+		return nil
+	})
+}
+
+func (w *Writer) runSweep(ctx context.Context, s *sweep) error {
 	if err := w.owner.MayDelete(ctx); err != nil {
 		return err
 	}
-	points, err := w.Bucket.list(ctx, pointsFolder)
+	keptFor := w.pinRestores(s)
+	w.Logger.Debug("deleting recovery points that have expired", "before", s.keepFrom.Time())
+	oldest, err := s.run(ctx, w.takeInspection)
+	w.update(func() {
+		w.keptFor = keptFor
+		if !oldest.IsZero() {
+			w.oldest = oldest
+		}
+	})
 	if err != nil {
 		return err
 	}
-	keepFrom := min(w.last.ID, ID(time.Now().Add(-w.retention()).UnixMilli()))
-	image, keptFor := w.Metadata.Image(), ""
-	for id, state := range image.Mirrors().Topics() {
-		if r, t := state.Restoring(), image.Topic(id); r != nil && t != nil && ID(r.Point) < keepFrom {
-			keepFrom, keptFor = ID(r.Point), t.Name
-		}
-	}
-	if keptFor != "" {
-		w.Logger.Warn("expired recovery points are kept until a restore ends, or its topic is deleted", "topic", keptFor, "from", keepFrom.Time())
-	}
-	expired, needed, oldest, err := w.Bucket.sort(ctx, points, keepFrom)
-	if err != nil || oldest == nil {
-		return err
-	}
-	packs, err := w.Bucket.list(ctx, packsFolder)
-	if err != nil {
-		return err
-	}
-	w.missing = map[string]bool{}
-	for p := range w.last.pieces {
-		needed[p.Key], w.missing[p.Key] = true, true
-	}
-	var unneeded []string
-	for _, o := range packs {
-		delete(w.missing, o.Key)
-		if id, _ := parseName(o.Key); id > 0 && id < oldest.ID && !needed[o.Key] {
-			unneeded = append(unneeded, o.Key)
-		}
-	}
-	if len(w.missing) > 0 {
-		w.Logger.Error("objects of the recovery points are missing; the next point copies their records again",
-			"objects", len(w.missing), "first", w.Bucket.root()+slices.Min(slices.Collect(maps.Keys(w.missing))))
-	}
-	w.Logger.Debug("deleting recovery points that have expired", "points", len(expired), "packs", len(unneeded), "before", keepFrom.Time())
-	if err := w.Bucket.delete(ctx, expired); err != nil {
-		return err
-	}
-	w.mu.Lock()
-	w.oldest, w.keptFor = oldest.Time, keptFor
-	w.mu.Unlock()
 	w.sweepDue = time.Now().Add(w.sweepInterval())
-	return w.Bucket.delete(ctx, unneeded)
+	return nil
 }
 
-// sort returns the keys of the points before an id, and the oldest of the others. A point needs only its own packs and what its parent
-// needs, so all older packs that the others need are named by those whose parents go.
-func (b Bucket) sort(ctx context.Context, points []blob.Info, keepFrom ID) (expired []string, needed map[string]bool, oldest *Point, _ error) {
-	needed = map[string]bool{}
-	kept := map[string]bool{}
-	for _, o := range points {
-		id, parent := parseName(o.Key)
-		if id > 0 && id < keepFrom {
-			expired = append(expired, o.Key)
-		}
-		if id < keepFrom {
+// pinRestores keeps the points from which topics are being restored, and returns a topic whose point has expired.
+func (w *Writer) pinRestores(s *sweep) (keptFor string) {
+	image := w.Metadata.Image()
+	for id, state := range image.Mirrors().Topics() {
+		restore := state.Restoring()
+		topic := image.Topic(id)
+		if restore == nil || topic == nil || ID(restore.Point) >= s.keepFrom {
 			continue
 		}
-		if !kept[parent] {
-			p, err := b.load(ctx, o)
-			if isDamage(err) {
-				continue // Nobody can restore it, and its children are read in its place.
-			} else if err != nil {
-				return nil, nil, nil, err
-			}
-			for piece := range p.pieces {
-				needed[piece.Key] = true
-			}
-			oldest = cmp.Or(oldest, p)
-		}
-		kept[strconv.FormatInt(int64(id), 10)] = true
+		s.pinned = append(s.pinned, ID(restore.Point))
+		keptFor = topic.Name
 	}
-	return expired, needed, oldest, nil
+	if keptFor != "" {
+		w.Logger.Warn("an expired recovery point is kept until a restore ends, or its topic is deleted", "topic", keptFor)
+	}
+	return keptFor
 }
 
-// Horizon tells every instance which remote segments the points may need. It is safe for concurrent use.
-type Horizon struct {
-	*Env
-	mu       sync.Mutex
-	before   time.Time
-	lookedAt time.Time
-}
-
-// Needs reports whether a point may have been cut before a time, at which a segment was given up. In doubt it has.
-func (h *Horizon) Needs(ctx context.Context, givenUp time.Time) bool {
-	// The interval allows for the clocks of other instances.
-	if givenUp = givenUp.Add(h.interval()); time.Since(givenUp) < h.retention() {
-		return true
+func (w *Writer) takeInspection(f inspection) {
+	if len(f.missing) > 0 {
+		first := slices.Min(slices.Collect(maps.Keys(f.missing)))
+		w.Logger.Error("objects of the recovery points are missing; the next point copies their records again",
+			"objects", len(f.missing), "first", w.Bucket.root()+first)
 	}
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if !givenUp.Before(h.before) && time.Since(h.lookedAt) > h.sweepInterval()/4 {
-		h.lookedAt = time.Now()
-		if oldest, err := h.Bucket.oldest(ctx); err == nil {
-			h.before = cmp.Or(oldest.Time(), h.lookedAt.Add(-h.retention()))
-		}
-	}
-	return !givenUp.Before(h.before)
+	w.update(func() { w.inspection = f })
 }

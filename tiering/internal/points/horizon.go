@@ -1,0 +1,42 @@
+package points
+
+import (
+	"context"
+	"sync"
+	"time"
+)
+
+// Horizon tells every instance which remote segments the points may need. It is safe for concurrent use.
+type Horizon struct {
+	*Env
+	mu sync.Mutex
+	// No point was cut before oldest, as the store has shown at lookedAt or earlier.
+	oldest   time.Time
+	lookedAt time.Time
+}
+
+// Needs reports whether a point may have been cut before a time, at which a segment was given up. In doubt it has.
+func (h *Horizon) Needs(ctx context.Context, givenUp time.Time) bool {
+	givenUp = givenUp.Add(h.interval()) // This allows for the clocks of other instances.
+	if time.Since(givenUp) < h.retention() {
+		return true
+	}
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if !givenUp.Before(h.oldest) && time.Since(h.lookedAt) > h.sweepInterval()/4 {
+		h.look(ctx)
+	}
+	return !givenUp.Before(h.oldest)
+}
+
+func (h *Horizon) look(ctx context.Context) {
+	h.lookedAt = time.Now()
+	oldest, err := h.Bucket.oldest(ctx)
+	if err != nil {
+		return
+	}
+	h.oldest = oldest.Time()
+	if oldest == 0 {
+		h.oldest = h.lookedAt.Add(-h.retention())
+	}
+}

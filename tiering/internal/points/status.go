@@ -1,0 +1,81 @@
+package points
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// HasLooked reports whether the writer has read the newest point, or has failed to.
+func (w *Writer) HasLooked() bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.shown != nil || !errors.Is(w.failure, errStarting)
+}
+
+// State returns the row of report.Recovery.
+func (w *Writer) State() report.RecoveryState {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	p := cmp.Or(w.shown, new(Point))
+	image := w.Metadata.Image()
+	s := report.RecoveryState{
+		IntervalMs:    max(w.interval().Milliseconds(), p.IntervalMs),
+		Oldest:        w.oldest,
+		Newest:        p.ID.Time(),
+		NewestAtomic:  p.Atomic.Time(),
+		Doubt:         p.Doubt,
+		Copying:       w.progress,
+		KeptFor:       w.keptFor,
+		Stage:         metadata.RestoreStage(image),
+		RestoredPoint: ID(metadata.ClusterRestore(image).Point).Time(),
+	}
+	until := time.Now()
+	if w.shown != nil && s.Stage.IsPending() {
+		until = w.readAt // Another cluster may have written points since.
+		s.Outdated = w.outdated
+	}
+	secondsSince := func(t time.Time) float64 { return max(0, until.Sub(cmp.Or(t, w.began)).Seconds()) }
+	s.AgeSeconds = secondsSince(s.Newest)
+	s.AtomicAgeSeconds = secondsSince(s.NewestAtomic)
+	s.SilenceSeconds = min(s.AgeSeconds, secondsSince(w.blindAt))
+	if err := cmp.Or(w.failure, w.purgeFailure, w.sweepFailure); err != nil {
+		s.Failure = err.Error()
+	}
+	return s
+}
+
+// Topics returns the points' rows of report.Restorable, after one without a topic; nil until they have been read.
+func (w *Writer) Topics() (rows []report.RestorableTopic) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.shown == nil {
+		return nil
+	}
+	rows = append(rows, report.RestorableTopic{})
+	purged := purgedIn(w.shown, w.purged)
+	for _, t := range slices.Concat(w.shown.Topics, w.shown.Deleted) {
+		if purged(t) || internaltopic.Is(t.Name) {
+			continue
+		}
+		row := report.RestorableTopic{Topic: t.Name, TopicID: t.ID.String()}
+		if !t.Restoring {
+			row.From = slices.MaxFunc([]time.Time{t.From, w.oldest}, time.Time.Compare)
+			row.To = cmp.Or(t.To, w.shown.Time)
+		}
+		rows = append(rows, row)
+	}
+	for name, askedMs := range w.Metadata.Image().Config(metadata.ResourceRecovery, recovery.PurgesResource) {
+		if !w.purged[purgeKey(name, askedMs)].Done {
+			rows = append(rows, report.RestorableTopic{Topic: name, TopicID: uuid.Zero.String()})
+		}
+	}
+	return rows
+}
