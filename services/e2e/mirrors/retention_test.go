@@ -65,6 +65,22 @@ func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
 	a.wantValues("trimmed", "a", "b")
 }
 
+func TestARetentionThatWasChangedAsThePrimaryHidesNoGap(t *testing.T) {
+	t.Parallel()
+	a, b := startOne(t, nil), startOne(t, nil)
+	a.createTopic("orders", 1, "retention.ms=-1")
+	a.write("orders", 0, "a", "b")
+	b.run("links create a --source %s --topics orders", a.address)
+	b.awaitCopy(a, "orders")
+	b.run("mirrors failover orders --execute")
+	b.run("configs set topic orders retention.ms=1d")
+	b.deleteBelow("orders", 1)
+
+	b.run("mirrors reverse orders --link a --execute")
+	b.run("mirrors list --wait")
+	b.wantValues("orders", "a", "b")
+}
+
 func TestAPromotionNamesWhatIsMissingAndWhatExpires(t *testing.T) {
 	t.Parallel()
 	source := startOne(t, map[string]string{"log.initial.task.delay.ms": "3600000"})

@@ -352,11 +352,11 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	row.StartOffset, row.EndOffset, row.SourceStart, row.SourceEnd = f.Start, f.End, f.SourceStart, f.SourceEnd
 	row.CommonOffset, row.Unrelated = f.Common, f.Mismatch
 	configs := t.cluster.TopicConfigs(t.image, t.here.Name)
-	// The configs of a topic that was never a mirror count as the source's once it is reversed.
-	row.KeepsOlder = t.state.Link != "" && !t.state.FollowsStart(configs.Resource)
 	if t.state.IsMirror() {
+		row.KeepsOlder = !t.state.FollowsStart(configs.Resource)
 		return nil
 	}
+	row.KeepsOlder = becomesArchive(&t.state, t.link, configs.Resource)
 	if t.state.Link == t.link.Name {
 		row.SkippedBelow = pair.SkippedBelow
 	}

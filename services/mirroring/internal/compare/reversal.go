@@ -3,6 +3,7 @@ package compare
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -14,6 +15,15 @@ type reversal struct {
 	past *mirror.Topic
 	// protected and tiered are about the local topic.
 	protected, tiered bool
+}
+
+// becomesArchive reports whether a topic has a retention of its own once the controller has reversed it. Its configs then count as the
+// source's, also those that were changed since its last mirror ended. Only that mirror's overrides and the link's remain.
+func becomesArchive(state *mirror.Topic, link *mirror.Link, configs map[string]string) bool {
+	return slices.ContainsFunc(mirror.RetentionKeys, func(key string) bool {
+		value, set := configs[key]
+		return set && (slices.Contains(state.Overridden, key) || link.Configs[key] == value)
+	})
 }
 
 // review completes a comparison that has the offsets of both logs.
