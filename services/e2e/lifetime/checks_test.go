@@ -26,6 +26,9 @@ func (l *life) check() {
 	if l.link != nil && l.link.switched {
 		l.reverse()
 	}
+	// The cluster works these off during the other checks.
+	ends := l.ends()
+	fed := l.pipeline.acknowledged()
 	for _, t := range l.allTopics() {
 		l.writeAll(t, t.id, record{key: tickKey, outcome: committed})
 		l.shareEnd(t, t.id)(0)
@@ -39,6 +42,13 @@ func (l *life) check() {
 		t.allowRemovals()
 		t.policies = []policy{t.policy()}
 	}
+	l.pipeline.check(fed)
+	for _, t := range l.allTopics() {
+		l.checkRemovals(l.primary, t, ends)
+		if l.link != nil {
+			l.checkRemovals(l.standby, t, ends)
+		}
+	}
 	for _, s := range l.sites() {
 		l.await(ruleLeftOver, "the disks of "+s.name+" to hold only their replicas", s.leftOverReplicas)
 		l.await(ruleReport, "fsck to find the store of "+s.name+" in order", func() error {
@@ -47,6 +57,7 @@ func (l *life) check() {
 			}
 			// A crash may leave an upload behind, for the daily sweep.
 			if l.faulted {
+				l.excuses.add(excuseSweep)
 				s.sweepNow()
 			}
 			return s.fsck("--verify").want(0)
@@ -90,6 +101,7 @@ func (l *life) checkLosses() {
 			})
 		}
 		if t.ruined {
+			l.excuses.add(excuseRuined)
 			l.delete(t)
 			l.create(t.name, t.traits)
 		} else if t.lostObject != "" {
@@ -101,40 +113,84 @@ func (l *life) checkLosses() {
 
 // checkSites reads everything in both sites. They must agree on the values of a compacted topic, which the model leaves partly open.
 func (l *life) checkSites() {
-	primary := l.checkSite(l.primary, viewpoint{site: l.primary.name})
+	primary := l.checkSite(l.primary)
 	l.checkSchemas(l.primary)
 	if l.link == nil {
 		return
 	}
 	l.awaitMirrors()
 	l.checkSchemas(l.standby)
-	standby := l.checkSite(l.standby, viewpoint{site: l.standby.name, archive: l.link.has(archive)})
+	standby := l.checkSite(l.standby)
 	for _, t := range l.allTopics() {
 		for number, p := range t.partitions {
 			for _, s := range standby[p] {
 				p.find(s.id).mirrored = true
 			}
-			if got, want := p.values(standby[p]), p.values(primary[p]); !t.shrunk && !l.link.has(fromEnd) && !maps.Equal(got, want) {
+			got, want := p.values(standby[p]), p.values(primary[p])
+			switch {
+			case maps.Equal(got, want):
+			case t.shrunk || l.link.has(fromEnd):
+				l.excuses.add(excuseValues)
+			default:
 				l.fail(ruleKeyReturns, "the keys of %s-%d end with the records %v in the standby, and with %v in the primary", t.name, number, got, want)
 			}
 		}
 	}
 	for _, t := range l.allTopics() {
-		l.await(ruleReport, "verify to find the mirror of "+t.name+" equal", func() error {
-			r := l.standby.run("mirrors", "verify", l.standby.stored(t))
-			if t.wasCompacted && !t.policy().compact && r.code == exitFound {
-				return nil // The two clusters may have compacted different records until then.
-			}
-			if t.keptHistory && t.shrunk && strings.Contains(r.out, "the source has older records") {
-				return r.want(exitFound) // The mirror has kept a retention of its own, which can be ahead of the source's.
-			}
-			return r.want(0)
-		})
+		l.await(ruleReport, "verify to find the mirror of "+t.name+" equal", func() error { return l.verifyMirror(t) })
 	}
 }
 
+// difference is the first that mirrors verify has found in a partition.
+type difference struct {
+	Partition int
+	Offset    int64
+	Text      string `json:"difference"`
+	Error     string
+}
+
+// verifyMirror returns an error unless the model explains each difference that verify finds.
+func (l *life) verifyMirror(t *topic) error {
+	r := l.standby.run("mirrors", "verify", l.standby.stored(t), "-o", "json")
+	var verified []difference
+	if err := json.Unmarshal([]byte(r.out), &verified); err != nil || len(verified) != len(t.partitions) {
+		return fmt.Errorf("want %d partitions, got %s%s", len(t.partitions), r.out, r.errors)
+	}
+	code := 0
+	for _, d := range verified {
+		if d.Text == "" && d.Error == "" {
+			continue
+		}
+		e := t.explain(d)
+		if e == "" {
+			return fmt.Errorf("it finds %+v", d)
+		}
+		l.excuses.add(e)
+		code = exitFound
+	}
+	return r.want(code)
+}
+
+// explain returns why a topic's mirror may differ from it in some way, or nothing.
+func (t *topic) explain(d difference) excuse {
+	p := t.partitions[d.Partition]
+	oneSided := d.Text == "the source lacks the record" || d.Text == "the source has a record that is missing here"
+	if oneSided && !t.policy().compact && p.mayBeCompacted(d.Offset) {
+		return excuseVerifyCompacted // While a topic is compacted, verify knows that itself.
+	}
+	if t.keptHistory && t.shrunk && strings.HasPrefix(d.Text, "the source has older records") {
+		return excuseVerifyOlder
+	}
+	return ""
+}
+
+func (l *life) viewpoint(s *site, t *topic) viewpoint {
+	isArchive := s == l.standby && l.link.has(archive)
+	return viewpoint{site: s.name, archive: isArchive, gaps: t.keptHistory || isArchive && l.link.discarded}
+}
+
 // checkSite reads each partition through every zone, with each replica as the leader. It returns the last read of each.
-func (l *life) checkSite(s *site, v viewpoint) map[*partition][]sighting {
+func (l *life) checkSite(s *site) map[*partition][]sighting {
 	last := map[*partition][]sighting{}
 	s.withoutBalancer(func() {
 		placed := s.metadata()
@@ -146,17 +202,14 @@ func (l *life) checkSite(s *site, v viewpoint) map[*partition][]sighting {
 					leaders.Assign(s.stored(t), p.Partition, rotated(p.Replicas, turn+1))
 				}
 			}
-			if leaders == nil {
-				return
-			}
 			s.assign(leaders)
 			for _, t := range l.allTopics() {
-				v.gaps = t.keptHistory || v.archive && l.link.discarded
+				v := l.viewpoint(s, t)
 				for number, p := range t.partitions {
 					for _, zone := range zones {
 						last[p] = scan{s, zone, t, placed[s.stored(t)].TopicID, int32(number), kgo.ReadCommitted(), p.stableEnd()}.read()
 						t.allowRemovals()
-						if wrong := p.judge(last[p], v); wrong != nil {
+						if wrong := p.judge(last[p], v, l.excuses); wrong != nil {
 							l.fail(wrong.rule, "%s-%d in zone %s of %s, on the nodes %v: %s", t.name, number, zone, s.name, leaders[s.stored(t)][int32(number)], wrong.detail)
 						}
 					}
@@ -213,6 +266,7 @@ func (s *site) diagnosedHealthy() error {
 		if !known {
 			return fmt.Errorf("it finds %+v", f)
 		}
+		s.l.excuses.add(excuseFinding)
 	}
 	return r.want(code)
 }

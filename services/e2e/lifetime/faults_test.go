@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // isWhole reports whether no fault keeps anything away.
@@ -21,7 +23,7 @@ func (s *site) lacks(prefix string) bool {
 
 func (s *site) lacksANode() bool { return s.lacks("storage-") }
 
-// serves reports whether each partition of a topic has enough replicas for writes. At most one node is away.
+// serves reports whether each partition of a topic has enough replicas for writes. Between steps, at most one node is away.
 func (s *site) serves(t *topic) bool {
 	return !s.lacksANode() || !slices.ContainsFunc(s.describe(t).Partitions, func(p kmsg.MetadataResponseTopicPartition) bool {
 		return len(p.Replicas) < 3 && slices.ContainsFunc(p.Replicas, func(node int32) bool { return s.away[nodeName(node)] != nil })
@@ -43,7 +45,7 @@ func (s *site) heal() {
 func absence(begin func(*site, int32)) func(*life, *topic, int) {
 	return func(l *life, t *topic, n int) {
 		s := l.primary
-		if l.skips(s.lacksANode() || l.copyDestroyed) {
+		if l.skips(s.lacksANode() || l.copyDestroyed || !s.readsStore()) {
 			return
 		}
 		s.awaitInSync()
@@ -54,6 +56,30 @@ func absence(begin func(*site, int32)) func(*life, *topic, int) {
 			l.whileWriting(t, n, false, func() { begin(s, node) })
 		}
 	}
+}
+
+// twoNodesAway kills a second node while one is away, which leaves partitions below min.insync.replicas under the pipeline. Then both
+// return, the first with logs that lack acknowledged records.
+func (l *life) twoNodesAway(t *topic, n int) {
+	s := l.primary
+	if l.skips(l.copyDestroyed || !s.readsStore()) {
+		return
+	}
+	if !s.lacksANode() {
+		absence((*site).killNode)(l, t, n)
+	}
+	l.write(t, n)
+	kept := l.topics[keptTopic]
+	running := slices.DeleteFunc(s.describe(kept).Partitions[0].ISR, func(node int32) bool { return s.away[nodeName(node)] != nil })
+	second := running[n%len(running)]
+	s.killNode(second)
+	l.await(ruleStuck, nodeName(second)+" to leave the ISR", func() error {
+		if isr := s.describe(kept).Partitions[0].ISR; slices.Contains(isr, second) {
+			return fmt.Errorf("it is %v", isr)
+		}
+		return nil
+	})
+	s.heal()
 }
 
 func (s *site) stopNode(node int32) {
@@ -90,7 +116,7 @@ func (s *site) failDisk(node int32) {
 
 // mayDestroyACopy reports whether a fault may destroy one copy of something now, and if so waits until there are all others.
 func (l *life) mayDestroyACopy() bool {
-	if l.copyDestroyed || l.primary.lacksANode() {
+	if l.copyDestroyed || l.primary.lacksANode() || !l.primary.readsStore() {
 		return false
 	}
 	l.copyDestroyed = true
@@ -165,7 +191,11 @@ func (l *life) crashService(t *topic, n int) {
 	s := l.sites()[n%len(l.sites())]
 	services := []string{"controllerd", "coordinatord", "tiering", "gateway", "mirroring"}
 	processes := s.processesOf(services[l.random.IntN(len(services))])
-	if l.skips(len(processes) == 0 || !s.isWhole()) {
+	// Tiering may not become ready without its store.
+	processes = slices.DeleteFunc(processes, func(p testkit.Process) bool {
+		return s.away[p.Name] != nil || p.Service == "tiering" && !s.readsStore()
+	})
+	if l.skips(len(processes) == 0) {
 		return
 	}
 	name := processes[l.random.IntN(len(processes))].Name
@@ -181,9 +211,9 @@ func (s *site) killAll() {
 	}
 }
 
-// outage kills all processes of the primary at once, and starts them again.
+// outage kills all processes of the primary at once, and starts them again with all that was away before.
 func (l *life) outage(*topic, int) {
-	if s := l.primary; !l.skips(!s.isWhole() || l.copyDestroyed) {
+	if s := l.primary; !l.skips(l.copyDestroyed) {
 		s.killAll()
 		s.heal()
 	}

@@ -47,6 +47,7 @@ func TestLifetime(t *testing.T) {
 	if *noExclusions {
 		excluded = nil
 	}
+	total := newTally(nil)
 	var started atomic.Uint64
 	var players sync.WaitGroup
 	began := time.Now()
@@ -58,12 +59,13 @@ func TestLifetime(t *testing.T) {
 					return
 				}
 				if p := draw(seed, excluded); *withTrait == "" || slices.Contains(p[0], *withTrait) {
-					play(t, fmt.Sprint("seed-", seed), p)
+					play(t, fmt.Sprint("seed-", seed), p, total)
 				}
 			}
 		})
 	}
 	players.Wait()
+	t.Logf("excuses in all lives:%v", total)
 }
 
 // nthSeed returns the seed of a life by its number, and whether that life is still to be played.
@@ -77,7 +79,7 @@ func nthSeed(n uint64, elapsed time.Duration) (uint64, bool) {
 	return 0, false
 }
 
-func replay(t *testing.T, path string) {
+func readPlan(t *testing.T, path string) plan {
 	text, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -86,12 +88,16 @@ func replay(t *testing.T, path string) {
 	if err != nil {
 		t.Fatalf("%s: %v", path, err)
 	}
-	played, broken := play(t, "replay", p)
+	return p
+}
+
+func replay(t *testing.T, path string) {
+	played, broken := play(t, "replay", readPlan(t, path), nil)
 	if !*shortening || broken == "" {
 		return
 	}
 	shortest := shorten(played, func(p plan) bool {
-		_, rule := play(t, "shorter", p)
+		_, rule := play(t, "shorter", p, nil)
 		return rule == broken
 	})
 	path = strings.TrimSuffix(path, ".txt") + "-short.txt"
@@ -102,11 +108,12 @@ func replay(t *testing.T, path string) {
 }
 
 // play plays a life as a subtest. If it fails, it returns the steps up to there and the broken rule.
-func play(t *testing.T, name string, p plan) (played plan, broken string) {
+func play(t *testing.T, name string, p plan, total *tally) (played plan, broken string) {
 	passed := t.Run(name, func(t *testing.T) {
 		dir := filepath.Join(*failuresDir, filepath.Base(t.Name()))
-		l := &life{t: t, logs: dir, topics: map[string]*topic{}, schemas: map[int32]*issued{}, refusedAt: map[string]bool{}}
+		l := &life{t: t, logs: dir, topics: map[string]*topic{}, schemas: map[int32]*issued{}, refusedAt: map[string]bool{}, excuses: newTally(total)}
 		t.Cleanup(func() {
+			t.Logf("excuses:%v", l.excuses)
 			if broken = l.broken; t.Failed() {
 				if played[len(played)-1][0] != "check" {
 					played = append(played, step{"check"})
@@ -141,6 +148,8 @@ type life struct {
 
 	primary, standby *site
 	link             *link
+	pipeline         *pipeline
+	excuses          *tally
 	topics           map[string]*topic
 	schemas          map[int32]*issued
 	// refusedAt has the sites that were sent an invalid record, which diagnose then reports.
@@ -156,12 +165,16 @@ type life struct {
 }
 
 func (l *life) step(s step) {
+	began := time.Now()
+	l.skipped = false
 	switch s[0] {
 	case "cluster":
 		l.traits = s[1:]
 		if l.primary = startSite(l, "east"); l.has(mirrored) {
 			l.standby = startSite(l, "west")
 		}
+		l.create(keptTopic, nil)
+		l.pipeline = startPipeline(l.primary)
 	case "create":
 		l.create(s[1], s[2:])
 	case "link":
@@ -169,20 +182,29 @@ func (l *life) step(s step) {
 	case "check":
 		l.check()
 	default:
-		a, _ := findAction(s[0])
-		n, _ := strconv.Atoi(s[2])
-		t := l.topics[s[1]]
-		if !l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil || a.class >= registry && !l.has(a.needs)) {
-			l.random = rand.New(rand.NewPCG(uint64(n), 1))
-			l.faulted = l.faulted || a.class == fault
-			a.run(l, t, n)
-		}
-		if l.skipped {
-			l.t.Logf("skipped %v, which does not fit the moment", s)
-		} else if a.class != frame {
-			l.t.Logf("played %v", s)
-		}
+		l.act(s)
 	}
+	if l.skipped {
+		l.excuses.add(excuseSkipped)
+		l.t.Logf("skipped %v, which does not fit the moment", s)
+	} else {
+		l.t.Logf("played %v at %s for %.1f s", s, began.Format(time.TimeOnly), time.Since(began).Seconds())
+	}
+}
+
+func (l *life) act(s step) {
+	a, _ := findAction(s[0])
+	n, _ := strconv.Atoi(s[2])
+	t := l.topics[s[1]]
+	if l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil || a.class >= registry && !l.has(a.needs)) {
+		return
+	}
+	l.random = rand.New(rand.NewPCG(uint64(n), 1))
+	l.faulted = l.faulted || a.class == fault
+	if a.class == fault || a.class == operation || a.class == restore {
+		l.write(l.topics[keptTopic], n)
+	}
+	a.run(l, t, n)
 }
 
 // skips returns its argument, and notes that the current step does nothing if that is true.

@@ -27,8 +27,6 @@ type link struct {
 	switched bool
 	// discarded is set once an archive has been told to go on after a gap.
 	discarded bool
-	// purged is set from the purge of a subject until the standby has caught up.
-	purged bool
 	// unsaved are the stranded records that the reversal must save, unless they expire first.
 	unsaved []*record
 }
@@ -72,6 +70,10 @@ func (l *life) linkStandby(flags ...string) {
 	}
 	if l.has(inTenant) {
 		flags = append(flags, "--tenant", tenant)
+	}
+	if l.primary.login != nil {
+		l.standby.saveCredentials(l.primary)
+		flags = append(flags, "--credentials", l.primary.name)
 	}
 	l.standby.mustRun(append([]string{"links", "create", l.primary.name}, flags...)...)
 }
@@ -121,6 +123,7 @@ func (l *life) switched() {
 			t.transactionEnded(aborted)
 		}
 		if l.primary.appliesPolicy(t) != nil {
+			l.excuses.add(excuseConfigs)
 			l.changePolicy(t, func(*policy) {})
 		}
 	}
@@ -189,6 +192,7 @@ func (l *life) strand(t *topic, number int32, copiedEnd int64) {
 			l.link.unsaved = append(l.link.unsaved, r)
 		}
 		if r.outcome == committed || r.offset >= copiedEnd {
+			l.excuses.add(excuseStranded)
 			r.wasAborted, r.outcome = r.outcome == aborted, stranded
 		}
 	}
@@ -220,16 +224,22 @@ func (l *life) reverse() {
 				case r.outcome == aborted || r.wasAborted:
 					l.fail(ruleReport, "the reversal has saved %v of %s, which was never committed", r, t.name)
 				case r.transactional && r.expired: // It may have expired in the new primary before strand could see its outcome there.
+					l.excuses.add(excuseSaved)
 				case r.outcome == committed && r.neverAt == "":
 					l.fail(ruleReport, "the reversal has saved %v of %s, which the new primary has", r, t.name)
 				case r.outcome == committed:
 					r.expired = true // History that neither cluster has now, with the operator's knowledge.
+					l.excuses.add(excuseSaved)
 				}
 			}
 		}
 	}
 	for _, r := range l.link.unsaved {
-		if !saved[r.id] && !r.expired {
+		switch {
+		case saved[r.id]:
+		case r.expired:
+			l.excuses.add(excuseUnsaved)
+		default:
 			l.fail(ruleLost, "the reversal has not saved %v", r)
 		}
 	}
@@ -279,12 +289,12 @@ func (l *life) awaitMirrors() {
 			}
 			s.mustRun(command...)
 			l.link.discarded = true
+			l.excuses.add(excuseArchiveResync)
 		case strings.Contains(listed.errors, "has stopped"):
 			l.fail(ruleStuck, "%v%s", listed.want(0), s.run("mirrors", "list", "--partitions").out)
 		}
 		return listed.want(0)
 	})
-	l.link.purged = false
 }
 
 // isArchived reports whether a topic's mirror has its own retention, from its link or from a reversal that has said so.

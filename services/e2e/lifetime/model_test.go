@@ -61,6 +61,8 @@ func (p policy) expires() bool { return p.retention > 0 || p.retentionBytes > 0 
 // partition is everything that was acknowledged in one partition, in the order of the acknowledgements.
 type partition struct {
 	records []*record
+	// compactedBelow is where the log ended when it was last under compaction.
+	compactedBelow int64
 }
 
 func (p *partition) find(id int) *record {
@@ -92,6 +94,9 @@ func (p *partition) stableEnd() int64 {
 func (p *partition) allowRemovals(by policy, now time.Time) {
 	// A marker may follow the last record.
 	end, superseded := p.end()+1, map[string]bool{}
+	if by.compact {
+		p.compactedBelow = max(p.compactedBelow, end)
+	}
 	for _, r := range slices.Backward(p.records) {
 		old := by.retention > 0 && now.Sub(r.timestamp) >= by.retention
 		over := by.retentionBytes > 0 && (end-r.offset)*maxOffsetBytes >= by.retentionBytes
@@ -101,6 +106,14 @@ func (p *partition) allowRemovals(by policy, now time.Time) {
 			superseded[r.key] = true
 		}
 	}
+}
+
+// mayBeCompacted reports whether compaction was allowed to remove an offset. One without a committed record has an aborted one or a marker.
+func (p *partition) mayBeCompacted(offset int64) bool {
+	needed := slices.ContainsFunc(p.records, func(r *record) bool {
+		return r.offset == offset && (r.outcome == open || r.outcome == committed && !r.compacted)
+	})
+	return offset < p.compactedBelow && !needed
 }
 
 // viewpoint says which of a partition's records a site must have.
@@ -136,6 +149,8 @@ const (
 	ruleLost       = "an acknowledged record is lost"
 	ruleFalse      = "a record is read that must not be"
 	ruleKeyReturns = "a deleted or replaced value has returned"
+	ruleKept       = "a record is kept that must go"
+	rulePipeline   = "the pipeline's output is not its input exactly once"
 	ruleSkipped    = "a group skips or repeats records"
 	ruleStuck      = "something does not work again by itself"
 	ruleLeftOver   = "a file or object is left over"
@@ -181,7 +196,7 @@ func (p *partition) withKey(key string) []*record {
 }
 
 // judge compares everything that a read_committed consumer got from the partition with the model.
-func (p *partition) judge(read []sighting, v viewpoint) *violation {
+func (p *partition) judge(read []sighting, v viewpoint, excuses *tally) *violation {
 	seen, newest, previous := map[*record]bool{}, map[string]*record{}, int64(-1)
 	for _, s := range read {
 		r, wrong := p.identify(s)
@@ -191,19 +206,35 @@ func (p *partition) judge(read []sighting, v viewpoint) *violation {
 		if s.offset <= previous {
 			return violated(ruleFalse, "offset %d is read after offset %d", s.offset, previous)
 		}
+		if s.offset != r.offset {
+			excuses.add(excuseRepeat)
+		}
 		seen[r], newest[r.key], previous = true, r, s.offset
 	}
 	owed := p.owed(v)
+	if len(owed) == 0 {
+		excuses.add(excuseNothingOwed)
+	}
 	if missing := slices.DeleteFunc(slices.Clone(owed), func(r *record) bool { return seen[r] }); len(missing) > 0 {
 		return violated(ruleLost, "%d of %d are missing, from %v to %v", len(missing), len(owed), missing[0], missing[len(missing)-1])
 	}
 	stableEnd := p.stableEnd()
 	for _, r := range p.records {
-		if r.outcome != committed || r.offset >= stableEnd || seen[r] || v.gaps && r.expired {
+		if r.outcome != committed || r.offset >= stableEnd || seen[r] {
 			continue
 		}
+		if r.neverAt == v.site {
+			excuses.add(excuseHistory)
+		}
 		// Retention and trims remove only the start of a log. An archive has gaps where its source was faster.
-		if len(read) > 0 && r.offset > read[0].offset && !r.compacted && !v.archive {
+		inGap := len(read) > 0 && r.offset > read[0].offset && !r.compacted
+		if inGap {
+			excuses.add(excuseGap)
+		}
+		if v.gaps && r.expired {
+			continue
+		}
+		if inGap && !v.archive {
 			return violated(ruleLost, "%v is missing, although the log still has the offsets %v. The key's records are %v",
 				r, offsetsOf(read), p.withKey(r.key))
 		}

@@ -3,6 +3,8 @@ package lifetime
 import (
 	"fmt"
 	"math/rand/v2"
+	"os"
+	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,7 +13,7 @@ import (
 
 // A plan is a life as text, with one step in each line:
 //
-//	cluster TRAIT...         starts the clusters
+//	cluster TRAIT...         starts the clusters, with the pipeline and the topic that keeps everything
 //	create TOPIC TRAIT...    creates a topic
 //	link TRAIT...            links the standby to the primary
 //	ACTION TOPIC NUMBER      is a row of the table
@@ -68,7 +70,7 @@ func (s step) validate(first bool) error {
 	case first != (s[0] == "cluster"):
 		return fmt.Errorf("want cluster as the first step, and only there")
 	case first:
-		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable)
+		return traits(s[1:], spareNode, quorum, inTenant, acksOne, mirrored, validated, recoverable, secure, consumerProtocol, trimming)
 	case s[0] == "link":
 		return traits(s[1:], fromEnd, archive, defaultReplicas)
 	case s[0] == "check":
@@ -77,6 +79,8 @@ func (s step) validate(first bool) error {
 		return fmt.Errorf("the table has no action %q", s[0])
 	case len(s) < 2 || !topicName.MatchString(s[1]):
 		return fmt.Errorf("want a topic that matches %s", topicName)
+	case s[1] == keptTopic:
+		return fmt.Errorf("topic %s keeps everything, so no step may name it", keptTopic)
 	case slices.Contains(s, compacted) && slices.Contains(s, tiered):
 		return fmt.Errorf("a topic cannot be both %s and %s", compacted, tiered)
 	case s[0] == "create":
@@ -117,16 +121,19 @@ func draw(seed uint64, excluded []exclusion) plan {
 		}
 		p.add(append(link, p.maybe(10, defaultReplicas)...))
 	}
-	p.pickActions(operation, 3)
+	p.pickActions(operation, 4)
 	p.pickActions(client, 4)
-	p.pickActions(fault, 2)
+	p.pickActions(fault, 4)
 	for range phases {
 		p.phase()
 	}
 	p.random = rand.New(rand.NewPCG(seed, 1))
 	p.plan = p.withSchemas()
 	p.random = rand.New(rand.NewPCG(seed, 2))
-	return p.withRestores()
+	p.plan = p.withRestores()
+	// These come last, so that an exclusion of one changes no step.
+	p.plan[0] = slices.Concat(p.plan[0], p.maybe(30, secure), p.maybe(50, consumerProtocol), p.maybe(100, trimming))
+	return p.plan
 }
 
 func (p *planner) add(s step) { p.plan = append(p.plan, s) }
@@ -223,9 +230,23 @@ func (p *planner) phase() {
 		if picked := p.actions[c]; len(picked) > 0 {
 			a := picked[p.random.IntN(len(picked))]
 			p.act(a.name, p.withTrait(a.needs, topic()))
+			if c == fault {
+				p.overlap(a, topic())
+			}
 		}
 	}
 	p.add(step{"check"})
+}
+
+// overlap may add a second fault before the first has healed.
+func (p *planner) overlap(first action, topic string) {
+	for _, i := range p.random.Perm(len(p.actions[fault])) {
+		if a := p.actions[fault][i]; a.overlaps && a.name != first.name && p.random.IntN(3) == 0 {
+			p.act("write", topic)
+			p.act(a.name, p.withTrait(a.needs, topic))
+			return
+		}
+	}
 }
 
 // shorten removes as many steps as it can, in ever smaller runs, while the life still fails. The first and the last step stay.
@@ -289,12 +310,23 @@ func TestMistakesInStepsAreNamed(t *testing.T) {
 		"cluster big\ncheck":                        `"big" is none of`,
 		"cluster\n\nwirte a 1\ncheck":               `line 3, "wirte a 1": the table has no action`,
 		"cluster\nwrite a -1\ncheck":                "a number from 0",
+		"cluster\ntrim k 1\ncheck":                  "keeps everything",
 		"cluster\ncreate orders\ncheck":             "want a topic that matches",
 		"cluster\ncreate a compact\ncheck":          `"compact" is none of`,
 	} {
 		if _, err := parsePlan(text); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: got %v, want an error with %q", text, err, want)
 		}
+	}
+}
+
+func TestSavedStepsAreValid(t *testing.T) {
+	files, err := os.ReadDir("testdata")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		readPlan(t, filepath.Join("testdata", file.Name()))
 	}
 }
 

@@ -39,18 +39,27 @@ type scan struct {
 	atLeast int64
 }
 
-func (s scan) read() (read []sighting) {
+func (s scan) read() []sighting {
+	read, _ := s.readWithSize()
+	return read
+}
+
+// readWithSize also returns the bytes of the batches.
+func (s scan) readWithSize() (read []sighting, size int64) {
 	l, position, began := s.site.l, int64(0), time.Now()
 	l.await(ruleStuck, fmt.Sprintf("%s-%d to be read to offset %d in zone %s of %s", s.topic.name, s.partition, s.atLeast, s.zone, s.site.name), func() error {
 		for {
 			// Whoever takes longer than delete.retention.ms may miss tombstones and markers, as in Kafka.
 			if compacts := slices.ContainsFunc(s.topic.policies, func(p policy) bool { return p.compact }); compacts && time.Since(began) > deleteRetention {
 				read, position, began = nil, 0, time.Now()
+				size = 0
+				l.excuses.add(excuseSlowRead)
 			}
 			fetched, next, err := s.fetch(s.site.gateways[s.zone], position, 200)
 			if errors.Is(err, kerr.OffsetOutOfRange) {
 				if next, err = s.start(); err == nil && next > position {
 					read, position = nil, next
+					size = 0
 					continue
 				}
 			}
@@ -60,6 +69,7 @@ func (s scan) read() (read []sighting) {
 			for _, r := range fetched.Records {
 				read = append(read, s.topic.partitions[s.partition].sight(r))
 			}
+			size += fetched.size
 			end := fetched.LastStableOffset
 			if s.isolation == kgo.ReadUncommitted() {
 				end = fetched.HighWatermark
@@ -73,10 +83,15 @@ func (s scan) read() (read []sighting) {
 			position = next
 		}
 	})
-	return read
+	return read, size
 }
 
-func (s scan) fetch(client *kgo.Client, offset int64, waitMs int32) (fetched kgo.FetchPartition, next int64, err error) {
+type fetchResult struct {
+	kgo.FetchPartition
+	size int64
+}
+
+func (s scan) fetch(client *kgo.Client, offset int64, waitMs int32) (fetched fetchResult, next int64, err error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.Partition, p.FetchOffset, p.PartitionMaxBytes = s.partition, offset, 1<<20
 	req := kmsg.NewPtrFetchRequest()
@@ -93,7 +108,9 @@ func (s scan) fetch(client *kgo.Client, offset int64, waitMs int32) (fetched kgo
 		return fetched, offset, fmt.Errorf("got %d topics and the error code %d", len(resp.Topics), resp.ErrorCode)
 	}
 	options := kgo.ProcessFetchPartitionOpts{Offset: offset, IsolationLevel: s.isolation, Topic: s.topic.name, Partition: s.partition}
-	fetched, next = kgo.ProcessFetchPartition(options, &resp.Topics[0].Partitions[0], kgo.DefaultDecompressor(), nil)
+	answer := &resp.Topics[0].Partitions[0]
+	fetched.size = int64(len(answer.RecordBatches))
+	fetched.FetchPartition, next = kgo.ProcessFetchPartition(options, answer, kgo.DefaultDecompressor(), nil)
 	return fetched, next, fetched.Err
 }
 
@@ -109,6 +126,7 @@ func (s scan) start() (int64, error) {
 func (l *life) shareEnd(t *topic, n int) (readLate func(start int64)) {
 	s := l.primary
 	if !s.isWhole() || t.lostObject != "" {
+		l.excuses.add(excuseSharedEnd)
 		return func(int64) {}
 	}
 	leader := func() (id, epoch int32) {
@@ -121,11 +139,18 @@ func (l *life) shareEnd(t *topic, n int) (readLate func(start int64)) {
 	l.must("list the nodes", err)
 	i := slices.IndexFunc(brokers, func(b kadm.BrokerDetail) bool { return b.NodeID == id && b.Rack != nil })
 	if i < 0 {
+		l.excuses.add(excuseSharedEnd)
 		return func(int64) {}
 	}
 	// A follower may rightly be behind, so only the leader's zone can be judged, and only while it leads.
 	read := scan{s, *brokers[i].Rack, t, s.describe(t).TopicID, 0, kgo.ReadUncommitted(), 0}
-	stillLeads := func() bool { _, now := leader(); return now == epoch }
+	stillLeads := func() bool {
+		_, now := leader()
+		if now != epoch {
+			l.excuses.add(excuseSharedEnd)
+		}
+		return now == epoch
+	}
 	end := func() (offset int64) {
 		l.await(ruleStuck, "the end of "+t.name, func() error {
 			listed, err := s.admin.ListEndOffsets(l.context(), s.stored(t))
@@ -184,14 +209,23 @@ func reading(kind readerKind) func(*life, *topic, int) {
 		if l.skips(!s.serves(t) || t.tieredAt[s.name] && !s.readsStore() || t.lostObject != "") {
 			return
 		}
-		if t.readers[kind] == nil {
-			r := &reader{kind: kind, group: fmt.Sprint(kind, "-", t.id), seen: map[*record]bool{}, finished: map[*record]bool{}}
-			if t.readers[kind] = r; kind == queue {
-				s.configureQueue(r.group)
-			}
+		l.catchUp(t, l.reader(t, kind), n)
+		if t.policy().expires() { // The group may have been owed nothing.
+			kept := l.topics[keptTopic]
+			l.catchUp(kept, l.reader(kept, kind), n)
 		}
-		l.catchUp(t, t.readers[kind], n)
 	}
+}
+
+func (l *life) reader(t *topic, kind readerKind) *reader {
+	if t.readers[kind] == nil {
+		r := &reader{kind: kind, group: fmt.Sprint(kind, "-", t.id), seen: map[*record]bool{}, finished: map[*record]bool{}}
+		t.readers[kind] = r
+		if kind == queue {
+			l.primary.configureQueue(r.group)
+		}
+	}
+	return t.readers[kind]
 }
 
 func (s *site) configureQueue(group string) {
@@ -227,6 +261,9 @@ func (l *life) catchUp(t *topic, r *reader, n int) {
 			}
 			if r.finished[known] && !known.mayRepeat {
 				l.fail(ruleSkipped, "group %s gets %v of %s-%d again after committing it", r.group, known, t.name, message.Partition)
+			}
+			if r.seen[known] && !known.mayRepeat {
+				l.excuses.add(excuseRedelivery)
 			}
 			r.seen[known], got, reached[message.Partition] = true, append(got, known), message.Offset
 			if r.kind == queue {

@@ -63,12 +63,15 @@ func (s *site) checkPoint() (at string) {
 	_, rest, named := strings.Cut(preview.errors, "the newest one that is atomic is that of ")
 	if !named {
 		s.l.must("in "+s.name, preview.want(0))
+		return ""
 	}
+	s.l.excuses.add(excuseNotAtomic)
 	at, _, _ = strings.Cut(rest, "\n")
 	return at
 }
 
-// restoreCluster kills all processes of a site under a writer, loses all their disks, and restores the cluster from the store.
+// restoreCluster kills all processes of a site under a writer and the pipeline, loses all their disks, and restores the cluster from
+// the store. As the runbook asks, the clients are restarted.
 func (l *life) restoreCluster(t *topic, n int) {
 	s := l.sites()[n%len(l.sites())]
 	if l.skips(!l.mayRestore(l.primary) || !l.mayRestore(s) || l.link != nil && !l.link.works(l)) {
@@ -76,6 +79,12 @@ func (l *life) restoreCluster(t *topic, n int) {
 	}
 	l.faulted = true
 	s.awaitInSync()
+	hasPipeline := s == l.pipeline.site
+	if hasPipeline { // It must be at work during the cut.
+		l.pipeline.check(l.pipeline.acknowledged())
+		l.pipeline.hurried.Store(true)
+	}
+	keptInput := len(l.pipeline.acknowledged())
 	s.awaitPoint()
 	kept := l.ids
 	if l.link == nil { // A standby that is ahead of its restored primary rightly stops.
@@ -86,6 +95,10 @@ func (l *life) restoreCluster(t *topic, n int) {
 		producer.Close()
 	}
 	s.killAll()
+	if hasPipeline {
+		l.pipeline.stop()
+		l.pipeline.hurried.Store(false)
+	}
 	for _, disk := range s.disks() {
 		l.must("lose a disk", os.RemoveAll(filepath.Join(s.Dir(), disk)))
 	}
@@ -98,6 +111,10 @@ func (l *life) restoreCluster(t *topic, n int) {
 	s.backup = ""
 	if s == l.primary {
 		l.forgetLateRecords(t, kept)
+	}
+	if hasPipeline {
+		l.pipeline.forgetLateInput(keptInput)
+		l.pipeline.start()
 	}
 	s.mustRun("recovery", "confirm", "--execute", "--force")
 	l.await(ruleLeftOver, "the segments from after the point to be given up", func() error {
@@ -125,7 +142,11 @@ func (l *life) forgetLateRecords(t *topic, keptID int) {
 		}
 		// An abort marker may have taken the offset of the first record that is lost.
 		end := ends[l.primary.stored(t)][int32(number)].Offset
+		written := len(p.records)
 		p.records = slices.DeleteFunc(p.records, func(r *record) bool { return r.id > keptID && !restored[r.id] && r.offset >= end-1 })
+		for range written - len(p.records) {
+			l.excuses.add(excuseLate)
+		}
 	}
 }
 
@@ -160,7 +181,7 @@ func (l *life) restoreCopy(t *topic, _ int) {
 		read := scan{s, zones[number%len(zones)], &copied, s.describe(&copied).TopicID, int32(number), kgo.ReadCommitted(), p.stableEnd()}.read()
 		t.allowRemovals()
 		// The copy has aborted the open transaction, so it also has the records behind that.
-		if wrong := p.judge(read, viewpoint{site: s.name}); wrong != nil {
+		if wrong := p.judge(read, viewpoint{site: s.name}, l.excuses); wrong != nil {
 			l.fail(wrong.rule, "in the restored copy of %s-%d: %s", t.name, number, wrong.detail)
 		}
 	}

@@ -39,7 +39,12 @@ func (s *site) askRegistry(n int, line, body string) (status int, answer []byte,
 	if err != nil {
 		return 0, nil, err
 	}
-	resp, err := http.DefaultClient.Do(req)
+	transport := &http.Transport{DisableKeepAlives: true}
+	if s.login != nil {
+		transport.TLSClientConfig = s.login.TLS.Clone()
+		req.SetBasicAuth(applicationUser, applicationPassword)
+	}
+	resp, err := transport.RoundTrip(req)
 	if err != nil {
 		return 0, nil, err
 	}
@@ -98,6 +103,8 @@ func (l *life) checkID(s *site, n int, id int32) bool {
 		l.fail(ruleTwoSchemas, "id %d is %s in %s, and was given to %s", id, got.Schema, s.name, want.text)
 	case !found && !want.optional:
 		l.fail(ruleLost, "%s lacks id %d, which is %s", s.name, id, want.text)
+	case !found:
+		l.excuses.add(excuseSchemaMissing)
 	}
 	return found
 }
@@ -126,9 +133,6 @@ func (l *life) purgeSubject(t *topic, n int) {
 	}
 	l.primary.callRegistry(n+1, "DELETE /subjects/"+subjectOf(n), "")
 	l.primary.callRegistry(n+2, "DELETE /subjects/"+subjectOf(n)+"?permanent=true", "")
-	if l.link != nil {
-		l.link.purged = true
-	}
 }
 
 // writeInvalid sends a value without a schema, with an id that nobody has, or with a payload that is too short.
@@ -187,13 +191,25 @@ func (l *life) reverseSchemas() {
 func (l *life) resyncSchemas() bool {
 	s := l.standby
 	name := s.prefix + schemasTopic
-	if !l.link.purged || !strings.Contains(s.run("mirrors", "list", name, "--partitions").out, "protected from deletion") {
+	state := s.run("mirrors", "list", name, "--partitions").out
+	if !strings.Contains(state, "Compaction has left other keys") || !l.standbyHasMissedAPurge() {
 		return false
 	}
+	l.excuses.add(excuseSchemasResync)
 	s.mustRun("configs", "set", "topic", name, "deletion.protection.enable=false")
 	s.mustRun("mirrors", "resync", name, "--discard", "--execute")
 	l.await(ruleStuck, "the registry's topic to be mirrored again", func() error { return s.run("mirrors", "list", name, "--wait").want(0) })
 	return true
+}
+
+// standbyHasMissedAPurge reports whether the standby still serves an id that the primary has deleted for good.
+func (l *life) standbyHasMissedAPurge() bool {
+	for id, schema := range l.schemas {
+		if schema.optional && l.checkID(l.standby, 0, id) && !l.checkID(l.primary, 0, id) {
+			return true
+		}
+	}
+	return false
 }
 
 // withSchemas makes some lives validate their topics, and adds the registry's actions around their faults and operations. It has a

@@ -45,6 +45,7 @@ func settings(store string) map[string]string {
 		"relay.min.object.bytes": "0", "relay.linger.ms": "20", "relay.retention.ms": "5000",
 		"mirroring.sync.interval.ms": "500", "mirroring.configs.interval.ms": "1000", "mirroring.promotion.quiet.ms": "300",
 
+		"group.min.session.timeout.ms": millis(memberSession), "group.consumer.min.session.timeout.ms": millis(memberSession),
 		"group.consumer.heartbeat.interval.ms": "200", "group.consumer.min.heartbeat.interval.ms": "200",
 		"group.share.heartbeat.interval.ms": "200", "group.share.min.heartbeat.interval.ms": "200", "group.share.assignment.interval.ms": "0",
 	}
@@ -55,6 +56,8 @@ type site struct {
 	*testkit.Playground
 	l    *life
 	name string
+	// login is the operator's, if the site is secure.
+	login *testkit.Login
 	// admin is the operator's client, and gateways has a client of each zone's applications.
 	admin    *kadm.Client
 	operator *kgo.Client
@@ -81,7 +84,7 @@ func startSite(l *life, name string) *site {
 	}
 	s.mountVolume(mounted)
 	o := testkit.PlaygroundOptions{
-		Zones: len(zones), NoNodePorts: true, Controllers: 1, Coordinators: 1, Tiering: 1,
+		Zones: len(zones), NoNodePorts: true, Controllers: 1, Coordinators: 1, Tiering: 1, Secure: l.has(secure),
 		Properties: settings(filepath.Join(s.mount, "store")), KeepLogsIn: filepath.Join(l.logs, name),
 	}
 	if l.has(spareNode) {
@@ -102,6 +105,8 @@ func startSite(l *life, name string) *site {
 		})
 	}
 	s.Playground = testkit.StartPlayground(l.t, o)
+	s.login = testkit.LoginFor(s.Bootstrap)
+	s.saveContext()
 	s.operator = s.dial(s.Bootstrap)
 	s.admin = kadm.NewClient(s.operator)
 	if l.has(inTenant) {
@@ -109,6 +114,9 @@ func startSite(l *life, name string) *site {
 	}
 	for _, zone := range zones {
 		s.gateways[zone] = s.dial(s.ZoneBootstrap(zone))
+	}
+	if s.login != nil {
+		s.createApplicationUser()
 	}
 	s.createInternalTopics()
 	return s
@@ -149,11 +157,15 @@ func (s *site) createInternalTopics() {
 	}
 }
 
-func (s *site) dial(bootstrap []string, options ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append([]kgo.Opt{
-		kgo.SeedBrokers(bootstrap...), kgo.MetadataMinAge(50 * time.Millisecond), kgo.RetryTimeout(*patience), kgo.RequestRetries(1000),
+func (s *site) clientOptions(bootstrap []string) []kgo.Opt {
+	return append(s.loginOptions(bootstrap),
+		kgo.SeedBrokers(bootstrap...), kgo.MetadataMinAge(50*time.Millisecond), kgo.RetryTimeout(*patience), kgo.RequestRetries(1000),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 100 * time.Millisecond }), kgo.DisableClientMetrics(),
-	}, options...)...)
+	)
+}
+
+func (s *site) dial(bootstrap []string, options ...kgo.Opt) *kgo.Client {
+	client, err := kgo.NewClient(append(s.clientOptions(bootstrap), options...)...)
 	s.l.must("create a client", err)
 	s.l.t.Cleanup(client.Close)
 	return client
@@ -204,7 +216,7 @@ func (s *site) run(args ...string) result {
 	ctx, cancel := context.WithTimeout(s.l.t.Context(), *patience)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, testkit.Binary(s.l.t), args...)
-	cmd.Env = []string{"HOME=" + s.Dir(), "CHANCERY_BOOTSTRAP_SERVER=" + strings.Join(s.Bootstrap, ",")}
+	cmd.Env = []string{"HOME=" + s.Dir(), "CHANCERY_CONTEXT=" + s.name}
 	var out, errs strings.Builder
 	cmd.Stdout, cmd.Stderr = &out, &errs
 	if err := cmd.Run(); !errors.As(err, new(*exec.ExitError)) {
@@ -224,6 +236,9 @@ func (s *site) fsck(flags ...string) result {
 	var admins []string
 	for _, p := range s.processesOf("tiering") {
 		admins = append(admins, p.Addresses["admin"])
+	}
+	if s.login != nil {
+		flags = append(flags, "--keystore", filepath.Join(s.Dir(), "certs", "admin.pem"), "--truststore", s.login.CAFile)
 	}
 	return s.run(append([]string{"tiering", "fsck", "--admin", strings.Join(admins, ",")}, flags...)...)
 }

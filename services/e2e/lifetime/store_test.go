@@ -118,6 +118,7 @@ func (l *life) drill(*topic, int) {
 			l.must("swap a disk", errors.Join(os.Rename(here, here+"-aside"), os.Rename(there, here), os.Rename(here+"-aside", there)))
 		}
 	}
+	l.pipeline.stop() // It must not reach the copy.
 	swap()
 	s.heal()
 	s.awaitInSync()
@@ -132,6 +133,7 @@ func (l *life) drill(*topic, int) {
 	swap()
 	s.backup = ""
 	s.heal()
+	l.pipeline.start()
 }
 
 // relayLifetime is well beyond relay.retention.ms.

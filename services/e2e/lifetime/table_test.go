@@ -24,7 +24,9 @@ type action struct {
 	needs, gives string
 	// alone means that it does not work beside a standby.
 	alone bool
-	run   func(l *life, t *topic, n int)
+	// overlaps marks a fault that also works while another one lasts.
+	overlaps bool
+	run      func(l *life, t *topic, n int)
 }
 
 // The traits of a life's clusters and topics.
@@ -33,6 +35,11 @@ const (
 	quorum    = "quorum"
 	inTenant  = "tenant"
 	acksOne   = "acks-one"
+	// secure lives have TLS, logins and ACLs.
+	secure = "secure"
+	// The pipeline's group may use the consumer protocol, and it may trim its input.
+	consumerProtocol = "consumer-protocol"
+	trimming         = "trimming"
 	// validated lives have a schema registry, and their topics decode each value.
 	validated = "validated"
 	// recoverable lives keep recovery points.
@@ -94,12 +101,13 @@ func actions() []action {
 		{name: "damage-index", class: fault, run: damaging(".index", ".timeindex", ".txnindex")},
 		{name: "damage-snapshot", class: fault, run: damaging(".snapshot")},
 		{name: "damage-checkpoint", class: fault, run: damaging("leader-epoch-checkpoint", "partition.metadata", "-offset-checkpoint")},
-		{name: "crash-service", class: fault, run: (*life).crashService},
-		{name: "outage", class: fault, run: (*life).outage},
-		{name: "tiering-away", class: fault, needs: tiered, run: (*life).tieringAway},
-		{name: "store-away", class: fault, needs: tiered, run: (*life).storeAway},
+		{name: "two-nodes-away", class: fault, overlaps: true, run: (*life).twoNodesAway},
+		{name: "crash-service", class: fault, overlaps: true, run: (*life).crashService},
+		{name: "outage", class: fault, overlaps: true, run: (*life).outage},
+		{name: "tiering-away", class: fault, needs: tiered, overlaps: true, run: (*life).tieringAway},
+		{name: "store-away", class: fault, needs: tiered, overlaps: true, run: (*life).storeAway},
 		{name: "lose-object", class: fault, needs: tiered, alone: true, run: (*life).loseObject},
-		{name: "cut-link", class: fault, needs: mirrored, run: (*life).cutLink},
+		{name: "cut-link", class: fault, needs: mirrored, overlaps: true, run: (*life).cutLink},
 
 		{name: "register", class: registry, needs: validated, run: (*life).register},
 		{name: "purge-subject", class: registry, needs: validated, run: (*life).purgeSubject},
@@ -117,4 +125,6 @@ type exclusion struct {
 	of    []string
 }
 
-func exclusions() []exclusion { return nil }
+func exclusions() []exclusion {
+	return []exclusion{{fault: "a recovery point lacks input that is trimmed before it is copied", of: []string{trimming, recoverable}}}
+}

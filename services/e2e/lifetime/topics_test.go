@@ -14,6 +14,9 @@ import (
 
 var topicName = regexp.MustCompile(`^[a-z]$`)
 
+// keptTopic is in every life, and nothing may remove its records. It is written to around every fault, operation and restore.
+const keptTopic = "k"
+
 const (
 	deleteRetention = 2 * time.Second
 	localRetention  = time.Second
@@ -28,6 +31,7 @@ type topic struct {
 	// id tells it from earlier topics of that name.
 	id         int
 	traits     []string
+	createdAt  *site
 	partitions []*partition
 	// policies has the current policy last, after those that a node may still apply.
 	policies []policy
@@ -37,8 +41,6 @@ type topic struct {
 	shrunk bool
 	// keptHistory is set once a reversal has said that it keeps records from before its new source's start.
 	keptHistory bool
-	// wasCompacted is set once compaction has been switched off.
-	wasCompacted bool
 	// lostObject is the start of the name of an object that a fault has removed since the last check.
 	lostObject string
 	// ruined is set if faults have taken every copy of some records. The next check deletes the topic.
@@ -100,6 +102,7 @@ func (l *life) create(name string, traits []string) {
 		p.retentionBytes = smallRetention
 	}
 	t.policies = []policy{p}
+	t.createdAt = l.primary
 	configs := map[string]*string{
 		"segment.ms": new("400"), "internal.segment.bytes": new("16384"), "delete.retention.ms": new(millis(deleteRetention)),
 		"min.cleanable.dirty.ratio": new("0.01"), "min.insync.replicas": new(fmt.Sprint(min(2, t.replicas()))),
@@ -169,7 +172,6 @@ func (l *life) changePolicy(t *topic, change func(*policy)) {
 // switchCompaction leaves topics alone that are or were tiered, because Kafka's rules forbid the two together.
 func (l *life) switchCompaction(t *topic, _ int) {
 	if !l.skips(len(t.tieredAt) > 0) {
-		t.wasCompacted = t.wasCompacted || t.policy().compact
 		l.changePolicy(t, func(p *policy) { p.compact = !p.compact })
 	}
 }

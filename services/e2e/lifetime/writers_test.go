@@ -32,9 +32,18 @@ func (r *record) value() []byte {
 // idHeader identifies tombstones too.
 const idHeader = "id"
 
+// codecs are what a step's number picks from.
+var codecs = []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
+
+func producerOptions(n int) []kgo.Opt {
+	return []kgo.Opt{
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1),
+		kgo.ProducerBatchCompression(codecs[n%len(codecs)]), kgo.ProduceRequestTimeout(10 * time.Second),
+	}
+}
+
 func (l *life) producer(n int, options ...kgo.Opt) *kgo.Client {
-	return l.primary.application(n, append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.UnknownTopicRetries(-1),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProduceRequestTimeout(10*time.Second))...)
+	return l.primary.application(n, append(producerOptions(n), options...)...)
 }
 
 // send writes copies of records to each partition, and adds them to the model. It may run beside a step that leaves the model alone.
@@ -88,7 +97,25 @@ func (l *life) writeAll(t *topic, n int, records ...record) {
 	}
 }
 
-func (l *life) write(t *topic, n int) { l.writeAll(t, n, l.withKeys(record{outcome: committed})...) }
+func (l *life) write(t *topic, n int) {
+	if t.policy().retentionBytes > 0 {
+		l.writeBallast(t, n)
+	}
+	l.writeAll(t, n, l.withKeys(record{outcome: committed})...)
+}
+
+// writeBallast writes about as much as smallRetention, which the other writes would seldom reach.
+func (l *life) writeBallast(t *topic, n int) {
+	if !l.primary.serves(t) {
+		return
+	}
+	producer := l.producer(n, kgo.ProducerBatchCompression(kgo.NoCompression()))
+	defer producer.Close()
+	ballast := slices.Repeat([]record{{key: tickKey, outcome: committed}}, 64)
+	for range 4 {
+		l.must("an idempotent producer", l.send(l.context(), producer, t, ballast...))
+	}
+}
 
 func (l *life) writeOld(t *topic, n int) {
 	l.writeAll(t, n, l.withKeys(record{outcome: committed, timestamp: time.Now().Add(-30 * 24 * time.Hour)})...)
@@ -112,8 +139,10 @@ func (l *life) age(_ *topic, n int) {
 	}
 }
 
-// whileWriting writes to a topic without a pause during an event. A planned event must not even lose what has acks=1.
+// whileWriting writes to a topic and the kept one in turn, without a pause, during an event.
+// A planned event must not even lose what has acks=1.
 func (l *life) whileWriting(t *topic, n int, planned bool, event func()) {
+	kept := l.topics[keptTopic]
 	if !l.primary.serves(t) {
 		event()
 		return
@@ -126,17 +155,19 @@ func (l *life) whileWriting(t *topic, n int, planned bool, event func()) {
 	defer producer.Close()
 	ctx, over, ended := l.context(), make(chan struct{}), make(chan error, 1)
 	l.must("a producer", l.send(ctx, producer, t, template))
+	l.must("a producer", l.send(ctx, producer, kept, template))
 	go func() {
 		tick := time.NewTicker(3 * time.Millisecond)
 		defer tick.Stop()
-		for {
+		topics := []*topic{t, kept}
+		for turn := 0; ; turn++ {
 			select {
 			case <-over:
 				ended <- nil
 				return
 			case <-tick.C:
 			}
-			if err := l.send(ctx, producer, t, template); err != nil {
+			if err := l.send(ctx, producer, topics[turn%len(topics)], template); err != nil {
 				ended <- err
 				return
 			}
@@ -148,6 +179,7 @@ func (l *life) whileWriting(t *topic, n int, planned bool, event func()) {
 	}()
 	l.must("a producer beside the step", <-ended)
 	// Once this is acknowledged, all replicas in sync have the records before it.
+	l.writeAll(kept, n, record{key: tickKey, outcome: committed})
 	l.writeAll(t, n, record{key: tickKey, outcome: committed})
 }
 
@@ -168,6 +200,7 @@ func (l *life) writeInTransaction(t *topic, n int) {
 	err := l.send(l.context(), t.transaction.producer, t, l.withKeys(record{outcome: open, transactional: true})...)
 	if forgettable && errors.Is(err, kerr.OutOfOrderSequenceNumber) {
 		// As in Kafka, a replica that was made after those records had gone does not know the producer.
+		l.excuses.add(excuseForgotten)
 		l.endTransaction(t, aborted)
 		return
 	}

@@ -1,0 +1,77 @@
+package lifetime
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+)
+
+// The applications and links of a secure life log in as this user. It and its rights exist only in the metadata, so they must
+// outlast every fault and restore.
+const (
+	applicationUser     = "application"
+	applicationPassword = "application-secret"
+)
+
+// loginOptions logs the operator in at the cluster's addresses, and the applications at those of the zones.
+func (s *site) loginOptions(bootstrap []string) []kgo.Opt {
+	if s.login == nil {
+		return nil
+	}
+	account := scram.Auth{User: applicationUser, Pass: applicationPassword}
+	if bootstrap[0] == s.Bootstrap[0] {
+		account = scram.Auth{User: s.login.User, Pass: s.login.Password}
+	}
+	return []kgo.Opt{kgo.DialTLSConfig(s.login.TLS), kgo.SASL(account.AsSha512Mechanism())}
+}
+
+// saveContext tells the operator's commands where the cluster is, and how to log in.
+func (s *site) saveContext() {
+	command := []string{"contexts", "set", s.name, "-b", strings.Join(s.Bootstrap, ",")}
+	if s.login != nil {
+		command = append(command, "--command-config", filepath.Join(s.Dir(), "clients", s.login.User+".properties"))
+	}
+	s.mustRun(command...)
+}
+
+func (s *site) createApplicationUser() {
+	l := s.l
+	if l.has(inTenant) {
+		s.mustRun("tenants", "alter", tenant, "super.users=User:"+applicationUser)
+	} else {
+		rights := kadm.NewACLs().Allow("User:" + applicationUser).Operations(kadm.OpAll).ResourcePatternType(kadm.ACLPatternLiteral).
+			Topics("*").Groups("*").TransactionalIDs("*").Clusters()
+		granted, err := s.admin.CreateACLs(l.context(), rights)
+		l.must("grant rights", err)
+		for _, acl := range granted {
+			l.must("grant a right", acl.Err)
+		}
+	}
+	user := kadm.UpsertSCRAM{User: s.prefix + applicationUser, Password: applicationPassword, Mechanism: kadm.ScramSha512, Iterations: 4096}
+	created, err := s.admin.AlterUserSCRAMs(l.context(), nil, []kadm.UpsertSCRAM{user})
+	l.must("create a user", errors.Join(err, created.Error()))
+	for zone, client := range s.gateways {
+		l.await(ruleStuck, "the login in zone "+zone, func() error { return client.Ping(l.context()) })
+	}
+}
+
+// saveCredentials lets a site's links log in at another site, under that one's name.
+func (s *site) saveCredentials(source *site) {
+	const properties = `security.protocol=SASL_SSL
+sasl.mechanism=SCRAM-SHA-512
+sasl.username=%s
+sasl.password=%s
+ssl.truststore.type=PEM
+ssl.truststore.location=%s
+`
+	dir := filepath.Join(s.Dir(), "credentials")
+	s.l.must("create a directory", os.MkdirAll(dir, 0o700))
+	text := fmt.Appendf(nil, properties, applicationUser, applicationPassword, source.login.CAFile)
+	s.l.must("save credentials", os.WriteFile(filepath.Join(dir, source.name+".properties"), text, 0o600))
+}
