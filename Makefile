@@ -69,6 +69,10 @@ lifetime: build ## the fixed seeds; or from SEED on, LIVES lives or new ones FOR
 		$(if $(STEPS),-steps "$$(realpath '$(STEPS)' || echo '$(STEPS)')") \
 		$(if $(WITH),-with $(WITH)) $(if $(filter 1,$(SHORTEN)),-shorten) $(if $(filter 1,$(NO_EXCLUSIONS)),-no-exclusions)
 
+.PHONY: mutants
+mutants: ## deliberate bugs, one at a time, and the test that catches each; MUTANT is a pattern of names, and SHORT=1 plays no lives
+	$(STATIC) go test -count=1 -v -timeout 0 $(if $(filter 1,$(SHORT)),-short) -run '^TestMutants$$/($(MUTANT))' ./services/testkit/mutants -args -mutate
+
 check: fmt lint lint-js generated platforms test race ## what must be clean before a commit; .ci/run has the rest
 
 fmt: ## files that are not formatted fail the check

@@ -1,0 +1,188 @@
+package mutants
+
+// mutant is a small bug that would hurt users.
+type mutant struct {
+	name string
+	// The file has the text old exactly once, and the mutant has new in its place.
+	file, old, new string
+	// tests are tried in this order until one fails, so the cheapest comes first.
+	tests []selection
+	// life, if set, must fail as well.
+	life life
+}
+
+// selection is the tests of a package whose names match a pattern. An empty pattern matches all.
+type selection struct{ dir, pattern string }
+
+// life is a file of steps in the lifetime test's testdata, and the rule that a mutant must break there.
+type life struct{ steps, rule string }
+
+const (
+	cleaner   = "storaged/internal/cleaner"
+	log       = "storaged/internal/log"
+	node      = "storaged/internal/node"
+	partition = "storaged/internal/partition"
+	group     = "coordinatord/internal/group"
+	acls      = "services/e2e/acl"
+)
+
+func mutants() []mutant {
+	removals := life{"removals.txt", "a record is kept that must go"}
+	return []mutant{
+		{
+			name:  "cleaner-does-nothing",
+			file:  cleaner + "/choose.go",
+			old:   "if !c.due() {",
+			new:   "if true {",
+			tests: []selection{{cleaner, ""}},
+			life:  removals,
+		},
+		{
+			name:  "tombstone-goes-early",
+			file:  cleaner + "/pass.go",
+			old:   " && horizon <= p.nowMs",
+			tests: []selection{{cleaner, ""}},
+		},
+		{
+			name:  "retention-does-nothing",
+			file:  log + "/truncate.go",
+			old:   "(l.config.CleanupDelete || l.copied())",
+			new:   "false",
+			tests: []selection{{log, "Retention"}},
+			life:  removals,
+		},
+		{
+			name:  "remote-retention-does-nothing",
+			file:  "tiering/internal/keeper/keeper.go",
+			old:   "{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}",
+			new:   "{Ms: -1, Bytes: -1}",
+			tests: []selection{{"tiering/internal/keeper", ""}, {"tiering", "Retention"}},
+		},
+		{
+			name:  "compacted-topic-expires",
+			file:  log + "/truncate.go",
+			old:   "(l.config.CleanupDelete || l.copied())",
+			new:   "true",
+			tests: []selection{{log, "Retention"}, {log, ""}},
+		},
+		{
+			name:  "segment-goes-before-upload",
+			file:  log + "/tier.go",
+			old:   "!l.copied() || end <= l.remoteEnd",
+			new:   "true",
+			tests: []selection{{log, "Retention|Tier"}, {log, ""}},
+		},
+		{
+			name:  "compacted-segment-not-synced",
+			file:  log + "/cleaned.go",
+			old:   "errors.Join(s.file.Sync(), s.file.Close())",
+			new:   "s.file.Close()",
+			tests: []selection{{cleaner, "PowerLoss"}},
+		},
+		{
+			name:  "early-high-watermark",
+			file:  partition + "/leader.go",
+			old:   "end = f.logEnd\n",
+			new:   "end = f.logEnd + 1\n",
+			tests: []selection{{partition, ""}},
+		},
+		{
+			name:  "min-isr-ignored",
+			file:  partition + "/leader.go",
+			old:   "case acksAll && p.UnderMinISR():",
+			new:   "case false:",
+			tests: []selection{{partition, ""}, {node, "MinInsync"}},
+		},
+		{
+			name:  "unclean-election-unasked",
+			file:  "controllerd/internal/rules/unclean.go",
+			old:   "unclean := c.election == electUnclean || c.election == electForced",
+			new:   "unclean := true",
+			tests: []selection{{"controllerd/internal/rules", ""}},
+		},
+		{
+			name:  "sequence-check-skipped",
+			file:  log + "/producers.go",
+			old:   "int64(first) == int64(last)+1",
+			new:   "true",
+			tests: []selection{{log, "Producer|Sequence"}, {node, "Idempotent"}},
+		},
+		{
+			name:  "corrupt-batch-accepted",
+			file:  "services/kafka/recordbatch/validate.go",
+			old:   "if h.CRC() != continueCRC(",
+			new:   "if false && h.CRC() != continueCRC(",
+			tests: []selection{{"services/kafka/recordbatch", ""}},
+		},
+		{
+			name:  "open-transaction-is-read",
+			file:  "storaged/internal/replica/view.go",
+			old:   "return v.LastStable\n",
+			new:   "return v.HighWatermark\n",
+			tests: []selection{{node, "Marker|Transaction"}},
+		},
+		{
+			name:  "old-coordinator-writes",
+			file:  "storaged/internal/replica/judge.go",
+			old:   "req.WriterEpoch < shard.Epoch",
+			new:   "req.WriterEpoch < shard.Epoch-1",
+			tests: []selection{{node, "Coordinator|Shard"}},
+		},
+		{
+			name:  "fenced-producer-commits",
+			file:  "coordinatord/internal/txn/end.go",
+			old:   "case t.Epoch != c.Producer.Epoch:",
+			new:   "case t.Epoch < c.Producer.Epoch:",
+			tests: []selection{{"coordinatord/internal/txn", ""}},
+		},
+		{
+			name:  "markers-not-held",
+			file:  "coordinatord/internal/marker/sender.go",
+			old:   "if !m.Commit || s.gate.pass(p) {",
+			new:   "if true {",
+			tests: []selection{{"coordinatord/internal/marker", ""}},
+			life:  life{"restores.txt", "the pipeline's output is not its input exactly once"},
+		},
+		{
+			name:  "old-generation-commits",
+			file:  group + "/commit.go",
+			old:   "case c.Generation != g.generation:",
+			new:   "case c.Generation > g.generation:",
+			tests: []selection{{group, "Commit"}, {group, ""}},
+		},
+		{
+			name:  "live-group-loses-offsets",
+			file:  group + "/expire.go",
+			old:   " && !g.SubscribedTo(k.Topic)",
+			tests: []selection{{group, "Expir"}, {group, ""}},
+		},
+		{
+			name:  "acl-check-skipped",
+			file:  "gateway/internal/produce/admit.go",
+			old:   "case p.r.Access.DeniesTopic(",
+			new:   "case false && p.r.Access.DeniesTopic(",
+			tests: []selection{{acls, "Denied"}},
+		},
+		{
+			name:  "allow-beats-deny",
+			file:  "services/kafka/acl/index.go",
+			old:   "d.By == nil || b.Permission != Allow",
+			new:   "d.By == nil || b.Permission == Allow",
+			tests: []selection{{"services/kafka/acl", ""}},
+		},
+		{
+			name:  "any-password-logs-in",
+			file:  "services/kafka/scram/scram.go",
+			old:   "!hmac.Equal(m.digest(clientKey), c.StoredKey)",
+			new:   "false",
+			tests: []selection{{"services/kafka/sasl", ""}},
+		},
+		{
+			name:  "tenant-prefix-lost",
+			file:  "gateway/internal/namespace/fields.txt",
+			old:   "DeleteRecordsRequestTopic Topic=name",
+			new:   "DeleteRecordsRequestTopic Topic",
+			tests: []selection{{acls, "TenantsAreAlone|TenantCannotReach"}},
+		},
+	}
+}
