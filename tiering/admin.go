@@ -24,6 +24,10 @@ func (s *Server) Offer(a *telemetry.Admin) {
 			ForgetDamaged: q.Get("forget-damaged") == "true", ForgetOrphans: q.Get("forget-orphans") == "true",
 		})
 	})
+	a.Handle("GET "+tieringclient.TakeOverPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
+		report, err := s.previewTakeOver(r.Context())
+		respond(w, report, err)
+	})
 	a.Handle("POST "+tieringclient.TakeOverPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.TakeOver(r.Context())
 		respond(w, report, err)

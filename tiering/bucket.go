@@ -31,7 +31,7 @@ type Bucket struct {
 	Logger     *slog.Logger
 }
 
-func (b Bucket) open(ctx context.Context, clusterID string) (points.Bucket, objectstore.Manager, error) {
+func (b Bucket) open(ctx context.Context, clusterID string, moves func() recovery.Moves) (points.Bucket, objectstore.Manager, error) {
 	node := configdef.NewNode(b.Properties)
 	if !node.Bool("remote.log.storage.system.enable") {
 		return points.Bucket{}, nil, errors.New("a restore needs the settings of the object store, and remote.log.storage.system.enable=true")
@@ -42,7 +42,7 @@ func (b Bucket) open(ctx context.Context, clusterID string) (points.Bucket, obje
 	}
 	// The manager needs an id only for the keys of segments, which nobody asks for while the cluster is being looked for.
 	config.Store.ClusterID = cmp.Or(clusterID, "unknown")
-	store, err := stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: b.Logger})
+	store, err := stores.Open(ctx, node.String(stores.ClassNameConfig), config, segmentstore.Deps{Logger: b.Logger, Moves: moves})
 	if err != nil {
 		return points.Bucket{}, nil, err
 	}
@@ -51,7 +51,7 @@ func (b Bucket) open(ctx context.Context, clusterID string) (points.Bucket, obje
 
 // ClusterID returns the id of the lost cluster. If the store has several, cluster.id names it.
 func (b Bucket) ClusterID(ctx context.Context) (string, error) {
-	bucket, store, err := b.open(ctx, configdef.NewNode(b.Properties).String("cluster.id"))
+	bucket, store, err := b.open(ctx, configdef.NewNode(b.Properties).String("cluster.id"), nil)
 	if err != nil {
 		return "", err
 	}
@@ -102,7 +102,8 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 			return nil, fmt.Errorf("recovery.restore.at is %q: want a time with its zone, such as 2026-03-01T12:00:00Z", text)
 		}
 	}
-	bucket, store, err := b.open(ctx, clusterID)
+	var moves recovery.Moves // They are known before the first segment is looked for.
+	bucket, store, err := b.open(ctx, clusterID, func() recovery.Moves { return moves })
 	if err != nil {
 		return nil, err
 	}
@@ -129,6 +130,14 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 		defer cancel()
 		return nil, fmt.Errorf("%w\nevery restore needs the metadata; correct recovery.points.key.file, or set recovery.restore.at",
 			cmp.Or(bucket.Check(search, nil, p), err))
+	}
+	moves, warning, err := bucket.FindMoves(ctx, p, metadata.ClusterRestore(out.point.Image).Moves)
+	if err != nil {
+		return nil, err
+	}
+	out.point.Restore.Moves = moves
+	if warning != "" {
+		out.Warnings = append(out.Warnings, warning)
 	}
 	flaws := bucket.Check(ctx, segments, p)
 	if flaws != nil && !errors.Is(flaws, points.ErrDamaged) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
@@ -97,8 +98,11 @@ func (s *Server) open(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if to := metadata.ClusterRestore(s.deps.Metadata.Image()).Moves.Resolve(config.Store.Prefix); to != config.Store.Prefix {
+		return fmt.Errorf("rsm.config.prefix is the original's, %q, but this cluster was restored from the copy under %q", config.Store.Prefix, to)
+	}
 	store, err := stores.Open(ctx, s.settings.node.String(stores.ClassNameConfig), config, segmentstore.Deps{
-		Metrics: s.deps.Metrics, Logger: s.deps.Logger, HasSegments: s.hasSegments,
+		Metrics: s.deps.Metrics, Logger: s.deps.Logger, HasSegments: s.hasSegments, Moves: s.moves,
 	})
 	if err != nil {
 		return err
@@ -117,3 +121,5 @@ func (s *Server) open(ctx context.Context) error {
 	s.opened.Store(true)
 	return nil
 }
+
+func (s *Server) moves() recovery.Moves { return metadata.ClusterRestore(s.image.Load()).Moves }

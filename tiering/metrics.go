@@ -15,6 +15,10 @@ func (s *Server) collect(to *telemetry.Scrape) {
 		return
 	}
 	s.collectPoints(to)
+	for objects, blocked := range s.blockedDeletions() {
+		to.Gauge("chancery_tiering_deletions_blocked", "1 while segments, points or the relay's objects cannot be deleted from the object store.",
+			telemetry.OneIf(blocked), "objects", objects)
+	}
 	to.Gauge("remote_log_reader_avg_idle_percent", "Share of the reader pool that is idle.", s.settings.limits.readers.IdlePercent())
 	to.Gauge("remote_log_reader_task_queue_size", "Reads that wait for the reader pool.", s.reads.waiting.Load())
 	serving := int64(len(s.serving()))

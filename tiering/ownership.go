@@ -34,6 +34,7 @@ func (s *Server) guardOf(o ownedShard) *owner.Guard {
 		s.guards[o] = owner.New(owner.Config{
 			Claims: s.claims, Shard: o, Number: o.Number, Epoch: o.Epoch, Interval: s.settings.interval, Logger: s.deps.Logger,
 			RestoreEpoch: metadata.RestoreEpoch(s.image.Load()),
+			Moves:        s.moves(),
 			Unconfirmed:  s.unconfirmed,
 		})
 	}
@@ -124,8 +125,8 @@ func (s *Server) renewBeforeStop(ctx context.Context) {
 	}
 }
 
-// TakeOver makes this cluster the owner of the objects of this instance's shards.
-func (s *Server) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, error) {
+// previewTakeOver says what a take-over would delete, and changes nothing.
+func (s *Server) previewTakeOver(ctx context.Context) (*tieringclient.TakeOverReport, error) {
 	if !s.opened.Load() {
 		return nil, errors.New("this instance has no object store, or is starting or stopping")
 	}
@@ -134,6 +135,40 @@ func (s *Server) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, e
 	}
 	report := &tieringclient.TakeOverReport{ShardsInAll: shardCount(s.image.Load())}
 	report.Expiring = slices.DeleteFunc(s.Status(), func(p tieringclient.PartitionStatus) bool { return p.ExpiredSegments == 0 })
+	if first, here := s.serving()[0]; here {
+		report.Points = s.warnOfPoints(ctx, first)
+	}
+	return report, nil
+}
+
+// warnOfPoints says what a take-over of the first shard does to the owner's recovery points; it is empty if there are none.
+func (s *Server) warnOfPoints(ctx context.Context, first ownedShard) string {
+	if standing, err := s.guardOf(first).Standing(ctx); err == nil && standing.Owns() {
+		return ""
+	}
+	cuts, err := s.pointsBucket().Cuts(ctx)
+	if err != nil {
+		return "the former owner may have recovery points, which a take-over puts at risk, but they cannot be listed: " + err.Error()
+	}
+	if len(cuts) == 0 {
+		return ""
+	}
+	newest := cuts[len(cuts)-1].UTC()
+	found := fmt.Sprintf("the store has the former owner's recovery points up to %s (%d in all)", newest.Format(time.RFC3339), len(cuts))
+	if !s.keepsPoints() {
+		return found + "; this cluster has recovery.points.enable=false, and deletes remote segments even if those points need them"
+	}
+	retention := s.settings.node.Duration("recovery.points.retention.ms")
+	expired, _ := slices.BinarySearchFunc(cuts, time.Now().Add(-retention), time.Time.Compare)
+	return fmt.Sprintf("%s; after a take-over they expire by this cluster's recovery.points.retention.ms, %d of them at once", found, expired)
+}
+
+// TakeOver makes this cluster the owner of the objects of this instance's shards.
+func (s *Server) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, error) {
+	report, err := s.previewTakeOver(ctx)
+	if err != nil {
+		return nil, err
+	}
 	for number, o := range s.serving() {
 		if err := s.takeOverShard(ctx, o); err != nil {
 			return nil, fmt.Errorf("take over shard %d of %s: %w", number, internaltopic.RemoteLogMetadata, err)

@@ -3,6 +3,7 @@ package tiering
 import (
 	"fmt"
 	"log/slog"
+	"path"
 	"slices"
 	"strings"
 	"testing"
@@ -198,5 +199,24 @@ func TestInventoryNamesGaps(t *testing.T) {
 		expect("[]")
 		w.deleteObject(10)
 		expect("[tiered-0 offsets 10-19]")
+	})
+}
+
+func TestATakeOverWarnsOfTheOwnersPoints(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		key := path.Join("recovery", w.s.claims.ClusterID, "points/1772366400000.0")
+		if err := w.s.pointsBucket().Store.Put(w.t.Context(), key, []byte("a manifest")); err != nil {
+			t.Fatal(err)
+		}
+		w.rounds()
+		c := w.clone()
+		defer c.stop()
+		if got, err := w.s.previewTakeOver(w.t.Context()); err != nil || got.Points != "" {
+			t.Errorf("the owner got %+v and %v, want no warning", got, err)
+		}
+		got, err := c.s.previewTakeOver(w.t.Context())
+		if err != nil || !strings.Contains(got.Points, "up to 2026-03-01T12:00:00Z") || c.s.whyNotOwner() == "" {
+			t.Errorf("the clone got %+v and %v, want a warning and no take-over", got, err)
+		}
 	})
 }

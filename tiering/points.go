@@ -24,6 +24,7 @@ type recoveryPoints struct {
 	env      *points.Env
 	horizon  points.Horizon
 	previews points.Previews
+	watch    points.Watch
 	restorer *points.Restorer
 	// life ends when the instance stops.
 	life context.Context
@@ -38,6 +39,10 @@ func (s *Server) keepsPoints() bool {
 // unconfirmed reports whether the cluster was restored from the bucket and may be a drill, which must change no object.
 func (s *Server) unconfirmed() bool { return metadata.RestoreStage(s.image.Load()).IsPending() }
 
+func (s *Server) pointsBucket() points.Bucket {
+	return points.Bucket{Store: s.store.Objects(objectstore.ForPoints), Prefix: s.claims.Prefix, ClusterID: s.claims.ClusterID}
+}
+
 func (s *Server) startPoints(ctx context.Context) {
 	if !s.keepsPoints() && metadata.RestoreStage(s.deps.Metadata.Image()) != recovery.Filling {
 		return
@@ -45,10 +50,11 @@ func (s *Server) startPoints(ctx context.Context) {
 	env := &points.Env{
 		ID: s.config.NodeID, Node: s.settings.node, Segments: s.store, Metadata: s.deps.Metadata, Controller: s.deps.Controller,
 		Coordinators: s.deps.Coordinators, Peers: s.deps.Peers, Nodes: s.deps.Nodes, Logger: s.deps.Logger,
-		Bucket: points.Bucket{Store: s.store.Objects(objectstore.ForPoints), Prefix: s.claims.Prefix, ClusterID: s.claims.ClusterID},
+		Bucket: s.pointsBucket(),
 	}
 	p := &recoveryPoints{env: env, restorer: points.NewRestorer(env), life: ctx}
 	p.horizon.Env, p.previews.Env = env, env
+	p.watch.Env = env
 	s.loops.Go(func() {
 		p.restorer.Run(ctx)
 		p.previews.Wait()
@@ -65,6 +71,8 @@ func (s *Server) writePoints(ctx context.Context, p *recoveryPoints) {
 	for lifecycle.Sleep(ctx, min(s.settings.node.Duration("recovery.points.interval.ms")/10, time.Second)) == nil {
 		if o := s.shards.Find(0); o != nil && o.Shard.Serving() {
 			w := points.NewWriter(p.env, s.guardOf(ownedShard{o}))
+			w.Former = s.guardOf(ownedShard{o})
+			s.loops.Go(func() { p.watch.Run(o.Context()) })
 			p.writer.Store(w)
 			w.Run(o.Context())
 			p.writer.Store(nil)
@@ -95,7 +103,9 @@ func (s *Server) pointsWriter() *points.Writer {
 
 func (s *Server) recoveryState(context.Context, report.Query) (out report.Result[report.RecoveryState]) {
 	if w := s.pointsWriter(); w != nil && w.HasLooked() {
-		out.Rows = append(out.Rows, w.State())
+		state := w.State()
+		state.Unrestorable = s.points.Load().watch.Obstacle()
+		out.Rows = append(out.Rows, state)
 	}
 	return out
 }
@@ -121,7 +131,9 @@ func (s *Server) restorable(ctx context.Context, q report.Query) (out report.Res
 		}
 		for _, v := range views {
 			if image.Topic(v.Partition.TopicID) == nil {
-				out.Rows = append(out.Rows, report.RestorableTopic{Topic: v.Topic, TopicID: v.Partition.TopicID.String()})
+				out.Rows = append(out.Rows, report.RestorableTopic{
+					Topic: v.Topic, TopicID: v.Partition.TopicID.String(), Failure: s.undeleted(v.Partition),
+				})
 			}
 		}
 	}
@@ -144,6 +156,8 @@ func (s *Server) collectPoints(to *telemetry.Scrape) {
 		to.FloatGauge("chancery_recovery_point_age_seconds", "Time since the cut of the newest recovery point.", state.AgeSeconds)
 		to.FloatGauge("chancery_recovery_atomic_point_age_seconds", "Time since the cut of the newest recovery point that is atomic.",
 			state.AtomicAgeSeconds)
+		to.Gauge("chancery_recovery_restore_blocked", "1 while something in the bucket would stop a restore of the newest recovery point.",
+			telemetry.OneIf(s.points.Load().watch.Obstacle() != ""))
 		to.FloatGauge("chancery_recovery_point_interval_seconds", "recovery.points.interval.ms.", float64(state.IntervalMs)/1000)
 	}
 }

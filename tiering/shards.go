@@ -202,6 +202,11 @@ func (o ownedShard) Claim(ctx context.Context) (remotelog.Claim, error) {
 	return ask[remotelog.Claim](ctx, o, remotestate.LastClaim{})
 }
 
+// History implements owner.Shard.
+func (o ownedShard) History(ctx context.Context) (remotestate.History, error) {
+	return ask[remotestate.History](ctx, o, remotestate.AllClaims{})
+}
+
 // Prefixes implements owner.Shard.
 func (o ownedShard) Prefixes(ctx context.Context) ([]string, error) {
 	views, err := o.list(ctx)

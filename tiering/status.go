@@ -2,9 +2,12 @@ package tiering
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
+	"strings"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
@@ -25,13 +28,46 @@ func (s *Server) Status() []tieringclient.PartitionStatus {
 			Topic: t.topic, Partition: p.Partition, RemoteSegments: t.lag.RemoteSegments, RemoteBytes: t.lag.RemoteBytes, CopyLagSegments: t.lag.CopySegments,
 			CopyLagBytes: t.lag.CopyBytes, Reason: t.lag.Reason, Failure: t.lag.Failure, DeleteLagSegments: t.lag.DeleteSegments, Failures: t.failures,
 			Unreadable: unreadable[p], LostOffsets: t.lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
-			ExpiredSegments: t.lag.ExpiredSegments, ExpiredBytes: t.lag.ExpiredBytes,
+			ExpiredSegments: t.lag.ExpiredSegments, ExpiredBytes: t.lag.ExpiredBytes, DeleteFailure: t.lag.DeleteFailure,
 		})
 	}
 	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
 	return out
+}
+
+// undeleted names the segments of a partition that the store refuses to delete; it is empty if there are none.
+func (s *Server) undeleted(p kafka.TopicIDPartition) string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t := s.tasks[p]
+	if t == nil || !t.lag.DeleteRefused {
+		return ""
+	}
+	return fmt.Sprintf("remote segments of partition %d are left (%d in all): %s", p.Partition, t.lag.DeleteSegments, t.lag.DeleteFailure)
+}
+
+// blockedDeletions reports for each kind of object whether this instance fails to delete it. A drill is meant to delete nothing.
+func (s *Server) blockedDeletions() map[string]bool {
+	if s.unconfirmed() {
+		return nil
+	}
+	blocked := map[string]bool{"segments": s.whyNotOwner() != ""}
+	if w := s.pointsWriter(); w != nil {
+		blocked["points"] = strings.HasPrefix(w.State().Failure, report.CannotDelete)
+	}
+	if r := s.relay.Load(); r != nil {
+		blocked["relay"] = r.State().Undeleted != ""
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, t := range s.tasks {
+		if t.lag.DeleteFailure != "" {
+			blocked["segments"] = true
+		}
+	}
+	return blocked
 }
 
 // unreadable returns the segments whose last read failed, by partition.

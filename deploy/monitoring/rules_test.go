@@ -165,6 +165,8 @@ func scenarios() []scenario {
 		{"uncleanable", "CompactionStuck", series{"s1 storage_log_cleaner_uncleanable_partitions_count": "1"}, 0},
 		{"store away", "ObjectStoreUnavailable TieringBehind", series{"t1 objectstore_unavailable": "1", "t1 remote_copy_lag_bytes": "301"}, 35},
 		{"no recovery point", "RecoveryPointOld", series{"t1 recovery_atomic_point_age_seconds": "181", "t1 recovery_point_interval_seconds": "60"}, 0},
+		{"damaged mark of a purge", "RestoreBlocked", series{"t1 recovery_restore_blocked": "1"}, 35},
+		{"refused claim", "DeletionsBlocked", series{`t1 tiering_deletions_blocked objects="segments"`: "1"}, 35},
 		{"relay suspended", "RelaySuspended", series{"t1 tiering_relay_suspended": "1"}, 0},
 		{"a week left", "CertificateExpiring", series{`g1 listener_certificate_expiry_timestamp_seconds listener="SSL"`: "604800"}, 0},
 		{"a day left", "CertificateExpiring CertificateAboutToExpire", series{"g1 cluster_certificate_expiry_timestamp_seconds": "86400"}, 0},

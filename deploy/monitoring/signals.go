@@ -352,6 +352,22 @@ func tiering() []signal {
 				action:   "`chancery recovery status` says why.",
 				runbooks: []string{"runbooks/recovery-point-old.md"},
 			}}},
+		{title: "Restore blocked", unit: "short",
+			query: "max by (CLUSTER) (chancery_recovery_restore_blocked)",
+			alerts: []alert{{
+				name: "RestoreBlocked", severity: warning, pending: "15m", when: "> 0",
+				summary:  "An object that a restore of the newest recovery point needs is missing, damaged or unreadable.",
+				action:   "`chancery diagnose` names it.",
+				runbooks: []string{"runbooks/restore-blocked.md"},
+			}}},
+		{title: "Deletions blocked", unit: "short",
+			query: "max by (CLUSTER, objects) (chancery_tiering_deletions_blocked)",
+			alerts: []alert{{
+				name: "DeletionsBlocked", severity: warning, pending: "30m", when: "> 0",
+				summary:  "Expired or purged records cannot be deleted from the object store.",
+				action:   "`chancery diagnose` says why.",
+				runbooks: []string{"runbooks/deletions-blocked.md"},
+			}}},
 		{title: "Relay suspended", unit: "short",
 			query: "max by (CLUSTER) (chancery_tiering_relay_suspended)",
 			alerts: []alert{{

@@ -62,7 +62,7 @@ func recoveryStatus(*pflag.FlagSet) command {
 			}
 			return s.print(state, fields("AGE ATOMIC-AGE OLDEST NOT-ATOMIC FAILURE RESTORE COPYING", row{
 				ageOf(state.Newest, state.AgeSeconds), ageOf(state.NewestAtomic, state.AtomicAgeSeconds), pointTime(state.Oldest),
-				state.Doubt, state.Failure, string(state.Stage), copying,
+				state.Doubt, cmp.Or(state.Failure, state.Unrestorable), string(state.Stage), copying,
 			}))
 		},
 	}
@@ -127,7 +127,7 @@ func (s *session) purgeable(ctx context.Context, name string) ([]report.Restorab
 	}), err
 }
 
-// purge returns when no point has the records any more.
+// purge returns when no point has the records any more, or when the store refuses to remove some.
 func (s *session) purge(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		step, cancel := s.step(ctx)
@@ -141,6 +141,11 @@ func (s *session) purge(ctx context.Context, names ...string) error {
 	return s.poll(ctx, "The cluster goes on with the purge; "+follow+".", "the purge goes on; "+follow, func(ctx context.Context, _ *progress) (bool, error) {
 		for ; len(names) > 0; names = names[1:] {
 			left, err := s.purgeable(ctx, names[0])
+			for _, t := range left {
+				if t.State == report.TopicPurging && t.Failure != "" {
+					return true, explained{fmt.Errorf("the purge of %s is not complete: %s", names[0], t.Failure), "The cluster keeps trying; " + follow + "."}
+				}
+			}
 			if err != nil || slices.ContainsFunc(left, func(t report.RestorableTopic) bool { return t.State == report.TopicPurging }) {
 				return false, err
 			}

@@ -66,6 +66,10 @@ func TestRules(t *testing.T) {
 		`(healthy){0}`:         func() {},
 		`(only metadata){0}`:   func() { *f = facts{Options: f.Options, topics: f.topics} },
 		`(an older leader){0}`: func() { g.Topics[0].Unknown, f.Groups, f.refusals = 1, []string{"billing"}, nil },
+		`warning .*cannot be deleted.*4 segments.*AccessDenied.*`: func() {
+			f.tiers = []report.TierState{{TopicPartition: orders0, DeleteLagSegments: 4, Failures: 3, CannotDelete: true, Failure: "AccessDenied"}}
+		},
+		`warning .*cannot be restored.*a damaged mark.*`: func() { f.recovery = []report.RecoveryState{{Unrestorable: "a damaged mark"}} },
 		`warning 8 partitions under-replicated: Node 3 is down.*and 3 more.*`: func() {
 			f.nodes[2].Fenced = true
 			for _, p := range f.partitions {

@@ -55,6 +55,12 @@ func checkRecovery(f *facts, c *findings) {
 		c.add(finding, "", "no instance reports on the points")
 	}
 	for _, s := range f.recovery {
+		if s.Unrestorable != "" {
+			c.add(Finding{
+				Severity: Warning, Check: "restore-blocked", Summary: "The newest recovery point cannot be restored", Runbook: "restore-blocked",
+				Cause: "An object that a restore needs is missing, damaged or unreadable.", Next: "Repair what the proof names, while the cluster still runs.",
+			}, "", "%s", plain(s.Unrestorable))
+		}
 		switch {
 		case s.Stage.IsPending():
 			finding.Summary, finding.Cause = "The restore of this cluster is not confirmed", "It writes no recovery points, and tiers and expires nothing."
@@ -67,7 +73,8 @@ func checkRecovery(f *facts, c *findings) {
 				plain(cmp.Or(s.Failure, s.Doubt, "a point takes longer than its interval")))
 		case strings.HasPrefix(s.Failure, report.CannotDelete):
 			finding.Summary, finding.Cause = "Recovery points cannot be deleted", "The bucket keeps growing, and no purge ends."
-			finding.Next, finding.Commands = "Let the tiering instances delete under recovery/.", []string{"chancery recovery status"}
+			finding.Next, finding.Commands = "Remove the refusal that the proof names.", []string{"chancery recovery status"}
+			finding.Runbook = "deletions-blocked"
 			c.add(finding, "", "%s", plain(s.Failure))
 		case s.KeptFor != "":
 			finding.Summary, finding.Cause = "A restore keeps expired recovery points", "Until it ends, the bucket keeps all that was deleted since."
@@ -103,6 +110,13 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	case t.UnreadableSegments > 0:
 		out.Check, out.Summary, out.Cause = "remote-unreadable", "with unreadable remote segments", "Reads from the object store fail."
 		out.Next, proof = "Restore the store or the objects; `chancery tiering fsck` lists the missing ones.", counted(int64(t.UnreadableSegments), "segment")
+	case t.CannotDelete && t.Failures >= persistentFailures:
+		out = Finding{
+			Severity: Warning, Check: "deletions-blocked", Summary: "with remote segments that cannot be deleted", Runbook: "deletions-blocked",
+			Cause: "Deletions or the cluster's claim fail in the object store, which therefore keeps expired records.",
+			Next:  "Remove the failure that the proof names; `chancery tiering check` finds missing permissions.",
+		}
+		proof = counted(t.DeleteLagSegments, "segment")
 	case t.CopyLagSegments > 0 && held != nil:
 		out.Severity, out.Cause = f.ifAsked(), "Only segments below the last stable offset are copied, and a transaction holds it back."
 		out.Next, out.Runbook, proof = "End the transaction; its own finding says how.", "hanging-transaction", proof+"; "+held.String()

@@ -1,11 +1,17 @@
 package servers
 
 import (
+	"bufio"
 	"context"
+	"errors"
+	"fmt"
 	"io"
+	"os"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/term"
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/tieringadmin"
@@ -73,13 +79,44 @@ func tieringCheckCommand() *cobra.Command {
 }
 
 func tieringTakeOverCommand() *cobra.Command {
-	return askingInstances(&cobra.Command{
-		Use:   "take-over [--admin HOST:PORT,...] [--json]",
+	c := &cobra.Command{
+		Use:   "take-over [--admin HOST:PORT,...] [--dry-run] [--json]",
 		Short: "Make a restored cluster the owner of its objects in the store",
 		Long: "Make this cluster the owner of its objects in the store, so that it copies and deletes segments again.\n" +
 			"Any other cluster with the same cluster id stops doing so, and loses the records that this one deletes.\n" +
-			"This cluster's retention applies from then on: 'chancery tiering status' shows beforehand what that deletes.\n" +
+			"This cluster's retention applies from then on, also to the former owner's recovery points. --dry-run shows what that deletes.\n" +
 			"Never run it in a drill. Name all tiering instances. It has to run on their own machines,\n" +
 			"or with an admin certificate (--keystore).",
-	}, tieringadmin.TakeOver)
+	}
+	dryRun := c.Flags().Bool("dry-run", false, "only show which segments and recovery points would expire")
+	return askingInstances(c, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+		if *dryRun {
+			return tieringadmin.PreviewTakeOver(ctx, out, of)
+		}
+		return tieringadmin.TakeOver(ctx, out, of, func(text string) error { return warnOfTakeOver(c, text) })
+	})
+}
+
+// warnOfTakeOver lets a person at a terminal stop the take-over. A script goes on.
+func warnOfTakeOver(c *cobra.Command, warning string) error {
+	fmt.Fprintf(c.ErrOrStderr(), "Warning: %s.\n", warning)
+	for _, stream := range []any{c.InOrStdin(), c.OutOrStdout(), c.ErrOrStderr()} {
+		if file, ok := stream.(*os.File); !ok || !term.IsTerminal(int(file.Fd())) {
+			return nil
+		}
+	}
+	fmt.Fprint(c.ErrOrStderr(), "Take the store over? [y/N] ")
+	answers := make(chan string, 1)
+	go func() {
+		line, _ := bufio.NewReader(c.InOrStdin()).ReadString('\n') // No answer means no.
+		answers <- strings.ToLower(strings.TrimSpace(line))
+	}()
+	select {
+	case answer := <-answers:
+		if answer == "y" || answer == "yes" {
+			return nil
+		}
+	case <-c.Context().Done():
+	}
+	return errors.New("nothing was taken over")
 }

@@ -17,6 +17,7 @@ import (
 	"net/url"
 	"slices"
 	"strconv"
+	"strings"
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/adminclient"
@@ -93,6 +94,9 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 		}
 		if p.LostOffsets > 0 {
 			fmt.Fprintf(out, "%s-%d has lost %d offsets, which consumers skip\n", p.Topic, p.Partition, p.LostOffsets)
+		}
+		if p.DeleteFailure != "" && !strings.HasPrefix(p.Failure, p.DeleteFailure) {
+			fmt.Fprintf(out, "%s-%d cannot delete remote segments: %s\n", p.Topic, p.Partition, p.DeleteFailure)
 		}
 		if p.Failure != "" {
 			fmt.Fprintf(out, "%s-%d failed %d times in a row, last with: %s\n", p.Topic, p.Partition, p.Failures, p.Failure)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"errors"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -72,5 +73,36 @@ func TestOneInstanceAway(t *testing.T) {
 	err := Check(t.Context(), &out, Instances{Addresses: []string{"127.0.0.1:1", address}}, tieringclient.CheckOptions{Repair: true})
 	if err == nil || errors.Is(err, ErrDifferences) || !strings.Contains(out.String(), address+": 2 of 2 shards") || asked.Method != http.MethodPost {
 		t.Errorf("got %v: %s, want an error, and the reachable instance's report after a POST", err, out.String())
+	}
+}
+
+func TestATakeOverWarnsFirst(t *testing.T) {
+	declined := errors.New("declined")
+	for _, c := range []struct {
+		hasPreview bool
+		answer     error
+		want       string
+	}{{true, nil, "GET points POST"}, {true, declined, "GET points"}, {false, nil, "GET POST"}} {
+		events := make(chan string, 3)
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			events <- r.Method
+			if r.Method == http.MethodGet && !c.hasPreview {
+				w.WriteHeader(http.StatusMethodNotAllowed)
+				return
+			}
+			json.NewEncoder(w).Encode(tieringclient.TakeOverReport{Shards: 1, ShardsInAll: 1, Points: "points"})
+		}))
+		err := TakeOver(t.Context(), io.Discard, Instances{Addresses: []string{server.Listener.Addr().String()}}, func(text string) error {
+			events <- text
+			return c.answer
+		})
+		server.Close()
+		var got []string
+		for len(events) > 0 {
+			got = append(got, <-events)
+		}
+		if strings.Join(got, " ") != c.want || !errors.Is(err, c.answer) {
+			t.Errorf("got %q and %v, want %+v", got, err, c)
+		}
 	}
 }

@@ -29,6 +29,19 @@ type Cluster struct {
 	Nodes int `json:"nodes"`
 	// Partial lets the restore skip what is missing or damaged.
 	Partial bool `json:"partial,omitempty"`
+	// Moves is set if this restore, or an earlier one, was from a copy under another prefix.
+	Moves Moves `json:"moves,omitempty"`
+}
+
+// Moves maps the prefixes that __remote_log_metadata names, which are the original's, to the prefix of the copy that a cluster uses.
+type Moves map[string]string
+
+// Resolve returns the prefix that has the objects of a recorded one.
+func (m Moves) Resolve(recorded string) string {
+	if prefix, moved := m[recorded]; moved {
+		return prefix
+	}
+	return recorded
 }
 
 // Stage is how far the restore of a cluster is. It is empty in other clusters.

@@ -119,6 +119,8 @@ type PartitionDelete struct {
 	State            DeleteState
 	// Claim is set in a record that only carries a claim.
 	Claim Claim
+	// Prefix is the rsm.config.prefix of the claim's maker. Releases before 0.8 leave it out.
+	Prefix *string
 }
 
 // Claim is Chancery's own: a step in the sequence by which a shard shows that the objects in the store are its cluster's.
@@ -136,8 +138,11 @@ func (c Claim) Record(nowMs int64) *PartitionDelete {
 	return &PartitionDelete{EventTimestampMs: nowMs, State: PartitionFinished, Claim: c}
 }
 
-// claimTag is far from the tags that Kafka assigns.
-const claimTag = 10_000
+// These are far from the tags that Kafka assigns.
+const (
+	claimTag  = 10_000
+	prefixTag = 10_001
+)
 
 func (c *Claim) fields(codec *fieldcodec.Codec) {
 	codec.Int64(&c.Number)
@@ -188,5 +193,8 @@ func (d *PartitionDelete) fields(c *fieldcodec.Codec) {
 	c.Int32(&d.BrokerID)
 	c.Int64(&d.EventTimestampMs)
 	c.Int8((*int8)(&d.State))
-	c.Tags(fieldcodec.Tagged{Tag: claimTag, Present: d.Claim.Number > 0, Walk: d.Claim.fields})
+	c.Tags(
+		fieldcodec.Tagged{Tag: claimTag, Present: d.Claim.Number > 0, Walk: d.Claim.fields},
+		fieldcodec.Tagged{Tag: prefixTag, Present: d.Prefix != nil, Walk: func(c *fieldcodec.Codec) { c.NullableString(&d.Prefix) }},
+	)
 }

@@ -137,6 +137,8 @@ type TierState struct {
 	// Failures counts the passes that failed in a row.
 	Failures         int  `json:"failures,omitempty"`
 	StoreUnavailable bool `json:"store_unavailable,omitempty"`
+	// CannotDelete is set if the last attempt to delete segments has failed.
+	CannotDelete bool `json:"cannot_delete,omitempty"`
 	// Failure is the last error. Only the cluster's operators see it.
 	Failure string `json:"failure,omitempty"`
 	// NotOwner is why the cluster does not own the partition's objects; empty if it does.

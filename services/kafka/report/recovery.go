@@ -31,6 +31,8 @@ type RecoveryState struct {
 	Failure string `json:"failure,omitempty"`
 	// Copying is set while a point's records are being copied.
 	Copying *PointProgress `json:"copying,omitempty"`
+	// Unrestorable says what would stop a restore of the newest point.
+	Unrestorable string `json:"unrestorable,omitempty"`
 	// KeptFor names a topic whose restore has not ended, and keeps points that have expired.
 	KeptFor string `json:"kept_for,omitempty"`
 	// These are set in a cluster that was restored from the bucket: how far that is, and the point's cut.
@@ -80,6 +82,7 @@ type RestorableTopic struct {
 	// Restore is set if a restore has made the topic.
 	Restore *mirror.Restore `json:"restore,omitempty"`
 	// Percent and Failure are those of a restore in progress. Notes name the groups and records that it has left out.
+	// The Failure of a purge names what it cannot remove.
 	Percent int      `json:"percent,omitempty"`
 	Failure string   `json:"failure,omitempty"`
 	Notes   []string `json:"notes,omitempty"`

@@ -54,7 +54,9 @@ func (p *Pass) deleteStarted(ctx context.Context, lag *Lag) error {
 			due = append(due, e)
 		}
 	}
-	return p.deleteOrPostpone(ctx, due)
+	err := p.deleteOrPostpone(ctx, due)
+	lag.noteDeletion(err)
+	return err
 }
 
 // deleteOrPostpone deletes marked segments if the store is this cluster's, and no recovery point needs them. The others stay marked
@@ -109,6 +111,7 @@ func (p *Pass) deleteNow(ctx context.Context, due []remotestate.Entry) error {
 func (p *Pass) Remove(ctx context.Context, lag *Lag, reason string) error {
 	*lag = Lag{}
 	err := p.remove(ctx, reason)
+	lag.noteDeletion(err)
 	if p.reload(ctx) == nil {
 		lag.CountRemote(p.view)
 	}

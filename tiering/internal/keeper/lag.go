@@ -19,6 +19,9 @@ type Lag struct {
 	Failure string
 	// DeleteSegments and DeleteBytes count segments whose deletion has begun.
 	DeleteSegments, DeleteBytes int64
+	// DeleteFailure is the first error of the last deletion. DeleteRefused is set if that will not pass by itself.
+	DeleteFailure string
+	DeleteRefused bool
 	// ExpiredSegments and ExpiredBytes count segments that stay only because this cluster does not own the store.
 	ExpiredSegments, ExpiredBytes int64
 	// RemoteSegments and RemoteBytes count the segments whose copy is finished.
@@ -82,6 +85,14 @@ func (p *Pass) noteFailure(lag *Lag, err error) {
 	lag.Failure = oneLine(err)
 	if p.Report != nil {
 		p.Report(*lag)
+	}
+}
+
+func (l *Lag) noteDeletion(err error) {
+	l.DeleteFailure = ""
+	l.DeleteRefused = objectstore.IsRefusal(err)
+	if err != nil {
+		l.DeleteFailure, _, _ = strings.Cut(err.Error(), "\n")
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/objectstore/dirstore"
@@ -39,4 +40,15 @@ func TestAClaimIsStoredWhateverTheStoreThinksOfChecksums(t *testing.T) {
 			t.Errorf("got %v, %v, want %v", got, err, want)
 		}
 	}
+}
+
+func FuzzNumberedName(f *testing.F) {
+	f.Add(int64(1<<20), "-1.x")
+	f.Fuzz(func(t *testing.T, number int64, other string) {
+		parseNumberedName(other)
+		want := remotelog.Claim{Number: max(1, number), Token: uuid.UUID{1}}
+		if got, ok := parseNumberedName(numberedName(want)); !ok || got != want {
+			t.Errorf("got %v, want %v", got, want)
+		}
+	})
 }

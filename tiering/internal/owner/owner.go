@@ -16,6 +16,7 @@ import (
 
 	"golang.org/x/sync/semaphore"
 
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -41,7 +42,9 @@ var ErrRefused = errors.New("the store is left as it is")
 type Shard interface {
 	// Claim returns the last durable claim; the zero claim if there is none.
 	Claim(ctx context.Context) (remotelog.Claim, error)
-	// Prefixes returns the prefixes that the shard's segments are under.
+	// History sums up all durable claims.
+	History(ctx context.Context) (remotestate.History, error)
+	// Prefixes returns the prefixes that the shard's segments have recorded.
 	Prefixes(ctx context.Context) ([]string, error)
 	// Write returns when the record is durable. It fails for a former holder of the shard.
 	Write(ctx context.Context, r remotelog.Record) error
@@ -54,6 +57,8 @@ type Config struct {
 	Number, Epoch int32
 	// RestoreEpoch is metadata.RestoreEpoch.
 	RestoreEpoch int32
+	// Moves keep a cluster that was restored from a copy away from the original's claims.
+	Moves recovery.Moves
 	// Unconfirmed, if set, reports whether the cluster is a restore from the bucket that is not meant to own it yet.
 	Unconfirmed func() bool
 	// Interval is remote.log.manager.task.interval.ms.
@@ -213,7 +218,7 @@ func union(prefixes []string, more ...string) []string {
 func (g *Guard) findPrefixes(ctx context.Context) error {
 	prefixes, err := g.config.Shard.Prefixes(ctx)
 	if err == nil {
-		g.prefixes = union(prefixes, g.config.Claims.Prefix)
+		g.prefixes = union(g.resolve(prefixes), g.config.Claims.Prefix)
 	}
 	return err
 }
@@ -287,7 +292,9 @@ func (g *Guard) claimNow(ctx context.Context, number int64) error {
 
 func (g *Guard) record(ctx context.Context, number int64) error {
 	claim := remotelog.Claim{Number: number, Token: g.token, ShardEpoch: g.config.Epoch}
-	if err := g.config.Shard.Write(ctx, claim.Record(time.Now().UnixMilli())); err != nil {
+	record := claim.Record(time.Now().UnixMilli())
+	record.Prefix = new(g.config.Claims.Prefix)
+	if err := g.config.Shard.Write(ctx, record); err != nil {
 		return fmt.Errorf("record the claim of shard %d: %w", g.config.Number, err)
 	}
 	g.unstored = &claim

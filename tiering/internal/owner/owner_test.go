@@ -4,16 +4,15 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"os"
-	"path/filepath"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
-	"chancery.example/chancery.git/tiering/internal/objectstore/dirstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/storetest"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -22,32 +21,47 @@ const interval = 30 * time.Second
 
 // cluster is one shard's log and its holder, with the holder's way to the store.
 type cluster struct {
-	blob.Store
+	*storetest.Bucket
 	t        *testing.T
-	root     string
 	recorded remotelog.Claim
 	epoch    int32
 	prefix   string
 	guard    *Guard
 	readOnly bool
+	// log has all claims; logFailure keeps further ones from becoming durable.
+	log        []*remotelog.PartitionDelete
+	logFailure error
 }
 
 func (c *cluster) Claim(context.Context) (remotelog.Claim, error) { return c.recorded, nil }
 func (c *cluster) Prefixes(context.Context) ([]string, error)     { return []string{"prod"}, nil }
 
 func (c *cluster) Write(_ context.Context, r remotelog.Record) error {
+	if c.logFailure != nil {
+		return c.logFailure
+	}
 	decoded, err := remotelog.Decode(remotelog.Append(nil, r))
 	if err == nil {
 		c.recorded = decoded.(*remotelog.PartitionDelete).Claim
+		c.log = append(slices.Clip(c.log), decoded.(*remotelog.PartitionDelete))
 	}
 	return err
+}
+
+func (c *cluster) History(context.Context) (remotestate.History, error) {
+	h := remotestate.History{Highest: map[uuid.UUID]int64{}}
+	for _, r := range c.log {
+		h.Prefixes = append(h.Prefixes, *r.Prefix)
+		h.Highest[r.Claim.Token] = r.Claim.Number
+	}
+	return h, nil
 }
 
 func (c *cluster) Put(ctx context.Context, o blob.PutObject) error {
 	if c.readOnly {
 		return objectstore.ErrCredentials
 	}
-	return c.Store.Put(ctx, o)
+	return c.Bucket.Put(ctx, o)
 }
 
 // restart is also what a move of the shard is.
@@ -81,21 +95,25 @@ func runFor(intervals int, clusters ...*cluster) {
 
 const long = 3 * waitIntervals
 
-// atEveryPhase plays with an owner at each moment of its cycle of renewals.
+// atEveryPhase plays with an owner at each moment of its cycle of renewals, in an ordinary bucket and in a locked one.
 func atEveryPhase(t *testing.T, play func(original *cluster)) {
 	for phase := range renewIntervals {
-		synctest.Test(t, func(t *testing.T) {
-			root := t.TempDir()
-			store, err := dirstore.Open(dirstore.Config{Root: root})
-			if err != nil {
-				t.Fatal(err)
-			}
-			original := (&cluster{Store: store, t: t, root: root, prefix: "prod"}).restart()
-			original.expect("the first claim", true)
-			runFor(phase, original)
-			play(original)
-		})
+		for _, locked := range []bool{false, true} {
+			withOwner(t, func(original *cluster) {
+				original.Locked = locked
+				runFor(phase, original)
+				play(original)
+			})
+		}
 	}
+}
+
+func withOwner(t *testing.T, play func(original *cluster)) {
+	synctest.Test(t, func(t *testing.T) {
+		original := (&cluster{Bucket: new(storetest.Bucket), t: t, prefix: "prod"}).restart()
+		original.expect("the first claim", true)
+		play(original)
+	})
 }
 
 func TestACopyBesideTheOriginalNeverDeletes(t *testing.T) {
@@ -201,9 +219,8 @@ func TestTakeOver(t *testing.T) {
 
 func TestADamagedClaimStopsDeletionsUntilATakeOver(t *testing.T) {
 	atEveryPhase(t, func(c *cluster) {
-		if err := os.WriteFile(filepath.Join(c.root, "prod/owner/c/0"), []byte("rubbish"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		c.Locked = false
+		c.Set("prod/owner/c/0", "rubbish")
 		if err := c.guard.MayDelete(c.t.Context()); !errors.Is(err, objectstore.ErrCorrupt) {
 			t.Fatalf("got %v, want a corrupt claim", err)
 		}
@@ -216,14 +233,96 @@ func TestADamagedClaimStopsDeletionsUntilATakeOver(t *testing.T) {
 
 func TestARestoredClusterMakesNoFirstClaim(t *testing.T) {
 	atEveryPhase(t, func(c *cluster) {
-		if err := os.RemoveAll(filepath.Join(c.root, "prod")); err != nil {
-			t.Fatal(err)
-		}
+		c.Bucket = new(storetest.Bucket)
 		c.recorded, c.epoch = remotelog.Claim{}, 1<<20
 		runFor(long, c.restart())
 		c.expect("a drill with an old backup", false)
 		if got, _ := c.guard.Standing(c.t.Context()); got != remotestate.RestoredUnclaimed || !got.MayCopy() {
 			t.Errorf("got standing %d, want one that copies", got)
+		}
+	})
+}
+
+func TestAClaimIsNotStoredBeforeItsRecordIsDurable(t *testing.T) {
+	atEveryPhase(t, func(c *cluster) {
+		c.logFailure = errors.New("too few replicas")
+		runFor(long, c)
+		c.guard.Renew(c.t.Context())
+		c.guard.TakeOver(c.t.Context())
+		runFor(long, c.restart())
+		if recorded, err := c.guard.OwnsFormer(c.t.Context(), "prod"); !recorded {
+			c.t.Fatalf("the store has a claim that the log lacks (%v)", err)
+		}
+	})
+}
+
+// Release 0.7 reads and writes only this object.
+func TestTheClaimOfRelease07(t *testing.T) {
+	withOwner(t, func(c *cluster) {
+		const key = "prod/owner/c/0"
+		c.Set(key, "00000000000005242880 AQAAAAAAAAAAAAAAAAAAAA\n")
+		c.expect("under a later claim of 0.7", false)
+		c.guard.token = uuid.UUID{2}
+		if err := c.guard.TakeOver(c.t.Context()); err != nil {
+			c.t.Fatal(err)
+		}
+		const want = "00000000001053818880 AgAAAAAAAAAAAAAAAAAAAA\n"
+		if got, err := c.guard.config.Claims.Store.Get(c.t.Context(), key, 0, 100); string(got) != want {
+			c.t.Errorf("got %q and %v, want %q", got, err, want)
+		}
+	})
+}
+
+func TestNumberedClaimsGoWhenTheLockEnds(t *testing.T) {
+	withOwner(t, func(c *cluster) {
+		c.Locked = true
+		runFor(long, c)
+		before := c.Holding("")
+		c.Locked = false
+		runFor(long, c)
+		if after := c.Holding(""); len(before) < 4 || len(after) != 1 {
+			c.t.Errorf("got %q and then %q, want several claims and then one", before, after)
+		}
+	})
+}
+
+func TestNumberedClaimsThatCannotBeListedStopDeletions(t *testing.T) {
+	withOwner(t, func(c *cluster) {
+		c.Deny = func(op, _ string) bool { return op == "list" }
+		c.expect("while claims are overwritten", true)
+		c.Locked = true
+		runFor(long, c)
+		if err := c.guard.MayDelete(c.t.Context()); !errors.Is(err, objectstore.ErrCredentials) {
+			c.t.Errorf("got %v, want the refusal", err)
+		}
+	})
+}
+
+func TestTheFirstClaimNeedsNo404(t *testing.T) {
+	withOwner(t, func(c *cluster) {
+		c.Bucket, c.recorded = new(storetest.Bucket), remotelog.Claim{}
+		c.Deny = func(op, _ string) bool { return op == "get" && len(c.Holding("")) == 0 }
+		c.restart().expect("in a store that denies reads of missing objects", true)
+		c.Deny = func(op, _ string) bool { return op == "get" }
+		if err := c.guard.MayDelete(c.t.Context()); !errors.Is(err, objectstore.ErrCredentials) {
+			c.t.Errorf("got %v for a claim that exists, want the refusal", err)
+		}
+	})
+}
+
+func TestAFormerPrefixIsOwnedUntilAnotherClusterGoesOnThere(t *testing.T) {
+	withOwner(t, func(c *cluster) {
+		for _, c.prefix = range []string{"pilot", "live"} {
+			runFor(long, c.restart())
+		}
+		if got, err := c.guard.FormerPrefixes(c.t.Context()); !slices.Equal(got, []string{"pilot", "prod"}) {
+			c.t.Errorf("got %q and %v, want pilot and prod", got, err)
+		}
+		for _, want := range []bool{true, false} {
+			if got, err := c.guard.OwnsFormer(c.t.Context(), "pilot"); got != want || err != nil {
+				c.t.Errorf("got %t and %v, want %t", got, err, want)
+			}
+			c.Set("pilot/owner/c/0", string(encode(remotelog.Claim{Number: 7, Token: uuid.UUID{1}})))
 		}
 	})
 }

@@ -156,3 +156,15 @@ func (b Bucket) FindCluster(ctx context.Context) (string, error) {
 	}
 	return "", fmt.Errorf("the store knows the clusters %s; set cluster.id to one that has recovery points", strings.Join(ids, ", "))
 }
+
+// Cuts returns when the bucket's points were cut, the oldest first.
+func (b Bucket) Cuts(ctx context.Context) ([]time.Time, error) {
+	objects, err := b.list(ctx, pointsFolder)
+	var cuts []time.Time
+	for _, o := range objects {
+		if id, _ := parseName(o.Key); id > 0 {
+			cuts = append(cuts, id.Time())
+		}
+	}
+	return cuts, err
+}

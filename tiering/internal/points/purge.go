@@ -3,18 +3,17 @@ package points
 import (
 	"cmp"
 	"context"
-	"encoding/binary"
 	"errors"
 	"fmt"
 	"hash/crc32"
 	"maps"
-	"path"
 	"slices"
+	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backup"
@@ -93,122 +92,160 @@ func (b Bucket) outdated(ctx context.Context, image *metadata.Image, marks map[s
 	return "", err
 }
 
+// FormerPrefixes knows where a cluster has kept its objects before; *owner.Guard implements it.
+type FormerPrefixes interface {
+	FormerPrefixes(ctx context.Context) ([]string, error)
+	OwnsFormer(ctx context.Context, prefix string) (bool, error)
+}
+
+// purges is what a writer remembers between its rounds of purging, which run one at a time.
+type purges struct {
+	// unfinished has the purges that have been tried, by their keys.
+	unfinished map[string]*purge
+
+	// A round changes what follows only with the writer's mutex, because reports read it.
+	// left says what the unfinished purges cannot remove, by their keys.
+	left map[string]string
+	// formerTopics has the names and ids of the topics in the points under each former prefix that has been read.
+	formerTopics map[string][]Topic
+}
+
+func newPurges() purges {
+	return purges{unfinished: map[string]*purge{}, left: map[string]string{}, formerTopics: map[string][]Topic{}}
+}
+
+// restFactor is how many times as long as it took a refused purge rests. A lock may refuse it for weeks.
+const restFactor = 100
+
 // purge carries out the purges in an image from between a point and the next cut, which thus copies none of their topics. The passes
-// over those topics' partitions delete their remote segments.
+// over those topics' partitions delete their remote segments. One that fails does not hold up the others.
 func (w *Writer) purge(ctx context.Context, after *Point, image *metadata.Image) error {
+	formerErr := w.readFormerTopics(ctx)
 	w.mu.Lock()
 	purged := maps.Clone(w.purged)
 	w.mu.Unlock()
+	var failure error
+	unfinished := map[string]*purge{}
 	for name, askedMs := range image.Config(metadata.ResourceRecovery, recovery.PurgesResource) {
-		key, prefix := purgeKey(name, askedMs), tenant.PrefixOf(name)
-		covers := func(topic string, id uuid.UUID) bool {
-			return (topic == name || tenant.IsPrefix(name) && prefix.Owns(topic)) && metadata.IsPurged(image, topic, id)
+		key := purgeKey(name, askedMs)
+		if purged[key].Done {
+			continue
 		}
-		if purged[key].Done || slices.ContainsFunc(after.Topics, func(t Topic) bool { return covers(t.Name, t.ID) }) {
+		p := w.purges.unfinished[key]
+		if p == nil {
+			p = newPurge(name, key, after.Time)
+		}
+		p.isPurged = func(topic string, id uuid.UUID) bool { return metadata.IsPurged(image, topic, id) }
+		if slices.ContainsFunc(after.Topics, func(t Topic) bool { return p.covers(t.Name, t.ID) }) {
 			continue // The next point has such a topic as deleted.
 		}
-		m := mark{Until: after.Time}
-		for _, t := range after.Deleted {
-			if covers(t.Name, t.ID) {
-				m.Topics = append(m.Topics, t.ID)
+		p.include(after.Deleted)
+		if began := time.Now(); !began.Before(p.due) {
+			p.failure = w.carryOut(ctx, p, formerErr)
+			w.notePurge(p, time.Since(began))
+		}
+		if p.failure != nil {
+			unfinished[key] = p
+			failure = p.failure
+		}
+	}
+	w.purges.unfinished = unfinished
+	return failure
+}
+
+// notePurge publishes the outcome of an attempt. Only a failure that will not pass by itself ends the wait of whoever has asked.
+func (w *Writer) notePurge(p *purge, took time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.purges.left, p.key)
+	if p.failure == nil {
+		w.purged[p.key] = p.done()
+	} else if objectstore.IsRefusal(p.failure) {
+		w.purges.left[p.key] = strings.ReplaceAll(p.failure.Error(), "\n", "; ")
+		p.due = time.Now().Add(restFactor * took)
+	}
+}
+
+// carryOut removes all that it can under all prefixes. It marks the purge as done only if nothing is left, and no former prefix is unread.
+func (w *Writer) carryOut(ctx context.Context, p *purge, formerErr error) error {
+	if err := w.owner.MayDelete(ctx); err != nil {
+		return err
+	}
+	for _, topics := range w.purges.formerTopics {
+		p.include(topics)
+	}
+	p.hasOrphans = metadata.RestoreEpoch(w.Metadata.Image()) > 0
+	w.Logger.Warn("purging deleted topics from all recovery points, as a request asks", "name", p.name, "topics", len(p.mark.Topics))
+	errs := []error{p.clear(ctx, w.Bucket), formerErr}
+	for prefix := range w.purges.formerTopics {
+		if err := w.clearFormer(ctx, p, prefix); err != nil {
+			errs = append(errs, fmt.Errorf("under the former prefix %q: %w", prefix, err))
+		}
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	return w.Bucket.put(ctx, p.key, backup.Compress(p.done()))
+}
+
+func (w *Writer) clearFormer(ctx context.Context, p *purge, prefix string) error {
+	owned, err := w.Former.OwnsFormer(ctx, prefix)
+	if err != nil {
+		return err
+	}
+	if !owned {
+		return fmt.Errorf("%w: all copies are left, because another cluster has claimed the objects", objectstore.ErrRejected)
+	}
+	return p.clear(ctx, w.Bucket.under(prefix))
+}
+
+func (b Bucket) under(prefix string) Bucket {
+	b.Prefix = prefix
+	return b
+}
+
+// readFormerTopics reads the last point under each former prefix, once. Nothing expires there, so its topics can still be purged.
+func (w *Writer) readFormerTopics(ctx context.Context) error {
+	if w.Former == nil {
+		return nil
+	}
+	prefixes, failure := w.Former.FormerPrefixes(ctx)
+	for _, prefix := range prefixes {
+		if _, read := w.purges.formerTopics[prefix]; read {
+			continue
+		}
+		last, _, err := w.Bucket.under(prefix).newest(ctx, time.Time{})
+		if err != nil {
+			failure = fmt.Errorf("copies may be left under the former prefix %q: %w", prefix, err)
+			continue
+		}
+		var topics []Topic
+		if last != nil {
+			for _, t := range slices.Concat(last.Topics, last.Deleted) {
+				topics = append(topics, Topic{Name: t.Name, ID: t.ID, To: cmp.Or(t.To, last.Time)})
 			}
-		}
-		if tenant.IsPrefix(name) {
-			m.Tenant = prefix
-		}
-		if err := w.owner.MayDelete(ctx); err != nil {
-			return err
-		}
-		if err := w.Bucket.put(ctx, key, backup.Compress(m)); err != nil {
-			return err
-		}
-		w.Logger.Warn("purging deleted topics from all recovery points, as a request asks", "name", name, "topics", len(m.Topics))
-		if err := errors.Join(w.scrub(ctx, name, covers), w.deleteOrphans(ctx, m.Topics)); err != nil {
-			return err
-		}
-		m.Done = true
-		if err := w.Bucket.put(ctx, key, backup.Compress(m)); err != nil {
-			return err
 		}
 		w.mu.Lock()
-		w.purged[key] = m
+		w.purges.formerTopics[prefix] = topics
 		w.mu.Unlock()
 	}
-	return nil
+	return failure
 }
 
-// deleteOrphans lists all segments in a cluster that was restored, because no pass knows those that were copied after its point.
-func (w *Writer) deleteOrphans(ctx context.Context, topics []uuid.UUID) error {
-	if len(topics) == 0 || metadata.RestoreEpoch(w.Metadata.Image()) <= 0 {
-		return nil
-	}
-	var keys []string
-	err := w.Segments.ListObjects(ctx, objectstore.Scope{}, func(o objectstore.Object) error {
-		if o.Segment != nil && slices.Contains(topics, o.Segment.TopicID) {
-			keys = append(keys, o.Key)
-		}
-		return nil
-	})
-	return cmp.Or(err, cmp.Or(w.Segments.DeleteObjects(ctx, keys)...))
-}
-
-// scrub deletes the topics' own objects, and overwrites their runs in shared packs. The other runs keep their positions.
-func (w *Writer) scrub(ctx context.Context, name string, covers func(string, uuid.UUID) bool) error {
-	own, err := w.Bucket.list(ctx, topicsFolder+name)
-	if err != nil {
-		return err
-	}
-	var keys []string
-	for _, o := range own {
-		_, text := parseName(o.Key)
-		if id, err := uuid.Parse(text); err == nil && covers(path.Base(path.Dir(o.Key)), id) {
-			keys = append(keys, o.Key)
-		}
-	}
-	shared, err := w.Bucket.list(ctx, sharedFolderOf(tenant.PrefixOf(name)))
-	if err != nil {
-		return err
-	}
-	packs, packsCtx := errgroup.WithContext(ctx)
-	packs.SetLimit(logsAtOnce)
-	for _, o := range shared {
-		packs.Go(func() error {
-			data, err := w.Bucket.get(packsCtx, o.Key, 0, max(1, o.Bytes))
-			if isDamage(err) || err == nil && !erase(data, covers) {
-				return nil
-			} else if err != nil {
-				return err
+// purgeRows returns the rows of report.Restorable for unfinished purges, and for the topics under former prefixes, which have no times to
+// be restored from. The caller holds the mutex.
+func (w *Writer) purgeRows(purged func(Topic) bool) (rows []report.RestorableTopic) {
+	for _, topics := range w.purges.formerTopics {
+		for _, t := range topics {
+			if !purged(t) && !internaltopic.Is(t.Name) {
+				rows = append(rows, report.RestorableTopic{Topic: t.Name, TopicID: t.ID.String()})
 			}
-			return w.Bucket.put(packsCtx, o.Key, data)
-		})
-	}
-	return errors.Join(packs.Wait(), w.Bucket.delete(ctx, keys))
-}
-
-// A run in a shared pack follows a header: its length, its topic's id, and the length and the bytes of that topic's name. A purge
-// needs it, because a pack also has runs that no point names any more.
-const headerBytes = 4 + 16 + 2
-
-func appendHeader(pack []byte, of partition, runBytes int) []byte {
-	pack = append(binary.BigEndian.AppendUint32(pack, uint32(runBytes)), of.ID[:]...)
-	return append(binary.BigEndian.AppendUint16(pack, uint16(len(of.Topic))), of.Topic...)
-}
-
-// erase zeroes the names and runs of some topics in a shared pack, and reports whether there were any. Behind a damaged header
-// nobody can tell whose the bytes are, so those go too.
-func erase(pack []byte, covers func(string, uuid.UUID) bool) (changed bool) {
-	for len(pack) >= headerBytes {
-		nameEnd := headerBytes + int64(binary.BigEndian.Uint16(pack[20:]))
-		end := nameEnd + int64(binary.BigEndian.Uint32(pack))
-		if end > int64(len(pack)) {
-			clear(pack[headerBytes:])
-			return true
 		}
-		if covers(string(pack[headerBytes:nameEnd]), uuid.UUID(pack[4:20])) {
-			clear(pack[headerBytes:end])
-			changed = true
-		}
-		pack = pack[end:]
 	}
-	return changed
+	for name, askedMs := range w.Metadata.Image().Config(metadata.ResourceRecovery, recovery.PurgesResource) {
+		if key := purgeKey(name, askedMs); !w.purged[key].Done {
+			rows = append(rows, report.RestorableTopic{Topic: name, TopicID: uuid.Zero.String(), Failure: w.purges.left[key]})
+		}
+	}
+	return rows
 }

@@ -7,9 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/internaltopic"
-	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -72,10 +70,5 @@ func (w *Writer) Topics() (rows []report.RestorableTopic) {
 		}
 		rows = append(rows, row)
 	}
-	for name, askedMs := range w.Metadata.Image().Config(metadata.ResourceRecovery, recovery.PurgesResource) {
-		if !w.purged[purgeKey(name, askedMs)].Done {
-			rows = append(rows, report.RestorableTopic{Topic: name, TopicID: uuid.Zero.String()})
-		}
-	}
-	return rows
+	return append(rows, w.purgeRows(purged)...)
 }

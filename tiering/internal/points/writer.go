@@ -39,6 +39,10 @@ type Owner interface {
 // Writer writes and deletes the cluster's points, for as long as its instance has the first shard.
 type Writer struct {
 	*Env
+	// Former, if it is set before Run, lets purges reach the former prefixes.
+	Former FormerPrefixes
+	purges purges
+
 	owner Owner
 	began time.Time
 
@@ -75,7 +79,7 @@ type Writer struct {
 
 // NewWriter creates a writer; Run makes it work.
 func NewWriter(e *Env, owner Owner) *Writer {
-	return &Writer{Env: e, owner: owner, began: time.Now(), blindAt: time.Now(), failure: errStarting}
+	return &Writer{Env: e, owner: owner, began: time.Now(), blindAt: time.Now(), failure: errStarting, purges: newPurges()}
 }
 
 func (w *Writer) update(change func()) {

@@ -18,7 +18,7 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine"
 )
 
-// Command is a request to a shard: Write, Get, List, LastClaim or Removed.
+// Command is a request to a shard: Write, Get, List, LastClaim, AllClaims or Removed.
 type Command interface{ command() }
 
 // Write writes a record if it is a valid state transition. The reply is nil once it is durable.
@@ -33,9 +33,24 @@ type List struct{}
 // LastClaim asks for the last durable claim: the answer is a remotelog.Claim.
 type LastClaim struct{}
 
+// AllClaims asks for a summary of the durable claims: the answer is a History.
+type AllClaims struct{}
+
+// History sums a shard's claims up.
+type History struct {
+	// Prefixes are the values of rsm.config.prefix that they were made with.
+	Prefixes []string
+	// Highest has each holder's last number, by its token.
+	Highest map[uuid.UUID]int64
+}
+
+// Has reports whether a claim is one of them.
+func (h History) Has(c remotelog.Claim) bool { return c.Number <= h.Highest[c.Token] }
+
 // Removed asks whether the shard has deleted all of a partition's segments, and has had none since: the answer is a bool.
 type Removed struct{ Partition kafka.TopicIDPartition }
 
+func (AllClaims) command() {}
 func (LastClaim) command() {}
 func (Removed) command()   {}
 func (Write) command()     {}
@@ -70,6 +85,7 @@ type Machine struct {
 	// removed is the evidence on which objects that turn up after their partition's deletion are deleted too.
 	removed map[kafka.TopicIDPartition]bool
 	claim   remotelog.Claim
+	history History
 }
 
 type partition struct {
@@ -86,7 +102,10 @@ type partition struct {
 
 // New creates an empty machine.
 func New() *Machine {
-	return &Machine{partitions: map[kafka.TopicIDPartition]*partition{}, removed: map[kafka.TopicIDPartition]bool{}}
+	return &Machine{
+		partitions: map[kafka.TopicIDPartition]*partition{}, removed: map[kafka.TopicIDPartition]bool{},
+		history: History{Highest: map[uuid.UUID]int64{}},
+	}
 }
 
 var _ statemachine.Machine[Command, remotelog.Record, Reply] = (*Machine)(nil)
@@ -117,6 +136,8 @@ func (m *Machine) Decide(_ time.Time, t statemachine.Ticket, command Command, ou
 		out.AnswerNow(t, views)
 	case LastClaim:
 		out.AnswerNow(t, m.claim)
+	case AllClaims:
+		out.AnswerNow(t, History{Prefixes: slices.Clone(m.history.Prefixes), Highest: maps.Clone(m.history.Highest)})
 	case Removed:
 		out.AnswerNow(t, m.removed[c.Partition])
 	}
@@ -212,6 +233,10 @@ func (m *Machine) Commit(_ time.Time, _ int64, r remotelog.Record, _ *statemachi
 	case *remotelog.PartitionDelete:
 		if r.Claim.Number > 0 {
 			m.claim = r.Claim
+			m.history.Highest[r.Claim.Token] = r.Claim.Number
+		}
+		if r.Prefix != nil && !slices.Contains(m.history.Prefixes, *r.Prefix) {
+			m.history.Prefixes = append(m.history.Prefixes, *r.Prefix)
 		}
 		if r.State == remotelog.PartitionStarted {
 			m.removed[r.Partition] = true

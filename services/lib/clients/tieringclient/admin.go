@@ -71,6 +71,8 @@ type TakeOverReport struct {
 	Shards, ShardsInAll int
 	// Expiring are the partitions with segments that retention deletes now.
 	Expiring []PartitionStatus `json:",omitempty"`
+	// Points warns of what becomes of the former owner's recovery points. Only the instance with the first shard sets it.
+	Points string `json:",omitempty"`
 }
 
 // PartitionStatus is how the remote tier of a partition is.
@@ -84,6 +86,8 @@ type PartitionStatus struct {
 	Reason, Failure   string
 	DeleteLagSegments int64
 	Failures          int
+	// DeleteFailure is what the last deletion failed with.
+	DeleteFailure string `json:",omitempty"`
 	// Unreadable are the segments whose last read failed.
 	Unreadable []UnreadableSegment `json:",omitempty"`
 	// LostOffsets counts the offsets that consumers skip because no remote segment has them.

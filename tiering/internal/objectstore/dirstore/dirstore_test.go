@@ -333,3 +333,15 @@ func TestAStoreThatIsMarkedDuringTheCheckCountsAsMounted(t *testing.T) {
 		t.Errorf("got %v, want the write to succeed beside the store's first", err)
 	}
 }
+
+func TestUploadsAreFoundBehindASymbolicLink(t *testing.T) {
+	link := filepath.Join(t.TempDir(), "link")
+	unfinished := filepath.Join(link, ".unfinished")
+	if err := errors.Join(os.Symlink(t.TempDir(), link), os.Mkdir(unfinished, 0o755), os.WriteFile(unfinished+"/x", nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	m := open(t, link, segmentobject.ByTopicName, segmentstore.Deps{})
+	if n, err := m.AbortStaleUploads(t.Context(), time.Now().Add(time.Hour), false); n != 1 || err != nil {
+		t.Errorf("got %d uploads and %v, want 1", n, err)
+	}
+}

@@ -58,6 +58,8 @@ var codes = map[string]error{
 	"UnrecognizedClientException":            objectstore.ErrCredentials,
 	"AccountProblem":                         objectstore.ErrCredentials,
 	"InvalidObjectState":                     objectstore.ErrArchived,
+	"NoSuchLifecycleConfiguration":           objectstore.ErrNotFound,
+	"ObjectLockConfigurationNotFoundError":   objectstore.ErrNotFound,
 	"NoSuchVersion":                          objectstore.ErrNotFound,
 	"RetentionPolicyNotMet":                  objectstore.ErrRejected, // Google's lock, with status 403
 	"ObjectLockedByBucketPolicy":             objectstore.ErrRejected, // R2's, with status 409

@@ -56,6 +56,10 @@ func checkResponse(r *http.Request, resp *http.Response) error {
 	switch query := r.URL.Query(); {
 	case query.Has("list-type"):
 		return expectDocument(resp, "ListBucketResult")
+	case query.Has("lifecycle"):
+		return expectDocument(resp, "LifecycleConfiguration")
+	case query.Has("object-lock"):
+		return expectDocument(resp, "ObjectLockConfiguration")
 	case query.Has("versions"):
 		err := expectDocument(resp, "ListVersionsResult")
 		if errors.Is(err, errNotTheStore) { // A store that does not know the parameter lists its objects.

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
@@ -60,7 +61,7 @@ func DecodeCustom(b []byte) (Custom, error) {
 
 // KeyOf returns the key of a segment's object: with its own layout and prefix when its copy was finished, and otherwise
 // with the given ones.
-func (l Layout) KeyOf(prefix, clusterID string, s *objectstore.SegmentMetadata) (string, error) {
+func (l Layout) KeyOf(prefix, clusterID string, moves recovery.Moves, s *objectstore.SegmentMetadata) (string, error) {
 	if len(s.Custom) == 0 {
 		return l.Key(prefix, clusterID, s), nil
 	}
@@ -73,5 +74,5 @@ func (l Layout) KeyOf(prefix, clusterID string, s *objectstore.SegmentMetadata) 
 	if c.LastLeaderEpoch >= 0 {
 		named.LeaderEpochs = []kafka.EpochStart{{Epoch: c.LastLeaderEpoch}}
 	}
-	return c.Layout.Key(c.Prefix, clusterID, &named), nil
+	return c.Layout.Key(moves.Resolve(c.Prefix), clusterID, &named), nil
 }

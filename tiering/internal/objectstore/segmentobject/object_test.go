@@ -180,7 +180,7 @@ func TestCustomOfOthers(t *testing.T) {
 		if c, err := segmentobject.DecodeCustom(b); !errors.Is(err, objectstore.ErrCorrupt) {
 			t.Errorf("%s: got %+v, %v, want %v", name, c, err, objectstore.ErrCorrupt)
 		}
-		if key, err := segmentobject.ByTopicID.KeyOf("p", "c", &objectstore.SegmentMetadata{Custom: b}); err == nil {
+		if key, err := segmentobject.ByTopicID.KeyOf("p", "c", nil, &objectstore.SegmentMetadata{Custom: b}); err == nil {
 			t.Errorf("%s: the key is %s", name, key)
 		}
 	}
@@ -198,11 +198,11 @@ func TestEpochOfAKey(t *testing.T) {
 		}
 		want := segmentobject.ByTopicID.Key("p", "c", s)
 		s.LeaderEpochs = []kafka.EpochStart{{Epoch: 9}}
-		if got, err := segmentobject.ByTopicID.KeyOf("p", "c", s); err != nil || got != segmentobject.ByTopicID.Key("p", "c", s) {
+		if got, err := segmentobject.ByTopicID.KeyOf("p", "c", nil, s); err != nil || got != segmentobject.ByTopicID.Key("p", "c", s) {
 			t.Errorf("an announced copy: %s, %v", got, err)
 		}
 		s.Custom = (&segmentobject.Custom{TailBytes: 64, LastLeaderEpoch: epoch, Prefix: "p"}).Encode()
-		if got, err := segmentobject.ByTopicID.KeyOf("q", "c", s); err != nil || got != want {
+		if got, err := segmentobject.ByTopicID.KeyOf("q", "c", nil, s); err != nil || got != want {
 			t.Errorf("epoch %d: %s, %v, want %s", epoch, got, err, want)
 		}
 	}
@@ -247,7 +247,7 @@ func TestKeys(t *testing.T) {
 		custom := segmentobject.Custom{TailBytes: 64, LastLeaderEpoch: s.LastLeaderEpoch(), Layout: layout, Prefix: prefix}
 		s.Custom = custom.Encode()
 		// Nor does it matter how keys are made now.
-		if again, err := (segmentobject.ByTopicName - layout).KeyOf("new", "cluster-1", s); err != nil || again != key {
+		if again, err := (segmentobject.ByTopicName - layout).KeyOf("new", "cluster-1", nil, s); err != nil || again != key {
 			t.Fatalf("got %s %v, want %s", again, err, key)
 		}
 	})

@@ -47,6 +47,9 @@ func (m *Manager) CopyLogSegmentData(ctx context.Context, s *objectstore.Segment
 	if err := m.step(StepCopyBegun); err != nil {
 		return nil, err
 	}
+	if err := m.checkNotMoved(m.config.Prefix); err != nil {
+		return nil, err
+	}
 	key := m.config.Layout.Key(m.config.Prefix, m.config.ClusterID, s)
 	o, custom, blocks, err := m.object(key, s, d)
 	if err != nil {

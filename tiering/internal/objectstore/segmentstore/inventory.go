@@ -3,8 +3,10 @@ package segmentstore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
@@ -31,7 +33,23 @@ func (m *Manager) DeleteObjects(ctx context.Context, keys []string) []error {
 
 // ObjectKey returns the key of a segment's object.
 func (m *Manager) ObjectKey(s *objectstore.SegmentMetadata) (string, error) {
-	return m.config.Layout.KeyOf(m.config.Prefix, m.config.ClusterID, s)
+	return m.config.Layout.KeyOf(m.config.Prefix, m.config.ClusterID, m.moves(), s)
+}
+
+func (m *Manager) moves() recovery.Moves {
+	if m.deps.Moves == nil {
+		return nil
+	}
+	return m.deps.Moves()
+}
+
+// checkNotMoved refuses a prefix of the original in a cluster that was restored from a copy. The objects there would pass for orphans,
+// and new ones would be looked for in the copy.
+func (m *Manager) checkNotMoved(prefix string) error {
+	if to := m.moves().Resolve(prefix); to != prefix {
+		return fmt.Errorf("%w: this cluster was restored from the copy under %q, and cannot use the original's prefix %q", objectstore.ErrRejected, to, prefix)
+	}
+	return nil
 }
 
 // ListObjects lists the objects of a scope.
@@ -42,6 +60,9 @@ func (m *Manager) ListObjects(ctx context.Context, scope objectstore.Scope, visi
 		if err := segmentobject.CheckPrefix(keys); err != nil {
 			return &objectstore.Error{Kind: objectstore.ErrRejected, Op: "list", Key: keys, Err: err}
 		}
+	}
+	if err := m.checkNotMoved(keys); err != nil {
+		return err
 	}
 	prefix := segmentobject.Root(keys, m.config.ClusterID)
 	if !scope.TopicID.IsZero() && scope.Partition != objectstore.AllPartitions {

@@ -13,6 +13,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
@@ -85,6 +86,8 @@ type Deps struct {
 	// HasSegments reports whether the metadata lists segments in the store. A directory needs it to tell a new store from a missing
 	// mount. It may be nil.
 	HasSegments func(context.Context) (bool, error)
+	// Moves says where segments are in a cluster that was restored from a copy. It may be nil.
+	Moves func() recovery.Moves
 	// Step is called at each named step of a copy or a deletion, for tests that stop there: an error ends the operation
 	// at once, and leaves everything as a crash would. Nil outside tests.
 	Step func(name string) error
@@ -144,3 +147,8 @@ func (m *Manager) Close() error {
 
 // Objects implements objectstore.Manager.
 func (m *Manager) Objects(use objectstore.Use) objectstore.Objects { return m.lanes[use] }
+
+// Request makes a request for which the manager has no method, with the usual attempts and timeout. It is for trying a bucket.
+func (m *Manager) Request(ctx context.Context, op, key string, request func(context.Context, blob.Store) error) error {
+	return m.do(ctx, op, key, 0, func(ctx context.Context) error { return request(ctx, m.store) })
+}

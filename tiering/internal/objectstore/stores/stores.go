@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"log/slog"
 
-	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/objectstore/dirstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/miniostore"
@@ -21,16 +20,17 @@ import (
 // ClassNameConfig is the setting that names the store.
 const ClassNameConfig = "remote.log.storage.manager.class.name"
 
-const dirStore = "dir"
+// Dir is the name of the store that is a directory.
+const Dir = "dir"
 
 // Open creates the manager of a name.
-func Open(ctx context.Context, name string, config *Config, deps segmentstore.Deps) (objectstore.Manager, error) {
+func Open(ctx context.Context, name string, config *Config, deps segmentstore.Deps) (*segmentstore.Manager, error) {
 	store, err := open(ctx, name, config, deps.Logger, deps.HasSegments)
 	if err != nil {
 		return nil, err
 	}
 	managed := config.Store
-	if name == dirStore {
+	if name == Dir {
 		managed.Layout, managed.PutDollars, managed.GetDollars = segmentobject.ByTopicName, 0, 0
 	}
 	m, err := segmentstore.New(store, managed, deps)
@@ -44,7 +44,7 @@ func Open(ctx context.Context, name string, config *Config, deps segmentstore.De
 func open(ctx context.Context, name string, config *Config, logger *slog.Logger, hasSegments func(context.Context) (bool, error),
 ) (store blob.Store, err error) {
 	switch name {
-	case dirStore:
+	case Dir:
 		if err = config.checkDir(); err == nil {
 			folder := segmentobject.Root(config.Store.Prefix, config.Store.ClusterID)
 			store, err = dirstore.Open(dirstore.Config{Root: config.DirPath, ClusterFolder: folder, HasSegments: hasSegments})

@@ -9,11 +9,14 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 )
 
-// Manager returns the manager of the cluster "cluster" in a store, with the default settings.
-func Manager(t testing.TB, store blob.Store) objectstore.Manager {
+// Manager returns the manager of the cluster "cluster" in a store, with the default settings unless they are changed.
+func Manager(t testing.TB, store blob.Store, changes ...func(*segmentstore.Config)) *segmentstore.Manager {
 	t.Helper()
 	config := segmentstore.DefaultConfig()
 	config.ClusterID = "cluster"
+	for _, change := range changes {
+		change(&config)
+	}
 	m, err := segmentstore.New(store, config, segmentstore.Deps{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		t.Fatal(err)
