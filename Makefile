@@ -119,8 +119,8 @@ test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering, the relay and rest
 	trap "kill $$!; wait; rm -rf $$dir" EXIT; \
 	curl -fs --noproxy '*' --retry 30 --retry-delay 1 --retry-all-errors http://$(MINIO_ADDRESS)/minio/health/cluster || { echo "MinIO has not started"; exit 1; }; \
 	CHANCERY_TEST_STORE='endpoint=http://$(MINIO_ADDRESS) bucket=scratch access.key=scratch secret.key=scratch-secret' \
-		$(CLUSTER_TEST) -p 1 -run '^Test(ExternalStore|ClusterComesBack.*|TenantsRestore.*|DamageIsNamed)$$' \
-		./tiering/internal/objectstore/stores ./services/e2e ./services/e2e/restore
+		$(CLUSTER_TEST) -p 1 -run '^Test(ExternalStore.*|ClusterComesBack.*|TenantsRestore.*|DamageIsNamed)$$' \
+		./tiering/internal/objectstore/stores ./tiering/internal/objectstore/storecheck ./services/e2e ./services/e2e/restore
 
 $(TOOLS)/minio-$(MINIO_VERSION):
 	micromamba create -q -y -p $@ -c conda-forge 'minio-server=$(MINIO_VERSION)'

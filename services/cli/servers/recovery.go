@@ -25,7 +25,7 @@ func recoveryCommands(target app.Target) []*cobra.Command {
 		return []*cobra.Command{
 			restoreCommand("Prepare an empty storage node to serve the segments in the object store", "chancery tiering inventory", recovery.Stopped.RestoreStorage)}
 	case app.Tiering:
-		return []*cobra.Command{inventoryCommand()}
+		return []*cobra.Command{inventoryCommand(), storeCheckCommand()}
 	default:
 		return nil
 	}
@@ -108,5 +108,16 @@ func inventoryCommand() *cobra.Command {
 	requiredFile(c, &o.To, "to", "`FILE` to write")
 	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also list objects below an earlier `PREFIX` (rsm.config.prefix); repeatable")
 	c.Flags().BoolVar(&o.Partial, "partial", false, "accept gaps, and leave out objects that are damaged or unknown to the backup")
+	return c
+}
+
+func storeCheckCommand() *cobra.Command {
+	var asJSON bool
+	c := offlineCommand("check --config FILE.properties [--json]", "Try an object store before a cluster uses it",
+		func(ctx context.Context, s recovery.Stopped) error { return s.CheckStore(ctx, asJSON) })
+	c.Long = "Try the object store of a tiering instance's settings. It writes, reads and deletes about 17 MiB in objects of its own,\n" +
+		"names each missing permission, and reports versioning, locks and lifecycle rules if it may read them.\n\n" +
+		"Exit code: 0 when the store will work, 1 when it will not, 2 for a wrong command line."
+	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c
 }
