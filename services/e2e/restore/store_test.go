@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -79,4 +80,23 @@ func TestWhatIsBlockedInTheStoreIsReported(t *testing.T) {
 	wait.For(t, "diagnose to name the mark", func() bool { return diagnoses("1.damaged") })
 	b.remove(mark)
 	wait.For(t, "the finding to go", func() bool { return !diagnoses("cannot be restored") })
+}
+
+func TestAPurgeReachesAFormerPrefix(t *testing.T) {
+	t.Parallel()
+	former := newBucket(t)
+	_, settings := former.open()
+	process := testkit.StartAll(t, testkit.AllOptions{Properties: settings})
+	s := siteAt(t, process.Bootstrap)
+	s.create("patients", 1)
+	s.write("patients", "name=secret")
+	s.awaitPoint()
+	process.Stop()
+	before := former.holding("secret")
+	settings["rsm.config.prefix"] += "-new"
+	process.Start()
+	s.run("topics", "delete", "patients", "--purge")
+	if after := former.holding("secret"); len(before) == 0 || len(after) > 0 {
+		t.Errorf("the records were in %q and are in %q, want them gone", before, after)
+	}
 }
