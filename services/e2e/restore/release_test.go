@@ -9,19 +9,19 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 )
 
-// testdata/README.md says what release 0.7 has written into this bucket.
+// testdata/README.md says what release 0.7 has written into this bucket. It had no prefix, so this is also a restore from a copy.
 func TestABucketOfRelease07IsRestoredAndContinued(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	store, keys := filepath.Join(dir, "store"), filepath.Join(dir, "keys")
-	testkit.Must(t, os.CopyFS(store, os.DirFS("testdata/bucket-0.7")))
+	testkit.Must(t, os.CopyFS(filepath.Join(store, "copy"), os.DirFS("testdata/bucket-0.7")))
 	testkit.Must(t, os.WriteFile(keys, []byte("this-key-seals-nothing-but-test-data\n"), 0o600))
 	restore := func(at string) (*site, *testkit.All) {
 		process := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
 			"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": store,
 			"remote.log.manager.task.interval.ms": "200", "console.listeners": "", "offsets.retention.minutes": "2147483647",
 			"recovery.points.enable": "true", "recovery.points.interval.ms": "500", "recovery.points.key.file": keys,
-			"recovery.restore.nodes": "1", "recovery.restore.at": at,
+			"recovery.restore.nodes": "1", "recovery.restore.at": at, "rsm.config.prefix": "copy",
 		}})
 		s := siteAt(t, process.Bootstrap)
 		s.has("history", "0:a=1", "1:b=2", "2:c=3")

@@ -159,12 +159,10 @@ func (b Bucket) FindCluster(ctx context.Context) (string, error) {
 
 // Cuts returns when the bucket's points were cut, the oldest first.
 func (b Bucket) Cuts(ctx context.Context) ([]time.Time, error) {
-	objects, err := b.list(ctx, pointsFolder)
+	points, err := b.listPoints(ctx, pointsFolder)
 	var cuts []time.Time
-	for _, o := range objects {
-		if id, _ := parseName(o.Key); id > 0 {
-			cuts = append(cuts, id.Time())
-		}
+	for _, p := range points {
+		cuts = append(cuts, p.id.Time())
 	}
 	return cuts, err
 }

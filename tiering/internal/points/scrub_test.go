@@ -1,6 +1,8 @@
 package points
 
 import (
+	"encoding/hex"
+	"encoding/json"
 	"slices"
 	"strings"
 	"testing"
@@ -53,5 +55,23 @@ func TestAPurgeRemovesEveryCopyOrNamesIt(t *testing.T) {
 				t.Errorf("the later topic of the name is in %q, want all three objects", kept)
 			}
 		})
+	}
+}
+
+// Release 0.7 has written these bytes, and must understand what a later one writes.
+func TestTheMarkOfRelease07(t *testing.T) {
+	const key = "purges/1798594842118.04c258fd"
+	data, _ := hex.DecodeString("1f8b08000000000004ff04c0310e82401005d0de634cfd31f3ff0e0bbbe7b0925029058901a34b65bc3bef676d7faf8fafd5691209c500f68e448805" +
+		"9223f74804f3089600cb08492005e6010c412cf30c3bb6b6beac9a5cb9a3bae437670dafa12ba3dc0df6dcb7c56afb1ccbff72060000ffffc9a5c02e7b000000")
+	b := newTestBucket(t)
+	succeed(t, b.put(t.Context(), key, data))
+	marks, err := b.marks(t.Context())
+	succeed(t, err)
+	m := marks[purgeKey("cards", "1798594842118")]
+	m.Tenant = "prefix"
+	const want = `{"topics":[[211,247,150,31,219,220,65,31,168,194,198,222,112,167,142,219]],"tenant":"prefix",` +
+		`"until":"2026-12-30T01:40:42.149Z","done":true}`
+	if got, _ := json.Marshal(m); string(got) != want {
+		t.Errorf("got %s, want %s", got, want)
 	}
 }
