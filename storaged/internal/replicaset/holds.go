@@ -30,11 +30,12 @@ func (h *holds) releaseAll() {
 }
 
 // HoldLogs begins the holds of a recovery point on some replicas, and lets all its holds last for a time from now on. A timeout of
-// zero releases them. Only one point has holds, so one that names replicas replaces the previous one.
+// zero releases them. Only one point has holds, so a later one replaces it. An earlier one does so only if it names replicas: it
+// is then no late renewal, but comes from a new writer whose clock is behind.
 func (s *Set) HoldLogs(id int64, timeout time.Duration, replicas []*replica.Replica) {
 	h := &s.holds
 	h.mu.Lock()
-	if id != h.id && len(replicas) > 0 {
+	if id > h.id || id < h.id && len(replicas) > 0 {
 		h.releaseAll()
 		h.id = id
 		h.began = time.Now()
