@@ -209,3 +209,11 @@ func TestNamesStayTextInCommands(t *testing.T) {
 		}
 	}
 }
+
+func TestAnOverduePointHidesNoBlockedDeletion(t *testing.T) {
+	c := &findings{byCause: map[[2]string]*draft{}}
+	checkRecovery(&facts{recovery: []report.RecoveryState{{AtomicAgeSeconds: 1, Failure: report.CannotDelete}}}, c)
+	if len(c.all) != 2 {
+		t.Errorf("got %d findings, want one for the age and one for the deletions", len(c.all))
+	}
+}

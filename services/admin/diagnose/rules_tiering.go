@@ -71,6 +71,9 @@ func checkRecovery(f *facts, c *findings) {
 			finding.Next, finding.Commands = "Remove the failure that the proof names; the next point follows by itself.", []string{"chancery recovery status"}
 			c.add(finding, "", "it is %.0f s old, and the newest of all %.0f s: %s", s.AtomicAgeSeconds, s.AgeSeconds,
 				plain(cmp.Or(s.Failure, s.Doubt, "a point takes longer than its interval")))
+		}
+		// Deletions run beside the points, so their troubles are findings of their own.
+		switch {
 		case strings.HasPrefix(s.Failure, report.CannotDelete):
 			finding.Summary, finding.Cause = "Recovery points cannot be deleted", "The bucket keeps growing, and no purge ends."
 			finding.Next, finding.Commands = "Remove the refusal that the proof names.", []string{"chancery recovery status"}
