@@ -121,6 +121,21 @@ func TestCompactedLogsThatComeDueTogetherTakeTurns(t *testing.T) {
 	}
 }
 
+func TestOnlyAGrowingLogIsMerged(t *testing.T) {
+	l := Log{End: 40, Epochs: []kafka.EpochStart{{}}}
+	for offset := range l.End {
+		l.Pieces = append(l.Pieces, shared(1, offset+1, 100))
+	}
+	for end, want := range map[int64]int{40: 0, 41: 40} {
+		d := &storagev1.TierDescription{HighWatermark: end, Epochs: []*storagev1.EpochStart{{}}}
+		planned := plan(2, l, cutLog{TierDescription: d}, rules{})
+		upkeep{pointsKept: day, maxPieces: maxSharedPieces}.schedule([]*task{planned})
+		if got := planned.again.count(); got != want {
+			t.Errorf("with the end %d: %d pieces are merged, want %d", end, got, want)
+		}
+	}
+}
+
 func TestATrimIsADoubtOnlyWithoutAHold(t *testing.T) {
 	for _, held := range []bool{false, true} {
 		d := &storagev1.TierDescription{Held: held, LogStartOffset: 10, TrimmedOffset: 10, HighWatermark: 10}

@@ -97,7 +97,8 @@ func (u upkeep) schedule(tasks []*task) {
 		if budget <= 0 && excess <= 0 {
 			break
 		}
-		if renewed[m.task] {
+		// An idle log gets no more pieces, so it is left alone unless there are too many in all.
+		if renewed[m.task] || !m.task.isBehind() && excess <= 0 {
 			continue
 		}
 		m.begin()
