@@ -374,6 +374,24 @@ groups:
           summary: "No atomic recovery point has been written for three intervals, so a restore would lose more than it should."
           description: "`chancery recovery status` says why."
           runbook: "docs/runbooks/recovery-point-old.md"
+      - alert: ChanceryRestoreBlocked
+        expr: "(max by (namespace, job) (chancery_recovery_restore_blocked)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "An object that a restore of the newest recovery point needs is missing, damaged or unreadable."
+          description: "`chancery diagnose` names it."
+          runbook: "docs/runbooks/restore-blocked.md"
+      - alert: ChanceryDeletionsBlocked
+        expr: "(max by (namespace, job, objects) (chancery_tiering_deletions_blocked)) > 0"
+        for: 30m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Expired or purged records cannot be deleted from the object store."
+          description: "`chancery diagnose` says why."
+          runbook: "docs/runbooks/deletions-blocked.md"
       - alert: ChanceryRelaySuspended
         expr: "(max by (namespace, job) (chancery_tiering_relay_suspended)) > 0"
         for: 15m
