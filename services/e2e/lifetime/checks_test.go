@@ -264,7 +264,7 @@ func (s *site) diagnosedHealthy() error {
 		known := s.l.faulted && slices.Contains(aftermath, f.Check) || s.damagedSegment && f.Check == "truncated" ||
 			s.l.refusedAt[s.name] && f.Check == "produce-refused"
 		if !known {
-			return fmt.Errorf("it finds %+v", f)
+			return fmt.Errorf("it finds %+v in %.3000s", f, r.out)
 		}
 		s.l.excuses.add(excuseFinding)
 	}

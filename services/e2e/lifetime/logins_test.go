@@ -10,13 +10,15 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // The applications and links of a secure life log in as this user. It and its rights exist only in the metadata, so they must
 // outlast every fault and restore.
 const (
 	applicationUser     = "application"
-	applicationPassword = "application-secret"
+	applicationPassword = testkit.Password
 )
 
 // loginOptions logs the operator in at the cluster's addresses, and the applications at those of the zones.

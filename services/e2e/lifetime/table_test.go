@@ -125,6 +125,4 @@ type exclusion struct {
 	of    []string
 }
 
-func exclusions() []exclusion {
-	return []exclusion{{fault: "a recovery point lacks input that is trimmed before it is copied", of: []string{trimming, recoverable}}}
-}
+func exclusions() []exclusion { return nil }
