@@ -68,6 +68,10 @@ func TestCommitOfMembers(t *testing.T) {
 	if c := other.commit("t", 0, 6); c != errcode.IllegalGeneration {
 		t.Fatalf("commit: got %v, want IllegalGeneration", c.Name())
 	}
+	other.generation = a.generation - 1
+	if c := other.commit("t", 0, 6); c != errcode.IllegalGeneration {
+		t.Fatalf("commit of an earlier generation: got %v, want IllegalGeneration", c.Name())
+	}
 	other = *a
 	other.id = "nobody"
 	if c := other.commit("t", 0, 6); c != errcode.UnknownMemberId {

@@ -2,6 +2,7 @@ package namespace
 
 import (
 	"maps"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -27,6 +28,16 @@ func TestEveryListedFieldExists(t *testing.T) {
 		fields[field] = "unknown"
 		if _, err := compileSchema(fields); err == nil {
 			t.Errorf("got no error for %s without a rule, want one: is it still in the protocol?", field)
+		}
+	}
+}
+
+// A name that is declared harmless would reach the cluster without the tenant's prefix.
+func TestNoNameInARequestIsHarmless(t *testing.T) {
+	names := regexp.MustCompile(`Request\w*\.(Topic|TopicName|Group|GroupID|TransactionalID)s?$`)
+	for field, rule := range parseFields(fieldsText) {
+		if names.MatchString(field) && rule == "" {
+			t.Errorf("%s has no rule, want one that adds the prefix", field)
 		}
 	}
 }

@@ -161,7 +161,7 @@ func mutants() []mutant {
 			file:  "gateway/internal/produce/admit.go",
 			old:   "case p.r.Access.DeniesTopic(",
 			new:   "case false && p.r.Access.DeniesTopic(",
-			tests: []selection{{acls, "Denied"}},
+			tests: []selection{{"gateway/internal/produce", ""}, {acls, "Denied"}},
 		},
 		{
 			name:  "allow-beats-deny",
@@ -182,7 +182,7 @@ func mutants() []mutant {
 			file:  "gateway/internal/namespace/fields.txt",
 			old:   "DeleteRecordsRequestTopic Topic=name",
 			new:   "DeleteRecordsRequestTopic Topic",
-			tests: []selection{{acls, "TenantsAreAlone|TenantCannotReach"}},
+			tests: []selection{{"gateway/internal/namespace", "Harmless"}, {acls, "TenantsAreAlone|TenantCannotReach"}},
 		},
 	}
 }
