@@ -31,7 +31,7 @@ END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list ./services/e2e/.
 HEAVY       = $(shell go list ./services/cli ./services/testkit/sim ./tiering/internal/objectstore/stores)
 LIGHT       = $(filter-out $(END_TO_END) $(HEAVY),$(PACKAGES))
 
-.PHONY: build install run test test-cluster stress check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults soak bench bench-works bench-zones bench-bystanders test-jvm fuzz s3-server clean
+.PHONY: build install run test test-cluster stress check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults rehearsal bench bench-works bench-zones bench-bystanders test-jvm fuzz s3-server clean
 
 build: ## the binary
 	$(STATIC) go build -o $(BINARY) ./services/cmd/chancery
@@ -160,9 +160,28 @@ faults: ## rounds of faults on real processes under load; the table is in servic
 	CHANCERY_E2E_RELAY_FAULTS=1 CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults(WithRelay)?$$' ./services/e2e
 	go test -tags links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/reachability
 
-DURATION ?= 60m
-soak: build ## an hour of mixed load with rolling restarts; the end must look like the beginning
-	CHANCERY_BINARY=$(CURDIR)/$(BINARY) CHANCERY_SOAK_DURATION=$(DURATION) go test -count=1 -v -timeout 0 ./services/e2e/soak
+# The rehearsal upgrades from this release, 0.7, and keeps its data below DISK.
+REHEARSAL_RELEASE ?= 34c9d318
+DISK ?= /var/tmp
+# Debian keeps HAProxy and PostgreSQL's server off a user's PATH.
+REHEARSAL_PATH = $(TOOLS)/minio-$(MINIO_VERSION)/bin:$$(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | tail -1):$$PATH:/usr/sbin
+REHEARSAL_TOOLS = $(addprefix $(TOOLS)/,kafka debezium serializers old-librdkafka helm minio-$(MINIO_VERSION) chancery-$(REHEARSAL_RELEASE))
+rehearsal: rehearsal-packages build $(REHEARSAL_TOOLS) ## real applications through faults, an upgrade and a restore; takes SHORT=1, SEED and WITHOUT; needs Linux and micromamba
+	@dir=$$(mktemp -d $(abspath $(DISK))/chancery-rehearsal-data.XXXXXX) && trap 'rm -rf $$dir' EXIT INT TERM && chmod 711 $$dir && \
+	PATH="$(REHEARSAL_PATH)" $(STATIC) $(UNDER_TEST) go test -count=1 -v -timeout 0 $(if $(filter 1,$(SHORT)),-short) -run '^TestRehearsal$$' \
+		./services/e2e/rehearsal -args -tools $(TOOLS) -data $$dir -from $(REHEARSAL_RELEASE) -without '$(WITHOUT)' $(if $(SEED),-seed $(SEED))
+
+.PHONY: rehearsal-packages
+rehearsal-packages:
+	@PATH="$(REHEARSAL_PATH)" .ci/install haproxy:haproxy initdb:postgresql javac:default-jdk-headless mvn:maven
+
+# Without Debezium's protobuf-java, which its pgoutput decoder does not use, and which would hide that of Confluent's converters.
+$(TOOLS)/debezium: services/e2e/rehearsal/testdata/pom.xml
+	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime -DexcludeArtifactIds=protobuf-java || { rm -rf $@; exit 1; }
+
+# An older librdkafka, as many applications have.
+$(TOOLS)/old-librdkafka: | $(TOOLS)/serializers
+	$|/bin/python -m pip install -q --no-deps --only-binary :all: --target $@ confluent-kafka==2.4.0 || { rm -rf $@; exit 1; }
 
 BENCH ?=
 # The release that the benchmark compares with: 0.6.

@@ -15,7 +15,7 @@ func selector(n ast.Node) string {
 	return ""
 }
 
-// The end-to-end tests are left out: their clients' libraries keep goroutines, and the soak test watches the processes.
+// The end-to-end tests are left out: their clients' libraries keep goroutines, and the rehearsal watches the processes.
 func TestPackagesWithGoroutinesCheckForLeaks(t *testing.T) {
 	starts, tested, checks := map[string]bool{}, map[string]bool{}, map[string]bool{}
 	for _, s := range sources(t) {

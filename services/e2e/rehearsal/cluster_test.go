@@ -1,0 +1,218 @@
+package rehearsal
+
+import (
+	"fmt"
+	"maps"
+	"net"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// The services, by the names of their commands.
+const (
+	controller = "controllerd"
+	storage    = "storaged"
+	gateway    = "gateway"
+)
+
+// The ports of the chart's pods.
+const (
+	grpcPort           = "9090"
+	operatorPort       = "9092"
+	tenantPort         = "9094"
+	adminPort          = "9644"
+	registryPort       = "9681"
+	tenantRegistryPort = "9682"
+)
+
+// password is that of every user, and the store's.
+const password = "rehearsal-secret"
+
+type pod struct {
+	service string
+	index   int
+}
+
+func (p pod) String() string { return fmt.Sprintf("%s-%d", p.service, p.index) }
+
+// cluster does for the chart's workloads what Kubernetes would, with processes in place of pods.
+type cluster struct {
+	machine
+	store   *store
+	haproxy *process
+	// link leads to the storage node linkedNode.
+	link    *link
+	release release
+
+	mu sync.Mutex
+	// addresses has a loopback address for each HOST:PORT of the chart.
+	addresses map[string]string
+	running   map[pod]*process
+	// peaks has, for each service, the most resident bytes of any process that was stopped.
+	peaks map[string]int64
+	// crashes are the processes that have ended unasked.
+	crashes []error
+}
+
+func newCluster(t testing.TB, m machine) *cluster {
+	c := &cluster{machine: m, addresses: map[string]string{}, running: map[pod]*process{}, peaks: map[string]int64{}}
+	mustRun(t, exec.Command(testkit.Binary(t), "certs", "--dir", c.secret("")))
+	m.write(t, "etc/secrets/scram-users", "SCRAM-SHA-512=[name="+operator+",password="+password+"]\n")
+	m.write(t, "etc/secrets/console-secret", strings.Repeat(password, 3))
+	m.write(t, "etc/recovery/keys", strings.Repeat(password, 3))
+	c.store = startStore(t, m)
+	c.link = startLink(t, c.address(t, pod{storage, linkedNode}.String(), grpcPort))
+	c.startHAProxy(t)
+	return c
+}
+
+func (c *cluster) secret(name string) string { return filepath.Join(c.data, "etc/secrets", name) }
+
+func (c *cluster) disks() string { return filepath.Join(c.data, "disks") }
+
+func (c *cluster) address(t testing.TB, host, port string) string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	key := net.JoinHostPort(host, port)
+	if c.addresses[key] == "" {
+		c.addresses[key] = testkit.FreeAddress(t)
+	}
+	return c.addresses[key]
+}
+
+func (c *cluster) adminURL(t testing.TB, p pod) string {
+	return "http://" + c.address(t, p.String(), adminPort)
+}
+
+// properties returns the chart's settings for a pod, with this machine's paths and addresses.
+func (c *cluster) properties(t testing.TB, p pod) string {
+	text := c.release[p.service].properties
+	if p == (pod{storage, linkedNode}) {
+		const key = "advertised.grpc.listeners="
+		text = strings.Replace(text, key+"${env:POD_IP}:"+grpcPort, key+c.link.address, 1)
+	}
+	text = strings.NewReplacer(
+		"${env:POD_INDEX}", strconv.Itoa(p.index),
+		"${env:POD_IP}", p.String(),
+		".chancery-controller.default.svc.cluster.local", "",
+		"chancery-controller", controller,
+		"chancery.default.svc.cluster.local:"+operatorPort, c.front(t, operatorPort),
+		"chancery.default.svc.cluster.local:"+registryPort, c.front(t, registryPort),
+		"localhost:"+tenantPort, c.front(t, tenantPort),
+		"localhost:"+registryPort, c.front(t, tenantRegistryPort),
+		"/etc/chancery/secrets/service.pem", c.secret(p.service+".pem"),
+		"/etc/chancery", filepath.Join(c.data, "etc"),
+		"/var/lib/chancery", filepath.Join(c.disks(), p.String()),
+	).Replace(text)
+	return regexp.MustCompile(`[a-z]+-\d+:\d+`).ReplaceAllStringFunc(text, func(address string) string {
+		host, port, _ := strings.Cut(address, ":")
+		return c.address(t, host, port)
+	})
+}
+
+// command returns a pod's command, or one of its subcommands.
+func (c *cluster) command(t testing.TB, p pod, subcommand ...string) *exec.Cmd {
+	config := c.write(t, "etc/"+p.String()+".properties", c.properties(t, p))
+	args := slices.Concat([]string{p.service}, subcommand, []string{"--config", config})
+	cmd := exec.Command(c.release[p.service].binary, args...)
+	// Like a pod, it gets a part of the machine.
+	cmd.Env = append(c.store.environment(), fmt.Sprint("GOMAXPROCS=", max(runtime.NumCPU()/2, 1)))
+	return cmd
+}
+
+// startPod returns when the pod is ready.
+func (c *cluster) startPod(t testing.TB, p pod) {
+	started := c.start(t, p.String(), c.command(t, p), nil)
+	c.mu.Lock()
+	c.running[p] = started
+	c.mu.Unlock()
+	started.awaitHealthy(t, c.adminURL(t, p)+c.release[p.service].readyPath)
+}
+
+// addPod starts another pod of a service, with the lowest free index.
+func (c *cluster) addPod(t testing.TB, service string) {
+	added := pod{service, 0}
+	for slices.Contains(c.pods(service), added) {
+		added.index++
+	}
+	c.startPod(t, added)
+}
+
+// remove returns a pod's process, which the caller must end.
+func (c *cluster) remove(p pod) *process {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	removed := c.running[p]
+	delete(c.running, p)
+	c.peaks[p.service] = max(c.peaks[p.service], removed.peakBytes())
+	if err := removed.ended(); err != nil {
+		c.crashes = append(c.crashes, err)
+	}
+	return removed
+}
+
+func (c *cluster) stopPod(t testing.TB, p pod) { c.remove(p).stop(t, syscall.SIGTERM) }
+
+func (c *cluster) services() []string { return slices.Sorted(maps.Keys(c.release)) }
+
+// pods returns the running pods of some services.
+func (c *cluster) pods(services ...string) []pod {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	all := slices.SortedFunc(maps.Keys(c.running), func(a, b pod) int { return strings.Compare(a.String(), b.String()) })
+	return slices.DeleteFunc(all, func(p pod) bool { return !slices.Contains(services, p.service) })
+}
+
+// install starts all pods of the release, and returns when clients reach them.
+func (c *cluster) install(t testing.TB) {
+	var pods []pod
+	for service, w := range c.release {
+		for index := range w.replicas {
+			pods = append(pods, pod{service, index})
+		}
+	}
+	together(t, pods, c.startPod)
+	c.awaitHAProxy(t)
+}
+
+// roll replaces a service's pods one by one. A Deployment starts the new pod first, and a StatefulSet stops the old one first.
+func (c *cluster) roll(t testing.TB, service string) {
+	for _, p := range slices.Backward(c.pods(service)) {
+		if c.release[service].stateful {
+			c.stopPod(t, p)
+			c.startPod(t, p)
+		} else {
+			c.addPod(t, service)
+			c.stopPod(t, p)
+		}
+	}
+}
+
+func (c *cluster) killAll(t testing.TB) {
+	together(t, c.pods(c.services()...), func(_ testing.TB, p pod) { c.remove(p).kill() })
+}
+
+// goroutines adds up those of a service's pods.
+func (c *cluster) goroutines(t testing.TB, service string) (sum int) {
+	for _, p := range c.pods(service) {
+		page, err := call(http.MethodGet, c.adminURL(t, p)+"/metrics", nil)
+		testkit.Must(t, err)
+		_, rest, _ := strings.Cut(string(page), "\ngo_goroutines ")
+		var count int
+		_, err = fmt.Sscan(rest, &count)
+		testkit.Must(t, err)
+		sum += count
+	}
+	return sum
+}

@@ -1,0 +1,200 @@
+package rehearsal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// event is something that happens to the cluster while the applications run.
+type event struct {
+	name, title string
+	run         func(*rehearsal, testing.TB)
+	// judged events have checks of their own, which the earlier release need not pass. They come after the upgrade.
+	judged bool
+	// keepsLocks is set if the event gives a queue no reason to deliver a job again.
+	keepsLocks bool
+}
+
+const upgradeEvent = "upgrade"
+
+func allEvents() []event {
+	return []event{
+		{name: "gateways", title: "gateways are added and removed", run: (*rehearsal).scaleGateways},
+		{name: "kill", title: "a storage node is killed", run: (*rehearsal).killNode},
+		{name: "drain", title: "the drain of a storage node begins", run: (*rehearsal).beginDrain},
+		{name: upgradeEvent, title: "the cluster is upgraded", run: (*rehearsal).upgrade},
+		{name: "flood", title: "a tenant floods the cluster", run: (*rehearsal).flood, judged: true},
+		{name: "throttle", title: "the store answers 503", run: (*rehearsal).throttleStore, judged: true, keepsLocks: true},
+	}
+}
+
+// schedule returns the events in the order of a seed.
+func schedule(seed uint64) []event {
+	events := allEvents()
+	random := rand.New(rand.NewPCG(seed, 0))
+	for {
+		random.Shuffle(len(events), func(i, j int) { events[i], events[j] = events[j], events[i] })
+		first := slices.IndexFunc(events, func(e event) bool { return e.judged || e.name == upgradeEvent })
+		if events[first].name == upgradeEvent {
+			return events
+		}
+	}
+}
+
+// scaleGateways doubles the gateways, and removes those that have the clients.
+func (r *rehearsal) scaleGateways(t testing.TB) {
+	old := r.cluster.pods(gateway)
+	for range old {
+		r.cluster.addPod(t, gateway)
+	}
+	together(t, old, r.cluster.stopPod)
+}
+
+// killNode spares the last node, which is the one to be drained.
+func (r *rehearsal) killNode(t testing.TB) {
+	victim := pod{storage, int(*seedFlag % uint64(r.lastNode().index))}
+	r.cluster.remove(victim).kill()
+	time.Sleep(chosenScale().outage)
+	r.cluster.startPod(t, victim)
+}
+
+func (r *rehearsal) lastNode() pod { return pod{storage, r.cluster.release[storage].replicas - 1} }
+
+// beginDrain does not wait. A drain of thousands of replicas takes long, and the later events happen meanwhile.
+func (r *rehearsal) beginDrain(t testing.TB) {
+	r.operator.run(t, "nodes drain %d --execute --no-wait", r.lastNode().index)
+}
+
+func (r *rehearsal) finishDrain(t testing.TB) {
+	last := r.lastNode()
+	r.operator.run(t, "nodes drain %d --execute", last.index)
+	r.cluster.stopPod(t, last)
+	testkit.Must(t, os.RemoveAll(filepath.Join(r.cluster.disks(), last.String())))
+}
+
+// upgrade rolls all services at the same time, as helm upgrade does.
+func (r *rehearsal) upgrade(t testing.TB) {
+	r.cluster.release = currentRelease(t)
+	together(t, r.cluster.services(), r.cluster.roll)
+	r.disturbances.addSince(r.began) // What the earlier release did to jobs says nothing about this one.
+	if d, runs := running[*debezium](r); runs {
+		d.restartRefused(t)
+	}
+}
+
+// flood lets the shop send all it can to the node behind the link. The archive of another tenant wants less than half of that link.
+func (r *rehearsal) flood(t testing.TB) {
+	const (
+		topic     = "shop.import"
+		producers = 8
+	)
+	s := chosenScale()
+	r.operator.run(t, "nodes elect-leaders")
+	r.shop.admin.run(t, "topics create %s -p %d", topic, 4*producers)
+	partitions := r.ledByLinkedNode(t, topic)
+	r.cluster.link.limit(s.linkRate)
+	defer r.cluster.link.limit(0)
+
+	value := make([]byte, 100_000)
+	began := time.Now()
+	ctx, cancel := context.WithTimeout(t.Context(), 2*s.outage)
+	defer cancel()
+	var written atomic.Int64
+	var flooding sync.WaitGroup
+	for i := range producers {
+		client := r.shop.app.client(t, kgo.RecordPartitioner(kgo.ManualPartitioner()),
+			kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedBytes(16<<20))
+		flooding.Go(func() {
+			defer client.Close()
+			for ctx.Err() == nil {
+				client.Produce(ctx, &kgo.Record{Topic: topic, Partition: partitions[i%len(partitions)], Value: value}, func(_ *kgo.Record, err error) {
+					if err == nil {
+						written.Add(int64(len(value)))
+					}
+				})
+			}
+		})
+	}
+	flooding.Wait()
+	r.cluster.link.limit(0)
+	if written.Load() == 0 {
+		t.Fatal("the flood has written nothing")
+	}
+	if a, runs := running[*archive](r); runs {
+		r.check(floodCheck, func(t testing.TB) string {
+			time.Sleep(lateAfter) // Records that the flood has held back are acknowledged now.
+			before := a.writer.reportAt(began)
+			after := a.writer.latest()
+			late := after.Late - before.Late
+			all := after.Records - before.Records
+			summary := fmt.Sprintf("%d of %d records took over %s, beside a flood of %d MiB", late, all, lateAfter, written.Load()>>20)
+			if late*20 >= all {
+				t.Fatal(summary)
+			}
+			return summary
+		})
+	}
+	r.shop.admin.run(t, "topics delete %s", topic)
+}
+
+func (r *rehearsal) ledByLinkedNode(t testing.TB, topic string) (partitions []int32) {
+	admin := kadm.NewClient(r.shop.app.client(t))
+	defer admin.Close()
+	await(t, "the leaders of "+topic, func() error {
+		topics, err := admin.ListTopics(t.Context(), topic)
+		topics.EachPartition(func(p kadm.PartitionDetail) {
+			if p.Leader == linkedNode {
+				partitions = append(partitions, p.Partition)
+			}
+		})
+		if len(partitions) == 0 {
+			return errors.Join(err, fmt.Errorf("node %d leads no partition", linkedNode))
+		}
+		return nil
+	})
+	return partitions
+}
+
+// throttleStore refuses everything for a while. After that the store has brief spells, which leave it several times the rate of the archive.
+func (r *rehearsal) throttleStore(t testing.TB) {
+	s := chosenScale()
+	r.cluster.store.throttle(s.outage, 8*s.archiveRate)
+	time.Sleep(s.outage)
+	r.check(throttleCheck, func(t testing.TB) string {
+		r.awaitPoint(t, s.pointOverdue, time.Now().Add(-s.outage))
+		return ""
+	})
+	r.cluster.store.throttle(0, 0)
+	if r.cluster.store.refused.Load() == 0 {
+		t.Fatal("the store has had no request to refuse")
+	}
+}
+
+// stayCalm lasts until each connection has reached its greatest age since the last disturbance, and looks for leaks meanwhile.
+func (r *rehearsal) stayCalm(t testing.TB, since time.Time) {
+	const samples = 12
+	age := r.cluster.release[gateway].duration(t, "connection.max.age.ms")
+	length := max(time.Until(since.Add(age+age/10)), chosenScale().outage)
+	goroutines := map[string][]int{}
+	for range samples {
+		time.Sleep(length / samples)
+		for _, service := range r.cluster.services() {
+			goroutines[service] = append(goroutines[service], r.cluster.goroutines(t, service))
+		}
+	}
+	testkit.Must(t, compareGoroutines(goroutines))
+}

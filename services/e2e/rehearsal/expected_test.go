@@ -1,0 +1,37 @@
+package rehearsal
+
+// The check of a result is called by the result's name and one of these.
+const (
+	exact             = " is exact"
+	exactAfterRestore = " is exact after the restore"
+)
+
+// These checks have rows of their own, so that their failure hides nothing about the results.
+const (
+	floodCheck       = "another tenant writes in time during the flood"
+	throttleCheck    = "a recovery point is written while the store throttles"
+	repeatsCheck     = "undisturbed jobs are done once"
+	smallReaderCheck = "a reader with a small buffer reads both tiers"
+)
+
+// expectedFailures lists the known faults. Whoever fixes one removes it here.
+func expectedFailures() []expectedFailure {
+	const protobuf = "Debezium (Confluent's Protobuf)"
+	const fieldMeta = "The registry refuses the option confluent.field_meta without its import, which Confluent's parser accepts."
+	return []expectedFailure{
+		{check: protobuf + exact, symptom: "field_meta", fault: fieldMeta},
+		{check: protobuf + exactAfterRestore, symptom: "field_meta", fault: fieldMeta},
+		{
+			check:   repeatsCheck,
+			symptom: "times in a calm cluster",
+			fault:   "A gateway closes a connection for its age although it holds record locks.",
+			race:    true,
+		},
+		{
+			check:   floodCheck,
+			symptom: "records took over",
+			fault:   "The appends of all tenants wait for a storage node in their order of arrival.",
+			race:    true,
+		},
+	}
+}

@@ -1,0 +1,103 @@
+package rehearsal
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// operator is the chart's super user.
+const operator = "admin"
+
+// login is how a user reaches the cluster: through HAProxy, with TLS and SCRAM.
+type login struct {
+	user, bootstrap, caFile string
+	// file has the properties, for Java's clients and the commands.
+	file string
+}
+
+func (c *cluster) login(t testing.TB, user, port string) login {
+	l := login{user: user, bootstrap: c.front(t, port), caFile: c.secret("ca.pem")}
+	l.file = c.write(t, "logins/"+user+".properties", l.properties(""))
+	return l
+}
+
+func (l login) properties(prefix string) string {
+	lines := []string{
+		"bootstrap.servers=" + l.bootstrap,
+		"security.protocol=SASL_SSL",
+		"ssl.truststore.type=PEM",
+		"ssl.truststore.location=" + l.caFile,
+		"sasl.mechanism=SCRAM-SHA-512",
+		fmt.Sprintf("sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;", l.user, password),
+	}
+	return prefix + strings.Join(lines, "\n"+prefix) + "\n"
+}
+
+func (l login) librdkafka() map[string]any {
+	return map[string]any{
+		"bootstrap.servers": l.bootstrap,
+		"security.protocol": "SASL_SSL",
+		"ssl.ca.location":   l.caFile,
+		"sasl.mechanism":    "SCRAM-SHA-512",
+		"sasl.username":     l.user,
+		"sasl.password":     password,
+	}
+}
+
+// client returns a client of franz-go, which the caller closes.
+func (l login) client(t testing.TB, options ...kgo.Opt) *kgo.Client {
+	ca, err := os.ReadFile(l.caFile)
+	testkit.Must(t, err)
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(ca)
+	client, err := kgo.NewClient(append(options,
+		kgo.WithContext(t.Context()),
+		kgo.SeedBrokers(l.bootstrap),
+		kgo.DialTLSConfig(&tls.Config{RootCAs: roots}),
+		kgo.SASL(scram.Auth{User: l.user, Pass: password}.AsSha512Mechanism()),
+		kgo.AlwaysRetryEOF(), // HAProxy turns resets into orderly closes.
+	)...)
+	testkit.Must(t, err)
+	return client
+}
+
+// run runs a command of chancery, which must succeed. Its input is the password, for the commands that ask for one.
+func (l login) run(t testing.TB, format string, args ...any) {
+	ctx, cancel := context.WithTimeout(t.Context(), chosenScale().patience)
+	defer cancel()
+	line := fmt.Sprintf(format, args...)
+	cmd := exec.CommandContext(ctx, testkit.Binary(t), append(strings.Fields(line), "-b", l.bootstrap, "--command-config", l.file)...)
+	cmd.Env = []string{"HOME=" + filepath.Dir(l.file)}
+	cmd.Stdin = strings.NewReader(password + "\n")
+	if _, err := output(cmd); err != nil {
+		t.Fatalf("%s: %v", line, errors.Join(ctx.Err(), err))
+	}
+}
+
+// tenant has a super user, and a user for its applications whose ACLs cover the names that begin with the tenant's.
+type tenant struct{ admin, app login }
+
+func (r *rehearsal) createTenant(t testing.TB, name string) tenant {
+	admin := r.cluster.login(t, name+"-admin", tenantPort)
+	app := r.cluster.login(t, name+"-app", tenantPort)
+	r.operator.run(t, "tenants create %s principals=User:%s;User:%s super.users=User:%[2]s schema.registry.producers.register=true", name, admin.user, app.user)
+	r.operator.run(t, "users set %s", admin.user)
+	r.operator.run(t, "users set %s", app.user)
+	admin.run(t, "acls add --principal %s --operation read,write,create,delete,describe-configs --pattern prefixed --topic %s.", app.user, name)
+	admin.run(t, "acls add --principal %s --operation read --pattern prefixed --group %s.", app.user, name)
+	admin.run(t, "acls add --principal %s --operation write --pattern prefixed --transactional-id %s.", app.user, name)
+	return tenant{admin, app}
+}

@@ -1,0 +1,108 @@
+package rehearsal
+
+import (
+	"flag"
+	"maps"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+var (
+	toolsFlag = flag.String("tools", "", "the directory into which make has installed the tools; without it the rehearsal is skipped")
+	dataFlag  = flag.String("data", "", "an empty directory on a disk, which the caller removes")
+	fromFlag  = flag.String("from", "", "the git revision of the release that is upgraded")
+	seedFlag  = flag.Uint64("seed", 1, "chooses the order of the events, and the node that is killed")
+	skipFlag  = flag.String("without", "", "applications and events to leave out, separated by commas")
+)
+
+func tool(path string) string { return filepath.Join(*toolsFlag, path) }
+
+func leftOut() []string { return strings.FieldsFunc(*skipFlag, func(r rune) bool { return r == ',' }) }
+
+func chosen(name string) bool { return !slices.Contains(leftOut(), name) }
+
+func checkLeftOut(t testing.TB) {
+	names := slices.Sorted(maps.Keys(allApplications()))
+	for _, e := range allEvents() {
+		names = append(names, e.name)
+	}
+	names = append(names, "calm", "restore")
+	for _, name := range leftOut() {
+		if !slices.Contains(names, name) {
+			t.Fatalf("cannot leave out %q: the applications and events are %s", name, strings.Join(names, ", "))
+		}
+	}
+}
+
+// scale is what differs between the full run and the short one.
+type scale struct {
+	name string
+	// values are the chart's, in testdata.
+	values    []string
+	diskBytes uint64
+
+	// These describe the archive. Bytes are counted before compression, and rates are per second.
+	partitions                int
+	archiveBytes, archiveRate int64
+	localRetention            time.Duration
+
+	// linkRate is the bytes per second that reach the flooded node.
+	linkRate int
+	// outage is how long a node or the store is away. The flood lasts twice as long.
+	outage time.Duration
+	// pointOverdue is how long a recovery point may take while the store throttles.
+	pointOverdue time.Duration
+	// patience bounds every other wait.
+	patience time.Duration
+}
+
+func chosenScale() scale {
+	if testing.Short() {
+		return scale{
+			name:           "short",
+			values:         []string{"values.yaml", "values-short.yaml"},
+			diskBytes:      3 << 30,
+			partitions:     24,
+			archiveBytes:   16 << 20,
+			archiveRate:    slowRate,
+			localRetention: 10 * time.Second,
+			linkRate:       2 << 20,
+			outage:         12 * time.Second,
+			pointOverdue:   time.Minute,
+			patience:       wait.DefaultLimit,
+		}
+	}
+	return scale{
+		name:           "full",
+		values:         []string{"values.yaml"},
+		diskBytes:      25 << 30,
+		partitions:     2000,
+		archiveBytes:   10 << 30,
+		archiveRate:    8 << 20,
+		localRetention: time.Minute,
+		linkRate:       4 << 20,
+		outage:         30 * time.Second,
+		pointOverdue:   3 * time.Minute,
+		patience:       15 * time.Minute,
+	}
+}
+
+func checkDisk(t testing.TB, dir string) {
+	const tmpfs = 0x01021994
+	var disk syscall.Statfs_t
+	testkit.Must(t, syscall.Statfs(dir, &disk))
+	if disk.Type == tmpfs {
+		t.Fatalf("%s is in memory; set DISK to a directory on a disk", dir)
+	}
+	free := disk.Bavail * uint64(disk.Bsize)
+	if want := chosenScale().diskBytes; free < want {
+		t.Fatalf("%s has %d GiB free, and this run needs %d; set DISK to another directory", dir, free>>30, want>>30)
+	}
+}
