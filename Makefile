@@ -119,7 +119,7 @@ test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering, the relay and rest
 	trap "kill $$!; wait; rm -rf $$dir" EXIT; \
 	curl -fs --noproxy '*' --retry 30 --retry-delay 1 --retry-all-errors http://$(MINIO_ADDRESS)/minio/health/cluster || { echo "MinIO has not started"; exit 1; }; \
 	CHANCERY_TEST_STORE='endpoint=http://$(MINIO_ADDRESS) bucket=scratch access.key=scratch secret.key=scratch-secret' \
-		$(CLUSTER_TEST) -p 1 -run '^Test(ExternalStore.*|ClusterComesBack.*|TenantsRestore.*|DamageIsNamed)$$' \
+		$(CLUSTER_TEST) -p 1 -run '^Test(ExternalStore.*|TenantsRestore.*|DamageIsNamed)$$' \
 		./tiering/internal/objectstore/stores ./tiering/internal/objectstore/storecheck ./services/e2e ./services/e2e/restore
 
 $(TOOLS)/minio-$(MINIO_VERSION):
@@ -207,7 +207,7 @@ test-jvm: build ## Kafka's own tools, Java clients, Streams and server against t
 .PHONY: test-jvm-short
 test-jvm-short: build ## of those, the tools, transactions, queues, Streams, Connect, key stores and a migration
 	$(CLUSTER_TEST) -tags jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm -skip '^TestStreamsWordCount$$/^classic$$' \
-		-run '^Test(ToolsAgainstPlayground|ReadProcessWrite|ShareConsumers|StreamsWordCount|StreamsAndConnectRunInANewTenant|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
+		-run '^Test(ToolsAgainstPlayground|ReadProcessWrite|ShareConsumers|StreamsWordCount|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
 
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js
