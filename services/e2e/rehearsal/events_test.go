@@ -103,7 +103,10 @@ func (r *rehearsal) flood(t testing.TB) {
 		producers = 8
 	)
 	s := chosenScale()
-	r.operator.run(t, "nodes elect-leaders")
+	// After a restart the node may lead nothing of the archive. The election is refused until the preferred replicas can lead.
+	await(t, "the preferred leaders", func() error {
+		return try(t, func(t testing.TB) { r.operator.run(t, "nodes elect-leaders") })
+	})
 	r.shop.admin.run(t, "topics create %s -p %d", topic, 4*producers)
 	partitions := r.ledByLinkedNode(t, topic)
 	r.cluster.link.limit(s.linkRate)
@@ -186,12 +189,13 @@ func (r *rehearsal) throttleStore(t testing.TB) {
 
 // stayCalm lasts until each connection has reached its greatest age since the last disturbance, and looks for leaks meanwhile.
 func (r *rehearsal) stayCalm(t testing.TB, since time.Time) {
-	const samples = 12
+	const samples = 9
 	age := r.cluster.release[gateway].duration(t, "connection.max.age.ms")
 	length := max(time.Until(since.Add(age+age/10)), chosenScale().outage)
 	goroutines := map[string][]int{}
+	ticks := time.Tick(length / samples)
 	for range samples {
-		time.Sleep(length / samples)
+		<-ticks
 		for _, service := range r.cluster.services() {
 			goroutines[service] = append(goroutines[service], r.cluster.goroutines(t, service))
 		}

@@ -67,8 +67,8 @@ func TestPlantedWrongResultsAreFound(t *testing.T) {
 		{"a lost job", jobs("0=a,0=a"), "job 1 was never done"},
 		{"a wrong result", jobs("0=a,1=a"), "job 1 has the result"},
 		{"a repeat across a disturbance", repeats("0=@18,0=@35,1=@48"), ""},
-		{"a repeat before a disturbance", repeats("0=@18,0=@19,1=@48"), "job 0 of 8000 ms was done 2 times"},
-		{"a repeat after a disturbance", repeats("0=@18,1=@48,1=@56"), "job 1 of 8000 ms was done 2 times"},
+		{"a repeat before a disturbance", repeats("0=@18,0=@19,1=@48"), "job 0 of 5000 ms was done 2 times"},
+		{"a repeat after a disturbance", repeats("0=@18,1=@48,1=@56"), "job 1 of 5000 ms was done 2 times"},
 		{"only disturbed jobs", repeats("0=@25"), "no long job"},
 
 		{"equal rows", rows(table{"t/1": "x"}), ""},

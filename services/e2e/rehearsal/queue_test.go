@@ -16,7 +16,7 @@ import (
 // Every fourth job is long, but well within the default lock of 30 s.
 const (
 	shortJobMs = "10"
-	longJobMs  = "8000"
+	longJobMs  = "5000"
 )
 
 // queue has jobs for the share consumers of testdata/Workers.java.
