@@ -178,7 +178,7 @@ func (r *rehearsal) throttleStore(t testing.TB) {
 	r.cluster.store.throttle(s.outage, 8*s.archiveRate)
 	time.Sleep(s.outage)
 	r.check(throttleCheck, func(t testing.TB) string {
-		r.awaitPoint(t, s.pointOverdue, time.Now().Add(-s.outage))
+		r.awaitPoint(t, s.pointOverdue, time.Now())
 		return ""
 	})
 	r.cluster.store.throttle(0, 0)
