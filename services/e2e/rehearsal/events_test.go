@@ -175,7 +175,7 @@ func (r *rehearsal) ledByLinkedNode(t testing.TB, topic string) (partitions []in
 // throttleStore refuses everything for a while. After that the store has brief spells, which leave it several times the rate of the archive.
 func (r *rehearsal) throttleStore(t testing.TB) {
 	s := chosenScale()
-	r.cluster.store.throttle(s.outage, 8*s.archiveRate)
+	r.cluster.store.throttle(s.outage, s.allowance)
 	time.Sleep(s.outage)
 	r.check(throttleCheck, func(t testing.TB) string {
 		r.awaitPoint(t, s.pointOverdue, time.Now())

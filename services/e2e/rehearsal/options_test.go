@@ -57,6 +57,8 @@ type scale struct {
 	linkRate int
 	// outage is how long a node or the store is away. The flood lasts twice as long.
 	outage time.Duration
+	// allowance is the bytes that the store takes between two spells of throttling. It is less than a recovery point has.
+	allowance int64
 	// pointOverdue is how long a recovery point may take while the store throttles.
 	pointOverdue time.Duration
 	// patience bounds every other wait.
@@ -75,6 +77,7 @@ func chosenScale() scale {
 			localRetention: 10 * time.Second,
 			linkRate:       2 << 20,
 			outage:         12 * time.Second,
+			allowance:      1 << 20,
 			pointOverdue:   time.Minute,
 			patience:       wait.DefaultLimit,
 		}
@@ -89,6 +92,7 @@ func chosenScale() scale {
 		localRetention: time.Minute,
 		linkRate:       4 << 20,
 		outage:         30 * time.Second,
+		allowance:      64 << 20,
 		pointOverdue:   3 * time.Minute,
 		patience:       15 * time.Minute,
 	}
