@@ -154,7 +154,15 @@ func largeRecord(maxFirstBatchBytes int32) (_ storage.Records, withheldBytes int
 	if maxFirstBatchBytes > 0 && maxFirstBatchBytes < largeRecordBytes {
 		return storage.Records{}, largeRecordBytes
 	}
-	return storage.Records{Buffers: storage.Buffers{mem.SliceBuffer(make([]byte, largeRecordBytes))}}, 0
+	return batchOfSize(largeRecordBytes), 0
+}
+
+// batchOfSize has only the length and the magic of a batch, by which a gateway finds its end.
+func batchOfSize(size int) storage.Records {
+	batch := make([]byte, size)
+	binary.BigEndian.PutUint32(batch[8:], uint32(size-12))
+	batch[16] = 2
+	return storage.Records{Buffers: storage.Buffers{mem.SliceBuffer(batch)}}
 }
 
 // Handle is the coordinator.

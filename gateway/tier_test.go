@@ -89,7 +89,7 @@ func TestColdReadsGetTheirTurn(t *testing.T) {
 		if !req.GetMinOne() && req.GetMaxBytes() < batch {
 			return &storagerpc.TierRead{}, nil
 		}
-		return &storagerpc.TierRead{Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(make([]byte, batch))}}, EndOffset: 4}, nil
+		return &storagerpc.TierRead{Records: batchOfSize(batch), EndOffset: 4}, nil
 	}
 	k := dial(t, serve(t, c, nil))
 	for name, tt := range map[string]struct {
@@ -102,8 +102,8 @@ func TestColdReadsGetTheirTurn(t *testing.T) {
 			switch n := len(p.RecordBatches); {
 			case p.Partition == 0 && n != tt.cold:
 				t.Errorf("%s: %d cold bytes", name, n)
-			case p.Partition == 2 && n == 0:
-				t.Errorf("%s: no local records", name)
+			case p.Partition == 2 && (n > 0) == (tt.cold > 0):
+				t.Errorf("%s: %d local bytes, want some unless the cold batch exceeds the limit", name, n)
 			}
 		}
 	}
