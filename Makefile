@@ -286,7 +286,7 @@ clean: ## what the build made
 	rm -rf bin .bin dist
 
 $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION):
-	GOBIN=$(TOOLS) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
+	GOBIN=$(TOOLS) $(STATIC) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
 	mv $(TOOLS)/golangci-lint $@
 
 .PHONY: gotestsum
@@ -294,7 +294,7 @@ gotestsum: ## the test runner of .ci/run
 	GOBIN=$(TOOLS) $(STATIC) go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
 $(TOOLS)/buf-$(BUF_VERSION):
-	GOBIN=$(TOOLS) go install github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
+	GOBIN=$(TOOLS) $(STATIC) go install github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
 	mv $(TOOLS)/buf $@
 
 $(TOOLS)/protoc-gen-go: go.mod ## of the version that the code runs with
