@@ -80,8 +80,9 @@ func plan(point ID, stored Log, at cutLog, r rules) *task {
 		return t
 	}
 
-	if !at.GetHeld() && at.GetTrimmedOffset() > stored.Start {
-		// The trim may have followed a commit whose markers the cut has held back.
+	if !at.GetHeld() && at.GetLogStartOffset() > stored.Start {
+		// The trim may have followed a commit whose markers the cut has held back. Only the leader that has served
+		// DeleteRecords can tell it from retention, so any new start counts.
 		t.doubt = "it was trimmed, and its leader has not held it for the point"
 	}
 	if gone := piecesBelow(l.Pieces, l.Base); gone > 0 {

@@ -138,7 +138,7 @@ func TestOnlyAGrowingLogIsMerged(t *testing.T) {
 
 func TestATrimIsADoubtOnlyWithoutAHold(t *testing.T) {
 	for _, held := range []bool{false, true} {
-		d := &storagev1.TierDescription{Held: held, LogStartOffset: 10, TrimmedOffset: 10, HighWatermark: 10}
+		d := &storagev1.TierDescription{Held: held, LogStartOffset: 10, HighWatermark: 10}
 		first := plan(1, Log{}, cutLog{TierDescription: d}, rules{})
 		second := plan(2, first.log, cutLog{TierDescription: d}, rules{})
 		if (first.doubt == "") != held || second.doubt != "" {
