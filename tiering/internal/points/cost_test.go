@@ -60,7 +60,7 @@ func (l load) run(s *site) (c cost) {
 			}
 			t := &topics[len(topics)-1]
 			t.logs = append(t.logs, cutLog{node: int32(i % 3), TierDescription: &storagev1.TierDescription{
-				HighWatermark: ends[i], LogStartOffset: max(0, ends[i]-l.keptMinutes*l.bytes), Epochs: []*storagev1.EpochStart{{}},
+				HighWatermark: ends[i], LogStartOffset: max(0, ends[i]-l.keptMinutes*l.bytes), Epochs: []*storagev1.EpochStart{{}}, Held: true,
 			}})
 		}
 		d := s.draft(topics)

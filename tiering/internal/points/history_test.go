@@ -193,7 +193,7 @@ func (h *history) cut() (topics []cutTopic) {
 	for _, l := range h.logs {
 		at := cutLog{TierDescription: &storagev1.TierDescription{
 			LogStartOffset: l.start, HighWatermark: l.end, LastStableOffset: l.end, Compaction: l.compaction(),
-			LeaderEpoch: l.epochs[len(l.epochs)-1].Epoch, Epochs: storage.ProtoEpochs(l.epochs),
+			LeaderEpoch: l.epochs[len(l.epochs)-1].Epoch, Epochs: storage.ProtoEpochs(l.epochs), Held: true,
 		}}
 		if l.offline {
 			at = cutLog{doubt: "it has no leader"}
