@@ -29,8 +29,6 @@ const (
 	sharedFolder   = "packs/shared/"   // {tenant's prefix}packs/{id}.{zero}.{random}
 )
 
-const requestTimeout = 2 * time.Minute
-
 // Bucket is the part of a store that has one cluster's points.
 type Bucket struct {
 	Store objectstore.Objects
