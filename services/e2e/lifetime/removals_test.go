@@ -132,7 +132,9 @@ func (l *life) checkRemovals(s *site, t *topic, ends map[*partition]int64) {
 			if wrong == nil {
 				return nil
 			}
-			if d.compact || d.tiered { // Both take only closed segments, and the cleaner only visits a log that has new ones.
+			// The cleaner would merge new records into the first segment, which then never expires, as in Kafka.
+			awaitsCleaner := d.compact && d.retention <= 0
+			if awaitsCleaner || d.tiered { // Both take only closed segments, and the cleaner only visits a log that has new ones.
 				l.must("a producer", l.send(l.context(), producer, t, record{key: tickKey, outcome: committed}))
 			}
 			return wrong
