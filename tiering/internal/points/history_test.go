@@ -205,7 +205,7 @@ func (h *history) cut() (topics []cutTopic) {
 	return topics
 }
 
-// pack copies a part of each range from the held logs or, if there are none, from the present ones.
+// pack copies a part of each range from the held logs or, if there are none, from the current ones.
 func (h *history) pack(req *tieringv1.PackRequest, held []modelLog) *tieringv1.PackResponse {
 	resp := new(tieringv1.PackResponse)
 	key := packKey(sharedFolder, ID(req.GetPoint()), uuid.Zero)
