@@ -29,7 +29,7 @@ func (p *Partition) maybeExpandISR(f *follower, out *Effects) {
 		return
 	}
 	// A position from an earlier epoch is not enough: a mirror's follower may have truncated since.
-	if f.stalled || !f.compared || f.logEnd < max(p.highWatermark, p.epochStart, f.joinsAt) || !p.mayJoin(f) {
+	if f.stalled || !f.compared || f.logEnd < max(p.highWatermark, p.epochStart, p.requiredEnd) || !p.mayJoin(f) {
 		return
 	}
 	p.propose(append(slices.Clone(p.isr), f.id), f.id, out)
@@ -85,23 +85,27 @@ func (p *Partition) BestFollowerEnd() int64 {
 }
 
 // ShrinkISRTo proposes removing the followers whose logs end before an offset, however briefly they have lagged. They stay out
-// until they have reached it.
+// until they have reached it. If another proposal is pending, this one follows when that is settled.
 func (p *Partition) ShrinkISRTo(offset int64) Effects {
 	var out Effects
-	if p.role != Leading || p.pending != nil || offset <= 0 {
-		return out
+	if p.role == Leading {
+		p.requiredEnd = max(offset, 0)
+		p.shrinkToRequiredEnd(&out)
 	}
-	for i := range p.followers {
-		p.followers[i].joinsAt = offset
+	return out
+}
+
+func (p *Partition) shrinkToRequiredEnd(out *Effects) {
+	if p.pending != nil || p.requiredEnd == 0 {
+		return
 	}
 	keep := slices.DeleteFunc(slices.Clone(p.isr), func(id int32) bool {
 		f := p.follower(id)
-		return f != nil && f.logEnd < offset
+		return f != nil && f.logEnd < p.requiredEnd
 	})
 	if len(keep) < len(p.isr) {
-		p.propose(keep, -1, &out)
+		p.propose(keep, -1, out)
 	}
-	return out
 }
 
 func (p *Partition) propose(isr []int32, added int32, out *Effects) {
@@ -138,6 +142,7 @@ func (p *Partition) AlterPartitionDone(now time.Time, proposal *AlterPartition, 
 	p.isr, p.pending = answer.ISR, nil
 	p.partitionEpoch = answer.PartitionEpoch
 	p.advance(now, &out)
+	p.shrinkToRequiredEnd(&out)
 	p.expandISR(&out)
 	return out
 }
@@ -155,6 +160,9 @@ func (p *Partition) AlterPartitionFailed(now time.Time, proposal *AlterPartition
 		// that would have joined, which may be gone permanently, while the others have nothing new to fetch.
 		p.pending = nil
 		p.advance(now, &out)
+		if proposal.Added >= 0 { // A refused shrink would be refused again until the metadata changes.
+			p.shrinkToRequiredEnd(&out)
+		}
 	case errcode.UnknownTopicOrPartition, errcode.UnknownTopicId, errcode.FencedLeaderEpoch,
 		errcode.InvalidUpdateVersion, errcode.InvalidRequest, errcode.NewLeaderElected:
 		// The controller has newer state. Keep the stricter of the two ISRs until the metadata log catches up.

@@ -29,8 +29,6 @@ type follower struct {
 	stalled bool
 	// compared means that it has fetched in this leader epoch, so that its log has nothing that the leader's lacks.
 	compared bool
-	// joinsAt is an offset that it must reach before it joins the ISR again, even if the high watermark is lower.
-	joinsAt int64
 }
 
 // reset prepares a follower for a new leader epoch. One outside the ISR is not given credit for having been caught up, so

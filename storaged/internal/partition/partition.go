@@ -68,11 +68,13 @@ type Partition struct {
 	minISR     int
 	mirror     bool
 
-	replicas  []int32
-	isr       []int32
-	adding    []int32
-	pending   *AlterPartition
-	followers []follower
+	replicas []int32
+	isr      []int32
+	adding   []int32
+	pending  *AlterPartition
+	// requiredEnd is an offset that a follower must have reached to be in the ISR, even if the high watermark is lower.
+	requiredEnd int64
+	followers   []follower
 
 	logStart      int64
 	highWatermark int64
@@ -165,6 +167,8 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 	if wasLeading {
 		// The metadata log may be faster than the controller's answer to this leader's own proposal.
 		out.ISRGrowth = len(reg.ISR) - len(p.isr)
+	} else {
+		p.requiredEnd = 0
 	}
 	p.role, p.leader = Leading, p.config.Self
 	p.minISR = minISR
@@ -191,6 +195,7 @@ func (p *Partition) BecomeLeader(now time.Time, reg *metadata.Partition, minISR 
 		out.Recheck = true
 	}
 	p.advance(now, &out)
+	p.shrinkToRequiredEnd(&out)
 	if joined {
 		// The controller's answer will be ignored now, and a follower that waited behind this proposal sends no new position.
 		p.expandISR(&out)

@@ -1,6 +1,7 @@
 package partition_test
 
 import (
+	"slices"
 	"testing"
 	"time"
 
@@ -397,5 +398,33 @@ func TestSecondFollowerJoinsWhenTheLogOvertakesTheAnswer(t *testing.T) {
 	late := partition.Altered{LeaderEpoch: 4, PartitionEpoch: 8, ISR: []int32{1, 2}}
 	if out := b.p.AlterPartitionDone(b.now, first, late); out != (partition.Effects{}) {
 		t.Fatalf("the late answer has the effects %+v, want none", out)
+	}
+}
+
+func TestAShrinkWaitsForThePendingProposal(t *testing.T) {
+	all := []int32{1, 2, 3}
+	for name, settle := range map[string]func(*bench, *partition.AlterPartition) partition.Effects{
+		"accepted": func(b *bench, proposal *partition.AlterPartition) partition.Effects {
+			return b.p.AlterPartitionDone(b.now, proposal, partition.Altered{LeaderEpoch: 4, PartitionEpoch: 8, ISR: all})
+		},
+		"refused": func(b *bench, proposal *partition.AlterPartition) partition.Effects {
+			return b.p.AlterPartitionFailed(b.now, proposal, errcode.IneligibleReplica)
+		},
+		"in the metadata": func(b *bench, _ *partition.AlterPartition) partition.Effects {
+			return b.p.BecomeLeader(b.now, &metadata.Partition{Replicas: all, ISR: all, Leader: 1, LeaderEpoch: 4, PartitionEpoch: 8}, 1)
+		},
+	} {
+		b := newBench(5)
+		b.lead(1, 1, 2)
+		b.fetched(2, 5)
+		b.p.Appended(b.now, 9)
+		joining := b.fetched(3, 9).AlterPartition
+		if out := b.p.ShrinkISRTo(9); joining == nil || out.AlterPartition != nil {
+			t.Fatalf("%s: got the proposals %+v and %+v, want only the first", name, joining, out.AlterPartition)
+		}
+		next := settle(b, joining).AlterPartition
+		if next == nil || slices.ContainsFunc(next.ISR, func(m partition.Member) bool { return m.ID == 2 }) {
+			t.Errorf("%s: got the proposal %+v, want one without node 2", name, next)
+		}
 	}
 }
