@@ -59,7 +59,8 @@ func partitionsOf(image *metadata.Image, stages ...stage) (list []partition) {
 // cutter reads the ends of all logs for one point.
 type cutter struct {
 	*Env
-	id ID
+	id   ID
+	hold logHold
 	// image is the newest one that the cut has used.
 	image  *metadata.Image
 	logs   map[partition]cutLog
@@ -76,8 +77,8 @@ func (c *cutter) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c.read(ctx, excludedStage, 0)
-	c.read(ctx, segmentsStage, c.id)
+	c.read(ctx, excludedStage, logHold{})
+	c.read(ctx, segmentsStage, c.hold)
 	c.followStarts(ctx)
 
 	for t := range c.image.Topics() {
@@ -98,12 +99,12 @@ func (c *cutter) readInOrder(ctx context.Context, stages ...stage) error {
 			return err
 		}
 		c.image = image
-		c.read(ctx, s, c.id)
+		c.read(ctx, s, c.hold)
 	}
 	return nil
 }
 
-func (c *cutter) read(ctx context.Context, s stage, hold ID) {
+func (c *cutter) read(ctx context.Context, s stage, hold logHold) {
 	partitions := partitionsOf(c.image, s)
 	for i, d := range c.describeHeld(ctx, c.image, partitions, hold) {
 		p := partitions[i]

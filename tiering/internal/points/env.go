@@ -142,11 +142,11 @@ func leaderOf(image *metadata.Image, p partition) int32 {
 
 // describe asks all leaders at once.
 func (e *Env) describe(ctx context.Context, image *metadata.Image, partitions []partition) []described {
-	return e.describeHeld(ctx, image, partitions, 0)
+	return e.describeHeld(ctx, image, partitions, logHold{})
 }
 
 // describeHeld is describe for the logs as a point's hold has them.
-func (e *Env) describeHeld(ctx context.Context, image *metadata.Image, partitions []partition, hold ID) []described {
+func (e *Env) describeHeld(ctx context.Context, image *metadata.Image, partitions []partition, hold logHold) []described {
 	ctx, cancel := context.WithTimeout(ctx, callTimeout)
 	defer cancel()
 	byLeader := map[int32][]int{}
@@ -158,7 +158,7 @@ func (e *Env) describeHeld(ctx context.Context, image *metadata.Image, partition
 	var calls sync.WaitGroup
 	for leader, places := range byLeader {
 		calls.Go(func() {
-			req := &storagev1.DescribeTierRequest{MetadataOffset: image.Offset(), HoldId: int64(hold)}
+			req := &storagev1.DescribeTierRequest{MetadataOffset: image.Offset(), HoldId: int64(hold.on(leader))}
 			for _, i := range places {
 				req.Partitions = append(req.Partitions, &storagev1.DescribeTierPartition{
 					TopicId: partitions[i].ID[:], Partition: partitions[i].Number, CurrentLeaderEpoch: -1, FromOffset: math.MaxInt64,

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"slices"
 	"sync"
 	"time"
 
@@ -18,34 +19,56 @@ import (
 // logLease is how long storage nodes hold logs for a writer that has died.
 const logLease = time.Minute
 
-// holdLogs has the leaders keep their logs readable as they are now, until the returned function is called. Whether a log is held
-// shows in its description, so a failure here needs no handling.
-func (e *Env) holdLogs(ctx context.Context, image *metadata.Image, id ID) (release func()) {
+// logHold names a point's holds on the storage nodes. Its zero value stands for none.
+type logHold struct {
+	id ID
+	// unconfirmed are the nodes that have not answered the first call. Such a node may still carry it out, after a trim that has
+	// followed the start of the cut, and would then describe the trimmed log as held.
+	unconfirmed []int32
+}
+
+// on returns the id under which a node may describe its logs as held, or 0.
+func (h logHold) on(node int32) ID {
+	if slices.Contains(h.unconfirmed, node) {
+		return 0
+	}
+	return h.id
+}
+
+// holdLogs has the leaders keep their logs readable as they are now, until the returned function is called. A log that is not held,
+// or no longer, says so when it is described or read.
+func (e *Env) holdLogs(ctx context.Context, image *metadata.Image, id ID) (_ logHold, release func()) {
 	byLeader := map[int32][]*storagev1.PartitionKey{}
 	for _, p := range partitionsOf(image, positionsStage, recordsStage, schemasStage, segmentsStage) {
 		leader := leaderOf(image, p)
 		byLeader[leader] = append(byLeader[leader], &storagev1.PartitionKey{TopicId: p.ID[:], Partition: p.Number})
 	}
-	callAll := func(ctx context.Context, lease time.Duration, partitions map[int32][]*storagev1.PartitionKey) {
-		var calls sync.WaitGroup
+	callAll := func(ctx context.Context, lease time.Duration, partitions map[int32][]*storagev1.PartitionKey) (failed []int32) {
 		// A node that leads nothing yet is asked too, because the cut may find a new partition there.
-		for _, b := range e.Metadata.Image().Brokers() {
+		nodes := e.Metadata.Image().Brokers()
+		errs := make([]error, len(nodes))
+		var calls sync.WaitGroup
+		for i, b := range nodes {
 			if b.Fenced {
 				continue
 			}
 			req := &storagev1.HoldLogsRequest{
 				HoldId: int64(id), TimeoutMs: int32(lease.Milliseconds()), MetadataOffset: image.Offset(), Partitions: partitions[b.ID],
 			}
-			calls.Go(func() {
-				if err := e.askToHold(ctx, b.ID, req); err != nil {
-					e.Logger.Debug("a storage node does not hold its logs for a recovery point", "node", b.ID, "error", err)
-				}
-			})
+			calls.Go(func() { errs[i] = e.askToHold(ctx, b.ID, req) })
 		}
 		calls.Wait()
+		for i, err := range errs {
+			if err != nil {
+				e.Logger.Debug("a storage node does not hold its logs for a recovery point", "node", nodes[i].ID, "error", err)
+				failed = append(failed, nodes[i].ID)
+			}
+		}
+		return failed
 	}
 
-	callAll(ctx, logLease, byLeader)
+	hold := logHold{id: id}
+	hold.unconfirmed = callAll(ctx, logLease, byLeader)
 	renewing, stopRenewing := context.WithCancel(ctx)
 	var renewals sync.WaitGroup
 	renewals.Go(func() {
@@ -53,7 +76,7 @@ func (e *Env) holdLogs(ctx context.Context, image *metadata.Image, id ID) (relea
 			callAll(renewing, logLease, nil)
 		}
 	})
-	return func() {
+	return hold, func() {
 		stopRenewing()
 		renewals.Wait()
 		callAll(ctx, 0, nil)

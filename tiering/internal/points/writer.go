@@ -264,9 +264,9 @@ func (w *Writer) write(ctx context.Context) (*Point, error) {
 	if err != nil {
 		return nil, err
 	}
-	releaseLogs := w.holdLogs(ctx, image, id)
+	hold, releaseLogs := w.holdLogs(ctx, image, id)
 	defer releaseLogs()
-	c := &cutter{Env: w.Env, id: id, image: image, logs: map[partition]cutLog{}}
+	c := &cutter{Env: w.Env, id: id, hold: hold, image: image, logs: map[partition]cutLog{}}
 	if err := c.run(ctx); err != nil {
 		return nil, err
 	}
