@@ -71,6 +71,10 @@ type checker struct {
 // Run makes all trials. Its error means that they could not be made.
 func Run(ctx context.Context, o Options) ([]Finding, error) {
 	if o.Name == stores.Dir && o.Config.DirPath != "" {
+		if _, err := os.Stat(o.Config.DirPath); errors.Is(err, os.ErrNotExist) {
+			detail := o.Config.DirPath + " does not exist, so the services would create it on their own disks; mount or create it first"
+			return []Finding{{Check: "reach the store", Result: Failed, Detail: detail}}, nil
+		}
 		// A write to the root would mark it as the store, even if it is an empty mount point.
 		o.Config.DirPath = filepath.Join(o.Config.DirPath, "."+randomName())
 		defer os.RemoveAll(o.Config.DirPath)

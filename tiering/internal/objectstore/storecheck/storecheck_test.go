@@ -155,3 +155,11 @@ func TestExternalStoreWithRules(t *testing.T) {
 		expect(t, client, settings+" delete.versions=true", true, "delete a version failed")
 	}
 }
+
+func TestAMissingDirectoryIsNotCreated(t *testing.T) {
+	path := t.TempDir() + "/unmounted"
+	expect(t, stores.Dir, "dir.path="+path, true, "does not exist")
+	if _, err := os.Stat(path); err == nil {
+		t.Errorf("the check has created %s", path)
+	}
+}
