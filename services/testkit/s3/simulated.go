@@ -136,6 +136,9 @@ func (s *Simulated) apply(w http.ResponseWriter, r *http.Request, key string, bo
 		refuse(w, http.StatusPreconditionFailed, "PreconditionFailed")
 	case op == "put":
 		s.objects[key] = &simulatedObject{data: body, metadata: metadataOf(r), modified: time.Now()}
+	case op == "delete" && key != "":
+		delete(s.objects, key)
+		w.WriteHeader(http.StatusNoContent)
 	case op == "delete":
 		s.deleteMany(w, body)
 	case op == "list":
