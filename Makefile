@@ -166,10 +166,11 @@ DISK ?= /var/tmp
 # Debian keeps HAProxy and PostgreSQL's server off a user's PATH.
 REHEARSAL_PATH = $(TOOLS)/minio-$(MINIO_VERSION)/bin:$$(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | tail -1):$$PATH:/usr/sbin
 REHEARSAL_TOOLS = $(addprefix $(TOOLS)/,kafka debezium serializers old-librdkafka helm minio-$(MINIO_VERSION) chancery-$(REHEARSAL_RELEASE))
-rehearsal: rehearsal-packages build $(REHEARSAL_TOOLS) ## real applications through faults, an upgrade and a restore; takes SHORT=1, SEED and WITHOUT; needs Linux and micromamba
+rehearsal: rehearsal-packages build $(REHEARSAL_TOOLS) ## real applications through faults, an upgrade and a restore; takes SHORT=1, SEED, RESTORES and WITHOUT; needs Linux and micromamba
 	@dir=$$(mktemp -d $(abspath $(DISK))/chancery-rehearsal-data.XXXXXX) && trap 'rm -rf $$dir' EXIT INT TERM && chmod 711 $$dir && \
 	PATH="$(REHEARSAL_PATH)" $(STATIC) $(UNDER_TEST) go test -count=1 -v -timeout 0 $(if $(filter 1,$(SHORT)),-short) -run '^TestRehearsal$$' \
-		./services/e2e/rehearsal -args -tools $(TOOLS) -data $$dir -from $(REHEARSAL_RELEASE) -without '$(WITHOUT)' $(if $(SEED),-seed $(SEED))
+		./services/e2e/rehearsal -args -tools $(TOOLS) -data $$dir -from $(REHEARSAL_RELEASE) -without '$(WITHOUT)' \
+		$(if $(SEED),-seed $(SEED)) $(if $(RESTORES),-restores $(RESTORES))
 
 .PHONY: rehearsal-packages
 rehearsal-packages:

@@ -15,11 +15,12 @@ import (
 )
 
 var (
-	toolsFlag = flag.String("tools", "", "the directory into which make has installed the tools; without it the rehearsal is skipped")
-	dataFlag  = flag.String("data", "", "an empty directory on a disk, which the caller removes")
-	fromFlag  = flag.String("from", "", "the git revision of the release that is upgraded")
-	seedFlag  = flag.Uint64("seed", 1, "chooses the order of the events, and the node that is killed")
-	skipFlag  = flag.String("without", "", "applications and events to leave out, separated by commas")
+	toolsFlag    = flag.String("tools", "", "the directory into which make has installed the tools; without it the rehearsal is skipped")
+	dataFlag     = flag.String("data", "", "an empty directory on a disk, which the caller removes")
+	fromFlag     = flag.String("from", "", "the git revision of the release that is upgraded")
+	seedFlag     = flag.Uint64("seed", 1, "chooses the order of the events, the node that is killed, and the moments of the restores")
+	restoresFlag = flag.Int("restores", 1, "how often the cluster is destroyed and restored")
+	skipFlag     = flag.String("without", "", "applications and events to leave out, separated by commas")
 )
 
 func tool(path string) string { return filepath.Join(*toolsFlag, path) }

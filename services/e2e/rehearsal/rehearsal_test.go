@@ -89,7 +89,7 @@ func TestRehearsal(t *testing.T) {
 		r.check(smallReaderCheck, a.checkSmallReader)
 	}
 	if chosen("restore") {
-		r.loseAndRestore()
+		r.playRestores()
 	}
 }
 

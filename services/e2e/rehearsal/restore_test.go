@@ -3,6 +3,7 @@ package rehearsal
 import (
 	"cmp"
 	"fmt"
+	"math/rand/v2"
 	"os"
 	"testing"
 	"time"
@@ -34,29 +35,42 @@ func (r *rehearsal) awaitPoint(t testing.TB, limit time.Duration, after time.Tim
 	return r.awaitRecovery(t, limit, "a recovery point", func(s report.RecoveryState) bool { return s.NewestAtomic.After(after) }).NewestAtomic
 }
 
-// loseAndRestore destroys all disks while the applications work, and follows docs/runbooks/restore-cluster.md.
-func (r *rehearsal) loseAndRestore() {
+// playRestores restores the cluster as often as asked, each time from a point of the cluster that was restored before.
+func (r *rehearsal) playRestores() {
+	random := rand.New(rand.NewPCG(*seedFlag, 1))
+	for range *restoresFlag {
+		if !r.loseAndRestore(time.Duration(random.Int64N(int64(chosenScale().outage)))) {
+			return
+		}
+	}
+}
+
+// loseAndRestore destroys all disks while the applications work, and follows docs/runbooks/restore-cluster.md. The loss
+// comes at a delay after a point, in which the applications get ahead, and the next point may begin or end.
+func (r *rehearsal) loseAndRestore(delay time.Duration) (restored bool) {
 	patience := chosenScale().patience
 	r.eachApplication("goes on", func(t testing.TB, a application) { a.feed(t) })
 	var point time.Time
 	lost := r.step("all disks are destroyed after a recovery point", func(t testing.TB) {
-		point = r.awaitPoint(t, patience, time.Now())
-		time.Sleep(3 * time.Second) // The applications get ahead of the point.
+		fed := time.Now()
+		r.awaitPoint(t, patience, fed)
+		time.Sleep(delay)
+		point = r.awaitPoint(t, patience, fed)
 		r.cluster.killAll(t)
 		r.eachApplication("is killed", func(_ testing.TB, a application) { a.kill() })
 		testkit.Must(t, os.RemoveAll(r.cluster.disks()))
 	})
 	if !lost {
-		return
+		return false
 	}
-	restored := r.step("the cluster is restored from the bucket", func(t testing.TB) {
+	restored = r.step("the cluster is restored from the bucket", func(t testing.TB) {
 		r.cluster.release = currentRelease(t, "--set", "recovery.restore.enabled=true", "--set", "storage.replicas=3",
 			"--set-string", "recovery.restore.at="+point.UTC().Format(time.RFC3339Nano))
 		r.start(t, "preview-restore", r.cluster.command(t, pod{controller, 0}, "preview-restore"), nil).awaitSuccess(t)
 		r.cluster.install(t)
 	})
 	if !restored {
-		return
+		return false
 	}
 	r.eachApplication("starts after the restore", func(t testing.TB, a application) {
 		a.rewind(t, point)
@@ -70,4 +84,5 @@ func (r *rehearsal) loseAndRestore() {
 		r.awaitPoint(t, patience, confirmed)
 	})
 	r.judge(exactAfterRestore)
+	return true
 }

@@ -146,11 +146,15 @@ func TestAStuckRestoreIsReported(t *testing.T) {
 	pack := b.holding("first")[0]
 	b.write(pack, bytes.ReplaceAll(b.read(pack), []byte("first"), []byte("frost")))
 	s.run("topics", "restore", "orders", "--at", at, "--as", "stuck", "--execute", "--no-wait")
+	s.run("topics", "delete", "orders") // From now on only the restore needs the pack.
 	named := func() bool {
 		out, _ := s.try("diagnose")
 		return strings.Contains(out, "topic stuck is still being restored")
 	}
 	wait.For(t, "diagnose to name the restore", named)
+	if len(b.holding("frost")) == 0 {
+		t.Error("the pack has expired while a restore needs it")
+	}
 	s.run("topics", "delete", "stuck")
 	wait.For(t, "the expired pack to go", func() bool { return !named() && len(b.holding("frost")) == 0 })
 }

@@ -22,6 +22,7 @@ public final class Totals {
             config.put("state.dir", args[1] + "/" + instance);
             config.put("processing.guarantee", "exactly_once_v2");
             config.put("commit.interval.ms", "3000");
+            config.put("repartition.purge.interval.ms", "1000"); // Each commit trims what a recovery point may still need.
             config.put("poll.ms", "500");
             config.put("consumer.fetch.max.wait.ms", "2000");
             config.put("producer.transaction.timeout.ms", "60000");
