@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
@@ -387,4 +388,31 @@ func TestRequestsThatWaitForTheRelayAreNotLimitedInNumber(t *testing.T) {
 		producer.send(patient(produce(9, "relayed", 0, batchOf(t, 1, 100, -1))))
 	}
 	awaitMetric(t, c.g, "chancery_gateway_requests_in_flight", requests)
+}
+
+func TestTheReadersOfALargeBatchShareOneCopy(t *testing.T) {
+	const gauge = "chancery_gateway_response_memory_bytes"
+	c := startTroubled(t)
+	large := batchOf(t, 1, 14<<20, -1)
+	ask[*kmsg.ProduceResponse](dial(t, c.g), produce(9, "large", 0, large))
+	var slow []io.Reader
+	for i := range 12 {
+		reader := dial(t, c.g)
+		reader.send(fetch(4, "large", from(0, 0)))
+		var size int32
+		if err := binary.Read(reader.nc, binary.BigEndian, &size); err != nil || int(size) < len(large) {
+			t.Fatalf("reader %d: got a response of %d bytes and %v, want the batch of %d", i, size, err, len(large))
+		}
+		slow = append(slow, io.LimitReader(reader.nc, int64(size)))
+	}
+	if got := c.metric(gauge); got < int64(len(large)) || got > int64(len(large))+1<<20 {
+		t.Errorf("the responses take %d bytes, want one batch of %d", got, len(large))
+	}
+	for i, reader := range slow {
+		const afterEpoch = 16
+		if got, err := io.ReadAll(reader); err != nil || !bytes.HasSuffix(got, large[afterEpoch:]) {
+			t.Errorf("reader %d: got other bytes than the batch's, and %v", i, err)
+		}
+	}
+	wait.For(t, "the batch to be released", func() bool { return c.metric(gauge) == 0 })
 }

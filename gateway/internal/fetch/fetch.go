@@ -39,6 +39,7 @@ type Handler struct {
 	gatewayID int32
 	sessions  *fetchsession.Cache
 	tails     *tail.Set
+	large     largeBatches
 	tiering   tieringclient.Reader
 	crossZone *crosszone.Meter
 	maxBytes  int32

@@ -108,11 +108,16 @@ func (f *fetching) fetchFrom(
 		swapFirst(asked, first)
 	}
 	called := f.r.Trace.Now()
-	res, err := to.Fetch(ctx, &storage.FetchRequest{
+	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(max(wait, 0).Milliseconds()), MaxBytes: maxBytes,
 		Isolation: from.Isolation, RackID: from.Rack, MetadataOffset: f.image.Offset(), Partitions: asked, Room: room,
-	})
+	}
+	if f.owed == nil { // A fetch that has waited for room already pays for a copy of its own.
+		req.WithholdAboveBytes = largeBatchBytes
+	}
+	res, err := to.Fetch(ctx, req)
 	if err == nil {
+		f.addLargeBatches(ctx, from.Node, to, req, res)
 		swapFirst(res.Partitions, first)
 	}
 	f.r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: from.Node, Err: err})

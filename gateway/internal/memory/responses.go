@@ -112,3 +112,7 @@ func (a *Account) ReleaseKept(bytes int64) {
 		a.addShared(-bytes)
 	}
 }
+
+// Refer charges only the connection, for records that another account has charged with Share. A client that does not read them thus
+// becomes backlogged, and blocks responses, as if they were its own. A negative size reverses that.
+func (a *Account) Refer(bytes int64) { a.unsent.Add(bytes) }

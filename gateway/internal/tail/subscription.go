@@ -171,7 +171,7 @@ func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.
 	}
 	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxBytes: s.account.ReserveFetch(pollBytes),
-		Isolation: s.source.Isolation, RackID: s.source.Rack, Session: new(s.session), AtEnd: true,
+		Isolation: s.source.Isolation, RackID: s.source.Rack, Session: new(s.session), AtEnd: true, WithholdAboveBytes: maxTailBytes,
 	}
 	if len(s.asking) == 0 {
 		req.MaxWaitMs, req.MinBytes = int32(pollWait.Milliseconds()), min(s.wantedBytes, req.MaxBytes/8, leastPartitionBytes/4)
@@ -247,6 +247,9 @@ func (s *subscription) take(res *storage.FetchResult, sentAt time.Time) {
 func (s *subscription) update(p *storage.FetchPartitionResult, c *chunk, now time.Time) {
 	t := s.tails[kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}]
 	polled := t != nil && t.firstPoll > 0 && t.firstPoll <= s.sent
+	if t != nil {
+		t.uncountedBytes -= int64(p.WithheldBytes)
+	}
 	if c != nil && t != nil {
 		t.uncountedBytes -= int64(c.size())
 	}

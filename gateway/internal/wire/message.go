@@ -61,11 +61,13 @@ func (m *Message) AddRecords(r storage.Records) {
 // Len is the size of the frame with its length field.
 func (m *Message) Len() int { return len(m.B) + m.records }
 
-// MemoryBytes is Len without the records that are sent from files.
+// MemoryBytes is Len without the records that are sent from files, or shared with other messages.
 func (m *Message) MemoryBytes() int64 {
 	n := len(m.B)
 	for i := range m.cuts {
-		n += m.cuts[i].records.Buffers.Len()
+		if records := &m.cuts[i].records; records.Shared == nil {
+			n += records.Buffers.Len()
+		}
 	}
 	return int64(n)
 }

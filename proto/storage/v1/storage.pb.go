@@ -660,10 +660,12 @@ type FetchFrame struct {
 	FileChannel []byte `protobuf:"bytes,16,opt,name=file_channel,json=fileChannel,proto3" json:"file_channel,omitempty"`
 	FileNumber  uint64 `protobuf:"varint,17,opt,name=file_number,json=fileNumber,proto3" json:"file_number,omitempty"`
 	// Whether a follower accepts relayed batches.
-	TakesReferences bool        `protobuf:"varint,21,opt,name=takes_references,json=takesReferences,proto3" json:"takes_references,omitempty"`
-	Share           *ShareFetch `protobuf:"bytes,30,opt,name=share,proto3" json:"share,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	TakesReferences bool `protobuf:"varint,21,opt,name=takes_references,json=takesReferences,proto3" json:"takes_references,omitempty"`
+	// If a partition's records are one batch of more bytes than this, only withheld_header is sent. 0 for no limit.
+	WithholdAboveBytes int32       `protobuf:"varint,22,opt,name=withhold_above_bytes,json=withholdAboveBytes,proto3" json:"withhold_above_bytes,omitempty"`
+	Share              *ShareFetch `protobuf:"bytes,30,opt,name=share,proto3" json:"share,omitempty"`
+	unknownFields      protoimpl.UnknownFields
+	sizeCache          protoimpl.SizeCache
 }
 
 func (x *FetchFrame) Reset() {
@@ -813,6 +815,13 @@ func (x *FetchFrame) GetTakesReferences() bool {
 		return x.TakesReferences
 	}
 	return false
+}
+
+func (x *FetchFrame) GetWithholdAboveBytes() int32 {
+	if x != nil {
+		return x.WithholdAboveBytes
+	}
+	return 0
 }
 
 func (x *FetchFrame) GetShare() *ShareFetch {
@@ -1151,10 +1160,12 @@ type FetchPartitionResult struct {
 	PurgedOffset int64 `protobuf:"varint,24,opt,name=purged_offset,json=purgedOffset,proto3" json:"purged_offset,omitempty"`
 	// The records that a share fetch has locked. For such a fetch, tiered says that the records came from the remote tier.
 	Acquired []*AcquiredRange `protobuf:"bytes,30,rep,name=acquired,proto3" json:"acquired,omitempty"`
-	// The size of a batch that a share fetch has left alone because of ShareFetch.max_first_batch_bytes.
+	// The size of a batch that a share fetch has left alone because of ShareFetch.max_first_batch_bytes, or that of withheld_header.
 	WithheldBytes int32 `protobuf:"varint,31,opt,name=withheld_bytes,json=withheldBytes,proto3" json:"withheld_bytes,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// The header of a batch above FetchFrame.withhold_above_bytes. The node counts the batch as read.
+	WithheldHeader []byte `protobuf:"bytes,32,opt,name=withheld_header,json=withheldHeader,proto3" json:"withheld_header,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *FetchPartitionResult) Reset() {
@@ -1367,6 +1378,13 @@ func (x *FetchPartitionResult) GetWithheldBytes() int32 {
 		return x.WithheldBytes
 	}
 	return 0
+}
+
+func (x *FetchPartitionResult) GetWithheldHeader() []byte {
+	if x != nil {
+		return x.WithheldHeader
+	}
+	return nil
 }
 
 type PassedRegion struct {
@@ -5087,7 +5105,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\vRecordError\x12\x1f\n" +
 	"\vbatch_index\x18\x01 \x01(\x05R\n" +
 	"batchIndex\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xa2\x05\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xd4\x05\n" +
 	"\n" +
 	"FetchFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -5112,7 +5130,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\ffile_channel\x18\x10 \x01(\fR\vfileChannel\x12\x1f\n" +
 	"\vfile_number\x18\x11 \x01(\x04R\n" +
 	"fileNumber\x12)\n" +
-	"\x10takes_references\x18\x15 \x01(\bR\x0ftakesReferences\x125\n" +
+	"\x10takes_references\x18\x15 \x01(\bR\x0ftakesReferences\x120\n" +
+	"\x14withhold_above_bytes\x18\x16 \x01(\x05R\x12withholdAboveBytes\x125\n" +
 	"\x05share\x18\x1e \x01(\v2\x1f.chancery.storage.v1.ShareFetchR\x05share\"G\n" +
 	"\fPartitionKey\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
@@ -5142,7 +5161,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"in_session\x18\x05 \x01(\bR\tinSession\x12\x1b\n" +
 	"\twaited_us\x18\x06 \x01(\x03R\bwaitedUs\x12 \n" +
 	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x12\x18\n" +
-	"\apayload\x18\x0f \x01(\fR\apayload\"\xbe\b\n" +
+	"\apayload\x18\x0f \x01(\fR\apayload\"\xe7\b\n" +
 	"\x14FetchPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
@@ -5171,7 +5190,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\fpurged_known\x18\x17 \x01(\bR\vpurgedKnown\x12#\n" +
 	"\rpurged_offset\x18\x18 \x01(\x03R\fpurgedOffset\x12>\n" +
 	"\bacquired\x18\x1e \x03(\v2\".chancery.storage.v1.AcquiredRangeR\bacquired\x12%\n" +
-	"\x0ewithheld_bytes\x18\x1f \x01(\x05R\rwithheldBytes\"R\n" +
+	"\x0ewithheld_bytes\x18\x1f \x01(\x05R\rwithheldBytes\x12'\n" +
+	"\x0fwithheld_header\x18  \x01(\fR\x0ewithheldHeader\"R\n" +
 	"\fPassedRegion\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x05R\x04file\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +

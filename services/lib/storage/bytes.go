@@ -17,6 +17,12 @@ import (
 //   - Never assume one contiguous slice, and materialize one only below 16 KiB.
 type Buffers = mem.BufferSlice
 
+// Lender lends buffers out of a bounded amount of memory.
+type Lender interface {
+	// Lend returns a buffer and its bytes for the caller to fill, or nil if there is no memory for it. It does not block.
+	Lend(size int) (mem.Buffer, []byte)
+}
+
 // FileRegion is a range of a segment file, opened read-only. The file stays open until Release, even if the segment is
 // deleted.
 type FileRegion struct {
@@ -32,6 +38,8 @@ type FileRegion struct {
 type Records struct {
 	Files   []FileRegion
 	Buffers Buffers
+	// Shared is set if another owner accounts for the buffers' memory. Release calls it.
+	Shared func()
 }
 
 // Len is the number of bytes.
@@ -53,6 +61,10 @@ func (r *Records) Release() {
 	r.Files = nil
 	r.Buffers.Free()
 	r.Buffers = nil
+	if r.Shared != nil {
+		r.Shared()
+		r.Shared = nil
+	}
 }
 
 // Headers iterates over the headers of the batches, each valid until the next. It stops at one that cannot be read.
@@ -76,6 +88,10 @@ func (r *Records) Headers(yield func(recordbatch.Header) bool) {
 // Truncate releases all but the first bytes.
 func (r *Records) Truncate(bytes int) {
 	var kept Records
+	if bytes > 0 {
+		kept.Shared = r.Shared
+		r.Shared = nil
+	}
 	for i := 0; i < len(r.Files) && bytes > 0; i++ {
 		region := r.Files[i]
 		region.Length = min(region.Length, bytes)

@@ -221,6 +221,12 @@ type FetchRequest struct {
 	TakesReferences bool
 	// Share is set in the fetches of share groups, nil in all others.
 	Share *storagev1.ShareFetch
+	// WithholdAboveBytes, unless it is 0, lets a node in another process send only the header of a larger batch, if that is all
+	// of a partition's records.
+	WithholdAboveBytes int32
+	// Lender is set if the records will be copied and not sent from their files. A node that has to read them anyway, to check
+	// them, then returns what it has read. It is not sent.
+	Lender Lender
 	// Room, if set, is asked before records from another process are kept in memory. It is not sent.
 	Room Room
 	// AtEnd marks a fetch at the logs' ends, which must not queue behind reads of old records. It is not sent.
@@ -330,9 +336,11 @@ type FetchPartitionResult struct {
 	RemoteEndOffset int64
 	// Acquired are the records that a share fetch has locked. For such a fetch, Tiered says that they came from the remote tier.
 	Acquired []AcquiredRange
-	// WithheldBytes is the size of the records that are missing for lack of memory: they did not fit the request's Room, or the
-	// MaxFirstBatchBytes of a share fetch.
+	// WithheldBytes is the size of the records that are missing for lack of memory: they did not fit the request's Room or
+	// WithholdAboveBytes, or the MaxFirstBatchBytes of a share fetch.
 	WithheldBytes int32
+	// WithheldHeader has the header's bytes of a batch above WithholdAboveBytes.
+	WithheldHeader string
 	// InOlderSegment tells a consumer that its offset is in an earlier segment than the end up to which it may read.
 	InOlderSegment bool
 	// If PurgedKnown is set, PurgedOffset tells a follower from where the leader's log has all its tombstones and markers.

@@ -49,6 +49,7 @@ func (f *fetchFrame) encode(b []byte) []byte {
 	b = appendString(b, 9, r.RackID)
 	b = appendNumber(b, 10, uint64(r.MetadataOffset))
 	b = appendBool(b, relayField, r.TakesReferences)
+	b = appendNumber(b, 22, uint64(r.WithholdAboveBytes))
 	if x := r.Session; x != nil {
 		b = appendNumber(b, 12, x.ID)
 		b = appendNumber(b, 13, uint64(x.Epoch))
@@ -120,6 +121,8 @@ func (f *fetchFrame) number(field protowire.Number, v uint64) {
 		f.files.number = v
 	case relayField:
 		f.req.TakesReferences = protowire.DecodeBool(v)
+	case 22:
+		f.req.WithholdAboveBytes = int32(v)
 	}
 }
 
@@ -304,7 +307,9 @@ func encodePartitionPart(b []byte, p *partitionPart) []byte {
 	b = appendNumber(b, 23, protowire.EncodeBool(p.PurgedKnown))
 	b = appendNumber(b, 24, uint64(p.PurgedOffset))
 	b = appendAcquired(b, p.Acquired)
-	return closeNested(appendNumber(b, withheldField, uint64(p.WithheldBytes)), mark)
+	b = appendNumber(b, withheldField, uint64(p.WithheldBytes))
+	b = appendString(b, 32, p.WithheldHeader)
+	return closeNested(b, mark)
 }
 
 // UnmarshalBuffers reads a frame. Each part then owns its records, as slices of the frame's buffers.
@@ -441,6 +446,8 @@ func (p *partitionPart) bytes(field protowire.Number, b []byte) error {
 		batch, err := storage.ParseRelayedBatch(b)
 		p.Relayed = append(p.Relayed, batch)
 		return err
+	case 32:
+		p.WithheldHeader = string(b)
 	case acquiredField:
 		p.Acquired = append(p.Acquired, storage.AcquiredRange{})
 		return decodeNested(b, (*acquiredDecoder)(&p.Acquired[len(p.Acquired)-1]))

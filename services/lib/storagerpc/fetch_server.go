@@ -11,6 +11,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/transport"
 )
@@ -110,13 +111,16 @@ func (f *fetchServer) begin(frame *fetchFrame) bool {
 
 // serve carries out one fetch.
 func (f *fetchServer) serve(ctx context.Context, id uint64, req *storage.FetchRequest, files fileTarget) {
+	if files.number == 0 {
+		req.Lender = f.server.checked
+	}
 	result, err := f.server.Node.Fetch(ctx, req)
 	f.mu.Lock()
 	f.cancels[id]()
 	delete(f.cancels, id)
 	f.mu.Unlock()
 	if err == nil {
-		err = f.sendResult(id, result, files)
+		err = f.sendResult(id, req, result, files)
 	}
 	result.Release()
 	if err == nil || f.ctx.Err() != nil {
@@ -134,8 +138,11 @@ func (f *fetchServer) sendFrame(frame *fetchResultFrame) error {
 }
 
 // sendResult sends a result in chunks, except for what it passes as files.
-func (f *fetchServer) sendResult(id uint64, result *storage.FetchResult, files fileTarget) error {
+func (f *fetchServer) sendResult(id uint64, req *storage.FetchRequest, result *storage.FetchResult, files fileTarget) error {
 	c := chunker{partitions: result.Partitions, passed: f.server.files.pass(files, result.Partitions)}
+	if req.WithholdAboveBytes > 0 {
+		c.withhold(int(req.WithholdAboveBytes))
+	}
 	for {
 		select {
 		case f.slots <- struct{}{}:
@@ -171,6 +178,27 @@ func (c *chunker) length(partition int) int {
 		return 0
 	}
 	return c.partitions[partition].Records.Len()
+}
+
+// withhold replaces records that are one large batch by its header.
+func (c *chunker) withhold(aboveBytes int) {
+	for i := range c.partitions {
+		size := c.length(i)
+		if size <= aboveBytes {
+			continue
+		}
+		p := &c.partitions[i]
+		for header := range p.Records.Headers {
+			if header.Size() == size {
+				p.WithheldHeader = string(header[:recordbatch.HeaderSize])
+			}
+			break
+		}
+		if p.WithheldHeader != "" {
+			p.WithheldBytes = int32(size)
+			p.Records.Release()
+		}
+	}
 }
 
 // next fills a frame with the next chunk.

@@ -46,6 +46,7 @@ type Server struct {
 	storage.Node
 
 	pool    *transport.Pool
+	checked *lender
 	budget  *ratelimit.Budget
 	logger  *slog.Logger
 	files   fileChannels
@@ -66,6 +67,7 @@ func Register(r grpc.ServiceRegistrar, node storage.Node, config ServerConfig) *
 		appendBytes: appendBytes,
 		Node:        node,
 		pool:        config.Pool,
+		checked:     &lender{Pool: config.Pool},
 		budget:      ratelimit.NewBudget(appendBytes),
 		logger:      config.Logger,
 		fetches:     workers.New(idleFetchWorkers),

@@ -196,7 +196,8 @@ func TestAppendResultFrameIsTheProtobufMessage(t *testing.T) {
 func toProtoFetch(f *fetchFrame) *storagev1.FetchFrame {
 	r := f.req
 	frame := &storagev1.FetchFrame{Id: f.id, Cancel: f.cancel, ReplicaId: r.ReplicaID, ReplicaEpoch: r.ReplicaEpoch, MaxWaitMs: r.MaxWaitMs,
-		MinBytes: r.MinBytes, MaxBytes: r.MaxBytes, Isolation: int32(r.Isolation), RackId: r.RackID, MetadataOffset: r.MetadataOffset, TakesReferences: r.TakesReferences}
+		MinBytes: r.MinBytes, MaxBytes: r.MaxBytes, Isolation: int32(r.Isolation), RackId: r.RackID, MetadataOffset: r.MetadataOffset, TakesReferences: r.TakesReferences,
+		WithholdAboveBytes: r.WithholdAboveBytes}
 	for _, p := range r.Partitions {
 		frame.Partitions = append(frame.Partitions, &storagev1.FetchPartition{TopicId: bytes.Clone(p.TopicID[:]), Partition: p.Partition,
 			CurrentLeaderEpoch: p.CurrentLeaderEpoch, FetchOffset: p.FetchOffset, LastFetchedEpoch: p.LastFetchedEpoch,
@@ -220,7 +221,8 @@ func TestFetchFrameIsTheProtobufMessage(t *testing.T) {
 		frame := fetchFrame{id: rapid.Uint64().Draw(t, "id"), cancel: rapid.Bool().Draw(t, "cancel"), req: &storage.FetchRequest{
 			ReplicaID: rapid.Int32().Draw(t, "replica"), ReplicaEpoch: rapid.Int64().Draw(t, "epoch"), MaxWaitMs: rapid.Int32().Draw(t, "wait"),
 			MinBytes: rapid.Int32().Draw(t, "min"), MaxBytes: rapid.Int32().Draw(t, "max"), Isolation: rapid.Int8().Draw(t, "isolation"),
-			TakesReferences: rapid.Bool().Draw(t, "references"), RackID: rapid.String().Draw(t, "rack"), MetadataOffset: rapid.Int64().Draw(t, "metadata")}}
+			WithholdAboveBytes: rapid.Int32().Draw(t, "above"),
+			TakesReferences:    rapid.Bool().Draw(t, "references"), RackID: rapid.String().Draw(t, "rack"), MetadataOffset: rapid.Int64().Draw(t, "metadata")}}
 		for range rapid.IntRange(0, 5).Draw(t, "partitions") {
 			frame.req.Partitions = append(frame.req.Partitions, storage.FetchPartition{TopicID: drawID(t), Partition: rapid.Int32().Draw(t, "partition"),
 				CurrentLeaderEpoch: rapid.Int32().Draw(t, "leader epoch"), FetchOffset: rapid.Int64().Draw(t, "offset"),
@@ -261,7 +263,7 @@ func toProtoFetchResult(f *fetchResultFrame) *storagev1.FetchResultFrame {
 			HighWatermark: p.HighWatermark, LastStableOffset: p.LastStableOffset, LogStartOffset: p.LogStartOffset,
 			PreferredReadReplica: p.PreferredReadReplica, DivergingEpoch: p.Diverging.Epoch, DivergingEndOffset: p.Diverging.EndOffset,
 			LeaderId: p.Leader.ID, LeaderEpoch: p.Leader.Epoch, Size: p.size, More: p.more, WithheldBytes: p.WithheldBytes,
-			InOlderSegment: p.InOlderSegment, PurgedKnown: p.PurgedKnown, PurgedOffset: p.PurgedOffset}
+			InOlderSegment: p.InOlderSegment, PurgedKnown: p.PurgedKnown, PurgedOffset: p.PurgedOffset, WithheldHeader: []byte(p.WithheldHeader)}
 		for _, a := range p.AbortedTransactions {
 			q.AbortedTransactions = append(q.AbortedTransactions, &storagev1.AbortedTransaction{ProducerId: a.ProducerID, FirstOffset: a.FirstOffset})
 		}
@@ -289,6 +291,7 @@ func TestFetchResultFrameIsTheProtobufMessage(t *testing.T) {
 				PreferredReadReplica: rapid.Int32().Draw(t, "preferred"), Diverging: storage.EpochEndOffset{Epoch: rapid.Int32().Draw(t, "epoch"), EndOffset: rapid.Int64().Draw(t, "end")},
 				Leader: storage.CurrentLeader{ID: rapid.Int32().Draw(t, "leader"), Epoch: rapid.Int32().Draw(t, "leader epoch")}}}
 			p.WithheldBytes = rapid.Int32().Draw(t, "withheld")
+			p.WithheldHeader = string(rapid.SliceOf(rapid.Byte()).Draw(t, "header"))
 			p.InOlderSegment = rapid.Bool().Draw(t, "older")
 			p.PurgedKnown, p.PurgedOffset = rapid.Bool().Draw(t, "known"), rapid.Int64().Draw(t, "purged")
 			for range rapid.IntRange(0, 2).Draw(t, "aborted") {

@@ -128,6 +128,10 @@ func (r *rotting) wantFound(when string) *Verdict {
 	}
 	for it := recordbatch.Iterate(r.intact); it.Next() && it.Header().BaseOffset() < verdict.EndOffset; {
 		offset := it.Header().LastOffset()
+		lent, _, lentErr := r.Fetch(&storage.FetchRequest{Lender: freshBuffers{}}, offset, 1<<20, r.LogEndOffset(), true)
+		if got := readBytes(r.t, lent); lentErr == nil && (len(got) == 0 || !bytes.HasPrefix(r.intact[it.Position():], got)) {
+			r.t.Fatalf("%s: a fetch with a lender at offset %d returns other batches than were written", when, offset)
+		}
 		r.suspected = nil
 		records, err := r.Read(offset, 1<<20, r.LogEndOffset(), true)
 		if got := readBytes(r.t, records); err == nil && (len(got) == 0 || !bytes.HasPrefix(r.intact[it.Position():], got)) {

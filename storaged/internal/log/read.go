@@ -29,6 +29,20 @@ type readRequest struct {
 	offset, limit int64
 	maxBytes      int
 	minOne, check bool
+	// lender is that of storage.FetchRequest.
+	lender storage.Lender
+}
+
+// Fetch is Read for a fetch, or ReadCommitted if a consumer asks for that.
+func (l *Log) Fetch(
+	fetch *storage.FetchRequest, offset int64, maxBytes int, limit int64, minOne bool,
+) (storage.Records, []storage.AbortedTransaction, error) {
+	req := readRequest{offset: offset, maxBytes: maxBytes, limit: limit, minOne: minOne, lender: fetch.Lender}
+	if fetch.Isolation == storage.ReadCommitted && fetch.ReplicaID < 0 {
+		return l.readCommitted(req)
+	}
+	records, err := l.readRetrying(req)
+	return records, nil, err
 }
 
 func (l *Log) readRetrying(req readRequest) (storage.Records, error) {
@@ -181,9 +195,9 @@ func (v *segmentView) moved() bool {
 }
 
 // span returns the first batch of a read, and the position at which the read ends. The batch has size 0 if there is none.
-func (v *segmentView) span(r readRequest) (first recentBatch, end int64, err error) {
+func (v *segmentView) span(r readRequest, kept *keptBytes) (first recentBatch, end int64, err error) {
 	if l := v.log; r.check || l.checkReads && (!v.active || r.offset < l.aged.Load()) {
-		return v.checkedSpan(r)
+		return v.checkedSpan(r, kept)
 	}
 	if first, err = v.find(r.offset); err != nil || first.size == 0 {
 		return first, 0, err
@@ -220,12 +234,17 @@ func (v *segmentView) readAndClose(req readRequest) (storage.Records, bool, erro
 
 // read returns the batches of this segment; false when there is none at or after the offset.
 func (v *segmentView) read(r readRequest) (storage.Records, bool, error) {
-	first, end, err := v.span(r)
+	kept := keptBytes{lender: r.lender, maxBytes: r.maxBytes}
+	defer kept.release()
+	first, end, err := v.span(r, &kept)
 	if err != nil || first.size == 0 {
 		return storage.Records{}, false, err
 	}
 	if end <= first.position {
 		return storage.Records{}, true, nil
+	}
+	if checked := kept.reference(first.position, end); checked != nil {
+		return storage.Records{Buffers: storage.Buffers{checked}}, true, nil
 	}
 	if err := v.prepare(); err != nil {
 		return storage.Records{}, false, err
@@ -454,14 +473,19 @@ func (l *Log) abortedOf(s *segment) []AbortedTxn { return guarded(l, &s.aborted)
 
 // ReadCommitted is Read, with the aborted transactions that a reader of offsets below limit has to skip.
 func (l *Log) ReadCommitted(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, []storage.AbortedTransaction, error) {
+	return l.readCommitted(readRequest{offset: offset, maxBytes: maxBytes, limit: limit, minOne: minOne})
+}
+
+func (l *Log) readCommitted(req readRequest) (storage.Records, []storage.AbortedTransaction, error) {
+	offset := req.offset
 	for range readRetries {
 		// The cleaner drops an aborted transaction together with its records, so both must be read on the same side of a swap.
 		before := l.Rewrites()
-		r, err := l.Read(offset, maxBytes, limit, minOne)
+		r, err := l.readRetrying(req)
 		if err != nil {
 			return r, nil, err
 		}
-		aborted, err := l.AbortedTransactions(offset, limit)
+		aborted, err := l.AbortedTransactions(offset, req.limit)
 		l.awaitNames() // A swap renames the indexes before it counts as a change.
 		// Retention takes a segment's aborted transactions with it, while the records that were read stay valid.
 		if l.Rewrites() == before && offset >= l.LocalLogStartOffset() {

@@ -40,26 +40,29 @@ func (v *segmentView) missingFile(err error) error {
 }
 
 // checkedSpan is span, but reads the batches and stops before the first one that is damaged.
-func (v *segmentView) checkedSpan(r readRequest) (first recentBatch, end int64, err error) {
+func (v *segmentView) checkedSpan(r readRequest, kept *keptBytes) (first recentBatch, end int64, err error) {
 	if err := v.prepare(); err != nil {
 		return first, 0, v.missingFile(err)
 	}
 	a := v.approach(r.offset)
-	first, end, err = v.walkSpan(r, a)
+	first, end, err = v.walkSpan(r, a, kept)
 	if r.check && a.from > 0 && errors.Is(err, ErrDamaged) {
-		return v.walkSpan(r, approach{}) // A repair must not take records for lost because the index is wrong.
+		return v.walkSpan(r, approach{}, kept) // A repair must not take records for lost because the index is wrong.
 	}
 	return first, end, err
 }
 
-func (v *segmentView) walkSpan(r readRequest, a approach) (first recentBatch, end int64, err error) {
+func (v *segmentView) walkSpan(r readRequest, a approach, kept *keptBytes) (first recentBatch, end int64, err error) {
 	w := v.walk(v.file, a.from)
 	defer w.close()
 	w.ahead = min(w.ahead, max(r.maxBytes, 0)) + recordbatch.HeaderSize
 	if a.from > 0 && !w.leadsTo(r.offset, a) {
 		v.suspect()
-		return v.walkSpan(r, approach{})
+		return v.walkSpan(r, approach{}, kept)
 	}
+	w.headersSuffice = true
+	w.kept = *kept
+	defer func() { *kept = w.kept }()
 	for {
 		if first.size > 0 {
 			if h, ok := w.peek(end); ok && !r.takes(h[:], end-first.position) {

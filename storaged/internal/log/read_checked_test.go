@@ -1,9 +1,13 @@
 package log
 
 import (
+	"bytes"
 	"os"
 	"testing"
 
+	"google.golang.org/grpc/mem"
+
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
 )
 
@@ -58,5 +62,34 @@ func TestASmallCheckedReadReadsLittle(t *testing.T) {
 	}
 	if calls, bytes := float64(counter.calls)/float64(reads), counter.bytes/reads; calls > 2.5 || bytes > 20<<10 {
 		t.Errorf("a read of 2 KiB took %.1f calls for %d bytes, want one for the index and one for the batches, within 20 KiB", calls, bytes)
+	}
+}
+
+// freshBuffers lends without a bound.
+type freshBuffers struct{}
+
+func (freshBuffers) Lend(size int) (mem.Buffer, []byte) {
+	b := make([]byte, size)
+	return mem.SliceBuffer(b), b
+}
+
+func TestAFetchWithALenderReadsOldRecordsOnce(t *testing.T) {
+	counter := &readCounter{}
+	f := newFixture(t, t.TempDir(), func(o *Options) {
+		counter.FS, o.FS = o.FS, counter
+		o.CheckReads, o.Config.SegmentBytes = true, 1<<30
+	})
+	defer f.Abandon()
+	for f.Size() < 3<<20 {
+		f.append(0, spec{records: 1, bytes: 20_000})
+	}
+	f.Age()
+	f.Age()
+	all := f.all(7)
+	counter.bytes = 0
+	records, _, err := f.Fetch(&storage.FetchRequest{Lender: freshBuffers{}}, 7, 1<<20, f.LogEndOffset(), true)
+	got := records.Buffers.Materialize()
+	if err != nil || len(got) < 1_000_000 || !bytes.HasPrefix(all, got) || counter.bytes > len(got)*11/10 {
+		t.Errorf("got %d bytes in memory and %v after reading %d, want the log's next megabyte, read once", len(got), err, counter.bytes)
 	}
 }

@@ -84,6 +84,9 @@ type walker struct {
 	bufAt int64
 	// ahead is how much more than a batch is read with it.
 	ahead int
+	kept  keptBytes
+	// headersSuffice lets step return only the header of a large batch, so that its many readers need no memory to check it.
+	headersSuffice bool
 }
 
 // walk starts a walker at the beginning of a batch. The caller must close it.
@@ -112,10 +115,27 @@ func (w *walker) close() {
 	}
 }
 
+// inMemory returns n bytes of the file if they have been read, or else nil. The kept bytes come first, so that what is sent is what
+// was checked.
+func (w *walker) inMemory(position int64, n int) []byte {
+	if b := within(w.kept.data, position-w.kept.position, n); b != nil {
+		return b
+	}
+	return within(*w.buf, position-w.bufAt, n)
+}
+
+// within returns n bytes of b from an index on, or nil if b lacks some of them.
+func within(b []byte, at int64, n int) []byte {
+	if at < 0 || at+int64(n) > int64(len(b)) {
+		return nil
+	}
+	return b[at:][:n]
+}
+
 // bytes returns n bytes of the file, valid until the next call, and reads some more if it has to read.
 func (w *walker) bytes(position int64, n, ahead int) ([]byte, error) {
-	if at := position - w.bufAt; at >= 0 && at+int64(n) <= int64(len(*w.buf)) {
-		return (*w.buf)[at:][:n], nil
+	if b := w.inMemory(position, n); b != nil {
+		return b, nil
 	}
 	want := max(n, int(min(int64(n+ahead), w.size-position)))
 	if cap(*w.buf) < want {
@@ -136,8 +156,8 @@ func (w *walker) bytes(position int64, n, ahead int) ([]byte, error) {
 
 // peek returns what looks like a header at a position, without disturbing what bytes has returned.
 func (w *walker) peek(position int64) (h batchHeader, ok bool) {
-	if at := position - w.bufAt; at >= 0 && at+int64(len(h)) <= int64(len(*w.buf)) {
-		copy(h[:], (*w.buf)[at:])
+	if b := w.inMemory(position, len(h)); b != nil {
+		copy(h[:], b)
 		return h, w.frames(h[:], position)
 	}
 	b := make([]byte, len(h))
@@ -193,6 +213,11 @@ func (w *walker) judge(position, from int64) (batch []byte, flaw string, err err
 		if after, ok := w.peek(position + int64(h.Size())); ok && header(after[:]).BaseOffset() == h.NextOffset() {
 			return batch, "", nil
 		}
+	} else {
+		w.kept.load(w.file, position, h.Size(), w.size)
+	}
+	if w.headersSuffice && h.Size() > largeBatchBytes && w.checksOut(h, position) {
+		return batch, "", nil
 	}
 	if batch, err = w.bytes(position, h.Size(), w.ahead); err != nil {
 		return w.unreadable(err)

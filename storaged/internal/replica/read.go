@@ -117,12 +117,8 @@ func (r *Replica) readRecords(
 		return FailedFetch(p, errcode.KafkaStorageError, v.CurrentLeader())
 	}
 	var err error
-	if req.Isolation == storage.ReadCommitted && req.ReplicaID < 0 {
-		res.Records, res.AbortedTransactions, err = r.Log().ReadCommitted(p.FetchOffset, maxBytes, end, minOne)
-		res.AbortedTransactions = abortedIn(&res, p.FetchOffset, end)
-	} else {
-		res.Records, err = r.Log().Read(p.FetchOffset, maxBytes, end, minOne)
-	}
+	res.Records, res.AbortedTransactions, err = r.Log().Fetch(req, p.FetchOffset, maxBytes, end, minOne)
+	res.AbortedTransactions = abortedIn(&res, p.FetchOffset, end)
 	if err == nil && req.ReplicaID >= 0 && v.Mirror.IsMirror() && r.View().LeaderEpoch != v.LeaderEpoch {
 		// The records may be those of the next leader, which the follower cannot tell from a source's epochs.
 		err = errcode.FencedLeaderEpoch.Err()
