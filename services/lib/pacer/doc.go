@@ -13,5 +13,5 @@
 // machines, and include unrelated work.
 //
 // Governor decides, without a clock or a lock; Pacer adds both, and waits. Storage nodes pace the copying of new replicas in the same
-// way, without an allowance, by the latency of their appends: see Shared.
+// way, by the latency of their appends: see Shared.
 package pacer

@@ -4,7 +4,13 @@ import "time"
 
 // Shared returns a governor for work that several processes do at once, such as copying replicas. All of them pause in the same
 // second by the wall clock, or each would take the delay that the others cause for its baseline.
-func Shared(floor float64) Governor { return Governor{floor: floor, shared: true} }
+func Shared(floor float64) Governor {
+	return Governor{floor: floor, shared: true, allowance: allowance{ratio: sharedLatencyRatio}}
+}
+
+// sharedLatencyRatio is how far such work may raise the 99th percentile. Any copy delays some requests measurably, so without an
+// allowance the rate would stay at its floor.
+const sharedLatencyRatio = 2
 
 // SetFloor changes the lowest rate, in bytes per second.
 func (g *Governor) SetFloor(floor float64) {
