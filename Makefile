@@ -185,10 +185,13 @@ $(TOOLS)/old-librdkafka: | $(TOOLS)/serializers
 	$|/bin/python -m pip install -q --no-deps --only-binary :all: --target $@ confluent-kafka==2.4.0 || { rm -rf $@; exit 1; }
 
 BENCH ?=
-# The release that the benchmark compares with: 0.6.
-BENCH_RELEASE ?= 8f0e14fc
-bench: build $(TOOLS)/kafka $(TOOLS)/chancery-$(BENCH_RELEASE) ## the production shape beside its floor, a warm Apache Kafka and an earlier release; needs a JDK and Maven
-	go run ./services/e2e/bench --headline --binary $(BINARY) --kafka-jars $(TOOLS)/kafka --release $(TOOLS)/chancery-$(BENCH_RELEASE) $(BENCH)
+# The release that the benchmark compares with: 0.7.
+BENCH_RELEASE ?= 34c9d318
+BENCH_TOOLS = $(addprefix $(TOOLS)/,kafka minio-$(MINIO_VERSION) chancery-$(BENCH_RELEASE))
+bench: build $(BENCH_TOOLS) ## the production shape beside its floor, a warm Apache Kafka and an earlier release, and a drain; needs a JDK, Maven and micromamba
+	$(STATIC) go run ./services/e2e/bench --headline --binary $(BINARY) --kafka-jars $(TOOLS)/kafka --release $(TOOLS)/chancery-$(BENCH_RELEASE) \
+		--minio $(TOOLS)/minio-$(MINIO_VERSION)/bin/minio $(BENCH)
+	$(if $(filter --work% --only%,$(BENCH)),,$(UNDER_TEST) go test -run '^$$' -bench 'Moves$$' -benchtime 1x ./services/e2e)
 
 bench-works: build $(TOOLS)/kafka ## every kind of work, without TLS and in memory, beside a warm Apache Kafka; needs a JDK and Maven
 	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)

@@ -14,8 +14,8 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// BenchmarkMoves fills a fourth node four times: beside a producer, on an idle cluster, by plain reassignments, which nothing paces, and
-// by a rebuild beside a producer.
+// BenchmarkMoves fills a fourth node four times: by a drain beside a producer, on an idle cluster, by plain reassignments, which nothing
+// paces, and by a rebuild beside a producer.
 func BenchmarkMoves(b *testing.B) {
 	const historyBytes, partitions, baseline = 1 << 30, 12, 15 * time.Second
 	c := startBalanced(b, testkit.PlaygroundOptions{Properties: map[string]string{"balancer.cooldown.ms": "0", "log.segment.delete.delay.ms": "0"}})
@@ -67,13 +67,13 @@ func BenchmarkMoves(b *testing.B) {
 	meter.Take()
 	time.Sleep(baseline)
 	usual := meter.Take().Quantile(0.99)
-	b.ReportMetric(fillRate(func() { c.expect("chancery balancer resume", "") }, func() { meter.Take() }), "beside-MB/s")
+	drain := func() { c.expect("chancery balancer resume && chancery nodes drain 1 --execute --no-wait", "") }
+	b.ReportMetric(fillRate(drain, func() { meter.Take() }), "drain-MB/s")
 	b.ReportMetric(float64(meter.Take().Quantile(0.99))/float64(usual), "p99-ratio")
 	b.ReportMetric(float64(usual.Microseconds())/1000, "usual-p99-ms")
 	stop()
 
-	c.expect("chancery topics delete live", "deleted")
-	c.awaitFourth()
+	c.expect("chancery topics delete live && chancery nodes undrain 1", "deleted")
 	c.expect("chancery nodes drain 4 --execute", "Moved ")
 	b.ReportMetric(fillRate(func() { c.expect("chancery nodes undrain 4", "") }, func() {}), "idle-MB/s")
 

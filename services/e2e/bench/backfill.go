@@ -30,15 +30,25 @@ const (
 	pacerCycle = 11 * time.Second
 )
 
-// startStore starts a store with the delays of S3 within a region, and returns the settings for it. It is part of this program, so its CPU
-// counts as the client's.
-func (c *cluster) startStore() []string {
+// storeName is that of the bucket, and the store's user and password.
+const storeName = "benchmark"
+
+// startStore starts MinIO, or a store with the delays of S3 within a region. That one is part of this program, so its CPU counts as the
+// client's.
+func (c *cluster) startStore(ctx context.Context, o options) (endpoint string, _ error) {
+	if c.minio {
+		return c.startMinIO(ctx, o.minio)
+	}
 	store, stop := s3.OpenSimulated(s3.FarStore)
 	c.cleanUps = append(c.cleanUps, stop)
+	return store.Endpoint, nil
+}
+
+func storeSettings(endpoint string) []string {
 	return []string{
 		"remote.log.storage.system.enable=true", "remote.log.storage.manager.class.name=s3", "remote.log.manager.task.interval.ms=2000",
-		"rsm.config.endpoint=" + store.Endpoint, "rsm.config.bucket=bucket", "rsm.config.region=" + s3.Region,
-		"rsm.config.access.key=a", "rsm.config.secret.key=b", fmt.Sprint("rsm.config.cache.memory.bytes=", coldCacheBytes),
+		"rsm.config.endpoint=" + endpoint, "rsm.config.bucket=" + storeName, "rsm.config.region=" + s3.Region,
+		"rsm.config.access.key=" + storeName, "rsm.config.secret.key=" + storeName, fmt.Sprint("rsm.config.cache.memory.bytes=", coldCacheBytes),
 	}
 }
 

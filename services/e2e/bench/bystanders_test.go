@@ -5,11 +5,9 @@ package main
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"errors"
 	"flag"
 	"fmt"
-	"io"
 	"os"
 	"regexp"
 	"slices"
@@ -30,8 +28,6 @@ import (
 )
 
 var bystanderJars = flag.String("kafka-jars", "", "also measure Apache Kafka, from the jars in this folder")
-
-const hugeRecordBytes = 50_000_000
 
 // bystanding is a cluster of two nodes, whose partitions have one replica.
 type bystanding struct {
@@ -145,20 +141,6 @@ func timeWrite(b *testing.B, c *conn, request []byte) time.Duration {
 	return time.Since(began)
 }
 
-// copyAt copies so many bytes, a tenth of a second's worth at a time.
-func copyAt(ctx context.Context, to io.Writer, from io.Reader, left, perSecond int64) error {
-	for ; left > perSecond/10; left -= perSecond / 10 {
-		if _, err := io.CopyN(to, from, perSecond/10); err != nil {
-			return err
-		}
-		if err := pause(ctx, 100*time.Millisecond, nil); err != nil {
-			return err
-		}
-	}
-	_, err := io.CopyN(to, from, left)
-	return err
-}
-
 // hungNode reports the longest write to one node while producers send 130 MB to the other, which is paused.
 func (c bystanding) hungNode(b *testing.B) {
 	places := c.newTopic(b)
@@ -209,20 +191,12 @@ func (c bystanding) manyReaders(b *testing.B) {
 	var longest time.Duration
 	for b.Loop() {
 		at := c.newTopic(b)[0]
-		partitions := []kmsg.FetchRequestTopicPartition{{Partition: at.partition, FetchOffset: 1, PartitionMaxBytes: 1 << 20}}
-		poll := frame(&kmsg.FetchRequest{
-			Version: 4, ReplicaID: -1, MaxWaitMillis: 500, MinBytes: 1, MaxBytes: 50 << 20,
-			Topics: []kmsg.FetchRequestTopic{{Topic: at.topic, Partitions: partitions}},
-		}, 0)
 		var readers errgroup.Group
-		for range 50 {
+		for range hugeRecordReaders {
 			reader := at.connect(b.Context(), b)
-			readers.Go(func() (err error) {
+			readers.Go(func() error {
 				defer reader.Close()
-				for size := int64(0); size < hugeRecordBytes && err == nil; {
-					size, err = readSlowly(b.Context(), reader, poll)
-				}
-				return err
+				return readHugeRecord(b.Context(), reader, at.topic, at.partition, 1)
 			})
 		}
 		testkit.Must(b, write(at.connect(b.Context(), b), at.record(hugeRecordBytes)))
@@ -232,17 +206,6 @@ func (c bystanding) manyReaders(b *testing.B) {
 	}
 	b.ReportMetric(longest.Seconds(), "s/last-reader")
 	b.ReportMetric(c.peakMiB(b), "MiB/peak")
-}
-
-func readSlowly(ctx context.Context, c *conn, request []byte) (int64, error) {
-	if _, err := c.Write(request); err != nil {
-		return 0, err
-	}
-	var size int32
-	if err := binary.Read(c.in, binary.BigEndian, &size); err != nil {
-		return 0, err
-	}
-	return int64(size), copyAt(ctx, io.Discard, c.in, int64(size), 10_000_000)
 }
 
 func (c bystanding) peakMiB(b *testing.B) (peak float64) {

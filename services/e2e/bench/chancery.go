@@ -25,6 +25,13 @@ const (
 )
 
 func (c *cluster) startChancery(ctx context.Context, o options, settings []string) error {
+	if c.tiered {
+		endpoint, err := c.startStore(ctx, o)
+		if err != nil {
+			return err
+		}
+		settings = append(storeSettings(endpoint), settings...)
+	}
 	port, err := ports.FreeRun(playgroundPorts)
 	if err != nil {
 		return err
@@ -54,7 +61,7 @@ func (c *cluster) startPlayground(ctx context.Context, binary string, port int, 
 		"--gateways", "1", "--controllers", "1", "--coordinators", "1", "--mirroring", "0"}
 	tiering := "0"
 	if c.tiered {
-		tiering, settings = "1", append(c.startStore(), settings...)
+		tiering = "1"
 	}
 	args = append(args, "--tiering", tiering)
 	if c.secure {

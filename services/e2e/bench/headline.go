@@ -13,6 +13,8 @@ const (
 	idleWork       = "idle"
 	tailWork       = "fan-out of 8 MiB/s, groups: 10"
 	oldRecordsWork = "fetch of old records"
+	steadyWork     = "produce 80 MB/s with default settings"
+	loneWork       = "end to end at 200 records a second, each alone"
 
 	releasedProduction = productionShape + releaseSuffix
 )
@@ -30,6 +32,9 @@ func headline() []trial {
 	}
 	paced := clientLoad{topic: "bench-paced", bytesPerSecond: 2000 << 10, recordBytes: 1 << 10}
 	tail := clientLoad{topic: "bench-tail", bytesPerSecond: 8 << 20, recordBytes: 16 << 10, groups: 10}
+	steady := clientLoad{topic: "bench-steady", bytesPerSecond: 80_000_000, recordBytes: 1 << 10}
+	lone := clientLoad{topic: "bench-lone", bytesPerSecond: 200 << 10, recordBytes: 1 << 10}
+	oneNodeTLS := []string{splitTLSShape, splitTLSShape + releaseSuffix, kafkaTLSShape}
 	oneNode := []string{splitShape, splitShape + releaseSuffix, kafkaShape}
 	threeNodes := []string{productionShape, releasedProduction, productionKafkaShape}
 	return []trial{
@@ -42,9 +47,15 @@ func headline() []trial {
 		{named(fanOutWork), oneNode, pacedSettings()},
 		{
 			[]work{{name: tailWork, prepare: produceLoad{topic: tail.topic}.prepare, run: tail.endToEnd, warmUp: joinTime}},
-			[]string{splitTLSShape, splitTLSShape + releaseSuffix, kafkaTLSShape}, saturatingSettings(),
+			oneNodeTLS, saturatingSettings(),
 		},
 		{[]work{oldRecords()}, []string{grpcFloorShape, splitShape, splitShape + releaseSuffix}, saturatingSettings()},
+		{[]work{oldRecords()}, oneNodeTLS, saturatingSettings()},
+		{[]work{{name: steadyWork, run: steady.produce}}, oneNode, pacedSettings()},
+		{named(latencyWork), oneNode, pacedSettings()},
+		{[]work{{name: loneWork, run: lone.endToEnd, countsAllocations: true}}, []string{productionShape, releasedProduction}, pacedSettings()},
+		{[]work{hugeRecord()}, []string{splitShape, kafkaShape}, pacedSettings()},
+		{minioWorks(), []string{minioShape}, checkingRetention(5 * time.Second)},
 		{named(wideFetchWork, wideShareWork), oneNode, pacedSettings()},
 		{[]work{idle()}, []string{allShape, allShape + releaseSuffix, productionShape, releasedProduction}, pacedSettings()},
 	}

@@ -28,14 +28,16 @@ import (
 
 // options are the flags of a run.
 type options struct {
-	binary     string
-	release    string
-	profileDir string
-	dataDir    string
-	only       string
-	work       *regexp.Regexp
-	settings   []string
-	headline   bool
+	binary      string
+	release     string
+	profileDir  string
+	profileKind string
+	minio       string
+	dataDir     string
+	only        string
+	work        *regexp.Regexp
+	settings    []string
+	headline    bool
 	// The floor's processes are this program again.
 	floorPort, floorProcess int
 	floor                   string
@@ -54,7 +56,9 @@ func main() {
 	flag.StringVar(&o.only, "only", "", "the shapes to measure, comma-separated, of "+shapeNames()+"; NAME"+releaseSuffix+" runs --release (default "+defaultShapes+", or all of the headline's)")
 	flag.BoolVar(&o.headline, "headline", false, "measure the headline instead of every work; --only and --work select from it")
 	flag.StringVar(&o.release, "release", "", "also start and measure this binary of an earlier release, in the same shapes")
-	flag.StringVar(&o.profileDir, "profile", "", "save a CPU profile of each Chancery process during each measured time in this folder")
+	flag.StringVar(&o.profileDir, "profile", "", "save a profile of each Chancery process during each measured time in this folder")
+	flag.StringVar(&o.profileKind, "profile-kind", "profile", "which of Go's profiles that is: profile for the CPU, allocs, mutex or block")
+	flag.StringVar(&o.minio, "minio", "", "MinIO's server, for the shape "+minioShape)
 	flag.TextVar(o.work, "work", o.work, "measure only the work whose name matches this regular expression")
 	flag.Func("set", "a broker setting as key=value; repeatable", func(s string) error { o.settings = append(o.settings, s); return nil })
 	flag.StringVar(&o.floor, "serve-floor", "", "be a process of this floor, with its files in --data")

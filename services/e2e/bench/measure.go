@@ -97,7 +97,7 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 		return nil, err
 	}
 	o.measureTime = max(o.measureTime, w.leastTime)
-	profiled := c.profile(ctx, o.profileDir, w.name, round, o.measureTime)
+	profiled := c.profile(ctx, o, w.name, round)
 	t.counting.Store(true)
 	before := read(c, &t)
 	if err := pause(ctx, o.measureTime, done); err != nil {
@@ -105,7 +105,10 @@ func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]r
 	}
 	f := read(c, &t).since(before)
 	t.counting.Store(false)
-	if err := errors.Join(profiled(), c.alive()); err != nil {
+	if w.countsAllocations {
+		f[allocationsPerRequest], err = c.allocationsPerRequest(ctx, &t, o.measureTime)
+	}
+	if err := errors.Join(err, profiled(), c.alive()); err != nil {
 		return nil, err
 	}
 	cancel()

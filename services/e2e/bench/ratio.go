@@ -60,6 +60,17 @@ func headlineRatios() []ratio {
 	shapes("10 groups at the end, CPU", cpuPerGiB, tailWork, splitTLSShape, splitTLSShape+releaseSuffix)
 	shapes("old records, CPU", cpuPerGiB, oldRecordsWork, splitShape, grpcFloorShape)
 	shapes("old records, CPU", cpuPerGiB, oldRecordsWork, splitShape, splitShape+releaseSuffix)
+	shapes("old records, CPU", cpuPerGiB, oldRecordsWork, splitTLSShape, kafkaTLSShape)
+	shapes("old records, CPU", cpuPerGiB, oldRecordsWork, splitTLSShape, splitTLSShape+releaseSuffix)
+	for _, base := range []string{kafkaShape, splitShape + releaseSuffix} {
+		shapes("80 MB/s, CPU", cpuPerGiB, steadyWork, splitShape, base)
+		shapes("10 MiB/s, p99", p99, latencyWork, splitShape, base)
+	}
+	shapes("a lone record, allocations", allocationsPerRequest, loneWork, productionShape, releasedProduction)
+	shapes("a record of 50 MB, time", p50, hugeRecordWork, splitShape, kafkaShape)
+	tiered := cell{work: tieredReadWork, shape: minioShape}
+	between("MinIO, MiB/s: a consumer / plain GETs", mibPerSecond, tiered, cell{work: plainGetsWork, shape: minioShape})
+	between("MinIO, MiB/s: a consumer / a local read", mibPerSecond, tiered, cell{work: localReadWork, shape: minioShape})
 	shapes("idle, CPU", cores, idleWork, allShape, allShape+releaseSuffix)
 	shapes("idle, CPU", cores, idleWork, productionShape, releasedProduction)
 	return all

@@ -22,6 +22,7 @@ const (
 	// cpuPerGiB is in seconds, and cpuPerRequest in microseconds.
 	cpuPerGiB
 	cpuPerRequest
+	allocationsPerRequest
 	rssMiB
 	privateMiB
 	// busyShare is the share of the machine's cores that the servers and the client used together.

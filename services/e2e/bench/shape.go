@@ -32,6 +32,8 @@ type shape struct {
 	quota bool
 	// tiered adds a tiering instance and a simulated store.
 	tiered bool
+	// minio puts MinIO in the place of that store.
+	minio bool
 	// released runs the binary of --release.
 	released bool
 }
@@ -48,6 +50,7 @@ const (
 	productionFloorShape = "production-floor"
 	grpcFloorShape       = "grpc-floor"
 	splitTLSShape        = "split-tls"
+	minioShape           = "split-minio"
 	kafkaShape           = "kafka"
 	kafkaTLSShape        = "kafka-tls"
 	productionKafkaShape = "production-kafka"
@@ -69,6 +72,7 @@ func shapes() []shape {
 		{name: productionFloorShape, program: floorProgram, nodes: floorReplicas, secure: true},
 		{name: grpcFloorShape, program: floorProgram, nodes: 1},
 		{name: splitTLSShape, nodes: 1, secure: true},
+		{name: minioShape, nodes: 1, tiered: true, minio: true},
 		{name: kafkaShape, program: kafkaProgram, nodes: 1},
 		{name: kafkaTLSShape, program: kafkaProgram, nodes: 1, secure: true},
 		{name: productionKafkaShape, program: kafkaProgram, nodes: 3, secure: true, quota: true},
@@ -86,6 +90,8 @@ func (s shape) lacks(o options) string {
 		return "--release"
 	case s.isKafka() && o.kafkaJars == "":
 		return "--kafka-jars"
+	case s.minio && o.minio == "":
+		return "--minio"
 	}
 	return ""
 }

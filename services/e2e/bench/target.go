@@ -8,6 +8,7 @@ import (
 	"net"
 	"time"
 
+	"github.com/minio/minio-go/v7"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -26,6 +27,8 @@ type target struct {
 	floorNodes int
 	// client is for preparations. Loads have connections of their own.
 	client *kgo.Client
+	// store is set in the shape with MinIO.
+	store *minio.Core
 }
 
 // options returns a client's options for the target, followed by more.

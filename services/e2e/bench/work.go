@@ -24,6 +24,8 @@ type work struct {
 	warmUp time.Duration
 	// leastTime is how long it is measured even if --time is shorter.
 	leastTime time.Duration
+	// countsAllocations reads the servers' metrics, which costs them CPU.
+	countsAllocations bool
 	// silent work makes no requests.
 	silent bool
 	// basic work also runs on the floor, without prepare, and on the replicated cluster.
@@ -51,6 +53,7 @@ func (w work) runsOn(s shape) bool {
 const (
 	bulkWork      = "produce acks=all, 64 KiB batches"
 	smallWork     = "produce acks=all, one 100 B record a request"
+	latencyWork   = "end to end at 10 MiB/s, 1 KiB records"
 	fanOutWork    = "fan-out of 1 MiB/s, groups: 100"
 	wideFetchWork = "queue of 100 partitions, Fetch"
 	wideShareWork = "queue of 100 partitions, ShareFetch with acknowledgements"
@@ -74,7 +77,7 @@ func works() []work {
 		{name: "commit of one offset, one shard", run: commitLoad{topic: "bench-bulk", connections: 32, inFlight: 16}.run},
 		{name: "transactions over 10 partitions", run: ten.run},
 		{name: "20 transactions a second over 10 partitions", run: twenty.run},
-		{name: "end to end at 10 MiB/s, 1 KiB records", run: clientLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.endToEnd},
+		{name: latencyWork, run: clientLoad{topic: "bench-latency", bytesPerSecond: 10 << 20, recordBytes: 1 << 10}.endToEnd},
 		{name: fanOutWork, run: fanOut.endToEnd, warmUp: joinTime},
 	}, compressionWorks(bulk), queueWorks(), durableWorks(bulk, small))
 }
