@@ -364,6 +364,7 @@ func (s *Shard[C, R, A]) serve(ctx context.Context, c *core[C, R, A]) error {
 		now := time.Now()
 		if result != nil {
 			if err := s.settle(now, c, result); err != nil {
+				s.putBack(requests)
 				return err
 			}
 		}
@@ -435,6 +436,14 @@ func (s *Shard[C, R, A]) take() (requests []request[C, A], result *settled, leav
 	requests, s.inbox, s.spare = s.inbox, s.spare[:0], nil
 	result, s.settled = s.settled, nil
 	return requests, result, s.state != serving
+}
+
+// putBack returns commands to the inbox, where the next change of state refuses them. Every command must get an answer, since some
+// callers wait without a deadline.
+func (s *Shard[C, R, A]) putBack(requests []request[C, A]) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.inbox = append(s.inbox, requests...)
 }
 
 // recycle returns the memory of an inbox back.

@@ -611,3 +611,35 @@ func TestCommandsTogether(t *testing.T) {
 		}
 	})
 }
+
+// abruptLog ends an append before it returns, and lets the test act just before.
+type abruptLog struct {
+	fakeLog
+	end func() error
+}
+
+func (l *abruptLog) Append(_ context.Context, _ [][]byte, _ int64, done func(int64, error)) {
+	done(0, l.end())
+}
+
+func TestACommandThatArrivesWithAFatalOutcomeIsAnswered(t *testing.T) {
+	for outcome, want := range map[error]errcode.Code{ErrOutcomeUnknown: errcode.CoordinatorLoadInProgress, ErrFenced: errcode.NotCoordinator} {
+		synctest.Test(t, func(t *testing.T) {
+			s := newTestShard(nil)
+			late := make(chan Call[int], 1)
+			s.config.Log = &abruptLog{end: func() error {
+				late <- s.Begin([]add{{read: true}}, nil)[0]
+				return outcome
+			}}
+			s.Start()
+			defer s.Stop(t.Context())
+			synctest.Wait()
+			s.Tell(add{by: 1})
+			ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+			defer cancel()
+			if _, err := (<-late).Wait(ctx); errcode.Of(err) != want || !errors.Is(err, ErrNotDecided) {
+				t.Errorf("after %q: got %v, want %s for a command that was not executed", outcome, err, want.Name())
+			}
+		})
+	}
+}
