@@ -71,7 +71,7 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 	if config.MinCompactionLagMs > 0 {
 		for _, s := range segments[dirty : len(segments)-1] {
 			largest, err := l.largestOf(s)
-			if errors.Is(err, errMoved) {
+			if errors.Is(err, ErrMoved) {
 				largest, err = math.MaxInt64, nil // The segment is being deleted; look again in the next round.
 			}
 			if err != nil {
@@ -96,7 +96,7 @@ func (l *Log) CleanBounds(now time.Time) (CleanBounds, error) {
 		}
 		if i >= dirty && config.MaxCompactionLagMs < 1<<63-1 {
 			t, err := l.firstTimeOf(s)
-			if err != nil && !errors.Is(err, errMoved) {
+			if err != nil && !errors.Is(err, ErrMoved) {
 				return b, err
 			}
 			if t > 0 {

@@ -208,12 +208,12 @@ func (h *Hold) keptAt(offset int64) (keptSegment, bool) {
 func (h *Hold) Read(offset int64, maxBytes int) (storage.Records, error) {
 	for range readRetries {
 		records, err := h.read(offset, maxBytes)
-		if !errors.Is(err, errMoved) {
+		if !errors.Is(err, ErrMoved) {
 			return records, err
 		}
 		h.log.awaitNames()
 	}
-	return storage.Records{}, fmt.Errorf("read %s at %d: %w", h.log.dir, offset, errMoved)
+	return storage.Records{}, fmt.Errorf("read %s at %d: %w", h.log.dir, offset, ErrMoved)
 }
 
 func (h *Hold) read(offset int64, maxBytes int) (storage.Records, error) {

@@ -27,8 +27,8 @@ var (
 	ErrClosed = errors.New("the log is closed")
 
 	errIndex = errors.New("corrupt index")
-	// errMoved tells a reader that the writer truncated the log during the read.
-	errMoved = errors.New("the log changed during the read")
+	// ErrMoved tells a reader that the writer truncated the log during the read.
+	ErrMoved = errors.New("the log changed during the read")
 	// errNotHere makes a client retry a lookup in a log that was moved or deleted, where an empty result would be taken as final.
 	errNotHere = errcode.NotLeaderOrFollower.Wrap(ErrClosed)
 )

@@ -48,13 +48,13 @@ func (l *Log) Fetch(
 func (l *Log) readRetrying(req readRequest) (storage.Records, error) {
 	for range readRetries {
 		r, err := l.read(req)
-		if errors.Is(err, errMoved) {
+		if errors.Is(err, ErrMoved) {
 			l.awaitNames()
 			continue
 		}
 		return r, err
 	}
-	return storage.Records{}, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir, req.offset, errMoved))
+	return storage.Records{}, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir, req.offset, ErrMoved))
 }
 
 func (l *Log) read(req readRequest) (storage.Records, error) {
@@ -218,7 +218,7 @@ func (v *segmentView) span(r readRequest, kept *keptBytes) (first recentBatch, e
 	return first, end, err
 }
 
-// readAndClose is read, but returns errMoved if the view has not stayed valid.
+// readAndClose is read, but returns ErrMoved if the view has not stayed valid.
 func (v *segmentView) readAndClose(req readRequest) (storage.Records, bool, error) {
 	records, found, err := v.read(req)
 	v.close()
@@ -227,7 +227,7 @@ func (v *segmentView) readAndClose(req readRequest) (storage.Records, bool, erro
 	}
 	if v.moved() {
 		records.Release()
-		return storage.Records{}, false, errMoved
+		return storage.Records{}, false, ErrMoved
 	}
 	return records, found, nil
 }
@@ -493,5 +493,5 @@ func (l *Log) readCommitted(req readRequest) (storage.Records, []storage.Aborted
 		}
 		r.Release()
 	}
-	return storage.Records{}, nil, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir, offset, errMoved))
+	return storage.Records{}, nil, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir, offset, ErrMoved))
 }

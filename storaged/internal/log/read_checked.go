@@ -143,7 +143,7 @@ func (w *walker) leadsTo(offset int64, a approach) bool {
 // readError distinguishes a file that was truncated during the read from a damaged one, and that from a disk that has failed.
 func (v *segmentView) readError(err error) error {
 	if v.moved() {
-		return errMoved
+		return ErrMoved
 	}
 	code := errcode.Of(err)
 	switch {

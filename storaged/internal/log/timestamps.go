@@ -90,12 +90,12 @@ func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffs
 		if l.closed.Load() {
 			return TimestampOffset{}, false, errNotHere
 		}
-		if !errors.Is(err, errMoved) && l.Rewrites() == before {
+		if !errors.Is(err, ErrMoved) && l.Rewrites() == before {
 			return t, found, err
 		}
 		l.awaitNames()
 	}
-	return TimestampOffset{}, false, errcode.UnknownServerError.Wrap(fmt.Errorf("search %s by time: %w", l.dir, errMoved))
+	return TimestampOffset{}, false, errcode.UnknownServerError.Wrap(fmt.Errorf("search %s by time: %w", l.dir, ErrMoved))
 }
 
 // largestOf is largestTime for readers, which hold no reference to the segment: a deleted one has no timestamps.

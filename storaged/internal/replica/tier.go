@@ -118,6 +118,8 @@ func (r *Replica) tierFailed(err error) errcode.Code {
 	switch {
 	case errors.Is(err, log.ErrNoSegment):
 		return errcode.OffsetOutOfRange
+	case errors.Is(err, log.ErrMoved):
+		return errcode.KafkaStorageError // Nothing is wrong with the disk, and the caller asks again.
 	case code == errcode.UnknownServerError:
 		code = errcode.KafkaStorageError
 	}
