@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -68,6 +69,7 @@ func reportLogFiles(t testing.TB, dir, keepIn string) {
 		err = errors.Join(err, os.RemoveAll(keepIn), os.MkdirAll(keepIn, 0o755))
 		t.Logf("the logs are in %s", keepIn)
 	}
+	t.Logf("the last warnings and errors:\n%s", lastWarnings(paths))
 	for _, path := range paths {
 		name := filepath.Base(filepath.Dir(path))
 		data, readErr := os.ReadFile(path)
@@ -80,4 +82,22 @@ func reportLogFiles(t testing.TB, dir, keepIn string) {
 	if err != nil {
 		t.Error(err)
 	}
+}
+
+// lastWarnings merges some of those in log files by their time. They come before the whole logs, of which a viewer may show only
+// the first.
+func lastWarnings(paths []string) string {
+	const most = 30
+	var lines []string
+	for _, path := range paths {
+		data, _ := os.ReadFile(path) // The caller reports a log that cannot be read.
+		for line := range strings.SplitSeq(string(data), "\n") {
+			at, rest, _ := strings.Cut(line, " level=")
+			if strings.HasPrefix(rest, "WARN") || strings.HasPrefix(rest, "ERROR") {
+				lines = append(lines, at+" "+filepath.Base(filepath.Dir(path))+" "+rest)
+			}
+		}
+	}
+	slices.Sort(lines)
+	return strings.Join(lines[max(0, len(lines)-most):], "\n")
 }
