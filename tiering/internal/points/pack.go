@@ -21,7 +21,7 @@ const (
 	// A run of one log's batches gets objects of its own from ownBytes on. No object is much larger than maxPackBytes.
 	ownBytes     = 8 << 20
 	maxPackBytes = 16 << 20
-	// logsAtOnce is how many logs one step copies, or one instance fills, at a time. Each holds up to a pack in memory.
+	// logsAtOnce is how many logs one instance copies or fills at a time. Each holds up to a pack in memory.
 	logsAtOnce = 8
 )
 
@@ -37,7 +37,7 @@ func (e *Env) Pack(ctx context.Context, req *tieringv1.PackRequest) (*tieringv1.
 	p := &packer{Env: e, req: req}
 	resp := new(tieringv1.PackResponse)
 	var logs errgroup.Group
-	logs.SetLimit(logsAtOnce)
+	logs.SetLimit(logsAtOnce / stepsAtOnce)
 	for _, r := range req.GetRanges() {
 		result := &tieringv1.PackedRange{NextOffset: r.GetFromOffset()}
 		resp.Ranges = append(resp.Ranges, result)
