@@ -74,6 +74,9 @@ func startClients(t *testing.T, bootstrap []string, tiered bool) *clients {
 }
 
 func (c *clients) dial(id string, options ...kgo.Opt) *kgo.Client {
+	// By default franz-go pauses up to 5 s between two attempts, and as long between two requests for metadata. Those pauses would add to
+	// an outage by chance. Java's client and librdkafka pause for at most a second.
+	options = append(options, kgo.RetryBackoffFn(func(int) time.Duration { return time.Second }), kgo.MetadataMinAge(time.Second))
 	client, err := kgo.NewClient(append(options, kgo.SeedBrokers(c.bootstrap...), kgo.ClientID(id), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		c.t.Fatal(err)
