@@ -209,9 +209,9 @@ test-jvm: build ## Kafka's own tools, Java clients, Streams and server against t
 	$(CLUSTER_TEST) -tags jvm -timeout 30m -v ./services/e2e/jvm
 
 .PHONY: test-jvm-short
-test-jvm-short: build ## of those, the tools, transactions, queues, Streams, Connect, key stores and a migration
+test-jvm-short: build ## of those, what the rehearsal lacks: the tools, the Streams protocol, Connect, key stores and a migration
 	$(CLUSTER_TEST) -tags jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm -skip '^TestStreamsWordCount$$/^classic$$' \
-		-run '^Test(ToolsAgainstPlayground|ReadProcessWrite|ShareConsumers|StreamsWordCount|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
+		-run '^Test(ToolsAgainstPlayground|StreamsWordCount|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
 
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js
