@@ -331,9 +331,10 @@ func TestTheRoomThatAFetchHasWaitedForGoesToThePartitionThatLackedIt(t *testing.
 	large := batchOf(t, 1, 2*largeRecordBytes, -1)
 	ask[*kmsg.ProduceResponse](producer, produce(9, "mixed", 0, large))
 	ask[*kmsg.ProduceResponse](producer, produce(9, "mixed", 1, batchOf(t, 1, 100, -1)))
+	ask[*kmsg.ProduceResponse](producer, produce(9, "large", 0, large))
 	slow := dial(t, c.g)
-	slow.send(fetch(12, "mixed", from(0, 0)))
-	wait.For(t, "a slow reader to hold the record", func() bool { return c.metric("chancery_gateway_response_memory_bytes") > int64(len(large)) })
+	slow.send(fetch(12, "large", from(0, 0)))
+	wait.For(t, "a slow reader to hold another record", func() bool { return c.metric("chancery_gateway_response_memory_bytes") > int64(len(large)) })
 
 	first := ask[*kmsg.FetchResponse](consumer, fetch(12, "mixed", from(0, 0), from(1, 0))).Topics[0].Partitions[0]
 	slow.recv()
@@ -393,7 +394,7 @@ func TestRequestsThatWaitForTheRelayAreNotLimitedInNumber(t *testing.T) {
 func TestTheReadersOfALargeBatchShareOneCopy(t *testing.T) {
 	const gauge = "chancery_gateway_response_memory_bytes"
 	c := startTroubled(t)
-	large := batchOf(t, 1, 14<<20, -1)
+	large := batchOf(t, 1, 2*largeRecordBytes, -1)
 	ask[*kmsg.ProduceResponse](dial(t, c.g), produce(9, "large", 0, large))
 	var slow []io.Reader
 	for i := range 12 {

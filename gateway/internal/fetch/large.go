@@ -7,7 +7,6 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -29,9 +28,8 @@ type largeKey struct {
 }
 
 type largeBatch struct {
-	// account is charged with size.
-	account *memory.Account
-	size    int64
+	// room is charged to the first reader's owner, as that reader's own copy would be.
+	room *memory.Records
 	// records do not change once loaded is closed. They are empty if the first reader has failed.
 	loaded  chan struct{}
 	records storage.Records
@@ -45,23 +43,22 @@ type largeBatches struct {
 	batches map[largeKey]*largeBatch
 }
 
-// join adds a reader, who must load the batch if it is the first. It returns nil if there is no memory to share.
-func (l *largeBatches) join(key largeKey, size int64, reader *memory.Account) (b *largeBatch, first bool) {
+// join adds a reader, who must load the batch if it is the first. It returns nil if there is no room for that.
+func (l *largeBatches) join(key largeKey, findRoom func() *memory.Records) (b *largeBatch, first bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if b = l.batches[key]; b != nil {
 		b.readers++
 		return b, false
 	}
-	account := reader.OpenShared()
-	if !account.Share(size) {
-		account.Close()
+	room := findRoom()
+	if room == nil {
 		return nil, false
 	}
 	if l.batches == nil {
 		l.batches = map[largeKey]*largeBatch{}
 	}
-	b = &largeBatch{account: account, size: size, loaded: make(chan struct{}), readers: 1}
+	b = &largeBatch{room: room, loaded: make(chan struct{}), readers: 1}
 	l.batches[key] = b
 	return b, true
 }
@@ -76,74 +73,62 @@ func (l *largeBatches) leave(key largeKey) {
 	}
 	delete(l.batches, key)
 	b.records.Release()
-	b.account.ReleaseKept(b.size)
-	b.account.Close()
+	b.room.Settle(0)
+	b.room.Account.Close()
 }
 
-// get returns a reference to a batch, or false if the reader needs a copy of its own.
-func (l *largeBatches) get(key largeKey, size int64, reader *memory.Account, load func() storage.Records) (storage.Records, bool) {
-	b, first := l.join(key, size, reader)
+// addLargeBatch completes the i-th result of a node, which has only a header. It may run for several nodes at once.
+//
+// If it cannot, the batch stays withheld, and the connection's next fetch waits for room as after any records that did not fit.
+func (f *fetching) addLargeBatch(ctx context.Context, id int32, req *storage.FetchRequest, i int, p *storage.FetchPartitionResult) {
+	key := largeKey{f.r.Conn.Tenant, id, kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}, p.WithheldHeader}
+	if f.owed != nil && *f.owed != key.partition {
+		return
+	}
+	size := int64(p.WithheldBytes)
+	batches := &f.h.large
+	b, first := batches.join(key, func() *memory.Records { return f.r.Records.Detach(size, f.owed != nil) })
 	if b == nil {
-		return storage.Records{}, false
+		return
 	}
 	if first {
-		b.records = load()
-		// The cleaner or a truncation may have replaced the batch between the two calls.
-		if int64(b.records.Buffers.Len()) != size || !beginsWith(&b.records, key.header) {
-			b.records.Release()
-		}
+		b.records = f.loadLargeBatch(ctx, key, *req, req.Partitions[i])
 		close(b.loaded)
 	}
 	<-b.loaded // That takes no longer than this reader's own call to the same node could.
 	if b.records.Len() == 0 {
-		l.leave(key)
-		return storage.Records{}, false
+		batches.leave(key)
+		return
 	}
-	b.records.Buffers.Ref()
+	reader := f.r.Conn.Memory
 	reader.Refer(size)
-	return storage.Records{Buffers: slices.Clone(b.records.Buffers), Shared: func() {
+	b.records.Buffers.Ref()
+	p.WithheldBytes = 0
+	p.Records = storage.Records{Buffers: slices.Clone(b.records.Buffers), Shared: func() {
 		reader.Refer(-size)
-		l.leave(key)
-	}}, true
+		batches.leave(key)
+	}}
 }
 
-func beginsWith(records *storage.Records, header string) bool {
-	for first := range records.Headers {
-		return string(first[:recordbatch.HeaderSize]) == header
+// loadLargeBatch repeats a fetch for one batch. It returns no records if the node fails, or has replaced the batch meanwhile.
+func (f *fetching) loadLargeBatch(ctx context.Context, key largeKey, req storage.FetchRequest, at storage.FetchPartition) storage.Records {
+	size := recordbatch.Header(key.header).Size()
+	at.CountedBytes = int64(size)
+	req.Partitions = []storage.FetchPartition{at}
+	req.MaxBytes = int32(size)
+	req.WithholdAboveBytes = 0
+	req.Room = nil
+	node, err := f.h.Storage(key.node)
+	if err != nil {
+		return storage.Records{}
 	}
-	return false
-}
-
-// addLargeBatches completes the results of which a node has sent only a header. It may run for several nodes at once.
-func (f *fetching) addLargeBatches(ctx context.Context, id int32, node storage.Node, req *storage.FetchRequest, res *storage.FetchResult) {
-	for i := range res.Partitions {
-		p := &res.Partitions[i]
-		if p.WithheldHeader == "" {
-			continue
-		}
-		again := *req
-		again.WithholdAboveBytes = 0
-		again.MaxBytes = p.WithheldBytes
-		again.Partitions = []storage.FetchPartition{req.Partitions[i]}
-		again.Partitions[0].CountedBytes = int64(p.WithheldBytes)
-
-		key := largeKey{f.r.Conn.Tenant, id, kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}, p.WithheldHeader}
-		load := func() storage.Records { return fetchOne(ctx, node, again, nil).Records }
-		records, shared := f.h.large.get(key, int64(p.WithheldBytes), f.r.Conn.Memory, load)
-		if !shared {
-			*p = fetchOne(ctx, node, again, req.Room)
-			continue
-		}
-		p.Records = records
-		p.WithheldBytes = 0
-	}
-}
-
-func fetchOne(ctx context.Context, node storage.Node, req storage.FetchRequest, room storage.Room) storage.FetchPartitionResult {
-	req.Room = room
 	res, err := node.Fetch(ctx, &req)
 	if err != nil {
-		return failedResult(errcode.NotLeaderOrFollower)
+		return storage.Records{}
 	}
-	return res.Partitions[0]
+	records := res.Partitions[0].Records
+	if records.Buffers.Len() != size || records.FirstHeader() != key.header {
+		records.Release()
+	}
+	return records
 }

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/tail"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/workers"
 )
@@ -111,13 +112,15 @@ func (f *fetching) fetchFrom(
 	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(max(wait, 0).Milliseconds()), MaxBytes: maxBytes,
 		Isolation: from.Isolation, RackID: from.Rack, MetadataOffset: f.image.Offset(), Partitions: asked, Room: room,
-	}
-	if f.owed == nil { // A fetch that has waited for room already pays for a copy of its own.
-		req.WithholdAboveBytes = largeBatchBytes
+		WithholdAboveBytes: largeBatchBytes,
 	}
 	res, err := to.Fetch(ctx, req)
 	if err == nil {
-		f.addLargeBatches(ctx, from.Node, to, req, res)
+		for i := range res.Partitions {
+			if p := &res.Partitions[i]; len(p.WithheldHeader) == recordbatch.HeaderSize {
+				f.addLargeBatch(ctx, from.Node, req, i, p)
+			}
+		}
 		swapFirst(res.Partitions, first)
 	}
 	f.r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: from.Node, Err: err})

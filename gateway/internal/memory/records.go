@@ -16,7 +16,7 @@ const OrdinaryBatchBytes = 1<<20 + minResponseBytes
 // limit is excess: it counts only against the gateway, so that readers of a huge record do not shrink their owner's other fetches.
 const oversizeDivisor = 16
 
-// Records is the memory of a fetch, from its first records until its response is sent. Only Grow may be called concurrently.
+// Records is the memory of a fetch, from its first records until its response is sent. Only Grow and Detach may be called concurrently.
 type Records struct {
 	Account *Account
 
@@ -126,6 +126,20 @@ func (r *Records) TakeOver(read *Records) {
 	defer p.fetches.Unlock()
 	r.set(r.heldBytes + read.heldBytes)
 	read.set(0)
+}
+
+// Detach returns memory of the fetch's owner for records that may outlast the connection, or nil if there is no room. With waited, it
+// uses the room that the fetch has waited for. The caller settles the result and closes its account.
+func (r *Records) Detach(bytes int64, waited bool) *Records {
+	detached := &Records{Account: r.Account.pool.Open(r.Account.key)}
+	if waited {
+		detached.TakeOver(r)
+	}
+	if !detached.Grow(0, int(bytes)) {
+		detached.Account.Close()
+		return nil
+	}
+	return detached
 }
 
 func (r *Records) await(ctx context.Context, bytes int64) bool {

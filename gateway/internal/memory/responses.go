@@ -113,6 +113,6 @@ func (a *Account) ReleaseKept(bytes int64) {
 	}
 }
 
-// Refer charges only the connection, for records that another account has charged with Share. A client that does not read them thus
+// Refer charges only the connection, for records in memory from Records.Detach. A client that does not read them thus
 // becomes backlogged, and blocks responses, as if they were its own. A negative size reverses that.
 func (a *Account) Refer(bytes int64) { a.unsent.Add(bytes) }

@@ -85,6 +85,14 @@ func (r *Records) Headers(yield func(recordbatch.Header) bool) {
 	}
 }
 
+// FirstHeader returns the bytes of the first batch's header; none if it cannot be read.
+func (r *Records) FirstHeader() string {
+	for header := range r.Headers {
+		return string(header[:recordbatch.HeaderSize])
+	}
+	return ""
+}
+
 // Truncate releases all but the first bytes.
 func (r *Records) Truncate(bytes int) {
 	var kept Records

@@ -188,13 +188,8 @@ func (c *chunker) withhold(aboveBytes int) {
 			continue
 		}
 		p := &c.partitions[i]
-		for header := range p.Records.Headers {
-			if header.Size() == size {
-				p.WithheldHeader = string(header[:recordbatch.HeaderSize])
-			}
-			break
-		}
-		if p.WithheldHeader != "" {
+		if header := p.Records.FirstHeader(); header != "" && recordbatch.Header(header).Size() == size {
+			p.WithheldHeader = header
 			p.WithheldBytes = int32(size)
 			p.Records.Release()
 		}
