@@ -232,6 +232,7 @@ func (e *mirrorEdit) resync(c *mirror.Change) error {
 			state.CutOffset = new(min(*p.CutOffset, *cmp.Or(state.CutOffset, p.CutOffset)))
 			state.StartOffset = min(state.StartOffset, *state.CutOffset)
 			state.Unproven = state.Unproven || e.compacts()
+			state.Recopy = state.Recopy || p.Recopy
 		}
 		state.StartOffset = cmp.Or(p.StartOffset, state.StartOffset)
 		e.state.Partitions[p.Number] = state

@@ -201,7 +201,7 @@ type Comparison struct {
 	OnlyHere bool `json:"only_here,omitempty"`
 	// SourceRetention has the mirror.RetentionKeys that the source's topic had overridden as a mirror, and that differ here.
 	SourceRetention []string `json:"source_retention,omitempty"`
-	// CopyFrom is set if a reversal must cut below CommonOffset, and copy those records again.
+	// CopyFrom is set if a reversal or a resync must cut below CommonOffset, and copy those records again.
 	CopyFrom *int64 `json:"copy_from,omitempty"`
 	// SkippedBelow is the start that this link was asked for when it last mirrored the topic.
 	SkippedBelow int64 `json:"skipped_below,omitempty"`

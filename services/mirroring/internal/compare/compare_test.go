@@ -10,7 +10,6 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
@@ -68,13 +67,14 @@ func (l *log) Read(_ context.Context, offset int64, _ int32) ([]byte, error) {
 	return nil, l.err
 }
 
-func (l *log) Aborted(_ context.Context, offset int64) (open []storage.AbortedTransaction, _ error) {
+func (l *log) FirstUncommitted(_ context.Context, offset int64) (int64, error) {
+	first := offset
 	for _, t := range l.aborted {
 		if t[1] >= offset {
-			open = append(open, storage.AbortedTransaction{FirstOffset: t[0]})
+			first = min(first, t[0])
 		}
 	}
-	return open, nil
+	return first, nil
 }
 
 type sourceLog struct{ *log }

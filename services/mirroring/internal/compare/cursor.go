@@ -10,7 +10,6 @@ import (
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/mirroring/internal/source"
 )
 
@@ -18,7 +17,6 @@ import (
 type Local interface {
 	Describe(ctx context.Context) (*storagev1.MirrorLog, error)
 	Read(ctx context.Context, offset int64, maxBytes int32) ([]byte, error)
-	Aborted(ctx context.Context, offset int64) ([]storage.AbortedTransaction, error)
 }
 
 // Source is a partition of a source; *source.Partition implements it.
@@ -26,6 +24,7 @@ type Source interface {
 	Bounds(ctx context.Context) (start, end int64, err error)
 	EpochEnd(ctx context.Context, epoch int32) (found int32, end int64, err error)
 	Read(ctx context.Context, offset int64, maxBytes int32) (source.Chunk, error)
+	FirstUncommitted(ctx context.Context, offset int64) (int64, error)
 }
 
 // Pair is a partition and its source.

@@ -352,16 +352,18 @@ func (t *topic) compare(ctx context.Context, row *report.Comparison, past *repor
 	row.StartOffset, row.EndOffset, row.SourceStart, row.SourceEnd = f.Start, f.End, f.SourceStart, f.SourceEnd
 	row.CommonOffset, row.Unrelated = f.Common, f.Mismatch
 	configs := t.cluster.TopicConfigs(t.image, t.here.Name)
+	tiered := configs.TopicValue("remote.storage.enable").Bool && row.Unrelated == ""
 	if t.state.IsMirror() {
 		row.KeepsOlder = !t.state.FollowsStart(configs.Resource)
+		if tiered && row.CommonOffset < row.EndOffset {
+			return cutBeforeTransactions(ctx, pair.Source, row)
+		}
 		return nil
 	}
 	row.KeepsOlder = becomesArchive(&t.state, t.link, configs.Resource)
 	if t.state.Link == t.link.Name {
 		row.SkippedBelow = pair.SkippedBelow
 	}
-	r := reversal{
-		past: &past.Topic, protected: configdef.IsProtected(configs.Resource), tiered: configs.TopicValue("remote.storage.enable").Bool,
-	}
-	return r.review(ctx, pair.Local, row)
+	r := reversal{past: &past.Topic, protected: configdef.IsProtected(configs.Resource), tiered: tiered}
+	return r.review(ctx, pair.Source, row)
 }

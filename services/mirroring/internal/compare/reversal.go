@@ -27,23 +27,24 @@ func becomesArchive(state *mirror.Topic, link *mirror.Link, configs map[string]s
 }
 
 // review completes a comparison that has the offsets of both logs.
-func (r reversal) review(ctx context.Context, log Local, c *report.Comparison) error {
+func (r reversal) review(ctx context.Context, source Source, c *report.Comparison) error {
 	c.SourceRetention = r.past.OwnRetention()
 	c.OnlyHere = c.StartOffset < min(c.SourceStart, c.CommonOffset) && (r.protected || !r.hadAll(c))
-	cut := c.CommonOffset
 	follows := !c.KeepsOlder && len(c.SourceRetention) == 0
 	if first := max(c.SourceStart, c.SkippedBelow); first < c.StartOffset && follows && !r.protected {
-		cut = min(cut, first) // A log cannot grow at its start.
-	} else if r.tiered && c.SourceEnded != nil && len(c.SourceEnded.Aborted) > 0 && cut <= c.SourceEnded.Offset {
-		var err error
-		if cut, err = beforeAborts(ctx, log, c); err != nil {
-			return fmt.Errorf("the aborted transactions cannot be read: %w", err)
-		}
+		copyFrom(c, first) // A log cannot grow at its start.
+		return nil
 	}
+	if r.tiered {
+		return cutBeforeTransactions(ctx, source, c)
+	}
+	return nil
+}
+
+func copyFrom(c *report.Comparison, cut int64) {
 	if cut < c.CommonOffset {
 		c.CopyFrom = &cut
 	}
-	return nil
 }
 
 // hadAll reports whether the new primary had all of this log's oldest records, under the topic's own rules. If they are gone there,
@@ -53,20 +54,22 @@ func (r reversal) hadAll(c *report.Comparison) bool {
 	return r.past.FollowedStart && end != nil && end.Start != nil && *end.Start <= c.StartOffset
 }
 
-// beforeAborts returns the last offset at which no transaction is open that either cluster has aborted. A cut into the remote tier
-// forgets the open transactions, so a marker that is copied afterwards would not hide their earlier records. It goes back only as far
-// as both logs reach.
-func beforeAborts(ctx context.Context, log Local, c *report.Comparison) (int64, error) {
-	cut, floor := c.CommonOffset, max(c.StartOffset, c.SourceStart)
-	for first := c.SourceEnded.Aborted[0].FirstOffset; max(first, floor) < cut; {
-		cut = max(first, floor)
-		aborted, err := log.Aborted(ctx, cut)
+// cutBeforeTransactions moves the cut of a tiered log back until it splits only transactions that the source has committed. A cut into
+// the remote tier forgets the open transactions, so an abort marker that is copied afterwards would not hide their earlier records. It
+// goes back only as far as both logs reach.
+func cutBeforeTransactions(ctx context.Context, source Source, c *report.Comparison) error {
+	cut := c.CommonOffset
+	floor := max(c.StartOffset, c.SourceStart)
+	for cut > floor {
+		first, err := source.FirstUncommitted(ctx, cut)
 		if err != nil {
-			return 0, err
+			return fmt.Errorf("the source's transactions at offset %d cannot be read: %w", cut, err)
 		}
-		for _, t := range aborted {
-			first = min(first, t.FirstOffset)
+		if first == cut {
+			break
 		}
+		cut = max(first, floor)
 	}
-	return cut, nil
+	copyFrom(c, cut)
+	return nil
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
@@ -87,57 +86,44 @@ func (p Partition) Describe(ctx context.Context) (*storagev1.MirrorLog, error) {
 
 // Read returns whole batches from an offset on. There are none only if the log has none below its high watermark.
 func (p Partition) Read(ctx context.Context, offset int64, maxBytes int32) ([]byte, error) {
-	batches, _, err := p.read(ctx, offset, maxBytes, storage.ReadUncommitted)
-	return batches, err
-}
-
-// Aborted returns the aborted transactions that are open at an offset, and maybe some later ones.
-func (p Partition) Aborted(ctx context.Context, offset int64) ([]storage.AbortedTransaction, error) {
-	_, aborted, err := p.read(ctx, offset, 1, storage.ReadCommitted)
-	return aborted, err
-}
-
-func (p Partition) read(ctx context.Context, offset int64, maxBytes int32, isolation int8) ([]byte, []storage.AbortedTransaction, error) {
 	leader, metadataOffset, err := p.leader()
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	node, err := p.Cluster.Nodes(leader)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	result, err := node.Fetch(ctx, &storage.FetchRequest{
-		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxBytes: maxBytes, MetadataOffset: metadataOffset, Isolation: isolation,
+		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxBytes: maxBytes, MetadataOffset: metadataOffset,
 		Partitions: []storage.FetchPartition{{
 			TopicID: p.TopicID, Partition: p.Number, CurrentLeaderEpoch: -1, FetchOffset: offset, LastFetchedEpoch: -1, LogStartOffset: -1, MaxBytes: maxBytes,
 		}},
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("node %d: %w", leader, err)
+		return nil, fmt.Errorf("node %d: %w", leader, err)
 	}
 	defer result.Release()
 	if len(result.Partitions) != 1 {
-		return nil, nil, fmt.Errorf("node %d answers for %d partitions, want 1", leader, len(result.Partitions))
+		return nil, fmt.Errorf("node %d answers for %d partitions, want 1", leader, len(result.Partitions))
 	}
 	got := &result.Partitions[0]
 	if got.Error != errcode.None {
-		return nil, nil, Refusal(got.Error)
+		return nil, Refusal(got.Error)
 	}
 	if !got.Tiered {
-		batches, err := got.Records.ReadAll()
-		return batches, slices.Clone(got.AbortedTransactions), err
+		return got.Records.ReadAll()
 	}
 	cold, err := p.Cluster.Tiering.Read(ctx, &tieringv1.ReadRequest{
 		TopicId: p.TopicID[:], Partition: p.Number, FetchOffset: offset, Epoch: got.TieredEpoch, LeaderEpoch: got.TieredLeaderEpoch,
-		MaxBytes: maxBytes, MinOne: true, LimitOffset: got.LocalLogStart, ReadCommitted: isolation == storage.ReadCommitted,
+		MaxBytes: maxBytes, MinOne: true, LimitOffset: got.LocalLogStart,
 	})
 	if err != nil {
-		return nil, nil, fmt.Errorf("the remote tier: %w", err)
+		return nil, fmt.Errorf("the remote tier: %w", err)
 	}
 	defer cold.Records.Release()
 	if cold.Records.Len() == 0 && got.LocalLogStart > offset {
-		return p.read(ctx, got.LocalLogStart, maxBytes, isolation)
+		return p.Read(ctx, got.LocalLogStart, maxBytes)
 	}
-	batches, err := cold.Records.ReadAll()
-	return batches, slices.Concat(cold.AbortedTransactions, got.AbortedTransactions), err
+	return cold.Records.ReadAll()
 }

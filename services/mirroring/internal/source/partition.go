@@ -171,23 +171,83 @@ func (p *Partition) endsWithGap(ctx context.Context, offset, end int64) (bool, e
 // firstListOffsetsWithTiers is the version that knows earliestLocal.
 const firstListOffsetsWithTiers = 8
 
-func (p *Partition) fetch(ctx context.Context, offset int64, maxBytes int32, wait time.Duration) (chunk Chunk, throttled bool, err error) {
+// FirstUncommitted returns where the earliest transaction begins that is aborted or still open, and that a cut at an offset would split.
+// Without any, it returns the offset, which must be after the log's start.
+//
+// It reads the batch before the offset, because aborted transactions come only with records, and those at the offset may not be stable.
+func (p *Partition) FirstUncommitted(ctx context.Context, offset int64) (int64, error) {
+	for {
+		answer, throttled, err := p.ask(ctx, offset-1, 1, firstWait, readCommitted)
+		switch {
+		case errcode.Of(err) == errcode.OffsetOutOfRange: // Retention has just deleted all that could be copied again.
+			return offset, nil
+		case err != nil:
+			return 0, err
+		case answer == nil:
+		case answer.LastStableOffset >= 0 && answer.LastStableOffset < offset:
+			return answer.LastStableOffset, nil
+		case len(answer.RecordBatches) > 0 || p.Compacts && !throttled:
+			return firstAborted(answer, offset), nil
+		}
+		if err := lifecycle.Sleep(ctx, 50*time.Millisecond); err != nil {
+			return 0, fmt.Errorf("the source sends nothing for offset %d: %w", offset-1, err)
+		}
+	}
+}
+
+// firstAborted leaves out a transaction whose marker is just before the offset.
+func firstAborted(answer *kmsg.FetchResponseTopicPartition, offset int64) int64 {
+	ended := int64(-1)
+	if it := recordbatch.Iterate(answer.RecordBatches); it.Next() && it.Header().IsControl() && it.Header().LastOffset() < offset {
+		ended = it.Header().ProducerID()
+	}
+	first := offset
+	for _, t := range answer.AbortedTransactions {
+		if t.ProducerID != ended {
+			first = min(first, t.FirstOffset)
+		}
+	}
+	return first
+}
+
+// The isolation levels of a fetch.
+const (
+	readUncommitted = 0
+	readCommitted   = 1
+)
+
+func (p *Partition) fetch(ctx context.Context, offset int64, maxBytes int32, wait time.Duration) (_ Chunk, throttled bool, _ error) {
+	answer, throttled, err := p.ask(ctx, offset, maxBytes, wait, readUncommitted)
+	switch {
+	case answer != nil:
+		return Chunk{answer.RecordBatches, answer.LogStartOffset, answer.HighWatermark}, throttled, err
+	case throttled:
+		return Chunk{End: offset + 1}, true, nil
+	}
+	return Chunk{}, false, err
+}
+
+// ask sends one fetch. A source that throttles may give no answer for the partition.
+func (p *Partition) ask(
+	ctx context.Context, offset int64, maxBytes int32, wait time.Duration, isolation int8,
+) (answer *kmsg.FetchResponseTopicPartition, throttled bool, _ error) {
 	read := kmsg.NewFetchRequestTopicPartition()
 	read.Partition, read.CurrentLeaderEpoch, read.FetchOffset, read.PartitionMaxBytes = p.Number, p.LeaderEpoch, offset, maxBytes
 	req := kmsg.NewPtrFetchRequest()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(wait.Milliseconds()), 1, maxBytes
+	req.IsolationLevel = isolation
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: p.Topic, TopicID: p.TopicID, Partitions: []kmsg.FetchRequestTopicPartition{read}}}
 	resp, err := Fetch(ctx, p.Leader, req, p.TopicID.IsZero())
 	switch {
 	case err != nil:
-		return chunk, false, err
+		return nil, false, err
 	case resp.ErrorCode != 0:
-		return chunk, false, Refusal(resp.ErrorCode)
+		return nil, false, Refusal(resp.ErrorCode)
 	case resp.ThrottleMillis > 0 && len(resp.Topics) == 0:
-		return Chunk{End: offset + 1}, true, nil
+		return nil, true, nil
 	case len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1:
-		return chunk, false, errLeftOut
+		return nil, false, errLeftOut
 	}
-	answer := &resp.Topics[0].Partitions[0]
-	return Chunk{answer.RecordBatches, answer.LogStartOffset, answer.HighWatermark}, resp.ThrottleMillis > 0, Refusal(answer.ErrorCode)
+	answer = &resp.Topics[0].Partitions[0]
+	return answer, resp.ThrottleMillis > 0, Refusal(answer.ErrorCode)
 }
