@@ -119,11 +119,17 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	}
 	out := &Preview{ClusterID: clusterID, Time: p.Time, Topics: map[string][]report.OffsetRange{}}
 	out.point.Restore = recovery.Cluster{Point: int64(p.ID), Nodes: node.Int("recovery.restore.nodes"), Partial: node.Bool("recovery.restore.partial")}
+	beforePurges := slices.Clone(p.Topics)
 	if out.point.Purged, err = bucket.Obey(ctx, p); err != nil {
 		return nil, err
 	}
 	for _, t := range p.Topics {
 		out.Topics[t.Name] = t.Offsets()
+	}
+	for _, t := range beforePurges {
+		if _, kept := out.Topics[t.Name]; !kept {
+			out.point.PurgedTopics = append(out.point.PurgedTopics, t.Name)
+		}
 	}
 	if out.point.Image, err = bucket.Metadata(ctx, p); err != nil {
 		search, cancel := context.WithTimeout(ctx, searchTimeout)

@@ -185,6 +185,7 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 			case state.Outdated != "":
 				s.say("warning: %s", state.Outdated)
 			}
+			s.warnOfLinks(step)
 			if !s.execute {
 				defer s.previewNote(false)
 				return s.previewRetention(step)
@@ -192,6 +193,7 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 			if err := s.admin.ChangeRecovery(step, recovery.Confirm, recovery.ClusterResource); err != nil {
 				return err
 			}
+			s.note("The restore is confirmed. Waiting for the first recovery point, which can take two intervals.")
 			return s.doneUnless(s.await(ctx, "the first recovery point", func(ctx context.Context, _ *progress) (bool, error) {
 				now, err := s.recoveryState(ctx)
 				if now.Failure != "" && now.Failure != state.Failure {
@@ -201,6 +203,17 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 				return err == nil && now.Stage == recovery.Confirmed && now.Failure == "", err
 			}), "RESTORE", "confirmed", pointTime(state.RestoredPoint))
 		},
+	}
+}
+
+// warnOfLinks names the links that a confirmation starts. They have the addresses that they had in the original cluster.
+func (s *session) warnOfLinks(ctx context.Context) {
+	links, _, err := s.admin.Links(ctx)
+	if err != nil {
+		s.say("warning: the links that will run again cannot be listed: %v", err)
+	}
+	for _, l := range links {
+		s.say("warning: link %s will copy from %s again, and a promotion would fence the topics there", l.Name, strings.Join(l.Source, ","))
 	}
 }
 

@@ -65,6 +65,7 @@ func (m *Manager) fromPoint(p *backup.Point) Decision {
 			d.Records = append(d.Records, record)
 		}
 	}
+	d.Records = append(d.Records, purgedMirrors(p)...)
 	restore := p.Restore
 	restore.SinceMs = m.now.UnixMilli()
 	value, _ := json.Marshal(restore) // It holds only numbers.
@@ -72,6 +73,27 @@ func (m *Manager) fromPoint(p *backup.Point) Decision {
 		&metarecord.ProducerIDsRecord{BrokerID: -1, BrokerEpoch: noBrokerEpoch, NextProducerID: m.randomProducerID()},
 		metadata.RestoreRecord(floor), recoveryRecord(recovery.ClusterResource, recovery.ValueKey, new(string(value))), stageRecord(recovery.Filling))
 	return d
+}
+
+// purgedMirrors tells the restored links that their purged topics were deleted here. The links are as they were at the point, and
+// would otherwise copy those topics again.
+func purgedMirrors(p *backup.Point) (records []metarecord.Record) {
+	for _, name := range p.PurgedTopics {
+		topic := p.Image.TopicByName(name)
+		if topic == nil {
+			continue
+		}
+		state := p.Image.Mirrors().Topic(topic.ID)
+		if state == nil {
+			continue
+		}
+		link := p.Image.Mirrors().Link(state.Link)
+		if link != nil && !slices.Contains(p.Purged, link.Prefix) {
+			key := mirror.DeletedPrefix + link.Prefix.Cut(name)
+			records = append(records, mirrorRecord(mirror.CreatedResource(link.Name), key, new(mirror.DeletedValue(state.SourceID))))
+		}
+	}
+	return records
 }
 
 // outlastsNodes reports whether a config means anything in a cluster with other nodes. Those of topics come with their topics.

@@ -331,6 +331,37 @@ func TestADrillKeepsATopicThatTheOriginalHasPurged(t *testing.T) {
 	drillProcess.Stop()
 	restored, _, _ := b.single("recovery.restore.nodes=1", b.checked())
 	restored.has("orders", "0:a=1", "1:b=2")
+	wait.For(t, "the bucket to be read", func() bool { return !restored.state().Newest.IsZero() })
+	if out := restored.run("recovery", "confirm", "--force"); strings.Contains(out, "has been purged") {
+		t.Errorf("got %s, want no warning of a purge from before the restored point", out)
+	}
+}
+
+func TestARestoredLinkDoesNotCopyAPurgedTopicAgain(t *testing.T) {
+	t.Parallel()
+	source := siteAt(t, testkit.StartAll(t, testkit.AllOptions{}).Bootstrap)
+	source.create("patients", 1)
+	source.write("patients", "a=1")
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.run("links", "create", "east", "--source", source.bootstrap[0], "--topics", "patients|later")
+	wait.For(t, "the mirror", func() bool { return strings.Contains(old.run("topics", "list"), "patients") })
+	at := old.awaitPoint()
+	old.run("links", "alter", "east", "--topics", "later")
+	old.run("topics", "delete", "patients", "--purge")
+	process.Stop()
+
+	source.create("later", 1)
+	restored, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at)
+	wait.For(t, "the bucket to be read", func() bool { return !restored.state().Newest.IsZero() })
+	if out := restored.run("recovery", "confirm", "--force", "--execute"); !strings.Contains(out, "link east will copy") {
+		t.Errorf("got %s, want a warning of the link", out)
+	}
+	wait.For(t, "the link to run", func() bool { return strings.Contains(restored.run("topics", "list"), "later") })
+	restored.awaitPoint()
+	if out := restored.run("topics", "list"); strings.Contains(out, "patients") {
+		t.Errorf("got %s, want no purged topic", out)
+	}
 }
 
 func TestADrillIsNotConfirmedOnceItsPointHasExpired(t *testing.T) {
@@ -377,4 +408,38 @@ func TestARestoreLeavesSurvivingDisksAlone(t *testing.T) {
 	if kept, _ := filepath.Glob(filepath.Join(process.Dir(), "*", "orders-0")); len(kept) != 1 {
 		t.Errorf("got %q, want the replica where it was", kept)
 	}
+}
+
+func TestATieredMirrorHidesWhatTheRestoreOfItsSourceHasAborted(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	old, _, process := b.single()
+	old.create("orders", 1)
+	old.write("orders", "a=1")
+	producer := old.dial(kgo.TransactionalID("open-at-the-point"), kgo.TransactionTimeout(10*time.Minute))
+	testkit.Must(t, producer.BeginTransaction())
+	testkit.Must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("aborted")}).FirstErr())
+	at := old.awaitPoint()
+	old.write("orders", "lost=2")
+	testkit.Must(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+
+	standby, _, _ := newBucket(t).single()
+	standby.run("links", "create", "east", "--source", old.bootstrap[0], "--topics", "orders",
+		"-c", "remote.storage.enable=true", "-c", "local.retention.ms=500")
+	awaitEnd := func(want int64) {
+		wait.For(t, fmt.Sprint("the mirror to end at ", want), func() bool {
+			ends, _ := standby.admin.ListEndOffsets(t.Context(), "orders")
+			return ends["orders"][0].Offset == want
+		})
+	}
+	awaitEnd(4)
+	standby.awaitRemote("orders")
+	process.Stop()
+
+	restored, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at)
+	standby.run("links", "alter", "east", "--source", restored.bootstrap[0])
+	wait.For(t, "the mirror to stop", func() bool { return strings.Contains(standby.run("mirrors", "list", "-o", "json"), "diverged") })
+	standby.run("mirrors", "resync", "orders", "--discard", "--execute")
+	awaitEnd(3)
+	standby.has("orders", "0:a=1")
 }

@@ -119,4 +119,6 @@ type Point struct {
 	Image   *metadata.Image
 	// Purged are the tenants that must not come back.
 	Purged []tenant.Prefix
+	// PurgedTopics are the names of the point's topics that must not come back.
+	PurgedTopics []string
 }

@@ -80,13 +80,17 @@ func (b Bucket) Obey(ctx context.Context, p *Point) (tenants []tenant.Prefix, _ 
 
 // outdated says what the bucket has lost, of what a cluster was restored with; empty for nothing.
 func (b Bucket) outdated(ctx context.Context, image *metadata.Image, marks map[string]mark) (string, error) {
+	restored := ID(metadata.ClusterRestore(image).Point)
 	for _, m := range marks {
+		if restored.Time().After(m.Until) {
+			continue // The purge has not touched that point.
+		}
 		if i := slices.IndexFunc(m.Topics, func(id uuid.UUID) bool { return image.Topic(id) != nil }); i >= 0 {
 			return "topic " + image.Topic(m.Topics[i]).Name + " has been purged from the bucket since this cluster was restored", nil
 		}
 	}
 	oldest, err := b.oldest(ctx)
-	if oldest > ID(metadata.ClusterRestore(image).Point) {
+	if oldest > restored {
 		return "its point has expired since this cluster was restored, so remote segments that it needs may be gone", nil
 	}
 	return "", err
