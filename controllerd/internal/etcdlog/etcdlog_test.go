@@ -1,6 +1,7 @@
 package etcdlog
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,10 @@ import (
 	"time"
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/server/v3/etcdserver/api/v3rpc"
+	"go.etcd.io/etcd/server/v3/proxy/grpcproxy/adapter"
+	"google.golang.org/grpc"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
@@ -227,6 +232,21 @@ func TestFailoverOfThree(t *testing.T) {
 	}
 }
 
+// lostAnswers carries out transactions, and reports a timeout. A cancelled context cannot stand for that, since etcd may answer first.
+type lostAnswers struct{ etcdserverpb.KVClient }
+
+func (kv lostAnswers) Txn(ctx context.Context, r *etcdserverpb.TxnRequest, _ ...grpc.CallOption) (*etcdserverpb.TxnResponse, error) {
+	_, err := kv.KVClient.Txn(ctx, r)
+	return nil, cmp.Or(err, context.DeadlineExceeded)
+}
+
+func loseAnswers(m *Member, claimed metalog.Term) {
+	kv := lostAnswers{adapter.KvServerToKvClient(v3rpc.NewKVServer(m.etcd.Server))}
+	lossy := *claimed.(*term).store
+	lossy.client = &clientv3.Client{KV: clientv3.NewKVFromKVClient(kv, nil)}
+	claimed.(*term).store = &lossy
+}
+
 func TestUnknownOutcomeEndsTerm(t *testing.T) {
 	m := startMember(t, Config{ID: 1, Dir: filepath.Join(t.TempDir(), "quorum")})
 	awaitLeader(t, m, true)
@@ -234,9 +254,8 @@ func TestUnknownOutcomeEndsTerm(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	ctx, cancel := context.WithCancel(t.Context())
-	cancel()
-	if err := term.Append(ctx, metalogtest.Batch(term, 0, 1)); !errors.Is(err, metalog.ErrUnknown) {
+	loseAnswers(m, term)
+	if err := term.Append(t.Context(), metalogtest.Batch(term, 0, 1)); !errors.Is(err, metalog.ErrUnknown) {
 		t.Fatalf("got %v, want unknown", err)
 	}
 	if err := term.Append(t.Context(), metalogtest.Batch(term, 0, 1)); !errors.Is(err, metalog.ErrFenced) {
