@@ -209,7 +209,7 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	localBytes := int64(0)
 	for _, s := range p.leader.segments {
 		if s.EndOffset > p.line.End {
-			localBytes += remotestate.BytesFrom(p.line.End, s.BaseOffset, s.EndOffset-1, s.SizeBytes)
+			localBytes += remotestate.BytesOf(p.line.End, s.EndOffset-1, s.BaseOffset, s.EndOffset-1, s.SizeBytes)
 		}
 	}
 	limits := remotestate.Limits{Ms: -1, Bytes: -1}

@@ -202,12 +202,12 @@ func Expire(lineage *Lineage, log *Log, limits Limits, localBytes, nowMs int64) 
 	if limits.Bytes >= 0 {
 		excess = localBytes - limits.Bytes
 		for _, r := range lineage.runs {
-			excess += BytesFrom(r.first, r.node.first.StartOffset, r.maxEndOffset, r.byState[remotelog.CopyFinished].Bytes)
+			excess += BytesOf(r.first, r.last, r.node.first.StartOffset, r.maxEndOffset, r.byState[remotelog.CopyFinished].Bytes)
 		}
 	}
 	tooOld := func(e *Entry) bool { return limits.Ms >= 0 && nowMs-e.time() > limits.Ms }
 	for s := range lineage.Spans(0) {
-		size := BytesFrom(s.First, s.StartOffset, s.EndOffset, int64(s.SizeBytes))
+		size := BytesOf(s.First, s.Last, s.StartOffset, s.EndOffset, int64(s.SizeBytes))
 		if excess < size && !tooOld(&s.Entry) {
 			break
 		}
@@ -224,13 +224,14 @@ func Expire(lineage *Lineage, log *Log, limits Limits, localBytes, nowMs int64) 
 	return out
 }
 
-// BytesFrom estimates the bytes from an offset on in a segment with the offsets first to last. Replicas roll at different offsets, so the
-// segments of two leaders overlap, and counting those records twice would expire others too early.
-func BytesFrom(from, first, last, sizeBytes int64) int64 {
-	if from <= first {
+// BytesOf estimates the bytes of a range of offsets in a segment with the offsets first to last. The segments of
+// two leaders overlap, and after an unclean election one may end in another history. Counting those records would expire others too early.
+func BytesOf(from, to, first, last, sizeBytes int64) int64 {
+	from = max(from, first)
+	if from == first && to == last {
 		return sizeBytes
 	}
-	return int64(float64(sizeBytes) * float64(last-from+1) / float64(last-first+1))
+	return int64(float64(sizeBytes) * float64(to-from+1) / float64(last-first+1))
 }
 
 // time returns the timestamp used for retention: the newest record's, or the copy's if no record has one.

@@ -106,6 +106,7 @@ func TestExpire(t *testing.T) {
 		"another history is no reason":      {Limits{-1, -1}, 0, 70, []Entry{other}, "start 0:"},
 		"another history before the start":  {Limits{-1, -1}, 16, 70, []Entry{other}, "start 16: 9 1"},
 		"another history that is too old":   {Limits{984, -1}, 0, 70, []Entry{other}, "start 10: 9 1"},
+		"another history has no size":       {Limits{-1, 100}, 0, 0, []Entry{finished(segment(8, 30, 200, ep(1, 30)))}, "start 0:"},
 		"what ends in another history":      {Limits{-1, 0}, 0, 0, []Entry{finished(segment(8, 0, 200, ep(1, 0)))}, "start 100: 8 1 2 3"},
 	} {
 		l := log
