@@ -19,8 +19,13 @@ const (
 	batchesPart int32 = -2
 )
 
-// failureTTL is how long a failure is reported after it last happened.
-const failureTTL = 10 * time.Minute
+const (
+	// failureTTL is how long a failure is reported after it last happened.
+	failureTTL = 10 * time.Minute
+	// outageTTL is the same for a failure of the store, which says nothing about the segment. It outlasts a backoff and a timeout, so the
+	// report stays for as long as a consumer keeps failing.
+	outageTTL = 45 * time.Second
+)
 
 // failureBackoff spaces the attempts to read a part that keeps failing.
 var failureBackoff = backoff.Policy{Base: 250 * time.Millisecond, Max: 10 * time.Second}
@@ -64,7 +69,16 @@ func (r *Reader) refusal(segment uuid.UUID, part int32) error {
 }
 
 func (f failures) expire() {
-	maps.DeleteFunc(f, func(_ uuid.UUID, s *failedSegment) bool { return time.Since(s.at) > failureTTL })
+	maps.DeleteFunc(f, func(_ uuid.UUID, s *failedSegment) bool { return time.Since(s.at) > s.ttl() })
+}
+
+func (s *failedSegment) ttl() time.Duration {
+	for _, p := range s.parts {
+		if !errors.Is(p.err, objectstore.ErrTransient) && !errors.Is(p.err, objectstore.ErrThrottled) {
+			return failureTTL
+		}
+	}
+	return outageTTL
 }
 
 // recordResult remembers how the read of a part ended, and logs when a segment starts or stops failing. The caller holds the lock.

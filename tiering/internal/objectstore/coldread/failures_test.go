@@ -56,6 +56,29 @@ func TestFailuresAreRemembered(t *testing.T) {
 	}
 }
 
+func TestAnOutageIsForgottenBeforeDamage(t *testing.T) {
+	for kind, want := range map[error]int{objectstore.ErrTransient: 0, objectstore.ErrThrottled: 0, objectstore.ErrNotFound: 1} {
+		synctest.Test(t, func(t *testing.T) {
+			f, h := threeSegments(t)
+			f.onIndex = func(*objectstore.SegmentMetadata) error { return &objectstore.Error{Kind: kind} }
+			r := newReader(t, f, func(*coldread.Config, *coldread.Deps) {})
+			for range 10 {
+				if _, _, err := read(t.Context(), r, coldread.ReadRequest{Segments: h.segments[:1], MaxBytes: 1 << 20}); !errors.Is(err, kind) {
+					t.Fatalf("got %v, want %v", err, kind)
+				}
+				time.Sleep(30 * time.Second)
+				if got := r.Failures(); len(got) != 1 {
+					t.Fatalf("%v: failures %v while a consumer keeps trying, want one", kind, got)
+				}
+			}
+			time.Sleep(20 * time.Second)
+			if got := r.Failures(); len(got) != want {
+				t.Errorf("%v: failures %v after the consumer has left, want %d", kind, got, want)
+			}
+		})
+	}
+}
+
 func TestSlowStoreMakesProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, h := threeSegments(t)
