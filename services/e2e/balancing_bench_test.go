@@ -73,6 +73,8 @@ func BenchmarkMoves(b *testing.B) {
 	b.ReportMetric(float64(usual.Microseconds())/1000, "usual-p99-ms")
 	stop()
 
+	// The drain must end first, since the target of a cancelled move is avoided for a while.
+	c.await("the drain to end", func(s *balancerStatus) bool { return s.rests() && s.Nodes[0].Now.Replicas == 0 })
 	c.expect("chancery topics delete live && chancery nodes undrain 1", "deleted")
 	c.expect("chancery nodes drain 4 --execute", "Moved ")
 	b.ReportMetric(fillRate(func() { c.expect("chancery nodes undrain 4", "") }, func() {}), "idle-MB/s")
