@@ -197,7 +197,7 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 			return s.doneUnless(s.await(ctx, "the first recovery point", func(ctx context.Context, _ *progress) (bool, error) {
 				now, err := s.recoveryState(ctx)
 				if now.Failure != "" && now.Failure != state.Failure {
-					s.say("No point is written yet: %s", now.Failure)
+					s.say("Still waiting. The last attempt found: %s", now.Failure)
 					state.Failure = now.Failure
 				}
 				return err == nil && now.Stage == recovery.Confirmed && now.Failure == "", err
