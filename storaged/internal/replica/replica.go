@@ -225,6 +225,9 @@ func (r *Replica) Producers() []log.Producer { return r.Log().ActiveProducers() 
 
 func (r *Replica) String() string { return fmt.Sprintf("%s-%d", r.topic, r.key.Partition) }
 
+// LogValue names the partition in JSON logs too, which ignore String.
+func (r *Replica) LogValue() slog.Value { return slog.StringValue(r.String()) }
+
 // Apply applies a partition registration with its topic's state as a mirror, and calls done once the replica has its role.
 func (r *Replica) Apply(self int32, reg *metadata.Partition, state *mirror.Topic, done func()) {
 	r.post(event{do: func() {
