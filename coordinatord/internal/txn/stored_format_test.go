@@ -31,3 +31,11 @@ func TestStoredFormats(t *testing.T) {
 		}.Check(t, fmt.Sprint("transaction-v", version))
 	}
 }
+
+func TestStoredStatesHaveKafkasNumbers(t *testing.T) {
+	for want, state := range []State{Empty, Ongoing, PrepareCommit, PrepareAbort, CompleteCommit, CompleteAbort} {
+		if int(state) != want {
+			t.Errorf("%v is stored as %d, want %d", state, int(state), want)
+		}
+	}
+}

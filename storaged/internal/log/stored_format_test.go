@@ -29,3 +29,33 @@ func TestStoredFormats(t *testing.T) {
 		Decode: parseSnapshot,
 	}.Check(t, "producer-snapshot")
 }
+
+func TestStoredNames(t *testing.T) {
+	for want, got := range map[string]string{
+		"leader-epoch-copy":  epochCopyName,
+		"history-wanted":     historyMarkerName,
+		"replica-lost":       lostMarkerName,
+		"records-lost":       lostAllMarkerName,
+		"purged-offset":      purgedName,
+		"txnindex-checksums": txnSumsName,
+	} {
+		if got != want {
+			t.Errorf("got %q, want %q, which releases have stored", got, want)
+		}
+	}
+}
+
+// The blanks at the end of each text are its checksum.
+func TestStoredTexts(t *testing.T) {
+	purge := &Purge{Below: 1234}
+	l := &Log{}
+	l.segments = []*segment{{base: 100, size: 2000, aborted: []AbortedTxn{{ProducerID: 1, First: 102, Last: 103, LastStable: 104}}}}
+	for want, got := range map[string][]byte{
+		"1234\t\t   \t \t     \t\t\t\t\t   \t\t\t\t\t \t\t  \t\n":               purge.encode(),
+		"100 2000 1185630689\t\t\t\t  \t\t  \t\t\t\t \t \t    \t\t\t      \t\n": l.txnSums(),
+	} {
+		if string(got) != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
