@@ -21,7 +21,7 @@ const (
 	excuseHistory      = excuse("a record was missing from before a link's start")
 	excuseSlowRead     = excuse("a read began again after delete.retention.ms")
 	excuseSharedEnd    = excuse("a shared end was not judged because of a fault or an election")
-	excuseRedelivery   = excuse("a queue, or a group after a failover, got a record again")
+	excuseRedelivery   = excuse("a group got a record again, after a failover or before it was acknowledged")
 	excuseForgotten    = excuse("a producer was forgotten after its open records had expired")
 	excuseOpenRemoval  = excuse("removals were not demanded behind an open transaction")
 	excuseOwnRetention = excuse("removals were not demanded of an archive")

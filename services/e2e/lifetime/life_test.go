@@ -43,12 +43,15 @@ func TestLifetime(t *testing.T) {
 	if *seedCount == 0 && *duration == 0 && !*fixed {
 		t.Skip("run make lifetime")
 	}
+	if err := (step{"cluster", *withTrait}).validate(true); err != nil && *withTrait != "" {
+		t.Fatalf("WITH must be a trait of a cluster: %v", err)
+	}
 	excluded := exclusions()
 	if *noExclusions {
 		excluded = nil
 	}
 	total := newTally(nil)
-	var started atomic.Uint64
+	var started, played atomic.Uint64
 	var players sync.WaitGroup
 	began := time.Now()
 	for range *atOnce {
@@ -59,12 +62,16 @@ func TestLifetime(t *testing.T) {
 					return
 				}
 				if p := draw(seed, excluded); *withTrait == "" || slices.Contains(p[0], *withTrait) {
+					played.Add(1)
 					play(t, fmt.Sprint("seed-", seed), p, total)
 				}
 			}
 		})
 	}
 	players.Wait()
+	if played.Load() == 0 {
+		t.Fatalf("none of these seeds has the trait %q; give more LIVES, or a time with FOR", *withTrait)
+	}
 	t.Logf("excuses in all lives:%v", total)
 }
 
@@ -186,7 +193,7 @@ func (l *life) step(s step) {
 	}
 	if l.skipped {
 		l.excuses.add(excuseSkipped)
-		l.t.Logf("skipped %v, which does not fit the moment", s)
+		l.t.Logf("skipped %v, whose topic, link or trait of the cluster is missing, or which does not fit the moment", s)
 	} else {
 		l.t.Logf("played %v at %s for %.1f s", s, began.Format(time.TimeOnly), time.Since(began).Seconds())
 	}

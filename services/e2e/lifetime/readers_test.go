@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -201,6 +202,8 @@ type reader struct {
 	seen  map[*record]bool
 	// finished has the records that it must not get again. A failover empties it.
 	finished map[*record]bool
+	// ackFailed is set if a queue could not acknowledge something this time, as happens when a leader changes.
+	ackFailed atomic.Bool
 }
 
 func reading(kind readerKind) func(*life, *topic, int) {
@@ -235,7 +238,7 @@ func (s *site) configureQueue(group string) {
 func (r *reader) options(t *topic) []kgo.Opt {
 	options := []kgo.Opt{kgo.ConsumeTopics(t.name), kgo.FetchMaxWait(100 * time.Millisecond)}
 	if r.kind == queue {
-		return append(options, kgo.ShareGroup(r.group))
+		return append(options, kgo.ShareGroup(r.group), kgo.ShareAckCallback(r.noteAcks))
 	}
 	if r.kind == consumerGroup {
 		options = append(options, kgo.Balancers(kgo.StickyBalancer()), kgo.ServerSideBalancer())
@@ -244,7 +247,16 @@ func (r *reader) options(t *topic) []kgo.Opt {
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))
 }
 
+func (r *reader) noteAcks(_ *kgo.Client, results kgo.ShareAckResults) {
+	for _, result := range results {
+		if result.Err != nil {
+			r.ackFailed.Store(true)
+		}
+	}
+}
+
 func (l *life) catchUp(t *topic, r *reader, n int) {
+	r.ackFailed.Store(false)
 	consumer := l.primary.application(n, r.options(t)...)
 	defer consumer.Close()
 	var got []*record
@@ -262,7 +274,9 @@ func (l *life) catchUp(t *topic, r *reader, n int) {
 			if r.finished[known] && !known.mayRepeat {
 				l.fail(ruleSkipped, "group %s gets %v of %s-%d again after committing it", r.group, known, t.name, message.Partition)
 			}
-			if r.seen[known] && !known.mayRepeat {
+			if r.seen[known] && known.mayRepeat {
+				l.excuses.add(excuseRepeat)
+			} else if r.seen[known] {
 				l.excuses.add(excuseRedelivery)
 			}
 			r.seen[known], got, reached[message.Partition] = true, append(got, known), message.Offset
@@ -290,11 +304,13 @@ func (l *life) catchUp(t *topic, r *reader, n int) {
 		}
 	}
 	if r.kind == queue {
-		// A queue may deliver a record again, if a leader changes before it is acknowledged.
 		l.must("acknowledge records", consumer.FlushAcks(l.context()))
+	} else {
+		l.must("commit offsets", consumer.CommitUncommittedOffsets(l.context()))
+	}
+	if r.ackFailed.Load() {
 		return
 	}
-	l.must("commit offsets", consumer.CommitUncommittedOffsets(l.context()))
 	for _, known := range got {
 		r.finished[known] = true
 	}

@@ -97,6 +97,22 @@ func compareJobs(sent map[string]sending, jobs, results []*kgo.Record) error {
 	return d.err()
 }
 
+// compareEffort demands that most jobs were done once. A worker holds one job at a time, so no event may repeat more than a few.
+func compareEffort(results []*kgo.Record) error {
+	times := map[string]int{}
+	repeated := 0
+	for _, record := range results {
+		times[string(record.Key)]++
+		if times[string(record.Key)] == 2 {
+			repeated++
+		}
+	}
+	if repeated > len(times)/4 {
+		return fmt.Errorf("%d of %d jobs were done more than once, want at most a quarter", repeated, len(times))
+	}
+	return nil
+}
+
 type span struct{ from, to time.Time }
 
 func (s span) overlaps(other span) bool { return !s.to.Before(other.from) && !other.to.Before(s.from) }

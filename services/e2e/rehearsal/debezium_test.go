@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"os/exec"
 	"strings"
 	"sync"
 	"testing"
@@ -75,6 +76,11 @@ func newDebezium(t testing.TB, r *rehearsal) application {
 			{source: "avro", title: "Confluent's Avro", converter: "io.confluent.connect.avro.AvroConverter"},
 			{source: "jsonschema", title: "Confluent's JSON Schema", converter: "io.confluent.connect.json.JsonSchemaConverter"},
 			{source: "protobuf", title: "Confluent's Protobuf", converter: "io.confluent.connect.protobuf.ProtobufConverter"},
+		}
+		for _, c := range d.captures {
+			if _, err := output(exec.CommandContext(t.Context(), "javap", "-cp", d.classPath, c.converter)); err != nil {
+				t.Fatalf("CONFLUENT_CLASSPATH must have the class %s: %v", c.converter, err)
+			}
 		}
 	}
 	r.bank.admin.run(t, "acls add --principal %s --operation read --pattern prefixed --group connect-", d.login.user)

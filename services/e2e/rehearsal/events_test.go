@@ -144,6 +144,9 @@ func (r *rehearsal) flood(t testing.TB) {
 			after := a.writer.latest()
 			late := after.Late - before.Late
 			all := after.Records - before.Records
+			if all == 0 {
+				t.Fatal("no record was acknowledged during the flood, nor just after it")
+			}
 			summary := fmt.Sprintf("%d of %d records took over %s, beside a flood of %d MiB", late, all, lateAfter, written.Load()>>20)
 			if late*20 >= all {
 				t.Fatal(summary)

@@ -88,7 +88,10 @@ func (l login) run(t testing.TB, format string, args ...any) {
 }
 
 // tenant has a super user, and a user for its applications whose ACLs cover the names that begin with the tenant's.
-type tenant struct{ admin, app login }
+type tenant struct {
+	name       string
+	admin, app login
+}
 
 func (r *rehearsal) createTenant(t testing.TB, name string) tenant {
 	admin := r.cluster.login(t, name+"-admin", tenantPort)
@@ -99,5 +102,6 @@ func (r *rehearsal) createTenant(t testing.TB, name string) tenant {
 	admin.run(t, "acls add --principal %s --operation read,write,create,delete,describe-configs --pattern prefixed --topic %s.", app.user, name)
 	admin.run(t, "acls add --principal %s --operation read --pattern prefixed --group %s.", app.user, name)
 	admin.run(t, "acls add --principal %s --operation write --pattern prefixed --transactional-id %s.", app.user, name)
-	return tenant{admin, app}
+	admin.run(t, "topics create %s -p 1", forbiddenTopic)
+	return tenant{name, admin, app}
 }

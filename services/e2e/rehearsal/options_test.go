@@ -29,8 +29,14 @@ func leftOut() []string { return strings.FieldsFunc(*skipFlag, func(r rune) bool
 
 func chosen(name string) bool { return !slices.Contains(leftOut(), name) }
 
-func checkLeftOut(t testing.TB) {
+func checkOptions(t testing.TB) {
+	if *restoresFlag < 1 {
+		t.Fatalf("RESTORES is %d, want at least 1; WITHOUT=restore leaves them out", *restoresFlag)
+	}
 	names := slices.Sorted(maps.Keys(allApplications()))
+	if !slices.ContainsFunc(names, chosen) {
+		t.Fatalf("nothing is left to judge; keep one of %s", strings.Join(names, ", "))
+	}
 	for _, e := range allEvents() {
 		names = append(names, e.name)
 	}

@@ -172,3 +172,11 @@ func TestSeedsOrderTheEvents(t *testing.T) {
 		t.Errorf("got %d orders from 20 seeds, want at least 15", len(orders))
 	}
 }
+
+func TestAQueueMayRepeatOnlyAFewJobs(t *testing.T) {
+	for results, passes := range map[string]bool{"0=a,1=a,2=a,3=a,0=a,0=a": true, "0=a,1=a,2=a,3=a,0=a,1=a": false} {
+		if err := compareEffort(records(results)); (err == nil) != passes {
+			t.Errorf("%s: got %v, want it to pass: %v", results, err, passes)
+		}
+	}
+}

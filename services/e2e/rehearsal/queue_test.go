@@ -1,6 +1,7 @@
 package rehearsal
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"sync"
@@ -73,7 +74,7 @@ func (q *queue) watchLeaders(t testing.TB) {
 
 func (q *queue) results() []result {
 	return []result{{"queue", &q.progress, func(t testing.TB) string {
-		return q.settle(t, func() error { return compareJobs(q.sent, q.input, q.output) })
+		return q.settle(t, func() error { return errors.Join(compareJobs(q.sent, q.input, q.output), compareEffort(q.output)) })
 	}}}
 }
 

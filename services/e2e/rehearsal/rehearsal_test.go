@@ -63,7 +63,7 @@ func TestRehearsal(t *testing.T) {
 	if *toolsFlag == "" {
 		t.Skip("run make rehearsal")
 	}
-	checkLeftOut(t)
+	checkOptions(t)
 	checkDisk(t, *dataFlag)
 	logs, err := os.MkdirTemp("", "chancery-rehearsal-")
 	testkit.Must(t, err)
@@ -81,6 +81,7 @@ func TestRehearsal(t *testing.T) {
 	})
 	r.playEvents()
 	r.judge(exact)
+	r.check("tenants and ACLs hold", r.checkIsolation)
 	if q, runs := running[*queue](r); runs && chosen("calm") {
 		r.check(repeatsCheck, q.checkRepeats)
 	}

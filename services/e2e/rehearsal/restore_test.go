@@ -84,5 +84,6 @@ func (r *rehearsal) loseAndRestore(delay time.Duration) (restored bool) {
 		r.awaitPoint(t, patience, confirmed)
 	})
 	r.judge(exactAfterRestore)
+	r.check("tenants and ACLs hold after the restore", r.checkIsolation)
 	return true
 }

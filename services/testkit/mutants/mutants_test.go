@@ -63,8 +63,12 @@ func TestMutants(t *testing.T) {
 	table := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "MUTANT\tCAUGHT BY")
 	passedLives := map[life]bool{}
+	var names []string
+	anyChosen := false
 	for _, m := range mutants() {
+		names = append(names, m.name)
 		t.Run(m.name, func(t *testing.T) {
+			anyChosen = true
 			defer func() {
 				if t.Failed() {
 					fmt.Fprintf(table, "%s\tNOT CAUGHT, see above\n", m.name)
@@ -85,6 +89,9 @@ func TestMutants(t *testing.T) {
 			}
 			fmt.Fprintf(table, "\tand the life %s: %s\n", m.life.steps, m.life.rule)
 		})
+	}
+	if !anyChosen {
+		t.Fatalf("MUTANT matches none of %s", strings.Join(names, ", "))
 	}
 	must(t, table.Flush())
 }

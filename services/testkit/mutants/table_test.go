@@ -38,6 +38,14 @@ func mutants() []mutant {
 			life:  removals,
 		},
 		{
+			name:  "accepted-job-returns",
+			file:  "storaged/internal/sharewindow/acknowledge.go",
+			old:   "case t == Accept:",
+			new:   "case t == Accept && r.count < 2: r.become(sharestate.Available); case t == Accept:",
+			tests: []selection{{"storaged/internal/sharewindow", ""}},
+			life:  life{"queues.txt", "a group skips or repeats records"},
+		},
+		{
 			name:  "tombstone-goes-early",
 			file:  cleaner + "/pass.go",
 			old:   " && horizon <= p.nowMs",

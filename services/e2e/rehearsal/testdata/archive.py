@@ -57,12 +57,12 @@ def on_delivery(error, record):
 
 
 def bursts(offsets):
-    """Yields partitions, and how many records they get. Each gets some, and the last few get most."""
+    """Yields partitions, and how many records they get. Each gets some, and the first and the last few get most."""
     partitions = range(len(offsets))
     for partition in partitions:
         if offsets[partition] == 0:
             yield partition, 1
-    busy = itertools.cycle(partitions[-BUSY_PARTITIONS:])
+    busy = itertools.cycle([0, *partitions[1 - BUSY_PARTITIONS:]])
     for partition in itertools.cycle(partitions):
         yield partition, 1
         for _ in range(8):
