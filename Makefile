@@ -9,6 +9,8 @@ MINIO_VERSION              := 2025.01.20
 HELM_VERSION               := 4.2
 PYTHON_VERSION             := 3.12
 
+$(if $(filter-out 0 1,$(SHORT)),$(error SHORT is "$(SHORT)", want 1 or 0))
+
 TOOLS   := $(CURDIR)/.bin
 BINARY  := bin/chancery
 # With the same flags, the binary and the tests share most compiled packages. The linters run vet.
@@ -29,7 +31,9 @@ GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 PACKAGES    = $(shell go list ./...)
 END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list ./services/e2e/...))
 HEAVY       = $(shell go list ./services/cli ./services/testkit/sim ./tiering/internal/objectstore/stores)
-LIGHT       = $(filter-out $(END_TO_END) $(HEAVY),$(PACKAGES))
+LIGHT       = $(SLOWEST) $(filter-out $(SLOWEST) $(END_TO_END) $(HEAVY),$(PACKAGES))
+# This one starts first, or it would run alone at the end.
+SLOWEST     = $(shell go list ./storaged/internal/node)
 
 .PHONY: build install run test test-cluster stress check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults rehearsal bench bench-works bench-zones bench-bystanders test-jvm fuzz s3-server clean
 
@@ -99,8 +103,11 @@ generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-ge
 	done
 
 RACE := -race -shuffle=on -parallel $(PARALLEL)
-race: build ## the packages of make test under the race detector, in random order
-	@$(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m $(filter-out %/services/e2e/smoke,$(LIGHT))
+# The packages whose code or tests start a goroutine, take a lock, or have a context or a channel. The others only compute.
+CONCURRENT = $(patsubst %/,$(shell go list -m)/%,$(sort $(dir \
+	$(shell git grep --untracked -lE '^[[:space:]]+go [a-z]|chan[ <]|errgroup|"(sync|context)|goleak' -- '*.go'))))
+race: build ## the packages of make test that do more than compute, under the race detector and in random order
+	@$(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m $(filter $(CONCURRENT),$(filter-out %/services/e2e/smoke,$(LIGHT)))
 
 race-faults: ## one round of each fault, on processes that are built with the race detector
 	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && go build -race -o $$dir/chancery ./services/cmd/chancery && \
