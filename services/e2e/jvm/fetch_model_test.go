@@ -87,7 +87,7 @@ func fetchSizes(t *testing.T, client *kgo.Client, f fetchmodel.Fetch, offsets []
 		q.Partition, q.FetchOffset, q.PartitionMaxBytes = int32(i), offsets[i], int32(p.MaxBytes)
 		req.Topics[0].Partitions = append(req.Topics[0].Partitions, q)
 	}
-	resp, err := req.RequestWith(t.Context(), client.Broker(1))
+	resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0])
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,4 +1,4 @@
-// Package fetchmodel says how Apache Kafka answers a Fetch of logs that stand still: with which batches, and whether it waits.
+// Package fetchmodel says how Apache Kafka answers a Fetch or a ShareFetch of logs that stand still: with which batches, and whether it waits.
 //
 // The gateway's tests compare their answers with it, and a test in services/e2e/jvm compares it with Apache Kafka. It must never use
 // the gateway's code.

@@ -60,6 +60,22 @@ func TestShareWaitersAreServedInOrder(t *testing.T) {
 	})
 }
 
+func TestALaggingShareConsumerDoesNotWaitForMinBytes(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.send("a")
+		q.send("b")
+		req := q.request("x", 100)
+		req.MaxWaitMs = 5000
+		req.MaxBytes = int32(batch("a").Len() + 1)
+		req.MinBytes = req.MaxBytes
+		began := time.Now()
+		q.want("the batch that fits", q.run(t.Context(), req), `[{0 0 1}] ["a"]`)
+		q.want("the wait with more to read", time.Since(began), "0s")
+		q.want("the last batch", q.run(t.Context(), req), `[{1 1 1}] ["b"]`)
+		q.want("the wait at the end", time.Since(began), "5s")
+	})
+}
+
 func TestShareMaxBytesIsSplit(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
 		other, req := q.topic("b", 1, 1), q.request("x", 100)

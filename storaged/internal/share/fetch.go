@@ -115,10 +115,24 @@ func (f *fetch) hasMinBytes() bool {
 		}
 		read := p.readLog(p.next.Load(), int(f.req.MaxBytes), true)
 		missing -= read.Records.Len()
+		lags := p.hasMoreThan(&read)
 		read.Records.Release()
-		if missing <= 0 || read.Tiered || read.Error != errcode.None {
+		if missing <= 0 || lags || read.Tiered || read.Error != errcode.None {
 			return true
 		}
 	}
 	return false
+}
+
+// hasMoreThan reports whether a read was stopped by its limit or by the end of a segment. Waiting would add nothing to it then.
+func (p *partition) hasMoreThan(read *storage.FetchPartitionResult) bool {
+	end := read.HighWatermark
+	if p.settings().ReadCommitted {
+		end = read.LastStableOffset
+	}
+	next := end
+	for header := range read.Records.Headers {
+		next = header.NextOffset()
+	}
+	return next < end
 }
