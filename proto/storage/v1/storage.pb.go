@@ -1164,6 +1164,8 @@ type FetchPartitionResult struct {
 	WithheldBytes int32 `protobuf:"varint,31,opt,name=withheld_bytes,json=withheldBytes,proto3" json:"withheld_bytes,omitempty"`
 	// The header of a batch above FetchFrame.withhold_above_bytes. The node counts the batch as read.
 	WithheldHeader []byte `protobuf:"bytes,32,opt,name=withheld_header,json=withheldHeader,proto3" json:"withheld_header,omitempty"`
+	// What the partition adds to the min_bytes of a share fetch that acquires nothing. Releases before 0.8 do not set it.
+	AvailableBytes int32 `protobuf:"varint,33,opt,name=available_bytes,json=availableBytes,proto3" json:"available_bytes,omitempty"`
 	unknownFields  protoimpl.UnknownFields
 	sizeCache      protoimpl.SizeCache
 }
@@ -1385,6 +1387,13 @@ func (x *FetchPartitionResult) GetWithheldHeader() []byte {
 		return x.WithheldHeader
 	}
 	return nil
+}
+
+func (x *FetchPartitionResult) GetAvailableBytes() int32 {
+	if x != nil {
+		return x.AvailableBytes
+	}
+	return 0
 }
 
 type PassedRegion struct {
@@ -3978,7 +3987,7 @@ type ShareSession struct {
 	Member []byte                 `protobuf:"bytes,2,opt,name=member,proto3" json:"member,omitempty"`
 	// Chosen by the gateway. Closing a session releases only the locks that were acquired under its id.
 	Id uint64 `protobuf:"fixed64,3,opt,name=id,proto3" json:"id,omitempty"`
-	// The locks are also released when this gateway's registration ends.
+	// The locks are also released when this gateway is fenced or replaced.
 	GatewayId     int32 `protobuf:"varint,4,opt,name=gateway_id,json=gatewayId,proto3" json:"gateway_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -4190,7 +4199,12 @@ type ShareAcknowledgeRequest struct {
 	// Whether acknowledgements may be of the type renew.
 	Renewing bool `protobuf:"varint,4,opt,name=renewing,proto3" json:"renewing,omitempty"`
 	// Whether to release, after the acknowledgements, what the session still holds on any partition of the node.
-	CloseSession  bool `protobuf:"varint,5,opt,name=close_session,json=closeSession,proto3" json:"close_session,omitempty"`
+	CloseSession bool `protobuf:"varint,5,opt,name=close_session,json=closeSession,proto3" json:"close_session,omitempty"`
+	// Whether the gateway has closed the session, and not the consumer. The release then uses up no record's last delivery.
+	// Releases before 0.8 ignore this field and the next.
+	ClosedByGateway bool `protobuf:"varint,6,opt,name=closed_by_gateway,json=closedByGateway,proto3" json:"closed_by_gateway,omitempty"`
+	// Asks for holds_locks.
+	CheckLocks    bool `protobuf:"varint,7,opt,name=check_locks,json=checkLocks,proto3" json:"check_locks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4256,6 +4270,20 @@ func (x *ShareAcknowledgeRequest) GetRenewing() bool {
 func (x *ShareAcknowledgeRequest) GetCloseSession() bool {
 	if x != nil {
 		return x.CloseSession
+	}
+	return false
+}
+
+func (x *ShareAcknowledgeRequest) GetClosedByGateway() bool {
+	if x != nil {
+		return x.ClosedByGateway
+	}
+	return false
+}
+
+func (x *ShareAcknowledgeRequest) GetCheckLocks() bool {
+	if x != nil {
+		return x.CheckLocks
 	}
 	return false
 }
@@ -4375,8 +4403,10 @@ func (x *AcknowledgementBatch) GetTypes() []byte {
 
 // Partitions are in the order of the request.
 type ShareAcknowledgeResponse struct {
-	state         protoimpl.MessageState    `protogen:"open.v1"`
-	Partitions    []*ShareAcknowledgeResult `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	state      protoimpl.MessageState    `protogen:"open.v1"`
+	Partitions []*ShareAcknowledgeResult `protobuf:"bytes,1,rep,name=partitions,proto3" json:"partitions,omitempty"`
+	// Whether the session still holds a lock on any partition of the node.
+	HoldsLocks    bool `protobuf:"varint,2,opt,name=holds_locks,json=holdsLocks,proto3" json:"holds_locks,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -4416,6 +4446,13 @@ func (x *ShareAcknowledgeResponse) GetPartitions() []*ShareAcknowledgeResult {
 		return x.Partitions
 	}
 	return nil
+}
+
+func (x *ShareAcknowledgeResponse) GetHoldsLocks() bool {
+	if x != nil {
+		return x.HoldsLocks
+	}
+	return false
 }
 
 type ShareAcknowledgeResult struct {
@@ -5161,7 +5198,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"in_session\x18\x05 \x01(\bR\tinSession\x12\x1b\n" +
 	"\twaited_us\x18\x06 \x01(\x03R\bwaitedUs\x12 \n" +
 	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x12\x18\n" +
-	"\apayload\x18\x0f \x01(\fR\apayload\"\xe7\b\n" +
+	"\apayload\x18\x0f \x01(\fR\apayload\"\x90\t\n" +
 	"\x14FetchPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12\x1d\n" +
@@ -5191,7 +5228,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\rpurged_offset\x18\x18 \x01(\x03R\fpurgedOffset\x12>\n" +
 	"\bacquired\x18\x1e \x03(\v2\".chancery.storage.v1.AcquiredRangeR\bacquired\x12%\n" +
 	"\x0ewithheld_bytes\x18\x1f \x01(\x05R\rwithheldBytes\x12'\n" +
-	"\x0fwithheld_header\x18  \x01(\fR\x0ewithheldHeader\"R\n" +
+	"\x0fwithheld_header\x18  \x01(\fR\x0ewithheldHeader\x12'\n" +
+	"\x0favailable_bytes\x18! \x01(\x05R\x0eavailableBytes\"R\n" +
 	"\fPassedRegion\x12\x12\n" +
 	"\x04file\x18\x01 \x01(\x05R\x04file\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12\x16\n" +
@@ -5456,7 +5494,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\ffirst_offset\x18\x01 \x01(\x03R\vfirstOffset\x12\x1f\n" +
 	"\vlast_offset\x18\x02 \x01(\x03R\n" +
 	"lastOffset\x12%\n" +
-	"\x0edelivery_count\x18\x03 \x01(\x05R\rdeliveryCount\"\x90\x02\n" +
+	"\x0edelivery_count\x18\x03 \x01(\x05R\rdeliveryCount\"\xdd\x02\n" +
 	"\x17ShareAcknowledgeRequest\x12'\n" +
 	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\x12;\n" +
 	"\asession\x18\x02 \x01(\v2!.chancery.storage.v1.ShareSessionR\asession\x12N\n" +
@@ -5464,7 +5502,10 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"partitions\x18\x03 \x03(\v2..chancery.storage.v1.ShareAcknowledgePartitionR\n" +
 	"partitions\x12\x1a\n" +
 	"\brenewing\x18\x04 \x01(\bR\brenewing\x12#\n" +
-	"\rclose_session\x18\x05 \x01(\bR\fcloseSession\"\x95\x01\n" +
+	"\rclose_session\x18\x05 \x01(\bR\fcloseSession\x12*\n" +
+	"\x11closed_by_gateway\x18\x06 \x01(\bR\x0fclosedByGateway\x12\x1f\n" +
+	"\vcheck_locks\x18\a \x01(\bR\n" +
+	"checkLocks\"\x95\x01\n" +
 	"\x19ShareAcknowledgePartition\x123\n" +
 	"\x03key\x18\x01 \x01(\v2!.chancery.storage.v1.PartitionKeyR\x03key\x12C\n" +
 	"\abatches\x18\x02 \x03(\v2).chancery.storage.v1.AcknowledgementBatchR\abatches\"p\n" +
@@ -5472,11 +5513,13 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\ffirst_offset\x18\x01 \x01(\x03R\vfirstOffset\x12\x1f\n" +
 	"\vlast_offset\x18\x02 \x01(\x03R\n" +
 	"lastOffset\x12\x14\n" +
-	"\x05types\x18\x03 \x01(\fR\x05types\"g\n" +
+	"\x05types\x18\x03 \x01(\fR\x05types\"\x88\x01\n" +
 	"\x18ShareAcknowledgeResponse\x12K\n" +
 	"\n" +
 	"partitions\x18\x01 \x03(\v2+.chancery.storage.v1.ShareAcknowledgeResultR\n" +
-	"partitions\"\\\n" +
+	"partitions\x12\x1f\n" +
+	"\vholds_locks\x18\x02 \x01(\bR\n" +
+	"holdsLocks\"\\\n" +
 	"\x16ShareAcknowledgeResult\x12\x1d\n" +
 	"\n" +
 	"error_code\x18\x01 \x01(\x05R\terrorCode\x12#\n" +

@@ -76,6 +76,8 @@ var groupConfigs = table{
 		Doc: "Upper bound of the group's record locks."},
 	{Name: "group.share.max.record.lock.duration.ms", Type: Int, Default: "60000", Valid: between(30000, 3600000), Importance: Medium, Mode: ReadOnly,
 		Doc: "Upper bound of the group's lock duration."},
+	{Name: "group.share.max.retry.backoff.ms", Type: Int, Default: "3600000", Valid: atLeast(0), Importance: Medium, Mode: ReadOnly, Own: true,
+		Doc: "Upper bound of a share group's delay between two deliveries of a record."},
 	{Name: "group.share.max.session.timeout.ms", Type: Int, Default: "60000", Valid: atLeast(1), Importance: Medium, Mode: ReadOnly,
 		Doc: "Upper bound of the group's session timeout."},
 	{Name: "group.share.max.share.sessions", Type: Int, Default: "2000", Valid: atLeast(1), Importance: Medium, Mode: ReadOnly,

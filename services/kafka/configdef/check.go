@@ -155,6 +155,10 @@ func (n *Node) CheckGroup(configs map[string]string) error {
 			return errcode.InvalidConfig.Errorf("%s must be greater than %s", session, heartbeat)
 		}
 	}
+	if g := n.ShareGroup(configs); g.RetryBackoff > g.MaxRetryBackoff {
+		return errcode.InvalidConfig.Errorf("share.retry.backoff.ms is %d, and must not exceed share.retry.backoff.max.ms, which is %d.",
+			g.RetryBackoff.Milliseconds(), g.MaxRetryBackoff.Milliseconds())
+	}
 	return nil
 }
 

@@ -20,6 +20,8 @@ type ShareGroup struct {
 	MaxRecordLocks     int64
 	Renewable          bool
 	ReadCommitted      bool
+	// RetryBackoff is the delay after a record's first failed delivery. It doubles with each further one, up to MaxRetryBackoff.
+	RetryBackoff, MaxRetryBackoff time.Duration
 	// DeadLetterTopic is empty if the group has none.
 	DeadLetterTopic string
 	CopyDeadLetters bool
@@ -35,6 +37,8 @@ func (n *Node) ShareGroup(configs map[string]string) ShareGroup {
 		MaxRecordLocks:     n.GroupValue("share.partition.max.record.locks", configs).Int,
 		Renewable:          n.GroupValue("share.renew.acknowledge.enable", configs).Bool,
 		ReadCommitted:      n.GroupValue("share.isolation.level", configs).Text == "read_committed",
+		RetryBackoff:       saturate.Millis(n.GroupValue("share.retry.backoff.ms", configs).Int),
+		MaxRetryBackoff:    saturate.Millis(n.GroupValue("share.retry.backoff.max.ms", configs).Int),
 		DeadLetterTopic:    n.GroupValue(DeadLetterTopicConfig, configs).Text,
 		CopyDeadLetters:    n.GroupValue("errors.deadletterqueue.copy.record.enable", configs).Bool,
 		offsetReset:        n.GroupValue("share.auto.offset.reset", configs).Text,

@@ -336,6 +336,8 @@ type FetchPartitionResult struct {
 	RemoteEndOffset int64
 	// Acquired are the records that a share fetch has locked. For such a fetch, Tiered says that they came from the remote tier.
 	Acquired []AcquiredRange
+	// AvailableBytes is what the partition adds to the MinBytes of a share fetch that acquires nothing.
+	AvailableBytes int32
 	// WithheldBytes is the size of the records that are missing for lack of memory: they did not fit the request's Room or
 	// WithholdAboveBytes, or the MaxFirstBatchBytes of a share fetch.
 	WithheldBytes int32

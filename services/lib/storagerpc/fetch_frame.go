@@ -309,6 +309,7 @@ func encodePartitionPart(b []byte, p *partitionPart) []byte {
 	b = appendAcquired(b, p.Acquired)
 	b = appendNumber(b, withheldField, uint64(p.WithheldBytes))
 	b = appendString(b, 32, p.WithheldHeader)
+	b = appendNumber(b, 33, uint64(p.AvailableBytes))
 	return closeNested(b, mark)
 }
 
@@ -423,6 +424,8 @@ func (p *partitionPart) number(field protowire.Number, v uint64) {
 		p.PurgedOffset = int64(v)
 	case withheldField:
 		p.WithheldBytes = int32(v)
+	case 33:
+		p.AvailableBytes = int32(v)
 	}
 }
 

@@ -263,6 +263,7 @@ func toProtoFetchResult(f *fetchResultFrame) *storagev1.FetchResultFrame {
 			HighWatermark: p.HighWatermark, LastStableOffset: p.LastStableOffset, LogStartOffset: p.LogStartOffset,
 			PreferredReadReplica: p.PreferredReadReplica, DivergingEpoch: p.Diverging.Epoch, DivergingEndOffset: p.Diverging.EndOffset,
 			LeaderId: p.Leader.ID, LeaderEpoch: p.Leader.Epoch, Size: p.size, More: p.more, WithheldBytes: p.WithheldBytes,
+			AvailableBytes: p.AvailableBytes,
 			InOlderSegment: p.InOlderSegment, PurgedKnown: p.PurgedKnown, PurgedOffset: p.PurgedOffset, WithheldHeader: []byte(p.WithheldHeader)}
 		for _, a := range p.AbortedTransactions {
 			q.AbortedTransactions = append(q.AbortedTransactions, &storagev1.AbortedTransaction{ProducerId: a.ProducerID, FirstOffset: a.FirstOffset})
@@ -291,6 +292,7 @@ func TestFetchResultFrameIsTheProtobufMessage(t *testing.T) {
 				PreferredReadReplica: rapid.Int32().Draw(t, "preferred"), Diverging: storage.EpochEndOffset{Epoch: rapid.Int32().Draw(t, "epoch"), EndOffset: rapid.Int64().Draw(t, "end")},
 				Leader: storage.CurrentLeader{ID: rapid.Int32().Draw(t, "leader"), Epoch: rapid.Int32().Draw(t, "leader epoch")}}}
 			p.WithheldBytes = rapid.Int32().Draw(t, "withheld")
+			p.AvailableBytes = rapid.Int32().Draw(t, "available")
 			p.WithheldHeader = string(rapid.SliceOf(rapid.Byte()).Draw(t, "header"))
 			p.InOlderSegment = rapid.Bool().Draw(t, "older")
 			p.PurgedKnown, p.PurgedOffset = rapid.Bool().Draw(t, "known"), rapid.Int64().Draw(t, "purged")
