@@ -38,6 +38,7 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 	}
 	record := &metarecord.RegisterServiceRecord{
 		Kind: int8(kind), ID: req.GetId(), Epoch: m.next, IncarnationID: incarnation, Version: req.GetVersion(), Fenced: true,
+		Host: req.GetHost(),
 	}
 	if req.GetRack() != "" {
 		record.Rack = new(req.GetRack())

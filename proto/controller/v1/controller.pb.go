@@ -168,6 +168,8 @@ type RegisterServiceRequest struct {
 	Rack          string      `protobuf:"bytes,5,opt,name=rack,proto3" json:"rack,omitempty"`
 	Endpoints     []*Endpoint `protobuf:"bytes,6,rep,name=endpoints,proto3" json:"endpoints,omitempty"`
 	Version       string      `protobuf:"bytes,7,opt,name=version,proto3" json:"version,omitempty"`
+	// The name of a gateway's host or pod, for people. Controllers before release 0.8 do not keep it.
+	Host          string `protobuf:"bytes,8,opt,name=host,proto3" json:"host,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -247,6 +249,13 @@ func (x *RegisterServiceRequest) GetEndpoints() []*Endpoint {
 func (x *RegisterServiceRequest) GetVersion() string {
 	if x != nil {
 		return x.Version
+	}
+	return ""
+}
+
+func (x *RegisterServiceRequest) GetHost() string {
+	if x != nil {
+		return x.Host
 	}
 	return ""
 }
@@ -2607,7 +2616,7 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04host\x18\x02 \x01(\tR\x04host\x12\x12\n" +
 	"\x04port\x18\x03 \x01(\rR\x04port\x12+\n" +
-	"\x11security_protocol\x18\x04 \x01(\tR\x10securityProtocol\"\x95\x02\n" +
+	"\x11security_protocol\x18\x04 \x01(\tR\x10securityProtocol\"\xa9\x02\n" +
 	"\x16RegisterServiceRequest\x127\n" +
 	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12%\n" +
@@ -2616,7 +2625,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"cluster_id\x18\x04 \x01(\tR\tclusterId\x12\x12\n" +
 	"\x04rack\x18\x05 \x01(\tR\x04rack\x12>\n" +
 	"\tendpoints\x18\x06 \x03(\v2 .chancery.controller.v1.EndpointR\tendpoints\x12\x18\n" +
-	"\aversion\x18\a \x01(\tR\aversion\"/\n" +
+	"\aversion\x18\a \x01(\tR\aversion\x12\x12\n" +
+	"\x04host\x18\b \x01(\tR\x04host\"/\n" +
 	"\x17RegisterServiceResponse\x12\x14\n" +
 	"\x05epoch\x18\x01 \x01(\x03R\x05epoch\"\x86\x02\n" +
 	"\x17ServiceHeartbeatRequest\x127\n" +

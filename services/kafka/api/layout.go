@@ -3,6 +3,7 @@ package api
 import (
 	"bytes"
 	"reflect"
+	"strings"
 	"sync"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,6 +24,8 @@ const (
 // field is a part of a message in one version. A struct is the sequence of its fields.
 type field struct {
 	form form
+	// errorCode marks a fixed field that holds one.
+	errorCode bool
 	// bytes is the width of a fixed field, or what an element of a list or an optional struct takes once decoded.
 	bytes   int
 	element []field
@@ -73,7 +76,11 @@ func (p prober) with(v, value reflect.Value) []byte {
 
 func (p prober) fields(v reflect.Value, from int) (fields []field) {
 	for i := from; i < v.NumField(); i++ {
-		fields = append(fields, p.probe(v.Field(i))...)
+		probed := p.probe(v.Field(i))
+		if len(probed) == 1 && strings.HasSuffix(v.Type().Field(i).Name, "ErrorCode") {
+			probed[0].errorCode = true
+		}
+		fields = append(fields, probed...)
 	}
 	return fields
 }

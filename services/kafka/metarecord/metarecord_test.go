@@ -115,7 +115,7 @@ func samples() []Record {
 		&RegisterControllerRecord{1, id, true, endpoints, features},
 		&ClearElrRecord{"topic"},
 		&UnregisterControllerRecord{1},
-		&RegisterServiceRecord{1, 2, 3, id, endpoints, ptr("rack"), "4.4", true},
+		&RegisterServiceRecord{1, 2, 3, id, endpoints, ptr("rack"), "4.4", true, ""},
 		&ServiceChangeRecord{1, 2, 3, true},
 		&UnregisterServiceRecord{1, 2, 3},
 		&ShardRecord{1, 2, 3, 4},

@@ -14,6 +14,8 @@ type RegisterServiceRecord struct {
 	Rack          *string
 	Version       string
 	Fenced        bool
+	// Host is the name of a gateway's host or pod. It is tagged, so releases before 0.8 skip it.
+	Host string `tag:"0"`
 }
 
 // RecordType is RegisterService.

@@ -23,3 +23,15 @@ func TestStoredFormats(t *testing.T) {
 		}
 	}
 }
+
+func TestStoredHostOfAService(t *testing.T) {
+	golden.Format[Record]{
+		Sample: func(fill func(any)) Record {
+			r := new(RegisterServiceRecord)
+			fill(r)
+			return r
+		},
+		Encode: func(r Record) []byte { return AppendVersion(nil, r, 0) },
+		Decode: Decode,
+	}.Check(t, "register_service_record-v0-host")
+}

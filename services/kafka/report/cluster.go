@@ -45,6 +45,8 @@ type Service struct {
 	Avoided bool `json:"avoided,omitempty"`
 	// Address is the first one that it advertises. Gateways behind a load balancer all have the same.
 	Address string `json:"address,omitempty"`
+	// Host is the name of a gateway's host or pod.
+	Host string `json:"host,omitempty"`
 	// KeepsPoints is set for a tiering instance with recovery.points.enable.
 	KeepsPoints bool `json:"keeps_points,omitempty"`
 }

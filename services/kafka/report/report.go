@@ -41,6 +41,8 @@ type Query struct {
 	ClientID string `json:"client_id,omitempty"`
 	// Partitions asks for the lag of each partition.
 	Partitions bool `json:"partitions,omitempty"`
+	// History asks for the gateways' past load.
+	History bool `json:"history,omitempty"`
 	// WholeTopics counts the partitions in which a group has no position yet, from their start.
 	WholeTopics bool      `json:"whole_topics,omitempty"`
 	By          Order     `json:"by,omitempty"`

@@ -139,6 +139,8 @@ type Service struct {
 	Rack          *string
 	Fenced        bool
 	Version       string
+	// Host is the name of a gateway's host or pod; empty if it, or the controller that registered it, is older than release 0.8.
+	Host string
 }
 
 // Endpoint finds an endpoint by name.

@@ -162,7 +162,7 @@ func TestMembers(t *testing.T) {
 		&metarecord.RegisterBrokerRecord{BrokerID: 1, BrokerEpoch: 2},
 		&metarecord.RegisterServiceRecord{Kind: 2, ID: 1, Epoch: 3, EndPoints: endpoint, Version: "v", Fenced: true},
 		&metarecord.RegisterServiceRecord{Kind: 1, ID: 9, Epoch: 4},
-		&metarecord.RegisterServiceRecord{Kind: 1, ID: 2, Epoch: 5},
+		&metarecord.RegisterServiceRecord{Kind: 1, ID: 2, Epoch: 5, Host: "pod-a"},
 		&metarecord.RegisterControllerRecord{ControllerID: 3, EndPoints: endpoint},
 		&metarecord.ShardRecord{Kind: 1, Shard: 7, Owner: 1, Epoch: 1}).Image()
 	if got := one.Brokers(); len(got) != 2 || got[0].ID != 1 || got[1].Directories[0] != id(1) || got[1].SupportedFeatures["metadata.version"].Max != 33 {

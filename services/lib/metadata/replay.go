@@ -66,7 +66,7 @@ func (d *Delta) replayMember(r metarecord.Record) error {
 		at, found := searchService(d.next.services, ServiceID{ServiceKind(r.Kind), r.ID})
 		d.next.services = withElement(d.next.services, at, found, &Service{
 			Kind: ServiceKind(r.Kind), ID: r.ID, Epoch: r.Epoch, IncarnationID: r.IncarnationID,
-			Endpoints: endpoints(r.EndPoints), Rack: r.Rack, Fenced: r.Fenced, Version: r.Version,
+			Endpoints: endpoints(r.EndPoints), Rack: r.Rack, Fenced: r.Fenced, Version: r.Version, Host: r.Host,
 		})
 	case *metarecord.ServiceChangeRecord:
 		return d.replayServiceChange(r)

@@ -55,7 +55,7 @@ func (i *Image) memberRecords(emit func(metarecord.Record)) {
 	for _, s := range i.services {
 		emit(&metarecord.RegisterServiceRecord{
 			Kind: int8(s.Kind), ID: s.ID, Epoch: s.Epoch, IncarnationID: s.IncarnationID,
-			EndPoints: endpoints(s.Endpoints), Rack: s.Rack, Version: s.Version, Fenced: s.Fenced,
+			EndPoints: endpoints(s.Endpoints), Rack: s.Rack, Version: s.Version, Fenced: s.Fenced, Host: s.Host,
 		})
 	}
 }

@@ -37,6 +37,8 @@ type MemberConfig struct {
 	Rack      string
 	Endpoints []*controllerv1.Endpoint
 	Version   string
+	// Host is the name of a gateway's host or pod.
+	Host string
 	// AppliedOffset returns the instance's metadata offset; it is unfenced once it has caught up.
 	AppliedOffset func() int64
 	// HeartbeatInterval is 2 s when it is 0.
@@ -212,6 +214,7 @@ func (m *Member) join(ctx context.Context) bool {
 		Rack:          m.config.Rack,
 		Endpoints:     m.config.Endpoints,
 		Version:       m.config.Version,
+		Host:          m.config.Host,
 	}
 	lastCode := errcode.None
 	for attempt := 1; !m.leaving(); attempt++ {
