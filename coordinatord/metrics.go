@@ -55,6 +55,10 @@ func collectCounts(to *telemetry.Scrape, topic, shard string, counts any) {
 		to.Gauge("chancery_coordinator_groups", "Groups.", int64(c.Groups), "topic", topic, "shard", shard)
 		to.Gauge("chancery_coordinator_members", "Members of groups.", int64(c.Members), "topic", topic, "shard", shard)
 		to.Gauge("chancery_coordinator_offsets", "Committed offsets.", int64(c.Offsets), "topic", topic, "shard", shard)
+		for groupType, n := range c.Rebalances {
+			to.Counter("chancery_coordinator_rebalances_total", "New generations of classic groups, and new target assignments of the other types.",
+				n, "shard", shard, "type", groupType)
+		}
 	case sharestore.Reply:
 		to.Gauge("chancery_coordinator_share_partitions", "Share-partitions with a stored state.", int64(c.Partitions), "topic", topic, "shard", shard)
 	case txn.Counts:

@@ -15,6 +15,7 @@ import (
 	"log/slog"
 	"math"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -27,6 +28,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/fetchsession"
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/inbound"
+	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/gateway/internal/produce"
 	"chancery.example/chancery.git/gateway/internal/registry"
 	"chancery.example/chancery.git/gateway/internal/reports"
@@ -45,6 +47,7 @@ import (
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/pacer"
+	"chancery.example/chancery.git/services/lib/processload"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -120,6 +123,7 @@ type Gateway struct {
 	acls    *authorizer.Authorizer
 	quotas  *throttle.Manager
 	exports exports
+	load    *load.Monitor
 
 	handlers    *handler.Handlers
 	reports     *reportrpc.Gatherer
@@ -163,8 +167,9 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if deps.Peers != nil {
 		g.reports.Reaches = deps.Peers.Reaches
 	}
+	g.load = load.New(config.NodeID)
 	shared := inbound.Gateway{
-		Node: s.node, Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Pacer: g.pacer, Addresses: g.addresses,
+		Node: s.node, Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Pacer: g.pacer, Load: g.load, Addresses: g.addresses,
 		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger, Audit: audit.New(s.node, deps.Logger),
 	}
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
@@ -183,7 +188,9 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		RegistryURL: g.registryURLFor, CheckPromotion: g.registry.CheckPromotion,
 	})
 	s.server.MaxConnections = g.maxConnections
-	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Load: g.load, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.load.Watch(load.Deps{Server: g.server, Image: deps.Image, Process: processload.Read})
+	g.load.Provide(&g.reports.Own)
 	deps.CrossZone.Provide(&g.reports.Own)
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
 	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)
@@ -223,9 +230,10 @@ func (g *Gateway) Start(ctx context.Context) error {
 		g.started.Store(true)
 		return nil
 	}
+	host, _ := os.Hostname() // Without one, people see the gateway's id.
 	g.member = g.deps.NewMember(controllerclient.MemberConfig{
 		Kind: controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, ID: g.config.NodeID, ClusterID: g.deps.Image().ClusterID(),
-		Rack: g.settings.node.String("broker.rack"), Endpoints: endpoints, Version: g.config.Version,
+		Rack: g.settings.node.String("broker.rack"), Endpoints: endpoints, Version: g.config.Version, Host: host,
 		HeartbeatInterval: g.settings.node.Duration("broker.heartbeat.interval.ms"),
 		AppliedOffset:     func() int64 { return g.deps.Image().Offset() }, Logger: g.deps.Logger,
 	})

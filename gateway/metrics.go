@@ -5,6 +5,7 @@ import "chancery.example/chancery.git/services/lib/telemetry"
 func (g *Gateway) collect(to *telemetry.Scrape) {
 	g.server.Collect(to)
 	g.server.Traffic().Collect(to)
+	g.load.Collect(to)
 	g.quotas.Collect(to)
 	g.listeners.CollectCertificates(to)
 	g.exports.collect(to)

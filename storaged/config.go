@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/processload"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -80,6 +81,8 @@ type Deps struct {
 	Descriptors *fdbudget.Budget
 	// CrossZone has the process's bytes between zones, for the report.
 	CrossZone *crosszone.Meter
+	// CPU is nil if the process also runs a gateway, which reports it.
+	CPU *processload.Meter
 	// Usage counts and limits what tenants store; nil counts nothing.
 	Usage *tenantusage.Meter
 	// Tiering serves share groups that read below the local log, and repairs of damaged segments.

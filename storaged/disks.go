@@ -17,6 +17,8 @@ func (s *Server) collectDisks(to *telemetry.Scrape) {
 			telemetry.OneIf(state.Hung), "log_directory", dir)
 		to.Gauge("chancery_storage_log_dir_probation_seconds", "Time that a log directory which has hung must still answer before its replicas return.",
 			int64(state.Probation.Seconds()), "log_directory", dir)
+		to.FloatGauge("chancery_storage_log_dir_busy_ratio", "Share of the last 20 s in which a log directory had an operation in progress.",
+			d.Watch().BusyRatio(), "log_directory", dir)
 		collectScrubber(to, s.replicas.Scrubber(d), dir)
 	}
 }

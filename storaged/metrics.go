@@ -1,7 +1,6 @@
 package storaged
 
 import (
-	"strconv"
 	"time"
 
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -18,7 +17,8 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	s.collectDisks(to)
 	collectRequests(to, s.node)
 	collectMoves(to, s.replicas.Copies())
-	collectReplicas(to, s.node, s.static.Bool("metrics.per.replica.enable"))
+	collectReplicas(to, s.node)
+	s.collectLogs(to)
 	collectCleaner(to, s.replicas.CleanerMetrics())
 }
 
@@ -26,7 +26,7 @@ func collectRequests(to *telemetry.Scrape, n *node.Node) {
 	m := n.Replicas().Env().Metrics
 	to.Counter("chancery_storage_bytes_in_total", "Bytes appended by clients.", m.BytesIn.Load())
 	to.Counter("chancery_storage_messages_in_total", "Records appended by clients.", m.MessagesIn.Load())
-	to.Counter("chancery_storage_bytes_out_total", "Bytes read by consumers.", m.BytesOut.Load())
+	to.Counter("chancery_storage_bytes_out_total", "Bytes read by consumers from this node. chancery_topic_bytes_out_total adds the remote tier.", m.BytesOut.Load())
 	to.Counter("chancery_storage_shared_bytes_total", "Bytes read by consumers that a gateway already had.", m.SharedBytes.Load())
 	to.Counter("chancery_storage_replication_bytes_in_total", "Bytes copied from leaders.", m.ReplicationBytesIn.Load())
 	to.Counter("chancery_storage_replication_bytes_out_total", "Bytes copied by followers.", m.ReplicationBytesOut.Load())
@@ -45,6 +45,8 @@ func collectRequests(to *telemetry.Scrape, n *node.Node) {
 	for from, count := range map[string]int64{"consumer": m.ConsumerFetches.Load(), "follower": m.FollowerFetches.Load()} {
 		to.Counter("chancery_storage_fetch_requests_total", "Fetches, from consumers or followers.", count, "from", from)
 	}
+	to.Histogram("chancery_storage_follower_fetch_seconds", "Time of a follower's fetch on its leader, with the wait for records.", n.FollowerFetchTimes())
+	to.Gauge("chancery_storage_queued_appends", "Batches that wait for their replica to write them.", n.Replicas().Env().QueuedAppends())
 	fetches, images := n.Waiting()
 	for operation, count := range map[string]int64{
 		"produce": m.WaitingProduces.Load(), "fetch": fetches, "delete_records": m.WaitingDeletes.Load(), "metadata": images,
@@ -66,7 +68,7 @@ func collectMoves(to *telemetry.Scrape, copies *catchup.Set) {
 	}
 }
 
-func collectReplicas(to *telemetry.Scrape, n *node.Node, perReplica bool) {
+func collectReplicas(to *telemetry.Scrape, n *node.Node) {
 	var replicas, leaders, offline, underReplicated, underMinISR, atMinISR int64
 	for _, r := range n.Replicas().All() {
 		v := r.View()
@@ -76,14 +78,6 @@ func collectReplicas(to *telemetry.Scrape, n *node.Node, perReplica bool) {
 		underReplicated += telemetry.OneIf(v.UnderReplicated)
 		underMinISR += telemetry.OneIf(v.UnderMinISR)
 		atMinISR += telemetry.OneIf(v.AtMinISR)
-		log := r.Log()
-		if log == nil || !perReplica {
-			continue
-		}
-		topic, partition := r.Topic(), strconv.Itoa(int(r.Key().Partition))
-		to.Gauge("chancery_storage_log_size_bytes", "Size of a replica's segments.", log.Size(), "topic", topic, "partition", partition)
-		to.Gauge("chancery_storage_log_end_offset", "Offset of a replica's next record.", v.LogEnd, "topic", topic, "partition", partition)
-		to.Gauge("chancery_storage_log_start_offset", "Offset of a replica's first record.", v.LogStart, "topic", topic, "partition", partition)
 	}
 	to.Gauge("chancery_storage_partitions", "Replicas on this node.", replicas)
 	to.Gauge("chancery_storage_leaders", "Replicas that lead their partition.", leaders)

@@ -106,6 +106,11 @@ func (s *Server) Node() storage.Node { return s.node }
 func (s *Server) RegisterReports(r grpc.ServiceRegistrar) {
 	sources := s.activity.Sources()
 	reportrpc.Provide(sources, report.Queue, s.node.Shares().Queue)
+	reportrpc.Provide(sources, report.InstanceLoads, func(context.Context, report.Query) report.Result[report.InstanceLoad] {
+		row := s.activity.InstanceLoad()
+		row.CPU = s.deps.CPU.Recent()
+		return report.Result[report.InstanceLoad]{Rows: []report.InstanceLoad{row}}
+	})
 	s.deps.CrossZone.Provide(sources)
 	reportv1.RegisterReportsServer(r, sources)
 	reportv1.RegisterBacklogsServer(r, s.backlogs)

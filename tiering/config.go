@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/processload"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -48,6 +49,8 @@ type Deps struct {
 	Peers *tieringclient.Client
 	// CrossZone has the process's bytes between zones, for the report.
 	CrossZone *crosszone.Meter
+	// CPU is nil if the process also runs a gateway, which reports it.
+	CPU *processload.Meter
 	// LoadIn makes another zone load a relay object; without it the instance does not relay.
 	LoadIn func(ctx context.Context, zone string, object storage.RelayObject) error
 	// Usage has the tenants' limits and what they use; nil has none.

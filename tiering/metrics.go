@@ -1,9 +1,12 @@
 package tiering
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/services/lib/topictraffic"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 )
 
@@ -45,6 +48,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	to.Gauge("remote_log_manager_tasks_avg_idle_percent", "Share of the copier pool that is idle.",
 		max(0, 100*(passes-int64(s.running))/passes))
 	unreadable := s.unreadable()
+	var partitions []partitionLag
 	for p, t := range s.tasks {
 		if t.running && t.lag == (keeper.Lag{}) {
 			continue // the first pass has not reported yet
@@ -62,18 +66,50 @@ func (s *Server) collect(to *telemetry.Scrape) {
 			to.Gauge("chancery_tiering_lost_offsets", "Offsets that consumers skip because no remote segment has them.",
 				t.lag.LostOffsets, "topic", t.topic, "partition", partition)
 		}
-		to.Gauge("remote_copy_lag_bytes", "Bytes of closed segments that are not remote yet.",
-			t.lag.CopyBytes, "topic", t.topic, "partition", partition, "reason", t.lag.Reason)
-		to.Gauge("remote_copy_lag_segments", "Closed segments that are not remote yet.",
-			t.lag.CopySegments, "topic", t.topic, "partition", partition, "reason", t.lag.Reason)
-		to.Gauge("remote_delete_lag_bytes", "Bytes of segments whose deletion has begun.",
-			t.lag.DeleteBytes, "topic", t.topic, "partition", partition)
-		to.Gauge("remote_delete_lag_segments", "Segments whose deletion has begun.",
-			t.lag.DeleteSegments, "topic", t.topic, "partition", partition)
-		to.Gauge("remote_log_size_bytes", "Bytes in the remote tier.", t.lag.SizeBytes, "topic", t.topic, "partition", partition)
-		to.Gauge("remote_log_metadata_count", "Segments that the metadata knows.",
-			t.lag.KnownSegments, "topic", t.topic, "partition", partition)
+		partitions = append(partitions, partitionLag{t.topic, partition, t.lag})
 	}
+	for _, p := range boundLags(partitions) {
+		to.Gauge("remote_copy_lag_bytes", "Bytes of closed segments that are not remote yet.",
+			p.lag.CopyBytes, "topic", p.topic, "partition", p.partition, "reason", p.lag.Reason)
+		to.Gauge("remote_copy_lag_segments", "Closed segments that are not remote yet.",
+			p.lag.CopySegments, "topic", p.topic, "partition", p.partition, "reason", p.lag.Reason)
+		to.Gauge("remote_delete_lag_bytes", "Bytes of segments whose deletion has begun.",
+			p.lag.DeleteBytes, "topic", p.topic, "partition", p.partition)
+		to.Gauge("remote_delete_lag_segments", "Segments whose deletion has begun.",
+			p.lag.DeleteSegments, "topic", p.topic, "partition", p.partition)
+		to.Gauge("remote_log_size_bytes", "Bytes in the remote tier.", p.lag.SizeBytes, "topic", p.topic, "partition", p.partition)
+		to.Gauge("remote_log_metadata_count", "Segments that the metadata knows.",
+			p.lag.KnownSegments, "topic", p.topic, "partition", p.partition)
+	}
+}
+
+// maxPartitionSeries is how many partitions of an instance have series of their own.
+const maxPartitionSeries = 10_000
+
+type partitionLag struct {
+	topic, partition string
+	lag              keeper.Lag
+}
+
+// boundLags keeps the partitions that are furthest behind, and then the largest. It sums the rest.
+func boundLags(all []partitionLag) []partitionLag {
+	if len(all) <= maxPartitionSeries {
+		return all
+	}
+	slices.SortFunc(all, func(a, b partitionLag) int {
+		return cmp.Or(cmp.Compare(b.lag.CopyBytes, a.lag.CopyBytes), cmp.Compare(b.lag.SizeBytes, a.lag.SizeBytes),
+			cmp.Compare(a.topic, b.topic), cmp.Compare(a.partition, b.partition))
+	})
+	var rest keeper.Lag
+	for _, p := range all[maxPartitionSeries:] {
+		rest.CopyBytes += p.lag.CopyBytes
+		rest.CopySegments += p.lag.CopySegments
+		rest.DeleteBytes += p.lag.DeleteBytes
+		rest.DeleteSegments += p.lag.DeleteSegments
+		rest.SizeBytes += p.lag.SizeBytes
+		rest.KnownSegments += p.lag.KnownSegments
+	}
+	return append(all[:maxPartitionSeries], partitionLag{topic: topictraffic.Others, lag: rest})
 }
 
 // dropUnwantedMetrics keeps those of topics that exist or still have remote data. The caller holds the mutex.

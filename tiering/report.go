@@ -15,6 +15,7 @@ func (s *Server) reports() *reportrpc.Sources {
 	reportrpc.Provide(sources, report.Recovery, s.recoveryState)
 	reportrpc.Provide(sources, report.Restorable, s.restorable)
 	reportrpc.Provide(sources, report.RestorePreview, s.restorePreview)
+	reportrpc.Provide(sources, report.InstanceLoads, s.instanceLoad)
 	s.deps.CrossZone.Provide(sources)
 	return sources
 }
@@ -38,4 +39,8 @@ func (s *Server) tierStates(_ context.Context, q report.Query) (out report.Resul
 		out.Rows = append(out.Rows, row)
 	}
 	return out
+}
+
+func (s *Server) instanceLoad(context.Context, report.Query) report.Result[report.InstanceLoad] {
+	return report.Result[report.InstanceLoad]{Rows: []report.InstanceLoad{{ID: s.config.NodeID, CPU: s.deps.CPU.Recent()}}}
 }

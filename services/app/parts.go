@@ -25,6 +25,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/peerwatch"
+	"chancery.example/chancery.git/services/lib/processload"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -66,7 +67,9 @@ type parts struct {
 	options     transport.Options
 	identity    *mtls.Identity
 
-	admin *telemetry.Admin
+	// ownCPU is nil if the services share one process.
+	ownCPU *processload.Meter
+	admin  *telemetry.Admin
 	// grpcAddress is where other services reach this process; registrars are the servers behind it.
 	grpcAddress  string
 	registrars   []grpc.ServiceRegistrar

@@ -39,7 +39,8 @@ type component struct {
 func components() []component {
 	return []component{
 		{name: "certificates", build: buildCertificates},
-		{name: "admin", needs: []string{"certificates"}, build: buildAdmin},
+		{name: "cpu meter", build: buildCPUMeter},
+		{name: "admin", needs: []string{"certificates", "cpu meter"}, build: buildAdmin},
 		{name: "grpc", build: buildServers},
 		{name: "controllerd", needs: []string{"admin", "grpc"}, build: buildController},
 		{name: "metadata", needs: []string{"admin"}, build: buildMetadata},

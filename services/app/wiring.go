@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/peerwatch"
+	"chancery.example/chancery.git/services/lib/processload"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -51,6 +52,16 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 	})
 	p.admin.Handle("GET /readyz/replicas", telemetry.Probe, p.readyzReplicas)
 	return p.admin, nil
+}
+
+// buildCPUMeter measures how idle the process is.
+func buildCPUMeter(p *parts) (lifecycle.Service, error) {
+	meter := processload.NewMeter()
+	p.metrics.Register(meter.Collect)
+	if !p.inOneProcess() {
+		p.ownCPU = meter
+	}
+	return &task{run: meter.Run}, nil
 }
 
 // buildServers creates the gRPC servers of a process whose services others dial. Services of one process need none.
@@ -243,6 +254,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		Descriptors:  p.fds,
 		CrossZone:    p.crossZone,
 		Usage:        p.usage,
+		CPU:          p.ownCPU,
 		LogLevel:     p.logLevel,
 		Logger:       p.logger,
 	})
@@ -323,7 +335,7 @@ func buildCoordinator(p *parts) (lifecycle.Service, error) {
 func buildTiering(p *parts) (lifecycle.Service, error) {
 	t, err := tiering.New(p.instance(localTiering), tiering.Deps{
 		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
-		Peers: p.tiers, Coordinators: p.coordinators, LoadIn: p.relay.Load, CrossZone: p.crossZone,
+		Peers: p.tiers, Coordinators: p.coordinators, LoadIn: p.relay.Load, CrossZone: p.crossZone, CPU: p.ownCPU,
 	})
 	if err != nil {
 		return nil, err

@@ -40,6 +40,7 @@ func (e Env) Commands() []*cobra.Command {
 		e.noun("transactions", "Show transactions, and find and abort hanging ones", transactionsList, transactionsDescribe,
 			transactionsProducers, transactionsFindHanging, transactionsAbort, transactionsTerminate),
 		nodes, balancer,
+		e.noun("gateways", "Show the gateways and their load", gatewaysList),
 		e.noun("clients", "Show the heaviest and the slowest clients", clientsList, clientsConnections),
 		e.noun("acls", "List, add and delete access rules", aclsList, aclsAdd, aclsDelete),
 		e.noun("users", "Manage SCRAM users and their passwords", usersList, usersSet, usersDelete),

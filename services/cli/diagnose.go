@@ -23,7 +23,7 @@ func diagnoseCommand(f *pflag.FlagSet) command {
 	return command{
 		use: "diagnose", short: "Explain what is wrong: cause, proof and next step",
 		long: "It looks for offline and under-replicated partitions, refused writes, groups that stand still, hanging transactions,\n" +
-			"late tiering and throttled clients. It changes nothing. The exit code is 3 if it finds a problem.",
+			"late tiering, throttled clients and overload. It changes nothing. The exit code is 3 if it finds a problem.",
 		examples: []string{"diagnose", "diagnose --group billing", "diagnose --topic orders -o json"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			d, err := diagnose.Run(ctx, s.client, o)

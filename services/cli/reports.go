@@ -79,7 +79,7 @@ func trafficRow(id report.Identity, t report.Traffic, where, which any) row {
 func clientsList(f *pflag.FlagSet) command {
 	return clientsCommand(f, command{
 		use: "list", short: "List clients by their traffic or latency", examples: []string{"clients list", "clients list --by latency"},
-	}, report.Clients, "CLIENT PRINCIPAL HOST CONNECTIONS"+trafficHeader, func(c report.Client) row {
+	}, report.Clients, "CLIENT PRINCIPAL HOST CONNECTIONS"+trafficHeader, func(c report.Client, _ report.Names) row {
 		return trafficRow(c.Identity, c.Traffic, c.Host, c.Connections)
 	})
 }
@@ -88,12 +88,12 @@ func clientsConnections(f *pflag.FlagSet) command {
 	return clientsCommand(f, command{
 		use: "connections", short: "List the open connections of all gateways",
 		examples: []string{"clients connections --user alice -o wide"},
-	}, report.Connections, "CLIENT PRINCIPAL ADDRESS GATEWAY"+trafficHeader+" LISTENER AGE IDLE THROTTLED", func(c report.Connection) row {
-		return append(trafficRow(c.Identity, c.Traffic, c.Address, c.Gateway), c.Listener, since(&c.Opened), age(c.IdleSeconds), c.Throttled)
+	}, report.Connections, "CLIENT PRINCIPAL ADDRESS GATEWAY"+trafficHeader+" LISTENER AGE IDLE THROTTLED", func(c report.Connection, names report.Names) row {
+		return append(trafficRow(c.Identity, c.Traffic, c.Address, names.Of(c.Gateway)), c.Listener, since(&c.Opened), age(c.IdleSeconds), c.Throttled)
 	})
 }
 
-func clientsCommand[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], header string, cells func(T) row) command {
+func clientsCommand[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], header string, cells func(T, report.Names) row) command {
 	q := report.Query{By: report.ByBytes}
 	spec.long = lastMinute
 	choiceFlag(f, (*string)(&q.By), "by", "", "sort by `KEY`", string(report.ByBytes), string(report.ByRequests), string(report.ByLatency))
@@ -103,7 +103,8 @@ func clientsCommand[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], 
 	spec.run = func(ctx context.Context, s *session, _ []string) error {
 		q.User = strings.TrimPrefix(q.User, "User:")
 		rows, err := reportRows(ctx, s, kind, q)
-		return list(s, string(kind), rows, err, header, cells)
+		names := s.gatewayNames(ctx)
+		return list(s, string(kind), rows, err, header, func(item T) row { return cells(item, names) })
 	}
 	return spec
 }
@@ -113,12 +114,12 @@ func nodesServices(*pflag.FlagSet) command {
 		use: "services", short: "List Chancery's gateways, coordinators and tiering instances", examples: []string{"nodes services"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := reportRows(ctx, s, report.Services, report.Query{})
-			return list(s, "services", rows, err, "ID STATE VERSION RACK KIND | ADDRESS", func(r report.Service) row {
+			return list(s, "services", rows, err, "ID STATE VERSION RACK KIND | ADDRESS HOST", func(r report.Service) row {
 				state := liveness(r.Fenced)
 				if r.Avoided {
 					state = "avoided"
 				}
-				return row{r.ID, state, r.Version, r.Rack, r.Kind, r.Address}
+				return row{r.ID, state, r.Version, r.Rack, r.Kind, r.Address, r.Host}
 			})
 		},
 	}
@@ -130,7 +131,10 @@ func nodesReachability(*pflag.FlagSet) command {
 		long: "AVOIDED is the end whose work others do meanwhile. A link on probation works again, but is not relied on yet.",
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := reportRows(ctx, s, report.Reachability, report.Query{})
-			return list(s, "broken links", rows, err, "FROM TO STATE AVOIDED", func(l report.Path) row { return row{l.From, l.To, l.State, l.Avoided} })
+			names := s.gatewayNames(ctx)
+			return list(s, "broken links", rows, err, "FROM TO STATE AVOIDED", func(l report.Path) row {
+				return row{names.Show(l.From), l.To, l.State, names.Show(l.Avoided)}
+			})
 		},
 	}
 }

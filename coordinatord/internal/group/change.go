@@ -126,6 +126,7 @@ func sinceStored(now time.Time, timestampMs int64) time.Duration {
 // writeTarget writes the records of a new target assignment.
 func (c *change) writeTarget(assignorName string, entries []*grouprecord.Entry) {
 	c.write(entries...)
+	c.then = append(c.then, func(*Effects) { c.m.countRebalance(c.group.typeName()) })
 	c.log("computed a target assignment", "epoch", c.group.Head().Epoch, "assignor", assignorName, "members", c.group.Size())
 }
 

@@ -207,7 +207,11 @@ type TopicsGone struct {
 type Count struct{}
 
 // Counts is what metrics show of a shard.
-type Counts struct{ Groups, Members, Offsets int }
+type Counts struct {
+	Groups, Members, Offsets int
+	// Rebalances counts those since the shard was loaded, by the type of group.
+	Rebalances map[string]int64
+}
 
 func (*Join) command()                   {}
 func (*ConsumerHeartbeat) command()      {}

@@ -340,6 +340,7 @@ func (m *Machine) completeJoin(now time.Time, g *Group, out *Effects) {
 		out.Append(g.record(nil))
 		return
 	}
+	m.countRebalance(g.typeName())
 	m.config.Logger.Info("group has a new generation", "group", g.id,
 		"generation", int(g.generation), "members", len(g.members))
 	for _, mem := range g.order {

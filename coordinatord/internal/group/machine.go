@@ -1,6 +1,7 @@
 package group
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -35,6 +36,9 @@ type Machine struct {
 	// charged is what the groups of tenants count as, and touched the groups for which that may be outdated.
 	charged map[string]charge
 	touched map[string]struct{}
+
+	// rebalances is for the metrics, and not in the log.
+	rebalances map[string]int64
 }
 
 // slot is a group by both views: the newest one, by which commands are decided, and the durable one, which clients
@@ -424,7 +428,7 @@ func (m *Machine) keepAlive(now time.Time, mem *member) {
 
 // count counts the durable groups with their members, and the durable offsets.
 func (m *Machine) count() Counts {
-	c := Counts{Offsets: m.offsets.Len()}
+	c := Counts{Offsets: m.offsets.Len(), Rebalances: maps.Clone(m.rebalances)}
 	for _, s := range m.groups {
 		if s.durable != nil {
 			c.Groups++
@@ -432,4 +436,12 @@ func (m *Machine) count() Counts {
 		}
 	}
 	return c
+}
+
+// countRebalance counts a classic group's new generation, or another group's new target assignment.
+func (m *Machine) countRebalance(groupType string) {
+	if m.rebalances == nil {
+		m.rebalances = map[string]int64{}
+	}
+	m.rebalances[groupType]++
 }

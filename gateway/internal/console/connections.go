@@ -22,7 +22,7 @@ func connections(r *request) (*page, error) {
 	for _, c := range rows {
 		total.Add(c.Traffic)
 	}
-	return &page{Template: "connections", Title: "Connections", Data: fields{"Result": result, "Total": total, "Table": paginate(r, rows, orders[row]{
+	return &page{Template: "connections", Title: "Connections", Data: fields{"Result": result, "Names": r.gatewayNames(), "Total": total, "Table": paginate(r, rows, orders[row]{
 		"client":   by(func(c row) string { return c.ClientID }),
 		"user":     by(func(c row) string { return c.Principal }),
 		"software": by(func(c row) string { return c.SoftwareName + " " + c.SoftwareVersion }),

@@ -13,6 +13,7 @@ import (
 
 	"github.com/dustin/go-humanize"
 
+	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/units"
 )
@@ -32,7 +33,7 @@ func templateFuncs() template.FuncMap {
 		"bar":      bar, "largest": largest, "series": series, "tone": tone, "gloss": gloss, "join": strings.Join,
 		"limit": formatLimit, "number": number, "valueOf": valueOf, "has": slices.Contains[[]int32], "lower": strings.ToLower,
 		"shorten": shorten, "clip": clip, "trimPrefix": strings.TrimPrefix, "label": label,
-		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam,
+		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam, "saturation": diagnose.DescribeSaturation,
 		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "subjectPath": subjectPath, "groupPath": groupPath, "mirrorPath": mirrorPath,
 	}
 }

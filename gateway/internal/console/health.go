@@ -54,7 +54,7 @@ func listServices(ctx context.Context, admin *kafkaadmin.Admin) (services []serv
 		all.Rows = append(all.Rows, report.Service{Kind: "node", ID: n.ID, Fenced: n.Fenced})
 	}
 	for _, tile := range []struct{ kind, title, icon string }{
-		{metadata.Gateway.String(), "Gateways", "connections"},
+		{metadata.Gateway.String(), "Gateways", "gateways"},
 		{"node", "Storage nodes", "nodes"},
 		{metadata.Coordinator.String(), "Coordinators", "transactions"},
 		{metadata.Tiering.String(), "Tiering", "tiering"},

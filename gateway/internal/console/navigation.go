@@ -36,7 +36,8 @@ func (r *request) sections() []section {
 	if r.tenant != "" {
 		return all
 	}
-	return append(all, section{"Cluster", "nodes", "Nodes and disks", "/nodes", "n"}, section{"", "balance", "Balance", "/balance", "b"},
+	return append(all, section{"Cluster", "gateways", "Gateways", "/gateways", "w"},
+		section{"", "nodes", "Nodes and disks", "/nodes", "n"}, section{"", "balance", "Balance", "/balance", "b"},
 		section{"", "settings", "Settings", "/settings", "s"})
 }
 

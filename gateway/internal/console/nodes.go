@@ -26,6 +26,7 @@ func nodes(r *request) (*page, error) {
 		"Lagging":  loadReport(r, report.LaggingReplicas, report.Query{Limit: topRows}),
 		"Services": loadReport(r, report.Services, report.Query{}),
 		"Links":    loadReport(r, report.Reachability, report.Query{}),
+		"Names":    r.gatewayNames(),
 		"May":      r.clusterRights(),
 	}}, nil
 }

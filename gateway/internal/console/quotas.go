@@ -23,6 +23,7 @@ type quota struct {
 
 func quotas(r *request) (*page, error) {
 	throttles := loadReport(r, report.Throttles, report.Query{})
+	saturations := loadReport(r, report.Saturations, report.Query{})
 	all, err := r.admin.Quotas(r.Context(), nil)
 	r.loading.Wait()
 	throttles.Value.Rows = matching(r, throttles.Value.Rows, func(t report.Throttle) string { return t.Clients + " " + t.Quota })
@@ -39,6 +40,7 @@ func quotas(r *request) (*page, error) {
 	}
 	return &page{Template: "quotas", Title: "Quotas", Data: fields{
 		"Table": paginate(r, rows, nil), "Count": len(all), "Err": err, "Throttles": throttles, "May": r.clusterRights(),
+		"Names": r.gatewayNames(), "Saturations": saturations,
 	}}, nil
 }
 

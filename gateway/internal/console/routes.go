@@ -60,6 +60,7 @@ func routes() []route {
 		{get, "/transactions", "transactions", reads, transactions},
 		{form, "/transactions/terminate", "transactions", changes, terminateTransaction},
 		{form, "/transactions/abort/{topic}/{partition}/{offset}", "transactions", changes, abortTransaction},
+		{get, "/gateways", "gateways", reads, gateways},
 		{get, "/nodes", "nodes", reads, nodes},
 		{post, "/nodes/elect", "nodes", changes, electLeaders},
 		{get, "/balance", "balance", reads, balancer},

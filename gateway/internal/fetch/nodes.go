@@ -108,7 +108,7 @@ func (f *fetching) fetchFrom(
 		asked = slices.Clone(asked)
 		swapFirst(asked, first)
 	}
-	called := f.r.Trace.Now()
+	called := f.h.Now()
 	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxWaitMs: int32(max(wait, 0).Milliseconds()), MaxBytes: maxBytes,
 		Isolation: from.Isolation, RackID: from.Rack, MetadataOffset: f.image.Offset(), Partitions: asked, Room: room,
@@ -116,6 +116,7 @@ func (f *fetching) fetchFrom(
 	}
 	res, err := to.Fetch(ctx, req)
 	if err == nil {
+		f.noteRead(from.Node, called, res)
 		for i := range res.Partitions {
 			if p := &res.Partitions[i]; len(p.WithheldHeader) == recordbatch.HeaderSize {
 				f.addLargeBatch(ctx, from.Node, req, i, p)

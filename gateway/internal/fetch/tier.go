@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/trace"
@@ -114,6 +115,7 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 		committedEnd: min(local.LocalLogStart, local.LastStableOffset), localAborted: local.AbortedTransactions,
 	}
 	p.read = read
+	owner := f.r.Conn.Tenant
 	reads.start(ctx, read, func(ctx context.Context) (*storagerpc.TierRead, error) {
 		granted := h.Pacer.Wait(ctx, int(allowed), turn)
 		if granted == 0 {
@@ -121,7 +123,11 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 		}
 		// A batch that is larger than the grant, but not than what was asked for, comes all the same.
 		req.MaxBytes, req.MinOne = int32(granted), req.GetMinOne() || granted < int(req.GetMaxBytes())
+		called := h.Now()
 		got, err := reads.window.Read(ctx, h.tiering, req)
+		if err == nil {
+			h.Load.ReadFromTier(load.Call{Tenant: owner, Bytes: got.Records.Len(), Began: called, Ended: h.Now()})
+		}
 		if err == nil && got.WithheldBytes > 0 {
 			if read.room = account.ReserveAhead(ctx, got.WithheldBytes); read.room != nil {
 				req.MaxFirstBatchBytes = got.WithheldBytes
@@ -201,6 +207,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 				res.AbortedTransactions = mergeAborted(got, p.read.localAborted)
 			}
 			res.Records = got.Records
+			f.h.Load.DeliveredFromTier(f.places[p.index].topic, f.reads[p.index].Partition, res.Records.Len())
 			f.r.Quota.Charge(f.h.Now(), throttle.ColdRead, int64(res.Records.Len()))
 		}
 	}

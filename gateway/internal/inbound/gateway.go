@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
@@ -43,6 +44,8 @@ type Gateway struct {
 	Storage func(nodeID int32) (storage.Node, error)
 	// Pacer lets reads from the remote tier yield to producers.
 	Pacer *pacer.Pacer
+	// Load is told how long other services take; it may be nil.
+	Load *load.Monitor
 	// Addresses gives each node the address of a gateway.
 	Addresses *routing.Addresses
 	// Messages are the buffers of responses.

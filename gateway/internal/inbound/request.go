@@ -118,6 +118,8 @@ type Request struct {
 	// Response and Err are the outcome. Both are nil if there is no response; an error closes the connection.
 	Response *wire.Message
 	Err      error
+	// Faultless means that Response has no error code, which spares the metrics the search for one.
+	Faultless bool
 	// CloseReason, if set, is why the connection is closed once Response has been sent.
 	CloseReason error
 

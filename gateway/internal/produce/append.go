@@ -73,10 +73,11 @@ func (ps produces) sendTo(now time.Time, node int32) {
 		return
 	}
 	req := ps.appendRequest(now, node)
-	to.Append(req, h.tracedAppend(ps[0].r.Trace, node, req, func(res *storage.AppendResult) {
+	done := ps[0].sampledAppend(now, node, req, func(res *storage.AppendResult) {
 		ps.take(node, res.Partitions)
 		ps.appendDone()
-	}))
+	})
+	to.Append(req, h.tracedAppend(ps[0].r.Trace, node, req, done))
 }
 
 // partsOf yields the parts that go to a node in this attempt.

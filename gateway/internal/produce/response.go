@@ -23,6 +23,7 @@ func (p *produce) response() *wire.Message {
 	b := wire.AppendCount(m.B, topics, flexible)
 	next := 0
 	var leaders []int32
+	p.r.Faultless = true
 	for i := range p.topics {
 		t := &p.topics[i]
 		if t.parts == 0 {
@@ -36,6 +37,9 @@ func (p *produce) response() *wire.Message {
 		b = wire.AppendCount(b, t.parts, flexible)
 		for j := next; j < next+t.parts; j++ {
 			part := &p.parts[j]
+			if part.result.Error != errcode.None {
+				p.r.Faultless = false
+			}
 			p.nameLeader(part)
 			if part.result.Leader.ID >= 0 {
 				leaders = append(leaders, part.result.Leader.ID)

@@ -61,19 +61,24 @@ func balancer(ctx context.Context, r request) (out report.Result[balance.Status]
 
 func services(_ context.Context, r request) (out report.Result[report.Service], _ error) {
 	for _, kind := range metadata.ServiceKinds() {
-		for _, s := range r.from.Image().Services(kind) {
-			row := report.Service{Kind: kind.String(), ID: s.ID, Version: s.Version, Fenced: s.Fenced, KeepsPoints: s.Supports(metadata.KeepsPoints)}
-			row.Avoided = r.from.Image().Reachability().Avoided[metadata.Member{Kind: kind, ID: s.ID}]
-			if s.Rack != nil {
-				row.Rack = *s.Rack
-			}
-			if len(s.Endpoints) > 0 {
-				row.Address = net.JoinHostPort(s.Endpoints[0].Host, strconv.Itoa(int(s.Endpoints[0].Port)))
-			}
-			out.Rows = append(out.Rows, row)
-		}
+		out.Rows = append(out.Rows, registered(r.from.Image(), kind)...)
 	}
 	return out, nil
+}
+
+func registered(image metadata.Reader, kind metadata.ServiceKind) (rows []report.Service) {
+	for _, s := range image.Services(kind) {
+		row := report.Service{Kind: kind.String(), ID: s.ID, Host: s.Host, Version: s.Version, Fenced: s.Fenced, KeepsPoints: s.Supports(metadata.KeepsPoints)}
+		row.Avoided = image.Reachability().Avoided[metadata.Member{Kind: kind, ID: s.ID}]
+		if s.Rack != nil {
+			row.Rack = *s.Rack
+		}
+		if len(s.Endpoints) > 0 {
+			row.Address = net.JoinHostPort(s.Endpoints[0].Host, strconv.Itoa(int(s.Endpoints[0].Port)))
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 func reachability(_ context.Context, r request) (report.Result[report.Path], error) {

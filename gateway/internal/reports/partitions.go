@@ -20,7 +20,10 @@ type partitionRow[T any] interface {
 
 // gatherPartitions returns the rows about topics on which the client has a right, sorted by partition.
 func gatherPartitions[T any, P partitionRow[T]](ctx context.Context, r request, from mtls.Role, kind report.Kind[T], op acl.Operation) report.Result[T] {
-	out := reportrpc.Gather(ctx, r.from, from, kind, r.query)
+	return revealPartitions[T, P](r, reportrpc.Gather(ctx, r.from, from, kind, r.query), op)
+}
+
+func revealPartitions[T any, P partitionRow[T]](r request, out report.Result[T], op acl.Operation) report.Result[T] {
 	out.Rows = keep(out.Rows, func(row *T) bool { return r.reveal(op, acl.Topic, &P(row).Subject().Topic) })
 	var left, right T // Declared once, because they escape.
 	a, b := P(&left).Subject(), P(&right).Subject()
@@ -32,8 +35,10 @@ func gatherPartitions[T any, P partitionRow[T]](ctx context.Context, r request, 
 }
 
 func hotPartitions(ctx context.Context, r request) (report.Result[report.PartitionLoad], error) {
-	out := gatherPartitions(ctx, r, mtls.Storage, report.HotPartitions, acl.Describe)
-	// Former leaders, and followers that serve consumers, have a part of the traffic.
+	out, remote := gatherTraffic(ctx, r, report.HotPartitions)
+	out.Rows = append(out.Rows, remote...)
+	out = revealPartitions(r, out, acl.Describe)
+	// Gateways, former leaders, and followers that serve consumers have a part of the traffic.
 	out.Rows = merge(out.Rows, func(p *report.PartitionLoad) report.TopicPartition { return p.TopicPartition },
 		func(into, from *report.PartitionLoad) { into.Add(from.Rates) })
 	produced := map[string]float64{}
@@ -62,7 +67,12 @@ func throughput(ctx context.Context, r request) (out report.Result[report.Sample
 			return out, errcode.TopicAuthorizationFailed.Errorf("This report needs Describe permission on topic %.249q.", r.Tenant.Cut(topic))
 		}
 	}
-	out = reportrpc.Gather(ctx, r.from, mtls.Storage, report.Throughput, r.query)
+	out, remote := gatherTraffic(ctx, r, report.Throughput)
+	// A sample that the nodes have not taken yet would show as a dip.
+	remote = keep(remote, func(s *report.Sample) bool {
+		return slices.ContainsFunc(out.Rows, func(local report.Sample) bool { return local.Time.Equal(s.Time) })
+	})
+	out.Rows = append(out.Rows, remote...)
 	out.Rows = merge(out.Rows, func(s *report.Sample) int64 { return s.Time.Unix() }, func(into, from *report.Sample) { into.Add(from.Rates) })
 	slices.SortFunc(out.Rows, func(a, b report.Sample) int { return a.Time.Compare(b.Time) })
 	return out, nil

@@ -41,6 +41,9 @@ func table() []row {
 		byPartition(report.Damages, mtls.Storage, func(x *report.Damage) []*string { return []*string{&x.Reason, &x.Failure} }),
 		serve(report.Contents, contents),
 		serve(report.Services, services, operator),
+		serve(report.Gateways, gateways, operator),
+		serve(report.GatewayNames, gatewayNames),
+		serve(report.Saturations, saturations),
 		serve(report.Reachability, reachability, operator),
 		serve(report.Throttles, throttles),
 		serve(report.QuotaHistory, quotaHistory),
@@ -86,6 +89,9 @@ func serve[T any](kind report.Kind[T], build func(context.Context, request) (rep
 		}
 		result, err := build(ctx, r)
 		result.Truncate(r.query.Limit)
+		for i, sentence := range result.Missing {
+			result.Missing[i] = r.names().Show(sentence)
+		}
 		return result, err
 	}}
 }

@@ -7,6 +7,7 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/services/lib/listener"
@@ -37,6 +38,7 @@ type Deps struct {
 	Listeners *listener.Server
 	Handlers  *handler.Handlers
 	Quotas    *throttle.Manager
+	Load      *load.Monitor
 	// Tracer is nil if tracing is off.
 	Tracer *trace.Tracer
 	// Buffers lends the buffers of produce requests.

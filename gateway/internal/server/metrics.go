@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
@@ -13,6 +14,7 @@ type apiMetrics struct {
 	name     string
 	requests atomic.Int64
 	errors   atomic.Int64
+	codes    telemetry.Vec[errcode.Code, atomic.Int64]
 	queue    *telemetry.Histogram
 	wait     *telemetry.Histogram
 	service  *telemetry.Histogram
@@ -31,6 +33,12 @@ func (m *apiMetrics) observe(x *exchange, now time.Time, n int64) {
 	m.service.ObserveN(x.ended.Sub(x.begun)-x.req.Waited, n)
 	m.send.ObserveN(now.Sub(x.ended), n)
 	m.total.ObserveN(now.Sub(x.req.Arrived), n)
+}
+
+// countErrors counts the error codes of a response, as Kafka does: once for each partition or other entry that has one.
+func (m *apiMetrics) countErrors(x *exchange) {
+	body := x.message.B[x.req.ResponseBodyAt():]
+	x.api.VisitErrors(x.req.Version, body, !x.message.Plain(), func(code errcode.Code) { m.codes.Of(code).Add(1) })
 }
 
 // metrics is everything that a server counts.
@@ -67,6 +75,10 @@ func (s *Server) Collect(to *telemetry.Scrape) {
 		}
 		to.Counter("chancery_gateway_requests_total", "Requests answered.", a.requests.Load(), "api", a.name)
 		to.Counter("chancery_gateway_request_errors_total", "Requests that closed their connection.", a.errors.Load(), "api", a.name)
+		for code, n := range a.codes.All() {
+			to.Counter("chancery_gateway_response_errors_total", "Error codes in responses, counted for each partition or other entry.",
+				n.Load(), "api", a.name, "error", code.Name())
+		}
 		to.Histogram("chancery_gateway_request_queue_seconds", "From the complete request to the start of its work.", a.queue, "api", a.name)
 		to.Histogram("chancery_gateway_request_wait_seconds", "Waiting for data, acknowledgements and other services.", a.wait, "api", a.name)
 		to.Histogram("chancery_gateway_request_service_seconds", "The gateway's own work on a request.", a.service, "api", a.name)

@@ -131,6 +131,9 @@ func (c *conn) noteSent(xs []*exchange) {
 				bytes += x.message.MemoryBytes()
 			}
 			c.info.Memory.AddEncoded(-int64(len(x.message.B)))
+			if !x.req.Faultless {
+				c.s.metrics.api(x.req.Key).countErrors(x)
+			}
 			x.message.Release()
 		}
 		if x.req.Trace != nil {

@@ -145,6 +145,7 @@ func (s *Server) sweep() {
 	}
 	for lifecycle.Tick(s.ctx, interval) == nil {
 		s.traffic.Tick()
+		s.deps.Load.Tick(time.Now())
 		s.closeStalled(s.since())
 		s.closeAbandoned(s.since())
 		idle, old := s.overdue(s.since())

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clientquota"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -60,6 +61,18 @@ func (r *Registry) clients(q report.Query, key func(report.Identity) report.Iden
 		}
 	})
 	return rows
+}
+
+// requestCostBytes is a rough guess of how many bytes cost a gateway as much CPU as one more request.
+const requestCostBytes = 16 << 10
+
+// WorkByTenant estimates from their traffic how the tenants have divided the CPU in the last minute.
+func (r *Registry) WorkByTenant() map[tenant.Prefix]float64 {
+	work := map[tenant.Prefix]float64{}
+	r.each(func(c report.Connection, _ bool) {
+		work[tenant.PrefixOfPrincipal(c.Principal)] += c.BytesInPerSecond + c.BytesOutPerSecond + requestCostBytes*c.RequestsPerSecond
+	})
+	return work
 }
 
 // Collect names the heaviest and the slowest clients.

@@ -49,6 +49,7 @@ type facts struct {
 	recovery     []report.RecoveryState
 	zoneFlows    []report.ZoneFlow
 	throttles    []report.Throttle
+	saturations  []report.Saturation
 	tenantUsage  []report.Usage
 	transactions []transaction
 	mirrors      []kafkaadmin.Mirror

@@ -110,6 +110,7 @@ func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report
 	case err == nil:
 	case errors.Is(err, report.ErrUnsupported) && string(kind) == string(report.Lag):
 		g.reports = false
+	case errors.Is(err, report.ErrUnsupported) && string(kind) == string(report.Saturations): // Releases before 0.8 do not measure them.
 	case limited.Err() != nil && ctx.Err() == nil:
 		g.brokerHangs = true
 		g.timedOut(string(kind) + " report")
@@ -172,6 +173,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.services = rows(ctx, g, report.Services, q)
 	g.paths = rows(ctx, g, report.Reachability, q)
 	g.throttles = rows(ctx, g, report.Throttles, q)
+	g.saturations = rows(ctx, g, report.Saturations, report.Query{})
 	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.Query{})
 	g.tiers = rows(ctx, g, report.Tiering, q)
 	g.replicas = rows(ctx, g, report.LaggingReplicas, q)

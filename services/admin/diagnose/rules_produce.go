@@ -86,6 +86,7 @@ func checkHotPartitions(f *facts, c *findings) {
 }
 
 func checkThrottles(f *facts, c *findings) {
+	names := report.NamesOf(f.services)
 	for _, t := range f.throttles {
 		used, delay, since := max(t.Rate, t.ClusterRate), time.Duration(t.ThrottleMs)*time.Millisecond, f.now.Sub(t.LastThrottled)
 		low := used < heldAtLimit*t.Limit
@@ -116,7 +117,7 @@ func checkThrottles(f *facts, c *findings) {
 		if t.ClusterRate > 0 {
 			rate += fmt.Sprintf(" of %.0f on all gateways", t.ClusterRate)
 		}
-		c.add(finding, "", "%s on gateway %d: %s; last delayed by %s, in total by %s",
-			plain(t.Clients), t.Gateway, rate, durationText(float64(t.ThrottleMs)/1000), durationText(t.ThrottledSeconds))
+		c.add(finding, "", "%s on gateway %s: %s; last delayed by %s, in total by %s",
+			plain(t.Clients), plain(names.Of(t.Gateway)), rate, durationText(float64(t.ThrottleMs)/1000), durationText(t.ThrottledSeconds))
 	}
 }

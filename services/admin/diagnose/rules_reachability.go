@@ -9,6 +9,7 @@ import (
 
 // checkLinks reports who cannot reach whom, with one finding for each member that is avoided.
 func checkLinks(f *facts, c *findings) {
+	names := report.NamesOf(f.services)
 	for _, l := range f.paths {
 		finding := Finding{
 			Severity: Warning, Check: "link-down", Summary: "down", Runbook: "broken-link",
@@ -26,14 +27,15 @@ func checkLinks(f *facts, c *findings) {
 			finding.Next = "The instance's log has the store's answer, if there was one."
 		}
 		if l.Avoided != "" {
-			finding.Cause += fmt.Sprintf(" Others do the work of %s meanwhile.", plain(l.Avoided))
+			finding.Cause += fmt.Sprintf(" Others do the work of %s meanwhile.", plain(names.Show(l.Avoided)))
 		}
-		c.add(finding, "link", proof, plain(l.From), plain(l.To))
+		c.add(finding, "link", proof, plain(names.Show(l.From)), plain(l.To))
 	}
 }
 
 // checkMissing reports the instances that the controller no longer hears from. Those of a kind that has none left are reported as that.
 func checkMissing(f *facts, c *findings) {
+	names := report.NamesOf(f.services)
 	for _, s := range f.services {
 		// The list of services may come from a gateway of 0.3, which does not know who is avoided.
 		name := fmt.Sprint(s.Kind, " ", s.ID)
@@ -44,7 +46,7 @@ func checkMissing(f *facts, c *findings) {
 				Cause:    "The controller gets no heartbeats from the process: it has died, hangs, or cannot reach the controller.",
 				Next:     "If it runs, its /readyz says what it cannot reach. Otherwise start it, or another instance in its place.",
 				Commands: []string{"chancery nodes services"},
-			}, "instance", "%s %d is fenced", plain(s.Kind), s.ID)
+			}, "instance", "%s is fenced", plain(names.Show(name)))
 		}
 	}
 }

@@ -12,8 +12,9 @@ import (
 
 const maxLateSeries = 100
 
-// Collect reports the metrics about followers and late transactions.
+// Collect reports the metrics about topics, followers and late transactions.
 func (m *Monitor) Collect(to *telemetry.Scrape) {
+	m.collectTopics(to)
 	for id, total := range m.waitTotals() {
 		follower := strconv.Itoa(int(id))
 		to.Counter("chancery_storage_follower_ack_waits_total", "Appends with acks=all that a follower was the last to confirm.",

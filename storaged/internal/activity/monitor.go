@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/lib/topictraffic"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
 )
@@ -38,11 +39,15 @@ type Monitor struct {
 	// unreported has the samples since the load report of reportedAt. It is nil if the node sends none.
 	unreported map[*replica.Replica]counts
 	reportedAt time.Time
+	// exported has what scrapes have added to topics since the last sample.
+	topics   topictraffic.Counters
+	exported map[*replica.Replica]counts
 }
 
 // New creates the monitor of a replica set that has not started yet.
 func New(id int32, replicas *replicaset.Set) *Monitor {
 	m := &Monitor{id: id, replicas: replicas, recent: map[*replica.Replica]*[windowSlots]counts{}, history: map[string]*[historySlots]rates{}}
+	m.exported = map[*replica.Replica]counts{}
 	m.sampledAt[0] = time.Now()
 	replicas.Schedule(tick, func() { m.sample(time.Now()) })
 	return m
@@ -78,6 +83,8 @@ func (m *Monitor) sample(now time.Time) {
 	m.waits[m.samples%len(m.waits)] = m.waitTotals()
 	all := m.replicas.All()
 	m.sampleTraffic(all, now.Sub(last))
+	clear(m.exported)
+	m.topics.EndInterval(func(topic string) bool { return m.replicas.Applied().TopicByName(topic) != nil })
 	m.sampleBlockages(all, now)
 }
 

@@ -46,6 +46,7 @@ func (m *Monitor) sampleTraffic(all []*replica.Replica, elapsed time.Duration) {
 		}
 		if c != (counts{}) {
 			entry(m.recent, r)[m.samples%windowSlots] = c
+			m.exportTraffic(r, c)
 		}
 		if c[bytesIn]+c[bytesOut] > 0 {
 			if m.unreported != nil {

@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
@@ -44,6 +45,7 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	}
 	f := &fetch{node: n, req: req, at: time.Now(), follower: req.ReplicaID >= 0, positions: req.Partitions}
 	if f.follower {
+		defer func() { n.followerFetchTimes.Observe(time.Since(f.at)) }()
 		n.metrics.FollowerFetches.Add(1)
 		n.replicas.FollowerFetched(req.ReplicaID, f.at)
 	} else {
@@ -77,6 +79,9 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	n.countFetch(req, res)
 	return res, nil
 }
+
+// FollowerFetchTimes returns how long followers' fetches have taken.
+func (n *Node) FollowerFetchTimes() *telemetry.Histogram { return n.followerFetchTimes }
 
 // resolve finds the replicas and reports whether a newer image might find more.
 func (f *fetch) resolve() (refused bool) {

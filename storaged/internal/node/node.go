@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/replicaset"
 	"chancery.example/chancery.git/storaged/internal/resolver"
@@ -32,10 +33,11 @@ type Options struct {
 
 // Node serves requests while its replica set is running, and answers NOT_LEADER_OR_FOLLOWER before and after.
 type Node struct {
-	o        Options
-	replicas *replicaset.Set
-	shares   *share.Manager
-	metrics  *replica.Metrics
+	o                  Options
+	replicas           *replicaset.Set
+	shares             *share.Manager
+	metrics            *replica.Metrics
+	followerFetchTimes *telemetry.Histogram
 	// rackAware redirects consumers to replicas in their own rack.
 	rackAware bool
 
@@ -59,8 +61,9 @@ var errNotRunning = errcode.NotLeaderOrFollower.Errorf("the storage node is not 
 func New(replicas *replicaset.Set, o Options) *Node {
 	n := &Node{
 		o: o, replicas: replicas, metrics: replicas.Env().Metrics,
-		describing: make(chan struct{}, maxDescribing),
-		rackAware:  o.Static.String("replica.selector.class") == configdef.RackAwareSelector,
+		followerFetchTimes: telemetry.NewHistogram(),
+		describing:         make(chan struct{}, maxDescribing),
+		rackAware:          o.Static.String("replica.selector.class") == configdef.RackAwareSelector,
 	}
 	n.imageApplied.Store(new(make(chan struct{})))
 	n.serveShares()

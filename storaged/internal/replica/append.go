@@ -60,6 +60,9 @@ func (r *Replica) Append(op *AppendOp, index int) {
 // HasQueuedAppends reports whether any replica is about to write.
 func (e *Env) HasQueuedAppends() bool { return e.queuedAppends.Load() > 0 }
 
+// QueuedAppends counts the batches in the replicas' mailboxes.
+func (e *Env) QueuedAppends() int64 { return e.queuedAppends.Load() }
+
 // appendAll validates appends in order and writes the accepted ones together.
 func (r *Replica) appendAll(events []event) {
 	now := r.env.now()

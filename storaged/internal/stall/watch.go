@@ -5,6 +5,7 @@
 package stall
 
 import (
+	"math/bits"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -15,6 +16,8 @@ import (
 const (
 	// Tick is how often Advance must be called. Ages are counted in calls, so a process that is paused finds nothing overdue.
 	Tick = 500 * time.Millisecond
+	// busyWindow may have up to 64 ticks.
+	busyWindow = 20 * time.Second
 	// lagTime is how long an operation may take before others stop waiting for it.
 	lagTime = 2 * time.Second
 	// slowSyncBytesPerSecond is the rate of the slowest disk that still counts as working. A sync gets the time that its bytes take.
@@ -65,6 +68,8 @@ type Watch struct {
 	current atomic.Pointer[generation]
 	state   atomic.Pointer[State]
 	threads threadLimit
+	// busyTicks has a bit for each of the last ticks, which is set if an operation was in progress.
+	busyTicks atomic.Uint64
 
 	// older lists the generations that may have pending operations, oldest first.
 	older []*generation
@@ -100,6 +105,7 @@ func (p Pending) End() { p.count.Add(-1) }
 func (w *Watch) Advance(timeout time.Duration) *State {
 	// The newest generation is kept even if it is empty, because an operation may be about to join it.
 	w.older = append(slices.DeleteFunc(w.older, (*generation).idle), w.current.Swap(&generation{}))
+	w.sampleBusy()
 	var next State
 	if timeout > 0 {
 		next = w.oldest(timeout)
@@ -112,6 +118,20 @@ func (w *Watch) Advance(timeout time.Duration) *State {
 		w.state.Store(&next)
 	}
 	return w.State()
+}
+
+func (w *Watch) sampleBusy() {
+	ticks := w.busyTicks.Load() << 1
+	if slices.ContainsFunc(w.older, func(g *generation) bool { return !g.idle() }) {
+		ticks |= 1
+	}
+	w.busyTicks.Store(ticks)
+}
+
+// BusyRatio estimates in what share of the last busyWindow an operation was in progress.
+func (w *Watch) BusyRatio() float64 {
+	const samples = int(busyWindow / Tick)
+	return float64(bits.OnesCount64(w.busyTicks.Load()&(1<<samples-1))) / float64(samples)
 }
 
 func (g *generation) idle() bool {

@@ -35,9 +35,9 @@ function format(value, unit) {
     const [size, name] = timeUnits.find(([seconds]) => value >= seconds) ?? [1, "s"];
     return `${+(value / size).toPrecision(3)} ${name}`;
   }
-  if (unit !== "bytes") return value.toLocaleString("en", { notation: "compact", maximumSignificantDigits: 3 }) + unit;
+  if (unit !== "bytes" && unit !== "size") return value.toLocaleString("en", { notation: "compact", maximumSignificantDigits: 3 }) + unit;
   const power = Math.min(4, Math.floor(Math.log2(Math.max(value, 1)) / 10));
-  return `${+(value / 1024 ** power).toPrecision(3)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}/s`;
+  return `${+(value / 1024 ** power).toPrecision(3)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}${unit === "bytes" ? "/s" : ""}`;
 }
 
 /** @type {(seconds: number, length: number) => string} */
@@ -48,14 +48,16 @@ function drawPlot(box) {
   /** @type {[number[], ...(number | null)[][]]} */
   const data = JSON.parse(box.dataset.series ?? "");
   const unit = box.dataset.unit ?? "";
-  const bytes = unit === "bytes";
+  const bytes = unit === "bytes" || unit === "size";
   const legend = one(".legend", box.parentElement ?? box);
   const last = data[0].length - 1;
   const style = getComputedStyle(box);
   const axis = { stroke: style.color, font: "11px Inter", ticks: { show: false }, grid: { stroke: style.borderTopColor, width: 1 } };
   const series = all("i", legend).map((swatch, i) => {
     const stroke = getComputedStyle(swatch).color;
-    return { stroke, width: 1.75, points: { show: data[0].length < 4 }, ...(i ? { dash: [5, 3] } : { fill: stroke.replace(")", ", 0.1)") }) };
+    const line = { stroke, width: 1.75, points: { show: data[0].length < 4 } };
+    if (legend.classList.contains("lines")) return { ...line, dash: i % 2 ? [5, 3] : [] };
+    return { ...line, ...(i ? { dash: [5, 3] } : { fill: stroke.replace(")", ", 0.1)") }) };
   });
   /** @param {import("uplot")} plot */
   const showValues = ({ cursor: { idx } }) => {
@@ -65,7 +67,7 @@ function drawPlot(box) {
   return new uPlot({
     width: box.clientWidth, height: box.clientHeight, legend: { show: false },
     cursor: { y: false, drag: { x: false }, sync: { key: "time" } },
-    scales: { x: { range: (_, first) => [Math.min(first, data[0][last] - 60), data[0][last]] }, y: { range: (_, __, max) => [0, Math.max(max * 1.12, 2)] } },
+    scales: { x: { range: (_, first) => [Math.min(first, data[0][last] - 60), data[0][last]] }, y: { range: (_, __, max) => [0, unit === "%" ? 100 : Math.max(max * 1.12, 2)] } },
     axes: [
       { ...axis, size: 26, space: 70, incrs: timeSteps, grid: { show: false }, values: (_, ticks) => ticks.map((t) => clock(t, 5)) },
       { ...axis, size: bytes ? 74 : 54, space: 22, values: (_, ticks) => ticks.map((v) => format(v, unit)), ...(bytes && { incrs: Array.from({ length: 44 }, (_, i) => 2 ** i) }),

@@ -1,0 +1,97 @@
+package load
+
+import (
+	"context"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// Delays is what gateways ask each other for report.Saturations.
+const Delays report.Kind[Delay] = "gateway-delays"
+
+// Kind is what a gateway's clients wait for.
+type Kind string
+
+// The kinds.
+const (
+	CPU       Kind = "cpu"
+	Memory    Kind = "memory"
+	Appends   Kind = "appends"
+	NodeReads Kind = "node-reads"
+	TierReads Kind = "tier-reads"
+)
+
+type subject struct {
+	kind Kind
+	node int32
+}
+
+// Delay is a symptom at one gateway, with the figures of its last interval. Explain finds its cause.
+type Delay struct {
+	Gateway int32 `json:"gateway"`
+	Kind    Kind  `json:"kind"`
+	// Node is that of Appends and NodeReads.
+	Node int32 `json:"node"`
+	// Intervals counts those in a row that had the symptom.
+	Intervals int `json:"intervals"`
+	// Slow is the mean of the slow calls.
+	Slow Stages     `json:"slow"`
+	CPU  report.CPU `json:"cpu"`
+	// Usage is in bytes per second for calls, and in bytes for Memory.
+	Usage Usage `json:"usage"`
+}
+
+func (d *Delay) lasted() time.Duration { return time.Duration(d.Intervals) * report.SampleInterval }
+
+// judgeInterval replaces the delays with those of an interval that has ended. The mutex is held.
+func (m *Monitor) judgeInterval(began, ended reading) {
+	length := max(ended.At.Sub(began.At), report.SampleInterval)
+	next := map[subject]Delay{}
+	add := func(s subject, d Delay) {
+		d.Gateway = m.id
+		d.Kind = s.kind
+		d.Node = s.node
+		d.Intervals = m.delays[s].Intervals + 1
+		next[s] = d
+	}
+	if cpu := ended.Since(began.Reading); cpu.BusyRatio >= report.SaturatedRatio {
+		add(subject{kind: CPU}, Delay{CPU: cpu})
+	}
+	if 2*m.memoryTicks > m.ticks {
+		add(subject{kind: Memory}, Delay{})
+	}
+	for s, c := range m.calls {
+		if !c.delayed(length) {
+			continue
+		}
+		rates := Usage{}
+		for prefix, bytes := range c.bytes {
+			rates[prefix] = bytes / length.Seconds()
+		}
+		add(s, Delay{Slow: c.meanOfSlow(), Usage: rates})
+	}
+	m.delays = next
+	m.ticks, m.memoryTicks = 0, 0
+	clear(m.calls)
+}
+
+func (m *Monitor) lastingDelays(context.Context, report.Query) (out report.Result[Delay]) {
+	m.mu.Lock()
+	delays := m.delays // It is replaced, never changed.
+	m.mu.Unlock()
+	for _, d := range delays {
+		if d.lasted() < report.SaturatedAfter {
+			continue
+		}
+		switch d.Kind {
+		case CPU:
+			d.Usage = m.deps.Server.WorkByTenant()
+		case Memory:
+			d.Usage = m.deps.Server.MemoryByTenant()
+		default:
+		}
+		out.Rows = append(out.Rows, d)
+	}
+	return out
+}

@@ -1,0 +1,24 @@
+package server
+
+import "chancery.example/chancery.git/gateway/internal/load"
+
+// Totals is part of load.Server.
+func (s *Server) Totals() load.Totals {
+	t := load.Totals{BytesIn: s.metrics.received.Load(), BytesOut: s.metrics.sent.Load()}
+	for _, a := range s.metrics.apis {
+		t.Requests += a.requests.Load()
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	t.Connections = len(s.conns)
+	return t
+}
+
+// WaitingForMemory is part of load.Server.
+func (s *Server) WaitingForMemory() int64 { return s.memory.Stats().WaitingConnections }
+
+// MemoryByTenant is part of load.Server.
+func (s *Server) MemoryByTenant() load.Usage { return s.memory.BytesByTenant() }
+
+// WorkByTenant is part of load.Server.
+func (s *Server) WorkByTenant() load.Usage { return s.traffic.WorkByTenant() }

@@ -1,0 +1,28 @@
+package activity
+
+import "chancery.example/chancery.git/services/kafka/report"
+
+// InstanceLoad describes the node's disks and followers. It waits for no replica, since it is asked when they are slow.
+func (m *Monitor) InstanceLoad() report.InstanceLoad {
+	row := report.InstanceLoad{ID: m.id}
+	if !m.replicas.Running() {
+		return row
+	}
+	for _, d := range m.replicas.Dirs() {
+		if busy := d.Watch().BusyRatio(); busy >= row.DiskBusyRatio {
+			row.Disk = d.Path()
+			row.DiskBusyRatio = busy
+		}
+	}
+	m.mu.Lock()
+	before := m.waits[m.windowStart()%len(m.waits)]
+	m.mu.Unlock()
+	var longest int64
+	for follower, total := range m.waitTotals() {
+		if waited := total.microseconds - before[follower].microseconds; waited > longest {
+			longest = waited
+			row.SlowestFollower = &follower
+		}
+	}
+	return row
+}
