@@ -155,8 +155,12 @@ proto: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go
 	$< generate
 
 .PHONY: test-alerts
-test-alerts: ## every alert rule, and a rolling restart; needs Prometheus's promtool
+test-alerts: ## every alert rule, a rolling restart, and the recording rules; needs Prometheus and its promtool
 	$(STATIC) $(GO_TEST) -count=1 -tags promtool ./deploy/monitoring
+
+.PHONY: test-overload
+test-overload: build ## what diagnose says of each saturated resource; needs Linux, root, strace and the machine to itself
+	$(STATIC) $(CLUSTER_TEST) -tags overload -v -parallel 1 -timeout 20m -run '^TestOverload' ./services/e2e/diagnosis
 
 SEEDS ?= 1000
 sim: ## simulated clusters with faults, from many seeds

@@ -1,4 +1,5 @@
-// Command monitoring generates the Prometheus rules, the Grafana dashboard and docs/reference/alerts.md from the table in signals.go.
+// Command monitoring generates the Prometheus rules, the Grafana dashboard and docs/reference/alerts.md from the table in signals.go,
+// and the recording rules and docs/reference/kafka-metrics.md from that in kafka_names.go.
 // `make docs` runs it in the repository's root.
 package main
 
@@ -18,9 +19,11 @@ func main() {
 func generate() (map[string]string, error) {
 	board, err := dashboard()
 	return map[string]string{
-		"deploy/helm/chancery/files/alerts.yaml":    rules(),
-		"deploy/helm/chancery/files/dashboard.json": board,
-		"docs/reference/alerts.md":                  page(),
+		"deploy/helm/chancery/files/alerts.yaml":      rules(),
+		"deploy/helm/chancery/files/dashboard.json":   board,
+		"deploy/helm/chancery/files/kafka-names.yaml": recordingRules(),
+		"docs/reference/kafka-metrics.md":             kafkaPage(),
+		"docs/reference/alerts.md":                    page(),
 	}, err
 }
 

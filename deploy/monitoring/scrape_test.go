@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -52,6 +53,17 @@ func use(t *testing.T, bootstrap string, configs map[string]*string) {
 	if err := kadm.NewClient(cl).CommitAllOffsets(t.Context(), "g", offsets); err != nil {
 		t.Fatal(err)
 	}
+}
+
+// consumeAndFail reads what use has written as a member of a group, and then has one record refused.
+func consumeAndFail(t *testing.T, bootstrap string) *kgo.Client {
+	t.Helper()
+	client := testkit.NewClient(t, kgo.SeedBrokers(bootstrap), kgo.ConsumerGroup("readers"), kgo.ConsumeTopics("t"))
+	testkit.Must(t, client.PollFetches(t.Context()).Err())
+	if client.ProduceSync(t.Context(), &kgo.Record{Topic: "t", Timestamp: time.Now().AddDate(1, 0, 0)}).FirstErr() == nil {
+		t.Fatal("a record of next year was accepted, want INVALID_TIMESTAMP")
+	}
+	return client
 }
 
 func TestScrapeIsSmall(t *testing.T) {
@@ -126,6 +138,7 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	maps.Copy(properties, logins.Properties)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties})
 	use(t, logins.Open, map[string]*string{"remote.storage.enable": new("true")})
+	consumeAndFail(t, logins.Open)
 	others := "up 1\n" + documentedSeries(t, "chancery_storage_late_transaction_age_seconds",
 		"chancery_storage_log_cleaner_uncleanable_partitions_count", "chancery_cluster_certificate_expiry_timestamp_seconds",
 		"chancery_cluster_certificate_reload_failed", "chancery_link_down")

@@ -93,6 +93,8 @@ monitoring:
   # Labels by which your Prometheus selects them.
   labels: {}
   alerts: true
+  # Recording rules that store metrics under Apache Kafka's names, for dashboards and alerts that you already have.
+  kafkaNames: false
   dashboard:
     # A ConfigMap for Grafana's dashboard sidecar.
     enabled: false

@@ -72,7 +72,7 @@ func checkOverload(f *facts, c *findings) {
 	for _, s := range f.saturations {
 		r := remedyFor(s.Resource)
 		finding := Finding{
-			Severity: Warning, Check: "overload-" + plain(string(s.Resource)), Summary: r.summary, Runbook: "overload",
+			Severity: Warning, Check: "overload", Summary: r.summary, Runbook: "overload",
 			Cause: DescribeSaturation(s), Next: r.next, Commands: []string{"chancery " + r.command},
 		}
 		if s.Seconds < lastingOverload.Seconds() || f.narrowed() { // It may have nothing to do with a named topic or group.

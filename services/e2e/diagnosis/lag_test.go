@@ -204,7 +204,7 @@ func TestReportsAcrossProcessesThatFail(t *testing.T) {
 
 	c.Kill("controller-1") // so that the others stay registered
 	c.Kill("gateway-2")
-	c.await(`Connections:1 .*Missing:\[gateway \d+ is unreachable\]`, func() string {
+	c.await(`Connections:1 .*Missing:\[gateway \S+/\d+ is unreachable\]`, func() string {
 		result, err := report.Clients.Get(t.Context(), c.client.SeedBrokers()[0], probes)
 		return fmt.Sprintf("%+v %v", result, err)
 	})

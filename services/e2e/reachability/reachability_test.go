@@ -5,6 +5,7 @@ package reachability_test
 import (
 	"encoding/json"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -163,7 +164,9 @@ func (fault cut) checkTruth(c *cluster, a, b *host) {
 		return
 	}
 	forth, back := a.name+" cannot reach "+b.name, b.name+" cannot reach "+a.name
-	said := map[string]string{"diagnose": text}
+	// The namespaces share one host name, so diagnose calls a gateway "host/id".
+	machine, _ := os.Hostname()
+	said := map[string]string{"diagnose": strings.ReplaceAll(text, "gateway "+machine+"/", "gateway ")}
 	for _, h := range []*host{a, b} {
 		said["/readyz of "+h.name], _ = get(c.t.Context(), h, "/readyz") // A gateway that has withdrawn is not ready.
 		said["the log of "+h.name] = c.log(h)

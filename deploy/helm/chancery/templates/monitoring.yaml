@@ -24,6 +24,13 @@ spec:
         keySecret: {name: {{ $monitor.secret }}, key: {{ $monitor.keystore }}}
       {{- end }}
 {{- end }}
+{{- if $m.kafkaNames }}
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PrometheusRule
+{{ include "chancery.metadata" (list $ "kafka-names" $m.labels) }}
+spec: {{- .Files.Get "files/kafka-names.yaml" | fromYaml | toYaml | nindent 2 }}
+{{- end }}
 {{- if $m.alerts }}
 ---
 apiVersion: monitoring.coreos.com/v1

@@ -1,0 +1,63 @@
+package diagnosis
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// output returns a function that runs a command line against the cluster.
+func (c *cluster) output(line string) func() string {
+	shell := testkit.NewShell(c.t, c.bootstrap[0])
+	return func() string { return shell.Run(line) }
+}
+
+func TestGatewaysAreListedByName(t *testing.T) {
+	t.Parallel()
+	host, err := os.Hostname()
+	testkit.Must(t, err)
+	host = regexp.QuoteMeta(host)
+	c := startProcesses(t, testkit.PlaygroundOptions{Gateways: 2, Zones: 2}, "broker.session.timeout.ms=4000", "broker.heartbeat.interval.ms=500")
+	c.await(`^\[.*"name": "`+host+`/1".*"zone": "a".*"connections": \d.*"zone": "b".*"cpu_limit_cores": [\d.]*[1-9].*"memory_bytes": [1-9]`,
+		c.output("chancery gateways list -o json"))
+	c.Kill("gateway-2")
+	c.await(host+`/1 +a [^\n]* running [^\n]*% .*`+host+`/2 +b [^\n]* fenced`, c.output("chancery gateways list"))
+	c.await(`gateway `+host+`/2 is fenced`, c.findings)
+}
+
+// quickTiering are the settings that move closed segments to the remote tier at once.
+func quickTiering(more ...string) []string {
+	return append(more, "remote.log.storage.system.enable=true", "log.initial.task.delay.ms=0", "log.retention.check.interval.ms=200")
+}
+
+// archive creates a topic whose records are only in the remote tier.
+func (c *cluster) archive(topic string, records int) {
+	c.createTopic(topic, 1, 1, "remote.storage.enable=true", "local.retention.ms=1")
+	c.produce(c.client, topic, records, time.Minute)
+	c.await(fmt.Sprintf(`^%d <nil>$`, records), func() string {
+		const earliestLocal = -4
+		offsets, err := c.admin.ListOffsetsAfterMilli(c.t.Context(), earliestLocal, topic)
+		return fmt.Sprint(offsets[topic][0].Offset, err)
+	})
+}
+
+func TestReadsFromTheRemoteTierAreTraffic(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties(quickTiering()...)})
+	c := connect(t, all.Bootstrap)
+	c.archive("archive", 1)
+	c.ok(c.newClient(kgo.ConsumeTopics("archive")).PollFetches(t.Context()).Err())
+	q := report.Query{Topics: []string{"archive"}}
+	c.await(`Leader:1 .*BytesOutPerSecond:[1-9]`, reported(c, report.HotPartitions, q))
+	c.await(`topic_bytes_out_total.from="tiering",topic="archive". 11\d\d\n`, c.page(all.Admin, "/metrics"))
+	c.await(`BytesOutPerSecond:[1-9]`, reported(c, report.Throughput, q))
+	// By now the node has counted the record both for a scrape and for a sample.
+	c.await(`topic_messages_in_total.topic="archive". 1\n`, c.page(all.Admin, "/metrics"))
+}
