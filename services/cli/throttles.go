@@ -53,10 +53,14 @@ func quotasStatus(f *pflag.FlagSet) command {
 	clientFlags(f, &user, &clientID)
 	return command{
 		use: "status", short: "Show which quotas apply to clients, their rates, and how long they are throttled",
-		long:     "Without DescribeConfigs on the cluster, you see the quotas that apply to you.",
+		long: "Without DescribeConfigs on the cluster, you see the quotas that apply to you.\n" +
+			"Saturated resources and their heaviest tenants are named on standard error.",
 		examples: []string{"quotas status", "quotas status --user alice --client-id importer"}, adminPort: true,
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := s.throttles(ctx, user, clientID)
+			if err == nil {
+				defer s.saySaturations(ctx)
+			}
 			if s.port.json && (err == nil || len(rows) > 0) {
 				return errors.Join(err, s.print(mapped(rows, func(t report.Throttle) report.AdminThrottle { return report.AdminThrottle(t) })))
 			}
@@ -64,12 +68,14 @@ func quotasStatus(f *pflag.FlagSet) command {
 				return list(s, "", rows, err, "CLIENTS", func(t report.Throttle) row { return row{t.Clients} })
 			}
 			const header = "GATEWAY CLIENTS QUOTA SET-ON LIMIT RATE CLUSTER-RATE CONNECTIONS LAST-THROTTLE TOTAL-WAIT | SCOPE"
-			return list(s, "quota applies to a matching client that is connected or was throttled in the last hour", rows, err, header, throttleCells)
+			names := s.gatewayNames(ctx)
+			cells := func(t report.Throttle) row { return throttleCells(t, names) }
+			return list(s, "quota applies to a matching client that is connected or was throttled in the last hour", rows, err, header, cells)
 		},
 	}
 }
 
-func throttleCells(t report.Throttle) row {
+func throttleCells(t report.Throttle, names report.Names) row {
 	clusterRate, last := "", "never"
 	if t.Scope == "cluster" {
 		clusterRate = quotaRate(t.ClusterRate)
@@ -77,7 +83,7 @@ func throttleCells(t report.Throttle) row {
 	if !t.LastThrottled.IsZero() {
 		last = cell(t.ThrottleMs) + " ms, " + since(&t.LastThrottled) + " ago"
 	}
-	return row{t.Gateway, t.Clients, t.Quota, t.Entity, quotaRate(t.Limit), quotaRate(t.Rate), clusterRate, t.Connections, last, cell(t.ThrottledSeconds) + "s", t.Scope}
+	return row{names.Of(t.Gateway), t.Clients, t.Quota, t.Entity, quotaRate(t.Limit), quotaRate(t.Rate), clusterRate, t.Connections, last, cell(t.ThrottledSeconds) + "s", t.Scope}
 }
 
 // histories fails unless every gateway answers: a verdict without some would look harmless.
@@ -112,7 +118,7 @@ func quotasDryRun(f *pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			return s.printVerdict(clientquota.Judge(histories, q.Value))
+			return s.printVerdict(clientquota.Judge(histories, q.Value), s.gatewayNames(ctx))
 		},
 		adjust: func(c *cobra.Command) {
 			c.MarkFlagsMutuallyExclusive("user", "default-user")
@@ -122,7 +128,7 @@ func quotasDryRun(f *pflag.FlagSet) command {
 	}
 }
 
-func (s *session) printVerdict(v clientquota.Verdict) error {
+func (s *session) printVerdict(v clientquota.Verdict, names report.Names) error {
 	if s.port.json {
 		type untagged struct {
 			Clients, Gateway                  string
@@ -140,6 +146,9 @@ func (s *session) printVerdict(v clientquota.Verdict) error {
 		s.note("None would have been throttled.")
 	}
 	return s.print(v, tableOf(v.Throttled, "WOULD-THROTTLE GATEWAY PEAK-RATE TIME-OVER LARGEST-LAG LAST-OVER", func(t clientquota.Throttled) row {
+		if id, err := strconv.ParseInt(t.Gateway, 10, 32); err == nil {
+			t.Gateway = names.Of(int32(id))
+		}
 		return row{t.Clients, t.Gateway, quotaRate(t.PeakRate), cell(t.OverSeconds) + "s", cell(t.LagSeconds) + "s", t.LastOver}
 	}))
 }
