@@ -137,7 +137,7 @@ groups:
           severity: warning
         annotations:
           summary: "Produce requests queue at gateway {{ $labels.instance }}."
-          description: "Add gateways if this one is short of CPU. `chancery clients list` shows the heaviest clients."
+          description: "Add gateways if `chancery gateways list` shows this one short of CPU. `chancery clients list` shows the heaviest clients."
           runbook: "docs/production/deploy.md#scale-gateways"
       - alert: ChanceryTenantNearLimit
         expr: "(sum by (namespace, job, tenant, limit) (chancery_tenant_usage{limit=~\"max.*\"}) / max by (namespace, job, tenant, limit) (chancery_tenant_limit) > 0.5) >= 0.8"
