@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
@@ -44,6 +45,7 @@ type Deps struct {
 	ClusterID func() string
 	Version   string
 	Logger    *slog.Logger
+	Audit     *audit.Log
 	Now       func() time.Time
 	// Registry sends requests to the built-in schema registry as a user. It returns nil if that is off.
 	Registry func(kafka *listener.Local, origin listener.Origin, user string, groups principal.Groups) http.RoundTripper

@@ -35,13 +35,12 @@ type page struct {
 	file     []byte
 }
 
-// done ends a change that returned err. A success is logged, because sent records and ended transactions are not in the audit log.
+// done ends a change that returned err.
 func (r *request) done(err error, next, format string, args ...any) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
 	notice := clip(fmt.Sprintf(format, args...), 400)
-	r.console.deps.Logger.Info("console change", "principal", r.principal, "client", r.origin.Address, "path", r.URL.Path, "change", notice)
 	return &page{redirect: next, Notice: notice}, nil
 }
 

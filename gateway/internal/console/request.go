@@ -67,6 +67,7 @@ func (c *Console) serve(at *site, rt route) http.HandlerFunc {
 		if err != nil {
 			p = errorPage(err)
 		}
+		r.audit(rt, p)
 		r.respond(rt.section, p)
 	}
 }

@@ -66,6 +66,7 @@ func (h *Handlers) addReport(ctx context.Context, r *Request, asked []byte, resp
 		err = errcode.RequestTimedOut.Errorf("Too many reports are in progress; a gateway runs %d at a time for one user or tenant.", maxReportsPerOwner)
 	}
 	if err != nil {
+		h.auditRefusal(r, err)
 		resp.ErrorCode, resp.ErrorMessage = errcode.Fields(err)
 	} else if body != nil {
 		resp.UnknownTags.Set(report.Tag, body)

@@ -5,6 +5,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/audit"
 )
 
@@ -83,6 +84,15 @@ func (h *Handlers) beginAudit(r *Request) {
 			r.Audit.End(m.B[r.ResponseBodyAt():])
 			return nil
 		})
+	}
+}
+
+// auditRefusal logs an error that denies access, unless an ACL has decided so and the authorizer has logged it.
+func (h *Handlers) auditRefusal(r *Request, err error) {
+	code := errcode.Of(err)
+	denied := code == errcode.ClusterAuthorizationFailed || code == errcode.TopicAuthorizationFailed || code == errcode.GroupAuthorizationFailed
+	if denied && !r.Access.HasDenied() {
+		h.Audit.Denial(r.Sender().InTenant(h.Image()), h.API(r.Key).Name, errcode.Text(err))
 	}
 }
 

@@ -42,6 +42,7 @@ func (h *Handlers) translate(a *API, r *Request) (refusal *wire.Message, err err
 	}
 	x, err := h.schema().Request(owner, image, q)
 	if err != nil {
+		h.auditRefusal(r, err)
 		q, _ = api.Decode(r.Key, r.Version, r.Body) // The first copy is half translated.
 		return h.encode(r, api.ErrorResponse(q, err)), nil
 	}

@@ -96,6 +96,7 @@ func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	v.post("/login", "user", testkit.User, "password", testkit.Password).want(200)
 	v.post("/topics/orders/delete", "confirm", "orders").want(200, "Deleted topic")
 	c.wantChange(alice + "api=DeleteTopics what.topic=orders result=OK client_id=chancery-console")
+	c.wantChange(alice+`api=Console what.request="POST /topics/orders/delete"`, "result=OK")
 
 	for _, user := range [][2]string{{"bob", "bob"}, {testkit.User, testkit.Password}, {testkit.User, testkit.Password}} {
 		callRegistry(t, registry+"/subjects/a-value/versions", "POST", `{"schema":"\"int\""}`,
@@ -112,6 +113,11 @@ func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	c.wantChange(`what.request="POST /tenants/acme/alter" result=HTTP_400`)
 	must(kadm.NewClient(connect(t, l.MutualTLS, kgo.DialTLSConfig(l.TLS()))).CreateTopic(ctx, 1, 1, nil, "own"))
 	c.wantChange("-alice host=127.0.0.1 api=CreateTopics what.topic=_t", "-own ", "result=OK", "tenant=acme")
+	must(connect(t, l.MutualTLS, kgo.DialTLSConfig(l.TLS())).SeedBrokers()[0].Request(ctx, &kmsg.DescribeQuorumRequest{}))
+	callRegistry(t, "http://"+c.Admin+"/debug/pprof/cmdline", "GET", "", func(r *http.Request) { r.Header.Set("X-Forwarded-For", "192.0.2.1") })
+	for _, denial := range []string{`api=DescribeQuorum reason="DescribeQuorum is only for`, `api=AdminPort request="GET /debug/pprof/cmdline" reason=`} {
+		wait.For(t, "the denial "+denial, func() bool { return strings.Contains(c.Log(), denial) })
+	}
 	if strings.Contains(c.Log(), testkit.Password) {
 		t.Error("the log has a password")
 	}

@@ -26,6 +26,9 @@ const (
 	Unknown = "UNKNOWN"
 )
 
+// Hidden stands in the place of a secret.
+const Hidden = "[hidden]"
+
 // Client is the sender of a request.
 type Client struct {
 	// Principal is like "User:alice", Host like "/127.0.0.1".
@@ -69,6 +72,11 @@ func (l *Log) Write(message string, c Client, api string, more ...slog.Attr) {
 // Change logs one change with its result.
 func (l *Log) Change(c Client, api, result string, what ...slog.Attr) {
 	l.Write("change", c, api, slog.GroupAttrs("what", what...), Text("result", result))
+}
+
+// Denial logs a refusal that no ACL has decided.
+func (l *Log) Denial(c Client, api, reason string, more ...slog.Attr) {
+	l.Write("access denied", c, api, append(more, Text("reason", reason))...)
 }
 
 // Status returns the result for an HTTP status.

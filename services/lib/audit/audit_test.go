@@ -64,8 +64,8 @@ func (c *connection) want(q kmsg.Request, resp kmsg.Response, want ...string) {
 func TestEveryAPIIsAChangeOrKnownNotToBe(t *testing.T) {
 	reads := regexp.MustCompile(`^(Describe|List|Read|Get|Find|Fetch)|Describe$`)
 	others := strings.Fields(`Metadata OffsetFetch OffsetForLeaderEpoch ApiVersions SaslHandshake SaslAuthenticate PushTelemetry
-		Produce InitProducerId AddPartitionsToTxn AddOffsetsToTxn EndTxn TxnOffsetCommit ShareFetch ShareAcknowledge
-		JoinGroup SyncGroup Heartbeat LeaveGroup ConsumerGroupHeartbeat ShareGroupHeartbeat StreamsGroupHeartbeat
+		Produce AddPartitionsToTxn AddOffsetsToTxn EndTxn TxnOffsetCommit ShareFetch ShareAcknowledge
+		JoinGroup SyncGroup Heartbeat ConsumerGroupHeartbeat ShareGroupHeartbeat StreamsGroupHeartbeat
 		StreamsGroupTopologyDescriptionUpdate Envelope Vote BeginQuorumEpoch EndQuorumEpoch UpdateRaftVoter AlterPartition
 		BrokerRegistration BrokerHeartbeat ControllerRegistration AllocateProducerIds AssignReplicasToDirs`)
 	for spec := range api.On(api.Broker | api.Controller) {
@@ -210,4 +210,15 @@ func TestOnlyResetsAreChanges(t *testing.T) {
 func TestValidationIsNoChange(t *testing.T) {
 	(&connection{t: t}).want(&kmsg.CreateTopicsRequest{Version: 7, ValidateOnly: true, Topics: make([]kmsg.CreateTopicsRequestTopic, 1)},
 		nil)
+}
+
+func TestRemovedMembersAndFencedProducersAreChanges(t *testing.T) {
+	c := connection{t: t}
+	c.want(&kmsg.LeaveGroupRequest{Version: 5, Group: "g", Members: []kmsg.LeaveGroupRequestMember{{InstanceID: new("a")}, {MemberID: "b"}}},
+		&kmsg.LeaveGroupResponse{Members: []kmsg.LeaveGroupResponseMember{
+			{InstanceID: new("a")}, {MemberID: "b", ErrorCode: int16(errcode.UnknownMemberId)},
+		}}, "group=g instance=a result=OK", "group=g member=b result=UNKNOWN_MEMBER_ID")
+	c.want(&kmsg.InitProducerIDRequest{Version: 4, TransactionalID: new("t"), ProducerID: -1}, &kmsg.InitProducerIDResponse{ProducerID: 7},
+		"transactional_id=t producer_id=7 result=OK")
+	c.want(&kmsg.InitProducerIDRequest{Version: 4}, &kmsg.InitProducerIDResponse{})
 }

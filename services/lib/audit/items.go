@@ -32,16 +32,18 @@ var keys = map[string]string{
 	"TokenID": "token_id", "HMAC": "token_digest", "ExpiryTimestamp": "expires_ms",
 	"ProducerID": "producer_id", "Committed": "commit", "ElectionType": "election", "Feature": "feature", "MaxVersionLevel": "level",
 	"BrokerID": "node", "ControllerID": "node", "VoterID": "node",
+	"TransactionalID": "transactional_id", "InitProducerIDRequest.ProducerID": "",
+	"MemberID": "member", "InstanceID": "instance",
 }
 
 // lists are the fields whose entries get a line each.
 var lists = []string{
 	"Topics", "TopicNames", "Partitions", "Groups", "Resources", "Configs", "Creations", "Filters", "Results", "MatchingACLs",
-	"Entries", "Ops", "Deletions", "Upsertions", "Dirs", "Markers", "FeatureUpdates",
+	"Entries", "Ops", "Deletions", "Upsertions", "Dirs", "Markers", "FeatureUpdates", "Members",
 }
 
 // naming are the keys by which a response names the items of its request.
-var naming = []string{"topic", "partition", "group", "resource_type", "resource", "entity", "user", "producer_id", "feature"}
+var naming = []string{"topic", "partition", "group", "resource_type", "resource", "entity", "user", "producer_id", "feature", "member", "instance"}
 
 // numbers spells out the values of fields that the codec has no names for.
 var numbers = map[string]map[int64]string{
@@ -121,6 +123,9 @@ func keyOf(v reflect.Value, field reflect.StructField) (key string, own bool) {
 
 func (w walker) add(it *item, key, field string, v reflect.Value) {
 	text, ok := w.text(field, v)
+	if key == "member" && text == "" {
+		return
+	}
 	// A topic is named or has an id, and some responses have both.
 	if !ok || key == "topic" && (text == "" || slices.ContainsFunc(it.fields, func(a slog.Attr) bool { return a.Key == key })) {
 		return

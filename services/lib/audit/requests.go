@@ -25,6 +25,8 @@ var changing = []kmsg.Key{
 	kmsg.InitializeShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState,
 	kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.AlterReplicaLogDirs, kmsg.UpdateFeatures,
 	kmsg.UnregisterBroker, kmsg.UnregisterController, kmsg.AddRaftVoter, kmsg.RemoveRaftVoter,
+	// An operator removes members and terminates transactions with the requests by which clients leave and start.
+	kmsg.LeaveGroup, kmsg.InitProducerID,
 }
 
 // Request is a request in Kafka's protocol, with stored names.
@@ -57,13 +59,21 @@ func (l *Log) Begin(c Client, image metadata.Reader, r Request) *Pending {
 	if commit, ok := q.(*kmsg.OffsetCommitRequest); ok && !r.Commits.keepResets(commit) {
 		return nil
 	}
+	if start, ok := q.(*kmsg.InitProducerIDRequest); ok && start.TransactionalID == nil {
+		return nil // It fences nobody.
+	}
 	if only := reflect.ValueOf(q).Elem().FieldByName("ValidateOnly"); only.IsValid() && only.Bool() {
 		return nil
 	}
+	return &Pending{l, c.InTenant(image), q, r.Commits, image}
+}
+
+// InTenant returns the client with the name of the tenant to which its principal belongs.
+func (c Client) InTenant(image metadata.Reader) Client {
 	if t := image.Tenants().Get(tenant.PrefixOfPrincipal(c.Principal)); t != nil {
 		c.Tenant = t.Name
 	}
-	return &Pending{l, c, q, r.Commits, image}
+	return c
 }
 
 // End writes a line for each item of the request. The body is nil if there is no response. Only the first call counts.
@@ -167,6 +177,6 @@ func hideSecret(kind kmsg.ConfigResourceType, name string, value *string) {
 		plain = name == tenant.ActionKey || slices.Contains(tenant.Keys(), name)
 	}
 	if def := configdef.Lookup(configdef.Resource(kind), name); value != nil && !plain && (def == nil || def.Sensitive()) {
-		*value = "[hidden]"
+		*value = Hidden
 	}
 }

@@ -61,6 +61,9 @@ func (a *Access) Denies(op acl.Operation, resource acl.ResourceType, name string
 	return a != nil && !a.demand(op, resource, name)
 }
 
+// HasDenied reports whether the audit log has a denial of this request.
+func (a *Access) HasDenied() bool { return a != nil && a.denials > 0 }
+
 // Hides reports whether the client must not learn of a topic.
 func (a *Access) Hides(topic string) bool { return a != nil && !a.may(acl.Describe, acl.Topic, topic) }
 

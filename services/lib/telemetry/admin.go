@@ -101,7 +101,7 @@ func sampled(profile string, setRate func(int)) http.HandlerFunc {
 	}
 }
 
-// Handle adds a route, before Start, for callers that have a right. What is not a GET goes to the audit log.
+// Handle adds a route, before Start, for callers that have a right. A denial, and whatever is not a GET, goes to the audit log.
 func (a *Admin) Handle(pattern string, need Right, handler http.HandlerFunc) {
 	a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
@@ -110,7 +110,9 @@ func (a *Admin) Handle(pattern string, need Right, handler http.HandlerFunc) {
 			w = noted
 		}
 		if a.rightOf(r) < need {
-			writeText(w, http.StatusForbidden, a.refusal(r, need))
+			reason := a.refusal(r, need)
+			a.auditDenial(r, reason)
+			writeText(w, http.StatusForbidden, reason)
 			return
 		}
 		handler(w, r)

@@ -3,6 +3,7 @@ package telemetry
 import (
 	"maps"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -22,19 +23,37 @@ func (w *statusWriter) WriteHeader(status int) {
 	w.ResponseWriter.WriteHeader(status)
 }
 
-// audit logs a change. Each parameter has a line, so that a long one cannot push another out. Refused ones may be secrets, and get none.
-func (a *Admin) audit(r *http.Request, status int) {
-	const api = "AdminPort"
+// auditedAPI names the admin port in the audit log.
+const auditedAPI = "AdminPort"
+
+// secretName matches parameters that no route has, but that somebody may try.
+var secretName = regexp.MustCompile(`(?i)password|secret|token|jaas`)
+
+func callerOf(r *http.Request) audit.Client {
 	caller := audit.Client{Principal: principal.Anonymous, Host: hostOf(r.RemoteAddr), ID: r.UserAgent(), Listener: "admin"}
 	if c, ok := r.Context().Value(connKey{}).(*mtls.Conn); ok && c.Subject() != "" {
 		caller.Principal = principal.User(c.Subject())
 	}
+	return caller
+}
+
+func (a *Admin) auditDenial(r *http.Request, reason string) {
+	a.config.Audit.Denial(callerOf(r), auditedAPI, reason, audit.Text("request", r.Method+" "+r.URL.Path))
+}
+
+// audit logs a change. Each parameter has a line, so that a long one cannot push another out. Refused ones may be secrets, and get none.
+func (a *Admin) audit(r *http.Request, status int) {
+	caller := callerOf(r)
 	request, params, result := audit.Text("request", r.Method+" "+r.URL.Path), r.URL.Query(), audit.Status(status)
 	if len(params) == 0 || status == http.StatusForbidden || status == http.StatusBadRequest {
-		a.config.Audit.Change(caller, api, result, request)
+		a.config.Audit.Change(caller, auditedAPI, result, request)
 		return
 	}
 	for _, name := range slices.Sorted(maps.Keys(params)) {
-		a.config.Audit.Change(caller, api, result, request, audit.Text("name", name), audit.Text("value", strings.Join(params[name], ",")))
+		value := strings.Join(params[name], ",")
+		if secretName.MatchString(name) {
+			value = audit.Hidden
+		}
+		a.config.Audit.Change(caller, auditedAPI, result, request, audit.Text("name", name), audit.Text("value", value))
 	}
 }
