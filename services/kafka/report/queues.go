@@ -41,4 +41,6 @@ type QueueRange struct {
 	// Member holds the lock, for another LockSeconds unless it renews it.
 	Member      string  `json:"member,omitempty"`
 	LockSeconds float64 `json:"lock_seconds,omitempty"`
+	// RetrySeconds is what remains of a waiting record's backoff.
+	RetrySeconds float64 `json:"retry_seconds,omitempty"`
 }

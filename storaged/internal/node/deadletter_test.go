@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
 
@@ -71,6 +72,24 @@ k=bad topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejec
 = topic:a partition:0 offset:1 group:g delivery.count:1 message:Offset rejected by client. copy.error:The record exceeds max.message.bytes of the dead-letter topic.
 k=stuck topic:a partition:0 offset:2 group:g delivery.count:2 message:Offset delivery count exceeded the threshold.`)
 		q.want("in flight", q.metric("chancery_share_in_flight_records"), "0")
+	})
+}
+
+func TestADeadLetterKeepsItsSchemaID(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		dlq := q.deadLetterTopic()
+		b := recordbatch.NewBuilder(nil, recordbatch.NewOptions())
+		b.Append(time.Now().UnixMilli(), []byte("k"), []byte("v"),
+			recordbatch.RecordHeader{Key: "trace", Value: []byte("1")}, recordbatch.RecordHeader{Key: "__value_schema_id", Value: []byte("guid")})
+		data, err := b.Build()
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.append(appendRequest(q.id, storage.AcksAll, buffersOf(data)))
+		q.rejectAll("next")
+		pass(time.Second)
+		q.want("dead letters", q.deadLetters(t, dlq), `
+k=v topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client. __value_schema_id:guid`)
 	})
 }
 

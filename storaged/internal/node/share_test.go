@@ -76,6 +76,20 @@ func TestALaggingShareConsumerDoesNotWaitForMinBytes(t *testing.T) {
 	})
 }
 
+func TestAShareFetchThatAcquiresNothingCountsBytes(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.send("a")
+		req := q.request("x", 0)
+		req.MinBytes = 1000
+		res, err := q.leader().Fetch(t.Context(), req)
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.want("available bytes", res.Partitions[0].AvailableBytes, fmt.Sprint(batch("a").Len()))
+		q.receives("y", `[{0 0 1}] ["a"]`)
+	})
+}
+
 func TestShareMaxBytesIsSplit(t *testing.T) {
 	onQueue(t, func(t *testing.T, q *queue) {
 		other, req := q.topic("b", 1, 1), q.request("x", 100)
@@ -181,6 +195,66 @@ func TestShareLocksEndWithSessionOrGateway(t *testing.T) {
 		}
 		q.commit(&metarecord.ServiceChangeRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 5, Fenced: true})
 		q.receives("z", `[{0 0 3}] ["a"]`)
+	})
+}
+
+func TestAGatewayThatEndsUsesUpNoLastDelivery(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		ask := func(req *storagev1.ShareAcknowledgeRequest) bool {
+			req.Session = shareSession("x")
+			resp, _ := q.leader().ShareAcknowledge(t.Context(), req)
+			return resp.GetHoldsLocks()
+		}
+		const last = `[{0 0 2}] ["a"]`
+		q.groupConfig("share.delivery.count.limit", "2")
+		q.commit(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 5})
+		q.send("a")
+		q.receives("x", `[{0 0 1}] ["a"]`)
+		q.acks("x", 0, 0, sharewindow.Release, errcode.None)
+		q.want("locks after the release", ask(&storagev1.ShareAcknowledgeRequest{CheckLocks: true}), "false")
+		q.receives("x", last)
+
+		q.commit(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 6})
+		synctest.Wait()
+		q.receives("x", last)
+
+		q.commit(&metarecord.UnregisterServiceRecord{Kind: int8(metadata.Gateway), ID: 9, Epoch: 6})
+		q.receives("y", "")
+		q.want("locks while the gateway stops", ask(&storagev1.ShareAcknowledgeRequest{CheckLocks: true}), "true")
+		ask(&storagev1.ShareAcknowledgeRequest{CloseSession: true, ClosedByGateway: true})
+		q.receives("x", last)
+
+		ask(&storagev1.ShareAcknowledgeRequest{CloseSession: true})
+		q.receives("x", "")
+	})
+}
+
+func TestShareRetriesBackOff(t *testing.T) {
+	onQueue(t, func(t *testing.T, q *queue) {
+		q.groupConfig("share.retry.backoff.ms", "1000")
+		q.groupConfig("share.retry.backoff.max.ms", "3000")
+		q.groupConfig("share.delivery.count.limit", "10")
+		q.send("a")
+		q.receives("x", `[{0 0 1}] ["a"]`)
+		req := q.request("x", 1)
+		req.MaxWaitMs = 60_000
+		for i, step := range []struct {
+			meanwhile func()
+			want      time.Duration
+		}{
+			{synctest.Wait, time.Second},
+			{q.moveLeader, 2 * time.Second},
+			{synctest.Wait, 3 * time.Second},
+			{func() { q.groupConfig("share.retry.backoff.ms", "0") }, 0},
+		} {
+			q.acks("x", 0, 0, sharewindow.Release, errcode.None)
+			step.meanwhile()
+			began := time.Now()
+			q.want("the next delivery", q.run(t.Context(), req), fmt.Sprintf(`[{0 0 %d}] ["a"]`, i+2))
+			if got := time.Since(began); got < step.want || got > step.want*9/8 {
+				t.Errorf("delivery %d came after %v, want %v", i+2, got, step.want)
+			}
+		}
 	})
 }
 

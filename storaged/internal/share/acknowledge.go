@@ -2,6 +2,7 @@ package share
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
@@ -27,9 +28,7 @@ func (m *Manager) Acknowledge(ctx context.Context, req *storagev1.ShareAcknowled
 	}
 	writes.send()
 	if req.GetCloseSession() {
-		for _, p := range m.partitionsOf(groupID) {
-			p.release(func(o *sharewindow.Owner) bool { return o.Session == req.GetSession().GetId() && o.Member == member })
-		}
+		m.closeSession(req.GetSession(), req.GetClosedByGateway())
 	}
 	ctx, cancel := context.WithTimeout(ctx, acknowledgeTimeout)
 	defer cancel()
@@ -49,7 +48,29 @@ func (m *Manager) Acknowledge(ctx context.Context, req *storagev1.ShareAcknowled
 			resp.Partitions[i].ErrorMessage = errcode.Text(err)
 		}
 	}
+	resp.HoldsLocks = req.GetCheckLocks() && m.holdsLocks(req.GetSession())
 	return resp
+}
+
+func (m *Manager) closeSession(session *storagev1.ShareSession, byGateway bool) {
+	for _, p := range m.partitionsOf(string(session.GetGroup())) {
+		if byGateway {
+			p.revoke(isSession(session))
+		} else {
+			p.release(isSession(session))
+		}
+	}
+}
+
+func (m *Manager) holdsLocks(session *storagev1.ShareSession) bool {
+	partitions := m.partitionsOf(string(session.GetGroup()))
+	return slices.ContainsFunc(partitions, func(p *partition) bool { return p.isLockedBy(isSession(session)) })
+}
+
+func isSession(session *storagev1.ShareSession) func(*sharewindow.Owner) bool {
+	return func(o *sharewindow.Owner) bool {
+		return o.Session == session.GetId() && o.Member == string(session.GetMember())
+	}
 }
 
 // acknowledge either returns an error or sends the outcome, now or later.

@@ -2,11 +2,13 @@ package share
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/schema"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
 )
@@ -91,10 +93,11 @@ func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (boo
 			copyError = "The record is no longer in the log, or cannot be decoded."
 		case b.batches.Header().IsControl():
 			return true, nil // a transaction marker, whose lock ran out along with those of its neighbours
-		case b.try.form != withCopy || recordbatch.HeaderSize+encodedSize(b.record.Key, b.record.Value, headers) > b.maxBytes:
+		case b.try.form != withCopy || recordbatch.HeaderSize+encodedSize(b.record.Key, b.record.Value, b.withSchemaIDs(headers)) > b.maxBytes:
 			copyError = "The record exceeds max.message.bytes of the dead-letter topic."
 		default:
 			key, value = b.record.Key, b.record.Value
+			headers = b.withSchemaIDs(headers)
 		}
 	}
 	if copyError != "" && b.try.form != bare {
@@ -108,6 +111,17 @@ func (b *letterBatch) add(offset int64, headers []recordbatch.RecordHeader) (boo
 	}
 	b.builder.Append(b.timestampMs, key, value, headers...)
 	return true, nil
+}
+
+// withSchemaIDs adds the source record's headers without which its key and value could not be decoded.
+func (b *letterBatch) withSchemaIDs(headers []recordbatch.RecordHeader) []recordbatch.RecordHeader {
+	headers = slices.Clip(headers)
+	for _, name := range []string{schema.KeyHeader, schema.ValueHeader} {
+		if value := b.record.LastHeader(name); value != nil {
+			headers = append(headers, recordbatch.RecordHeader{Key: name, Value: value})
+		}
+	}
+	return headers
 }
 
 func encodedSize(key, value []byte, headers []recordbatch.RecordHeader) int {

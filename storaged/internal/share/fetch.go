@@ -46,6 +46,11 @@ func (m *Manager) Fetch(ctx context.Context, req *storage.FetchRequest) *storage
 	if ctx.Err() == nil && !m.attempt(f, f.failed || req.MaxWaitMs <= 0) {
 		m.wait(ctx, f)
 	}
+	if req.Share.GetMaxRecords() == 0 && req.MinBytes > 1 {
+		for i, p := range f.partitions {
+			f.results[i].AvailableBytes = f.availableBytes(p)
+		}
+	}
 	return &storage.FetchResult{Partitions: f.results}
 }
 
@@ -110,18 +115,25 @@ func (f *fetch) hasMinBytes() bool {
 		return true
 	}
 	for _, p := range f.partitions {
-		if !p.ready() {
-			continue
-		}
-		read := p.readLog(p.next.Load(), int(f.req.MaxBytes), true)
-		missing -= read.Records.Len()
-		lags := p.hasMoreThan(&read)
-		read.Records.Release()
-		if missing <= 0 || lags || read.Tiered || read.Error != errcode.None {
+		missing -= int(f.availableBytes(p))
+		if missing <= 0 {
 			return true
 		}
 	}
 	return false
+}
+
+// availableBytes returns what a partition, which may be nil, adds to MinBytes. One for which waiting gains nothing adds all of it.
+func (f *fetch) availableBytes(p *partition) int32 {
+	if p == nil || !p.ready() {
+		return 0
+	}
+	read := p.readLog(p.next.Load(), int(f.req.MaxBytes), true)
+	defer read.Records.Release()
+	if read.Tiered || read.Error != errcode.None || p.hasMoreThan(&read) {
+		return f.req.MinBytes
+	}
+	return int32(read.Records.Len())
 }
 
 // hasMoreThan reports whether a read was stopped by its limit or by the end of a segment. Waiting would add nothing to it then.

@@ -152,10 +152,11 @@ func (m *Manager) updateSettings(g *group) bool {
 	return before == nil || *before != s
 }
 
-// ImageApplied follows changed group configs, and releases the locks of sessions whose gateway is gone.
+// ImageApplied follows changed group configs, and revokes the locks of sessions whose gateway was fenced or replaced.
 func (m *Manager) ImageApplied() {
+	image := m.config.Image()
 	live := map[int32]int64{}
-	for _, g := range m.config.Image().Services(metadata.Gateway) {
+	for _, g := range image.Services(metadata.Gateway) {
 		if !g.Fenced {
 			live[g.ID] = g.Epoch
 		}
@@ -164,7 +165,8 @@ func (m *Manager) ImageApplied() {
 	defer m.mu.Unlock()
 	gone := map[int32]bool{}
 	for id, epoch := range m.gateways {
-		if live[id] != epoch {
+		// A gateway that has unregistered is still serving: it lets its consumers finish, and then ends their sessions itself.
+		if live[id] != epoch && image.Service(metadata.Gateway, id) != nil {
 			gone[id] = true
 		}
 	}
@@ -180,7 +182,8 @@ func (m *Manager) ImageApplied() {
 	}
 	m.background.Go(func() { // a partition's mutex may be held across a disk read
 		for _, p := range affected {
-			p.release(func(o *sharewindow.Owner) bool { return gone[o.Gateway] })
+			p.revoke(func(o *sharewindow.Owner) bool { return gone[o.Gateway] })
+			p.expire() // The backoff may have become shorter.
 		}
 	})
 }

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/sharewindow"
@@ -83,6 +84,7 @@ func (p *partition) limits() sharewindow.Limits {
 	return sharewindow.Limits{
 		LockDuration: s.LockDuration, DeliveryCountLimit: s.DeliveryCountLimit, MaxLocks: s.MaxRecordLocks,
 		DeadLetters: s.DeadLetterTopic != "", Renewable: s.Renewable,
+		Backoff: backoff.Policy{Base: s.RetryBackoff, Max: s.MaxRetryBackoff},
 	}
 }
 
@@ -144,9 +146,22 @@ func (p *partition) expire() {
 
 func (p *partition) release(match func(*sharewindow.Owner) bool) {
 	_ = p.change(func(w *sharewindow.Window) error { // a closed partition has no locks
-		p.manager.metrics.abandoned.Add(w.ReleaseOwners(match))
+		p.manager.metrics.abandoned.Add(w.ReleaseOwners(p.manager.now(), match))
 		return nil
 	})
+}
+
+func (p *partition) revoke(match func(*sharewindow.Owner) bool) {
+	_ = p.change(func(w *sharewindow.Window) error { // a closed partition has no locks
+		p.manager.metrics.abandoned.Add(w.Revoke(match))
+		return nil
+	})
+}
+
+func (p *partition) isLockedBy(match func(*sharewindow.Owner) bool) bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.window != nil && p.window.IsLockedBy(match)
 }
 
 // endOffset is the offset that the group's consumers may not reach.
@@ -204,7 +219,7 @@ func (p *partition) handOver() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.closed == nil && p.window != nil {
-		p.window.HandOver()
+		p.window.Revoke(func(*sharewindow.Owner) bool { return true })
 		p.reconcileLocked()
 	}
 	p.closeLocked(errNotLeader)

@@ -72,7 +72,7 @@ func (p *partition) load() {
 		if err == nil {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			p.window, p.stateEpoch = sharewindow.New(state, p.limits()), state.StateEpoch
+			p.window, p.stateEpoch = sharewindow.New(p.manager.now(), state, p.limits()), state.StateEpoch
 			p.reconcileLocked()
 			return
 		}
@@ -109,7 +109,7 @@ func (p *partition) readState() (sharestate.State, error) {
 		}
 		return state, err
 	}
-	stored, v := sharewindow.New(state, p.limits()).Summary(), p.replica.View()
+	stored, v := sharewindow.New(p.manager.now(), state, p.limits()).Summary(), p.replica.View()
 	if v.Check(p.leaderEpoch, true) != errcode.None {
 		return state, errNotLeader
 	}

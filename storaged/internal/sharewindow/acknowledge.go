@@ -105,31 +105,11 @@ func (w *Window) apply(now time.Duration, r *run, t AckType) {
 		r.become(sharestate.Acknowledged)
 	case t == Release && r.count < w.Limits.DeliveryCountLimit:
 		r.become(sharestate.Available)
+		r.deadline = w.Limits.backoffEnd(now, r.count)
 	case t == Gap || !w.Limits.DeadLetters:
 		r.become(sharestate.Archived)
 	default:
 		r.become(sharestate.Archiving)
 		r.rejected = t == Reject
 	}
-}
-
-// Expire releases the locks whose time is up and returns the number of records.
-func (w *Window) Expire(now time.Duration) int64 {
-	return w.release(func(r *run) bool { return r.deadline <= now })
-}
-
-// ReleaseOwners releases the locks of the owners that match and returns the number of records.
-func (w *Window) ReleaseOwners(match func(*Owner) bool) int64 {
-	return w.release(func(r *run) bool { return match(r.owner) })
-}
-
-func (w *Window) release(match func(*run) bool) (records int64) {
-	for i := range w.runs {
-		if r := &w.runs[i]; r.state == sharestate.Acquired && match(r) {
-			records += r.size()
-			w.apply(0, r, Release)
-		}
-	}
-	w.normalize()
-	return records
 }

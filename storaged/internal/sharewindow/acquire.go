@@ -41,7 +41,7 @@ func (w *Window) Next() int64 { return w.nextFrom(w.start, w.summary.Locks < w.L
 // nextFrom skips records that were never delivered unless fresh is set. Redeliveries ignore the lock limit: they do not grow the window.
 func (w *Window) nextFrom(offset int64, fresh bool) int64 {
 	for i := w.find(offset); w.anyAvailable && i < len(w.runs); i++ {
-		if r := &w.runs[i]; r.is(sharestate.Available) && (fresh || r.count > 0) {
+		if r := &w.runs[i]; r.is(sharestate.Available) && !r.inBackoff() && (fresh || r.count > 0) {
 			return max(offset, r.first)
 		}
 	}

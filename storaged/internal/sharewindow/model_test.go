@@ -7,6 +7,7 @@ import (
 	"pgregory.net/rapid"
 
 	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/lib/backoff"
 )
 
 // record is the model's view of one offset.
@@ -32,9 +33,10 @@ type model struct {
 
 func TestWindowMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m := &model{w: New(sharestate.State{}, Limits{
+		m := &model{w: New(0, sharestate.State{}, Limits{
 			LockDuration: 10, DeliveryCountLimit: rapid.Int16Range(2, 4).Draw(t, "limit"), MaxLocks: 12,
 			DeadLetters: rapid.Bool().Draw(t, "dead letters"), Renewable: true,
+			Backoff: backoff.Policy{Base: time.Duration(rapid.IntRange(0, 4).Draw(t, "backoff")), Max: 12},
 		})}
 		for range 4 {
 			t.Repeat(rapid.StateMachineActions(m))
@@ -44,7 +46,32 @@ func TestWindowMatchesModel(t *testing.T) {
 
 func drawOwner(t *rapid.T) *Owner { return rapid.SampledFrom([]*Owner{alice, bob}).Draw(t, "owner") }
 
-func (r *record) free() bool { return r.state == sharestate.Available && !r.unsaved }
+func (r *record) free() bool { return r.state == sharestate.Available && !r.unsaved && r.deadline == 0 }
+
+// due is when a record may be delivered again that fails now. Delays as short as these are not rounded.
+func (m *model) due(count int16) time.Duration {
+	if count == 0 || m.w.Limits.Backoff.Base == 0 {
+		return 0
+	}
+	return m.now + min(m.w.Limits.Backoff.Base<<(count-1), 12)
+}
+
+func (m *model) Revoke(t *rapid.T) {
+	owner := drawOwner(t)
+	match := func(o *Owner) bool { return o == owner }
+	held := int64(0)
+	for i := range m.records {
+		if r := &m.records[i]; r.owner == owner {
+			held++
+			r.count = min(r.count, m.w.Limits.DeliveryCountLimit-1)
+			r.become(sharestate.Available)
+		}
+	}
+	locked := m.w.IsLockedBy(match)
+	if got := m.w.Revoke(match); got != held || locked != (held > 0) {
+		t.Fatalf("revoked %d locks, and IsLockedBy was %v; the owner held %d", got, locked, held)
+	}
+}
 
 func (r *record) become(s sharestate.DeliveryState) {
 	*r = record{state: s, count: r.count, unsaved: true}
@@ -61,6 +88,7 @@ func (m *model) apply(r *record, t AckType) {
 		r.become(sharestate.Archived)
 	case t == Release:
 		r.become(sharestate.Available)
+		r.deadline = m.due(r.count)
 	default:
 		r.become(sharestate.Acknowledged)
 	}
@@ -70,7 +98,7 @@ func (m *model) Acquire(t *rapid.T) {
 	d := Demand{Owner: drawOwner(t), MaxRecords: rapid.Int64Range(1, 8).Draw(t, "max"), Exact: rapid.Bool().Draw(t, "exact")}
 	a := m.w.Acquire(m.now, d)
 	for offset := a.Next(); offset < m.logStart; offset++ {
-		if m.records[offset].free() {
+		if r := m.records[offset]; r.state == sharestate.Available && !r.unsaved {
 			m.records[offset].become(sharestate.Archived)
 		}
 	}
@@ -116,6 +144,8 @@ func (m *model) PassTime(t *rapid.T) {
 	for i := range m.records {
 		if r := &m.records[i]; r.owner != nil && r.deadline <= m.now {
 			m.apply(r, Release)
+		} else if r.deadline <= m.now {
+			r.deadline = 0
 		}
 	}
 }
@@ -172,7 +202,7 @@ func recordAt(w *Window, offset int64) record {
 
 // Check compares the window, and the one that a new leader would load, with the model.
 func (m *model) Check(t *rapid.T) {
-	loaded, locks, next := New(m.stored, m.w.Limits), int64(0), NoOffset
+	loaded, locks, next := New(m.now, m.stored, m.w.Limits), int64(0), NoOffset
 	for i, want := range m.records {
 		offset := int64(i)
 		if want.state.Terminal() && !want.unsaved {
@@ -189,6 +219,9 @@ func (m *model) Check(t *rapid.T) {
 		}
 		if want.owner != nil {
 			want = record{count: want.count - 1}
+		}
+		if want.state == sharestate.Available {
+			want.deadline = m.due(want.count)
 		}
 		if got := recordAt(loaded, offset); !want.unsaved && got != want {
 			t.Fatalf("a new leader would load offset %d as %+v, want %+v", offset, got, want)

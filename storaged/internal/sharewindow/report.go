@@ -21,6 +21,7 @@ func (w *Window) Report(now time.Duration) report.QueuePartition {
 			out.DeadLetters += r.size()
 		case r.state == sharestate.Available && r.count > 0:
 			row.State = report.QueueWaiting
+			row.RetrySeconds = max(0, r.deadline-now).Seconds()
 			out.Waiting += r.size()
 		default:
 			continue

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/sharestate"
+	"chancery.example/chancery.git/services/lib/backoff"
 )
 
 const (
@@ -36,6 +37,8 @@ type Limits struct {
 	// DeadLetters sends rejected and exhausted records through the Archiving state.
 	DeadLetters bool
 	Renewable   bool
+	// Backoff delays a record after each failed delivery. The zero value delays nothing.
+	Backoff backoff.Policy
 }
 
 // Owner is the holder of locks. Acknowledgements are matched by Member; Session and Gateway say when the locks are released.
@@ -60,7 +63,8 @@ type run struct {
 }
 
 type status struct {
-	owner    *Owner
+	owner *Owner
+	// deadline is when the lock of an acquired record expires, or when the backoff of an available one ends. It is 0 for all others.
 	deadline time.Duration
 	count    int16
 	// cohort is how many records were first delivered together with these: the range that isolation halves.
@@ -82,10 +86,11 @@ func (r *run) settled() bool { return r.state.Terminal() && r.durability == dura
 type Summary struct {
 	// StartOffset and EndOffset delimit the window. No record from EndOffset on has been delivered.
 	StartOffset, EndOffset int64
-	// Locks counts records that are acquired, on their way to the dead-letter topic, or whose outcome is not durable yet.
+	// Locks counts records that are acquired, in their backoff, on their way to the dead-letter topic, or whose outcome is not durable
+	// yet. If those in their backoff did not count, failing consumers would pull the whole log into the window.
 	Locks       int64
 	DeadLetters int64
-	// Deadline is when the next lock expires.
+	// Deadline is when the next lock or backoff ends.
 	Deadline time.Duration
 	// Unsaved says that a change is not durable yet.
 	Unsaved bool
@@ -106,14 +111,17 @@ type Window struct {
 	summary      Summary
 }
 
-// New returns the window of a stored state.
-func New(state sharestate.State, limits Limits) *Window {
+// New returns the window of a stored state. The state has no times, so each backoff starts again.
+func New(now time.Duration, state sharestate.State, limits Limits) *Window {
 	w := &Window{Limits: limits, start: state.StartOffset, end: state.StartOffset}
 	for _, b := range sharestate.Merge(nil, state.Batches, state.StartOffset) {
 		w.extend(b.FirstOffset-1, status{}) // a hole was acquired under an earlier leader and never acknowledged
 		s := status{state: b.State, count: b.DeliveryCount, cohort: cohortOf(b.LastOffset - b.FirstOffset + 1)}
 		if s.state == sharestate.Acquired {
 			s.state = sharestate.Available
+		}
+		if s.state == sharestate.Available {
+			s.deadline = limits.backoffEnd(now, s.count)
 		}
 		s.rejected = s.state == sharestate.Archiving && s.count < limits.DeliveryCountLimit // the cause is not stored
 		w.extend(b.LastOffset, s)
@@ -179,7 +187,7 @@ func (w *Window) normalize() {
 			if r.count > 0 {
 				s.Locks += r.size()
 			}
-		case r.state == sharestate.Acquired:
+		case r.state == sharestate.Acquired || r.inBackoff():
 			s.Locks += r.size()
 			s.Deadline = min(s.Deadline, r.deadline)
 		case r.state == sharestate.Available:
@@ -233,18 +241,6 @@ func (w *Window) Written() {
 	}
 	// As in Kafka, the stored start trails by one write. That is misleading only after a jump over deleted records.
 	w.saveStart = len(w.runs) > 0 && w.runs[0].is(sharestate.Archived) && w.runs[0].count == 0
-	w.normalize()
-}
-
-// HandOver turns locks into delivery counts for the next leader, to be stored by one last write. A final attempt is not counted: its
-// holder can no longer acknowledge it, and moving a leader must not archive records.
-func (w *Window) HandOver() {
-	for i := range w.runs {
-		if r := &w.runs[i]; r.state == sharestate.Acquired {
-			r.count = min(r.count, w.Limits.DeliveryCountLimit-1)
-			r.become(sharestate.Available)
-		}
-	}
 	w.normalize()
 }
 

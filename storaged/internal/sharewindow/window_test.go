@@ -61,12 +61,12 @@ func TestAcquireModes(t *testing.T) {
 		{"lock limit, record limit", 0, 300, Demand{MaxRecords: 9999, Exact: true}, "[{0 1999 1}]"},
 		{"huge batch", 0, 1e6, Demand{MaxRecords: 1}, "[{0 16383 1}]"},
 	} {
-		want(t, c.name, acquire(New(sharestate.State{StartOffset: c.start}, defaults), c.batch, c.demand), c.want)
+		want(t, c.name, acquire(New(0, sharestate.State{StartOffset: c.start}, defaults), c.batch, c.demand), c.want)
 	}
 }
 
 func TestCompactedOffsetsAreArchived(t *testing.T) {
-	w := New(sharestate.State{Batches: []sharestate.Batch{{FirstOffset: 2, LastOffset: 5, DeliveryCount: 1}}}, defaults)
+	w := New(0, sharestate.State{Batches: []sharestate.Batch{{FirstOffset: 2, LastOffset: 5, DeliveryCount: 1}}}, defaults)
 	a := w.Acquire(0, Demand{Owner: alice, MaxRecords: 100})
 	a.Offer(4, 5)
 	a.Offer(1e12, 1e12)
@@ -77,7 +77,7 @@ func TestCompactedOffsetsAreArchived(t *testing.T) {
 }
 
 func TestReleasedRecordsPassTheLockLimit(t *testing.T) {
-	w := New(sharestate.State{}, defaults)
+	w := New(0, sharestate.State{}, defaults)
 	acquire(w, 3000, Demand{Owner: alice, MaxRecords: 1})
 	want(t, "at the limit", acquire(w, 3000, Demand{Owner: bob, MaxRecords: 9}), "[]")
 	ack(t, w, alice, 5, 6, Release)
@@ -85,7 +85,7 @@ func TestReleasedRecordsPassTheLockLimit(t *testing.T) {
 }
 
 func TestHeldRecordDoesNotStopThePartition(t *testing.T) {
-	w := New(sharestate.State{}, defaults)
+	w := New(0, sharestate.State{}, defaults)
 	acquire(w, 1, Demand{Owner: alice, MaxRecords: 1})
 	for first := int64(1); first < 100_000; first += 2 {
 		acquire(w, 1, Demand{Owner: bob, MaxRecords: 2})
@@ -98,7 +98,7 @@ func TestHeldRecordDoesNotStopThePartition(t *testing.T) {
 }
 
 func TestBadRecordIsIsolated(t *testing.T) {
-	w := New(sharestate.State{}, defaults)
+	w := New(0, sharestate.State{}, defaults)
 	var deliveries []Range
 	for w.start < 8 {
 		r := acquire(w, 8, Demand{Owner: alice, MaxRecords: 8})[0]
@@ -129,7 +129,7 @@ func TestRefusedAcknowledgementsChangeNothing(t *testing.T) {
 		"too many types":    {Ack{1, 1, []AckType{Accept, Accept}}, errcode.InvalidRequest},
 		"unknown type":      {Ack{1, 1, []AckType{255}}, errcode.InvalidRequest},
 	} {
-		w := New(sharestate.State{}, defaults)
+		w := New(0, sharestate.State{}, defaults)
 		w.Limits.Renewable = false
 		acquire(w, 5, Demand{Owner: alice, MaxRecords: 1})
 		acquire(w, 5, Demand{Owner: bob, MaxRecords: 1})
@@ -160,7 +160,7 @@ func TestMemoryInTheWorstOrder(t *testing.T) {
 			}
 		},
 	} {
-		w := New(sharestate.State{}, defaults)
+		w := New(0, sharestate.State{}, defaults)
 		fragment(w)
 		want(t, name+": locks", w.Summary().Locks, "2000")
 		bytes := cap(w.runs) * int(unsafe.Sizeof(run{})) / 2000
@@ -171,7 +171,7 @@ func TestMemoryInTheWorstOrder(t *testing.T) {
 }
 
 func BenchmarkAcknowledgeInScatteredOrder(b *testing.B) {
-	w := New(sharestate.State{}, defaults)
+	w := New(0, sharestate.State{}, defaults)
 	b.ReportAllocs()
 	for i := int64(0); b.Loop(); i++ {
 		if i%2000 == 0 {
