@@ -216,7 +216,7 @@ bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients and a w
 $(TOOLS)/kafka: services/e2e/jvm/pom.xml
 	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }
 
-test-jvm: build ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK and Maven
+test-jvm: build $(TOOLS)/serializers ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK, Maven and micromamba
 	$(CLUSTER_TEST) -tags jvm -timeout 30m -v ./services/e2e/jvm
 
 .PHONY: test-jvm-short

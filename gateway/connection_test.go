@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/fake"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // header is the beginning of a frame without its length: key, version, correlation id, client id.
@@ -296,6 +297,26 @@ func TestAnOldConnectionStillServesItsFirstRequest(t *testing.T) {
 	unused.silent()
 	ask[*kmsg.MetadataResponse](unused, metadataOf(12))
 	unused.closed()
+}
+
+func TestAnOlderLibrdkafkaIsDisconnectedOnlyForANewGateway(t *testing.T) {
+	c := fake.NewCluster(1, 2)
+	now := newClock()
+	g := serveAt(t, now.now, c, map[string]string{"connection.max.age.ms": "20"})
+	older, newer := dial(t, g), dial(t, g)
+	older.introduce("confluent-kafka-python", "2.11.0-rdkafka-2.11.0")
+	newer.introduce("librdkafka", "2.11.1")
+	ask[*kmsg.MetadataResponse](older, metadataOf(12))
+	ask[*kmsg.MetadataResponse](newer, metadataOf(12))
+	now.advance(time.Second)
+	newer.closed()
+	older.silent()
+	c.AddGateway(7, "")
+	wait.For(t, "the connection to close", func() bool {
+		now.advance(100 * time.Millisecond)
+		_, err := older.readFrame(10 * time.Millisecond)
+		return errors.Is(err, io.EOF)
+	})
 }
 
 func TestStopResetsUnusedConnections(t *testing.T) {

@@ -163,7 +163,7 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 		Gateways: 4, Controllers: 1, Coordinators: 1, Properties: map[string]string{"offsets.topic.num.partitions": "3"},
 	})
 	gateways := slices.DeleteFunc(p.Processes(), func(g testkit.Process) bool { return g.Service != "gateway" })
-	lb, seeds := startBalancer(t, gateways), p.Bootstrap[:1]
+	lb, seeds := testkit.StartLoadBalancer(t, gateways), p.Bootstrap[:1]
 	for _, g := range gateways {
 		p.Stop(g.Name)
 		p.UnsetProperty(g, "node.id")
@@ -171,15 +171,15 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 		p.SetProperty(g, "connection.max.age.ms", "5000")
 		p.SetProperty(g, "shutdown.delay.ms", "4000")
 		if balanced {
-			seeds = []string{lb.Addr().String()}
+			seeds = []string{lb.Address}
 			p.SetProperty(g, "advertised.listeners", "PLAINTEXT://"+seeds[0])
 		}
 	}
 	p.Restart(gateways[0].Name)
-	lb.probe(gateways)
-	lb.refused.Store(0) // A starting gateway tries its advertised address before the balancer knows which ones are up.
+	lb.Probe()
+	lb.Refused.Store(0) // A starting gateway tries its advertised address before the balancer knows which ones are up.
 	t.Cleanup(func() {
-		if n := lb.refused.Load(); n > 0 {
+		if n := lb.Refused.Load(); n > 0 {
 			t.Errorf("gateways refused %d connections of the load balancer, want none", n)
 		}
 	})

@@ -1,37 +1,38 @@
-package e2e_test
+package testkit
 
 import (
 	"io"
 	"net"
-	"net/http"
 	"sync/atomic"
 	"testing"
 	"time"
 
-	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const balancerProbeInterval = 300 * time.Millisecond
 
-// balancer is a round-robin TCP load balancer that learns of its gateways' state only by polling /readyz.
-type balancer struct {
-	net.Listener
-	ready   atomic.Pointer[[]string]
-	next    atomic.Int64
-	refused atomic.Int64
+// LoadBalancer is a round-robin TCP load balancer that learns of its gateways' state only by polling /readyz.
+type LoadBalancer struct {
+	Address string
+	// Refused counts the connections that a gateway has refused although it was known as ready.
+	Refused atomic.Int64
+
+	gateways []Process
+	ready    atomic.Pointer[[]string]
+	next     atomic.Int64
 }
 
-func startBalancer(t *testing.T, gateways []testkit.Process) *balancer {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { l.Close() })
-	b := &balancer{Listener: l}
-	b.probe(gateways)
+// StartLoadBalancer serves until the test ends. One of the gateways must be ready.
+func StartLoadBalancer(t testing.TB, gateways []Process) *LoadBalancer {
+	l, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
+	Must(t, err)
+	t.Cleanup(func() { _ = l.Close() })
+	b := &LoadBalancer{Address: l.Addr().String(), gateways: gateways}
+	b.Probe()
 	go func() {
-		for nextTick(t.Context(), balancerProbeInterval) {
-			b.probe(gateways)
+		for lifecycle.Sleep(t.Context(), balancerProbeInterval) == nil {
+			b.Probe()
 		}
 	}()
 	go func() {
@@ -40,17 +41,17 @@ func startBalancer(t *testing.T, gateways []testkit.Process) *balancer {
 			if err != nil {
 				return
 			}
-			go b.forward(client)
+			go b.forward(client.(*net.TCPConn))
 		}
 	}()
 	return b
 }
 
-func (b *balancer) probe(gateways []testkit.Process) {
+// Probe asks the gateways at once which of them are ready.
+func (b *LoadBalancer) Probe() {
 	var ready []string
-	for _, g := range gateways {
-		resp, err := http.Get("http://" + g.Addresses["admin"] + "/readyz")
-		if err == nil && resp.Body.Close() == nil && resp.StatusCode == http.StatusOK {
+	for _, g := range b.gateways {
+		if _, err := get("http://"+g.Addresses["admin"]+"/readyz", time.Minute); err == nil {
 			ready = append(ready, g.Addresses["kafka"])
 		}
 	}
@@ -59,20 +60,21 @@ func (b *balancer) probe(gateways []testkit.Process) {
 	}
 }
 
-func (b *balancer) forward(client net.Conn) {
-	defer client.Close()
+// forward leaves it to both ends to notice errors.
+func (b *LoadBalancer) forward(client *net.TCPConn) {
+	defer func() { _ = client.Close() }()
 	ready := *b.ready.Load()
-	gateway, err := net.Dial("tcp", ready[int(b.next.Add(1))%len(ready)])
+	gateway, err := new(net.Dialer).Dial("tcp", ready[int(b.next.Add(1))%len(ready)])
 	if err != nil {
-		b.refused.Add(1)
+		b.Refused.Add(1)
 		return
 	}
-	defer gateway.Close()
+	defer func() { _ = gateway.Close() }()
 	go func() {
-		defer gateway.(*net.TCPConn).CloseWrite()
-		io.Copy(struct{ io.Writer }{gateway}, struct{ io.Reader }{client}) // Hides splice, which takes two more descriptors.
+		_, _ = io.Copy(struct{ io.Writer }{gateway}, struct{ io.Reader }{client}) // Hides splice, which takes two more descriptors.
+		_ = gateway.(*net.TCPConn).CloseWrite()
 	}()
 	if _, err := io.Copy(struct{ io.Writer }{client}, struct{ io.Reader }{gateway}); err != nil {
-		client.(*net.TCPConn).SetLinger(0) // Pass a reset on.
+		_ = client.SetLinger(0) // Pass a reset on.
 	}
 }

@@ -91,7 +91,7 @@ func (h *Handlers) coordinatorNode(ctx context.Context, r *Request, kind int8, k
 	}
 	leader := topic.Partitions[place(len(topic.Partitions))].Leader
 	node, live := h.Addresses.Coordinator(h.Image(), r.Conn.Listener, h.Client(r), leader)
-	if !live {
+	if !live || r.Conn.Lookups.IsStuck(r.Conn.SoftwareName, key, r.Arrived) {
 		return routing.Node{}, errcode.CoordinatorNotAvailable
 	}
 	return node, errcode.None

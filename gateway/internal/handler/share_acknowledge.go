@@ -8,8 +8,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/gateway/internal/inbound"
-	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/trace"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
@@ -110,7 +108,7 @@ func (s *shareRequest) acknowledge(ctx context.Context) {
 	began := s.h.Now()
 	leaders := slices.Collect(maps.Keys(byLeader))
 	workers.Each(len(leaders), maxFanOut, func(i int) { s.acknowledgeAt(ctx, leaders[i], byLeader[leaders[i]]) })
-	s.h.releaseShareSession(ctx, s.ref)
+	s.h.releaseShareSession(ctx, s.ref, false)
 	s.r.Waited += s.h.Now().Sub(began)
 }
 
@@ -121,7 +119,7 @@ func (s *shareRequest) acknowledgeAt(ctx context.Context, leader int32, acks []*
 			Key: &storagev1.PartitionKey{TopicId: a.key.TopicID[:], Partition: a.key.Partition}, Batches: a.batches,
 		})
 	}
-	results := s.h.sendShareAcknowledge(ctx, s.r.Trace, leader, req, shareAcknowledgeTimeout)
+	results := s.h.sendShareAcknowledge(ctx, s.r.Trace, leader, req, shareAcknowledgeTimeout).GetPartitions()
 	for i, a := range acks {
 		a.code = errcode.NotLeaderOrFollower
 		if i < len(results) {
@@ -130,8 +128,8 @@ func (s *shareRequest) acknowledgeAt(ctx context.Context, leader int32, acks []*
 	}
 }
 
-// sendShareAcknowledge returns no results if the node did not respond.
-func (h *Handlers) sendShareAcknowledge(ctx context.Context, t *trace.Trace, id int32, req *storagev1.ShareAcknowledgeRequest, timeout time.Duration) []*storagev1.ShareAcknowledgeResult {
+// sendShareAcknowledge returns nil if the node did not respond.
+func (h *Handlers) sendShareAcknowledge(ctx context.Context, t *trace.Trace, id int32, req *storagev1.ShareAcknowledgeRequest, timeout time.Duration) *storagev1.ShareAcknowledgeResponse {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()
 	var resp *storagev1.ShareAcknowledgeResponse
@@ -144,20 +142,5 @@ func (h *Handlers) sendShareAcknowledge(ctx context.Context, t *trace.Trace, id 
 	if err != nil {
 		h.Logger.Debug("ShareAcknowledge to a storage node failed", "node", id, "error", err)
 	}
-	return resp.GetPartitions()
-}
-
-// releaseShareSession releases the locks of a session if it is closed.
-func (h *Handlers) releaseShareSession(ctx context.Context, ref sharesession.Ref) {
-	workers.Each(len(ref.Release), maxFanOut, func(i int) {
-		req := &storagev1.ShareAcknowledgeRequest{Session: h.lockOwner(ref), CloseSession: true}
-		h.sendShareAcknowledge(ctx, nil, ref.Release[i], req, shareReleaseTimeout)
-	})
-}
-
-// Disconnected ends the share sessions of a connection whose requests have all ended.
-func (h *Handlers) Disconnected(ctx context.Context, conn *inbound.Conn) {
-	for _, ref := range h.shareSessions.Disconnect(&conn.Shares) {
-		h.releaseShareSession(ctx, ref)
-	}
+	return resp
 }

@@ -18,7 +18,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/lib/workers"
 )
 
 const (
@@ -26,7 +25,7 @@ const (
 	batchOptimized = 0
 	recordLimit    = 1
 
-	// shareErrorPause keeps clients, which fetch again at once, from spinning on a partition that fails.
+	// shareErrorPause keeps clients, which fetch again at once, from spinning on a partition that fails, or on a paused connection.
 	shareErrorPause = 100 * time.Millisecond
 )
 
@@ -124,6 +123,11 @@ func (h *Handlers) beginShareFetch(r *Request, q *kmsg.ShareFetchRequest) (*shar
 // fetch does all its throttling before it acquires: a record that is locked and then held back would lose a delivery.
 func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	h := f.h
+	if !h.shareSessions.BeginAcquiring(&f.r.Conn.Shares) {
+		_ = lifecycle.Sleep(ctx, min(shareErrorPause, deadline.Sub(h.Now()))) // The response is the same if the wait is cut short.
+		return
+	}
+	defer h.shareSessions.EndAcquiring(&f.r.Conn.Shares)
 	allowed := f.r.Quota.AwaitFetch(ctx, deadline.Sub(h.Now()))
 	if !f.ref.Cold {
 		// A new session does not know its tier yet, and reconnecting must not get around the limit on cold reads.
@@ -163,7 +167,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	for i := range f.partitions {
 		f.partitions[i].Report = f.results[i].code != errcode.None
 	}
-	h.releaseShareSession(ctx, h.shareSessions.Fetched(f.ref, f.partitions, f.records))
+	h.releaseShareSession(ctx, h.shareSessions.Fetched(f.ref, f.partitions, f.records), false)
 }
 
 // awaitRoom reports whether the fetch now holds memory for a batch that was withheld from the last one. It waits no longer than the
@@ -211,40 +215,30 @@ func (f *shareFetching) routePartitions() {
 // acquire asks several nodes one after the other, so that MaxRecords holds for all together.
 func (f *shareFetching) acquire(ctx context.Context, deadline time.Time) {
 	for len(f.nodes) > 0 && ctx.Err() == nil {
-		wait := deadline.Sub(f.h.Now())
-		if f.moved || wait < time.Millisecond {
-			wait = 0
-		}
 		if len(f.nodes) == 1 {
-			f.take(f.nodes[0], f.ask(ctx, f.nodes[0], f.q.MaxRecords, wait))
+			f.take(f.nodes[0], f.ask(ctx, f.nodes[0], f.q.MaxRecords, f.minBytes(), f.waitUntil(deadline)))
 			return
 		}
+		f.awaitMinBytes(ctx, deadline)
 		for _, n := range f.nodes {
-			if left := int64(f.q.MaxRecords) - f.records; left > 0 && f.bytes < f.maxBytes {
-				f.take(n, f.ask(ctx, n, int32(left), 0))
+			if left := int64(f.q.MaxRecords) - f.records; left > 0 && f.bytes < f.maxBytes && !f.hasFailed(n) {
+				f.take(n, f.ask(ctx, n, int32(left), 1, 0))
 			}
 		}
+		wait := f.waitUntil(deadline)
 		if f.records > 0 || f.withheldBytes > 0 || f.failed || wait == 0 {
 			return
 		}
-		if f.awaitAny(ctx, wait); f.failed || f.q.MaxRecords <= 0 {
+		f.awaitAny(ctx, slices.Repeat([]int{1}, len(f.nodes)), wait)
+		if f.failed || f.q.MaxRecords <= 0 {
 			return
 		}
 	}
 }
 
-// awaitAny waits until one of the nodes has records or an error, and acquires nothing.
-func (f *shareFetching) awaitAny(ctx context.Context, wait time.Duration) {
-	ctx, cancel := context.WithCancel(ctx)
-	defer cancel()
-	results := make([]*storage.FetchResult, len(f.nodes))
-	workers.Each(len(f.nodes), len(f.nodes), func(i int) {
-		defer cancel()
-		results[i] = f.ask(ctx, f.nodes[i], 0, wait)
-	})
-	for i, n := range f.nodes {
-		f.take(n, results[i])
-	}
+// hasFailed reports whether all of a node's partitions have an error, as they do if the node did not respond.
+func (f *shareFetching) hasFailed(n shareNode) bool {
+	return !slices.ContainsFunc(n.indexes, func(i int) bool { return f.results[i].code == errcode.None })
 }
 
 // maxFirstBatchBytes bounds the first batch of the next node. Only the first batch of the whole response may exceed MaxBytes.
@@ -256,11 +250,11 @@ func (f *shareFetching) maxFirstBatchBytes() int32 {
 }
 
 // ask returns nil if the node did not respond.
-func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, wait time.Duration) *storage.FetchResult {
+func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, minBytes int, wait time.Duration) *storage.FetchResult {
 	maxBytes := int32(f.maxBytes - f.bytes)
 	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MetadataOffset: f.image.Offset(),
-		MaxWaitMs: int32(wait.Milliseconds()), MinBytes: min(f.q.MinBytes, maxBytes), MaxBytes: maxBytes,
+		MaxWaitMs: int32(wait.Milliseconds()), MinBytes: int32(minBytes), MaxBytes: maxBytes,
 		Partitions: make([]storage.FetchPartition, len(n.indexes)),
 		Share: &storagev1.ShareFetch{
 			Session: f.h.lockOwner(f.ref), MaxRecords: maxRecords, BatchSize: f.q.BatchSize, RecordLimit: f.q.ShareAcquireMode == recordLimit,

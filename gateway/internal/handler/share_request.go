@@ -49,9 +49,10 @@ func (h *Handlers) newShareRequest(r *Request, group, member *string, epoch int3
 	if brokers := image.Brokers(); len(brokers) == 1 {
 		node = brokers[0].ID
 	}
+	isOther := func(g *metadata.Service) bool { return g.ID != h.config.GatewayID }
 	return &shareRequest{h: h, r: r, image: image, renewing: renewing, session: sharesession.Request{
 		Member: sharesession.Member{Group: *group, ID: *member}, Conn: &r.Conn.Shares, Node: node, Epoch: epoch, Now: r.Arrived,
-		OtherGateways: len(image.Services(metadata.Gateway)) > 1, Tenant: r.Conn.Tenant, Tally: r.Conn.Tally,
+		OtherGateways: slices.ContainsFunc(image.Services(metadata.Gateway), isOther), Tenant: r.Conn.Tenant, Tally: r.Conn.Tally,
 	}}, nil
 }
 

@@ -56,6 +56,7 @@ type Conn struct {
 	SoftwareVersion string
 	// Rotation is updated for every request, so only those that run alone may read it.
 	Rotation routing.Rotation
+	Lookups  routing.Lookups
 	// Memory limits the size of fetch responses.
 	Memory *memory.Account
 	// Gone reports whether the connection has been closed by either side. It costs a system call.

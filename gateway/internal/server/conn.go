@@ -50,6 +50,10 @@ type conn struct {
 	active atomic.Int64
 	// used is set by the first request other than ApiVersions, retiring by retire, rebalancing during JoinGroup and SyncGroup.
 	used, retiring, rebalancing atomic.Bool
+	// sentAway means that the gateway ends the connection, through no fault of its client.
+	sentAway atomic.Bool
+	// newestGateway is set if the connection outlives its age for as long as no gateway has a higher epoch; see retire.go.
+	newestGateway atomic.Pointer[int64]
 	// counted means that the connection counts towards its tenant's limits.
 	counted atomic.Bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
@@ -133,6 +137,7 @@ func (c *conn) Serve() {
 	if err == nil {
 		err = c.readRequests()
 	}
+	sentAway := c.sentAway.Load()
 	c.holding.Store(false)
 	c.stopWaits()
 	graceful := c.settle()
@@ -151,7 +156,7 @@ func (c *conn) Serve() {
 	}
 	c.s.deps.Logger.Log(c.ctx, level, "connection closed", "client", c.client.Address, "listener", c.info.Listener, "reason", err)
 	c.close()
-	c.s.deps.Handlers.Disconnected(c.ctx, &c.info)
+	c.s.deps.Handlers.Disconnected(c.ctx, &c.info, sentAway)
 }
 
 // readRequests returns the reason why there are no more requests.
@@ -170,8 +175,9 @@ func (c *conn) readRequests() error {
 		if rebalance {
 			c.rebalancing.Store(true)
 		}
-		if key != apiVersionsKey && !c.used.Swap(true) && c.retiring.Load() {
-			c.retire()
+		if key != apiVersionsKey && !c.used.Swap(true) {
+			c.noteSoftware()
+			c.drainIfRetiring()
 		}
 		reauthenticate, err := c.client.Admit(key)
 		switch {
@@ -187,8 +193,8 @@ func (c *conn) readRequests() error {
 		if err != nil {
 			return err
 		}
-		if rebalance && c.rebalancing.Swap(false) && c.retiring.Load() {
-			c.retire()
+		if rebalance && c.rebalancing.Swap(false) {
+			c.drainIfRetiring()
 		}
 		c.refreshIdentity()
 		c.mute(x.api.MutedBy())
@@ -252,15 +258,6 @@ func (c *conn) settle() (draining bool) {
 		c.changed.Wait()
 	}
 	return c.draining && !c.closed
-}
-
-// retire drains the connection, but not before its first real request: franz-go takes an earlier close for a wrong TLS or SASL
-// setting and does not retry. Nor during a rebalance, which would fail with COORDINATOR_NOT_AVAILABLE.
-func (c *conn) retire() {
-	c.retiring.Store(true)
-	if c.used.Load() && !c.rebalancing.Load() {
-		c.drain()
-	}
 }
 
 // drain ends the connection once the requests that have come are answered.

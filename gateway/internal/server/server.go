@@ -90,6 +90,7 @@ func (s *Server) Stop(ctx context.Context) error {
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
 	for _, c := range conns {
+		c.sentAway.Store(true)
 		c.drain()
 	}
 	done := make(chan struct{})
@@ -154,7 +155,8 @@ func (s *Server) sweep() {
 			c.close()
 		}
 		for _, c := range old {
-			c.retire()
+			// A client whose connections all closed in the same instant would take the cluster for down.
+			time.AfterFunc(rand.N(interval), c.retireForAge)
 		}
 	}
 }

@@ -29,6 +29,7 @@ func (c *conn) evict(grace time.Duration) {
 	if c.info.Local {
 		return
 	}
+	c.sentAway.Store(true)
 	c.retire()
 	time.AfterFunc(grace, c.endGrace)
 	timer := time.AfterFunc(evictionGrace+abortDelay, func() {

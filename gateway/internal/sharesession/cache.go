@@ -37,6 +37,8 @@ const maxPartitions = 1 << 20
 type Conn struct {
 	sessions map[*session]bool
 	fetched  bool
+	// pauses counts the reasons why the connection may acquire no records, and acquiring its fetches that may be doing so.
+	pauses, acquiring int
 }
 
 // Member identifies a share consumer.
@@ -73,7 +75,7 @@ type Partition struct {
 type Ref struct {
 	Member
 	ID uint64
-	// Release lists the nodes at which the session, now closed, may hold locks.
+	// Release lists the nodes at which the session may hold locks. It is set if the session is closed or paused.
 	Release []int32
 	// Cold says that the session's last records came from the remote tier.
 	Cold bool

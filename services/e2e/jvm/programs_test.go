@@ -56,7 +56,12 @@ func (k *tools) compile(t *testing.T) string {
 func (k *tools) start(t *testing.T, class string, args ...string) *program {
 	t.Helper()
 	with := &tools{classPath: k.classPath + string(os.PathListSeparator) + k.compile(t), logging: k.logging}
-	p := &program{name: class + " " + fmt.Sprint(args), cmd: exec.Command("java", with.options(class, args...)...), ended: make(chan struct{})}
+	return startProgram(t, class+" "+fmt.Sprint(args), exec.Command("java", with.options(class, args...)...))
+}
+
+func startProgram(t *testing.T, name string, cmd *exec.Cmd) *program {
+	t.Helper()
+	p := &program{name: name, cmd: cmd, ended: make(chan struct{})}
 	var errs [3]error
 	var out io.Reader
 	p.stdin, errs[0] = p.cmd.StdinPipe()

@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,22 +25,27 @@ func TestShareFetchLimitsAreKafkas(t *testing.T) {
 		reference := newKafka(t, installTools(t), "offsets.topic.num.partitions=1", "share.coordinator.state.topic.num.partitions=1",
 			"share.coordinator.state.topic.replication.factor=1", "share.coordinator.state.topic.min.isr=1")
 		reference.start(t)
-		checkShareFetches(t, reference.bootstrap, shareRules{oneNode: true})
+		newLimitedQueue(t, reference.bootstrap).checkFetches(shareRules{oneNode: true})
 	})
 	for name, nodes := range map[string]int{"one node": 1, "three nodes": 3} {
 		t.Run(name, func(t *testing.T) {
-			p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: nodes, Gateways: 1, Controllers: 1, Coordinators: 1})
-			checkShareFetches(t, p.Bootstrap[0], shareRules{oneNode: nodes == 1, strict: true})
+			p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: nodes, Gateways: 1, Controllers: 1, Coordinators: 1, Tiering: 1,
+				Properties: map[string]string{
+					"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100", "log.initial.task.delay.ms": "0",
+				}})
+			q := newLimitedQueue(t, p.Bootstrap[0])
+			q.checkFetches(shareRules{oneNode: nodes == 1, strict: true})
+			q.checkTieredFetches(admin(t, p.Bootstrap...))
 		})
 	}
 }
 
-// shareRules chooses among the model's rules. Kafka has no fetch from several nodes, which may answer early and divide its limit unevenly.
+// shareRules chooses among the model's rules. Kafka has no fetch from several nodes, which may divide its limit unevenly.
 type shareRules struct{ oneNode, strict bool }
 
-// checkShareFetches writes and fetches in turns.
-func checkShareFetches(t *testing.T, bootstrap string, rules shareRules) {
-	q := newLimitedQueue(t, bootstrap)
+// checkFetches writes and fetches in turns.
+func (q *limitedQueue) checkFetches(rules shareRules) {
+	t := q.t
 	random := rand.New(rand.NewPCG(1, 0))
 	waits := 0
 	for n := range 200 {
@@ -59,7 +65,7 @@ func checkShareFetches(t *testing.T, bootstrap string, rules shareRules) {
 		if rules.oneNode {
 			err = errors.Join(err, f.CheckShares(got.Batches))
 		}
-		if got.Waits && !f.MayWait() || !got.Waits && f.MustWait() && rules.oneNode {
+		if got.Waits && !f.MayWait() || !got.Waits && f.MustWait() {
 			err = errors.Join(err, errors.New("the wait is wrong"))
 		}
 		if err != nil {
@@ -71,6 +77,48 @@ func checkShareFetches(t *testing.T, bootstrap string, rules shareRules) {
 	}
 	if waits == 0 {
 		t.Error("no fetch had to wait")
+	}
+}
+
+// checkTieredFetches works off a backlog that is in the remote tier for two partitions, and local for the third.
+func (q *limitedQueue) checkTieredFetches(admin *kadm.Client) {
+	t := q.t
+	random := rand.New(rand.NewPCG(2, 0))
+	for range 300 {
+		q.write(random.IntN(len(q.next)), fetchmodel.Size(random, 14))
+	}
+	for _, partition := range []int{0, 0, 1, 1} {
+		q.write(partition, 600_000)
+	}
+	// The sizes are read while all is local. A fetch can go on from a chunk of the tier into the next segment.
+	first := q.next
+	var sizes [3][]int
+	for q.next != q.ends {
+		for i, p := range q.available(len(q.next)) {
+			sizes[i] = append(sizes[i], p.Batches...)
+			q.next[i] += int64(len(p.Batches))
+		}
+	}
+	q.next = first
+	_, err := admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{
+		{Name: "remote.storage.enable", Value: new("true")}, {Name: "local.retention.bytes", Value: new("1")},
+	}, "limits")
+	testkit.Must(t, err)
+	wait.For(t, "the backlog to leave the disks", func() bool {
+		local, _ := admin.ListLocalLogStartOffsets(t.Context(), "limits")
+		return local["limits"][0].Offset >= q.ends[0]-1 && local["limits"][1].Offset >= q.ends[1]-1
+	})
+	for q.next[0] < q.ends[0]-1 || q.next[1] < q.ends[1]-1 {
+		f := fetchmodel.ShareFetch{MaxRecords: 1 + random.IntN(10), Strict: true}
+		for i := range sizes {
+			f.Partitions = append(f.Partitions, fetchmodel.Partition{Batches: sizes[i][q.next[i]-first[i]:], InOlderSegment: i < 2})
+		}
+		f.MinBytes = fetchmodel.Size(random, 18)
+		f.MaxBytes = len(sizes) + fetchmodel.Size(random, 17)
+		got := q.fetch(f)
+		if err := f.CheckLimits(got.Batches); err != nil || got.Waits {
+			t.Fatalf("%+v is answered from the remote tier with %+v: %v", f, got, err)
+		}
 	}
 }
 

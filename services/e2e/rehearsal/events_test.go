@@ -33,7 +33,7 @@ const upgradeEvent = "upgrade"
 
 func allEvents() []event {
 	return []event{
-		{name: "gateways", title: "gateways are added and removed", run: (*rehearsal).scaleGateways},
+		{name: "gateways", title: "gateways are added and removed", run: (*rehearsal).scaleGateways, judged: true, keepsLocks: true},
 		{name: "kill", title: "a storage node is killed", run: (*rehearsal).killNode},
 		{name: "drain", title: "the drain of a storage node begins", run: (*rehearsal).beginDrain},
 		{name: upgradeEvent, title: "the cluster is upgraded", run: (*rehearsal).upgrade},

@@ -22,12 +22,6 @@ func expectedFailures() []expectedFailure {
 		{check: protobuf + exact, symptom: "field_meta", fault: fieldMeta},
 		{check: protobuf + exactAfterRestore, symptom: "field_meta", fault: fieldMeta},
 		{
-			check:   repeatsCheck,
-			symptom: "times in a calm cluster",
-			fault:   "A gateway closes a connection for its age although it holds record locks.",
-			race:    true,
-		},
-		{
 			check:   floodCheck,
 			symptom: "records took over",
 			fault:   "The appends of all tenants wait for a storage node in their order of arrival.",

@@ -1,0 +1,167 @@
+package gateway_test
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"google.golang.org/grpc/mem"
+
+	"chancery.example/chancery.git/gateway"
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka/feature"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+// queueNode leads one share-partition, and delivers all its bytes as one record.
+type queueNode struct {
+	storage.Node
+	bytes    atomic.Int32
+	appended chan struct{}
+	// old is set for a release that does not say how many bytes it has.
+	old            bool
+	locked, spared atomic.Bool
+	checks         atomic.Int32
+}
+
+func (n *queueNode) add(bytes int32) {
+	n.bytes.Add(bytes)
+	n.appended <- struct{}{}
+}
+
+func (n *queueNode) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.FetchResult, error) {
+	for req.MaxWaitMs > 0 && n.bytes.Load() < req.MinBytes && ctx.Err() == nil {
+		select {
+		case <-n.appended:
+		case <-ctx.Done():
+		}
+	}
+	var p storage.FetchPartitionResult
+	if req.Share.GetMaxRecords() > 0 && n.bytes.Load() > 0 {
+		p.Records.Buffers = storage.Buffers{make(mem.SliceBuffer, n.bytes.Swap(0))}
+		p.Acquired = []storage.AcquiredRange{{DeliveryCount: 1}}
+		n.locked.Store(true)
+	} else if !n.old {
+		p.AvailableBytes = n.bytes.Load()
+	}
+	return &storage.FetchResult{Partitions: []storage.FetchPartitionResult{p}}, nil
+}
+
+func (n *queueNode) ShareAcknowledge(_ context.Context, req *storagev1.ShareAcknowledgeRequest) (*storagev1.ShareAcknowledgeResponse, error) {
+	n.checks.Add(1)
+	if req.GetCloseSession() {
+		n.spared.Store(req.GetClosedByGateway())
+		n.locked.Store(false)
+	}
+	return &storagev1.ShareAcknowledgeResponse{HoldsLocks: n.locked.Load()}, nil
+}
+
+// worker is a share consumer of two partitions on two nodes.
+type worker struct {
+	*client
+	*clock
+	g     *gateway.Gateway
+	nodes [2]*queueNode
+	next  kmsg.ShareFetchRequest
+}
+
+func startWorker(t *testing.T, old bool) *worker {
+	w := &worker{clock: newClock()}
+	r := startRelayed(t, map[string]string{"connection.max.age.ms": "100"}, func(r *relayed, deps *gateway.Deps) {
+		for i := range w.nodes {
+			w.nodes[i] = &queueNode{Node: r.Node(int32(i + 1)), appended: make(chan struct{}, 10), old: old}
+		}
+		deps.Storage = func(id int32) (storage.Node, error) { return w.nodes[id-1], nil }
+		deps.Now = w.now
+	})
+	r.Apply(&metarecord.FeatureLevelRecord{Name: feature.ShareVersion, FeatureLevel: 1})
+	topic := kmsg.ShareFetchRequestTopic{TopicID: r.AddTopic("jobs", 1, 2), Partitions: []kmsg.ShareFetchRequestTopicPartition{{}, {Partition: 1}}}
+	w.next = kmsg.ShareFetchRequest{
+		Version: 1, GroupID: new("g"), MemberID: new("m"), Topics: []kmsg.ShareFetchRequestTopic{topic},
+		MaxWaitMillis: 600_000, MaxBytes: 1 << 20, MaxRecords: 10,
+	}
+	w.g = r.g
+	w.client = dial(t, r.g)
+	return w
+}
+
+func (w *worker) asksFor(minBytes int32) {
+	w.next.MinBytes = minBytes
+	w.send(new(w.next))
+	w.next.ShareSessionEpoch++
+}
+
+func (w *worker) receives(want int) {
+	w.t.Helper()
+	got := 0
+	for _, topic := range w.recv().(*kmsg.ShareFetchResponse).Topics {
+		for _, p := range topic.Partitions {
+			got += len(p.Records)
+		}
+	}
+	if got != want {
+		w.t.Fatalf("got %d bytes, want %d", got, want)
+	}
+}
+
+func (w *worker) takesAJob() {
+	w.nodes[0].add(10)
+	w.asksFor(1)
+	w.receives(10)
+}
+
+func TestAShareFetchWaitsForTheBytesOfAllNodesTogether(t *testing.T) {
+	w := startWorker(t, false)
+	w.nodes[0].add(30)
+	w.asksFor(100)
+	w.silent()
+	w.nodes[1].add(69)
+	w.silent()
+	w.nodes[0].add(1)
+	w.receives(100)
+}
+
+func TestAShareFetchDoesNotWaitOnNodesThatCountNoBytes(t *testing.T) {
+	w := startWorker(t, true)
+	w.nodes[1].add(100)
+	w.asksFor(100)
+	w.receives(100)
+}
+
+func TestAnOldConnectionKeepsItsLocks(t *testing.T) {
+	w := startWorker(t, false)
+	w.takesAJob()
+	w.advance(time.Second)
+	wait.For(t, "the gateway to ask for the locks", func() bool { return w.nodes[0].checks.Load() > 0 })
+
+	w.nodes[1].add(10)
+	wait.For(t, "another job beside the long one", func() bool {
+		w.asksFor(1)
+		w.recv()
+		return w.nodes[1].locked.Load()
+	})
+	w.nodes[0].locked.Store(false)
+	w.nodes[1].locked.Store(false)
+	w.advance(time.Minute)
+	w.closed()
+}
+
+func TestTheLeaderLearnsWhoClosedAConnection(t *testing.T) {
+	for _, byGateway := range []bool{false, true} {
+		w := startWorker(t, false)
+		w.takesAJob()
+		if byGateway {
+			w.g.Stop(t.Context())
+		} else {
+			w.nc.Close()
+		}
+		wait.For(t, "the release", func() bool { return !w.nodes[0].locked.Load() })
+		if got := w.nodes[0].spared.Load(); got != byGateway {
+			t.Errorf("closed_by_gateway is %v, want %v", got, byGateway)
+		}
+	}
+}
