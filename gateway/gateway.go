@@ -195,6 +195,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
 	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)
 	reportrpc.Provide(&g.reports.Own, report.QuotaHistory, g.quotas.History)
+	reportrpc.Provide(&g.reports.Own, report.TenantListeners, g.tenantListeners)
 	reportrpc.Provide(&g.reports.Own, console.SignOuts, g.console.SignOuts)
 	return g, nil
 }

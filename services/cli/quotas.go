@@ -13,6 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/report"
 )
 
 func entityFlags(f *pflag.FlagSet) kafkaadmin.QuotaEntity {
@@ -99,9 +100,47 @@ func quotasSet(f *pflag.FlagSet) command {
 			if name, ok := strings.CutPrefix(cell(entity["user"]), "User:"); ok {
 				s.say(`warning: this quota does not apply to %q: unlike ACLs, quotas name a user without "User:"`, name)
 			}
-			return s.alterQuotas(ctx, entity, values, "set")
+			if err := s.alterQuotas(ctx, entity, values, "set"); err != nil {
+				return err
+			}
+			// The quotas are set, so it is no failure that Apache Kafka and older releases lack the report.
+			scopes, _ := report.QuotaScope.Get(ctx, s.client, report.Query{})
+			for _, scope := range scopes.Rows {
+				for _, line := range quotaTotals(scope, values) {
+					s.say("%s", line)
+				}
+			}
+			return nil
 		},
 	}
+}
+
+// quotaTotals has a sentence for each quota of which clients can use more than its value.
+func quotaTotals(scope report.Scope, values map[string]*float64) (lines []string) {
+	if scope.Gateways < 2 {
+		return nil
+	}
+	for _, key := range slices.Sorted(maps.Keys(values)) {
+		followsScope := isByteRate(key) || key == "request_percentage"
+		perGateway := key == "connection_creation_rate" || followsScope && !scope.Cluster
+		if !perGateway {
+			continue
+		}
+		total := quotaValue(key, *values[key]*float64(scope.Gateways))
+		line := fmt.Sprintf("%s applies at each of the %d gateways, so the total is %s.", key, scope.Gateways, total)
+		if followsScope {
+			line += " With quota.scope=cluster they would share one quota."
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+func quotaValue(key string, value float64) string {
+	if isByteRate(key) {
+		return size(value) + "/s"
+	}
+	return quotaRate(value)
 }
 
 func quotasDelete(f *pflag.FlagSet) command {

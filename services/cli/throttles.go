@@ -67,7 +67,7 @@ func quotasStatus(f *pflag.FlagSet) command {
 			if s.format == formatName {
 				return list(s, "", rows, err, "CLIENTS", func(t report.Throttle) row { return row{t.Clients} })
 			}
-			const header = "GATEWAY CLIENTS QUOTA SET-ON LIMIT RATE CLUSTER-RATE CONNECTIONS LAST-THROTTLE TOTAL-WAIT | SCOPE"
+			const header = "GATEWAY CLIENTS QUOTA SET-ON LIMIT RATE CLUSTER-RATE CONNECTIONS LAST-THROTTLE TOTAL-WAIT TOTAL-LIMIT | SCOPE"
 			names := s.gatewayNames(ctx)
 			cells := func(t report.Throttle) row { return throttleCells(t, names) }
 			return list(s, "quota applies to a matching client that is connected or was throttled in the last hour", rows, err, header, cells)
@@ -83,7 +83,14 @@ func throttleCells(t report.Throttle, names report.Names) row {
 	if !t.LastThrottled.IsZero() {
 		last = cell(t.ThrottleMs) + " ms, " + since(&t.LastThrottled) + " ago"
 	}
-	return row{names.Of(t.Gateway), t.Clients, t.Quota, t.Entity, quotaRate(t.Limit), quotaRate(t.Rate), clusterRate, t.Connections, last, cell(t.ThrottledSeconds) + "s", t.Scope}
+	totalLimit := ""
+	if t.TotalLimit > 0 {
+		totalLimit = quotaRate(t.TotalLimit)
+	}
+	return row{
+		names.Of(t.Gateway), t.Clients, t.Quota, t.Entity, quotaRate(t.Limit), quotaRate(t.Rate), clusterRate, t.Connections,
+		last, cell(t.ThrottledSeconds) + "s", totalLimit, t.Scope,
+	}
 }
 
 // histories fails unless every gateway answers: a verdict without some would look harmless.

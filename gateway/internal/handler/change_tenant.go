@@ -8,10 +8,15 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/mtls"
 )
 
@@ -30,7 +35,52 @@ func (h *Handlers) changeTenant(ctx context.Context, r *Request, q *kmsg.Increme
 	if q.ValidateOnly || slices.ContainsFunc(q.Resources[0].Configs, notSet) {
 		return nil, errcode.InvalidRequest.Errorf("A change to a tenant or a policy supports only SET, without validate_only.")
 	}
+	if err := h.checkLockout(r.Conn, q.Resources[0]); err != nil {
+		return nil, err
+	}
 	return h.ChangeOwnResource(ctx, q)
+}
+
+// checkLockout refuses to give a tenant the listener, the server name or the principal by which the caller has come in. The caller
+// is outside all tenants, so its listener is not for them, and would close each of its new connections.
+func (h *Handlers) checkLockout(caller *inbound.Conn, change kmsg.IncrementalAlterConfigsRequestResource) error {
+	if change.ResourceType != tenant.ResourceType {
+		return nil
+	}
+	configs := map[string]string{}
+	for _, c := range change.Configs {
+		if c.Value != nil {
+			configs[c.Name] = *c.Value
+		}
+	}
+	t, _ := tenant.Parse(change.ResourceName, configs) // The controller reports what is invalid.
+	const refusal = "This would lock you out: you are connected %s, and listener %s closes the connections of tenants, " +
+		"because it is not in tenant.listener.names. %s"
+	if slices.Contains(t.Listeners, caller.Listener) {
+		return errcode.PolicyViolation.Errorf(refusal, "through that listener", caller.Listener, "Give the tenant another listener.")
+	}
+	if slices.Contains(t.Principals, caller.Principal) && caller.Principal != principal.Anonymous {
+		return errcode.PolicyViolation.Errorf(refusal, "as "+caller.Principal, caller.Listener, "Give the tenant a user of its own.")
+	}
+	for _, name := range h.serverNamesOf(caller) {
+		if slices.Contains(t.ServerNames, strings.ToLower(name)) {
+			return errcode.PolicyViolation.Errorf(refusal, "to "+name, caller.Listener, "Give the tenant a server name of its own.")
+		}
+	}
+	return nil
+}
+
+// serverNamesOf returns the names that a client sends with TLS: that of this connection, and those that Metadata gives it.
+func (h *Handlers) serverNamesOf(c *inbound.Conn) []string {
+	names := []string{c.ServerName}
+	for _, gateway := range h.Image().Services(metadata.Gateway) {
+		e, ok := gateway.Endpoint(c.Listener)
+		protocol := listener.Protocol(e.SecurityProtocol)
+		if ok && (protocol == listener.SSL || protocol == listener.SASLSSL) {
+			names = append(names, e.Host)
+		}
+	}
+	return names
 }
 
 // ChangeOwnResource has the active controller change a tenant, a policy, a mirror or the balancer's state, and waits until this
@@ -60,13 +110,20 @@ func (h *Handlers) checkWithoutACLs(r *Request) error {
 	case h.Authorizer != nil:
 	case node.String("cluster.ssl.keystore.location") != "" && mtls.Mode(node.String("cluster.ssl.mode")) == mtls.Require:
 		return errcode.ClusterAuthorizationFailed.Errorf(refusal, "the admin port and an admin certificate")
-	case !isLoopback(r):
+	case !isLoopback(r) && !isOpenConsole(r):
 		return errcode.ClusterAuthorizationFailed.Errorf(refusal, "a loopback connection: run the command on a gateway's host, with --admin")
 	}
 	return nil
 }
 
-func isLoopback(r *Request) bool {
+func isLoopback(r *Request) bool { return hasLoopbackAddress(r) && r.Conn.SourcePort != 0 }
+
+// isOpenConsole reports whether a request is from a console without a login, which listens only on loopback.
+func isOpenConsole(r *Request) bool {
+	return r.Conn.Local && r.Conn.Principal == principal.Anonymous && hasLoopbackAddress(r)
+}
+
+func hasLoopbackAddress(r *Request) bool {
 	address, _ := netip.ParseAddr(strings.TrimPrefix(r.Conn.Host, "/")) // The zero address is not loopback.
-	return address.IsLoopback() && r.Conn.SourcePort != 0
+	return address.IsLoopback()
 }

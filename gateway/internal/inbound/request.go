@@ -34,6 +34,8 @@ type Conn struct {
 	Local bool
 	// Listener is the name of the listener that the client came in on.
 	Listener string
+	// ServerName is the name that the client has asked for with TLS, if any.
+	ServerName string
 	// Host is the client's address as Kafka shows it: "/127.0.0.1".
 	Host string
 	// SourcePort is the client's port; 0 behind the PROXY protocol.

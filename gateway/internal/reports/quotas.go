@@ -5,6 +5,7 @@ import (
 	"context"
 	"strings"
 
+	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/clientquota"
@@ -38,6 +39,14 @@ func quotaHistory(ctx context.Context, r request) (out report.Result[report.Hist
 		return out, err
 	}
 	return reportrpc.Gather(ctx, r.from, mtls.Gateway, report.QuotaHistory, r.query), nil
+}
+
+func quotaScope(_ context.Context, r request) (out report.Result[report.Scope], _ error) {
+	if err := r.needCluster(acl.DescribeConfigs); err != nil {
+		return out, err
+	}
+	out.Rows = []report.Scope{{Cluster: r.from.Node.String("quota.scope") == "cluster", Gateways: throttle.LiveGateways(r.from.Image())}}
+	return out, nil
 }
 
 func tenants(_ context.Context, r request) (report.Result[report.Tenant], error) {

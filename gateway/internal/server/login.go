@@ -9,6 +9,7 @@ import (
 func (c *conn) identify() {
 	c.info.Host, c.info.Principal, c.info.TokenRequests = "/"+c.client.Address.String(), c.client.Principal, c.client.TokenRequests
 	c.info.Tenant, c.info.TenantHost, c.info.Groups = c.client.Tenant, c.client.TenantHost, c.client.Groups
+	c.info.ServerName = c.client.ServerName()
 	if peer, ok := c.client.Socket.RemoteAddr().(*net.TCPAddr); ok && peer.IP.Equal(c.client.Address.AsSlice()) {
 		c.info.SourcePort = uint16(peer.Port)
 	}

@@ -32,16 +32,33 @@ func (m *Manager) statuses(viewer tenant.Prefix, selects func(Key) bool) iter.Se
 	m.mu.Unlock()
 	return func(yield func(Key, report.Throttle) bool) {
 		image := m.deps.Image()
+		gateways := LiveGateways(image)
 		for _, l := range all {
 			if !selects(l.key) {
 				continue
 			}
 			s := l.status(m.gatewayID, viewer)
-			if s.Limit = m.configured(image, l); s.Limit > 0 && !yield(l.key, s) {
+			s.Limit = m.configured(image, l)
+			s.TotalLimit = s.Limit
+			if s.Scope == "broker" && l.resource != Mutations {
+				s.TotalLimit *= float64(gateways)
+			}
+			if s.Limit > 0 && !yield(l.key, s) {
 				return
 			}
 		}
 	}
+}
+
+// LiveGateways counts the gateways to which clients are sent. The caller's is one, even before it has registered.
+func LiveGateways(image metadata.Reader) int {
+	live := 0
+	for _, gateway := range image.Services(metadata.Gateway) {
+		if !gateway.Fenced {
+			live++
+		}
+	}
+	return max(live, 1)
 }
 
 // configured returns the value of a limiter's limit in an image; 0 if it has been removed.

@@ -3,6 +3,7 @@ package kafkaadmin
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/scram"
 )
 
 const (
@@ -61,7 +63,17 @@ func (a *Admin) SetCredential(ctx context.Context, c Credential, password string
 	if err != nil {
 		return err
 	}
-	return a.alterUser(ctx, c.User, nil, []kadm.UpsertSCRAM{{User: c.User, Mechanism: m, Iterations: c.Iterations, Password: password}})
+	if password == "" {
+		return about("user", c.User, errors.New("the password is empty"))
+	}
+	// Anybody can ask for a user's salt. Those of kadm have a shape of their own, which would show that the user exists.
+	salt := scram.Mechanism(m).Salt(rand.Text(), c.User)
+	salted, err := scram.Mechanism(m).SaltPassword(password, salt, c.Iterations)
+	if err != nil {
+		return about("user", c.User, err)
+	}
+	upsert := kadm.UpsertSCRAM{User: c.User, Mechanism: m, Iterations: c.Iterations, Salt: salt, SaltedPassword: salted}
+	return a.alterUser(ctx, c.User, nil, []kadm.UpsertSCRAM{upsert})
 }
 
 // DeleteCredential deletes a credential.

@@ -31,6 +31,7 @@ type AdminThrottle struct {
 	ThrottleMs                    int64
 	LastThrottled                 time.Time `json:",omitzero"`
 	ThrottledSeconds              float64
+	TotalLimit                    float64 `json:",omitempty"`
 }
 
 // AdminHistory is a History with the admin port's field names.

@@ -10,7 +10,16 @@ const (
 	Throttles Kind[Throttle] = "throttles"
 	// QuotaHistory has a row for each gateway. It needs Proposal.
 	QuotaHistory Kind[History] = "quota-history"
+	// QuotaScope has one row, from the gateway that answers.
+	QuotaScope Kind[Scope] = "quota-scope"
 )
+
+// Scope says how many times clients can use their quotas.
+type Scope struct {
+	// Cluster means quota.scope=cluster. Otherwise each of the gateways grants a whole quota.
+	Cluster  bool `json:"cluster"`
+	Gateways int  `json:"gateways"`
+}
 
 // Throttle is the state of one limit at one gateway.
 type Throttle struct {
@@ -32,6 +41,8 @@ type Throttle struct {
 	LastThrottled time.Time `json:"last_throttled,omitzero"`
 	// ThrottledSeconds sums the waits of all connections.
 	ThrottledSeconds float64 `json:"throttled_seconds"`
+	// TotalLimit is what the clients can use at all gateways together. It is 0 from a release before 0.8.
+	TotalLimit float64 `json:"total_limit,omitempty"`
 }
 
 // Proposal is a quota that is not set yet.

@@ -18,6 +18,21 @@ const (
 	Bill Kind[BillLine] = "bill"
 )
 
+// TenantListeners lists each gateway's listeners in tenant.listener.names. It needs Describe on the cluster, and is refused to tenants.
+const TenantListeners Kind[Listener] = "tenant-listeners"
+
+// Listener is what a client has to know of one gateway's listener.
+type Listener struct {
+	Name string `json:"name"`
+	// Address is the advertised one.
+	Address          string   `json:"address"`
+	Protocol         string   `json:"protocol"`
+	Mechanisms       []string `json:"mechanisms,omitempty"`
+	NeedsCertificate bool     `json:"needs_certificate,omitempty"`
+	// Chain has the listener's certificate and its issuers in DER. It ends with the root, if the gateway has that.
+	Chain [][]byte `json:"chain,omitempty"`
+}
+
 // Tenant is a tenant with its size.
 type Tenant struct {
 	Name       string            `json:"name"`

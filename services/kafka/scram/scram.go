@@ -64,9 +64,14 @@ func (m Mechanism) digest(b []byte) []byte {
 	return h.Sum(nil)
 }
 
+// SaltPassword returns what AlterUserScramCredentials carries in place of a password.
+func (m Mechanism) SaltPassword(password string, salt []byte, iterations int32) ([]byte, error) {
+	return pbkdf2.Key(m.newHash, password, salt, int(iterations), m.newHash().Size())
+}
+
 // FromPassword derives a credential from a password, which takes milliseconds.
 func (m Mechanism) FromPassword(name, password string, salt []byte, iterations int32) (*Credential, error) {
-	salted, err := pbkdf2.Key(m.newHash, password, salt, int(iterations), m.newHash().Size())
+	salted, err := m.SaltPassword(password, salt, iterations)
 	if err != nil {
 		return nil, err
 	}
@@ -99,10 +104,15 @@ func Verify(c *Credential, messages string, proof []byte) (signature []byte, ok 
 // Decoy returns a credential that no password matches. Its salt is the same for each login of a name, and has the shape of the
 // salts that Kafka's admin client generates, so a client cannot tell that the user does not exist.
 func (m Mechanism) Decoy(secret, name string) *Credential {
+	return &Credential{Name: name, Mechanism: int8(m), Salt: m.Salt(secret, name), Iterations: MinIterations}
+}
+
+// Salt derives a salt from a secret. With a random secret it is one for a real user, which looks like that of a decoy.
+func (m Mechanism) Salt(secret, name string) []byte {
 	const digits, saltLength = "0123456789abcdefghijklmnopqrstuvwxyz", 25
 	salt := m.mac([]byte(secret), name)[:saltLength]
 	for i, b := range salt {
 		salt[i] = digits[int(b)%len(digits)]
 	}
-	return &Credential{Name: name, Mechanism: int8(m), Salt: salt, Iterations: MinIterations}
+	return salt
 }

@@ -36,8 +36,28 @@ func (s *Set) Choose(listener, serverName, user string) (*Tenant, error) {
 	return nil, fmt.Errorf("%q is not in the principals of tenant %s", user, t.Name)
 }
 
-// IsSuperUser reports whether a stored principal is a super user of its tenant.
-func (s *Set) IsSuperUser(user string) bool {
+// IsSuperUser reports whether a stored principal, or one of its groups, is a super user of its tenant.
+func (s *Set) IsSuperUser(user string, groups principal.Groups) bool {
 	t := s.Get(PrefixOfPrincipal(user))
-	return t != nil && slices.Contains(t.SuperUsers, t.Prefix.CutFromPrincipal(user))
+	if t == nil {
+		return false
+	}
+	for name := range groups.All() {
+		if slices.Contains(t.SuperUsers, principal.GroupPrefix+name) {
+			return true
+		}
+	}
+	return slices.Contains(t.SuperUsers, t.Prefix.CutFromPrincipal(user))
+}
+
+// LoginName returns the name under which a tenant's user logs in on a shared listener, such as @acme/alice.
+func LoginName(tenant, user string) string { return "@" + tenant + "/" + user }
+
+// SplitLoginName reverses LoginName. It reports whether the name has that form.
+func SplitLoginName(name string) (tenant, user string, ok bool) {
+	rest, ok := strings.CutPrefix(name, "@")
+	if !ok {
+		return "", "", false
+	}
+	return strings.Cut(rest, "/")
 }

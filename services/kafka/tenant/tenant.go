@@ -38,6 +38,9 @@ const (
 	ClusterIDKey = "cluster.id"
 )
 
+// SuperUsersKey lists the users and groups to which the tenant's ACLs do not apply.
+const SuperUsersKey = "super.users"
+
 // ProducersRegisterKey lets WRITE on a topic register its schemas. Gateways have a setting of the same name.
 const ProducersRegisterKey = "schema.registry.producers.register"
 
@@ -81,7 +84,7 @@ func Keys() []string {
 		limits = append(limits, l.Key())
 	}
 	slices.Sort(limits)
-	return append([]string{"listeners", "server.names", "principals", "super.users", ProducersRegisterKey}, limits...)
+	return append([]string{"listeners", "server.names", "principals", SuperUsersKey, ProducersRegisterKey}, limits...)
 }
 
 // CheckKeys rejects changes to keys that an operator may not set.
@@ -128,12 +131,12 @@ func (t *Tenant) set(key, value string) (err error) {
 	case "server.names":
 		t.ServerNames, err = list(strings.ToLower(value), ",", isLabel, "host names without port or wildcard, such as acme.example.com")
 	case "principals":
-		t.Principals, err = list(value, ";", isPrincipal, "principals without a tenant's prefix, such as User:alice;User:bob")
+		t.Principals, err = list(value, ";", isUser, "principals without a tenant's prefix, such as User:alice;User:bob")
 		if slices.Contains(t.Principals, principal.Anonymous) {
 			return errors.New("want authenticated principals; select anonymous clients by listener or server name")
 		}
-	case "super.users":
-		t.SuperUsers, err = list(value, ";", isPrincipal, "principals without a tenant's prefix, such as User:admin;User:ops")
+	case SuperUsersKey:
+		t.SuperUsers, err = list(value, ";", isUserOrGroup, "principals without a tenant's prefix, such as User:admin;Group:ops")
 	case ProducersRegisterKey:
 		if value != "true" && value != "false" {
 			return errors.New("want true or false")
@@ -162,7 +165,13 @@ func list(value, separator string, valid func(string) bool, want string) (items 
 
 func isLabel(s string) bool { return s != "" && strings.Trim(strings.ToLower(s), alphabet+"._-") == "" }
 
-func isPrincipal(s string) bool {
-	name, ok := strings.CutPrefix(s, "User:")
-	return ok && name != "" && name != "*" && PrefixOf(name) == "" && !strings.Contains(name, ",User:")
+func isUser(s string) bool { return isPrincipal(s, "User:") }
+
+func isUserOrGroup(s string) bool { return isUser(s) || isPrincipal(s, principal.GroupPrefix) }
+
+// isPrincipal also refuses a list with commas for semicolons, which would pass for one odd name.
+func isPrincipal(s, kind string) bool {
+	name, ok := strings.CutPrefix(s, kind)
+	isList := strings.Contains(name, ",User:") || strings.Contains(name, ","+kind)
+	return ok && name != "" && name != "*" && PrefixOf(name) == "" && !isList
 }

@@ -3,6 +3,8 @@ package tenant
 import (
 	"math/rand/v2"
 	"testing"
+
+	"chancery.example/chancery.git/services/kafka/principal"
 )
 
 func TestPrefixOf(t *testing.T) {
@@ -55,11 +57,38 @@ func TestChoose(t *testing.T) {
 func TestNoTenantCostsNoAllocation(t *testing.T) {
 	var none Prefix
 	var set *Set
+	var groups principal.Groups
 	name := "User:a name that is too long for a buffer on the stack"
 	if got := testing.AllocsPerRun(10, func() {
 		name = none.CutFromText(none.AddToPrincipal(none.Cut(none.Add(name))))
-		set.IsSuperUser(name)
+		set.IsSuperUser(name, groups)
 	}); got != 0 {
 		t.Errorf("got %v allocations, want 0", got)
+	}
+}
+
+func TestGroupsAreSuperUsersOfTheirOwnTenant(t *testing.T) {
+	s := (*Set)(nil).With(map[string]map[string]string{
+		"a": {PrefixKey: "_t1aaaaa-", SuperUsersKey: "User:root;Group:ops"},
+		"b": {PrefixKey: "_t2bbbbb-"},
+	})
+	for _, c := range []struct {
+		user, group string
+		want        bool
+	}{
+		{"User:_t1aaaaa-root", "dev", true},
+		{"User:_t1aaaaa-eve", "ops", true},
+		{"User:_t1aaaaa-ops", "root", false},
+		{"User:_t2bbbbb-eve", "ops", false},
+		{"User:eve", "ops", false},
+	} {
+		if got := s.IsSuperUser(c.user, principal.NewGroups(c.group)); got != c.want {
+			t.Errorf("%s in %s: got %t, want %t", c.user, c.group, got, c.want)
+		}
+	}
+	for _, configs := range []map[string]string{{"principals": "Group:ops"}, {SuperUsersKey: "Group:*"}, {SuperUsersKey: "Group:a,Group:b"}} {
+		if _, err := Parse("a", configs); err == nil {
+			t.Errorf("%v was accepted, want an error", configs)
+		}
 	}
 }

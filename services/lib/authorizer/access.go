@@ -48,7 +48,7 @@ func (z *Authorizer) Begin(image metadata.Reader, spec *api.Spec, c Client) *Acc
 		return nil
 	}
 	subject := acl.NewSubject(c.Principal, c.Host, z.allowIfNoACL).In(c.Groups)
-	super := z.Trusts(c.Principal, c.Groups) || image.Tenants().IsSuperUser(c.Principal)
+	super := z.Trusts(c.Principal, c.Groups) || image.Tenants().IsSuperUser(c.Principal, c.Groups)
 	return &Access{z: z, client: c, subject: subject, super: super, spec: spec, image: image}
 }
 

@@ -80,7 +80,7 @@ func (z *Authorizer) Trusts(user string, groups principal.Groups) bool {
 // DefaultFor returns allow.everyone.if.no.acl.found for a user that ACLs apply to, and nil for a trusted one. Envelopes
 // carry it, so that coordinators need no authorization settings.
 func (z *Authorizer) DefaultFor(tenants *tenant.Set, user string, groups principal.Groups) *bool {
-	if z.Trusts(user, groups) || tenants.IsSuperUser(user) {
+	if z.Trusts(user, groups) || tenants.IsSuperUser(user, groups) {
 		return nil
 	}
 	return new(z.allowIfNoACL)

@@ -17,6 +17,7 @@ import (
 
 	saslclient "github.com/twmb/franz-go/pkg/sasl"
 
+	"chancery.example/chancery.git/services/kafka/certchain"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/kafka/scram"
@@ -82,6 +83,18 @@ func (l *Local) TLS() *tls.Config {
 		return nil
 	}
 	return l.listener.tls.config()
+}
+
+// Protocol returns the listener's security protocol.
+func (l *Local) Protocol() Protocol { return l.server.config.Endpoints[l.endpoint].Protocol }
+
+// Chain returns the listener's certificate and its issuers in DER, with the root if its trust store has that. It is nil without TLS.
+func (l *Local) Chain() [][]byte {
+	if l.listener.tls == nil {
+		return nil
+	}
+	store := l.listener.tls.store.Load()
+	return certchain.Complete(store.Certificate().Certificate, store.Roots())
 }
 
 // PrincipalOf maps a verified client certificate to its principal.

@@ -25,36 +25,62 @@ func (s *Server) reserveForTenants(names []string) error {
 	return nil
 }
 
-func (c *Conn) serverName() string {
+// ServerName returns the name that the client has asked for with TLS, if any.
+func (c *Conn) ServerName() string {
 	if c.tls == nil {
 		return c.localServerName
 	}
 	return c.tls.ConnectionState().ServerName
 }
 
-// mechanisms returns the listener's mechanisms. If the address already selects a tenant, SCRAM looks among that tenant's users.
+// mechanisms returns the listener's mechanisms. On a listener for tenants, SCRAM also looks among their users.
 func (c *Conn) mechanisms() []sasl.Mechanism {
 	if !c.listener.forTenants {
 		return c.listener.mechanisms
 	}
-	t := c.server.deps.Image().Tenants().Addressed(c.Listener, c.serverName())
+	addressed := c.server.deps.Image().Tenants().Addressed(c.Listener, c.ServerName())
 	own := slices.Clone(c.listener.mechanisms)
 	for i := range own {
-		if find := c.listener.scramAccounts[own[i].Name]; find != nil && t != nil {
-			own[i].Begin = beginScram(func(name string, token bool) (*scram.Credential, sasl.Identity, error) {
-				if !token && !slices.Contains(t.Principals, principal.User(name)) {
-					name = t.Prefix.Add(name)
-				}
-				return find(name, token)
-			})
+		if m, ok := scram.Named(own[i].Name); ok {
+			own[i].Begin = beginScram(c.tenantAccounts(m, c.listener.scramAccounts[own[i].Name], addressed))
 		}
 	}
 	return own
 }
 
+// tenantAccounts finds a user of the tenant that the address selects, if any. A name such as @acme/alice means alice of the tenant
+// acme, unless somebody really has that name.
+func (c *Conn) tenantAccounts(m scram.Mechanism, find sasl.Accounts, addressed *tenant.Tenant) sasl.Accounts {
+	return func(name string, token bool) (*scram.Credential, sasl.Identity, error) {
+		if token {
+			return find(name, true)
+		}
+		stored := name
+		if addressed != nil && !slices.Contains(addressed.Principals, principal.User(name)) {
+			stored = addressed.Prefix.Add(name)
+		}
+		credential, id, err := find(stored, false)
+		tenantName, user, qualified := tenant.SplitLoginName(name)
+		if err == nil || !qualified || errors.Is(err, sasl.ErrUnavailable) {
+			return credential, id, err
+		}
+		image := c.server.deps.Image()
+		t := image.Tenants().Named(tenantName)
+		if t != nil && image.ScramCredential(t.Prefix.Add(user), int8(m)) != nil {
+			return find(t.Prefix.Add(user), false)
+		}
+		// Without a decoy, the challenge for @acme/admin would show that acme exists. If sasl.scram.decoy.secret is not set, the
+		// cluster's id stands in for it: all gateways have the same, and a listener for tenants never tells it.
+		if credential == nil {
+			credential = m.Decoy(image.ClusterID(), stored)
+		}
+		return credential, id, err
+	}
+}
+
 // chooseTenant puts an authenticated client into its tenant, if it has one. After an error the connection must be closed.
 func (c *Conn) chooseTenant() error {
-	tenants, serverName := c.server.deps.Image().Tenants(), c.serverName()
+	tenants, serverName := c.server.deps.Image().Tenants(), c.ServerName()
 	t, err := tenants.Choose(c.Listener, serverName, c.Principal)
 	switch {
 	case err != nil:
