@@ -12,9 +12,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 	"math"
 	"net"
+	"net/http"
 	"os"
 	"slices"
 	"strconv"
@@ -210,6 +212,9 @@ func (g *Gateway) maxConnections() int {
 func (g *Gateway) Offer(admin *telemetry.Admin) {
 	reports.Routes{From: g.reports, Quotas: g.quotas, ChangeTenant: g.handlers.ChangeOwnResource}.Offer(admin)
 	admin.Handle(reports.LagRoute, telemetry.Observe, reports.ServeLag(g.reports))
+	admin.Handle("POST /connections/spread", telemetry.Operate, func(w http.ResponseWriter, _ *http.Request) {
+		fmt.Fprintf(w, "closing %d connections within %s\n", g.server.Spread(), server.SpreadTime)
+	})
 	admin.Handle("GET /console", telemetry.Probe, redirectTo("console", "console.listeners", g.ConsoleURLs))
 	admin.Handle("GET /schema-registry", telemetry.Probe, redirectTo("schema registry", "schema.registry.listeners", g.RegistryURLs))
 }

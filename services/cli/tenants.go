@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -16,13 +15,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
-
-func tenantsCreate(*pflag.FlagSet) command {
-	return configureTenant(tenant.Create, command{
-		use: "create NAME [KEY=VALUE...]", short: "Create a tenant",
-		examples: []string{"tenants create acme listeners=ACME max.topics=100"},
-	})
-}
 
 func tenantsAlter(*pflag.FlagSet) command {
 	return configureTenant(tenant.Alter, command{
@@ -98,20 +90,12 @@ func (s *session) changeTenant(ctx context.Context, name string, action tenant.A
 
 func configureTenant(action tenant.Action, spec command) command {
 	spec.risky, spec.adminPort = true, true
-	spec.long = "A limit is a whole number, a size such as 10MiB, or " + tenant.Unlimited + ". Without a value it has its default. The keys are:\n\n  " +
+	spec.long += "A limit is a whole number, a size such as 10MiB, or " + tenant.Unlimited + ". Without a value it has its default. The keys are:\n\n  " +
 		strings.Join(tenant.Keys(), "\n  ")
 	spec.run = func(ctx context.Context, s *session, args []string) error {
-		configs := url.Values{}
-		for _, arg := range args[1:] {
-			key, value, ok := strings.Cut(arg, "=")
-			if !ok {
-				return usagef("%q is not KEY=VALUE, such as max.topics=100", arg)
-			}
-			value, err := plainTenantValue(key, value)
-			if err != nil {
-				return err
-			}
-			configs.Add(key, value)
+		configs, err := tenantConfigs(args[1:])
+		if err != nil {
+			return err
 		}
 		all, err := s.changeTenant(ctx, args[0], action, configs)
 		return s.printTenant(all, err, args[0])
@@ -119,17 +103,20 @@ func configureTenant(action tenant.Action, spec command) command {
 	return spec
 }
 
-// plainTenantValue turns a size with a unit into the number that is stored, which every release can read.
-func plainTenantValue(key, value string) (string, error) {
-	l, isLimit := tenant.LimitOf(key)
-	if _, err := strconv.ParseInt(value, 10, 64); err == nil || !isLimit || !l.Definition().Unit.IsSize() || value == "" || value == tenant.Unlimited {
-		return value, nil
+func tenantConfigs(args []string) (url.Values, error) {
+	configs := url.Values{}
+	for _, arg := range args {
+		key, value, ok := strings.Cut(arg, "=")
+		if !ok {
+			return nil, usagef("%q is not KEY=VALUE, such as max.topics=100", arg)
+		}
+		value, err := kafkaadmin.PlainTenantValue(key, value)
+		if err != nil {
+			return nil, usagef("%v", err)
+		}
+		configs.Add(key, value)
 	}
-	n, err := kafkaadmin.ParseRate(value)
-	if err != nil || strings.HasSuffix(value, "/s") && !l.Definition().Unit.IsRate() {
-		return "", usagef("%s=%s: want a size such as 1048576, 50MB or 1.5GiB, %s, or no value for the default", key, value, tenant.Unlimited)
-	}
-	return strconv.FormatInt(n, 10), nil
+	return configs, nil
 }
 
 func (s *session) showTenantCost(ctx context.Context, t report.Tenant) {

@@ -3,6 +3,8 @@
 package e2e_test
 
 import (
+	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -34,5 +36,23 @@ func confluentLogin(t *testing.T, c credentials) func([]byte) error {
 			return err
 		}
 		return (<-reports).(*kafka.Message).TopicPartition.Error
+	}
+}
+
+func TestLibrdkafkaLogsInWithANewTenantsSettings(t *testing.T) {
+	t.Parallel()
+	_, l := testkit.StartForTenants(t)
+	printed := testkit.Onboard(t, l.Open, "acme", "--client", "librdkafka", "--ca-file", filepath.Join(t.TempDir(), "ca.pem"))
+	config := kafka.ConfigMap{}
+	for line := range strings.Lines(string(printed)) {
+		testkit.Must(t, config.Set(strings.TrimSpace(line)))
+	}
+	client, err := kafka.NewAdminClient(&config)
+	testkit.Must(t, err)
+	defer client.Close()
+	results, err := client.CreateTopics(t.Context(), []kafka.TopicSpecification{{Topic: "orders", NumPartitions: 1}})
+	testkit.Must(t, err)
+	if got := string(testkit.Run(t, "topics", "list", "-b", l.Open)); !strings.Contains(got, "@acme/orders") {
+		t.Errorf("got %v and the topics\n%s\nwant @acme/orders", results, got)
 	}
 }

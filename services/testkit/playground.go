@@ -45,6 +45,10 @@ type PlaygroundOptions struct {
 	Properties map[string]string
 	// Secure starts it with --secure, as SecureEnv does for all playgrounds. Clients then need LoginFor.
 	Secure bool
+	// Tenants starts it with --tenants.
+	Tenants bool
+	// AddedGateways is for how many added gateways ports are kept free.
+	AddedGateways int
 	// Binary is the program that the services run; empty means the one under test.
 	Binary string
 	// KeepLogsIn is a directory that gets the processes' logs if the test fails. Without it their tails are printed.
@@ -69,16 +73,20 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	shape := playground.Config{
 		Storage: cmp.Or(o.Storage, 3), Gateways: cmp.Or(o.Gateways, o.Zones, 2), Controllers: cmp.Or(o.Controllers, 3),
 		Coordinators: cmp.Or(o.Coordinators, 2), Tiering: o.Tiering, Mirroring: o.Mirroring, Zones: o.Zones,
-		Secure: o.Secure || os.Getenv(SecureEnv) != "",
+		Secure: o.Secure || os.Getenv(SecureEnv) != "", Tenants: o.Tenants,
 	}
+	spare := maxAddedNodes*playground.PortsPerAddedNode + o.AddedGateways*shape.PortsPerGateway()
 	p := &Playground{t: t, dir: t.TempDir()}
 	args := []string{"playground",
 		"--storage", strconv.Itoa(shape.Storage), "--gateways", strconv.Itoa(shape.Gateways), "--controllers", strconv.Itoa(shape.Controllers),
 		"--coordinators", strconv.Itoa(shape.Coordinators), "--tiering", strconv.Itoa(shape.Tiering), "--mirroring", strconv.Itoa(shape.Mirroring),
 		"--log-dirs", strconv.Itoa(cmp.Or(o.LogDirs, 1)), "--zones", strconv.Itoa(shape.Zones), "--data", p.dir,
-		"--base-port", strconv.Itoa(FreePorts(t, shape.Ports()+maxAddedNodes*playground.PortsPerAddedNode))}
+		"--base-port", strconv.Itoa(FreePorts(t, shape.Ports()+spare))}
 	if shape.Secure {
 		args = append(args, "--secure")
+	}
+	if shape.Tenants {
+		args = append(args, "--tenants")
 	}
 	for _, setting := range mergedSettings(quickGroups, o.Properties) {
 		args = append(args, "--set", setting)
@@ -199,7 +207,7 @@ func (p *Playground) AddStorage(zone string) Process {
 func (p *Playground) RemoveStorage(ctx context.Context, name string) {
 	p.t.Helper()
 	var out bytes.Buffer
-	if err := playground.RemoveStorage(ctx, p.dir, name, Binary(p.t), &out); err != nil {
+	if err := playground.Remove(ctx, p.dir, name, Binary(p.t), &out); err != nil {
 		p.t.Fatalf("%v\n%s", err, out.String())
 	}
 }

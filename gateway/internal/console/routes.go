@@ -79,6 +79,7 @@ func routes() []route {
 		{get, "/quotas", "quotas", reads, quotas},
 		{form, "/quotas/edit", "quotas", changes, editQuota},
 		{get, "/tenants", "tenants", reads, tenants},
+		{form, "/tenants/new", "tenants", changes, createTenant},
 		{get, "/acls", "access", reads, acls},
 		{form, "/acls/edit", "access", changes, editACL},
 		{form, "/acls/delete", "access", changes, deleteACL},

@@ -43,7 +43,7 @@ func tenants(r *request) (*page, error) {
 	used := lists.Group(usage.Value.Rows, func(u report.Usage) string { return u.Tenant })
 	shown := matching(r, listed.Value.Rows, func(t report.Tenant) string { return t.Name })
 	rows := lists.Map(shown, func(t report.Tenant) tenantRow { return newTenantRow(t, used[t.Name]) })
-	data := fields{"Table": paginate(r, rows, nil), "Count": len(listed.Value.Rows), "Usage": usage}
+	data := fields{"Table": paginate(r, rows, nil), "Count": len(listed.Value.Rows), "Usage": usage, "MayCreate": r.mayCreateTenants()}
 	if len(rows) == 1 {
 		bill := loadReport(r, report.Bill, report.Query{TenantName: rows[0].Name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
 		data["Rules"] = loadReport(r, report.TopicRules, report.Query{TenantName: rows[0].Name})

@@ -20,6 +20,9 @@ const (
 	handOverPoll = 50 * time.Millisecond
 )
 
+// SpreadTime is long enough that a client seldom loses all its connections at once.
+const SpreadTime = 10 * time.Second
+
 // HandOver moves the clients of an unregistered gateway to the others without stalling them. It returns early if there are no
 // clients, or no other gateway, and does nothing if it would take more than half of the time that ctx has left.
 func (s *Server) HandOver(ctx context.Context, hasSuccessor func() bool) {
@@ -35,6 +38,16 @@ func (s *Server) HandOver(ctx context.Context, hasSuccessor func() bool) {
 	}
 	s.retireAll(refreshTime / 6)
 	_ = lifecycle.Sleep(ctx, refreshTime) // Stop reports an expired context.
+}
+
+// Spread has all clients reconnect within SpreadTime, which takes some of them to gateways that have joined since they connected.
+// It returns the number of connections.
+func (s *Server) Spread() int {
+	conns := s.connections()
+	for _, c := range conns {
+		time.AfterFunc(rand.N(SpreadTime), c.retire)
+	}
+	return len(conns)
 }
 
 // shed keeps serving for delay, and drains the current connections in the middle half of it.

@@ -4,11 +4,15 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"strconv"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/units"
 )
@@ -21,6 +25,19 @@ func (a *Admin) ChangeTenant(ctx context.Context, change *kmsg.IncrementalAlterC
 // ChangePolicy sends a topicpolicy.Request, and returns the rules that apply to the tenant after the change. It needs Chancery.
 func (a *Admin) ChangePolicy(ctx context.Context, tenant, subject, rule string) ([]report.TopicRule, error) {
 	return changeAndReport(ctx, a, topicpolicy.Request(tenant, subject, rule), report.TopicRules, report.Query{TenantName: tenant})
+}
+
+// PlainTenantValue turns a size with a unit into the number that is stored, which every release can read.
+func PlainTenantValue(key, value string) (string, error) {
+	l, isLimit := tenant.LimitOf(key)
+	if _, err := strconv.ParseInt(value, 10, 64); err == nil || !isLimit || !l.Definition().Unit.IsSize() || value == "" || value == tenant.Unlimited {
+		return value, nil
+	}
+	n, err := ParseRate(value)
+	if err != nil || strings.HasSuffix(value, "/s") && !l.Definition().Unit.IsRate() {
+		return "", fmt.Errorf("%s=%s: want a size such as 1048576, 50MB or 1.5GiB, %s, or no value for the default", key, value, tenant.Unlimited)
+	}
+	return strconv.FormatInt(n, 10), nil
 }
 
 // PlainRule takes the units out of a rule's bounds, and checks it.

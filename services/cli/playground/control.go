@@ -42,7 +42,12 @@ func (s *supervisor) controlHandler(secret string) http.Handler {
 	}
 	handle("GET /status", func(*http.Request, url.Values) (any, error) { return s.processes(), nil })
 	handle("POST /restart", func(r *http.Request, q url.Values) (any, error) { return nil, s.restart(r.Context(), q) })
-	handle("POST /add", func(r *http.Request, q url.Values) (any, error) { return s.add(r.Context(), q.Get("zone")) })
+	handle("POST /add", func(r *http.Request, q url.Values) (any, error) {
+		return s.add(r.Context(), serviceStorage, q.Get("zone"))
+	})
+	handle("POST /add-gateway", func(r *http.Request, q url.Values) (any, error) {
+		return s.add(r.Context(), serviceGateway, q.Get("zone"))
+	})
 	handle("POST /remove", func(_ *http.Request, q url.Values) (any, error) { return nil, s.remove(q.Get("name")) })
 	handle("POST /{command}", func(r *http.Request, q url.Values) (any, error) {
 		return nil, s.command(r.Context(), r.PathValue("command"), q.Get("name"))

@@ -32,6 +32,8 @@ type Config struct {
 	Overrides map[string]string
 	// Secure turns on TLS, SASL and ACLs for clients, and mutual TLS between the processes.
 	Secure bool
+	// Tenants gives each gateway a listener that tenants share, and turns ACLs on.
+	Tenants bool
 
 	secrets Secrets
 }
@@ -66,14 +68,17 @@ func (c Config) Validate() error {
 
 // Ports returns how many consecutive ports the cluster uses.
 func (c Config) Ports() int {
-	// Each process has an address for other services and one for administrators; gateways have a Kafka listener instead
-	// of the former and a listener for each storage node, and controllers two more: for their quorum and for clients.
-	ports := 2*(c.Storage+c.Gateways+c.Coordinators+c.Tiering+c.Mirroring) + 4*c.Controllers + c.Storage*c.Gateways
-	if c.Secure {
-		ports += c.Gateways
-	}
-	if c.Zones > 0 {
-		ports += c.Gateways
+	// Each process has an address for other services and one for administrators. Controllers have two more: for their quorum and for clients.
+	return 2*(c.Storage+c.Coordinators+c.Tiering+c.Mirroring) + 4*c.Controllers + c.Gateways*c.PortsPerGateway()
+}
+
+// PortsPerGateway counts a gateway's Kafka listener, its admin port, a port for each storage node, and its optional listeners.
+func (c Config) PortsPerGateway() int {
+	ports := 2 + c.Storage
+	for _, hasListener := range []bool{c.Secure, c.Zones > 0, c.Tenants} {
+		if hasListener {
+			ports++
+		}
 	}
 	return ports
 }
@@ -182,14 +187,6 @@ func plan(c Config, r resized) []processPlan {
 	l := layout{Config: c}
 	gateways := l.several(serviceGateway, "gateway", c.Gateways, 0)
 	l.listen(gateways, addressKafka, "listeners", "PLAINTEXT://")
-	if _, ok := c.Properties["console.listeners"]; !ok {
-		gateways[0].properties["console.listeners"] = "auto"
-	}
-	if _, ok := c.Properties[registryKey]; !ok {
-		for _, p := range gateways {
-			p.properties[registryKey] = "auto"
-		}
-	}
 	controllers := l.several(serviceController, "controller", c.Controllers, controllerIDBase)
 	for _, p := range controllers {
 		p.addresses[addressQuorum] = l.nextAddress()
@@ -205,14 +202,19 @@ func plan(c Config, r resized) []processPlan {
 	}
 	mirroring := l.several(serviceMirroring, "mirroring", c.Mirroring, 0)
 	l.serve(mirroring...)
-	for _, node := range r.Added {
-		p := l.one(serviceStorage, "storage", node.ID, 0, node.Zone)
-		l.serve(p)
-		if node.ID > c.Storage {
-			storage = append(storage, p)
+	l.serveTenants(gateways...)
+	for _, added := range r.Added {
+		if added.Gateway {
+			gateways = appendNew(gateways, l.addedGateway(added, storage[:c.Storage]))
+			continue
 		}
+		p := l.one(serviceStorage, "storage", added.ID, 0, added.Zone)
+		l.serve(p)
+		storage = appendNew(storage, p)
 	}
 	storage = slices.DeleteFunc(storage, func(p processPlan) bool { return slices.Contains(r.Removed, p.id) })
+	gateways = slices.DeleteFunc(gateways, func(p processPlan) bool { return slices.Contains(r.RemovedGateways, p.id) })
+	addFrontEnds(c, gateways)
 
 	all, common := slices.Concat(controllers, storage, stateless, mirroring, gateways), sharedProperties(c, controllers)
 	for i := range all {
@@ -221,10 +223,48 @@ func plan(c Config, r resized) []processPlan {
 	return all
 }
 
+func (l *layout) addedGateway(added addedProcess, storage []processPlan) processPlan {
+	p := l.one(serviceGateway, "gateway", added.ID, 0, added.Zone)
+	l.listen([]processPlan{p}, addressKafka, "listeners", "PLAINTEXT://")
+	l.listen([]processPlan{p}, addressAdmin, "admin.listeners", "")
+	l.addListeners(p, storage)
+	l.serveTenants(p)
+	return p
+}
+
+// appendNew leaves out an added process that has become part of the shape, because the playground was started with a higher number.
+func appendNew(plans []processPlan, added processPlan) []processPlan {
+	if slices.ContainsFunc(plans, func(p processPlan) bool { return p.id == added.id }) {
+		return plans
+	}
+	return append(plans, added)
+}
+
+// addFrontEnds gives the first gateway the console, and all of them the schema registry, unless the user has settings for those.
+func addFrontEnds(c Config, gateways []processPlan) {
+	for i, p := range gateways {
+		if _, ok := c.Properties[consoleKey]; !ok && i == 0 {
+			p.properties[consoleKey] = "auto"
+		}
+		if _, ok := c.Properties[registryKey]; !ok {
+			p.properties[registryKey] = "auto"
+		}
+	}
+}
+
+// addListener gives a gateway a listener whose name is not that of its protocol.
+func (p *processPlan) addListener(name, protocol, address string) {
+	const key = "listener.security.protocol.map"
+	const usual = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL"
+	p.properties["listeners"] += "," + name + "://" + address
+	p.properties[key] = cmp.Or(p.properties[key], usual) + "," + name + ":" + protocol
+}
+
 // completeProperties lays a process's own properties between the user's.
 func completeProperties(c Config, p *processPlan, common map[string]string) {
 	maps.Copy(p.properties, secureProperties(c, p))
 	addZoneListener(c, p)
+	addTenantListener(c, p)
 	merged := map[string]string{}
 	for _, layer := range []map[string]string{c.Properties, common, p.properties, c.Overrides} {
 		maps.Copy(merged, layer)

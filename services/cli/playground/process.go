@@ -31,7 +31,7 @@ type Process struct {
 	Zone string `json:"zone,omitempty"`
 	// PID is 0 while the process is not running.
 	PID int `json:"pid"`
-	// Addresses are where the process listens, by purpose: kafka, kafka-zone, grpc, quorum, admin.
+	// Addresses are where the process listens, by purpose: kafka, kafka-zone, kafka-tenants, grpc, quorum, admin.
 	Addresses map[string]string `json:"addresses"`
 	State     State             `json:"state"`
 }

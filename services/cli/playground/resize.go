@@ -13,29 +13,45 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 )
 
-// resizedFile keeps the storage nodes that were added and removed, so that the playground's next start has the same ones.
+// resizedFile keeps the storage nodes and gateways that were added and removed, so that the playground's next start has the same ones.
 const resizedFile = "storage-nodes.json"
 
-// joinTimeout is how long a new storage node may take to become ready.
+// joinTimeout is how long a new process may take to become ready.
 const joinTimeout = 2 * time.Minute
 
 // PortsPerAddedNode is how many ports each added storage node takes, after the playground's own range.
 const PortsPerAddedNode = 2
 
-// resized is how the storage nodes differ from Config.Storage.
+// resized is how the processes differ from Config.Storage and Config.Gateways.
 type resized struct {
-	Added   []addedNode `json:"added"`
-	Removed []int       `json:"removed"`
+	// Added is in the order of their ports. It keeps those that were removed again, so that the later ones keep theirs.
+	Added           []addedProcess `json:"added"`
+	Removed         []int          `json:"removed"`
+	RemovedGateways []int          `json:"removed_gateways,omitempty"`
 }
 
-type addedNode struct {
-	ID   int    `json:"id"`
-	Zone string `json:"zone"`
+type addedProcess struct {
+	ID      int    `json:"id"`
+	Zone    string `json:"zone"`
+	Gateway bool   `json:"gateway,omitempty"`
+}
+
+// nextID never returns an id twice, because the cluster may still know the process that had it.
+func (r resized) nextID(c Config, gateway bool) int {
+	used := append([]int{c.Storage}, r.Removed...)
+	if gateway {
+		used = append([]int{c.Gateways}, r.RemovedGateways...)
+	}
+	for _, added := range r.Added {
+		if added.Gateway == gateway {
+			used = append(used, added.ID)
+		}
+	}
+	return slices.Max(used) + 1
 }
 
 func readResized(dir string) (resized, error) {
@@ -52,16 +68,40 @@ func AddStorage(ctx context.Context, dir, zone string) (added Process, err error
 	return added, err
 }
 
-// RemoveStorage drains a storage node with the given binary's own command, whose output goes to out. It then stops the node and
-// deletes its directory.
-func RemoveStorage(ctx context.Context, dir, name, binary string, out io.Writer) error {
+// AddGateway starts another gateway, and returns it once it is ready. Without a zone it goes where the fewest gateways are.
+// The other gateways then have their clients reconnect; out gets a warning for each that cannot.
+func AddGateway(ctx context.Context, dir, zone string, out io.Writer) (added Process, err error) {
+	others, err := Status(ctx, dir)
+	if err != nil {
+		return added, err
+	}
+	if err := ask(ctx, dir, http.MethodPost, "add-gateway?zone="+url.QueryEscape(zone), &added); err != nil {
+		return added, err
+	}
+	for _, p := range others {
+		if p.Service != serviceGateway || p.State != Running {
+			continue
+		}
+		if err := spreadClients(ctx, dir, p); err != nil {
+			fmt.Fprintf(out, "warning: the clients of %s stay there until they refresh their metadata: %v\n", p.Name, err)
+		}
+	}
+	return added, nil
+}
+
+// Remove drains a storage node or a gateway, stops it and deletes its directory. A gateway hands its clients over as it stops. A node
+// is drained with the given binary's own command, whose output goes to out.
+func Remove(ctx context.Context, dir, name, binary string, out io.Writer) error {
 	state, err := readState(dir)
 	if err != nil {
 		return err
 	}
-	id, ok := strings.CutPrefix(name, "storage-")
-	if !ok || !slices.ContainsFunc(state.Processes, func(p Process) bool { return p.Name == name }) {
-		return fmt.Errorf("no storage node is called %q; 'chancery playground status' lists them", name)
+	if !slices.ContainsFunc(state.Processes, func(p Process) bool { return p.Name == name }) {
+		return fmt.Errorf("no storage node or gateway is called %q; 'chancery playground status' lists them", name)
+	}
+	id, isStorage := strings.CutPrefix(name, "storage-")
+	if !isStorage {
+		return Command(ctx, dir, "remove", name)
 	}
 	args := []string{"nodes", "drain", id, "--execute", "--bootstrap-server", strings.Join(state.Bootstrap, ",")}
 	if _, err := ReadSecrets(dir); err == nil {
@@ -75,9 +115,9 @@ func RemoveStorage(ctx context.Context, dir, name, binary string, out io.Writer)
 	return Command(ctx, dir, "remove", name)
 }
 
-// add is the supervisor's side of AddStorage.
-func (s *supervisor) add(ctx context.Context, zone string) (Process, error) {
-	c, err := s.startNode(zone)
+// add is the supervisor's side of AddStorage and AddGateway.
+func (s *supervisor) add(ctx context.Context, service, zone string) (Process, error) {
+	c, err := s.startAdded(service, zone)
 	if err != nil {
 		return Process{}, err
 	}
@@ -88,24 +128,22 @@ func (s *supervisor) add(ctx context.Context, zone string) (Process, error) {
 	return c.info(), err
 }
 
-func (s *supervisor) startNode(zone string) (*child, error) {
+func (s *supervisor) startAdded(service, zone string) (*child, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.ending {
 		return nil, errors.New("the playground is stopping")
 	}
-	zone, err := s.zoneForNodeLocked(zone)
+	zone, err := s.zoneForLocked(service, zone)
 	if err != nil {
 		return nil, err
 	}
-	// An id is never used twice, because the cluster may still know the node that had it.
-	id := slices.Max(append([]int{s.config.Storage}, s.resized.Removed...)) + 1
-	for _, node := range s.resized.Added {
-		id = max(id, node.ID+1)
-	}
-	grown := resized{Added: append(slices.Clone(s.resized.Added), addedNode{ID: id, Zone: zone}), Removed: s.resized.Removed}
+	added := addedProcess{Zone: zone, Gateway: service == serviceGateway}
+	added.ID = s.resized.nextID(s.config, added.Gateway)
+	grown := s.resized
+	grown.Added = append(slices.Clone(grown.Added), added)
 	plans := plan(s.config, grown)
-	at := slices.IndexFunc(plans, func(p processPlan) bool { return p.name == "storage-"+strconv.Itoa(id) })
+	at := slices.IndexFunc(plans, func(p processPlan) bool { return p.service == service && p.id == added.ID })
 	c, err := s.newChild(plans[at])
 	if err != nil {
 		return nil, err
@@ -117,7 +155,7 @@ func (s *supervisor) startNode(zone string) (*child, error) {
 	return c, c.start()
 }
 
-func (s *supervisor) zoneForNodeLocked(asked string) (string, error) {
+func (s *supervisor) zoneForLocked(service, asked string) (string, error) {
 	if s.config.Zones == 0 {
 		if asked != "" {
 			return "", fmt.Errorf("--zone %s: this playground has no zones; start one with --zones 3", asked)
@@ -126,7 +164,7 @@ func (s *supervisor) zoneForNodeLocked(asked string) (string, error) {
 	}
 	nodes := map[string]int{}
 	for _, c := range s.children {
-		if c.plan.service == serviceStorage {
+		if c.plan.service == service {
 			nodes[c.plan.zone]++
 		}
 	}
@@ -140,14 +178,21 @@ func (s *supervisor) zoneForNodeLocked(asked string) (string, error) {
 	return cmp.Or(asked, slices.MinFunc(zones, func(a, b string) int { return cmp.Compare(nodes[a], nodes[b]) })), nil
 }
 
-// remove is the supervisor's side of RemoveStorage.
+// remove is the supervisor's side of Remove.
 func (s *supervisor) remove(name string) error {
+	s.removing.Lock()
+	defer s.removing.Unlock()
 	c, err := s.find(name)
 	if err != nil {
 		return err
 	}
-	if c.plan.service != serviceStorage {
-		return fmt.Errorf("%s is not a storage node", name)
+	isGateway := c.plan.service == serviceGateway
+	if !isGateway && c.plan.service != serviceStorage {
+		return fmt.Errorf("%s is neither a storage node nor a gateway", name)
+	}
+	takesOver := func(other *child) bool { return other != c && other.info().State == Running }
+	if isGateway && !slices.ContainsFunc(s.gateways(), takesOver) {
+		return fmt.Errorf("no other gateway runs that could take the clients of %s; first run 'chancery playground add gateway'", name)
 	}
 	if err := c.endSoon(); err != nil {
 		return err
@@ -155,7 +200,12 @@ func (s *supervisor) remove(name string) error {
 	defer s.save()
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	shrunk := resized{Added: s.resized.Added, Removed: append(slices.Clone(s.resized.Removed), c.plan.id)}
+	shrunk := s.resized
+	if isGateway {
+		shrunk.RemovedGateways = append(slices.Clone(shrunk.RemovedGateways), c.plan.id)
+	} else {
+		shrunk.Removed = append(slices.Clone(shrunk.Removed), c.plan.id)
+	}
 	if err := writeJSON(filepath.Join(s.config.Dir, resizedFile), shrunk); err != nil {
 		return err
 	}

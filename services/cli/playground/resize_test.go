@@ -48,14 +48,14 @@ func TestStorageNodesComeAndGo(t *testing.T) {
 	}
 
 	// The programs true and false stand for a drain that succeeds and one that fails.
-	if err := RemoveStorage(t.Context(), c.Dir, "storage-1", "false", io.Discard); err == nil {
+	if err := Remove(t.Context(), c.Dir, "storage-1", "false", io.Discard); err == nil {
 		t.Error("a node that could not be drained was removed")
 	}
-	if err := RemoveStorage(t.Context(), c.Dir, "gateway-1", "true", io.Discard); err == nil {
-		t.Error("a gateway was removed")
+	if err := Remove(t.Context(), c.Dir, "controller-1", "true", io.Discard); err == nil {
+		t.Error("a controller was removed")
 	}
 	for _, name := range []string{"storage-2", "storage-4"} {
-		if err := RemoveStorage(t.Context(), c.Dir, name, "true", io.Discard); err != nil {
+		if err := Remove(t.Context(), c.Dir, name, "true", io.Discard); err != nil {
 			t.Fatal(err)
 		}
 		if _, err := os.Stat(filepath.Join(c.Dir, name)); err == nil {
@@ -76,4 +76,42 @@ func TestStorageNodesComeAndGo(t *testing.T) {
 		t.Errorf("after a restart: got %s, want %s", got, want)
 	}
 	r.down(t)
+}
+
+func TestProcessesKeepTheirPortsWhileGatewaysComeAndGo(t *testing.T) {
+	c := smallCluster(t.TempDir(), 1000)
+	c.Gateways = 2
+	c.Zones = 3
+	c.Tenants = true
+	var r resized
+	owners := map[string]string{}
+	check := func(wantGateways string) {
+		t.Helper()
+		var gateways []string
+		for _, p := range plan(c, r) {
+			for purpose, address := range p.addresses {
+				if owner, taken := owners[address]; taken && owner != p.name+" "+purpose {
+					t.Errorf("%s has got %s, which was that of %s", p.name, address, owner)
+				}
+				owners[address] = p.name + " " + purpose
+			}
+			if p.service == serviceGateway {
+				gateways = append(gateways, p.name+":"+p.properties[consoleKey])
+			}
+		}
+		if got := strings.Join(gateways, " "); got != wantGateways {
+			t.Errorf("got the gateways and consoles %s, want %s", got, wantGateways)
+		}
+	}
+	add := func(gateway bool) {
+		r.Added = append(r.Added, addedProcess{ID: r.nextID(c, gateway), Zone: "a", Gateway: gateway})
+	}
+	check("gateway-1:auto gateway-2:")
+	add(true)
+	add(false)
+	check("gateway-1:auto gateway-2: gateway-3:")
+	r.RemovedGateways = []int{1, 3}
+	r.Removed = []int{1}
+	add(true)
+	check("gateway-2:auto gateway-4:")
 }

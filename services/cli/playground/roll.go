@@ -125,12 +125,15 @@ func (s *supervisor) inSync(ctx context.Context, c *child) error {
 	return nil
 }
 
-const registryKey = "schema.registry.listeners"
+const (
+	consoleKey  = "console.listeners"
+	registryKey = "schema.registry.listeners"
+)
 
 // dropUnknownFrontEnds takes the console and the schema registry, which the playground turns on by itself, out of the settings of a
 // release that lacks them and would refuse to start.
 func (c *child) dropUnknownFrontEnds(ctx context.Context, binary string) error {
-	for _, key := range []string{"console.listeners", registryKey} {
+	for _, key := range []string{consoleKey, registryKey} {
 		if c.plan.properties[key] != "auto" {
 			continue
 		}

@@ -35,6 +35,8 @@ const (
 	clientsDir  = "clients"
 )
 
+const standardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
+
 // tokenIssuer is the issuer and the audience of the OAuth tokens.
 const tokenIssuer = "chancery-playground" //nolint:gosec // A name, not a credential.
 
@@ -150,7 +152,7 @@ func secureProperties(c Config, p *processPlan) map[string]string {
 	properties := map[string]string{
 		"cluster.ssl.keystore.location":   pki.Role(mtls.Role(p.service)),
 		"cluster.ssl.truststore.location": pki.CA(),
-		"authorizer.class.name":           "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+		"authorizer.class.name":           standardAuthorizer,
 		"super.users":                     "User:" + SuperUser,
 	}
 	listener := "sasl_ssl"

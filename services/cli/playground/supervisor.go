@@ -44,6 +44,9 @@ type supervisor struct {
 	resized  resized
 	ending   bool
 
+	// removing serializes removals, so that two cannot each leave the other's gateway as the last one.
+	removing sync.Mutex
+
 	// askDown ends the run; downDone is closed when every process has exited.
 	askDown  context.CancelFunc
 	downDone chan struct{}
@@ -106,9 +109,9 @@ func newSupervisor(c Config, logger *slog.Logger) (*supervisor, error) {
 			return nil, err
 		}
 		s.children = append(s.children, child)
-		if kafka, ok := p.addresses[addressKafka]; ok {
-			s.state.Bootstrap = append(s.state.Bootstrap, kafka)
-		}
+	}
+	if len(s.gateways()) == 0 {
+		return nil, fmt.Errorf("--gateways %d: those gateways were removed from %s; start it with the number that it had", c.Gateways, c.Dir)
 	}
 	return s, nil
 }
@@ -118,6 +121,18 @@ func (s *supervisor) all() []*child {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.children
+}
+
+func (s *supervisor) gateways() []*child {
+	return slices.DeleteFunc(slices.Clone(s.all()), func(c *child) bool { return c.plan.service != serviceGateway })
+}
+
+// addresses returns one kind of address of each gateway.
+func (s *supervisor) addresses(key string) (all []string) {
+	for _, c := range s.gateways() {
+		all = append(all, c.plan.addresses[key])
+	}
+	return all
 }
 
 // listen opens the port for commands.
@@ -155,7 +170,7 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 		return err
 	}
 	fmt.Fprintf(out, "chancery playground is ready: Kafka on %s (%d processes, data in %s)\n%s%s",
-		strings.Join(s.state.Bootstrap, ","), len(s.all()), s.config.Dir, s.zoneLines(),
+		strings.Join(s.addresses(addressKafka), ","), len(s.all()), s.config.Dir, s.zoneLines()+s.tenantLines(),
 		s.frontEndLine(ctx, "console", "/console")+s.frontEndLine(ctx, "schema registry", "/schema-registry"))
 	if s.config.Secure {
 		fmt.Fprintf(out, "Kafka's tools log in with --command-config %s\n", filepath.Join(s.config.Dir, clientsDir, SuperUser+".properties"))
@@ -168,8 +183,7 @@ func (s *supervisor) run(ctx context.Context, out io.Writer) error {
 // frontEndLine says where the first gateway serves the console or the schema registry; it is empty if that has none. The gateway
 // chooses the port, and a route of its admin port leads there.
 func (s *supervisor) frontEndLine(ctx context.Context, what, route string) string {
-	children := s.all()
-	if got, _ := children[len(children)-s.config.Gateways].get(ctx, route); got.status == http.StatusFound {
+	if got, _ := s.gateways()[0].get(ctx, route); got.status == http.StatusFound {
 		return "The " + what + " is at " + got.location + "\n"
 	}
 	return ""
@@ -269,6 +283,7 @@ func (s *supervisor) save() {
 	if s.closed {
 		return
 	}
+	s.state.Bootstrap = s.addresses(addressKafka)
 	s.state.Processes = s.processes()
 	if err := writeJSON(filepath.Join(s.config.Dir, stateFile), s.state); err != nil {
 		s.logger.Error("cannot write the state file", "error", err)

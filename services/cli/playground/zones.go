@@ -25,19 +25,16 @@ func (c Config) zoneOf(number int) string {
 // addZoneListener gives a gateway a second listener, which is named after its zone. A client is sent only to gateways that have
 // a listener of the name that it came in by, so this acts like the zone-aware address of a load balancer.
 func addZoneListener(c Config, p *processPlan) {
-	const protocols = "listener.security.protocol.map"
 	address, ok := p.addresses[AddressKafkaZone]
 	if !ok {
 		return
 	}
 	name := "ZONE_" + strings.ToUpper(p.zone)
-	p.properties["listeners"] += "," + name + "://" + address
-	p.properties[protocols] = "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT,SSL:SSL,SASL_PLAINTEXT:SASL_PLAINTEXT,SASL_SSL:SASL_SSL," + name
 	if c.Secure {
-		p.properties[protocols] += ":SASL_SSL"
+		p.addListener(name, "SASL_SSL", address)
 		p.properties[plainAccountsKey(strings.ToLower(name))] = p.properties[plainAccountsKey("sasl_ssl")]
 	} else {
-		p.properties[protocols] += ":PLAINTEXT"
+		p.addListener(name, "PLAINTEXT", address)
 	}
 }
 

@@ -17,7 +17,7 @@ func playgroundCommand() *cobra.Command {
 	var flags settingFlags
 	var shape playground.Config
 	c := &cobra.Command{
-		Use:   "playground [--storage N] [--gateways N] [--controllers N] [--coordinators N] [--tiering N] [--mirroring N] [--log-dirs N] [--zones N] [--secure] --data DIR --base-port N [--config FILE] [--set key=value ...]",
+		Use:   "playground [--storage N] [--gateways N] [--controllers N] [--coordinators N] [--tiering N] [--mirroring N] [--log-dirs N] [--zones N] [--secure] [--tenants] --data DIR --base-port N [--config FILE] [--set key=value ...]",
 		Short: "Run a cluster of real processes on this machine",
 		Long: "Run a cluster of real processes on this machine, in the foreground. The processes are called controller-1, storage-1, gateway-1,\n" +
 			"coordinator-1, tiering-1, mirroring-1 and so on, and can be killed, stopped, paused and started again by name.",
@@ -57,6 +57,7 @@ func playgroundCommand() *cobra.Command {
 	f.IntVar(&shape.BasePort, "base-port", 9092, "first of a range of ports; the gateways' Kafka listeners have the first ones")
 	f.StringVar(&shape.Binary, "binary", "", "run the services from this `FILE`, such as an earlier release")
 	f.BoolVar(&shape.Secure, "secure", false, "turn on TLS, SASL, ACLs and mutual TLS between the processes; client settings go to DIR/clients")
+	f.BoolVar(&shape.Tenants, "tenants", false, "turn on ACLs, and add a listener with SCRAM that tenants share")
 	flags.add(c)
 	c.AddCommand(statusCommand(), downCommand(), rollCommand(), addCommand(), removeCommand())
 	for _, command := range []struct{ name, short string }{

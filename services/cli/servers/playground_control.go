@@ -45,33 +45,54 @@ func downCommand() *cobra.Command {
 
 func addCommand() *cobra.Command {
 	c := &cobra.Command{
-		Use:   "add [--zone ZONE] --data DIR",
-		Short: "Add a storage node",
-		Long:  "Start another storage node, on the ports that follow the playground's range. It is part of the playground at later starts too.",
-		Args:  cli.NoArgs,
+		Use:   "add [storage|gateway] [--zone ZONE] --data DIR",
+		Short: "Add a storage node or a gateway",
+		Long: "Start another storage node, or a gateway, on the ports that follow the playground's range. It is part of the playground at later\n" +
+			"starts too. After a new gateway is ready, running clients reconnect and spread over all gateways.",
+		ValidArgs: []string{"storage", "gateway"},
+		Args: func(c *cobra.Command, args []string) error {
+			if len(args) > 1 || len(args) == 1 && !slices.Contains(c.ValidArgs, args[0]) {
+				return fmt.Errorf("cannot add %q: want storage or gateway", strings.Join(args, " "))
+			}
+			return nil
+		},
 	}
-	zone := c.Flags().String("zone", "", "put it into this `ZONE`, instead of the one with the fewest storage nodes")
-	return controlling(c, func(ctx context.Context, dir string, _ []string) error {
-		added, err := playground.AddStorage(ctx, dir, *zone)
+	zone := c.Flags().String("zone", "", "put it into this `ZONE`, instead of the one with the fewest of its kind")
+	return controlling(c, func(ctx context.Context, dir string, args []string) (err error) {
+		var added playground.Process
+		var next string
+		if slices.Contains(args, "gateway") {
+			added, err = playground.AddGateway(ctx, dir, *zone, c.ErrOrStderr())
+			next = "It listens on " + added.Addresses["kafka"] + ", and 'chancery gateways list' shows how the clients spread."
+		} else {
+			added, err = playground.AddStorage(ctx, dir, *zone)
+			next = "'chancery balancer status' shows how it is filled."
+		}
 		if err != nil {
 			return err
 		}
 		if added.Zone != "" {
 			added.Name += " in zone " + added.Zone
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is ready. 'chancery balancer status' shows how it is filled.\n", added.Name)
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is ready. %s\n", added.Name, next)
 		return err
 	})
 }
 
 func removeCommand() *cobra.Command {
-	c := &cobra.Command{Use: "remove NAME --data DIR", Short: "Drain a storage node, stop it and delete its directory", Args: oneProcess}
+	c := &cobra.Command{
+		Use:   "remove NAME --data DIR",
+		Short: "Drain a storage node or a gateway, stop it and delete its directory",
+		Long: "Drain a storage node or a gateway, stop it and delete its directory. The first gateway serves the console; without it, the\n" +
+			"console returns at the playground's next start.",
+		Args: oneProcess,
+	}
 	return controlling(c, func(ctx context.Context, dir string, args []string) error {
 		binary, err := os.Executable()
 		if err != nil {
 			return err
 		}
-		if err := playground.RemoveStorage(ctx, dir, args[0], binary, c.ErrOrStderr()); err != nil {
+		if err := playground.Remove(ctx, dir, args[0], binary, c.ErrOrStderr()); err != nil {
 			return err
 		}
 		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is removed.\n", args[0])

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -54,4 +55,19 @@ func TestBrowserRecords(t *testing.T) {
 	runScript(t, "records.test.js", c.url)
 }
 
-func TestBrowserTenants(t *testing.T) { runScript(t, "tenants.test.js", startTenant(t).url) }
+func TestBrowserTenants(t *testing.T) {
+	c := startTenant(t)
+	settings := filepath.Join(t.TempDir(), "client.properties")
+	t.Setenv("COPIED_SETTINGS", settings)
+	runScript(t, "tenants.test.js", c.url)
+
+	testkit.Run(t, "topics", "create", "invoices", "--command-config", settings)
+	visit(t, c.url, nil).get("/topics").want(200, "@globex/invoices")
+	c.wantChange("globex", "what.name=max.topics", "result=OK", "client_id=chancery-console")
+	c.wantChange("api=AlterUserScramCredentials", "SCRAM-SHA-512", "result=OK", "client_id=chancery-console")
+	copied, err := os.ReadFile(settings)
+	check(t, err)
+	if password := regexp.MustCompile(`password="(.+)"`).FindSubmatch(copied)[1]; strings.Contains(c.Log(), string(password)) {
+		t.Error("the log has the password")
+	}
+}

@@ -16,8 +16,10 @@ import (
 func startTenant(t *testing.T) *cluster {
 	open, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
 	c := start(t, properties{
-		"listeners": "PLAINTEXT://" + open + ",ACME://" + own, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
-		"tenant.listener.names": "ACME",
+		"listeners":                      "PLAINTEXT://" + open + ",ACME://" + own + ",SHARED://" + testkit.FreeAddress(t),
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT,SHARED:SASL_PLAINTEXT",
+		"tenant.listener.names":          "ACME,SHARED",
+		"sasl.enabled.mechanisms":        "SCRAM-SHA-512",
 	})
 	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/create?listeners=ACME").want(200)
 	acme := *c

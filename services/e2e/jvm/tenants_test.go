@@ -3,35 +3,41 @@
 package jvm
 
 import (
+	"path/filepath"
 	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/pki"
 )
 
 func TestManualManagesTenants(t *testing.T) {
 	const page = "docs/tasks/tenants.md"
-	k, admin := installTools(t), testkit.FreeAddress(t)
-	local := strings.NewReplacer("127.0.0.1:9644", admin,
-		"localhost:9092", testkit.FreeAddress(t), "localhost:9192", testkit.FreeAddress(t), "localhost:9292", testkit.FreeAddress(t))
-	properties := map[string]string{}
-	for word := range strings.FieldsSeq(local.Replace(testkit.ManualCommands(t, page, "Set up")[0])) {
-		if key, value, ok := strings.Cut(word, "="); ok {
-			properties[key] = value
-		}
-	}
-	testkit.StartAll(t, testkit.AllOptions{Properties: properties})
+	k := installTools(t)
+	all, l := testkit.StartForTenants(t)
+	settings := filepath.Join(t.TempDir(), "acme.properties")
+	local := strings.NewReplacer("127.0.0.1:9644", all.Admin, "acme.properties", settings)
 	run := func(line string) result {
-		if strings.HasPrefix(line, "chancery tenants") {
-			line += " --admin " + admin
+		if !strings.Contains(line, "--command-config") && !strings.Contains(line, "--admin") {
+			line += " -b " + l.Open
 		}
 		return k.runLine(t, local.Replace(line))
 	}
-	for _, heading := range []string{"Manage tenants", "Users, ACLs and quotas"} {
+	create, _, _ := strings.Cut(testkit.ManualCommands(t, page, "Create a tenant")[0], " > ")
+	limits := strings.TrimPrefix(create, "chancery tenants create acme --user admin")
+	pki.Write(t, settings, testkit.Onboard(t, l.Open, "acme", strings.Fields(limits)...))
+	for _, heading := range []string{"Use it", "Give applications their own users", "Change a tenant", "If you are locked out"} {
 		for _, line := range testkit.ManualCommands(t, page, heading) {
 			run(line)
 		}
 	}
 	run("chancery tenants list").says(`^acme .* 1 +3$`)
-	run("kafka-topics.sh --bootstrap-server localhost:9192 --list").says(`^orders$`)
+	list := "kafka-topics.sh --list --command-config acme.properties --bootstrap-server " + l.SASL
+	run(list).says(`^orders$`)
+
+	password := filepath.Join(t.TempDir(), "password")
+	pki.Write(t, password, []byte(`very "ödd" \ secret`))
+	pki.Write(t, settings, testkit.Onboard(t, l.Open, "acme", "--update", "--password-file", password))
+	run(list).says(`^orders$`)
+	run(testkit.ManualCommands(t, page, "Delete a tenant")[0])
 }

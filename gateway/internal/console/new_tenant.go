@@ -1,0 +1,78 @@
+package console
+
+import (
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/admin/onboard"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// mayCreateTenants decides whether the page offers it.
+func (r *request) mayCreateTenants() bool {
+	if r.tenant != "" {
+		return false
+	}
+	rights := r.clusterRights()
+	return rights.Alter && rights.AlterConfigs
+}
+
+// createTenant answers with the clients' settings instead of a redirect, so that the password is in no address and no cookie.
+func createTenant(r *request) (*page, error) {
+	listeners, err := report.TenantListeners.Get(r.Context(), r.kafka, report.Query{})
+	if err != nil {
+		return nil, err
+	}
+	names := lists.Distinct(lists.Map(listeners.Rows, func(l report.Listener) string { return l.Name }))
+	slices.Sort(names)
+	form := &page{Template: "new-tenant", Title: "New tenant", Data: fields{"Listeners": names}}
+	return r.submit(form, func() (*page, error) {
+		configs, err := r.tenantConfigs()
+		if err != nil {
+			return nil, err
+		}
+		plan, err := onboard.Prepare(r.Context(), r.admin, onboard.Request{
+			Tenant: strings.TrimSpace(r.PostFormValue("name")), User: strings.TrimSpace(r.PostFormValue("user")),
+			Listener: r.PostFormValue("listener"), Configs: configs,
+		})
+		if errors.Is(err, onboard.ErrExists) {
+			return nil, refuse(http.StatusConflict, "%v. You can change a password under Users.", err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if err := plan.Execute(r.Context(), r.admin); err != nil {
+			return nil, err
+		}
+		data := fields{"Client": plan.Client, "Warnings": lists.Map(plan.Warnings, capitalize)}
+		return &page{Template: "tenant-ready", Title: "Tenant " + plan.Client.Tenant + " is ready", Data: data}, nil
+	})
+}
+
+// tenantConfigs joins the limits that have fields of their own with the further settings.
+func (r *request) tenantConfigs() (url.Values, error) {
+	text := r.multiline("configs")
+	for _, key := range []string{"max.local.bytes", "produce.byte.rate", "fetch.byte.rate"} {
+		if value := strings.TrimSpace(r.PostFormValue(key)); value != "" {
+			text += "\n" + key + "=" + value
+		}
+	}
+	settings, err := pairs("Further settings", text)
+	if err != nil {
+		return nil, err
+	}
+	configs := url.Values{}
+	for _, setting := range settings {
+		value, err := kafkaadmin.PlainTenantValue(setting.Key, strings.TrimSpace(string(setting.Value)))
+		if err != nil {
+			return nil, badInput("Invalid setting %v.", err)
+		}
+		configs.Add(setting.Key, value)
+	}
+	return configs, nil
+}
