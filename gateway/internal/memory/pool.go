@@ -23,6 +23,9 @@ const (
 	connectionDivisor = 16
 )
 
+// TenantBytes is a tenant's share of a budget.
+func TenantBytes(limitBytes int64) int64 { return limitBytes / tenantDivisor }
+
 // maxWait is half of the time after which most clients give up.
 const maxWait = 15 * time.Second
 
@@ -40,6 +43,8 @@ type level struct {
 	unsent, fetching atomic.Int64
 	// excessBytes is what an owner's fetches hold beyond unsent; the pool's mutex for fetches guards it.
 	excessBytes int64
+	// lackingReaders counts the fetches that wait because this level has no room.
+	lackingReaders atomic.Int64
 	workLevel
 	// accounts counts an owner's connections; the pool's mutex guards it.
 	accounts int
@@ -116,7 +121,7 @@ type Account struct {
 func (p *Pool) Open(key Owner) *Account {
 	limitBytes := p.gateway.limitBytes / clientDivisor
 	if key.Tenant != "" {
-		key, limitBytes = Owner{Tenant: key.Tenant}, p.gateway.limitBytes/tenantDivisor
+		key, limitBytes = Owner{Tenant: key.Tenant}, TenantBytes(p.gateway.limitBytes)
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -31,6 +31,19 @@ type recordsWaiter struct {
 	records *Records
 	bytes   int64
 	granted chan struct{}
+	// lacks is the level that has no room for it.
+	lacks *level
+}
+
+func (w *recordsWaiter) setLacks(lacks *level) {
+	// In this order, a count that is read without the mutex is never too low.
+	if lacks != nil {
+		lacks.lackingReaders.Add(1)
+	}
+	if w.lacks != nil {
+		w.lacks.lackingReaders.Add(-1)
+	}
+	w.lacks = lacks
 }
 
 // Allow sets the limit with which the fetch asks its nodes.
@@ -46,10 +59,10 @@ func (r *Records) Grow(has, more int) bool {
 	defer p.fetches.Unlock()
 	bytes := r.arrivedBytes + int64(more)
 	if bytes > max(r.heldBytes, minResponseBytes) {
-		overtakes := bytes > r.ownersPart(bytes) && len(p.readers) > 0
+		overtakes := bytes > r.ownersPart(bytes) && r.Contended()
 		// One node's records must get through whatever their size, but not those of several at once.
 		tooMany := bytes > p.mostRecordBytes() && r.arrivedBytes > int64(has)
-		if overtakes || tooMany || !r.fits(bytes) {
+		if overtakes || tooMany || r.lackingLevel(bytes) != nil {
 			r.arrivedBytes -= int64(has)
 			if r.arrivedBytes == 0 {
 				r.set(0)
@@ -70,14 +83,21 @@ func (r *Records) ownersPart(bytes int64) int64 {
 // mostRecordBytes is the most that a fetch needs to find free.
 func (p *Pool) mostRecordBytes() int64 { return p.gateway.limitBytes / 4 * 3 }
 
-// fits reports whether the fetch may hold bytes and leave room for smaller ones, and for the excess of other owners.
-func (r *Records) fits(bytes int64) bool {
+// lackingLevel returns the level that has no room for the fetch to hold bytes, or nil. A fetch must leave room for smaller ones, and
+// for the excess of other owners.
+func (r *Records) lackingLevel(bytes int64) *level {
 	owner, gateway, part := r.Account.owner, r.Account.pool.gateway, r.ownersPart(bytes)
 	left := gateway.freeBytes() + r.heldBytes - min(bytes, r.Account.pool.mostRecordBytes())
-	if others := owner.excessBytes - (r.heldBytes - r.ownerBytes); bytes > part && others > 0 && others+bytes-part > left {
-		return false
+	otherExcess := owner.excessBytes - (r.heldBytes - r.ownerBytes)
+	switch {
+	case bytes > part && otherExcess > 0 && otherExcess+bytes-part > left:
+		return owner
+	case owner.freeBytes()+r.ownerBytes-part < owner.headroom(part):
+		return owner
+	case left < gateway.headroom(bytes):
+		return gateway
 	}
-	return left >= gateway.headroom(bytes) && owner.freeBytes()+r.ownerBytes-part >= owner.headroom(part)
+	return nil
 }
 
 func (r *Records) set(bytes int64) {
@@ -116,8 +136,13 @@ func (a *Account) ReserveAhead(ctx context.Context, bytes int32) *Records {
 	return r
 }
 
-// Contended reports whether any fetch waits for room.
-func (r *Records) Contended() bool { return r.Account.pool.waitingReaders.Load() > 0 }
+// Contended reports whether a fetch waits for the room that these records take.
+func (r *Records) Contended() bool { return r.Account.contended() }
+
+// contended reports whether a fetch waits for the memory of this owner or of the gateway. Another owner's limit is that owner's affair.
+func (a *Account) contended() bool {
+	return a.owner.lackingReaders.Load() > 0 || a.pool.gateway.lackingReaders.Load() > 0
+}
 
 // TakeOver moves the charge of a read to the fetch that delivers it.
 func (r *Records) TakeOver(read *Records) {
@@ -144,7 +169,7 @@ func (r *Records) Detach(bytes int64, waited bool) *Records {
 
 func (r *Records) await(ctx context.Context, bytes int64) bool {
 	p := r.Account.pool
-	waiter := &recordsWaiter{r, bytes, make(chan struct{})}
+	waiter := &recordsWaiter{records: r, bytes: bytes, granted: make(chan struct{})}
 	p.waitingReaders.Add(1)
 	defer p.waitingReaders.Add(-1)
 	p.fetches.Lock()
@@ -156,6 +181,7 @@ func (r *Records) await(ctx context.Context, bytes int64) bool {
 	defer p.fetches.Unlock()
 	i := slices.Index(p.readers, waiter)
 	if i >= 0 {
+		waiter.setLacks(nil)
 		p.readers = slices.Delete(p.readers, i, i+1)
 	}
 	return i < 0
@@ -166,7 +192,8 @@ func (r *Records) ReservedBytes() int32 { return int32(r.heldBytes) }
 
 func (p *Pool) admitReaders() {
 	p.readers = slices.DeleteFunc(p.readers, func(w *recordsWaiter) bool {
-		fits := w.records.fits(w.bytes)
+		w.setLacks(w.records.lackingLevel(w.bytes))
+		fits := w.lacks == nil
 		if fits {
 			w.records.set(w.bytes)
 			close(w.granted)

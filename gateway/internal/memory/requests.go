@@ -17,6 +17,8 @@ import (
 const (
 	// A party's queue must fit so many times into the free memory. Shorter queues make room for a large request that lacks it.
 	queueDivisor, shortQueueDivisor = 8, 64
+	// A tenant holds little for a party if that fits so many times into the free memory.
+	modestDivisor = 64
 	// headroomFactor is how many times its own size a request or a response leaves free, up to 1/headroomDivisor of the limit.
 	headroomFactor, headroomDivisor = 4, 8
 )
@@ -104,6 +106,8 @@ func (c charge) fits() bool {
 	return c.left() >= min(c.share.heldBytes+c.bytes/headroomDivisor, c.level.headroom(c.bytes))
 }
 
+func (c charge) isScarce() bool { return c.left() < c.level.limitBytes/4 }
+
 func (c charge) isSpare() bool { return c.left() >= c.level.limitBytes/2 && c.level.lacking == 0 }
 
 func (l *level) headroom(bytes int64) int64 {
@@ -159,7 +163,12 @@ func (l *Lease) await(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (l *Lease) queueIsFull() bool { return l.owner.queueIsFull() || l.gateway.queueIsFull() }
+// queueIsFull lets a tenant that holds little pass the gateway's queue, which other tenants' backlogs have filled. At the node it
+// does not wait behind those either.
+func (l *Lease) queueIsFull() bool {
+	modest := l.account.key.Tenant != "" && l.owner.share.heldBytes*modestDivisor < l.gateway.left() && !l.gateway.isScarce()
+	return l.owner.queueIsFull() || l.gateway.queueIsFull() && !modest
+}
 
 // lackingLevel returns the level that has no room for the request, or nil.
 func (l *Lease) lackingLevel() *level {

@@ -42,7 +42,7 @@ func (a *Account) Backlogged() bool {
 
 // BlocksResponses reports whether the connection holds response memory that is running out.
 func (a *Account) BlocksResponses() bool {
-	short := a.owner.scarce() || a.pool.gateway.scarce() || a.pool.waitingReaders.Load() > 0
+	short := a.owner.scarce() || a.pool.gateway.scarce() || a.contended()
 	return a.unsent.Load() > minResponseBytes && (short || a.blocksWork())
 }
 
@@ -96,10 +96,17 @@ func (a *Account) Keep(bytes int64) bool {
 	return true
 }
 
-// Share charges what only saves work, such as records for several readers. It never takes the last half, nor what a fetch waits for.
+// Share charges what only saves work, such as records for several readers. It never takes what a fetch waits for, nor the
+// last half of its owner's memory. Of the gateway's it leaves a half too, or for a tenant a quarter, since one other tenant with huge
+// records can fill more than half.
 func (a *Account) Share(bytes int64) bool {
-	spare := min(a.owner.limitBytes/2-a.owner.unsent.Load(), a.pool.gateway.limitBytes/2-a.pool.gateway.unsent.Load())
-	if bytes > 0 && (bytes > spare || a.pool.waitingReaders.Load() > 0) {
+	gateway := a.pool.gateway
+	reserve := gateway.limitBytes / 2
+	if a.key.Tenant != "" {
+		reserve = gateway.limitBytes / 4
+	}
+	spare := min(a.owner.limitBytes/2-a.owner.unsent.Load(), gateway.freeBytes()-reserve)
+	if bytes > 0 && (bytes > spare || a.contended()) {
 		return false
 	}
 	a.addShared(bytes)

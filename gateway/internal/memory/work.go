@@ -149,11 +149,13 @@ func (a *Account) AddEncoded(bytes int64) {
 	}
 }
 
-// blocksWork reports whether work is waiting while the connection has a large response.
+// blocksWork reports whether the connection has a large response, and work waits for the memory that it takes.
 func (a *Account) blocksWork() bool {
 	a.pool.mu.Lock()
 	defer a.pool.mu.Unlock()
-	return a.encodedBytes > ownWorkBytes && len(a.pool.waiters) > 0
+	gatewayIsFull := a.pool.gateway.encodedBytes >= a.pool.gateway.limitBytes
+	blocked := func(w *workWaiter) bool { return gatewayIsFull || w.work.Account.owner == a.owner }
+	return a.encodedBytes > ownWorkBytes && slices.ContainsFunc(a.pool.waiters, blocked)
 }
 
 func (p *Pool) hold(ctx context.Context, w *Work, bytes int64) error {
