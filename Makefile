@@ -210,8 +210,9 @@ bench-works: build $(TOOLS)/kafka ## every kind of work, without TLS and in memo
 bench-zones: build ## the bytes that cross between three zones, and what they cost; needs Linux and iproute2
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench . -benchtime 1x ./services/e2e/crossings
 
-bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients and a wide group cost others, beside Apache Kafka; needs Linux, a JDK and Maven
-	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench Bystanders -benchtime 1x ./services/e2e/bench -args -kafka-jars $(TOOLS)/kafka
+BYSTANDERS ?= Bystanders|FairShares
+bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients, a wide group and greedy tenants cost others, beside Apache Kafka; needs Linux, a JDK and Maven
+	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench '$(BYSTANDERS)' -benchtime 1x ./services/e2e/bench -args -kafka-jars $(TOOLS)/kafka
 
 $(TOOLS)/kafka: services/e2e/jvm/pom.xml
 	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/activity"
 	"chancery.example/chancery.git/storaged/internal/resolver"
 	"chancery.example/chancery.git/storaged/internal/share"
@@ -77,6 +78,8 @@ type Deps struct {
 	// Coordinators are where transactions are verified; nil where nobody writes any.
 	Coordinators Coordinators
 	Metrics      *telemetry.Metrics
+	// Disk has the log directories; nil means the operating system's file system.
+	Disk vfs.FS
 	// Descriptors is the budget that open segments and indexes count against; nil means no limit.
 	Descriptors *fdbudget.Budget
 	// CrossZone has the process's bytes between zones, for the report.

@@ -67,9 +67,12 @@ func New(c Config, d Deps) (*Server, error) {
 	if err := static.Check(); err != nil {
 		return nil, fmt.Errorf("storage node: %w", err)
 	}
+	if d.Disk == nil {
+		d.Disk = vfs.OS{}
+	}
 	s := &Server{config: c, deps: d, static: static, failed: make(chan error, 1)}
 	s.epoch.Store(-1)
-	s.diskUsage = diskusage.New(d.Descriptors.FS(vfs.OS{}), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
+	s.diskUsage = diskusage.New(d.Descriptors.FS(d.Disk), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
 	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.KnowsMirrors)
 	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.HeedsNotices)
 	if d.Relay != nil {
@@ -125,7 +128,7 @@ func (s *Server) BrokerEpoch() int64 { return s.epoch.Load() }
 // Start opens the log directories and starts registering and following the metadata. Replicas open once the metadata lists
 // them; Ready reports when the node serves.
 func (s *Server) Start(ctx context.Context) error {
-	hung := logdir.FindHung(vfs.OS{}, s.config.LogDirs, s.static.Duration("log.dir.io.timeout.ms"))
+	hung := logdir.FindHung(s.deps.Disk, s.config.LogDirs, s.static.Duration("log.dir.io.timeout.ms"))
 	dirs, err := logdir.Open(s.config.LogDirs, s.config.NodeID, s.config.ClusterID, s.deps.Logger, hung...)
 	if err != nil {
 		return fmt.Errorf("storage node %d: %w", s.config.NodeID, err)

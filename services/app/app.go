@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // Options say what a process is to be.
@@ -25,6 +26,8 @@ type Options struct {
 	// Logger is the process's logger. LogLevel lets operators change its level; nil if that is fixed.
 	Logger   *slog.Logger
 	LogLevel *slog.LevelVar
+	// Disk has a storage node's log directories; nil means the operating system's file system.
+	Disk vfs.FS
 }
 
 // Process is the services of one target, wired and in order. It is a lifecycle.Service. The context of Start bounds the start: a

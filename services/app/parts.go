@@ -30,6 +30,7 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/transport"
+	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged"
 	"chancery.example/chancery.git/tiering"
 )
@@ -54,6 +55,7 @@ type parts struct {
 	id       int32
 	logger   *slog.Logger
 	logLevel *slog.LevelVar
+	disk     vfs.FS
 	ready    func() error
 	// warnings report problems that leave the process ready. Components add to them while they are built.
 	warnings []func() error
@@ -110,6 +112,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		id:       int32(node.Int("node.id")),
 		logger:   o.Logger,
 		logLevel: o.LogLevel,
+		disk:     o.Disk,
 		ready:    ready,
 		identity: identity,
 		metrics:  metrics,

@@ -243,6 +243,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		Endpoints:  []metadata.Endpoint{endpoint},
 		Properties: storageSettings(p),
 	}, storaged.Deps{
+		Disk:         p.disk,
 		Metadata:     p.follower,
 		Tiering:      p.tiers,
 		Relay:        p.storageRelay(),

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // stopTime bounds the graceful shutdown of a process in a test.
@@ -16,6 +17,8 @@ const stopTime = 30 * time.Second
 type AllOptions struct {
 	// Properties are settings keyed by Kafka's config names.
 	Properties map[string]string
+	// Disk, if set, has the log directories.
+	Disk vfs.FS
 }
 
 // All is a cluster in the test's own process, which listens on real sockets.
@@ -54,7 +57,7 @@ func (a *All) Start() {
 	Must(a.t, err)
 	flags := app.AllFlags{Dir: a.dir, DirGiven: true, KafkaListen: a.Bootstrap, KafkaListenGiven: true}
 	Must(a.t, app.CompleteAll(settings, flags))
-	p, err := app.New(app.Options{Target: app.All, Settings: settings, Version: "test", Logger: newLogger(a.t, &a.log)})
+	p, err := app.New(app.Options{Target: app.All, Settings: settings, Version: "test", Logger: newLogger(a.t, &a.log), Disk: a.options.Disk})
 	Must(a.t, err)
 	ctx, cancel := context.WithTimeout(a.t.Context(), readyTime)
 	defer cancel()

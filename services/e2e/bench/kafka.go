@@ -80,6 +80,10 @@ func (c *cluster) startKafka(ctx context.Context, o options, settings []string) 
 		dir := filepath.Join(c.dir, fmt.Sprint("node-", node+1))
 		files[node] = dir + ".properties"
 		properties := slices.Concat(kafkaProperties(node, c.nodes, port, dir), []string{security}, settings)
+		if node == 0 && o.linkToKafka != nil {
+			linked := o.linkToKafka(hostPort(loopback, port+1))
+			properties = append(properties, "advertised.listeners=CLIENT://"+hostPort(loopback, port)+",BROKER://"+linked)
+		}
 		formats.Go(func() error {
 			if err := os.WriteFile(files[node], []byte(strings.Join(properties, "\n")), 0o600); err != nil {
 				return err

@@ -52,7 +52,7 @@ type cluster struct {
 	store   *store
 	haproxy *process
 	// link leads to the storage node linkedNode.
-	link    *link
+	link    *testkit.Link
 	release release
 
 	mu sync.Mutex
@@ -72,7 +72,7 @@ func newCluster(t testing.TB, m machine) *cluster {
 	m.write(t, "etc/secrets/console-secret", strings.Repeat(password, 3))
 	m.write(t, "etc/recovery/keys", strings.Repeat(password, 3))
 	c.store = startStore(t, m)
-	c.link = startLink(t, c.address(t, pod{storage, linkedNode}.String(), grpcPort))
+	c.link = testkit.StartLink(t, c.address(t, pod{storage, linkedNode}.String(), grpcPort))
 	c.startHAProxy(t)
 	return c
 }
@@ -100,7 +100,7 @@ func (c *cluster) properties(t testing.TB, p pod) string {
 	text := c.release[p.service].properties
 	if p == (pod{storage, linkedNode}) {
 		const key = "advertised.grpc.listeners="
-		text = strings.Replace(text, key+"${env:POD_IP}:"+grpcPort, key+c.link.address, 1)
+		text = strings.Replace(text, key+"${env:POD_IP}:"+grpcPort, key+c.link.Address, 1)
 	}
 	text = strings.NewReplacer(
 		"${env:POD_INDEX}", strconv.Itoa(p.index),

@@ -96,6 +96,9 @@ func (r *rehearsal) upgrade(t testing.TB) {
 	}
 }
 
+// linkedNode is the storage node that is reached through a link.
+const linkedNode = 0
+
 // flood lets the shop send all it can to the node behind the link. The archive of another tenant wants less than half of that link.
 func (r *rehearsal) flood(t testing.TB) {
 	const (
@@ -109,8 +112,8 @@ func (r *rehearsal) flood(t testing.TB) {
 	})
 	r.shop.admin.run(t, "topics create %s -p %d", topic, 4*producers)
 	partitions := r.ledByLinkedNode(t, topic)
-	r.cluster.link.limit(s.linkRate)
-	defer r.cluster.link.limit(0)
+	r.cluster.link.In.Limit(s.linkRate)
+	defer r.cluster.link.In.Limit(0)
 
 	value := make([]byte, 100_000)
 	began := time.Now()
@@ -133,7 +136,7 @@ func (r *rehearsal) flood(t testing.TB) {
 		})
 	}
 	flooding.Wait()
-	r.cluster.link.limit(0)
+	r.cluster.link.In.Limit(0)
 	if written.Load() == 0 {
 		t.Fatal("the flood has written nothing")
 	}

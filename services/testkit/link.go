@@ -1,0 +1,94 @@
+package testkit
+
+import (
+	"io"
+	"net"
+	"sync"
+	"testing"
+	"time"
+)
+
+// Bandwidth lets bytes pass at a limited rate, in their order of arrival. The zero value has no limit.
+type Bandwidth struct {
+	mu             sync.Mutex
+	bytesPerSecond int
+	busyUntil      time.Time
+}
+
+// Limit sets the rate; 0 removes the limit.
+func (b *Bandwidth) Limit(bytesPerSecond int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.bytesPerSecond = bytesPerSecond
+}
+
+// Pass returns once some more bytes have passed.
+func (b *Bandwidth) Pass(size int) {
+	if delay := b.reserve(size); delay > 0 {
+		<-time.After(delay)
+	}
+}
+
+func (b *Bandwidth) reserve(size int) time.Duration {
+	// A caller that its timer wakes so much too late loses no bandwidth by that.
+	const lateness = 5 * time.Millisecond
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.bytesPerSecond == 0 {
+		return 0
+	}
+	delay := max(time.Until(b.busyUntil), -lateness) + time.Duration(size)*time.Second/time.Duration(b.bytesPerSecond)
+	b.busyUntil = time.Now().Add(delay)
+	return delay
+}
+
+// Link is a network path whose connections share a bandwidth in each direction. On loopback alone, a flood would use up the CPU that
+// the clients share with the cluster, and show nothing about the cluster.
+type Link struct {
+	Address string
+	// In leads to the target, and Out back from it.
+	In, Out Bandwidth
+}
+
+// StartLink forwards connections to a target until the test ends.
+func StartLink(t testing.TB, target string) *Link {
+	t.Helper()
+	l := &Link{Address: FreeAddress(t)}
+	listener, err := net.Listen("tcp", l.Address)
+	Must(t, err)
+	t.Cleanup(func() { listener.Close() })
+	go func() {
+		for {
+			client, err := listener.Accept()
+			if err != nil {
+				return
+			}
+			go l.carry(client, target)
+		}
+	}()
+	return l
+}
+
+// carry closes both ends once either direction has ended, for whatever reason.
+func (l *Link) carry(client net.Conn, target string) {
+	defer client.Close()
+	server, err := net.Dial("tcp", target)
+	if err != nil {
+		return
+	}
+	go func() {
+		defer server.Close()
+		_, _ = io.Copy(limitedWriter{&l.In, server}, client)
+	}()
+	_, _ = io.Copy(limitedWriter{&l.Out, client}, server)
+}
+
+type limitedWriter struct {
+	bandwidth *Bandwidth
+	to        io.Writer
+}
+
+func (w limitedWriter) Write(data []byte) (int, error) {
+	w.bandwidth.Pass(len(data))
+	return w.to.Write(data)
+}
