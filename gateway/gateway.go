@@ -31,12 +31,14 @@ import (
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/load"
+	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/produce"
 	"chancery.example/chancery.git/gateway/internal/registry"
 	"chancery.example/chancery.git/gateway/internal/reports"
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/server"
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -115,6 +117,7 @@ type Gateway struct {
 	addresses *routing.Addresses
 	sessions  *fetchsession.Cache
 	pacer     *pacer.Pacer
+	turns     *turns.Set
 	listeners *listener.Server
 	server    *server.Server
 	console   *console.Console
@@ -150,6 +153,8 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	if g.sessions.Usage = deps.Usage; deps.Usage != nil {
 		deps.Usage.Measure(tenant.FetchSessions, func(add func(string, int64)) { g.sessions.InUse(deps.Now(), add) })
 	}
+	g.sessions.TenantBytes = memory.TenantBytes(s.server.MaxQueuedBytes) / 2
+	g.turns = turns.New(func() *tenant.Set { return deps.Image().Tenants() })
 	if g.acls, err = authorizer.New(config.Properties, deps.Logger); err != nil {
 		return nil, err
 	}
@@ -172,7 +177,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.load = load.New(config.NodeID)
 	shared := inbound.Gateway{
 		Node: s.node, Image: deps.Image, Await: deps.Await, Storage: deps.Storage, Pacer: g.pacer, Load: g.load, Addresses: g.addresses,
-		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger, Audit: audit.New(s.node, deps.Logger),
+		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger, Audit: audit.New(s.node, deps.Logger), Turns: g.turns,
 	}
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
 	if g.registry, err = g.newRegistry(shared); err != nil {
@@ -190,7 +195,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		RegistryURL: g.registryURLFor, CheckPromotion: g.registry.CheckPromotion,
 	})
 	s.server.MaxConnections = g.maxConnections
-	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, Load: g.load, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, CPU: g.turns.CPU, Load: g.load, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
 	g.load.Watch(load.Deps{Server: g.server, Image: deps.Image, Process: processload.Read})
 	g.load.Provide(&g.reports.Own)
 	deps.CrossZone.Provide(&g.reports.Own)

@@ -277,6 +277,7 @@ func (s *Server) readSegments(ctx context.Context, segments []coldread.Segment, 
 	return s.reader.Read(ctx, coldread.ReadRequest{
 		Segments: segments, Offset: offset, LimitOffset: req.GetLimitOffset(), ReadCommitted: req.GetReadCommitted(),
 		MaxBytes: int(req.GetMaxBytes()), MinOneBatch: req.GetMinOne(), MaxFirstBatchBytes: int(req.GetMaxFirstBatchBytes()),
+		NoReadAhead: req.GetNoReadAhead(),
 	})
 }
 

@@ -122,7 +122,7 @@ func (f *fetching) loadLargeBatch(ctx context.Context, key largeKey, req storage
 	if err != nil {
 		return storage.Records{}
 	}
-	res, err := node.Fetch(ctx, &req)
+	res, err := f.fetchInTurn(ctx, key.node, node, &req)
 	if err != nil {
 		return storage.Records{}
 	}

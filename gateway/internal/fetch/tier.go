@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/trace"
+	"chancery.example/chancery.git/gateway/internal/turns"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -117,7 +118,13 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 	p.read = read
 	owner := f.r.Conn.Tenant
 	reads.start(ctx, read, func(ctx context.Context) (*storagerpc.TierRead, error) {
-		granted := h.Pacer.Wait(ctx, int(allowed), turn)
+		// The tenant's turn includes the pacer's wait, because the pacer may be the bottleneck.
+		tenantsTurn := h.Turns.Store().Wait(ctx, turns.Request{Tenant: owner, Path: turns.StorePath(), Bytes: int64(allowed)})
+		var moved int
+		defer func() { tenantsTurn.End(int64(moved)) }()
+		req.NoReadAhead = tenantsTurn.Contended
+		paced := h.Now()
+		granted := h.Pacer.Wait(ctx, int(tenantsTurn.Bytes), turn)
 		if granted == 0 {
 			return nil, nil
 		}
@@ -126,7 +133,11 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 		called := h.Now()
 		got, err := reads.window.Read(ctx, h.tiering, req)
 		if err == nil {
-			h.Load.ReadFromTier(load.Call{Tenant: owner, Bytes: got.Records.Len(), Began: called, Ended: h.Now()})
+			call := load.Call{Tenant: owner, Bytes: got.Records.Len(), Began: called, Ended: h.Now()}
+			if called.Sub(paced) < call.Ended.Sub(called) { // Otherwise the backlog is the pacer's, and not the store's.
+				call.Began = called.Add(-tenantsTurn.Waited)
+			}
+			h.Load.ReadFromTier(call)
 		}
 		if err == nil && got.WithheldBytes > 0 {
 			if read.room = account.ReserveAhead(ctx, got.WithheldBytes); read.room != nil {
@@ -138,7 +149,8 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 			h.Pacer.Settle(granted, 0)
 			return nil, err
 		}
-		h.Pacer.Settle(granted, got.Records.Len())
+		moved = got.Records.Len()
+		h.Pacer.Settle(granted, moved)
 		return got, nil
 	})
 }

@@ -14,11 +14,16 @@ import (
 // maxWeight bounds the memory of all sessions, in partitions with short names.
 const maxWeight = 1 << 20
 
+// weightBytes is the memory of such a partition.
+const weightBytes = 256
+
 // Cache holds the sessions of a gateway, up to a limit. Its mutex guards the map, the order of use and the fields of
 // sessions that say so; it is never taken while a session's own is held.
 type Cache struct {
 	// Usage has the tenants' limits; it may be nil. It is set before the cache is used.
 	Usage *tenantusage.Meter
+	// TenantBytes bounds the memory of one tenant's sessions, unless it is 0. It is set before the cache is used.
+	TenantBytes int64
 
 	limit int
 	// evictAfter is how long a session must be unused before any other may take its place, and how old it must be before
@@ -73,7 +78,7 @@ func (c *Cache) Begin(now time.Time, owner string, id, epoch int32, usesIDs bool
 	case f.session == nil:
 		c.end(s)
 		f.Reads = unique(wanted)
-	case !c.weights.Fits(s.tenant, weight(f.Size, s.longestName)-s.weight, maxWeight):
+	case !c.mayGrow(s.tenant, weight(f.Size, s.longestName)-s.weight):
 		c.end(s) // The client's next fetch is a full one.
 		return nil, errcode.FetchSessionIdNotFound
 	default:
@@ -120,6 +125,9 @@ func (c *Cache) open(now time.Time, owner string, usesIDs bool, reads []Read, ou
 	if weight(len(reads), longest) > maxWeight || c.Usage.Of(prefix).Check(tenant.FetchSessions, 1) != nil {
 		return NoSession
 	}
+	if !c.makeRoomInShare(now, prefix, weight(len(reads), longest)) {
+		return NoSession
+	}
 	for !c.slots.Fits(prefix, 1, c.limit) || !c.weights.Fits(prefix, weight(len(reads), longest), maxWeight) {
 		if !c.evict(now, prefix, len(reads)) {
 			return NoSession
@@ -135,6 +143,28 @@ func (c *Cache) open(now time.Time, owner string, usesIDs bool, reads []Read, ou
 	c.sessions[s.id] = s
 	c.touch(s, now, len(reads))
 	return s.id
+}
+
+func (c *Cache) mayGrow(who tenant.Prefix, more int) bool {
+	return c.fitsShare(who, more) && c.weights.Fits(who, more, maxWeight)
+}
+
+func (c *Cache) fitsShare(who tenant.Prefix, more int) bool {
+	return who == "" || c.TenantBytes == 0 || int64(c.weights.Held(who)+more)*weightBytes <= c.TenantBytes
+}
+
+// makeRoomInShare evicts a tenant's own idle sessions until more weight fits its share, and reports whether it does.
+func (c *Cache) makeRoomInShare(now time.Time, who tenant.Prefix, more int) bool {
+	for s := c.order.newer; !c.fitsShare(who, more); s = s.newer {
+		if s == &c.order || now.Sub(s.lastUsed) <= c.evictAfter {
+			return false
+		}
+		if s.tenant == who {
+			c.unlink(s)
+			c.evictions++
+		}
+	}
+	return true
 }
 
 // evict removes the least recently used session if it has been idle long enough, or else the tenant's own smallest session that

@@ -238,3 +238,35 @@ func TestOnlyItsOwnerCanUseOrCloseASession(t *testing.T) {
 		t.Errorf("alice got %s after bob closed her session's id, want NONE", code.Name())
 	}
 }
+
+func TestATenantsSessionsAreBoundedByItsShare(t *testing.T) {
+	const full, other = "User:_t4k3x9q-alice", "User:_t7m2p5r-bob"
+	c := NewCache(100, time.Minute)
+	c.TenantBytes = 100 * weightBytes
+	openAs := func(owner string, now time.Time, partitions int32) int32 {
+		var reads []Read
+		for p := range partitions {
+			reads = append(reads, read(p, 0))
+		}
+		f, _ := c.Begin(now, owner, NoSession, InitialEpoch, false, reads, nil)
+		return f.Finish(now, outcomes(len(reads))).SessionID
+	}
+	others := openAs(other, start, 100)
+	if openAs(full, start, 100) == NoSession || openAs("User:operator", start, 200) == NoSession {
+		t.Fatal("got no session within the share, or outside tenants")
+	}
+	if openAs(full, start, 1) != NoSession {
+		t.Error("got a session beyond the share")
+	}
+	later := start.Add(time.Hour)
+	replacement := openAs(full, later, 100)
+	if replacement == NoSession {
+		t.Error("the tenant's idle session has not made room")
+	}
+	if _, code := c.Begin(later, full, replacement, 1, false, []Read{read(100, 0)}, nil); code != errcode.FetchSessionIdNotFound {
+		t.Errorf("a session that outgrows the share got %s, want FETCH_SESSION_ID_NOT_FOUND", code.Name())
+	}
+	if _, code := c.Begin(later, other, others, 1, false, nil, nil); code != errcode.None {
+		t.Errorf("the other tenant's idle session got %s, want NONE", code.Name())
+	}
+}

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/gateway/internal/routing"
+	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -42,6 +43,8 @@ type Gateway struct {
 	Await func(ctx context.Context, offset int64) error
 	// Storage finds the storage node of an id.
 	Storage func(nodeID int32) (storage.Node, error)
+	// Turns divides the nodes and the remote tier among tenants; it may be nil.
+	Turns *turns.Set
 	// Pacer lets reads from the remote tier yield to producers.
 	Pacer *pacer.Pacer
 	// Load is told how long other services take; it may be nil.

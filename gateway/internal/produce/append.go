@@ -72,12 +72,13 @@ func (ps produces) sendTo(now time.Time, node int32) {
 		ps.appendDone()
 		return
 	}
-	req := ps.appendRequest(now, node)
-	done := ps[0].sampledAppend(now, node, req, func(res *storage.AppendResult) {
+	o := ps.newOutgoing(now, node, to)
+	done := ps[0].sampledAppend(now, node, o, func(res *storage.AppendResult) {
 		ps.take(node, res.Partitions)
 		ps.appendDone()
 	})
-	to.Append(req, h.tracedAppend(ps[0].r.Trace, node, req, done))
+	o.done = h.tracedAppend(ps[0].r.Trace, node, o.req, done)
+	ps[0].conn.backlogs.send(node, o)
 }
 
 // partsOf yields the parts that go to a node in this attempt.

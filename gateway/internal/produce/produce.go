@@ -3,7 +3,8 @@
 // Version 5 answers the log start offset, 8 errors of single records, 9 is flexible, 10 names the new leader and its address, 13
 // has topic ids instead of names. acks=0 has no response; an error closes the connection instead.
 //
-// A batch is admitted (admit.go), then relayed if its topic asks for that (relay.go), and then routed.
+// A batch is admitted (admit.go), then relayed if its topic asks for that (relay.go), and then routed. It may have to wait for
+// its tenant's turn at the node (turns.go).
 // Batches stay slices of the frame and go out in one append per leader. Leadership errors are retried for a while
 // (retryLimit) if nothing can have been written or the producer is idempotent (order.go), and if there was spare memory to keep
 // the batch. Null records get INVALID_REQUEST, where Kafka never responds.
@@ -42,6 +43,8 @@ type Handler struct {
 	relayTimeout time.Duration
 	relaying     relaying
 	pool         sync.Pool
+	// outgoingBytes has an *atomic.Int64 for each node id.
+	outgoingBytes sync.Map
 }
 
 // New creates a handler. The relay is nil if the gateway has no zone.
@@ -56,6 +59,7 @@ type Conn struct {
 	spread    bool
 	order     produceOrder
 	relayed   relayQueue
+	backlogs  backlogs
 }
 
 // partState is how far a partition of a produce request is.

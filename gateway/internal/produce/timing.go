@@ -10,8 +10,9 @@ import (
 
 // sampledAppend returns the callback of an append. For a sample of the appends it first tells the monitor their stages.
 func (p *produce) sampledAppend(
-	now time.Time, node int32, req *storage.AppendRequest, done func(*storage.AppendResult),
+	now time.Time, node int32, o *outgoing, done func(*storage.AppendResult),
 ) func(*storage.AppendResult) {
+	req := o.req
 	bytes := 0
 	for i := range req.Partitions {
 		if req.Partitions[i].Reference != nil {
@@ -29,6 +30,7 @@ func (p *produce) sampledAppend(
 	return func(res *storage.AppendResult) {
 		if times, ok := slowestTimes(res); ok {
 			call.Ended = h.Now()
+			call.Turn = o.waited
 			h.Load.Appended(node, call, times, n)
 		}
 		done(res)

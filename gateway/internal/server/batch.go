@@ -30,6 +30,7 @@ type batch struct {
 
 // readBatch reads the next request, and those behind it that have arrived already and are within the client's quotas.
 func (c *conn) readBatch(next head) (*batch, error) {
+	c.cpu.Wait(c.waits)
 	refused, limit := c.awaitTurn(next), 1
 	if api := c.s.deps.Handlers.API(next.Key); api != nil && api.Batched {
 		c.mu.Lock()

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/lib/listener"
 )
@@ -70,6 +71,7 @@ type conn struct {
 	account *throttle.Account
 	muted   atomic.Bool
 	meter   metered
+	cpu     *turns.CPUShare
 
 	mu sync.Mutex
 	// changed is signalled when a request has ended or the connection was closed.
@@ -131,6 +133,8 @@ func (c *conn) Serve() {
 	if c.s.withdrawn.Load() {
 		c.evict(evictionGrace / 2)
 	}
+	c.cpu = c.s.deps.CPU.Join(c.info.Tenant)
+	defer c.cpu.Leave()
 	c.openMeter()
 	defer c.s.traffic.Close(&c.meter.Meter)
 	err := c.joinTenant()

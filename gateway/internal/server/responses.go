@@ -5,6 +5,7 @@ import (
 	"net"
 	"os"
 	"runtime"
+	"time"
 
 	"chancery.example/chancery.git/gateway/internal/handler"
 	"chancery.example/chancery.git/gateway/internal/wire"
@@ -20,11 +21,16 @@ const (
 // seal finishes and charges the responses of requests that have ended.
 func (c *conn) seal(xs []*exchange) {
 	now := c.s.deps.Now()
-	var bytes int64
+	var bytes, movedBytes int64
+	var allWorked time.Duration
 	for _, x := range xs {
 		x.ended = now
-		x.api.ChargeResponse(&x.req, x.message, x.worked(), now)
+		worked := x.worked()
+		x.api.ChargeResponse(&x.req, x.message, worked, now)
+		allWorked += worked
+		movedBytes += int64(x.req.SizeBytes)
 		if x.message != nil {
+			movedBytes += int64(x.message.Len())
 			x.message.Seal()
 			c.info.Memory.AddEncoded(int64(len(x.message.B)))
 			if n := x.message.MemoryBytes(); !x.batch.records.Settle(n) {
@@ -33,6 +39,7 @@ func (c *conn) seal(xs []*exchange) {
 		}
 	}
 	c.info.Memory.AddUnsent(bytes)
+	c.cpu.Charge(allWorked, movedBytes)
 }
 
 // end marks requests as done, which publishes the responses stored in them.

@@ -71,6 +71,7 @@ func (s *Server) since() time.Duration { return s.deps.Now().Sub(s.began) }
 func (s *Server) Serve() {
 	s.deps.Listeners.Serve(func(client *listener.Conn) listener.Handler { return newConn(s, client) })
 	s.sweeping.Go(s.sweep)
+	s.sweeping.Go(s.divideCPU)
 	s.sweeping.Go(func() { s.deps.Quotas.Run(s.ctx) })
 }
 

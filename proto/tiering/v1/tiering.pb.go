@@ -49,8 +49,10 @@ type ReadRequest struct {
 	AnyInstance bool `protobuf:"varint,14,opt,name=any_instance,json=anyInstance,proto3" json:"any_instance,omitempty"`
 	// Bounds the batch that min_one lets exceed max_bytes; 0 for no bound. Releases before 0.7 ignore it.
 	MaxFirstBatchBytes int32 `protobuf:"varint,15,opt,name=max_first_batch_bytes,json=maxFirstBatchBytes,proto3" json:"max_first_batch_bytes,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	// Set while the tenant waits for its turns at the store, which reading ahead would get around. Releases before 0.8 ignore it.
+	NoReadAhead   bool `protobuf:"varint,16,opt,name=no_read_ahead,json=noReadAhead,proto3" json:"no_read_ahead,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ReadRequest) Reset() {
@@ -172,6 +174,13 @@ func (x *ReadRequest) GetMaxFirstBatchBytes() int32 {
 		return x.MaxFirstBatchBytes
 	}
 	return 0
+}
+
+func (x *ReadRequest) GetNoReadAhead() bool {
+	if x != nil {
+		return x.NoReadAhead
+	}
+	return false
 }
 
 type ReadResponse struct {
@@ -480,7 +489,7 @@ var File_tiering_v1_tiering_proto protoreflect.FileDescriptor
 
 const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\n" +
-	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\x1a\x16common/v1/common.proto\"\xe2\x03\n" +
+	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\x1a\x16common/v1/common.proto\"\x86\x04\n" +
 	"\vReadRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12'\n" +
@@ -494,7 +503,8 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\flimit_offset\x18\f \x01(\x03R\vlimitOffset\x12\x14\n" +
 	"\x05timed\x18\r \x01(\bR\x05timed\x12!\n" +
 	"\fany_instance\x18\x0e \x01(\bR\vanyInstance\x121\n" +
-	"\x15max_first_batch_bytes\x18\x0f \x01(\x05R\x12maxFirstBatchBytesJ\x04\b\t\x10\n" +
+	"\x15max_first_batch_bytes\x18\x0f \x01(\x05R\x12maxFirstBatchBytes\x12\"\n" +
+	"\rno_read_ahead\x18\x10 \x01(\bR\vnoReadAheadJ\x04\b\t\x10\n" +
 	"J\x04\b\n" +
 	"\x10\vR\x0erecord_channelR\rrecord_number\"\x92\x02\n" +
 	"\fReadResponse\x12\x18\n" +

@@ -37,3 +37,6 @@ func (p *Pool) Add(owner tenant.Prefix, n int) {
 
 // Total is what all owners hold.
 func (p *Pool) Total() int { return p.total }
+
+// Held is what an owner holds.
+func (p *Pool) Held(owner tenant.Prefix) int { return p.used[owner] }

@@ -160,6 +160,9 @@ func (r *Reader) Read(ctx context.Context, req ReadRequest) (*ReadResult, error)
 		r.streams.grow(began, &st, r.config.ReadAheadMaxBytes)
 		// What is read ahead must stay until its turn, beside the current block of every partition.
 		st.window = min(st.window, max(0, r.memory.capacity/partitions-objectstore.BlockBytes))
+		if req.NoReadAhead {
+			st.window = 0
+		}
 		r.metrics.windows.ObserveSize(st.window)
 	}
 	r.mu.Unlock()

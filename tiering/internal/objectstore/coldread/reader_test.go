@@ -406,6 +406,32 @@ func TestReadAhead(t *testing.T) {
 	})
 }
 
+func TestAReaderCanDoWithoutReadAhead(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFake()
+		h := &history{}
+		h.write(t, f, rand.New(rand.NewPCG(1, 1)), segmentShape{batches: 80, batchBytes: sized(100_000)})
+		r := newReader(t, f, nil)
+		defer r.Close()
+		req := coldread.ReadRequest{Segments: h.segments, MaxBytes: 1 << 20, MinOneBatch: true, NoReadAhead: true}
+		for range 4 {
+			_, result, err := read(t.Context(), r, req)
+			if err != nil {
+				t.Fatal(err)
+			}
+			req.Offset = result.NextOffset
+		}
+		synctest.Wait()
+		var asked int64
+		for _, g := range f.requests() {
+			asked += g[1] - g[0]
+		}
+		if asked != 4*objectstore.BlockBytes {
+			t.Errorf("four reads of 1 MiB asked for %d bytes, want four blocks", asked)
+		}
+	})
+}
+
 // A reader that is slow, or that is kept slow, has no more read ahead than it will read within a moment.
 func TestReadAheadOfASlowReader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -32,6 +32,8 @@ type ReadRequest struct {
 	MaxFirstBatchBytes int
 	// ReadCommitted asks for the aborted transactions of the range.
 	ReadCommitted bool
+	// NoReadAhead takes only what this read needs from the store.
+	NoReadAhead bool
 }
 
 // ReadResult is what was read.

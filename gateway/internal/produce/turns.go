@@ -1,0 +1,123 @@
+package produce
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/gateway/internal/turns"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
+
+// outgoing is an append, from its routing until its answer.
+type outgoing struct {
+	to   storage.Node
+	req  *storage.AppendRequest
+	done func(*storage.AppendResult)
+
+	queue *turns.Queue
+	asked turns.Request
+	// waited is how long it was in a backlog.
+	waited time.Duration
+	// nodeBytes counts all outgoing appends of its node.
+	nodeBytes *atomic.Int64
+}
+
+// newOutgoing builds a node's append. The caller sets done.
+func (ps produces) newOutgoing(now time.Time, node int32, to storage.Node) *outgoing {
+	h := ps[0].h
+	o := &outgoing{to: to, req: ps.appendRequest(now, node), queue: h.Turns.Node(turns.Appends, node), nodeBytes: h.bytesFor(node)}
+	o.asked.Tenant = ps[0].r.Conn.Tenant
+	for p, part := range ps.partsOf(node) {
+		o.asked.Bytes += int64(part.size)
+		o.asked.Path.AddDisk(part.knownPartition, node)
+		if p.acks == storage.AcksAll {
+			o.asked.Path.AddFollowers(part.knownPartition)
+		}
+		if part.reference != nil {
+			o.asked.Path.AddRelay()
+		}
+	}
+	o.nodeBytes.Add(o.asked.Bytes)
+	return o
+}
+
+func (o *outgoing) send(turn *turns.Turn) {
+	o.to.Append(o.req, func(res *storage.AppendResult) {
+		turn.End(o.asked.Bytes)
+		o.nodeBytes.Add(-o.asked.Bytes)
+		o.done(res)
+	})
+}
+
+// backlogs are a connection's appends that wait for their tenant's turn, in order for each node. Only the first of a backlog asks for a
+// turn, and it stays there until the node has it, so that nothing overtakes it. The zero value is ready to use.
+type backlogs struct {
+	mu     sync.Mutex
+	byNode map[int32][]waiting
+}
+
+type waiting struct {
+	*outgoing
+	since time.Time
+}
+
+// send passes an append to its node, now or later. It does not block.
+func (b *backlogs) send(node int32, o *outgoing) {
+	if turn := b.turnOrEnqueue(node, o); turn != nil {
+		o.send(turn)
+	}
+}
+
+func (b *backlogs) turnOrEnqueue(node int32, o *outgoing) *turns.Turn {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if len(b.byNode[node]) == 0 {
+		if turn := o.queue.Try(o.asked); turn != nil {
+			return turn
+		}
+		go b.workOff(node)
+	}
+	if b.byNode == nil {
+		b.byNode = map[int32][]waiting{}
+	}
+	b.byNode[node] = append(b.byNode[node], waiting{o, time.Now()})
+	return nil
+}
+
+// workOff runs while a node's backlog is not empty.
+func (b *backlogs) workOff(node int32) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for len(b.byNode[node]) > 0 {
+		first := b.byNode[node][0]
+		b.mu.Unlock()
+		// Closing the connection must not be a way past the queue.
+		turn := first.queue.Wait(context.Background(), first.asked)
+		first.waited = time.Since(first.since)
+		first.send(turn)
+		b.mu.Lock()
+		b.byNode[node][0] = waiting{}
+		b.byNode[node] = b.byNode[node][1:]
+	}
+	delete(b.byNode, node)
+}
+
+func (h *Handler) bytesFor(node int32) *atomic.Int64 {
+	bytes, ok := h.outgoingBytes.Load(node)
+	if !ok {
+		bytes, _ = h.outgoingBytes.LoadOrStore(node, new(atomic.Int64))
+	}
+	return bytes.(*atomic.Int64)
+}
+
+// CollectQueues reports the bytes on their way to each node.
+func (h *Handler) CollectQueues(to *telemetry.Scrape) {
+	for node, bytes := range h.outgoingBytes.Range {
+		to.Gauge("chancery_gateway_append_queued_bytes", "Records that wait for their turn at a storage node, or for its answer.",
+			bytes.(*atomic.Int64).Load(), "node", strconv.Itoa(int(node.(int32))))
+	}
+}

@@ -1,0 +1,58 @@
+package produce
+
+import (
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+
+	"chancery.example/chancery.git/gateway/internal/turns"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/storage"
+)
+
+// patientNode leaves it to the test to answer appends.
+type patientNode struct {
+	storage.Node
+	answers chan func(*storage.AppendResult)
+}
+
+func (n patientNode) Append(_ *storage.AppendRequest, done func(*storage.AppendResult)) {
+	n.answers <- done
+}
+
+func TestOnlyOtherConnectionsOvertakeABacklog(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		tenants := new(tenant.Set).With(map[string]map[string]string{"acme": {"prefix": "_t4k3x9q-"}})
+		queue := turns.New(func() *tenant.Set { return tenants }).Node(turns.Appends, 1)
+		node := patientNode{answers: make(chan func(*storage.AppendResult), 10)}
+		var queuedBytes atomic.Int64
+		var got []string
+		send := func(conn *backlogs, name string, asked turns.Request) {
+			queuedBytes.Add(asked.Bytes)
+			done := func(*storage.AppendResult) { got = append(got, name) }
+			conn.send(1, &outgoing{to: node, queue: queue, asked: asked, nodeBytes: &queuedBytes, done: done})
+			synctest.Wait()
+		}
+		bulk := turns.Request{Tenant: "_t4k3x9q-", Bytes: 2 << 20}
+		relayed := bulk
+		relayed.Path.AddRelay()
+
+		var flood, neighbour backlogs
+		send(&flood, "first", bulk)
+		send(&flood, "second", bulk)
+		send(&flood, "on a free path", relayed)
+		send(&neighbour, "neighbour", turns.Request{Bytes: 100})
+		want := []string{"first", "neighbour", "second", "on a free path"}
+		for range want {
+			answer := <-node.answers
+			answer(nil)
+		}
+		if !slices.Equal(got, want) {
+			t.Errorf("the node has got %q, want %q", got, want)
+		}
+		if left := queuedBytes.Load(); left != 0 {
+			t.Errorf("%d bytes still count as queued", left)
+		}
+	})
+}

@@ -1,0 +1,187 @@
+package turns
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+)
+
+// Go's scheduler divides the CPU among connections, and has no queue that could be ordered otherwise. So while the CPU is saturated,
+// all tenants have the same ceiling, which is moved until a little CPU stays idle. Whoever is below it is then served at once.
+
+const (
+	// A ceiling is set once saturatedRatio of the CPU is in use, and aims for targetRatio.
+	saturatedRatio = 0.96
+	targetRatio    = 0.92
+	// In one step, a ceiling falls or rises by at most these factors.
+	ceilingFall = 0.85
+	ceilingRise = 1.1
+	// The tenants together keep so much of the CPU, even if something else in the process saturates it.
+	leastRatio = 0.1
+
+	// The use is measured at watchInterval, and at steerInterval while there is a ceiling.
+	watchInterval = time.Second
+	steerInterval = 200 * time.Millisecond
+	// burstTime is how much of its ceiling a tenant can save up.
+	burstTime = 50 * time.Millisecond
+
+	// These estimate what a handler's own time leaves out: system calls, copies and encryption.
+	batchCost = 20 * time.Microsecond
+	byteCost  = time.Nanosecond
+)
+
+// Use is how many processors the process has used, and how many it may use.
+type Use struct{ UsedCores, LimitCores float64 }
+
+// CPU divides the gateway's processors. It is safe for concurrent use.
+type CPU struct {
+	waits *waits
+
+	mu     sync.Mutex
+	shares map[tenant.Prefix]*CPUShare
+	// ceilingCores is 0 while there is none.
+	ceilingCores float64
+}
+
+// CPUShare is a tenant's use of the CPU.
+type CPUShare struct {
+	cpu    *CPU
+	tenant tenant.Prefix
+	// batches and costNanos count since the last step.
+	batches, costNanos atomic.Int64
+	// gapNanos is the time between two batches of requests at the ceiling; 0 for no wait.
+	gapNanos atomic.Int64
+	// Waiting connections pass the gate one at a time. The one that has filled it owns due.
+	gate chan struct{}
+	due  time.Time
+
+	// The CPU's mutex guards the rest. usedCores and meanCost are those of the last step.
+	connections int
+	activeAt    time.Time
+	usedCores   float64
+	meanCost    time.Duration
+}
+
+// Join returns the share for a new connection, which must Leave it.
+func (c *CPU) Join(who tenant.Prefix) *CPUShare {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	s := c.shares[who]
+	if s == nil {
+		s = &CPUShare{cpu: c, tenant: who, gate: make(chan struct{}, 1)}
+		c.shares[who] = s
+	}
+	s.connections++
+	return s
+}
+
+// Leave is called once for each Join.
+func (s *CPUShare) Leave() {
+	s.cpu.mu.Lock()
+	defer s.cpu.mu.Unlock()
+	s.connections--
+}
+
+// Wait returns when a connection may read its next batch of requests, or the context has ended.
+func (s *CPUShare) Wait(ctx context.Context) {
+	defer s.batches.Add(1)
+	if s.gapNanos.Load() == 0 {
+		return
+	}
+	arrived := time.Now()
+	select {
+	case s.gate <- struct{}{}:
+	case <-ctx.Done():
+		return
+	}
+	now := time.Now()
+	delay := max(s.due.Sub(now), -burstTime)
+	s.due = now.Add(delay + time.Duration(s.gapNanos.Load()))
+	if delay > 0 {
+		_ = lifecycle.Sleep(ctx, delay) // A connection that drains goes on at once.
+	}
+	<-s.gate
+	s.cpu.waits.note(cpu, s.tenant, time.Since(arrived))
+}
+
+// Charge adds the time that handlers have worked on some requests, and the size of those and of their responses.
+func (s *CPUShare) Charge(worked time.Duration, bytes int64) {
+	s.costNanos.Add(int64(worked + time.Duration(bytes)*byteCost))
+}
+
+// Run moves the ceiling until the context ends. measure returns the process's use of the CPU since it was last called.
+func (c *CPU) Run(ctx context.Context, measure func() Use) {
+	interval := watchInterval
+	last := time.Now()
+	for lifecycle.Tick(ctx, interval) == nil {
+		now := time.Now()
+		interval = watchInterval
+		if c.step(now, now.Sub(last), measure) {
+			interval = steerInterval
+		}
+		last = now
+	}
+}
+
+// step reports whether there is a ceiling.
+func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	active := 0
+	var heaviestCores, totalCores float64
+	for who, s := range c.shares {
+		s.sample(now, elapsed)
+		heaviestCores = max(heaviestCores, s.usedCores)
+		totalCores += s.usedCores
+		if now.Sub(s.activeAt) < memory {
+			active++
+		} else if s.connections == 0 {
+			delete(c.shares, who)
+		}
+	}
+	if active > 1 {
+		c.ceilingCores = nextCeiling(c.ceilingCores, heaviestCores, totalCores, measure())
+	} else {
+		c.ceilingCores = 0
+	}
+	for _, s := range c.shares {
+		var gap time.Duration
+		if c.ceilingCores > 0 {
+			gap = min(time.Duration(float64(s.meanCost)/c.ceilingCores), steerInterval)
+		}
+		s.gapNanos.Store(int64(gap))
+	}
+	return c.ceilingCores > 0
+}
+
+func (s *CPUShare) sample(now time.Time, elapsed time.Duration) {
+	batches := time.Duration(s.batches.Swap(0))
+	cost := time.Duration(s.costNanos.Swap(0)) + batches*batchCost
+	s.usedCores = cost.Seconds() / elapsed.Seconds()
+	if batches > 0 {
+		s.activeAt = now
+		s.meanCost = cost / batches
+	}
+}
+
+// nextCeiling returns 0 if none is needed. Costs are only estimates, so it goes by what the process has really used.
+func nextCeiling(ceiling, heaviest, total float64, use Use) float64 {
+	ratio := use.UsedCores / use.LimitCores
+	byRequests := total >= leastRatio*use.LimitCores
+	saturated := byRequests && ratio >= saturatedRatio
+	switch {
+	case saturated && ceiling == 0:
+		return min(heaviest, use.LimitCores) * ceilingFall
+	case saturated:
+		return min(heaviest, ceiling) * ceilingFall
+	case ceiling == 0 || heaviest < ceiling/4:
+		return 0
+	case !byRequests:
+		return ceiling * ceilingRise
+	}
+	return ceiling * min(targetRatio/ratio, ceilingRise)
+}

@@ -1,0 +1,67 @@
+package turns
+
+import (
+	"fmt"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+// competeForCPU has one processor, whose bytes are microseconds. Handlers see only half of what their requests cost.
+func competeForCPU(t *testing.T, clients []client) []float64 {
+	c := New(nil).CPU
+	processor := &bottleneck{perSecond: 1e6, pieceBytes: 1e6}
+	var usedMicros atomic.Int64
+	last := time.Now()
+	go c.Run(t.Context(), func() Use {
+		elapsed := time.Since(last)
+		last = time.Now()
+		return Use{LimitCores: 1, UsedCores: float64(usedMicros.Swap(0)) / float64(elapsed.Microseconds())}
+	})
+	return compete(t, processor.perSecond, clients, func(who, _ int) int64 {
+		s := c.Join(tenant.Prefix(fmt.Sprint(who)))
+		defer s.Leave()
+		micros := clients[who].bytes
+		s.Wait(t.Context())
+		processor.pass(micros)
+		usedMicros.Add(micros)
+		s.Charge(time.Duration(micros/2)*time.Microsecond, 0)
+		return micros
+	})
+}
+
+func TestTenantsShareTheCPU(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		shares := competeForCPU(t, []client{
+			{inFlight: 1, bytes: 1000, wantedShare: 0.2},
+			{inFlight: 2, bytes: 1000, leastOfShare: 0.3},
+			{inFlight: 50, bytes: 3000, leastOfShare: 0.3},
+		})
+		wantEqual(t, shares[1], shares[2])
+	})
+}
+
+func TestALoneTenantHasTheWholeCPU(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		competeForCPU(t, []client{{inFlight: 50, bytes: 3000, leastOfShare: 0.99}})
+	})
+}
+
+func TestTheCeilingEndsWithTheOverload(t *testing.T) {
+	ceiling := 0.3
+	for range 20 {
+		ceiling = nextCeiling(ceiling, 0.3, 0.4, Use{LimitCores: 1, UsedCores: 0.5})
+	}
+	if ceiling != 0 {
+		t.Errorf("got a ceiling of %.2f cores, want none", ceiling)
+	}
+}
+
+func TestOtherWorkOfTheProcessSetsNoCeiling(t *testing.T) {
+	if ceiling := nextCeiling(0, 0.03, 0.05, Use{LimitCores: 1, UsedCores: 1}); ceiling != 0 {
+		t.Errorf("got a ceiling of %.2f cores, want none", ceiling)
+	}
+}

@@ -1,0 +1,354 @@
+package turns
+
+import (
+	"context"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+const (
+	// leastBytes is what even the smallest request counts as.
+	leastBytes = 4 << 10
+	// A read may be cut to these sizes. Tiering takes whole blocks of 1 MiB from the store.
+	leastFetchBytes    = 256 << 10
+	leastColdReadBytes = 1 << 20
+	// contentionTime outlasts a few answers from a cache.
+	contentionTime = 2 * time.Second
+	// silence is how much longer than usual a path may answer nothing before it counts as hung, and not as slow.
+	silence = 5 * time.Second
+	// memory is how long a tenant or a path is remembered after its last request.
+	memory = 30 * time.Second
+)
+
+// Request is an append or a read.
+type Request struct {
+	Tenant tenant.Prefix
+	Path   Path
+	// Bytes is the size of an append, or the limit of a read.
+	Bytes int64
+}
+
+// Queue divides one resource among tenants. It is safe for concurrent use. At a nil Queue, it is always everybody's turn.
+type Queue struct {
+	resource Resource
+	waits    *waits
+
+	mu     sync.Mutex
+	shares map[tenant.Prefix]*share
+	paths  map[Path]*pathUse
+	// leadBytes is the most that any tenant has been given.
+	leadBytes int64
+	// blocked are the flows that have waiting turns.
+	blocked []*flow
+	// latest is the tenant of the latest request, and sharedAt when a request last followed another tenant's.
+	latest            *share
+	sharedAt, sweptAt time.Time
+}
+
+// share is what a tenant has had of a queue.
+type share struct {
+	givenBytes int64
+	flows      map[Path]*flow
+}
+
+// flow is the requests of one tenant on one path.
+type flow struct {
+	window
+	share *share
+	path  *pathUse
+	// jitter is a delay that is normal on the path, and says nothing about its load.
+	jitter time.Duration
+	// fullAt is when the window last had no room for a request.
+	fullAt time.Time
+	// readBytes is what recent reads have returned; 0 before the first.
+	readBytes int64
+	// waiting is in order of arrival. While it has any, watchdog runs.
+	waiting  []*Turn
+	watchdog *time.Timer
+	// Nothing waits for a hung path, and nothing counts as in flight on it. Each hang begins an epoch.
+	hung  bool
+	epoch int
+}
+
+// Turn is a request's use of a resource.
+type Turn struct {
+	// Bytes is the request's, or less for a read that has been cut.
+	Bytes int64
+	// Waited is how long the turn took to come.
+	Waited time.Duration
+	// Contended means that the tenant has lately wanted more than its window, while others use the resource too.
+	Contended bool
+
+	queue   *Queue
+	flow    *flow
+	granted chan struct{}
+	// The other fields are set when the turn begins. It is in flight if epoch is its flow's.
+	began        time.Time
+	chargedBytes int64
+	epoch        int
+}
+
+func newQueue(r Resource, w *waits) *Queue {
+	return &Queue{resource: r, waits: w, shares: map[tenant.Prefix]*share{}, paths: map[Path]*pathUse{}}
+}
+
+// Try returns a turn if the request need not wait, and otherwise nil.
+func (q *Queue) Try(r Request) *Turn {
+	t := &Turn{Bytes: r.Bytes, queue: q}
+	if q == nil {
+		return t
+	}
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if !q.arrive(time.Now(), t, r) {
+		return nil
+	}
+	return t
+}
+
+// Wait returns a turn once it has come. If the context ends first, it returns one for a single byte, which is not counted.
+func (q *Queue) Wait(ctx context.Context, r Request) *Turn {
+	t := &Turn{Bytes: r.Bytes, queue: q}
+	if q == nil {
+		return t
+	}
+	q.mu.Lock()
+	arrived := time.Now()
+	if q.arrive(arrived, t, r) {
+		q.mu.Unlock()
+		return t
+	}
+	q.enqueue(t)
+	q.mu.Unlock()
+	select {
+	case <-t.granted:
+	case <-ctx.Done():
+		q.withdraw(t)
+	}
+	t.Waited = time.Since(arrived)
+	q.waits.note(q.resource, r.Tenant, t.Waited)
+	return t
+}
+
+// End is called once, when the request has been answered or has failed, with the bytes that it has moved.
+func (t *Turn) End(bytes int64) {
+	q, f := t.queue, t.flow
+	if q == nil {
+		return
+	}
+	bytes = max(bytes, leastBytes)
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	now := time.Now()
+	f.hung = false
+	if t.epoch == f.epoch {
+		f.answer(now, now.Sub(t.began), bytes, f.path.alone == t)
+		f.addInFlight(-t.chargedBytes)
+	}
+	if f.path.alone == t {
+		f.path.endProbe()
+	}
+	f.readBytes = max(bytes, f.readBytes-f.readBytes/4)
+	q.give(f.share, bytes-t.chargedBytes)
+	q.admitWaiting(now)
+}
+
+// arrive finds a turn's flow, and reports whether the turn has begun.
+func (q *Queue) arrive(now time.Time, t *Turn, r Request) bool {
+	q.forgetIdle(now)
+	t.flow = q.flowOf(r)
+	if q.latest != nil && q.latest != t.flow.share {
+		q.sharedAt = now
+	}
+	q.latest = t.flow.share
+	if len(t.flow.waiting) > 0 || !q.begin(now, t) {
+		return false
+	}
+	q.admitWaiting(now)
+	return true
+}
+
+func (q *Queue) flowOf(r Request) *flow {
+	s := q.shares[r.Tenant]
+	if s == nil {
+		s = &share{flows: map[Path]*flow{}}
+		q.shares[r.Tenant] = s
+	}
+	f := s.flows[r.Path]
+	if f == nil {
+		if q.paths[r.Path] == nil {
+			q.paths[r.Path] = new(pathUse)
+		}
+		f = &flow{share: s, path: q.paths[r.Path], jitter: r.Path.jitter}
+		f.path.flows++
+		s.flows[r.Path] = f
+	}
+	return f
+}
+
+// begin starts a turn if its flow's window has room.
+//
+// A request that would put its tenant in the lead has the short window, and all others the long one. So the lead advances only as fast
+// as the resource works off a short queue, and every tenant that wants to can keep up with it. Since a tenant waits only for answers
+// to its own requests, one whose path is slow or hung holds up nobody else.
+func (q *Queue) begin(now time.Time, t *Turn) bool {
+	f := t.flow
+	long := f.limitBytes(longQueue+f.jitter, longQueueBytes)
+	limit := long
+	shared := now.Sub(q.sharedAt) < memory
+	if shared {
+		limit = f.limitBytes(shortQueue+f.jitter, shortQueueBytes)
+	}
+	// A tenant cannot save up more than one burst.
+	f.share.givenBytes = max(f.share.givenBytes, q.leadBytes-long-longQueueBytes)
+	behind := q.leadBytes - f.share.givenBytes
+
+	bytes, expected := t.Bytes, t.Bytes
+	if q.resource != Appends {
+		bytes = min(bytes, max(limit-f.inFlightBytes, behind, q.leastReadBytes()))
+		expected = f.expectedOf(bytes)
+	}
+	expected = max(expected, leastBytes)
+	if expected <= behind {
+		limit = long
+	}
+	if f.inFlightBytes >= limit {
+		f.fullAt = now
+		return false
+	}
+	if !f.probeAdmits(expected) {
+		return false
+	}
+
+	t.Bytes = bytes
+	t.Contended = shared && now.Sub(f.fullAt) < contentionTime
+	t.chargedBytes = expected
+	f.send(now, t)
+	q.give(f.share, expected)
+	if expected > behind && len(f.waiting) > 0 {
+		q.probeIfDue(now, f)
+	}
+	return true
+}
+
+func (f *flow) send(now time.Time, t *Turn) {
+	if f.hung {
+		t.epoch = -1
+		return
+	}
+	t.epoch = f.epoch
+	t.began = now
+	f.wake(now)
+	f.path.noteSent(t)
+	f.addInFlight(t.chargedBytes)
+}
+
+func (q *Queue) leastReadBytes() int64 {
+	if q.resource == coldReads {
+		return leastColdReadBytes
+	}
+	return leastFetchBytes
+}
+
+// expectedOf guesses what a read with some limit will return. Near the logs' ends that is far less than the limit.
+func (f *flow) expectedOf(limitBytes int64) int64 {
+	if f.readBytes == 0 {
+		return limitBytes
+	}
+	return min(limitBytes, 2*f.readBytes)
+}
+
+func (q *Queue) give(s *share, bytes int64) {
+	s.givenBytes += bytes
+	q.leadBytes = max(q.leadBytes, s.givenBytes)
+}
+
+func (q *Queue) enqueue(t *Turn) {
+	f := t.flow
+	if len(f.waiting) == 0 {
+		q.blocked = append(q.blocked, f)
+		f.wake(time.Now())
+		f.watchdog = time.AfterFunc(time.Until(f.hungAt()), func() { q.checkSilence(f) })
+	}
+	t.granted = make(chan struct{})
+	f.waiting = append(f.waiting, t)
+}
+
+// withdraw takes a turn out of the queue, unless it has begun meanwhile.
+func (q *Queue) withdraw(t *Turn) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	i := slices.Index(t.flow.waiting, t)
+	if i < 0 {
+		return
+	}
+	t.flow.waiting = slices.Delete(t.flow.waiting, i, i+1)
+	t.queue = nil
+	t.Bytes = 1
+	q.admitWaiting(time.Now())
+}
+
+// admitWaiting begins the turns that have come. One that advances the lead may let those of other flows follow.
+func (q *Queue) admitWaiting(now time.Time) {
+	for lead := int64(-1); lead != q.leadBytes; {
+		lead = q.leadBytes
+		for _, f := range q.blocked {
+			for len(f.waiting) > 0 && q.begin(now, f.waiting[0]) {
+				close(f.waiting[0].granted)
+				f.waiting[0] = nil
+				f.waiting = f.waiting[1:]
+			}
+			if len(f.waiting) == 0 {
+				f.watchdog.Stop()
+			}
+		}
+		q.blocked = slices.DeleteFunc(q.blocked, func(f *flow) bool { return len(f.waiting) == 0 })
+	}
+}
+
+func (f *flow) hungAt() time.Time { return f.progressAt.Add(silence + min(f.latency, silence)) }
+
+// checkSilence lets all requests for a hung path go. They then time out or are retried as ever, and give up their memory.
+func (q *Queue) checkSilence(f *flow) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if len(f.waiting) == 0 {
+		return
+	}
+	now := time.Now()
+	if now.Before(f.hungAt()) {
+		f.watchdog.Reset(f.hungAt().Sub(now))
+		return
+	}
+	f.hung = true
+	f.epoch++
+	f.addInFlight(-f.inFlightBytes)
+	q.admitWaiting(now)
+}
+
+func (q *Queue) forgetIdle(now time.Time) {
+	if now.Sub(q.sweptAt) < memory {
+		return
+	}
+	q.sweptAt = now
+	for prefix, s := range q.shares {
+		for path, f := range s.flows {
+			if f.inFlightBytes == 0 && now.Sub(f.progressAt) > memory {
+				delete(s.flows, path)
+				f.path.flows--
+			}
+		}
+		if len(s.flows) > 0 {
+			continue
+		}
+		delete(q.shares, prefix)
+		if q.latest == s {
+			q.latest = nil
+		}
+	}
+	maps.DeleteFunc(q.paths, func(_ Path, p *pathUse) bool { return p.flows == 0 })
+}

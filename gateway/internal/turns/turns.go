@@ -1,0 +1,109 @@
+// Package turns divides saturated resources equally among tenants, without any configured rate.
+//
+// Whatever is behind the gateway serves requests roughly in their order of arrival. So a backlog is kept here, where each tenant has
+// its own (queue.go), and only what keeps the resource busy is let through (window.go). The gateway's own CPU is divided by temporary
+// rates (cpu.go). All clients outside tenants count as one tenant. The package only delays: it must never refuse a request.
+package turns
+
+import (
+	"maps"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
+
+// Resource is what tenants take turns at.
+type Resource string
+
+// Each storage node has a queue for Appends and one for Fetches.
+const (
+	Appends   Resource = "append"
+	Fetches   Resource = "fetch"
+	coldReads Resource = "cold_read"
+	cpu       Resource = "cpu"
+)
+
+// Set is the resources of a gateway. It is safe for concurrent use.
+type Set struct {
+	CPU *CPU
+
+	tenants func() *tenant.Set
+	waits   *waits
+
+	mu     sync.RWMutex
+	queues map[queueKey]*Queue
+}
+
+type queueKey struct {
+	resource Resource
+	node     int32
+}
+
+// New creates a set. tenants returns the cluster's current ones.
+func New(tenants func() *tenant.Set) *Set {
+	w := &waits{total: map[waitKey]time.Duration{}, each: map[Resource]*telemetry.Histogram{}}
+	for _, r := range []Resource{Appends, Fetches, coldReads, cpu} {
+		w.each[r] = telemetry.NewHistogram()
+	}
+	return &Set{CPU: &CPU{waits: w, shares: map[tenant.Prefix]*CPUShare{}}, tenants: tenants, waits: w, queues: map[queueKey]*Queue{}}
+}
+
+// Node returns a storage node's queue. It is nil for a nil set and in a cluster without tenants, where nothing is to be divided.
+func (s *Set) Node(r Resource, id int32) *Queue {
+	if s == nil || len(s.tenants().All()) == 0 {
+		return nil
+	}
+	key := queueKey{r, id}
+	s.mu.RLock()
+	q := s.queues[key]
+	s.mu.RUnlock()
+	if q != nil {
+		return q
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.queues[key] == nil {
+		s.queues[key] = newQueue(r, s.waits)
+	}
+	return s.queues[key]
+}
+
+// Store is Node for the remote tier.
+func (s *Set) Store() *Queue { return s.Node(coldReads, -1) }
+
+// waits counts the time that requests have waited for their turns.
+type waits struct {
+	each map[Resource]*telemetry.Histogram
+
+	mu    sync.Mutex
+	total map[waitKey]time.Duration
+}
+
+type waitKey struct {
+	resource Resource
+	tenant   tenant.Prefix
+}
+
+func (w *waits) note(r Resource, who tenant.Prefix, waited time.Duration) {
+	w.each[r].Observe(waited)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.total[waitKey{r, who}] += waited
+}
+
+// Collect reports the metrics.
+func (s *Set) Collect(to *telemetry.Scrape) {
+	for r, histogram := range s.waits.each {
+		to.Histogram("chancery_gateway_turn_wait_seconds", "Waits of requests for their tenant's turn at a resource.", histogram, "resource", string(r))
+	}
+	tenants := s.tenants()
+	s.waits.mu.Lock()
+	defer s.waits.mu.Unlock()
+	maps.DeleteFunc(s.waits.total, func(key waitKey, _ time.Duration) bool { return tenants.Get(key.tenant) == nil })
+	for key, waited := range s.waits.total {
+		to.FloatCounter("chancery_gateway_tenant_turn_wait_seconds_total", "Time that a tenant's requests have waited for their turns.",
+			waited.Seconds(), "tenant", tenants.Get(key.tenant).Name, "resource", string(key.resource))
+	}
+}

@@ -1,0 +1,73 @@
+package turns
+
+import (
+	"math"
+	"time"
+)
+
+const (
+	// The heaviest tenant may queue so much at a resource, beyond what keeps the resource busy. Everybody else waits behind that.
+	shortQueue      = 25 * time.Millisecond
+	shortQueueBytes = 16 << 10
+	// A tenant that is alone, or has had less than another, may queue so much. A newcomer waits behind that once.
+	longQueue      = 250 * time.Millisecond
+	longQueueBytes = 1 << 20
+
+	// rateMemory is the time constant of the measured rate.
+	rateMemory = 250 * time.Millisecond
+	// maxDistance bounds what is taken for distance, although it may be the queue of another gateway.
+	maxDistance = 500 * time.Millisecond
+)
+
+// window measures one tenant's requests on one path, and says how many bytes may be in flight there: the rate, times the sum of the
+// distance and of the queue that is allowed. While nothing queues, that is more than the tenant has in flight, so the window grows.
+// It needs no knowledge of what the bottleneck is.
+type window struct {
+	inFlightBytes int64
+	// deliveredBytes were answered in busySeconds with something in flight, up to progressAt. Both sums decay.
+	deliveredBytes, busySeconds float64
+	progressAt                  time.Time
+	// latency is the mean time to an answer, by bytes.
+	latency time.Duration
+	// distance is the latency on an empty path; see probe.go.
+	distance time.Duration
+}
+
+// limitBytes returns the window's size for a queue of some time and some bytes.
+func (w *window) limitBytes(queue time.Duration, queueBytes int64) int64 {
+	if w.busySeconds == 0 {
+		return queueBytes
+	}
+	// The second distance lets the window of a distant resource grow in a few round trips.
+	horizon := 2*w.distance + queue
+	return queueBytes + int64(w.deliveredBytes/w.busySeconds*horizon.Seconds())
+}
+
+// wake begins a busy time, unless the window is in one.
+func (w *window) wake(now time.Time) {
+	if w.inFlightBytes == 0 {
+		w.progressAt = now
+	}
+}
+
+// answer notes the end of a request that has moved some bytes, and still counts as in flight.
+func (w *window) answer(now time.Time, took time.Duration, bytes int64, alone bool) {
+	busy := now.Sub(w.progressAt).Seconds()
+	kept := math.Exp(-busy / (rateMemory + w.distance).Seconds())
+	w.deliveredBytes = w.deliveredBytes*kept + float64(bytes)
+	w.busySeconds = w.busySeconds*kept + busy
+	w.progressAt = now
+
+	w.latency = towards(w.latency, took, bytes, w.inFlightBytes)
+	if alone {
+		w.distance = towards(w.distance, min(took, maxDistance), bytes, shortQueueBytes)
+		w.latency = max(w.latency, w.distance)
+	}
+	w.distance = min(w.distance, w.latency)
+}
+
+// towards moves a mean to a sample, by the sample's part of a whole.
+func towards(mean, sample time.Duration, part, whole int64) time.Duration {
+	weight := min(float64(part)/float64(whole), 1)
+	return mean + time.Duration(weight*float64(sample-mean))
+}
