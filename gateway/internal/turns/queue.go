@@ -197,12 +197,8 @@ func (q *Queue) flowOf(r Request) *flow {
 // to its own requests, one whose path is slow or hung holds up nobody else.
 func (q *Queue) begin(now time.Time, t *Turn) bool {
 	f := t.flow
-	long := f.limitBytes(longQueue+f.jitter, longQueueBytes)
-	limit := long
 	shared := now.Sub(q.sharedAt) < memory
-	if shared {
-		limit = f.limitBytes(shortQueue+f.jitter, shortQueueBytes)
-	}
+	limit, long := q.windows(f, shared)
 	// A tenant cannot save up more than one burst.
 	f.share.givenBytes = max(f.share.givenBytes, q.leadBytes-long-longQueueBytes)
 	behind := q.leadBytes - f.share.givenBytes
@@ -245,6 +241,27 @@ func (f *flow) send(now time.Time, t *Turn) {
 	f.wake(now)
 	f.path.noteSent(t)
 	f.addInFlight(t.chargedBytes)
+}
+
+// windows returns a flow's limits for a request that takes the lead, and for one that stays behind it.
+func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
+	// A probe cannot empty the path from the store, because tiering goes on reading ahead for other tenants. So no more is believed
+	// than a healthy store takes for a block.
+	const storeDistance = 125 * time.Millisecond
+	distance := f.distance
+	if shared && q.resource == coldReads {
+		distance = min(distance, storeDistance)
+	}
+	long = f.limitBytes(distance, longQueue+f.jitter, longQueueBytes)
+	if !shared {
+		return long, long
+	}
+	short = f.limitBytes(distance, shortQueue+f.jitter, shortQueueBytes)
+	if q.resource == coldReads {
+		// The last request may exceed a window. On a narrow link a block is so large that the window is rounded to the nearest one.
+		short = max(short-leastColdReadBytes/2, shortQueueBytes)
+	}
+	return short, long
 }
 
 func (q *Queue) leastReadBytes() int64 {

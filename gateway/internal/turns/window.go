@@ -33,13 +33,13 @@ type window struct {
 	distance time.Duration
 }
 
-// limitBytes returns the window's size for a queue of some time and some bytes.
-func (w *window) limitBytes(queue time.Duration, queueBytes int64) int64 {
+// limitBytes returns the window's size for a distance, and a queue of some time and some bytes.
+func (w *window) limitBytes(distance, queue time.Duration, queueBytes int64) int64 {
 	if w.busySeconds == 0 {
 		return queueBytes
 	}
 	// The second distance lets the window of a distant resource grow in a few round trips.
-	horizon := 2*w.distance + queue
+	horizon := 2*distance + queue
 	return queueBytes + int64(w.deliveredBytes/w.busySeconds*horizon.Seconds())
 }
 

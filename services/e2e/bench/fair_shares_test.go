@@ -38,7 +38,7 @@ func BenchmarkFairShares(b *testing.B) {
 		})
 		b.Run("object store", storeShares)
 		b.Run("memory", func(b *testing.B) {
-			tenants, link := startLinked(b, map[string]string{"queued.max.request.bytes": "2097152", "socket.request.max.bytes": "2097152"})
+			tenants, link := startLinked(b, map[string]string{"queued.max.request.bytes": "8388608", "socket.request.max.bytes": "8388608"})
 			tenants.write(b, &link.In, 1)
 		})
 		b.Run("cpu", func(b *testing.B) {

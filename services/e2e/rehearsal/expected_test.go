@@ -21,11 +21,5 @@ func expectedFailures() []expectedFailure {
 	return []expectedFailure{
 		{check: protobuf + exact, symptom: "field_meta", fault: fieldMeta},
 		{check: protobuf + exactAfterRestore, symptom: "field_meta", fault: fieldMeta},
-		{
-			check:   floodCheck,
-			symptom: "records took over",
-			fault:   "The appends of all tenants wait for a storage node in their order of arrival.",
-			race:    true,
-		},
 	}
 }
