@@ -13,7 +13,7 @@ scenario("the operator sees a tenant's name, and how full a disk is", async (pag
 scenario("the operator creates a tenant, and copies its settings", async (page) => {
   await page.goto("/tenants");
   await click(page, "New tenant");
-  await page.locator("[name=name]").fill("acme");
+  await page.getByRole("textbox", { name: "Name", exact: true }).fill("acme");
   await page.getByLabel("Disk space").fill("plenty");
   await page.getByLabel("Further settings").fill("max.topics=7");
   await click(page, "Create tenant");
@@ -24,7 +24,7 @@ scenario("the operator creates a tenant, and copies its settings", async (page) 
   await click(page, "Create tenant");
   await shows(page, "Tenant acme exists already");
 
-  await page.locator("[name=name]").fill("globex");
+  await page.getByRole("textbox", { name: "Name", exact: true }).fill("globex");
   await click(page, "Create tenant");
   await shows(page, "sasl.username=@globex/admin");
   await inspect(page, "tenant-ready");
