@@ -276,7 +276,7 @@ test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the c
 
 .PHONY: test-chart
 test-chart: $(TOOLS)/helm ## of those, what the chart renders and what it refuses; needs Linux, root and micromamba
-	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions)$$' ./services/e2e/deploy
+	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions|FitsClouds|Tenants|PreviewsARestore|Warns|KeepsImmutableFields)$$' ./services/e2e/deploy
 
 $(TOOLS)/helm:
 	micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION)

@@ -27,6 +27,8 @@ zones:
   enabled: false
   # Send clients to a gateway in their own zone. Each zone should then have a gateway, and with tiering a tiering instance.
   localGateways: true
+  # The number of zones. Controllers and storage nodes then wait for a node in each, instead of filling the zones that have nodes.
+  count: 0
 
 tls:
   # TLS for clients, and mutual TLS between services.
@@ -36,13 +38,22 @@ tls:
   # The cert-manager issuer of the certificate that clients see, such as {kind: ClusterIssuer, name: corporate}.
   # If empty, the release's own CA.
   listenerIssuerRef: {}
+  # The issuer of a second certificate, which has only gateway.external.host. This one can be public, such as Let's Encrypt.
+  externalIssuerRef: {}
 
 auth:
   # SCRAM logins and ACLs. Requires tls.enabled.
   enabled: false
-  # A Secret with the keys scram-users, console-secret for the console, and admin-password for the Job that removes storage nodes.
+  # A Secret with the keys scram-users, console-secret for the console, and admin-password for the chart's Jobs.
   existingSecret: ""
   superUsers: ["User:admin"]
+
+tenants:
+  # A listener that all tenants share, on port 9095 of the clients' Service and of gateway.external's. Requires auth.enabled.
+  enabled: false
+  # Tenants that each installation and upgrade creates or updates. The Secret has the first super user's password, in the key "password".
+  # Such as [{name: acme, user: admin, passwordSecret: acme-admin, config: {max.local.bytes: 100GiB}}].
+  list: []
 
 console:
   # On each gateway's port 9680: for kubectl port-forward, or with auth.enabled over HTTPS behind a Service.
@@ -75,6 +86,8 @@ recovery:
     enabled: false
     # A time such as "2026-03-01T12:00:00Z". If empty, the newest point.
     at: ""
+    # Only check the point, in a Job, and start no service.
+    preview: false
 
 networkPolicy:
   enabled: false
@@ -83,12 +96,18 @@ networkPolicy:
   clients: [{podSelector: {}}]
   console: []
   monitoring: []
+  # Further peers, which may reach only the tenants' ports.
+  tenants: []
   # Limit outgoing traffic to the release's own pods, DNS, and each service's "egress" rules.
   restrictEgress: false
 
 monitoring:
-  # ServiceMonitors and a PrometheusRule, if the cluster has the Prometheus Operator's types.
   enabled: true
+  # operator: ServiceMonitors and a PrometheusRule, if the cluster has the Prometheus Operator's types.
+  # google or azure: the types of that cloud's managed Prometheus.
+  provider: operator
+  # With google and TLS, where the collectors run, which may read the monitor's certificate. In Autopilot it is gke-gmp-system.
+  collectorNamespace: gmp-system
   interval: 30s
   # Labels by which your Prometheus selects them.
   labels: {}
@@ -179,6 +198,10 @@ gateway:
     port: 9094
     annotations: {}
     sourceRanges: []
+    # Such as service.k8s.aws/nlb. Kubernetes lets you set it only on a new Service.
+    loadBalancerClass: ""
+    # How long a new gateway is ready before it replaces an old one. The load balancer must have registered it by then.
+    minReadySeconds: 30
     # Confirms that the listener may be open to anyone, without auth.enabled.
     allowAnonymous: false
   resources:
@@ -188,8 +211,10 @@ gateway:
 tiering:
   enabled: false
   replicas: 2
-  # A disk cache in an emptyDir; 0 turns it off.
+  # A disk cache; 0 turns it off. It is on the node's own disk, and requested as ephemeral-storage.
   cacheGiB: 10
+  # Put the cache on a volume instead, which is deleted with its pod.
+  cacheVolume: {enabled: false, storageClass: ""}
   resources:
     requests: {cpu: 500m, memory: 1Gi}
   # rsm.config.bucket and the store's other settings.

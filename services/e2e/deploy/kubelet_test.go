@@ -34,7 +34,7 @@ func addNodes(t *testing.T, c *controlPlane) {
 		name := fmt.Sprint("node-", i)
 		check(t, c.call("POST", "/api/v1/nodes", object{
 			"metadata": object{"name": name, "labels": object{"kubernetes.io/hostname": name, "topology.kubernetes.io/zone": fmt.Sprint("zone-", i%3)}},
-			"status":   object{"capacity": object{"cpu": "16", "memory": "64Gi", "pods": "110"}},
+			"status":   object{"capacity": object{"cpu": "16", "memory": "64Gi", "ephemeral-storage": "200Gi", "pods": "110"}},
 		}, nil))
 	}
 }

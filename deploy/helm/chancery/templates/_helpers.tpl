@@ -51,6 +51,12 @@ metadata:
   {{- if and (eq $name "gateway") (include "chancery.registryScheme" $) -}}
     {{- $_ := merge $ports (dict "schemas" 9681 "ext-schemas" 9682) -}}
   {{- end -}}
+  {{- if and (eq $name "gateway") ($.Values.tenants).enabled -}}
+    {{- range include "chancery.listeners" $ | fromYamlArray -}}
+      {{- $_ := set $ports .portName .port -}}
+      {{- if include "chancery.registryScheme" $ }}{{ $_ := set $ports .registry.portName .registry.port }}{{ end -}}
+    {{- end -}}
+  {{- end -}}
   {{- $_ := set $s "ports" (set $ports "admin" 9644) -}}
   {{- $disks := list -}}
   {{- with $s.persistence -}}
@@ -101,12 +107,51 @@ on the server side and the autoscaler has taken the field over. Takes the root c
 {{ if not (or .Values.storage.allowScaleDown (regexMatch "^v?0\\.[1-4]([^0-9]|$)" $tag)) }}true{{ end }}
 {{- end }}
 
-{{- define "chancery.resizeSelector" -}}
-{{ include "chancery.selector" . }}
-app.kubernetes.io/component: resize
-{{- end }}
-
 {{/* Not empty if clients are sent to a gateway in their own zone. The value is missing after --reuse-values from a chart without it. */}}
 {{- define "chancery.keepsClientsInZone" -}}
 {{ if and .Values.zones.enabled (ne (toString .Values.zones.localGateways) "false") }}true{{ end }}
+{{- end }}
+
+{{/* The gateways' listeners, as a YAML list. "port" is the pod's, and "advertised" the Service's. */}}
+{{- define "chancery.listeners" -}}
+{{- $host := include "chancery.host" . }}
+{{- $external := .Values.gateway.external -}}
+- {name: INTERNAL, host: {{ $host }}, portName: kafka, port: 9092, advertised: 9092,
+   registry: {portName: schemas, port: 9681, advertised: 9681}}
+{{- if $external.enabled }}
+- {name: EXTERNAL, external: true, host: {{ quote $external.host }}, portName: external, port: 9094, advertised: {{ $external.port }},
+   registry: {portName: ext-schemas, port: 9682, advertised: 9681}}
+{{- end }}
+{{- if (.Values.tenants).enabled }}
+- {name: TENANTS, tenants: true, host: {{ $host }}, portName: tenants, port: 9095, advertised: 9095,
+   registry: {portName: ten-schemas, port: 9683, advertised: 9683}}
+  {{- if $external.enabled }}
+- {name: EXTERNAL_TENANTS, tenants: true, external: true, host: {{ quote $external.host }}, portName: ext-tenants, port: 9096, advertised: 9095,
+   registry: {portName: ext-ten-schemas, port: 9684, advertised: 9683}}
+  {{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Not empty if the listeners behind the load balancer have a certificate of their own. */}}
+{{- define "chancery.hasExternalCertificate" -}}
+{{ if and .Values.gateway.external.enabled .Values.tls.externalIssuerRef }}true{{ end }}
+{{- end }}
+
+{{/* Not empty if the release only checks a recovery point, and starts no service. */}}
+{{- define "chancery.previewsRestore" -}}
+{{ if ((.Values.recovery).restore).preview }}true{{ end }}
+{{- end }}
+
+{{/* The egress rules for DNS. A policy sees the port of the pod behind a Service, which in OpenShift is 5353. */}}
+{{- define "chancery.dnsEgress" -}}
+- ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+- ports: [{port: 5353, protocol: UDP}, {port: 5353, protocol: TCP}]
+  to: [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: openshift-dns}}}]
+{{- end }}
+
+{{/* operator, google or azure. It is empty if the release has no monitors. */}}
+{{- define "chancery.monitoring" -}}
+{{- $provider := .Values.monitoring.provider | default "operator" -}}
+{{- $available := or (ne $provider "operator") (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") -}}
+{{ if and .Values.monitoring.enabled $available }}{{ $provider }}{{ end }}
 {{- end }}

@@ -54,6 +54,9 @@ spec:
       {{- if empty $s.disks }}
       {{- /* Counting the pods that a rolling update is about to remove could leave a zone without any. */}}
       matchLabelKeys: [pod-template-hash]
+      {{- else if $v.zones.count }}
+      {{- /* A zone without nodes does not count otherwise, and a volume stays in its zone for good. */}}
+      minDomains: {{ $v.zones.count }}
       {{- end }}
     {{- end }}
   containers:
@@ -66,7 +69,7 @@ spec:
         allowPrivilegeEscalation: false
         readOnlyRootFilesystem: true
         capabilities: {drop: [ALL]}
-      resources: {{ toJson $s.resources }}
+      resources: {{ include "chancery.resources" $s }}
       env:
         - name: POD_IP
           valueFrom: {fieldRef: {fieldPath: status.podIP}}
@@ -128,7 +131,19 @@ spec:
     {{- end }}
     {{- if $s.cacheGiB }}
     - name: cache
+      {{- if ($s.cacheVolume).enabled }}
+      ephemeral:
+        volumeClaimTemplate:
+          spec:
+            accessModes: [ReadWriteOnce]
+            {{- /* A tenth more, for the file system's own needs. */}}
+            resources: {requests: {storage: {{ add 1 $s.cacheGiB (div $s.cacheGiB 10) }}Gi}}
+            {{- with $s.cacheVolume.storageClass }}
+            storageClassName: {{ quote . }}
+            {{- end }}
+      {{- else }}
       emptyDir: {sizeLimit: {{ add1 $s.cacheGiB }}Gi}
+      {{- end }}
     {{- end }}
     {{- with $s.credentialsSecret }}
     - name: credentials
@@ -139,6 +154,16 @@ spec:
       secret: {secretName: {{ quote $v.recovery.existingSecret }}, defaultMode: 288} # 0440
     {{- end }}
     {{- with $s.volumes }}{{ toYaml . | nindent 4 }}{{ end }}
+{{- end }}
+
+{{/* A service's resources, as JSON. A cache on the node's disk is requested, unless the values have their own amount. */}}
+{{- define "chancery.resources" -}}
+{{- $resources := .resources | default dict | deepCopy -}}
+{{- $given := merge (dict) ($resources.requests | default dict) ($resources.limits | default dict) -}}
+{{- if and .cacheGiB (not (.cacheVolume).enabled) (not (hasKey $given "ephemeral-storage")) -}}
+  {{- $_ := set $resources "requests" (set ($resources.requests | default dict) "ephemeral-storage" (printf "%dGi" (int .cacheGiB))) -}}
+{{- end -}}
+{{ toJson $resources }}
 {{- end }}
 
 {{/* The keys of Secrets that a service may read. */}}
@@ -153,6 +178,12 @@ spec:
 - secret:
     name: {{ $listener.secret }}
     items: [{key: {{ $listener.keystore }}, path: listener.pem}]
+{{- if include "chancery.hasExternalCertificate" $ }}
+{{- $external := include "chancery.certificate" (list $ "external") | fromJson }}
+- secret:
+    name: {{ $external.secret }}
+    items: [{key: {{ $external.keystore }}, path: external.pem}]
+{{- end }}
 {{- end }}
 {{- if and $v.auth.enabled (eq $s.name "gateway") $v.console.enabled }}
 - secret:

@@ -94,10 +94,25 @@ rsm.config.cache.disk.bytes: {{ mul $s.cacheGiB 1073741824 }}
   {{- $protocol := $v.auth.enabled | ternary "SASL_SSL" ($v.tls.enabled | ternary "SSL" "PLAINTEXT") }}
 connection.max.age.ms: 600000
 shutdown.delay.ms: 30000
-listeners: INTERNAL://{{ $bind }}:9092{{ if $s.external.enabled }},EXTERNAL://{{ $bind }}:9094{{ end }}
-advertised.listeners: INTERNAL://{{ include "chancery.host" $ }}:9092
-  {{- if $s.external.enabled }},EXTERNAL://{{ $s.external.host }}:{{ $s.external.port }}{{ end }}
+  {{- $listeners := include "chancery.listeners" $ | fromYamlArray }}
+listeners: {{ range $i, $l := $listeners }}{{ if $i }},{{ end }}{{ .name }}://{{ $bind }}:{{ .port }}{{ end }}
+advertised.listeners: {{ range $i, $l := $listeners }}{{ if $i }},{{ end }}{{ .name }}://{{ .host }}:{{ .advertised }}{{ end }}
 listener.security.protocol.map: INTERNAL:{{ $protocol }},EXTERNAL:{{ $protocol }}
+  {{- range $listeners }}{{ if .tenants }},{{ .name }}:{{ $protocol }}{{ end }}{{ end }}
+  {{- $forTenants := list }}
+  {{- range $listeners }}
+    {{- if and .external (include "chancery.hasExternalCertificate" $) }}
+listener.name.{{ lower .name }}.ssl.keystore.location: /etc/chancery/secrets/external.pem
+    {{- end }}
+    {{- if .tenants }}
+      {{- $forTenants = append $forTenants .name }}
+      {{- /* This is where the gateway finds the CA for a new tenant's settings. */}}
+listener.name.{{ lower .name }}.ssl.truststore.location: /etc/chancery/secrets/ca.pem
+    {{- end }}
+  {{- end }}
+  {{- with $forTenants }}
+tenant.listener.names: {{ join "," . }}
+  {{- end }}
   {{- if $v.tls.enabled }}
 ssl.keystore.location: /etc/chancery/secrets/listener.pem
   {{- end }}
@@ -106,10 +121,9 @@ sasl.enabled.mechanisms: SCRAM-SHA-512,SCRAM-SHA-256
 connections.max.reauth.ms: 3600000
   {{- end }}
   {{- with $scheme := include "chancery.registryScheme" $ }}
-schema.registry.listeners: {{ $scheme }}://{{ $bind }}:9681{{ if $s.external.enabled }},{{ $scheme }}://{{ $bind }}:9682{{ end }}
-schema.registry.listener.names: INTERNAL{{ if $s.external.enabled }},EXTERNAL{{ end }}
-schema.registry.advertised.listeners: {{ $scheme }}://{{ include "chancery.host" $ }}:9681
-    {{- if $s.external.enabled }},{{ $scheme }}://{{ $s.external.host }}:9681{{ end }}
+schema.registry.listeners: {{ range $i, $l := $listeners }}{{ if $i }},{{ end }}{{ $scheme }}://{{ $bind }}:{{ .registry.port }}{{ end }}
+schema.registry.listener.names: {{ range $i, $l := $listeners }}{{ if $i }},{{ end }}{{ .name }}{{ end }}
+schema.registry.advertised.listeners: {{ range $i, $l := $listeners }}{{ if $i }},{{ end }}{{ $scheme }}://{{ .host }}:{{ .registry.advertised }}{{ end }}
   {{- end }}
   {{- if $v.console.enabled }}
 console.read.only: {{ $v.console.readOnly }}

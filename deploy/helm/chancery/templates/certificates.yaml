@@ -25,6 +25,7 @@ spec:
   ca: {secretName: {{ $name }}-ca}
 {{- $roles := list "listener" "admin" "monitor" }}
 {{- range include "chancery.services" . | fromJson }}{{ $roles = append $roles .command }}{{ end }}
+{{- if include "chancery.hasExternalCertificate" . }}{{ $roles = append $roles "external" }}{{ end }}
 {{- range $role := $roles }}
 ---
 apiVersion: cert-manager.io/v1
@@ -45,9 +46,15 @@ spec:
     {{- end }}
   usages: [digital signature, server auth]
   issuerRef: {{ $.Values.tls.listenerIssuerRef | default (dict "name" (print $name "-ca")) | toJson }}
+  {{- else if eq $role "external" }}
+  {{- /* A public issuer refuses names inside the cluster. */}}
+  dnsNames: [{{ $.Values.gateway.external.host }}]
+  usages: [digital signature, server auth]
+  issuerRef: {{ toJson $.Values.tls.externalIssuerRef }}
   {{- else }}
   commonName: {{ $role }}.chancery
-  dnsNames: [{{ $role }}.chancery]
+  {{- /* Google's collector expects one name of all services. Those of "chancery certs" have localhost too. */}}
+  dnsNames: [{{ $role }}.chancery{{ if eq (include "chancery.monitoring" $) "google" }}, localhost{{ end }}]
   usages: [digital signature, server auth, client auth]
   issuerRef: {name: {{ $name }}-ca}
   {{- end }}

@@ -22,6 +22,23 @@
 {{- if and $v.console.ingress.enabled (not (and $v.console.enabled $v.auth.enabled $v.console.ingress.host)) }}
   {{- fail "console.ingress.enabled requires console.enabled, auth.enabled and console.ingress.host" }}
 {{- end }}
+{{- if and $v.tls.externalIssuerRef (or (not $v.tls.enabled) $v.tls.existingSecret) }}
+  {{- fail "tls.externalIssuerRef requires tls.enabled, and cert-manager instead of tls.existingSecret" }}
+{{- end }}
+{{- with $v.tenants }}
+  {{- if and .enabled (not $v.auth.enabled) }}
+    {{- fail "tenants.enabled requires auth.enabled" }}
+  {{- else if and .list (not .enabled) }}
+    {{- fail "tenants.list requires tenants.enabled" }}
+  {{- else if and .enabled $v.gateway.external.enabled (has (int $v.gateway.external.port) (list 9095 9683)) }}
+    {{- fail "gateway.external.port is one that the tenants have on that Service; choose another" }}
+  {{- end }}
+  {{- $names := list }}
+  {{- range .list }}
+    {{- if has .name $names }}{{ fail (printf "tenants.list has %s twice" .name) }}{{ end }}
+    {{- $names = append $names .name }}
+  {{- end }}
+{{- end }}
 {{- with $v.gateway.external }}
   {{- if and .enabled (not .host) }}
     {{- fail "gateway.external.enabled requires gateway.external.host, the DNS name of the load balancer" }}
@@ -42,7 +59,7 @@
     {{- if not (get $settings "rsm.config.bucket") }}
       {{- fail "tiering.enabled requires rsm.config.bucket in tiering.config" }}
     {{- else if and $v.networkPolicy.enabled $v.networkPolicy.restrictEgress (not .egress) }}
-      {{- fail "networkPolicy.restrictEgress would block the object store; allow it in tiering.egress, such as [{ports: [{port: 443}]}]" }}
+      {{- fail "networkPolicy.restrictEgress would block the object store; allow it in tiering.egress, such as [{ports: [{port: 443}]}], and allow the source of its credentials, as values-eks.yaml does for EKS Pod Identity on port 80" }}
     {{- end }}
   {{- end }}
 {{- end }}
@@ -51,6 +68,8 @@
     {{- fail "recovery.enabled requires tiering.enabled and recovery.existingSecret" }}
   {{- else if and (.restore).enabled (not .enabled) }}
     {{- fail "recovery.restore.enabled requires recovery.enabled" }}
+  {{- else if and (.restore).preview (not .restore.enabled) }}
+    {{- fail "recovery.restore.preview requires recovery.restore.enabled" }}
   {{- end }}
 {{- end }}
 {{- with $services.mirroring }}
@@ -62,6 +81,9 @@
 {{- end }}
 
 {{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $services.controller.fullName }}
+  {{- if include "chancery.previewsRestore" $ }}
+    {{- fail "recovery.restore.preview would stop this running cluster; install it as a new release" }}
+  {{- end }}
   {{- if and .spec.replicas (ne (int .spec.replicas) (int $v.controller.replicas)) }}
     {{- fail (printf "controller.replicas must stay %d: the quorum's voters were fixed at installation" (int .spec.replicas)) }}
   {{- end }}

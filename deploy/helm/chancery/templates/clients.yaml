@@ -20,6 +20,12 @@ spec:
     {{- with include "chancery.registryScheme" . }}
     - {name: schemas, port: 9681, targetPort: schemas, appProtocol: {{ . }}}
     {{- end }}
+    {{- if (.Values.tenants).enabled }}
+    - {name: tenants, port: 9095, targetPort: tenants, appProtocol: tcp}
+    {{- with include "chancery.registryScheme" . }}
+    - {name: tenant-schemas, port: 9683, targetPort: ten-schemas, appProtocol: {{ . }}}
+    {{- end }}
+    {{- end }}
 {{- with $gateway.external }}
 {{- if .enabled }}
 ---
@@ -29,6 +35,9 @@ kind: Service
   annotations: {{ toJson .annotations }}
 spec:
   type: LoadBalancer
+  {{- with .loadBalancerClass }}
+  loadBalancerClass: {{ quote . }}
+  {{- end }}
   {{- /* Keeps the clients' addresses for ACLs, quotas and network policies. */}}
   externalTrafficPolicy: Local
   loadBalancerSourceRanges: {{ toJson .sourceRanges }}
@@ -37,6 +46,12 @@ spec:
     - {name: kafka, port: {{ .port }}, targetPort: external}
     {{- if include "chancery.registryScheme" $ }}
     - {name: schemas, port: 9681, targetPort: ext-schemas}
+    {{- end }}
+    {{- if ($.Values.tenants).enabled }}
+    - {name: tenants, port: 9095, targetPort: ext-tenants}
+    {{- if include "chancery.registryScheme" $ }}
+    - {name: tenant-schemas, port: 9683, targetPort: ext-ten-schemas}
+    {{- end }}
     {{- end }}
 {{- end }}
 {{- end }}

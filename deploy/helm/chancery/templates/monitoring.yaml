@@ -1,12 +1,18 @@
 {{- $m := .Values.monitoring }}
-{{- if and $m.enabled (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") }}
+{{- $provider := include "chancery.monitoring" . }}
+{{- if has $provider (list "operator" "azure") }}
 {{- range $s := include "chancery.services" . | fromJson }}
 ---
-apiVersion: monitoring.coreos.com/v1
+apiVersion: {{ eq $provider "azure" | ternary "azmonitoring" "monitoring" }}.coreos.com/v1
 kind: ServiceMonitor
 {{ include "chancery.metadata" (list $ $s.name $m.labels) }}
 spec:
   selector: {matchLabels: {{ toJson $s.selector }}}
+  {{- if eq $provider "azure" }}
+  labelLimit: 63
+  labelNameLengthLimit: 511
+  labelValueLengthLimit: 1023
+  {{- end }}
   endpoints:
     - port: admin
       interval: {{ $m.interval }}
@@ -24,17 +30,19 @@ spec:
         keySecret: {name: {{ $monitor.secret }}, key: {{ $monitor.keystore }}}
       {{- end }}
 {{- end }}
+{{- end }}
+{{- /* Azure keeps rules outside Kubernetes. */}}
+{{- if has $provider (list "operator" "google") }}
+{{- $rules := eq $provider "google" | ternary (dict "apiVersion" "monitoring.googleapis.com/v1" "kind" "Rules") (dict "apiVersion" "monitoring.coreos.com/v1" "kind" "PrometheusRule") }}
 {{- if $m.kafkaNames }}
 ---
-apiVersion: monitoring.coreos.com/v1
-kind: PrometheusRule
+{{ toYaml $rules }}
 {{ include "chancery.metadata" (list $ "kafka-names" $m.labels) }}
 spec: {{- .Files.Get "files/kafka-names.yaml" | fromYaml | toYaml | nindent 2 }}
 {{- end }}
 {{- if $m.alerts }}
 ---
-apiVersion: monitoring.coreos.com/v1
-kind: PrometheusRule
+{{ toYaml $rules }}
 {{ include "chancery.metadata" (list $ "" $m.labels) }}
 spec: {{- .Files.Get "files/alerts.yaml" | fromYaml | toYaml | nindent 2 }}
 {{- end }}

@@ -6,11 +6,21 @@
 {{- $siblings := list (dict "podSelector" (dict "matchLabels" $s.selector)) }}
 {{- if eq $s.name "gateway" }}
   {{- /* Gateways check their advertised addresses, and run the commands of kubectl exec. */}}
-  {{- $resize := list (dict "podSelector" (dict "matchLabels" (include "chancery.resizeSelector" $ | fromYaml))) }}
+  {{- $resize := list (dict "podSelector" (dict "matchLabels" (include "chancery.jobSelector" (list $ "resize") | fromYaml))) }}
   {{- $clients := concat $siblings $resize ($policy.clients | default list) }}
   {{- /* A link can lead from the cluster to itself. */}}
   {{- with (include "chancery.services" $ | fromJson).mirroring }}
     {{- $clients = append $clients (dict "podSelector" (dict "matchLabels" .selector)) }}
+  {{- end }}
+  {{- if ($.Values.tenants).list }}
+    {{- $clients = append $clients (dict "podSelector" (dict "matchLabels" (include "chancery.jobSelector" (list $ "tenants") | fromYaml))) }}
+  {{- end }}
+  {{- range include "chancery.listeners" $ | fromYamlArray }}
+    {{- if .tenants }}
+      {{- $peers := concat $clients ($policy.tenants | default list) }}
+      {{- $_ := set $peersByPort (toString .port) $peers }}
+      {{- if $s.ports.schemas }}{{ $_ := set $peersByPort (toString .registry.port) $peers }}{{ end }}
+    {{- end }}
   {{- end }}
   {{- $_ := merge $peersByPort (dict "9092" $clients "9094" $clients "9680" $policy.console) }}
   {{- if $s.ports.schemas }}
@@ -42,13 +52,13 @@ spec:
     - ports: [{port: 9090}, {port: 9093}]
       to: {{ toJson $release }}
     {{- if eq $s.name "gateway" }}
-    - ports: [{port: 9092}, {port: 9094}{{ if $s.ports.schemas }}, {port: 9681}{{ end }}]
+    - ports: [{port: 9092}, {port: 9094}{{ if $s.ports.schemas }}, {port: 9681}{{ end }}{{ if $s.ports.tenants }}, {port: 9095}, {port: 9096}{{ end }}]
       to: {{ toJson $siblings }}
     {{- else if eq $s.name "mirroring" }}
     - ports: [{port: 9092}]
       to: {{ toJson $release }}
     {{- end }}
-    - ports: [{port: 53, protocol: UDP}, {port: 53, protocol: TCP}]
+    {{- include "chancery.dnsEgress" $ | nindent 4 }}
     {{- with $s.egress }}{{ toYaml . | nindent 4 }}{{ end }}
   {{- end }}
 {{- end }}

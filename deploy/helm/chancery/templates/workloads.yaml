@@ -1,5 +1,6 @@
 {{- range $s := include "chancery.services" . | fromJson }}
 {{- $metadata := include "chancery.metadata" (list $ $s.name $s.selector) }}
+{{- if not (include "chancery.previewsRestore" $) }}
 ---
 apiVersion: apps/v1
 kind: {{ empty $s.disks | ternary "Deployment" "StatefulSet" }}
@@ -18,7 +19,10 @@ spec:
   podManagementPolicy: Parallel
   volumeClaimTemplates:
     {{- range $s.disks }}
-    - metadata: {name: {{ . }}}
+    {{- /* The API server adds the first two, and Argo CD would take that for a difference. */}}
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata: {name: {{ . }}}
       spec:
         accessModes: [ReadWriteOnce]
         resources: {requests: {storage: {{ $s.persistence.size }}}}
@@ -29,7 +33,12 @@ spec:
   {{- else }}
   strategy:
     rollingUpdate: {maxSurge: 25%, maxUnavailable: 0}
+  {{- if ($s.external).enabled }}
+  {{- /* The value is missing after --reuse-values from a chart without it. */}}
+  minReadySeconds: {{ dig "minReadySeconds" 30 $s.external }}
   {{- end }}
+  {{- end }}
+{{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

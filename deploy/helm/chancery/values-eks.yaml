@@ -1,0 +1,27 @@
+# An example for a new release on Amazon EKS with three zones. Pass it after the values for your size and values-locked-down.yaml.
+# It needs a storage class gp3 with WaitForFirstConsumer, and for gateway.external the AWS Load Balancer Controller.
+zones: {enabled: true, count: 3}
+controller:
+  persistence: {storageClass: gp3}
+storage:
+  persistence: {storageClass: gp3}
+gateway:
+  replicas: 3
+  external:
+    # Also label the namespace with elbv2.k8s.aws/pod-readiness-gate-inject=enabled, so that a gateway is ready only once it is a target.
+    loadBalancerClass: service.k8s.aws/nlb
+    minReadySeconds: 60
+    annotations:
+      service.beta.kubernetes.io/aws-load-balancer-scheme: internal
+      service.beta.kubernetes.io/aws-load-balancer-nlb-target-type: ip
+      service.beta.kubernetes.io/aws-load-balancer-target-group-attributes: preserve_client_ip.enabled=true
+      service.beta.kubernetes.io/aws-load-balancer-attributes: dns_record.client_routing_policy=availability_zone_affinity
+tiering:
+  replicas: 3
+  # A node's own disk has 20 GiB by default.
+  cacheVolume: {enabled: true, storageClass: gp3}
+  egress:
+    - ports: [{port: 443}]
+    # The agent of EKS Pod Identity. Associate the bucket's role with the service account chancery-tiering.
+    - ports: [{port: 80}]
+      to: [{ipBlock: {cidr: 169.254.170.23/32}}, {ipBlock: {cidr: "fd00:ec2::23/128"}}]

@@ -1,0 +1,89 @@
+//go:build deploy && linux
+
+package deploy
+
+import (
+	"strings"
+	"testing"
+)
+
+const (
+	withTenants = `--set-json=tenants={"enabled":true,"list":[{"name":"acme","passwordSecret":"acme-admin","config":{"max.local.bytes":5000000000}}]}`
+	withPreview = `--set-json=recovery={"enabled":true,"existingSecret":"keys","restore":{"enabled":true,"preview":true}}`
+)
+
+// inCloud returns the flags for a large, secured release with a cloud's example values.
+func inCloud(name string, more ...string) []string {
+	return append([]string{values("large"), values("locked-down"), values(name), withExternal}, more...)
+}
+
+func template(t *testing.T, chart string, flags ...string) string {
+	t.Helper()
+	return run(t, "helm", append([]string{"template", "chancery", chart, "--namespace=default"}, flags...)...)
+}
+
+func lacks(t *testing.T, what, got string, texts ...string) {
+	t.Helper()
+	for _, text := range texts {
+		if strings.Contains(got, text) {
+			t.Errorf("%s: got %q, want none", what, text)
+		}
+	}
+}
+
+func TestChartFitsClouds(t *testing.T) {
+	eks := template(t, chart, inCloud("eks", "--set=tls.externalIssuerRef.name=public")...)
+	contains(t, "EKS", eks, "dnsNames: [kafka.example]\n", `issuerRef: {"name":"public"}`, "path: external.pem",
+		"listener.name.external.ssl.keystore.location=/etc/chancery/secrets/external.pem\n", "minReadySeconds: 60",
+		`loadBalancerClass: "service.k8s.aws/nlb"`, "storage: 56Gi", "port: 80\n", "minDomains: 3", "kind: PersistentVolumeClaim")
+	lacks(t, "EKS", eks, "emptyDir", "ephemeral-storage")
+
+	gke := template(t, chart, inCloud("gke")...)
+	contains(t, "GKE", gke, "kind: PodMonitoring", "kind: Rules", "dnsNames: [storaged.chancery, localhost]", "resourceNames: [chancery-monitor-tls]")
+	lacks(t, "GKE", gke, "coreos.com")
+
+	openShift := template(t, chart, inCloud("openshift")...)
+	contains(t, "OpenShift", openShift, `"ephemeral-storage":"50Gi"`, "minReadySeconds: 30")
+	lacks(t, "OpenShift", openShift, "10001", "minDomains")
+	if got, want := strings.Count(openShift, "{port: 5353, protocol: UDP}"), strings.Count(openShift, "kind: NetworkPolicy"); got != want {
+		t.Errorf("%d network policies allow OpenShift's DNS, want all %d", got, want)
+	}
+
+	azure := template(t, chart, values("large"), "--set=monitoring.provider=azure,tiering.resources.limits.ephemeral-storage=20Gi")
+	contains(t, "Azure", azure, "apiVersion: azmonitoring.coreos.com/v1\nkind: ServiceMonitor")
+	lacks(t, "Azure", azure, "PrometheusRule", `"ephemeral-storage":"50Gi"`)
+}
+
+func TestChartTenants(t *testing.T) {
+	got := template(t, chart, values("locked-down"), withExternal, withRegistry, withTenants, "--set=networkPolicy.tenants[0].ipBlock.cidr=192.0.2.0/24")
+	contains(t, "a release with tenants", got, "tenant.listener.names=TENANTS,EXTERNAL_TENANTS\n",
+		",TENANTS://:9095,EXTERNAL_TENANTS://:9096\n", ",EXTERNAL_TENANTS://kafka.example:9095\n", ",TENANTS:SASL_SSL,EXTERNAL_TENANTS:SASL_SSL\n",
+		"port: 9095, targetPort: ext-tenants}", "{name: ext-tenants, containerPort: 9096}", "https://kafka.example:9683\n",
+		`["tenants","create","acme","--user=admin",`, `"--output=name","max.local.bytes=5000000000"`, `name: "acme-admin"`)
+	for port, want := range map[string]bool{"9092": false, "9094": false, "9681": false, "9095": true, "9096": true, "9683": true, "9684": true} {
+		_, rule, _ := strings.Cut(got, "- ports: [{port: "+port+"}]\n      from:")
+		peers, _, _ := strings.Cut(rule, "\n")
+		if strings.Contains(peers, "192.0.2.0/24") != want {
+			t.Errorf("port %s admits %s; want the tenants' network among them: %t", port, peers, want)
+		}
+	}
+}
+
+func TestChartPreviewsARestore(t *testing.T) {
+	flags := inCloud("gke", withPreview, withTenants)
+	lacks(t, "a preview", template(t, chart, flags...), "\nkind: StatefulSet", "\nkind: Deployment", "chancery-tenant-0")
+	job := template(t, chart, append(flags, "--show-only=templates/preview.yaml")...)
+	contains(t, "its Job", job, "- preview-restore\n", "rsm.config.bucket=YOUR-BUCKET\n", "secretName: keys", "name: chancery-store",
+		"serviceAccountName: chancery-controller", "name: POD_INDEX", "port: 443")
+	lacks(t, "its Job", job, "name: disk0", "Probe", "component: controller")
+}
+
+func TestChartWarns(t *testing.T) {
+	notes := func(flags ...string) string {
+		_, text, _ := strings.Cut(run(t, "helm", append([]string{"install", "chancery", chart, "--dry-run=client"}, flags...)...), "\nNOTES:")
+		return text
+	}
+	warnings := []string{"quota.scope", "no monitors", "zones.count"}
+	contains(t, "the notes", notes("--set=gateway.autoscaling.enabled=true,zones.enabled=true"), warnings...)
+	lacks(t, "the notes for GKE", notes(inCloud("gke")...), warnings...)
+}
