@@ -45,7 +45,7 @@ func (s *Server) HandOver(ctx context.Context, hasSuccessor func() bool) {
 func (s *Server) Spread() int {
 	conns := s.connections()
 	for _, c := range conns {
-		time.AfterFunc(rand.N(SpreadTime), c.retire)
+		time.AfterFunc(rand.N(SpreadTime), func() { c.retireWithin(agePatience) })
 	}
 	return len(conns)
 }
