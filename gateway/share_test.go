@@ -71,7 +71,7 @@ type worker struct {
 
 func startWorker(t *testing.T, old bool) *worker {
 	w := &worker{clock: newClock()}
-	r := startRelayed(t, map[string]string{"connection.max.age.ms": "100"}, func(r *relayed, deps *gateway.Deps) {
+	r := startRelayed(t, map[string]string{"connection.max.age.ms": "100", "shutdown.delay.ms": "1"}, func(r *relayed, deps *gateway.Deps) {
 		for i := range w.nodes {
 			w.nodes[i] = &queueNode{Node: r.Node(int32(i + 1)), appended: make(chan struct{}, 10), old: old}
 		}
@@ -163,5 +163,24 @@ func TestTheLeaderLearnsWhoClosedAConnection(t *testing.T) {
 		if got := w.nodes[0].spared.Load(); got != byGateway {
 			t.Errorf("closed_by_gateway is %v, want %v", got, byGateway)
 		}
+	}
+}
+
+func TestAGatewayThatStopsLetsAJobFinish(t *testing.T) {
+	w := startWorker(t, false)
+	w.takesAJob()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
+	defer cancel()
+	stopped := make(chan error)
+	go func() { stopped <- w.g.Stop(ctx) }()
+	wait.For(t, "the gateway to ask for the locks", func() bool { return w.nodes[0].checks.Load() > 3 })
+	w.nodes[1].add(10)
+	w.asksFor(1)
+	w.receives(0)
+	w.nodes[0].locked.Store(false)
+	w.closed()
+	w.nc.Close()
+	if err := <-stopped; err != nil {
+		t.Error(err)
 	}
 }

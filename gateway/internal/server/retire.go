@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"math"
 	"time"
 
@@ -52,6 +53,21 @@ func (c *conn) retireWithin(patience time.Duration) {
 		c.expireAfter(max(c.s.config.MaxAge/10, minAgeRetry))
 		sessions.Resume(&c.info.Shares)
 	}()
+}
+
+// sendAway drains the connection of a gateway that stops. A share consumer first gets some time to finish its records.
+func (c *conn) sendAway(lockWait time.Duration) {
+	drain := func() {
+		c.sentAway.Store(true)
+		c.drain()
+	}
+	if lockWait <= 0 || !c.s.deps.Handlers.ShareSessions().Pause(&c.info.Shares) {
+		drain()
+		return
+	}
+	c.retire()
+	timer := time.AfterFunc(lockWait, drain)
+	context.AfterFunc(c.ctx, func() { timer.Stop() })
 }
 
 // awaitUnlocked reports whether the locks of a paused connection have ended in time. The time starts after its running fetch.

@@ -90,9 +90,12 @@ func (s *Server) Stop(ctx context.Context) error {
 	s.draining = true
 	conns := slices.Collect(maps.Keys(s.conns))
 	s.mu.Unlock()
+	var lockWait time.Duration
+	if deadline, ok := ctx.Deadline(); ok && delay > 0 {
+		lockWait = time.Until(deadline) / 2
+	}
 	for _, c := range conns {
-		c.sentAway.Store(true)
-		c.drain()
+		c.sendAway(lockWait)
 	}
 	done := make(chan struct{})
 	go func() {
