@@ -50,8 +50,9 @@ test: build ## the quick tests, and the separate services once with a real clien
 	@$(STATIC) $(UNDER_TEST) $(GO_TEST) $(LIGHT)
 	$(STATIC) CHANCERY_SIM_SEEDS=5 $(GO_TEST) -run '^TestSeeds$$' ./services/testkit/sim
 
+# CI runs TestFaults in race-faults.
 test-cluster: build s3-server ## all tests that make test leaves out; needs a C compiler, and root for the full disks
-	@status=0; $(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m $(END_TO_END) || status=1; \
+	@status=0; $(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m $(if $(CI),-skip '^TestFaults$$') $(END_TO_END) || status=1; \
 		$(CLUSTER_TEST) $(RACE) -timeout 30m $(HEAVY) && exit $$status
 
 COUNT ?= 20
@@ -106,8 +107,13 @@ RACE := -race -shuffle=on -parallel $(PARALLEL)
 # The packages whose code or tests start a goroutine, take a lock, or have a context or a channel. The others only compute.
 CONCURRENT = $(patsubst %/,$(shell go list -m)/%,$(sort $(dir \
 	$(shell git grep --untracked -lE '^[[:space:]]+go [a-z]|chan[ <]|errgroup|"(sync|context)|goleak' -- '*.go'))))
+# These tests go through many inputs, one after the other. make test runs them, and the race detector would only make them slow.
+SEQUENTIAL := Layers.*|SleepsAreInFakeTime|PackagesWithGoroutinesCheckForLeaks|CommandsOfTheManualParse|MistakesNameTheirLine
+SEQUENTIAL := $(SEQUENTIAL)|PackedProtosLoseOnlyComments|DecompressOthers|BombsAllocateLittle|NoIDNamesTwoSchemas
+SEQUENTIAL := $(SEQUENTIAL)|EveryFlippedBitInASegmentIsFound|ALogOpensOnAnyDamagedFile|MetadataFor100000PartitionsFitsASmallBudget
 race: build ## the packages of make test that do more than compute, under the race detector and in random order
-	@$(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m $(filter $(CONCURRENT),$(filter-out %/services/e2e/smoke,$(LIGHT)))
+	@GORACE=atexit_sleep_ms=0 $(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m -skip '^Test($(SEQUENTIAL))$$' \
+		$(filter $(CONCURRENT),$(filter-out %/services/e2e/smoke,$(LIGHT)))
 
 race-faults: ## one round of each fault, on processes that are built with the race detector
 	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && go build -race -o $$dir/chancery ./services/cmd/chancery && \
