@@ -3,6 +3,7 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -59,6 +60,7 @@ func policiesSet(f *pflag.FlagSet) command {
 	f.StringSliceVar(&rule.Allowed, "allow", nil, "the allowed `VALUE,...`")
 	f.BoolVar(&rule.Forbidden, "forbid", false, "topics may not set the config")
 	f.StringVar(&rule.Pattern, "pattern", "", "a `REGEXP` that the whole name must match")
+	f.StringVar(&rule.Except, "except", "", "exempt the topics whose whole name matches a `REGEXP`")
 	f.BoolVar(&rule.OrDefault, "or-default", false, "also allow the cluster's default value")
 	f.StringVar(&rule.Message, "message", "", "the `TEXT` that a refused client gets")
 	dryRun := f.Bool("dry-run", false, "only list the existing topics that break the rule")
@@ -83,7 +85,11 @@ func policiesSet(f *pflag.FlagSet) command {
 			}
 			rules, err := s.changeRule(ctx, *tenant, rule.Subject, rule.Encode())
 			other := func(r report.TopicRule) bool { return r.Subject != rule.Subject || r.Tenant != *tenant }
-			return s.printRules(slices.DeleteFunc(rules, other), err)
+			rules = slices.DeleteFunc(rules, other)
+			if err == nil && len(rules) == 1 && rules[0].Except != rule.Except {
+				err = errors.New("the rule may apply to all topics, because release 0.7 ignores --except: set it again after the upgrade")
+			}
+			return s.printRules(rules, err)
 		},
 	}
 }

@@ -174,6 +174,9 @@ func (m *Manager) checkNewDefaults(node string, before, after map[string]string)
 			for _, rule := range affected[scope] {
 				own := m.image.Config(metadata.ResourceTopic, t.Name)
 				was.Resource, is.Resource = own, own
+				if rule.Exempts(tenant.PrefixOf(t.Name).Cut(t.Name)) {
+					continue
+				}
 				if err := rule.Check(&topicpolicy.Topic{Configs: was}, topicpolicy.Topic{Name: t.Name, Configs: is}); err != nil {
 					return err
 				}

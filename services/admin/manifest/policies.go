@@ -23,11 +23,11 @@ func splitPolicy(name string) (owner, subject string) {
 
 func (p *parser) policy(r *resource, e entry) {
 	mistakes := len(p.errs)
-	o := p.object(e.value, r.String(), "min", "max", "allow", "forbid", "pattern", "or-default", "message")
+	o := p.object(e.value, r.String(), "min", "max", "allow", "forbid", "pattern", "or-default", "except", "message")
 	_, subject := splitPolicy(r.name)
 	rule, err := kafkaadmin.PlainRule(topicpolicy.Rule{
 		Subject: subject, Min: o.text("min"), Max: o.text("max"), Allowed: o.texts("allow"),
-		Pattern: o.text("pattern"), Message: o.text("message"),
+		Pattern: o.text("pattern"), Except: o.text("except"), Message: o.text("message"),
 		Forbidden: o.choice("forbid", "true", "false") == "true", OrDefault: o.choice("or-default", "true", "false") == "true",
 	})
 	if strings.HasPrefix(r.name, "/") {
@@ -43,7 +43,7 @@ func formatRule(r topicpolicy.Rule) string {
 	var parts []string
 	for _, part := range [][2]string{
 		{"min", scalar(units.Readable(r.Subject, r.Min))}, {"max", scalar(units.Readable(r.Subject, r.Max))}, {"allow", list(r.Allowed)},
-		{"pattern", scalar(r.Pattern)}, {"message", scalar(r.Message)},
+		{"pattern", scalar(r.Pattern)}, {"except", scalar(r.Except)}, {"message", scalar(r.Message)},
 		{"forbid", map[bool]string{true: "true"}[r.Forbidden]}, {"or-default", map[bool]string{true: "true"}[r.OrDefault]},
 	} {
 		if !slices.Contains([]string{"", "[]"}, part[1]) && (part[1] != `""` || part[0] == "allow") {

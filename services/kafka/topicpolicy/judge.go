@@ -69,11 +69,16 @@ func (c *Compiled) strays(v value, others []string) bool {
 	})
 }
 
+// Exempts takes a topic's name without its tenant's prefix.
+func (c *Compiled) Exempts(name string) bool { return c.except != nil && c.except.MatchString(name) }
+
 // Broken reports whether a topic breaks the rule, and its value of the subject.
 func (c *Compiled) Broken(t Topic) (text string, broken bool) {
 	v := c.valueOf(t)
 	text = strings.Join(v.entries, ",")
 	switch {
+	case c.Exempts(t.Name):
+		return text, false
 	case c.Forbidden:
 		// Tools that copy or recreate a topic send back every value that DescribeConfigs has returned.
 		text, t.Configs.Resource = t.Configs.Resource[c.Subject], nil
@@ -100,6 +105,10 @@ func (c *Compiled) Check(before *Topic, after Topic) error {
 	want := "the policy requires " + c.Demand()
 	if c.Forbidden {
 		want = "the policy forbids setting it"
+	}
+	ofStreams := strings.HasSuffix(after.Name, "-changelog") || strings.HasSuffix(after.Name, "-repartition")
+	if ofStreams && strings.HasSuffix(c.Subject, ".validation") {
+		want += ". Kafka Streams writes its internal topics without schemas, so the operator must exempt them with policies set --except"
 	}
 	return errcode.PolicyViolation.Errorf("Topic '%s' would have %s; %s.", after.Name, fmt.Sprintf("%s=%.100s", c.Subject, text), want)
 }

@@ -42,10 +42,19 @@ type Rule struct {
 	OrDefault bool `json:"or_default,omitempty"`
 	// Message replaces the text of a refusal.
 	Message string `json:"message,omitempty"`
+	// Except exempts the topics whose whole name, without a tenant's prefix, matches it. Release 0.7 ignores it.
+	Except string `json:"except,omitempty"`
 }
 
 // Demand says in words what the rule wants of its subject, such as "at least 3".
 func (r Rule) Demand() string {
+	if r.Except != "" {
+		return r.demandOfValue() + ", except for " + r.Except
+	}
+	return r.demandOfValue()
+}
+
+func (r Rule) demandOfValue() string {
 	var parts []string
 	for _, part := range [][2]string{
 		{"at least ", r.Min}, {"at most ", r.Max}, {"one of ", strings.Join(r.Allowed, ", ")}, {"a match of ", r.Pattern},
@@ -67,10 +76,10 @@ func (r Rule) Demand() string {
 type Compiled struct {
 	Rule
 	// config is nil for the other subjects.
-	config   *configdef.Def
-	min, max *number
-	allowed  []string
-	pattern  *regexp.Regexp
+	config          *configdef.Def
+	min, max        *number
+	allowed         []string
+	pattern, except *regexp.Regexp
 }
 
 // Compile validates a rule.
@@ -91,7 +100,7 @@ func (c *Compiled) checkShape() error {
 	switch {
 	case c.config == nil && !slices.Contains([]string{Name, Partitions, Replicas}, c.Subject):
 		return errors.New("want name, partitions, replicas or a topic config such as retention.ms")
-	case max(len(c.Message), len(c.Pattern), len(c.Min), len(c.Max), len(strings.Join(c.Allowed, ","))) > maxTextBytes:
+	case max(len(c.Message), len(c.Pattern), len(c.Except), len(c.Min), len(c.Max), len(strings.Join(c.Allowed, ","))) > maxTextBytes:
 		return fmt.Errorf("want at most %d bytes in each of its parts", maxTextBytes)
 	case c.config == nil && (c.Forbidden || c.OrDefault):
 		return errors.New("only a config can be forbidden or have a default")
@@ -141,11 +150,21 @@ func (c *Compiled) compileAllowed() error {
 }
 
 func (c *Compiled) compilePattern() (err error) {
-	if c.Pattern == "" {
-		return nil
+	c.pattern, err = wholeName(c.Pattern)
+	if err != nil {
+		return err
 	}
-	if _, err = regexp.Compile(c.Pattern); err == nil { // Alone first, or "a)|(b" would slip out of the anchors.
-		c.pattern, err = regexp.Compile(`^(?:` + c.Pattern + `)$`)
-	}
+	c.except, err = wholeName(c.Except)
 	return err
+}
+
+// wholeName returns nil for the empty pattern.
+func wholeName(pattern string) (*regexp.Regexp, error) {
+	if pattern == "" {
+		return nil, nil
+	}
+	if _, err := regexp.Compile(pattern); err != nil { // Alone first, or "a)|(b" would slip out of the anchors.
+		return nil, err
+	}
+	return regexp.Compile(`^(?:` + pattern + `)$`)
 }

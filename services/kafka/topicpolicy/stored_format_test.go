@@ -8,4 +8,5 @@ import (
 
 func TestStoredFormats(t *testing.T) {
 	golden.JSON[Rule]().Check(t, "rule")
+	golden.JSON[Rule]().Check(t, "rule-except")
 }
