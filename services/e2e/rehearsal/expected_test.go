@@ -16,10 +16,5 @@ const (
 
 // expectedFailures lists the known faults. Whoever fixes one removes it here.
 func expectedFailures() []expectedFailure {
-	const protobuf = "Debezium (Confluent's Protobuf)"
-	const fieldMeta = "The registry refuses the option confluent.field_meta without its import, which Confluent's parser accepts."
-	return []expectedFailure{
-		{check: protobuf + exact, symptom: "field_meta", fault: fieldMeta},
-		{check: protobuf + exactAfterRestore, symptom: "field_meta", fault: fieldMeta},
-	}
+	return []expectedFailure{}
 }

@@ -31,7 +31,8 @@ func (s *Schema) Avro() *AvroSchema {
 
 func (s *Schema) parseAvro(source Source) error {
 	var cache avro.SchemaCache
-	a, seen := &AvroSchema{named: map[string]*avro.SchemaNode{}}, map[string]bool{}
+	a := &AvroSchema{named: map[string]*avro.SchemaNode{}}
+	seen := map[string]bool{}
 	for _, i := range source.Imports {
 		if seen[i.Text] { // Two references may lead to it under different names.
 			continue
@@ -44,14 +45,20 @@ func (s *Schema) parseAvro(source Source) error {
 	if err := a.add(&cache, source.Text, source.Stored); err != nil {
 		return err
 	}
-	tree, _ := Unmarshal(source.Text) // add has read it.
+	tree, _ := Unmarshal(withoutComments(source.Text)) // add has read it.
+	s.parsed = a
 	s.text = marshal(a.canonical(tree, ""))
-	s.parsed, s.normalized, s.key = a, s.text, s.text
+	s.normalized = s.text
+
+	// Only the key is reduced. The text keeps what other languages' libraries may use, and decides ids and GUIDs.
+	reduced, _ := Unmarshal(s.text) // It was just written.
+	reduceType(reduced, "")
+	s.key = marshal(a.canonical(respellNumbers(reduced, asJavaNumber), ""))
 	return nil
 }
 
 func (a *AvroSchema) add(cache *avro.SchemaCache, text string, stored bool) error {
-	tree, err := unmarshalSchema(text)
+	tree, err := unmarshalSchema(withoutComments(text))
 	if err != nil {
 		return err
 	}
@@ -86,11 +93,15 @@ func hideAttributes(tree any, stored bool, objects *int) {
 		for _, inner := range []string{"type", "fields", "items", "values"} {
 			hideAttributes(tree[inner], stored, objects)
 		}
+		respellField(tree)
+		dropTakenAliases(tree)
 		delete(tree, AvroDefault)
 		delete(tree, AvroLogicalType)
 		if value, ok := tree["default"]; ok {
 			own := strings.Count(marshal(value), "{")
-			if tree[AvroDefault], *objects = marshal(value), *objects-own; stored || own > 0 && *objects < 0 {
+			tree[AvroDefault] = marshal(value)
+			*objects -= own
+			if stored || own > 0 && *objects < 0 {
 				delete(tree, "default")
 			}
 		}
@@ -194,7 +205,8 @@ func (a *AvroSchema) canonical(tree any, namespace string) any {
 		fields, _ := tree["fields"].([]any)
 		for i := range fields {
 			if field, ok := fields[i].(map[string]any); ok {
-				if field["type"] = a.canonical(field["type"], namespace); field["order"] == "ascending" {
+				field["type"] = a.canonical(field["type"], namespace)
+				if field["order"] == "ascending" {
 					delete(field, "order")
 				}
 				fields[i] = ordered{field, []string{"name", "type", "doc", "default", "order", "aliases"}}
@@ -216,7 +228,8 @@ func relativeName(tree map[string]any, outer string) string {
 		own = given + "."
 	}
 	tree["name"], tree["namespace"] = name[len(namespaceOf(name)):], strings.TrimSuffix(own, ".")
-	if own = strings.TrimPrefix(own, "."); own == outer {
+	own = strings.TrimPrefix(own, ".")
+	if own == outer {
 		delete(tree, "namespace")
 	}
 	return own

@@ -35,7 +35,8 @@ func (c *avroChecker) number(what string, low, high int64) (int64, *FieldError) 
 	if n <= 0 {
 		return 0, misfit("the record has no valid %s here", what)
 	}
-	if c.rest = c.rest[n:]; value < low || value > high {
+	c.rest = c.rest[n:]
+	if value < low || value > high {
 		return 0, misfit("the %s is %d, want %d to %d", what, value, low, high)
 	}
 	return value, nil
@@ -61,7 +62,8 @@ func (c *avroChecker) bytes(text bool) *FieldError {
 }
 
 func (c *avroChecker) value(n *avro.SchemaNode, depth int) (err *FieldError) {
-	if c.steps--; c.steps < 0 || depth > MaxJSONNesting {
+	c.steps--
+	if c.steps < 0 || depth > MaxJSONNesting {
 		return misfit("the value is nested too deeply, or has too many empty parts")
 	}
 	switch n = c.Resolve(n); n.Type {

@@ -79,7 +79,8 @@ type comparison struct {
 
 // exhausted counts a step.
 func (c *comparison) exhausted() bool {
-	if c.steps++; c.depth > maxDepth {
+	c.steps++
+	if c.depth > maxDepth {
 		c.steps += maxSteps
 	}
 	return c.steps > maxSteps
@@ -93,7 +94,8 @@ func (c *comparison) once(reader, writer any, compare func() []Difference) []Dif
 	c.known[pair], c.passed = nil, append(c.passed, pair)
 	c.depth++
 	found := compare()
-	if c.depth--; len(found) > 0 {
+	c.depth--
+	if len(found) > 0 {
 		for _, doubtful := range c.passed[from:] {
 			delete(c.known, doubtful)
 		}

@@ -2,12 +2,10 @@ package schema
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"net/url"
-	"regexp"
 	"strings"
 	"sync"
 
@@ -33,31 +31,59 @@ func (s *Schema) parseJSON(source Source) error {
 		return err
 	}
 	texts := source.Text + each(source.Imports, func(i Import) string { return " " + i.Text })
-	if _, schemas, _, err := measureJSON([]byte(texts)); err != nil || schemas > maxSubschemas {
-		return fmt.Errorf("%w: %w", ErrLimit, cmp.Or(err, fmt.Errorf("it has more than %d objects, arrays and booleans", maxSubschemas)))
+	_, schemas, _, err := measureJSON([]byte(texts))
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrLimit, err)
+	}
+	if schemas > maxSubschemas {
+		return fmt.Errorf("%w: it has more than %d objects, arrays and booleans", ErrLimit, maxSubschemas)
 	}
 	var compact bytes.Buffer
 	if err := json.Compact(&compact, []byte(source.Text)); err != nil {
 		return err
 	}
-	s.text, s.normalized = compact.String(), marshal(tree)
-	s.key = s.normalized
-	compiler := jsonschema.NewCompiler()
-	compiler.DefaultDraft(jsonschema.Draft7) // as in Confluent's registry
-	compiler.UseLoader(referenceLoader(source.Imports))
-	compiler.UseRegexpEngine(compilePattern)
-	if err := compiler.AddResource(jsonRoot, tree); err != nil {
+	s.text = compact.String()
+	s.normalized = marshal(tree)
+	s.key = marshal(respellNumbers(tree, byValue))
+
+	// A schema that is valid by the specification means what that says. Only the others are relaxed.
+	root, err := compileJSON(source, unmarshalSchema)
+	if err != nil {
+		root, err = compileJSON(source, newRelaxer(texts).read)
+	}
+	if err != nil {
 		return err
 	}
-	root, err := compiler.Compile(jsonRoot)
 	j := &jsonSchema{root: root}
-	j.guard()
+	reachable := reachableFrom(root)
+	j.guard(reachable)
+	for _, inner := range reachable {
+		settlePatternProperties(inner)
+	}
 	s.parsed = j
-	return err
+	return nil
+}
+
+func compileJSON(source Source, read func(text string) (any, error)) (*jsonschema.Schema, error) {
+	tree, err := read(source.Text)
+	if err != nil {
+		return nil, err
+	}
+	compiler := jsonschema.NewCompiler()
+	compiler.DefaultDraft(jsonschema.Draft7) // as in Confluent's registry
+	compiler.UseLoader(referenceLoader{source.Imports, read})
+	compiler.UseRegexpEngine(compilePattern)
+	if err := compiler.AddResource(jsonRoot, tree); err != nil {
+		return nil, err
+	}
+	return compiler.Compile(jsonRoot)
 }
 
 // referenceLoader serves a schema's references, and nothing from files or the network.
-type referenceLoader []Import
+type referenceLoader struct {
+	imports []Import
+	read    func(text string) (any, error)
+}
 
 // Load takes the longest name that ends the address, because a relative $ref arrives joined to the $id of its schema.
 func (l referenceLoader) Load(address string) (any, error) {
@@ -65,7 +91,7 @@ func (l referenceLoader) Load(address string) (any, error) {
 		address = plain
 	}
 	var found Import
-	for _, i := range l {
+	for _, i := range l.imports {
 		if (address == i.Name || strings.HasSuffix(address, "/"+strings.TrimLeft(i.Name, "./"))) && len(i.Name) > len(found.Name) {
 			found = i
 		}
@@ -73,24 +99,7 @@ func (l referenceLoader) Load(address string) (any, error) {
 	if found.Name == "" {
 		return nil, errors.New("it is not among the schema's references")
 	}
-	return unmarshalSchema(found.Text)
-}
-
-// foreignSyntax is what Java's and JavaScript's patterns have and Go's lack: looking around, references back, and some escapes.
-var foreignSyntax = regexp.MustCompile(`\(\?<?[=!>]|\\[1-9uchkpZ]|[*+?]\+|\{\d*,?\d{4}`)
-
-// uncheckedPattern matches everything.
-type uncheckedPattern string
-
-func (p uncheckedPattern) String() string        { return string(p) }
-func (uncheckedPattern) MatchString(string) bool { return true }
-
-func compilePattern(pattern string) (jsonschema.Regexp, error) {
-	compiled, err := regexp.Compile(pattern)
-	if err != nil && foreignSyntax.MatchString(pattern) {
-		return uncheckedPattern(pattern), nil
-	}
-	return compiled, err
+	return l.read(found.Text)
 }
 
 func (j *jsonSchema) recordName([]byte) (string, error) {
@@ -102,8 +111,11 @@ func (j *jsonSchema) recordName([]byte) (string, error) {
 
 func (j *jsonSchema) check(payload []byte) error {
 	values, _, levels, err := measureJSON(payload)
-	if err != nil || values > maxJSONValues {
-		return cmp.Or[error](err, misfit("the record has more than %d values", maxJSONValues))
+	if err != nil {
+		return err
+	}
+	if values > maxJSONValues {
+		return misfit("the record has more than %d values", maxJSONValues)
 	}
 	value, err := Unmarshal(string(payload))
 	if err != nil {
@@ -114,7 +126,8 @@ func (j *jsonSchema) check(payload []byte) error {
 		defer j.mu.Unlock()
 		j.steps = (minJSONSteps + jsonStepsPerByte*len(payload)) / (1 + levels/levelsPerStep)
 	}
-	if err = j.root.Validate(value); j.steps < 0 {
+	err = j.root.Validate(value)
+	if j.steps < 0 {
 		return errTooManySteps
 	}
 	if failure, ok := errors.AsType[*jsonschema.ValidationError](err); ok {
@@ -133,7 +146,8 @@ func (j *jsonSchema) check(payload []byte) error {
 func deepestCause(e *jsonschema.ValidationError) *jsonschema.ValidationError {
 	deepest := e
 	for i, cause := range e.Causes {
-		if cause = deepestCause(cause); i == 0 || len(cause.InstanceLocation) > len(deepest.InstanceLocation) {
+		cause = deepestCause(cause)
+		if i == 0 || len(cause.InstanceLocation) > len(deepest.InstanceLocation) {
 			deepest = cause
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"reflect"
+	"maps"
 	"slices"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -43,7 +43,8 @@ func measureJSON(text []byte) (values, schemas, levels int, _ error) {
 		case '0' <= c && c <= '9':
 			number := text[i : len(text)-len(bytes.TrimLeft(text[i:], "0123456789.eE+-"))]
 			exponent := bytes.TrimLeft(bytes.TrimLeft(number, "0123456789."), "eE+-0")
-			if i += len(number) - 1; len(number) > maxNumberBytes || len(exponent) > maxExponentDigits {
+			i += len(number) - 1
+			if len(number) > maxNumberBytes || len(exponent) > maxExponentDigits {
 				return 0, 0, 0, fmt.Errorf("a number has more than %d characters, or %d digits in its exponent", maxNumberBytes, maxExponentDigits)
 			}
 		}
@@ -51,40 +52,50 @@ func measureJSON(text []byte) (values, schemas, levels int, _ error) {
 	return values, schemas, levels, nil
 }
 
-// collect adds the schemas that a value leads to. The library has no list of the many keywords that hold some.
-func collect(v reflect.Value, found map[*jsonschema.Schema]bool) {
-	switch v.Kind() {
-	case reflect.Pointer, reflect.Interface:
-		collect(v.Elem(), found)
-	case reflect.Slice, reflect.Map:
-		for _, item := range v.Seq2() {
-			collect(item, found)
-		}
-	case reflect.Struct:
-		if v.Type() == reflect.TypeFor[jsonschema.Schema]() {
-			s, _ := v.Addr().Interface().(*jsonschema.Schema)
-			if found[s] {
-				return
-			}
-			found[s] = true
-		}
-		for field, value := range v.Fields() {
-			if field.IsExported() {
-				collect(value, found)
+// reachableFrom returns a schema and all that it leads to, each once.
+func reachableFrom(root *jsonschema.Schema) []*jsonschema.Schema {
+	found := []*jsonschema.Schema{root}
+	seen := map[*jsonschema.Schema]bool{root: true}
+	for i := 0; i < len(found); i++ {
+		for _, inner := range subschemas(found[i]) {
+			if inner != nil && !seen[inner] {
+				seen[inner] = true
+				found = append(found, inner)
 			}
 		}
 	}
+	return found
+}
+
+// subschemas returns what each keyword holds, with nil for some that are absent.
+func subschemas(s *jsonschema.Schema) []*jsonschema.Schema {
+	inner := slices.Concat(s.AllOf, s.AnyOf, s.OneOf, s.PrefixItems)
+	inner = append(inner, s.Ref, s.RecursiveRef, s.Not, s.If, s.Then, s.Else, s.PropertyNames, s.UnevaluatedProperties,
+		s.Contains, s.Items2020, s.UnevaluatedItems, s.ContentSchema)
+	if s.DynamicRef != nil {
+		inner = append(inner, s.DynamicRef.Ref)
+	}
+	inner = slices.AppendSeq(inner, maps.Values(s.Properties))
+	inner = slices.AppendSeq(inner, maps.Values(s.PatternProperties))
+	inner = slices.AppendSeq(inner, maps.Values(s.DependentSchemas))
+	for _, keyword := range slices.AppendSeq([]any{s.Items, s.AdditionalItems, s.AdditionalProperties}, maps.Values(s.Dependencies)) {
+		switch held := keyword.(type) {
+		case *jsonschema.Schema:
+			inner = append(inner, held)
+		case []*jsonschema.Schema:
+			inner = append(inner, held...)
+		}
+	}
+	return inner
 }
 
 // guard is for a schema with references. The library follows each branch of a union to the end, even one that has failed, so the time
 // can double with each level of a record. A format is checked first, and so can count the steps and end a branch by its constants.
-func (j *jsonSchema) guard() {
-	found := map[*jsonschema.Schema]bool{}
-	collect(reflect.ValueOf(j.root), found)
-	for s := range found {
+func (j *jsonSchema) guard(reachable []*jsonschema.Schema) {
+	for _, s := range reachable {
 		j.guarded = j.guarded || s.Ref != nil || s.RecursiveRef != nil || s.DynamicRef != nil
 	}
-	for s := range found {
+	for _, s := range reachable {
 		if j.guarded && s.Format == nil {
 			s.Format = &jsonschema.Format{Validate: func(value any) error { return j.step(s, value) }}
 		}
@@ -92,7 +103,8 @@ func (j *jsonSchema) guard() {
 }
 
 func (j *jsonSchema) step(s *jsonschema.Schema, value any) error {
-	if j.steps--; j.steps < 0 {
+	j.steps--
+	if j.steps < 0 {
 		return errTooManySteps
 	}
 	object, _ := value.(map[string]any)

@@ -147,7 +147,9 @@ func (c *comparison) follows(r term, written []term) []Difference {
 				found = append(found, c.follows(r, []term{{keywords: w.keywords, types: []string{one}}})...)
 			}
 		case r.choices != nil:
-			found = closest(len(r.choices), func(j int) []Difference { return c.accepts(r.choices[j], written) })
+			found = closest(len(r.choices), func(j int) []Difference {
+				return append(c.accepts(r.choices[j], written), unmetCondition(r.choices[j], written)...)
+			})
 			if len(found) > 0 && found[0].Path == "" && found[0].Kind == "TYPE_CHANGED" {
 				return differ("SUM_TYPE_NARROWED", "give the reader such an alternative", "none of the reader's alternatives takes %s", w)
 			}
@@ -166,6 +168,24 @@ func (c *comparison) follows(r term, written []term) []Difference {
 		}
 		return found
 	})
+}
+
+// unmetCondition is for an alternative that only requires properties, as in "one of these must be set". It declares none of them, so
+// required would pass it.
+func unmetCondition(choice *jsonschema.Schema, written []term) []Difference {
+	if choice.Types != nil || choice.Properties != nil {
+		return nil
+	}
+	missing := choice.Required
+	for _, w := range written {
+		if w.keywords != nil {
+			missing = without(missing, w.keywords.Required)
+		}
+	}
+	if len(missing) == 0 {
+		return nil
+	}
+	return under(missing[0], differ("REQUIRED_ATTRIBUTE_ADDED", "make it optional", "only the reader requires it or its alternatives"))
 }
 
 func texts(values []any) (texts []string) {

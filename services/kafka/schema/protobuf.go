@@ -4,17 +4,10 @@ import (
 	"context"
 	"encoding/base64"
 	"errors"
-	"fmt"
-	"regexp"
-	"slices"
-	"strings"
 	"unicode/utf8"
 
-	"github.com/bufbuild/protocompile"
 	"github.com/bufbuild/protocompile/linker"
-	"github.com/bufbuild/protocompile/parser"
 	"github.com/bufbuild/protocompile/protoutil"
-	"github.com/bufbuild/protocompile/reporter"
 	"github.com/bufbuild/protocompile/walk"
 	"google.golang.org/protobuf/encoding/protowire"
 	"google.golang.org/protobuf/proto"
@@ -55,117 +48,42 @@ func (s *Schema) parseProtobuf(source Source) error {
 		return err
 	}
 	file := compiled[0]
-	if descriptorOf(source.Text) != nil { // The text is what is stored, so the text must be what compiles.
+	if descriptorOf(source.Text) != nil {
+		// The text is what is stored, so the text must be what compiles.
 		source.Text = printProto(file, protoStyle{keepIndexes: true})
-		return s.parseProtobuf(source)
+		if err := s.parseProtobuf(source); err != nil {
+			return err
+		}
+		// Clients that send a descriptor count the entries of maps in their indexes, even if they ask to normalize.
+		s.normalized = printProto(s.Protobuf(), protoStyle{keepIndexes: true, sortImports: true, sortFields: true})
+		return nil
 	}
 	s.parsed = &protoSchema{file}
 	s.text = printProto(file, protoStyle{keepIndexes: true, written: writtenTypes(source.Text)})
-	s.normalized = printProto(file, protoStyle{keepIndexes: true, sortImports: true, sortFields: true})
+	// Java's serializer spells the entries of maps out. It counts them in its indexes unless it asks to normalize.
+	s.normalized = printProto(file, protoStyle{sortImports: true, sortFields: true})
 	s.key = printProto(file, protoStyle{sortImports: true})
+	s.normalizedKey = printProto(file, protoStyle{sortImports: true, sortFields: true, sortLines: true})
 	return nil
-}
-
-// CompileProtos compiles some of the files, which are given by name. Each is text, or a file descriptor in base64.
-func CompileProtos(ctx context.Context, files map[string]string, names ...string) (linker.Files, error) {
-	find := func(name string) (protocompile.SearchResult, error) {
-		text, ok := files[name]
-		if !ok {
-			return builtinProto(name)
-		}
-		file := descriptorOf(text)
-		if file == nil {
-			return parseProto(name, text)
-		}
-		file.Name, file.SourceCodeInfo = &name, nil
-		// The compiler takes the names that registries and generated code leave out for a clash.
-		return protocompile.SearchResult{Proto: file}, walk.DescriptorProtos(file, func(_ protoreflect.FullName, m proto.Message) error {
-			if field, ok := m.(*descriptorpb.FieldDescriptorProto); ok && field.JsonName == nil {
-				field.JsonName = new(jsonName(field.GetName()))
-			}
-			return nil
-		})
-	}
-	return (&protocompile.Compiler{Resolver: protocompile.ResolverFunc(find), MaxParallelism: 1}).Compile(ctx, names...)
-}
-
-// IsBuiltin reports whether schemas can import a .proto file without a reference.
-func IsBuiltin(name string) bool {
-	_, err := builtinProto(name)
-	return err == nil
-}
-
-func descriptorOf(text string) *descriptorpb.FileDescriptorProto {
-	file := new(descriptorpb.FileDescriptorProto)
-	b, err := base64.StdEncoding.DecodeString(text)
-	if err != nil || (proto.UnmarshalOptions{RecursionLimit: MaxNesting}).Unmarshal(b, file) != nil {
-		return nil
-	}
-	return file
-}
-
-var underscores = regexp.MustCompile(`_+.?`)
-
-func jsonName(name string) string {
-	return underscores.ReplaceAllStringFunc(name, func(s string) string { return strings.ToUpper(strings.TrimLeft(s, "_")) })
-}
-
-// parseProto differs from protoc as Confluent's registry does. The entries of maps come after the declared messages, so that they do
-// not change the index by which a record names its message, unless the text spells them out as messages.
-func parseProto(name, text string) (found protocompile.SearchResult, err error) {
-	if err := checkNesting(text, MaxNesting); err != nil {
-		return found, fmt.Errorf("%s: %w", name, err)
-	}
-	handler := reporter.NewHandler(nil)
-	tree, err := parser.Parse(name, strings.NewReader(text), handler)
-	if err != nil {
-		return found, err
-	}
-	isEntry := func(o *descriptorpb.UninterpretedOption) bool {
-		return o.Name[0].GetNamePart() == "map_entry" && o.GetIdentifierValue() == "true"
-	}
-	spelledOut := false
-	result, err := parser.ResultFromAST(tree, true, reporter.NewHandler(reporter.NewReporter(func(err reporter.ErrorWithPos) error {
-		if strings.Contains(err.Error(), "map_entry option should not be set explicitly") {
-			spelledOut = true
-			return nil
-		}
-		return err
-	}, nil)))
-	if err != nil && (!spelledOut || !errors.Is(err, reporter.ErrInvalidSource)) {
-		return found, err
-	}
-	var arrange func([]*descriptorpb.DescriptorProto)
-	arrange = func(messages []*descriptorpb.DescriptorProto) {
-		slices.SortStableFunc(messages, func(a, b *descriptorpb.DescriptorProto) int {
-			return int(protowire.EncodeBool(a.Options.GetMapEntry())) - int(protowire.EncodeBool(b.Options.GetMapEntry()))
-		})
-		for _, m := range messages {
-			if arrange(m.NestedType); slices.ContainsFunc(m.Options.GetUninterpretedOption(), isEntry) {
-				m.Options = &descriptorpb.MessageOptions{MapEntry: new(true)}
-			}
-		}
-	}
-	if arrange(result.FileDescriptorProto().MessageType); spelledOut {
-		return protocompile.SearchResult{Proto: result.FileDescriptorProto()}, nil
-	}
-	return protocompile.SearchResult{ParseResult: result}, nil
 }
 
 // writtenTypes returns the type of each field as the text spells it, which compiling forgets.
 func writtenTypes(text string) map[protoreflect.FullName]string {
-	types := map[protoreflect.FullName]string{}
-	if found, _ := parseProto(protoRoot, text); found.ParseResult != nil {
-		_ = walk.DescriptorProtos(found.ParseResult.FileDescriptorProto(), func(name protoreflect.FullName, m proto.Message) error {
-			switch m := m.(type) {
-			case *descriptorpb.FieldDescriptorProto:
-				types[name] = m.GetTypeName()
-			case *descriptorpb.MethodDescriptorProto:
-				types[name+".in"], types[name+".out"] = m.GetInputType(), m.GetOutputType()
-			}
-			return nil
-		})
+	parsed, err := parseProtoText(protoRoot, text)
+	if err != nil || parsed.AST() == nil { // An entry that is spelled out may be printed as a map, where its names have another scope.
+		return nil
 	}
+	types := map[protoreflect.FullName]string{}
+	_ = walk.DescriptorProtos(parsed.FileDescriptorProto(), func(name protoreflect.FullName, m proto.Message) error { // It never fails.
+		switch m := m.(type) {
+		case *descriptorpb.FieldDescriptorProto:
+			types[name] = m.GetTypeName()
+		case *descriptorpb.MethodDescriptorProto:
+			types[name+".in"] = m.GetInputType()
+			types[name+".out"] = m.GetOutputType()
+		}
+		return nil
+	})
 	return types
 }
 
@@ -189,6 +107,16 @@ func (p *protoSchema) recordName(payload []byte) (string, error) {
 		return "", err
 	}
 	return string(message.FullName()), nil
+}
+
+func messageNames(s scope) (names []string) {
+	for _, m := range all(s.Messages()) {
+		if !m.IsMapEntry() {
+			names = append(names, string(m.FullName()))
+			names = append(names, messageNames(m)...)
+		}
+	}
+	return names
 }
 
 func (p *protoSchema) check(payload []byte) error {

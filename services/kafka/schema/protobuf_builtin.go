@@ -7,17 +7,33 @@ import (
 	"strings"
 
 	"github.com/bufbuild/protocompile"
+	"github.com/bufbuild/protocompile/linker"
 )
 
-// builtinProto returns a file that schemas import without a reference, because Confluent's registry has it built in.
-func builtinProto(name string) (protocompile.SearchResult, error) {
-	if text := builtinProtoTexts()[name]; text != "" {
-		packageName := strings.ReplaceAll(path.Dir(name), "/", ".")
-		return protocompile.SearchResult{Source: strings.NewReader(`syntax = "proto3"; package ` + packageName + "; " + text)}, nil
-	}
-	return protocompile.WithStandardImports(protocompile.ResolverFunc(func(string) (protocompile.SearchResult, error) {
+// IsBuiltin reports whether schemas can import a .proto file without a reference.
+func IsBuiltin(name string) bool {
+	_, found := builtinText(name)
+	_, err := standardProto(name)
+	return found || err == nil
+}
+
+// builtinText returns a file that Confluent's registry has built in, and protoc has not.
+func builtinText(name string) (text string, found bool) {
+	text, found = builtinProtoTexts()[name]
+	packageName := strings.ReplaceAll(path.Dir(name), "/", ".")
+	return `syntax = "proto3"; package ` + packageName + "; " + text, found
+}
+
+// standardProto returns a file that comes with protoc.
+func standardProto(name string) (linker.File, error) {
+	missing := protocompile.ResolverFunc(func(string) (protocompile.SearchResult, error) {
 		return protocompile.SearchResult{}, fmt.Errorf("the imported file %q is missing: %w", name, fs.ErrNotExist)
-	})).FindFileByPath(name)
+	})
+	found, err := protocompile.WithStandardImports(missing).FindFileByPath(name)
+	if err != nil {
+		return nil, err
+	}
+	return linker.NewFileRecursive(found.Desc)
 }
 
 // builtinProtoTexts has the names, numbers and types of the fields, which is all that decoding needs.

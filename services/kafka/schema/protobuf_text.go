@@ -20,6 +20,8 @@ type protoStyle struct {
 	// keepIndexes spells out the entry of a map if leaving it out would change the index of a message.
 	keepIndexes             bool
 	sortImports, sortFields bool
+	// sortLines sorts the values of enums, reservations and extensions. That is only for keys: the first value of an enum is its default.
+	sortLines bool
 }
 
 type protoPrinter struct {
@@ -74,7 +76,7 @@ func printProto(file linker.File, style protoStyle) string {
 	if file.Package() != "" {
 		head += fmt.Sprintf("package %s;\n", file.Package())
 	}
-	imports := all(file.Imports())
+	imports := distinctImports(file)
 	if p.sortImports {
 		slices.SortFunc(imports, func(a, b protoreflect.FileImport) int { return cmp.Compare(a.Path(), b.Path()) })
 	}
@@ -83,7 +85,39 @@ func printProto(file linker.File, style protoStyle) string {
 			return fmt.Sprintf("import public %q;\n", i.Path())
 		}
 		return fmt.Sprintf("import %q;\n", i.Path())
-	}), p.optionLines(file), p.nested(file), each(all(file.Extensions()), p.extension), each(all(file.Services()), p.service))
+	}), p.optionLines(file), p.nested(file), p.extensions(file), each(all(file.Services()), p.service))
+}
+
+// distinctImports merges the imports of one path, which protoc would refuse.
+func distinctImports(file linker.File) (imports []protoreflect.FileImport) {
+	for _, next := range all(file.Imports()) {
+		i := slices.IndexFunc(imports, func(earlier protoreflect.FileImport) bool { return earlier.Path() == next.Path() })
+		if i < 0 {
+			imports = append(imports, next)
+		} else if next.IsPublic {
+			imports[i] = next
+		}
+	}
+	return imports
+}
+
+// unordered takes declarations whose order means nothing in a normalized schema.
+func (p protoPrinter) unordered(lines string) string {
+	if !p.sortLines {
+		return lines
+	}
+	return strings.Join(slices.Sorted(strings.Lines(lines)), "")
+}
+
+func (p protoPrinter) extensions(s scope) string {
+	var blocks []string
+	for _, f := range all(s.Extensions()) {
+		blocks = append(blocks, block("extend ."+string(f.ContainingMessage().FullName()), p.field(f)))
+	}
+	if p.sortLines {
+		slices.Sort(blocks)
+	}
+	return strings.Join(blocks, "")
 }
 
 // scope is a file or a message.
@@ -135,17 +169,20 @@ func (p protoPrinter) message(head string, m protoreflect.MessageDescriptor) str
 	members := map[protoreflect.OneofDescriptor][]protoreflect.FieldDescriptor{}
 	for _, f := range fields {
 		oneof := oneofOf(f)
-		if members[oneof] = append(members[oneof], f); oneof != nil && len(members[oneof]) == 1 {
+		members[oneof] = append(members[oneof], f)
+		if oneof != nil && len(members[oneof]) == 1 {
 			oneofs = append(oneofs, oneof)
 		}
 	}
 	ranges := func(word string, list protoreflect.FieldRanges) string {
 		return each(all(list), func(r [2]protoreflect.FieldNumber) string { return numberRange(word, int32(r[0]), int32(r[1]-1)) })
 	}
-	return block(head, ranges("reserved", m.ReservedRanges())+reservedNames(m, m.ReservedNames()), p.optionLines(m),
-		each(members[nil], p.field), each(oneofs, func(o protoreflect.OneofDescriptor) string {
-			return block("oneof "+string(o.Name()), p.optionLines(o), each(members[o], p.field))
-		}), ranges("extensions", m.ExtensionRanges()), p.nested(m), each(all(m.Extensions()), p.extension))
+	reserved := p.unordered(ranges("reserved", m.ReservedRanges()) + reservedNames(m, m.ReservedNames()))
+	choices := each(oneofs, func(o protoreflect.OneofDescriptor) string {
+		return block("oneof "+string(o.Name()), p.optionLines(o), each(members[o], p.field))
+	})
+	extensible := p.unordered(ranges("extensions", m.ExtensionRanges()))
+	return block(head, reserved, p.optionLines(m), each(members[nil], p.field), choices, extensible, p.nested(m), p.extensions(m))
 }
 
 // oneofOf leaves out the oneof that the compiler makes for an optional field.
@@ -213,16 +250,13 @@ func inBrackets(options []string) string {
 	return " [" + strings.Join(options, ", ") + "]"
 }
 
-func (p protoPrinter) extension(f protoreflect.ExtensionDescriptor) string {
-	return block("extend ."+string(f.ContainingMessage().FullName()), p.field(f))
-}
-
 func (p protoPrinter) enum(e protoreflect.EnumDescriptor) string {
 	reserved := each(all(e.ReservedRanges()), func(r [2]protoreflect.EnumNumber) string { return numberRange("reserved", int32(r[0]), int32(r[1])) })
-	return block("enum "+string(e.Name()), reserved+reservedNames(e, e.ReservedNames()),
-		p.optionLines(e)+each(all(e.Values()), func(v protoreflect.EnumValueDescriptor) string {
-			return fmt.Sprintf("%s = %d%s;\n", v.Name(), v.Number(), inBrackets(p.options(v)))
-		}))
+	reserved += reservedNames(e, e.ReservedNames())
+	values := each(all(e.Values()), func(v protoreflect.EnumValueDescriptor) string {
+		return fmt.Sprintf("%s = %d%s;\n", v.Name(), v.Number(), inBrackets(p.options(v)))
+	})
+	return block("enum "+string(e.Name()), p.unordered(reserved), p.optionLines(e)+p.unordered(values))
 }
 
 func (p protoPrinter) service(s protoreflect.ServiceDescriptor) string {

@@ -34,6 +34,9 @@ const (
 	MaxJSONNesting = 4 * MaxNesting
 )
 
+// TenantsPath, with a tenant's name or prefix after it, is where the built-in registry serves that tenant's API to the operator.
+const TenantsPath = "/tenants/"
+
 // Each error of Parse wraps one of these.
 var (
 	ErrInvalid = errors.New("invalid schema")
@@ -57,9 +60,10 @@ type Import struct{ Name, Text string }
 
 // Schema is a parsed schema. It is safe for concurrent use.
 type Schema struct {
-	format                Format
-	text, normalized, key string
-	parsed                parsed
+	format             Format
+	text, normalized   string
+	key, normalizedKey string
+	parsed             parsed
 }
 
 // parsed is what each format does in its own way.
@@ -125,9 +129,24 @@ func (s *Schema) Normalized() string { return s.normalized }
 // Key is equal for two texts that tools make of the same schema. It covers neither the format nor the imports.
 func (s *Schema) Key() string { return s.key }
 
+// NormalizedKey is like Key, but also equal for texts that differ only in what normalizing sorts.
+func (s *Schema) NormalizedKey() string { return cmp.Or(s.normalizedKey, s.key) }
+
 // RecordName is the name that the subject name strategies use: the full name of the Avro type, the JSON Schema's title, or the full
 // name of the Protobuf message that the payload selects.
 func (s *Schema) RecordName(payload []byte) (string, error) { return s.parsed.recordName(payload) }
+
+// RecordNames returns each name that RecordName can have.
+func (s *Schema) RecordNames() []string {
+	if s.format == Protobuf {
+		return messageNames(s.Protobuf())
+	}
+	name, err := s.RecordName(nil)
+	if err != nil {
+		return nil
+	}
+	return []string{name}
+}
 
 // Check says why a payload, as Unframe returns it, is not a value of the schema.
 func (s *Schema) Check(payload []byte) error { return s.parsed.check(payload) }
@@ -199,7 +218,14 @@ func unmarshalSchema(text string) (any, error) {
 	if err := checkNesting(text, MaxJSONNesting); err != nil {
 		return nil, err
 	}
-	return Unmarshal(text)
+	tree, err := Unmarshal(text)
+	if syntax, ok := errors.AsType[*json.SyntaxError](err); ok {
+		before := text[:max(0, syntax.Offset-1)]
+		line := 1 + strings.Count(before, "\n")
+		column := 1 + utf8.RuneCountInString(before[strings.LastIndexByte(before, '\n')+1:])
+		return nil, fmt.Errorf("line %d, column %d: %w", line, column, err)
+	}
+	return tree, err
 }
 
 // marshal writes what Unmarshal read, with sorted keys.

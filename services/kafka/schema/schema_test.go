@@ -33,6 +33,8 @@ var changes = []struct {
 	{Protobuf, proto3(`int32 n = 1; message N {}`), proto3(`string n = 1;`), "M.n FIELD_SCALAR_KIND_CHANGED;M.N MESSAGE_REMOVED;"},
 	{Protobuf, proto3(`int32 n = 1; int32 m = 2;`), proto3(`oneof o { int32 n = 1; int32 m = 2; }`), "M.o MULTIPLE_FIELDS_MOVED_TO_ONEOF;"},
 	{JSON, `{"type":"object"}`, `{"properties":{"n":{"type":"string"}}}`, "n PROPERTY_ADDED_TO_OPEN_CONTENT_MODEL;"},
+	{JSON, `{"type":"object"}`, `{"type":"object","anyOf":[{"required":["a"]},{"required":["b"]}]}`, "a REQUIRED_ATTRIBUTE_ADDED;"},
+	{JSON, `{"anyOf":[{"required":["a"]}]}`, `{"$schema":"urn:example:own","anyOf":[{"required":["b"]},{"required":["a"]}]}`, ""},
 	{JSON, `{"additionalProperties":false}`, `{"properties":{"n":{"$ref":"#"}}}`, ""},
 	{JSON, `{"type":["string","null"]}`, `{"oneOf":[{"type":"null"},{"type":"string","maxLength":3}]}`, " MAX_LENGTH_ADDED;"},
 }
@@ -192,6 +194,35 @@ func TestAGroupStaysAGroup(t *testing.T) {
 	for _, stored := range []string{s.Text(), s.Normalized(), s.Serialized()} {
 		if err := parse(t, Protobuf, stored).Check([]byte("\x00\x0b\x10\x01\x0c\x1b\x1c")); err != nil {
 			t.Errorf("%s: %v", stored, err)
+		}
+	}
+}
+
+func TestAnErrorHasItsPosition(t *testing.T) {
+	for source, want := range map[*Source]string{
+		{Text: "/* a\n b */ {\"type\" 1}"}:                                                    "line 2, column 15",
+		{Format: JSON, Text: `{"$schema":"urn:example:own","properties":{"a":{"type":"x"}}}`}: "/properties/a/type",
+		{Format: Protobuf, Text: "syntax = \"proto3\";\rmessage M { N n = 1; }"}:              "default:2:13",
+		{Format: Protobuf, Text: `import "a";`, Imports: []Import{{"a", `import "a";`}}}:      `a:1:8: the imports of "a" form a cycle`,
+	} {
+		if _, err := Parse(*source); !errors.Is(err, ErrInvalid) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%q: got %v, want %s", source.Text, err, want)
+		}
+	}
+}
+
+func TestLookAheadsInPatternProperties(t *testing.T) {
+	for _, c := range []struct {
+		pattern, name string
+		applies       bool
+	}{
+		{`^(?!id$).*`, "id", false}, {`^(?!id$).*`, "idea", true},
+		{`^(?=a|b)(?![)a]).x`, "bx", true}, {`^(?=a|b)(?![)a]).x`, "ax", false}, {`^(?=a|b)(?![)a]).x`, "cx", false},
+		{`a(?!b)`, "ab", false}, {`^(?!a)b|c`, "a", false},
+	} {
+		s := parse(t, JSON, `{"patternProperties":{"`+c.pattern+`":{"type":"string"}}}`)
+		if err := s.Check([]byte(`{"` + c.name + `":1}`)); (err != nil) != c.applies {
+			t.Errorf("%s with a number as %s: got %v, want refused=%t", c.pattern, c.name, err, c.applies)
 		}
 	}
 }

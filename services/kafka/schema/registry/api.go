@@ -26,6 +26,12 @@ type Request struct {
 	Body         []byte
 	// Allows checks a right on a topic, named as the user names it. A check that is audited decides the request.
 	Allows func(op acl.Operation, topic string, audited bool) bool
+	// Denied, if set, reports whether a DENY forbids describing a topic, as opposed to there being no ALLOW.
+	Denied func(topic string) bool
+	// Visiting means that the registry is a tenant's and the user is not. Such a user learns nothing of it without a right.
+	Visiting bool
+	// Brief is for a client that may fail on fields that it does not know.
+	Brief bool
 	// ProducersRegister lets WRITE do what otherwise needs ALTER.
 	ProducersRegister bool
 	// Limits is nil without a tenant.
@@ -56,7 +62,7 @@ type Response struct {
 	Body      []byte
 	Freshness Freshness
 	Records   []Record
-	// Change says what the records do, for the log.
+	// Change says what the records do, for the audit log. It has no schema, metadata or rule, since those can hold secrets.
 	Change string
 	// Exceeded is the tenant's limit that has refused the request, or 0.
 	Exceeded tenant.Limit
@@ -78,7 +84,7 @@ const (
 	BadRequest        Code = 400
 	Unauthenticated   Code = 401
 	Forbidden         Code = 40301
-	noRoute           Code = 404
+	NotFound          Code = 404
 	noSubject         Code = 40401
 	noVersion         Code = 40402
 	noSchema          Code = 40403
@@ -136,49 +142,55 @@ type call struct {
 	hidden map[string]bool
 }
 
+// effect says whether a route can change the registry, and so whether the audit log has its refusals too.
+type effect bool
+
+const readOnly, audited effect = false, true
+
 // routes is the API. {subject} follows an alias and {own} does not. right is needed on the subject, if the path has one.
 var routes = []struct {
 	method, path string
+	effect       effect
 	right        acl.Operation
 	freshness    Freshness
 	handle       func(*call) (any, error)
 }{
-	{"GET", "", 0, Lasting, always(object{})},
-	{"POST", "", 0, Lasting, always(object{})},
-	{"GET", "schemas/types", 0, Lasting, always([]schema.Format{schema.JSON, schema.Protobuf, schema.Avro})},
-	{"GET", "contexts", 0, Lasting, always([]string{"."})},
-	{"GET", "v1/metadata/id", 0, Lasting, (*call).clusterID},
-	{"GET", "v1/metadata/version", 0, Lasting, (*call).release},
-	{"GET", "schemas", 0, Latest, (*call).listSchemas},
-	{"GET", "schemas/ids/*", 0, Lasting, (*call).getSchema},
-	{"GET", "schemas/guids/*", 0, Lasting, (*call).getSchema},
-	{"GET", "schemas/ids/*/schema", 0, Lasting, textOf((*call).getSchema)},
-	{"GET", "schemas/ids/*/subjects", 0, Latest, (*call).subjectsOfID},
-	{"GET", "schemas/ids/*/versions", 0, Latest, (*call).versionsOfID},
-	{"GET", "subjects", 0, Latest, (*call).listSubjects},
-	{"POST", "subjects/{subject}", acl.Describe, Found, (*call).lookUp},
-	{"DELETE", "subjects/{subject}", acl.Delete, Latest, (*call).deleteSubject},
-	{"GET", "subjects/{subject}/metadata", acl.Describe, Latest, (*call).getByMetadata},
-	{"GET", "subjects/{subject}/versions", acl.Describe, Latest, (*call).listVersions},
-	{"POST", "subjects/{subject}/versions", acl.Describe, Found, (*call).register},
-	{"GET", "subjects/{subject}/versions/*", acl.Describe, Found, (*call).getVersion},
-	{"DELETE", "subjects/{subject}/versions/*", acl.Delete, Latest, (*call).deleteVersion},
-	{"GET", "subjects/{subject}/versions/*/schema", acl.Describe, Found, textOf((*call).getVersion)},
-	{"GET", "subjects/{subject}/versions/*/referencedby", acl.Describe, Latest, (*call).referencedBy},
-	{"POST", "compatibility/subjects/{subject}/versions", acl.Describe, Latest, (*call).testCompatibility},
-	{"POST", "compatibility/subjects/{subject}/versions/*", acl.Describe, Latest, (*call).testCompatibility},
-	{"GET", "config", 0, Latest, (*call).getConfig},
-	{"GET", "config/{own}", acl.Describe, Latest, (*call).getConfig},
-	{"PUT", "config", acl.AlterConfigs, Latest, (*call).putConfig},
-	{"PUT", "config/{own}", acl.AlterConfigs, Latest, (*call).putConfig},
-	{"DELETE", "config", acl.AlterConfigs, Latest, (*call).deleteConfig},
-	{"DELETE", "config/{own}", acl.AlterConfigs, Latest, (*call).deleteConfig},
-	{"GET", "mode", 0, Latest, (*call).getMode},
-	{"GET", "mode/{own}", acl.Describe, Latest, (*call).getMode},
-	{"PUT", "mode", acl.AlterConfigs, Latest, (*call).putMode},
-	{"PUT", "mode/{own}", acl.AlterConfigs, Latest, (*call).putMode},
-	{"DELETE", "mode", acl.AlterConfigs, Latest, (*call).deleteMode},
-	{"DELETE", "mode/{own}", acl.AlterConfigs, Latest, (*call).deleteMode},
+	{"GET", "", readOnly, 0, Lasting, always(object{})},
+	{"POST", "", readOnly, 0, Lasting, always(object{})},
+	{"GET", "schemas/types", readOnly, 0, Lasting, always([]schema.Format{schema.JSON, schema.Protobuf, schema.Avro})},
+	{"GET", "contexts", readOnly, 0, Lasting, always([]string{"."})},
+	{"GET", "v1/metadata/id", readOnly, 0, Lasting, (*call).clusterID},
+	{"GET", "v1/metadata/version", readOnly, 0, Lasting, (*call).release},
+	{"GET", "schemas", readOnly, 0, Latest, (*call).listSchemas},
+	{"GET", "schemas/ids/*", readOnly, 0, Lasting, (*call).getSchema},
+	{"GET", "schemas/guids/*", readOnly, 0, Lasting, (*call).getSchema},
+	{"GET", "schemas/ids/*/schema", readOnly, 0, Lasting, textOf((*call).getSchema)},
+	{"GET", "schemas/ids/*/subjects", readOnly, 0, Latest, (*call).subjectsOfID},
+	{"GET", "schemas/ids/*/versions", readOnly, 0, Latest, (*call).versionsOfID},
+	{"GET", "subjects", readOnly, 0, Latest, (*call).listSubjects},
+	{"POST", "subjects/{subject}", readOnly, acl.Describe, Found, (*call).lookUp},
+	{"DELETE", "subjects/{subject}", audited, acl.Delete, Latest, (*call).deleteSubject},
+	{"GET", "subjects/{subject}/metadata", readOnly, acl.Describe, Latest, (*call).getByMetadata},
+	{"GET", "subjects/{subject}/versions", readOnly, acl.Describe, Latest, (*call).listVersions},
+	{"POST", "subjects/{subject}/versions", audited, acl.Describe, Found, (*call).register},
+	{"GET", "subjects/{subject}/versions/*", readOnly, acl.Describe, Found, (*call).getVersion},
+	{"DELETE", "subjects/{subject}/versions/*", audited, acl.Delete, Latest, (*call).deleteVersion},
+	{"GET", "subjects/{subject}/versions/*/schema", readOnly, acl.Describe, Found, textOf((*call).getVersion)},
+	{"GET", "subjects/{subject}/versions/*/referencedby", readOnly, acl.Describe, Latest, (*call).referencedBy},
+	{"POST", "compatibility/subjects/{subject}/versions", readOnly, acl.Describe, Latest, (*call).testCompatibility},
+	{"POST", "compatibility/subjects/{subject}/versions/*", readOnly, acl.Describe, Latest, (*call).testCompatibility},
+	{"GET", "config", readOnly, 0, Latest, (*call).getConfig},
+	{"GET", "config/{own}", readOnly, acl.Describe, Latest, (*call).getConfig},
+	{"PUT", "config", audited, acl.AlterConfigs, Latest, (*call).putConfig},
+	{"PUT", "config/{own}", audited, acl.AlterConfigs, Latest, (*call).putConfig},
+	{"DELETE", "config", audited, acl.AlterConfigs, Latest, (*call).deleteConfig},
+	{"DELETE", "config/{own}", audited, acl.AlterConfigs, Latest, (*call).deleteConfig},
+	{"GET", "mode", readOnly, 0, Latest, (*call).getMode},
+	{"GET", "mode/{own}", readOnly, acl.Describe, Latest, (*call).getMode},
+	{"PUT", "mode", audited, acl.AlterConfigs, Latest, (*call).putMode},
+	{"PUT", "mode/{own}", audited, acl.AlterConfigs, Latest, (*call).putMode},
+	{"DELETE", "mode", audited, acl.AlterConfigs, Latest, (*call).deleteMode},
+	{"DELETE", "mode/{own}", audited, acl.AlterConfigs, Latest, (*call).deleteMode},
 }
 
 // leftOut are the parts of Confluent's API that are refused by name. Serializers ask for associations, and go on after a 404.
@@ -194,6 +206,16 @@ func (r *Request) MayBeLasting() bool {
 		}
 	}
 	return true
+}
+
+// AsksForChange reports whether a request's route can change the registry.
+func (r *Request) AsksForChange() bool {
+	for _, rt := range routes {
+		if _, _, ok := match(rt.path, r.Path); ok && rt.method == r.Method {
+			return rt.effect == audited
+		}
+	}
+	return false
 }
 
 // match returns the path's segments for the subject and for *, still escaped.
@@ -223,10 +245,14 @@ func (s *State) Handle(r *Request) Response {
 	}
 	if err != nil {
 		refusal := Refusal(err)
-		if refusal.Exceeded = c.out.Exceeded; c.unrouted {
+		refusal.Exceeded = c.out.Exceeded
+		if c.unrouted {
 			refusal.Freshness = Lasting
 		}
 		return refusal
+	}
+	if r.Brief {
+		body = brief(body)
 	}
 	if text, ok := body.(plainText); ok {
 		c.out.Body = []byte(text)
@@ -239,9 +265,9 @@ func (s *State) Handle(r *Request) Response {
 
 func (c *call) route() (any, error) {
 	first, _, _ := strings.Cut(strings.TrimLeft(c.Path, "/"), "/")
-	missing := noRoute.Errorf("HTTP 404 Not Found")
+	missing := NotFound.Errorf("HTTP 404 Not Found")
 	if part, ok := leftOut[first]; ok {
-		missing = noRoute.Errorf("This registry has no %s.", part)
+		missing = NotFound.Errorf("This registry has no %s.", part)
 	}
 	for _, rt := range routes {
 		subject, argument, ok := match(rt.path, c.Path)
@@ -259,10 +285,15 @@ func (c *call) route() (any, error) {
 		if strings.Contains(rt.path, "{subject}") {
 			c.subject = c.unalias(c.subject)
 		}
-		if err := c.need(rt.right, c.subject); err != nil {
+		right := rt.right
+		if c.Visiting && right == 0 && !strings.HasPrefix(rt.path, "schemas") && rt.path != "subjects" { // Those check each subject.
+			right = acl.Describe
+		}
+		if err := c.need(right, c.subject); err != nil {
 			return nil, err
 		}
-		c.argument, c.out.Freshness = argument, rt.freshness
+		c.argument = argument
+		c.out.Freshness = rt.freshness
 		return rt.handle(c)
 	}
 	c.unrouted = true
@@ -285,10 +316,10 @@ func parseSubject(escaped string) (string, error) {
 func (c *call) flag(name string) bool { return strings.EqualFold(c.Query.Get(name), "true") }
 
 func (c *call) decode(into any) error {
-	err := json.Unmarshal(c.Body, into)
 	if len(c.Body) == 0 {
 		return Code(422).Errorf("The request has no body. Want an object of JSON.")
-	} else if err != nil {
+	}
+	if err := json.Unmarshal(c.Body, into); err != nil {
 		return BadRequest.Errorf("The body is not the JSON that this request takes: %v.", err)
 	}
 	return nil
@@ -327,7 +358,8 @@ func (c *call) checkLimits(more int64) error {
 	for _, r := range c.out.Records {
 		bytes += int64(len(r.Key) + len(r.Value) + recordOverheadBytes)
 	}
-	used, wanted := tenant.Amounts{tenant.Schemas: c.versions, tenant.SchemaBytes: c.bytes}, tenant.Amounts{tenant.Schemas: more, tenant.SchemaBytes: bytes}
+	used := tenant.Amounts{tenant.Schemas: c.versions, tenant.SchemaBytes: c.bytes}
+	wanted := tenant.Amounts{tenant.Schemas: more, tenant.SchemaBytes: bytes}
 	for l, n := range wanted.Positive() {
 		if limit := c.Limits[l]; limit > 0 && used[l]+n > limit {
 			c.out.Exceeded = l

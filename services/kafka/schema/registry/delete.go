@@ -20,10 +20,17 @@ func (c *call) needUnreferenced(number int32) error {
 }
 
 func (c *call) deleteSubject() (any, error) {
-	permanent, live := c.flag("permanent"), c.versionsOf(c.subject, false)
-	if err := cmp.Or(c.needSubject(true), c.needWritable(), c.needUnreferenced(0)); err != nil {
+	if err := c.needSubject(true); err != nil {
 		return nil, err
 	}
+	if err := c.needWritable(); err != nil {
+		return nil, err
+	}
+	if err := c.needUnreferenced(0); err != nil {
+		return nil, err
+	}
+	permanent := c.flag("permanent")
+	live := c.versionsOf(c.subject, false)
 	switch {
 	case permanent && len(live) > 0:
 		return nil, subjectNotDeleted.Errorf("Subject '%s' was not deleted first before being permanently deleted", c.subject)
@@ -48,7 +55,10 @@ func (c *call) deleteVersion() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(c.needWritable(), c.needUnreferenced(v.number)); err != nil {
+	if err := c.needWritable(); err != nil {
+		return nil, err
+	}
+	if err := c.needUnreferenced(v.number); err != nil {
 		return nil, err
 	}
 	how := "soft-deleted"

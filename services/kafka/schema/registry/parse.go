@@ -25,7 +25,7 @@ type parser struct {
 
 type parsed struct {
 	*schema.Schema
-	// meaning is equal for the texts that tools make of one schema.
+	// meaning is equal for the texts that tools make of one schema, normalized or not.
 	meaning digest
 	bytes   int
 }
@@ -54,12 +54,15 @@ func (p *parser) put(d digest, x *parsed) {
 		delete(p.cached, other)
 		p.bytes -= old.bytes
 	}
-	p.cached[d], p.bytes = x, p.bytes+x.bytes
+	p.cached[d] = x
+	p.bytes += x.bytes
 }
 
 // parse reads a request's schema, or one that is stored and may therefore break rules that its registry did not have.
 func (s *State) parse(c content, stored bool) (*parsed, error) {
-	c.Metadata, c.RuleSet = encode(stored), nil
+	// Metadata and rules do not change how a text parses, so the cache's key has the strictness in their place.
+	c.Metadata = encode(stored)
+	c.RuleSet = nil
 	d := c.digest()
 	if p := s.parser.get(d); p != nil {
 		return p, nil
@@ -72,13 +75,31 @@ func (s *State) parse(c content, stored bool) (*parsed, error) {
 	if err != nil {
 		return nil, err
 	}
-	references := slices.SortedFunc(slices.Values(c.References), func(a, b reference) int { return cmp.Compare(a.Name, b.Name) })
-	p := &parsed{result, content{Format: c.Format, References: references, Text: result.Key()}.digest(), len(c.Text) + recordOverheadBytes}
+	meaning := content{Format: c.Format, References: sortedByName(c.References), Text: result.NormalizedKey()}
+	p := &parsed{Schema: result, meaning: meaning.digest(), bytes: len(c.Text) + recordOverheadBytes}
 	for _, i := range source.Imports {
 		p.bytes += len(i.Text)
 	}
 	s.parser.put(d, p)
 	return p, nil
+}
+
+func sortedByName(references []reference) []reference {
+	return slices.SortedFunc(slices.Values(references), func(a, b reference) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+// recordNames keeps the names beyond the cache of parsed schemas, since one list of subjects can need those of all schemas.
+func (s *State) recordNames(e *entry) []string {
+	if known := e.names.Load(); known != nil {
+		return *known
+	}
+	p, err := s.parse(e.content, true)
+	if err != nil {
+		return nil
+	}
+	names := p.RecordNames()
+	e.names.Store(&names)
+	return names
 }
 
 // resolve adds references to a source, each after its own.
@@ -88,7 +109,8 @@ func (s *State) resolve(source *schema.Source, references []reference, seen map[
 			continue
 		}
 		v := s.version(r.Subject, r.Version)
-		switch seen[r.Name] = true; {
+		seen[r.Name] = true
+		switch {
 		case len(seen) > schema.MaxImports:
 			return fmt.Errorf("%w: it depends on more than %d schemas", schema.ErrLimit, schema.MaxImports)
 		case v == nil:

@@ -14,7 +14,7 @@ type view struct {
 	Subject string `json:"subject,omitempty"`
 	Version int32  `json:"version,omitempty"`
 	ID      int32  `json:"id"`
-	GUID    string `json:"guid"`
+	GUID    string `json:"guid,omitempty"`
 	content
 	Deleted bool `json:"deleted,omitempty"`
 }
@@ -65,7 +65,7 @@ func (c *call) namedEntry() (*entry, error) {
 		}
 	}
 	if len(found) > 0 {
-		return nil, Forbidden.Errorf("Schema %s needs the right DESCRIBE on the topic of one of its subjects.", c.argument)
+		return nil, c.refuseID(found[0])
 	}
 	return nil, noSchema.Errorf("Schema %.100s not found", c.argument)
 }
@@ -125,7 +125,12 @@ func (c *call) listed() (names []string) {
 	prefix := strings.TrimPrefix(strings.TrimPrefix(c.Query.Get("subjectPrefix"), ":*:"), ":.:")
 	deleted, only := c.flag("deleted"), c.flag("deletedOnly")
 	for name := range c.subjects {
-		if live := c.latest(name, false) != nil; strings.HasPrefix(name, prefix) && (live != only || deleted && !only) && c.reads(name) {
+		live := c.latest(name, false) != nil
+		selected := live || deleted
+		if only {
+			selected = !live
+		}
+		if selected && strings.HasPrefix(name, prefix) && c.reads(name) {
 			names = append(names, name)
 		}
 	}
@@ -169,7 +174,8 @@ func (c *call) namedVersion(deleted bool) (*version, error) {
 	v := c.version(c.subject, int32(number))
 	switch {
 	case c.asksForLatest():
-		v, c.out.Freshness = c.latest(c.subject, deleted), Latest
+		v = c.latest(c.subject, deleted)
+		c.out.Freshness = Latest
 	case err != nil || number <= 0:
 		return nil, invalidVersion.Errorf("The specified version '%.100s' is not a valid version id. "+
 			`Allowed values are between [1, 2^31-1] and the string "latest"`, c.argument)

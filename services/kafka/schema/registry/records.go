@@ -91,6 +91,13 @@ type content struct {
 	Text       string          `json:"schema"`
 }
 
+// settle gives what was decoded from JSON its one spelling.
+func (c *content) settle() {
+	c.Format = cmp.Or(c.Format, schema.Avro)
+	c.Metadata = merge(c.Metadata)
+	c.RuleSet = merge(c.RuleSet)
+}
+
 type digest [sha256.Size]byte
 
 func (c content) digest() digest { return sha256.Sum256(encode(c)) }
@@ -122,10 +129,11 @@ func decodeVersion(k key, o object) (*version, error) {
 		err = errors.New("want a subject, a version, an id and a schema")
 	}
 	delete(o, "subject")
-	if delete(o, "version"); len(o) > 0 {
+	delete(o, "version")
+	if len(o) > 0 {
 		v.unknown = encode(o)
 	}
-	e.Format, e.Metadata, e.RuleSet = cmp.Or(e.Format, schema.Avro), merge(e.Metadata), merge(e.RuleSet)
+	e.settle()
 	return v, err
 }
 

@@ -24,7 +24,10 @@ type draft struct {
 	asked view
 	// content is what would be stored.
 	content
-	parsed *parsed
+	parsed     *parsed
+	normalized bool
+	// hint says why a version that looks like the draft was not found.
+	hint string
 }
 
 func (c *call) readDraft() (*draft, error) {
@@ -33,7 +36,7 @@ func (c *call) readDraft() (*draft, error) {
 		return nil, err
 	}
 	asked := &d.asked
-	asked.Format, asked.Metadata, asked.RuleSet = cmp.Or(asked.Format, schema.Avro), merge(asked.Metadata), merge(asked.RuleSet)
+	asked.settle()
 	for i := range asked.References {
 		r := &asked.References[i]
 		r.Subject = strings.TrimPrefix(r.Subject, ":.:")
@@ -62,35 +65,20 @@ func (c *call) readDraft() (*draft, error) {
 	if d.parsed, err = c.parse(d.content, true); err != nil {
 		return nil, err
 	}
-	if d.Text = d.parsed.Text(); c.flag("normalize") || !c.Query.Has("normalize") && field[bool](config, "normalize") {
-		d.Text = d.parsed.Normalized()
-		d.References = slices.SortedFunc(slices.Values(d.References), func(a, b reference) int { return cmp.Compare(a.Name, b.Name) })
+	d.normalized = c.flag("normalize") || !c.Query.Has("normalize") && field[bool](config, "normalize")
+	if !d.normalized {
+		d.Text = d.parsed.Text()
+		return d, nil
 	}
-	return d, nil
+	d.Text = d.parsed.Normalized()
+	d.References = sortedByName(d.References)
+	// Normalizing can change the indexes of messages, and the client writes those of the result.
+	d.parsed, err = c.parse(d.content, true)
+	return d, err
 }
 
 func (d *draft) hasRulesOf(e *entry) bool {
 	return covers(e.Metadata, d.asked.Metadata, d.Metadata) && covers(e.RuleSet, d.asked.RuleSet, d.RuleSet)
-}
-
-// find returns the subject's version that is the draft's schema: preferably one that is not deleted, has the same text, and is newer.
-func (c *call) find(d *draft, deleted bool, fits func(*version) bool) (best *version) {
-	rank := func(v *version) int64 {
-		n := int64(v.number)
-		if !v.deleted {
-			n += 2 << 32
-		}
-		if v.Text == d.Text {
-			n += 1 << 32
-		}
-		return n
-	}
-	for _, v := range c.meaning(c.subject, d.parsed) {
-		if (deleted || !v.deleted) && d.hasRulesOf(v.entry) && fits(v) && (best == nil || rank(v) > rank(best)) {
-			best = v
-		}
-	}
-	return best
 }
 
 func (c *call) lookUp() (any, error) {
@@ -101,8 +89,12 @@ func (c *call) lookUp() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	if v := c.find(d, c.flag("deleted"), func(*version) bool { return true }); v != nil {
+	v := c.find(d, usable, func(v *version) bool { return !v.deleted || c.flag("deleted") })
+	switch {
+	case v != nil:
 		return c.show(v.view())
+	case d.hint != "":
+		return nil, noSchema.Errorf("Schema not found.%s", d.hint)
 	}
 	return nil, noSchema.Errorf("Schema not found")
 }
@@ -113,10 +105,23 @@ func (c *call) register() (any, error) {
 		return nil, err
 	}
 	id, number := max(d.asked.ID, 0), max(d.asked.Version, 0)
-	if v := c.find(d, false, func(v *version) bool { return cmp.Or(id, v.id) == v.id && cmp.Or(number, v.number) == v.number }); v != nil {
-		return v.view(), nil
+	least := usable
+	if c.Allows(c.rightToRegister(), topicOf(c.subject), false) && c.needWritable() == nil {
+		least = sameSchema
 	}
-	if err := cmp.Or(c.needToRegister(), c.needWritable(), checkRules(d.RuleSet)); err != nil {
+	existing := c.find(d, least, func(v *version) bool {
+		return !v.deleted && (id == 0 || id == v.id) && (number == 0 || number == v.number)
+	})
+	if existing != nil {
+		return registered{existing.view()}, nil
+	}
+	if err := c.needToRegister(d); err != nil {
+		return nil, err
+	}
+	if err := c.needWritable(); err != nil {
+		return nil, err
+	}
+	if err := checkRules(d.RuleSet); err != nil {
 		return nil, err
 	}
 	v := &version{subject: c.subject, number: cmp.Or(number, c.nextVersion())}
@@ -139,7 +144,7 @@ func (c *call) register() (any, error) {
 	}
 	c.put(v.key(), v.value(false))
 	c.out.Change = fmt.Sprintf("registered id %d as version %d of %s", v.id, v.number, c.scope())
-	return v.view(), c.checkLimits(1)
+	return registered{v.view()}, c.checkLimits(1)
 }
 
 // nextVersion leaves out numbers that were deleted for good but are still referred to, so that no reference changes its meaning.
@@ -172,8 +177,10 @@ func (c *call) admittedEntry(d *draft) (*entry, error) {
 		return same[0], nil
 	}
 	id := int64(c.highestID) + 1
+	// A break's mark is in the batch of the first id after it. So either both are stored, or the next attempt skips again.
 	for _, name := range c.Breaks {
-		if k := (key{Type: markKey, Subject: markPrefix + name}); c.records[k].bytes == 0 {
+		k := key{Type: markKey, Subject: markPrefix + name}
+		if c.records[k].bytes == 0 {
 			id += minSkip + c.NowMs/1000%skipSpread
 			c.put(k, mark{ID: int32(id)})
 		}
@@ -200,7 +207,8 @@ func (c *call) importedEntry(d *draft) (*entry, error) {
 	d.Metadata, d.RuleSet = d.asked.Metadata, d.asked.RuleSet
 	id := d.asked.ID
 	if e := c.byID[id]; e != nil {
-		if p, err := c.parse(e.content, true); err == nil && p.meaning == d.parsed.meaning && d.hasRulesOf(e) {
+		p, err := c.parse(e.content, true)
+		if err == nil && p.meaning == d.parsed.meaning && c.compare(d, &version{entry: e}) >= sameSchema && d.hasRulesOf(e) {
 			return e, nil
 		}
 	} else if was, ok := c.retired[id]; !ok || was == d.digest().String() {
@@ -218,7 +226,8 @@ func (c *call) predecessors(d *draft) (found []*version) {
 		if v.deleted || group != "" && v.property(group) != d.property(group) {
 			continue
 		}
-		if found = append(found, v); !transitive {
+		found = append(found, v)
+		if !transitive {
 			break
 		}
 	}
@@ -268,7 +277,7 @@ func (c *call) testCompatibility() (any, error) {
 		case err == nil:
 			versions = []*version{v}
 		case c.asksForLatest():
-		case Refusal(err).Status == int(noRoute):
+		case Refusal(err).Status == int(NotFound):
 			return nil, noVersion.Errorf("Version %s not found.", c.argument)
 		default:
 			return nil, err

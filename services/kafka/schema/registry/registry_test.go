@@ -26,6 +26,8 @@ type rig struct {
 	// with has the circumstances of the next requests. rights is like "DESCRIBE orders", and nil allows all.
 	with   registry.Request
 	rights []string
+	// denials are the audited checks that have failed.
+	denials []string
 }
 
 func newRig(t testing.TB, records ...registry.Record) *rig {
@@ -64,8 +66,13 @@ func (r *rig) do(line, body string) registry.Response {
 	path, query, _ := strings.Cut(target, "?")
 	req.Method, req.Path, req.Body = method, path, []byte(body)
 	req.Query, _ = url.ParseQuery(query)
-	req.Allows = func(op acl.Operation, topic string, _ bool) bool {
-		return r.rights == nil || slices.Contains(r.rights, op.String()+" "+topic)
+	req.Allows = func(op acl.Operation, topic string, audited bool) bool {
+		right := op.String() + " " + topic
+		allowed := r.rights == nil || slices.Contains(r.rights, right)
+		if audited && !allowed {
+			r.denials = append(r.denials, right)
+		}
+		return allowed
 	}
 	resp := r.Handle(&req)
 	r.append(resp.Records...)

@@ -2,6 +2,7 @@ package registry
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/acl"
@@ -23,30 +24,69 @@ func topicOf(subject string) string {
 
 // need refuses a user who lacks a right, unless that is 0.
 func (c *call) need(op acl.Operation, subject string) error {
+	if op == 0 {
+		return nil
+	}
 	topic := topicOf(subject)
-	if op == 0 || op == acl.Describe && !c.Allows(op, topic, false) && c.reads(subject) || c.Allows(op, topic, true) {
+	// Whoever may read the subject for another reason must not be audited as denied.
+	if op == acl.Describe && !c.describes(topic) && c.reads(subject) {
+		return nil
+	}
+	if c.Allows(op, topic, true) {
 		return nil
 	}
 	return Forbidden.Errorf("This needs the right %s on the topic '%s'.", op, topic)
 }
 
-// reads reports whether the user may describe a subject, or one that depends on it: a schema is of no use without its references.
+func (c *call) describes(topic string) bool { return c.Allows(acl.Describe, topic, false) }
+
+func (c *call) isDenied(topic string) bool { return c.Denied != nil && c.Denied(topic) }
+
+// belongsTo reports whether TopicRecordNameStrategy gives a subject its name, for a topic that passes a test. The rest of the name
+// must be that of a record in the subject. Otherwise the readers of "orders" would get the subjects of "orders-eu" too.
+func (s *State) belongsTo(subject string, passes func(topic string) bool) bool {
+	if topicOf(subject) != subject {
+		return false
+	}
+	for i, char := range subject {
+		if char != '-' || i == 0 || !passes(subject[:i]) {
+			continue
+		}
+		for _, v := range s.all(subject) {
+			if slices.Contains(s.recordNames(v.entry), subject[i+1:]) {
+				return true
+			}
+		}
+	}
+	return false
+}
+
+// reads reports whether the user may describe a subject's topic, or that of a subject which depends on it: a schema is of no use
+// without its references. Soft-deleted versions count, because records still name them. As in Kafka a DENY wins, so the search
+// never passes a subject that is denied.
 func (c *call) reads(subject string) bool {
-	if c.Allows(acl.Describe, topicOf(subject), false) {
+	if c.describes(topicOf(subject)) {
 		return true
 	}
 	seen := map[string]bool{subject: true}
 	for queue := []string{subject}; len(queue) > 0; queue = queue[1:] {
-		for v := range c.referrers[queue[0]] {
-			if seen[v.subject] || c.hidden[v.subject] {
-				continue
+		name := queue[0]
+		switch {
+		case c.describes(topicOf(name)):
+			return true
+		case c.hidden[name], c.isDenied(topicOf(name)), c.belongsTo(name, c.isDenied):
+			continue
+		case c.belongsTo(name, c.describes):
+			return true
+		}
+		for v := range c.referrers[name] {
+			if !seen[v.subject] {
+				seen[v.subject] = true
+				queue = append(queue, v.subject)
 			}
-			if c.Allows(acl.Describe, topicOf(v.subject), false) {
-				return true
-			}
-			seen[v.subject], queue = true, append(queue, v.subject)
 		}
 	}
+	// None of them leads to a grant. Remembering that keeps a list of all subjects linear.
 	if c.hidden == nil {
 		c.hidden = map[string]bool{}
 	}
@@ -54,14 +94,32 @@ func (c *call) reads(subject string) bool {
 	return false
 }
 
-func (c *call) needToRegister() error {
-	op := acl.Alter
-	if c.ProducersRegister && !c.Allows(op, topicOf(c.subject), false) {
-		op = acl.Write
+// refuseID audits and explains that the user may read no subject of a schema. Anybody can try ids, so the message names a subject
+// only if that gives away no topic's name.
+func (c *call) refuseID(e *entry) error {
+	subjects := slices.Sorted(maps.Keys(e.holders))
+	for _, subject := range subjects {
+		if !c.Visiting && topicOf(subject) == subject && !c.belongsTo(subject, func(string) bool { return true }) {
+			return Forbidden.Errorf("Schema %s is in a subject that belongs to no topic. %v", c.argument, c.need(acl.Describe, subject))
+		}
 	}
+	_ = c.need(acl.Describe, subjects[0]) // This writes the denial to the audit log.
+	return Forbidden.Errorf("Schema %s needs the right DESCRIBE on the topic of one of its subjects.", c.argument)
+}
+
+// rightToRegister returns the right by which the user's registration is judged.
+func (c *call) rightToRegister() acl.Operation {
+	if c.ProducersRegister && !c.Allows(acl.Alter, topicOf(c.subject), false) {
+		return acl.Write
+	}
+	return acl.Alter
+}
+
+func (c *call) needToRegister(d *draft) error {
+	op := c.rightToRegister()
 	if c.need(op, c.subject) == nil {
 		return nil
 	}
-	return Forbidden.Errorf("Subject '%s' does not have this schema, and registering it needs the right %s on the topic '%s'.",
-		c.subject, op, topicOf(c.subject))
+	return Forbidden.Errorf("Subject '%s' does not have this schema, and registering it needs the right %s on the topic '%s'.%s",
+		c.subject, op, topicOf(c.subject), d.hint)
 }

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"chancery.example/chancery.git/services/kafka/acl"
 )
 
 const (
@@ -52,8 +54,23 @@ func (c *call) getConfig() (any, error) {
 
 func (c *call) putConfig() (any, error) {
 	var asked object
-	if err := cmp.Or(c.decode(&asked), c.needWritable(), checkRules(asked["defaultRuleSet"]), checkRules(asked["overrideRuleSet"])); err != nil {
+	if err := c.decode(&asked); err != nil {
 		return nil, err
+	}
+	if err := c.needWritable(); err != nil {
+		return nil, err
+	}
+	if err := checkRules(asked["defaultRuleSet"]); err != nil {
+		return nil, err
+	}
+	if err := checkRules(asked["overrideRuleSet"]); err != nil {
+		return nil, err
+	}
+	// Validation follows an alias for everybody, and its errors describe the target's schemas.
+	if target := field[string](asked, "alias"); target != "" {
+		if err := c.need(acl.Describe, target); err != nil {
+			return nil, err
+		}
 	}
 	k := key{Type: configKey, Subject: c.subject}
 	config, changed := object{}, object{}
@@ -79,8 +96,19 @@ func (c *call) putConfig() (any, error) {
 		changed[name] = value
 	}
 	c.put(k, config)
-	c.out.Change = fmt.Sprintf("changed the config of %s: %.1000s", c.scope(), encode(changed))
+	c.out.Change = fmt.Sprintf("changed the config of %s: %.1000s", c.scope(), encode(withoutSecrets(changed)))
 	return changed, c.checkLimits(0)
+}
+
+// withoutSecrets hides metadata and rules as a whole. Another layer may mark a property as sensitive, and nothing marks a rule's params.
+func withoutSecrets(config object) object {
+	shown := maps.Clone(config)
+	for name, value := range config {
+		if value[0] == '{' {
+			shown[name] = encode("[hidden]")
+		}
+	}
+	return shown
 }
 
 func (c *call) deleteConfig() (any, error) {
@@ -88,9 +116,12 @@ func (c *call) deleteConfig() (any, error) {
 	if err != nil {
 		return nil, noSubject.Errorf("Subject '%s' not found.", c.subject)
 	}
+	if err := c.needWritable(); err != nil {
+		return nil, err
+	}
 	c.erase(key{Type: configKey, Subject: c.subject})
 	c.out.Change = "removed the config of " + c.scope()
-	return was, c.needWritable()
+	return was, nil
 }
 
 func (s *State) ownMode(subject string) string {
@@ -130,7 +161,8 @@ func (c *call) putMode() (any, error) {
 	if err := c.decode(&asked); err != nil {
 		return nil, err
 	}
-	if asked.Mode = strings.ToUpper(asked.Mode); !slices.Contains(modes, asked.Mode) {
+	asked.Mode = strings.ToUpper(asked.Mode)
+	if !slices.Contains(modes, asked.Mode) {
 		return nil, invalidMode.Errorf("Invalid mode. Valid values are %s.", strings.Join(modes, ", "))
 	}
 	if asked.Mode == modeImport && c.mode(c.subject) != modeImport && !c.flag("force") {

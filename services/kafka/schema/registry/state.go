@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka/schema"
 )
@@ -52,6 +53,8 @@ type entry struct {
 	guid string
 	// holders are the versions that have the schema, by subject.
 	holders map[string][]*version
+	// names are those of its records, once somebody has needed them.
+	names atomic.Pointer[[]string]
 }
 
 type version struct {
@@ -113,11 +116,13 @@ func (s *State) Apply(r Record) (err error) {
 		err = s.applyVersion(k, value)
 	case markKey:
 		id := field[int32](value, "id")
-		if s.highestID = max(s.highestID, id); value["digest"] != nil {
+		s.highestID = max(s.highestID, id)
+		if value["digest"] != nil {
 			s.retired[id] = field[string](value, "digest")
 		}
 	default:
-		if s.settings[k] = value; value == nil {
+		s.settings[k] = value
+		if value == nil {
 			delete(s.settings, k)
 		}
 	}
@@ -137,7 +142,8 @@ func (k key) isRead() bool {
 
 func (s *State) account(k key, r Record, present bool) {
 	held := s.records[k]
-	if s.bytes -= held.bytes; !present {
+	s.bytes -= held.bytes
+	if !present {
 		delete(s.records, k)
 		return
 	}
@@ -145,7 +151,8 @@ func (s *State) account(k key, r Record, present bool) {
 		held.spellings = append(held.spellings, spelled)
 	}
 	held.bytes = int64(len(r.Key)*max(1, len(held.spellings)) + len(r.Value) + recordOverheadBytes)
-	s.records[k], s.bytes = held, s.bytes+held.bytes
+	s.records[k] = held
+	s.bytes += held.bytes
 }
 
 func (s *State) applyVersion(k key, value object) error {
@@ -166,15 +173,19 @@ func (s *State) applyVersion(k key, value object) error {
 	return err
 }
 
+// add never changes what an id names: a later record with a known id gets the schema of the first.
 func (s *State) add(v *version) {
 	if known := s.byID[v.id]; known != nil {
 		v.entry = known
 	} else {
-		if v.holders = map[string][]*version{}; v.guid == "" {
+		v.holders = map[string][]*version{}
+		if v.guid == "" {
 			v.guid = v.content.guid("")
 		}
 		d := v.digest()
-		s.byID[v.id], s.byDigest[d], s.byGUID[v.guid] = v.entry, append(s.byDigest[d], v.entry), append(s.byGUID[v.guid], v.entry)
+		s.byID[v.id] = v.entry
+		s.byDigest[d] = append(s.byDigest[d], v.entry)
+		s.byGUID[v.guid] = append(s.byGUID[v.guid], v.entry)
 	}
 	v.holders[v.subject] = append(v.holders[v.subject], v)
 	sub := s.subjects[v.subject]
@@ -183,7 +194,8 @@ func (s *State) add(v *version) {
 		s.subjects[v.subject] = sub
 	}
 	at, _ := sub.search(v.number)
-	if sub.versions = slices.Insert(sub.versions, at, v); sub.byMeaning != nil {
+	sub.versions = slices.Insert(sub.versions, at, v)
+	if sub.byMeaning != nil {
 		sub.unparsed = append(sub.unparsed, v)
 	}
 	for _, r := range v.References {
@@ -192,7 +204,8 @@ func (s *State) add(v *version) {
 		}
 		s.referrers[r.Subject][v] = true
 	}
-	s.versions, s.highestID = s.versions+1, max(s.highestID, v.id)
+	s.versions++
+	s.highestID = max(s.highestID, v.id)
 }
 
 func (s *State) remove(v *version) {
@@ -201,16 +214,19 @@ func (s *State) remove(v *version) {
 	}
 	sub := s.subjects[v.subject]
 	at, _ := sub.search(v.number)
-	if sub.versions = slices.Delete(sub.versions, at, at+1); len(sub.versions) == 0 {
+	sub.versions = slices.Delete(sub.versions, at, at+1)
+	if len(sub.versions) == 0 {
 		delete(s.subjects, v.subject)
 	}
 	sub.byMeaning, sub.unparsed = nil, nil
 	for _, r := range v.References {
-		if delete(s.referrers[r.Subject], v); len(s.referrers[r.Subject]) == 0 {
+		delete(s.referrers[r.Subject], v)
+		if len(s.referrers[r.Subject]) == 0 {
 			delete(s.referrers, r.Subject)
 		}
 	}
-	if drop(v.holders, v.subject, v); len(v.holders) == 0 {
+	drop(v.holders, v.subject, v)
+	if len(v.holders) == 0 {
 		delete(s.byID, v.id)
 		drop(s.byDigest, v.digest(), v.entry)
 		drop(s.byGUID, v.guid, v.entry)
@@ -220,7 +236,8 @@ func (s *State) remove(v *version) {
 }
 
 func drop[K, V comparable](lists map[K][]V, k K, item V) {
-	if lists[k] = slices.DeleteFunc(lists[k], func(x V) bool { return x == item }); len(lists[k]) == 0 {
+	lists[k] = slices.DeleteFunc(lists[k], func(x V) bool { return x == item })
+	if len(lists[k]) == 0 {
 		delete(lists, k)
 	}
 }

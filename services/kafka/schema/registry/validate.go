@@ -111,7 +111,8 @@ func (c *Checker) choose(s *State, id schema.ID) (err error) {
 		return fmt.Errorf("it names schema %s, which the registry does not have", id)
 	}
 	if !byRecord {
-		if e = s.holding(id, subject); e == nil {
+		e = s.holding(id, subject)
+		if e == nil {
 			return notInSubject(id, subject)
 		}
 	}
