@@ -50,7 +50,7 @@ func (e Env) Commands() []*cobra.Command {
 			tenantsList, tenantsDescribe, tenantsCreate, tenantsAlter, tenantsDelete, tenantsUsage, tenantsBill),
 		policies,
 		e.noun("schemas", "List, register, compare and import the schemas of a registry",
-			schemasList, schemasShow, schemasRegister, schemasCheck, schemasCompare, schemasSetLevel, schemasImport),
+			schemasList, schemasShow, schemasRegister, schemasCheck, schemasCompare, schemasSetLevel, schemasDelete, schemasImport),
 		e.noun("links", "Connect this cluster to another Kafka, whose topics it mirrors",
 			linksList, linksDescribe, linksCreate, linksAlter, linksDelete),
 		e.noun("mirrors", "Watch, repair and promote the topics that follow another cluster",

@@ -116,7 +116,7 @@ func (e *schemaFlags) load(ctx context.Context, s *session, topic string) error 
 		if registry == nil {
 			return usagef("--%s-schema needs --schema-registry URL, the property schema.registry.url, or a cluster that serves a registry", c.part)
 		}
-		if e.encoders[c.part], err = registry.Encoder(ctx, topic, c.part, c.schema, c.message); err != nil {
+		if e.encoders[c.part], err = registry.Encoder(ctx, topic, c.part, s.stored(c.schema), c.message); err != nil {
 			return err
 		}
 	}

@@ -126,6 +126,7 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 		line++
 		r, err := p.record(piece)
 		if err == nil && (p.input == formatJSON || p.detected == formatJSON) && bytes.Contains(piece, []byte(`"decoded_`)) {
+			r.Topic = target.Topic // Its tenant decides which schema an id names.
 			err = p.schemas.checkDecoded(ctx, s, piece, r, registry)
 		}
 		if err != nil {

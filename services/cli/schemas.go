@@ -49,9 +49,34 @@ func schemasCommand(f *pflag.FlagSet, spec command, run registryRun) command {
 			return cmp.Or(err, errors.New("the cluster names no schema registry for this listener: "+
 				"see schema.registry.listeners and schema.registry.listener.names on its gateways, or add --schema-registry URL"))
 		}
+		registry, err = enterTenant(registry, spec.use, args)
+		if err != nil {
+			return err
+		}
 		return run(ctx, s, registry, args)
 	}
 	return spec
+}
+
+// enterTenant returns the registry that has the subjects among the arguments, and rewrites those as it knows them.
+func enterTenant(cluster *browse.Registry, usage string, args []string) (*browse.Registry, error) {
+	subjects := args
+	if strings.Contains(usage, " SUBJECT ") { // A file or a level follows.
+		subjects = args[:1]
+	}
+	chosen := cluster
+	for i, subject := range subjects {
+		owner, name := cluster.Of(subject)
+		switch {
+		case name == "":
+			return nil, usagef("a subject must follow the tenant, as in @acme/orders-value")
+		case i > 0 && owner != chosen:
+			return nil, usagef("each tenant has its own registry: want subjects of one tenant, or of none")
+		}
+		chosen = owner
+		subjects[i] = name
+	}
+	return chosen, nil
 }
 
 func versionRow(v browse.Version) row { return row{v.Subject, v.Version, v.ID, string(v.Format)} }
@@ -60,7 +85,8 @@ const versionHeader = "SUBJECT VERSION ID FORMAT"
 
 func schemasList(f *pflag.FlagSet) command {
 	return schemasCommand(f, command{
-		use: "list [PATTERN...]", short: "List the subjects with their latest versions", examples: []string{"schemas list 'orders-*'"},
+		use: "list [PATTERN...]", short: "List the subjects with their latest versions",
+		examples: []string{"schemas list 'orders-*'", "schemas list '@acme/*'"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, patterns []string) error {
 		all, err := r.Subjects(ctx)
 		all = matching(all, patterns, func(v browse.Version) string { return v.Subject })
@@ -228,6 +254,42 @@ func schemasSetLevel(f *pflag.FlagSet) command {
 		}
 		s.noteNewSubject(ctx, r, args[0])
 		return s.done("SUBJECT", level, nil, args[0])
+	})
+}
+
+func schemasDelete(f *pflag.FlagSet) command {
+	permanent := f.Bool("permanent", false, "also remove the schemas, so that their records can no longer be decoded")
+	return schemasCommand(f, command{
+		use: "delete SUBJECT", short: "Delete all versions of a subject, or SUBJECT@VERSION, after a preview", risky: true, previews: true,
+		long:     "Without --permanent the deletion is soft: consumers still find a schema by its id. The subject's level and mode stay.",
+		examples: []string{"schemas delete orders-value@1", "schemas delete orders-value --permanent --execute"}, unbounded: true,
+	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
+		subject, number := browse.SplitVersion(args[0])
+		if subject == args[0] {
+			number = browse.AllVersions
+		}
+		plan, err := r.PlanDeletion(ctx, subject, number, *permanent)
+		if err != nil {
+			return err
+		}
+		if s.execute {
+			err = r.DeleteVersions(ctx, plan)
+		}
+		shown := tableOf(plan, "SUBJECT VERSION ID PERMANENT DONE", func(d browse.Deletion) row {
+			return row{d.Subject, d.Version, d.ID, d.Permanent, d.Done}
+		})
+		err = errors.Join(err, s.print(change[browse.Deletion]{s.execute, plan}, shown))
+		switch {
+		case len(plan) == 0:
+			s.note("It is soft-deleted already. Add --permanent to remove it.")
+			return err
+		case *permanent:
+			s.note("Records with a deleted id cannot be decoded, unless another version has the same schema.")
+		default:
+			s.note("Records of a soft-deleted version can still be read, but a topic that validates refuses new ones.")
+		}
+		s.previewNote(s.execute)
+		return err
 	})
 }
 

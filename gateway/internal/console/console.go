@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
@@ -49,6 +50,8 @@ type Deps struct {
 	Now       func() time.Time
 	// Registry sends requests to the built-in schema registry as a user. It returns nil if that is off.
 	Registry func(kafka *listener.Local, origin listener.Origin, user string, groups principal.Groups) http.RoundTripper
+	// TenantOf returns the tenant who has a prefix, or nil.
+	TenantOf func(tenant.Prefix) *tenant.Tenant
 	// GatherSignOuts returns the SignOuts report of all reachable gateways.
 	GatherSignOuts func(context.Context) []SignOut
 }

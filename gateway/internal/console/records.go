@@ -96,7 +96,7 @@ func newRecord(ctx context.Context, r *browse.Record, d detail) record {
 // scan is the console's only way to records.
 func (r *request) scan(q browse.Query, emit func(*browse.Record) error) (browse.Progress, error) {
 	q.MaxBytes, q.MaxTime, q.Patience = cmp.Or(q.MaxBytes, searchByteLimit), cmp.Or(q.MaxTime, searchTimeLimit), searchTimeLimit/2
-	q.Registry = r.registry()
+	q.Registry = r.registry(q.Topic)
 	// Before the filter, which would otherwise reveal values one question at a time.
 	if r.console.records != recordsAll {
 		q.Redact = func(raw *kgo.Record) { raw.Value, raw.Headers = nil, nil }

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // builtInRegistry acts as the user, and so shares no cache with others. It returns nil if the registry is off.
@@ -22,12 +23,24 @@ func (r *request) builtInRegistry() *browse.Registry {
 	if transport == nil {
 		return nil
 	}
-	registry, _ := browse.NewRegistry(browse.RegistryConfig{URL: "http://this-gateway", Transport: transport}) // The URL is valid.
+	registry, _ := browse.NewRegistry(browse.RegistryConfig{URL: "http://this-gateway", Transport: transport, BuiltIn: r.tenant == ""}) // It is valid.
 	return registry
 }
 
-func (r *request) registry() *browse.Registry {
-	return cmp.Or(r.console.registries.of(r.tenant, r.now), r.builtInRegistry())
+// registry returns the one that has a topic's schemas. For the operator, that is the one of the topic's tenant.
+func (r *request) registry(topic string) *browse.Registry {
+	owner := r.tenant
+	if prefix := tenant.PrefixOf(topic); owner == "" && prefix != "" {
+		t := r.console.deps.TenantOf(prefix)
+		if t == nil {
+			return nil
+		}
+		owner = t.Name
+	}
+	if configured := r.console.registries.of(owner, r.now); configured != nil {
+		return configured
+	}
+	return r.builtInRegistry()
 }
 
 // subjects lists only the built-in registry. A configured one is read with the gateway's credentials, which know nothing of the user.
@@ -80,14 +93,15 @@ func subject(r *request) (*page, error) {
 
 // encode replaces the JSON of a key or value by the bytes for the latest schema of the topic's subject.
 func (r *request) encode(record *kgo.Record, part browse.Part) error {
-	registry := r.registry()
+	registry := r.registry(record.Topic)
 	if registry == nil {
 		return badInput("Cannot send the %s with a schema: this gateway has no schema registry.", part)
 	}
 	if !r.topicRights(record.Topic).Write { // The errors would describe the schema.
 		return refuse(http.StatusForbidden, "You may not write to this topic.")
 	}
-	encoder, err := registry.Encoder(r.Context(), record.Topic, part, record.Topic+"-"+string(part), "")
+	subject := tenant.PrefixOf(record.Topic).Cut(record.Topic) + "-" + string(part)
+	encoder, err := registry.Encoder(r.Context(), record.Topic, part, subject, "")
 	if err != nil {
 		return err
 	}

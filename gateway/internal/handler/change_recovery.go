@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recovery"
@@ -31,6 +32,10 @@ func authorizeRestore(r *Request, c *mirror.Change) error {
 	mayCreate := r.Access.Allows(acl.Create, acl.Cluster, acl.ClusterName) || !r.Access.Denies(acl.Create, acl.Topic, c.Topic)
 	if !mayCreate || r.Access.Denies(acl.Read, acl.Topic, c.Restore.Topic) {
 		return errcode.TopicAuthorizationFailed.Errorf("A restore needs Read permission on the old topic, and Create permission on the new one.")
+	}
+	holdsSchemas := tenant.PrefixOf(c.Topic).Cut(c.Topic) == configdef.SchemaTopic
+	if holdsSchemas && r.Access.Denies(acl.Alter, acl.Topic, c.Topic) {
+		return errcode.TopicAuthorizationFailed.Errorf("A restore as _schemas registers schemas, and needs Alter permission on that topic.")
 	}
 	return nil
 }

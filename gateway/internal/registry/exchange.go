@@ -7,10 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
-	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	rules "chancery.example/chancery.git/services/kafka/schema/registry"
 	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/backoff"
@@ -27,8 +27,11 @@ var retryBackoff = backoff.Policy{Base: 5 * time.Millisecond, Max: 250 * time.Mi
 type exchange struct {
 	rules.Request
 	user
+	// tenant is the user's. It is empty for the operator, even if log is a tenant's.
 	tenant string
 	log    *log
+	// line is the method and the whole path. It lacks the query, which can hold the values of properties.
+	line string
 	// trying keeps a decision on stale state out of the audit log.
 	trying bool
 	// writing means that it holds the log's turn to write, and doubtful are its appends whose outcome is unknown.
@@ -40,25 +43,54 @@ type exchange struct {
 func (x *exchange) decide() (resp rules.Response, at position) {
 	x.log.use(func(r *reading) {
 		image := x.log.deps.Image()
-		x.ReadOnly, x.Breaks, x.NowMs = "", nil, x.log.deps.Now().UnixMilli()
-		if epoch := metadata.RestoreEpoch(image); epoch > 0 {
-			x.Breaks = append(x.Breaks, fmt.Sprint("restore-", image.ClusterID(), "-", epoch))
-		}
-		if r.lostBelow > 0 {
-			x.Breaks = append(x.Breaks, fmt.Sprint("start-", r.lostBelow))
-		}
-		switch m := image.Mirrors().Topic(r.topicID); {
-		case m.IsReadOnly():
-			x.ReadOnly = "the topic _schemas is a mirror until it is promoted"
-		case m.HoldsClients():
-			x.ReadOnly = "another cluster is taking over the topic _schemas"
-		case m != nil && m.Link != "":
-			// Even a promotion is a break: the source may have issued ids whose records were cut off, or may go on issuing them.
-			x.Breaks = append(x.Breaks, fmt.Sprint("mirror-", image.ClusterID(), "-", cmp.Or(m.BeganMs, m.SinceMs)))
-		}
-		resp, at = r.Handle(&x.Request), r.position
+		x.ReadOnly = whyReadOnly(image.Mirrors().Topic(r.topicID))
+		x.Breaks = breaks(image, r)
+		x.NowMs = x.log.deps.Now().UnixMilli()
+		resp = r.Handle(&x.Request)
+		at = r.position
 	})
 	return resp, at
+}
+
+// try decides on a state that may be stale. A refusal is decided again, so it is not audited here.
+func (x *exchange) try() rules.Response {
+	x.trying = true
+	resp, _ := x.decide()
+	x.trying = false
+	return resp
+}
+
+func whyReadOnly(m *mirror.Topic) string {
+	switch {
+	case m.Restoring() != nil:
+		return "the topic _schemas is being restored"
+	case m.IsReadOnly():
+		return "the topic _schemas is a mirror until it is promoted"
+	case m.HoldsClients():
+		return "another cluster is taking over the topic _schemas"
+	}
+	return ""
+}
+
+// breaks names the events after which records may carry ids that the topic lacks. The names are stored, to skip ids once for each.
+// So a name must stay the same for its event, and must not be in any copy of the topic from before the event.
+func breaks(image metadata.Reader, r *reading) (names []string) {
+	if epoch := metadata.RestoreEpoch(image); epoch > 0 {
+		names = append(names, fmt.Sprint("restore-", image.ClusterID(), "-", epoch))
+	}
+	if r.lostBelow > 0 {
+		names = append(names, fmt.Sprint("start-", r.lostBelow))
+	}
+	switch m := image.Mirrors().Topic(r.topicID); {
+	case m == nil:
+	case m.Link != "":
+		// Even a promotion is a break: the source may have issued ids whose records were cut off, or may go on issuing them.
+		names = append(names, fmt.Sprint("mirror-", image.ClusterID(), "-", cmp.Or(m.BeganMs, m.SinceMs)))
+	case m.Restore != nil && !m.Restore.Cluster:
+		// The restore of a single topic gives it a new id.
+		names = append(names, fmt.Sprint("restore-topic-", r.topicID))
+	}
+	return names
 }
 
 // answer catches up, decides and writes, until all three have worked in a row.
@@ -76,7 +108,10 @@ func (x *exchange) answer(ctx context.Context) rules.Response {
 		if err == nil {
 			return resp
 		}
-		if !errors.Is(err, errMoved) && lifecycle.Sleep(ctx, backoff.Jitter(retryBackoff.Delay(attempt))) != nil || ctx.Err() != nil {
+		if !errors.Is(err, errMoved) {
+			_ = lifecycle.Sleep(ctx, backoff.Jitter(retryBackoff.Delay(attempt))) // The context's end is handled next.
+		}
+		if ctx.Err() != nil {
 			if len(x.doubtful) > 0 {
 				err = fmt.Errorf("%w; the change may still take effect, and repeating it is safe", err)
 			}
@@ -89,16 +124,16 @@ var errMoved = errors.New("other changes have come first")
 
 func (x *exchange) attempt(ctx context.Context) (rules.Response, error) {
 	if err := x.log.catchUp(ctx, staleAfter); err != nil {
-		x.trying = true
-		resp, _ := x.decide()
-		if x.trying = false; resp.Status == http.StatusOK && resp.Freshness != rules.Latest && resp.Records == nil {
+		resp := x.try()
+		if resp.Status == http.StatusOK && resp.Freshness != rules.Latest && resp.Records == nil {
 			return resp, nil
 		}
 		return resp, err
 	}
 	// Deciding again would answer a deletion that has worked with "not found".
 	for offset, resp := range x.doubtful {
-		if stored, err := x.log.holds(ctx, offset, resp.Records); stored || err != nil {
+		stored, err := x.log.holds(ctx, offset, resp.Records)
+		if stored || err != nil {
 			return resp, err
 		}
 	}
@@ -124,6 +159,8 @@ func (x *exchange) attempt(ctx context.Context) (rules.Response, error) {
 		}
 		return resp, cmp.Or(err, errMoved)
 	}
+	// Another request may have written since the decision, here while this one waited for its turn, or at another gateway. The append
+	// is conditional on the position of the decision, so it then fails, and the next attempt decides again.
 	unknown, err := x.log.append(ctx, at, resp.Records)
 	if unknown {
 		if x.doubtful == nil {
@@ -137,22 +174,18 @@ func (x *exchange) attempt(ctx context.Context) (rules.Response, error) {
 	return resp, err
 }
 
-func (x *exchange) sender() audit.Client {
-	host := "/" + x.origin.Address.String()
-	return audit.Client{Principal: x.principal, Host: host, ID: clientID, Listener: x.kafka.Name(), Tenant: x.tenant}
-}
+func (x *exchange) sender() audit.Client { return x.client(x.tenant) }
 
 // note counts and audits a change, or the attempt at one. Registering a schema that is there already is neither.
 func (x *exchange) note(resp rules.Response) {
-	request := audit.Text("request", x.Method+" "+x.Path)
-	registers := x.Method == http.MethodPost && strings.HasPrefix(x.Path, "/subjects/") && strings.HasSuffix(x.Path, "/versions")
+	request := audit.Text("request", x.line)
 	switch log := x.log.deps.Audit; {
 	case len(resp.Records) > 0:
 		x.log.changes.Add(1)
 		log.Change(x.sender(), auditedAPI.Name, audit.OK, request, audit.Text("change", resp.Change))
 	case len(x.doubtful) > 0:
 		log.Change(x.sender(), auditedAPI.Name, audit.Unknown, request)
-	case resp.Status != http.StatusOK && (registers || x.Method == http.MethodPut || x.Method == http.MethodDelete):
+	case resp.Status != http.StatusOK && x.AsksForChange():
 		log.Change(x.sender(), auditedAPI.Name, audit.Status(resp.Status), request)
 	}
 	if resp.Exceeded != 0 {
@@ -163,7 +196,8 @@ func (x *exchange) note(resp rules.Response) {
 
 // holds reports whether the topic has some records from an offset on.
 func (l *log) holds(ctx context.Context, offset int64, records []rules.Record) (bool, error) {
-	found, at := 0, l.position()
+	found := 0
+	at := l.position()
 	if at.next <= offset {
 		return false, nil
 	}

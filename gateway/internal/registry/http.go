@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/schema"
 	rules "chancery.example/chancery.git/services/kafka/schema/registry"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clientquota"
 	"chancery.example/chancery.git/services/lib/listener"
@@ -45,8 +46,28 @@ type user struct {
 	groups    principal.Groups
 }
 
+func (u user) client(tenantName string) audit.Client {
+	host := "/" + u.origin.Address.String()
+	return audit.Client{Principal: u.principal, Host: host, ID: clientID, Listener: u.kafka.Name(), Tenant: tenantName}
+}
+
+// turnAway returns the response for a request that does not get as far as the ACLs, and audits it if it is a denial.
+func (r *Registry) turnAway(u user, req *http.Request, reason error) rules.Response {
+	resp := rules.Refusal(reason)
+	// Many clients send their credentials only after a first 401.
+	failedLogin := resp.Status == http.StatusUnauthorized && (req.Header.Get("Authorization") != "" || !u.kafka.HasLogin())
+	if failedLogin || resp.Status == http.StatusForbidden {
+		r.deps.Audit.Write("access denied", u.client(""), auditedAPI.Name,
+			audit.Text("request", requestLine(req)), audit.Text("reason", reason.Error()))
+	}
+	return resp
+}
+
+func requestLine(req *http.Request) string { return req.Method + " " + req.URL.EscapedPath() }
+
 func (r *Registry) handler(at *site) http.HandlerFunc {
-	crossOrigin, local := http.NewCrossOriginProtection(), at.kafka.Open() && listener.IsLoopback(at.address)
+	crossOrigin := http.NewCrossOriginProtection()
+	local := at.kafka.Open() && listener.IsLoopback(at.address)
 	return func(w http.ResponseWriter, req *http.Request) {
 		send := func(resp rules.Response) {
 			w.Header().Set("Content-Type", contentType)
@@ -59,19 +80,19 @@ func (r *Registry) handler(at *site) http.HandlerFunc {
 			_, _ = w.Write(resp.Body) // The client is gone.
 			r.responses[resp.Status/100].Add(1)
 		}
+		peer, _ := netip.ParseAddrPort(req.RemoteAddr)
+		u := user{kafka: at.kafka, origin: listener.Origin{Address: peer.Addr().Unmap().WithZone(""), ServerName: listener.HostOf(req.Host)}}
 		// A web site can make a browser post to loopback, or make its own name resolve there.
 		if crossOrigin.Check(req) != nil || local && !listener.IsLoopback(req.Host) && strings.HasPrefix(req.UserAgent(), "Mozilla/") {
-			send(rules.Refusal(rules.Forbidden.Errorf("Pages of other sites may not use this registry.")))
+			send(r.turnAway(u, req, rules.Forbidden.Errorf("Pages of other sites may not use this registry.")))
 			return
 		}
 		ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 		defer cancel()
 		req = req.WithContext(ctx)
-		peer, _ := netip.ParseAddrPort(req.RemoteAddr)
-		u := user{kafka: at.kafka, origin: listener.Origin{Address: peer.Addr().Unmap().WithZone(""), ServerName: listener.HostOf(req.Host)}}
 		login, err := r.identify(u.kafka, u.origin, req)
 		if err != nil {
-			send(rules.Refusal(err))
+			send(r.turnAway(u, req, err))
 			return
 		}
 		u.principal, u.groups = login.Principal, login.Groups
@@ -96,7 +117,8 @@ type transport struct {
 func (t transport) RoundTrip(req *http.Request) (out *http.Response, _ error) {
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
-	if req = req.WithContext(ctx); req.Body == nil {
+	req = req.WithContext(ctx)
+	if req.Body == nil {
 		req.Body = http.NoBody
 	}
 	defer req.Body.Close()
@@ -119,7 +141,7 @@ func (r *Registry) serve(u user, req *http.Request, send func(rules.Response)) {
 	}()
 	x, err := r.newExchange(u, req)
 	if err != nil {
-		send(rules.Refusal(err))
+		send(r.turnAway(u, req, err))
 		return
 	}
 	ctx := req.Context()
@@ -128,27 +150,30 @@ func (r *Registry) serve(u user, req *http.Request, send func(rules.Response)) {
 		return
 	}
 	if x.MayBeLasting() {
-		if resp, _ := x.decide(); resp.Freshness == rules.Lasting {
+		resp := x.try()
+		if resp.Freshness == rules.Lasting {
 			send(resp)
 			return
 		}
 	}
-	release, err := r.requestSlots.Acquire(ctx, cmp.Or(string(x.log.prefix), x.principal))
+	release, err := r.requestSlots.Acquire(ctx, cmp.Or(x.tenant, x.principal))
 	if err != nil {
 		send(rules.Refusal(errBusy))
 		return
 	}
 	defer release()
-	switch x.Body, err = io.ReadAll(io.LimitReader(req.Body, maxBodyBytes+1)); {
+	var resp rules.Response
+	x.Body, err = io.ReadAll(io.LimitReader(req.Body, maxBodyBytes+1))
+	switch {
 	case err != nil:
-		send(rules.Refusal(rules.BadRequest.Errorf("The body cannot be read: %v.", err)))
+		resp = rules.Refusal(rules.BadRequest.Errorf("The body cannot be read: %v.", err))
 	case len(x.Body) > maxBodyBytes:
-		send(rules.Refusal(rules.TooLarge.Errorf("The body has more than %d bytes; a schema can have %d.", maxBodyBytes, schema.MaxBytes)))
+		resp = rules.Refusal(rules.TooLarge.Errorf("The body has more than %d bytes; a schema can have %d.", maxBodyBytes, schema.MaxBytes))
 	default:
-		resp := x.answer(ctx)
-		x.note(resp)
-		send(resp)
+		resp = x.answer(ctx)
 	}
+	x.note(resp)
+	send(resp)
 }
 
 func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
@@ -158,15 +183,34 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 	if err != nil || name != "" && t == nil {
 		return nil, rules.Forbidden.Errorf("Listener %s does not admit this user.", u.kafka.Name())
 	}
-	x := &exchange{user: u, tenant: name, Request: rules.Request{
+	x := &exchange{user: u, tenant: name, line: requestLine(req), Request: rules.Request{
 		Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.Query(), ProducersRegister: r.producersRegister,
-		ClusterID: image.ClusterID(), Release: r.deps.Version,
+		ClusterID: image.ClusterID(), Release: r.deps.Version, Brief: isOlderJavaClient(req),
 	}}
+	if t != nil {
+		x.principal = t.Prefix.AddToPrincipal(t.Prefix.CutFromPrincipal(u.principal))
+	}
+	// The operator's users keep their principal in a tenant's registry, and so need the ACLs with which they reach its topics.
+	if rest, ok := strings.CutPrefix(x.Path, schema.TenantsPath); ok {
+		if t != nil {
+			return nil, rules.Forbidden.Errorf("A tenant's users have only their own registry.")
+		}
+		named, path, _ := strings.Cut(rest, "/")
+		x.Path = "/" + path
+		t = image.Tenants().Named(named)
+		if tenant.IsPrefix(named) {
+			t = image.Tenants().Get(tenant.Prefix(named))
+		}
+		if t == nil {
+			return nil, rules.NotFound.Errorf("There is no tenant %.100q.", named)
+		}
+	}
 	var prefix tenant.Prefix
 	if t != nil {
-		prefix, x.Limits, x.ClusterID = t.Prefix, &t.Limits, t.ClusterID
+		prefix = t.Prefix
+		x.Limits = &t.Limits
+		x.ClusterID = t.ClusterID
 		x.ProducersRegister = *cmp.Or(t.ProducersRegister, &r.producersRegister)
-		x.principal = prefix.AddToPrincipal(prefix.CutFromPrincipal(u.principal))
 	}
 	access := r.deps.Authorizer.Begin(image, auditedAPI, authorizer.Client{Client: x.sender(), Groups: u.groups, On: api.Broker})
 	x.Allows = func(op acl.Operation, topic string, audited bool) bool {
@@ -175,13 +219,21 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 		}
 		return access.Allows(op, acl.Topic, prefix.Add(topic))
 	}
+	x.Denied = func(topic string) bool { return access.Forbids(acl.Describe, acl.Topic, prefix.Add(topic)) }
+	x.Visiting = name == "" && t != nil
 	x.log = r.logOf(prefix)
 	return x, nil
 }
 
+// isOlderJavaClient recognizes Confluent's Java client before release 8, from which on it says that it takes unknown fields.
+func isOlderJavaClient(req *http.Request) bool {
+	return strings.HasPrefix(req.UserAgent(), "Java/") && req.Header.Get("Content-Type") == contentType &&
+		req.Header.Get("Confluent-Accept-Unknown-Properties") == ""
+}
+
 // awaitRate counts a request towards its tenant's request.rate, and reports whether its turn has come in time.
 func (r *Registry) awaitRate(ctx context.Context, x *exchange) bool {
-	if x.Limits == nil {
+	if x.tenant == "" {
 		return true
 	}
 	account := r.deps.Quotas.Bind(nil, throttle.Identity{User: clientquota.User(x.principal), ClientID: clientID, Tenant: x.log.prefix})

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
@@ -31,6 +32,10 @@ type position struct {
 	topicID          uuid.UUID
 	partition, epoch int32
 	next             int64
+}
+
+func (p position) continues(start position) bool {
+	return p.topicID == start.topicID && p.epoch == start.epoch
 }
 
 // reading is the state that the topic gives up to a position.
@@ -56,11 +61,13 @@ type log struct {
 	rounds  sync.Mutex
 	waiting *round
 
+	// Only the log's goroutine changes current, with state locked. So it alone may read current without the lock.
 	state   sync.RWMutex
 	current *reading
 	// fresh replaces current once it has reached the end. Until then current answers for the ids that it knows.
 	fresh      *reading
 	skippedLog ratelimit.Log
+	strays     strays
 }
 
 type round struct {
@@ -107,6 +114,8 @@ var errSlow = errors.New("it has not been read to its end yet")
 
 // catchUp returns nil once the state has all that was acknowledged before the call.
 func (l *log) catchUp(ctx context.Context, patience time.Duration) error {
+	// A round that is under way does not do: it may have asked for the log's end just before the caller's record was acknowledged.
+	// follow takes waiting away before it asks, so whoever finds a round here has come before that question.
 	l.rounds.Lock()
 	if l.waiting == nil {
 		l.waiting = &round{done: make(chan struct{})}
@@ -140,10 +149,12 @@ func (l *log) follow() {
 		r := l.waiting
 		l.waiting = nil
 		l.rounds.Unlock()
-		if err := l.read(l.ctx, r != nil); r != nil {
+		err := l.read(l.ctx, r != nil)
+		if r != nil {
 			r.err = err
 			close(r.done)
 		}
+		l.lookForStrays()
 	}
 }
 
@@ -161,30 +172,20 @@ func (l *log) dropIfIdle() bool {
 
 // read reads up to the leader's high watermark. Under a new leader epoch it starts over, because the log may have been cut.
 func (l *log) read(ctx context.Context, wanted bool) error {
-	topic := l.deps.Image().TopicByName(l.topic)
-	if topic == nil && wanted {
-		// Another gateway may just have created it.
-		exists, err := l.create(ctx, true)
-		if topic = l.deps.Image().TopicByName(l.topic); err != nil || exists && topic == nil {
-			return cmp.Or(err, errSlow)
-		}
+	topic, err := l.findTopic(ctx, wanted)
+	if err != nil {
+		return err
 	}
-	var at position
+	var start position
 	if topic != nil {
-		at = position{topicID: topic.ID, epoch: topic.Partitions[0].LeaderEpoch}
+		start = position{topicID: topic.ID, epoch: topic.Partitions[0].LeaderEpoch}
 	}
 	r := l.current
-	if r.topicID != at.topicID || r.epoch != at.epoch {
-		if l.fresh == nil || l.fresh.topicID != at.topicID || l.fresh.epoch != at.epoch {
-			l.fresh = l.newReading(at)
+	if !r.continues(start) {
+		if l.fresh == nil || !l.fresh.continues(start) {
+			l.fresh = l.newReading(start)
 		}
 		r = l.fresh
-		// Partitions cannot be removed, so those that were added by mistake must do no harm.
-		for i := 1; topic != nil && i < len(topic.Partitions); i++ {
-			if end, err := l.listOffset(ctx, position{topic.ID, int32(i), topic.Partitions[i].LeaderEpoch, 0}, latest); err != nil || end > 0 {
-				return cmp.Or(err, rules.StoreFailed.Errorf("The topic _schemas has records in partition %d; a registry uses only the first.", i))
-			}
-		}
 	}
 	if topic != nil {
 		if err := l.readOn(ctx, r); err != nil {
@@ -205,26 +206,48 @@ func (l *log) read(ctx context.Context, wanted bool) error {
 	return nil
 }
 
+// findTopic returns nil if there is no topic. To be sure of that it asks the controller: another gateway may just have created the
+// topic and issued an id, while this one's image is behind.
+func (l *log) findTopic(ctx context.Context, sure bool) (*metadata.Topic, error) {
+	topic := l.deps.Image().TopicByName(l.topic)
+	if topic != nil || !sure {
+		return topic, nil
+	}
+	exists, err := l.create(ctx, true)
+	if err != nil {
+		return nil, err
+	}
+	topic = l.deps.Image().TopicByName(l.topic)
+	if exists && topic == nil {
+		return nil, errSlow
+	}
+	return topic, nil
+}
+
 func (l *log) readOn(ctx context.Context, r *reading) error {
 	end, err := l.listOffset(ctx, r.position, latest)
-	for err == nil && r.next < end {
+	if err != nil {
+		return err
+	}
+	for r.next < end {
 		if err := l.checkSize(r); err != nil {
 			return err
 		}
 		var records []rules.Record
-		var next int64
-		next, err = l.fetch(ctx, r.position, func(_ int64, record rules.Record) { records = append(records, record) })
-		lostBelow := r.lostBelow
+		next, err := l.fetch(ctx, r.position, func(_ int64, record rules.Record) { records = append(records, record) })
 		if errcode.Of(err) == errcode.OffsetOutOfRange {
-			if start, _ := l.listOffset(ctx, r.position, earliest); start > r.next {
-				next, lostBelow, err = start, start, nil
+			start, _ := l.listOffset(ctx, r.position, earliest) // Without it, the fetch's error stands.
+			if start > r.next {
+				l.apply(r, nil, start, start)
+				continue
 			}
 		}
-		if err == nil {
-			l.apply(r, records, next, lostBelow)
+		if err != nil {
+			return err
 		}
+		l.apply(r, records, next, r.lostBelow)
 	}
-	return err
+	return nil
 }
 
 func (l *log) apply(r *reading, records []rules.Record, next, lostBelow int64) {

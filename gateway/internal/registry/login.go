@@ -55,7 +55,8 @@ func (r *Registry) identify(kafka *listener.Local, origin listener.Origin, req *
 		}
 		return listener.Login{Principal: user}, nil
 	}
-	header, now := req.Header.Get("Authorization"), r.deps.Now()
+	header := req.Header.Get("Authorization")
+	now := r.deps.Now()
 	key := sha256.Sum256([]byte(kafka.Name() + "\n" + origin.ServerName + "\n" + header))
 	if login := r.logins.get(key); now.Before(login.Expires) && kafka.Current(login) {
 		return login, nil

@@ -179,7 +179,8 @@ func (l *log) create(ctx context.Context, onlyAsk bool) (exists bool, _ error) {
 	}
 	q := &kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{t}, TimeoutMillis: int32(callTimeout.Milliseconds()), ValidateOnly: onlyAsk}
 	resp := &kmsg.CreateTopicsResponse{}
-	if err := l.ask(ctx, q, resp, l.deps.Controller.Handle); err != nil || len(resp.Topics) != 1 {
+	err := l.ask(ctx, q, resp, l.deps.Controller.Handle)
+	if err != nil || len(resp.Topics) != 1 {
 		return false, fmt.Errorf("the controller does not answer: %w", cmp.Or(err, errcode.UnknownServerError.Err()))
 	}
 	code := errcode.Code(resp.Topics[0].ErrorCode)
@@ -204,12 +205,16 @@ func (l *log) ask(ctx context.Context, q kmsg.Request, resp kmsg.Response,
 	if err != nil {
 		return err
 	}
-	return cmp.Or(resp.ReadFrom(reply.GetBody()), l.deps.Await(ctx, reply.GetMetadataOffset()))
+	if err := resp.ReadFrom(reply.GetBody()); err != nil {
+		return err
+	}
+	return l.deps.Await(ctx, reply.GetMetadataOffset())
 }
 
 // checkNoRival refuses a change while another registry writes to the topic: it does not check what others have written.
 func (l *log) checkNoRival(ctx context.Context) error {
-	offsets, group := l.deps.Image().TopicByName(metadata.GroupShard.Topic()), l.prefix.Add(rivalGroup)
+	offsets := l.deps.Image().TopicByName(metadata.GroupShard.Topic())
+	group := l.prefix.Add(rivalGroup)
 	if offsets == nil {
 		return nil
 	}

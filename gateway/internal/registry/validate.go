@@ -1,7 +1,6 @@
 package registry
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"sync"
@@ -69,9 +68,11 @@ func (l *log) validate(ctx context.Context, demands []rules.Rule, batch []byte, 
 	h := recordbatch.Header(batch)
 	records := recordbatch.RecordsIn(h, batch[recordbatch.HeaderSize:])
 	if h.Compression() != recordbatch.None {
-		work, buffer := memory.Work{Account: account}, buffers.Get().(*[]byte)
+		work := memory.Work{Account: account}
+		buffer := buffers.Get().(*[]byte)
 		defer work.Release()
-		if *buffer, err = l.decompress(ctx, *buffer, batch, &work); cap(*buffer) <= maxPooledBytes {
+		*buffer, err = l.decompress(ctx, *buffer, batch, &work)
+		if cap(*buffer) <= maxPooledBytes {
 			defer buffers.Put(buffer)
 		}
 		if err != nil {
@@ -80,14 +81,16 @@ func (l *log) validate(ctx context.Context, demands []rules.Rule, batch []byte, 
 		records = recordbatch.RecordsIn(h, *buffer)
 	}
 	l.checkedRecords.Add(int64(max(0, h.Count())))
-	if faults, err = l.check(demands, records); len(faults) == 0 {
+	faults, err = l.check(demands, records)
+	if len(faults) == 0 {
 		return nil, err
 	}
 	// The schema may have been registered a moment ago, through another gateway.
 	if err := l.catchUp(ctx, validationWait); err != nil {
 		return nil, errcode.RequestTimedOut.Errorf("The records cannot be validated, because the topic _schemas is not available: %v", err)
 	}
-	if faults, err = l.check(demands, records); len(faults) == 0 {
+	faults, err = l.check(demands, records)
+	if len(faults) == 0 {
 		return nil, err
 	}
 	return faults, errcode.InvalidRecord.Errorf("Record %d of the batch is refused. %s", faults[0].BatchIndex, faults[0].Message)
@@ -149,7 +152,10 @@ func (r *Registry) CheckPromotion(ctx context.Context, topic string) error {
 	}
 	l.use(func(r *reading) {
 		for _, rule := range demands {
-			err = cmp.Or(err, r.CheckServes(rule))
+			err = r.CheckServes(rule)
+			if err != nil {
+				return
+			}
 		}
 	})
 	if err != nil {

@@ -62,11 +62,12 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 	if err != nil {
 		return Decode(b)
 	}
+	owner, topic := r.Of(record.Topic)
 	id := schemaID{ID: named}
 	if id.GUID == "" {
-		id.subject = part.subject(record.Topic)
+		id.subject = part.subject(topic)
 	}
-	s := r.schema(ctx, id)
+	s := owner.schema(ctx, id)
 	var d Decoded
 	if err = s.err; err == nil {
 		d.Format = s.format()
@@ -90,12 +91,16 @@ type Encoder struct {
 // Encoder takes a schema as ID, SUBJECT for its latest version, or SUBJECT@VERSION. The message selects among those of a Protobuf
 // schema; the default is the first.
 func (r *Registry) Encoder(ctx context.Context, topic string, part Part, name, message string) (*Encoder, error) {
+	owner, topic := r.Of(topic)
+	if named, own := r.Of(name); named == owner {
+		name = own
+	}
 	subject, version := SplitVersion(name)
-	c, id, err := r.load(ctx, func(ctx context.Context) (Version, error) {
+	c, id, err := owner.load(ctx, func(ctx context.Context) (Version, error) {
 		if id, err := strconv.ParseUint(name, 10, 31); err == nil {
-			return r.byID(ctx, schemaID{schema.ID{Number: int32(id)}, part.subject(topic)})
+			return owner.byID(ctx, schemaID{schema.ID{Number: int32(id)}, part.subject(topic)})
 		}
-		return r.byVersion(ctx, subject, version, false)
+		return owner.byVersion(ctx, subject, version, false)
 	})
 	e := &Encoder{part: part, id: id}
 	switch {

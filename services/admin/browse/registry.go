@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const (
@@ -26,6 +27,8 @@ const (
 	// maxAnswerBytes bounds an answer of the registry.
 	maxAnswerBytes   = 16 << 20
 	maxCachedSchemas = 1000
+	// missingRight is the error_code whose message names the right to grant.
+	missingRight = 40301
 )
 
 // ErrRegistry marks that the registry did not answer or refused to. It says nothing about the record, unlike an unknown id.
@@ -45,15 +48,19 @@ type RegistryConfig struct {
 	Authorize func(*http.Request) error
 	// Transport, if set, takes the place of the network.
 	Transport http.RoundTripper
+	// BuiltIn means that it is the cluster's own registry, which also leads to those of the tenants.
+	BuiltIn bool
 }
 
 // Registry decodes and encodes Avro, Protobuf and JSON Schema records. It is safe for concurrent use; nil decodes by look alone.
 type Registry struct {
 	client, patient *sr.Client
 	host            string
+	settings        RegistryConfig
 
 	mu      sync.Mutex
 	schemas map[schemaID]cachedSchema
+	tenants map[tenant.Prefix]*Registry
 	// outage is the last failure to reach the registry. It stands in for all ids, so that each does not wait for its own timeout.
 	outage cachedSchema
 }
@@ -95,7 +102,28 @@ func NewRegistry(c RegistryConfig) (*Registry, error) {
 	}
 	client, err := newClient(registryTimeout)
 	patient, _ := newClient(max(registryTimeout, patientTimeout/time.Duration(len(urls)))) // It can fail only like the first.
-	return &Registry{client: client, patient: patient, host: strings.Join(hosts, ", "), schemas: map[schemaID]cachedSchema{}}, err
+	return &Registry{
+		client: client, patient: patient, host: strings.Join(hosts, ", "), settings: c,
+		schemas: map[schemaID]cachedSchema{}, tenants: map[tenant.Prefix]*Registry{},
+	}, err
+}
+
+// Of returns the registry of the tenant who owns a topic or subject, and the name as that registry knows it. Each tenant counts its own
+// ids, so any other would decode a record with an unrelated schema. A registry that the user has named is taken at the user's word.
+func (r *Registry) Of(name string) (*Registry, string) {
+	prefix := tenant.PrefixOf(name)
+	if prefix == "" || !r.settings.BuiltIn {
+		return r, name
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.tenants[prefix] == nil {
+		c := r.settings
+		c.URL += schema.TenantsPath + string(prefix)
+		c.BuiltIn = false
+		r.tenants[prefix], _ = NewRegistry(c) // Only the path differs from a URL that was valid.
+	}
+	return r.tenants[prefix], prefix.Cut(name)
 }
 
 // nextURL leaves the commas of a password alone.
@@ -236,6 +264,8 @@ func (r *Registry) explain(err error) error {
 			return errNotRegistered
 		case refusal.StatusCode == http.StatusNotFound:
 			err = fmt.Errorf("%s, and not in a registry's form: check the URL", status)
+		case refusal.StatusCode == http.StatusForbidden && refusal.ErrorCode == missingRight:
+			err = fmt.Errorf("%s: %.500s", status, refusal.Message)
 		case refusal.StatusCode == http.StatusUnauthorized, refusal.StatusCode == http.StatusForbidden:
 			err = fmt.Errorf("%s: check the password, token or certificate for it", status)
 		default:

@@ -18,7 +18,7 @@ func (t Target) Registry(address string) (*browse.Registry, error) {
 	if address = cmp.Or(address, t.Get("schema.registry.url")); address == "" {
 		return nil, nil
 	}
-	return t.registry(address, t.Below("schema.registry."), false)
+	return t.registry(browse.RegistryConfig{URL: address}, t.Below("schema.registry."), false)
 }
 
 // BuiltInRegistry returns the registry that the cluster has named. That has the certificates and logins of the Kafka listener.
@@ -32,17 +32,17 @@ func (t Target) BuiltInRegistry(address string) (*browse.Registry, error) {
 	// HTTP sends the password itself, so it must not be more exposed there than it is on the way to Kafka.
 	ip, _ := netip.ParseAddr(u.Hostname())
 	exposed := !t.Encrypts() && !strings.HasPrefix(t.mechanism(), "SCRAM")
-	return t.registry(address, trust, exposed || t.Encrypts() && u.Scheme == "https" || ip.IsLoopback() || u.Hostname() == "localhost")
+	inherit := exposed || t.Encrypts() && u.Scheme == "https" || ip.IsLoopback() || u.Hostname() == "localhost"
+	return t.registry(browse.RegistryConfig{URL: address, BuiltIn: true}, trust, inherit)
 }
 
 func (t Target) mechanism() string {
 	return strings.ToUpper(t.Get("sasl.mechanism", "sasl.mechanisms"))
 }
 
-func (t Target) registry(address string, trust clientconfig.Properties, inherit bool) (_ *browse.Registry, err error) {
-	c := browse.RegistryConfig{
-		URL: address, UserInfo: t.Get("schema.registry.basic.auth.user.info", "basic.auth.user.info"), BearerToken: t.Get("bearer.auth.token"),
-	}
+func (t Target) registry(c browse.RegistryConfig, trust clientconfig.Properties, inherit bool) (_ *browse.Registry, err error) {
+	c.UserInfo = t.Get("schema.registry.basic.auth.user.info", "basic.auth.user.info")
+	c.BearerToken = t.Get("bearer.auth.token")
 	if c.TLS, err = trust.TLS(); err != nil {
 		return nil, fmt.Errorf("schema registry: %w", err)
 	}

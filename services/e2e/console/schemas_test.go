@@ -30,3 +30,22 @@ func TestSchemaPages(t *testing.T) {
 	v.get("/schemas/subject?name=orders-value&from=3").want(404, "Version 3 not found")
 	v.get("/schemas/subject?name=orders-value&version=x").want(400, "must be a number")
 }
+
+func TestTheOperatorUsesTheRegistryOfATopicsTenant(t *testing.T) {
+	t.Parallel()
+	address := testkit.FreeAddress(t)
+	c := start(t, properties{"schema.registry.listeners": address})
+	testkit.CreateTenant(t, c.Admin, "acme")
+	t.Log(testkit.NewShell(t, c.Bootstrap).Run("chancery topics create @acme/orders"))
+	for path, field := range map[string]string{"": "minutes", "/tenants/acme": "loaves"} {
+		client, err := sr.NewClient(sr.URLs("http://" + address + path))
+		check(t, err)
+		text := `{"type":"record","name":"R","fields":[{"name":"` + field + `","type":"int"}]}`
+		_, err = client.CreateSchema(t.Context(), "orders-value", sr.Schema{Schema: text})
+		check(t, err)
+	}
+	v := visit(t, c.url, nil)
+	topic := v.get("/topics?q=orders").attribute("<th><a href")
+	v.post(topic+"/send", "value", `{"loaves":12}`, "value-format", "schema").want(200)
+	v.get(topic+"/records").want(200, "loaves", "!minutes")
+}

@@ -6,7 +6,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -31,6 +34,16 @@ func advertised(t *testing.T, client *kgo.Client) string {
 	return fmt.Sprint(result.Rows)
 }
 
+// wantAudited checks that each text is in one of the registry's lines in the audit log.
+func (c *cluster) wantAudited(texts ...string) {
+	c.t.Helper()
+	for _, text := range texts {
+		if !regexp.MustCompile(`logger=audit .*api=SchemaRegistry .*` + text).MatchString(c.Log()) {
+			c.t.Errorf("the audit log has no line with %q", text)
+		}
+	}
+}
+
 func TestLoginsAndRightsAreKafkas(t *testing.T) {
 	t.Parallel()
 	l, open, sasl, mutual := testkit.NewLogins(t), testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
@@ -44,6 +57,8 @@ func TestLoginsAndRightsAreKafkas(t *testing.T) {
 	c.run("acls add --principal alice --principal bob --producer --topic '*'")
 	c.run("acls add --principal alice --deny --topic salaries --operation all")
 	c.register("salaries-value", "secret")
+	c.want("POST /subjects/gone/versions", `{"schema":"[\"R\"]","references":[{"name":"R","subject":"salaries-value","version":1}]}`, `"id":3`)
+	c.want("DELETE /subjects/gone", "", "[1]")
 
 	https := func(config *tls.Config) *http.Client {
 		client := &http.Client{Transport: &http.Transport{TLSClientConfig: config}}
@@ -69,6 +84,8 @@ func TestLoginsAndRightsAreKafkas(t *testing.T) {
 	if status, _, err := (api{t, "https://" + mutual, https(&tls.Config{RootCAs: l.CA.Pool}), ""}).do("GET /subjects", ""); err == nil {
 		t.Errorf("without a certificate: got the status %d, want no connection", status)
 	}
+
+	c.wantAudited("resource=salaries", "credentials are not valid", "HTTP_403", "registered id 1")
 
 	setPassword := func(password string) {
 		upsert := kadm.UpsertSCRAM{User: "bob", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}
@@ -105,6 +122,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 		}
 	}
 	c.want("POST /subjects/s/versions", strings.Repeat(" ", 4<<20), `"error_code":413`)
+	c.wantAudited("Pages of other sites", "HTTP_413")
 	c.want("GET /subjects", "", "[]")
 	if got := c.run("topics list"); strings.Contains(got, "_schemas") {
 		t.Errorf("got the topics\n%s\nwant no _schemas before the first change: a link could not mirror it", got)
@@ -157,6 +175,15 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	if err := produce(t, client, "orders", framed(second)); !errors.Is(err, kerr.InvalidRecord) {
 		t.Errorf("an id of the other tenant: got %v, want INVALID_RECORD", err)
 	}
+	operator.register("orders-value", "of_operator")
+	operator.want("GET /tenants/acme/schemas/ids/1", "", "of_acme")
+	globex.want("GET /tenants/acme/schemas/ids/1", "", "only their own registry")
+	c.run(`produce @acme/orders --value-schema orders-value '{"of_acme":7}'`)
+	c.run(`produce @acme/orders --value-schema @acme/orders-value '{"of_acme":8}'`)
+	c.shows("chancery consume @acme/orders -o value", `{"of_acme":7} {"of_acme":8}`)
+	c.shows("chancery schemas show @acme/orders-value@1; chancery schemas list '@globex/*'", "of_acme", "orders-value 2 2")
+	c.shows("chancery schemas compare @acme/orders-value orders-value", "subjects of one tenant")
+	c.wantAudited("does not admit", "only their own registry")
 	if _, err := kadm.NewClient(client).DeleteTopic(limited(t), "_schemas"); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("the deletion of _schemas: got %v, want POLICY_VIOLATION", err)
 	}
@@ -205,12 +232,31 @@ func TestATopicThatWouldExpireIsRefused(t *testing.T) {
 	c.run("topics delete _schemas")
 	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 2, 1, "cleanup.policy=compact")
 	c.want("POST /subjects/s/versions", avro("a"), `"id":1,`)
+}
 
-	// Other partitions are checked when reading begins, and a registry that is in use may begin before the record is there.
-	c = start(t, nil)
-	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 2, 1)
-	c.run("produce _schemas:1 unseen")
-	c.want("GET /subjects", "", "has records in partition 1")
+func TestOlderJavaClientsGetOnlyTheFieldsThatTheyKnow(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	for _, step := range []struct{ method, path, takesUnknown, want string }{
+		{"POST", "/subjects/s/versions", "", "[id]"},
+		{"POST", "/subjects/s", "", "[id schema schemaType subject version]"},
+		{"GET", "/subjects/s/versions/latest", "", "[id schema schemaType subject version]"},
+		{"GET", "/schemas/ids/1", "", "[schema schemaType]"},
+		{"POST", "/subjects/s/versions", "true", "[guid id schema schemaType subject version]"},
+	} {
+		req, _ := http.NewRequestWithContext(t.Context(), step.method, c.url+step.path, strings.NewReader(avro("a")))
+		req.Header.Set("User-Agent", "Java/11.0.2")
+		req.Header.Set("Content-Type", "application/vnd.schemaregistry.v1+json")
+		req.Header.Set("Confluent-Accept-Unknown-Properties", step.takesUnknown)
+		resp, err := http.DefaultClient.Do(req)
+		must(t, err)
+		var fields map[string]any
+		must(t, json.NewDecoder(resp.Body).Decode(&fields))
+		resp.Body.Close()
+		if got := fmt.Sprint(slices.Sorted(maps.Keys(fields))); got != step.want {
+			t.Errorf("%+v: got the fields %s", step, got)
+		}
+	}
 }
 
 func TestIDsSkipTheRecordsThatWereDeleted(t *testing.T) {

@@ -72,3 +72,37 @@ func TestSchemasInFiles(t *testing.T) {
 	c.shows("sed 's/compatibility: FULL,//' s.yaml > t.yaml; chancery apply -f t.yaml --prune --execute", "Made 1 change")
 	c.want("GET /config/bills", "", `{"normalize":true}`)
 }
+
+func TestDelete(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	c.register("s", "first")
+	c.register("s", "second")
+	c.want("POST /subjects/user/versions", `{"schema":"[\"R\"]","references":[{"name":"R","subject":"s","version":1}]}`, `"id":3,`)
+	c.shows("chancery schemas delete s --execute", "id 3 refers to s@1", "[exit status 1]")
+	c.shows("chancery schemas delete s@3", "Version 3 not found", "[exit status 1]")
+	c.shows("chancery schemas delete other", "Subject 'other' not found", "[exit status 1]")
+	c.run("schemas delete user --execute")
+	c.shows("chancery schemas delete s --permanent", "s 2 2", "s 1 1", "cannot be decoded", "This is a preview")
+	c.want("GET /subjects/s/versions", "", "[1,2]")
+
+	c.run("schemas delete s@latest --execute")
+	c.want("GET /subjects/s/versions", "", "[1]")
+	c.want("GET /schemas/ids/2", "", "second")
+	c.shows("chancery schemas delete s@2", "soft-deleted already")
+	c.run("schemas delete s --permanent --execute")
+	c.want("GET /subjects?deleted=true", "", `["user"]`)
+}
+
+func TestAPolicyCanExemptTheTopicsOfStreams(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	const rule = "policies set confluent.value.schema.validation --allow true"
+	c.run(rule)
+	c.shows("chancery topics create app-counts-changelog", "policies set --except", "[exit status 1]")
+	c.run(rule + " --except '.*-(changelog|repartition)'")
+	c.run("topics create app-counts-changelog app-counts-repartition")
+	c.run("policies check")
+	c.shows("chancery topics create app-changelog-of-orders", "the policy requires", "[exit status 1]")
+	c.shows("chancery export --only policies | tee p.yaml; chancery apply -f p.yaml", "except:", "The cluster matches")
+}

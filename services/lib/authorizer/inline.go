@@ -64,6 +64,15 @@ func (a *Access) Denies(op acl.Operation, resource acl.ResourceType, name string
 // HasDenied reports whether the audit log has a denial of this request.
 func (a *Access) HasDenied() bool { return a != nil && a.denials > 0 }
 
+// Forbids reports, without auditing, whether a DENY applies, as opposed to there being no ALLOW.
+func (a *Access) Forbids(op acl.Operation, resource acl.ResourceType, name string) bool {
+	if a == nil {
+		return false
+	}
+	d := a.decide(action{op, resource, name})
+	return !d.Allowed && d.By != nil
+}
+
 // Hides reports whether the client must not learn of a topic.
 func (a *Access) Hides(topic string) bool { return a != nil && !a.may(acl.Describe, acl.Topic, topic) }
 

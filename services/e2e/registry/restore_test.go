@@ -1,0 +1,45 @@
+package registry
+
+import (
+	"encoding/base64"
+	"errors"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+func TestARestoreOfTheTopicNeedsAlterAndSkipsIDs(t *testing.T) {
+	t.Parallel()
+	key := filepath.Join(t.TempDir(), "key")
+	must(t, os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))), 0o600))
+	c := start(t, map[string]string{
+		"remote.log.storage.system.enable": "true", "recovery.points.enable": "true", "recovery.points.interval.ms": "1000",
+		"recovery.points.key.file": key, "allow.everyone.if.no.acl.found": "true",
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
+	})
+	c.register("s", "before")
+	wait.Until(t, "a recovery point with the topic", func() error {
+		if out := c.shell.Run("chancery topics restore _schemas --as preview"); strings.Contains(out, "[exit status") {
+			return errors.New(out)
+		}
+		return nil
+	})
+	c.run("configs set topic _schemas deletion.protection.enable=false")
+	c.run("topics delete _schemas")
+
+	const restore = "topics restore _schemas --execute"
+	c.run("acls add --principal ANONYMOUS --topic _schemas --operation create --operation read --operation describe-configs")
+	c.shows("chancery "+restore, "needs Alter permission")
+	c.run("acls add --principal ANONYMOUS --topic _schemas --operation alter")
+	c.run(restore)
+	c.await("GET /mode", "", "READWRITE")
+
+	first := c.register("s", "after")
+	second := c.register("s", "later")
+	if first < 1_000_000 || second != first+1 {
+		t.Errorf("got the ids %d and %d, want one skip of a million or more", first, second)
+	}
+}
