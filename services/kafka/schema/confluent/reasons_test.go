@@ -19,7 +19,7 @@ const (
 	movedAndChanged   = "a Protobuf field that changes its type as it enters or leaves a oneof"
 	alternatives      = "JSON Schemas with alternatives"
 	inSharedType      = "a property that is added to an open definition within alternatives"
-	connectBytes      = "a change of type between two JSON Schemas with `connect.type` `bytes`"
+	connectBytes      = "a change of type between two JSON Schemas that Connect has marked as bytes"
 	metaSchema        = "a `$ref` to the meta-schema of a draft"
 	usedBeforeDefined = "an Avro type that is used before its definition"
 	laterBranch       = "an Avro default that fits only a later branch of its union"
@@ -37,7 +37,7 @@ var lookupReasons = map[string]string{
 }
 
 func TestTheManualHasEachReason(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/reference/differences.md")
+	manual, err := os.ReadFile("../../../../docs/reference/differences.md")
 	must(t, err)
 	for reason := range ownDifferences {
 		if !strings.Contains(string(manual), "\n| "+reason) {
