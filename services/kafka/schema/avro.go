@@ -54,6 +54,8 @@ func (s *Schema) parseAvro(source Source) error {
 	reduced, _ := Unmarshal(s.text) // It was just written.
 	reduceType(reduced, "")
 	s.key = marshal(a.canonical(respellNumbers(reduced, asJavaNumber), ""))
+	// Confluent's normalizer turns an error into a record, which has the same encoding.
+	s.normalizedKey = strings.ReplaceAll(s.key, `{"type":"error","name":`, `{"type":"record","name":`)
 	return nil
 }
 

@@ -35,6 +35,7 @@ func corners() []history {
 		field("a name in an object", `"type":["null",{"type":"R","note":1}]`),
 		field("an empty doc", `"type":"int","doc":""`),
 		field("a field's own name as its alias", `"type":"int","aliases":["f","g"]`),
+		field("an error", `"type":{"type":"error","name":"E","fields":[]}`),
 		field("an unknown type", `"type":"Missing"`),
 		field("a repeated branch", `"type":["int","int"]`),
 		field("a type before its definition", `"type":"E"},{"name":"g","type":{"type":"enum","name":"E","symbols":["A"]}`),
