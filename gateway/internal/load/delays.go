@@ -44,6 +44,23 @@ type Delay struct {
 
 func (d *Delay) lasted() time.Duration { return time.Duration(d.Intervals) * report.SampleInterval }
 
+const (
+	// bytesPerRequest is a rough guess of how many bytes cost a gateway as much CPU as one more request.
+	bytesPerRequest = 16 << 10
+	// minWorkPerCore is a twentieth of what a core can do in a second, or less.
+	minWorkPerCore = 500
+)
+
+// Work estimates what traffic costs a gateway, as a number of small requests.
+func Work(bytes, requests float64) float64 { return requests + bytes/bytesPerRequest }
+
+// isShortOfCPU ignores a process that is busy while it has hardly any traffic, such as one that runs all services and compacts a
+// log. More gateways would not relieve it.
+func isShortOfCPU(l report.GatewayLoad) bool {
+	work := Work(l.BytesInPerSecond+l.BytesOutPerSecond, l.RequestsPerSecond)
+	return l.BusyRatio >= report.SaturatedRatio && work >= minWorkPerCore*l.LimitCores
+}
+
 // judgeInterval replaces the delays with those of an interval that has ended. The mutex is held.
 func (m *Monitor) judgeInterval(began, ended reading) {
 	length := max(ended.At.Sub(began.At), report.SampleInterval)
@@ -55,8 +72,8 @@ func (m *Monitor) judgeInterval(began, ended reading) {
 		d.Intervals = m.delays[s].Intervals + 1
 		next[s] = d
 	}
-	if cpu := ended.Since(began.Reading); cpu.BusyRatio >= report.SaturatedRatio {
-		add(subject{kind: CPU}, Delay{CPU: cpu})
+	if l := ended.loadSince(began); isShortOfCPU(l) {
+		add(subject{kind: CPU}, Delay{CPU: l.CPU})
 	}
 	if 2*m.memoryTicks > m.ticks {
 		add(subject{kind: Memory}, Delay{})

@@ -70,7 +70,11 @@ func appending(n int64, turn, link, leader, followers time.Duration) activity {
 	})
 }
 
-func computing(w *world)      { w.process.Used += 2 * step }
+func computing(w *world) {
+	w.process.Used += 2 * step
+	w.totals.Requests += 1000
+}
+
 func awaitingMemory(w *world) { w.waiting = 1 }
 
 func (w *world) delaysNow() []Delay {
@@ -138,6 +142,9 @@ func TestWhatIsNoOverload(t *testing.T) {
 		},
 		"a few slow calls among many": func(w *world, check activity) { w.run(time.Minute, slow, quick, check) },
 		"distant followers":           func(w *world, check activity) { w.run(time.Minute, appending(1000, 0, ms, ms, 120*ms), check) },
+		"a busy process without traffic": func(w *world, check activity) {
+			w.run(time.Minute, func(w *world) { w.process.Used += 2 * step }, check)
+		},
 		"an overload that is over": func(w *world, check activity) {
 			w.run(time.Minute, slow, computing)
 			w.run(report.SampleInterval, quick)

@@ -5,6 +5,7 @@ import (
 	"context"
 	"slices"
 
+	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clientquota"
@@ -63,14 +64,11 @@ func (r *Registry) clients(q report.Query, key func(report.Identity) report.Iden
 	return rows
 }
 
-// requestCostBytes is a rough guess of how many bytes cost a gateway as much CPU as one more request.
-const requestCostBytes = 16 << 10
-
 // WorkByTenant estimates from their traffic how the tenants have divided the CPU in the last minute.
 func (r *Registry) WorkByTenant() map[tenant.Prefix]float64 {
 	work := map[tenant.Prefix]float64{}
 	r.each(func(c report.Connection, _ bool) {
-		work[tenant.PrefixOfPrincipal(c.Principal)] += c.BytesInPerSecond + c.BytesOutPerSecond + requestCostBytes*c.RequestsPerSecond
+		work[tenant.PrefixOfPrincipal(c.Principal)] += load.Work(c.BytesInPerSecond+c.BytesOutPerSecond, c.RequestsPerSecond)
 	})
 	return work
 }

@@ -13,7 +13,8 @@ scenario("each gateway has its row, and those that run have their lines", async 
   await memory.locator("canvas").waitFor();
   await memory.locator(".legend b", { hasText: /\d MiB$/ }).nth(1).waitFor();
   // The page renews itself, and its plots grow.
-  await page.waitForFunction(() => JSON.parse(document.querySelector(".plot").dataset.series)[0].length > 1);
+  const withSeveralTimes = "xpath=//div[contains(substring-before(@data-series, ']'), ',')]";
+  await page.locator(withSeveralTimes).first().waitFor();
   await inspect(page, "gateways");
 
   await page.getByLabel("Filter").fill(`${hostname()}/2`);

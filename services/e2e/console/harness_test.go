@@ -211,4 +211,4 @@ func (r *response) attribute(before string) string {
 	return html.UnescapeString(value)
 }
 
-var sections = []string{"/", "/topics", "/schemas", "/groups", "/transactions", "/tiering", "/recovery", "/mirrors", "/zones", "/connections", "/quotas", "/tenants", "/acls", "/users", "/runbooks", "/nodes", "/balance", "/settings"}
+var sections = []string{"/", "/topics", "/schemas", "/groups", "/transactions", "/tiering", "/recovery", "/mirrors", "/zones", "/connections", "/quotas", "/tenants", "/acls", "/users", "/runbooks", "/nodes", "/gateways", "/balance", "/settings"}

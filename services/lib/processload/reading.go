@@ -14,6 +14,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
+// maxSlowdown bounds what waiting adds to a process's work. On a crowded host, even an idle one's threads wait at each wake-up.
+const maxSlowdown = 20
+
 // Reading is the state of the process at one time.
 type Reading struct {
 	At time.Time
@@ -65,7 +68,7 @@ func (r Reading) Since(earlier Reading) report.CPU {
 	cpu.WaitingCores = max(0, r.Waited-earlier.Waited).Seconds() / seconds // A thread that ends takes its time along.
 
 	// On a crowded host a process stays below its limit, and yet has no time to spare.
-	wanted := (cpu.UsedCores + cpu.WaitingCores) / float64(r.Processors)
+	wanted := min(cpu.UsedCores+cpu.WaitingCores, maxSlowdown*cpu.UsedCores) / float64(r.Processors)
 	cpu.BusyRatio = min(1, max(cpu.UsedCores/cpu.LimitCores, wanted))
 	return cpu
 }

@@ -16,6 +16,7 @@ func TestBusyRatio(t *testing.T) {
 		"at a quota of 500m":     {Reading{Used: 5 * s, Processors: 2, QuotaCores: 0.5}, 1},
 		"a quota above the host": {Reading{Used: 10 * s, Processors: 2, QuotaCores: 8}, 0.5},
 		"a crowded host":         {Reading{Used: 5 * s, Waited: 20 * s, Processors: 2}, 1},
+		"idle on a crowded host": {Reading{Used: s / 4, Waited: 20 * s, Processors: 2}, 0.25},
 		"a thread has ended":     {Reading{Used: 5 * s, Waited: -20 * s, Processors: 2}, 0.25},
 	} {
 		c.after.At = time.Time{}.Add(10 * s)
