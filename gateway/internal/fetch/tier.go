@@ -131,7 +131,9 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, allowed int32, tu
 		// A batch that is larger than the grant, but not than what was asked for, comes all the same.
 		req.MaxBytes, req.MinOne = int32(granted), req.GetMinOne() || granted < int(req.GetMaxBytes())
 		called := h.Now()
+		arrived := h.Load.AwaitTier(owner, called)
 		got, err := reads.window.Read(ctx, h.tiering, req)
+		arrived()
 		if err == nil {
 			call := load.Call{Tenant: owner, Bytes: got.Records.Len(), Began: called, Ended: h.Now()}
 			if called.Sub(paced) < call.Ended.Sub(called) { // Otherwise the backlog is the pacer's, and not the store's.

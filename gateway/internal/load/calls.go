@@ -20,7 +20,7 @@ const (
 	slowRemoteRead = 500 * time.Millisecond
 )
 
-// Call is a call to another service that has succeeded. One that fails or hangs is a fault, and no sign of overload.
+// Call is a call to another service. One that fails is not counted: that is a fault, and no sign of overload.
 type Call struct {
 	Tenant       tenant.Prefix
 	Bytes        int
@@ -87,6 +87,26 @@ func (m *Monitor) ReadFromNode(node int32, call Call) {
 // ReadFromTier counts a read from a tiering instance.
 func (m *Monitor) ReadFromTier(call Call) {
 	m.count(subject{kind: TierReads}, call, Stages{}, 1)
+}
+
+// AwaitTier notes a read from a tiering instance until done is called. Reads that share a slow store may all take longer than an
+// interval, which would then look idle.
+func (m *Monitor) AwaitTier(owner tenant.Prefix, began time.Time) (done func()) {
+	if m == nil {
+		return func() {}
+	}
+	// The one byte ranks the tenants of an interval in which nothing has arrived.
+	call := &Call{Tenant: owner, Bytes: 1, Began: began}
+	m.awaited.Store(call, nil)
+	return func() { m.awaited.Delete(call) }
+}
+
+// countAwaited counts what the reads in progress have taken so far.
+func (m *Monitor) countAwaited(now time.Time) {
+	for key := range m.awaited.Range {
+		call, _ := key.(*Call)
+		m.ReadFromTier(Call{Tenant: call.Tenant, Bytes: call.Bytes, Began: call.Began, Ended: now})
+	}
 }
 
 func (m *Monitor) count(s subject, call Call, parts Stages, n float64) {

@@ -75,6 +75,8 @@ type Monitor struct {
 	link, leader, followers *telemetry.Histogram
 	// timedAt is when an append was last timed because none had been for a while, in Unix nanoseconds.
 	timedAt atomic.Int64
+	// awaited has a *Call as the key for each remote read in progress.
+	awaited sync.Map
 
 	mu sync.Mutex
 	// readings has the start and the end of each interval, oldest first.
@@ -131,6 +133,7 @@ func (m *Monitor) Tick(now time.Time) {
 	if sampleTime(now).Equal(sampleTime(began.At)) {
 		return
 	}
+	m.countAwaited(now)
 	ended := m.read() // This takes too long for the mutex, which appends need.
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -182,3 +182,17 @@ func TestHistoryIsBounded(t *testing.T) {
 		t.Errorf("got %+v and %d samples, want 1000 B/s, a busy CPU and %d samples", got.GatewayLoad, len(got.History), historySlots)
 	}
 }
+
+func TestARemoteReadThatOutlastsIntervalsIsADelay(t *testing.T) {
+	w := newWorld()
+	done := w.AwaitTier(heavy, w.process.At)
+	w.run(report.SaturatedAfter)
+	if got := w.delaysNow(); len(got) != 1 || got[0].Kind != TierReads || got[0].Usage[heavy] == 0 {
+		t.Errorf("got %+v, want the tenant's remote reads", got)
+	}
+	done()
+	w.run(report.SampleInterval)
+	if got := w.delaysNow(); got != nil {
+		t.Errorf("got %+v after the read, want no delay", got)
+	}
+}
