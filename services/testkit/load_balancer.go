@@ -6,8 +6,6 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
 const balancerProbeInterval = 300 * time.Millisecond
@@ -31,8 +29,14 @@ func StartLoadBalancer(t testing.TB, gateways []Process) *LoadBalancer {
 	b := &LoadBalancer{Address: l.Addr().String(), gateways: gateways}
 	b.Probe()
 	go func() {
-		for lifecycle.Sleep(t.Context(), balancerProbeInterval) == nil {
-			b.Probe()
+		due := time.Tick(balancerProbeInterval)
+		for {
+			select {
+			case <-due:
+				b.Probe()
+			case <-t.Context().Done():
+				return
+			}
 		}
 	}()
 	go func() {

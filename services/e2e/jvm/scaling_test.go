@@ -17,7 +17,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -212,9 +211,11 @@ func startSteady(t *testing.T, bootstrap, topic string) *program {
 	}
 	producer := connect()
 	go func() {
-		for n := 0; lifecycle.Sleep(ctx, 20*time.Millisecond) == nil; n++ {
+		pace := time.Tick(20 * time.Millisecond)
+		for n := 0; ctx.Err() == nil; n++ {
 			number := []byte(strconv.Itoa(n))
 			producer.Produce(ctx, &kgo.Record{Topic: topic, Key: number, Value: number}, func(_ *kgo.Record, err error) { report("producer", err) })
+			<-pace
 		}
 	}()
 	return p
