@@ -164,10 +164,11 @@ func (l *Lease) await(ctx context.Context) error {
 }
 
 // queueIsFull lets a tenant that holds little pass the gateway's queue, which other tenants' backlogs have filled. At the node it
-// does not wait behind those either.
+// does not wait behind those either. While a large request lacks room, nobody passes: the queues must shrink to make that room.
 func (l *Lease) queueIsFull() bool {
-	modest := l.account.key.Tenant != "" && l.owner.share.heldBytes*modestDivisor < l.gateway.left() && !l.gateway.isScarce()
-	return l.owner.queueIsFull() || l.gateway.queueIsFull() && !modest
+	modest := l.account.key.Tenant != "" && l.owner.share.heldBytes*modestDivisor < l.gateway.left()
+	passes := modest && !l.gateway.isScarce() && l.gateway.level.lacking == 0
+	return l.owner.queueIsFull() || l.gateway.queueIsFull() && !passes
 }
 
 // lackingLevel returns the level that has no room for the request, or nil.
