@@ -19,6 +19,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/catchup"
@@ -79,6 +80,8 @@ type Set struct {
 	workers  map[workerID]*worker
 	// placed maps each replica to the worker that fetches for it.
 	placed map[kafka.TopicIDPartition]*worker
+	// backlogAt has the tenants with their own workers, and when each last had a backlog.
+	backlogAt map[tenantAt]time.Time
 }
 
 type workerID struct {
@@ -86,12 +89,18 @@ type workerID struct {
 	index  int
 	// adding marks the workers of replicas that the balancer adds. In-sync replicas would otherwise wait for their large fetches.
 	adding bool
+	// reserved marks the workers that fetch only for one tenant; see tenants.go.
+	reserved bool
+	tenant   tenant.Prefix
 }
 
 // New creates an empty set.
 func New(c Config) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
-	return &Set{config: c, ctx: ctx, cancel: cancel, fetchers: c.Fetchers, workers: map[workerID]*worker{}, placed: map[kafka.TopicIDPartition]*worker{}}
+	return &Set{
+		config: c, ctx: ctx, cancel: cancel, fetchers: c.Fetchers,
+		workers: map[workerID]*worker{}, placed: map[kafka.TopicIDPartition]*worker{}, backlogAt: map[tenantAt]time.Time{},
+	}
 }
 
 // Start starts replicating from a leader, replacing the replica's previous one.
@@ -107,9 +116,14 @@ func (s *Set) startLocked(r *replica.Replica, from partition.FetchFrom) {
 	}
 	s.removeLocked(r.Key())
 	id := workerID{leader: from.Leader, index: spread(r.Key(), s.fetchers), adding: s.config.copyOf(r.Key()) != nil}
+	owner := tenant.PrefixOf(r.Topic())
+	if _, backlogged := s.backlogAt[tenantAt{owner, from.Leader}]; backlogged && !id.adding {
+		id.reserved = true
+		id.tenant = owner
+	}
 	w := s.workers[id]
 	if w == nil {
-		w = newWorker(s, from.Leader)
+		w = newWorker(s, id)
 		s.workers[id] = w
 	}
 	w.add(r, from.LeaderEpoch)

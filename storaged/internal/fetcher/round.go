@@ -37,7 +37,11 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	w.session.Epoch++
 	defer res.Release()
 	r := round{worker: w, writes: newWrites()}
-	for i, p := range w.match(res) {
+	parts := w.match(res)
+	w.behind = isBacklog(res)
+	backlogged := w.backlogsIn(res, parts)
+	defer w.set.regroupTenants(w.workerID, backlogged)
+	for i, p := range parts {
 		if p != nil {
 			r.hand(p, &res.Partitions[i])
 		}

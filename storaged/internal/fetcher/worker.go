@@ -25,7 +25,7 @@ const overdueTime = 2 * time.Second
 type worker struct {
 	set    *Set
 	config *Config
-	leader int32
+	workerID
 
 	// mu guards the partitions. Only non-blocking replica methods may be called while it is held.
 	mu    sync.Mutex
@@ -44,6 +44,8 @@ type worker struct {
 	// entirely. Both are owned by run.
 	session  storage.FetchSession
 	failures int
+	// behind means that the last response was a backlog. Such fetches use other connections than the rest. It is owned by run.
+	behind bool
 	// lastFailure is set while whole fetches fail.
 	lastFailure atomic.Pointer[string]
 	parking     parking
@@ -70,9 +72,9 @@ type part struct {
 	lastFailure errcode.Code
 }
 
-func newWorker(s *Set, leader int32) *worker {
+func newWorker(s *Set, id workerID) *worker {
 	return &worker{
-		set: s, config: &s.config, leader: leader, parts: map[kafka.TopicIDPartition]*part{},
+		set: s, config: &s.config, workerID: id, parts: map[kafka.TopicIDPartition]*part{},
 		session: storage.FetchSession{ID: newSessionID()},
 	}
 }
@@ -163,6 +165,7 @@ func (w *worker) build(interrupt context.CancelFunc) (req *storage.FetchRequest,
 		MaxWaitMs: int32(min(c.MaxWait, wait).Milliseconds()), MinBytes: int32(c.MinBytes), MaxBytes: int32(c.ResponseMaxBytes),
 		MetadataOffset:  c.MetadataOffset(),
 		Session:         &session,
+		AtEnd:           !w.behind && !w.adding,
 		TakesReferences: w.takesReferences(),
 		Partitions:      make([]storage.FetchPartition, len(told)),
 	}
