@@ -26,6 +26,8 @@ const (
 	// HandoverWait bounds the retries for one partition or shard while others on the connection could go on: if it has no leader,
 	// or the client has a folded view. It covers an orderly change of leader. After it the client gets the error and retries itself.
 	HandoverWait = 250 * time.Millisecond
+	// LapseAfter is how long a request may wait for anything but a quota without a check that its client is still connected.
+	LapseAfter = time.Second
 	// MinLeaderRetry is the first pause between attempts, when the metadata does not change meanwhile.
 	MinLeaderRetry = 20 * time.Millisecond
 	// UnknownTopicGrace is how long a request waits for a topic that this gateway does not know: another one may have told the

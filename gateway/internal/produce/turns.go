@@ -7,7 +7,9 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/turns"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
@@ -17,6 +19,9 @@ type outgoing struct {
 	to   storage.Node
 	req  *storage.AppendRequest
 	done func(*storage.AppendResult)
+
+	// gone reports whether the client has disconnected.
+	gone func() bool
 
 	queue *turns.Queue
 	asked turns.Request
@@ -30,6 +35,7 @@ type outgoing struct {
 func (ps produces) newOutgoing(now time.Time, node int32, to storage.Node) *outgoing {
 	h := ps[0].h
 	o := &outgoing{to: to, req: ps.appendRequest(now, node), queue: h.Turns.Node(turns.Appends, node), nodeBytes: h.bytesFor(node)}
+	o.gone = ps[0].r.Conn.Gone
 	o.asked.Tenant = ps[0].r.Conn.Tenant
 	for p, part := range ps.partsOf(node) {
 		o.asked.Bytes += int64(part.size)
@@ -53,6 +59,18 @@ func (o *outgoing) send(turn *turns.Turn) {
 	})
 }
 
+// drop answers an append that is not sent.
+func (o *outgoing) drop() {
+	res := &storage.AppendResult{}
+	for i := range o.req.Partitions {
+		p := &o.req.Partitions[i]
+		p.Records.Free()
+		res.Partitions = append(res.Partitions, storage.PartitionAppendResult{TopicID: p.TopicID, Partition: p.Partition, Error: errcode.RequestTimedOut})
+	}
+	o.nodeBytes.Add(-o.asked.Bytes)
+	o.done(res)
+}
+
 // backlogs are a connection's appends that wait for their tenant's turn, in order for each node. Only the first of a backlog asks for a
 // turn, and it stays there until the node has it, so that nothing overtakes it. The zero value is ready to use.
 type backlogs struct {
@@ -63,6 +81,28 @@ type backlogs struct {
 type waiting struct {
 	*outgoing
 	since time.Time
+}
+
+// isAbandoned reports whether the client has given up during a long wait. It or its successor may have written newer records on
+// another connection, which this append must not follow. A client with acks=0 sends nothing again.
+func (w waiting) isAbandoned() bool {
+	return time.Since(w.since) >= inbound.LapseAfter && w.req.Acks != storage.AcksNone && w.gone()
+}
+
+// sendInTurn reports whether it has sent the append.
+func (w waiting) sendInTurn() bool {
+	if w.isAbandoned() {
+		return false
+	}
+	// Closing the connection must not be a way past the queue.
+	turn := w.queue.Wait(context.Background(), w.asked)
+	if w.isAbandoned() {
+		turn.End(0)
+		return false
+	}
+	w.waited = time.Since(w.since)
+	w.send(turn)
+	return true
 }
 
 // send passes an append to its node, now or later. It does not block.
@@ -92,13 +132,18 @@ func (b *backlogs) turnOrEnqueue(node int32, o *outgoing) *turns.Turn {
 func (b *backlogs) workOff(node int32) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	abandoned := false
 	for len(b.byNode[node]) > 0 {
 		first := b.byNode[node][0]
 		b.mu.Unlock()
-		// Closing the connection must not be a way past the queue.
-		turn := first.queue.Wait(context.Background(), first.asked)
-		first.waited = time.Since(first.since)
-		first.send(turn)
+		sent := false
+		if !abandoned || first.req.Acks == storage.AcksNone { // What follows a dropped append would leave a gap.
+			sent = first.sendInTurn()
+		}
+		if !sent {
+			abandoned = true
+			first.drop()
+		}
 		b.mu.Lock()
 		b.byNode[node][0] = waiting{}
 		b.byNode[node] = b.byNode[node][1:]

@@ -5,6 +5,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -55,4 +56,43 @@ func TestOnlyOtherConnectionsOvertakeABacklog(t *testing.T) {
 			t.Errorf("%d bytes still count as queued", left)
 		}
 	})
+}
+
+func TestTheBacklogOfAClientThatHasGivenUpIsDropped(t *testing.T) {
+	for name, c := range map[string]struct {
+		acks    int16
+		wait    time.Duration
+		gone    bool
+		written int
+	}{
+		"it has given up":         {storage.AcksAll, 2 * time.Second, true, 1},
+		"it still waits":          {storage.AcksAll, 2 * time.Second, false, 3},
+		"it closed after sending": {storage.AcksAll, 0, true, 3},
+		"it wants no answer":      {storage.AcksNone, 2 * time.Second, true, 3},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			tenants := new(tenant.Set).With(map[string]map[string]string{"acme": {"prefix": "_t4k3x9q-"}})
+			queue := turns.New(func() *tenant.Set { return tenants }).Node(turns.Appends, 1)
+			node := patientNode{answers: make(chan func(*storage.AppendResult), 3)}
+			var queuedBytes, answered atomic.Int64
+			var conn backlogs
+			for range 3 {
+				queuedBytes.Add(2 << 20)
+				conn.send(1, &outgoing{
+					to: node, req: &storage.AppendRequest{Acks: c.acks}, queue: queue, asked: turns.Request{Bytes: 2 << 20}, nodeBytes: &queuedBytes,
+					gone: func() bool { return c.gone }, done: func(*storage.AppendResult) { answered.Add(1) },
+				})
+			}
+			time.Sleep(c.wait)
+			written := 0
+			for ; len(node.answers) > 0; written++ {
+				answer := <-node.answers
+				answer(nil)
+				synctest.Wait()
+			}
+			if written != c.written || answered.Load() != 3 || queuedBytes.Load() != 0 {
+				t.Errorf("%s: %d written, %d answered and %d bytes left, want %d, 3 and 0", name, written, answered.Load(), queuedBytes.Load(), c.written)
+			}
+		})
+	}
 }

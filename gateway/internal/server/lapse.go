@@ -3,6 +3,8 @@ package server
 import (
 	"errors"
 	"time"
+
+	"chancery.example/chancery.git/gateway/internal/inbound"
 )
 
 // A client that gives up on a request closes the connection and sends the request again on another. Executing the first copy as
@@ -10,10 +12,7 @@ import (
 // those that were simply sent just before a close are executed.
 //
 // Produce requests with acks=0 are never sent again, and back pressure is their only flow control. They lapse only when a quota
-// has held them for lapseAfter.
-
-// lapseAfter is how long a request may wait for anything but a quota without a check that its client is still connected.
-const lapseAfter = time.Second
+// has held them for inbound.LapseAfter.
 
 var errClientGone = errors.New("the client closed the connection while its requests were waiting")
 
@@ -37,7 +36,7 @@ func (c *conn) awaitRequest() (head, error) {
 }
 
 func (c *conn) heldLong(now time.Duration) bool {
-	return c.holding.Load() && now-time.Duration(c.heldSince.Load()) >= lapseAfter
+	return c.holding.Load() && now-time.Duration(c.heldSince.Load()) >= inbound.LapseAfter
 }
 
 // clientGone reports whether either side has closed the connection, even if requests are still unread.
