@@ -295,6 +295,8 @@ func isListedOnlyWhenSet(r kafkaadmin.Resource, key string) bool {
 		d = configdef.Lookup(configdef.BrokerResource, key)
 	case kafkaadmin.TopicResource:
 		d = configdef.Lookup(configdef.TopicResource, key)
+	case kafkaadmin.GroupResource:
+		d = configdef.Lookup(configdef.GroupResource, key)
 	}
 	return d != nil && (d.Own || strings.HasSuffix(key, ".replication.throttled.rate"))
 }

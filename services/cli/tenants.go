@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -98,9 +99,28 @@ func configureTenant(action tenant.Action, spec command) command {
 			return err
 		}
 		all, err := s.changeTenant(ctx, args[0], action, configs)
+		if err == nil {
+			s.warnOfUnusableListeners(ctx, configs)
+		}
 		return s.printTenant(all, err, args[0])
 	}
 	return spec
+}
+
+// warnOfUnusableListeners only warns, because the gateways may get a tenant's listener later.
+func (s *session) warnOfUnusableListeners(ctx context.Context, configs url.Values) {
+	if configs.Get("listeners") == "" || s.port.used() {
+		return
+	}
+	known, err := report.TenantListeners.Get(ctx, s.client, report.Query{})
+	if err != nil || len(known.Missing) > 0 {
+		return // A gateway that has not answered may have the listener.
+	}
+	for _, name := range strings.Fields(strings.ReplaceAll(configs.Get("listeners"), ",", " ")) {
+		if !slices.ContainsFunc(known.Rows, func(l report.Listener) bool { return strings.EqualFold(l.Name, name) }) {
+			s.say("warning: no gateway has %s in tenant.listener.names, so no client can connect through that listener now", name)
+		}
+	}
 }
 
 func tenantConfigs(args []string) (url.Values, error) {

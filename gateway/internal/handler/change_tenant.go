@@ -67,6 +67,36 @@ func (h *Handlers) checkLockout(caller *inbound.Conn, change kmsg.IncrementalAlt
 			return errcode.PolicyViolation.Errorf(refusal, "to "+name, caller.Listener, "Give the tenant a server name of its own.")
 		}
 	}
+	return h.checkSharedListeners(t)
+}
+
+// checkSharedListeners refuses to give a tenant the last shared listener while another tenant has users and no listener of its own.
+func (h *Handlers) checkSharedListeners(changed *tenant.Tenant) error {
+	image := h.Image()
+	taken := ""
+	for _, name := range h.Node.List("tenant.listener.names") {
+		if image.Tenants().Addressed(name, "") != nil {
+			continue
+		}
+		taken = strings.ToUpper(name)
+		if !slices.Contains(changed.Listeners, taken) {
+			return nil
+		}
+	}
+	if taken == "" {
+		return nil
+	}
+	hasPasswords := map[tenant.Prefix]bool{}
+	for _, credential := range image.ScramCredentials() {
+		hasPasswords[tenant.PrefixOfPrincipal(principal.User(credential.Name))] = true
+	}
+	for _, other := range image.Tenants().All() {
+		hasClients := hasPasswords[other.Prefix] || len(other.Principals) > 0 || len(other.ServerNames) > 0
+		if hasClients && len(other.Listeners) == 0 && other.Name != changed.Name {
+			return errcode.PolicyViolation.Errorf("This would lock tenant %s out: the key listeners reserves %s for one tenant, and no other "+
+				"shared listener is left. To share the listener, leave that key out.", other.Name, taken)
+		}
+	}
 	return nil
 }
 

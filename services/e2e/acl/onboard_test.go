@@ -46,6 +46,7 @@ func TestOneCommandOnboardsATenant(t *testing.T) {
 	wantRefusal(t, "tenants create acme --user admin -b "+l.Open, "--update")
 	wantRefusal(t, "tenants create acme --user mallory -b "+l.Open, "has topics or users")
 	asTenant("topics create orders")
+	wantRefusal(t, "tenants create greedy listeners=sasl -b "+l.Open, "would lock tenant acme out")
 	wantRefusal(t, "topics create second --command-config "+settings, "max.topics")
 
 	const password = `very "ödd" \ secret`
@@ -142,5 +143,23 @@ func TestATenantCannotLockItsOperatorOut(t *testing.T) {
 	for _, claim := range []string{"listeners=sasl,ssl", "principals=User:" + testkit.User, "server.names=LOCALHOST"} {
 		wantRefusal(t, "tenants create other "+claim+operator, "would lock you out")
 		wantRefusal(t, "tenants alter acme "+claim+operator, "would lock you out")
+	}
+}
+
+func TestMistakesWithTenantsAndGroupsAreNamed(t *testing.T) {
+	t.Parallel()
+	_, l := testkit.StartForTenants(t)
+	password := filepath.Join(t.TempDir(), "password")
+	pki.Write(t, password, []byte("secret \n"))
+	wantRefusal(t, "tenants create acme --user admin --client librdkafka --password-file "+password+" -b "+l.Open, "ends with a space")
+	for line, warns := range map[string]bool{
+		"tenants create misspelled listeners=SALS":              true,
+		"tenants create own listeners=sasl":                     false,
+		"configs set group workers share.retry.backoff.ms=1000": false,
+	} {
+		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), strings.Fields(line+" -b "+l.Open)...).CombinedOutput()
+		if err != nil || strings.Contains(string(out), "warning") != warns {
+			t.Errorf("%s: got %v and %q, want a warning: %t", line, err, out, warns)
+		}
 	}
 }
