@@ -122,10 +122,12 @@ func (f *fetching) loadLargeBatch(ctx context.Context, key largeKey, req storage
 	if err != nil {
 		return storage.Records{}
 	}
-	res, err := f.fetchInTurn(ctx, key.node, node, &req)
+	called := f.h.Now()
+	res, err := f.h.FetchInTurn(ctx, f.r.Conn.Tenant, key.node, node, &req)
 	if err != nil {
 		return storage.Records{}
 	}
+	f.noteRead(key.node, called, res)
 	records := res.Partitions[0].Records
 	if records.Buffers.Len() != size || records.FirstHeader() != key.header {
 		records.Release()

@@ -114,7 +114,7 @@ func (f *fetching) fetchFrom(
 		Isolation: from.Isolation, RackID: from.Rack, MetadataOffset: f.image.Offset(), Partitions: asked, Room: room,
 		WithholdAboveBytes: largeBatchBytes,
 	}
-	res, err := f.fetchInTurn(ctx, from.Node, to, req)
+	res, err := f.h.FetchInTurn(ctx, f.r.Conn.Tenant, from.Node, to, req)
 	if err == nil {
 		f.noteRead(from.Node, called, res)
 		for i := range res.Partitions {

@@ -153,6 +153,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	if f.maxBytes > 0 {
 		f.acquire(ctx, deadline)
 		f.ref.Cold = f.coldBytes > 0
+		f.ref.LastBytes = f.bytes
 	}
 	if f.withheldBytes > 0 {
 		f.r.Records.Lacked(int(f.withheldBytes))
@@ -215,7 +216,7 @@ func (f *shareFetching) routePartitions() {
 // acquire asks several nodes one after the other, so that MaxRecords holds for all together.
 func (f *shareFetching) acquire(ctx context.Context, deadline time.Time) {
 	for len(f.nodes) > 0 && ctx.Err() == nil {
-		if len(f.nodes) == 1 {
+		if len(f.nodes) == 1 && !f.takesTurns() {
 			f.take(f.nodes[0], f.ask(ctx, f.nodes[0], f.q.MaxRecords, f.minBytes(), f.waitUntil(deadline)))
 			return
 		}
@@ -234,6 +235,13 @@ func (f *shareFetching) acquire(ctx context.Context, deadline time.Time) {
 			return
 		}
 	}
+}
+
+// takesTurns reports whether the session reads so much that it must share the nodes with other tenants. A turn cannot be held during
+// a wait, so such a session waits and acquires in separate calls. One with a few small jobs is spared those calls.
+func (f *shareFetching) takesTurns() bool {
+	const bulkBytes = 16 << 10
+	return f.ref.LastBytes >= bulkBytes && len(f.image.Tenants().All()) > 0
 }
 
 // hasFailed reports whether all of a node's partitions have an error, as they do if the node did not respond.
@@ -271,7 +279,11 @@ func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, 
 	node, err := f.h.Storage(n.id)
 	if err == nil {
 		called := f.r.Trace.Now()
-		res, err = node.Fetch(ctx, req)
+		if maxRecords > 0 && f.takesTurns() {
+			res, err = f.h.FetchInTurn(ctx, f.r.Conn.Tenant, n.id, node, req)
+		} else {
+			res, err = node.Fetch(ctx, req)
+		}
 		f.r.Trace.Add(called, trace.Call{Service: trace.Storage, Node: n.id, Err: err})
 	}
 	if err != nil {

@@ -31,7 +31,10 @@ type Call struct {
 
 // calls sums the calls of one subject in an interval.
 type calls struct {
-	bytes Usage
+	bytes float64
+	// byteSeconds is each call's size times its duration. Fair sharing gives tenants equal bytes, but the one that asks for more
+	// has more of them waiting.
+	byteSeconds Usage
 	// seconds is the time of all calls, and slow that of the slowCount slow ones.
 	seconds   float64
 	slow      Stages
@@ -117,11 +120,12 @@ func (m *Monitor) count(s subject, call Call, parts Stages, n float64) {
 	defer m.mu.Unlock()
 	c := m.calls[s]
 	if c == nil {
-		c = &calls{bytes: Usage{}}
+		c = &calls{byteSeconds: Usage{}}
 		m.calls[s] = c
 	}
 	took := call.Ended.Sub(call.Began)
-	c.bytes[call.Tenant] += n * float64(call.Bytes)
+	c.bytes += n * float64(call.Bytes)
+	c.byteSeconds[call.Tenant] += n * float64(call.Bytes) * took.Seconds()
 	c.seconds += n * took.Seconds()
 	if took < s.slowFrom() {
 		return

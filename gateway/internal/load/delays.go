@@ -38,7 +38,9 @@ type Delay struct {
 	// Slow is the mean of the slow calls.
 	Slow Stages     `json:"slow"`
 	CPU  report.CPU `json:"cpu"`
-	// Usage is in bytes per second for calls, and in bytes for Memory.
+	// BytesPerSecond is what the calls have moved.
+	BytesPerSecond float64 `json:"bytes_per_second"`
+	// Usage is the bytes in progress, except for CPU.
 	Usage Usage `json:"usage"`
 }
 
@@ -82,11 +84,11 @@ func (m *Monitor) judgeInterval(began, ended reading) {
 		if !c.delayed(length) {
 			continue
 		}
-		rates := Usage{}
-		for prefix, bytes := range c.bytes {
-			rates[prefix] = bytes / length.Seconds()
+		inProgress := Usage{}
+		for prefix, byteSeconds := range c.byteSeconds {
+			inProgress[prefix] = byteSeconds / length.Seconds()
 		}
-		add(s, Delay{Slow: c.meanOfSlow(), Usage: rates})
+		add(s, Delay{Slow: c.meanOfSlow(), BytesPerSecond: c.bytes / length.Seconds(), Usage: inProgress})
 	}
 	m.delays = next
 	m.ticks, m.memoryTicks = 0, 0

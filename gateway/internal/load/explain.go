@@ -169,13 +169,14 @@ func cpuText(name string, cpu report.CPU) string {
 
 func (f *Facts) symptom(d Delay) string {
 	gateway := f.gatewayName(d)
-	bytes := humanize.IBytes(uint64(d.Usage.total()))
+	bytes := humanize.IBytes(uint64(d.BytesPerSecond))
 	ms := func(seconds float64) string { return fmt.Sprintf("%.0f ms", 1000*seconds) }
 	switch d.Kind {
 	case CPU:
 		return cpuText(gateway, d.CPU)
 	case Memory:
-		return fmt.Sprintf("connections of %s wait for memory most of the time; requests and responses hold %s", gateway, bytes)
+		held := humanize.IBytes(uint64(d.Usage.total()))
+		return fmt.Sprintf("connections of %s wait for memory most of the time; requests and responses hold %s", gateway, held)
 	case Appends:
 		return fmt.Sprintf("%s writes %s/s to %s; slow appends take %s: %s for a turn, %s on the link, %s in the leader, %s for followers",
 			gateway, bytes, nodeName(d.Node), ms(d.Slow.Total), ms(d.Slow.Turn), ms(d.Slow.link()), ms(d.Slow.Leader), ms(d.Slow.Followers))

@@ -3,6 +3,7 @@ package load
 import (
 	"context"
 	"fmt"
+	"math"
 	"regexp"
 	"testing"
 	"time"
@@ -120,9 +121,21 @@ func TestTheSaturatedResourceIsNamed(t *testing.T) {
 		if text := fmt.Sprintln(got.Resource, got.Instance, got.Evidence); !regexp.MustCompile(c.want).MatchString(text) {
 			t.Errorf("%s: got %s, want %s", name, text, c.want)
 		}
-		if who, share := got.Heaviest(); who != heavy || share != 0.75 || got.Seconds != 60 {
+		if who, share := got.Heaviest(); who != heavy || math.Abs(share-0.75) > 1e-9 || got.Seconds != 60 {
 			t.Errorf("%s: got %s with %v for %v s, want %s with 0.75 for 60 s", name, who, share, got.Seconds, heavy)
 		}
+	}
+}
+
+func TestTheHeaviestTenantIsTheOneWithTheBacklog(t *testing.T) {
+	w := newWorld()
+	w.run(time.Minute, func(w *world) {
+		now := w.process.At
+		w.ReadFromNode(1, Call{Tenant: light, Bytes: 110_000, Began: now.Add(-300 * ms), Ended: now})
+		w.ReadFromNode(1, Call{Tenant: heavy, Bytes: 100_000, Began: now.Add(-5 * time.Second), Ended: now})
+	})
+	if who, _ := Explain(Facts{Delays: w.delaysNow()})[0].Heaviest(); who != heavy {
+		t.Errorf("got %s, want %s", who, heavy)
 	}
 }
 

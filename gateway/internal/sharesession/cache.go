@@ -79,6 +79,8 @@ type Ref struct {
 	Release []int32
 	// Cold says that the session's last records came from the remote tier.
 	Cold bool
+	// LastBytes is the size of the records that the session's last fetch returned.
+	LastBytes int
 
 	session *session
 }
@@ -95,9 +97,10 @@ type session struct {
 	partitions []Partition
 	index      map[kafka.TopicIDPartition]int
 	// turn rotates the partitions, so that the first ones cannot starve the others.
-	turn    int
-	leaders []int32
-	cold    bool
+	turn      int
+	leaders   []int32
+	cold      bool
+	lastBytes int
 
 	// These bound the epochs that a second connection can have used.
 	unacknowledged   int64
@@ -189,7 +192,9 @@ func (c *Cache) Fetched(ref Ref, partitions []Partition, records int64) Ref {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	s := ref.session
-	s.unacknowledged, s.cold = s.unacknowledged+records, ref.Cold
+	s.unacknowledged += records
+	s.cold = ref.Cold
+	s.lastBytes = ref.LastBytes
 	for _, p := range partitions {
 		if i, ok := s.index[p.TopicIDPartition]; ok {
 			s.partitions[i] = p
@@ -288,7 +293,7 @@ func (s *session) advance(q *Request) bool {
 }
 
 func (s *session) ref() Ref {
-	ref := Ref{Member: s.member, ID: s.id, Cold: s.cold, session: s}
+	ref := Ref{Member: s.member, ID: s.id, Cold: s.cold, LastBytes: s.lastBytes, session: s}
 	if s.conn == nil {
 		ref.Release = slices.Clone(s.leaders)
 	}

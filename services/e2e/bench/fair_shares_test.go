@@ -36,6 +36,11 @@ func BenchmarkFairShares(b *testing.B) {
 			tenants.fill(b, nil)
 			tenants.read(b, &link.Out)
 		})
+		b.Run("share groups", func(b *testing.B) {
+			tenants, link := startLinked(b, nil)
+			tenants.fill(b, nil)
+			tenants.work(b, &link.Out)
+		})
 		b.Run("object store", storeShares)
 		b.Run("memory", func(b *testing.B) {
 			tenants, link := startLinked(b, map[string]string{"queued.max.request.bytes": "8388608", "socket.request.max.bytes": "8388608"})
