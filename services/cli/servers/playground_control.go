@@ -48,7 +48,9 @@ func addCommand() *cobra.Command {
 		Use:   "add [storage|gateway] [--zone ZONE] --data DIR",
 		Short: "Add a storage node or a gateway",
 		Long: "Start another storage node, or a gateway, on the ports that follow the playground's range. It is part of the playground at later\n" +
-			"starts too. After a new gateway is ready, running clients reconnect and spread over all gateways.",
+			"starts too. After a new gateway is ready, running clients reconnect and spread over all gateways. Give each its own client.id,\n" +
+			"because clients of one host and id choose the same gateways. The playground has no load balancer, so a share consumer other\n" +
+			"than Java's loses its record locks when it moves.",
 		ValidArgs: []string{"storage", "gateway"},
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 1 || len(args) == 1 && !slices.Contains(c.ValidArgs, args[0]) {
@@ -95,7 +97,7 @@ func removeCommand() *cobra.Command {
 		if err := playground.Remove(ctx, dir, args[0], binary, c.ErrOrStderr()); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is removed.\n", args[0])
+		_, err = fmt.Fprintf(c.OutOrStdout(), "%s is removed. 'chancery playground status' shows the addresses that remain.\n", args[0])
 		return err
 	})
 }
