@@ -72,6 +72,8 @@ type flow struct {
 	// Nothing waits for a hung path, and nothing counts as in flight on it. Each hang begins an epoch.
 	hung  bool
 	epoch int
+	// paused is set after a request that was too large for its window; see excess.go.
+	paused bool
 }
 
 // Turn is a request's use of a resource.
@@ -90,6 +92,8 @@ type Turn struct {
 	began        time.Time
 	chargedBytes int64
 	epoch        int
+	// givenBefore is what its tenant had been given until then.
+	givenBefore int64
 }
 
 func newQueue(r Resource, w *waits) *Queue {
@@ -154,6 +158,9 @@ func (t *Turn) End(bytes int64) {
 	}
 	f.readBytes = max(bytes, f.readBytes-f.readBytes/4)
 	q.give(f.share, bytes-t.chargedBytes)
+	if t.epoch == f.epoch {
+		q.pauseForExcess(now, t, bytes)
+	}
 	q.admitWaiting(now)
 }
 
@@ -199,8 +206,7 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	f := t.flow
 	shared := now.Sub(q.sharedAt) < memory
 	limit, long := q.windows(f, shared)
-	// A tenant cannot save up more than one burst.
-	f.share.givenBytes = max(f.share.givenBytes, q.leadBytes-long-longQueueBytes)
+	f.share.givenBytes = max(f.share.givenBytes, q.leadBytes-savedBytes(long))
 	behind := q.leadBytes - f.share.givenBytes
 
 	bytes, expected := t.Bytes, t.Bytes
@@ -212,7 +218,7 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	if expected <= behind {
 		limit = long
 	}
-	if f.inFlightBytes >= limit {
+	if f.inFlightBytes >= limit || f.paused {
 		f.fullAt = now
 		return false
 	}
@@ -223,6 +229,7 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	t.Bytes = bytes
 	t.Contended = shared && now.Sub(f.fullAt) < contentionTime
 	t.chargedBytes = expected
+	t.givenBefore = f.share.givenBytes
 	f.send(now, t)
 	q.give(f.share, expected)
 	if expected > behind && len(f.waiting) > 0 {
@@ -230,6 +237,9 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	}
 	return true
 }
+
+// savedBytes is how far a tenant with some long window can be behind the lead. That is one burst.
+func savedBytes(long int64) int64 { return long + longQueueBytes }
 
 func (f *flow) send(now time.Time, t *Turn) {
 	if f.hung {

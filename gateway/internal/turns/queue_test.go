@@ -141,6 +141,24 @@ func TestTenantsShareABottleneck(t *testing.T) {
 	}
 }
 
+func TestLargeRecordsGainNothing(t *testing.T) {
+	const mb = 1_000_000
+	// A resource that interleaves requests gives the one large request in flight no more than each small one.
+	for pieceBytes, leastOfLarge := range map[int64]float64{1 << 30: 0.45, 100_000: 0.2} {
+		for _, clients := range [][]client{
+			{{inFlight: 3, bytes: 8 * mb, leastOfShare: leastOfLarge}, {inFlight: 5, bytes: 100_000, leastOfShare: 0.45}},
+			{{inFlight: 3, bytes: 8 * mb, leastOfShare: 0.9}, {inFlight: 1, bytes: 1000, wantedShare: 0.00005}},
+			{{inFlight: 3, bytes: 8 * mb, leastOfShare: 0.45}, {inFlight: 3, bytes: 8 * mb, leastOfShare: 0.45}},
+		} {
+			synctest.Test(t, func(t *testing.T) {
+				q := queueOf(Appends)
+				b := &bottleneck{perSecond: 10 * mb, pieceBytes: pieceBytes}
+				compete(t, b.perSecond, clients, func(who, connection int) int64 { return use(q, b, who, connection, clients[who].bytes) })
+			})
+		}
+	}
+}
+
 func TestATenantCanUseWhatOthersLeave(t *testing.T) {
 	for _, distance := range []time.Duration{0, 20 * time.Millisecond, 150 * time.Millisecond} {
 		for name, clients := range map[string][]client{
