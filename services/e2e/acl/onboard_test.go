@@ -49,7 +49,7 @@ func TestOneCommandOnboardsATenant(t *testing.T) {
 	wantRefusal(t, "tenants create greedy listeners=sasl -b "+l.Open, "would lock tenant acme out")
 	wantRefusal(t, "topics create second --command-config "+settings, "max.topics")
 
-	const password = `very "ödd" \ secret`
+	const password = `very "ödd" \ secret` //nolint:gosec // It is made up for this test.
 	passwordFile := filepath.Join(t.TempDir(), "password")
 	pki.Write(t, passwordFile, []byte(password+"\n"))
 	updated := testkit.Onboard(t, l.Open, "acme", "--update", "--password-file", passwordFile, "max.topics=2")

@@ -34,7 +34,7 @@ const (
 	MaxJSONNesting = 4 * MaxNesting
 )
 
-// TenantsPath, with a tenant's name or prefix after it, is where the built-in registry serves that tenant's API to the operator.
+// TenantsPath and a tenant's name or prefix are where the built-in registry serves that tenant's API to the operator.
 const TenantsPath = "/tenants/"
 
 // Each error of Parse wraps one of these.
