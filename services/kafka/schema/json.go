@@ -19,6 +19,8 @@ const jsonRoot = "registry:///schema"
 
 type jsonSchema struct {
 	root *jsonschema.Schema
+	// title is the text's. Up to draft 7, root has nothing that stands beside a $ref.
+	title string
 	// A guarded schema checks one record at a time, because the library cannot tell its hooks whose steps they count.
 	guarded bool
 	mu      sync.Mutex
@@ -55,6 +57,8 @@ func (s *Schema) parseJSON(source Source) error {
 		return err
 	}
 	j := &jsonSchema{root: root}
+	keywords, _ := tree.(map[string]any)
+	j.title, _ = keywords["title"].(string)
 	reachable := reachableFrom(root)
 	j.guard(reachable)
 	for _, inner := range reachable {
@@ -103,10 +107,10 @@ func (l referenceLoader) Load(address string) (any, error) {
 }
 
 func (j *jsonSchema) recordName([]byte) (string, error) {
-	if j.root.Title == "" {
+	if j.title == "" {
 		return "", errors.New("the JSON Schema has no title")
 	}
-	return j.root.Title, nil
+	return j.title, nil
 }
 
 func (j *jsonSchema) check(payload []byte) error {

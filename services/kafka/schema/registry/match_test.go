@@ -63,3 +63,13 @@ func TestTheOrderOfFieldsCountsOnlyWithoutNormalize(t *testing.T) {
 	r.want("POST /subjects/s", unsorted, `"version":1`)
 	r.want("POST /subjects/s/versions", unsorted, `"version":2`)
 }
+
+func TestTheConfigNormalizeMovesNoMessage(t *testing.T) {
+	r := newRig(t)
+	r.want("PUT /config", `{"normalize":true}`, "true")
+	r.want("POST /subjects/s/versions", payment(spelledMap+twoNested), "map_entry")
+	r.want("POST /subjects/s/versions", payment(spelledMap+twoNested), `"id":1`)
+	r.want("POST /subjects/unmoved/versions", payment(twoNested+spelledMap), "string, string")
+	r.want("PUT /mode/imported", `{"mode":"IMPORT"}`, "IMPORT")
+	r.want("POST /subjects/imported/versions", payment(spelledMap+twoNested, `"id":7`), "map_entry")
+}

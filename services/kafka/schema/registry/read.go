@@ -202,7 +202,7 @@ func (c *call) referencedBy() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	return page(c, slices.Compact(each(c.referring(v.subject, v.number, false), func(v *version) int32 { return v.id }))), nil
+	return page(c, slices.Compact(each(c.referring(v.subject, v.number, c.flag("deleted")), func(v *version) int32 { return v.id }))), nil
 }
 
 func (c content) property(name string) string {

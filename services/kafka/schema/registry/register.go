@@ -12,9 +12,10 @@ import (
 )
 
 const (
-	// After a break the ids skip minSkip, and up to skipSpread more by the second. So two breaks that do not know of each other, such
-	// as two restores of one backup, go on at different ids.
+	// After a break the ids skip minSkip, and up to skipSpread more by the clock: one for each skipStepMs. So of two breaks that do not
+	// know of each other, such as two restores of one backup, the later goes on above all that a pipeline has registered in between.
 	minSkip, skipSpread = 1_000_000, 10_000_000
+	skipStepMs          = 10
 	// maxMessages bounds the incompatibilities in a response.
 	maxMessages = 50
 )
@@ -66,15 +67,28 @@ func (c *call) readDraft() (*draft, error) {
 		return nil, err
 	}
 	d.normalized = c.flag("normalize") || !c.Query.Has("normalize") && field[bool](config, "normalize")
+	d.Text = d.parsed.Text()
 	if !d.normalized {
-		d.Text = d.parsed.Text()
 		return d, nil
 	}
-	d.Text = d.parsed.Normalized()
+	return d, c.normalize(d)
+}
+
+// normalize can change the indexes of messages. A client that has asked for it writes those of the result. Any other knows nothing of
+// the config and writes those of its own text, as the records of an imported schema have done, so that text must stay.
+func (c *call) normalize(d *draft) error {
 	d.References = sortedByName(d.References)
-	// Normalizing can change the indexes of messages, and the client writes those of the result.
-	d.parsed, err = c.parse(d.content, true)
-	return d, err
+	normal := d.content
+	normal.Text = d.parsed.Normalized()
+	p, err := c.parse(normal, true)
+	if err != nil {
+		return err
+	}
+	if c.flag("normalize") || schema.CompareIndexes(p.Schema, d.parsed.Schema) == schema.SameMessages {
+		d.content = normal
+		d.parsed = p
+	}
+	return nil
 }
 
 func (d *draft) hasRulesOf(e *entry) bool {
@@ -181,7 +195,7 @@ func (c *call) admittedEntry(d *draft) (*entry, error) {
 	for _, name := range c.Breaks {
 		k := key{Type: markKey, Subject: markPrefix + name}
 		if c.records[k].bytes == 0 {
-			id += minSkip + c.NowMs/1000%skipSpread
+			id += minSkip + c.NowMs/skipStepMs%skipSpread
 			c.put(k, mark{ID: int32(id)})
 		}
 	}

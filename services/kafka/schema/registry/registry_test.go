@@ -188,6 +188,22 @@ func TestAGUIDNamesOneSchema(t *testing.T) {
 	}
 }
 
+func TestASecondRestoreSkipsWhatAPipelineRegisteredAfterTheFirst(t *testing.T) {
+	first := newRig(t)
+	first.with = registry.Request{NowMs: 1_800_000_000_000, Breaks: []string{"first"}}
+	var highest int32
+	for i := range 500 {
+		name := fmt.Sprint("R", i)
+		highest = first.register(name, body(record(name)))
+	}
+	second := newRig(t)
+	second.with = registry.Request{NowMs: first.with.NowMs + 60_000, Breaks: []string{"second"}}
+	id := second.register("s", body(record("Other")))
+	if id <= highest {
+		t.Errorf("got the id %d a minute later, want one above %d", id, highest)
+	}
+}
+
 // TestNoIDNamesTwoSchemas plays random changes, with compaction, and with failovers that lose the end of the topic.
 func TestNoIDNamesTwoSchemas(t *testing.T) {
 	for seed := range uint64(30) {

@@ -98,13 +98,30 @@ func (c *call) reads(subject string) bool {
 // only if that gives away no topic's name.
 func (c *call) refuseID(e *entry) error {
 	subjects := slices.Sorted(maps.Keys(e.holders))
+	aliased := c.aliasTargets()
 	for _, subject := range subjects {
+		if aliased[subject] {
+			return Forbidden.Errorf("Schema %s is in subject '%s', to which an alias leads. %v", c.argument, subject, c.need(acl.Describe, subject))
+		}
 		if !c.Visiting && topicOf(subject) == subject && !c.belongsTo(subject, func(string) bool { return true }) {
 			return Forbidden.Errorf("Schema %s is in a subject that belongs to no topic. %v", c.argument, c.need(acl.Describe, subject))
 		}
 	}
 	_ = c.need(acl.Describe, subjects[0]) // This writes the denial to the audit log.
-	return Forbidden.Errorf("Schema %s needs the right DESCRIBE on the topic of one of its subjects.", c.argument)
+	return Forbidden.Errorf("Schema %s needs the right DESCRIBE on the topic of one of its subjects. "+
+		"For a dead letter or another copy of a record, that is the topic that it came from.", c.argument)
+}
+
+// aliasTargets returns where the aliases lead whose configs the user may read anyway. An alias grants nothing, because the topic may
+// have aliases whose authors were never checked.
+func (c *call) aliasTargets() map[string]bool {
+	targets := map[string]bool{}
+	for k, config := range c.settings {
+		if config["alias"] != nil && c.describes(topicOf(k.Subject)) {
+			targets[field[string](config, "alias")] = true
+		}
+	}
+	return targets
 }
 
 // rightToRegister returns the right by which the user's registration is judged.

@@ -92,3 +92,20 @@ func TestAnAliasNeedsTheRightToItsTarget(t *testing.T) {
 	r.want("PUT /config/orders-value", `{"alias":"salaries-value"}`, "DESCRIBE on the topic 'salaries'")
 	r.want("PUT /config/orders-value", `{"alias":"public-value"}`, `"alias"`)
 }
+
+func TestTheRefusalOfAnIDNamesTheTargetOfAnAlias(t *testing.T) {
+	r := newRig(t)
+	r.register("shared-value", body(record("Order")))
+	r.want("PUT /config/orders-value", `{"alias":"shared-value"}`, `"alias"`)
+	r.rights = []string{"DESCRIBE orders"}
+	r.want("GET /schemas/ids/1", "", "DESCRIBE on the topic 'shared'")
+	r.rights = []string{"DESCRIBE dlq.orders"}
+	r.want("GET /schemas/ids/1", "", "the topic that it came from")
+}
+
+func TestATitleBesideARefNamesTheRecord(t *testing.T) {
+	r := newRig(t)
+	r.register("orders-Order", body(`{"title":"Order","$ref":"#/definitions/O","definitions":{"O":{"type":"object"}}}`, `"schemaType":"JSON"`))
+	r.rights = []string{"DESCRIBE orders"}
+	r.want("GET /schemas/ids/1", "", "definitions")
+}
