@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/cli/connect"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/schema"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 const registryFlagHelp = "the `URL` of a schema registry (default: the property schema.registry.url, or the cluster's own)"
@@ -49,7 +50,7 @@ func schemasCommand(f *pflag.FlagSet, spec command, run registryRun) command {
 			return cmp.Or(err, errors.New("the cluster names no schema registry for this listener: "+
 				"see schema.registry.listeners and schema.registry.listener.names on its gateways, or add --schema-registry URL"))
 		}
-		registry, err = enterTenant(registry, spec.use, args)
+		registry, err = s.enterTenant(registry, spec.use, args)
 		if err != nil {
 			return err
 		}
@@ -58,8 +59,10 @@ func schemasCommand(f *pflag.FlagSet, spec command, run registryRun) command {
 	return spec
 }
 
+const mixedTenants = "each tenant has its own registry: want subjects of one tenant, or of none"
+
 // enterTenant returns the registry that has the subjects among the arguments, and rewrites those as it knows them.
-func enterTenant(cluster *browse.Registry, usage string, args []string) (*browse.Registry, error) {
+func (s *session) enterTenant(cluster *browse.Registry, usage string, args []string) (*browse.Registry, error) {
 	subjects := args
 	if strings.Contains(usage, " SUBJECT ") { // A file or a level follows.
 		subjects = args[:1]
@@ -71,12 +74,30 @@ func enterTenant(cluster *browse.Registry, usage string, args []string) (*browse
 		case name == "":
 			return nil, usagef("a subject must follow the tenant, as in @acme/orders-value")
 		case i > 0 && owner != chosen:
-			return nil, usagef("each tenant has its own registry: want subjects of one tenant, or of none")
+			return nil, usagef(mixedTenants)
+		case owner == cluster && tenant.PrefixOf(subject) != "":
+			s.say("warning: a registry that you name takes the tenant as a part of the subject; " +
+				"leave it out there, and add /tenants/NAME to the URL")
 		}
 		chosen = owner
 		subjects[i] = name
 	}
 	return chosen, nil
+}
+
+// referredSubject lets the references of a tenant's subject be written as that is, with the tenant.
+func (s *session) referredSubject(r *browse.Registry, written string) (string, error) {
+	if r.Owner() == "" {
+		return written, nil
+	}
+	stored := s.stored(written)
+	switch tenant.PrefixOf(stored) {
+	case "":
+		return stored, nil
+	case r.Owner():
+		return r.Owner().Cut(stored), nil
+	}
+	return "", usagef(mixedTenants)
 }
 
 func versionRow(v browse.Version) row { return row{v.Subject, v.Version, v.ID, string(v.Format)} }
@@ -139,7 +160,11 @@ func (d *draftFlags) check(ctx context.Context, s *session, r *browse.Registry, 
 		return draft, found, usagef("--format: %v", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.references)) {
-		subject, number := browse.SplitVersion(d.references[name])
+		written, number := browse.SplitVersion(d.references[name])
+		subject, err := s.referredSubject(r, written)
+		if err != nil {
+			return draft, found, err
+		}
 		inner, err := r.Version(ctx, subject, number)
 		if err != nil {
 			return draft, found, fmt.Errorf("--reference %s: %w", name, err)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"net/url"
 	"slices"
 )
 
@@ -51,7 +52,7 @@ func (r *Registry) PlanDeletion(ctx context.Context, subject string, version int
 		if !d.live && !permanent {
 			continue
 		}
-		if err := r.checkUnreferenced(ctx, v, plan); err != nil {
+		if err := r.checkUnreferenced(ctx, v, permanent, plan); err != nil {
 			return nil, err
 		}
 		plan = append(plan, d)
@@ -59,15 +60,21 @@ func (r *Registry) PlanDeletion(ctx context.Context, subject string, version int
 	return plan, nil
 }
 
-func (r *Registry) checkUnreferenced(ctx context.Context, v Version, deletedBefore []Deletion) error {
+func (r *Registry) checkUnreferenced(ctx context.Context, v Version, permanent bool, deletedBefore []Deletion) error {
+	var query url.Values
+	advice := "delete that first"
+	if permanent { // The records of a soft-deleted schema are still read, and need its references.
+		query = on("deleted")
+		advice += ", with --permanent"
+	}
 	var ids []int
-	err := r.call(ctx, http.MethodGet, versionPath(v.Subject, v.Version)+"/referencedby", nil, nil, &ids)
+	err := r.call(ctx, http.MethodGet, versionPath(v.Subject, v.Version)+"/referencedby", query, nil, &ids)
 	if err != nil && !isMissing(err) { // Other registries may not answer for a soft-deleted version.
 		return err
 	}
 	for _, id := range ids {
 		if !slices.ContainsFunc(deletedBefore, func(d Deletion) bool { return d.ID == id }) {
-			return fmt.Errorf("the schema with id %d refers to %s: delete that first", id, v)
+			return fmt.Errorf("the schema with id %d refers to %s: %s", id, v, advice)
 		}
 	}
 	return nil

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/schema"
 )
 
 // ImportStep is one change of an import. Its JSON is a contract.
@@ -120,7 +121,7 @@ func (r *Registry) isSame(ctx context.Context, own Version, source *Registry, ot
 	}
 	a, aErr := r.Parse(ctx, own, nil)
 	b, bErr := source.Parse(ctx, other, nil)
-	return aErr == nil && bErr == nil && a.Key() == b.Key()
+	return aErr == nil && bErr == nil && a.Key() == b.Key() && schema.CompareIndexes(a, b) == schema.SameMessages
 }
 
 // inImportMode puts changes of the mode around steps. After a failure the registry stays in IMPORT mode, so that nobody takes the

@@ -57,6 +57,7 @@ type Registry struct {
 	client, patient *sr.Client
 	host            string
 	settings        RegistryConfig
+	owner           tenant.Prefix
 
 	mu      sync.Mutex
 	schemas map[schemaID]cachedSchema
@@ -122,9 +123,13 @@ func (r *Registry) Of(name string) (*Registry, string) {
 		c.URL += schema.TenantsPath + string(prefix)
 		c.BuiltIn = false
 		r.tenants[prefix], _ = NewRegistry(c) // Only the path differs from a URL that was valid.
+		r.tenants[prefix].owner = prefix
 	}
 	return r.tenants[prefix], prefix.Cut(name)
 }
+
+// Owner returns the tenant of a registry that Of has chosen, and is empty for any other.
+func (r *Registry) Owner() tenant.Prefix { return r.owner }
 
 // nextURL leaves the commas of a password alone.
 var nextURL = regexp.MustCompile(`\s*,\s*http`)

@@ -183,6 +183,10 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	c.shows("chancery consume @acme/orders -o value", `{"of_acme":7} {"of_acme":8}`)
 	c.shows("chancery schemas show @acme/orders-value@1; chancery schemas list '@globex/*'", "of_acme", "orders-value 2 2")
 	c.shows("chancery schemas compare @acme/orders-value orders-value", "subjects of one tenant")
+	const check = `echo '["R"]' | chancery schemas check @acme/list - --format avro --reference R=`
+	c.shows(check+"@acme/orders-value@1", "list compatible")
+	c.shows(check+"@globex/orders-value", "subjects of one tenant")
+	c.shows("chancery schemas show @acme/orders-value --schema-registry "+operator.url, "add /tenants/NAME")
 	c.wantAudited("does not admit", "only their own registry")
 	if _, err := kadm.NewClient(client).DeleteTopic(limited(t), "_schemas"); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("the deletion of _schemas: got %v, want POLICY_VIOLATION", err)

@@ -52,6 +52,18 @@ func TestAMistypedSubjectIsNoted(t *testing.T) {
 	c.shows("chancery schemas set-level order-value strict", "want NONE, BACKWARD", "[exit status 2]")
 }
 
+func TestAnImportNoticesAnIDWithOtherMessageIndexes(t *testing.T) {
+	t.Parallel()
+	register := func(c *cluster, notes string) {
+		text := `syntax = 'proto3'; message Payment { ` + notes + ` message Charge {} message Refund {} }`
+		c.want("POST /subjects/s/versions", `{"schemaType":"PROTOBUF","schema":"`+text+`"}`, `"id":1,`)
+	}
+	source, c := start(t, nil), start(t, nil)
+	register(source, "repeated NotesEntry notes = 1; message NotesEntry { option map_entry = true; string key = 1; string value = 2; }")
+	register(c, "map<string, string> notes = 1;")
+	c.shows("chancery schemas import "+source.url, "id 1 is s@1 here, and another schema", "[exit status 1]")
+}
+
 func TestSchemasInFiles(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
@@ -83,6 +95,9 @@ func TestDelete(t *testing.T) {
 	c.shows("chancery schemas delete s@3", "Version 3 not found", "[exit status 1]")
 	c.shows("chancery schemas delete other", "Subject 'other' not found", "[exit status 1]")
 	c.run("schemas delete user --execute")
+	c.shows("chancery schemas delete s", "s 2 2", "s 1 1")
+	c.shows("chancery schemas delete s --permanent", "id 3 refers to s@1", "[exit status 1]")
+	c.run("schemas delete user --permanent --execute")
 	c.shows("chancery schemas delete s --permanent", "s 2 2", "s 1 1", "cannot be decoded", "This is a preview")
 	c.want("GET /subjects/s/versions", "", "[1,2]")
 
@@ -91,7 +106,7 @@ func TestDelete(t *testing.T) {
 	c.want("GET /schemas/ids/2", "", "second")
 	c.shows("chancery schemas delete s@2", "soft-deleted already")
 	c.run("schemas delete s --permanent --execute")
-	c.want("GET /subjects?deleted=true", "", `["user"]`)
+	c.want("GET /subjects?deleted=true", "", "[]")
 }
 
 func TestAPolicyCanExemptTheTopicsOfStreams(t *testing.T) {
