@@ -148,7 +148,7 @@ func TestLargeRecordsGainNothing(t *testing.T) {
 		for _, clients := range [][]client{
 			{{inFlight: 3, bytes: 8 * mb, leastOfShare: leastOfLarge}, {inFlight: 5, bytes: 100_000, leastOfShare: 0.45}},
 			{{inFlight: 3, bytes: 8 * mb, leastOfShare: 0.9}, {inFlight: 1, bytes: 1000, wantedShare: 0.00005}},
-			{{inFlight: 3, bytes: 8 * mb, leastOfShare: 0.45}, {inFlight: 3, bytes: 8 * mb, leastOfShare: 0.45}},
+			{{inFlight: 3, bytes: 8 * mb, leastOfShare: leastOfLarge}, {inFlight: 3, bytes: 8 * mb, leastOfShare: leastOfLarge}},
 		} {
 			synctest.Test(t, func(t *testing.T) {
 				q := queueOf(Appends)
