@@ -21,7 +21,9 @@ const (
 
 // pathUse is what the flows of all tenants on one path have in common.
 type pathUse struct {
-	flows int
+	flows         int
+	slack         slack
+	inFlightBytes int64
 	// bulkBytes is what the flows have in flight beyond a trickle.
 	bulkBytes int64
 	// alone is the turn in flight that has had the path to itself so far, if any. During a probe, it can only be the prober's.
@@ -59,6 +61,7 @@ func (p *pathUse) noteSent(t *Turn) {
 func (f *flow) addInFlight(bytes int64) {
 	f.path.bulkBytes -= max(f.inFlightBytes-trickleBytes, 0)
 	f.inFlightBytes += bytes
+	f.path.inFlightBytes += bytes
 	f.path.bulkBytes += max(f.inFlightBytes-trickleBytes, 0)
 }
 

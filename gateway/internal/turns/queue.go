@@ -92,8 +92,8 @@ type Turn struct {
 	began        time.Time
 	chargedBytes int64
 	epoch        int
-	// givenBefore is what its tenant had been given until then.
-	givenBefore int64
+	// givenBefore is what its tenant had been given until then, and pathBytes what was in flight on its path, itself included.
+	givenBefore, pathBytes int64
 }
 
 func newQueue(r Resource, w *waits) *Queue {
@@ -151,6 +151,7 @@ func (t *Turn) End(bytes int64) {
 	f.hung = false
 	if t.epoch == f.epoch {
 		f.answer(now, now.Sub(t.began), bytes, f.path.alone == t)
+		f.noteSlack(now, t)
 		f.addInFlight(-t.chargedBytes)
 	}
 	if f.path.alone == t {
@@ -251,6 +252,7 @@ func (f *flow) send(now time.Time, t *Turn) {
 	f.wake(now)
 	f.path.noteSent(t)
 	f.addInFlight(t.chargedBytes)
+	t.pathBytes = f.path.inFlightBytes
 }
 
 // windows returns a flow's limits for a request that takes the lead, and for one that stays behind it.
@@ -262,6 +264,7 @@ func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
 	if shared && q.resource == coldReads {
 		distance = min(distance, storeDistance)
 	}
+	distance = max(distance, f.path.slack.latency)
 	long = f.limitBytes(distance, longQueue+f.jitter, longQueueBytes)
 	if !shared {
 		return long, long

@@ -176,6 +176,35 @@ func TestATenantCanUseWhatOthersLeave(t *testing.T) {
 	}
 }
 
+func TestLatencyWithoutAQueueCostsNoThroughput(t *testing.T) {
+	const wanted = 2_000_000
+	for name, delay := range map[string]func(since time.Duration) time.Duration{
+		"stalls": func(since time.Duration) time.Duration {
+			return max(5*time.Millisecond, 400*time.Millisecond-since%(420*time.Millisecond))
+		},
+		"distant followers": func(since time.Duration) time.Duration {
+			if since < time.Second {
+				return 5 * time.Millisecond
+			}
+			return 900*time.Millisecond - since%(300*time.Millisecond)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := queueOf(Appends)
+				began := time.Now()
+				clients := []client{{inFlight: 50, wantedShare: 0.25}, {inFlight: 150, wantedShare: 0.75}}
+				compete(t, wanted, clients, func(who, connection int) int64 {
+					turn := q.Wait(t.Context(), Request{Tenant: tenant.Prefix(fmt.Sprint(who)), Bytes: 20_000})
+					time.Sleep(delay(time.Since(began)) + stagger(who, connection))
+					turn.End(turn.Bytes)
+					return turn.Bytes
+				})
+			})
+		})
+	}
+}
+
 func TestATenantsSlowPathDoesNotSlowAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := queueOf(Appends)
