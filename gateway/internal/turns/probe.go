@@ -12,7 +12,7 @@ const (
 	leastProbeInterval = 2 * time.Second
 	// A probe is given up after so many round trips, because another request on the path may be stuck.
 	probeTrips   = 4
-	maxProbeTime = time.Second
+	maxProbeTime = 2 * time.Second
 	// failedProbeFactor lengthens the interval after that.
 	failedProbeFactor = 4
 	// trickleBytes is what each flow may have in flight on a path that counts as empty.

@@ -3,6 +3,7 @@ package turns
 import (
 	"context"
 	"maps"
+	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -62,6 +63,8 @@ type flow struct {
 	path  *pathUse
 	// jitter is a delay that is normal on the path, and says nothing about its load.
 	jitter time.Duration
+	// replicated means that its requests wait for followers.
+	replicated bool
 	// fullAt is when the window last had no room for a request.
 	fullAt time.Time
 	// readBytes is what recent reads have returned; 0 before the first.
@@ -150,6 +153,9 @@ func (t *Turn) End(bytes int64) {
 	now := time.Now()
 	f.hung = false
 	if t.epoch == f.epoch {
+		if f.path.prober == nil { // A probe lowers the rate, and the window would take many round trips to grow back.
+			f.measureRate(now, bytes)
+		}
 		f.answer(now, now.Sub(t.began), bytes, f.path.alone == t)
 		f.noteSlack(now, t)
 		f.addInFlight(-t.chargedBytes)
@@ -191,7 +197,7 @@ func (q *Queue) flowOf(r Request) *flow {
 		if q.paths[r.Path] == nil {
 			q.paths[r.Path] = new(pathUse)
 		}
-		f = &flow{share: s, path: q.paths[r.Path], jitter: r.Path.jitter}
+		f = &flow{share: s, path: q.paths[r.Path], jitter: r.Path.jitter, replicated: bits.OnesCount64(r.Path.followers) > 1}
 		f.path.flows++
 		s.flows[r.Path] = f
 	}
@@ -265,6 +271,9 @@ func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
 		distance = min(distance, storeDistance)
 	}
 	distance = max(distance, f.path.slack.latency)
+	if f.replicated {
+		distance *= 2 // A lone append finds the followers' fetches waiting. Any other waits for their next round too.
+	}
 	long = f.limitBytes(distance, longQueue+f.jitter, longQueueBytes)
 	if !shared {
 		return long, long

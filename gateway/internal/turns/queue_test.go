@@ -205,6 +205,30 @@ func TestLatencyWithoutAQueueCostsNoThroughput(t *testing.T) {
 	}
 }
 
+// A lone append finds the follower's fetch waiting. Any other waits for the next round too.
+func TestFollowersInRoundsCarryAllThatIsWanted(t *testing.T) {
+	const wanted = 8_000_000
+	for _, round := range []time.Duration{40 * time.Millisecond, 150 * time.Millisecond, 400 * time.Millisecond} {
+		t.Run(round.String(), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := queueOf(Appends)
+				var inFlight atomic.Int32
+				clients := []client{{inFlight: 50, wantedShare: 0.25}, {inFlight: 200, wantedShare: 0.75}}
+				compete(t, wanted, clients, func(who, connection int) int64 {
+					r := Request{Tenant: tenant.Prefix(fmt.Sprint(who)), Bytes: 50_000}
+					r.Path.AddFollowers(&metadata.Partition{ISR: []int32{1, 2}})
+					turn := q.Wait(t.Context(), r)
+					time.Sleep(stagger(who, connection))
+					time.Sleep(round * time.Duration(min(inFlight.Add(1), 2)))
+					inFlight.Add(-1)
+					turn.End(turn.Bytes)
+					return turn.Bytes
+				})
+			})
+		})
+	}
+}
+
 func TestATenantsSlowPathDoesNotSlowAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := queueOf(Appends)

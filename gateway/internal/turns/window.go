@@ -50,14 +50,17 @@ func (w *window) wake(now time.Time) {
 	}
 }
 
-// answer notes the end of a request that has moved some bytes, and still counts as in flight.
-func (w *window) answer(now time.Time, took time.Duration, bytes int64, alone bool) {
+// measureRate counts the bytes of an answer, before answer is called for it.
+func (w *window) measureRate(now time.Time, bytes int64) {
 	busy := now.Sub(w.progressAt).Seconds()
 	kept := math.Exp(-busy / (rateMemory + w.distance).Seconds())
 	w.deliveredBytes = w.deliveredBytes*kept + float64(bytes)
 	w.busySeconds = w.busySeconds*kept + busy
-	w.progressAt = now
+}
 
+// answer notes the end of a request that has moved some bytes, and still counts as in flight.
+func (w *window) answer(now time.Time, took time.Duration, bytes int64, alone bool) {
+	w.progressAt = now
 	w.latency = towards(w.latency, took, bytes, w.inFlightBytes)
 	if alone {
 		w.distance = towards(w.distance, min(took, maxDistance), bytes, shortQueueBytes)
