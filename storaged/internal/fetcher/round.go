@@ -22,6 +22,7 @@ type round struct {
 
 // fetch sends a fetch to the leader and dispatches the response.
 func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
+	began := time.Now()
 	res, err := w.ask(ctx, req)
 	if err != nil {
 		if w.session.Epoch == 0 {
@@ -40,7 +41,7 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	parts := w.match(res)
 	w.behind = isBacklog(res)
 	backlogged := w.backlogsIn(res, parts)
-	defer w.set.regroupTenants(w.workerID, backlogged)
+	defer w.set.regroupTenants(w.workerID, backlogged, began)
 	for i, p := range parts {
 		if p != nil {
 			r.hand(p, &res.Partitions[i])

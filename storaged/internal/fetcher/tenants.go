@@ -16,7 +16,10 @@ const (
 	// backlogBytes in one response are a backlog. One partition can reach that under the default replica.fetch.max.bytes.
 	backlogBytes = 512 << 10
 	// backlogMemory is how long a tenant keeps its own workers after such a response.
-	backlogMemory = 5 * time.Minute
+	backlogMemory = time.Minute
+	// A quicker round than slowRound separates nobody. Gateways divide acks=all more evenly than separate connections would, and their
+	// rounds are shorter. So is the default replica.fetch.wait.max.ms.
+	slowRound = 600 * time.Millisecond
 )
 
 // tenantAt is the partitions that a tenant has at one leader. All topics outside tenants count as one tenant's.
@@ -56,7 +59,10 @@ func (w *worker) backlogsIn(res *storage.FetchResult, parts []*part) (backlogged
 }
 
 // regroupTenants follows each round of a worker. The round's records are written by then, so the next worker does not fetch them again.
-func (s *Set) regroupTenants(id workerID, backlogged []tenant.Prefix) {
+func (s *Set) regroupTenants(id workerID, backlogged []tenant.Prefix, began time.Time) {
+	if len(backlogged) > 0 && time.Since(began) < slowRound {
+		backlogged = nil
+	}
 	if len(backlogged) == 0 && !id.reserved {
 		return
 	}

@@ -53,7 +53,7 @@ func TestATenantsBacklogDoesNotDelayTheReplicationOfOthers(t *testing.T) {
 			t.Errorf("a write beside the backlog took %v, want no wait", took)
 		}
 
-		pass(6 * time.Minute)
+		pass(2 * time.Minute)
 		write(greedy, 0, storage.AcksAll, 1)
 		write(modest, 0, storage.AcksAll, 1)
 		first, _ := sessionOf.Load(greedy)
