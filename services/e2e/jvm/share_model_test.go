@@ -31,6 +31,7 @@ func TestShareFetchLimitsAreKafkas(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: nodes, Gateways: 1, Controllers: 1, Coordinators: 1, Tiering: 1,
 				Properties: map[string]string{
+					"remote.log.storage.system.enable":    "true",
 					"remote.log.manager.task.interval.ms": "100", "log.retention.check.interval.ms": "100", "log.initial.task.delay.ms": "0",
 				}})
 			q := newLimitedQueue(t, p.Bootstrap[0])
@@ -100,10 +101,11 @@ func (q *limitedQueue) checkTieredFetches(admin *kadm.Client) {
 		}
 	}
 	q.next = first
-	_, err := admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{
+	altered, err := admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{
 		{Name: "remote.storage.enable", Value: new("true")}, {Name: "local.retention.bytes", Value: new("1")},
 	}, "limits")
 	testkit.Must(t, err)
+	testkit.Must(t, altered[0].Err)
 	wait.For(t, "the backlog to leave the disks", func() bool {
 		local, _ := admin.ListLocalLogStartOffsets(t.Context(), "limits")
 		return local["limits"][0].Offset >= q.ends[0]-1 && local["limits"][1].Offset >= q.ends[1]-1
