@@ -8,9 +8,11 @@ storage:
 gateway:
   replicas: 3
   external:
-    # Also label the namespace with elbv2.k8s.aws/pod-readiness-gate-inject=enabled, so that a gateway is ready only once it is a target.
+    # Its health checks go straight to the pods, so networkPolicy.clients needs an ipBlock for its subnets too.
     loadBalancerClass: service.k8s.aws/nlb
-    minReadySeconds: 60
+    # Registering a target can take five minutes, so give Helm's --wait a long --timeout. You can lower this if the namespace has the
+    # label elbv2.k8s.aws/pod-readiness-gate-inject=enabled, with which a gateway is ready only once it is a target.
+    minReadySeconds: 300
     annotations:
       service.beta.kubernetes.io/aws-load-balancer-scheme: internal
       service.beta.kubernetes.io/aws-load-balancer-nlb-target-type: ip

@@ -3,9 +3,8 @@
 zones: {enabled: true, count: 3}
 monitoring: {provider: google, collectorNamespace: gmp-system}
 networkPolicy:
-  monitoring:
-    - namespaceSelector:
-        matchLabels: {kubernetes.io/metadata.name: gmp-system}
+  # The collectors are admitted without an entry.
+  monitoring: []
 controller:
   persistence: {storageClass: premium-rwo}
 storage:

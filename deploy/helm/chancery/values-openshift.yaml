@@ -2,6 +2,13 @@
 pods:
   # OpenShift chooses these ids from the project's range.
   securityContext: {runAsUser: null, runAsGroup: null, fsGroup: null}
+console:
+  ingress:
+    # Without these, the router speaks plain HTTP to the pods. The Secret's tls.crt must be the listeners' CA,
+    # as it is in this one if the release is named chancery and has its own CA from cert-manager.
+    annotations:
+      route.openshift.io/termination: reencrypt
+      route.openshift.io/destination-ca-certificate-secret: chancery-ca
 networkPolicy:
   console:
     - namespaceSelector:

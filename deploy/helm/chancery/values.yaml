@@ -106,7 +106,8 @@ monitoring:
   # operator: ServiceMonitors and a PrometheusRule, if the cluster has the Prometheus Operator's types.
   # google or azure: the types of that cloud's managed Prometheus.
   provider: operator
-  # With google and TLS, where the collectors run, which may read the monitor's certificate. In Autopilot it is gke-gmp-system.
+  # With google, where the collectors run. They may reach the admin ports and read the monitor's certificate.
+  # In Autopilot it is gke-gmp-system.
   collectorNamespace: gmp-system
   interval: 30s
   # Labels by which your Prometheus selects them.

@@ -40,6 +40,7 @@ func TestChartRefusesMistakes(t *testing.T) {
 		locked + withRegistry + " " + withExternal + ",gateway.external.port=9681": "choose another",
 		values("large") + " --set=gateway.replicas=31":                             "maxReplicas",
 		values("large") + " " + values("locked-down"):                              "tiering.egress",
+		locked + "--set=tls.externalIssuerRef.kind=ClusterIssuer":                  "the issuer's name",
 		locked + "--set=mirroring.enabled=true":                                    "mirroring.egress",
 	} {
 		out, err := exec.Command("helm", append([]string{"template", chart}, strings.Fields(flags)...)...).CombinedOutput()

@@ -34,7 +34,7 @@ func lacks(t *testing.T, what, got string, texts ...string) {
 func TestChartFitsClouds(t *testing.T) {
 	eks := template(t, chart, inCloud("eks", "--set=tls.externalIssuerRef.name=public")...)
 	contains(t, "EKS", eks, "dnsNames: [kafka.example]\n", `issuerRef: {"name":"public"}`, "path: external.pem",
-		"listener.name.external.ssl.keystore.location=/etc/chancery/secrets/external.pem\n", "minReadySeconds: 60",
+		"listener.name.external.ssl.keystore.location=/etc/chancery/secrets/external.pem\n", "minReadySeconds: 300",
 		`loadBalancerClass: "service.k8s.aws/nlb"`, "storage: 56Gi", "port: 80\n", "minDomains: 3", "kind: PersistentVolumeClaim")
 	lacks(t, "EKS", eks, "emptyDir", "ephemeral-storage")
 
@@ -42,8 +42,12 @@ func TestChartFitsClouds(t *testing.T) {
 	contains(t, "GKE", gke, "kind: PodMonitoring", "kind: Rules", "dnsNames: [storaged.chancery, localhost]", "resourceNames: [chancery-monitor-tls]")
 	lacks(t, "GKE", gke, "coreos.com")
 
-	openShift := template(t, chart, inCloud("openshift")...)
-	contains(t, "OpenShift", openShift, `"ephemeral-storage":"50Gi"`, "minReadySeconds: 30")
+	autopilot := template(t, chart, inCloud("gke", "--set=monitoring.collectorNamespace=gke-gmp-system")...)
+	contains(t, "Autopilot", autopilot, "namespace: gke-gmp-system}", `{"kubernetes.io/metadata.name":"gke-gmp-system"}`)
+
+	openShift := template(t, chart, inCloud("openshift", "--set=console.ingress.enabled=true,console.ingress.host=console.example")...)
+	contains(t, "OpenShift", openShift, `"ephemeral-storage":"50Gi"`, "minReadySeconds: 30",
+		`termination":"reencrypt"`, `destination-ca-certificate-secret":"chancery-ca"`, "secretName: chancery-ca\n")
 	lacks(t, "OpenShift", openShift, "10001", "minDomains")
 	if got, want := strings.Count(openShift, "{port: 5353, protocol: UDP}"), strings.Count(openShift, "kind: NetworkPolicy"); got != want {
 		t.Errorf("%d network policies allow OpenShift's DNS, want all %d", got, want)
@@ -85,5 +89,7 @@ func TestChartWarns(t *testing.T) {
 	}
 	warnings := []string{"quota.scope", "no monitors", "zones.count"}
 	contains(t, "the notes", notes("--set=gateway.autoscaling.enabled=true,zones.enabled=true"), warnings...)
-	lacks(t, "the notes for GKE", notes(inCloud("gke")...), warnings...)
+	contains(t, "the notes for GKE", notes(inCloud("gke", "--set=zones.enabled=false")...), "nobody from outside", "without zones.enabled")
+	complete := notes(inCloud("gke", "--set=networkPolicy.clients[0].ipBlock.cidr=192.0.2.0/24")...)
+	lacks(t, "the notes for complete values", complete, append(warnings, "nobody from outside")...)
 }

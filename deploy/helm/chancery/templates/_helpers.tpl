@@ -155,3 +155,8 @@ on the server side and the autoscaler has taken the field over. Takes the root c
 {{- $available := or (ne $provider "operator") (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1") -}}
 {{ if and .Values.monitoring.enabled $available }}{{ $provider }}{{ end }}
 {{- end }}
+
+{{/* Where Google's collectors run. The value is missing after --reuse-values from a chart without it. */}}
+{{- define "chancery.collectorNamespace" -}}
+{{ .Values.monitoring.collectorNamespace | default "gmp-system" }}
+{{- end }}

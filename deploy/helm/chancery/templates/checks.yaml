@@ -25,6 +25,9 @@
 {{- if and $v.tls.externalIssuerRef (or (not $v.tls.enabled) $v.tls.existingSecret) }}
   {{- fail "tls.externalIssuerRef requires tls.enabled, and cert-manager instead of tls.existingSecret" }}
 {{- end }}
+{{- if and $v.tls.externalIssuerRef (not $v.tls.externalIssuerRef.name) }}
+  {{- fail "tls.externalIssuerRef requires the issuer's name" }}
+{{- end }}
 {{- with $v.tenants }}
   {{- if and .enabled (not $v.auth.enabled) }}
     {{- fail "tenants.enabled requires auth.enabled" }}

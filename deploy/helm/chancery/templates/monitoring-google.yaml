@@ -30,6 +30,6 @@ kind: RoleBinding
 {{ include "chancery.metadata" (list $ "monitor") }}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ include "chancery.name" . }}-monitor}
 subjects:
-  - {kind: ServiceAccount, name: collector, namespace: {{ .Values.monitoring.collectorNamespace | default "gmp-system" }}}
+  - {kind: ServiceAccount, name: collector, namespace: {{ include "chancery.collectorNamespace" . }}}
 {{- end }}
 {{- end }}

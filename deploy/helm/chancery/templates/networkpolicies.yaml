@@ -1,8 +1,13 @@
 {{- $policy := .Values.networkPolicy }}
 {{- if $policy.enabled }}
 {{- $release := list (dict "podSelector" (dict "matchLabels" (include "chancery.selector" . | fromYaml))) }}
+{{- $monitors := $policy.monitoring | default list }}
+{{- if eq (include "chancery.monitoring" .) "google" }}
+  {{- $namespace := dict "kubernetes.io/metadata.name" (include "chancery.collectorNamespace" .) }}
+  {{- $monitors = append $monitors (dict "namespaceSelector" (dict "matchLabels" $namespace)) }}
+{{- end }}
 {{- range $s := include "chancery.services" . | fromJson }}
-{{- $peersByPort := dict "9644" $policy.monitoring }}
+{{- $peersByPort := dict "9644" $monitors }}
 {{- $siblings := list (dict "podSelector" (dict "matchLabels" $s.selector)) }}
 {{- if eq $s.name "gateway" }}
   {{- /* Gateways check their advertised addresses, and run the commands of kubectl exec. */}}
