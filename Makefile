@@ -284,6 +284,22 @@ test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the c
 test-chart: $(TOOLS)/helm ## of those, what the chart renders and what it refuses; needs Linux, root and micromamba
 	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions|FitsClouds|Tenants|PreviewsARestore|Warns|KeepsImmutableFields)$$' ./services/e2e/deploy
 
+.PHONY: test-kubelet guest-packages
+test-kubelet: ARCHS = amd64
+test-kubelet: $(TOOLS)/guest/root.ext4 $(TOOLS)/coredns dist ## the chart and the image under a real kubelet, in qemu; needs Debian 12 on amd64, root and micromamba
+	PATH="$(TOOLS)/deploy/bin:$(TOOLS)/coredns/bin:$$PATH" $(STATIC) go test -count=1 -tags deploy -timeout 60m -v -run '^TestRealKubelet$$' \
+		./services/e2e/deploy -args -guest $(<D)
+
+guest-packages:
+	@.ci/install qemu-system-x86_64:qemu-system-x86 mke2fs:e2fsprogs ip:iproute2 openssl:openssl
+
+GUEST := services/e2e/deploy/testdata/guest
+$(TOOLS)/guest/root.ext4: $(shell find $(GUEST) -type f) $(TOOLS)/deploy/crds | guest-packages
+	$(GUEST)/build $(TOOLS)/deploy/bin $(@D)
+
+$(TOOLS)/coredns:
+	micromamba create -q -y -p $@ -c conda-forge coredns=1.8.4
+
 $(TOOLS)/helm:
 	micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION)
 

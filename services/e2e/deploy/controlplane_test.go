@@ -18,7 +18,10 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-const apiServer = "https://127.0.0.1:6443"
+const (
+	apiServer    = "https://127.0.0.1:6443"
+	serviceRange = "10.96.0.0/16"
+)
 
 type object = map[string]any
 
@@ -55,10 +58,10 @@ current-context: test
 		start(t, name, cmd)
 	}
 	launch("etcd", "--unsafe-no-fsync")
-	launch("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
+	launch("kube-apiserver", "--etcd-servers=http://127.0.0.1:2379", "--advertise-address=127.0.0.1", "--kubelet-preferred-address-types=InternalIP",
 		"--tls-cert-file=server.pem", "--tls-private-key-file=server.pem", "--token-auth-file=tokens", "--authorization-mode=RBAC",
 		"--service-account-key-file=server.pem", "--service-account-signing-key-file=server.pem", "--service-account-issuer=https://localhost",
-		"--service-cluster-ip-range=10.96.0.0/16", "--endpoint-reconciler-type=none", "--enable-priority-and-fairness=false",
+		"--service-cluster-ip-range="+serviceRange, "--endpoint-reconciler-type=none", "--enable-priority-and-fairness=false",
 		"--disable-admission-plugins=TaintNodesByCondition", "--feature-gates=PodTopologyLabelsAdmission=true")
 	wait.Until(t, "the API server", func() error { return c.call("GET", "/readyz", nil, nil) })
 	launch("kube-scheduler", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")

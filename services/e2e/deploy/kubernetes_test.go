@@ -260,12 +260,17 @@ func testLarge(t *testing.T, r release) {
 	})
 }
 
-// runManual runs the commands of a section of docs/production/kubernetes.md.
 func (r release) runManual(dir, heading string) {
 	r.t.Helper()
-	cmd := exec.Command("sh", "-ec", strings.Join(testkit.ManualCommands(r.t, "docs/production/kubernetes.md", heading), "\n"))
+	followManual(r.t, r.images[current], r.namespace, dir, heading)
+}
+
+// followManual runs the commands of a section of docs/production/kubernetes.md.
+func followManual(t *testing.T, programs image, namespace, dir, heading string) {
+	t.Helper()
+	cmd := exec.Command("sh", "-ec", strings.Join(testkit.ManualCommands(t, "docs/production/kubernetes.md", heading), "\n"))
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "NAMESPACE="+r.namespace, "PATH="+r.images[current].Root+"/usr/bin:"+os.Getenv("PATH"))
+	cmd.Env = append(os.Environ(), "NAMESPACE="+namespace, "PATH="+programs.Root+"/usr/bin:"+os.Getenv("PATH"))
 	_, err := output(cmd)
-	check(r.t, err)
+	check(t, err)
 }

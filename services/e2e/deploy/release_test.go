@@ -24,11 +24,16 @@ const chart = repository + "/deploy/helm/chancery"
 type release struct{ *kubelet }
 
 func newRelease(t *testing.T, c *controlPlane, namespace string, images map[string]image) release {
+	useNamespace(t, c, namespace)
+	return release{startKubelet(t, c, namespace, images)}
+}
+
+// useNamespace creates a namespace that admits only restricted pods, and makes it the default of kubectl and helm.
+func useNamespace(t *testing.T, c *controlPlane, namespace string) {
 	check(t, c.call("POST", "/api/v1/namespaces", object{"metadata": object{
 		"name": namespace, "labels": object{"pod-security.kubernetes.io/enforce": "restricted"},
 	}}, nil))
 	run(t, "kubectl", "config", "set-context", "--current", "--namespace", namespace)
-	return release{startKubelet(t, c, namespace, images)}
 }
 
 func values(name string) string { return "--values=" + chart + "/values-" + name + ".yaml" }
