@@ -66,7 +66,7 @@ current-context: test
 	wait.Until(t, "the API server", func() error { return c.call("GET", "/readyz", nil, nil) })
 	launch("kube-scheduler", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0")
 	launch("kube-controller-manager", "--kubeconfig=kubeconfig", "--leader-elect=false", "--secure-port=0",
-		"--controllers=serviceaccount,job,endpointslice,deployment,replicaset,statefulset,disruption,horizontalpodautoscaling,garbagecollector,persistentvolume-binder,pvc-protection",
+		"--controllers=serviceaccount,job,endpointslice,deployment,replicaset,statefulset,disruption,horizontalpodautoscaling,garbagecollector,persistentvolume-binder,pvc-protection,ephemeral-volume",
 		"--flex-volume-plugin-dir=plugins", "--pvclaimbinder-sync-period=2s",
 		"--horizontal-pod-autoscaler-sync-period=3s", "--horizontal-pod-autoscaler-cpu-initialization-period=5s")
 	return c

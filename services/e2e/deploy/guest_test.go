@@ -26,7 +26,7 @@ const (
 )
 
 const (
-	guestVolumes  = 3
+	guestVolumes  = 8 // None is reused, and each tiering pod takes one.
 	guestPatience = 10 * time.Minute
 )
 

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -36,7 +37,9 @@ func TestRealKubelet(t *testing.T) {
 		patiently(t, "helm", "upgrade", "chancery", chart, "--reuse-values", "--wait", "--set="+set)
 	}
 
-	patiently(t, "helm", "install", "chancery", chart, "--wait", values("locked-down"), "--values=testdata/one-node.yaml")
+	createStore(t, c)
+	install := []string{"install", "chancery", chart, "--wait", values("locked-down"), "--values=testdata/one-node.yaml"}
+	patiently(t, "helm", install...)
 	roundTrip(t, operator...)
 	orders := newNumberedTopic(t, tenant)
 	orders.produce()
@@ -59,6 +62,39 @@ func TestRealKubelet(t *testing.T) {
 	patiently(t, "kubectl", "wait", "--for=delete", "pod/chancery-storage-1")
 	orders.produce()
 	orders.consumeAll()
+
+	point := awaitAtomicPoint(t, c)
+	patiently(t, "helm", "uninstall", "chancery", "--wait", "--cascade=foreground")
+	patiently(t, "helm", append(install, "--set=recovery.restore.enabled=true,recovery.restore.preview=true,recovery.restore.at="+point)...)
+	contains(t, "the preview", run(t, "kubectl", "logs", "job/chancery-preview"), roundTripTopic, numberedTopicName)
+}
+
+// createStore adds what recovery points need, and what outlives a release: their key, and a volume in place of a bucket.
+func createStore(t *testing.T, c *controlPlane) {
+	key := run(t, "openssl", "rand", "-base64", "32")
+	run(t, "kubectl", "create", "secret", "generic", "chancery-recovery", "--from-literal=keys="+key)
+	check(t, c.call("POST", "/api/v1/namespaces/"+guestNamespace+"/persistentvolumeclaims", object{
+		"metadata": object{"name": "store"},
+		"spec":     object{"accessModes": []string{"ReadWriteOnce"}, "resources": object{"requests": object{"storage": "1Gi"}}},
+	}, nil))
+}
+
+// awaitAtomicPoint asks in a gateway's container, and returns the time of a point that was written during the call.
+func awaitAtomicPoint(t *testing.T, c *controlPlane) string {
+	type status struct {
+		NewestAtomic time.Time `json:"newest_atomic"`
+	}
+	password, err := c.secret(guestNamespace, "chancery-auth", "admin-password")
+	check(t, err)
+	newest := func() time.Time {
+		out := run(t, "kubectl", "exec", "deployment/chancery-gateway", "--", "chancery", "recovery", "status", "--output=json",
+			"--bootstrap-server=chancery:9092", "-Xsecurity.protocol=SASL_SSL", "-Xssl.ca.location=/etc/chancery/secrets/ca.pem",
+			"-Xsasl.mechanism=SCRAM-SHA-512", "-Xsasl.username=admin", "-Xsasl.password="+strings.TrimSpace(password))
+		return decode[status](t, out).NewestAtomic
+	}
+	before := newest()
+	wait.For(t, "a new atomic recovery point", func() bool { return newest().After(before) })
+	return newest().Format(time.RFC3339Nano)
 }
 
 // createSecrets follows the manual, and returns the options for the clients of the operator and of the tenant.
@@ -85,8 +121,8 @@ func createSecrets(t *testing.T) (operator, tenant []kgo.Opt) {
 func forbidCrashes(t *testing.T, c *controlPlane) {
 	type state struct {
 		Terminated struct {
-			ExitCode int
-			Message  string
+			ExitCode        int
+			Reason, Message string
 		}
 	}
 	type podStatus struct {
@@ -98,11 +134,20 @@ func forbidCrashes(t *testing.T, c *controlPlane) {
 			}
 		}
 	}
+	var sawStop atomic.Bool
+	t.Cleanup(func() {
+		if !sawStop.Load() && !t.Failed() {
+			t.Error("no service was seen to stop, so no exit code was checked")
+		}
+	})
 	watch(t, c, "/api/v1/namespaces/"+guestNamespace+"/pods", func(_ string, p podStatus) {
 		if p.Spec.RestartPolicy != "Always" {
 			return
 		}
 		for _, s := range p.Status.ContainerStatuses {
+			if s.State.Terminated.Reason != "" {
+				sawStop.Store(true)
+			}
 			if s.RestartCount > 0 || s.State.Terminated.ExitCode != 0 {
 				t.Errorf("%s: got %+v, want no restart and no exit code but 0", p.Metadata.Name, s)
 			}

@@ -3,6 +3,8 @@ image: {pullPolicy: Never}
 config:
   offsets.topic.num.partitions: 2
   transaction.state.log.num.partitions: 2
+  rlmm.config.remote.log.metadata.topic.num.partitions: 2
+  recovery.points.interval.ms: 5000
 tls: {existingSecret: chancery-tls}
 tenants:
   enabled: true
@@ -18,3 +20,13 @@ controller:
 gateway:
   <<: *one
   config: {shutdown.delay.ms: 5000}
+recovery: {enabled: true, existingSecret: chancery-recovery}
+tiering:
+  <<: *one
+  enabled: true
+  cacheVolume: {enabled: true}
+  volumes: [{name: store, persistentVolumeClaim: {claimName: store}}]
+  volumeMounts: [{name: store, mountPath: /store}]
+  config:
+    remote.log.storage.manager.class.name: dir
+    rsm.config.dir.path: /store/objects
