@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
@@ -133,17 +134,15 @@ func startThree(t *testing.T) ([]*Member, []Config) {
 	}
 	configs := make([]Config, 3)
 	members := make([]*Member, 3)
-	done := make(chan int)
+	var starts sync.WaitGroup
 	for i := range members {
 		configs[i] = Config{ID: int32(i + 1), Dir: filepath.Join(t.TempDir(), "quorum"), Voters: voters,
 			Address: fmt.Sprintf("127.0.0.1:%d", 10001+i), Election: 200 * time.Millisecond}
-		go func() {
-			members[i] = startMember(t, configs[i])
-			done <- i
-		}()
+		starts.Go(func() { members[i] = startMember(t, configs[i]) })
 	}
-	for range members {
-		<-done
+	starts.Wait()
+	if t.Failed() {
+		t.FailNow()
 	}
 	return members, configs
 }

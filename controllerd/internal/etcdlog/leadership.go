@@ -28,15 +28,18 @@ func (m *Member) Leadership() <-chan bool { return m.leadership }
 
 // InContact reports whether this member knows a leader and has lately been up to date with it. Knowing one is not enough: while
 // its disk hangs, a member's Raft stands still and keeps naming the last leader, even itself.
+//
+// It must not ask for the list of members: etcd keeps that locked while it writes a change to the disk that may be hanging.
 func (m *Member) InContact() bool {
-	return m.etcd.Server.Leader() != 0 && (time.Since(*m.confirmed.Load()) < m.lease || m.isOnlyVoter())
+	return m.etcd.Server.Leader() != 0 && (time.Since(*m.confirmed.Load()) < m.lease || m.alone.Load())
 }
 
 // confirm renews the lease with linearizable reads, which need a majority and everything that it has committed.
 func (m *Member) confirm(ctx context.Context) {
 	for lifecycle.Tick(ctx, confirmInterval) == nil {
 		began := time.Now()
-		if m.isOnlyVoter() {
+		m.alone.Store(m.isOnlyVoter())
+		if m.alone.Load() {
 			m.confirmed.Store(&began)
 			continue
 		}

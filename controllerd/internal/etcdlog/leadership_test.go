@@ -1,7 +1,9 @@
 package etcdlog
 
 import (
+	"sync"
 	"testing"
+	"time"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -33,6 +35,22 @@ func TestMemberWhoseStoreHangsLosesContact(t *testing.T) {
 		wait.For(t, "the loss of contact", func() bool { return !hung.InContact() })
 	}()
 	wait.For(t, "contact again", hung.InContact)
+}
+
+// etcd locks its list of members while it stores a change to it, so a disk that hangs can hold that lock too.
+func TestMemberWhoseListOfMembersHangsLosesContact(t *testing.T) {
+	t.Parallel()
+	members, _ := startThree(t)
+	leader, _, _ := appendAsLeader(t, members, 0, 1)
+	hung := members[leader]
+	list := hung.etcd.Server.Cluster().(sync.Locker)
+	list.Lock()
+	defer list.Unlock()
+	hung.confirmed.Store(new(time.Time))
+	answered := make(chan bool, 1)
+	go func() { answered <- hung.InContact() }()
+	wait.For(t, "InContact to return", func() bool { return len(answered) > 0 })
+	wait.For(t, "the loss of contact", func() bool { return !hung.InContact() })
 }
 
 func TestHandOverGoesRound(t *testing.T) {

@@ -118,10 +118,12 @@ type Member struct {
 	// confirmed is when the quorum last confirmed this member's view, which counts for lease.
 	confirmed atomic.Pointer[time.Time]
 	lease     time.Duration
-	failed    chan error
-	stop      <-chan struct{}
-	cancel    context.CancelFunc
-	missing   atomic.Pointer[error]
+	// alone says whether this member was the only voter when confirm last looked. Then it needs no confirmation.
+	alone   atomic.Bool
+	failed  chan error
+	stop    <-chan struct{}
+	cancel  context.CancelFunc
+	missing atomic.Pointer[error]
 	// removed is set once etcd has logged this member's removal, which it reports in no other way.
 	removed   atomic.Bool
 	closeOnce sync.Once
@@ -184,6 +186,7 @@ func Start(c Config) (*Member, error) {
 		fail:    m.fail,
 	}
 	m.confirmed.Store(new(time.Now()))
+	m.alone.Store(m.isOnlyVoter())
 	running, cancel := context.WithCancel(context.Background())
 	m.stop, m.cancel = running.Done(), cancel
 	if err := m.servePeers(c, config.AdvertisePeerUrls[0].Host); err != nil {
