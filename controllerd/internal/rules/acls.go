@@ -13,7 +13,7 @@ import (
 func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 	resp := &kmsg.CreateACLsResponse{Version: req.Version}
 	d := Decision{Reply: resp, Atomic: true}
-	added, granted := map[acl.Binding]bool{}, grants{}
+	added, granted := map[acl.Binding]bool{}, m.newGrants()
 	for _, c := range req.Creations {
 		b := acl.Binding{
 			Pattern:   acl.Pattern{Type: c.ResourceType, Name: c.ResourceName, PatternType: c.ResourcePatternType},
@@ -24,7 +24,7 @@ func (m *Manager) CreateACLs(req *kmsg.CreateACLsRequest) Decision {
 			result.ErrorCode, result.ErrorMessage = errcode.Fields(err)
 		} else if !added[b] && !m.image.ACLIndex().Contains(b) {
 			record := b.Record(m.newID())
-			if err := m.grant(granted, metadata.ACLCharge(record)); err != nil {
+			if err := granted.Grant(metadata.ACLCharge(record)); err != nil {
 				result.ErrorCode, result.ErrorMessage = errcode.Fields(err)
 			} else {
 				added[b], d.Records = true, append(d.Records, record)

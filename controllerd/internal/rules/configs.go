@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -57,7 +58,7 @@ func (m *Manager) alterResources(req *kmsg.IncrementalAlterConfigsRequest, repla
 		counts[resourceName{r.ResourceType, r.ResourceName}]++
 	}
 	resp := &kmsg.IncrementalAlterConfigsResponse{Version: req.Version}
-	d, granted := Decision{Reply: resp, Atomic: true}, grants{}
+	d, granted := Decision{Reply: resp, Atomic: true}, m.newGrants()
 	for _, r := range req.Resources {
 		name := resourceName{r.ResourceType, r.ResourceName}
 		alterations := make([]configdef.Alteration, len(r.Configs))
@@ -84,7 +85,7 @@ func (m *Manager) alterResources(req *kmsg.IncrementalAlterConfigsRequest, repla
 }
 
 // alterConfigs returns the records for one resource; named is how often the request names it.
-func (m *Manager) alterConfigs(granted grants, r resourceName, named int, alterations []configdef.Alteration,
+func (m *Manager) alterConfigs(granted *tenantlimit.Grants, r resourceName, named int, alterations []configdef.Alteration,
 	replace bool) ([]metarecord.Record, error) {
 	if named > 1 {
 		return nil, errcode.InvalidRequest.Errorf("Each resource must appear at most once.")
@@ -133,7 +134,7 @@ func (m *Manager) alterConfigs(granted grants, r resourceName, named int, altera
 	if err := m.checkConfigChange(r, current, after); err != nil {
 		return nil, err
 	}
-	if err := m.grantConfigs(granted, r, current, after); err != nil {
+	if err := granted.GrantConfigs(r.resource(), current, after); err != nil {
 		return nil, err
 	}
 	return records, nil
@@ -235,4 +236,8 @@ func (m *Manager) clearELR(records []metarecord.Record) []metarecord.Record {
 		}
 	}
 	return cleared
+}
+
+func (r resourceName) resource() metadata.ConfigResource {
+	return metadata.ConfigResource{Type: metadata.ResourceType(r.kind), Name: r.name}
 }

@@ -3,15 +3,20 @@
 // It owns Kafka's rules for topics, partitions, storage nodes, configs and features, and ours for the members and shards that
 // Kafka does not know. It is pure: it reads an image and the time that it is given, and returns records and replies. It must
 // never do IO, start a goroutine, read a clock, or change the image: records do that, when they are applied.
+//
+// Rules with a state of their own are in packages that do not know the Manager: sessions, reachability, tokens, mutationquota and
+// tenantlimit. Package shards computes who owns the coordinators' shards.
 package rules
 
 import (
-	"cmp"
 	"maps"
 	"time"
 
+	"chancery.example/chancery.git/controllerd/internal/mutationquota"
 	"chancery.example/chancery.git/controllerd/internal/reachability"
 	"chancery.example/chancery.git/controllerd/internal/sessions"
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
+	"chancery.example/chancery.git/controllerd/internal/tokens"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -22,7 +27,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // maxRecordsPerOperation is how many records one request of a client may lead to.
@@ -46,8 +50,7 @@ type Settings struct {
 	Takeover map[string]configdef.TakeoverTopic
 	// SingleProcess is set when all members run in the controller's own process.
 	SingleProcess bool
-	// Refused, if set, is called for each refusal at a tenant's limit.
-	Refused func(t *tenant.Tenant, l tenant.Limit, used int64)
+	Refused       tenantlimit.Refused
 }
 
 // Decision is the outcome of a request. Its records are appended to the log and applied; the reply is sent once they and all
@@ -86,18 +89,17 @@ type Manager struct {
 	paths     *reachability.Tracker
 	// badlyLed is the rest of a scan for partitions whose leaders have broken paths, which may take many decisions.
 	badlyLed  []kafka.TopicIDPartition
-	tokens    tokenIndex
-	mutations mutationQuotas
-	// writes has what tenants have lately written to the metadata.
-	writes ratelimit.Buckets[tenant.Prefix]
-	// similar are the topics by their names with dots as underscores: those two collide in metric names. Only names with
-	// either are in it.
-	similar map[string][]string
+	tokens    *tokens.Table
+	mutations mutationquota.Quotas
+	writes    tenantlimit.Writes
+	names     topicNames
 	// topicDefaults are the resolved configs of a topic that sets none, under defaultsOf, the cluster's dynamic configs.
 	topicDefaults configdef.Topic
 	defaultsOf    map[string]string
 	haveDefaults  bool
 	policies      topicpolicy.Cache
+	// meter charges the request that is being decided; nil if it has no quota.
+	meter *mutationquota.Meter
 	// asker is the tenant of the client whose request is being decided; empty for the operator and for services.
 	asker tenant.Prefix
 	// ownRequest means that a service asks on its own behalf.
@@ -125,10 +127,10 @@ func New(s Settings, random Random, newID func() uuid.UUID, logger Logger) *Mana
 // Reset starts from the image at the end of the log. Every unfenced member gets a full session timeout to send its next heartbeat.
 func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.image, m.next, m.now = image, next, now
-	m.similar = map[string][]string{}
+	m.names = topicNames{}
 	m.balancing = balancing{image: image, held: map[int32]holding{}}
 	for t := range image.Topics() {
-		m.noteName(t.Name)
+		m.names.add(t.Name)
 		for _, p := range t.Partitions {
 			m.balancing.countHeld(p, 1)
 		}
@@ -140,8 +142,8 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.notices, m.removals = resumeNotices(image, now), nil
 	m.sessions = sessions.New(image, now, m.settings.SessionTimeout, m.settings.Node.Duration("broker.heartbeat.interval.ms"))
 	m.resetPaths()
-	m.resetTokens()
-	m.mutations.reset()
+	m.tokens = tokens.New(image, m.settings.Node)
+	m.mutations = mutationquota.Quotas{}
 }
 
 // At sets the time of what is decided next.
@@ -160,9 +162,9 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	for change := range delta.Topics() {
 		switch {
 		case change.Old == nil:
-			m.noteName(change.New.Name)
+			m.names.add(change.New.Name)
 		case change.New == nil:
-			m.forgetName(change.Old.Name)
+			m.names.remove(change.Old.Name)
 		}
 		for p := range change.Partitions() {
 			m.balancing.countHeld(p.Old, -1)
@@ -179,9 +181,7 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 	m.haveDefaults = m.haveDefaults && maps.Equal(m.defaultsOf, m.image.Config(metadata.ResourceBroker, ""))
 	m.sessions.Apply(delta, m.now)
 	m.forgetOutages()
-	for change := range delta.DelegationTokens() {
-		m.indexToken(cmp.Or(change.New, change.Old).TokenID)
-	}
+	m.tokens.Apply(delta)
 }
 
 // FollowUpIsDue reports whether FollowUp has anything to do.
@@ -194,6 +194,12 @@ func (m *Manager) FollowUp() Decision {
 	records := m.advanceNotices()
 	removed := m.removals.store(m.image, m.next+int64(len(records)))
 	return Decision{Records: append(records, removed...)}
+}
+
+// RemoveExpiredTokens removes a batch of expired delegation tokens, and reports whether there are more.
+func (m *Manager) RemoveExpiredTokens() (d Decision, more bool) {
+	d.Records, more = m.tokens.RemoveExpired(m.now)
+	return d, more
 }
 
 // tooMany refuses operations that would lead to too many records.

@@ -40,12 +40,12 @@ func TestAlterUserScramCredentials(t *testing.T) {
 
 func TestDelegationTokenLifetime(t *testing.T) {
 	w := newWorld(t, map[string]string{"delegation.token.secret.key": "k", "delegation.token.expiry.time.ms": "1000", "delegation.token.max.lifetime.ms": "1500"})
-	token := w.apply(w.m.CreateDelegationToken(&kmsg.CreateDelegationTokenRequest{
+	token := w.apply(w.decideFor(&kmsg.CreateDelegationTokenRequest{
 		MaxLifetimeMillis: math.MaxInt64, Renewers: []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "User", PrincipalName: "bob"}},
 	}, "User:alice")).(*kmsg.CreateDelegationTokenResponse)
 	renew := func(who string, want errcode.Code, wantLifeMs int64) {
 		t.Helper()
-		r := w.apply(w.m.RenewDelegationToken(&kmsg.RenewDelegationTokenRequest{HMAC: token.HMAC, RenewTimeMillis: -1}, who)).(*kmsg.RenewDelegationTokenResponse)
+		r := w.apply(w.decideFor(&kmsg.RenewDelegationTokenRequest{HMAC: token.HMAC, RenewTimeMillis: -1}, who)).(*kmsg.RenewDelegationTokenResponse)
 		if got, lifeMs := errcode.Code(r.ErrorCode), max(r.ExpiryTimestamp-token.IssueTimestamp, 0); got != want || lifeMs != wantLifeMs {
 			t.Errorf("renewal by %s: got %v and %d ms, want %v and %d ms", who, got, lifeMs, want, wantLifeMs)
 		}
@@ -64,4 +64,9 @@ func TestDelegationTokenLifetime(t *testing.T) {
 	renew("User:alice", errcode.DelegationTokenExpired, 0)
 	sweep()
 	renew("User:alice", errcode.DelegationTokenNotFound, 0)
+}
+
+func (w *world) decideFor(req kmsg.Request, principal string) Decision {
+	d, _ := w.m.Handle(req, principal, false)
+	return d
 }

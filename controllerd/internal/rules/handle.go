@@ -3,6 +3,7 @@ package rules
 import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -52,11 +53,11 @@ func (m *Manager) decide(req kmsg.Request, principal string, trusted bool) (Deci
 	case *kmsg.AlterUserSCRAMCredentialsRequest:
 		return m.AlterUserScramCredentials(r), true
 	case *kmsg.CreateDelegationTokenRequest:
-		return m.CreateDelegationToken(r, principal), true
+		return decided(m.tokens.Create(r, principal, m.now, m.newID(), m.newGrants())), true
 	case *kmsg.RenewDelegationTokenRequest:
-		return m.RenewDelegationToken(r, principal), true
+		return decided(m.tokens.Renew(r, principal, m.now)), true
 	case *kmsg.ExpireDelegationTokenRequest:
-		return m.ExpireDelegationToken(r, principal), true
+		return decided(m.tokens.Expire(r, principal, m.now)), true
 	case *kmsg.UpdateFeaturesRequest:
 		return m.UpdateFeatures(r), true
 	case *kmsg.UnregisterBrokerRequest:
@@ -77,4 +78,8 @@ func (m *Manager) decide(req kmsg.Request, principal string, trusted bool) (Deci
 		return m.RegisterController(r, trusted), true
 	}
 	return Decision{}, false
+}
+
+func decided(records []metarecord.Record, reply kmsg.Response) Decision {
+	return Decision{Records: records, Reply: reply}
 }

@@ -227,7 +227,7 @@ func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[
 	after := withAccepted(local, wanted, func(after map[string]string) error {
 		return cmp.Or(m.node().CheckTopic(after, local), m.checkConfigChange(resource, local, after))
 	})
-	if m.grantConfigs(q.granted, resource, local, after) != nil {
+	if q.granted.GrantConfigs(resource.resource(), local, after) != nil {
 		after = local
 	}
 	var records []metarecord.Record

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -31,9 +32,10 @@ type mirrorRules struct {
 
 // topicRules are the rules that mirrors share with other topics.
 type topicRules interface { //nolint:interfacebloat // It lists all that mirrors may use.
-	createTopic(*kmsg.CreateTopicsRequestTopic, grants, map[string]string,
+	createTopic(*kmsg.CreateTopicsRequestTopic, *tenantlimit.Grants, map[string]string,
 		func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error)
-	createPartitions(*kmsg.CreatePartitionsRequestTopic, grants, int) ([]metarecord.Record, error)
+	newGrants() *tenantlimit.Grants
+	createPartitions(*kmsg.CreatePartitionsRequestTopic, *tenantlimit.Grants, int) ([]metarecord.Record, error)
 	newPartitions(*kmsg.CreateTopicsRequestTopic) ([]*metadata.Partition, error)
 	newPlacer(replicationFactor int16) *placer
 	newTopicID() uuid.UUID
@@ -46,7 +48,6 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 	policyTopic(name string, partitions, replicas int, configs map[string]string) topicpolicy.Topic
 	checkPolicies(name string, before *topicpolicy.Topic, after topicpolicy.Topic) error
 	checkConfigChange(r resourceName, before, after map[string]string) error
-	grantConfigs(granted grants, r resourceName, before, after map[string]string) error
 	checkDeletable(*metadata.Topic) error
 }
 
@@ -56,7 +57,7 @@ func (m *Manager) mirrors() *mirrorRules {
 
 // mirrorRequest is what the earlier changes of a request have claimed. All of them are decided on the same image.
 type mirrorRequest struct {
-	granted grants
+	granted *tenantlimit.Grants
 	// planned has the names of new topics by collision key, and ids their ids.
 	planned map[string]string
 	ids     map[uuid.UUID]bool
@@ -77,7 +78,7 @@ func (q *mirrorRequest) triesLink(c *mirror.Change) bool {
 // changeMirrors decides on a mirror.Request.
 func (m *mirrorRules) changeMirrors(req *kmsg.IncrementalAlterConfigsRequest) Decision {
 	q := &mirrorRequest{
-		granted: grants{}, planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
+		granted: m.newGrants(), planned: map[string]string{}, ids: map[uuid.UUID]bool{}, topics: map[string]int{}, links: map[string][]mirror.Action{},
 		validateOnly: req.ValidateOnly,
 	}
 	changes, errs := make([]mirror.Change, len(req.Resources)), make([]error, len(req.Resources))

@@ -6,6 +6,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // unified returns what names have in common that collide in metrics, and whether a name can collide at all.
@@ -13,33 +14,35 @@ func unified(name string) (string, bool) {
 	return strings.ReplaceAll(name, ".", "_"), strings.ContainsAny(name, "._")
 }
 
-// noteName records a topic's name for collision checks.
-func (m *Manager) noteName(name string) {
+// topicNames are the topics by their names with dots as underscores. Only names with either are in it.
+type topicNames map[string][]string
+
+func (all topicNames) add(name string) {
 	if key, collides := unified(name); collides {
-		m.similar[key] = append(m.similar[key], name)
+		all[key] = append(all[key], name)
 	}
 }
 
-func (m *Manager) forgetName(name string) {
+func (all topicNames) remove(name string) {
 	key, _ := unified(name)
-	rest := slices.DeleteFunc(slices.Clone(m.similar[key]), func(n string) bool { return n == name })
+	rest := slices.DeleteFunc(slices.Clone(all[key]), func(n string) bool { return n == name })
 	if len(rest) == 0 {
-		delete(m.similar, key)
+		delete(all, key)
 	} else {
-		m.similar[key] = rest
+		all[key] = rest
 	}
 }
 
-// checkNewTopicName validates the name of a new topic.
-func (m *Manager) checkNewTopicName(name string) error {
+// checkNew validates the name of a new topic.
+func (all topicNames) checkNew(image *metadata.Image, name string) error {
 	if err := kafka.CheckTopicName(name); err != nil {
 		return err
 	}
-	if m.image.TopicByName(name) != nil {
+	if image.TopicByName(name) != nil {
 		return errcode.TopicAlreadyExists.Errorf("Topic '%s' already exists.", name)
 	}
-	if key, collides := unified(name); collides && len(m.similar[key]) > 0 {
-		return errcode.InvalidTopicException.Errorf("Topic '%s' collides with existing topic: %s", name, m.similar[key][0])
+	if key, collides := unified(name); collides && len(all[key]) > 0 {
+		return errcode.InvalidTopicException.Errorf("Topic '%s' collides with existing topic: %s", name, all[key][0])
 	}
 	return nil
 }

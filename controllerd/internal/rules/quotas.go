@@ -17,7 +17,7 @@ import (
 func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved map[string]bool) Decision {
 	resp := &kmsg.AlterClientQuotasResponse{Version: req.Version}
 	var changes [][]metarecord.Record
-	seen, granted := map[string]int{}, grants{}
+	seen, granted := map[string]int{}, m.newGrants()
 	for _, entry := range req.Entries {
 		parts, identity := distinctParts(entry.Entity)
 		if i, ok := seen[identity]; ok {
@@ -36,7 +36,7 @@ func (m *Manager) AlterClientQuotas(req *kmsg.AlterClientQuotasRequest, resolved
 			records, err = m.quotaRecords(entity, entry.Ops)
 		}
 		if err == nil {
-			err = m.grantQuotas(granted, entity, records)
+			err = granted.GrantQuotas(entity, records)
 		}
 		if result.ErrorCode, result.ErrorMessage = errcode.Fields(err); err != nil {
 			records = nil

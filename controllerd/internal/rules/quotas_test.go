@@ -82,7 +82,7 @@ func TestMutationQuota(t *testing.T) {
 		{0, "a", create(7, "d", 1), false, 7000},
 	} {
 		w.advance(step.after)
-		d, _ := w.m.Metered(step.req, "User:"+step.user, "", func(m *Manager) (Decision, error) {
+		d, _, _ := w.m.Metered(step.req, "User:"+step.user, "", func(m *Manager) (Decision, error) {
 			d, _ := m.Handle(step.req, "User:"+step.user, true)
 			return d, nil
 		})

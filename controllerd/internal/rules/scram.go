@@ -45,11 +45,11 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 		add(req.Upsertions[i].Name, record, err)
 	}
 	resp := &kmsg.AlterUserSCRAMCredentialsResponse{Version: req.Version}
-	d, granted := Decision{Reply: resp, Atomic: true}, grants{}
+	d, granted := Decision{Reply: resp, Atomic: true}, m.newGrants()
 	for _, user := range users {
 		c, result := changes[user], kmsg.AlterUserSCRAMCredentialsResponseResult{User: user}
 		if c.err == nil {
-			c.err = m.grantUser(granted, user)
+			c.err = granted.GrantUser(user)
 		}
 		result.ErrorCode, result.ErrorMessage = errcode.Fields(c.err)
 		resp.Results = append(resp.Results, result)

@@ -5,11 +5,11 @@ import (
 	"slices"
 
 	"chancery.example/chancery.git/controllerd/internal/sessions"
+	"chancery.example/chancery.git/controllerd/internal/shards"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -161,7 +161,7 @@ func (m *Manager) liveOwners(kind metadata.ServiceKind, leaving int32) []int32 {
 
 // moveShards returns the records that reassign the shards of a departing instance.
 func (m *Manager) moveShards(kind metadata.ServiceKind, id int32) []metarecord.Record {
-	return m.assignShards(kind, m.liveOwners(kind, id))
+	return shards.Assign(m.image, kind, m.liveOwners(kind, id))
 }
 
 // ShardsChanged reports whether members or topics have changed since AssignShards, so that it has work.
@@ -172,91 +172,9 @@ func (m *Manager) AssignShards() Decision {
 	m.shardsChanged = false
 	var records []metarecord.Record
 	for _, kind := range []metadata.ServiceKind{metadata.Coordinator, metadata.Tiering} {
-		records = append(records, m.assignShards(kind, m.liveOwners(kind, -1))...)
+		records = append(records, shards.Assign(m.image, kind, m.liveOwners(kind, -1))...)
 	}
 	return Decision{Records: records}
 }
 
 func isShardTopic(name string) bool { return internaltopic.ShardKindOf(name) != internaltopic.NoShard }
-
-// assignShards distributes the shards that services of a kind own.
-func (m *Manager) assignShards(owners metadata.ServiceKind, live []int32) []metarecord.Record {
-	if metadata.RestoreStage(m.image) == recovery.Filling {
-		return nil // An owner would load a part of its state.
-	}
-	var records []metarecord.Record
-	for kind := range internaltopic.ShardKinds {
-		if metadata.OwnerOf(kind) == owners {
-			records = append(records, m.assignKind(kind, m.image.TopicByName(kind.Topic()), live)...)
-		}
-	}
-	return records
-}
-
-// assignKind balances the shards of one kind. Orphans go to the least loaded owner; then as few as possible move until the counts
-// differ by at most one. The shards of a deleted topic lose their owners.
-func (m *Manager) assignKind(kind metadata.ShardKind, topic *metadata.Topic, live []int32) []metarecord.Record {
-	owners := map[int32]int32{}
-	held := map[int32][]int32{}
-	for _, id := range live {
-		held[id] = nil
-	}
-	count := 0
-	if topic != nil {
-		count = len(topic.Partitions)
-	}
-	var orphans []int32
-	for shard := range int32(count) {
-		owner := m.image.Shard(kind, shard).Owner
-		if _, ok := held[owner]; ok {
-			held[owner] = append(held[owner], shard)
-		} else {
-			orphans = append(orphans, shard)
-		}
-	}
-	byLoad := func(a, b int32) int { return len(held[a]) - len(held[b]) }
-	give := func(shard, to int32) {
-		owners[shard] = to
-		held[to] = append(held[to], shard)
-	}
-	for _, shard := range orphans {
-		if len(live) == 0 {
-			owners[shard] = -1
-			continue
-		}
-		give(shard, slices.MinFunc(live, byLoad))
-	}
-	for len(live) > 1 {
-		from, to := slices.MaxFunc(live, byLoad), slices.MinFunc(live, byLoad)
-		if len(held[from])-len(held[to]) < 2 {
-			break
-		}
-		last := len(held[from]) - 1
-		shard := held[from][last]
-		held[from] = held[from][:last]
-		give(shard, to)
-	}
-	return m.shardRecords(kind, int32(count), owners)
-}
-
-// shardRecords returns the records for new owners. Each ownership change bumps the epoch, which lets storage nodes recognize
-// the old owner's writes.
-func (m *Manager) shardRecords(kind metadata.ShardKind, count int32, owners map[int32]int32) []metarecord.Record {
-	var records []metarecord.Record
-	for shard := range count {
-		owner, ok := owners[shard]
-		now := m.image.Shard(kind, shard)
-		if !ok || owner == now.Owner {
-			continue
-		}
-		epoch := max(now.Epoch+1, m.minShardEpoch(kind, shard))
-		records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: shard, Owner: owner, Epoch: epoch})
-	}
-	// A topic that was deleted, or recreated with fewer partitions, leaves shards behind.
-	for id, s := range m.image.Shards() {
-		if id.Kind == kind && id.Shard >= count && s.Owner >= 0 {
-			records = append(records, &metarecord.ShardRecord{Kind: int8(kind), Shard: id.Shard, Owner: -1, Epoch: s.Epoch + 1})
-		}
-	}
-	return records
-}

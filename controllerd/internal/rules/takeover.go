@@ -18,15 +18,6 @@ import (
 // maxForeignEpoch leaves room for later elections. Only a damaged file has a higher epoch.
 const maxForeignEpoch = math.MaxInt32 - 1<<24
 
-// minShardEpoch keeps a transaction coordinator from being fenced by Kafka's markers. Their coordinator epoch is a leader epoch of
-// the partition of __transaction_state, and ours is the shard epoch minus one.
-func (m *Manager) minShardEpoch(kind metadata.ShardKind, shard int32) int32 {
-	if kind != internaltopic.TransactionShard {
-		return 0
-	}
-	return m.image.TopicByName(kind.Topic()).Partitions[shard].LeaderEpoch + 1
-}
-
 // passForeignEpochs returns the records that raise leader epochs above those that a node has found in its logs. With a lower one,
 // followers refuse the old records, and Java consumers whose commit has the old epoch ignore the partition's leader.
 func (m *Manager) passForeignEpochs(node int32, logs []heartbeat.Log) (records []metarecord.Record) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
@@ -52,7 +53,7 @@ func TestTokensWithinATenantsLimits(t *testing.T) {
 		want    errcode.Code
 	}{{strings.Repeat("x", 2000), errcode.PolicyViolation}, {"b", errcode.None}, {"b", errcode.PolicyViolation}} {
 		req := &kmsg.CreateDelegationTokenRequest{Renewers: []kmsg.CreateDelegationTokenRequestRenewer{{PrincipalType: "User", PrincipalName: c.renewer}}}
-		if got := errcode.Code(w.apply(w.m.CreateDelegationToken(req, owner)).(*kmsg.CreateDelegationTokenResponse).ErrorCode); got != c.want {
+		if got := errcode.Code(w.apply(w.decideFor(req, owner)).(*kmsg.CreateDelegationTokenResponse).ErrorCode); got != c.want {
 			t.Errorf("renewer %.10s: got %s, want %s", c.renewer, got.Name(), c.want.Name())
 		}
 	}
@@ -95,7 +96,7 @@ func TestRewritingLargeEntriesIsLimited(t *testing.T) {
 	if small := rewrite("short"); accepted != 7 || small != errcode.None {
 		t.Errorf("got %d large writes and %s for a small one, want 7 and NONE", accepted, small.Name())
 	}
-	if w.advance(rewriteTime); rewrite(long) != errcode.None {
-		t.Errorf("a large write is still refused after %s", rewriteTime)
+	if w.advance(tenantlimit.RewriteTime); rewrite(long) != errcode.None {
+		t.Errorf("a large write is still refused after %s", tenantlimit.RewriteTime)
 	}
 }

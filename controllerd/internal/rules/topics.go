@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
@@ -50,7 +51,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		name := t.Name
 		err := cmp.Or(m.checkDeletable(t), m.mirrors().checkNotMirroredAgain(t))
 		if err == nil {
-			err = m.chargeMutation(name, len(t.Partitions))
+			err = m.meter.Charge(name, len(t.Partitions))
 		}
 		if add(&name, t.ID, err); err != nil {
 			continue
@@ -129,7 +130,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 		t.ErrorCode, t.ErrorMessage = errcode.Fields(err)
 		resp.Topics = append(resp.Topics, t)
 	}
-	counts, granted := map[string]int{}, grants{}
+	counts, granted := map[string]int{}, m.newGrants()
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
@@ -164,7 +165,7 @@ func (m *Manager) CreatePartitions(req *kmsg.CreatePartitionsRequest) Decision {
 }
 
 // createPartitions returns the records of a topic's new partitions, at most limit of them.
-func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, granted grants, limit int) ([]metarecord.Record, error) {
+func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, granted *tenantlimit.Grants, limit int) ([]metarecord.Record, error) {
 	t := m.image.TopicByName(req.Topic)
 	if t == nil {
 		return nil, errcode.UnknownTopicOrPartition.Err()
@@ -219,10 +220,10 @@ func (m *Manager) createPartitions(req *kmsg.CreatePartitionsRequestTopic, grant
 		p.LeaderEpoch = firstEpoch(t)
 		records = append(records, p.Record(t.ID, index))
 	}
-	if err := m.grantPartitions(granted, t.Name, additional); err != nil {
+	if err := granted.GrantPartitions(t.Name, additional); err != nil {
 		return nil, err
 	}
-	if err := m.chargeMutation(t.Name, additional); err != nil {
+	if err := m.meter.Charge(t.Name, additional); err != nil {
 		return nil, err
 	}
 	return records, nil

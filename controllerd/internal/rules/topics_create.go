@@ -6,6 +6,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/controllerd/internal/tenantlimit"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -31,7 +32,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
 	}
-	planned, granted := map[string]string{}, grants{}
+	planned, granted := map[string]string{}, m.newGrants()
 	for i := range req.Topics {
 		t := &req.Topics[i]
 		if counts[t.Topic] > 1 || t.Topic == internaltopic.ClusterMetadata {
@@ -120,10 +121,10 @@ func (m *Manager) defaultReplicationFactor() int16 {
 
 // createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by
 // collision key. identify returns the topic's id, and may set the partitions' leader epochs.
-func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted grants, planned map[string]string,
+func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted *tenantlimit.Grants, planned map[string]string,
 	identify func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
 	result := kmsg.NewCreateTopicsResponseTopic()
-	if err := m.checkNewTopicName(t.Topic); err != nil {
+	if err := m.names.checkNew(m.image, t.Topic); err != nil {
 		return result, nil, err
 	}
 	key, collides := unified(t.Topic)
@@ -145,10 +146,10 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted grants, 
 	if err != nil {
 		return result, nil, err
 	}
-	if err := m.grantTopic(granted, t.Topic, len(partitions), configs); err != nil {
+	if err := granted.GrantTopic(t.Topic, len(partitions), configs); err != nil {
 		return result, nil, err
 	}
-	if err := m.chargeMutation(t.Topic, len(partitions)); err != nil {
+	if err := m.meter.Charge(t.Topic, len(partitions)); err != nil {
 		return result, nil, err
 	}
 	records := make([]metarecord.Record, 0, 1+len(configs)+len(partitions))

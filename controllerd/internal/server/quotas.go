@@ -91,8 +91,8 @@ func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Req
 		if e.GetListener() == "" {
 			return decide(m)
 		}
-		d, err := m.Metered(req, e.GetPrincipal(), e.GetClientId(), decide)
-		mutations = m.Mutations()
+		d, charged, err := m.Metered(req, e.GetPrincipal(), e.GetClientId(), decide)
+		mutations = charged
 		return d, err
 	})
 	if err != nil {

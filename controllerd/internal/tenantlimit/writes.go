@@ -1,52 +1,56 @@
-package rules
+package tenantlimit
 
 import (
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
 // Controllers keep the last few hundred writes in memory, however large. A tenant that rewrites what it has never exceeds
-// max.metadata.bytes, so that limit also bounds what its large requests write in rewriteTime.
+// max.metadata.bytes, so that limit also bounds what its large requests write in RewriteTime.
 const (
-	rewriteTime     = 10 * time.Minute
-	rewriteBurst    = 2 * rewriteTime
+	RewriteTime     = 10 * time.Minute
+	rewriteBurst    = 2 * RewriteTime
 	smallWriteBytes = 4096
 )
 
-// limitWrites replaces a decision by a refusal if it is large, and its tenant has written too much lately. Removals are free.
-func (m *Manager) limitWrites(req kmsg.Request, d Decision) Decision {
-	if m.image.Tenants() == nil {
-		return d
+// Writes has what tenants have lately written to the metadata. The zero value is ready for use.
+type Writes struct {
+	buckets ratelimit.Buckets[tenant.Prefix]
+}
+
+// Charge counts the records of a request. It refuses them if they are large, and their tenant has written too much lately. Removals
+// are free.
+func (w *Writes) Charge(image *metadata.Image, now time.Time, records []metarecord.Record, refused Refused) error {
+	if image.Tenants() == nil {
+		return nil
 	}
 	written := map[tenant.Prefix]int64{}
-	for _, r := range d.Records {
+	for _, r := range records {
 		if c := chargeOfWrite(r); c.Tenant != "" {
 			written[c.Tenant] += c.Amounts[tenant.MetadataBytes]
 		}
 	}
 	for p, bytes := range written {
-		t := m.image.Tenants().Get(p)
+		t := image.Tenants().Get(p)
 		if t == nil || t.Limits[tenant.MetadataBytes] == 0 || bytes <= smallWriteBytes {
 			continue
 		}
 		limit := t.Limits[tenant.MetadataBytes]
-		bucket := m.writes.Get(m.now, p, float64(limit)/rewriteTime.Seconds(), rewriteBurst)
-		if delay := bucket.Delay(m.now); delay > 0 {
-			m.refused(t, tenant.MetadataBytes, m.image.TenantUsage(p)[tenant.MetadataBytes])
-			return Decision{Reply: api.ErrorResponse(req, errcode.PolicyViolation.Errorf(
+		bucket := w.buckets.Get(now, p, float64(limit)/RewriteTime.Seconds(), rewriteBurst)
+		if delay := bucket.Delay(now); delay > 0 {
+			refused.report(t, tenant.MetadataBytes, image.TenantUsage(p)[tenant.MetadataBytes])
+			return errcode.PolicyViolation.Errorf(
 				"Tenant %s may write its %s of %d once in %s, and has written more. Send a smaller request, or try again in %s.",
-				t.Name, tenant.MetadataBytes.Key(), limit, rewriteTime, delay.Truncate(time.Second)+time.Second))}
+				t.Name, tenant.MetadataBytes.Key(), limit, RewriteTime, delay.Truncate(time.Second)+time.Second)
 		}
-		bucket.Take(m.now, bytes)
+		bucket.Take(now, bytes)
 	}
-	return d
+	return nil
 }
 
 func chargeOfWrite(record metarecord.Record) (c metadata.Charge) {
