@@ -79,7 +79,7 @@ func restoreLog(dirs *logdir.Set, from backup.Log, nowMs int64) (err error) {
 		}
 	}
 	// The outcome of a transaction that reaches past the last remote segment is lost. Left open, it would block read_committed.
-	for _, p := range l.ActiveProducers() {
+	for _, p := range l.Producers().Active() {
 		if p.TxnStart < 0 {
 			continue
 		}

@@ -110,7 +110,7 @@ func mutants() []mutant {
 		},
 		{
 			name:  "sequence-check-skipped",
-			file:  log + "/producers.go",
+			file:  "storaged/internal/producerstate/producer.go",
 			old:   "int64(first) == int64(last)+1",
 			new:   "true",
 			tests: []selection{{log, "Producer|Sequence"}, {node, "Idempotent"}},

@@ -10,7 +10,7 @@ import (
 
 func (m *Monitor) truncations(_ context.Context, q report.Query) (out report.Result[report.Truncation]) {
 	for _, r := range m.selected(q) {
-		if l := r.Log(); l != nil && l.LostAll() {
+		if l := r.Log(); l != nil && l.Losses().LostAll() {
 			out.Rows = append(out.Rows, report.Truncation{TopicPartition: nameOf(r), Node: m.id, Leader: metadata.NoLeader, All: true})
 		}
 		if t := r.Activity.LastTruncation.Load(); t != nil && time.Since(t.At) < report.TruncationWindow {

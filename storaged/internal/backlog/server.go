@@ -83,7 +83,7 @@ func (s *Server) Measure(ctx context.Context, req *reportv1.MeasureRequest) (*re
 		if v.Check(-1, true) != errcode.None {
 			continue
 		}
-		m := measurement{s, r, v, began, sync.OnceValue(r.Log().HasTransactionalProducers), p.GetReadUncommitted()}
+		m := measurement{s, r, v, began, sync.OnceValue(r.Log().Producers().HasTransactionalProducers), p.GetReadUncommitted()}
 		out.LogStartOffset, out.LastStableOffset, out.HighWatermark = v.LogStart, m.end(), v.HighWatermark
 		out.Backlogs = make([]*reportv1.Backlog, len(p.GetOffsets()))
 		for i, offset := range p.GetOffsets() {

@@ -273,7 +273,7 @@ func (c *Cleaner) clean(ctx context.Context, next *candidate, limits Limits, fil
 	}
 	end, err := p.run(next.bounds)
 	if err == nil && next.log.CleanedTo() == 0 {
-		err = next.target.Write(next.log.StorePurge)
+		err = next.target.Write(next.log.Purges().Store)
 	}
 	if err == nil {
 		cleaning.SetCleanedTo(end)
@@ -292,7 +292,7 @@ func (c *Cleaner) cleaned(thread int, done *candidate, end int64, stats Stats) {
 	c.o.Logger.Info("log cleaned", "partition", done.target, "from", done.bounds.FirstDirty, "to", end,
 		"bytes_before", stats.BytesRead, "bytes_after", stats.BytesWritten, "messages_before", stats.MessagesRead,
 		"messages_after", stats.MessagesWritten, "duration", stats.Time, "buffer_utilization", stats.BufferUtilization,
-		"purged_below", done.log.LastPurge().Below)
+		"purged_below", done.log.Purges().Last().Below)
 	if stats.SpillError != nil {
 		c.o.Logger.Warn("cannot spill keys to disk; compaction needs more passes", "partition", done.target, "error", stats.SpillError)
 	}

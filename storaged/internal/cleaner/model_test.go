@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/lib/vfs/memfs"
 	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 var testCodecs = recordbatch.NewCodecs()
@@ -348,8 +349,8 @@ func withoutPid(r written) written {
 
 // producers are those that the log knows, except for what the cleaner may change: a batch's largest timestamp goes with its
 // record, and a marker's epoch of the coordinator with the marker.
-func (w *world) producers() []log.Producer {
-	list := w.log.ActiveProducers()
+func (w *world) producers() []producerstate.Producer {
+	list := w.log.Producers().Active()
 	for i := range list {
 		list[i].LastTimestampMs, list[i].CoordinatorEpoch = 0, 0
 	}

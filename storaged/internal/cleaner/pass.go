@@ -7,6 +7,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // Limits bound what one thread may use.
@@ -214,7 +215,7 @@ func (p *pass) begin(base int64) (err error) {
 	return err
 }
 
-func (p *pass) rewriteSource(source int, last map[int64]log.LastRecord) error {
+func (p *pass) rewriteSource(source int, last map[int64]producerstate.LastRecord) error {
 	modified := p.cleaning.Sources()[source].Modified
 	for batch, err := range p.cleaning.Batches(source, 0, p.limits.IOBufferBytes) {
 		if err != nil {
@@ -258,12 +259,12 @@ func (p *pass) rewriteSource(source int, last map[int64]log.LastRecord) error {
 
 // filterBatch decides what to retain from a batch. For an abort marker whose transaction's records were seen, it returns the
 // transaction.
-func (p *pass) filterBatch(batch []byte, last map[int64]log.LastRecord) (recordbatch.Filtered, *log.AbortedTxn, error) {
+func (p *pass) filterBatch(batch []byte, last map[int64]producerstate.LastRecord) (recordbatch.Filtered, *producerstate.AbortedTxn, error) {
 	h := recordbatch.Header(batch)
 	how := recordbatch.Filtering{DeleteHorizonMs: p.deleteHorizonMs(), KeepEmpty: p.keepsHeader(h, last)}
 	horizon, hasHorizon := h.DeleteHorizon()
 	over := hasHorizon && horizon >= 0 && horizon <= p.nowMs && h.LastOffset() < p.purgeLimit
-	var kept *log.AbortedTxn
+	var kept *producerstate.AbortedTxn
 	if h.IsControl() {
 		var err error
 		if how.Marker, kept, err = p.txns.marker(batch); err != nil {
@@ -295,7 +296,7 @@ func (p *pass) deleteHorizonMs() int64 {
 
 // keepsHeader reports whether a batch's header must stay: it is the last of its producer, or at the high watermark, which a
 // follower or a reader may be about to look up.
-func (p *pass) keepsHeader(h recordbatch.Header, last map[int64]log.LastRecord) bool {
+func (p *pass) keepsHeader(h recordbatch.Header, last map[int64]producerstate.LastRecord) bool {
 	if h.HasProducerID() {
 		if r, ok := last[h.ProducerID()]; ok {
 			if r.LastOffset >= 0 && h.LastOffset() == r.LastOffset {

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // Append writes batches that are stamped with the leader epoch and consecutive offsets from the log end, in as few writes as
@@ -20,7 +21,7 @@ import (
 // On success, readers see all batches. After KafkaStorageError the state on disk is unknown and every write fails until the
 // log is reopened.
 func (l *Log) Append(batches []recordbatch.Batch) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	a := l.begin()
@@ -42,7 +43,7 @@ func (l *Log) AppendAsFollower(records mem.BufferSlice) error {
 // AppendAsFollowerOf is AppendAsFollower up to the first batch of a later epoch. A node that lost leadership while responding
 // may send its successor's records, which the follower must not accept from it.
 func (l *Log) AppendAsFollowerOf(records mem.BufferSlice, leaderEpoch int32) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	end, err := l.checkCopied(records, leaderEpoch)
@@ -139,13 +140,7 @@ type appender struct {
 	offsets       []byte
 	times         []byte
 	batches       []recentBatch
-	produced      []producedBatch
-}
-
-// producedBatch is a batch with a producer id.
-type producedBatch struct {
-	header [recordbatch.HeaderSize]byte
-	marker *recordbatch.EndTxnMarker
+	produced      []producerstate.Batch
 }
 
 func (l *Log) begin() *appender {
@@ -191,7 +186,7 @@ func (a *appender) clear() {
 func (a *appender) add(b *recordbatch.Batch) error {
 	h := b.Header()
 	if h.BaseOffset() < a.end {
-		return fmt.Errorf("append %s to %s, which ends at %d", h, a.log.dir, a.end)
+		return fmt.Errorf("append %s to %s, which ends at %d", h, a.log.dir.path, a.end)
 	}
 	if err := a.prepare(h); err != nil {
 		return err
@@ -320,7 +315,7 @@ func (l *Log) segmentSpanMs(s *segment, timestamp int64) (int64, error) {
 			// Later batches are unaffected and the disk can still take new records, so fall back to the wall clock.
 			s.firstTime = recordbatch.NoTimestamp
 		default:
-			return 0, l.fail("read the first batch", err)
+			return 0, l.dir.fail("read the first batch", err)
 		}
 	}
 	if s.firstTime < 0 {
@@ -332,7 +327,7 @@ func (l *Log) segmentSpanMs(s *segment, timestamp int64) (int64, error) {
 // note does the bookkeeping for a batch that was passed to put. Its records start at byte skip of body.
 func (a *appender) note(h recordbatch.Header, body mem.BufferSlice, skip int) error {
 	l := a.log
-	if h.LeaderEpoch() != l.epochs.latest() || l.epochsUnwritten {
+	if h.LeaderEpoch() != l.epochs.Latest() || l.epochsUnwritten {
 		if err := l.checkpointEpoch(h.LeaderEpoch(), h.BaseOffset()); err != nil {
 			return err
 		}
@@ -358,8 +353,8 @@ func (a *appender) note(h recordbatch.Header, body mem.BufferSlice, skip int) er
 	if !h.HasProducerID() {
 		return nil
 	}
-	var p producedBatch
-	copy(p.header[:], h)
+	var p producerstate.Batch
+	copy(p.Header[:], h)
 	if h.IsControl() {
 		m, err := markerOf(h, body, skip)
 		if err != nil {
@@ -368,7 +363,7 @@ func (a *appender) note(h recordbatch.Header, body mem.BufferSlice, skip int) er
 		if m == nil {
 			return nil
 		}
-		p.marker = m
+		p.Marker = m
 	}
 	a.produced = append(a.produced, p)
 	return nil
@@ -417,12 +412,12 @@ func (a *appender) flush() error {
 		err = l.makeRoom(&s.times, a.times)
 	}
 	if err != nil {
-		return l.fail("append", err)
+		return l.dir.fail("append", err)
 	}
-	aborted, unstable := a.applyProducers()
+	aborted, unstable := l.producers.Append(a.produced, a.end)
 	for i, t := range aborted {
-		if err := writeAbortedTxn(l.fs, s.path(txnIndexSuffix), len(s.aborted)+i, t); err != nil {
-			return l.fail("append to the transaction index", err)
+		if err := writeAbortedTxn(l.dir.fs, s.path(txnIndexSuffix), len(s.aborted)+i, t); err != nil {
+			return l.dir.fail("append to the transaction index", err)
 		}
 	}
 	l.mu.Lock()
@@ -439,28 +434,9 @@ func (a *appender) flush() error {
 	return nil
 }
 
-// applyProducers applies the written batches to the producer state. It returns the aborted transactions and the first unstable
-// offset.
-func (a *appender) applyProducers() (aborted []AbortedTxn, unstable int64) {
-	s := &a.log.producers
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	clear(s.pending)
-	for i := range a.produced {
-		p := &a.produced[i]
-		if p.marker == nil {
-			s.appended(p.header[:])
-		} else if t, ok := s.ended(p.header[:], *p.marker); ok {
-			aborted = append(aborted, t)
-		}
-	}
-	s.end = a.end
-	return aborted, s.firstUnstable()
-}
-
 // Roll starts a new segment unless the active one is empty. Writer only.
 func (l *Log) Roll() error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	return l.rollAt(l.logEnd)
@@ -472,9 +448,13 @@ func (l *Log) rollAt(base int64) error {
 		return nil
 	}
 	if err := l.finishSegment(old); err != nil {
-		return l.fail("close a segment", err)
+		return l.dir.fail("close a segment", err)
 	}
-	if err := l.startSegment(base, l.snapshotAtRoll); err != nil {
+	snapshot := l.snapshots.take
+	if l.rolled != nil {
+		snapshot = l.snapshots.takeIfSmall // A flush follows.
+	}
+	if err := l.startSegment(base, snapshot); err != nil {
 		return err
 	}
 	if l.rolled != nil {
@@ -487,13 +467,11 @@ func (l *Log) rollAt(base int64) error {
 func (l *Log) startSegment(base int64, snapshot func() error) error {
 	s, err := l.createSegment(base)
 	if err != nil {
-		return l.fail("create a segment", err)
+		return l.dir.fail("create a segment", err)
 	}
-	l.producers.mu.Lock()
-	l.producers.end = base
-	l.producers.mu.Unlock()
+	l.producers.SetEnd(base)
 	if err := snapshot(); err != nil {
-		return l.fail("write a producer snapshot", err)
+		return l.dir.fail("write a producer snapshot", err)
 	}
 	l.mu.Lock()
 	l.segments = append(l.segments[:len(l.segments):len(l.segments)], s)

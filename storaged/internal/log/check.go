@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"os"
+
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // Verdict is what Check has found in a segment.
@@ -31,15 +33,15 @@ func (l *Log) Check(offset int64, pace func(bytes int) error) (*Verdict, error) 
 	cuts := l.cuts
 	l.mu.RUnlock()
 	if !ok {
-		return nil, fmt.Errorf("%w: at offset %d in %s", ErrNoSegment, offset, l.dir)
+		return nil, fmt.Errorf("%w: at offset %d in %s", ErrNoSegment, offset, l.dir.path)
 	}
 	defer v.close()
 	verdict, err := v.check(pace, func(header) {})
 	l.mu.RLock()
-	changed := l.cuts != cuts || v.segment.leaving.Load() || l.closed.Load()
+	changed := l.cuts != cuts || v.segment.leaving.Load() || l.dir.closed.Load()
 	l.mu.RUnlock()
 	if changed {
-		return nil, fmt.Errorf("%w: segment %d of %s was truncated, replaced or deleted", ErrNoSegment, v.segment.base, l.dir)
+		return nil, fmt.Errorf("%w: segment %d of %s was truncated, replaced or deleted", ErrNoSegment, v.segment.base, l.dir.path)
 	}
 	if err != nil {
 		return nil, err
@@ -52,7 +54,7 @@ func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)
 	l, s := v.log, v.segment
 	verdict := &Verdict{BaseOffset: s.base, EndOffset: v.end, Active: v.active}
 	// The log's own descriptor would go on reading a file that was removed or replaced.
-	file, err := l.fs.OpenFile(s.path(logSuffix), os.O_RDONLY, 0)
+	file, err := l.dir.fs.OpenFile(s.path(logSuffix), os.O_RDONLY, 0)
 	if err != nil {
 		return verdict, verdict.note(v.missingFile(err))
 	}
@@ -99,7 +101,7 @@ type indexCheck struct {
 	active bool
 	// offsets, times and aborted are the entries that no batch has matched yet.
 	offsets, times []byte
-	aborted        []AbortedTxn
+	aborted        []producerstate.AbortedTxn
 	transactions   *transactions
 	maxTime        int64
 	lastTime       int64
@@ -122,10 +124,10 @@ func (l *Log) newIndexCheck(s *segment, active bool) (*indexCheck, error) {
 		into       *[]byte
 		entryBytes int
 	}{{indexSuffix, &c.offsets, offsetEntryBytes}, {timeIndexSuffix, &c.times, timeEntryBytes}, {txnIndexSuffix, &txns, abortedTxnBytes}} {
-		data, err := l.fs.ReadFile(s.path(x.suffix))
+		data, err := l.dir.fs.ReadFile(s.path(x.suffix))
 		switch {
 		case isNotExist(err) && (active || x.suffix == txnIndexSuffix):
-		case err != nil && !l.isFileFault(err):
+		case err != nil && !l.dir.isFileFault(err):
 			return nil, err
 		case err != nil:
 			c.fail(x.suffix, "cannot be read: %v", err)

@@ -91,7 +91,7 @@ func newRotting(t *testing.T) *rotting {
 
 // edit changes a file of the second segment; nil removes it.
 func (r *rotting) edit(suffix string, change func([]byte) []byte) {
-	path := segmentPath(r.dir, r.base, suffix)
+	path := segmentPath(r.Dir(), r.base, suffix)
 	data, err := r.disk.ReadFile(path)
 	if data = change(data); err == nil && data == nil {
 		err = r.disk.Remove(path)
@@ -165,7 +165,7 @@ func TestEveryFlippedBitInASegmentIsFound(t *testing.T) {
 func TestFlippedBitsInIndexesAreFound(t *testing.T) {
 	for _, suffix := range []string{indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 		r := newRotting(t)
-		whole, _ := r.disk.ReadFile(segmentPath(r.dir, r.base, suffix))
+		whole, _ := r.disk.ReadFile(segmentPath(r.Dir(), r.base, suffix))
 		for at := range whole {
 			if suffix == txnIndexSuffix && at%abortedTxnBytes >= abortedTxnBytes-8 {
 				continue // A lower last stable offset is harmless.
@@ -232,7 +232,7 @@ func TestCompactedSegmentThatIsCutAtABatchIsFound(t *testing.T) {
 
 func TestReadErrorIsDamageUnlessTheWholeDiskFails(t *testing.T) {
 	r := newRotting(t)
-	broken := segmentPath(r.dir, r.base, logSuffix)
+	broken := segmentPath(r.Dir(), r.base, logSuffix)
 	r.inject = func(op vfstest.Op, name string) error {
 		if op == vfstest.OpRead && strings.HasPrefix(name, broken) {
 			return syscall.EIO
@@ -240,7 +240,7 @@ func TestReadErrorIsDamageUnlessTheWholeDiskFails(t *testing.T) {
 		return nil
 	}
 	r.wantFound("with a bad sector")
-	broken = r.dir
+	broken = r.Dir()
 	if _, err := r.Read(r.base, 1<<20, r.LogEndOffset(), true); !errors.Is(err, syscall.EIO) || errors.Is(err, ErrDamaged) {
 		t.Errorf("got %v, want a plain I/O error", err)
 	}
@@ -342,7 +342,7 @@ func TestDamageDoesNotMakeRetentionDeleteOrFail(t *testing.T) {
 		r := newRotting(t)
 		r.base, r.o.Config.RetentionMs = 0, 3_600_000
 		r.edit(suffix, change)
-		if err := r.disk.Chtimes(segmentPath(r.dir, 0, logSuffix), r.clock); err != nil {
+		if err := r.disk.Chtimes(segmentPath(r.Dir(), 0, logSuffix), r.clock); err != nil {
 			t.Fatal(err)
 		}
 		r.reopen(false)

@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // CleanedSegment is a segment that the cleaner is writing, in files with the suffix .cleaned.
@@ -39,7 +40,7 @@ func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, err
 		return nil, err
 	}
 	err := s.modify("create", func() (err error) {
-		s.file, err = c.log.fs.OpenFile(s.path(logSuffix), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
+		s.file, err = c.log.dir.fs.OpenFile(s.path(logSuffix), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
 		return err
 	})
 	if err != nil {
@@ -51,25 +52,14 @@ func (c *Cleaning) NewSegment(base int64, bufferBytes int) (*CleanedSegment, err
 }
 
 func (s *CleanedSegment) path(suffix string) string {
-	return segmentPath(s.cleaning.log.dir, s.base, suffix) + cleanedSuffix
-}
-
-// unlessClosed runs an operation of the cleaner on files, unless the log is closed. The cleaner is the only one besides the
-// writer that changes files, and once the log is deleted their names may belong to a recreated topic.
-func (l *Log) unlessClosed(op func() error) error {
-	l.dirMu.Lock()
-	defer l.dirMu.Unlock()
-	if l.closed.Load() {
-		return ErrCleaningAborted
-	}
-	return op()
+	return segmentPath(s.cleaning.log.dir.path, s.base, suffix) + cleanedSuffix
 }
 
 func (s *CleanedSegment) modify(doing string, op func() error) error {
 	l := s.cleaning.log
-	return l.unlessClosed(func() error {
+	return l.dir.unlessClosed(func() error {
 		if err := op(); err != nil {
-			return errcode.KafkaStorageError.Wrap(fmt.Errorf("%s cleaned segment %d of %s: %w", doing, s.base, l.dir, err))
+			return errcode.KafkaStorageError.Wrap(fmt.Errorf("%s cleaned segment %d of %s: %w", doing, s.base, l.dir.path, err))
 		}
 		return nil
 	})
@@ -96,7 +86,7 @@ func (s *CleanedSegment) Append(batch []byte) error {
 }
 
 // AppendAborted records a transaction whose marker has been appended, and that still has records.
-func (s *CleanedSegment) AppendAborted(t AbortedTxn) { s.aborted = append(s.aborted, t) }
+func (s *CleanedSegment) AppendAborted(t producerstate.AbortedTxn) { s.aborted = append(s.aborted, t) }
 
 // Finish syncs the segment and sets its modification time, which should be that of the newest source.
 func (s *CleanedSegment) Finish(modified time.Time) error {
@@ -109,7 +99,7 @@ func (s *CleanedSegment) Finish(modified time.Time) error {
 }
 
 func (s *CleanedSegment) persist(modified time.Time) error {
-	fsys := s.cleaning.log.fs
+	fsys := s.cleaning.log.dir.fs
 	err := errors.Join(s.file.Sync(), s.file.Close())
 	s.file = nil
 	if err == nil {
@@ -126,7 +116,7 @@ func (s *CleanedSegment) persist(modified time.Time) error {
 	return err
 }
 
-func encodeAborted(list []AbortedTxn) []byte {
+func encodeAborted(list []producerstate.AbortedTxn) []byte {
 	var data []byte
 	for _, t := range list {
 		data = appendAbortedTxn(data, t)
@@ -153,7 +143,7 @@ func (s *CleanedSegment) remove() error {
 	}
 	return s.modify("remove", func() (err error) {
 		for _, suffix := range segmentSuffixes {
-			err = errors.Join(err, removeIfExists(s.cleaning.log.fs, s.path(suffix)))
+			err = errors.Join(err, removeIfExists(s.cleaning.log.dir.fs, s.path(suffix)))
 		}
 		return err
 	})
@@ -178,34 +168,34 @@ func (c *Cleaning) Replace(first, count int) error {
 	if at < 0 || at+count >= len(l.segments) || !slices.Equal(l.segments[at:at+count], old) {
 		return ErrCleaningAborted
 	}
-	if err := l.finishSnapshot(); err != nil {
-		return l.fail("write a producer snapshot", err)
+	if err := l.snapshots.finish(); err != nil {
+		return l.dir.fail("write a producer snapshot", err)
 	}
 	fresh := make([]*segment, len(c.written))
 	for i, w := range c.written {
 		fresh[i] = w.segment(old[count-1])
 	}
-	purge := l.LastPurge()
+	purge := l.purges.Last()
 	if c.purgedBelow > 0 {
 		var err error
-		if purge, err = l.preparePurge(c.purgedBelow); err != nil {
+		if purge, err = l.purges.prepare(c.purgedBelow); err != nil {
 			return err
 		}
 	}
 	l.names.Lock()
 	defer l.names.Unlock()
 	if err := c.swap(old); err != nil {
-		return l.fail("replace segments by cleaned ones", err)
+		return l.dir.fail("replace segments by cleaned ones", err)
 	}
 	c.written, c.purgedBelow = nil, 0
 	l.mu.Lock()
-	l.purge.Store(purge)
+	l.purges.publish(purge)
 	l.changes++
 	l.dirDirty = true
 	l.segments = slices.Concat(l.segments[:at], fresh, l.segments[at+count:])
 	l.mu.Unlock()
 	releaseAll(old)
-	return l.fail("remove producer snapshots", l.removeSnapshots(func(o int64) bool {
+	return l.dir.fail("remove producer snapshots", l.snapshots.remove(func(o int64) bool {
 		return slices.ContainsFunc(old, func(s *segment) bool { return s.base == o }) &&
 			!slices.ContainsFunc(fresh, func(s *segment) bool { return s.base == o })
 	}))
@@ -217,12 +207,12 @@ func (c *Cleaning) swap(old []*segment) error {
 	for _, w := range slices.Backward(c.written) {
 		for _, suffix := range segmentSuffixes {
 			from := w.path(suffix)
-			if err := renameIfExists(l.fs, from, strings.TrimSuffix(from, cleanedSuffix)+swapSuffix); err != nil {
+			if err := renameIfExists(l.dir.fs, from, strings.TrimSuffix(from, cleanedSuffix)+swapSuffix); err != nil {
 				return err
 			}
 		}
 	}
-	if err := l.fs.SyncDir(l.dir); err != nil {
+	if err := l.dir.sync(); err != nil {
 		return err
 	}
 	leave(old)
@@ -232,8 +222,8 @@ func (c *Cleaning) swap(old []*segment) error {
 	}
 	for _, w := range c.written {
 		for _, suffix := range segmentSuffixes {
-			to := segmentPath(l.dir, w.base, suffix)
-			if err := renameIfExists(l.fs, to+swapSuffix, to); err != nil {
+			to := segmentPath(l.dir.path, w.base, suffix)
+			if err := renameIfExists(l.dir.fs, to+swapSuffix, to); err != nil {
 				return err
 			}
 		}
@@ -251,7 +241,7 @@ func renameIfExists(fsys vfs.FS, from, to string) error {
 // segment returns the finished segment in the log's representation. Its files are opened on demand.
 func (s *CleanedSegment) segment(last *segment) *segment {
 	l := s.cleaning.log
-	out := newSegment(l.dir, s.base, last.created)
+	out := newSegment(l.dir.path, s.base, last.created)
 	out.size = s.size
 	out.jitterMs = last.jitterMs
 	out.aborted = s.aborted

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // ErrCleaningAborted means that the log was truncated, deleted or closed during a cleaning, or that retention removed its
@@ -161,7 +162,7 @@ type CleanSource struct {
 // BeginCleaning retains the segments below b.FirstUncleanable. The caller must Close the result. It is safe for concurrent
 // use.
 func (l *Log) BeginCleaning(b CleanBounds) (*Cleaning, error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return nil, err
 	}
 	if l.RecoveryPoint() < b.FirstUncleanable {
@@ -208,7 +209,7 @@ func (c *Cleaning) describe(s *CleanSource) error {
 		suffix string
 		size   *int64
 	}{{indexSuffix, &s.IndexBytes}, {timeIndexSuffix, &s.TimeIndexBytes}, {logSuffix, new(int64)}} {
-		st, err := c.log.fs.Stat(s.segment.path(x.suffix))
+		st, err := c.log.dir.fs.Stat(s.segment.path(x.suffix))
 		if isNotExist(err) && x.suffix != logSuffix {
 			continue // rebuilt on demand
 		}
@@ -231,7 +232,7 @@ func (c *Cleaning) HighWatermark() int64 { return guarded(c.log, &c.log.highWate
 
 // Alive returns an error once the cleaning's output can no longer be used.
 func (c *Cleaning) Alive() error {
-	if err := c.log.writable(); err != nil {
+	if err := c.log.dir.writable(); err != nil {
 		return err
 	}
 	if guarded(c.log, &c.log.cuts) != c.cuts {
@@ -265,14 +266,14 @@ func (c *Cleaning) readError(s *CleanSource, err error) error {
 	if c.Alive() != nil || s.segment.leaving.Load() || errors.Is(err, ErrCleaningAborted) {
 		return ErrCleaningAborted
 	}
-	if errors.Is(err, ErrDamaged) || errors.Is(err, errIndex) || errcode.Of(err) == errcode.CorruptMessage || c.log.isFileFault(err) {
+	if errors.Is(err, ErrDamaged) || errors.Is(err, errIndex) || errcode.Of(err) == errcode.CorruptMessage || c.log.dir.isFileFault(err) {
 		c.log.suspected(s.Base)
 		return fmt.Errorf("%w %d: %w", ErrDamaged, s.Base, err)
 	}
 	if errcode.Of(err) != errcode.UnknownServerError {
 		return fmt.Errorf("segment %d: %w", s.Base, err)
 	}
-	return errcode.KafkaStorageError.Wrap(fmt.Errorf("clean segment %d of %s: %w", s.Base, c.log.dir, err))
+	return errcode.KafkaStorageError.Wrap(fmt.Errorf("clean segment %d of %s: %w", s.Base, c.log.dir.path, err))
 }
 
 // Unlisted returns the error for an abort marker that the transaction index lacks, and has its segment checked.
@@ -320,7 +321,7 @@ func (c *Cleaning) positionOf(s *CleanSource, offset int64) (int64, error) {
 }
 
 // Aborted returns the aborted transactions that overlap an offset range.
-func (c *Cleaning) Aborted(from, to int64) (out []AbortedTxn) {
+func (c *Cleaning) Aborted(from, to int64) (out []producerstate.AbortedTxn) {
 	for _, s := range c.all[max(0, indexOfSegment(c.all, from)):] {
 		for _, t := range c.log.abortedOf(s) {
 			if t.Last >= from && t.First < to {
@@ -334,23 +335,9 @@ func (c *Cleaning) Aborted(from, to int64) (out []AbortedTxn) {
 	return out
 }
 
-// LastRecord identifies what the cleaner must retain so that a producer's state can be rebuilt from the log.
-type LastRecord struct {
-	// LastOffset is the last offset of its last data batch; -1 if its epoch has only a marker.
-	LastOffset int64
-	Epoch      int16
-}
-
 // LastRecords returns the last record of every producer that the log knows.
-func (c *Cleaning) LastRecords() map[int64]LastRecord {
-	p := &c.log.producers
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	out := make(map[int64]LastRecord, len(p.byID))
-	for id, x := range p.byID {
-		out[id] = LastRecord{LastOffset: x.lastOffset(), Epoch: x.epoch}
-	}
-	return out
+func (c *Cleaning) LastRecords() map[int64]producerstate.LastRecord {
+	return c.log.producers.LastRecords()
 }
 
 // indexOfSegment is segmentAt for a list of segments; -1 when the offset precedes them all.

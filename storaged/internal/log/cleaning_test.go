@@ -152,7 +152,7 @@ func TestReadersOfReplacedSegments(t *testing.T) {
 	for _, remove := range f.removals {
 		remove()
 	}
-	if names := files(t, f.dir); len(names) != 3+3+1+2 {
+	if names := files(t, f.Dir()); len(names) != 3+3+1+2 {
 		t.Fatalf("files %q, want %v names", names, 3+3+1+2)
 	}
 	f.reopen(false)
@@ -241,7 +241,7 @@ func TestReplaceAfterRetention(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Close()
-	if names := files(t, f.dir); slices.ContainsFunc(names, func(n string) bool { return len(n) > 8 && n[len(n)-8:] == cleanedSuffix }) {
+	if names := files(t, f.Dir()); slices.ContainsFunc(names, func(n string) bool { return len(n) > 8 && n[len(n)-8:] == cleanedSuffix }) {
 		t.Fatalf("files %q, want no cleaned files", names)
 	}
 }
@@ -253,15 +253,15 @@ func TestUnfinishedSwap(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	write(t, segmentPath(f.dir, 0, logSuffix+cleanedSuffix), nil)
-	write(t, segmentPath(f.dir, 4, logSuffix+swapSuffix), nil)
-	write(t, segmentPath(f.dir, 4, indexSuffix+swapSuffix), nil)
+	write(t, segmentPath(f.Dir(), 0, logSuffix+cleanedSuffix), nil)
+	write(t, segmentPath(f.Dir(), 4, logSuffix+swapSuffix), nil)
+	write(t, segmentPath(f.Dir(), 4, indexSuffix+swapSuffix), nil)
 	f.o.CleanShutdown = true
 	f.open()
 	if got := f.all(0); !bytes.Equal(got, want) {
 		t.Fatalf("%d of %d bytes are left", len(got), len(want))
 	}
-	for _, name := range files(t, f.dir) {
+	for _, name := range files(t, f.Dir()) {
 		if strings.HasSuffix(name, swapSuffix) || strings.HasSuffix(name, cleanedSuffix) {
 			t.Error("left over:", name)
 		}
@@ -282,7 +282,7 @@ func TestSwapIsDurableBeforeTheOldFilesGo(t *testing.T) {
 	base := filepath.Base(segmentPath("", 0, logSuffix))
 	swapped, durable, gone := slices.Index(ops, "rename "+base+cleanedSuffix), -1, slices.Index(ops, "rename "+base)
 	for i, op := range ops[:max(0, gone)] {
-		if op == "sync "+filepath.Base(f.dir) {
+		if op == "sync "+filepath.Base(f.Dir()) {
 			durable = i
 		}
 	}

@@ -68,10 +68,10 @@ var ErrNoSegment = errors.New("no such closed segment")
 func (l *Log) closedAt(base int64) (segmentView, error) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if i := l.segmentAt(base); i >= 0 && i+1 < len(l.segments) && l.segments[i].base == base && !l.closed.Load() {
+	if i := l.segmentAt(base); i >= 0 && i+1 < len(l.segments) && l.segments[i].base == base && !l.dir.closed.Load() {
 		return l.viewAt(i), nil
 	}
-	return segmentView{}, fmt.Errorf("%w: %d in %s", ErrNoSegment, base, l.dir)
+	return segmentView{}, fmt.Errorf("%w: %d in %s", ErrNoSegment, base, l.dir.path)
 }
 
 // DescribeClosed checks a closed segment and its indexes, so that no damage is uploaded. It is safe for concurrent use.
@@ -83,7 +83,7 @@ func (l *Log) DescribeClosed(base int64) (*ClosedSegment, error) {
 	defer v.close()
 	out, err := v.describe()
 	if v.moved() {
-		err = fmt.Errorf("%w: %s was truncated or deleted", ErrNoSegment, l.dir)
+		err = fmt.Errorf("%w: %s was truncated or deleted", ErrNoSegment, l.dir.path)
 	}
 	return out, err
 }
@@ -115,7 +115,7 @@ func (v *segmentView) describe() (*ClosedSegment, error) {
 		suffix string
 		into   *[]byte
 	}{{indexSuffix, &out.OffsetIndex}, {timeIndexSuffix, &out.TimeIndex}, {txnIndexSuffix, &out.TransactionIndex}} {
-		if *f.into, err = l.fs.ReadFile(s.path(f.suffix)); err != nil && !errors.Is(err, os.ErrNotExist) {
+		if *f.into, err = l.dir.fs.ReadFile(s.path(f.suffix)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return nil, err
 		}
 	}
@@ -134,7 +134,7 @@ func (l *Log) ReadClosed(base, position int64, p []byte) error {
 	}
 	defer v.close()
 	if position < 0 || position+int64(len(p)) > v.size {
-		return fmt.Errorf("%w: %d bytes at %d of %d in %s: %w", ErrNoSegment, len(p), position, v.size, l.dir, io.ErrUnexpectedEOF)
+		return fmt.Errorf("%w: %d bytes at %d of %d in %s: %w", ErrNoSegment, len(p), position, v.size, l.dir.path, io.ErrUnexpectedEOF)
 	}
 	file, err := l.open(v.segment)
 	if err == nil {
@@ -144,7 +144,7 @@ func (l *Log) ReadClosed(base, position int64, p []byte) error {
 		return v.readError(err)
 	}
 	if v.moved() {
-		return fmt.Errorf("%w: %s was truncated or deleted", ErrNoSegment, l.dir)
+		return fmt.Errorf("%w: %s was truncated or deleted", ErrNoSegment, l.dir.path)
 	}
 	return nil
 }

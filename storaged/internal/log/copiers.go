@@ -41,8 +41,11 @@ type progress struct {
 // AdmitCopier reports whether a copy may go on reading in the given state, or may have records whose tombstones or markers are gone.
 // The cleaner then keeps what the copier needs. It is safe for concurrent use.
 func (l *Log) AdmitCopier(c Copier, state *Purge) bool {
-	safeFrom := min(state.Below, l.LogEndOffset())
-	all := &l.copiers
+	return l.copiers.admit(c, state, l.LogEndOffset(), l.now())
+}
+
+func (all *copiers) admit(c Copier, state *Purge, logEnd int64, now time.Time) bool {
+	safeFrom := min(state.Below, logEnd)
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	p := all.byID[c.ID]
@@ -56,7 +59,7 @@ func (l *Log) AdmitCopier(c Copier, state *Purge) bool {
 		return false
 	}
 	if !c.Stalled {
-		p.seen = l.now()
+		p.seen = now
 	}
 	if all.byID == nil {
 		all.byID = map[int32]progress{}
@@ -68,8 +71,9 @@ func (l *Log) AdmitCopier(c Copier, state *Purge) bool {
 }
 
 // ReleaseCopier forgets a copier that has caught up or ended. It is safe for concurrent use.
-func (l *Log) ReleaseCopier(id int32) {
-	all := &l.copiers
+func (l *Log) ReleaseCopier(id int32) { l.copiers.release(id) }
+
+func (all *copiers) release(id int32) {
 	if all.count.Load() == 0 {
 		return
 	}
@@ -85,13 +89,17 @@ func (c *Cleaning) PurgeLimit() int64 {
 	if l.LogStartOffset() < l.LocalLogStartOffset() {
 		return 0 // The log is about to get earlier records.
 	}
-	l.copiers.mu.Lock()
-	defer l.copiers.mu.Unlock()
+	return l.copiers.purgeLimit(l.purges.Last(), l.now())
+}
+
+func (all *copiers) purgeLimit(state *Purge, now time.Time) int64 {
+	all.mu.Lock()
+	defer all.mu.Unlock()
 	limit := int64(math.MaxInt64)
-	for p := range maps.Values(l.copiers.byID) {
+	for p := range maps.Values(all.byID) {
 		switch {
-		case l.now().Sub(p.seen) > copierPatience:
-		case p.End < l.LastPurge().Below:
+		case now.Sub(p.seen) > copierPatience:
+		case p.End < state.Below:
 			return 0 // Any purge would end the state that it depends on.
 		default:
 			limit = min(limit, p.End)

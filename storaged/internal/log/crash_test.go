@@ -29,14 +29,14 @@ func TestCrash(t *testing.T) {
 		ends = append(ends, it.Position())
 	}
 	ends = append(ends, len(whole))
-	names := files(t, source.dir)
+	names := files(t, source.Dir())
 	rapid.Check(t, func(t *rapid.T) {
 		dir, err := os.MkdirTemp("", "log")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer os.RemoveAll(dir)
-		copyDir(t, source.dir, filepath.Join(dir, "t-4"))
+		copyDir(t, source.Dir(), filepath.Join(dir, "t-4"))
 		damage(t, filepath.Join(dir, "t-4"), names)
 		f := &fixture{t: t, o: source.o}
 		f.o.Dir, f.o.CleanShutdown = dir, false
@@ -51,10 +51,10 @@ func TestCrash(t *testing.T) {
 		if ts, ok, err := f.OffsetForTimestamp(1000); err != nil || !ok || ts.Offset != f.LogEndOffset()-6 {
 			t.Fatalf("got ts %v, ok %v, error %v; want a match, Offset %v and no error", ts, ok, err, f.LogEndOffset()-6)
 		}
-		longer, producers := f.all(0), f.ActiveProducers()
+		longer, producers := f.all(0), f.Producers().Active()
 		f.reopen(rapid.Bool().Draw(t, "crash again"))
-		if !bytes.Equal(f.all(0), longer) || !slices.Equal(f.ActiveProducers(), producers) {
-			t.Fatal("it changed with the next start", f.ActiveProducers(), producers)
+		if !bytes.Equal(f.all(0), longer) || !slices.Equal(f.Producers().Active(), producers) {
+			t.Fatal("it changed with the next start", f.Producers().Active(), producers)
 		}
 		f.Abandon()
 	})
@@ -75,14 +75,14 @@ func TestRotAtRest(t *testing.T) {
 	if err := source.Close(); err != nil {
 		t.Fatal(err)
 	}
-	names := files(t, source.dir)
+	names := files(t, source.Dir())
 	rapid.Check(t, func(t *rapid.T) {
 		dir, err := os.MkdirTemp("", "log")
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer os.RemoveAll(dir)
-		copyDir(t, source.dir, filepath.Join(dir, "t-4"))
+		copyDir(t, source.Dir(), filepath.Join(dir, "t-4"))
 		damage(t, filepath.Join(dir, "t-4"), names)
 		f := &fixture{t: t, o: source.o}
 		f.o.Dir, f.o.CleanShutdown = dir, true
@@ -164,7 +164,7 @@ func TestTornAtEveryByte(t *testing.T) {
 	whole := f.all(0)
 	f.Abandon()
 	f.o.CleanShutdown = false
-	path := segmentPath(f.dir, 0, logSuffix)
+	path := segmentPath(f.Dir(), 0, logSuffix)
 	for n := len(whole); n >= 0; n-- {
 		if err := os.WriteFile(path, whole[:n], 0o644); err != nil {
 			t.Fatal(err)
@@ -219,7 +219,7 @@ func TestCleanOpenOfOddFiles(t *testing.T) {
 			if err := f.Close(); err != nil {
 				t.Fatal(err)
 			}
-			edit(t, f.dir)
+			edit(t, f.Dir())
 			f.o.CleanShutdown = true
 			f.open()
 			if !bytes.Equal(f.all(0), want) || f.RecoveryPoint() != 21 {
@@ -231,7 +231,7 @@ func TestCleanOpenOfOddFiles(t *testing.T) {
 			if f.LogEndOffset() != 23 {
 				t.Fatalf("got LogEndOffset %v, want 23", f.LogEndOffset())
 			}
-			for _, n := range files(t, f.dir) {
+			for _, n := range files(t, f.Dir()) {
 				if strings.Contains(n, "999") {
 					t.Error("left over:", n)
 				}
@@ -258,7 +258,7 @@ func TestTransactionIndexOfAnOldSegment(t *testing.T) {
 		if err := f.Close(); err != nil {
 			t.Fatal(err)
 		}
-		write(t, segmentPath(f.dir, 0, txnIndexSuffix), make([]byte, 7))
+		write(t, segmentPath(f.Dir(), 0, txnIndexSuffix), make([]byte, 7))
 		f.o.CleanShutdown, f.o.RecoveryPoint = clean, 3
 		f.open()
 		if got, err := f.AbortedTransactions(0, 3); err != nil || !slices.Equal(got, want) || f.LogEndOffset() != 3 {
@@ -282,9 +282,9 @@ func TestSwap(t *testing.T) {
 	first := bytes.Clone(it.Bytes())
 	it.Next()
 	second := bytes.Clone(it.Bytes())
-	write(t, segmentPath(f.dir, 0, logSuffix+swapSuffix), append(bytes.Clone(first), second...))
-	write(t, segmentPath(f.dir, 0, indexSuffix+swapSuffix), nil)
-	write(t, segmentPath(f.dir, 0, timeIndexSuffix+swapSuffix), nil)
+	write(t, segmentPath(f.Dir(), 0, logSuffix+swapSuffix), append(bytes.Clone(first), second...))
+	write(t, segmentPath(f.Dir(), 0, indexSuffix+swapSuffix), nil)
+	write(t, segmentPath(f.Dir(), 0, timeIndexSuffix+swapSuffix), nil)
 	f.o.CleanShutdown = true
 	f.open()
 	if s := f.Segments(); s[0].BaseOffset != 0 || s[1].BaseOffset != 2 || !bytes.Equal(f.all(0), run) {
@@ -321,7 +321,7 @@ func TestRecoveryDoesNotReopenATransactionWhoseMarkerWasCleaned(t *testing.T) {
 	roll()
 	f.append(1, spec{})
 	f.Abandon()
-	if err := os.WriteFile(segmentPath(f.dir, 1, logSuffix), makeBatch(t, 2, 1, spec{}), 0o644); err != nil {
+	if err := os.WriteFile(segmentPath(f.Dir(), 1, logSuffix), makeBatch(t, 2, 1, spec{}), 0o644); err != nil {
 		t.Fatal(err)
 	}
 	f.o.CleanShutdown, f.o.RecoveryPoint = false, 2

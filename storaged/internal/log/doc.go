@@ -4,6 +4,11 @@
 // It owns those files, crash recovery, and the state derived from the records: leader epochs, producers and transactions. It
 // must never decide what is committed, who leads, or what a client may write: batches arrive validated and stamped.
 //
+// # Parts
+//
+// Log itself keeps the segments and the offsets that readers see, under one lock. Each other part has its own state, and does not
+// know the Log: packages producerstate and leaderepoch, and here directory, snapshotFiles, Purges, copiers and Losses.
+//
 // # Concurrency
 //
 // A Log has one writer, its replica's loop. Reads and Flush may run on any goroutine. The lock guards only shared state, and

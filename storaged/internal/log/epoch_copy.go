@@ -1,9 +1,7 @@
 package log
 
 import (
-	"path/filepath"
-
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
@@ -13,20 +11,20 @@ const epochCopyName = "leader-epoch-copy"
 
 // copyEpochs brings the copy up to date, unless that would have to wait for space. Writer only.
 func (l *Log) copyEpochs() error {
-	data := l.epochs.encode()
-	if l.shortOfSpace() || l.holds(epochCopyName, data) {
+	data := l.epochs.Encode()
+	if l.shortOfSpace() || l.dir.holds(epochCopyName, data) {
 		return nil
 	}
-	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, epochCopyName), data, true)
+	return l.dir.store(epochCopyName, data)
 }
 
 // remoteEpochs returns what the copy knows of the epochs before the first segment.
-func (l *Log) remoteEpochs() epochs {
-	data, _ := l.fs.ReadFile(filepath.Join(l.dir, epochCopyName)) // No data has no valid checksum.
+func (l *Log) remoteEpochs() leaderepoch.History {
+	data, _ := l.dir.read(epochCopyName) // No data has no valid checksum.
 	if !l.reachesBack() || !textsum.Valid(data) {
 		return nil
 	}
-	history, _ := parseEpochs(data) // It is what encode wrote.
-	history.truncateFromEnd(l.segments[0].base)
+	history, _ := leaderepoch.Parse(data) // It is what encode wrote.
+	history.TruncateFromEnd(l.segments[0].base)
 	return history
 }

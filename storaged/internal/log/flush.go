@@ -18,7 +18,7 @@ func (l *Log) Flush() error {
 	l.ioMu.Lock()
 	defer l.ioMu.Unlock()
 	// Checked under the lock: the files of a log that was deleted meanwhile are gone, which is not a disk failure.
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	return l.flushLocked()
@@ -29,18 +29,18 @@ func (l *Log) flushLocked() error {
 	end, cuts, segments := l.logEnd, l.cuts, l.retainFromLocked(l.recoveryPoint)
 	l.mu.RUnlock()
 	defer releaseAll(segments)
-	if err := l.finishSnapshot(); err != nil {
-		return l.fail("write a producer snapshot", err)
+	if err := l.snapshots.finish(); err != nil {
+		return l.dir.fail("write a producer snapshot", err)
 	}
 	if err := syncEach(segments, l.syncIndexes); err != nil {
-		return l.fail("flush", err)
+		return l.dir.fail("flush", err)
 	}
 	if err := l.Sync(); err != nil {
 		return err
 	}
 	if len(segments) > 1 { // The log has rolled.
 		if err := l.writeTxnSums(); err != nil {
-			return l.fail("write "+txnSumsName, err)
+			return l.dir.fail("write "+txnSumsName, err)
 		}
 	}
 	l.mu.Lock()
@@ -58,14 +58,12 @@ func (l *Log) syncIndexes(s *segment) error {
 		return err
 	}
 	for _, suffix := range []string{indexSuffix, timeIndexSuffix, txnIndexSuffix} {
-		if err := syncFile(l.fs, s.path(suffix)); err != nil {
+		if err := syncFile(l.dir.fs, s.path(suffix)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
-
-func (l *Log) syncPath(name string) error { return syncFile(l.fs, filepath.Join(l.dir, name)) }
 
 // syncFile syncs a file, if it exists.
 func syncFile(fsys vfs.FS, path string) error {
@@ -74,7 +72,7 @@ func syncFile(fsys vfs.FS, path string) error {
 
 // Close flushes and closes the log. File regions already returned stay valid. Writer only.
 func (l *Log) Close() error {
-	if l.closed.Load() {
+	if l.dir.closed.Load() {
 		return nil
 	}
 	err := l.closeCleanly()
@@ -83,21 +81,21 @@ func (l *Log) Close() error {
 }
 
 func (l *Log) closeCleanly() error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	l.ioMu.Lock()
 	defer l.ioMu.Unlock()
 	if err := l.finishSegment(l.active()); err != nil {
-		return l.fail("close", err)
+		return l.dir.fail("close", err)
 	}
-	if err := l.takeSnapshot(); err != nil {
-		return l.fail("write a producer snapshot", err)
+	if err := l.snapshots.take(); err != nil {
+		return l.dir.fail("write a producer snapshot", err)
 	}
 	if err := l.flushLocked(); err != nil {
 		return err
 	}
-	return l.fail("write "+txnSumsName, l.writeTxnSums())
+	return l.dir.fail("write "+txnSumsName, l.writeTxnSums())
 }
 
 // Abandon closes the log without writing, as a crash would. It is for a log whose disk has failed.
@@ -105,7 +103,7 @@ func (l *Log) Abandon() { l.shut() }
 
 // shut releases the files; later reads find nothing.
 func (l *Log) shut() {
-	if l.closed.Swap(true) {
+	if l.dir.closed.Swap(true) {
 		return
 	}
 	l.mu.Lock()
@@ -120,13 +118,13 @@ func (l *Log) shut() {
 func (l *Log) Delete() error {
 	defer l.excludeSyncs()()
 	l.shut()
-	l.dirMu.Lock()
-	defer l.dirMu.Unlock()
-	to := filepath.Join(filepath.Dir(l.dir), deletedDirName(l.topic, l.partition, uuid.Random()))
-	if err := l.renameForDeletion(l.dir, to); err != nil && !errors.Is(err, os.ErrNotExist) {
+	l.dir.mu.Lock()
+	defer l.dir.mu.Unlock()
+	to := filepath.Join(filepath.Dir(l.dir.path), deletedDirName(l.topic, l.partition, uuid.Random()))
+	if err := l.dir.renameForDeletion(l.dir.path, to); err != nil && !errors.Is(err, os.ErrNotExist) {
 		return errcode.KafkaStorageError.Wrap(fmt.Errorf("delete log: %w", err))
 	}
-	l.later(func() error { return l.fs.RemoveAll(to) })
+	l.later(func() error { return l.dir.fs.RemoveAll(to) })
 	return nil
 }
 

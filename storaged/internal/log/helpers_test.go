@@ -206,7 +206,7 @@ func files(t *testing.T, dir string) []string {
 
 func readFile(t *testing.T, f *fixture, name string) []byte {
 	t.Helper()
-	b, err := os.ReadFile(filepath.Join(f.dir, name))
+	b, err := os.ReadFile(filepath.Join(f.Dir(), name))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -2,11 +2,9 @@ package log
 
 import (
 	"fmt"
-	"path/filepath"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs"
 )
 
 // A log's history is the part before its first local segment. Local retention may have deleted it, or the replica may have skipped
@@ -30,7 +28,7 @@ func (l *Log) KeepHistory() error {
 	if l.logStart >= l.segments[0].base {
 		return nil
 	}
-	return l.fail("write "+historyMarkerName, l.markHistory())
+	return l.dir.fail("write "+historyMarkerName, l.markHistory())
 }
 
 func (l *Log) markHistory() error {
@@ -38,7 +36,7 @@ func (l *Log) markHistory() error {
 		return nil
 	}
 	l.historyMarked = true
-	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, historyMarkerName), nil, true)
+	return l.dir.store(historyMarkerName, nil)
 }
 
 // unmarkHistory records that nothing before the first segment is wanted.
@@ -49,11 +47,11 @@ func (l *Log) unmarkHistory() error {
 	}
 	l.historyMarked = false
 	if !l.tiered() { // The copy of the epochs would stand in for the marker.
-		if err := removeIfExists(l.fs, filepath.Join(l.dir, epochCopyName)); err != nil {
+		if err := l.dir.remove(epochCopyName); err != nil {
 			return err
 		}
 	}
-	return removeIfExists(l.fs, filepath.Join(l.dir, historyMarkerName))
+	return l.dir.remove(historyMarkerName)
 }
 
 // Refill writes the history as segments, and puts them before the log in one step. It belongs to one goroutine, except that the
@@ -137,14 +135,14 @@ func (r *Refill) Commit() error {
 		fresh = append(fresh, w.segment(c.all[0]))
 	}
 	if err := c.swap(nil); err != nil {
-		return l.fail("add earlier segments", err)
+		return l.dir.fail("add earlier segments", err)
 	}
 	c.written = nil
 	l.mu.Lock()
 	l.changes++
 	l.segments, l.cleanedTo, l.dirDirty = slices.Concat(fresh, l.segments), 0, true
 	l.mu.Unlock()
-	return l.fail("delete segments", l.deleteHidden())
+	return l.dir.fail("delete segments", l.deleteHidden())
 }
 
 // Close removes what has not been committed.

@@ -6,8 +6,8 @@ import (
 	"math"
 	"slices"
 
-	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 
 // ErrHoldLost means that a hold has been released, or that the log was truncated below its end or closed.
@@ -40,9 +40,9 @@ type Hold struct {
 // HeldState describes a log as its hold has it.
 type HeldState struct {
 	LogStart, LocalStart int64
-	// CleaningTo and PurgedBelow are the values of Log.CleaningTo and Log.LastPurge.
+	// CleaningTo and PurgedBelow are the values of Log.CleaningTo and Purges.Last.
 	CleaningTo, PurgedBelow int64
-	Epochs                  []kafka.EpochStart
+	Epochs                  leaderepoch.History
 }
 
 // IsComplete reports whether no record had ever been deleted or compacted.
@@ -67,7 +67,7 @@ func (l *Log) BeginHold(id int64) *Hold {
 		LogStart:    l.logStart,
 		LocalStart:  l.localStart(),
 		CleaningTo:  max(l.cleanedTo, l.cleaningTo.Load()),
-		PurgedBelow: l.LastPurge().Below,
+		PurgedBelow: l.purges.Last().Below,
 		Epochs:      slices.Clone(l.epochs),
 	}}
 	l.hold = h
@@ -79,7 +79,7 @@ func (l *Log) BeginHold(id int64) *Hold {
 }
 
 // isCurrent reports whether the hold has not ended. The caller has the log's lock.
-func (h *Hold) isCurrent() bool { return h.log.hold == h && !h.log.closed.Load() }
+func (h *Hold) isCurrent() bool { return h.log.hold == h && !h.log.dir.closed.Load() }
 
 // EndAt limits the hold to the offsets below end, which must be committed, and describes them.
 func (h *Hold) EndAt(end int64) (HeldState, error) {
@@ -91,13 +91,13 @@ func (h *Hold) EndAt(end int64) (HeldState, error) {
 	state := h.state
 	state.Epochs = slices.Clone(state.Epochs)
 	for i, e := range h.log.epochs {
-		if e.Epoch <= epochs(state.Epochs).latest() {
+		if e.Epoch <= state.Epochs.Latest() {
 			continue
 		}
 		if i == 0 && h.log.logStart > state.LogStart {
 			return HeldState{}, ErrHoldLost // A trim has made the log forget where this epoch began.
 		}
-		(*epochs)(&state.Epochs).assign(e.Epoch, e.StartOffset)
+		state.Epochs.Assign(e.Epoch, e.StartOffset)
 	}
 	h.end = end
 	return state, nil
@@ -133,7 +133,7 @@ func (h *Hold) discard(s *segment) {
 	h.log.later(func() (err error) {
 		s.release()
 		for _, suffix := range heldSuffixes {
-			err = errors.Join(err, removeIfExists(h.log.fs, s.path(suffix)))
+			err = errors.Join(err, removeIfExists(h.log.dir.fs, s.path(suffix)))
 		}
 		return err
 	})
@@ -176,7 +176,7 @@ func (h *Hold) keep(s *segment, end int64) error {
 	}
 	kept := s.renamed(fmt.Sprintf(".%d%s", h.id, deletedSuffix))
 	for _, suffix := range heldSuffixes {
-		if err := renameIfExists(l.fs, s.path(suffix), kept.path(suffix)); err != nil {
+		if err := renameIfExists(l.dir.fs, s.path(suffix), kept.path(suffix)); err != nil {
 			h.discard(kept)
 			return err
 		}
@@ -213,7 +213,7 @@ func (h *Hold) Read(offset int64, maxBytes int) (storage.Records, error) {
 		}
 		h.log.awaitNames()
 	}
-	return storage.Records{}, fmt.Errorf("read %s at %d: %w", h.log.dir, offset, ErrMoved)
+	return storage.Records{}, fmt.Errorf("read %s at %d: %w", h.log.dir.path, offset, ErrMoved)
 }
 
 func (h *Hold) read(offset int64, maxBytes int) (storage.Records, error) {

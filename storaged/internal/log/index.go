@@ -9,6 +9,7 @@ import (
 	"sort"
 
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 const (
@@ -59,7 +60,7 @@ func (l *Log) openIndex(x *index) (vfs.File, error) {
 	if f != nil {
 		return f, nil
 	}
-	opened, err := l.fs.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
+	opened, err := l.dir.fs.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
 	if err != nil {
 		return nil, err
 	}
@@ -135,7 +136,7 @@ func (l *Log) WriteIndexes() {
 		return
 	}
 	defer l.ioMu.Unlock()
-	if l.writable() != nil {
+	if l.dir.writable() != nil {
 		return
 	}
 	l.mu.RLock()
@@ -303,7 +304,7 @@ type indexBuilder struct {
 	// lastEntry is the position of the last batch in the offset index.
 	lastEntry      int64
 	offsets, times []byte
-	aborted        []AbortedTxn
+	aborted        []producerstate.AbortedTxn
 	// maxTime is the largest timestamp, -1 for none, and maxOffset the last offset of the first batch that has it.
 	maxTime, maxOffset int64
 }

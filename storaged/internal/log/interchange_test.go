@@ -56,11 +56,11 @@ func TestOpensWhatKafkaWrote(t *testing.T) {
 	for _, k := range kafkaLogs {
 		t.Run(k.topic, func(t *testing.T) {
 			f := openKafka(t, k.topic, k.indexIntervalByte, nil)
-			if f.LogEndOffset() != k.end || f.LastStableOffset() != k.stable || len(f.Segments()) != k.segments || len(f.ActiveProducers()) != k.producers {
-				t.Fatalf("end %d stable %d, %d segments, producers %+v", f.LogEndOffset(), f.LastStableOffset(), len(f.Segments()), f.ActiveProducers())
+			if f.LogEndOffset() != k.end || f.LastStableOffset() != k.stable || len(f.Segments()) != k.segments || len(f.Producers().Active()) != k.producers {
+				t.Fatalf("end %d stable %d, %d segments, producers %+v", f.LogEndOffset(), f.LastStableOffset(), len(f.Segments()), f.Producers().Active())
 			}
 			var want []byte
-			for _, name := range files(t, f.dir) {
+			for _, name := range files(t, f.Dir()) {
 				if strings.HasSuffix(name, logSuffix) {
 					want = append(want, readFile(t, f, name)...)
 				}
@@ -75,7 +75,7 @@ func TestOpensWhatKafkaWrote(t *testing.T) {
 			if err := f.Close(); err != nil {
 				t.Fatal(err)
 			}
-			compareWithKafka(t, f.dir, k.topic)
+			compareWithKafka(t, f.Dir(), k.topic)
 		})
 	}
 }
@@ -138,7 +138,7 @@ func TestRecoversAsKafka(t *testing.T) {
 			if err := f.Close(); err != nil {
 				t.Fatal(err)
 			}
-			compareWithKafka(t, f.dir, k.topic)
+			compareWithKafka(t, f.Dir(), k.topic)
 		})
 	}
 }

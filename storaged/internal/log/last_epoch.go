@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 
 // ReadLastEpoch returns the last leader epoch of a log that is not open, or -1 if it has none.
@@ -12,6 +13,6 @@ func ReadLastEpoch(fsys vfs.FS, partitionDir string) (int32, error) {
 	if err != nil {
 		return 0, err
 	}
-	history, err := parseEpochs(data)
-	return history.latest(), err
+	history, err := leaderepoch.Parse(data)
+	return history.Latest(), err
 }

@@ -7,12 +7,11 @@ import (
 	"io"
 	"math"
 	"os"
-	"path/filepath"
 	"slices"
-	"strings"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 
 func isNotExist(err error) bool { return errors.Is(err, os.ErrNotExist) }
@@ -45,8 +44,7 @@ func (l *Log) load(clean, verified bool) error {
 		names[e.Name()] = true
 	}
 	has := func(name string) bool { return names[name] }
-	l.lost.Store(has(lostMarkerName))
-	l.lostAll.Store(has(lostAllMarkerName))
+	l.losses.load(has)
 	l.historyMarked = has(historyMarkerName) || has(epochCopyName) && l.tierUndecided()
 	if err := l.findSegments(entries); err != nil {
 		return err
@@ -76,7 +74,7 @@ func (l *Log) load(clean, verified bool) error {
 			return err
 		}
 	}
-	var remote epochs
+	var remote leaderepoch.History
 	if !epochsKnown {
 		remote = l.remoteEpochs()
 	}
@@ -86,7 +84,7 @@ func (l *Log) load(clean, verified bool) error {
 	l.logStart = l.loadedStart(epochsKnown)
 	l.historyInDoubt = l.copied() && l.logStart < l.segments[0].base
 	l.recoveryPoint = min(l.recoveryPoint, l.logEnd)
-	if err := l.loadPurge(has(purgedName)); err != nil {
+	if err := l.purges.load(has(purgedName), l.cleanedTo, l.logEnd); err != nil {
 		return err
 	}
 	if l.cleanedTo > l.logEnd {
@@ -101,8 +99,10 @@ func (l *Log) load(clean, verified bool) error {
 			return err
 		}
 	}
-	l.highestEpoch.Store(l.epochs.latest())
-	if fromEnd, fromStart := l.epochs.truncateFromEnd(l.logEnd), l.epochs.truncateFromStart(l.logStart); fromEnd || fromStart || !epochsKnown || l.epochsUnwritten {
+	l.highestEpoch.Store(l.epochs.Latest())
+	fromEnd := l.epochs.TruncateFromEnd(l.logEnd)
+	fromStart := l.epochs.TruncateFromStart(l.logStart)
+	if fromEnd || fromStart || !epochsKnown || l.epochsUnwritten {
 		if err := l.writeEpochs(); vfs.IsFull(err) {
 			l.epochsUnwritten = true // The log must open, so that it can be deleted from.
 		} else if err != nil {
@@ -118,14 +118,14 @@ func (l *Log) load(clean, verified bool) error {
 // prepareDir creates or checks the directory, unless it has been verified, and returns its files after any cleanup.
 func (l *Log) prepareDir(clean, verified bool) ([]os.DirEntry, error) {
 	if !verified {
-		if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
+		if err := l.dir.fs.MkdirAll(l.dir.path, 0o755); err != nil {
 			return nil, err
 		}
 		if err := l.loadMetadata(); err != nil {
 			return nil, err
 		}
 	}
-	entries, err := l.fs.ReadDir(l.dir)
+	entries, err := l.dir.fs.ReadDir(l.dir.path)
 	if err != nil {
 		return nil, err
 	}
@@ -135,11 +135,11 @@ func (l *Log) prepareDir(clean, verified bool) ([]os.DirEntry, error) {
 	}
 	marked, err := l.markMissingSegments(entries, durable)
 	if err == nil {
-		err = l.cleanUp(entries)
+		err = l.dir.cleanUp(entries)
 	}
 	// Nothing else changes the files that make up the log.
 	if err == nil && (marked || slices.ContainsFunc(entries, isSwap)) {
-		return l.fs.ReadDir(l.dir)
+		return l.dir.fs.ReadDir(l.dir.path)
 	}
 	return entries, err
 }
@@ -152,70 +152,6 @@ func (l *Log) firstSegment() error {
 	}
 	l.segments, l.dirDirty = []*segment{s}, true
 	l.logEnd = s.base
-	return nil
-}
-
-// cleanUp removes crash leftovers and completes an interrupted cleaner swap: once new segments have the suffix .swap, they
-// replace their sources.
-func (l *Log) cleanUp(entries []os.DirEntry) (err error) {
-	var swaps []string
-	leastCleaned := int64(1<<63 - 1)
-	for _, e := range entries {
-		name := e.Name()
-		base, _, _ := parseSegmentName(name)
-		switch {
-		case strings.HasSuffix(name, swapSuffix):
-			swaps = append(swaps, name)
-		case strings.HasSuffix(name, cleanedSuffix):
-			leastCleaned = min(leastCleaned, base)
-			l.logger.Info("removing the output of an interrupted compaction or repair", "file", name)
-			err = errors.Join(err, removeIfExists(l.fs, filepath.Join(l.dir, name)))
-		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, ".tmp"):
-			err = errors.Join(err, removeIfExists(l.fs, filepath.Join(l.dir, name)))
-		}
-	}
-	if err != nil || len(swaps) == 0 {
-		return err
-	}
-	l.logger.Info("finishing an interrupted replacement of segments", "files", len(swaps))
-	return l.finishSwap(swaps, leastCleaned, entries)
-}
-
-// finishSwap replaces source segments with their .swap segments. Those at or above leastCleaned belong to an incomplete set.
-func (l *Log) finishSwap(swaps []string, leastCleaned int64, entries []os.DirEntry) error {
-	first, end := int64(1<<63-1), int64(-1)
-	valid := swaps[:0]
-	for _, name := range swaps {
-		base, _, ok := parseSegmentName(name)
-		if !ok || base >= leastCleaned {
-			if err := removeIfExists(l.fs, filepath.Join(l.dir, name)); err != nil {
-				return err
-			}
-			continue
-		}
-		valid = append(valid, name)
-		if strings.HasSuffix(name, logSuffix+swapSuffix) {
-			next, err := endOfFile(l.fs, filepath.Join(l.dir, name), base)
-			if err != nil {
-				return err
-			}
-			first, end = min(first, base), max(end, next)
-		}
-	}
-	for _, e := range entries {
-		base, suffix, ok := parseSegmentName(e.Name())
-		if ok && !strings.HasSuffix(suffix, swapSuffix) && base >= first && base < end {
-			if err := removeIfExists(l.fs, filepath.Join(l.dir, e.Name())); err != nil {
-				return err
-			}
-		}
-	}
-	for _, name := range valid {
-		path := filepath.Join(l.dir, name)
-		if err := l.fs.Rename(path, strings.TrimSuffix(path, swapSuffix)); err != nil {
-			return err
-		}
-	}
 	return nil
 }
 
@@ -257,7 +193,7 @@ func (l *Log) findSegments(entries []os.DirEntry) error {
 			return fmt.Errorf("segment %s has %d bytes, more than the 2 GiB that an index can address", e.Name(), st.Size())
 		}
 		bases[base] = true
-		s := newSegment(l.dir, base, st.ModTime())
+		s := newSegment(l.dir.path, base, st.ModTime())
 		s.size = st.Size()
 		s.jitterMs = segmentJitterMs(l.config, l.jitter)
 		l.segments = append(l.segments, s)
@@ -267,21 +203,20 @@ func (l *Log) findSegments(entries []os.DirEntry) error {
 		base, suffix, ok := parseSegmentName(e.Name())
 		switch {
 		case ok && suffix == snapshotSuffix:
-			l.snapshots = append(l.snapshots, base)
+			l.snapshots.add(base)
 		case ok && !bases[base] && (suffix == indexSuffix || suffix == timeIndexSuffix || suffix == txnIndexSuffix):
 			l.logger.Warn("removing an orphaned index", "file", e.Name())
-			if err := removeIfExists(l.fs, filepath.Join(l.dir, e.Name())); err != nil {
+			if err := l.dir.remove(e.Name()); err != nil {
 				return err
 			}
 		}
 	}
-	slices.Sort(l.snapshots)
 	return nil
 }
 
 // loadEpochs reads the leader epochs. It returns false if they are unknown and must be rebuilt from the records.
 func (l *Log) loadEpochs() (bool, error) {
-	data, err := l.fs.ReadFile(filepath.Join(l.dir, epochCheckpointName))
+	data, err := l.dir.read(epochCheckpointName)
 	if isNotExist(err) {
 		// A new log has none, and no records either.
 		return len(l.segments) == 0, nil
@@ -293,7 +228,7 @@ func (l *Log) loadEpochs() (bool, error) {
 		// Kafka leaves an empty file in a new partition, and a power loss may leave one anywhere, or only its version.
 		return !slices.ContainsFunc(l.segments, func(s *segment) bool { return s.size > 0 || s.base > 0 }), nil
 	}
-	l.epochs, err = parseEpochs(data)
+	l.epochs, err = leaderepoch.Parse(data)
 	if err != nil {
 		l.logger.Warn("corrupt leader epoch checkpoint; rebuilding it from the records", "error", err)
 		l.epochs = nil
@@ -305,12 +240,12 @@ func (l *Log) loadEpochs() (bool, error) {
 
 // rebuildEpochs adds the leader epochs of all batches to those of the remote records. If those are not known, the first one is
 // assumed to cover them too, so that the log does not appear to begin at its local start.
-func (l *Log) rebuildEpochs(remote epochs) error {
+func (l *Log) rebuildEpochs(remote leaderepoch.History) error {
 	l.epochs = remote
 	for _, s := range l.segments {
 		err := l.eachHeader(s, 0, func(h header, _ int64) error {
-			if h.LeaderEpoch() > l.epochs.latest() {
-				l.epochs.assign(h.LeaderEpoch(), h.BaseOffset())
+			if h.LeaderEpoch() > l.epochs.Latest() {
+				l.epochs.Assign(h.LeaderEpoch(), h.BaseOffset())
 			}
 			return nil
 		})
@@ -374,21 +309,18 @@ func (l *Log) findEnd(s *segment) error {
 
 // loadProducers rebuilds the producer state up to the log end and drops unneeded snapshots.
 func (l *Log) loadProducers(clean bool) error {
-	newest := int64(-1)
-	if n := len(l.snapshots); n > 0 {
-		newest = l.snapshots[n-1]
-	}
-	if err := l.cutSnapshots(l.logEnd); err != nil {
+	newest := l.snapshots.newest()
+	if err := l.snapshots.cut(l.logEnd); err != nil {
 		return err
 	}
-	err := l.removeSnapshots(func(o int64) bool {
+	err := l.snapshots.remove(func(o int64) bool {
 		return o != newest && !slices.ContainsFunc(l.segments, func(s *segment) bool { return s.base == o })
 	})
 	if err != nil {
 		return err
 	}
-	if !clean && l.producers.end == l.logEnd {
-		l.firstUnstable = l.producers.firstUnstable()
+	if !clean && l.producers.End() == l.logEnd {
+		l.firstUnstable = l.producers.FirstUnstable()
 		return nil // recovery has already rebuilt the state
 	}
 	return l.rebuildProducers()
@@ -396,15 +328,13 @@ func (l *Log) loadProducers(clean bool) error {
 
 // rebuildProducers replays the producer state from the latest snapshot to the log end.
 func (l *Log) rebuildProducers() error {
-	if err := l.restoreProducers(l.logEnd); err != nil {
+	if err := l.snapshots.load(l.segments[0].base, l.logEnd, l.now()); err != nil {
 		return err
 	}
 	if err := l.replayProducers(l.logEnd); err != nil {
 		return err
 	}
-	l.producers.mu.Lock()
-	unstable := l.producers.firstUnstable()
-	l.producers.mu.Unlock()
+	unstable := l.producers.FirstUnstable()
 	l.mu.Lock()
 	l.firstUnstable = unstable
 	l.mu.Unlock()
@@ -413,7 +343,7 @@ func (l *Log) rebuildProducers() error {
 
 // replayProducers replays the producer state from its current end up to an offset.
 func (l *Log) replayProducers(to int64) error {
-	from := l.producers.end
+	from := l.producers.End()
 	if from >= to {
 		return nil // the snapshot is up to date
 	}
@@ -429,6 +359,8 @@ func (l *Log) replayProducers(to int64) error {
 			return err
 		}
 	}
-	l.producers.end = max(l.producers.end, to)
+	l.producers.SetEnd(max(l.producers.End(), to))
 	return nil
 }
+
+func removeIfExists(fsys vfs.FS, path string) error { return unlessMissing(fsys.Remove(path)) }

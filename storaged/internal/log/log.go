@@ -17,6 +17,8 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // Errors that callers may want to tell apart.
@@ -125,11 +127,10 @@ func (o *Options) fill() {
 
 // Log is one partition's log. See the package's documentation for who may call what.
 type Log struct {
-	dir           string
+	dir           directory
 	topic         string
 	partition     int32
 	topicID       uuid.UUID
-	fs            vfs.FS
 	logger        *slog.Logger
 	codecs        *recordbatch.Codecs
 	pools         *Pools
@@ -147,9 +148,8 @@ type Log struct {
 
 	// The fields up to mu are owned by the writer. It changes config under the lock, because the cleaner reads it.
 	config    *configdef.Topic
-	producers producers
-	// snapshots are the offsets of the snapshots on disk or due, sorted.
-	snapshots []int64
+	producers *producerstate.State
+	snapshots snapshotFiles
 	// epochsUnwritten means that the checkpoint lacks the latest epoch.
 	epochsUnwritten bool
 	// warnedOfSize means that warnOfSize has logged since the disk became full.
@@ -158,11 +158,9 @@ type Log struct {
 	// which an older release may have skipped without a marker.
 	historyMarked, historyInDoubt bool
 
-	// failed is the first write error. After it nothing more is written, since the files may not match the in-memory state.
-	failed atomic.Pointer[error]
-	closed atomic.Bool
-	// lost and lostAll stand for the markers in the directory.
-	lost, lostAll atomic.Bool
+	losses  Losses
+	purges  Purges
+	copiers copiers
 	// highestEpoch is what HighestEpoch returns.
 	highestEpoch atomic.Int32
 
@@ -172,15 +170,11 @@ type Log struct {
 	doubted []int64
 	// rewriting is the compaction or restore in progress. Two would write to the same files.
 	rewriting atomic.Pointer[Cleaning]
-	purge     atomic.Pointer[Purge]
-	copiers   copiers
 
 	// ioMu serializes truncation and flushing.
 	ioMu sync.Mutex
 	// syncMu does the same for Sync, which must not wait while a flush syncs indexes. Acquire it after ioMu.
 	syncMu sync.Mutex
-	// dirMu keeps Delete from renaming the directory while the cleaner changes a file in it, or a snapshot is written.
-	dirMu sync.Mutex
 
 	// mu guards what readers see. The writer takes it to change things; readers take it to copy them.
 	mu sync.RWMutex
@@ -195,7 +189,7 @@ type Log struct {
 	// remoteEnd is the offset after the last record that the remote tier has; 0 for none.
 	remoteEnd int64
 	lastFlush time.Time
-	epochs    epochs
+	epochs    leaderepoch.History
 	// epochsDirty, metadataDirty and dirDirty track what a flush must sync besides the segments.
 	epochsDirty   bool
 	metadataDirty bool
@@ -219,22 +213,47 @@ type Log struct {
 	hold *Hold
 }
 
+func newLog(o *Options) *Log {
+	logger := o.Logger.With("topic", o.Topic, "partition", o.Partition)
+	l := &Log{
+		dir:           directory{path: filepath.Join(o.Dir, o.DirName), fs: o.FS, logger: logger},
+		topic:         o.Topic,
+		partition:     o.Partition,
+		topicID:       o.TopicID,
+		logger:        logger,
+		codecs:        o.Codecs,
+		pools:         o.Pools,
+		now:           o.Now,
+		after:         o.After,
+		jitter:        o.Jitter,
+		rolled:        o.Rolled,
+		shortOfSpace:  o.ShortOfSpace,
+		suspected:     o.Suspected,
+		checkReads:    o.CheckReads,
+		minSegmentAge: o.MinSegmentAge,
+		segmentLimit:  o.MaxSegmentBytes,
+		config:        o.Config,
+		producers:     producerstate.New(o.ProducerIDExpiration),
+		logStart:      o.LogStartOffset,
+		recoveryPoint: o.RecoveryPoint,
+		cleanedTo:     o.CleanedTo,
+		firstUnstable: -1,
+		lastFlush:     o.Now(),
+	}
+	l.snapshots = snapshotFiles{dir: &l.dir, state: l.producers}
+	l.losses.dir = &l.dir
+	l.purges.dir = &l.dir
+	return l
+}
+
 // Open opens or creates a log. After an unclean shutdown it validates everything from the recovery point on, truncates a torn
 // tail, and rebuilds indexes and producer state.
 func Open(o Options) (*Log, error) {
 	o.fill()
-	l := &Log{
-		dir: filepath.Join(o.Dir, o.DirName), topic: o.Topic, partition: o.Partition, topicID: o.TopicID,
-		fs: o.FS, logger: o.Logger.With("topic", o.Topic, "partition", o.Partition), codecs: o.Codecs, pools: o.Pools,
-		now: o.Now, after: o.After, jitter: o.Jitter, rolled: o.Rolled, shortOfSpace: o.ShortOfSpace, config: o.Config,
-		logStart: o.LogStartOffset, recoveryPoint: o.RecoveryPoint, cleanedTo: o.CleanedTo, firstUnstable: -1,
-	}
-	l.suspected, l.checkReads = o.Suspected, o.CheckReads
-	l.producers.expiration = o.ProducerIDExpiration
-	l.lastFlush, l.segmentLimit, l.minSegmentAge = o.Now(), o.MaxSegmentBytes, o.MinSegmentAge
+	l := newLog(&o)
 	var err error
 	if o.Lost {
-		err = l.markLost()
+		err = l.losses.markLost()
 	}
 	if err == nil {
 		err = l.load(o.CleanShutdown, o.Verified)
@@ -257,34 +276,11 @@ func Open(o Options) (*Log, error) {
 	if errors.Is(err, ErrTopicID) {
 		return nil, err
 	}
-	return nil, errcode.KafkaStorageError.Wrap(fmt.Errorf("open log %s: %w", l.dir, err))
-}
-
-// fail records a write error, which all later writes return.
-func (l *Log) fail(doing string, err error) error {
-	if err == nil {
-		return nil
-	}
-	wrapped := errcode.KafkaStorageError.Wrap(fmt.Errorf("%s in %s: %w", doing, l.dir, err))
-	if l.failed.CompareAndSwap(nil, &wrapped) {
-		l.logger.Error("write failed; the log rejects further writes", "error", wrapped)
-	}
-	return wrapped
-}
-
-// writable returns an error if an earlier write failed or the log is closed.
-func (l *Log) writable() error {
-	if e := l.failed.Load(); e != nil {
-		return *e
-	}
-	if l.closed.Load() {
-		return errcode.KafkaStorageError.Wrap(fmt.Errorf("%w: %s", ErrClosed, l.dir))
-	}
-	return nil
+	return nil, errcode.KafkaStorageError.Wrap(fmt.Errorf("open log %s: %w", l.dir.path, err))
 }
 
 // Dir is the partition's directory.
-func (l *Log) Dir() string { return l.dir }
+func (l *Log) Dir() string { return l.dir.path }
 
 // LogStartOffset is the first offset that readers may see.
 func (l *Log) LogStartOffset() int64 { return guarded(l, &l.logStart) }
@@ -330,7 +326,7 @@ func (l *Log) LastFlush() time.Time { return guarded(l, &l.lastFlush) }
 func (l *Log) LatestEpoch() int32 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.epochs.latest()
+	return l.epochs.Latest()
 }
 
 // HighestEpoch is the highest leader epoch that was in the files when the log was opened, even without records, or in a batch
@@ -341,14 +337,21 @@ func (l *Log) HighestEpoch() int32 { return l.highestEpoch.Load() }
 func (l *Log) EndOffsetForEpoch(epoch int32) storage.EpochEndOffset {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.epochs.endOffsetFor(epoch, l.logEnd)
+	return l.epochs.EndOffsetFor(epoch, l.logEnd)
+}
+
+// EndOffsetAsLeader is EndOffsetForEpoch for a leader, whose own epoch a mirror's log may lack.
+func (l *Log) EndOffsetAsLeader(epoch, leaderEpoch int32) storage.EpochEndOffset {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	return l.epochs.EndOffsetAsLeader(epoch, leaderEpoch, l.logEnd)
 }
 
 // EpochForOffset returns the epoch of the record at an offset; -1 when unknown.
 func (l *Log) EpochForOffset(offset int64) int32 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	return l.epochs.forOffset(offset)
+	return l.epochs.ForOffset(offset)
 }
 
 // Size is the size of the segments in bytes.
@@ -391,7 +394,7 @@ func (l *Log) SetConfig(c *configdef.Topic) {
 
 // SetHighWatermark sets the high watermark, which completes the transactions below it and bounds retention. Writer only.
 func (l *Log) SetHighWatermark(offset int64) {
-	unstable := l.producers.committed(offset)
+	unstable := l.producers.Committed(offset)
 	l.mu.Lock()
 	l.highWatermark, l.firstUnstable = offset, unstable
 	l.mu.Unlock()
@@ -402,10 +405,10 @@ func (l *Log) SetHighWatermark(offset int64) {
 // Opening a log drops epochs without records, so after an election the checkpoint is written only before the first append. That
 // spares a node from rewriting a file for each of its partitions before it can serve any. A new partition gets its file at once.
 func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
-	if epoch > max(0, l.epochs.latest()) && offset == l.logEnd {
+	if epoch > max(0, l.epochs.Latest()) && offset == l.logEnd {
 		l.assignEpoch(epoch, offset)
 		return nil
 	}
@@ -415,41 +418,42 @@ func (l *Log) AssignEpochStart(epoch int32, offset int64) error {
 func (l *Log) assignEpoch(epoch int32, offset int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.epochs.assign(epoch, offset) {
+	if l.epochs.Assign(epoch, offset) {
 		l.epochsUnwritten = true
 	}
 }
 
 // checkpointEpoch assigns an epoch and brings the checkpoint up to date.
 func (l *Log) checkpointEpoch(epoch int32, offset int64) error {
-	if l.assignEpoch(epoch, offset); !l.epochsUnwritten {
+	l.assignEpoch(epoch, offset)
+	if !l.epochsUnwritten {
 		return nil
 	}
-	return l.fail("write leader epochs", l.writeEpochs())
+	return l.dir.fail("write leader epochs", l.writeEpochs())
 }
 
 // CopyEpochs copies the leader epochs of a log with the same records, including epochs without records. Writer only.
 func (l *Log) CopyEpochs(from *Log) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	copied := from.Epochs()
 	l.mu.Lock()
 	l.epochs = copied
 	l.mu.Unlock()
-	return l.fail("write leader epochs", l.writeEpochs())
+	return l.dir.fail("write leader epochs", l.writeEpochs())
 }
 
 // writeEpochs writes the checkpoint. It is made durable by the next flush, before the recovery point moves: epochs above the
 // recovery point can be rebuilt from the records.
 func (l *Log) writeEpochs() error {
 	l.mu.Lock()
-	data := l.epochs.encode()
+	data := l.epochs.Encode()
 	l.epochsDirty, l.epochsUnwritten = true, false
 	// Epochs of local records can be rebuilt from them; epochs of remote records cannot.
 	remote := l.logStart < l.segments[0].base
 	l.mu.Unlock()
-	if err := vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, epochCheckpointName), data, remote); err != nil || !remote {
+	if err := vfs.WriteFileAtomically(l.dir.fs, l.dir.file(epochCheckpointName), data, remote); err != nil || !remote {
 		return err
 	}
 	return l.copyEpochs()

@@ -23,7 +23,7 @@ func TestNewLogFiles(t *testing.T) {
 	f := newFixture(t, t.TempDir(), nil)
 	f.append(3, spec{records: 2})
 	want := []string{"00000000000000000000.index", "00000000000000000000.log", "00000000000000000000.timeindex", "leader-epoch-checkpoint", "partition.metadata"}
-	if got := files(t, f.dir); !reflect.DeepEqual(got, want) {
+	if got := files(t, f.Dir()); !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
 	if got := string(readFile(t, f, "partition.metadata")); got != "version: 0\ntopic_id: "+f.o.TopicID.String() {
@@ -35,8 +35,8 @@ func TestNewLogFiles(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	if !slices.Contains(files(t, f.dir), "00000000000000000002.snapshot") {
-		t.Fatalf("got %v, want it to contain %q", files(t, f.dir), "00000000000000000002.snapshot")
+	if !slices.Contains(files(t, f.Dir()), "00000000000000000002.snapshot") {
+		t.Fatalf("got %v, want it to contain %q", files(t, f.Dir()), "00000000000000000002.snapshot")
 	}
 }
 
@@ -190,9 +190,9 @@ func TestFollowerCopies(t *testing.T) {
 		if got := f.all(0); !bytes.Equal(got, want) {
 			t.Fatal("copy differs", len(got), len(want))
 		}
-		if !reflect.DeepEqual(f.ActiveProducers(), leader.ActiveProducers()) || !reflect.DeepEqual(f.epochs, leader.epochs) {
+		if !reflect.DeepEqual(f.Producers().Active(), leader.Producers().Active()) || !reflect.DeepEqual(f.epochs, leader.epochs) {
 			t.Fatalf("got ActiveProducers %v, ActiveProducers %v, epochs %v, epochs %v; want %v and %v",
-				f.ActiveProducers(), leader.ActiveProducers(), f.epochs, leader.epochs, leader.ActiveProducers(), leader.epochs)
+				f.Producers().Active(), leader.Producers().Active(), f.epochs, leader.epochs, leader.Producers().Active(), leader.epochs)
 		}
 		if err := f.AppendAsFollower(buffers(want[:1000], piece)); errcode.Of(err) != errcode.InvalidRecord {
 			t.Fatal("offsets that go back:", err)
@@ -367,7 +367,7 @@ func TestEpochEnds(t *testing.T) {
 	}
 	f.Abandon()
 	for _, broken := range []string{"", "x", "0\n2\n1 1\n", "1\n0\n"} {
-		if err := os.WriteFile(filepath.Join(f.dir, epochCheckpointName), []byte(broken), 0o644); err != nil {
+		if err := os.WriteFile(filepath.Join(f.Dir(), epochCheckpointName), []byte(broken), 0o644); err != nil {
 			t.Fatal(err)
 		}
 		f.open()
@@ -540,7 +540,7 @@ func TestTimesWithoutATimeIndex(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	write(t, segmentPath(f.dir, 0, timeIndexSuffix), make([]byte, 5))
+	write(t, segmentPath(f.Dir(), 0, timeIndexSuffix), make([]byte, 5))
 	f.o.CleanShutdown = true
 	f.open()
 	if got, ok, err := f.OffsetOfMaxTimestamp(); err != nil || !ok || got.Offset != 0 || got.Timestamp != 100 {
@@ -581,8 +581,8 @@ func TestElectionIsCheckpointedAtTheFirstAppend(t *testing.T) {
 	if err := errors.Join(f.AssignEpochStart(2, 1), f.AssignEpochStart(3, 1)); err != nil {
 		t.Fatal(err)
 	}
-	if got, want := string(readFile(t, f, epochCheckpointName)), summed("0\n1\n1 0\n"); got != want || f.epochs.latest() != 3 {
-		t.Errorf("after the elections: got %q and epoch %d, want %q and 3", got, f.epochs.latest(), want)
+	if got, want := string(readFile(t, f, epochCheckpointName)), summed("0\n1\n1 0\n"); got != want || f.epochs.Latest() != 3 {
+		t.Errorf("after the elections: got %q and epoch %d, want %q and 3", got, f.epochs.Latest(), want)
 	}
 	f.append(3, spec{})
 	if got, want := string(readFile(t, f, epochCheckpointName)), summed("0\n2\n1 0\n3 1\n"); got != want {

@@ -2,7 +2,7 @@ package log
 
 import (
 	"os"
-	"path/filepath"
+	"sync/atomic"
 
 	"chancery.example/chancery.git/services/lib/vfs"
 )
@@ -10,39 +10,55 @@ import (
 // lostMarkerName is an empty file in the directory of a log that replaces a lost one. Kafka ignores it.
 const lostMarkerName = "replica-lost"
 
+// Losses is what a log remembers, also across restarts, of the records that its replica has lost with a disk.
+type Losses struct {
+	dir *directory
+	// lost and lostAll stand for the markers in the directory.
+	lost, lostAll atomic.Bool
+}
+
+// Losses returns the log's markers of lost records.
+func (l *Log) Losses() *Losses { return &l.losses }
+
+// load takes the state from the names of the files in the directory.
+func (l *Losses) load(has func(name string) bool) {
+	l.lost.Store(has(lostMarkerName))
+	l.lostAll.Store(has(lostAllMarkerName))
+}
+
 // markLost runs before the log has any other file, so that a crash cannot leave it looking like an ordinary empty log.
-func (l *Log) markLost() error {
-	if err := l.fs.MkdirAll(l.dir, 0o755); err != nil {
+func (l *Losses) markLost() error {
+	if err := l.dir.fs.MkdirAll(l.dir.path, 0o755); err != nil {
 		return err
 	}
-	return withFile(l.fs, filepath.Join(l.dir, lostMarkerName), os.O_CREATE|os.O_WRONLY, func(vfs.File) error { return nil })
+	return withFile(l.dir.fs, l.dir.file(lostMarkerName), os.O_CREATE|os.O_WRONLY, func(vfs.File) error { return nil })
 }
 
 // Lost reports whether the log was created with Options.Lost, in this run or an earlier one, and ClearLost has not been called.
-func (l *Log) Lost() bool { return l.lost.Load() }
+func (l *Losses) Lost() bool { return l.lost.Load() }
 
 // ClearLost records that the log is complete again. Writer only.
-func (l *Log) ClearLost() error {
+func (l *Losses) ClearLost() error {
 	if !l.lost.Swap(false) {
 		return nil
 	}
-	return l.fail("remove "+lostMarkerName, removeIfExists(l.fs, filepath.Join(l.dir, lostMarkerName)))
+	return l.dir.fail("remove "+lostMarkerName, l.dir.remove(lostMarkerName))
 }
 
 // lostAllMarkerName takes the place of the other marker if there was nothing to copy from. Kafka ignores it.
 const lostAllMarkerName = "records-lost"
 
 // LostAll reports whether the log has begun again in the place of a partition's last copy, and nobody has accepted that yet.
-func (l *Log) LostAll() bool { return l.lostAll.Load() }
+func (l *Losses) LostAll() bool { return l.lostAll.Load() }
 
 // MarkLostAll records that. It must precede ClearLost. Writer only.
-func (l *Log) MarkLostAll() error {
+func (l *Losses) MarkLostAll() error {
 	l.lostAll.Store(true)
-	return l.fail("write "+lostAllMarkerName, vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, lostAllMarkerName), nil, true))
+	return l.dir.fail("write "+lostAllMarkerName, l.dir.store(lostAllMarkerName, nil))
 }
 
 // AcceptLostAll ends LostAll. Writer only.
-func (l *Log) AcceptLostAll() error {
+func (l *Losses) AcceptLostAll() error {
 	l.lostAll.Store(false)
-	return l.fail("remove "+lostAllMarkerName, removeIfExists(l.fs, filepath.Join(l.dir, lostAllMarkerName)))
+	return l.dir.fail("remove "+lostAllMarkerName, l.dir.remove(lostAllMarkerName))
 }

@@ -1,12 +1,11 @@
 package log
 
 import (
-	"bytes"
 	"errors"
 	"path/filepath"
 	"slices"
 
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // sideFile is a file that is neither a segment nor an index. While the log is open, its memory is the truth about these.
@@ -30,34 +29,18 @@ func (l *Log) sideFiles() (files []sideFile) {
 	// An epoch without records is written before the next append.
 	written := slices.Clone(l.epochs)
 	if l.epochsUnwritten {
-		written.truncateFromEnd(l.logEnd)
+		written.TruncateFromEnd(l.logEnd)
 	}
-	add(len(written) > 0, epochCheckpointName, written.encode())
-	add(len(written) > 0 && l.logStart < l.segments[0].base, epochCopyName, written.encode())
-	add(l.LastPurge().Below > 0, purgedName, l.LastPurge().encode())
+	add(len(written) > 0, epochCheckpointName, written.Encode())
+	add(len(written) > 0 && l.logStart < l.segments[0].base, epochCopyName, written.Encode())
+	add(l.purges.Last().Below > 0, purgedName, l.purges.Last().encode())
 	add(l.historyMarked, historyMarkerName, nil)
-	add(l.Lost(), lostMarkerName, nil)
-	add(l.LostAll(), lostAllMarkerName, nil)
-	for _, offset := range l.snapshots {
-		if due := l.producers.due.Load(); due == nil || due.offset != offset {
-			files = append(files, sideFile{name: filepath.Base(segmentPath(l.dir, offset, snapshotSuffix)), snapshot: offset})
-		}
+	add(l.losses.Lost(), lostMarkerName, nil)
+	add(l.losses.LostAll(), lostAllMarkerName, nil)
+	for _, offset := range l.snapshots.written() {
+		files = append(files, sideFile{name: filepath.Base(l.snapshots.path(offset)), snapshot: offset})
 	}
 	return files
-}
-
-func (l *Log) isIntact(f sideFile) bool {
-	if f.snapshot == noSnapshot {
-		return l.holds(f.name, f.want)
-	}
-	data, _ := l.fs.ReadFile(filepath.Join(l.dir, f.name)) // No data is no valid snapshot.
-	_, err := parseSnapshot(data)
-	return err == nil
-}
-
-func (l *Log) holds(name string, want []byte) bool {
-	data, err := l.fs.ReadFile(filepath.Join(l.dir, name))
-	return err == nil && bytes.Equal(data, want)
 }
 
 // Mend rewrites the files beside the segments and indexes that are damaged, missing or without a checksum, and returns their names.
@@ -69,20 +52,20 @@ func (l *Log) Mend(asWriter func(func() error) error) (mended []string, err erro
 	var files []sideFile
 	err = asWriter(func() error {
 		files = l.sideFiles()
-		return l.writable()
+		return l.dir.writable()
 	})
 	if err != nil {
 		return nil, err
 	}
-	for _, suspect := range slices.DeleteFunc(files, l.isIntact) {
+	for _, suspect := range slices.DeleteFunc(files, l.dir.isIntact) {
 		err := asWriter(func() error {
 			now := l.sideFiles()
 			i := slices.IndexFunc(now, func(f sideFile) bool { return f.name == suspect.name })
-			if err := l.writable(); err != nil || i < 0 || l.isIntact(now[i]) {
+			if err := l.dir.writable(); err != nil || i < 0 || l.dir.isIntact(now[i]) {
 				return err
 			}
 			mended = append(mended, suspect.name)
-			return l.fail("rewrite "+suspect.name, l.rewrite(now[i]))
+			return l.dir.fail("rewrite "+suspect.name, l.rewrite(now[i]))
 		})
 		if err != nil {
 			return nil, err
@@ -90,7 +73,7 @@ func (l *Log) Mend(asWriter func(func() error) error) (mended []string, err erro
 	}
 	l.ioMu.Lock()
 	defer l.ioMu.Unlock()
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return mended, err
 	}
 	return mended, l.writeTxnSums()
@@ -100,10 +83,19 @@ func (l *Log) rewrite(f sideFile) (err error) {
 	if f.snapshot != noSnapshot {
 		if f.want, err = l.ProducersAt(f.snapshot); errors.Is(err, ErrNoSegment) {
 			l.logger.Warn("removing a damaged producer snapshot from before the log's start", "offset", f.snapshot)
-			return l.removeSnapshots(func(o int64) bool { return o == f.snapshot })
+			return l.snapshots.remove(func(o int64) bool { return o == f.snapshot })
 		} else if err != nil {
 			return err
 		}
 	}
-	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, f.name), f.want, true)
+	return l.dir.store(f.name, f.want)
+}
+
+func (d *directory) isIntact(f sideFile) bool {
+	if f.snapshot == noSnapshot {
+		return d.holds(f.name, f.want)
+	}
+	data, _ := d.read(f.name) // No data is no valid snapshot.
+	_, err := producerstate.ParseSnapshot(data)
+	return err == nil
 }

@@ -27,7 +27,7 @@ func harms(whole []byte) map[string][]byte {
 
 func (r *rotting) put(name string, data []byte) {
 	r.t.Helper()
-	path := filepath.Join(r.dir, name)
+	path := filepath.Join(r.Dir(), name)
 	err := removeIfExists(r.disk, path)
 	if err == nil && data != nil {
 		err = writeSynced(r.disk, path, data)
@@ -39,7 +39,7 @@ func (r *rotting) put(name string, data []byte) {
 
 func (r *rotting) get(name string) []byte {
 	r.t.Helper()
-	data, err := r.disk.ReadFile(filepath.Join(r.dir, name))
+	data, err := r.disk.ReadFile(filepath.Join(r.Dir(), name))
 	if err != nil {
 		r.t.Fatal(err)
 	}
@@ -69,7 +69,7 @@ func newRottingTiered(t *testing.T) *rotting {
 	r.SetHighWatermark(r.LogEndOffset())
 	r.SetRemoteEndOffset(r.Segments()[2].BaseOffset)
 	r.must(r.SetLogStartOffset(2))
-	r.must(r.InheritPurge(12))
+	r.must(r.Purges().Inherit(12))
 	_, err := r.ApplyRetention(r.clock)
 	r.must(err)
 	r.reopen(false)
@@ -83,14 +83,14 @@ func newRottingTiered(t *testing.T) *rotting {
 func (r *rotting) story() string {
 	aborted, err := r.AbortedTransactions(0, r.LogEndOffset())
 	r.must(err)
-	return fmt.Sprint(r.topicID, r.LogStartOffset(), r.LogEndOffset(), r.Epochs(), aborted, r.OpenTransactions(),
-		r.LastPurge().Below >= 12, len(r.all(r.LocalLogStartOffset())))
+	return fmt.Sprint(r.topicID, r.LogStartOffset(), r.LogEndOffset(), r.Epochs(), aborted, r.Producers().OpenTransactions(),
+		r.Purges().Last().Below >= 12, len(r.all(r.LocalLogStartOffset())))
 }
 
 func TestALogOpensOnAnyDamagedFile(t *testing.T) {
 	whole := newRottingTiered(t)
 	want := whole.story()
-	entries, err := whole.disk.ReadDir(whole.dir)
+	entries, err := whole.disk.ReadDir(whole.Dir())
 	whole.must(err)
 	for _, e := range entries {
 		name := e.Name()
@@ -120,7 +120,7 @@ func TestMendRewritesWhatIsDamaged(t *testing.T) {
 	if mended := r.mend(); len(mended) > 0 {
 		t.Fatalf("an intact log has %v rewritten", mended)
 	}
-	snapshot := filepath.Base(segmentPath(r.dir, r.active().base, snapshotSuffix))
+	snapshot := filepath.Base(segmentPath(r.Dir(), r.active().base, snapshotSuffix))
 	for _, name := range []string{partitionMetadataName, epochCheckpointName, epochCopyName, purgedName, snapshot} {
 		for how, data := range harms(r.get(name)) {
 			r.put(name, data)

@@ -12,12 +12,12 @@ func TestTornTopicID(t *testing.T) {
 	id, whole := f.topicID, readFile(t, f, partitionMetadataName)
 	for n := range len(whole) + 1 {
 		for _, content := range [][]byte{whole[:n], append(whole[:n:n], make([]byte, len(whole)-n)...)} {
-			write(t, f.dir+"/"+partitionMetadataName, content)
+			write(t, f.Dir()+"/"+partitionMetadataName, content)
 			want := uuid.Zero
 			if n == len(whole) {
 				want = id
 			}
-			if got, err := ReadTopicID(f.fs, f.dir); err != nil || got != want {
+			if got, err := ReadTopicID(f.dir.fs, f.Dir()); err != nil || got != want {
 				t.Fatalf("%q gives %s, %v; want %v and no error", content, got, err, want)
 			}
 			f.reopen(true)
@@ -78,7 +78,7 @@ func TestRecoveredEpochsAreWritten(t *testing.T) {
 	f.append(4, spec{records: 2})
 	stale := readFile(t, f, epochCheckpointName)
 	f.append(5, spec{records: 2})
-	write(t, f.dir+"/"+epochCheckpointName, stale)
+	write(t, f.Dir()+"/"+epochCheckpointName, stale)
 	f.reopen(true)
 	f.reopen(false)
 	if got := f.EpochForOffset(2); got != 5 {

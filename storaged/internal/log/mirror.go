@@ -7,7 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 const (
@@ -36,7 +36,7 @@ type Mirrored struct {
 // Followers and recovery learn the log's end and its leader epochs only from batches. So a gap at the end of the log, or before
 // the first batch of an epoch, gets empty batches.
 func (l *Log) AppendMirrored(m *Mirrored) (records int64, err error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return 0, err
 	}
 	start := l.mirrorStart(m)
@@ -53,7 +53,7 @@ func (l *Log) AppendMirrored(m *Mirrored) (records int64, err error) {
 	from := bufferRange{buffers: m.Records}
 	for it := recordbatch.IterateBuffers(m.Records); it.Next(); {
 		h := it.Header()
-		if h.LeaderEpoch() != l.epochs.latest() || a.end < m.LostBelow || h.LastOffset()-a.end > math.MaxInt32 {
+		if h.LeaderEpoch() != l.epochs.Latest() || a.end < m.LostBelow || h.LastOffset()-a.end > math.MaxInt32 {
 			if err := a.fillGap(h.BaseOffset(), h.LeaderEpoch(), m.LostBelow); err != nil {
 				return 0, err
 			}
@@ -62,7 +62,7 @@ func (l *Log) AppendMirrored(m *Mirrored) (records int64, err error) {
 			return 0, err
 		}
 	}
-	if err := a.fillGap(m.SkipTo, max(0, l.epochs.latest()), m.LostBelow); err != nil {
+	if err := a.fillGap(m.SkipTo, max(0, l.epochs.Latest()), m.LostBelow); err != nil {
 		return 0, err
 	}
 	return records, a.flush()
@@ -85,7 +85,7 @@ func (l *Log) mirrorStart(m *Mirrored) int64 {
 }
 
 func (l *Log) checkMirrored(m *Mirrored, next int64) (records int64, err error) {
-	epoch := max(0, l.epochs.latest())
+	epoch := max(0, l.epochs.Latest())
 	it := recordbatch.IterateBuffers(m.Records)
 	for it.Next() {
 		h := it.Header()
@@ -133,12 +133,12 @@ func checkContents(h header, records mem.BufferSlice, position int) error {
 // fillGap adds batches up to an offset. Where records were lost, the markers of the open transactions may be among them, so the
 // last offsets of the gap abort those transactions. They would hold the last stable offset for ever.
 func (a *appender) fillGap(to int64, epoch int32, lostBelow int64) error {
-	var open []Producer
+	var open []producerstate.Producer
 	if a.end < min(to, lostBelow) {
 		if err := a.flush(); err != nil {
 			return err
 		}
-		open = a.log.OpenTransactions()
+		open = a.log.Producers().OpenTransactions()
 		open = open[:min(int64(len(open)), to-a.end)]
 	}
 	for markers := to - int64(len(open)); a.end < markers; {
@@ -157,51 +157,6 @@ func (a *appender) fillGap(to int64, epoch int32, lostBelow int64) error {
 func (a *appender) addBuilt(batch []byte) error {
 	b := recordbatch.BatchOf(batch)
 	return a.add(&b)
-}
-
-// AbortMarker returns a stamped abort marker with the producer's epochs.
-func (p *Producer) AbortMarker(offset int64, leaderEpoch int32, timestampMs int64) []byte {
-	marker := recordbatch.EndTxnMarker{Type: recordbatch.Abort, CoordinatorEpoch: max(0, p.CoordinatorEpoch)}
-	h := header(recordbatch.MarkerBatch(p.ID, p.Epoch, marker, timestampMs))
-	h.SetBaseOffset(offset)
-	h.SetLeaderEpoch(leaderEpoch)
-	return h
-}
-
-// OpenTransactions returns the producers that have a transaction open, in the order of its first offset.
-func (l *Log) OpenTransactions() (open []Producer) {
-	s := &l.producers
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for _, t := range s.ongoing {
-		open = append(open, s.byID[t.producerID].describe())
-	}
-	return open
-}
-
-// LastWriteOf returns the state of a producer, or false if the log does not know it.
-func (l *Log) LastWriteOf(id int64) (LastWrite, bool) {
-	l.producers.mu.Lock()
-	defer l.producers.mu.Unlock()
-	p := l.producers.byID[id]
-	if p == nil {
-		return LastWrite{}, false
-	}
-	return LastWrite{p.describe(), p.lastOffset()}, true
-}
-
-// EndOffsetAsLeader is EndOffsetForEpoch for a leader. If the history lacks the leader's own epoch, as in a mirror, that epoch
-// counts as beginning at the log's end.
-func (l *Log) EndOffsetAsLeader(epoch, leaderEpoch int32) storage.EpochEndOffset {
-	l.mu.RLock()
-	defer l.mu.RUnlock()
-	switch latest := l.epochs.latest(); {
-	case epoch <= latest || epoch > leaderEpoch:
-		return l.epochs.endOffsetFor(epoch, l.logEnd)
-	case epoch < leaderEpoch && latest >= 0:
-		return storage.EpochEndOffset{Epoch: latest, EndOffset: l.logEnd}
-	}
-	return storage.EpochEndOffset{Epoch: epoch, EndOffset: l.logEnd}
 }
 
 // HeaderOf returns the header of the local batch that holds an offset; nil if there is none. It is safe for concurrent use.
@@ -242,7 +197,7 @@ func (l *Log) TrimGap() error {
 		if s == l.active() {
 			last, err := s.offsets.last()
 			if err != nil {
-				return l.fail("find the last batch", err)
+				return l.dir.fail("find the last batch", err)
 			}
 			if last != nil {
 				position = entryPosition(last)
@@ -253,7 +208,7 @@ func (l *Log) TrimGap() error {
 			return nil
 		})
 		if err != nil {
-			return l.fail("find the last batch", err)
+			return l.dir.fail("find the last batch", err)
 		}
 		break
 	}

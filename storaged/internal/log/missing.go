@@ -29,7 +29,7 @@ func (l *Log) markMissingSegments(entries []os.DirEntry, durable int64) (found b
 			continue
 		}
 		l.logger.Warn("a segment's file is missing", "file", name)
-		if err := writeSynced(l.fs, segmentPath(l.dir, base, logSuffix), nil); err != nil {
+		if err := writeSynced(l.dir.fs, segmentPath(l.dir.path, base, logSuffix), nil); err != nil {
 			return false, err
 		}
 		found, l.doubted = true, append(l.doubted, base)
@@ -41,10 +41,7 @@ func (l *Log) markMissingSegments(entries []os.DirEntry, durable int64) (found b
 // whether it did. The records can then be restored. Cutting them off would make the followers drop theirs too, if this replica leads.
 // cutOff means that the search for the end has stopped early.
 func (l *Log) endBeyondDamage(s *segment, cutOff bool) bool {
-	if len(l.snapshots) == 0 {
-		return false
-	}
-	end := l.snapshots[len(l.snapshots)-1]
+	end := l.snapshots.newest()
 	if end <= s.base || end == l.logEnd {
 		return false
 	}

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // model is what a log should be: the batches in it, and where it starts.
@@ -69,8 +70,8 @@ func (m *model) truncations() []int64 {
 	return out
 }
 
-func (m *model) producers() []Producer {
-	l := &Log{}
+func (m *model) producers() []producerstate.Producer {
+	state := producerstate.New(0)
 	for _, b := range m.history {
 		h := recordbatch.Header(b.bytes)
 		if !h.HasProducerID() {
@@ -80,12 +81,12 @@ func (m *model) producers() []Producer {
 			rs := recordbatch.RecordsOf(b.bytes)
 			rs.Next()
 			marker, _ := recordbatch.ParseEndTxnMarker(rs.Record())
-			l.producers.ended(h, marker)
+			state.Replay(h, &marker)
 		} else {
-			l.producers.appended(h)
+			state.Replay(h, nil)
 		}
 	}
-	return l.ActiveProducers()
+	return state.Active()
 }
 
 // machine runs a log against the model.
@@ -100,7 +101,7 @@ func (x *machine) check(t *rapid.T) {
 	if x.LogEndOffset() != x.m.end || x.LogStartOffset() != x.m.start {
 		t.Fatalf("log [%d, %d), model [%d, %d)", x.LogStartOffset(), x.LogEndOffset(), x.m.start, x.m.end)
 	}
-	if got, want := fmt.Sprint(x.ActiveProducers()), fmt.Sprint(x.m.producers()); got != want {
+	if got, want := fmt.Sprint(x.Producers().Active()), fmt.Sprint(x.m.producers()); got != want {
 		t.Fatalf("producers\n%s, model\n%s", got, want)
 	}
 	var want []byte

@@ -142,7 +142,7 @@ func TestReopenedFileIsNeverMistaken(t *testing.T) {
 			}
 			f.SetHighWatermark(1)
 			f.all(0)
-			evictAll(t, f.fs)
+			evictAll(t, f.dir.fs)
 			armed = true
 			r, err := f.Read(0, 1<<20, 1, true)
 			if got := readBytes(t, r); errcode.Of(err) != tt.code || !bytes.Equal(got, tt.want) {
@@ -164,7 +164,7 @@ func TestCleanerLeavesARecreatedTopicAlone(t *testing.T) {
 		return f, c, s
 	}
 	old, cleaning, stale := begin()
-	evictAll(t, old.fs)
+	evictAll(t, old.dir.fs)
 	if err := old.Delete(); err != nil {
 		t.Fatal(err)
 	}

@@ -12,13 +12,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs/memfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // produce checks and appends one batch, as a leader does for a client.
-func (f *fixture) produce(s spec) (Duplicate, error) {
+func (f *fixture) produce(s spec) (producerstate.Duplicate, error) {
 	f.t.Helper()
 	b := recordbatch.BatchOf(makeBatch(f.t, f.LogEndOffset(), 1, s))
-	d, err := f.CheckProducer(b.Header(), recordbatch.FromClient)
+	d, err := f.Producers().Check(b.Header(), recordbatch.FromClient)
 	if err != nil || d.Found {
 		return d, err
 	}
@@ -63,13 +64,13 @@ func TestSequences(t *testing.T) {
 			t.Errorf("%s: got %+v %v, want %v and duplicate offset %d", step.name, d, err, step.want, step.dup)
 		}
 	}
-	want := f.ActiveProducers()
+	want := f.Producers().Active()
 	f.reopen(false)
-	if got := f.ActiveProducers(); !reflect.DeepEqual(got, want) {
+	if got := f.Producers().Active(); !reflect.DeepEqual(got, want) {
 		t.Fatal("after a close:", got, want)
 	}
 	f.reopen(true)
-	if got := f.ActiveProducers(); !reflect.DeepEqual(got, want) {
+	if got := f.Producers().Active(); !reflect.DeepEqual(got, want) {
 		t.Fatal("after a crash:", got, want)
 	}
 }
@@ -83,11 +84,11 @@ func TestGapsInWhatALeaderHas(t *testing.T) {
 	if _, err := f.produce(spec{pid: 1, sequence: 3}); errcode.Of(err) != errcode.OutOfOrderSequenceNumber {
 		t.Fatal(err)
 	}
-	if p := f.ActiveProducers(); p[0].LastSequence != 0 {
+	if p := f.Producers().Active(); p[0].LastSequence != 0 {
 		t.Fatalf("got %v, want LastSequence 0", p)
 	}
 	f.append(1, spec{pid: 1, sequence: 3})
-	if p := f.ActiveProducers(); p[0].LastSequence != 3 {
+	if p := f.Producers().Active(); p[0].LastSequence != 3 {
 		t.Fatalf("got %v, want LastSequence 3", p)
 	}
 }
@@ -114,7 +115,7 @@ func TestEmptyTransactions(t *testing.T) {
 		t.Fatalf("got LastStableOffset %v, %v, error %v; want LastStableOffset 14, %v and no error", f.LastStableOffset(), got, err, want)
 	}
 	f.marker(1, 1, 1, recordbatch.Abort) // 15
-	if p := f.ActiveProducers(); len(p) != 1 || p[0].Epoch != 1 || p[0].LastSequence != -1 || p[0].TxnStart != -1 {
+	if p := f.Producers().Active(); len(p) != 1 || p[0].Epoch != 1 || p[0].LastSequence != -1 || p[0].TxnStart != -1 {
 		t.Fatalf("got %v; want 1 entry, Epoch 1, LastSequence -1 and TxnStart -1", p)
 	}
 }
@@ -129,7 +130,7 @@ func TestChecksBeforeOneAppend(t *testing.T) {
 		dup      bool
 	}{{0, errcode.None, false}, {1, errcode.None, false}, {1, errcode.None, true}, {3, errcode.OutOfOrderSequenceNumber, false}, {2, errcode.None, false}} {
 		b := recordbatch.BatchOf(makeBatch(t, int64(len(batches)), 1, spec{pid: 1, sequence: step.sequence}))
-		d, err := f.CheckProducer(b.Header(), recordbatch.FromClient)
+		d, err := f.Producers().Check(b.Header(), recordbatch.FromClient)
 		if errcode.Of(err) != step.want || d.Found != step.dup {
 			t.Fatalf("got i %v, %v, error %v; want %v and Found %v", i, d, err, step.want, step.dup)
 		}
@@ -140,13 +141,13 @@ func TestChecksBeforeOneAppend(t *testing.T) {
 	if err := f.Append(batches); err != nil {
 		t.Fatal(err)
 	}
-	if p := f.ActiveProducers(); len(p) != 1 || p[0].LastSequence != 2 {
+	if p := f.Producers().Active(); len(p) != 1 || p[0].LastSequence != 2 {
 		t.Fatalf("got %v, want 1 entry and LastSequence 2", p)
 	}
 	// Batches that were checked and then did not come do not count.
 	for range 2 {
 		b := recordbatch.BatchOf(makeBatch(t, f.LogEndOffset(), 1, spec{pid: 1, sequence: 3}))
-		if _, err := f.CheckProducer(b.Header(), recordbatch.FromClient); err != nil {
+		if _, err := f.Producers().Check(b.Header(), recordbatch.FromClient); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -159,7 +160,7 @@ func TestTransactions(t *testing.T) {
 	f.append(1, spec{pid: 2, txn: true, records: 2, bytes: 300}) // 3, 4
 	f.append(1, spec{})                                          // 5
 	f.SetHighWatermark(6)
-	if f.LastStableOffset() != 2 || !f.InTransaction(1) || f.InTransaction(3) {
+	if f.LastStableOffset() != 2 || !f.Producers().InTransaction(1) || f.Producers().InTransaction(3) {
 		t.Fatalf("got LastStableOffset %v; want LastStableOffset 2, InTransaction(1) true and InTransaction(3) false", f.LastStableOffset())
 	}
 	if _, err := f.produce(spec{pid: 1, sequence: 1}); errcode.Of(err) != errcode.InvalidTxnState {
@@ -215,9 +216,9 @@ func TestTransactions(t *testing.T) {
 		t.Fatal(err)
 	}
 	f.SetHighWatermark(9)
-	if f.LastStableOffset() != 7 || !f.InTransaction(1) {
+	if f.LastStableOffset() != 7 || !f.Producers().InTransaction(1) {
 		t.Fatalf("got LastStableOffset %v, ActiveProducers %v; want LastStableOffset 7 and InTransaction(1) true",
-			f.LastStableOffset(), f.ActiveProducers())
+			f.LastStableOffset(), f.Producers().Active())
 	}
 	if got := aborted(0, 9); len(got) != 1 {
 		t.Fatalf("got %v, want 1 entry", got)
@@ -232,16 +233,16 @@ func TestCheckMarker(t *testing.T) {
 		epoch, version int16
 		want           errcode.Code
 	}{{4, 0, errcode.InvalidProducerEpoch}, {5, 0, errcode.None}, {5, 2, errcode.InvalidProducerEpoch}, {6, 2, errcode.None}} {
-		if err := f.CheckMarker(1, tt.epoch, m, tt.version); errcode.Of(err) != tt.want {
+		if err := f.Producers().CheckMarker(1, tt.epoch, m, tt.version); errcode.Of(err) != tt.want {
 			t.Errorf("got tt %v, error %v; want %v", tt, err, tt.want)
 		}
 	}
 	f.marker(1, 1, 6, recordbatch.Commit)
-	if err := f.CheckMarker(1, 6, m, 2); err != nil {
+	if err := f.Producers().CheckMarker(1, 6, m, 2); err != nil {
 		t.Fatal("a marker that comes again:", err)
 	}
 	m.CoordinatorEpoch = 0
-	if err := f.CheckMarker(1, 6, m, 2); errcode.Of(err) != errcode.TransactionCoordinatorFenced {
+	if err := f.Producers().CheckMarker(1, 6, m, 2); errcode.Of(err) != errcode.TransactionCoordinatorFenced {
 		t.Fatal(err)
 	}
 }
@@ -249,12 +250,12 @@ func TestCheckMarker(t *testing.T) {
 func TestExpiry(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.ProducerIDExpiration = time.Minute })
 	f.append(1, spec{pid: 1, timestamp: f.clock.UnixMilli()}, spec{pid: 2, timestamp: f.clock.UnixMilli(), txn: true})
-	f.ExpireProducers(f.clock.Add(59*time.Second), time.Minute)
-	if len(f.ActiveProducers()) != 2 {
-		t.Fatalf("got ActiveProducers %v, want 2 ActiveProducers", f.ActiveProducers())
+	f.Producers().Expire(f.clock.Add(59*time.Second), time.Minute)
+	if len(f.Producers().Active()) != 2 {
+		t.Fatalf("got ActiveProducers %v, want 2 ActiveProducers", f.Producers().Active())
 	}
-	f.ExpireProducers(f.clock.Add(time.Minute), time.Minute)
-	if p := f.ActiveProducers(); len(p) != 1 || p[0].ID != 2 {
+	f.Producers().Expire(f.clock.Add(time.Minute), time.Minute)
+	if p := f.Producers().Active(); len(p) != 1 || p[0].ID != 2 {
 		t.Fatal("an open transaction keeps its producer:", p)
 	}
 }
@@ -268,12 +269,12 @@ func TestOnlyIdleProducersAreEvicted(t *testing.T) {
 		want    int64
 	}{{true, 3}, {true, 3}, {false, 3}, {true, 2}} {
 		f.append(1, spec{pid: backfill, sequence: int32(i + 1), timestamp: 1})
-		f.EvictProducers(f.clock.Add(time.Duration(i)*time.Minute), 2*time.Minute, step.crowded)
-		if got := f.ProducerCount(); got != step.want {
+		f.Producers().Evict(f.clock.Add(time.Duration(i)*time.Minute), 2*time.Minute, step.crowded)
+		if got := f.Producers().Count(); got != step.want {
 			t.Fatalf("minute %d: got %d producers, want %d", i, got, step.want)
 		}
 	}
-	if p := f.ActiveProducers(); p[0].ID != open || p[1].ID != backfill {
+	if p := f.Producers().Active(); p[0].ID != open || p[1].ID != backfill {
 		t.Errorf("got %v, want the producers with an open transaction and with old timestamps", p)
 	}
 }
@@ -283,8 +284,8 @@ func TestOnlyIdleProducersAreEvicted(t *testing.T) {
 func TestRetryAfterExpiry(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.ProducerIDExpiration = time.Minute })
 	f.append(1, spec{pid: 1, sequence: 0, timestamp: f.clock.UnixMilli()}, spec{pid: 1, sequence: 1, timestamp: f.clock.UnixMilli()})
-	f.ExpireProducers(f.clock.Add(time.Hour), time.Minute)
-	if d, err := f.produce(spec{pid: 1, sequence: 1}); err != nil || d != (Duplicate{}) {
+	f.Producers().Expire(f.clock.Add(time.Hour), time.Minute)
+	if d, err := f.produce(spec{pid: 1, sequence: 1}); err != nil || d != (producerstate.Duplicate{}) {
 		t.Fatalf("got %v, error %v; want {} and no error", d, err)
 	}
 	if _, err := f.produce(spec{pid: 1, sequence: 3}); errcode.Of(err) != errcode.OutOfOrderSequenceNumber {
@@ -301,17 +302,17 @@ func TestRetryAfterExpiry(t *testing.T) {
 func TestBrokenSnapshot(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.ProducerIDExpiration = 1 << 62 })
 	f.append(1, spec{pid: 1, sequence: 3})
-	want := f.ActiveProducers()
+	want := f.Producers().Active()
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	path := segmentPath(f.dir, 1, snapshotSuffix)
-	data, err := f.fs.ReadFile(path)
+	path := segmentPath(f.Dir(), 1, snapshotSuffix)
+	data, err := f.dir.fs.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
 	data[len(data)-1] ^= 1
-	file, err := f.fs.OpenFile(path, 2, 0)
+	file, err := f.dir.fs.OpenFile(path, 2, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -320,64 +321,13 @@ func TestBrokenSnapshot(t *testing.T) {
 	}
 	f.o.CleanShutdown = false
 	f.open()
-	if got := f.ActiveProducers(); !reflect.DeepEqual(got, want) {
+	if got := f.Producers().Active(); !reflect.DeepEqual(got, want) {
 		t.Fatalf("got %v, want %v", got, want)
 	}
 }
 
-type fixedBuffer []byte
-
-func (b fixedBuffer) WriteAt(p []byte, at int64) (int, error) { return copy(b[at:], p), nil }
-
-func encodeSnapshot(list []*producer) []byte {
-	b := make(fixedBuffer, snapshotHeaderBytes+len(list)*snapshotEntryBytes)
-	writeSnapshot(b, list, func(b []byte, chunk []*producer) []byte { return appendSnapshotEntries(b, chunk, nil) })
-	return b
-}
-
-func TestSnapshotOfSeveralChunks(t *testing.T) {
-	var want []*producer
-	for id := range int64(2*snapshotChunkEntries + 1) {
-		want = append(want, new(newProducer(id)))
-	}
-	got, err := parseSnapshot(encodeSnapshot(want))
-	if err != nil || len(got) != len(want) || *got[len(got)-1] != *want[len(want)-1] {
-		t.Fatalf("got %d producers (%v), want the %d that were written", len(got), err, len(want))
-	}
-}
-
-func FuzzParseSnapshot(f *testing.F) {
-	p := newProducer(7)
-	p.n = 1
-	f.Add(encodeSnapshot([]*producer{&p, new(newProducer(8))}))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		list, err := parseSnapshot(data)
-		if err != nil {
-			return
-		}
-		again, err := parseSnapshot(encodeSnapshot(list))
-		if err != nil || len(again) != len(list) {
-			t.Fatal(err)
-		}
-	})
-}
-
-func FuzzParseEpochs(f *testing.F) {
-	f.Add([]byte("0\n2\n0 0\n3 17\n"))
-	f.Fuzz(func(t *testing.T, data []byte) {
-		e, err := parseEpochs(data)
-		if err != nil {
-			return
-		}
-		again, err := parseEpochs(e.encode())
-		if err != nil || !reflect.DeepEqual(again, e) {
-			t.Fatalf("got %v, again %v, error %v; want %v and no error", e, again, err, e)
-		}
-	})
-}
-
 func FuzzParseAbortedTxns(f *testing.F) {
-	f.Add(appendAbortedTxn(nil, AbortedTxn{ProducerID: 1, First: 2, Last: 3, LastStable: 4}))
+	f.Add(appendAbortedTxn(nil, producerstate.AbortedTxn{ProducerID: 1, First: 2, Last: 3, LastStable: 4}))
 	f.Fuzz(func(t *testing.T, data []byte) {
 		list, err := parseAbortedTxns(data, 0)
 		if err != nil {
@@ -412,9 +362,9 @@ func TestTruncationTakesSnapshots(t *testing.T) {
 	if err := f.Flush(); err != nil {
 		t.Fatal(err)
 	}
-	want := f.ActiveProducers()
+	want := f.Producers().Active()
 	f.reopen(true)
-	if got := f.ActiveProducers(); len(want) != 2 || !slices.Equal(got, want) {
+	if got := f.Producers().Active(); len(want) != 2 || !slices.Equal(got, want) {
 		t.Fatalf("%+v, before the crash %+v", got, want)
 	}
 }
@@ -443,23 +393,10 @@ func TestSnapshotsDoNotComeBack(t *testing.T) {
 			f.Abandon()
 			disk.LosePower(func(int) int { return 0 })
 			for _, offset := range []int64{2, 3} {
-				if _, err := disk.ReadFile(segmentPath(f.dir, offset, snapshotSuffix)); err == nil {
+				if _, err := disk.ReadFile(segmentPath(f.Dir(), offset, snapshotSuffix)); err == nil {
 					t.Errorf("the snapshot at offset %d is back", offset)
 				}
 			}
 		})
-	}
-}
-
-func TestEpochsThatContradict(t *testing.T) {
-	e := epochs{{Epoch: 1, StartOffset: 0}, {Epoch: 2, StartOffset: 10}}
-	if !e.assign(3, 5) || !slices.Equal(e, epochs{{Epoch: 1, StartOffset: 0}, {Epoch: 3, StartOffset: 5}}) {
-		t.Errorf("an epoch that begins before its predecessor: %v", e)
-	}
-	if !e.assign(2, 8) || !slices.Equal(e, epochs{{Epoch: 1, StartOffset: 0}, {Epoch: 2, StartOffset: 8}}) {
-		t.Errorf("an epoch after a later one: %v", e)
-	}
-	if e.assign(2, 9) || !slices.Equal(e, epochs{{Epoch: 1, StartOffset: 0}, {Epoch: 2, StartOffset: 8}}) {
-		t.Errorf("the same epoch again: %v", e)
 	}
 }

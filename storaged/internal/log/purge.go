@@ -2,15 +2,13 @@ package log
 
 import (
 	"bytes"
-	"cmp"
-	"path/filepath"
 	"strconv"
 	"strings"
+	"sync/atomic"
 
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
@@ -28,53 +26,68 @@ type Purge struct {
 
 func (p *Purge) encode() []byte { return textsum.Add(strconv.AppendInt(nil, p.Below, 10)) }
 
-// LastPurge returns the current state. It changes together with the segments, so a read between two calls with the same result
-// belongs to that state.
-func (l *Log) LastPurge() *Purge { return l.purge.Load() }
+// Purges keeps a log's Purge, in memory and in its file.
+type Purges struct {
+	dir  *directory
+	last atomic.Pointer[Purge]
+}
 
-// loadPurge assumes the worst of a log that does not say what it has purged, such as one that Kafka has compacted.
-func (l *Log) loadPurge(exists bool) error {
-	l.purge.Store(&Purge{Below: l.cleanedTo})
+// Purges returns what the log has purged.
+func (l *Log) Purges() *Purges { return &l.purges }
+
+// Last returns the current state. It changes together with the segments, so a read between two calls with the same result
+// belongs to that state.
+func (p *Purges) Last() *Purge { return p.last.Load() }
+
+// load assumes the worst of a log that does not say what it has purged, such as one that Kafka has compacted.
+func (p *Purges) load(exists bool, cleanedTo, logEnd int64) error {
+	p.last.Store(&Purge{Below: cleanedTo})
 	if !exists {
 		return nil
 	}
-	data, err := l.fs.ReadFile(filepath.Join(l.dir, purgedName))
+	data, err := p.dir.read(purgedName)
 	if err != nil {
 		return err
 	}
 	below, err := strconv.ParseInt(strings.TrimSpace(string(data)), 10, 64)
-	if err = cmp.Or(err, textsum.Check(data)); err != nil || !bytes.HasSuffix(data, []byte("\n")) {
-		l.logger.Warn("damaged file; assuming that any tombstone may have been dropped", "file", purgedName, "error", err)
-		below = l.logEnd
+	if err == nil {
+		err = textsum.Check(data)
 	}
-	l.purge.Store(&Purge{Below: below})
+	if err != nil || !bytes.HasSuffix(data, []byte("\n")) {
+		p.dir.logger.Warn("damaged file; assuming that any tombstone may have been dropped", "file", purgedName, "error", err)
+		below = logEnd
+	}
+	p.last.Store(&Purge{Below: below})
 	return nil
 }
 
-// preparePurge returns the state after a purge below an offset. It must precede the change of the segments.
-func (l *Log) preparePurge(below int64) (*Purge, error) {
-	next := &Purge{Below: max(below, l.LastPurge().Below)}
-	return next, l.fail("write "+purgedName, vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, purgedName), next.encode(), true))
+// prepare returns the state after a purge below an offset. It must precede the change of the segments.
+func (p *Purges) prepare(below int64) (*Purge, error) {
+	next := &Purge{Below: max(below, p.Last().Below)}
+	return next, p.dir.fail("write "+purgedName, p.dir.store(purgedName, next.encode()))
 }
 
-// StorePurge must precede the end of a log's first compaction. Without its file, the log would later assume that the
+// publish makes a prepared state the current one. The caller holds the log's lock, under which it also changes the segments.
+func (p *Purges) publish(next *Purge) { p.last.Store(next) }
+
+// Store must precede the end of a log's first compaction. Without its file, the log would later assume that the
 // compaction had purged. Writer only.
-func (l *Log) StorePurge() error {
-	if err := l.writable(); err != nil {
+func (p *Purges) Store() error {
+	if err := p.dir.writable(); err != nil {
 		return err
 	}
-	_, err := l.preparePurge(0)
+	_, err := p.prepare(0)
 	return err
 }
 
-// InheritPurge records that the log is a copy of one that may have purged below an offset. Writer only.
-func (l *Log) InheritPurge(below int64) error {
-	if below <= l.LastPurge().Below {
+// Inherit records that the log is a copy of one that may have purged below an offset. Writer only.
+func (p *Purges) Inherit(below int64) error {
+	if below <= p.Last().Below {
 		return nil
 	}
-	next, err := l.preparePurge(below)
+	next, err := p.prepare(below)
 	if err == nil {
-		l.purge.Store(next)
+		p.last.Store(next)
 	}
 	return err
 }

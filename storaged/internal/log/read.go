@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // readRetries is how many times a read restarts when the log is truncated under it.
@@ -54,7 +55,7 @@ func (l *Log) readRetrying(req readRequest) (storage.Records, error) {
 		}
 		return r, err
 	}
-	return storage.Records{}, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir, req.offset, ErrMoved))
+	return storage.Records{}, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir.path, req.offset, ErrMoved))
 }
 
 func (l *Log) read(req readRequest) (storage.Records, error) {
@@ -119,7 +120,7 @@ func (l *Log) InOlderSegment(offset, higher int64) bool {
 // viewOf snapshots the state of the segment that contains an offset. The caller holds the lock and must close the view.
 func (l *Log) viewOf(offset int64) (segmentView, bool) {
 	i := max(0, l.segmentAt(offset))
-	if l.closed.Load() || i == len(l.segments)-1 && offset >= l.logEnd {
+	if l.dir.closed.Load() || i == len(l.segments)-1 && offset >= l.logEnd {
 		return segmentView{}, false
 	}
 	return l.viewAt(i), true
@@ -156,7 +157,7 @@ func (v *segmentView) prepare() error {
 		return nil
 	}
 	err := v.log.loadIndexes(v.segment)
-	if errors.Is(err, errIndex) || err != nil && v.log.isFileFault(err) {
+	if errors.Is(err, errIndex) || err != nil && v.log.dir.isFileFault(err) {
 		// A corrupt index on an old segment only costs a scan from the segment's start.
 		v.suspect()
 		v.log.logger.Warn("ignoring a corrupt index", "segment", v.segment.base, "error", err)
@@ -191,7 +192,7 @@ func (l *Log) awaitNames() {
 func (v *segmentView) moved() bool {
 	v.log.mu.RLock()
 	defer v.log.mu.RUnlock()
-	return v.log.changes != v.changes || v.segment.leaving.Load() || v.log.closed.Load()
+	return v.log.changes != v.changes || v.segment.leaving.Load() || v.log.dir.closed.Load()
 }
 
 // span returns the first batch of a read, and the position at which the read ends. The batch has size 0 if there is none.
@@ -453,7 +454,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 	l.mu.RUnlock()
 	var out []storage.AbortedTransaction
 	for _, s := range segments {
-		if l.closed.Load() {
+		if l.dir.closed.Load() {
 			return nil, errNotHere
 		}
 		for _, t := range l.abortedOf(s) {
@@ -469,7 +470,7 @@ func (l *Log) AbortedTransactions(from, to int64) ([]storage.AbortedTransaction,
 }
 
 // abortedOf returns a segment's aborted transactions.
-func (l *Log) abortedOf(s *segment) []AbortedTxn { return guarded(l, &s.aborted) }
+func (l *Log) abortedOf(s *segment) []producerstate.AbortedTxn { return guarded(l, &s.aborted) }
 
 // ReadCommitted is Read, with the aborted transactions that a reader of offsets below limit has to skip.
 func (l *Log) ReadCommitted(offset int64, maxBytes int, limit int64, minOne bool) (storage.Records, []storage.AbortedTransaction, error) {
@@ -493,5 +494,5 @@ func (l *Log) readCommitted(req readRequest) (storage.Records, []storage.Aborted
 		}
 		r.Release()
 	}
-	return storage.Records{}, nil, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir, offset, ErrMoved))
+	return storage.Records{}, nil, errcode.UnknownServerError.Wrap(fmt.Errorf("read %s at %d: %w", l.dir.path, offset, ErrMoved))
 }

@@ -33,7 +33,7 @@ func (v *segmentView) suspect() {
 
 // missingFile turns the failure to open a segment's file into damage, if the rest of the disk works.
 func (v *segmentView) missingFile(err error) error {
-	if !v.log.isFileFault(err) {
+	if !v.log.dir.isFileFault(err) {
 		return err
 	}
 	return &Damage{StartOffset: v.segment.base, EndOffset: v.end, Reason: err.Error()}
@@ -150,12 +150,12 @@ func (v *segmentView) readError(err error) error {
 	case errors.Is(err, ErrDamaged):
 		code = errcode.CorruptMessage
 		v.suspect()
-	case code == errcode.CorruptMessage || errors.Is(err, errIndex) || v.log.isFileFault(err):
+	case code == errcode.CorruptMessage || errors.Is(err, errIndex) || v.log.dir.isFileFault(err):
 		err = fmt.Errorf("%w: %w", ErrDamaged, err)
 		v.suspect()
 	}
 	if code == errcode.UnknownServerError {
 		code = errcode.KafkaStorageError
 	}
-	return code.Wrap(fmt.Errorf("read segment %d of %s: %w", v.segment.base, v.log.dir, err))
+	return code.Wrap(fmt.Errorf("read segment %d of %s: %w", v.segment.base, v.log.dir.path, err))
 }

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 type header = recordbatch.Header
@@ -23,7 +24,7 @@ const recoverBuffer = 1 << 20
 // segment's start.
 func (l *Log) recoverFrom(offset int64) error {
 	first := max(0, l.segmentAt(offset))
-	if err := l.restoreProducers(l.segments[first].base); err != nil {
+	if err := l.snapshots.load(l.segments[0].base, l.segments[first].base, l.now()); err != nil {
 		return err
 	}
 	if err := l.replayProducers(l.segments[first].base); err != nil {
@@ -37,7 +38,7 @@ func (l *Log) recoverFrom(offset int64) error {
 	}
 	for i := first; i < len(l.segments); i++ {
 		s := l.segments[i]
-		r := recovery{log: l, segment: s, producers: &l.producers}
+		r := recovery{log: l, segment: s, producers: l.producers}
 		cut, err := r.run()
 		if err != nil {
 			return fmt.Errorf("recover segment %d: %w", s.base, err)
@@ -60,10 +61,10 @@ func (l *Log) recoverFrom(offset int64) error {
 		if err := l.removeFiles(gone, false); err != nil {
 			return err
 		}
-		if err := l.removeSnapshots(func(o int64) bool { return o > r.end }); err != nil {
+		if err := l.snapshots.remove(func(o int64) bool { return o > r.end }); err != nil {
 			return err
 		}
-		return l.fs.SyncDir(l.dir) // make the removal durable
+		return l.dir.sync() // make the removal durable
 	}
 	return nil
 }
@@ -75,16 +76,16 @@ func (l *Log) snapshotBetween(i int) error {
 		return nil
 	}
 	next := l.segments[i+1].base
-	if slices.Contains(l.snapshots, next) {
-		if err := l.restoreProducers(next); err != nil {
+	if slices.Contains(l.snapshots.offsets, next) {
+		if err := l.snapshots.load(l.segments[0].base, next, l.now()); err != nil {
 			return err
 		}
 		if err := l.replayProducers(next); err != nil { // It has work only if that snapshot was corrupt.
 			return err
 		}
 	}
-	l.producers.end = next
-	return l.takeSnapshot()
+	l.producers.SetEnd(next)
+	return l.snapshots.take()
 }
 
 // rebuildIndexes rebuilds a segment's offset and time indexes. A corrupt batch in the middle of the log cannot be repaired here
@@ -93,7 +94,7 @@ func (l *Log) rebuildIndexes(s *segment) error {
 	r := recovery{log: l, segment: s}
 	cut, err := r.run()
 	if err == nil && cut {
-		err = errcode.CorruptMessage.Wrap(fmt.Errorf("segment %d of %s is corrupt at %d: %w", s.base, l.dir, s.size, r.reason))
+		err = errcode.CorruptMessage.Wrap(fmt.Errorf("segment %d of %s is corrupt at %d: %w", s.base, l.dir.path, s.size, r.reason))
 	}
 	return err
 }
@@ -103,7 +104,7 @@ type recovery struct {
 	log     *Log
 	segment *segment
 	// producers, if set, is updated and the transaction index is rebuilt; only then are corrupt batches truncated.
-	producers *producers
+	producers *producerstate.State
 
 	// size is the file's original size, end the offset after the last good batch, reason what was wrong with the next.
 	size   int64
@@ -172,7 +173,7 @@ func (r *recovery) take(scan *scanner) error {
 
 // follow applies a batch to the leader epochs and the producer state.
 func (r *recovery) follow(h header, batch []byte) error {
-	if h.LeaderEpoch() > r.log.epochs.latest() {
+	if h.LeaderEpoch() > r.log.epochs.Latest() {
 		r.log.assignEpoch(h.LeaderEpoch(), h.BaseOffset())
 	}
 	if h.HasProducerID() {
@@ -184,7 +185,7 @@ func (r *recovery) follow(h header, batch []byte) error {
 			r.aborted = append(r.aborted, t)
 		}
 	}
-	r.producers.end = h.NextOffset()
+	r.producers.SetEnd(h.NextOffset())
 	return nil
 }
 
@@ -215,11 +216,11 @@ func (r *recovery) finish(f vfs.File) error {
 	return l.writeAborted(s.path(txnIndexSuffix), r.aborted, false)
 }
 
-func (l *Log) writeAborted(path string, list []AbortedTxn, sync bool) error {
+func (l *Log) writeAborted(path string, list []producerstate.AbortedTxn, sync bool) error {
 	if len(list) == 0 {
-		return removeIfExists(l.fs, path)
+		return removeIfExists(l.dir.fs, path)
 	}
-	return vfs.WriteFileAtomically(l.fs, path, encodeAborted(list), sync)
+	return vfs.WriteFileAtomically(l.dir.fs, path, encodeAborted(list), sync)
 }
 
 // replaceIndex rewrites the whole index. With deferTail the last, partial page stays in memory, so that the file needs no more
@@ -249,18 +250,16 @@ func (l *Log) replaceIndex(x *index, data []byte, deferTail bool) error {
 }
 
 // applyBatch applies a stored batch to the producer state, and returns the transaction that it aborts.
-func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t AbortedTxn, aborted bool, err error) {
-	l.producers.mu.Lock()
-	defer l.producers.mu.Unlock()
+func (l *Log) applyBatch(h header, batch mem.BufferSlice) (t producerstate.AbortedTxn, aborted bool, err error) {
 	if !h.IsControl() {
-		l.producers.appended(h)
+		l.producers.Replay(h, nil)
 		return t, false, nil
 	}
 	m, err := markerOf(h, batch, recordbatch.HeaderSize)
 	if err != nil || m == nil {
 		return t, false, err
 	}
-	t, aborted = l.producers.ended(h, *m)
+	t, aborted = l.producers.Replay(h, m)
 	return t, aborted, nil
 }
 

@@ -10,19 +10,21 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // Restore rewrites closed segments from batches that come from anywhere, and swaps them in as the cleaner does. The new segments
 // begin where the old ones did. It belongs to one goroutine, except that the log's writer calls Commit while that goroutine waits.
 type Restore struct {
 	cleaning *Cleaning
-	epochs   epochs
+	epochs   leaderepoch.History
 	// source is the index of the old segment that current replaces. next is the offset after what has been written.
 	source  int
 	current *CleanedSegment
 	next    int64
 	// listed are the entries of the old transaction indexes, which may be wrong.
-	listed       []AbortedTxn
+	listed       []producerstate.AbortedTxn
 	transactions *transactions
 }
 
@@ -37,7 +39,7 @@ func (l *Log) RollPast(base int64) error {
 // BeginRestore prepares to replace the closed segments from the one at a base offset through the one that holds another offset. The
 // caller must Close the result. It returns ErrCleaningAborted while the log is being compacted. It is safe for concurrent use.
 func (l *Log) BeginRestore(base, through int64) (*Restore, error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return nil, err
 	}
 	c, err := l.beginRewrite(l.Config(), func(s *segment) bool { return base <= s.base && s.base <= through })
@@ -46,13 +48,13 @@ func (l *Log) BeginRestore(base, through int64) (*Restore, error) {
 	}
 	if len(c.sources) == 0 || c.sources[0].Base != base {
 		c.Close()
-		return nil, fmt.Errorf("%w: %d in %s", ErrNoSegment, base, l.dir)
+		return nil, fmt.Errorf("%w: %d in %s", ErrNoSegment, base, l.dir.path)
 	}
 	r := &Restore{cleaning: c, epochs: l.Epochs(), next: base}
 	for i := range c.sources {
 		s := &c.sources[i]
 		s.Modified = s.segment.created
-		if info, err := l.fs.Stat(s.segment.path(logSuffix)); err == nil {
+		if info, err := l.dir.fs.Stat(s.segment.path(logSuffix)); err == nil {
 			s.Modified = info.ModTime()
 		}
 		r.listed = append(r.listed, l.abortedOf(s.segment)...)
@@ -126,8 +128,8 @@ func (l *Log) VerifyCopy(records []byte) error {
 			return fmt.Errorf("its batch at offset %d is damaged too", h.BaseOffset())
 		case checkContents(h, mem.BufferSlice{mem.SliceBuffer(it.Bytes())}, 0) != nil:
 			return fmt.Errorf("its batch at offset %d has a valid checksum, but neither records nor a marker", h.BaseOffset())
-		case !history.allow(h, compacted):
-			return fmt.Errorf("its batch at offset %d is of leader epoch %d, not of %d", h.BaseOffset(), h.LeaderEpoch(), history.forOffset(h.LastOffset()))
+		case !history.Allow(h, compacted):
+			return fmt.Errorf("its batch at offset %d is of leader epoch %d, not of %d", h.BaseOffset(), h.LeaderEpoch(), history.ForOffset(h.LastOffset()))
 		}
 		next = h.NextOffset()
 	}
@@ -179,7 +181,7 @@ func (r *Restore) append(batch header) error {
 }
 
 // listedFrom drops the old entries before an offset, and returns the rest.
-func (r *Restore) listedFrom(offset int64) []AbortedTxn {
+func (r *Restore) listedFrom(offset int64) []producerstate.AbortedTxn {
 	for len(r.listed) > 0 && r.listed[0].Last < offset {
 		r.listed = r.listed[1:]
 	}
@@ -225,7 +227,7 @@ func (r *Restore) GiveUp(from, to int64) error {
 		}
 		marker := r.cleaning.log.abortMarker(t.ProducerID, r.current.maxTime)
 		marker.SetBaseOffset(t.Last)
-		marker.SetLeaderEpoch(r.epochs.forOffset(t.Last))
+		marker.SetLeaderEpoch(r.epochs.ForOffset(t.Last))
 		if err := r.fill(from, t.Last); err != nil {
 			return err
 		}
@@ -238,13 +240,8 @@ func (r *Restore) GiveUp(from, to int64) error {
 }
 
 func (l *Log) abortMarker(producerID, timestamp int64) header {
-	var epoch int16
-	l.producers.mu.Lock()
-	if p := l.producers.byID[producerID]; p != nil {
-		epoch = p.epoch
-	}
-	l.producers.mu.Unlock()
-	return recordbatch.MarkerBatch(producerID, epoch, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, max(timestamp, 0))
+	last, _ := l.producers.LastWriteOf(producerID) // One that has expired gets epoch 0.
+	return recordbatch.MarkerBatch(producerID, last.Epoch, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, max(timestamp, 0))
 }
 
 // fill adds empty batches, each within one segment and one leader epoch.
@@ -257,7 +254,7 @@ func (r *Restore) fill(from, to int64) error {
 		if i := slices.IndexFunc(r.epochs, func(e kafka.EpochStart) bool { return e.StartOffset > from }); i >= 0 {
 			end = min(end, r.epochs[i].StartOffset)
 		}
-		if err := r.append(filler(from, end, r.epochs.forOffset(from))); err != nil {
+		if err := r.append(filler(from, end, r.epochs.ForOffset(from))); err != nil {
 			return err
 		}
 		from = end

@@ -3,7 +3,6 @@ package log
 import (
 	"errors"
 	"os"
-	"path/filepath"
 
 	"chancery.example/chancery.git/services/lib/vfs"
 )
@@ -21,8 +20,8 @@ type Scratch struct {
 // NewScratch creates the file. The caller must Remove it before creating another.
 func (c *Cleaning) NewScratch() (*Scratch, error) {
 	s := &Scratch{log: c.log}
-	return s, s.log.unlessClosed(func() (err error) {
-		s.file, err = c.log.fs.OpenFile(filepath.Join(c.log.dir, scratchName), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
+	return s, s.log.dir.unlessClosed(func() (err error) {
+		s.file, err = c.log.dir.fs.OpenFile(c.log.dir.file(scratchName), os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
 		return err
 	})
 }
@@ -31,7 +30,7 @@ func (c *Cleaning) NewScratch() (*Scratch, error) {
 func (s *Scratch) Append(b []byte) (int64, error) {
 	position := s.size
 	s.size += int64(len(b))
-	return position, s.log.unlessClosed(func() error {
+	return position, s.log.dir.unlessClosed(func() error {
 		_, err := s.file.WriteAt(b, position)
 		return err
 	})
@@ -39,13 +38,13 @@ func (s *Scratch) Append(b []byte) (int64, error) {
 
 // Fill reads all of b from a position.
 func (s *Scratch) Fill(b []byte, position int64) error {
-	return s.log.unlessClosed(func() error { return readFull(s.file, b, position) })
+	return s.log.dir.unlessClosed(func() error { return readFull(s.file, b, position) })
 }
 
 // Remove deletes the file.
 func (s *Scratch) Remove() {
 	_ = s.file.Close() // Its contents are no longer needed.
-	err := s.log.unlessClosed(func() error { return removeIfExists(s.log.fs, filepath.Join(s.log.dir, scratchName)) })
+	err := s.log.dir.unlessClosed(func() error { return removeIfExists(s.log.dir.fs, s.log.dir.file(scratchName)) })
 	if err != nil && !errors.Is(err, ErrCleaningAborted) {
 		s.log.logger.Warn("the cleaner's scratch file could not be removed", "error", err)
 	}

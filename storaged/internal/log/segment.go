@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // maxSegmentBytes is the largest position that an index can store.
@@ -51,7 +52,7 @@ type segment struct {
 	maxTime       int64
 	maxTimeOffset int64
 	// aborted is the transaction index. It is always in memory, so that readers do not depend on the file.
-	aborted []AbortedTxn
+	aborted []producerstate.AbortedTxn
 
 	// The remaining fields are owned by the writer.
 	created time.Time
@@ -82,14 +83,14 @@ func newSegment(dir string, base int64, created time.Time) *segment {
 
 // createSegment creates a new, empty segment with its files. Existing files with those names are leftovers and are discarded.
 func (l *Log) createSegment(base int64) (*segment, error) {
-	s := newSegment(l.dir, base, l.now())
+	s := newSegment(l.dir.path, base, l.now())
 	s.loaded = true
 	s.jitterMs = segmentJitterMs(l.config, l.jitter)
-	if err := removeIfExists(l.fs, s.path(txnIndexSuffix)); err != nil {
+	if err := removeIfExists(l.dir.fs, s.path(txnIndexSuffix)); err != nil {
 		return nil, err
 	}
 	for _, path := range []string{s.path(logSuffix), s.offsets.path, s.times.path} {
-		f, err := l.fs.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
+		f, err := l.dir.fs.OpenFile(path, os.O_CREATE|os.O_TRUNC|os.O_RDWR, 0o644)
 		if err != nil {
 			return nil, err
 		}
@@ -180,7 +181,7 @@ func (l *Log) openOnce(s *segment, field *vfs.File, flag int) (vfs.File, error) 
 	if f := guarded(l, field); f != nil {
 		return f, nil
 	}
-	f, err := l.fs.OpenFile(s.path(logSuffix), flag, 0)
+	f, err := l.dir.fs.OpenFile(s.path(logSuffix), flag, 0)
 	if err != nil {
 		return nil, err
 	}
@@ -204,13 +205,13 @@ func (l *Log) loadIndexes(s *segment) error {
 	if guarded(l, &s.loaded) {
 		return nil
 	}
-	offsets, err := s.offsets.load(l.fs, func(e []byte) bool {
+	offsets, err := s.offsets.load(l.dir.fs, func(e []byte) bool {
 		return entryOffset(e) >= 0 && entryPosition(e) >= 0 && entryPosition(e) < size
 	})
 	if err != nil {
 		return err
 	}
-	times, err := s.times.load(l.fs, func(e []byte) bool { return entryTimeOffset(e) >= 0 && entryTime(e) >= 0 })
+	times, err := s.times.load(l.dir.fs, func(e []byte) bool { return entryTimeOffset(e) >= 0 && entryTime(e) >= 0 })
 	if err != nil {
 		_ = offsets.close()
 		return err
@@ -239,7 +240,7 @@ func (l *Log) largestTime(s *segment) (int64, error) {
 	if t := guarded(l, &s.maxTime); t >= 0 {
 		return t, nil
 	}
-	st, err := l.fs.Stat(s.path(logSuffix))
+	st, err := l.dir.fs.Stat(s.path(logSuffix))
 	if err != nil {
 		return 0, err
 	}

@@ -1,250 +1,172 @@
 package log
 
 import (
-	"cmp"
-	"encoding/binary"
 	"errors"
-	"fmt"
-	"hash/crc32"
-	"io"
 	"os"
 	"slices"
+	"time"
 
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
-// A producer snapshot is: version int16 (1), CRC-32C uint32 of everything after it, number of entries int32, and per
-// entry: producer id int64, epoch int16, last sequence int32, last offset int64, offset delta int32, timestamp int64,
-// coordinator epoch int32, first offset of the open transaction int64 (-1 for none).
-const (
-	snapshotVersion     = 1
-	snapshotHeaderBytes = 10
-	snapshotEntryBytes  = 46
-)
-
-var errSnapshot = errors.New("not a valid producer snapshot")
-
-var castagnoli = crc32.MakeTable(crc32.Castagnoli)
-
-// snapshotChunkEntries is how many entries are encoded at a time. Appends wait for that long.
-const snapshotChunkEntries = 2048
-
-// writeSnapshot writes the checksum last, so that an interrupted snapshot is invalid.
-func writeSnapshot(to io.WriterAt, list []*producer, encode func([]byte, []*producer) []byte) error {
-	head := make([]byte, snapshotHeaderBytes)
-	binary.BigEndian.PutUint16(head, snapshotVersion)
-	binary.BigEndian.PutUint32(head[6:], uint32(len(list)))
-	crc, position := crc32.Checksum(head[6:], castagnoli), int64(len(head))
-	b := make([]byte, 0, min(len(list), snapshotChunkEntries)*snapshotEntryBytes)
-	for chunk := range slices.Chunk(list, snapshotChunkEntries) {
-		b = encode(b[:0], chunk)
-		if _, err := to.WriteAt(b, position); err != nil {
-			return err
-		}
-		crc, position = crc32.Update(crc, castagnoli, b), position+int64(len(b))
-	}
-	binary.BigEndian.PutUint32(head[2:], crc)
-	_, err := to.WriteAt(head, 0)
-	return err
+// snapshotFiles stores the producer snapshots of a log. They are not synced: a crash costs only the time to rebuild the state.
+// Any goroutine may call path and finish. The rest belongs to the log's writer.
+type snapshotFiles struct {
+	dir   *directory
+	state *producerstate.State
+	// offsets are those of the snapshots on disk or due, sorted.
+	offsets []int64
+	// takenTo is the offset up to which the state needs no further snapshot.
+	takenTo int64
 }
 
-func appendSnapshotEntries(b []byte, list []*producer, before map[*producer]*producer) []byte {
-	for _, p := range list {
-		p = cmp.Or(before[p], p)
-		lastOffset, delta := int64(-1), int32(0)
-		if p.n > 0 {
-			lastOffset, delta = p.batches[p.n-1].lastOffset, p.batches[p.n-1].offsetDelta
-		}
-		b = binary.BigEndian.AppendUint64(b, uint64(p.id))
-		b = binary.BigEndian.AppendUint16(b, uint16(p.epoch))
-		b = binary.BigEndian.AppendUint32(b, uint32(p.lastSequence()))
-		b = binary.BigEndian.AppendUint64(b, uint64(lastOffset))
-		b = binary.BigEndian.AppendUint32(b, uint32(delta))
-		b = binary.BigEndian.AppendUint64(b, uint64(p.lastTimestamp))
-		b = binary.BigEndian.AppendUint32(b, uint32(p.coordinatorEpoch))
-		b = binary.BigEndian.AppendUint64(b, uint64(p.txnStart))
-	}
-	return b
+func (s *snapshotFiles) path(offset int64) string {
+	return segmentPath(s.dir.path, offset, snapshotSuffix)
 }
 
-func parseSnapshot(b []byte) ([]*producer, error) {
-	if len(b) < snapshotHeaderBytes || binary.BigEndian.Uint16(b) != snapshotVersion {
-		return nil, fmt.Errorf("%w: version", errSnapshot)
+// newest returns the offset of the last snapshot; -1 for none.
+func (s *snapshotFiles) newest() int64 {
+	if len(s.offsets) == 0 {
+		return -1
 	}
-	if binary.BigEndian.Uint32(b[2:]) != crc32.Checksum(b[6:], castagnoli) {
-		return nil, fmt.Errorf("%w: checksum", errSnapshot)
-	}
-	n := int(int32(binary.BigEndian.Uint32(b[6:])))
-	b = b[snapshotHeaderBytes:]
-	if n < 0 || n > len(b)/snapshotEntryBytes {
-		return nil, fmt.Errorf("%w: %d entries in %d bytes", errSnapshot, n, len(b))
-	}
-	out := make([]*producer, n)
-	for i := range out {
-		e := b[i*snapshotEntryBytes:]
-		p := newProducer(int64(binary.BigEndian.Uint64(e)))
-		p.epoch = int16(binary.BigEndian.Uint16(e[8:]))
-		p.lastTimestamp = int64(binary.BigEndian.Uint64(e[26:]))
-		p.coordinatorEpoch = int32(binary.BigEndian.Uint32(e[34:]))
-		p.txnStart = max(-1, int64(binary.BigEndian.Uint64(e[38:])))
-		if last := int64(binary.BigEndian.Uint64(e[14:])); last >= 0 {
-			p.batches[0] = batchInfo{
-				lastSequence: int32(binary.BigEndian.Uint32(e[10:])), lastOffset: last,
-				offsetDelta: int32(binary.BigEndian.Uint32(e[22:])), timestamp: p.lastTimestamp,
-			}
-			p.n = 1
-		}
-		out[i] = &p
-	}
-	return out, nil
+	return s.offsets[len(s.offsets)-1]
 }
 
-// dueSnapshot is a snapshot that is listed in Log.snapshots but not written yet. It shares the producers with the live state.
-type dueSnapshot struct {
-	offset int64
-	list   []*producer
-	// before holds the state at the offset of those that have changed since.
-	before map[*producer]*producer
-}
-
-// preserve must precede a change to a producer. The caller holds the producers' lock.
-func (d *dueSnapshot) preserve(p *producer) {
-	if d != nil && d.before[p] == nil {
-		d.before[p] = new(*p)
+// add lists a snapshot.
+func (s *snapshotFiles) add(offset int64) {
+	if at, listed := slices.BinarySearch(s.offsets, offset); !listed {
+		s.offsets = slices.Insert(s.offsets, at, offset)
 	}
 }
 
-// takeSnapshot writes the producer state at its end offset, unless that snapshot exists. It is not synced: a crash costs only
-// the time to rebuild the state.
-func (l *Log) takeSnapshot() error {
-	if _, err := l.beginSnapshot(); err != nil {
+// written returns the offsets of the snapshots that must have a file.
+func (s *snapshotFiles) written() []int64 {
+	due, isDue := s.state.DueSnapshot()
+	return slices.DeleteFunc(slices.Clone(s.offsets), func(offset int64) bool { return isDue && offset == due })
+}
+
+// take writes the state at its end offset, unless that snapshot exists.
+func (s *snapshotFiles) take() error {
+	if _, err := s.begin(); err != nil {
 		return err
 	}
-	return l.finishSnapshot()
+	return s.finish()
 }
 
-// snapshotAtRoll is takeSnapshot, but leaves a large snapshot to the flush that follows a roll, so that appends do not wait for it.
-func (l *Log) snapshotAtRoll() error {
-	entries, err := l.beginSnapshot()
-	if err != nil || entries > snapshotChunkEntries && l.rolled != nil {
+// takeIfSmall is take, but leaves a large snapshot due, so that appends do not wait for it. A flush must follow.
+func (s *snapshotFiles) takeIfSmall() error {
+	entries, err := s.begin()
+	if err != nil || entries > producerstate.SnapshotChunkEntries {
 		return err
 	}
-	return l.finishSnapshot()
+	return s.finish()
 }
 
-func (l *Log) beginSnapshot() (entries int, err error) {
-	if err := l.finishSnapshot(); err != nil {
+func (s *snapshotFiles) begin() (entries int, err error) {
+	if err := s.finish(); err != nil {
 		return 0, err
 	}
-	s := &l.producers
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.end <= s.snapshotEnd {
+	end := s.state.End()
+	if end <= s.takenTo {
 		return 0, nil
 	}
-	s.due.Store(&dueSnapshot{offset: s.end, list: s.all, before: map[*producer]*producer{}})
-	s.snapshotEnd = s.end
-	if at, ok := slices.BinarySearch(l.snapshots, s.end); !ok {
-		l.snapshots = slices.Insert(l.snapshots, at, s.end)
-	}
-	return len(s.all), nil
+	s.takenTo = end
+	s.add(end)
+	return s.state.BeginSnapshot(), nil
 }
 
-// finishSnapshot writes the due snapshot, if any. It must precede reading snapshots, and removing them or the records from which
-// they could be rebuilt. It is safe for concurrent use; the caller must not hold the producers' lock.
-func (l *Log) finishSnapshot() error {
-	s := &l.producers
-	if s.due.Load() == nil {
+// finish writes the due snapshot, if any. It must precede reading snapshots, and removing them or the records from which they could
+// be rebuilt.
+func (s *snapshotFiles) finish() error {
+	if _, isDue := s.state.DueSnapshot(); !isDue {
 		return nil
 	}
-	l.dirMu.Lock()
-	defer l.dirMu.Unlock()
-	due := s.due.Load()
-	if due == nil {
-		return nil
+	s.dir.mu.Lock()
+	defer s.dir.mu.Unlock()
+	offset, isDue := s.state.DueSnapshot()
+	if !isDue {
+		return nil // A flush and the writer have both come for it, and the other one was first.
 	}
-	if err := l.writable(); err != nil {
+	if err := s.dir.writable(); err != nil {
 		return err
 	}
-	f, err := l.fs.OpenFile(segmentPath(l.dir, due.offset, snapshotSuffix), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
-	if err != nil {
+	write := func(f vfs.File) error { return s.state.WriteSnapshot(f) }
+	if err := withFile(s.dir.fs, s.path(offset), os.O_CREATE|os.O_TRUNC|os.O_WRONLY, write); err != nil {
 		return err
 	}
-	err = writeSnapshot(f, due.list, func(b []byte, chunk []*producer) []byte {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		return appendSnapshotEntries(b, chunk, due.before)
-	})
-	if err = errors.Join(err, f.Close()); err == nil {
-		s.due.Store(nil)
-	}
-	return err
+	s.state.EndSnapshot()
+	return nil
 }
 
-// removeSnapshots removes the snapshots that match.
-func (l *Log) removeSnapshots(match func(offset int64) bool) error {
-	if err := l.finishSnapshot(); err != nil {
+// sync makes a snapshot durable. The one at the local log's start needs that, since no local records could rebuild it.
+func (s *snapshotFiles) sync(offset int64) error {
+	return errors.Join(syncFile(s.dir.fs, s.path(offset)), s.dir.sync())
+}
+
+// remove removes the snapshots that match.
+func (s *snapshotFiles) remove(match func(offset int64) bool) error {
+	if err := s.finish(); err != nil {
 		return err
 	}
-	keep := l.snapshots[:0]
+	keep := s.offsets[:0]
 	var errs []error
-	for _, offset := range l.snapshots {
+	for _, offset := range s.offsets {
 		if !match(offset) {
 			keep = append(keep, offset)
 			continue
 		}
-		errs = append(errs, removeIfExists(l.fs, segmentPath(l.dir, offset, snapshotSuffix)))
+		errs = append(errs, removeIfExists(s.dir.fs, s.path(offset)))
 	}
-	l.snapshots = keep
-	l.producers.snapshotEnd = 0
-	if n := len(keep); n > 0 {
-		l.producers.snapshotEnd = keep[n-1]
-	}
+	s.offsets = keep
+	s.takenTo = max(0, s.newest())
 	return errors.Join(errs...)
 }
 
-// cutSnapshots durably removes the snapshots after an offset. If one reappeared after a power loss, once the log had grown past
-// it, it would describe records that are no longer in the log.
-func (l *Log) cutSnapshots(end int64) error {
-	if n := len(l.snapshots); n == 0 || l.snapshots[n-1] <= end {
+// cut durably removes the snapshots after an offset. If one reappeared after a power loss, once the log had grown past it, it would
+// describe records that are no longer in the log.
+func (s *snapshotFiles) cut(end int64) error {
+	if s.newest() <= end {
 		return nil
 	}
-	if err := l.removeSnapshots(func(o int64) bool { return o > end }); err != nil {
+	if err := s.remove(func(o int64) bool { return o > end }); err != nil {
 		return err
 	}
-	return l.fs.SyncDir(l.dir)
+	return s.dir.sync()
 }
 
-// restoreProducers loads the newest valid snapshot at or below an offset, and clears the state when there is none. Corrupt
+// load sets the state to the newest valid snapshot at or below upTo. If there is none, the state begins empty at localStart. Corrupt
 // snapshots are removed.
-func (l *Log) restoreProducers(upTo int64) error {
-	if err := l.finishSnapshot(); err != nil {
+func (s *snapshotFiles) load(localStart, upTo int64, now time.Time) error {
+	if err := s.finish(); err != nil {
 		return err
 	}
-	s := &l.producers
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	for i := len(l.snapshots) - 1; i >= 0; i-- {
-		offset := l.snapshots[i]
+	for i := len(s.offsets) - 1; i >= 0; i-- {
+		offset := s.offsets[i]
 		if offset > upTo {
 			continue
 		}
-		data, err := l.fs.ReadFile(segmentPath(l.dir, offset, snapshotSuffix))
-		if err != nil && !l.isFileFault(err) {
+		data, err := s.dir.fs.ReadFile(s.path(offset))
+		if err != nil && !s.dir.isFileFault(err) {
 			return err
 		}
-		list, err := parseSnapshot(data)
+		snapshot, err := producerstate.ParseSnapshot(data)
 		if err == nil {
-			s.restore(list, offset, l.now())
+			s.state.Restore(snapshot, offset, now)
+			s.takenTo = offset
 			return nil
 		}
-		l.logger.Warn("removing a corrupt producer snapshot", "offset", offset, "error", err)
-		if err := l.removeSnapshots(func(o int64) bool { return o == offset }); err != nil {
+		s.dir.logger.Warn("removing a corrupt producer snapshot", "offset", offset, "error", err)
+		if err := s.remove(func(o int64) bool { return o == offset }); err != nil {
 			return err
 		}
 	}
-	s.reset(l.segments[0].base)
+	s.state.Reset(localStart)
 	return nil
 }
 
-func removeIfExists(fsys vfs.FS, path string) error { return unlessMissing(fsys.Remove(path)) }
+// adopt sets the state to a snapshot that has no file here yet.
+func (s *snapshotFiles) adopt(snapshot producerstate.Snapshot, offset int64, now time.Time) {
+	s.state.Restore(snapshot, offset, now)
+	s.takenTo = 0
+}

@@ -8,10 +8,11 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 func TestLargeSnapshotIsWrittenAfterTheRoll(t *testing.T) {
-	const producers = 2*snapshotChunkEntries + 1
+	const producers = 2*producerstate.SnapshotChunkEntries + 1
 	rolledLog := func(t *testing.T, rolled func()) *fixture {
 		f := newFixture(t, t.TempDir(), func(o *Options) { o.Rolled, o.Config.SegmentBytes, o.Config.SegmentIndexBytes = rolled, 1<<30, 1<<20 })
 		t.Cleanup(func() { f.Abandon() })
@@ -29,7 +30,7 @@ func TestLargeSnapshotIsWrittenAfterTheRoll(t *testing.T) {
 		}
 		return f
 	}
-	onDisk := func(f *fixture) ([]byte, error) { return os.ReadFile(segmentPath(f.dir, producers, snapshotSuffix)) }
+	onDisk := func(f *fixture) ([]byte, error) { return os.ReadFile(segmentPath(f.Dir(), producers, snapshotSuffix)) }
 	want, err := onDisk(rolledLog(t, nil))
 	if err != nil {
 		t.Fatal(err)
@@ -40,7 +41,7 @@ func TestLargeSnapshotIsWrittenAfterTheRoll(t *testing.T) {
 		"truncate": func(f *fixture) error { return f.TruncateTo(producers) },
 		"read":     func(f *fixture) error { _, err := f.ProducersAt(producers); return err },
 		"crash":    func(f *fixture) error { f.reopen(true); return nil },
-		"expiry":   func(f *fixture) error { f.ExpireProducers(f.clock.Add(time.Hour), time.Second); return f.Flush() },
+		"expiry":   func(f *fixture) error { f.Producers().Expire(f.clock.Add(time.Hour), time.Second); return f.Flush() },
 		"flush beside appends": func(f *fixture) (err error) {
 			var flush sync.WaitGroup
 			flush.Go(func() { err = f.Flush() })

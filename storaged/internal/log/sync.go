@@ -4,7 +4,6 @@ import (
 	"errors"
 	"math"
 	"os"
-	"path/filepath"
 )
 
 // Sync makes the records durable, which is what flush.messages asks for. Unlike Flush it leaves the indexes and the recovery point
@@ -13,7 +12,7 @@ import (
 func (l *Log) Sync() error {
 	l.syncMu.Lock()
 	defer l.syncMu.Unlock()
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	l.mu.Lock()
@@ -31,10 +30,10 @@ func (l *Log) Sync() error {
 		return f.Sync()
 	})
 	if err == nil {
-		err = l.syncNames(epochsDirty, metadataDirty, dirDirty)
+		err = l.dir.syncNames(epochsDirty, metadataDirty, dirDirty)
 	}
 	if err != nil {
-		return l.fail("flush", err)
+		return l.dir.fail("flush", err)
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -66,24 +65,6 @@ func syncEach(segments []*segment, sync func(*segment) error) error {
 		if err := sync(s); err != nil && (!s.leaving.Load() || !errors.Is(err, os.ErrNotExist)) {
 			return err
 		}
-	}
-	return nil
-}
-
-// syncNames syncs the small files that have changed, and the directories that lead to them and to the segments.
-func (l *Log) syncNames(epochs, metadata, dir bool) error {
-	if epochs {
-		if err := l.syncPath(epochCheckpointName); err != nil {
-			return err
-		}
-	}
-	if metadata { // It is written when the log's directory is new, whose own name must last too.
-		if err := errors.Join(l.syncPath(partitionMetadataName), l.fs.SyncDir(filepath.Dir(l.dir))); err != nil {
-			return err
-		}
-	}
-	if epochs || metadata || dir {
-		return l.fs.SyncDir(l.dir)
 	}
 	return nil
 }

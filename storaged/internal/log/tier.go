@@ -8,6 +8,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // A tiered log (remote.storage.enable) begins in the remote tier: its local segments may begin later than the log does. The
@@ -80,11 +82,11 @@ func (l *Log) DropRemote() (bool, error) {
 	if l.tiered() || l.logStart >= l.segments[0].base {
 		return false, nil
 	}
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return false, err
 	}
 	l.logger.Info(leftTierMessage, "from", l.logStart, "to", l.segments[0].base)
-	return true, l.fail("move the log start", l.moveStart(l.segments[0].base))
+	return true, l.dir.fail("move the log start", l.moveStart(l.segments[0].base))
 }
 
 // localRetention returns the local retention time and size; -1 for no limit.
@@ -102,7 +104,7 @@ func (l *Log) retentionTime(s *segment, now time.Time) (int64, error) {
 	if err != nil || !l.copied() || t <= now.UnixMilli() {
 		return t, err
 	}
-	info, err := l.fs.Stat(s.path(logSuffix))
+	info, err := l.dir.fs.Stat(s.path(logSuffix))
 	if err != nil {
 		return 0, err
 	}
@@ -145,7 +147,7 @@ func (l *Log) truncateBelowLocal(offset int64) error {
 	if !l.reachesBack() || offset < start {
 		return l.TruncateFullyAndStartAt(offset)
 	}
-	history.truncateFromEnd(offset)
+	history.TruncateFromEnd(offset)
 	return l.StartLocallyAt(LocalStart{LogStart: start, LocalStart: offset, epochs: history})
 }
 
@@ -158,33 +160,33 @@ type LocalStart struct {
 	// Producers is a producer snapshot at the local start; empty for none.
 	Producers []byte
 
-	epochs epochs
+	epochs leaderepoch.History
 }
 
 // StartLocallyAt empties the log and restarts its local part at an offset, after the records in the remote tier. Writer only.
 func (l *Log) StartLocallyAt(at LocalStart) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
-	var list []*producer
+	var snapshot producerstate.Snapshot
 	if len(at.Producers) > 0 {
 		var err error
-		if list, err = parseSnapshot(at.Producers); err != nil {
-			return errcode.CorruptMessage.Wrap(fmt.Errorf("producers of %s at %d: %w", l.dir, at.LocalStart, err))
+		if snapshot, err = producerstate.ParseSnapshot(at.Producers); err != nil {
+			return errcode.CorruptMessage.Wrap(fmt.Errorf("producers of %s at %d: %w", l.dir.path, at.LocalStart, err))
 		}
 	}
 	for _, e := range at.Epochs {
 		if e.StartOffset < at.LocalStart {
-			at.epochs.assign(e.Epoch, e.StartOffset)
+			at.epochs.Assign(e.Epoch, e.StartOffset)
 		}
 	}
 	defer l.excludeSyncs()()
-	return l.fail("start behind the remote tier", l.startLocally(at, list))
+	return l.dir.fail("start behind the remote tier", l.startLocally(at, snapshot))
 }
 
-func (l *Log) startLocally(at LocalStart, list []*producer) error {
+func (l *Log) startLocally(at LocalStart, snapshot producerstate.Snapshot) error {
 	start := min(at.LogStart, at.LocalStart)
-	at.epochs.truncateFromStart(start)
+	at.epochs.TruncateFromStart(start)
 	if start < at.LocalStart {
 		if err := l.markHistory(); err != nil {
 			return err
@@ -194,25 +196,17 @@ func (l *Log) startLocally(at LocalStart, list []*producer) error {
 	if err := l.startAt(at.LocalStart, at.epochs); err != nil {
 		return err
 	}
-	l.producers.mu.Lock()
-	if len(list) > 0 {
-		l.producers.restore(list, at.LocalStart, l.now())
-		l.producers.snapshotEnd = 0
+	if len(snapshot) > 0 {
+		l.snapshots.adopt(snapshot, at.LocalStart, l.now())
 	}
-	unstable := l.producers.firstUnstable()
-	l.producers.mu.Unlock()
+	unstable := l.producers.FirstUnstable()
 	l.mu.Lock()
 	l.logStart, l.firstUnstable = start, unstable
 	l.mu.Unlock()
-	if err := l.takeSnapshot(); err != nil {
+	if err := l.snapshots.take(); err != nil {
 		return err
 	}
-	return errors.Join(l.syncSnapshot(at.LocalStart), l.copyEpochs())
-}
-
-// syncSnapshot makes the snapshot at the local log's start durable, since no local records could rebuild it.
-func (l *Log) syncSnapshot(offset int64) error {
-	return errors.Join(syncFile(l.fs, segmentPath(l.dir, offset, snapshotSuffix)), l.fs.SyncDir(l.dir))
+	return errors.Join(l.snapshots.sync(at.LocalStart), l.copyEpochs())
 }
 
 // Epochs returns the leader epochs from the log start offset on.

@@ -131,7 +131,7 @@ func TestCheckpointWithoutEpochsDoesNotMoveTheLogStart(t *testing.T) {
 	}
 	f.o.CleanShutdown, f.o.RecoveryPoint = false, f.RecoveryPoint()
 	f.Abandon()
-	if err := vfs.WriteFileAtomically(vfs.OS{}, f.dir+"/"+epochCheckpointName, []byte("0\n0\n"), false); err != nil {
+	if err := vfs.WriteFileAtomically(vfs.OS{}, f.Dir()+"/"+epochCheckpointName, []byte("0\n0\n"), false); err != nil {
 		t.Fatal(err)
 	}
 	f.open()

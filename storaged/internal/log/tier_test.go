@@ -188,7 +188,7 @@ func TestStartLocallyAt(t *testing.T) {
 		if got := f.Epochs(); !slices.Equal(got, []kafka.EpochStart{{Epoch: 1, StartOffset: 1}, {Epoch: 2, StartOffset: 2}}) {
 			t.Fatalf("got %v, want epoch 1 at 1 and epoch 2 at 2", got)
 		}
-		if p := f.ActiveProducers(); len(p) != 1 || p[0].LastSequence != 3 {
+		if p := f.Producers().Active(); len(p) != 1 || p[0].LastSequence != 3 {
 			t.Fatalf("got %v, want one producer at sequence 3", p)
 		}
 	}
@@ -247,7 +247,7 @@ func TestDescribeClosed(t *testing.T) {
 	// Indexes that do not fit are found, and rebuilt.
 	want := got.OffsetIndex
 	f.unloadIdle()
-	index := filepath.Join(f.dir, "00000000000000000000.index")
+	index := filepath.Join(f.Dir(), "00000000000000000000.index")
 	broken := bytes.Clone(want)
 	broken[7]++
 	if err := os.WriteFile(index, broken, 0o644); err != nil {
@@ -263,7 +263,7 @@ func TestDescribeClosed(t *testing.T) {
 
 	// A flipped bit in a record is not handed out as good.
 	log[first.SizeBytes-5] ^= 1
-	if err := os.WriteFile(filepath.Join(f.dir, "00000000000000000000.log"), log, 0o644); err != nil {
+	if err := os.WriteFile(filepath.Join(f.Dir(), "00000000000000000000.log"), log, 0o644); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := f.DescribeClosed(first.BaseOffset); errcode.Of(err) != errcode.CorruptMessage {

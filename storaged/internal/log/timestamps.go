@@ -87,7 +87,7 @@ func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffs
 		// A missing segment was either deleted or replaced. Only a replacement requires another search.
 		before := l.Rewrites()
 		t, found, err := f()
-		if l.closed.Load() {
+		if l.dir.closed.Load() {
 			return TimestampOffset{}, false, errNotHere
 		}
 		if !errors.Is(err, ErrMoved) && l.Rewrites() == before {
@@ -95,7 +95,7 @@ func (l *Log) retryTimes(f func() (TimestampOffset, bool, error)) (TimestampOffs
 		}
 		l.awaitNames()
 	}
-	return TimestampOffset{}, false, errcode.UnknownServerError.Wrap(fmt.Errorf("search %s by time: %w", l.dir, ErrMoved))
+	return TimestampOffset{}, false, errcode.UnknownServerError.Wrap(fmt.Errorf("search %s by time: %w", l.dir.path, ErrMoved))
 }
 
 // largestOf is largestTime for readers, which hold no reference to the segment: a deleted one has no timestamps.
@@ -158,7 +158,7 @@ func (l *Log) viewOfSegment(s *segment) (segmentView, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	i := l.segmentAt(s.base)
-	if i < 0 || l.segments[i] != s || l.closed.Load() {
+	if i < 0 || l.segments[i] != s || l.dir.closed.Load() {
 		return segmentView{}, false
 	}
 	return l.viewAt(i), true

@@ -13,7 +13,7 @@ func encodeTopicID(id uuid.UUID) []byte { return []byte("version: 0\ntopic_id: "
 
 // loadMetadata reads partition.metadata, or writes it.
 func (l *Log) loadMetadata() error {
-	id, err := ReadTopicID(l.fs, l.dir)
+	id, err := ReadTopicID(l.dir.fs, l.dir.path)
 	switch {
 	case err != nil && !isNotExist(err):
 		return err
@@ -21,12 +21,12 @@ func (l *Log) loadMetadata() error {
 		l.topicID = id
 		return nil
 	case !MayBeTopic(id, l.topicID):
-		return fmt.Errorf("%w: %s has topic id %s, want %s", ErrTopicID, l.dir, id, l.topicID)
+		return fmt.Errorf("%w: %s has topic id %s, want %s", ErrTopicID, l.dir.path, id, l.topicID)
 	case err == nil:
 		l.logger.Warn("a file is damaged; writing it again", "file", partitionMetadataName)
 	}
 	l.metadataDirty = true
-	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, partitionMetadataName), encodeTopicID(l.topicID), false)
+	return vfs.WriteFileAtomically(l.dir.fs, l.dir.file(partitionMetadataName), encodeTopicID(l.topicID), false)
 }
 
 // ReadTopicID reads a partition directory's partition.metadata. A file that is torn or damaged beyond reading yields the zero id.

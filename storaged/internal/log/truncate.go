@@ -3,29 +3,29 @@ package log
 import (
 	"errors"
 	"fmt"
-	"path/filepath"
 	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // TruncateTo removes everything from an offset on, including the whole batch that contains it. Writer only.
 func (l *Log) TruncateTo(offset int64) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	if offset < 0 {
-		return fmt.Errorf("truncate %s to %d: negative offset", l.dir, offset)
+		return fmt.Errorf("truncate %s to %d: negative offset", l.dir.path, offset)
 	}
 	if offset >= l.logEnd {
 		// A leader that never wrote anything may have left its epoch behind at the log's end.
 		l.mu.Lock()
-		changed := l.epochs.truncateFromEnd(l.logEnd)
+		changed := l.epochs.TruncateFromEnd(l.logEnd)
 		l.mu.Unlock()
 		if changed {
-			return l.fail("write leader epochs", l.writeEpochs())
+			return l.dir.fail("write leader epochs", l.writeEpochs())
 		}
 		return nil
 	}
@@ -33,7 +33,7 @@ func (l *Log) TruncateTo(offset int64) error {
 		return l.truncateBelowLocal(offset)
 	}
 	defer l.excludeSyncs()()
-	return l.fail("truncate", l.truncate(offset))
+	return l.dir.fail("truncate", l.truncate(offset))
 }
 
 // lowerCheckpoints comes before a cut, after which new records may get the offsets from reused on. After a crash, they must not count as
@@ -79,11 +79,11 @@ func (l *Log) truncate(offset int64) error {
 	if err := l.removeFiles(removed, false); err != nil {
 		return err
 	}
-	if err := l.removeSnapshots(func(o int64) bool { return o > end }); err != nil {
+	if err := l.snapshots.remove(func(o int64) bool { return o > end }); err != nil {
 		return err
 	}
 	// Neither segments nor snapshots may come back after a power loss.
-	if err := l.fs.SyncDir(l.dir); err != nil {
+	if err := l.dir.sync(); err != nil {
 		return err
 	}
 	if err := l.writeEpochs(); err != nil {
@@ -100,7 +100,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 		return err
 	}
 	aborted := s.aborted
-	kept := slices.IndexFunc(aborted, func(t AbortedTxn) bool { return t.Last >= end })
+	kept := slices.IndexFunc(aborted, func(t producerstate.AbortedTxn) bool { return t.Last >= end })
 	if kept < 0 {
 		kept = len(aborted)
 	}
@@ -126,7 +126,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	if len(removed) > 0 {
 		l.recent.clear()
 	}
-	l.epochs.truncateFromEnd(end)
+	l.epochs.TruncateFromEnd(end)
 	s.aborted = aborted[:kept:kept]
 	s.offsets, s.times = cutOffsets, cutTimes
 	l.mu.Unlock()
@@ -138,7 +138,7 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	if err := errors.Join(f.Truncate(position), f.Sync()); err != nil {
 		return err
 	}
-	if err := cutAbortedTxns(l.fs, s.path(txnIndexSuffix), kept); err != nil {
+	if err := cutAbortedTxns(l.dir.fs, s.path(txnIndexSuffix), kept); err != nil {
 		return err
 	}
 	if position == 0 {
@@ -198,15 +198,15 @@ func (l *Log) resetMaxTime(s *segment) error {
 
 // TruncateFullyAndStartAt empties the log and restarts it at an offset. Writer only.
 func (l *Log) TruncateFullyAndStartAt(offset int64) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	defer l.excludeSyncs()()
-	return l.fail("truncate", l.startAt(offset, nil))
+	return l.dir.fail("truncate", l.startAt(offset, nil))
 }
 
 // startAt restarts the log at an offset. history holds the leader epochs of the remote records before it.
-func (l *Log) startAt(offset int64, history epochs) error {
+func (l *Log) startAt(offset int64, history leaderepoch.History) error {
 	old := l.segments
 	l.lowerCheckpoints(offset, min(offset, old[0].base))
 	l.names.Lock()
@@ -219,7 +219,7 @@ func (l *Log) startAt(offset int64, history epochs) error {
 	}
 	if len(history) > 0 {
 		// The state before the first segment cannot be rebuilt from records, so it must be on disk before the segment is.
-		if err := vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, epochCheckpointName), history.encode(), true); err != nil {
+		if err := l.dir.store(epochCheckpointName, history.Encode()); err != nil {
 			return err
 		}
 	}
@@ -245,12 +245,10 @@ func (l *Log) startAt(offset int64, history epochs) error {
 			return err
 		}
 	}
-	if err := l.cutSnapshots(-1); err != nil {
+	if err := l.snapshots.cut(-1); err != nil {
 		return err
 	}
-	l.producers.mu.Lock()
-	l.producers.reset(offset)
-	l.producers.mu.Unlock()
+	l.producers.Reset(offset)
 	return nil
 }
 
@@ -261,7 +259,7 @@ func (l *Log) removeFiles(segments []*segment, keepReferences bool) error {
 	for _, s := range segments {
 		for _, suffix := range segmentSuffixes {
 			to := s.path(suffix) + deletedSuffix
-			err := l.renameForDeletion(s.path(suffix), to)
+			err := l.dir.renameForDeletion(s.path(suffix), to)
 			if err == nil {
 				paths = append(paths, to)
 			} else if !isNotExist(err) {
@@ -278,7 +276,7 @@ func (l *Log) removeFiles(segments []*segment, keepReferences bool) error {
 	l.later(func() error {
 		var errs []error
 		for _, p := range paths {
-			errs = append(errs, removeIfExists(l.fs, p))
+			errs = append(errs, removeIfExists(l.dir.fs, p))
 		}
 		return errors.Join(errs...)
 	})
@@ -287,7 +285,7 @@ func (l *Log) removeFiles(segments []*segment, keepReferences bool) error {
 
 // SetLogStartOffset advances the log start offset and deletes the segments entirely below it. Writer only.
 func (l *Log) SetLogStartOffset(offset int64) error {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return err
 	}
 	if offset > l.logEnd {
@@ -297,10 +295,10 @@ func (l *Log) SetLogStartOffset(offset int64) error {
 	// Only the leader epochs say where a tiered log starts, so they cannot wait until segments have been deleted.
 	if l.hideBelow(offset) && (l.reachesBack() || !l.shortOfSpace()) {
 		if err := l.writeEpochs(); err != nil {
-			return l.fail("move the log start", err)
+			return l.dir.fail("move the log start", err)
 		}
 	}
-	return l.fail("delete segments", l.deleteHidden())
+	return l.dir.fail("delete segments", l.deleteHidden())
 }
 
 func (l *Log) moveStart(offset int64) error {
@@ -316,10 +314,10 @@ func (l *Log) hideBelow(offset int64) bool {
 	if offset <= l.logStart {
 		return false
 	}
-	unstable := l.producers.committed(offset)
+	unstable := l.producers.Committed(offset)
 	l.mu.Lock()
 	l.logStart, l.firstUnstable = offset, unstable
-	changed := l.epochs.truncateFromStart(offset)
+	changed := l.epochs.TruncateFromStart(offset)
 	l.epochsUnwritten = l.epochsUnwritten || changed
 	l.mu.Unlock()
 	return changed
@@ -328,7 +326,7 @@ func (l *Log) hideBelow(offset int64) bool {
 // ApplyRetention deletes segments below the high watermark that breach the time or size limit or precede the log start, and
 // reports whether the start moved. It also unloads idle segments. Writer only.
 func (l *Log) ApplyRetention(now time.Time) (bool, error) {
-	if err := l.writable(); err != nil {
+	if err := l.dir.writable(); err != nil {
 		return false, err
 	}
 	before := l.logStart
@@ -345,7 +343,7 @@ func (l *Log) ApplyRetention(now time.Time) (bool, error) {
 		l.warnOfSize(maxBytes)
 	}
 	l.unloadIdle()
-	return l.logStart > before, l.fail("delete segments", err)
+	return l.logStart > before, l.dir.fail("delete segments", err)
 }
 
 // warnOfSize explains, once each time the disk fills, why a size limit frees nothing.
@@ -435,7 +433,7 @@ func (l *Log) timeWithoutIndex(s *segment) (int64, error) {
 	if err == nil && largest >= 0 {
 		return largest, nil
 	}
-	info, err := l.fs.Stat(s.path(logSuffix))
+	info, err := l.dir.fs.Stat(s.path(logSuffix))
 	if isNotExist(err) {
 		return s.created.UnixMilli(), nil
 	} else if err != nil {
@@ -485,7 +483,7 @@ func (l *Log) deleteWhile(reason string, condition func(i int) (bool, error)) er
 	if err := l.deleteOldest(1, reason); err != nil {
 		return err
 	}
-	return l.takeSnapshot()
+	return l.snapshots.take()
 }
 
 // deleteOldest deletes n segments, which must not be all.
@@ -493,7 +491,7 @@ func (l *Log) deleteOldest(n int, reason string) error {
 	if n == 0 {
 		return nil
 	}
-	if err := l.finishSnapshot(); err != nil {
+	if err := l.snapshots.finish(); err != nil {
 		return err
 	}
 	old, next := l.segments[:n], l.segments[n].base
@@ -501,7 +499,7 @@ func (l *Log) deleteOldest(n int, reason string) error {
 	switch {
 	case l.copied():
 		// Uploaded records remain part of the log, and the leader epoch checkpoint becomes the only copy of their history.
-		err = errors.Join(l.syncPath(epochCheckpointName), l.copyEpochs(), l.syncSnapshot(next))
+		err = errors.Join(l.dir.syncPath(epochCheckpointName), l.copyEpochs(), l.snapshots.sync(next))
 	case l.shortOfSpace() && !l.reachesBack():
 		l.hideBelow(next)
 	default:
@@ -521,7 +519,7 @@ func (l *Log) deleteOldest(n int, reason string) error {
 	if err := errors.Join(l.removeFiles(old, false), l.unmarkHistory()); err != nil {
 		return err
 	}
-	return l.removeSnapshots(func(o int64) bool { return o < next })
+	return l.snapshots.remove(func(o int64) bool { return o < next })
 }
 
 // unloadIdle closes the files and unloads the indexes of unreferenced inactive segments. It also closes the active segment's

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 	"chancery.example/chancery.git/storaged/internal/textsum"
 )
 
@@ -34,15 +35,17 @@ func (l *Log) txnSums() (text []byte) {
 	return textsum.Add(text)
 }
 
-func sumOfAborted(list []AbortedTxn) uint32 { return crc32.Checksum(encodeAborted(list), castagnoli) }
+func sumOfAborted(list []producerstate.AbortedTxn) uint32 {
+	return crc32.Checksum(encodeAborted(list), castagnoli)
+}
 
 // writeTxnSums brings the file up to date, unless that would have to wait for space. The caller holds ioMu.
 func (l *Log) writeTxnSums() error {
 	text := l.txnSums()
-	if text == nil || l.shortOfSpace() || l.holds(txnSumsName, text) {
+	if text == nil || l.shortOfSpace() || l.dir.holds(txnSumsName, text) {
 		return nil
 	}
-	return vfs.WriteFileAtomically(l.fs, filepath.Join(l.dir, txnSumsName), text, false)
+	return vfs.WriteFileAtomically(l.dir.fs, l.dir.file(txnSumsName), text, false)
 }
 
 // loadTxnIndexes reads the transaction indexes into memory, and rebuilds those that are damaged or missing.
@@ -50,7 +53,7 @@ func (l *Log) loadTxnIndexes(has func(name string) bool) error {
 	type version struct{ base, size int64 }
 	sums := map[version]uint32{}
 	if has(txnSumsName) {
-		text, _ := l.fs.ReadFile(filepath.Join(l.dir, txnSumsName)) // Without it, the scrubber is the one to find damage.
+		text, _ := l.dir.read(txnSumsName) // Without it, the scrubber is the one to find damage.
 		for line := range strings.Lines(string(text)) {
 			var v version
 			var sum uint32
@@ -62,7 +65,7 @@ func (l *Log) loadTxnIndexes(has func(name string) bool) error {
 	for _, s := range l.segments {
 		var err error
 		if s.aborted == nil && has(filepath.Base(s.path(txnIndexSuffix))) { // Recovery has rebuilt the others.
-			s.aborted, err = loadAbortedTxns(l.fs, s.path(txnIndexSuffix), s.base)
+			s.aborted, err = loadAbortedTxns(l.dir.fs, s.path(txnIndexSuffix), s.base)
 		}
 		if sum, ok := sums[version{s.base, s.size}]; ok && err == nil && sum != sumOfAborted(s.aborted) {
 			err = fmt.Errorf("%w: wrong checksum", errIndex)
@@ -92,12 +95,14 @@ func (l *Log) rebuildTxnIndex(s *segment) error {
 	}
 	w := v.walk(file, 0)
 	defer w.close()
-	var list []AbortedTxn
+	var list []producerstate.AbortedTxn
 	for {
 		batch, err := w.step(0)
 		if damage, ok := errors.AsType[*Damage](err); ok {
 			t.forget()
-			elsewhere := func(old AbortedTxn) bool { return old.Last < damage.StartOffset || old.Last >= damage.EndOffset }
+			elsewhere := func(old producerstate.AbortedTxn) bool {
+				return old.Last < damage.StartOffset || old.Last >= damage.EndOffset
+			}
 			list = append(list, slices.DeleteFunc(slices.Clone(s.aborted), elsewhere)...)
 			continue
 		}

@@ -6,20 +6,12 @@ import (
 	"os"
 
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 const abortedTxnBytes = 34
 
-// AbortedTxn is an aborted transaction, as stored in the transaction index of the segment that holds its marker.
-type AbortedTxn struct {
-	ProducerID int64
-	// First is the offset of its first record, and Last that of its marker.
-	First, Last int64
-	// LastStable is the last stable offset once this transaction completed: no reader below it needs to look at later entries.
-	LastStable int64
-}
-
-func appendAbortedTxn(b []byte, t AbortedTxn) []byte {
+func appendAbortedTxn(b []byte, t producerstate.AbortedTxn) []byte {
 	b = binary.BigEndian.AppendUint16(b, 0)
 	for _, v := range [...]int64{t.ProducerID, t.First, t.Last, t.LastStable} {
 		b = binary.BigEndian.AppendUint64(b, uint64(v))
@@ -27,14 +19,14 @@ func appendAbortedTxn(b []byte, t AbortedTxn) []byte {
 	return b
 }
 
-func parseAbortedTxns(data []byte, base int64) ([]AbortedTxn, error) {
+func parseAbortedTxns(data []byte, base int64) ([]producerstate.AbortedTxn, error) {
 	if len(data)%abortedTxnBytes != 0 {
 		return nil, fmt.Errorf("%w: a transaction index of %d bytes ends in a partial entry", errIndex, len(data))
 	}
-	out := make([]AbortedTxn, 0, len(data)/abortedTxnBytes)
+	out := make([]producerstate.AbortedTxn, 0, len(data)/abortedTxnBytes)
 	for ; len(data) > 0; data = data[abortedTxnBytes:] {
 		field := func(i int) int64 { return int64(binary.BigEndian.Uint64(data[2+8*i:])) }
-		t := AbortedTxn{ProducerID: field(0), First: field(1), Last: field(2), LastStable: field(3)}
+		t := producerstate.AbortedTxn{ProducerID: field(0), First: field(1), Last: field(2), LastStable: field(3)}
 		if version := binary.BigEndian.Uint16(data); version != 0 {
 			return nil, fmt.Errorf("%w: version %d of an aborted transaction", errIndex, version)
 		}
@@ -47,7 +39,7 @@ func parseAbortedTxns(data []byte, base int64) ([]AbortedTxn, error) {
 }
 
 // loadAbortedTxns reads a segment's transaction index; a missing file counts as empty.
-func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]AbortedTxn, error) {
+func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]producerstate.AbortedTxn, error) {
 	data, err := fsys.ReadFile(path)
 	if err != nil {
 		return nil, unlessMissing(err)
@@ -56,7 +48,7 @@ func loadAbortedTxns(fsys vfs.FS, path string, base int64) ([]AbortedTxn, error)
 }
 
 // writeAbortedTxn writes an entry after the file's n existing ones, without syncing.
-func writeAbortedTxn(fsys vfs.FS, path string, n int, t AbortedTxn) error {
+func writeAbortedTxn(fsys vfs.FS, path string, n int, t producerstate.AbortedTxn) error {
 	return withFile(fsys, path, os.O_CREATE|os.O_WRONLY, func(f vfs.File) error {
 		_, err := f.WriteAt(appendAbortedTxn(make([]byte, 0, abortedTxnBytes), t), int64(n*abortedTxnBytes))
 		return err

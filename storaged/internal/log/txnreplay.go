@@ -2,6 +2,7 @@ package log
 
 import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // transactions follows the transactions in stored batches, to check or rebuild a transaction index.
@@ -24,20 +25,16 @@ func (l *Log) transactionsAt(s *segment) *transactions {
 	if compacted {
 		return t
 	}
-	data, _ := l.fs.ReadFile(segmentPath(l.dir, s.base, snapshotSuffix)) // No data is no valid snapshot.
-	list, err := parseSnapshot(data)
-	for _, p := range list {
-		if p.txnStart >= 0 {
-			t.open[p.id] = p.txnStart
-		}
-	}
+	data, _ := l.dir.fs.ReadFile(l.snapshots.path(s.base)) // No data is no valid snapshot.
+	snapshot, err := producerstate.ParseSnapshot(data)
+	t.open = snapshot.OpenTransactions()
 	t.exact = err == nil || s.base == 0
 	return t
 }
 
 // txnEnd is a marker, with what the batches before it say about its transaction. first is -1 if none of them belongs to it.
 type txnEnd struct {
-	AbortedTxn
+	producerstate.AbortedTxn
 	committed, exact bool
 	// previous is the offset of the producer's marker before this one, or -1.
 	previous int64
@@ -47,7 +44,7 @@ type txnEnd struct {
 func (e *txnEnd) needsEntry() bool { return !e.committed && e.First >= 0 }
 
 // fits reports whether an entry of the index makes readers skip just the right records.
-func (e *txnEnd) fits(entry AbortedTxn) bool {
+func (e *txnEnd) fits(entry producerstate.AbortedTxn) bool {
 	first := entry.First > e.previous && entry.First <= e.Last
 	if e.First >= 0 {
 		first = entry.First == e.First || first && !e.exact && entry.First < e.First
@@ -82,7 +79,7 @@ func (t *transactions) take(batch header) (end txnEnd, isMarker bool) {
 		first = -1
 	}
 	offset := batch.BaseOffset()
-	end = txnEnd{AbortedTxn: AbortedTxn{id, first, offset, offset + 1}, committed: !isAbort(batch), exact: t.exact, previous: -1}
+	end = txnEnd{AbortedTxn: producerstate.AbortedTxn{id, first, offset, offset + 1}, committed: !isAbort(batch), exact: t.exact, previous: -1}
 	if previous, ok := t.ended[id]; ok {
 		end.previous = previous
 	}

@@ -7,11 +7,10 @@ import (
 	"hash/crc32"
 	"io"
 	"os"
-	"sort"
-	"syscall"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/leaderepoch"
 )
 
 // A batch's checksum leaves out its base offset, length, leader epoch and format. The walker checks those against the batch's
@@ -43,18 +42,6 @@ func (d *Damage) Error() string {
 
 func (d *Damage) Unwrap() error { return ErrDamaged }
 
-// isFileFault reports whether a read failed because of one file, while the rest of the disk works.
-func (l *Log) isFileFault(err error) bool {
-	if errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, io.EOF) {
-		return true
-	}
-	if !isNotExist(err) && !errors.Is(err, syscall.EIO) && !errors.Is(err, syscall.EBADMSG) {
-		return false
-	}
-	_, err = l.fs.ReadDir(l.dir)
-	return err == nil
-}
-
 // batchHeader is a copy of a header.
 type batchHeader [recordbatch.HeaderSize]byte
 
@@ -66,7 +53,7 @@ type walker struct {
 	// size and end are the segment's, in bytes and as an offset.
 	size, end int64
 	active    bool
-	epochs    epochs
+	epochs    leaderepoch.History
 	// compacted means that the cleaner may have left gaps in the segment.
 	compacted bool
 
@@ -232,7 +219,7 @@ func (w *walker) unreadable(err error) ([]byte, string, error) {
 	switch {
 	case errors.Is(err, io.ErrUnexpectedEOF):
 		return nil, "the file is cut short", nil
-	case w.log.isFileFault(err):
+	case w.log.dir.isFileFault(err):
 		return nil, err.Error(), nil
 	}
 	return nil, "", err
@@ -245,7 +232,7 @@ func (w *walker) judgeHeader(h header, position int64) (flaw string) {
 	if h.BaseOffset() < w.next || h.BaseOffset() >= w.end || h.LastOffsetDelta() < 0 || h.NextOffset() > w.end {
 		return fmt.Sprintf("offsets %d to %d where %d is next", h.BaseOffset(), h.LastOffset(), w.next)
 	}
-	epochFits := w.epochs.allow(h, w.compacted)
+	epochFits := w.epochs.Allow(h, w.compacted)
 	if h.BaseOffset() == w.next && epochFits && h.Size() < largeBatchBytes {
 		return ""
 	}
@@ -254,7 +241,7 @@ func (w *walker) judgeHeader(h header, position int64) (flaw string) {
 	after := header(peeked[:])
 	// A neighbour that contradicts the checkpoint in the same way shows that the checkpoint is what is wrong.
 	agrees := func(other header) bool {
-		return other.LeaderEpoch() == h.LeaderEpoch() && !w.epochs.allow(other, w.compacted)
+		return other.LeaderEpoch() == h.LeaderEpoch() && !w.epochs.Allow(other, w.compacted)
 	}
 	switch {
 	case !ok && behind < w.size && h.Size() >= largeBatchBytes && !w.checksOut(h, position):
@@ -262,7 +249,7 @@ func (w *walker) judgeHeader(h header, position int64) (flaw string) {
 	case ok && after.BaseOffset() > w.next+int64(h.LastOffsetDelta()) && after.BaseOffset() < h.NextOffset():
 		return fmt.Sprintf("offsets %d to %d where %d follows", h.BaseOffset(), h.LastOffset(), after.BaseOffset())
 	case !epochFits && (!ok || !agrees(after)) && (!w.follows || !agrees(w.last[:])):
-		return fmt.Sprintf("leader epoch %d instead of %d", h.LeaderEpoch(), w.epochs.forOffset(h.LastOffset()))
+		return fmt.Sprintf("leader epoch %d instead of %d", h.LeaderEpoch(), w.epochs.ForOffset(h.LastOffset()))
 	}
 	return ""
 }
@@ -273,17 +260,6 @@ func (w *walker) checksOut(h header, position int64) bool {
 	sum := crc32.New(castagnoli)
 	_, err := io.Copy(sum, io.NewSectionReader(w.file, position+covered, int64(h.Size()-covered)))
 	return err == nil && sum.Sum32() == h.CRC()
-}
-
-// allow reports whether a batch has the epoch of its offsets. In a compacted log the next epoch may have begun earlier than the
-// first batch of it that this replica has copied.
-func (e epochs) allow(h header, compacted bool) bool {
-	epoch := e.forOffset(h.LastOffset())
-	if epoch < 0 || h.LeaderEpoch() == epoch {
-		return true
-	}
-	next := sort.Search(len(e), func(i int) bool { return e[i].Epoch > epoch })
-	return compacted && next < len(e) && epoch < h.LeaderEpoch() && h.LeaderEpoch() <= e[next].Epoch
 }
 
 // skip moves on to the next intact batch, and returns the damage before it.
@@ -312,7 +288,7 @@ func (w *walker) search(from int64) (position, offset int64, err error) {
 			return w.size, w.end, nil
 		case readErr == nil:
 			from += readAheadBytes
-		case w.log.isFileFault(readErr):
+		case w.log.dir.isFileFault(readErr):
 			from, stride = from+int64(n)+stride, min(2*stride, largeBatchBytes)
 		default:
 			return 0, 0, readErr
@@ -360,7 +336,7 @@ func (w *walker) indexesReachFurther() bool {
 
 // lastEntry returns the last entry of an index file; nil if there is none or it cannot be read.
 func (w *walker) lastEntry(suffix string, entryBytes int64) []byte {
-	f, err := w.log.fs.OpenFile(w.segment.path(suffix), os.O_RDONLY, 0)
+	f, err := w.log.dir.fs.OpenFile(w.segment.path(suffix), os.O_RDONLY, 0)
 	if err != nil {
 		return nil
 	}
@@ -371,3 +347,5 @@ func (w *walker) lastEntry(suffix string, entryBytes int64) []byte {
 	}
 	return e
 }
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)

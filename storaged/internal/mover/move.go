@@ -159,7 +159,7 @@ func (m *move) copy(source *log.Log) (int, error) {
 		source.ReleaseCopier(catchup.OtherDirectory)
 		return 0, nil
 	}
-	state := source.LastPurge()
+	state := source.Purges().Last()
 	blank := from == m.future.LocalLogStartOffset() && (m.future.LatestEpoch() < 0 || m.future.LogStartOffset() < from)
 	if !source.AdmitCopier(log.Copier{ID: catchup.OtherDirectory, End: from, Blank: blank}, state) {
 		return 0, m.restart(source, "the source has compacted away tombstones or transaction markers that it lacks")
@@ -173,7 +173,7 @@ func (m *move) copy(source *log.Log) (int, error) {
 	}
 	defer records.Release()
 	n := records.Len()
-	if n == 0 || source.LastPurge() != state {
+	if n == 0 || source.Purges().Last() != state {
 		return 0, nil
 	}
 	pool := mem.DefaultBufferPool()
@@ -299,7 +299,7 @@ func (m *move) finish() next {
 // with a non-empty home means that the replica has lost its log.
 func (m *move) swap(source *log.Log) (replica.Home, error) {
 	c := &m.set.config
-	if err := errors.Join(m.future.CopyEpochs(source), m.future.InheritPurge(source.LastPurge().Below)); err != nil {
+	if err := errors.Join(m.future.CopyEpochs(source), m.future.Purges().Inherit(source.Purges().Last().Below)); err != nil {
 		return replica.Home{}, err
 	}
 	if err := m.future.Close(); err != nil {
@@ -332,6 +332,6 @@ func (m *move) swap(source *log.Log) (replica.Home, error) {
 	if err := opened.CopyEpochs(source); err != nil {
 		return replica.Home{Dir: m.to}, err
 	}
-	opened.CopyRecentBatches(source)
+	opened.Producers().CopyRecentBatches(source.Producers())
 	return replica.Home{Dir: m.to, Log: opened}, nil
 }

@@ -347,7 +347,7 @@ func TestOpenTransactionOutlivesItsSnapshots(t *testing.T) {
 			t.Fatal(err)
 		}
 		defer l.Abandon()
-		if open := l.OpenTransactions(); len(open) != 1 {
+		if open := l.Producers().OpenTransactions(); len(open) != 1 {
 			t.Errorf("got the open transactions %v, want one", open)
 		}
 	})

@@ -433,7 +433,7 @@ func TestEndMirror(t *testing.T) {
 		m.elect(m.topic, 2, 2)
 		m.start(1)
 		check()
-		if p := m.log(1).ActiveProducers()[0]; p.Epoch != 2 || p.CoordinatorEpoch != 40 || p.TxnStart != -1 {
+		if p := m.log(1).Producers().Active()[0]; p.Epoch != 2 || p.CoordinatorEpoch != 40 || p.TxnStart != -1 {
 			t.Fatalf("got %+v, want the source's epochs and no transaction", p)
 		}
 	})

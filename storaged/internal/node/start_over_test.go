@@ -153,7 +153,7 @@ func TestAbsentReplicaMissesNoTombstoneOrMarker(t *testing.T) {
 				meanwhile(t, c)
 				c.start(3)
 				eventually(t, "node 3 in sync", func() bool { return slices.Contains(c.partition(id).ISR, 3) })
-				if got, open := c.keys(3), c.logOf(3).OpenTransactions(); !maps.Equal(got, want) || len(open) > 0 {
+				if got, open := c.keys(3), c.logOf(3).Producers().OpenTransactions(); !maps.Equal(got, want) || len(open) > 0 {
 					t.Errorf("node 3 has %v and the open transactions %v, want %v and none", got, open, want)
 				}
 				if lost := c.node(3).Replicas().Env().Metrics.TruncatedByLeader.Load(); lost != 0 {
@@ -306,7 +306,7 @@ func TestCompactionWithoutTombstonesMakesNoReplicaStartAgain(t *testing.T) {
 		if c.logOf(1).CleanedTo() == 0 {
 			t.Fatal("the log is not compacted")
 		}
-		if restarted, copied := c.logOf(1).LastPurge().Below, c.logOf(2).LastPurge().Below; restarted != 0 || copied != 0 {
+		if restarted, copied := c.logOf(1).Purges().Last().Below, c.logOf(2).Purges().Last().Below; restarted != 0 || copied != 0 {
 			t.Errorf("got purges below %d after a restart and below %d in a copy, want none", restarted, copied)
 		}
 	})

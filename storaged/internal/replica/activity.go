@@ -45,20 +45,20 @@ type AckWaits struct{ Appends, Microseconds atomic.Int64 }
 
 // chargeWaits attributes the appends that a follower's fetch is about to release.
 func (r *Replica) chargeWaits(now time.Time, follower int32) {
-	var waited time.Duration
-	n := 0
-	for ; n < len(r.acks) && r.acks[n].offset <= r.machine.HighWatermark(); n++ {
-		waited += now.Sub(r.acks[n].since)
-	}
-	if n == 0 {
+	released := r.acks.upTo(r.machine.HighWatermark())
+	if len(released) == 0 {
 		return
+	}
+	var waited time.Duration
+	for _, w := range released {
+		waited += now.Sub(w.since)
 	}
 	entry, ok := r.env.Metrics.AckWaits.Load(follower)
 	if !ok {
 		entry, _ = r.env.Metrics.AckWaits.LoadOrStore(follower, new(AckWaits))
 	}
 	waits, _ := entry.(*AckWaits)
-	waits.Appends.Add(int64(n))
+	waits.Appends.Add(int64(len(released)))
 	waits.Microseconds.Add(waited.Microseconds())
 }
 
@@ -77,10 +77,8 @@ func (r *Replica) Stragglers(to chan<- []Straggler) {
 		var out []Straggler
 		for p := range r.machine.Progress {
 			s := Straggler{Progress: p, Of: r, LeaderEnd: r.machine.LogEnd()}
-			for i := 0; p.InSync && i < len(r.acks) && s.AwaitedSince.IsZero(); i++ {
-				if r.acks[i].offset > p.LogEnd {
-					s.AwaitedSince = r.acks[i].since
-				}
+			if p.InSync {
+				s.AwaitedSince = r.acks.waitingSince(p.LogEnd)
 			}
 			if !p.InSync || p.LogEnd < s.LeaderEnd {
 				out = append(out, s)

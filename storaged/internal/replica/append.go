@@ -3,23 +3,13 @@ package replica
 import (
 	"errors"
 	"fmt"
-	"slices"
-	"sort"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/partition"
-)
-
-const (
-	// A write takes at most this many batches and bytes, so that those behind it need not wait for all of them.
-	maxWriteBatches = 512
-	maxWriteBytes   = 8 << 20
-	// The first Produce version whose clients understand TRANSACTION_ABORTABLE.
-	abortableVersion = 11
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // appendEvent is one partition of an append.
@@ -28,23 +18,9 @@ type appendEvent struct {
 	index int
 }
 
-// stagedAppend is a validated append waiting to be written; its batch has the same index in batches.
-type stagedAppend struct {
-	appendEvent
-	result appendResult
-}
-
 // appendResult is the answer to an append that was written.
 type appendResult struct {
 	baseOffset, logAppendTimeMs, logStart int64
-}
-
-// waitingAck is an append that waits for the high watermark to reach an offset.
-type waitingAck struct {
-	appendEvent
-	offset int64
-	result appendResult
-	since  time.Time
 }
 
 // Append queues one partition of a request. Appends are written in the order of the calls.
@@ -57,12 +33,6 @@ func (r *Replica) Append(op *AppendOp, index int) {
 	r.post(event{append: appendEvent{op, index}})
 }
 
-// HasQueuedAppends reports whether any replica is about to write.
-func (e *Env) HasQueuedAppends() bool { return e.queuedAppends.Load() > 0 }
-
-// QueuedAppends counts the batches in the replicas' mailboxes.
-func (e *Env) QueuedAppends() int64 { return e.queuedAppends.Load() }
-
 // appendAll validates appends in order and writes the accepted ones together.
 func (r *Replica) appendAll(events []event) {
 	now := r.env.now()
@@ -70,7 +40,7 @@ func (r *Replica) appendAll(events []event) {
 	for i := range events {
 		a := events[i].append
 		// Markers and mirrored batches are judged against the log itself, so nothing may be staged before them.
-		if a.op.marker != nil || a.op.req.Mirrored || len(r.staged) >= maxWriteBatches || r.stagedBytes >= maxWriteBytes {
+		if a.op.marker != nil || a.op.req.Mirrored || r.staged.isFull() {
 			r.write(now)
 		}
 		if !a.op.advance(a.index, stageWriting) {
@@ -85,8 +55,8 @@ func (r *Replica) appendAll(events []event) {
 		if r.mirror.Topic != nil {
 			r.handOverProducerID(now, a)
 		}
-		batch := r.spareBatch()
-		switch v := r.judge(a, r.nextOffset(), batch); v.action {
+		batch := r.staged.spareBatch()
+		switch v := r.judge(a, r.staged.nextOffset(r.machine.LogEnd()), batch); v.action {
 		case actionWrite:
 			r.stage(now, a, batch)
 		case actionDuplicate:
@@ -98,35 +68,17 @@ func (r *Replica) appendAll(events []event) {
 		}
 	}
 	r.write(now)
-	r.releaseReserved()
-}
-
-// spareBatch returns the zeroed slot after the staged batches, so that judging allocates nothing.
-func (r *Replica) spareBatch() *recordbatch.Batch {
-	n := len(r.batches)
-	grown := append(r.batches, recordbatch.Batch{})
-	r.batches = grown[:n]
-	return &grown[n]
-}
-
-// nextOffset returns where the log will end once the staged batches are written.
-func (r *Replica) nextOffset() int64 {
-	if n := len(r.batches); n > 0 {
-		return r.batches[n-1].Header().NextOffset()
-	}
-	return r.machine.LogEnd()
+	r.room.releaseReserved()
 }
 
 // stage adds a batch to the next write. A marker is written at once, because it changes how later batches are judged.
 func (r *Replica) stage(now time.Time, a appendEvent, batch *recordbatch.Batch) {
 	h := batch.Header()
 	a.op.decided(a.index)
-	r.batches = append(r.batches, *batch)
-	r.staged = append(r.staged, stagedAppend{a, appendResult{h.BaseOffset(), batch.LogAppendTimeMs, r.machine.LogStart()}})
-	r.stagedBytes += h.Size()
+	r.staged.add(a, batch, r.machine.LogStart())
 	r.countIn(int64(h.Size()), int64(h.Count()))
 	if a.op.marker != nil {
-		r.markerStaged(h.ProducerID())
+		r.verifications.markerStaged(h.ProducerID())
 		r.write(now)
 	}
 }
@@ -139,7 +91,7 @@ func (r *Replica) countIn(bytes, records int64) {
 }
 
 // answerDuplicate acknowledges a retried batch once its original is as durable as the retry asks for.
-func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicate) {
+func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup producerstate.Duplicate) {
 	a.op.free(a.index)
 	if dup.LastOffset >= r.machine.LogEnd() {
 		// It duplicates a batch that is still staged.
@@ -152,7 +104,7 @@ func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicat
 	case dup.LastOffset >= r.machine.LogEnd():
 		a.op.settle(a.index, func(p *storage.PartitionAppendResult) { p.Error, p.OutcomeUnknown = errcode.KafkaStorageError, true })
 	case a.op.req.Acks == storage.AcksAll && dup.LastOffset >= r.machine.HighWatermark():
-		r.await(waitingAck{a, dup.LastOffset + 1, res, now})
+		r.acks.add(waitingAck{a, dup.LastOffset + 1, res, now})
 	default:
 		r.settleAsLeader(waitingAck{a, dup.LastOffset + 1, res, now})
 	}
@@ -160,46 +112,42 @@ func (r *Replica) answerDuplicate(now time.Time, a appendEvent, dup log.Duplicat
 
 // write writes the staged appends, then acknowledges each one or parks it until it is replicated.
 func (r *Replica) write(now time.Time) {
-	if len(r.staged) == 0 {
+	if len(r.staged.appends) == 0 {
 		return
 	}
-	err := r.Log().Append(r.batches)
-	for _, s := range r.staged {
+	err := r.Log().Append(r.staged.batches)
+	for _, s := range r.staged.appends {
 		s.op.free(s.index)
 	}
 	if err != nil {
-		for _, s := range r.staged {
+		for _, s := range r.staged.appends {
 			s.op.settle(s.index, func(p *storage.PartitionAppendResult) {
 				p.Error, p.OutcomeUnknown = errcode.KafkaStorageError, true
 			})
 		}
-		r.clearStaged()
+		r.staged.clear()
 		r.fail(fmt.Errorf("append: %w", err))
 		return
 	}
-	end := r.batches[len(r.batches)-1].Header().NextOffset()
-	for i, s := range r.staged {
+	end := r.staged.nextOffset(r.machine.LogEnd())
+	// These are parked before the machine learns of the write: without followers, that alone moves the high watermark. The others
+	// are answered after it, when the new end is published and limitCommits has begun any sync that they must wait for.
+	for i, s := range r.staged.appends {
 		if s.op.req.Acks == storage.AcksAll {
-			r.await(waitingAck{s.appendEvent, r.batches[i].Header().NextOffset(), s.result, now})
+			r.acks.add(r.staged.written(i, now))
 		}
 	}
-	r.rememberRelayed()
+	r.relayed.remember(&r.staged)
 	r.limitCommits(now)
 	r.apply(r.machine.Appended(now, end))
-	for i, s := range r.staged {
+	for i, s := range r.staged.appends {
 		if s.op.req.Acks != storage.AcksAll {
-			r.settleAsLeader(waitingAck{s.appendEvent, r.batches[i].Header().NextOffset(), s.result, now})
+			r.settleAsLeader(r.staged.written(i, now))
 		} else {
 			s.op.replicating(s.index)
 		}
 	}
-	r.clearStaged()
-}
-
-func (r *Replica) clearStaged() {
-	clear(r.staged)
-	clear(r.batches)
-	r.staged, r.batches, r.stagedBytes = r.staged[:0], r.batches[:0], 0
+	r.staged.clear()
 }
 
 // settle answers an append whose acks are satisfied.
@@ -209,47 +157,15 @@ func (a appendEvent) settle(res appendResult) {
 	})
 }
 
-// await parks an append. Waiting appends are sorted by offset; only a duplicate batch can arrive out of order.
-func (r *Replica) await(w waitingAck) {
-	r.env.Metrics.WaitingProduces.Add(1)
-	at := len(r.acks)
-	if at > 0 && r.acks[at-1].offset > w.offset {
-		at = sort.Search(at, func(i int) bool { return r.acks[i].offset > w.offset })
-	}
-	r.acks = slices.Insert(r.acks, at, w)
-}
-
-// acknowledge answers the appends that the high watermark has reached.
-func (r *Replica) acknowledge() {
-	hw := r.machine.HighWatermark()
-	n := 0
-	for n < len(r.acks) && r.acks[n].offset <= hw {
-		r.acks[n].settle(r.acks[n].result)
-		n++
-	}
-	r.dropAcks(n)
-}
-
 // failWaiting fails the waiting appends: their batches are in the log, but the next leader may truncate them.
 func (r *Replica) failWaiting(code errcode.Code) {
 	leader := r.View().CurrentLeader()
 	fail := func(p *storage.PartitionAppendResult) { p.Error, p.OutcomeUnknown, p.Leader = code, true, leader }
-	for _, w := range r.acks {
-		w.op.settle(w.index, fail)
-	}
-	r.failUnsynced(fail)
+	r.acks.end(fail)
+	r.sync.end(fail)
 	r.handover.end(fail)
-	r.dropAcks(len(r.acks))
-	r.failVerifications(code)
-	r.failDeletes(code)
-}
-
-func (r *Replica) dropAcks(n int) {
-	if n == 0 {
-		return
-	}
-	r.env.Metrics.WaitingProduces.Add(-int64(n))
-	r.acks = slices.Delete(r.acks, 0, n)
+	r.verifications.end(code, leader)
+	r.deletes.end(code)
 }
 
 // refuse answers an append that was not written.

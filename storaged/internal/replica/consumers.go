@@ -44,7 +44,8 @@ func (r *Replica) NoteConsumer(now time.Time) (CatchUp, bool) {
 	v := r.View()
 	// Without uncommitted records, the next thing to come is records, and the position after them tells the leader.
 	hurry := !a.announced && v.HighWatermark < v.LogEnd
-	if a.fetchedAt = now; hurry {
+	a.fetchedAt = now
+	if hurry {
 		a.announced, a.catchUp = true, CatchUp{HighWatermark: v.LogEnd, Deadline: now.Add(catchUpPatience)}
 	}
 	c := a.catchUp

@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"slices"
+	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
@@ -35,8 +36,7 @@ func (r *Replica) DeleteRecords(offset int64, pruneShard bool, result chan<- Del
 			result <- Deleted{LowWatermark: low}
 			return
 		}
-		r.env.Metrics.WaitingDeletes.Add(1)
-		r.deletes = append(r.deletes, waitingDelete{offset, result})
+		r.deletes.add(waitingDelete{offset, result})
 	}})
 }
 
@@ -77,34 +77,49 @@ func (r *Replica) deleteBelow(offset int64, pruneShard bool) (int64, error) {
 
 // ForgetDelete cancels the wait of a deletion that timed out.
 func (r *Replica) ForgetDelete(result chan<- Deleted) {
-	r.post(event{do: func() {
-		r.dropDeletes(func(w waitingDelete) bool { return w.result == result })
-	}})
+	r.post(event{do: func() { r.deletes.forget(result) }})
 }
 
-// finishDeletes answers the deletions that every live replica has applied.
-func (r *Replica) finishDeletes() {
-	if len(r.deletes) == 0 {
-		return
-	}
-	low := r.machine.LowWatermark()
-	r.dropDeletes(func(w waitingDelete) bool {
-		if w.offset <= low {
-			w.result <- Deleted{LowWatermark: low}
+// pendingDeletes are the deletions that wait for the low watermark. The loop owns it.
+type pendingDeletes struct {
+	list []waitingDelete
+	// gauge counts the entries of all replicas.
+	gauge *atomic.Int64
+}
+
+func (p *pendingDeletes) isEmpty() bool { return len(p.list) == 0 }
+
+func (p *pendingDeletes) add(w waitingDelete) {
+	p.gauge.Add(1)
+	p.list = append(p.list, w)
+}
+
+// finish answers the deletions that every live replica has applied.
+func (p *pendingDeletes) finish(lowWatermark int64) {
+	applied := func(w waitingDelete) bool { return w.offset <= lowWatermark }
+	for _, w := range p.list {
+		if applied(w) {
+			w.result <- Deleted{LowWatermark: lowWatermark}
 		}
-		return w.offset <= low
-	})
+	}
+	p.drop(applied)
 }
 
-func (r *Replica) failDeletes(code errcode.Code) {
-	r.dropDeletes(func(w waitingDelete) bool {
+// end fails the deletions of a replica that no longer leads.
+func (p *pendingDeletes) end(code errcode.Code) {
+	for _, w := range p.list {
 		w.result <- Deleted{Code: code, LowWatermark: -1}
-		return true
-	})
+	}
+	p.drop(func(waitingDelete) bool { return true })
 }
 
-func (r *Replica) dropDeletes(over func(waitingDelete) bool) {
-	before := len(r.deletes)
-	r.deletes = slices.DeleteFunc(r.deletes, over)
-	r.env.Metrics.WaitingDeletes.Add(int64(len(r.deletes) - before))
+// forget drops a deletion without an answer.
+func (p *pendingDeletes) forget(result chan<- Deleted) {
+	p.drop(func(w waitingDelete) bool { return w.result == result })
+}
+
+func (p *pendingDeletes) drop(over func(waitingDelete) bool) {
+	before := len(p.list)
+	p.list = slices.DeleteFunc(p.list, over)
+	p.gauge.Add(int64(len(p.list) - before))
 }

@@ -10,4 +10,10 @@
 // can be read from any goroutine.
 //
 // A long poll registers a Waiter on its replicas; each new View wakes the waiters that it affects.
+//
+// # Parts
+//
+// Replica connects parts that have their own state and do not know it. An append passes through tenantRoom and stagedWrite. It may
+// wait for a coordinator (verifications), the followers (pendingAcks), the disk (syncState) or a change of leader (handover).
+// DeleteRecords waits in pendingDeletes. Each place to wait has a method end, and failWaiting calls them all.
 package replica

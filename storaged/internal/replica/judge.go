@@ -8,7 +8,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // action is what happens to one partition of an append.
@@ -29,7 +29,7 @@ const (
 type verdict struct {
 	action action
 	// original is set with actionDuplicate, and err with actionRefuse.
-	original log.Duplicate
+	original producerstate.Duplicate
 	err      error
 }
 
@@ -78,8 +78,8 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 			return v
 		}
 	}
-	if invalid == nil && fromClient && r.tally != nil {
-		invalid = r.admitForTenant(h, part.Records.Len())
+	if invalid == nil && fromClient && r.room.tally != nil {
+		invalid = r.room.admit(h, part.Records.Len(), r.Log().Producers(), len(r.View().ISR), r.config.RemoteStorageEnable)
 	}
 	if invalid != nil || !h.HasProducerID() {
 		return writeUnless(invalid)
@@ -87,12 +87,12 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 
 	// 4. The batch must follow its producer's earlier ones. A coordinator has checked that for its own shard.
 	if m := a.op.marker; m != nil {
-		return writeUnless(r.Log().CheckMarker(h.ProducerID(), h.ProducerEpoch(), m.EndTxnMarker, m.TransactionVersion))
+		return writeUnless(r.Log().Producers().CheckMarker(h.ProducerID(), h.ProducerEpoch(), m.EndTxnMarker, m.TransactionVersion))
 	}
 	if !fromClient {
 		return verdict{action: actionWrite}
 	}
-	original, err := r.Log().CheckProducer(h, recordbatch.FromClient)
+	original, err := r.Log().Producers().Check(h, recordbatch.FromClient)
 	if original.Found {
 		if err = r.checkDuplicate(h, original); err == nil {
 			return verdict{action: actionDuplicate, original: original}
@@ -113,7 +113,7 @@ func (r *Replica) judgeTransaction(req *storage.AppendRequest, h recordbatch.Hea
 	if h.ProducerID() == r.verified.producerID && h.ProducerEpoch() == r.verified.epoch {
 		return writeUnless(r.checkVerified(h))
 	}
-	s, pending := r.Log().ProducerStatus(h), r.verifications[h.ProducerID()]
+	s, pending := r.Log().Producers().Status(h), r.verifications.byProducer[h.ProducerID()]
 	switch {
 	case s.Duplicate.Found:
 		return verdict{action: actionWrite} // Step 4 answers it.

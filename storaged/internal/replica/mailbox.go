@@ -3,7 +3,6 @@ package replica
 import (
 	"sync"
 
-	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/storaged/internal/partition"
 )
 
@@ -32,9 +31,7 @@ type scratch struct {
 	idleQueue []event
 	idleAcks  []waitingAck
 
-	staged      []stagedAppend
-	batches     []recordbatch.Batch
-	stagedBytes int
+	staged stagedWrite
 }
 
 // post queues an event and starts the loop if it is not running.
@@ -59,6 +56,8 @@ func (r *Replica) loop() {
 		b.mu.Lock()
 		events := b.queue
 		if len(events) == 0 {
+			// The scratch goes back under the lock that found the queue empty. So post either queues before that look, or finds
+			// no scratch and starts another loop: no event is left behind, and no two loops run.
 			r.returnScratch()
 			b.mu.Unlock()
 			return
@@ -72,19 +71,20 @@ func (r *Replica) loop() {
 }
 
 func (r *Replica) borrowScratch() {
-	if r.scratch, _ = r.env.scratches.Get().(*scratch); r.scratch == nil {
+	r.scratch, _ = r.env.scratches.Get().(*scratch)
+	if r.scratch == nil {
 		r.scratch = new(scratch)
 	}
 	r.box.queue, r.idleQueue = r.idleQueue, nil
-	if r.acks == nil {
-		r.acks, r.idleAcks = r.idleAcks, nil
+	if r.acks.list == nil {
+		r.acks.list, r.idleAcks = r.idleAcks, nil
 	}
 }
 
 func (r *Replica) returnScratch() {
 	r.idleQueue, r.box.queue = r.box.queue, nil
-	if len(r.acks) == 0 {
-		r.idleAcks, r.acks = r.acks, nil
+	if len(r.acks.list) == 0 {
+		r.idleAcks, r.acks.list = r.acks.list, nil
 	}
 	r.env.scratches.Put(r.scratch)
 	r.scratch = nil

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 	"chancery.example/chancery.git/storaged/internal/space"
 )
 
@@ -81,8 +82,8 @@ func (r *Replica) appendMirrored(now time.Time, a appendEvent) {
 		return
 	}
 	result.logStart = r.machine.LogStart()
-	r.await(waitingAck{a, r.machine.LogEnd(), result, now})
-	r.acknowledge()
+	r.acks.add(waitingAck{a, r.machine.LogEnd(), result, now})
+	r.acks.acknowledge(r.machine.HighWatermark())
 	a.op.replicating(a.index)
 }
 
@@ -97,13 +98,13 @@ func (r *Replica) admitMirrored(op *AppendOp, part *storage.PartitionAppend) err
 		// The follower could keep other batches at these offsets through the next election. Nothing can be committed without it anyway.
 		return errcode.NotEnoughReplicas.Errorf("an in-sync follower of %s has not fetched from its new leader yet", r)
 	}
-	if err := r.checkEndOffset(part, r.machine.LogEnd()); err != nil || r.tally == nil || part.Records.Len() == 0 {
+	if err := r.checkEndOffset(part, r.machine.LogEnd()); err != nil || r.room.tally == nil || part.Records.Len() == 0 {
 		return err
 	}
 	if restore := r.mirror.Restoring(); restore != nil && restore.Cluster {
 		return nil // The tenant has had these records, and nobody could raise its limit now.
 	}
-	return r.tally.CheckRoom(r.config.RemoteStorageEnable)
+	return r.room.tally.CheckRoom(r.config.RemoteStorageEnable)
 }
 
 // abortMirrored aborts the transactions that a mirror has left open, which no coordinator here knows. Every new leader does so,
@@ -119,8 +120,8 @@ func (r *Replica) abortMirrored(now time.Time) {
 	}
 }
 
-func (r *Replica) mirroredTransactions() []log.Producer {
-	open, end := r.Log().OpenTransactions(), r.mirrorEnd()
+func (r *Replica) mirroredTransactions() []producerstate.Producer {
+	open, end := r.Log().Producers().OpenTransactions(), r.mirrorEnd()
 	for i := range open {
 		if open[i].TxnStart >= end {
 			return open[:i]
@@ -130,7 +131,7 @@ func (r *Replica) mirroredTransactions() []log.Producer {
 }
 
 // appendAborts writes an abort marker for each producer. Nothing may be staged.
-func (r *Replica) appendAborts(now time.Time, producers []log.Producer) {
+func (r *Replica) appendAborts(now time.Time, producers []producerstate.Producer) {
 	batches := make([]recordbatch.Batch, len(producers))
 	for i := range producers {
 		batches[i] = recordbatch.BatchOf(producers[i].AbortMarker(r.machine.LogEnd()+int64(i), r.machine.LeaderEpoch(), now.UnixMilli()))

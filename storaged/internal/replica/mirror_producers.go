@@ -5,14 +5,14 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/storaged/internal/log"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
 
 // The state of the source's producers outlasts a mirror, so that their retries are recognized here. A producer of this cluster may
 // have one of their ids, though. This file keeps it from being taken for the other.
 
 // repeatsMirrored reports whether a batch with the sequence numbers of a mirrored one also has its records.
-func (r *Replica) repeatsMirrored(h recordbatch.Header, original log.Duplicate) bool {
+func (r *Replica) repeatsMirrored(h recordbatch.Header, original producerstate.Duplicate) bool {
 	stored, err := r.Log().HeaderOf(original.LastOffset)
 	if err != nil || stored == nil {
 		return h.MaxTimestamp() == original.TimestampMs
@@ -22,7 +22,7 @@ func (r *Replica) repeatsMirrored(h recordbatch.Header, original log.Duplicate) 
 }
 
 // checkDuplicate refuses a batch that only looks like a mirrored one.
-func (r *Replica) checkDuplicate(h recordbatch.Header, original log.Duplicate) error {
+func (r *Replica) checkDuplicate(h recordbatch.Header, original producerstate.Duplicate) error {
 	if original.LastOffset >= r.mirrorEnd() || r.repeatsMirrored(h, original) {
 		return nil
 	}
@@ -42,20 +42,20 @@ func (r *Replica) handOverProducerID(now time.Time, a appendEvent) {
 		return
 	}
 	r.write(now) // The producer's state must include its staged batches.
-	p, known := r.Log().LastWriteOf(h.ProducerID())
+	p, known := r.Log().Producers().LastWriteOf(h.ProducerID())
 	inherited := p.LastOffset < r.mirrorEnd() && (p.LastOffset >= 0 || p.LastTimestampMs < r.mirror.SinceMs)
 	if !known || !inherited || p.TxnStart >= 0 || r.admit(a.op) != nil || !it.CheckCRC() {
 		return
 	}
-	reset := log.Producer{ID: p.ID, Epoch: h.ProducerEpoch()}
+	reset := producerstate.Producer{ID: p.ID, Epoch: h.ProducerEpoch()}
 	switch {
 	case p.Epoch == reset.Epoch && p.LastOffset >= 0:
-		original := r.Log().ProducerStatus(h).Duplicate
+		original := r.Log().Producers().Status(h).Duplicate
 		if !original.Found || !r.repeatsMirrored(h, original) {
 			// Only a change of the epoch forgets the sequence numbers.
-			r.appendAborts(now, []log.Producer{{ID: p.ID, Epoch: reset.Epoch ^ 1}, reset})
+			r.appendAborts(now, []producerstate.Producer{{ID: p.ID, Epoch: reset.Epoch ^ 1}, reset})
 		}
 	case p.Epoch > reset.Epoch, h.IsTransactional() && p.CoordinatorEpoch > 0:
-		r.appendAborts(now, []log.Producer{reset})
+		r.appendAborts(now, []producerstate.Producer{reset})
 	}
 }

@@ -17,6 +17,8 @@ const maxRelayed, maxRelayedOnNode = 1 << 14, 1 << 18
 type relayedBatches struct {
 	// count spares topics without the relay the mutex.
 	count atomic.Int32
+	// onNode is the sum of all replicas' counts.
+	onNode *atomic.Int64
 
 	mu sync.Mutex
 	// list is sorted by offset, and of one leader epoch. Its entries never change, so fetch results can share them.
@@ -25,39 +27,40 @@ type relayedBatches struct {
 
 func headerOf(b *storage.RelayedBatch) recordbatch.Header { return b.Header[:] }
 
-// rememberRelayed notes the references of the staged batches, which have just been written.
-func (r *Replica) rememberRelayed() {
-	for i, s := range r.staged {
-		reference, batch := s.op.req.Partitions[s.index].Reference, &r.batches[i]
+// remember notes the references of the staged batches, which have just been written.
+func (b *relayedBatches) remember(staged *stagedWrite) {
+	for i, s := range staged.appends {
+		reference, batch := s.op.req.Partitions[s.index].Reference, &staged.batches[i]
 		if reference == nil || batch.Rebuilt || batch.Size() != int(reference.Length) ||
-			r.relayed.count.Load() >= maxRelayed || r.env.relayed.Load() >= maxRelayedOnNode {
+			b.count.Load() >= maxRelayed || b.onNode.Load() >= maxRelayedOnNode {
 			continue
 		}
-		r.relayed.mu.Lock()
-		r.relayed.list = append(r.relayed.list, storage.RelayedBatch{Header: [recordbatch.HeaderSize]byte(batch.Header()), Reference: *reference})
-		r.relayed.mu.Unlock()
-		r.relayed.count.Add(1)
-		r.env.relayed.Add(1)
+		b.mu.Lock()
+		b.list = append(b.list, storage.RelayedBatch{Header: [recordbatch.HeaderSize]byte(batch.Header()), Reference: *reference})
+		b.mu.Unlock()
+		b.count.Add(1)
+		b.onNode.Add(1)
 	}
 }
 
-// forgetRelayed drops the references that no follower should get any more.
-func (r *Replica) forgetRelayed(v *View) {
-	if r.relayed.count.Load() == 0 {
+// forget drops the references that no follower should get any more.
+func (b *relayedBatches) forget(v *View) {
+	if b.count.Load() == 0 {
 		return
 	}
-	r.relayed.mu.Lock()
-	defer r.relayed.mu.Unlock()
-	list := r.relayed.list
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	list := b.list
 	n := len(list)
 	if v.Leads() && headerOf(&list[0]).LeaderEpoch() == v.LeaderEpoch && headerOf(&list[n-1]).NextOffset() <= v.LogEnd {
 		n = firstFrom(list, v.HighWatermark)
 	}
-	if r.relayed.list = list[n:]; n == len(list) {
-		r.relayed.list = nil
+	b.list = list[n:]
+	if n == len(list) {
+		b.list = nil
 	}
-	r.relayed.count.Add(int32(-n))
-	r.env.relayed.Add(int64(-n))
+	b.count.Add(int32(-n))
+	b.onNode.Add(int64(-n))
 }
 
 // firstFrom returns the index of the first batch that begins at or after an offset.
@@ -81,7 +84,8 @@ func (b *relayedBatches) read(v *View, offset int64, maxBytes int, minOne bool) 
 	n := 0
 	for next := offset; n < len(list); n++ {
 		h := headerOf(&list[n])
-		if maxBytes -= h.Size(); h.BaseOffset() != next || h.NextOffset() > v.LogEnd || maxBytes < 0 && (n > 0 || !minOne) {
+		maxBytes -= h.Size()
+		if h.BaseOffset() != next || h.NextOffset() > v.LogEnd || maxBytes < 0 && (n > 0 || !minOne) {
 			break
 		}
 		next = h.NextOffset()

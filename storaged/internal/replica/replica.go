@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"time"
 
@@ -17,81 +16,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/ratelimit"
-	"chancery.example/chancery.git/services/lib/tenantusage"
-	"chancery.example/chancery.git/services/lib/transport"
-	"chancery.example/chancery.git/services/lib/workers"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
+	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
-
-// Host is the node that runs the replicas. Its methods are called from replica loops and must not wait for one.
-//
-//nolint:interfacebloat // one for each event, with one implementation
-type Host interface {
-	// AlterPartition sends a proposal to the controller; the outcome goes to Altered or AlterFailed.
-	AlterPartition(r *Replica, p *partition.AlterPartition)
-	// StartFetching starts replicating from a leader; StopFetching stops it.
-	StartFetching(r *Replica, from partition.FetchFrom)
-	StopFetching(r *Replica)
-	// PositionMoved reports that a replica's log start offset changed, which a follower must pass on to its leader.
-	PositionMoved(r *Replica)
-	// ConsumerArrived reports a follower that needs the high watermark now. Unlike the others, it is called by readers.
-	ConsumerArrived(r *Replica)
-	// ReplicationStalled reports a follower that asks for no records. It must fetch again once MayReplicate is true.
-	ReplicationStalled(r *Replica)
-	// Changed reports the first change of a replica since it was created, or told to ExpectChange.
-	Changed(r *Replica)
-	// LogFailed reports that a replica's log directory has failed.
-	LogFailed(d *logdir.Dir, err error)
-}
-
-// Env is what all replicas of a node share.
-type Env struct {
-	Host    Host
-	Machine partition.Config
-	Codecs  *recordbatch.Codecs
-	// HeaderOnly is record.validation=header.
-	HeaderOnly bool
-	// LeaderQuota limits the rate at which followers fetch throttled partitions (leader.replication.throttled.rate).
-	LeaderQuota *ratelimit.Quota
-	// Transactions connects to the transaction coordinators.
-	Transactions Transactions
-	// Image is the newest metadata image that the node has applied.
-	Image   func() metadata.Reader
-	Metrics *Metrics
-	Logger  *slog.Logger
-	// Usage has the tenants' limits and what they use; nil has none.
-	Usage *tenantusage.Meter
-	// Workers run the loops of replicas; nil starts a goroutine for each.
-	Workers *workers.Pool
-	// StartSync, if set, arranges a call of the replica's Sync in place of Workers.
-	StartSync func(*Replica)
-	// Damaged, if set, reports whether a replica's log is waiting for a repair.
-	Damaged func(*Replica) bool
-	// Now is the node's clock; nil means the system clock.
-	Now func() time.Time
-
-	scratches          sync.Pool
-	decompressions     *ratelimit.Slots
-	decompressionsOnce sync.Once
-	// relayed counts the references that all leaders remember.
-	relayed atomic.Int64
-	// queuedAppends counts the appends in all mailboxes.
-	queuedAppends atomic.Int64
-	// leaving is set once the node shuts down.
-	leaving atomic.Bool
-	// copies lends the buffers in which followers copy from files.
-	copies transport.Pool
-}
-
-func (e *Env) now() time.Time {
-	if e.Now == nil {
-		return time.Now()
-	}
-	return e.Now()
-}
 
 // Replica is one replica.
 type Replica struct {
@@ -103,8 +32,6 @@ type Replica struct {
 	home  atomic.Pointer[Home]
 	// shards is the kind of shards whose state the topic holds; 0 for ordinary topics.
 	shards metadata.ShardKind
-	// tally is nil unless the topic is a tenant's.
-	tally *tenantusage.Tally
 
 	view      atomic.Pointer[View]
 	waiters   waitList
@@ -145,16 +72,14 @@ type Replica struct {
 	mirror  partition.Mirror
 	// truncations is what a follower sends as storage.FetchPartition.Truncations.
 	truncations uint32
-	acks        []waitingAck
-	deletes     []waitingDelete
-	// reservedBytes is what the tenant has been charged for batches that are not written yet.
-	reservedBytes int64
-	sync          syncState
-	handover      handover
+	acks        pendingAcks
+	deletes     pendingDeletes
+	room        tenantRoom
+	sync        syncState
+	handover    handover
 	// untieredAt is a metadata offset by which tiering was last turned off.
-	untieredAt int64
-	// verifications holds the pending transaction verifications, by producer id.
-	verifications map[int64]*verification
+	untieredAt    int64
+	verifications verifications
 	verified      verified
 }
 
@@ -181,7 +106,12 @@ type Options struct {
 // New creates a replica without a role.
 func New(env *Env, o Options) *Replica {
 	r := &Replica{key: o.Key, topic: o.Topic, env: env, shards: o.Shards, failed: o.Log == nil, verified: noneVerified, truncations: 1}
-	r.box.loop, r.tally = r.loop, env.Usage.Of(tenant.PrefixOf(o.Topic))
+	r.box.loop = r.loop
+	r.room.tally = env.Usage.Of(tenant.PrefixOf(o.Topic))
+	r.acks.gauge = &env.Metrics.WaitingProduces
+	r.deletes.gauge = &env.Metrics.WaitingDeletes
+	r.verifications.refusals = &env.Metrics.FailedProducePartitions
+	r.relayed.onNode = &env.relayed
 	r.home.Store(&Home{o.Dir, o.Log})
 	var start, end int64
 	if o.Log != nil {
@@ -221,7 +151,7 @@ func (r *Replica) View() *View { return r.view.Load() }
 func (r *Replica) Log() *log.Log { return r.home.Load().Log }
 
 // Producers returns the log's active producers.
-func (r *Replica) Producers() []log.Producer { return r.Log().ActiveProducers() }
+func (r *Replica) Producers() []producerstate.Producer { return r.Log().Producers().Active() }
 
 func (r *Replica) String() string { return fmt.Sprintf("%s-%d", r.topic, r.key.Partition) }
 
@@ -343,9 +273,10 @@ func (r *Replica) apply(out partition.Effects) {
 	if out.HighWatermarkMoved {
 		r.Log().SetHighWatermark(r.machine.HighWatermark())
 	}
+	// The view comes before the acknowledgments, so that a producer that fetches at once finds its own records.
 	r.publish()
 	if out.HighWatermarkMoved {
-		r.acknowledge()
+		r.acks.acknowledge(r.machine.HighWatermark())
 	}
 	if out.FailAcks != errcode.None {
 		r.failWaiting(out.FailAcks)
@@ -357,8 +288,8 @@ func (r *Replica) apply(out partition.Effects) {
 	if out.AlterPartition != nil {
 		r.env.Host.AlterPartition(r, out.AlterPartition)
 	}
-	if out.LowWatermarkMoved || out.Recheck {
-		r.finishDeletes()
+	if (out.LowWatermarkMoved || out.Recheck) && !r.deletes.isEmpty() {
+		r.deletes.finish(r.machine.LowWatermark())
 	}
 }
 
@@ -440,7 +371,7 @@ func (r *Replica) Retain(now time.Time) <-chan struct{} {
 		defer close(done)
 		defer r.retaining.Store(false)
 		if r.usable() {
-			r.expireVerifications(now)
+			r.verifications.expire(now)
 			r.applyRetention(now)
 		}
 	}})
@@ -497,48 +428,4 @@ func (r *Replica) Readable(offset int64) map[int32]int64 {
 		return nil
 	}
 	return out
-}
-
-// fetchReports holds the latest follower fetches reported to the loop, so that a fetch with no progress needs no event.
-type fetchReports struct {
-	mu      sync.Mutex
-	entries []partition.FollowerFetch
-}
-
-// reportEvery bounds the staleness of a follower's last fetch time, from which its lag is measured.
-const reportEvery = time.Second
-
-// Fetched records a follower's progress.
-func (r *Replica) Fetched(f partition.FollowerFetch) {
-	n := f
-	n.LeaderEnd = max(f.LeaderEnd, f.FetchOffset) // It is the offset itself for a follower that has caught up.
-	l := &r.reports
-	l.mu.Lock()
-	i := slices.IndexFunc(l.entries, func(e partition.FollowerFetch) bool { return e.Replica == f.Replica })
-	if i < 0 {
-		l.entries = append(l.entries, n)
-	} else {
-		old := l.entries[i]
-		sameBut := n
-		sameBut.At = old.At
-		if old == sameBut && n.FetchOffset == n.LeaderEnd && f.At.Sub(old.At) < reportEvery {
-			l.mu.Unlock()
-			return
-		}
-		l.entries[i] = n
-	}
-	l.mu.Unlock()
-	r.post(event{fetched: f})
-}
-
-func (r *Replica) followerFetched(f partition.FollowerFetch) {
-	now := r.env.now()
-	before := r.machine.HighWatermark()
-	out := r.machine.FollowerFetched(now, f)
-	if !out.HighWatermarkMoved && out.AlterPartition == nil && !out.LowWatermarkMoved && before == r.machine.HighWatermark() {
-		r.advanceHandover()
-		return
-	}
-	r.chargeWaits(now, f.Replica)
-	r.apply(out)
 }

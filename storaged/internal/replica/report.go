@@ -18,7 +18,7 @@ func (r *Replica) ReportLog(image metadata.Reader) (heartbeat.Log, bool) {
 	v, l := r.View(), r.Log()
 	out := heartbeat.Log{TopicIDPartition: r.key, LeaderEpoch: v.LeaderEpoch, LastEpoch: -1, HighestEpoch: -1, Offline: v.Failed}
 	if !v.Failed {
-		out.EndOffset, out.HighestEpoch, out.Lost = v.LogEnd, l.HighestEpoch(), l.Lost() && v.LogEnd == 0
+		out.EndOffset, out.HighestEpoch, out.Lost = v.LogEnd, l.HighestEpoch(), l.Losses().Lost() && v.LogEnd == 0
 	}
 	if p.Leader != metadata.NoLeader && out.HighestEpoch <= p.LeaderEpoch && (!out.Lost || !slices.Contains(p.ELR, r.env.Machine.Self)) {
 		return out, false
@@ -36,13 +36,13 @@ func (r *Replica) noteInSync(self int32, reg *metadata.Partition) {
 		return
 	}
 	var err error
-	if l := r.Log(); l.Lost() && len(reg.ISR) == 1 && l.LogEndOffset() == 0 {
+	if l := r.Log(); l.Losses().Lost() && len(reg.ISR) == 1 && l.LogEndOffset() == 0 {
 		r.env.Logger.Error("the last copy of a partition is lost, and it begins again at offset 0; see docs/runbooks/lost-records.md",
 			"partition", r.String())
-		err = l.MarkLostAll()
+		err = l.Losses().MarkLostAll()
 	}
 	if err == nil {
-		err = r.Log().ClearLost()
+		err = r.Log().Losses().ClearLost()
 	}
 	if err != nil {
 		r.fail(err)
@@ -51,14 +51,14 @@ func (r *Replica) noteInSync(self int32, reg *metadata.Partition) {
 
 // AcceptLosses ends the report that the partition has lost all its records, if the operator has named that loss.
 func (r *Replica) AcceptLosses(accepted []configdef.Loss) {
-	if l := r.Log(); l == nil || !l.LostAll() || !slices.Contains(accepted, configdef.LossOfAll(r.Name())) {
+	if l := r.Log(); l == nil || !l.Losses().LostAll() || !slices.Contains(accepted, configdef.LossOfAll(r.Name())) {
 		return
 	}
 	r.post(event{do: func() {
 		if !r.usable() {
 			return
 		}
-		if err := r.Log().AcceptLostAll(); err != nil {
+		if err := r.Log().Losses().AcceptLostAll(); err != nil {
 			r.fail(err)
 		}
 	}})

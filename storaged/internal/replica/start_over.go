@@ -18,7 +18,7 @@ func (r *Replica) readForFollower(
 	req *storage.FetchRequest, p *storage.FetchPartition, v *View, res storage.FetchPartitionResult, maxBytes int, minOne bool,
 ) storage.FetchPartitionResult {
 	l := r.Log()
-	state := l.LastPurge()
+	state := l.Purges().Last()
 	copier := log.Copier{
 		ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Stalled: p.MaxBytes == 0,
 		Blank: p.LastFetchedEpoch < 0 && p.FetchOffset <= p.LogStartOffset,
@@ -39,7 +39,7 @@ func (r *Replica) readForFollower(
 		return res
 	}
 	res = r.readRecords(req, p, v, res, maxBytes, minOne)
-	if now := r.Log().LastPurge(); now != state && p.FetchOffset < now.Below {
+	if now := r.Log().Purges().Last(); now != state && p.FetchOffset < now.Below {
 		res.Records.Release()
 		return FailedFetch(p, errcode.OffsetNotAvailable, v.CurrentLeader())
 	}
@@ -68,11 +68,11 @@ func (r *Replica) startAgain(leaderStart int64) error {
 // this one for if it leads.
 func (r *Replica) inheritPurge(compactedEnd int64, from *storage.FetchPartitionResult) error {
 	switch {
-	case compactedEnd <= r.Log().LastPurge().Below:
+	case compactedEnd <= r.Log().Purges().Last().Below:
 		return nil
 	case from.PurgedKnown:
-		return r.Log().InheritPurge(from.PurgedOffset)
+		return r.Log().Purges().Inherit(from.PurgedOffset)
 	}
 	// The high watermark covers the following fetches too, which saves a sync for each.
-	return r.Log().InheritPurge(max(compactedEnd, from.HighWatermark))
+	return r.Log().Purges().Inherit(max(compactedEnd, from.HighWatermark))
 }

@@ -27,12 +27,7 @@ func (r *Replica) limitCommits(now time.Time) {
 	if out := r.machine.LimitCommits(now, limit); out.HighWatermarkMoved {
 		r.apply(out)
 	}
-	r.sync.waiting = slices.DeleteFunc(r.sync.waiting, func(w waitingAck) bool {
-		if w.offset <= limit {
-			w.settle(w.result)
-		}
-		return w.offset <= limit
-	})
+	r.sync.release(limit)
 	if limit == log.NoCommitLimit || r.sync.running {
 		return
 	}
@@ -74,10 +69,21 @@ func (r *Replica) syncBeforeFollowing() bool {
 	return !r.failed
 }
 
-// failUnsynced fails the appends that wait for a sync.
-func (r *Replica) failUnsynced(fail func(*storage.PartitionAppendResult)) {
-	for _, w := range r.sync.waiting {
+// end fails the appends that wait for a sync.
+func (s *syncState) end(fail func(*storage.PartitionAppendResult)) {
+	for _, w := range s.waiting {
 		w.op.settle(w.index, fail)
 	}
-	r.sync.waiting = nil
+	s.waiting = nil
+}
+
+// release answers the appends that end at or before an offset.
+func (s *syncState) release(limit int64) {
+	durable := func(w waitingAck) bool { return w.offset <= limit }
+	for _, w := range s.waiting {
+		if durable(w) {
+			w.settle(w.result)
+		}
+	}
+	s.waiting = slices.DeleteFunc(s.waiting, durable)
 }

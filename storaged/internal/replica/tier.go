@@ -20,7 +20,7 @@ func (r *Replica) Tiered() bool { return r.tiered.Load() }
 func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res *storage.FetchPartitionResult) storage.FetchPartitionResult {
 	if req.ReplicaID >= 0 {
 		// It drops its log, so it has nothing whose tombstone this log may have purged before it became tiered.
-		r.Log().AdmitCopier(log.Copier{ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Blank: true}, r.Log().LastPurge())
+		r.Log().AdmitCopier(log.Copier{ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Blank: true}, r.Log().Purges().Last())
 		return FailedFetch(p, errcode.OffsetMovedToTieredStorage, v.CurrentLeader())
 	}
 	res.Tiered, res.TieredEpoch, res.LocalLogStart = true, r.Log().EpochForOffset(p.FetchOffset), r.Log().LocalLogStartOffset()
@@ -72,7 +72,7 @@ func (r *Replica) DescribeTier(q *storagev1.DescribeTierPartition, out *storagev
 	}
 	out.HighWatermark, out.LastStableOffset, out.LogEndOffset, out.RemoteEndOffset = v.HighWatermark, v.LastStable, v.LogEnd, v.RemoteEnd
 	out.LeaderEpoch, out.Epochs = v.LeaderEpoch, storage.ProtoEpochs(r.Log().Epochs())
-	out.Compaction = &storagev1.Compaction{CleanedOffset: r.Log().CleaningTo(), PurgedOffset: r.Log().LastPurge().Below}
+	out.Compaction = &storagev1.Compaction{CleanedOffset: r.Log().CleaningTo(), PurgedOffset: r.Log().Purges().Last().Below}
 	// The start is read after the epochs, which must reach back to it. The view may not show yet that it has moved.
 	out.LogStartOffset = max(v.LogStart, min(r.Log().LogStartOffset(), v.HighWatermark))
 	out.LocalLogStartOffset = max(v.LocalStart, out.GetLogStartOffset())

@@ -123,7 +123,7 @@ func (r *Replica) publish() {
 		v.standing = &standing{status: s, ISR: m.ISR(), Replicas: m.Replicas()}
 	}
 	r.view.Store(v)
-	r.forgetRelayed(v)
+	r.relayed.forget(v)
 	r.waiters.wake(old, v)
 	if old != nil {
 		r.NoteChange()

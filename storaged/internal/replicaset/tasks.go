@@ -143,7 +143,7 @@ func (s *Set) expireProducers() {
 	now, after := time.Now(), s.config.Load().Duration("producer.id.expiration.ms")
 	onDisks(s.All(), func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
-			l.ExpireProducers(now, after)
+			l.Producers().Expire(now, after)
 			r.NoteChange()
 		}
 	})

@@ -78,9 +78,9 @@ func (s *Set) evictProducers() {
 	var replicas []*replica.Replica
 	held := map[tenant.Prefix]int64{}
 	for _, r := range s.All() {
-		if l, p := r.Log(), tenant.PrefixOf(r.Topic()); l != nil && p != "" && l.ProducerCount() > 0 {
+		if l, p := r.Log(), tenant.PrefixOf(r.Topic()); l != nil && p != "" && l.Producers().Count() > 0 {
 			replicas = append(replicas, r)
-			held[p] += l.ProducerCount()
+			held[p] += l.Producers().Count()
 		}
 	}
 	crowded := map[tenant.Prefix]bool{}
@@ -91,7 +91,11 @@ func (s *Set) evictProducers() {
 	now := time.Now()
 	onDisks(replicas, func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
-			l.EvictProducers(now, tenant.IdleAfter, crowded[tenant.PrefixOf(r.Topic())])
+			evicted := l.Producers().Evict(now, tenant.IdleAfter, crowded[tenant.PrefixOf(r.Topic())])
+			if evicted > 0 {
+				s.o.Logger.Info("forgetting idle producers to make room for their tenant's new ones",
+					"topic", r.Topic(), "partition", r.Key().Partition, "producers", evicted)
+			}
 			r.NoteChange()
 		}
 	})
@@ -125,7 +129,7 @@ func (c *producerCounts) recount(r *replica.Replica, hosted bool) {
 	defer c.mu.Unlock()
 	var n int64
 	if l := r.Log(); hosted && l != nil && r.View().Leads() {
-		n = l.ProducerCount()
+		n = l.Producers().Count()
 	}
 	if c.ofTenant[p] += n - c.ofReplica[r]; c.ofTenant[p] == 0 {
 		delete(c.ofTenant, p)
