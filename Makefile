@@ -247,8 +247,8 @@ $(TOOLS)/serializers: services/e2e/registry/testdata/requirements.txt
 test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
 	$(CLUSTER_TEST) -tags browser -v -run '^TestBrowser' ./services/e2e/console
 
-pictures: $(TOOLS)/browser ## the screenshots of docs/start/tour.md; needs the same
-	go test -count=1 -tags browser -v -run '^TestPictures$$' ./services/e2e/console -traffic 6m
+pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs/start; needs the same
+	go test -count=1 -tags browser -v -timeout 20m -run '^Test(Tour)?Pictures$$' ./services/e2e/console -traffic 6m
 
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }

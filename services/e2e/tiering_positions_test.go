@@ -3,7 +3,6 @@ package e2e_test
 import (
 	"context"
 	"fmt"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
@@ -195,28 +194,21 @@ func TestTieredTransactions(t *testing.T) {
 
 func TestManualTiersASegment(t *testing.T) {
 	t.Parallel()
-	lines := testkit.ManualCommands(t, "docs/tasks/tiered-storage.md", "Try it")
-	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn}) // the first line, with shorter intervals
-	run := func(line string, more ...string) string {
+	const page = "docs/tasks/tiered-storage.md"
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
+	shell := testkit.NewShell(t, a.Bootstrap)
+	run := func(lines []string, want string) {
 		t.Helper()
-		args := append(strings.Fields(strings.NewReplacer("'", "", "/tmp/data", a.Dir()).Replace(line)), more...)
-		if args[0] == "chancery" {
-			args[0] = testkit.Binary(t)
-		}
-		out, err := exec.CommandContext(t.Context(), args[0], args[1:]...).CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s: %v\n%s", line, err, out)
-		}
-		return string(out)
-	}
-	run(lines[1], "-b", a.Bootstrap)
-	run(lines[2], "-b", a.Bootstrap)
-	awaitOffset(t, []string{a.Bootstrap}, "archive", 0, earliestLocal, 3)
-	for want, got := range map[string]string{
-		"archive": run(lines[3], "--admin", a.Admin), ".log": run(lines[4]), "third": run(lines[5], "-b", a.Bootstrap),
-	} {
-		if !strings.Contains(got, want) {
-			t.Errorf("got %q, want it to contain %q", got, want)
+		script := strings.ReplaceAll(strings.Join(lines, " && "), "tiering1:9644", a.Admin)
+		if out := shell.Run(script); strings.Contains(out, "[exit status") || !strings.Contains(out, want) {
+			t.Fatalf("%s: got %s, want success and %q", script, out, want)
 		}
 	}
+	run(testkit.ManualCommands(t, page, "4. Tier a topic"), "created")
+	verify := testkit.ManualCommands(t, page, "5. Verify")
+	run(verify[:3], "archive")
+	awaitOffset(t, []string{a.Bootstrap}, "probe", 0, earliestLocal, 3)
+	run(verify[3:4], "third")
+	run(verify[4:], "probe")
+	run(testkit.ManualCommands(t, page, "Turn it off"), "remote.log.delete.on.disable")
 }

@@ -1,4 +1,5 @@
-// Takes the pictures of docs/start/tour.md. TestPictures starts the cluster and runs this file.
+// Takes the pictures of docs/start/console-tour.md. TestPictures starts the cluster and runs this file.
+// With PAGE set, as by TestTourPictures, it takes only that page of the console.
 const { writeFileSync } = require("node:fs");
 const UPNG = require("upng-js");
 const { launch } = require("./chromium.js");
@@ -14,6 +15,11 @@ async function main() {
     const image = UPNG.decode(await page.screenshot());
     // A palette makes the file a third of the size.
     writeFileSync(`../../../docs/pictures/${name}.png`, Buffer.from(UPNG.encode(UPNG.toRGBA8(image), image.width, image.height, 256)));
+  }
+  if (process.env.PAGE) {
+    await take(process.env.PAGE, `/${process.env.PAGE}`, 680, "light");
+    await browser.close();
+    return;
   }
   await take("health", "/", 840, "light", () => page.locator("canvas").first().waitFor());
   await take("records", "/topics/orders/records?from=-1m&filter=record.value.amount > 400", 760, "dark", () => page.locator("tbody summary").nth(2).click());

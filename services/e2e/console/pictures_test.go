@@ -49,6 +49,21 @@ func TestPictures(t *testing.T) {
 	runScript(t, "pictures.js", c.url)
 }
 
+func TestTourPictures(t *testing.T) {
+	if *traffic == 0 {
+		t.Skip("run make pictures")
+	}
+	for page, part := range tourParts {
+		t.Run(page, func(t *testing.T) {
+			part(t, func(console string) {
+				time.Sleep(*traffic / 6) // The plots and the rates need some history.
+				t.Setenv("PAGE", page)
+				runScript(t, "pictures.js", console)
+			})
+		})
+	}
+}
+
 // trade produces made-up orders at a rate that swells and fades.
 func (c *cluster) trade(topic string, perSecond float64) {
 	cities := []string{"Lisbon", "Oslo", "Zürich", "Kraków", "Dublin", "Turin"}

@@ -66,8 +66,7 @@ func install() (string, error) {
 // Start starts versitygw over an empty directory. Outside CI the test is skipped when that cannot be installed.
 func Start(t testing.TB, withTLS bool) *Server {
 	t.Helper()
-	binary, err := installOnce()
-	need.Met(t, "an S3 server", err)
+	binary := Program(t)
 	s := &Server{Root: t.TempDir()}
 	args := []string{"--access", AccessKey, "--secret", SecretKey, "--region", Region, "--keep-alive", "--quiet"}
 	scheme := "http://"
@@ -84,6 +83,14 @@ func Start(t testing.TB, withTLS bool) *Server {
 	s.Endpoint = scheme + addresses[0]
 	run(t, exec.Command(binary, append(args, "--port", addresses[0], "posix", s.Root)...), addresses[0])
 	return s
+}
+
+// Program returns the path of versitygw.
+func Program(t testing.TB) string {
+	t.Helper()
+	binary, err := installOnce()
+	need.Met(t, "an S3 server", err)
+	return binary
 }
 
 // run starts the process, which ends with the test, and waits until it listens.
