@@ -1,8 +1,7 @@
 package sharestate
 
 import (
-	"reflect"
-	"sync"
+	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -27,126 +26,225 @@ func Failed(entries []Entry, err error) []Entry {
 	return results
 }
 
-// NewRequest builds a request of a share state API, keeping the order of the entries.
+// NewRequest builds a request of a share state API, keeping the order of the entries. It returns nil for any other API.
 func NewRequest(op kmsg.Key, group string, entries []Entry) kmsg.Request {
-	req := op.Request()
-	copyByName(reflect.ValueOf(req).Elem(), reflect.ValueOf(message{group, nest(entries)}))
-	return req
+	switch op {
+	case kmsg.InitializeShareGroupState:
+		type partition = kmsg.InitializeShareGroupStateRequestTopicPartition
+		topics := nest[kmsg.InitializeShareGroupStateRequestTopic](entries, func(e *Entry) partition {
+			return partition{Partition: e.Partition, StateEpoch: e.StateEpoch, StartOffset: e.StartOffset}
+		})
+		return &kmsg.InitializeShareGroupStateRequest{GroupID: group, Topics: topics}
+	case kmsg.ReadShareGroupState:
+		type partition = kmsg.ReadShareGroupStateRequestTopicPartition
+		topics := nest[kmsg.ReadShareGroupStateRequestTopic](entries, func(e *Entry) partition {
+			return partition{Partition: e.Partition, LeaderEpoch: e.LeaderEpoch}
+		})
+		return &kmsg.ReadShareGroupStateRequest{GroupID: group, Topics: topics}
+	case kmsg.WriteShareGroupState:
+		type partition = kmsg.WriteShareGroupStateRequestTopicPartition
+		topics := nest[kmsg.WriteShareGroupStateRequestTopic](entries, func(e *Entry) partition {
+			return partition{
+				Partition: e.Partition, StateEpoch: e.StateEpoch, LeaderEpoch: e.LeaderEpoch, StartOffset: e.StartOffset,
+				DeliveryCompleteCount: e.DeliveryCompleteCount,
+				StateBatches:          toWire[kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch](e.Batches),
+			}
+		})
+		return &kmsg.WriteShareGroupStateRequest{GroupID: group, Topics: topics}
+	case kmsg.DeleteShareGroupState:
+		type partition = kmsg.DeleteShareGroupStateRequestTopicPartition
+		topics := nest[kmsg.DeleteShareGroupStateRequestTopic](entries, func(e *Entry) partition {
+			return partition{Partition: e.Partition}
+		})
+		return &kmsg.DeleteShareGroupStateRequest{GroupID: group, Topics: topics}
+	case kmsg.ReadShareGroupStateSummary:
+		type partition = kmsg.ReadShareGroupStateSummaryRequestTopicPartition
+		topics := nest[kmsg.ReadShareGroupStateSummaryRequestTopic](entries, func(e *Entry) partition {
+			return partition{Partition: e.Partition, LeaderEpoch: e.LeaderEpoch}
+		})
+		return &kmsg.ReadShareGroupStateSummaryRequest{GroupID: group, Topics: topics}
+	}
+	return nil
 }
 
 // ParseRequest is the inverse of NewRequest. The group is empty for a request of any other API.
-func ParseRequest(req kmsg.Request) (group string, entries []Entry) { return parse(req) }
+func ParseRequest(req kmsg.Request) (group string, entries []Entry) {
+	switch m := req.(type) {
+	case *kmsg.InitializeShareGroupStateRequest:
+		return m.GroupID, flatten(m.Topics, func(p *kmsg.InitializeShareGroupStateRequestTopicPartition) (int32, State, error) {
+			return p.Partition, State{StateEpoch: p.StateEpoch, StartOffset: p.StartOffset}, nil
+		})
+	case *kmsg.ReadShareGroupStateRequest:
+		return m.GroupID, flatten(m.Topics, func(p *kmsg.ReadShareGroupStateRequestTopicPartition) (int32, State, error) {
+			return p.Partition, State{LeaderEpoch: p.LeaderEpoch}, nil
+		})
+	case *kmsg.WriteShareGroupStateRequest:
+		return m.GroupID, flatten(m.Topics, func(p *kmsg.WriteShareGroupStateRequestTopicPartition) (int32, State, error) {
+			return p.Partition, State{
+				StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset,
+				DeliveryCompleteCount: p.DeliveryCompleteCount, Batches: fromWire(p.StateBatches),
+			}, nil
+		})
+	case *kmsg.DeleteShareGroupStateRequest:
+		return m.GroupID, flatten(m.Topics, func(p *kmsg.DeleteShareGroupStateRequestTopicPartition) (int32, State, error) {
+			return p.Partition, State{}, nil
+		})
+	case *kmsg.ReadShareGroupStateSummaryRequest:
+		return m.GroupID, flatten(m.Topics, func(p *kmsg.ReadShareGroupStateSummaryRequestTopicPartition) (int32, State, error) {
+			return p.Partition, State{LeaderEpoch: p.LeaderEpoch}, nil
+		})
+	}
+	return "", nil
+}
 
 // NewResponse is like NewRequest for a response.
 func NewResponse(op kmsg.Key, entries []Entry) kmsg.Response {
-	resp := op.Response()
-	copyByName(reflect.ValueOf(resp).Elem(), reflect.ValueOf(message{Topics: nest(entries)}))
-	return resp
+	switch op {
+	case kmsg.InitializeShareGroupState:
+		type partition = kmsg.InitializeShareGroupStateResponseTopicPartition
+		topics := nest[kmsg.InitializeShareGroupStateResponseTopic](entries, func(e *Entry) partition {
+			return partition{Partition: e.Partition, ErrorCode: int16(errcode.Of(e.Err)), ErrorMessage: message(e.Err)}
+		})
+		return &kmsg.InitializeShareGroupStateResponse{Topics: topics}
+	case kmsg.ReadShareGroupState:
+		type partition = kmsg.ReadShareGroupStateResponseTopicPartition
+		topics := nest[kmsg.ReadShareGroupStateResponseTopic](entries, func(e *Entry) partition {
+			return partition{
+				Partition: e.Partition, ErrorCode: int16(errcode.Of(e.Err)), ErrorMessage: message(e.Err),
+				StateEpoch: e.StateEpoch, StartOffset: e.StartOffset,
+				StateBatches: toWire[kmsg.ReadShareGroupStateResponseTopicPartitionStateBatch](e.Batches),
+			}
+		})
+		return &kmsg.ReadShareGroupStateResponse{Topics: topics}
+	case kmsg.WriteShareGroupState:
+		type partition = kmsg.WriteShareGroupStateResponseTopicPartition
+		topics := nest[kmsg.WriteShareGroupStateResponseTopic](entries, func(e *Entry) partition {
+			return partition{Partition: e.Partition, ErrorCode: int16(errcode.Of(e.Err)), ErrorMessage: message(e.Err)}
+		})
+		return &kmsg.WriteShareGroupStateResponse{Topics: topics}
+	case kmsg.DeleteShareGroupState:
+		type partition = kmsg.DeleteShareGroupStateResponseTopicPartition
+		topics := nest[kmsg.DeleteShareGroupStateResponseTopic](entries, func(e *Entry) partition {
+			return partition{Partition: e.Partition, ErrorCode: int16(errcode.Of(e.Err)), ErrorMessage: message(e.Err)}
+		})
+		return &kmsg.DeleteShareGroupStateResponse{Topics: topics}
+	case kmsg.ReadShareGroupStateSummary:
+		type partition = kmsg.ReadShareGroupStateSummaryResponseTopicPartition
+		topics := nest[kmsg.ReadShareGroupStateSummaryResponseTopic](entries, func(e *Entry) partition {
+			return partition{
+				Partition: e.Partition, ErrorCode: int16(errcode.Of(e.Err)), ErrorMessage: message(e.Err),
+				StateEpoch: e.StateEpoch, LeaderEpoch: e.LeaderEpoch, StartOffset: e.StartOffset,
+				DeliveryCompleteCount: e.DeliveryCompleteCount,
+			}
+		})
+		return &kmsg.ReadShareGroupStateSummaryResponse{Topics: topics}
+	}
+	return nil
 }
 
 // ParseResponse is the inverse of NewResponse.
 func ParseResponse(resp kmsg.Response) []Entry {
-	_, entries := parse(resp)
-	return entries
+	switch m := resp.(type) {
+	case *kmsg.InitializeShareGroupStateResponse:
+		return flatten(m.Topics, func(p *kmsg.InitializeShareGroupStateResponseTopicPartition) (int32, State, error) {
+			return p.Partition, State{}, errorOf(p.ErrorCode, p.ErrorMessage)
+		})
+	case *kmsg.ReadShareGroupStateResponse:
+		return flatten(m.Topics, func(p *kmsg.ReadShareGroupStateResponseTopicPartition) (int32, State, error) {
+			return p.Partition, State{
+				StateEpoch: p.StateEpoch, StartOffset: p.StartOffset, Batches: fromWire(p.StateBatches),
+			}, errorOf(p.ErrorCode, p.ErrorMessage)
+		})
+	case *kmsg.WriteShareGroupStateResponse:
+		return flatten(m.Topics, func(p *kmsg.WriteShareGroupStateResponseTopicPartition) (int32, State, error) {
+			return p.Partition, State{}, errorOf(p.ErrorCode, p.ErrorMessage)
+		})
+	case *kmsg.DeleteShareGroupStateResponse:
+		return flatten(m.Topics, func(p *kmsg.DeleteShareGroupStateResponseTopicPartition) (int32, State, error) {
+			return p.Partition, State{}, errorOf(p.ErrorCode, p.ErrorMessage)
+		})
+	case *kmsg.ReadShareGroupStateSummaryResponse:
+		return flatten(m.Topics, func(p *kmsg.ReadShareGroupStateSummaryResponseTopicPartition) (int32, State, error) {
+			return p.Partition, State{
+				StateEpoch: p.StateEpoch, LeaderEpoch: p.LeaderEpoch, StartOffset: p.StartOffset,
+				DeliveryCompleteCount: p.DeliveryCompleteCount,
+			}, errorOf(p.ErrorCode, p.ErrorMessage)
+		})
+	}
+	return nil
 }
 
-// The ten messages of the share state APIs have one shape. These types have the fields of all of them, under kmsg's names.
+// wireTopic and wireBatch are the shapes that kmsg declares once for each message.
 type (
-	message struct {
-		GroupID string
-		Topics  []wireTopic
+	wireTopic[P any] = struct {
+		TopicID     [16]byte
+		Partitions  []P
+		UnknownTags kmsg.Tags
 	}
-	wireTopic struct {
-		TopicID    [16]byte
-		Partitions []wirePartition
+	wireBatch = struct {
+		FirstOffset, LastOffset int64
+		DeliveryState           int8
+		DeliveryCount           int16
+		UnknownTags             kmsg.Tags
 	}
-	wirePartition struct {
-		Partition               int32
-		StateEpoch, LeaderEpoch int32
-		StartOffset             int64
-		DeliveryCompleteCount   int32
-		StateBatches            []wireBatch
-		ErrorCode               int16
-		ErrorMessage            *string
-	}
-	wireBatch = kmsg.WriteShareGroupStateRequestTopicPartitionStateBatch
 )
 
-// copyByName copies the fields that both types have.
-func copyByName(to, from reflect.Value) {
-	switch {
-	case to.Type() == from.Type():
-		to.Set(from)
-	case to.Kind() == reflect.Slice:
-		to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
-		for i := range from.Len() {
-			copyByName(to.Index(i), from.Index(i))
+// nest makes a topic of each run of entries that have the same topic id.
+func nest[T ~wireTopic[P], P any](entries []Entry, convert func(*Entry) P) []T {
+	var topics []T
+	for i := 0; i < len(entries); {
+		end := i + 1
+		for end < len(entries) && entries[end].TopicID == entries[i].TopicID {
+			end++
 		}
-	default:
-		for _, at := range commonFields(to.Type(), from.Type()) {
-			copyByName(to.Field(at.to), from.Field(at.from))
+		t := wireTopic[P]{TopicID: entries[i].TopicID, Partitions: make([]P, 0, end-i)}
+		for ; i < end; i++ {
+			t.Partitions = append(t.Partitions, convert(&entries[i]))
 		}
-	}
-}
-
-type fieldPair struct{ to, from int }
-
-// fieldPairs keeps what commonFields has found, because each acknowledgement of a share consumer comes this way.
-var fieldPairs sync.Map
-
-func commonFields(to, from reflect.Type) (pairs []fieldPair) {
-	if known, ok := fieldPairs.Load([2]reflect.Type{to, from}); ok {
-		return known.([]fieldPair)
-	}
-	for field := range to.Fields() {
-		if source, ok := from.FieldByName(field.Name); ok {
-			pairs = append(pairs, fieldPair{field.Index[0], source.Index[0]})
-		}
-	}
-	fieldPairs.Store([2]reflect.Type{to, from}, pairs)
-	return pairs
-}
-
-func nest(entries []Entry) (topics []wireTopic) {
-	for i, e := range entries {
-		p := wirePartition{
-			Partition: e.Partition, StateEpoch: e.StateEpoch, LeaderEpoch: e.LeaderEpoch, StartOffset: e.StartOffset,
-			DeliveryCompleteCount: e.DeliveryCompleteCount, StateBatches: make([]wireBatch, len(e.Batches)),
-		}
-		for j, b := range e.Batches {
-			p.StateBatches[j] = wireBatch{
-				FirstOffset: b.FirstOffset, LastOffset: b.LastOffset, DeliveryState: int8(b.State), DeliveryCount: b.DeliveryCount,
-			}
-		}
-		if e.Err != nil {
-			p.ErrorCode, p.ErrorMessage = int16(errcode.Of(e.Err)), new(errcode.Text(e.Err))
-		}
-		if i == 0 || e.TopicID != entries[i-1].TopicID {
-			topics = append(topics, wireTopic{TopicID: e.TopicID})
-		}
-		last := &topics[len(topics)-1]
-		last.Partitions = append(last.Partitions, p)
+		topics = append(topics, T(t))
 	}
 	return topics
 }
 
-func parse(wire interface{ Key() int16 }) (group string, entries []Entry) {
-	if op := kmsg.Key(wire.Key()); op < kmsg.InitializeShareGroupState || op > kmsg.ReadShareGroupStateSummary {
-		return "", nil
-	}
-	var m message
-	copyByName(reflect.ValueOf(&m).Elem(), reflect.ValueOf(wire).Elem())
-	for _, t := range m.Topics {
-		for _, p := range t.Partitions {
-			s := State{p.StateEpoch, p.LeaderEpoch, p.StartOffset, p.DeliveryCompleteCount, nil}
-			for _, b := range p.StateBatches {
-				s.Batches = append(s.Batches, Batch{b.FirstOffset, b.LastOffset, DeliveryState(b.DeliveryState), b.DeliveryCount})
-			}
-			key := kafka.TopicIDPartition{TopicID: t.TopicID, Partition: p.Partition}
-			entries = append(entries, Entry{key, s, errorOf(p.ErrorCode, p.ErrorMessage)})
+// flatten is the inverse of nest. convert returns a partition's number, its state and the error that it carries.
+func flatten[T ~wireTopic[P], P any](topics []T, convert func(*P) (int32, State, error)) []Entry {
+	var entries []Entry
+	for _, topic := range topics {
+		t := wireTopic[P](topic)
+		entries = slices.Grow(entries, len(t.Partitions))
+		for i := range t.Partitions {
+			partition, state, err := convert(&t.Partitions[i])
+			entries = append(entries, Entry{kafka.TopicIDPartition{TopicID: t.TopicID, Partition: partition}, state, err})
 		}
 	}
-	return m.GroupID, entries
+	return entries
+}
+
+func toWire[B ~wireBatch](batches []Batch) []B {
+	out := make([]B, len(batches))
+	for i, b := range batches {
+		out[i] = B{FirstOffset: b.FirstOffset, LastOffset: b.LastOffset, DeliveryState: int8(b.State), DeliveryCount: b.DeliveryCount}
+	}
+	return out
+}
+
+func fromWire[B ~wireBatch](batches []B) []Batch {
+	if len(batches) == 0 {
+		return nil
+	}
+	out := make([]Batch, len(batches))
+	for i := range batches {
+		b := wireBatch(batches[i])
+		out[i] = Batch{b.FirstOffset, b.LastOffset, DeliveryState(b.DeliveryState), b.DeliveryCount}
+	}
+	return out
+}
+
+func message(err error) *string {
+	if err == nil {
+		return nil
+	}
+	return new(errcode.Text(err))
 }
 
 func errorOf(code int16, message *string) error {
