@@ -25,6 +25,9 @@ type TopicIDPartition struct {
 }
 
 // EpochStart is the first offset that was written in a leader epoch.
+//
+// It is part of two stored formats. Remote segments depend on the order and the widths of its fields, and the manifests of recovery
+// points on their names. So no field may be added, moved or renamed.
 type EpochStart struct {
 	Epoch       int32
 	StartOffset int64

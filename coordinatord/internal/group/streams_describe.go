@@ -55,7 +55,8 @@ func (m *Machine) describeStreamsGroups(c *DescribeStreamsGroups) []kmsg.Streams
 			d.Members = append(d.Members, g.describeMember(mem))
 		}
 		if stored := g.Topology.Description; c.TopologyDescription && stored != nil {
-			d.TopologyDescription, d.TopologyDescriptionStatus = (*kmsg.StreamsGroupDescribeResponseGroupTopologyDescription)(stored), descriptionAvailable
+			d.TopologyDescription = streams.WireDescription(stored)
+			d.TopologyDescriptionStatus = descriptionAvailable
 		} else if c.TopologyDescription {
 			d.TopologyDescriptionStatus = descriptionNotStored
 		}
@@ -69,8 +70,9 @@ func (g *streamsGroup) describeTopology(image metadata.Reader) *kmsg.StreamsGrou
 	if configured, err := g.Topology.Configure(image); err == nil && configured.Problem == nil {
 		partitions = configured.Partitions
 	}
-	sized := func(topics []kmsg.TopicInfo) []kmsg.TopicInfo {
-		topics = slices.SortedFunc(slices.Values(topics), func(a, b kmsg.TopicInfo) int { return cmp.Compare(a.Topic, b.Topic) })
+	sized := func(stored []grouprecord.TopicInfo) []kmsg.TopicInfo {
+		topics := streams.WireTopics(stored)
+		slices.SortFunc(topics, func(a, b kmsg.TopicInfo) int { return cmp.Compare(a.Topic, b.Topic) })
 		for i, t := range topics {
 			topics[i].NumPartitions = cmp.Or(t.NumPartitions, partitions[t.Topic])
 		}
@@ -123,7 +125,7 @@ func (m *Machine) updateTopologyDescription(now time.Time, req *kmsg.StreamsGrou
 	if req.TopologyEpoch != t.Epoch {
 		return nil, errcode.InvalidRequest.Errorf("Topology epoch %d does not match the group's current topology epoch %d.", req.TopologyEpoch, t.Epoch)
 	}
-	t.Description = &req.TopologyDescription
+	t.Description = streams.StoredDescription(&req.TopologyDescription)
 	if err := streams.CheckDescription(t.Description); err != nil {
 		return nil, err
 	}

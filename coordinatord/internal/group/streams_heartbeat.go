@@ -151,7 +151,7 @@ func reportedTasks(req *kmsg.StreamsGroupHeartbeatRequest) streams.Reported {
 // configure checks or stores a joining member's topology, and brings g.configured up to date.
 func (g *streamsGroup) configure(c *change, sent *kmsg.StreamsGroupHeartbeatRequestTopology) error {
 	if sent != nil {
-		switch t := (grouprecord.StreamsTopology{Epoch: sent.Epoch, Subtopologies: sent.Subtopologies}); {
+		switch t := streams.StoredTopology(sent); {
 		case g.Topology.Epoch == grouprecord.NoEpoch:
 			c.write(g.TopologyRecord(t))
 		case t.Epoch >= g.Topology.Epoch && !g.Topology.Matches(t):

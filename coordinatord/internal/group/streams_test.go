@@ -14,7 +14,6 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/coordinatord/internal/streams"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/grouprecord"
 )
 
 type streamsRequest = kmsg.StreamsGroupHeartbeatRequest
@@ -50,7 +49,7 @@ func (c *thread) command(edit func(*streamsRequest)) *StreamsHeartbeat {
 	if c.epoch == 0 {
 		req.RebalanceTimeoutMillis, req.ProcessID = 20000, new(c.id[:1])
 		req.UserEndpoint = &kmsg.StreamsGroupHeartbeatRequestUserEndpoint{Host: c.id[:1], Port: 80}
-		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Epoch: 1, Subtopologies: []grouprecord.Subtopology{{
+		req.Topology = &kmsg.StreamsGroupHeartbeatRequestTopology{Epoch: 1, Subtopologies: []kmsg.StreamsGroupHeartbeatRequestTopologySubtopology{{
 			SubtopologyID: "0", SourceTopics: []string{"t", "u"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "log"}},
 		}}}
 	}

@@ -58,7 +58,7 @@ func checkStreamsHeartbeat(req *kmsg.StreamsGroupHeartbeatRequest) error {
 	case joining && req.Topology == nil:
 		return invalid("Topology must be non-null when (re-)joining.")
 	case joining:
-		return streams.CheckTopology(req.Topology)
+		return streams.CheckTopology(streams.StoredTopology(req.Topology))
 	case req.Topology != nil:
 		return invalid("Topology can only be provided when (re-)joining.")
 	}

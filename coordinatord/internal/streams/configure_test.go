@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -41,7 +39,7 @@ func parse(text string) []grouprecord.Subtopology {
 		for word := range strings.FieldsSeq(part) {
 			name, count, _ := strings.Cut(word[1:], ":")
 			n, _ := strconv.ParseInt(count, 10, 32)
-			switch info := (kmsg.TopicInfo{Topic: name, NumPartitions: int32(n)}); word[0] {
+			switch info := (grouprecord.TopicInfo{Topic: name, NumPartitions: int32(n)}); word[0] {
 			case '<':
 				s.RepartitionSourceTopics = append(s.RepartitionSourceTopics, info)
 			case '>':
@@ -113,7 +111,7 @@ func TestInvalidTopologies(t *testing.T) {
 		"duplicate id":      append(parse("a"), parse("b")...),
 		"copartition index": badIndex,
 	} {
-		if err := CheckTopology(&kmsg.StreamsGroupHeartbeatRequestTopology{Subtopologies: subtopologies}); errcode.Of(err) != errcode.StreamsInvalidTopology {
+		if err := CheckTopology(grouprecord.StreamsTopology{Subtopologies: subtopologies}); errcode.Of(err) != errcode.StreamsInvalidTopology {
 			t.Errorf("%s: got %v, want STREAMS_INVALID_TOPOLOGY", name, err)
 		}
 	}

@@ -5,8 +5,6 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -43,7 +41,7 @@ func NewTopology(v grouprecord.StreamsTopology) *Topology {
 	return t
 }
 
-func namesOf(topics []kmsg.TopicInfo) []string {
+func namesOf(topics []grouprecord.TopicInfo) []string {
 	names := make([]string, len(topics))
 	for i := range topics {
 		names[i] = topics[i].Topic
@@ -58,7 +56,7 @@ func (t *Topology) Matches(v grouprecord.StreamsTopology) bool {
 }
 
 // CheckTopology refuses a topology that cannot work, whatever topics exist.
-func CheckTopology(t *kmsg.StreamsGroupHeartbeatRequestTopology) error {
+func CheckTopology(t grouprecord.StreamsTopology) error {
 	invalid := errcode.StreamsInvalidTopology.Errorf
 	if t.Epoch < 0 {
 		return errcode.StreamsInvalidTopologyEpoch.Errorf("The topology epoch is %d, but must not be negative.", t.Epoch)
@@ -115,7 +113,7 @@ func checkSubtopology(s *grouprecord.Subtopology) error {
 const sourceNode, processorNode, sinkNode = 1, 2, 3
 
 // CheckDescription refuses a topology description that admin clients could not read back.
-func CheckDescription(d *kmsg.TopologyDescription) error {
+func CheckDescription(d *grouprecord.TopologyDescription) error {
 	for _, s := range d.Subtopologies {
 		for _, n := range s.Nodes {
 			if n.NodeType < sourceNode || n.NodeType > sinkNode {

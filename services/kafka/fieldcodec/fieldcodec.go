@@ -30,7 +30,7 @@ type Codec struct {
 // Read returns a codec that decodes b. Its errors wrap corrupt.
 func Read(b []byte, corrupt error) Codec { return Codec{buf: b, reading: true, corrupt: corrupt} }
 
-// Write returns a codec that appends to dst.
+// Write returns a codec that appends to dst. It never has an error.
 func Write(dst []byte) Codec { return Codec{buf: dst} }
 
 // SetVersion sets the version of the record.

@@ -15,6 +15,9 @@ import (
 //	tag:"0"          a tagged field, which is left out while it has its default; tags must ascend
 //	default:"-1"     the default of a tagged number, if that is not 0
 //	nullable:"true"  an array in which nil is null; otherwise an empty one is read as nil
+//
+// So a change to such a struct changes a stored format, and it must contain no struct of a library, which an upgrade could change.
+// Struct panics if it meets a field that has no encoding.
 func (c *Codec) Struct(pointer any) { c.structure(reflect.ValueOf(pointer).Elem()) }
 
 // field is what the declaration of a struct says about one of its fields.
@@ -38,12 +41,17 @@ func fieldsOf(t reflect.Type) (fields []field) {
 			n, _ := strconv.ParseInt(f.Tag.Get(key), 10, 32) // It is 0 without the key.
 			return n
 		}
-		if f.Name != "UnknownTags" { // The structs of kmsg end with it.
-			fields = append(fields, field{
-				index: f.Index[0], since: int16(number("since")), nullable: f.Tag.Get("nullable") == "true",
-				tagged: f.Tag.Get("tag") != "", tag: uint32(number("tag")), absent: number("default"),
-			})
+		if !f.IsExported() {
+			noEncoding("the unexported field " + t.String() + "." + f.Name)
 		}
+		fields = append(fields, field{
+			index:    f.Index[0],
+			since:    int16(number("since")),
+			nullable: f.Tag.Get("nullable") == "true",
+			tagged:   f.Tag.Get("tag") != "",
+			tag:      uint32(number("tag")),
+			absent:   number("default"),
+		})
 	}
 	schemas.Store(t, fields)
 	return fields
@@ -118,8 +126,14 @@ func (c *Codec) composite(v reflect.Value, nullable bool) {
 			c.value(v.Index(i), false)
 		}
 	default:
-		c.fail("no encoding for a field of the type " + v.Type().String())
+		noEncoding("the type " + v.Type().String())
 	}
+}
+
+// noEncoding stops at a mistake in the declaration of a record, before wrong bytes are stored. The tests of the stored formats fill
+// every field of every record, so they meet it first.
+func noEncoding(what string) {
+	panic("fieldcodec: no encoding for " + what) //nolint:forbidigo // Only a declaration can cause it, and no input.
 }
 
 // optional walks a nullable struct, which starts with a byte that is positive if it is present.
@@ -128,7 +142,8 @@ func (c *Codec) optional(v reflect.Value) {
 	if !v.IsNil() {
 		present = 1
 	}
-	if c.Int8(&present); present <= 0 {
+	c.Int8(&present)
+	if present <= 0 {
 		return
 	}
 	if c.reading {
@@ -143,7 +158,8 @@ func (c *Codec) count(v reflect.Value, nullable bool) {
 	if nullable && v.IsNil() {
 		n = -1
 	}
-	switch n = c.length(n, minBytes(v.Type().Elem())); {
+	n = c.length(n, minBytes(v.Type().Elem()))
+	switch {
 	case !c.reading:
 	case n > 0 || n == 0 && nullable:
 		v.Set(reflect.MakeSlice(v.Type(), n, n))

@@ -1,5 +1,7 @@
 package grouprecord
 
+// The structs in this file are a stored format. A field must keep its place and its type, and a new one needs a tag.
+
 // The record types of consumer groups (KIP-848).
 const (
 	TypeConsumerGroup        int16 = 3

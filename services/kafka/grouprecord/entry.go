@@ -132,14 +132,16 @@ func decodeEntry(recordType int16, key, value []byte) (*Entry, error) {
 	}
 	c := fieldcodec.Read(value, errMalformed)
 	var version int16
-	if c.Int16(&version); version != entryValueVersion {
+	c.Int16(&version)
+	if version != entryValueVersion {
 		return nil, fmt.Errorf("record type %d of group %q: unknown value version %d", recordType, e.Group, version)
 	}
 	e.Value = spec.newValue()
 	if recordType == TypeConsumerPartitions {
 		return e, nil
 	}
-	if c.Struct(e.Value); c.Err() != nil {
+	c.Struct(e.Value)
+	if c.Err() != nil {
 		return nil, fmt.Errorf("record type %d of group %q: %w", recordType, e.Group, c.Err())
 	}
 	return e, nil

@@ -6,8 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kmsg"
-
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -35,17 +33,17 @@ func goldenEntries() []goldenEntry {
 		{TypeStreamsCurrent, &StreamsCurrent{Epoch: 3, State: 1, Assigned: TasksByRole{{{"0", []int32{4}, []int32{2}}}}},
 			"00000003 00000000 01 02 0230 0200000004 01 0005 0200000002 01 01 01 01 01 00"},
 		{TypeStreamsTopology, &StreamsTopology{Subtopologies: []Subtopology{{
-			SubtopologyID: "0", SourceTopics: []string{"t"}, StateChangelogTopics: []kmsg.TopicInfo{{Topic: "u", ReplicationFactor: 3}},
+			SubtopologyID: "0", SourceTopics: []string{"t"}, StateChangelogTopics: []TopicInfo{{Topic: "u", ReplicationFactor: 3}},
 			CopartitionGroups: []CopartitionGroup{{SourceTopics: []int16{0}}},
 		}}}, "00000000 02 0230 020274 01 02 0275 00000000 0003 01 00 01 01 02 020000 01 01 00 00 00"},
-		{TypeStreamsTopology, &StreamsTopology{Description: &kmsg.TopologyDescription{Subtopologies: []kmsg.TopologyDescriptionSubtopology{{
-			SubtopologyID: "0", Nodes: []kmsg.TopologyDescriptionNode{{Name: "n", NodeType: 2}},
+		{TypeStreamsTopology, &StreamsTopology{Description: &TopologyDescription{Subtopologies: []SubtopologyDescription{{
+			SubtopologyID: "0", Nodes: []TopologyNode{{Name: "n", NodeType: 2}},
 		}}}}, "00000000 01 01 904e10 01 02 0230 02 026e 02 01 00 01 01 00 00 01 00 "},
 		{TypeStreamsTopology, &StreamsTopology{Subtopologies: []Subtopology{{
-			RepartitionSourceTopics: []kmsg.TopicInfo{{Configs: []kmsg.TopicInfoConfig{{Key: "k", Value: "v"}}}},
+			RepartitionSourceTopics: []TopicInfo{{Configs: []KeyValue{{Key: "k", Value: "v"}}}},
 		}}}, "00000000 02 01 01 01 01 01 02 01 00000000 0000 02 026b 0276 00 00 01 00 00"},
-		{TypeStreamsTopology, &StreamsTopology{Description: &kmsg.TopologyDescription{GlobalStores: []kmsg.TopologyDescriptionGlobalStore{{
-			Source: kmsg.TopologyDescriptionNode{Name: "n"},
+		{TypeStreamsTopology, &StreamsTopology{Description: &TopologyDescription{GlobalStores: []GlobalStore{{
+			Source: TopologyNode{Name: "n"},
 		}}}}, "00000000 01 01 904e14 01 01 02 026e 00 01 00 01 01 00 01 00 01 00 01 01 00 00 00"},
 	}
 }

@@ -5,6 +5,9 @@
 //
 //	record key:   int16 record type, then the key's fields
 //	record value: int16 value version, then the value's fields; null deletes
+//
+// The structs of an Entry's values are a stored format: the order, the types and the tags of their fields decide the bytes. They
+// contain only our own types. Offsets and classic groups use kmsg's codecs for Kafka's records, in versions that this package names.
 package grouprecord
 
 import (

@@ -2,6 +2,8 @@ package grouprecord
 
 import "chancery.example/chancery.git/services/kafka/uuid"
 
+// The structs in this file are a stored format. A field must keep its place and its type, and a new one needs a tag.
+
 // The record types of share groups (KIP-932).
 const (
 	TypeShareMember       int16 = 10

@@ -1,6 +1,6 @@
 package grouprecord
 
-import "github.com/twmb/franz-go/pkg/kmsg"
+// The structs in this file are a stored format. A field must keep its place and its type, and a new one needs a tag.
 
 // The record types of streams groups (KIP-1071).
 const (
@@ -15,16 +15,7 @@ const (
 // NoEpoch stands for a topology epoch that is not set.
 const NoEpoch int32 = -1
 
-// The records store these structures exactly as StreamsGroupHeartbeat carries them. TestGoldenShareAndStreams fails if a release of
-// kmsg adds a field to one.
-type (
-	// Subtopology lists the topics that one part of a topology reads and writes.
-	Subtopology = kmsg.StreamsGroupHeartbeatRequestTopologySubtopology
-	// CopartitionGroup holds indexes of a subtopology's sources that need the same partition count.
-	CopartitionGroup = kmsg.StreamsGroupHeartbeatRequestTopologySubtopologyCopartitionGroup
-)
-
-// KeyValue is a client tag or an assignor config.
+// KeyValue is a client tag, or a config of an assignor or a topic.
 type KeyValue struct{ Key, Value string }
 
 // StreamsEpoch is the group epoch with the inputs of the assignment that do not come from members. Kafka's tags 2 and 3
@@ -80,5 +71,59 @@ type StreamsTopology struct {
 	Subtopologies []Subtopology
 	// Description (KIP-1331) is an extension: stored in this record, it is replicated and deleted with its topology.
 	// Its tag is far above those that Kafka assigns, so Kafka and its tools skip the field.
-	Description *kmsg.TopologyDescription `tag:"10000"`
+	Description *TopologyDescription `tag:"10000"`
+}
+
+// Subtopology lists the topics that one part of a topology reads and writes.
+type Subtopology struct {
+	SubtopologyID           string
+	SourceTopics            []string
+	SourceTopicRegex        []string
+	StateChangelogTopics    []TopicInfo
+	RepartitionSinkTopics   []string
+	RepartitionSourceTopics []TopicInfo
+	CopartitionGroups       []CopartitionGroup
+}
+
+// TopicInfo is an internal topic of a topology. A number that is 0 is left to the cluster.
+type TopicInfo struct {
+	Topic             string
+	NumPartitions     int32
+	ReplicationFactor int16
+	Configs           []KeyValue
+}
+
+// CopartitionGroup holds indexes of a subtopology's sources that need the same partition count.
+type CopartitionGroup struct {
+	SourceTopics            []int16
+	SourceTopicRegex        []int16
+	RepartitionSourceTopics []int16
+}
+
+// TopologyDescription is the graph of a topology's nodes, which is kept only to be shown.
+type TopologyDescription struct {
+	Subtopologies []SubtopologyDescription
+	GlobalStores  []GlobalStore
+}
+
+// SubtopologyDescription has the nodes of one subtopology.
+type SubtopologyDescription struct {
+	SubtopologyID string
+	Nodes         []TopologyNode
+}
+
+// GlobalStore has the two nodes that fill a global state store.
+type GlobalStore struct {
+	Source    TopologyNode
+	Processor TopologyNode
+}
+
+// TopologyNode is a source, a processor or a sink.
+type TopologyNode struct {
+	Name         string
+	NodeType     int8
+	SourceTopics []string
+	SinkTopic    *string
+	Stores       []string
+	Successors   []string
 }

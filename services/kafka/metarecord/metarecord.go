@@ -11,8 +11,9 @@
 //	unsigned varint  record version
 //	                 the message: fields in order, all flexible (compact lengths, tag buffers)
 //
-// A record's struct is its schema; see fieldcodec's Struct. To add a field: put it at the struct's end with the new version as its
-// since, raise the record's highest version in the table, and say in the table from which metadata.version on that version is written.
+// A record's struct is its schema, and so a stored format: a field must keep its place and its type. See fieldcodec's Struct.
+// To add a field: put it at the struct's end with the new version as its since, raise the record's highest version in the table,
+// and say in the table from which metadata.version on that version is written.
 package metarecord
 
 import (

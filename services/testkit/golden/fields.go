@@ -7,6 +7,12 @@ import (
 	"time"
 )
 
+// Filled returns a value in which all exported numbers and strings differ.
+func Filled[T any]() (value T) {
+	new(filler).fill(&value)
+	return value
+}
+
 // filler gives each exported field another value.
 type filler struct {
 	// The nth boolean is true in the samples whose bit is set in n.
