@@ -17,7 +17,13 @@ import (
 
 func (h *Handlers) offsetFetch(ctx context.Context, r *Request, q *kmsg.OffsetFetchRequest) (*wire.Message, error) {
 	if r.Version < 8 {
-		return h.toGroup(ctx, r, q)
+		return h.toShard(ctx, r, metadata.GroupShard, q.Group, q), nil
 	}
-	return h.encode(r, perItem[kmsg.OffsetFetchRequestGroup, kmsg.OffsetFetchResponseGroup](ctx, h, r, metadata.GroupShard, q)), nil
+	type result = kmsg.OffsetFetchResponseGroup
+	type item = kmsg.OffsetFetchRequestGroup
+	f := newFanOut(metadata.GroupShard,
+		func(i item) string { return i.Group },
+		func(q *kmsg.OffsetFetchRequest) *[]item { return &q.Groups },
+		func(p *kmsg.OffsetFetchResponse) *[]result { return &p.Groups })
+	return h.encode(r, f.perItem(ctx, h, r, q)), nil
 }

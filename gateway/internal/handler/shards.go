@@ -1,9 +1,7 @@
 package handler
 
 import (
-	"cmp"
 	"context"
-	"reflect"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -19,7 +17,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // rebalanceWait bounds requests that wait for a group's other members. The coordinator ends the wait by the group's own
@@ -116,46 +113,32 @@ func coordinatorCode(err error) errcode.Code {
 	}
 }
 
-// toGroup sends a request about one group to the group's coordinator, unchanged, and so the response back.
-func (h *Handlers) toGroup(ctx context.Context, r *Request, q kmsg.Request) (*wire.Message, error) {
-	return h.toShard(ctx, r, metadata.GroupShard, q), nil
+// toGroup builds the Handle of an API whose requests go unchanged to the coordinator of one group.
+func toGroup[Q kmsg.Request](group func(Q) string) handleFunc {
+	return decoding(func(h *Handlers, ctx context.Context, r *Request, q Q) (*wire.Message, error) {
+		return h.toShard(ctx, r, metadata.GroupShard, group(q), q), nil
+	})
 }
 
 // toShareGroup is toGroup for requests that initialize share state, and so need __share_group_state to exist.
-func (h *Handlers) toShareGroup(ctx context.Context, r *Request, q kmsg.Request) (*wire.Message, error) {
-	if h.Image().FeatureLevel(feature.ShareVersion) > 0 {
-		h.shardTopic(ctx, r, metadata.ShareShard)
-	}
-	return h.toGroup(ctx, r, q)
+func toShareGroup[Q kmsg.Request](group func(Q) string) handleFunc {
+	return decoding(func(h *Handlers, ctx context.Context, r *Request, q Q) (*wire.Message, error) {
+		if h.Image().FeatureLevel(feature.ShareVersion) > 0 {
+			h.shardTopic(ctx, r, metadata.ShareShard)
+		}
+		return h.toShard(ctx, r, metadata.GroupShard, group(q), q), nil
+	})
 }
 
-// toTransaction is toGroup for a request about one transactional id.
-func (h *Handlers) toTransaction(ctx context.Context, r *Request, q kmsg.Request) (*wire.Message, error) {
-	return h.toShard(ctx, r, metadata.TransactionShard, q), nil
-}
-
-func (h *Handlers) toShard(ctx context.Context, r *Request, kind metadata.ShardKind, q kmsg.Request) *wire.Message {
+// toShard sends a request to the coordinator of a group or a transactional id, unchanged, and so the response back.
+func (h *Handlers) toShard(ctx context.Context, r *Request, kind metadata.ShardKind, id string, q kmsg.Request) *wire.Message {
 	began := h.Now()
-	reply, err := h.askShard(ctx, r, kind, idOf(kind, q))
+	reply, err := h.askShard(ctx, r, kind, id)
 	r.Waited += h.Now().Sub(began)
 	if err != nil {
 		return h.encode(r, api.ErrorResponse(q, coordinatorCode(err).WithMessage()))
 	}
 	return h.passOn(r, reply.GetBody())
-}
-
-// idOf returns the group id or the transactional id of a request, or of one of its items.
-func idOf(kind metadata.ShardKind, message any) string {
-	v := reflect.ValueOf(message).Elem()
-	switch {
-	case v.Kind() == reflect.String:
-		return v.String()
-	case kind == metadata.TransactionShard:
-		return v.FieldByName("TransactionalID").String()
-	case v.FieldByName("Group").IsValid():
-		return v.FieldByName("Group").String()
-	}
-	return v.FieldByName("GroupID").String()
 }
 
 // shardPart is the part of a request that is for the groups or transactional ids of one shard.
@@ -207,49 +190,4 @@ func itemCodes(n int, parts []shardPart) []errcode.Code {
 		}
 	}
 	return codes
-}
-
-// perItem answers a request with a list of items I, each about a group or a transactional id, and a list of results R in its response.
-// Each shard gets its part concurrently, and answers each item in its position.
-func perItem[I, R any](ctx context.Context, h *Handlers, r *Request, kind metadata.ShardKind, req kmsg.Request) kmsg.Response {
-	items := *api.ListOf[I](req)
-	ids := make([]string, len(items))
-	for i := range items {
-		ids[i] = idOf(kind, &items[i])
-	}
-	results, answered := make([]R, len(items)), make([]bool, len(items))
-	parts, began := h.splitByShard(ctx, r, kind, ids), h.Now()
-	workers.Each(len(parts), maxFanOut, func(i int) {
-		p, resp := &parts[i], req.ResponseKind()
-		reply, err := h.askShardOf(ctx, r, kind, p.shard, subset(req, items, p.items).AppendTo(nil))
-		if p.err = cmp.Or(err, resp.ReadFrom(reply)); p.err != nil {
-			return
-		}
-		if got := *api.ListOf[R](resp); len(got) == len(p.items) {
-			for k, i := range p.items {
-				results[i], answered[i] = got[k], true
-			}
-		}
-	})
-	r.Waited += h.Now().Sub(began)
-	for i, code := range itemCodes(len(items), parts) {
-		if !answered[i] {
-			results[i] = api.ErrorResult[R](items[i], code.Err())
-		}
-	}
-	resp := req.ResponseKind()
-	*api.ListOf[R](resp) = results
-	return resp
-}
-
-// subset returns a copy of a request whose list has only some of all items.
-func subset[I any](req kmsg.Request, all []I, indexes []int) kmsg.Request {
-	part := kmsg.RequestForKey(req.Key())
-	reflect.ValueOf(part).Elem().Set(reflect.ValueOf(req).Elem())
-	items := api.ListOf[I](part)
-	*items = nil
-	for _, i := range indexes {
-		*items = append(*items, all[i])
-	}
-	return part
 }

@@ -22,11 +22,15 @@ const addPartitionsSeveral = 4
 
 func (h *Handlers) addPartitionsToTxn(ctx context.Context, r *Request, q *kmsg.AddPartitionsToTxnRequest) (*wire.Message, error) {
 	if r.Version < addPartitionsSeveral {
-		return h.toTransaction(ctx, r, q)
+		return h.toShard(ctx, r, metadata.TransactionShard, q.TransactionalID, q), nil
 	}
-	type transaction = kmsg.AddPartitionsToTxnRequestTransaction
 	type result = kmsg.AddPartitionsToTxnResponseTransaction
-	return h.encode(r, perItem[transaction, result](ctx, h, r, metadata.TransactionShard, q)), nil
+	type item = kmsg.AddPartitionsToTxnRequestTransaction
+	f := newFanOut(metadata.TransactionShard,
+		func(i item) string { return i.TransactionalID },
+		func(q *kmsg.AddPartitionsToTxnRequest) *[]item { return &q.Transactions },
+		func(p *kmsg.AddPartitionsToTxnResponse) *[]result { return &p.Transactions })
+	return h.encode(r, f.perItem(ctx, h, r, q)), nil
 }
 
 // addOffsetsToTxn adds a group to a transaction, by the partition of the offsets topic that it is in: so there must be one.
@@ -34,7 +38,19 @@ func (h *Handlers) addOffsetsToTxn(ctx context.Context, r *Request, q *kmsg.AddO
 	if h.shardTopic(ctx, r, metadata.GroupShard) == nil {
 		return h.encode(r, api.ErrorResponse(q, errcode.CoordinatorNotAvailable.Err())), nil
 	}
-	return h.toTransaction(ctx, r, q)
+	return h.toShard(ctx, r, metadata.TransactionShard, q.TransactionalID, q), nil
+}
+
+func (h *Handlers) endTxn(ctx context.Context, r *Request, q *kmsg.EndTxnRequest) (*wire.Message, error) {
+	return h.toShard(ctx, r, metadata.TransactionShard, q.TransactionalID, q), nil
+}
+
+func (h *Handlers) describeTransactions(ctx context.Context, r *Request, req *kmsg.DescribeTransactionsRequest) (kmsg.Response, error) {
+	type result = kmsg.DescribeTransactionsResponseTransactionState
+	f := newFanOut(metadata.TransactionShard, itself,
+		func(q *kmsg.DescribeTransactionsRequest) *[]string { return &q.TransactionalIDs },
+		func(p *kmsg.DescribeTransactionsResponse) *[]result { return &p.TransactionStates })
+	return f.perID(ctx, h, r, req), nil
 }
 
 // ListTransactions (66): the transactions of a node, or of the cluster where the client has not said which node it means.

@@ -2,6 +2,7 @@ package api
 
 import (
 	"cmp"
+	"context"
 	"errors"
 	"math"
 	"reflect"
@@ -58,14 +59,11 @@ func ErrorResult[R, I any](item I, err error) R {
 	return results[0]
 }
 
-// ListOf returns the list of a request or response that has entries of the type T; nil if it has none.
-func ListOf[T any](message any) *[]T {
-	for _, field := range reflect.ValueOf(message).Elem().Fields() {
-		if list, ok := field.Addr().Interface().(*[]T); ok {
-			return list
-		}
-	}
-	return nil
+// AnsweredBy is a request whose response has the type R. With it the compiler checks that the two belong to one API.
+type AnsweredBy[R kmsg.Response] interface {
+	kmsg.Request
+	// RequestWith is the only method of kmsg's requests that names the response's type.
+	RequestWith(context.Context, kmsg.Requestor) (R, error)
 }
 
 // echo adds a failed entry to a response's list for each entry of a request's list.

@@ -41,13 +41,13 @@ func (a *Access) config(kind kmsg.ConfigResourceType, name string) error {
 }
 
 func (a *Access) describeConfigs(q *kmsg.DescribeConfigsRequest) Verdict {
-	return each[kmsg.DescribeConfigsResponseResource](q, &q.Resources, func(r kmsg.DescribeConfigsRequestResource) error {
+	return each(q, &q.Resources, describeConfigsResults, func(r kmsg.DescribeConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)
 	})
 }
 
 func (a *Access) alterConfigs(q *kmsg.AlterConfigsRequest) Verdict {
-	return each[kmsg.AlterConfigsResponseResource](q, &q.Resources, func(r kmsg.AlterConfigsRequestResource) error {
+	return each(q, &q.Resources, alterConfigsResults, func(r kmsg.AlterConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)
 	})
 }
@@ -56,7 +56,7 @@ func (a *Access) incrementalAlterConfigs(q *kmsg.IncrementalAlterConfigsRequest)
 	if metadata.OwnChange(q).Own().Prefixed && a.client.On != api.Controller {
 		return Verdict{} // The rights depend on each change's action, so the gateway's handler checks them.
 	}
-	return each[kmsg.IncrementalAlterConfigsResponseResource](q, &q.Resources, func(r kmsg.IncrementalAlterConfigsRequestResource) error {
+	return each(q, &q.Resources, incrementalAlterConfigsResults, func(r kmsg.IncrementalAlterConfigsRequestResource) error {
 		return a.config(r.ResourceType, r.ResourceName)
 	})
 }

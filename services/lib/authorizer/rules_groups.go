@@ -29,7 +29,9 @@ func (a *Access) groupError(id string) error { return a.group(id).Err() }
 // topics requires the API's right on all of the topics.
 func (a *Access) topics(names []string) (code errcode.Code) {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(names))) {
-		code = cmp.Or(code, a.topic(name))
+		// The topics after a denied one are checked too, so that each denial is logged.
+		denial := a.topic(name)
+		code = cmp.Or(code, denial)
 	}
 	return code
 }
@@ -64,7 +66,7 @@ func (a *Access) findCoordinator(q *kmsg.FindCoordinatorRequest) Verdict {
 		}
 		return nil
 	})
-	return narrowed(denied)
+	return narrowed(denied, findCoordinatorResults)
 }
 
 func (a *Access) joinGroup(q *kmsg.JoinGroupRequest) Verdict {
@@ -102,11 +104,11 @@ func (a *Access) listGroups(*kmsg.ListGroupsRequest) Verdict {
 
 func (a *Access) deleteGroups(q *kmsg.DeleteGroupsRequest) Verdict {
 	q.Groups = slices.Compact(slices.Sorted(slices.Values(q.Groups)))
-	return each[kmsg.DeleteGroupsResponseGroup](q, &q.Groups, a.groupError)
+	return each(q, &q.Groups, deleteGroupsResults, a.groupError)
 }
 
 func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Verdict {
-	v := each[kmsg.DescribeGroupsResponseGroup](q, &q.Groups, a.groupError)
+	v := each(q, &q.Groups, describeGroupsResults, a.groupError)
 	return amending(v, func(r *kmsg.DescribeGroupsResponse) {
 		for i := range r.Groups {
 			a.operations(&r.Groups[i].AuthorizedOperations, acl.Group, r.Groups[i].Group)
@@ -115,7 +117,7 @@ func (a *Access) describeGroups(q *kmsg.DescribeGroupsRequest) Verdict {
 }
 
 func (a *Access) consumerGroupDescribe(q *kmsg.ConsumerGroupDescribeRequest) Verdict {
-	v := each[kmsg.ConsumerGroupDescribeResponseGroup](q, &q.Groups, a.groupError)
+	v := each(q, &q.Groups, consumerGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.ConsumerGroupDescribeResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]

@@ -13,7 +13,7 @@ func (a *Access) offsetCommit(q *kmsg.OffsetCommitRequest) Verdict {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
-	return each[kmsg.OffsetCommitResponseTopic](q, &q.Topics, func(t kmsg.OffsetCommitRequestTopic) error {
+	return each(q, &q.Topics, offsetCommitResults, func(t kmsg.OffsetCommitRequestTopic) error {
 		return a.topicRef(q.Version >= 10, t.TopicID, t.Topic).Err()
 	})
 }
@@ -22,9 +22,10 @@ func (a *Access) offsetDelete(q *kmsg.OffsetDeleteRequest) Verdict {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
-	return narrowed(refuse[kmsg.OffsetDeleteResponseTopic](&q.Topics, func(t kmsg.OffsetDeleteRequestTopic) error {
+	denied := refuse[kmsg.OffsetDeleteResponseTopic](&q.Topics, func(t kmsg.OffsetDeleteRequestTopic) error {
 		return a.topic(t.Topic).Err()
-	}))
+	})
+	return narrowed(denied, offsetDeleteResults)
 }
 
 func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Verdict {
@@ -35,14 +36,14 @@ func (a *Access) offsetFetch(q *kmsg.OffsetFetchRequest) Verdict {
 		return whole(q, code)
 	}
 	denied := refuse[kmsg.OffsetFetchResponseTopic](&q.Topics, func(t kmsg.OffsetFetchRequestTopic) error { return a.topic(t.Topic).Err() })
-	return amending(narrowed(denied), func(r *kmsg.OffsetFetchResponse) {
+	return amending(narrowed(denied, offsetFetchResults), func(r *kmsg.OffsetFetchResponse) {
 		r.Topics = slices.DeleteFunc(r.Topics, func(t kmsg.OffsetFetchResponseTopic) bool { return a.Hides(t.Topic) })
 	})
 }
 
 func (a *Access) offsetFetchGroups(q *kmsg.OffsetFetchRequest) Verdict {
 	byID := q.Version >= 10
-	v := each[kmsg.OffsetFetchResponseGroup](q, &q.Groups, func(g kmsg.OffsetFetchRequestGroup) error { return a.groupError(g.Group) })
+	v := each(q, &q.Groups, offsetFetchGroupResults, func(g kmsg.OffsetFetchRequestGroup) error { return a.groupError(g.Group) })
 	denied := map[string][]kmsg.OffsetFetchResponseGroupTopic{}
 	for i := range q.Groups {
 		g := &q.Groups[i]

@@ -31,7 +31,7 @@ func (a *Access) shareSession(q kmsg.Request, group *string) Verdict {
 }
 
 func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Verdict {
-	v := each[kmsg.ShareGroupDescribeResponseGroup](q, &q.GroupIDs, a.groupError)
+	v := each(q, &q.GroupIDs, shareGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.ShareGroupDescribeResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]
@@ -54,7 +54,7 @@ func (a *Access) shareGroupDescribe(q *kmsg.ShareGroupDescribeRequest) Verdict {
 }
 
 func (a *Access) describeShareGroupOffsets(q *kmsg.DescribeShareGroupOffsetsRequest) Verdict {
-	v := each[kmsg.DescribeShareGroupOffsetsResponseGroup](q, &q.Groups, func(g kmsg.DescribeShareGroupOffsetsRequestGroup) error {
+	v := each(q, &q.Groups, describeShareGroupOffsetsResults, func(g kmsg.DescribeShareGroupOffsetsRequestGroup) error {
 		return a.groupError(g.GroupID)
 	})
 	type result = kmsg.DescribeShareGroupOffsetsResponseGroupTopic
@@ -93,16 +93,18 @@ func (a *Access) alterShareGroupOffsets(q *kmsg.AlterShareGroupOffsetsRequest) V
 	if err := a.group(q.GroupID).WithMessage(); err != nil {
 		return Verdict{Response: api.ErrorResponse(q, err)}
 	}
-	return narrowed(refuse[kmsg.AlterShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) error {
+	denied := refuse[kmsg.AlterShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.AlterShareGroupOffsetsRequestTopic) error {
 		return a.topic(t.Topic).WithMessage()
-	}))
+	})
+	return narrowed(denied, alterShareGroupOffsetsResults)
 }
 
 func (a *Access) deleteShareGroupOffsets(q *kmsg.DeleteShareGroupOffsetsRequest) Verdict {
 	if err := a.group(q.GroupID).WithMessage(); err != nil {
 		return Verdict{Response: api.ErrorResponse(q, err)}
 	}
-	return narrowed(refuse[kmsg.DeleteShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) error {
+	denied := refuse[kmsg.DeleteShareGroupOffsetsResponseTopic](&q.Topics, func(t kmsg.DeleteShareGroupOffsetsRequestTopic) error {
 		return a.topic(t.Topic).WithMessage()
-	}))
+	})
+	return narrowed(denied, deleteShareGroupOffsetsResults)
 }

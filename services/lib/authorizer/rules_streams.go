@@ -33,7 +33,7 @@ func (a *Access) streamsGroupTopologyDescriptionUpdate(q *kmsg.StreamsGroupTopol
 }
 
 func (a *Access) streamsGroupDescribe(q *kmsg.StreamsGroupDescribeRequest) Verdict {
-	v := each[kmsg.StreamsGroupDescribeResponseGroup](q, &q.Groups, a.groupError)
+	v := each(q, &q.Groups, streamsGroupDescribeResults, a.groupError)
 	return amending(v, func(r *kmsg.StreamsGroupDescribeResponse) {
 		for i := range r.Groups {
 			g := &r.Groups[i]

@@ -65,23 +65,23 @@ func (a *Access) describeTopicPartitions(q *kmsg.DescribeTopicPartitionsRequest)
 }
 
 func (a *Access) listOffsets(q *kmsg.ListOffsetsRequest) Verdict {
-	return each[kmsg.ListOffsetsResponseTopic](q, &q.Topics, func(t kmsg.ListOffsetsRequestTopic) error { return a.topic(t.Topic).Err() })
+	return each(q, &q.Topics, listOffsetsResults, func(t kmsg.ListOffsetsRequestTopic) error { return a.topic(t.Topic).Err() })
 }
 
 func (a *Access) deleteRecords(q *kmsg.DeleteRecordsRequest) Verdict {
-	return each[kmsg.DeleteRecordsResponseTopic](q, &q.Topics, func(t kmsg.DeleteRecordsRequestTopic) error {
+	return each(q, &q.Topics, deleteRecordsResults, func(t kmsg.DeleteRecordsRequestTopic) error {
 		return a.topic(t.Topic).Err()
 	})
 }
 
 func (a *Access) offsetForLeaderEpoch(q *kmsg.OffsetForLeaderEpochRequest) Verdict {
-	return each[kmsg.OffsetForLeaderEpochResponseTopic](q, &q.Topics, func(t kmsg.OffsetForLeaderEpochRequestTopic) error {
+	return each(q, &q.Topics, offsetForLeaderEpochResults, func(t kmsg.OffsetForLeaderEpochRequestTopic) error {
 		return a.topic(t.Topic).Err()
 	})
 }
 
 func (a *Access) describeProducers(q *kmsg.DescribeProducersRequest) Verdict {
-	return each[kmsg.DescribeProducersResponseTopic](q, &q.Topics, func(t kmsg.DescribeProducersRequestTopic) error {
+	return each(q, &q.Topics, describeProducersResults, func(t kmsg.DescribeProducersRequestTopic) error {
 		if err := kafka.CheckTopicName(t.Topic); err != nil {
 			return err // Kafka checks this first
 		}
@@ -107,7 +107,7 @@ func denyOnce[I any](items *[]I, name func(I) string, check func(string) error) 
 func (a *Access) createPartitions(q *kmsg.CreatePartitionsRequest) Verdict {
 	check := denyOnce(&q.Topics, func(t kmsg.CreatePartitionsRequestTopic) string { return t.Topic },
 		func(name string) error { return a.topic(name).Err() })
-	return each[kmsg.CreatePartitionsResponseTopic](q, &q.Topics, check)
+	return each(q, &q.Topics, createPartitionsResults, check)
 }
 
 func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
@@ -117,7 +117,7 @@ func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
 		}
 		return nil
 	})
-	v := each[kmsg.CreateTopicsResponseTopic](q, &q.Topics, check)
+	v := each(q, &q.Topics, createTopicsResults, check)
 	return amending(v, func(r *kmsg.CreateTopicsResponse) {
 		for i := range r.Topics {
 			t := &r.Topics[i]
@@ -137,7 +137,7 @@ func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Verdict {
 		return Verdict{}
 	}
 	if q.Version < 6 {
-		return each[kmsg.DeleteTopicsResponseTopic](q, &q.TopicNames, func(name string) error { return a.deleteByName(name).WithMessage() })
+		return each(q, &q.TopicNames, deleteTopicsResults, func(name string) error { return a.deleteByName(name).WithMessage() })
 	}
 	denied := split(&q.Topics, func(t kmsg.DeleteTopicsRequestTopic) *kmsg.DeleteTopicsResponseTopic {
 		var code errcode.Code
@@ -157,7 +157,7 @@ func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Verdict {
 		}
 		return new(api.ErrorResult[kmsg.DeleteTopicsResponseTopic](t, code.WithMessage()))
 	})
-	return answerIfEmpty(q, len(q.Topics), narrowed(denied))
+	return answerIfEmpty(q, len(q.Topics), narrowed(denied, deleteTopicsResults))
 }
 
 // deleteByName reveals that a topic does not exist to those who may describe it, even if they may not delete it.

@@ -65,13 +65,13 @@ func (a *Access) txnOffsetCommit(q *kmsg.TxnOffsetCommitRequest) Verdict {
 	if code := a.group(q.Group); code != errcode.None {
 		return whole(q, code)
 	}
-	return each[kmsg.TxnOffsetCommitResponseTopic](q, &q.Topics, func(t kmsg.TxnOffsetCommitRequestTopic) error {
+	return each(q, &q.Topics, txnOffsetCommitResults, func(t kmsg.TxnOffsetCommitRequestTopic) error {
 		return a.topicRef(q.Version >= 6, t.TopicID, t.Topic).Err()
 	})
 }
 
 func (a *Access) describeTransactions(q *kmsg.DescribeTransactionsRequest) Verdict {
-	v := each[kmsg.DescribeTransactionsResponseTransactionState](q, &q.TransactionalIDs, func(id string) error {
+	v := each(q, &q.TransactionalIDs, describeTransactionsResults, func(id string) error {
 		return a.transaction(id).Err()
 	})
 	return amending(v, func(r *kmsg.DescribeTransactionsResponse) {

@@ -2,7 +2,6 @@ package authorizer
 
 import (
 	"fmt"
-	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -82,30 +81,31 @@ func refuse[O, I any](items *[]I, check func(I) error) []O {
 }
 
 // narrowed is the verdict on a request that split has run on. The response gets the denied items, unless it has failed as a whole.
-func narrowed[O any](denied []O) Verdict {
+func narrowed[R kmsg.Response, O any](denied []O, results func(R) *[]O) Verdict {
 	if len(denied) == 0 {
 		return Verdict{}
 	}
-	return amending(Verdict{Narrowed: true}, func(resp kmsg.Response) {
-		if code := reflect.ValueOf(resp).Elem().FieldByName("ErrorCode"); !code.IsValid() || code.IsZero() {
-			list := api.ListOf[O](resp)
+	return amending(Verdict{Narrowed: true}, func(resp R) {
+		if list := results(resp); list != nil {
 			*list = append(*list, denied...)
 		}
 	})
 }
 
 // each checks the items of a request one by one. A denied item gets the result O that it would have in the error response to a
-// request for it alone. If no item is left, the request is answered here.
-func each[O, I any](q kmsg.Request, items *[]I, check func(I) error) Verdict {
+// request for it alone. If no item is left, the request is answered here. results must not return nil.
+func each[R kmsg.Response, O, I any](q api.AnsweredBy[R], items *[]I, results func(R) *[]O, check func(I) error) Verdict {
 	denied := split(items, func(item I) *O {
 		err := check(item)
 		if err == nil {
 			return nil
 		}
+		// For a moment the request has only this item. split still ranges over the whole list, and sets items when it is done.
 		*items = []I{item}
-		return &(*api.ListOf[O](api.ErrorResponse(q, err)))[0]
+		refusal := api.ErrorResponse(q, err).(R)
+		return &(*results(refusal))[0]
 	})
-	return answerIfEmpty(q, len(*items), narrowed(denied))
+	return answerIfEmpty(q, len(*items), narrowed(denied, results))
 }
 
 func answerIfEmpty(q kmsg.Request, left int, v Verdict) Verdict {
