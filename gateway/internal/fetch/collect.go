@@ -25,20 +25,24 @@ type progress struct {
 // collect finds the results of all partitions that have a node.
 func (f *fetching) collect(ctx context.Context, wait time.Duration, minBytes, maxBytes int32) {
 	for i := range f.places {
-		if f.places[i].progress = (progress{}); f.places[i].node != noNode {
+		f.places[i].progress = progress{}
+		if f.places[i].node != noNode {
 			f.results[i] = failedResult(errcode.None)
 		}
 	}
-	deadline, timer := time.Now().Add(wait), time.NewTimer(wait)
+	deadline := time.Now().Add(wait)
+	timer := time.NewTimer(wait)
 	defer timer.Stop()
 	for reads := 0; ; {
 		f.watch.Changed(f.wake)
 		shared, outside := f.look()
-		own, left := f.recordBytes(), time.Until(deadline)
+		own := f.recordBytes()
+		left := time.Until(deadline)
 		over := left <= 0 || minBytes <= 0 || ctx.Err() != nil
 		switch {
 		case len(outside) > 0:
-			if reads++; reads > 2 && !over {
+			reads++
+			if reads > 2 && !over {
 				// The node may answer a read and refuse the poll, while one of us lacks metadata.
 				_ = lifecycle.Sleep(ctx, inbound.MinLeaderRetry)
 			}
@@ -49,6 +53,7 @@ func (f *fetching) collect(ctx context.Context, wait time.Duration, minBytes, ma
 				f.watch.Await(ctx, int(minBytes)-shared, timer.C)
 			}
 		case f.watch.Confirm(over || own+shared == 0):
+			// The confirming poll may have come since this round began, with changes to partitions that are still parked.
 			f.watch.Changed(f.wake)
 			f.takeTails(ctx, int(maxBytes)-own)
 			return
@@ -60,11 +65,15 @@ func (f *fetching) collect(ctx context.Context, wait time.Duration, minBytes, ma
 
 // tailPosition returns where a partition is looked at, and whether the fetch also wants records before that.
 func (f *fetching) tailPosition(i int) (p tail.Position, skips bool) {
-	at, p := &f.places[i], f.position(i)
-	if p.Checked = at.checked; !at.checked || at.end <= p.FetchOffset {
+	at := &f.places[i]
+	p = f.position(i)
+	p.Checked = at.checked
+	if !at.checked || at.end <= p.FetchOffset {
 		return p, false
 	}
-	p.FetchOffset, p.LastFetchedEpoch, p.MaxBytes = at.end, -1, p.MaxBytes-int32(at.skippedBytes)
+	p.FetchOffset = at.end
+	p.LastFetchedEpoch = -1
+	p.MaxBytes = p.MaxBytes - int32(at.skippedBytes)
 	return p, true
 }
 
@@ -138,7 +147,8 @@ func (f *fetching) takeTail(i, maxBytes int, minOne bool) bool {
 	}
 	f.takeResult(i, &res)
 	if at := &f.places[i]; f.parks() && f.watch.Park(&p) {
-		at.idle, f.watch.topics[at.topic.ID] = true, at.topic
+		at.idle = true
+		f.watch.topics[at.topic.ID] = at.topic
 	}
 	return true
 }

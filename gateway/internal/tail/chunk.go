@@ -13,7 +13,7 @@ import (
 // copyBytes is the size up to which records are copied, so that they pin neither a file nor a larger buffer.
 const copyBytes = 16 << 10
 
-// chunk is what one poll has brought of a partition: all batches from an offset up to last.
+// chunk is what one poll has brought of a partition: all batches from an offset up to last. Once it is in a tail, only holders changes.
 type chunk struct {
 	from    int64
 	last    storage.EpochEndOffset
@@ -89,7 +89,9 @@ func (c *chunk) read(to *storage.FetchPartitionResult, offset int64, maxBytes in
 	if count <= first {
 		return offset, 0
 	}
-	end, continues := c.batches[count-1], len(to.Records.Buffers)+len(to.Records.Files) > 0
+	end := c.batches[count-1]
+	continues := len(to.Records.Buffers)+len(to.Records.Files) > 0
+	// A transaction that began before this chunk and is aborted was listed by the chunk before it. A result must have it only once.
 	for _, a := range c.aborted {
 		if a.FirstOffset < end.next && (!continues || a.FirstOffset >= c.from) {
 			to.AbortedTransactions = append(to.AbortedTransactions, a)
@@ -99,6 +101,8 @@ func (c *chunk) read(to *storage.FetchPartitionResult, offset int64, maxBytes in
 	return end.next, end.endBytes - start
 }
 
+// lend adds a range of the chunk's bytes to a response, which may outlive the chunk's place in the tail. A slice of a buffer counts
+// its own references; a region of a file holds the whole chunk.
 func (c *chunk) lend(to *storage.Records, start, end int) {
 	for _, f := range c.records.Files {
 		c.holders.Add(1)
@@ -108,7 +112,8 @@ func (c *chunk) lend(to *storage.Records, start, end int) {
 		if n := b.Len(); start < n && end > 0 {
 			to.Buffers = append(to.Buffers, b.Slice(max(start, 0), min(end, n)))
 		}
-		start, end = start-b.Len(), end-b.Len()
+		start -= b.Len()
+		end -= b.Len()
 	}
 }
 

@@ -16,7 +16,8 @@ const (
 	// idleTime is how long a reader or a cursor outlasts its use. To begin again costs one read from the node.
 	idleTime = 5 * time.Second
 	// cursorBytes is the memory of a cursor with its tail. It is charged between two fetches, beyond the first freeCursors.
-	cursorBytes, freeCursors = 512, 64
+	cursorBytes = 512
+	freeCursors = 64
 )
 
 // Position is where a fetch reads a partition.
@@ -39,14 +40,16 @@ type Reader struct {
 	wake    chan struct{}
 	expiry  *time.Timer
 	unhook  func() bool
-	busy    atomic.Bool
+	// busy is set from Begin to End. It changes under mu, and subscriptions read it without.
+	busy atomic.Bool
 
 	mu      sync.Mutex
 	closed  bool
 	changed []*cursor
 
-	cursors map[kafka.TopicIDPartition]*cursor
-	links   map[Source]*link
+	// The remaining fields belong to the fetch, and need no lock.
+	cursors     map[kafka.TopicIDPartition]*cursor
+	subscribers map[Source]*subscriber
 	// stoppedAt is when the fetch ceased to wait for records.
 	began, stoppedAt, sweptAt time.Time
 	round, keptBytes          int64
@@ -55,7 +58,11 @@ type Reader struct {
 // NewReader creates a reader whose first fetch has begun. It closes when the context ends, or when it is not used.
 func (set *Set) NewReader(ctx context.Context, account *memory.Account) *Reader {
 	r := &Reader{
-		set: set, account: account, wake: make(chan struct{}, 1), cursors: map[kafka.TopicIDPartition]*cursor{}, links: map[Source]*link{},
+		set:         set,
+		account:     account,
+		wake:        make(chan struct{}, 1),
+		cursors:     map[kafka.TopicIDPartition]*cursor{},
+		subscribers: map[Source]*subscriber{},
 	}
 	r.expiry = time.AfterFunc(idleTime, r.Close)
 	r.Begin()
@@ -70,7 +77,8 @@ func (r *Reader) Begin() bool {
 	if !r.closed {
 		r.expiry.Stop()
 		r.busy.Store(true)
-		r.began, r.stoppedAt = time.Now(), time.Time{}
+		r.began = time.Now()
+		r.stoppedAt = time.Time{}
 	}
 	return !r.closed
 }
@@ -104,6 +112,8 @@ func (r *Reader) End() {
 
 // Close frees the reader, after its fetch if it has one. It may be called from any goroutine.
 func (r *Reader) Close() {
+	// Exactly one caller frees the reader, because closed and busy change under one lock. If Close comes during a fetch, it leaves the
+	// work to End, which finds closed set. If it comes between fetches, it does the work, and the next Begin fails.
 	r.mu.Lock()
 	idle := !r.closed && !r.busy.Load()
 	r.closed = true
@@ -120,24 +130,28 @@ func (r *Reader) free() {
 		r.drop(c)
 	}
 	r.account.ReleaseKept(r.keptBytes)
-	r.cursors, r.links = nil, nil
+	r.cursors, r.subscribers = nil, nil
 }
 
 func (r *Reader) drop(c *cursor) {
-	l, s, t := c.link, c.link.sub, c.tail
+	sub := c.subscriber
+	s := c.subscriber.subscription
+	t := c.tail
 	c.park(false)
 	delete(r.cursors, t.key)
 	s.mu.Lock()
 	s.deactivate(c)
-	if t.cursors = slices.DeleteFunc(t.cursors, func(other *cursor) bool { return other == c }); len(t.cursors) == 0 {
+	t.cursors = slices.DeleteFunc(t.cursors, func(other *cursor) bool { return other == c })
+	if len(t.cursors) == 0 {
 		delete(s.tails, t.key)
 	}
 	s.mu.Unlock()
-	if l.cursors--; l.cursors > 0 {
+	sub.cursors--
+	if sub.cursors > 0 {
 		return
 	}
-	if r.links[s.source] == l {
-		delete(r.links, s.source)
+	if r.subscribers[s.source] == sub {
+		delete(r.subscribers, s.source)
 	}
 	r.set.leave(s)
 }
@@ -149,25 +163,28 @@ func (r *Reader) Follow(p *Position, leaderEpoch int32, res *storage.FetchPartit
 	if !ordinary {
 		return
 	}
-	l, key := r.links[p.Source], p.key()
-	if l == nil || l.sub.ended.Load() {
-		l = &link{reader: r, sub: r.set.join(p.Source, r.account)}
-		r.links[p.Source] = l
+	sub := r.subscribers[p.Source]
+	key := p.key()
+	if sub == nil || sub.subscription.ended.Load() {
+		sub = &subscriber{reader: r, subscription: r.set.join(p.Source, r.account)}
+		r.subscribers[p.Source] = sub
 	}
-	if c := r.cursors[key]; c != nil && c.link != l {
+	if c := r.cursors[key]; c != nil && c.subscriber != sub {
 		r.drop(c)
 	}
-	s := l.sub
+	s := sub.subscription
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.tails[key] == nil {
 		s.tails[key] = &tail{key: key, epoch: -1}
 	}
-	t, c := s.tails[key], r.cursors[key]
+	t := s.tails[key]
+	c := r.cursors[key]
 	if c == nil {
-		c = &cursor{link: l, tail: t}
-		r.cursors[key], t.cursors = c, append(t.cursors, c)
-		l.cursors++
+		c = &cursor{subscriber: sub, tail: t}
+		r.cursors[key] = c
+		t.cursors = append(t.cursors, c)
+		sub.cursors++
 	}
 	if p.CurrentLeaderEpoch >= 0 {
 		leaderEpoch = p.CurrentLeaderEpoch
@@ -175,33 +192,40 @@ func (r *Reader) Follow(p *Position, leaderEpoch int32, res *storage.FetchPartit
 	if leaderEpoch > t.epoch {
 		s.discard(t, leaderEpoch)
 	}
+	// The node has found no divergence at this position, so the tail may accept the same epoch up to there from other readers.
 	if p.CurrentLeaderEpoch == t.epoch && p.LastFetchedEpoch >= 0 && p.FetchOffset >= t.last.EndOffset && p.FetchOffset <= seen.high {
 		t.last = storage.EpochEndOffset{Epoch: p.LastFetchedEpoch, EndOffset: p.FetchOffset}
 	}
-	c.offset, c.seen, c.void, c.used = seen.end, seen, s.ended.Load(), true
+	c.offset = seen.end
+	c.seen = seen
+	// The subscription may have ended since the check above. It does so under its lock: either it has ended by now, or it will find
+	// this cursor and evict it.
+	c.void = s.ended.Load()
+	c.used = true
 }
 
-// cursorAt returns the cursor for a position with its subscription locked, or nil.
-func (r *Reader) cursorAt(p *Position) *cursor {
+// useCursor unparks the cursor of a position's partition, and returns it. It returns nil if there is none at the position's source.
+func (r *Reader) useCursor(p *Position) *cursor {
 	c := r.cursors[p.key()]
 	if c == nil {
 		return nil
 	}
-	if c.park(false); c.link.sub.source != p.Source {
+	c.park(false)
+	if c.subscriber.subscription.source != p.Source {
 		return nil
 	}
 	c.used = true
-	c.link.sub.mu.Lock()
 	return c
 }
 
 // Look returns how many bytes the tail has for a position. It reports false if the node must be asked.
 func (r *Reader) Look(p *Position) (bytes int, ok bool) {
-	c := r.cursorAt(p)
+	c := r.useCursor(p)
 	if c == nil {
 		return 0, false
 	}
-	s := c.link.sub
+	s := c.subscriber.subscription
+	s.mu.Lock()
 	defer s.mu.Unlock()
 	chunks, ok := c.locate(p, r.began)
 	if !ok {
@@ -209,23 +233,33 @@ func (r *Reader) Look(p *Position) (bytes int, ok bool) {
 		return 0, false
 	}
 	s.activate(c)
-	c.offset, c.maxBytes, c.link.lookedIn = p.FetchOffset, p.MaxBytes, r.round
+	c.offset = p.FetchOffset
+	c.maxBytes = p.MaxBytes
+	c.subscriber.lookedIn = r.round
 	if len(chunks) > 0 {
-		c.link.foundIn = r.round
+		c.subscriber.foundIn = r.round
 	}
 	return c.tail.available(chunks, p), true
 }
 
 // Take returns the result for a position. It reports false if the node must be asked after all.
 func (r *Reader) Take(p *Position, maxBytes int, minOne bool) (res storage.FetchPartitionResult, ok bool) {
-	c := r.cursorAt(p)
+	c := r.useCursor(p)
 	if c == nil {
 		return res, false
 	}
-	defer c.link.sub.mu.Unlock()
+	s := c.subscriber.subscription
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	// The lock was free since Look, so a poll may have evicted the cursor or dropped its chunks. All is checked again.
 	chunks, ok := c.locate(p, r.began)
-	confirmed := c.link.sub.confirms(c.link, r.began)
-	if !ok || !c.active || confirmed && !p.Checked && p.FetchOffset > c.tail.state.end {
+	if !ok || !c.active {
+		return res, false
+	}
+	// A fetch that has records from elsewhere does not wait for this tail's confirmation. It then takes no records here, nor the
+	// offsets that came with them.
+	confirmed := s.confirms(c.subscriber, r.began)
+	if confirmed && !p.Checked && p.FetchOffset > c.tail.state.end {
 		return res, false
 	}
 	if confirmed || len(chunks) == 0 {
@@ -236,6 +270,7 @@ func (r *Reader) Take(p *Position, maxBytes int, minOne bool) (res storage.Fetch
 		PreferredReadReplica: -1, Diverging: storage.NoDivergence, Leader: storage.NoLeader,
 	}
 	next := p.FetchOffset
+	// The loop ends at a gap, and also after a chunk that did not fit whole: both leave next below the following chunk.
 	for i := 0; confirmed && i < len(chunks) && chunks[i].from <= next; i++ {
 		var bytes int
 		next, bytes = chunks[i].read(&res, next, maxBytes, minOne && i == 0)
@@ -245,8 +280,9 @@ func (r *Reader) Take(p *Position, maxBytes int, minOne bool) (res storage.Fetch
 		res.Records.Release() // A response cannot mix the two. Files come from this host, where to ask again is cheap.
 		return res, false
 	}
-	if c.tail.uncountedBytes += int64(res.Records.Len()); c.tail.uncountedBytes > 0 {
-		c.link.sub.tell(c.tail)
+	c.tail.uncountedBytes += int64(res.Records.Len())
+	if c.tail.uncountedBytes > 0 {
+		s.tell(c.tail)
 	}
 	c.offset = next
 	return res, true
@@ -254,11 +290,13 @@ func (r *Reader) Take(p *Position, maxBytes int, minOne bool) (res storage.Fetch
 
 // Park has Changed report a partition from which the fetch has taken all there is. It reports false if there is more.
 func (r *Reader) Park(p *Position) bool {
-	c := r.cursorAt(p)
+	c := r.useCursor(p)
 	if c == nil {
 		return false
 	}
-	defer c.link.sub.mu.Unlock()
+	s := c.subscriber.subscription
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	c.park(c.active && p.FetchOffset == c.tail.state.end && c.tail.agrees(p))
 	return c.parked
 }
@@ -279,9 +317,9 @@ func (r *Reader) UnparkAll() {
 
 func (c *cursor) park(parked bool) {
 	if parked && !c.parked {
-		c.link.parked++
+		c.subscriber.parked++
 	} else if !parked && c.parked {
-		c.link.parked--
+		c.subscriber.parked--
 	}
 	c.parked = parked
 }
@@ -290,13 +328,16 @@ func (r *Reader) noteChange(c *cursor) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if !c.queued {
-		c.queued, r.changed = true, append(r.changed, c)
+		c.queued = true
+		r.changed = append(r.changed, c)
 	}
 }
 
 // Changed begins a round. It unparks the partitions that have changed, and passes each to wake with its node.
 func (r *Reader) Changed(wake func(key kafka.TopicIDPartition, node int32)) {
 	r.round++
+	// The signal is cleared before the changes are taken, and notify queues a change before it signals. So a change that this round
+	// misses leaves its signal for Await. In the other order, the fetch could sleep with a change in its queue.
 	select {
 	case <-r.wake:
 	default:
@@ -311,36 +352,37 @@ func (r *Reader) Changed(wake func(key kafka.TopicIDPartition, node int32)) {
 	for _, c := range changed {
 		if c.parked {
 			c.park(false)
-			wake(c.tail.key, c.link.sub.source.Node)
+			wake(c.tail.key, c.subscriber.subscription.source.Node)
 		}
 	}
 }
 
-// involved appends the links of the fetch's partitions to a list.
-func (r *Reader) involved(links []*link) []*link {
-	for _, l := range r.links {
-		if l.parked > 0 || l.lookedIn == r.round {
-			links = append(links, l)
+// involved appends the subscribers of the fetch's partitions to a list.
+func (r *Reader) involved(subscribers []*subscriber) []*subscriber {
+	for _, sub := range r.subscribers {
+		if sub.parked > 0 || sub.lookedIn == r.round {
+			subscribers = append(subscribers, sub)
 		}
 	}
-	return links
+	return subscribers
 }
 
 // Await waits until the tails have changed, and the nodes hold back no more than missingBytes together, or until the timeout.
 func (r *Reader) Await(ctx context.Context, missingBytes int, timeout <-chan time.Time) {
-	links := r.involved(make([]*link, 0, 16))
-	for _, l := range links {
-		l.sub.await(l, int32((missingBytes-1)/len(links)+1))
+	subscribers := r.involved(make([]*subscriber, 0, 16))
+	for _, sub := range subscribers {
+		// If each node holds back less than its share, rounded up, then together they hold back less than what is missing.
+		sub.subscription.await(sub, int32((missingBytes-1)/len(subscribers)+1))
 	}
 	select {
 	case <-r.wake:
 	case <-timeout:
 	case <-ctx.Done():
 	}
-	for _, l := range links {
-		l.sub.mu.Lock()
-		l.sub.stopWaiting(l)
-		l.sub.mu.Unlock()
+	for _, sub := range subscribers {
+		sub.subscription.mu.Lock()
+		sub.subscription.stopWaiting(sub)
+		sub.subscription.mu.Unlock()
 	}
 	r.stoppedAt = time.Time{}
 }
@@ -352,8 +394,12 @@ func (r *Reader) Confirm(all bool) bool {
 		r.stoppedAt = time.Now()
 	}
 	confirmed := true
-	for _, l := range r.involved(make([]*link, 0, 16)) {
-		confirmed = l.sub.confirm(l, all || l.foundIn == r.round) && confirmed
+	for _, sub := range r.involved(make([]*subscriber, 0, 16)) {
+		// No node is skipped after a refusal, so that all are asked in the same round trip.
+		relies := all || sub.foundIn == r.round
+		if !sub.subscription.confirm(sub, relies) {
+			confirmed = false
+		}
 	}
 	return confirmed
 }

@@ -26,7 +26,8 @@ const (
 	// patience is how long a poll may be overdue. It may hang on one partition's disk, which must not stop the readers of the others.
 	patience = 2 * time.Second
 	// chunkBytes is the memory of a chunk without its records and its lists, and entryBytes that of a batch or an abort in those.
-	chunkBytes, entryBytes = 256, 16
+	chunkBytes = 256
+	entryBytes = 16
 )
 
 // Source is what the readers of one subscription have in common.
@@ -63,14 +64,15 @@ func (set *Set) join(source Source, reader *memory.Account) *subscription {
 		set.subscriptions[source] = s
 		go s.run(ctx, set.Storage)
 	}
-	s.links++
+	s.subscribers++
 	return s
 }
 
 func (set *Set) leave(s *subscription) {
 	set.mu.Lock()
 	defer set.mu.Unlock()
-	if s.links--; s.links > 0 {
+	s.subscribers--
+	if s.subscribers > 0 {
 		return
 	}
 	if set.subscriptions[s.source] == s {
@@ -87,8 +89,8 @@ type subscription struct {
 	wake    chan struct{}
 	overdue *time.Timer
 	ended   atomic.Bool
-	// links counts its readers; the set's mutex guards it.
-	links int
+	// subscribers counts its readers; the set's mutex guards it.
+	subscribers int
 
 	mu      sync.Mutex
 	tails   map[kafka.TopicIDPartition]*tail
@@ -102,19 +104,19 @@ type subscription struct {
 	minBytes      int32
 	interrupt     context.CancelFunc
 	interruptedAt time.Time
-	// waiting counts the links that wait for records, the most modest for wantedBytes. asking wait for a confirmation.
+	// waiting counts the subscribers that wait for records, the most modest for wantedBytes. asking wait for a confirmation.
 	waiting     int
 	wantedBytes int32
-	asking      []*link
+	asking      []*subscriber
 }
 
-// link connects a reader to a subscription.
-type link struct {
-	reader *Reader
-	sub    *subscription
+// subscriber is one reader's part in a subscription.
+type subscriber struct {
+	reader       *Reader
+	subscription *subscription
 
 	// The subscription's mutex guards these. firstPoll is the first that has all of the reader's tails, and asksSince is set while
-	// the link is asking.
+	// the subscriber is asking.
 	firstPoll int64
 	waiting   bool
 	asksSince time.Time
@@ -155,7 +157,9 @@ func (s *subscription) poll(ctx context.Context, nodes func(int32) (storage.Node
 	defer res.Release()
 	s.account.ReleaseFetch(req.MaxBytes, int(room.ReservedBytes()))
 	room.Settle(0)
-	if err != nil || req.Session.Epoch > 0 && !res.InSession || req.Session.Epoch == math.MaxInt32 {
+	// A poll lists only what has changed, so a node that has lost the session has not looked at the other tails.
+	sessionLost := err == nil && req.Session.Epoch > 0 && !res.InSession
+	if err != nil || sessionLost || req.Session.Epoch == math.MaxInt32 {
 		s.end()
 		return false
 	}
@@ -163,6 +167,7 @@ func (s *subscription) poll(ctx context.Context, nodes func(int32) (storage.Node
 	return true
 }
 
+// nextPoll builds a poll and counts it as sent. It returns nil if no reader waits or asks. Only one poll is in flight at a time.
 func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.FetchRequest) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -173,11 +178,14 @@ func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MaxBytes: s.account.ReserveFetch(pollBytes),
 		Isolation: s.source.Isolation, RackID: s.source.Rack, Session: new(s.session), AtEnd: true, WithholdAboveBytes: maxTailBytes,
 	}
+	// A poll that a reader needs as a confirmation must not wait.
 	if len(s.asking) == 0 {
-		req.MaxWaitMs, req.MinBytes = int32(pollWait.Milliseconds()), min(s.wantedBytes, req.MaxBytes/8, leastPartitionBytes/4)
+		req.MaxWaitMs = int32(pollWait.Milliseconds())
+		req.MinBytes = min(s.wantedBytes, req.MaxBytes/8, leastPartitionBytes/4)
 	}
 	for _, t := range s.due {
-		if t.due = false; t.firstPoll > 0 {
+		t.due = false
+		if t.firstPoll > 0 {
 			req.Partitions = append(req.Partitions, t.position())
 			t.uncountedBytes = min(t.uncountedBytes, 0)
 		} else {
@@ -185,7 +193,9 @@ func (s *subscription) nextPoll(ctx context.Context) (context.Context, *storage.
 		}
 	}
 	clear(s.due)
-	s.due, s.minBytes, s.interruptedAt = s.due[:0], req.MinBytes, time.Time{}
+	s.due = s.due[:0]
+	s.minBytes = req.MinBytes
+	s.interruptedAt = time.Time{}
 	s.sent++
 	s.overdue.Reset(time.Duration(req.MaxWaitMs)*time.Millisecond + patience)
 	ctx, s.interrupt = context.WithCancel(ctx)
@@ -207,7 +217,8 @@ func (t *tail) position() storage.FetchPartition {
 
 // take applies the result of a poll, which confirms every tail that the node has in the session.
 func (s *subscription) take(res *storage.FetchResult, sentAt time.Time) {
-	now, chunks := time.Now(), make([]*chunk, len(res.Partitions))
+	now := time.Now()
+	chunks := make([]*chunk, len(res.Partitions))
 	for i := range chunks {
 		chunks[i] = newChunk(&res.Partitions[i], now)
 	}
@@ -215,8 +226,12 @@ func (s *subscription) take(res *storage.FetchResult, sentAt time.Time) {
 	defer s.mu.Unlock()
 	s.overdue.Stop()
 	s.interrupt()
-	// The node's clock may run faster than ours.
-	s.answered, s.minBytes, s.confirmedAt = s.sent, 0, sentAt.Add(res.Waited-res.Waited/1000)
+	s.answered = s.sent
+	s.minBytes = 0
+	// confirmedAt must never be later than the node's read, so the answer's arrival would not do. Two times are safe. The poll
+	// reached the node after sentAt and waited there, by a clock that may run a thousandth faster than ours. And if the node has
+	// seen our interruption, it has read after that. An answer that crossed the interruption does not have Interrupted set.
+	s.confirmedAt = sentAt.Add(res.Waited - res.Waited/1000)
 	if res.Interrupted && s.interruptedAt.After(s.confirmedAt) {
 		s.confirmedAt = s.interruptedAt
 	}
@@ -226,26 +241,31 @@ func (s *subscription) take(res *storage.FetchResult, sentAt time.Time) {
 	if res.InSession {
 		s.session.Epoch++
 	}
-	if sweeps := s.chunks > 0 && now.Sub(s.sweptAt) >= maxAge; sweeps || !res.InSession {
+	sweeps := s.chunks > 0 && now.Sub(s.sweptAt) >= maxAge
+	if sweeps || !res.InSession {
 		s.sweptAt = now
 		for _, t := range s.tails {
-			if s.trim(t, now); !res.InSession && t.firstPoll > 0 {
+			s.trim(t, now)
+			// Without a session, every poll must list every tail.
+			if !res.InSession && t.firstPoll > 0 {
 				s.tell(t)
 			}
 		}
 	}
-	s.asking = slices.DeleteFunc(s.asking, func(l *link) bool {
-		if s.confirms(l, l.asksSince) {
-			l.asksSince = time.Time{}
-			lifecycle.Wake(l.reader.wake)
+	s.asking = slices.DeleteFunc(s.asking, func(sub *subscriber) bool {
+		if s.confirms(sub, sub.asksSince) {
+			sub.asksSince = time.Time{}
+			lifecycle.Wake(sub.reader.wake)
 		}
-		return l.asksSince.IsZero()
+		return sub.asksSince.IsZero()
 	})
 }
 
 // update applies a partition's result, and takes its chunk, which may be nil.
 func (s *subscription) update(p *storage.FetchPartitionResult, c *chunk, now time.Time) {
 	t := s.tails[kafka.TopicIDPartition{TopicID: p.TopicID, Partition: p.Partition}]
+	// While the poll was in flight, the tail's last reader may have left and another may have started it again at another offset.
+	// Its firstPoll is then above sent, and this result is for the old offset, so it must not be applied.
 	polled := t != nil && t.firstPoll > 0 && t.firstPoll <= s.sent
 	if t != nil {
 		t.uncountedBytes -= int64(p.WithheldBytes)
@@ -254,7 +274,9 @@ func (s *subscription) update(p *storage.FetchPartitionResult, c *chunk, now tim
 		t.uncountedBytes -= int64(c.size())
 	}
 	if c != nil && polled && s.account.Share(c.memoryBytes()) {
-		c.from, t.last, t.chunks = t.state.end, c.last, append(t.chunks, c)
+		c.from = t.state.end
+		t.last = c.last
+		t.chunks = append(t.chunks, c)
 		t.bytes += c.size()
 		s.chunks++
 	} else if c != nil {
@@ -269,7 +291,8 @@ func (s *subscription) update(p *storage.FetchPartitionResult, c *chunk, now tim
 		return
 	}
 	grown := next.end > t.state.end
-	if t.state = next; grown {
+	t.state = next
+	if grown {
 		s.tell(t)
 	}
 	s.trim(t, now)
@@ -285,9 +308,14 @@ func (s *subscription) trim(t *tail, now time.Time) {
 	if len(t.chunks) == 0 {
 		return
 	}
-	wanted, awaited, lost := int64(math.MaxInt64), int64(math.MaxInt64), int64(-1)
+	// wanted is the lowest offset of any reader, and awaited that of the readers within a fetch. Chunks do not expire for those,
+	// because their age is measured when a fetch begins. lost is the end of what is dropped.
+	wanted := int64(math.MaxInt64)
+	awaited := int64(math.MaxInt64)
+	lost := int64(-1)
 	for _, c := range t.cursors {
-		if wanted = min(wanted, c.offset); c.link.reader.busy.Load() {
+		wanted = min(wanted, c.offset)
+		if c.subscriber.reader.busy.Load() {
 			awaited = min(awaited, c.offset)
 		}
 	}
@@ -309,7 +337,8 @@ func (s *subscription) trim(t *tail, now time.Time) {
 
 func (s *subscription) dropChunk(t *tail) {
 	c := t.chunks[0]
-	t.chunks[0], t.chunks = nil, t.chunks[1:]
+	t.chunks[0] = nil
+	t.chunks = t.chunks[1:]
 	t.bytes -= c.size()
 	s.chunks--
 	s.account.ReleaseKept(c.memoryBytes())
@@ -318,7 +347,8 @@ func (s *subscription) dropChunk(t *tail) {
 
 // discard sends a tail's readers to the node. epoch is a leader epoch that has been heard of.
 func (s *subscription) discard(t *tail, epoch int32) {
-	t.epoch, t.last = max(t.epoch, epoch), storage.NoDivergence
+	t.epoch = max(t.epoch, epoch)
+	t.last = storage.NoDivergence
 	for _, c := range t.cursors {
 		s.evict(c)
 	}
@@ -334,37 +364,44 @@ func (s *subscription) end() {
 	for _, t := range s.tails {
 		s.discard(t, t.epoch)
 	}
-	for _, l := range s.asking {
-		lifecycle.Wake(l.reader.wake)
+	for _, sub := range s.asking {
+		lifecycle.Wake(sub.reader.wake)
 	}
 }
 
 // tell has the next poll list a tail, or remove it from the session.
 func (s *subscription) tell(t *tail) {
 	if !t.due {
-		t.due, s.due = true, append(s.due, t)
+		t.due = true
+		s.due = append(s.due, t)
 	}
 }
 
+// activate puts a reader into a tail. The first one starts the tail at what the node has told that reader. The poll in flight does
+// not have the tail then, so only the next can confirm it.
 func (s *subscription) activate(c *cursor) {
 	t := c.tail
 	if t.active == 0 {
-		t.firstPoll, t.state = s.sent+1, c.seen
+		t.firstPoll = s.sent + 1
+		t.state = c.seen
 		s.tell(t)
 	}
 	if !c.active {
-		c.active, c.link.firstPoll = true, max(c.link.firstPoll, t.firstPoll)
+		c.active = true
+		c.subscriber.firstPoll = max(c.subscriber.firstPoll, t.firstPoll)
 		t.active++
 	}
 }
 
+// deactivate takes a reader out of a tail. After the last one, the tail leaves the session and keeps no records.
 func (s *subscription) deactivate(c *cursor) {
 	if !c.active {
 		return
 	}
 	t := c.tail
 	c.active = false
-	if t.active--; t.active > 0 {
+	t.active--
+	if t.active > 0 {
 		return
 	}
 	t.firstPoll = 0
@@ -376,7 +413,8 @@ func (s *subscription) deactivate(c *cursor) {
 
 // evict sends a reader to the node. It would otherwise have the tail polled again for what was just dropped.
 func (s *subscription) evict(c *cursor) {
-	if c.void = true; c.active {
+	c.void = true
+	if c.active {
 		s.deactivate(c)
 		s.notify(c, true)
 	}
@@ -384,28 +422,31 @@ func (s *subscription) evict(c *cursor) {
 
 // notify tells a reader of a change. One that is woken has ceased to wait, so that no poll reads ahead of a lone reader's fetch.
 func (s *subscription) notify(c *cursor, wake bool) {
-	c.link.reader.noteChange(c)
+	c.subscriber.reader.noteChange(c)
 	if wake {
-		s.stopWaiting(c.link)
-		lifecycle.Wake(c.link.reader.wake)
+		s.stopWaiting(c.subscriber)
+		lifecycle.Wake(c.subscriber.reader.wake)
 	}
 }
 
 // await sees to it that a poll stands which ends once so many bytes have arrived.
-func (s *subscription) await(l *link, bytes int32) {
+func (s *subscription) await(sub *subscriber, bytes int32) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.waiting++; s.waiting == 1 || bytes < s.wantedBytes {
+	s.waiting++
+	if s.waiting == 1 || bytes < s.wantedBytes {
 		s.wantedBytes = bytes
 	}
-	if l.waiting = true; s.minBytes == 0 || s.minBytes > bytes || s.sent < l.firstPoll {
+	sub.waiting = true
+	pollSuffices := s.minBytes != 0 && s.minBytes <= bytes && s.sent >= sub.firstPoll
+	if !pollSuffices {
 		s.hurry()
 	}
 }
 
-func (s *subscription) stopWaiting(l *link) {
-	if l.waiting {
-		l.waiting = false
+func (s *subscription) stopWaiting(sub *subscriber) {
+	if sub.waiting {
+		sub.waiting = false
 		s.waiting--
 	}
 }
@@ -413,7 +454,8 @@ func (s *subscription) stopWaiting(l *link) {
 // hurry brings the next poll about.
 func (s *subscription) hurry() {
 	if s.minBytes > 0 {
-		s.minBytes, s.interruptedAt = 0, time.Now()
+		s.minBytes = 0
+		s.interruptedAt = time.Now()
 		s.interrupt()
 		s.overdue.Reset(patience)
 	}
@@ -421,26 +463,40 @@ func (s *subscription) hurry() {
 }
 
 // confirms reports whether a reader's tails are at least as new as the node's logs were at some time.
-func (s *subscription) confirms(l *link, since time.Time) bool {
-	return s.answered >= l.firstPoll && !s.confirmedAt.Before(since)
+func (s *subscription) confirms(sub *subscriber, since time.Time) bool {
+	return s.answered >= sub.firstPoll && !s.confirmedAt.Before(since)
 }
 
 // confirm reports whether a reader may answer from its tails, and otherwise asks the node. Unless the answer relies on them, a
 // standing poll is enough, which ends with the next record.
-func (s *subscription) confirm(l *link, relies bool) bool {
+//
+// Without this, a fetch could miss what has happened before it:
+//
+//  1. The node answers a poll, and the tail gets the records up to offset 10.
+//  2. A client has offset 10 acknowledged, or deletes the records below it, perhaps through another gateway.
+//  3. That client's fetch arrives here before the next poll's answer does.
+//
+// The tail would now give an end that is too low, or deleted records. A read that the node began after step 3 has seen step 2.
+func (s *subscription) confirm(sub *subscriber, relies bool) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.ended.Load() || !l.asksSince.IsZero() {
-		return s.ended.Load()
+	if s.ended.Load() {
+		return true // No answer will come. All cursors are void, so Take sends the reader to the node.
 	}
-	since := l.reader.began
+	if !sub.asksSince.IsZero() {
+		return false // The reader has asked already, and take or end will wake it.
+	}
+	since := sub.reader.began
 	if s.minBytes > 1 {
-		since = l.reader.stoppedAt // The node holds back what is less.
+		// The node holds back fewer bytes than that. Records that came while the fetch waited may still be there.
+		since = sub.reader.stoppedAt
 	}
-	if s.confirms(l, since) || !relies && s.minBytes == 1 && s.sent >= l.firstPoll {
+	endsWithNextRecord := s.minBytes == 1 && s.sent >= sub.firstPoll
+	if s.confirms(sub, since) || !relies && endsWithNextRecord {
 		return true
 	}
-	l.asksSince, s.asking = since, append(s.asking, l)
+	sub.asksSince = since
+	s.asking = append(s.asking, sub)
 	s.hurry()
 	return false
 }

@@ -5,6 +5,8 @@
 //
 // A tail gives a fetch records, or an empty answer, only once the node has confirmed it after that fetch arrived. So nothing depends
 // on how fast a change gets here. The package must never make an error: whatever a tail cannot answer, the caller asks the node.
+//
+// Locks are taken in the order Set.mu, subscription.mu, Reader.mu. Nobody holds the locks of two subscriptions.
 package tail
 
 import (
@@ -61,8 +63,8 @@ type tail struct {
 
 // cursor is a reader's place in a tail.
 type cursor struct {
-	link *link
-	tail *tail
+	subscriber *subscriber
+	tail       *tail
 
 	// The subscription's mutex guards these. offset is the first that the reader may need, and seen the latest that it was told.
 	offset   int64
@@ -86,8 +88,11 @@ func (t *tail) agrees(p *Position) bool {
 
 // locate returns the chunks from a position on, and whether the tail may answer it. At the end there are none.
 func (c *cursor) locate(p *Position, began time.Time) ([]*chunk, bool) {
-	t, offset := c.tail, p.FetchOffset
-	if c.void || p.CurrentLeaderEpoch >= 0 && p.CurrentLeaderEpoch != t.epoch || !p.Checked && !t.agrees(p) {
+	t := c.tail
+	offset := p.FetchOffset
+	otherEpoch := p.CurrentLeaderEpoch >= 0 && p.CurrentLeaderEpoch != t.epoch
+	mayDiverge := !p.Checked && !t.agrees(p)
+	if c.void || otherEpoch || mayDiverge {
 		return nil, false
 	}
 	known := c.seen
@@ -97,13 +102,16 @@ func (c *cursor) locate(p *Position, began time.Time) ([]*chunk, bool) {
 	if offset < known.start {
 		return nil, false
 	}
-	chunks := t.chunks[sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i].last.EndOffset > offset }):]
+	passed := sort.Search(len(t.chunks), func(i int) bool { return t.chunks[i].last.EndOffset > offset })
+	chunks := t.chunks[passed:]
 	if len(chunks) == 0 {
+		// Below the end, the tail lacks the records. Beyond it, only the node can tell whether the offset is out of range.
 		return nil, offset == known.end || offset > known.end && p.Checked
 	}
 	// A reader that began after an abort's marker would take the producer's next transaction for the aborted one.
 	first := chunks[0]
-	return chunks, (offset == first.from || offset > first.from && len(first.aborted) == 0) && began.Sub(first.cameAt) <= maxAge
+	mayStart := offset == first.from || offset > first.from && len(first.aborted) == 0
+	return chunks, mayStart && began.Sub(first.cameAt) <= maxAge
 }
 
 // available returns how many bytes count towards the minimum of a fetch. After a gap the node has more.
@@ -112,11 +120,15 @@ func (t *tail) available(chunks []*chunk, p *Position) int {
 		return 0
 	}
 	first := chunks[0].find(p.FetchOffset)
-	bytes, next := -chunks[0].start(first), chunks[0].from
-	most := max(int(p.MaxBytes), chunks[0].start(first+1)+bytes)
+	skippedBytes := chunks[0].start(first)
+	firstBatchBytes := chunks[0].start(first+1) - skippedBytes
+	bytes := -skippedBytes
+	next := chunks[0].from
+	most := max(int(p.MaxBytes), firstBatchBytes)
 	for _, c := range chunks {
 		if c.from == next && bytes < most {
-			bytes, next = bytes+c.size(), c.last.EndOffset
+			bytes += c.size()
+			next = c.last.EndOffset
 		}
 	}
 	if next < t.state.end {

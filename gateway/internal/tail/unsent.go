@@ -11,19 +11,21 @@ func (r *Reader) AddUnsent(key kafka.TopicIDPartition, bytes int64) {
 	if c == nil || bytes == 0 {
 		return
 	}
-	c.link.sub.mu.Lock()
-	defer c.link.sub.mu.Unlock()
+	s := c.subscriber.subscription
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	c.tail.uncountedBytes -= bytes
 }
 
 // TakeUnsent returns the bytes for storage.FetchPartition.CountedBytes. What the read does not use up goes back to AddUnsent.
 func (r *Reader) TakeUnsent(p *Position) int64 {
 	c := r.cursors[p.key()]
-	if c == nil || c.link.sub.source != p.Source {
+	if c == nil || c.subscriber.subscription.source != p.Source {
 		return 0
 	}
-	c.link.sub.mu.Lock()
-	defer c.link.sub.mu.Unlock()
+	s := c.subscriber.subscription
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	bytes := max(-c.tail.uncountedBytes, 0)
 	c.tail.uncountedBytes += bytes
 	return bytes
