@@ -24,7 +24,8 @@ type site struct {
 }
 
 func readSites(node *configdef.Node, listeners []*listener.Local) (sites []*site, _ error) {
-	addresses, advertised := node.List("schema.registry.listeners"), node.List("schema.registry.advertised.listeners")
+	addresses := node.List("schema.registry.listeners")
+	advertised := node.List("schema.registry.advertised.listeners")
 	chosen, err := listener.Choose(listeners, node.List("schema.registry.listener.names"), len(addresses))
 	if err != nil {
 		return nil, fmt.Errorf("schema.registry.listener.names: %w", err)

@@ -92,10 +92,11 @@ func (r *Registry) logOf(p tenant.Prefix) *log {
 }
 
 func (l *log) newReading(at position) *reading {
-	return &reading{State: rules.New(func(source schema.Source) (s *schema.Schema, err error) {
+	parse := func(source schema.Source) (s *schema.Schema, err error) {
 		stopped := l.parseSlots.Do(l.ctx, string(l.prefix), func() { s, err = schema.Parse(source) })
 		return s, cmp.Or(stopped, err)
-	}), position: at}
+	}
+	return &reading{State: rules.New(parse), position: at}
 }
 
 // use calls a function with the current state, which does not change meanwhile.
@@ -197,7 +198,8 @@ func (l *log) read(ctx context.Context, wanted bool) error {
 		if r.topicID == l.current.topicID {
 			r.Succeed(l.current.State)
 		}
-		l.current, l.fresh = r, nil
+		l.current = r
+		l.fresh = nil
 		l.state.Unlock()
 	}
 	versions, bytes := r.Size()
@@ -251,6 +253,7 @@ func (l *log) readOn(ctx context.Context, r *reading) error {
 }
 
 func (l *log) apply(r *reading, records []rules.Record, next, lostBelow int64) {
+	// No request sees a fresh reading before it replaces the current one, so a long replay blocks none.
 	if r == l.current {
 		l.state.Lock()
 		defer l.state.Unlock()
@@ -263,7 +266,8 @@ func (l *log) apply(r *reading, records []rules.Record, next, lostBelow int64) {
 			}
 		}
 	}
-	r.next, r.lostBelow = next, lostBelow
+	r.next = next
+	r.lostBelow = lostBelow
 }
 
 // checkSize keeps a tenant who writes to the topic directly from filling the gateway's memory. One above a lowered limit is still served.

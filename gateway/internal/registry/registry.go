@@ -33,7 +33,8 @@ const (
 	stopGrace      = 5 * time.Second
 	maxHeaderBytes = 64 << 10
 	// Requests with a body or a list run in slots, which bounds their memory. An owner is a tenant, or else a principal.
-	maxRequests, maxRequestsPerOwner = 64, 16
+	maxRequests         = 64
+	maxRequestsPerOwner = 16
 )
 
 // Deps are the dependencies of a Registry.

@@ -32,8 +32,9 @@ const (
 	// maxBatchBytes has room for the largest schema with its escapes, and for the deletion of a subject with 30,000 versions.
 	maxBatchBytes = 8 << 20
 	// rivalGroup is where Confluent's registry and Karapace elect their writer, unless they are told otherwise.
-	rivalGroup, rivalProtocol = "schema-registry", "sr"
-	latest, earliest          = -1, -2
+	rivalGroup       = "schema-registry"
+	rivalProtocol    = "sr"
+	latest, earliest = -1, -2
 )
 
 // leader returns the leader in a position's epoch.

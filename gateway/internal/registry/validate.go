@@ -20,8 +20,9 @@ const (
 	// validationWait is how long a batch waits for the topic. The connection's later requests wait with it.
 	validationWait = 2 * time.Second
 	// maxDecompressedBytes bounds a batch that is validated. The first attempt allows firstRatio times its compressed size.
-	maxDecompressedBytes, firstRatio = 32 << 20, 8
-	maxPooledBytes                   = 4 << 20
+	maxDecompressedBytes = 32 << 20
+	firstRatio           = 8
+	maxPooledBytes       = 4 << 20
 	// maxRecordErrors bounds the records that one refusal names.
 	maxRecordErrors = 100
 )
@@ -122,9 +123,12 @@ func (l *log) check(demands []rules.Rule, records recordbatch.Records) (faults [
 	for index := int32(0); len(faults) < maxRecordErrors && records.Next(); index++ {
 		record := records.Record()
 		for i := range checkers {
-			c, data, header := &checkers[i], record.Value, schema.ValueHeader
+			c := &checkers[i]
+			data := record.Value
+			header := schema.ValueHeader
 			if c.Side == "key" {
-				data, header = record.Key, schema.KeyHeader
+				data = record.Key
+				header = schema.KeyHeader
 			}
 			if data == nil {
 				continue

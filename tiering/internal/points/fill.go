@@ -73,7 +73,8 @@ func (r *Restorer) restoreTopic(ctx context.Context, id uuid.UUID, from mirror.R
 		if err := r.change(ctx, mirror.Request(false, end)); err != nil {
 			return err
 		}
-		if end.Partitions, err = f.ends(ctx); err != nil {
+		end.Partitions, err = f.ends(ctx)
+		if err != nil {
 			return err
 		}
 	}
@@ -146,7 +147,9 @@ func (f *filler) skip(err error) error {
 
 // fill appends a log's batches from where the new log ends.
 func (f *filler) fill(ctx context.Context, number int32) error {
-	l, of, to := &f.old.Logs[number], partition{f.old.Name, f.old.ID, number}, partition{f.state.topic, f.id, number}
+	l := &f.old.Logs[number]
+	of := partition{f.old.Name, f.old.ID, number}
+	to := partition{f.state.topic, f.id, number}
 	d := f.describe(ctx, f.Metadata.Image(), []partition{to})[0]
 	if d.err != nil {
 		return fmt.Errorf("%s: %w", to, d.err)
@@ -155,16 +158,20 @@ func (f *filler) fill(ctx context.Context, number int32) error {
 	if end > l.End {
 		return fmt.Errorf("%s ends at %d, and in the point at %d: a restore needs storage nodes with empty directories", to, end, l.End)
 	}
-	if f.from.Cluster && end == d.GetLocalLogStartOffset() && end < l.Base && f.config(f.Metadata.Image(), f.old.Configs).RemoteStorageEnable {
+	empty := end == d.GetLocalLogStartOffset()
+	if f.from.Cluster && empty && end < l.Base && f.config(f.Metadata.Image(), f.old.Configs).RemoteStorageEnable {
 		start, err := f.startBehindSegments(ctx, to, l, d.GetLeaderEpoch())
 		if err != nil {
 			return err
 		}
 		end = max(end, start)
 	}
+	// Each append names the end that it expects. If another instance fills the same log, or an append of an earlier attempt lands late,
+	// the leader refuses ours, and the next attempt asks for the end again. So no batch is appended twice.
 	add := func(run []byte, skipTo int64) error {
 		part := storage.PartitionAppend{TopicID: f.id, Partition: number, EndOffset: end, SkipTo: skipTo, StartOffset: l.Start}
-		if end = max(end, skipTo); len(run) > 0 {
+		end = max(end, skipTo)
+		if len(run) > 0 {
 			part.Records = storage.Buffers{mem.SliceBuffer(run)}
 		}
 		for it := recordbatch.Iterate(run); it.Next(); {
@@ -173,10 +180,14 @@ func (f *filler) fill(ctx context.Context, number int32) error {
 		if err := f.append(ctx, to, part); err != nil {
 			return fmt.Errorf("append to %s: %w", to, err)
 		}
-		f.update(func() { f.state.done[number], f.state.failure = float64(end-l.Start+1)/float64(l.End-l.Start+1), "" })
+		f.update(func() {
+			f.state.done[number] = float64(end-l.Start+1) / float64(l.End-l.Start+1)
+			f.state.failure = ""
+		})
 		return nil
 	}
-	if err := f.source.batches(ctx, storedLog{of, l, f.pieces}, max(end, l.Start), func(run []byte) error { return add(run, 0) }, f.skip); err != nil {
+	addRun := func(run []byte) error { return add(run, 0) }
+	if err := f.source.batches(ctx, storedLog{of, l, f.pieces}, max(end, l.Start), addRun, f.skip); err != nil {
 		return err
 	}
 	return add(nil, l.End) // It is answered when the in-sync replicas have it all, and moves the start.
@@ -190,7 +201,12 @@ func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, 
 		return 0, err
 	}
 	next := l.Base
-	start := &storagev1.TierDescription{LogStartOffset: l.Start, LocalLogStartOffset: next, Epochs: storage.ProtoEpochs(l.Epochs), ProducerSnapshot: []byte(noProducers)}
+	start := &storagev1.TierDescription{
+		LogStartOffset:      l.Start,
+		LocalLogStartOffset: next,
+		Epochs:              storage.ProtoEpochs(l.Epochs),
+		ProducerSnapshot:    []byte(noProducers),
+	}
 	for _, s := range slices.Backward(spans) {
 		if s.Last+1 < next {
 			break
@@ -198,7 +214,8 @@ func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, 
 		if s.Last == s.EndOffset {
 			indexes, err := f.Segments.FetchIndexes(ctx, keeper.SegmentMetadata(&s.Entry))
 			if err == nil {
-				start.LocalLogStartOffset, start.ProducerSnapshot = s.Last+1, indexes.ProducerSnapshot
+				start.LocalLogStartOffset = s.Last + 1
+				start.ProducerSnapshot = indexes.ProducerSnapshot
 				break
 			}
 			if err := f.skip(f.source.spanDamage(err, of, s)); err != nil {
@@ -208,7 +225,8 @@ func (f *filler) startBehindSegments(ctx context.Context, of partition, l *Log, 
 				break // It stays a part of the log, and can be read once it is restored from the archive.
 			}
 		}
-		if next = s.First; next <= l.Start {
+		next = s.First
+		if next <= l.Start {
 			return 0, nil
 		}
 	}
@@ -265,8 +283,10 @@ func (f *filler) ends(ctx context.Context) ([]mirror.PartitionChange, error) {
 					MetadataOffset: metadataOffset, TimeoutMs: int32(callTimeout.Milliseconds()),
 					Partitions: []*storagev1.MirrorPartition{{TopicId: of.ID[:], Partition: number}},
 				})
-				got, l := cmp.Or(resp.GetPartitions()...), &f.old.Logs[number]
-				ends[number] = mirror.PartitionChange{Number: number, Partition: mirror.Partition{End: &mirror.End{Offset: got.GetOffset(), Epoch: got.GetEpoch()}}}
+				got := cmp.Or(resp.GetPartitions()...)
+				l := &f.old.Logs[number]
+				end := &mirror.End{Offset: got.GetOffset(), Epoch: got.GetEpoch()}
+				ends[number] = mirror.PartitionChange{Number: number, Partition: mirror.Partition{End: end}}
 				if err == nil && got.GetErrorCode() == 0 && got.GetOffset() < l.End && l.Start < l.End {
 					err = fmt.Errorf("%s ends at %d instead of %d, because it has lost its replicas; restore it again", of, got.GetOffset(), l.End)
 				}
@@ -302,12 +322,16 @@ func (f *filler) commitPositions(ctx context.Context) error {
 	}
 	for group, partitions := range byGroup {
 		req := &kmsg.OffsetCommitRequest{
-			Version: offsetCommitVersion, Group: group, Generation: -1, Topics: []kmsg.OffsetCommitRequestTopic{{Topic: f.state.topic, Partitions: partitions}},
+			Version: offsetCommitVersion, Group: group, Generation: -1,
+			Topics: []kmsg.OffsetCommitRequestTopic{{Topic: f.state.topic, Partitions: partitions}},
 		}
 		envelope := &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: offsetCommitVersion, Body: req.AppendTo(nil), Trusted: true}
 		reply, err := f.Coordinators.Handle(ctx, metadata.GroupShard, hash.GroupPartition(group, len(shards.Partitions)), envelope)
 		resp := kmsg.OffsetCommitResponse{Version: offsetCommitVersion}
-		if err := cmp.Or(err, resp.ReadFrom(reply.GetBody())); err != nil {
+		if err == nil {
+			err = resp.ReadFrom(reply.GetBody())
+		}
+		if err != nil {
 			return fmt.Errorf("commit the offsets of a group: %w", err)
 		}
 		for _, t := range resp.Topics {

@@ -17,7 +17,8 @@ import (
 
 const (
 	// maxPreviews bounds the previews in progress, and previewTimeout each of them.
-	maxPreviews, previewTimeout = 8, 10 * time.Minute
+	maxPreviews    = 8
+	previewTimeout = 10 * time.Minute
 	// unclaimedFor is how long a finished preview waits for its question to be repeated.
 	unclaimedFor = 2 * time.Second
 )
@@ -36,13 +37,15 @@ func (p *Previews) Get(life, ctx context.Context, topic string, at time.Time) (o
 	p.mu.Lock()
 	result := p.running[key]
 	if result == nil && len(p.running) < maxPreviews && life.Err() == nil {
-		if result = make(chan report.TopicPreview); p.running == nil {
+		result = make(chan report.TopicPreview)
+		if p.running == nil {
 			p.running = map[string]chan report.TopicPreview{}
 		}
 		p.running[key] = result
 		p.wait.Go(func() { p.work(life, key, topic, at, result) })
 	}
 	p.mu.Unlock()
+	// Only one caller receives a result. Any other gets no row and asks again, as does one that has found no room: its channel is nil.
 	select {
 	case preview := <-result:
 		out.Rows = append(out.Rows, preview)
@@ -91,7 +94,8 @@ func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Top
 	if !usable(wanted) || at.IsZero() && image.Topic(wanted.ID) != nil {
 		for _, t := range p.Deleted {
 			if usable(&t) {
-				wanted, at = &t, t.To
+				wanted = &t
+				at = t.To
 			}
 		}
 	}
@@ -106,8 +110,12 @@ func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Top
 		return chosen, t, nil
 	}
 	// The atomic point is older than the topic.
-	if chosen, _, err = e.Bucket.newest(ctx, at); err != nil || chosen == nil || !usable(chosen.topic(name)) {
-		return nil, nil, cmp.Or(err, fmt.Errorf("the last recovery point with topic %s has just expired", name))
+	chosen, _, err = e.Bucket.newest(ctx, at)
+	if err != nil {
+		return nil, nil, err
+	}
+	if chosen == nil || !usable(chosen.topic(name)) {
+		return nil, nil, fmt.Errorf("the last recovery point with topic %s has just expired", name)
 	}
 	return chosen, chosen.topic(name), nil
 }
@@ -118,11 +126,13 @@ func (e *Env) preview(ctx context.Context, name string, at time.Time) (report.To
 		return report.TopicPreview{}, err
 	}
 	out := report.TopicPreview{
-		Point: int64(p.ID), Time: p.Time, Doubt: p.atomicityFor(name).Doubt, Replicas: t.Replicas, Configs: e.configsOf(p, t), LeaderEpoch: t.leaderEpoch(),
-		Partitions: t.Offsets(),
+		Point: int64(p.ID), Time: p.Time, Doubt: p.atomicityFor(name).Doubt,
+		Replicas: t.Replicas, Configs: e.configsOf(p, t), LeaderEpoch: t.leaderEpoch(), Partitions: t.Offsets(),
 	}
-	if err = newChecker(e.Bucket, e.Segments, false).check(ctx, p, t.ID); errors.Is(err, ErrDamaged) {
-		out.Damage, err = err.Error(), nil
+	err = newChecker(e.Bucket, e.Segments, false).check(ctx, p, t.ID)
+	if errors.Is(err, ErrDamaged) {
+		out.Damage = err.Error()
+		return out, nil
 	}
 	return out, err
 }

@@ -42,11 +42,15 @@ func (b Bucket) marks(ctx context.Context) (map[string]mark, error) {
 	marks := map[string]mark{}
 	for _, o := range objects {
 		var m mark
-		if err := b.decode(ctx, o, &m); isDamage(err) {
+		err := b.decode(ctx, o, &m)
+		switch {
+		case isDamage(err):
 			failure = fmt.Errorf("read the mark of a purge: %w; delete it, and restart the tiering instances, which write it again if "+
 				"they know the purge; without it, a restore does not leave the purged topics and tenant out", err)
-		} else if marks[o.Key] = m; err != nil {
+		case err != nil:
 			return nil, err
+		default:
+			marks[o.Key] = m
 		}
 	}
 	return marks, failure
@@ -74,7 +78,8 @@ func (b Bucket) Obey(ctx context.Context, p *Point) (tenants []tenant.Prefix, _ 
 		}
 	}
 	purged := purgedIn(p, marks)
-	p.Topics, p.Deleted = slices.DeleteFunc(p.Topics, purged), slices.DeleteFunc(p.Deleted, purged)
+	p.Topics = slices.DeleteFunc(p.Topics, purged)
+	p.Deleted = slices.DeleteFunc(p.Deleted, purged)
 	return tenants, err
 }
 

@@ -280,7 +280,8 @@ func (r *reader) positions(ctx context.Context, of *Topic) (map[position]*groupr
 		offset *grouprecord.Offset
 		at     int64
 	}
-	newest, t := map[position]commit{}, cmp.Or(r.point.topic(internaltopic.ConsumerOffsets), new(Topic))
+	newest := map[position]commit{}
+	t := cmp.Or(r.point.topic(internaltopic.ConsumerOffsets), new(Topic))
 	for number := range int32(len(t.Logs)) {
 		open := map[int64][]commit{}
 		err := r.records(ctx, t, number, func(h recordbatch.Header, record *recordbatch.Record) error {
@@ -291,10 +292,15 @@ func (r *reader) positions(ctx context.Context, of *Topic) (map[position]*groupr
 				}
 				delete(open, h.ProducerID())
 			} else if g, err := grouprecord.Decode(record.Key, record.Value); err == nil && g.Topic == of.Name {
-				if commits = []commit{{position{g.Group, g.Partition}, g.Offset, record.Offset}}; h.IsTransactional() {
-					open[h.ProducerID()], commits = append(open[h.ProducerID()], commits...), nil
+				c := commit{position{g.Group, g.Partition}, g.Offset, record.Offset}
+				if h.IsTransactional() {
+					open[h.ProducerID()] = append(open[h.ProducerID()], c)
+				} else {
+					commits = []commit{c}
 				}
 			}
+			// A transaction's offsets take effect at its marker, but rank by their own records. So a plain commit that was written
+			// between the two stays the newest.
 			for _, c := range commits {
 				if c.at >= newest[c.position].at {
 					newest[c.position] = c

@@ -22,9 +22,11 @@ import (
 
 const (
 	// lookInterval is how often restores are looked for, and the pause after a failure. After damage the pause is damagePause.
-	lookInterval, damagePause = 200 * time.Millisecond, 30 * time.Second
+	lookInterval = 200 * time.Millisecond
+	damagePause  = 30 * time.Second
 	// topicsAtOnce is how many topics an instance restores at a time, and topicsPerRequest how many it creates at once.
-	topicsAtOnce, topicsPerRequest = 8, 10
+	topicsAtOnce     = 8
+	topicsPerRequest = 10
 	// patience is how long a restore may fail before it shows that: leaders of new partitions take a moment.
 	patience = 5 * time.Second
 )
@@ -71,7 +73,13 @@ func (r *Restorer) Run(ctx context.Context) {
 	}
 	for {
 		image := r.Metadata.Image()
-		if !r.assign(ctx, image, &running) && r.Metadata.Await(ctx, image.Offset()+1) != nil || lifecycle.Sleep(ctx, lookInterval) != nil {
+		busy := r.assign(ctx, image, &running)
+		if !busy {
+			if err := r.Metadata.Await(ctx, image.Offset()+1); err != nil {
+				return
+			}
+		}
+		if err := lifecycle.Sleep(ctx, lookInterval); err != nil {
 			return
 		}
 	}
@@ -80,7 +88,8 @@ func (r *Restorer) Run(ctx context.Context) {
 // assign starts and stops restores, and reports whether any runs.
 func (r *Restorer) assign(ctx context.Context, image *metadata.Image, running *sync.WaitGroup) bool {
 	mine := func(id uuid.UUID) bool {
-		return image.Topic(id) != nil && image.Mirrors().Topic(id).Restoring() != nil && r.pick(image, "", tieringclient.PartitionKey(id, 0)) == r.ID
+		restoring := image.Topic(id) != nil && image.Mirrors().Topic(id).Restoring() != nil
+		return restoring && r.pick(image, "", tieringclient.PartitionKey(id, 0)) == r.ID
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -89,8 +98,9 @@ func (r *Restorer) assign(ctx context.Context, image *metadata.Image, running *s
 		switch {
 		case x.cancel == nil && (image.Topic(id) == nil || len(x.notes) == 0):
 			delete(r.restores, id)
-		case x.cancel == nil:
+		case x.cancel == nil: // It stays for its notes.
 		case !mine(id):
+			// Only its goroutine clears cancel, as its last step. If the topic comes back before that, no second restore starts beside it.
 			x.cancel()
 		case x.failure == "": // One that is stuck must not keep the others waiting.
 			busy++
@@ -133,7 +143,8 @@ func (r *Restorer) update(change func()) {
 // persist tries a restore until it succeeds.
 func (r *Restorer) persist(ctx context.Context, id uuid.UUID, from mirror.Restore, x *restore) {
 	for began := time.Now(); ; {
-		err, pause := r.restoreTopic(ctx, id, from, x), lookInterval
+		err := r.restoreTopic(ctx, id, from, x)
+		pause := lookInterval
 		if err == nil || ctx.Err() != nil {
 			r.update(func() { x.failure = "" })
 			return
@@ -141,7 +152,8 @@ func (r *Restorer) persist(ctx context.Context, id uuid.UUID, from mirror.Restor
 		if errors.Is(err, ErrDamaged) || time.Since(began) > patience {
 			r.Logger.Error("a restore cannot go on; it keeps trying", "topic", x.topic, "error", err)
 			r.update(func() { x.failure = err.Error() })
-			if pause = patience; errors.Is(err, ErrDamaged) {
+			pause = patience
+			if errors.Is(err, ErrDamaged) {
 				pause = damagePause
 			}
 		}

@@ -279,7 +279,8 @@ func (c *call) route() (any, error) {
 			continue
 		}
 		var err error
-		if c.subject, err = parseSubject(subject); err != nil {
+		c.subject, err = parseSubject(subject)
+		if err != nil {
 			return nil, err
 		}
 		if strings.Contains(rt.path, "{subject}") {

@@ -14,8 +14,9 @@ import (
 const (
 	// After a break the ids skip minSkip, and up to skipSpread more by the clock: one for each skipStepMs. So of two breaks that do not
 	// know of each other, such as two restores of one backup, the later goes on above all that a pipeline has registered in between.
-	minSkip, skipSpread = 1_000_000, 10_000_000
-	skipStepMs          = 10
+	minSkip    = 1_000_000
+	skipSpread = 10_000_000
+	skipStepMs = 10
 	// maxMessages bounds the incompatibilities in a response.
 	maxMessages = 50
 )
@@ -63,7 +64,8 @@ func (c *call) readDraft() (*draft, error) {
 
 	// What another registry has accepted must still be found, and be imported.
 	var err error
-	if d.parsed, err = c.parse(d.content, true); err != nil {
+	d.parsed, err = c.parse(d.content, true)
+	if err != nil {
 		return nil, err
 	}
 	d.normalized = c.flag("normalize") || !c.Query.Has("normalize") && field[bool](config, "normalize")
@@ -118,7 +120,8 @@ func (c *call) register() (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	id, number := max(d.asked.ID, 0), max(d.asked.Version, 0)
+	id := max(d.asked.ID, 0)
+	number := max(d.asked.Version, 0)
 	least := usable
 	if c.Allows(c.rightToRegister(), topicOf(c.subject), false) && c.needWritable() == nil {
 		least = sameSchema
@@ -218,7 +221,8 @@ func (c *call) importedEntry(d *draft) (*entry, error) {
 	if err := c.need(acl.Alter, ""); err != nil {
 		return nil, err
 	}
-	d.Metadata, d.RuleSet = d.asked.Metadata, d.asked.RuleSet
+	d.Metadata = d.asked.Metadata
+	d.RuleSet = d.asked.RuleSet
 	id := d.asked.ID
 	if e := c.byID[id]; e != nil {
 		p, err := c.parse(e.content, true)

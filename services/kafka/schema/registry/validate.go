@@ -118,7 +118,8 @@ func (c *Checker) choose(s *State, id schema.ID) (err error) {
 	}
 	var p *parsed
 	if byRecord || c.decodes {
-		if p, err = s.parse(e.content, true); err != nil {
+		p, err = s.parse(e.content, true)
+		if err != nil {
 			return fmt.Errorf("its schema %s cannot be used: %w", id, err)
 		}
 	}
