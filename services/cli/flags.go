@@ -108,12 +108,12 @@ func matching[T any](items []T, patterns []string, name func(T) string) []T {
 	return slices.DeleteFunc(items, func(item T) bool { return !matches(name(item)) })
 }
 
+// mapped is lists.Map, but never returns nil, which JSON would show as null.
 func mapped[T, U any](items []T, f func(T) U) []U {
-	out := make([]U, len(items))
-	for i, item := range items {
-		out[i] = f(item)
+	if len(items) == 0 {
+		return []U{}
 	}
-	return out
+	return lists.Map(items, f)
 }
 
 // require is cobra's MarkFlagRequired with a message that shows the usage line.

@@ -42,12 +42,8 @@ func groupsList(f *pflag.FlagSet) command {
 				return unwanted || kafkaadmin.Unlisted(g.Name, args...)
 			})
 			byTopic := s.cmd.Flags().Changed("topic")
-			if byTopic { // a mistyped name would look unused
-				f, unknown := s.findTopics(ctx, *topic)
-				if !f.byPattern && unknown == nil {
-					_, unknown = s.admin.Topics(ctx, *topic)
-				}
-				s.warn(unknown)
+			if byTopic {
+				s.warn(s.checkTopicKnown(ctx, *topic)) // A mistyped name would look unused.
 			}
 			if s.format != formatName || by != "name" || byTopic {
 				err = errors.Join(err, s.admin.Inspect(ctx, groups))
@@ -63,6 +59,16 @@ func groupsList(f *pflag.FlagSet) command {
 			return list(s, "groups", mapped(groups, func(g kafkaadmin.Group) kafkaadmin.GroupSummary { return g.GroupSummary }), err, groupHeader, groupRow)
 		},
 	}
+}
+
+// checkTopicKnown looks up a topic's name or a pattern, only for the error.
+func (s *session) checkTopicKnown(ctx context.Context, nameOrPattern string) error {
+	topics, err := s.findTopics(ctx, nameOrPattern)
+	if err != nil || topics.byPattern {
+		return err
+	}
+	_, err = s.admin.Topics(ctx, nameOrPattern)
+	return err
 }
 
 func groupsDescribe(*pflag.FlagSet) command {

@@ -18,12 +18,20 @@ type regexRights struct {
 	stale bool
 }
 
+// note records who has sent a member's heartbeat. It never clears stale: only a match does.
 func (r *regexRights) note(member string, s *acl.Subject, newExpression bool) {
 	if r.subjects == nil {
 		r.subjects = map[string]*acl.Subject{}
 	}
-	if old := r.subjects[member]; old != nil || s != nil {
-		r.stale = r.stale || newExpression || old == nil || s == nil || *old != *s
+	switch old := r.subjects[member]; {
+	case old == nil && s == nil:
+	// ACLs did not apply to the member and still do not, so it narrows no expression.
+	case old == nil || s == nil || *old != *s:
+		// The last match has not used the rights that the member has now.
+		r.stale = true
+	case newExpression:
+		// The expression may already have a result for other members, with topics that this one must not see.
+		r.stale = true
 	}
 	r.subjects[member] = s
 }
@@ -35,6 +43,7 @@ func (g *consumerGroup) rightsChanged(acls *acl.Index) bool {
 		subscribers += n
 	}
 	r := &g.rights
+	// Only a match removes subjects. So if there are more of them than subscribers, one has left, and the others may now see more.
 	return r.stale || r.restricted && (r.acls != acls || subscribers < len(r.subjects))
 }
 

@@ -20,7 +20,11 @@ func NewReader(b []byte) Reader { return Reader{kbin.Reader{Src: b}, len(b)} }
 func (r *Reader) Failed() bool { return !r.Ok() }
 
 // Fail marks the message as broken.
-func (r *Reader) Fail() { r.Bytes(-1) }
+func (r *Reader) Fail() {
+	// kbin keeps its flag private, and sets it only when a read fails.
+	const impossibleLength = -1
+	r.Bytes(impossibleLength)
+}
 
 // Offset is the position of the next byte in the whole message.
 func (r *Reader) Offset() int { return r.size - len(r.Src) }
@@ -28,7 +32,7 @@ func (r *Reader) Offset() int { return r.size - len(r.Src) }
 // Left is the number of bytes not read yet.
 func (r *Reader) Left() int { return len(r.Src) }
 
-// Bytes returns the next n bytes, which are part of the message.
+// Bytes returns the next n bytes, which are part of the message. A negative n, such as the length of a null, fails the reader.
 func (r *Reader) Bytes(n int) []byte { return r.Reader.Span(n) }
 
 // length reads the length of a field that may be null: compact in flexible versions, otherwise of the given width.

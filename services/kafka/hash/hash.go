@@ -5,6 +5,7 @@ package hash
 
 import (
 	"encoding/binary"
+	"math"
 	"strconv"
 	"unicode/utf8"
 
@@ -45,10 +46,13 @@ func TableSlot(key string, keys int) int32 {
 // Partition is the partition of a key with a hash, among n: its magnitude modulo n, where the smallest number, which
 // has no magnitude, counts as 0. It is 0 when n is not positive.
 func Partition(h int32, n int) int32 {
-	if n <= 0 {
+	if n <= 0 || h == math.MinInt32 {
 		return 0
 	}
-	return max(h, -h, 0) % int32(n)
+	if h < 0 {
+		h = -h
+	}
+	return h % int32(n)
 }
 
 // GroupPartition is the partition of __consumer_offsets that keeps a group. TransactionPartition and SharePartition

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -35,12 +34,12 @@ func parse(data []byte) ([]property, error) {
 	}
 	var properties []property
 	for _, l := range logicalLines(text) {
-		raw := keyAndValue.FindStringSubmatch(l.text)
-		key, err := unescape(raw[1])
+		rawKey, rawValue := splitProperty(l.text)
+		key, err := unescape(rawKey)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", l.number, err)
 		}
-		value, err := unescape(raw[2])
+		value, err := unescape(rawValue)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %s: %w", l.number, key, err)
 		}
@@ -85,27 +84,84 @@ func logicalLines(text string) []logicalLine {
 	return lines
 }
 
-var (
-	// keyAndValue ends the key at the first =, : or blank that has no backslash before it.
-	keyAndValue = regexp.MustCompile(`^((?:\\.?|[^\\=: \t\f])*)[ \t\f]*[=:]?[ \t\f]*(.*)$`)
-	// escape takes \uXXXX in runs, because a character outside the basic plane needs two.
-	escape   = regexp.MustCompile(`((?:\\u[[:xdigit:]]{4})+)|(\\u.{0,4})|\\(.?)`)
-	controls = strings.NewReplacer("t", "\t", "n", "\n", "r", "\r", "f", "\f")
-)
+// splitProperty finds the end of the key: the first =, : or blank that has no backslash before it.
+func splitProperty(line string) (key, value string) {
+	end := len(line)
+	for i := 0; i < len(line); i++ {
+		if line[i] == '\\' {
+			i++
+			continue
+		}
+		if strings.IndexByte("=:"+blanks, line[i]) >= 0 {
+			end = i
+			break
+		}
+	}
+	rest := strings.TrimLeft(line[end:], blanks)
+	if rest != "" && (rest[0] == '=' || rest[0] == ':') {
+		rest = strings.TrimLeft(rest[1:], blanks)
+	}
+	return line[:end], rest
+}
 
-func unescape(s string) (_ string, err error) {
-	plain := escape.ReplaceAllStringFunc(s, func(text string) string {
-		parts := escape.FindStringSubmatch(text)
-		run, malformed, single := parts[1], parts[2], parts[3]
-		if malformed != "" && err == nil {
-			err = fmt.Errorf(`%q: want four hexadecimal digits after \u`, malformed)
+func unescape(s string) (string, error) {
+	if !strings.Contains(s, `\`) {
+		return s, nil
+	}
+	var b strings.Builder
+	for i := 0; i < len(s); i++ {
+		if s[i] != '\\' {
+			b.WriteByte(s[i])
+			continue
 		}
-		var units []uint16
-		for _, digits := range strings.Split(run, `\u`)[1:] {
-			unit, _ := strconv.ParseUint(digits, 16, 16) // The pattern has checked them.
-			units = append(units, uint16(unit))
+		i++
+		if i == len(s) {
+			break // A backslash at the end stands for nothing.
 		}
-		return string(utf16.Decode(units)) + controls.Replace(single)
-	})
-	return plain, err
+		switch s[i] {
+		case 't':
+			b.WriteByte('\t')
+		case 'n':
+			b.WriteByte('\n')
+		case 'r':
+			b.WriteByte('\r')
+		case 'f':
+			b.WriteByte('\f')
+		case 'u':
+			r, n, err := unescapeUnicode(s[i-1:])
+			if err != nil {
+				return "", err
+			}
+			b.WriteRune(r)
+			i += n - len(`\u`)
+		default:
+			b.WriteByte(s[i])
+		}
+	}
+	return b.String(), nil
+}
+
+// unescapeUnicode reads the \uXXXX that s begins with, two of them for a character outside the basic plane, and says how
+// long they are.
+func unescapeUnicode(s string) (r rune, length int, err error) {
+	const one = len(`\uXXXX`)
+	unit := func(s string) (rune, bool) {
+		if len(s) < one || s[:2] != `\u` {
+			return 0, false
+		}
+		n, err := strconv.ParseUint(s[2:one], 16, 16)
+		return rune(n), err == nil
+	}
+	first, ok := unit(s)
+	if !ok {
+		return 0, 0, fmt.Errorf(`%.*q: want four hexadecimal digits after \u`, one, s)
+	}
+	if utf16.IsSurrogate(first) {
+		if second, ok := unit(s[one:]); ok {
+			if r := utf16.DecodeRune(first, second); r != utf8.RuneError {
+				return r, 2 * one, nil
+			}
+		}
+	}
+	return first, one, nil
 }

@@ -28,9 +28,12 @@ type Acquisition struct {
 	demand   Demand
 	deadline time.Duration
 
-	next            int64
+	// next only rises, until it is NoOffset. It is an available record in the window, or the window's end.
+	next int64
+	// locks counts all of the window's locked records, because its summary is out of date until Finish. acquired counts our own.
 	locks, acquired int64
-	// isolated bounds a delivery of records that have failed repeatedly; 0 for an ordinary delivery.
+	// isolated bounds a delivery of records that have failed repeatedly; 0 for an ordinary delivery. It is the lowest bound
+	// of any such record that was offered, so once it is set it can only fall.
 	isolated int64
 	ranges   []Range
 }
@@ -107,6 +110,8 @@ func (a *Acquisition) allowance(s status) int64 {
 		n = min(n, maxLocks-a.locks)
 	}
 	bound := limits.isolation(s)
+	// A delivery has either only suspect records or none, and its first record decides which. Otherwise a record that crashes its
+	// consumer would use up the attempts of the healthy ones beside it.
 	if a.acquired > 0 && (bound == 0) != (a.isolated == 0) {
 		return 0
 	}

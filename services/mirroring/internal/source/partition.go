@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/storage"
 )
 
 // Partition is a partition at its leader in a source, for questions outside a fetch session.
@@ -177,7 +178,7 @@ const firstListOffsetsWithTiers = 8
 // It reads the batch before the offset, because aborted transactions come only with records, and those at the offset may not be stable.
 func (p *Partition) FirstUncommitted(ctx context.Context, offset int64) (int64, error) {
 	for {
-		answer, throttled, err := p.ask(ctx, offset-1, 1, firstWait, readCommitted)
+		answer, throttled, err := p.ask(ctx, offset-1, 1, firstWait, storage.ReadCommitted)
 		switch {
 		case errcode.Of(err) == errcode.OffsetOutOfRange: // Retention has just deleted all that could be copied again.
 			return offset, nil
@@ -210,14 +211,8 @@ func firstAborted(answer *kmsg.FetchResponseTopicPartition, offset int64) int64 
 	return first
 }
 
-// The isolation levels of a fetch.
-const (
-	readUncommitted = 0
-	readCommitted   = 1
-)
-
 func (p *Partition) fetch(ctx context.Context, offset int64, maxBytes int32, wait time.Duration) (_ Chunk, throttled bool, _ error) {
-	answer, throttled, err := p.ask(ctx, offset, maxBytes, wait, readUncommitted)
+	answer, throttled, err := p.ask(ctx, offset, maxBytes, wait, storage.ReadUncommitted)
 	switch {
 	case answer != nil:
 		return Chunk{answer.RecordBatches, answer.LogStartOffset, answer.HighWatermark}, throttled, err
