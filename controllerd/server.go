@@ -334,7 +334,10 @@ func (s *Server) resolveClusterID(ctx context.Context, meta metaProperties) (str
 	if meta.clusterID != "" {
 		return meta.clusterID, nil
 	}
-	proposed := cmp.Or(s.config.ClusterID, uuid.Random().String())
+	proposed := s.config.ClusterID
+	if proposed == "" {
+		proposed = uuid.Random().String()
+	}
 	for {
 		attempt, cancel := context.WithTimeout(ctx, attemptTimeout)
 		id, err := s.log.ClusterID(attempt, proposed)

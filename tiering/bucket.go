@@ -134,8 +134,9 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	if out.point.Image, err = bucket.Metadata(ctx, p); err != nil {
 		search, cancel := context.WithTimeout(ctx, searchTimeout)
 		defer cancel()
+		damage := bucket.Check(search, nil, p)
 		return nil, fmt.Errorf("%w\nevery restore needs the metadata; correct recovery.points.key.file, or set recovery.restore.at",
-			cmp.Or(bucket.Check(search, nil, p), err))
+			cmp.Or(damage, err))
 	}
 	moves, warning, err := bucket.FindMoves(ctx, p, metadata.ClusterRestore(out.point.Image).Moves)
 	if err != nil {

@@ -69,7 +69,8 @@ func TakeInventory(ctx context.Context, properties map[string]string, image *met
 			}
 			return ctx.Err()
 		})
-		if err := cmp.Or(readers.Wait(), err); err != nil {
+		readErr := readers.Wait()
+		if err := cmp.Or(readErr, err); err != nil {
 			return nil, nil, err
 		}
 	}

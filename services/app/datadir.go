@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -33,7 +32,9 @@ func dataDir(s *config.Settings, f AllFlags) (string, error) {
 	}
 	var cluster string
 	for _, dir := range logDirs {
-		cluster = cmp.Or(cluster, clusterOf(dir))
+		if cluster == "" {
+			cluster = clusterOf(dir)
+		}
 	}
 	inDefault := clusterOf(filepath.Join(f.Dir, metadataFolder))
 	found := slices.IndexFunc(logDirs, func(dir string) bool { return exists(dir, metadataFolder) })

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -28,7 +27,10 @@ var securityKey = regexp.MustCompile(`^(advertised\.)?listener|^super\.users|(^|
 // It returns Options.Users.
 func CompleteFromEnvironment(s *config.Settings, f AllFlags, environ []string) (users string, err error) {
 	v := &variables{root: f.ContainerRoot}
-	if err := cmp.Or(addVariables(s, f, v, environ), CompleteAll(s, f)); err != nil {
+	if err := addVariables(s, f, v, environ); err != nil {
+		return "", err
+	}
+	if err := CompleteAll(s, f); err != nil {
 		return "", err
 	}
 	// A directory that cannot be written is reported by checkSettings.
@@ -75,7 +77,13 @@ func addVariables(s *config.Settings, f AllFlags, v *variables, environ []string
 	if advertised, ok := v.Get("advertised.listeners"); ok && (secures || !before.IsSet("listeners")) {
 		v.SetDefault("listeners", listenerHost.ReplaceAllString(advertised, "://:"), v.Where("advertised.listeners"))
 	}
-	return cmp.Or(v.translate(), obey(s, f, v, existing, ""), checkStillSecured(before, s.Node()))
+	if err := v.translate(); err != nil {
+		return err
+	}
+	if err := obey(s, f, v, existing, ""); err != nil {
+		return err
+	}
+	return checkStillSecured(before, s.Node())
 }
 
 // checkStillSecured keeps variables, which may be left over in a shell, from opening what the file or the command line secures.

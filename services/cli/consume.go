@@ -202,7 +202,8 @@ func (s *session) scan(ctx context.Context, q browse.Query, out *recordWriter) (
 	if errors.Is(err, errEnough) {
 		err = nil
 	}
-	err = cmp.Or(out.flush(), err)
+	flushErr := out.flush()
+	err = cmp.Or(flushErr, err)
 	if warnDeleted(p); err != nil {
 		return scanned{p, offsets}, err
 	}

@@ -152,9 +152,16 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 		target = &session{Env: s.Env, cmd: s.cmd, flags: c.to, contextName: c.toContext, confirmed: s.confirmed, timeout: s.timeout}
 		// The environment names the source, and must not stand in for a target that lacks an address.
 		target.Getenv = func(name string) string {
-			return map[bool]string{true: s.Getenv(name)}[name != "CHANCERY_BOOTSTRAP_SERVER"]
+			if name == "CHANCERY_BOOTSTRAP_SERVER" {
+				return ""
+			}
+			return s.Getenv(name)
 		}
-		if err := cmp.Or(target.open(cancel), target.resolveTenants(ctx, nil)); err != nil {
+		err := target.open(cancel)
+		if err == nil {
+			err = target.resolveTenants(ctx, nil)
+		}
+		if err != nil {
 			return fmt.Errorf("the target cluster: %w", err)
 		}
 		defer target.client.Close()

@@ -60,7 +60,8 @@ func ManCommand() *cobra.Command {
 	c.RunE = func(c *cobra.Command, args []string) error {
 		err := os.MkdirAll(args[0], 0o755)
 		write := func(name, text string) {
-			err = cmp.Or(err, os.WriteFile(filepath.Join(args[0], name), []byte(text), 0o644))
+			writeErr := os.WriteFile(filepath.Join(args[0], name), []byte(text), 0o644)
+			err = cmp.Or(err, writeErr)
 		}
 		if markdown {
 			write("commands.md", reference(c.Root()))

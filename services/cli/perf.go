@@ -158,7 +158,8 @@ func (r *perfRun) prepare(ctx context.Context, s *session, own bool) (func(conte
 	}
 	if own && reads {
 		s.note("Writing %s to read.", size(r.MaxBytes))
-		if err := cmp.Or(r.Produce(ctx, func(int, time.Duration) {}), ctx.Err()); err != nil {
+		produceErr := r.Produce(ctx, func(int, time.Duration) {})
+		if err := cmp.Or(produceErr, ctx.Err()); err != nil {
 			return nil, err
 		}
 	}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -48,7 +47,10 @@ func nodesReassign(f *pflag.FlagSet) command {
 		var plan assignmentFile
 		if *file != "" {
 			data, err := s.readFile(ctx, *file, maxFileBytes)
-			if err = cmp.Or(err, parseJSON(*file, data, &plan)); err != nil {
+			if err == nil {
+				err = parseJSON(*file, data, &plan)
+			}
+			if err != nil {
 				return movePlan{}, err
 			}
 		}

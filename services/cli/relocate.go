@@ -63,7 +63,8 @@ func nodesRelocate(f *pflag.FlagSet) command {
 			default:
 				err = s.follow(ctx, len(moves), advice, func(ctx context.Context, bar *progress) (bool, error) {
 					left, err := plan(ctx)
-					return len(left) == 0 && err == nil, cmp.Or(err, showRelocations(bar, left))
+					stalled := showRelocations(bar, left)
+					return len(left) == 0 && err == nil, cmp.Or(err, stalled)
 				})
 			}
 			return err

@@ -172,8 +172,9 @@ func (s *session) run(ctx context.Context, spec command, args []string) error {
 	}
 	ctx, cancel = s.step(ctx)
 	defer cancel()
+	runErr := spec.run(ctx, s, args)
 	// Optional details fail silently, so an interrupted listing has no error of its own.
-	return s.explain(cmp.Or(spec.run(ctx, s, args), s.cmd.Context().Err()))
+	return s.explain(cmp.Or(runErr, s.cmd.Context().Err()))
 }
 
 // step bounds one exchange with the cluster.

@@ -101,7 +101,8 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 		State: mirror.Mirroring, SinceMs: m.now.UnixMilli(), Link: link.Name, SourceID: c.SourceID, Followed: followed,
 		BeganMs: m.now.UnixMilli(), Partitions: map[int32]mirror.Partition{},
 	}
-	replicas := cmp.Or(int(link.ReplicationFactor), m.mirrorReplicas(c, configs))
+	fitting := m.mirrorReplicas(c, configs)
+	replicas := cmp.Or(int(link.ReplicationFactor), fitting)
 	configs = m.withMinISR(c, replicas, configs)
 	topic := kmsg.CreateTopicsRequestTopic{Topic: c.Topic, NumPartitions: c.PartitionCount, ReplicationFactor: int16(replicas)}
 	for _, key := range slices.Sorted(maps.Keys(configs)) {
@@ -225,7 +226,8 @@ func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[
 		}
 	}
 	after := withAccepted(local, wanted, func(after map[string]string) error {
-		return cmp.Or(m.node().CheckTopic(after, local), m.checkConfigChange(resource, local, after))
+		forbidden := m.checkConfigChange(resource, local, after)
+		return cmp.Or(m.node().CheckTopic(after, local), forbidden)
 	})
 	if q.granted.GrantConfigs(resource.resource(), local, after) != nil {
 		after = local

@@ -124,7 +124,8 @@ func (m *Machine) checkOffset(r *Record, grown *commitGrowth) error {
 		next.offsets++
 		tooMany = m.config.Budget.Check(r.groupID, tenant.Offsets, next.offsets)
 	}
-	if err := cmp.Or(tooMany, m.config.Budget.Check(r.groupID, tenant.OffsetBytes, next.bytes)); err != nil {
+	tooLarge := m.config.Budget.Check(r.groupID, tenant.OffsetBytes, next.bytes)
+	if err := cmp.Or(tooMany, tooLarge); err != nil {
 		return err
 	}
 	*grown = next

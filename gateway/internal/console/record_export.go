@@ -2,7 +2,6 @@ package console
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/csv"
 	"encoding/json"
@@ -118,7 +117,10 @@ func (s *sheet) write(ctx context.Context, r *browse.Record) error {
 		headers := lists.Map(r.Headers, func(h kgo.RecordHeader) string { return h.Key + "=" + plainText(browse.Decode(h.Value)) })
 		row = append(row, whole(r.DecodedValue(ctx)), inert(strings.Join(headers, "\n")))
 	}
-	return cmp.Or(s.out.WriteAll([][]string{row}), context.Cause(ctx))
+	if err := s.out.WriteAll([][]string{row}); err != nil {
+		return err
+	}
+	return context.Cause(ctx)
 }
 
 // A spreadsheet takes these for numbers, and then drops zeros, shows an exponent, or rounds to 15 digits. A formula's text ends at

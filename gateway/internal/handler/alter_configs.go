@@ -69,7 +69,10 @@ func (h *Handlers) checkAltered(ctx context.Context, r *Request, resources []alt
 		if times[x.configResource] > 1 {
 			err = errcode.InvalidRequest.Errorf("Each resource must appear at most once.")
 		} else if err == nil && x.kind == metadata.ResourceBroker && x.name != "" {
-			err = cmp.Or(h.checkCordons(ctx, r, x), h.checkStores(x))
+			err = h.checkCordons(ctx, r, x)
+			if err == nil {
+				err = h.checkStores(x)
+			}
 		}
 		if err != nil {
 			out[i] = outcomeOf(err)

@@ -123,7 +123,10 @@ func (h *Handlers) createFor(ctx context.Context, cause *Request, q *kmsg.Create
 	body, err := h.forward(ctx, r, q, r.Body)
 	change.End(body)
 	resp := &kmsg.CreateTopicsResponse{Version: q.Version}
-	return resp, cmp.Or(err, resp.ReadFrom(body))
+	if err == nil {
+		err = resp.ReadFrom(body)
+	}
+	return resp, err
 }
 
 // autoTopic describes an auto-created topic. Internal topics have their own settings; others use this gateway's defaults, or

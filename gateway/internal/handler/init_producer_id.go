@@ -1,7 +1,6 @@
 package handler
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -25,7 +24,10 @@ func (h *Handlers) initProducerID(ctx context.Context, r *Request, req *kmsg.Ini
 	if id != nil {
 		reply, err := h.askShard(ctx, r, metadata.TransactionShard, *id)
 		resp := req.ResponseKind()
-		if err := cmp.Or(err, resp.ReadFrom(reply.GetBody())); err != nil {
+		if err == nil {
+			err = resp.ReadFrom(reply.GetBody())
+		}
+		if err != nil {
 			return api.ErrorResponse(req, coordinatorCode(err).Err()), nil
 		}
 		return resp, nil

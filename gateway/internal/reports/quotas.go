@@ -35,7 +35,8 @@ func throttles(ctx context.Context, r request) (out report.Result[report.Throttl
 
 func quotaHistory(ctx context.Context, r request) (out report.Result[report.History], _ error) {
 	_, invalid := clientquota.Propose(r.query.Proposal, r.Tenant)
-	if err := cmp.Or(r.needCluster(acl.DescribeConfigs), invalid); err != nil {
+	denied := r.needCluster(acl.DescribeConfigs)
+	if err := cmp.Or(denied, invalid); err != nil {
 		return out, err
 	}
 	return reportrpc.Gather(ctx, r.from, mtls.Gateway, report.QuotaHistory, r.query), nil

@@ -151,7 +151,10 @@ func (p *Plan) prepare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return cmp.Or(p.findOffsets(ctx, source, selected), p.findEarlier(ctx))
+	if err := p.findOffsets(ctx, source, selected); err != nil {
+		return err
+	}
+	return p.findEarlier(ctx)
 }
 
 func (p *Plan) findTarget(ctx context.Context, sourceCluster string, source []kafkaadmin.Partition) error {

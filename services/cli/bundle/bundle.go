@@ -73,7 +73,8 @@ func Write(ctx context.Context, w io.Writer, o Options) (Summary, error) {
 	slices.Sort(c.summary.Errors)
 	c.add("errors.txt", []byte(strings.Join(c.summary.Errors, "\n")+"\n"), nil)
 	slices.Sort(c.summary.Files)
-	return c.summary, cmp.Or(c.err, c.archive.Close())
+	closeErr := c.archive.Close()
+	return c.summary, cmp.Or(c.err, closeErr)
 }
 
 // add stores what there is of a part, and why it is incomplete.

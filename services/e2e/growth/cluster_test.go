@@ -2,7 +2,6 @@ package growth
 
 import (
 	"bytes"
-	"cmp"
 	"fmt"
 	"net/http"
 	"os"
@@ -61,7 +60,10 @@ func startProgram(t testing.TB, binary string, flags ...string) *single {
 }
 
 func (s *single) launch() {
-	binary := cmp.Or(s.binary, testkit.Binary(s.t))
+	binary := s.binary
+	if binary == "" {
+		binary = testkit.Binary(s.t)
+	}
 	s.cmd = exec.Command(binary, "all", "--data", s.dir, "--kafka-listen", s.address, "--set", "admin.listeners="+s.adminAddress)
 	s.cmd.Args = append(s.cmd.Args, s.flags...)
 	ok(s.t, s.cmd.Start())

@@ -93,7 +93,8 @@ func (c *Codecs) Compress(dst []byte, codec Compression, level int, src []byte) 
 		return dst, err
 	}
 	_, err = e.Write(src)
-	if err := cmp.Or(err, e.Close()); err != nil {
+	closeErr := e.Close()
+	if err := cmp.Or(err, closeErr); err != nil {
 		return dst, err
 	}
 	return out.buf, nil

@@ -486,7 +486,9 @@ func (v *validation) rebuild() error {
 		_ = e.Close() // The batch is refused either way.
 		return err
 	}
-	if err := cmp.Or(w.Flush(), e.Close()); err != nil {
+	flushErr := w.Flush()
+	closeErr := e.Close()
+	if err := cmp.Or(flushErr, closeErr); err != nil {
 		return v.structureError(err)
 	}
 	h := b.Header()

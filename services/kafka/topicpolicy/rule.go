@@ -87,7 +87,13 @@ func Compile(r Rule) (*Compiled, error) {
 	c := &Compiled{Rule: r, config: configdef.Lookup(configdef.TopicResource, r.Subject)}
 	err := c.checkShape()
 	if err == nil {
-		err = cmp.Or(c.compileBounds(), c.compileAllowed(), c.compilePattern())
+		err = c.compileBounds()
+	}
+	if err == nil {
+		err = c.compileAllowed()
+	}
+	if err == nil {
+		err = c.compilePattern()
 	}
 	if err != nil {
 		return nil, fmt.Errorf("invalid rule for %.100q: %w", r.Subject, err)

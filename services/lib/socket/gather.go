@@ -49,5 +49,6 @@ func (g *Gatherer) Together(write func() error) error {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	g.gathered = nil
-	return cmp.Or(err, b.Flush())
+	flushErr := b.Flush()
+	return cmp.Or(err, flushErr)
 }

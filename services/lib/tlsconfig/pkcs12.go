@@ -166,8 +166,11 @@ func decryptSafe(der []byte, password string) ([]byte, error) {
 	}
 	// The data is an octet string under another tag, and may come in pieces.
 	octets, err := asn1.Marshal(asn1.RawValue{Tag: asn1.TagOctetString, IsCompound: safe.Content.Data.IsCompound, Bytes: safe.Content.Data.Bytes})
+	if err != nil {
+		return nil, err
+	}
 	var data []byte
-	if err = cmp.Or(err, unmarshalBER(octets, &data)); err != nil {
+	if err := unmarshalBER(octets, &data); err != nil {
 		return nil, err
 	}
 	return decrypt(safe.Content.Algorithm, data, password)

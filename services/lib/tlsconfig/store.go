@@ -90,7 +90,10 @@ func Open(settings Settings) (*Store, error) {
 	s := &Store{settings: settings}
 	s.keys.Store(new(keys))
 	s.trust.Store(new(trust))
-	if err := cmp.Or(s.loadKeys(), s.loadTrust()); err != nil {
+	if err := s.loadKeys(); err != nil {
+		return nil, err
+	}
+	if err := s.loadTrust(); err != nil {
 		return nil, err
 	}
 	return s, nil

@@ -61,7 +61,8 @@ func (m *Monitor) describeContents(r *replica.Replica, read *report.ReplicaRead,
 	if len(data) == 0 {
 		row.NextOffset = v.LastStable // The rest was compacted.
 	}
-	return cmp.Or(err, addDigests(row, data, aborted, m.replicas.Env().Codecs, l.Config().MaxDecompressedMessageBytes))
+	digestErr := addDigests(row, data, aborted, m.replicas.Env().Codecs, l.Config().MaxDecompressedMessageBytes)
+	return cmp.Or(err, digestErr)
 }
 
 // retainedOffset leaves a minute for the clocks of the other replicas. What a size limit keeps depends on where they roll.

@@ -71,7 +71,9 @@ func (v *segmentView) check(pace func(bytes int) error, visit func(batch header)
 		if err == nil && batch == nil {
 			break
 		}
-		if err = cmp.Or(verdict.note(err), pace(int(w.position-position))); err != nil {
+		readErr := verdict.note(err)
+		paceErr := pace(int(w.position - position))
+		if err := cmp.Or(readErr, paceErr); err != nil {
 			return nil, err
 		}
 		if batch != nil {

@@ -1,7 +1,6 @@
 package replicaset
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"slices"
@@ -64,7 +63,11 @@ func (s *Set) applyNewest(delta *metadata.Delta) {
 	if plan == nil {
 		return
 	}
-	if err := cmp.Or(s.checkEmptyForRestore(image), s.dirs.Stamp(image.ClusterID())); err != nil {
+	err := s.checkEmptyForRestore(image)
+	if err == nil {
+		err = s.dirs.Stamp(image.ClusterID())
+	}
+	if err != nil {
 		s.images.planner = nil // Later plans would build on this one.
 		s.o.Fatal(err)
 		return

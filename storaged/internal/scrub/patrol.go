@@ -93,7 +93,10 @@ func (p *pass) run(ctx context.Context) error {
 			p.at, p.offset = r.Name(), 0
 		}
 		if order >= 0 {
-			if err := cmp.Or(p.checkLog(ctx, r), p.mend(ctx, r)); err != nil {
+			if err := p.checkLog(ctx, r); err != nil {
+				return err
+			}
+			if err := p.mend(ctx, r); err != nil {
 				return err
 			}
 		}
@@ -170,7 +173,10 @@ func (p *pass) pay(ctx context.Context) error {
 	}
 	bytes := p.unpaid
 	p.unpaid = 0
-	return cmp.Or(ctx.Err(), p.limiter.Wait(ctx, int64(bytes)))
+	if err := ctx.Err(); err != nil {
+		return err
+	}
+	return p.limiter.Wait(ctx, int64(bytes))
 }
 
 func (p *pass) storeCursor() {

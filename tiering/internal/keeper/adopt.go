@@ -29,7 +29,8 @@ func (p *Pass) adoptLost(ctx context.Context, lag *Lag) error {
 	var failure error
 	for _, o := range objects {
 		if o.Segment.BaseOffset < lacking.below {
-			failure = cmp.Or(failure, p.adoptIfLacking(ctx, o))
+			err := p.adoptIfLacking(ctx, o)
+			failure = cmp.Or(failure, err)
 		}
 	}
 	if failure == nil {

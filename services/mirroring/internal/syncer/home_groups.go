@@ -81,8 +81,8 @@ func (h home) listGroups(ctx context.Context) (groups []plan.Group, err error) {
 	replies, err := h.Coordinators.HandleAll(ctx, metadata.GroupShard, h.Envelope(&kmsg.ListGroupsRequest{Version: listGroupsVersion}))
 	for _, reply := range replies {
 		resp := kmsg.ListGroupsResponse{Version: listGroupsVersion}
-		err = cmp.Or(err, resp.ReadFrom(reply.GetBody()))
-		err = cmp.Or(err, refusal(resp.ErrorCode, nil))
+		decodeErr := resp.ReadFrom(reply.GetBody())
+		err = cmp.Or(err, decodeErr, refusal(resp.ErrorCode, nil))
 		for _, g := range resp.Groups {
 			if h.prefix.Owns(g.Group) {
 				g.Group = h.prefix.Cut(g.Group)

@@ -70,7 +70,11 @@ func Open(config Config) (*Store, error) {
 		return s, nil
 	}
 	trial := filepath.Join(s.root, ".trial-"+uuid.Random().String())
-	if err := cmp.Or(os.MkdirAll(trial, 0o755), os.Remove(trial)); err != nil {
+	err := os.MkdirAll(trial, 0o755)
+	if err == nil {
+		err = os.Remove(trial)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("directory of the object store: %w", err)
 	}
 	return s, nil

@@ -4,7 +4,6 @@
 package storecheck
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -79,7 +78,9 @@ func Run(ctx context.Context, o Options) ([]Finding, error) {
 		o.Config.DirPath = filepath.Join(o.Config.DirPath, "."+randomName())
 		defer os.RemoveAll(o.Config.DirPath)
 	}
-	o.Config.Store.ClusterID = cmp.Or(o.Config.Store.ClusterID, randomName())
+	if o.Config.Store.ClusterID == "" {
+		o.Config.Store.ClusterID = randomName()
+	}
 	o.Config.Store.PutMaxBytes = smallSegmentBytes
 	manager, err := stores.Open(ctx, o.Name, &o.Config, segmentstore.Deps{Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
