@@ -13,7 +13,6 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
 	"chancery.example/chancery.git/coordinatord/internal/lag"
-	"chancery.example/chancery.git/coordinatord/internal/streams"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -103,12 +102,6 @@ func parseSettings(c Config, logger *slog.Logger) (settings, error) {
 	for _, name := range s.bounds.Assignors {
 		if assignor.ByName(name) == nil {
 			return s, fmt.Errorf("group.consumer.assignors: there is no assignor %q, only %s and %s", name, assignor.Uniform, assignor.Range)
-		}
-	}
-	for key, only := range map[string]string{"group.share.assignors": assignor.Simple, "group.streams.assignors": streams.Sticky} {
-		// Not an error: configuration files that name Java classes here have always started.
-		if names := node.List(key); !slices.Equal(names, []string{only}) {
-			logger.Warn("custom assignors are not supported; using the built-in one", "setting", key, "value", names, "assignor", only)
 		}
 	}
 	s.groups.Consumer = consumerConfig(node)

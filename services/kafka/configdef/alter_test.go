@@ -208,3 +208,20 @@ func TestCheckBroker(t *testing.T) {
 		checkError(t, c.configs, n.CheckBroker(pairs(c.configs), c.perBroker), c.want, errcode.InvalidRequest)
 	}
 }
+
+func TestDynamicValuesThatWouldNotApplyAreRefused(t *testing.T) {
+	const stored = "listeners=A://:1"
+	n := NewNode(nil).WithDynamic(nil, pairs(stored))
+	for configs, refused := range map[string]bool{
+		"listeners=A://:2":                         true,
+		"listener.name.a.ssl.client.auth=required": true,
+		"listener.name.a.plain.sasl.jaas.config=x": true,
+		"listener.name.a.ssl.keystore.type=PEM":    false,
+		"num.io.threads=9":                         false,
+		stored:                                     false,
+	} {
+		if err := n.CheckBroker(pairs(configs), true); (err != nil) != refused {
+			t.Errorf("%s: got %v, want a refusal: %v", configs, err, refused)
+		}
+	}
+}

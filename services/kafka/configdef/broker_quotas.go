@@ -3,7 +3,8 @@ package configdef
 // quotaConfigs are the broker configs for client quotas and tenants.
 var quotaConfigs = table{
 	{Name: "client.quota.callback.class", Type: Class, DefaultKind: NoDefault, Importance: Low, Mode: ReadOnly,
-		Doc: "Plugin that decides client quotas."},
+		Unused: "Java plug-ins cannot be loaded. Use 'chancery quotas set'.",
+		Doc:    "Plugin that decides client quotas."},
 	{Name: "controller.quota.window.num", Type: Int, Default: "11", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,
 		Doc: "Samples kept for the controller mutation quota."},
 	{Name: "controller.quota.window.size.seconds", Type: Int, Default: "1", Valid: atLeast(1), Importance: Low, Mode: ReadOnly,

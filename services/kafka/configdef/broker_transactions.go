@@ -29,7 +29,8 @@ var transactionConfigs = table{
 	{Name: "transaction.state.log.segment.bytes", Type: Int, Default: "104857600", Valid: atLeast(1), Importance: High, Mode: ReadOnly,
 		Doc: "Segment size of the transaction topic."},
 	{Name: "transaction.two.phase.commit.enable", Type: Boolean, Default: "false", Importance: Low, Mode: ReadOnly,
-		Doc: "Allow two-phase commit."},
+		Unused: "Two-phase commit is not supported.",
+		Doc:    "Allow two-phase commit."},
 	{Name: "transactional.id.expiration.ms", Type: Int, Default: "604800000", Valid: atLeast(1), Importance: High, Mode: ReadOnly,
 		Doc: "Idle transactional ids are forgotten after this."},
 }

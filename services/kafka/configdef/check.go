@@ -307,6 +307,13 @@ func (n *Node) CheckBroker(configs map[string]string, perBroker bool) error {
 		return errcode.InvalidRequest.Errorf("Cannot update these configs at default cluster level, broker id must be specified: %s",
 			bracketed(oneBroker))
 	}
+	stored := n.layers.ClusterDefault
+	if perBroker {
+		stored = n.layers.Broker
+	}
+	if err := checkApplicable(configs, stored); err != nil {
+		return err
+	}
 	return n.checkBrokerStep(configs, perBroker)
 }
 

@@ -11,6 +11,8 @@ package configdef
 import (
 	"slices"
 	"strings"
+
+	"chancery.example/chancery.git/services/kafka/spelling"
 )
 
 // Resource is the kind of thing that a config belongs to, with Kafka's numbers.
@@ -61,7 +63,7 @@ const (
 	High
 )
 
-// UpdateMode says how a broker config may change while the cluster runs.
+// UpdateMode says how Kafka's protocol lets a broker config change while the cluster runs. Def.Effect says what comes of that.
 type UpdateMode int8
 
 // The update modes.
@@ -89,6 +91,12 @@ type Def struct {
 	// Importance is for documentation; Mode applies to broker configs only.
 	Importance Importance
 	Mode       UpdateMode
+	// Unused says why a config has no effect here, and what to use instead. It is empty for a config that has one.
+	Unused string
+	// ReadAtStart marks a broker config that Kafka can change while it runs, and Chancery cannot.
+	ReadAtStart bool
+	// ClusterOnly marks a broker config whose dynamic value counts only if it is set for all brokers.
+	ClusterOnly bool
 	// Internal configs are described only when they are set.
 	Internal bool
 	// Own marks a config that Kafka does not have; it is described only when it is set.
@@ -189,6 +197,27 @@ func Lookup(r Resource, name string) *Def {
 
 // All returns the definitions of a resource in the order of their names. They must not be changed.
 func All(r Resource) []Def { return r.defs() }
+
+// Nearest returns the config of a resource that a misspelled name most likely means; empty if none is close.
+func Nearest(r Resource, name string) string {
+	if base, ok := listenerBase(name); ok && r == BrokerResource {
+		if near := nearestPlain(r, base); near != "" {
+			return strings.TrimSuffix(name, base) + near
+		}
+	}
+	return nearestPlain(r, name)
+}
+
+func nearestPlain(r Resource, name string) string {
+	var names []string
+	if r == BrokerResource {
+		names = slices.Clone(pluginNames)
+	}
+	for _, d := range All(r) {
+		names = append(names, d.Name)
+	}
+	return spelling.Nearest(name, names)
+}
 
 // RackAwareSelector is the replica.selector.class that ships with Kafka.
 const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelector"

@@ -49,7 +49,7 @@ func (l Layers) Describe(r Resource, names []string) []Entry {
 func wanted(names []string, name string) bool { return len(names) == 0 || slices.Contains(names, name) }
 
 func (l Layers) describe(r Resource, d *Def) Entry {
-	e := Entry{Name: d.Name, Value: hide(d, d.Format(l.effective(d))), Source: Default, Sensitive: d.Sensitive(), Type: d.Type, Doc: d.Doc}
+	e := Entry{Name: d.Name, Value: hide(d, d.Format(l.effective(d))), Source: Default, Sensitive: d.Sensitive(), Type: d.Type, Doc: d.documentation()}
 	if _, set := l.Resource[d.Name]; set {
 		e.Synonyms = append(e.Synonyms, EntrySynonym{d.Name, e.Value, ownSources[r]})
 	}
@@ -165,7 +165,7 @@ func (l Layers) describeBrokerConfig(name, text string, set bool) Entry {
 				v = parsed
 			}
 		}
-		e.Type, e.Doc, e.Sensitive = d.Type, d.Doc, d.Sensitive()
+		e.Type, e.Doc, e.Sensitive = d.Type, d.documentation(), d.Sensitive()
 		// A config with a listener's prefix is read-only for Kafka even though it can be altered.
 		e.ReadOnly = d.Mode == ReadOnly || d.Name != name
 		e.Value = hide(d, d.Format(v))

@@ -15,7 +15,6 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/spelling"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -96,6 +95,9 @@ func (s *Settings) addFile(name string, data []byte) error {
 		return fmt.Errorf("%s: %w", name, err)
 	}
 	for _, p := range properties {
+		if earlier, ok := s.values[p.key]; ok && earlier != p.value {
+			s.Ignored[s.where[p.key]] = fmt.Sprintf("line %d sets %s again, and the last value wins", p.line, p.key)
+		}
 		s.Set(p.key, p.value, fmt.Sprintf("%s:%d", name, p.line))
 	}
 	return nil
@@ -168,10 +170,13 @@ func (s *Settings) CheckKey(key, value string) error {
 		if strings.HasPrefix(key, "zookeeper.") {
 			return fmt.Errorf("unknown key %s: Chancery needs no ZooKeeper, so remove it; brokers do not find each other by it", key)
 		}
-		if near := nearest(key); near != "" {
+		if near := configdef.Nearest(configdef.BrokerResource, key); near != "" {
 			return fmt.Errorf("unknown key %s, did you mean %s?", key, near)
 		}
-		return fmt.Errorf("unknown key %s", key)
+		if configdef.Lookup(configdef.TopicResource, key) != nil {
+			return fmt.Errorf("unknown key %s: it is a topic's config; remove it, and use 'chancery configs set topic'", key)
+		}
+		return fmt.Errorf("unknown key %s: remove it; docs/reference/configuration.md lists all keys", key)
 	}
 	if _, err := d.Parse(value); err != nil {
 		return fmt.Errorf("%s; %s", errcode.Text(err), hint(d))
@@ -199,16 +204,6 @@ func hint(d *configdef.Def) string {
 		text += ", such as the default " + d.Default
 	}
 	return text
-}
-
-// nearest finds the known key that looks most like an unknown one; empty when none looks like it.
-func nearest(key string) string {
-	all := configdef.All(configdef.BrokerResource)
-	names := make([]string, len(all))
-	for i := range all {
-		names[i] = all[i].Name
-	}
-	return spelling.Nearest(key, names)
 }
 
 // Setting is one setting that differs from the default, for a log line at the start.

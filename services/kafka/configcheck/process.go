@@ -1,0 +1,131 @@
+package configcheck
+
+import (
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+)
+
+// Process is what decides whether a static setting has an effect.
+type Process struct {
+	Node *configdef.Node
+	// Service is the command that runs it, such as "gateway" or "all".
+	Service string
+	// Protocols has the security protocol of each listener, by its name in lower case. It is empty if the process has no gateway.
+	Protocols map[string]string
+}
+
+// rule makes some keys pointless.
+type rule struct {
+	keys    string
+	applies bool
+	reason  string
+}
+
+// WhyNoEffect says why a key that is set has no effect; empty if it has one. The object store's keys are for tiering to judge.
+func (p Process) WhyNoEffect(key string) string {
+	name := key
+	if d := configdef.Lookup(configdef.BrokerResource, key); d != nil {
+		if reason := byDefinition(d, key); reason != "" {
+			return reason
+		}
+		name = d.Name
+	} else if matches("rlmm.config.* remote.log.metadata.*", key) {
+		return unknown(configdef.BrokerResource, "rlmm.config."+strings.TrimPrefix(key, "rlmm.config."))
+	}
+	for _, r := range slices.Concat(p.listenerRules(key), p.overrides(), p.switches()) {
+		if r.applies && matches(r.keys, name) {
+			return r.reason
+		}
+	}
+	return ""
+}
+
+func (p Process) runs(service string) bool { return p.Service == service || p.Service == "all" }
+
+// overrides are about keys whose place something else takes.
+func (p Process) overrides() []rule {
+	n := p.Node
+	by := func(winner, keys string) rule {
+		return rule{keys, n.IsSet(winner), winner + " overrides it. Remove one of them."}
+	}
+	return []rule{
+		by("log.retention.ms", "log.retention.minutes log.retention.hours"),
+		by("log.retention.minutes", "log.retention.hours"),
+		by("log.roll.ms", "log.roll.hours"),
+		by("log.roll.jitter.ms", "log.roll.jitter.hours"),
+		{"log.dir", !slices.Equal(n.List("log.dir"), n.List("log.dirs")), "The data is where log.dirs or --data says. Use one of those."},
+		{"replica.selector.class", n.String("replica.selector.class") != configdef.RackAwareSelector,
+			"Java plug-ins cannot be loaded. Only " + configdef.RackAwareSelector + " is built in."},
+		{"grpc.* advertised.grpc.listeners fetch.file.passing.enable controller.quorum.bootstrap.servers controller.quorum.listener",
+			p.Service == "all", "The services of 'chancery all' call each other within the process."},
+	}
+}
+
+// switches are about the keys of features that are off. Only the service with the feature can tell: the others may share its keys,
+// but not its switch.
+func (p Process) switches() []rule {
+	n := p.Node
+	needs := func(service, what string, isOn bool, keys string) rule {
+		return rule{keys, p.runs(service) && !isOn, "It needs " + what + "."}
+	}
+	flag := func(service, key, keys string) rule { return needs(service, key+"=true", n.Bool(key), keys) }
+	text := func(service, key, keys string) rule { return needs(service, key, n.String(key) != "", keys) }
+	list := func(service, key, keys string) rule { return needs(service, key, len(n.List(key)) > 0, keys) }
+	return []rule{
+		flag("tiering", "remote.log.storage.system.enable", "remote.log.storage.manager.* remote.log.manager.* remote.log.reader.* "+
+			"remote.log.index.* log.local.retention.* log.remote.copy.* log.relay.enable relay.*"),
+		flag("tiering", "recovery.points.enable", "recovery.points.*.ms"),
+		needs("controllerd", "recovery.points.enable=true", n.Bool("recovery.points.enable") || n.Int("recovery.restore.nodes") > 0,
+			"recovery.points.key.file"),
+		needs("controllerd", "recovery.restore.nodes", n.Int("recovery.restore.nodes") > 0, "recovery.restore.at recovery.restore.partial"),
+		list("controllerd", "controller.etcd.endpoints", "controller.etcd.ssl.* controller.etcd.username controller.etcd.password"),
+		flag("controllerd", "auto.leader.rebalance.enable", "leader.imbalance.check.interval.seconds"),
+		text("controllerd", "delegation.token.secret.key", "delegation.token.*.ms"),
+		flag("storaged", "log.cleaner.enable", "log.cleaner.threads log.cleaner.*.*"),
+		text("gateway", "authorizer.class.name", "super.users allow.everyone.if.no.acl.found"),
+		list("gateway", "console.listeners", "console.*"),
+		text("gateway", "console.oidc.issuer.url", "console.oidc.*"),
+		list("gateway", "schema.registry.listeners", "schema.registry.listener.names schema.registry.advertised.listeners"),
+		flag("gateway", "remote.fetch.pacing.enable", "remote.fetch.pacing.*.*"),
+		text(p.Service, "cluster.ssl.keystore.location", "cluster.ssl.*"),
+		list(p.Service, "config.providers", "config.providers.*"),
+	}
+}
+
+// listenerRules are about a key for all listeners, or with a prefix for one.
+func (p Process) listenerRules(key string) []rule {
+	if len(p.Protocols) == 0 {
+		return nil
+	}
+	prefixed := strings.HasPrefix(key, "listener.name.")
+	var exists, tls, tlsOnly, sasl, oauth, namesMechanism bool
+	for name, protocol := range p.Protocols {
+		if prefixed && !strings.HasPrefix(key, configdef.ListenerKey(name, "", "")) {
+			continue
+		}
+		exists = true
+		tls = tls || strings.HasSuffix(protocol, "SSL")
+		tlsOnly = tlsOnly || protocol == "SSL"
+		if !strings.HasPrefix(protocol, "SASL") {
+			continue
+		}
+		sasl = true
+		for _, mechanism := range p.Node.ForListener(name, "").List("sasl.enabled.mechanisms") {
+			oauth = oauth || mechanism == "OAUTHBEARER"
+			namesMechanism = namesMechanism || strings.HasPrefix(key, configdef.ListenerKey(name, mechanism, ""))
+		}
+	}
+	const see = " See listeners and listener.security.protocol.map."
+	return []rule{
+		{"*", !exists, "There is no such listener. The prefix needs a name from listeners, in lower case."},
+		{"ssl.*", !tls, "It needs a listener with SSL or SASL_SSL." + see},
+		{"sasl.* connections.max.reauth.ms java.security.auth.login.config", !sasl, "It needs a listener with SASL_PLAINTEXT or SASL_SSL." + see},
+		{"principal.builder.class", !tls && !sasl, "It needs a listener with TLS or SASL." + see},
+		{"sasl.oauthbearer.*", !oauth, "It needs OAUTHBEARER in sasl.enabled.mechanisms."},
+		{"ssl.client.auth", !prefixed && !tlsOnly, "A SASL_SSL listener reads it only with the prefix listener.name.NAME."},
+		{"sasl.jaas.config sasl.server.callback.handler.class", !namesMechanism,
+			"It needs the prefix listener.name.NAME.MECHANISM, in lower case, with one of sasl.enabled.mechanisms."},
+	}
+}
