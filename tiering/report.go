@@ -6,11 +6,13 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 )
 
 func (s *Server) reports() *reportrpc.Sources {
 	sources := new(reportrpc.Sources)
 	reportrpc.Provide(sources, report.Tiering, s.tierStates)
+	reportrpc.Provide(sources, report.Stores, s.storeState)
 	reportrpc.Provide(sources, report.Relays, s.relayStates)
 	reportrpc.Provide(sources, report.Recovery, s.recoveryState)
 	reportrpc.Provide(sources, report.Restorable, s.restorable)
@@ -43,4 +45,16 @@ func (s *Server) tierStates(_ context.Context, q report.Query) (out report.Resul
 
 func (s *Server) instanceLoad(context.Context, report.Query) report.Result[report.InstanceLoad] {
 	return report.Result[report.InstanceLoad]{Rows: []report.InstanceLoad{{ID: s.config.NodeID, CPU: s.deps.CPU.Recent()}}}
+}
+
+func (s *Server) storeState(context.Context, report.Query) report.Result[report.Store] {
+	if !s.settings.enabled {
+		return report.Result[report.Store]{}
+	}
+	isDir := s.settings.node.String(stores.ClassNameConfig) == stores.Dir
+	row := report.Store{Instance: s.config.NodeID, IgnoresBucket: isDir && NamesBucket(s.config.Properties)}
+	if err := s.StoreUnavailable(); err != nil {
+		row.Failure = err.Error()
+	}
+	return report.Result[report.Store]{Rows: []report.Store{row}}
 }

@@ -3,7 +3,10 @@ package tiering
 import (
 	"errors"
 	"fmt"
+	"strings"
 
+	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/spelling"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
@@ -18,10 +21,7 @@ func CheckSettings(s *config.Settings) error {
 	prefix := node.String("remote.log.storage.manager.impl.prefix")
 	var errs []error
 	for _, p := range stores.Problems(s.Map(), node.String(stores.ClassNameConfig), prefix) {
-		err := p.Err
-		if p.Unknown {
-			err = unknownStoreSetting(p, prefix)
-		}
+		err := explain(p, prefix)
 		if where := s.Where(p.Key); where != "" {
 			err = fmt.Errorf("%s: %w", where, err)
 		}
@@ -30,8 +30,11 @@ func CheckSettings(s *config.Settings) error {
 	return errors.Join(errs...)
 }
 
-// unknownStoreSetting says what an unknown setting was most likely meant to be.
-func unknownStoreSetting(p stores.Problem, prefix string) error {
+// explain returns a problem's error, or what an unknown setting was most likely meant to be.
+func explain(p stores.Problem, prefix string) error {
+	if !p.Unknown {
+		return p.Err
+	}
 	var names []string
 	for _, known := range stores.Settings() {
 		names = append(names, prefix+known.Name)
@@ -40,4 +43,38 @@ func unknownStoreSetting(p stores.Problem, prefix string) error {
 		return fmt.Errorf("unknown key %s, did you mean %s?", p.Key, near)
 	}
 	return p.Err
+}
+
+// NamesBucket reports whether the settings point to a bucket, whichever store they select.
+func NamesBucket(properties map[string]string) bool {
+	prefix := configdef.NewNode(properties).String("remote.log.storage.manager.impl.prefix")
+	return strings.TrimSpace(properties[prefix+"bucket"]+properties[prefix+"endpoint"]) != ""
+}
+
+// JudgeSetting returns what becomes of one of the object store's settings, and why. Any other key counts as applied.
+func JudgeSetting(s *config.Settings, key string, runsTiering bool) (configcheck.Outcome, string) {
+	node := s.Node()
+	prefix, enabled := node.String("remote.log.storage.manager.impl.prefix"), node.Bool("remote.log.storage.system.enable")
+	for _, p := range stores.Problems(s.Map(), node.String(stores.ClassNameConfig), prefix) {
+		switch {
+		case p.Key != key:
+		case runsTiering && enabled:
+			return configcheck.Refused, explain(p, prefix).Error()
+		default:
+			return configcheck.NoEffect, explain(p, prefix).Error()
+		}
+	}
+	setting, ofStore := strings.CutPrefix(key, prefix)
+	switch {
+	case !ofStore && strings.HasPrefix(key, "rsm.config."):
+		return configcheck.NoEffect, "It lacks the prefix that remote.log.storage.manager.impl.prefix sets."
+	case !ofStore || !runsTiering:
+		return configcheck.Applied, ""
+	case !enabled:
+		return configcheck.NoEffect, "It needs remote.log.storage.system.enable=true."
+	}
+	if reason := stores.WhyPointless(s.Map(), prefix, setting); reason != "" {
+		return configcheck.NoEffect, reason
+	}
+	return configcheck.Applied, ""
 }

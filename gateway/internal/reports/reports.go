@@ -34,6 +34,8 @@ func table() []row {
 		byPartition(report.Tiering, mtls.Tiering, func(x *report.TierState) []*string { return []*string{&x.Failure} }),
 		serve(report.CrossZone, crossZone),
 		forOperator(report.Relays, mtls.Tiering),
+		forOperator(report.Stores, mtls.Tiering),
+		serve(report.IgnoredConfigs, ignoredConfigs, operator),
 		serve(report.SlowReplicas, slowReplicas, operator),
 		forOperator(report.FullDisks, mtls.Storage),
 		forOperator(report.HungDisks, mtls.Storage),

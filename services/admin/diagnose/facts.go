@@ -45,6 +45,8 @@ type facts struct {
 	truncations  []report.Truncation
 	loads        []report.PartitionLoad
 	tiers        []report.TierState
+	stores       []report.Store
+	ignored      []report.IgnoredConfig
 	relays       []report.Relay
 	recovery     []report.RecoveryState
 	zoneFlows    []report.ZoneFlow

@@ -102,6 +102,9 @@ func (g *gatherer) timedOut(what string) {
 	g.unchecked, g.unanswered = append(g.unchecked, text), append(g.unanswered, text)
 }
 
+// newReports are those that releases before 0.8 do not have.
+var newReports = []string{string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs)}
+
 func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report.Query) []T {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
 	defer cancel()
@@ -110,7 +113,7 @@ func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report
 	case err == nil:
 	case errors.Is(err, report.ErrUnsupported) && string(kind) == string(report.Lag):
 		g.reports = false
-	case errors.Is(err, report.ErrUnsupported) && string(kind) == string(report.Saturations): // Releases before 0.8 do not measure them.
+	case errors.Is(err, report.ErrUnsupported) && slices.Contains(newReports, string(kind)):
 	case limited.Err() != nil && ctx.Err() == nil:
 		g.brokerHangs = true
 		g.timedOut(string(kind) + " report")
@@ -186,6 +189,10 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.truncations = rows(ctx, g, report.Truncations, q)
 	g.loads = rows(ctx, g, report.HotPartitions, q)
 	g.gatherMirrors(ctx)
+	if len(g.services) > 0 && !g.narrowed() { // Only an operator sees the services.
+		g.stores = rows(ctx, g, report.Stores, q)
+		g.ignored = rows(ctx, g, report.IgnoredConfigs, q)
+	}
 	if len(g.storageZones()) > 0 {
 		g.zoneFlows = rows(ctx, g, report.CrossZone, q)
 	}
