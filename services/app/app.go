@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/configcheck"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/vfs"
@@ -39,11 +40,19 @@ type Process struct {
 
 // New puts a process together; nothing runs yet. An error says which setting is wrong or missing.
 func New(o Options) (*Process, error) {
-	components, err := componentsOf(o.Target)
-	if err != nil {
+	if err := checkSettings(o.Target, o.Settings); err != nil {
 		return nil, err
 	}
-	if err := checkSettings(o.Target, o.Settings); err != nil {
+	if err := checkDirs(o.Target, o.Settings); err != nil {
+		return nil, err
+	}
+	return assemble(o)
+}
+
+// assemble lets each service check its settings. It must write no file and open no socket, because CheckFile calls it.
+func assemble(o Options) (*Process, error) {
+	components, err := componentsOf(o.Target)
+	if err != nil {
 		return nil, err
 	}
 	if o.Settings.Node().IsNull("node.id") {
@@ -188,5 +197,9 @@ func logChanges(o Options) {
 	for _, where := range slices.Sorted(maps.Keys(o.Settings.Ignored)) {
 		o.Logger.Warn("ignoring a setting", "where", where, "reason", o.Settings.Ignored[where])
 	}
-	warnOfPlugins(o.Settings, o.Logger)
+	for _, v := range judgeSettings(o.Target, o.Settings) {
+		if v.Outcome == configcheck.NoEffect {
+			o.Logger.Warn("ignoring a setting", "key", v.Key, "where", v.Where, "reason", v.Reason)
+		}
+	}
 }

@@ -33,7 +33,7 @@ func CompleteFromEnvironment(s *config.Settings, f AllFlags, environ []string) (
 	if err := CompleteAll(s, f); err != nil {
 		return "", err
 	}
-	// A directory that cannot be written is reported by checkSettings.
+	// A directory that cannot be written is reported by checkDirs.
 	if dir, _ := s.Get("metadata.log.dir"); clusterOf(dir) == "" && checkDir(dir) == nil {
 		err = os.WriteFile(filepath.Join(dir, environmentMark), nil, 0o644)
 	}

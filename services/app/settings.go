@@ -65,6 +65,9 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 	logs, metadata := filepath.Join(f.Dir, logsFolder), filepath.Join(dir, metadataFolder)
 	for key, path := range map[string]string{"log.dirs": logs, "metadata.log.dir": metadata} {
 		if where := s.Where(key); where == "" || f.DirGiven && where != "--set" {
+			if given, ok := s.Get(key); ok && given != path {
+				s.Ignored[where] = dataFlag + " changes " + key + " to " + path
+			}
 			s.Set(key, path, dataFlag)
 		}
 	}
@@ -85,7 +88,9 @@ func CompleteAll(s *config.Settings, f AllFlags) error {
 		s.SetDefault(key, "1", allDefault)
 	}
 	s.SetDefault("mirroring.credentials.dir", filepath.Join(dir, credentialsFolder), allDefault)
-	completeStore(s, dir)
+	if err := completeStore(s, dir); err != nil {
+		return err
+	}
 	if _, ok := s.Get("admin.listeners"); !ok {
 		s.Set("admin.listeners", freeAdminAddress(), allDefault)
 	}
@@ -101,6 +106,9 @@ func completeListeners(s *config.Settings, f AllFlags) error {
 		s.SetDefault("advertised.listeners", "PLAINTEXT://localhost:9092", allDefault)
 	}
 	s.SetDefault("listeners", "PLAINTEXT://"+f.KafkaListen, flag)
+	if where == "--set" && f.KafkaListenGiven {
+		s.Ignored[flag] = "--set listeners overrides it"
+	}
 	if where == "" || where == "--set" || !f.KafkaListenGiven {
 		return nil
 	}
@@ -117,15 +125,25 @@ func completeListeners(s *config.Settings, f AllFlags) error {
 	return nil
 }
 
-// completeStore defaults to a local directory if tiered storage is on and no store is configured.
-func completeStore(s *config.Settings, dir string) {
-	if !s.Node().Bool("remote.log.storage.system.enable") {
-		return
+// completeStore defaults to a local directory if tiered storage is on and no store is selected. Beside a bucket that is a mistake.
+// Releases up to 0.7 accepted it, and always created the directory, so a cluster that has one keeps it.
+func completeStore(s *config.Settings, dir string) error {
+	const class = "remote.log.storage.manager.class.name"
+	node := s.Node()
+	if !node.Bool("remote.log.storage.system.enable") {
+		return nil
 	}
-	s.SetDefault("remote.log.storage.manager.class.name", "dir", allDefault)
-	if node := s.Node(); node.String("remote.log.storage.manager.class.name") == "dir" {
-		s.SetDefault(node.String("remote.log.storage.manager.impl.prefix")+"dir.path", filepath.Join(dir, remoteFolder), allDefault)
+	pathKey := node.String("remote.log.storage.manager.impl.prefix") + "dir.path"
+	hasDirectory := node.IsSet(pathKey) || exists(dir, remoteFolder)
+	if !node.IsSet(class) && tiering.NamesBucket(s.Map()) && !hasDirectory {
+		return fmt.Errorf("the settings name a bucket, but %s is not set: set it to s3 or minio to use the bucket, "+
+			"or to dir to keep remote segments and recovery points in %s", class, filepath.Join(dir, remoteFolder))
 	}
+	s.SetDefault(class, "dir", allDefault)
+	if s.Node().String(class) == "dir" {
+		s.SetDefault(pathKey, filepath.Join(dir, remoteFolder), allDefault)
+	}
+	return nil
 }
 
 // adminAddress is where the admin port of `chancery all` is, unless it is set or taken.
@@ -141,7 +159,7 @@ func freeAdminAddress() string {
 	return adminAddress
 }
 
-// checkSettings says what a target misses, and which directories cannot be used.
+// checkSettings says what a target misses.
 func checkSettings(t Target, s *config.Settings) error {
 	node := s.Node()
 	var errs []error
@@ -159,13 +177,17 @@ func checkSettings(t Target, s *config.Settings) error {
 	if err := checkRecovery(t, node); err != nil {
 		return err
 	}
+	if t == All || t == Tiering {
+		return tiering.CheckSettings(s)
+	}
+	return nil
+}
+
+// checkDirs creates a target's directories, and says which cannot be used.
+func checkDirs(t Target, s *config.Settings) error {
+	node := s.Node()
 	if t == All || t == Storaged {
 		if err := checkLogDirs(node.List("log.dirs"), s.Where("log.dirs")); err != nil {
-			return err
-		}
-	}
-	if t == All || t == Tiering {
-		if err := tiering.CheckSettings(s); err != nil {
 			return err
 		}
 	}

@@ -251,10 +251,21 @@ func (s *session) readManifests(ctx context.Context, paths []string) (files []ma
 		}
 	}
 	// A failed export leaves an empty file, which would match every cluster.
-	if err == nil && !slices.ContainsFunc(files, func(f manifest.File) bool { return len(bytes.TrimSpace(f.Data)) > 0 }) {
-		err = fmt.Errorf("there is nothing to apply in %s: every file is empty", strings.Join(paths, ", "))
+	if err == nil && !slices.ContainsFunc(files, hasContent) {
+		err = fmt.Errorf("there is nothing to apply in %s: every file is empty, or has only comments", strings.Join(paths, ", "))
 	}
 	return append(files, skipped...), err
+}
+
+// hasContent reports whether a file has more than comments and the marks between YAML's documents.
+func hasContent(f manifest.File) bool {
+	for line := range bytes.Lines(f.Data) {
+		text, _, _ := bytes.Cut(line, []byte("#"))
+		if !slices.Contains([]string{"", "---", "..."}, string(bytes.TrimSpace(text))) {
+			return true
+		}
+	}
+	return false
 }
 
 // mayHideFiles says why an entry of a directory looks as if files are missing behind it. Roots are the paths that are read.

@@ -9,12 +9,16 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
+
+	"chancery.example/chancery.git/services/kafka/configcheck"
 )
 
 // Env is what the commands need from their process, beside cobra's streams.
 type Env struct {
 	Version string
 	Getenv  func(string) string
+	// CheckFile judges a properties file as a service would, and fails if that would not start.
+	CheckFile func(service, path string) ([]configcheck.Verdict, error)
 }
 
 // Commands returns the top-level client commands.
@@ -36,7 +40,7 @@ func (e Env) Commands() []*cobra.Command {
 		e.noun("groups", "Show the lag and members of groups, and reset their offsets",
 			groupsList, groupsDescribe, groupsReset, groupsCopy, groupsRestore, groupsDelete, groupsDeleteOffsets, groupsRemoveMembers),
 		e.noun("configs", "Show and change the configs of topics, nodes, groups and the cluster",
-			configsList, configsGet, configsSet, configsDelete),
+			configsList, configsGet, configsSet, configsDelete, configsCheck),
 		e.noun("transactions", "Show transactions, and find and abort hanging ones", transactionsList, transactionsDescribe,
 			transactionsProducers, transactionsFindHanging, transactionsAbort, transactionsTerminate),
 		nodes, balancer,

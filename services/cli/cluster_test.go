@@ -27,6 +27,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func check(t *testing.T, err error) {
@@ -64,6 +65,68 @@ func TestEdgeCases(t *testing.T) {
 	shell := testkit.NewShell(t, all.Bootstrap)
 	shell.Replay("testdata/edges.txt")
 	expect(t, shell, "chancery topics list --timeout 1h -b "+all.Admin, "it speaks HTTP")
+}
+
+func TestSettingsWithoutEffect(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{})
+	shell := testkit.NewShell(t, all.Bootstrap)
+	for _, c := range [][2]string{
+		{"chancery configs set cluster num.io.threads=9", "warning: num.io.threads has no effect. Goroutines"},
+		{"chancery configs set node 1 max.conections=9", "Did you mean max.connections?"},
+		{"chancery configs set node 1 listeners=A://:1", "Set them in the properties file"},
+		{"chancery configs set group g streams.num.warmup.replicas=1", "no warm-up tasks"},
+		{"chancery topics create t -c local.retention.ms=1h", "It needs remote.storage.enable=true."},
+		{"chancery configs set topic t min.compaction.lag.ms=5", "It needs cleanup.policy=compact."},
+		{"echo 'cluster: {num.io.threads: 9}' | chancery apply -f -", "warning: -:1: num.io.threads has no effect."},
+		{"chancery diagnose", "2 dynamic configs without effect"},
+		{"chancery topics list -X acks=0", "no effect on chancery's commands: acks"},
+		{"CHANCERY_BOOTSTRAP_SERVERS=a chancery version", "did you mean CHANCERY_BOOTSTRAP_SERVER?"},
+	} {
+		expect(t, shell, c[0], c[1])
+	}
+}
+
+func TestConfigsCheck(t *testing.T) {
+	t.Parallel()
+	shell := testkit.NewShell(t, "")
+	for _, c := range []struct {
+		lines, want string
+		refused     bool
+	}{
+		{"log.retention.ms=7d", "applied", false},
+		{"num.io.threads=8", "no effect", false},
+		{"num.partitions=2 num.partitions=3", "line 2 sets num.partitions again", false},
+		{"rsm.config.bukket=b", "did you mean rsm.config.bucket?", false},
+		{"rsm.config.bukket=b remote.log.storage.system.enable=true", "did you mean rsm.config.bucket?", true},
+		{"num.partitons=2", "did you mean num.partitions?", true},
+		{"listeners=SSL://:9093", "TLS needs a key", true},
+	} {
+		got := expect(t, shell, `printf '%s\n' `+c.lines+" > file && chancery configs check file", c.want)
+		if strings.Contains(got, "[exit status 1]") != c.refused {
+			t.Errorf("%s: got %s, want a refusal: %v", c.lines, got, c.refused)
+		}
+	}
+	expect(t, shell, "test -e data || echo nothing was created", "nothing was created")
+}
+
+func TestDiagnoseFindsAStoreBeforeItIsUsed(t *testing.T) {
+	t.Parallel()
+	denying := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }))
+	t.Cleanup(denying.Close)
+	for store, want := range map[string]string{"s3": "store-unreachable", "dir": "bucket-ignored"} {
+		all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
+			"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": store, "rsm.config.bucket": "segments",
+			"rsm.config.endpoint": denying.URL, "rsm.config.region": "us-east-1", "rsm.config.access.key": "a", "rsm.config.secret.key": "s",
+		}})
+		shell := testkit.NewShell(t, all.Bootstrap)
+		wait.Until(t, "the finding "+want, func() error {
+			if got := shell.Run("chancery diagnose -o json"); !strings.Contains(got, want) {
+				return errors.New(got)
+			}
+			return nil
+		})
+	}
 }
 
 func TestConfigsOfSeveralTopics(t *testing.T) {

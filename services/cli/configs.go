@@ -214,13 +214,7 @@ func alterConfigs(f *pflag.FlagSet, spec command, status string, parse changePar
 		if err != nil {
 			return kafkaadmin.Cost{}, err
 		}
-		var alterations []kafkaadmin.Alteration
-		for _, r.Name = range f.names {
-			for _, c := range changes {
-				alterations = append(alterations, kafkaadmin.Alteration{Resource: r, ConfigChange: c})
-			}
-		}
-		losses, err := s.admin.ConfigLosses(ctx, nil, alterations)
+		losses, err := s.admin.ConfigLosses(ctx, nil, alterationsOf(r.Kind, f.names, changes))
 		return s.admin.Cost(ctx, losses...), onlyForCost(err)
 	}
 	spec.run = func(ctx context.Context, s *session, args []string) error {
@@ -237,16 +231,29 @@ func alterConfigs(f *pflag.FlagSet, spec command, status string, parse changePar
 			*dryRun = true
 			defer s.previewNote(false)
 		}
-		s.warn(s.misspelled(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: f.names[0]}, keys))
+		unknownKeyOf := s.spellChecker(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: f.names[0]})
 		changed, err := forEach(ctx, f, func(name string) (string, error) {
 			return name, s.admin.AlterConfigs(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: name}, *dryRun, changes...)
 		})
+		reported := s.warnOfNoEffect(ctx, r.Kind, changed, changes)
+		others := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(reported, key) })
+		s.warn(unknownKeyOf(others))
 		if f.several || err != nil {
 			return s.done(strings.ToUpper(r.Kind), unlessDryRun(*dryRun, "changed"), err, changed...)
 		}
 		return s.done("CONFIG", unlessDryRun(*dryRun, status), nil, keys...)
 	}
 	return spec
+}
+
+// alterationsOf returns each change for each resource.
+func alterationsOf(kind string, names []string, changes []kafkaadmin.ConfigChange) (all []kafkaadmin.Alteration) {
+	for _, name := range names {
+		for _, c := range changes {
+			all = append(all, kafkaadmin.Alteration{Resource: kafkaadmin.Resource{Kind: kind, Name: name}, ConfigChange: c})
+		}
+	}
+	return all
 }
 
 // changeParser reads one argument, and reports whether it has the right form.
@@ -270,21 +277,24 @@ func (s *session) parseChanges(args []string, parse changeParser) (r kafkaadmin.
 	return r, changes, nil
 }
 
-// misspelled looks for typos, because brokers accept any key for a node, and the deletion of any key.
-func (s *session) misspelled(ctx context.Context, r kafkaadmin.Resource, keys []string) error {
+// spellChecker returns a search for typos, because brokers accept any key for a node, and the deletion of any key. It must be
+// created before the change, since a broker describes whatever has been set.
+func (s *session) spellChecker(ctx context.Context, r kafkaadmin.Resource) func(keys []string) error {
 	if r.Kind == kafkaadmin.ClusterResource {
 		if ids := nodeIDs(ctx, s, nil); len(ids) > 0 {
 			r = kafkaadmin.Resource{Kind: kafkaadmin.NodeResource, Name: ids[0]}
 		}
 	}
 	configs, _ := s.admin.Configs(ctx, r)
-	if len(configs) == 0 {
-		return nil
+	return func(keys []string) error {
+		if len(configs) == 0 {
+			return nil
+		}
+		// The settings of a listener are also described only once they are set.
+		return unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+			return strings.HasPrefix(key, "listener.name.") || isListedOnlyWhenSet(r, key)
+		}))
 	}
-	// The settings of a listener are also described only once they are set.
-	return unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
-		return strings.HasPrefix(key, "listener.name.") || isListedOnlyWhenSet(r, key)
-	}))
 }
 
 // isListedOnlyWhenSet reports whether a key is one that only Chancery has, or a throttle.

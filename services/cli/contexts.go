@@ -105,9 +105,12 @@ func contextsSet(f *pflag.FlagSet) command {
 			all.Current = name
 		}
 		p, err := c.Load()
-		if err == nil {
-			_, err = connect.Target{Properties: p}.Options()
+		if err != nil {
+			return err
 		}
+		target := connect.Target{Properties: p}
+		s.warn(target.Unused(p))
+		_, err = target.Options()
 		return err
 	})
 }

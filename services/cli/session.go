@@ -191,6 +191,7 @@ func (s *session) open(giveUp context.CancelFunc) (err error) {
 	if err != nil {
 		return err
 	}
+	s.warn(s.target.Unused(s.target.Given))
 	servers, _ := s.target.Servers() // Options has checked them
 	s.reach = &reach{servers: len(servers), giveUp: giveUp, seeds: map[string]error{}, nodes: map[string]error{}}
 	s.client, err = kgo.NewClient(append(options,

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"maps"
 	"slices"
 
 	"github.com/spf13/pflag"
@@ -141,6 +142,10 @@ func topicsCreate(f *pflag.FlagSet) command {
 				return usagef("a topic needs at least one partition and one replica")
 			}
 			created, err := s.admin.CreateTopics(ctx, spec, args...)
+			configs := mapped(slices.Sorted(maps.Keys(spec.Configs)), func(key string) kafkaadmin.ConfigChange {
+				return kafkaadmin.ConfigChange{Name: key, Value: spec.Configs[key]}
+			})
+			s.warnOfNoEffect(ctx, kafkaadmin.TopicResource, mapped(created, func(t kafkaadmin.CreatedTopic) string { return t.Name }), configs)
 			return list(s, "new topics", created, err, "TOPIC PARTITIONS REPLICAS STATUS", func(t kafkaadmin.CreatedTopic) row {
 				return row{t.Name, t.PartitionCount, t.ReplicationFactor, unlessDryRun(spec.ValidateOnly, "created")}
 			})

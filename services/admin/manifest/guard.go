@@ -57,8 +57,29 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 	}
 	superseded := lists.Pick(m.declared.of(Schema), func(r *resource) (error, bool) { return r.superseded, r.superseded != nil })
 	v.Warnings = append(v.Warnings, superseded...)
+	v.Warnings = append(v.Warnings, t.withoutEffect(ctx, m)...)
 	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes))...)
 	return v
+}
+
+// withoutEffect reports the declared configs that the cluster does not act on, also where it has them already.
+func (t Target) withoutEffect(ctx context.Context, m *Manifest) []error {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	var declared []kafkaadmin.Alteration
+	for _, kind := range []Kind{Cluster, Node, Topic, Group} {
+		for _, r := range m.declared.of(kind) {
+			for _, key := range sortedKeys(r.settings) {
+				declared = append(declared, kafkaadmin.Alteration{
+					Resource:     kafkaadmin.Resource{Kind: string(kind), Name: r.name},
+					ConfigChange: kafkaadmin.ConfigChange{Name: key, Value: r.settings[key].text},
+				})
+			}
+		}
+	}
+	return lists.Map(t.Admin.WithoutEffect(ctx, declared), func(c kafkaadmin.IgnoredConfig) error {
+		return m.declared[id{Kind(c.Resource.Kind), c.Resource.Name}].settings[c.Key].at.errorf("%s", c)
+	})
 }
 
 // losesBy reports whether the value in one line of a file makes a topic lose records.

@@ -125,6 +125,8 @@ type Target struct {
 	// Context is empty if none applies.
 	Context   string
 	Protected bool
+	// Given are the properties of the command line and its file, without those of a context.
+	Given Properties
 }
 
 // Resolve lays the flags over the named context. The current context applies only if nothing else names a server.
@@ -133,11 +135,22 @@ func Resolve(flags Context, name string, getenv func(string) string) (Target, er
 	if err != nil {
 		return Target{}, err
 	}
+	t, err := overlay(maps.Clone(given), name, getenv)
+	if err != nil {
+		return Target{}, err
+	}
+	t.Given = given
+	if name == "" {
+		if err := checkServerKey(given, cmp.Or(bootstrap(t.Properties), DefaultServer)); err != nil {
+			return Target{}, err
+		}
+	}
+	return t, nil
+}
+
+func overlay(given Properties, name string, getenv func(string) string) (Target, error) {
 	if server := getenv("CHANCERY_BOOTSTRAP_SERVER"); name == "" && bootstrap(given) == "" && server != "" {
 		given[bootstrapKey] = server
-	}
-	if err := checkServerKey(given); err != nil && name == "" {
-		return Target{}, err
 	}
 	if name == "" && bootstrap(given) != "" {
 		return Target{Properties: given}, nil
@@ -154,11 +167,14 @@ func Resolve(flags Context, name string, getenv func(string) string) (Target, er
 		return Target{}, err
 	}
 	p, err := c.Load()
+	if err == nil && bootstrap(given) == "" {
+		err = checkServerKey(p, DefaultServer)
+	}
 	if err != nil {
 		return Target{}, fmt.Errorf("context %q: %w", name, err)
 	}
 	server := cmp.Or(bootstrap(given), bootstrap(p))
 	maps.Copy(p, given)
 	p[bootstrapKey] = server
-	return Target{p, name, c.Protected}, nil
+	return Target{Properties: p, Context: name, Protected: c.Protected}, nil
 }

@@ -86,19 +86,3 @@ func checkTypos(p Properties) error {
 	}
 	return nil
 }
-
-// checkServerKey refuses properties that try to name a cluster and do not, since their login would go to the default one.
-func checkServerKey(p Properties) error {
-	if bootstrap(p) != "" {
-		return nil
-	}
-	for _, key := range slices.Sorted(maps.Keys(p)) {
-		if key == bootstrapKey {
-			return fmt.Errorf("%s is empty", key)
-		}
-		if strings.HasSuffix(strings.NewReplacer("-", ".", "_", ".").Replace(strings.ToLower(key)), bootstrapKey) {
-			return fmt.Errorf("%+q is not a key of Kafka's clients: want %s, or -b", key, bootstrapKey)
-		}
-	}
-	return nil
-}

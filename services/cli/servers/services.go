@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/cli"
+	"chancery.example/chancery.git/services/kafka/configcheck"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/heaptuning"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -43,6 +44,11 @@ func Commands(version string) []*cobra.Command {
 	return commands
 }
 
+// CheckFile is cli.Env.CheckFile.
+func CheckFile(service, path string) ([]configcheck.Verdict, error) {
+	return app.CheckFile(service, path)
+}
+
 // settingFlags are the flags that every service takes.
 type settingFlags struct {
 	file string
@@ -68,6 +74,7 @@ func serviceCommand(s service, version string) *cobra.Command {
 			if err != nil {
 				return cli.Failed(err)
 			}
+			app.IgnoreVariables(settings, os.Environ())
 			return cli.Failed(run(c, app.Options{Target: s.target, Settings: settings, Version: version}, ""))
 		},
 	}
@@ -81,7 +88,7 @@ func serviceCommand(s service, version string) *cobra.Command {
 
 func allCommand(version string) *cobra.Command {
 	var flags settingFlags
-	var all app.AllFlags
+	all := app.DefaultAllFlags()
 	var container bool
 	c := &cobra.Command{
 		Use:   "all [--data DIR] [--kafka-listen HOST:PORT] [--config FILE.properties] [--set key=value ...]",
@@ -106,8 +113,8 @@ func allCommand(version string) *cobra.Command {
 			return cli.Failed(run(c, app.Options{Target: app.All, Settings: settings, Users: users, Version: version}, all.Dir))
 		},
 	}
-	c.Flags().StringVar(&all.Dir, "data", "data", "`DIR` for all data")
-	c.Flags().StringVar(&all.KafkaListen, "kafka-listen", "127.0.0.1:9092", "`HOST:PORT` for Kafka clients")
+	c.Flags().StringVar(&all.Dir, "data", all.Dir, "`DIR` for all data")
+	c.Flags().StringVar(&all.KafkaListen, "kafka-listen", all.KafkaListen, "`HOST:PORT` for Kafka clients")
 	c.Flags().BoolVar(&container, "container", false, "listen on all interfaces by default, and use the volumes and files of Kafka's images")
 	flags.add(c)
 	return c

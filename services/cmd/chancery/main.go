@@ -45,6 +45,7 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	// The first signal starts a graceful shutdown; a second one kills the process.
 	context.AfterFunc(ctx, stop)
+	cli.WarnOfVariables(os.Stderr, os.Environ())
 	os.Exit(execute(ctx, os.Args[1:], os.Stdout, os.Stderr))
 }
 
@@ -97,7 +98,7 @@ func rootCommand(args ...string) *cobra.Command {
 Exit codes: 0 success, 1 failure, 2 wrong command line, 3 a check found a problem.`
 	serve := servers.Commands(version)
 	if len(args) == 0 || !slices.ContainsFunc(serve, func(c *cobra.Command) bool { return c.Name() == args[0] }) {
-		addGroup(root, "Work with a cluster:", cli.Env{Version: version, Getenv: os.Getenv}.Commands())
+		addGroup(root, "Work with a cluster:", cli.Env{Version: version, Getenv: os.Getenv, CheckFile: servers.CheckFile}.Commands())
 	}
 	addGroup(root, "Run a cluster:", serve)
 	root.AddCommand(servers.CertsCommand(), cli.ManCommand(), versionCommand())

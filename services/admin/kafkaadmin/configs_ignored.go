@@ -1,0 +1,74 @@
+package kafkaadmin
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// IgnoredConfig is a config that a cluster does not act on.
+type IgnoredConfig struct {
+	Resource    Resource
+	Key, Reason string
+}
+
+func (c IgnoredConfig) String() string {
+	if c.Resource.Kind == ClusterResource {
+		return fmt.Sprintf("%s has no effect. %s", c.Key, c.Reason)
+	}
+	return fmt.Sprintf("%s has no effect on %s %q. %s", c.Key, c.Resource.Kind, c.Resource.Name, c.Reason)
+}
+
+// WithoutEffect returns the alterations, made or planned, that set a config in vain. It is advice, and leaves out what it cannot find out.
+func (a *Admin) WithoutEffect(ctx context.Context, alterations []Alteration) []IgnoredConfig {
+	topics := a.prerequisites(ctx, alterations)
+	isChancery := sync.OnceValue(func() bool {
+		_, err := report.Services.Get(ctx, a.client, report.Query{Limit: 1})
+		return !errors.Is(err, report.ErrUnsupported)
+	})
+	return lists.Pick(alterations, func(c Alteration) (IgnoredConfig, bool) {
+		out := IgnoredConfig{Resource: c.Resource, Key: c.Name}
+		switch kind := c.Resource.Kind; {
+		case c.Op == kmsg.IncrementalAlterConfigOpDelete:
+		case kind == TopicResource:
+			out.Reason = configcheck.Topic(c.Name, topics[c.Resource.Name])
+			return out, out.Reason != ""
+		case kind == GroupResource:
+			out.Reason = configcheck.Group(c.Name)
+		case kind == NodeResource, kind == ClusterResource:
+			out.Reason = configcheck.Broker(c.Name, kind == NodeResource)
+		}
+		return out, out.Reason != "" && isChancery()
+	})
+}
+
+// prerequisites returns, by topic, the altered configs and those that they depend on, as they are after the alterations.
+func (a *Admin) prerequisites(ctx context.Context, alterations []Alteration) map[string]map[string]string {
+	var names, keys []string
+	byTopic := map[string][]configdef.Alteration{}
+	for _, c := range alterations {
+		if c.Resource.Kind != TopicResource || c.Op == kmsg.IncrementalAlterConfigOpDelete {
+			continue
+		}
+		topic := c.Resource.Name
+		byTopic[topic] = append(byTopic[topic], configdef.Alteration{Name: c.Name, Op: configdef.Op(c.Op), Value: &c.Value})
+		if needed, ok := configcheck.TopicPrerequisite(c.Name); ok {
+			names, keys = append(names, topic), append(keys, needed.Key)
+		}
+	}
+	names = lists.Distinct(names)
+	current, _ := a.ConfigsOf(ctx, TopicResource, names, lists.Distinct(keys)...) // A topic may not exist yet.
+	after := map[string]map[string]string{}
+	for _, name := range names {
+		after[name], _, _ = configdef.Alter(configdef.TopicResource, Values(current[name]), byTopic[name]) // The cluster reports invalid ones.
+	}
+	return after
+}

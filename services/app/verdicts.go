@@ -1,0 +1,146 @@
+package app
+
+import (
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/units"
+	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/tiering"
+)
+
+// DefaultAllFlags are the flags of `chancery all` when none is given.
+func DefaultAllFlags() AllFlags { return AllFlags{Dir: "data", KafkaListen: "127.0.0.1:9092"} }
+
+// CheckFile returns a verdict for each key of a properties file, and an error if the service would not start with it.
+func CheckFile(service, path string) ([]configcheck.Verdict, error) {
+	t := Target(service)
+	if _, err := componentsOf(t); err != nil {
+		return nil, err
+	}
+	s, refusal := config.Read(path, nil)
+	if s == nil {
+		return nil, refusal
+	}
+	written := s.Map()
+	if len(written) == 0 {
+		return nil, errors.New(path + " has no settings")
+	}
+	for key, value := range written {
+		if plain, err := units.Plain(key, value); err == nil { // Otherwise the verdict says why not.
+			s.Set(key, plain, s.Where(key))
+		}
+	}
+	if refusal == nil {
+		refusal = rehearseStart(t, s)
+	}
+	verdicts := slices.DeleteFunc(judgeSettings(t, s), func(v configcheck.Verdict) bool {
+		_, isWritten := written[v.Key]
+		return !isWritten
+	})
+	for _, where := range slices.Sorted(maps.Keys(s.Ignored)) {
+		ignored := configcheck.Verdict{Where: where, Outcome: configcheck.NoEffect, Reason: s.Ignored[where]}
+		if i := slices.IndexFunc(verdicts, func(v configcheck.Verdict) bool { return v.Where == where }); i >= 0 {
+			ignored.Key = verdicts[i].Key
+			verdicts[i] = ignored
+		} else {
+			verdicts = append(verdicts, ignored)
+		}
+	}
+	if refusal != nil && !slices.ContainsFunc(verdicts, func(v configcheck.Verdict) bool { return v.Outcome == configcheck.Refused }) {
+		verdicts = append(verdicts, configcheck.Verdict{Where: path, Outcome: configcheck.Refused, Reason: refusal.Error()})
+	}
+	return verdicts, refusal
+}
+
+// rehearseStart makes the checks of a start, up to the first one that would write a file or use the network.
+func rehearseStart(t Target, s *config.Settings) error {
+	if t == All {
+		s.SetDefault("admin.listeners", adminAddress, allDefault) // Otherwise the port would be tried.
+		if err := CompleteAll(s, DefaultAllFlags()); err != nil {
+			return err
+		}
+	}
+	if t.stateless() && s.Node().IsNull("node.id") {
+		s.Set("node.id", "0", "the controller")
+	}
+	if err := s.Check(); err != nil {
+		return err
+	}
+	if err := checkSettings(t, s); err != nil {
+		return err
+	}
+	_, err := assemble(Options{Target: t, Settings: s, Logger: slog.New(slog.DiscardHandler)})
+	return err
+}
+
+// judgeSettings returns the verdicts for what the user has set, in the order of the keys.
+func judgeSettings(t Target, s *config.Settings) []configcheck.Verdict {
+	process := configcheck.Process{Node: s.Node(), Service: string(t)}
+	if t == All || t == Gateway {
+		process.Protocols = listenerProtocols(process.Node)
+	}
+	var verdicts []configcheck.Verdict
+	for _, key := range slices.Sorted(maps.Keys(s.Map())) {
+		v := configcheck.Verdict{Key: key, Where: s.Where(key)}
+		if strings.HasPrefix(v.Where, "default of ") {
+			continue
+		}
+		v.Outcome, v.Reason = judgeSetting(t, s, process, key)
+		if v.Outcome == configcheck.Applied {
+			v.Effect = configdef.AfterRestart
+			if d := configdef.Lookup(configdef.BrokerResource, key); d != nil {
+				v.Effect = d.Effect()
+			}
+		}
+		verdicts = append(verdicts, v)
+	}
+	return verdicts
+}
+
+func judgeSetting(t Target, s *config.Settings, process configcheck.Process, key string) (configcheck.Outcome, string) {
+	value, _ := s.Get(key)
+	if err := s.CheckKey(key, value); err != nil {
+		return configcheck.Refused, err.Error()
+	}
+	// An empty value asks for nothing, and gets it.
+	if reason := process.WhyNoEffect(key); reason != "" && strings.TrimSpace(value) != "" {
+		return configcheck.NoEffect, reason
+	}
+	return tiering.JudgeSetting(s, key, t == All || t == Tiering)
+}
+
+// listenerProtocols is nil if the listeners are invalid, which the start reports.
+func listenerProtocols(node *configdef.Node) map[string]string {
+	protocols := map[string]string{}
+	for _, kind := range []api.Listeners{api.Broker, api.Controller} {
+		endpoints, err := listener.Endpoints(node, kind)
+		if err != nil {
+			return nil
+		}
+		for _, e := range endpoints {
+			protocols[strings.ToLower(e.Name)] = e.Protocol.String()
+		}
+	}
+	return protocols
+}
+
+// IgnoreVariables notes the variables of Kafka's images in the environment of a single service, which does not read them.
+func IgnoreVariables(s *config.Settings, environ []string) {
+	v := new(variables)
+	if err := v.read(environ, s); err != nil || !v.ofBroker || slices.Contains(environ, "CHANCERY_KAFKA_ENV=ignore") {
+		return
+	}
+	for key := range v.Map() {
+		if configdef.KnownBrokerName(key) {
+			s.Ignored[v.Where(key)] = "only 'chancery all' reads this variable; set " + key + " in the properties file or with --set"
+		}
+	}
+}

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/configcheck"
+	"chancery.example/chancery.git/services/kafka/spelling"
+)
+
+func configsCheck(f *pflag.FlagSet) command {
+	service := "all"
+	choiceFlag(f, &service, "service", "", "the `COMMAND` that gets the file",
+		"all", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring")
+	return command{
+		use: "check FILE", short: "Say whether each key of a properties file is applied, has no effect, or is refused", local: true,
+		long: "It needs no cluster, and exits with 1 if the file would be refused. It reads the certificates and secrets that the file\n" +
+			"names, but does not try ports, data directories or the object store.",
+		examples: []string{"configs check server.properties", "configs check gateway.properties --service gateway"},
+		adjust:   func(c *cobra.Command) { c.ValidArgsFunction = nil }, // The shell completes file names.
+		run: func(_ context.Context, s *session, args []string) error {
+			verdicts, err := s.CheckFile(service, args[0])
+			return list(s, "settings", verdicts, err, "KEY VERDICT REASON | WHERE TAKES-EFFECT", func(v configcheck.Verdict) row {
+				return row{v.Key, string(v.Outcome), v.Reason, v.Where, string(v.Effect)}
+			})
+		},
+	}
+}
+
+// warnOfNoEffect reports the changes that the cluster has accepted for some resources, and will not act on. It returns their keys.
+func (s *session) warnOfNoEffect(ctx context.Context, kind string, names []string, changes []kafkaadmin.ConfigChange) (keys []string) {
+	for _, ignored := range s.admin.WithoutEffect(ctx, alterationsOf(kind, names, changes)) {
+		s.say("warning: %s", ignored)
+		keys = append(keys, ignored.Key)
+	}
+	return keys
+}
+
+// WarnOfVariables reports environment variables whose names are nearly ours. Others with our prefix may be Kubernetes' or the user's.
+func WarnOfVariables(w io.Writer, environ []string) {
+	const prefix = "CHANCERY_"
+	known := []string{"BOOTSTRAP_SERVER", "CONFIG", "CONTEXT", "KAFKA_ENV"}
+	for _, variable := range environ {
+		name, _, _ := strings.Cut(variable, "=")
+		rest, ours := strings.CutPrefix(name, prefix)
+		if !ours || slices.Contains(known, rest) {
+			continue
+		}
+		if near := spelling.Nearest(rest, known); near != "" {
+			fmt.Fprintf(w, "warning: the variable %q has no effect, did you mean %s?\n", name, prefix+near)
+		}
+	}
+}

@@ -1,0 +1,37 @@
+package connect
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestKeysThatNameAnotherCluster(t *testing.T) {
+	getenv := func(name string) string {
+		return map[string]string{"CHANCERY_BOOTSTRAP_SERVER": "production:9092"}[name]
+	}
+	for pair, refused := range map[string]bool{
+		"bootstrap=staging": true, "broker.list=staging": true, "brokers=staging": true, "spring.kafka.bootstrap-servers=staging": true,
+		"target=staging:9092,[::1]:9093": true, "producer.bootstrap.servers=production:9092": false,
+		"application.server=app:8080": false, "broker.address.family=v4": false, "metadata.recovery.strategy=rebootstrap": false,
+		"bootstrap.resolve.timeout.ms=5": false, "schema.registry.url=registry:8081": false, "group.id=a:1234": false, "acks=all": false,
+	} {
+		key, value, _ := strings.Cut(pair, "=")
+		flags := Context{Properties: Properties{key: value}}
+		if _, err := Resolve(flags, "", getenv); (err != nil) != refused {
+			t.Errorf("%s: got %v, want a refusal: %v", pair, err, refused)
+		}
+		flags.BootstrapServers = "named:9092"
+		if _, err := Resolve(flags, "", getenv); err != nil {
+			t.Errorf("%s beside -b: got %v, want it accepted", pair, err)
+		}
+	}
+}
+
+func TestUnused(t *testing.T) {
+	p := Properties{"security.protocol": "SSL", "ssl.ca.pem": "x", "sasl.username": "u", "acks": "0", "client.di": "x", "MIIEvQ": "="}
+	const want = ": a key that is malformed or has no value, acks, client.di (did you mean client.id?), sasl.username (security.protocol has no SASL)"
+	if got := fmt.Sprint(Target{Properties: p}.Unused(p)); !strings.HasSuffix(got, want) {
+		t.Errorf("got %q, want it to end in %q", got, want)
+	}
+}
