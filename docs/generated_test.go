@@ -37,14 +37,59 @@ func checkGenerated(t *testing.T, page, want string) {
 	}
 }
 
+// keyTable lists the chosen keys of a resource that have an effect.
+func keyTable(heading string, r configdef.Resource, chosen func(configdef.Def) bool) string {
+	table := "\n## " + heading + "\n\n| key | default | takes effect | meaning |\n|---|---|---|---|\n"
+	for _, d := range configdef.All(r) {
+		if d.Effect() == configdef.Never || !chosen(d) {
+			continue
+		}
+		effect := string(d.Effect())
+		if d.ClusterOnly {
+			effect += ", if set for the cluster"
+		}
+		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", d.Name, d.Default, effect, d.Doc)
+	}
+	return table
+}
+
+func unusedKeyTable() string {
+	var reasons []string
+	keys := map[string][]string{}
+	for _, d := range slices.Concat(configdef.All(configdef.BrokerResource), configdef.All(configdef.GroupResource)) {
+		if d.Effect() != configdef.Never {
+			continue
+		}
+		if keys[d.Unused] == nil {
+			reasons = append(reasons, d.Unused)
+		}
+		keys[d.Unused] = append(keys[d.Unused], "`"+d.Name+"`")
+	}
+	table := "\n## Keys that never take effect\n\n| keys | why, and what to use instead |\n|---|---|\n"
+	for _, reason := range reasons {
+		table += fmt.Sprintf("| %s | %s |\n", strings.Join(keys[reason], ", "), reason)
+	}
+	return table
+}
+
 func TestGeneratedConfigKeys(t *testing.T) {
-	table := "\n| key | default | meaning |\n|---|---|---|\n"
+	every := func(configdef.Def) bool { return true }
+	checkGenerated(t, "reference/configuration.md", unusedKeyTable()+
+		keyTable("Keys that Kafka does not have", configdef.BrokerResource, func(d configdef.Def) bool { return d.Own })+
+		keyTable("Kafka's broker keys", configdef.BrokerResource, func(d configdef.Def) bool { return !d.Own })+
+		keyTable("Topic configs", configdef.TopicResource, every)+
+		keyTable("Group configs", configdef.GroupResource, every)+
+		keyTable("Client metrics configs", configdef.ClientMetricsResource, every))
+}
+
+func TestGeneratedChartUnusedKeys(t *testing.T) {
+	var text string
 	for _, d := range configdef.All(configdef.BrokerResource) {
-		if d.Own {
-			table += fmt.Sprintf("| `%s` | %s | %s |\n", d.Name, d.Default, d.Doc)
+		if d.Effect() == configdef.Never {
+			text += fmt.Sprintf("%s: %q\n", d.Name, d.Unused)
 		}
 	}
-	checkGenerated(t, "reference/configuration.md", table)
+	checkGenerated(t, "../deploy/helm/chancery/files/unused-keys.yaml", text)
 }
 
 func TestGeneratedCommands(t *testing.T) {

@@ -24,7 +24,7 @@ func TestChartRefusesMistakes(t *testing.T) {
 		"--set=gateway.resources.requests.cpus=1":                                  "cpus",
 		"--set=networkPolicy.clients[0].podSelector.matchLabel.a=b":                "matchLabel",
 		"--set=controller.replicas=2":                                              "/controller/replicas",
-		setting("config", "log.retention.huors", 1):                                "config: unknown key log.retention.huors",
+		setting("config", "log.retention.huors", 1):                                "config: unknown key log.retention.huors; did you mean log.retention.hours?",
 		setting("storage.config", "logXdirs", 1):                                   "storage.config: unknown key logXdirs",
 		setting("config", "log.retention.ms", math.MaxInt64):                       "maximum",
 		"--set=auth.enabled=true":                                                  "requires tls.enabled",

@@ -90,6 +90,9 @@ func TestChartWarns(t *testing.T) {
 	warnings := []string{"quota.scope", "no monitors", "zones.count"}
 	contains(t, "the notes", notes("--set=gateway.autoscaling.enabled=true,zones.enabled=true"), warnings...)
 	contains(t, "the notes for GKE", notes(inCloud("gke", "--set=zones.enabled=false")...), "nobody from outside", "without zones.enabled")
+	contains(t, "the notes for pointless values", notes(setting("config", "num.io.threads", 8), "--set=auth.existingSecret=users"),
+		"num.io.threads in config: Goroutines", "auth.existingSecret needs auth.enabled")
+	lacks(t, "the notes for the defaults", notes(), "have no effect")
 	complete := notes(inCloud("gke", "--set=networkPolicy.clients[0].ipBlock.cidr=192.0.2.0/24")...)
 	lacks(t, "the notes for complete values", complete, append(warnings, "nobody from outside")...)
 }

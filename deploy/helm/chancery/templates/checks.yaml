@@ -11,7 +11,9 @@
 {{- range $s := $services }}
   {{- range $key, $value := merge (dict) $s.config $v.config }}
     {{- if not (regexMatch $known $key) }}
-      {{- fail (printf "%sconfig: unknown key %s; the chart's files/config-keys.txt lists the valid ones" (hasKey $v.config $key | ternary "" (print $s.name ".")) $key) }}
+      {{- $advice := "the chart's files/config-keys.txt lists the valid ones" }}
+      {{- with include "chancery.nearestKey" (list $ $key) }}{{ $advice = printf "did you mean %s?" . }}{{ end }}
+      {{- fail (printf "%sconfig: unknown key %s; %s" (hasKey $v.config $key | ternary "" (print $s.name ".")) $key $advice) }}
     {{- end }}
   {{- end }}
 {{- end }}
