@@ -78,7 +78,7 @@ func TestSettingsWithoutEffect(t *testing.T) {
 		{"chancery configs set group g streams.num.warmup.replicas=1", "no warm-up tasks"},
 		{"chancery topics create t -c local.retention.ms=1h", "It needs remote.storage.enable=true."},
 		{"chancery configs set topic t min.compaction.lag.ms=5", "It needs cleanup.policy=compact."},
-		{"echo 'cluster: {num.io.threads: 9}' | chancery apply -f -", "warning: -:1: num.io.threads has no effect."},
+		{"echo 'cluster: {num.io.threads: 10}' | chancery apply -f -", "warning: -:1: num.io.threads has no effect."},
 		{"chancery diagnose", "2 dynamic configs without effect"},
 		{"chancery topics list -X acks=0", "no effect on chancery's commands: acks"},
 		{"CHANCERY_BOOTSTRAP_SERVERS=a chancery version", "did you mean CHANCERY_BOOTSTRAP_SERVER?"},

@@ -55,7 +55,7 @@ func (a *Admin) prerequisites(ctx context.Context, alterations []Alteration) map
 	var names, keys []string
 	byTopic := map[string][]configdef.Alteration{}
 	for _, c := range alterations {
-		if c.Resource.Kind != TopicResource || c.Op == kmsg.IncrementalAlterConfigOpDelete {
+		if c.Resource.Kind != TopicResource {
 			continue
 		}
 		topic := c.Resource.Name

@@ -57,27 +57,22 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 	}
 	superseded := lists.Pick(m.declared.of(Schema), func(r *resource) (error, bool) { return r.superseded, r.superseded != nil })
 	v.Warnings = append(v.Warnings, superseded...)
-	v.Warnings = append(v.Warnings, t.withoutEffect(ctx, m)...)
+	v.Warnings = append(v.Warnings, t.withoutEffect(ctx, m, changes)...)
 	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes))...)
 	return v
 }
 
-// withoutEffect reports the declared configs that the cluster does not act on, also where it has them already.
-func (t Target) withoutEffect(ctx context.Context, m *Manifest) []error {
+// withoutEffect reports the planned configs that the cluster will not act on.
+func (t Target) withoutEffect(ctx context.Context, m *Manifest, changes []Change) []error {
 	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
 	defer cancel()
-	var declared []kafkaadmin.Alteration
-	for _, kind := range []Kind{Cluster, Node, Topic, Group} {
-		for _, r := range m.declared.of(kind) {
-			for _, key := range sortedKeys(r.settings) {
-				declared = append(declared, kafkaadmin.Alteration{
-					Resource:     kafkaadmin.Resource{Kind: string(kind), Name: r.name},
-					ConfigChange: kafkaadmin.ConfigChange{Name: key, Value: r.settings[key].text},
-				})
-			}
+	planned := alterations(changes, everySetting)
+	for _, c := range changes {
+		if c.Status == Planned && c.Action == Create {
+			planned = append(planned, lists.Map(c.Settings, c.alteration)...)
 		}
 	}
-	return lists.Map(t.Admin.WithoutEffect(ctx, declared), func(c kafkaadmin.IgnoredConfig) error {
+	return lists.Map(t.Admin.WithoutEffect(ctx, planned), func(c kafkaadmin.IgnoredConfig) error {
 		return m.declared[id{Kind(c.Resource.Kind), c.Resource.Name}].settings[c.Key].at.errorf("%s", c)
 	})
 }
@@ -137,12 +132,16 @@ func alterations(changes []Change, chosen func(Change, Setting) bool) (all []kaf
 			if c.Status != Planned || c.Action != Update && c.Action != Unset || !chosen(c, s) {
 				continue
 			}
-			change := kafkaadmin.ConfigChange{Name: s.Key, Value: s.value}
-			if s.To == nil {
-				change.Op = kmsg.IncrementalAlterConfigOpDelete
-			}
-			all = append(all, kafkaadmin.Alteration{Resource: kafkaadmin.Resource{Kind: string(c.Kind), Name: c.Name}, ConfigChange: change})
+			all = append(all, c.alteration(s))
 		}
 	}
 	return all
+}
+
+func (c Change) alteration(s Setting) kafkaadmin.Alteration {
+	change := kafkaadmin.ConfigChange{Name: s.Key, Value: s.value}
+	if s.To == nil {
+		change.Op = kmsg.IncrementalAlterConfigOpDelete
+	}
+	return kafkaadmin.Alteration{Resource: kafkaadmin.Resource{Kind: string(c.Kind), Name: c.Name}, ConfigChange: change}
 }
