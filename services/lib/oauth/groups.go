@@ -47,7 +47,7 @@ func (c groupsClaim) read(claims map[string]any) (principal.Groups, error) {
 	if c.name == "" {
 		return "", nil
 	}
-	if elsewhere, _ := claims["_claim_names"].(map[string]any); elsewhere[c.path[0]] != nil {
+	if c.isLeftOut(claims) {
 		return "", fmt.Errorf("the provider has left the %s claim out of the token, as it does for too many groups", c.name)
 	}
 	names, ok := c.namesIn(c.find(claims))
@@ -59,6 +59,17 @@ func (c groupsClaim) read(claims map[string]any) (principal.Groups, error) {
 		return "", fmt.Errorf("the token's groups have %d bytes, want at most %d", len(groups), maxGroupsBytes)
 	}
 	return groups, nil
+}
+
+// isLeftOut reports whether a token says that it lacks groups of its bearer.
+func (c groupsClaim) isLeftOut(claims map[string]any) bool {
+	elsewhere, _ := claims["_claim_names"].(map[string]any)
+	if elsewhere[c.name] != nil || elsewhere[c.path[0]] != nil {
+		return true
+	}
+	// Entra ID's marks speak of "groups", although an application can have its groups put in another claim, such as roles.
+	tooMany := elsewhere["groups"] != nil || claims["hasgroups"] == true || claims["hasgroups"] == "true"
+	return tooMany && (c.path[0] == "groups" || c.find(claims) == nil)
 }
 
 // find prefers a claim of the very name, which may be a URL with dots.

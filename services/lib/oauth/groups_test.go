@@ -25,6 +25,13 @@ func TestGroups(t *testing.T) {
 		{"groups", ",", `{"groups":["a",1]}`, "error: not a string"},
 		{"groups", ",", `{"groups":{"a":true}}`, "error: not a string"},
 		{"groups", ",", `{"groups":["a\nadmins"]}`, "error: control characters"},
+		{"groups", ",", `{"hasgroups":true}`, "error: too many groups"},
+		{"$.groups", ",", `{"hasgroups":"true","groups":[]}`, "error: too many groups"},
+		{"groups", ",", `{"hasgroups":false}`, ""},
+		{"", ",", `{"hasgroups":true}`, ""},
+		{"roles", ",", `{"hasgroups":true,"roles":["a"]}`, "a"},
+		{"roles", ",", `{"_claim_names":{"groups":"src1"}}`, "error: too many groups"},
+		{"https://example.com/groups", ",", `{"_claim_names":{"https://example.com/groups":"src1"}}`, "error: too many groups"},
 		{"groups", ",", `{"_claim_names":{"groups":"src1"}}`, "error: too many groups"},
 		{"groups", ",", `{"groups":["` + strings.Repeat("a", maxGroupsBytes) + `"]}`, "error: want at most"},
 	} {

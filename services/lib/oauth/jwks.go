@@ -73,7 +73,8 @@ func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, e
 		_, err := tlsconfig.Open(providerTLS)
 		return s, err
 	}
-	return nil, errors.New("want the https:, http: or file: URL of the provider's keys; unsigned tokens are never accepted")
+	return nil, errors.New("want the https:, http: or file: URL of the provider's keys; unsigned tokens are never accepted, " +
+		"so without a provider remove OAUTHBEARER from the listener's sasl.enabled.mechanisms")
 }
 
 // current waits for the first load: clients treat a refused login as fatal, so none may be refused just for being early.

@@ -91,6 +91,10 @@ func (v *Validator) Validate(token string, now time.Time) (id sasl.Identity, err
 	}
 	subject, _ := claims[v.subjectClaim].(string)
 	subject = strings.TrimSpace(subject)
+	// Cognito's access tokens name only their client. With the prefix, no client passes for an audience of the same name.
+	if client, _ := claims["client_id"].(string); client != "" && len(registered.Audience) == 0 {
+		registered.Audience = jwt.Audience{"client_id:" + client}
+	}
 	switch {
 	case registered.Expiry == nil || registered.IssuedAt == nil:
 		err = errors.New("the token lacks the exp or the iat claim")

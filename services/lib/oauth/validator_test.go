@@ -22,7 +22,7 @@ import (
 
 func start(t testing.TB, url string, settings tlsconfig.Settings) *Validator {
 	v, err := New(configdef.NewNode(map[string]string{
-		"sasl.oauthbearer.jwks.endpoint.url": url, "sasl.oauthbearer.expected.audience": "other," + pki.Audience, "sasl.oauthbearer.expected.issuer": pki.Issuer,
+		"sasl.oauthbearer.jwks.endpoint.url": url, "sasl.oauthbearer.expected.audience": "client_id:app," + pki.Audience, "sasl.oauthbearer.expected.issuer": pki.Issuer,
 	}), settings)
 	if err != nil {
 		t.Fatal(err)
@@ -51,6 +51,9 @@ func TestValidate(t *testing.T) {
 		{with("exp", nil), "lacks"},
 		{with("iat", nil), "lacks"},
 		{with("aud", nil), "audience"},
+		{provider.Token("alice", map[string]any{"aud": nil, "client_id": "app"}), "alice"},
+		{provider.Token("alice", map[string]any{"aud": nil, "client_id": pki.Audience}), `audience is ["client_id:`},
+		{provider.Token("alice", map[string]any{"aud": "x", "client_id": "app"}), "audience"},
 		{with("iss", "x"), "issuer"},
 		{with("sub", " "), "sub claim"},
 		{with("scope", []string{"a", "a"}), "scope claim"},
