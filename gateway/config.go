@@ -24,6 +24,8 @@ type Config struct {
 	Properties map[string]string
 	// Version is the product's version, which the gateway registers with.
 	Version string
+	// Container means that the process runs in a container, whose loopback address nobody else can reach.
+	Container bool
 }
 
 const (

@@ -14,7 +14,7 @@ import (
 func (g *Gateway) newConsole() (*console.Console, error) {
 	return console.New(g.settings.node, console.Deps{
 		Listeners: g.listeners.Locals(), ClusterID: func() string { return g.deps.Image().ClusterID() },
-		Version: g.config.Version, Logger: g.deps.Logger, Now: g.deps.Now, Registry: g.registry.Transport,
+		Version: g.config.Version, Logger: g.deps.Logger, Now: g.deps.Now, Registry: g.registry.Transport, Container: g.config.Container,
 		Audit:    audit.New(g.settings.node, g.deps.Logger),
 		TenantOf: func(p tenant.Prefix) *tenant.Tenant { return g.deps.Image().Tenants().Get(p) },
 		GatherSignOuts: func(ctx context.Context) []console.SignOut {

@@ -11,7 +11,7 @@ import (
 func (g *Gateway) newRegistry(shared inbound.Gateway) (*registry.Registry, error) {
 	return registry.New(registry.Deps{
 		Gateway: shared, Listeners: g.listeners.Locals(), Controller: g.deps.Controller, Coordinator: g.deps.Coordinator,
-		Authorizer: g.acls, Quotas: g.quotas, Usage: g.deps.Usage, Version: g.config.Version,
+		Authorizer: g.acls, Quotas: g.quotas, Usage: g.deps.Usage, Version: g.config.Version, Container: g.config.Container,
 	})
 }
 

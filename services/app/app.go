@@ -22,6 +22,8 @@ type Options struct {
 	Settings *config.Settings
 	// Users are SCRAM users for a new cluster, whose passwords must not be in a file or among the settings.
 	Users string
+	// Container means that the process runs in a container, whose loopback address nobody else can reach.
+	Container bool
 	// Version is the product's.
 	Version string
 	// Logger is the process's logger. LogLevel lets operators change its level; nil if that is fixed.

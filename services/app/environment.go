@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -14,12 +15,17 @@ import (
 	"chancery.example/chancery.git/services/lib/config"
 )
 
-// environmentMark is a file in the metadata directory of a cluster that obeys Kafka's variables. Releases up to 0.6 did not read
-// them, so obeying them would give their clusters other addresses.
+// environmentMark is a file in the metadata directory of a cluster that applies Kafka's variables. Releases up to 0.6 did not read
+// them, so applying them would give their clusters other addresses.
 const environmentMark = "reads-kafka-variables"
+
+// hostNameMark is such a file of a cluster that may advertise its container's name. The clients of older ones rely on localhost.
+const hostNameMark = "may-advertise-host-name"
 
 const oneBrokerHint = "'chancery all' is a whole cluster with one broker and its controller. " +
 	"Keep one such service, with one voter and one replica, or start from deploy/compose.yaml (docs/start/compose.md)"
+
+const modeVariable = "CHANCERY_KAFKA_ENV"
 
 var securityKey = regexp.MustCompile(`^(advertised\.)?listener|^super\.users|(^|\.)(ssl|tls|sasl|security|authorizer|acl|principal)\.`)
 
@@ -35,15 +41,23 @@ func CompleteFromEnvironment(s *config.Settings, f AllFlags, environ []string) (
 	}
 	// A directory that cannot be written is reported by checkDirs.
 	if dir, _ := s.Get("metadata.log.dir"); clusterOf(dir) == "" && checkDir(dir) == nil {
-		err = os.WriteFile(filepath.Join(dir, environmentMark), nil, 0o644)
+		for _, mark := range []string{environmentMark, hostNameMark} {
+			if err := os.WriteFile(filepath.Join(dir, mark), nil, 0o644); err != nil {
+				return "", err
+			}
+		}
 	}
-	return v.users, err
+	return v.users, nil
 }
 
 func addVariables(s *config.Settings, f AllFlags, v *variables, environ []string) error {
 	dir, err := dataDir(s, f)
-	if err != nil || slices.Contains(environ, "CHANCERY_KAFKA_ENV=ignore") {
+	mode := valueIn(environ, modeVariable)
+	if err != nil || mode == "ignore" {
 		return err
+	}
+	if mode != "" && mode != "read" {
+		s.Ignored[modeVariable] = "expected read or ignore"
 	}
 	dir = filepath.Join(dir, metadataFolder)
 	if placed, ok := s.Get("metadata.log.dir"); ok && (!f.DirGiven || s.Where("metadata.log.dir") == "--set") {
@@ -56,34 +70,67 @@ func addVariables(s *config.Settings, f AllFlags, v *variables, environ []string
 	if volume := v.volume(); volume != "" && !existing && s.Where("log.dir")+v.Where("log.dir") == "" {
 		s.SetDefault("log.dirs", volume, "the volume of Kafka's image")
 	}
+	likeBitnami := v.bitnami || valueIn(environ, "ALLOW_PLAINTEXT_LISTENER") != ""
+	if likeBitnami && v.root != "" && !f.KafkaListenGiven && (!existing || exists(dir, hostNameMark)) {
+		if err := v.advertiseHostName(s); err != nil {
+			return err
+		}
+	}
 	switch {
 	case !v.ofBroker:
-		return obey(s, f, v, existing, "no other variable describes a broker, so it may be meant for a client")
-	case existing && !exists(dir, environmentMark) && !slices.Contains(environ, "CHANCERY_KAFKA_ENV=read"):
-		return obey(s, f, v, existing, "the cluster was restored, or created by a release that did not read it; "+
+		return applyVariables(s, f, v, existing, "no other variable describes a broker, so it may be meant for a client; "+
+			"to apply it, add one such as KAFKA_NODE_ID=1")
+	case existing && !exists(dir, environmentMark) && mode != "read":
+		return applyVariables(s, f, v, existing, "the cluster was restored, or created by a release that did not read it; "+
 			"set CHANCERY_KAFKA_ENV to read or ignore")
 	case existing:
 		s.SetDefault("node.id", metaProperty(dir, "node.id"), dir)
 		s.SetDefault("cluster.id", clusterOf(dir), dir)
 	}
-	n := v.Node()
-	if len(n.List("controller.quorum.voters")) > 1 || len(n.List("controller.quorum.bootstrap.servers")) > 1 ||
-		n.IsSet("offsets.topic.replication.factor") && n.Int("offsets.topic.replication.factor") > 1 ||
-		slices.Equal(n.List("process.roles"), []string{"controller"}) {
-		return errors.New("the KAFKA_ variables name several voters or replicas, or a controller alone, but " + oneBrokerHint)
+	if err := v.checkOneBroker(); err != nil {
+		return err
 	}
 	before := configdef.NewNode(s.Map())
-	secures := isSecured(n) && !anySecured(before, before.List("listeners"))
+	secures := isSecured(v.Node()) && !anySecured(before, before.List("listeners"))
 	if advertised, ok := v.Get("advertised.listeners"); ok && (secures || !before.IsSet("listeners")) {
 		v.SetDefault("listeners", listenerHost.ReplaceAllString(advertised, "://:"), v.Where("advertised.listeners"))
 	}
 	if err := v.translate(); err != nil {
 		return err
 	}
-	if err := obey(s, f, v, existing, ""); err != nil {
+	if err := applyVariables(s, f, v, existing, ""); err != nil {
 		return err
 	}
 	return checkStillSecured(before, s.Node())
+}
+
+// checkOneBroker refuses variables that describe one of several processes, and names all that have to change.
+func (v *variables) checkOneBroker() error {
+	n := v.Node()
+	var remove []string
+	for _, key := range []string{"controller.quorum.voters", "controller.quorum.bootstrap.servers"} {
+		if len(n.List(key)) > 1 {
+			remove = append(remove, v.Where(key))
+		}
+	}
+	if slices.Equal(n.List("process.roles"), []string{"controller"}) {
+		return fmt.Errorf("%s asks for a controller alone, so remove this service: %s", v.Where("process.roles"), oneBrokerHint)
+	}
+	several := func(key string) bool { return n.IsSet(key) && n.Int(key) > 1 }
+	if len(remove) == 0 && !several("offsets.topic.replication.factor") {
+		return nil
+	}
+	for _, key := range []string{
+		"offsets.topic.replication.factor", "default.replication.factor", "min.insync.replicas",
+		"transaction.state.log.replication.factor", "transaction.state.log.min.isr",
+		"share.coordinator.state.topic.replication.factor", "share.coordinator.state.topic.min.isr",
+	} {
+		if several(key) {
+			remove = append(remove, v.Where(key))
+		}
+	}
+	return fmt.Errorf("the KAFKA_ variables name several voters or replicas, but %s. In the service that you keep, remove %s",
+		oneBrokerHint, strings.Join(remove, ", "))
 }
 
 // checkStillSecured keeps variables, which may be left over in a shell, from opening what the file or the command line secures.
@@ -103,19 +150,21 @@ func checkStillSecured(before, after *configdef.Node) error {
 	return nil
 }
 
-// obey sets each variable or says why not: in a warning, or in an error if it secures the cluster. With unread, it sets none.
-func obey(s *config.Settings, f AllFlags, v *variables, existing bool, unread string) error {
+// applyVariables sets each variable or says why not: in a warning, or in an error if it secures the cluster. With unread, it sets none.
+func applyVariables(s *config.Settings, f AllFlags, v *variables, existing bool, unread string) error {
+	maps.Copy(s.Ignored, v.Ignored)
 	var errs []error
 	secured := v.misspelled || v.ofBroker && isSecured(v.Node())
 	for _, key := range slices.Sorted(maps.Keys(v.Map())) {
 		value, _ := v.Get(key)
 		known, reason := configdef.KnownBrokerName(key), unread
 		switch {
-		case s.Map()[key] == value, !v.ofBroker && (!known || key == "cluster.id"):
+		case s.Map()[key] == value:
 			continue
-		case reason != "":
+		case v.ofBroker && unread != "":
 		case !known:
-			reason = s.CheckKey(key, value).Error()
+			reason = cmp.Or(adviceFor(key), s.CheckKey(key, value).Error())
+		case unread != "":
 		case s.Where(key) == "--set", strings.Contains(key, "log.dir") && f.DirGiven,
 			key == "advertised.listeners" && f.KafkaListenGiven && !secured:
 			reason = "the command line overrides " + key
@@ -127,7 +176,8 @@ func obey(s *config.Settings, f AllFlags, v *variables, existing bool, unread st
 			continue
 		}
 		if secured && (securityKey.MatchString(key) || key == "client.users" && unread != "") && !strings.HasPrefix(key, "zookeeper.") {
-			errs = append(errs, fmt.Errorf("%s secures the cluster, and cannot be obeyed: %s", v.Where(key), reason))
+			errs = append(errs, fmt.Errorf("%s is a security setting that cannot be applied (%s); correct it, or remove it to start without it",
+				v.Where(key), reason))
 		}
 		s.Ignored[v.Where(key)] = reason
 	}
@@ -137,7 +187,7 @@ func obey(s *config.Settings, f AllFlags, v *variables, existing bool, unread st
 // isSecured reports whether settings ask for TLS, logins or ACLs. Bitnami's users do so unless listeners say otherwise.
 func isSecured(n *configdef.Node) bool {
 	return anySecured(n, n.List("listeners")) || anySecured(n, n.List("advertised.listeners")) ||
-		n.IsSet("authorizer.class.name") || n.IsSet("client.users") && !n.IsSet("listeners")
+		n.IsSet("authorizer.class.name") || (n.IsSet("client.users") || n.IsSet("client.users.file")) && !n.IsSet("listeners")
 }
 
 func anySecured(n *configdef.Node, listeners []string) bool {

@@ -19,6 +19,7 @@ func TestKafkaVariables(t *testing.T) {
 		sasl     = "KAFKA_LISTENERS=OUT://:9094 KAFKA_LISTENER_SECURITY_PROTOCOL_MAP=OUT:SASL_PLAINTEXT "
 		asBefore = "listeners=PLAINTEXT://:9092 advertised.listeners=PLAINTEXT://localhost:9092 log.dirs=data/data node.id=1 "
 	)
+	host, _ := os.Hostname()
 	old := map[string]string{"data/metadata/meta.properties": "cluster.id=old\nnode.id=1"}
 	marked := map[string]string{"data/metadata/meta.properties": "cluster.id=old\nnode.id=1", "data/metadata/" + environmentMark: ""}
 	for name, c := range map[string]struct {
@@ -50,17 +51,45 @@ func TestKafkaVariables(t *testing.T) {
 		},
 		"a mounted file": {
 			env: "KAFKA_NUM_PARTITIONS=4", files: map[string]string{"mnt/shared/config/server.properties": "listeners=SSL://:1\nnum.partitions=2"},
-			want: "listeners=SSL://:1 num.partitions=4",
+			want: "listeners=SSL://:1 num.partitions=4", warns: "server.properties:2:KAFKA_NUM_PARTITIONS overrides",
 		},
 		"Bitnami": {
 			env:   "KAFKA_CFG_NUM_PARTITIONS=3 KAFKA_NUM_PARTITIONS=2 KAFKA_KRAFT_CLUSTER_ID=b",
 			files: map[string]string{"proc/self/mounts": "/dev/a /bitnami ext4"}, want: "num.partitions=3 cluster.id=b log.dirs=bitnami/kafka/data",
+			warns: "KAFKA_NUM_PARTITIONS:KAFKA_CFG_NUM_PARTITIONS overrides",
 		},
 		"Bitnami's TLS": {
 			env: "KAFKA_CFG_LISTENERS=SSL://:1 KAFKA_CERTIFICATE_PASSWORD=p KAFKA_TLS_TYPE=JKS", files: map[string]string{"bitnami/kafka/config/certs/kafka.keystore.jks": ""},
 			want: "ssl.client.auth=required ssl.keystore.password=p ssl.keystore.location=bitnami/kafka/config/certs/kafka.keystore.jks",
 		},
-		"an unknown guard":        {env: "KAFKA_CFG_LISTENERS=SSL://:1 KAFKA_TLS_TRUSTSTORE_FILE=f", refuses: "KAFKA_TLS_TRUSTSTORE_FILE secures"},
+		"Bitnami's TLS for one listener": {
+			env:  "KAFKA_CFG_LISTENERS=SASL_SSL://:1 KAFKA_TLS_SASL_SSL_CLIENT_AUTH=none KAFKA_TLS_TRUSTSTORE_FILE=f",
+			want: "ssl.client.auth=required listener.name.sasl_ssl.ssl.client.auth=none ssl.truststore.location=f",
+		},
+		"Bitnami's controller":   {env: "KAFKA_CFG_LISTENERS=PLAINTEXT://:1,CONTROLLER://:2", want: "controller.listener.names=CONTROLLER"},
+		"Bitnami's missing file": {env: sasl + "KAFKA_CLIENT_PASSWORDS_FILE=gone", refuses: "mount a file there"},
+		"Bitnami's name":         {env: "ALLOW_PLAINTEXT_LISTENER=yes", want: "listeners=PLAINTEXT://:9092 advertised.listeners=PLAINTEXT://" + host + ":9092"},
+		"Bitnami's name after a restart": {
+			env: "KAFKA_CFG_NUM_PARTITIONS=3", want: "advertised.listeners=PLAINTEXT://" + host + ":9092",
+			files: map[string]string{
+				"data/metadata/meta.properties": "cluster.id=old\nnode.id=1", "data/metadata/" + environmentMark: "", "data/metadata/" + hostNameMark: "",
+			},
+		},
+		"an older cluster's name": {env: "KAFKA_CFG_NUM_PARTITIONS=3", files: marked, want: asBefore},
+
+		"the console alone":   {env: "KAFKA_CONSOLE_LISTENERS=http://:1", want: asBefore + "console.listeners=http://:1"},
+		"the registry alone":  {env: "KAFKA_SCHEMA_REGISTRY_LISTENERS=:1", want: asBefore + "schema.registry.listeners=:1"},
+		"a misspelling alone": {env: "KAFKA_NUM_PARTITONS=3", warns: "did you mean num.partitions"},
+		"an old address":      {env: "KAFKA_ADVERTISED_HOST_NAME=k", warns: "use KAFKA_ADVERTISED_LISTENERS"},
+		"an empty value":      {env: "KAFKA_LISTENERS=", want: asBefore, warns: "it is empty"},
+		"two ids":             {env: "KAFKA_BROKER_ID=2 KAFKA_NODE_ID=3", want: "node.id=3", warns: "KAFKA_BROKER_ID:KAFKA_NODE_ID overrides"},
+		"one id twice":        {env: "KAFKA_BROKER_ID=2 KAFKA_NODE_ID=2", want: "node.id=2"},
+		"an unknown mode":     {env: "CHANCERY_KAFKA_ENV=off", warns: "read or ignore"},
+		"all that has to go": {
+			env: "KAFKA_CONTROLLER_QUORUM_VOTERS=1@a:1,2@b:1 KAFKA_MIN_INSYNC_REPLICAS=2", refuses: "remove KAFKA_CONTROLLER_QUORUM_VOTERS, KAFKA_MIN_INSYNC_REPLICAS",
+		},
+
+		"an unknown guard":        {env: "KAFKA_CFG_LISTENERS=SSL://:1 KAFKA_TLS_OTHER_CLIENT_AUTH=none", refuses: "or remove it to start without it"},
 		"users without listeners": {env: "KAFKA_CLIENT_USERS=a KAFKA_CLIENT_PASSWORDS=b", refuses: "and KAFKA_CFG_LISTENERS"},
 		"a misspelled guard":      {env: sasl + "KAFKA_SSL_CLIENT_AUT=required", refuses: "did you mean ssl.client.auth"},
 		"a bad value":             {env: "KAFKA_NUM_PARTITIONS=many", refuses: "KAFKA_NUM_PARTITIONS: "},
@@ -71,19 +100,19 @@ func TestKafkaVariables(t *testing.T) {
 		"three voters in a file": {file: "controller.quorum.voters=1@a:1,2@b:1,3@c:1", warns: "names several voters"},
 		"ZooKeeper in a file":    {file: "zookeeper.connect=z:2181", refuses: "needs no ZooKeeper"},
 
-		"Kubernetes and a shell": {
-			env: "KAFKA_PORT=tcp://10.0.0.1:9092 KAFKA_PORT_9092_TCP_PORT=9092 KAFKA_SERVICE_HOST=h KAFKA_HOME=/k KAFKA_OPTS=-Xmx1g CLUSTER_ID=eks " +
-				"KAFKA_BOOTSTRAP_SERVERS=h:1 KAFKA_SECURITY_PROTOCOL=SASL_SSL KAFKA_SASL_PASSWORD=x",
-			want: asBefore + "cluster.id=",
+		"Kubernetes": {env: "KAFKA_PORT=tcp://10.0.0.1:9092 KAFKA_PORT_9092_TCP_PORT=9092 KAFKA_SERVICE_HOST=h KAFKA_HOME=/k", want: asBefore},
+		"a shell": {
+			env:  "KAFKA_OPTS=-Xmx1g CLUSTER_ID=eks KAFKA_BOOTSTRAP_SERVERS=h:1 KAFKA_SECURITY_PROTOCOL=SASL_SSL KAFKA_SASL_PASSWORD=x",
+			want: asBefore + "cluster.id=", warns: "CLUSTER_ID",
 		},
 		"a client":                  {env: "KAFKA_COMPRESSION_TYPE=zstd KAFKA_LOG_DIR=/var/log", want: asBefore + "compression.type=", warns: "KAFKA_COMPRESSION_TYPE"},
-		"a client beside a broker":  {env: sasl + "KAFKA_SASL_USERNAME=u KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT", want: "listeners=OUT://:9094"},
+		"a client beside a broker":  {env: sasl + "KAFKA_SASL_USERNAME=u KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT", want: "listeners=OUT://:9094", warns: "of clients"},
 		"turned off":                {env: kraft + "CHANCERY_KAFKA_ENV=ignore", want: asBefore},
 		"the flag and an open port": {env: kraft, listen: "h:1", want: "listeners=PLAINTEXT://h:1 advertised.listeners=", warns: "KAFKA_LISTENERS"},
 		"the flag and logins":       {env: sasl, listen: "h:1", want: "listeners=OUT://h:1", warns: "KAFKA_LISTENERS"},
 		"the flag and a file":       {file: "listeners=SASL_SSL://:1", listen: "h:1", want: "listeners=SASL_SSL://h:1", warns: "file:1"},
 		"the flag and two":          {file: "listeners=SSL://:1,PLAINTEXT://:2", listen: "h:1", refuses: "of which one is secured"},
-		"--set and logins":          {env: sasl, set: "listeners=PLAINTEXT://:1", refuses: "KAFKA_LISTENERS secures"},
+		"--set and logins":          {env: sasl, set: "listeners=PLAINTEXT://:1", refuses: "KAFKA_LISTENERS is a security setting"},
 
 		"a file's logins and an address":  {file: "listeners=SASL_PLAINTEXT://h:1", env: "KAFKA_ADVERTISED_LISTENERS=SASL_PLAINTEXT://k:2", want: "listeners=SASL_PLAINTEXT://h:1"},
 		"a file's logins and an open one": {file: "listeners=SASL_SSL://:1", env: "KAFKA_LISTENERS=PLAINTEXT://:1", refuses: "would open the listener PLAINTEXT"},
@@ -91,8 +120,8 @@ func TestKafkaVariables(t *testing.T) {
 		"a file's two listeners moved":    {file: "listeners=SSL://:1,PLAINTEXT://:2", env: "KAFKA_LISTENERS=SSL://:3,PLAINTEXT://:4", want: "listeners=SSL://:3,PLAINTEXT://:4"},
 		"a file's open port and logins":   {file: "listeners=PLAINTEXT://:1", env: "KAFKA_ADVERTISED_LISTENERS=SASL_SSL://k:1", want: "listeners=SASL_SSL://:1"},
 		"misspelled listeners":            {env: "KAFKA_LISTENER=SASL_PLAINTEXT://:1", refuses: "did you mean listeners"},
-		"a misspelled authorizer":         {env: kraft + "KAFKA_AUTHORIZER_CLASS=kafka.security.authorizer.AclAuthorizer", refuses: "KAFKA_AUTHORIZER_CLASS secures"},
-		"a client's listener":             {env: "KAFKA_LISTENER_CONCURRENCY=3 KAFKA_BROKERS=SASL_SSL://h:1", want: asBefore},
+		"a misspelled authorizer":         {env: kraft + "KAFKA_AUTHORIZER_CLASS=kafka.security.authorizer.AclAuthorizer", refuses: "KAFKA_AUTHORIZER_CLASS is a security setting"},
+		"a client's listener":             {env: "KAFKA_LISTENER_CONCURRENCY=3 KAFKA_BROKERS=SASL_SSL://h:1", want: asBefore, warns: "KAFKA_BROKERS"},
 
 		"an old cluster":          {env: kraft, files: old, want: asBefore, warns: "a release that did not read it"},
 		"an old one with logins":  {env: sasl, files: old, refuses: "set CHANCERY_KAFKA_ENV"},
@@ -155,6 +184,25 @@ func TestBitnamiUsers(t *testing.T) {
 	}
 	if !strings.Contains(users, "SCRAM-SHA-512=[name=b,password=2]") {
 		t.Errorf("SCRAM has %q, want both users", users)
+	}
+}
+
+func TestFormsOfBitnamiUsers(t *testing.T) {
+	t.Chdir(t.TempDir())
+	writeFile(t, "users", "a,b\n")
+	writeFile(t, "passwords", "1,2\n")
+	for _, c := range []struct{ users, passwords, want string }{
+		{"=a;b", "=1;2", "2"},
+		{"=a b", "=1 2", "2"},
+		{"=a,b", "=1,2; 3", "2; 3"},
+		{"_FILE=users", "_FILE=passwords", "2"},
+	} {
+		s, _ := config.Load("", []string{"admin.listeners="})
+		users, err := CompleteFromEnvironment(s, AllFlags{Dir: "data", KafkaListen: "localhost:9092"},
+			[]string{"KAFKA_LISTENERS=SASL_PLAINTEXT://:9092", "KAFKA_CLIENT_USERS" + c.users, "KAFKA_CLIENT_PASSWORDS" + c.passwords})
+		if err != nil || !strings.Contains(users, "[name=b,password="+c.want+"]") {
+			t.Errorf("%s and %s: got %q, %v; want b with the password %q", c.users, c.passwords, users, err, c.want)
+		}
 	}
 }
 

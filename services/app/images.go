@@ -2,10 +2,10 @@ package app
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -15,9 +15,9 @@ import (
 const jaasKey = "java.security.auth.login.config"
 
 var (
-	// unrelated are variables of Kubernetes' services, of installations and of clients, which mean nothing to a broker.
-	unrelated = regexp.MustCompile(`^\w*(_SERVICE_(HOST|PORT)|_PORT_\d+_|_PORT=tcp:|=\s*$)|^KAFKA_(PORT|HOME|VERSION|SECURITY_PROTOCOL|` +
-		`SASL_(MECHANISMS?|USER|USERNAME|PASSWORD)|SSL_(CA|CERTIFICATE|KEY)_LOCATION)=`)
+	// unrelated are variables that Kubernetes and installers set. They are nobody's settings.
+	unrelated     = regexp.MustCompile(`^\w*(_SERVICE_(HOST|PORT)|_PORT_\d+_|_PORT=tcp:)|^KAFKA_(HOME|VERSION)=`)
+	ofClientsOnly = regexp.MustCompile(`^KAFKA_(SECURITY_PROTOCOL|SASL_(MECHANISMS?|USER|USERNAME|PASSWORD)|SSL_(CA|CERTIFICATE|KEY)_LOCATION)$`)
 	// ofClientsToo are keys of a broker that clients have too. To Kafka's scripts, log.dir is where messages are logged.
 	ofClientsToo = regexp.MustCompile(`^(ssl|sasl|compression|metrics?|socket|config|connections|security|request|fetch)\.|^log\.dir$`)
 	ofBrokers    = regexp.MustCompile(`^(ssl\.(client|principal)|sasl\.enabled|super\.users|allow\.everyone|client\.users)`)
@@ -38,6 +38,15 @@ type variables struct {
 	root, users string
 }
 
+func valueIn(environ []string, name string) string {
+	for _, variable := range environ {
+		if value, ok := strings.CutPrefix(variable, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
 // read leaves out a variable that the settings refer to, because it means what they say.
 func (v *variables) read(environ []string, s *config.Settings) (err error) {
 	file := v.mounted("server.properties")
@@ -46,20 +55,77 @@ func (v *variables) read(environ []string, s *config.Settings) (err error) {
 	}
 	for _, variable := range environ {
 		name, value, _ := strings.Cut(variable, "=")
-		rest, ok := strings.CutPrefix(name, "KAFKA_")
-		rest, bitnami := strings.CutPrefix(rest, "CFG_")
+		value = strings.TrimSpace(value)
+		rest, bitnami := strings.CutPrefix(strings.TrimPrefix(name, "KAFKA_"), "CFG_")
 		key := separators.Replace(strings.ToLower(rest))
-		if !ok && name != "CLUSTER_ID" || unrelated.MatchString(variable) || s.RefersTo(name) || strings.HasPrefix(v.Where(key), "KAFKA_CFG_") {
+		switch {
+		case !strings.HasPrefix(name, "KAFKA_") && name != "CLUSTER_ID", unrelated.MatchString(variable), s.RefersTo(name):
+			continue
+		case value == "":
+			v.Ignored[name] = "it is empty; for an empty value, use --set"
+			continue
+		case ofClientsOnly.MatchString(name):
+			v.Ignored[name] = "it is a setting of clients"
+			continue
+		case strings.HasPrefix(v.Where(key), "KAFKA_CFG_"):
+			v.yieldTo(key, value, name)
 			continue
 		}
-		v.Set(key, strings.TrimSpace(value), name)
+		v.override(key, value, name)
 		d := configdef.Lookup(configdef.BrokerResource, key)
 		v.misspelled = v.misspelled || !configdef.KnownBrokerName(key) && securing.MatchString(key+"="+value)
-		v.bitnami = v.bitnami || bitnami || key == "client.users"
+		v.bitnami = v.bitnami || bitnami || key == "client.users" || key == "client.users.file"
+		v.ofBroker = v.ofBroker || v.root != "" && (key == "console.listeners" || key == "schema.registry.listeners")
 		v.ofBroker = v.ofBroker || bitnami || ofBrokers.MatchString(key) || d != nil && !d.Own && !ofClientsToo.MatchString(key)
 	}
 	v.ofBroker = v.ofBroker || v.misspelled || file != ""
 	return nil
+}
+
+// override sets a key, with a warning for a variable that has given it another value.
+func (v *variables) override(key, value, where string) {
+	old, wasSet := v.Get(key)
+	oldWhere := v.Where(key)
+	v.Set(key, value, where)
+	if wasSet {
+		v.yieldTo(key, old, oldWhere)
+	}
+}
+
+// yieldTo warns of a value that has lost against the one that a key has.
+func (v *variables) yieldTo(key, value, where string) {
+	if kept, _ := v.Get(key); kept != value {
+		v.Ignored[where] = v.Where(key) + " overrides it"
+	}
+}
+
+// rename is Rename, with a warning if none of the keys takes the value.
+func (v *variables) rename(from string, to ...string) {
+	value, wasSet := v.Get(from)
+	where := v.Where(from)
+	v.Rename(from, to...)
+	if wasSet && !slices.ContainsFunc(to, func(key string) bool { return v.Where(key) == where }) {
+		v.yieldTo(to[0], value, where)
+	}
+}
+
+// adviceFor says what replaces a variable that the images know and Chancery does not; it is empty for others.
+func adviceFor(key string) string {
+	for _, row := range []struct{ keys, advice string }{
+		{`^(advertised\.)?(host\.name|port)$`, "use KAFKA_ADVERTISED_LISTENERS=PLAINTEXT://HOST:PORT instead"},
+		{`^create\.topics`, "create the topics with 'chancery topics create' or 'chancery apply' after the start"},
+		{`^jmx\.`, "there is no JMX; set KAFKA_ADMIN_LISTENERS=:9644, and scrape /metrics there"},
+		{`log4j`, "there is no Log4j; use KAFKA_LOG_LEVEL instead"},
+		{`(^|\.)opts$`, "there is no JVM, so remove it"},
+		{`^enable\.kraft$`, "the broker always has its own controller, so remove it"},
+		{`^(inter\.broker|controller)\.(user|password)`, "the broker does not log in to itself; list clients in KAFKA_CLIENT_USERS"},
+		{`^client\.(users|passwords)$`, "KAFKA_CLIENT_USERS applies only with a SASL listener and without a JAAS file"},
+	} {
+		if regexp.MustCompile(row.keys).MatchString(key) {
+			return row.advice
+		}
+	}
+	return ""
 }
 
 // mounted returns the path of a file in a directory where one of the images looks for it; empty if there is none.
@@ -87,11 +153,17 @@ func (v *variables) volume() string {
 
 // translate replaces the images' own variables with Kafka's settings.
 func (v *variables) translate() error {
-	v.Rename("broker.id", "node.id")
-	v.Rename("kraft.cluster.id", "cluster.id")
+	if err := v.readBitnamiFiles(); err != nil {
+		return err
+	}
+	v.rename("broker.id", "node.id")
+	v.rename("kraft.cluster.id", "cluster.id")
 	if m := jaasOption.FindStringSubmatch(v.Map()["opts"]); m != nil {
-		v.Set("opts", m[1], "KAFKA_OPTS")
-		v.Rename("opts", jaasKey)
+		if len(strings.Fields(v.Map()["opts"])) > 1 {
+			v.Ignored[v.Where("opts")] = "there is no JVM, so only the option that names the JAAS file is applied"
+		}
+		v.Set("opts", m[1], v.Where("opts"))
+		v.rename("opts", jaasKey)
 	}
 	if v.Map()["authorizer.class.name"] == "kafka.security.authorizer.AclAuthorizer" { // The same rules, kept in ZooKeeper.
 		v.Set("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer", v.Where("authorizer.class.name"))
@@ -100,7 +172,7 @@ func (v *variables) translate() error {
 		dir := filepath.Join(cmp.Or(v.root, "/"), "etc/kafka/secrets")
 		if name, ok := v.Get(part + ".filename"); ok {
 			v.Set(part+".filename", filepath.Join(dir, name), v.Where(part+".filename"))
-			v.Rename(part+".filename", part+".location")
+			v.rename(part+".filename", part+".location")
 		}
 		if name, ok := v.Get(part + ".credentials"); ok {
 			password, err := config.ReadFile(filepath.Join(dir, name))
@@ -108,46 +180,11 @@ func (v *variables) translate() error {
 				return fmt.Errorf("%s: %w", v.Where(part+".credentials"), err)
 			}
 			v.Set(part+".credentials", strings.TrimRight(string(password), "\r\n"), v.Where(part+".credentials"))
-			v.Rename(part+".credentials", part+".password")
+			v.rename(part+".credentials", part+".password")
 		}
 	}
-	if !v.bitnami || !isSecured(v.Node()) {
+	if !v.bitnami {
 		return nil
 	}
 	return v.translateBitnami()
-}
-
-// translateBitnami follows that image's defaults for security, except for its well-known passwords.
-func (v *variables) translateBitnami() error {
-	const byDefault = "default of Bitnami's image"
-	for key, name := range map[string]string{
-		"ssl.keystore.location": "certs/kafka.keystore.jks", "ssl.truststore.location": "certs/kafka.truststore.jks", jaasKey: "kafka_jaas.conf",
-	} {
-		if path := v.mounted(name); path != "" {
-			v.SetDefault(key, path, byDefault)
-		}
-	}
-	v.Rename("tls.type", "ssl.keystore.type", "ssl.truststore.type")
-	v.Rename("tls.client.auth", "ssl.client.auth")
-	v.Rename("certificate.password", "ssl.keystore.password", "ssl.key.password", "ssl.truststore.password")
-	v.SetDefault("ssl.client.auth", "required", byDefault)
-	v.SetDefault("sasl.enabled.mechanisms", "PLAIN,SCRAM-SHA-256,SCRAM-SHA-512", byDefault)
-	n, users, passwords := v.Node(), configdef.SplitList(v.Map()["client.users"]), configdef.SplitList(v.Map()["client.passwords"])
-	if len(users) == 0 || n.IsSet(jaasKey) {
-		return nil
-	}
-	if len(users) != len(passwords) || !n.IsSet("listeners") {
-		return errors.New("KAFKA_CLIENT_USERS needs as many KAFKA_CLIENT_PASSWORDS, and KAFKA_CFG_LISTENERS such as SASL_PLAINTEXT://:9092")
-	}
-	plain := "org.apache.kafka.common.security.plain.PlainLoginModule required"
-	for i, user := range users {
-		plain += fmt.Sprintf(" user_%s=%q", user, passwords[i])
-		v.users += fmt.Sprintf("SCRAM-SHA-256=[name=%s,password=%s]\nSCRAM-SHA-512=[name=%[1]s,password=%[2]s]\n", user, passwords[i])
-	}
-	for _, l := range n.List("listeners") {
-		v.SetDefault(configdef.ListenerKey(listenerName(l), "plain", "sasl.jaas.config"), plain+";", "KAFKA_CLIENT_USERS")
-	}
-	v.Rename("client.users")
-	v.Rename("client.passwords")
-	return nil
 }

@@ -47,16 +47,17 @@ const (
 // parts is what the components of one process hand to each other. A component may use what those that it needs have put
 // here; the table of components says which these are.
 type parts struct {
-	target   Target
-	version  string
-	users    string
-	settings *config.Settings
-	node     *configdef.Node
-	id       int32
-	logger   *slog.Logger
-	logLevel *slog.LevelVar
-	disk     vfs.FS
-	ready    func() error
+	target    Target
+	version   string
+	users     string
+	container bool
+	settings  *config.Settings
+	node      *configdef.Node
+	id        int32
+	logger    *slog.Logger
+	logLevel  *slog.LevelVar
+	disk      vfs.FS
+	ready     func() error
 	// warnings report problems that leave the process ready. Components add to them while they are built.
 	warnings []func() error
 	// unreachable is what is wrong with the advertised listeners.
@@ -104,21 +105,22 @@ func newParts(o Options, ready func() error) (*parts, error) {
 	node := o.Settings.Node()
 	buffers := transport.NewPool()
 	p := &parts{
-		target:   o.Target,
-		version:  o.Version,
-		users:    o.Users,
-		settings: o.Settings,
-		node:     node,
-		id:       int32(node.Int("node.id")),
-		logger:   o.Logger,
-		logLevel: o.LogLevel,
-		disk:     o.Disk,
-		ready:    ready,
-		identity: identity,
-		metrics:  metrics,
-		buffers:  buffers,
-		local:    transport.NewLocal(buffers),
-		options:  transport.Options{Pool: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: node.Int("socket.request.max.bytes")},
+		target:    o.Target,
+		version:   o.Version,
+		users:     o.Users,
+		container: o.Container,
+		settings:  o.Settings,
+		node:      node,
+		id:        int32(node.Int("node.id")),
+		logger:    o.Logger,
+		logLevel:  o.LogLevel,
+		disk:      o.Disk,
+		ready:     ready,
+		identity:  identity,
+		metrics:   metrics,
+		buffers:   buffers,
+		local:     transport.NewLocal(buffers),
+		options:   transport.Options{Pool: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: node.Int("socket.request.max.bytes")},
 	}
 	p.fds = fdbudget.New(fdbudget.ProcessLimit(), o.Logger)
 	p.options.Descriptors = p.fds

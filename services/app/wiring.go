@@ -364,7 +364,7 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 	if p.peers != nil {
 		peers = p.peers
 	}
-	g, err := gateway.New(gateway.Config{NodeID: p.id, Properties: p.settings.Map(), Version: p.version}, gateway.Deps{
+	g, err := gateway.New(gateway.Config{NodeID: p.id, Properties: p.settings.Map(), Version: p.version, Container: p.container}, gateway.Deps{
 		Peers:       peers,
 		CrossZone:   p.crossZone,
 		Image:       p.image,

@@ -33,6 +33,7 @@ const (
 type settings struct {
 	sites          []*site
 	auto           bool
+	container      bool
 	readOnly       bool
 	records        string
 	secret         string
@@ -52,11 +53,11 @@ func (s *site) hasLogin() bool { return s.kafka.HasLogin() }
 
 func (s *site) takesTokens() bool { return slices.Contains(s.kafka.Mechanisms(), "OAUTHBEARER") }
 
-func readSettings(node *configdef.Node, listeners []*listener.Local) (*settings, error) {
+func readSettings(node *configdef.Node, deps Deps) (*settings, error) {
 	s := &settings{
 		readOnly: node.Bool("console.read.only"), records: node.String("console.records"),
 		secret: node.String("console.session.secret"), sessionTimeout: node.Duration("console.session.timeout.ms"),
-		publicURL: strings.TrimSuffix(node.String("console.url"), "/"),
+		publicURL: strings.TrimSuffix(node.String("console.url"), "/"), container: deps.Container,
 	}
 	var err error
 	if s.base, err = parseBase(s.publicURL); err != nil {
@@ -73,7 +74,7 @@ func readSettings(node *configdef.Node, listeners []*listener.Local) (*settings,
 	if s.auto = slices.Equal(urls, []string{auto}); s.auto {
 		urls = []string{"http://" + autoAddress}
 	}
-	chosen, err := listener.Choose(listeners, names, len(urls))
+	chosen, err := listener.Choose(deps.Listeners, names, len(urls))
 	if err != nil {
 		return nil, fmt.Errorf("console.listener.names: %w", err)
 	}
@@ -100,17 +101,33 @@ func readSettings(node *configdef.Node, listeners []*listener.Local) (*settings,
 // check refuses a site that would be easier to get into than its Kafka listener.
 func (s *settings) check(at *site) error {
 	_, _, err := net.SplitHostPort(at.address)
+	exposed := !listener.IsLoopback(at.address)
+	// A published port does not lead to a container's loopback address.
+	plainContainer := s.container && at.kafka.TLS() == nil
 	switch name := at.kafka.Name(); {
 	case err != nil, at.scheme != "http" && at.scheme != "https":
 		return errors.New("want http://host:port, https://host:port or auto")
-	case at.kafka.Open() && (!listener.IsLoopback(at.address) || s.publicURL != ""):
-		return fmt.Errorf("listener %s has no authentication, so the console may only be on loopback, without console.url; add a SASL listener", name)
+	case at.kafka.Open() && (exposed && !s.container || s.publicURL != ""):
+		return fmt.Errorf("listener %s has no authentication, so the console may only be on loopback, without console.url; "+
+			"add a SASL listener, or use --container for a container's other addresses", name)
 	case at.scheme == "https" && at.kafka.TLS() == nil:
 		return fmt.Errorf("https uses the certificate of listener %s, which has none; name a TLS listener in console.listener.names", name)
 	case at.scheme == "http" && at.kafka.NeedsCertificate():
 		return fmt.Errorf("listener %s requires client certificates; want https", name)
-	case at.scheme == "http" && !listener.IsLoopback(at.address) && s.publicURL == "":
+	case at.scheme == "http" && exposed && s.publicURL == "" && !plainContainer:
 		return errors.New("passwords would travel unencrypted; want https, or console.url if a proxy terminates TLS")
 	}
 	return nil
+}
+
+// warning says what a site risks that check admits only in a container; it is empty for other sites.
+func (s *settings) warning(at *site) string {
+	switch {
+	case listener.IsLoopback(at.address):
+	case at.kafka.Open():
+		return "the console has no authentication; publish its port only on 127.0.0.1"
+	case at.scheme == "http" && s.publicURL == "":
+		return "the console takes passwords unencrypted; publish its port only on 127.0.0.1"
+	}
+	return ""
 }

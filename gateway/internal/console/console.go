@@ -48,6 +48,8 @@ type Deps struct {
 	Logger    *slog.Logger
 	Audit     *audit.Log
 	Now       func() time.Time
+	// Container means that the process runs in a container, whose loopback address nobody else can reach.
+	Container bool
 	// Registry sends requests to the built-in schema registry as a user. It returns nil if that is off.
 	Registry func(kafka *listener.Local, origin listener.Origin, user string, groups principal.Groups) http.RoundTripper
 	// TenantOf returns the tenant who has a prefix, or nil.
@@ -80,7 +82,7 @@ func New(node *configdef.Node, deps Deps) (c *Console, err error) {
 		deps: deps, http: listener.FrontEnd{Name: "console"}, templates: sync.OnceValues(parseTemplates),
 		pageSlots: ratelimit.NewSlots(16, 6), loginSlots: ratelimit.NewSlots(8, 2), formSlots: ratelimit.NewSlots(8, 2),
 	}
-	if c.settings, err = readSettings(node, deps.Listeners); err != nil || len(c.sites) == 0 {
+	if c.settings, err = readSettings(node, deps); err != nil || len(c.sites) == 0 {
 		return c, err
 	}
 	trust, err := tlsconfig.Open(tlsconfig.Settings{TruststoreLocation: node.String("console.ssl.truststore.location")})
@@ -108,6 +110,9 @@ func (c *Console) Start() error {
 		c.polling.Go(func() { c.pollSignOuts(ctx) })
 	}
 	for _, at := range c.sites {
+		if warning := c.warning(at); warning != "" {
+			c.deps.Logger.Warn(warning, "address", at.address)
+		}
 		server := &http.Server{
 			Handler: c.handler(at), MaxHeaderBytes: maxHeaderBytes,
 			ReadTimeout: 2 * requestTimeout, ReadHeaderTimeout: requestTimeout, WriteTimeout: 3 * requestTimeout, IdleTimeout: idleTimeout,

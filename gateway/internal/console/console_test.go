@@ -33,6 +33,10 @@ func TestSettings(t *testing.T) {
 		{"PLAINTEXT", "listeners=http://[::1]:1", "through PLAINTEXT"},
 		{"PLAINTEXT", "listeners=http://:1", "only be on loopback"},
 		{"PLAINTEXT", "listeners=auto url=https://c.example", "only be on loopback"},
+		{"PLAINTEXT", "--container listeners=http://:1", "through PLAINTEXT: the console has no authentication"},
+		{"PLAINTEXT", "--container listeners=http://:1 url=https://c.example", "without console.url"},
+		{"SASL_PLAINTEXT", "--container listeners=http://:1" + secret, "through SASL_PLAINTEXT: the console takes passwords"},
+		{"SSL", "--container listeners=http://:1", "want https"},
 		{"PLAINTEXT", "listeners=localhost:1", "want http://host:port"},
 		{"PLAINTEXT", "listeners=auto listener.names=X", "not a client listener"},
 		{"SSL", "listeners=http://localhost:1", "requires client certificates"},
@@ -49,7 +53,8 @@ func TestSettings(t *testing.T) {
 			"listeners": strings.ReplaceAll(c.kafka, " ", "://:1,") + "://:2", "sasl.enabled.mechanisms": "SCRAM-SHA-256",
 			"ssl.keystore.location": keystore, "ssl.truststore.location": ca.File, "ssl.client.auth": "required", "listener.name.sasl_ssl.ssl.client.auth": "required",
 		}
-		for pair := range strings.FieldsSeq(c.console) {
+		pairs, container := strings.CutPrefix(c.console, "--container")
+		for pair := range strings.FieldsSeq(pairs) {
 			key, value, _ := strings.Cut(pair, "=")
 			properties["console."+key] = value
 		}
@@ -61,10 +66,10 @@ func TestSettings(t *testing.T) {
 			t.Fatal(err)
 		}
 		got := "no console"
-		if console, err := New(node, Deps{Listeners: server.Locals()}); err != nil {
+		if console, err := New(node, Deps{Listeners: server.Locals(), Container: container}); err != nil {
 			got = err.Error()
 		} else if len(console.sites) > 0 {
-			got = "through " + console.sites[0].kafka.Name()
+			got = "through " + console.sites[0].kafka.Name() + ": " + console.warning(console.sites[0])
 		}
 		if !strings.Contains(got, c.want) {
 			t.Errorf("%s with %q: got %q, want %q", c.kafka, c.console, got, c.want)

@@ -68,7 +68,7 @@ func (r *request) cookie(kind string) (*http.Cookie, sealer) {
 	scope := r.console.deps.ClusterID() + "/" + r.site.kafka.Name() + "/" + kind
 	// Browsers share cookies among the ports of a host, so the name has to tell clusters apart.
 	c := &http.Cookie{Name: fmt.Sprintf("chancery-%s-%08x", kind, crc32.ChecksumIEEE([]byte(scope))), Path: "/", HttpOnly: true, SameSite: http.SameSiteLaxMode}
-	// What remains is plain HTTP on loopback, where Safari drops secure cookies.
+	// What remains is plain HTTP on loopback or on a container's port that is published there, where Safari drops secure cookies.
 	if r.TLS != nil || r.console.publicURL != "" {
 		c.Name, c.Secure = "__Host-"+c.Name, true
 	}

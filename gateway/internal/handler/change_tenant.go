@@ -148,7 +148,7 @@ func (h *Handlers) checkWithoutACLs(r *Request) error {
 
 func isLoopback(r *Request) bool { return hasLoopbackAddress(r) && r.Conn.SourcePort != 0 }
 
-// isOpenConsole reports whether a request is from a console without a login, which listens only on loopback.
+// isOpenConsole reports whether a request is from a console without a login, and from a browser on this host.
 func isOpenConsole(r *Request) bool {
 	return r.Conn.Local && r.Conn.Principal == principal.Anonymous && hasLoopbackAddress(r)
 }

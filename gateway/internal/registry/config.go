@@ -23,7 +23,7 @@ type site struct {
 	auto                        bool
 }
 
-func readSites(node *configdef.Node, listeners []*listener.Local) (sites []*site, _ error) {
+func readSites(node *configdef.Node, listeners []*listener.Local, container bool) (sites []*site, _ error) {
 	addresses := node.List("schema.registry.listeners")
 	advertised := node.List("schema.registry.advertised.listeners")
 	chosen, err := listener.Choose(listeners, node.List("schema.registry.listener.names"), len(addresses))
@@ -47,7 +47,7 @@ func readSites(node *configdef.Node, listeners []*listener.Local) (sites []*site
 		if len(advertised) > 0 {
 			at.advertised = strings.TrimSuffix(advertised[i], "/")
 		}
-		if err := at.check(); err != nil {
+		if err := at.check(container); err != nil {
 			return nil, fmt.Errorf("schema.registry.listeners: %s: %w", text, err)
 		}
 		sites = append(sites, at)
@@ -56,9 +56,10 @@ func readSites(node *configdef.Node, listeners []*listener.Local) (sites []*site
 }
 
 // check refuses a site that would be easier to get into than its Kafka listener.
-func (at *site) check() error {
+func (at *site) check(container bool) error {
 	_, _, err := net.SplitHostPort(at.address)
 	public, _ := url.Parse(at.advertised)
+	plainContainer := container && at.kafka.TLS() == nil
 	switch name, schemes := at.kafka.Name(), []string{"http", "https"}; {
 	case err != nil, !slices.Contains(schemes, at.scheme):
 		return errors.New("want host:port, http://host:port, https://host:port or auto")
@@ -68,10 +69,22 @@ func (at *site) check() error {
 		return fmt.Errorf("https uses the certificate of listener %s, which has none; name a TLS listener in schema.registry.listener.names", name)
 	case at.scheme == "http" && at.kafka.NeedsCertificate():
 		return fmt.Errorf("listener %s requires client certificates; want https", name)
-	case at.scheme == "http" && at.kafka.HasLogin() && !listener.IsLoopback(at.address) && at.advertised == "":
+	case at.scheme == "http" && at.kafka.HasLogin() && !listener.IsLoopback(at.address) && at.advertised == "" && !plainContainer:
 		return errors.New("passwords would travel unencrypted; want https, or schema.registry.advertised.listeners if a proxy terminates TLS")
 	}
 	return nil
+}
+
+// warning says what a container's site risks; it is empty if there is nothing to say.
+func (at *site) warning() string {
+	switch {
+	case listener.IsLoopback(at.address):
+	case at.kafka.Open():
+		return "the schema registry has no authentication; publish its port only on 127.0.0.1"
+	case at.scheme == "http" && at.advertised == "":
+		return "the schema registry takes passwords unencrypted; publish its port only on 127.0.0.1"
+	}
+	return ""
 }
 
 // Address returns the URL for a client of a Kafka listener, which reaches this gateway at a host; it is empty if there is none.

@@ -52,6 +52,8 @@ type Deps struct {
 	Quotas     *throttle.Manager
 	Usage      *tenantusage.Meter
 	Version    string
+	// Container means that the process runs in a container, whose loopback address nobody else can reach.
+	Container bool
 }
 
 // Registry is a gateway's schema registry. Without schema.registry.listeners it only validates records.
@@ -91,7 +93,7 @@ func New(deps Deps) (r *Registry, err error) {
 		deps.Usage.Measure(tenant.Schemas, func(add func(string, int64)) { r.sizes(func(p string, versions, _ int64) { add(p, versions) }) })
 		deps.Usage.Measure(tenant.SchemaBytes, func(add func(string, int64)) { r.sizes(func(p string, _, bytes int64) { add(p, bytes) }) })
 	}
-	r.sites, err = readSites(deps.Node, deps.Listeners)
+	r.sites, err = readSites(deps.Node, deps.Listeners, deps.Container)
 	return r, err
 }
 
@@ -101,6 +103,9 @@ func (r *Registry) On() bool { return len(r.sites) > 0 }
 // Start listens and serves.
 func (r *Registry) Start() error {
 	for _, at := range r.sites {
+		if warning := at.warning(); warning != "" && r.deps.Container {
+			r.deps.Logger.Warn(warning, "address", at.address)
+		}
 		server := &http.Server{
 			Handler: r.handler(at), MaxHeaderBytes: maxHeaderBytes, ReadTimeout: requestTimeout, WriteTimeout: 3 * requestTimeout,
 			IdleTimeout: idleTimeout,

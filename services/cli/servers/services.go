@@ -37,7 +37,7 @@ var services = []service{
 
 // Commands returns the commands that run a cluster or one of its services.
 func Commands(version string) []*cobra.Command {
-	commands := []*cobra.Command{allCommand(version), playgroundCommand()}
+	commands := []*cobra.Command{allCommand(version), playgroundCommand(), healthCommand()}
 	for _, s := range services {
 		commands = append(commands, serviceCommand(s, version))
 	}
@@ -62,6 +62,7 @@ func (f *settingFlags) add(c *cobra.Command) {
 
 func serviceCommand(s service, version string) *cobra.Command {
 	var flags settingFlags
+	var container bool
 	c := &cobra.Command{
 		Use:   string(s.target) + " --config FILE.properties [--set key=value ...]",
 		Short: s.short,
@@ -75,11 +76,14 @@ func serviceCommand(s service, version string) *cobra.Command {
 				return cli.Failed(err)
 			}
 			app.IgnoreVariables(settings, os.Environ())
-			return cli.Failed(run(c, app.Options{Target: s.target, Settings: settings, Version: version}, ""))
+			return cli.Failed(run(c, app.Options{Target: s.target, Settings: settings, Container: container, Version: version}, ""))
 		},
 	}
 	flags.add(c)
 	c.AddCommand(recoveryCommands(s.target)...)
+	if s.target == app.Gateway {
+		c.Flags().BoolVar(&container, "container", false, "let the console and the schema registry of a listener without TLS listen on all interfaces")
+	}
 	if s.target == app.Tiering {
 		c.AddCommand(tieringStatusCommand(), tieringCheckCommand(), tieringTakeOverCommand())
 	}
@@ -110,7 +114,7 @@ func allCommand(version string) *cobra.Command {
 			if settings.Where("log.dirs") != "--data" {
 				all.Dir, _ = settings.Get("log.dirs")
 			}
-			return cli.Failed(run(c, app.Options{Target: app.All, Settings: settings, Users: users, Version: version}, all.Dir))
+			return cli.Failed(run(c, app.Options{Target: app.All, Settings: settings, Users: users, Container: container, Version: version}, all.Dir))
 		},
 	}
 	c.Flags().StringVar(&all.Dir, "data", all.Dir, "`DIR` for all data")
@@ -137,6 +141,9 @@ func run(c *cobra.Command, options app.Options, dir string) error {
 	app.FitMemory(target, settings, heaptuning.FollowMemoryLimit(c.Context(), logger))
 	options.Logger, options.LogLevel = logger, level
 	return app.Run(c.Context(), options, func(p *app.Process) {
+		if err := serveHealth(c.Context(), os.Getenv(healthVariable), p.Ready); err != nil {
+			logger.Warn("'chancery health' will fail; set "+healthVariable+" to a path that this user can create", "error", err)
+		}
 		// A closed standard output is no reason to end.
 		_, _ = fmt.Fprintln(c.OutOrStdout(), readyLine(target, p, dir))
 		// Scripts rely on standard output being that one line.
