@@ -271,13 +271,13 @@ test-recovery: build s3-server ## destroy disks, nodes and whole clusters, and f
 ARCHS ?= amd64 arm64
 dist: ## packages, images, SBOMs and checksums for Linux, in dist/
 	rm -rf dist
-	go -C deploy/dist run . -archs "$(ARCHS)" -epoch $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || echo 1)}
+	$(STATIC) go -C deploy/dist run . -archs "$(ARCHS)" -epoch $${SOURCE_DATE_EPOCH:-$$(git log -1 --format=%ct 2>/dev/null || echo 1)}
 
 # The chart's custom resources are validated against the definitions in these modules.
 CRD_MODULES := github.com/cert-manager/cert-manager@v1.21.3 github.com/prometheus-operator/prometheus-operator@v0.85.0
 test-deploy: ARCHS = $(shell go env GOARCH)
 test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the chart; needs Linux, root, micromamba, dpkg, rpm and systemd's tools
-	go -C deploy/dist test .
+	$(STATIC) go -C deploy/dist test ./...
 	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags deploy -timeout 40m -v ./services/e2e/deploy
 
 .PHONY: test-chart

@@ -17,9 +17,13 @@ type file struct {
 	mode  int64
 	owner int
 	data  []byte
+	// target makes it a symbolic link.
+	target string
 }
 
 func regular(path string, data []byte) file { return file{path: path, mode: 0o644, data: data} }
+
+func symlink(path, target string) file { return file{path: path, mode: 0o777, target: target} }
 
 // under moves files into a directory.
 func under(dir string, files []file) []file {
@@ -32,7 +36,7 @@ func under(dir string, files []file) []file {
 
 // program is the binary with the licenses that must accompany it.
 func (b build) program() []file {
-	return append([]file{{path: "bin/chancery", mode: 0o755, data: b.binary}}, b.licenses...)
+	return append([]file{{path: "bin/chancery", mode: 0o755, data: b.broker.data}}, b.licenses...)
 }
 
 // commonFiles returns what is the same for all architectures: the files below the prefix, such as /usr, and those of /etc/chancery.
@@ -101,9 +105,9 @@ func (r release) generateManuals(binary string) ([]file, error) {
 	return files, nil
 }
 
-// collectLicenses returns Chancery's license and those of the modules, scripts and fonts in a binary.
-func (r release) collectLicenses(info *buildinfo.BuildInfo) ([]file, error) {
-	args := []string{"list", "-m", "-f", "{{.Path}} {{.Dir}}"}
+// moduleLicenses returns the licenses of the modules in a binary that was compiled from a directory.
+func (r release) moduleLicenses(source string, info *buildinfo.BuildInfo) ([]byte, error) {
+	args := []string{"-C", source, "list", "-m", "-f", "{{.Path}} {{.Dir}}"}
 	for _, dep := range info.Deps {
 		args = append(args, dep.Path)
 	}
@@ -130,6 +134,12 @@ func (r release) collectLicenses(info *buildinfo.BuildInfo) ([]file, error) {
 			texts = fmt.Appendf(texts, "==== %s: %s\n\n%s\n", module, e.Name(), text)
 		}
 	}
+	return texts, nil
+}
+
+// collectLicenses returns Chancery's license and those of the broker's modules, scripts and fonts.
+func (r release) collectLicenses(broker binary) ([]file, error) {
+	texts := slices.Clone(broker.licenses)
 	embedded, err := readFiles(r.source, "gateway/internal/console/static/third_party/*.LICENSE")
 	if err != nil {
 		return nil, err

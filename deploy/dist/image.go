@@ -20,8 +20,23 @@ const (
 
 type object = map[string]any
 
+// variant is what differs between the images.
+type variant struct {
+	name                string
+	files               []file
+	entrypoint, command []string
+	healthInterval      time.Duration
+}
+
+// productionImage must never have a shell.
+func (b build) productionImage() ([]byte, error) {
+	return b.image(variant{
+		name: imageName, entrypoint: []string{"/usr/bin/chancery"}, command: []string{"all", "--container"}, healthInterval: 30 * time.Second,
+	})
+}
+
 // image returns an OCI image layout as a tar archive. Its manifest.json makes it a Docker archive as well.
-func (b build) image() ([]byte, error) {
+func (b build) image(v variant) ([]byte, error) {
 	files := append(under("usr", b.program()),
 		regular("etc/passwd", fmt.Appendf(nil, "chancery:x:%d:%[1]d::/var/lib/chancery:/sbin/nologin\n", imageUser)),
 		regular("etc/group", fmt.Appendf(nil, "chancery:x:%d:\n", imageUser)),
@@ -36,7 +51,7 @@ func (b build) image() ([]byte, error) {
 	} {
 		files = append(files, file{path: dir, mode: 0o770, owner: imageUser})
 	}
-	root, err := b.archive(files)
+	root, err := b.archive(append(files, v.files...))
 	if err != nil {
 		return nil, err
 	}
@@ -51,9 +66,15 @@ func (b build) image() ([]byte, error) {
 		"created": b.time.Format(time.RFC3339), "os": "linux", "architecture": b.arch,
 		"rootfs": object{"type": "layers", "diff_ids": []string{digest(root)}},
 		"config": object{
-			"User": fmt.Sprintf("%d:%[1]d", imageUser), "WorkingDir": "/var/lib/chancery", "Env": []string{"PATH=/usr/bin"},
-			"Entrypoint":   []string{"/usr/bin/chancery"},
-			"Cmd":          []string{"all", "--container"},
+			"User": fmt.Sprintf("%d:%[1]d", imageUser), "WorkingDir": "/var/lib/chancery",
+			// Engines mount a writable /dev/shm, also in a read-only container.
+			"Env": []string{"PATH=/usr/bin", "CHANCERY_HEALTH_SOCKET=/dev/shm/chancery-health"},
+			"Healthcheck": object{
+				"Test": []string{"CMD", "/usr/bin/chancery", "health"}, "Interval": v.healthInterval,
+				"StartPeriod": 5 * time.Minute, "StartInterval": time.Second,
+			},
+			"Entrypoint":   v.entrypoint,
+			"Cmd":          v.command,
 			"ExposedPorts": object{"9092/tcp": object{}},
 			"Labels": object{
 				"org.opencontainers.image.title": "Chancery", "org.opencontainers.image.description": description,
@@ -65,13 +86,13 @@ func (b build) image() ([]byte, error) {
 		"schemaVersion": 2, "mediaType": mediaType + "manifest.v1+json", "config": config, "layers": []object{layer},
 	}))
 	// Tools copy a layout without further arguments only if it has one entry, so it has one tag. Docker also gets the version as one.
-	const reference = imageName + ":latest"
+	reference := v.name + ":latest"
 	maps.Copy(manifest, object{
 		"platform":    object{"os": "linux", "architecture": b.arch},
 		"annotations": object{"io.containerd.image.name": reference, "org.opencontainers.image.ref.name": "latest"},
 	})
 	index := encode(object{"schemaVersion": 2, "mediaType": mediaType + "index.v1+json", "manifests": []object{manifest}})
-	tags := []string{reference, imageName + ":" + b.version}
+	tags := []string{reference, v.name + ":" + b.version}
 	forDocker := encode([]object{{"Config": configPath, "RepoTags": tags, "Layers": []string{layerPath}}})
 	return b.archive(append(blobs,
 		regular("oci-layout", encode(object{"imageLayoutVersion": "1.0.0"})),

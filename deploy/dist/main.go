@@ -1,4 +1,4 @@
-// Command dist builds the release files: a tar.gz, a deb, an rpm, an OCI image and an SBOM per architecture, and their checksums.
+// Command dist builds the release files: a tar.gz, a deb, an rpm, two OCI images and their SBOMs per architecture, and their checksums.
 //
 // It is a separate module so that packaging libraries stay out of the broker's dependencies. Its output must depend only on the
 // sources and the Go version, never on the time or on files of the build machine.
@@ -23,6 +23,9 @@ import (
 const (
 	description = "A broker for Apache Kafka's protocol, split into services"
 	license     = "Apache-2.0"
+
+	brokerSource  = "services/cmd/chancery"
+	toolboxSource = "deploy/dist/toolbox"
 )
 
 // release is what all architectures have in common.
@@ -33,16 +36,22 @@ type release struct {
 	time    time.Time
 	// prefixed and settings are the results of commonFiles.
 	prefixed, settings []file
+	toolboxCommands    []string
 }
 
 // build is a release compiled for one architecture.
 type build struct {
 	release
-	arch   string
-	binary []byte
-	info   *buildinfo.BuildInfo
+	arch            string
+	broker, toolbox binary
 	// licenses have paths relative to the installation prefix.
 	licenses []file
+}
+
+// binary is a compiled program, with the licenses of its modules.
+type binary struct {
+	data, licenses []byte
+	info           *buildinfo.BuildInfo
 }
 
 func main() {
@@ -61,7 +70,7 @@ func run(r release, archs []string, out string) (err error) {
 	if len(archs) == 0 || slices.ContainsFunc(archs, func(a string) bool { return a != "amd64" && a != "arm64" }) {
 		return fmt.Errorf("architectures %q: want amd64, arm64 or both", archs)
 	}
-	version, err := os.ReadFile(filepath.Join(r.source, "services/cmd/chancery/VERSION"))
+	version, err := os.ReadFile(filepath.Join(r.source, brokerSource, "VERSION"))
 	if r.version = strings.TrimSpace(string(version)); err != nil {
 		return err
 	}
@@ -75,11 +84,15 @@ func run(r release, archs []string, out string) (err error) {
 	if err := os.MkdirAll(out, 0o755); err != nil {
 		return err
 	}
-	native, err := r.compile(runtime.GOOS, runtime.GOARCH)
+	native, err := r.compile(brokerSource, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
 		return err
 	}
 	if r.prefixed, r.settings, err = r.commonFiles(native); err != nil {
+		return err
+	}
+	r.toolboxCommands, err = r.listToolbox()
+	if err != nil {
 		return err
 	}
 	var sums []byte
@@ -88,7 +101,10 @@ func run(r release, archs []string, out string) (err error) {
 		if err != nil {
 			return err
 		}
-		formats := map[string]func() ([]byte, error){"tar.gz": b.tarball, "deb": b.deb, "rpm": b.rpm, "oci.tar": b.image, "cdx.json": b.sbom}
+		formats := map[string]func() ([]byte, error){
+			"tar.gz": b.tarball, "deb": b.deb, "rpm": b.rpm, "oci.tar": b.productionImage, "cdx.json": b.productionSBOM,
+			"dev.oci.tar": b.developmentImage, "dev.cdx.json": b.developmentSBOM,
+		}
 		for _, extension := range slices.Sorted(maps.Keys(formats)) {
 			name := b.name() + "." + extension
 			data, err := formats[extension]()
@@ -105,29 +121,52 @@ func run(r release, archs []string, out string) (err error) {
 	return os.WriteFile(filepath.Join(out, "SHA256SUMS"), sums, 0o644)
 }
 
-func (r release) build(arch string) (build, error) {
-	b := build{release: r, arch: arch}
-	path, err := r.compile("linux", arch)
+func (r release) listToolbox() ([]string, error) {
+	native, err := r.compile(toolboxSource, runtime.GOOS, runtime.GOARCH)
 	if err != nil {
-		return b, err
+		return nil, err
 	}
-	if b.binary, err = os.ReadFile(path); err != nil {
-		return b, err
+	names, err := r.output(native)
+	return strings.Fields(string(names)), err
+}
+
+func (r release) build(arch string) (build, error) {
+	broker, err := r.linuxBinary(brokerSource, arch)
+	if err != nil {
+		return build{}, err
 	}
-	if b.info, err = buildinfo.ReadFile(path); err != nil {
-		return b, err
+	toolbox, err := r.linuxBinary(toolboxSource, arch)
+	if err != nil {
+		return build{}, err
 	}
-	b.licenses, err = r.collectLicenses(b.info)
-	return b, err
+	licenses, err := r.collectLicenses(broker)
+	return build{release: r, arch: arch, broker: broker, toolbox: toolbox, licenses: licenses}, err
+}
+
+func (r release) linuxBinary(source, arch string) (binary, error) {
+	path, err := r.compile(source, "linux", arch)
+	if err != nil {
+		return binary{}, err
+	}
+	data, err := os.ReadFile(path)
+	if err != nil {
+		return binary{}, err
+	}
+	info, err := buildinfo.ReadFile(path)
+	if err != nil {
+		return binary{}, err
+	}
+	licenses, err := r.moduleLicenses(source, info)
+	return binary{data: data, licenses: licenses, info: info}, err
 }
 
 func (b build) name() string { return "chancery_" + b.version + "_linux_" + b.arch }
 
 // compile builds a static binary and returns its path.
-func (r release) compile(goos, arch string) (string, error) {
-	path := filepath.Join(r.work, "chancery-"+goos+"-"+arch)
+func (r release) compile(source, goos, arch string) (string, error) {
+	path := filepath.Join(r.work, filepath.Base(source)+"-"+goos+"-"+arch)
 	_, err := r.output("env", "CGO_ENABLED=0", "GOOS="+goos, "GOARCH="+arch,
-		"go", "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", path, "./services/cmd/chancery")
+		"go", "-C", source, "build", "-trimpath", "-buildvcs=false", "-ldflags=-w", "-o", path, ".")
 	return path, err
 }
 

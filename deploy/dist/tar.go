@@ -30,7 +30,11 @@ func (r release) archive(files []file) ([]byte, error) {
 	w := tar.NewWriter(&out)
 	for _, name := range slices.Sorted(maps.Keys(entries)) {
 		f := entries[name]
-		if err := w.WriteHeader(&tar.Header{Name: name, Mode: f.mode, Uid: f.owner, Size: int64(len(f.data)), ModTime: r.time}); err != nil {
+		header := &tar.Header{Name: name, Mode: f.mode, Uid: f.owner, Size: int64(len(f.data)), ModTime: r.time}
+		if f.target != "" {
+			header.Typeflag, header.Linkname = tar.TypeSymlink, f.target
+		}
+		if err := w.WriteHeader(header); err != nil {
 			return nil, err
 		}
 		if _, err := w.Write(f.data); err != nil {

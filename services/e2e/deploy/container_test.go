@@ -10,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -18,12 +17,13 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// container is a process that sees only a read-only root directory and its mounts.
+// container is a process that sees only a root directory, by default read-only, and its mounts.
 type container struct {
 	Root, Dir string
 	Args, Env []string
 	UID, GID  int
 	Groups    []int
+	Writable  bool
 	// Mounts maps paths in the container to paths outside.
 	Mounts map[string]string
 }
@@ -41,6 +41,12 @@ func (c container) run(t *testing.T, args ...string) string {
 	return out
 }
 
+func (c container) try(args ...string) error {
+	c.Args = args
+	_, err := output(c.command())
+	return err
+}
+
 func enterContainer(spec string) error {
 	var c container
 	if err := json.Unmarshal([]byte(spec), &c); err != nil {
@@ -51,8 +57,10 @@ func enterContainer(spec string) error {
 	for inside, outside := range c.Mounts {
 		err = errors.Join(err, os.MkdirAll(c.Root+inside, 0o755), syscall.Mount(outside, c.Root+inside, "", syscall.MS_BIND, ""))
 	}
-	err = errors.Join(err, syscall.Mount("", c.Root, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, ""),
-		syscall.Chroot(c.Root), os.Chdir(c.Dir), syscall.Setgroups(c.Groups), syscall.Setgid(c.GID), syscall.Setuid(c.UID),
+	if !c.Writable {
+		err = errors.Join(err, syscall.Mount("", c.Root, "", syscall.MS_BIND|syscall.MS_REMOUNT|syscall.MS_RDONLY, ""))
+	}
+	err = errors.Join(err, syscall.Chroot(c.Root), os.Chdir(c.Dir), syscall.Setgroups(c.Groups), syscall.Setgid(c.GID), syscall.Setuid(c.UID),
 		os.Setenv("PATH", "/usr/local/bin:/usr/bin"))
 	if err != nil {
 		return err
@@ -141,12 +149,17 @@ func (p *process) stop(grace time.Duration) error {
 
 func (p *process) awaitReady(t *testing.T) {
 	t.Helper()
-	wait.Until(t, "the ready line", func() error {
+	p.awaitLog(t, " is ready: ")
+}
+
+func (p *process) awaitLog(t *testing.T, pattern string) {
+	t.Helper()
+	wait.Until(t, "a line with "+pattern, func() error {
 		select {
 		case <-p.exited:
 			t.Fatalf("exited before it was ready: %v; %s", p.err, p.tail())
 		default:
 		}
-		return expect(strings.Contains(readFile(t, p.log), " is ready: "), "%s", p.tail())
+		return expect(regexp.MustCompile(pattern).MatchString(readFile(t, p.log)), "%s", p.tail())
 	})
 }

@@ -35,17 +35,17 @@ func artifact(t *testing.T, extension string) string {
 // image is an unpacked image; its container runs the entry point without arguments.
 type image struct {
 	container
-	defaultArgs []string
+	defaultArgs, healthCheck []string
 }
 
 // pullImage pushes the OCI layout to a registry and unpacks it from there.
-func pullImage(t *testing.T) image {
+func pullImage(t *testing.T, extension string) image {
 	t.Helper()
 	const registry, name = "127.0.0.1:5000", "127.0.0.1:5000/chancery"
 	defer start(t, "registry", exec.Command("crane", "registry", "serve", "--address", registry)).kill()
 	wait.Until(t, "the registry", func() error { _, err := get(http.DefaultClient, "http://"+registry+"/v2/"); return err })
 	layout, root := t.TempDir(), t.TempDir()
-	run(t, "tar", "-xf", artifact(t, "oci.tar"), "-C", layout)
+	run(t, "tar", "-xf", artifact(t, extension), "-C", layout)
 	run(t, "crane", "push", layout, name)
 	run(t, "crane", "export", name, layout+"/root.tar")
 	run(t, "tar", "-xf", layout+"/root.tar", "-C", root)
@@ -54,13 +54,14 @@ func pullImage(t *testing.T) image {
 		Config struct {
 			User, WorkingDir     string
 			Entrypoint, Cmd, Env []string
+			Healthcheck          struct{ Test []string }
 		}
 	}](t, run(t, "crane", "config", name)).Config
 	c := container{Root: root, Dir: config.WorkingDir, Args: slices.Clip(config.Entrypoint), Env: slices.Clip(config.Env)}
 	if _, err := fmt.Sscanf(config.User, "%d:%d", &c.UID, &c.GID); err != nil || c.UID == 0 {
 		t.Fatalf("the image's user is %q, want numeric ids other than root's", config.User)
 	}
-	return image{c, config.Cmd}
+	return image{c, config.Cmd, config.Healthcheck.Test[1:]}
 }
 
 // newVolume copies a directory of the image with its owner, as Docker does for a new volume.
@@ -72,18 +73,23 @@ func (i image) newVolume(t *testing.T, path string) string {
 
 func TestImage(t *testing.T) {
 	run(t, "crane", "validate", "--tarball", artifact(t, "oci.tar"))
-	i := pullImage(t)
+	i := pullImage(t, "oci.tar")
 	if !x509.NewCertPool().AppendCertsFromPEM([]byte(readFile(t, i.Root+"/etc/ssl/certs/ca-certificates.crt"))) {
 		t.Error("the image has no CA certificates")
+	}
+	if programs := run(t, "find", i.Root, "!", "-type", "d", "-perm", "/111", "-printf", "%P "); programs != "usr/bin/chancery " {
+		t.Errorf("the image has the programs %s, want only chancery", programs)
 	}
 	i.Args = append(i.Args, i.defaultArgs...)
 	// OpenShift runs an image under a user id of its choice, with group 0.
 	for _, ids := range [][2]int{{i.UID, i.GID}, {1000620000, 0}} {
-		i.UID, i.GID, i.Mounts = ids[0], ids[1], map[string]string{i.Dir: i.newVolume(t, i.Dir)}
+		i.UID, i.GID, i.Mounts = ids[0], ids[1], map[string]string{i.Dir: i.newVolume(t, i.Dir), "/dev/shm": i.newVolume(t, "/tmp")}
 		p := start(t, fmt.Sprint("all-as-", i.UID), i.command())
 		p.awaitReady(t)
 		roundTrip(t, kgo.SeedBrokers("localhost:9092"))
+		i.run(t, i.healthCheck...)
 		check(t, p.stop(patience))
+		contains(t, "the health check after the stop", fmt.Sprint(i.try(i.healthCheck...)), "not ready")
 	}
 }
 
@@ -101,7 +107,7 @@ func TestCompose(t *testing.T) {
 			}
 		}
 	}](t, run(t, "docker-compose", "-f", repository+"/deploy/compose.yaml", "config", "--format=json")).Services
-	i, hosts, published := pullImage(t), "", map[string]string{}
+	i, hosts, published := pullImage(t, "oci.tar"), "", map[string]string{}
 	for n, name := range slices.Sorted(maps.Keys(services)) {
 		ip := fmt.Sprint("127.78.0.", n+1)
 		hosts += ip + " " + name + "\n"
@@ -110,18 +116,20 @@ func TestCompose(t *testing.T) {
 		}
 	}
 	check(t, setHosts(i.Root, hosts))
-	processes := map[string]*process{}
+	processes, containers := map[string]*process{}, map[string]container{}
 	for name, s := range services {
 		contains(t, "the archive's tags", run(t, "tar", "-xOf", artifact(t, "oci.tar"), "manifest.json"), strconv.Quote(s.Image))
 		c := i.container
-		c.Args, c.Mounts = append(c.Args, s.Command...), map[string]string{}
+		c.Args, c.Mounts = append(c.Args, s.Command...), map[string]string{"/dev/shm": i.newVolume(t, "/tmp")}
 		for _, v := range s.Volumes {
 			c.Mounts[v.Target] = i.newVolume(t, v.Target)
 		}
+		containers[name] = c
 		processes[name] = start(t, name, c.command())
 	}
-	for _, p := range processes {
+	for name, p := range processes {
 		p.awaitReady(t)
+		i.awaitHealthy(t, containers[name])
 	}
 	roundTrip(t, kgo.SeedBrokers("localhost:9092"), kgo.Dialer(func(_ context.Context, network, address string) (net.Conn, error) {
 		return net.Dial(network, published[address])

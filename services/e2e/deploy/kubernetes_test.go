@@ -32,7 +32,7 @@ const (
 )
 
 func TestKubernetes(t *testing.T) {
-	latest := pullImage(t)
+	latest := pullImage(t, "oci.tar")
 	older := latest
 	older.Root = latest.newVolume(t, "/")
 	images := map[string]image{current: latest, previous: older}

@@ -24,10 +24,15 @@ func TestChecksums(t *testing.T) {
 
 func TestSBOMMatchesAScanOfTheImage(t *testing.T) {
 	t.Setenv("SYFT_CHECK_FOR_APP_UPDATE", "false")
-	listed := strings.Fields(run(t, "syft", "convert", artifact(t, "cdx.json"), "-o", "purls"))
+	compareSBOM(t, "cdx.json", "oci.tar")
+	compareSBOM(t, "dev.cdx.json", "dev.oci.tar")
+}
+
+func compareSBOM(t *testing.T, sbom, image string) {
+	listed := strings.Fields(run(t, "syft", "convert", artifact(t, sbom), "-o", "purls"))
 	scan := decode[struct {
 		Artifacts []struct{ Name, Version string }
-	}](t, run(t, "syft", "scan", "oci-archive:"+artifact(t, "oci.tar"), "-o", "json"))
+	}](t, run(t, "syft", "scan", "oci-archive:"+artifact(t, image), "-o", "json"))
 	var found []string
 	for _, a := range scan.Artifacts {
 		if !strings.HasPrefix(a.Name, "chancery.example/") {
@@ -36,6 +41,7 @@ func TestSBOMMatchesAScanOfTheImage(t *testing.T) {
 	}
 	slices.Sort(listed)
 	slices.Sort(found)
+	found = slices.Compact(found)
 	if len(found) == 0 || !strings.EqualFold(fmt.Sprint(listed), fmt.Sprint(found)) {
 		t.Errorf("the SBOM lists %v, want %v", listed, found)
 	}

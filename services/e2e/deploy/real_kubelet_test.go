@@ -100,7 +100,7 @@ func awaitAtomicPoint(t *testing.T, c *controlPlane) string {
 // createSecrets follows the manual, and returns the options for the clients of the operator and of the tenant.
 func createSecrets(t *testing.T) (operator, tenant []kgo.Opt) {
 	dir := t.TempDir()
-	programs := pullImage(t)
+	programs := pullImage(t, "oci.tar")
 	followManual(t, programs, guestNamespace, dir, "Logins")
 	followManual(t, programs, guestNamespace, dir, "Without cert-manager")
 	adminPassword := strings.TrimSpace(readFile(t, dir+"/admin-password"))
