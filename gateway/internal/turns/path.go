@@ -2,14 +2,15 @@ package turns
 
 import (
 	"encoding/binary"
+	"math/bits"
 	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// Path is the disks and followers that a request waits for. Each path has its own window, so that one which hangs does not stop a
-// tenant's requests for the others.
+// Path is the disks and followers that a request waits for. One that is slow or hangs gets its own window (group.go), so that it
+// does not stop a tenant's requests for the others.
 type Path struct {
 	// Each member sets one bit. Two that have the same bit merely share a window.
 	disks, followers uint64
@@ -36,6 +37,8 @@ func (p *Path) AddFollowers(partition *metadata.Partition) {
 		p.followers |= 1 << (uint32(id) % 64)
 	}
 }
+
+func (p *Path) isReplicated() bool { return bits.OnesCount64(p.followers) > 1 }
 
 // AddRelay says that replicas read the records from the object store. That delay is no overload.
 func (p *Path) AddRelay() { p.jitter = time.Second }

@@ -3,7 +3,6 @@ package turns
 import (
 	"context"
 	"maps"
-	"math/bits"
 	"slices"
 	"sync"
 	"time"
@@ -41,6 +40,8 @@ type Queue struct {
 	mu     sync.Mutex
 	shares map[tenant.Prefix]*share
 	paths  map[Path]*pathUse
+	// groups are those that have paths, the oldest first.
+	groups []*group
 	// leadBytes is the most that any tenant has been given.
 	leadBytes int64
 	// blocked are the flows that have waiting turns.
@@ -53,18 +54,14 @@ type Queue struct {
 // share is what a tenant has had of a queue.
 type share struct {
 	givenBytes int64
-	flows      map[Path]*flow
+	flows      map[*group]*flow
 }
 
-// flow is the requests of one tenant on one path.
+// flow is the requests of one tenant on one group of paths.
 type flow struct {
 	window
 	share *share
-	path  *pathUse
-	// jitter is a delay that is normal on the path, and says nothing about its load.
-	jitter time.Duration
-	// replicated means that its requests wait for followers.
-	replicated bool
+	group *group
 	// fullAt is when the window last had no room for a request.
 	fullAt time.Time
 	// readBytes is what recent reads have returned; 0 before the first.
@@ -72,7 +69,7 @@ type flow struct {
 	// waiting is in order of arrival. While it has any, watchdog runs.
 	waiting  []*Turn
 	watchdog *time.Timer
-	// Nothing waits for a hung path, and nothing counts as in flight on it. Each hang begins an epoch.
+	// Nothing waits for a hung path, and nothing counts as in flight on it. Each silence begins an epoch.
 	hung  bool
 	epoch int
 	// paused is set after a request that was too large for its window; see excess.go.
@@ -90,13 +87,14 @@ type Turn struct {
 
 	queue   *Queue
 	flow    *flow
+	path    *pathUse
 	granted chan struct{}
 	// The other fields are set when the turn begins. It is in flight if epoch is its flow's.
 	began        time.Time
 	chargedBytes int64
 	epoch        int
-	// givenBefore is what its tenant had been given until then, and pathBytes what was in flight on its path, itself included.
-	givenBefore, pathBytes int64
+	// givenBefore is what its tenant had been given until then, and groupBytes what was in flight in its group, itself included.
+	givenBefore, groupBytes int64
 }
 
 func newQueue(r Resource, w *waits) *Queue {
@@ -129,6 +127,7 @@ func (q *Queue) Wait(ctx context.Context, r Request) *Turn {
 		q.mu.Unlock()
 		return t
 	}
+	t.granted = make(chan struct{})
 	q.enqueue(t)
 	q.mu.Unlock()
 	select {
@@ -153,15 +152,19 @@ func (t *Turn) End(bytes int64) {
 	now := time.Now()
 	f.hung = false
 	if t.epoch == f.epoch {
-		if f.path.prober == nil { // A probe lowers the rate, and the window would take many round trips to grow back.
+		if f.group.prober == nil { // A probe lowers the rate, and the window would take many round trips to grow back.
 			f.measureRate(now, bytes)
 		}
-		f.answer(now, now.Sub(t.began), bytes, f.path.alone == t)
+		f.answer(now, now.Sub(t.began), bytes, f.group.alone == t)
 		f.noteSlack(now, t)
+		f.group.noteAnswer(now, t)
 		f.addInFlight(-t.chargedBytes)
 	}
-	if f.path.alone == t {
-		f.path.endProbe()
+	t.path.noteAnswer(now, t)
+	t.path.inFlightBytes -= t.chargedBytes
+	q.regroup(now, t.path)
+	if f.group.alone == t {
+		f.group.endProbe()
 	}
 	f.readBytes = max(bytes, f.readBytes-f.readBytes/4)
 	q.give(f.share, bytes-t.chargedBytes)
@@ -174,7 +177,8 @@ func (t *Turn) End(bytes int64) {
 // arrive finds a turn's flow, and reports whether the turn has begun.
 func (q *Queue) arrive(now time.Time, t *Turn, r Request) bool {
 	q.forgetIdle(now)
-	t.flow = q.flowOf(r)
+	t.path = q.usePath(now, r.Path)
+	t.flow = q.shareOf(r.Tenant).flowIn(t.path.group)
 	if q.latest != nil && q.latest != t.flow.share {
 		q.sharedAt = now
 	}
@@ -186,20 +190,20 @@ func (q *Queue) arrive(now time.Time, t *Turn, r Request) bool {
 	return true
 }
 
-func (q *Queue) flowOf(r Request) *flow {
-	s := q.shares[r.Tenant]
+func (q *Queue) shareOf(who tenant.Prefix) *share {
+	s := q.shares[who]
 	if s == nil {
-		s = &share{flows: map[Path]*flow{}}
-		q.shares[r.Tenant] = s
+		s = &share{flows: map[*group]*flow{}}
+		q.shares[who] = s
 	}
-	f := s.flows[r.Path]
+	return s
+}
+
+func (s *share) flowIn(g *group) *flow {
+	f := s.flows[g]
 	if f == nil {
-		if q.paths[r.Path] == nil {
-			q.paths[r.Path] = new(pathUse)
-		}
-		f = &flow{share: s, path: q.paths[r.Path], jitter: r.Path.jitter, replicated: bits.OnesCount64(r.Path.followers) > 1}
-		f.path.flows++
-		s.flows[r.Path] = f
+		f = &flow{share: s, group: g}
+		s.flows[g] = f
 	}
 	return f
 }
@@ -249,16 +253,17 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 func savedBytes(long int64) int64 { return long + longQueueBytes }
 
 func (f *flow) send(now time.Time, t *Turn) {
+	t.began = now
+	t.path.inFlightBytes += t.chargedBytes
 	if f.hung {
 		t.epoch = -1
 		return
 	}
 	t.epoch = f.epoch
-	t.began = now
 	f.wake(now)
-	f.path.noteSent(t)
+	f.group.noteSent(t)
 	f.addInFlight(t.chargedBytes)
-	t.pathBytes = f.path.inFlightBytes
+	t.groupBytes = f.group.inFlightBytes
 }
 
 // windows returns a flow's limits for a request that takes the lead, and for one that stays behind it.
@@ -270,15 +275,15 @@ func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
 	if shared && q.resource == coldReads {
 		distance = min(distance, storeDistance)
 	}
-	distance = max(distance, f.path.slack.latency)
-	if f.replicated {
+	distance = max(distance, f.group.slack.latency)
+	if f.group.replicated {
 		distance *= 2 // A lone append finds the followers' fetches waiting. Any other waits for their next round too.
 	}
-	long = f.limitBytes(distance, longQueue+f.jitter, longQueueBytes)
+	long = f.limitBytes(distance, longQueue+f.group.jitter, longQueueBytes)
 	if !shared {
 		return long, long
 	}
-	short = f.limitBytes(distance, shortQueue+f.jitter, shortQueueBytes)
+	short = f.limitBytes(distance, shortQueue+f.group.jitter, shortQueueBytes)
 	if q.resource == coldReads {
 		// The last request may exceed a window. On a narrow link a block is so large that the window is rounded to the nearest one.
 		short = max(short-leastColdReadBytes/2, shortQueueBytes)
@@ -311,9 +316,8 @@ func (q *Queue) enqueue(t *Turn) {
 	if len(f.waiting) == 0 {
 		q.blocked = append(q.blocked, f)
 		f.wake(time.Now())
-		f.watchdog = time.AfterFunc(time.Until(f.hungAt()), func() { q.checkSilence(f) })
+		f.watchdog = time.AfterFunc(time.Until(f.silentAt()), func() { q.checkSilence(f) })
 	}
-	t.granted = make(chan struct{})
 	f.waiting = append(f.waiting, t)
 }
 
@@ -349,7 +353,12 @@ func (q *Queue) admitWaiting(now time.Time) {
 	}
 }
 
-func (f *flow) hungAt() time.Time { return f.progressAt.Add(silence + min(f.latency, silence)) }
+func (f *flow) silentAt() time.Time {
+	if f.group.mixed {
+		return f.progressAt.Add(f.group.patience())
+	}
+	return f.progressAt.Add(silence + min(f.latency, silence))
+}
 
 // checkSilence lets all requests for a hung path go. They then time out or are retried as ever, and give up their memory.
 func (q *Queue) checkSilence(f *flow) {
@@ -359,13 +368,17 @@ func (q *Queue) checkSilence(f *flow) {
 		return
 	}
 	now := time.Now()
-	if now.Before(f.hungAt()) {
-		f.watchdog.Reset(f.hungAt().Sub(now))
+	if now.Before(f.silentAt()) {
+		f.watchdog.Reset(f.silentAt().Sub(now))
 		return
 	}
-	f.hung = true
 	f.epoch++
 	f.addInFlight(-f.inFlightBytes)
+	if f.group.mixed {
+		q.separate(f.group)
+	} else {
+		f.hung = true
+	}
 	q.admitWaiting(now)
 }
 
@@ -375,12 +388,7 @@ func (q *Queue) forgetIdle(now time.Time) {
 	}
 	q.sweptAt = now
 	for prefix, s := range q.shares {
-		for path, f := range s.flows {
-			if f.inFlightBytes == 0 && now.Sub(f.progressAt) > memory {
-				delete(s.flows, path)
-				f.path.flows--
-			}
-		}
+		maps.DeleteFunc(s.flows, func(_ *group, f *flow) bool { return f.inFlightBytes == 0 && now.Sub(f.progressAt) > memory })
 		if len(s.flows) > 0 {
 			continue
 		}
@@ -389,5 +397,5 @@ func (q *Queue) forgetIdle(now time.Time) {
 			q.latest = nil
 		}
 	}
-	maps.DeleteFunc(q.paths, func(_ Path, p *pathUse) bool { return p.flows == 0 })
+	q.forgetIdlePaths(now)
 }

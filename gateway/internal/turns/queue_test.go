@@ -46,9 +46,10 @@ type client struct {
 	leastOfShare float64
 }
 
+const warmUp, measured = 10 * time.Second, 20 * time.Second
+
 // compete returns each client's share of a capacity, once things have settled, and checks the least ones.
 func compete(t *testing.T, capacity int64, clients []client, serve func(who, connection int) int64) []float64 {
-	const warmUp, measured = 10 * time.Second, 20 * time.Second
 	began := time.Now()
 	got := make([]atomic.Int64, len(clients))
 	var running sync.WaitGroup
@@ -91,8 +92,12 @@ func wantEqual(t *testing.T, a, b float64) {
 }
 
 func use(q *Queue, b *bottleneck, who, connection int, bytes int64) int64 {
-	turn := q.Wait(context.Background(), Request{Tenant: tenant.Prefix(fmt.Sprint(who)), Bytes: bytes})
-	time.Sleep(stagger(who, connection))
+	return useFor(q, b, Request{Tenant: tenant.Prefix(fmt.Sprint(who)), Bytes: bytes}, stagger(who, connection))
+}
+
+func useFor(q *Queue, b *bottleneck, r Request, delay time.Duration) int64 {
+	turn := q.Wait(context.Background(), r)
+	time.Sleep(delay)
 	b.pass(turn.Bytes)
 	turn.End(turn.Bytes)
 	return turn.Bytes
@@ -141,6 +146,67 @@ func TestTenantsShareABottleneck(t *testing.T) {
 	}
 }
 
+func TestMorePathsGainNothing(t *testing.T) {
+	for _, paths := range []int{2, 30} {
+		t.Run(fmt.Sprint(paths), func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := queueOf(Appends)
+				b := &bottleneck{perSecond: 8_000_000, pieceBytes: 1 << 30}
+				clients := []client{{inFlight: 5, wantedShare: 0.25}, {inFlight: 5, leastOfShare: 0.3}, {inFlight: 120, leastOfShare: 0.3}}
+				shares := compete(t, b.perSecond, clients, func(who, connection int) int64 {
+					follower := 0
+					if who == 2 {
+						follower = connection % paths
+					}
+					return replicate(q, b, who, connection, follower)
+				})
+				wantEqual(t, shares[1], shares[2])
+			})
+		})
+	}
+}
+
+func TestASlowOrHungPathDoesNotStopItsTenantsOthers(t *testing.T) {
+	const capacity = 8_000_000
+	for name, c := range map[string]struct {
+		perSecond int64
+		// The path breaks so long before the measurement as it may take to notice that.
+		distance, noticed time.Duration
+	}{
+		"slow":    {capacity / 8, 0, 5 * time.Second},
+		"distant": {capacity, 200 * time.Millisecond, 5 * time.Second},
+		"hung":    {capacity, time.Minute, time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := queueOf(Appends)
+				healthy := &bottleneck{perSecond: capacity, pieceBytes: 1 << 30}
+				broken := &bottleneck{perSecond: c.perSecond, pieceBytes: 1 << 30, distance: c.distance}
+				breaksAt := time.Now().Add(warmUp - c.noticed)
+				// The last two are connections of one tenant.
+				clients := []client{{inFlight: 1, wantedShare: 0.005}, {inFlight: 10, leastOfShare: 0.95}, {inFlight: 20}}
+				compete(t, capacity, clients, func(who, connection int) int64 {
+					if who < 2 {
+						return replicate(q, healthy, who, connection, connection%2)
+					}
+					b := healthy
+					if time.Now().After(breaksAt) {
+						b = broken
+					}
+					return replicate(q, b, 1, 100+connection, 2)
+				})
+			})
+		})
+	}
+}
+
+// replicate is an append that waits for one of its leader's followers.
+func replicate(q *Queue, b *bottleneck, who, connection, follower int) int64 {
+	r := Request{Tenant: tenant.Prefix(fmt.Sprint(who)), Bytes: 100_000}
+	r.Path.AddFollowers(&metadata.Partition{ISR: []int32{1, int32(2 + follower)}})
+	return useFor(q, b, r, stagger(who, connection))
+}
+
 func TestLargeRecordsGainNothing(t *testing.T) {
 	const mb = 1_000_000
 	// A resource that interleaves requests gives the one large request in flight no more than each small one.
@@ -157,6 +223,19 @@ func TestLargeRecordsGainNothing(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestALargeRecordIsNoHang(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := queueOf(Appends)
+		b := &bottleneck{perSecond: 10_000_000, pieceBytes: 1 << 30}
+		clients := []client{{inFlight: 3, bytes: 8_000_000, startsAfter: time.Second}, {inFlight: 5, bytes: 100_000}}
+		shares := compete(t, b.perSecond, clients, func(who, connection int) int64 {
+			r := Request{Tenant: tenant.Prefix(fmt.Sprint(who)), Bytes: clients[who].bytes, Path: Path{disks: 1 << (connection % 3)}}
+			return useFor(q, b, r, stagger(who, connection))
+		})
+		wantEqual(t, shares[0], shares[1])
+	})
 }
 
 func TestATenantCanUseWhatOthersLeave(t *testing.T) {
@@ -250,8 +329,8 @@ func TestAHungPathIsNoOverload(t *testing.T) {
 		if q.Try(request("a", 2)) != nil {
 			t.Fatal("got a turn beyond the window")
 		}
-		if q.Try(request("a", 3)) == nil || q.Try(request("b", 2)) == nil {
-			t.Error("another path or another tenant has to wait")
+		if q.Try(request("b", 2)) == nil {
+			t.Error("another tenant has to wait")
 		}
 		began := time.Now()
 		for range 10 {
@@ -285,8 +364,8 @@ func TestNothingRemainsOfAnIdleTenant(t *testing.T) {
 		first.End(100)
 		time.Sleep(2 * memory)
 		q.Try(Request{Tenant: "b"})
-		if len(q.shares) != 1 || len(q.blocked) != 0 {
-			t.Errorf("got %d tenants and %d blocked flows, want 1 and 0", len(q.shares), len(q.blocked))
+		if len(q.shares) != 1 || len(q.blocked) != 0 || len(q.groups) != 1 {
+			t.Errorf("got %d tenants, %d blocked flows and %d groups, want 1, 0 and 1", len(q.shares), len(q.blocked), len(q.groups))
 		}
 	})
 }

@@ -27,7 +27,7 @@ type slack struct {
 
 // noteSlack is called for an answered turn that still counts as in flight.
 func (f *flow) noteSlack(now time.Time, t *Turn) {
-	s := &f.path.slack
+	s := &f.group.slack
 	if s.latency > 0 {
 		s.latency = time.Duration(float64(s.latency) * math.Exp(-now.Sub(s.at).Seconds()/slackFade.Seconds()))
 	}
@@ -36,7 +36,7 @@ func (f *flow) noteSlack(now time.Time, t *Turn) {
 		return
 	}
 	took := now.Sub(t.began)
-	explained := time.Duration(max(t.pathBytes, f.path.inFlightBytes)) * (time.Second / leastRate)
+	explained := time.Duration(max(t.groupBytes, f.group.inFlightBytes)) * (time.Second / leastRate)
 	if rest := min(took-explained, maxSlack); rest > s.latency {
 		s.latency = towards(s.latency, rest, int64(took), int64(slackRise))
 	}

@@ -19,7 +19,7 @@ const (
 	maxDistance = 500 * time.Millisecond
 )
 
-// window measures one tenant's requests on one path, and says how many bytes may be in flight there: the rate, times the sum of the
+// window measures one tenant's requests on one group of paths, and says how many bytes may be in flight there: the rate, times the sum of the
 // distance and of the queue that is allowed. While nothing queues, that is more than the tenant has in flight, so the window grows.
 // It needs no knowledge of what the bottleneck is.
 type window struct {
