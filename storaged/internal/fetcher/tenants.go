@@ -77,11 +77,18 @@ func (s *Set) regroupTenants(id workerID, backlogged []tenant.Prefix, began time
 			s.regroupTenantLocked(key)
 		}
 	}
-	own := tenantAt{id.tenant, id.leader}
-	last, known := s.backlogAt[own]
-	if id.reserved && known && now.Sub(last) > backlogMemory {
-		delete(s.backlogAt, own)
-		s.regroupTenantLocked(own)
+	s.expireBacklogsLocked(now)
+}
+
+// expireBacklogsLocked looks at all tenants, because one whose partitions have left a leader has no more rounds there.
+func (s *Set) expireBacklogsLocked(now time.Time) {
+	for key, last := range s.backlogAt {
+		if now.Sub(last) <= backlogMemory {
+			continue
+		}
+		delete(s.backlogAt, key)
+		s.regroupTenantLocked(key)
+		maps.DeleteFunc(s.workers, func(id workerID, _ *worker) bool { return id.reserved && key == tenantAt{id.tenant, id.leader} })
 	}
 }
 
