@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 func credentialUser(c kafkaadmin.Credential) string { return c.User }
@@ -50,6 +51,7 @@ func usersSet(f *pflag.FlagSet) command {
 			}
 			ctx, cancel := s.step(ctx)
 			defer cancel()
+			s.warnOfNamesakes(ctx, args)
 			for _, mechanism := range slices.DeleteFunc(kafkaadmin.ScramMechanisms(), func(m string) bool { return only != "" && m != only }) {
 				if err := s.admin.SetCredential(ctx, kafkaadmin.Credential{User: args[0], Mechanism: mechanism, Iterations: *iterations}, password); err != nil {
 					return fmt.Errorf("%s: %w", mechanism, err)
@@ -57,6 +59,21 @@ func usersSet(f *pflag.FlagSet) command {
 			}
 			return s.done("USER", "set", nil, args[0])
 		},
+	}
+}
+
+// warnOfNamesakes finds those who are really called @acme/alice. A command means the tenant's user by that name, but a login means them.
+func (s *session) warnOfNamesakes(ctx context.Context, users []string) {
+	for _, user := range users {
+		login := s.tenantNames.Show(user)
+		if tenant.PrefixOf(user) == "" || login == user {
+			continue
+		}
+		found, _ := s.admin.Credentials(ctx, login) // It fails if there is no such user.
+		if len(found) > 0 {
+			s.say("warning: this changes the tenant's user, but a login as %q means another user who really has that name; write %q for that one",
+				user, login)
+		}
 	}
 }
 
@@ -93,6 +110,7 @@ func usersDelete(f *pflag.FlagSet) command {
 		use: "delete USER...", short: "Delete the passwords of users", long: "Their ACLs and quotas stay.",
 		examples: []string{"users delete alice"}, destructive: true, complete: userNames,
 		run: func(ctx context.Context, s *session, args []string) error {
+			s.warnOfNamesakes(ctx, args)
 			all, err := s.admin.Credentials(ctx, args...)
 			var deleted []string
 			for _, c := range slices.DeleteFunc(all, func(c kafkaadmin.Credential) bool { return only != "" && c.Mechanism != only }) {
