@@ -10,9 +10,12 @@ import (
 	"google.golang.org/grpc/mem"
 
 	"chancery.example/chancery.git/gateway"
+	"chancery.example/chancery.git/gateway/internal/fake"
+	"chancery.example/chancery.git/gateway/internal/load"
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
@@ -26,6 +29,8 @@ type queueNode struct {
 	old            bool
 	locked, spared atomic.Bool
 	checks         atomic.Int32
+	// maxBytes is the limit of the last fetch that has acquired a record.
+	maxBytes atomic.Int32
 }
 
 func (n *queueNode) add(bytes int32) {
@@ -45,6 +50,7 @@ func (n *queueNode) Fetch(ctx context.Context, req *storage.FetchRequest) (*stor
 		p.Records.Buffers = storage.Buffers{make(mem.SliceBuffer, n.bytes.Swap(0))}
 		p.Acquired = []storage.AcquiredRange{{DeliveryCount: 1}}
 		n.locked.Store(true)
+		n.maxBytes.Store(req.MaxBytes)
 	} else if !n.old {
 		p.AvailableBytes = n.bytes.Load()
 	}
@@ -64,9 +70,10 @@ func (n *queueNode) ShareAcknowledge(_ context.Context, req *storagev1.ShareAckn
 type worker struct {
 	*client
 	*clock
-	g     *gateway.Gateway
-	nodes [2]*queueNode
-	next  kmsg.ShareFetchRequest
+	g       *gateway.Gateway
+	cluster *fake.Cluster
+	nodes   [2]*queueNode
+	next    kmsg.ShareFetchRequest
 }
 
 func startWorker(t *testing.T, old bool) *worker {
@@ -85,6 +92,7 @@ func startWorker(t *testing.T, old bool) *worker {
 		MaxWaitMillis: 600_000, MaxBytes: 1 << 20, MaxRecords: 10,
 	}
 	w.g = r.g
+	w.cluster = r.Cluster
 	w.client = dial(t, r.g)
 	return w
 }
@@ -130,6 +138,34 @@ func TestAShareFetchDoesNotWaitOnNodesThatCountNoBytes(t *testing.T) {
 	w.nodes[1].add(100)
 	w.asksFor(100)
 	w.receives(100)
+}
+
+func TestABusyShareSessionTakesTurnsBesideTenants(t *testing.T) {
+	w := startWorker(t, false)
+	w.next.MaxBytes = 4 << 20
+	w.next.Topics[0].Partitions = w.next.Topics[0].Partitions[:1]
+	wantLimit := func(when string, jobBytes, want int32) {
+		t.Helper()
+		w.nodes[0].add(jobBytes)
+		w.asksFor(1)
+		w.receives(int(jobBytes))
+		if got := w.nodes[0].maxBytes.Load(); got != want {
+			t.Errorf("%s: the node was asked for %d bytes, want %d", when, got, want)
+		}
+	}
+	wantLimit("at first, without tenants", load.BulkBytes, w.next.MaxBytes)
+	wantLimit("after a large job, without tenants", 10, w.next.MaxBytes)
+	w.cluster.Apply(&metarecord.ConfigRecord{
+		ResourceType: int8(tenant.ResourceType), ResourceName: "acme", Name: tenant.PrefixKey, Value: new("_t4k3x9q-"),
+	})
+	const withoutTurn, firstWindow = 256 << 10, 1 << 20
+	wantLimit("after a small job", load.BulkBytes, withoutTurn)
+	wantLimit("after a large job", load.BulkBytes, firstWindow)
+
+	w.asksFor(1)
+	w.silent()
+	w.nodes[0].add(10)
+	w.receives(10)
 }
 
 func TestAnOldConnectionKeepsItsLocks(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/sharesession"
 	"chancery.example/chancery.git/gateway/internal/throttle"
@@ -27,6 +28,8 @@ const (
 
 	// shareErrorPause keeps clients, which fetch again at once, from spinning on a partition that fails, or on a paused connection.
 	shareErrorPause = 100 * time.Millisecond
+	// shareBytesWithoutTurn keeps new or idle sessions that find a backlog from taking a node from the other tenants.
+	shareBytesWithoutTurn = 256 << 10
 )
 
 // shareFetching is a ShareFetch in progress. Partitions and results have the same indexes.
@@ -240,9 +243,10 @@ func (f *shareFetching) acquire(ctx context.Context, deadline time.Time) {
 // takesTurns reports whether the session reads so much that it must share the nodes with other tenants. A turn cannot be held during
 // a wait, so such a session waits and acquires in separate calls. One with a few small jobs is spared those calls.
 func (f *shareFetching) takesTurns() bool {
-	const bulkBytes = 16 << 10
-	return f.ref.LastBytes >= bulkBytes && len(f.image.Tenants().All()) > 0
+	return f.ref.LastBytes >= load.BulkBytes && f.hasTenants()
 }
+
+func (f *shareFetching) hasTenants() bool { return len(f.image.Tenants().All()) > 0 }
 
 // hasFailed reports whether all of a node's partitions have an error, as they do if the node did not respond.
 func (f *shareFetching) hasFailed(n shareNode) bool {
@@ -260,6 +264,9 @@ func (f *shareFetching) maxFirstBatchBytes() int32 {
 // ask returns nil if the node did not respond.
 func (f *shareFetching) ask(ctx context.Context, n shareNode, maxRecords int32, minBytes int, wait time.Duration) *storage.FetchResult {
 	maxBytes := int32(f.maxBytes - f.bytes)
+	if f.hasTenants() && !f.takesTurns() {
+		maxBytes = min(maxBytes, max(shareBytesWithoutTurn, f.q.MinBytes))
+	}
 	req := &storage.FetchRequest{
 		ReplicaID: storage.ConsumerReplicaID, ReplicaEpoch: -1, MetadataOffset: f.image.Offset(),
 		MaxWaitMs: int32(wait.Milliseconds()), MinBytes: int32(minBytes), MaxBytes: maxBytes,

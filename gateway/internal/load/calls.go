@@ -9,7 +9,7 @@ import (
 )
 
 const (
-	// BulkBytes is the size from which timing a call costs nothing beside its records.
+	// BulkBytes is the size from which timing a call, or taking a turn for it, costs nothing beside its records.
 	BulkBytes = 16 << 10
 	// Of the smaller appends, one in sampleEvery is timed, and at least one in each sampleGap.
 	sampleEvery = 64
