@@ -81,20 +81,20 @@ func DefaultConfig() Config {
 func (c *Config) Validate() error {
 	switch replicas := int16(configdef.NewNode(c.Properties).Int("default.replication.factor")); {
 	case c.NodeID < 0:
-		return fmt.Errorf("node.id is %d, want 0 or more", c.NodeID)
+		return fmt.Errorf("node.id is %d, expected 0 or more", c.NodeID)
 	case c.Address == "":
 		return errors.New("a controller needs the address at which other services reach it")
 	case c.Dir == "":
 		return errors.New("metadata.log.dir is empty")
 	case c.SessionTimeout <= 0:
-		return fmt.Errorf("broker.session.timeout.ms is %s, want more than 0", c.SessionTimeout)
+		return fmt.Errorf("broker.session.timeout.ms is %s, expected more than 0", c.SessionTimeout)
 	case (c.EtcdUsername == "") != (c.EtcdPassword == ""):
 		return errors.New("controller.etcd.username and controller.etcd.password must be set together")
 	case replicas < 1:
-		return fmt.Errorf("default.replication.factor is %d, want 1 or more", replicas)
+		return fmt.Errorf("default.replication.factor is %d, expected 1 or more", replicas)
 	}
 	if len(c.JoinTargets) > 0 && c.QuorumAddress == "" {
-		return errors.New("controller.quorum.listener is not set: want the host:port at which the voters of the quorum in " +
+		return errors.New("controller.quorum.listener is not set: expected the host:port at which the voters of the quorum in " +
 			"controller.quorum.bootstrap.servers will reach this controller")
 	}
 	return c.validateVoters()

@@ -48,7 +48,7 @@ func loadMetaProperties(dir string, nodeID int32) (metaProperties, error) {
 		switch key {
 		case "version":
 			if value != "1" {
-				return m, fmt.Errorf("%s: version %q is not known, want 1%s", path, value, ifDamaged)
+				return m, fmt.Errorf("%s: version %q is not known, expected 1%s", path, value, ifDamaged)
 			}
 		case "cluster.id":
 			m.clusterID = value

@@ -13,7 +13,7 @@ import (
 
 // errNoUsers only matters when the cluster is created. Afterwards the file may be emptied or deleted.
 var errNoUsers = errors.New("nobody could log in to a cluster created without users; " +
-	"want a line such as SCRAM-SHA-512=[name=admin,password=SECRET], or remove the setting")
+	"expected a line such as SCRAM-SHA-512=[name=admin,password=SECRET], or remove the setting")
 
 // bootstrapUsers reads the SCRAM users that a new cluster starts with.
 func bootstrapUsers(node *configdef.Node, more string) ([]*scram.Credential, error) {

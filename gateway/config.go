@@ -78,7 +78,7 @@ func (s *settings) readEndpoints() (err error) {
 		return err
 	}
 	if len(s.endpoints) == 0 {
-		return errors.New("listeners: there is no listener for clients; want one such as PLAINTEXT://:9092")
+		return errors.New("listeners: there is no listener for clients; expected one such as PLAINTEXT://:9092")
 	}
 	s.server.EndpointNodes = slices.Repeat([]int32{inbound.UnknownNode}, len(s.endpoints))
 	for _, text := range s.node.List("node.ports") {

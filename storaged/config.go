@@ -39,7 +39,7 @@ type Config struct {
 // check says what is missing.
 func (c *Config) check() error {
 	if c.NodeID < 0 {
-		return fmt.Errorf("node.id is %d: want 0 or more", c.NodeID)
+		return fmt.Errorf("node.id is %d: expected 0 or more", c.NodeID)
 	}
 	if len(c.LogDirs) == 0 {
 		return errors.New("log.dirs is empty")

@@ -42,6 +42,6 @@ func collectScrubber(to *telemetry.Scrape, s *scrub.Scrubber, dir string) {
 		to.Counter("chancery_storage_repaired_segments_total", "Segments that were rewritten, by what was damaged.",
 			count, "log_directory", dir, "damage", damage)
 	}
-	to.Counter("chancery_storage_lost_offsets_total", "Damaged offsets that were given up under log.accepted.losses.",
+	to.Counter("chancery_storage_lost_offsets_total", "Damaged offsets that were discarded under log.accepted.losses.",
 		m.LostOffsets.Load(), "log_directory", dir)
 }

@@ -40,7 +40,7 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request, o tieringclient.C
 	if text := q.Get("older-than"); text != "" {
 		d, err := time.ParseDuration(text)
 		if err != nil || d < 0 {
-			http.Error(w, "older-than is "+text+": want a time such as 24h", http.StatusBadRequest)
+			http.Error(w, "older-than is "+text+": expected a time such as 24h", http.StatusBadRequest)
 			return
 		}
 		o.OlderThan = d

@@ -99,7 +99,7 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 	var at time.Time
 	if text := node.String("recovery.restore.at"); text != "" {
 		if at, err = time.Parse(time.RFC3339, text); err != nil {
-			return nil, fmt.Errorf("recovery.restore.at is %q: want a time with its zone, such as 2026-03-01T12:00:00Z", text)
+			return nil, fmt.Errorf("recovery.restore.at is %q: expected a time with its zone, such as 2026-03-01T12:00:00Z", text)
 		}
 	}
 	var moves recovery.Moves // They are known before the first segment is looked for.
@@ -159,7 +159,7 @@ func (b Bucket) read(ctx context.Context, clusterID string, thoroughly bool) (*P
 		if later, err := bucket.Metadata(ctx, newest); err == nil {
 			out.Warnings = append(out.Warnings, revoked(out.point.Image, later)...)
 		} else {
-			out.Warnings = append(out.Warnings, "rights that were revoked after this point come back, and cannot be named: "+err.Error())
+			out.Warnings = append(out.Warnings, "permissions that were revoked after this point come back, and cannot be named: "+err.Error())
 		}
 	}
 	return out, nil

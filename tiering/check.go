@@ -222,7 +222,7 @@ func (c *check) repair(ctx context.Context, owned ownedShard, e *remotestate.Ent
 	outcome, err := c.server.repair(ctx, owned, *e, mayForget)
 	switch {
 	case errors.Is(err, keeper.ErrNoReplica):
-		outcome = fmt.Sprintf("%s; %s gives them up", err, flag)
+		outcome = fmt.Sprintf("%s; %s discards them", err, flag)
 	case err != nil:
 		c.failed(fmt.Errorf("repair segment %s of %s: %w", e.ID, e.Topic, err))
 		return

@@ -112,7 +112,7 @@ func (s *Server) open(ctx context.Context) error {
 	}
 	reader, err := coldread.New(store, config.ColdRead, coldread.Deps{Metrics: s.deps.Metrics, Logger: s.deps.Logger, FetchLimiter: s.settings.limits.fetching})
 	if err != nil {
-		return fmt.Errorf("cold reads: %w", errors.Join(err, store.Close()))
+		return fmt.Errorf("remote fetches: %w", errors.Join(err, store.Close()))
 	}
 	reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
 	s.store, s.reader = store, reader

@@ -59,7 +59,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 			reasons[u.Reason]++
 		}
 		for reason, n := range reasons {
-			to.Gauge("chancery_tiering_unreadable_segments", "Remote segments whose last read failed, within ten minutes, or 45 s if the store was away.",
+			to.Gauge("chancery_tiering_unreadable_segments", "Remote segments whose last read failed, within ten minutes, or 45 s if the store was unavailable.",
 				n, "topic", t.topic, "partition", partition, "reason", reason)
 		}
 		if t.lag.LostOffsets > 0 {

@@ -68,7 +68,7 @@ func (c *check) settle(ctx context.Context, j job, o objectstore.Object, d *tier
 		}
 		d.Repaired, d.Detail = true, d.Detail+"; adopted"
 	case verdict.Fate == remotestate.Keep && c.options.ForgetOrphans:
-		d.Detail += "; --forget-orphans gives it up"
+		d.Detail += "; --forget-orphans discards it"
 		return c.deleteOrphan(ctx, j.shard, o, d)
 	case verdict.Fate == remotestate.Keep:
 		d.Detail += "; it is kept"

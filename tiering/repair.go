@@ -33,7 +33,7 @@ func (s *Server) repair(ctx context.Context, shard ownedShard, e remotestate.Ent
 	if err := p.Restore(ctx, e, nodes); !mayForget || !errors.Is(err, keeper.ErrNoReplica) {
 		return "restored from a replica", err
 	}
-	return fmt.Sprintf("gave up offsets %d-%d", e.StartOffset, e.EndOffset), p.Forget(ctx, e, &lag)
+	return fmt.Sprintf("discarded offsets %d-%d", e.StartOffset, e.EndOffset), p.Forget(ctx, e, &lag)
 }
 
 // claimTask asks the pass over a segment's partition to stop, waits for it, and keeps others from starting until releaseTask.

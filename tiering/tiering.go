@@ -101,7 +101,7 @@ const (
 // New creates an instance; Register makes it reachable, Start makes it a member.
 func New(config Config, deps Deps) (*Server, error) {
 	if config.NodeID < 0 {
-		return nil, fmt.Errorf("node.id is %d, want 0 or more", config.NodeID)
+		return nil, fmt.Errorf("node.id is %d, expected 0 or more", config.NodeID)
 	}
 	s := &Server{
 		config: config, settings: newSettings(config), deps: deps, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots),

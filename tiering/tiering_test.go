@@ -105,7 +105,7 @@ func TestSettings(t *testing.T) {
 		properties map[string]string
 		complaint  string
 	}{
-		{on("remote.log.storage.manager.class.name", "tape"), `is "tape", want one of dir`},
+		{on("remote.log.storage.manager.class.name", "tape"), `is "tape", expected one of dir`},
 		{on(), "remote.log.storage.manager.class.name"},
 		{on("remote.log.storage.manager.class.name", "dir"), "rsm.config.dir.path is not set"},
 		{on("rsm.config.part.size.bytes", "7"), "rsm.config.part.size.bytes"},

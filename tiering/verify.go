@@ -32,7 +32,7 @@ func (c *check) damage(ctx context.Context, m *objectstore.SegmentMetadata) (str
 	}
 	blocks, _ := sums.Sums()
 	if len(blocks) != len(x.BlockCRCs) {
-		return fmt.Sprintf("%d blocks of 1 MiB, want %d", len(blocks), len(x.BlockCRCs)), nil
+		return fmt.Sprintf("%d blocks of 1 MiB, expected %d", len(blocks), len(x.BlockCRCs)), nil
 	}
 	for i, crc := range blocks {
 		if crc != x.BlockCRCs[i] {

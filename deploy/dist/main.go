@@ -68,14 +68,14 @@ func main() {
 
 func run(r release, archs []string, out string) (err error) {
 	if len(archs) == 0 || slices.ContainsFunc(archs, func(a string) bool { return a != "amd64" && a != "arm64" }) {
-		return fmt.Errorf("architectures %q: want amd64, arm64 or both", archs)
+		return fmt.Errorf("architectures %q: expected amd64, arm64 or both", archs)
 	}
 	version, err := os.ReadFile(filepath.Join(r.source, brokerSource, "VERSION"))
 	if r.version = strings.TrimSpace(string(version)); err != nil {
 		return err
 	}
 	if !regexp.MustCompile(`^\d+\.\d+\.\d+(-[[:alnum:].]+)?$`).MatchString(r.version) {
-		return fmt.Errorf("version %q: want one such as 1.2.0 or 1.2.0-rc.1", r.version)
+		return fmt.Errorf("version %q: expected one such as 1.2.0 or 1.2.0-rc.1", r.version)
 	}
 	if r.work, err = os.MkdirTemp("", "chancery-dist"); err != nil {
 		return err

@@ -288,7 +288,7 @@ func disks() []signal {
 			alerts: []alert{{
 				name: "DamageWithoutCopy", severity: critical, pending: "1m", when: "> 0",
 				summary:  "Records in {log_directory} on {instance} are damaged, and no intact copy was found.",
-				action:   "`chancery diagnose` names the offsets. Bring back a replica that has them, or give them up.",
+				action:   "`chancery diagnose` names the offsets. Bring back a replica that has them, or discard them.",
 				runbooks: []string{"runbooks/damaged-records.md"},
 			}}},
 		{title: "Segments repaired in an hour, or being repaired", unit: "short", legend: "instance log_directory",

@@ -19,7 +19,7 @@ func mirroring() []signal {
 			query: "sum by (CLUSTER, link, reason) (chancery_mirroring_stopped_partitions)",
 			alerts: []alert{{
 				name: "MirrorStopped", severity: warning, pending: "1m", when: "> 0",
-				summary:  "Partitions of link {link} cannot follow their source: {reason}.",
+				summary:  "Partitions of link {link} cannot be replicated from their source: {reason}.",
 				action:   "`chancery mirrors resync` shows what it takes to go on. Their records are kept until then.",
 				runbooks: runbooks,
 			}}},

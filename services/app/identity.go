@@ -35,7 +35,7 @@ func loadIdentity(o Options) (*mtls.Identity, error) {
 		want = mtls.Services() // Only the admin port uses it.
 	}
 	if !slices.Contains(want, id.Role()) {
-		return nil, fmt.Errorf("cluster.ssl.keystore.location: %s has the role %s; want one of %v", c.Keystore, id.Role(), want)
+		return nil, fmt.Errorf("cluster.ssl.keystore.location: %s has the role %s; expected one of %v", c.Keystore, id.Role(), want)
 	}
 	return id, nil
 }

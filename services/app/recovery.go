@@ -29,7 +29,7 @@ func checkRecovery(t Target, node *configdef.Node) error {
 	case points && (t == All || t == Tiering) && !node.Bool("remote.log.storage.system.enable"):
 		return errors.New("recovery.points.enable needs an object store: set remote.log.storage.system.enable=true")
 	case t == All && restore > 1:
-		return fmt.Errorf("recovery.restore.nodes is %d, but chancery all is one storage node: want 1", restore)
+		return fmt.Errorf("recovery.restore.nodes is %d, but chancery all is one storage node: expected 1", restore)
 	case (points || restore > 0) && (t == All || t == Controllerd):
 		_, err := backup.ReadKeys(node.String("recovery.points.key.file"))
 		return err

@@ -53,10 +53,10 @@ const (
 // file, and a single setting of the command line over the flag.
 func CompleteAll(s *config.Settings, f AllFlags) error {
 	if _, _, err := net.SplitHostPort(f.KafkaListen); err != nil {
-		return fmt.Errorf("--kafka-listen %s: want host:port, such as 127.0.0.1:9092", f.KafkaListen)
+		return fmt.Errorf("--kafka-listen %s: expected host:port, such as 127.0.0.1:9092", f.KafkaListen)
 	}
 	if f.Dir == "" {
-		return errors.New("--data is empty: want a directory for all data")
+		return errors.New("--data is empty: expected a directory for all data")
 	}
 	dir, err := dataDir(s, f)
 	if err != nil {
@@ -164,11 +164,11 @@ func checkSettings(t Target, s *config.Settings) error {
 	node := s.Node()
 	var errs []error
 	if node.IsNull("node.id") && !t.stateless() {
-		errs = append(errs, errors.New("node.id is not set: want the number of this process among those of its service, such as 1"))
+		errs = append(errs, errors.New("node.id is not set: expected the number of this process among those of its service, such as 1"))
 	}
 	for key, hint := range needed[t] {
 		if v, ok := s.Get(key); !ok || strings.TrimSpace(v) == "" {
-			errs = append(errs, fmt.Errorf("%s is not set: want %s", key, hint))
+			errs = append(errs, fmt.Errorf("%s is not set: expected %s", key, hint))
 		}
 	}
 	if len(errs) > 0 {
@@ -216,7 +216,7 @@ func unusableDir(key, where string, err error) error {
 	if vfs.IsFull(err) {
 		return fmt.Errorf("%s (%s): the disk is full; grow the volume or delete other files (docs/runbooks/disk-full.md): %w", key, where, err)
 	}
-	return fmt.Errorf("%s (%s): %w; want a directory that this user can write to", key, where, err)
+	return fmt.Errorf("%s (%s): %w; expected a directory that this user can write to", key, where, err)
 }
 
 // checkDir creates a directory if needed, and checks that it is writable.

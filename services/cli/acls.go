@@ -83,7 +83,7 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 	for _, name := range lists.Flat(a.operations, func(list string) []string { return strings.Split(list, ",") }) {
 		op, err := kmsg.ParseACLOperation(name)
 		if err != nil {
-			return nil, usagef("unknown operation %q: want %s", name, oneOf(kafkaadmin.OperationNames()))
+			return nil, usagef("unknown operation %q: expected %s", name, oneOf(kafkaadmin.OperationNames()))
 		}
 		operations = append(operations, op)
 	}
@@ -145,9 +145,9 @@ func aclsAdd(f *pflag.FlagSet) command {
 				operations := kafkaadmin.RoleOperations(r.ResourceType, *producer, *consumer)
 				switch {
 				case r.ResourceName == "":
-					return usagef("want a resource: --topic, --group, --transactional-id or --cluster")
+					return usagef("expected a resource: --topic, --group, --transactional-id or --cluster")
 				case r.Operation == 0 && len(operations) == 0:
-					return usagef("no operation for %s %q: want --operation, or a role that uses it (--producer, --consumer)", r.ResourceType, r.ResourceName)
+					return usagef("no operation for %s %q: expected --operation, or a role that uses it (--producer, --consumer)", r.ResourceType, r.ResourceName)
 				case r.ResourceType == kmsg.ACLResourceTypeTopic && r.ResourceName != "*" && strings.Contains(r.ResourceName, "*"):
 					return usagef("no topic can match %q: give the prefix alone, with --pattern prefixed", r.ResourceName)
 				}
@@ -173,7 +173,7 @@ func aclsDelete(f *pflag.FlagSet) command {
 				return err
 			}
 			if filters[0] == (kafkaadmin.ACL{}) {
-				return usagef("want at least one filter, such as --principal or --topic")
+				return usagef("expected at least one filter, such as --principal or --topic")
 			}
 			acls, err := s.admin.ACLs(ctx, filters...)
 			if err == nil && s.execute {

@@ -332,7 +332,7 @@ func exportCommand(f *pflag.FlagSet) command {
 		run: func(ctx context.Context, s *session, patterns []string) error {
 			kinds := manifest.Kinds()
 			if i := slices.IndexFunc(*only, func(name string) bool { return !slices.Contains(sections, name) }); i >= 0 {
-				return usagef("--only %s: want %s", (*only)[i], oneOf(sections))
+				return usagef("--only %s: expected %s", (*only)[i], oneOf(sections))
 			} else if len(*only) > 0 {
 				kinds = slices.DeleteFunc(kinds, func(k manifest.Kind) bool { return !slices.Contains(*only, k.Section()) })
 			}

@@ -63,7 +63,7 @@ func nodesUndrain(f *pflag.FlagSet) command {
 
 func nodesBalance(f *pflag.FlagSet) command {
 	return moveCommand(f, command{
-		use: "balance [TOPIC...]", short: "Even out replicas, leaders, bytes and traffic over the nodes, after a preview",
+		use: "balance [TOPIC...]", short: "Rebalance replicas, leaders, bytes and traffic over the nodes, after a preview",
 		long: "It does once what the balancer does by itself in the mode full, and also repairs racks. Manual placements end\n" +
 			"for the topics that you name, and stay otherwise.\n" +
 			"Without a balancer it changes only the preferred leaders; 'chancery nodes elect-leaders' then moves the leaders.",
@@ -87,7 +87,7 @@ func topicsSetReplicas(f *pflag.FlagSet) command {
 		last := len(args) - 1
 		n, err := strconv.Atoi(args[last])
 		if err != nil || n < 1 || n > math.MaxInt16 {
-			return movePlan{}, usagef("%q is not a replication factor: want a whole number from 1", args[last])
+			return movePlan{}, usagef("%q is not a replication factor: expected a whole number from 1", args[last])
 		}
 		f, err := s.findTopics(ctx, args[:last]...)
 		if err != nil {

@@ -161,7 +161,7 @@ func balancerPlan(f *pflag.FlagSet) command {
 	f.Func("add-node", "imagine a new node in a rack, as `rack=NAME`, or rack= for none; repeatable", func(text string) error {
 		rack, ok := strings.CutPrefix(text, "rack=")
 		if !ok {
-			return errors.New("want rack=NAME, or rack= for a node without a rack")
+			return errors.New("expected rack=NAME, or rack= for a node without a rack")
 		}
 		preview.AddNodes = append(preview.AddNodes, rack)
 		return nil
@@ -173,7 +173,7 @@ func balancerPlan(f *pflag.FlagSet) command {
 		examples: []string{"balancer plan", "balancer plan --without 4 --add-node rack=b", "balancer plan --limit 0 -o json"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			if *limit < 0 {
-				return usagef("--limit %d: want 0 for all, or more", *limit)
+				return usagef("--limit %d: expected 0 for all, or more", *limit)
 			}
 			var imagined *balance.Preview
 			if len(preview.Drain)+len(preview.AddNodes) > 0 {
@@ -251,13 +251,13 @@ func balancerModes(context.Context, *session, []string) []string {
 
 func balancerMode(*pflag.FlagSet) command {
 	return command{
-		use: "mode MODE", short: "Set what the balancer does unasked",
+		use: "mode MODE", short: "Set what the balancer does automatically",
 		long: "off plans nothing. advise plans, but moves only what you ask for. repair also rebuilds replicas, repairs racks, relieves disks\n" +
-			"and fills new nodes. full also evens out load. It sets the cluster-wide config balancer.mode.",
+			"and fills new nodes. full also rebalances partitions by load. It sets the cluster-wide config balancer.mode.",
 		examples: []string{"balancer mode full"}, destructive: true, complete: balancerModes,
 		run: func(ctx context.Context, s *session, args []string) error {
 			if modes := balancerModes(ctx, s, nil); !slices.Contains(modes, args[0]) {
-				return usagef("%q is not a mode: want %s", args[0], oneOf(modes))
+				return usagef("%q is not a mode: expected %s", args[0], oneOf(modes))
 			}
 			return s.doneUnless(s.admin.SetBalancerMode(ctx, balance.Mode(args[0])), "NAME", args[0], "balancer")
 		},
@@ -272,7 +272,7 @@ func balancerRelease(f *pflag.FlagSet) command {
 		examples: []string{"balancer release orders", "balancer release --all"}, destructive: true, complete: topicNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			if *all == (len(args) > 0) {
-				return usagef("want either topics or --all")
+				return usagef("expected either topics or --all")
 			}
 			f, err := s.findTopics(ctx, args...)
 			if err != nil {

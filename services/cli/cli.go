@@ -50,21 +50,21 @@ func (e Env) Commands() []*cobra.Command {
 		e.noun("users", "Manage SCRAM users and their passwords", usersList, usersSet, usersDelete),
 		e.noun("tokens", "Create, renew and expire delegation tokens", tokensList, tokensCreate, tokensRenew, tokensExpire),
 		e.noun("quotas", "Set quotas, and explain throttling", quotasList, quotasSet, quotasDelete, quotasStatus, quotasDryRun),
-		e.noun("tenants", "Manage tenants, and show their usage and bills",
+		e.noun("tenants", "Manage tenants, and show their current usage and usage reports",
 			tenantsList, tenantsDescribe, tenantsCreate, tenantsAlter, tenantsDelete, tenantsUsage, tenantsBill),
 		policies,
 		e.noun("schemas", "List, register, compare and import the schemas of a registry",
 			schemasList, schemasShow, schemasRegister, schemasCheck, schemasCompare, schemasSetLevel, schemasDelete, schemasImport),
 		e.noun("links", "Connect this cluster to another Kafka, whose topics it mirrors",
 			linksList, linksDescribe, linksCreate, linksAlter, linksDelete),
-		e.noun("mirrors", "Watch, repair and promote the topics that follow another cluster",
+		e.noun("mirrors", "Watch, repair and promote the topics that are replicated from another cluster",
 			mirrorsList, mirrorsVerify, mirrorsPause, mirrorsResume, mirrorsResync, mirrorsPromote, mirrorsFailover, mirrorsReverse),
 		e.noun("recovery", "Show the recovery points, purge deleted topics from them, and confirm a restore",
 			recoveryStatus, recoveryList, recoveryPurge, recoveryConfirm),
 		e.build(applyCommand), e.build(exportCommand),
 		e.noun("perf", "Measure the throughput and latency of a cluster", perfProduce, perfConsume, perfLatency),
 		e.build(diagnoseCommand), e.build(runbookCommand), e.build(bundleCommand),
-		e.noun("contexts", "Save the addresses and logins of clusters under names", contextsList, contextsSet, contextsUse, contextsDelete),
+		e.noun("contexts", "Save the addresses and credentials of clusters under names", contextsList, contextsSet, contextsUse, contextsDelete),
 	}
 }
 
@@ -83,7 +83,7 @@ func (e Env) noun(name, short string, verbs ...definition) *cobra.Command {
 func explainFlagError(c *cobra.Command, err error) error {
 	switch {
 	case c.HasSubCommands():
-		return fmt.Errorf("missing command: want %s", oneOf(mapped(children(c), (*cobra.Command).Name)))
+		return fmt.Errorf("missing command: expected %s", oneOf(mapped(children(c), (*cobra.Command).Name)))
 	case strings.HasPrefix(err.Error(), "unknown shorthand flag"):
 		return fmt.Errorf("%w; an argument that starts with a dash goes after --", err)
 	}
@@ -110,14 +110,14 @@ func argsFromUse(c *cobra.Command, args []string) error {
 			break
 		}
 		if word[0] != '[' && i >= len(args) {
-			return fmt.Errorf("missing %s: want %s", strings.TrimSuffix(word, "..."), c.UseLine())
+			return fmt.Errorf("missing %s: expected %s", strings.TrimSuffix(word, "..."), c.UseLine())
 		}
 		if most++; strings.HasSuffix(strings.TrimSuffix(word, "]"), "...") {
 			most += len(args)
 		}
 	}
 	if len(args) > most {
-		return fmt.Errorf("unexpected argument %q: want %s", args[most], c.UseLine())
+		return fmt.Errorf("unexpected argument %q: expected %s", args[most], c.UseLine())
 	}
 	return nil
 }

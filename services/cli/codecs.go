@@ -105,7 +105,7 @@ func (e *schemaFlags) load(ctx context.Context, s *session, topic string) error 
 	}{{browse.KeyPart, e.keySchema, e.keyMessage}, {browse.ValuePart, e.valueSchema, e.valueMessage}} {
 		if c.schema == "" {
 			if c.message != "" || s.cmd.Flags().Changed(string(c.part)+"-schema") {
-				return usagef("--%s-schema is missing or empty: want a subject, such as %s-%[1]s, or an id", c.part, topic)
+				return usagef("--%s-schema is missing or empty: expected a subject, such as %s-%[1]s, or an id", c.part, topic)
 			}
 			continue
 		}

@@ -42,7 +42,7 @@ func parseKind(word string) (string, error) {
 			return kind, nil
 		}
 	}
-	return "", usagef("%q is not a kind of resource: want %s", word, oneOf(kafkaadmin.ResourceKinds()))
+	return "", usagef("%q is not a kind of resource: expected %s", word, oneOf(kafkaadmin.ResourceKinds()))
 }
 
 func parseResource(args []string) (r kafkaadmin.Resource, rest []string, err error) {
@@ -265,12 +265,12 @@ func (s *session) parseChanges(args []string, parse changeParser) (r kafkaadmin.
 		return r, nil, err
 	}
 	if len(rest) == 0 {
-		return r, nil, usagef("no configs after %s %q: want %s", r.Kind, r.Name, s.cmd.UseLine())
+		return r, nil, usagef("no configs after %s %q: expected %s", r.Kind, r.Name, s.cmd.UseLine())
 	}
 	for _, arg := range rest {
 		c, ok := parse(arg)
 		if !ok || c.Name == "" {
-			return r, nil, usagef("unexpected argument %q: want %s", arg, s.cmd.UseLine())
+			return r, nil, usagef("unexpected argument %q: expected %s", arg, s.cmd.UseLine())
 		}
 		changes = append(changes, c)
 	}

@@ -78,7 +78,7 @@ func consumeCommand(f *pflag.FlagSet) command {
 				return usagef("--ack needs --queue GROUP")
 			}
 			if s.cmd.Flags().Changed("limit") && q.MaxRecords < 1 {
-				return usagef("--limit %d: want 1 or more; --from -10 shows the last ten offsets of each partition", q.MaxRecords)
+				return usagef("--limit %d: expected 1 or more; --from -10 shows the last ten offsets of each partition", q.MaxRecords)
 			}
 			q.Patience = s.timeout
 			if q.Filter, err = browse.NewFilter(*filter, *grep); err != nil {

@@ -118,7 +118,7 @@ func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err e
 	case len(args) == 1 && c.otherCluster(s):
 		r.Topic, _, _ = strings.Cut(args[0], ":")
 	default:
-		return usagef("missing TARGET: want a topic, another cluster with --to-context, or --dead-letters")
+		return usagef("missing TARGET: expected a topic, another cluster with --to-context, or --dead-letters")
 	}
 	if c.repartition {
 		r.Placement = replay.Java
@@ -129,7 +129,7 @@ func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err e
 	// The end is left out, so that a copy can be extended. The start counts as it was typed, since -1h means another time each run.
 	r.Name = fmt.Sprintf("%v %q %q %q", q.Partitions, c.from, r.Filter, r.Grep)
 	if q.From, err = kafkaadmin.ParsePosition(c.from, time.Now()); err != nil || s.cmd.Flags().Changed("from") && strings.TrimSpace(c.from) == "" {
-		return usagef("--from %q: want %s", c.from, kafkaadmin.PositionForms)
+		return usagef("--from %q: expected %s", c.from, kafkaadmin.PositionForms)
 	}
 	if q.Filter, err = browse.NewFilter(r.Filter, r.Grep); err != nil {
 		return usageError{err}
@@ -270,7 +270,7 @@ func warnAboutCopy(s *session, plan *replay.Plan) {
 	}
 	for _, t := range plan.Targets {
 		if t.Unchecked {
-			s.say("warning: without the right to describe the configs of %q, its retention and limits are not checked", t.Topic)
+			s.say("warning: without permission to describe the configs of %q, its retention and limits are not checked", t.Topic)
 		}
 	}
 }

@@ -42,7 +42,7 @@ func (s *session) showCost(ctx context.Context, measure func(context.Context) (k
 }
 
 // errCostUnknown marks a failure that only the search for a cost meets.
-var errCostUnknown = errors.New("the cost is unknown")
+var errCostUnknown = errors.New("the data loss is unknown")
 
 // onlyForCost marks the error of a request that the command itself does not make.
 func onlyForCost(err error) error {

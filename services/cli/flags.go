@@ -27,7 +27,7 @@ func (choice) Type() string { return "string" }
 func (c choice) Set(text string) error {
 	i := slices.IndexFunc(c.choices, func(s string) bool { return strings.EqualFold(s, text) })
 	if i < 0 {
-		return fmt.Errorf("want %s", oneOf(c.choices))
+		return fmt.Errorf("expected %s", oneOf(c.choices))
 	}
 	*c.value = c.choices[i]
 	return nil
@@ -56,7 +56,7 @@ func pairsFlag(f *pflag.FlagSet, pairs map[string]string, name, short, usage str
 	f.FuncP(name, short, usage+"; repeatable", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")
 		if !ok || key == "" {
-			return errors.New("want KEY=VALUE")
+			return errors.New("expected KEY=VALUE")
 		}
 		pairs[key] = value
 		return nil
@@ -75,7 +75,7 @@ const positionHelp = `A POSITION is one of:
 func positionFlag(f *pflag.FlagSet, p *kafkaadmin.Position, name, usage string) {
 	f.Func(name, usage, func(text string) (err error) {
 		if strings.TrimSpace(text) == "" {
-			return errors.New("want " + kafkaadmin.PositionForms)
+			return errors.New("expected " + kafkaadmin.PositionForms)
 		}
 		*p, err = kafkaadmin.ParsePosition(text, time.Now())
 		return err
@@ -120,7 +120,7 @@ func mapped[T, U any](items []T, f func(T) U) []U {
 func (s *session) require(flags ...string) error {
 	for _, name := range flags {
 		if !s.cmd.Flags().Changed(name) {
-			return usagef("missing --%s: want %s", name, s.cmd.UseLine())
+			return usagef("missing --%s: expected %s", name, s.cmd.UseLine())
 		}
 	}
 	return nil

@@ -180,7 +180,7 @@ func groupsRemoveMembers(f *pflag.FlagSet) command {
 		destructive: true, complete: firstThen(groupNames, members),
 		run: func(ctx context.Context, s *session, args []string) error {
 			if *all == (len(args) > 1) {
-				return usagef("want either members or --all")
+				return usagef("expected either members or --all")
 			}
 			removed, err := s.admin.RemoveMembers(ctx, args[0], args[1:]...)
 			return s.done("MEMBER", "removed", err, removed...)

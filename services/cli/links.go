@@ -70,7 +70,7 @@ func linksDescribe(*pflag.FlagSet) command {
 			}
 			configs := mapped(slices.Sorted(maps.Keys(l.Configs)), func(key string) string { return key + "=" + units.Readable(key, l.Configs[key]) })
 			summary := fields("LINK STATUS ERROR SOURCE SOURCE-CLUSTER CREDENTIALS TENANT TOPICS GROUPS ACLS QUOTAS CONFIGS RATE LAST-CONTACT "+
-				"GROUPS-FOLLOWED OFFSETS-AGE USERS-WITHOUT-LOGIN", row{
+				"GROUPS-REPLICATED OFFSETS-AGE USERS-WITHOUT-LOGIN", row{
 				l.Name, l.Status(), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, l.Topics, l.Groups,
 				l.ACLs, l.Quotas, configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin,
 			})
@@ -167,7 +167,7 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 	if !l.unchecked {
 		round, err := s.admin.CheckLink(ctx, link)
 		if err != nil {
-			return errors.Join(err, errors.New("nothing was changed; --unchecked stores a link whose source is away"))
+			return errors.Join(err, errors.New("nothing was changed; --unchecked stores a link whose source is unavailable"))
 		}
 		out.Topics, out.Skipped, out.UsersWithoutLogin = round.Topics, round.Skipped, round.UsersWithoutLogin
 		if len(out.Topics) == 0 {
@@ -230,7 +230,7 @@ func linksAlter(f *pflag.FlagSet) command {
 		examples: []string{"links alter old --rate 20MB", "links alter old --topics 'orders.*' --topics payments"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			if len(flags.settings)+len(flags.configs) == 0 {
-				return usagef("nothing to change: want a flag such as --topics or --rate")
+				return usagef("nothing to change: expected a flag such as --topics or --rate")
 			}
 			old, _, err := s.admin.Link(ctx, args[0])
 			if err != nil {

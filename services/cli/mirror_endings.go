@@ -90,7 +90,7 @@ func mirrorsPromote(f *pflag.FlagSet) command {
 	return n.command(f, true, command{
 		use: "promote [TOPIC...]", short: "Make mirrors writable without losing a record, after a preview",
 		destructive: true, previews: true,
-		long: "Producers and the followed groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
+		long: "Producers and the replicated groups wait in this cluster until the source's offsets stand still, its transactions have ended,\n" +
 			"and everything is copied. A Chancery source is made read-only. Elsewhere the writers must move or stop, or --fence denies\n" +
 			"them with an ACL, which super users ignore. With running clients, use --hold first, move them, and then finish.\n" +
 			"It begins only when the mirrors have caught up. 'mirrors resume' takes it back while it waits. " + patternHelp,
@@ -253,7 +253,7 @@ func warnOfStaleCopies(ctx context.Context, s *session, mirrors []kafkaadmin.Mir
 	for _, m := range mirrors {
 		running[m.Link] = running[m.Link] || m.IsMirror()
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Stop != nil }); i >= 0 {
-			s.say("warning: topic %q has stopped following its source (%s)", m.Name, m.Copies[i].Stop.Reason)
+			s.say("warning: topic %q is no longer replicated from its source (%s)", m.Name, m.Copies[i].Stop.Reason)
 		}
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Missing > 0 }); i >= 0 {
 			s.say("warning: %s:%d lacks %d of the source's oldest offsets", m.Name, m.Copies[i].Number, m.Copies[i].Missing)

@@ -65,7 +65,7 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 }
 
 func noteOwnRetention(s *session, p *kafkaadmin.RepairPlan) {
-	const text = "Topic %q %s, so it keeps its own retention. To drop what the source lacks and follow its retention, " +
+	const text = "Topic %q %s, so it keeps its own retention. To drop what the source lacks and apply its retention, " +
 		"later remove %s with 'chancery configs delete'."
 	why, keys := "has older records than its new source", "retention.ms and retention.bytes"
 	if len(p.SourceRetention) > 0 {

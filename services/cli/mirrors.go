@@ -37,7 +37,7 @@ func (m *mirrorScope) command(f *pflag.FlagSet, changes bool, spec command) comm
 	spec.complete, spec.unbounded = mirrorNames, true
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		if changes && len(args) == 0 && m.link == "" {
-			return usagef("want topics, '*' for all, or --link NAME")
+			return usagef("expected topics, '*' for all, or --link NAME")
 		}
 		m.topics = args
 		return run(ctx, s, args)

@@ -17,7 +17,7 @@ import (
 // parseOffsetsCSV reads what 'kafka-consumer-groups.sh --reset-offsets --export' prints: TOPIC,PARTITION,OFFSET for one group, whose
 // name is then empty, and GROUP,TOPIC,PARTITION,OFFSET for several. A spreadsheet may have added titles, semicolons or empty cells.
 func parseOffsetsCSV(path string, data []byte) ([]kafkaadmin.SavedOffsets, error) {
-	const want = "want TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET"
+	const want = "expected TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET"
 	data = bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
 	r := csv.NewReader(bytes.NewReader(data))
 	r.FieldsPerRecord = -1

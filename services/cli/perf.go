@@ -26,7 +26,7 @@ const (
 	perfMaxRecordBytes = 100 << 20
 
 	perfHelp = "It creates a topic named " + perfTopicPrefix + "ID, and deletes it at the end, also when it is interrupted. It is one client with\n" +
-		"your login and quotas, and may itself be the limit: watch its CPU, and run several."
+		"your credentials and quotas, and may itself be the limit: watch its CPU, and run several."
 )
 
 // perfRun is one run of a perf command.
@@ -69,7 +69,7 @@ func bytesFlag(f *pflag.FlagSet, value *int64, name, usage string) {
 	}
 	f.Func(name, usage, func(text string) (err error) {
 		if *value, err = kafkaadmin.ParseRate(text); err != nil {
-			return errors.New("want bytes, such as 100, 50MB or 1.5GiB")
+			return errors.New("expected bytes, such as 100, 50MB or 1.5GiB")
 		}
 		return nil
 	})
@@ -98,9 +98,9 @@ func perfCommand(f *pflag.FlagSet, spec command, r *perfRun) command {
 	spec.run = func(ctx context.Context, s *session, _ []string) (err error) {
 		switch {
 		case r.duration <= 0 || r.warmUp < 0:
-			return usagef("want a --duration above 0, and a --warm-up of 0 or more")
+			return usagef("expected a --duration above 0, and a --warm-up of 0 or more")
 		case recordBytes < load.MinRecordBytes || recordBytes > perfMaxRecordBytes:
-			return usagef("--record-size %d: want %d bytes to %s", recordBytes, load.MinRecordBytes, size[int64](perfMaxRecordBytes))
+			return usagef("--record-size %d: expected %d bytes to %s", recordBytes, load.MinRecordBytes, size[int64](perfMaxRecordBytes))
 		case s.cmd.Flags().Changed("topic") && r.Topic == "":
 			return usagef("--topic is empty")
 		}

@@ -32,7 +32,7 @@ func (s *session) newStatePath(kind, extension string) (string, error) {
 // saveJSON never replaces other contents: running a command twice would lose the way back.
 func saveJSON(path string, value any) error {
 	if info, err := os.Stat(path); path == "-" || err == nil && !info.Mode().IsRegular() {
-		return fmt.Errorf("cannot save to %s: want a regular file", path)
+		return fmt.Errorf("cannot save to %s: expected a regular file", path)
 	}
 	data, err := marshal(value)
 	if err != nil {

@@ -50,7 +50,7 @@ func produceCommand(f *pflag.FlagSet) command {
 	f.FuncP("header", "H", "add a header `KEY=VALUE`; repeatable", func(text string) error {
 		key, value, ok := strings.Cut(text, "=")
 		if !ok {
-			return errors.New("want KEY=VALUE")
+			return errors.New("expected KEY=VALUE")
 		}
 		p.headers = append(p.headers, kgo.RecordHeader{Key: key, Value: []byte(value)})
 		return nil
@@ -81,7 +81,7 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 	}
 	target, values := selections[0], args[1:]
 	if len(target.Partitions) > 1 {
-		return usagef("%q: want at most one partition", args[0])
+		return usagef("%q: expected at most one partition", args[0])
 	} else if len(target.Partitions) == 1 {
 		p.partition = target.Partitions[0]
 	}
@@ -195,7 +195,7 @@ func (p *produceFlags) producer(ctx context.Context, s *session, target kafkaadm
 	limit := s.target.Get("max.request.size")
 	largest, err := strconv.Atoi(cmp.Or(limit, strconv.Itoa(maxBatchBytes)))
 	if err != nil {
-		return nil, nil, fmt.Errorf("max.request.size is %q: want a number of bytes", limit)
+		return nil, nil, fmt.Errorf("max.request.size is %q: expected a number of bytes", limit)
 	}
 	options := append(s.client.Opts(), kgo.ProducerLinger(2*time.Millisecond),
 		kgo.ProducerBatchCompression(codecNamed(p.compression)), kgo.RecordPartitioner(partitioner{}),

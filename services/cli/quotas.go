@@ -22,7 +22,7 @@ func entityFlags(f *pflag.FlagSet) kafkaadmin.QuotaEntity {
 		kind := flag[0]
 		set := func(name *string) error {
 			if old, ok := entity[kind]; ok && cell(old) != cell(name) {
-				return fmt.Errorf("want one --%s or --default-%[1]s", kind)
+				return fmt.Errorf("expected one --%s or --default-%[1]s", kind)
 			}
 			entity[kind] = name
 			return nil
@@ -54,7 +54,7 @@ func parseQuota(arg string) (string, float64, error) {
 	return key, value, nil
 }
 
-const noEntity = "want --user, --client-id, --ip or one of their --default flags"
+const noEntity = "expected --user, --client-id, --ip or one of their --default flags"
 
 func quotasList(f *pflag.FlagSet) command {
 	entity := entityFlags(f)

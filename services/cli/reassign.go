@@ -42,7 +42,7 @@ func nodesReassign(f *pflag.FlagSet) command {
 		complete: topicNames,
 	}, func(ctx context.Context, s *session, args []string) (movePlan, error) {
 		if (*file == "") == (len(args) == 0) {
-			return movePlan{}, usagef("want either assignments, such as orders:0=1,2,3, or --file")
+			return movePlan{}, usagef("expected either assignments, such as orders:0=1,2,3, or --file")
 		}
 		var plan assignmentFile
 		if *file != "" {

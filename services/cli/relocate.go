@@ -27,7 +27,7 @@ func nodesRelocate(f *pflag.FlagSet) command {
 		required: []string{"node", "to"}, unbounded: true, destructive: true, complete: topicNames, previews: true,
 		run: func(ctx context.Context, s *session, args []string) error {
 			if len(args) == 0 && *from == "" {
-				return usagef("want topics, or --from DIR for all the replicas in a directory")
+				return usagef("expected topics, or --from DIR for all the replicas in a directory")
 			}
 			step, cancel := s.step(ctx)
 			defer cancel()

@@ -13,7 +13,7 @@ import (
 // reportRows returns a report's rows, and warns of the parts of the cluster that they leave out.
 func reportRows[T any](ctx context.Context, s *session, kind report.Kind[T], q report.Query) ([]T, error) {
 	if q.Limit < 0 {
-		return nil, usagef("--limit %d: want 0 for all, or more", q.Limit)
+		return nil, usagef("--limit %d: expected 0 for all, or more", q.Limit)
 	}
 	if len(q.Topics) > 0 { // a mistyped name would look idle
 		if _, err := s.admin.Topics(ctx, q.Topics...); err != nil {
@@ -111,7 +111,7 @@ func clientsCommand[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], 
 
 func nodesServices(*pflag.FlagSet) command {
 	return command{
-		use: "services", short: "List Chancery's gateways, coordinators and tiering instances", examples: []string{"nodes services"},
+		use: "services", short: "List Chancery's gateways, coordinators, tiering and mirroring instances", examples: []string{"nodes services"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			rows, err := reportRows(ctx, s, report.Services, report.Query{})
 			return list(s, "services", rows, err, "ID STATE VERSION RACK KIND | ADDRESS HOST", func(r report.Service) row {

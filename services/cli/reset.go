@@ -42,7 +42,7 @@ func groupsReset(f *pflag.FlagSet) command {
 		destructive: true, previews: true, complete: groupNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			if s.cmd.Flags().Changed("to") == (reset.Shift != 0) {
-				return usagef("want either --to POSITION or a --shift other than 0")
+				return usagef("expected either --to POSITION or a --shift other than 0")
 			}
 			if *share {
 				reset.Type = kafkaadmin.ShareGroup
@@ -169,7 +169,7 @@ func (s *session) readOffsets(ctx context.Context, path string, anyCluster bool)
 	}
 	var saved savedFile
 	if err := parseJSON(path, data, &saved); err != nil {
-		return nil, fmt.Errorf("%w: want a file from 'chancery groups reset --save'", err)
+		return nil, fmt.Errorf("%w: expected a file from 'chancery groups reset --save'", err)
 	}
 	cluster, err := s.admin.Cluster(ctx)
 	if err == nil && saved.ClusterID != "" && saved.ClusterID != cluster.ID && !anyCluster {

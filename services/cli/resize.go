@@ -29,7 +29,7 @@ func nodesResize(f *pflag.FlagSet) command {
 	}, func(ctx context.Context, s *session, args []string) (movePlan, error) {
 		n, err := strconv.ParseInt(args[0], 10, 32)
 		if err != nil || n < 1 {
-			return movePlan{}, usagef("%q is not a number of nodes: want a whole number from 1", args[0])
+			return movePlan{}, usagef("%q is not a number of nodes: expected a whole number from 1", args[0])
 		}
 		change, err := s.resizeChange(ctx, int32(n))
 		if drains = len(change.Drain) > 0; err != nil || len(change.Drain)+len(change.Undrain) == 0 {

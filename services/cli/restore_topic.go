@@ -48,7 +48,7 @@ func topicsRestore(f *pflag.FlagSet) command {
 			if t, isTime := at.Time(); isTime {
 				when = t
 			} else if s.cmd.Flags().Changed("at") {
-				return usagef("--at: want a time, such as -2h or 2026-03-01T14:30")
+				return usagef("--at: expected a time, such as -2h or 2026-03-01T14:30")
 			}
 			if s.cmd.Flags().Changed("as") && *as == "" {
 				return usagef("--as is empty")

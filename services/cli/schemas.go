@@ -59,7 +59,7 @@ func schemasCommand(f *pflag.FlagSet, spec command, run registryRun) command {
 	return spec
 }
 
-const mixedTenants = "each tenant has its own registry: want subjects of one tenant, or of none"
+const mixedTenants = "each tenant has its own registry: expected subjects of one tenant, or of none"
 
 // enterTenant returns the registry that has the subjects among the arguments, and rewrites those as it knows them.
 func (s *session) enterTenant(cluster *browse.Registry, usage string, args []string) (*browse.Registry, error) {
@@ -272,7 +272,7 @@ func schemasSetLevel(f *pflag.FlagSet) command {
 	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
 		level := strings.ToUpper(args[1])
 		if !slices.Contains(browse.Levels(), level) {
-			return usagef("the level is %q: want %s", args[1], oneOf(browse.Levels()))
+			return usagef("the level is %q: expected %s", args[1], oneOf(browse.Levels()))
 		}
 		if err := r.SetLevel(ctx, args[0], level); err != nil {
 			return err
@@ -320,7 +320,7 @@ func schemasDelete(f *pflag.FlagSet) command {
 
 func schemasImport(f *pflag.FlagSet) command {
 	var from connect.Context
-	f.StringVar(&from.CommandConfig, "from-config", "", "a properties `FILE` with the login and certificates for the other registry")
+	f.StringVar(&from.CommandConfig, "from-config", "", "a properties `FILE` with the credentials and certificates for the other registry")
 	return schemasCommand(f, command{
 		use: "import URL", short: "Copy another registry's schemas with their ids, versions and configs, after a preview",
 		long:     "Nobody else can register meanwhile, and after a failure until it is run again. It copies only what is missing.",

@@ -132,13 +132,13 @@ func (e Env) build(define definition) *cobra.Command {
 func connectionFlags(f *pflag.FlagSet, c *connect.Context) {
 	c.Properties = connect.Properties{}
 	f.StringVarP(&c.BootstrapServers, "bootstrap-server", "b", "", "`HOST:PORT,...` of the cluster (default "+connect.DefaultServer+")")
-	f.StringVar(&c.CommandConfig, "command-config", "", "a Kafka client's properties `FILE`, for TLS and login")
+	f.StringVar(&c.CommandConfig, "command-config", "", "a Kafka client's properties `FILE`, for TLS and authentication")
 	pairsFlag(f, c.Properties, "property", "X", "a client property as `KEY=VALUE`")
 }
 
 func (s *session) run(ctx context.Context, spec command, args []string) error {
 	if s.timeout <= 0 {
-		return usagef("--timeout %v: want a positive duration, such as 30s", s.timeout)
+		return usagef("--timeout %v: expected a positive duration, such as 30s", s.timeout)
 	}
 	// An unset shell variable must not select another cluster or all of one, or drop the way back.
 	for _, name := range []string{"bootstrap-server", "command-config", "context", "save", "tenant", "group", "queue", "owner", "link"} {

@@ -32,8 +32,8 @@ func TestBillAsCSV(t *testing.T) {
 		{From: "2026-01-02", To: "2026-01-02"}: header + "2026-01-02,'1e5" + rest,
 		{From: "2026-01-03"}:                   header + `2026-01-03,"'=A1,B1"` + rest,
 		{Tenant: "acme", To: "2025-12-31"}:     header,
-		{Tenant: "acne"}:                       `there is no tenant "acne", and none in the bill`,
-		{To: "2026-02-30"}:                     `invalid day "2026-02-30": want YYYY-MM-DD, such as 2026-01-31`,
+		{Tenant: "acne"}:                       `there is no tenant "acne", and none in the usage report`,
+		{To: "2026-02-30"}:                     `invalid day "2026-02-30": expected YYYY-MM-DD, such as 2026-01-31`,
 		{From: "2026-01-02", To: "2026-01-01"}: "the first day 2026-01-02 is after the last day 2026-01-01",
 	} {
 		var got strings.Builder

@@ -139,7 +139,7 @@ func (u *firstUser) password(ctx context.Context, s *session) (string, error) {
 	}
 	password := strings.TrimRight(string(data), "\r\n")
 	if password == "" || len(password) > kafkaadmin.MaxPasswordBytes || strings.ContainsAny(password, "\r\n") {
-		return "", fmt.Errorf("--password-file %s: want one line of 1 to %d bytes", u.passwordFile, kafkaadmin.MaxPasswordBytes)
+		return "", fmt.Errorf("--password-file %s: expected one line of 1 to %d bytes", u.passwordFile, kafkaadmin.MaxPasswordBytes)
 	}
 	if u.client == clientLibrdkafka && password != strings.TrimSpace(password) {
 		return "", fmt.Errorf("--password-file %s: librdkafka's files cannot hold a password that begins or ends with a space", u.passwordFile)

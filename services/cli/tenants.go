@@ -141,7 +141,7 @@ func tenantConfigs(args []string) (url.Values, error) {
 
 func (s *session) showTenantCost(ctx context.Context, t report.Tenant) {
 	if s.port.used() { // The session's Kafka client may lead to another cluster.
-		s.say("The cost at %s: %s, with records and groups that are unknown to the admin port.", s.port.addresses[0], count(t.Topics, "topic"))
+		s.say("Data loss at %s: %s, with records and groups that are unknown to the admin port.", s.port.addresses[0], count(t.Topics, "topic"))
 		return
 	}
 	s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {

@@ -23,7 +23,7 @@ func periodFlag(f *pflag.FlagSet, period *time.Duration, name, usage string) {
 		plain, _ := units.Plain(".ms", text)
 		ms, err := strconv.ParseUint(plain, 10, 43) // A duration has no room for more.
 		if *period = time.Duration(ms) * time.Millisecond; err != nil || ms == 0 || plain == text {
-			return errors.New("want a time with its unit, such as 30m or 7d")
+			return errors.New("expected a time with its unit, such as 30m or 7d")
 		}
 		return nil
 	})
@@ -42,7 +42,7 @@ func tokensList(*pflag.FlagSet) command {
 
 func tokensCreate(f *pflag.FlagSet) command {
 	var lifetime time.Duration
-	owner := f.String("owner", "", "the `PRINCIPAL` whose rights it has (default: you)")
+	owner := f.String("owner", "", "the `PRINCIPAL` whose permissions it has (default: you)")
 	renewers := f.StringArray("renewer", nil, "a `PRINCIPAL` that may renew and expire it beside the owner; repeatable")
 	periodFlag(f, &lifetime, "lifetime", "the `TIME` until it ends for good (default and most: delegation.token.max.lifetime.ms)")
 	return command{

@@ -77,7 +77,7 @@ func transactionsFindHanging(f *pflag.FlagSet) command {
 	return command{
 		use: "find-hanging", short: "Find open transactions that no coordinator will end",
 		long: "Such a transaction stops read_committed consumers, compaction and tiering. The exit code is 3 if there is one.\n" +
-			"It needs the right to describe all transactional ids.",
+			"It needs permission to describe all transactional ids.",
 		examples: []string{"transactions find-hanging", "transactions find-hanging --topic orders --older-than 1m"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			selections, err := s.findSelections(ctx, selections)

@@ -40,14 +40,14 @@ func usersSet(f *pflag.FlagSet) command {
 		examples: []string{"users set alice", "users set alice --mechanism SCRAM-SHA-512 < password.txt"}, unbounded: true, complete: userNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			if *iterations < 4096 || *iterations > 16384 {
-				return usagef("--iterations %d: want 4096 to 16384", *iterations)
+				return usagef("--iterations %d: expected 4096 to 16384", *iterations)
 			}
 			password, err := s.readPassword(ctx)
 			if err != nil {
 				return err
 			}
 			if password == "" || len(password) > kafkaadmin.MaxPasswordBytes || strings.Contains(password, "\n") {
-				return fmt.Errorf("want a password of one line and 1 to %d bytes on standard input", kafkaadmin.MaxPasswordBytes)
+				return fmt.Errorf("expected a password of one line and 1 to %d bytes on standard input", kafkaadmin.MaxPasswordBytes)
 			}
 			ctx, cancel := s.step(ctx)
 			defer cancel()

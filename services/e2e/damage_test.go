@@ -57,7 +57,7 @@ func TestDamagedRecordsRunbook(t *testing.T) {
 	if got, err := o.try("gateway-1", "chancery consume orders -o name --timeout 3s -b gateway:9092"); err == nil {
 		t.Fatalf("consume succeeds with %q, want a failure at the damage", got)
 	}
-	giveUp := testkit.ManualCommands(t, page, "Give the offsets up")
+	giveUp := testkit.ManualCommands(t, page, "Discard the offsets")
 	wait.Until(t, "a finding with the lost offsets", func() error {
 		got, _ := o.try("gateway-1", testkit.ManualCommands(t, page, "Find the offsets")[0])
 		if want := "log.accepted.losses+=orders:0:40-49"; !strings.Contains(got, want) {

@@ -87,7 +87,7 @@ func TestFullDiskIsFreed(t *testing.T) {
 		{"scratch", func() { o.follow("disk-full", "Delete a topic", "storage-1") }},
 		{"compacted", func() { configure("compacted cleanup.policy=compact") }},
 		{"tiered", func() { configure("tiered remote.storage.enable=true local.retention.bytes=1") }},
-		{"clicks", func() { o.follow("disk-full", "Lower the floor", "storage-1") }},
+		{"clicks", func() { o.follow("disk-full", "Lower the minimum free space", "storage-1") }},
 	} {
 		produceUntilFull(t, cl, c.topic)
 		commitOffset(t, cl, "kept", 1)

@@ -131,7 +131,7 @@ func TestTenantCommandsByBothWays(t *testing.T) {
 			{"list --json", 0, `^\[\]\n$`},
 			{"create acme max.topics=5 max.groups=7", 0, `(?s)^name +acme\n.*max.topics +5\n$`},
 			{"create acme", 1, `exists already`},
-			{"alter acme max.topics=x", 1, `want a whole number`},
+			{"alter acme max.topics=x", 1, `expected a whole number`},
 			{"alter acme action=delete", 1, `cannot set "action"`},
 			{"alter acme max.topics", 2, `is not KEY=VALUE`},
 			{"alter acme max.topics= --json", 0, `^{"Name":"acme","Topics":0,"Partitions":0,"Configs":{"cluster.id":"[\w-]+","max.groups":"7","prefix":"_t\w+-"}}\n$`},
@@ -140,7 +140,7 @@ func TestTenantCommandsByBothWays(t *testing.T) {
 			{"usage acme", 0, `acme +max.groups +0 +7 +0%\n`},
 			{"usage acne", 1, `there is no tenant "acne"`},
 			{"bill acme --csv", 0, `^day,tenant,`},
-			{"bill --from yesterday", 2, `want YYYY-MM-DD`},
+			{"bill --from yesterday", 2, `expected YYYY-MM-DD`},
 			{"delete acme", 0, `acme +deleted`},
 			{"describe acme", 1, `there is no tenant "acme"`},
 		} {

@@ -244,7 +244,7 @@ func TestTenantLimits(t *testing.T) {
 			wait.Within(ctx, t, fmt.Sprintf("%s of at least %.0f", column, least), func() (bool, error) { return c.billed(t, column) >= least, nil })
 		}
 	})
-	for _, heading := range []string{"Set limits", "The bill"} {
+	for _, heading := range []string{"Set limits", "The usage report"} {
 		for _, line := range testkit.ManualCommands(t, "docs/tasks/tenant-limits.md", heading) {
 			t.Logf("%s\n%s", line, c.run(t, strings.TrimPrefix(line, "chancery ")))
 		}

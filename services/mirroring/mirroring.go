@@ -71,7 +71,7 @@ var _ lifecycle.Service = (*Server)(nil)
 // New creates an instance; Register makes it reachable, Start makes it a member.
 func New(config Config, deps Deps) (*Server, error) {
 	if config.NodeID < 0 {
-		return nil, fmt.Errorf("node.id is %d, want 0 or more", config.NodeID)
+		return nil, fmt.Errorf("node.id is %d, expected 0 or more", config.NodeID)
 	}
 	cluster := &local.Cluster{
 		ID: config.NodeID, Node: configdef.NewNode(config.Properties), Metadata: deps.Metadata, Controller: deps.Controller,

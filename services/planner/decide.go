@@ -91,7 +91,7 @@ func (pl *planner) run() {
 
 func (pl *planner) whyNotDue() string {
 	if pl.options.BudgetSpent {
-		return "evening out has used up balancer.daily.bytes.per.node"
+		return "partition rebalancing has used up balancer.daily.bytes.per.node"
 	}
 	return fmt.Sprintf("the imbalance has not lasted for %s", pl.settings.ImbalanceDelay)
 }

@@ -251,7 +251,7 @@ func (e *evening) reason(p *part, from, to *node, leadership bool) string {
 	if to.Filling {
 		return fmt.Sprintf("node %d has joined, and gets its share of the %s", to.ID, what)
 	}
-	return fmt.Sprintf("evens out the %s between nodes %d and %d", what, from.ID, to.ID)
+	return fmt.Sprintf("rebalances the %s between nodes %d and %d", what, from.ID, to.ID)
 }
 
 // noteManual names the manual placements on nodes that the search has left with too many replicas.

@@ -87,7 +87,7 @@ func (c ExternalConfig) tlsConfig() (*tls.Config, error) {
 	}
 	for _, endpoint := range c.Endpoints {
 		if strings.HasPrefix(endpoint, "http://") {
-			return nil, fmt.Errorf("controller.etcd.endpoints: %s would ignore the TLS settings; want https://", endpoint)
+			return nil, fmt.Errorf("controller.etcd.endpoints: %s would ignore the TLS settings; expected https://", endpoint)
 		}
 	}
 	store, err := tlsconfig.Open(c.TLS)

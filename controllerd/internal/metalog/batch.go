@@ -78,7 +78,7 @@ func DecodeBatch(data []byte) (*Batch, error) {
 		return nil, err
 	}
 	if len(records) == 0 || uint32(len(records)) != count {
-		return nil, fmt.Errorf("%w: %d records, want %d", ErrCorrupt, len(records), count)
+		return nil, fmt.Errorf("%w: %d records, expected %d", ErrCorrupt, len(records), count)
 	}
 	b.Records = records
 	return b, nil

@@ -32,7 +32,7 @@ func (m *mirrorRules) follow(q *mirrorRequest, c *mirror.Change) ([]metarecord.R
 		size += len(key) + len(value)
 	}
 	if size > maxFollowedBytes {
-		return nil, errcode.InvalidRequest.Errorf("The source's configs have %d bytes, want at most %d.", size, maxFollowedBytes)
+		return nil, errcode.InvalidRequest.Errorf("The source's configs have %d bytes, expected at most %d.", size, maxFollowedBytes)
 	}
 	t := m.image.TopicByName(c.Topic)
 	if t == nil && m.wasDeletedHere(link, c) {

@@ -126,7 +126,7 @@ func (m *mirrorRules) identifySource(name, clusterID string) ([]metarecord.Recor
 	case err != nil:
 		return nil, err
 	case clusterID == "" || len(clusterID) > maxClusterIDBytes:
-		return nil, errcode.InvalidRequest.Errorf("The source's cluster id has %d bytes, want 1 to %d.", len(clusterID), maxClusterIDBytes)
+		return nil, errcode.InvalidRequest.Errorf("The source's cluster id has %d bytes, expected 1 to %d.", len(clusterID), maxClusterIDBytes)
 	case old.SourceClusterID != "" && old.SourceClusterID != clusterID:
 		return nil, errcode.InconsistentClusterId.Errorf("Link %s mirrors the cluster %s, not %s.", name, old.SourceClusterID, clusterID)
 	}
@@ -145,7 +145,7 @@ func (m *mirrorRules) rememberCreated(name string, entries map[string]string) (r
 	for _, key := range slices.Sorted(maps.Keys(entries)) {
 		value := entries[key]
 		if size := len(key) + len(value); size > maxCreatedEntryBytes {
-			return nil, errcode.InvalidRequest.Errorf("The entry %.100q has %d bytes, want at most %d.", key, size, maxCreatedEntryBytes)
+			return nil, errcode.InvalidRequest.Errorf("The entry %.100q has %d bytes, expected at most %d.", key, size, maxCreatedEntryBytes)
 		}
 		count += btoi(value != "") - btoi(stored[key] != "")
 		records = append(records, m.storeMirrorValue(resource, key, value)...)

@@ -33,7 +33,7 @@ func (m *Manager) policyRecords(r *kmsg.IncrementalAlterConfigsRequestResource) 
 		scope, whose = t.Prefix, "tenant "+t.Name
 	}
 	if len(r.Configs) != 1 {
-		return nil, errcode.InvalidRequest.Errorf("the request changes %d rules, want 1", len(r.Configs))
+		return nil, errcode.InvalidRequest.Errorf("the request changes %d rules, expected 1", len(r.Configs))
 	}
 	subject, text := r.Configs[0].Name, *cmp.Or(r.Configs[0].Value, new(""))
 	record := ruleRecord(scope, subject, nil)

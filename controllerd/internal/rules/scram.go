@@ -18,7 +18,7 @@ const (
 // AlterUserScramCredentials sets and deletes SCRAM credentials, at most one per user.
 func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsRequest) Decision {
 	if n := len(req.Deletions) + len(req.Upsertions); n > maxRecordsPerOperation {
-		return Decision{Reply: api.ErrorResponse(req, errcode.PolicyViolation.Errorf("%d changes in one request, want at most %d", n, maxRecordsPerOperation))}
+		return Decision{Reply: api.ErrorResponse(req, errcode.PolicyViolation.Errorf("%d changes in one request, expected at most %d", n, maxRecordsPerOperation))}
 	}
 	type change struct {
 		record metarecord.Record

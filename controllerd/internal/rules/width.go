@@ -57,7 +57,7 @@ func widthOf(req kmsg.Request) (w width) {
 
 // CheckWidth refuses a request whose configs would hold the loop for seconds. It needs no state, so it runs outside the loop.
 func CheckWidth(req kmsg.Request) error {
-	const refusal = "The request has %d %s, want at most %d. Send them in several requests."
+	const refusal = "The request has %d %s, expected at most %d. Send them in several requests."
 	switch w := widthOf(req); {
 	case w.resources > maxRecordsPerOperation:
 		return errcode.PolicyViolation.Errorf(refusal, w.resources, "resources", maxRecordsPerOperation)

@@ -60,7 +60,7 @@ func decide[A any](ctx context.Context, h *Handler, c call, command group.Comman
 		return own, refusal
 	}
 	if err == nil && !ok {
-		err = fmt.Errorf("%T was answered with %T, want %T", command, reply, own)
+		err = fmt.Errorf("%T was answered with %T, expected %T", command, reply, own)
 	}
 	return own, err
 }

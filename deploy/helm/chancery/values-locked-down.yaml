@@ -1,4 +1,4 @@
-# TLS everywhere, logins, ACLs and network policies. Combine it with the values for your size.
+# TLS everywhere, authentication, ACLs and network policies. Combine it with the values for your size.
 # It needs the Secret chancery-auth, and cert-manager or tls.existingSecret: see docs/production/kubernetes.md.
 config:
   auto.create.topics.enable: false

@@ -10,7 +10,7 @@ image:
 # Settings of all processes, such as "log.retention.hours: 72". They override the chart's own.
 config: {}
 
-# Holds an upgrade or rollback back while a controller or storage node is not ready. It needs Kubernetes 1.30, and the right to
+# Holds an upgrade or rollback back while a controller or storage node is not ready. It needs Kubernetes 1.30, and permission to
 # create ValidatingAdmissionPolicies and their bindings.
 updateGuard: true
 
@@ -42,7 +42,7 @@ tls:
   externalIssuerRef: {}
 
 auth:
-  # SCRAM logins and ACLs. Requires tls.enabled.
+  # SCRAM authentication and ACLs. Requires tls.enabled.
   enabled: false
   # A Secret with the keys scram-users, console-secret for the console, and admin-password for the chart's Jobs.
   existingSecret: ""
@@ -72,13 +72,13 @@ console:
     annotations: {}
 
 schemaRegistry:
-  # On port 9681 of the clients' Service, and of gateway.external's, with the TLS and the logins of their Kafka listeners.
+  # On port 9681 of the clients' Service, and of gateway.external's, with the TLS and the authentication of their Kafka listeners.
   enabled: false
 
 recovery:
   # Recovery points in the bucket of tiering.config, from which a topic or the whole cluster comes back. Requires tiering.enabled.
   enabled: false
-  # A Secret whose key "keys" has the keys that seal the metadata. Only controllers get it. Keep a copy outside this cluster.
+  # A Secret whose key "keys" has the keys that encrypt the metadata. Only controllers get it. Keep a copy outside this cluster.
   existingSecret: ""
   restore:
     # A new release restores the cluster from the bucket. Its controllers then reach the store as tiering does: they get its

@@ -22,7 +22,7 @@ func parseBase(publicURL string) (basePath, error) {
 	}
 	u, err := url.Parse(publicURL)
 	if err != nil || u.Host == "" || publicURL != "https://"+u.Host+u.Path || u.Path != "" && (!plainPath.MatchString(u.Path) || path.Clean(u.Path) != u.Path) {
-		return "", fmt.Errorf("console.url is %q; want https://host[:port][/path], with only letters, digits and . _ ~ - in the parts of the path", publicURL)
+		return "", fmt.Errorf("console.url is %q; expected https://host[:port][/path], with only letters, digits and . _ ~ - in the parts of the path", publicURL)
 	}
 	return basePath(u.Path), nil
 }

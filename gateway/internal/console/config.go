@@ -93,7 +93,7 @@ func readSettings(node *configdef.Node, deps Deps) (*settings, error) {
 		s.secret = rand.Text() + rand.Text()
 	}
 	if len(s.secret) < minSecretLength {
-		return nil, fmt.Errorf("console.session.secret: want at least %d random characters, the same on all gateways; try `openssl rand -hex 32`", minSecretLength)
+		return nil, fmt.Errorf("console.session.secret: expected at least %d random characters, the same on all gateways; try `openssl rand -hex 32`", minSecretLength)
 	}
 	return s, nil
 }
@@ -106,16 +106,16 @@ func (s *settings) check(at *site) error {
 	plainContainer := s.container && at.kafka.TLS() == nil
 	switch name := at.kafka.Name(); {
 	case err != nil, at.scheme != "http" && at.scheme != "https":
-		return errors.New("want http://host:port, https://host:port or auto")
+		return errors.New("expected http://host:port, https://host:port or auto")
 	case at.kafka.Open() && (exposed && !s.container || s.publicURL != ""):
 		return fmt.Errorf("listener %s has no authentication, so the console may only be on loopback, without console.url; "+
 			"add a SASL listener, or use --container for a container's other addresses", name)
 	case at.scheme == "https" && at.kafka.TLS() == nil:
 		return fmt.Errorf("https uses the certificate of listener %s, which has none; name a TLS listener in console.listener.names", name)
 	case at.scheme == "http" && at.kafka.NeedsCertificate():
-		return fmt.Errorf("listener %s requires client certificates; want https", name)
+		return fmt.Errorf("listener %s requires client certificates; expected https", name)
 	case at.scheme == "http" && exposed && s.publicURL == "" && !plainContainer:
-		return errors.New("passwords would travel unencrypted; want https, or console.url if a proxy terminates TLS")
+		return errors.New("passwords would travel unencrypted; expected https, or console.url if a proxy terminates TLS")
 	}
 	return nil
 }

@@ -36,8 +36,8 @@ func TestSettings(t *testing.T) {
 		{"PLAINTEXT", "--container listeners=http://:1", "through PLAINTEXT: the console has no authentication"},
 		{"PLAINTEXT", "--container listeners=http://:1 url=https://c.example", "without console.url"},
 		{"SASL_PLAINTEXT", "--container listeners=http://:1" + secret, "through SASL_PLAINTEXT: the console takes passwords"},
-		{"SSL", "--container listeners=http://:1", "want https"},
-		{"PLAINTEXT", "listeners=localhost:1", "want http://host:port"},
+		{"SSL", "--container listeners=http://:1", "expected https"},
+		{"PLAINTEXT", "listeners=localhost:1", "expected http://host:port"},
 		{"PLAINTEXT", "listeners=auto listener.names=X", "not a client listener"},
 		{"SSL", "listeners=http://localhost:1", "requires client certificates"},
 		{"SSL", "listeners=https://:1", "through SSL"},
@@ -45,9 +45,9 @@ func TestSettings(t *testing.T) {
 		{"SASL_PLAINTEXT", "listeners=https://:1" + secret, "which has none"},
 		{"SASL_PLAINTEXT", "listeners=http://:1" + secret, "unencrypted"},
 		{"SASL_PLAINTEXT", "listeners=http://:1 url=https://c.example/" + secret, "through SASL_PLAINTEXT"},
-		{"SASL_PLAINTEXT", "listeners=auto url=https://c.example/kafka?a", "want https://host[:port][/path]"},
+		{"SASL_PLAINTEXT", "listeners=auto url=https://c.example/kafka?a", "expected https://host[:port][/path]"},
 		{"SASL_PLAINTEXT", "listeners=auto oidc.issuer.url=http://i.example", "https URL"},
-		{"SASL_PLAINTEXT", "listeners=auto oidc.issuer.url=https://i.example oidc.client.id=c", "want OAUTHBEARER"},
+		{"SASL_PLAINTEXT", "listeners=auto oidc.issuer.url=https://i.example oidc.client.id=c", "expected OAUTHBEARER"},
 	} {
 		properties := map[string]string{
 			"listeners": strings.ReplaceAll(c.kafka, " ", "://:1,") + "://:2", "sasl.enabled.mechanisms": "SCRAM-SHA-256",

@@ -68,7 +68,7 @@ func pairs(label, text string) (out []kgo.RecordHeader, err error) {
 		if name, value, ok := strings.Cut(line, "="); ok {
 			out = append(out, kgo.RecordHeader{Key: strings.TrimSpace(name), Value: []byte(value)})
 		} else if strings.TrimSpace(line) != "" {
-			return nil, badInput("%s, line %d: want name=value, not %.40q.", label, i+1, line)
+			return nil, badInput("%s, line %d: expected name=value, not %.40q.", label, i+1, line)
 		}
 	}
 	return out, nil

@@ -58,11 +58,11 @@ func newOIDCClient(node *configdef.Node, sites []*site, client *http.Client) (*o
 	case o.issuer == "" && o.id == "":
 		return nil, nil
 	case !isProtected(o.issuer):
-		return nil, fmt.Errorf("console.oidc.issuer.url is %q; want the provider's https URL", o.issuer)
+		return nil, fmt.Errorf("console.oidc.issuer.url is %q; expected the provider's https URL", o.issuer)
 	case o.id == "":
-		return nil, errors.New("console.oidc.client.id is not set; want the id under which the console is registered at the provider")
+		return nil, errors.New("console.oidc.client.id is not set; expected the id under which the console is registered at the provider")
 	case !slices.ContainsFunc(sites, (*site).takesTokens):
-		return nil, fmt.Errorf("console.oidc.issuer.url: want OAUTHBEARER in sasl.enabled.mechanisms of listener %s", sites[0].kafka.Name())
+		return nil, fmt.Errorf("console.oidc.issuer.url: expected OAUTHBEARER in sasl.enabled.mechanisms of listener %s", sites[0].kafka.Name())
 	}
 	return o, nil
 }
@@ -111,7 +111,7 @@ func (o *oidcClient) discover(ctx context.Context) (*provider, error) {
 		return nil, err
 	}
 	if strings.TrimSuffix(p.Issuer, "/") != o.issuer || !isProtected(p.Authorization) || !isProtected(p.Token) {
-		return nil, fmt.Errorf("the provider describes itself as %+v; want the issuer %s and https endpoints", *p, o.issuer)
+		return nil, fmt.Errorf("the provider describes itself as %+v; expected the issuer %s and https endpoints", *p, o.issuer)
 	}
 	o.discovered.Store(p)
 	return p, nil

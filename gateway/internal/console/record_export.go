@@ -49,7 +49,7 @@ func exportRecords(r *request) (*page, error) {
 	case format == "csv":
 		write = newSheet(&file, columns, showsValues).write
 	case format != "jsonl":
-		return nil, badInput("Cannot export as %.40q: want jsonl or csv.", format)
+		return nil, badInput("Cannot export as %.40q: expected jsonl or csv.", format)
 	case !showsValues: // Each line would be a tombstone.
 		return nil, errValuesHidden()
 	default:

@@ -166,7 +166,7 @@ func showRecord(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	case part == "json":
 		p.file = append(found.AppendJSON(r.Context(), nil), '\n')
 	default:
-		return nil, badInput("Cannot download %.40q: want key, value or json.", part)
+		return nil, badInput("Cannot download %.40q: expected key, value or json.", part)
 	}
 	p.fileName = fmt.Sprintf("%s-%d-%d.%s", t.Name, found.Partition, found.Offset, r.FormValue("download"))
 	return p, nil

@@ -78,7 +78,7 @@ func (r *registries) read() (map[string]*browse.Registry, error) {
 			}
 		}
 		if !slices.Contains(known, setting) {
-			return nil, fmt.Errorf("%s: unknown key %q: want one of %s, alone or after tenant.NAME", file.Where(key), key, strings.Join(known, ", "))
+			return nil, fmt.Errorf("%s: unknown key %q: expected one of %s, alone or after tenant.NAME", file.Where(key), key, strings.Join(known, ", "))
 		}
 		if settings[name] == nil {
 			settings[name] = map[string]string{}

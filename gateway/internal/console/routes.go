@@ -115,7 +115,7 @@ func (c *Console) handler(at *site) http.Handler {
 		switch dest := r.Header.Get("Sec-Fetch-Dest"); {
 		case open && !listener.IsLoopback(r.Host):
 			// Any web site can make its own name resolve to loopback (DNS rebinding).
-			http.Error(w, "This console has no login, so it answers only at localhost or a loopback address.", http.StatusMisdirectedRequest)
+			http.Error(w, "This console has no authentication, so it answers only at localhost or a loopback address.", http.StatusMisdirectedRequest)
 		case r.Header.Get("Sec-Fetch-Site") == "cross-site" && dest != "document":
 			// Another site cannot read a response, but it could time a search.
 			http.Error(w, "Other sites may link to the console, but not embed or fetch it.", http.StatusForbidden)

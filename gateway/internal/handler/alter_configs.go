@@ -209,7 +209,7 @@ func (h *Handlers) checkCordons(ctx context.Context, r *Request, x altered) erro
 		known := func(d kmsg.DescribeLogDirsResponseDir) bool { return filepath.Clean(d.Dir) == filepath.Clean(dir) }
 		if answered && dir != "*" && !slices.ContainsFunc(resp.Dirs, known) {
 			return errcode.InvalidRequest.Errorf("Invalid value %s for configuration %s: node %d has no log directory %s; "+
-				"want some of its log.dirs, or *", strings.Join(x.cordons, ","), cordonedLogDirs, id, dir)
+				"expected some of its log.dirs, or *", strings.Join(x.cordons, ","), cordonedLogDirs, id, dir)
 		}
 	}
 	return nil

@@ -80,7 +80,7 @@ func New(node *configdef.Node, signal Signal, logger *slog.Logger) (*Exporter, e
 func parseEndpoint(text string) (*url.URL, error) {
 	u, err := url.Parse(text)
 	if err != nil || u.Host == "" || u.User != nil || u.Scheme != "http" && u.Scheme != "https" {
-		return nil, errors.New("want an http or https URL such as http://collector:4318")
+		return nil, errors.New("expected an http or https URL such as http://collector:4318")
 	}
 	return u, nil
 }
@@ -93,7 +93,7 @@ func parseHeaders(text string) (http.Header, error) {
 		name = strings.TrimSpace(name)
 		value, err := url.PathUnescape(strings.TrimSpace(encoded))
 		if !ok || err != nil || !httpguts.ValidHeaderFieldName(name) || !httpguts.ValidHeaderFieldValue(value) {
-			return nil, fmt.Errorf("entry %d is invalid; want name=value, with commas and percent signs in the value URL-encoded", i+1)
+			return nil, fmt.Errorf("entry %d is invalid; expected name=value, with commas and percent signs in the value URL-encoded", i+1)
 		}
 		headers.Add(name, value)
 	}
@@ -160,7 +160,7 @@ func (e environment) headers() http.Header {
 func (e environment) gzip() bool {
 	name, value := e.lookup("COMPRESSION")
 	if value = strings.ToLower(value); value != "" && value != "none" && value != "gzip" {
-		e.ignore(name, "want gzip or none")
+		e.ignore(name, "expected gzip or none")
 	}
 	return value == "gzip"
 }
@@ -173,7 +173,7 @@ func (e environment) timeout() time.Duration {
 	}
 	ms, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || ms < 0 {
-		e.ignore(name, "want a number of milliseconds")
+		e.ignore(name, "expected a number of milliseconds")
 		return defaultTimeout
 	}
 	return time.Duration(min(ms, math.MaxInt32)) * time.Millisecond

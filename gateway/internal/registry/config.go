@@ -31,7 +31,7 @@ func readSites(node *configdef.Node, listeners []*listener.Local, container bool
 		return nil, fmt.Errorf("schema.registry.listener.names: %w", err)
 	}
 	if len(advertised) > 0 && len(advertised) != len(addresses) {
-		return nil, fmt.Errorf("schema.registry.advertised.listeners has %d URLs; want one for each of the %d schema.registry.listeners",
+		return nil, fmt.Errorf("schema.registry.advertised.listeners has %d URLs; expected one for each of the %d schema.registry.listeners",
 			len(advertised), len(addresses))
 	}
 	for i, text := range addresses {
@@ -62,15 +62,15 @@ func (at *site) check(container bool) error {
 	plainContainer := container && at.kafka.TLS() == nil
 	switch name, schemes := at.kafka.Name(), []string{"http", "https"}; {
 	case err != nil, !slices.Contains(schemes, at.scheme):
-		return errors.New("want host:port, http://host:port, https://host:port or auto")
+		return errors.New("expected host:port, http://host:port, https://host:port or auto")
 	case at.advertised != "" && (public == nil || public.Host == "" || !slices.Contains(schemes, public.Scheme)):
-		return fmt.Errorf("it is advertised as %q; want a URL such as https://schemas.example.com", at.advertised)
+		return fmt.Errorf("it is advertised as %q; expected a URL such as https://schemas.example.com", at.advertised)
 	case at.scheme == "https" && at.kafka.TLS() == nil:
 		return fmt.Errorf("https uses the certificate of listener %s, which has none; name a TLS listener in schema.registry.listener.names", name)
 	case at.scheme == "http" && at.kafka.NeedsCertificate():
-		return fmt.Errorf("listener %s requires client certificates; want https", name)
+		return fmt.Errorf("listener %s requires client certificates; expected https", name)
 	case at.scheme == "http" && at.kafka.HasLogin() && !listener.IsLoopback(at.address) && at.advertised == "" && !plainContainer:
-		return errors.New("passwords would travel unencrypted; want https, or schema.registry.advertised.listeners if a proxy terminates TLS")
+		return errors.New("passwords would travel unencrypted; expected https, or schema.registry.advertised.listeners if a proxy terminates TLS")
 	}
 	return nil
 }

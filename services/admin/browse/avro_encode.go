@@ -121,7 +121,7 @@ func (f *avroFitter) record(n *avro.SchemaNode, object map[string]any) (any, *sc
 		}
 		value, misfit := f.fit(&field.Type, input)
 		if f.inDefault = inDefault; misfit != nil && !given {
-			return nil, &schema.FieldError{Path: []string{name}, Reason: "it is missing and has no valid default: want " + f.describe(&field.Type)}
+			return nil, &schema.FieldError{Path: []string{name}, Reason: "it is missing and has no valid default: expected " + f.describe(&field.Type)}
 		} else if misfit != nil {
 			return nil, misfit.Below(name)
 		}
@@ -239,7 +239,7 @@ func (f *avroFitter) misfit(n *avro.SchemaNode, input any) *schema.FieldError {
 	case bool, json.Number:
 		got = fmt.Sprintf("%.40v", input)
 	}
-	return &schema.FieldError{Reason: fmt.Sprintf("got %s, want %s", got, f.describe(n))}
+	return &schema.FieldError{Reason: fmt.Sprintf("got %s, expected %s", got, f.describe(n))}
 }
 
 func (f *avroFitter) describe(n *avro.SchemaNode) string {

@@ -34,7 +34,7 @@ func ParseCursor(text string) (Cursor, error) {
 		var s Span
 		_, err := fmt.Sscanf(field, spanFormat, &s.Partition, &s.Next, &s.End)
 		if err != nil || s.Partition < 0 || s.Next < 0 || s.End < s.Next || seen[s.Partition] || (Cursor{s}).String() != field {
-			return nil, fmt.Errorf("%q is not part of a cursor: want PARTITION:FROM-TO, once for each partition", field)
+			return nil, fmt.Errorf("%q is not part of a cursor: expected PARTITION:FROM-TO, once for each partition", field)
 		}
 		c, seen[s.Partition] = append(c, s), true
 	}

@@ -56,7 +56,7 @@ func NewDecoder(name string, protos *Protos) (Decoder, error) {
 		return plainDecoders()[max(i, 0)], nil
 	}
 	if protos == nil {
-		return Decoder{}, fmt.Errorf("unknown decoder %q: want %s, or a message together with its .proto files", name, strings.Join(DecoderNames(), ", "))
+		return Decoder{}, fmt.Errorf("unknown decoder %q: expected %s, or a message together with its .proto files", name, strings.Join(DecoderNames(), ", "))
 	}
 	return protos.decoder(name)
 }
@@ -84,7 +84,7 @@ func decodeJSON(b []byte) (Decoded, error) {
 func number(size int, format func([]byte) string) func([]byte) (Decoded, error) {
 	return func(b []byte) (Decoded, error) {
 		if len(b) != size {
-			return Decoded{}, fmt.Errorf("the length is %d, want %d bytes", len(b), size)
+			return Decoded{}, fmt.Errorf("the length is %d, expected %d bytes", len(b), size)
 		}
 		return Decoded{Format: Number, Text: format(b)}, nil
 	}
@@ -109,7 +109,7 @@ func decodeUUID(b []byte) (Decoded, error) {
 	case uuidText.Match(b):
 		return Decoded{Format: UUID, Text: string(b)}, nil
 	}
-	return Decoded{}, errors.New("want 16 bytes, or 36 characters with hyphens")
+	return Decoded{}, errors.New("expected 16 bytes, or 36 characters with hyphens")
 }
 
 func formatUUID(b []byte) string {

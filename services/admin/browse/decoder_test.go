@@ -27,7 +27,7 @@ func TestChosenDecoders(t *testing.T) {
 	for _, c := range []struct{ name, bytes, want, failure string }{
 		{"auto", `["\u00fc\ud83d\ude00 \u202e\u001b\u0022\\u00fc\ud83d"]`, `["ü😀 \u202e\u001b\u0022\\u00fc\ud83d"]`, ""},
 		{"text", "\x00\xff", "\x00\xff", ""}, {"hex", "ab", "6162", ""}, {"json", "42", "42", ""}, {"json", "{", "{", "not json"},
-		{"int16", "\xff\xfe", "-2", ""}, {"int32", "\x00\x00\x01\x00", "256", ""}, {"int32", "abc", "abc", "want 4 bytes"},
+		{"int16", "\xff\xfe", "-2", ""}, {"int32", "\x00\x00\x01\x00", "256", ""}, {"int32", "abc", "abc", "expected 4 bytes"},
 		{"int64", "\x7f\xff\xff\xff\xff\xff\xff\xff", "9223372036854775807", ""},
 		{"float", "\x3d\xcc\xcc\xcd", "0.1", ""}, {"double", "\x7f\xf0\x00\x00\x00\x00\x00\x00", `"+Inf"`, ""},
 		{"uuid", testGUID, "30313233-3435-3637-3839-616263646566", ""}, {"uuid", "x", "x", "not uuid"},

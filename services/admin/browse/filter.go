@@ -63,7 +63,7 @@ func NewFilter(expression, text string) (*Filter, error) {
 		return nil, fmt.Errorf("filter, column %d: %s", first.Location.Column()+1, message)
 	}
 	if t := ast.OutputType(); !t.IsAssignableType(cel.BoolType) {
-		return nil, fmt.Errorf("the filter is of type %s: want a condition, such as record.value.amount > 100", t)
+		return nil, fmt.Errorf("the filter is of type %s: expected a condition, such as record.value.amount > 100", t)
 	}
 	f.program, err = env.Program(ast, cel.EvalOptions(cel.OptOptimize), cel.CostLimit(maxFilterCost), cel.InterruptCheckFrequency(100),
 		cel.CustomDecoratorV2(boundMatches))

@@ -105,7 +105,7 @@ func (r *Registry) Encoder(ctx context.Context, topic string, part Part, name, m
 	e := &Encoder{part: part, id: id}
 	switch {
 	case errors.Is(err, errNotRegistered):
-		err = fmt.Errorf("%w; want an id, a subject such as %s, or SUBJECT@VERSION", err, part.subject(topic))
+		err = fmt.Errorf("%w; expected an id, a subject such as %s, or SUBJECT@VERSION", err, part.subject(topic))
 	case err != nil:
 	case message != "" && c.format() != Protobuf:
 		err = fmt.Errorf("it is %s, and only Protobuf has messages to choose from", c.format())

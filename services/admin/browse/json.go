@@ -127,26 +127,26 @@ func ParseJSON(line []byte) (*kgo.Record, error) {
 	if wrong, ok := errors.AsType[*json.UnmarshalTypeError](err); ok {
 		field := strings.ToLower(wrong.Field)
 		if field == "partition" || field == "offset" || field == "timestamp" {
-			return nil, fmt.Errorf("%s: unexpected %s: want a whole number, without quotes or a point", field, wrong.Value)
+			return nil, fmt.Errorf("%s: unexpected %s: expected a whole number, without quotes or a point", field, wrong.Value)
 		}
 		err = fmt.Errorf("unexpected %s at byte %d", wrong.Value, wrong.Offset)
 	}
 	switch {
 	case err != nil:
-		return nil, fmt.Errorf(`%w: want one object a line, such as {"key":"k","value":"v","headers":[{"key":"h","value":"x"}]}`, err)
+		return nil, fmt.Errorf(`%w: expected one object a line, such as {"key":"k","value":"v","headers":[{"key":"h","value":"x"}]}`, err)
 	case len(bytes.TrimSpace(line[d.InputOffset():])) > 0:
-		return nil, errors.New("text after the record: want one object a line")
+		return nil, errors.New("text after the record: expected one object a line")
 	case j.Value == missing{}:
 		return nil, errors.New(`no "value": a tombstone is "value": null`)
 	case j.Timestamp != nil && (*j.Timestamp > kafkaadmin.MaxTimestampMs || *j.Timestamp < -kafkaadmin.MaxTimestampMs):
-		return nil, fmt.Errorf("timestamp %d: want Unix milliseconds before the year 2262, or none for the current time", *j.Timestamp)
+		return nil, fmt.Errorf("timestamp %d: expected Unix milliseconds before the year 2262, or none for the current time", *j.Timestamp)
 	case j.Partition != nil && *j.Partition < 0:
-		return nil, fmt.Errorf("partition %d: want 0 or more", *j.Partition)
+		return nil, fmt.Errorf("partition %d: expected 0 or more", *j.Partition)
 	}
 	field := func(name string, v any) []byte {
 		b, ok := parseBytes(v)
 		if !ok {
-			err = fmt.Errorf(`%s: want a string, null or {"base64": "..."}`, name)
+			err = fmt.Errorf(`%s: expected a string, null or {"base64": "..."}`, name)
 		}
 		return b
 	}

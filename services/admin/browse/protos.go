@@ -42,7 +42,7 @@ func CompileProtos(ctx context.Context, files map[string]string) (*Protos, error
 		size += len(text)
 	}
 	if len(files) == 0 || len(files) > MaxProtoFiles || size > MaxProtoBytes {
-		return nil, fmt.Errorf("%d .proto files with %d bytes: want 1 to %d files, with at most %d bytes together", len(files), size, MaxProtoFiles, MaxProtoBytes)
+		return nil, fmt.Errorf("%d .proto files with %d bytes: expected 1 to %d files, with at most %d bytes together", len(files), size, MaxProtoFiles, MaxProtoBytes)
 	}
 	files = underImportedNames(files)
 	ctx, cancel := context.WithTimeoutCause(ctx, compileTimeout, fmt.Errorf("the .proto files took more than %v to compile", compileTimeout))
@@ -124,9 +124,9 @@ func (p *Protos) message(name string) (protoreflect.MessageDescriptor, error) {
 	case len(all) == 0:
 		return nil, errors.New("the .proto files define no message")
 	case len(found) == 0:
-		return nil, fmt.Errorf("no message %q: want one such as %s", name, strings.Join(all[:min(len(all), shown)], ", "))
+		return nil, fmt.Errorf("no message %q: expected one such as %s", name, strings.Join(all[:min(len(all), shown)], ", "))
 	case len(found) > 1:
-		return nil, fmt.Errorf("several messages are called %q: want one such as %s", name, strings.Join(found[:min(len(found), shown)], ", "))
+		return nil, fmt.Errorf("several messages are called %q: expected one such as %s", name, strings.Join(found[:min(len(found), shown)], ", "))
 	}
 	return p.messages[found[0]], nil
 }

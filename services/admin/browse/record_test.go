@@ -30,7 +30,7 @@ func TestJSONKeepsEveryByte(t *testing.T) {
 
 func TestParseJSONRefuses(t *testing.T) {
 	for line, want := range map[string]string{
-		`{"key":"k"}`: "tombstone", `{"vaule":"v"}`: "unknown field", `{"value":{"a":1}}`: "want a string", `{"value":{"base64":"!"}}`: "want a string",
+		`{"key":"k"}`: "tombstone", `{"vaule":"v"}`: "unknown field", `{"value":{"a":1}}`: "expected a string", `{"value":{"base64":"!"}}`: "expected a string",
 		`{"value":""}{"value":""}`: "text after", "{\"value\":\"\xff\"}": "not UTF-8", `{"value":"","headers":{}}`: "unexpected object",
 		`{"value":"","partition":"0"}`: "partition: unexpected string", `{"value":"","timestamp":1.5}`: "timestamp: unexpected number 1.5",
 	} {
@@ -79,7 +79,7 @@ func TestFilter(t *testing.T) {
 		`record.value.id == 9007199254740992`:                                                  "miss",
 		`record.value.other == 1`:                                                              "no such key",
 		`record.value.amount`:                                                                  "not true or false",
-		`record.offset + 1`:                                                                    "want a condition",
+		`record.offset + 1`:                                                                    "expected a condition",
 		`record.key == alice`:                                                                  "text goes in quotes",
 		`record.value.many.all(a, record.value.many.all(b, !record.value_text.contains("x")))`: "cost limit",
 	} {

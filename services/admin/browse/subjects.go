@@ -58,7 +58,7 @@ func FormatOf(name, file string) (schema.Format, error) {
 	}[word]; ok {
 		return format, nil
 	}
-	return "", errors.New("want the format avro, protobuf or json, or a file that ends in .avsc, .proto or .json")
+	return "", errors.New("expected the format avro, protobuf or json, or a file that ends in .avsc, .proto or .json")
 }
 
 // SplitVersion reads SUBJECT or SUBJECT@VERSION.

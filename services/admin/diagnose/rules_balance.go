@@ -107,6 +107,6 @@ func checkAdvice(f *facts, c *findings) {
 func goalText(goal balance.Goal) string {
 	return cmp.Or(map[balance.Goal]string{
 		balance.Rebuild: "rebuild lost replicas", balance.Drain: "empty a leaving node", balance.Replicas: "reach a replication factor",
-		balance.Racks: "spread partitions over racks", balance.Disk: "relieve a disk", balance.Leaders: "even out leaders", balance.Even: "even out replicas",
+		balance.Racks: "spread partitions over racks", balance.Disk: "relieve a disk", balance.Leaders: "rebalance leaders", balance.Even: "rebalance replicas",
 	}[goal], "reach the goal "+plain(string(goal)))
 }

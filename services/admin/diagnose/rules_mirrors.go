@@ -166,7 +166,7 @@ func checkStops(m *kafkaadmin.Mirror, c *findings) {
 		}
 		finding := Finding{
 			Severity: Warning, Check: "mirror-stopped", Summary: "no longer mirrored", Runbook: mirrorRunbook,
-			Cause: fmt.Sprintf("The mirror cannot follow its source (%s). Its records are kept.", plain(string(p.Stop.Reason))),
+			Cause: fmt.Sprintf("The mirror cannot be replicated from its source (%s). Its records are kept.", plain(string(p.Stop.Reason))),
 			Next:  "Look at what a resync would drop, and then add --execute.", Commands: command("mirrors resync", m.Name),
 		}
 		if p.Stop.Reason == mirror.Deleted {

@@ -64,7 +64,7 @@ func checkDisks(f *facts, c *findings) {
 			continue
 		}
 		finding.Cause = "Free space is below log.dir.min.free.bytes, so produce is refused. It resumes when space is freed."
-		c.add(finding, "disk", "node %d, %s: %s free, floor %s", d.Node, plain(d.Path), bytesText(d.FreeBytes), bytesText(d.MinFreeBytes))
+		c.add(finding, "disk", "node %d, %s: %s free, minimum %s", d.Node, plain(d.Path), bytesText(d.FreeBytes), bytesText(d.MinFreeBytes))
 	}
 	for _, d := range f.dirs {
 		switch {

@@ -38,11 +38,11 @@ func (r ACL) CheckMatchable() error {
 	case kind != "Group" && strings.EqualFold(kind, "Group"):
 		return fmt.Errorf(`principal %q matches no group: the type is spelled "Group"`, r.Principal)
 	case r.Principal == "Group:*":
-		return fmt.Errorf("the * in %q is no wildcard: want a group's name, or User:* for everybody", r.Principal)
+		return fmt.Errorf("the * in %q is no wildcard: expected a group's name, or User:* for everybody", r.Principal)
 	case r.Host != "" && r.Host != "*" && net.ParseIP(address) == nil:
-		return fmt.Errorf("host %q matches no client: want an IP address", r.Host)
+		return fmt.Errorf("host %q matches no client: expected an IP address", r.Host)
 	case strings.Contains(r.ResourceName, "*") && (r.ResourceName != "*" || r.Pattern == kmsg.ACLResourcePatternTypePrefixed):
-		return fmt.Errorf("the * in %q is no wildcard: want '*' alone as a literal name, or a prefix without it", r.ResourceName)
+		return fmt.Errorf("the * in %q is no wildcard: expected '*' alone as a literal name, or a prefix without it", r.ResourceName)
 	case r.ResourceType == kmsg.ACLResourceTypeTopic && strings.ContainsAny(r.ResourceName, ", "):
 		return fmt.Errorf("%q matches no topic: name each by itself", r.ResourceName)
 	}

@@ -94,7 +94,7 @@ func (a *Admin) checkResource(ctx context.Context, r Resource) error {
 	}
 	nodes, err := a.LiveNodes(ctx)
 	if err == nil && !slices.Contains(nodes, r.Name) {
-		return fmt.Errorf("there is no live node %q: want one of %s", r.Name, strings.Join(nodes, ", "))
+		return fmt.Errorf("there is no live node %q: expected one of %s", r.Name, strings.Join(nodes, ", "))
 	}
 	return err
 }

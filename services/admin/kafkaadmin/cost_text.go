@@ -15,7 +15,7 @@ const maxListed = 10
 
 // Heading names the cluster.
 func (c Cost) Heading() string {
-	return "The cost in cluster " + cmp.Or(c.clusterID, "(id unknown)")
+	return "Data loss in cluster " + cmp.Or(c.clusterID, "(id unknown)")
 }
 
 // Lines has a line for each topic and group that loses something. Names are quoted, so they cannot pose as other text.
@@ -38,7 +38,7 @@ func (t topicCost) amount() string {
 		}
 	}
 	if t.Cause != "" {
-		text += " for now, because " + t.Cause
+		text += " of its current data permanently, because " + t.Cause
 	}
 	return text
 }

@@ -63,7 +63,7 @@ func SetLinkSetting(l *mirror.Link, key string, texts []string, now time.Time) (
 	case "replication-factor":
 		n, err := strconv.ParseUint(text, 10, 15)
 		if l.ReplicationFactor = int16(n); err != nil {
-			return errors.New("want a number of replicas")
+			return errors.New("expected a number of replicas")
 		}
 	default:
 		*linkExpressions(l)[key] = slices.DeleteFunc(slices.Clone(texts), func(text string) bool { return text == "" })
@@ -81,14 +81,14 @@ func parseLinkStart(text string, now time.Time) (int64, error) {
 	case position == BeforeEnd(0):
 		return mirror.Latest, nil
 	}
-	return 0, errors.New("want start, end, a time ago (-7d), a date (2026-03-01) or Unix milliseconds (@1772375400000)")
+	return 0, errors.New("expected start, end, a time ago (-7d), a date (2026-03-01) or Unix milliseconds (@1772375400000)")
 }
 
 // ParseRate reads a positive number of bytes with an optional unit and "/s".
 func ParseRate(text string) (int64, error) {
 	n, err := humanize.ParseBytes(strings.TrimSuffix(text, "/s"))
 	if err != nil || n == 0 || n > math.MaxInt64 || strings.Contains(text, ",") { // 1,5MB would be read as 15 MB
-		return 0, errors.New("want bytes a second, such as 1048576, 50MB or 1.5GiB")
+		return 0, errors.New("expected bytes a second, such as 1048576, 50MB or 1.5GiB")
 	}
 	return int64(n), nil
 }

@@ -204,7 +204,7 @@ func planReverse(topic, link string, comparisons []report.Comparison) (RepairPla
 	for _, c := range comparisons {
 		c.KeepsOlder = c.KeepsOlder || plan.Change.KeepHistory
 		if problem := cmp.Or(c.Error, c.Unrelated); problem != "" {
-			return RepairPlan{}, fmt.Errorf("topic %q cannot follow the source of link %q: partition %d: %s", topic, link, c.Partition, problem)
+			return RepairPlan{}, fmt.Errorf("topic %q cannot be replicated from the source of link %q: partition %d: %s", topic, link, c.Partition, problem)
 		}
 		plan.align(c)
 	}

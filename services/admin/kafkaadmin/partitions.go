@@ -128,7 +128,7 @@ func ParseIDs(text string) ([]int32, error) {
 	return lists.Try(strings.Split(text, ","), func(field string) (int32, error) {
 		id, err := strconv.ParseUint(strings.TrimSpace(field), 10, 31)
 		if err != nil {
-			return 0, fmt.Errorf("%q is not an id: want a whole number from 0", field)
+			return 0, fmt.Errorf("%q is not an id: expected a whole number from 0", field)
 		}
 		return int32(id), nil
 	})

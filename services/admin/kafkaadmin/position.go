@@ -78,7 +78,7 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 		case text[0] == '-':
 			return BeforeEnd(int64(n)), nil
 		case text[0] == '@' && len(text[1:]) == len("1772375400"):
-			return Position{}, fmt.Errorf("%q looks like seconds: want milliseconds, such as %s000", text, text)
+			return Position{}, fmt.Errorf("%q looks like seconds: expected milliseconds, such as %s000", text, text)
 		case text[0] == '@':
 			return Position{atTime, int64(n)}, nil
 		}
@@ -92,7 +92,7 @@ func ParsePosition(text string, now time.Time) (Position, error) {
 			return AtTime(t), nil
 		}
 	}
-	return Position{}, fmt.Errorf("%q is not a position: want %s", text, PositionForms)
+	return Position{}, fmt.Errorf("%q is not a position: expected %s", text, PositionForms)
 }
 
 // parseDuration reads Go's durations, with optional days in front.
@@ -125,7 +125,7 @@ func (a *Admin) Resolve(ctx context.Context, partitions []Partition, bounds Boun
 		offset, end := offsets[p.key()], bounds.End[p.key()]
 		switch {
 		case at.kind == unset:
-			return nil, fmt.Errorf("no position given: want %s", PositionForms)
+			return nil, fmt.Errorf("no position given: expected %s", PositionForms)
 		case at.kind == atOffset:
 			offset = at.n
 		case at.kind == beforeEnd:

@@ -34,14 +34,14 @@ func without(ids, drop []int32) []int32 {
 func (a *Admin) PlanMoves(ctx context.Context, wanted []Move) ([]Move, error) {
 	index := indexOf(wanted)
 	if len(wanted) == 0 || len(index) < len(wanted) {
-		return nil, errors.New("want at least one partition, each listed once")
+		return nil, errors.New("expected at least one partition, each listed once")
 	}
 	return a.planMoves(ctx, lists.Map(wanted, Move.Only), func(nodes []Node, partitions []Partition) (moves []Move, _ error) {
 		ids := lists.Map(nodes, func(n Node) int32 { return n.ID })
 		for _, p := range partitions {
 			m := Move{TopicPartition: p.key(), From: p.Replicas, To: index[p.key()].To}
 			if len(m.To) == 0 || len(lists.Distinct(m.To)) < len(m.To) {
-				return nil, m.wrap(fmt.Errorf("replicas %v: want at least one node, each listed once", m.To))
+				return nil, m.wrap(fmt.Errorf("replicas %v: expected at least one node, each listed once", m.To))
 			}
 			if unknown := without(m.To, ids); len(unknown) > 0 {
 				return nil, m.wrap(fmt.Errorf("there is no node %d: the nodes are %v", unknown[0], ids))

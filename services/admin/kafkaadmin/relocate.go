@@ -50,7 +50,7 @@ func (a *Admin) Relocations(ctx context.Context, node int32, from, to string, se
 	}
 	for _, path := range []string{to, cmp.Or(from, to)} {
 		if !slices.Contains(paths, path) {
-			return nil, fmt.Errorf("node %d has no log directory %q: want one of %s", node, path, strings.Join(paths, ", "))
+			return nil, fmt.Errorf("node %d has no log directory %q: expected one of %s", node, path, strings.Join(paths, ", "))
 		}
 	}
 	held := setOf(replicas)

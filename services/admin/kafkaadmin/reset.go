@@ -140,7 +140,7 @@ func (a *Admin) PlanRestore(ctx context.Context, saved SavedOffsets) (ResetPlan,
 	r := Reset{Group: saved.Group, Type: saved.Type}
 	for _, o := range saved.Offsets {
 		if o.Offset == nil || *o.Offset < -1 {
-			return ResetPlan{}, o.wrap(errors.New("no saved offset: want a number, or -1 for none"))
+			return ResetPlan{}, o.wrap(errors.New("no saved offset: expected a number, or -1 for none"))
 		}
 		r.Topics = append(r.Topics, o.Only())
 	}

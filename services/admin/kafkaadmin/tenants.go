@@ -35,7 +35,7 @@ func PlainTenantValue(key, value string) (string, error) {
 	}
 	n, err := ParseRate(value)
 	if err != nil || strings.HasSuffix(value, "/s") && !l.Definition().Unit.IsRate() {
-		return "", fmt.Errorf("%s=%s: want a size such as 1048576, 50MB or 1.5GiB, %s, or no value for the default", key, value, tenant.Unlimited)
+		return "", fmt.Errorf("%s=%s: expected a size such as 1048576, 50MB or 1.5GiB, %s, or no value for the default", key, value, tenant.Unlimited)
 	}
 	return strconv.FormatInt(n, 10), nil
 }

@@ -38,7 +38,7 @@ func (c Credential) mechanism() (kadm.ScramMechanism, error) {
 			return m, nil
 		}
 	}
-	return 0, fmt.Errorf("unknown mechanism %q: want SCRAM-SHA-256 or SCRAM-SHA-512", c.Mechanism)
+	return 0, fmt.Errorf("unknown mechanism %q: expected SCRAM-SHA-256 or SCRAM-SHA-512", c.Mechanism)
 }
 
 // Credentials returns the credentials of the given users, or of all.

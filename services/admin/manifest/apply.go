@@ -42,7 +42,7 @@ func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecr
 	// The cluster cannot validate these kinds, so it would refuse them only after the changes before them were made.
 	ofOperator := func(c Change) bool { return c.Status == Planned && (c.Kind == Tenant || c.Kind == Policy) }
 	if i := slices.IndexFunc(changes, ofOperator); i >= 0 && t.isTenant(ctx) {
-		return changes[i].resource.at.errorf("%s: only the cluster's operator can change it, and this login is a tenant's", changes[i].resource)
+		return changes[i].resource.at.errorf("%s: only the cluster's operator can change it, and this user belongs to a tenant", changes[i].resource)
 	}
 	r := run{Target: t, readSecret: readSecret, checkOnly: true, created: map[id]bool{}}
 	for _, c := range changes {

@@ -34,7 +34,7 @@ func (p *parser) link(r *resource, e entry) {
 		texts := o.texts(key)
 		err := kafkaadmin.SetLinkSetting(r.link, key, texts, time.Now().UTC())
 		if key == "from" && strings.HasPrefix(strings.TrimSpace(cmp.Or(texts...)), "-") {
-			err = errors.New("a time ago would differ each time: want start, end or a date")
+			err = errors.New("a time ago would differ each time: expected start, end or a date")
 		}
 		if err != nil {
 			o.fail(key, "%s: %v", key, err)

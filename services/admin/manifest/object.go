@@ -80,7 +80,7 @@ func (o object) choices(key string, allowed ...string) (chosen []string) {
 	for _, text := range o.names(key) {
 		i := slices.IndexFunc(allowed, func(word string) bool { return strings.EqualFold(word, strings.ReplaceAll(text, "_", "-")) })
 		if i < 0 {
-			o.fail(key, "%s has %.100q: want one of %s", key, text, strings.Join(allowed, ", "))
+			o.fail(key, "%s has %.100q: expected one of %s", key, text, strings.Join(allowed, ", "))
 		} else {
 			chosen = append(chosen, allowed[i])
 		}
@@ -92,7 +92,7 @@ func (o object) choices(key string, allowed ...string) (chosen []string) {
 func (o object) choice(key string, allowed ...string) string {
 	chosen := o.choices(key, allowed...)
 	if len(chosen) > 1 {
-		o.fail(key, "%s: want a single value", key)
+		o.fail(key, "%s: expected a single value", key)
 	}
 	return cmp.Or(chosen...)
 }

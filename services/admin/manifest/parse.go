@@ -155,7 +155,7 @@ func (p *parser) named(r *resource, e entry) {
 		p.link(r, e)
 	case Node:
 		if p.number(e.key, "a node's id", 0, math.MaxInt32).text != r.name {
-			p.fail(e.key, "node %q: want the plain id", r.name)
+			p.fail(e.key, "node %q: expected the plain id", r.name)
 		}
 		p.configs(r, e.value)
 	default:
@@ -205,7 +205,7 @@ func (p *parser) configs(r *resource, n *yaml.Node) {
 		case isSensitive(r.kind, e.name) || resolve(e.value).Kind == yaml.MappingNode:
 			r.settings[e.name] = value{secret: p.secret(e.value, what), at: p.place(e.key)}
 			if !isSensitive(r.kind, e.name) && definition(r.kind, e.name) != nil {
-				p.fail(e.key, "%s is no secret: want its value", what)
+				p.fail(e.key, "%s is no secret: expected its value", what)
 			}
 		default:
 			text, err := canonical(r.kind, e.name, strings.Join(p.texts(e.value, what), ","))
@@ -234,7 +234,7 @@ func (p *parser) secret(n *yaml.Node, what string) *Secret {
 		}
 	}
 	if sources > 1 {
-		p.fail(n, "%s is a secret, which must not be in the file: want {env: NAME} or {file: PATH}", what)
+		p.fail(n, "%s is a secret, which must not be in the file: expected {env: NAME} or {file: PATH}", what)
 	}
 	return s
 }
@@ -327,7 +327,7 @@ func (p *parser) limit(quota *resource, key string, n *yaml.Node) {
 	text, err := units.Plain(key, p.text(n, key))
 	limit, notNumber := strconv.ParseFloat(text, 64)
 	if err == nil && (notNumber != nil || !(limit > 0) || math.IsInf(limit, 0)) {
-		err = fmt.Errorf("%s is %.100q: want a number above 0", key, text)
+		err = fmt.Errorf("%s is %.100q: expected a number above 0", key, text)
 	}
 	if err != nil {
 		p.fail(n, "%s: %v", quota, err)

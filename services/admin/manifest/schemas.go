@@ -32,7 +32,7 @@ func (p *parser) schema(r *resource, n *yaml.Node) {
 	r.settings[schemaKey] = value{text: cmp.Or(r.schemaFile, "inline"), at: r.at}
 	var err error
 	if r.schema.Format, err = browse.FormatOf(o.text("format"), r.schemaFile); (r.schema.Text == "") == (r.schemaFile == "") {
-		err = errors.New("want either a file, or the text as schema")
+		err = errors.New("expected either a file, or the text as schema")
 	}
 	if err != nil {
 		p.fail(&yaml.Node{Line: r.at.Line}, "%s: %v", r, err)
@@ -40,7 +40,7 @@ func (p *parser) schema(r *resource, n *yaml.Node) {
 	if level := strings.ToUpper(o.text(levelKey)); slices.Contains(browse.Levels(), level) {
 		r.settings[levelKey] = value{text: level, at: p.place(o.at(levelKey))}
 	} else if o.has(levelKey) {
-		o.fail(levelKey, "%s is %.40q: want one of %s", levelKey, level, strings.Join(browse.Levels(), ", "))
+		o.fail(levelKey, "%s is %.40q: expected one of %s", levelKey, level, strings.Join(browse.Levels(), ", "))
 	}
 	what := o.what + ": references"
 	for e := range p.entries(o.at("references"), what) {

@@ -160,7 +160,7 @@ func (p *parser) strimziACL(principal string, o object) {
 		}
 	}
 	if o.has("operation") == o.has("operations") {
-		o.fail("operation", "want either operations, or the older operation")
+		o.fail("operation", "expected either operations, or the older operation")
 	}
 	known := strings.Fields("All Read Write Create Delete Alter Describe ClusterAction AlterConfigs DescribeConfigs IdempotentWrite")
 	operations := append(o.choices("operations", known...), o.choices("operation", known...)...)

@@ -137,7 +137,7 @@ func (r *reader) text(n *yaml.Node, what string) string {
 	v := resolve(n)
 	switch {
 	case v.Kind != yaml.ScalarNode || isNull(v):
-		r.fail(n, "%s: want a single value", what)
+		r.fail(n, "%s: expected a single value", what)
 	case !strings.HasPrefix(v.Tag, "!!"):
 		r.fail(n, "%s: the tag %s means nothing here; remove it", what, v.Tag)
 	case v.Style == 0 && strings.IndexFunc(v.Value, isPasted) >= 0:
@@ -163,7 +163,7 @@ func (r *reader) texts(n *yaml.Node, what string) []string {
 
 func (r *reader) items(n *yaml.Node, what string) []*yaml.Node {
 	if resolve(n).Kind != yaml.SequenceNode && !isNull(n) {
-		r.fail(n, "%s: want a list, with a dash before each entry", what)
+		r.fail(n, "%s: expected a list, with a dash before each entry", what)
 		return nil
 	}
 	if !r.count(n) {
@@ -189,7 +189,7 @@ func (r *reader) merge(n *yaml.Node, what string, depth int, seen map[string]boo
 	case !r.count(n) || isNull(n):
 		return true
 	case mapping.Kind != yaml.MappingNode:
-		r.fail(n, "%s: want lines of the form KEY: VALUE, with a space after the colon", what)
+		r.fail(n, "%s: expected lines of the form KEY: VALUE, with a space after the colon", what)
 		return true
 	case depth > maxMergeDepth:
 		r.fail(n, "%s: merges are nested more than %d deep", what, maxMergeDepth)
@@ -222,7 +222,7 @@ func (r *reader) unknown(e entry, what string, known []string) {
 	if near := spelling.Nearest(strings.ToLower(e.name), known); near != "" {
 		r.fail(e.key, "%s: unknown key %.100q, did you mean %s?", what, e.name, near)
 	} else {
-		r.fail(e.key, "%s: unknown key %.100q: want one of %s", what, e.name, strings.Join(known, ", "))
+		r.fail(e.key, "%s: unknown key %.100q: expected one of %s", what, e.name, strings.Join(known, ", "))
 	}
 }
 
@@ -231,7 +231,7 @@ func (r *reader) number(n *yaml.Node, what string, least, most int) value {
 	text := r.text(n, what)
 	i, err := strconv.Atoi(text)
 	if err != nil || i < least || i > most {
-		r.fail(n, "%s is %.100q: want a whole number from %d to %d", what, text, least, most)
+		r.fail(n, "%s is %.100q: expected a whole number from %d to %d", what, text, least, most)
 	}
 	return value{text: strconv.Itoa(i), at: r.place(n)}
 }

@@ -66,7 +66,7 @@ func (r Request) check() error {
 		return err
 	}
 	if !userName.MatchString(r.User) {
-		return fmt.Errorf("invalid user name %.100q: want a name inside the tenant, such as admin, of letters, digits and ._@+-", r.User)
+		return fmt.Errorf("invalid user name %.100q: expected a name inside the tenant, such as admin, of letters, digits and ._@+-", r.User)
 	}
 	_, err := tenant.Request(r.Tenant, tenant.Create, r.Configs)
 	return err

@@ -40,12 +40,12 @@ func (t Target) Servers() ([]string, error) {
 			host, port, _ = net.SplitHostPort(server + ":9092")
 		}
 		if _, err := strconv.ParseUint(port, 10, 16); err != nil || strings.ContainsAny(host, `"'#;/@`) {
-			return nil, fmt.Errorf("bootstrap server %q: want HOST:PORT, without quotes or a comment", server[strings.LastIndex(server, "@")+1:])
+			return nil, fmt.Errorf("bootstrap server %q: expected HOST:PORT, without quotes or a comment", server[strings.LastIndex(server, "@")+1:])
 		}
 		servers = append(servers, net.JoinHostPort(cmp.Or(host, "localhost"), port))
 	}
 	if len(servers) == 0 {
-		return nil, fmt.Errorf("%s is %q: want HOST:PORT", bootstrapKey, bootstrap(t.Properties))
+		return nil, fmt.Errorf("%s is %q: expected HOST:PORT", bootstrapKey, bootstrap(t.Properties))
 	}
 	slices.Sort(servers)
 	return slices.Compact(servers), nil

@@ -83,7 +83,7 @@ func (s *supervisor) restart(ctx context.Context, query url.Values) error {
 	}
 	timeout, err := time.ParseDuration(query.Get("timeout"))
 	if err != nil || timeout <= 0 {
-		return fmt.Errorf("--timeout %s: want a positive duration, such as 2m", query.Get("timeout"))
+		return fmt.Errorf("--timeout %s: expected a positive duration, such as 2m", query.Get("timeout"))
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
 	defer cancel()

@@ -28,7 +28,7 @@ func CertsCommand() *cobra.Command {
 		Args: cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if o.Validity <= 0 {
-				return fmt.Errorf("--valid-for %s: want a positive duration, such as 720h", o.Validity)
+				return fmt.Errorf("--valid-for %s: expected a positive duration, such as 720h", o.Validity)
 			}
 			if err := o.Validate(); err != nil {
 				return err

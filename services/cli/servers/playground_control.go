@@ -26,7 +26,7 @@ func controlling(c *cobra.Command, run func(ctx context.Context, dir string, arg
 
 func oneProcess(_ *cobra.Command, args []string) error {
 	if len(args) != 1 {
-		return fmt.Errorf("want the name of one process, such as storage-1; got %d names", len(args))
+		return fmt.Errorf("expected the name of one process, such as storage-1; got %d names", len(args))
 	}
 	return nil
 }
@@ -54,7 +54,7 @@ func addCommand() *cobra.Command {
 		ValidArgs: []string{"storage", "gateway"},
 		Args: func(c *cobra.Command, args []string) error {
 			if len(args) > 1 || len(args) == 1 && !slices.Contains(c.ValidArgs, args[0]) {
-				return fmt.Errorf("cannot add %q: want storage or gateway", strings.Join(args, " "))
+				return fmt.Errorf("cannot add %q: expected storage or gateway", strings.Join(args, " "))
 			}
 			return nil
 		},

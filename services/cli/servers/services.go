@@ -69,7 +69,7 @@ func serviceCommand(s service, version string) *cobra.Command {
 		Args:  cli.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if flags.file == "" && len(flags.sets) == 0 {
-				return errors.New("want --config FILE.properties, or settings with --set")
+				return errors.New("expected --config FILE.properties, or settings with --set")
 			}
 			settings, err := config.Load(flags.file, flags.sets)
 			if err != nil {

@@ -54,9 +54,9 @@ func tieringCheckCommand() *cobra.Command {
 			"What it finds:\n" +
 			"  orphan      an object that the metadata does not know; --repair adopts it if its partition lacks its offsets,\n" +
 			"              deletes it if its records are deleted or in other segments, and otherwise keeps it\n" +
-			"  missing     a segment without its object; --repair restores it from a replica, --forget-missing gives it up\n" +
+			"  missing     a segment without its object; --repair restores it from a replica, --forget-missing discards it\n" +
 			"  short       an object smaller than its segment; treated as damaged\n" +
-			"  damaged     an object with wrong checksums (--verify); --repair restores it from a replica, --forget-damaged gives it up\n" +
+			"  damaged     an object with wrong checksums (--verify); --repair restores it from a replica, --forget-damaged discards it\n" +
 			"  unfinished  a copy that nobody finishes; the next pass over the partition deletes it\n" +
 			"  undeleted   a segment that the store keeps refusing to delete; see 'chancery tiering status'\n" +
 			"  foreign     an object that is not a segment; it is left alone, and does not count\n\n" +
@@ -69,8 +69,8 @@ func tieringCheckCommand() *cobra.Command {
 	})
 	c.Flags().BoolVar(&o.Repair, "repair", false,
 		"adopt or delete orphans, abort unfinished uploads, and restore missing and damaged segments from replicas")
-	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "give up missing segments that no replica has: consumers skip their offsets")
-	c.Flags().BoolVar(&o.ForgetDamaged, "forget-damaged", false, "give up and delete damaged segments that no replica has: consumers skip their offsets")
+	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "discard missing segments that no replica has: consumers skip their offsets")
+	c.Flags().BoolVar(&o.ForgetDamaged, "forget-damaged", false, "discard and delete damaged segments that no replica has: consumers skip their offsets")
 	c.Flags().BoolVar(&o.ForgetOrphans, "forget-orphans", false, "delete the orphans that --repair keeps, which may hold the only copy")
 	c.Flags().DurationVar(&o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
 	c.Flags().BoolVar(&o.Verify, "verify", false, "read every segment and compare it with its checksums (within remote.log.manager.fetch.max.bytes.per.second)")

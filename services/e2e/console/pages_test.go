@@ -50,9 +50,9 @@ func TestLifeOfATopic(t *testing.T) {
 	v.post("/balance/resume").want(200, "has resumed", "Pause", "No move is planned")
 
 	const bySize = "/settings/edit?kind=topic&name=t&key=retention.bytes"
-	v.post(bySize, "value", "1").want(200, "The cost in cluster", "because retention.bytes becomes 1", "to confirm")
+	v.post(bySize, "value", "1").want(200, "Data loss in cluster", "because retention.bytes becomes 1", "to confirm")
 	v.get("/topics/t/settings?q=retention.bytes").want(200, "no limit. In bytes. -1")
-	v.get("/topics/t/delete").want(200, "The cost in cluster", "loses 3 records", "no group reads it")
+	v.get("/topics/t/delete").want(200, "Data loss in cluster", "loses 3 records", "no group reads it")
 	v.post(bySize, "value", "1", "confirm", "delete").want(200, "Set retention.bytes")
 	v.post("/topics/__consumer_offsets/delete", "confirm", "__consumer_offsets").want(400, "is internal")
 	v.post("/topics/t/empty", "confirm", "t").want(200, "Records 0")

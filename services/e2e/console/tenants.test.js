@@ -17,7 +17,7 @@ scenario("the operator creates a tenant, and copies its settings", async (page) 
   await page.getByLabel("Disk space").fill("plenty");
   await page.getByLabel("Further settings").fill("max.topics=7");
   await click(page, "Create tenant");
-  await shows(page, "want a size such as");
+  await shows(page, "expected a size such as");
   await inspect(page, "new-tenant");
 
   await page.getByLabel("Disk space").fill("1GiB");

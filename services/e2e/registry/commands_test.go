@@ -49,7 +49,7 @@ func TestAMistypedSubjectIsNoted(t *testing.T) {
 	if out := c.run("schemas set-level order-value full"); strings.Contains(out, "no versions") {
 		t.Errorf("got a note about a subject that exists:\n%s", out)
 	}
-	c.shows("chancery schemas set-level order-value strict", "want NONE, BACKWARD", "[exit status 2]")
+	c.shows("chancery schemas set-level order-value strict", "expected NONE, BACKWARD", "[exit status 2]")
 }
 
 func TestAnImportNoticesAnIDWithOtherMessageIndexes(t *testing.T) {

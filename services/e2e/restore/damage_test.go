@@ -51,7 +51,7 @@ func TestDamageIsNamed(t *testing.T) {
 	s.awaitPoint()
 	process.Stop()
 	s.run(b.preview()...)
-	s.refuses(b.preview("recovery.points.key.file="+keyFile(t)), "is sealed with the key")
+	s.refuses(b.preview("recovery.points.key.file="+keyFile(t)), "is encrypted with the key")
 	s.refuses(b.preview("rsm.config.prefix=elsewhere"), "no recovery points", "rsm.config.prefix")
 	rotated, _ := os.ReadFile(b.settings["recovery.points.key.file"])
 	testkit.Must(t, os.WriteFile(b.settings["recovery.points.key.file"], append([]byte(rand.Text()+rand.Text()+"\r\n"), rotated...), 0o600))
@@ -213,7 +213,7 @@ func TestALostKeyNamesTheLastPointOfTheOthers(t *testing.T) {
 	s.awaitPoint()
 	process.Stop()
 	out := s.refuses(b.preview("recovery.points.key.file="+saved, "recovery.restore.partial=true"),
-		"is sealed with the key", "the newest whole point is that of")
+		"is encrypted with the key", "the newest whole point is that of")
 	if out := s.run(b.preview("recovery.points.key.file="+saved, "recovery.restore.at="+wholePoint(out))...); !strings.Contains(out, "revoked") {
 		t.Errorf("got %s, want a warning that revoked rights cannot be named", out)
 	}

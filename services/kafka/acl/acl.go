@@ -151,7 +151,7 @@ func (b Binding) Validate(metadataVersion int16) error {
 		return errcode.UnsupportedVersion.Errorf("CIDR-based ACL host patterns require metadata version 4.4-IV1 or higher.")
 	}
 	if _, err := netip.ParsePrefix(b.Host); err != nil {
-		return invalid("Invalid CIDR notation '%s': want an address and a prefix length, such as 10.0.0.0/8", b.Host)
+		return invalid("Invalid CIDR notation '%s': expected an address and a prefix length, such as 10.0.0.0/8", b.Host)
 	}
 	return nil
 }

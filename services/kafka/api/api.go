@@ -118,7 +118,7 @@ func Decode[N int16 | int32](key, version N, body []byte) (kmsg.Request, error) 
 		return nil, errcode.UnsupportedVersion.Errorf("there is no API with key %d", key)
 	}
 	if version < N(s.Min) || version > N(s.Max) {
-		return nil, errcode.UnsupportedVersion.Errorf("%s has no version %d, want %d to %d", s.Name, version, s.Min, s.Max)
+		return nil, errcode.UnsupportedVersion.Errorf("%s has no version %d, expected %d to %d", s.Name, version, s.Min, s.Max)
 	}
 	req := kmsg.RequestForKey(s.Key)
 	req.SetVersion(int16(version))

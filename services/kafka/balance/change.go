@@ -87,7 +87,7 @@ func (c *Change) Check() error {
 	}
 	for topic, n := range c.Replicas {
 		if n < 0 || n > math.MaxInt16 {
-			return errcode.InvalidReplicationFactor.Errorf("topic %.249s cannot have %d replicas; want 1 to %d", topic, n, math.MaxInt16)
+			return errcode.InvalidReplicationFactor.Errorf("topic %.249s cannot have %d replicas; expected 1 to %d", topic, n, math.MaxInt16)
 		}
 	}
 	return nil

@@ -13,7 +13,7 @@ var logConfigs = table{
 	{Name: "cordoned.log.dirs", Type: List, Valid: anyList, Importance: Medium, Mode: PerBroker,
 		Doc: "Log directories that take no new replicas; * = all."},
 	{Name: "log.accepted.losses", Type: List, Valid: losses, Importance: Low, Mode: ClusterWide, Own: true,
-		Doc: "Storage node: damaged offsets to give up if no copy of them is found, each as topic:partition:first-last. " +
+		Doc: "Storage node: damaged offsets to discard if no copy of them is found, each as topic:partition:first-last. " +
 			"0-0 accepts the loss of a whole partition."},
 	{Name: "log.cleaner.backoff.ms", Type: Long, Default: "15000", Valid: atLeast(0), Importance: Medium, Mode: ClusterWide,
 		Doc: "Sleep when nothing is to clean."},

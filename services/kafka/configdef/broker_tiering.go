@@ -21,7 +21,7 @@ var tieringConfigs = table{
 	{Name: "recovery.points.interval.ms", Type: Long, Default: "60000", Valid: between(100, 86400000), Importance: Medium, Mode: ReadOnly, Own: true,
 		Doc: "Time between recovery points."},
 	{Name: "recovery.points.key.file", Type: String, Default: "", Importance: High, Mode: ReadOnly, Own: true,
-		Doc: "The controllers' file of keys, one on each line. The first seals the metadata of recovery points."},
+		Doc: "The controllers' file of keys, one on each line. The first encrypts the metadata of new recovery points, and the others decrypt older ones."},
 	{Name: "recovery.points.retention.ms", Type: Long, Default: "86400000", Valid: atLeast(1000), Importance: Medium, Mode: ReadOnly, Own: true,
 		Doc: "How long recovery points are kept, with all records that they need. The newest is always kept."},
 	{Name: "recovery.restore.at", Type: String, Default: "", Importance: Medium, Mode: ReadOnly, Own: true,

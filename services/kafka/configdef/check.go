@@ -233,7 +233,7 @@ const maxMatchEntries = 32
 // MatchPatterns reads the entries of a client metrics subscription's match: what is matched, and by which expression.
 func MatchPatterns(entries []string) (map[string]string, error) {
 	if len(entries) > maxMatchEntries {
-		return nil, errcode.InvalidConfig.Errorf("match has %d patterns, want at most %d", len(entries), maxMatchEntries)
+		return nil, errcode.InvalidConfig.Errorf("match has %d patterns, expected at most %d", len(entries), maxMatchEntries)
 	}
 	if err := pattern.CheckParsing(strings.Join(entries, ",")); err != nil {
 		return nil, errcode.InvalidConfig.Errorf("The patterns are %v", err)

@@ -68,7 +68,7 @@ type parser struct {
 func (p *parser) fail(want string) {
 	if p.err == nil {
 		before := p.text[:p.at]
-		p.err = fmt.Errorf("invalid JAAS syntax at line %d, column %d: want %s", strings.Count(before, "\n")+1, p.at-strings.LastIndex(before, "\n"), want)
+		p.err = fmt.Errorf("invalid JAAS syntax at line %d, column %d: expected %s", strings.Count(before, "\n")+1, p.at-strings.LastIndex(before, "\n"), want)
 	}
 }
 

@@ -21,7 +21,7 @@ const (
 
 const (
 	alphanumerics = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
-	nameRule      = "want 1 to %d letters, digits, '.', '_' and '-', beginning with a letter or a digit"
+	nameRule      = "expected 1 to %d letters, digits, '.', '_' and '-', beginning with a letter or a digit"
 )
 
 // Check returns INVALID_CONFIG, with the reason, if no cluster can have this link.
@@ -40,15 +40,15 @@ func (l *Link) check() error {
 		// The text is not repeated, since somebody may have given a password in place of a name.
 		return fmt.Errorf("credentials names a file without its directory and without .properties; "+nameRule, maxNameBytes)
 	case len(l.Source) == 0 || len(l.Source) > maxSources:
-		return fmt.Errorf("it has %d source addresses; want 1 to %d", len(l.Source), maxSources)
+		return fmt.Errorf("it has %d source addresses; expected 1 to %d", len(l.Source), maxSources)
 	case l.StartMs < Earliest:
-		return fmt.Errorf("its start is %d; want a time, %d for the earliest offset or %d for the latest", l.StartMs, Earliest, Latest)
+		return fmt.Errorf("its start is %d; expected a time, %d for the earliest offset or %d for the latest", l.StartMs, Earliest, Latest)
 	case l.BytesPerSec < 0:
-		return fmt.Errorf("its rate is %d bytes a second; want 0 for no limit, or more", l.BytesPerSec)
+		return fmt.Errorf("its rate is %d bytes a second; expected 0 for no limit, or more", l.BytesPerSec)
 	case l.ReplicationFactor < 0:
-		return fmt.Errorf("its replication factor is %d; want 0 for the source's, or more", l.ReplicationFactor)
+		return fmt.Errorf("its replication factor is %d; expected 0 for the source's, or more", l.ReplicationFactor)
 	case size > MaxValueBytes:
-		return fmt.Errorf("it takes %d bytes; want at most %d, so use patterns in place of long lists", size, MaxValueBytes)
+		return fmt.Errorf("it takes %d bytes; expected at most %d, so use patterns in place of long lists", size, MaxValueBytes)
 	}
 	for i, address := range l.Source {
 		if !isAddress(address) {
@@ -60,7 +60,7 @@ func (l *Link) check() error {
 
 func (s Selection) check(what string) error {
 	if n := len(s.Include) + len(s.Exclude); n > maxExpressions {
-		return fmt.Errorf("it selects %s with %d expressions; want at most %d", what, n, maxExpressions)
+		return fmt.Errorf("it selects %s with %d expressions; expected at most %d", what, n, maxExpressions)
 	}
 	if _, err := s.Compile(); err != nil {
 		return fmt.Errorf("among its %s, %w", what, err)

@@ -34,10 +34,10 @@ var (
 // CheckParsing refuses an expression, or several that are joined, that would take long even to parse.
 func CheckParsing(expression string) error {
 	if strings.Count(expression, `\p`)+strings.Count(expression, `\P`) > maxUnicodeClasses {
-		return fmt.Errorf("%w: want at most %d Unicode classes", ErrTooCostly, maxUnicodeClasses)
+		return fmt.Errorf("%w: expected at most %d Unicode classes", ErrTooCostly, maxUnicodeClasses)
 	}
 	if ignoresCase.MatchString(expression) && len(wideRange.FindAllStringIndex(expression, maxFoldedRanges+1)) > maxFoldedRanges {
-		return fmt.Errorf("%w: want at most %d ranges of Unicode characters if case is ignored", ErrTooCostly, maxFoldedRanges)
+		return fmt.Errorf("%w: expected at most %d ranges of Unicode characters if case is ignored", ErrTooCostly, maxFoldedRanges)
 	}
 	return nil
 }
@@ -52,7 +52,7 @@ func Check(expression string) error {
 		return err
 	}
 	if n := size(tree, false); n > maxSize {
-		return fmt.Errorf("%w: it has %d parts with its repetitions written out, want at most %d", ErrTooCostly, n, maxSize)
+		return fmt.Errorf("%w: it has %d parts with its repetitions written out, expected at most %d", ErrTooCostly, n, maxSize)
 	}
 	return nil
 }

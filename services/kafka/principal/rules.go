@@ -32,7 +32,7 @@ func ParseRules(text string) (Rules, error) {
 		}
 		parts := ruleSyntax.FindStringSubmatch(text)
 		if parts == nil {
-			return Rules{}, fmt.Errorf(`invalid rule at %q; want DEFAULT or RULE:pattern/replacement/[LU], with \/ for a slash`, text)
+			return Rules{}, fmt.Errorf(`invalid rule at %q; expected DEFAULT or RULE:pattern/replacement/[LU], with \/ for a slash`, text)
 		}
 		text = text[len(parts[0]):]
 		r := rule{letterCase: parts[4]}
@@ -42,7 +42,7 @@ func ParseRules(text string) (Rules, error) {
 				r.whole, err = regexp.Compile("^(?:" + parts[2] + ")$")
 			}
 			if err != nil {
-				return Rules{}, fmt.Errorf("rule %q: %w; want RE2 syntax, which has no lookaround or backreferences", parts[0], err)
+				return Rules{}, fmt.Errorf("rule %q: %w; expected RE2 syntax, which has no lookaround or backreferences", parts[0], err)
 			}
 			r.template = template(parts[3], r.pattern.NumSubexp())
 		}

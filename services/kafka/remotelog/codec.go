@@ -37,9 +37,9 @@ func Decode(b []byte) (Record, error) {
 	case c.Err() != nil:
 		return nil, c.Err()
 	case frame != frameVersion:
-		return nil, fmt.Errorf("%w: version %d of the frame, want %d", ErrCorrupt, frame, frameVersion)
+		return nil, fmt.Errorf("%w: version %d of the frame, expected %d", ErrCorrupt, frame, frameVersion)
 	case version != 0:
-		return nil, fmt.Errorf("%w: version %d of type %d, want 0", ErrCorrupt, version, kind)
+		return nil, fmt.Errorf("%w: version %d of type %d, expected 0", ErrCorrupt, version, kind)
 	}
 	var r Record
 	switch kind {

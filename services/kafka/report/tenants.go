@@ -83,7 +83,7 @@ type BillLine struct {
 func (q *Query) CheckDays() error {
 	for _, day := range []string{q.From, q.To} {
 		if _, err := time.Parse(time.DateOnly, day); day != "" && err != nil {
-			return errcode.InvalidRequest.Errorf("invalid day %.40q: want YYYY-MM-DD, such as 2026-01-31", day)
+			return errcode.InvalidRequest.Errorf("invalid day %.40q: expected YYYY-MM-DD, such as 2026-01-31", day)
 		}
 	}
 	if q.To != "" && q.From > q.To {

@@ -17,7 +17,7 @@ func OAuthBearer(validate func(token string, now time.Time) (Identity, error)) E
 		auth, _, _ = strings.Cut(auth, "\x01")
 		scheme, token, _ := strings.Cut(auth, " ")
 		if !ok || !strings.HasSuffix(pairs, "\x01\x01") || !strings.EqualFold(scheme, "bearer") {
-			return nil, nil, errors.New("malformed message; want a bearer token")
+			return nil, nil, errors.New("malformed message; expected a bearer token")
 		}
 		id, err := validate(strings.TrimSpace(token), now)
 		if errors.Is(err, ErrUnavailable) {

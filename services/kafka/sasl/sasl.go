@@ -13,7 +13,7 @@ import (
 )
 
 // ErrUnavailable means that the server lacks what it needs to judge a login. The client should try again.
-var ErrUnavailable = errors.New("logins cannot be checked yet")
+var ErrUnavailable = errors.New("credentials cannot be checked yet")
 
 // Identity is who a client has proved to be.
 type Identity struct {

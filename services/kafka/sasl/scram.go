@@ -58,7 +58,7 @@ func (x *scramExchange) first(message string) ([]byte, error) {
 		return nil, err
 	}
 	if c.Iterations < scram.MinIterations {
-		return nil, fmt.Errorf("the credential of %.100q has %d iterations, want at least %d", x.name, c.Iterations, scram.MinIterations)
+		return nil, fmt.Errorf("the credential of %.100q has %d iterations, expected at least %d", x.name, c.Iterations, scram.MinIterations)
 	}
 	challenge := fmt.Sprintf("r=%s%s,s=%s,i=%d", x.clientNonce, x.serverNonce, base64.StdEncoding.EncodeToString(c.Salt), c.Iterations)
 	x.transcript = bare + "," + challenge

@@ -117,7 +117,7 @@ func unexpected(r request) (reply []byte, err error) {
 // versions answers ApiVersions, which may be repeated only while it fails.
 func (s *Session) versions(frame []byte) ([]byte, error) {
 	if s.versionRequests++; s.versionRequests > maxVersionRequests {
-		return nil, errors.New("repeated ApiVersions request; want SaslHandshake")
+		return nil, errors.New("repeated ApiVersions request; expected SaslHandshake")
 	}
 	reply, err := s.apiVersions(frame)
 	b := kbin.Reader{Src: reply}
@@ -137,7 +137,7 @@ func (s *Session) handshake(q *kmsg.SASLHandshakeRequest) (kmsg.Response, error)
 	switch {
 	case i < 0:
 		resp.ErrorCode = int16(errcode.UnsupportedSaslMechanism)
-		return resp, fmt.Errorf("mechanism %.40q is not enabled; want one of %v", q.Mechanism, resp.SupportedMechanisms)
+		return resp, fmt.Errorf("mechanism %.40q is not enabled; expected one of %v", q.Mechanism, resp.SupportedMechanisms)
 	case s.mechanism != nil && s.mechanism.Name != q.Mechanism:
 		// Kafka accepts the handshake and closes at the next frame without a response, as it does for a bad raw token.
 		s.state, s.failure = wantRawToken, fmt.Errorf("re-authentication with another mechanism, %s", q.Mechanism)

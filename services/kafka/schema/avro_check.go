@@ -37,7 +37,7 @@ func (c *avroChecker) number(what string, low, high int64) (int64, *FieldError) 
 	}
 	c.rest = c.rest[n:]
 	if value < low || value > high {
-		return 0, misfit("the %s is %d, want %d to %d", what, value, low, high)
+		return 0, misfit("the %s is %d, expected %d to %d", what, value, low, high)
 	}
 	return value, nil
 }
@@ -69,7 +69,7 @@ func (c *avroChecker) value(n *avro.SchemaNode, depth int) (err *FieldError) {
 	switch n = c.Resolve(n); n.Type {
 	case "boolean":
 		if len(c.rest) > 0 && c.rest[0] > 1 {
-			return misfit("the boolean is %d, want 0 or 1", c.rest[0])
+			return misfit("the boolean is %d, expected 0 or 1", c.rest[0])
 		}
 		return c.skip(1)
 	case "int":

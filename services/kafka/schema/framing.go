@@ -15,7 +15,7 @@ const (
 )
 
 // ErrUnframed marks a key or value that names no schema.
-var ErrUnframed = errors.New("it names no schema: want a zero byte and the schema's id first, as a registry's serializers write them")
+var ErrUnframed = errors.New("it names no schema: expected a zero byte and the schema's id first, as a registry's serializers write them")
 
 // ID is how a record names its schema: by number or by GUID.
 type ID struct {

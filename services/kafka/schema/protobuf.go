@@ -175,7 +175,7 @@ func checkField(field protoreflect.FieldDescriptor, wire protowire.Type, b []byt
 			b = b[n:]
 		}
 	case wire != want:
-		return misfit("it has wire type %d, want %d for %s", wire, want, field.Kind())
+		return misfit("it has wire type %d, expected %d for %s", wire, want, field.Kind())
 	case field.Kind() == protoreflect.StringKind && field.Syntax() != protoreflect.Proto2 && !utf8.Valid(b):
 		return misfit("the string is not UTF-8")
 	case field.Message() != nil:

@@ -88,7 +88,7 @@ func Parse(source Source) (s *Schema, err error) {
 	case s.format == JSON:
 		err = s.parseJSON(source)
 	default:
-		err = fmt.Errorf("unknown format %q: want AVRO, PROTOBUF or JSON", s.format)
+		err = fmt.Errorf("unknown format %q: expected AVRO, PROTOBUF or JSON", s.format)
 	}
 	switch {
 	case errors.Is(err, ErrLimit):
@@ -96,7 +96,7 @@ func Parse(source Source) (s *Schema, err error) {
 	case err != nil:
 		return nil, fmt.Errorf("%w: %w", ErrInvalid, err)
 	case len(s.text) > MaxBytes: // What is stored must parse again.
-		return nil, fmt.Errorf("%w: it has %d bytes once it is formatted, want at most %d", ErrLimit, len(s.text), MaxBytes)
+		return nil, fmt.Errorf("%w: it has %d bytes once it is formatted, expected at most %d", ErrLimit, len(s.text), MaxBytes)
 	}
 	return s, nil
 }
@@ -108,11 +108,11 @@ func checkLimits(source Source) error {
 	}
 	switch {
 	case len(source.Text) > MaxBytes:
-		return fmt.Errorf("%w: it has %d bytes, want at most %d", ErrLimit, len(source.Text), MaxBytes)
+		return fmt.Errorf("%w: it has %d bytes, expected at most %d", ErrLimit, len(source.Text), MaxBytes)
 	case len(source.Imports) > MaxImports:
-		return fmt.Errorf("%w: it depends on %d schemas, want at most %d", ErrLimit, len(source.Imports), MaxImports)
+		return fmt.Errorf("%w: it depends on %d schemas, expected at most %d", ErrLimit, len(source.Imports), MaxImports)
 	case total > MaxTotalBytes:
-		return fmt.Errorf("%w: it has %d bytes with its references, want at most %d", ErrLimit, total, MaxTotalBytes)
+		return fmt.Errorf("%w: it has %d bytes with its references, expected at most %d", ErrLimit, total, MaxTotalBytes)
 	}
 	return nil
 }
@@ -201,15 +201,15 @@ func checkNesting(text string, limit int) error {
 // Unmarshal reads one value of JSON. It keeps numbers exact: 64-bit ids do not survive as floats.
 func Unmarshal(text string) (value any, err error) {
 	if !utf8.ValidString(text) {
-		return nil, errors.New("want JSON, and this is not UTF-8")
+		return nil, errors.New("expected JSON, and this is not UTF-8")
 	}
 	decoder := json.NewDecoder(strings.NewReader(text))
 	decoder.UseNumber()
 	if err := decoder.Decode(&value); err != nil {
-		return nil, fmt.Errorf("want JSON: %w", err)
+		return nil, fmt.Errorf("expected JSON: %w", err)
 	}
 	if _, err := decoder.Token(); !errors.Is(err, io.EOF) {
-		return nil, errors.New("want JSON: more follows the first value")
+		return nil, errors.New("expected JSON: more follows the first value")
 	}
 	return value, nil
 }

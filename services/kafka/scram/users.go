@@ -35,17 +35,17 @@ func ParseUsers(text string, newSalt func() string) ([]*Credential, error) {
 func parseUser(line string, newSalt func() string) (*Credential, error) {
 	parts := userLine.FindStringSubmatch(line)
 	if parts == nil {
-		return nil, errors.New("want SCRAM-SHA-256=[name=NAME,password=PASSWORD]")
+		return nil, errors.New("expected SCRAM-SHA-256=[name=NAME,password=PASSWORD]")
 	}
 	m, ok := Named(parts[1])
 	if !ok {
-		return nil, errors.New("unknown mechanism; want SCRAM-SHA-256 or SCRAM-SHA-512")
+		return nil, errors.New("unknown mechanism; expected SCRAM-SHA-256 or SCRAM-SHA-512")
 	}
 	fields := map[string]string{}
 	for rest := parts[2]; rest != ""; {
 		f := userField.FindStringSubmatch(rest)
 		if f == nil {
-			return nil, errors.New("unknown field; want name, password, salt, saltedpassword or iterations, and quotes around values with commas")
+			return nil, errors.New("unknown field; expected name, password, salt, saltedpassword or iterations, and quotes around values with commas")
 		}
 		fields[f[1]], rest = f[2]+f[3], rest[len(f[0]):]
 	}
@@ -65,7 +65,7 @@ func parseUser(line string, newSalt func() string) (*Credential, error) {
 		}
 		return m.FromPassword(fields["name"], fields["password"], salt, int32(iterations))
 	case len(salt) == 0 || len(salted) == 0:
-		return nil, errors.New("want password, or saltedpassword with salt")
+		return nil, errors.New("expected password, or saltedpassword with salt")
 	}
 	return m.FromSaltedPassword(fields["name"], salted, salt, int32(iterations)), nil
 }

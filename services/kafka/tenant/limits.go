@@ -177,7 +177,7 @@ func parseLimit(value string) (int64, error) {
 	}
 	n, err := strconv.ParseInt(value, 10, 64)
 	if err != nil || n <= 0 {
-		return 0, errors.New("want a whole number above 0, " + Unlimited + ", or no value for the default")
+		return 0, errors.New("expected a whole number above 0, " + Unlimited + ", or no value for the default")
 	}
 	return n, nil
 }

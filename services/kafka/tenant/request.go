@@ -17,7 +17,7 @@ func Request(name string, action Action, changes map[string][]string) (*kmsg.Inc
 	configs := []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: ActionKey, Value: new(string(action))}}
 	for key, values := range changes {
 		if len(values) != 1 {
-			return nil, fmt.Errorf("%q is given %d times, want once", key, len(values))
+			return nil, fmt.Errorf("%q is given %d times, expected once", key, len(values))
 		}
 		configs = append(configs, kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: key, Value: &values[0]})
 	}

@@ -91,7 +91,7 @@ func Keys() []string {
 func CheckKeys(changes map[string]string) error {
 	for key := range changes {
 		if !slices.Contains(Keys(), key) {
-			return fmt.Errorf("cannot set %.100q: want one of %s", key, strings.Join(Keys(), ", "))
+			return fmt.Errorf("cannot set %.100q: expected one of %s", key, strings.Join(Keys(), ", "))
 		}
 	}
 	return nil
@@ -102,7 +102,7 @@ const maxNameLength = 63
 // CheckName reports whether a tenant can have a name.
 func CheckName(name string) error {
 	if name == "" || len(name) > maxNameLength || strings.Trim(name, alphabet+"-") != "" || name[0] == '-' {
-		return fmt.Errorf("invalid tenant name %.100q: want 1 to %d of a-z, 0-9 and '-', not starting with '-'", name, maxNameLength)
+		return fmt.Errorf("invalid tenant name %.100q: expected 1 to %d of a-z, 0-9 and '-', not starting with '-'", name, maxNameLength)
 	}
 	return nil
 }
@@ -133,13 +133,13 @@ func (t *Tenant) set(key, value string) (err error) {
 	case "principals":
 		t.Principals, err = list(value, ";", isUser, "principals without a tenant's prefix, such as User:alice;User:bob")
 		if slices.Contains(t.Principals, principal.Anonymous) {
-			return errors.New("want authenticated principals; select anonymous clients by listener or server name")
+			return errors.New("expected authenticated principals; select anonymous clients by listener or server name")
 		}
 	case SuperUsersKey:
 		t.SuperUsers, err = list(value, ";", isUserOrGroup, "principals without a tenant's prefix, such as User:admin;Group:ops")
 	case ProducersRegisterKey:
 		if value != "true" && value != "false" {
-			return errors.New("want true or false")
+			return errors.New("expected true or false")
 		}
 		t.ProducersRegister = new(value == "true")
 	default:
@@ -156,7 +156,7 @@ func (t *Tenant) set(key, value string) (err error) {
 func list(value, separator string, valid func(string) bool, want string) (items []string, err error) {
 	for item := range strings.SplitSeq(value, separator) {
 		if item = strings.TrimSpace(item); !valid(item) {
-			return nil, errors.New("want " + want)
+			return nil, errors.New("expected " + want)
 		}
 		items = append(items, item)
 	}

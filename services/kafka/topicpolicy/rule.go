@@ -105,19 +105,19 @@ func (c *Compiled) checkShape() error {
 	limitsValue := c.Min != "" || c.Max != "" || len(c.Allowed) > 0
 	switch {
 	case c.config == nil && !slices.Contains([]string{Name, Partitions, Replicas}, c.Subject):
-		return errors.New("want name, partitions, replicas or a topic config such as retention.ms")
+		return errors.New("expected name, partitions, replicas or a topic config such as retention.ms")
 	case max(len(c.Message), len(c.Pattern), len(c.Except), len(c.Min), len(c.Max), len(strings.Join(c.Allowed, ","))) > maxTextBytes:
-		return fmt.Errorf("want at most %d bytes in each of its parts", maxTextBytes)
+		return fmt.Errorf("expected at most %d bytes in each of its parts", maxTextBytes)
 	case c.config == nil && (c.Forbidden || c.OrDefault):
 		return errors.New("only a config can be forbidden or have a default")
 	case c.Subject == Name && (c.Pattern == "" || limitsValue):
-		return errors.New("want a pattern, and nothing else")
+		return errors.New("expected a pattern, and nothing else")
 	case c.Subject != Name && c.Pattern != "":
 		return errors.New("only the name can have a pattern")
 	case c.Forbidden && (limitsValue || c.OrDefault):
 		return errors.New("a forbidden config has no minimum, maximum, allowed values or default")
 	case c.Subject != Name && !c.Forbidden && !limitsValue:
-		return errors.New("want a minimum, a maximum or allowed values, or a forbidden config")
+		return errors.New("expected a minimum, a maximum or allowed values, or a forbidden config")
 	}
 	return nil
 }

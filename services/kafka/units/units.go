@@ -112,7 +112,7 @@ func Plain(key, text string) (string, error) {
 	if !hasDigit.MatchString(rest) {
 		return text, nil
 	}
-	wrong := fmt.Errorf("%s=%.*s: want a number of %s, or a value such as %s", key, maxTextBytes, text, u, u.Examples())
+	wrong := fmt.Errorf("%s=%.*s: expected a number of %s, or a value such as %s", key, maxTextBytes, text, u, u.Examples())
 	if u == BytesPerSecond {
 		rest = strings.TrimSuffix(rest, "/s")
 	}

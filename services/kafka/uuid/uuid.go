@@ -45,7 +45,7 @@ func Parse(s string) (UUID, error) {
 	var u UUID
 	b, err := base64.RawURLEncoding.DecodeString(s)
 	if err != nil || len(b) != len(u) {
-		return Zero, fmt.Errorf("%q is not a valid id: want 22 characters of URL-safe base64", s)
+		return Zero, fmt.Errorf("%q is not a valid id: expected 22 characters of URL-safe base64", s)
 	}
 	copy(u[:], b)
 	return u, nil

@@ -42,7 +42,7 @@ func New(properties map[string]string, logger *slog.Logger) (*Authorizer, error)
 		}
 		return nil, nil
 	default:
-		return nil, fmt.Errorf("authorizer.class.name=%s: Java plug-ins cannot be loaded; want %s, or no value", class, StandardAuthorizer)
+		return nil, fmt.Errorf("authorizer.class.name=%s: Java plug-ins cannot be loaded; expected %s, or no value", class, StandardAuthorizer)
 	}
 	z := &Authorizer{superUsers: map[string]bool{}, audit: audit.New(node, logger), auditGrants: node.String("authorizer.audit") == "all"}
 	switch value := properties["allow.everyone.if.no.acl.found"]; strings.ToLower(strings.TrimSpace(value)) {
@@ -50,14 +50,14 @@ func New(properties map[string]string, logger *slog.Logger) (*Authorizer, error)
 		z.allowIfNoACL = true
 	case "false", "":
 	default:
-		return nil, fmt.Errorf("allow.everyone.if.no.acl.found=%s: want true or false", value)
+		return nil, fmt.Errorf("allow.everyone.if.no.acl.found=%s: expected true or false", value)
 	}
 	for user := range strings.SplitSeq(properties["super.users"], ";") {
 		switch user = strings.TrimSpace(user); {
 		case strings.Contains(user, ":"):
 			z.superUsers[user] = true
 		case user != "":
-			return nil, fmt.Errorf("super.users: %q is not a principal; want a list such as User:admin;User:ops", user)
+			return nil, fmt.Errorf("super.users: %q is not a principal; expected a list such as User:admin;User:ops", user)
 		}
 	}
 	return z, nil

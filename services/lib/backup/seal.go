@@ -27,7 +27,7 @@ const (
 )
 
 // ErrSealed is in the error for a backup that none of the keys has sealed.
-var ErrSealed = errors.New("the metadata is sealed")
+var ErrSealed = errors.New("the metadata is encrypted")
 
 // Keys seal backups with AES-256-GCM. The first one seals, and each opens what it has sealed.
 type Keys []key
@@ -41,7 +41,7 @@ type key struct {
 // ReadKeys reads recovery.points.key.file, which has one key on each line.
 func ReadKeys(path string) (keys Keys, _ error) {
 	if path == "" {
-		return nil, errors.New("recovery.points.key.file is not set: want a file with a key; " + keyHint)
+		return nil, errors.New("recovery.points.key.file is not set: expected a file with a key; " + keyHint)
 	}
 	data, err := config.ReadFile(path)
 	if err == nil {
@@ -56,7 +56,7 @@ func ReadKeys(path string) (keys Keys, _ error) {
 				len(keys)+1, path, minKeyLength, keyHint)
 		}
 		if secret[0] == '#' || strings.Contains(strings.TrimRight(secret, "="), "=") { // Sealing with it would use a key that nobody has saved.
-			return nil, fmt.Errorf("recovery.points.key.file: key %d in %s is a comment, or two keys in one line; want only keys, one on each line",
+			return nil, fmt.Errorf("recovery.points.key.file: key %d in %s is a comment, or two keys in one line; expected only keys, one on each line",
 				len(keys)+1, path)
 		}
 		derived, _ := hkdf.Key(sha256.New, []byte(secret), nil, "chancery recovery point", 32+keyIDBytes) // The lengths are valid.
@@ -88,7 +88,7 @@ func (keys Keys) Open(sealed []byte) (*metadata.Image, error) {
 		err = Decompress(plain, &m)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("the sealed metadata is damaged: %w", err)
+		return nil, fmt.Errorf("the encrypted metadata is damaged: %w", err)
 	}
 	return m.Image()
 }

@@ -30,7 +30,7 @@ func TestSealedBackupsOpenOnlyWithTheirKey(t *testing.T) {
 	}{
 		{oldKey + "\n", sealed, ""},
 		{"\ufeff" + newKey + "\r\n\r\n " + oldKey + " \r\n", sealed, ""},
-		{newKey, sealed, "is sealed with the key"},
+		{newKey, sealed, "is encrypted with the key"},
 		{oldKey, damaged, "is damaged"},
 		{"\n", sealed, "has no key"},
 		{"#" + newKey + "\n" + oldKey, sealed, "is a comment"},

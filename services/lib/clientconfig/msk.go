@@ -23,7 +23,7 @@ func mskLogin(module Properties) (sasl.Mechanism, error) {
 	}
 	role, id, secret := module.Get("awsRoleArn"), module.Get("awsRoleAccessKeyId"), module.Get("awsRoleSecretAccessKey")
 	if (id == "") != (secret == "") || id != "" && role == "" {
-		return nil, errors.New("sasl.jaas.config: want awsRoleAccessKeyId and awsRoleSecretAccessKey together, and with awsRoleArn")
+		return nil, errors.New("sasl.jaas.config: expected awsRoleAccessKeyId and awsRoleSecretAccessKey together, and with awsRoleArn")
 	}
 	if id != "" {
 		options = append(options, config.WithCredentialsProvider(credentials.NewStaticCredentialsProvider(id, secret, module.Get("awsRoleSessionToken"))))

@@ -40,7 +40,7 @@ func (p Properties) oauth(module Properties) (sasl.Mechanism, error) {
 	own := p.Below("sasl.oauthbearer.")
 	endpoint, err := url.Parse(cmp.Or(own.Get("token.endpoint.url"), module.Get("oauth.token.endpoint.uri")))
 	if err != nil || endpoint.Scheme == "" {
-		return nil, errors.New("sasl.oauthbearer.token.endpoint.url: want the https:// URL of the token endpoint, or the file:// URL of a token")
+		return nil, errors.New("sasl.oauthbearer.token.endpoint.url: expected the https:// URL of the token endpoint, or the file:// URL of a token")
 	}
 	trust := module
 	if strimzi := module.Below("oauth."); len(strimzi) > 0 {

@@ -51,12 +51,12 @@ func (p Properties) LogsIn() bool { return strings.HasPrefix(p.Protocol(), "SASL
 func (p Properties) CheckProtocol() error {
 	const protocols = "PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL"
 	if !slices.Contains([]string{"PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL"}, p.Protocol()) {
-		return fmt.Errorf("%s is %.40q: want %s", ProtocolKey, p.Get(ProtocolKey), protocols)
+		return fmt.Errorf("%s is %.40q: expected %s", ProtocolKey, p.Get(ProtocolKey), protocols)
 	}
 	// A guess could send a password in the clear.
 	if p.Get(ProtocolKey) == "" && p.Get("sasl.jaas.config", "sasl.username", "sasl.oauthbearer.token.endpoint.url",
 		"ssl.truststore.location", "ssl.truststore.certificates", "ssl.keystore.location", "ssl.ca.location") != "" {
-		return fmt.Errorf("there are sasl or ssl settings, but no %s: want %s", ProtocolKey, protocols)
+		return fmt.Errorf("there are sasl or ssl settings, but no %s: expected %s", ProtocolKey, protocols)
 	}
 	return nil
 }

@@ -37,7 +37,7 @@ func (p Properties) Login() (sasl.Mechanism, error) {
 	case "AWS_MSK_IAM":
 		return mskLogin(module.Options)
 	default:
-		return nil, fmt.Errorf("sasl.mechanism is %.40q: want PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM", name)
+		return nil, fmt.Errorf("sasl.mechanism is %.40q: expected PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM", name)
 	}
 	if user == "" || password == "" {
 		return nil, errors.New(`no user or no password: set sasl.username and sasl.password, or both in sasl.jaas.config, whose continued lines must end in \`)

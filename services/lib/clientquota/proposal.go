@@ -43,7 +43,7 @@ func Propose(p *report.Proposal, in tenant.Prefix) (Proposal, error) {
 // Check reports whether the proposal can have a dry run.
 func (p Proposal) Check() error {
 	if keys := []string{ProducerByteRate, ConsumerByteRate, RequestPercentage}; !slices.Contains(keys, p.Quota) {
-		return errcode.InvalidRequest.Errorf("Usage is not recorded for %.100q; want one of %s.", p.Quota, strings.Join(keys, ", "))
+		return errcode.InvalidRequest.Errorf("Usage is not recorded for %.100q; expected one of %s.", p.Quota, strings.Join(keys, ", "))
 	}
 	return Check(p.Entity, p.Quota, p.Value)
 }

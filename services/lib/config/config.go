@@ -69,7 +69,7 @@ func Read(path string, sets []string) (*Settings, error) {
 		key, value, ok := strings.Cut(set, "=")
 		key = strings.TrimSpace(key)
 		if !ok || key == "" {
-			return nil, fmt.Errorf("%s %s: want key=value", commandLine, set)
+			return nil, fmt.Errorf("%s %s: expected key=value", commandLine, set)
 		}
 		s.Set(key, value, commandLine)
 	}
@@ -199,7 +199,7 @@ func hint(d *configdef.Def) string {
 	case configdef.String, configdef.Class, configdef.Password, configdef.Unknown:
 		kind = "a string"
 	}
-	text := "want " + kind
+	text := "expected " + kind
 	if d.DefaultKind == configdef.HasDefault && d.Default != "" && !d.Sensitive() {
 		text += ", such as the default " + d.Default
 	}

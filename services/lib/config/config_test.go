@@ -107,10 +107,10 @@ func TestLoadRefuses(t *testing.T) {
 	}{
 		{"\nlog.retension.ms=5\nnum.io.threads=x", nil, []string{
 			"server.properties:2: unknown key log.retension.ms, did you mean log.retention.ms?",
-			"server.properties:3: Invalid value x for configuration num.io.threads: Not a number of type INT; want a whole number, such as the default 8",
+			"server.properties:3: Invalid value x for configuration num.io.threads: Not a number of type INT; expected a whole number, such as the default 8",
 		}},
 		{"", []string{"qwertzuiop=1"}, []string{"--set: unknown key qwertzuiop"}},
-		{"", []string{"node.id"}, []string{"--set node.id: want key=value"}},
+		{"", []string{"node.id"}, []string{"--set node.id: expected key=value"}},
 		{"a=\\ux", nil, []string{"server.properties: line 1: a:"}},
 		{"log.retention.ms=0", nil, []string{"settings that do not fit together: log.retention.ms must be"}},
 	} {

@@ -154,7 +154,7 @@ func unescapeUnicode(s string) (r rune, length int, err error) {
 	}
 	first, ok := unit(s)
 	if !ok {
-		return 0, 0, fmt.Errorf(`%.*q: want four hexadecimal digits after \u`, one, s)
+		return 0, 0, fmt.Errorf(`%.*q: expected four hexadecimal digits after \u`, one, s)
 	}
 	if utf16.IsSurrogate(first) {
 		if second, ok := unit(s[one:]); ok {

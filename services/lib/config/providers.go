@@ -71,7 +71,7 @@ func (s *Settings) provide(provider, path, key string) (string, error) {
 		// The line end that editors add is not part of the secret.
 		return strings.TrimRight(strings.TrimPrefix(string(data), "\ufeff"), "\r\n"), err
 	case class == envProvider, class == fileProvider, class == dirProvider:
-		return "", errors.New("want the form ${env:NAME}, ${file:PATH:KEY} or ${dir:PATH:FILE}")
+		return "", errors.New("expected the form ${env:NAME}, ${file:PATH:KEY} or ${dir:PATH:FILE}")
 	}
 	return "", fmt.Errorf("%sclass must be one of %v", prefix, slices.Sorted(maps.Values(usualProviders)))
 }

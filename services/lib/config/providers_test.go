@@ -22,7 +22,7 @@ func TestProviders(t *testing.T) {
 		{value: "${env:RACK}", setting: "config.providers=file", wantErr: "add env to config.providers"},
 		{value: "${env:NO_SUCH_VARIABLE}", wantErr: "not set"},
 		{value: "${file:secrets:b}", wantErr: "no such key"},
-		{value: "${dir:sub:../secrets}", wantErr: "want the form"},
+		{value: "${dir:sub:../secrets}", wantErr: "expected the form"},
 		{value: "${env:RACK}", setting: "config.providers.env.param.allowlist.pattern=R", wantErr: "allowlist.pattern"},
 		{value: "${file:sub/../secrets:a}", setting: "config.providers.file.param.allowed.paths=sub", wantErr: "outside allowed.paths"},
 	} {

@@ -54,7 +54,7 @@ func (a *accounts) finder(m scram.Mechanism, decoySecret string) sasl.Accounts {
 
 func (a *accounts) token(m scram.Mechanism, id string) (*scram.Credential, sasl.Identity, error) {
 	if a.secret == "" {
-		return nil, sasl.Identity{}, errors.New("login with a delegation token, but delegation.token.secret.key is not set")
+		return nil, sasl.Identity{}, errors.New("authentication with a delegation token, but delegation.token.secret.key is not set")
 	}
 	t := a.image().DelegationToken(id)
 	if t == nil {

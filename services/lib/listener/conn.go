@@ -102,7 +102,7 @@ func ReadFrame(r io.Reader, minBytes, maxBytes int) ([]byte, error) {
 	}
 	size := int64(binary.BigEndian.Uint32(prefix[:]))
 	if size < int64(minBytes) || size > int64(maxBytes) {
-		return nil, fmt.Errorf("a frame of %d bytes, want %d to %d; check the client's security.protocol", size, minBytes, maxBytes)
+		return nil, fmt.Errorf("a frame of %d bytes, expected %d to %d; check the client's security.protocol", size, minBytes, maxBytes)
 	}
 	frame, err := io.ReadAll(io.LimitReader(r, size))
 	if err == nil && int64(len(frame)) < size {

@@ -68,7 +68,7 @@ func Endpoints(node *configdef.Node, kind api.Listeners) ([]Endpoint, error) {
 		case kind == api.Broker && i < 0:
 			return nil, fmt.Errorf("advertised.listeners: there is no listener %s in listeners", a.Name)
 		case kind == api.Broker && net.ParseIP(a.Advertised.Host).IsUnspecified():
-			return nil, fmt.Errorf("advertised.listeners: clients cannot dial %q; want a host name or an address", a.Advertised.Host)
+			return nil, fmt.Errorf("advertised.listeners: clients cannot dial %q; expected a host name or an address", a.Advertised.Host)
 		case i >= 0:
 			endpoints[i].Advertised = a.Advertised
 		}

@@ -96,7 +96,7 @@ func Choose(listeners []*Local, names []string, count int) ([]*Local, error) {
 		return slices.Repeat([]*Local{best}, count), nil
 	}
 	if len(names) != count {
-		return nil, fmt.Errorf("it has %d names; want one for each of the %d addresses", len(names), count)
+		return nil, fmt.Errorf("it has %d names; expected one for each of the %d addresses", len(names), count)
 	}
 	var chosen []*Local
 	for _, name := range names {

@@ -22,7 +22,7 @@ var supportedMechanisms = []string{"PLAIN", "SCRAM-SHA-512", "SCRAM-SHA-256", "O
 func (l *listener) enableMechanisms(node *configdef.Node, accounts *accounts) error {
 	enabled := node.ForListener(l.name, "").List("sasl.enabled.mechanisms")
 	if len(enabled) == 0 || slices.ContainsFunc(enabled, func(name string) bool { return !slices.Contains(supportedMechanisms, name) }) {
-		return fmt.Errorf("sasl.enabled.mechanisms is %v; want one or more of %v", enabled, supportedMechanisms)
+		return fmt.Errorf("sasl.enabled.mechanisms is %v; expected one or more of %v", enabled, supportedMechanisms)
 	}
 	for _, name := range supportedMechanisms {
 		if !slices.Contains(enabled, name) {

@@ -92,12 +92,12 @@ func (s *Server) CheckConfigs(kept, set map[string]string) error {
 
 func checkSuccessor(node *configdef.Node, old, next *x509.Certificate) error {
 	if !strings.EqualFold(old.Subject.String(), next.Subject.String()) && !node.Bool("ssl.allow.dn.changes") {
-		return fmt.Errorf("the new certificate is for %q, want %q or ssl.allow.dn.changes=true", next.Subject, old.Subject)
+		return fmt.Errorf("the new certificate is for %q, expected %q or ssl.allow.dn.changes=true", next.Subject, old.Subject)
 	}
 	lostName := slices.ContainsFunc(old.DNSNames, func(name string) bool { return !slices.Contains(next.DNSNames, name) })
 	lostIP := slices.ContainsFunc(old.IPAddresses, func(ip net.IP) bool { return !slices.ContainsFunc(next.IPAddresses, ip.Equal) })
 	if (lostName || lostIP) && !node.Bool("ssl.allow.san.changes") {
-		return errors.New("the new certificate lacks alternative names of the one in use; want all of them, or ssl.allow.san.changes=true")
+		return errors.New("the new certificate lacks alternative names of the one in use; expected all of them, or ssl.allow.san.changes=true")
 	}
 	return nil
 }

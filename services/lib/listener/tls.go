@@ -88,11 +88,11 @@ func setVersions(c *tls.Config, names []string) error {
 	for _, name := range names {
 		// Old configurations still list the last two. Java accepts the names and disables the protocols, and so do we.
 		if !slices.Contains([]string{"TLSv1.3", "TLSv1.2", "TLSv1.1", "TLSv1"}, name) {
-			return fmt.Errorf("unknown protocol %q; want TLSv1.2 or TLSv1.3", name)
+			return fmt.Errorf("unknown protocol %q; expected TLSv1.2 or TLSv1.3", name)
 		}
 	}
 	if len(names) > 0 && !narrowVersions(c, slices.Contains(names, "TLSv1.2"), slices.Contains(names, "TLSv1.3")) {
-		return errors.New("want TLSv1.2, TLSv1.3 or both")
+		return errors.New("expected TLSv1.2, TLSv1.3 or both")
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func setCipherSuites(c *tls.Config, names []string) error {
 	for _, name := range names {
 		switch i := slices.Index(supported, name); {
 		case i < 0:
-			return fmt.Errorf("%s is not supported; want some of %v", name, supported)
+			return fmt.Errorf("%s is not supported; expected some of %v", name, supported)
 		case slices.Contains(suites[i].SupportedVersions, tls.VersionTLS13):
 			tls13 = true
 		default:

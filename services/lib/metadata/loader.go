@@ -39,7 +39,7 @@ func (l *Loader) Epoch() int32 { return l.epoch }
 // Add applies the next batch of the log. After an error the loader must start again from a snapshot.
 func (l *Loader) Add(baseOffset int64, epoch int32, records []metarecord.Record) error {
 	if baseOffset != l.next {
-		return fmt.Errorf("%w: batch at offset %d, want offset %d", ErrReplay, baseOffset, l.next)
+		return fmt.Errorf("%w: batch at offset %d, expected offset %d", ErrReplay, baseOffset, l.next)
 	}
 	if epoch < l.epoch {
 		return fmt.Errorf("%w: batch at offset %d of controller epoch %d after epoch %d", ErrReplay, baseOffset, epoch, l.epoch)

@@ -52,7 +52,7 @@ func (r Role) DNSName() string { return string(r) + Domain }
 func roleOf(c *x509.Certificate) (Role, error) {
 	named := slices.DeleteFunc(Roles(), func(r Role) bool { return !slices.Contains(c.DNSNames, r.DNSName()) })
 	if len(named) != 1 {
-		return "", fmt.Errorf("certificate %q names %d roles; want one DNS name such as %s", c.Subject, len(named), Storage.DNSName())
+		return "", fmt.Errorf("certificate %q names %d roles; expected one DNS name such as %s", c.Subject, len(named), Storage.DNSName())
 	}
 	return named[0], nil
 }
@@ -91,10 +91,10 @@ type Identity struct {
 // Load reads the files, and checks that peers with the same trust store would accept the certificate.
 func Load(c Config) (*Identity, error) {
 	if _, err := config.ReadKeyPair(c.Keystore, c.Keystore); err != nil {
-		return nil, fmt.Errorf("key store %q: %w; want a PEM file with an unencrypted key and its certificate", c.Keystore, err)
+		return nil, fmt.Errorf("key store %q: %w; expected a PEM file with an unencrypted key and its certificate", c.Keystore, err)
 	}
 	if cas, err := config.ReadFile(c.Truststore); err != nil || !x509.NewCertPool().AppendCertsFromPEM(cas) {
-		return nil, fmt.Errorf("trust store %q: %w; want a PEM file with the cluster's CA", c.Truststore, cmp.Or(err, errors.New("no certificate")))
+		return nil, fmt.Errorf("trust store %q: %w; expected a PEM file with the cluster's CA", c.Truststore, cmp.Or(err, errors.New("no certificate")))
 	}
 	store, err := tlsconfig.Open(tlsconfig.Settings{KeystoreLocation: c.Keystore, TruststoreLocation: c.Truststore})
 	if err != nil {
@@ -143,7 +143,7 @@ func (id *Identity) verify(chain []*x509.Certificate, usage x509.ExtKeyUsage, wa
 	}
 	role, err := roleOf(chain[0])
 	if err == nil && !slices.Contains(want, role) {
-		return "", fmt.Errorf("certificate %q has the role %s; want one of %v", chain[0].Subject, role, want)
+		return "", fmt.Errorf("certificate %q has the role %s; expected one of %v", chain[0].Subject, role, want)
 	}
 	return role, err
 }

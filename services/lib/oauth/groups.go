@@ -35,7 +35,7 @@ func newGroupsClaim(node *configdef.Node) (groupsClaim, error) {
 			c.path = append(c.path, step[1]+step[2]+step[3])
 		}
 	case strings.ContainsAny(c.name, "$[*"):
-		return c, fmt.Errorf("%s is %q; want a claim's name, or a path such as $.realm_access.roles or $['my.app'].roles", key, c.name)
+		return c, fmt.Errorf("%s is %q; expected a claim's name, or a path such as $.realm_access.roles or $['my.app'].roles", key, c.name)
 	default:
 		c.path = strings.Split(c.name, ".")
 	}
@@ -56,7 +56,7 @@ func (c groupsClaim) read(claims map[string]any) (principal.Groups, error) {
 	}
 	groups := principal.NewGroups(slices.DeleteFunc(names, func(name string) bool { return name == "" })...)
 	if len(groups) > maxGroupsBytes {
-		return "", fmt.Errorf("the token's groups have %d bytes, want at most %d", len(groups), maxGroupsBytes)
+		return "", fmt.Errorf("the token's groups have %d bytes, expected at most %d", len(groups), maxGroupsBytes)
 	}
 	return groups, nil
 }

@@ -20,8 +20,8 @@ func TestGroups(t *testing.T) {
 		{"realm_access.roles", ",", `{"realm_access":{"roles":["a"]}}`, "a"},
 		{"$.realm_access.roles[*]", ",", `{"realm_access":{"roles":["a"]}}`, "a"},
 		{"$.access['my.app'].roles", ",", `{"access":{"my.app":{"roles":["a"]}}}`, "a"},
-		{"$..roles", ",", `{}`, "error: want a claim's name"},
-		{"$.a[?(@.b)]", ",", `{}`, "error: want a claim's name"},
+		{"$..roles", ",", `{}`, "error: expected a claim's name"},
+		{"$.a[?(@.b)]", ",", `{}`, "error: expected a claim's name"},
 		{"groups", ",", `{"groups":["a",1]}`, "error: not a string"},
 		{"groups", ",", `{"groups":{"a":true}}`, "error: not a string"},
 		{"groups", ",", `{"groups":["a\nadmins"]}`, "error: control characters"},
@@ -33,7 +33,7 @@ func TestGroups(t *testing.T) {
 		{"roles", ",", `{"_claim_names":{"groups":"src1"}}`, "error: too many groups"},
 		{"https://example.com/groups", ",", `{"_claim_names":{"https://example.com/groups":"src1"}}`, "error: too many groups"},
 		{"groups", ",", `{"_claim_names":{"groups":"src1"}}`, "error: too many groups"},
-		{"groups", ",", `{"groups":["` + strings.Repeat("a", maxGroupsBytes) + `"]}`, "error: want at most"},
+		{"groups", ",", `{"groups":["` + strings.Repeat("a", maxGroupsBytes) + `"]}`, "error: expected at most"},
 	} {
 		var claims map[string]any
 		if err := json.Unmarshal([]byte(c.token), &claims); err != nil {

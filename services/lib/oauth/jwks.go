@@ -73,7 +73,7 @@ func newKeySet(node *configdef.Node, providerTLS tlsconfig.Settings) (*keySet, e
 		_, err := tlsconfig.Open(providerTLS)
 		return s, err
 	}
-	return nil, errors.New("want the https:, http: or file: URL of the provider's keys; unsigned tokens are never accepted, " +
+	return nil, errors.New("expected the https:, http: or file: URL of the provider's keys; unsigned tokens are never accepted, " +
 		"so without a provider remove OAUTHBEARER from the listener's sasl.enabled.mechanisms")
 }
 
@@ -153,10 +153,10 @@ func (s *keySet) load(ctx context.Context) (skipped []skippedKey, err error) {
 	defer body.Close()
 	var set struct{ Keys []json.RawMessage }
 	if err := json.NewDecoder(io.LimitReader(body, maxJWKSBytes)).Decode(&set); err != nil {
-		return nil, fmt.Errorf("want a JSON key set of at most %d bytes: %w", maxJWKSBytes, err)
+		return nil, fmt.Errorf("expected a JSON key set of at most %d bytes: %w", maxJWKSBytes, err)
 	}
 	if set.Keys == nil {
-		return nil, errors.New(`want a JSON key set, with a "keys" list`)
+		return nil, errors.New(`expected a JSON key set, with a "keys" list`)
 	}
 	var keys []key
 	for _, text := range set.Keys {

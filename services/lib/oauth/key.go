@@ -66,14 +66,14 @@ func parseKey(text []byte) (k key, err error) {
 	case k.Type == "OKP" && k.Curve == "Ed25519" && len(k.X) == ed25519.PublicKeySize:
 		k.public = ed25519.PublicKey(k.X)
 	default:
-		err = fmt.Errorf("kty is %.20q and crv is %.20q; want RSA, EC on P-256, P-384 or P-521, or OKP with a whole Ed25519 key", k.Type, k.Curve)
+		err = fmt.Errorf("kty is %.20q and crv is %.20q; expected RSA, EC on P-256, P-384 or P-521, or OKP with a whole Ed25519 key", k.Type, k.Curve)
 	}
 	return k, err
 }
 
 func rsaKey(n, e *big.Int) (*rsa.PublicKey, error) {
 	if n.BitLen() < minRSABits || e.BitLen() < 2 || e.BitLen() > 31 {
-		return nil, fmt.Errorf("n has %d bits and e has %d; want at least %d, and 2 to 31", n.BitLen(), e.BitLen(), minRSABits)
+		return nil, fmt.Errorf("n has %d bits and e has %d; expected at least %d, and 2 to 31", n.BitLen(), e.BitLen(), minRSABits)
 	}
 	return &rsa.PublicKey{N: n, E: int(e.Int64())}, nil
 }

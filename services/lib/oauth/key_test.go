@@ -32,7 +32,7 @@ func TestKeysAsProvidersWriteThem(t *testing.T) {
 		"other-alg":    {members: `"alg":"RSA"`},
 		"encryption":   {`"use":"enc"`, "rule out verifying"},
 		"wrapping":     {`"key_ops":["wrapKey"]`, "rule out verifying"},
-		"symmetric":    {`"kty":"oct"`, "want RSA"},
+		"symmetric":    {`"kty":"oct"`, "expected RSA"},
 		"short":        {`"n":"AQAB"`, "n has 17 bits"},
 		"garbled":      {`"n":"?"`, "illegal base64"},
 		"off-curve":    {`"kty":"EC","crv":"P-256","x":"AQ","y":"AQ"`, "not on curve"},

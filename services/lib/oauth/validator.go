@@ -104,9 +104,9 @@ func (v *Validator) Validate(token string, now time.Time) (id sasl.Identity, err
 	case registered.NotBefore.Time().After(now.Add(v.skew)):
 		err = fmt.Errorf("the token is not valid before %s", registered.NotBefore.Time().UTC().Format(time.RFC3339))
 	case v.issuer != "" && registered.Issuer != v.issuer:
-		err = fmt.Errorf("the token's issuer is %q, want %q", registered.Issuer, v.issuer)
+		err = fmt.Errorf("the token's issuer is %q, expected %q", registered.Issuer, v.issuer)
 	case len(v.audiences) > 0 && !slices.ContainsFunc(v.audiences, registered.Audience.Contains):
-		err = fmt.Errorf("the token's audience is %q, want one of %q", registered.Audience, v.audiences)
+		err = fmt.Errorf("the token's audience is %q, expected one of %q", registered.Audience, v.audiences)
 	case subject == "":
 		err = fmt.Errorf("the token's %s claim is missing, blank or not a string", v.subjectClaim)
 	case !validScope(claims[v.scopeClaim]):

@@ -47,14 +47,14 @@ func (o RelayObject) Append(b []byte) []byte {
 // ParseRelayObject decodes what Append wrote.
 func ParseRelayObject(b []byte) (RelayObject, error) {
 	if len(b) != relayObjectSize {
-		return RelayObject{}, fmt.Errorf("the identity of a relay object has %d bytes, want %d", len(b), relayObjectSize)
+		return RelayObject{}, fmt.Errorf("the identity of a relay object has %d bytes, expected %d", len(b), relayObjectSize)
 	}
 	o := RelayObject{
 		UnixSeconds: binary.BigEndian.Uint32(b), Origin: int32(binary.BigEndian.Uint32(b[4:])), Random: binary.BigEndian.Uint64(b[8:]),
 		Bytes: int32(binary.BigEndian.Uint32(b[16:])), CRC32C: binary.BigEndian.Uint32(b[20:]),
 	}
 	if o.Bytes <= 0 || o.Bytes > MaxRelayObjectBytes {
-		return RelayObject{}, fmt.Errorf("a relay object of %d bytes, want 1 to %d", o.Bytes, MaxRelayObjectBytes)
+		return RelayObject{}, fmt.Errorf("a relay object of %d bytes, expected 1 to %d", o.Bytes, MaxRelayObjectBytes)
 	}
 	return o, nil
 }
@@ -83,7 +83,7 @@ func (r *Reference) Append(b []byte) []byte {
 // ParseReference decodes what Append wrote.
 func ParseReference(b []byte) (Reference, error) {
 	if len(b) != ReferenceSize {
-		return Reference{}, fmt.Errorf("a reference has %d bytes, want %d", len(b), ReferenceSize)
+		return Reference{}, fmt.Errorf("a reference has %d bytes, expected %d", len(b), ReferenceSize)
 	}
 	object, err := ParseRelayObject(b[:relayObjectSize])
 	if err != nil {

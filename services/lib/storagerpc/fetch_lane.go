@@ -113,7 +113,7 @@ func (l *fetchLane) fetch(ctx context.Context, req *storage.FetchRequest) (*stor
 		files.forget(number)
 	}
 	if call.err == nil && req.Session == nil && len(call.result.Partitions) != len(req.Partitions) {
-		call.err = fmt.Errorf("fetch response has %d partitions, want %d", len(call.result.Partitions), len(req.Partitions))
+		call.err = fmt.Errorf("fetch response has %d partitions, expected %d", len(call.result.Partitions), len(req.Partitions))
 	}
 	if call.err != nil {
 		call.result.Release()

@@ -16,7 +16,7 @@ import (
 func NewLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar, error) {
 	l := new(slog.LevelVar)
 	if err := l.UnmarshalText([]byte(level)); err != nil {
-		return nil, nil, fmt.Errorf("log level %q: want debug, info, warn or error", level)
+		return nil, nil, fmt.Errorf("log level %q: expected debug, info, warn or error", level)
 	}
 	options := &slog.HandlerOptions{Level: l}
 	switch strings.ToLower(format) {
@@ -25,5 +25,5 @@ func NewLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar,
 	case "json":
 		return slog.New(slog.NewJSONHandler(w, options)), l, nil
 	}
-	return nil, nil, fmt.Errorf("log format %q: want text or json", format)
+	return nil, nil, fmt.Errorf("log format %q: expected text or json", format)
 }

@@ -30,7 +30,7 @@ func readLine(image metadata.Reader, day, prefix string) (report.BillLine, error
 	line := report.BillLine{Day: day, Prefix: prefix}
 	if text, ok := image.Config(metadata.ResourceBill, day)[prefix]; ok {
 		if err := json.Unmarshal([]byte(text), &line); err != nil {
-			return line, fmt.Errorf("read the bill of %s for %s: %w", prefix, day, err)
+			return line, fmt.Errorf("read the usage report of %s for %s: %w", prefix, day, err)
 		}
 	}
 	return line, nil

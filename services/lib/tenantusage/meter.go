@@ -140,7 +140,7 @@ func (m *Meter) Stop(ctx context.Context) error {
 	m.running.Wait()
 	for m.cut(time.Now()); len(m.batches) > 0; {
 		if err := m.report(ctx); err != nil {
-			m.config.Logger.Warn("stopping with traffic that may be missing from the tenants' bill", "traffic", m.batches, "error", err)
+			m.config.Logger.Warn("stopping with traffic that may be missing from the tenants' usage report", "traffic", m.batches, "error", err)
 			break
 		}
 	}

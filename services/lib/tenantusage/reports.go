@@ -62,7 +62,7 @@ func BillFor(image metadata.Reader, q report.Query) ([]report.BillLine, error) {
 		return nil, err
 	}
 	if _, err := selected(image, q); err != nil && len(lines) == 0 {
-		return nil, errcode.ResourceNotFound.Errorf("%s, and none in the bill", errcode.Text(err))
+		return nil, errcode.ResourceNotFound.Errorf("%s, and none in the usage report", errcode.Text(err))
 	}
 	for i := range lines {
 		lines[i].Prefix = q.Tenant.Cut(lines[i].Prefix)

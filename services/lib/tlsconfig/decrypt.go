@@ -71,7 +71,7 @@ func decryptKey(der []byte, password string) (crypto.PrivateKey, error) {
 func parseKey(pkcs8 []byte) (crypto.PrivateKey, error) {
 	key, err := x509.ParsePKCS8PrivateKey(pkcs8)
 	if err != nil {
-		return nil, fmt.Errorf("%w; want an RSA key, an ECDSA key on a NIST curve, or an Ed25519 key", err)
+		return nil, fmt.Errorf("%w; expected an RSA key, an ECDSA key on a NIST curve, or an Ed25519 key", err)
 	}
 	return key, nil
 }

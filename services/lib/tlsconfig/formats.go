@@ -63,7 +63,7 @@ func decode(data []byte, password string) (*entries, error) {
 	case bytes.HasPrefix(data, []byte{tagSequence}):
 		return decodePKCS12(data, password)
 	}
-	return nil, errors.New("unknown format; want PEM, JKS, JCEKS or PKCS12")
+	return nil, errors.New("unknown format; expected PEM, JKS, JCEKS or PKCS12")
 }
 
 // decodeKeystore returns one key of each algorithm, with its chain.
@@ -73,7 +73,7 @@ func decodeKeystore(data []byte, password, keyPassword string) (keys []tls.Certi
 		return nil, nil, err
 	}
 	if len(e.keys) == 0 {
-		return nil, nil, errors.New("no private key found; want an RSA, ECDSA or Ed25519 key with its certificate chain")
+		return nil, nil, errors.New("no private key found; expected an RSA, ECDSA or Ed25519 key with its certificate chain")
 	}
 	sortAsJava(e.keys)
 	for _, entry := range e.keys {
@@ -116,7 +116,7 @@ func (e *entries) openKey(entry keyEntry, password string) (tls.Certificate, err
 	}
 	signer, ok := key.(crypto.Signer)
 	if !ok {
-		return tls.Certificate{}, errors.New("it cannot sign; want an RSA, ECDSA or Ed25519 key")
+		return tls.Certificate{}, errors.New("it cannot sign; expected an RSA, ECDSA or Ed25519 key")
 	}
 	matches := func(c *x509.Certificate) bool {
 		public, ok := c.PublicKey.(interface{ Equal(crypto.PublicKey) bool })

@@ -51,12 +51,12 @@ func hashOf(algorithm pkix.AlgorithmIdentifier) (func() hash.Hash, error) {
 	case digest + "6", hmac + "13":
 		return sha512.New512_256, nil
 	}
-	return nil, fmt.Errorf("the digest %s is not supported; want SHA-1 or SHA-2", algorithm.Algorithm)
+	return nil, fmt.Errorf("the digest %s is not supported; expected SHA-1 or SHA-2", algorithm.Algorithm)
 }
 
 func checkIterations(n int) error {
 	if n < 1 || n > maxIterations {
-		return fmt.Errorf("%d iterations; want 1 to %d", n, maxIterations)
+		return fmt.Errorf("%d iterations; expected 1 to %d", n, maxIterations)
 	}
 	return nil
 }
@@ -99,11 +99,11 @@ func deriveKey(kdf pkix.AlgorithmIdentifier, password string, size int) ([]byte,
 		}
 		_, err := asn1.Unmarshal(kdf.Parameters.FullBytes, &p)
 		if err != nil || min(p.N, p.R, p.P, size) < 1 || p.N > maxScryptBytes/128/p.R/p.P {
-			return nil, fmt.Errorf("scrypt: want valid parameters that need at most %d bytes", maxScryptBytes)
+			return nil, fmt.Errorf("scrypt: expected valid parameters that need at most %d bytes", maxScryptBytes)
 		}
 		return scrypt.Key([]byte(password), p.Salt, p.N, p.R, p.P, size)
 	}
-	return nil, fmt.Errorf("the key derivation %s is not supported; want PBKDF2", kdf.Algorithm)
+	return nil, fmt.Errorf("the key derivation %s is not supported; expected PBKDF2", kdf.Algorithm)
 }
 
 // derivePKCS12 is the key derivation of RFC 7292, appendix B.2.

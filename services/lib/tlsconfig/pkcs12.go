@@ -85,7 +85,7 @@ func decodePKCS12(data []byte, password string) (*entries, error) {
 	}
 	content, err := file.Content.octets()
 	if err != nil {
-		return nil, fmt.Errorf("want a PKCS12 file that a password protects: %w", err)
+		return nil, fmt.Errorf("expected a PKCS12 file that a password protects: %w", err)
 	}
 	// Like Java, check the integrity only if there are both a MAC and a password.
 	if file.MAC.Digest.Value != nil && password != "" {
@@ -101,7 +101,7 @@ func decodePKCS12(data []byte, password string) (*entries, error) {
 	for _, safe := range safes {
 		more, err := openSafe(safe, password)
 		if err != nil {
-			return nil, fmt.Errorf("cannot read the PKCS12 file's contents: %w; want the store's password", err)
+			return nil, fmt.Errorf("cannot read the PKCS12 file's contents: %w; expected the store's password", err)
 		}
 		bags = append(bags, more...)
 	}

@@ -264,7 +264,7 @@ func (s source) read() ([]byte, error) {
 		return []byte(s.text), nil
 	}
 	if s.text != "" {
-		return nil, fmt.Errorf("%s is set too; want only one of them", s.textKey)
+		return nil, fmt.Errorf("%s is set too; expected only one of them", s.textKey)
 	}
 	// Opening a FIFO would block.
 	if info, err := os.Stat(s.path); err == nil && !info.Mode().IsRegular() {

@@ -59,17 +59,17 @@ func TestFormats(t *testing.T) {
 func TestBadSettings(t *testing.T) {
 	t.Chdir("testdata")
 	for want, s := range map[string]Settings{
-		"ssl.keystore.location missing":  {KeystoreLocation: "missing"},
-		"not a regular file":             {KeystoreLocation: "."},
-		"want PEM, JKS, JCEKS or PKCS12": {TruststoreLocation: "generate.sh"},
-		"no private key":                 {KeystoreLocation: "ca.pem"},
-		"set ssl.key.password":           {KeystoreLocation: "encrypted.pem"},
-		"check ssl.key.password":         {KeystoreLocation: "key.jks", KeystorePassword: "secret"},
-		"wrong password; check":          {KeystoreLocation: "3des.pem", KeyPassword: "wrong"},
-		"wrong password":                 {TruststoreLocation: "trust.jks", TruststorePassword: "wrong"},
-		"damaged PKCS12 file":            {KeystoreLocation: "openssl.p12", KeystorePassword: "wrong"},
-		"must be set together":           {Key: "x"},
-		"want only one":                  {TruststoreLocation: "ca.pem", TrustedCertificates: "x"},
+		"ssl.keystore.location missing":      {KeystoreLocation: "missing"},
+		"not a regular file":                 {KeystoreLocation: "."},
+		"expected PEM, JKS, JCEKS or PKCS12": {TruststoreLocation: "generate.sh"},
+		"no private key":                     {KeystoreLocation: "ca.pem"},
+		"set ssl.key.password":               {KeystoreLocation: "encrypted.pem"},
+		"check ssl.key.password":             {KeystoreLocation: "key.jks", KeystorePassword: "secret"},
+		"wrong password; check":              {KeystoreLocation: "3des.pem", KeyPassword: "wrong"},
+		"wrong password":                     {TruststoreLocation: "trust.jks", TruststorePassword: "wrong"},
+		"damaged PKCS12 file":                {KeystoreLocation: "openssl.p12", KeystorePassword: "wrong"},
+		"must be set together":               {Key: "x"},
+		"expected only one":                  {TruststoreLocation: "ca.pem", TrustedCertificates: "x"},
 	} {
 		if _, err := Open(s); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%+v: got %v, want an error with %q", s, err, want)

@@ -182,13 +182,13 @@ func (o Options) serverOptions() []grpc.ServerOption {
 func splitAddress(address string) (network, addr string, err error) {
 	if path, ok := strings.CutPrefix(address, unixScheme); ok {
 		if !strings.HasPrefix(path, "/") {
-			return "", "", fmt.Errorf("address %q: want unix:///path", address)
+			return "", "", fmt.Errorf("address %q: expected unix:///path", address)
 		}
 		return "unix", path, nil
 	}
 	_, port, err := net.SplitHostPort(address)
 	if err != nil {
-		return "", "", fmt.Errorf("address %q: want host:port or unix:///path: %w", address, err)
+		return "", "", fmt.Errorf("address %q: expected host:port or unix:///path: %w", address, err)
 	}
 	if _, err := strconv.ParseUint(port, 10, 16); err != nil {
 		return "", "", fmt.Errorf("address %q: %q is not a valid port", address, port)

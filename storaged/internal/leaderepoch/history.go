@@ -127,7 +127,7 @@ func Parse(data []byte) (History, error) {
 	}
 	lines := strings.Split(strings.TrimSuffix(string(data), "\n"), "\n")
 	if lines[0] != "0" {
-		return nil, fmt.Errorf("version %q, want 0", lines[0])
+		return nil, fmt.Errorf("version %q, expected 0", lines[0])
 	}
 	if len(lines) == 1 {
 		return nil, nil

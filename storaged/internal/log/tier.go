@@ -16,7 +16,7 @@ import (
 // leader epochs still reach back to the log start, so that every offset's epoch is known locally. The caller tells the log
 // which segments are remote; only those may be deleted by local retention.
 
-const leftTierMessage = "giving up the records that local retention has deleted, because the topic is no longer tiered"
+const leftTierMessage = "discarding the records that local retention has deleted, because the topic is no longer tiered"
 
 // tiered reports whether the log's older part may be in the remote tier only. Writer only.
 func (l *Log) tiered() bool { return l.config.RemoteStorageEnable }

@@ -21,7 +21,7 @@ func (l *Log) loadMetadata() error {
 		l.topicID = id
 		return nil
 	case !MayBeTopic(id, l.topicID):
-		return fmt.Errorf("%w: %s has topic id %s, want %s", ErrTopicID, l.dir.path, id, l.topicID)
+		return fmt.Errorf("%w: %s has topic id %s, expected %s", ErrTopicID, l.dir.path, id, l.topicID)
 	case err == nil:
 		l.logger.Warn("a file is damaged; writing it again", "file", partitionMetadataName)
 	}

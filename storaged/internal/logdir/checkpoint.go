@@ -66,7 +66,7 @@ func parseOffsets(data []byte) (Offsets, error) {
 		return lines.Text()
 	}
 	if v := next(); v != checkpointVersion {
-		return nil, fmt.Errorf("version %q, want %q", v, checkpointVersion)
+		return nil, fmt.Errorf("version %q, expected %q", v, checkpointVersion)
 	}
 	count, err := strconv.Atoi(next())
 	if err != nil || count < 0 {

@@ -11,7 +11,7 @@ import (
 // ReadIntact implements storage.Node. A replica without a role answers too, since the caller compares leader epochs.
 func (n *Node) ReadIntact(_ context.Context, req *storagev1.ReadIntactRequest) (*storagev1.ReadIntactResponse, error) {
 	if req.GetStartOffset() < 0 || req.GetEndOffset() <= req.GetStartOffset() {
-		return nil, errcode.InvalidRequest.Errorf("offsets from %d up to %d: want at least one", req.GetStartOffset(), req.GetEndOffset())
+		return nil, errcode.InvalidRequest.Errorf("offsets from %d up to %d: expected at least one", req.GetStartOffset(), req.GetEndOffset())
 	}
 	r, code := n.leader(req.GetTopicId(), req.GetPartition())
 	if r == nil {

@@ -84,7 +84,7 @@ func (n *Node) DescribeSegment(ctx context.Context, req *storagev1.DescribeSegme
 // ReadSegment implements storage.Node.
 func (n *Node) ReadSegment(_ context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error) {
 	if req.GetLength() <= 0 || req.GetLength() > maxSegmentRead {
-		return nil, errcode.InvalidRequest.Errorf("%d bytes of a segment: want 1 to %d", req.GetLength(), maxSegmentRead)
+		return nil, errcode.InvalidRequest.Errorf("%d bytes of a segment: expected 1 to %d", req.GetLength(), maxSegmentRead)
 	}
 	r, code := n.tierReplica(req.GetTopicId(), req.GetPartition())
 	if code != errcode.None {

@@ -306,7 +306,7 @@ func checkSegment(t *testing.T, n *node.Node, topic uuid.UUID, s *storagev1.Loca
 		}
 	}
 	_, err = n.ReadSegment(t.Context(), &storagev1.ReadSegmentRequest{TopicId: topic[:], BaseOffset: s.GetBaseOffset(), Length: 1 << 30})
-	if err == nil || !strings.Contains(err.Error(), "want 1 to") {
+	if err == nil || !strings.Contains(err.Error(), "expected 1 to") {
 		t.Fatalf("got %v, want an error that names the valid lengths", err)
 	}
 }

@@ -47,7 +47,7 @@ func (r *Replica) GiveUpHistory(leaderEpoch int32, start int64) error {
 		if start <= r.machine.LogStart() {
 			return nil
 		}
-		r.env.Logger.Info("giving up the records that are past local retention, because the topic is no longer tiered",
+		r.env.Logger.Info("discarding the records that are past local retention, because the topic is no longer tiered",
 			"partition", r.String(), "from", r.machine.LogStart(), "to", start)
 		if err := r.Log().SetLogStartOffset(start); err != nil {
 			return fmt.Errorf("move log start to %d: %w", start, err)

@@ -133,7 +133,7 @@ func (s *Set) describePeer(ctx context.Context, id int32, k kafka.TopicIDPartiti
 		return nil, err
 	}
 	if len(resp.GetPartitions()) != 1 {
-		return nil, fmt.Errorf("the answer has %d logs, want 1", len(resp.GetPartitions()))
+		return nil, fmt.Errorf("the answer has %d logs, expected 1", len(resp.GetPartitions()))
 	}
 	d := resp.GetPartitions()[0]
 	return d, errcode.Code(d.GetErrorCode()).Err()

@@ -193,7 +193,7 @@ func (s *Scrubber) repair(ctx context.Context, r *replica.Replica, v *log.Verdic
 	}
 	for _, l := range lost {
 		s.Metrics.LostOffsets.Add(l.EndOffset - l.StartOffset)
-		s.o.Logger.Warn("gave up damaged offsets, as log.accepted.losses allows", "partition", r.String(), "first_offset", l.StartOffset,
+		s.o.Logger.Warn("discarded damaged offsets, as log.accepted.losses allows", "partition", r.String(), "first_offset", l.StartOffset,
 			"last_offset", l.EndOffset-1)
 	}
 	if len(v.Damage) == 0 {

@@ -37,11 +37,11 @@ func CheckAcks(acks []Ack, renewing bool) error {
 			return errcode.InvalidRequest.Errorf("Offsets %d to %d: acknowledged ranges must ascend and must not overlap.", a.FirstOffset, a.LastOffset)
 		}
 		if n := int64(len(a.Types)); n != 1 && n-1 != a.LastOffset-a.FirstOffset {
-			return errcode.InvalidRequest.Errorf("Offsets %d to %d have %d acknowledge types; want one, or one for each.", a.FirstOffset, a.LastOffset, n)
+			return errcode.InvalidRequest.Errorf("Offsets %d to %d have %d acknowledge types; expected one, or one for each.", a.FirstOffset, a.LastOffset, n)
 		}
 		for _, t := range a.Types {
 			if t > Renew || t == Renew && !renewing {
-				return errcode.InvalidRequest.Errorf("Invalid acknowledge type %d; want 0 to 3, or 4 with IsRenewAck.", int8(t))
+				return errcode.InvalidRequest.Errorf("Invalid acknowledge type %d; expected 0 to 3, or 4 with IsRenewAck.", int8(t))
 			}
 		}
 		previous = a.LastOffset

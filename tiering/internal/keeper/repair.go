@@ -101,7 +101,7 @@ func (p *Pass) Forget(ctx context.Context, e remotestate.Entry, lag *Lag) error 
 		if err := p.updateLeader(ctx, min(gaps[0].End, e.EndOffset+1)); err != nil {
 			return err
 		}
-		p.Env.Logger.Warn("advanced the log start offset past a segment that was given up",
+		p.Env.Logger.Warn("advanced the log start offset past a segment that was discarded",
 			"partition", p.name(), "from", start, "to", p.leader.log.Start)
 		if err := p.reload(ctx); err != nil {
 			return err
@@ -115,7 +115,7 @@ func (p *Pass) giveUp(ctx context.Context, e remotestate.Entry, reason string) e
 	if err := p.update(ctx, e.ID, remotelog.DeleteStarted, nil); err != nil {
 		return err
 	}
-	p.Env.Logger.Warn("gave up a missing or damaged remote segment",
+	p.Env.Logger.Warn("discarded a missing or damaged remote segment",
 		"partition", p.name(), "segment", e.ID, "offsets", offsetsOf(e.Segment), "reason", reason)
 	return p.deleteOrPostpone(ctx, []remotestate.Entry{e})
 }

@@ -45,7 +45,7 @@ func decode(data []byte) (remotelog.Claim, error) {
 	n, numberErr := strconv.ParseInt(string(number), 10, 64)
 	id, tokenErr := uuid.Parse(string(token))
 	if numberErr != nil || tokenErr != nil {
-		return remotelog.Claim{}, fmt.Errorf("%w: it holds %q, want a number and a token", objectstore.ErrCorrupt, data)
+		return remotelog.Claim{}, fmt.Errorf("%w: it holds %q, expected a number and a token", objectstore.ErrCorrupt, data)
 	}
 	return remotelog.Claim{Number: n, Token: id}, nil
 }

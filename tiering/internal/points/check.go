@@ -282,7 +282,7 @@ func (c *checker) find(ctx context.Context, key string, atLeast int64) (blob.Inf
 	case !found:
 		return blob.Info{}, fmt.Errorf("the object %s is %w", key, objectstore.ErrNotFound)
 	case objects[i].Bytes < atLeast:
-		return blob.Info{}, fmt.Errorf("the object %s is %w: it has %d bytes, want at least %d", key, objectstore.ErrCorrupt, objects[i].Bytes, atLeast)
+		return blob.Info{}, fmt.Errorf("the object %s is %w: it has %d bytes, expected at least %d", key, objectstore.ErrCorrupt, objects[i].Bytes, atLeast)
 	}
 	return objects[i], nil
 }

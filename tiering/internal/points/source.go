@@ -56,7 +56,7 @@ func (s *logSource) readHeld(ctx context.Context, offset int64) (*storagev1.Read
 	defer cancel()
 	// A node that hangs would otherwise cost the timeout once for each of its logs.
 	if b := s.Metadata.Image().Broker(s.node); b == nil || b.Fenced {
-		return nil, fmt.Errorf("storage node %d, which led it at the cut, is away", s.node)
+		return nil, fmt.Errorf("storage node %d, which led it at the cut, is unavailable", s.node)
 	}
 	node, err := s.Nodes(s.node)
 	if err != nil {

@@ -118,7 +118,7 @@ func (r *Relay) Close() {
 func (r *Relay) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
 	defer func() { req.Payload.Free() }()
 	if n := req.Payload.Len(); n == 0 || n > storage.MaxRelayedBytes {
-		return nil, errcode.InvalidRequest.Errorf("an upload of %d bytes, want 1 to %d", n, storage.MaxRelayedBytes)
+		return nil, errcode.InvalidRequest.Errorf("an upload of %d bytes, expected 1 to %d", n, storage.MaxRelayedBytes)
 	}
 	c, position, refusal := r.collect(req)
 	if c == nil {
@@ -381,7 +381,7 @@ func (r *Relay) get(ctx context.Context, object storage.RelayObject) ([]byte, er
 	}
 	r.metrics.gotBytes.Add(int64(len(data)))
 	if sum := checksum(data); sum != object.CRC32C || len(data) != int(object.Bytes) {
-		return nil, fmt.Errorf("%s is damaged: it has %d bytes with the checksum %08x, want %d with %08x", name, len(data), sum, object.Bytes, object.CRC32C)
+		return nil, fmt.Errorf("%s is damaged: it has %d bytes with the checksum %08x, expected %d with %08x", name, len(data), sum, object.Bytes, object.CRC32C)
 	}
 	return data, nil
 }

@@ -48,7 +48,7 @@
   {{- if and .enabled (not .host) }}
     {{- fail "gateway.external.enabled requires gateway.external.host, the DNS name of the load balancer" }}
   {{- else if and .enabled (not $v.auth.enabled) (not .allowAnonymous) }}
-    {{- fail "gateway.external would give all rights to anyone who reaches it; set auth.enabled or gateway.external.allowAnonymous" }}
+    {{- fail "gateway.external would give all permissions to anyone who reaches it; set auth.enabled or gateway.external.allowAnonymous" }}
   {{- else if and .enabled (eq (int .port) 9681) (include "chancery.registryScheme" $) }}
     {{- fail "gateway.external.port is 9681, which the schema registry has on that Service; choose another" }}
   {{- end }}

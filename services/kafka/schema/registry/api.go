@@ -309,7 +309,7 @@ func parseSubject(escaped string) (string, error) {
 		return "", invalidSubject.Errorf("The subject %.100q is in a context, and this registry has none. Use a tenant instead.", name)
 	case err != nil, name == "" && escaped != "", name == "__GLOBAL", name == "__EMPTY", len(name) > maxSubjectBytes,
 		!utf8.ValidString(name), strings.ContainsFunc(name, unicode.IsControl):
-		return "", invalidSubject.Errorf("The subject %.100q is not valid. Want 1 to %d bytes of UTF-8 without control characters.", name, maxSubjectBytes)
+		return "", invalidSubject.Errorf("The subject %.100q is not valid. Expected 1 to %d bytes of UTF-8 without control characters.", name, maxSubjectBytes)
 	}
 	return name, nil
 }
@@ -318,7 +318,7 @@ func (c *call) flag(name string) bool { return strings.EqualFold(c.Query.Get(nam
 
 func (c *call) decode(into any) error {
 	if len(c.Body) == 0 {
-		return Code(422).Errorf("The request has no body. Want an object of JSON.")
+		return Code(422).Errorf("The request has no body. Expected an object of JSON.")
 	}
 	if err := json.Unmarshal(c.Body, into); err != nil {
 		return BadRequest.Errorf("The body is not the JSON that this request takes: %v.", err)

@@ -126,7 +126,7 @@ func decodeVersion(k key, o object) (*version, error) {
 		o.take("id", &e.id), o.take("guid", &e.guid), o.take("deleted", &v.deleted), o.take("schema", &e.Text), o.take("schemaType", &e.Format),
 		o.take("references", &e.References), o.take("metadata", &e.Metadata), o.take("ruleSet", &e.RuleSet))
 	if err == nil && (e.id <= 0 || v.number <= 0 || v.subject == "" || e.Text == "") {
-		err = errors.New("want a subject, a version, an id and a schema")
+		err = errors.New("expected a subject, a version, an id and a schema")
 	}
 	delete(o, "subject")
 	delete(o, "version")

@@ -92,7 +92,7 @@ func exchange(op kmsg.Key, group string, entries []sharestate.Entry, call func(*
 	}
 	results := sharestate.ParseResponse(resp)
 	if len(results) != len(entries) {
-		return sharestate.Failed(entries, fmt.Errorf("%s: the share coordinator returned %d partitions, want %d", op.Name(), len(results), len(entries)))
+		return sharestate.Failed(entries, fmt.Errorf("%s: the share coordinator returned %d partitions, expected %d", op.Name(), len(results), len(entries)))
 	}
 	return results
 }

@@ -70,12 +70,12 @@ type Options struct {
 func (o Options) Validate() error {
 	for _, h := range o.Hosts {
 		if net.ParseIP(h) == nil && (!validHost.MatchString(h) || strings.HasSuffix(strings.ToLower(h), mtls.Domain)) {
-			return fmt.Errorf("host %q: want an IP address or a DNS name outside %s, which names roles", h, mtls.Domain)
+			return fmt.Errorf("host %q: expected an IP address or a DNS name outside %s, which names roles", h, mtls.Domain)
 		}
 	}
 	for _, c := range o.Clients {
 		if !validClient.MatchString(c) {
-			return fmt.Errorf("client %q: want up to 64 letters, digits and . _ - @", c)
+			return fmt.Errorf("client %q: expected up to 64 letters, digits and . _ - @", c)
 		}
 	}
 	return nil

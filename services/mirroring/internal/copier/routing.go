@@ -142,7 +142,7 @@ func (l *link) routeTopic(t *topic, resp *kmsg.MetadataResponse, there *kmsg.Met
 	}
 	id, err := uuid.UUID(there.TopicID), source.Refusal(there.ErrorCode)
 	if err == nil && t.state.SourceID != "" && !id.IsZero() && id.String() != t.state.SourceID {
-		err = fmt.Errorf("the source's topic has the id %s, want %s", id, t.state.SourceID)
+		err = fmt.Errorf("the source's topic has the id %s, expected %s", id, t.state.SourceID)
 	}
 	routes := make([]*kmsg.MetadataResponseTopicPartition, len(t.partitions))
 	if err == nil {

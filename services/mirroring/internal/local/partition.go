@@ -38,7 +38,7 @@ func (c *Cluster) DescribeLogs(ctx context.Context, leader int32, req *storagev1
 		return nil, fmt.Errorf("node %d: %w", leader, err)
 	}
 	if len(resp.GetPartitions()) != len(req.GetPartitions()) {
-		return nil, fmt.Errorf("node %d describes %d logs, want %d", leader, len(resp.GetPartitions()), len(req.GetPartitions()))
+		return nil, fmt.Errorf("node %d describes %d logs, expected %d", leader, len(resp.GetPartitions()), len(req.GetPartitions()))
 	}
 	return resp.GetPartitions(), nil
 }
@@ -105,7 +105,7 @@ func (p Partition) Read(ctx context.Context, offset int64, maxBytes int32) ([]by
 	}
 	defer result.Release()
 	if len(result.Partitions) != 1 {
-		return nil, fmt.Errorf("node %d answers for %d partitions, want 1", leader, len(result.Partitions))
+		return nil, fmt.Errorf("node %d answers for %d partitions, expected 1", leader, len(result.Partitions))
 	}
 	got := &result.Partitions[0]
 	if got.Error != errcode.None {

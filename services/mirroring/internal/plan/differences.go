@@ -59,9 +59,9 @@ func Differences(link *mirror.Link, t SourceTopic, wanted map[string]string, hav
 		}
 		here := node.Layers(have.Configs).Describe(configdef.TopicResource, []string{name})
 		if len(here) == 0 || here[0].Value == nil {
-			why[name] = "it does not follow: the source has " + value
+			why[name] = "it is not replicated: the source has " + value
 		} else if !strings.EqualFold(*here[0].Value, value) {
-			why[name] = "it does not follow: the source has " + value + " and the mirror " + *here[0].Value
+			why[name] = "it is not replicated: the source has " + value + " and the mirror " + *here[0].Value
 		}
 	}
 	return why

@@ -20,7 +20,7 @@ import (
 )
 
 // ErrReopen means that a client must be closed and opened again.
-var ErrReopen = errors.New("the link's credentials have turned the login on or off")
+var ErrReopen = errors.New("the link's credentials have turned authentication on or off")
 
 // credentials dials and logs in with what a link's file says at that moment.
 type credentials struct {
@@ -45,7 +45,7 @@ func (c *credentials) read() (clientconfig.Properties, error) {
 	case c.name == "":
 		return nil, nil
 	case strings.ContainsAny(c.name, `/\`):
-		return nil, fmt.Errorf("the credentials are called %.100q: want a name without slashes", c.name)
+		return nil, fmt.Errorf("the credentials are called %.100q: expected a name without slashes", c.name)
 	case c.dir == "":
 		return nil, fmt.Errorf("the link has the credentials %s, but this instance has no mirroring.credentials.dir", c.name)
 	}
@@ -59,7 +59,7 @@ func (c *credentials) read() (clientconfig.Properties, error) {
 	p := clientconfig.Properties(settings.Map())
 	// A file that is half written must not turn off TLS.
 	if p.Get(clientconfig.ProtocolKey) == "" || p.CheckProtocol() != nil {
-		return nil, fmt.Errorf("%s: want %s with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", c.path(), clientconfig.ProtocolKey)
+		return nil, fmt.Errorf("%s: expected %s with PLAINTEXT, SSL, SASL_PLAINTEXT or SASL_SSL", c.path(), clientconfig.ProtocolKey)
 	}
 	return p, nil
 }
@@ -124,7 +124,7 @@ func (c *credentials) Name() string { return c.mechanism().Name() }
 func (c *credentials) Authenticate(ctx context.Context, host string) (sasl.Session, []byte, error) {
 	session, first, err := c.mechanism().Authenticate(ctx, host)
 	if err != nil {
-		return nil, nil, c.unusable("its login cannot begin, as without a token, AWS credentials or an AWS region")
+		return nil, nil, c.unusable("its authentication cannot begin, as without a token, AWS credentials or an AWS region")
 	}
 	return session, first, nil
 }

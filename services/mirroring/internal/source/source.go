@@ -53,9 +53,9 @@ func Metadata(ctx context.Context, client kmsg.Requestor, link *mirror.Link, req
 	case err != nil:
 		return nil, err
 	case resp.ClusterID == nil || *resp.ClusterID == "":
-		return nil, errors.New("the source has no cluster id; want Apache Kafka 2.1 or later")
+		return nil, errors.New("the source has no cluster id; expected Apache Kafka 2.1 or later")
 	case link.SourceClusterID != "" && *resp.ClusterID != link.SourceClusterID:
-		return nil, fmt.Errorf("%w: its id is %.60q, want %s", ErrOtherCluster, *resp.ClusterID, link.SourceClusterID)
+		return nil, fmt.Errorf("%w: its id is %.60q, expected %s", ErrOtherCluster, *resp.ClusterID, link.SourceClusterID)
 	case len(resp.Brokers) == 0:
 		// Until ZooKeeper's controller has told a restarted broker of the cluster, it calls every topic unknown.
 		return nil, errors.New("the source lists no brokers, as when it is starting")

@@ -151,7 +151,7 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 		bindings = slices.DeleteFunc(slices.Clone(bindings), func(b acl.Binding) bool { return b.Permission != step.permission })
 		for _, b := range bindings {
 			if !step.create {
-				w.logger.Info("deleting an ACL that the source has revoked, or that no longer follows", "acl", plan.ACLName(b))
+				w.logger.Info("deleting an ACL that the source has revoked, or that is no longer replicated", "acl", plan.ACLName(b))
 			}
 		}
 		refused, err := w.home.changeACLs(ctx, step.create, bindings)

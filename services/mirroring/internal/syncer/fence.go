@@ -165,7 +165,7 @@ func (w *worker) fenceByACL(ctx context.Context, fences map[string]plan.Fence, n
 func (w *worker) fenceableACLs(ctx context.Context) ([]acl.Binding, error) {
 	const wayOut = "; stop the writers there, and resume and promote without a fence"
 	if login := w.remote.mechanism(); login == "AWS_MSK_IAM" || login == "OAUTHBEARER" && isMSK(w.link) {
-		return nil, errors.New("it takes IAM logins, to which Amazon MSK applies no ACLs" + wayOut)
+		return nil, errors.New("it uses IAM authentication, to which Amazon MSK applies no ACLs" + wayOut)
 	}
 	existing, err := w.remote.acls(ctx, acl.Topic)
 	if errcode.Of(err) == errcode.SecurityDisabled {

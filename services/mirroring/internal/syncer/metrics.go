@@ -31,7 +31,7 @@ func (s *status) collect(to *telemetry.Scrape, link string, prefix tenant.Prefix
 		age = time.Since(time.UnixMilli(cmp.Or(s.row.OffsetsMs, s.started.UnixMilli())))
 	}
 	to.FloatGauge("chancery_mirroring_group_offsets_age_seconds",
-		"Time since the source had the oldest group offsets that are here, or since the instance took the link; 0 if none are to follow.",
+		"Time since the source had the oldest group offsets that are here, or since the instance took the link; 0 if none are to be replicated.",
 		age.Seconds(), "link", link)
 	for name, offsets := range s.growth {
 		to.Gauge("chancery_mirroring_source_grew_offsets", "Offsets that the source has written to a topic after its promotion.",

@@ -174,7 +174,7 @@ func TestADryRunNamesWhatWouldNotFollowAndChangesNothing(t *testing.T) {
 			{Topic: "orders", Partitions: 1, Replicas: 1, Records: 10},
 			{Topic: "unreadable", Partitions: 1, Replicas: 1, Records: 10, Skipped: "the link lacks Read on it at the source"},
 		})
-		w.wantSkipped(got.Skipped, "config orders flush.messages", "does not follow", "config orders max.message.bytes", "do not allow",
+		w.wantSkipped(got.Skipped, "config orders flush.messages", "is not replicated", "config orders max.message.bytes", "do not allow",
 			"group-config workers share.delivery.count.limit", "polic", "acl ALLOW READ User:root from * on LITERAL TOPIC other", "does not select",
 			"quota *", "selects none", "feature knowing transactional groups", "lacks Read", "feature promote --fence of orders", "no ACL")
 		w.want("the users", got.UsersWithoutLogin, "[alice carol]")

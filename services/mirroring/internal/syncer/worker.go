@@ -157,9 +157,9 @@ func (w *worker) conclude(ctx context.Context, err error) {
 	}
 	if w.status.setError(err) {
 		if err != nil {
-			w.logger.Warn("cannot follow the link's source", "error", err)
+			w.logger.Warn("cannot replicate from the link's source", "error", err)
 		} else {
-			w.logger.Info("following the link's source again")
+			w.logger.Info("replicating from the link's source again")
 		}
 	}
 	if err == nil {

@@ -323,7 +323,7 @@ func (r *Reader) reread(ctx context.Context, s *objectstore.SegmentMetadata, f *
 	}
 	if got := segmentobject.Checksum(data); got != crc {
 		r.metrics.crcFailures.Add(1)
-		return fmt.Errorf("%w: the checksum of block %d of segment %s of %s-%d is %08x, want %08x", objectstore.ErrCorrupt, f.key.index, s.ID, s.Topic, s.Partition, got, crc)
+		return fmt.Errorf("%w: the checksum of block %d of segment %s of %s-%d is %08x, expected %08x", objectstore.ErrCorrupt, f.key.index, s.ID, s.Topic, s.Partition, got, crc)
 	}
 	return nil
 }

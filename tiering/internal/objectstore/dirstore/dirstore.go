@@ -157,7 +157,7 @@ func write(ctx context.Context, pieces []piece, o blob.PutObject) error {
 		}
 	}
 	if sum.Sum32() != o.CRC32C {
-		return fmt.Errorf("%w: checksum %08x of what was to be stored, want %08x", objectstore.ErrCorrupt, sum.Sum32(), o.CRC32C)
+		return fmt.Errorf("%w: checksum %08x of what was to be stored, expected %08x", objectstore.ErrCorrupt, sum.Sum32(), o.CRC32C)
 	}
 	return nil
 }

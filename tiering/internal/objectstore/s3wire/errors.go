@@ -191,9 +191,9 @@ func hintFor(code, message string, err error) string {
 	case errors.As(err, &host):
 		return "use a name in rsm.config.endpoint that the store's certificate has"
 	case strings.Contains(message, "server gave HTTP response to HTTPS client"):
-		return "the store does not speak TLS: want http:// in rsm.config.endpoint"
+		return "the store does not speak TLS: expected http:// in rsm.config.endpoint"
 	case strings.Contains(message, "HTTP request to an HTTPS server"):
-		return "the store speaks TLS: want https:// in rsm.config.endpoint"
+		return "the store speaks TLS: expected https:// in rsm.config.endpoint"
 	case errors.Is(err, syscall.ECONNREFUSED), errors.As(err, &name):
 		return "check rsm.config.endpoint, and whether the store runs"
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, net.ErrClosed):
@@ -245,7 +245,7 @@ func CheckRange(header string, start int64) (objectBytes int64, err error) {
 	first, _, ok3 := strings.Cut(place, "-")
 	begin, err := strconv.ParseInt(first, 10, 64)
 	if !ok || !ok2 || !ok3 || err != nil || begin != start {
-		return 0, fmt.Errorf("%w: the response's range is %q, want one that begins at %d", objectstore.ErrTransient, header, start)
+		return 0, fmt.Errorf("%w: the response's range is %q, expected one that begins at %d", objectstore.ErrTransient, header, start)
 	}
 	if total == "*" {
 		return -1, nil

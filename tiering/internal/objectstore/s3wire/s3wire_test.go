@@ -69,8 +69,8 @@ func TestWords(t *testing.T) {
 		{"SignatureDoesNotMatch", "Wrong.", nil, "check secret.key"},
 		{"AccessDenied", "No.", nil, "let the credentials read, write, delete and list"},
 		{"", "", sent(&net.OpError{Op: "dial", Net: "tcp", Err: syscall.ECONNREFUSED}), "dial tcp: connection refused (bucket b at http://store:9000); check endpoint"},
-		{"", "", sent(errors.New("http: server gave HTTP response to HTTPS client")), "want http:// in endpoint"},
-		{"", "Client sent an HTTP request to an HTTPS server.", nil, "want https:// in endpoint"},
+		{"", "", sent(errors.New("http: server gave HTTP response to HTTPS client")), "expected http:// in endpoint"},
+		{"", "Client sent an HTTP request to an HTTPS server.", nil, "expected https:// in endpoint"},
 		{"", "", sent(x509.UnknownAuthorityError{}), "set tls.ca.file"},
 	} {
 		text := settings.Failed("put", "k", 0, c.code, c.message, c.err).Error()

@@ -61,7 +61,7 @@ func (s *Settings) Check() error {
 	}
 	if s.Endpoint != "" {
 		if u, err := url.Parse(s.Endpoint); err != nil || u.Scheme != "http" && u.Scheme != "https" || u.Host == "" || u.Path != "" && u.Path != "/" {
-			errs = append(errs, fmt.Errorf("%sendpoint is %q: want a URL without a path, such as https://s3.example.com:9000", s.KeyPrefix, s.Endpoint))
+			errs = append(errs, fmt.Errorf("%sendpoint is %q: expected a URL without a path, such as https://s3.example.com:9000", s.KeyPrefix, s.Endpoint))
 		}
 	}
 	if (s.AccessKey == "") != (s.SecretKey == "") {

@@ -42,11 +42,11 @@ const (
 // CheckPrefix validates a key prefix.
 func CheckPrefix(prefix string) error {
 	if len(prefix) > MaxPrefixBytes {
-		return fmt.Errorf("%d bytes, want %d at most", len(prefix), MaxPrefixBytes)
+		return fmt.Errorf("%d bytes, expected %d at most", len(prefix), MaxPrefixBytes)
 	}
 	for part := range strings.SplitSeq(prefix, "/") {
 		if prefix != "" && (part == "" || part == "." || part == "..") {
-			return fmt.Errorf("%q is not a valid path: want names with one / between them, and none at the ends", prefix)
+			return fmt.Errorf("%q is not a valid path: expected names with one / between them, and none at the ends", prefix)
 		}
 	}
 	for _, c := range prefix {

@@ -75,7 +75,7 @@ func Blocks(logBytes int64) int64 {
 // EncodeTail builds what follows the log in an object.
 func EncodeTail(id uuid.UUID, logBytes int64, x *objectstore.Indexes) ([]byte, error) {
 	if logBytes < 0 || Blocks(logBytes) != int64(len(x.BlockCRCs)) {
-		return nil, fmt.Errorf("%d block checksums for a log of %d bytes, want %d", len(x.BlockCRCs), logBytes, Blocks(logBytes))
+		return nil, fmt.Errorf("%d block checksums for a log of %d bytes, expected %d", len(x.BlockCRCs), logBytes, Blocks(logBytes))
 	}
 	sections := [...]struct {
 		kind uint16
@@ -143,13 +143,13 @@ func decodeFooter(b []byte) (footer, error) {
 		return f, corrupt("the object has no segment footer")
 	}
 	if got, want := Checksum(b[:60]), binary.BigEndian.Uint32(b[60:]); got != want {
-		return f, corrupt("the footer's checksum is %08x, want %08x", got, want)
+		return f, corrupt("the footer's checksum is %08x, expected %08x", got, want)
 	}
 	if f.Version != version {
 		return f, corrupt("object format %d, this program knows %d", f.Version, version)
 	}
 	if f.BlockBytes != objectstore.BlockBytes {
-		return f, corrupt("blocks of %d bytes, want %d", f.BlockBytes, objectstore.BlockBytes)
+		return f, corrupt("blocks of %d bytes, expected %d", f.BlockBytes, objectstore.BlockBytes)
 	}
 	return f, nil
 }
@@ -166,7 +166,7 @@ func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes
 		return nil, err
 	}
 	if f.ID != id || f.LogBytes != logBytes || f.TailBytes != int64(len(tail)) {
-		return nil, corrupt("the object is of segment %s with %d bytes and %d behind it, want segment %s with %d and %d",
+		return nil, corrupt("the object is of segment %s with %d bytes and %d behind it, expected segment %s with %d and %d",
 			f.ID, f.LogBytes, f.TailBytes, id, logBytes, len(tail))
 	}
 	if int(f.Entries)*entryBytes > at {
@@ -175,7 +175,7 @@ func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes
 	at -= int(f.Entries) * entryBytes
 	table := tail[at : len(tail)-FooterBytes]
 	if got := Checksum(table); got != f.TableCRC {
-		return nil, corrupt("the table's checksum is %08x, want %08x", got, f.TableCRC)
+		return nil, corrupt("the table's checksum is %08x, expected %08x", got, f.TableCRC)
 	}
 	x := &objectstore.Indexes{SegmentCRC: f.SegmentCRC}
 	rest := tail[:at]
@@ -186,7 +186,7 @@ func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes
 		section := rest[:e.Bytes:e.Bytes]
 		rest = rest[e.Bytes:]
 		if got := Checksum(section); got != e.CRC {
-			return nil, corrupt("the checksum of section %d is %08x, want %08x", e.Kind, got, e.CRC)
+			return nil, corrupt("the checksum of section %d is %08x, expected %08x", e.Kind, got, e.CRC)
 		}
 		if len(section)%addSection(x, e.Kind, section) != 0 {
 			return nil, corrupt("section %d of %d bytes has no whole entries", e.Kind, len(section))

@@ -108,14 +108,14 @@ func (m *Manager) object(key string, s *objectstore.SegmentMetadata, d *objectst
 		case err != nil:
 			return o, nil, nil, fmt.Errorf("%w: read the log at %d: %w", objectstore.ErrTransient, n, err)
 		case n < s.SizeBytes:
-			return o, nil, nil, fmt.Errorf("%w: the log ends at %d, want %d bytes", objectstore.ErrCorrupt, n, s.SizeBytes)
+			return o, nil, nil, fmt.Errorf("%w: the log ends at %d, expected %d bytes", objectstore.ErrCorrupt, n, s.SizeBytes)
 		}
 		x.BlockCRCs, _ = sums.Sums()
 	}
 	x.SegmentCRC = combineBlocks(x.BlockCRCs, s.SizeBytes)
 	if d.HasCRC && x.SegmentCRC != d.CRC32C {
 		m.metrics.crcFailures.Of("local").Add(1)
-		return o, nil, nil, fmt.Errorf("%w: the log's checksum is %08x, want %08x", objectstore.ErrCorrupt, x.SegmentCRC, d.CRC32C)
+		return o, nil, nil, fmt.Errorf("%w: the log's checksum is %08x, expected %08x", objectstore.ErrCorrupt, x.SegmentCRC, d.CRC32C)
 	}
 	tail, err := segmentobject.EncodeTail(s.ID, s.SizeBytes, &x)
 	if err != nil {
@@ -157,7 +157,7 @@ func (m *Manager) confirm(ctx context.Context, o blob.PutObject) error {
 	if crc, ok := info.Metadata[metaCRC]; info.Bytes != o.Bytes || ok && crc != o.Metadata[metaCRC] {
 		return &objectstore.Error{
 			Kind: objectstore.ErrCorrupt, Op: "head", Key: o.Key,
-			Err: fmt.Errorf("there is another object, of %d bytes with checksum %s, want %d and %s", info.Bytes, crc, o.Bytes, o.Metadata[metaCRC]),
+			Err: fmt.Errorf("there is another object, of %d bytes with checksum %s, expected %d and %s", info.Bytes, crc, o.Bytes, o.Metadata[metaCRC]),
 		}
 	}
 	return nil

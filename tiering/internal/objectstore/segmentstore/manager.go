@@ -71,7 +71,7 @@ func (c *Config) Check() error {
 	case c.RequestTimeout <= 0, c.StallTimeout <= 0:
 		return errors.New("time-outs must be above 0")
 	case c.PartBytes < 5<<20 || c.PartBytes%objectstore.BlockBytes != 0:
-		return fmt.Errorf("parts of %d bytes: want at least 5 MiB, in whole MiB", c.PartBytes)
+		return fmt.Errorf("parts of %d bytes: expected at least 5 MiB, in whole MiB", c.PartBytes)
 	}
 	if err := segmentobject.CheckPrefix(c.Prefix); err != nil {
 		return fmt.Errorf("prefix: %w", err)

@@ -65,7 +65,7 @@ func (m *Manager) fetchTail(ctx context.Context, key string, s *objectstore.Segm
 	}
 	x, err := segmentobject.DecodeTail(s.ID, s.SizeBytes, tail)
 	if err == nil && x.SegmentCRC != c.SegmentCRC {
-		err = fmt.Errorf("%w: the segment's checksum is %08x, want %08x", objectstore.ErrCorrupt, x.SegmentCRC, c.SegmentCRC)
+		err = fmt.Errorf("%w: the segment's checksum is %08x, expected %08x", objectstore.ErrCorrupt, x.SegmentCRC, c.SegmentCRC)
 	}
 	if err != nil {
 		return nil, &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "get", Key: key, Err: err}
@@ -153,7 +153,7 @@ func (r *rangeReader) openOnce() error {
 // checkSize compares the object's size, if the store has named it, with the metadata.
 func (r *rangeReader) checkSize(size int64) error {
 	if size >= 0 && size != r.objectBytes {
-		return &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "get", Key: r.key, Err: fmt.Errorf("the object has %d bytes, want %d", size, r.objectBytes)}
+		return &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "get", Key: r.key, Err: fmt.Errorf("the object has %d bytes, expected %d", size, r.objectBytes)}
 	}
 	return nil
 }

@@ -196,7 +196,7 @@ func checked(field *string, check func(string) error) func(string) error {
 func oneOf(field *string, values ...string) func(string) error {
 	return checked(field, func(value string) error {
 		if !slices.Contains(values, value) {
-			return fmt.Errorf("want one of %s", strings.Join(values, ", "))
+			return fmt.Errorf("expected one of %s", strings.Join(values, ", "))
 		}
 		return nil
 	})
@@ -209,7 +209,7 @@ func (c *Config) setChecksum(value string) error {
 	case "when_required":
 		c.Store.Checksums = blob.NoChecksums
 	default:
-		return errors.New("want when_supported or when_required")
+		return errors.New("expected when_supported or when_required")
 	}
 	return nil
 }
@@ -218,7 +218,7 @@ func number[T ~int | ~int64](field *T, least, most int64) func(string) error {
 	return func(value string) error {
 		n, err := strconv.ParseInt(value, 10, 64)
 		if err != nil || n < least || n > most {
-			return fmt.Errorf("want a whole number from %d to %d", least, most)
+			return fmt.Errorf("expected a whole number from %d to %d", least, most)
 		}
 		*field = T(n)
 		return nil
@@ -229,7 +229,7 @@ func price(field *float64) func(string) error {
 	return func(value string) error {
 		n, err := strconv.ParseFloat(value, 64)
 		if err != nil || !(n >= 0 && n <= 1) {
-			return errors.New("want a number of dollars from 0 to 1, such as 0.000005")
+			return errors.New("expected a number of dollars from 0 to 1, such as 0.000005")
 		}
 		*field = n
 		return nil
@@ -241,7 +241,7 @@ func wholeMiB(field *int64, least, most int64) func(string) error {
 		if err := number(field, least, most)(value); err != nil || *field%(1<<20) == 0 {
 			return err
 		}
-		return fmt.Errorf("want whole MiB, such as %d", (*field>>20+1)<<20)
+		return fmt.Errorf("expected whole MiB, such as %d", (*field>>20+1)<<20)
 	}
 }
 
@@ -258,7 +258,7 @@ func flag(field *bool) func(string) error {
 	return func(value string) error {
 		value = strings.ToLower(value)
 		if value != "true" && value != "false" {
-			return errors.New("want true or false")
+			return errors.New("expected true or false")
 		}
 		*field = value == "true"
 		return nil

@@ -63,5 +63,5 @@ func open(ctx context.Context, name string, config *Config, logger *slog.Logger,
 }
 
 func unknownStore(name string) error {
-	return fmt.Errorf("%s is %q, want one of dir, minio, s3", ClassNameConfig, name)
+	return fmt.Errorf("%s is %q, expected one of dir, minio, s3", ClassNameConfig, name)
 }

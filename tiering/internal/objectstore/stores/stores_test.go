@@ -122,7 +122,7 @@ func TestBadSettings(t *testing.T) {
 		store, message string
 		settings       map[string]string
 	}{
-		{"tape", "want one of dir, minio, s3", nil},
+		{"tape", "expected one of dir, minio, s3", nil},
 		{"dir", "rsm.config.dir.path is not set", nil},
 		{"s3", "bucket is not set", nil},
 		{"minio", "endpoint is not set", map[string]string{"bucket": "b"}},
