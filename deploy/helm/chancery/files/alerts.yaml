@@ -307,7 +307,7 @@ groups:
           severity: critical
         annotations:
           summary: "Records in {{ $labels.log_directory }} on {{ $labels.instance }} are damaged, and no intact copy was found."
-          description: "`chancery diagnose` names the offsets. Bring back a replica that has them, or give them up."
+          description: "`chancery diagnose` names the offsets. Bring back a replica that has them, or discard them."
           runbook: "docs/runbooks/damaged-records.md"
       - alert: ChanceryDiskDamagesRecords
         expr: "(sum by (namespace, job, instance, log_directory) (increase(chancery_storage_repaired_segments_total{damage=\"records\"}[1h]) or chancery_storage_damaged_ranges{state=\"repairing\"})) > 0"
@@ -418,7 +418,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "Partitions of link {{ $labels.link }} cannot follow their source: {{ $labels.reason }}."
+          summary: "Partitions of link {{ $labels.link }} cannot be replicated from their source: {{ $labels.reason }}."
           description: "`chancery mirrors resync` shows what it takes to go on. Their records are kept until then."
           runbook: "docs/runbooks/mirror-stopped.md"
       - alert: ChanceryMirrorOffsetsStale
