@@ -81,6 +81,9 @@ type Preview struct {
 	point    backup.Point
 }
 
+// ShownTopic is that function for the tenants of the point.
+func (p *Preview) ShownTopic(topic string) string { return ShownTopic(p.point.Image, topic) }
+
 // Preview checks all objects of the point that a new cluster would take.
 func (b Bucket) Preview(ctx context.Context) (*Preview, error) {
 	clusterID, err := b.ClusterID(ctx)

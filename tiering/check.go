@@ -48,6 +48,9 @@ func (s *Server) Check(ctx context.Context, o tieringclient.CheckOptions) (*tier
 	stale, err := c.staleUploads(ctx)
 	c.failed(err)
 	c.report.StaleUploads, c.report.NotOwner = stale, s.whyNotOwner()
+	for i, d := range c.report.Differences {
+		c.report.Differences[i].ShownTopic = ShownTopic(s.image.Load(), d.Topic)
+	}
 	slices.SortFunc(c.report.Differences, func(a, b tieringclient.Difference) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Key, b.Key))
 	})

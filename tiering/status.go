@@ -8,7 +8,9 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
@@ -29,6 +31,7 @@ func (s *Server) Status() []tieringclient.PartitionStatus {
 			CopyLagBytes: t.lag.CopyBytes, Reason: t.lag.Reason, Failure: t.lag.Failure, DeleteLagSegments: t.lag.DeleteSegments, Failures: t.failures,
 			Unreadable: unreadable[p], LostOffsets: t.lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
 			ExpiredSegments: t.lag.ExpiredSegments, ExpiredBytes: t.lag.ExpiredBytes, DeleteFailure: t.lag.DeleteFailure,
+			ShownTopic: ShownTopic(image, t.topic),
 		})
 	}
 	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {
@@ -106,4 +109,13 @@ func (s *Server) RemoteSizes(add func(topic string, bytes int64)) {
 			add(t.topic, t.lag.SizeBytes)
 		}
 	}
+}
+
+// ShownTopic returns a tenant's topic as tables show it, such as @acme/orders. It is empty for any other topic.
+func ShownTopic(image *metadata.Image, topic string) string {
+	t := image.Tenants().Get(tenant.PrefixOf(topic))
+	if t == nil {
+		return ""
+	}
+	return tenant.LoginName(t.Name, t.Prefix.Cut(topic)) // Topics and users have the same form.
 }

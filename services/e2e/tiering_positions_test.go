@@ -212,3 +212,13 @@ func TestManualTiersASegment(t *testing.T) {
 	run(verify[4:], "probe")
 	run(testkit.ManualCommands(t, page, "Turn it off"), "remote.log.delete.on.disable")
 }
+
+func TestTieringStatusNamesTenants(t *testing.T) {
+	t.Parallel()
+	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
+	testkit.CreateTenant(t, a.Admin, "acme")
+	testkit.Run(t, "topics", "create", "@acme/orders", "-c", "remote.storage.enable=true", "-b", a.Bootstrap)
+	wait.For(t, "@acme/orders in tiering status", func() bool {
+		return strings.Contains(string(testkit.Run(t, "tiering", "status", "--admin", a.Admin)), "\n@acme/orders ")
+	})
+}

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,7 +82,8 @@ func (s Stopped) PreviewRestore(ctx context.Context) error {
 		for _, r := range p.Topics[name] {
 			offsets += r.End - r.Start
 		}
-		rows = append(rows, []any{name, len(p.Topics[name]), offsets})
+		shown := cmp.Or(p.ShownTopic(name), name)
+		rows = append(rows, []any{shown, len(p.Topics[name]), offsets})
 	}
 	_ = cli.WriteColumns(s.Out, rows)
 	for _, warning := range p.Warnings {
@@ -116,7 +118,8 @@ func (s Stopped) TakeInventory(ctx context.Context, o InventoryOptions) error {
 	rows := [][]any{{"TOPIC", "PARTITION", "START", "END"}}
 	for _, l := range inventory.Logs {
 		if l.Values == nil {
-			rows = append(rows, []any{l.Topic, l.Partition, l.Start, l.End})
+			shown := cmp.Or(tiering.ShownTopic(image, l.Topic), l.Topic)
+			rows = append(rows, []any{shown, l.Partition, l.Start, l.End})
 		}
 	}
 	_ = cli.WriteColumns(s.Out, rows)

@@ -72,7 +72,7 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 	rows := [][]any{{"TOPIC", "PARTITION", "REMOTE SEGMENTS", "REMOTE BYTES", "COPY LAG SEGMENTS", "COPY LAG BYTES",
 		"BEING DELETED", "REASON"}}
 	for _, p := range all {
-		rows = append(rows, []any{p.Topic, p.Partition, p.RemoteSegments, p.RemoteBytes, p.CopyLagSegments, p.CopyLagBytes,
+		rows = append(rows, []any{topicOf(p), p.Partition, p.RemoteSegments, p.RemoteBytes, p.CopyLagSegments, p.CopyLagBytes,
 			p.DeleteLagSegments, p.Reason})
 	}
 	_ = cli.WriteColumns(out, rows)
@@ -87,26 +87,28 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 			fmt.Fprintln(out, notOwner(p.NotOwner))
 		}
 		for _, u := range p.Unreadable {
-			fmt.Fprintf(out, "%s-%d offsets %d-%d cannot be read (%s): %s\n", p.Topic, p.Partition, u.StartOffset, u.EndOffset, u.Reason, u.Failure)
+			fmt.Fprintf(out, "%s-%d offsets %d-%d cannot be read (%s): %s\n", topicOf(p), p.Partition, u.StartOffset, u.EndOffset, u.Reason, u.Failure)
 		}
 		if p.ExpiredSegments > 0 {
 			fmt.Fprintln(out, expiring(p))
 		}
 		if p.LostOffsets > 0 {
-			fmt.Fprintf(out, "%s-%d has lost %d offsets, which consumers skip\n", p.Topic, p.Partition, p.LostOffsets)
+			fmt.Fprintf(out, "%s-%d has lost %d offsets, which consumers skip\n", topicOf(p), p.Partition, p.LostOffsets)
 		}
 		if p.DeleteFailure != "" && !strings.HasPrefix(p.Failure, p.DeleteFailure) {
-			fmt.Fprintf(out, "%s-%d cannot delete remote segments: %s\n", p.Topic, p.Partition, p.DeleteFailure)
+			fmt.Fprintf(out, "%s-%d cannot delete remote segments: %s\n", topicOf(p), p.Partition, p.DeleteFailure)
 		}
 		if p.Failure != "" {
-			fmt.Fprintf(out, "%s-%d failed %d times in a row, last with: %s\n", p.Topic, p.Partition, p.Failures, p.Failure)
+			fmt.Fprintf(out, "%s-%d failed %d times in a row, last with: %s\n", topicOf(p), p.Partition, p.Failures, p.Failure)
 		}
 	}
 }
 
+func topicOf(p tieringclient.PartitionStatus) string { return cmp.Or(p.ShownTopic, p.Topic) }
+
 func expiring(p tieringclient.PartitionStatus) string {
 	return fmt.Sprintf("%s-%d has %d of %d remote segments (%d bytes) past its retention, which a take-over deletes",
-		p.Topic, p.Partition, p.ExpiredSegments, p.RemoteSegments, p.ExpiredBytes)
+		topicOf(p), p.Partition, p.ExpiredSegments, p.RemoteSegments, p.ExpiredBytes)
 }
 
 func notOwner(reason string) string {
@@ -202,7 +204,7 @@ func printReports(out *bufio.Writer, reports []tieringclient.CheckReport) {
 
 // partitionOf names the partition of a difference as well as it is known: the topic of an orphan may be gone.
 func partitionOf(d *tieringclient.Difference) string {
-	topic := cmp.Or(d.Topic, d.TopicID)
+	topic := cmp.Or(d.ShownTopic, d.Topic, d.TopicID)
 	if topic == "" {
 		return "-"
 	}

@@ -15,13 +15,15 @@ type Difference struct {
 	// smaller than its segment), damaged (one whose bytes are not those that were copied), unfinished (a copy that was announced
 	// and that nobody makes any more; the next pass over the partition deletes it), undeleted (a segment whose deletion has begun
 	// and continues failing) or foreign (an object that is not a segment).
-	Kind      string
-	Topic     string
-	TopicID   string
-	Partition int32
-	Segment   string
-	Key       string
-	Bytes     int64
+	Kind  string
+	Topic string
+	// ShownTopic is the name for tables if the topic is a tenant's, such as @acme/orders.
+	ShownTopic string `json:",omitempty"`
+	TopicID    string
+	Partition  int32
+	Segment    string
+	Key        string
+	Bytes      int64
 	// Detail is more about it, for people.
 	Detail string
 	// Repaired says that the difference is gone.
@@ -77,7 +79,9 @@ type TakeOverReport struct {
 
 // PartitionStatus is how the remote tier of a partition is.
 type PartitionStatus struct {
-	Topic                       string
+	Topic string
+	// ShownTopic is the name for tables if the topic is a tenant's, such as @acme/orders.
+	ShownTopic                  string `json:",omitempty"`
 	Partition                   int32
 	RemoteSegments, RemoteBytes int64
 	CopyLagSegments             int64
