@@ -43,6 +43,7 @@ func (m *Machine) endByEpoch(now time.Time, t *Transaction, c *End, out *Effects
 
 // endWithBump ends a transaction and bumps the epoch. A request with the previous epoch is a retry. One with the current epoch
 // refers to the new transaction, which may always be aborted because the producer cannot know whether anything was added to it.
+// In the table, "repeated" is the previous epoch and "now" the current one; "none" succeeds without a write.
 //
 //	                 abort           commit
 //	                 repeated  now   repeated  now
@@ -54,6 +55,7 @@ func (m *Machine) endWithBump(now time.Time, t *Transaction, c *End, out *Effect
 		// The producer may have the id and epoch of its next transaction already.
 		return refusal(errcode.ConcurrentTransactions)
 	}
+	// A transaction that used up the epochs ended with a new producer id, so its retry comes with the previous id.
 	overflow := t.PrevProducerID == c.Producer.ID && c.Producer.Epoch == math.MaxInt16-1 && t.Epoch == 0
 	repeated := overflow || int(t.Epoch) == int(c.Producer.Epoch)+1
 	complete := t.State == CompleteCommit || t.State == CompleteAbort

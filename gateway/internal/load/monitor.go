@@ -52,6 +52,7 @@ type Server interface {
 	WaitingForMemory() int64
 	// MemoryByTenant is in bytes.
 	MemoryByTenant() Usage
+	// WorkByTenant is the use of the CPU in the last minute, as estimated from traffic.
 	WorkByTenant() Usage
 }
 

@@ -14,7 +14,8 @@ const (
 )
 
 // Withdraw starts or stops sending clients away. Meanwhile a new connection gets one answer, so that a client that knows only this
-// gateway can learn of the others, and a client behind a load balancer tries its luck again.
+// gateway can learn of the others, and a client behind a load balancer tries its luck again. A gateway
+// withdraws when it wants no clients, as when it is cut off from the cluster, and another one can take them.
 func (s *Server) Withdraw(on bool) {
 	if s.withdrawn.Swap(on) || !on {
 		return
@@ -24,7 +25,9 @@ func (s *Server) Withdraw(on bool) {
 	}
 }
 
-// evict retires a connection, and aborts it after a grace. The console keeps its connections, so that it can show what is wrong.
+// evict drains a connection. After grace, its requests that wait for a coordinator fail, which makes clients look for it again.
+// The reset of a connection that stays open comes after evictionGrace and abortDelay, whatever grace is.
+// The console keeps its connections, so that it can show what is wrong.
 func (c *conn) evict(grace time.Duration) {
 	if c.info.Local {
 		return

@@ -23,7 +23,8 @@ type Transactions struct {
 	Verify func() bool
 }
 
-// awaitVerification parks an append until the coordinator responds, sending a query unless one is in flight.
+// awaitVerification parks an append until the coordinator responds, sending a query unless one is in flight. A batch may open a
+// transaction in the log only if the coordinator counts this partition in it: otherwise no marker would ever end it.
 func (r *Replica) awaitVerification(now time.Time, a appendEvent, h recordbatch.Header) {
 	id := h.ProducerID()
 	v := r.verifications.begin(h, a.op.req.APIVersion, now)
@@ -50,7 +51,7 @@ func (r *Replica) ask(id int64, v *verification, a appendEvent) {
 	})
 }
 
-// answered records the coordinator's answer.
+// answered writes or refuses the appends that have waited for the coordinator.
 func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 	if r.verifications.byProducer[id] != v || !v.asked {
 		return // leadership was lost, or the producer epoch changed
@@ -60,10 +61,12 @@ func (r *Replica) answered(id int64, v *verification, code errcode.Code) {
 	case code != errcode.None:
 		r.verifications.refuseWaiting(v, code)
 		if v.higher != nil {
+			// The refused epoch had displaced the verification of a higher one, which counts again.
 			r.verifications.byProducer[id] = v.higher
 		}
 	case v.void:
-		// Ask again to get the transaction's current state, unless all appends have timed out.
+		// A marker was written meanwhile, so the answer may be about the transaction that it ended.
+		// Ask again, unless all appends have timed out.
 		if i := slices.IndexFunc(v.waiting, func(a appendEvent) bool { return !a.op.Settled(a.index) }); i >= 0 {
 			r.ask(id, v, v.waiting[i])
 		} else {

@@ -7,7 +7,8 @@ import (
 )
 
 // Segments that the cluster's metadata cannot account for become orphans. Those are kept, fsck reports them, and a log that lacks
-// their offsets adopts them again.
+// their offsets adopts them again. The shard, a partition of __remote_log_metadata, is the record of which segments exist. Its
+// standing says whether the objects are this cluster's, which is in doubt after a restore or another cluster's claim.
 
 // Release drops a partition's segments from the shard, and leaves their objects in the store.
 func (p *Pass) Release(ctx context.Context, reason string) error {
@@ -26,6 +27,7 @@ func (p *Pass) Disown(ctx context.Context, lag *Lag) error {
 }
 
 // releaseShadowed takes the segments of a lost history out of the reach of the new log's retention, before that log is copied.
+// They are shadowed when a log that began anew after a restore of the metadata reuses their offsets.
 func (p *Pass) releaseShadowed(ctx context.Context) error {
 	if !p.line.Shadowed(&p.leader.log) {
 		return nil
