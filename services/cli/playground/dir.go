@@ -31,6 +31,23 @@ func lockDir(dir string) (unlock func(), err error) {
 	return func() { _ = f.Close() }, nil
 }
 
+// checkQuorumStays refuses a plan that would move the voters of an existing quorum. They have each other's addresses in their data,
+// and would wait forever. A single voter can move.
+func checkQuorumStays(controller processPlan) error {
+	const key = "controller.quorum.voters"
+	// In a new playground both are missing, and the start reports any other error.
+	data, _ := os.ReadDir(controller.properties["metadata.log.dir"])
+	text, _ := os.ReadFile(controller.configPath())
+	_, voters, _ := strings.Cut(string(text), "\n"+key+"=")
+	voters, _, _ = strings.Cut(voters, "\n")
+	if len(data) == 0 || !strings.Contains(voters, ",") || voters == controller.properties[key] {
+		return nil
+	}
+	return fmt.Errorf("the controllers in %s were created as %s, and cannot move: start the playground with the --gateways, --controllers "+
+		"and --base-port that it had, or use an empty directory; 'chancery playground add gateway' adds a gateway",
+		filepath.Dir(controller.dir), voters)
+}
+
 // encodeProperties writes a properties file, sorted by key.
 func encodeProperties(properties map[string]string) []byte {
 	key := strings.NewReplacer(`\`, `\\`, " ", `\ `, ":", `\:`, "=", `\=`, "#", `\#`, "!", `\!`, "\n", `\n`, "\r", `\r`, "\t", `\t`)

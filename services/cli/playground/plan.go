@@ -119,6 +119,8 @@ type processPlan struct {
 	properties map[string]string
 }
 
+func (p processPlan) configPath() string { return filepath.Join(p.dir, p.service+".properties") }
+
 // layout hands out the cluster's ports. They go in an order that keeps those of a shape the same from release to release.
 type layout struct {
 	Config

@@ -351,3 +351,24 @@ func TestStateFileIsPrivate(t *testing.T) {
 		t.Errorf("got %v, want an error that says what is missing", err)
 	}
 }
+
+func TestAQuorumDoesNotMove(t *testing.T) {
+	for controllers, refused := range map[int]bool{1: false, 3: true} {
+		c := Config{Storage: 1, Gateways: 1, Controllers: controllers, Coordinators: 1, Dir: t.TempDir(), BasePort: 9092}
+		if _, err := newSupervisor(c, nil); err != nil {
+			t.Fatal(err)
+		}
+		if err := os.MkdirAll(filepath.Join(c.Dir, "controller-1", "data", "quorum"), 0o755); err != nil {
+			t.Fatal(err)
+		}
+		moved := c
+		moved.Gateways++
+		if _, err := newSupervisor(moved, nil); (err != nil) != refused {
+			t.Errorf("%d controllers on other ports: got %v, want a refusal: %t", controllers, err, refused)
+		}
+		c.Storage++
+		if _, err := newSupervisor(c, nil); err != nil {
+			t.Errorf("%d controllers on their own ports: got %v", controllers, err)
+		}
+	}
+}

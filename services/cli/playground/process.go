@@ -54,8 +54,8 @@ type child struct {
 
 // newChild creates a process's directory and writes its properties.
 func (s *supervisor) newChild(p processPlan) (*child, error) {
-	base := filepath.Join(p.dir, p.service)
-	c := &child{plan: p, binary: s.config.Binary, configPath: base + ".properties", logPath: base + ".log", changed: s.save, state: Stopped}
+	logPath := filepath.Join(p.dir, p.service+".log")
+	c := &child{plan: p, binary: s.config.Binary, configPath: p.configPath(), logPath: logPath, changed: s.save, state: Stopped}
 	if err := os.MkdirAll(p.dir, 0o755); err != nil {
 		return nil, err
 	}

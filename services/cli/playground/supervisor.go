@@ -103,7 +103,11 @@ func newSupervisor(c Config, logger *slog.Logger) (*supervisor, error) {
 		return nil, err
 	}
 	s := &supervisor{config: c, logger: logger, resized: r, downDone: make(chan struct{})}
-	for _, p := range plan(c, r) {
+	plans := plan(c, r)
+	if err := checkQuorumStays(plans[0]); err != nil {
+		return nil, err
+	}
+	for _, p := range plans {
 		child, err := s.newChild(p)
 		if err != nil {
 			return nil, err
