@@ -21,6 +21,7 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/s3"
 	"github.com/aws/aws-sdk-go-v2/service/s3/types"
 	"github.com/aws/smithy-go"
+	"github.com/aws/smithy-go/logging"
 	smithyhttp "github.com/aws/smithy-go/transport/http"
 
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -91,6 +92,7 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	s.credentials, loaded.Credentials = cache, aws.CredentialsProviderFunc(s.retrieveCredentials)
 	s.client = s3.NewFromConfig(loaded, func(o *s3.Options) {
 		o.HTTPClient = client
+		o.Logger = logging.Nop{} // The SDK would write to standard error, beside the log. Failures arrive as errors.
 		o.HTTPSignerV4 = s.signer
 		o.UsePathStyle = settings.PathStyle
 		if settings.Endpoint != "" {
