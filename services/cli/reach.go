@@ -94,7 +94,7 @@ func connectAdvice(err error, protocol string) string {
 	case errors.Is(err, connect.ErrHTTP):
 		return "Name a Kafka listener (usually port 9092), not the console or the admin port."
 	case errors.Is(err, syscall.ECONNREFUSED):
-		return "Start a broker with 'chancery all', or name one with -b HOST:PORT or --context."
+		return "Start a broker at that address, for example with 'chancery all', or name another with -b HOST:PORT or --context."
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return "Check the credentials, and that the user has them for this sasl.mechanism."
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):

@@ -144,6 +144,9 @@ func (s *session) showTenantCost(ctx context.Context, t report.Tenant) {
 		s.say("Data loss at %s: %s, with records and groups that are unknown to the admin port.", s.port.addresses[0], count(t.Topics, "topic"))
 		return
 	}
+	// Only this list is translated. Once the tenant is gone, messages must name its prefix.
+	s.tenantNames = kafkaadmin.NewTenantNames(func() []report.Tenant { return []report.Tenant{t} })
+	defer func() { s.tenantNames = nil }()
 	s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 		cost, err := s.admin.TenantCost(ctx, t)
 		return cost, onlyForCost(err)
