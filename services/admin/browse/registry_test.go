@@ -186,7 +186,7 @@ func TestRegistryEncodes(t *testing.T) {
 		{"2", "C", "{\"who\":[{\"name\":\"ü\"},\n{\"name\":1}]}", "field who.1.name: "},
 		{"2", "", `{"cost":{"unit":1}}`, `field cost.unit: unknown field`},
 		{"2", "D", ``, "expected one such as A, B, B.C"},
-		{"3", "", `{"a":[1,"x"]}`, "field a.1: got string, expected integer"},
+		{"3", "", `{"a":[1,"x"]}`, "field a.1: got string, want integer"},
 		{"3", "", `{}`, "missing property 'a'"},
 		{"10", "", `{}`, "not among the schema's references"},
 		{"orders@2", "", ``, "not in the registry"},
