@@ -15,6 +15,9 @@ import (
 // probeBackoff spaces the checks of a store whose requests fail.
 var probeBackoff = backoff.Policy{Base: 2 * time.Second, Max: 15 * time.Second}
 
+// idleProbeInterval spaces the checks of a store without failed requests, which may have no requests at all.
+const idleProbeInterval = time.Minute
+
 // Watch implements objectstore.Monitor.
 func (m *Manager) Watch(ctx context.Context) {
 	for failures := 0; ; {
@@ -37,6 +40,7 @@ func (m *Manager) Watch(ctx context.Context) {
 		if failures == 0 {
 			select {
 			case <-m.requestFailed:
+			case <-time.After(idleProbeInterval):
 			case <-ctx.Done():
 				return
 			}

@@ -80,6 +80,25 @@ func TestWatch(t *testing.T) {
 	}
 }
 
+func TestWatchNoticesTheLossOfAnIdleStore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		lost := time.Now().Add(time.Hour)
+		store := newFakeStore()
+		store.before = func(_ context.Context, op string, _ int) error {
+			if time.Now().After(lost) {
+				return refused(objectstore.ErrTransient, op, nil)
+			}
+			return nil
+		}
+		m := manager(t, store, nil)
+		go m.Watch(t.Context())
+		time.Sleep(time.Hour + 2*time.Minute)
+		if m.Unavailable() == nil {
+			t.Error("got an available store, want its loss noticed")
+		}
+	})
+}
+
 // slowStore takes uploads at 10 KB/s, behind 4 MiB of socket buffers.
 type slowStore struct{ blob.Store }
 
