@@ -39,6 +39,13 @@ func Open(dir string, link *mirror.Link, options ...kgo.Opt) (*kgo.Client, error
 	return kgo.NewClient(append(all, options...)...)
 }
 
+// UnusedCredentials describes the properties in a link's file that have no effect.
+func UnusedCredentials(dir string, link *mirror.Link) []string {
+	c := &credentials{dir: dir, name: link.Credentials}
+	p, _ := c.read() // Open reports a file that cannot be read.
+	return p.Unused(p)
+}
+
 // ClientID is what a link calls itself at its source, where a quota can name it.
 func ClientID(link *mirror.Link) string { return "chancery-mirror-" + link.Name }
 

@@ -41,6 +41,15 @@ func TestErrorsDoNotQuoteTheFile(t *testing.T) {
 	}
 }
 
+func TestUnusedCredentials(t *testing.T) {
+	dir := t.TempDir()
+	writeFile(t, dir, "security.protocol=SSL\nssl.ca.pem=x\nsasl.password=hunter2\nbootstrap.servers=a:1")
+	const want = "bootstrap.servers, sasl.password (security.protocol has no SASL)"
+	if got := strings.Join(UnusedCredentials(dir, &mirror.Link{Credentials: "c"}), ", "); got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
 func TestCredentialsNeedAFileInTheDirectory(t *testing.T) {
 	dir := t.TempDir()
 	writeFile(t, dir, "security.protocol=PLAINTEXT")

@@ -109,6 +109,7 @@ func (s *Syncer) assign(ctx context.Context, running *sync.WaitGroup) {
 			continue
 		}
 		if s.workers[link.Name] == nil {
+			running.Go(func() { s.warnOfUnusedCredentials(link) }) // No file is read under the lock.
 			s.workers[link.Name] = startWorker(ctx, s, link, running)
 		}
 		s.workers[link.Name].notify(image)
@@ -137,4 +138,11 @@ func (s signal) wait(ctx context.Context, pause time.Duration) bool {
 // pollAfter is the pause for something that has been waited for since a time: short at first, and never above a limit.
 func pollAfter(since time.Time, limit time.Duration) time.Duration {
 	return min(max(time.Since(since)/10, fastPoll), limit)
+}
+
+func (s *Syncer) warnOfUnusedCredentials(link *mirror.Link) {
+	unused := source.UnusedCredentials(s.cluster.Node.String("mirroring.credentials.dir"), link)
+	if len(unused) > 0 {
+		s.cluster.Logger.Warn("ignoring properties in a link's credentials", "link", link.Name, "properties", unused)
+	}
 }
