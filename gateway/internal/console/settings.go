@@ -122,12 +122,23 @@ func editSetting(r *request) (*page, error) {
 		if r.PostForm.Has("unset") {
 			change.Op, verb = kmsg.IncrementalAlterConfigOpDelete, "Unset"
 		}
-		if ask := r.askAboutLoss(kafkaadmin.Alteration{Resource: owner, ConfigChange: change}, verb, back); ask != nil {
+		alteration := kafkaadmin.Alteration{Resource: owner, ConfigChange: change}
+		if ask := r.askAboutLoss(alteration, verb, back); ask != nil {
 			return ask, nil
 		}
+		warnings := r.withoutEffect(alteration)
 		// The value may be a password, so it stays out of the log.
-		return r.done(r.admin.AlterConfigs(r.Context(), owner, false, change), back, "%s %s for %s.", verb, key, subject)
+		return r.done(r.admin.AlterConfigs(r.Context(), owner, false, change), back, "%s %s for %s.%s", verb, key, subject, warnings)
 	})
+}
+
+// withoutEffect returns the sentences to append to a notice, about the alterations that the cluster will not act on.
+func (r *request) withoutEffect(alterations ...kafkaadmin.Alteration) string {
+	var text strings.Builder
+	for _, ignored := range r.admin.WithoutEffect(r.Context(), alterations) {
+		text.WriteString(" " + ignored.String())
+	}
+	return text.String()
 }
 
 // askAboutLoss returns the form that confirms a setting which destroys records, or nil if it destroys none or is confirmed.

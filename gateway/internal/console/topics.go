@@ -161,12 +161,18 @@ func createTopic(r *request) (*page, error) {
 			return nil, err
 		}
 		spec := kafkaadmin.TopicSpec{Partitions: int32(partitions), ReplicationFactor: int16(replicas), Configs: map[string]string{}}
+		name := strings.TrimSpace(r.FormValue("name"))
+		var alterations []kafkaadmin.Alteration
 		for _, c := range configs {
 			spec.Configs[c.Key] = strings.TrimSpace(string(c.Value))
+			alterations = append(alterations, kafkaadmin.Alteration{
+				Resource:     kafkaadmin.Resource{Kind: kafkaadmin.TopicResource, Name: name},
+				ConfigChange: kafkaadmin.ConfigChange{Name: c.Key, Value: spec.Configs[c.Key]},
+			})
 		}
-		name := strings.TrimSpace(r.FormValue("name"))
 		_, err = r.admin.CreateTopics(r.Context(), spec, name)
-		return r.done(err, topicPath(name), "Created topic %s.", name)
+		warnings := r.withoutEffect(alterations...)
+		return r.done(err, topicPath(name), "Created topic %s.%s", name, warnings)
 	})
 }
 

@@ -23,7 +23,8 @@ func TestLifeOfATopic(t *testing.T) {
 	v.get("/topics/t").want(404, `no topic "t"`)
 	v.post("/new-topic", "name", "t", "replicas", "9").want(422, "INVALID_REPLICATION_FACTOR")
 	v.post("/new-topic", "name", "t", "configs", "oops").want(400, "line 1")
-	v.post("/new-topic", "name", "t", "configs", "retention.ms=7200000\r\n").want(200, "Created topic t", "Retention 2 h")
+	v.post("/new-topic", "name", "t", "configs", "retention.ms=7200000\r\ncompression.lz4.level=3").
+		want(200, "Created topic t", "Retention 2 h", "It needs compression.type=lz4")
 	v.get("/topics/t/records").want(200, "No records")
 	v.post("/topics/t/grow", "total", "3").want(200, "Partitions 3")
 
@@ -54,6 +55,7 @@ func TestLifeOfATopic(t *testing.T) {
 	v.get("/topics/t/settings?q=retention.bytes").want(200, "no limit. In bytes. -1")
 	v.get("/topics/t/delete").want(200, "Data loss in cluster", "loses 3 records", "no group reads it")
 	v.post(bySize, "value", "1", "confirm", "delete").want(200, "Set retention.bytes")
+	v.post(strings.Replace(bySize, "retention.bytes", "min.compaction.lag.ms", 1), "value", "1").want(200, "It needs cleanup.policy=compact")
 	v.post("/topics/__consumer_offsets/delete", "confirm", "__consumer_offsets").want(400, "is internal")
 	v.post("/topics/t/empty", "confirm", "t").want(200, "Records 0")
 	v.post("/topics/t/delete", "confirm", "yes").want(400, "Nothing was changed")
