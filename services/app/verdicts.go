@@ -20,7 +20,8 @@ import (
 func DefaultAllFlags() AllFlags { return AllFlags{Dir: "data", KafkaListen: "127.0.0.1:9092"} }
 
 // CheckFile returns a verdict for each key of a properties file, and an error if the service would not start with it.
-func CheckFile(service, path string) ([]configcheck.Verdict, error) {
+// Container is Options.Container.
+func CheckFile(service, path string, container bool) ([]configcheck.Verdict, error) {
 	t := Target(service)
 	if _, err := componentsOf(t); err != nil {
 		return nil, err
@@ -39,12 +40,17 @@ func CheckFile(service, path string) ([]configcheck.Verdict, error) {
 		}
 	}
 	if refusal == nil {
-		refusal = rehearseStart(t, s)
+		refusal = rehearseStart(t, s, container)
 	}
 	verdicts := slices.DeleteFunc(judgeSettings(t, s), func(v configcheck.Verdict) bool {
 		_, isWritten := written[v.Key]
 		return !isWritten
 	})
+	for i, v := range verdicts {
+		if config.MayBeSecret(v.Key) {
+			verdicts[i].Key = ""
+		}
+	}
 	for _, where := range slices.Sorted(maps.Keys(s.Ignored)) {
 		ignored := configcheck.Verdict{Where: where, Outcome: configcheck.NoEffect, Reason: s.Ignored[where]}
 		if i := slices.IndexFunc(verdicts, func(v configcheck.Verdict) bool { return v.Where == where }); i >= 0 {
@@ -61,7 +67,7 @@ func CheckFile(service, path string) ([]configcheck.Verdict, error) {
 }
 
 // rehearseStart makes the checks of a start, up to the first one that would write a file or use the network.
-func rehearseStart(t Target, s *config.Settings) error {
+func rehearseStart(t Target, s *config.Settings, container bool) error {
 	if t == All {
 		s.SetDefault("admin.listeners", adminAddress, allDefault) // Otherwise the port would be tried.
 		if err := CompleteAll(s, DefaultAllFlags()); err != nil {
@@ -77,8 +83,23 @@ func rehearseStart(t Target, s *config.Settings) error {
 	if err := checkSettings(t, s); err != nil {
 		return err
 	}
-	_, err := assemble(Options{Target: t, Settings: s, Logger: slog.New(slog.DiscardHandler)})
+	_, err := assemble(Options{Target: t, Settings: s, Container: container, Logger: slog.New(slog.DiscardHandler)})
 	return err
+}
+
+// WithoutEffect says, by key, why a service would not act on some of its properties.
+func WithoutEffect(service string, properties map[string]string) map[string]string {
+	s, _ := config.Read("", nil) // There is nothing to read.
+	for key, value := range properties {
+		s.Set(key, value, service)
+	}
+	reasons := map[string]string{}
+	for _, v := range judgeSettings(Target(service), s) {
+		if v.Outcome == configcheck.NoEffect {
+			reasons[v.Key] = v.Reason
+		}
+	}
+	return reasons
 }
 
 // judgeSettings returns the verdicts for what the user has set, in the order of the keys.

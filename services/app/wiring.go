@@ -41,6 +41,9 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 	if len(addresses) == 0 {
 		return nil, nil
 	}
+	if _, _, err := net.SplitHostPort(addresses[0]); err != nil {
+		return nil, fmt.Errorf("admin.listeners=%s: expected host:port, such as %s", addresses[0], adminAddress)
+	}
 	proxies, err := listener.AllProxies(p.settings.Map())
 	if err != nil {
 		return nil, err

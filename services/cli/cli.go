@@ -18,7 +18,7 @@ type Env struct {
 	Version string
 	Getenv  func(string) string
 	// CheckFile judges a properties file as a service would, and fails if that would not start.
-	CheckFile func(service, path string) ([]configcheck.Verdict, error)
+	CheckFile func(service, path string, container bool) ([]configcheck.Verdict, error)
 }
 
 // Commands returns the top-level client commands.

@@ -87,6 +87,16 @@ func TestSettingsWithoutEffect(t *testing.T) {
 	}
 }
 
+func TestPlaygroundWarnsOfSettings(t *testing.T) {
+	t.Parallel()
+	// A file in place of its directory ends the playground before any process starts.
+	got := testkit.NewShell(t, "").Run("echo log.dirs=elsewhere > file && chancery playground --data file --config file --secure --tenants " +
+		"--set num.partitions=2 --set remote.log.storage.system.enable=true --set rsm.config.bucket=b")
+	if strings.Count(got, "ignoring a setting") != 2 || !strings.Contains(got, "key=log.dirs") || !strings.Contains(got, "nothing goes to the bucket") {
+		t.Errorf("got %s, want warnings about log.dirs and the bucket, and no others", got)
+	}
+}
+
 func TestConfigsCheck(t *testing.T) {
 	t.Parallel()
 	shell := testkit.NewShell(t, "")
@@ -100,12 +110,18 @@ func TestConfigsCheck(t *testing.T) {
 		{"rsm.config.bukket=b", "did you mean rsm.config.bucket?", false},
 		{"rsm.config.bukket=b remote.log.storage.system.enable=true", "did you mean rsm.config.bucket?", true},
 		{"num.partitons=2", "did you mean num.partitions?", true},
+		{"admin.listeners=9644", "expected host:port", true},
+		{"admin.listeners=a:1,b:1", "Only its first address", false},
 		{"listeners=SSL://:9093", "TLS needs a key", true},
 	} {
 		got := expect(t, shell, `printf '%s\n' `+c.lines+" > file && chancery configs check file", c.want)
 		if strings.Contains(got, "[exit status 1]") != c.refused {
 			t.Errorf("%s: got %s, want a refusal: %v", c.lines, got, c.refused)
 		}
+	}
+	expect(t, shell, "echo console.listeners=http://:9680 > file && chancery configs check file --container && echo passed", "passed")
+	if got := shell.Run("echo MIIEvQ > file && chancery configs check file"); strings.Contains(got, "MIIEvQ") {
+		t.Errorf("got %s, want no line of a private key", got)
 	}
 	expect(t, shell, "test -e data || echo nothing was created", "nothing was created")
 }

@@ -19,6 +19,7 @@ func configsCheck(f *pflag.FlagSet) command {
 	service := "all"
 	choiceFlag(f, &service, "service", "", "the `COMMAND` that gets the file",
 		"all", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring")
+	container := f.Bool("container", false, "the service runs with --container, as in the image")
 	return command{
 		use: "check FILE", short: "Say whether each key of a properties file is applied, has no effect, or is refused", local: true,
 		long: "It needs no cluster, and exits with 1 if the file would be refused. It reads the certificates and secrets that the file\n" +
@@ -26,7 +27,7 @@ func configsCheck(f *pflag.FlagSet) command {
 		examples: []string{"configs check server.properties", "configs check gateway.properties --service gateway"},
 		adjust:   func(c *cobra.Command) { c.ValidArgsFunction = nil }, // The shell completes file names.
 		run: func(_ context.Context, s *session, args []string) error {
-			verdicts, err := s.CheckFile(service, args[0])
+			verdicts, err := s.CheckFile(service, args[0], *container)
 			return list(s, "settings", verdicts, err, "KEY VERDICT REASON | WHERE TAKES-EFFECT", func(v configcheck.Verdict) row {
 				return row{v.Key, string(v.Outcome), v.Reason, v.Where, string(v.Effect)}
 			})

@@ -3,11 +3,14 @@ package servers
 import (
 	"fmt"
 	"log/slog"
+	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/spf13/cobra"
 
+	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/lib/config"
@@ -91,5 +94,9 @@ func runPlayground(c *cobra.Command, shape playground.Config, flags settingFlags
 		return err
 	}
 	logger := slog.New(slog.NewTextHandler(c.ErrOrStderr(), &slog.HandlerOptions{Level: slog.LevelWarn}))
+	ignored := shape.Ignored(app.WithoutEffect)
+	for _, key := range slices.Sorted(maps.Keys(ignored)) {
+		logger.Warn("ignoring a setting", "key", key, "reason", ignored[key])
+	}
 	return playground.Run(c.Context(), shape, c.OutOrStdout(), logger)
 }

@@ -45,8 +45,8 @@ func Commands(version string) []*cobra.Command {
 }
 
 // CheckFile is cli.Env.CheckFile.
-func CheckFile(service, path string) ([]configcheck.Verdict, error) {
-	return app.CheckFile(service, path)
+func CheckFile(service, path string, container bool) ([]configcheck.Verdict, error) {
+	return app.CheckFile(service, path, container)
 }
 
 // settingFlags are the flags that every service takes.

@@ -56,6 +56,7 @@ func (p Process) overrides() []rule {
 		by("log.roll.ms", "log.roll.hours"),
 		by("log.roll.jitter.ms", "log.roll.jitter.hours"),
 		{"log.dir", !slices.Equal(n.List("log.dir"), n.List("log.dirs")), "The data is where log.dirs or --data says. Use one of those."},
+		{"admin.listeners", len(n.List("admin.listeners")) > 1, "Only its first address is used. Remove the others."},
 		{"replica.selector.class", n.String("replica.selector.class") != configdef.RackAwareSelector,
 			"Java plug-ins cannot be loaded. Only " + configdef.RackAwareSelector + " is built in."},
 		{"grpc.* advertised.grpc.listeners fetch.file.passing.enable controller.quorum.bootstrap.servers controller.quorum.listener",

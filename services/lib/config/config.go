@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io/fs"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -176,12 +177,24 @@ func (s *Settings) CheckKey(key, value string) error {
 		if configdef.Lookup(configdef.TopicResource, key) != nil {
 			return fmt.Errorf("unknown key %s: it is a topic's config; remove it, and use 'chancery configs set topic'", key)
 		}
+		if MayBeSecret(key) {
+			return errors.New("unknown key, which is not shown because it may be part of a secret: " +
+				"if it continues a value, end the line before it with a backslash")
+		}
 		return fmt.Errorf("unknown key %s: remove it; docs/reference/configuration.md lists all keys", key)
 	}
 	if _, err := d.Parse(value); err != nil {
 		return fmt.Errorf("%s; %s", errcode.Text(err), hint(d))
 	}
 	return nil
+}
+
+var base64Text = regexp.MustCompile(`^[A-Za-z0-9+/]+$`)
+
+// MayBeSecret reports whether a key looks like a line of a private key that was pasted without backslashes.
+func MayBeSecret(key string) bool {
+	key = strings.TrimSpace(key)
+	return base64Text.MatchString(key) && key != strings.ToLower(key)
 }
 
 // hint describes a valid value.

@@ -110,6 +110,7 @@ func TestLoadRefuses(t *testing.T) {
 			"server.properties:3: Invalid value x for configuration num.io.threads: Not a number of type INT; expected a whole number, such as the default 8",
 		}},
 		{"", []string{"qwertzuiop=1"}, []string{"--set: unknown key qwertzuiop"}},
+		{"ssl.keystore.key=-----\nMIIE+vQ/1==", nil, []string{"server.properties:2: unknown key, which is not shown"}},
 		{"", []string{"node.id"}, []string{"--set node.id: expected key=value"}},
 		{"a=\\ux", nil, []string{"server.properties: line 1: a:"}},
 		{"log.retention.ms=0", nil, []string{"settings that do not fit together: log.retention.ms must be"}},
