@@ -79,10 +79,10 @@ const mskAddress = "b-1.orders.abc123.c2.kafka.eu-west-1.amazonaws.com:9096"
 
 func TestNoFenceIsSetWhereItWouldNotBind(t *testing.T) {
 	for why, setup := range map[string]func(*world){
-		"no authorizer": func(w *world) { w.source.noAuthorizer = true },
-		"has no ACL":    func(w *world) { w.source.acls = nil },
-		"IAM logins":    func(w *world) { w.source.login = "AWS_MSK_IAM" },
-		"Amazon MSK":    func(w *world) { w.source.login, w.link.Source = "OAUTHBEARER", []string{mskAddress} },
+		"no authorizer":      func(w *world) { w.source.noAuthorizer = true },
+		"has no ACL":         func(w *world) { w.source.acls = nil },
+		"IAM authentication": func(w *world) { w.source.login = "AWS_MSK_IAM" },
+		"Amazon MSK":         func(w *world) { w.source.login, w.link.Source = "OAUTHBEARER", []string{mskAddress} },
 	} {
 		inWorld(t, func(w *world) {
 			w.source.acls = []acl.Binding{allow("app", "orders")}
