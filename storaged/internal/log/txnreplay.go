@@ -79,7 +79,8 @@ func (t *transactions) take(batch header) (end txnEnd, isMarker bool) {
 		first = -1
 	}
 	offset := batch.BaseOffset()
-	end = txnEnd{AbortedTxn: producerstate.AbortedTxn{id, first, offset, offset + 1}, committed: !isAbort(batch), exact: t.exact, previous: -1}
+	txn := producerstate.AbortedTxn{ProducerID: id, First: first, Last: offset, LastStable: offset + 1}
+	end = txnEnd{AbortedTxn: txn, committed: !isAbort(batch), exact: t.exact, previous: -1}
 	if previous, ok := t.ended[id]; ok {
 		end.previous = previous
 	}
