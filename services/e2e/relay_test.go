@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -165,7 +166,12 @@ func TestRelay(t *testing.T) {
 		Controllers: 1, Coordinators: 1, Tiering: 4,
 		Properties: map[string]string{"relay.timeout.ms": "15000", "relay.retention.ms": "8000", "rsm.config.storage.class": "STANDARD_IA"},
 	})
-	c.proxy.Script(func(_ string, r *http.Request) s3.Fault {
+	var objectGets atomic.Int32
+	c.proxy.Script(func(op string, r *http.Request) s3.Fault {
+		// Once the first objects have expired, the listings of their versions are GETs too.
+		if op == "get" && !r.URL.Query().Has("versions") {
+			objectGets.Add(1)
+		}
 		if class := r.Header.Get("X-Amz-Storage-Class"); class != "" {
 			t.Errorf("%s has the storage class %s, want the default", r.URL.Path, class)
 		}
@@ -216,7 +222,7 @@ func TestRelay(t *testing.T) {
 	if stored < size*99/100 || resolved < 2*stored || resolved > 3*stored {
 		t.Errorf("the logs have %d bytes, %d went into the store and nodes took %d from the relay; want all, and two to three times that", size, stored, resolved)
 	}
-	if puts, gets := c.proxy.Requests("put"), c.proxy.Requests("get"); puts == 0 || gets != 2*puts {
+	if puts, gets := c.proxy.Requests("put"), int(objectGets.Load()); puts == 0 || gets != 2*puts {
 		t.Errorf("got %d PUTs and %d GETs, want two GETs for each PUT", puts, gets)
 	}
 	if len(c.objects()) == 0 {
