@@ -2,6 +2,7 @@ package turns
 
 import (
 	"context"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -28,6 +29,9 @@ const (
 	steerInterval = 200 * time.Millisecond
 	// burstTime is how much of its ceiling a tenant can save up.
 	burstTime = 50 * time.Millisecond
+	// yieldTime is how much of that it may spend in one go. Go preempts a connection that runs for 10 ms, usually inside a handler,
+	// and all that the other tenants do meanwhile would count as that handler's time.
+	yieldTime = 2 * time.Millisecond
 
 	// These estimate what a handler's own time leaves out: system calls, copies and encryption.
 	batchCost = 20 * time.Microsecond
@@ -55,9 +59,9 @@ type CPUShare struct {
 	batches, costNanos atomic.Int64
 	// gapNanos is the time between two batches of requests at the ceiling; 0 for no wait.
 	gapNanos atomic.Int64
-	// Waiting connections pass the gate one at a time. The one that has filled it owns due.
-	gate chan struct{}
-	due  time.Time
+	// Waiting connections pass the gate one at a time. The one that has filled it owns due, and yieldedAt, its value at the last yield.
+	gate           chan struct{}
+	due, yieldedAt time.Time
 
 	// The CPU's mutex guards the rest. usedCores and meanCost are those of the last step.
 	connections int
@@ -103,6 +107,9 @@ func (s *CPUShare) Wait(ctx context.Context) {
 	s.due = now.Add(delay + time.Duration(s.gapNanos.Load()))
 	if delay > 0 {
 		_ = lifecycle.Sleep(ctx, delay) // A connection that drains goes on at once.
+	} else if s.due.Sub(s.yieldedAt) >= yieldTime {
+		s.yieldedAt = s.due
+		runtime.Gosched()
 	}
 	<-s.gate
 	s.cpu.waits.note(cpu, s.tenant, time.Since(arrived))

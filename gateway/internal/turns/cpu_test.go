@@ -2,6 +2,7 @@ package turns
 
 import (
 	"fmt"
+	"runtime"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -41,6 +42,35 @@ func TestTenantsShareTheCPU(t *testing.T) {
 			{inFlight: 50, bytes: 3000, leastOfShare: 0.3},
 		})
 		wantEqual(t, shares[1], shares[2])
+	})
+}
+
+func TestATenantBelowTheCeilingYieldsBetweenRequests(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	synctest.Test(t, func(t *testing.T) {
+		const requests = 100
+		c := New(nil).CPU
+		served := make(chan tenant.Prefix, 2*requests)
+		for who, connections := range map[tenant.Prefix]int{"narrow": 1, "wide": 20} {
+			s := c.Join(who)
+			s.gapNanos.Store(int64(burstTime / requests))
+			for range connections {
+				go func() {
+					for range requests / connections {
+						s.Wait(t.Context())
+						served <- who
+					}
+				}()
+			}
+		}
+		synctest.Wait()
+		first := map[tenant.Prefix]int{}
+		for range requests {
+			first[<-served]++
+		}
+		if min(first["narrow"], first["wide"]) < requests/3 {
+			t.Errorf("the first requests were those of %v, want about as many of each", first)
+		}
 	})
 }
 
