@@ -168,8 +168,9 @@ func TestRelay(t *testing.T) {
 	})
 	var objectGets atomic.Int32
 	c.proxy.Script(func(op string, r *http.Request) s3.Fault {
-		// Once the first objects have expired, the listings of their versions are GETs too.
-		if op == "get" && !r.URL.Query().Has("versions") {
+		// In a slow run the first objects expire before the count. Deleting them takes GETs too, of listings and of single bytes.
+		isForDeletion := r.URL.Query().Has("versions") || r.Header.Get("Range") == "bytes=0-0"
+		if op == "get" && !isForDeletion {
 			objectGets.Add(1)
 		}
 		if class := r.Header.Get("X-Amz-Storage-Class"); class != "" {
@@ -217,6 +218,10 @@ func TestRelay(t *testing.T) {
 	}
 
 	topics := write(kinds, "true")
+	// Comparing the replicas can take longer than the objects live.
+	if len(c.objects()) == 0 {
+		t.Error("the store has no relay object")
+	}
 	size, stored, resolved := c.awaitIdentical(adm, topics...), c.offered("stored"), c.resolved()
 	// Only transaction markers are sent directly. The replica in the gateway's zone needs the relay if it follows.
 	if stored < size*99/100 || resolved < 2*stored || resolved > 3*stored {
@@ -224,9 +229,6 @@ func TestRelay(t *testing.T) {
 	}
 	if puts, gets := c.proxy.Requests("put"), int(objectGets.Load()); puts == 0 || gets != 2*puts {
 		t.Errorf("got %d PUTs and %d GETs, want two GETs for each PUT", puts, gets)
-	}
-	if len(c.objects()) == 0 {
-		t.Error("the store has no relay object")
 	}
 	checkStore(t, c.Playground)
 
