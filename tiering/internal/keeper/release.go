@@ -27,7 +27,7 @@ func (p *Pass) Disown(ctx context.Context, lag *Lag) error {
 }
 
 // releaseShadowed takes the segments of a lost history out of the reach of the new log's retention, before that log is copied.
-// They are shadowed when a log that began anew after a restore of the metadata reuses their offsets.
+// They are shadowed when a log that began again after a restore of the metadata reuses their offsets.
 func (p *Pass) releaseShadowed(ctx context.Context) error {
 	if !p.line.Shadowed(&p.leader.log) {
 		return nil
