@@ -268,12 +268,9 @@ func (f *flow) send(now time.Time, t *Turn) {
 
 // windows returns a flow's limits for a request that takes the lead, and for one that stays behind it.
 func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
-	// A probe cannot empty the path from the store, because tiering goes on reading ahead for other tenants. So no more is believed
-	// than a healthy store takes for a block.
-	const storeDistance = 125 * time.Millisecond
 	distance := f.distance
-	if shared && q.resource == coldReads {
-		distance = min(distance, storeDistance)
+	if shared {
+		distance = min(distance, maxSharedDistance)
 	}
 	distance = max(distance, f.group.slack.latency)
 	if f.group.replicated {

@@ -17,6 +17,10 @@ const (
 	rateMemory = 250 * time.Millisecond
 	// maxDistance bounds what is taken for distance, although it may be the queue of another gateway.
 	maxDistance = 500 * time.Millisecond
+	// maxSharedDistance is that bound beside other tenants, who wait for up to four times any error. A probe measures too much if its
+	// own request occupies a narrow link for long, or if other gateways or tiering's read-ahead keep the resource busy. A healthy
+	// store takes this long for a block, and a path that really is slower gets the rest as slack.
+	maxSharedDistance = 125 * time.Millisecond
 )
 
 // window measures one tenant's requests on one group of paths, and says how many bytes may be in flight there: the rate, times the sum of the
