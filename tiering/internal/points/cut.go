@@ -8,6 +8,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -61,7 +62,9 @@ type cutter struct {
 	*Env
 	id   ID
 	hold logHold
-	// image is the newest one that the cut has used.
+	// currentImage is Env.CurrentImage outside tests.
+	currentImage func(context.Context) (*metadata.Image, error)
+	// image says which partitions the cut has. It is that of the latest stage.
 	image  *metadata.Image
 	logs   map[partition]cutLog
 	doubts []doubt
@@ -94,7 +97,7 @@ func (c *cutter) readInOrder(ctx context.Context, stages ...stage) error {
 	for _, s := range stages {
 		// A partition that is newer than the image would be missing from the cut, though an earlier stage may refer to it. One
 		// that is newer than its own stage is not read, and rightly stays empty.
-		image, err := c.CurrentImage(ctx)
+		image, err := c.currentImage(ctx)
 		if err != nil {
 			return err
 		}
@@ -106,7 +109,7 @@ func (c *cutter) readInOrder(ctx context.Context, stages ...stage) error {
 
 func (c *cutter) read(ctx context.Context, s stage, hold logHold) {
 	partitions := partitionsOf(c.image, s)
-	for i, d := range c.describeHeld(ctx, c.image, partitions, hold) {
+	for i, d := range c.askLeaders(ctx, partitions, hold) {
 		p := partitions[i]
 		switch {
 		case d.err != nil:
@@ -114,9 +117,34 @@ func (c *cutter) read(ctx context.Context, s stage, hold logHold) {
 		case isCatchingUp(d.TierDescription):
 			c.logs[p] = cutLog{doubt: "its new leader does not know yet what is committed"}
 		default:
-			c.logs[p] = cutLog{TierDescription: d.TierDescription, node: leaderOf(c.image, p)}
+			c.logs[p] = cutLog{TierDescription: d.TierDescription, node: d.node}
 		}
 	}
+}
+
+// askLeaders describes logs, and asks the successor of a leader that has resigned since the image. A drain moves leaders all the time,
+// so without that hardly a point would be atomic while it lasts. The answer is as good as if the stage had begun with the newer image.
+func (c *cutter) askLeaders(ctx context.Context, partitions []partition, hold logHold) []described {
+	answers := c.describeHeld(ctx, c.image, partitions, hold)
+	var places []int
+	var moved []partition
+	for i, d := range answers {
+		if errcode.Code(d.GetErrorCode()) == errcode.NotLeaderOrFollower {
+			places = append(places, i)
+			moved = append(moved, partitions[i])
+		}
+	}
+	if len(moved) == 0 {
+		return answers
+	}
+	image, err := c.currentImage(ctx)
+	if err != nil {
+		return answers // The refusals become doubts.
+	}
+	for n, d := range c.describeHeld(ctx, image, moved, hold) {
+		answers[places[n]] = d
+	}
+	return answers
 }
 
 // isCatchingUp reports whether a leader's high watermark has yet to reach its own epoch, and so may be behind its predecessor's.
@@ -138,7 +166,7 @@ func (c *cutter) followStarts(ctx context.Context) {
 			remote = append(remote, p)
 		}
 	}
-	for i, now := range c.describe(ctx, c.image, remote) {
+	for i, now := range c.askLeaders(ctx, remote, logHold{}) {
 		p := remote[i]
 		if now.err != nil {
 			c.logs[p] = cutLog{doubt: now.err.Error()}
@@ -158,8 +186,8 @@ func (l *cutLog) follow(now *storagev1.TierDescription) {
 		return
 	}
 	// Retention has removed records that a restored cluster would remove as well. A trim may have removed the input of results
-	// that the point lacks, so the point takes from the hold what that still has.
-	trimmed := now.GetTrimmedOffset() > atCut || !l.GetHeld()
+	// that the point lacks, so the point takes from the hold what that still has. A new leader may not know which it was.
+	trimmed := now.GetTrimmedOffset() > atCut || !l.GetHeld() || now.GetLeaderEpoch() != l.GetLeaderEpoch()
 	if trimmed && l.GetHeld() && start > l.GetLocalLogStartOffset() {
 		start = max(atCut, l.GetLocalLogStartOffset())
 		l.localOnly = true

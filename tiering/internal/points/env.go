@@ -129,7 +129,9 @@ func refusal(code int32) error {
 // described is a leader's description of a log, or why there is none.
 type described struct {
 	*storagev1.TierDescription
-	err error
+	// node is the one that has answered.
+	node int32
+	err  error
 }
 
 // leaderOf returns the id of a partition's leader, or metadata.NoLeader.
@@ -169,7 +171,7 @@ func (e *Env) describeHeld(ctx context.Context, image *metadata.Image, partition
 				if err != nil {
 					out[i] = described{err: err}
 				} else {
-					out[i] = described{answers[n], refusal(answers[n].GetErrorCode())}
+					out[i] = described{answers[n], leader, refusal(answers[n].GetErrorCode())}
 				}
 			}
 		})

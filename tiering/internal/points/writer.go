@@ -266,7 +266,7 @@ func (w *Writer) write(ctx context.Context) (*Point, error) {
 	}
 	hold, releaseLogs := w.holdLogs(ctx, image, id)
 	defer releaseLogs()
-	c := &cutter{Env: w.Env, id: id, hold: hold, image: image, logs: map[partition]cutLog{}}
+	c := &cutter{Env: w.Env, id: id, hold: hold, currentImage: w.CurrentImage, image: image, logs: map[partition]cutLog{}}
 	if err := c.run(ctx); err != nil {
 		return nil, err
 	}
