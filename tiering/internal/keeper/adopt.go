@@ -93,7 +93,7 @@ func (p *Pass) Adopt(ctx context.Context, s *remotelog.Segment) error {
 	if err := p.Metadata.Write(ctx, s); err != nil {
 		return err
 	}
-	p.Env.Logger.Warn("adopted a remote segment that the metadata had lost", "partition", p.name(), "segment", s.ID, "offsets", offsetsOf(s))
+	p.Env.Logger.Warn("adopted a remote segment that the metadata had lost", "partition", p.name(), "segment", s.ID.String(), "offsets", offsetsOf(s))
 	return nil
 }
 

@@ -184,7 +184,7 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	}
 	p.Env.Metrics.Of(p.Topic).CopyBytes.Add(d.GetSizeBytes())
 	p.Env.Metrics.Of(p.Topic).Copies.Add(1)
-	p.Env.Logger.Info("copied a segment to the remote tier", "partition", p.name(), "segment", segment.ID, "offsets", offsetsOf(segment),
+	p.Env.Logger.Info("copied a segment to the remote tier", "partition", p.name(), "segment", segment.ID.String(), "offsets", offsetsOf(segment),
 		"bytes", d.GetSizeBytes())
 	return nil
 }
@@ -221,7 +221,7 @@ func (p *Pass) discard(ctx context.Context, s *remotelog.Segment, failure error)
 	if err := p.update(ctx, s.ID, remotelog.DeleteStarted, nil); err != nil {
 		return err
 	}
-	p.Env.Logger.Info("deleting what a failed copy has left", "partition", p.name(), "segment", s.ID, "error", failure)
+	p.Env.Logger.Info("deleting what a failed copy has left", "partition", p.name(), "segment", s.ID.String(), "error", failure)
 	return p.deleteNow(ctx, []remotestate.Entry{{Segment: s}})
 }
 

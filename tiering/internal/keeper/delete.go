@@ -30,7 +30,7 @@ func (p *Pass) abandon(ctx context.Context) error {
 			return err
 		}
 		found = true
-		p.Env.Logger.Info("marked an unfinished copy for deletion", "partition", p.name(), "segment", e.ID)
+		p.Env.Logger.Info("marked an unfinished copy for deletion", "partition", p.name(), "segment", e.ID.String())
 	}
 	if !found {
 		return nil

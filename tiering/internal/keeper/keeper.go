@@ -246,7 +246,7 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 			reason = fmt.Sprintf("the log starts at %d", oldStart)
 		}
 		p.Env.Logger.Info("remote segment has expired",
-			"partition", p.name(), "segment", e.ID, "offsets", offsetsOf(e.Segment), "reason", reason)
+			"partition", p.name(), "segment", e.ID.String(), "offsets", offsetsOf(e.Segment), "reason", reason)
 	}
 	if len(gone.Segments) == 0 {
 		return nil

@@ -116,6 +116,6 @@ func (p *Pass) giveUp(ctx context.Context, e remotestate.Entry, reason string) e
 		return err
 	}
 	p.Env.Logger.Warn("discarded a missing or damaged remote segment",
-		"partition", p.name(), "segment", e.ID, "offsets", offsetsOf(e.Segment), "reason", reason)
+		"partition", p.name(), "segment", e.ID.String(), "offsets", offsetsOf(e.Segment), "reason", reason)
 	return p.deleteOrPostpone(ctx, []remotestate.Entry{e})
 }
