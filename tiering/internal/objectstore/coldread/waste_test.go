@@ -1,6 +1,7 @@
 package coldread_test
 
 import (
+	"bytes"
 	"math/rand/v2"
 	"testing"
 	"testing/synctest"
@@ -44,6 +45,26 @@ func TestManyPartitionsAreReadOnce(t *testing.T) {
 		}
 		if sent > delivered*11/10 {
 			t.Errorf("the store sent %d bytes for %d delivered, want at most 1.1 times as many", sent, delivered)
+		}
+	})
+}
+
+// A quiet partition rolls by time, so its segments are far smaller than a block.
+func TestSmallSegmentsStayWithinTheMemory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const memoryBytes = 8 << 20
+		store, h := newFake(), &history{}
+		random := rand.New(rand.NewPCG(1, 1))
+		for range 20 {
+			h.write(t, store, random, segmentShape{batches: 1, batchBytes: sized(200)})
+			h.write(t, store, random, segmentShape{batches: 1, batchBytes: sized(16_000)})
+		}
+		r := newReader(t, store, func(c *coldread.Config, _ *coldread.Deps) { c.MemoryBytes = memoryBytes })
+		if got, want := consume(t, r, h, 0, 1<<20), h.from(0); !bytes.Equal(got, want) {
+			t.Fatalf("read %d bytes, which differ from the %d that were written", len(got), len(want))
+		}
+		if got := r.AllocatedBytes(); got > memoryBytes {
+			t.Errorf("%d cached bytes take %d of memory, want at most %d", r.MemoryBytes(), got, memoryBytes)
 		}
 	})
 }
