@@ -268,19 +268,24 @@ func (f *flow) send(now time.Time, t *Turn) {
 
 // windows returns a flow's limits for a request that takes the lead, and for one that stays behind it.
 func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
+	// A probe cannot empty the path from the store, because tiering goes on reading ahead for other tenants. So no more is believed
+	// than a healthy store takes for a block.
+	const storeDistance = 125 * time.Millisecond
 	distance := f.distance
-	if shared {
-		distance = min(distance, maxSharedDistance)
+	if shared && q.resource == coldReads {
+		distance = min(distance, storeDistance)
 	}
-	distance = max(distance, f.group.slack.latency)
+	trips := 2 // The second lets the window of a distant resource grow in a few round trips.
 	if f.group.replicated {
-		distance *= 2 // A lone append finds the followers' fetches waiting. Any other waits for their next round too.
+		trips *= 2 // A lone append finds the followers' fetches waiting. Any other waits for their next round too.
 	}
-	long = f.limitBytes(distance, longQueue+f.group.jitter, longQueueBytes)
+	busy := time.Duration(trips) * max(distance, f.group.slack.latency)
+	long = f.limitBytes(busy+longQueue+f.group.jitter, longQueueBytes)
 	if !shared {
 		return long, long
 	}
-	short = f.limitBytes(distance, shortQueue+f.group.jitter, shortQueueBytes)
+	busy = max(f.roundTrips(trips, distance), time.Duration(trips)*f.group.slack.latency)
+	short = f.limitBytes(busy+shortQueue+f.group.jitter, shortQueueBytes)
 	if q.resource == coldReads {
 		// The last request may exceed a window. On a narrow link a block is so large that the window is rounded to the nearest one.
 		short = max(short-leastColdReadBytes/2, shortQueueBytes)

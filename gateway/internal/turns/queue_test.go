@@ -147,27 +147,38 @@ func TestTenantsShareABottleneck(t *testing.T) {
 }
 
 // A producer with default settings has five requests in flight, so its rate depends on how long the flood's queue is.
-func TestAFloodKeepsAShortQueue(t *testing.T) {
+func TestAFloodOfLargeRequestsKeepsAShortQueue(t *testing.T) {
 	for name, c := range map[string]struct {
-		gateways              int
-		perSecond, floodBytes int64
-		wantedShare           float64
+		gateways    int
+		perSecond   int64
+		wantedShare float64
 	}{
-		"requests that occupy the link for long": {1, 2_000_000, 1_000_000, 0.4},
-		"the queue of another gateway":           {2, 4_000_000, 100_000, 0.25},
-		"both":                                   {2, 4_000_000, 1_000_000, 0.25},
+		"one gateway":  {1, 2_000_000, 0.4},
+		"two gateways": {2, 4_000_000, 0.25},
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				queues := []*Queue{queueOf(Appends), queueOf(Appends)}
 				b := &bottleneck{perSecond: c.perSecond, pieceBytes: 1 << 30}
-				clients := []client{{inFlight: 5, bytes: 200_000, wantedShare: c.wantedShare}, {inFlight: 40, bytes: c.floodBytes, leastOfShare: 0.5}}
+				clients := []client{{inFlight: 5, bytes: 200_000, wantedShare: c.wantedShare}, {inFlight: 40, bytes: 1_000_000, leastOfShare: 0.5}}
 				compete(t, b.perSecond, clients, func(who, connection int) int64 {
 					r := Request{Tenant: tenant.Prefix(fmt.Sprint(who)), Bytes: clients[who].bytes}
 					r.Path.AddFollowers(&metadata.Partition{ISR: []int32{1, 2, 3}})
 					return useFor(queues[connection%c.gateways], b, r, stagger(who, connection))
 				})
 			})
+		})
+	}
+}
+
+func TestADistantPathIsNoNarrowLink(t *testing.T) {
+	const capacity = 20_000_000
+	for _, bytes := range []int64{100_000, 1 << 20} {
+		synctest.Test(t, func(t *testing.T) {
+			q := queueOf(Appends)
+			b := &bottleneck{perSecond: capacity, pieceBytes: 1 << 30, distance: 400 * time.Millisecond}
+			clients := []client{{inFlight: int(capacity / bytes), bytes: bytes, leastOfShare: 0.9}, {inFlight: 1, bytes: 500}}
+			compete(t, capacity, clients, func(who, connection int) int64 { return use(q, b, who, connection, clients[who].bytes) })
 		})
 	}
 }

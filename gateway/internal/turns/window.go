@@ -17,10 +17,9 @@ const (
 	rateMemory = 250 * time.Millisecond
 	// maxDistance bounds what is taken for distance, although it may be the queue of another gateway.
 	maxDistance = 500 * time.Millisecond
-	// maxSharedDistance is that bound beside other tenants, who wait for up to four times any error. A probe measures too much if its
-	// own request occupies a narrow link for long, or if other gateways or tiering's read-ahead keep the resource busy. A healthy
-	// store takes this long for a block, and a path that really is slower gets the rest as slack.
-	maxSharedDistance = 125 * time.Millisecond
+	// Up to trustedDistance, a round trip counts in full. With two requests in flight, followers that fetch in rounds look just like a
+	// narrow link, and the window would not grow.
+	trustedDistance = 125 * time.Millisecond
 )
 
 // window measures one tenant's requests on one group of paths, and says how many bytes may be in flight there: the rate, times the sum of the
@@ -33,18 +32,31 @@ type window struct {
 	progressAt                  time.Time
 	// latency is the mean time to an answer, by bytes.
 	latency time.Duration
-	// distance is the latency on an empty path; see probe.go.
-	distance time.Duration
+	// distance is the latency on an empty path; see probe.go. aloneBytes is the size of the requests that have measured it.
+	distance   time.Duration
+	aloneBytes int64
 }
 
-// limitBytes returns the window's size for a distance, and a queue of some time and some bytes.
-func (w *window) limitBytes(distance, queue time.Duration, queueBytes int64) int64 {
+// limitBytes returns the window's size: what is delivered in some time, and some more bytes.
+func (w *window) limitBytes(horizon time.Duration, queueBytes int64) int64 {
 	if w.busySeconds == 0 {
 		return queueBytes
 	}
-	// The second distance lets the window of a distant resource grow in a few round trips.
-	horizon := 2*distance + queue
 	return queueBytes + int64(w.deliveredBytes/w.busySeconds*horizon.Seconds())
+}
+
+// roundTrips returns the time of several round trips, with the transfer of the request that measured them counted only once.
+//
+// On a narrow link, a large request's transfer is nearly all of its round trip, and each further one would be a queue for the other
+// tenants. On a distant path it only seems so while one request is in flight. Up to maxDistance, the window then still admits a second one,
+// which raises the rate, and so shortens what is taken for the transfer.
+func (w *window) roundTrips(trips int, distance time.Duration) time.Duration {
+	transfer := distance
+	if w.deliveredBytes > 0 {
+		seconds := float64(w.aloneBytes) / w.deliveredBytes * w.busySeconds
+		transfer = min(time.Duration(seconds*float64(time.Second)), distance)
+	}
+	return max(time.Duration(trips)*(distance-transfer)+transfer, time.Duration(trips)*min(distance, trustedDistance))
 }
 
 // wake begins a busy time, unless the window is in one.
@@ -67,6 +79,7 @@ func (w *window) answer(now time.Time, took time.Duration, bytes int64, alone bo
 	w.progressAt = now
 	w.latency = towards(w.latency, took, bytes, w.inFlightBytes)
 	if alone {
+		w.aloneBytes = towards(w.aloneBytes, bytes, bytes, shortQueueBytes)
 		w.distance = towards(w.distance, min(took, maxDistance), bytes, shortQueueBytes)
 		w.latency = max(w.latency, w.distance)
 	}
@@ -74,7 +87,7 @@ func (w *window) answer(now time.Time, took time.Duration, bytes int64, alone bo
 }
 
 // towards moves a mean to a sample, by the sample's part of a whole.
-func towards(mean, sample time.Duration, part, whole int64) time.Duration {
+func towards[N ~int64](mean, sample N, part, whole int64) N {
 	weight := min(float64(part)/float64(whole), 1)
-	return mean + time.Duration(weight*float64(sample-mean))
+	return mean + N(weight*float64(sample-mean))
 }
