@@ -139,7 +139,7 @@ func (w *Writer) saveIfDue(ctx context.Context, d *draft, u upkeep) error {
 	if time.Since(w.unsavedSince) < min(w.interval(), checkpointInterval) {
 		return nil
 	}
-	if err := w.owner.MayWrite(ctx); err != nil {
+	if err := w.checkClaim(ctx); err != nil {
 		return err
 	}
 	if err := w.chain.save(ctx, d.checkpoint(time.Now()), u); err != nil {

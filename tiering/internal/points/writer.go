@@ -30,12 +30,6 @@ var (
 	errUnconfirmed = errors.New("the restore of this cluster is not confirmed; unless it is a drill, run 'chancery recovery confirm'")
 )
 
-// Owner knows whether the store is this cluster's; *owner.Guard implements it.
-type Owner interface {
-	MayWrite(ctx context.Context) error
-	MayDelete(ctx context.Context, morePrefixes ...string) error
-}
-
 // Writer writes and deletes the cluster's points, for as long as its instance has the first shard.
 type Writer struct {
 	*Env
@@ -232,7 +226,7 @@ func (w *Writer) mayWrite(ctx context.Context, image *metadata.Image) error {
 	if s := instanceWithout(image, metadata.KeepsPoints); s != nil {
 		return fmt.Errorf("tiering instance %d would delete what points need; upgrade it, and set recovery.points.enable=true", s.ID)
 	}
-	return w.owner.MayWrite(ctx)
+	return w.checkClaim(ctx)
 }
 
 // instanceWithout returns a running tiering instance that lacks a capability, or nil.
@@ -352,7 +346,7 @@ func (w *Writer) complete(ctx context.Context, atCut *metadata.Image, d *draft, 
 		}
 	}
 	// Another cluster may have taken the store over during a long copy, or another instance the shard.
-	if err := w.owner.MayWrite(ctx); err != nil {
+	if err := w.checkClaim(ctx); err != nil {
 		return nil, err
 	}
 	if err := ctx.Err(); err != nil {
