@@ -27,11 +27,12 @@ UNDER_TEST   = CHANCERY_BINARY=$(abspath $(or $(CHANCERY_BINARY),$(BINARY)))
 CLUSTER_TEST = $(UNDER_TEST) $(GO_TEST) -count=1
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
-# Every package is in exactly one of these three lists.
+# Every package is in exactly one of these four lists.
 PACKAGES    = $(shell go list ./...)
 END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list ./services/e2e/...))
-HEAVY       = $(shell go list ./services/cli ./services/testkit/sim ./tiering/internal/objectstore/stores)
-LIGHT       = $(SLOWEST) $(filter-out $(SLOWEST) $(END_TO_END) $(HEAVY),$(PACKAGES))
+HEAVY       = $(shell go list ./services/cli ./tiering/internal/objectstore/stores)
+SIMULATOR   = $(shell go list ./services/testkit/sim)
+LIGHT       = $(SLOWEST) $(filter-out $(SLOWEST) $(END_TO_END) $(HEAVY) $(SIMULATOR),$(PACKAGES))
 # This one starts first, or it would run alone at the end.
 SLOWEST     = $(shell go list ./storaged/internal/node)
 
@@ -50,9 +51,10 @@ test: build ## the quick tests, and the separate services once with a real clien
 	@$(STATIC) $(UNDER_TEST) $(GO_TEST) $(LIGHT)
 	$(STATIC) CHANCERY_SIM_SEEDS=5 $(GO_TEST) -run '^TestSeeds$$' ./services/testkit/sim
 
-# CI runs TestFaults in race-faults.
+# CI runs TestFaults in race-faults. A simulated cluster is one goroutine, so it runs without the race detector.
 test-cluster: build s3-server ## all tests that make test leaves out; needs a C compiler, and root for the full disks
 	@status=0; $(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m $(if $(CI),-skip '^TestFaults$$') $(END_TO_END) || status=1; \
+		$(STATIC) $(GO_TEST) $(SIMULATOR) || status=1; \
 		$(CLUSTER_TEST) $(RACE) -timeout 30m $(HEAVY) && exit $$status
 
 COUNT ?= 20
@@ -146,7 +148,7 @@ test-links: build ## broken links between processes in network namespaces; needs
 
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
-		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|Stopped|EverythingRestarts)' ./services/e2e
+		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|RollingRestart|EverythingRestarts)' ./services/e2e
 	CHANCERY_E2E_WIDEST=1 go test -count=1 -timeout 60m -run '^TestTheWidest' ./services/e2e/wide
 
 platforms: ## code and tests must compile for macOS on arm64; the linters have the other checks of vet
@@ -257,8 +259,8 @@ $(TOOLS)/browser:
 RELEASES ?= 0981161 c3ba726 8f0e14fc 34c9d318
 .PHONY: test-upgrade test-recovery
 test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load
-	@status=0; for release in $(RELEASES); do echo "from $$release"; CHANCERY_RELEASED_BINARY=$(TOOLS)/chancery-$$release \
-		$(CLUSTER_TEST) -parallel $(PARALLEL) -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors || status=1; done; exit $$status
+	@CHANCERY_UPGRADE_FROM=$$(echo $(RELEASES:%=$(TOOLS)/chancery-%) | tr ' ' :) \
+		$(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
 
 $(TOOLS)/chancery-%:
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && \

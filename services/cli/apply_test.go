@@ -31,11 +31,9 @@ func TestReplicasDisksAndControllers(t *testing.T) {
 	t.Parallel()
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 2, LogDirs: 2, Gateways: 1, Controllers: 3, Coordinators: 1, NoNodePorts: true,
-		Properties: map[string]string{
+		Properties: testkit.IgnoringDiskUsage(map[string]string{
 			"min.insync.replicas": "1", "balancer.interval.ms": "200", "balancer.mode": "advise",
-			// How full this machine's disk is must not matter.
-			"balancer.disk.high.percent": "100", "balancer.disk.low.percent": "100", "balancer.disk.forecast.ms": "0",
-		},
+		}),
 	})
 	testkit.NewShell(t, p.Bootstrap[0]).Replay("testdata/machines.txt")
 }

@@ -213,11 +213,9 @@ func TestOutages(t *testing.T) {
 
 func TestMoves(t *testing.T) {
 	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 3, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: map[string]string{
+	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 3, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: testkit.IgnoringDiskUsage(map[string]string{
 		"min.insync.replicas": "1", "balancer.interval.ms": "200",
-		// How full this machine's disk is must not matter.
-		"balancer.disk.high.percent": "100", "balancer.disk.low.percent": "100", "balancer.disk.forecast.ms": "0",
-	}})
+	})})
 	shell := testkit.NewShell(t, p.Bootstrap[0])
 	shell.Env = append(shell.Env, "PLAYGROUND="+p.Dir())
 	// A plan that the client makes knows only the cluster's dynamic configs.

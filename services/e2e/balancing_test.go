@@ -25,10 +25,10 @@ type balanced struct {
 }
 
 func startBalanced(t testing.TB, o testkit.PlaygroundOptions) *balanced {
-	properties := map[string]string{
+	properties := testkit.IgnoringDiskUsage(map[string]string{
 		"balancer.interval.ms": "300", "balancer.join.delay.ms": "1500", "balancer.rebuild.delay.ms": "1000", "balancer.min.imbalance.bytes": "1048576",
-		"offsets.topic.num.partitions": "4", "balancer.disk.high.percent": "100", "balancer.disk.low.percent": "100", "balancer.disk.forecast.ms": "0",
-	}
+		"offsets.topic.num.partitions": "4",
+	})
 	maps.Copy(properties, o.Properties)
 	o.Properties, o.NoNodePorts, o.Gateways, o.Controllers, o.Coordinators = properties, true, max(1, o.Zones), 1, 1
 	p := testkit.StartPlayground(t, o)

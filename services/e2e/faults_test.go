@@ -47,21 +47,6 @@ func TestKilledGateways(t *testing.T) {
 	l.finish(p.Bootstrap)
 }
 
-// TestStoppedGateways restarts gateways one after the other, as an upgrade does: no request is lost or answered with an
-// error. With three of them a client always knows one that stays, even if it has not heard yet of the one that came back.
-func TestStoppedGateways(t *testing.T) {
-	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 3, Properties: quickFencing})
-	l := startLoad(t, p, "stopped-gateways")
-	for round := range roundsOfFaults(t) {
-		name := fmt.Sprintf("gateway-%d", round%3+1)
-		p.Stop(name)
-		l.awaitProgress("the stop of " + name)
-		p.Restart(name)
-	}
-	l.finish(p.Bootstrap)
-}
-
 // TestLostDisks takes one of a storage node's two disks away: leaders on it move, the node goes on with the other, and everything is
 // there when the disk comes back. Meanwhile the replicas of another node move from disk to disk.
 func TestLostDisks(t *testing.T) {

@@ -164,9 +164,9 @@ func TestFaultsWithRelay(t *testing.T) {
 
 // TestUpgradeWithRelay puts a storage node, a tiering instance, a gateway and the controller back to an older release, and forward
 // again, while topics are relayed.
-func TestUpgradeWithRelay(t *testing.T) {
-	released := releasedBinary(t)
-	t.Parallel()
+func TestUpgradeWithRelay(t *testing.T) { testkit.FromEachRelease(t, upgradeWithRelay) }
+
+func upgradeWithRelay(t *testing.T, released string) {
 	c := startRelayCluster(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1})
 	o := &operator{c.Playground, t, t.TempDir()}
 	c.switchRelay(admin(t, c.Bootstrap), "true")

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"math/rand/v2"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -90,11 +89,11 @@ func TestRollingRestart(t *testing.T) {
 	}
 }
 
-// TestUpgrade starts a cluster of the last release, replaces its processes one by one under load, in an order that
+// TestUpgrade starts a cluster of an earlier release, replaces its processes one by one under load, in an order that
 // CHANCERY_E2E_SEED chooses, and then rolls them back.
-func TestUpgrade(t *testing.T) {
-	released := releasedBinary(t)
-	t.Parallel()
+func TestUpgrade(t *testing.T) { testkit.FromEachRelease(t, upgradeAndBack) }
+
+func upgradeAndBack(t *testing.T, released string) {
 	options := rolledCluster
 	options.Binary = released
 	o := startOperator(t, options)
@@ -110,9 +109,11 @@ func TestUpgrade(t *testing.T) {
 	})
 }
 
-// A gateway of the last release must pass on the refusal of an upgraded storage node.
-func TestUpgradeWithAFullDisk(t *testing.T) {
-	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Binary: releasedBinary(t)})
+// A gateway of an earlier release must pass on the refusal of an upgraded storage node.
+func TestUpgradeWithAFullDisk(t *testing.T) { testkit.FromEachRelease(t, upgradeWithAFullDisk) }
+
+func upgradeWithAFullDisk(t *testing.T, released string) {
+	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Binary: released})
 	o.run("gateway-1", "chancery playground roll storage-1 --data /tmp/pg --binary "+testkit.Binary(t))
 	cl := newClient(t, o.Bootstrap)
 	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "scratch", "kept")
@@ -120,12 +121,4 @@ func TestUpgradeWithAFullDisk(t *testing.T) {
 	commitOffset(t, cl, "kept", 0)
 	o.follow("disk-full", "Delete a topic", "storage-1")
 	awaitWritable(t, cl, "kept", "deleting a topic")
-}
-
-func releasedBinary(t *testing.T) string {
-	released := os.Getenv("CHANCERY_RELEASED_BINARY")
-	if released == "" {
-		t.Skip("run make test-upgrade, or set CHANCERY_RELEASED_BINARY to a build of the last release")
-	}
-	return released
 }

@@ -216,9 +216,9 @@ func TestZones(t *testing.T) {
 }
 
 // TestUpgradeWithZones runs new gateways and one new tiering instance beside old ones and old storage nodes, and then the reverse.
-func TestUpgradeWithZones(t *testing.T) {
-	released := releasedBinary(t)
-	t.Parallel()
+func TestUpgradeWithZones(t *testing.T) { testkit.FromEachRelease(t, upgradeWithZones) }
+
+func upgradeWithZones(t *testing.T, released string) {
 	o := startOperator(t, testkit.PlaygroundOptions{
 		Zones: 3, Gateways: 3, Tiering: 3, Controllers: 1, NoNodePorts: true, Properties: tieringOn, Binary: released,
 	})

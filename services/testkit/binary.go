@@ -80,3 +80,13 @@ func dependOnModule(root string) error {
 		return err
 	})
 }
+
+// Run runs chancery, which must succeed, and returns what it has printed on both streams.
+func Run(t testing.TB, args ...string) []byte {
+	t.Helper()
+	out, err := exec.Command(Binary(t), args...).CombinedOutput() // No context: cleanups run commands, too.
+	if err != nil {
+		t.Fatalf("chancery %s: %v\n%s", strings.Join(args, " "), err, out)
+	}
+	return out
+}

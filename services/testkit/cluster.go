@@ -2,21 +2,59 @@ package testkit
 
 import (
 	"context"
-	"net/http"
-	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// Must ends the test if there is an error.
-func Must(t testing.TB, err error) {
+// Cluster is a running cluster of any shape, as a test's Kafka clients see it. A package's own fixture embeds it, and adds only what
+// its subject needs.
+type Cluster struct {
+	Client      *kgo.Client
+	AdminClient *kadm.Client
+
+	t       testing.TB
+	options []kgo.Opt
+}
+
+// Connect returns the cluster at some addresses. The options apply to all its clients.
+func Connect(t testing.TB, bootstrap []string, options ...kgo.Opt) *Cluster {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	c := &Cluster{t: t, options: append([]kgo.Opt{kgo.SeedBrokers(bootstrap...)}, options...)}
+	c.Client = c.NewClient()
+	c.AdminClient = kadm.NewClient(c.Client)
+	return c
+}
+
+// NewClient returns another client. Its options override those of Connect.
+func (c *Cluster) NewClient(options ...kgo.Opt) *kgo.Client {
+	c.t.Helper()
+	return NewClient(c.t, slices.Concat(c.options, options)...)
+}
+
+// Must ends the test if there is an error.
+func (c *Cluster) Must(err error) {
+	c.t.Helper()
+	Must(c.t, err)
+}
+
+// CreateTopic takes configs as key=value, and -1 for the default number of replicas.
+func (c *Cluster) CreateTopic(name string, partitions int32, replicas int16, configs ...string) {
+	c.t.Helper()
+	CreateTopic(wait.Context(c.t), c.t, c.AdminClient, name, partitions, replicas, configs...)
+}
+
+// Commit sets a group's offset in partition 0.
+func (c *Cluster) Commit(group, topic string, offset int64) {
+	c.t.Helper()
+	var offsets kadm.Offsets
+	offsets.AddOffset(topic, 0, offset, -1)
+	c.Must(c.AdminClient.CommitAllOffsets(wait.Context(c.t), group, offsets))
 }
 
 // NewClient returns a client that is closed when the test ends.
@@ -26,22 +64,6 @@ func NewClient(t testing.TB, options ...kgo.Opt) *kgo.Client {
 	Must(t, err)
 	t.Cleanup(client.Close)
 	return client
-}
-
-// Run runs chancery, which must succeed, and returns what it has printed on both streams.
-func Run(t testing.TB, args ...string) []byte {
-	t.Helper()
-	out, err := exec.Command(Binary(t), args...).CombinedOutput() // No context: cleanups run commands, too.
-	if err != nil {
-		t.Fatalf("chancery %s: %v\n%s", strings.Join(args, " "), err, out)
-	}
-	return out
-}
-
-// CreateTenant creates a tenant through an admin port, and returns what the command has printed.
-func CreateTenant(t testing.TB, adminAddress string, args ...string) []byte {
-	t.Helper()
-	return Run(t, append([]string{"tenants", "create", "--admin", adminAddress}, args...)...)
 }
 
 // CreateTopic takes configs as key=value.
@@ -54,25 +76,4 @@ func CreateTopic(ctx context.Context, t testing.TB, admin *kadm.Client, name str
 	}
 	_, err := admin.CreateTopic(ctx, partitions, replicas, values, name)
 	Must(t, err)
-}
-
-// Metrics returns the page of metrics at an admin port.
-func Metrics(t testing.TB, adminAddress string) string {
-	t.Helper()
-	page, err := get("http://"+adminAddress+"/metrics", 2*commandTime)
-	Must(t, err)
-	return string(page)
-}
-
-// RegistryURL returns where the gateway with an admin port serves the schema registry.
-func RegistryURL(t testing.TB, adminAddress string) string {
-	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+adminAddress+"/schema-registry", http.NoBody)
-	Must(t, err)
-	resp, err := http.DefaultTransport.RoundTrip(req)
-	Must(t, err)
-	defer resp.Body.Close()
-	location, err := resp.Location()
-	Must(t, err)
-	return location.String()
 }

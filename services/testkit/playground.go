@@ -7,7 +7,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"maps"
 	"net/http"
 	"os"
 	"os/exec"
@@ -114,21 +113,6 @@ func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 		p.publishLogin()
 	}
 	return p
-}
-
-// quickGroups makes a group of one member ready at once instead of after three seconds.
-var quickGroups = map[string]string{"group.initial.rebalance.delay.ms": "0"}
-
-// mergedSettings returns properties as key=value; later layers override earlier ones.
-func mergedSettings(layers ...map[string]string) (settings []string) {
-	merged := map[string]string{}
-	for _, l := range layers {
-		maps.Copy(merged, l)
-	}
-	for _, k := range slices.Sorted(maps.Keys(merged)) {
-		settings = append(settings, k+"="+merged[k])
-	}
-	return settings
 }
 
 func (p *Playground) end() {

@@ -32,17 +32,31 @@ func NewShell(t testing.TB, bootstrap string) *Shell {
 
 // Run returns a command line's output and errors, followed by its exit status unless that is 0.
 func (s *Shell) Run(line string) string {
+	out, err := s.run(line)
+	if err != nil {
+		out = fmt.Appendf(out, "[%v]\n", err)
+	}
+	return string(out)
+}
+
+// MustRun returns the output and errors of a command line that has to succeed.
+func (s *Shell) MustRun(line string) string {
+	s.t.Helper()
+	out, err := s.run(line)
+	if err != nil {
+		s.t.Fatalf("%s: %v\n%s", line, err, out)
+	}
+	return string(out)
+}
+
+func (s *Shell) run(line string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(s.t.Context(), transcriptTimeout)
 	defer cancel()
 	c := exec.CommandContext(ctx, "sh", "-c", line)
 	c.Dir, c.Env, c.WaitDelay = s.Dir, s.Env, time.Second
 	c.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	c.Cancel = func() error { return syscall.Kill(-c.Process.Pid, syscall.SIGKILL) }
-	out, err := c.CombinedOutput()
-	if err != nil {
-		out = fmt.Appendf(out, "[%v]\n", err)
-	}
-	return string(out)
+	return c.CombinedOutput()
 }
 
 // Replay checks a transcript: command lines, each followed by its output, in which … stands for any text within a line and

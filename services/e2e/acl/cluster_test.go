@@ -129,17 +129,8 @@ func (c *cluster) awaitCoordinators() {
 }
 
 func (c *cluster) client(user string, opts ...kgo.Opt) *kgo.Client {
-	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(c.addresses[api.Broker]), kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism()))...)
-	c.ok(err)
-	c.t.Cleanup(client.Close)
-	return client
-}
-
-func (c *cluster) ok(err error) {
-	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	login := kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism())
+	return testkit.NewClient(c.t, append(opts, kgo.SeedBrokers(c.addresses[api.Broker]), login)...)
 }
 
 // pipeline sends requests in one write and returns their responses.
@@ -148,7 +139,7 @@ func (c *cluster) pipeline(on api.Listeners, user string, reqs ...kmsg.Request) 
 	key := user + "@" + c.addresses[on]
 	if c.conns[key] == nil {
 		conn, err := net.Dial("tcp", c.addresses[on])
-		c.ok(err)
+		testkit.Must(c.t, err)
 		c.t.Cleanup(func() { conn.Close() })
 		c.conns[key] = conn
 		c.pipeline(on, user, &kmsg.SASLHandshakeRequest{Version: 1, Mechanism: "PLAIN"},
@@ -161,7 +152,7 @@ func (c *cluster) pipeline(on api.Listeners, user string, reqs ...kmsg.Request) 
 	}
 	conn.SetDeadline(time.Now().Add(timeout))
 	_, err := conn.Write(frames)
-	c.ok(err)
+	testkit.Must(c.t, err)
 	for _, req := range reqs {
 		spec := api.Lookup(req.Key())
 		var size int32
@@ -170,7 +161,7 @@ func (c *cluster) pipeline(on api.Listeners, user string, reqs ...kmsg.Request) 
 		}
 		frame, header := make([]byte, size), 4
 		_, err := io.ReadFull(conn, frame)
-		c.ok(err)
+		testkit.Must(c.t, err)
 		if spec.FlexibleResponseHeader(req.GetVersion()) {
 			header++
 		}

@@ -107,7 +107,7 @@ func TestLoginsWithATenantsName(t *testing.T) {
 	}
 	acme := c.createTenant("acme", "")
 	var printed struct{ Username, Password string }
-	c.ok(json.Unmarshal(testkit.Onboard(t, l.Open, "acme", "-o", "json"), &printed))
+	testkit.Must(c.t, json.Unmarshal(testkit.Onboard(t, l.Open, "acme", "-o", "json"), &printed))
 	if printed.Username != "@acme/admin" {
 		t.Errorf("got the name %q, want @acme/admin", printed.Username)
 	}
@@ -130,7 +130,7 @@ func TestLoginsWithATenantsName(t *testing.T) {
 	operator := kadm.NewClient(testkit.NewClient(t, kgo.SeedBrokers(l.Open)))
 	namesake := kadm.UpsertSCRAM{User: "@acme/admin", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "namesake"}
 	_, err := operator.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{namesake})
-	c.ok(err)
+	testkit.Must(c.t, err)
 	wantIn(c.createTenant("globex", "principals=User:@acme/admin"), "@acme/admin", "namesake")
 }
 

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -32,9 +33,9 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 			{Entity: kadm.ClientQuotaEntity{{Type: "client-id"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "controller_mutation_rate", Value: 100}}},
 			{Entity: kadm.ClientQuotaEntity{{Type: "user"}}, Ops: []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: 1e9}}},
 		})
-		c.ok(err)
+		testkit.Must(c.t, err)
 		_, err = kadm.NewClient(in.client(superUser, kgo.ClientID(name+"-app"))).CreateTopic(t.Context(), 2, 1, nil, "orders")
-		c.ok(err)
+		testkit.Must(c.t, err)
 	}
 	ask := func(client *kgo.Client, name string, q report.Query) ([]byte, error) {
 		q.Proposal = &report.Proposal{DefaultClientID: true, Quota: "request_percentage", Value: 1}
@@ -45,7 +46,7 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 	for _, name := range []string{"throttles", "quota-history", "tenants", "tenant-usage", "bill"} {
 		wait.For(c.t, "both tenants in the operator's "+name, func() bool {
 			body, err := ask(operator, name, report.Query{})
-			c.ok(err)
+			testkit.Must(c.t, err)
 			// The operator's default does not apply in tenants.
 			return name == "quota-history" || bytes.Contains(body, []byte("acme")) && bytes.Contains(body, []byte("globex"))
 		})
@@ -70,7 +71,7 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 	}
 	wait.For(c.t, "a mutation rate", func() bool {
 		result, err := report.Throttles.Get(t.Context(), acme, report.Query{ClientID: "acme-app"})
-		c.ok(err)
+		testkit.Must(c.t, err)
 		return slices.ContainsFunc(result.Rows, func(r report.Throttle) bool { return r.Quota == "controller_mutation_rate" && r.ClusterRate > 0 })
 	})
 }

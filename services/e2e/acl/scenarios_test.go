@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -34,19 +35,19 @@ func TestClientsFollowGrantsAndRevocations(t *testing.T) {
 	c.must("alice", request(kmsg.Produce, n, nil), topicDenied)
 	grant := kadm.NewACLs().Topics(n.topic).Groups(n.group).ResourcePatternType(acl.Literal).Allow("User:alice").AllowHosts().Operations(acl.Read, acl.Write)
 	_, err := c.admin.CreateACLs(ctx, grant)
-	c.ok(err)
+	testkit.Must(c.t, err)
 	c.must("alice", request(kmsg.Produce, n, nil))
 
 	c.Stop()
 	c.Start()
 	alice := c.client("alice", kgo.ConsumeTopics(n.topic), kgo.ConsumerGroup(n.group), kgo.FetchMaxWait(timeout/600))
-	c.ok(alice.ProduceSync(ctx, &kgo.Record{Topic: n.topic}).FirstErr())
-	c.ok(alice.PollFetches(ctx).Err())
+	testkit.Must(c.t, alice.ProduceSync(ctx, &kgo.Record{Topic: n.topic}).FirstErr())
+	testkit.Must(c.t, alice.PollFetches(ctx).Err())
 
 	// The fetch session was opened with the right, and its requests no longer name the topic.
 	_, err = kadm.NewClient(c.client(superUser)).DeleteACLs(ctx,
 		kadm.NewACLs().Topics(n.topic).ResourcePatternType(acl.Literal).Allow("User:alice").AllowHosts().Operations(acl.Read))
-	c.ok(err)
+	testkit.Must(c.t, err)
 	for err == nil {
 		err = alice.PollFetches(ctx).Err()
 	}
@@ -160,9 +161,9 @@ func TestPartialRights(t *testing.T) {
 				RequestData:      new(kmsg.RequestFormatter).AppendRequest(nil, inner, 1)[4:],
 				RequestPrincipal: (&kmsg.DefaultPrincipalData{Type: "User", Name: user}).AppendTo(nil), ClientHostAddress: []byte{127, 0, 0, 1},
 			}).(*kmsg.EnvelopeResponse)
-			c.ok(kerr.ErrorForCode(envelope.ErrorCode))
+			testkit.Must(c.t, kerr.ErrorForCode(envelope.ErrorCode))
 			resp := inner.ResponseKind()
-			c.ok(resp.ReadFrom(envelope.ResponseData[5:]))
+			testkit.Must(c.t, resp.ReadFrom(envelope.ResponseData[5:]))
 			if got := errorsIn(resp); !slices.Equal(got, want) {
 				t.Errorf("for %s: got errors %v, want %v", user, got, want)
 			}

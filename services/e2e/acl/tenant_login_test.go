@@ -26,14 +26,14 @@ func TestTenantIsChosenByServerNameOrPrincipal(t *testing.T) {
 	l.Properties["connections.max.reauth.ms"] = "0"
 	c := &cluster{t: t, All: testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})}
 	operator, err := kgo.NewClient(kgo.SeedBrokers(l.Open))
-	c.ok(err)
+	testkit.Must(c.t, err)
 	defer operator.Close()
 	tenants := map[string]map[string]string{}
 	for _, name := range tenantNames {
 		tenants[name] = c.createTenant(name, "server.names="+name+".test")
 		user := kadm.UpsertSCRAM{User: tenants[name]["prefix"] + "bob", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: name}
 		_, err := kadm.NewClient(operator).AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{user})
-		c.ok(err)
+		testkit.Must(c.t, err)
 	}
 	check := func(address, serverName, user, password, want string) {
 		t.Helper()
@@ -46,7 +46,7 @@ func TestTenantIsChosenByServerNameOrPrincipal(t *testing.T) {
 			opts = append(opts, kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
 		}
 		client, err := kgo.NewClient(opts...)
-		c.ok(err)
+		testkit.Must(c.t, err)
 		defer client.Close()
 		switch resp, err := kmsg.NewPtrDescribeClusterRequest().RequestWith(t.Context(), client.SeedBrokers()[0]); {
 		case (err != nil) != (want == "refused"), err == nil && resp.ClusterID != tenants[want]["cluster.id"]:
@@ -81,9 +81,9 @@ func TestReauthenticationStaysInTheTenant(t *testing.T) {
 	c := &cluster{t: t, All: testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})}
 	acme := c.createTenant("acme", "principals=User:"+testkit.User)["cluster.id"]
 	conn, err := tls.Dial("tcp", l.SASL, l.TLS())
-	c.ok(err)
+	testkit.Must(c.t, err)
 	defer conn.Close()
-	c.ok(conn.SetDeadline(time.Now().Add(timeout)))
+	testkit.Must(c.t, conn.SetDeadline(time.Now().Add(timeout)))
 	// login returns the response to a Metadata request that follows it; nil if the connection is closed.
 	login := func() (body []byte) {
 		for _, q := range []kmsg.Request{

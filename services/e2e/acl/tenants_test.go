@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // tenantNames have a listener each.
@@ -24,10 +25,10 @@ var tenantNames = []string{"acme", "globex"}
 // changeTenant returns the status and the body of the admin port's answer.
 func (c *cluster) changeTenant(pathAndQuery string) (int, []byte) {
 	resp, err := http.Post("http://"+c.Admin+"/tenants/"+pathAndQuery, "", nil)
-	c.ok(err)
+	testkit.Must(c.t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	c.ok(err)
+	testkit.Must(c.t, err)
 	return resp.StatusCode, body
 }
 

@@ -45,7 +45,7 @@ func TestRestrictedModes(t *testing.T) {
 	for mode, status := range map[string]int{"keys": 200, "none": 403} {
 		c := start(t, properties{"console.read.only": "true", "console.records": mode})
 		c.topic("t", 1, withHeader(kgo.KeyStringRecord("customer", "private"), "h", "private"))
-		c.commit("g", "t", 0)
+		c.Commit("g", "t", 0)
 		v := visit(t, c.url, nil)
 		for _, path := range []string{"/acls/edit", "/acls/delete", "/users/new", "/users/password", "/users/delete"} {
 			v.post(path).want(403, "read-only")
@@ -74,7 +74,7 @@ func TestPasswordLoginAndRights(t *testing.T) {
 		"console.listeners": "https://" + testkit.FreeAddress(t) + "," + byCertificate, "console.listener.names": "SASL,SSL", "console.trusted.proxies": "127.0.0.1/32",
 	})
 	c.topic("salaries", 1, kgo.StringRecord("private"))
-	c.commit("payroll", "salaries", 0)
+	c.Commit("payroll", "salaries", 0)
 	visit(t, byCertificate, l.TLS()).get("/topics").want(200, "alice", "salaries")
 
 	v := visit(t, c.url, l.TLS())
@@ -105,7 +105,7 @@ func TestPasswordLoginAndRights(t *testing.T) {
 	v.post("/topics/salaries/delete", "confirm", "salaries").want(403)
 	v.post("/groups/payroll/delete", "confirm", "delete").want(403)
 
-	_, err := c.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:bob").AllowHosts("192.0.2.7").Topics("salaries").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral))
+	_, err := c.AdminClient.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:bob").AllowHosts("192.0.2.7").Topics("salaries").Operations(kadm.OpRead).ResourcePatternType(kadm.ACLPatternLiteral))
 	check(t, err)
 	visit(t, byCertificate, l.TLS()).get("/acls").want(200, "User:bob allow read topic salaries 192.0.2.7")
 	v.get("/topics/salaries/records").want(403)
@@ -205,7 +205,7 @@ func TestTenantSeesOnlyItsOwn(t *testing.T) {
 		"console.listeners":              "http://" + testkit.FreeAddress(t) + "," + own, "console.listener.names": "PLAINTEXT,ACME",
 	})
 	c.topic("salaries", 1, kgo.StringRecord("private"))
-	c.commit("payroll", "salaries", 0)
+	c.Commit("payroll", "salaries", 0)
 	v := visit(t, own, nil)
 	v.get("/topics").want(403)
 	for _, args := range [][]string{{"acme", "listeners=ACME", "max.topics=5"}, {"globex"}} {

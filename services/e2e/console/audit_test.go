@@ -76,12 +76,12 @@ func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	}}))
 	c.wantChange(alice, `what.entity="user=bob" what.name=producer_byte_rate what.value=50000000`, "result=OK")
 
-	member := connect(t, c.Bootstrap, kgo.ConsumerGroup("running"), kgo.ConsumeTopics("automatic"))
+	member := c.NewClient(kgo.ConsumerGroup("running"), kgo.ConsumeTopics("automatic"))
 	check(t, member.CommitRecords(ctx, member.PollRecords(ctx, 1).Records()...))
 	if got := c.changes("what.group=running"); got != nil {
 		t.Errorf("got %q, want no change for a member's commit", got)
 	}
-	c.commit("stopped", "orders", 0)
+	c.Commit("stopped", "orders", 0)
 	c.wantChange("api=OffsetCommit what.group=stopped what.topic=orders what.partition=0 what.offset=0 result=OK")
 
 	bob := connect(t, l.SASL, kgo.DialTLSConfig(l.TLS()), kgo.SASL(scram.Auth{User: "bob", Pass: "bob"}.AsSha256Mechanism()))

@@ -31,10 +31,10 @@ func TestBrowser(t *testing.T) {
 		orders = append(orders, withHeader(kgo.KeyStringRecord(fmt.Sprint("order-", i), fmt.Sprintf(`{"amount":%d,"currency":"EUR"}`, i)), "trace", fmt.Sprint("t-", i)))
 	}
 	c.topic("orders", 1, orders...)
-	c.commit("billing", "orders", 20)
+	c.Commit("billing", "orders", 20)
 	const hostile = "<script>window.ran=1</script><img src=x onerror=window.ran=1>\u202egpj.exe"
 	c.topic("hostile", 1, withHeader(kgo.KeyStringRecord(hostile, `{"a":"`+hostile+`"}`), hostile, hostile))
-	c.commit(hostile, "hostile", 0)
+	c.Commit(hostile, "hostile", 0)
 	runScript(t, "browser.test.js", c.url)
 }
 

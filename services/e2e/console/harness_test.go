@@ -31,11 +31,10 @@ type properties = map[string]string
 
 // cluster is one process with a console, and a super user's client.
 type cluster struct {
+	*testkit.Cluster
 	*testkit.All
-	t     *testing.T
-	url   string
-	kafka *kgo.Client
-	admin *kadm.Client
+	t   *testing.T
+	url string
 }
 
 var check = testkit.Must
@@ -54,8 +53,7 @@ func start(t *testing.T, layers ...properties) *cluster {
 	if listeners, ok := strings.CutPrefix(all["listeners"], "PLAINTEXT://"); ok {
 		c.Bootstrap, _, _ = strings.Cut(listeners, ",")
 	}
-	c.kafka = connect(t, c.Bootstrap)
-	c.admin = kadm.NewClient(c.kafka)
+	c.Cluster = testkit.Connect(t, []string{c.Bootstrap})
 	return c
 }
 
@@ -91,24 +89,17 @@ func startProvider(t *testing.T, token func() string) string {
 }
 
 func (c *cluster) setPassword(user, password string) {
-	results, err := c.admin.AlterUserSCRAMs(c.t.Context(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})
+	results, err := c.AdminClient.AlterUserSCRAMs(c.t.Context(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})
 	check(c.t, err)
 	check(c.t, results.Error())
 }
 
 func (c *cluster) topic(name string, partitions int32, records ...*kgo.Record) {
-	_, err := c.admin.CreateTopic(c.t.Context(), partitions, -1, nil, name)
-	check(c.t, err)
+	c.CreateTopic(name, partitions, -1)
 	for _, r := range records {
 		r.Topic = name
 	}
-	check(c.t, c.kafka.ProduceSync(c.t.Context(), records...).FirstErr())
-}
-
-func (c *cluster) commit(group, topic string, offset int64) {
-	var offsets kadm.Offsets
-	offsets.AddOffset(topic, 0, offset, -1)
-	check(c.t, c.admin.CommitAllOffsets(c.t.Context(), group, offsets))
+	check(c.t, c.Client.ProduceSync(c.t.Context(), records...).FirstErr())
 }
 
 func withHeader(r *kgo.Record, name, value string) *kgo.Record {

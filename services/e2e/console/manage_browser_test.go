@@ -13,7 +13,7 @@ import (
 func TestBrowserBelowAPath(t *testing.T) {
 	c := startBelowPath(t, testkit.NewLogins(t))
 	c.topic("orders", 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"))
-	c.commit("billing", "orders", 1)
+	c.Commit("billing", "orders", 1)
 	c.tier("archive")
 	c.workQueue()
 	c.mirror()

@@ -48,7 +48,7 @@ func (r *response) link(prefix string) string {
 func (c *cluster) workQueue() {
 	t := c.t
 	c.topic("jobs", 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"), kgo.StringRecord("d"))
-	_, err := c.admin.CreateTopic(t.Context(), 1, -1, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq.jobs")
+	_, err := c.AdminClient.CreateTopic(t.Context(), 1, -1, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq.jobs")
 	check(t, err)
 	req := kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 		ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: "workers", Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{
@@ -56,10 +56,10 @@ func (c *cluster) workQueue() {
 			{Name: "share.record.lock.duration.ms", Value: new("60000")},
 		},
 	}}}
-	if resp, err := req.RequestWith(t.Context(), c.kafka); err != nil || resp.Resources[0].ErrorCode != 0 {
+	if resp, err := req.RequestWith(t.Context(), c.Client); err != nil || resp.Resources[0].ErrorCode != 0 {
 		t.Fatalf("configure the group: %v, %v", resp, err)
 	}
-	worker := connect(t, c.Bootstrap, kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"), kgo.ClientID("worker-1"), kgo.FetchMaxWait(100*time.Millisecond))
+	worker := c.NewClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"), kgo.ClientID("worker-1"), kgo.FetchMaxWait(100*time.Millisecond))
 	var jobs []*kgo.Record
 	for len(jobs) == 0 {
 		fetches := worker.PollFetches(t.Context())
@@ -74,9 +74,9 @@ func (c *cluster) workQueue() {
 // tier creates a topic whose records end up in the remote tier alone.
 func (c *cluster) tier(name string) {
 	configs := map[string]*string{"remote.storage.enable": new("true"), "local.retention.ms": new("1"), "segment.ms": new("100")}
-	_, err := c.admin.CreateTopic(c.t.Context(), 1, -1, configs, name)
+	_, err := c.AdminClient.CreateTopic(c.t.Context(), 1, -1, configs, name)
 	check(c.t, err)
-	check(c.t, c.kafka.ProduceSync(c.t.Context(), &kgo.Record{Topic: name, Value: []byte("kept")}).FirstErr())
+	check(c.t, c.Client.ProduceSync(c.t.Context(), &kgo.Record{Topic: name, Value: []byte("kept")}).FirstErr())
 }
 
 func TestManagingBelowAPath(t *testing.T) {
@@ -86,8 +86,8 @@ func TestManagingBelowAPath(t *testing.T) {
 	c.topic("orders", 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"))
 	c.topic("secret", 1, kgo.StringRecord("d"))
 	c.tier("archive")
-	c.commit("billing", "orders", 1)
-	c.commit("billing", "secret", 0)
+	c.Commit("billing", "orders", 1)
+	c.Commit("billing", "secret", 0)
 	alice, bob := c.signIn(l, "alice", "alice-secret"), c.signIn(l, "bob", "bob")
 
 	// Every link stays below the path.

@@ -33,11 +33,11 @@ func TestMirrors(t *testing.T) {
 	v.post("/topics/payments/send", "value", "x").want(422, "POLICY_VIOLATION")
 
 	v.post("/mirrors/payments/pause").want(200, "is paused", "Resume")
-	check(t, source.kafka.ProduceSync(t.Context(), &kgo.Record{Topic: "payments"}, &kgo.Record{Topic: "payments"}).FirstErr())
+	check(t, source.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "payments"}, &kgo.Record{Topic: "payments"}).FirstErr())
 	wait.For(t, "the lag", func() bool { return strings.Contains(v.get("/mirrors/payments").text, "Lag 2 Behind") })
 	v.post("/mirrors/payments/resume").want(200, "has resumed", "Pause", "chancery mirrors promote -- payments")
 
-	_, err := source.admin.DeleteTopic(t.Context(), "payments")
+	_, err := source.AdminClient.DeleteTopic(t.Context(), "payments")
 	check(t, err)
 	wait.For(t, "the stop", func() bool { return strings.Contains(v.get("/mirrors").text, "payments old stopped") })
 	v.get("/mirrors/payments").want(200, "deleted: The source no longer has the topic.", "chancery mirrors resync -- payments")

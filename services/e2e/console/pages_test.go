@@ -109,7 +109,7 @@ func TestResetAndUndo(t *testing.T) {
 	for i, name := range []string{"plain", "..", "a//b?c#d%2F <b>\u202e\n\u0085é"} {
 		topic := fmt.Sprint("t", i)
 		c.topic(topic, 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"))
-		c.commit(name, topic, 1)
+		c.Commit(name, topic, 1)
 		path := v.get("/groups").want(200, "1 group.", "!\u202e").attribute("<th><a href")
 		const offsets = `name="offsets" value`
 		preview := v.get(path+"/reset?to=end").want(200, "2 skipped")
@@ -121,7 +121,7 @@ func TestResetAndUndo(t *testing.T) {
 		v.post(path+"/reset", "offsets", applied.attribute(offsets), "undo", "").want(200, "Lag in records 3")
 		v.post(path+"/delete", "confirm", "delete").want(200, "No groups")
 	}
-	check(t, connect(t, c.Bootstrap, kgo.ClientID("worker"), kgo.ConsumerGroup("busy"), kgo.ConsumeTopics("t0")).PollFetches(t.Context()).Err())
+	check(t, c.NewClient(kgo.ClientID("worker"), kgo.ConsumerGroup("busy"), kgo.ConsumeTopics("t0")).PollFetches(t.Context()).Err())
 	v.get("/groups").want(200, "busy Stable")
 	v.get("/groups/busy?tab=members").want(200, "worker 127.0.0.1")
 	v.get("/groups/busy/reset?to=start").want(200, "Stop these members first", "worker")
@@ -132,7 +132,7 @@ func TestOpenTransaction(t *testing.T) {
 	t.Parallel()
 	c := start(t)
 	c.topic("t", 1)
-	producer := connect(t, c.Bootstrap, kgo.TransactionalID("ledger"), kgo.DefaultProduceTopic("t"))
+	producer := c.NewClient(kgo.TransactionalID("ledger"), kgo.DefaultProduceTopic("t"))
 	check(t, producer.BeginTransaction())
 	check(t, producer.ProduceSync(t.Context(), kgo.StringRecord("tentative")).FirstErr())
 	v := visit(t, c.url, nil)
@@ -147,7 +147,7 @@ func TestShareGroup(t *testing.T) {
 	t.Parallel()
 	c := start(t, properties{"share.coordinator.state.topic.num.partitions": "1"})
 	c.topic("t", 1, kgo.StringRecord("a"), kgo.StringRecord("b"))
-	testkit.StartShareGroupAt(t, c.kafka, "queue", "t", 0)
+	testkit.StartShareGroupAt(t, c.Client, "queue", "t", 0)
 	v := visit(t, c.url, nil)
 	v.get("/groups").want(200, "queue Empty share")
 	v.get("/groups/queue").want(200, "t / 0 nobody 0 2", "Reset offsets")
@@ -174,7 +174,7 @@ func TestNodeDown(t *testing.T) {
 func TestOversizedBatchIsRefused(t *testing.T) {
 	t.Parallel()
 	c := start(t)
-	c.kafka = connect(t, c.Bootstrap, kgo.ProducerBatchMaxBytes(40<<20), kgo.ProducerBatchCompression(kgo.Lz4Compression()))
+	c.Client = c.NewClient(kgo.ProducerBatchMaxBytes(40<<20), kgo.ProducerBatchCompression(kgo.Lz4Compression()))
 	c.topic("t", 1, kgo.SliceRecord(make([]byte, 33<<20)))
 	visit(t, c.url, nil).get("/topics/t/records").want(422, "decompress")
 }

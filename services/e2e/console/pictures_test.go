@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -24,8 +23,7 @@ func TestPictures(t *testing.T) {
 		t.Skip("run make pictures")
 	}
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 1, Controllers: 1, Coordinators: 1, Properties: properties{"default.replication.factor": "3", "offsets.topic.num.partitions": "3"}})
-	c := &cluster{t: t, url: consoleOf(t, p, "gateway-1"), kafka: connect(t, p.Bootstrap[0], kgo.ClientID("storefront"))}
-	c.admin = kadm.NewClient(c.kafka)
+	c := &cluster{t: t, url: consoleOf(t, p, "gateway-1"), Cluster: testkit.Connect(t, p.Bootstrap[:1], kgo.ClientID("storefront"))}
 	t.Log("the console is at", c.url)
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
@@ -41,9 +39,9 @@ func TestPictures(t *testing.T) {
 	}
 	// billing stops a minute before the pictures.
 	time.Sleep(*traffic - time.Minute)
-	ends, err := c.admin.ListEndOffsets(t.Context(), "orders")
+	ends, err := c.AdminClient.ListEndOffsets(t.Context(), "orders")
 	check(t, err)
-	check(t, c.admin.CommitAllOffsets(t.Context(), "billing", ends.Offsets()))
+	check(t, c.AdminClient.CommitAllOffsets(t.Context(), "billing", ends.Offsets()))
 	time.Sleep(time.Minute)
 	t.Setenv("VICTIM", fmt.Sprint(p.Process("storage-3").PID))
 	runScript(t, "pictures.js", c.url)
@@ -73,7 +71,7 @@ func (c *cluster) trade(topic string, perSecond float64) {
 			r := kgo.KeyStringRecord(fmt.Sprint("customer-", 100+rand.N(60)),
 				fmt.Sprintf(`{"order":%d,"amount":%.2f,"city":%q,"express":%t}`, id, rand.ExpFloat64()*60, cities[rand.N(len(cities))], id%5 == 0))
 			r.Topic = topic
-			c.kafka.Produce(c.t.Context(), withHeader(r, "trace-id", fmt.Sprintf("%016x", rand.Uint64())), nil)
+			c.Client.Produce(c.t.Context(), withHeader(r, "trace-id", fmt.Sprintf("%016x", rand.Uint64())), nil)
 		}
 		time.Sleep(time.Second)
 	}

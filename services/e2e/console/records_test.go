@@ -100,7 +100,7 @@ func TestTransactionsAreMarked(t *testing.T) {
 
 // begin opens a transaction with a record of a key, and some large ones after it.
 func (c *cluster) begin(topic, id, key string, fillers int) *kgo.Client {
-	producer := connect(c.t, c.Bootstrap, kgo.TransactionalID(id), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.TransactionTimeout(10*time.Minute))
+	producer := c.NewClient(kgo.TransactionalID(id), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.TransactionTimeout(10*time.Minute))
 	check(c.t, producer.BeginTransaction())
 	check(c.t, producer.ProduceSync(c.t.Context(), kgo.KeyStringRecord(key, `{"amount":5}`)).FirstErr())
 	for range fillers {
@@ -197,7 +197,7 @@ func TestResend(t *testing.T) {
 	for i := range byte(20) {
 		others = append(others, &kgo.Record{Key: []byte{i}, Partition: byCRC([]byte{i})})
 	}
-	c.kafka = connect(t, c.Bootstrap, kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	c.Client = c.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	c.topic("live", width, others...)
 	v := visit(t, c.url, nil)
 	const resend = "/topics/dead/records/0/0/resend"

@@ -22,14 +22,14 @@ func TestManyTopicsAndGroups(t *testing.T) {
 		records = append(records, &kgo.Record{Topic: names[i], Value: []byte("x")})
 	}
 	for some := range slices.Chunk(names, 250) {
-		created, err := c.admin.CreateTopics(t.Context(), 1, 1, nil, some...)
+		created, err := c.AdminClient.CreateTopics(t.Context(), 1, 1, nil, some...)
 		check(t, err)
 		check(t, created.Error())
 	}
 	records = append(records, &kgo.Record{Topic: "n00249"})
-	check(t, c.kafka.ProduceSync(t.Context(), records...).FirstErr())
+	check(t, c.Client.ProduceSync(t.Context(), records...).FirstErr())
 	for _, name := range names {
-		c.commit(name, name, 0)
+		c.Commit(name, name, 0)
 	}
 	v := visit(t, c.url, nil)
 	for _, path := range slices.Concat(sections, []string{"/topics?sort=-size", "/topics?sort=-records", "/topics/n00007", "/topics/n00007/records", "/groups/n00007", "/jump?name=n00007"}) {

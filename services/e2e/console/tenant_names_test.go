@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -23,11 +22,10 @@ func startTenant(t *testing.T) *cluster {
 	})
 	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/create?listeners=ACME").want(200)
 	acme := *c
-	acme.kafka = connect(t, own)
-	acme.admin = kadm.NewClient(acme.kafka)
+	acme.Cluster = testkit.Connect(t, []string{own})
 	for _, in := range []*cluster{c, &acme} {
 		in.topic("orders", 1, kgo.StringRecord("<bdi>_t0aaaaa-a</bdi>"))
-		in.commit("billing", "orders", 0)
+		in.Commit("billing", "orders", 0)
 	}
 	return c
 }

@@ -42,7 +42,7 @@ func TestGroupsOfATokenHaveRights(t *testing.T) {
 		kadm.NewACLs().Allow("Group:staff").AllowHosts().Topics("*").Groups("*"),
 		kadm.NewACLs().Deny("Group:temps").DenyHosts().Topics("payroll"),
 	} {
-		_, err := c.admin.CreateACLs(ctx, b.ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll))
+		_, err := c.AdminClient.CreateACLs(ctx, b.ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpAll))
 		check(t, err)
 	}
 	for want, groups := range map[string][]string{"[]": {"temps"}, "[orders]": {"temps", "staff"}, "[orders payroll]": {"temps", "root"}} {
@@ -59,7 +59,7 @@ func TestGroupsOfATokenHaveRights(t *testing.T) {
 		waiting, cancel := context.WithTimeout(ctx, time.Minute)
 		defer cancel()
 		check(t, member.PollRecords(waiting, 1).Err())
-		groups, err := c.admin.DescribeConsumerGroups(ctx, "g")
+		groups, err := c.AdminClient.DescribeConsumerGroups(ctx, "g")
 		check(t, err)
 		if members := groups["g"].Members; len(members) != 1 || !slices.Equal(members[0].TargetAssignment.Topics(), []string{"orders"}) {
 			t.Errorf("got the members %+v, want one with orders alone", members)

@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
@@ -22,11 +21,10 @@ import (
 const patience = time.Minute
 
 type cluster struct {
+	*testkit.Cluster
 	*testkit.Playground
 	t         testing.TB
 	bootstrap []string
-	client    *kgo.Client
-	admin     *kadm.Client
 }
 
 // properties adds settings, given as key=value, to those that keep a cluster small and quick.
@@ -44,10 +42,13 @@ func properties(more ...string) map[string]string {
 }
 
 func connect(t testing.TB, bootstrap ...string) *cluster {
-	c := &cluster{t: t, bootstrap: bootstrap}
-	c.client = c.newClient()
-	c.admin = kadm.NewClient(c.client)
-	return c
+	options := []kgo.Opt{
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(50 * time.Millisecond),
+	}
+	if l := testkit.LoginFor(bootstrap); l != nil {
+		options = append(options, kgo.DialTLSConfig(l.TLS), kgo.SASL(scram.Auth{User: l.User, Pass: l.Password}.AsSha256Mechanism()))
+	}
+	return &cluster{Cluster: testkit.Connect(t, bootstrap, options...), t: t, bootstrap: bootstrap}
 }
 
 // startProcesses runs one process of each service unless the options say otherwise.
@@ -60,26 +61,6 @@ func startProcesses(t *testing.T, o testkit.PlaygroundOptions, settings ...strin
 	return c
 }
 
-func (c *cluster) ok(err error) {
-	c.t.Helper()
-	testkit.Must(c.t, err)
-}
-
-func (c *cluster) newClient(opts ...kgo.Opt) *kgo.Client {
-	if l := testkit.LoginFor(c.bootstrap); l != nil {
-		opts = append(opts, kgo.DialTLSConfig(l.TLS), kgo.SASL(scram.Auth{User: l.User, Pass: l.Password}.AsSha256Mechanism()))
-	}
-	return testkit.NewClient(c.t, append([]kgo.Opt{
-		kgo.SeedBrokers(c.bootstrap...), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()),
-		kgo.MetadataMinAge(50 * time.Millisecond),
-	}, opts...)...)
-}
-
-func (c *cluster) createTopic(name string, partitions int32, replicas int16, settings ...string) {
-	c.t.Helper()
-	testkit.CreateTopic(c.t.Context(), c.t, c.admin, name, partitions, replicas, settings...)
-}
-
 // produce writes records of 1 KiB with one key and a given age to partition 0.
 func (c *cluster) produce(client *kgo.Client, topic string, n int, age time.Duration) {
 	c.t.Helper()
@@ -89,14 +70,7 @@ func (c *cluster) produce(client *kgo.Client, topic string, n int, age time.Dura
 	}
 	ctx, cancel := context.WithTimeout(c.t.Context(), patience)
 	defer cancel()
-	c.ok(client.ProduceSync(ctx, records...).FirstErr())
-}
-
-func (c *cluster) commit(group, topic string, offset int64) {
-	c.t.Helper()
-	var offsets kadm.Offsets
-	offsets.AddOffset(topic, 0, offset, -1)
-	c.ok(c.admin.CommitAllOffsets(c.t.Context(), group, offsets))
+	c.Must(client.ProduceSync(ctx, records...).FirstErr())
 }
 
 // await polls until the text matches a regular expression, in which a dot also matches a newline.
@@ -114,10 +88,10 @@ func (c *cluster) await(want string, text func() string) {
 func (c *cluster) page(address, path string) func() string {
 	return func() string {
 		resp, err := http.Get("http://" + address + path)
-		c.ok(err)
+		c.Must(err)
 		defer resp.Body.Close()
 		body, err := io.ReadAll(resp.Body)
-		c.ok(err)
+		c.Must(err)
 		return fmt.Sprintf("%d %s", resp.StatusCode, body)
 	}
 }
@@ -128,7 +102,7 @@ func (c *cluster) metrics(process string) func() string {
 
 func reported[T any](c *cluster, kind report.Kind[T], q report.Query) func() string {
 	return func() string {
-		result, err := kind.Get(c.t.Context(), c.client, q)
+		result, err := kind.Get(c.t.Context(), c.Client, q)
 		return fmt.Sprintf("%+v %v", result, err)
 	}
 }

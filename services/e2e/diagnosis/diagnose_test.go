@@ -17,7 +17,7 @@ import (
 
 // findings lists the problems and what was not examined. It ignores that the test machine's own disk may be nearly full.
 func (c *cluster) findings() string {
-	d, err := diagnose.Run(c.t.Context(), c.client, diagnose.Options{})
+	d, err := diagnose.Run(c.t.Context(), c.Client, diagnose.Options{})
 	if err != nil {
 		return err.Error()
 	}
@@ -38,22 +38,22 @@ func (c *cluster) awaitHealthy() {
 func TestDiagnoseAClusterThatFallsApart(t *testing.T) {
 	t.Parallel()
 	c := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 2, Secure: true}, "shutdown.timeout.ms=4000")
-	c.createTopic("orders", 2, 1, "cleanup.policy=compact")
-	c.commit("billing", "orders", 0)
+	c.CreateTopic("orders", 2, 1, "cleanup.policy=compact")
+	c.Commit("billing", "orders", 0)
 	c.awaitHealthy()
 	for _, o := range []diagnose.Options{{Topics: []string{"typo"}}, {Groups: []string{"typo"}}} {
-		if _, err := diagnose.Run(t.Context(), c.client, o); err == nil || !strings.Contains(err.Error(), `"typo"`) {
+		if _, err := diagnose.Run(t.Context(), c.Client, o); err == nil || !strings.Contains(err.Error(), `"typo"`) {
 			t.Errorf("%+v: got %v, want an error with the name", o, err)
 		}
 	}
-	producer := c.newClient(kgo.DisableIdempotentWrite())
+	producer := c.NewClient(kgo.DisableIdempotentWrite())
 	for range 10 {
 		producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"})
 	}
 	c.await(`^produce-refused: 1 partition .*10 refusals`, c.findings)
 
-	_, err := c.admin.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.dir.min.free.bytes", Value: new("1000000000000000")}})
-	c.ok(err)
+	_, err := c.AdminClient.AlterBrokerConfigs(t.Context(), []kadm.AlterConfig{{Name: "log.dir.min.free.bytes", Value: new("1000000000000000")}})
+	c.Must(err)
 	c.await(`disk-full: 2 disks full`, c.findings)
 	producer.Produce(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("k")}, nil)
 	c.await(`produce-refused: .*A disk of the leader`, c.findings)
@@ -80,24 +80,24 @@ func BenchmarkLargeCluster(b *testing.B) {
 			records = append(records, &kgo.Record{Topic: names[i], Timestamp: time.Now().Add(-time.Hour)})
 		}
 	}
-	c.admin.SetTimeoutMillis(300_000)
-	_, err := c.admin.CreateTopics(b.Context(), 1, 1, nil, names...)
-	c.ok(err)
-	c.ok(c.client.ProduceSync(b.Context(), records...).FirstErr())
+	c.AdminClient.SetTimeoutMillis(300_000)
+	_, err := c.AdminClient.CreateTopics(b.Context(), 1, 1, nil, names...)
+	c.Must(err)
+	c.Must(c.Client.ProduceSync(b.Context(), records...).FirstErr())
 	var commits errgroup.Group
 	commits.SetLimit(64)
 	for i := range groups {
 		commits.Go(func() error {
 			var offsets kadm.Offsets
 			offsets.AddOffset(names[i%topics], 0, int64(i/topics), -1)
-			return c.admin.CommitAllOffsets(b.Context(), fmt.Sprint("group-", i), offsets)
+			return c.AdminClient.CommitAllOffsets(b.Context(), fmt.Sprint("group-", i), offsets)
 		})
 	}
-	c.ok(commits.Wait())
+	c.Must(commits.Wait())
 	for want, q := range map[int]report.Query{groups: {}, 2: {Topics: names[:1]}, 1: {Groups: []string{"group-1"}}} {
 		b.Run(fmt.Sprint("lag-of-", want), func(b *testing.B) {
 			for b.Loop() {
-				if got, err := report.Lag.Get(b.Context(), c.client, q); err != nil || len(got.Rows) != want || got.Missing != nil {
+				if got, err := report.Lag.Get(b.Context(), c.Client, q); err != nil || len(got.Rows) != want || got.Missing != nil {
 					b.Fatalf("got %d groups (%v, %v), want %d", len(got.Rows), got.Missing, err, want)
 				}
 			}

@@ -39,11 +39,11 @@ func quickTiering(more ...string) []string {
 
 // archive creates a topic whose records are only in the remote tier.
 func (c *cluster) archive(topic string, records int) {
-	c.createTopic(topic, 1, 1, "remote.storage.enable=true", "local.retention.ms=1")
-	c.produce(c.client, topic, records, time.Minute)
+	c.CreateTopic(topic, 1, 1, "remote.storage.enable=true", "local.retention.ms=1")
+	c.produce(c.Client, topic, records, time.Minute)
 	c.await(fmt.Sprintf(`^%d <nil>$`, records), func() string {
 		const earliestLocal = -4
-		offsets, err := c.admin.ListOffsetsAfterMilli(c.t.Context(), earliestLocal, topic)
+		offsets, err := c.AdminClient.ListOffsetsAfterMilli(c.t.Context(), earliestLocal, topic)
 		return fmt.Sprint(offsets[topic][0].Offset, err)
 	})
 }
@@ -53,7 +53,7 @@ func TestReadsFromTheRemoteTierAreTraffic(t *testing.T) {
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties(quickTiering()...)})
 	c := connect(t, all.Bootstrap)
 	c.archive("archive", 1)
-	c.ok(c.newClient(kgo.ConsumeTopics("archive")).PollFetches(t.Context()).Err())
+	c.Must(c.NewClient(kgo.ConsumeTopics("archive")).PollFetches(t.Context()).Err())
 	q := report.Query{Topics: []string{"archive"}}
 	c.await(`Leader:1 .*BytesOutPerSecond:[1-9]`, reported(c, report.HotPartitions, q))
 	c.await(`topic_bytes_out_total.from="tiering",topic="archive". 11\d\d\n`, c.page(all.Admin, "/metrics"))

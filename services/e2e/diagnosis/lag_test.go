@@ -17,7 +17,7 @@ import (
 func (c *cluster) awaitLag(group, want string) {
 	c.t.Helper()
 	c.await("^"+want+"$", func() string {
-		result, err := report.Lag.Get(c.t.Context(), c.client, report.Query{Groups: []string{group}})
+		result, err := report.Lag.Get(c.t.Context(), c.Client, report.Query{Groups: []string{group}})
 		if err != nil || len(result.Rows) != 1 || result.Rows[0].Unknown > 0 || result.Rows[0].Estimated {
 			return fmt.Sprintf("%+v %v", result, err)
 		}
@@ -28,30 +28,30 @@ func (c *cluster) awaitLag(group, want string) {
 
 func (c *cluster) lagAt(topic string, offset int64, want string) {
 	c.t.Helper()
-	c.commit(topic, topic, offset)
+	c.Commit(topic, topic, offset)
 	c.awaitLag(topic, want)
 }
 
 // startQueueAt sets where the share group that is named after a topic starts in partition 0.
 func (c *cluster) startQueueAt(topic string, offset int64) {
 	c.t.Helper()
-	testkit.StartShareGroupAt(c.t, c.client, topic, topic, offset)
+	testkit.StartShareGroupAt(c.t, c.Client, topic, topic, offset)
 }
 
 func (c *cluster) produceTo(topic string, partition int32, records int) {
-	producer := c.newClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
+	producer := c.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for range records {
-		c.ok(producer.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic, Partition: partition}).FirstErr())
+		c.Must(producer.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic, Partition: partition}).FirstErr())
 	}
 }
 
 // transact writes 0-2 committed (3h old), 4-8 aborted, 10-11 committed (1h old) and 13-16 aborted; the log ends at 18.
 func (c *cluster) transact(topic string) *kgo.Client {
-	producer := c.newClient(kgo.TransactionalID(topic))
+	producer := c.NewClient(kgo.TransactionalID(topic))
 	for i, n := range []int{3, 5, 2, 4} {
-		c.ok(producer.BeginTransaction())
+		c.Must(producer.BeginTransaction())
 		c.produce(producer, topic, n, time.Duration(3-i)*time.Hour)
-		c.ok(producer.EndTransaction(c.t.Context(), i%2 == 0))
+		c.Must(producer.EndTransaction(c.t.Context(), i%2 == 0))
 	}
 	return producer
 }
@@ -69,70 +69,70 @@ func TestLag(t *testing.T) {
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties("remote.log.storage.system.enable=true")})
 	for name, test := range map[string]func(c *cluster, topic string){
 		"transactions": func(c *cluster, topic string) {
-			c.createTopic(topic, 1, 1)
+			c.CreateTopic(topic, 1, 1)
 			producer := c.transact(topic)
 			c.checkTransactionalLags(topic)
-			c.ok(producer.BeginTransaction())
+			c.Must(producer.BeginTransaction())
 			c.produce(producer, topic, 7, 5*time.Hour)
 			c.awaitLag(topic, "0 records, 0h, 7 blocked, 0 expired")
-			c.ok(producer.EndTransaction(c.t.Context(), kgo.TryCommit))
+			c.Must(producer.EndTransaction(c.t.Context(), kgo.TryCommit))
 			c.awaitLag(topic, "7 records, 5h, 0 blocked, 0 expired")
 		},
 		"commits-behind-plain-records": func(c *cluster, topic string) {
-			c.createTopic(topic, 1, 1)
-			plain := c.newClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
-			c.ok(plain.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic, Value: make([]byte, 100_000)}).FirstErr())
-			producer := c.newClient(kgo.TransactionalID(topic))
+			c.CreateTopic(topic, 1, 1)
+			plain := c.NewClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
+			c.Must(plain.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic, Value: make([]byte, 100_000)}).FirstErr())
+			producer := c.NewClient(kgo.TransactionalID(topic))
 			for range 3 {
-				c.ok(producer.BeginTransaction())
+				c.Must(producer.BeginTransaction())
 				c.produce(producer, topic, 2, 0)
-				c.ok(producer.EndTransaction(c.t.Context(), kgo.TryCommit))
+				c.Must(producer.EndTransaction(c.t.Context(), kgo.TryCommit))
 			}
 			c.lagAt(topic, 0, "7 records, 0h, 0 blocked, 0 expired")
 		},
 		"retention": func(c *cluster, topic string) {
-			c.createTopic(topic, 1, 1)
-			c.produce(c.client, topic, 100, 9*time.Hour)
-			c.produce(c.client, topic, 100, 2*time.Hour)
+			c.CreateTopic(topic, 1, 1)
+			c.produce(c.Client, topic, 100, 9*time.Hour)
+			c.produce(c.Client, topic, 100, 2*time.Hour)
 			c.lagAt(topic, 10, "190 records, 9h, 0 blocked, 0 expired")
 			var before kadm.Offsets
 			before.AddOffset(topic, 0, 150, -1)
-			_, err := c.admin.DeleteRecords(c.t.Context(), before)
-			c.ok(err)
+			_, err := c.AdminClient.DeleteRecords(c.t.Context(), before)
+			c.Must(err)
 			c.awaitLag(topic, "50 records, 2h, 0 blocked, 140 expired")
 			c.lagAt(topic, 1<<63-1, "0 records, 0h, 0 blocked, 0 expired")
 		},
 		"compaction": func(c *cluster, topic string) {
-			c.createTopic(topic, 1, 1, "cleanup.policy=compact", "segment.ms=7200000", "min.cleanable.dirty.ratio=0.01")
-			c.produce(c.client, topic, 50, 5*time.Hour)
-			c.produce(c.client, topic, 50, 4*time.Hour)
+			c.CreateTopic(topic, 1, 1, "cleanup.policy=compact", "segment.ms=7200000", "min.cleanable.dirty.ratio=0.01")
+			c.produce(c.Client, topic, 50, 5*time.Hour)
+			c.produce(c.Client, topic, 50, 4*time.Hour)
 			c.lagAt(topic, 0, "100 records, 5h, 0 blocked, 0 expired")
-			c.produce(c.client, topic, 1, 0) // rolls the segment
+			c.produce(c.Client, topic, 1, 0) // rolls the segment
 			c.awaitLag(topic, "2 records, 4h, 0 blocked, 0 expired")
 		},
 		"tiered": func(c *cluster, topic string) {
-			c.createTopic(topic, 1, 1, "remote.storage.enable=true", "local.retention.ms=500")
+			c.CreateTopic(topic, 1, 1, "remote.storage.enable=true", "local.retention.ms=500")
 			c.transact(topic)
 			c.await("^18 ", func() string {
-				starts, err := c.admin.ListLocalLogStartOffsets(c.t.Context(), topic)
+				starts, err := c.AdminClient.ListLocalLogStartOffsets(c.t.Context(), topic)
 				return fmt.Sprint(starts[topic][0].Offset, err)
 			})
 			c.checkTransactionalLags(topic)
 		},
 		"queue": func(c *cluster, topic string) {
-			c.createTopic(topic, 1, 1)
-			c.produce(c.client, topic, 10, 2*time.Hour)
+			c.CreateTopic(topic, 1, 1)
+			c.produce(c.Client, topic, 10, 2*time.Hour)
 			c.startQueueAt(topic, 4)
 			c.awaitLag(topic, "6 records, 2h, 0 blocked, 0 expired")
-			_, err := c.admin.CreatePartitions(c.t.Context(), 1, topic)
-			c.ok(err)
+			_, err := c.AdminClient.CreatePartitions(c.t.Context(), 1, topic)
+			c.Must(err)
 			c.produceTo(topic, 1, 5)
 			c.await(`^200 [^[]*"records":11,`, c.page(all.Admin, "/api/v1/groups/queue/lag"))
 		},
 		"queue-with-transactions": func(c *cluster, topic string) {
-			c.createTopic(topic, 1, 1)
+			c.CreateTopic(topic, 1, 1)
 			producer := c.transact(topic)
-			c.ok(producer.BeginTransaction())
+			c.Must(producer.BeginTransaction())
 			c.produce(producer, topic, 7, 5*time.Hour)
 			c.startQueueAt(topic, 12)
 			c.awaitLag(topic, "11 records, 0h, 0 blocked, 0 expired")
@@ -141,14 +141,14 @@ func TestLag(t *testing.T) {
 			_, err := (&kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{{
 				ResourceType: kmsg.ConfigResourceTypeGroupConfig, ResourceName: topic,
 				Configs: []kmsg.IncrementalAlterConfigsRequestResourceConfig{{Name: "share.isolation.level", Value: new("read_committed")}},
-			}}}).RequestWith(c.t.Context(), c.client)
-			c.ok(err)
+			}}}).RequestWith(c.t.Context(), c.Client)
+			c.Must(err)
 			c.awaitLag(topic, "0 records, 0h, 7 blocked, 0 expired")
 		},
 		"partition-without-a-commit": func(c *cluster, topic string) {
-			c.createTopic(topic, 2, 1)
-			c.createTopic("never-read", 1, 1)
-			c.commit(topic, topic, 0)
+			c.CreateTopic(topic, 2, 1)
+			c.CreateTopic("never-read", 1, 1)
+			c.Commit(topic, topic, 0)
 			c.produceTo(topic, 1, 5)
 			c.produceTo("never-read", 0, 3)
 			route := "/api/v1/groups/" + topic + "/lag?topic=" + topic
@@ -156,13 +156,13 @@ func TestLag(t *testing.T) {
 			c.await(`^200 [^[]*"records":8,`, c.page(all.Admin, route+"&topic=never-read"))
 			c.await(`^200 [^[]*"records":3,`, c.page(all.Admin, "/api/v1/groups/"+topic+"/lag?topic=never-read"))
 			c.awaitLag(topic, "0 records, 0h, 0 blocked, 0 expired") // as in Kafka's tools
-			c.commit(topic, "never-read", 100)
+			c.Commit(topic, "never-read", 100)
 			c.await(`^200 [^[]*"records":1,`, c.page(all.Admin, "/api/v1/groups/"+topic+"/lag?topic=never-read"))
 		},
 		"http": func(c *cluster, topic string) {
-			c.createTopic(topic, 1, 1)
-			c.produce(c.client, topic, 10, time.Hour)
-			c.commit("team/a b", topic, 3)
+			c.CreateTopic(topic, 1, 1)
+			c.produce(c.Client, topic, 10, time.Hour)
+			c.Commit("team/a b", topic, 3)
 			c.await(`^200 \{"group":"team/a b",[^[]*"records":7,"seconds":3\d\d\d`, c.page(all.Admin, "/api/v1/groups/team%2Fa%20b/lag?topic=http"))
 			c.await(`^404 `, c.page(all.Admin, "/api/v1/groups/team%2Fa%20b/lag?topic=other"))
 			c.await(`^404 `, c.page(all.Admin, "/api/v1/groups/nobody/lag"))
@@ -181,20 +181,20 @@ func TestReportsAcrossProcessesThatFail(t *testing.T) {
 	t.Parallel()
 	c := startProcesses(t, testkit.PlaygroundOptions{Gateways: 2, Coordinators: 2}, "group.lag.metrics.max.series=1")
 	for i, address := range c.bootstrap {
-		client := c.newClient(kgo.SeedBrokers(address), kgo.ClientID("probe"), kgo.SoftwareNameAndVersion("shop", "1.2"))
+		client := c.NewClient(kgo.SeedBrokers(address), kgo.ClientID("probe"), kgo.SoftwareNameAndVersion("shop", "1.2"))
 		for range 1 + 5*i {
 			_, err := client.SeedBrokers()[0].Request(t.Context(), kmsg.NewPtrMetadataRequest())
-			c.ok(err)
+			c.Must(err)
 		}
 	}
 	probes := report.Query{ClientID: "probe"}
 	c.await(`SoftwareName:shop SoftwareVersion:1.2\} Connections:2 .*Missing:\[\]`, reported(c, report.Clients, probes))
 	c.await(`Omitted:1 Missing:\[\]`, reported(c, report.Connections, report.Query{ClientID: "probe", Limit: 1}))
 
-	c.createTopic("orders", 1, 1)
-	c.produce(c.client, "orders", 10, time.Hour)
+	c.CreateTopic("orders", 1, 1)
+	c.produce(c.Client, "orders", 10, time.Hour)
 	for i, group := range []string{"a", "b", "c", "d"} {
-		c.commit(group, "orders", int64(10-i))
+		c.Commit(group, "orders", int64(10-i))
 	}
 	c.await(`Group:d .*Group:a .*Missing:\[\]`, reported(c, report.Lag, report.Query{Topics: []string{"orders"}}))
 
@@ -205,7 +205,7 @@ func TestReportsAcrossProcessesThatFail(t *testing.T) {
 	c.Kill("controller-1") // so that the others stay registered
 	c.Kill("gateway-2")
 	c.await(`Connections:1 .*Missing:\[gateway \S+/\d+ is unreachable\]`, func() string {
-		result, err := report.Clients.Get(t.Context(), c.client.SeedBrokers()[0], probes)
+		result, err := report.Clients.Get(t.Context(), c.Client.SeedBrokers()[0], probes)
 		return fmt.Sprintf("%+v %v", result, err)
 	})
 	c.Kill("storage-1")

@@ -68,7 +68,7 @@ func (c *cluster) repeat(copies int, work func(context.Context)) {
 func (c *cluster) keepProducing(connections, recordBytes int, opts ...kgo.Opt) {
 	value := make([]byte, recordBytes)
 	for range connections {
-		client := c.newClient(opts...)
+		client := c.NewClient(opts...)
 		context.AfterFunc(c.t.Context(), client.Close)
 		c.repeat(1, func(ctx context.Context) { client.ProduceSync(ctx, &kgo.Record{Topic: "load", Value: value}) })
 	}
@@ -102,13 +102,13 @@ func (s shared) expect(resource, evidence, next string) {
 
 func TestOverloadOfAGatewaysCPU(t *testing.T) {
 	s := startShared(t, testkit.PlaygroundOptions{})
-	s.heavy.createTopic("load", 1, 1)
+	s.heavy.CreateTopic("load", 1, 1)
 	need.Met(t, "taskset", exec.Command("taskset", "-acp", "0", s.pid("gateway-1")).Run())
 	// A client that decoded the responses would run out of CPU before the gateway does.
 	requests := slices.Repeat(new(kmsg.RequestFormatter).AppendRequest(nil, &kmsg.MetadataRequest{Version: 4}, 1), 1000)
 	for range 4 {
 		conn, err := net.Dial("tcp", s.heavy.bootstrap[0])
-		s.ok(err)
+		s.Must(err)
 		context.AfterFunc(t.Context(), func() { conn.Close() })
 		s.repeat(1, func(context.Context) { conn.Write(requests) })
 		s.repeat(1, func(context.Context) { io.Copy(io.Discard, conn) })
@@ -118,7 +118,7 @@ func TestOverloadOfAGatewaysCPU(t *testing.T) {
 
 func TestOverloadOfAGatewaysMemory(t *testing.T) {
 	s := startShared(t, testkit.PlaygroundOptions{}, "queued.max.request.bytes=8388608", "socket.request.max.bytes=2097152")
-	s.heavy.createTopic("load", 1, 1)
+	s.heavy.CreateTopic("load", 1, 1)
 	// Slow uploads hold their memory for long.
 	link := testkit.StartLink(t, s.heavy.bootstrap[0])
 	link.In.Limit(2 << 20)
@@ -132,7 +132,7 @@ func TestOverloadOfALink(t *testing.T) {
 	s := startShared(t, testkit.PlaygroundOptions{})
 	link := testkit.StartLink(t, s.Process("storage-1").Addresses["grpc"])
 	s.restartWith("storage-1", "advertised.grpc.listeners="+link.Address)
-	s.heavy.createTopic("load", 1, 1)
+	s.heavy.CreateTopic("load", 1, 1)
 	link.In.Limit(1 << 20)
 	s.heavy.keepProducing(8, 200<<10)
 	s.expect("the link to node 1", `\d{3} ms on the link`, "Add storage nodes")
@@ -140,8 +140,8 @@ func TestOverloadOfALink(t *testing.T) {
 
 func TestOverloadOfADisk(t *testing.T) {
 	s := startShared(t, testkit.PlaygroundOptions{})
-	s.heavy.createTopic("load", 1, 1)
-	s.light.createTopic("load", 1, 1)
+	s.heavy.CreateTopic("load", 1, 1)
+	s.light.CreateTopic("load", 1, 1)
 	s.slowDownWrites(1)
 	s.heavy.keepProducing(8, 100<<10)
 	s.light.keepProducing(1, 20<<10)
@@ -157,9 +157,9 @@ func TestOverloadOfADisk(t *testing.T) {
 
 func TestOverloadOfFollowers(t *testing.T) {
 	s := startShared(t, testkit.PlaygroundOptions{Storage: 2})
-	s.heavy.createTopic("load", 1, 2)
-	topics, err := s.heavy.admin.ListTopics(t.Context(), "load")
-	s.ok(err)
+	s.heavy.CreateTopic("load", 1, 2)
+	topics, err := s.heavy.AdminClient.ListTopics(t.Context(), "load")
+	s.Must(err)
 	replicas := topics["load"].Partitions[0].Replicas
 	s.slowDownWrites(replicas[1])
 	s.heavy.keepProducing(8, 100<<10)
@@ -173,7 +173,7 @@ func TestOverloadOfTheObjectStore(t *testing.T) {
 		"rsm.config.access.key=a", "rsm.config.secret.key=b")...)
 	s.heavy.archive("archive", 150_000)
 	link.Out.Limit(1 << 20)
-	consumer := s.heavy.newClient(kgo.ConsumeTopics("archive"))
+	consumer := s.heavy.NewClient(kgo.ConsumeTopics("archive"))
 	s.repeat(1, func(ctx context.Context) { consumer.PollFetches(ctx) })
 	s.expect("the object store", "slow reads take", "Scale the object store")
 }

@@ -66,26 +66,26 @@ func (c *cluster) createOrders(partitions int32) {
 	for p := range partitions {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: []int32{1, 2}})
 	}
-	resp, err := (&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: 30_000}).RequestWith(c.t.Context(), c.client)
-	c.ok(err)
-	c.ok(kerr.ErrorForCode(resp.Topics[0].ErrorCode))
+	resp, err := (&kmsg.CreateTopicsRequest{Topics: []kmsg.CreateTopicsRequestTopic{topic}, TimeoutMillis: 30_000}).RequestWith(c.t.Context(), c.Client)
+	c.Must(err)
+	c.Must(kerr.ErrorForCode(resp.Topics[0].ErrorCode))
 }
 
 func TestLaggingReplicaRunbook(t *testing.T) {
 	t.Parallel()
 	b := runbook{startProcesses(t, testkit.PlaygroundOptions{Storage: 2}, "broker.session.timeout.ms=6000", "broker.heartbeat.interval.ms=500"), "lagging-replica"}
 	b.createOrders(1)
-	b.produce(b.client, "orders", 10, 0)
+	b.produce(b.Client, "orders", 10, 0)
 	b.awaitHealthy()
 	b.await(`follower_ack_waits_total\{follower="2"\} [1-9]`, b.metrics("storage-1"))
 
 	b.Pause("storage-2")
-	b.client.Produce(t.Context(), &kgo.Record{Topic: "orders"}, nil)
+	b.Client.Produce(t.Context(), &kgo.Record{Topic: "orders"}, nil)
 	b.await(`follower_ack_pending_seconds\{follower="2"\} (0\.|[1-9])`, b.metrics("storage-1"))
 	b.Kill("storage-2")
 	b.look("Find the replica", `exit 0\n.*Node 2 is down.*orders:0.*exit 3`)
 
-	b.produce(b.client, "orders", 4000, 0)
+	b.produce(b.Client, "orders", 4000, 0)
 	b.run("chancery configs set node 1 leader.replication.throttled.rate=1000",
 		"chancery configs set topic orders min.insync.replicas=2 leader.replication.throttled.replicas=*")
 	b.Start("storage-2")
@@ -102,7 +102,7 @@ func TestHotPartitionRunbook(t *testing.T) {
 	t.Parallel()
 	b := runbook{startProcesses(t, testkit.PlaygroundOptions{Storage: 2}), "hot-partition"}
 	b.createOrders(4)
-	importer := b.newClient(kgo.ClientID("importer"))
+	importer := b.NewClient(kgo.ClientID("importer"))
 	b.produce(importer, "orders", 1000, 0)
 	b.look("Find the partition and its producer", `orders.*exit 0\n.*orders:0: .* on node 1, 100%.*\n.*importer.*exit 0\n.*customer-7.*exit 0`)
 	b.await(`top_client_bytes_per_second\{client_id="importer"`, b.metrics("gateway-1"))
@@ -117,7 +117,7 @@ func TestHotPartitionRunbook(t *testing.T) {
 
 // consume runs a member of billing that cannot get past a record, and keeps committing the offset that it has reached.
 func (c *cluster) consume(poison int64) (stop func()) {
-	client := c.newClient(kgo.ClientID("biller"), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
+	client := c.NewClient(kgo.ClientID("biller"), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	ctx, cancel := context.WithCancel(c.t.Context())
 	var wg sync.WaitGroup
@@ -146,8 +146,8 @@ func (c *cluster) consume(poison int64) (stop func()) {
 func TestStuckGroupRunbook(t *testing.T) {
 	t.Parallel()
 	b := runbook{startProcesses(t, testkit.PlaygroundOptions{}), "stuck-group"}
-	b.createTopic("orders", 1, 1)
-	b.produce(b.client, "orders", 100, 0)
+	b.CreateTopic("orders", 1, 1)
+	b.produce(b.Client, "orders", 100, 0)
 	stop := b.consume(42)
 	b.look("Find the cause", `offset does not advance.*58 records.*orders:0 is at offset 42.*exit 3\n.*biller.*exit 0`)
 	b.look("Look at the record", `"offset": ?42.*exit 0`)
@@ -172,23 +172,23 @@ func (c *cluster) hang(topic string, producerID int64) {
 	builder := recordbatch.NewBuilder(recordbatch.NewCodecs(), o)
 	builder.Append(time.Now().UnixMilli(), nil, []byte("late"))
 	batch, err := builder.Build()
-	c.ok(err)
+	c.Must(err)
 	req := kmsg.ProduceRequest{TransactionID: new("forgotten"), Acks: -1, TimeoutMillis: 30_000, Topics: []kmsg.ProduceRequestTopic{
 		{Topic: topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}},
 	}}
-	resp, err := req.RequestWith(c.t.Context(), c.newClient(kgo.MaxVersions(kversion.V3_5_0())))
-	c.ok(err)
-	c.ok(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
+	resp, err := req.RequestWith(c.t.Context(), c.NewClient(kgo.MaxVersions(kversion.V3_5_0())))
+	c.Must(err)
+	c.Must(kerr.ErrorForCode(resp.Topics[0].Partitions[0].ErrorCode))
 }
 
 func TestHangingTransactionRunbook(t *testing.T) {
 	t.Parallel()
 	b := runbook{startProcesses(t, testkit.PlaygroundOptions{}, "transaction.partition.verification.enable=false",
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms=100"), "hanging-transaction"}
-	b.createTopic("orders", 1, 1)
-	b.produce(b.client, "orders", 42, 0)
+	b.CreateTopic("orders", 1, 1)
+	b.produce(b.Client, "orders", 42, 0)
 	b.hang("orders", 7777)
-	b.produce(b.client, "orders", 10, 0)
+	b.produce(b.Client, "orders", 10, 0)
 	b.SetProperty(b.Process("storage-1"), "transaction.max.timeout.ms", "500")
 	b.Stop("storage-1")
 	b.Restart("storage-1")
@@ -198,8 +198,8 @@ func TestHangingTransactionRunbook(t *testing.T) {
 	b.do("Abort it")
 	b.awaitLag("billing", "0 records, 0h, 0 blocked.*")
 
-	checkout := b.newClient(kgo.TransactionalID("checkout"), kgo.TransactionTimeout(10*time.Minute))
-	b.ok(checkout.BeginTransaction())
+	checkout := b.NewClient(kgo.TransactionalID("checkout"), kgo.TransactionTimeout(10*time.Minute))
+	b.Must(checkout.BeginTransaction())
 	b.produce(checkout, "orders", 1, 0)
 	b.look("Find it", `keeps its transaction open.*transactions terminate checkout.*exit 3\n.*exit 0`)
 	b.do("Terminate a live one")
@@ -217,13 +217,13 @@ func TestStoreAwayRunbook(t *testing.T) {
 		"remote.log.storage.system.enable=true", "remote.log.storage.manager.class.name=s3", "rsm.config.bucket=segments",
 		"rsm.config.endpoint="+proxy.Endpoint, "rsm.config.region="+s3.Region, "rsm.config.access.key="+s3.AccessKey,
 		"rsm.config.secret.key="+s3.SecretKey), "store-away"}
-	b.createTopic("orders", 1, 1, "remote.storage.enable=true", "segment.bytes=1048576")
+	b.CreateTopic("orders", 1, 1, "remote.storage.enable=true", "segment.bytes=1048576")
 	b.await(`none has been closed yet`, func() string { return b.run(b.commands("Check")[0]) })
 
 	proxy.Script(func(string, *http.Request) s3.Fault {
 		return s3.Fault{Status: http.StatusForbidden, Code: "AccessDenied"}
 	})
-	b.produce(b.client, "orders", 2500, 0)
+	b.produce(b.Client, "orders", 2500, 0)
 	b.look("Find the cause", `object store fail.*orders:0: \d segments.*AccessDenied.*node 1 is full in about.*exit 3`)
 	b.look("Gain time", `storage-1.*exit 0\n.*orders.*exit 0`)
 

@@ -141,7 +141,7 @@ func BenchmarkMetadataFolder(b *testing.B) {
 	var peak int64
 	for change := 1; change <= 60000; change++ {
 		value := fmt.Sprint(strings.Repeat("1000000000:1000000000,", 186), change, ":1")
-		results, err := c.admin.AlterTopicConfigs(b.Context(), []kadm.AlterConfig{{Name: "leader.replication.throttled.replicas", Value: &value}}, topics...)
+		results, err := c.AdminClient.AlterTopicConfigs(b.Context(), []kadm.AlterConfig{{Name: "leader.replication.throttled.replicas", Value: &value}}, topics...)
 		ok(b, err)
 		ok(b, results[0].Err)
 		if change%100 == 0 {

@@ -12,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -23,21 +22,19 @@ const timeout = 2 * time.Minute
 
 var ok = testkit.Must
 
-// cluster is a running cluster with a client.
+// cluster knows its processes, to measure them.
 type cluster struct {
+	*testkit.Cluster
 	t       testing.TB
 	address string
 	pids    []int
-	client  *kgo.Client
-	admin   *kadm.Client
 }
 
 func connect(t testing.TB, address string) *cluster {
-	client := testkit.NewClient(t, kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
-		kgo.MetadataMinAge(50*time.Millisecond))
-	admin := kadm.NewClient(client)
-	admin.SetTimeoutMillis(int32(timeout.Milliseconds()))
-	return &cluster{t: t, address: address, client: client, admin: admin}
+	c := testkit.Connect(t, []string{address},
+		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(50*time.Millisecond))
+	c.AdminClient.SetTimeoutMillis(int32(timeout.Milliseconds()))
+	return &cluster{Cluster: c, t: t, address: address}
 }
 
 // single is `chancery all` as a process of its own.
@@ -110,7 +107,7 @@ func (c *cluster) createUnder(prefix string, topics, partitions int, replicas in
 		for ; next < topics && len(names)*partitions < 2000; next++ {
 			names = append(names, fmt.Sprint(prefix, "t", next))
 		}
-		created, err := c.admin.CreateTopics(c.t.Context(), int32(partitions), replicas, nil, names...)
+		created, err := c.AdminClient.CreateTopics(c.t.Context(), int32(partitions), replicas, nil, names...)
 		ok(c.t, err)
 		ok(c.t, created.Error())
 		for _, name := range names {

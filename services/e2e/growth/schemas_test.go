@@ -25,7 +25,7 @@ type bulk struct {
 }
 
 func newBulk(s *single, name string, turnBytes int, value []byte, configs ...string) *bulk {
-	testkit.CreateTopic(s.t.Context(), s.t, s.admin, name, 4, 1, configs...)
+	s.CreateTopic(name, 4, 1, configs...)
 	w := &bulk{name: name, server: s, conn: s.dial(), batch: batchOf(slices.Repeat([][]byte{value}, 63)...), turnBytes: turnBytes}
 	for i := range int32(4) {
 		w.partitions = append(w.partitions, partition{topic: name, index: i})

@@ -60,7 +60,7 @@ func TestIdlePartitionsOfASession(t *testing.T) {
 		expect("the records after a seek", all[0], timeout, records)
 
 		s.drain(t)
-		_, err := c.admin.DeleteRecords(ctx, kadm.Offsets{"t0": {0: {Topic: "t0", At: 1}}})
+		_, err := c.AdminClient.DeleteRecords(ctx, kadm.Offsets{"t0": {0: {Topic: "t0", At: 1}}})
 		ok(t, err)
 		expect("the log start offset", all[0], 0, func(r result) bool { return r.LogStartOffset == 1 })
 
@@ -86,17 +86,17 @@ func TestIdlePartitionsOfASession(t *testing.T) {
 		s.drain(t)
 		ok(t, producer.produce(nil, all[4]))
 		deny := kadm.NewACLs().Deny("User:*").DenyHosts("*").Topics("t4").ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
-		_, err = c.admin.CreateACLs(ctx, deny)
+		_, err = c.AdminClient.CreateACLs(ctx, deny)
 		ok(t, err)
 		for range 2 {
 			expect("a denial", all[4], 0, func(r result) bool { return r.ErrorCode == kerr.TopicAuthorizationFailed.Code && !records(r) })
 		}
-		_, err = c.admin.DeleteACLs(ctx, deny)
+		_, err = c.AdminClient.DeleteACLs(ctx, deny)
 		ok(t, err)
 		expect("the records that were denied", all[4], timeout, records)
 
 		s.drain(t)
-		_, err = c.admin.DeleteTopic(ctx, "t5")
+		_, err = c.AdminClient.DeleteTopic(ctx, "t5")
 		ok(t, err)
 		expect("the deletion", all[5], 0, func(r result) bool { return r.ErrorCode == kerr.UnknownTopicOrPartition.Code })
 	}
@@ -130,7 +130,7 @@ func TestSessionAcrossLeaderChanges(t *testing.T) {
 			for range 5 {
 				to := all[rand.IntN(len(all))]
 				want[to]++
-				c.client.Produce(t.Context(), &kgo.Record{Topic: to.topic, Partition: to.index}, nil)
+				c.Client.Produce(t.Context(), &kgo.Record{Topic: to.topic, Partition: to.index}, nil)
 			}
 			wait.For(t, "the session to deliver every record", func() bool {
 				s.must(t, timeout)

@@ -14,7 +14,7 @@ import (
 func TestThePortOfAllOpensWhenItServes(t *testing.T) {
 	s := startSingle(t)
 	all := s.create(20, 10, 1)
-	_, err := s.admin.FetchOffsets(t.Context(), "readers")
+	_, err := s.AdminClient.FetchOffsets(t.Context(), "readers")
 	ok(t, err)
 	for _, signal := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 		s.stop(signal)

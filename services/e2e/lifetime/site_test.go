@@ -28,15 +28,13 @@ var zones = []string{"a", "b", "c"}
 
 // settings shorten every interval from minutes or days to seconds, and keep the internal topics small.
 func settings(store string) map[string]string {
-	return map[string]string{
+	return testkit.IgnoringDiskUsage(map[string]string{
 		"console.listeners": "", "auto.create.topics.enable": "false", "shutdown.delay.ms": "0",
 		"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "2",
 		"broker.heartbeat.interval.ms": "500", "broker.session.timeout.ms": "4000", "replica.lag.time.max.ms": "4000",
 		"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "500", "log.cleaner.backoff.ms": "300", "log.segment.delete.delay.ms": "500",
 
 		"balancer.interval.ms": "500", "balancer.rebuild.delay.ms": "3000", "balancer.join.delay.ms": "1000", "balancer.stall.timeout.ms": "15000",
-		// A well-filled test machine must not cause moves.
-		"balancer.disk.high.percent": "100", "balancer.disk.low.percent": "99",
 
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": store,
 		"remote.log.manager.task.interval.ms": "300", "remote.log.manager.task.retry.backoff.max.ms": "500",
@@ -48,7 +46,7 @@ func settings(store string) map[string]string {
 		"group.min.session.timeout.ms": millis(memberSession), "group.consumer.min.session.timeout.ms": millis(memberSession),
 		"group.consumer.heartbeat.interval.ms": "200", "group.consumer.min.heartbeat.interval.ms": "200",
 		"group.share.heartbeat.interval.ms": "200", "group.share.min.heartbeat.interval.ms": "200", "group.share.assignment.interval.ms": "0",
-	}
+	})
 }
 
 // site is one cluster in three zones, with the addresses of the Helm chart.

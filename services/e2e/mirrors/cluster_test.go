@@ -1,10 +1,8 @@
 package mirrors
 
 import (
-	"context"
 	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"testing"
 	"time"
@@ -20,11 +18,10 @@ import (
 
 // cluster is a Chancery with a client and the command line.
 type cluster struct {
+	*testkit.Cluster
 	t *testing.T
 	// address is where links, commands and the cluster's own client connect.
 	address string
-	client  *kgo.Client
-	admin   *kadm.Client
 	shell   *testkit.Shell
 	// One of them is set.
 	all        *testkit.All
@@ -33,13 +30,11 @@ type cluster struct {
 
 // quick has short intervals and few internal partitions, with the given properties on top.
 func quick(more map[string]string) map[string]string {
-	properties := map[string]string{
+	properties := testkit.IgnoringDiskUsage(map[string]string{
 		"mirroring.sync.interval.ms": "200", "mirroring.configs.interval.ms": "200", "offsets.topic.num.partitions": "3",
 		"transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "2",
 		"group.initial.rebalance.delay.ms": "0", "auto.create.topics.enable": "false",
-		// How full this machine's disk is must not matter.
-		"balancer.disk.high.percent": "100", "balancer.disk.low.percent": "100", "balancer.disk.forecast.ms": "0",
-	}
+	})
 	maps.Copy(properties, more)
 	return properties
 }
@@ -66,53 +61,25 @@ func startProcesses(t *testing.T, o testkit.PlaygroundOptions) *cluster {
 	return c
 }
 
-func connectTo(t *testing.T, address string) *cluster {
-	c := &cluster{t: t, address: address, shell: testkit.NewShell(t, address)}
-	c.client = newClient(t, address)
-	c.admin = kadm.NewClient(c.client)
-	return c
-}
-
-// newClient returns a client whose records name their partitions.
-func newClient(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
-	t.Helper()
-	return testkit.NewClient(t, append([]kgo.Opt{
-		kgo.SeedBrokers(address), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100 * time.Millisecond),
-	}, options...)...)
+// connectTo returns a cluster with clients whose records name their partitions.
+func connectTo(t *testing.T, address string, options ...kgo.Opt) *cluster {
+	options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
+	connected := testkit.Connect(t, []string{address}, options...)
+	return &cluster{Cluster: connected, t: t, address: address, shell: testkit.NewShell(t, address)}
 }
 
 var must = testkit.Must
 
-// limited returns a context that ends a test which hangs.
-func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), wait.DefaultLimit)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-var exitStatus = regexp.MustCompile(`\[(exit status|signal:) [^\n]*\]\n$`)
-
 // run runs chancery with arguments in the shell's syntax, and returns its output. It must succeed.
 func (c *cluster) run(format string, args ...any) string {
 	c.t.Helper()
-	line := "chancery " + fmt.Sprintf(format, args...)
-	out := c.shell.Run(line)
-	if exitStatus.MatchString(out) {
-		c.t.Fatalf("%s:\n%s", line, out)
-	}
-	return out
-}
-
-// createTopic takes configs as key=value.
-func (c *cluster) createTopic(name string, partitions int32, configs ...string) {
-	c.t.Helper()
-	testkit.CreateTopic(limited(c.t), c.t, c.admin, name, partitions, -1, configs...)
+	return c.shell.MustRun("chancery " + fmt.Sprintf(format, args...))
 }
 
 // write appends one batch with the values.
 func (c *cluster) write(topic string, partition int32, values ...string) {
 	c.t.Helper()
-	writeWith(c.t, c.client, topic, partition, values...)
+	writeWith(c.t, c.Client, topic, partition, values...)
 }
 
 func writeWith(t *testing.T, client *kgo.Client, topic string, partition int32, values ...string) {
@@ -121,12 +88,12 @@ func writeWith(t *testing.T, client *kgo.Client, topic string, partition int32, 
 	for i, value := range values {
 		records[i] = &kgo.Record{Topic: topic, Partition: partition, Key: []byte(value), Value: []byte(value)}
 	}
-	must(t, client.ProduceSync(limited(t), records...).FirstErr())
+	must(t, client.ProduceSync(wait.Context(t), records...).FirstErr())
 }
 
 // endOffsets returns the high watermarks of a topic by partition.
 func (c *cluster) endOffsets(topic string) ([]int64, error) {
-	return byPartition(c.admin.ListEndOffsets(limited(c.t), topic))
+	return byPartition(c.AdminClient.ListEndOffsets(wait.Context(c.t), topic))
 }
 
 func byPartition(listed kadm.ListedOffsets, err error) (offsets []int64, _ error) {
@@ -162,7 +129,7 @@ func (c *cluster) awaitCopy(source *cluster, topics ...string) {
 func (c *cluster) awaitMirror(topic, what string, passes func(report.Mirror) bool) (row report.Mirror) {
 	c.t.Helper()
 	wait.Until(c.t, topic+" "+what, func() error {
-		result, err := report.Mirrors.Get(limited(c.t), c.client, report.Query{Topics: []string{topic}})
+		result, err := report.Mirrors.Get(wait.Context(c.t), c.Client, report.Query{Topics: []string{topic}})
 		if err != nil || len(result.Rows) != 1 || !passes(result.Rows[0]) {
 			return fmt.Errorf("got %+v (%w)", result, err)
 		}
@@ -181,7 +148,7 @@ func (c *cluster) awaitState(topic string, state mirror.State) report.Mirror {
 func (c *cluster) awaitLink(link, what string, passes func(report.MirrorLink) bool) (row report.MirrorLink) {
 	c.t.Helper()
 	wait.Until(c.t, "the link "+link+" "+what, func() error {
-		result, err := report.Links.Get(limited(c.t), c.client, report.Query{Link: link})
+		result, err := report.Links.Get(wait.Context(c.t), c.Client, report.Query{Link: link})
 		if err != nil || len(result.Rows) != 1 || !passes(result.Rows[0]) {
 			return fmt.Errorf("got %+v (%w)", result, err)
 		}

@@ -31,7 +31,7 @@ import (
 func wantChange(t *testing.T, client kmsg.Requestor, change mirror.Change, want errcode.Code) {
 	t.Helper()
 	req := mirror.Request(false, change)
-	resp, err := client.Request(limited(t), req)
+	resp, err := client.Request(wait.Context(t), req)
 	must(t, err)
 	refusals, err := mirror.Refusals(req, resp)
 	must(t, err)
@@ -43,7 +43,7 @@ func wantChange(t *testing.T, client kmsg.Requestor, change mirror.Change, want 
 // wantReport asks for a report, and checks the code of the answer.
 func wantReport[T any](t *testing.T, client *kgo.Client, kind report.Kind[T], q report.Query, want errcode.Code) []T {
 	t.Helper()
-	result, err := kind.Get(limited(t), client, q)
+	result, err := kind.Get(wait.Context(t), client, q)
 	if errcode.Of(err) != want {
 		t.Errorf("%s with %+v: got %v, want %s", kind, q, err, want.Name())
 	}
@@ -52,12 +52,12 @@ func wantReport[T any](t *testing.T, client *kgo.Client, kind report.Kind[T], q 
 
 func (c *cluster) prefixOf(tenant string) string {
 	c.t.Helper()
-	return wantReport(c.t, c.client, report.Tenants, report.Query{TenantName: tenant}, errcode.None)[0].Configs["prefix"]
+	return wantReport(c.t, c.Client, report.Tenants, report.Query{TenantName: tenant}, errcode.None)[0].Configs["prefix"]
 }
 
 func readValues(t *testing.T, client *kgo.Client, count int) (values []string) {
 	t.Helper()
-	for ctx := limited(t); len(values) < count; {
+	for ctx := wait.Context(t); len(values) < count; {
 		fetches := client.PollFetches(ctx)
 		must(t, fetches.Err0())
 		fetches.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
@@ -76,7 +76,7 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 	c.run("tenants create acme listeners=ACME")
 	acme, prefix := connectTo(t, inside), c.prefixOf("acme")
 	for _, topic := range []string{"orders", "outside", "spare"} {
-		source.createTopic(topic, 1)
+		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a", "b")
 	}
 	c.run("links create in --source %s --topics 'orders|spare' --tenant acme", source.address)
@@ -86,15 +86,15 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 
 	link := &mirror.Link{Name: "mine", Source: []string{source.address}}
 	for _, action := range []mirror.Action{mirror.CreateLink, mirror.AlterLink, mirror.DeleteLink, mirror.Reverse, mirror.Follow, mirror.Finish} {
-		wantChange(t, acme.client, mirror.Change{Action: action, Link: link, Topic: "orders"}, errcode.ClusterAuthorizationFailed)
+		wantChange(t, acme.Client, mirror.Change{Action: action, Link: link, Topic: "orders"}, errcode.ClusterAuthorizationFailed)
 	}
-	wantChange(t, acme.client, mirror.Change{Action: mirror.Pause, Topic: "outside"}, errcode.UnknownTopicOrPartition)
+	wantChange(t, acme.Client, mirror.Change{Action: mirror.Pause, Topic: "outside"}, errcode.UnknownTopicOrPartition)
 	outsideID := c.awaitState("outside", mirror.Mirroring).TopicID
-	wantChange(t, acme.client, mirror.Change{Action: mirror.Resync, Recreate: true, Topic: "orders", TopicID: outsideID}, errcode.InconsistentTopicId)
-	wantReport(t, acme.client, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
-	wantReport(t, acme.client, report.LinkPreview, report.Query{ProposedLink: link}, errcode.ClusterAuthorizationFailed)
-	wantReport(t, acme.client, report.MirrorComparisons, report.Query{Topics: []string{"orders"}, Link: "out"}, errcode.ClusterAuthorizationFailed)
-	if rows := wantReport(t, acme.client, report.Mirrors, report.Query{}, errcode.None); len(rows) != 2 || rows[0].Name != "orders" {
+	wantChange(t, acme.Client, mirror.Change{Action: mirror.Resync, Recreate: true, Topic: "orders", TopicID: outsideID}, errcode.InconsistentTopicId)
+	wantReport(t, acme.Client, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, acme.Client, report.LinkPreview, report.Query{ProposedLink: link}, errcode.ClusterAuthorizationFailed)
+	wantReport(t, acme.Client, report.MirrorComparisons, report.Query{Topics: []string{"orders"}, Link: "out"}, errcode.ClusterAuthorizationFailed)
+	if rows := wantReport(t, acme.Client, report.Mirrors, report.Query{}, errcode.None); len(rows) != 2 || rows[0].Name != "orders" {
 		t.Errorf("got %+v, want the tenant's two mirrors", rows)
 	}
 	if out := c.shell.Run("chancery tenants delete acme --delete-topics"); !strings.Contains(out, "link in") {
@@ -129,11 +129,10 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 		return fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=%s\nsasl.password=%s\nssl.ca.location=%s\n",
 			user, password, login.CAFile)
 	}
-	connect := func(user, password string) *kgo.Client {
-		return newClient(t, p.Bootstrap[0], kgo.DialTLSConfig(login.TLS), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
+	connect := func(user, password string) *cluster {
+		return connectTo(t, p.Bootstrap[0], kgo.DialTLSConfig(login.TLS), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
 	}
-	c := &cluster{t: t, address: p.Bootstrap[0], shell: testkit.NewShell(t, p.Bootstrap[0]), client: connect(login.User, login.Password)}
-	c.admin = kadm.NewClient(c.client)
+	c := connect(login.User, login.Password)
 	must(t, os.WriteFile(filepath.Join(c.shell.Dir, "admin.properties"), properties(login.User, login.Password), 0o600))
 	run := func(format string, args ...any) {
 		t.Helper()
@@ -142,12 +141,12 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	credentials := filepath.Join(p.Dir(), "credentials", "self.properties")
 	must(t, os.MkdirAll(filepath.Dir(credentials), 0o700))
 	must(t, os.WriteFile(credentials, properties("link", password), 0o600))
-	_, err := c.admin.AlterUserSCRAMs(limited(t), nil, []kadm.UpsertSCRAM{
+	_, err := c.AdminClient.AlterUserSCRAMs(wait.Context(t), nil, []kadm.UpsertSCRAM{
 		{User: "link", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password},
 		{User: "owner", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "another"},
 	})
 	must(t, err)
-	c.createTopic("orders", 1)
+	c.CreateTopic("orders", 1, -1)
 	c.write("orders", 0, "a", "b")
 	run("tenants create acme")
 	run("acls add --principal link --topic orders --group '*' --operation read,describe")
@@ -159,7 +158,7 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 		t.Errorf("got %+v, want a new topic id", row)
 	}
 
-	owner, query := connect("owner", "another"), report.Query{Topics: []string{stored}}
+	owner, query := connect("owner", "another").Client, report.Query{Topics: []string{stored}}
 	pause := mirror.Change{Action: mirror.Pause, Topic: stored}
 	wantChange(t, owner, pause, errcode.TopicAuthorizationFailed)
 	if rows := wantReport(t, owner, report.Mirrors, report.Query{}, errcode.None); len(rows) > 0 {
@@ -175,7 +174,7 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	wantReport(t, owner, report.Links, report.Query{}, errcode.ClusterAuthorizationFailed)
 	wantReport(t, owner, report.MirrorComparisons, query, errcode.None)
 	wantReport(t, owner, report.MirrorChecks, query, errcode.TopicAuthorizationFailed)
-	wantChange(t, c.client, mirror.Change{Action: mirror.Seal, Topic: stored}, errcode.ClusterAuthorizationFailed)
+	wantChange(t, c.Client, mirror.Change{Action: mirror.Seal, Topic: stored}, errcode.ClusterAuthorizationFailed)
 
 	pki := filepath.Dir(login.CAFile)
 	tls := fmt.Sprintf("--keystore %s/admin.pem --truststore %s", pki, login.CAFile)
@@ -189,13 +188,13 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 	run("links describe self -o json > report")
 	p.Stop("mirroring-1")
 	wait.Until(t, "the instance to leave", func() error {
-		result, err := report.Mirrors.Get(limited(t), c.client, query)
+		result, err := report.Mirrors.Get(wait.Context(t), c.Client, query)
 		if err != nil || len(result.Rows) != 1 || !slices.Contains(result.Missing, report.NoMirroringInstance) {
 			return fmt.Errorf("got %+v (%w)", result, err)
 		}
 		return nil
 	})
-	wantReport(t, c.client, report.MirrorComparisons, query, errcode.BrokerNotAvailable)
+	wantReport(t, c.Client, report.MirrorComparisons, query, errcode.BrokerNotAvailable)
 	for _, dir := range []string{c.shell.Dir, p.Dir()} {
 		if got := slices.DeleteFunc(filesWith(t, dir, password), func(path string) bool { return path == credentials }); len(got) > 0 {
 			t.Errorf("the link's password is in %v", got)
@@ -234,27 +233,27 @@ func filesWith(t *testing.T, dir, text string) (paths []string) {
 func TestEveryKindOfGroupReadsAMirrorAndNoProducerWrites(t *testing.T) {
 	t.Parallel()
 	source, c := startOne(t, nil), startOne(t, nil)
-	source.createTopic("t", 1)
+	source.CreateTopic("t", 1, -1)
 	source.write("t", 0, "a", "b")
 	c.run("links create old --source %s --topics t", source.address)
 	c.awaitCopy(source, "t")
 	c.run("configs set group shared share.auto.offset.reset=earliest")
 	for _, group := range []kgo.Opt{kgo.ConsumerGroup("classic"), kgo.ShareGroup("shared")} {
-		if got := readValues(t, newClient(t, c.address, group, kgo.ConsumeTopics("t")), 2); !slices.Equal(got, []string{"a", "b"}) {
+		if got := readValues(t, c.NewClient(group, kgo.ConsumeTopics("t")), 2); !slices.Equal(got, []string{"a", "b"}) {
 			t.Errorf("got %v, want the source's records", got)
 		}
 	}
-	err := c.client.ProduceSync(limited(t), &kgo.Record{Topic: "t"}).FirstErr()
+	err := c.Client.ProduceSync(wait.Context(t), &kgo.Record{Topic: "t"}).FirstErr()
 	if err == nil || !strings.Contains(err.Error(), errcode.PolicyViolation.Name()) {
 		t.Errorf("a produce: got %v, want POLICY_VIOLATION", err)
 	}
 
-	id, epoch, err := newClient(t, c.address, kgo.TransactionalID("tx")).ProducerID(limited(t))
+	id, epoch, err := c.NewClient(kgo.TransactionalID("tx")).ProducerID(wait.Context(t))
 	must(t, err)
 	add := &kmsg.AddPartitionsToTxnRequest{
 		TransactionalID: "tx", ProducerID: id, ProducerEpoch: epoch, Topics: []kmsg.AddPartitionsToTxnRequestTopic{{Topic: "t", Partitions: []int32{0}}},
 	}
-	resp, err := add.RequestWith(limited(t), c.client)
+	resp, err := add.RequestWith(wait.Context(t), c.Client)
 	must(t, err)
 	if got := errcode.Code(resp.Topics[0].Partitions[0].ErrorCode); got != errcode.PolicyViolation {
 		t.Errorf("AddPartitionsToTxn: got %s, want POLICY_VIOLATION", got.Name())
@@ -264,27 +263,26 @@ func TestEveryKindOfGroupReadsAMirrorAndNoProducerWrites(t *testing.T) {
 func TestAnOpenTransactionAtTheSourceDoesNotHoldAPromotion(t *testing.T) {
 	t.Parallel()
 	source, c := startOne(t, nil), startOne(t, nil)
-	source.createTopic("t", 1)
-	producer := newClient(t, source.address, kgo.TransactionalID("tx"), kgo.TransactionTimeout(15*time.Minute))
+	source.CreateTopic("t", 1, -1)
+	producer := source.NewClient(kgo.TransactionalID("tx"), kgo.TransactionTimeout(15*time.Minute))
 	must(t, producer.BeginTransaction())
 	writeWith(t, producer, "t", 0, "open")
 	c.run("links create old --source %s --topics t", source.address)
 	c.awaitCopy(source, "t")
 	c.run("mirrors promote t --execute")
 	c.write("t", 0, "new")
-	if got := readValues(t, newClient(t, c.address, kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted())), 1); got[0] != "new" {
+	if got := readValues(t, c.NewClient(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted())), 1); got[0] != "new" {
 		t.Errorf("got %v, want only the new record", got)
 	}
 }
 
 func TestUpgradeOfAControllerIsTakenBackWhileMirroring(t *testing.T) {
-	released := os.Getenv("CHANCERY_RELEASED_BINARY")
-	if released == "" {
-		t.Skip("run make test-upgrade, or set CHANCERY_RELEASED_BINARY to a build of the last release")
-	}
-	t.Parallel()
+	testkit.FromEachRelease(t, takeBackTheController)
+}
+
+func takeBackTheController(t *testing.T, released string) {
 	source, c := startOne(t, nil), startProcesses(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
-	source.createTopic("t", 1)
+	source.CreateTopic("t", 1, -1)
 	c.run("links create old --source %s --topics t", source.address)
 	c.awaitState("t", mirror.Mirroring)
 	help, err := exec.CommandContext(t.Context(), released, "--help").Output()
@@ -307,7 +305,7 @@ func TestUpgradeOfAControllerIsTakenBackWhileMirroring(t *testing.T) {
 		}
 		return nil
 	})
-	c.createTopic("ordinary", 1)
+	c.CreateTopic("ordinary", 1, -1)
 	if knowsMirrors {
 		source.write("t", 0, "under the released controller")
 		c.awaitCopy(source, "t")

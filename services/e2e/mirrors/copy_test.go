@@ -3,6 +3,7 @@ package mirrors
 import (
 	"fmt"
 	"math/rand/v2"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -30,10 +31,10 @@ func withTiering(t *testing.T) map[string]string {
 // readUpTo returns a line for each record and marker of partition 0 that a consumer gets below an offset.
 func (c *cluster) readUpTo(topic string, end int64, level kgo.IsolationLevel) (lines []string) {
 	c.t.Helper()
-	consumer := newClient(c.t, c.address, kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(),
+	consumer := c.NewClient(kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	defer consumer.Close()
-	for ctx, next := limited(c.t), int64(0); next < end; {
+	for ctx, next := wait.Context(c.t), int64(0); next < end; {
 		fetches := consumer.PollFetches(ctx)
 		must(c.t, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) {
@@ -62,7 +63,7 @@ func (c *cluster) wantSameRecords(source *cluster, topic string) (uncommitted, c
 	}
 	return count(kgo.ReadUncommitted(), func(c *cluster) ([]int64, error) { return c.endOffsets(topic) }),
 		count(kgo.ReadCommitted(), func(c *cluster) ([]int64, error) {
-			return byPartition(c.admin.ListCommittedOffsets(limited(c.t), topic))
+			return byPartition(c.AdminClient.ListCommittedOffsets(wait.Context(c.t), topic))
 		})
 }
 
@@ -70,7 +71,7 @@ func (c *cluster) wantSameRecords(source *cluster, topic string) (uncommitted, c
 func (c *cluster) check(topic string) (total report.Check) {
 	c.t.Helper()
 	for total.EndOffset = -1; total.Offset != total.EndOffset && total.Difference == ""; {
-		result, err := report.MirrorChecks.Get(limited(c.t), c.client, report.Query{Topics: []string{topic}, Positions: []report.Position{total.Position}})
+		result, err := report.MirrorChecks.Get(wait.Context(c.t), c.Client, report.Query{Topics: []string{topic}, Positions: []report.Position{total.Position}})
 		if err != nil || len(result.Rows) != 1 || result.Rows[0].Error != "" {
 			c.t.Fatalf("the check of %s: %+v, %v", topic, result, err)
 		}
@@ -84,7 +85,7 @@ func (c *cluster) check(topic string) (total report.Check) {
 func (c *cluster) awaitTiered(topic string) {
 	c.t.Helper()
 	wait.Until(c.t, "the start of "+topic+" to be only remote", func() error {
-		if starts, err := byPartition(c.admin.ListLocalLogStartOffsets(limited(c.t), topic)); err != nil || starts[0] == 0 {
+		if starts, err := byPartition(c.AdminClient.ListLocalLogStartOffsets(wait.Context(c.t), topic)); err != nil || starts[0] == 0 {
 			return fmt.Errorf("the local log starts at %v (%w)", starts, err)
 		}
 		return nil
@@ -94,7 +95,7 @@ func (c *cluster) awaitTiered(topic string) {
 func (c *cluster) awaitStart(topic string, want int64) {
 	c.t.Helper()
 	wait.Until(c.t, "the start of "+topic, func() error {
-		if starts, err := byPartition(c.admin.ListStartOffsets(limited(c.t), topic)); err != nil || starts[0] != want {
+		if starts, err := byPartition(c.AdminClient.ListStartOffsets(wait.Context(c.t), topic)); err != nil || starts[0] != want {
 			return fmt.Errorf("got %v (%w), want %d", starts, err, want)
 		}
 		return nil
@@ -105,7 +106,7 @@ func (c *cluster) deleteBelow(topic string, offset int64) {
 	c.t.Helper()
 	var offsets kadm.Offsets
 	offsets.AddOffset(topic, 0, offset, -1)
-	deleted, err := c.admin.DeleteRecords(limited(c.t), offsets)
+	deleted, err := c.AdminClient.DeleteRecords(wait.Context(c.t), offsets)
 	must(c.t, err)
 	must(c.t, deleted.Error())
 }
@@ -117,7 +118,7 @@ func (c *cluster) writeLarge(topic string, n int) {
 	for i := range 4 * n {
 		value := make([]byte, 256<<10)
 		random.Read(value)
-		must(c.t, c.client.ProduceSync(limited(c.t), &kgo.Record{Topic: topic, Key: []byte(strconv.Itoa(i % 2)), Value: value}).FirstErr())
+		must(c.t, c.Client.ProduceSync(wait.Context(c.t), &kgo.Record{Topic: topic, Key: []byte(strconv.Itoa(i % 2)), Value: value}).FirstErr())
 	}
 }
 
@@ -136,27 +137,27 @@ func TestCopiesEveryKindOfLog(t *testing.T) {
 	source := startOne(t, withTiering(t))
 	here := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Tiering: 1, Mirroring: 2, Properties: withTiering(t)})
 
-	source.createTopic("codecs", 6)
+	source.CreateTopic("codecs", 6, -1)
 	for _, codec := range []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()} {
-		producer := newClient(t, source.address, kgo.ProducerBatchCompression(codec))
+		producer := source.NewClient(kgo.ProducerBatchCompression(codec))
 		for partition := range int32(6) {
 			writeWith(t, producer, "codecs", partition, strings.Repeat("a", 500), strings.Repeat("b", 500))
 		}
 	}
-	source.createTopic("transactions", 1)
-	producer := newClient(t, source.address, kgo.TransactionalID("t"))
+	source.CreateTopic("transactions", 1, -1)
+	producer := source.NewClient(kgo.TransactionalID("t"))
 	for _, end := range []kgo.TransactionEndTry{kgo.TryCommit, kgo.TryAbort, kgo.TryCommit} {
 		must(t, producer.BeginTransaction())
 		writeWith(t, producer, "transactions", 0, "one", "two")
-		must(t, producer.EndTransaction(limited(t), end))
+		must(t, producer.EndTransaction(wait.Context(t), end))
 	}
 	must(t, producer.BeginTransaction())
 	writeWith(t, producer, "transactions", 0, "open")
-	source.createTopic("compacted", 1, compacted...)
+	source.CreateTopic("compacted", 1, -1, compacted...)
 	source.writeLarge("compacted", 1) // One segment is closed, and what is left of it does not fill one.
-	source.createTopic("tiered", 1, "remote.storage.enable=true", "local.retention.ms=1", "segment.bytes=1048576")
+	source.CreateTopic("tiered", 1, -1, "remote.storage.enable=true", "local.retention.ms=1", "segment.bytes=1048576")
 	source.writeLarge("tiered", 3)
-	source.createTopic("trimmed", 1)
+	source.CreateTopic("trimmed", 1, -1)
 	source.write("trimmed", 0, "a", "b", "c", "d")
 	source.deleteBelow("trimmed", 2)
 	source.awaitCompaction("compacted")
@@ -186,13 +187,13 @@ func TestCopiesEveryKindOfLog(t *testing.T) {
 			break
 		}
 	}
-	must(t, producer.EndTransaction(limited(t), kgo.TryAbort))
+	must(t, producer.EndTransaction(wait.Context(t), kgo.TryAbort))
 	source.write("transactions", 0, "after")
 	for partition := range int32(6) {
 		source.write("codecs", partition, "more")
 	}
 	wait.For(t, "the source's marker", func() bool {
-		ends, err := byPartition(source.admin.ListCommittedOffsets(limited(t), "transactions"))
+		ends, err := byPartition(source.AdminClient.ListCommittedOffsets(wait.Context(t), "transactions"))
 		return err == nil && ends[0] == 12
 	})
 	here.awaitCopy(source, topics...)
@@ -216,15 +217,15 @@ func TestSourceOutrunsTheMirror(t *testing.T) {
 	topics := []string{"follows", "archive", "overtaken", "compacted", "recreated"}
 	for _, topic := range topics {
 		if topic == "compacted" {
-			source.createTopic(topic, 1, append(compacted, "delete.retention.ms=1")...)
+			source.CreateTopic(topic, 1, -1, append(compacted, "delete.retention.ms=1")...)
 		} else {
-			source.createTopic(topic, 1)
+			source.CreateTopic(topic, 1, -1)
 		}
 		source.write(topic, 0, "a", "b", "c")
 	}
 	here.run("links create old --source %s --topics '.*'", source.address)
 	here.awaitCopy(source, topics...)
-	_, err := here.admin.AlterTopicConfigs(limited(t), []kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, "archive", "overtaken")
+	_, err := here.AdminClient.AlterTopicConfigs(wait.Context(t), []kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, "archive", "overtaken")
 	must(t, err)
 	here.run("mirrors pause overtaken compacted recreated")
 
@@ -234,10 +235,10 @@ func TestSourceOutrunsTheMirror(t *testing.T) {
 	source.write("overtaken", 0, "f")
 	source.deleteBelow("overtaken", 5)
 	source.writeLarge("compacted", 1)
-	_, err = source.admin.DeleteTopic(limited(t), "recreated")
+	_, err = source.AdminClient.DeleteTopic(wait.Context(t), "recreated")
 	must(t, err)
-	source.createTopic("recreated", 1)
-	writeWith(t, newClient(t, source.address), "recreated", 0, "v", "w", "x", "y", "z")
+	source.CreateTopic("recreated", 1, -1)
+	writeWith(t, source.NewClient(), "recreated", 0, "v", "w", "x", "y", "z")
 	source.awaitCompaction("compacted")
 	here.awaitMirror("overtaken", "to show its lag while paused", func(m report.Mirror) bool { return m.Copies[0].LagRecords() == 3 })
 	here.run("mirrors resume overtaken compacted recreated")
@@ -280,11 +281,11 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 	topics := []string{"asks", "cuts"}
 	write := func(values ...string) {
 		for _, topic := range topics {
-			writeWith(t, newClient(t, source.address), topic, 0, values...)
+			writeWith(t, source.NewClient(), topic, 0, values...)
 		}
 	}
-	source.createTopic("asks", 1)
-	source.createTopic("cuts", 1)
+	source.CreateTopic("asks", 1, -1)
+	source.CreateTopic("cuts", 1, -1)
 	write("a", "b")
 	here.run("links create asks --source %s --topics asks -c unclean.leader.election.enable=false", source.address)
 	here.run("links create cuts --source %s --topics cuts -c unclean.leader.election.enable=true", source.address)
@@ -301,7 +302,7 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 	if got := here.check("asks"); got.Offset != 2 || got.Difference == "" {
 		t.Errorf("the check of the stopped topic: got %+v, want a difference at offset 2", got)
 	}
-	compared, err := report.MirrorComparisons.Get(limited(t), here.client, report.Query{Topics: []string{"asks"}})
+	compared, err := report.MirrorComparisons.Get(wait.Context(t), here.Client, report.Query{Topics: []string{"asks"}})
 	if err != nil || len(compared.Rows) != 1 || compared.Rows[0].CommonOffset != 2 || compared.Rows[0].EndOffset != 4 || compared.Rows[0].Unrelated != "" {
 		t.Errorf("the comparison: got %+v, %v; want 2 of 4 offsets in common", compared, err)
 	}
@@ -312,6 +313,8 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 	here.wantSameRecords(source, "cuts")
 	chained.wantSameRecords(source, "cuts")
 }
+
+var exitStatus = regexp.MustCompile(`\[(exit status|signal:) [^\n]*\]\n$`)
 
 // refuses runs a command that must fail with a text.
 func (c *cluster) refuses(line, want string) {
@@ -325,7 +328,7 @@ func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
 	t.Parallel()
 	source, here := startOne(t, nil), startOne(t, nil)
 	for _, topic := range []string{"orders", "deleted"} {
-		source.createTopic(topic, 1)
+		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a")
 	}
 	here.run("links create old --source %s --topics '.*'", source.address)
@@ -336,7 +339,7 @@ func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
 	source.write("orders", 0, "b")
 	here.awaitCopy(source, "orders")
 
-	_, err := source.admin.DeleteTopic(limited(t), "deleted")
+	_, err := source.AdminClient.DeleteTopic(wait.Context(t), "deleted")
 	must(t, err)
 	here.awaitStop("deleted", mirror.Deleted, "")
 	here.refuses("mirrors resync deleted --discard --execute", "fail over to keep it")
@@ -349,14 +352,14 @@ func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
 func TestMirrorIsBilledAndWaitsAtTheTenantsLimit(t *testing.T) {
 	t.Parallel()
 	source, here := startOne(t, nil), startOne(t, nil)
-	source.createTopic("orders", 1)
+	source.CreateTopic("orders", 1, -1)
 	source.writeLarge("orders", 2)
 	here.run("tenants create acme max.local.bytes=1048576")
 	here.run("links create in --source %s --topics orders --tenant acme", source.address)
 	topic := here.prefixOf("acme") + "orders"
 	wait.For(t, "the tenant's limit", func() bool {
 		source.write("orders", 0, "more")
-		rows, err := report.Mirrors.Get(limited(t), here.client, report.Query{Topics: []string{topic}})
+		rows, err := report.Mirrors.Get(wait.Context(t), here.Client, report.Query{Topics: []string{topic}})
 		return err == nil && len(rows.Rows) == 1 && strings.Contains(rows.Rows[0].Copies[0].Error, "max.local.bytes")
 	})
 	here.run("tenants alter acme max.local.bytes=104857600")
@@ -365,7 +368,7 @@ func TestMirrorIsBilledAndWaitsAtTheTenantsLimit(t *testing.T) {
 	here.awaitMirror(topic, "to catch up", func(m report.Mirror) bool { return m.Copies[0].EndOffset == ends[0] })
 	copied := here.check(topic).Bytes
 	wait.Until(t, "the bill", func() error {
-		bill, err := report.Bill.Get(limited(t), here.client, report.Query{TenantName: "acme"})
+		bill, err := report.Bill.Get(wait.Context(t), here.Client, report.Query{TenantName: "acme"})
 		var in int64
 		for _, line := range bill.Rows {
 			in += line.BytesIn

@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit/cutover"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestCutoverUnderLoad(t *testing.T) {
@@ -16,7 +17,7 @@ func TestCutoverUnderLoad(t *testing.T) {
 	source, target := startProcesses(t, small), startProcesses(t, small)
 	front.SwitchTo(front.Attach(t, source.playground))
 	backend := front.Attach(t, target.playground)
-	source.createTopic(cutover.Topic, cutover.Partitions)
+	source.CreateTopic(cutover.Topic, cutover.Partitions, -1)
 	target.run("links create old --source %s --topics %s", source.address, cutover.Topic)
 	clients := cutover.StartClients(t, front.Address(), cutover.Families())
 
@@ -24,7 +25,7 @@ func TestCutoverUnderLoad(t *testing.T) {
 	front.SwitchTo(backend)
 	clients.Restart()
 	target.awaitWaitsFor(cutover.Topic, "the operator")
-	if result, err := report.Mirrors.Get(limited(t), source.client, report.Query{}); err != nil || len(result.Rows) > 0 {
+	if result, err := report.Mirrors.Get(wait.Context(t), source.Client, report.Query{}); err != nil || len(result.Rows) > 0 {
 		t.Errorf("the source has %+v (%v), want no fence while the promotion is held", result.Rows, err)
 	}
 	target.run("mirrors promote %s --execute", cutover.Topic)
@@ -34,20 +35,20 @@ func TestCutoverUnderLoad(t *testing.T) {
 func TestAQueueGoesOnAfterItsFinishedJobs(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, nil), startOne(t, nil)
-	source.createTopic("jobs", 1)
+	source.CreateTopic("jobs", 1, -1)
 	source.write("jobs", 0, "a", "b", "c")
 	source.run("configs set group workers share.auto.offset.reset=earliest")
-	worker := newClient(t, source.address, kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"))
-	for _, r := range worker.PollFetches(limited(t)).Records() {
+	worker := source.NewClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"))
+	for _, r := range worker.PollFetches(wait.Context(t)).Records() {
 		r.Ack(kgo.AckAccept)
 	}
-	must(t, worker.FlushAcks(limited(t)))
+	must(t, worker.FlushAcks(wait.Context(t)))
 	worker.Close()
 	target.run("links create old --source %s --topics jobs", source.address)
 	target.awaitLink("old", "to follow the queue", func(l report.MirrorLink) bool { return l.GroupsFollowed == 1 })
 	source.write("jobs", 0, "new")
 	target.run("mirrors promote --link old --execute")
-	if got := readValues(t, newClient(t, target.address, kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs")), 1); got[0] != "new" {
+	if got := readValues(t, target.NewClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs")), 1); got[0] != "new" {
 		t.Errorf("got %v, want only the new job", got)
 	}
 }

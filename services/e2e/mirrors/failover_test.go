@@ -16,11 +16,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-func beginTransaction(t *testing.T, address, id string) *kgo.Client {
+func beginTransaction(t *testing.T, c *cluster, id string) *kgo.Client {
 	t.Helper()
-	client := newClient(t, address, kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
+	client := c.NewClient(kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
 	must(t, client.BeginTransaction())
 	return client
 }
@@ -30,11 +31,11 @@ func (c *cluster) readCommitted(topic string) (values []string) {
 	c.t.Helper()
 	ends, err := c.endOffsets(topic)
 	must(c.t, err)
-	next, err := byPartition(c.admin.ListStartOffsets(limited(c.t), topic))
+	next, err := byPartition(c.AdminClient.ListStartOffsets(wait.Context(c.t), topic))
 	must(c.t, err)
-	reader := newClient(c.t, c.address, kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	reader := c.NewClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
 	defer reader.Close()
-	for ctx := limited(c.t); !slices.Equal(next, ends); {
+	for ctx := wait.Context(c.t); !slices.Equal(next, ends); {
 		fetches := reader.PollFetches(ctx)
 		if err := fetches.Err0(); err != nil {
 			c.t.Fatalf("reading %s at %v, up to %v: %v", topic, next, ends, err)
@@ -62,7 +63,7 @@ func copyOnce(t *testing.T, address, last string) {
 		kgo.ConsumeTopics("in"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.DefaultProduceTopic("out"), kgo.FetchMaxWait(100*time.Millisecond))
 	must(t, err)
 	defer session.Close()
-	for ctx, done := limited(t), false; !done; {
+	for ctx, done := wait.Context(t), false; !done; {
 		fetches := session.PollFetches(ctx)
 		must(t, fetches.Err0())
 		must(t, session.Begin())
@@ -82,7 +83,7 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 	t.Parallel()
 	source, target := startProcesses(t, small), startOne(t, map[string]string{"mirroring.offsets.max.wait.ms": "0"})
 	for _, topic := range []string{"in", "out", "open"} {
-		source.createTopic(topic, 1)
+		source.CreateTopic(topic, 1, -1)
 	}
 	source.write("in", 0, "1", "2")
 	copyOnce(t, source.address, "2")
@@ -101,7 +102,7 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 	target.run("mirrors pause out")
 	source.write("in", 0, "3", "4")
 	copyOnce(t, source.address, "4")
-	writeWith(t, beginTransaction(t, source.address, "never-ends"), "open", 0, "lost")
+	writeWith(t, beginTransaction(t, source, "never-ends"), "open", 0, "lost")
 	target.awaitCopy(source, "in", "open")
 	target.awaitSkipped("primary", report.SkippedOffsets, "out-0", "wait for it")
 	target.awaitRounds("primary")
@@ -128,11 +129,11 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, nil), startOne(t, nil)
-	source.createTopic("orders", 1)
+	source.CreateTopic("orders", 1, -1)
 	for i := range 40 {
 		value := make([]byte, 200_000)
 		rand.Read(value)
-		must(t, source.client.ProduceSync(limited(t), &kgo.Record{Topic: "orders", Key: fmt.Append(nil, i), Value: value}).FirstErr())
+		must(t, source.Client.ProduceSync(wait.Context(t), &kgo.Record{Topic: "orders", Key: fmt.Append(nil, i), Value: value}).FirstErr())
 	}
 	source.commitOffset("billing", "orders", 40, "")
 	target.run("links create primary --source %s --topics orders --rate 100KB", source.address)
@@ -156,7 +157,7 @@ func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
 func TestFailBackTwice(t *testing.T) {
 	t.Parallel()
 	a, b := startOne(t, nil), startOne(t, nil)
-	a.createTopic("orders", 1)
+	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
 	b.run("links create a --source %s --topics orders", a.address)
 	want := []string{"first"}
@@ -164,10 +165,10 @@ func TestFailBackTwice(t *testing.T) {
 		b.awaitCopy(a, "orders")
 		b.run("mirrors failover orders --execute")
 		surplus, during, after := fmt.Sprint("surplus-", round), fmt.Sprint("during-", round), fmt.Sprint("after-", round)
-		writeWith(t, newClient(t, a.address), "orders", 0, surplus, surplus, surplus)
+		writeWith(t, a.NewClient(), "orders", 0, surplus, surplus, surplus)
 		a.commitOffset("billing", "orders", int64(len(want)), "")
 		a.commitOffset("only-at-a", "orders", int64(len(want)+1), "")
-		writeWith(t, newClient(t, b.address), "orders", 0, during, during)
+		writeWith(t, b.NewClient(), "orders", 0, during, during)
 		want = append(want, during, during)
 		b.commitOffset("billing", "orders", int64(len(want)), "")
 
@@ -179,7 +180,7 @@ func TestFailBackTwice(t *testing.T) {
 		a.awaitCommitted("only-at-a", "orders", int64(len(want)-2))
 		a.run("mirrors promote orders --execute")
 		a.awaitCommitted("billing", "orders", int64(len(want)))
-		writeWith(t, newClient(t, a.address), "orders", 0, after)
+		writeWith(t, a.NewClient(), "orders", 0, after)
 		want = append(want, after)
 		a.wantValues("orders", want...)
 
@@ -196,10 +197,10 @@ func TestFailBackTwice(t *testing.T) {
 func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
 	t.Parallel()
 	a, b := startOne(t, nil), startOne(t, nil)
-	a.createTopic("orders", 1, "deletion.protection.enable=true")
-	late, failing, open := beginTransaction(t, a.address, "late"), beginTransaction(t, a.address, "failing"), beginTransaction(t, a.address, "open")
+	a.CreateTopic("orders", 1, -1, "deletion.protection.enable=true")
+	late, failing, open := beginTransaction(t, a, "late"), beginTransaction(t, a, "failing"), beginTransaction(t, a, "open")
 	writeWith(t, late, "orders", 0, "copied")
-	must(t, late.EndTransaction(limited(t), kgo.TryCommit))
+	must(t, late.EndTransaction(wait.Context(t), kgo.TryCommit))
 	must(t, late.BeginTransaction())
 	writeWith(t, late, "orders", 0, "lost-1")
 	writeWith(t, failing, "orders", 0, "aborted")
@@ -209,8 +210,8 @@ func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
 	b.run("mirrors failover orders --execute")
 	writeWith(t, open, "orders", 0, "unfinished")
 	writeWith(t, late, "orders", 0, "lost-2")
-	must(t, late.EndTransaction(limited(t), kgo.TryCommit))
-	must(t, failing.EndTransaction(limited(t), kgo.TryAbort))
+	must(t, late.EndTransaction(wait.Context(t), kgo.TryCommit))
+	must(t, failing.EndTransaction(wait.Context(t), kgo.TryAbort))
 	a.write("orders", 0, "lost-3")
 
 	a.run("links create b --source %s --topics orders", b.address)
@@ -231,7 +232,7 @@ func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
 func TestAChainOfThreeClusters(t *testing.T) {
 	t.Parallel()
 	a, b, c := startOne(t, nil), startOne(t, nil), startOne(t, nil)
-	a.createTopic("orders", 1)
+	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "a1", "a2")
 	a.commitOffset("billing", "orders", 1, "kept")
 	b.run("links create up --source %s --topics orders", a.address)
@@ -253,6 +254,6 @@ func TestAChainOfThreeClusters(t *testing.T) {
 	a.run("mirrors reverse orders --link around --execute")
 	a.awaitCopy(c, "orders")
 	a.run("mirrors promote orders --execute")
-	writeWith(t, newClient(t, a.address), "orders", 0, "a3")
+	writeWith(t, a.NewClient(), "orders", 0, "a3")
 	a.wantValues("orders", "a1", "a2", "b", "c", "a3")
 }

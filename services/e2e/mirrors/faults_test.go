@@ -32,9 +32,9 @@ func TestFaultsWhileCopying(t *testing.T) {
 	c := startProcesses(t, testkit.PlaygroundOptions{Gateways: 1, Coordinators: 1, Mirroring: 2, Properties: map[string]string{
 		"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500", "replica.lag.time.max.ms": "3000",
 	}})
-	source.createTopic(topic, 3)
+	source.CreateTopic(topic, 3, -1)
 	c.run("links create old --source %s --topics %s -r 3 -c min.insync.replicas=2", source.address, topic)
-	writer := newClient(t, source.address, kgo.TransactionalID("writer"), kgo.TransactionTimeout(10*time.Minute))
+	writer := source.NewClient(kgo.TransactionalID("writer"), kgo.TransactionTimeout(10*time.Minute))
 	stop := keepTransacting(t, writer, topic)
 	rounds, _ := strconv.Atoi(os.Getenv("CHANCERY_E2E_ROUNDS"))
 	for round := range max(rounds, 1) {
@@ -59,7 +59,7 @@ func TestFaultsWhileCopying(t *testing.T) {
 	stop()
 	must(t, writer.BeginTransaction())
 	writeWith(t, writer, topic, 0, "open")
-	idempotent := newClient(t, source.address)
+	idempotent := source.NewClient()
 	writeWith(t, idempotent, topic, 0, "theirs")
 	c.awaitCopy(source, topic)
 	c.awaitInSync(topic)
@@ -71,10 +71,10 @@ func TestFaultsWhileCopying(t *testing.T) {
 	c.run("mirrors failover %s --execute", topic)
 	c.awaitState(topic, mirror.FailedOver)
 	c.playground.Restart(leader)
-	id, epoch, err := idempotent.ProducerID(limited(t))
+	id, epoch, err := idempotent.ProducerID(wait.Context(t))
 	must(t, err)
 	c.produceAs(id, epoch, topic, "ours")
-	must(t, writer.EndTransaction(limited(t), kgo.TryAbort))
+	must(t, writer.EndTransaction(wait.Context(t), kgo.TryAbort))
 	source.write(topic, 0, "ours")
 	if got, want := c.committedUpTo(topic, "ours"), source.committedUpTo(topic, "ours"); !slices.Equal(got, want) {
 		t.Errorf("the former mirror has %d committed records, which end with %q; want %d and %q", len(got), got[len(got)-2:], len(want), want[len(want)-2:])
@@ -125,7 +125,7 @@ func (c *cluster) awaitProgress(source *cluster, topic string) {
 func (c *cluster) awaitInSync(topic string) {
 	c.t.Helper()
 	wait.Until(c.t, "all replicas to be in sync", func() error {
-		topics, err := c.admin.ListTopics(limited(c.t), topic)
+		topics, err := c.AdminClient.ListTopics(wait.Context(c.t), topic)
 		if err = errors.Join(err, topics.Error()); err != nil {
 			return err
 		}
@@ -139,7 +139,7 @@ func (c *cluster) awaitInSync(topic string) {
 }
 
 func (c *cluster) leaderOf(topic string, partition int32) string {
-	topics, err := c.admin.ListTopics(limited(c.t), topic)
+	topics, err := c.AdminClient.ListTopics(wait.Context(c.t), topic)
 	must(c.t, err)
 	return fmt.Sprintf("storage-%d", topics[topic].Partitions[partition].Leader)
 }
@@ -148,7 +148,7 @@ func (c *cluster) activeController() string {
 	const controllerIDs = 1000 // The playground adds it to a controller's number.
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
-	resp, err := req.RequestWith(limited(c.t), c.client)
+	resp, err := req.RequestWith(wait.Context(c.t), c.Client)
 	must(c.t, err)
 	return fmt.Sprintf("controller-%d", resp.Topics[0].Partitions[0].LeaderID-controllerIDs)
 }
@@ -184,13 +184,13 @@ func (c *cluster) produceAs(id int64, epoch int16, topic, value string) {
 	batch, err := builder.Build()
 	must(c.t, err)
 	wait.Until(c.t, "the leader to take the batch", func() error {
-		topics, err := c.admin.ListTopics(limited(c.t), topic)
+		topics, err := c.AdminClient.ListTopics(wait.Context(c.t), topic)
 		if err != nil {
 			return err
 		}
 		req := kmsg.NewPtrProduceRequest()
 		req.Topics = []kmsg.ProduceRequestTopic{{Topic: topic, TopicID: topics[topic].ID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}}}
-		resp, err := req.RequestWith(limited(c.t), c.client.Broker(int(topics[topic].Partitions[0].Leader)))
+		resp, err := req.RequestWith(wait.Context(c.t), c.Client.Broker(int(topics[topic].Partitions[0].Leader)))
 		if err != nil {
 			return err
 		}
@@ -204,10 +204,10 @@ func (c *cluster) produceAs(id int64, epoch int16, topic, value string) {
 // committedUpTo reads the committed values of partition 0, from its start through one of them.
 func (c *cluster) committedUpTo(topic, last string) (values []string) {
 	c.t.Helper()
-	reader := newClient(c.t, c.address, kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	reader := c.NewClient(kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
 	defer reader.Close()
-	for ctx := limited(c.t); len(values) == 0 || values[len(values)-1] != last; {
+	for ctx := wait.Context(c.t); len(values) == 0 || values[len(values)-1] != last; {
 		fetches := reader.PollFetches(ctx)
 		must(c.t, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) { values = append(values, string(r.Value)) })
@@ -224,23 +224,23 @@ func TestTieredMirrorOutlastsItsSource(t *testing.T) {
 		"remote.log.storage.system.enable": "true", "remote.log.manager.task.interval.ms": "200",
 		"rlmm.config.remote.log.metadata.topic.num.partitions": "1", "rlmm.config.remote.log.metadata.topic.min.isr": "1",
 	}})
-	source.createTopic(topic, 1, "segment.bytes=1048576")
+	source.CreateTopic(topic, 1, -1, "segment.bytes=1048576")
 	deleteAll := func() int64 {
-		ends, err := source.admin.ListEndOffsets(limited(t), topic)
+		ends, err := source.AdminClient.ListEndOffsets(wait.Context(t), topic)
 		must(t, err)
-		deleted, err := source.admin.DeleteRecords(limited(t), ends.Offsets())
+		deleted, err := source.AdminClient.DeleteRecords(wait.Context(t), ends.Offsets())
 		must(t, errors.Join(err, deleted.Error()))
 		return ends[topic][0].Offset
 	}
 	source.write(topic, 0, "gone", "before", "the link")
 	start := deleteAll()
-	writer := newClient(t, source.address, kgo.TransactionalID("writer"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	writer := source.NewClient(kgo.TransactionalID("writer"), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	var want []string
 	for n := range 40 {
 		value := strconv.Itoa(n) + strings.Repeat("v", 50<<10)
 		must(t, writer.BeginTransaction())
 		writeWith(t, writer, topic, 0, value)
-		must(t, writer.EndTransaction(limited(t), n%4 != 0))
+		must(t, writer.EndTransaction(wait.Context(t), n%4 != 0))
 		if n%4 != 0 {
 			want = append(want, value)
 		}
@@ -252,13 +252,13 @@ func TestTieredMirrorOutlastsItsSource(t *testing.T) {
 	source.write(topic, 0, "after")
 	c.awaitCopy(source, topic)
 	wait.Until(t, "the records to leave the storage nodes", func() error {
-		local, err := byPartition(c.admin.ListLocalLogStartOffsets(limited(t), topic))
+		local, err := byPartition(c.AdminClient.ListLocalLogStartOffsets(wait.Context(t), topic))
 		if err != nil || local[0] < end {
 			return fmt.Errorf("the local log starts at %v (%w), want %d", local, err, end)
 		}
 		return nil
 	})
-	if starts, err := byPartition(c.admin.ListStartOffsets(limited(t), topic)); err != nil || starts[0] != start {
+	if starts, err := byPartition(c.AdminClient.ListStartOffsets(wait.Context(t), topic)); err != nil || starts[0] != start {
 		t.Errorf("the mirror starts at %v (%v), want %d", starts, err, start)
 	}
 	want = append(want, "last", "after")

@@ -30,7 +30,7 @@ func awaitValue[T comparable](t *testing.T, what string, want T, get func() T) {
 }
 
 func (c *cluster) configOf(topic, key string) string {
-	described, _ := c.admin.DescribeTopicConfigs(limited(c.t), topic)
+	described, _ := c.AdminClient.DescribeTopicConfigs(wait.Context(c.t), topic)
 	for _, d := range described {
 		for _, config := range d.Configs {
 			if config.Key == key {
@@ -45,12 +45,12 @@ func (c *cluster) commitOffset(group, topic string, offset int64, metadata strin
 	c.t.Helper()
 	var offsets kadm.Offsets
 	offsets.Add(kadm.Offset{Topic: topic, At: offset, LeaderEpoch: 0, Metadata: metadata})
-	must(c.t, c.admin.CommitAllOffsets(limited(c.t), group, offsets))
+	must(c.t, c.AdminClient.CommitAllOffsets(wait.Context(c.t), group, offsets))
 }
 
 // committed returns a group's offset in partition 0, or -1.
 func (c *cluster) committed(group, topic string) kadm.Offset {
-	offsets, _ := c.admin.FetchOffsets(limited(c.t), group)
+	offsets, _ := c.AdminClient.FetchOffsets(wait.Context(c.t), group)
 	if o, ok := offsets.Lookup(topic, 0); ok {
 		return o.Offset
 	}
@@ -82,11 +82,11 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, map[string]string{"log.retention.hours": "1000"}), startOne(t, nil)
 	for _, name := range []string{"kept", "deleted", "recreated", "taken"} {
-		source.createTopic(name, 1, "cleanup.policy=compact")
+		source.CreateTopic(name, 1, -1, "cleanup.policy=compact")
 		source.write(name, 0, "a", "b")
 	}
 	source.commitOffset("g", "kept", 1, "")
-	target.createTopic("taken", 1)
+	target.CreateTopic("taken", 1, -1)
 	target.run("links create dead --source %s --topics '.*' --unchecked", testkit.FreeAddress(t))
 	preview := strings.Join(strings.Fields(target.run("links create old --source %s --topics '.*'", source.address)), " ")
 	if !strings.Contains(preview, "kept 1 2") || !strings.Contains(preview, "exists here") || strings.Contains(preview, "__consumer") {
@@ -101,16 +101,16 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 	}
 
 	alter := func(c *cluster, op kadm.IncrementalOp, key, value string) {
-		_, err := c.admin.AlterTopicConfigs(limited(t), []kadm.AlterConfig{{Op: op, Name: key, Value: &value}}, "kept")
+		_, err := c.AdminClient.AlterTopicConfigs(wait.Context(t), []kadm.AlterConfig{{Op: op, Name: key, Value: &value}}, "kept")
 		must(t, err)
 	}
 	alter(target, kadm.SetConfig, "retention.ms", "7777777777")
 	alter(source, kadm.SetConfig, "retention.ms", "5555555555")
 	alter(source, kadm.SetConfig, "max.message.bytes", "5000")
-	_, err := source.admin.UpdatePartitions(limited(t), 3, "kept")
+	_, err := source.AdminClient.UpdatePartitions(wait.Context(t), 3, "kept")
 	must(t, err)
-	source.createTopic("later", 2)
-	writeWith(t, newClient(t, source.address), "kept", 2, "c")
+	source.CreateTopic("later", 2, -1)
+	writeWith(t, source.NewClient(), "kept", 2, "c")
 	target.awaitCopy(source, "kept", "later")
 	awaitValue(t, "a changed config", "5000", func() string { return target.configOf("kept", "max.message.bytes") })
 	if got := target.configOf("kept", "retention.ms"); got != "7777777777" {
@@ -119,9 +119,9 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 	alter(target, kadm.DeleteConfig, "retention.ms", "")
 	awaitValue(t, "the source's value again", "5555555555", func() string { return target.configOf("kept", "retention.ms") })
 
-	_, err = source.admin.DeleteTopics(limited(t), "deleted", "recreated")
+	_, err = source.AdminClient.DeleteTopics(wait.Context(t), "deleted", "recreated")
 	must(t, err)
-	source.createTopic("recreated", 1)
+	source.CreateTopic("recreated", 1, -1)
 	for topic, reason := range map[string]mirror.Reason{"deleted": mirror.Deleted, "recreated": mirror.Recreated} {
 		target.awaitMirror(topic, "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil && m.Copies[0].Stop.Reason == reason })
 		if ends, _ := target.endOffsets(topic); !slices.Equal(ends, []int64{2}) {
@@ -137,21 +137,21 @@ func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 	source, target := startOne(t, nil), startOne(t, nil)
 	began := time.Now().Add(-time.Hour)
 	for _, topic := range []string{"time", "future", "end"} {
-		source.createTopic(topic, 1)
+		source.CreateTopic(topic, 1, -1)
 		var records []*kgo.Record
 		for i := range 6 {
 			records = append(records, &kgo.Record{Topic: topic, Value: fmt.Append(nil, i), Timestamp: began.Add(time.Duration(i) * time.Minute)})
 		}
-		must(t, source.client.ProduceSync(limited(t), records...).FirstErr())
+		must(t, source.Client.ProduceSync(wait.Context(t), records...).FirstErr())
 	}
-	open := beginTransaction(t, source.address, "open")
+	open := beginTransaction(t, source, "open")
 	writeWith(t, open, "end", 0, "before")
 	target.run("links create a --source %s --topics time --from @%d", source.address, began.Add(150*time.Second).UnixMilli())
 	target.run("links create b --source %s --topics future --from @%d", source.address, began.Add(30*time.Minute).UnixMilli())
 	target.run("links create c --source %s --topics end --from end", source.address)
 	target.awaitCopy(source, "time", "future", "end")
 	writeWith(t, open, "end", 0, "after")
-	must(t, open.EndTransaction(limited(t), kgo.TryCommit))
+	must(t, open.EndTransaction(wait.Context(t), kgo.TryCommit))
 	for topic, want := range map[string][]string{"time": {"3", "4", "5", "last"}, "future": {"last"}, "end": {"before", "after", "last"}} {
 		source.write(topic, 0, "last")
 		target.awaitCopy(source, topic)
@@ -167,13 +167,13 @@ func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 func TestGroupOffsetsFollow(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, nil), startOne(t, nil)
-	source.createTopic("orders", 1)
+	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a", "b", "c", "d")
 	source.commitOffset("billing", "orders", 2, "checkpoint 7")
 	source.commitOffset("private", "orders", 2, "")
 	source.commitOffset("beyond", "orders", 1000, "")
 	source.commitOffset("moved", "orders", 1, "")
-	testkit.StartShareGroupAt(t, source.client, "queue", "orders", 3)
+	testkit.StartShareGroupAt(t, source.Client, "queue", "orders", 3)
 	target.run("links create old --source %s --topics orders --groups 'billing|beyond|moved|queue'", source.address)
 	target.awaitCommitted("billing", "orders", 2)
 	if got := target.committed("billing", "orders"); got.Metadata != "checkpoint 7" || got.LeaderEpoch != -1 {
@@ -182,7 +182,7 @@ func TestGroupOffsetsFollow(t *testing.T) {
 	target.awaitCommitted("beyond", "orders", 4)
 	awaitValue(t, "the share group's start offset", 3, func() int64 {
 		resp, err := (&kmsg.DescribeShareGroupOffsetsRequest{Groups: []kmsg.DescribeShareGroupOffsetsRequestGroup{{GroupID: "queue"}}}).
-			RequestWith(limited(t), target.client)
+			RequestWith(wait.Context(t), target.Client)
 		if err != nil || len(resp.Groups[0].Topics) == 0 {
 			return -1
 		}
@@ -192,13 +192,13 @@ func TestGroupOffsetsFollow(t *testing.T) {
 	target.awaitCommitted("billing", "orders", 1)
 
 	target.awaitCommitted("moved", "orders", 1)
-	member := newClient(t, target.address, kgo.ConsumerGroup("moved"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+	member := target.NewClient(kgo.ConsumerGroup("moved"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
 	for read := 0; read < 3; {
-		fetches := member.PollFetches(limited(t))
+		fetches := member.PollFetches(wait.Context(t))
 		must(t, fetches.Err0())
 		read += fetches.NumRecords()
 	}
-	must(t, member.CommitUncommittedOffsets(limited(t)))
+	must(t, member.CommitUncommittedOffsets(wait.Context(t)))
 	source.commitOffset("moved", "orders", 2, "")
 	target.awaitSkipped("old", report.SkippedGroup, "moved", "members")
 	member.Close()
@@ -225,7 +225,7 @@ func (c *cluster) aclNames() string {
 	resp, err := (&kmsg.DescribeACLsRequest{
 		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny, Operation: kmsg.ACLOperationAny,
 		PermissionType: kmsg.ACLPermissionTypeAny,
-	}).RequestWith(limited(c.t), c.client)
+	}).RequestWith(wait.Context(c.t), c.Client)
 	must(c.t, err)
 	var names []string
 	for _, r := range resp.Resources {
@@ -237,7 +237,7 @@ func (c *cluster) aclNames() string {
 }
 
 func (c *cluster) quotaValues() string {
-	described, err := c.admin.DescribeClientQuotas(limited(c.t), false, nil)
+	described, err := c.AdminClient.DescribeClientQuotas(wait.Context(c.t), false, nil)
 	must(c.t, err)
 	values := map[string]bool{}
 	for _, q := range described {
@@ -249,7 +249,7 @@ func (c *cluster) quotaValues() string {
 }
 
 func (c *cluster) setQuota(user *string, value float64) {
-	_, err := c.admin.AlterClientQuotas(limited(c.t), []kadm.AlterClientQuotaEntry{{
+	_, err := c.AdminClient.AlterClientQuotas(wait.Context(c.t), []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: user}},
 		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: value, Remove: value == 0}},
 	}})
@@ -271,11 +271,11 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 		return kadm.NewACLs().Allow(principal).AllowHosts("*").Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
 	}
 	allow := func(at *cluster, principal, topic string) {
-		_, err := at.admin.CreateACLs(limited(t), read(principal, topic))
+		_, err := at.AdminClient.CreateACLs(wait.Context(t), read(principal, topic))
 		must(t, err)
 	}
-	c.createTopic("orders", 1)
-	c.createTopic("surplus", 1)
+	c.CreateTopic("orders", 1, -1)
+	c.CreateTopic("surplus", 1, -1)
 	c.write("orders", 0, "a", "b")
 	c.commitOffset("billing", "orders", 1, "")
 	for _, at := range []*cluster{c, acme} {
@@ -304,7 +304,7 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	}
 
 	for _, user := range []string{"User:alice", "User:bob"} {
-		_, err := c.admin.DeleteACLs(limited(t), read(user, "orders"))
+		_, err := c.AdminClient.DeleteACLs(wait.Context(t), read(user, "orders"))
 		must(t, err)
 	}
 	c.setQuota(new("alice"), 0)
@@ -315,7 +315,7 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	acme.run("mirrors promote orders --execute")
 	acme.write("orders", 0, "c")
 	c.awaitState("orders", mirror.Fenced)
-	_, err := c.admin.DeleteACLs(limited(t), read("User:*", "*"))
+	_, err := c.AdminClient.DeleteACLs(wait.Context(t), read("User:*", "*"))
 	must(t, err)
 	c.awaitRounds("self")
 	if got := acme.aclNames(); got != "User:*/*" {

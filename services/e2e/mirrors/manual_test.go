@@ -35,7 +35,7 @@ func TestThePageOnDisasterRecovery(t *testing.T) {
 	const page = "tasks/disaster-recovery.md"
 	east, west := startOne(t, nil), startOne(t, nil)
 	addresses := strings.NewReplacer("east:9092", east.address, "west:9092", west.address)
-	east.createTopic("orders", 1)
+	east.CreateTopic("orders", 1, -1)
 	east.write("orders", 0, "a", "b")
 	west.follow(page, "Set up the standby", addresses)
 	west.awaitCopy(east, "orders")
@@ -68,7 +68,7 @@ func TestThePagesOnMirroring(t *testing.T) {
 	target := startOne(t, map[string]string{"remote.log.storage.system.enable": "true", "rlmm.config.remote.log.metadata.topic.num.partitions": "1"})
 	addresses := strings.NewReplacer("kafka1:9092", source.address, "localhost:9092", target.address, "gateway:9092", target.address)
 	for _, topic := range []string{"orders", "events"} {
-		source.createTopic(topic, 1)
+		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a")
 	}
 	target.follow("tasks/mirroring.md", "Mirroring", addresses)
@@ -79,14 +79,14 @@ func TestThePagesOnMirroring(t *testing.T) {
 		t.Errorf("the archive keeps records for %s ms, want a year", got)
 	}
 
-	target.createTopic("acme.sales", 1)
+	target.CreateTopic("acme.sales", 1, -1)
 	target.write("acme.sales", 0, "a")
 	target.run("tenants create acme")
 	wantOutput(t, target.follow("tasks/mirroring.md", "Tenants", addresses), `@acme/acme.sales +move +promoted `)
 
 	const runbook = "runbooks/mirror-stopped.md"
 	source.run("topics delete orders")
-	source.createTopic("orders", 1)
+	source.CreateTopic("orders", 1, -1)
 	source.run("produce orders new")
 	target.awaitMirror("orders", "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil })
 	wantOutput(t, target.follow(runbook, "Find the cause", addresses), `^orders:0 .* (recreated|deleted): `)

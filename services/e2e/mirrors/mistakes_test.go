@@ -20,7 +20,7 @@ func (c *cluster) wantSaved(file string, want int) {
 func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
 	t.Parallel()
 	source, here := startOne(t, nil), startOne(t, nil)
-	source.createTopic("orders", 1)
+	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a", "b", "c")
 	here.run("links create old --source %s --topics orders -c deletion.protection.enable=true", source.address)
 	here.awaitCopy(source, "orders")
@@ -39,12 +39,12 @@ func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
 func TestALinkFromTheEndMissesNothingOfLaterTopics(t *testing.T) {
 	t.Parallel()
 	source, here := startOne(t, nil), startOne(t, nil)
-	source.createTopic("early", 1)
+	source.CreateTopic("early", 1, -1)
 	source.write("early", 0, "old")
 	here.run("links create old --source %s --topics early --from end", source.address)
 	here.awaitCopy(source, "early")
 	source.write("early", 0, "new")
-	source.createTopic("late", 1)
+	source.CreateTopic("late", 1, -1)
 	source.write("late", 0, "first")
 	here.run("links alter old --topics early --topics late") // as if the link found the topic only now
 	here.awaitCopy(source, "early", "late")
@@ -60,9 +60,9 @@ func TestALinkIsNotPromotedInPart(t *testing.T) {
 	t.Parallel()
 	source, here := startOne(t, nil), startOne(t, map[string]string{"mirroring.sync.interval.ms": "3600000"})
 	for _, topic := range []string{"orders", "taken", "excluded"} {
-		source.createTopic(topic, 1)
+		source.CreateTopic(topic, 1, -1)
 	}
-	here.createTopic("taken", 1)
+	here.CreateTopic("taken", 1, -1)
 	here.run("links create old --source %s --topics '.*'", source.address)
 	here.awaitCopy(source, "orders", "excluded")
 	for _, command := range []string{"list --wait", "verify", "promote --execute"} {
@@ -79,7 +79,7 @@ func TestALinkIsNotPromotedInPart(t *testing.T) {
 	source.run("topics add-partitions orders --total 2")
 	wantOutput(t, here.run("mirrors list --link old --wait"), `^orders +old +mirroring +2 `)
 	here.run("mirrors promote --link old --hold --execute")
-	source.createTopic("late", 1)
+	source.CreateTopic("late", 1, -1)
 	source.write("late", 0, "a")
 	wantOutput(t, here.run("mirrors promote --link old --execute"), `^late +old +promoted `)
 	here.wantValues("late", "a")
@@ -88,7 +88,7 @@ func TestALinkIsNotPromotedInPart(t *testing.T) {
 func TestReversalWithPartitionsThatWereAddedOnBothSides(t *testing.T) {
 	t.Parallel()
 	a, b := startOne(t, nil), startOne(t, nil)
-	a.createTopic("orders", 1)
+	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
 	b.run("links create a --source %s --topics orders", a.address)
 	b.awaitCopy(a, "orders")
@@ -108,7 +108,7 @@ func TestReversalWithPartitionsThatWereAddedOnBothSides(t *testing.T) {
 func TestGroupsAreMovedBackToACutThoughTheInstanceDies(t *testing.T) {
 	t.Parallel()
 	a, b := startProcesses(t, small), startOne(t, nil)
-	a.createTopic("orders", 1)
+	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
 	b.run("links create a --source %s --topics orders", a.address)
 	b.awaitCopy(a, "orders")
@@ -134,7 +134,7 @@ func TestGroupsAreMovedBackToACutThoughTheInstanceDies(t *testing.T) {
 func TestALinkFromATimeAgoCanBeCreatedTwice(t *testing.T) {
 	t.Parallel()
 	source, here := startOne(t, nil), startOne(t, nil)
-	source.createTopic("orders", 1)
+	source.CreateTopic("orders", 1, -1)
 	here.run("links create old --source %s --topics orders --from -1h", source.address)
 	wantOutput(t, here.run("links create old --source %s --topics orders --from -1h", source.address), "keeps its start")
 	here.refuses("mirrors list --link odl --wait", `no link "odl"`)
@@ -143,7 +143,7 @@ func TestALinkFromATimeAgoCanBeCreatedTwice(t *testing.T) {
 func TestADryRunNamesTheLimitsOfATenant(t *testing.T) {
 	t.Parallel()
 	source, here := startOne(t, nil), startOne(t, nil)
-	source.createTopic("orders", 1)
+	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a")
 	source.commitOffset("first", "orders", 1, "")
 	source.commitOffset("second", "orders", 1, "")

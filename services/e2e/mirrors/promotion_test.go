@@ -41,14 +41,14 @@ func (c *cluster) ownerOf(link string) (name string) {
 func TestPromotionAbortsTheTransactionOfAProducerThatHasMoved(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, nil), startOne(t, nil)
-	source.createTopic("orders", 1)
+	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a")
-	open := beginTransaction(t, source.address, "moved")
+	open := beginTransaction(t, source, "moved")
 	writeWith(t, open, "orders", 0, "open")
 	target.run("links create old --source %s --topics orders", source.address)
 	target.awaitCopy(source, "orders")
 	target.run("mirrors promote orders --execute")
-	if err := open.EndTransaction(limited(t), kgo.TryCommit); err == nil {
+	if err := open.EndTransaction(wait.Context(t), kgo.TryCommit); err == nil {
 		t.Error("the source has committed a transaction that the mirror does not have")
 	}
 	target.write("orders", 0, "b")
@@ -90,9 +90,9 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	})})
 	source := connectTo(t, f.Address())
 	target := startOne(t, map[string]string{"authorizer.class.name": authorizer, "super.users": "User:ANONYMOUS"})
-	source.createTopic("fenced", 1)
-	source.createTopic("unfenced", 1)
-	moved, slow := beginTransaction(t, source.address, "moved"), beginTransaction(t, source.address, "slow")
+	source.CreateTopic("fenced", 1, -1)
+	source.CreateTopic("unfenced", 1, -1)
+	moved, slow := beginTransaction(t, source, "moved"), beginTransaction(t, source, "slow")
 	writeWith(t, moved, "fenced", 0, "open")
 	writeWith(t, slow, "unfenced", 0, "open")
 	target.run("links create old --source %s --topics '.*' --acls '.*'", source.address)
@@ -102,7 +102,7 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	target.awaitWaitsFor("fenced", "the topic has no ACL")
 	source.run("acls add --principal 'User:*' --topic fenced --operation all")
 	target.awaitState("fenced", mirror.Promoted)
-	if moved.EndTransaction(limited(t), kgo.TryCommit) == nil {
+	if moved.EndTransaction(wait.Context(t), kgo.TryCommit) == nil {
 		t.Error("the source has committed a transaction that the mirror does not have")
 	}
 	target.write("fenced", 0, "b")
@@ -122,7 +122,7 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	source.run("acls add --principal ANONYMOUS --transactional-id slow --operation write")
 	target.run("mirrors promote unfenced --no-wait --execute")
 	target.awaitWaitsFor("unfenced", "the transaction that is open")
-	must(t, slow.EndTransaction(limited(t), kgo.TryCommit))
+	must(t, slow.EndTransaction(wait.Context(t), kgo.TryCommit))
 	target.awaitState("unfenced", mirror.Promoted)
 	target.wantValues("unfenced", "open")
 }
@@ -152,10 +152,10 @@ func TestEndingsSurviveCrashes(t *testing.T) {
 		}
 	}
 	for _, topic := range []string{"promoted", "interrupted", "failed"} {
-		source.createTopic(topic, 1)
+		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a")
 	}
-	writeWith(t, beginTransaction(t, source.address, "open"), "failed", 0, "open")
+	writeWith(t, beginTransaction(t, source, "open"), "failed", 0, "open")
 	target.run("links create old --source %s --topics '.*'", source.address)
 	target.awaitCopy(source, "promoted", "interrupted", "failed")
 

@@ -18,7 +18,7 @@ func TestAReversalKeepsWhatTheStandbyNeverHad(t *testing.T) {
 	t.Parallel()
 	a, b := startOne(t, nil), startOne(t, nil)
 	for _, topic := range []string{"ledger", "purged"} {
-		a.createTopic(topic, 1, "retention.ms=-1")
+		a.CreateTopic(topic, 1, -1, "retention.ms=-1")
 		a.write(topic, 0, "a", "b")
 	}
 	b.run("links create a --source %s --topics ledger --from end", a.address)
@@ -46,7 +46,7 @@ func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
 	t.Parallel()
 	a, b := startOne(t, nil), startOne(t, nil)
 	for _, topic := range []string{"shorter", "same", "trimmed"} {
-		a.createTopic(topic, 1, "retention.ms=-1")
+		a.CreateTopic(topic, 1, -1, "retention.ms=-1")
 		a.write(topic, 0, "a", "b")
 	}
 	b.run("links create shorter --source %s --topics shorter -c retention.ms=1d", a.address)
@@ -68,7 +68,7 @@ func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
 func TestARetentionThatWasChangedAsThePrimaryHidesNoGap(t *testing.T) {
 	t.Parallel()
 	a, b := startOne(t, nil), startOne(t, nil)
-	a.createTopic("orders", 1, "retention.ms=-1")
+	a.CreateTopic("orders", 1, -1, "retention.ms=-1")
 	a.write("orders", 0, "a", "b")
 	b.run("links create a --source %s --topics orders", a.address)
 	b.awaitCopy(a, "orders")
@@ -86,9 +86,9 @@ func TestAPromotionNamesWhatIsMissingAndWhatExpires(t *testing.T) {
 	source := startOne(t, map[string]string{"log.initial.task.delay.ms": "3600000"})
 	here := startOne(t, map[string]string{"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "100"})
 	for _, topic := range []string{"standby", "short"} {
-		source.createTopic(topic, 1)
+		source.CreateTopic(topic, 1, -1)
 		old := &kgo.Record{Topic: topic, Value: []byte("old"), Timestamp: time.Now().Add(-30 * 24 * time.Hour)}
-		must(t, source.client.ProduceSync(limited(t), old).FirstErr())
+		must(t, source.Client.ProduceSync(wait.Context(t), old).FirstErr())
 	}
 	here.run("links create old --source %s --topics '.*'", source.address)
 	here.awaitCopy(source, "standby", "short")
@@ -119,9 +119,9 @@ func TestAllReplicasOfAStandbyRecoverByThemselves(t *testing.T) {
 	t.Parallel()
 	source := startOne(t, map[string]string{"log.cleaner.backoff.ms": "100"})
 	c := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1})
-	source.createTopic("purged", 1)
-	source.createTopic("table", 1, "cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=1")
-	writer := newClient(t, source.address, kgo.TransactionalID("writer"))
+	source.CreateTopic("purged", 1, -1)
+	source.CreateTopic("table", 1, -1, "cleanup.policy=compact", "segment.ms=100", "min.cleanable.dirty.ratio=0.01", "delete.retention.ms=1")
+	writer := source.NewClient(kgo.TransactionalID("writer"))
 	must(t, writer.BeginTransaction())
 	writeWith(t, writer, "purged", 0, "open")
 	source.write("table", 0, "kept", "erased")
@@ -129,11 +129,11 @@ func TestAllReplicasOfAStandbyRecoverByThemselves(t *testing.T) {
 	c.awaitCopy(source, "purged", "table")
 	c.run("mirrors pause '*'")
 
-	must(t, writer.EndTransaction(limited(t), true))
+	must(t, writer.EndTransaction(wait.Context(t), true))
 	wait.For(t, "the marker", func() bool { ends, err := source.endOffsets("purged"); return err == nil && ends[0] == 2 })
 	source.deleteBelow("purged", 2)
 	source.write("purged", 0, "after")
-	must(t, source.client.ProduceSync(limited(t), &kgo.Record{Topic: "table", Key: []byte("erased")}).FirstErr())
+	must(t, source.Client.ProduceSync(wait.Context(t), &kgo.Record{Topic: "table", Key: []byte("erased")}).FirstErr())
 	keys := func(c *cluster) string { return c.run("consume table -o json") }
 	wait.For(t, "the tombstone to go", func() bool {
 		source.write("table", 0, "tick")
@@ -158,15 +158,15 @@ func TestAllReplicasOfAStandbyRecoverByThemselves(t *testing.T) {
 func (c *cluster) swapLeaders(topics ...string) {
 	c.t.Helper()
 	for _, topic := range topics {
-		described, err := c.admin.ListTopics(limited(c.t), topic)
+		described, err := c.AdminClient.ListTopics(wait.Context(c.t), topic)
 		must(c.t, err)
 		p := described[topic].Partitions[0]
 		other := p.Replicas[0] + p.Replicas[1] - p.Leader
-		_, err = c.admin.AlterPartitionAssignments(limited(c.t), kadm.AlterPartitionAssignmentsReq{topic: {0: {other, p.Leader}}})
+		_, err = c.AdminClient.AlterPartitionAssignments(wait.Context(c.t), kadm.AlterPartitionAssignmentsReq{topic: {0: {other, p.Leader}}})
 		must(c.t, err)
 		wait.Until(c.t, "another leader of "+topic, func() error {
-			c.admin.ElectLeaders(limited(c.t), kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}})
-			if now, err := c.admin.ListTopics(limited(c.t), topic); err != nil || now[topic].Partitions[0].Leader != other {
+			c.AdminClient.ElectLeaders(wait.Context(c.t), kadm.ElectPreferredReplica, kadm.TopicsSet{topic: {0: {}}})
+			if now, err := c.AdminClient.ListTopics(wait.Context(c.t), topic); err != nil || now[topic].Partitions[0].Leader != other {
 				return fmt.Errorf("got %+v (%w), want node %d", now[topic].Partitions[0], err, other)
 			}
 			return nil

@@ -29,7 +29,7 @@ func basic(user, password string) string {
 
 // advertised returns what a client of Kafka learns about the registry's address.
 func advertised(t *testing.T, client *kgo.Client) string {
-	result, err := report.SchemaRegistry.Get(limited(t), client, report.Query{})
+	result, err := report.SchemaRegistry.Get(wait.Context(t), client, report.Query{})
 	must(t, err)
 	return fmt.Sprint(result.Rows)
 }
@@ -89,7 +89,7 @@ func TestLoginsAndRightsAreKafkas(t *testing.T) {
 
 	setPassword := func(password string) {
 		upsert := kadm.UpsertSCRAM{User: "bob", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: password}
-		_, err := kadm.NewClient(connect(t, l.Open)).AlterUserSCRAMs(limited(t), nil, []kadm.UpsertSCRAM{upsert})
+		_, err := kadm.NewClient(connect(t, l.Open)).AlterUserSCRAMs(wait.Context(t), nil, []kadm.UpsertSCRAM{upsert})
 		must(t, err)
 	}
 	setPassword("first")
@@ -167,10 +167,10 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	})
 
 	client := connect(t, kafka[1])
-	if _, err := kadm.NewClient(client).CreateTopic(limited(t), 1, 1, nil, "orders"); !errors.Is(err, kerr.PolicyViolation) {
+	if _, err := kadm.NewClient(client).CreateTopic(wait.Context(t), 1, 1, nil, "orders"); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("a topic without validation: got %v, want POLICY_VIOLATION", err)
 	}
-	testkit.CreateTopic(limited(t), t, kadm.NewClient(client), "orders", 1, 1, "confluent.value.schema.validation=true")
+	testkit.CreateTopic(wait.Context(t), t, kadm.NewClient(client), "orders", 1, 1, "confluent.value.schema.validation=true")
 	must(t, produce(t, client, "orders", framed(1)))
 	if err := produce(t, client, "orders", framed(second)); !errors.Is(err, kerr.InvalidRecord) {
 		t.Errorf("an id of the other tenant: got %v, want INVALID_RECORD", err)
@@ -188,7 +188,7 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	c.shows(check+"@globex/orders-value", "subjects of one tenant")
 	c.shows("chancery schemas show @acme/orders-value --schema-registry "+operator.url, "add /tenants/NAME")
 	c.wantAudited("does not admit", "only their own registry")
-	if _, err := kadm.NewClient(client).DeleteTopic(limited(t), "_schemas"); !errors.Is(err, kerr.PolicyViolation) {
+	if _, err := kadm.NewClient(client).DeleteTopic(wait.Context(t), "_schemas"); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("the deletion of _schemas: got %v, want POLICY_VIOLATION", err)
 	}
 
@@ -207,13 +207,13 @@ func TestWritesAreRefusedBesideAnotherRegistry(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
 	c.register("s", "first")
-	client, member := connect(t, c.Bootstrap), ""
+	client, member := c.NewClient(), ""
 	wait.Until(t, "a member of the group", func() error {
 		join := &kmsg.JoinGroupRequest{
 			Group: "schema-registry", ProtocolType: "sr", SessionTimeoutMillis: 60_000, RebalanceTimeoutMillis: 60_000, MemberID: member,
 			Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "v0"}},
 		}
-		resp, err := join.RequestWith(limited(t), client)
+		resp, err := join.RequestWith(wait.Context(t), client)
 		if err != nil {
 			return err
 		}
@@ -223,7 +223,7 @@ func TestWritesAreRefusedBesideAnotherRegistry(t *testing.T) {
 	c.want("POST /subjects/s/versions", avro("second"), "Another registry is running")
 	c.want("POST /subjects/s/versions", avro("first"), `"id":1`)
 	leave := &kmsg.LeaveGroupRequest{Group: "schema-registry", Members: []kmsg.LeaveGroupRequestMember{{MemberID: member}}}
-	_, err := leave.RequestWith(limited(t), client)
+	_, err := leave.RequestWith(wait.Context(t), client)
 	must(t, err)
 	c.want("POST /subjects/s/versions", avro("second"), `"id":2`)
 }
@@ -231,10 +231,10 @@ func TestWritesAreRefusedBesideAnotherRegistry(t *testing.T) {
 func TestATopicThatWouldExpireIsRefused(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
-	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 1, 1)
+	c.CreateTopic("_schemas", 1, 1)
 	c.want("POST /subjects/s/versions", avro("a"), "Set its cleanup.policy to compact")
 	c.run("topics delete _schemas")
-	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 2, 1, "cleanup.policy=compact")
+	c.CreateTopic("_schemas", 2, 1, "cleanup.policy=compact")
 	c.want("POST /subjects/s/versions", avro("a"), `"id":1,`)
 }
 
@@ -266,7 +266,7 @@ func TestOlderJavaClientsGetOnlyTheFieldsThatTheyKnow(t *testing.T) {
 func TestIDsSkipTheRecordsThatWereDeleted(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
-	testkit.CreateTopic(limited(t), t, c.admin, "_schemas", 1, 1)
+	c.CreateTopic("_schemas", 1, 1)
 	c.run("produce _schemas lost")
 	c.run("topics trim _schemas --before end --execute")
 	c.run("configs set topic _schemas cleanup.policy=compact")

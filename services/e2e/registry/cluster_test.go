@@ -2,7 +2,6 @@ package registry
 
 import (
 	"cmp"
-	"context"
 	"encoding/binary"
 	"encoding/json"
 	"fmt"
@@ -13,7 +12,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
@@ -100,11 +98,13 @@ func framed(id int32, payload ...byte) []byte {
 	return append(binary.BigEndian.AppendUint32([]byte{0}, uint32(id)), payload...)
 }
 
+const metadataMinAge = 50 * time.Millisecond
+
 // cluster runs in the test's process.
 type cluster struct {
+	*testkit.Cluster
 	*testkit.All
 	api
-	admin *kadm.Client
 	shell *testkit.Shell
 }
 
@@ -116,28 +116,19 @@ func start(t *testing.T, more map[string]string) *cluster {
 	}
 	maps.Copy(properties, more)
 	c := &cluster{All: testkit.StartAll(t, testkit.AllOptions{Properties: properties}), api: api{t: t, url: "http://" + address}}
-	c.admin, c.shell = kadm.NewClient(connect(t, c.Bootstrap)), testkit.NewShell(t, c.Bootstrap)
+	c.Cluster = testkit.Connect(t, []string{c.Bootstrap}, kgo.MetadataMinAge(metadataMinAge))
+	c.shell = testkit.NewShell(t, c.Bootstrap)
 	return c
 }
 
 func connect(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
-	return testkit.NewClient(t, append(options, kgo.SeedBrokers(address), kgo.MetadataMinAge(50*time.Millisecond))...)
+	return testkit.NewClient(t, append(options, kgo.SeedBrokers(address), kgo.MetadataMinAge(metadataMinAge))...)
 }
 
 // run runs a command, which must succeed.
 func (c *cluster) run(line string) string {
 	c.t.Helper()
-	out := c.shell.Run("chancery " + line)
-	if strings.Contains(out, "[exit status") {
-		c.t.Fatalf("%s:\n%s", line, out)
-	}
-	return out
-}
-
-func limited(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), wait.DefaultLimit)
-	t.Cleanup(cancel)
-	return ctx
+	return c.shell.MustRun("chancery " + line)
 }
 
 func produce(t *testing.T, client *kgo.Client, topic string, values ...[]byte) error {
@@ -145,5 +136,5 @@ func produce(t *testing.T, client *kgo.Client, topic string, values ...[]byte) e
 	for _, value := range values {
 		records = append(records, &kgo.Record{Topic: topic, Value: value})
 	}
-	return client.ProduceSync(limited(t), records...).FirstErr()
+	return client.ProduceSync(wait.Context(t), records...).FirstErr()
 }

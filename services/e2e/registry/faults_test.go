@@ -71,7 +71,7 @@ func TestThreeGatewaysRegisterWhileLeadersAreKilled(t *testing.T) {
 	// inSync returns the replicas, the leader first.
 	inSync := func() (replicas []int32) {
 		wait.For(t, "all replicas of _schemas", func() bool {
-			resp, err := admin.Metadata(limited(t), "_schemas")
+			resp, err := admin.Metadata(wait.Context(t), "_schemas")
 			d := resp.Topics["_schemas"].Partitions[0]
 			replicas = append([]int32{d.Leader}, slices.DeleteFunc(slices.Clone(d.ISR), func(id int32) bool { return id == d.Leader })...)
 			return err == nil && len(d.ISR) == 3
@@ -114,7 +114,7 @@ func createOn(t *testing.T, client *kgo.Client, topic string, node int32) {
 		Configs: []kmsg.CreateTopicsRequestTopicConfig{
 			{Name: "confluent.value.schema.validation", Value: new("true")}, {Name: "min.insync.replicas", Value: new("1")},
 		},
-	}}}).RequestWith(limited(t), client)
+	}}}).RequestWith(wait.Context(t), client)
 	must(t, err)
 	must(t, kerr.ErrorForCode(resp.Topics[0].ErrorCode))
 }

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestPythonSerializers has a pipeline register schemas, and Confluent's serializers use them as a producer with default settings.
@@ -22,7 +23,7 @@ func TestPythonSerializers(t *testing.T) {
 	c.run("acls add --principal " + testkit.User + " --producer --topic '*'")
 
 	python := filepath.Join(testkit.Root(t), ".bin/serializers/bin/python")
-	cmd := exec.CommandContext(limited(t), python, "-B", "testdata/serializers.py",
+	cmd := exec.CommandContext(wait.Context(t), python, "-B", "testdata/serializers.py",
 		l.Open, "http://"+open, "https://"+sasl, l.CA.File, testkit.User+":"+testkit.Password)
 	out, err := cmd.CombinedOutput()
 	if t.Logf("%s", out); err != nil {

@@ -13,7 +13,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -31,11 +30,11 @@ func batchOf(t *testing.T, codec recordbatch.Compression, values ...[]byte) []by
 
 // send sends one batch, without retries.
 func send(t *testing.T, client *kgo.Client, topic string, batch []byte) kmsg.ProduceResponseTopicPartition {
-	metadata, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}).RequestWith(limited(t), client)
+	metadata, err := (&kmsg.MetadataRequest{Topics: []kmsg.MetadataRequestTopic{{Topic: &topic}}}).RequestWith(wait.Context(t), client)
 	must(t, err)
 	resp, err := (&kmsg.ProduceRequest{Acks: -1, TimeoutMillis: 10_000, Topics: []kmsg.ProduceRequestTopic{
 		{Topic: topic, TopicID: metadata.Topics[0].TopicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: batch}}},
-	}}).RequestWith(limited(t), client.SeedBrokers()[0])
+	}}).RequestWith(wait.Context(t), client.SeedBrokers()[0])
 	must(t, err)
 	return resp.Topics[0].Partitions[0]
 }
@@ -43,8 +42,8 @@ func send(t *testing.T, client *kgo.Client, topic string, batch []byte) kmsg.Pro
 func TestARefusalNamesTheRecordsAndTheReasons(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
-	client, id, other := connect(t, c.Bootstrap), c.register("orders-value", "amount"), c.register("refunds-value", "other")
-	testkit.CreateTopic(limited(t), t, c.admin, "orders", 1, 1, "value.payload.validation=true")
+	client, id, other := c.NewClient(), c.register("orders-value", "amount"), c.register("refunds-value", "other")
+	c.CreateTopic("orders", 1, 1, "value.payload.validation=true")
 	for _, codec := range []recordbatch.Compression{recordbatch.None, recordbatch.Gzip, recordbatch.Snappy, recordbatch.LZ4, recordbatch.Zstd} {
 		got := send(t, client, "orders", batchOf(t, codec, framed(id, 2), nil, []byte("text"), framed(other, 2), framed(id)))
 		var reasons string
@@ -70,7 +69,7 @@ func TestARefusalNamesTheRecordsAndTheReasons(t *testing.T) {
 		t.Errorf("a damaged batch: got the code %d, want CORRUPT_MESSAGE", got.ErrorCode)
 	}
 
-	testkit.CreateTopic(limited(t), t, c.admin, "refunds", 1, 1, "confluent.value.schema.validation=true")
+	c.CreateTopic("refunds", 1, 1, "confluent.value.schema.validation=true")
 	for size, want := range map[int]int16{4 << 20: 0, 33 << 20: kerr.InvalidRecord.Code} {
 		if got := send(t, client, "refunds", batchOf(t, recordbatch.Zstd, framed(other, make([]byte, size)...))); got.ErrorCode != want {
 			t.Errorf("%d bytes of zeros: got the code %d, want %d", size, got.ErrorCode, want)
@@ -81,8 +80,8 @@ func TestARefusalNamesTheRecordsAndTheReasons(t *testing.T) {
 func TestAnIdempotentProducerGoesOnAfterARefusal(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
-	client, id := connect(t, c.Bootstrap, kgo.ConsumeTopics("orders")), c.register("orders-value", "amount")
-	testkit.CreateTopic(limited(t), t, c.admin, "orders", 1, 1, "confluent.value.schema.validation=true")
+	client, id := c.NewClient(kgo.ConsumeTopics("orders")), c.register("orders-value", "amount")
+	c.CreateTopic("orders", 1, 1, "confluent.value.schema.validation=true")
 	for n := range byte(3) {
 		if err := produce(t, client, "orders", []byte("text")); !errors.Is(err, kerr.InvalidRecord) {
 			t.Fatalf("got %v, want INVALID_RECORD", err)
@@ -91,7 +90,7 @@ func TestAnIdempotentProducerGoesOnAfterARefusal(t *testing.T) {
 	}
 	var got []byte
 	for len(got) < 3 {
-		fetches := client.PollFetches(limited(t))
+		fetches := client.PollFetches(wait.Context(t))
 		must(t, fetches.Err())
 		fetches.EachRecord(func(r *kgo.Record) { got = append(got, r.Value[5:]...) })
 	}
@@ -104,7 +103,7 @@ func TestAMirrorIsReadOnlyAndThenSkipsIDs(t *testing.T) {
 	t.Parallel()
 	east, west := start(t, nil), start(t, nil)
 	id := east.register("orders-value", "copied")
-	testkit.CreateTopic(limited(t), t, east.admin, "orders", 1, 1, "confluent.value.schema.validation=true")
+	east.CreateTopic("orders", 1, 1, "confluent.value.schema.validation=true")
 	west.run("links create east --topics orders --source " + east.Bootstrap)
 	west.run("mirrors list --link east --wait")
 	wait.For(t, "the config to follow", func() bool { return strings.Contains(west.run("topics describe orders"), "schema.validation") })
@@ -117,7 +116,7 @@ func TestAMirrorIsReadOnlyAndThenSkipsIDs(t *testing.T) {
 	west.want("POST /subjects/orders-value/versions", avro("copied"), `"id":1`)
 	west.want("POST /subjects/orders-value/versions", avro("early"), "a mirror until it is promoted")
 	west.run("mirrors promote orders --execute")
-	must(t, produce(t, connect(t, west.Bootstrap), "orders", framed(id)))
+	must(t, produce(t, west.NewClient(), "orders", framed(id)))
 
 	west.run("mirrors failover _schemas --execute")
 	stranded := east.register("orders-value", "stranded")

@@ -20,7 +20,7 @@ func (s *site) createOn(node int32, topic string) {
 		Topic: topic, NumPartitions: -1, ReplicationFactor: -1,
 		ReplicaAssignment: []kmsg.CreateTopicsRequestTopicReplicaAssignment{{Replicas: []int32{node}}},
 	}}
-	resp, err := req.RequestWith(s.t.Context(), s.client)
+	resp, err := req.RequestWith(s.t.Context(), s.Client)
 	if err != nil || resp.Topics[0].ErrorCode != 0 {
 		s.t.Fatalf("create %s: got %+v and %v", topic, resp, err)
 	}
@@ -35,7 +35,7 @@ func TestAnOfflinePartitionSpoilsOnlyItsTenant(t *testing.T) {
 	north.create("orders", 1)
 	s.createOn(1, "single")
 	s.write("single", "a=1")
-	producer := s.dial(kgo.TransactionalID("stuck"))
+	producer := s.NewClient(kgo.TransactionalID("stuck"))
 	testkit.Must(t, producer.BeginTransaction())
 	testkit.Must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "single"}).FirstErr())
 	s.awaitPoint()

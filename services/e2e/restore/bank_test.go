@@ -35,12 +35,12 @@ func openBank(ctx context.Context, s *site, prefix string, running *sync.WaitGro
 	s.create("counts", accounts, compacted...)
 	s.run("configs", "set", "group", "workers", "share.auto.offset.reset=earliest", "share.isolation.level=read_committed")
 	for teller := range tellers {
-		producer := s.dial(kgo.TransactionalID(fmt.Sprint("teller-", teller)))
+		producer := s.NewClient(kgo.TransactionalID(fmt.Sprint("teller-", teller)))
 		context.AfterFunc(ctx, producer.Close)
 		running.Go(func() { b.transfer(ctx, producer, teller) })
 	}
-	counter, worker := s.dial(kgo.TransactionalID("counter"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeTopics("debits")),
-		s.dial(kgo.ShareGroup("workers"), kgo.ConsumeTopics("credits"))
+	counter, worker := s.NewClient(kgo.TransactionalID("counter"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.ConsumeTopics("debits")),
+		s.NewClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("credits"))
 	context.AfterFunc(ctx, counter.Close)
 	running.Go(func() { b.count(ctx, counter) })
 	running.Go(func() { b.work(ctx, worker) })
@@ -138,9 +138,9 @@ func (b *bank) audit(s *site, hasBefore time.Time) {
 		}
 	}
 	counts, total := s.table(b.prefix+"counts"), 0
-	queue, err := s.admin.DescribeShareGroupOffsets(s.t.Context(), b.prefix+"workers")
+	queue, err := s.AdminClient.DescribeShareGroupOffsets(s.t.Context(), b.prefix+"workers")
 	testkit.Must(s.t, err)
-	ends, err := s.admin.ListEndOffsets(s.t.Context(), b.prefix+"debits", b.prefix+"credits")
+	ends, err := s.AdminClient.ListEndOffsets(s.t.Context(), b.prefix+"debits", b.prefix+"credits")
 	testkit.Must(s.t, err)
 	for number := range int32(accounts) {
 		position, want := s.position(b.prefix+"counter", b.prefix+"debits", number), 0

@@ -39,10 +39,10 @@ func startBanks(t *testing.T, b *bucket) (p *testkit.Playground, old *site, d *d
 	}
 	for _, bank := range banks {
 		wait.For(t, "each application to have worked", func() bool {
-			queue, _ := bank.admin.DescribeShareGroupOffsets(t.Context(), "workers")
+			queue, _ := bank.AdminClient.DescribeShareGroupOffsets(t.Context(), "workers")
 			credits := queue["workers"].Offsets["credits"]
-			local, _ := bank.admin.ListLocalLogStartOffsets(t.Context(), "debits")
-			offsets, _ := bank.admin.FetchOffsets(t.Context(), "counter")
+			local, _ := bank.AdminClient.ListLocalLogStartOffsets(t.Context(), "debits")
+			offsets, _ := bank.AdminClient.FetchOffsets(t.Context(), "counter")
 			return bank.transfers() > 50 && credits[0].StartOffset > 0 && credits[1].StartOffset > 0 && local["debits"][0].Offset > 0 && len(offsets) > 0
 		})
 	}
@@ -68,9 +68,9 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	old.write("settings", "kept=old", "kept=new", "gone=soon")
 	old.create("scratch", 1, "recovery.points.exclude=true")
 	old.write("scratch", "not=copied")
-	old.commit("readers", "quiet", 1)
+	old.Commit("readers", "quiet", 1)
 	salt := "salt-that-must-be-sealed"
-	users, err := old.admin.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{
+	users, err := old.AdminClient.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{{
 		User: "alice", Mechanism: kadm.ScramSha256, Iterations: 4096, Salt: []byte(salt), SaltedPassword: bytes.Repeat([]byte{1}, 32),
 	}})
 	testkit.Must(t, errors.Join(err, users.Error()))
@@ -113,7 +113,7 @@ func TestClusterComesBackFromTheBucket(t *testing.T) {
 	restored.has("scratch")
 	initCtx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if _, _, err := restored.dial(kgo.TransactionalID("again")).ProducerID(initCtx); err != nil {
+	if _, _, err := restored.NewClient(kgo.TransactionalID("again")).ProducerID(initCtx); err != nil {
 		t.Errorf("no transaction can begin on fewer nodes: %v", err)
 	}
 	if got := restored.table("settings"); !maps.Equal(got, map[string]string{"kept": "new"}) {
@@ -193,7 +193,7 @@ func TestAPointThatIsNotAtomicSaysSo(t *testing.T) {
 	b := newBucket(t)
 	s, _, p := b.replicated(testkit.PlaygroundOptions{Coordinators: 1, Gateways: 1, Tiering: 1}, "broker.session.timeout.ms=3000")
 	s.create("safe", 1)
-	testkit.CreateTopic(t.Context(), t, s.admin, "single", 3, 1)
+	s.CreateTopic("single", 3, 1)
 	s.write("single", "a=1")
 	s.awaitPoint()
 	p.Stop("storage-1")
@@ -298,7 +298,7 @@ func TestAnOlderPointWarnsOfRightsThatComeBack(t *testing.T) {
 	s.run("tenants", "create", "acme", "super.users=User:eve")
 	at := s.awaitPoint()
 	s.run("tenants", "alter", "acme", "super.users=")
-	_, err := s.admin.CreateACLs(t.Context(), kadm.NewACLs().Deny("User:bob").Topics("orders").Operations(kadm.OpRead).
+	_, err := s.AdminClient.CreateACLs(t.Context(), kadm.NewACLs().Deny("User:bob").Topics("orders").Operations(kadm.OpRead).
 		ResourcePatternType(kadm.ACLPatternLiteral))
 	testkit.Must(t, err)
 	s.awaitPoint()
@@ -416,7 +416,7 @@ func TestATieredMirrorHidesWhatTheRestoreOfItsSourceHasAborted(t *testing.T) {
 	old, _, process := b.single()
 	old.create("orders", 1)
 	old.write("orders", "a=1")
-	producer := old.dial(kgo.TransactionalID("open-at-the-point"), kgo.TransactionTimeout(10*time.Minute))
+	producer := old.NewClient(kgo.TransactionalID("open-at-the-point"), kgo.TransactionTimeout(10*time.Minute))
 	testkit.Must(t, producer.BeginTransaction())
 	testkit.Must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("aborted")}).FirstErr())
 	at := old.awaitPoint()
@@ -428,7 +428,7 @@ func TestATieredMirrorHidesWhatTheRestoreOfItsSourceHasAborted(t *testing.T) {
 		"-c", "remote.storage.enable=true", "-c", "local.retention.ms=500")
 	awaitEnd := func(want int64) {
 		wait.For(t, fmt.Sprint("the mirror to end at ", want), func() bool {
-			ends, _ := standby.admin.ListEndOffsets(t.Context(), "orders")
+			ends, _ := standby.AdminClient.ListEndOffsets(t.Context(), "orders")
 			return ends["orders"][0].Offset == want
 		})
 	}

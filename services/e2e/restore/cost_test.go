@@ -29,7 +29,7 @@ func TestRequestsDoNotGrowWithPartitions(t *testing.T) {
 			for number := range active {
 				records = append(records, &kgo.Record{Topic: "active", Partition: number})
 			}
-			testkit.Must(t, s.client.ProduceSync(t.Context(), records...).FirstErr())
+			testkit.Must(t, s.Client.ProduceSync(t.Context(), records...).FirstErr())
 			s.awaitPoint()
 		}
 		return float64(d.count("/recovery/|^list ")-requests) / float64(d.count("^put .*/points/")-points)
@@ -38,9 +38,9 @@ func TestRequestsDoNotGrowWithPartitions(t *testing.T) {
 	few := perPoint(1)
 	s.create("idle", 500)
 	for number := range int32(500) {
-		s.client.Produce(t.Context(), &kgo.Record{Topic: "idle", Partition: number}, nil)
+		s.Client.Produce(t.Context(), &kgo.Record{Topic: "idle", Partition: number}, nil)
 	}
-	testkit.Must(t, s.client.Flush(t.Context()))
+	testkit.Must(t, s.Client.Flush(t.Context()))
 	if many := perPoint(50); many > few+2 {
 		t.Errorf("a point takes %.1f requests with 50 active and 500 idle partitions, and %.1f with one", many, few)
 	}
@@ -85,7 +85,7 @@ func TestTheBucketKeepsOnlyWhatPointsNeed(t *testing.T) {
 	wait.For(t, "the quiet topic to be copied again", func() bool { return len(b.holding("quiet-record")) > 0 })
 	s.awaitPoint()
 	d.Script(func(string, *http.Request) s3.Fault { return s3.Fault{Hang: true} })
-	producer := s.dial(kgo.TransactionalID("during-the-outage"))
+	producer := s.NewClient(kgo.TransactionalID("during-the-outage"))
 	for range 3 {
 		testkit.Must(t, producer.BeginTransaction())
 		testkit.Must(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: "short"}).FirstErr())
@@ -120,7 +120,7 @@ func BenchmarkLatency(bench *testing.B) {
 		s, _, _ := newBucket(bench).replicated(testkit.PlaygroundOptions{Gateways: 1, Tiering: 1},
 			"recovery.points.enable="+on, "remote.log.manager.task.interval.ms=30000", "recovery.points.interval.ms="+*benchInterval)
 		s.create("load", 12)
-		clients[i] = [2]*kgo.Client{s.dial(), s.dial(kgo.TransactionalID("load"))}
+		clients[i] = [2]*kgo.Client{s.NewClient(), s.NewClient(kgo.TransactionalID("load"))}
 	}
 	value := make([]byte, 1024)
 	for turn := range 2*turns + 2 {

@@ -132,7 +132,7 @@ func TestAPartialRestoreFindsTheNewestSegmentAgain(t *testing.T) {
 	s, _, _ := b.single("recovery.restore.nodes=1", "recovery.restore.at="+at, "recovery.restore.partial=true")
 	s.run("recovery", "confirm", "--force", "--execute")
 	for topic, want := range map[string][]string{"history": {"0:a=1", "1:b=2"}, "quiet": {"0:b=2"}} {
-		if local, err := s.admin.ListLocalLogStartOffsets(t.Context(), topic); err != nil || local[topic][0].Offset != int64(len(want)) {
+		if local, err := s.AdminClient.ListLocalLogStartOffsets(t.Context(), topic); err != nil || local[topic][0].Offset != int64(len(want)) {
 			t.Errorf("got %v and %v, want the local log of %s to begin behind the lost segment", local, err, topic)
 		}
 		s.has(topic, want...)

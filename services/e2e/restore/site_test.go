@@ -187,17 +187,17 @@ func (b *bucket) open(more ...string) (*door, map[string]string) {
 
 // site is a cluster as one of its users sees it.
 type site struct {
+	*testkit.Cluster
 	t         testing.TB
 	bootstrap []string
-	client    *kgo.Client
-	admin     *kadm.Client
 }
 
 func siteAt(t testing.TB, bootstrap ...string) *site {
-	s := &site{t: t, bootstrap: bootstrap}
-	s.client = s.dial()
-	s.admin = kadm.NewClient(s.client)
-	return s
+	connected := testkit.Connect(t, bootstrap,
+		kgo.MetadataMinAge(20*time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()),
+		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.FetchMaxWait(50*time.Millisecond),
+		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), kgo.RequestRetries(1000), kgo.UnknownTopicRetries(-1))
+	return &site{Cluster: connected, t: t, bootstrap: bootstrap}
 }
 
 // single starts a cluster of one process.
@@ -213,14 +213,6 @@ func (b *bucket) replicated(shape testkit.PlaygroundOptions, more ...string) (*s
 	shape.Properties, shape.Controllers, shape.NoNodePorts = settings, 1, true
 	p := testkit.StartPlayground(b.t, shape)
 	return siteAt(b.t, p.Bootstrap...), d, p
-}
-
-func (s *site) dial(options ...kgo.Opt) *kgo.Client {
-	return testkit.NewClient(s.t, append([]kgo.Opt{
-		kgo.SeedBrokers(s.bootstrap...), kgo.MetadataMinAge(20 * time.Millisecond), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.FetchMaxWait(50 * time.Millisecond),
-		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }), kgo.RequestRetries(1000), kgo.UnknownTopicRetries(-1),
-	}, options...)...)
 }
 
 func (s *site) try(args ...string) (string, error) {
@@ -254,7 +246,7 @@ func (s *site) refuses(args []string, texts ...string) string {
 }
 
 func (s *site) state() report.RecoveryState {
-	result, _ := report.Recovery.Get(s.t.Context(), s.client, report.Query{})
+	result, _ := report.Recovery.Get(s.t.Context(), s.Client, report.Query{})
 	return cmp.Or(result.Rows...)
 }
 
@@ -279,7 +271,7 @@ var compacted = []string{"cleanup.policy=compact", "segment.ms=300", "min.cleana
 
 func (s *site) create(topic string, partitions int32, configs ...string) {
 	s.t.Helper()
-	testkit.CreateTopic(s.t.Context(), s.t, s.admin, topic, partitions, -1, configs...)
+	s.CreateTopic(topic, partitions, -1, configs...)
 }
 
 // write adds records to the first partition. Each is key=value, or the key of a tombstone.
@@ -294,7 +286,7 @@ func (s *site) write(topic string, records ...string) {
 		}
 		batch = append(batch, record)
 	}
-	producer := s.dial()
+	producer := s.NewClient()
 	defer producer.Close()
 	// Closing also fails a batch that is in flight, which the end of a context does not.
 	defer time.AfterFunc(wait.DefaultLimit, producer.Close).Stop()
@@ -305,8 +297,8 @@ func (s *site) write(topic string, records ...string) {
 func (s *site) awaitRemote(topic string) {
 	s.t.Helper()
 	wait.Until(s.t, topic+" to be remote", func() error {
-		local, err := s.admin.ListLocalLogStartOffsets(s.t.Context(), topic)
-		ends, endErr := s.admin.ListEndOffsets(s.t.Context(), topic)
+		local, err := s.AdminClient.ListLocalLogStartOffsets(s.t.Context(), topic)
+		ends, endErr := s.AdminClient.ListEndOffsets(s.t.Context(), topic)
 		if err := errors.Join(err, endErr); err != nil || local[topic][0].Offset < ends[topic][0].Offset {
 			return fmt.Errorf("got %v, %v and %w", local, ends, err)
 		}
@@ -320,11 +312,11 @@ func (s *site) read(topic string) (records []*kgo.Record) {
 	var starts, ends kadm.ListedOffsets
 	wait.Until(s.t, "the offsets of "+topic, func() (err error) {
 		var endErr error
-		starts, err = s.admin.ListStartOffsets(s.t.Context(), topic)
-		ends, endErr = s.admin.ListEndOffsets(s.t.Context(), topic)
+		starts, err = s.AdminClient.ListStartOffsets(s.t.Context(), topic)
+		ends, endErr = s.AdminClient.ListEndOffsets(s.t.Context(), topic)
 		return errors.Join(err, endErr, starts.Error(), ends.Error())
 	})
-	details, err := s.admin.ListTopics(s.t.Context(), topic)
+	details, err := s.AdminClient.ListTopics(s.t.Context(), topic)
 	testkit.Must(s.t, err)
 	for number := range int32(len(ends[topic])) {
 		offset := starts[topic][number].Offset
@@ -335,7 +327,7 @@ func (s *site) read(topic string) (records []*kgo.Record) {
 				req := kmsg.NewPtrFetchRequest()
 				req.MaxWaitMillis, req.MinBytes, req.SessionEpoch, req.IsolationLevel = 500, 1, -1, 1
 				req.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: details[topic].ID, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-				resp, err := req.RequestWith(s.t.Context(), s.client.SeedBrokers()[0])
+				resp, err := req.RequestWith(s.t.Context(), s.Client.SeedBrokers()[0])
 				if err != nil {
 					return err
 				}
@@ -376,17 +368,10 @@ func (s *site) table(topic string) map[string]string {
 	return values
 }
 
-func (s *site) commit(group, topic string, offset int64) {
-	s.t.Helper()
-	var offsets kadm.Offsets
-	offsets.AddOffset(topic, 0, offset, -1)
-	testkit.Must(s.t, s.admin.CommitAllOffsets(s.t.Context(), group, offsets))
-}
-
 // position returns a group's offset in a partition; 0 for none.
 func (s *site) position(group, topic string, partition int32) int64 {
 	s.t.Helper()
-	offsets, err := s.admin.FetchOffsets(kadm.RequireStable(s.t.Context()), group)
+	offsets, err := s.AdminClient.FetchOffsets(kadm.RequireStable(s.t.Context()), group)
 	if !errors.Is(err, kerr.GroupIDNotFound) {
 		testkit.Must(s.t, err)
 	}

@@ -22,7 +22,7 @@ func (s *site) writeToEach(ctx context.Context, topic string, partitions int32, 
 	for number := range partitions {
 		records[number] = &kgo.Record{Topic: topic, Partition: number, Key: key, Value: value}
 	}
-	return s.client.ProduceSync(ctx, records...).FirstErr()
+	return s.Client.ProduceSync(ctx, records...).FirstErr()
 }
 
 // BenchmarkAtomicPoints counts the atomic points while the cleaner keeps replacing what a slow store is yet to get. Run it with
@@ -63,7 +63,7 @@ func BenchmarkAtomicPoints(bench *testing.B) {
 	}
 	stop()
 	testkit.Must(bench, writing.Wait())
-	ends, err := s.admin.ListEndOffsets(bench.Context(), "table")
+	ends, err := s.AdminClient.ListEndOffsets(bench.Context(), "table")
 	testkit.Must(bench, err)
 	bench.ReportMetric(100*float64(atomic)/points, "%-atomic")
 	bench.ReportMetric(100-100*float64(len(s.read("table")))/float64(partitions*ends["table"][0].Offset), "%-compacted")
@@ -102,7 +102,7 @@ func BenchmarkUntieredRestore(bench *testing.B) {
 			bench.ReportMetric(time.Since(began).Seconds(), "s")
 			bench.ReportMetric(float64(d.count("^get .*/recovery/")), "GETs")
 			bench.ReportMetric(float64(len(b.objects("/recovery/"))), "objects")
-			ends, err := restored.admin.ListEndOffsets(bench.Context(), "orders")
+			ends, err := restored.AdminClient.ListEndOffsets(bench.Context(), "orders")
 			testkit.Must(bench, err)
 			for number := range partitions {
 				if got := ends["orders"][number].Offset; got != points {

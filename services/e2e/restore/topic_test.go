@@ -23,10 +23,10 @@ func TestTopicComesBack(t *testing.T) {
 	s.awaitRemote("orders")
 	s.run("configs", "set", "topic", "orders", "local.retention.ms=3600000", "segment.ms=3600000", "retention.ms=86400000")
 	s.write("orders", "c=3")
-	open := s.dial(kgo.TransactionalID("open"))
+	open := s.NewClient(kgo.TransactionalID("open"))
 	testkit.Must(t, open.BeginTransaction())
 	testkit.Must(t, open.ProduceSync(t.Context(), &kgo.Record{Topic: "orders", Key: []byte("never")}).FirstErr())
-	s.commit("readers", "orders", 2)
+	s.Commit("readers", "orders", 2)
 	beforeTrim := s.awaitPoint()
 	all := []string{"0:a=1", "1:b=2", "2:c=3"}
 
@@ -116,7 +116,7 @@ func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
 		t.Errorf("got %d large records, want 30", got)
 	}
 
-	north.commit("readers", "keep", 1)
+	north.Commit("readers", "keep", 1)
 	out := operator.run("topics", "restore", prefixes[0]+"keep", "--at", operator.awaitPoint(), "--as", prefixes[1]+"given", "--execute")
 	if !strings.Contains(out, "no group has got its offsets back") {
 		t.Errorf("got %s, want to hear that the groups stay with their tenant", out)
@@ -216,7 +216,7 @@ func TestPointsGoOnDuringAPurge(t *testing.T) {
 	s.awaitPoint()
 	s.run("topics", "delete", "patients")
 	d.stuckPacks.Store(true)
-	_, err := recovery.Request(recovery.Purge, "patients").RequestWith(t.Context(), s.client.SeedBrokers()[0]) // The command would wait.
+	_, err := recovery.Request(recovery.Purge, "patients").RequestWith(t.Context(), s.Client.SeedBrokers()[0]) // The command would wait.
 	testkit.Must(t, err)
 	wait.For(t, "the purge to read a pack", func() bool { return d.count(`^get .*/packs/`) > 0 })
 	s.awaitPoint()

@@ -15,7 +15,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -27,11 +26,10 @@ import (
 
 // cluster has the tenant acme, and a client of it.
 type cluster struct {
+	*testkit.Cluster
 	*testkit.All
 	t               *testing.T
 	address, prefix string
-	client          *kgo.Client
-	admin           *kadm.Client
 }
 
 func start(t *testing.T, more map[string]string, limits string) *cluster {
@@ -46,24 +44,19 @@ func start(t *testing.T, more map[string]string, limits string) *cluster {
 	maps.Copy(properties, more)
 	c.All = testkit.StartAll(t, testkit.AllOptions{Properties: properties})
 	var created struct{ Configs map[string]string }
-	c.ok(json.Unmarshal(c.run("tenants create acme listeners=ACME --json "+limits), &created))
-	c.prefix, c.client = created.Configs["prefix"], c.connect()
-	c.admin = kadm.NewClient(c.client)
+	testkit.Must(t, json.Unmarshal(c.run("tenants create acme listeners=ACME --json "+limits), &created))
+	c.prefix = created.Configs["prefix"]
+	c.Cluster = testkit.Connect(t, []string{c.address}, kgo.MaxVersions(versionsByName()), kgo.MetadataMinAge(50*time.Millisecond))
 	return c
 }
 
-func (c *cluster) ok(err error) {
-	c.t.Helper()
-	testkit.Must(c.t, err)
-}
-
-func (c *cluster) connect(opts ...kgo.Opt) *kgo.Client {
-	byName := kversion.Stable() // The requests of these tests have no topic ids.
-	byName.SetMaxKeyVersion(int16(kmsg.Produce), 12)
-	byName.SetMaxKeyVersion(int16(kmsg.OffsetCommit), 9)
-	byName.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
-	opts = append(opts, kgo.SeedBrokers(c.address), kgo.MaxVersions(byName), kgo.MetadataMinAge(50*time.Millisecond))
-	return testkit.NewClient(c.t, opts...)
+// versionsByName suits the requests of these tests, which have no topic ids.
+func versionsByName() *kversion.Versions {
+	versions := kversion.Stable()
+	versions.SetMaxKeyVersion(int16(kmsg.Produce), 12)
+	versions.SetMaxKeyVersion(int16(kmsg.OffsetCommit), 9)
+	versions.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
+	return versions
 }
 
 func (c *cluster) command(line string) *exec.Cmd {
@@ -85,7 +78,7 @@ type usage struct {
 
 func (c *cluster) usage(key string) usage {
 	var rows []usage
-	c.ok(json.Unmarshal(c.run("tenants usage acme --json"), &rows))
+	c.Must(json.Unmarshal(c.run("tenants usage acme --json"), &rows))
 	for _, u := range rows {
 		if u.Key == key {
 			return u
@@ -109,8 +102,8 @@ func (c *cluster) awaitUsed(key string, least, most int64) {
 func (c *cluster) ask(req kmsg.Request) (err error) {
 	c.t.Helper()
 	wait.For(c.t, "an answer", func() bool {
-		resp, failed := c.client.SeedBrokers()[0].Request(c.t.Context(), req)
-		c.ok(failed)
+		resp, failed := c.Client.SeedBrokers()[0].Request(c.t.Context(), req)
+		c.Must(failed)
 		err = firstError(reflect.ValueOf(resp))
 		return !kerr.IsRetriable(err)
 	})
@@ -140,12 +133,6 @@ func firstError(v reflect.Value) error {
 		}
 	}
 	return nil
-}
-
-// topic creates a topic of one partition. The configs are KEY=VALUE.
-func (c *cluster) topic(name string, configs ...string) {
-	c.t.Helper()
-	testkit.CreateTopic(c.t.Context(), c.t, c.admin, name, 1, 1, configs...)
 }
 
 // produce returns a request with one record; edit may change its batch.

@@ -66,7 +66,7 @@ func (c *cluster) awaitRoom(topic string) {
 
 func TestPreallocationAndTinySegments(t *testing.T) {
 	c := startOnDisk(t, map[string]string{"log.preallocate": "true", "log.segment.bytes": "16777216", "log.roll.ms": "1"})
-	c.topic("tiny")
+	c.CreateTopic("tiny", 1, 1)
 	c.wantWithinLimit()
 	c.fill(func(i int) kmsg.Request {
 		return produce("tiny", 1, func(b *kmsg.RecordBatch) {
@@ -81,35 +81,35 @@ func TestPreallocationAndTinySegments(t *testing.T) {
 
 func TestFullTenantFreesSpace(t *testing.T) {
 	c := startOnDisk(t, map[string]string{"log.segment.delete.delay.ms": "604800000"})
-	c.topic("probe")
+	c.CreateTopic("probe", 1, 1)
 	large := func(int) kmsg.Request { return produce("orders", 500_000, nil) }
 	deleteBelow := func(offset int64) {
-		_, err := c.admin.DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: offset}}})
-		c.ok(err)
+		_, err := c.AdminClient.DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: offset}}})
+		c.Must(err)
 	}
-	c.topic("orders")
+	c.CreateTopic("orders", 1, 1)
 	for _, free := range []func(){
 		func() { deleteBelow(5) },
 		func() { deleteBelow(-1) },
-		func() { c.ok(c.ask(configure(kmsg.ConfigResourceTypeTopic, "orders", "retention.bytes", "1"))) },
+		func() { c.Must(c.ask(configure(kmsg.ConfigResourceTypeTopic, "orders", "retention.bytes", "1"))) },
 	} {
 		c.fill(large)
-		c.ok(c.ask(commit("group")))
+		c.Must(c.ask(commit("group")))
 		free()
 		c.awaitRoom("probe")
 	}
 	c.fill(large)
-	c.ok(c.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new("orders")}}}))
+	c.Must(c.ask(&kmsg.DeleteTopicsRequest{TimeoutMillis: 30_000, Topics: []kmsg.DeleteTopicsRequestTopic{{Topic: new("orders")}}}))
 	c.awaitRoom("probe")
 }
 
 func TestRetryOfAStoredBatchIsAnsweredAtTheLimit(t *testing.T) {
 	c := startOnDisk(t, nil)
-	c.topic("orders")
+	c.CreateTopic("orders", 1, 1)
 	numbered := func(sequence int32) kmsg.Request {
 		return produce("orders", 1, func(b *kmsg.RecordBatch) { b.ProducerID, b.ProducerEpoch, b.FirstSequence = 7, 0, sequence })
 	}
-	c.ok(c.ask(numbered(0)))
+	c.Must(c.ask(numbered(0)))
 	// A first refusal is not enough: writes count for more until they are measured, and then there may be room again.
 	wait.Until(t, "the disk to be full", func() error {
 		if err := c.ask(produce("orders", 500_000, nil)); c.onDisk() < limitBytes {
@@ -118,7 +118,7 @@ func TestRetryOfAStoredBatchIsAnsweredAtTheLimit(t *testing.T) {
 		return nil
 	})
 	c.awaitMeasured()
-	c.ok(c.ask(numbered(0)))
+	c.Must(c.ask(numbered(0)))
 	if err := c.ask(numbered(1)); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("got %v for a new batch, want POLICY_VIOLATION", err)
 	}
@@ -126,11 +126,11 @@ func TestRetryOfAStoredBatchIsAnsweredAtTheLimit(t *testing.T) {
 
 func TestFilesThatWaitForDeletionCount(t *testing.T) {
 	c := start(t, map[string]string{"log.segment.delete.delay.ms": "604800000"}, "")
-	c.topic("orders")
-	c.ok(c.ask(produce("orders", 500_000, nil)))
-	_, err := c.admin.DeleteTopic(t.Context(), "orders")
-	c.ok(err)
-	c.topic("later") // The node has applied the deletion by now.
+	c.CreateTopic("orders", 1, 1)
+	c.Must(c.ask(produce("orders", 500_000, nil)))
+	_, err := c.AdminClient.DeleteTopic(t.Context(), "orders")
+	c.Must(err)
+	c.CreateTopic("later", 1, 1) // The node has applied the deletion by now.
 	c.awaitMeasured()
 	if c.onDisk() < 500_000 {
 		t.Errorf("got %d bytes on disk, want the deleted topic's", c.onDisk())
@@ -141,29 +141,29 @@ func TestFilesThatWaitForDeletionCount(t *testing.T) {
 
 func TestRecompressedBatchMustFit(t *testing.T) {
 	c := startOnDisk(t, map[string]string{"compression.type": "uncompressed", "message.max.bytes": "100000000"})
-	c.topic("plain")
+	c.CreateTopic("plain", 1, 1)
 	encoder, err := zstd.NewWriter(nil)
-	c.ok(err)
+	c.Must(err)
 	compressed := func(bytes int) kmsg.Request {
 		return produce("plain", bytes, func(b *kmsg.RecordBatch) { b.Attributes, b.Records = 4, encoder.EncodeAll(b.Records, nil) })
 	}
-	c.ok(c.ask(compressed(1 << 20)))
+	c.Must(c.ask(compressed(1 << 20)))
 	c.fill(func(int) kmsg.Request { return compressed(8 << 20) })
 	c.awaitUsed("max.local.bytes", 1<<20, 1<<20+slackBytes)
 }
 
 func TestDeadLettersWaitForRoom(t *testing.T) {
 	c := startOnDisk(t, map[string]string{"group.share.min.heartbeat.interval.ms": "200", "group.share.heartbeat.interval.ms": "200"})
-	c.topic("orders")
-	c.topic("dlq.orders", "errors.deadletterqueue.group.enable=true")
-	c.ok(c.ask(produce("orders", 500_000, nil)))
+	c.CreateTopic("orders", 1, 1)
+	c.CreateTopic("dlq.orders", 1, 1, "errors.deadletterqueue.group.enable=true")
+	c.Must(c.ask(produce("orders", 500_000, nil)))
 	for key, value := range map[string]string{
 		"share.auto.offset.reset": "earliest", "errors.deadletterqueue.topic.name": "dlq.orders", "errors.deadletterqueue.copy.record.enable": "true",
 	} {
-		c.ok(c.ask(configure(kmsg.ConfigResourceTypeGroupConfig, "queue", key, value)))
+		c.Must(c.ask(configure(kmsg.ConfigResourceTypeGroupConfig, "queue", key, value)))
 	}
 	// The consumer rejects its own dead letters too, so one record is copied without end.
-	consumer := c.connect(kgo.ShareGroup("queue"), kgo.ConsumeTopics("orders", "dlq.orders"), kgo.FetchMaxWait(50*time.Millisecond))
+	consumer := c.NewClient(kgo.ShareGroup("queue"), kgo.ConsumeTopics("orders", "dlq.orders"), kgo.FetchMaxWait(50*time.Millisecond))
 	rejectUntil := func(what string, met func() bool) {
 		wait.For(t, what, func() bool {
 			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
@@ -182,7 +182,7 @@ func TestDeadLettersWaitForRoom(t *testing.T) {
 
 func TestInternalTopicsCountButNeverFill(t *testing.T) {
 	c := startOnDisk(t, nil)
-	c.topic("orders")
+	c.CreateTopic("orders", 1, 1)
 	var err error
 	for i := 0; err == nil && i < 200; i++ {
 		err = c.ask(initProducer(fmt.Sprint(i, strings.Repeat("x", 30_000))))
@@ -191,15 +191,15 @@ func TestInternalTopicsCountButNeverFill(t *testing.T) {
 		t.Errorf("got %v, want POLICY_VIOLATION", err)
 	}
 	c.awaitUsed("max.local.bytes", limitBytes/2-50_000, limitBytes/2+50_000)
-	c.ok(c.ask(produce("orders", 1, nil)))
+	c.Must(c.ask(produce("orders", 1, nil)))
 }
 
 func TestFullTenantWritesNoMarkers(t *testing.T) {
 	c := startOnDisk(t, nil)
-	c.topic("orders")
-	producer := c.connect(kgo.TransactionalID("checkout"))
+	c.CreateTopic("orders", 1, 1)
+	producer := c.NewClient(kgo.TransactionalID("checkout"))
 	id, epoch, err := producer.ProducerID(t.Context())
-	c.ok(err)
+	c.Must(err)
 	c.fill(func(int) kmsg.Request { return produce("orders", 500_000, nil) })
 	add := &kmsg.AddPartitionsToTxnRequest{
 		TransactionalID: "checkout", ProducerID: id, ProducerEpoch: epoch,

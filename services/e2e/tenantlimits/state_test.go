@@ -76,7 +76,7 @@ func TestEachLimitRefusesOnlyGrowth(t *testing.T) {
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
 		"group.consumer.session.timeout.ms": "60000",
 	}, "")
-	c.topic("orders")
+	c.CreateTopic("orders", 1, 1)
 	first := 'A'
 	for key, keep := range keepers() {
 		kept, next := string(first), string(first+1)
@@ -84,7 +84,7 @@ func TestEachLimitRefusesOnlyGrowth(t *testing.T) {
 		if u := c.usage(key); u.Limit == 0 || !u.Default {
 			t.Errorf("got %+v, want a default", u)
 		}
-		c.ok(c.ask(keep(kept)))
+		c.Must(c.ask(keep(kept)))
 		c.run(fmt.Sprintf("tenants alter acme %s=1", key))
 		req := kmsg.Key(keep(next).Key())
 		hasMessage := req != kmsg.InitProducerID && req != kmsg.OffsetCommit
@@ -121,7 +121,7 @@ func TestEachLimitRefusesOnlyGrowth(t *testing.T) {
 
 func TestDefaultsBoundLargeEntries(t *testing.T) {
 	c := start(t, nil, "")
-	c.topic("orders")
+	c.CreateTopic("orders", 1, 1)
 	long := strings.Repeat("x", 30_000)
 	for key, keep := range map[string]func(string) kmsg.Request{"max.transactional.id.bytes": initProducer, "max.metadata.bytes": groupConfig} {
 		var err error
@@ -144,16 +144,16 @@ func TestDefaultsBoundLargeEntries(t *testing.T) {
 
 func TestPartitionsOfOpenTransactions(t *testing.T) {
 	c := start(t, nil, "max.transaction.partitions=1")
-	c.topic("orders")
-	c.topic("payments")
+	c.CreateTopic("orders", 1, 1)
+	c.CreateTopic("payments", 1, 1)
 	producer, err := kgo.NewClient(kgo.SeedBrokers(c.address), kgo.TransactionalID("checkout"))
-	c.ok(err)
+	c.Must(err)
 	defer producer.Close()
-	c.ok(producer.BeginTransaction())
-	c.ok(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
+	c.Must(producer.BeginTransaction())
+	c.Must(producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr())
 	if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "payments"}).FirstErr(); !errors.Is(err, kerr.PolicyViolation) {
 		t.Errorf("a second partition: got %v, want POLICY_VIOLATION", err)
 	}
-	c.ok(producer.EndTransaction(t.Context(), kgo.TryAbort))
+	c.Must(producer.EndTransaction(t.Context(), kgo.TryAbort))
 	c.awaitUsed("max.transaction.partitions", 0, 0)
 }

@@ -21,6 +21,13 @@ const (
 
 var errNotMet = errors.New("the condition was never met")
 
+// Context ends after DefaultLimit, so that a call which hangs fails its test.
+func Context(t testing.TB) context.Context {
+	ctx, cancel := context.WithTimeout(t.Context(), DefaultLimit)
+	t.Cleanup(cancel)
+	return ctx
+}
+
 // For waits until met returns true, and fails the test after DefaultLimit.
 func For(t testing.TB, what string, met func() bool) {
 	t.Helper()
