@@ -275,7 +275,8 @@ func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
 	if shared && q.resource == coldReads {
 		distance = min(distance, storeDistance)
 	}
-	trips := 2 // The second lets the window of a distant resource grow in a few round trips.
+	const growthTrips = 2 // The second lets the window of a distant resource grow in a few round trips.
+	trips := growthTrips
 	if f.group.replicated {
 		trips *= 2 // A lone append finds the followers' fetches waiting. Any other waits for their next round too.
 	}
@@ -284,7 +285,8 @@ func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
 	if !shared {
 		return long, long
 	}
-	busy = max(f.roundTrips(trips, distance), time.Duration(trips)*f.group.slack.latency)
+	// Slack is measured under load, so it has the wait for the followers' next round in it already.
+	busy = max(f.roundTrips(trips, distance), f.roundTrips(growthTrips, f.group.slack.latency))
 	short = f.limitBytes(busy+shortQueue+f.group.jitter, shortQueueBytes)
 	if q.resource == coldReads {
 		// The last request may exceed a window. On a narrow link a block is so large that the window is rounded to the nearest one.

@@ -171,6 +171,27 @@ func TestAFloodOfLargeRequestsKeepsAShortQueue(t *testing.T) {
 	}
 }
 
+// A stall leaves slack behind, which must not become a queue of large requests.
+func TestAFloodGainsLittleFromStalls(t *testing.T) {
+	for _, slack := range []time.Duration{300 * time.Millisecond, 600 * time.Millisecond} {
+		synctest.Test(t, func(t *testing.T) {
+			q := queueOf(Appends)
+			b := &bottleneck{perSecond: 2_000_000, pieceBytes: 1 << 30}
+			clients := []client{{inFlight: 5, bytes: 200_000, wantedShare: 0.35}, {inFlight: 40, bytes: 1_000_000, leastOfShare: 0.5}}
+			compete(t, b.perSecond, clients, func(who, connection int) int64 {
+				q.mu.Lock()
+				for _, g := range q.groups {
+					g.slack.latency = slack
+				}
+				q.mu.Unlock()
+				r := Request{Tenant: tenant.Prefix(fmt.Sprint(who)), Bytes: clients[who].bytes}
+				r.Path.AddFollowers(&metadata.Partition{ISR: []int32{1, 2, 3}})
+				return useFor(q, b, r, stagger(who, connection))
+			})
+		})
+	}
+}
+
 func TestADistantPathIsNoNarrowLink(t *testing.T) {
 	const capacity = 20_000_000
 	for _, bytes := range []int64{100_000, 1 << 20} {

@@ -32,9 +32,10 @@ type window struct {
 	progressAt                  time.Time
 	// latency is the mean time to an answer, by bytes.
 	latency time.Duration
-	// distance is the latency on an empty path; see probe.go. aloneBytes is the size of the requests that have measured it.
-	distance   time.Duration
-	aloneBytes int64
+	// distance is the latency on an empty path; see probe.go.
+	distance time.Duration
+	// requestBytes is the mean size of a request, by bytes.
+	requestBytes int64
 }
 
 // limitBytes returns the window's size: what is delivered in some time, and some more bytes.
@@ -45,7 +46,7 @@ func (w *window) limitBytes(horizon time.Duration, queueBytes int64) int64 {
 	return queueBytes + int64(w.deliveredBytes/w.busySeconds*horizon.Seconds())
 }
 
-// roundTrips returns the time of several round trips, with the transfer of the request that measured them counted only once.
+// roundTrips returns the time of several round trips, with a request's own transfer counted only once.
 //
 // On a narrow link, a large request's transfer is nearly all of its round trip, and each further one would be a queue for the other
 // tenants. On a distant path it only seems so while one request is in flight. Up to maxDistance, the window then still admits a second one,
@@ -53,7 +54,7 @@ func (w *window) limitBytes(horizon time.Duration, queueBytes int64) int64 {
 func (w *window) roundTrips(trips int, distance time.Duration) time.Duration {
 	transfer := distance
 	if w.deliveredBytes > 0 {
-		seconds := float64(w.aloneBytes) / w.deliveredBytes * w.busySeconds
+		seconds := float64(w.requestBytes) / w.deliveredBytes * w.busySeconds
 		transfer = min(time.Duration(seconds*float64(time.Second)), distance)
 	}
 	return max(time.Duration(trips)*(distance-transfer)+transfer, time.Duration(trips)*min(distance, trustedDistance))
@@ -78,8 +79,8 @@ func (w *window) measureRate(now time.Time, bytes int64) {
 func (w *window) answer(now time.Time, took time.Duration, bytes int64, alone bool) {
 	w.progressAt = now
 	w.latency = towards(w.latency, took, bytes, w.inFlightBytes)
+	w.requestBytes = towards(w.requestBytes, bytes, bytes, w.inFlightBytes)
 	if alone {
-		w.aloneBytes = towards(w.aloneBytes, bytes, bytes, shortQueueBytes)
 		w.distance = towards(w.distance, min(took, maxDistance), bytes, shortQueueBytes)
 		w.latency = max(w.latency, w.distance)
 	}
