@@ -222,12 +222,13 @@ func (l *load) finish(bootstrap []string) {
 	l.t.Helper()
 	// The idle connections of the old admin client may lead to gateways that have since been stopped.
 	l.adm = admin(l.t, bootstrap)
-	ctx, cancel := context.WithTimeout(l.t.Context(), 2*recoveryTime)
-	defer cancel()
 	l.stop()
 	if err := l.workers.Wait(); err != nil {
 		l.t.Errorf("the load: %v", err)
 	}
+	// The time for reading begins only now, because a consumer that is closed during a rebalance may wait out its own timeouts.
+	ctx, cancel := context.WithTimeout(l.t.Context(), 2*recoveryTime)
+	defer cancel()
 	// A producer with a sequence number gets through a fault of this kind without an error.
 	if err := errors.Join(l.errs...); err != nil {
 		l.t.Errorf("%d records failed: %.2000s", len(l.errs), err.Error())

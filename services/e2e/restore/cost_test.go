@@ -68,7 +68,9 @@ func TestTheBucketKeepsOnlyWhatPointsNeed(t *testing.T) {
 		s.write("short", "tick=1")
 		left := slices.Concat(b.holding("-value"), b.holding("trimmed-record"), b.holding("expired-record"))
 		for _, o := range first {
-			if !strings.Contains(o.Key, "/clusters/") && len(b.objects(o.Key)) > 0 {
+			// A shared pack stays for as long as all its records are needed. One with a deleted record is found by its text, above.
+			mayStay := strings.Contains(o.Key, "/clusters/") || strings.Contains(o.Key, "/packs/shared/")
+			if !mayStay && len(b.objects(o.Key)) > 0 {
 				left = append(left, o.Key)
 			}
 		}
