@@ -78,7 +78,7 @@ func (p *Previews) work(life context.Context, key, topic string, at time.Time, r
 // find returns the point from which a topic is restored. Without a time that is the last one of the topic that was deleted last, if
 // there is one: clients often create a topic of the same name again.
 func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Topic, error) {
-	p, _, err := e.Bucket.newest(ctx, at)
+	p, skipped, err := e.Bucket.newest(ctx, at)
 	if p != nil && err == nil {
 		_, err = e.Bucket.Obey(ctx, p)
 	}
@@ -91,7 +91,13 @@ func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Top
 	}
 	p = cmp.Or(p, new(Point))
 	wanted := p.topic(name)
-	if !usable(wanted) || at.IsZero() && image.Topic(wanted.ID) != nil {
+	prefersDeleted := !usable(wanted) || at.IsZero() && image.Topic(wanted.ID) != nil
+	// The bucket is read again below. A point that is written meanwhile must not count, because it lacks a topic that has just been
+	// deleted. A damaged one must, so that it is reported.
+	if skipped == nil {
+		at = cmp.Or(p.Time, at)
+	}
+	if prefersDeleted {
 		for _, t := range p.Deleted {
 			if usable(&t) {
 				wanted = &t
