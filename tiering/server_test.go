@@ -231,7 +231,7 @@ func (w *world) configure(name, value string) {
 
 // look starts what is due and waits until it is done, or held.
 func (w *world) look() {
-	w.s.startDue(w.t.Context(), &w.passes)
+	w.s.startPasses(w.s.findDue(w.t.Context()), &w.passes)
 	synctest.Wait()
 }
 
@@ -397,14 +397,14 @@ func TestPlacesOfPasses(t *testing.T) {
 			}
 			order = append(order, got...)
 			select {
-			case <-w.s.kick:
+			case <-w.s.slotFreed:
 			default:
 			}
 			w.node.held <- struct{}{}
 			w.node.held <- struct{}{} // a pass describes twice
 			synctest.Wait()
 			select {
-			case <-w.s.kick:
+			case <-w.s.slotFreed:
 			default:
 				t.Error("a place became free, and nobody was told")
 			}

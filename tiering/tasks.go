@@ -82,20 +82,25 @@ func (s *Server) noteChanges(delta *metadata.Delta) {
 	}
 }
 
-// schedule starts the passes that are due.
+// schedule starts the passes that are due. Finding them takes a walk over all partitions, so a free slot goes to the next one that has
+// been found already. Otherwise a round of passes would take quadratic time.
 func (s *Server) schedule(ctx context.Context) {
 	tick := time.NewTicker(min(max(s.settings.interval/10, minTick), maxTick))
 	defer tick.Stop()
 	var passes sync.WaitGroup
 	defer passes.Wait()
+	var due []job
 	for {
 		select {
 		case <-tick.C:
+			due = s.findDue(ctx)
 		case <-s.kick:
+			due = s.findDue(ctx)
+		case <-s.slotFreed:
 		case <-ctx.Done():
 			return
 		}
-		s.startDue(ctx, &passes)
+		due = s.startPasses(due, &passes)
 	}
 }
 
@@ -107,8 +112,8 @@ type job struct {
 	task      *task
 }
 
-// startDue finds the partitions of the owned shards and starts as many passes as there are slots.
-func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
+// findDue gives each partition of the owned shards a task, and returns the passes that are due.
+func (s *Server) findDue(ctx context.Context) []job {
 	// Read the image second: one that predates our ownership of a shard might lack the shard's topics, which would then look
 	// lost.
 	owned := s.serving()
@@ -125,12 +130,27 @@ func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
 		}
 		j.task.topic = j.topic
 	}
+	now := time.Now()
+	jobs = slices.DeleteFunc(jobs, func(j job) bool {
+		isDue := !j.task.due.After(now) || awaited(image, j, now)
+		return j.task.running || !isDue
+	})
 	// The longest waiting goes first: with more partitions than the slots can serve in time, each still has its turn.
 	slices.SortFunc(jobs, func(a, b job) int { return a.task.due.Compare(b.task.due) })
-	now, passesAtOnce := time.Now(), int(s.settings.limits.passes.Load())
-	for _, j := range jobs {
+	return jobs
+}
+
+// startPasses fills the free slots, and returns the passes that still wait for one.
+func (s *Server) startPasses(due []job, passes *sync.WaitGroup) []job {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for i, j := range due {
+		if s.running >= int(s.settings.limits.passes.Load()) {
+			return due[i:]
+		}
+		// Since the pass was found, a repair may have come, or the shard may have gone.
 		t := j.task
-		if t.running || t.repairs > 0 || t.due.After(now) && !awaited(image, j, now) || s.running >= passesAtOnce || s.shards.Find(j.shard.Number) != j.shard.Owned {
+		if t.running || t.repairs > 0 || s.shards.Find(j.shard.Number) != j.shard.Owned {
 			continue
 		}
 		t.running, t.changed, t.done = true, false, make(chan struct{})
@@ -139,6 +159,7 @@ func (s *Server) startDue(ctx context.Context, passes *sync.WaitGroup) {
 		image := s.image.Load()
 		passes.Go(func() { s.runPass(j, image) })
 	}
+	return nil
 }
 
 // awaited reports whether a pass should come early, because a replica that is being added may be waiting for an upload.
@@ -256,9 +277,7 @@ func (s *Server) runPass(j job, image *metadata.Image) {
 		}
 		log("tiering of a partition failed", "topic", j.topic, "partition", j.partition.Partition, "failures", t.failures, "error", err)
 	}
-	if s.running+1 >= int(s.settings.limits.passes.Load()) {
-		s.wake() // another pass may be waiting for the slot
-	}
+	lifecycle.Wake(s.slotFreed)
 }
 
 func (s *Server) newPass(j job, image *metadata.Image) *keeper.Pass {

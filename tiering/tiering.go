@@ -83,8 +83,9 @@ type Server struct {
 	// missed is set once tiered topics without a store have been reported.
 	missed atomic.Bool
 
-	// kick wakes the loop that starts passes.
-	kick   chan struct{}
+	// kick makes the loop that starts passes look for those that are due, and slotFreed makes it start the next one.
+	kick, slotFreed chan struct{}
+
 	cancel context.CancelFunc
 	loops  sync.WaitGroup
 }
@@ -105,7 +106,8 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	s := &Server{
 		config: config, settings: newSettings(config), deps: deps, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots),
-		tasks: map[kafka.TopicIDPartition]*task{}, guards: map[ownedShard]*owner.Guard{}, kick: make(chan struct{}, 1),
+		tasks: map[kafka.TopicIDPartition]*task{}, guards: map[ownedShard]*owner.Guard{},
+		kick: make(chan struct{}, 1), slotFreed: make(chan struct{}, 1),
 	}
 	s.image.Store(deps.Metadata.Image())
 	s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
