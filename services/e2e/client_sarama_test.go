@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"time"
 
 	"github.com/IBM/sarama"
@@ -51,6 +52,9 @@ func (s saramaClient) produce(ctx context.Context, j produceJob) error {
 	if err != nil {
 		return err
 	}
+	// A producer that is closing gives up the batches that it would send again. Sarama may need to do so even without a fault: while
+	// one partition opens a broker's connection, another can take it for open already, and fail with ErrNotConnected.
+	var unanswered sync.WaitGroup
 	var g errgroup.Group
 	g.Go(func() error {
 		for m := range producer.Successes() {
@@ -59,6 +63,7 @@ func (s saramaClient) produce(ctx context.Context, j produceJob) error {
 				at.offset = -1
 			}
 			j.acked(m.Metadata.(int), at)
+			unanswered.Done()
 		}
 		return nil
 	})
@@ -66,6 +71,7 @@ func (s saramaClient) produce(ctx context.Context, j produceJob) error {
 		var first error
 		for e := range producer.Errors() {
 			first = cmpErr(first, e)
+			unanswered.Done()
 		}
 		return first
 	})
@@ -76,12 +82,14 @@ func (s saramaClient) produce(ctx context.Context, j produceJob) error {
 			if key := j.source.key(seq); key != nil {
 				m.Key = sarama.ByteEncoder(key)
 			}
+			unanswered.Add(1)
 			select {
 			case producer.Input() <- m:
 			case <-ctx.Done():
 				return ctx.Err()
 			}
 		}
+		unanswered.Wait()
 		return nil
 	})
 	return g.Wait()
