@@ -46,7 +46,9 @@ type archiveTask struct {
 type archiveReport struct {
 	Ends          offsets
 	Records, Late int
-	received      time.Time
+	// Queued are the records that a writer has produced, and that are not acknowledged yet.
+	Queued   int
+	received time.Time
 }
 
 // archiveClient is a running archive.py.
@@ -68,6 +70,18 @@ func (c *archiveClient) reportAt(at time.Time) archiveReport {
 }
 
 func (c *archiveClient) latest() archiveReport { return c.reportAt(time.Now()) }
+
+// awaitNoBacklog returns once a writer has a few bursts queued at most.
+func (c *archiveClient) awaitNoBacklog(t testing.TB) {
+	const fewRecords = 64
+	since := time.Now()
+	await(t, "the archive's writer to catch up", func() error {
+		if report := c.latest(); report.received.Before(since) || report.Queued > fewRecords {
+			return fmt.Errorf("it had %d records queued at %s", report.Queued, report.received.Format(time.TimeOnly))
+		}
+		return nil
+	})
+}
 
 // archive is a tiered topic with a writer and a reader that use librdkafka.
 type archive struct {

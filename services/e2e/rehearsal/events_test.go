@@ -112,6 +112,12 @@ func (r *rehearsal) flood(t testing.TB) {
 	})
 	r.shop.admin.run(t, "topics create %s -p %d", topic, 4*producers)
 	partitions := r.ledByLinkedNode(t, topic)
+	// A thousand elections at once hold writes up for seconds. That counts as the archive's pause, and is not the flood's doing.
+	a, archiveRuns := running[*archive](r)
+	if archiveRuns {
+		a.writer.awaitNoBacklog(t)
+	}
+	r.say("the flood begins")
 	r.cluster.link.In.Limit(s.linkRate)
 	defer r.cluster.link.In.Limit(0)
 
@@ -140,7 +146,7 @@ func (r *rehearsal) flood(t testing.TB) {
 	if written.Load() == 0 {
 		t.Fatal("the flood has written nothing")
 	}
-	if a, runs := running[*archive](r); runs {
+	if archiveRuns {
 		r.check(floodCheck, func(t testing.TB) string {
 			time.Sleep(lateAfter) // Records that the flood has held back are acknowledged now.
 			before := a.writer.reportAt(began)

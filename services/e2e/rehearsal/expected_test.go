@@ -1,7 +1,5 @@
 package rehearsal
 
-import "testing"
-
 // The check of a result is called by the result's name and one of these.
 const (
 	exact             = " is exact"
@@ -18,13 +16,5 @@ const (
 
 // expectedFailures lists the known faults. Whoever fixes one removes it here.
 func expectedFailures() []expectedFailure {
-	if testing.Short() {
-		return nil
-	}
-	return []expectedFailure{{
-		check:   floodCheck,
-		symptom: "records took over",
-		fault:   "a flood delays another tenant while thousands of replicas are drained on a busy host, as with seed 3",
-		race:    true,
-	}}
+	return []expectedFailure{}
 }

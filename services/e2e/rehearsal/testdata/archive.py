@@ -18,7 +18,7 @@ BUSY_PARTITIONS = 24
 NOISE = random.Random(0).randbytes(1 << 24)
 
 task = json.loads(sys.argv[1])
-report = {"Ends": task["Starts"], "Records": 0, "Late": 0}
+report = {"Ends": task["Starts"], "Records": 0, "Late": 0, "Queued": 0}
 reported = 0
 
 
@@ -52,6 +52,7 @@ def on_delivery(error, record):
         fail(f"{record.topic()}-{record.partition()}: {error.str()}")
     report["Ends"][record.topic()][record.partition()] += 1
     report["Records"] += 1
+    report["Queued"] -= 1
     if (record.latency() or 0) > task["LateSeconds"]:
         report["Late"] += 1
 
@@ -84,6 +85,7 @@ def write():
         for _ in range(records):
             producer.produce(topic, value(partition, offsets[partition]), partition=partition, on_delivery=on_delivery)
             offsets[partition] += 1
+            report["Queued"] += 1
         due += records * task["RecordBytes"] / rate
         producer.poll(0)
         while time.monotonic() < due or len(producer) > 2000:
