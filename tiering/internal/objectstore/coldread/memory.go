@@ -44,6 +44,10 @@ type block struct {
 // readerTimeout is how long after its last read a reader is still expected back.
 const readerTimeout = 2 * time.Minute
 
+// capacityPerBlock bounds the number of blocks. Tiny segments would otherwise take more memory for their entries than for their bytes,
+// and make forget slow.
+const capacityPerBlock = 16 << 10
+
 func newMemory(capacity int64, evicted func(*block)) *memory {
 	return &memory{
 		capacity: capacity, blocks: make(map[blockKey]*list.Element), passed: list.New(), current: list.New(), unread: list.New(), evicted: evicted,
@@ -98,7 +102,7 @@ func (m *memory) reserve(bytes int64) bool {
 	if m.inFlight+bytes > m.capacity {
 		return false
 	}
-	for m.kept+m.inFlight+bytes > m.capacity {
+	for m.kept+m.inFlight+bytes > m.capacity || int64(len(m.blocks))*capacityPerBlock > m.capacity {
 		m.remove(m.victim(), true)
 	}
 	m.inFlight += bytes
