@@ -82,6 +82,19 @@ func positionFlag(f *pflag.FlagSet, p *kafkaadmin.Position, name, usage string) 
 	})
 }
 
+// timeFlag takes those positions that are times.
+func timeFlag(f *pflag.FlagSet, t *time.Time, name, usage string) {
+	f.Func(name, usage, func(text string) error {
+		position, err := kafkaadmin.ParsePosition(text, time.Now())
+		parsed, isTime := position.Time()
+		if err != nil || !isTime {
+			return errors.New("expected a time, such as -2h, 2026-03-01T14:30 or @1772375400000")
+		}
+		*t = parsed
+		return nil
+	})
+}
+
 func selectionsFlag(f *pflag.FlagSet, selections *[]kafkaadmin.Selection, usage string) {
 	f.FuncP("topic", "t", usage+"; repeatable", func(text string) error {
 		s, err := kafkaadmin.ParseSelection(text)

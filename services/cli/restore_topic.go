@@ -12,7 +12,6 @@ import (
 
 	"github.com/spf13/pflag"
 
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -31,30 +30,24 @@ type restoredTopic struct {
 }
 
 func topicsRestore(f *pflag.FlagSet) command {
-	var at kafkaadmin.Position
+	var at time.Time
 	overrides := map[string]string{}
-	positionFlag(f, &at, "at", "restore the topic as it was at a `TIME`, such as -2h or 2026-03-01T14:30 (default: as it was last)")
+	timeFlag(f, &at, "at", "restore the topic as it was at a `TIME`, such as -2h or 2026-03-01T14:30 (default: as it was last)")
 	as := f.String("as", "", "give the topic the `NAME` instead of its old one")
 	pairsFlag(f, overrides, "config", "c", "change a topic config, as `KEY=VALUE`")
 	partial := f.Bool("partial", false, "skip the records whose objects are missing or damaged")
-	noWait := noWaitFlag(f)
+	noWait := f.Bool("no-wait", false, "return once the restore has started")
 	return command{
 		use: "restore TOPIC", short: "Bring a topic back from a recovery point, after a preview", previews: true, risky: true, unbounded: true,
 		long: "This undoes a deletion, a trim or a wrong retention. It creates a new topic with the old offsets and configs, and gives groups\n" +
 			"without members their offsets back. The cluster does the work; to follow it, repeat the command, without --at if that is relative.",
 		examples: []string{"topics restore orders --execute", "topics restore orders --at -2h --as orders-before -c retention.ms=-1"},
 		run: func(ctx context.Context, s *session, args []string) error {
-			var when time.Time
-			if t, isTime := at.Time(); isTime {
-				when = t
-			} else if s.cmd.Flags().Changed("at") {
-				return usagef("--at: expected a time, such as -2h or 2026-03-01T14:30")
-			}
 			if s.cmd.Flags().Changed("as") && *as == "" {
 				return usagef("--as is empty")
 			}
 			out := restoredTopic{Executed: s.execute, Topic: cmp.Or(s.stored(*as), args[0])}
-			err := s.beginRestore(ctx, &out, mirror.Restore{Topic: args[0], Partial: *partial}, when, overrides)
+			err := s.beginRestore(ctx, &out, mirror.Restore{Topic: args[0], Partial: *partial}, at, overrides)
 			if err == nil && s.execute && !*noWait {
 				out.Notes, err = s.followRestore(ctx, out.Topic)
 			}

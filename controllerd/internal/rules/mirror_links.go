@@ -167,7 +167,7 @@ func (m *mirrorRules) checkNotMirroredAgain(t *metadata.Topic) error {
 			return nil
 		}
 	}
-	return errcode.PolicyViolation.Errorf("Link %s would mirror topic '%s' again. Exclude the topic from the link, or delete the link, first.",
+	return errcode.PolicyViolation.Errorf("Link %s would mirror topic '%s' again. Exclude the topic from the link first.",
 		state.Link, t.Name)
 }
 

@@ -72,6 +72,7 @@ func TestTopicComesBack(t *testing.T) {
 	s.has("back", append(all, "5:d=4")...)
 	s.refuses([]string{"topics", "restore", "never-was"}, "has no topic never-was")
 	s.refuses([]string{"topics", "restore", "orders", "--at", "-2h", "--as", "x"}, "is as old as", "the oldest was cut at")
+	s.refuses([]string{"topics", "restore", "orders", "--at", "2h"}, "expected a time")
 	if out := s.run("mirrors", "list"); strings.Contains(out, "back") {
 		t.Errorf("a restored topic is listed as a mirror: %s", out)
 	}
