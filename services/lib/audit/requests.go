@@ -94,7 +94,8 @@ func (p *Pending) End(responseBody []byte) {
 		if code, seen := codes[result.id]; !seen || code != errcode.None { // Of an item that is named twice, a success counts.
 			codes[result.id] = result.code
 		}
-		overall.code, overall.fields = cmp.Or(overall.code, result.code), result.fields[:result.outer]
+		overall.code = cmp.Or(overall.code, result.code)
+		overall.fields = result.fields[:result.outer] // These belong to the response as a whole.
 		if answered && kmsg.Key(q.Key()) == kmsg.DeleteACLs && len(result.fields) > 0 {
 			p.log.Change(p.client, name, resultOf(result.code), result.fields...)
 		}
@@ -157,7 +158,8 @@ func prepareConfigs(q kmsg.Request) {
 	case *kmsg.IncrementalAlterConfigsRequest:
 		for i := range q.Resources {
 			r := &q.Resources[i]
-			// Encoded again, a change has its action and its link in the first piece, however the client has padded it.
+			// A change of a mirror is spread over several config values, of which only the first is logged. Encoded again, it has its
+			// action and its link there, however the client has padded it.
 			if r.ResourceType == mirror.ResourceType && mirror.CheckSize(r) == nil {
 				if c, err := mirror.ParseChange(r); err == nil {
 					r.Configs = mirror.Request(false, c).Resources[0].Configs[:1]
@@ -172,7 +174,8 @@ func prepareConfigs(q kmsg.Request) {
 
 // hideSecret also hides the value of an unknown config, which may be a misspelled secret or a plugin's.
 func hideSecret(kind kmsg.ConfigResourceType, name string, value *string) {
-	plain := kind == kmsg.ConfigResourceTypeBrokerLogger || numbers["ResourceType"][int64(kind)] != ""
+	unknownToKafka := numbers["ResourceType"][int64(kind)] != ""
+	plain := kind == kmsg.ConfigResourceTypeBrokerLogger || unknownToKafka
 	if metadata.ResourceType(kind) == metadata.ResourceTenant {
 		plain = name == tenant.ActionKey || slices.Contains(tenant.Keys(), name)
 	}

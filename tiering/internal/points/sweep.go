@@ -25,8 +25,9 @@ func newSweep(b Bucket, last *Point, keepFrom ID) *sweep {
 	return &sweep{bucket: b, keepFrom: keepFrom, last: last.ID, used: last.usedBytes(), pinned: last.lastAtomic()}
 }
 
-// run deletes the points that have expired, and then the packs that only those have needed. It passes its inspection on before it
-// deletes, which may be slow or refused. It returns the Time of the oldest point that is left, or zero if it does not know that.
+// run deletes the points that have expired, and then the packs that only those have needed. It first tells found which packs are
+// missing or only partly needed, because deleting may be slow or refused. It returns the Time of the oldest point that is left, or zero
+// if it does not know that.
 func (s *sweep) run(ctx context.Context, found func(inspection)) (oldest time.Time, _ error) {
 	packs, err := s.bucket.list(ctx, packsFolder)
 	if err != nil {
@@ -43,6 +44,7 @@ func (s *sweep) run(ctx context.Context, found func(inspection)) (oldest time.Ti
 	if err := s.bucket.delete(ctx, e.expired); err != nil {
 		return time.Time{}, err
 	}
+	// A kept point inherits its old packs from its parent. So only the roots are read, which have no parent within the retention.
 	needed := map[string]bool{}
 	for _, root := range e.roots {
 		p, err := s.addNeeds(ctx, root, needed)

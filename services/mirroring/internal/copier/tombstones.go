@@ -27,7 +27,8 @@ type audit struct {
 	stale bool
 	// recopyEnd is where the log ended when it was last cut.
 	recopyEnd int64
-	// trustedLife is the longest tombstoneLife by which a hole was passed since the last suspicion.
+	// trustedLife is the longest tombstoneLife by which a hole was passed since the last suspicion. The source's configs arrive
+	// later than its records, and if they then show a shorter life, such a hole becomes suspect after all.
 	trustedLife time.Duration
 }
 
@@ -40,10 +41,11 @@ func (a *audit) cancelAudit() {
 
 // restartAudit is called when the partition's state has changed, which may mean that its log has.
 func (p *partition) restartAudit(now time.Time, unproven bool) {
-	switch p.cancelAudit(); {
+	p.cancelAudit()
+	switch {
 	case unproven:
 		p.suspectAt = now
-	case p.stale: // The cut has been granted.
+	case p.stale: // The controller has agreed to drop the log, which is now copied again.
 		p.suspectAt, p.recopyEnd = time.Time{}, p.end
 	}
 	p.stale = false
@@ -51,7 +53,8 @@ func (p *partition) restartAudit(now time.Time, unproven bool) {
 
 // needsReview reports whether the metadata lacks what is known here. Nothing is copied meanwhile, so no crash can lose a suspicion.
 func (p *partition) needsReview() bool {
-	return p.stale || p.suspectAt.IsZero() == p.state.Unproven
+	suspected := !p.suspectAt.IsZero()
+	return p.stale || suspected != p.state.Unproven
 }
 
 // mayPassHole reports whether a partition can be copied beyond a hole at an offset, or must first be marked as unproven.
@@ -80,7 +83,8 @@ func (l *link) startAudit(p *partition) {
 	if p.suspectAt.IsZero() || p.stopAudit != nil || p.broker == nil || !p.isFetched() {
 		return
 	}
-	if p.confirm(); p.copiedAsOf.Before(p.suspectAt) {
+	p.confirm()
+	if p.copiedAsOf.Before(p.suspectAt) {
 		return
 	}
 	select {
