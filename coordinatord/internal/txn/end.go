@@ -48,7 +48,7 @@ func (m *Machine) endByEpoch(now time.Time, t *Transaction, c *End, out *Effects
 //	                 abort           commit
 //	                 repeated  now   repeated  now
 //	Empty            fenced    bump  fenced    invalid
-//	CompleteAbort    none      bump  invalid   invalid
+//	CompleteAbort    none      bump  fenced    invalid
 //	CompleteCommit   invalid   bump  none      invalid
 func (m *Machine) endWithBump(now time.Time, t *Transaction, c *End, out *Effects) ProducerReply {
 	if t.State.ending() {
@@ -67,6 +67,11 @@ func (m *Machine) endWithBump(now time.Time, t *Transaction, c *End, out *Effect
 	case complete && repeated:
 		if c.Commit == (t.State == CompleteCommit) {
 			return ProducerReply{Producer: Producer{t.ProducerID, t.Epoch}}
+		}
+		if c.Commit {
+			// A retry asks for the same outcome, so this is no retry: the coordinator has aborted the transaction, as after its
+			// timeout. Kafka Streams recovers from being fenced, but ends for good on INVALID_TXN_STATE.
+			return refusal(errcode.ProducerFenced)
 		}
 		return refusal(errcode.InvalidTxnState)
 	case t.State != Ongoing && c.Commit:

@@ -73,7 +73,7 @@ func TestEndOfVersion2(t *testing.T) {
 		abortLater, commitWithNext string
 	}{
 		{Empty, fenced, bump, fenced, invalid, fenced, fenced},
-		{CompleteAbort, same, bump, invalid, invalid, fenced, fenced},
+		{CompleteAbort, same, bump, fenced, invalid, fenced, fenced},
 		{CompleteCommit, invalid, bump, same, invalid, fenced, fenced},
 		{Ongoing, fenced, bump, fenced, bump, fenced, fenced},
 	} {

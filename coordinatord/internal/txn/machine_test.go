@@ -221,7 +221,7 @@ func TestLateAbortAfterATimeOut(t *testing.T) {
 		if r := reply[ProducerReply](w, late); r.Code != errcode.None || r.Producer != want {
 			t.Fatalf("epoch %d: %+v", epoch, r)
 		}
-		if r := w.end(Producer{5, epoch}, 2, true); r.Code != errcode.InvalidTxnState {
+		if r := w.end(Producer{5, epoch}, 2, true); r.Code != errcode.ProducerFenced {
 			t.Fatalf("a commit of what was aborted: %+v", r)
 		}
 		if r := w.end(Producer{5, epoch}, 0, false); epoch == 3 && r.Code != errcode.ProducerFenced {
