@@ -117,6 +117,7 @@ func aclsList(f *pflag.FlagSet) command {
 				return err
 			}
 			acls, err := s.admin.ACLs(ctx, filters...)
+			sortByShownName(s, acls, func(a kafkaadmin.ACL) string { return a.Principal })
 			return list(s, "ACLs", acls, err, aclHeader, aclRow)
 		},
 	}

@@ -123,6 +123,7 @@ func configsList(*pflag.FlagSet) command {
 				return usagef("there is only one cluster: see 'chancery configs get cluster'")
 			}
 			names, err := s.admin.ConfigResources(ctx, kind)
+			sortByShownName(s, names, func(name string) string { return name })
 			return list(s, "resources", names, err, "NAME", func(name string) row { return row{name} })
 		},
 	}

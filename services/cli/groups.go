@@ -50,6 +50,7 @@ func groupsList(f *pflag.FlagSet) command {
 			}
 			wanted := kafkaadmin.Wildcards([]string{*topic})
 			groups = slices.DeleteFunc(groups, func(g kafkaadmin.Group) bool { return byTopic && !slices.ContainsFunc(g.Topics, wanted) })
+			sortByShownName(s, groups, groupName)
 			switch by {
 			case "lag":
 				largestFirst(groups, func(g kafkaadmin.Group) *int64 { return g.Lag })

@@ -241,6 +241,7 @@ func mirrorsList(f *pflag.FlagSet) command {
 			if !*wait {
 				scope.warnLeftOut(ctx, s, mirrors)
 			}
+			sortByShownName(s, mirrors, func(m kafkaadmin.Mirror) string { return m.Name })
 			switch {
 			case len(mirrors) == 0:
 				s.note("No mirrors.")

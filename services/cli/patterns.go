@@ -62,6 +62,7 @@ func (s *session) ordinaryTopics(ctx context.Context) func() ([]string, error) {
 		ctx, cancel := s.step(ctx)
 		defer cancel()
 		topics, err := s.admin.Topics(ctx)
+		sortByShownName(s, topics, topicName)
 		return mapped(slices.DeleteFunc(topics, func(t kafkaadmin.Topic) bool { return t.Internal }), topicName), err
 	})
 }
@@ -85,6 +86,7 @@ func (s *session) findTopics(ctx context.Context, args ...string) (found, error)
 func (s *session) findGroups(ctx context.Context, args ...string) (found, error) {
 	f, unmatched, err := expand(args, "group", kerr.GroupIDNotFound, func() ([]string, error) {
 		groups, err := s.admin.Groups(ctx)
+		sortByShownName(s, groups, groupName)
 		return mapped(groups, groupName), err
 	})
 	return f, cmp.Or(err, unmatched)

@@ -38,6 +38,7 @@ func (s *session) printRules(rules []report.TopicRule, err error) error {
 func (s *session) printViolations(ctx context.Context, tenant string, rule *topicpolicy.Rule) (int, error) {
 	const header = "TOPIC SUBJECT VALUE MUST-BE RULE-OF"
 	rows, err := portRows(ctx, s, report.Violations, report.ViolationsPath, report.Query{TenantName: tenant, Rule: rule})
+	sortByShownName(s, rows, func(v report.Violation) string { return v.Topic })
 	return len(rows), list(s, "violations", append([]report.Violation{}, rows...), err, header, func(v report.Violation) row {
 		return row{v.Topic, v.Rule.Subject, v.Value, v.Rule.Demand(), ruleOwner(v.Rule)}
 	})

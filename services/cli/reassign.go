@@ -273,6 +273,7 @@ func nodesReassignments(f *pflag.FlagSet) command {
 			defer cancel()
 			moves, err := s.admin.Reassignments(step)
 			moves = matching(moves, args, func(m kafkaadmin.Move) string { return m.Topic })
+			sortByShownName(s, moves, func(m kafkaadmin.Move) string { return m.Topic })
 			switch err = list(s, "reassignments", moves, err, moveHeader+" | REASON", reasonedMoveRow); {
 			case err != nil || len(moves) == 0:
 			case *revert:

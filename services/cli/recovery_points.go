@@ -70,6 +70,8 @@ func recoveryStatus(*pflag.FlagSet) command {
 
 const restorableHeader = "TOPIC STATE FROM TO | ID"
 
+func restorableName(t report.RestorableTopic) string { return t.Topic }
+
 func restorableRow(t report.RestorableTopic) row {
 	state := t.State
 	if state == report.TopicRestoring {
@@ -84,7 +86,8 @@ func recoveryList(*pflag.FlagSet) command {
 		examples: []string{"recovery list", "recovery list 'orders*'"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			topics, err := s.admin.Restorable(ctx)
-			topics = matching(topics, args, func(t report.RestorableTopic) string { return t.Topic })
+			topics = matching(topics, args, restorableName)
+			sortByShownName(s, topics, restorableName)
 			return list(s, "topics in the recovery points", topics, err, restorableHeader, restorableRow)
 		},
 	}
@@ -226,6 +229,7 @@ func (s *session) previewRetention(ctx context.Context) error {
 	}
 	topics, err := s.admin.Topics(ctx)
 	configs, configsErr := s.admin.ConfigsOf(ctx, kafkaadmin.TopicResource, kafkaadmin.TopicNames(topics))
+	sortByShownName(s, topics, topicName)
 	limited := lists.Pick(topics, func(t kafkaadmin.Topic) (limits, bool) {
 		values := lists.Index(configs[t.Name], func(c kafkaadmin.Config) (string, string) { return c.Name, cell(c.Value) })
 		l := limits{t.Name, values[mirror.RetentionMs], values[mirror.RetentionBytes]}

@@ -45,6 +45,14 @@ func (s *session) stored(text string) string {
 	return s.tenantNames.Stored(text)
 }
 
+// sortByShownName reorders a list that is sorted by stored names, if it is going to be a table. The other formats have the stored
+// names, and so keep their order.
+func sortByShownName[T any](s *session, items []T, storedName func(T) string) {
+	if s.forPeople() {
+		slices.SortStableFunc(items, kafkaadmin.ByShownName(s.tenantNames, storedName))
+	}
+}
+
 // verbatim matches the arguments of a usage line that are no names, and those of a copy, which may be in two clusters.
 var verbatim = regexp.MustCompile(`^\[?(VALUE|FILE|SOURCE|TARGET)`)
 

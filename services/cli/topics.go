@@ -80,6 +80,7 @@ func topicsList(f *pflag.FlagSet) command {
 			for i := range topics {
 				topics[i].Partitions = nil
 			}
+			sortByShownName(s, topics, topicName)
 			switch by {
 			case "size":
 				largestFirst(topics, kafkaadmin.Topic.StoredBytes)
@@ -106,6 +107,7 @@ func topicsDescribe(*pflag.FlagSet) command {
 			if configsErr != nil {
 				s.say("warning: configs are left out: %v", configsErr)
 			}
+			sortByShownName(s, topics, topicName)
 			described := mapped(topics, func(t kafkaadmin.Topic) describedTopic { return describedTopic{t, kafkaadmin.Changed(configs[t.Name])} })
 			return errors.Join(err, printEach(s, f, described, describedTopic.tables))
 		}),

@@ -40,6 +40,7 @@ func transactionsList(f *pflag.FlagSet) command {
 			all = slices.DeleteFunc(matching(all, args, transactionID), func(t kafkaadmin.Transaction) bool {
 				return (*open || *olderThan > 0) && !t.Open() || *olderThan > 0 && (t.Started == nil || time.Since(*t.Started) < *olderThan)
 			})
+			sortByShownName(s, all, transactionID)
 			return list(s, "transactions", all, err, transactionHeader, transactionRow)
 		},
 	}

@@ -23,6 +23,7 @@ func usersList(*pflag.FlagSet) command {
 		use: "list [PATTERN...]", short: "List users with their mechanisms", examples: []string{"users list"}, complete: userNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			all, err := s.admin.Credentials(ctx)
+			sortByShownName(s, all, credentialUser)
 			return list(s, "users", matching(all, args, credentialUser), err, "USER MECHANISM ITERATIONS", func(c kafkaadmin.Credential) row {
 				return row{c.User, c.Mechanism, c.Iterations}
 			})

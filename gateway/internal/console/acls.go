@@ -25,6 +25,7 @@ func acls(r *request) (*page, error) {
 		return nil, err
 	}
 	rows := matching(r, all, func(a kafkaadmin.ACL) string { return fmt.Sprint(a) })
+	slices.SortStableFunc(rows, byShownName(r, func(a kafkaadmin.ACL) string { return a.Principal }))
 	return &page{Template: "acls", Title: "ACLs", Data: fields{
 		"Disabled": disabled, "Count": len(all), "Table": paginate(r, rows, nil), "MayEdit": !disabled && r.clusterRights().Alter,
 	}}, nil

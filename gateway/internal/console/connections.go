@@ -23,8 +23,8 @@ func connections(r *request) (*page, error) {
 		total.Add(c.Traffic)
 	}
 	return &page{Template: "connections", Title: "Connections", Data: fields{"Result": result, "Names": r.gatewayNames(), "Total": total, "Table": paginate(r, rows, orders[row]{
-		"client":   by(func(c row) string { return c.ClientID }),
-		"user":     by(func(c row) string { return c.Principal }),
+		"client":   byShownName(r, func(c row) string { return c.ClientID }),
+		"user":     byShownName(r, func(c row) string { return c.Principal }),
 		"software": by(func(c row) string { return c.SoftwareName + " " + c.SoftwareVersion }),
 		"in":       by(func(c row) float64 { return c.BytesInPerSecond }),
 		"out":      by(func(c row) float64 { return c.BytesOutPerSecond }),

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"slices"
 
 	"chancery.example/chancery.git/services/admin/diagnose"
@@ -17,8 +18,15 @@ func groups(r *request) (*page, error) {
 	type row = report.GroupLag
 	result.Rows = slices.DeleteFunc(result.Rows, func(g row) bool { return kafkaadmin.Unlisted(g.Group, r.FormValue("q")) })
 	rows := matching(r, result.Rows, func(g row) string { return g.Group + " " + g.State })
+	byName := byShownName(r, func(g row) string { return g.Group })
+	slices.SortFunc(rows, func(a, b row) int {
+		if lag := cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(b.Records, a.Records)); lag != 0 {
+			return lag
+		}
+		return byName(a, b)
+	})
 	return &page{Template: "groups", Title: "Groups", Data: fields{"Result": result, "Table": paginate(r, rows, orders[row]{
-		"name":    by(func(g row) string { return g.Group }),
+		"name":    byName,
 		"state":   by(func(g row) string { return g.State }),
 		"members": by(func(g row) int { return g.Members }),
 		"lag":     by(func(g row) int64 { return g.Records }),

@@ -3,6 +3,7 @@ package console
 import (
 	"net/http"
 	"net/url"
+	"slices"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
@@ -21,6 +22,7 @@ func mirrors(r *request) (*page, error) {
 	}
 	type row = *kafkaadmin.Mirror
 	rows := lists.Map(all, func(m kafkaadmin.Mirror) row { return &m })
+	slices.SortStableFunc(rows, byShownName(r, func(m row) string { return m.Name }))
 	data["Missing"], data["Count"] = missing, len(all)
 	data["Table"] = paginate(r, matching(r, rows, func(m row) string { return m.Name }), orders[row]{
 		"lag":    by(func(m row) float64 { return number(m.LagRecords) }),

@@ -17,6 +17,7 @@ func nodes(r *request) (*page, error) {
 		"Disks": load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.LogDir, error) { return admin.LogDirs(ctx) }),
 		"Moves": load(r, func(admin *kafkaadmin.Admin) (*table[kafkaadmin.Move], error) {
 			moves, err := admin.Reassignments(ctx)
+			slices.SortStableFunc(moves, byShownName(r, func(m kafkaadmin.Move) string { return m.Topic }))
 			return paginate(r, moves, nil), err
 		}),
 		"Quorum": load(r, func(admin *kafkaadmin.Admin) ([]kafkaadmin.QuorumMember, error) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -28,6 +29,7 @@ func quotas(r *request) (*page, error) {
 	r.loading.Wait()
 	throttles.Value.Rows = matching(r, throttles.Value.Rows, func(t report.Throttle) string { return t.Clients + " " + t.Quota })
 	throttles.Value.Truncate(4 * topRows)
+	slices.SortStableFunc(all, byShownName(r, func(q kafkaadmin.Quota) string { return q.Entity.String() }))
 	var rows []quota
 	for _, q := range matching(r, all, func(q kafkaadmin.Quota) string { return fmt.Sprint(q.Entity, " ", q.Key) }) {
 		form := url.Values{"key": {q.Key}, "value": {strconv.FormatFloat(q.Value, 'f', -1, 64)}}

@@ -20,6 +20,7 @@ func recoveryPoints(r *request) (*page, error) {
 	}
 	type row = report.RestorableTopic
 	rows := matching(r, result.Rows, func(t row) string { return t.Topic })
+	slices.SortStableFunc(rows, byShownName(r, func(t row) string { return t.Topic }))
 	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(a.State, b.State) }) // Deleted topics come first.
 	data["Result"], data["Table"] = result, paginate(r, rows, orders[row]{})
 	return &page{Template: "recovery", Title: "Recovery", Data: data}, nil

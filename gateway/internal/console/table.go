@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 // pageRows is what a browser lays out without a noticeable delay.
@@ -25,6 +27,11 @@ type orders[T any] map[string]func(a, b T) int
 
 func by[T any, K cmp.Ordered](key func(T) K) func(a, b T) int {
 	return func(a, b T) int { return cmp.Compare(key(a), key(b)) }
+}
+
+// byShownName is by for a name that may be a tenant's.
+func byShownName[T any](r *request, storedName func(T) string) func(a, b T) int {
+	return kafkaadmin.ByShownName(r.tenantNames, storedName)
 }
 
 // matching keeps the rows whose text has all words of the parameter q.

@@ -1,6 +1,10 @@
 package console
 
-import "chancery.example/chancery.git/services/kafka/report"
+import (
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
 
 func tiering(r *request) (*page, error) {
 	result, err := report.Tiering.Get(r.Context(), r.kafka, report.Query{})
@@ -9,6 +13,7 @@ func tiering(r *request) (*page, error) {
 	}
 	type row = report.TierState
 	rows := matching(r, result.Rows, func(s row) string { return s.Topic })
+	slices.SortStableFunc(rows, byShownName(r, func(s row) string { return s.Topic }))
 	var total row
 	for _, s := range rows {
 		total.RemoteBytes += s.RemoteBytes

@@ -30,10 +30,12 @@ func topics(r *request) (*page, error) {
 		sum.Add(p.Rates)
 		rates[p.Topic] = sum
 	}
+	byName := byShownName(r, func(t row) string { return t.Name })
+	slices.SortStableFunc(rows, byName)
 	weights, weighErr := r.weigh(rows)
 	byWeight := by(func(t row) int64 { return weights[t.Name] })
 	t := paginate(r, rows, orders[row]{
-		"name":       by(func(t row) string { return t.Name }),
+		"name":       byName,
 		"partitions": by(func(t row) int { return t.PartitionCount }),
 		"records":    byWeight,
 		"size":       byWeight,

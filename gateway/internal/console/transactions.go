@@ -13,6 +13,7 @@ func transactions(r *request) (*page, error) {
 	open := loadReport(r, report.OpenTransactions, report.Query{Limit: 2 * topRows})
 	all, err := r.admin.Transactions(r.Context())
 	type row = kafkaadmin.Transaction
+	slices.SortStableFunc(all, byShownName(r, func(t row) string { return t.ID }))
 	slices.SortStableFunc(all, by(func(t row) int64 {
 		if !t.Open() || t.Started == nil {
 			return math.MaxInt64

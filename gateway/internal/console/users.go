@@ -25,8 +25,9 @@ func users(r *request) (*page, error) {
 		return nil, err
 	}
 	byUser := lists.Group(credentials, func(c kafkaadmin.Credential) string { return c.User })
-	all := lists.Map(slices.Sorted(maps.Keys(byUser)), func(name string) user { return user{name, byUser[name]} })
+	all := lists.Map(slices.Collect(maps.Keys(byUser)), func(name string) user { return user{name, byUser[name]} })
 	rows := matching(r, all, func(u user) string { return u.Name })
+	slices.SortStableFunc(rows, byShownName(r, func(u user) string { return u.Name }))
 	return &page{Template: "users", Title: "Users", Data: fields{"Count": len(all), "Table": paginate(r, rows, nil), "MayEdit": r.clusterRights().Alter}}, nil
 }
 

@@ -65,6 +65,22 @@ func (n *TenantNames) Stored(text string) string {
 	})
 }
 
+// ByShownName returns a comparison of items by their names as people read them. A tenant's prefix is random, so a list that is sorted
+// by stored names looks unsorted once they are shown. The comparison translates each name once, and is not for concurrent use.
+func ByShownName[T any](n *TenantNames, storedName func(T) string) func(a, b T) int {
+	translated := map[string]string{}
+	shownName := func(item T) string {
+		stored := storedName(item)
+		shown, ok := translated[stored]
+		if !ok {
+			shown = n.Show(stored)
+			translated[stored] = shown
+		}
+		return shown
+	}
+	return func(a, b T) int { return cmp.Compare(shownName(a), shownName(b)) }
+}
+
 // Unknown reports whether a text names a tenant that the cluster lacks, although it has others.
 func (n *TenantNames) Unknown(text string) bool {
 	found := tenantAtStart.FindStringSubmatch(text)

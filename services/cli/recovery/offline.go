@@ -77,13 +77,14 @@ func (s Stopped) PreviewRestore(ctx context.Context) error {
 		return err
 	}
 	rows := [][]any{{"TOPIC", "PARTITIONS", "OFFSETS"}}
-	for _, name := range slices.Sorted(maps.Keys(p.Topics)) {
+	shown := func(name string) string { return cmp.Or(p.ShownTopic(name), name) }
+	names := slices.SortedFunc(maps.Keys(p.Topics), func(a, b string) int { return cmp.Compare(shown(a), shown(b)) })
+	for _, name := range names {
 		offsets := int64(0)
 		for _, r := range p.Topics[name] {
 			offsets += r.End - r.Start
 		}
-		shown := cmp.Or(p.ShownTopic(name), name)
-		rows = append(rows, []any{shown, len(p.Topics[name]), offsets})
+		rows = append(rows, []any{shown(name), len(p.Topics[name]), offsets})
 	}
 	_ = cli.WriteColumns(s.Out, rows)
 	for _, warning := range p.Warnings {

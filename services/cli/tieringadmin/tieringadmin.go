@@ -69,6 +69,7 @@ func Status(ctx context.Context, out io.Writer, of Instances) error {
 }
 
 func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
+	slices.SortStableFunc(all, func(a, b tieringclient.PartitionStatus) int { return cmp.Compare(topicOf(a), topicOf(b)) })
 	rows := [][]any{{"TOPIC", "PARTITION", "REMOTE SEGMENTS", "REMOTE BYTES", "COPY LAG SEGMENTS", "COPY LAG BYTES",
 		"BEING DELETED", "REASON"}}
 	for _, p := range all {

@@ -3,6 +3,8 @@ package console
 import (
 	"bytes"
 	"os/exec"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -65,4 +67,41 @@ func TestTenantsAreShownByName(t *testing.T) {
 	run("topics copy orders copied --execute", "Nothing is new")
 
 	v.post(topic.Request.URL.Path+"/delete", "confirm", "@acme/orders").want(200, "Deleted topic @acme/orders")
+}
+
+func TestListsAreSortedByTheNamesThatTheyShow(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	v := visit(t, c.url, nil)
+	run := func(line string) string {
+		return string(testkit.Run(t, append(strings.Fields(line), "-b", c.Bootstrap)...))
+	}
+	// Prefixes are random. Those of six tenants are in the order of their names once in 720 runs.
+	var want []string
+	for _, tenant := range strings.Fields("a b c d e f") {
+		name := "@" + tenant + "/orders"
+		want = append(want, name)
+		visit(t, "http://"+c.Admin, nil).post("/tenants/" + tenant + "/create").want(200)
+		stored := strings.TrimSpace(run("topics create " + name + " -c retention.ms=1d -o name"))
+		c.Commit(stored, stored, 0)
+		run("quotas set --user " + name + " producer_byte_rate=1MiB")
+	}
+	shownName := regexp.MustCompile(`@[a-f]/orders`)
+	wantSorted := func(where, text string) {
+		if got := slices.Compact(shownName.FindAllString(text, -1)); !slices.Equal(got, want) {
+			t.Errorf("%s: got %v, want %v", where, got, want)
+		}
+	}
+	for _, line := range []string{
+		"topics list", "topics list --by records", "topics describe *", "groups list", "groups describe *", "quotas list",
+		"configs list topic", "configs get topic *",
+	} {
+		wantSorted(line, run(line))
+	}
+	for _, path := range []string{"/topics", "/topics?sort=name", "/groups", "/groups?sort=name", "/quotas"} {
+		wantSorted(path, v.get(path).want(200).text)
+	}
+	if stored := strings.Fields(run("topics list -o name")); len(stored) != len(want) || !slices.IsSorted(stored) {
+		t.Errorf("-o name: got %v, want the stored names in their own order", stored)
+	}
 }
