@@ -51,6 +51,7 @@ func Candidates(segments []Local, from, lastStable int64, config *configdef.Topi
 
 // copyAll copies the eligible segments, one at a time.
 func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
+	p.backlog, p.backlogTime = p.leader.segments, p.Env.Now()
 	if !p.Config.RemoteStorageEnable || p.Config.RemoteLogCopyDisable || p.view.Deleting {
 		p.note(lag, "copying is switched off")
 		return nil
@@ -92,6 +93,9 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 			return fmt.Errorf("segment %d of %s was copied, but is not in the history of its leader", s.BaseOffset, p.name())
 		}
 		if err := p.updateLeader(ctx, -1); err != nil {
+			return err
+		}
+		if err := p.refreshBacklog(ctx); err != nil {
 			return err
 		}
 		p.note(lag, p.waitReason(due))

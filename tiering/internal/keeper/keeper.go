@@ -91,6 +91,9 @@ type Pass struct {
 	leader replica
 	view   *remotestate.View
 	line   remotestate.Lineage
+	// backlog has the leader's segments as they were at backlogTime. It only serves the lag: all decisions rest on leader.
+	backlog     []Local
+	backlogTime time.Time
 }
 
 // ErrLeader marks failures caused by a changed or missing leader: the next pass will find the right one.

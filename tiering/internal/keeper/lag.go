@@ -1,9 +1,11 @@
 package keeper
 
 import (
+	"context"
 	"errors"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -68,11 +70,28 @@ func (l *Lag) CountRemote(v *remotestate.View) {
 
 // note brings the lag up to date, and shows it while the pass continues: to catch up may take hours.
 func (p *Pass) note(lag *Lag, reason string) {
-	lag.note(p.leader.segments, p.line.End, reason)
+	lag.note(p.backlog, p.line.End, reason)
 	lag.CountRemote(p.view)
 	if p.Report != nil {
 		p.Report(*lag)
 	}
+}
+
+// backlogMaxAge keeps a pass over many small segments from listing all of them after each copy.
+const backlogMaxAge = 10 * time.Second
+
+// refreshBacklog lets the lag include the segments that were closed during the pass. Otherwise it would fall to zero in each pass,
+// even while producers write faster than the store takes their segments.
+func (p *Pass) refreshBacklog(ctx context.Context) error {
+	if p.Env.Now().Sub(p.backlogTime) < backlogMaxAge {
+		return nil
+	}
+	current := replica{pass: p, node: p.Node}
+	if err := current.describe(ctx, p.line.End); err != nil {
+		return err
+	}
+	p.backlog, p.backlogTime = current.segments, p.Env.Now()
+	return nil
 }
 
 // noteFailure records why a copy failed. The reason comes from a small fixed set because it is a metric attribute.
@@ -81,7 +100,7 @@ func (p *Pass) noteFailure(lag *Lag, err error) {
 	if errors.Is(err, ErrLeader) {
 		reason = "the leader is another one"
 	}
-	lag.note(p.leader.segments, p.line.End, reason)
+	lag.note(p.backlog, p.line.End, reason)
 	lag.Failure = oneLine(err)
 	if p.Report != nil {
 		p.Report(*lag)

@@ -3,6 +3,7 @@ package keeper
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -93,6 +94,26 @@ func TestLagWhileCopying(t *testing.T) {
 	}
 	if got := strings.Join(seen, ", "); got != "4 0, 3 1, 2 2, 1 3, 0 4" {
 		t.Fatalf("got %v, want 4 0, 3 1, 2 2, 1 3, 0 4", got)
+	}
+}
+
+func TestLagGrowsWhileProducersOutrunALongPass(t *testing.T) {
+	w := newWorld(t)
+	w.leader.grow(35)
+	// Each copy draws an id. It takes a minute, in which producers fill two segments.
+	w.env.NewID = func() uuid.UUID {
+		w.now = w.now.Add(time.Minute)
+		w.leader.grow(w.leader.end + 20)
+		return uuid.Random()
+	}
+	p := w.pass()
+	var seen []int64
+	p.Report = func(l Lag) { seen = append(seen, l.CopySegments) }
+	if err := p.Run(t.Context(), &Lag{}); err != nil {
+		t.Fatal(err)
+	}
+	if got, want := slices.Compact(seen), []int64{3, 4, 5, 6}; !slices.Equal(got, want) {
+		t.Errorf("got the lags %v, want %v", got, want)
 	}
 }
 
