@@ -101,9 +101,22 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 	return cross(rules, operations, setOperation), nil
 }
 
+// filters are the rules as filters. A tenant's resource is sought with and without its prefix, because other tools store either.
+func (a *aclFlags) filters(s *session) ([]kafkaadmin.ACL, error) {
+	given, err := a.rules()
+	if slices.ContainsFunc(given, func(r kafkaadmin.ACL) bool { return r.Principal == "" && r.ResourceTenant() != "" }) {
+		s.note("%s", tenantACLsHelp)
+	}
+	spellings := lists.Flat(given, func(r kafkaadmin.ACL) []kafkaadmin.ACL { return []kafkaadmin.ACL{r, r.WithinTenant()} })
+	return slices.Compact(spellings), err
+}
+
 func setOperation(r *kafkaadmin.ACL, op kmsg.ACLOperation) { r.Operation = op }
 
-const aclFilterHelp = "A flag that is left out matches everything. --pattern match finds all rules that apply to a name, prefixes and '*' included."
+const tenantACLsHelp = "The operator finds the rules of a tenant's users only with --principal."
+
+const aclFilterHelp = "A flag that is left out matches everything. --pattern match finds all rules that apply to a name, prefixes and '*' included.\n" +
+	tenantACLsHelp
 
 func aclsList(f *pflag.FlagSet) command {
 	var flags aclFlags
@@ -112,12 +125,12 @@ func aclsList(f *pflag.FlagSet) command {
 		use: "list", short: "List access rules", long: aclFilterHelp,
 		examples: []string{"acls list --principal alice", "acls list --topic orders --pattern match"},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			filters, err := flags.rules()
+			filters, err := flags.filters(s)
 			if err != nil {
 				return err
 			}
 			acls, err := s.admin.ACLs(ctx, filters...)
-			sortByShownName(s, acls, func(a kafkaadmin.ACL) string { return a.Principal })
+			sortByShownName(s, acls, kafkaadmin.ACL.SortKey)
 			return list(s, "ACLs", acls, err, aclHeader, aclRow)
 		},
 	}
@@ -140,6 +153,7 @@ func aclsAdd(f *pflag.FlagSet) command {
 			if err = cmp.Or(err, s.require("principal"), s.exclusive("operation", "producer", "consumer")); err != nil {
 				return err
 			}
+			given = mapped(given, kafkaadmin.ACL.WithinTenant)
 			var rules []kafkaadmin.ACL
 			for _, r := range given {
 				r.Host, r.Permission = cmp.Or(r.Host, "*"), cmp.Or(r.Permission, kmsg.ACLPermissionTypeAllow)
@@ -169,7 +183,7 @@ func aclsDelete(f *pflag.FlagSet) command {
 		examples: []string{"acls delete --principal alice", "acls delete --principal alice --topic orders --execute"},
 		previews: true,
 		run: func(ctx context.Context, s *session, _ []string) error {
-			filters, err := flags.rules()
+			filters, err := flags.filters(s)
 			if err != nil {
 				return err
 			}
@@ -183,6 +197,7 @@ func aclsDelete(f *pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
+			sortByShownName(s, acls, kafkaadmin.ACL.SortKey)
 			err = s.print(change[kafkaadmin.ACL]{s.execute, acls}, tableOf(acls, aclHeader, aclRow))
 			if s.execute || len(acls) == 0 {
 				s.note("Deleted %s.", count(len(acls), "rule"))

@@ -79,6 +79,10 @@ func groupsDescribe(*pflag.FlagSet) command {
 		examples: []string{"groups describe billing", "groups describe billing -o json | jq .lag"}, complete: groupNames,
 		run: after((*session).findGroups, func(ctx context.Context, s *session, f found) error {
 			groups, err := forEach(ctx, f, func(name string) (kafkaadmin.Group, error) { return s.admin.Group(ctx, name) })
+			for _, g := range groups {
+				sortByShownName(s, g.Topics, func(topic string) string { return topic })
+				sortByShownName(s, g.Offsets, func(o kafkaadmin.GroupOffset) string { return o.Topic })
+			}
 			return errors.Join(err, printEach(s, f, groups, groupTables))
 		}),
 	}

@@ -16,19 +16,42 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 func acls(r *request) (*page, error) {
-	all, err := r.admin.ACLs(r.Context())
+	all, err := r.admin.ACLs(r.Context(), r.aclFilters()...)
 	disabled := errors.Is(err, kerr.SecurityDisabled)
 	if err != nil && !disabled {
 		return nil, err
 	}
 	rows := matching(r, all, func(a kafkaadmin.ACL) string { return fmt.Sprint(a) })
-	slices.SortStableFunc(rows, byShownName(r, func(a kafkaadmin.ACL) string { return a.Principal }))
+	slices.SortStableFunc(rows, byShownName(r, kafkaadmin.ACL.SortKey))
 	return &page{Template: "acls", Title: "ACLs", Data: fields{
 		"Disabled": disabled, "Count": len(all), "Table": paginate(r, rows, nil), "MayEdit": !disabled && r.clusterRights().Alter,
 	}}, nil
+}
+
+// aclFilters ask for the user's own rules, and for those of each tenant's principal in the search. The operator gets a tenant's
+// rules only by naming their principal.
+func (r *request) aclFilters() []kafkaadmin.ACL {
+	filters := []kafkaadmin.ACL{{}}
+	// A principal may contain spaces, so the whole search is tried too.
+	for _, text := range lists.Distinct(append(strings.Fields(r.search()), r.search())) {
+		principal := kafkaadmin.Principal(r.tenantNames.Stored(text))
+		if tenant.PrefixOfPrincipal(principal) != "" {
+			filters = append(filters, kafkaadmin.ACL{Principal: principal})
+		}
+	}
+	return filters
+}
+
+// aclsPath returns the address of a list that has a rule.
+func (r *request) aclsPath(rule kafkaadmin.ACL) string {
+	if tenant.PrefixOfPrincipal(rule.Principal) == "" {
+		return "/acls"
+	}
+	return "/acls?q=" + url.QueryEscape(r.tenantNames.Show(rule.Principal))
 }
 
 // ruleParam names a rule in a URL, since rules have no ids.
@@ -67,6 +90,7 @@ func (r *request) postedRules() (rules []kafkaadmin.ACL, operations []kmsg.ACLOp
 	if rule.ResourceType == kmsg.ACLResourceTypeCluster {
 		rule.ResourceName, rule.Pattern = acl.ClusterName, kmsg.ACLResourcePatternTypeLiteral
 	}
+	rule = rule.WithinTenant()
 	if err := cmp.Or(errors.Join(errs[:]...), rule.CheckMatchable()); err != nil {
 		return nil, nil, badInput("%v.", err)
 	}
@@ -120,12 +144,12 @@ func editACL(r *request) (*page, error) {
 		}
 		added := describeRule(rules[0], operations...)
 		if len(old) == 0 || slices.Contains(rules, old[0]) {
-			return r.done(nil, "/acls", "Added: %s.", added)
+			return r.done(nil, r.aclsPath(rules[0]), "Added: %s.", added)
 		}
 		if err := r.admin.DeleteACLs(r.Context(), old); err != nil {
 			return nil, refuse(statusOf(err), "The new rules were added, but the old one remains. %s", explain(err))
 		}
-		return r.done(nil, "/acls", "Added: %s. Deleted: %s.", added, describeRule(old[0], old[0].Operation))
+		return r.done(nil, r.aclsPath(rules[0]), "Added: %s. Deleted: %s.", added, describeRule(old[0], old[0].Operation))
 	})
 }
 
@@ -136,7 +160,7 @@ func deleteACL(r *request) (*page, error) {
 	}
 	text := describeRule(rule, rule.Operation)
 	consequence := "This deletes the rule: " + clip(text, 1000) + ". It applies at once, to connected clients too."
-	return r.confirm(confirmation{"Delete", "an ACL", consequence, "delete", "/acls"}, func() (*page, error) {
-		return r.done(r.admin.DeleteACLs(r.Context(), []kafkaadmin.ACL{rule}), "/acls", "Deleted: %s.", text)
+	return r.confirm(confirmation{"Delete", "an ACL", consequence, "delete", r.aclsPath(rule)}, func() (*page, error) {
+		return r.done(r.admin.DeleteACLs(r.Context(), []kafkaadmin.ACL{rule}), r.aclsPath(rule), "Deleted: %s.", text)
 	})
 }

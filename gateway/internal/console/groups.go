@@ -51,6 +51,7 @@ func group(r *request) (*page, error) {
 	case tab == "queue" && g.Type == kafkaadmin.ShareGroup:
 		r.addQueue(p, name)
 	default:
+		slices.SortStableFunc(g.Offsets, byShownName(r, func(o row) string { return o.Topic }))
 		p.Data["Offsets"] = paginate(r, g.Offsets, orders[row]{
 			"lag":    by(func(o row) float64 { return number(o.Lag) }),
 			"behind": by(func(o row) float64 { return number(o.LagSeconds) }),

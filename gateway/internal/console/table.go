@@ -34,9 +34,12 @@ func byShownName[T any](r *request, storedName func(T) string) func(a, b T) int 
 	return kafkaadmin.ByShownName(r.tenantNames, storedName)
 }
 
+// search returns the parameter q.
+func (r *request) search() string { return clip(r.FormValue("q"), 500) }
+
 // matching keeps the rows whose text has all words of the parameter q.
 func matching[T any](r *request, rows []T, text func(T) string) []T {
-	words := strings.Fields(strings.ToLower(clip(r.FormValue("q"), 500)))
+	words := strings.Fields(strings.ToLower(r.search()))
 	if len(words) == 0 {
 		return rows
 	}

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -20,6 +21,11 @@ type ACL struct {
 	ResourceType kmsg.ACLResourceType        `json:"resource_type"`
 	ResourceName string                      `json:"resource_name"`
 	Pattern      kmsg.ACLResourcePatternType `json:"pattern"`
+}
+
+// SortKey has the fields by which rules are sorted first, as one text for ByShownName.
+func (r ACL) SortKey() string {
+	return fmt.Sprintf("%s\x00%03d\x00%s", r.Principal, r.ResourceType, r.ResourceName)
 }
 
 func sortACLs(acls []ACL) []ACL {

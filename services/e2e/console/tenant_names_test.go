@@ -69,22 +69,27 @@ func TestTenantsAreShownByName(t *testing.T) {
 	v.post(topic.Request.URL.Path+"/delete", "confirm", "@acme/orders").want(200, "Deleted topic @acme/orders")
 }
 
+// command runs a command as the operator, and returns all that it prints.
+func (c *cluster) command(line string) string {
+	c.t.Helper()
+	return string(testkit.Run(c.t, append(strings.Fields(line), "-b", c.Bootstrap)...))
+}
+
 func TestListsAreSortedByTheNamesThatTheyShow(t *testing.T) {
 	t.Parallel()
-	c := start(t, nil)
+	c := start(t, testkit.CommandProperties())
 	v := visit(t, c.url, nil)
-	run := func(line string) string {
-		return string(testkit.Run(t, append(strings.Fields(line), "-b", c.Bootstrap)...))
-	}
 	// Prefixes are random. Those of six tenants are in the order of their names once in 720 runs.
 	var want []string
 	for _, tenant := range strings.Fields("a b c d e f") {
 		name := "@" + tenant + "/orders"
 		want = append(want, name)
 		visit(t, "http://"+c.Admin, nil).post("/tenants/" + tenant + "/create").want(200)
-		stored := strings.TrimSpace(run("topics create " + name + " -c retention.ms=1d -o name"))
+		stored := strings.TrimSpace(c.command("topics create " + name + " -c retention.ms=1d -o name"))
 		c.Commit(stored, stored, 0)
-		run("quotas set --user " + name + " producer_byte_rate=1MiB")
+		c.Commit("audit", stored, 0)
+		c.command("acls add --principal auditor --operation read --topic " + name)
+		c.command("quotas set --user " + name + " producer_byte_rate=1MiB")
 	}
 	shownName := regexp.MustCompile(`@[a-f]/orders`)
 	wantSorted := func(where, text string) {
@@ -93,15 +98,18 @@ func TestListsAreSortedByTheNamesThatTheyShow(t *testing.T) {
 		}
 	}
 	for _, line := range []string{
-		"topics list", "topics list --by records", "topics describe *", "groups list", "groups describe *", "quotas list",
-		"configs list topic", "configs get topic *",
+		"topics list", "topics list --by records", "topics describe *", "groups list", "groups describe *orders", "quotas list",
+		"configs list topic", "configs get topic *", "acls list", "acls delete --principal auditor",
 	} {
-		wantSorted(line, run(line))
+		wantSorted(line, c.command(line))
 	}
-	for _, path := range []string{"/topics", "/topics?sort=name", "/groups", "/groups?sort=name", "/quotas"} {
+	for _, path := range []string{"/topics", "/topics?sort=name", "/groups", "/groups?sort=name", "/quotas", "/acls"} {
 		wantSorted(path, v.get(path).want(200).text)
 	}
-	if stored := strings.Fields(run("topics list -o name")); len(stored) != len(want) || !slices.IsSorted(stored) {
+	summary, offsets, _ := strings.Cut(c.command("groups describe audit"), "PARTITION")
+	wantSorted("a group's topics", summary)
+	wantSorted("a group's offsets", offsets)
+	if stored := strings.Fields(c.command("topics list -o name")); len(stored) != len(want) || !slices.IsSorted(stored) {
 		t.Errorf("-o name: got %v, want the stored names in their own order", stored)
 	}
 }

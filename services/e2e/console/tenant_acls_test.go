@@ -1,0 +1,67 @@
+package console
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func TestTheOperatorManagesATenantsACLs(t *testing.T) {
+	t.Parallel()
+	open, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	c := start(t, testkit.CommandProperties(), properties{
+		"listeners":                      "PLAINTEXT://" + open + ",ACME://" + own,
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
+		"tenant.listener.names":          "ACME",
+	})
+	adminPort := visit(t, "http://"+c.Admin, nil)
+	adminPort.post("/tenants/acme/create?listeners=ACME").want(200)
+	adminPort.post("/tenants/globex/create").want(200)
+	stored := strings.TrimSpace(c.command("topics create @acme/orders -o name"))
+	principal := "User:" + strings.TrimSuffix(stored, "orders") + "ANONYMOUS"
+	wantWrite := func(want error) {
+		t.Helper()
+		producer := connect(t, own, kgo.DisableIdempotentWrite())
+		if err := producer.ProduceSync(t.Context(), &kgo.Record{Topic: "orders"}).FirstErr(); !errors.Is(err, want) {
+			t.Errorf("the tenant's write: got %v, want %v", err, want)
+		}
+	}
+	says := func(line, want string) {
+		t.Helper()
+		if got := c.command(line); !strings.Contains(got, want) {
+			t.Errorf("%s: got %s, want %q", line, got, want)
+		}
+	}
+
+	c.command("acls add --principal @acme/ANONYMOUS --producer --topic orders")
+	wantWrite(nil)
+	const denial = " --principal @acme/ANONYMOUS --deny --operation write --topic @acme/orders"
+	c.command("acls add" + denial)
+	wantWrite(kerr.TopicAuthorizationFailed)
+
+	// Other tools store a rule as it is written. It never applies, but can be found and deleted.
+	_, err := kadm.NewClient(connect(t, open)).CreateACLs(t.Context(),
+		kadm.NewACLs().Deny(principal).DenyHosts("*").Topics(stored).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpWrite))
+	check(t, err)
+	says("acls delete --execute"+denial, "Deleted 2 rules")
+	wantWrite(nil)
+
+	v := visit(t, c.url, nil)
+	denialOf := func(topic string) []string {
+		return []string{"permission", "deny", "pattern", "literal", "principal", "@acme/ANONYMOUS", "resource", "topic", "name", topic, "operation", "write"}
+	}
+	v.post("/acls/edit", denialOf("@acme/orders")...).want(200, "Added", "4 rules")
+	wantWrite(kerr.TopicAuthorizationFailed)
+	v.get("/acls?q="+principal).want(200, "4 rules", "deny")
+	v.get("/acls?q=@acme/ANONYMOUS+deny").want(200, "4 rules", "write", "!describe")
+
+	v.post("/acls/edit", denialOf("@globex/orders")...).want(400, "only its own tenant")
+	says("acls add --principal @acme/ANONYMOUS --operation read --topic @globex/orders", "only its own tenant")
+	says("acls list --topic @acme/orders", "only with --principal")
+}
