@@ -42,6 +42,9 @@ func (s *session) stored(text string) string {
 	if s.tenantNames.Unknown(text) {
 		s.say("warning: %q names a tenant that does not exist, so it is outside all tenants", text)
 	}
+	if s.tenantNames.NamesOwnTenant(text) {
+		s.say("warning: %q is taken as it is written: inside your tenant, names do not begin with the tenant's name", text)
+	}
 	return s.tenantNames.Stored(text)
 }
 

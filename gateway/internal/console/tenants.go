@@ -5,7 +5,6 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
@@ -81,7 +80,7 @@ func (r *request) resolveTenants() {
 var isolatedName = regexp.MustCompile(`<bdi>.*?</bdi>`)
 
 func isolate(name string) template.HTML {
-	if !strings.Contains(name, "_t") {
+	if !kafkaadmin.MayNameTenant(name) {
 		return markedName(name)
 	}
 	return "<bdi>" + markedName(name) + "</bdi>"

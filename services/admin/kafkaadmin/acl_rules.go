@@ -65,6 +65,8 @@ func (r ACL) CheckMatchable() error {
 		return fmt.Errorf(`principal %q matches no user: the type is spelled "User"`, r.Principal)
 	case kind != "Group" && strings.EqualFold(kind, "Group"):
 		return fmt.Errorf(`principal %q matches no group: the type is spelled "Group"`, r.Principal)
+	case tenant.PrefixOf(kind) != "":
+		return fmt.Errorf("principal %q matches nobody: the type comes first, as in Group:@TENANT/ops", r.Principal)
 	case r.Principal == "Group:*":
 		return fmt.Errorf("the * in %q is no wildcard: expected a group's name, or User:* for everybody", r.Principal)
 	case tenant.PrefixOfPrincipal(r.Principal) != "" && r.ResourceTenant() != "":

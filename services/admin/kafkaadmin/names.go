@@ -25,18 +25,25 @@ func Unlisted(group string, asked ...string) bool {
 // tenantAtStart finds either spelling of a tenant where a name begins.
 var tenantAtStart = regexp.MustCompile(`(^|[^\w.@/-])(_t\d[a-z0-9]{5}-|@+[a-z0-9-]+/)`)
 
+// MayNameTenant is a quick test, which is false for most texts that TenantNames would not change.
+func MayNameTenant(text string) bool {
+	return strings.Contains(text, "_t") || strings.Contains(text, "@")
+}
+
 // TenantNames translates between stored names, such as _t4k3x9q-orders, and the way people read and write them: @acme/orders. A name
 // that really begins with @acme/ gets another @. A nil *TenantNames changes nothing.
 type TenantNames struct {
+	tenants func() []report.Tenant
 	// other has each tenant's two spellings, by the other one.
 	other func() map[string]string
 }
 
 // NewTenantNames calls list at most once, and only for a text that may name a tenant.
 func NewTenantNames(list func() []report.Tenant) *TenantNames {
-	return &TenantNames{sync.OnceValue(func() map[string]string {
+	tenants := sync.OnceValue(list)
+	return &TenantNames{tenants: tenants, other: sync.OnceValue(func() map[string]string {
 		other := map[string]string{}
-		for _, t := range list() {
+		for _, t := range tenants() {
 			if prefix, shown := t.Configs[tenant.PrefixKey], "@"+t.Name+"/"; prefix != "" {
 				other[prefix], other[shown] = shown, prefix
 			}
@@ -87,8 +94,20 @@ func (n *TenantNames) Unknown(text string) bool {
 	return n != nil && found != nil && found[2][0] == '@' && len(n.other()) > 0 && n.Stored(text) == text
 }
 
+// NamesOwnTenant reports whether a tenant's user has written that tenant before a name, as it does to log in.
+func (n *TenantNames) NamesOwnTenant(text string) bool {
+	found := tenantAtStart.FindStringSubmatch(text)
+	if n == nil || found == nil || found[2][0] != '@' {
+		return false
+	}
+	// Such a user is told only of its own tenant, and not of the prefix.
+	return slices.ContainsFunc(n.tenants(), func(t report.Tenant) bool {
+		return t.Configs[tenant.PrefixKey] == "" && found[2] == tenant.LoginName(t.Name, "")
+	})
+}
+
 func (n *TenantNames) replace(text string, with func(start string) string) string {
-	if n == nil || !strings.Contains(text, "_t") && !strings.Contains(text, "@") {
+	if n == nil || !MayNameTenant(text) {
 		return text
 	}
 	return tenantAtStart.ReplaceAllStringFunc(text, func(match string) string {

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/spelling"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -99,6 +100,9 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 		declared := m.declared.of(kind)
 		for _, r := range declared {
 			s.names[r.name] = true
+			if tenant.PrefixOfPrincipal(r.acl.Principal) != "" {
+				s.tenantACLs = append(s.tenantACLs, r.acl)
+			}
 		}
 		if patterns := m.manages[kind]; len(patterns) > 0 {
 			s.matches = matcher(kind, patterns)

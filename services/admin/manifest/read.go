@@ -44,6 +44,8 @@ const namesPerRequest = 500
 type selection struct {
 	names   map[string]bool
 	matches func(owner string) bool
+	// tenantACLs are the declared rules of tenants' principals. The operator gets those only by asking for them.
+	tenantACLs []kafkaadmin.ACL
 }
 
 // has leaves out what belongs to a tenant unless it is named. The operator sees such names with a prefix, which is another one
@@ -125,13 +127,13 @@ func (t Target) list(ctx context.Context, found resources, kind Kind, s selectio
 			return err
 		}
 	default:
-		return t.listAccess(ctx, found, kind)
+		return t.listAccess(ctx, found, kind, s)
 	}
 	return nil
 }
 
 // listAccess finds tenants, users, quotas and ACLs.
-func (t Target) listAccess(ctx context.Context, found resources, kind Kind) error {
+func (t Target) listAccess(ctx context.Context, found resources, kind Kind, s selection) error {
 	switch kind {
 	case Tenant:
 		tenants, err := report.Tenants.Get(ctx, t.Admin.Client(), report.Query{})
@@ -161,7 +163,8 @@ func (t Target) listAccess(ctx context.Context, found resources, kind Kind) erro
 		}
 		return err
 	default:
-		acls, err := t.Admin.ACLs(ctx)
+		filters := append([]kafkaadmin.ACL{{}}, s.tenantACLs...)
+		acls, err := t.Admin.ACLs(ctx, filters...)
 		for _, a := range acls {
 			found.add(kind, aclName(a)).acl = a
 		}

@@ -64,4 +64,7 @@ func TestTheOperatorManagesATenantsACLs(t *testing.T) {
 	v.post("/acls/edit", denialOf("@globex/orders")...).want(400, "only its own tenant")
 	says("acls add --principal @acme/ANONYMOUS --operation read --topic @globex/orders", "only its own tenant")
 	says("acls list --topic @acme/orders", "only with --principal")
+	says("acls add --principal @acme/User:bob --operation read --topic orders", "the type comes first")
+	c.command("acls add --principal @@acme/namesake --operation read --topic orders")
+	v.get("/acls").want(200, "User:@@acme/namesake")
 }
