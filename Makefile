@@ -55,7 +55,7 @@ test: build ## the quick tests, and the separate services once with a real clien
 test-cluster: build s3-server ## all tests that make test leaves out; needs a C compiler, and root for the full disks
 	@status=0; $(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m $(if $(CI),-skip '^TestFaults$$') $(END_TO_END) || status=1; \
 		$(STATIC) $(GO_TEST) $(SIMULATOR) || status=1; \
-		$(CLUSTER_TEST) $(RACE) -timeout 30m $(HEAVY) && exit $$status
+		$(RACE_OPTIONS) $(CLUSTER_TEST) $(RACE) -timeout 30m $(HEAVY) && exit $$status
 
 COUNT ?= 20
 LOAD  ?= $(CORES)
@@ -106,15 +106,17 @@ generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-ge
 	done
 
 RACE := -race -shuffle=on -parallel $(PARALLEL)
+# By default the race detector maps fresh shadow memory for each large buffer. Clearing it in place saves the page faults.
+RACE_OPTIONS := GORACE='atexit_sleep_ms=0 clear_shadow_mmap_threshold=67108864'
 # The packages whose code or tests start a goroutine, take a lock, or have a context or a channel. The others only compute.
 CONCURRENT = $(patsubst %/,$(shell go list -m)/%,$(sort $(dir \
 	$(shell git grep --untracked -lE '^[[:space:]]+go [a-z]|chan[ <]|errgroup|"(sync|context)|goleak' -- '*.go'))))
 # These tests go through many inputs, one after the other. make test runs them, and the race detector would only make them slow.
 SEQUENTIAL := Layers.*|SleepsAreInFakeTime|PackagesWithGoroutinesCheckForLeaks|CommandsOfTheManualParse|MistakesNameTheirLine
-SEQUENTIAL := $(SEQUENTIAL)|PackedProtosLoseOnlyComments|DecompressOthers|BombsAllocateLittle|NoIDNamesTwoSchemas
+SEQUENTIAL := $(SEQUENTIAL)|PackedProtosLoseOnlyComments|DecompressOthers|BombsAllocateLittle|NoIDNamesTwoSchemas|OwnSchemas|Allowance|RoomForBoth
 SEQUENTIAL := $(SEQUENTIAL)|EveryFlippedBitInASegmentIsFound|ALogOpensOnAnyDamagedFile|MetadataFor100000PartitionsFitsASmallBudget
 race: build ## the packages of make test that do more than compute, under the race detector and in random order
-	@GORACE=atexit_sleep_ms=0 $(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m -skip '^Test($(SEQUENTIAL))$$' \
+	@$(RACE_OPTIONS) $(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m -skip '^Test($(SEQUENTIAL))$$' \
 		$(filter $(CONCURRENT),$(filter-out %/services/e2e/smoke,$(LIGHT)))
 
 race-faults: ## one round of each fault, on processes that are built with the race detector
