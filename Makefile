@@ -14,7 +14,12 @@ $(if $(filter-out 0 1,$(SHORT)),$(error SHORT is "$(SHORT)", want 1 or 0))
 TOOLS   := $(CURDIR)/.bin
 BINARY  := bin/chancery
 # With the same flags, the binary and the tests share most compiled packages. The linters run vet.
-export GOFLAGS += -trimpath -vet=off
+export GOFLAGS += -trimpath -vet=off -tags=$(PURE_GO)
+# Only a debugger needs DWARF: profiles and stack traces use Go's own tables. The compiler trades memory for time.
+GOFLAGS += -gcflags=all=-dwarf=false -ldflags=-w '-toolexec=env GOGC=400'
+# With these tags, a test that needs a C compiler shares the packages of the binary too.
+PURE_GO  = $(if $(filter 1,$(CGO_ENABLED)),,netgo$(COMMA)osusergo)
+COMMA   := ,
 # Without the C library, like the packages. CGO_ENABLED=1 resolves host names through its plugins.
 STATIC  := CGO_ENABLED=$(or $(CGO_ENABLED),0)
 CORES   := $(shell getconf _NPROCESSORS_ONLN)
@@ -63,9 +68,9 @@ stress: build ## repeat TEST=TestName COUNT times beside LOAD busy loops; TAGS a
 	@packages=$$(git grep --untracked -l '^func $(firstword $(subst /, ,$(TEST)))(t ' -- '*_test.go' | sed 's,^,./,; s,/[^/]*$$,,' | sort -u); \
 	[ -n '$(TEST)' ] && [ -n "$$packages" ] || { echo "there is no test \"$(TEST)\": run make stress TEST=TestName"; exit 2; }; \
 	dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT INT TERM && \
-	go test -tags '$(TAGS)' -run '^$$' $$packages >/dev/null && \
+	go test -tags '$(PURE_GO),$(TAGS)' -run '^$$' $$packages >/dev/null && \
 	for i in $$(seq $(LOAD)); do while [ -d $$dir ]; do :; done & done && \
-	$(UNDER_TEST) go test -tags '$(TAGS)' -p 1 -count $(COUNT) -failfast -timeout 0 -v \
+	$(UNDER_TEST) go test -tags '$(PURE_GO),$(TAGS)' -p 1 -count $(COUNT) -failfast -timeout 0 -v \
 		-run '^$(subst /,$$/^,$(TEST))$$' $$packages >$$dir/output || { cat $$dir/output; exit 1; }; \
 	grep -F -e '--- PASS: $(TEST) (' $$dir/output || { echo "$(TEST) was skipped or did not run; it may need TAGS or a variable"; exit 1; }
 
@@ -146,15 +151,15 @@ test-scaling: build ## gateways that come and go under load; needs the machine t
 	CHANCERY_E2E_ROUNDS=1 $(CLUSTER_TEST) -run '^TestGatewaysScale$$' ./services/e2e
 
 test-links: build ## broken links between processes in network namespaces; needs root, iproute2 and the machine to itself
-	$(CLUSTER_TEST) -tags links -short -parallel $(PARALLEL) ./services/e2e/reachability
+	$(CLUSTER_TEST) -tags $(PURE_GO),links -short -parallel $(PARALLEL) ./services/e2e/reachability
 
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
-		go test -count=1 -tags install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|RollingRestart|EverythingRestarts)' ./services/e2e
+		go test -count=1 -tags $(PURE_GO),install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|RollingRestart|EverythingRestarts)' ./services/e2e
 	CHANCERY_E2E_WIDEST=1 go test -count=1 -timeout 60m -run '^TestTheWidest' ./services/e2e/wide
 
 platforms: ## code and tests must compile for macOS on arm64; the linters have the other checks of vet
-	GOOS=darwin GOARCH=arm64 go vet -gcflags='all=-N -l' -buildtag ./...
+	GOOS=darwin GOARCH=arm64 go vet -gcflags='all=-N -l -dwarf=false' -buildtag ./...
 
 docs: build ## regenerate the tables of metrics and config keys, the alerts and the dashboard
 	$(STATIC) go run ./deploy/monitoring
@@ -166,11 +171,11 @@ proto: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go
 
 .PHONY: test-alerts
 test-alerts: ## every alert rule, a rolling restart, and the recording rules; needs Prometheus and its promtool
-	$(STATIC) $(GO_TEST) -count=1 -tags promtool ./deploy/monitoring
+	$(STATIC) $(GO_TEST) -count=1 -tags $(PURE_GO),promtool ./deploy/monitoring
 
 .PHONY: test-overload
 test-overload: build ## what diagnose says of each saturated resource; needs Linux, root, strace and the machine to itself
-	$(STATIC) $(CLUSTER_TEST) -tags overload -v -parallel 1 -timeout 20m -run '^TestOverload' ./services/e2e/diagnosis
+	$(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),overload -v -parallel 1 -timeout 20m -run '^TestOverload' ./services/e2e/diagnosis
 
 SEEDS ?= 1000
 sim: ## simulated clusters with faults, from many seeds
@@ -179,7 +184,7 @@ sim: ## simulated clusters with faults, from many seeds
 ROUNDS ?= 100
 faults: ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
 	CHANCERY_E2E_RELAY_FAULTS=1 CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults(WithRelay)?$$' ./services/e2e
-	go test -tags links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/reachability
+	go test -tags $(PURE_GO),links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/reachability
 
 # The rehearsal upgrades from this release, 0.7, and keeps its data below DISK.
 REHEARSAL_RELEASE ?= 34c9d318
@@ -228,20 +233,20 @@ $(TOOLS)/kafka: services/e2e/jvm/pom.xml
 	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }
 
 test-jvm: build $(TOOLS)/serializers ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK, Maven and micromamba
-	$(CLUSTER_TEST) -tags jvm -timeout 30m -v ./services/e2e/jvm
+	$(CLUSTER_TEST) -tags $(PURE_GO),jvm -timeout 30m -v ./services/e2e/jvm
 
 .PHONY: test-jvm-short
 test-jvm-short: build ## of those, what the rehearsal lacks: the tools, the Streams protocol, Connect, key stores and a migration
-	$(CLUSTER_TEST) -tags jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm -skip '^TestStreamsWordCount$$/^classic$$' \
+	$(CLUSTER_TEST) -tags $(PURE_GO),jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm -skip '^TestStreamsWordCount$$/^classic$$' \
 		-run '^Test(ToolsAgainstPlayground|StreamsWordCount|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
 
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js
-	go test -count=1 -tags snippets ./services/e2e/snippets
+	go test -count=1 -tags $(PURE_GO),snippets ./services/e2e/snippets
 
 .PHONY: test-serializers
 test-serializers: build $(TOOLS)/serializers ## Confluent's Python serializers against the schema registry; needs micromamba
-	$(STATIC) $(CLUSTER_TEST) -tags python -run '^TestPython' ./services/e2e/registry
+	$(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),python -run '^TestPython' ./services/e2e/registry
 
 $(TOOLS)/serializers: services/e2e/registry/testdata/requirements.txt
 	rm -rf $@ && micromamba create -q -y -p $@ -c conda-forge python=$(PYTHON_VERSION) pip && \
@@ -249,10 +254,10 @@ $(TOOLS)/serializers: services/e2e/registry/testdata/requirements.txt
 
 .PHONY: test-browser pictures
 test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
-	$(CLUSTER_TEST) -tags browser -v -run '^TestBrowser' ./services/e2e/console
+	$(CLUSTER_TEST) -tags $(PURE_GO),browser -v -run '^TestBrowser' ./services/e2e/console
 
 pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs/start; needs the same
-	go test -count=1 -tags browser -v -timeout 20m -run '^Test(Tour)?Pictures$$' ./services/e2e/console -traffic 6m
+	go test -count=1 -tags $(PURE_GO),browser -v -timeout 20m -run '^Test(Tour)?Pictures$$' ./services/e2e/console -traffic 6m
 
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
@@ -269,7 +274,7 @@ $(TOOLS)/chancery-%:
 		$(STATIC) go -C $$old build -o $@ ./services/cmd/chancery
 
 test-recovery: build s3-server ## destroy disks, nodes and whole clusters, and follow the runbooks
-	$(CLUSTER_TEST) -tags recovery -parallel $(PARALLEL) -run '^TestRecover' ./services/e2e
+	$(CLUSTER_TEST) -tags $(PURE_GO),recovery -parallel $(PARALLEL) -run '^TestRecover' ./services/e2e
 
 .PHONY: dist test-deploy
 ARCHS ?= amd64 arm64
@@ -282,16 +287,16 @@ CRD_MODULES := github.com/cert-manager/cert-manager@v1.21.3 github.com/prometheu
 test-deploy: ARCHS = $(shell go env GOARCH)
 test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the chart; needs Linux, root, micromamba, dpkg, rpm and systemd's tools
 	$(STATIC) go -C deploy/dist test ./...
-	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags deploy -timeout 40m -v ./services/e2e/deploy
+	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags $(PURE_GO),deploy -timeout 40m -v ./services/e2e/deploy
 
 .PHONY: test-chart
 test-chart: $(TOOLS)/helm ## of those, what the chart renders and what it refuses; needs Linux, root and micromamba
-	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions|FitsClouds|Tenants|PreviewsARestore|Warns|KeepsImmutableFields)$$' ./services/e2e/deploy
+	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags $(PURE_GO),deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions|FitsClouds|Tenants|PreviewsARestore|Warns|KeepsImmutableFields)$$' ./services/e2e/deploy
 
 .PHONY: test-kubelet guest-packages
 test-kubelet: ARCHS = amd64
 test-kubelet: $(TOOLS)/guest/root.ext4 $(TOOLS)/coredns dist ## the chart and the image under a real kubelet, in qemu; needs Debian 12 on amd64, root and micromamba
-	PATH="$(TOOLS)/deploy/bin:$(TOOLS)/coredns/bin:$$PATH" $(STATIC) go test -count=1 -tags deploy -timeout 60m -v -run '^TestRealKubelet$$' \
+	PATH="$(TOOLS)/deploy/bin:$(TOOLS)/coredns/bin:$$PATH" $(STATIC) go test -count=1 -tags $(PURE_GO),deploy -timeout 60m -v -run '^TestRealKubelet$$' \
 		./services/e2e/deploy -args -guest $(<D)
 
 guest-packages:

@@ -97,13 +97,13 @@ func (x *Index) replace(b Binding, siblings []Binding, delta int) *Index {
 	names := t.byPrincipal.get(b.Principal)
 	patterns := names.get(b.key())
 	hosts := patterns.of(b.Pattern)
-	*hosts = (*hosts).with(hostKey(b.Host), list)
-	t.byPrincipal = t.byPrincipal.with(b.Principal, names.with(b.key(), patterns))
+	*hosts = with(*hosts, hostKey(b.Host), list)
+	t.byPrincipal = with(t.byPrincipal, b.Principal, with(names, b.key(), patterns))
 
 	counts := t.counts.get(b.key())
 	*counts.of(b.Pattern) += delta
-	t.counts = t.counts.with(b.key(), counts)
-	next.tenants = next.tenants.with(string(b.tenant()), types)
+	t.counts = with(t.counts, b.key(), counts)
+	next.tenants = with(next.tenants, string(b.tenant()), types)
 	return &next
 }
 
@@ -173,7 +173,7 @@ func (x *Index) AuthorizeAny(s *Subject, op Operation, resource ResourceType) De
 		return d.Allowed
 	}
 	for principal := range s.principals {
-		if d.Allowed || t.byPrincipal.get(principal).any(func(p slots[*hostTree]) bool { return grants(p.prefixed, false) || grants(p.literal, true) }) {
+		if d.Allowed || anyValue(t.byPrincipal.get(principal), func(p slots[*hostTree]) bool { return grants(p.prefixed, false) || grants(p.literal, true) }) {
 			return d
 		}
 	}
@@ -185,10 +185,10 @@ func (x *Index) DeniesGroupOf(s *Subject) bool {
 	denies := func(list *[]Binding) bool {
 		return slices.ContainsFunc(*list, func(b Binding) bool { return b.Permission == Deny })
 	}
-	inPatterns := func(p slots[*hostTree]) bool { return p.literal.any(denies) || p.prefixed.any(denies) }
+	inPatterns := func(p slots[*hostTree]) bool { return anyValue(p.literal, denies) || anyValue(p.prefixed, denies) }
 	for principal := range s.principals {
 		for resource := Topic; resource <= User && principal != s.principal && principal != s.everyone; resource++ {
-			if x.of(s.tenant, resource).byPrincipal.get(principal).any(inPatterns) {
+			if anyValue(x.of(s.tenant, resource).byPrincipal.get(principal), inPatterns) {
 				return true
 			}
 		}

@@ -8,6 +8,8 @@ import (
 
 // tree is an immutable radix tree; nil is the empty one, and the zero V means no value. An update copies only the path to
 // its key, so successive metadata images share nearly all of their index.
+//
+// Only lookups are methods, because Go compiles the methods of a generic type again in every package that reaches the type.
 type tree[V comparable] struct {
 	label string
 	value V
@@ -60,7 +62,7 @@ func (t *tree[V]) get(key string) (found V) {
 }
 
 // with returns the tree in which a key has a value. The zero value removes the key.
-func (t *tree[V]) with(key string, value V) *tree[V] {
+func with[V comparable](t *tree[V], key string, value V) *tree[V] {
 	n := tree[V]{label: key}
 	if t != nil {
 		n = *t
@@ -78,7 +80,7 @@ func (t *tree[V]) with(key string, value V) *tree[V] {
 	if shared == len(key) {
 		n.value = value
 	} else {
-		n.setBelow(key[shared:], value)
+		setBelow(&n, key[shared:], value)
 	}
 	var none V
 	switch {
@@ -93,7 +95,7 @@ func (t *tree[V]) with(key string, value V) *tree[V] {
 }
 
 // setBelow updates the child that a key leads to, in a node that is not shared yet.
-func (t *tree[V]) setBelow(key string, value V) {
+func setBelow[V comparable](t *tree[V], key string, value V) {
 	from, found := t.initials.rank(key[0])
 	var child *tree[V]
 	to := from
@@ -101,7 +103,7 @@ func (t *tree[V]) setBelow(key string, value V) {
 		child, to = &t.children[from], from+1
 	}
 	var replacement []tree[V]
-	if child = child.with(key, value); child != nil {
+	if child = with(child, key, value); child != nil {
 		replacement = []tree[V]{*child}
 	}
 	if found != (child != nil) {
@@ -110,8 +112,8 @@ func (t *tree[V]) setBelow(key string, value V) {
 	t.children = slices.Concat(t.children[:from], replacement, t.children[to:])
 }
 
-// any reports whether any value satisfies a predicate.
-func (t *tree[V]) any(matches func(V) bool) bool {
+// anyValue reports whether any value satisfies a predicate.
+func anyValue[V comparable](t *tree[V], matches func(V) bool) bool {
 	var none V
-	return t != nil && (t.value != none && matches(t.value) || slices.ContainsFunc(t.children, func(c tree[V]) bool { return c.any(matches) }))
+	return t != nil && (t.value != none && matches(t.value) || slices.ContainsFunc(t.children, func(c tree[V]) bool { return anyValue(&c, matches) }))
 }

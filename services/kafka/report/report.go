@@ -109,9 +109,17 @@ func (r *Result[T]) Truncate(limit int) {
 // Get asks any broker for the report over the whole cluster; a *kgo.Client is a requestor. A refusal is an errcode error.
 func (k Kind[T]) Get(ctx context.Context, broker kmsg.Requestor, q Query) (Result[T], error) {
 	var out Result[T]
-	body, err := json.Marshal(Request{Name: string(k), Query: q})
+	if err := get(ctx, broker, string(k), q, &out); err != nil {
+		return Result[T]{}, err
+	}
+	return out, nil
+}
+
+// get is the part of Get that need not be compiled for each type of row.
+func get(ctx context.Context, broker kmsg.Requestor, name string, q Query, result any) error {
+	body, err := json.Marshal(Request{Name: name, Query: q})
 	if err != nil {
-		return out, err
+		return err
 	}
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.UnknownTags.Set(Tag, body)
@@ -125,12 +133,12 @@ func (k Kind[T]) Get(ctx context.Context, broker kmsg.Requestor, q Query) (Resul
 	case Field(&resp.UnknownTags) == nil:
 		err = ErrUnsupported
 	default:
-		err = json.Unmarshal(Field(&resp.UnknownTags), &out)
+		err = json.Unmarshal(Field(&resp.UnknownTags), result)
 	}
 	if err != nil {
-		return Result[T]{}, fmt.Errorf("%s report: %w", k, err)
+		return fmt.Errorf("%s report: %w", name, err)
 	}
-	return out, nil
+	return nil
 }
 
 // Field returns the report's field among a message's tags, or nil.

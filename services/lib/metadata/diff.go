@@ -20,8 +20,8 @@ func Diff(before, after *Image) *Delta {
 	n.controllers = share(before.controllers, n.controllers, func(list []*Controller, c *Controller) (int, bool) {
 		return searchController(list, c.ID)
 	})
-	d.configs.touchAll(before.configs)
-	d.quotas.touchAll(before.quotas)
+	touchAll(&d.configs, before.configs)
+	touchAll(&d.quotas, before.quotas)
 	shareValues(before.acls, &d.acls)
 	shareValues(before.scram, &d.scram)
 	shareValues(before.tokens, &d.tokens)
@@ -35,7 +35,7 @@ func (d *Delta) diffTopics() {
 			d.topics.set(t.ID, shareTopic(old, t))
 		}
 	}
-	d.topics.touchAll(d.base.topics)
+	touchAll(&d.topics, d.base.topics)
 }
 
 // shareTopic returns a topic equal to after with as many parts of before as possible.
@@ -80,7 +80,7 @@ func share[T any](before, after []*T, search func([]*T, *T) (int, bool)) []*T {
 }
 
 // touchAll counts the keys of both maps as touched. Nothing may be set afterwards.
-func (e *shardMapEditor[K, V]) touchAll(before shardMap[K, V]) {
+func touchAll[K comparable, V any](e *shardMapEditor[K, V], before shardMap[K, V]) {
 	e.touched = make(map[K]bool, e.size)
 	for _, m := range []shardMap[K, V]{before, e.shardMap} {
 		for k := range m.all() {
@@ -96,5 +96,5 @@ func shareValues[K comparable, T any](before shardMap[K, *T], after *shardMapEdi
 			after.set(k, old)
 		}
 	}
-	after.touchAll(before)
+	touchAll(after, before)
 }

@@ -46,8 +46,8 @@ func (m shardMap[K, V]) all() iter.Seq2[K, V] {
 	}
 }
 
-// sortedKeys returns the keys in an order.
-func (m shardMap[K, V]) sortedKeys(compare func(a, b K) int) []K {
+// sortedKeys returns the keys in an order. As a method, its sort would be compiled for each key type in every package that uses an image.
+func sortedKeys[K comparable, V any](m shardMap[K, V], compare func(a, b K) int) []K {
 	keys := make([]K, 0, m.size)
 	for k := range m.all() {
 		keys = append(keys, k)

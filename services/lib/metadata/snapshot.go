@@ -102,9 +102,10 @@ func (p *Partition) Record(topic uuid.UUID, partition int32) *metarecord.Partiti
 }
 
 func (i *Image) configRecords(emit func(metarecord.Record)) {
-	resources := i.configs.sortedKeys(func(a, b ConfigResource) int {
+	resources := sortedKeys(i.configs, func(a, b ConfigResource) int {
 		return cmp.Or(cmp.Compare(a.Type, b.Type), cmp.Compare(a.Name, b.Name))
 	})
+
 	for _, r := range resources {
 		config := i.Config(r.Type, r.Name)
 		for _, name := range slices.Sorted(maps.Keys(config)) {
@@ -116,7 +117,7 @@ func (i *Image) configRecords(emit func(metarecord.Record)) {
 }
 
 func (i *Image) quotaRecords(emit func(metarecord.Record)) {
-	for _, e := range i.quotas.sortedKeys(compareEntities) {
+	for _, e := range sortedKeys(i.quotas, compareEntities) {
 		quotas := i.ClientQuota(e)
 		for _, key := range slices.Sorted(maps.Keys(quotas)) {
 			emit(&metarecord.ClientQuotaRecord{Entity: e.Parts(), Key: key, Value: quotas[key]})
@@ -167,10 +168,10 @@ func (i *Image) securityRecords(emit func(metarecord.Record)) {
 	byUser := func(a, b ScramID) int {
 		return cmp.Or(cmp.Compare(a.User, b.User), cmp.Compare(a.Mechanism, b.Mechanism))
 	}
-	for _, id := range i.scram.sortedKeys(byUser) {
+	for _, id := range sortedKeys(i.scram, byUser) {
 		emit(i.ScramCredential(id.User, id.Mechanism))
 	}
-	for _, id := range i.tokens.sortedKeys(cmp.Compare) {
+	for _, id := range sortedKeys(i.tokens, cmp.Compare) {
 		emit(i.DelegationToken(id))
 	}
 }

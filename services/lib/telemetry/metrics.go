@@ -20,8 +20,9 @@ import (
 
 // Metrics is the set of collectors of one process.
 type Metrics struct {
-	registry  *prometheus.Registry
-	provider  *sdkmetric.MeterProvider
+	registry *prometheus.Registry
+	// provider hides the SDK's type, whose generics would be compiled again in every package that uses a Metrics.
+	provider  interface{ Shutdown(context.Context) error }
 	exemplars atomic.Bool
 
 	// mu is read-locked during a scrape, so that a collector never runs after it was unregistered.
