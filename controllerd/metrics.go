@@ -5,6 +5,8 @@ import (
 
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/vfs"
@@ -37,6 +39,20 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	s.collectBalancer(to)
 	if s.Active() {
 		s.tenantLimits.Collect(to, state.Image)
+		collectDisagreements(to, state.Image)
+	}
+}
+
+func collectDisagreements(to *telemetry.Scrape, image *metadata.Image) {
+	for _, d := range clustersettings.Read(image).Disagreements() {
+		if d.Kind == report.Unread || d.Kind == report.Undeclared {
+			continue
+		}
+		if d.Key == "super.users" { // An admin port may be open to those who must not learn users' names.
+			d = d.WithoutValues()
+		}
+		to.Gauge("chancery_controller_setting_disagreement", "1 for each setting in which a process's file differs from the cluster, or from another file.", 1,
+			"kind", string(d.Kind), "key", d.Key, "process", d.Process, "value", d.Value, "other", d.Other, "other_value", d.OtherValue)
 	}
 }
 

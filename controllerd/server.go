@@ -104,10 +104,6 @@ func New(c Config, d Deps) (*Server, error) {
 		Node: node, SessionTimeout: c.SessionTimeout, ControllerID: c.NodeID,
 		SingleProcess: c.SingleProcess, Refused: s.tenantLimits.Refused,
 	}
-	var balanceInterval time.Duration
-	if node.Bool("auto.leader.rebalance.enable") {
-		balanceInterval = saturate.Duration(node.Long("leader.imbalance.check.interval.seconds"), time.Second)
-	}
 	var err, usersErr error
 	if settings.BootstrapUsers, usersErr = bootstrapUsers(node, c.Users); usersErr != nil && !errors.Is(usersErr, errNoUsers) {
 		return nil, usersErr
@@ -138,7 +134,7 @@ func New(c Config, d Deps) (*Server, error) {
 		TokenSweepInterval: node.Duration("delegation.token.expiry.check.interval.ms"),
 		SnapshotBytes:      node.Long("metadata.log.max.record.bytes.between.snapshots"),
 		SnapshotInterval:   node.Duration("metadata.log.max.snapshot.interval.ms"),
-		BalanceInterval:    balanceInterval,
+		BalanceInterval:    saturate.Duration(node.Long("leader.imbalance.check.interval.seconds"), time.Second),
 		UncleanInterval:    node.Duration("unclean.leader.election.interval.ms"),
 		Logger:             d.Logger,
 	})
@@ -162,7 +158,7 @@ func New(c Config, d Deps) (*Server, error) {
 	}
 	s.listener, err = listener.New(listener.Config{
 		NodeID: c.NodeID, Endpoints: endpoints, Properties: c.Properties, SnapshotDir: filepath.Join(c.Dir, kraftlog.DirName),
-		Authorizer: acls, CaughtUp: s.caughtUp, Handle: s.client.Handle, State: s.feed.State, Logger: d.Logger, Listen: d.Listen,
+		Authorizer: acls, CaughtUp: s.IsRegistered, Handle: s.client.Handle, State: s.feed.State, Logger: d.Logger, Listen: d.Listen,
 	})
 	if err != nil {
 		return nil, errors.Join(err, s.client.Close())
@@ -170,10 +166,13 @@ func New(c Config, d Deps) (*Server, error) {
 	return s, nil
 }
 
-// caughtUp reports whether the image has this run's registration, and so everything that was written before the start.
-func (s *Server) caughtUp() bool {
+// IsRegistered reports whether the image has this run's registration, and so everything that was written before the start.
+func (s *Server) IsRegistered() bool {
 	return slices.ContainsFunc(s.feed.Image().Controllers(), func(c *metadata.Controller) bool { return c.IncarnationID == s.incarnation })
 }
+
+// Client reaches the active controller.
+func (s *Server) Client() *controllerclient.Client { return s.client }
 
 // inContact reports whether this controller's view of the log is live.
 func (s *Server) inContact() bool { return s.started.Load() && s.log.InContact() }

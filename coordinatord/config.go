@@ -64,7 +64,6 @@ type Deps struct {
 // settings are the parsed Properties.
 type settings struct {
 	groups        group.Config
-	bounds        handler.Config
 	node          *configdef.Node
 	answerTimeout time.Duration
 	transactions  txn.Config
@@ -72,48 +71,59 @@ type settings struct {
 }
 
 func parseSettings(c Config, logger *slog.Logger) (settings, error) {
-	node := configdef.NewNode(c.Properties)
+	node := configdef.NewNodeOf(configdef.Coordinatord, c.Properties)
 	s := settings{
 		groups: group.Config{
-			InitialRebalanceDelay:         node.Duration("group.initial.rebalance.delay.ms"),
-			MaxSize:                       node.Int("group.max.size"),
-			ShareMaxSize:                  node.Int("group.share.max.size"),
-			StreamsMaxSize:                node.Int("group.streams.max.size"),
 			ShareOperationTimeout:         node.Duration("group.share.initialize.retry.interval.ms"),
-			OffsetMetadataMaxBytes:        node.Int("offset.metadata.max.bytes"),
-			OffsetsRetention:              saturate.Duration(node.Long("offsets.retention.minutes"), time.Minute),
 			OffsetsRetentionCheckInterval: node.Duration("offsets.retention.check.interval.ms"),
-			ProducerIDExpiration:          node.Duration("producer.id.expiration.ms"),
 			NewUUID:                       newUUID,
 			NewID:                         func() string { return uuid.Random().String() },
 			Logger:                        logger,
-		},
-		bounds: handler.Config{
-			MinSessionTimeout: node.Duration("group.min.session.timeout.ms"),
-			MaxSessionTimeout: node.Duration("group.max.session.timeout.ms"),
-			ConsumerProtocol:  slices.Contains(node.List("group.coordinator.rebalance.protocols"), "consumer"),
-			StreamsProtocol:   slices.Contains(node.List("group.coordinator.rebalance.protocols"), "streams"),
-			Assignors:         node.List("group.consumer.assignors"),
 		},
 		node:          node,
 		answerTimeout: node.Duration("offsets.commit.timeout.ms"),
 		compression:   recordbatch.Compression(node.Int("offsets.topic.compression.codec")),
 	}
-	for _, name := range s.bounds.Assignors {
+	for _, name := range node.List("group.consumer.assignors") {
 		if assignor.ByName(name) == nil {
 			return s, fmt.Errorf("group.consumer.assignors: there is no assignor %q, only %s and %s", name, assignor.Uniform, assignor.Range)
 		}
 	}
-	s.groups.Consumer = consumerConfig(node)
+	s.groups.Update = func(c *group.Config, image metadata.Reader) { updateGroupConfig(c, metadata.Configs(image, node)) }
 	s.transactions = txn.Config{
 		AbortInterval:  node.Duration("transaction.abort.timed.out.transaction.cleanup.interval.ms"),
-		Expiration:     node.Duration("transactional.id.expiration.ms"),
 		ExpireInterval: node.Duration("transaction.remove.expired.transaction.cleanup.interval.ms"),
 	}
 	if !s.compression.Known() {
 		return s, fmt.Errorf("offsets.topic.compression.codec: there is no codec %d", s.compression)
 	}
 	return s, nil
+}
+
+// configs returns the settings in force.
+func (s *Server) configs() *configdef.Node { return metadata.Configs(s.image.Load(), s.settings.node) }
+
+// updateGroupConfig reads the cluster-wide settings of groups.
+func updateGroupConfig(c *group.Config, node *configdef.Node) {
+	c.InitialRebalanceDelay = node.Duration("group.initial.rebalance.delay.ms")
+	c.MaxSize = node.Int("group.max.size")
+	c.ShareMaxSize = node.Int("group.share.max.size")
+	c.StreamsMaxSize = node.Int("group.streams.max.size")
+	c.OffsetMetadataMaxBytes = node.Int("offset.metadata.max.bytes")
+	c.OffsetsRetention = saturate.Duration(node.Long("offsets.retention.minutes"), time.Minute)
+	c.ProducerIDExpiration = node.Duration("producer.id.expiration.ms")
+	c.Consumer = consumerConfig(node)
+}
+
+func boundsOf(node *configdef.Node) *handler.Bounds {
+	protocols := node.List("group.coordinator.rebalance.protocols")
+	return &handler.Bounds{
+		MinSessionTimeout: node.Duration("group.min.session.timeout.ms"),
+		MaxSessionTimeout: node.Duration("group.max.session.timeout.ms"),
+		ConsumerProtocol:  slices.Contains(protocols, "consumer"),
+		StreamsProtocol:   slices.Contains(protocols, "streams"),
+		Assignors:         node.List("group.consumer.assignors"),
+	}
 }
 
 // consumerConfig reads the settings of consumer groups.
@@ -146,7 +156,7 @@ func settingsOfGroups(node *configdef.Node) func(image metadata.Reader, groupTyp
 		}
 		s, ok := cache[k]
 		if !ok {
-			s = groupSettings(node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil), groupType, configs)
+			s = groupSettings(metadata.Configs(image, node), groupType, configs)
 			cache[k] = s
 		}
 		return s

@@ -70,6 +70,7 @@ type Server struct {
 
 	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
 	image     atomic.Pointer[metadata.Image]
+	bounds    atomic.Pointer[handler.Bounds]
 	deletions metadata.Deletions
 
 	tenantGroups tenantGroups
@@ -119,11 +120,11 @@ func New(config Config, deps Deps) (*Server, error) {
 		RetryBackoffMax: set.node.Duration("add.partitions.to.txn.retry.backoff.max.ms"),
 		Logger:          logger,
 	})
-	set.bounds.AskTransaction = s.questions.Ask
-	set.bounds.ShareState = sharestateclient.Client{Image: images{deps.Metadata}.Image, Coordinators: deps.Coordinators}.Do
-	set.bounds.EndOffsets = s.endOffsets
-	set.bounds.VerifyTransactions = func(image metadata.Reader) bool {
-		current := set.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil)
+	s.bounds.Store(boundsOf(s.configs()))
+	requests := handler.Config{Bounds: s.bounds.Load, AskTransaction: s.questions.Ask, EndOffsets: s.endOffsets}
+	requests.ShareState = sharestateclient.Client{Image: images{deps.Metadata}.Image, Coordinators: deps.Coordinators}.Do
+	requests.VerifyTransactions = func(image metadata.Reader) bool {
+		current := metadata.Configs(image, set.node)
 		return current.Bool("transaction.partition.verification.enable")
 	}
 	s.life, s.end = context.WithCancel(context.Background())
@@ -134,9 +135,10 @@ func New(config Config, deps Deps) (*Server, error) {
 		NodeID: config.NodeID, Kind: metadata.TransactionShard, Image: s.image.Load, Build: s.newTransactionShard,
 	})
 	s.transactionHandler = handler.NewTransactions(handler.TransactionConfig{
-		MaxTimeout: set.node.Duration("transaction.max.timeout.ms"), ProducerID: s.producerIDs.Next,
+		MaxTimeout: func() time.Duration { return s.configs().Duration("transaction.max.timeout.ms") },
+		ProducerID: s.producerIDs.Next,
 	}, s, images{deps.Metadata})
-	s.handler = handler.New(set.bounds, s, images{deps.Metadata})
+	s.handler = handler.New(requests, s, images{deps.Metadata})
 	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR, deps.Metadata.Image, logger)
 	s.unregisterMetrics = deps.Metrics.Register(s.collect)
 	return s, nil
@@ -247,6 +249,7 @@ func (s *Server) ServesAll(image *metadata.Image) bool {
 func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *metadata.Image) {
 	s.deletions.Note(delta)
 	s.image.Store(image)
+	s.bounds.Store(boundsOf(s.configs()))
 	s.groups.Follow(ctx, delta, image)
 	s.transactions.Follow(ctx, delta, image)
 	s.shareStates.Follow(ctx, delta, image)
@@ -312,6 +315,7 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 			accounts.reset()
 			c := config
 			c.Image = s.image.Load()
+			c.Update(&c, c.Image)
 			c.Settings = settingsOfGroups(s.settings.node)
 			return group.New(c)
 		},

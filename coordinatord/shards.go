@@ -20,7 +20,7 @@ const maxQueuedBytes = 16 << 20
 
 // maxBatchBytes is the largest batch that an internal topic takes.
 func (s *Server) maxBatchBytes(image *metadata.Image, topic string) int {
-	node := s.settings.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil)
+	node := metadata.Configs(image, s.settings.node)
 	return int(node.Layers(image.Config(metadata.ResourceTopic, topic)).TopicValue("max.message.bytes").Int)
 }
 

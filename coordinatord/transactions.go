@@ -37,6 +37,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	accounts := s.newShardAccounts(spec, func() <-chan struct{} { return host.shard.Done() })
 	config.Host, config.Logger, config.Budget = host, logger, budget.Book{Accounts: accounts}
 	config.Version = func() int16 { return s.image.Load().FeatureLevel(feature.TransactionVersion) }
+	config.Expiration = func() time.Duration { return s.configs().Duration("transactional.id.expiration.ms") }
 	config.StandsStill = s.standsStill
 	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.TransactionState)
 	host.shard = statemachine.NewShard(statemachine.Config[txn.Command, *txn.Record, txn.Reply]{

@@ -39,7 +39,11 @@ func checkGenerated(t *testing.T, page, want string) {
 
 // keyTable lists the chosen keys of a resource that have an effect.
 func keyTable(heading string, r configdef.Resource, chosen func(configdef.Def) bool) string {
-	table := "\n## " + heading + "\n\n| key | default | takes effect | meaning |\n|---|---|---|---|\n"
+	columns := "| key | default | takes effect | meaning |\n|---|---|---|---|\n"
+	if r == configdef.BrokerResource {
+		columns = "| key | default | takes effect | scope | read by | meaning |\n|---|---|---|---|---|---|\n"
+	}
+	table := "\n## " + heading + "\n\n" + columns
 	for _, d := range configdef.All(r) {
 		if d.Effect() == configdef.Never || !chosen(d) {
 			continue
@@ -48,9 +52,36 @@ func keyTable(heading string, r configdef.Resource, chosen func(configdef.Def) b
 		if d.ClusterOnly {
 			effect += ", if set for the cluster"
 		}
+		if r == configdef.BrokerResource {
+			effect += " | " + scopeCells(configdef.ScopeOf(d.Name))
+		}
 		table += fmt.Sprintf("| `%s` | %s | %s | %s |\n", d.Name, d.Default, effect, d.Doc)
 	}
 	return table
+}
+
+func scopeCells(s configdef.Scope) string {
+	kind, readers := string(s.Kind), s.ReadBy.String()
+	if s.Kind == configdef.ClusterScope {
+		kind += ", from " + s.Files.String()
+	}
+	if s.ReadBy == configdef.AllServices {
+		readers = "all"
+	}
+	return kind + " | " + readers
+}
+
+func TestGeneratedChartScopes(t *testing.T) {
+	var text string
+	for _, name := range configdef.BrokerNamePatterns() {
+		s := configdef.ScopeOf(name)
+		if s.Kind == configdef.ClusterScope {
+			text += fmt.Sprintf("%s: {cluster: true, services: [%s]}\n", name, s.Files)
+		} else if s.Kind != "" && s.ReadBy != configdef.AllServices {
+			text += fmt.Sprintf("%s: {services: [%s]}\n", name, s.ReadBy)
+		}
+	}
+	checkGenerated(t, "../deploy/helm/chancery/files/key-scopes.yaml", text)
 }
 
 func unusedKeyTable() string {

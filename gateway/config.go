@@ -49,7 +49,7 @@ type settings struct {
 }
 
 func newSettings(c Config) (*settings, error) {
-	node := configdef.NewNode(c.Properties)
+	node := configdef.NewNodeOf(configdef.Gateway, c.Properties)
 	s := &settings{node: node, handler: handler.NewConfig(node)}
 	s.sessions = node.Int("max.incremental.fetch.session.cache.slots")
 	s.sessionEviction = node.Duration("min.incremental.fetch.session.eviction.ms")

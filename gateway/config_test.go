@@ -1,6 +1,7 @@
 package gateway_test
 
 import (
+	"log/slog"
 	"strings"
 	"testing"
 
@@ -22,7 +23,7 @@ func TestBadSettingsAreRefused(t *testing.T) {
 		"listener.security.protocol.map=PLAINTEXT":         "not NAME:PROTOCOL",
 	} {
 		key, value, _ := strings.Cut(config, "=")
-		_, err := gateway.New(gateway.Config{Properties: map[string]string{key: value}}, gateway.Deps{})
+		_, err := gateway.New(gateway.Config{Properties: map[string]string{key: value}}, gateway.Deps{Logger: slog.New(slog.DiscardHandler)})
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), key) {
 			t.Errorf("%s: got %v, want an error that names the key and contains %q", config, err, want)
 		}

@@ -125,7 +125,7 @@ type Gateway struct {
 	member    lifecycle.Service
 	// started is set once Start has opened all ports and set member.
 	started atomic.Bool
-	acls    *authorizer.Authorizer
+	acls    *authorizer.OfCluster
 	quotas  *throttle.Manager
 	exports exports
 	load    *load.Monitor
@@ -155,7 +155,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	}
 	g.sessions.TenantBytes = memory.TenantBytes(s.server.MaxQueuedBytes) / 2
 	g.turns = turns.New(func() *tenant.Set { return deps.Image().Tenants() })
-	if g.acls, err = authorizer.New(config.Properties, deps.Logger); err != nil {
+	if g.acls, err = authorizer.NewOfCluster(config.Properties, deps.Logger); err != nil {
 		return nil, err
 	}
 	g.listeners, err = listener.New(
@@ -209,7 +209,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 
 // maxConnections is the gateway's max.connections, or less if it has not so many file descriptors.
 func (g *Gateway) maxConnections() int {
-	n := g.settings.node.WithDynamic(g.deps.Image().Config(metadata.ResourceBroker, ""), nil).Int("max.connections")
+	n := metadata.Configs(g.deps.Image(), g.settings.node).Int("max.connections")
 	return min(cmp.Or(n, math.MaxInt32), cmp.Or(g.deps.MaxSockets, math.MaxInt32))
 }
 
@@ -229,6 +229,9 @@ func (g *Gateway) Start(ctx context.Context) error {
 	bound, err := g.listeners.Listen()
 	if err != nil {
 		return err
+	}
+	if g.config.Properties["super.users"] != "" && g.acls.In(g.deps.Image()) == nil {
+		g.deps.Logger.Warn("super.users is set but authorizer.class.name is not: every client may do everything")
 	}
 	g.deps.Metrics.Register(g.collect)
 	g.exports.start()

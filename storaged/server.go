@@ -63,7 +63,7 @@ func New(c Config, d Deps) (*Server, error) {
 	if err := c.check(); err != nil {
 		return nil, fmt.Errorf("storage node: %w", err)
 	}
-	static := configdef.NewNode(c.Properties)
+	static := configdef.NewNodeOf(configdef.Storaged, c.Properties)
 	if err := static.Check(); err != nil {
 		return nil, fmt.Errorf("storage node: %w", err)
 	}

@@ -73,7 +73,7 @@ type settings struct {
 }
 
 func newSettings(c Config) settings {
-	node := configdef.NewNode(c.Properties)
+	node := configdef.NewNodeOf(configdef.Tiering, c.Properties)
 	s := settings{
 		node:     node,
 		enabled:  node.Bool("remote.log.storage.system.enable"),
@@ -126,3 +126,8 @@ func (s *Server) open(ctx context.Context) error {
 }
 
 func (s *Server) moves() recovery.Moves { return metadata.ClusterRestore(s.image.Load()).Moves }
+
+// configs returns the settings in force.
+func (s *Server) configs() *configdef.Node {
+	return metadata.Configs(s.deps.Metadata.Image(), s.settings.node)
+}

@@ -1,7 +1,6 @@
 package tiering
 
 import (
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -48,8 +47,7 @@ func (l *limits) set(node *configdef.Node) {
 
 // followLimits applies the current dynamic limits: the cluster-wide ones and those of the node with this instance's id.
 func (s *Server) followLimits(image *metadata.Image) {
-	own := image.Config(metadata.ResourceBroker, strconv.Itoa(int(s.config.NodeID)))
-	s.settings.limits.set(s.settings.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), own))
+	s.settings.limits.set(metadata.BrokerConfigs(image, s.settings.node, s.config.NodeID))
 	if s.reader != nil {
 		s.reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
 	}

@@ -158,7 +158,7 @@ func (s *Server) warnOfPoints(ctx context.Context, first ownedShard) string {
 	if !s.keepsPoints() {
 		return found + "; this cluster has recovery.points.enable=false, and deletes remote segments even if those points need them"
 	}
-	retention := s.settings.node.Duration("recovery.points.retention.ms")
+	retention := s.configs().Duration("recovery.points.retention.ms")
 	expired, _ := slices.BinarySearchFunc(cuts, time.Now().Add(-retention), time.Time.Compare)
 	return fmt.Sprintf("%s; after a take-over they expire by this cluster's recovery.points.retention.ms, %d of them at once", found, expired)
 }

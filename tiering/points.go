@@ -68,7 +68,7 @@ func (s *Server) startPoints(ctx context.Context) {
 
 // writePoints runs a writer whenever this instance has the first shard.
 func (s *Server) writePoints(ctx context.Context, p *recoveryPoints) {
-	for lifecycle.Sleep(ctx, min(s.settings.node.Duration("recovery.points.interval.ms")/10, time.Second)) == nil {
+	for lifecycle.Sleep(ctx, min(s.configs().Duration("recovery.points.interval.ms")/10, time.Second)) == nil {
 		if o := s.shards.Find(0); o != nil && o.Shard.Serving() {
 			w := points.NewWriter(p.env, s.guardOf(ownedShard{o}))
 			w.Former = s.guardOf(ownedShard{o})

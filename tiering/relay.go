@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -39,7 +40,8 @@ func (s *Server) openRelay(config *stores.Config) {
 	r := relay.New(relay.Config{
 		ID: s.config.NodeID, Zone: s.config.Rack, Prefix: relay.Prefix(config.Store.Prefix, config.Store.ClusterID),
 		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
-		MemoryBytes: node.Long("relay.memory.bytes"), Retention: node.Duration("relay.retention.ms"),
+		MemoryBytes: node.Long("relay.memory.bytes"),
+		Retention:   func() time.Duration { return s.configs().Duration("relay.retention.ms") },
 	}, relay.Deps{
 		Store: s.store.Objects(objectstore.ForRelay), Sweeps: s.store.Objects(objectstore.ForRelaySweep),
 		MayDelete: s.mayDeleteRelayObjects, LoadIn: s.deps.LoadIn, Logger: s.deps.Logger,

@@ -238,7 +238,7 @@ func (s *Server) forgetTasks(jobs []job) {
 func (s *Server) topicConfig(image *metadata.Image, name string) *configdef.Topic {
 	// An unparsable value is treated as unset; the controller rejects such values.
 	own := image.Config(metadata.ResourceTopic, name)
-	c, _ := s.settings.node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil).Topic(own)
+	c, _ := metadata.Configs(image, s.settings.node).Topic(own)
 	if t := image.TopicByName(name); t != nil {
 		c = image.Mirrors().Topic(t.ID).Retaining(c, own)
 	}

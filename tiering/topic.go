@@ -64,7 +64,7 @@ func enoughNodes(image *metadata.Image, replicas int16) bool {
 }
 
 func (s *Server) spec() internaltopic.Spec {
-	spec, _ := internaltopic.For(internaltopic.RemoteLogMetadata, s.settings.node)
+	spec, _ := internaltopic.For(internaltopic.RemoteLogMetadata, s.configs())
 	return spec
 }
 

@@ -115,6 +115,9 @@ func scenarios() []scenario {
 		{"voter cut off", "ControllerCutOff VoterSilent", series{
 			`c1 controller_voter_silence_seconds voter="2"`: "60", "c2 controller_quorum_contact": "0",
 		}, 0},
+		{"files differ", "SettingsDiffer", series{
+			`c1 controller_setting_disagreement key="k",process="p",value="1",other="o",other_value="2"`: "1",
+		}, 0},
 		{"controllers gone", "NoActiveController", gone("c1", "c2", "c3"), 7},
 		{"no election", "NoActiveController", series{"c1 controller_active_controller_count": "1 0x9"}, 2},
 		{"no gateway", "ServiceMissing", series{`c1 controller_registered_instance_count role="gateway"`: "1 0x9"}, 3},

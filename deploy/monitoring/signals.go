@@ -406,6 +406,14 @@ func processes() []signal {
 			query: "process_resident_memory_bytes"},
 		{title: "Versions", unit: "short", legend: "role version",
 			query: "count by (role, version) (chancery_build_info)"},
+		{title: "Settings that differ", unit: "short", legend: "key process value other other_value",
+			query: "max by (CLUSTER, key, process, value, other, other_value) (chancery_controller_setting_disagreement)",
+			alerts: []alert{{
+				name: "SettingsDiffer", severity: warning, pending: "15m", when: "> 0",
+				summary:  "For {key}, {process} has '{value}', but {other} has '{other_value}'.",
+				action:   "`chancery diagnose` says which files to change.",
+				runbooks: []string{"runbooks/settings-differ.md"},
+			}}},
 		{title: "Until a certificate expires", unit: "s", legend: "instance",
 			query: "min by (CLUSTER, instance) (chancery_listener_certificate_expiry_timestamp_seconds" +
 				" or chancery_cluster_certificate_expiry_timestamp_seconds) - time()",

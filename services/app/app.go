@@ -73,6 +73,9 @@ func assemble(o Options) (*Process, error) {
 		if s != nil {
 			group.Add(c.name, s)
 		}
+		if c.name == string(o.Target) {
+			group.Add("settings", newDeclarer(p, s))
+		}
 	}
 	return &Process{Service: group, parts: p}, nil
 }
@@ -202,6 +205,8 @@ func logChanges(o Options) {
 	for _, v := range judgeSettings(o.Target, o.Settings) {
 		if v.Outcome == configcheck.NoEffect {
 			o.Logger.Warn("ignoring a setting", "key", v.Key, "where", v.Where, "reason", v.Reason)
+		} else if v.Reason != "" {
+			o.Logger.Warn("a setting may not mean what it should", "key", v.Key, "where", v.Where, "reason", v.Reason)
 		}
 	}
 }

@@ -2,9 +2,11 @@ package app_test
 
 import (
 	"go/ast"
+	"go/types"
 	"regexp"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -64,3 +66,32 @@ func TestConfigsThatClaimAnEffectAreRead(t *testing.T) {
 		}
 	}
 }
+
+func TestScopesNameTheServicesThatReadAKey(t *testing.T) {
+	for _, s := range sources(t) {
+		if s.test || !within(s.dir, services) || within(s.dir, simulations) {
+			continue
+		}
+		service, _, _ := strings.Cut(strings.TrimPrefix(s.dir, "services/"), "/")
+		for node := range ast.Preorder(s.ast) {
+			call, ok := node.(*ast.CallExpr)
+			if !ok || len(call.Args) != 1 {
+				continue
+			}
+			key, _ := strconv.Unquote(types.ExprString(call.Args[0]))
+			scope, reader := configdef.ScopeOf(key), types.ExprString(call.Fun)
+			switch {
+			case scope.Kind == "", s.file == "tiering/bucket.go": // A controller runs that for a restore.
+			case scope.Kind == configdef.ClusterScope:
+				if ownFile.MatchString(reader) && key != "min.insync.replicas" { // A new cluster stores that one from the file.
+					t.Errorf("%s reads the cluster-wide %s with %s, want metadata.Configs", s.file, key, reader)
+				}
+			case !scope.ReadBy.Has(configdef.ServicesOf(service)):
+				t.Errorf("%s reads %s, but its scope has only %s", s.file, key, scope.ReadBy)
+			}
+		}
+	}
+}
+
+// ownFile matches a read from one of the fields in which the services keep their process's own settings.
+var ownFile = regexp.MustCompile(`\.([Nn]ode|[Ss]tatic)\.\w+$`)

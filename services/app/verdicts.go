@@ -46,7 +46,12 @@ func CheckFile(service, path string, container bool) ([]configcheck.Verdict, err
 		_, isWritten := written[v.Key]
 		return !isWritten
 	})
+	process := processOf(t, s)
 	for i, v := range verdicts {
+		// A running process leaves this to the cluster, which knows whether the other files have the key too.
+		if reason := process.WhyElsewhere(v.Key); reason != "" && v.Outcome == configcheck.Applied {
+			verdicts[i] = configcheck.Verdict{Key: v.Key, Where: v.Where, Outcome: configcheck.NoEffect, Reason: reason}
+		}
 		if config.MayBeSecret(v.Key) {
 			verdicts[i].Key = ""
 		}
@@ -104,10 +109,7 @@ func WithoutEffect(service string, properties map[string]string) map[string]stri
 
 // judgeSettings returns the verdicts for what the user has set, in the order of the keys.
 func judgeSettings(t Target, s *config.Settings) []configcheck.Verdict {
-	process := configcheck.Process{Node: s.Node(), Service: string(t)}
-	if t == All || t == Gateway {
-		process.Protocols = listenerProtocols(process.Node)
-	}
+	process := processOf(t, s)
 	var verdicts []configcheck.Verdict
 	for _, key := range slices.Sorted(maps.Keys(s.Map())) {
 		v := configcheck.Verdict{Key: key, Where: s.Where(key)}
@@ -116,6 +118,8 @@ func judgeSettings(t Target, s *config.Settings) []configcheck.Verdict {
 		}
 		v.Outcome, v.Reason = judgeSetting(t, s, process, key)
 		if v.Outcome == configcheck.Applied {
+			value, _ := s.Get(key)
+			v.Reason = configcheck.Doubt(key, value)
 			v.Effect = configdef.AfterRestart
 			if d := configdef.Lookup(configdef.BrokerResource, key); d != nil {
 				v.Effect = d.Effect()
@@ -124,6 +128,14 @@ func judgeSettings(t Target, s *config.Settings) []configcheck.Verdict {
 		verdicts = append(verdicts, v)
 	}
 	return verdicts
+}
+
+func processOf(t Target, s *config.Settings) configcheck.Process {
+	process := configcheck.Process{Node: s.Node(), Service: string(t)}
+	if t == All || t == Gateway {
+		process.Protocols = listenerProtocols(process.Node)
+	}
+	return process
 }
 
 func judgeSetting(t Target, s *config.Settings, process configcheck.Process, key string) (configcheck.Outcome, string) {

@@ -134,11 +134,14 @@ func configsGet(f *pflag.FlagSet) command {
 	return command{
 		use: "get RESOURCE [KEY...]", short: "Show the configs that are set, or the given ones", aliases: []string{"describe"},
 		long:     "In a key, * and ? are wildcards. SOURCE says where the value is set.\n\n" + resourceHelp,
-		examples: []string{"configs get topic orders", "configs get node 1 'log.retention.*'"}, complete: completeConfigs,
+		examples: []string{"configs get topic orders", "configs get cluster", "configs get node 1 'log.retention.*'"}, complete: completeConfigs,
 		run: func(ctx context.Context, s *session, args []string) error {
 			r, keys, err := parseResource(args)
 			if err != nil {
 				return err
+			}
+			if r.Kind == kafkaadmin.ClusterResource {
+				return s.listClusterConfigs(ctx, keys, *all)
 			}
 			f, err := s.findResources(ctx, r)
 			if err != nil {
@@ -154,11 +157,9 @@ func configsGet(f *pflag.FlagSet) command {
 			if len(keys) == 0 && !*all {
 				return list(s, "configs are set; --all shows the defaults", kafkaadmin.Changed(configs), nil, configHeader, configRow)
 			}
-			if r.Kind != kafkaadmin.ClusterResource { // which lists only what is set
-				err = unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
-					return isPattern(key) || isListedOnlyWhenSet(r, key)
-				}))
-			}
+			err = unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
+				return isPattern(key) || isListedOnlyWhenSet(r, key)
+			}))
 			return list(s, "such configs are set", matching(configs, keys, configName), err, configHeader, configRow)
 		},
 	}

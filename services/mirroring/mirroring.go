@@ -74,7 +74,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		return nil, fmt.Errorf("node.id is %d, expected 0 or more", config.NodeID)
 	}
 	cluster := &local.Cluster{
-		ID: config.NodeID, Node: configdef.NewNode(config.Properties), Metadata: deps.Metadata, Controller: deps.Controller,
+		ID: config.NodeID, Node: configdef.NewNodeOf(configdef.Mirroring, config.Properties), Metadata: deps.Metadata, Controller: deps.Controller,
 		Coordinators: deps.Coordinators, Nodes: deps.Nodes, Tiering: deps.Tiering, Usage: deps.Usage, Logger: deps.Logger,
 	}
 	s := &Server{deps: deps}

@@ -6,7 +6,6 @@
 package balancer
 
 import (
-	"maps"
 	"slices"
 	"time"
 
@@ -72,7 +71,7 @@ func New(static *configdef.Node) *Balancer {
 // SettingsOf returns the balancer's settings under an image.
 func SettingsOf(static *configdef.Node, image *metadata.Image) planner.Settings {
 	initial, _ := clusterState(image, balance.InitialModeKey)
-	return planner.SettingsOf(static.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil), balance.Mode(initial))
+	return planner.SettingsOf(metadata.Configs(image, static), balance.Mode(initial))
 }
 
 func clusterState(image *metadata.Image, key string) (string, bool) {
@@ -139,7 +138,7 @@ func IsDue(before, now *metadata.Image) bool {
 	for range metadata.BalancerMoves(now) {
 		applying++
 	}
-	return applying < stored || !maps.Equal(before.Config(metadata.ResourceBroker, ""), now.Config(metadata.ResourceBroker, ""))
+	return applying < stored || !metadata.SameDefaults(before, now)
 }
 
 func (r *round) key(m *balance.Move) kafka.TopicIDPartition { return keyOf(r.image, m) }

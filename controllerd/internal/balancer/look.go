@@ -51,7 +51,7 @@ func (r *round) lookAtTopics() {
 		included[name] = true
 	}
 	maps.DeleteFunc(r.topics, func(id uuid.UUID, _ []partition) bool { return r.image.Topic(id) == nil })
-	configs := r.static.WithDynamic(r.image.Config(metadata.ResourceBroker, ""), nil)
+	configs := metadata.Configs(r.image, r.static)
 	r.cluster.Topics = make([]planner.Topic, 0, r.image.TopicCount())
 	for _, t := range slices.SortedFunc(r.image.Topics(), func(a, b *metadata.Topic) int { return strings.Compare(a.Name, b.Name) }) {
 		state := r.image.Config(metadata.ResourceBalancer, t.ID.String())

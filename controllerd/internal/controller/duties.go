@@ -37,6 +37,9 @@ func (t *activeTerm) periodic(now time.Time) time.Duration {
 		t.nextSweep = now.Add(lifecycle.UntilTick(now, tick))
 		expiry = c.manager.NextExpiry()
 	}
+	if c.manager.SettingsAreDue(now) {
+		t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.DecideSettings(), nil })
+	}
 	t.scheduled(now)
 	if c.manager.FollowUpIsDue(now) {
 		t.run(nil, func(m *rules.Manager) (rules.Decision, error) { return m.FollowUp(), nil })

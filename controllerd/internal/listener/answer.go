@@ -161,11 +161,7 @@ func (l *Listener) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Respon
 
 func (l *Listener) entries(image *metadata.Image, r *kmsg.DescribeConfigsRequestResource) ([]configdef.Entry, error) {
 	kind, own := metadata.ResourceType(r.ResourceType), strconv.Itoa(int(l.NodeID))
-	layers := configdef.Layers{
-		Static:         l.Properties,
-		ClusterDefault: image.Config(metadata.ResourceBroker, ""),
-		Broker:         image.Config(metadata.ResourceBroker, own),
-	}
+	layers := metadata.BrokerConfigs(image, configdef.NewNode(l.Properties), l.NodeID).Layers(nil)
 	switch kind {
 	case metadata.ResourceBroker:
 		switch r.ResourceName {

@@ -64,7 +64,8 @@ func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 		return maps.Equal(b.Seen.Config(kind, name), m.image.Config(kind, name))
 	}
 	// An operator's change starts another round.
-	if !unchanged(metadata.ResourceBalancer, balance.ClusterResource) || !unchanged(metadata.ResourceBroker, "") {
+	if !unchanged(metadata.ResourceBalancer, balance.ClusterResource) || !unchanged(metadata.ResourceBroker, "") ||
+		!unchanged(metadata.ResourceSettings, metadata.SettingLines) {
 		return d
 	}
 	current := func(k kafka.TopicIDPartition) bool {

@@ -24,7 +24,7 @@ type resourceName struct {
 
 // node is the configuration that all nodes have in common: what is static here, and the dynamic configs of all brokers.
 func (m *Manager) node() *configdef.Node {
-	return m.settings.Node.WithDynamic(m.image.Config(metadata.ResourceBroker, ""), nil)
+	return metadata.Configs(m.image, m.settings.Node)
 }
 
 // IncrementalAlterConfigs changes single configs of resources. Each resource has its own result; those that can be changed
@@ -186,7 +186,7 @@ func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, after, b
 		return nil
 	case configdef.BrokerResource:
 		if r.name != "" { // a step counts from what the broker has now
-			node = m.settings.Node.WithDynamic(m.image.Config(metadata.ResourceBroker, ""), before)
+			node = m.node().WithDynamic(m.image.Config(metadata.ResourceBroker, ""), before)
 		}
 		return node.CheckBroker(after, r.name != "")
 	case configdef.GroupResource:

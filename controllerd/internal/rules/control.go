@@ -9,7 +9,6 @@
 package rules
 
 import (
-	"maps"
 	"time"
 
 	"chancery.example/chancery.git/controllerd/internal/mutationquota"
@@ -80,22 +79,22 @@ type Manager struct {
 	// epoch is the controller epoch in which the records will be written.
 	epoch int32
 
-	sessions  *sessions.Table
-	outages   map[kafka.TopicIDPartition]outage
-	balancing balancing
-	handOvers handOvers
-	notices   notices
-	removals  removals
-	paths     *reachability.Tracker
+	sessions   *sessions.Table
+	outages    map[kafka.TopicIDPartition]outage
+	balancing  balancing
+	handOvers  handOvers
+	notices    notices
+	removals   removals
+	membership membership
+	paths      *reachability.Tracker
 	// badlyLed is the rest of a scan for partitions whose leaders have broken paths, which may take many decisions.
 	badlyLed  []kafka.TopicIDPartition
 	tokens    *tokens.Table
 	mutations mutationquota.Quotas
 	writes    tenantlimit.Writes
 	names     topicNames
-	// topicDefaults are the resolved configs of a topic that sets none, under defaultsOf, the cluster's dynamic configs.
+	// topicDefaults are the resolved configs of a topic that sets none.
 	topicDefaults configdef.Topic
-	defaultsOf    map[string]string
 	haveDefaults  bool
 	policies      topicpolicy.Cache
 	// meter charges the request that is being decided; nil if it has no quota.
@@ -142,6 +141,7 @@ func (m *Manager) Reset(image *metadata.Image, next int64, now time.Time) {
 	m.notices, m.removals = resumeNotices(image, now), nil
 	m.sessions = sessions.New(image, now, m.settings.SessionTimeout, m.settings.Node.Duration("broker.heartbeat.interval.ms"))
 	m.resetPaths()
+	m.noteMembersChanged()
 	m.tokens = tokens.New(image, m.settings.Node)
 	m.mutations = mutationquota.Quotas{}
 }
@@ -178,7 +178,12 @@ func (m *Manager) Apply(delta *metadata.Delta, next int64) {
 		m.shardsChanged = true
 		break
 	}
-	m.haveDefaults = m.haveDefaults && maps.Equal(m.defaultsOf, m.image.Config(metadata.ResourceBroker, ""))
+	for resource := range delta.Configs() {
+		m.haveDefaults = m.haveDefaults && !resource.IsDefaults()
+	}
+	if changesMembers(delta) {
+		m.noteMembersChanged()
+	}
 	m.sessions.Apply(delta, m.now)
 	m.forgetOutages()
 	m.tokens.Apply(delta)
@@ -217,16 +222,14 @@ func (m *Manager) elrEnabled() bool {
 
 // topicConfig resolves the configs of a topic, with those of all brokers behind them.
 func (m *Manager) topicConfig(name string) configdef.Topic {
-	cluster := m.image.Config(metadata.ResourceBroker, "")
 	own := m.image.Config(metadata.ResourceTopic, name)
-	node := m.settings.Node.WithDynamic(cluster, nil)
 	if len(own) > 0 {
-		t, _ := node.Topic(own) // A value that cannot be parsed counts as not set.
+		t, _ := m.node().Topic(own) // A value that cannot be parsed counts as not set.
 		return t
 	}
 	if !m.haveDefaults {
-		m.topicDefaults, _ = node.Topic(nil)
-		m.defaultsOf, m.haveDefaults = cluster, true
+		m.topicDefaults, _ = m.node().Topic(nil)
+		m.haveDefaults = true
 	}
 	return m.topicDefaults
 }

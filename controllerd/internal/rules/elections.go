@@ -181,6 +181,9 @@ func (m *Manager) electLeader(topic string, partition int32, kind election) (met
 
 // BalanceLeaders moves leaders back to the preferred replicas; more reports whether there are more to move.
 func (m *Manager) BalanceLeaders() (d Decision, more bool) {
+	if !m.node().Bool("auto.leader.rebalance.enable") {
+		return Decision{}, false
+	}
 	c := m.newChanges(removal{metadata.NoLeader, metadata.NoLeader, metadata.NoLeader})
 	misplaced := func(p *metadata.Partition) bool { return p.Leader != p.Replicas[0] }
 	m.partitionsWhere(misplaced, func(t *metadata.Topic, partition int32) {

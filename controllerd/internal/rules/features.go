@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -34,6 +35,9 @@ func (m *Manager) Bootstrap() Decision {
 	}
 	if len(m.settings.Takeover) == 0 { // Logs that are taken over are an existing cluster.
 		records = append(records, stateRecord(balance.ClusterResource, balance.InitialModeKey, new(string(balance.Full))))
+	}
+	if !m.settings.SingleProcess {
+		records = append(records, clustersettings.Founded())
 	}
 	minISR := strconv.Itoa(m.settings.Node.Int(minInsyncReplicas))
 	records = append(records,
@@ -179,7 +183,7 @@ func (m *Manager) updateMetadataVersion(now, level int16, kind int8) ([]metareco
 func (m *Manager) elrSafety() []metarecord.Record {
 	var records []metarecord.Record
 	if _, ok := m.image.Config(metadata.ResourceBroker, "")[minInsyncReplicas]; !ok {
-		value := strconv.Itoa(m.settings.Node.Int(minInsyncReplicas))
+		value := strconv.Itoa(m.node().Int(minInsyncReplicas))
 		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: minInsyncReplicas, Value: &value})
 	}
 	for _, name := range m.image.ConfigResources(metadata.ResourceBroker) {

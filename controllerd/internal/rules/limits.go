@@ -29,7 +29,7 @@ func (m *Manager) limitWrites(req kmsg.Request, d Decision) Decision {
 func (m *Manager) Metered(req kmsg.Request, principal, clientID string, decide func(*Manager) (Decision, error)) (Decision, int64, error) {
 	quota, limited := clientquota.Resolve(m.image.ClientQuota, clientquota.ControllerMutationRate, clientquota.User(principal), clientID)
 	if limited {
-		seconds := m.settings.Node.Long("controller.quota.window.num") * m.settings.Node.Long("controller.quota.window.size.seconds")
+		seconds := m.node().Long("controller.quota.window.num") * m.node().Long("controller.quota.window.size.seconds")
 		m.meter = m.mutations.Meter(req, quota, saturate.Duration(seconds, time.Second), m.now)
 		defer func() { m.meter = nil }()
 	}

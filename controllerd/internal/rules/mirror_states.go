@@ -269,7 +269,7 @@ func (e *mirrorEdit) recreate(q *mirrorRequest) ([]metarecord.Record, error) {
 		return nil, errcode.PolicyViolation.Errorf("Link %s no longer selects topic '%s', and would not mirror it again. Select it first, or delete it.",
 			e.state.Link, e.topic.Name)
 	}
-	if !e.m.static.Bool("delete.topic.enable") {
+	if !e.m.node().Bool("delete.topic.enable") {
 		return nil, errcode.TopicDeletionDisabled.Errorf("Topic '%s' cannot be recreated, because delete.topic.enable is false.", e.topic.Name)
 	}
 	if err := e.m.checkDeletable(e.topic); err != nil {

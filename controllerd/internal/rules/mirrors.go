@@ -26,7 +26,6 @@ type mirrorRules struct {
 	topicRules
 	image  *metadata.Image
 	now    time.Time
-	static *configdef.Node
 	logger Logger
 }
 
@@ -52,7 +51,7 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 }
 
 func (m *Manager) mirrors() *mirrorRules {
-	return &mirrorRules{topicRules: m, image: m.image, now: m.now, static: m.settings.Node, logger: m.logger}
+	return &mirrorRules{topicRules: m, image: m.image, now: m.now, logger: m.logger}
 }
 
 // mirrorRequest is what the earlier changes of a request have claimed. All of them are decided on the same image.

@@ -149,9 +149,9 @@ func (m *Manager) checkConfigChange(r resourceName, before, after map[string]str
 func (m *Manager) checkNewDefaults(node string, before, after map[string]string) error {
 	layers := func(configs map[string]string) configdef.Layers {
 		if node == "" {
-			return m.settings.Node.WithDynamic(configs, nil).Layers(nil)
+			return m.node().WithDynamic(configs, nil).Layers(nil)
 		}
-		return m.settings.Node.WithDynamic(m.image.Config(metadata.ResourceBroker, ""), configs).Layers(nil)
+		return m.node().WithDynamic(m.image.Config(metadata.ResourceBroker, ""), configs).Layers(nil)
 	}
 	was, is := layers(before), layers(after)
 	var moved []string

@@ -35,7 +35,7 @@ func (m *Manager) DeleteTopics(req *kmsg.DeleteTopicsRequest) Decision {
 		t.ErrorCode, t.ErrorMessage = errcode.Fields(err)
 		resp.Topics = append(resp.Topics, t)
 	}
-	if !m.settings.Node.Bool("delete.topic.enable") {
+	if !m.node().Bool("delete.topic.enable") {
 		err := errcode.TopicDeletionDisabled.Err()
 		if req.Version < 3 {
 			err = errcode.InvalidRequest.Errorf("This version does not support topic deletion.")

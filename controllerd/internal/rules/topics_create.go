@@ -113,10 +113,10 @@ func (m *Manager) checkPartitionCount(req *kmsg.CreateTopicsRequest) error {
 	return nil
 }
 
-func (m *Manager) defaultPartitions() int32 { return int32(m.settings.Node.Int("num.partitions")) }
+func (m *Manager) defaultPartitions() int32 { return int32(m.node().Int("num.partitions")) }
 
 func (m *Manager) defaultReplicationFactor() int16 {
-	return int16(m.settings.Node.Int("default.replication.factor"))
+	return int16(m.node().Int("default.replication.factor"))
 }
 
 // createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by

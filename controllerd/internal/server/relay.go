@@ -77,3 +77,8 @@ func (r Relay) ReportLoad(ctx context.Context, req *controllerv1.ReportLoadReque
 func (r Relay) Backup(ctx context.Context, req *controllerv1.BackupRequest) (*controllerv1.BackupResponse, error) {
 	return relay(ctx, r, req, false, r.Server.Backup, controllerClient.Backup)
 }
+
+// DeclareSettings answers or relays.
+func (r Relay) DeclareSettings(ctx context.Context, req *controllerv1.DeclareSettingsRequest) (*controllerv1.DeclareSettingsResponse, error) {
+	return relay(ctx, r, req, true, r.Server.DeclareSettings, controllerClient.DeclareSettings)
+}

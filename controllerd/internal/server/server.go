@@ -25,6 +25,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -176,6 +177,11 @@ func (s *Server) ReportLinks(ctx context.Context, req *controllerv1.ReportLinksR
 	return call[controllerv1.ReportLinksResponse](ctx, s, func(m *rules.Manager) (rules.Decision, error) { return m.ReportLinks(req), nil })
 }
 
+// DeclareSettings stores what a member's file says.
+func (s *Server) DeclareSettings(ctx context.Context, req *controllerv1.DeclareSettingsRequest) (*controllerv1.DeclareSettingsResponse, error) {
+	return call[controllerv1.DeclareSettingsResponse](ctx, s, func(m *rules.Manager) (rules.Decision, error) { return m.DeclareSettings(req) })
+}
+
 // disconnectedTimeout bounds the wait for the event loop after a disconnect.
 const disconnectedTimeout = time.Second
 
@@ -216,6 +222,9 @@ func (s *Server) Backup(ctx context.Context, req *controllerv1.BackupRequest) (*
 	resp := &controllerv1.BackupResponse{Offset: image.Offset()}
 	if image.Offset() > req.GetKnownOffset() {
 		keys, err := backup.ReadKeys(s.Controller.Control.Node.String("recovery.points.key.file"))
+		if err == nil {
+			keys, err = keys.SealingWith(clustersettings.PointKey(image))
+		}
 		if err != nil {
 			return nil, errcode.InvalidConfig.Errorf("controller %d: %v", s.Controller.ID, err)
 		}

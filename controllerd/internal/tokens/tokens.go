@@ -37,7 +37,7 @@ type Table struct {
 
 // New returns the table of an image. The node has the secret and the tokens' lifetimes.
 func New(image *metadata.Image, node *configdef.Node) *Table {
-	all := &Table{node: node, secret: delegation.SecretOf(node), byDigest: map[[sha256.Size]byte]*delegation.Token{}}
+	all := &Table{node: metadata.Configs(image, node), secret: delegation.SecretOf(node), byDigest: map[[sha256.Size]byte]*delegation.Token{}}
 	for _, t := range image.DelegationTokens() {
 		all.byDigest[all.digest(t)] = t
 	}
@@ -46,6 +46,7 @@ func New(image *metadata.Image, node *configdef.Node) *Table {
 
 // Apply advances the table by a delta.
 func (all *Table) Apply(delta *metadata.Delta) {
+	all.node = metadata.Configs(delta.Image(), all.node)
 	for change := range delta.DelegationTokens() {
 		if change.New == nil {
 			delete(all.byDigest, all.digest(change.Old))

@@ -35,6 +35,8 @@ type Config struct {
 	NewID   func() string
 	// Image is the metadata that the machine begins with.
 	Image metadata.Reader
+	// Update, if set, brings the settings up to date with a newer image.
+	Update func(c *Config, image metadata.Reader)
 	// Background runs a tenant's slow work on another goroutine, for a limited time, and submits the resulting command to the machine.
 	Background func(owner tenant.Prefix, work func(context.Context) Command)
 	// OnGroup, if set, is called when a group appears or disappears, also during loading.

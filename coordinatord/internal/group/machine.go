@@ -153,6 +153,9 @@ func replyOrError(reply Reply, err error) Reply {
 func (m *Machine) see(image metadata.Reader) {
 	if image != nil && image.Offset() > m.image.Offset() {
 		m.image = image
+		if m.config.Update != nil {
+			m.config.Update(&m.config, image)
+		}
 	}
 }
 

@@ -51,9 +51,9 @@ func (h *Handler) checkConsumerHeartbeat(req *kmsg.ConsumerGroupHeartbeatRequest
 		return invalid("TopicPartitions must be empty when (re-)joining.")
 	case joining && req.SubscribedTopicNames == nil && req.SubscribedTopicRegex == nil:
 		return invalid("Either SubscribedTopicNames or SubscribedTopicRegex must be non-null when (re-)joining.")
-	case req.ServerAssignor != nil && !slices.Contains(h.config.Assignors, *req.ServerAssignor):
+	case req.ServerAssignor != nil && !slices.Contains(h.config.Bounds().Assignors, *req.ServerAssignor):
 		return errcode.UnsupportedAssignor.Errorf("ServerAssignor %s is not supported. Supported assignors: %s.",
-			*req.ServerAssignor, strings.Join(h.config.Assignors, ", "))
+			*req.ServerAssignor, strings.Join(h.config.Bounds().Assignors, ", "))
 	}
 	return nil
 }

@@ -82,7 +82,7 @@ func TestConsumerGroupsCanBeOff(t *testing.T) {
 	}
 	off(newCluster(t)) // group.version is 0
 	c := withConsumers(t)
-	c.h.config.ConsumerProtocol = false
+	c.h.config.Bounds().ConsumerProtocol = false
 	off(c)
 }
 

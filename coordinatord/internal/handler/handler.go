@@ -46,14 +46,20 @@ type Images interface {
 	Await(ctx context.Context, offset int64) error
 }
 
-// Config is the bounds that are checked before a shard is asked, and who else is asked.
-type Config struct {
+// Bounds are what members may ask for.
+type Bounds struct {
 	// MinSessionTimeout and MaxSessionTimeout bound what a member of a classic group may ask for.
 	MinSessionTimeout, MaxSessionTimeout time.Duration
 	// ConsumerProtocol and StreamsProtocol enable those types of groups.
 	ConsumerProtocol, StreamsProtocol bool
 	// Assignors are those that members of consumer groups may ask for.
 	Assignors []string
+}
+
+// Config is the bounds that are checked before a shard is asked, and who else is asked.
+type Config struct {
+	// Bounds returns those in force.
+	Bounds func() *Bounds
 	// ShareState sends a request to the share coordinators and returns the results in the order of the entries.
 	ShareState func(ctx context.Context, key kmsg.Key, group string, entries []sharestate.Entry) []sharestate.Entry
 	// EndOffsets returns a result for each of some partitions of an image.

@@ -62,7 +62,8 @@ func newCluster(t *testing.T) *cluster {
 		t.Fatal(err)
 	}
 	c.image = d.Image()
-	c.h = New(Config{MinSessionTimeout: 6 * time.Second, MaxSessionTimeout: 30 * time.Minute, ConsumerProtocol: true, Assignors: []string{"uniform", "range"}}, c, c)
+	bounds := &Bounds{MinSessionTimeout: 6 * time.Second, MaxSessionTimeout: 30 * time.Minute, ConsumerProtocol: true, Assignors: []string{"uniform", "range"}}
+	c.h = New(Config{Bounds: func() *Bounds { return bounds }}, c, c)
 	return c
 }
 

@@ -20,7 +20,7 @@ func (h *Handler) joinGroup(ctx context.Context, c call, req *kmsg.JoinGroupRequ
 	switch {
 	case req.Group == "":
 		return group.JoinError(req.MemberID, errcode.InvalidGroupId), nil
-	case session < h.config.MinSessionTimeout.Milliseconds() || session > h.config.MaxSessionTimeout.Milliseconds():
+	case session < h.config.Bounds().MinSessionTimeout.Milliseconds() || session > h.config.Bounds().MaxSessionTimeout.Milliseconds():
 		return group.JoinError(req.MemberID, errcode.InvalidSessionTimeout), nil
 	}
 	resp, code, err := do[*kmsg.JoinGroupResponse](ctx, h, c, &group.Join{

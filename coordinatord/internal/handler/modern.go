@@ -23,9 +23,9 @@ func (h *Handler) checkEnabled(groupType string) error {
 	configured, name := true, feature.ShareVersion
 	switch groupType {
 	case grouprecord.ConsumerGroup:
-		configured, name = h.config.ConsumerProtocol, feature.GroupVersion
+		configured, name = h.config.Bounds().ConsumerProtocol, feature.GroupVersion
 	case grouprecord.StreamsGroup:
-		configured, name = h.config.StreamsProtocol, feature.StreamsVersion
+		configured, name = h.config.Bounds().StreamsProtocol, feature.StreamsVersion
 	}
 	if !configured || h.images.Image().FeatureLevel(name) < 1 {
 		return errcode.UnsupportedVersion.Err()

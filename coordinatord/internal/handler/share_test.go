@@ -111,7 +111,7 @@ func TestShareGroupOutlivesItsState(t *testing.T) {
 
 func TestShareAndStreamsGroupsCanBeOff(t *testing.T) {
 	c := newCluster(t)
-	c.h.config.StreamsProtocol = true
+	c.h.config.Bounds().StreamsProtocol = true
 	c.code("share.version=0", send[*kmsg.ShareGroupHeartbeatResponse](c, 1, &kmsg.ShareGroupHeartbeatRequest{}).ErrorCode, errcode.UnsupportedVersion)
 	resp := send[*kmsg.StreamsGroupHeartbeatResponse](c, 1, &kmsg.StreamsGroupHeartbeatRequest{})
 	c.code("streams.version=0", resp.ErrorCode, errcode.UnsupportedVersion)

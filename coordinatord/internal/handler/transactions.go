@@ -31,7 +31,7 @@ type TransactionShards interface {
 // TransactionConfig holds the limits checked before a shard is asked, and the source of producer ids.
 type TransactionConfig struct {
 	// MaxTimeout is transaction.max.timeout.ms.
-	MaxTimeout time.Duration
+	MaxTimeout func() time.Duration
 	// ProducerID allocates an unused producer id.
 	ProducerID func(ctx context.Context) (int64, error)
 }
@@ -123,7 +123,7 @@ func (h *Transactions) initProducerID(ctx context.Context, c call, req *kmsg.Ini
 	case req.TransactionalID == nil, *req.TransactionalID == "", (req.ProducerID == -1) != (req.ProducerEpoch == -1):
 		r.ErrorCode = int16(errcode.InvalidRequest)
 		return r, nil
-	case timeout <= 0, timeout > h.config.MaxTimeout:
+	case timeout <= 0, timeout > h.config.MaxTimeout():
 		r.ErrorCode = int16(errcode.InvalidTransactionTimeout)
 		return r, nil
 	}

@@ -37,7 +37,7 @@ type ledger struct {
 func newLedger(t *testing.T) *ledger {
 	l := &ledger{t: t, now: time.UnixMilli(1_700_000_000_000), answers: map[statemachine.Ticket]txn.Reply{}, nextID: 1000}
 	l.machine = txn.New(txn.Config{
-		Host: l, Version: func() int16 { return 2 }, AbortInterval: time.Hour, Expiration: time.Hour, ExpireInterval: time.Hour,
+		Host: l, Version: func() int16 { return 2 }, AbortInterval: time.Hour, Expiration: func() time.Duration { return time.Hour }, ExpireInterval: time.Hour,
 		MaxBatchBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
 	})
 	var out txn.Effects
@@ -51,7 +51,7 @@ func newLedger(t *testing.T) *ledger {
 		t.Fatal(err)
 	}
 	l.image = d.Image()
-	l.h = NewTransactions(TransactionConfig{MaxTimeout: 15 * time.Minute, ProducerID: func(context.Context) (int64, error) {
+	l.h = NewTransactions(TransactionConfig{MaxTimeout: func() time.Duration { return 15 * time.Minute }, ProducerID: func(context.Context) (int64, error) {
 		if l.noIDs {
 			return 0, errors.New("no controller")
 		}

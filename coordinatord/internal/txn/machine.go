@@ -44,7 +44,8 @@ type Config struct {
 	// AbortInterval is how often transactions are looked for whose time is over.
 	AbortInterval time.Duration
 	// Expiration is how long a transactional id is kept after its last use, ExpireInterval how often such ids are looked for.
-	Expiration, ExpireInterval time.Duration
+	Expiration     func() time.Duration
+	ExpireInterval time.Duration
 	// MaxBatchBytes is the largest record batch that the log takes.
 	MaxBatchBytes int
 	// Budget counts and limits what tenants keep.

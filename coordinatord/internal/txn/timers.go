@@ -136,7 +136,7 @@ func (m *Machine) abortTimedOut(now time.Time) {
 // expire deletes transactional ids that have been idle for too long.
 func (m *Machine) expire(now time.Time, out *Effects) {
 	out.Split()
-	oldest := now.Add(-m.config.Expiration).UnixMilli()
+	oldest := now.Add(-m.config.Expiration()).UnixMilli()
 	before := len(out.Records())
 	for id, s := range m.ids {
 		if m.isUnused(s) && s.newest.UpdatedMs <= oldest {

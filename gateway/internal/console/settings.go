@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -68,7 +69,11 @@ func clusterSettings(r *request) (*page, error) {
 	if r.FormValue("all") == "" {
 		rows = slices.DeleteFunc(rows, func(s setting) bool { return s.Source == kafkaadmin.DefaultSource })
 	}
-	return &page{Template: "settings", Title: "Settings", Data: fields{"Table": r.settingsTable(rows), "Err": err, "May": r.clusterRights()}}, nil
+	data := fields{"Table": r.settingsTable(rows), "Err": err, "May": r.clusterRights()}
+	if result, err := report.Disagreements.Get(r.Context(), r.admin.Client(), report.Query{}); deniedOn(err) == "" {
+		data["Disagreements"], data["DisagreementsErr"] = result.Rows, err
+	}
+	return &page{Template: "settings", Title: "Settings", Data: data}, nil
 }
 
 // mergeSettings returns one row for all nodes that agree, so that those that differ stand out.

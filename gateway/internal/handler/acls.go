@@ -10,7 +10,7 @@ import (
 
 // acls handles DescribeAcls, which the image answers, and CreateAcls and DeleteAcls, which go to the controller.
 func (h *Handlers) acls(ctx context.Context, r *Request, q kmsg.Request) (*wire.Message, error) {
-	switch resp, err := h.Authorizer.Answer(h.Image(), r.Conn.Tenant, q); {
+	switch resp, err := h.authorizer().Answer(h.Image(), r.Conn.Tenant, q); {
 	case err != nil:
 		return nil, err
 	case resp != nil:

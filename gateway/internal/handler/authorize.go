@@ -8,11 +8,14 @@ import (
 	"chancery.example/chancery.git/services/lib/authorizer"
 )
 
+// authorizer is nil while authorization is off.
+func (h *Handlers) authorizer() *authorizer.Authorizer { return h.Authorizer.In(h.Image()) }
+
 // authorize checks a request against the ACLs. It leaves only what is allowed in the body, and has the denied items added to the
 // response. If nothing is allowed, it returns the response.
-func (h *Handlers) authorize(r *Request) (refusal *wire.Message, err error) {
+func (h *Handlers) authorize(z *authorizer.Authorizer, r *Request) (refusal *wire.Message, err error) {
 	client := authorizer.Client{Client: r.Sender(), Groups: r.Conn.Groups, On: api.Broker}
-	r.Access = h.Authorizer.Begin(h.Image(), api.Lookup(r.Key), client)
+	r.Access = z.Begin(h.Image(), api.Lookup(r.Key), client)
 	// ApiVersions answers versions that cannot be decoded.
 	if key := kmsg.Key(r.Key); authorizer.Inline(key) || key == kmsg.ApiVersions {
 		return nil, nil

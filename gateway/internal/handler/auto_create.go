@@ -134,7 +134,7 @@ func (h *Handlers) createFor(ctx context.Context, cause *Request, q *kmsg.Create
 func (h *Handlers) autoTopic(name string) kmsg.CreateTopicsRequestTopic {
 	t := kmsg.NewCreateTopicsRequestTopic()
 	t.Topic, t.NumPartitions, t.ReplicationFactor = name, -1, -1
-	node := h.Node
+	node := h.Configs()
 	if spec, ok := internaltopic.For(name, node); ok {
 		t.NumPartitions, t.ReplicationFactor = spec.Partitions, spec.ReplicationFactor
 		for _, key := range slices.Sorted(maps.Keys(spec.Configs)) {

@@ -137,7 +137,7 @@ func (h *Handlers) ChangeOwnResource(ctx context.Context, q *kmsg.IncrementalAlt
 func (h *Handlers) checkWithoutACLs(r *Request) error {
 	const refusal = "The cluster has no authorizer, so changing a tenant or a policy needs %s."
 	switch node := h.Node; {
-	case h.Authorizer != nil:
+	case h.authorizer() != nil:
 	case node.String("cluster.ssl.keystore.location") != "" && mtls.Mode(node.String("cluster.ssl.mode")) == mtls.Require:
 		return errcode.ClusterAuthorizationFailed.Errorf(refusal, "the admin port and an admin certificate")
 	case !isLoopback(r) && !isOpenConsole(r):

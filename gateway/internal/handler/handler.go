@@ -112,8 +112,6 @@ type Tiering interface {
 
 // Config holds the settings that handlers use.
 type Config struct {
-	// AutoCreateTopics lets Metadata create topics that are asked for (auto.create.topics.enable).
-	AutoCreateTopics bool
 	// FetchMaxBytes bounds one fetch response (fetch.max.bytes).
 	FetchMaxBytes int32
 	// MaxRequestPartitionSizeLimit bounds the partitions in one response to DescribeTopicPartitions.
@@ -129,7 +127,6 @@ type Config struct {
 // NewConfig takes the settings out of a configuration.
 func NewConfig(node *configdef.Node) Config {
 	return Config{
-		AutoCreateTopics:             node.Bool("auto.create.topics.enable"),
 		FetchMaxBytes:                int32(node.Int("fetch.max.bytes")),
 		MaxRequestPartitionSizeLimit: int32(node.Int("max.request.partition.size.limit")),
 		RequestTimeout:               node.Duration("request.timeout.ms"),
@@ -145,8 +142,7 @@ type Deps struct {
 	Controller  Controller
 	Coordinator Coordinator
 	Tiering     Tiering
-	// Authorizer is nil if authorization is off.
-	Authorizer *authorizer.Authorizer
+	Authorizer  *authorizer.OfCluster
 	// Reports gathers reports; without it they are not served.
 	Reports *reportrpc.Gatherer
 	// ClientMetrics is nil if there is nowhere to send them.
@@ -224,7 +220,7 @@ func (h *Handlers) envelope(r *Request, body []byte) *commonv1.Envelope {
 		Body:           body,
 		MetadataOffset: h.Image().Offset(),
 		Timed:          r.Trace != nil,
-		Trusted:        r.Conn.Tenant == "" && h.Authorizer.Trusts(r.Conn.Principal, r.Conn.Groups),
-		AllowIfNoAcl:   h.Authorizer.DefaultFor(h.Image().Tenants(), r.Conn.Principal, r.Conn.Groups),
+		Trusted:        r.Conn.Tenant == "" && h.authorizer().Trusts(r.Conn.Principal, r.Conn.Groups),
+		AllowIfNoAcl:   h.authorizer().DefaultFor(h.Image().Tenants(), r.Conn.Principal, r.Conn.Groups),
 	}
 }

@@ -50,7 +50,7 @@ func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataR
 	if !addTopics(img, r, resp, wanted, operations) {
 		return nil, nil
 	}
-	if !wanted.all && (r.Version < 4 || req.AllowAutoTopicCreation) && h.config.AutoCreateTopics {
+	if !wanted.all && (r.Version < 4 || req.AllowAutoTopicCreation) && h.Configs().Bool("auto.create.topics.enable") {
 		r.Access.DenyAutoCreation(resp)
 		h.createUnknown(ctx, r, resp)
 	}

@@ -70,8 +70,8 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 	if a.managesTokens && !r.Conn.TokenRequests {
 		return on((*Handlers).refuseTokenRequest)(h, r.Ctx, r)
 	}
-	if h.Authorizer != nil {
-		return h.authorize(r)
+	if z := h.authorizer(); z != nil {
+		return h.authorize(z, r)
 	}
 	return nil, nil
 }

@@ -73,7 +73,7 @@ func (s *shareRequest) route(key kafka.TopicIDPartition) (int32, errcode.Code) {
 }
 
 func (s *shareRequest) lockTimeoutMs() int32 {
-	return int32(s.h.Node.ShareLockDuration(s.image.Config(metadata.ResourceGroup, s.session.Group)).Milliseconds())
+	return int32(s.h.Configs().ShareLockDuration(s.image.Config(metadata.ResourceGroup, s.session.Group)).Milliseconds())
 }
 
 // leaderHint returns a partition's CurrentLeader field. Kafka leaves it zero unless one of the codes sends the client elsewhere.

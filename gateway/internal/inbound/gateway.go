@@ -5,7 +5,6 @@ import (
 	"encoding/binary"
 	"log/slog"
 	"slices"
-	"strconv"
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/load"
@@ -72,12 +71,14 @@ func (g *Gateway) AwaitNewer(ctx context.Context, offset int64, pause time.Durat
 // NodeConfig is the configuration that topics and groups build on: this gateway's settings, with the dynamic ones of all
 // nodes and of the node that the client means.
 func (g *Gateway) NodeConfig(img metadata.Reader, r *Request) *configdef.Node {
-	var own map[string]string
 	if r.Conn.NodeID != UnknownNode {
-		own = img.Config(metadata.ResourceBroker, strconv.Itoa(int(r.Conn.NodeID)))
+		return metadata.BrokerConfigs(img, g.Node, r.Conn.NodeID)
 	}
-	return g.Node.WithDynamic(img.Config(metadata.ResourceBroker, ""), own)
+	return metadata.Configs(img, g.Node)
 }
+
+// Configs returns the settings in force.
+func (g *Gateway) Configs() *configdef.Node { return metadata.Configs(g.Image(), g.Node) }
 
 // RemoteFetchMaxWait bounds how long a fetch waits for the remote tier; it may be altered while the gateway runs.
 func (g *Gateway) RemoteFetchMaxWait(r *Request) time.Duration {

@@ -72,7 +72,7 @@ func (p *produce) checkRoom(img metadata.Reader, topic *metadata.Topic) error {
 
 // enabled returns the value of a boolean topic config.
 func (h *Handler) enabled(img metadata.Reader, topic *metadata.Topic, config string) bool {
-	node := h.Node.WithDynamic(img.Config(metadata.ResourceBroker, ""), nil)
+	node := metadata.Configs(img, h.Node)
 	return node.Layers(img.Config(metadata.ResourceTopic, topic.Name)).TopicValue(config).Bool
 }
 

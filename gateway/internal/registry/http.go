@@ -184,7 +184,7 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 		return nil, rules.Forbidden.Errorf("Listener %s does not admit this user.", u.kafka.Name())
 	}
 	x := &exchange{user: u, tenant: name, line: requestLine(req), Request: rules.Request{
-		Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.Query(), ProducersRegister: r.producersRegister,
+		Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.Query(), ProducersRegister: r.deps.Configs().Bool(tenant.ProducersRegisterKey),
 		ClusterID: image.ClusterID(), Release: r.deps.Version, Brief: isOlderJavaClient(req),
 	}}
 	if t != nil {
@@ -210,9 +210,9 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 		prefix = t.Prefix
 		x.Limits = &t.Limits
 		x.ClusterID = t.ClusterID
-		x.ProducersRegister = *cmp.Or(t.ProducersRegister, &r.producersRegister)
+		x.ProducersRegister = *cmp.Or(t.ProducersRegister, &x.ProducersRegister)
 	}
-	access := r.deps.Authorizer.Begin(image, auditedAPI, authorizer.Client{Client: x.sender(), Groups: u.groups, On: api.Broker})
+	access := r.deps.Authorizer.In(image).Begin(image, auditedAPI, authorizer.Client{Client: x.sender(), Groups: u.groups, On: api.Broker})
 	x.Allows = func(op acl.Operation, topic string, audited bool) bool {
 		if audited && !x.trying {
 			return !access.Denies(op, acl.Topic, prefix.Add(topic))

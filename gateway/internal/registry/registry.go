@@ -48,7 +48,7 @@ type Deps struct {
 		Handle(context.Context, metadata.ShardKind, int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
 	}
 	// Authorizer is nil if authorization is off, and Usage may be nil.
-	Authorizer *authorizer.Authorizer
+	Authorizer *authorizer.OfCluster
 	Quotas     *throttle.Manager
 	Usage      *tenantusage.Meter
 	Version    string
@@ -58,11 +58,10 @@ type Deps struct {
 
 // Registry is a gateway's schema registry. Without schema.registry.listeners it only validates records.
 type Registry struct {
-	deps              Deps
-	sites             []*site
-	producersRegister bool
-	codecs            *recordbatch.Codecs
-	logins            logins
+	deps   Deps
+	sites  []*site
+	codecs *recordbatch.Codecs
+	logins logins
 	// Parsing cannot be interrupted, so tenants take turns at it.
 	requestSlots, loginSlots, parseSlots *ratelimit.Slots
 
@@ -84,7 +83,7 @@ type Registry struct {
 func New(deps Deps) (r *Registry, err error) {
 	parsers := max(2, runtime.GOMAXPROCS(0)/2)
 	r = &Registry{
-		deps: deps, producersRegister: deps.Node.Bool(tenant.ProducersRegisterKey), codecs: recordbatch.NewCodecs(), logs: map[tenant.Prefix]*log{},
+		deps: deps, codecs: recordbatch.NewCodecs(), logs: map[tenant.Prefix]*log{},
 		requestSlots: ratelimit.NewSlots(maxRequests, maxRequestsPerOwner), loginSlots: ratelimit.NewSlots(8, 2),
 		parseSlots: ratelimit.NewSlots(parsers, parsers/2), http: listener.FrontEnd{Name: "schema registry"},
 	}

@@ -138,7 +138,7 @@ func (l *log) append(ctx context.Context, at position, records []rules.Record) (
 	if l.position() != at {
 		return false, errMoved
 	}
-	layers := l.deps.Node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil).Layers(image.Config(metadata.ResourceTopic, l.topic))
+	layers := metadata.Configs(image, l.deps.Node).Layers(image.Config(metadata.ResourceTopic, l.topic))
 	if slices.Contains(layers.TopicValue("cleanup.policy").List, "delete") {
 		return false, rules.NotPermitted.Errorf("Retention would delete schemas from the topic _schemas. Set its cleanup.policy to compact.")
 	}
@@ -169,7 +169,7 @@ func (l *log) append(ctx context.Context, at position, records []rules.Record) (
 
 // create has the controller create the topic, or only say whether it exists, and waits until the image has it too.
 func (l *log) create(ctx context.Context, onlyAsk bool) (exists bool, _ error) {
-	replicas := l.deps.Node.Int("offsets.topic.replication.factor")
+	replicas := l.deps.Configs().Int("offsets.topic.replication.factor")
 	t := kmsg.CreateTopicsRequestTopic{Topic: l.topic, NumPartitions: 1, ReplicationFactor: int16(replicas)}
 	for _, c := range [][2]string{
 		{"cleanup.policy", "compact"}, {configdef.DeletionProtection, "true"}, {"unclean.leader.election.enable", "false"},

@@ -5,8 +5,10 @@ import (
 	"maps"
 	"slices"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/configcheck"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -17,6 +19,27 @@ func ignoredConfigs(_ context.Context, r request) (out report.Result[report.Igno
 			if reason := configcheck.Broker(name, node != ""); reason != "" {
 				out.Rows = append(out.Rows, report.IgnoredConfig{Node: node, Name: name, Reason: reason})
 			}
+		}
+	}
+	return out, nil
+}
+
+func settings(_ context.Context, r request) (out report.Result[report.Setting], _ error) {
+	if r.Viewer.Tenant != "" {
+		return out, r.needOperator()
+	}
+	if err := r.needCluster(acl.DescribeConfigs); err != nil {
+		return out, err
+	}
+	out.Rows = clustersettings.Read(r.from.Image()).Values(r.from.Node)
+	return out, nil
+}
+
+func disagreements(_ context.Context, r request) (out report.Result[report.Disagreement], _ error) {
+	out.Rows = clustersettings.Read(r.from.Image()).Disagreements()
+	if !r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName) {
+		for i, d := range out.Rows {
+			out.Rows[i] = d.WithoutValues()
 		}
 	}
 	return out, nil

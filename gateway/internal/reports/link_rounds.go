@@ -64,7 +64,7 @@ func linkCheck(ctx context.Context, r request) (report.Result[report.Round], err
 	for i := range out.Rows {
 		row, link := &out.Rows[i], r.query.ProposedLink
 		row.UsersWithoutLogin = withoutLogin(r.from.Image(), link, row.UsersWithoutLogin)
-		if len(link.ACLs.Include) > 0 && r.from.Node.String("authorizer.class.name") == "" {
+		if len(link.ACLs.Include) > 0 && metadata.Configs(r.from.Image(), r.from.Node).String("authorizer.class.name") == "" {
 			const why = "this cluster has no authorizer.class.name, so it would not enforce them"
 			row.Skipped = append(row.Skipped, report.Skipped{Kind: report.SkippedFeature, Name: "ACLs", Reason: why})
 		}

@@ -70,7 +70,7 @@ func violations(ctx context.Context, r request) (out report.Result[report.Violat
 	if err != nil {
 		return out, err
 	}
-	node, topics := r.from.Node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil), image.Topics()
+	node, topics := metadata.Configs(image, r.from.Node), image.Topics()
 	if selected != "" {
 		topics = image.TopicsOf(selected)
 	}

@@ -46,7 +46,7 @@ func quotaScope(_ context.Context, r request) (out report.Result[report.Scope], 
 	if err := r.needCluster(acl.DescribeConfigs); err != nil {
 		return out, err
 	}
-	out.Rows = []report.Scope{{Cluster: r.from.Node.String("quota.scope") == "cluster", Gateways: throttle.LiveGateways(r.from.Image())}}
+	out.Rows = []report.Scope{{Cluster: metadata.Configs(r.from.Image(), r.from.Node).String("quota.scope") == "cluster", Gateways: throttle.LiveGateways(r.from.Image())}}
 	return out, nil
 }
 

@@ -36,6 +36,8 @@ func table() []row {
 		forOperator(report.Relays, mtls.Tiering),
 		forOperator(report.Stores, mtls.Tiering),
 		serve(report.IgnoredConfigs, ignoredConfigs, operator),
+		serve(report.Settings, settings),
+		serve(report.Disagreements, disagreements, operator),
 		serve(report.SlowReplicas, slowReplicas, operator),
 		forOperator(report.FullDisks, mtls.Storage),
 		forOperator(report.HungDisks, mtls.Storage),

@@ -112,7 +112,7 @@ func (m *Manager) HistoryOf(p clientquota.Proposal, viewer tenant.Prefix) report
 		match, ok := clientquota.Resolve(lookup, p.Quota, who.User, who.ClientID)
 		return clientquota.Describe(seenBy(viewer, match.Group, false)), ok && match.Entity == p.Entity && viewer.Owns(string(who.Tenant))
 	})
-	h.Gateway, h.ClusterScope = m.gatewayID, m.clusterScope
+	h.Gateway, h.ClusterScope = m.gatewayID, m.clusterScope(m.deps.Image())
 	return h
 }
 

@@ -76,6 +76,8 @@ type Key struct {
 	Tenant string
 	// Prefix is the tenant of the clients, if any.
 	Prefix tenant.Prefix
+	// Cluster makes it one limit over all gateways.
+	Cluster bool
 }
 
 // clients describes who shares the limit. It must differ for different keys of one quota.
@@ -94,8 +96,6 @@ type Limit struct {
 	Resource Resource
 	// PerSecond is positive, in the quota's unit.
 	PerSecond float64
-	// Cluster makes it one limit over all gateways. It is fixed for a Key.
-	Cluster bool
 	// Entity is where the limit is configured.
 	Entity metadata.QuotaEntity
 }
@@ -117,9 +117,9 @@ type Manager struct {
 	// pacedAdded wakes the reporter, which rests while it has no reason to report.
 	pacedAdded chan struct{}
 
-	deps         Deps
-	gatewayID    int32
-	clusterScope bool
+	deps      Deps
+	gatewayID int32
+	node      *configdef.Node
 	// window is quota.window.size.seconds; span is all windows but one.
 	window, span time.Duration
 	history      history
@@ -143,7 +143,7 @@ type Manager struct {
 func New(gatewayID int32, node *configdef.Node, deps Deps) *Manager {
 	seconds := node.Long("quota.window.size.seconds")
 	m := &Manager{
-		deps: deps, gatewayID: gatewayID, clusterScope: node.String("quota.scope") == "cluster",
+		deps: deps, gatewayID: gatewayID, node: node,
 		window: saturate.Duration(seconds, time.Second), span: saturate.Duration(seconds*max(1, node.Long("quota.window.num")-1), time.Second),
 		history:  history{clients: map[Identity]*usage{}, began: deps.Now(), sampledAt: deps.Now()},
 		limiters: map[Key]*limiter{}, paced: map[*limiter]struct{}{}, logs: ratelimit.Bucket{Burst: time.Second},
@@ -185,13 +185,17 @@ func (m *Manager) awaitReports(ctx context.Context) bool {
 	}
 }
 
+func (m *Manager) clusterScope(image metadata.Reader) bool {
+	return metadata.Configs(image, m.node).String("quota.scope") == "cluster"
+}
+
 // limitsOf returns all limits that apply to a client.
 func (m *Manager) limitsOf(image metadata.Reader, who Identity, nearlyFullRate int64) (limits []Limit) {
 	for i, key := range clientQuotas {
 		if match, ok := clientquota.Resolve(image.ClientQuota, key, who.User, who.ClientID); ok {
 			limits = append(limits, Limit{
-				Key: Key{Quota: key, Group: match.Group, Prefix: who.Tenant}, Resource: Resource(i), PerSecond: match.Value, Entity: match.Entity,
-				Cluster: m.clusterScope || Resource(i) == Mutations,
+				Key:      Key{Quota: key, Group: match.Group, Prefix: who.Tenant, Cluster: m.clusterScope(image) || Resource(i) == Mutations},
+				Resource: Resource(i), PerSecond: match.Value, Entity: match.Entity,
 			})
 		}
 	}

@@ -14,7 +14,9 @@ const reportTimeout = 2 * time.Second
 
 // expectsMoves reports whether clients with a cluster-wide limit may move here. The gateway then reports without traffic too, to have
 // their shares at hand.
-func (m *Manager) expectsMoves() bool { return m.clusterScope || m.deps.Image().Tenants() != nil }
+func (m *Manager) expectsMoves() bool {
+	return m.clusterScope(m.deps.Image()) || m.deps.Image().Tenants() != nil
+}
 
 // report exchanges one message with the allocator.
 func (m *Manager) report(ctx context.Context) {

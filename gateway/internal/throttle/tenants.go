@@ -15,7 +15,7 @@ func tenantLimits(t *tenant.Tenant, nearlyFullRate int64) (limits []Limit) {
 	}
 	add := func(key string, r Resource, perSecond int64) {
 		if perSecond > 0 {
-			limits = append(limits, Limit{Key: Key{Quota: key, Tenant: t.Name, Prefix: t.Prefix}, Resource: r, PerSecond: float64(perSecond), Cluster: true})
+			limits = append(limits, Limit{Key: Key{Quota: key, Tenant: t.Name, Prefix: t.Prefix, Cluster: true}, Resource: r, PerSecond: float64(perSecond)})
 		}
 	}
 	add("produce.byte.rate", Produced, t.Limits[tenant.ProduceByteRate])

@@ -2102,6 +2102,121 @@ func (x *ReportLoadResponse) GetIntervalMs() int64 {
 	return 0
 }
 
+type DeclareSettingsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Kind  ServiceKind            `protobuf:"varint,1,opt,name=kind,proto3,enum=chancery.controller.v1.ServiceKind" json:"kind,omitempty"`
+	Id    int32                  `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	// That of the member's registration; any other is refused with STALE_BROKER_EPOCH.
+	IncarnationId []byte `protobuf:"bytes,3,opt,name=incarnation_id,json=incarnationId,proto3" json:"incarnation_id,omitempty"`
+	// The JSON of a File in services/lib/clustersettings, as the metadata stores it.
+	File          []byte `protobuf:"bytes,4,opt,name=file,proto3" json:"file,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *DeclareSettingsRequest) Reset() {
+	*x = DeclareSettingsRequest{}
+	mi := &file_controller_v1_controller_proto_msgTypes[29]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclareSettingsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclareSettingsRequest) ProtoMessage() {}
+
+func (x *DeclareSettingsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[29]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclareSettingsRequest.ProtoReflect.Descriptor instead.
+func (*DeclareSettingsRequest) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{29}
+}
+
+func (x *DeclareSettingsRequest) GetKind() ServiceKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ServiceKind_SERVICE_KIND_UNSPECIFIED
+}
+
+func (x *DeclareSettingsRequest) GetId() int32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *DeclareSettingsRequest) GetIncarnationId() []byte {
+	if x != nil {
+		return x.IncarnationId
+	}
+	return nil
+}
+
+func (x *DeclareSettingsRequest) GetFile() []byte {
+	if x != nil {
+		return x.File
+	}
+	return nil
+}
+
+type DeclareSettingsResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// From this offset on, the cluster's settings take the file into account.
+	MetadataOffset int64 `protobuf:"varint,1,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
+}
+
+func (x *DeclareSettingsResponse) Reset() {
+	*x = DeclareSettingsResponse{}
+	mi := &file_controller_v1_controller_proto_msgTypes[30]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *DeclareSettingsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*DeclareSettingsResponse) ProtoMessage() {}
+
+func (x *DeclareSettingsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[30]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use DeclareSettingsResponse.ProtoReflect.Descriptor instead.
+func (*DeclareSettingsResponse) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{30}
+}
+
+func (x *DeclareSettingsResponse) GetMetadataOffset() int64 {
+	if x != nil {
+		return x.MetadataOffset
+	}
+	return 0
+}
+
 type RaiseEpochsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2110,7 +2225,7 @@ type RaiseEpochsRequest struct {
 
 func (x *RaiseEpochsRequest) Reset() {
 	*x = RaiseEpochsRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[29]
+	mi := &file_controller_v1_controller_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2122,7 +2237,7 @@ func (x *RaiseEpochsRequest) String() string {
 func (*RaiseEpochsRequest) ProtoMessage() {}
 
 func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[29]
+	mi := &file_controller_v1_controller_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2135,7 +2250,7 @@ func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsRequest.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{29}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{31}
 }
 
 type RaiseEpochsResponse struct {
@@ -2146,7 +2261,7 @@ type RaiseEpochsResponse struct {
 
 func (x *RaiseEpochsResponse) Reset() {
 	*x = RaiseEpochsResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[30]
+	mi := &file_controller_v1_controller_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2158,7 +2273,7 @@ func (x *RaiseEpochsResponse) String() string {
 func (*RaiseEpochsResponse) ProtoMessage() {}
 
 func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[30]
+	mi := &file_controller_v1_controller_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2171,7 +2286,7 @@ func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsResponse.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{30}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{32}
 }
 
 type BackupRequest struct {
@@ -2184,7 +2299,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	mi := &file_controller_v1_controller_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2196,7 +2311,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	mi := &file_controller_v1_controller_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2209,7 +2324,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{31}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *BackupRequest) GetKnownOffset() int64 {
@@ -2230,7 +2345,7 @@ type BackupResponse struct {
 
 func (x *BackupResponse) Reset() {
 	*x = BackupResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	mi := &file_controller_v1_controller_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2242,7 +2357,7 @@ func (x *BackupResponse) String() string {
 func (*BackupResponse) ProtoMessage() {}
 
 func (x *BackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	mi := &file_controller_v1_controller_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2255,7 +2370,7 @@ func (x *BackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
 func (*BackupResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{32}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *BackupResponse) GetOffset() int64 {
@@ -2285,7 +2400,7 @@ type ReportQuotasRequest struct {
 
 func (x *ReportQuotasRequest) Reset() {
 	*x = ReportQuotasRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[33]
+	mi := &file_controller_v1_controller_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2297,7 +2412,7 @@ func (x *ReportQuotasRequest) String() string {
 func (*ReportQuotasRequest) ProtoMessage() {}
 
 func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[33]
+	mi := &file_controller_v1_controller_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2310,7 +2425,7 @@ func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ReportQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{33}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *ReportQuotasRequest) GetGatewayId() int32 {
@@ -2361,7 +2476,7 @@ type QuotaUsage struct {
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_controller_v1_controller_proto_msgTypes[34]
+	mi := &file_controller_v1_controller_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2373,7 +2488,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[34]
+	mi := &file_controller_v1_controller_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2386,7 +2501,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{34}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *QuotaUsage) GetId() uint64 {
@@ -2485,7 +2600,7 @@ type ReportQuotasResponse struct {
 
 func (x *ReportQuotasResponse) Reset() {
 	*x = ReportQuotasResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[35]
+	mi := &file_controller_v1_controller_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2497,7 +2612,7 @@ func (x *ReportQuotasResponse) String() string {
 func (*ReportQuotasResponse) ProtoMessage() {}
 
 func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[35]
+	mi := &file_controller_v1_controller_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2510,7 +2625,7 @@ func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ReportQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{35}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReportQuotasResponse) GetLearning() bool {
@@ -2544,7 +2659,7 @@ type QuotaGrant struct {
 
 func (x *QuotaGrant) Reset() {
 	*x = QuotaGrant{}
-	mi := &file_controller_v1_controller_proto_msgTypes[36]
+	mi := &file_controller_v1_controller_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2556,7 +2671,7 @@ func (x *QuotaGrant) String() string {
 func (*QuotaGrant) ProtoMessage() {}
 
 func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[36]
+	mi := &file_controller_v1_controller_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2569,7 +2684,7 @@ func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaGrant.ProtoReflect.Descriptor instead.
 func (*QuotaGrant) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{36}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *QuotaGrant) GetId() uint64 {
@@ -2777,7 +2892,14 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\ffuture_bytes\x18\a \x01(\x03R\vfutureBytes\"5\n" +
 	"\x12ReportLoadResponse\x12\x1f\n" +
 	"\vinterval_ms\x18\x01 \x01(\x03R\n" +
-	"intervalMs\"\x14\n" +
+	"intervalMs\"\x9c\x01\n" +
+	"\x16DeclareSettingsRequest\x127\n" +
+	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x05R\x02id\x12%\n" +
+	"\x0eincarnation_id\x18\x03 \x01(\fR\rincarnationId\x12\x12\n" +
+	"\x04file\x18\x04 \x01(\fR\x04file\"B\n" +
+	"\x17DeclareSettingsResponse\x12'\n" +
+	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\"\x14\n" +
 	"\x12RaiseEpochsRequest\"\x15\n" +
 	"\x13RaiseEpochsResponse\"2\n" +
 	"\rBackupRequest\x12!\n" +
@@ -2824,7 +2946,7 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x14SERVICE_KIND_TIERING\x10\x03\x12\x18\n" +
 	"\x14SERVICE_KIND_STORAGE\x10\x04\x12\x1b\n" +
 	"\x17SERVICE_KIND_CONTROLLER\x10\x05\x12\x1a\n" +
-	"\x16SERVICE_KIND_MIRRORING\x10\a\"\x04\b\x06\x10\x062\x83\t\n" +
+	"\x16SERVICE_KIND_MIRRORING\x10\a\"\x04\b\x06\x10\x062\xf7\t\n" +
 	"\n" +
 	"Controller\x12I\n" +
 	"\x06Handle\x12\x1c.chancery.common.v1.Envelope\x1a!.chancery.common.v1.EnvelopeReply\x12r\n" +
@@ -2839,7 +2961,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\rReportTenants\x12,.chancery.controller.v1.ReportTenantsRequest\x1a-.chancery.controller.v1.ReportTenantsResponse\x12f\n" +
 	"\vReportLinks\x12*.chancery.controller.v1.ReportLinksRequest\x1a+.chancery.controller.v1.ReportLinksResponse\x12c\n" +
 	"\n" +
-	"ReportLoad\x12).chancery.controller.v1.ReportLoadRequest\x1a*.chancery.controller.v1.ReportLoadResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
+	"ReportLoad\x12).chancery.controller.v1.ReportLoadRequest\x1a*.chancery.controller.v1.ReportLoadResponse\x12r\n" +
+	"\x0fDeclareSettings\x12..chancery.controller.v1.DeclareSettingsRequest\x1a/.chancery.controller.v1.DeclareSettingsResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
 
 var (
 	file_controller_v1_controller_proto_rawDescOnce sync.Once
@@ -2854,7 +2977,7 @@ func file_controller_v1_controller_proto_rawDescGZIP() []byte {
 }
 
 var file_controller_v1_controller_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 41)
+var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
 var file_controller_v1_controller_proto_goTypes = []any{
 	(ServiceKind)(0),                 // 0: chancery.controller.v1.ServiceKind
 	(*Endpoint)(nil),                 // 1: chancery.controller.v1.Endpoint
@@ -2886,20 +3009,22 @@ var file_controller_v1_controller_proto_goTypes = []any{
 	(*TopicLoad)(nil),                // 27: chancery.controller.v1.TopicLoad
 	(*ReplicaLoad)(nil),              // 28: chancery.controller.v1.ReplicaLoad
 	(*ReportLoadResponse)(nil),       // 29: chancery.controller.v1.ReportLoadResponse
-	(*RaiseEpochsRequest)(nil),       // 30: chancery.controller.v1.RaiseEpochsRequest
-	(*RaiseEpochsResponse)(nil),      // 31: chancery.controller.v1.RaiseEpochsResponse
-	(*BackupRequest)(nil),            // 32: chancery.controller.v1.BackupRequest
-	(*BackupResponse)(nil),           // 33: chancery.controller.v1.BackupResponse
-	(*ReportQuotasRequest)(nil),      // 34: chancery.controller.v1.ReportQuotasRequest
-	(*QuotaUsage)(nil),               // 35: chancery.controller.v1.QuotaUsage
-	(*ReportQuotasResponse)(nil),     // 36: chancery.controller.v1.ReportQuotasResponse
-	(*QuotaGrant)(nil),               // 37: chancery.controller.v1.QuotaGrant
-	nil,                              // 38: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
-	nil,                              // 39: chancery.controller.v1.TrafficBatch.TrafficEntry
-	nil,                              // 40: chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
-	nil,                              // 41: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
-	(*v1.Envelope)(nil),              // 42: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),         // 43: chancery.common.v1.EnvelopeReply
+	(*DeclareSettingsRequest)(nil),   // 30: chancery.controller.v1.DeclareSettingsRequest
+	(*DeclareSettingsResponse)(nil),  // 31: chancery.controller.v1.DeclareSettingsResponse
+	(*RaiseEpochsRequest)(nil),       // 32: chancery.controller.v1.RaiseEpochsRequest
+	(*RaiseEpochsResponse)(nil),      // 33: chancery.controller.v1.RaiseEpochsResponse
+	(*BackupRequest)(nil),            // 34: chancery.controller.v1.BackupRequest
+	(*BackupResponse)(nil),           // 35: chancery.controller.v1.BackupResponse
+	(*ReportQuotasRequest)(nil),      // 36: chancery.controller.v1.ReportQuotasRequest
+	(*QuotaUsage)(nil),               // 37: chancery.controller.v1.QuotaUsage
+	(*ReportQuotasResponse)(nil),     // 38: chancery.controller.v1.ReportQuotasResponse
+	(*QuotaGrant)(nil),               // 39: chancery.controller.v1.QuotaGrant
+	nil,                              // 40: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	nil,                              // 41: chancery.controller.v1.TrafficBatch.TrafficEntry
+	nil,                              // 42: chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
+	nil,                              // 43: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	(*v1.Envelope)(nil),              // 44: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),         // 45: chancery.common.v1.EnvelopeReply
 }
 var file_controller_v1_controller_proto_depIdxs = []int32{
 	0,  // 0: chancery.controller.v1.RegisterServiceRequest.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -2915,49 +3040,52 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	13, // 10: chancery.controller.v1.FollowMetadataResponse.heartbeat:type_name -> chancery.controller.v1.Heartbeat
 	16, // 11: chancery.controller.v1.JoinQuorumResponse.members:type_name -> chancery.controller.v1.QuorumMember
 	0,  // 12: chancery.controller.v1.ReportTenantsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	38, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	40, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
 	19, // 14: chancery.controller.v1.ReportTenantsRequest.batch:type_name -> chancery.controller.v1.TrafficBatch
-	39, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
-	40, // 16: chancery.controller.v1.TenantTraffic.cross_zone_bytes:type_name -> chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
-	41, // 17: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	41, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
+	42, // 16: chancery.controller.v1.TenantTraffic.cross_zone_bytes:type_name -> chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
+	43, // 17: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
 	0,  // 18: chancery.controller.v1.ReportLinksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
 	23, // 19: chancery.controller.v1.ReportLinksRequest.unreachable:type_name -> chancery.controller.v1.Peer
 	0,  // 20: chancery.controller.v1.Peer.kind:type_name -> chancery.controller.v1.ServiceKind
 	26, // 21: chancery.controller.v1.ReportLoadRequest.directories:type_name -> chancery.controller.v1.DirectoryLoad
 	27, // 22: chancery.controller.v1.ReportLoadRequest.topics:type_name -> chancery.controller.v1.TopicLoad
 	28, // 23: chancery.controller.v1.TopicLoad.replicas:type_name -> chancery.controller.v1.ReplicaLoad
-	35, // 24: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
-	37, // 25: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
-	18, // 26: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	20, // 27: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
-	18, // 28: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	42, // 29: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
-	2,  // 30: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
-	4,  // 31: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
-	6,  // 32: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
-	14, // 33: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
-	34, // 34: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
-	30, // 35: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
-	32, // 36: chancery.controller.v1.Controller.Backup:input_type -> chancery.controller.v1.BackupRequest
-	17, // 37: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
-	22, // 38: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
-	25, // 39: chancery.controller.v1.Controller.ReportLoad:input_type -> chancery.controller.v1.ReportLoadRequest
-	43, // 40: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
-	3,  // 41: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
-	5,  // 42: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
-	8,  // 43: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
-	15, // 44: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
-	36, // 45: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
-	31, // 46: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
-	33, // 47: chancery.controller.v1.Controller.Backup:output_type -> chancery.controller.v1.BackupResponse
-	21, // 48: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
-	24, // 49: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
-	29, // 50: chancery.controller.v1.Controller.ReportLoad:output_type -> chancery.controller.v1.ReportLoadResponse
-	40, // [40:51] is the sub-list for method output_type
-	29, // [29:40] is the sub-list for method input_type
-	29, // [29:29] is the sub-list for extension type_name
-	29, // [29:29] is the sub-list for extension extendee
-	0,  // [0:29] is the sub-list for field type_name
+	0,  // 24: chancery.controller.v1.DeclareSettingsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
+	37, // 25: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
+	39, // 26: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
+	18, // 27: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	20, // 28: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
+	18, // 29: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	44, // 30: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
+	2,  // 31: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
+	4,  // 32: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
+	6,  // 33: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
+	14, // 34: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
+	36, // 35: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
+	32, // 36: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
+	34, // 37: chancery.controller.v1.Controller.Backup:input_type -> chancery.controller.v1.BackupRequest
+	17, // 38: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
+	22, // 39: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
+	25, // 40: chancery.controller.v1.Controller.ReportLoad:input_type -> chancery.controller.v1.ReportLoadRequest
+	30, // 41: chancery.controller.v1.Controller.DeclareSettings:input_type -> chancery.controller.v1.DeclareSettingsRequest
+	45, // 42: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
+	3,  // 43: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
+	5,  // 44: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
+	8,  // 45: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
+	15, // 46: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
+	38, // 47: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
+	33, // 48: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
+	35, // 49: chancery.controller.v1.Controller.Backup:output_type -> chancery.controller.v1.BackupResponse
+	21, // 50: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
+	24, // 51: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
+	29, // 52: chancery.controller.v1.Controller.ReportLoad:output_type -> chancery.controller.v1.ReportLoadResponse
+	31, // 53: chancery.controller.v1.Controller.DeclareSettings:output_type -> chancery.controller.v1.DeclareSettingsResponse
+	42, // [42:54] is the sub-list for method output_type
+	30, // [30:42] is the sub-list for method input_type
+	30, // [30:30] is the sub-list for extension type_name
+	30, // [30:30] is the sub-list for extension extendee
+	0,  // [0:30] is the sub-list for field type_name
 }
 
 func init() { file_controller_v1_controller_proto_init() }
@@ -2973,14 +3101,14 @@ func file_controller_v1_controller_proto_init() {
 		(*FollowMetadataResponse_Batch)(nil),
 		(*FollowMetadataResponse_Heartbeat)(nil),
 	}
-	file_controller_v1_controller_proto_msgTypes[36].OneofWrappers = []any{}
+	file_controller_v1_controller_proto_msgTypes[38].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_v1_controller_proto_rawDesc), len(file_controller_v1_controller_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   41,
+			NumMessages:   43,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -33,6 +33,7 @@ const (
 	Controller_ReportTenants_FullMethodName    = "/chancery.controller.v1.Controller/ReportTenants"
 	Controller_ReportLinks_FullMethodName      = "/chancery.controller.v1.Controller/ReportLinks"
 	Controller_ReportLoad_FullMethodName       = "/chancery.controller.v1.Controller/ReportLoad"
+	Controller_DeclareSettings_FullMethodName  = "/chancery.controller.v1.Controller/DeclareSettings"
 )
 
 // ControllerClient is the client API for Controller service.
@@ -69,6 +70,8 @@ type ControllerClient interface {
 	ReportLinks(ctx context.Context, in *ReportLinksRequest, opts ...grpc.CallOption) (*ReportLinksResponse, error)
 	// ReportLoad gives the balancer a storage node's disks and replicas, and replaces its earlier report. Nothing is stored.
 	ReportLoad(ctx context.Context, in *ReportLoadRequest, opts ...grpc.CallOption) (*ReportLoadResponse, error)
+	// DeclareSettings stores what a registered member's properties file says. Releases before 0.9 do not serve it.
+	DeclareSettings(ctx context.Context, in *DeclareSettingsRequest, opts ...grpc.CallOption) (*DeclareSettingsResponse, error)
 }
 
 type controllerClient struct {
@@ -192,6 +195,16 @@ func (c *controllerClient) ReportLoad(ctx context.Context, in *ReportLoadRequest
 	return out, nil
 }
 
+func (c *controllerClient) DeclareSettings(ctx context.Context, in *DeclareSettingsRequest, opts ...grpc.CallOption) (*DeclareSettingsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(DeclareSettingsResponse)
+	err := c.cc.Invoke(ctx, Controller_DeclareSettings_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ControllerServer is the server API for Controller service.
 // All implementations must embed UnimplementedControllerServer
 // for forward compatibility.
@@ -226,6 +239,8 @@ type ControllerServer interface {
 	ReportLinks(context.Context, *ReportLinksRequest) (*ReportLinksResponse, error)
 	// ReportLoad gives the balancer a storage node's disks and replicas, and replaces its earlier report. Nothing is stored.
 	ReportLoad(context.Context, *ReportLoadRequest) (*ReportLoadResponse, error)
+	// DeclareSettings stores what a registered member's properties file says. Releases before 0.9 do not serve it.
+	DeclareSettings(context.Context, *DeclareSettingsRequest) (*DeclareSettingsResponse, error)
 	mustEmbedUnimplementedControllerServer()
 }
 
@@ -268,6 +283,9 @@ func (UnimplementedControllerServer) ReportLinks(context.Context, *ReportLinksRe
 }
 func (UnimplementedControllerServer) ReportLoad(context.Context, *ReportLoadRequest) (*ReportLoadResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method ReportLoad not implemented")
+}
+func (UnimplementedControllerServer) DeclareSettings(context.Context, *DeclareSettingsRequest) (*DeclareSettingsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method DeclareSettings not implemented")
 }
 func (UnimplementedControllerServer) mustEmbedUnimplementedControllerServer() {}
 func (UnimplementedControllerServer) testEmbeddedByValue()                    {}
@@ -477,6 +495,24 @@ func _Controller_ReportLoad_Handler(srv interface{}, ctx context.Context, dec fu
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Controller_DeclareSettings_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(DeclareSettingsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControllerServer).DeclareSettings(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Controller_DeclareSettings_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControllerServer).DeclareSettings(ctx, req.(*DeclareSettingsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Controller_ServiceDesc is the grpc.ServiceDesc for Controller service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -523,6 +559,10 @@ var Controller_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "ReportLoad",
 			Handler:    _Controller_ReportLoad_Handler,
+		},
+		{
+			MethodName: "DeclareSettings",
+			Handler:    _Controller_DeclareSettings_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

@@ -32,7 +32,7 @@ type Severity string
 
 // The severities.
 const (
-	// Critical means that clients are failing now.
+	// Critical means that clients are failing now, or that data is being lost or exposed.
 	Critical Severity = "critical"
 	// Warning means that clients are delayed, or that data is at risk.
 	Warning Severity = "warning"

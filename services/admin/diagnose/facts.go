@@ -35,27 +35,28 @@ type facts struct {
 	// unanswered has the probes that timed out, and the processes that a gateway could not ask.
 	unanswered []string
 
-	hungDisks    []report.HungDisk
-	strays       []report.Stray
-	damages      []report.Damage
-	fullDisks    []report.FullDisk
-	replicas     []report.ReplicaLag
-	ackWaits     []report.AckWait
-	refusals     []report.Refusal
-	truncations  []report.Truncation
-	loads        []report.PartitionLoad
-	tiers        []report.TierState
-	stores       []report.Store
-	ignored      []report.IgnoredConfig
-	relays       []report.Relay
-	recovery     []report.RecoveryState
-	zoneFlows    []report.ZoneFlow
-	throttles    []report.Throttle
-	saturations  []report.Saturation
-	tenantUsage  []report.Usage
-	transactions []transaction
-	mirrors      []kafkaadmin.Mirror
-	mirrorLinks  []report.MirrorLink
+	hungDisks     []report.HungDisk
+	strays        []report.Stray
+	damages       []report.Damage
+	fullDisks     []report.FullDisk
+	replicas      []report.ReplicaLag
+	ackWaits      []report.AckWait
+	refusals      []report.Refusal
+	truncations   []report.Truncation
+	loads         []report.PartitionLoad
+	tiers         []report.TierState
+	stores        []report.Store
+	ignored       []report.IgnoredConfig
+	disagreements []report.Disagreement
+	relays        []report.Relay
+	recovery      []report.RecoveryState
+	zoneFlows     []report.ZoneFlow
+	throttles     []report.Throttle
+	saturations   []report.Saturation
+	tenantUsage   []report.Usage
+	transactions  []transaction
+	mirrors       []kafkaadmin.Mirror
+	mirrorLinks   []report.MirrorLink
 	// groups have partitions only if they are suspect.
 	groups []report.GroupLag
 }

@@ -102,8 +102,8 @@ func (g *gatherer) timedOut(what string) {
 	g.unchecked, g.unanswered = append(g.unchecked, text), append(g.unanswered, text)
 }
 
-// newReports are those that releases before 0.8 do not have.
-var newReports = []string{string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs)}
+// newReports are those that some releases do not have.
+var newReports = []string{string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs), string(report.Disagreements)}
 
 func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report.Query) []T {
 	limited, cancel := context.WithTimeout(ctx, probeTimeout)
@@ -192,6 +192,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	if len(g.services) > 0 && !g.narrowed() { // Only an operator sees the services.
 		g.stores = rows(ctx, g, report.Stores, q)
 		g.ignored = rows(ctx, g, report.IgnoredConfigs, q)
+		g.disagreements = rows(ctx, g, report.Disagreements, q)
 	}
 	if len(g.storageZones()) > 0 {
 		g.zoneFlows = rows(ctx, g, report.CrossZone, q)

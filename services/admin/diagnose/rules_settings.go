@@ -42,3 +42,52 @@ func checkIgnoredConfigs(f *facts, c *findings) {
 		}, "dynamic config", "%s: %.200q: %s", resource, config.Name, plain(config.Reason))
 	}
 }
+
+var disagreementFindings = map[report.DisagreementKind]Finding{
+	report.Disputed: {
+		Severity: Critical, Check: "setting-disputed", Summary: "The processes apply different values of a cluster-wide setting",
+		Cause: "Their files have differed since the upgrade, so each process still follows its own. The shortest retention wins, " +
+			"and a gateway without an authorizer allows everything.",
+		Next: "Write the value that you want into the files of the named services, correct or remove it in the others, and restart those that you changed.",
+	},
+	report.Unprotected: {
+		Severity: Critical, Check: "setting-unprotected", Summary: "A file asks for a longer retention or an authorizer that the cluster does not have",
+		Cause: "The cluster takes a new value only when the files of the named service agree. Until then, the other processes apply the old one.",
+		Next:  "Write the line into all files of that service and restart its processes, or remove the line.",
+	},
+	report.NotInForce: {
+		Severity: Warning, Check: "setting-not-in-force", Summary: "A file names a value that the cluster does not apply",
+		Cause: "The cluster takes a new value only when the files of the named service agree, including those of processes that are down.",
+		Next:  "Write the line into all files of that service and restart its processes, or remove the line.",
+	},
+	report.Kept: {
+		Severity: Warning, Check: "setting-kept", Summary: "The cluster keeps a value whose line was removed",
+		Cause: "A missing line never turns the authorizer off or shortens a retention. Other values stay while the file of any service names them.",
+		Next:  "Write the value that you want into the files of the named service, even if it is the default or empty, and restart its processes.",
+	},
+	report.Mismatch: {
+		Severity: Warning, Check: "setting-mismatch", Summary: "Processes differ in a setting that must be the same",
+		Cause: "Each process takes it from its own file, so the result depends on which of them does the work.",
+		Next:  "Give the files the same value, and restart the processes that you changed.",
+	},
+	report.Unread: {
+		Severity: Info, Check: "setting-unread", Summary: "A key is in the file of a service that does not read it",
+		Cause: "No process that reads the key has it.", Next: "Move the line, or remove it.",
+	},
+	report.Undeclared: {
+		Severity: Info, Check: "settings-unknown", Summary: "The settings of some processes cannot be compared",
+		Cause: "They are starting, or run a release before 0.9.", Next: "Upgrade them, or unregister those that are gone for good.",
+	},
+}
+
+// checkSettings reports where the processes' files differ.
+func checkSettings(f *facts, c *findings) {
+	for _, d := range f.disagreements {
+		finding, known := disagreementFindings[d.Kind]
+		if !known {
+			finding = disagreementFindings[report.Mismatch]
+		}
+		finding.Runbook = "settings-differ"
+		c.add(finding, "", "%s", plain(d.String()))
+	}
+}

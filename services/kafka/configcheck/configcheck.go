@@ -4,10 +4,6 @@
 package configcheck
 
 import (
-	"path"
-	"slices"
-	"strings"
-
 	"chancery.example/chancery.git/services/kafka/configdef"
 )
 
@@ -39,7 +35,7 @@ const perListener = "ssl.* sasl.* principal.builder.class java.security.auth.log
 
 // byDefinition says why a key has no effect wherever it is set.
 func byDefinition(d *configdef.Def, key string) string {
-	if d.Unused == "" && key != d.Name && !matches(perListener, d.Name) {
+	if d.Unused == "" && key != d.Name && !configdef.Matches(perListener, d.Name) {
 		return "It cannot be set for one listener. Use " + d.Name + "."
 	}
 	return d.Unused
@@ -50,12 +46,4 @@ func unknown(r configdef.Resource, key string) string {
 		return "There is no such key. Did you mean " + near + "?"
 	}
 	return "There is no such key."
-}
-
-// matches reports whether a key is among patterns, which are separated by spaces and may contain *.
-func matches(patterns, key string) bool {
-	return slices.ContainsFunc(strings.Fields(patterns), func(pattern string) bool {
-		ok, _ := path.Match(pattern, key) // The patterns are constants.
-		return ok
-	})
 }

@@ -36,13 +36,13 @@ type Prerequisite struct{ Key, Value string }
 // TopicPrerequisite returns what a topic's config depends on, in Kafka as well as here.
 func TopicPrerequisite(key string) (Prerequisite, bool) {
 	switch {
-	case matches("local.retention.* remote.copy.lag.* remote.log.copy.disable", key):
+	case configdef.Matches("local.retention.* remote.copy.lag.* remote.log.copy.disable", key):
 		return Prerequisite{"remote.storage.enable", "true"}, true
-	case matches("*.compaction.lag.ms min.cleanable.dirty.ratio delete.retention.ms", key):
+	case configdef.Matches("*.compaction.lag.ms min.cleanable.dirty.ratio delete.retention.ms", key):
 		return Prerequisite{"cleanup.policy", "compact"}, true
-	case matches("retention.ms retention.bytes", key):
+	case configdef.Matches("retention.ms retention.bytes", key):
 		return Prerequisite{"cleanup.policy", "delete"}, true
-	case matches("compression.*.level", key):
+	case configdef.Matches("compression.*.level", key):
 		return Prerequisite{"compression.type", strings.Split(key, ".")[1]}, true
 	}
 	return Prerequisite{}, false

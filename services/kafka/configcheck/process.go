@@ -31,13 +31,27 @@ func (p Process) WhyNoEffect(key string) string {
 			return reason
 		}
 		name = d.Name
-	} else if matches("rlmm.config.* remote.log.metadata.*", key) {
+	} else if configdef.Matches("rlmm.config.* remote.log.metadata.*", key) {
 		return unknown(configdef.BrokerResource, "rlmm.config."+strings.TrimPrefix(key, "rlmm.config."))
 	}
 	for _, r := range slices.Concat(p.listenerRules(key), p.overrides(), p.switches()) {
-		if r.applies && matches(r.keys, name) {
+		if r.applies && configdef.Matches(r.keys, name) {
 			return r.reason
 		}
+	}
+	return ""
+}
+
+// WhyElsewhere says which service's file a key belongs in; empty if this process's counts.
+func (p Process) WhyElsewhere(key string) string {
+	scope, runs := configdef.ScopeOf(key), configdef.ServicesOf(p.Service)
+	switch {
+	case key == "authorizer.class.name", key == "allow.everyone.if.no.acl.found" && p.runs("controllerd"):
+		return "" // Admin ports and controllers' listeners follow their own files.
+	case scope.Kind == configdef.ClusterScope && !scope.Files.Has(runs):
+		return "The cluster takes it from the files of " + scope.Files.String() + "."
+	case scope.Kind != "" && !scope.ReadBy.Has(runs):
+		return "It is read only by " + scope.ReadBy.String() + "."
 	}
 	return ""
 }
@@ -85,7 +99,7 @@ func (p Process) switches() []rule {
 		flag("controllerd", "auto.leader.rebalance.enable", "leader.imbalance.check.interval.seconds"),
 		text("controllerd", "delegation.token.secret.key", "delegation.token.*.ms"),
 		flag("storaged", "log.cleaner.enable", "log.cleaner.threads log.cleaner.*.*"),
-		text("gateway", "authorizer.class.name", "super.users allow.everyone.if.no.acl.found"),
+		text("all", "authorizer.class.name", "super.users allow.everyone.if.no.acl.found"), // A gateway may have the cluster's.
 		list("gateway", "console.listeners", "console.*"),
 		text("gateway", "console.oidc.issuer.url", "console.oidc.*"),
 		list("gateway", "schema.registry.listeners", "schema.registry.listener.names schema.registry.advertised.listeners"),

@@ -5,7 +5,8 @@
 // command line and the metadata log are other packages' business.
 //
 // A config of a topic, group or broker gets its value from the first layer that has one: the resource itself, the broker's
-// dynamic configs, the dynamic defaults of all brokers, the static file, the default in the table.
+// dynamic configs, the dynamic defaults of all brokers, the static file, the default in the table. For a cluster-wide
+// setting, the line that the cluster has stored takes the file's place.
 package configdef
 
 import (
@@ -225,8 +226,11 @@ const RackAwareSelector = "org.apache.kafka.common.replica.RackAwareReplicaSelec
 // pluginPrefixes begin the names of configs that are handed on to plugins as they are.
 var pluginPrefixes = []string{"rlmm.config.", "rsm.config.", "remote.log.metadata.", "config.providers."}
 
-// pluginNames are the configs of Kafka's own authorizer, which are no broker configs.
-var pluginNames = []string{"super.users", "allow.everyone.if.no.acl.found"}
+// allowEveryone and super.users are the configs of Kafka's own authorizer, which are no broker configs.
+var (
+	allowEveryone = Def{Name: "allow.everyone.if.no.acl.found", Type: Boolean, Default: "false", Mode: ReadOnly}
+	pluginNames   = []string{"super.users", allowEveryone.Name}
+)
 
 // BrokerNamePatterns lists the names that a properties file may use, sorted; * stands for any text.
 func BrokerNamePatterns() []string {

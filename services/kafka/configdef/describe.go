@@ -108,10 +108,10 @@ func (l Layers) brokerSynonyms(name string) []EntrySynonym {
 		}
 		all = append(all, EntrySynonym{n, value, source})
 	}
-	for _, layer := range l.brokerLayers() {
+	for _, source := range brokerSources {
 		for _, n := range names {
-			if v, ok := layer.values[n]; ok {
-				add(n, &v, layer.source)
+			if v, ok := l.in(source, n); ok {
+				add(n, &v, source)
 			}
 		}
 	}
@@ -148,9 +148,11 @@ func (l Layers) brokerNames() []string {
 			set[d.Name] = true
 		}
 	}
-	for _, layer := range l.brokerLayers() {
-		for name := range layer.values {
-			set[name] = true
+	for _, layer := range []map[string]string{l.Broker, l.ClusterDefault, l.Static, l.cluster} {
+		for name := range layer {
+			if _, isSet := l.find(name); isSet {
+				set[name] = true
+			}
 		}
 	}
 	return slices.Sorted(maps.Keys(set))

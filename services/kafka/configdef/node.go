@@ -15,6 +15,9 @@ import (
 type Layers struct {
 	// Static is the node's properties file and command line.
 	Static map[string]string
+	// cluster has the Line of each setting that the cluster has stored, and own those of Static that may prevail over it.
+	cluster map[string]string
+	own     map[string]ownLine
 	// ClusterDefault are the dynamic configs of all brokers, Broker those of the one broker.
 	ClusterDefault map[string]string
 	Broker         map[string]string
@@ -24,12 +27,12 @@ type Layers struct {
 
 // find returns the value of a broker config from the first layer that has it.
 func (l Layers) find(name string) (string, bool) {
-	for _, layer := range []map[string]string{l.Broker, l.ClusterDefault, l.Static} {
+	for _, layer := range []map[string]string{l.Broker, l.ClusterDefault} {
 		if v, ok := layer[name]; ok {
 			return v, true
 		}
 	}
-	return "", false
+	return l.static(name)
 }
 
 // Node is the configuration of a process: its static properties and the dynamic broker configs that apply to it. It is
@@ -55,7 +58,7 @@ func NewNode(static map[string]string) *Node {
 // WithDynamic returns the configuration with other dynamic broker configs: those of all brokers and those of this one. The
 // maps must not change afterwards.
 func (n *Node) WithDynamic(clusterDefault, broker map[string]string) *Node {
-	return &Node{Layers{Static: n.layers.Static, ClusterDefault: clusterDefault, Broker: broker}}
+	return n.InCluster(n.layers.cluster, clusterDefault, broker)
 }
 
 // Layers returns the layers under a topic, a group or a client metrics subscription with these configs.

@@ -20,14 +20,20 @@ const (
 // ownSources are the sources of values that are set on a resource itself.
 var ownSources = map[Resource]Source{TopicResource: DynamicTopic, GroupResource: DynamicGroup, ClientMetricsResource: DynamicClientMetrics}
 
-type brokerLayer struct {
-	values map[string]string
-	source Source
-}
+// brokerSources are the layers of broker configs in their order of precedence.
+var brokerSources = []Source{DynamicBroker, DynamicDefaultBroker, StaticBroker}
 
-// brokerLayers are the layers of broker configs in their order of precedence.
-func (l Layers) brokerLayers() []brokerLayer {
-	return []brokerLayer{{l.Broker, DynamicBroker}, {l.ClusterDefault, DynamicDefaultBroker}, {l.Static, StaticBroker}}
+// in looks a broker config up in one layer.
+func (l Layers) in(source Source, name string) (value string, ok bool) {
+	switch source {
+	case DynamicBroker:
+		value, ok = l.Broker[name]
+	case DynamicDefaultBroker:
+		value, ok = l.ClusterDefault[name]
+	default:
+		value, ok = l.static(name)
+	}
+	return value, ok
 }
 
 // convert reads a broker config's value as the value of the config that it gives the default of.
@@ -55,9 +61,9 @@ func (l Layers) effective(d *Def) Value {
 			return v
 		}
 	}
-	for _, layer := range l.brokerLayers() {
+	for _, source := range brokerSources {
 		for _, s := range d.Synonyms {
-			text, ok := layer.values[s.Name]
+			text, ok := l.in(source, s.Name)
 			if !ok {
 				continue
 			}

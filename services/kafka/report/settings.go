@@ -1,11 +1,20 @@
 package report
 
+import (
+	"cmp"
+	"fmt"
+)
+
 // The reports about settings need Describe on the cluster, and are refused to tenants.
 const (
 	// Stores has a row for each tiering instance that has an object store.
 	Stores Kind[Store] = "stores"
 	// IgnoredConfigs lists the dynamic broker configs that are stored, and have no effect.
 	IgnoredConfigs Kind[IgnoredConfig] = "ignored-configs"
+	// Settings has the value in force of each cluster-wide setting. It needs DescribeConfigs instead.
+	Settings Kind[Setting] = "settings"
+	// Disagreements lists where the processes' files differ. Without DescribeConfigs, it hides the values.
+	Disagreements Kind[Disagreement] = "disagreements"
 )
 
 // Store is the state of a tiering instance's object store.
@@ -23,4 +32,79 @@ type IgnoredConfig struct {
 	Node   string `json:"node,omitempty"`
 	Name   string `json:"name"`
 	Reason string `json:"reason"`
+}
+
+// Setting is a cluster-wide setting.
+type Setting struct {
+	Name    string `json:"name"`
+	Value   string `json:"value"`
+	Default string `json:"default"`
+	Source  string `json:"source"`
+	// Service is the one whose files give the value, and Files are those of its processes that name it.
+	Service string   `json:"service"`
+	Files   []string `json:"files,omitempty"`
+}
+
+// The values of Setting.Source.
+const (
+	FromDynamicConfig = "cluster"
+	FromFile          = "file"
+	FromDefault       = "default"
+	FromRemovedLine   = "kept"
+	// FromDifferentFiles means that each process applies its own file. The value is that of one of them.
+	FromDifferentFiles = "disputed"
+)
+
+// DisagreementKind says what comes of a difference.
+type DisagreementKind string
+
+// The kinds of disagreements.
+const (
+	// NotInForce means that a file names another value than the cluster applies.
+	NotInForce DisagreementKind = "not-in-force"
+	// Unprotected is NotInForce for a file that asks for an authorizer, or for a longer retention.
+	Unprotected DisagreementKind = "unprotected"
+	// Kept means that a value stays although its line has been removed.
+	Kept DisagreementKind = "kept"
+	// Disputed means that an upgraded cluster has no value yet, because its files differ.
+	Disputed DisagreementKind = "disputed"
+	// Mismatch is a difference in what each process takes from its own file.
+	Mismatch DisagreementKind = "mismatch"
+	// Unread means that a key is in no file of a service that reads it.
+	Unread DisagreementKind = "unread"
+	// Undeclared means that a process has not sent its settings. It has no key.
+	Undeclared DisagreementKind = "undeclared"
+)
+
+// Disagreement is a difference between the file of a process, and the cluster or another process.
+type Disagreement struct {
+	Kind       DisagreementKind `json:"kind"`
+	Key        string           `json:"key,omitempty"`
+	Process    string           `json:"process"`
+	Value      string           `json:"value"`
+	Other      string           `json:"other,omitempty"`
+	OtherValue string           `json:"other_value"`
+	// Service names those in whose files the key belongs.
+	Service string `json:"service,omitempty"`
+}
+
+// WithoutValues returns the disagreement for those who may not see its values.
+func (d Disagreement) WithoutValues() Disagreement {
+	d.Value, d.OtherValue = "one value", "another"
+	return d
+}
+
+// String describes the disagreement.
+func (d Disagreement) String() string {
+	difference := fmt.Sprintf("%s has %s, but %s has %s", d.Process, cmp.Or(d.Value, "none"), d.Other, cmp.Or(d.OtherValue, "none"))
+	switch d.Kind {
+	case Undeclared:
+		return d.Process + " has not sent its settings"
+	case Unread:
+		return fmt.Sprintf("%s: it is in the file of %s, but belongs in the files of %s", d.Key, d.Process, d.Service)
+	case Mismatch:
+		return d.Key + ": " + difference
+	default:
+		return fmt.Sprintf("%s: %s; it belongs in the files of %s", d.Key, difference, d.Service)
+	}
 }

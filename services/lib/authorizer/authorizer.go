@@ -28,39 +28,43 @@ type Authorizer struct {
 
 	audit       *audit.Log
 	auditGrants bool
-	denials     atomic.Int64
+	denials     *atomic.Int64
 }
 
 // New reads the settings from static properties. It returns nil if authorizer.class.name is not set.
 func New(properties map[string]string, logger *slog.Logger) (*Authorizer, error) {
-	node := configdef.NewNode(properties)
-	switch class := node.String("authorizer.class.name"); class {
-	case StandardAuthorizer:
-	case "":
-		if properties["super.users"] != "" {
-			logger.Warn("super.users is set but authorizer.class.name is not: every client may do everything")
-		}
-		return nil, nil
-	default:
-		return nil, fmt.Errorf("authorizer.class.name=%s: Java plug-ins cannot be loaded; expected %s, or no value", class, StandardAuthorizer)
+	z, isOn, err := parse(properties, logger)
+	if !isOn {
+		return nil, err
 	}
-	z := &Authorizer{superUsers: map[string]bool{}, audit: audit.New(node, logger), auditGrants: node.String("authorizer.audit") == "all"}
-	switch value := properties["allow.everyone.if.no.acl.found"]; strings.ToLower(strings.TrimSpace(value)) {
-	case "true":
-		z.allowIfNoACL = true
-	case "false", "":
-	default:
-		return nil, fmt.Errorf("allow.everyone.if.no.acl.found=%s: expected true or false", value)
+	return z, nil
+}
+
+// parse also reads the settings of a file without an authorizer, which may get the cluster's. Such a file is never refused.
+func parse(properties map[string]string, logger *slog.Logger) (z *Authorizer, isOn bool, _ error) {
+	node := configdef.NewNode(properties)
+	class := node.String("authorizer.class.name")
+	isOn = class == StandardAuthorizer
+	if !isOn && class != "" {
+		return nil, false, fmt.Errorf("authorizer.class.name=%s: Java plug-ins cannot be loaded; expected %s, or no value", class, StandardAuthorizer)
+	}
+	allow := strings.ToLower(strings.TrimSpace(properties["allow.everyone.if.no.acl.found"]))
+	if isOn && allow != "true" && allow != "false" && allow != "" {
+		return nil, false, fmt.Errorf("allow.everyone.if.no.acl.found=%s: expected true or false", allow)
+	}
+	z = &Authorizer{
+		superUsers: map[string]bool{}, allowIfNoACL: allow == "true",
+		audit: audit.New(node, logger), auditGrants: node.String("authorizer.audit") == "all", denials: new(atomic.Int64),
 	}
 	for user := range strings.SplitSeq(properties["super.users"], ";") {
 		switch user = strings.TrimSpace(user); {
 		case strings.Contains(user, ":"):
 			z.superUsers[user] = true
-		case user != "":
-			return nil, fmt.Errorf("super.users: %q is not a principal; expected a list such as User:admin;User:ops", user)
+		case user != "" && isOn:
+			return nil, false, fmt.Errorf("super.users: %q is not a principal; expected a list such as User:admin;User:ops", user)
 		}
 	}
-	return z, nil
+	return z, isOn, nil
 }
 
 // Trusts reports whether a user is exempt from ACLs: super.users has the user or one of the groups, or authorization is off. The
@@ -84,12 +88,4 @@ func (z *Authorizer) DefaultFor(tenants *tenant.Set, user string, groups princip
 		return nil
 	}
 	return new(z.allowIfNoACL)
-}
-
-// Denials returns the number of operations denied so far.
-func (z *Authorizer) Denials() int64 {
-	if z == nil {
-		return 0
-	}
-	return z.denials.Load()
 }

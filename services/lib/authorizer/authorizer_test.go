@@ -94,8 +94,8 @@ func TestAuditLine(t *testing.T) {
 		"time": got["time"], "level": "INFO", "msg": "access denied", "logger": "audit", "principal": "User:alice", "host": "10.0.0.1", "operation": "READ",
 		"resource_type": "GROUP", "resource": "two\nlines", "api": "Heartbeat", "client_id": "app", "listener": "CLIENT", "reason": "no matching ACL",
 	}
-	if !maps.Equal(got, want) || f.Denials() != 1 {
-		t.Errorf("got %v and %d denials, want %v and 1", got, f.Denials(), want)
+	if !maps.Equal(got, want) || f.denials.Load() != 1 {
+		t.Errorf("got %v and %d denials, want %v and 1", got, f.denials.Load(), want)
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"crypto/cipher"
 	"crypto/hkdf"
 	"crypto/sha256"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -68,6 +69,20 @@ func ReadKeys(path string) (keys Keys, _ error) {
 		return nil, fmt.Errorf("recovery.points.key.file: %s has no key; %s", path, keyHint)
 	}
 	return keys, nil
+}
+
+// ID identifies the key that seals, without revealing it.
+func (keys Keys) ID() string { return hex.EncodeToString(keys[0].id) }
+
+// SealingWith returns the keys from the one with an id on. Without an id it returns all.
+func (keys Keys) SealingWith(id string) (Keys, error) {
+	for i := range keys {
+		if id == "" || keys[i:].ID() == id {
+			return keys[i:], nil
+		}
+	}
+	return nil, fmt.Errorf("recovery.points.key.file lacks the cluster's key %s, and begins with the key %s; expected the same file on all controllers",
+		id, keys.ID())
 }
 
 // Seal compresses and encrypts a backup.

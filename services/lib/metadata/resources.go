@@ -33,6 +33,7 @@ const (
 	ResourcePast         ResourceType = 112
 	ResourceNotices      ResourceType = 111
 	ResourceRemovals     ResourceType = 110
+	ResourceSettings     ResourceType = 113
 )
 
 // OwnResource says how one of our own resource types is treated.
@@ -60,6 +61,7 @@ var ownResources = map[ResourceType]OwnResource{
 	ResourcePast:         {},                                               // deleted topics, and the last restore
 	ResourceNotices:      {},                                               // leaders that are about to be replaced
 	ResourceRemovals:     {NotRestored: true},                              // replicas that a node has yet to delete
+	ResourceSettings:     {},                                               // the cluster's settings, and the files that they come from
 }
 
 // Own returns the type's row, which is zero for Kafka's types and for unknown ones.

@@ -59,12 +59,7 @@ func (n *Node) describeResource(req *kmsg.DescribeConfigsRequest, res *kmsg.Desc
 
 // brokerLayers returns the sources of this node's own configs.
 func (n *Node) brokerLayers() configdef.Layers {
-	image := n.replicas.Applied()
-	return configdef.Layers{
-		Static:         n.o.Static.Layers(nil).Static,
-		ClusterDefault: image.Config(metadata.ResourceBroker, ""),
-		Broker:         image.Config(metadata.ResourceBroker, strconv.Itoa(int(n.o.ID))),
-	}
+	return metadata.BrokerConfigs(n.replicas.Applied(), n.o.Static, n.o.ID).Layers(nil)
 }
 
 func (n *Node) checkID(name, complaint string) error {

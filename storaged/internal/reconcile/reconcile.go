@@ -199,9 +199,9 @@ func (m *Machine) planConfigs(plan *Plan, delta *metadata.Delta) {
 	var changed []*metadata.Topic
 	for res := range delta.Configs() {
 		switch {
-		case res.Type == metadata.ResourceBroker && (res.Name == "" || res.Name == self),
+		case res.IsDefaults(), res.Type == metadata.ResourceBroker && res.Name == self,
 			res.Type == metadata.ResourceRecovery && res.Name == recovery.ClusterResource:
-			m.config = m.config.WithDynamic(m.image.Config(metadata.ResourceBroker, ""), m.image.Config(metadata.ResourceBroker, self))
+			m.config = metadata.BrokerConfigs(m.image, m.config, m.self)
 			plan.NodeConfig, m.defaults = m.config, nil
 		case res.Type == metadata.ResourceTopic:
 			changed = append(changed, m.image.TopicByName(res.Name))

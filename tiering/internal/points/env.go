@@ -56,8 +56,9 @@ var (
 // callTimeout bounds a call to another service that moves no records.
 const callTimeout = 10 * time.Second
 
-func (e *Env) interval() time.Duration  { return e.Node.Duration("recovery.points.interval.ms") }
-func (e *Env) retention() time.Duration { return e.Node.Duration("recovery.points.retention.ms") }
+func (e *Env) configs() *configdef.Node { return metadata.Configs(e.Metadata.Image(), e.Node) }
+func (e *Env) interval() time.Duration  { return e.configs().Duration("recovery.points.interval.ms") }
+func (e *Env) retention() time.Duration { return e.configs().Duration("recovery.points.retention.ms") }
 
 // sweepInterval is how often expired points are deleted.
 func (e *Env) sweepInterval() time.Duration {
@@ -66,13 +67,11 @@ func (e *Env) sweepInterval() time.Duration {
 
 // layers returns a topic's own configs with the cluster's defaults below them.
 func (e *Env) layers(image *metadata.Image, own map[string]string) configdef.Layers {
-	layers := e.Node.Layers(own)
-	layers.ClusterDefault = image.Config(metadata.ResourceBroker, "")
-	return layers
+	return metadata.Configs(image, e.Node).Layers(own)
 }
 
 func (e *Env) config(image *metadata.Image, own map[string]string) configdef.Topic {
-	c, _ := e.Node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil).Topic(own) // An invalid value counts as not set.
+	c, _ := metadata.Configs(image, e.Node).Topic(own) // An invalid value counts as not set.
 	return c
 }
 

@@ -107,7 +107,7 @@ type markerHold struct {
 
 // holdMarkers returns when the commits that had begun have their markers, or it is known which topics lack some.
 func (e *Env) holdMarkers(ctx context.Context, image *metadata.Image, id ID) *markerHold {
-	h := &markerHold{Env: e, id: id, image: image, timeout: e.Node.Duration("recovery.points.hold.max.ms")}
+	h := &markerHold{Env: e, id: id, image: image, timeout: e.configs().Duration("recovery.points.hold.max.ms")}
 	shards := image.TopicByName(internaltopic.TransactionState)
 	if shards == nil {
 		return h

@@ -37,8 +37,8 @@ type Config struct {
 	// MinObjectBytes is the least that is worth an object.
 	MinObjectBytes int
 	MemoryBytes    int64
-	// Retention is how long objects stay in the store.
-	Retention time.Duration
+	// Retention returns how long objects stay in the store.
+	Retention func() time.Duration
 }
 
 // Deps are the dependencies of a Relay.

@@ -58,7 +58,7 @@ func inWorld(t *testing.T, test func(*world)) {
 		w := &world{t: t, zones: map[string]*Relay{}, objects: map[string][]byte{}, requests: map[string]int{}}
 		for id, zone := range []string{"a", "b", "c"} {
 			w.zones[zone] = New(Config{
-				ID: int32(id), Zone: zone, Prefix: prefix, Linger: linger, Timeout: timeout, MinObjectBytes: minBytes, MemoryBytes: memoryBytes, Retention: retention,
+				ID: int32(id), Zone: zone, Prefix: prefix, Linger: linger, Timeout: timeout, MinObjectBytes: minBytes, MemoryBytes: memoryBytes, Retention: func() time.Duration { return retention },
 			}, w.deps(w))
 			defer w.zones[zone].Close()
 		}

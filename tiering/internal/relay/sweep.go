@@ -52,7 +52,7 @@ func (r *Relay) Count(ctx context.Context) (objects, overdue int, err error) {
 	err = r.list(ctx, func(page []blob.Info) error {
 		objects += len(page)
 		for _, info := range page {
-			if at, _ := madeAt(r.config.Prefix, info); time.Since(at) > 2*r.config.Retention {
+			if at, _ := madeAt(r.config.Prefix, info); time.Since(at) > 2*r.config.Retention() {
 				overdue++
 			}
 		}
@@ -78,10 +78,10 @@ func (r *Relay) list(ctx context.Context, visit func([]blob.Info) error) error {
 // sweep deletes old objects, whichever instance made them. After its first listing it asks nothing of the store until the relay
 // is used.
 func (r *Relay) sweep() {
-	interval := r.config.Retention / sweepsPerRetention
+	interval := r.config.Retention() / sweepsPerRetention
 	for left, failing := true, false; lifecycle.Sleep(r.ctx, interval/2+rand.N(interval)) == nil; {
 		// An upload that has timed out may still arrive.
-		if used := r.usedAt.Load(); !left && (used == nil || time.Since(*used) > r.config.Retention) {
+		if used := r.usedAt.Load(); !left && (used == nil || time.Since(*used) > r.config.Retention()) {
 			continue
 		}
 		kept, err := r.deleteOld()
@@ -103,7 +103,7 @@ func (r *Relay) deleteOld() (kept int, err error) {
 	err = r.list(ctx, func(page []blob.Info) error {
 		var old []string
 		for _, info := range page {
-			if at, _ := madeAt(r.config.Prefix, info); time.Since(at) > r.config.Retention {
+			if at, _ := madeAt(r.config.Prefix, info); time.Since(at) > r.config.Retention() {
 				old = append(old, info.Key)
 			}
 		}

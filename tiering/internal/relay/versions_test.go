@@ -59,7 +59,7 @@ func TestAVersionedBucketKeepsNothingInSilence(t *testing.T) {
 				key := fmt.Sprintf("%s19990101T0000/00-1-%016x", prefix, i)
 				b.objects[key], b.versions[key] = nil, true
 			}
-			r := New(Config{Prefix: prefix, Linger: linger, Timeout: timeout, Retention: retention}, b.deps(b))
+			r := New(Config{Prefix: prefix, Linger: linger, Timeout: timeout, Retention: func() time.Duration { return retention }}, b.deps(b))
 			defer r.Close()
 			time.Sleep(100 * time.Second) // The first sweep begins within 90 s.
 			synctest.Wait()

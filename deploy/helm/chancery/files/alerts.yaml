@@ -450,6 +450,15 @@ groups:
           runbook: "docs/runbooks/mirror-stopped.md"
   - name: chancery-processes
     rules:
+      - alert: ChancerySettingsDiffer
+        expr: "(max by (namespace, job, key, process, value, other, other_value) (chancery_controller_setting_disagreement)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "For {{ $labels.key }}, {{ $labels.process }} has '{{ $labels.value }}', but {{ $labels.other }} has '{{ $labels.other_value }}'."
+          description: "`chancery diagnose` says which files to change."
+          runbook: "docs/runbooks/settings-differ.md"
       - alert: ChanceryCertificateExpiring
         expr: "(min by (namespace, job, instance) (chancery_listener_certificate_expiry_timestamp_seconds or chancery_cluster_certificate_expiry_timestamp_seconds) - time()) < 14 * 86400"
         for: 10m

@@ -137,6 +137,11 @@ func (c *Client) ReportLinks(ctx context.Context, req *controllerv1.ReportLinksR
 	return err
 }
 
+// DeclareSettings sends what a member's file says to the active controller.
+func (c *Client) DeclareSettings(ctx context.Context, req *controllerv1.DeclareSettingsRequest) (*controllerv1.DeclareSettingsResponse, error) {
+	return ask(ctx, c, true, controllerv1.ControllerClient.DeclareSettings, req)
+}
+
 // ReportLoad sends a storage node's disks and replicas to the active controller's balancer.
 func (c *Client) ReportLoad(ctx context.Context, req *controllerv1.ReportLoadRequest) (*controllerv1.ReportLoadResponse, error) {
 	return ask(ctx, c, true, controllerv1.ControllerClient.ReportLoad, req)

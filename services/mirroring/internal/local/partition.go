@@ -22,9 +22,7 @@ type Tiering interface {
 
 // TopicConfigs returns the configs of a topic, with the cluster's defaults below them.
 func (c *Cluster) TopicConfigs(image metadata.Reader, topic string) configdef.Layers {
-	layers := c.Node.Layers(image.Config(metadata.ResourceTopic, topic))
-	layers.ClusterDefault = image.Config(metadata.ResourceBroker, "")
-	return layers
+	return metadata.Configs(image, c.Node).Layers(image.Config(metadata.ResourceTopic, topic))
 }
 
 // DescribeLogs asks a leader about its logs, and returns them in the order of the request.

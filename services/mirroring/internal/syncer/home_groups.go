@@ -54,7 +54,7 @@ func (h home) needInternal(ctx context.Context, name string) error {
 	if h.Metadata.Image().TopicByName(name) != nil {
 		return nil
 	}
-	spec, _ := internaltopic.For(name, h.Node)
+	spec, _ := internaltopic.For(name, metadata.Configs(h.Metadata.Image(), h.Node))
 	t := kmsg.CreateTopicsRequestTopic{Topic: name, NumPartitions: spec.Partitions, ReplicationFactor: spec.ReplicationFactor}
 	for _, key := range sortedKeys(spec.Configs) {
 		t.Configs = append(t.Configs, kmsg.CreateTopicsRequestTopicConfig{Name: key, Value: new(spec.Configs[key])})

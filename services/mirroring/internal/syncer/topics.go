@@ -192,7 +192,7 @@ func (w *worker) noteDifferences(r *topicRound, outcomes map[string]mirror.Outco
 			delete(r.configs, name) // It has not been given them.
 		}
 	}
-	node := w.home.Node.WithDynamic(image.Config(metadata.ResourceBroker, ""), nil)
+	node := metadata.Configs(image, w.home.Node)
 	for name, o := range outcomes {
 		for config, why := range plan.Differences(w.link, r.topics[name], r.configs[name], o, node) {
 			r.skippedConfigs[name+" "+config] = why

@@ -1,0 +1,162 @@
+package app
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"os"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clustersettings"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+const (
+	declareTimeout = 5 * time.Second
+	// registrationPoll is how often a starting process looks whether it can declare its file.
+	registrationPoll = 10 * time.Millisecond
+)
+
+// declarer keeps the cluster informed of this process's file, and logs where that differs from the others.
+type declarer struct {
+	task
+	p           *parts
+	service     lifecycle.Service
+	self        metadata.Member
+	image       func() metadata.Reader
+	controllers *controllerclient.Client
+	// tried is set after the first attempt. Its failure leaves the process ready, because the controller may be of an older release.
+	tried atomic.Bool
+
+	file clustersettings.File
+	// sent is the last declaration that needs no repetition.
+	sent     sentFile
+	reviewed metadata.Reader
+	logged   []report.Disagreement
+}
+
+// sentFile includes the controller epoch, since an older controller refuses a file, or drops the fields that it does not know.
+type sentFile struct {
+	incarnation     uuid.UUID
+	controllerEpoch int32
+	file            string
+}
+
+// newDeclarer creates the last part of a process that runs one service.
+func newDeclarer(p *parts, service lifecycle.Service) *declarer {
+	d := &declarer{p: p, service: service, self: metadata.Member{Kind: metadata.ServiceKind(p.memberKind()), ID: p.id}}
+	if p.target == Controllerd {
+		d.image, d.controllers = p.controller.Image, p.controller.Client()
+	} else {
+		d.image, d.controllers = p.image, p.controllers
+	}
+	d.run = d.watch
+	return d
+}
+
+// Ready holds a rolling restart back until this process's file counts.
+func (d *declarer) Ready() error {
+	if !d.tried.Load() && d.service.Ready() == nil {
+		return errors.New("the controller does not have this process's settings yet")
+	}
+	return nil
+}
+
+func (d *declarer) watch(ctx context.Context) {
+	// Until the service is ready, the registration under its id may be that of another process.
+	for d.service.Ready() != nil || !d.isRegistered() {
+		if lifecycle.Sleep(ctx, registrationPoll) != nil {
+			return
+		}
+	}
+	d.file = clustersettings.FileOf(processOf(d.p.target, d.p.settings), d.image().ClusterID())
+	d.file.Place = d.place()
+	d.declare(ctx)
+	d.tried.Store(true)
+	for lifecycle.Tick(ctx, problemInterval) == nil {
+		if d.service.Ready() == nil {
+			d.declare(ctx)
+		}
+		d.logDisagreements()
+	}
+}
+
+// isRegistered matters for a controller, which is ready before that.
+func (d *declarer) isRegistered() bool { return d.p.controller == nil || d.p.controller.IsRegistered() }
+
+func (d *declarer) place() string {
+	if !d.p.target.stateless() {
+		return ""
+	}
+	host, _ := os.Hostname() // Without one, the address must do.
+	address := d.p.grpcAddress
+	if d.p.gateway != nil {
+		_, address, _ = strings.Cut(d.p.node.List("listeners")[0], "://")
+	}
+	return address + " on " + host
+}
+
+func (d *declarer) declare(ctx context.Context) {
+	d.readPointKey()
+	image := d.image()
+	incarnation, isStored := clustersettings.Standing(image, d.self, d.file)
+	if isStored {
+		d.sent = sentFile{} // It must be sent again if the controller forgets this process.
+		return
+	}
+	file, _ := json.Marshal(d.file) // It has only strings.
+	next := sentFile{incarnation, image.Epoch(), string(file)}
+	if incarnation.IsZero() || next == d.sent {
+		return
+	}
+	limited, cancel := context.WithTimeout(ctx, declareTimeout)
+	defer cancel()
+	resp, err := d.controllers.DeclareSettings(limited, &controllerv1.DeclareSettingsRequest{
+		Kind: d.p.memberKind(), Id: d.self.ID, IncarnationId: incarnation[:], File: file,
+	})
+	if err == nil && d.p.follower != nil {
+		err = d.p.follower.Await(limited, resp.GetMetadataOffset())
+	}
+	if err == nil || errcode.Of(err) == errcode.UnsupportedVersion {
+		d.sent = next
+	} else if ctx.Err() == nil {
+		d.p.logger.Info("cannot send this process's settings to the controller yet", "error", err)
+	}
+}
+
+// readPointKey reads a controller's keys again, because they can be rotated without a restart.
+func (d *declarer) readPointKey() {
+	if d.p.target != Controllerd {
+		return
+	}
+	id := "" // The next recovery point says what is wrong with the file.
+	if keys, err := backup.ReadKeys(d.p.node.String(clustersettings.PointKeyFile)); err == nil {
+		id = keys.ID()
+	}
+	d.file.Compared[clustersettings.PointKeyFile] = id
+}
+
+func (d *declarer) logDisagreements() {
+	image := d.image()
+	if d.reviewed != nil && clustersettings.Same(d.reviewed, image) {
+		return
+	}
+	current := clustersettings.Read(image).DisagreementsOf(d.self)
+	for _, disagreement := range current {
+		if !slices.Contains(d.logged, disagreement) {
+			d.p.logger.Warn("this process's file disagrees with the cluster", "key", disagreement.Key, "reason", disagreement.String(),
+				"runbook", "settings-differ")
+		}
+	}
+	d.reviewed, d.logged = image, current
+}

@@ -1,0 +1,31 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+// listClusterConfigs prints the values in force, and where each comes from.
+func (s *session) listClusterConfigs(ctx context.Context, keys []string, all bool) error {
+	configs, err := s.admin.ClusterConfigs(ctx)
+	if err != nil {
+		return err
+	}
+	nothing := "such configs are set"
+	if len(keys) == 0 && !all {
+		nothing = "configs are set; --all shows the defaults"
+		configs = slices.DeleteFunc(configs, func(c kafkaadmin.ClusterConfig) bool { return c.Source == report.FromDefault })
+	}
+	for i, key := range keys {
+		keys[i] = configdef.SettingName(key)
+	}
+	configs = matching(configs, keys, func(c kafkaadmin.ClusterConfig) string { return c.Name })
+	return list(s, nothing, configs, nil, "CONFIG VALUE SOURCE FILES | DEFAULT READ-ONLY", func(c kafkaadmin.ClusterConfig) row {
+		return slices.Insert(configRow(c.Config), 3, any(strings.Join(c.Files, ", ")))
+	})
+}

@@ -1,0 +1,11 @@
+package clustersettings
+
+import (
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit/golden"
+)
+
+func TestStoredFormats(t *testing.T) {
+	golden.JSON[declaration]().Check(t, "declaration")
+}
