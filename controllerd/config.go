@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/etcdlog"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/tlsconfig"
@@ -147,6 +148,8 @@ type Deps struct {
 	Logger   *slog.Logger
 	// Listen opens the sockets of the Kafka listeners; nil means plain TCP sockets.
 	Listen func(address string) (net.Listener, error)
+	// Clock has the cluster's time; with nil, the controller itself goes by the system's.
+	Clock *clustertime.Clock
 }
 
 // Bucket has the recovery points of a lost cluster.

@@ -1,8 +1,6 @@
 package controllerd
 
 import (
-	"time"
-
 	"chancery.example/chancery.git/controllerd/internal/feed"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -86,7 +84,7 @@ func (s *Server) collectLog(to *telemetry.Scrape, state feed.State) {
 	var lagMs, observers int64
 	active, leader := s.Active(), int64(-1)
 	if !active && state.TimestampMs != 0 {
-		lagMs = max(time.Now().UnixMilli()-state.TimestampMs, 0)
+		lagMs = max(s.deps.Clock.Now().UnixMilli()-state.TimestampMs, 0)
 	}
 	if state.Holder.Epoch != 0 {
 		leader = int64(state.Holder.ID)

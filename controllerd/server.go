@@ -30,6 +30,7 @@ import (
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -92,7 +93,13 @@ func New(c Config, d Deps) (*Server, error) {
 	s.tenantLimits.Logger = d.Logger
 	s.restore.noticed = make(chan struct{})
 	acks := feed.NewAcks()
+	clock := d.Clock
+	if clock == nil {
+		clock = clustertime.NewClock()
+	}
+	host, _ := os.Hostname() // Without one, the id must do.
 	s.service = &server.Server{
+		Clocks: clustertime.Tally{Clock: clock, SingleProcess: c.SingleProcess}, Host: host,
 		Feed: s.feed, Acks: acks, ExternalLog: len(c.EtcdEndpoints) > 0, Balancing: server.NewBalancing(),
 		Follow: &feed.Server{
 			Feed: s.feed, Acks: acks, InContact: s.inContact, EndOffset: s.endOffset, Stopping: s.stopping, SingleProcess: c.SingleProcess,
@@ -118,7 +125,7 @@ func New(c Config, d Deps) (*Server, error) {
 		settings.Point = new(backup.Point)
 	}
 	s.service.Controller = controller.New(controller.Options{
-		ID: c.NodeID, Address: c.Address, Feed: s.feed, Acks: acks, Control: settings,
+		ID: c.NodeID, Address: c.Address, Feed: s.feed, Acks: acks, Control: settings, Clock: d.Clock,
 		MayBootstrap: func(ctx context.Context) bool {
 			err := usersErr
 			if settings.Backup != nil {
@@ -159,6 +166,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.listener, err = listener.New(listener.Config{
 		NodeID: c.NodeID, Endpoints: endpoints, Properties: c.Properties, SnapshotDir: filepath.Join(c.Dir, kraftlog.DirName),
 		Authorizer: acls, CaughtUp: s.IsRegistered, Handle: s.client.Handle, State: s.feed.State, Logger: d.Logger, Listen: d.Listen,
+		Clock: d.Clock,
 	})
 	if err != nil {
 		return nil, errors.Join(err, s.client.Close())

@@ -46,7 +46,7 @@ func (s *Server) lag(ctx context.Context, q report.Query) report.Result[report.G
 	image := s.image.Load()
 	groups, complete := s.positions(ctx, image, q)
 	groups, missing := s.addShareOffsets(ctx, image, groups, q.Selects(q.Topics))
-	out := lag.Measure(ctx, s.deps.Leaders, image, groups, q)
+	out := lag.Measure(ctx, s.deps.Leaders, image, groups, q, s.deps.Clock.Now)
 	if out.Missing = append(out.Missing, missing...); !complete {
 		out.Missing = append(out.Missing, fmt.Sprintf("coordinator %d has not loaded all its groups", s.config.NodeID))
 	}

@@ -27,9 +27,9 @@ func (s *Server) recordLag() {
 		select {
 		case <-s.life.Done():
 			return
-		case <-time.After(time.Until(time.Now().Truncate(interval).Add(interval))):
+		case <-time.After(untilMultiple(s.deps.Clock.Now(), interval)):
 		}
-		now := time.Now()
+		now := s.deps.Clock.Now()
 		groups := s.lag(s.life, report.Query{}).Rows
 		s.lagHistory.mu.Lock()
 		samples.Record(now, groups)
@@ -45,4 +45,8 @@ func (h *lagHistory) report(_ context.Context, q report.Query) (out report.Resul
 		out.Rows = h.samples.Of(q.Groups[0])
 	}
 	return out
+}
+
+func untilMultiple(now time.Time, interval time.Duration) time.Duration {
+	return now.Truncate(interval).Add(interval).Sub(now)
 }

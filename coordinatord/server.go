@@ -301,6 +301,7 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	config := s.settings.groups
 	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.ConsumerOffsets)
 	config.Logger = s.deps.Logger.With(slog.String("shard", name))
+	config.TimeInDoubt = s.deps.Clock.InDoubt
 	var made *shard
 	counted := &shardGroups{all: &s.tenantGroups, done: func() <-chan struct{} { return made.Done() }}
 	accounts := s.newShardAccounts(spec, counted.done)
@@ -309,7 +310,8 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 		s.background.Go(func() { s.matchInTurn(made, owner, work) })
 	}
 	made = statemachine.NewShard(statemachine.Config[group.Command, *group.Record, group.Reply]{
-		Name: name,
+		Name:  name,
+		Clock: s.deps.Clock,
 		New: func() statemachine.Machine[group.Command, *group.Record, group.Reply] {
 			counted.reset()
 			accounts.reset()

@@ -50,7 +50,8 @@ func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[shares
 		},
 	}
 	return statemachine.NewShard(statemachine.Config[sharestore.Command, *sharestore.Record, sharestore.Reply]{
-		Name: log.String(),
+		Name:  log.String(),
+		Clock: s.deps.Clock,
 		New: func() statemachine.Machine[sharestore.Command, *sharestore.Record, sharestore.Reply] {
 			return sharestore.New(config)
 		},

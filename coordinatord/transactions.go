@@ -38,10 +38,12 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	config.Host, config.Logger, config.Budget = host, logger, budget.Book{Accounts: accounts}
 	config.Version = func() int16 { return s.image.Load().FeatureLevel(feature.TransactionVersion) }
 	config.Expiration = func() time.Duration { return s.configs().Duration("transactional.id.expiration.ms") }
+	config.TimeInDoubt = s.deps.Clock.InDoubt
 	config.StandsStill = s.standsStill
 	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.TransactionState)
 	host.shard = statemachine.NewShard(statemachine.Config[txn.Command, *txn.Record, txn.Reply]{
-		Name: name,
+		Name:  name,
+		Clock: s.deps.Clock,
 		New: func() statemachine.Machine[txn.Command, *txn.Record, txn.Reply] {
 			// What an earlier machine of this shard has sent is not its business any more: the new one sends it again.
 			host.life.Add(1)

@@ -106,6 +106,8 @@ type Deps struct {
 	MaxSockets int
 	// Now is the clock; nil means the system's.
 	Now func() time.Time
+	// WrongClocks, if set, returns the clocks that disagree with the cluster.
+	WrongClocks func() []report.Disagreement
 }
 
 // Gateway is the service.
@@ -171,6 +173,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.addresses = routing.NewAddresses(g.own)
 	g.reports = &reportrpc.Gatherer{Client: deps.Reports, GatewayID: config.NodeID, Image: deps.Image, Await: deps.Await, Node: s.node, Usage: deps.Usage}
 	g.reports.Controller = deps.Controller
+	g.reports.WrongClocks = deps.WrongClocks
 	if deps.Peers != nil {
 		g.reports.Reaches = deps.Peers.Reaches
 	}

@@ -7,6 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/fdbudget"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -95,4 +96,6 @@ type Deps struct {
 	// LogLevel is the level of Logger, which the broker-logger resource shows and alters; nil when it cannot be changed.
 	LogLevel *slog.LevelVar
 	Logger   *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }

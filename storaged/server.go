@@ -85,7 +85,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.replicas = replicaset.New(replicaset.Options{
 		ID: c.NodeID, Static: static, Epoch: s.epoch.Load, Nodes: d.Nodes, Controller: d.Controller, Coordinators: d.Coordinators,
 		Heartbeat: func() { s.member.Heartbeat() }, Fatal: s.fail, FS: s.diskUsage.FS(), Usage: d.Usage, Logger: d.Logger,
-		Tiering: d.Tiering, Resolver: s.resolver, Charge: s.diskUsage.Charge,
+		Tiering: d.Tiering, Resolver: s.resolver, Charge: s.diskUsage.Charge, Clock: d.Clock,
 	})
 	s.node = node.New(s.replicas, node.Options{
 		ID: c.NodeID, Static: static, Resolver: s.resolver, LogLevel: d.LogLevel, Logger: d.Logger,

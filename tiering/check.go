@@ -27,7 +27,7 @@ func (s *Server) Check(ctx context.Context, o tieringclient.CheckOptions) (*tier
 	if s.store == nil {
 		return nil, errors.New("this instance has no store that can be listed")
 	}
-	began := time.Now()
+	began := s.deps.Clock.Now()
 	c := &check{server: s, options: o, began: began, shards: s.serving(), found: map[string]objectstore.Object{}}
 	c.unsound = map[kafka.TopicIDPartition]bool{}
 	c.suspect = map[uuid.UUID]bool{}

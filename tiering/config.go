@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/processload"
@@ -57,6 +58,8 @@ type Deps struct {
 	Usage   *tenantusage.Meter
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // settings are the parsed Properties.

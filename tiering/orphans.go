@@ -98,7 +98,7 @@ func (c *check) judge(ctx context.Context, j job, o objectstore.Object) (remotes
 }
 
 func (c *check) deleteOrphan(ctx context.Context, shard ownedShard, o objectstore.Object, d *tieringclient.Difference) error {
-	if c.began.Sub(o.LastModified) < c.options.OlderThan {
+	if o.LastModified.After(c.oldBefore()) {
 		return nil
 	}
 	// What the lost cluster copied after the restored point is an orphan here, but its later points may need it.
@@ -125,7 +125,7 @@ func (c *check) deleteOrphan(ctx context.Context, shard ownedShard, o objectstor
 // staleUploads counts the incomplete uploads that are old enough, and aborts them in a repair. They belong to no shard, so all of
 // this instance's must be allowed to delete.
 func (c *check) staleUploads(ctx context.Context) (int, error) {
-	before := c.began.Add(-c.options.OlderThan)
+	before := c.oldBefore()
 	stale, err := c.server.store.AbortStaleUploads(ctx, before, true)
 	if err != nil || stale == 0 || !c.options.Repair || len(c.shards) == 0 {
 		return stale, err
@@ -140,4 +140,13 @@ func (c *check) staleUploads(ctx context.Context) (int, error) {
 	}
 	c.server.deps.Logger.Info("aborting uploads that nobody has completed", "uploads", stale, "begun_before", before)
 	return c.server.store.AbortStaleUploads(ctx, before, false)
+}
+
+// oldBefore returns the time of the store up to which an object or an upload is old enough to go.
+func (c *check) oldBefore() time.Time {
+	clock := c.server.deps.Clock
+	if clock.InDoubt() {
+		return time.Time{}
+	}
+	return c.began.Add(-c.options.OlderThan).Add(min(0, clock.Offset())) // This machine's clock dates the files of a directory.
 }

@@ -159,7 +159,7 @@ func (s *Server) warnOfPoints(ctx context.Context, first ownedShard) string {
 		return found + "; this cluster has recovery.points.enable=false, and deletes remote segments even if those points need them"
 	}
 	retention := s.configs().Duration("recovery.points.retention.ms")
-	expired, _ := slices.BinarySearchFunc(cuts, time.Now().Add(-retention), time.Time.Compare)
+	expired, _ := slices.BinarySearchFunc(cuts, s.deps.Clock.Now().Add(-retention), time.Time.Compare)
 	return fmt.Sprintf("%s; after a take-over they expire by this cluster's recovery.points.retention.ms, %d of them at once", found, expired)
 }
 

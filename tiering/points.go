@@ -50,7 +50,7 @@ func (s *Server) startPoints(ctx context.Context) {
 	env := &points.Env{
 		ID: s.config.NodeID, Node: s.settings.node, Segments: s.store, Metadata: s.deps.Metadata, Controller: s.deps.Controller,
 		Coordinators: s.deps.Coordinators, Peers: s.deps.Peers, Nodes: s.deps.Nodes, Logger: s.deps.Logger,
-		Bucket: s.pointsBucket(),
+		Bucket: s.pointsBucket(), Clock: s.deps.Clock,
 	}
 	p := &recoveryPoints{env: env, restorer: points.NewRestorer(env), life: ctx}
 	p.horizon.Env, p.previews.Env = env, env

@@ -44,7 +44,7 @@ func (s *Server) openRelay(config *stores.Config) {
 		Retention:   func() time.Duration { return s.configs().Duration("relay.retention.ms") },
 	}, relay.Deps{
 		Store: s.store.Objects(objectstore.ForRelay), Sweeps: s.store.Objects(objectstore.ForRelaySweep),
-		MayDelete: s.mayDeleteRelayObjects, LoadIn: s.deps.LoadIn, Logger: s.deps.Logger,
+		MayDelete: s.mayDeleteRelayObjects, LoadIn: s.deps.LoadIn, Clock: s.deps.Clock, Logger: s.deps.Logger,
 	})
 	unregister := s.deps.Metrics.Register(r.Collect)
 	s.relay.Store(r)

@@ -117,7 +117,8 @@ func (s *Server) reportMissingStore(_ context.Context, delta *metadata.Delta, im
 func (s *Server) newShard(spec shards.Spec) *shard {
 	name := fmt.Sprintf("%s-%d", internaltopic.RemoteLogMetadata, spec.Number)
 	return statemachine.NewShard(statemachine.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-		Name: name,
+		Name:  name,
+		Clock: s.deps.Clock,
 		New: func() statemachine.Machine[remotestate.Command, remotelog.Record, remotestate.Reply] {
 			return remotestate.New()
 		},

@@ -120,7 +120,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		s.env = &keeper.Env{
 			BrokerID: config.NodeID, Copying: s.settings.limits.copying,
 			ShortOfRoom: func(topic string) bool { return deps.Usage.Of(tenant.PrefixOf(topic)).IsHalfFull(tenant.RemoteBytes) },
-			Now:         time.Now, NewID: uuid.Random, MaxCustom: s.settings.maxCustom, Logger: deps.Logger,
+			Now:         deps.Clock.Now, TimeInDoubt: deps.Clock.InDoubt, NewID: uuid.Random, MaxCustom: s.settings.maxCustom, Logger: deps.Logger,
 		}
 	}
 	config.Endpoints = s.announced()

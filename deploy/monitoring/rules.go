@@ -30,6 +30,7 @@ func rules() string {
 		for _, s := range section.signals {
 			for _, a := range s.alerts {
 				summary := placeholder.ReplaceAllString(a.summary, "{{ $$labels.$1 }}")
+				summary = strings.Replace(summary, " N ", " {{ $value | humanize }} ", 1)
 				fmt.Fprintf(&b, ruleFormat, a.fullName(), s.expression(a), a.pending, a.severity, summary, a.action, "docs/"+a.runbooks[0])
 			}
 		}

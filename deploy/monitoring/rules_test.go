@@ -118,6 +118,8 @@ func scenarios() []scenario {
 		{"files differ", "SettingsDiffer", series{
 			`c1 controller_setting_disagreement key="k",process="p",value="1",other="o",other_value="2"`: "1",
 		}, 0},
+		{"clock behind", "ClockWrong", series{"c1 clock_offset_seconds": "-3600"}, 0},
+		{"all clocks jump", "TimeInDoubt", series{"c1 clock_in_doubt": "1"}, 0},
 		{"controllers gone", "NoActiveController", gone("c1", "c2", "c3"), 7},
 		{"no election", "NoActiveController", series{"c1 controller_active_controller_count": "1 0x9"}, 2},
 		{"no gateway", "ServiceMissing", series{`c1 controller_registered_instance_count role="gateway"`: "1 0x9"}, 3},

@@ -414,6 +414,22 @@ func processes() []signal {
 				action:   "`chancery diagnose` says which files to change.",
 				runbooks: []string{"runbooks/settings-differ.md"},
 			}}},
+		{title: "Clocks that are off", unit: "s", legend: "instance",
+			query: "max by (CLUSTER, instance) (abs(chancery_clock_offset_seconds))",
+			alerts: []alert{{
+				name: "ClockWrong", severity: warning, pending: "2m", when: "> 60",
+				summary:  "The clock of {instance} is N seconds away from the cluster's time.",
+				action:   "Correct that machine's clock; `chancery diagnose` shows both times.",
+				runbooks: []string{"runbooks/clocks-differ.md"},
+			}}},
+		{title: "Processes that delete nothing by age", unit: "short",
+			query: "sum by (CLUSTER) (chancery_clock_in_doubt)",
+			alerts: []alert{{
+				name: "TimeInDoubt", severity: warning, pending: "2m", when: "> 0",
+				summary:  "The cluster's time has jumped ahead or is unconfirmed, so nothing is deleted by age.",
+				action:   "Check the clocks now: after a jump, deletions resume within an hour.",
+				runbooks: []string{"runbooks/clocks-differ.md"},
+			}}},
 		{title: "Until a certificate expires", unit: "s", legend: "instance",
 			query: "min by (CLUSTER, instance) (chancery_listener_certificate_expiry_timestamp_seconds" +
 				" or chancery_cluster_certificate_expiry_timestamp_seconds) - time()",

@@ -36,7 +36,7 @@ type alert struct {
 	severity severity
 	// when follows the signal's query in the rule, and must hold for the duration pending.
 	when, pending string
-	// summary may name labels of the legend as {label}.
+	// summary may name labels of the legend as {label}, and the query's value as N.
 	summary string
 	action  string
 	// runbooks are pages under docs, the most likely first.

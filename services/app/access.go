@@ -28,6 +28,7 @@ var callers = map[string][]mtls.Role{
 	controllerv1.Controller_FollowMetadata_FullMethodName:   mtls.Services(),
 	controllerv1.Controller_ReportTenants_FullMethodName:    mtls.Services(),
 	controllerv1.Controller_DeclareSettings_FullMethodName:  mtls.Services(),
+	controllerv1.Controller_CompareClocks_FullMethodName:    mtls.Services(),
 	controllerv1.Controller_ReportLinks_FullMethodName:      mtls.Services(),
 	controllerv1.Controller_RegisterService_FullMethodName:  {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Mirroring, mtls.Controller},
 	controllerv1.Controller_ServiceHeartbeat_FullMethodName: {mtls.Gateway, mtls.Coordinator, mtls.Tiering, mtls.Mirroring, mtls.Controller},

@@ -77,6 +77,9 @@ func assemble(o Options) (*Process, error) {
 			group.Add("settings", newDeclarer(p, s))
 		}
 	}
+	if o.Target == Controllerd { // It follows no metadata, and has its own client of the active controller.
+		group.Add("clock", newTimekeeper(p, p.controller.Client()))
+	}
 	return &Process{Service: group, parts: p}, nil
 }
 

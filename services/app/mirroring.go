@@ -7,6 +7,7 @@ import (
 
 func buildMirroring(p *parts) (lifecycle.Service, error) {
 	m, err := mirroring.New(p.instance(localMirroring), mirroring.Deps{
+		Clock:    p.clock,
 		Metadata: p.follower, Controller: p.controllers, Coordinators: p.coordinators, Nodes: p.nodes.Node, Tiering: p.tiers,
 		CrossZone: p.crossZone, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
 	})

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/clients/storageclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/fdbudget"
@@ -63,6 +64,7 @@ type parts struct {
 	// unreachable is what is wrong with the advertised listeners.
 	unreachable atomic.Pointer[error]
 	metrics     *telemetry.Metrics
+	clock       *clustertime.Clock
 	buffers     *transport.Pool
 	fds         *fdbudget.Budget
 	local       *transport.Local
@@ -118,6 +120,7 @@ func newParts(o Options, ready func() error) (*parts, error) {
 		ready:     ready,
 		identity:  identity,
 		metrics:   metrics,
+		clock:     clustertime.NewClock(),
 		buffers:   buffers,
 		local:     transport.NewLocal(buffers),
 		options:   transport.Options{Pool: buffers, Identity: identity, Authorize: authorize, MaxRequestBytes: node.Int("socket.request.max.bytes")},

@@ -195,6 +195,7 @@ func buildController(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	server, err := controllerd.New(c, controllerd.Deps{
+		Clock:     p.clock,
 		Registrar: p.registrar(localController), Dialer: p.dialer.To(mtls.Controller), Identity: p.identity,
 		Listen: p.fds.ListenFunc(fdbudget.Client), Metrics: p.metrics, Logger: p.logger, Bucket: restoreSource(p),
 	})
@@ -246,6 +247,7 @@ func buildStorage(p *parts) (lifecycle.Service, error) {
 		Endpoints:  []metadata.Endpoint{endpoint},
 		Properties: storageSettings(p),
 	}, storaged.Deps{
+		Clock:        p.clock,
 		Disk:         p.disk,
 		Metadata:     p.follower,
 		Tiering:      p.tiers,
@@ -315,6 +317,7 @@ func (p *parts) instance(local string) controllerclient.Instance {
 
 func buildCoordinator(p *parts) (lifecycle.Service, error) {
 	c, err := coordinatord.New(p.instance(localCoordinator), coordinatord.Deps{
+		Clock:        p.clock,
 		Leaders:      p.reports,
 		CrossZone:    p.crossZone,
 		Usage:        p.usage,
@@ -338,6 +341,7 @@ func buildCoordinator(p *parts) (lifecycle.Service, error) {
 
 func buildTiering(p *parts) (lifecycle.Service, error) {
 	t, err := tiering.New(p.instance(localTiering), tiering.Deps{
+		Clock:    p.clock,
 		Metadata: p.follower, Controller: p.controllers, Nodes: p.nodes.Node, Usage: p.usage, Metrics: p.metrics, Logger: p.logger,
 		Peers: p.tiers, Coordinators: p.coordinators, LoadIn: p.relay.Load, CrossZone: p.crossZone, CPU: p.ownCPU,
 	})
@@ -368,6 +372,8 @@ func buildGateway(p *parts) (lifecycle.Service, error) {
 		peers = p.peers
 	}
 	g, err := gateway.New(gateway.Config{NodeID: p.id, Properties: p.settings.Map(), Version: p.version, Container: p.container}, gateway.Deps{
+		Now:         p.clock.Now,
+		WrongClocks: p.clock.Disagreements,
 		Peers:       peers,
 		CrossZone:   p.crossZone,
 		Image:       p.image,

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/reportrpc"
@@ -46,6 +47,8 @@ type Deps struct {
 	Usage   *tenantusage.Meter
 	Metrics *telemetry.Metrics
 	Logger  *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // part is one of the instance's jobs.
@@ -75,7 +78,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	cluster := &local.Cluster{
 		ID: config.NodeID, Node: configdef.NewNodeOf(configdef.Mirroring, config.Properties), Metadata: deps.Metadata, Controller: deps.Controller,
-		Coordinators: deps.Coordinators, Nodes: deps.Nodes, Tiering: deps.Tiering, Usage: deps.Usage, Logger: deps.Logger,
+		Coordinators: deps.Coordinators, Nodes: deps.Nodes, Tiering: deps.Tiering, Usage: deps.Usage, Clock: deps.Clock, Logger: deps.Logger,
 	}
 	s := &Server{deps: deps}
 	s.parts = append(s.parts, syncer.New(cluster), copier.New(cluster))

@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/stopwatch"
@@ -61,6 +62,8 @@ type Options struct {
 	// TokenSweepInterval is how often expired delegation tokens are removed; 0 means never.
 	TokenSweepInterval time.Duration
 	Logger             *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Controller follows the metadata log and, while active, appends to it.

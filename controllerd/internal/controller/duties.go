@@ -84,7 +84,9 @@ func (t *activeTerm) scheduled(now time.Time) {
 	due(&t.nextPathCheck, pathCheckInterval, (*rules.Manager).CheckReachability)
 	due(&t.nextBalance, t.c.BalanceInterval, (*rules.Manager).BalanceLeaders)
 	due(&t.nextUnclean, t.c.UncleanInterval, (*rules.Manager).ElectUncleanLeaders)
-	due(&t.nextTokenSweep, t.c.TokenSweepInterval, (*rules.Manager).RemoveExpiredTokens)
+	if !t.c.Clock.InDoubt() {
+		due(&t.nextTokenSweep, t.c.TokenSweepInterval, (*rules.Manager).RemoveExpiredTokens)
+	}
 }
 
 // deliver sends an answer. If it concerns new partitions, it first waits until their leaders are serving.

@@ -117,7 +117,7 @@ func (c *Controller) claim(ctx context.Context) (*activeTerm, error) {
 	if state.InTransaction {
 		// The controller that began the transaction can no longer finish it.
 		reason := "Controller failover"
-		b := metalog.Batch{BaseOffset: state.Next, Epoch: term.Epoch(), TimestampMs: time.Now().UnixMilli(),
+		b := metalog.Batch{BaseOffset: state.Next, Epoch: term.Epoch(), TimestampMs: c.Clock.Now().UnixMilli(),
 			Records: metarecord.EncodeAll([]metarecord.Record{&metarecord.AbortTransactionRecord{Reason: &reason}})}
 		if err := term.Append(ctx, b); err != nil {
 			return nil, err
@@ -219,7 +219,7 @@ func (t *activeTerm) decide(decide func(*rules.Manager) (rules.Decision, error))
 			err = errcode.UnknownServerError.Wrap(fmt.Errorf("decision panicked: %v", fault))
 		}
 	}()
-	now := time.Now()
+	now := t.c.Clock.Now()
 	t.c.manager.At(now)
 	t.c.manager.Sessions().CheckSilence(now)
 	return decide(t.c.manager)
@@ -301,7 +301,7 @@ func (t *activeTerm) startAppend() {
 	t.inFlight = t.queue[:n:n]
 	t.queue = t.queue[n:]
 	t.queued -= bytes
-	b := metalog.Batch{BaseOffset: t.next, Epoch: t.term.Epoch(), TimestampMs: time.Now().UnixMilli(), Records: make([][]byte, 0, frames)}
+	b := metalog.Batch{BaseOffset: t.next, Epoch: t.term.Epoch(), TimestampMs: t.c.Clock.Now().UnixMilli(), Records: make([][]byte, 0, frames)}
 	records := make([]metarecord.Record, 0, frames)
 	for _, p := range t.inFlight {
 		b.Records = append(b.Records, p.frames...)

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/authorizer"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
@@ -49,6 +50,8 @@ type Config struct {
 	Logger *slog.Logger
 	// Listen opens the sockets; nil means plain TCP sockets.
 	Listen func(address string) (net.Listener, error)
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Listener serves clients between Start and Stop.
@@ -78,7 +81,7 @@ func Endpoints(properties map[string]string) ([]listener.Endpoint, error) {
 func New(c Config) (*Listener, error) {
 	node := configdef.NewNode(c.Properties)
 	server, err := listener.New(listener.Config{Node: node, NodeID: c.NodeID, Endpoints: c.Endpoints},
-		listener.Deps{Image: func() metadata.Reader { return c.State().Image }, Logger: c.Logger, Now: time.Now, Listen: c.Listen})
+		listener.Deps{Image: func() metadata.Reader { return c.State().Image }, Logger: c.Logger, Now: c.Clock.Now, Listen: c.Listen})
 	if err != nil {
 		return nil, err
 	}

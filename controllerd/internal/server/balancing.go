@@ -140,7 +140,7 @@ func (s *Server) RunBalancer(ctx context.Context) {
 
 // balanceOnce runs one round; again reports whether the next one may find more to do at once.
 func (s *Server) balanceOnce(ctx context.Context, core *balancer.Balancer, image *metadata.Image) (took time.Duration, again bool, _ error) {
-	b, begin := s.Balancing, time.Now()
+	b, begin := s.Balancing, s.Controller.Clock.Now()
 	round, status := core.Round(begin, image)
 	took, status.Moves = time.Since(begin), nil
 	b.Last.Store(&RoundOutcome{status, took})
@@ -148,7 +148,7 @@ func (s *Server) balanceOnce(ctx context.Context, core *balancer.Balancer, image
 	if err != nil {
 		return took, false, err
 	}
-	core.Applied(time.Now(), image, done)
+	core.Applied(s.Controller.Clock.Now(), image, done)
 	for _, step := range done.Started {
 		b.Started[step.Goal].Add(1)
 	}
@@ -198,7 +198,7 @@ func (s *Server) ReportLoad(ctx context.Context, req *controllerv1.ReportLoadReq
 	}
 	s.Balancing.mu.Lock()
 	defer s.Balancing.mu.Unlock()
-	s.Balancing.reports[req.GetNodeId()] = loadReport{time.Now(), req}
+	s.Balancing.reports[req.GetNodeId()] = loadReport{s.Controller.Clock.Now(), req}
 	return &controllerv1.ReportLoadResponse{IntervalMs: balancer.SettingsOf(s.Controller.Control.Node, image).Interval.Milliseconds()}, nil
 }
 
@@ -217,7 +217,7 @@ func (s *Server) changeBalancer(ctx context.Context, e *commonv1.Envelope, req *
 	}
 	var answer controller.Answer
 	err = s.withBalancer(ctx, func(core *balancer.Balancer, image *metadata.Image) (err error) {
-		if refusal := core.Admit(time.Now(), image, &change); refusal != nil {
+		if refusal := core.Admit(s.Controller.Clock.Now(), image, &change); refusal != nil {
 			answer.Reply = api.ErrorResponse(req, refusal)
 			return nil
 		}
@@ -253,7 +253,7 @@ func (s *Server) balancerReport(ctx context.Context, e *commonv1.Envelope, req *
 	var status balance.Status
 	var invalid error
 	if err := s.withBalancer(ctx, func(core *balancer.Balancer, image *metadata.Image) error {
-		cached, now := &s.Balancing.cached, time.Now()
+		cached, now := &s.Balancing.cached, s.Controller.Clock.Now()
 		if asked.Preview == nil && cached.image == image && now.Before(cached.until) {
 			status = cached.status
 		} else if status, invalid = core.Status(now, image, asked.Preview); asked.Preview == nil {

@@ -82,3 +82,8 @@ func (r Relay) Backup(ctx context.Context, req *controllerv1.BackupRequest) (*co
 func (r Relay) DeclareSettings(ctx context.Context, req *controllerv1.DeclareSettingsRequest) (*controllerv1.DeclareSettingsResponse, error) {
 	return relay(ctx, r, req, true, r.Server.DeclareSettings, controllerClient.DeclareSettings)
 }
+
+// CompareClocks answers or relays.
+func (r Relay) CompareClocks(ctx context.Context, req *controllerv1.CompareClocksRequest) (*controllerv1.CompareClocksResponse, error) {
+	return relay(ctx, r, req, true, r.Server.CompareClocks, controllerClient.CompareClocks)
+}

@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clustersettings"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/stopwatch"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -43,6 +44,9 @@ type Server struct {
 	// ExternalLog is set if the log is in an external etcd.
 	ExternalLog bool
 	Balancing   *Balancing
+	Clocks      clustertime.Tally
+	// Host is the name of this machine.
+	Host string
 
 	joiners   joiners
 	allocator allocator
@@ -228,7 +232,7 @@ func (s *Server) Backup(ctx context.Context, req *controllerv1.BackupRequest) (*
 		if err != nil {
 			return nil, errcode.InvalidConfig.Errorf("controller %d: %v", s.Controller.ID, err)
 		}
-		resp.Sealed = keys.Seal(backup.Of(image, time.Now()))
+		resp.Sealed = keys.Seal(backup.Of(image, s.Controller.Clock.Now()))
 	}
 	return resp, nil
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"time"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -17,7 +16,7 @@ func (s *Server) ReportTenants(ctx context.Context, req *controllerv1.ReportTena
 			return nil, err
 		}
 	}
-	now := time.Now()
+	now := s.Controller.Clock.Now()
 	resp, sustained := s.census.Report(now, s.Feed.Image(), req)
 	var err error
 	if req.GetBatch() != nil {

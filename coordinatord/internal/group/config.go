@@ -52,6 +52,8 @@ type Config struct {
 	// Settings returns the settings of a modern group, including its group configs.
 	Settings func(image metadata.Reader, groupType, id string) Settings
 	Logger   statemachine.Logger
+	// TimeInDoubt, if set, reports whether deletions by age must wait.
+	TimeInDoubt func() bool
 }
 
 // ConsumerConfig is the settings of consumer groups.

@@ -10,6 +10,9 @@ import (
 // expire deletes expired offsets, and empty groups that have none left.
 func (m *Machine) expire(now time.Time, out *Effects) {
 	m.alarms.set(&m.expiry, now.Add(m.config.OffsetsRetentionCheckInterval))
+	if m.config.TimeInDoubt != nil && m.config.TimeInDoubt() {
+		return
+	}
 	out.Split()
 	m.expireProducers(now)
 	before := len(out.Records())

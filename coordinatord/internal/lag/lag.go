@@ -69,7 +69,9 @@ func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []gr
 }
 
 // Measure completes the rows of groups.
-func Measure(ctx context.Context, leaders Leaders, image metadata.Reader, groups []group.Positions, q report.Query) (out report.Result[report.GroupLag]) {
+func Measure(
+	ctx context.Context, leaders Leaders, image metadata.Reader, groups []group.Positions, q report.Query, now func() time.Time,
+) (out report.Result[report.GroupLag]) {
 	partitions, byLeader := map[reader]*partition{}, map[int32][]*partition{}
 	for i := range groups {
 		g := &groups[i]
@@ -99,7 +101,7 @@ func Measure(ctx context.Context, leaders Leaders, image metadata.Reader, groups
 		})
 	}
 	wg.Wait()
-	nowMs := time.Now().UnixMilli()
+	nowMs := now().UnixMilli()
 	for _, g := range groups {
 		out.Rows = append(out.Rows, sum(g, partitions, nowMs, q))
 	}

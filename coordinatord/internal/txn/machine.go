@@ -51,6 +51,8 @@ type Config struct {
 	// Budget counts and limits what tenants keep.
 	Budget budget.Book
 	Logger statemachine.Logger
+	// TimeInDoubt, if set, reports whether deletions by age must wait.
+	TimeInDoubt func() bool
 }
 
 // Machine is the transactions of one shard.

@@ -135,6 +135,9 @@ func (m *Machine) abortTimedOut(now time.Time) {
 
 // expire deletes transactional ids that have been idle for too long.
 func (m *Machine) expire(now time.Time, out *Effects) {
+	if m.config.TimeInDoubt != nil && m.config.TimeInDoubt() {
+		return
+	}
 	out.Split()
 	oldest := now.Add(-m.config.Expiration()).UnixMilli()
 	before := len(out.Records())

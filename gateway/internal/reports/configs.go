@@ -42,5 +42,8 @@ func disagreements(_ context.Context, r request) (out report.Result[report.Disag
 			out.Rows[i] = d.WithoutValues()
 		}
 	}
+	if r.from.WrongClocks != nil {
+		out.Rows = append(out.Rows, r.from.WrongClocks()...)
+	}
 	return out, nil
 }

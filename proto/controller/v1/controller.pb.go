@@ -2217,6 +2217,147 @@ func (x *DeclareSettingsResponse) GetMetadataOffset() int64 {
 	return 0
 }
 
+type CompareClocksRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The process need not be registered yet.
+	Kind ServiceKind `protobuf:"varint,1,opt,name=kind,proto3,enum=chancery.controller.v1.ServiceKind" json:"kind,omitempty"`
+	Id   int32       `protobuf:"varint,2,opt,name=id,proto3" json:"id,omitempty"`
+	Host string      `protobuf:"bytes,3,opt,name=host,proto3" json:"host,omitempty"`
+	// What its system's clock shows.
+	TimeMs        int64 `protobuf:"varint,4,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareClocksRequest) Reset() {
+	*x = CompareClocksRequest{}
+	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareClocksRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareClocksRequest) ProtoMessage() {}
+
+func (x *CompareClocksRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareClocksRequest.ProtoReflect.Descriptor instead.
+func (*CompareClocksRequest) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{31}
+}
+
+func (x *CompareClocksRequest) GetKind() ServiceKind {
+	if x != nil {
+		return x.Kind
+	}
+	return ServiceKind_SERVICE_KIND_UNSPECIFIED
+}
+
+func (x *CompareClocksRequest) GetId() int32 {
+	if x != nil {
+		return x.Id
+	}
+	return 0
+}
+
+func (x *CompareClocksRequest) GetHost() string {
+	if x != nil {
+		return x.Host
+	}
+	return ""
+}
+
+func (x *CompareClocksRequest) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+type CompareClocksResponse struct {
+	state  protoimpl.MessageState `protogen:"open.v1"`
+	TimeMs int64                  `protobuf:"varint,1,opt,name=time_ms,json=timeMs,proto3" json:"time_ms,omitempty"`
+	// No single clock can have decided the time. Nothing is deleted by an unconfirmed one.
+	Confirmed bool `protobuf:"varint,2,opt,name=confirmed,proto3" json:"confirmed,omitempty"`
+	// For how much longer nothing is deleted by age, because the time has jumped ahead.
+	PauseMs int64 `protobuf:"varint,3,opt,name=pause_ms,json=pauseMs,proto3" json:"pause_ms,omitempty"`
+	// The clocks that are off, as a JSON array of Disagreement in services/kafka/report.
+	Disagreements []byte `protobuf:"bytes,4,opt,name=disagreements,proto3" json:"disagreements,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *CompareClocksResponse) Reset() {
+	*x = CompareClocksResponse{}
+	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *CompareClocksResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*CompareClocksResponse) ProtoMessage() {}
+
+func (x *CompareClocksResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use CompareClocksResponse.ProtoReflect.Descriptor instead.
+func (*CompareClocksResponse) Descriptor() ([]byte, []int) {
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{32}
+}
+
+func (x *CompareClocksResponse) GetTimeMs() int64 {
+	if x != nil {
+		return x.TimeMs
+	}
+	return 0
+}
+
+func (x *CompareClocksResponse) GetConfirmed() bool {
+	if x != nil {
+		return x.Confirmed
+	}
+	return false
+}
+
+func (x *CompareClocksResponse) GetPauseMs() int64 {
+	if x != nil {
+		return x.PauseMs
+	}
+	return 0
+}
+
+func (x *CompareClocksResponse) GetDisagreements() []byte {
+	if x != nil {
+		return x.Disagreements
+	}
+	return nil
+}
+
 type RaiseEpochsRequest struct {
 	state         protoimpl.MessageState `protogen:"open.v1"`
 	unknownFields protoimpl.UnknownFields
@@ -2225,7 +2366,7 @@ type RaiseEpochsRequest struct {
 
 func (x *RaiseEpochsRequest) Reset() {
 	*x = RaiseEpochsRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	mi := &file_controller_v1_controller_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2237,7 +2378,7 @@ func (x *RaiseEpochsRequest) String() string {
 func (*RaiseEpochsRequest) ProtoMessage() {}
 
 func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[31]
+	mi := &file_controller_v1_controller_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2250,7 +2391,7 @@ func (x *RaiseEpochsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsRequest.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{31}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{33}
 }
 
 type RaiseEpochsResponse struct {
@@ -2261,7 +2402,7 @@ type RaiseEpochsResponse struct {
 
 func (x *RaiseEpochsResponse) Reset() {
 	*x = RaiseEpochsResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	mi := &file_controller_v1_controller_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2273,7 +2414,7 @@ func (x *RaiseEpochsResponse) String() string {
 func (*RaiseEpochsResponse) ProtoMessage() {}
 
 func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[32]
+	mi := &file_controller_v1_controller_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2286,7 +2427,7 @@ func (x *RaiseEpochsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseEpochsResponse.ProtoReflect.Descriptor instead.
 func (*RaiseEpochsResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{32}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{34}
 }
 
 type BackupRequest struct {
@@ -2299,7 +2440,7 @@ type BackupRequest struct {
 
 func (x *BackupRequest) Reset() {
 	*x = BackupRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[33]
+	mi := &file_controller_v1_controller_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2311,7 +2452,7 @@ func (x *BackupRequest) String() string {
 func (*BackupRequest) ProtoMessage() {}
 
 func (x *BackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[33]
+	mi := &file_controller_v1_controller_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2324,7 +2465,7 @@ func (x *BackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupRequest.ProtoReflect.Descriptor instead.
 func (*BackupRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{33}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *BackupRequest) GetKnownOffset() int64 {
@@ -2345,7 +2486,7 @@ type BackupResponse struct {
 
 func (x *BackupResponse) Reset() {
 	*x = BackupResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[34]
+	mi := &file_controller_v1_controller_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2357,7 +2498,7 @@ func (x *BackupResponse) String() string {
 func (*BackupResponse) ProtoMessage() {}
 
 func (x *BackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[34]
+	mi := &file_controller_v1_controller_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2370,7 +2511,7 @@ func (x *BackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupResponse.ProtoReflect.Descriptor instead.
 func (*BackupResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{34}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *BackupResponse) GetOffset() int64 {
@@ -2400,7 +2541,7 @@ type ReportQuotasRequest struct {
 
 func (x *ReportQuotasRequest) Reset() {
 	*x = ReportQuotasRequest{}
-	mi := &file_controller_v1_controller_proto_msgTypes[35]
+	mi := &file_controller_v1_controller_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2412,7 +2553,7 @@ func (x *ReportQuotasRequest) String() string {
 func (*ReportQuotasRequest) ProtoMessage() {}
 
 func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[35]
+	mi := &file_controller_v1_controller_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2425,7 +2566,7 @@ func (x *ReportQuotasRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasRequest.ProtoReflect.Descriptor instead.
 func (*ReportQuotasRequest) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{35}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *ReportQuotasRequest) GetGatewayId() int32 {
@@ -2476,7 +2617,7 @@ type QuotaUsage struct {
 
 func (x *QuotaUsage) Reset() {
 	*x = QuotaUsage{}
-	mi := &file_controller_v1_controller_proto_msgTypes[36]
+	mi := &file_controller_v1_controller_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2488,7 +2629,7 @@ func (x *QuotaUsage) String() string {
 func (*QuotaUsage) ProtoMessage() {}
 
 func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[36]
+	mi := &file_controller_v1_controller_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2501,7 +2642,7 @@ func (x *QuotaUsage) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaUsage.ProtoReflect.Descriptor instead.
 func (*QuotaUsage) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{36}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *QuotaUsage) GetId() uint64 {
@@ -2600,7 +2741,7 @@ type ReportQuotasResponse struct {
 
 func (x *ReportQuotasResponse) Reset() {
 	*x = ReportQuotasResponse{}
-	mi := &file_controller_v1_controller_proto_msgTypes[37]
+	mi := &file_controller_v1_controller_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2612,7 +2753,7 @@ func (x *ReportQuotasResponse) String() string {
 func (*ReportQuotasResponse) ProtoMessage() {}
 
 func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[37]
+	mi := &file_controller_v1_controller_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2625,7 +2766,7 @@ func (x *ReportQuotasResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportQuotasResponse.ProtoReflect.Descriptor instead.
 func (*ReportQuotasResponse) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{37}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *ReportQuotasResponse) GetLearning() bool {
@@ -2659,7 +2800,7 @@ type QuotaGrant struct {
 
 func (x *QuotaGrant) Reset() {
 	*x = QuotaGrant{}
-	mi := &file_controller_v1_controller_proto_msgTypes[38]
+	mi := &file_controller_v1_controller_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2671,7 +2812,7 @@ func (x *QuotaGrant) String() string {
 func (*QuotaGrant) ProtoMessage() {}
 
 func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
-	mi := &file_controller_v1_controller_proto_msgTypes[38]
+	mi := &file_controller_v1_controller_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2684,7 +2825,7 @@ func (x *QuotaGrant) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use QuotaGrant.ProtoReflect.Descriptor instead.
 func (*QuotaGrant) Descriptor() ([]byte, []int) {
-	return file_controller_v1_controller_proto_rawDescGZIP(), []int{38}
+	return file_controller_v1_controller_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *QuotaGrant) GetId() uint64 {
@@ -2899,7 +3040,17 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x0eincarnation_id\x18\x03 \x01(\fR\rincarnationId\x12\x12\n" +
 	"\x04file\x18\x04 \x01(\fR\x04file\"B\n" +
 	"\x17DeclareSettingsResponse\x12'\n" +
-	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\"\x14\n" +
+	"\x0fmetadata_offset\x18\x01 \x01(\x03R\x0emetadataOffset\"\x8c\x01\n" +
+	"\x14CompareClocksRequest\x127\n" +
+	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
+	"\x02id\x18\x02 \x01(\x05R\x02id\x12\x12\n" +
+	"\x04host\x18\x03 \x01(\tR\x04host\x12\x17\n" +
+	"\atime_ms\x18\x04 \x01(\x03R\x06timeMs\"\x8f\x01\n" +
+	"\x15CompareClocksResponse\x12\x17\n" +
+	"\atime_ms\x18\x01 \x01(\x03R\x06timeMs\x12\x1c\n" +
+	"\tconfirmed\x18\x02 \x01(\bR\tconfirmed\x12\x19\n" +
+	"\bpause_ms\x18\x03 \x01(\x03R\apauseMs\x12$\n" +
+	"\rdisagreements\x18\x04 \x01(\fR\rdisagreements\"\x14\n" +
 	"\x12RaiseEpochsRequest\"\x15\n" +
 	"\x13RaiseEpochsResponse\"2\n" +
 	"\rBackupRequest\x12!\n" +
@@ -2946,7 +3097,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\x14SERVICE_KIND_TIERING\x10\x03\x12\x18\n" +
 	"\x14SERVICE_KIND_STORAGE\x10\x04\x12\x1b\n" +
 	"\x17SERVICE_KIND_CONTROLLER\x10\x05\x12\x1a\n" +
-	"\x16SERVICE_KIND_MIRRORING\x10\a\"\x04\b\x06\x10\x062\xf7\t\n" +
+	"\x16SERVICE_KIND_MIRRORING\x10\a\"\x04\b\x06\x10\x062\xe5\n" +
+	"\n" +
 	"\n" +
 	"Controller\x12I\n" +
 	"\x06Handle\x12\x1c.chancery.common.v1.Envelope\x1a!.chancery.common.v1.EnvelopeReply\x12r\n" +
@@ -2962,7 +3114,8 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\vReportLinks\x12*.chancery.controller.v1.ReportLinksRequest\x1a+.chancery.controller.v1.ReportLinksResponse\x12c\n" +
 	"\n" +
 	"ReportLoad\x12).chancery.controller.v1.ReportLoadRequest\x1a*.chancery.controller.v1.ReportLoadResponse\x12r\n" +
-	"\x0fDeclareSettings\x12..chancery.controller.v1.DeclareSettingsRequest\x1a/.chancery.controller.v1.DeclareSettingsResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
+	"\x0fDeclareSettings\x12..chancery.controller.v1.DeclareSettingsRequest\x1a/.chancery.controller.v1.DeclareSettingsResponse\x12l\n" +
+	"\rCompareClocks\x12,.chancery.controller.v1.CompareClocksRequest\x1a-.chancery.controller.v1.CompareClocksResponseB@Z>chancery.example/chancery.git/proto/controller/v1;controllerv1b\x06proto3"
 
 var (
 	file_controller_v1_controller_proto_rawDescOnce sync.Once
@@ -2977,7 +3130,7 @@ func file_controller_v1_controller_proto_rawDescGZIP() []byte {
 }
 
 var file_controller_v1_controller_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 43)
+var file_controller_v1_controller_proto_msgTypes = make([]protoimpl.MessageInfo, 45)
 var file_controller_v1_controller_proto_goTypes = []any{
 	(ServiceKind)(0),                 // 0: chancery.controller.v1.ServiceKind
 	(*Endpoint)(nil),                 // 1: chancery.controller.v1.Endpoint
@@ -3011,20 +3164,22 @@ var file_controller_v1_controller_proto_goTypes = []any{
 	(*ReportLoadResponse)(nil),       // 29: chancery.controller.v1.ReportLoadResponse
 	(*DeclareSettingsRequest)(nil),   // 30: chancery.controller.v1.DeclareSettingsRequest
 	(*DeclareSettingsResponse)(nil),  // 31: chancery.controller.v1.DeclareSettingsResponse
-	(*RaiseEpochsRequest)(nil),       // 32: chancery.controller.v1.RaiseEpochsRequest
-	(*RaiseEpochsResponse)(nil),      // 33: chancery.controller.v1.RaiseEpochsResponse
-	(*BackupRequest)(nil),            // 34: chancery.controller.v1.BackupRequest
-	(*BackupResponse)(nil),           // 35: chancery.controller.v1.BackupResponse
-	(*ReportQuotasRequest)(nil),      // 36: chancery.controller.v1.ReportQuotasRequest
-	(*QuotaUsage)(nil),               // 37: chancery.controller.v1.QuotaUsage
-	(*ReportQuotasResponse)(nil),     // 38: chancery.controller.v1.ReportQuotasResponse
-	(*QuotaGrant)(nil),               // 39: chancery.controller.v1.QuotaGrant
-	nil,                              // 40: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
-	nil,                              // 41: chancery.controller.v1.TrafficBatch.TrafficEntry
-	nil,                              // 42: chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
-	nil,                              // 43: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
-	(*v1.Envelope)(nil),              // 44: chancery.common.v1.Envelope
-	(*v1.EnvelopeReply)(nil),         // 45: chancery.common.v1.EnvelopeReply
+	(*CompareClocksRequest)(nil),     // 32: chancery.controller.v1.CompareClocksRequest
+	(*CompareClocksResponse)(nil),    // 33: chancery.controller.v1.CompareClocksResponse
+	(*RaiseEpochsRequest)(nil),       // 34: chancery.controller.v1.RaiseEpochsRequest
+	(*RaiseEpochsResponse)(nil),      // 35: chancery.controller.v1.RaiseEpochsResponse
+	(*BackupRequest)(nil),            // 36: chancery.controller.v1.BackupRequest
+	(*BackupResponse)(nil),           // 37: chancery.controller.v1.BackupResponse
+	(*ReportQuotasRequest)(nil),      // 38: chancery.controller.v1.ReportQuotasRequest
+	(*QuotaUsage)(nil),               // 39: chancery.controller.v1.QuotaUsage
+	(*ReportQuotasResponse)(nil),     // 40: chancery.controller.v1.ReportQuotasResponse
+	(*QuotaGrant)(nil),               // 41: chancery.controller.v1.QuotaGrant
+	nil,                              // 42: chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	nil,                              // 43: chancery.controller.v1.TrafficBatch.TrafficEntry
+	nil,                              // 44: chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
+	nil,                              // 45: chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	(*v1.Envelope)(nil),              // 46: chancery.common.v1.Envelope
+	(*v1.EnvelopeReply)(nil),         // 47: chancery.common.v1.EnvelopeReply
 }
 var file_controller_v1_controller_proto_depIdxs = []int32{
 	0,  // 0: chancery.controller.v1.RegisterServiceRequest.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -3040,11 +3195,11 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	13, // 10: chancery.controller.v1.FollowMetadataResponse.heartbeat:type_name -> chancery.controller.v1.Heartbeat
 	16, // 11: chancery.controller.v1.JoinQuorumResponse.members:type_name -> chancery.controller.v1.QuorumMember
 	0,  // 12: chancery.controller.v1.ReportTenantsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	40, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
+	42, // 13: chancery.controller.v1.ReportTenantsRequest.levels:type_name -> chancery.controller.v1.ReportTenantsRequest.LevelsEntry
 	19, // 14: chancery.controller.v1.ReportTenantsRequest.batch:type_name -> chancery.controller.v1.TrafficBatch
-	41, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
-	42, // 16: chancery.controller.v1.TenantTraffic.cross_zone_bytes:type_name -> chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
-	43, // 17: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
+	43, // 15: chancery.controller.v1.TrafficBatch.traffic:type_name -> chancery.controller.v1.TrafficBatch.TrafficEntry
+	44, // 16: chancery.controller.v1.TenantTraffic.cross_zone_bytes:type_name -> chancery.controller.v1.TenantTraffic.CrossZoneBytesEntry
+	45, // 17: chancery.controller.v1.ReportTenantsResponse.totals:type_name -> chancery.controller.v1.ReportTenantsResponse.TotalsEntry
 	0,  // 18: chancery.controller.v1.ReportLinksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
 	23, // 19: chancery.controller.v1.ReportLinksRequest.unreachable:type_name -> chancery.controller.v1.Peer
 	0,  // 20: chancery.controller.v1.Peer.kind:type_name -> chancery.controller.v1.ServiceKind
@@ -3052,40 +3207,43 @@ var file_controller_v1_controller_proto_depIdxs = []int32{
 	27, // 22: chancery.controller.v1.ReportLoadRequest.topics:type_name -> chancery.controller.v1.TopicLoad
 	28, // 23: chancery.controller.v1.TopicLoad.replicas:type_name -> chancery.controller.v1.ReplicaLoad
 	0,  // 24: chancery.controller.v1.DeclareSettingsRequest.kind:type_name -> chancery.controller.v1.ServiceKind
-	37, // 25: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
-	39, // 26: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
-	18, // 27: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	20, // 28: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
-	18, // 29: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
-	44, // 30: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
-	2,  // 31: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
-	4,  // 32: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
-	6,  // 33: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
-	14, // 34: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
-	36, // 35: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
-	32, // 36: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
-	34, // 37: chancery.controller.v1.Controller.Backup:input_type -> chancery.controller.v1.BackupRequest
-	17, // 38: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
-	22, // 39: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
-	25, // 40: chancery.controller.v1.Controller.ReportLoad:input_type -> chancery.controller.v1.ReportLoadRequest
-	30, // 41: chancery.controller.v1.Controller.DeclareSettings:input_type -> chancery.controller.v1.DeclareSettingsRequest
-	45, // 42: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
-	3,  // 43: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
-	5,  // 44: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
-	8,  // 45: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
-	15, // 46: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
-	38, // 47: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
-	33, // 48: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
-	35, // 49: chancery.controller.v1.Controller.Backup:output_type -> chancery.controller.v1.BackupResponse
-	21, // 50: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
-	24, // 51: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
-	29, // 52: chancery.controller.v1.Controller.ReportLoad:output_type -> chancery.controller.v1.ReportLoadResponse
-	31, // 53: chancery.controller.v1.Controller.DeclareSettings:output_type -> chancery.controller.v1.DeclareSettingsResponse
-	42, // [42:54] is the sub-list for method output_type
-	30, // [30:42] is the sub-list for method input_type
-	30, // [30:30] is the sub-list for extension type_name
-	30, // [30:30] is the sub-list for extension extendee
-	0,  // [0:30] is the sub-list for field type_name
+	0,  // 25: chancery.controller.v1.CompareClocksRequest.kind:type_name -> chancery.controller.v1.ServiceKind
+	39, // 26: chancery.controller.v1.ReportQuotasRequest.usage:type_name -> chancery.controller.v1.QuotaUsage
+	41, // 27: chancery.controller.v1.ReportQuotasResponse.grants:type_name -> chancery.controller.v1.QuotaGrant
+	18, // 28: chancery.controller.v1.ReportTenantsRequest.LevelsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	20, // 29: chancery.controller.v1.TrafficBatch.TrafficEntry.value:type_name -> chancery.controller.v1.TenantTraffic
+	18, // 30: chancery.controller.v1.ReportTenantsResponse.TotalsEntry.value:type_name -> chancery.controller.v1.TenantLevels
+	46, // 31: chancery.controller.v1.Controller.Handle:input_type -> chancery.common.v1.Envelope
+	2,  // 32: chancery.controller.v1.Controller.RegisterService:input_type -> chancery.controller.v1.RegisterServiceRequest
+	4,  // 33: chancery.controller.v1.Controller.ServiceHeartbeat:input_type -> chancery.controller.v1.ServiceHeartbeatRequest
+	6,  // 34: chancery.controller.v1.Controller.FollowMetadata:input_type -> chancery.controller.v1.FollowMetadataRequest
+	14, // 35: chancery.controller.v1.Controller.JoinQuorum:input_type -> chancery.controller.v1.JoinQuorumRequest
+	38, // 36: chancery.controller.v1.Controller.ReportQuotas:input_type -> chancery.controller.v1.ReportQuotasRequest
+	34, // 37: chancery.controller.v1.Controller.RaiseEpochs:input_type -> chancery.controller.v1.RaiseEpochsRequest
+	36, // 38: chancery.controller.v1.Controller.Backup:input_type -> chancery.controller.v1.BackupRequest
+	17, // 39: chancery.controller.v1.Controller.ReportTenants:input_type -> chancery.controller.v1.ReportTenantsRequest
+	22, // 40: chancery.controller.v1.Controller.ReportLinks:input_type -> chancery.controller.v1.ReportLinksRequest
+	25, // 41: chancery.controller.v1.Controller.ReportLoad:input_type -> chancery.controller.v1.ReportLoadRequest
+	30, // 42: chancery.controller.v1.Controller.DeclareSettings:input_type -> chancery.controller.v1.DeclareSettingsRequest
+	32, // 43: chancery.controller.v1.Controller.CompareClocks:input_type -> chancery.controller.v1.CompareClocksRequest
+	47, // 44: chancery.controller.v1.Controller.Handle:output_type -> chancery.common.v1.EnvelopeReply
+	3,  // 45: chancery.controller.v1.Controller.RegisterService:output_type -> chancery.controller.v1.RegisterServiceResponse
+	5,  // 46: chancery.controller.v1.Controller.ServiceHeartbeat:output_type -> chancery.controller.v1.ServiceHeartbeatResponse
+	8,  // 47: chancery.controller.v1.Controller.FollowMetadata:output_type -> chancery.controller.v1.FollowMetadataResponse
+	15, // 48: chancery.controller.v1.Controller.JoinQuorum:output_type -> chancery.controller.v1.JoinQuorumResponse
+	40, // 49: chancery.controller.v1.Controller.ReportQuotas:output_type -> chancery.controller.v1.ReportQuotasResponse
+	35, // 50: chancery.controller.v1.Controller.RaiseEpochs:output_type -> chancery.controller.v1.RaiseEpochsResponse
+	37, // 51: chancery.controller.v1.Controller.Backup:output_type -> chancery.controller.v1.BackupResponse
+	21, // 52: chancery.controller.v1.Controller.ReportTenants:output_type -> chancery.controller.v1.ReportTenantsResponse
+	24, // 53: chancery.controller.v1.Controller.ReportLinks:output_type -> chancery.controller.v1.ReportLinksResponse
+	29, // 54: chancery.controller.v1.Controller.ReportLoad:output_type -> chancery.controller.v1.ReportLoadResponse
+	31, // 55: chancery.controller.v1.Controller.DeclareSettings:output_type -> chancery.controller.v1.DeclareSettingsResponse
+	33, // 56: chancery.controller.v1.Controller.CompareClocks:output_type -> chancery.controller.v1.CompareClocksResponse
+	44, // [44:57] is the sub-list for method output_type
+	31, // [31:44] is the sub-list for method input_type
+	31, // [31:31] is the sub-list for extension type_name
+	31, // [31:31] is the sub-list for extension extendee
+	0,  // [0:31] is the sub-list for field type_name
 }
 
 func init() { file_controller_v1_controller_proto_init() }
@@ -3101,14 +3259,14 @@ func file_controller_v1_controller_proto_init() {
 		(*FollowMetadataResponse_Batch)(nil),
 		(*FollowMetadataResponse_Heartbeat)(nil),
 	}
-	file_controller_v1_controller_proto_msgTypes[38].OneofWrappers = []any{}
+	file_controller_v1_controller_proto_msgTypes[40].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_controller_v1_controller_proto_rawDesc), len(file_controller_v1_controller_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   43,
+			NumMessages:   45,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

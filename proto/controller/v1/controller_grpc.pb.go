@@ -34,6 +34,7 @@ const (
 	Controller_ReportLinks_FullMethodName      = "/chancery.controller.v1.Controller/ReportLinks"
 	Controller_ReportLoad_FullMethodName       = "/chancery.controller.v1.Controller/ReportLoad"
 	Controller_DeclareSettings_FullMethodName  = "/chancery.controller.v1.Controller/DeclareSettings"
+	Controller_CompareClocks_FullMethodName    = "/chancery.controller.v1.Controller/CompareClocks"
 )
 
 // ControllerClient is the client API for Controller service.
@@ -72,6 +73,8 @@ type ControllerClient interface {
 	ReportLoad(ctx context.Context, in *ReportLoadRequest, opts ...grpc.CallOption) (*ReportLoadResponse, error)
 	// DeclareSettings stores what a registered member's properties file says. Releases before 0.9 do not serve it.
 	DeclareSettings(ctx context.Context, in *DeclareSettingsRequest, opts ...grpc.CallOption) (*DeclareSettingsResponse, error)
+	// CompareClocks exchanges a process's time for the cluster's. Nothing is stored. Releases before 0.9 do not serve it.
+	CompareClocks(ctx context.Context, in *CompareClocksRequest, opts ...grpc.CallOption) (*CompareClocksResponse, error)
 }
 
 type controllerClient struct {
@@ -205,6 +208,16 @@ func (c *controllerClient) DeclareSettings(ctx context.Context, in *DeclareSetti
 	return out, nil
 }
 
+func (c *controllerClient) CompareClocks(ctx context.Context, in *CompareClocksRequest, opts ...grpc.CallOption) (*CompareClocksResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(CompareClocksResponse)
+	err := c.cc.Invoke(ctx, Controller_CompareClocks_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // ControllerServer is the server API for Controller service.
 // All implementations must embed UnimplementedControllerServer
 // for forward compatibility.
@@ -241,6 +254,8 @@ type ControllerServer interface {
 	ReportLoad(context.Context, *ReportLoadRequest) (*ReportLoadResponse, error)
 	// DeclareSettings stores what a registered member's properties file says. Releases before 0.9 do not serve it.
 	DeclareSettings(context.Context, *DeclareSettingsRequest) (*DeclareSettingsResponse, error)
+	// CompareClocks exchanges a process's time for the cluster's. Nothing is stored. Releases before 0.9 do not serve it.
+	CompareClocks(context.Context, *CompareClocksRequest) (*CompareClocksResponse, error)
 	mustEmbedUnimplementedControllerServer()
 }
 
@@ -286,6 +301,9 @@ func (UnimplementedControllerServer) ReportLoad(context.Context, *ReportLoadRequ
 }
 func (UnimplementedControllerServer) DeclareSettings(context.Context, *DeclareSettingsRequest) (*DeclareSettingsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method DeclareSettings not implemented")
+}
+func (UnimplementedControllerServer) CompareClocks(context.Context, *CompareClocksRequest) (*CompareClocksResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method CompareClocks not implemented")
 }
 func (UnimplementedControllerServer) mustEmbedUnimplementedControllerServer() {}
 func (UnimplementedControllerServer) testEmbeddedByValue()                    {}
@@ -513,6 +531,24 @@ func _Controller_DeclareSettings_Handler(srv interface{}, ctx context.Context, d
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Controller_CompareClocks_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(CompareClocksRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(ControllerServer).CompareClocks(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Controller_CompareClocks_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(ControllerServer).CompareClocks(ctx, req.(*CompareClocksRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Controller_ServiceDesc is the grpc.ServiceDesc for Controller service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -563,6 +599,10 @@ var Controller_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "DeclareSettings",
 			Handler:    _Controller_DeclareSettings_Handler,
+		},
+		{
+			MethodName: "CompareClocks",
+			Handler:    _Controller_CompareClocks_Handler,
 		},
 	},
 	Streams: []grpc.StreamDesc{

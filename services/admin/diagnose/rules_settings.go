@@ -70,6 +70,16 @@ var disagreementFindings = map[report.DisagreementKind]Finding{
 		Cause: "Each process takes it from its own file, so the result depends on which of them does the work.",
 		Next:  "Give the files the same value, and restart the processes that you changed.",
 	},
+	report.WrongClock: {
+		Severity: Warning, Check: "clock-wrong", Summary: "The clock of a process disagrees with the cluster",
+		Cause: "The process goes by the cluster's time, but certificates and the object store's signatures depend on its own clock.",
+		Next:  "Correct that machine's clock, and check its time service. No restart is needed.",
+	},
+	report.TimeJumped: {
+		Severity: Warning, Check: "clock-jumped", Summary: "The cluster's time has jumped ahead",
+		Cause: "Most clocks were set forward together, or the machine was suspended.",
+		Next:  "If the time is wrong, correct the clocks before deletions resume. Otherwise do nothing.",
+	},
 	report.Unread: {
 		Severity: Info, Check: "setting-unread", Summary: "A key is in the file of a service that does not read it",
 		Cause: "No process that reads the key has it.", Next: "Move the line, or remove it.",
@@ -80,14 +90,14 @@ var disagreementFindings = map[report.DisagreementKind]Finding{
 	},
 }
 
-// checkSettings reports where the processes' files differ.
+// checkSettings reports where the processes' files or clocks differ.
 func checkSettings(f *facts, c *findings) {
 	for _, d := range f.disagreements {
 		finding, known := disagreementFindings[d.Kind]
 		if !known {
 			finding = disagreementFindings[report.Mismatch]
 		}
-		finding.Runbook = "settings-differ"
+		finding.Runbook = d.Runbook()
 		c.add(finding, "", "%s", plain(d.String()))
 	}
 }

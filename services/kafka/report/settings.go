@@ -13,7 +13,7 @@ const (
 	IgnoredConfigs Kind[IgnoredConfig] = "ignored-configs"
 	// Settings has the value in force of each cluster-wide setting. It needs DescribeConfigs instead.
 	Settings Kind[Setting] = "settings"
-	// Disagreements lists where the processes' files differ. Without DescribeConfigs, it hides the values.
+	// Disagreements lists where the processes' files or clocks differ. Without DescribeConfigs, it hides the files' values.
 	Disagreements Kind[Disagreement] = "disagreements"
 )
 
@@ -74,9 +74,13 @@ const (
 	Unread DisagreementKind = "unread"
 	// Undeclared means that a process has not sent its settings. It has no key.
 	Undeclared DisagreementKind = "undeclared"
+	// WrongClock means that a process's clock is off, so that it goes by the cluster's time.
+	WrongClock DisagreementKind = "wrong-clock"
+	// TimeJumped means that most clocks have jumped ahead. Nothing is deleted by age until the other value.
+	TimeJumped DisagreementKind = "time-jumped"
 )
 
-// Disagreement is a difference between the file of a process, and the cluster or another process.
+// Disagreement is a difference between the file or the clock of a process, and the cluster or another process.
 type Disagreement struct {
 	Kind       DisagreementKind `json:"kind"`
 	Key        string           `json:"key,omitempty"`
@@ -94,6 +98,14 @@ func (d Disagreement) WithoutValues() Disagreement {
 	return d
 }
 
+// Runbook names the page that says what to do.
+func (d Disagreement) Runbook() string {
+	if d.Kind == WrongClock || d.Kind == TimeJumped {
+		return "clocks-differ"
+	}
+	return "settings-differ"
+}
+
 // String describes the disagreement.
 func (d Disagreement) String() string {
 	difference := fmt.Sprintf("%s has %s, but %s has %s", d.Process, cmp.Or(d.Value, "none"), d.Other, cmp.Or(d.OtherValue, "none"))
@@ -102,7 +114,9 @@ func (d Disagreement) String() string {
 		return d.Process + " has not sent its settings"
 	case Unread:
 		return fmt.Sprintf("%s: it is in the file of %s, but belongs in the files of %s", d.Key, d.Process, d.Service)
-	case Mismatch:
+	case TimeJumped:
+		return fmt.Sprintf("%s: the time has jumped ahead and is now %s, so nothing is deleted by age until %s", d.Key, d.Value, d.OtherValue)
+	case Mismatch, WrongClock:
 		return d.Key + ": " + difference
 	default:
 		return fmt.Sprintf("%s: %s; it belongs in the files of %s", d.Key, difference, d.Service)

@@ -37,6 +37,8 @@ type Gatherer struct {
 	Reaches func(metadata.Member) bool
 	// Usage already has the tenants' totals over the cluster.
 	Usage *tenantusage.Meter
+	// WrongClocks, if set, returns the clocks that disagree with the cluster.
+	WrongClocks func() []report.Disagreement
 }
 
 // Gather asks all unfenced instances of a service at once, and concatenates their rows.

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/stopwatch"
 )
@@ -57,6 +58,8 @@ type Config[C, R, A any] struct {
 	// OnServing is called each time the shard has loaded and serves.
 	OnServing func()
 	Logger    *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Stats counts what a shard has done. The fields may be read at any time.
@@ -315,7 +318,7 @@ func (s *Shard[C, R, A]) end(err error) {
 
 // load replays the log into a new machine.
 func (s *Shard[C, R, A]) load(ctx context.Context) (*core[C, R, A], error) {
-	began := time.Now()
+	began := s.config.Clock.Now()
 	c := &core[C, R, A]{
 		machine:       s.config.New(),
 		codec:         s.config.Codec,
@@ -344,7 +347,7 @@ func (s *Shard[C, R, A]) load(ctx context.Context) (*core[C, R, A], error) {
 	}
 	c.effects.Reset()
 	c.end = end
-	now := time.Now()
+	now := s.config.Clock.Now()
 	c.machine.Loaded(now, &c.effects)
 	c.carryOut(now)
 	s.stats.Loads.Add(1)
@@ -361,7 +364,7 @@ func (s *Shard[C, R, A]) serve(ctx context.Context, c *core[C, R, A]) error {
 	defer timer.Stop()
 	for {
 		requests, result, leaving := s.take()
-		now := time.Now()
+		now := s.config.Clock.Now()
 		if result != nil {
 			if err := s.settle(now, c, result); err != nil {
 				s.putBack(requests)

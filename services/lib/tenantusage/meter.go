@@ -10,6 +10,7 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -36,6 +37,8 @@ type Config struct {
 	// Report calls the active controller.
 	Report func(context.Context, *controllerv1.ReportTenantsRequest) (*controllerv1.ReportTenantsResponse, error)
 	Logger *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Sizes lists what a service holds of a limit. A topic may occur many times.
@@ -110,6 +113,7 @@ func (m *Meter) refresh() <-chan struct{} {
 
 // Start begins to report.
 func (m *Meter) Start(ctx context.Context) error {
+	m.cutAt = m.config.Clock.Now() // The cluster's time was not known when the meter was created.
 	ctx, m.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	m.running.Go(func() {
 		regular := time.NewTimer(lifecycle.UntilTick(time.Now(), reportInterval))
@@ -138,7 +142,7 @@ func (m *Meter) Start(ctx context.Context) error {
 func (m *Meter) Stop(ctx context.Context) error {
 	m.cancel()
 	m.running.Wait()
-	for m.cut(time.Now()); len(m.batches) > 0; {
+	for m.cut(m.config.Clock.Now()); len(m.batches) > 0; {
 		if err := m.report(ctx); err != nil {
 			m.config.Logger.Warn("stopping with traffic that may be missing from the tenants' usage report", "traffic", m.batches, "error", err)
 			break
@@ -155,7 +159,7 @@ func (*Meter) Ready() error { return nil }
 
 // sample asks the sources, measures the rates, and cuts a batch if one is due.
 func (m *Meter) sample() {
-	now, tenants := time.Now(), m.config.Image().Tenants()
+	now, tenants := m.config.Clock.Now(), m.config.Image().Tenants()
 	if dayOf(now) != dayOf(m.cutAt) || len(m.batches) == 0 && now.Sub(m.cutAt) >= billInterval(tenants) {
 		m.cut(now)
 	}

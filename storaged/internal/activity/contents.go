@@ -46,7 +46,7 @@ func (m *Monitor) describeContents(r *replica.Replica, read *report.ReplicaRead,
 	row.Compacted = l.Compacted() || l.CleanedTo() > 0
 	from, reads := read.From[m.id]
 	if !reads {
-		row.RetainedOffset, err = retainedOffset(l, v)
+		row.RetainedOffset, err = retainedOffset(l, v, m.replicas.Env().Clock.Now())
 		return err
 	}
 	if row.NextOffset = from; from >= v.LastStable {
@@ -66,12 +66,12 @@ func (m *Monitor) describeContents(r *replica.Replica, read *report.ReplicaRead,
 }
 
 // retainedOffset leaves a minute for the clocks of the other replicas. What a size limit keeps depends on where they roll.
-func retainedOffset(l *log.Log, v *replica.View) (int64, error) {
+func retainedOffset(l *log.Log, v *replica.View, now time.Time) (int64, error) {
 	switch c := l.Config(); {
 	case !c.CleanupDelete || c.RetentionMs < 0 && c.RetentionBytes < 0:
 		return v.LogStart, nil
 	case c.RetentionBytes < 0:
-		if first, found, err := l.OffsetForTimestamp(max(0, time.Now().Add(time.Minute).UnixMilli()-c.RetentionMs)); found || err != nil {
+		if first, found, err := l.OffsetForTimestamp(max(0, now.Add(time.Minute).UnixMilli()-c.RetentionMs)); found || err != nil {
 			return first.Offset, err
 		}
 	}

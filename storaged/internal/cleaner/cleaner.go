@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -70,6 +71,8 @@ type Options struct {
 	Failed func(Target, error)
 	Codecs *recordbatch.Codecs
 	Logger *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Cleaner cleans the compacted logs of a node.
@@ -147,7 +150,10 @@ func (c *Cleaner) run(ctx context.Context, thread int, config Config) {
 
 // cleanNext cleans the log that needs it most, and reports whether there was one.
 func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filter *recordbatch.Filter) bool {
-	next := c.grab(time.Now())
+	if c.o.Clock.InDoubt() { // A pass expires tombstones, and dates those that it keeps.
+		return false
+	}
+	next := c.grab(c.o.Clock.Now())
 	if next == nil {
 		return false
 	}
@@ -174,7 +180,7 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 
 // cleanOne runs a pass, and reports whether the thread can go on without a pause.
 func (c *Cleaner) cleanOne(ctx context.Context, thread int, next *candidate, limits Limits, filter *recordbatch.Filter) bool {
-	began, rewrites := time.Now(), next.log.Rewrites()
+	began, rewrites := c.o.Clock.Now(), next.log.Rewrites()
 	stats, end, err := c.clean(ctx, next, limits, filter, began)
 	switch {
 	case err == nil:
@@ -332,7 +338,7 @@ func (c *Cleaner) Metrics() Metrics {
 		read, written = read+s.BytesRead, written+s.BytesWritten
 	}
 	m.CleanerRecopyPercent = 100 * written / max(1, read)
-	now := time.Now()
+	now := c.o.Clock.Now()
 	for t := range c.uncleanable {
 		m.UncleanablePartitions[t.LogDir()]++
 		if l := t.Log(); l != nil {

@@ -405,6 +405,9 @@ func (a *appender) flush() error {
 	if err == nil {
 		_, err = f.WriteBuffers(a.buffers, s.size)
 	}
+	if err == nil && a.maxTime < 0 && l.clock.Offset() != 0 { // Records without timestamps expire by their file's time.
+		err = l.dir.fs.Chtimes(s.path(logSuffix), l.now())
+	}
 	if err == nil {
 		err = l.makeRoom(&s.offsets, a.offsets)
 	}

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/leaderepoch"
@@ -87,6 +88,8 @@ type Options struct {
 	// CheckpointsLowered, if set, is called before a cut below the recovery point, the log start, the cleaner's offset or the high
 	// watermark. Their checkpoints must be written by the time it returns.
 	CheckpointsLowered func()
+	// Clock says whether Now is in doubt, and whether the times of files are off; nil means neither.
+	Clock *clustertime.Clock
 }
 
 func (o *Options) fill() {
@@ -135,6 +138,7 @@ type Log struct {
 	codecs        *recordbatch.Codecs
 	pools         *Pools
 	now           func() time.Time
+	clock         *clustertime.Clock
 	after         func(time.Duration, func())
 	jitter        func(int64) int64
 	rolled        func()
@@ -224,6 +228,7 @@ func newLog(o *Options) *Log {
 		codecs:        o.Codecs,
 		pools:         o.Pools,
 		now:           o.Now,
+		clock:         o.Clock,
 		after:         o.After,
 		jitter:        o.Jitter,
 		rolled:        o.Rolled,

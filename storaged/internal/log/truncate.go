@@ -390,7 +390,7 @@ func (l *Log) deleteBySize(maxBytes int64) error {
 }
 
 func (l *Log) deleteByTime(now time.Time, maxMs int64) error {
-	if maxMs < 0 {
+	if maxMs < 0 || l.clock.InDoubt() {
 		return nil
 	}
 	return l.deleteWhile(fmt.Sprintf("they are older than the retention of %d ms", maxMs), func(i int) (bool, error) {

@@ -74,7 +74,7 @@ func (n *Node) appendMarkers(ctx context.Context, m *kmsg.WriteTxnMarkersRequest
 	if m.Committed {
 		marker.Type = recordbatch.Commit
 	}
-	now := time.Now()
+	now := n.replicas.Env().Clock.Now()
 	for i := range parts {
 		batch := recordbatch.MarkerBatch(m.ProducerID, m.ProducerEpoch, marker.EndTxnMarker, now.UnixMilli())
 		parts[i].Records = storage.Buffers{mem.SliceBuffer(batch)}

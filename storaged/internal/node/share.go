@@ -15,6 +15,7 @@ const shareMetadataWait = 500 * time.Millisecond
 // serveShares must precede the listener that ends waits for an image, so that those requests see the image's group configs.
 func (n *Node) serveShares() {
 	n.shares = share.NewManager(share.Config{
+		Clock:    n.replicas.Env().Clock,
 		Services: n.o.Share, Find: n.find, Image: n.replicas.Applied, Node: n.replicas.Config, Codecs: n.replicas.Env().Codecs, Logger: n.o.Logger,
 	})
 	n.replicas.OnApplied(n.shares.ImageApplied)

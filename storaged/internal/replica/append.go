@@ -36,7 +36,7 @@ func (r *Replica) Append(op *AppendOp, index int) {
 // appendAll validates appends in order and writes the accepted ones together.
 func (r *Replica) appendAll(events []event) {
 	now := r.env.now()
-	r.rules.NowMs = now.UnixMilli()
+	r.setTimeRules(now)
 	for i := range events {
 		a := events[i].append
 		// Markers and mirrored batches are judged against the log itself, so nothing may be staged before them.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -62,6 +63,8 @@ type Env struct {
 	Damaged func(*Replica) bool
 	// Now is the node's clock; nil means the system clock.
 	Now func() time.Time
+	// Clock has the cluster's time, which Now returns outside simulations.
+	Clock *clustertime.Clock
 
 	scratches          sync.Pool
 	decompressions     *ratelimit.Slots

@@ -3,10 +3,14 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"math"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/producerstate"
 )
@@ -193,8 +197,6 @@ func (r *Replica) makeRules() {
 		MaxDecompressedBytes: decompressedBytes,
 		SegmentBytes:         c.SegmentBytes,
 		Compacted:            c.CleanupCompact,
-		TimestampBeforeMaxMs: c.MessageTimestampBeforeMaxMs,
-		TimestampAfterMaxMs:  c.MessageTimestampAfterMaxMs,
 		HeaderOnly:           r.env.HeaderOnly,
 	}
 	if c.MessageTimestampType == "LogAppendTime" {
@@ -202,6 +204,19 @@ func (r *Replica) makeRules() {
 	}
 	rules.Recompress, rules.Codec, rules.Level = codecOf(c)
 	r.rules = rules
+}
+
+// setTimeRules sets the range of timestamps that the next batches may have.
+func (r *Replica) setTimeRules(now time.Time) {
+	r.rules.NowMs = now.UnixMilli()
+	if internaltopic.Is(r.topic) { // A refusal would stop the groups of a coordinator whose clock is off.
+		r.rules.TimestampBeforeMaxMs, r.rules.TimestampAfterMaxMs = math.MaxInt64, math.MaxInt64
+		return
+	}
+	// The system's clock counts too. When a suspended machine resumes, that is right before the cluster's time is.
+	aheadMs := r.env.Clock.Offset().Milliseconds()
+	r.rules.TimestampBeforeMaxMs = saturate.Add(r.config.MessageTimestampBeforeMaxMs, max(0, -aheadMs))
+	r.rules.TimestampAfterMaxMs = saturate.Add(r.config.MessageTimestampAfterMaxMs, max(0, aheadMs))
 }
 
 // codecOf reads compression.type and the matching compression level.

@@ -10,6 +10,7 @@ import (
 // newCleaner creates the cleaner of the node's logs. It is started with the other tasks.
 func newCleaner(s *Set) *cleaner.Cleaner {
 	return cleaner.New(cleaner.Options{
+		Clock: s.o.Clock,
 		Targets: func() []cleaner.Target {
 			var out []cleaner.Target
 			damaged := s.damagedReplicas()

@@ -251,7 +251,7 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 	return log.Options{
 		Dir: dir.Path(), Topic: topic, Partition: k.Partition, TopicID: k.TopicID, Config: config,
 		ProducerIDExpiration: s.config.Load().Duration("producer.id.expiration.ms"),
-		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, Logger: s.o.Logger,
+		Codecs:               s.env.Codecs, Pools: &s.pools, FS: disk, Now: s.o.Clock.Now, Clock: s.o.Clock, Logger: s.o.Logger,
 		After:              func(delay time.Duration, remove func()) { dir.Volume().RemoveAfter(topic, delay, remove) },
 		MaxSegmentBytes:    s.segmentLimitOf(topic),
 		MinSegmentAge:      minSegmentAgeOf(topic),

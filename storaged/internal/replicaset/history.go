@@ -101,7 +101,10 @@ func (s *Set) refillLeader(ctx context.Context, r *replica.Replica, v *replica.V
 		}
 		return found.GetOffset(), nil
 	}
-	start, err := refill.Start(ctx, r, e, time.Now())
+	if s.o.Clock.InDoubt() {
+		return errors.New("the cluster's time is in doubt, so it is not known which records have expired")
+	}
+	start, err := refill.Start(ctx, r, e, s.o.Clock.Now())
 	if err != nil {
 		return err
 	}

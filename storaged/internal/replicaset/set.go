@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -72,6 +73,8 @@ type Options struct {
 	Heartbeat func()
 	Fatal     func(error)
 	Logger    *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Set is the replicas of one node. It is safe for concurrent use.
@@ -166,7 +169,7 @@ func New(o Options) *Set {
 			Ask:    s.verifier.Ask,
 			Verify: func() bool { return s.config.Load().Bool("transaction.partition.verification.enable") },
 		},
-		Host: s, Usage: o.Usage,
+		Host: s, Usage: o.Usage, Now: o.Clock.Now, Clock: o.Clock,
 		Damaged: func(r *replica.Replica) bool { return slices.Contains(s.damagedReplicas(), r) },
 		Machine: partition.Config{
 			Self:              o.ID,

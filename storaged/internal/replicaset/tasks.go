@@ -130,7 +130,7 @@ func (s *Set) writeIndexes() {
 
 // retain applies retention to the selected logs, except on disks that hang.
 func (s *Set) retain(selected func(*replica.Replica) bool) {
-	now := time.Now()
+	now := s.o.Clock.Now()
 	for _, r := range s.All() {
 		if s.ctx.Err() == nil && selected(r) && !r.Disk().Hung {
 			s.await(r.Dir(), r.Retain(now))
@@ -140,7 +140,10 @@ func (s *Set) retain(selected func(*replica.Replica) bool) {
 
 // expireProducers forgets producers that have not written for producer.id.expiration.ms.
 func (s *Set) expireProducers() {
-	now, after := time.Now(), s.config.Load().Duration("producer.id.expiration.ms")
+	if s.o.Clock.InDoubt() {
+		return
+	}
+	now, after := s.o.Clock.Now(), s.config.Load().Duration("producer.id.expiration.ms")
 	onDisks(s.All(), func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
 			l.Producers().Expire(now, after)

@@ -88,7 +88,7 @@ func (s *Set) evictProducers() {
 		tally := s.o.Usage.Of(p)
 		crowded[p] = tally.IsCrowded(tenant.ProducerIDs) || tenant.IsCrowded(n, tally.Limit(tenant.ProducerIDs))
 	}
-	now := time.Now()
+	now := s.o.Clock.Now()
 	onDisks(replicas, func(r *replica.Replica) {
 		if l := r.Log(); l != nil {
 			evicted := l.Producers().Evict(now, tenant.IdleAfter, crowded[tenant.PrefixOf(r.Topic())])

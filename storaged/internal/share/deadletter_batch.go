@@ -4,7 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"time"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -45,7 +44,7 @@ type letterBatch struct {
 
 func newLetterBatch(p *partition, sourceTopic string, maxBytes int, copying bool, try *forwarding) *letterBatch {
 	return &letterBatch{
-		partition: p, sourceTopic: sourceTopic, maxBytes: maxBytes, copying: copying, timestampMs: time.Now().UnixMilli(),
+		partition: p, sourceTopic: sourceTopic, maxBytes: maxBytes, copying: copying, timestampMs: p.manager.config.Clock.Now().UnixMilli(),
 		builder: recordbatch.NewBuilder(nil, recordbatch.NewOptions()), try: try,
 	}
 }

@@ -27,6 +27,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -74,6 +75,8 @@ type Config struct {
 	Node   func() *configdef.Node
 	Codecs *recordbatch.Codecs
 	Logger *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Manager holds the share-partitions of a node. It is safe for concurrent use.

@@ -104,7 +104,7 @@ func (p *partition) readState() (sharestate.State, error) {
 	}
 	if state.StartOffset < 0 {
 		// The start is stored before anything is delivered. Another leader would resolve "latest" again, and skip records.
-		if state.StartOffset, err = p.findOffset(p.settings().StartTimestamp(time.Now())); err == nil {
+		if state.StartOffset, err = p.findOffset(p.settings().StartTimestamp(p.manager.config.Clock.Now())); err == nil {
 			_, err = p.callCoordinator(kmsg.WriteShareGroupState, state)
 		}
 		return state, err

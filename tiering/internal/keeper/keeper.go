@@ -61,6 +61,8 @@ type Env struct {
 	Now     func() time.Time
 	NewID   func() uuid.UUID
 	Logger  *slog.Logger
+	// TimeInDoubt, if set, reports whether deletions by age must wait.
+	TimeInDoubt func() bool
 }
 
 // Pass is one round of maintenance on one partition.
@@ -218,6 +220,9 @@ func (p *Pass) expire(ctx context.Context, lag *Lag) error {
 	limits := remotestate.Limits{Ms: -1, Bytes: -1}
 	if p.Config.CleanupDelete {
 		limits = remotestate.Limits{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}
+	}
+	if p.Env.TimeInDoubt != nil && p.Env.TimeInDoubt() {
+		limits.Ms = -1
 	}
 	gone := remotestate.Expire(&p.line, &p.leader.log, limits, localBytes, p.Env.Now().UnixMilli())
 	lag.CountRemote(p.view)

@@ -136,7 +136,7 @@ func (b Bucket) list(ctx context.Context, prefix string) ([]blob.Info, error) {
 
 // FindCluster returns the bucket's cluster id if that has points, or else the id of the only cluster under the prefix.
 func (b Bucket) FindCluster(ctx context.Context) (string, error) {
-	if oldest, _ := b.oldest(ctx); oldest > 0 { // The next request fails too if this one has.
+	if oldest, _ := b.oldest(ctx); oldest.id > 0 { // The next request fails too if this one has.
 		return b.ClusterID, nil
 	}
 	objects, err := b.clusters().list(ctx, "")
@@ -160,7 +160,7 @@ func (b Bucket) Cuts(ctx context.Context) ([]time.Time, error) {
 	points, err := b.listPoints(ctx, pointsFolder)
 	var cuts []time.Time
 	for _, p := range points {
-		cuts = append(cuts, p.id.Time())
+		cuts = append(cuts, p.cut.Time())
 	}
 	return cuts, err
 }

@@ -21,12 +21,13 @@ type chain struct {
 	indexed *Point
 	// newestCut is the highest id that has been used.
 	newestCut ID
+	shift     Shift
 }
 
 // openChain goes on from the newest point in the store, which may be empty, and from what an earlier writer has copied since.
 // The epoch and the restore are those in the cluster's metadata.
 func openChain(ctx context.Context, b Bucket, newest *Point, restoreEpoch int32, restore recovery.Cluster) (*chain, error) {
-	c := &chain{bucket: b}
+	c := &chain{bucket: b, shift: newest.Shift}
 	c.moveTo(newest)
 	if newest.RestoreEpoch != restoreEpoch {
 		restored, err := b.restoredPoint(ctx, restore)
@@ -70,7 +71,10 @@ func (c *chain) moveTo(p *Point) {
 
 // nextID returns the id for a cut. Ids grow even if the clock goes back.
 func (c *chain) nextID(now ID) ID {
-	c.newestCut = max(now, c.newestCut+1)
+	c.newestCut = max(now+ID(c.shift.Ms), c.newestCut+1)
+	if c.shift.cutOf(c.newestCut)-now > maxDrift {
+		c.shift = Shift{From: c.newestCut, Ms: int64(c.newestCut - now)}
+	}
 	return c.newestCut
 }
 
@@ -95,6 +99,7 @@ func (c *chain) save(ctx context.Context, checkpoint *Point, u upkeep) error {
 // commit stores a point's manifest. After a failure the store may have it all the same. The next point is then its sibling, and
 // both are kept.
 func (c *chain) commit(ctx context.Context, p *Point) error {
+	p.Shift = c.shift
 	if err := c.bucket.putPoint(ctx, p); err != nil {
 		return err
 	}

@@ -107,7 +107,11 @@ func (c *checker) newestWhole(ctx context.Context, topic uuid.UUID, at time.Time
 		case len(found) == 0:
 			return "the newest whole point is that of " + stamp(p.Time)
 		default:
-			at = (min(p.ID, slices.MinFunc(found, func(a, b *damage) int { return cmp.Compare(a.since, b.since) }).since) - 1).Time()
+			first := slices.MinFunc(found, func(a, b *damage) int { return cmp.Compare(a.since, b.since) })
+			at = p.cutOf(min(p.ID, first.since) - 1)
+			if at.Equal(p.Time) { // The point is misdated.
+				at = at.Add(-time.Millisecond)
+			}
 		}
 	}
 }

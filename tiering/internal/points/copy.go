@@ -63,7 +63,7 @@ func (w *Writer) copyAll(ctx context.Context, image *metadata.Image, d *draft, u
 		if s.err != nil && s.instance != w.ID && ctx.Err() == nil {
 			w.Logger.Info("copying for a recovery point in the place of another instance", "instance", s.instance, "error", s.err)
 			next = w.ID
-		} else if err := s.applyTo(d); failure == nil {
+		} else if err := s.applyTo(d, w.chain.shift.idAt(w.Clock.Now()).Time()); failure == nil {
 			failure = err
 		}
 		queues[next] = append(queues[next], s.req.GetNode())
@@ -86,11 +86,11 @@ func stepsOf(running []*step, instance int32) (count int) {
 	return count
 }
 
-func (s *step) applyTo(d *draft) error {
+func (s *step) applyTo(d *draft, now time.Time) error {
 	if s.err != nil {
 		return s.err
 	}
-	if err := d.apply(s.req, s.resp, time.Now()); err != nil {
+	if err := d.apply(s.req, s.resp, now); err != nil {
 		return err
 	}
 	if s.resp.GetStoreFailure() != "" {
@@ -142,7 +142,7 @@ func (w *Writer) saveIfDue(ctx context.Context, d *draft, u upkeep) error {
 	if err := w.checkClaim(ctx); err != nil {
 		return err
 	}
-	if err := w.chain.save(ctx, d.checkpoint(time.Now()), u); err != nil {
+	if err := w.chain.save(ctx, d.checkpoint(w.Clock.Now()), u); err != nil {
 		return err
 	}
 	w.unsavedSince = time.Now()

@@ -86,7 +86,7 @@ func (d *draft) nextStep(node int32) *tieringv1.PackRequest {
 	return req
 }
 
-// apply takes the results of a step.
+// apply takes the results of a step. now is shifted as the ids are.
 func (d *draft) apply(req *tieringv1.PackRequest, resp *tieringv1.PackResponse, now time.Time) error {
 	if len(resp.GetRanges()) != len(req.GetRanges()) {
 		return fmt.Errorf("a tiering instance has answered for %d of %d partitions", len(resp.GetRanges()), len(req.GetRanges()))
@@ -155,7 +155,7 @@ func (d *draft) describe(topic cutTopic, p *Point) Topic {
 	t := topic.Topic
 	t.From = p.Time
 	if before := d.parent.topic(t.Name); before != nil && before.ID == t.ID && !before.Restoring {
-		t.From = before.From
+		t.From = earlier(before.From, p.Time)
 	}
 	t.Logs = make([]Log, len(topic.logs))
 	return t
@@ -205,6 +205,10 @@ func (d *draft) finish(now time.Time, exists func(uuid.UUID) bool, oldest time.T
 // deletedTopics returns the topics that a point lacks, and that earlier ones from a time on have.
 func deletedTopics(parent, p *Point, oldest time.Time) (deleted []Topic) {
 	add := func(t Topic) {
+		if t.To.After(p.Time) { // A wrong clock has dated its last point.
+			t.To = p.Time.Add(-time.Millisecond)
+			t.From = earlier(t.From, t.To)
+		}
 		present := p.topic(t.Name)
 		if (present == nil || present.ID != t.ID) && !t.To.Before(oldest) {
 			deleted = append(deleted, t)

@@ -22,6 +22,8 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/coordinatorclient"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
+	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -46,6 +48,8 @@ type Env struct {
 	Peers        *tieringclient.Client
 	Nodes        func(id int32) (storage.Node, error)
 	Logger       *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 var (
@@ -63,6 +67,18 @@ func (e *Env) retention() time.Duration { return e.configs().Duration("recovery.
 // sweepInterval is how often expired points are deleted.
 func (e *Env) sweepInterval() time.Duration {
 	return min(max(e.retention()/24, e.interval()), time.Hour)
+}
+
+// sleep waits for a time that depends on the settings, which may change meanwhile.
+func sleep(ctx context.Context, length func() time.Duration) error {
+	const recheck = time.Second
+	began := time.Now()
+	for length()-time.Since(began) > recheck {
+		if err := lifecycle.Tick(ctx, recheck); err != nil {
+			return err
+		}
+	}
+	return lifecycle.Sleep(ctx, length()-time.Since(began))
 }
 
 // layers returns a topic's own configs with the cluster's defaults below them.

@@ -18,7 +18,7 @@ type Horizon struct {
 // Needs reports whether a point may have been cut before a time, at which a segment was given up. In doubt it has.
 func (h *Horizon) Needs(ctx context.Context, givenUp time.Time) bool {
 	givenUp = givenUp.Add(h.interval()) // This allows for the clocks of other instances.
-	if time.Since(givenUp) < h.retention() {
+	if h.Clock.InDoubt() || h.Clock.Now().Sub(givenUp) < h.retention() {
 		return true
 	}
 	h.mu.Lock()
@@ -30,13 +30,13 @@ func (h *Horizon) Needs(ctx context.Context, givenUp time.Time) bool {
 }
 
 func (h *Horizon) look(ctx context.Context) {
-	h.lookedAt = time.Now()
+	h.lookedAt = h.Clock.Now()
 	oldest, err := h.Bucket.oldest(ctx)
-	if err != nil {
+	if err != nil || oldest.misdated || oldest.cut.Time().After(h.lookedAt) { // A misdated point may be of any age.
 		return
 	}
-	h.oldest = oldest.Time()
-	if oldest == 0 {
+	h.oldest = oldest.cut.Time()
+	if oldest.id == 0 {
 		h.oldest = h.lookedAt.Add(-h.retention())
 	}
 }

@@ -1,9 +1,12 @@
 package points
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -59,6 +62,9 @@ func manifestOf(p *Point) manifest {
 type listedPoint struct {
 	blob.Info
 	id, parent ID
+	// cut is when it was cut. If a later point shows that it is misdated, that is only the latest possible time.
+	cut      ID
+	misdated bool
 }
 
 // listPoints returns the manifests in a folder, the oldest first. It leaves foreign objects out.
@@ -72,19 +78,34 @@ func (b Bucket) listPoints(ctx context.Context, folder string) ([]listedPoint, e
 		id, second := parseName(o.Key)
 		parent, _ := parseName(second)
 		if id > 0 {
-			points = append(points, listedPoint{Info: o, id: id, parent: parent})
+			points = append(points, listedPoint{Info: o, id: id, parent: parent, cut: cmp.Or(cutInName(o.Key), id)})
+		}
+	}
+	for i := len(points) - 2; i >= 0; i-- {
+		if next := points[i+1].cut; points[i].cut > next {
+			points[i].cut, points[i].misdated = next, true
 		}
 	}
 	return points, nil
 }
 
-// oldest returns the oldest point; 0 for none.
-func (b Bucket) oldest(ctx context.Context) (ID, error) {
+// cutInName returns the third number in a manifest's name, which a point has if its id is shifted; 0 for none.
+func cutInName(key string) ID {
+	parts := strings.Split(path.Base(key), ".")
+	if len(parts) < 3 {
+		return 0
+	}
+	cut, _ := parseName(parts[2])
+	return cut
+}
+
+// oldest returns the oldest point, whose id is 0 if there is none.
+func (b Bucket) oldest(ctx context.Context) (listedPoint, error) {
 	points, err := b.listPoints(ctx, pointsFolder)
 	if len(points) == 0 {
-		return 0, err
+		return listedPoint{}, err
 	}
-	return points[0].id, nil
+	return points[0], nil
 }
 
 // putPack stores an object that is one piece, under a key that has never been used.
@@ -120,6 +141,9 @@ func (b Bucket) putIndex(ctx context.Context, earlier, p *Point) error {
 // putPoint stores a point's manifest, with which the point exists.
 func (b Bucket) putPoint(ctx context.Context, p *Point) error {
 	key := fmt.Sprintf("%s%013d.%d", pointsFolder, p.ID, p.Parent)
+	if cut := p.Shift.cutOf(p.ID); cut != p.ID {
+		key += fmt.Sprintf(".%013d", cut)
+	}
 	return b.put(ctx, key, backup.Compress(manifestOf(p)))
 }
 
@@ -136,13 +160,21 @@ func (b Bucket) loadManifest(ctx context.Context, o listedPoint) (*Point, error)
 		return nil, fmt.Errorf("read a recovery point: %w", err)
 	}
 	if m.Format == 0 {
-		return &m.Point, nil
+		return o.redate(&m.Point), nil
 	}
 	if m.Format != indexedFormat || m.Indexed == nil {
 		return nil, fmt.Errorf("the recovery point %s has format %d; use the release that has written it", b.root()+o.Key, m.Format)
 	}
 	m.Indexed.index = m.Index
-	return m.Indexed, nil
+	return o.redate(m.Indexed), nil
+}
+
+// redate corrects the time of a point that was completed while the clock was ahead.
+func (o listedPoint) redate(p *Point) *Point {
+	if o.misdated {
+		p.Time = earlier(p.Time, (o.cut - 1).Time())
+	}
+	return p
 }
 
 // readIndex visits the parts of a point's index in order. An error of visit means that the part is corrupt.
@@ -187,14 +219,16 @@ func (b Bucket) loadTopics(ctx context.Context, p *Point) (*Point, error) {
 
 // load reads a point. It returns nil if that was not complete at a time; the zero time sets no bound.
 func (b Bucket) load(ctx context.Context, o listedPoint, at time.Time) (*Point, error) {
-	if !at.IsZero() && o.id.Time().After(at) {
+	// The name only saves reading the manifest, so the system's clock is good enough to doubt it.
+	isNameRight := !o.misdated && !o.cut.Time().After(time.Now())
+	if !at.IsZero() && isNameRight && o.cut.Time().After(at) {
 		return nil, nil
 	}
 	p, err := b.loadManifest(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	namedByCut := o.id.Time().Equal(at) // Some reports do that.
+	namedByCut := o.cut.Time().Equal(at) // Some reports do that.
 	if !at.IsZero() && p.Time.After(at) && !namedByCut {
 		return nil, nil
 	}
@@ -243,12 +277,12 @@ func (b Bucket) newest(ctx context.Context, at time.Time) (_ *Point, skipped, _ 
 	if err != nil {
 		return nil, nil, err
 	}
-	var expected ID
+	var expected, expectedCut ID
 	for _, o := range slices.Backward(points) {
-		if skipped == nil && expected > o.id && !expected.Time().After(at) {
-			skipped = fmt.Errorf("the recovery point that was cut at %s is %w", stamp(expected.Time()), objectstore.ErrNotFound)
+		if skipped == nil && expected > o.id && !expectedCut.Time().After(at) {
+			skipped = fmt.Errorf("the recovery point that was cut at %s is %w", stamp(expectedCut.Time()), objectstore.ErrNotFound)
 		}
-		expected = o.parent
+		expected, expectedCut = o.parent, o.parent-(o.id-o.cut)
 
 		p, err := b.load(ctx, o, at)
 		switch {
@@ -307,8 +341,8 @@ func (b Bucket) whyNoPoint(ctx context.Context, at time.Time) error {
 	if err != nil {
 		return err
 	}
-	if oldest == 0 {
+	if oldest.id == 0 {
 		return fmt.Errorf("the store has no recovery point of cluster %s", b.ClusterID)
 	}
-	return fmt.Errorf("no recovery point is as old as %s; the oldest was cut at %s", stamp(at), stamp(oldest.Time()))
+	return fmt.Errorf("no recovery point is as old as %s; the oldest was cut at %s", stamp(at), stamp(oldest.cut.Time()))
 }

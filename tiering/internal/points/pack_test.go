@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"testing"
+	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
@@ -72,7 +73,7 @@ func (p *packing) attempt() (*draft, error) {
 	d := p.draft([]cutTopic{p.topic})
 	s := step{req: d.nextStep(0)}
 	s.resp, s.err = e.Pack(p.t.Context(), s.req)
-	return d, s.applyTo(d)
+	return d, s.applyTo(d, time.Now())
 }
 
 func (p *packing) expectWhole(point *Point) {

@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
-// ID identifies a point. It is the time at which its cut began, in milliseconds; 0 for none.
+// ID identifies a point. It is the time at which its cut began, in milliseconds, unless its chain has a Shift; 0 for none.
 type ID int64
 
 // Time returns the time of the cut, or the zero time.
@@ -37,6 +37,8 @@ type Point struct {
 	// Parent is the point that this one goes on from. Each object that this one needs is needed by that one, or is named after a
 	// later cut than that one's.
 	Parent ID `json:"parent,omitempty"`
+	// Shift is set if the ids are ahead of the time.
+	Shift Shift `json:"shift,omitzero"`
 	// Time is when it was complete. Nothing that happened later shows in it, so that is the time by which people choose it.
 	Time       time.Time `json:"time"`
 	IntervalMs int64     `json:"interval_ms"`

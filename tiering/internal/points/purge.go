@@ -28,9 +28,14 @@ type mark struct {
 	Tenant tenant.Prefix `json:"tenant,omitempty"`
 	// Until is the Time of the last point that it covers. A later one has these only if a cluster that was restored before has taken over.
 	Until time.Time `json:"until"`
+	// UntilID is that point's id, if it is ahead of the time.
+	UntilID ID `json:"until_id,omitempty"`
 	// Done is set once no pack has their records.
 	Done bool `json:"done,omitempty"`
 }
+
+// reaches reports whether a cut came before the purge.
+func (m mark) reaches(id ID) bool { return id <= m.UntilID || !id.Time().After(m.Until) }
 
 func purgeKey(name, askedMs string) string {
 	return fmt.Sprintf("%s%s.%08x", purgesFolder, askedMs, crc32.ChecksumIEEE([]byte(name)))
@@ -87,7 +92,7 @@ func (b Bucket) Obey(ctx context.Context, p *Point) (tenants []tenant.Prefix, _ 
 func (b Bucket) outdated(ctx context.Context, image *metadata.Image, marks map[string]mark) (string, error) {
 	restored := ID(metadata.ClusterRestore(image).Point)
 	for _, m := range marks {
-		if restored.Time().After(m.Until) {
+		if !m.reaches(restored) {
 			continue // The purge has not touched that point.
 		}
 		if i := slices.IndexFunc(m.Topics, func(id uuid.UUID) bool { return image.Topic(id) != nil }); i >= 0 {
@@ -95,7 +100,7 @@ func (b Bucket) outdated(ctx context.Context, image *metadata.Image, marks map[s
 		}
 	}
 	oldest, err := b.oldest(ctx)
-	if oldest > restored {
+	if oldest.id > restored {
 		return "its point has expired since this cluster was restored, so remote segments that it needs may be gone", nil
 	}
 	return "", err
@@ -143,6 +148,9 @@ func (w *Writer) purge(ctx context.Context, after *Point, image *metadata.Image)
 		p := w.purges.unfinished[key]
 		if p == nil {
 			p = newPurge(name, key, after.Time)
+			if after.ID.Time().After(after.Time) {
+				p.mark.UntilID = after.ID
+			}
 		}
 		p.isPurged = func(topic string, id uuid.UUID) bool { return metadata.IsPurged(image, topic, id) }
 		if slices.ContainsFunc(after.Topics, func(t Topic) bool { return p.covers(t.Name, t.ID) }) {

@@ -185,7 +185,7 @@ func (p *purge) deleteVersions(ctx context.Context, b Bucket) error {
 		b.root() + p.ownPacks(): func(v blob.Version) bool { return p.isOwnPack(v.Key) },
 		b.root() + p.sharedPacks(): func(v blob.Version) bool {
 			id, _ := parseName(v.Key)
-			return !v.IsLatest && id > 0 && !id.Time().After(p.mark.Until)
+			return !v.IsLatest && id > 0 && p.mark.reaches(id)
 		},
 	}
 	if len(p.mark.Topics) > 0 {

@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -27,20 +28,25 @@ func (w *Writer) State() report.RecoveryState {
 	s := report.RecoveryState{
 		IntervalMs:    max(w.interval().Milliseconds(), p.IntervalMs),
 		Oldest:        w.oldest,
-		Newest:        p.ID.Time(),
-		NewestAtomic:  p.Atomic.Time(),
+		Newest:        p.cutOf(p.ID),
+		NewestAtomic:  p.cutOf(p.Atomic),
 		Doubt:         p.Doubt,
 		Copying:       w.progress,
 		KeptFor:       w.keptFor,
 		Stage:         metadata.RestoreStage(image),
-		RestoredPoint: ID(metadata.ClusterRestore(image).Point).Time(),
+		RestoredPoint: p.cutOf(ID(metadata.ClusterRestore(image).Point)),
 	}
-	until := time.Now()
+	until := w.Clock.Now()
 	if w.shown != nil && s.Stage.IsPending() {
 		until = w.readAt // Another cluster may have written points since.
 		s.Outdated = w.outdated
 	}
-	secondsSince := func(t time.Time) float64 { return max(0, until.Sub(cmp.Or(t, w.began)).Seconds()) }
+	secondsSince := func(t time.Time) float64 {
+		if t.IsZero() || t.Sub(until) > clustertime.Tolerance && !s.Stage.IsPending() { // A point in the future must not stay young.
+			t = w.began
+		}
+		return max(0, until.Sub(t).Seconds())
+	}
 	s.AgeSeconds = secondsSince(s.Newest)
 	s.AtomicAgeSeconds = secondsSince(s.NewestAtomic)
 	s.SilenceSeconds = min(s.AgeSeconds, secondsSince(w.blindAt))

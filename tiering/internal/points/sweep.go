@@ -80,10 +80,10 @@ func (s *sweep) addNeeds(ctx context.Context, o listedPoint, needed map[string]b
 // startSweep begins a sweep after a point, if one is due and none runs.
 func (w *Writer) startSweep(ctx context.Context, last *Point) {
 	w.sweeping.TryGo(func() error {
-		if time.Now().Before(w.sweepDue) {
+		if time.Since(w.sweptAt) < w.sweepInterval() || w.Clock.InDoubt() {
 			return nil
 		}
-		s := newSweep(w.Bucket, last, ID(time.Now().Add(-w.retention()).UnixMilli()))
+		s := newSweep(w.Bucket, last, last.Shift.idAt(w.Clock.Now().Add(-w.retention())))
 		last = nil // A slow sweep must not keep the point in memory beside its successors.
 		w.noteDeletion(ctx, &w.sweepFailure, w.runSweep(ctx, s))
 		return nil
@@ -106,7 +106,7 @@ func (w *Writer) runSweep(ctx context.Context, s *sweep) error {
 	if err != nil {
 		return err
 	}
-	w.sweepDue = time.Now().Add(w.sweepInterval())
+	w.sweptAt = time.Now()
 	return nil
 }
 

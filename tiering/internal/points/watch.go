@@ -6,7 +6,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
@@ -33,7 +32,8 @@ func (w *Watch) Obstacle() string {
 func (w *Watch) Run(ctx context.Context) {
 	defer w.obstacle.Store(nil)
 	checkedAt := time.Now()
-	for lifecycle.Sleep(ctx, min(watchIntervals*min(w.interval(), time.Hour), w.sweepInterval())) == nil {
+	pause := func() time.Duration { return min(watchIntervals*min(w.interval(), time.Hour), w.sweepInterval()) }
+	for sleep(ctx, pause) == nil {
 		if metadata.RestoreStage(w.Metadata.Image()).IsPending() {
 			continue
 		}
@@ -58,7 +58,7 @@ func (w *Watch) Run(ctx context.Context) {
 
 func (w *Watch) checkNewest(ctx context.Context) error {
 	oldest, err := w.Bucket.oldest(ctx)
-	if oldest == 0 {
+	if oldest.id == 0 {
 		return err
 	}
 	p, err := w.Bucket.Choose(ctx, time.Time{})

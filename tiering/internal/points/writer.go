@@ -13,7 +13,6 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
-	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/owner"
@@ -48,9 +47,9 @@ type Writer struct {
 	// unsavedSince is when the copying began that no point or checkpoint has; zero if there is none.
 	unsavedSince time.Time
 
-	// At most one purge and one sweep run, and points wait for neither. sweepDue belongs to the sweep.
+	// At most one purge and one sweep run, and points wait for neither. sweptAt belongs to the sweep.
 	purging, sweeping errgroup.Group
-	sweepDue          time.Time
+	sweptAt           time.Time
 
 	// mu guards the rest, which Run shares with those two and with reports.
 	mu sync.Mutex
@@ -106,20 +105,28 @@ func (w *Writer) Run(ctx context.Context) {
 		if err == nil && w.chain.last.Doubt != "" {
 			trouble = errors.New(w.chain.last.Doubt)
 		}
-		pause := w.interval()
+		took, quick := time.Since(began), false
 		troubles++
 		switch {
 		case trouble == nil:
 			troubles = 0
 		case troubles <= quickRetries:
-			pause /= 10
+			quick = true
 		case troubles == quickRetries+1 && !errors.Is(trouble, errUnconfirmed):
 			w.Logger.Warn("no atomic recovery point can be written", "reason", trouble)
 		}
-		if lifecycle.Sleep(ctx, max(pause-time.Since(began), w.interval()/10)) != nil {
+		if sleep(ctx, func() time.Duration { return w.pause(took, quick) }) != nil {
 			return
 		}
 	}
+}
+
+// pause returns the time between a round and the next.
+func (w *Writer) pause(took time.Duration, quick bool) time.Duration {
+	if quick {
+		return w.interval() / 10
+	}
+	return max(w.interval()-took, w.interval()/10)
 }
 
 // round writes a point, and begins the deletions that follow it.
@@ -184,7 +191,7 @@ func (w *Writer) prepare(ctx context.Context) error {
 
 // look reads the purges and the newest point, which is empty if there is none.
 func (w *Writer) look(ctx context.Context, image *metadata.Image) (*Point, error) {
-	began := time.Now()
+	began := w.Clock.Now()
 	newest, _, err := w.Bucket.newest(ctx, time.Time{})
 	if err != nil {
 		return nil, err
@@ -253,7 +260,7 @@ func (b Bucket) register(ctx context.Context) error {
 
 // write cuts all logs, copies what the store lacks, and stores the manifest.
 func (w *Writer) write(ctx context.Context) (*Point, error) {
-	id := w.chain.nextID(ID(time.Now().UnixMilli()))
+	id := w.chain.nextID(ID(w.Clock.Now().UnixMilli()))
 	image, err := w.CurrentImage(ctx)
 	if err != nil {
 		return nil, err
@@ -278,7 +285,7 @@ func (w *Writer) write(ctx context.Context) (*Point, error) {
 		w.unsavedSince = time.Now()
 	}
 	err = w.copyAll(ctx, c.image, d, u)
-	w.chain.copied = d.checkpoint(time.Now()) // Whatever fails, the next attempt goes on from here.
+	w.chain.copied = d.checkpoint(w.Clock.Now()) // Whatever fails, the next attempt goes on from here.
 	if err != nil {
 		return nil, err
 	}
@@ -287,7 +294,7 @@ func (w *Writer) write(ctx context.Context) (*Point, error) {
 
 func (w *Writer) upkeep(c *cutter) upkeep {
 	u := upkeep{
-		oldBefore:  c.id - ID(w.retention().Milliseconds()),
+		oldBefore:  w.chain.shift.idAt(w.chain.shift.cutOf(c.id).Time().Add(-w.retention())),
 		pointsKept: max(1, int64(w.retention()/w.interval())),
 		maxPieces:  maxSharedPieces,
 	}
@@ -303,7 +310,7 @@ func (w *Writer) seal(ctx context.Context, id ID, missing map[string]bool) (*met
 	ctx, cancel := context.WithTimeout(ctx, sealTimeout)
 	defer cancel()
 	knownOffset := w.sealedOffset
-	if w.sealed.Key == "" || missing[w.sealed.Key] || time.Since(writtenBy(w.sealed).Time()) > w.sweepInterval() {
+	if w.sealed.Key == "" || missing[w.sealed.Key] || id.Time().Sub(writtenBy(w.sealed).Time()) > w.sweepInterval() {
 		knownOffset = -1
 	}
 	resp, err := w.Controller.Backup(ctx, knownOffset)
@@ -334,7 +341,7 @@ func (w *Writer) complete(ctx context.Context, atCut *metadata.Image, d *draft, 
 	}
 	var oldest time.Time
 	w.update(func() { oldest = w.oldest })
-	p := d.finish(time.Now(), func(id uuid.UUID) bool { return now.Topic(id) != nil }, oldest)
+	p := d.finish(w.Clock.Now(), func(id uuid.UUID) bool { return now.Topic(id) != nil }, oldest)
 	p.IntervalMs = w.interval().Milliseconds()
 	p.Metadata = w.sealed
 	p.Defaults = w.defaults(atCut)

@@ -20,6 +20,7 @@ import (
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -50,6 +51,8 @@ type Deps struct {
 	// LoadIn makes another zone load an object.
 	LoadIn func(ctx context.Context, zone string, object storage.RelayObject) error
 	Logger *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Relay is the relay of one tiering instance. It is safe for concurrent use.
@@ -139,7 +142,7 @@ func (r *Relay) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tierin
 func (r *Relay) collect(req *storagerpc.RelayBytes) (c *collection, position int, refusal tieringv1.RelayOutcome) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	now, n := time.Now(), req.Payload.Len()
+	now, n := r.deps.Clock.Now(), req.Payload.Len()
 	if r.ctx.Err() != nil {
 		return nil, 0, tieringv1.RelayOutcome_RELAY_OUTCOME_STORE_FAILED
 	}

@@ -47,12 +47,20 @@ func madeAt(prefix string, info blob.Info) (time.Time, bool) {
 	return at, true
 }
 
+func (r *Relay) ageOf(info blob.Info) time.Duration {
+	if r.deps.Clock.Offset() < 0 {
+		info.LastModified = time.Time{} // This machine's clock dates the files of a directory.
+	}
+	at, _ := madeAt(r.config.Prefix, info)
+	return r.deps.Clock.Now().Sub(at)
+}
+
 // Count counts the relay's objects in the store, and those among them that should have been deleted long ago.
 func (r *Relay) Count(ctx context.Context) (objects, overdue int, err error) {
 	err = r.list(ctx, func(page []blob.Info) error {
 		objects += len(page)
 		for _, info := range page {
-			if at, _ := madeAt(r.config.Prefix, info); time.Since(at) > 2*r.config.Retention() {
+			if r.ageOf(info) > 2*r.config.Retention() {
 				overdue++
 			}
 		}
@@ -103,7 +111,7 @@ func (r *Relay) deleteOld() (kept int, err error) {
 	err = r.list(ctx, func(page []blob.Info) error {
 		var old []string
 		for _, info := range page {
-			if at, _ := madeAt(r.config.Prefix, info); time.Since(at) > r.config.Retention() {
+			if !r.deps.Clock.InDoubt() && r.ageOf(info) > r.config.Retention() {
 				old = append(old, info.Key)
 			}
 		}

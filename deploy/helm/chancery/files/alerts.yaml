@@ -459,6 +459,24 @@ groups:
           summary: "For {{ $labels.key }}, {{ $labels.process }} has '{{ $labels.value }}', but {{ $labels.other }} has '{{ $labels.other_value }}'."
           description: "`chancery diagnose` says which files to change."
           runbook: "docs/runbooks/settings-differ.md"
+      - alert: ChanceryClockWrong
+        expr: "(max by (namespace, job, instance) (abs(chancery_clock_offset_seconds))) > 60"
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanize }} seconds away from the cluster's time."
+          description: "Correct that machine's clock; `chancery diagnose` shows both times."
+          runbook: "docs/runbooks/clocks-differ.md"
+      - alert: ChanceryTimeInDoubt
+        expr: "(sum by (namespace, job) (chancery_clock_in_doubt)) > 0"
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The cluster's time has jumped ahead or is unconfirmed, so nothing is deleted by age."
+          description: "Check the clocks now: after a jump, deletions resume within an hour."
+          runbook: "docs/runbooks/clocks-differ.md"
       - alert: ChanceryCertificateExpiring
         expr: "(min by (namespace, job, instance) (chancery_listener_certificate_expiry_timestamp_seconds or chancery_cluster_certificate_expiry_timestamp_seconds) - time()) < 14 * 86400"
         for: 10m

@@ -142,6 +142,11 @@ func (c *Client) DeclareSettings(ctx context.Context, req *controllerv1.DeclareS
 	return ask(ctx, c, true, controllerv1.ControllerClient.DeclareSettings, req)
 }
 
+// CompareClocks exchanges a process's time for the cluster's.
+func (c *Client) CompareClocks(ctx context.Context, req *controllerv1.CompareClocksRequest) (*controllerv1.CompareClocksResponse, error) {
+	return ask(ctx, c, true, controllerv1.ControllerClient.CompareClocks, req)
+}
+
 // ReportLoad sends a storage node's disks and replicas to the active controller's balancer.
 func (c *Client) ReportLoad(ctx context.Context, req *controllerv1.ReportLoadRequest) (*controllerv1.ReportLoadResponse, error) {
 	return ask(ctx, c, true, controllerv1.ControllerClient.ReportLoad, req)

@@ -13,6 +13,7 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/tenantusage"
@@ -50,6 +51,8 @@ type Cluster struct {
 	// Usage has the tenants' limits and bills; nil has none.
 	Usage  *tenantusage.Meter
 	Logger *slog.Logger
+	// Clock has the cluster's time; nil means the system's.
+	Clock *clustertime.Clock
 }
 
 // Envelope wraps one of the instance's own requests, which has its version set.

@@ -129,7 +129,7 @@ func (w *worker) abortTransactions(ctx context.Context, partitions []kafka.Topic
 func (w *worker) watchPromoted(ctx context.Context, topics sourceTopics) error {
 	watched := w.mirrors.In(mirror.Promoted).Where(func(m plan.Mirror) bool {
 		t, listed := topics[w.link.Prefix.Cut(m.Local.Name)]
-		return listed && t.Code == errcode.None && t.ID == cmp.Or(m.SourceID, t.ID) && time.Since(time.UnixMilli(m.SinceMs)) < w.watch
+		return listed && t.Code == errcode.None && t.ID == cmp.Or(m.SourceID, t.ID) && w.home.Clock.Now().Sub(time.UnixMilli(m.SinceMs)) < w.watch
 	})
 	var partitions []kafka.TopicPartition
 	for name := range watched {

@@ -1,0 +1,30 @@
+package server
+
+import (
+	"context"
+	"encoding/json"
+	"time"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/lib/clustertime"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// CompareClocks exchanges a process's time for the cluster's.
+func (s *Server) CompareClocks(ctx context.Context, req *controllerv1.CompareClocksRequest) (*controllerv1.CompareClocksResponse, error) {
+	if !s.Controller.IsActive() {
+		if err := s.mustBeActive(ctx); err != nil {
+			return nil, err
+		}
+	}
+	caller := metadata.Member{Kind: metadata.ServiceKind(req.GetKind()), ID: req.GetId()}
+	reports := []clustertime.Report{{Member: caller, Host: req.GetHost(), Time: time.UnixMilli(req.GetTimeMs())}}
+	if !s.Clocks.SingleProcess { // The first caller must not be told its own time.
+		reports = append(reports, clustertime.Report{Member: metadata.Member{Kind: metadata.Voter, ID: s.Controller.ID}, Host: s.Host, Time: time.Now()})
+	}
+	a := s.Clocks.Compare(clustertime.Voters(s.Feed.Image()), reports...)
+	disagreements, _ := json.Marshal(a.Disagreements) // They have only strings.
+	return &controllerv1.CompareClocksResponse{
+		TimeMs: a.Time.UnixMilli(), Confirmed: a.Confirmed, PauseMs: a.Pause.Milliseconds(), Disagreements: disagreements,
+	}, nil
+}

@@ -1,0 +1,125 @@
+package clustertime
+
+import (
+	"fmt"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+const (
+	day  = 24 * time.Hour
+	year = 365 * day
+)
+
+func TestWithDate(t *testing.T) {
+	for _, ahead := range []time.Duration{-60 * year, -time.Minute, time.Minute, 60 * year} {
+		now := time.Now()
+		date := now.Round(0).Add(ahead)
+		if got := withDate(now, date); got.UnixNano() != date.UnixNano() || got.Sub(now) != 0 {
+			t.Errorf("got %v, want the date %v with the monotonic reading of %v", got, date, now)
+		}
+	}
+}
+
+// cluster has a controller's tally, and the clock of another process. The first three processes are the voters.
+type cluster struct {
+	t      *testing.T
+	tally  *Tally
+	member *Clock
+}
+
+func inCluster(t *testing.T, name string, test func(*cluster)) {
+	t.Run(name, func(t *testing.T) {
+		synctest.Test(t, func(t *testing.T) { test(&cluster{t, &Tally{Clock: NewClock()}, NewClock()}) })
+	})
+}
+
+// run lets processes report for some time, each with a clock that is so far ahead.
+func (c *cluster) run(length time.Duration, ahead ...time.Duration) {
+	voters := []metadata.Member{metadata.StorageNode(0), metadata.StorageNode(1), metadata.StorageNode(2)}
+	for range length / Interval {
+		for i, a := range ahead {
+			c.member.Take(c.tally.Compare(voters, Report{metadata.StorageNode(int32(i)), "host", time.Now().Add(a)}))
+		}
+		time.Sleep(Interval)
+	}
+}
+
+func (c *cluster) expect(ahead time.Duration, inDoubt bool, kinds ...report.DisagreementKind) {
+	c.t.Helper()
+	var reported []report.DisagreementKind
+	for _, d := range c.member.Disagreements() {
+		reported = append(reported, d.Kind)
+	}
+	got, want := fmt.Sprint(time.Until(c.member.Now()), c.member.InDoubt(), reported), fmt.Sprint(ahead, inDoubt, kinds)
+	if got != want {
+		c.t.Errorf("the time's lead, the doubt and the reports: got %s, want %s", got, want)
+	}
+}
+
+func TestOneWrongClock(t *testing.T) {
+	for _, off := range []time.Duration{-year, -2 * time.Minute, 2 * time.Minute, year} {
+		inCluster(t, fmt.Sprint("in a cluster that starts, ", off), func(c *cluster) {
+			c.run(time.Hour, off)
+			c.expect(off, true)
+			c.run(time.Hour, off, 0)
+			c.expect(min(off, 0), true, report.WrongClock)
+			c.run(Interval, off, 0, 0)
+			c.expect(0, false, report.WrongClock)
+			c.run(Interval, 0, 0, 0)
+			c.expect(0, false)
+		})
+		inCluster(t, fmt.Sprint("in a controller that has just started, ", off), func(c *cluster) {
+			c.run(Interval, 0, 0, 0)
+			c.tally = &Tally{Clock: NewClock()}
+			c.run(time.Hour, off)
+			c.expect(0, false)
+		})
+		inCluster(t, fmt.Sprint("in a standby that takes over, ", off), func(c *cluster) {
+			c.run(Interval, off, 0, 0)
+			c.tally = &Tally{Clock: c.member}
+			c.run(time.Hour, off)
+			c.expect(0, false, report.WrongClock)
+		})
+	}
+}
+
+func TestAllClocks(t *testing.T) {
+	inCluster(t, "are later after a restart", func(c *cluster) {
+		c.run(Interval, 10*day, 10*day)
+		c.expect(10*day, false)
+	})
+	inCluster(t, "differ", func(c *cluster) {
+		c.run(Interval, -time.Hour, 0, time.Hour)
+		c.expect(0, true, report.WrongClock, report.WrongClock)
+		c.run(votersPatience+Interval, -time.Hour, 0, time.Hour)
+		c.expect(0, false, report.WrongClock, report.WrongClock)
+	})
+	inCluster(t, "jump and come back, again and again", func(c *cluster) {
+		c.tally.SingleProcess = true
+		for range 5 {
+			c.run(Interval, 0)
+			c.run(jumpPatience/2, year)
+			c.expect(0, false, report.WrongClock)
+		}
+	})
+	inCluster(t, "jump and stay", func(c *cluster) {
+		c.tally.SingleProcess = true
+		c.run(Interval, 0)
+		c.run(jumpPatience+Interval, day)
+		c.expect(day, true, report.TimeJumped)
+		c.run(maxPause, day)
+		c.expect(day, false)
+	})
+	inCluster(t, "are corrected at the end of the pause", func(c *cluster) {
+		c.tally.SingleProcess = true
+		c.run(Interval, 0)
+		c.run(maxPause-time.Minute, year)
+		c.run(3*time.Minute, 0)
+		c.expect(0, false)
+	})
+}
