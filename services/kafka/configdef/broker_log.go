@@ -102,7 +102,7 @@ var logConfigs = table{
 	{Name: "log.segment.delete.delay.ms", Type: Long, Default: "60000", Valid: atLeast(0), Importance: High, Mode: ClusterWide,
 		Doc: "Server default of file.delete.delay.ms."},
 	{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Importance: Medium, Mode: ClusterWide,
-		Doc: "Largest size a record batch may have once decompressed; larger is refused."},
+		Doc: "Largest size that one record of a compressed batch may have; larger is refused."},
 	{Name: "message.max.bytes", Type: Int, Default: "1048588", Valid: atLeast(0), Importance: High, Mode: ClusterWide,
 		Doc: "Server default of max.message.bytes."},
 	{Name: "num.recovery.threads.per.data.dir", Type: Int, Default: "2", Valid: atLeast(1), Importance: High, Mode: ClusterWide,

@@ -55,7 +55,7 @@ var topicTable = table{
 	{Name: "max.compaction.lag.ms", Type: Long, Default: "9223372036854775807", Valid: atLeast(1), Importance: Medium, Synonyms: []Synonym{{Name: "log.cleaner.max.compaction.lag.ms"}},
 		Doc: "Record is compacted at the latest after this."},
 	{Name: "max.decompressed.message.bytes", Type: Int, Default: "2147483639", Importance: Medium, Synonyms: []Synonym{{Name: "max.decompressed.message.bytes"}},
-		Doc: "Largest size a record batch may have once decompressed; larger is refused."},
+		Doc: "Largest size that one record of a compressed batch may have; larger is refused."},
 	{Name: "max.message.bytes", Type: Int, Default: "1048588", Valid: atLeast(0), Importance: Medium, Synonyms: []Synonym{{Name: "message.max.bytes"}},
 		Doc: "Largest record batch after compression."},
 	{Name: "message.timestamp.after.max.ms", Type: Long, Default: "3600000", Valid: atLeast(0), Importance: Medium, Synonyms: []Synonym{{Name: "log.message.timestamp.after.max.ms"}},

@@ -118,7 +118,7 @@ func (c *Codecs) Records(batch []byte, limit int) Records {
 }
 
 func (c *Codecs) tooLarge(limit int) error {
-	return errcode.InvalidRecord.Errorf("The records are larger than max.decompressed.message.bytes (%d) once decompressed", limit)
+	return errcode.InvalidRecord.Errorf("The batch's records are larger than %d bytes once decompressed", limit)
 }
 
 // broken is the error for bytes that a codec cannot read.

@@ -38,7 +38,9 @@ type Rules struct {
 
 	// MaxMessageBytes is max.message.bytes: the most that a batch may have, before and after recompression.
 	MaxMessageBytes int
-	// MaxDecompressedBytes is max.decompressed.message.bytes.
+	// MaxRecordBytes is max.decompressed.message.bytes, which bounds each record of a compressed batch; 0 for no bound.
+	MaxRecordBytes int
+	// MaxDecompressedBytes bounds all records of a compressed batch together.
 	MaxDecompressedBytes int
 	// SegmentBytes is segment.bytes: no batch may be larger than a segment.
 	SegmentBytes int
@@ -316,6 +318,10 @@ func (v *validation) walk(out io.Writer) error {
 		w.next(i)
 		if c.err != nil {
 			break
+		}
+		if limit := v.rules.MaxRecordBytes; v.source != None && limit > 0 && w.length > limit {
+			return refuse(true, errcode.InvalidRecord, "A record in the append to %s-%d has %d bytes once decompressed, "+
+				"but max.decompressed.message.bytes is %d.", v.rules.Topic, v.rules.Partition, w.length, limit)
 		}
 		if w.offsetDelta != i {
 			v.shifted = true

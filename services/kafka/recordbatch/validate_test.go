@@ -346,3 +346,26 @@ func BenchmarkValidate(b *testing.B) {
 		}
 	}
 }
+
+func TestTheDecompressedLimitBoundsEachRecord(t *testing.T) {
+	c, r := NewCodecs(), rules()
+	r.MaxRecordBytes = 100
+	large := func(size int) []rec { return append(simple(2), rec{value: make([]byte, size)}) }
+	for name, tc := range map[string]struct {
+		codec   Compression
+		records []rec
+		want    errcode.Code
+	}{
+		"many small records": {Zstd, simple(500), errcode.None},
+		"at the limit":       {Zstd, large(92), errcode.None},
+		"one byte more":      {Zstd, large(93), errcode.InvalidRecord},
+		"a long length":      {Gzip, large(100_000), errcode.InvalidRecord},
+		"not compressed":     {None, large(1000), errcode.None},
+	} {
+		o := NewOptions()
+		o.Codec, o.Level = tc.codec, 3
+		if err := c.Validate(one(build(t, c, o, tc.records)), r, new(Batch)); errcode.Of(err) != tc.want {
+			t.Errorf("%s: got %v, want %s", name, err, tc.want.Name())
+		}
+	}
+}

@@ -15,6 +15,8 @@ type walker struct {
 	offsetDelta int32
 	timestamp   int64
 	hasKey      bool
+	// length is the size of the record without its length field.
+	length int
 }
 
 // next reads the record at an index of the batch.
@@ -28,6 +30,7 @@ func (w *walker) next(index int32) {
 		c.fail(errStructure)
 		return
 	}
+	w.length = int(length)
 	start := c.position()
 	attributes := c.byte()
 	timestampDelta := c.varlong()
@@ -90,6 +93,7 @@ func (w *walker) skim() bool {
 		return false
 	}
 	c.at, w.offsetDelta, w.hasKey = at, int32(offsetDelta), keyLength >= 0
+	w.length = length
 	w.setTimestamp(int64(timestampDelta))
 	return true
 }

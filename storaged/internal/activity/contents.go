@@ -61,7 +61,7 @@ func (m *Monitor) describeContents(r *replica.Replica, read *report.ReplicaRead,
 	if len(data) == 0 {
 		row.NextOffset = v.LastStable // The rest was compacted.
 	}
-	digestErr := addDigests(row, data, aborted, m.replicas.Env().Codecs, l.Config().MaxDecompressedMessageBytes)
+	digestErr := addDigests(row, data, aborted, m.replicas.Env().Codecs)
 	return cmp.Or(err, digestErr)
 }
 
@@ -80,7 +80,7 @@ func retainedOffset(l *log.Log, v *replica.View, now time.Time) (int64, error) {
 
 // addDigests filters batches as a read_committed consumer does.
 func addDigests(
-	row *report.ReplicaContents, data []byte, aborted []storage.AbortedTransaction, codecs *recordbatch.Codecs, limit int,
+	row *report.ReplicaContents, data []byte, aborted []storage.AbortedTransaction, codecs *recordbatch.Codecs,
 ) error {
 	slices.SortFunc(aborted, func(a, b storage.AbortedTransaction) int { return cmp.Compare(a.FirstOffset, b.FirstOffset) })
 	aborting, hashed := map[int64]bool{}, 0
@@ -95,7 +95,7 @@ func addDigests(
 		if h.IsControl() || h.IsTransactional() && aborting[h.ProducerID()] {
 			continue
 		}
-		records := codecs.Records(it.Bytes(), limit)
+		records := codecs.Records(it.Bytes(), math.MaxInt32)
 		for records.Next() {
 			if len(row.Digests) >= maxDigests*report.DigestBytes || hashed >= maxHashedBytes {
 				return nil

@@ -187,13 +187,14 @@ const maxCompactedBatchBytes = 64 << 20
 // makeRules derives the batch validation rules from the topic's configs.
 func (r *Replica) makeRules() {
 	c := r.config
-	decompressedBytes := c.MaxDecompressedMessageBytes
+	decompressedBytes := math.MaxInt32
 	if c.CleanupCompact {
-		decompressedBytes = min(decompressedBytes, maxCompactedBatchBytes)
+		decompressedBytes = maxCompactedBatchBytes
 	}
 	rules := recordbatch.Rules{
 		Topic: r.topic, Partition: r.key.Partition,
 		MaxMessageBytes:      c.MaxMessageBytes,
+		MaxRecordBytes:       c.MaxDecompressedMessageBytes,
 		MaxDecompressedBytes: decompressedBytes,
 		SegmentBytes:         c.SegmentBytes,
 		Compacted:            c.CleanupCompact,
