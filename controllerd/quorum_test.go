@@ -112,6 +112,14 @@ func TestVotersComeAndGo(t *testing.T) {
 	c.stop(int(id - 1))
 	c.start(int(id - 1))
 	active := c.active()
+	unregister := func(id int32) errcode.Code {
+		return errcode.Code(request[*kmsg.UnregisterControllerResponse](c, &kmsg.UnregisterControllerRequest{ControllerID: id}).ErrorCode)
+	}
+	for voter := range voters {
+		if code := unregister(voter); code != errcode.InvalidRequest {
+			t.Fatalf("unregister voter %d: %s, want INVALID_REQUEST", voter, code.Name())
+		}
+	}
 	gone := c.configs[active].NodeID
 	begin = time.Now()
 	if code := c.removeVoter(gone, voters[gone]); code != 0 {
@@ -122,6 +130,9 @@ func TestVotersComeAndGo(t *testing.T) {
 		return len(now) == 3 && !there
 	})
 	t.Logf("removed in %s", time.Since(begin))
+	if code := unregister(gone); code != errcode.None {
+		t.Fatalf("unregister a removed voter: %s, want NONE", code.Name())
+	}
 	select {
 	case err := <-c.controllers[active].Failed():
 		t.Logf("the removed controller ends: %v", err)

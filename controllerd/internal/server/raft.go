@@ -246,6 +246,24 @@ func (s *Server) removeVoter(ctx context.Context, req *kmsg.RemoveRaftVoterReque
 	return voterError(err)
 }
 
+// mayUnregister refuses to forget a controller that still votes. With an external etcd, a stopped one has only its registration.
+func (s *Server) mayUnregister(ctx context.Context, id int32) error {
+	if s.ExternalLog && id == s.Controller.ID {
+		return errcode.InvalidRequest.Errorf("Controller %d is the active one, so it cannot be unregistered.", id)
+	}
+	if s.ExternalLog {
+		return nil
+	}
+	voters, err := s.Log.Voters(ctx)
+	if err != nil {
+		return errcode.UnknownServerError.Wrap(err)
+	}
+	if slices.ContainsFunc(voters, func(v metalog.Voter) bool { return v.ID == id }) {
+		return errcode.InvalidRequest.Errorf("Controller %d is a voter. Remove it from the quorum before you unregister it.", id)
+	}
+	return nil
+}
+
 // updateVoter records new listeners of a voter.
 func (s *Server) updateVoter(ctx context.Context, req *kmsg.UpdateRaftVoterRequest) error {
 	if id := s.Feed.State().Image.ClusterID(); req.ClusterID != nil && *req.ClusterID != id {

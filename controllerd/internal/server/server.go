@@ -96,6 +96,13 @@ func (s *Server) dispatch(ctx context.Context, envelope *commonv1.Envelope) (*co
 		return s.alterClientQuotas(ctx, envelope, r)
 	case *kmsg.AddRaftVoterRequest, *kmsg.RemoveRaftVoterRequest, *kmsg.UpdateRaftVoterRequest:
 		return s.changeVoters(ctx, r)
+	case *kmsg.UnregisterControllerRequest:
+		if err := s.mustBeActive(ctx); err != nil {
+			return nil, err
+		}
+		if err := s.mayUnregister(ctx, r.ControllerID); err != nil {
+			return reply(envelope, api.ErrorResponse(req, err), 0)
+		}
 	case *kmsg.BrokerHeartbeatRequest:
 		s.noteHeartbeat(ctx)
 	}
