@@ -43,7 +43,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 
 func collectDisagreements(to *telemetry.Scrape, image *metadata.Image) {
 	for _, d := range clustersettings.Read(image).Disagreements() {
-		if d.Kind == report.Unread || d.Kind == report.Undeclared {
+		if d.Kind == report.Unread || d.Key == "" {
 			continue
 		}
 		if d.Key == "super.users" { // An admin port may be open to those who must not learn users' names.

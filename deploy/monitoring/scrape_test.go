@@ -142,7 +142,7 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	others := "up 1\n" + documentedSeries(t, "chancery_storage_late_transaction_age_seconds",
 		"chancery_storage_log_cleaner_uncleanable_partitions_count", "chancery_cluster_certificate_expiry_timestamp_seconds",
 		"chancery_cluster_certificate_reload_failed", "chancery_link_down")
-	others += documentedSeries(t, "chancery_tiering_relay_suspended", "chancery_gateway_relay_bytes_total")
+	others += documentedSeries(t, "chancery_tiering_relay_suspended", "chancery_gateway_relay_bytes_total", "chancery_controller_setting_disagreement")
 	others += documentedSeries(t, "chancery_cross_zone_bytes_total", "chancery_cross_zone_topic_bytes_total", "chancery_cross_zone_tenant_bytes_total")
 	others += documentedSeries(t, "chancery_mirroring_bytes_total", "chancery_mirroring_lag_records", "chancery_mirroring_lag_seconds",
 		"chancery_mirroring_stopped_partitions", "chancery_mirroring_source_reachable", "chancery_mirroring_source_grew_offsets",

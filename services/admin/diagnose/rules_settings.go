@@ -84,6 +84,11 @@ var disagreementFindings = map[report.DisagreementKind]Finding{
 		Severity: Info, Check: "setting-unread", Summary: "A key is in the file of a service that does not read it",
 		Cause: "No process that reads the key has it.", Next: "Move the line, or remove it.",
 	},
+	report.Pending: {
+		Severity: Info, Check: "settings-pending", Summary: "The upgraded cluster has not stored its settings yet",
+		Cause: "It does so when all its services have run for ten times broker.session.timeout.ms, without a process coming or going.",
+		Next:  "Until then, give a new process all the lines that the others have.",
+	},
 	report.Undeclared: {
 		Severity: Info, Check: "settings-unknown", Summary: "The settings of some processes cannot be compared",
 		Cause: "They are starting, or run a release before 0.9.", Next: "Upgrade them, or unregister those that are gone for good.",

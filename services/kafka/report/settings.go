@@ -78,6 +78,8 @@ const (
 	WrongClock DisagreementKind = "wrong-clock"
 	// TimeJumped means that most clocks have jumped ahead. Nothing is deleted by age until the other value.
 	TimeJumped DisagreementKind = "time-jumped"
+	// Pending means that an upgraded cluster has not stored its settings yet. It has neither a key nor a process.
+	Pending DisagreementKind = "pending"
 )
 
 // Disagreement is a difference between the file or the clock of a process, and the cluster or another process.
@@ -112,6 +114,8 @@ func (d Disagreement) String() string {
 	switch d.Kind {
 	case Undeclared:
 		return d.Process + " has not sent its settings"
+	case Pending:
+		return "each process still follows its own file"
 	case Unread:
 		return fmt.Sprintf("%s: it is in the file of %s, but belongs in the files of %s", d.Key, d.Process, d.Service)
 	case TimeJumped:

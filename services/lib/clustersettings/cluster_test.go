@@ -272,6 +272,7 @@ func TestAnUpgradeChangesNothing(t *testing.T) {
 	}
 	w.startAll("log.retention.hours=1", withACLs, "num.partitions=6")
 	nothingIsStored("while processes come and go")
+	w.reports(report.Pending)
 	w.register("tiering1")
 	w.steady = true
 	w.decide()

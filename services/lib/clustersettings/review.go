@@ -178,7 +178,7 @@ func (c *Cluster) unread() (all []report.Disagreement) {
 	return all
 }
 
-// undeclared names the processes for which an upgraded cluster waits.
+// undeclared says what an upgraded cluster waits for.
 func (c *Cluster) undeclared() (all []report.Disagreement) {
 	if c.founded() || len(c.processes.declared()) == 0 {
 		return nil
@@ -187,6 +187,9 @@ func (c *Cluster) undeclared() (all []report.Disagreement) {
 		if p.File == nil {
 			all = append(all, report.Disagreement{Kind: report.Undeclared, Process: p.String()})
 		}
+	}
+	if len(all) == 0 && len(c.stored(metadata.SettingLines)) == 0 {
+		return []report.Disagreement{{Kind: report.Pending}}
 	}
 	return all
 }
