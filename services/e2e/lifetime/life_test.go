@@ -54,8 +54,11 @@ func TestLifetime(t *testing.T) {
 	var started, played atomic.Uint64
 	var players sync.WaitGroup
 	began := time.Now()
-	for range *atOnce {
+	for player := range *atOnce {
 		players.Go(func() {
+			if *fixed && player == 0 && *withTrait == "" {
+				play(t, "history", readPlan(t, fixedSteps), total)
+			}
 			for {
 				seed, ok := nthSeed(started.Add(1)-1, time.Since(began))
 				if !ok {
@@ -203,12 +206,12 @@ func (l *life) act(s step) {
 	a, _ := findAction(s[0])
 	n, _ := strconv.Atoi(s[2])
 	t := l.topics[s[1]]
-	if l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil || a.class >= registry && !l.has(a.needs)) {
+	if l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil || a.class >= registry && a.needs != "" && !l.has(a.needs)) {
 		return
 	}
 	l.random = rand.New(rand.NewPCG(uint64(n), 1))
 	l.faulted = l.faulted || a.class == fault
-	if a.class == fault || a.class == operation || a.class == restore {
+	if a.class == fault || a.class == operation || a.class >= restore {
 		l.write(l.topics[keptTopic], n)
 	}
 	a.run(l, t, n)

@@ -156,6 +156,7 @@ const (
 	ruleLeftOver   = "a file or object is left over"
 	ruleTwoSchemas = "an id names two schemas"
 	ruleInvalid    = "an invalid record is not refused"
+	ruleAccepted   = "a request is not refused as it must be"
 	ruleReport     = "a command reports what is not so"
 )
 

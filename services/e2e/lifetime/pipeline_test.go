@@ -84,6 +84,11 @@ func (p *pipeline) start() {
 	clear(p.processed[:])
 	feeder := s.application(0, append(producerOptions(0), kgo.WithContext(ctx))...)
 	running.Go(func() { p.feed(ctx, feeder) })
+	if s.l.has(recoverable) {
+		// From the end, so that its offsets only grow.
+		reader := s.application(2, kgo.WithContext(ctx), kgo.ConsumeTopics(inputTopic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+		running.Go(func() { p.readPlainly(ctx, reader) })
+	}
 	if s.l.has(trimming) {
 		trimmer := s.application(1, kgo.WithContext(ctx))
 		running.Go(func() { p.trim(ctx, trimmer) })

@@ -133,7 +133,8 @@ func draw(seed uint64, excluded []exclusion) plan {
 	p.plan = p.withRestores()
 	// These come last, so that an exclusion of one changes no step.
 	p.plan[0] = slices.Concat(p.plan[0], p.maybe(30, secure), p.maybe(50, consumerProtocol), p.maybe(100, trimming))
-	return p.plan
+	p.random = rand.New(rand.NewPCG(seed, 3))
+	return p.withMistakes()
 }
 
 func (p *planner) add(s step) { p.plan = append(p.plan, s) }

@@ -80,9 +80,11 @@ func (l *life) restoreCluster(t *topic, n int) {
 	l.faulted = true
 	s.awaitInSync()
 	hasPipeline := s == l.pipeline.site
+	var plainOffsets [inputPartitions]int64
 	if hasPipeline { // It must be at work during the cut.
 		l.pipeline.check(l.pipeline.acknowledged())
 		l.pipeline.hurried.Store(true)
+		plainOffsets = l.pipeline.plainOffsets()
 	}
 	keptInput := len(l.pipeline.acknowledged())
 	s.awaitPoint()
@@ -113,6 +115,7 @@ func (l *life) restoreCluster(t *topic, n int) {
 		l.forgetLateRecords(t, kept)
 	}
 	if hasPipeline {
+		l.pipeline.checkPlainOffsets(plainOffsets)
 		l.pipeline.forgetLateInput(keptInput)
 		l.pipeline.start()
 	}
@@ -173,9 +176,14 @@ func (l *life) restoreCopy(t *topic, _ int) {
 	if l.skips(!l.mayRestore(s) || l.has(mirrored)) {
 		return
 	}
+	l.restoreCopyAt(t, s.awaitPoint())
+}
+
+func (l *life) restoreCopyAt(t *topic, at string) {
+	s := l.primary
 	copied := *t
 	copied.name = "copy"
-	s.mustRun("topics", "restore", s.stored(t), "--at", s.awaitPoint(), "--as", s.stored(&copied), "--execute",
+	s.mustRun("topics", "restore", s.stored(t), "--at", at, "--as", s.stored(&copied), "--execute",
 		"-c", "deletion.protection.enable=false")
 	for number, p := range t.partitions {
 		read := scan{s, zones[number%len(zones)], &copied, s.describe(&copied).TopicID, int32(number), kgo.ReadCommitted(), p.stableEnd()}.read()

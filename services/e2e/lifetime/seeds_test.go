@@ -9,8 +9,11 @@ import (
 // fixedSeeds are the lives that CI plays, the longest first. A change of the table or of the exclusions changes what they do.
 func fixedSeeds() []uint64 { return []uint64{178, 2967, 539, 2085, 1598, 776, 1238} }
 
+// fixedSteps is one more life that CI plays.
+const fixedSteps = "testdata/history.txt"
+
 func TestFixedSeedsDrawEveryAction(t *testing.T) {
-	var words []string
+	words := strings.Fields(readPlan(t, fixedSteps).String())
 	for _, seed := range fixedSeeds() {
 		words = append(words, strings.Fields(draw(seed, exclusions()).String())...)
 	}

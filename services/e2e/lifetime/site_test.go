@@ -29,7 +29,7 @@ var zones = []string{"a", "b", "c"}
 // settings shorten every interval from minutes or days to seconds, and keep the internal topics small.
 func settings(store string) map[string]string {
 	return testkit.IgnoringDiskUsage(map[string]string{
-		"console.listeners": "", "auto.create.topics.enable": "false", "shutdown.delay.ms": "0",
+		"console.listeners": "", "auto.create.topics.enable": "false", "shutdown.delay.ms": "0", "log.retention.ms": millis(defaultRetention),
 		"offsets.topic.num.partitions": "2", "transaction.state.log.num.partitions": "2", "share.coordinator.state.topic.num.partitions": "2",
 		"broker.heartbeat.interval.ms": "500", "broker.session.timeout.ms": "4000", "replica.lag.time.max.ms": "4000",
 		"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "500", "log.cleaner.backoff.ms": "300", "log.segment.delete.delay.ms": "500",
@@ -82,7 +82,7 @@ func startSite(l *life, name string) *site {
 	}
 	s.mountVolume(mounted)
 	o := testkit.PlaygroundOptions{
-		Zones: len(zones), NoNodePorts: true, Controllers: 1, Coordinators: 1, Tiering: 1, Secure: l.has(secure),
+		Zones: len(zones), NoNodePorts: true, Controllers: 1, Coordinators: 1, Tiering: 1, Secure: l.has(secure), Binary: testkit.OwnFiles(l.t),
 		Properties: settings(filepath.Join(s.mount, "store")), KeepLogsIn: filepath.Join(l.logs, name),
 	}
 	if l.has(spareNode) {

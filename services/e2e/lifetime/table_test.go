@@ -13,6 +13,8 @@ const (
 	registry
 	// restore actions come at random moments of a life that keeps recovery points.
 	restore
+	// mistake actions are an operator's, and must cost no record.
+	mistake
 )
 
 // action is one thing that can happen in a life. Its step names a topic and a number, which picks a replica, a zone or a variant.
@@ -116,6 +118,11 @@ func actions() []action {
 		{name: "restore-cluster", class: restore, needs: recoverable, run: (*life).restoreCluster},
 		{name: "restore-topic", class: restore, needs: recoverable, run: (*life).restoreTopic},
 		{name: "restore-copy", class: restore, needs: recoverable, run: (*life).restoreCopy},
+
+		{name: "example-files", class: mistake, run: (*life).exampleFiles},
+		{name: "wrong-clock", class: mistake, run: (*life).wrongClock},
+		{name: "refused-requests", class: mistake, run: (*life).refusedRequests},
+		{name: "trim-history", class: mistake, needs: recoverable, run: (*life).trimHistory},
 	}
 }
 

@@ -111,6 +111,11 @@ func (l *life) create(name string, traits []string) {
 	for key, value := range p.configs() {
 		configs[key] = &value
 	}
+	// A link would give a mirror configs of its own.
+	hasHistory := !p.expires() && !l.has(mirrored)
+	if hasHistory {
+		delete(configs, "retention.ms")
+	}
 	if t.has(tiered) && !p.compact {
 		t.tieredAt[l.primary.name], configs["remote.storage.enable"] = true, new("true")
 	}
@@ -124,6 +129,9 @@ func (l *life) create(name string, traits []string) {
 	_, err := kadm.NewClient(l.primary.gateways["a"]).CreateTopic(l.context(), int32(len(t.partitions)), t.replicas(), configs, name)
 	l.must("create topic "+name, err)
 	l.topics[name] = t
+	if hasHistory {
+		l.writeAll(t, 0, record{key: "history", outcome: committed, timestamp: time.Now().Add(-historyAge)})
+	}
 }
 
 func (l *life) configure(t *topic, configs map[string]string) error {
@@ -223,17 +231,17 @@ func (l *life) trim(t *topic, n int) {
 	}
 	p, readLate := t.partitions[0], l.shareEnd(t, n)
 	before := p.stableEnd() / int64(1+n%2)
-	for _, r := range p.records {
+	t.trimmed(before)
+	l.await(ruleStuck, "the trim of "+t.name, func() error { return l.primary.deleteRecords(t, before) })
+	readLate(before)
+}
+
+// trimmed allows the removal of the first partition's records before an offset.
+func (t *topic) trimmed(before int64) {
+	for _, r := range t.partitions[0].records {
 		r.expired = r.expired || r.offset < before
 	}
 	t.shrunk = true
-	var offsets kadm.Offsets
-	offsets.AddOffset(l.primary.stored(t), 0, before, -1)
-	l.await(ruleStuck, "the trim of "+t.name, func() error {
-		deleted, err := l.primary.admin.DeleteRecords(l.context(), offsets)
-		return errors.Join(err, deleted.Error())
-	})
-	readLate(before)
 }
 
 func (l *life) addPartition(t *topic, _ int) {

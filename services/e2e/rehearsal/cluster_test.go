@@ -141,12 +141,13 @@ func (c *cluster) startPod(t testing.TB, p pod) {
 }
 
 // addPod starts another pod of a service, with the lowest free index.
-func (c *cluster) addPod(t testing.TB, service string) {
+func (c *cluster) addPod(t testing.TB, service string) pod {
 	added := pod{service, 0}
 	for slices.Contains(c.pods(service), added) {
 		added.index++
 	}
 	c.startPod(t, added)
+	return added
 }
 
 // remove returns a pod's process, which the caller must end.

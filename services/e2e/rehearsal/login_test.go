@@ -79,12 +79,16 @@ func (l login) run(t testing.TB, format string, args ...any) {
 	ctx, cancel := context.WithTimeout(t.Context(), chosenScale().patience)
 	defer cancel()
 	line := fmt.Sprintf(format, args...)
+	if _, err := output(l.command(ctx, t, line)); err != nil {
+		t.Fatalf("%s: %v", line, errors.Join(ctx.Err(), err))
+	}
+}
+
+func (l login) command(ctx context.Context, t testing.TB, line string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, testkit.Binary(t), append(strings.Fields(line), "-b", l.bootstrap, "--command-config", l.file)...)
 	cmd.Env = []string{"HOME=" + filepath.Dir(l.file)}
 	cmd.Stdin = strings.NewReader(password + "\n")
-	if _, err := output(cmd); err != nil {
-		t.Fatalf("%s: %v", line, errors.Join(ctx.Err(), err))
-	}
+	return cmd
 }
 
 // tenant has a super user, and a user for its applications whose ACLs cover the names that begin with the tenant's.

@@ -37,7 +37,7 @@ func checkOptions(t testing.TB) {
 	if !slices.ContainsFunc(names, chosen) {
 		t.Fatalf("nothing is left to judge; keep one of %s", strings.Join(names, ", "))
 	}
-	for _, e := range allEvents() {
+	for _, e := range slices.Concat(allEvents(), mistakes()) {
 		names = append(names, e.name)
 	}
 	names = append(names, "calm", "restore")

@@ -141,6 +141,13 @@ func (r *rehearsal) playEvents() {
 	if a, runs := running[*archive](r); runs {
 		r.step("the archive reaches its size", a.awaitSize)
 	}
+	for _, e := range mistakes() {
+		if chosen(e.name) {
+			began := time.Now()
+			r.step(e.title, func(t testing.TB) { e.run(r, t) })
+			r.disturbances.addSince(began)
+		}
+	}
 	if chosen("drain") {
 		r.step("the drained node is removed", r.finishDrain)
 	}

@@ -1,0 +1,77 @@
+package rehearsal
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/testkit"
+)
+
+// mistakes come after the calm, in which an upgraded cluster stores its settings.
+func mistakes() []event {
+	return []event{
+		{name: "example", title: "processes join with the packaged example files", run: (*rehearsal).joinFromExamples},
+		{name: "clock", title: "a tiering instance joins with a clock that is a month ahead", run: (*rehearsal).joinWithWrongClock},
+	}
+}
+
+// addOddPod starts a pod that differs from the others of its service.
+func (c *cluster) addOddPod(t testing.TB, service string, change func(*workload)) pod {
+	usual := c.release[service]
+	defer func() { c.release[service] = usual }()
+	odd := usual
+	change(&odd)
+	c.release[service] = odd
+	return c.addPod(t, service)
+}
+
+// awaitDiagnosis waits until diagnose has, or lacks, a finding whose name begins with a text.
+func (r *rehearsal) awaitDiagnosis(t testing.TB, check string, want bool) {
+	await(t, "the findings about "+check, func() error {
+		out, err := r.operator.command(t.Context(), t, "diagnose -o json").Output()
+		if !strings.Contains(string(out), `"findings"`) || strings.Contains(string(out), `"check": "`+check) != want {
+			return errors.Join(err, fmt.Errorf("diagnose says %s", out))
+		}
+		return nil
+	})
+}
+
+func (r *rehearsal) joinFromExamples(t testing.TB) {
+	r.awaitDiagnosis(t, "setting", false)
+	var added []pod
+	for _, service := range []string{gateway, "coordinatord", "tiering"} {
+		added = append(added, r.cluster.addOddPod(t, service, func(w *workload) { w.properties = testkit.ExampleFile(t, service, w.properties) }))
+	}
+	defer together(t, added, r.cluster.stopPod)
+
+	direct := r.shop.app
+	direct.bootstrap = r.cluster.address(t, added[0].String(), tenantPort)
+	client := direct.client(t)
+	defer client.Close()
+	req := kmsg.NewPtrMetadataRequest()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(forbiddenTopic)}}
+	resp, err := req.RequestWith(t.Context(), client.SeedBrokers()[0])
+	testkit.Must(t, err)
+	if err := kerr.ErrorForCode(resp.Topics[0].ErrorCode); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Fatalf("a topic without an ACL, at the added gateway: got %v, want a denial", err)
+	}
+	r.awaitPoint(t, chosenScale().patience, time.Now())
+}
+
+// joinWithWrongClock endangers the archive, which has the default retention of a week.
+func (r *rehearsal) joinWithWrongClock(t testing.TB) {
+	if !testkit.CanShiftClocks {
+		t.Fatal("a clock can be shifted only on amd64; add WITHOUT=clock")
+	}
+	ahead := testkit.WrongClock{Ahead: 30 * 24 * time.Hour} // The certificates are still valid then.
+	added := r.cluster.addOddPod(t, "tiering", func(w *workload) { w.binary = testkit.WithWrongClock(t, w.binary, ahead) })
+	defer r.cluster.stopPod(t, added)
+	r.awaitDiagnosis(t, "clock", true)
+	r.awaitPoint(t, chosenScale().patience, time.Now())
+}
