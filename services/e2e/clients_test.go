@@ -28,7 +28,7 @@ const clientTopicPartitions = 4
 // members of a group of the same library read them, and then reads everything again by assignment.
 func TestClients(t *testing.T) {
 	t.Parallel()
-	onEachShape(t, func(t *testing.T, c cluster) {
+	onEachShape(t, func(t *testing.T, c clusterShape) {
 		for _, cl := range []client{franz{}, saramaClient{}, kafkaGo{}} {
 			t.Run(cl.name(), func(t *testing.T) { testClient(t, c, cl) })
 		}
@@ -50,12 +50,12 @@ func TestClientsWithNodePorts(t *testing.T) {
 	}
 	for _, cl := range clients {
 		t.Run(cl.name(), func(t *testing.T) {
-			testClientWithCodec(t, cluster{bootstrap: p.Bootstrap, replicas: 3}, cl, codecs[0])
+			testClientWithCodec(t, clusterShape{bootstrap: p.Bootstrap, replicas: 3}, cl, codecs[0])
 		})
 	}
 }
 
-func testClient(t *testing.T, c cluster, cl client) {
+func testClient(t *testing.T, c clusterShape, cl client) {
 	for _, codec := range codecs {
 		t.Run(codec, func(t *testing.T) { testClientWithCodec(t, c, cl, codec) })
 	}
@@ -67,7 +67,7 @@ type job struct {
 	acks   int
 }
 
-func testClientWithCodec(t *testing.T, c cluster, cl client, codec string) {
+func testClientWithCodec(t *testing.T, c clusterShape, cl client, codec string) {
 	ctx, cancel := context.WithTimeout(t.Context(), clientRunTime)
 	defer cancel()
 	adm := admin(t, c.bootstrap)

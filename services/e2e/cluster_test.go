@@ -15,8 +15,8 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// cluster is what a test runs against.
-type cluster struct {
+// clusterShape is what a test that runs against any cluster needs to know of it.
+type clusterShape struct {
 	bootstrap []string
 	// replicas is the replication factor that the cluster can bear.
 	replicas int16
@@ -24,18 +24,18 @@ type cluster struct {
 
 // onEachShape runs a test against everything in one process and against a playground with the addresses of the Helm chart, or
 // against the one cluster that the environment names.
-func onEachShape(t *testing.T, test func(*testing.T, cluster)) {
+func onEachShape(t *testing.T, test func(*testing.T, clusterShape)) {
 	if given := os.Getenv("CHANCERY_E2E_BOOTSTRAP"); given != "" {
-		t.Run("given", func(t *testing.T) { test(t, cluster{bootstrap: strings.Split(given, ","), replicas: 1}) })
+		t.Run("given", func(t *testing.T) { test(t, clusterShape{bootstrap: strings.Split(given, ","), replicas: 1}) })
 		return
 	}
 	t.Run("all", func(t *testing.T) {
 		a := testkit.StartAll(t, testkit.AllOptions{})
-		test(t, cluster{bootstrap: []string{a.Bootstrap}, replicas: 1})
+		test(t, clusterShape{bootstrap: []string{a.Bootstrap}, replicas: 1})
 	})
 	t.Run("playground", func(t *testing.T) {
 		p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true})
-		test(t, cluster{bootstrap: p.Bootstrap, replicas: 3})
+		test(t, clusterShape{bootstrap: p.Bootstrap, replicas: 3})
 	})
 }
 

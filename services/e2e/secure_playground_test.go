@@ -16,7 +16,9 @@ func TestClientsOnSecurePlayground(t *testing.T) {
 		clients = append(clients, cl)
 	}
 	for _, cl := range clients {
-		t.Run(cl.name(), func(t *testing.T) { testClientWithCodec(t, cluster{bootstrap: p.Bootstrap, replicas: 2}, cl, "none") })
+		t.Run(cl.name(), func(t *testing.T) {
+			testClientWithCodec(t, clusterShape{bootstrap: p.Bootstrap, replicas: 2}, cl, "none")
+		})
 	}
 }
 

@@ -17,7 +17,7 @@ func TestShareFaults(t *testing.T) {
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickShares(quickFencing, map[string]string{"replica.lag.time.max.ms": "3000"})})
 	network := testkit.Intercept(t, p)
 	random := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0))
-	l := startQueueLoad(t, cluster{p.Bootstrap, 3}, "jobs")
+	l := startQueueLoad(t, clusterShape{p.Bootstrap, 3}, "jobs")
 	for range 4 {
 		l.startWorker()
 	}
@@ -73,7 +73,7 @@ func TestShareFaults(t *testing.T) {
 func TestShareCheckerFindsPlantedFaults(t *testing.T) {
 	t.Parallel()
 	bootstrap := []string{testkit.StartAll(t, testkit.AllOptions{Properties: quickShares()}).Bootstrap}
-	l := startQueueLoad(t, cluster{bootstrap, 1}, "planted")
+	l := startQueueLoad(t, clusterShape{bootstrap, 1}, "planted")
 	awaitOffset(t, bootstrap, l.name, 0, latest, 7)
 	resetShareGroup(t, l.adm, l.name, l.name, 7)
 	configureGroup(t, bootstrap, l.name, "share.delivery.count.limit=10")

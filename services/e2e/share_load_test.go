@@ -48,7 +48,7 @@ type queueLoad struct {
 	jobs map[string]*queuedJob
 }
 
-func startQueueLoad(t *testing.T, c cluster, name string) *queueLoad {
+func startQueueLoad(t *testing.T, c clusterShape, name string) *queueLoad {
 	l := &queueLoad{t: t, bootstrap: c.bootstrap, adm: admin(t, c.bootstrap), name: name, began: time.Now(), deaths: make(chan bool), jobs: map[string]*queuedJob{}}
 	l.ctx, l.stop = context.WithCancel(t.Context())
 	createTopics(l.ctx, t, l.adm, queuePartitions, c.replicas, nil, name)

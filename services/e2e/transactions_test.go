@@ -37,7 +37,7 @@ func transactionVersions() map[string][]kgo.Opt {
 // transaction is seen.
 func TestZombieIsFenced(t *testing.T) {
 	t.Parallel()
-	onEachShape(t, func(t *testing.T, c cluster) {
+	onEachShape(t, func(t *testing.T, c clusterShape) {
 		for name, opts := range transactionVersions() {
 			t.Run(name, func(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)

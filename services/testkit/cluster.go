@@ -2,8 +2,10 @@ package testkit
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -12,20 +14,25 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// Cluster is a running cluster of any shape, as a test's Kafka clients see it. A package's own fixture embeds it, and adds only what
-// its subject needs.
+// Cluster is a running cluster of any shape, as a test's clients and commands see it. A package's own fixture embeds it, and adds only
+// what its subject needs.
 type Cluster struct {
 	Client      *kgo.Client
 	AdminClient *kadm.Client
 
 	t       testing.TB
+	address string
 	options []kgo.Opt
+
+	// The shell is made at its first use, because it needs the binary.
+	shellOnce sync.Once
+	shell     *Shell
 }
 
 // Connect returns the cluster at some addresses. The options apply to all its clients.
 func Connect(t testing.TB, bootstrap []string, options ...kgo.Opt) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t, options: append([]kgo.Opt{kgo.SeedBrokers(bootstrap...)}, options...)}
+	c := &Cluster{t: t, address: bootstrap[0], options: append([]kgo.Opt{kgo.SeedBrokers(bootstrap...)}, options...)}
 	c.Client = c.NewClient()
 	c.AdminClient = kadm.NewClient(c.Client)
 	return c
@@ -43,10 +50,58 @@ func (c *Cluster) Must(err error) {
 	Must(c.t, err)
 }
 
+// Shell returns the shell whose commands talk to the cluster's first address.
+func (c *Cluster) Shell() *Shell {
+	c.shellOnce.Do(func() { c.shell = NewShell(c.t, c.address) })
+	return c.shell
+}
+
+// Run runs chancery with arguments in the shell's syntax, and returns its output. It must succeed.
+func (c *Cluster) Run(arguments string) string {
+	c.t.Helper()
+	return c.Shell().MustRun("chancery " + arguments)
+}
+
+// Runf is Run with a format.
+func (c *Cluster) Runf(format string, args ...any) string {
+	c.t.Helper()
+	return c.Run(fmt.Sprintf(format, args...))
+}
+
 // CreateTopic takes configs as key=value, and -1 for the default number of replicas.
 func (c *Cluster) CreateTopic(name string, partitions int32, replicas int16, configs ...string) {
 	c.t.Helper()
 	CreateTopic(wait.Context(c.t), c.t, c.AdminClient, name, partitions, replicas, configs...)
+}
+
+// SetTopicConfig changes one config of a topic.
+func (c *Cluster) SetTopicConfig(topic, key, value string) {
+	c.t.Helper()
+	results, err := c.AdminClient.AlterTopicConfigs(wait.Context(c.t), []kadm.AlterConfig{{Name: key, Value: &value}}, topic)
+	c.Must(err)
+	c.Must(results[0].Err)
+}
+
+// TopicConfig returns one config of a topic, or nothing while the topic cannot be described.
+func (c *Cluster) TopicConfig(topic, key string) string {
+	described, _ := c.AdminClient.DescribeTopicConfigs(wait.Context(c.t), topic) // The list is then empty.
+	for _, d := range described {
+		for _, config := range d.Configs {
+			if config.Key == key {
+				return config.MaybeValue()
+			}
+		}
+	}
+	return ""
+}
+
+// Committed returns a group's offset in partition 0, or -1 while it has none that can be fetched.
+func (c *Cluster) Committed(group, topic string) kadm.Offset {
+	offsets, err := c.AdminClient.FetchOffsets(wait.Context(c.t), group)
+	if o, ok := offsets.Lookup(topic, 0); err == nil && ok {
+		return o.Offset
+	}
+	return kadm.Offset{At: -1}
 }
 
 // Commit sets a group's offset in partition 0.

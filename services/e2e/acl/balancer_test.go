@@ -19,7 +19,7 @@ func TestOnlyOperatorsUseTheBalancer(t *testing.T) {
 	acme, _ := c.tenant("acme")
 	const pause, running, paused = `{"pause":true}`, `"paused":false`, `"paused":true`
 	for _, step := range []struct {
-		in           *cluster
+		in           *secured
 		on           api.Listeners
 		user, change string
 		validateOnly bool

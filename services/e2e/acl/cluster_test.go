@@ -10,7 +10,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
@@ -51,24 +50,25 @@ func entries(permission kmsg.ACLPermissionType, prefix string, rights ...right) 
 	return list
 }
 
-type cluster struct {
+// secured has ACLs, and sends raw requests as any of its users. Its own clients are the super user's.
+type secured struct {
+	*testkit.Cluster
 	*testkit.All
 	t         *testing.T
 	addresses map[api.Listeners]string
 	conns     map[string]net.Conn
-	admin     *kadm.Client
 
 	tenantAddresses map[string]string
 }
 
 // start runs a cluster whose users have the given ACLs.
-func start(t *testing.T, users map[string][]entry) *cluster {
+func start(t *testing.T, users map[string][]entry) *secured {
 	jaas := fmt.Sprintf("org.apache.kafka.common.security.plain.PlainLoginModule required user_%s=%q", superUser, password)
 	for user := range users {
 		jaas += fmt.Sprintf(" %q=%q", "user_"+user, password)
 	}
 	broker, controller := testkit.FreeAddress(t), testkit.FreeAddress(t)
-	c := &cluster{t: t, addresses: map[api.Listeners]string{api.Broker: broker, api.Controller: controller}, conns: map[string]net.Conn{}}
+	c := &secured{t: t, addresses: map[api.Listeners]string{api.Broker: broker, api.Controller: controller}, conns: map[string]net.Conn{}}
 	properties := map[string]string{
 		"listeners":                                       "CLIENT://" + broker + ",CONTROLLER://" + controller,
 		"controller.listener.names":                       "CONTROLLER",
@@ -99,7 +99,7 @@ func start(t *testing.T, users map[string][]entry) *cluster {
 		properties[group+"session.timeout.ms"], properties[group+"max.session.timeout.ms"] = "600000", "600000"
 	}
 	c.All = testkit.StartAll(t, testkit.AllOptions{Properties: properties})
-	c.admin = kadm.NewClient(c.client(superUser))
+	c.Cluster = testkit.Connect(t, []string{broker}, loginAs(superUser))
 	create := &kmsg.CreateACLsRequest{Version: 3}
 	for user, list := range users {
 		for _, e := range list {
@@ -122,19 +122,22 @@ func start(t *testing.T, users map[string][]entry) *cluster {
 }
 
 // awaitCoordinators waits until all shards have loaded. FindCoordinator succeeds earlier, as soon as a shard has an owner.
-func (c *cluster) awaitCoordinators() {
+func (c *secured) awaitCoordinators() {
 	for _, list := range []kmsg.Request{new(kmsg.ListGroupsRequest), new(kmsg.ListTransactionsRequest)} {
 		wait.For(c.t, "the coordinators to load", func() bool { return errorsIn(c.ask(api.Broker, superUser, list)) == nil })
 	}
 }
 
-func (c *cluster) client(user string, opts ...kgo.Opt) *kgo.Client {
-	login := kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism())
-	return testkit.NewClient(c.t, append(opts, kgo.SeedBrokers(c.addresses[api.Broker]), login)...)
+func loginAs(user string) kgo.Opt {
+	return kgo.SASL(plain.Auth{User: user, Pass: password}.AsMechanism())
+}
+
+func (c *secured) client(user string, opts ...kgo.Opt) *kgo.Client {
+	return testkit.NewClient(c.t, append(opts, kgo.SeedBrokers(c.addresses[api.Broker]), loginAs(user))...)
 }
 
 // pipeline sends requests in one write and returns their responses.
-func (c *cluster) pipeline(on api.Listeners, user string, reqs ...kmsg.Request) (resps []kmsg.Response) {
+func (c *secured) pipeline(on api.Listeners, user string, reqs ...kmsg.Request) (resps []kmsg.Response) {
 	c.t.Helper()
 	key := user + "@" + c.addresses[on]
 	if c.conns[key] == nil {
@@ -174,13 +177,13 @@ func (c *cluster) pipeline(on api.Listeners, user string, reqs ...kmsg.Request) 
 	return resps
 }
 
-func (c *cluster) ask(on api.Listeners, user string, req kmsg.Request) kmsg.Response {
+func (c *secured) ask(on api.Listeners, user string, req kmsg.Request) kmsg.Response {
 	c.t.Helper()
 	return c.pipeline(on, user, req)[0]
 }
 
 // must sends a request to the gateway and expects exactly the given errors.
-func (c *cluster) must(user string, req kmsg.Request, want ...string) kmsg.Response {
+func (c *secured) must(user string, req kmsg.Request, want ...string) kmsg.Response {
 	c.t.Helper()
 	resp := c.ask(api.Broker, user, req)
 	if got := errorsIn(resp); !slices.Equal(got, want) {
@@ -190,7 +193,7 @@ func (c *cluster) must(user string, req kmsg.Request, want ...string) kmsg.Respo
 }
 
 // names creates a topic for each prefix, and returns it with a group and a transactional id.
-func (c *cluster) names(prefixes ...string) []names {
+func (c *secured) names(prefixes ...string) []names {
 	create := &kmsg.CreateTopicsRequest{Version: 7, TimeoutMillis: int32(timeout.Milliseconds())}
 	for _, p := range prefixes {
 		create.Topics = append(create.Topics, kmsg.CreateTopicsRequestTopic{Topic: p + ".topic", NumPartitions: 1, ReplicationFactor: 1})
@@ -203,7 +206,7 @@ func (c *cluster) names(prefixes ...string) []names {
 }
 
 // served returns the calls that the listeners advertise.
-func (c *cluster) served() []call {
+func (c *secured) served() []call {
 	advertised := map[api.Listeners][]kmsg.ApiVersionsResponseApiKey{}
 	for on := range c.addresses {
 		advertised[on] = c.ask(on, superUser, new(kmsg.ApiVersionsRequest)).(*kmsg.ApiVersionsResponse).ApiKeys

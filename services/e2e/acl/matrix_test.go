@@ -77,7 +77,7 @@ func (x call) groupFor(n names) names {
 }
 
 // populate puts a topic to every use: records, offsets, an open transaction, and a member in a group of each type.
-func (c *cluster) populate(n names) {
+func (c *secured) populate(n names) {
 	do := func(key kmsg.Key, fields values) kmsg.Response {
 		x := latest(key)
 		x.fields = func(names) values { return fields }
@@ -100,7 +100,7 @@ func (c *cluster) populate(n names) {
 }
 
 // try sends a call, in a share session if it needs one.
-func (c *cluster) try(x call, user string, n names) kmsg.Response {
+func (c *secured) try(x call, user string, n names) kmsg.Response {
 	c.t.Helper()
 	n = x.groupFor(n)
 	if x.is(kmsg.ShareAcknowledge) {
@@ -110,7 +110,7 @@ func (c *cluster) try(x call, user string, n names) kmsg.Response {
 }
 
 // logEnds shows every change to the cluster, since each is a record in the metadata log or in a topic.
-func (c *cluster) logEnds() map[string]int64 {
+func (c *secured) logEnds() map[string]int64 {
 	versions := c.must(superUser, &kmsg.ApiVersionsRequest{Version: 3, ClientSoftwareName: "test", ClientSoftwareVersion: "1"})
 	ends := map[string]int64{"metadata": versions.(*kmsg.ApiVersionsResponse).FinalizedFeaturesEpoch}
 	for _, t := range c.must(superUser, &kmsg.MetadataRequest{Version: 1}).(*kmsg.MetadataResponse).Topics {

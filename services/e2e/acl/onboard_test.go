@@ -89,7 +89,7 @@ func (s *saltSpy) Challenge(message []byte) (bool, []byte, error) {
 func TestLoginsWithATenantsName(t *testing.T) {
 	t.Parallel()
 	all, l := testkit.StartForTenants(t)
-	c := &cluster{t: t, All: all}
+	c := &secured{t: t, All: all}
 	login := func(user, password string) (clusterID, salt string, _ error) {
 		spy := &saltSpy{Mechanism: scram.Auth{User: user, Pass: password}.AsSha512Mechanism()}
 		client := testkit.NewClient(t, kgo.SeedBrokers(l.SASL), kgo.DialTLSConfig(l.TLS()), kgo.SASL(spy), kgo.DisableClientMetrics())

@@ -22,7 +22,7 @@ import (
 func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 	t.Parallel()
 	c := start(t, map[string][]entry{"nobody": nil})
-	views, prefixes := map[string]*cluster{"operator": c}, []string{}
+	views, prefixes := map[string]*secured{"operator": c}, []string{}
 	for _, name := range tenantNames {
 		in, prefix := c.tenant(name)
 		views[name], prefixes = in, append(prefixes, prefix)
@@ -83,7 +83,7 @@ func TestOnlyOperatorsChangeTenants(t *testing.T) {
 	c := start(t, map[string][]entry{"alter": allow(alter), "configs": allow(configs), "both": allow(alter, configs)})
 	acme, _ := c.tenant("acme")
 	for _, step := range []struct {
-		in           *cluster
+		in           *secured
 		user         string
 		validateOnly bool
 		want         errcode.Code

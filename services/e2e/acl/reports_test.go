@@ -14,7 +14,7 @@ import (
 )
 
 // report returns a report's JSON, or the name of its error.
-func (c *cluster) report(user, name, query string) []byte {
+func (c *secured) report(user, name, query string) []byte {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.UnknownTags.Set(report.Tag, fmt.Appendf(nil, `{%s"name":%q}`, query, name))
 	resp := c.ask(api.Broker, user, req).(*kmsg.DescribeClusterResponse)
@@ -32,14 +32,14 @@ func TestReportsShowOnlyWhatTheClientMaySee(t *testing.T) {
 	})
 	a, prefixA := c.tenant("acme")
 	b, prefixB := c.tenant("globex")
-	for in, words := range map[*cluster][]string{c: {"mine", "private"}, a: {"mine"}, b: {"private"}} {
+	for in, words := range map[*secured][]string{c: {"mine", "private"}, a: {"mine"}, b: {"private"}} {
 		for _, n := range in.names(words...) {
 			in.populate(n)
 		}
 	}
 	const denied, empty = "CLUSTER_AUTHORIZATION_FAILED", `"rows":[]`
 	for _, x := range []struct {
-		in                      *cluster
+		in                      *secured
 		user, name, query, want string
 	}{
 		{c, "team", "lag", "", `"topic":"mine.topic"`},

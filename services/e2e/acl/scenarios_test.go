@@ -34,7 +34,7 @@ func TestClientsFollowGrantsAndRevocations(t *testing.T) {
 	n := c.names("a")[0]
 	c.must("alice", request(kmsg.Produce, n, nil), topicDenied)
 	grant := kadm.NewACLs().Topics(n.topic).Groups(n.group).ResourcePatternType(acl.Literal).Allow("User:alice").AllowHosts().Operations(acl.Read, acl.Write)
-	_, err := c.admin.CreateACLs(ctx, grant)
+	_, err := c.AdminClient.CreateACLs(ctx, grant)
 	testkit.Must(c.t, err)
 	c.must("alice", request(kmsg.Produce, n, nil))
 

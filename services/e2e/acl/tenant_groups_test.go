@@ -43,7 +43,7 @@ func TestNamesThatLookLikeATenantsWorkWithoutTenants(t *testing.T) {
 	c.convertClassicGroup(c.names("_t1abcde-x")[0])
 }
 
-func (c *cluster) convertClassicGroup(n names) {
+func (c *secured) convertClassicGroup(n names) {
 	commit := latest(kmsg.OffsetCommit).request(n)
 	for _, resp := range c.pipeline(api.Broker, superUser, commit, commit, commit) {
 		if got := errorsIn(resp); got != nil {

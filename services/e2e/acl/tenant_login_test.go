@@ -24,7 +24,7 @@ func TestTenantIsChosenByServerNameOrPrincipal(t *testing.T) {
 	l := testkit.NewLogins(t)
 	l.Properties["tenant.listener.names"] = "SSL,SASL"
 	l.Properties["connections.max.reauth.ms"] = "0"
-	c := &cluster{t: t, All: testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})}
+	c := &secured{t: t, All: testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})}
 	operator, err := kgo.NewClient(kgo.SeedBrokers(l.Open))
 	testkit.Must(c.t, err)
 	defer operator.Close()
@@ -78,7 +78,7 @@ func TestReauthenticationStaysInTheTenant(t *testing.T) {
 	t.Parallel()
 	l := testkit.NewLogins(t)
 	l.Properties["tenant.listener.names"] = "SASL"
-	c := &cluster{t: t, All: testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})}
+	c := &secured{t: t, All: testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})}
 	acme := c.createTenant("acme", "principals=User:"+testkit.User)["cluster.id"]
 	conn, err := tls.Dial("tcp", l.SASL, l.TLS())
 	testkit.Must(c.t, err)

@@ -23,7 +23,7 @@ import (
 var tenantNames = []string{"acme", "globex"}
 
 // changeTenant returns the status and the body of the admin port's answer.
-func (c *cluster) changeTenant(pathAndQuery string) (int, []byte) {
+func (c *secured) changeTenant(pathAndQuery string) (int, []byte) {
 	resp, err := http.Post("http://"+c.Admin+"/tenants/"+pathAndQuery, "", nil)
 	testkit.Must(c.t, err)
 	defer resp.Body.Close()
@@ -33,7 +33,7 @@ func (c *cluster) changeTenant(pathAndQuery string) (int, []byte) {
 }
 
 // createTenant returns the configs of a new tenant.
-func (c *cluster) createTenant(name, query string) map[string]string {
+func (c *secured) createTenant(name, query string) map[string]string {
 	_, body := c.changeTenant(name + "/create?" + query)
 	var all []struct{ Configs map[string]string }
 	if json.Unmarshal(body, &all) != nil {
@@ -43,8 +43,8 @@ func (c *cluster) createTenant(name, query string) map[string]string {
 }
 
 // tenant creates a tenant, and returns the cluster as its clients see it, and its prefix.
-func (c *cluster) tenant(name string) (*cluster, string) {
-	in := &cluster{t: c.t, addresses: map[api.Listeners]string{api.Broker: c.tenantAddresses[name]}, conns: map[string]net.Conn{}}
+func (c *secured) tenant(name string) (*secured, string) {
+	in := &secured{t: c.t, addresses: map[api.Listeners]string{api.Broker: c.tenantAddresses[name]}, conns: map[string]net.Conn{}}
 	return in, c.createTenant(name, "super.users=User:"+superUser+"&listeners="+name)["prefix"]
 }
 
@@ -61,14 +61,14 @@ func (x call) forOperator() bool {
 }
 
 // tenantCalls are all calls that can share a connection, the deletions of topics last.
-func (c *cluster) tenantCalls() []call {
+func (c *secured) tenantCalls() []call {
 	all := slices.DeleteFunc(c.served(), func(x call) bool { return x.is(kmsg.SASLHandshake, kmsg.SASLAuthenticate) })
 	deletes := func(x call) bool { return x.is(kmsg.DeleteTopics) }
 	return append(slices.DeleteFunc(slices.Clone(all), deletes), slices.DeleteFunc(all, func(x call) bool { return !deletes(x) })...)
 }
 
 // furnish creates one of everything, with names that begin with a word.
-func (c *cluster) furnish(word string) names {
+func (c *secured) furnish(word string) names {
 	n := c.names(word)[0]
 	c.populate(n)
 	for key, fields := range map[kmsg.Key]values{
@@ -88,7 +88,7 @@ var anyACL = values{
 }
 
 // listings returns the responses to all ways of asking for everything.
-func (c *cluster) listings() map[string][]byte {
+func (c *secured) listings() map[string][]byte {
 	all := map[string][]byte{}
 	for key, fields := range map[kmsg.Key]values{
 		kmsg.Metadata: {"Topics": nil}, kmsg.DescribeTopicPartitions: {"Topics": nil}, kmsg.DescribeLogDirs: {"Topics": nil},
@@ -104,11 +104,11 @@ func (c *cluster) listings() map[string][]byte {
 	return all
 }
 
-func (c *cluster) clusterID() string {
+func (c *secured) clusterID() string {
 	return *c.must(superUser, &kmsg.MetadataRequest{Version: 2}).(*kmsg.MetadataResponse).ClusterID
 }
 
-func (c *cluster) lacks(what any, body []byte, secrets ...string) {
+func (c *secured) lacks(what any, body []byte, secrets ...string) {
 	c.t.Helper()
 	for _, secret := range secrets {
 		if bytes.Contains(body, []byte(secret)) {
@@ -127,7 +127,7 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 	c.furnish("private") // first, so that it takes the producer id 0 that requests default to
 	nc, na, nb := c.furnish("same"), a.furnish("same"), b.furnish("same")
 	private := b.furnish("private")
-	logDir := func(in *cluster) kmsg.DescribeLogDirsResponseDir {
+	logDir := func(in *secured) kmsg.DescribeLogDirsResponseDir {
 		return in.must(superUser, &kmsg.DescribeLogDirsRequest{Version: 4}).(*kmsg.DescribeLogDirsResponse).Dirs[0]
 	}
 	if got := logDir(a); got.TotalBytes != -1 || got.UsableBytes != -1 {
@@ -143,7 +143,7 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 		}
 	}
 	for i, x := range a.tenantCalls() {
-		try := func(in *cluster, n names) kmsg.Response {
+		try := func(in *secured, n names) kmsg.Response {
 			if x.is(kmsg.JoinGroup) {
 				n.group += fmt.Sprint(i) // a second member would wait for the first
 			}
@@ -214,7 +214,7 @@ func TestTenantHasItsOwnACLs(t *testing.T) {
 	c := start(t, users{"alice": nil})
 	a, _ := c.tenant("acme")
 	b, _ := c.tenant("globex")
-	places := []*cluster{a, b, c}
+	places := []*secured{a, b, c}
 	for _, in := range places {
 		in.names("same")
 	}
@@ -240,7 +240,7 @@ func TestTenantHasItsOwnDefaultQuotas(t *testing.T) {
 		b, _ := c.tenant("globex")
 		fields := values{"Type": entity, "EntityType": entity, "MatchType": 1, "Name": nil, "Key": "producer_byte_rate", "Value": 1}
 		a.must(superUser, latest(kmsg.AlterClientQuotas).with(fields).request(names{}))
-		for _, in := range []*cluster{a, b, c} {
+		for _, in := range []*secured{a, b, c} {
 			found := in.must(superUser, latest(kmsg.DescribeClientQuotas).with(fields).request(names{})).(*kmsg.DescribeClientQuotasResponse).Entries
 			listed := len(found) == 1 && found[0].Entity[0].Name == nil
 			throttled := in.must(superUser, latest(kmsg.Produce).request(in.names("same")[0])).(*kmsg.ProduceResponse).ThrottleMillis > 0

@@ -35,7 +35,7 @@ const storeName = "benchmark"
 
 // startStore starts MinIO, or a store with the delays of S3 within a region. That one is part of this program, so its CPU counts as the
 // client's.
-func (c *cluster) startStore(ctx context.Context, o options) (endpoint string, _ error) {
+func (c *deployment) startStore(ctx context.Context, o options) (endpoint string, _ error) {
 	if c.minio {
 		return c.startMinIO(ctx, o.minio)
 	}

@@ -24,7 +24,7 @@ const (
 	tenant         = "bench"
 )
 
-func (c *cluster) startChancery(ctx context.Context, o options, settings []string) error {
+func (c *deployment) startChancery(ctx context.Context, o options, settings []string) error {
 	if c.tiered {
 		endpoint, err := c.startStore(ctx, o)
 		if err != nil {
@@ -56,7 +56,7 @@ func setFlags(settings []string) (flags []string) {
 	return flags
 }
 
-func (c *cluster) startPlayground(ctx context.Context, binary string, port int, settings []string) (err error) {
+func (c *deployment) startPlayground(ctx context.Context, binary string, port int, settings []string) (err error) {
 	args := []string{"playground", "--data", c.dir, "--base-port", strconv.Itoa(port), "--storage", strconv.Itoa(c.nodes),
 		"--gateways", "1", "--controllers", "1", "--coordinators", "1", "--mirroring", "0"}
 	tiering := "0"
@@ -89,7 +89,7 @@ func (c *cluster) startPlayground(ctx context.Context, binary string, port int, 
 }
 
 // createTenant makes the load's user the super user of a tenant.
-func (c *cluster) createTenant(ctx context.Context, binary string) error {
+func (c *deployment) createTenant(ctx context.Context, binary string) error {
 	secrets, err := playground.ReadSecrets(c.dir)
 	if err != nil {
 		return err

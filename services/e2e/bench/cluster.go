@@ -21,8 +21,8 @@ const (
 	stopTimeout  = 30 * time.Second
 )
 
-// cluster is what is measured: where clients go, and the processes whose use counts.
-type cluster struct {
+// deployment is what is measured: where clients go, and the processes whose use counts.
+type deployment struct {
 	shape
 	target
 	pids []int
@@ -37,7 +37,7 @@ type cluster struct {
 }
 
 // spawn starts a process of the cluster.
-func (c *cluster) spawn(server *exec.Cmd) error {
+func (c *deployment) spawn(server *exec.Cmd) error {
 	if err := server.Start(); err != nil {
 		return err
 	}
@@ -46,7 +46,7 @@ func (c *cluster) spawn(server *exec.Cmd) error {
 }
 
 // spawnAndWait starts a process, and returns the Kafka addresses that it prints when it is ready.
-func (c *cluster) spawnAndWait(ctx context.Context, binary string, args ...string) ([]string, error) {
+func (c *deployment) spawnAndWait(ctx context.Context, binary string, args ...string) ([]string, error) {
 	server := exec.CommandContext(ctx, binary, args...)
 	server.Cancel = func() error { return server.Process.Signal(syscall.SIGTERM) }
 	server.Stderr = os.Stderr
@@ -62,7 +62,7 @@ func (c *cluster) spawnAndWait(ctx context.Context, binary string, args ...strin
 }
 
 // stop ends the servers, the last one first, and removes their data.
-func (c *cluster) stop() (err error) {
+func (c *deployment) stop() (err error) {
 	if c.client != nil {
 		c.client.Close()
 	}
@@ -78,7 +78,7 @@ func (c *cluster) stop() (err error) {
 }
 
 // startAll returns the clusters that have started, also if others have not.
-func startAll(ctx context.Context, o options, shapes []shape, dir string, settings []string) (clusters []*cluster, err error) {
+func startAll(ctx context.Context, o options, shapes []shape, dir string, settings []string) (clusters []*deployment, err error) {
 	for _, s := range shapes {
 		c, failure := s.start(ctx, o, dir, settings)
 		if err = errors.Join(err, failure); failure == nil {
@@ -88,7 +88,7 @@ func startAll(ctx context.Context, o options, shapes []shape, dir string, settin
 	return clusters, err
 }
 
-func stopAll(clusters []*cluster) error {
+func stopAll(clusters []*deployment) error {
 	failures := make([]error, len(clusters))
 	var stops sync.WaitGroup
 	for i, c := range clusters {

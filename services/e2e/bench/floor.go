@@ -30,7 +30,7 @@ func floors() map[string]floor {
 }
 
 // startFloor starts the floor's processes. The last of them is the one that clients talk to.
-func (c *cluster) startFloor(ctx context.Context) error {
+func (c *deployment) startFloor(ctx context.Context) error {
 	self, err := os.Executable()
 	if err != nil {
 		return err

@@ -53,7 +53,7 @@ func kafkaProperties(node, nodes, firstPort int, dir string) []string {
 }
 
 // startKafka starts Apache Kafka with the heap and the collector of its own start script.
-func (c *cluster) startKafka(ctx context.Context, o options, settings []string) error {
+func (c *deployment) startKafka(ctx context.Context, o options, settings []string) error {
 	port, err := ports.FreeRun(c.nodes * kafkaPorts)
 	if err != nil {
 		return err

@@ -118,7 +118,7 @@ func measureAll(ctx context.Context, o options, dir string) (rows []row, err err
 	clusters, err := startAll(ctx, o, chosen, dir, saturatingSettings())
 	for _, w := range works() {
 		if o.work.MatchString(w.name) {
-			suited := slices.DeleteFunc(slices.Clone(clusters), func(c *cluster) bool { return !w.runsOn(c.shape) })
+			suited := slices.DeleteFunc(slices.Clone(clusters), func(c *deployment) bool { return !w.runsOn(c.shape) })
 			got, failure := measureInTurns(ctx, o, suited, w)
 			rows, err = append(rows, got...), errors.Join(err, failure)
 		}

@@ -21,7 +21,7 @@ const (
 
 // measureInTurns lets the clusters do each work one after the other, round by round, so that a machine whose speed changes favours none.
 // A turn that fails costs only its own figures.
-func measureInTurns(ctx context.Context, o options, clusters []*cluster, works ...work) (rows []row, err error) {
+func measureInTurns(ctx context.Context, o options, clusters []*deployment, works ...work) (rows []row, err error) {
 	failures := map[[2]string]int{}
 	for round := range o.rounds {
 		for _, w := range works {
@@ -55,7 +55,7 @@ type reading struct {
 	clientCPUSeconds float64
 }
 
-func read(c *cluster, t *tally) reading {
+func read(c *deployment, t *tally) reading {
 	r := reading{at: time.Now(), bytes: t.bytes.Load(), requests: t.requests.Load(), usage: c.usage()}
 	r.clientCPUSeconds, _ = cpuSeconds(os.Getpid()) // Without the clock there are no figures of CPU at all.
 	return r
@@ -78,7 +78,7 @@ func (r reading) since(before reading) figures {
 }
 
 // measure runs one kind of work: warm-up, then the time that counts. It gives a row for the work, and one for each of its steps.
-func measure(ctx context.Context, o options, c *cluster, w work, round int) ([]row, error) {
+func measure(ctx context.Context, o options, c *deployment, w work, round int) ([]row, error) {
 	if w.prepare != nil && c.program != floorProgram {
 		ctx, cancel := context.WithTimeout(ctx, prepareTimeout)
 		defer cancel()

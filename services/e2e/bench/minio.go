@@ -33,7 +33,7 @@ const (
 )
 
 // startMinIO returns the endpoint of a proxy that delays each request.
-func (c *cluster) startMinIO(ctx context.Context, binary string) (endpoint string, _ error) {
+func (c *deployment) startMinIO(ctx context.Context, binary string) (endpoint string, _ error) {
 	port, err := ports.FreeRun(1)
 	if err != nil {
 		return "", err

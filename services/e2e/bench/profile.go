@@ -16,7 +16,7 @@ import (
 
 // profile starts to take a profile of each Chancery process for the whole seconds of the measured time. The result waits until they are
 // saved, as SHAPE/WORK/PROCESS-ROUND.pprof.
-func (c *cluster) profile(ctx context.Context, o options, work string, round int) (wait func() error) {
+func (c *deployment) profile(ctx context.Context, o options, work string, round int) (wait func() error) {
 	var g errgroup.Group
 	if o.profileDir == "" {
 		return g.Wait
@@ -39,7 +39,7 @@ func (c *cluster) profile(ctx context.Context, o options, work string, round int
 }
 
 // allocationsPerRequest watches a running load for a time. It includes what the processes allocate in the background.
-func (c *cluster) allocationsPerRequest(ctx context.Context, t *tally, d time.Duration) (float64, error) {
+func (c *deployment) allocationsPerRequest(ctx context.Context, t *tally, d time.Duration) (float64, error) {
 	// The first two readings show what reading costs, which is then left out.
 	var allocations, requests [3]float64
 	for i, wait := range [3]time.Duration{0, 0, d} {
@@ -58,7 +58,7 @@ func (c *cluster) allocationsPerRequest(ctx context.Context, t *tally, d time.Du
 }
 
 // sumMetric adds up a metric without labels over all Chancery processes.
-func (c *cluster) sumMetric(ctx context.Context, name string) (sum float64, _ error) {
+func (c *deployment) sumMetric(ctx context.Context, name string) (sum float64, _ error) {
 	for process, address := range c.admins {
 		page, err := c.getAdmin(ctx, address+"/metrics", time.Minute)
 		if err != nil {
@@ -75,7 +75,7 @@ func (c *cluster) sumMetric(ctx context.Context, name string) (sum float64, _ er
 }
 
 // getAdmin reads a page of an admin port, given as HOST:PORT/PATH.
-func (c *cluster) getAdmin(ctx context.Context, page string, timeout time.Duration) ([]byte, error) {
+func (c *deployment) getAdmin(ctx context.Context, page string, timeout time.Duration) ([]byte, error) {
 	url := "http://" + page
 	if c.adminTLS != nil {
 		url = "https://" + page

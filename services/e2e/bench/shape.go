@@ -144,7 +144,7 @@ func checkingRetention(every time.Duration) []string {
 
 // start starts a cluster of the shape in a new folder below parent, and waits until it is ready for a load. Settings go to Chancery and
 // Apache Kafka alike.
-func (s shape) start(ctx context.Context, o options, parent string, settings []string) (*cluster, error) {
+func (s shape) start(ctx context.Context, o options, parent string, settings []string) (*deployment, error) {
 	if flag := s.lacks(o); flag != "" {
 		return nil, fmt.Errorf("the shape %s needs %s", s.name, flag)
 	}
@@ -152,7 +152,7 @@ func (s shape) start(ctx context.Context, o options, parent string, settings []s
 	if err != nil {
 		return nil, err
 	}
-	c := &cluster{shape: s, dir: dir}
+	c := &deployment{shape: s, dir: dir}
 	if s.nodes > 1 {
 		settings = append([]string{fmt.Sprint("default.replication.factor=", s.nodes), "min.insync.replicas=2"}, settings...)
 	}

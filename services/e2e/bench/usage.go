@@ -29,7 +29,7 @@ func cpuSeconds(pid int) (float64, error) {
 }
 
 // usage leaves out processes that have ended; alive reports those.
-func (c *cluster) usage() usage {
+func (c *deployment) usage() usage {
 	var u usage
 	for _, pid := range c.pids {
 		seconds, _ := cpuSeconds(pid)
@@ -51,7 +51,7 @@ func (c *cluster) usage() usage {
 }
 
 // alive fails if a process has ended, since the figures would then lack its share.
-func (c *cluster) alive() error {
+func (c *deployment) alive() error {
 	for _, pid := range c.pids {
 		if err := unix.Kill(pid, 0); errors.Is(err, unix.ESRCH) {
 			return fmt.Errorf("process %d has ended", pid)

@@ -29,7 +29,7 @@ func isWarm(costs []float64) bool {
 
 // warmUp lets a running load go on until it may be measured, and reports whether a JVM was still not warm at the limit. Its time counts
 // from the first answer, after connecting and logging in.
-func warmUp(ctx context.Context, o options, c *cluster, w work, round int, t *tally, done <-chan error) (cold bool, err error) {
+func warmUp(ctx context.Context, o options, c *deployment, w work, round int, t *tally, done <-chan error) (cold bool, err error) {
 	for began := time.Now(); t.requests.Load() == 0 && !w.silent; {
 		if time.Since(began) > startTimeout {
 			return false, fmt.Errorf("no request was answered in %s", startTimeout)
@@ -47,7 +47,7 @@ func warmUp(ctx context.Context, o options, c *cluster, w work, round int, t *ta
 }
 
 // warmJVM lets a running load go on until the cluster is warm, for at least the given time.
-func warmJVM(ctx context.Context, least time.Duration, c *cluster, t *tally, done <-chan error) (cold bool, err error) {
+func warmJVM(ctx context.Context, least time.Duration, c *deployment, t *tally, done <-chan error) (cold bool, err error) {
 	var costs []float64
 	for before := read(c, t); !isWarm(costs) && len(costs) < maxWarmUpFactor*warmUpWindows; {
 		if err := pause(ctx, least/warmUpWindows, done); err != nil {

@@ -17,7 +17,7 @@ import (
 )
 
 // changes returns the audit log's lines about changes that have all of some texts.
-func (c *cluster) changes(texts ...string) (found []string) {
+func (c *consoleServer) changes(texts ...string) (found []string) {
 	for line := range strings.Lines(c.Log()) {
 		if !slices.ContainsFunc(append(texts, "msg=change logger=audit"), func(text string) bool { return !strings.Contains(line, text) }) {
 			found = append(found, line)
@@ -26,7 +26,7 @@ func (c *cluster) changes(texts ...string) (found []string) {
 	return found
 }
 
-func (c *cluster) wantChange(texts ...string) {
+func (c *consoleServer) wantChange(texts ...string) {
 	c.t.Helper()
 	if found := c.changes(texts...); len(found) != 1 {
 		c.t.Errorf("got %d changes with %q, want one among\n%s", len(found), texts, strings.Join(c.changes(), ""))

@@ -29,8 +29,8 @@ const sessionSecret = "0123456789abcdef0123456789abcdef"
 
 type properties = map[string]string
 
-// cluster is one process with a console, and a super user's client.
-type cluster struct {
+// consoleServer is one process with a console, and a super user's client.
+type consoleServer struct {
 	*testkit.Cluster
 	*testkit.All
 	t   *testing.T
@@ -43,12 +43,12 @@ func connect(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 	return testkit.NewClient(t, append(options, kgo.SeedBrokers(address))...)
 }
 
-func start(t *testing.T, layers ...properties) *cluster {
+func start(t *testing.T, layers ...properties) *consoleServer {
 	all := properties{"console.listeners": "http://" + testkit.FreeAddress(t), "offsets.topic.num.partitions": "3", "transaction.state.log.num.partitions": "1"}
 	for _, layer := range layers {
 		maps.Copy(all, layer)
 	}
-	c := &cluster{All: testkit.StartAll(t, testkit.AllOptions{Properties: all}), t: t}
+	c := &consoleServer{All: testkit.StartAll(t, testkit.AllOptions{Properties: all}), t: t}
 	c.url, _, _ = strings.Cut(all["console.listeners"], ",")
 	if listeners, ok := strings.CutPrefix(all["listeners"], "PLAINTEXT://"); ok {
 		c.Bootstrap, _, _ = strings.Cut(listeners, ",")
@@ -59,7 +59,7 @@ func start(t *testing.T, layers ...properties) *cluster {
 
 // startSecure serves HTTPS with every way to log in. alice is a super user; bob, whose password is his name, has no rights.
 // Single sign-on yields what token returns.
-func startSecure(t *testing.T, l *testkit.Logins, token func() string, more properties) *cluster {
+func startSecure(t *testing.T, l *testkit.Logins, token func() string, more properties) *consoleServer {
 	c := start(t, l.Properties, properties{
 		"console.listeners": "https://" + testkit.FreeAddress(t), "console.session.secret": sessionSecret,
 		"console.oidc.issuer.url": startProvider(t, token), "console.oidc.client.id": "console", "console.oidc.client.secret": "s3cret",
@@ -88,18 +88,15 @@ func startProvider(t *testing.T, token func() string) string {
 	return strings.Replace(server.URL, "127.0.0.1", "localhost", 1)
 }
 
-func (c *cluster) setPassword(user, password string) {
+func (c *consoleServer) setPassword(user, password string) {
 	results, err := c.AdminClient.AlterUserSCRAMs(c.t.Context(), nil, []kadm.UpsertSCRAM{{User: user, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: password}})
 	check(c.t, err)
 	check(c.t, results.Error())
 }
 
-func (c *cluster) topic(name string, partitions int32, records ...*kgo.Record) {
+func (c *consoleServer) topic(name string, partitions int32, records ...*kgo.Record) {
 	c.CreateTopic(name, partitions, -1)
-	for _, r := range records {
-		r.Topic = name
-	}
-	check(c.t, c.Client.ProduceSync(c.t.Context(), records...).FirstErr())
+	c.Produce(name, records...)
 }
 
 func withHeader(r *kgo.Record, name, value string) *kgo.Record {

@@ -17,7 +17,7 @@ import (
 )
 
 // startBelowPath returns a secure cluster whose console is at /kafka, and that samples lag often.
-func startBelowPath(t *testing.T, l *testkit.Logins) *cluster {
+func startBelowPath(t *testing.T, l *testkit.Logins) *consoleServer {
 	address := "https://" + testkit.FreeAddress(t)
 	c := startSecure(t, l, func() string { return l.CA.Token("carol", nil) }, properties{
 		"console.listeners": address, "console.url": address + "/kafka", "group.lag.history.interval.ms": "500",
@@ -28,7 +28,7 @@ func startBelowPath(t *testing.T, l *testkit.Logins) *cluster {
 	return c
 }
 
-func (c *cluster) signIn(l *testkit.Logins, user, password string) *visitor {
+func (c *consoleServer) signIn(l *testkit.Logins, user, password string) *visitor {
 	v := visit(c.t, c.url, l.TLS())
 	v.post("/login?next=/topics", "user", user, "password", password).want(200, "Signed in")
 	return v
@@ -45,7 +45,7 @@ func (r *response) link(prefix string) string {
 }
 
 // workQueue has the group workers reject the first of four jobs, accept the second, and hold the others.
-func (c *cluster) workQueue() {
+func (c *consoleServer) workQueue() {
 	t := c.t
 	c.topic("jobs", 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"), kgo.StringRecord("d"))
 	_, err := c.AdminClient.CreateTopic(t.Context(), 1, -1, map[string]*string{"errors.deadletterqueue.group.enable": new("true")}, "dlq.jobs")
@@ -72,11 +72,9 @@ func (c *cluster) workQueue() {
 }
 
 // tier creates a topic whose records end up in the remote tier alone.
-func (c *cluster) tier(name string) {
-	configs := map[string]*string{"remote.storage.enable": new("true"), "local.retention.ms": new("1"), "segment.ms": new("100")}
-	_, err := c.AdminClient.CreateTopic(c.t.Context(), 1, -1, configs, name)
-	check(c.t, err)
-	check(c.t, c.Client.ProduceSync(c.t.Context(), &kgo.Record{Topic: name, Value: []byte("kept")}).FirstErr())
+func (c *consoleServer) tier(name string) {
+	c.CreateTopic(name, 1, -1, "remote.storage.enable=true", "local.retention.ms=1", "segment.ms=100")
+	c.Produce(name, kgo.StringRecord("kept"))
 }
 
 func TestManagingBelowAPath(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 )
 
 // mirror links the cluster to a new one with the topic payments, and returns that one.
-func (c *cluster) mirror() *cluster {
+func (c *consoleServer) mirror() *consoleServer {
 	source := start(c.t)
 	source.topic("payments", 2, kgo.StringRecord("a"))
 	line := fmt.Sprintf("chancery links create old --topics 'payments|<b>' --source %s && chancery mirrors list payments --wait -o name", source.Bootstrap)

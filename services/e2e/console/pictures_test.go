@@ -23,7 +23,7 @@ func TestPictures(t *testing.T) {
 		t.Skip("run make pictures")
 	}
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 1, Controllers: 1, Coordinators: 1, Properties: properties{"default.replication.factor": "3", "offsets.topic.num.partitions": "3"}})
-	c := &cluster{t: t, url: consoleOf(t, p, "gateway-1"), Cluster: testkit.Connect(t, p.Bootstrap[:1], kgo.ClientID("storefront"))}
+	c := &consoleServer{t: t, url: consoleOf(t, p, "gateway-1"), Cluster: testkit.Connect(t, p.Bootstrap[:1], kgo.ClientID("storefront"))}
 	t.Log("the console is at", c.url)
 	var wg sync.WaitGroup
 	t.Cleanup(wg.Wait)
@@ -63,7 +63,7 @@ func TestTourPictures(t *testing.T) {
 }
 
 // trade produces made-up orders at a rate that swells and fades.
-func (c *cluster) trade(topic string, perSecond float64) {
+func (c *consoleServer) trade(topic string, perSecond float64) {
 	cities := []string{"Lisbon", "Oslo", "Zürich", "Kraków", "Dublin", "Turin"}
 	for second, id := 0.0, 10_000; c.t.Context().Err() == nil; second++ {
 		for range int(perSecond * (1 + 0.35*math.Sin(second/37) + 0.15*math.Sin(second/9))) {

@@ -99,7 +99,7 @@ func TestTransactionsAreMarked(t *testing.T) {
 }
 
 // begin opens a transaction with a record of a key, and some large ones after it.
-func (c *cluster) begin(topic, id, key string, fillers int) *kgo.Client {
+func (c *consoleServer) begin(topic, id, key string, fillers int) *kgo.Client {
 	producer := c.NewClient(kgo.TransactionalID(id), kgo.DefaultProduceTopic(topic), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.TransactionTimeout(10*time.Minute))
 	check(c.t, producer.BeginTransaction())
 	check(c.t, producer.ProduceSync(c.t.Context(), kgo.KeyStringRecord(key, `{"amount":5}`)).FirstErr())

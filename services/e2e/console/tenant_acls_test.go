@@ -23,7 +23,7 @@ func TestTheOperatorManagesATenantsACLs(t *testing.T) {
 	adminPort := visit(t, "http://"+c.Admin, nil)
 	adminPort.post("/tenants/acme/create?listeners=ACME").want(200)
 	adminPort.post("/tenants/globex/create").want(200)
-	stored := strings.TrimSpace(c.command("topics create @acme/orders -o name"))
+	stored := strings.TrimSpace(c.Run("topics create @acme/orders -o name"))
 	principal := "User:" + strings.TrimSuffix(stored, "orders") + "ANONYMOUS"
 	wantWrite := func(want error) {
 		t.Helper()
@@ -34,15 +34,15 @@ func TestTheOperatorManagesATenantsACLs(t *testing.T) {
 	}
 	says := func(line, want string) {
 		t.Helper()
-		if got := c.command(line); !strings.Contains(got, want) {
+		if got := c.Run(line); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %q", line, got, want)
 		}
 	}
 
-	c.command("acls add --principal @acme/ANONYMOUS --producer --topic orders")
+	c.Run("acls add --principal @acme/ANONYMOUS --producer --topic orders")
 	wantWrite(nil)
 	const denial = " --principal @acme/ANONYMOUS --deny --operation write --topic @acme/orders"
-	c.command("acls add" + denial)
+	c.Run("acls add" + denial)
 	wantWrite(kerr.TopicAuthorizationFailed)
 
 	// Other tools store a rule as it is written. It never applies, but can be found and deleted.
@@ -65,6 +65,6 @@ func TestTheOperatorManagesATenantsACLs(t *testing.T) {
 	says("acls add --principal @acme/ANONYMOUS --operation read --topic @globex/orders", "only its own tenant")
 	says("acls list --topic @acme/orders", "only with --principal")
 	says("acls add --principal @acme/User:bob --operation read --topic orders", "the type comes first")
-	c.command("acls add --principal @@acme/namesake --operation read --topic orders")
+	c.Run("acls add --principal @@acme/namesake --operation read --topic orders")
 	v.get("/acls").want(200, "User:@@acme/namesake")
 }

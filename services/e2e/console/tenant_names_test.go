@@ -14,7 +14,7 @@ import (
 )
 
 // startTenant starts a cluster in which tenant acme and the operator each have a topic orders and a group billing.
-func startTenant(t *testing.T) *cluster {
+func startTenant(t *testing.T) *consoleServer {
 	open, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
 	c := start(t, properties{
 		"listeners":                      "PLAINTEXT://" + open + ",ACME://" + own + ",SHARED://" + testkit.FreeAddress(t),
@@ -25,7 +25,7 @@ func startTenant(t *testing.T) *cluster {
 	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/create?listeners=ACME").want(200)
 	acme := *c
 	acme.Cluster = testkit.Connect(t, []string{own})
-	for _, in := range []*cluster{c, &acme} {
+	for _, in := range []*consoleServer{c, &acme} {
 		in.topic("orders", 1, kgo.StringRecord("<bdi>_t0aaaaa-a</bdi>"))
 		in.Commit("billing", "orders", 0)
 	}
@@ -69,12 +69,6 @@ func TestTenantsAreShownByName(t *testing.T) {
 	v.post(topic.Request.URL.Path+"/delete", "confirm", "@acme/orders").want(200, "Deleted topic @acme/orders")
 }
 
-// command runs a command as the operator, and returns all that it prints.
-func (c *cluster) command(line string) string {
-	c.t.Helper()
-	return string(testkit.Run(c.t, append(strings.Fields(line), "-b", c.Bootstrap)...))
-}
-
 func TestListsAreSortedByTheNamesThatTheyShow(t *testing.T) {
 	t.Parallel()
 	c := start(t, testkit.CommandProperties())
@@ -85,11 +79,11 @@ func TestListsAreSortedByTheNamesThatTheyShow(t *testing.T) {
 		name := "@" + tenant + "/orders"
 		want = append(want, name)
 		visit(t, "http://"+c.Admin, nil).post("/tenants/" + tenant + "/create").want(200)
-		stored := strings.TrimSpace(c.command("topics create " + name + " -c retention.ms=1d -o name"))
+		stored := strings.TrimSpace(c.Run("topics create " + name + " -c retention.ms=1d -o name"))
 		c.Commit(stored, stored, 0)
 		c.Commit("audit", stored, 0)
-		c.command("acls add --principal auditor --operation read --topic " + name)
-		c.command("quotas set --user " + name + " producer_byte_rate=1MiB")
+		c.Run("acls add --principal auditor --operation read --topic " + name)
+		c.Run("quotas set --user " + name + " producer_byte_rate=1MiB")
 	}
 	shownName := regexp.MustCompile(`@[a-f]/orders`)
 	wantSorted := func(where, text string) {
@@ -98,18 +92,18 @@ func TestListsAreSortedByTheNamesThatTheyShow(t *testing.T) {
 		}
 	}
 	for _, line := range []string{
-		"topics list", "topics list --by records", "topics describe *", "groups list", "groups describe *orders", "quotas list",
-		"configs list topic", "configs get topic *", "acls list", "acls delete --principal auditor",
+		"topics list", "topics list --by records", "topics describe '*'", "groups list", "groups describe '*orders'", "quotas list",
+		"configs list topic", "configs get topic '*'", "acls list", "acls delete --principal auditor",
 	} {
-		wantSorted(line, c.command(line))
+		wantSorted(line, c.Run(line))
 	}
 	for _, path := range []string{"/topics", "/topics?sort=name", "/groups", "/groups?sort=name", "/quotas", "/acls"} {
 		wantSorted(path, v.get(path).want(200).text)
 	}
-	summary, offsets, _ := strings.Cut(c.command("groups describe audit"), "PARTITION")
+	summary, offsets, _ := strings.Cut(c.Run("groups describe audit"), "PARTITION")
 	wantSorted("a group's topics", summary)
 	wantSorted("a group's offsets", offsets)
-	if stored := strings.Fields(c.command("topics list -o name")); len(stored) != len(want) || !slices.IsSorted(stored) {
+	if stored := strings.Fields(c.Run("topics list -o name")); len(stored) != len(want) || !slices.IsSorted(stored) {
 		t.Errorf("-o name: got %v, want the stored names in their own order", stored)
 	}
 }

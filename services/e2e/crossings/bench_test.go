@@ -85,7 +85,7 @@ func BenchmarkZones(b *testing.B) {
 	puts, gets := float64(after["put"]-before["put"]), float64(after["get"]-before["get"])
 	row(fmt.Sprintf("produce with the relay, %.1f PUTs a second and %.2f GETs for each", puts/steady.time.Seconds(), gets/puts), relayed, took)
 	timing("  its requests alone", &requests.latencies)
-	c.createTopic(b, "plain", partitions, nil)
+	c.CreateTopic("plain", partitions, zones)
 	timing("a light producer beside that load without the relay", c.beside(b, "plain"))
 	timing("a light producer beside that load with the relay", c.beside(b, "relayed"))
 	objectsPerSecond := max(puts/steady.time.Seconds(), float64(exampleBytesPerSecond)/relayObjectBytes)
@@ -93,9 +93,9 @@ func BenchmarkZones(b *testing.B) {
 }
 
 // beside returns the latencies of a light producer to a topic of its own, while the steady load goes to the given one.
-func (c *cluster) beside(b *testing.B, busyTopic string) *latencies {
+func (c *threeZones) beside(b *testing.B, busyTopic string) *latencies {
 	topic := "beside-" + busyTopic
-	c.createTopic(b, topic, partitions, nil)
+	c.CreateTopic(topic, partitions, zones)
 	var busy sync.WaitGroup
 	defer busy.Wait()
 	busy.Go(func() { c.produce(b, busyTopic, access{}, steady, relayOptions...) })
@@ -104,10 +104,10 @@ func (c *cluster) beside(b *testing.B, busyTopic string) *latencies {
 }
 
 // quietTopic returns how long single records take from their producer to consumers in the leader's zone, and in the others.
-func (c *cluster) quietTopic(b *testing.B) (leader, followers *latencies) {
+func (c *threeZones) quietTopic(b *testing.B) (leader, followers *latencies) {
 	const topic, records, pause = "quiet", 100, 70 * time.Millisecond
-	c.createTopic(b, topic, 1, nil)
-	described, err := c.admin.ListTopics(b.Context(), topic)
+	c.CreateTopic(topic, 1, zones)
+	described, err := c.AdminClient.ListTopics(b.Context(), topic)
 	if err != nil {
 		b.Fatal(err)
 	}

@@ -26,18 +26,18 @@ const (
 // realStore takes 150 ms for a PUT and 100 ms for a GET on average, and then moves 90 MB/s.
 var realStore = s3.Latency{FirstByte: 90 * time.Millisecond, Spread: 10 * time.Millisecond, Write: 50 * time.Millisecond, BytesPerSecond: 90 << 20}
 
-// cluster has one process of each service in each of three zones, with default settings apart from those for the store.
-type cluster struct {
+// threeZones has one process of each service in each of three zones, with default settings apart from those for the store.
+type threeZones struct {
+	*testkit.Cluster
 	*testkit.Playground
 	store *s3.Simulated
-	admin *kadm.Client
 }
 
 // start runs the binary under test, or the one that CHANCERY_RELEASED_BINARY names.
-func start(t testing.TB, latency s3.Latency) *cluster {
+func start(t testing.TB, latency s3.Latency) *threeZones {
 	_, err := exec.LookPath("ss")
 	need.Met(t, "ss from iproute2", err)
-	c := &cluster{store: s3.NewSimulated(t, latency)}
+	c := &threeZones{store: s3.NewSimulated(t, latency)}
 	c.Playground = testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Zones: zones, Coordinators: zones, Tiering: zones, NoNodePorts: true, Binary: os.Getenv("CHANCERY_RELEASED_BINARY"),
 		Properties: map[string]string{
@@ -49,9 +49,7 @@ func start(t testing.TB, latency s3.Latency) *cluster {
 			"rlmm.config.remote.log.metadata.topic.num.partitions": "6",
 		},
 	})
-	client := c.client(t, "a", access{})
-	t.Cleanup(client.Close)
-	c.admin = kadm.NewClient(client)
+	c.Cluster = testkit.Connect(t, c.ZoneBootstrap("a"), c.clientOptions("a", access{})...)
 	return c
 }
 
@@ -68,8 +66,7 @@ type access struct {
 	folded bool
 }
 
-func (c *cluster) client(t testing.TB, zone string, a access, opts ...kgo.Opt) *kgo.Client {
-	t.Helper()
+func (c *threeZones) clientOptions(zone string, a access) (opts []kgo.Opt) {
 	seeds := c.ZoneBootstrap(zone)
 	if a.direct {
 		seeds = c.Bootstrap
@@ -90,7 +87,12 @@ func (c *cluster) client(t testing.TB, zone string, a access, opts ...kgo.Opt) *
 	if a.folded {
 		opts = append(opts, kgo.SoftwareNameAndVersion("librdkafka", "2.3.0"))
 	}
-	client, err := kgo.NewClient(opts...)
+	return opts
+}
+
+func (c *threeZones) client(t testing.TB, zone string, a access, opts ...kgo.Opt) *kgo.Client {
+	t.Helper()
+	client, err := kgo.NewClient(append(opts, c.clientOptions(zone, a)...)...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,7 +100,7 @@ func (c *cluster) client(t testing.TB, zone string, a access, opts ...kgo.Opt) *
 }
 
 // eachZone opens a client in every zone. The caller closes them.
-func (c *cluster) eachZone(t testing.TB, a access, opts ...kgo.Opt) (clients []*kgo.Client, closeAll func()) {
+func (c *threeZones) eachZone(t testing.TB, a access, opts ...kgo.Opt) (clients []*kgo.Client, closeAll func()) {
 	for _, zone := range []string{"a", "b", "c"} {
 		clients = append(clients, c.client(t, zone, a, opts...))
 	}
@@ -106,25 +108,6 @@ func (c *cluster) eachZone(t testing.TB, a access, opts ...kgo.Opt) (clients []*
 		for _, client := range clients {
 			client.Close()
 		}
-	}
-}
-
-// createTopic makes a topic with a replica in each zone.
-func (c *cluster) createTopic(t testing.TB, topic string, partitions int32, configs map[string]*string) {
-	t.Helper()
-	if _, err := c.admin.CreateTopic(t.Context(), partitions, zones, configs, topic); err != nil {
-		t.Fatalf("create %s: %v", topic, err)
-	}
-}
-
-func (c *cluster) alter(t testing.TB, topic, key, value string) {
-	t.Helper()
-	results, err := c.admin.AlterTopicConfigs(t.Context(), []kadm.AlterConfig{{Name: key, Value: &value}}, topic)
-	if err == nil {
-		err = results[0].Err
-	}
-	if err != nil {
-		t.Fatalf("set %s of %s: %v", key, topic, err)
 	}
 }
 
@@ -143,7 +126,7 @@ func awaitOffsets(t testing.TB, what string, list func() (kadm.ListedOffsets, er
 }
 
 // crossings returns how many bytes cross between zones for each byte that the work says it has handled.
-func (c *cluster) crossings(t testing.TB, work func() (bytes int64)) float64 {
+func (c *threeZones) crossings(t testing.TB, work func() (bytes int64)) float64 {
 	t.Helper()
 	zoneOfPID := map[int]string{}
 	for _, p := range c.Processes() {

@@ -49,7 +49,7 @@ func (l *latencies) quantile(q float64) time.Duration {
 }
 
 // produce sends the load to all partitions in turn, as records with keys would go. Latencies count from when a record was due.
-func (c *cluster) produce(t testing.TB, topic string, a access, l load, opts ...kgo.Opt) (crossings float64, took *latencies) {
+func (c *threeZones) produce(t testing.TB, topic string, a access, l load, opts ...kgo.Opt) (crossings float64, took *latencies) {
 	t.Helper()
 	clients, closeAll := c.eachZone(t, a, append([]kgo.Opt{kgo.DefaultProduceTopic(topic), kgo.RecordPartitioner(kgo.RoundRobinPartitioner()),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MaxBufferedRecords(1 << 20)}, opts...)...)
@@ -84,7 +84,7 @@ func (c *cluster) produce(t testing.TB, topic string, a access, l load, opts ...
 }
 
 // consume has a consumer in each zone read the first records of every partition, up to the given offsets.
-func (c *cluster) consume(t testing.TB, topic string, a access, until kadm.ListedOffsets) float64 {
+func (c *threeZones) consume(t testing.TB, topic string, a access, until kadm.ListedOffsets) float64 {
 	t.Helper()
 	clients, closeAll := c.eachZone(t, a, kgo.ConsumeTopics(topic))
 	defer closeAll()
@@ -112,11 +112,11 @@ func (c *cluster) consume(t testing.TB, topic string, a access, until kadm.Liste
 }
 
 // fill writes a topic of small segments and returns its end offsets.
-func (c *cluster) fill(t testing.TB, topic string, l load) (crossings float64, took *latencies, end kadm.ListedOffsets) {
+func (c *threeZones) fill(t testing.TB, topic string, l load) (crossings float64, took *latencies, end kadm.ListedOffsets) {
 	t.Helper()
-	c.createTopic(t, topic, partitions, map[string]*string{"segment.bytes": new("4194304")})
+	c.CreateTopic(topic, partitions, zones, "segment.bytes=4194304")
 	crossings, took = c.produce(t, topic, access{}, l)
-	end, err := c.admin.ListEndOffsets(t.Context(), topic)
+	end, err := c.AdminClient.ListEndOffsets(t.Context(), topic)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -124,14 +124,14 @@ func (c *cluster) fill(t testing.TB, topic string, l load) (crossings float64, t
 }
 
 // copyToStore turns tiering on for a topic, and returns when all its records are in the store only.
-func (c *cluster) copyToStore(t testing.TB, topic string, end kadm.ListedOffsets) float64 {
+func (c *threeZones) copyToStore(t testing.TB, topic string, end kadm.ListedOffsets) float64 {
 	t.Helper()
 	return c.crossings(t, func() int64 {
 		before := c.store.BytesIn.Load()
-		c.alter(t, topic, "remote.storage.enable", "true")
-		c.alter(t, topic, "local.retention.ms", "1")
+		c.SetTopicConfig(topic, "remote.storage.enable", "true")
+		c.SetTopicConfig(topic, "local.retention.ms", "1")
 		awaitOffsets(t, topic+" to leave the disks",
-			func() (kadm.ListedOffsets, error) { return c.admin.ListLocalLogStartOffsets(t.Context(), topic) },
+			func() (kadm.ListedOffsets, error) { return c.AdminClient.ListLocalLogStartOffsets(t.Context(), topic) },
 			func(partition int32) int64 { return end[topic][partition].Offset })
 		return c.store.BytesIn.Load() - before
 	})
@@ -140,9 +140,9 @@ func (c *cluster) copyToStore(t testing.TB, topic string, end kadm.ListedOffsets
 // relayOptions are the producer settings that docs/production/relay.md recommends, in franz-go's terms.
 var relayOptions = []kgo.Opt{kgo.ProducerLinger(100 * time.Millisecond)}
 
-func (c *cluster) createRelayedTopic(t testing.TB, topic string) {
+func (c *threeZones) createRelayedTopic(t testing.TB, topic string) {
 	t.Helper()
-	c.createTopic(t, topic, partitions, map[string]*string{"relay.enable": new("true")})
+	c.CreateTopic(topic, partitions, zones, "relay.enable=true")
 }
 
 // requestTimes collects how long produce requests take, which leaves out what records wait in the client.

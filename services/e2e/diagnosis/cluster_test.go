@@ -20,7 +20,8 @@ import (
 
 const patience = time.Minute
 
-type cluster struct {
+// diagnosed is a cluster whose findings, reports and metrics a test waits for.
+type diagnosed struct {
 	*testkit.Cluster
 	*testkit.Playground
 	t         testing.TB
@@ -41,18 +42,18 @@ func properties(more ...string) map[string]string {
 	return all
 }
 
-func connect(t testing.TB, bootstrap ...string) *cluster {
+func connect(t testing.TB, bootstrap ...string) *diagnosed {
 	options := []kgo.Opt{
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.MetadataMinAge(50 * time.Millisecond),
 	}
 	if l := testkit.LoginFor(bootstrap); l != nil {
 		options = append(options, kgo.DialTLSConfig(l.TLS), kgo.SASL(scram.Auth{User: l.User, Pass: l.Password}.AsSha256Mechanism()))
 	}
-	return &cluster{Cluster: testkit.Connect(t, bootstrap, options...), t: t, bootstrap: bootstrap}
+	return &diagnosed{Cluster: testkit.Connect(t, bootstrap, options...), t: t, bootstrap: bootstrap}
 }
 
 // startProcesses runs one process of each service unless the options say otherwise.
-func startProcesses(t *testing.T, o testkit.PlaygroundOptions, settings ...string) *cluster {
+func startProcesses(t *testing.T, o testkit.PlaygroundOptions, settings ...string) *diagnosed {
 	o.Storage, o.Gateways, o.Coordinators, o.Controllers = max(1, o.Storage), max(1, o.Gateways), max(1, o.Coordinators), 1
 	o.Properties = properties(settings...)
 	p := testkit.StartPlayground(t, o)
@@ -62,7 +63,7 @@ func startProcesses(t *testing.T, o testkit.PlaygroundOptions, settings ...strin
 }
 
 // produce writes records of 1 KiB with one key and a given age to partition 0.
-func (c *cluster) produce(client *kgo.Client, topic string, n int, age time.Duration) {
+func (c *diagnosed) produce(client *kgo.Client, topic string, n int, age time.Duration) {
 	c.t.Helper()
 	records := make([]*kgo.Record, n)
 	for i := range records {
@@ -74,7 +75,7 @@ func (c *cluster) produce(client *kgo.Client, topic string, n int, age time.Dura
 }
 
 // await polls until the text matches a regular expression, in which a dot also matches a newline.
-func (c *cluster) await(want string, text func() string) {
+func (c *diagnosed) await(want string, text func() string) {
 	c.t.Helper()
 	pattern := regexp.MustCompile("(?s)" + want)
 	ctx, cancel := context.WithTimeout(context.Background(), patience)
@@ -85,7 +86,7 @@ func (c *cluster) await(want string, text func() string) {
 	})
 }
 
-func (c *cluster) page(address, path string) func() string {
+func (c *diagnosed) page(address, path string) func() string {
 	return func() string {
 		resp, err := http.Get("http://" + address + path)
 		c.Must(err)
@@ -96,11 +97,11 @@ func (c *cluster) page(address, path string) func() string {
 	}
 }
 
-func (c *cluster) metrics(process string) func() string {
+func (c *diagnosed) metrics(process string) func() string {
 	return c.page(c.Process(process).Addresses["admin"], "/metrics")
 }
 
-func reported[T any](c *cluster, kind report.Kind[T], q report.Query) func() string {
+func reported[T any](c *diagnosed, kind report.Kind[T], q report.Query) func() string {
 	return func() string {
 		result, err := kind.Get(c.t.Context(), c.Client, q)
 		return fmt.Sprintf("%+v %v", result, err)

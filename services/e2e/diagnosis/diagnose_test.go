@@ -16,7 +16,7 @@ import (
 )
 
 // findings lists the problems and what was not examined. It ignores that the test machine's own disk may be nearly full.
-func (c *cluster) findings() string {
+func (c *diagnosed) findings() string {
 	d, err := diagnose.Run(c.t.Context(), c.Client, diagnose.Options{})
 	if err != nil {
 		return err.Error()
@@ -30,7 +30,7 @@ func (c *cluster) findings() string {
 	return strings.Join(append(lines, d.Unchecked...), "\n")
 }
 
-func (c *cluster) awaitHealthy() {
+func (c *diagnosed) awaitHealthy() {
 	c.t.Helper()
 	c.await(`^$`, c.findings)
 }

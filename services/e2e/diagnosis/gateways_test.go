@@ -1,7 +1,6 @@
 package diagnosis
 
 import (
-	"fmt"
 	"os"
 	"regexp"
 	"testing"
@@ -14,9 +13,8 @@ import (
 )
 
 // output returns a function that runs a command line against the cluster.
-func (c *cluster) output(line string) func() string {
-	shell := testkit.NewShell(c.t, c.bootstrap[0])
-	return func() string { return shell.Run(line) }
+func (c *diagnosed) output(line string) func() string {
+	return func() string { return c.Shell().Run(line) }
 }
 
 func TestGatewaysAreListedByName(t *testing.T) {
@@ -38,14 +36,10 @@ func quickTiering(more ...string) []string {
 }
 
 // archive creates a topic whose records are only in the remote tier.
-func (c *cluster) archive(topic string, records int) {
+func (c *diagnosed) archive(topic string, records int) {
 	c.CreateTopic(topic, 1, 1, "remote.storage.enable=true", "local.retention.ms=1")
 	c.produce(c.Client, topic, records, time.Minute)
-	c.await(fmt.Sprintf(`^%d <nil>$`, records), func() string {
-		const earliestLocal = -4
-		offsets, err := c.AdminClient.ListOffsetsAfterMilli(c.t.Context(), earliestLocal, topic)
-		return fmt.Sprint(offsets[topic][0].Offset, err)
-	})
+	c.AwaitLocalStart(topic, int64(records))
 }
 
 func TestReadsFromTheRemoteTierAreTraffic(t *testing.T) {

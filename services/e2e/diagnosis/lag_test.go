@@ -5,7 +5,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -14,7 +13,7 @@ import (
 )
 
 // awaitLag waits for a group's lag, with its age in hours.
-func (c *cluster) awaitLag(group, want string) {
+func (c *diagnosed) awaitLag(group, want string) {
 	c.t.Helper()
 	c.await("^"+want+"$", func() string {
 		result, err := report.Lag.Get(c.t.Context(), c.Client, report.Query{Groups: []string{group}})
@@ -26,19 +25,19 @@ func (c *cluster) awaitLag(group, want string) {
 	})
 }
 
-func (c *cluster) lagAt(topic string, offset int64, want string) {
+func (c *diagnosed) lagAt(topic string, offset int64, want string) {
 	c.t.Helper()
 	c.Commit(topic, topic, offset)
 	c.awaitLag(topic, want)
 }
 
 // startQueueAt sets where the share group that is named after a topic starts in partition 0.
-func (c *cluster) startQueueAt(topic string, offset int64) {
+func (c *diagnosed) startQueueAt(topic string, offset int64) {
 	c.t.Helper()
 	testkit.StartShareGroupAt(c.t, c.Client, topic, topic, offset)
 }
 
-func (c *cluster) produceTo(topic string, partition int32, records int) {
+func (c *diagnosed) produceTo(topic string, partition int32, records int) {
 	producer := c.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()))
 	for range records {
 		c.Must(producer.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic, Partition: partition}).FirstErr())
@@ -46,7 +45,7 @@ func (c *cluster) produceTo(topic string, partition int32, records int) {
 }
 
 // transact writes 0-2 committed (3h old), 4-8 aborted, 10-11 committed (1h old) and 13-16 aborted; the log ends at 18.
-func (c *cluster) transact(topic string) *kgo.Client {
+func (c *diagnosed) transact(topic string) *kgo.Client {
 	producer := c.NewClient(kgo.TransactionalID(topic))
 	for i, n := range []int{3, 5, 2, 4} {
 		c.Must(producer.BeginTransaction())
@@ -56,7 +55,7 @@ func (c *cluster) transact(topic string) *kgo.Client {
 	return producer
 }
 
-func (c *cluster) checkTransactionalLags(topic string) {
+func (c *diagnosed) checkTransactionalLags(topic string) {
 	c.t.Helper()
 	c.lagAt(topic, 1, "4 records, 3h, 0 blocked, 0 expired")
 	c.lagAt(topic, 3, "2 records, 1h, 0 blocked, 0 expired")
@@ -67,8 +66,8 @@ func (c *cluster) checkTransactionalLags(topic string) {
 func TestLag(t *testing.T) {
 	t.Parallel()
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties("remote.log.storage.system.enable=true")})
-	for name, test := range map[string]func(c *cluster, topic string){
-		"transactions": func(c *cluster, topic string) {
+	for name, test := range map[string]func(c *diagnosed, topic string){
+		"transactions": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 1, 1)
 			producer := c.transact(topic)
 			c.checkTransactionalLags(topic)
@@ -78,7 +77,7 @@ func TestLag(t *testing.T) {
 			c.Must(producer.EndTransaction(c.t.Context(), kgo.TryCommit))
 			c.awaitLag(topic, "7 records, 5h, 0 blocked, 0 expired")
 		},
-		"commits-behind-plain-records": func(c *cluster, topic string) {
+		"commits-behind-plain-records": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 1, 1)
 			plain := c.NewClient(kgo.ProducerBatchCompression(kgo.NoCompression()))
 			c.Must(plain.ProduceSync(c.t.Context(), &kgo.Record{Topic: topic, Value: make([]byte, 100_000)}).FirstErr())
@@ -90,19 +89,16 @@ func TestLag(t *testing.T) {
 			}
 			c.lagAt(topic, 0, "7 records, 0h, 0 blocked, 0 expired")
 		},
-		"retention": func(c *cluster, topic string) {
+		"retention": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 1, 1)
 			c.produce(c.Client, topic, 100, 9*time.Hour)
 			c.produce(c.Client, topic, 100, 2*time.Hour)
 			c.lagAt(topic, 10, "190 records, 9h, 0 blocked, 0 expired")
-			var before kadm.Offsets
-			before.AddOffset(topic, 0, 150, -1)
-			_, err := c.AdminClient.DeleteRecords(c.t.Context(), before)
-			c.Must(err)
+			c.DeleteRecords(topic, 150)
 			c.awaitLag(topic, "50 records, 2h, 0 blocked, 140 expired")
 			c.lagAt(topic, 1<<63-1, "0 records, 0h, 0 blocked, 0 expired")
 		},
-		"compaction": func(c *cluster, topic string) {
+		"compaction": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 1, 1, "cleanup.policy=compact", "segment.ms=7200000", "min.cleanable.dirty.ratio=0.01")
 			c.produce(c.Client, topic, 50, 5*time.Hour)
 			c.produce(c.Client, topic, 50, 4*time.Hour)
@@ -110,16 +106,13 @@ func TestLag(t *testing.T) {
 			c.produce(c.Client, topic, 1, 0) // rolls the segment
 			c.awaitLag(topic, "2 records, 4h, 0 blocked, 0 expired")
 		},
-		"tiered": func(c *cluster, topic string) {
+		"tiered": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 1, 1, "remote.storage.enable=true", "local.retention.ms=500")
 			c.transact(topic)
-			c.await("^18 ", func() string {
-				starts, err := c.AdminClient.ListLocalLogStartOffsets(c.t.Context(), topic)
-				return fmt.Sprint(starts[topic][0].Offset, err)
-			})
+			c.AwaitLocalStart(topic, 18)
 			c.checkTransactionalLags(topic)
 		},
-		"queue": func(c *cluster, topic string) {
+		"queue": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 1, 1)
 			c.produce(c.Client, topic, 10, 2*time.Hour)
 			c.startQueueAt(topic, 4)
@@ -129,7 +122,7 @@ func TestLag(t *testing.T) {
 			c.produceTo(topic, 1, 5)
 			c.await(`^200 [^[]*"records":11,`, c.page(all.Admin, "/api/v1/groups/queue/lag"))
 		},
-		"queue-with-transactions": func(c *cluster, topic string) {
+		"queue-with-transactions": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 1, 1)
 			producer := c.transact(topic)
 			c.Must(producer.BeginTransaction())
@@ -145,7 +138,7 @@ func TestLag(t *testing.T) {
 			c.Must(err)
 			c.awaitLag(topic, "0 records, 0h, 7 blocked, 0 expired")
 		},
-		"partition-without-a-commit": func(c *cluster, topic string) {
+		"partition-without-a-commit": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 2, 1)
 			c.CreateTopic("never-read", 1, 1)
 			c.Commit(topic, topic, 0)
@@ -159,7 +152,7 @@ func TestLag(t *testing.T) {
 			c.Commit(topic, "never-read", 100)
 			c.await(`^200 [^[]*"records":1,`, c.page(all.Admin, "/api/v1/groups/"+topic+"/lag?topic=never-read"))
 		},
-		"http": func(c *cluster, topic string) {
+		"http": func(c *diagnosed, topic string) {
 			c.CreateTopic(topic, 1, 1)
 			c.produce(c.Client, topic, 10, time.Hour)
 			c.Commit("team/a b", topic, 3)

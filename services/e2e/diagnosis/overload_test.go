@@ -26,8 +26,8 @@ import (
 
 // shared is a cluster as its operator and its two tenants see it.
 type shared struct {
-	*cluster
-	heavy, light *cluster
+	*diagnosed
+	heavy, light *diagnosed
 }
 
 func startShared(t *testing.T, o testkit.PlaygroundOptions, settings ...string) shared {
@@ -41,7 +41,7 @@ func startShared(t *testing.T, o testkit.PlaygroundOptions, settings ...string) 
 	return shared{c, connect(t, heavy), connect(t, light)}
 }
 
-func (c *cluster) restartWith(name string, settings ...string) {
+func (c *diagnosed) restartWith(name string, settings ...string) {
 	c.Stop(name)
 	for _, setting := range settings {
 		key, value, _ := strings.Cut(setting, "=")
@@ -51,7 +51,7 @@ func (c *cluster) restartWith(name string, settings ...string) {
 }
 
 // repeat runs some copies of a loop until the test ends.
-func (c *cluster) repeat(copies int, work func(context.Context)) {
+func (c *diagnosed) repeat(copies int, work func(context.Context)) {
 	var loops sync.WaitGroup
 	c.t.Cleanup(loops.Wait)
 	ctx := c.t.Context()
@@ -65,7 +65,7 @@ func (c *cluster) repeat(copies int, work func(context.Context)) {
 }
 
 // keepProducing has each of some connections write one record after the other to the topic "load".
-func (c *cluster) keepProducing(connections, recordBytes int, opts ...kgo.Opt) {
+func (c *diagnosed) keepProducing(connections, recordBytes int, opts ...kgo.Opt) {
 	value := make([]byte, recordBytes)
 	for range connections {
 		client := c.NewClient(opts...)
@@ -74,10 +74,10 @@ func (c *cluster) keepProducing(connections, recordBytes int, opts ...kgo.Opt) {
 	}
 }
 
-func (c *cluster) pid(name string) string { return strconv.Itoa(c.Process(name).PID) }
+func (c *diagnosed) pid(name string) string { return strconv.Itoa(c.Process(name).PID) }
 
 // slowDownWrites delays each write of a node to a file by 300 ms.
-func (c *cluster) slowDownWrites(node int32) {
+func (c *diagnosed) slowDownWrites(node int32) {
 	const writes = "pwrite64,pwritev,pwritev2"
 	cmd := exec.CommandContext(c.t.Context(), "strace", "-fqq", "-o", os.DevNull,
 		"-e", "trace="+writes, "-e", "inject="+writes+":delay_enter=300000", "-p", c.pid(fmt.Sprint("storage-", node)))

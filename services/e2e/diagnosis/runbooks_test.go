@@ -23,7 +23,7 @@ import (
 )
 
 // run returns the output of commands with single spaces, each followed by "exit N".
-func (c *cluster) run(commands ...string) string {
+func (c *diagnosed) run(commands ...string) string {
 	var all strings.Builder
 	for _, command := range commands {
 		cmd := exec.CommandContext(c.t.Context(), testkit.Binary(c.t), strings.Fields(command)[1:]...)
@@ -36,7 +36,7 @@ func (c *cluster) run(commands ...string) string {
 }
 
 type runbook struct {
-	*cluster
+	*diagnosed
 	name string
 }
 
@@ -61,7 +61,7 @@ func (b runbook) do(heading string) {
 }
 
 // createOrders creates a topic whose partitions node 1 leads and node 2 follows.
-func (c *cluster) createOrders(partitions int32) {
+func (c *diagnosed) createOrders(partitions int32) {
 	topic := kmsg.CreateTopicsRequestTopic{Topic: "orders", NumPartitions: -1, ReplicationFactor: -1}
 	for p := range partitions {
 		topic.ReplicaAssignment = append(topic.ReplicaAssignment, kmsg.CreateTopicsRequestTopicReplicaAssignment{Partition: p, Replicas: []int32{1, 2}})
@@ -107,7 +107,7 @@ func TestHotPartitionRunbook(t *testing.T) {
 	b.look("Find the partition and its producer", `orders.*exit 0\n.*orders:0: .* on node 1, 100%.*\n.*importer.*exit 0\n.*customer-7.*exit 0`)
 	b.await(`top_client_bytes_per_second\{client_id="importer"`, b.metrics("gateway-1"))
 	b.do("Relieve the node")
-	b.await(`Partition:0\} Leader:2 .*BytesOutPerSecond:[1-9]`, reported(b.cluster, report.HotPartitions, report.Query{}))
+	b.await(`Partition:0\} Leader:2 .*BytesOutPerSecond:[1-9]`, reported(b.diagnosed, report.HotPartitions, report.Query{}))
 	b.do("Limit the producer")
 	b.await(`throttled: .*importer`, func() string {
 		importer.Produce(t.Context(), &kgo.Record{Topic: "orders", Value: make([]byte, 900<<10)}, nil)
@@ -116,7 +116,7 @@ func TestHotPartitionRunbook(t *testing.T) {
 }
 
 // consume runs a member of billing that cannot get past a record, and keeps committing the offset that it has reached.
-func (c *cluster) consume(poison int64) (stop func()) {
+func (c *diagnosed) consume(poison int64) (stop func()) {
 	client := c.NewClient(kgo.ClientID("biller"), kgo.ConsumerGroup("billing"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit(),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()))
 	ctx, cancel := context.WithCancel(c.t.Context())
@@ -166,7 +166,7 @@ func TestStuckGroupRunbook(t *testing.T) {
 }
 
 // hang writes a transactional batch of which no coordinator knows, as the delayed request of an older client does.
-func (c *cluster) hang(topic string, producerID int64) {
+func (c *diagnosed) hang(topic string, producerID int64) {
 	o := recordbatch.NewOptions()
 	o.ProducerID, o.ProducerEpoch, o.BaseSequence, o.Transactional = producerID, 0, 0, true
 	builder := recordbatch.NewBuilder(recordbatch.NewCodecs(), o)
@@ -228,7 +228,7 @@ func TestStoreAwayRunbook(t *testing.T) {
 	b.look("Gain time", `storage-1.*exit 0\n.*orders.*exit 0`)
 
 	proxy.Script(func(string, *http.Request) s3.Fault { return s3.Fault{} })
-	b.await(`RemoteSegments:[2-9] .*CopyLagSegments:0 `, reported(b.cluster, report.Tiering, report.Query{}))
+	b.await(`RemoteSegments:[2-9] .*CopyLagSegments:0 `, reported(b.diagnosed, report.Tiering, report.Query{}))
 	b.awaitHealthy()
 	check := b.commands("Check")
 	check[1] = strings.Replace(check[1], "localhost:9644", b.Process("tiering-1").Addresses["admin"], 1)

@@ -23,12 +23,12 @@ import (
 // BenchmarkFetch has five consumers that each read all partitions, to which 100 records a second are written in total.
 func BenchmarkFetch(b *testing.B) {
 	for _, partitions := range []int{200, 2000, 10000} {
-		b.Run(fmt.Sprint("all/", partitions), func(b *testing.B) { benchmarkFetch(b, startSingle(b).cluster, partitions) })
+		b.Run(fmt.Sprint("all/", partitions), func(b *testing.B) { benchmarkFetch(b, startSingle(b).measured, partitions) })
 		b.Run(fmt.Sprint("split/", partitions), func(b *testing.B) { benchmarkFetch(b, startSplit(b), partitions) })
 	}
 }
 
-func benchmarkFetch(b *testing.B, c *cluster, partitions int) {
+func benchmarkFetch(b *testing.B, c *measured, partitions int) {
 	const records = 500
 	all, producer := c.create(partitions/100, 100, 1), c.dial()
 	latencies := make([][]time.Duration, 5)
@@ -66,7 +66,7 @@ func benchmarkFetch(b *testing.B, c *cluster, partitions int) {
 }
 
 // fill writes rounds of one record to every partition in turn, 20 in a request, over four connections.
-func (c *cluster) fill(all []partition, rounds, valueBytes int) {
+func (c *measured) fill(all []partition, rounds, valueBytes int) {
 	var producers sync.WaitGroup
 	for share := range slices.Chunk(all, len(all)/4) {
 		producer, value := c.dial(), make([]byte, valueBytes)

@@ -20,7 +20,7 @@ type conn struct {
 	out []byte
 }
 
-func (c *cluster) dial() *conn {
+func (c *measured) dial() *conn {
 	socket, err := net.Dial("tcp", c.address)
 	ok(c.t, err)
 	c.t.Cleanup(func() { socket.Close() })
@@ -100,7 +100,7 @@ type consumer struct {
 	ids     map[string][16]byte
 }
 
-func (c *cluster) consume(version int16, partitions []partition) *consumer {
+func (c *measured) consume(version int16, partitions []partition) *consumer {
 	s := &consumer{conn: c.dial(), req: kmsg.NewFetchRequest(), offsets: map[partition]int64{}, names: map[[16]byte]string{}, ids: map[string][16]byte{}}
 	s.req.Version, s.req.SessionEpoch, s.req.MinBytes, s.req.ReplicaID = version, 0, 1, -1
 	for _, p := range partitions {

@@ -22,24 +22,24 @@ const timeout = 2 * time.Minute
 
 var ok = testkit.Must
 
-// cluster knows its processes, to measure them.
-type cluster struct {
+// measured knows its processes, to measure them.
+type measured struct {
 	*testkit.Cluster
 	t       testing.TB
 	address string
 	pids    []int
 }
 
-func connect(t testing.TB, address string) *cluster {
+func connect(t testing.TB, address string) *measured {
 	c := testkit.Connect(t, []string{address},
 		kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0), kgo.MetadataMinAge(50*time.Millisecond))
 	c.AdminClient.SetTimeoutMillis(int32(timeout.Milliseconds()))
-	return &cluster{Cluster: c, t: t, address: address}
+	return &measured{Cluster: c, t: t, address: address}
 }
 
 // single is `chancery all` as a process of its own.
 type single struct {
-	*cluster
+	*measured
 	dir, adminAddress string
 	cmd               *exec.Cmd
 	// flags are further arguments, and binary is empty for the one under test.
@@ -50,7 +50,7 @@ type single struct {
 func startSingle(t testing.TB) *single { return startProgram(t, "") }
 
 func startProgram(t testing.TB, binary string, flags ...string) *single {
-	s := &single{cluster: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t), flags: flags, binary: binary}
+	s := &single{measured: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t), flags: flags, binary: binary}
 	s.start()
 	t.Cleanup(func() { s.stop(syscall.SIGKILL) })
 	return s
@@ -80,7 +80,7 @@ func (s *single) stop(signal os.Signal) error {
 	return s.cmd.Wait()
 }
 
-func startSplit(t testing.TB) *cluster {
+func startSplit(t testing.TB) *measured {
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
 	c := connect(t, p.Bootstrap[0])
 	for _, process := range p.Processes() {
@@ -96,12 +96,12 @@ type partition struct {
 }
 
 // create creates topics named t0, t1 and so on.
-func (c *cluster) create(topics, partitions int, replicas int16) []partition {
+func (c *measured) create(topics, partitions int, replicas int16) []partition {
 	return c.createUnder("", topics, partitions, replicas)
 }
 
 // createUnder is create with a prefix for the names.
-func (c *cluster) createUnder(prefix string, topics, partitions int, replicas int16) (all []partition) {
+func (c *measured) createUnder(prefix string, topics, partitions int, replicas int16) (all []partition) {
 	for next := 0; next < topics; {
 		var names []string
 		for ; next < topics && len(names)*partitions < 2000; next++ {
@@ -120,7 +120,7 @@ func (c *cluster) createUnder(prefix string, topics, partitions int, replicas in
 }
 
 // stat sums a field of /proc/PID/stat, numbered as in proc(5), over the cluster's processes.
-func (c *cluster) stat(field int) (sum float64) {
+func (c *measured) stat(field int) (sum float64) {
 	for _, pid := range c.pids {
 		data, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 		ok(c.t, err)
@@ -131,5 +131,5 @@ func (c *cluster) stat(field int) (sum float64) {
 	return sum
 }
 
-func (c *cluster) cpuSeconds() float64  { return (c.stat(14) + c.stat(15)) / 100 }
-func (c *cluster) residentMiB() float64 { return c.stat(24) * float64(os.Getpagesize()) / (1 << 20) }
+func (c *measured) cpuSeconds() float64  { return (c.stat(14) + c.stat(15)) / 100 }
+func (c *measured) residentMiB() float64 { return c.stat(24) * float64(os.Getpagesize()) / (1 << 20) }

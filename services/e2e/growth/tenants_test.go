@@ -50,7 +50,7 @@ func BenchmarkTenants(b *testing.B) {
 
 // startForTenants also returns the address of the first tenant's listener.
 func startForTenants(t testing.TB) (*single, string) {
-	s, own := &single{cluster: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t)}, testkit.FreeAddress(t)
+	s, own := &single{measured: connect(t, testkit.FreeAddress(t)), dir: t.TempDir(), adminAddress: testkit.FreeAddress(t)}, testkit.FreeAddress(t)
 	s.flags = []string{
 		"--set", "listeners=PLAINTEXT://" + s.address + ",OWN://" + own, "--set", "tenant.listener.names=OWN",
 		"--set", "listener.security.protocol.map=PLAINTEXT:PLAINTEXT,OWN:PLAINTEXT",

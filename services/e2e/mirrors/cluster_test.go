@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
@@ -16,13 +15,12 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// cluster is a Chancery with a client and the command line.
-type cluster struct {
+// linkSide is the source or the target of a link.
+type linkSide struct {
 	*testkit.Cluster
 	t *testing.T
 	// address is where links, commands and the cluster's own client connect.
 	address string
-	shell   *testkit.Shell
 	// One of them is set.
 	all        *testkit.All
 	playground *testkit.Playground
@@ -40,7 +38,7 @@ func quick(more map[string]string) map[string]string {
 }
 
 // startOne runs a cluster in the test's process.
-func startOne(t *testing.T, properties map[string]string) *cluster {
+func startOne(t *testing.T, properties map[string]string) *linkSide {
 	t.Helper()
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: quick(properties)})
 	c := connectTo(t, all.Bootstrap)
@@ -49,7 +47,7 @@ func startOne(t *testing.T, properties map[string]string) *cluster {
 }
 
 // startProcesses runs a cluster of real processes behind one address, by default with one mirroring instance.
-func startProcesses(t *testing.T, o testkit.PlaygroundOptions) *cluster {
+func startProcesses(t *testing.T, o testkit.PlaygroundOptions) *linkSide {
 	t.Helper()
 	o.Properties, o.NoNodePorts, o.Mirroring = quick(o.Properties), true, max(o.Mirroring, 1)
 	p := testkit.StartPlayground(t, o)
@@ -62,22 +60,16 @@ func startProcesses(t *testing.T, o testkit.PlaygroundOptions) *cluster {
 }
 
 // connectTo returns a cluster with clients whose records name their partitions.
-func connectTo(t *testing.T, address string, options ...kgo.Opt) *cluster {
+func connectTo(t *testing.T, address string, options ...kgo.Opt) *linkSide {
 	options = append(options, kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.MetadataMinAge(100*time.Millisecond))
 	connected := testkit.Connect(t, []string{address}, options...)
-	return &cluster{Cluster: connected, t: t, address: address, shell: testkit.NewShell(t, address)}
+	return &linkSide{Cluster: connected, t: t, address: address}
 }
 
 var must = testkit.Must
 
-// run runs chancery with arguments in the shell's syntax, and returns its output. It must succeed.
-func (c *cluster) run(format string, args ...any) string {
-	c.t.Helper()
-	return c.shell.MustRun("chancery " + fmt.Sprintf(format, args...))
-}
-
 // write appends one batch with the values.
-func (c *cluster) write(topic string, partition int32, values ...string) {
+func (c *linkSide) write(topic string, partition int32, values ...string) {
 	c.t.Helper()
 	writeWith(c.t, c.Client, topic, partition, values...)
 }
@@ -91,34 +83,17 @@ func writeWith(t *testing.T, client *kgo.Client, topic string, partition int32, 
 	must(t, client.ProduceSync(wait.Context(t), records...).FirstErr())
 }
 
-// endOffsets returns the high watermarks of a topic by partition.
-func (c *cluster) endOffsets(topic string) ([]int64, error) {
-	return byPartition(c.AdminClient.ListEndOffsets(wait.Context(c.t), topic))
-}
-
-func byPartition(listed kadm.ListedOffsets, err error) (offsets []int64, _ error) {
-	if err == nil {
-		err = listed.Error()
-	}
-	for _, partitions := range listed {
-		for _, p := range slices.Sorted(maps.Keys(partitions)) {
-			offsets = append(offsets, partitions[p].Offset)
-		}
-	}
-	return offsets, err
-}
-
 // awaitCopy waits until topics end here where they end at the source.
-func (c *cluster) awaitCopy(source *cluster, topics ...string) {
+func (c *linkSide) awaitCopy(source *linkSide, topics ...string) {
 	c.t.Helper()
 	for _, topic := range topics {
 		wait.Until(c.t, "the copy of "+topic, func() error {
-			want, err := source.endOffsets(topic)
+			want, err := source.EndOffsets(topic)
 			if err != nil {
 				return err
 			}
-			if got, err := c.endOffsets(topic); err != nil || !slices.Equal(got, want) {
-				return fmt.Errorf("it ends at %v (%w), want %v; %s", got, err, want, c.shell.Run("chancery mirrors list --partitions"))
+			if got, err := c.EndOffsets(topic); err != nil || !slices.Equal(got, want) {
+				return fmt.Errorf("it ends at %v (%w), want %v; %s", got, err, want, c.Shell().Run("chancery mirrors list --partitions"))
 			}
 			return nil
 		})
@@ -126,7 +101,7 @@ func (c *cluster) awaitCopy(source *cluster, topics ...string) {
 }
 
 // awaitMirror waits until a topic's row in the report passes a test, and returns it.
-func (c *cluster) awaitMirror(topic, what string, passes func(report.Mirror) bool) (row report.Mirror) {
+func (c *linkSide) awaitMirror(topic, what string, passes func(report.Mirror) bool) (row report.Mirror) {
 	c.t.Helper()
 	wait.Until(c.t, topic+" "+what, func() error {
 		result, err := report.Mirrors.Get(wait.Context(c.t), c.Client, report.Query{Topics: []string{topic}})
@@ -139,13 +114,13 @@ func (c *cluster) awaitMirror(topic, what string, passes func(report.Mirror) boo
 	return row
 }
 
-func (c *cluster) awaitState(topic string, state mirror.State) report.Mirror {
+func (c *linkSide) awaitState(topic string, state mirror.State) report.Mirror {
 	c.t.Helper()
 	return c.awaitMirror(topic, "to be "+string(state), func(m report.Mirror) bool { return m.State == state })
 }
 
 // awaitLink waits until a link's row in the report passes a test, and returns it.
-func (c *cluster) awaitLink(link, what string, passes func(report.MirrorLink) bool) (row report.MirrorLink) {
+func (c *linkSide) awaitLink(link, what string, passes func(report.MirrorLink) bool) (row report.MirrorLink) {
 	c.t.Helper()
 	wait.Until(c.t, "the link "+link+" "+what, func() error {
 		result, err := report.Links.Get(wait.Context(c.t), c.Client, report.Query{Link: link})

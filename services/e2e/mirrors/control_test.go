@@ -50,7 +50,7 @@ func wantReport[T any](t *testing.T, client *kgo.Client, kind report.Kind[T], q 
 	return result.Rows
 }
 
-func (c *cluster) prefixOf(tenant string) string {
+func (c *linkSide) prefixOf(tenant string) string {
 	c.t.Helper()
 	return wantReport(c.t, c.Client, report.Tenants, report.Query{TenantName: tenant}, errcode.None)[0].Configs["prefix"]
 }
@@ -73,14 +73,14 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT", "tenant.listener.names": "ACME",
 	})})
 	source, c := startOne(t, nil), connectTo(t, operator)
-	c.run("tenants create acme listeners=ACME")
+	c.Run("tenants create acme listeners=ACME")
 	acme, prefix := connectTo(t, inside), c.prefixOf("acme")
 	for _, topic := range []string{"orders", "outside", "spare"} {
 		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a", "b")
 	}
-	c.run("links create in --source %s --topics 'orders|spare' --tenant acme", source.address)
-	c.run("links create out --source %s --topics outside", source.address)
+	c.Runf("links create in --source %s --topics 'orders|spare' --tenant acme", source.address)
+	c.Runf("links create out --source %s --topics outside", source.address)
 	c.awaitCopy(source, "outside")
 	acme.awaitCopy(source, "orders", "spare")
 
@@ -97,20 +97,20 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 	if rows := wantReport(t, acme.Client, report.Mirrors, report.Query{}, errcode.None); len(rows) != 2 || rows[0].Name != "orders" {
 		t.Errorf("got %+v, want the tenant's two mirrors", rows)
 	}
-	if out := c.shell.Run("chancery tenants delete acme --delete-topics"); !strings.Contains(out, "link in") {
+	if out := c.Shell().Run("chancery tenants delete acme --delete-topics"); !strings.Contains(out, "link in") {
 		t.Errorf("deleting the tenant: got %s, want a refusal that names the link", out)
 	}
 
-	acme.run("mirrors verify orders")
-	acme.run("mirrors pause orders")
+	acme.Run("mirrors verify orders")
+	acme.Run("mirrors pause orders")
 	c.awaitState(prefix+"orders", mirror.Paused)
-	acme.run("mirrors resume orders")
-	acme.run("mirrors promote orders --execute")
+	acme.Run("mirrors resume orders")
+	acme.Run("mirrors promote orders --execute")
 	acme.write("orders", 0, "c")
 
 	source.all.Stop()
 	row := acme.awaitMirror("spare", "to have an error", func(m report.Mirror) bool { return m.Copies[0].Error != "" })
-	seen := fmt.Sprint(row) + acme.shell.Run("chancery mirrors verify spare") + acme.run("mirrors failover spare --execute")
+	seen := fmt.Sprint(row) + acme.Shell().Run("chancery mirrors verify spare") + acme.Run("mirrors failover spare --execute")
 	if strings.Contains(seen, source.address) || strings.Contains(seen, prefix) {
 		t.Errorf("the tenant sees the source's address or its own prefix: %s", seen)
 	}
@@ -129,14 +129,14 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 		return fmt.Appendf(nil, "security.protocol=SASL_SSL\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=%s\nsasl.password=%s\nssl.ca.location=%s\n",
 			user, password, login.CAFile)
 	}
-	connect := func(user, password string) *cluster {
+	connect := func(user, password string) *linkSide {
 		return connectTo(t, p.Bootstrap[0], kgo.DialTLSConfig(login.TLS), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
 	}
 	c := connect(login.User, login.Password)
-	must(t, os.WriteFile(filepath.Join(c.shell.Dir, "admin.properties"), properties(login.User, login.Password), 0o600))
+	must(t, os.WriteFile(filepath.Join(c.Shell().Dir, "admin.properties"), properties(login.User, login.Password), 0o600))
 	run := func(format string, args ...any) {
 		t.Helper()
-		c.run(format+" --command-config admin.properties", args...)
+		c.Runf(format+" --command-config admin.properties", args...)
 	}
 	credentials := filepath.Join(p.Dir(), "credentials", "self.properties")
 	must(t, os.MkdirAll(filepath.Dir(credentials), 0o700))
@@ -178,12 +178,12 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 
 	pki := filepath.Dir(login.CAFile)
 	tls := fmt.Sprintf("--keystore %s/admin.pem --truststore %s", pki, login.CAFile)
-	c.run("controllerd backup --to backup --admin %s %s", p.Process("controller-1").Addresses["admin"], tls)
+	c.Runf("controllerd backup --to backup --admin %s %s", p.Process("controller-1").Addresses["admin"], tls)
 	var saved struct{ Content struct{ Records [][]byte } }
-	encoded, err := os.ReadFile(filepath.Join(c.shell.Dir, "backup"))
+	encoded, err := os.ReadFile(filepath.Join(c.Shell().Dir, "backup"))
 	must(t, err)
 	must(t, json.Unmarshal(encoded, &saved))
-	must(t, os.WriteFile(filepath.Join(c.shell.Dir, "records"), slices.Concat(saved.Content.Records...), 0o600))
+	must(t, os.WriteFile(filepath.Join(c.Shell().Dir, "records"), slices.Concat(saved.Content.Records...), 0o600))
 	run("bundle bundle.zip --scrape-interval 10ms --admin %s %s --config %s", p.Process("mirroring-1").Addresses["admin"], tls, credentials)
 	run("links describe self -o json > report")
 	p.Stop("mirroring-1")
@@ -195,7 +195,7 @@ func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
 		return nil
 	})
 	wantReport(t, c.Client, report.MirrorComparisons, query, errcode.BrokerNotAvailable)
-	for _, dir := range []string{c.shell.Dir, p.Dir()} {
+	for _, dir := range []string{c.Shell().Dir, p.Dir()} {
 		if got := slices.DeleteFunc(filesWith(t, dir, password), func(path string) bool { return path == credentials }); len(got) > 0 {
 			t.Errorf("the link's password is in %v", got)
 		}
@@ -235,9 +235,9 @@ func TestEveryKindOfGroupReadsAMirrorAndNoProducerWrites(t *testing.T) {
 	source, c := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("t", 1, -1)
 	source.write("t", 0, "a", "b")
-	c.run("links create old --source %s --topics t", source.address)
+	c.Runf("links create old --source %s --topics t", source.address)
 	c.awaitCopy(source, "t")
-	c.run("configs set group shared share.auto.offset.reset=earliest")
+	c.Run("configs set group shared share.auto.offset.reset=earliest")
 	for _, group := range []kgo.Opt{kgo.ConsumerGroup("classic"), kgo.ShareGroup("shared")} {
 		if got := readValues(t, c.NewClient(group, kgo.ConsumeTopics("t")), 2); !slices.Equal(got, []string{"a", "b"}) {
 			t.Errorf("got %v, want the source's records", got)
@@ -267,9 +267,9 @@ func TestAnOpenTransactionAtTheSourceDoesNotHoldAPromotion(t *testing.T) {
 	producer := source.NewClient(kgo.TransactionalID("tx"), kgo.TransactionTimeout(15*time.Minute))
 	must(t, producer.BeginTransaction())
 	writeWith(t, producer, "t", 0, "open")
-	c.run("links create old --source %s --topics t", source.address)
+	c.Runf("links create old --source %s --topics t", source.address)
 	c.awaitCopy(source, "t")
-	c.run("mirrors promote t --execute")
+	c.Run("mirrors promote t --execute")
 	c.write("t", 0, "new")
 	if got := readValues(t, c.NewClient(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted())), 1); got[0] != "new" {
 		t.Errorf("got %v, want only the new record", got)
@@ -283,7 +283,7 @@ func TestUpgradeOfAControllerIsTakenBackWhileMirroring(t *testing.T) {
 func takeBackTheController(t *testing.T, released string) {
 	source, c := startOne(t, nil), startProcesses(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
 	source.CreateTopic("t", 1, -1)
-	c.run("links create old --source %s --topics t", source.address)
+	c.Runf("links create old --source %s --topics t", source.address)
 	c.awaitState("t", mirror.Mirroring)
 	help, err := exec.CommandContext(t.Context(), released, "--help").Output()
 	if err != nil {
@@ -295,7 +295,7 @@ func takeBackTheController(t *testing.T, released string) {
 			c.playground.UnsetProperty(c.playground.Process("controller-1"), key)
 		}
 	}
-	c.run("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), released)
+	c.Runf("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), released)
 	wait.Until(t, "a controller without mirroring to refuse the instance's heartbeat", func() error {
 		if c.playground.HasFailed("controller-1") {
 			t.Fatal("the controller has crashed")
@@ -310,7 +310,7 @@ func takeBackTheController(t *testing.T, released string) {
 		source.write("t", 0, "under the released controller")
 		c.awaitCopy(source, "t")
 	}
-	c.run("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), testkit.Binary(t))
+	c.Runf("playground roll controller-1 --data %s --binary %s", c.playground.Dir(), testkit.Binary(t))
 	source.write("t", 0, "a")
 	c.awaitCopy(source, "t")
 }

@@ -29,7 +29,7 @@ func withTiering(t *testing.T) map[string]string {
 }
 
 // readUpTo returns a line for each record and marker of partition 0 that a consumer gets below an offset.
-func (c *cluster) readUpTo(topic string, end int64, level kgo.IsolationLevel) (lines []string) {
+func (c *linkSide) readUpTo(topic string, end int64, level kgo.IsolationLevel) (lines []string) {
 	c.t.Helper()
 	consumer := c.NewClient(kgo.FetchIsolationLevel(level), kgo.KeepControlRecords(),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
@@ -47,9 +47,9 @@ func (c *cluster) readUpTo(topic string, end int64, level kgo.IsolationLevel) (l
 }
 
 // wantSameRecords compares partition 0 under both isolation levels, and returns how many records each gives.
-func (c *cluster) wantSameRecords(source *cluster, topic string) (uncommitted, committed int) {
+func (c *linkSide) wantSameRecords(source *linkSide, topic string) (uncommitted, committed int) {
 	c.t.Helper()
-	count := func(level kgo.IsolationLevel, ends func(*cluster) ([]int64, error)) int {
+	count := func(level kgo.IsolationLevel, ends func(*linkSide) ([]int64, error)) int {
 		end, err := ends(source)
 		must(c.t, err)
 		if got, err := ends(c); err != nil || !slices.Equal(got, end) {
@@ -61,14 +61,14 @@ func (c *cluster) wantSameRecords(source *cluster, topic string) (uncommitted, c
 		}
 		return len(want)
 	}
-	return count(kgo.ReadUncommitted(), func(c *cluster) ([]int64, error) { return c.endOffsets(topic) }),
-		count(kgo.ReadCommitted(), func(c *cluster) ([]int64, error) {
-			return byPartition(c.AdminClient.ListCommittedOffsets(wait.Context(c.t), topic))
+	return count(kgo.ReadUncommitted(), func(c *linkSide) ([]int64, error) { return c.EndOffsets(topic) }),
+		count(kgo.ReadCommitted(), func(c *linkSide) ([]int64, error) {
+			return c.StableOffsets(topic)
 		})
 }
 
 // check verifies partition 0.
-func (c *cluster) check(topic string) (total report.Check) {
+func (c *linkSide) check(topic string) (total report.Check) {
 	c.t.Helper()
 	for total.EndOffset = -1; total.Offset != total.EndOffset && total.Difference == ""; {
 		result, err := report.MirrorChecks.Get(wait.Context(c.t), c.Client, report.Query{Topics: []string{topic}, Positions: []report.Position{total.Position}})
@@ -82,37 +82,8 @@ func (c *cluster) check(topic string) (total report.Check) {
 	return total
 }
 
-func (c *cluster) awaitTiered(topic string) {
-	c.t.Helper()
-	wait.Until(c.t, "the start of "+topic+" to be only remote", func() error {
-		if starts, err := byPartition(c.AdminClient.ListLocalLogStartOffsets(wait.Context(c.t), topic)); err != nil || starts[0] == 0 {
-			return fmt.Errorf("the local log starts at %v (%w)", starts, err)
-		}
-		return nil
-	})
-}
-
-func (c *cluster) awaitStart(topic string, want int64) {
-	c.t.Helper()
-	wait.Until(c.t, "the start of "+topic, func() error {
-		if starts, err := byPartition(c.AdminClient.ListStartOffsets(wait.Context(c.t), topic)); err != nil || starts[0] != want {
-			return fmt.Errorf("got %v (%w), want %d", starts, err, want)
-		}
-		return nil
-	})
-}
-
-func (c *cluster) deleteBelow(topic string, offset int64) {
-	c.t.Helper()
-	var offsets kadm.Offsets
-	offsets.AddOffset(topic, 0, offset, -1)
-	deleted, err := c.AdminClient.DeleteRecords(wait.Context(c.t), offsets)
-	must(c.t, err)
-	must(c.t, deleted.Error())
-}
-
 // writeLarge writes about n MiB that no codec shrinks, with a few keys.
-func (c *cluster) writeLarge(topic string, n int) {
+func (c *linkSide) writeLarge(topic string, n int) {
 	c.t.Helper()
 	random := rand.NewChaCha8([32]byte{})
 	for i := range 4 * n {
@@ -122,10 +93,10 @@ func (c *cluster) writeLarge(topic string, n int) {
 	}
 }
 
-func (c *cluster) awaitCompaction(topic string) {
+func (c *linkSide) awaitCompaction(topic string) {
 	c.t.Helper()
 	wait.For(c.t, "the compaction of "+topic, func() bool {
-		ends, err := c.endOffsets(topic)
+		ends, err := c.EndOffsets(topic)
 		return err == nil && int64(len(c.readUpTo(topic, ends[0], kgo.ReadUncommitted()))) < ends[0]
 	})
 }
@@ -159,16 +130,16 @@ func TestCopiesEveryKindOfLog(t *testing.T) {
 	source.writeLarge("tiered", 3)
 	source.CreateTopic("trimmed", 1, -1)
 	source.write("trimmed", 0, "a", "b", "c", "d")
-	source.deleteBelow("trimmed", 2)
+	source.DeleteRecords("trimmed", 2)
 	source.awaitCompaction("compacted")
-	source.awaitTiered("tiered")
+	source.AwaitTiered("tiered")
 
-	here.run("links create old --source %s --topics 'codecs|transactions|compacted|trimmed' -r 2", source.address)
-	here.run("links create archive --source %s --topics tiered -r 2 -c remote.storage.enable=true -c local.retention.ms=1 -c segment.bytes=1048576", source.address)
+	here.Runf("links create old --source %s --topics 'codecs|transactions|compacted|trimmed' -r 2", source.address)
+	here.Runf("links create archive --source %s --topics tiered -r 2 -c remote.storage.enable=true -c local.retention.ms=1 -c segment.bytes=1048576", source.address)
 	topics := []string{"codecs", "transactions", "compacted", "tiered", "trimmed"}
 	here.awaitCopy(source, topics...)
-	here.awaitTiered("tiered")
-	here.awaitStart("trimmed", 2)
+	here.AwaitTiered("tiered")
+	here.AwaitStart("trimmed", 2)
 	for _, topic := range topics {
 		uncommitted, committed := here.wantSameRecords(source, topic)
 		if topic == "transactions" && (uncommitted != 10 || committed != 7) {
@@ -178,7 +149,7 @@ func TestCopiesEveryKindOfLog(t *testing.T) {
 			t.Errorf("the check of %s: got %+v, want equal batches", topic, got)
 		}
 	}
-	here.run("mirrors verify %s", strings.Join(topics, " "))
+	here.Runf("mirrors verify %s", strings.Join(topics, " "))
 
 	// The instance that is left takes over, and the open transaction ends here when it does at the source.
 	for _, p := range here.playground.Processes() {
@@ -193,7 +164,7 @@ func TestCopiesEveryKindOfLog(t *testing.T) {
 		source.write("codecs", partition, "more")
 	}
 	wait.For(t, "the source's marker", func() bool {
-		ends, err := byPartition(source.AdminClient.ListCommittedOffsets(wait.Context(t), "transactions"))
+		ends, err := source.StableOffsets("transactions")
 		return err == nil && ends[0] == 12
 	})
 	here.awaitCopy(source, topics...)
@@ -203,7 +174,7 @@ func TestCopiesEveryKindOfLog(t *testing.T) {
 	})
 }
 
-func (c *cluster) awaitStop(topic string, reason mirror.Reason, detail string) {
+func (c *linkSide) awaitStop(topic string, reason mirror.Reason, detail string) {
 	c.t.Helper()
 	stop := c.awaitMirror(topic, "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil }).Copies[0].Stop
 	if stop.Reason != reason || !strings.Contains(stop.Detail, detail) {
@@ -223,17 +194,17 @@ func TestSourceOutrunsTheMirror(t *testing.T) {
 		}
 		source.write(topic, 0, "a", "b", "c")
 	}
-	here.run("links create old --source %s --topics '.*'", source.address)
+	here.Runf("links create old --source %s --topics '.*'", source.address)
 	here.awaitCopy(source, topics...)
 	_, err := here.AdminClient.AlterTopicConfigs(wait.Context(t), []kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, "archive", "overtaken")
 	must(t, err)
-	here.run("mirrors pause overtaken compacted recreated")
+	here.Run("mirrors pause overtaken compacted recreated")
 
-	source.deleteBelow("archive", 2)
-	source.deleteBelow("follows", 2)
+	source.DeleteRecords("archive", 2)
+	source.DeleteRecords("follows", 2)
 	source.write("overtaken", 0, "d", "e")
 	source.write("overtaken", 0, "f")
-	source.deleteBelow("overtaken", 5)
+	source.DeleteRecords("overtaken", 5)
 	source.writeLarge("compacted", 1)
 	_, err = source.AdminClient.DeleteTopic(wait.Context(t), "recreated")
 	must(t, err)
@@ -241,22 +212,22 @@ func TestSourceOutrunsTheMirror(t *testing.T) {
 	writeWith(t, source.NewClient(), "recreated", 0, "v", "w", "x", "y", "z")
 	source.awaitCompaction("compacted")
 	here.awaitMirror("overtaken", "to show its lag while paused", func(m report.Mirror) bool { return m.Copies[0].LagRecords() == 3 })
-	here.run("mirrors resume overtaken compacted recreated")
+	here.Run("mirrors resume overtaken compacted recreated")
 
 	here.awaitStop("overtaken", mirror.Overtaken, "the offsets 3 to 4")
-	here.run("mirrors list compacted --wait") // No key was deleted meanwhile.
+	here.Run("mirrors list compacted --wait") // No key was deleted meanwhile.
 	here.awaitMirror("recreated", "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil })
-	here.awaitStart("follows", 2)
+	here.AwaitStart("follows", 2)
 	source.write("archive", 0, "d")
 	here.awaitCopy(source, "archive")
 	for topic, want := range map[string]int{"archive": 4, "overtaken": 3, "recreated": 3} {
-		ends, err := here.endOffsets(topic)
+		ends, err := here.EndOffsets(topic)
 		if must(t, err); ends[0] != int64(want) || len(here.readUpTo(topic, ends[0], kgo.ReadUncommitted())) != want {
 			t.Errorf("%s ends at %v, want all of its %d records", topic, ends, want)
 		}
 	}
 
-	here.run("mirrors resync overtaken --discard --execute")
+	here.Run("mirrors resync overtaken --discard --execute")
 	here.awaitCopy(source, "overtaken", "compacted")
 	if got := here.readUpTo("overtaken", 6, kgo.ReadUncommitted()); len(got) != 4 || !strings.HasPrefix(got[3], "5 ") {
 		t.Errorf("after the resync: got %q, want the offsets 0 to 2 and 5", got)
@@ -287,9 +258,9 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 	source.CreateTopic("asks", 1, -1)
 	source.CreateTopic("cuts", 1, -1)
 	write("a", "b")
-	here.run("links create asks --source %s --topics asks -c unclean.leader.election.enable=false", source.address)
-	here.run("links create cuts --source %s --topics cuts -c unclean.leader.election.enable=true", source.address)
-	chained.run("links create next --source %s --topics cuts -c unclean.leader.election.enable=true", here.address)
+	here.Runf("links create asks --source %s --topics asks -c unclean.leader.election.enable=false", source.address)
+	here.Runf("links create cuts --source %s --topics cuts -c unclean.leader.election.enable=true", source.address)
+	chained.Runf("links create next --source %s --topics cuts -c unclean.leader.election.enable=true", here.address)
 	source.playground.Stop(nodes[0])
 	write("lost", "too")
 	here.awaitCopy(source, topics...)
@@ -306,7 +277,7 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 	if err != nil || len(compared.Rows) != 1 || compared.Rows[0].CommonOffset != 2 || compared.Rows[0].EndOffset != 4 || compared.Rows[0].Unrelated != "" {
 		t.Errorf("the comparison: got %+v, %v; want 2 of 4 offsets in common", compared, err)
 	}
-	here.run("mirrors resync asks --discard --execute")
+	here.Run("mirrors resync asks --discard --execute")
 	here.awaitCopy(source, topics...)
 	chained.awaitCopy(source, "cuts")
 	here.wantSameRecords(source, "asks")
@@ -317,9 +288,9 @@ func TestSourceElectsAnUncleanLeader(t *testing.T) {
 var exitStatus = regexp.MustCompile(`\[(exit status|signal:) [^\n]*\]\n$`)
 
 // refuses runs a command that must fail with a text.
-func (c *cluster) refuses(line, want string) {
+func (c *linkSide) refuses(line, want string) {
 	c.t.Helper()
-	if out := c.shell.Run("chancery " + line); !exitStatus.MatchString(out) || !strings.Contains(out, want) {
+	if out := c.Shell().Run("chancery " + line); !exitStatus.MatchString(out) || !strings.Contains(out, want) {
 		c.t.Errorf("%s: got\n%s\nwant a failure with %q", line, out, want)
 	}
 }
@@ -331,10 +302,10 @@ func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
 		source.CreateTopic(topic, 1, -1)
 		source.write(topic, 0, "a")
 	}
-	here.run("links create old --source %s --topics '.*'", source.address)
+	here.Runf("links create old --source %s --topics '.*'", source.address)
 	here.awaitCopy(source, "orders", "deleted")
 
-	source.run("links create back --source %s --topics orders", here.address)
+	source.Runf("links create back --source %s --topics orders", here.address)
 	source.refuses("mirrors reverse orders --link back --discard --execute", "fail it over first")
 	source.write("orders", 0, "b")
 	here.awaitCopy(source, "orders")
@@ -354,16 +325,16 @@ func TestMirrorIsBilledAndWaitsAtTheTenantsLimit(t *testing.T) {
 	source, here := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.writeLarge("orders", 2)
-	here.run("tenants create acme max.local.bytes=1048576")
-	here.run("links create in --source %s --topics orders --tenant acme", source.address)
+	here.Run("tenants create acme max.local.bytes=1048576")
+	here.Runf("links create in --source %s --topics orders --tenant acme", source.address)
 	topic := here.prefixOf("acme") + "orders"
 	wait.For(t, "the tenant's limit", func() bool {
 		source.write("orders", 0, "more")
 		rows, err := report.Mirrors.Get(wait.Context(t), here.Client, report.Query{Topics: []string{topic}})
 		return err == nil && len(rows.Rows) == 1 && strings.Contains(rows.Rows[0].Copies[0].Error, "max.local.bytes")
 	})
-	here.run("tenants alter acme max.local.bytes=104857600")
-	ends, err := source.endOffsets("orders")
+	here.Run("tenants alter acme max.local.bytes=104857600")
+	ends, err := source.EndOffsets("orders")
 	must(t, err)
 	here.awaitMirror(topic, "to catch up", func(m report.Mirror) bool { return m.Copies[0].EndOffset == ends[0] })
 	copied := here.check(topic).Bytes

@@ -18,18 +18,18 @@ func TestCutoverUnderLoad(t *testing.T) {
 	front.SwitchTo(front.Attach(t, source.playground))
 	backend := front.Attach(t, target.playground)
 	source.CreateTopic(cutover.Topic, cutover.Partitions, -1)
-	target.run("links create old --source %s --topics %s", source.address, cutover.Topic)
+	target.Runf("links create old --source %s --topics %s", source.address, cutover.Topic)
 	clients := cutover.StartClients(t, front.Address(), cutover.Families())
 
-	target.run("mirrors promote %s --hold --execute", cutover.Topic)
+	target.Runf("mirrors promote %s --hold --execute", cutover.Topic)
 	front.SwitchTo(backend)
 	clients.Restart()
 	target.awaitWaitsFor(cutover.Topic, "the operator")
 	if result, err := report.Mirrors.Get(wait.Context(t), source.Client, report.Query{}); err != nil || len(result.Rows) > 0 {
 		t.Errorf("the source has %+v (%v), want no fence while the promotion is held", result.Rows, err)
 	}
-	target.run("mirrors promote %s --execute", cutover.Topic)
-	clients.Check(func() []string { return target.readCommitted(cutover.Topic) })
+	target.Runf("mirrors promote %s --execute", cutover.Topic)
+	clients.Check(func() []string { return target.ReadCommitted(cutover.Topic) })
 }
 
 func TestAQueueGoesOnAfterItsFinishedJobs(t *testing.T) {
@@ -37,17 +37,17 @@ func TestAQueueGoesOnAfterItsFinishedJobs(t *testing.T) {
 	source, target := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("jobs", 1, -1)
 	source.write("jobs", 0, "a", "b", "c")
-	source.run("configs set group workers share.auto.offset.reset=earliest")
+	source.Run("configs set group workers share.auto.offset.reset=earliest")
 	worker := source.NewClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs"))
 	for _, r := range worker.PollFetches(wait.Context(t)).Records() {
 		r.Ack(kgo.AckAccept)
 	}
 	must(t, worker.FlushAcks(wait.Context(t)))
 	worker.Close()
-	target.run("links create old --source %s --topics jobs", source.address)
+	target.Runf("links create old --source %s --topics jobs", source.address)
 	target.awaitLink("old", "to follow the queue", func(l report.MirrorLink) bool { return l.GroupsFollowed == 1 })
 	source.write("jobs", 0, "new")
-	target.run("mirrors promote --link old --execute")
+	target.Run("mirrors promote --link old --execute")
 	if got := readValues(t, target.NewClient(kgo.ShareGroup("workers"), kgo.ConsumeTopics("jobs")), 1); got[0] != "new" {
 		t.Errorf("got %v, want only the new job", got)
 	}

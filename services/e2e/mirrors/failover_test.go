@@ -19,39 +19,16 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-func beginTransaction(t *testing.T, c *cluster, id string) *kgo.Client {
+func beginTransaction(t *testing.T, c *linkSide, id string) *kgo.Client {
 	t.Helper()
 	client := c.NewClient(kgo.TransactionalID(id), kgo.TransactionTimeout(10*time.Minute))
 	must(t, client.BeginTransaction())
 	return client
 }
 
-// readCommitted returns the values of a topic up to its end, which no open transaction may keep it from reaching.
-func (c *cluster) readCommitted(topic string) (values []string) {
+func (c *linkSide) wantValues(topic string, want ...string) {
 	c.t.Helper()
-	ends, err := c.endOffsets(topic)
-	must(c.t, err)
-	next, err := byPartition(c.AdminClient.ListStartOffsets(wait.Context(c.t), topic))
-	must(c.t, err)
-	reader := c.NewClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
-	defer reader.Close()
-	for ctx := wait.Context(c.t); !slices.Equal(next, ends); {
-		fetches := reader.PollFetches(ctx)
-		if err := fetches.Err0(); err != nil {
-			c.t.Fatalf("reading %s at %v, up to %v: %v", topic, next, ends, err)
-		}
-		for r := range fetches.RecordsAll() {
-			if next[r.Partition] = r.Offset + 1; !r.Attrs.IsControl() {
-				values = append(values, string(r.Value))
-			}
-		}
-	}
-	return values
-}
-
-func (c *cluster) wantValues(topic string, want ...string) {
-	c.t.Helper()
-	if got := c.readCommitted(topic); !slices.Equal(got, want) {
+	if got := c.ReadCommitted(topic); !slices.Equal(got, want) {
 		c.t.Errorf("%s has %v, want %v", topic, got, want)
 	}
 }
@@ -87,19 +64,19 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 	}
 	source.write("in", 0, "1", "2")
 	copyOnce(t, source.address, "2")
-	target.run("links create primary --source %s --topics '.*'", source.address)
+	target.Runf("links create primary --source %s --topics '.*'", source.address)
 	target.awaitCommitted("copier", "in", 2)
 
 	// A topic without transactions cannot have the application's output.
-	target.run("mirrors pause open")
+	target.Run("mirrors pause open")
 	source.write("open", 0, "plain")
 	source.write("in", 0, "2b")
 	copyOnce(t, source.address, "2b")
 	target.awaitCommitted("copier", "in", 3)
-	target.run("mirrors resume open")
+	target.Run("mirrors resume open")
 
 	// The input arrives, and the output does not.
-	target.run("mirrors pause out")
+	target.Run("mirrors pause out")
 	source.write("in", 0, "3", "4")
 	copyOnce(t, source.address, "4")
 	writeWith(t, beginTransaction(t, source, "never-ends"), "open", 0, "lost")
@@ -111,14 +88,14 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 	// A source that is silent is worse than one that refuses connections.
 	source.playground.Pause("gateway-1")
 	defer source.playground.Resume("gateway-1")
-	out := target.run("mirrors failover --link primary --execute")
+	out := target.Run("mirrors failover --link primary --execute")
 	end := target.awaitState("open", mirror.FailedOver).Copies[0].End
 	if end.Offset != 2 || end.AbortedCount != 1 || end.Aborted[0].FirstOffset != 1 {
 		t.Errorf("the mirror has ended with %+v, want the offset 2 and the transaction from 1; the command said:\n%s", end, out)
 	}
 	target.wantValues("open", "plain")
 	target.wantValues("out", "1", "2", "2b")
-	if got := target.committed("local", "in").At; got != 5 {
+	if got := target.Committed("local", "in").At; got != 5 {
 		t.Errorf("a local group is at %d, want it moved back to the end, 5", got)
 	}
 	target.write("in", 0, "5")
@@ -136,20 +113,20 @@ func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
 		must(t, source.Client.ProduceSync(wait.Context(t), &kgo.Record{Topic: "orders", Key: fmt.Append(nil, i), Value: value}).FirstErr())
 	}
 	source.commitOffset("billing", "orders", 40, "")
-	target.run("links create primary --source %s --topics orders --rate 100KB", source.address)
+	target.Runf("links create primary --source %s --topics orders --rate 100KB", source.address)
 	target.awaitMirror("orders", "to lag", func(m report.Mirror) bool { return m.Copies[0].SourceEnd == 40 && m.Copies[0].EndOffset > 0 })
 	target.awaitLink("primary", "to know the group", func(l report.MirrorLink) bool { return len(l.StaleGroups) > 0 })
 	source.all.Stop()
-	wantOutput(t, target.run("mirrors failover orders"), "auto.offset.reset=earliest", `^warning: .*"billing" \(not copied in full\)`)
+	wantOutput(t, target.Run("mirrors failover orders"), "auto.offset.reset=earliest", `^warning: .*"billing" \(not copied in full\)`)
 	var losses []struct {
 		EndOffset int64 `json:"end_offset"`
 		NotCopied int64 `json:"not_copied"`
 	}
-	must(t, json.Unmarshal([]byte(target.run("mirrors failover orders --execute -o json 2>/dev/null")), &losses))
-	if have := int64(len(target.readCommitted("orders"))); len(losses) != 1 || have == 40 || losses[0].EndOffset != have || losses[0].NotCopied != 40-have {
+	must(t, json.Unmarshal([]byte(target.Run("mirrors failover orders --execute -o json 2>/dev/null")), &losses))
+	if have := int64(len(target.ReadCommitted("orders"))); len(losses) != 1 || have == 40 || losses[0].EndOffset != have || losses[0].NotCopied != 40-have {
 		t.Errorf("%d of 40 records are here, and the command reports %+v", have, losses)
 	}
-	if got := target.committed("billing", "orders").At; got != -1 {
+	if got := target.Committed("billing", "orders").At; got != -1 {
 		t.Errorf("the group is at %d, want no offset before its data", got)
 	}
 }
@@ -159,11 +136,11 @@ func TestFailBackTwice(t *testing.T) {
 	a, b := startOne(t, nil), startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
-	b.run("links create a --source %s --topics orders", a.address)
+	b.Runf("links create a --source %s --topics orders", a.address)
 	want := []string{"first"}
 	for round := range 2 {
 		b.awaitCopy(a, "orders")
-		b.run("mirrors failover orders --execute")
+		b.Run("mirrors failover orders --execute")
 		surplus, during, after := fmt.Sprint("surplus-", round), fmt.Sprint("during-", round), fmt.Sprint("after-", round)
 		writeWith(t, a.NewClient(), "orders", 0, surplus, surplus, surplus)
 		a.commitOffset("billing", "orders", int64(len(want)), "")
@@ -172,19 +149,19 @@ func TestFailBackTwice(t *testing.T) {
 		want = append(want, during, during)
 		b.commitOffset("billing", "orders", int64(len(want)), "")
 
-		a.run("links create b --source %s --topics orders --groups billing", b.address)
-		a.run("mirrors reverse orders --link b --save %s --execute", surplus)
-		if saved, err := os.ReadFile(filepath.Join(a.shell.Dir, surplus)); strings.Count(string(saved), "\n") != 3 {
+		a.Runf("links create b --source %s --topics orders --groups billing", b.address)
+		a.Runf("mirrors reverse orders --link b --save %s --execute", surplus)
+		if saved, err := os.ReadFile(filepath.Join(a.Shell().Dir, surplus)); strings.Count(string(saved), "\n") != 3 {
 			t.Errorf("the saved records are %q (%v), want three", saved, err)
 		}
 		a.awaitCommitted("only-at-a", "orders", int64(len(want)-2))
-		a.run("mirrors promote orders --execute")
+		a.Run("mirrors promote orders --execute")
 		a.awaitCommitted("billing", "orders", int64(len(want)))
 		writeWith(t, a.NewClient(), "orders", 0, after)
 		want = append(want, after)
 		a.wantValues("orders", want...)
 
-		b.run("mirrors reverse orders --link a --execute")
+		b.Run("mirrors reverse orders --link a --execute")
 		b.awaitCopy(a, "orders")
 		b.wantValues("orders", want...)
 		a.awaitRounds("b")
@@ -205,24 +182,24 @@ func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
 	writeWith(t, late, "orders", 0, "lost-1")
 	writeWith(t, failing, "orders", 0, "aborted")
 	a.write("orders", 0, "plain")
-	b.run("links create a --source %s --topics orders", a.address)
+	b.Runf("links create a --source %s --topics orders", a.address)
 	b.awaitCopy(a, "orders")
-	b.run("mirrors failover orders --execute")
+	b.Run("mirrors failover orders --execute")
 	writeWith(t, open, "orders", 0, "unfinished")
 	writeWith(t, late, "orders", 0, "lost-2")
 	must(t, late.EndTransaction(wait.Context(t), kgo.TryCommit))
 	must(t, failing.EndTransaction(wait.Context(t), kgo.TryAbort))
 	a.write("orders", 0, "lost-3")
 
-	a.run("links create b --source %s --topics orders", b.address)
-	must(t, os.WriteFile(filepath.Join(a.shell.Dir, "earlier"), nil, 0o600))
+	a.Runf("links create b --source %s --topics orders", b.address)
+	must(t, os.WriteFile(filepath.Join(a.Shell().Dir, "earlier"), nil, 0o600))
 	for flags, want := range map[string]string{"--discard": "must be saved", "--save earlier": "earlier exists"} {
-		if out := a.shell.Run("chancery mirrors reverse orders --link b --execute " + flags); !strings.Contains(out, want) || strings.Contains(out, "fenced") {
+		if out := a.Shell().Run("chancery mirrors reverse orders --link b --execute " + flags); !strings.Contains(out, want) || strings.Contains(out, "fenced") {
 			t.Errorf("%s: got %s, want %q before anything is fenced", flags, out, want)
 		}
 	}
-	a.run("mirrors reverse orders --link b --save surplus --execute")
-	if got := a.shell.Run(`grep -o '"value":"[^"]*"' surplus | cut -d'"' -f4 | xargs`); got != "lost-1 lost-2 lost-3\n" {
+	a.Run("mirrors reverse orders --link b --save surplus --execute")
+	if got := a.Shell().Run(`grep -o '"value":"[^"]*"' surplus | cut -d'"' -f4 | xargs`); got != "lost-1 lost-2 lost-3\n" {
 		t.Errorf("the file has %q, want the three lost records", got)
 	}
 	a.awaitCopy(b, "orders")
@@ -235,25 +212,25 @@ func TestAChainOfThreeClusters(t *testing.T) {
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "a1", "a2")
 	a.commitOffset("billing", "orders", 1, "kept")
-	b.run("links create up --source %s --topics orders", a.address)
-	c.run("links create up --source %s --topics orders", b.address)
+	b.Runf("links create up --source %s --topics orders", a.address)
+	c.Runf("links create up --source %s --topics orders", b.address)
 	c.awaitCommitted("billing", "orders", 1)
 
-	b.run("mirrors promote orders --execute")
+	b.Run("mirrors promote orders --execute")
 	b.write("orders", 0, "b")
 	b.commitOffset("billing", "orders", 3, "kept")
-	c.run("mirrors promote orders --execute")
+	c.Run("mirrors promote orders --execute")
 	c.write("orders", 0, "c")
 	c.wantValues("orders", "a1", "a2", "b", "c")
-	if got := c.committed("billing", "orders"); got.At != 3 || got.Metadata != "kept" {
+	if got := c.Committed("billing", "orders"); got.At != 3 || got.Metadata != "kept" {
 		t.Errorf("the group is at %+v, want 3", got)
 	}
 
 	// The first cluster closes the circle.
-	a.run("links create around --source %s --topics orders", c.address)
-	a.run("mirrors reverse orders --link around --execute")
+	a.Runf("links create around --source %s --topics orders", c.address)
+	a.Run("mirrors reverse orders --link around --execute")
 	a.awaitCopy(c, "orders")
-	a.run("mirrors promote orders --execute")
+	a.Run("mirrors promote orders --execute")
 	writeWith(t, a.NewClient(), "orders", 0, "a3")
 	a.wantValues("orders", "a1", "a2", "b", "c", "a3")
 }

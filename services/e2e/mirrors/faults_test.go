@@ -33,20 +33,20 @@ func TestFaultsWhileCopying(t *testing.T) {
 		"broker.session.timeout.ms": "3000", "broker.heartbeat.interval.ms": "500", "replica.lag.time.max.ms": "3000",
 	}})
 	source.CreateTopic(topic, 3, -1)
-	c.run("links create old --source %s --topics %s -r 3 -c min.insync.replicas=2", source.address, topic)
+	c.Runf("links create old --source %s --topics %s -r 3 -c min.insync.replicas=2", source.address, topic)
 	writer := source.NewClient(kgo.TransactionalID("writer"), kgo.TransactionTimeout(10*time.Minute))
 	stop := keepTransacting(t, writer, topic)
 	rounds, _ := strconv.Atoi(os.Getenv("CHANCERY_E2E_ROUNDS"))
 	for round := range max(rounds, 1) {
 		p := c.playground
-		c.awaitInSync(topic)
+		c.AwaitInSync(topic)
 		leader := c.leaderOf(topic, int32(round%3))
 		p.Kill(leader)
 		p.Kill("mirroring-1")
 		c.awaitProgress(source, topic)
 		p.Restart(leader)
 		p.Restart("mirroring-1")
-		c.awaitInSync(topic)
+		c.AwaitInSync(topic)
 		leader, controller := c.leaderOf(topic, int32((round+1)%3)), c.activeController()
 		p.Pause(leader)
 		p.Pause("mirroring-2")
@@ -62,13 +62,13 @@ func TestFaultsWhileCopying(t *testing.T) {
 	idempotent := source.NewClient()
 	writeWith(t, idempotent, topic, 0, "theirs")
 	c.awaitCopy(source, topic)
-	c.awaitInSync(topic)
+	c.AwaitInSync(topic)
 	c.awaitIdenticalReplicas(topic, 3)
-	c.run("mirrors verify %s", topic)
+	c.Runf("mirrors verify %s", topic)
 
 	leader := c.leaderOf(topic, 0)
 	c.playground.Kill(leader)
-	c.run("mirrors failover %s --execute", topic)
+	c.Runf("mirrors failover %s --execute", topic)
 	c.awaitState(topic, mirror.FailedOver)
 	c.playground.Restart(leader)
 	id, epoch, err := idempotent.ProducerID(wait.Context(t))
@@ -107,12 +107,12 @@ func keepTransacting(t *testing.T, writer *kgo.Client, topic string) (stop func(
 }
 
 // awaitProgress waits until every partition has what the source has now.
-func (c *cluster) awaitProgress(source *cluster, topic string) {
+func (c *linkSide) awaitProgress(source *linkSide, topic string) {
 	c.t.Helper()
-	want, err := source.endOffsets(topic)
+	want, err := source.EndOffsets(topic)
 	must(c.t, err)
 	wait.Until(c.t, "the copy to go on", func() error {
-		got, err := c.endOffsets(topic)
+		got, err := c.EndOffsets(topic)
 		for i := range want {
 			if err != nil || len(got) != len(want) || got[i] <= want[i] {
 				return fmt.Errorf("it ends at %v (%w), want more than %v", got, err, want)
@@ -122,29 +122,13 @@ func (c *cluster) awaitProgress(source *cluster, topic string) {
 	})
 }
 
-func (c *cluster) awaitInSync(topic string) {
-	c.t.Helper()
-	wait.Until(c.t, "all replicas to be in sync", func() error {
-		topics, err := c.AdminClient.ListTopics(wait.Context(c.t), topic)
-		if err = errors.Join(err, topics.Error()); err != nil {
-			return err
-		}
-		for _, p := range topics[topic].Partitions {
-			if p.Leader < 0 || len(p.ISR) < len(p.Replicas) {
-				return fmt.Errorf("got %+v", p)
-			}
-		}
-		return nil
-	})
-}
-
-func (c *cluster) leaderOf(topic string, partition int32) string {
+func (c *linkSide) leaderOf(topic string, partition int32) string {
 	topics, err := c.AdminClient.ListTopics(wait.Context(c.t), topic)
 	must(c.t, err)
 	return fmt.Sprintf("storage-%d", topics[topic].Partitions[partition].Leader)
 }
 
-func (c *cluster) activeController() string {
+func (c *linkSide) activeController() string {
 	const controllerIDs = 1000 // The playground adds it to a controller's number.
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: make([]kmsg.DescribeQuorumRequestTopicPartition, 1)}}
@@ -154,7 +138,7 @@ func (c *cluster) activeController() string {
 }
 
 // awaitIdenticalReplicas compares the segment files of the three storage nodes.
-func (c *cluster) awaitIdenticalReplicas(topic string, partitions int) {
+func (c *linkSide) awaitIdenticalReplicas(topic string, partitions int) {
 	c.t.Helper()
 	for partition := range partitions {
 		wait.Until(c.t, fmt.Sprintf("identical replicas of partition %d", partition), func() (err error) {
@@ -175,7 +159,7 @@ func (c *cluster) awaitIdenticalReplicas(topic string, partitions int) {
 }
 
 // produceAs writes a new producer's first batch to partition 0, and retries as a client does.
-func (c *cluster) produceAs(id int64, epoch int16, topic, value string) {
+func (c *linkSide) produceAs(id int64, epoch int16, topic, value string) {
 	c.t.Helper()
 	o := recordbatch.NewOptions()
 	o.ProducerID, o.ProducerEpoch, o.BaseSequence = id, epoch, 0
@@ -202,7 +186,7 @@ func (c *cluster) produceAs(id int64, epoch int16, topic, value string) {
 }
 
 // committedUpTo reads the committed values of partition 0, from its start through one of them.
-func (c *cluster) committedUpTo(topic, last string) (values []string) {
+func (c *linkSide) committedUpTo(topic, last string) (values []string) {
 	c.t.Helper()
 	reader := c.NewClient(kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
@@ -246,26 +230,26 @@ func TestTieredMirrorOutlastsItsSource(t *testing.T) {
 		}
 	}
 	source.write(topic, 0, "last")
-	c.run("links create old --source %s --topics %s -r 2 -c remote.storage.enable=true -c retention.ms=-1 -c local.retention.ms=1", source.address, topic)
+	c.Runf("links create old --source %s --topics %s -r 2 -c remote.storage.enable=true -c retention.ms=-1 -c local.retention.ms=1", source.address, topic)
 	c.awaitCopy(source, topic)
 	end := deleteAll()
 	source.write(topic, 0, "after")
 	c.awaitCopy(source, topic)
 	wait.Until(t, "the records to leave the storage nodes", func() error {
-		local, err := byPartition(c.AdminClient.ListLocalLogStartOffsets(wait.Context(t), topic))
+		local, err := c.LocalStartOffsets(topic)
 		if err != nil || local[0] < end {
 			return fmt.Errorf("the local log starts at %v (%w), want %d", local, err, end)
 		}
 		return nil
 	})
-	if starts, err := byPartition(c.AdminClient.ListStartOffsets(wait.Context(t), topic)); err != nil || starts[0] != start {
+	if starts, err := c.StartOffsets(topic); err != nil || starts[0] != start {
 		t.Errorf("the mirror starts at %v (%v), want %d", starts, err, start)
 	}
 	want = append(want, "last", "after")
 	if got := c.committedUpTo(topic, "after"); !slices.Equal(got, want) {
 		t.Errorf("the mirror has %d committed records, want %d", len(got), len(want))
 	}
-	c.run("mirrors failover %s --execute", topic)
+	c.Runf("mirrors failover %s --execute", topic)
 	c.awaitState(topic, mirror.FailedOver)
 	c.write(topic, 0, "ours")
 	if got := c.committedUpTo(topic, "ours"); !slices.Equal(got, append(want, "ours")) {

@@ -29,40 +29,19 @@ func awaitValue[T comparable](t *testing.T, what string, want T, get func() T) {
 	})
 }
 
-func (c *cluster) configOf(topic, key string) string {
-	described, _ := c.AdminClient.DescribeTopicConfigs(wait.Context(c.t), topic)
-	for _, d := range described {
-		for _, config := range d.Configs {
-			if config.Key == key {
-				return config.MaybeValue()
-			}
-		}
-	}
-	return ""
-}
-
-func (c *cluster) commitOffset(group, topic string, offset int64, metadata string) {
+func (c *linkSide) commitOffset(group, topic string, offset int64, metadata string) {
 	c.t.Helper()
 	var offsets kadm.Offsets
 	offsets.Add(kadm.Offset{Topic: topic, At: offset, LeaderEpoch: 0, Metadata: metadata})
 	must(c.t, c.AdminClient.CommitAllOffsets(wait.Context(c.t), group, offsets))
 }
 
-// committed returns a group's offset in partition 0, or -1.
-func (c *cluster) committed(group, topic string) kadm.Offset {
-	offsets, _ := c.AdminClient.FetchOffsets(wait.Context(c.t), group)
-	if o, ok := offsets.Lookup(topic, 0); ok {
-		return o.Offset
-	}
-	return kadm.Offset{At: -1}
-}
-
-func (c *cluster) awaitCommitted(group, topic string, want int64) {
+func (c *linkSide) awaitCommitted(group, topic string, want int64) {
 	c.t.Helper()
-	awaitValue(c.t, "the offset of "+group, want, func() int64 { return c.committed(group, topic).At })
+	awaitValue(c.t, "the offset of "+group, want, func() int64 { return c.Committed(group, topic).At })
 }
 
-func (c *cluster) awaitSkipped(link, kind, name, reason string) {
+func (c *linkSide) awaitSkipped(link, kind, name, reason string) {
 	c.t.Helper()
 	c.awaitLink(link, "to skip "+name, func(l report.MirrorLink) bool {
 		return slices.ContainsFunc(l.Skipped, func(s report.Skipped) bool {
@@ -72,7 +51,7 @@ func (c *cluster) awaitSkipped(link, kind, name, reason string) {
 }
 
 // awaitRounds waits until a link has read its source at least twice more.
-func (c *cluster) awaitRounds(link string) {
+func (c *linkSide) awaitRounds(link string) {
 	c.t.Helper()
 	after := time.Now().Add(500 * time.Millisecond).UnixMilli()
 	c.awaitLink(link, "to go on", func(l report.MirrorLink) bool { return l.ContactMs > after })
@@ -87,8 +66,8 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 	}
 	source.commitOffset("g", "kept", 1, "")
 	target.CreateTopic("taken", 1, -1)
-	target.run("links create dead --source %s --topics '.*' --unchecked", testkit.FreeAddress(t))
-	preview := strings.Join(strings.Fields(target.run("links create old --source %s --topics '.*'", source.address)), " ")
+	target.Runf("links create dead --source %s --topics '.*' --unchecked", testkit.FreeAddress(t))
+	preview := strings.Join(strings.Fields(target.Runf("links create old --source %s --topics '.*'", source.address)), " ")
 	if !strings.Contains(preview, "kept 1 2") || !strings.Contains(preview, "exists here") || strings.Contains(preview, "__consumer") {
 		t.Errorf("the preview is %q, want kept with 2 records, taken left out, and no internal topic", preview)
 	}
@@ -96,11 +75,11 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 	target.awaitSkipped("old", report.SkippedTopic, "taken", "exists here")
 	target.awaitLink("old", "to know its source", func(l report.MirrorLink) bool { return l.SourceIsChancery && l.SourceClusterID != "" })
 	target.awaitLink("dead", "to say what fails", func(l report.MirrorLink) bool { return l.Error != "" && l.ContactMs == 0 })
-	if got := target.configOf("kept", "cleanup.policy") + " " + target.configOf("kept", "retention.ms"); got != "compact 3600000000" {
+	if got := target.TopicConfig("kept", "cleanup.policy") + " " + target.TopicConfig("kept", "retention.ms"); got != "compact 3600000000" {
 		t.Errorf("the mirror has %q, want the source's own config and its default", got)
 	}
 
-	alter := func(c *cluster, op kadm.IncrementalOp, key, value string) {
+	alter := func(c *linkSide, op kadm.IncrementalOp, key, value string) {
 		_, err := c.AdminClient.AlterTopicConfigs(wait.Context(t), []kadm.AlterConfig{{Op: op, Name: key, Value: &value}}, "kept")
 		must(t, err)
 	}
@@ -112,19 +91,19 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 	source.CreateTopic("later", 2, -1)
 	writeWith(t, source.NewClient(), "kept", 2, "c")
 	target.awaitCopy(source, "kept", "later")
-	awaitValue(t, "a changed config", "5000", func() string { return target.configOf("kept", "max.message.bytes") })
-	if got := target.configOf("kept", "retention.ms"); got != "7777777777" {
+	awaitValue(t, "a changed config", "5000", func() string { return target.TopicConfig("kept", "max.message.bytes") })
+	if got := target.TopicConfig("kept", "retention.ms"); got != "7777777777" {
 		t.Errorf("retention.ms is %s, want the override", got)
 	}
 	alter(target, kadm.DeleteConfig, "retention.ms", "")
-	awaitValue(t, "the source's value again", "5555555555", func() string { return target.configOf("kept", "retention.ms") })
+	awaitValue(t, "the source's value again", "5555555555", func() string { return target.TopicConfig("kept", "retention.ms") })
 
 	_, err = source.AdminClient.DeleteTopics(wait.Context(t), "deleted", "recreated")
 	must(t, err)
 	source.CreateTopic("recreated", 1, -1)
 	for topic, reason := range map[string]mirror.Reason{"deleted": mirror.Deleted, "recreated": mirror.Recreated} {
 		target.awaitMirror(topic, "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil && m.Copies[0].Stop.Reason == reason })
-		if ends, _ := target.endOffsets(topic); !slices.Equal(ends, []int64{2}) {
+		if ends, _ := target.EndOffsets(topic); !slices.Equal(ends, []int64{2}) {
 			t.Errorf("%s ends at %v, want its records kept", topic, ends)
 		}
 	}
@@ -146,9 +125,9 @@ func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 	}
 	open := beginTransaction(t, source, "open")
 	writeWith(t, open, "end", 0, "before")
-	target.run("links create a --source %s --topics time --from @%d", source.address, began.Add(150*time.Second).UnixMilli())
-	target.run("links create b --source %s --topics future --from @%d", source.address, began.Add(30*time.Minute).UnixMilli())
-	target.run("links create c --source %s --topics end --from end", source.address)
+	target.Runf("links create a --source %s --topics time --from @%d", source.address, began.Add(150*time.Second).UnixMilli())
+	target.Runf("links create b --source %s --topics future --from @%d", source.address, began.Add(30*time.Minute).UnixMilli())
+	target.Runf("links create c --source %s --topics end --from end", source.address)
 	target.awaitCopy(source, "time", "future", "end")
 	writeWith(t, open, "end", 0, "after")
 	must(t, open.EndTransaction(wait.Context(t), kgo.TryCommit))
@@ -156,7 +135,7 @@ func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 		source.write(topic, 0, "last")
 		target.awaitCopy(source, topic)
 		wait.Until(t, topic+" to begin at the link's start", func() error {
-			if got := target.readCommitted(topic); !slices.Equal(got, want) {
+			if got := target.ReadCommitted(topic); !slices.Equal(got, want) {
 				return fmt.Errorf("it has %v, want %v", got, want)
 			}
 			return nil
@@ -174,9 +153,9 @@ func TestGroupOffsetsFollow(t *testing.T) {
 	source.commitOffset("beyond", "orders", 1000, "")
 	source.commitOffset("moved", "orders", 1, "")
 	testkit.StartShareGroupAt(t, source.Client, "queue", "orders", 3)
-	target.run("links create old --source %s --topics orders --groups 'billing|beyond|moved|queue'", source.address)
+	target.Runf("links create old --source %s --topics orders --groups 'billing|beyond|moved|queue'", source.address)
 	target.awaitCommitted("billing", "orders", 2)
-	if got := target.committed("billing", "orders"); got.Metadata != "checkpoint 7" || got.LeaderEpoch != -1 {
+	if got := target.Committed("billing", "orders"); got.Metadata != "checkpoint 7" || got.LeaderEpoch != -1 {
 		t.Errorf("got %+v, want the metadata, and no leader epoch", got)
 	}
 	target.awaitCommitted("beyond", "orders", 4)
@@ -203,25 +182,25 @@ func TestGroupOffsetsFollow(t *testing.T) {
 	target.awaitSkipped("old", report.SkippedGroup, "moved", "members")
 	member.Close()
 	target.awaitRounds("old")
-	if moved, private := target.committed("moved", "orders").At, target.committed("private", "orders").At; moved != 4 || private != -1 {
+	if moved, private := target.Committed("moved", "orders").At, target.Committed("private", "orders").At; moved != 4 || private != -1 {
 		t.Errorf("the group that has moved is at %d, want 4; the one that is not selected at %d, want -1", moved, private)
 	}
 
-	before, err := target.endOffsets("__consumer_offsets")
+	before, err := target.EndOffsets("__consumer_offsets")
 	must(t, err)
 	target.awaitRounds("old")
-	if after, _ := target.endOffsets("__consumer_offsets"); !slices.Equal(after, before) {
+	if after, _ := target.EndOffsets("__consumer_offsets"); !slices.Equal(after, before) {
 		t.Errorf("__consumer_offsets has grown from %v to %v while nothing changed", before, after)
 	}
-	target.run("mirrors promote orders --execute")
+	target.Run("mirrors promote orders --execute")
 	target.commitOffset("billing", "orders", 0, "")
 	target.awaitRounds("old")
-	if got := target.committed("billing", "orders").At; got != 0 {
+	if got := target.Committed("billing", "orders").At; got != 0 {
 		t.Errorf("the offset is %d after the promotion, want it left at 0", got)
 	}
 }
 
-func (c *cluster) aclNames() string {
+func (c *linkSide) aclNames() string {
 	resp, err := (&kmsg.DescribeACLsRequest{
 		ResourceType: kmsg.ACLResourceTypeAny, ResourcePatternType: kmsg.ACLResourcePatternTypeAny, Operation: kmsg.ACLOperationAny,
 		PermissionType: kmsg.ACLPermissionTypeAny,
@@ -236,7 +215,7 @@ func (c *cluster) aclNames() string {
 	return strings.Join(slices.Sorted(slices.Values(names)), " ")
 }
 
-func (c *cluster) quotaValues() string {
+func (c *linkSide) quotaValues() string {
 	described, err := c.AdminClient.DescribeClientQuotas(wait.Context(c.t), false, nil)
 	must(c.t, err)
 	values := map[string]bool{}
@@ -248,7 +227,7 @@ func (c *cluster) quotaValues() string {
 	return strings.Join(slices.Sorted(maps.Keys(values)), " ")
 }
 
-func (c *cluster) setQuota(user *string, value float64) {
+func (c *linkSide) setQuota(user *string, value float64) {
 	_, err := c.AdminClient.AlterClientQuotas(wait.Context(c.t), []kadm.AlterClientQuotaEntry{{
 		Entity: kadm.ClientQuotaEntity{{Type: "user", Name: user}},
 		Ops:    []kadm.AlterClientQuotaOp{{Key: "producer_byte_rate", Value: value, Remove: value == 0}},
@@ -265,12 +244,12 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
 	})})
 	c := connectTo(t, operator)
-	c.run("tenants create acme listeners=ACME super.users=User:ANONYMOUS max.topics=1")
+	c.Run("tenants create acme listeners=ACME super.users=User:ANONYMOUS max.topics=1")
 	acme := connectTo(t, own)
 	read := func(principal, topic string) *kadm.ACLBuilder {
 		return kadm.NewACLs().Allow(principal).AllowHosts("*").Topics(topic).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpRead)
 	}
-	allow := func(at *cluster, principal, topic string) {
+	allow := func(at *linkSide, principal, topic string) {
 		_, err := at.AdminClient.CreateACLs(wait.Context(t), read(principal, topic))
 		must(t, err)
 	}
@@ -278,7 +257,7 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	c.CreateTopic("surplus", 1, -1)
 	c.write("orders", 0, "a", "b")
 	c.commitOffset("billing", "orders", 1, "")
-	for _, at := range []*cluster{c, acme} {
+	for _, at := range []*linkSide{c, acme} {
 		allow(at, "User:bob", "orders")
 	}
 	allow(c, "User:alice", "orders")
@@ -286,18 +265,18 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	allow(c, "User:root", "*")
 	c.setQuota(new("alice"), 2e6)
 	c.setQuota(nil, 3e6)
-	c.run("configs set group workers share.isolation.level=read_committed")
-	preview := c.shell.Run("chancery links create self --source " + operator + " --topics '.*' --tenant acme --acls User:alice --dry-run")
+	c.Run("configs set group workers share.isolation.level=read_committed")
+	preview := c.Shell().Run("chancery links create self --source " + operator + " --topics '.*' --tenant acme --acls User:alice --dry-run")
 	wantOutput(t, preview, `^surplus .*max\.topics`, `^acl .*User:root.* does not select it$`, `^alice$`, `exit status 3`)
 
-	c.run(`links create self --source %s --topics '.*' --tenant acme --acls 'User:(alice|bob|\*)' --quotas '.*'`, operator)
+	c.Runf(`links create self --source %s --topics '.*' --tenant acme --acls 'User:(alice|bob|\*)' --quotas '.*'`, operator)
 	acme.awaitCopy(c, "orders")
 	acme.awaitCommitted("billing", "orders", 1)
 	c.awaitSkipped("self", report.SkippedTopic, "surplus", "max.topics")
 	awaitValue(t, "the tenant's ACLs", "User:*/* User:alice/orders User:bob/orders", acme.aclNames)
 	awaitValue(t, "the tenant's quotas", "{user=<default>}=3000000 {user=alice}=2000000", acme.quotaValues)
-	wait.For(t, "the group's config", func() bool { return strings.Contains(acme.run("configs get group workers"), "read_committed") })
-	wantOutput(t, acme.shell.Run("chancery mirrors list --link self --wait"), `such as "surplus": an error that only the operator`, "exit status 1")
+	wait.For(t, "the group's config", func() bool { return strings.Contains(acme.Run("configs get group workers"), "read_committed") })
+	wantOutput(t, acme.Shell().Run("chancery mirrors list --link self --wait"), `such as "surplus": an error that only the operator`, "exit status 1")
 	link := c.awaitLink("self", "to name the users", func(l report.MirrorLink) bool { return slices.Equal(l.UsersWithoutLogin, []string{"alice", "bob"}) })
 	if len(link.Skipped) != 1 {
 		t.Errorf("the link skips %+v, want it not even to select its own mirror", link.Skipped)
@@ -312,7 +291,7 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	awaitValue(t, "the revocations", "User:*/*", acme.aclNames)
 	awaitValue(t, "the changed quotas", "{user=<default>}=4000000", acme.quotaValues)
 
-	acme.run("mirrors promote orders --execute")
+	acme.Run("mirrors promote orders --execute")
 	acme.write("orders", 0, "c")
 	c.awaitState("orders", mirror.Fenced)
 	_, err := c.AdminClient.DeleteACLs(wait.Context(t), read("User:*", "*"))

@@ -13,10 +13,10 @@ import (
 )
 
 // follow runs the commands under a heading of the manual, with the addresses replaced, and returns their output.
-func (c *cluster) follow(page, heading string, addresses *strings.Replacer) (output string) {
+func (c *linkSide) follow(page, heading string, addresses *strings.Replacer) (output string) {
 	c.t.Helper()
 	for _, line := range testkit.ManualCommands(c.t, "docs/"+page, heading) {
-		output += c.run("%s", addresses.Replace(strings.TrimPrefix(line, "chancery ")))
+		output += c.Run(addresses.Replace(strings.TrimPrefix(line, "chancery ")))
 	}
 	return output
 }
@@ -40,7 +40,7 @@ func TestThePageOnDisasterRecovery(t *testing.T) {
 	west.follow(page, "Set up the standby", addresses)
 	west.awaitCopy(east, "orders")
 
-	west.run("mirrors pause orders")
+	west.Run("mirrors pause orders")
 	east.write("orders", 0, "lost")
 	west.awaitMirror("orders", "to know the source's end", func(m report.Mirror) bool { return m.Copies[0].SourceEnd == 3 })
 	east.all.Stop()
@@ -51,14 +51,14 @@ func TestThePageOnDisasterRecovery(t *testing.T) {
 	wantOutput(t, west.follow(page, "Make the old primary a mirror", addresses), `^orders:0 +truncate +1 +2 +0 +2$`, `^Saved 1 record to surplus.jsonl`)
 	east.awaitCopy(west, "orders")
 	east.wantValues("orders", "a", "b", "c", "d")
-	west.run("produce orders < surplus.jsonl")
+	west.Run("produce orders < surplus.jsonl")
 
 	west.follow(page, "Return", addresses)
 	east.write("orders", 0, "e")
 	west.awaitCopy(east, "orders")
-	for _, c := range []*cluster{east, west} {
+	for _, c := range []*linkSide{east, west} {
 		c.wantValues("orders", "a", "b", "c", "d", "lost", "e")
-		wantOutput(t, c.run("diagnose"), "No problem")
+		wantOutput(t, c.Run("diagnose"), "No problem")
 	}
 }
 
@@ -75,27 +75,27 @@ func TestThePagesOnMirroring(t *testing.T) {
 	target.follow("tasks/mirroring.md", "An archive", addresses)
 	target.awaitCopy(source, "orders", "events")
 	wantOutput(t, target.follow("tasks/mirroring.md", "Watching it", addresses), `^orders:0 +1 +\d+B +0 +equal$`)
-	if got := target.configOf("events", "retention.ms"); got != "31536000000" {
+	if got := target.TopicConfig("events", "retention.ms"); got != "31536000000" {
 		t.Errorf("the archive keeps records for %s ms, want a year", got)
 	}
 
 	target.CreateTopic("acme.sales", 1, -1)
 	target.write("acme.sales", 0, "a")
-	target.run("tenants create acme")
+	target.Run("tenants create acme")
 	wantOutput(t, target.follow("tasks/mirroring.md", "Tenants", addresses), `@acme/acme.sales +move +promoted `)
 
 	const runbook = "runbooks/mirror-stopped.md"
-	source.run("topics delete orders")
+	source.Run("topics delete orders")
 	source.CreateTopic("orders", 1, -1)
-	source.run("produce orders new")
+	source.Run("produce orders new")
 	target.awaitMirror("orders", "to stop", func(m report.Mirror) bool { return m.Copies[0].Stop != nil })
 	wantOutput(t, target.follow(runbook, "Find the cause", addresses), `^orders:0 .* (recreated|deleted): `)
-	wantOutput(t, target.shell.Run("chancery diagnose"), "1 partition no longer mirrored", "chancery mirrors resync orders")
+	wantOutput(t, target.Shell().Run("chancery diagnose"), "1 partition no longer mirrored", "chancery mirrors resync orders")
 	wantOutput(t, target.follow(runbook, "Resync", addresses), `^orders:0 +recreate +1 +0 +0 +1$`)
 	wantOutput(t, target.follow(runbook, "Check", addresses), ` equal$`)
 	target.awaitState("orders", mirror.Mirroring)
 	target.wantValues("orders", "new")
-	saved, err := os.ReadFile(filepath.Join(target.shell.Dir, "dropped.jsonl"))
+	saved, err := os.ReadFile(filepath.Join(target.Shell().Dir, "dropped.jsonl"))
 	must(t, err)
 	wantOutput(t, string(saved), `"value":"a"`)
 }
@@ -103,6 +103,6 @@ func TestThePagesOnMirroring(t *testing.T) {
 func TestCommands(t *testing.T) {
 	t.Parallel()
 	source, target := startOne(t, nil), startOne(t, nil)
-	target.shell.Env = append(target.shell.Env, "SOURCE="+source.address, "NOBODY="+testkit.FreeAddress(t))
-	target.shell.Replay("testdata/commands.txt")
+	target.Shell().Env = append(target.Shell().Env, "SOURCE="+source.address, "NOBODY="+testkit.FreeAddress(t))
+	target.Shell().Replay("testdata/commands.txt")
 }

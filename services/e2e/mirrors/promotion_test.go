@@ -17,13 +17,13 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-func (c *cluster) awaitWaitsFor(topic, text string) {
+func (c *linkSide) awaitWaitsFor(topic, text string) {
 	c.t.Helper()
 	c.awaitMirror(topic, "to wait for "+text, func(m report.Mirror) bool { return strings.Contains(m.WaitsFor, text) })
 }
 
 // ownerOf returns the process that serves a link, which alone has its metrics.
-func (c *cluster) ownerOf(link string) (name string) {
+func (c *linkSide) ownerOf(link string) (name string) {
 	c.t.Helper()
 	wait.For(c.t, "one owner of "+link, func() bool {
 		owners := 0
@@ -45,16 +45,16 @@ func TestPromotionAbortsTheTransactionOfAProducerThatHasMoved(t *testing.T) {
 	source.write("orders", 0, "a")
 	open := beginTransaction(t, source, "moved")
 	writeWith(t, open, "orders", 0, "open")
-	target.run("links create old --source %s --topics orders", source.address)
+	target.Runf("links create old --source %s --topics orders", source.address)
 	target.awaitCopy(source, "orders")
-	target.run("mirrors promote orders --execute")
+	target.Run("mirrors promote orders --execute")
 	if err := open.EndTransaction(wait.Context(t), kgo.TryCommit); err == nil {
 		t.Error("the source has committed a transaction that the mirror does not have")
 	}
 	target.write("orders", 0, "b")
 	target.wantValues("orders", "a", "b")
 
-	source.run("mirrors resume orders")
+	source.Run("mirrors resume orders")
 	source.write("orders", 0, "late", "late")
 	target.awaitMirror("orders", "to notice the source's writes", func(m report.Mirror) bool { return m.SourceGrewBy == 2 })
 }
@@ -95,12 +95,12 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	moved, slow := beginTransaction(t, source, "moved"), beginTransaction(t, source, "slow")
 	writeWith(t, moved, "fenced", 0, "open")
 	writeWith(t, slow, "unfenced", 0, "open")
-	target.run("links create old --source %s --topics '.*' --acls '.*'", source.address)
+	target.Runf("links create old --source %s --topics '.*' --acls '.*'", source.address)
 	target.awaitCopy(source, "fenced", "unfenced")
 
-	target.run("mirrors promote fenced --fence --no-wait --execute")
+	target.Run("mirrors promote fenced --fence --no-wait --execute")
 	target.awaitWaitsFor("fenced", "the topic has no ACL")
-	source.run("acls add --principal 'User:*' --topic fenced --operation all")
+	source.Run("acls add --principal 'User:*' --topic fenced --operation all")
 	target.awaitState("fenced", mirror.Promoted)
 	if moved.EndTransaction(wait.Context(t), kgo.TryCommit) == nil {
 		t.Error("the source has committed a transaction that the mirror does not have")
@@ -112,15 +112,15 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 	}
 
 	// The link may not abort this transaction, which holds the promotion.
-	source.run("acls add --principal 'User:*' --topic unfenced --operation all")
-	source.run("acls add --principal ANONYMOUS --transactional-id slow --operation describe")
-	target.run("mirrors promote unfenced --fence --no-wait --execute")
+	source.Run("acls add --principal 'User:*' --topic unfenced --operation all")
+	source.Run("acls add --principal ANONYMOUS --transactional-id slow --operation describe")
+	target.Run("mirrors promote unfenced --fence --no-wait --execute")
 	target.awaitWaitsFor("unfenced", "the link cannot abort it")
-	target.run("mirrors resume unfenced")
+	target.Run("mirrors resume unfenced")
 	awaitValue(t, "the fence to be taken back", 1, func() int { return strings.Count(source.aclNames(), "/unfenced") })
 
-	source.run("acls add --principal ANONYMOUS --transactional-id slow --operation write")
-	target.run("mirrors promote unfenced --no-wait --execute")
+	source.Run("acls add --principal ANONYMOUS --transactional-id slow --operation write")
+	target.Run("mirrors promote unfenced --no-wait --execute")
 	target.awaitWaitsFor("unfenced", "the transaction that is open")
 	must(t, slow.EndTransaction(wait.Context(t), kgo.TryCommit))
 	target.awaitState("unfenced", mirror.Promoted)
@@ -156,22 +156,22 @@ func TestEndingsSurviveCrashes(t *testing.T) {
 		source.write(topic, 0, "a")
 	}
 	writeWith(t, beginTransaction(t, source, "open"), "failed", 0, "open")
-	target.run("links create old --source %s --topics '.*'", source.address)
+	target.Runf("links create old --source %s --topics '.*'", source.address)
 	target.awaitCopy(source, "promoted", "interrupted", "failed")
 
 	// The process that takes the fence back is not the one that has set it.
-	target.run("mirrors promote promoted interrupted --no-wait --execute")
+	target.Run("mirrors promote promoted interrupted --no-wait --execute")
 	source.awaitState("promoted", mirror.Fenced)
 	crash()
-	target.run("mirrors resume promoted")
+	target.Run("mirrors resume promoted")
 	source.write("promoted", 0, "b")
 	source.commitOffset("billing", "promoted", 1, "")
 	target.awaitCommitted("billing", "promoted", 1)
 
 	// Without its coordinator, a failover stays sealed.
-	target.run("mirrors promote promoted --hold --execute")
+	target.Run("mirrors promote promoted --hold --execute")
 	target.playground.Kill("coordinator-1")
-	target.run("mirrors failover failed --no-wait --execute")
+	target.Run("mirrors failover failed --no-wait --execute")
 	target.awaitState("failed", mirror.Sealed)
 	for _, name := range []string{"mirroring-1", "mirroring-2"} {
 		target.playground.SetProperty(target.playground.Process(name), quiet, "200")
@@ -188,7 +188,7 @@ func TestEndingsSurviveCrashes(t *testing.T) {
 	paused := target.ownerOf("old")
 	target.playground.Pause(paused)
 	source.commitOffset("billing", "promoted", 2, "")
-	target.run("mirrors promote promoted --execute")
+	target.Run("mirrors promote promoted --execute")
 	target.awaitState("promoted", mirror.Promoted)
 	target.awaitCommitted("billing", "promoted", 2)
 	target.write("promoted", 0, "c")
@@ -198,7 +198,7 @@ func TestEndingsSurviveCrashes(t *testing.T) {
 	target.awaitRounds("old")
 	target.wantValues("promoted", "a", "b", "c")
 	source.awaitState("promoted", mirror.Fenced)
-	if got := target.committed("billing", "promoted").At; got != 4 {
+	if got := target.Committed("billing", "promoted").At; got != 4 {
 		t.Errorf("the group is at %d, want 4", got)
 	}
 }

@@ -21,25 +21,25 @@ func TestAReversalKeepsWhatTheStandbyNeverHad(t *testing.T) {
 		a.CreateTopic(topic, 1, -1, "retention.ms=-1")
 		a.write(topic, 0, "a", "b")
 	}
-	b.run("links create a --source %s --topics ledger --from end", a.address)
-	b.run("links create whole --source %s --topics purged", a.address)
+	b.Runf("links create a --source %s --topics ledger --from end", a.address)
+	b.Runf("links create whole --source %s --topics purged", a.address)
 	b.awaitCopy(a, "ledger", "purged")
-	b.run("mirrors failover '*' --execute")
-	b.deleteBelow("purged", 1)
+	b.Run("mirrors failover '*' --execute")
+	b.DeleteRecords("purged", 1)
 	b.write("ledger", 0, "c")
 
-	a.run("links create b --source %s --topics '.*'", b.address)
-	if out := a.run("mirrors reverse '*' --link b --execute"); !strings.Contains(out, `"ledger" has older`) || strings.Contains(out, `"purged" has`) {
+	a.Runf("links create b --source %s --topics '.*'", b.address)
+	if out := a.Run("mirrors reverse '*' --link b --execute"); !strings.Contains(out, `"ledger" has older`) || strings.Contains(out, `"purged" has`) {
 		t.Errorf("want only ledger to keep its own retention:\n%s", out)
 	}
 	a.awaitCopy(b, "ledger")
-	a.awaitStart("purged", 1)
+	a.AwaitStart("purged", 1)
 	a.wantValues("ledger", "a", "b", "c")
 	a.awaitMirror("ledger", "to know its source's start", func(m report.Mirror) bool { return m.Copies[0].SourceStart != nil })
-	if out := a.run("configs delete topic ledger retention.ms retention.bytes"); !strings.Contains(out, "2 records") {
+	if out := a.Run("configs delete topic ledger retention.ms retention.bytes"); !strings.Contains(out, "2 records") {
 		t.Errorf("the cost does not count the history:\n%s", out)
 	}
-	a.awaitStart("ledger", 2)
+	a.AwaitStart("ledger", 2)
 }
 
 func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
@@ -49,19 +49,19 @@ func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
 		a.CreateTopic(topic, 1, -1, "retention.ms=-1")
 		a.write(topic, 0, "a", "b")
 	}
-	b.run("links create shorter --source %s --topics shorter -c retention.ms=1d", a.address)
-	b.run("links create same --source %s --topics same -c retention.ms=-1", a.address)
-	b.run("links create trimmed --source %s --topics trimmed", a.address)
+	b.Runf("links create shorter --source %s --topics shorter -c retention.ms=1d", a.address)
+	b.Runf("links create same --source %s --topics same -c retention.ms=-1", a.address)
+	b.Runf("links create trimmed --source %s --topics trimmed", a.address)
 	b.awaitCopy(a, "shorter", "same", "trimmed")
-	b.run("mirrors failover '*' --execute")
-	a.deleteBelow("trimmed", 1)
+	b.Run("mirrors failover '*' --execute")
+	a.DeleteRecords("trimmed", 1)
 
-	a.run("links create b --source %s --topics '.*'", b.address)
-	out := a.run("mirrors reverse '*' --link b --execute")
+	a.Runf("links create b --source %s --topics '.*'", b.address)
+	out := a.Run("mirrors reverse '*' --link b --execute")
 	if !strings.Contains(out, `"shorter" has`) || strings.Contains(out, `"same" has`) {
 		t.Errorf("want only shorter to keep its own retention:\n%s", out)
 	}
-	a.run("mirrors list --wait")
+	a.Run("mirrors list --wait")
 	a.wantValues("trimmed", "a", "b")
 }
 
@@ -70,14 +70,14 @@ func TestARetentionThatWasChangedAsThePrimaryHidesNoGap(t *testing.T) {
 	a, b := startOne(t, nil), startOne(t, nil)
 	a.CreateTopic("orders", 1, -1, "retention.ms=-1")
 	a.write("orders", 0, "a", "b")
-	b.run("links create a --source %s --topics orders", a.address)
+	b.Runf("links create a --source %s --topics orders", a.address)
 	b.awaitCopy(a, "orders")
-	b.run("mirrors failover orders --execute")
-	b.run("configs set topic orders retention.ms=1d")
-	b.deleteBelow("orders", 1)
+	b.Run("mirrors failover orders --execute")
+	b.Run("configs set topic orders retention.ms=1d")
+	b.DeleteRecords("orders", 1)
 
-	b.run("mirrors reverse orders --link a --execute")
-	b.run("mirrors list --wait")
+	b.Run("mirrors reverse orders --link a --execute")
+	b.Run("mirrors list --wait")
 	b.wantValues("orders", "a", "b")
 }
 
@@ -90,28 +90,28 @@ func TestAPromotionNamesWhatIsMissingAndWhatExpires(t *testing.T) {
 		old := &kgo.Record{Topic: topic, Value: []byte("old"), Timestamp: time.Now().Add(-30 * 24 * time.Hour)}
 		must(t, source.Client.ProduceSync(wait.Context(t), old).FirstErr())
 	}
-	here.run("links create old --source %s --topics '.*'", source.address)
+	here.Runf("links create old --source %s --topics '.*'", source.address)
 	here.awaitCopy(source, "standby", "short")
-	here.run("configs set topic short retention.ms=1d")
-	here.awaitStart("short", 1)
+	here.Run("configs set topic short retention.ms=1d")
+	here.AwaitStart("short", 1)
 	here.wantValues("standby", "old")
-	if out := here.run("mirrors promote standby"); !strings.Contains(out, `"standby" loses up to 1 record`) {
+	if out := here.Run("mirrors promote standby"); !strings.Contains(out, `"standby" loses up to 1 record`) {
 		t.Errorf("the preview does not say what retention deletes:\n%s", out)
 	}
 
 	here.refuses("mirrors verify short", "older records")
 	here.awaitMirror("short", "to know its source's start", func(m report.Mirror) bool { return m.Copies[0].SourceStart != nil })
-	if out := here.run("mirrors promote short"); !strings.Contains(out, "lacks 1 older offset") {
+	if out := here.Run("mirrors promote short"); !strings.Contains(out, "lacks 1 older offset") {
 		t.Errorf("the promotion does not say what the archive has deleted:\n%s", out)
 	}
-	here.run("configs delete topic short retention.ms")
+	here.Run("configs delete topic short retention.ms")
 	here.awaitMirror("short", "to lack a record", func(m report.Mirror) bool { return m.Copies[0].LagRecords() == 1 })
-	if out := here.run("mirrors failover short"); !strings.Contains(out, "oldest offsets") {
+	if out := here.Run("mirrors failover short"); !strings.Contains(out, "oldest offsets") {
 		t.Errorf("the failover does not say what is missing:\n%s", out)
 	}
 	here.refuses("mirrors list short --wait", "oldest offsets")
 	here.refuses("mirrors promote short --execute", "--partial")
-	here.run("mirrors promote short --partial --execute")
+	here.Run("mirrors promote short --partial --execute")
 }
 
 // TestAllReplicasOfAStandbyRecoverByThemselves loses a transaction's marker in a gap, and a tombstone to compaction.
@@ -125,23 +125,23 @@ func TestAllReplicasOfAStandbyRecoverByThemselves(t *testing.T) {
 	must(t, writer.BeginTransaction())
 	writeWith(t, writer, "purged", 0, "open")
 	source.write("table", 0, "kept", "erased")
-	c.run("links create old --source %s --topics '.*' -r 2 -c min.insync.replicas=2", source.address)
+	c.Runf("links create old --source %s --topics '.*' -r 2 -c min.insync.replicas=2", source.address)
 	c.awaitCopy(source, "purged", "table")
-	c.run("mirrors pause '*'")
+	c.Run("mirrors pause '*'")
 
 	must(t, writer.EndTransaction(wait.Context(t), true))
-	wait.For(t, "the marker", func() bool { ends, err := source.endOffsets("purged"); return err == nil && ends[0] == 2 })
-	source.deleteBelow("purged", 2)
+	wait.For(t, "the marker", func() bool { ends, err := source.EndOffsets("purged"); return err == nil && ends[0] == 2 })
+	source.DeleteRecords("purged", 2)
 	source.write("purged", 0, "after")
 	must(t, source.Client.ProduceSync(wait.Context(t), &kgo.Record{Topic: "table", Key: []byte("erased")}).FirstErr())
-	keys := func(c *cluster) string { return c.run("consume table -o json") }
+	keys := func(c *linkSide) string { return c.Run("consume table -o json") }
 	wait.For(t, "the tombstone to go", func() bool {
 		source.write("table", 0, "tick")
 		return !strings.Contains(keys(source), "erased")
 	})
-	c.run("mirrors resume '*'")
-	c.run("mirrors list --wait")
-	c.run("mirrors verify")
+	c.Run("mirrors resume '*'")
+	c.Run("mirrors list --wait")
+	c.Run("mirrors verify")
 
 	for range 2 {
 		if got := keys(c); strings.Contains(got, "erased") || !strings.Contains(got, "kept") {
@@ -155,7 +155,7 @@ func TestAllReplicasOfAStandbyRecoverByThemselves(t *testing.T) {
 }
 
 // swapLeaders lets the other of two replicas lead partition 0.
-func (c *cluster) swapLeaders(topics ...string) {
+func (c *linkSide) swapLeaders(topics ...string) {
 	c.t.Helper()
 	for _, topic := range topics {
 		described, err := c.AdminClient.ListTopics(wait.Context(c.t), topic)

@@ -15,7 +15,7 @@ const healthCheckInterval = 2 * time.Second
 
 // startBalancer forwards connections to the ready gateways in turn, and returns its address. As Kubernetes does, it leaves the
 // connections of a gateway that is not ready alone; it resets those of one that does not answer at all.
-func (c *cluster) startBalancer() string {
+func (c *bridgedHosts) startBalancer() string {
 	l, err := net.Listen("tcp", c.subnet+"1:9092")
 	if err != nil {
 		c.t.Fatal(err)

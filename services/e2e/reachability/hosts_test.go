@@ -31,8 +31,8 @@ type host struct {
 	holder *exec.Cmd
 }
 
-// cluster is hosts on a bridge. The test itself is the host with the first address.
-type cluster struct {
+// bridgedHosts is hosts on a bridge. The test itself is the host with the first address.
+type bridgedHosts struct {
 	t           *testing.T
 	dir, bridge string
 	subnet      string
@@ -51,8 +51,8 @@ var services = []struct {
 }
 
 // startCluster runs a cluster with default timeouts and without node.ports. Its number must be unique among those that run.
-func startCluster(t *testing.T, number int, oneAddress, tiered bool) *cluster {
-	c := &cluster{t: t, dir: t.TempDir(), bridge: fmt.Sprint("bridge", number), subnet: fmt.Sprintf("10.77.%d.", number)}
+func startCluster(t *testing.T, number int, oneAddress, tiered bool) *bridgedHosts {
+	c := &bridgedHosts{t: t, dir: t.TempDir(), bridge: fmt.Sprint("bridge", number), subnet: fmt.Sprintf("10.77.%d.", number)}
 	c.run(nil, "ip", "link", "add", c.bridge, "type", "bridge")
 	c.run(nil, "ip", "address", "add", c.subnet+"1/24", "dev", c.bridge)
 	c.run(nil, "ip", "link", "set", c.bridge, "up")
@@ -83,7 +83,7 @@ func startCluster(t *testing.T, number int, oneAddress, tiered bool) *cluster {
 	return c
 }
 
-func (c *cluster) addHost(h *host) {
+func (c *bridgedHosts) addHost(h *host) {
 	h.ip, h.holder = c.subnet+strconv.Itoa(10+len(c.hosts)), exec.Command("sleep", "infinity")
 	h.holder.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNET}
 	c.background(h.holder)
@@ -94,7 +94,7 @@ func (c *cluster) addHost(h *host) {
 	c.hosts = append(c.hosts, h)
 }
 
-func (c *cluster) properties(h *host, oneAddress, tiered bool) []string {
+func (c *bridgedHosts) properties(h *host, oneAddress, tiered bool) []string {
 	var controllers, voters []string
 	for _, v := range c.all("controllerd") {
 		controllers, voters = append(controllers, v.ip+":9090"), append(voters, fmt.Sprintf("%d@%s:9093", v.id, v.ip))
@@ -130,7 +130,7 @@ func (c *cluster) properties(h *host, oneAddress, tiered bool) []string {
 	return set
 }
 
-func (c *cluster) start(h *host, properties []string) {
+func (c *bridgedHosts) start(h *host, properties []string) {
 	args := []string{testkit.Binary(c.t), h.service}
 	for _, p := range properties {
 		args = append(args, "--set", p)
@@ -151,9 +151,9 @@ func (c *cluster) start(h *host, properties []string) {
 	})
 }
 
-func (c *cluster) logPath(h *host) string { return filepath.Join(c.dir, fmt.Sprint(h.id, ".log")) }
+func (c *bridgedHosts) logPath(h *host) string { return filepath.Join(c.dir, fmt.Sprint(h.id, ".log")) }
 
-func (c *cluster) log(h *host) string {
+func (c *bridgedHosts) log(h *host) string {
 	text, err := os.ReadFile(c.logPath(h))
 	if err != nil {
 		c.t.Error(err)
@@ -162,7 +162,7 @@ func (c *cluster) log(h *host) string {
 }
 
 // background runs a program until the test ends.
-func (c *cluster) background(cmd *exec.Cmd) {
+func (c *bridgedHosts) background(cmd *exec.Cmd) {
 	if err := cmd.Start(); err != nil {
 		c.t.Fatal(err)
 	}
@@ -180,19 +180,19 @@ func command(h *host, args ...string) *exec.Cmd {
 	return exec.Command(args[0], args[1:]...)
 }
 
-func (c *cluster) run(h *host, args ...string) {
+func (c *bridgedHosts) run(h *host, args ...string) {
 	c.t.Helper()
 	if out, err := command(h, args...).CombinedOutput(); err != nil {
 		c.t.Fatalf("%s: %v\n%s", strings.Join(args, " "), err, out)
 	}
 }
 
-func (c *cluster) all(service string) []*host {
+func (c *bridgedHosts) all(service string) []*host {
 	return slices.DeleteFunc(slices.Clone(c.hosts), func(h *host) bool { return h.service != service })
 }
 
 // drop makes the packets from one host to another vanish, by sending them to a hardware address that nobody has.
-func (c *cluster) drop(from, to *host) (mend func()) {
+func (c *bridgedHosts) drop(from, to *host) (mend func()) {
 	c.run(from, "ip", "neighbor", "replace", to.ip, "lladdr", "02:00:00:00:00:01", "dev", "eth0", "nud", "permanent")
 	return func() { c.run(from, "ip", "neighbor", "delete", to.ip, "dev", "eth0") }
 }

@@ -21,14 +21,14 @@ import (
 const maxOutage = 20 * time.Second
 
 // side selects the hosts at one end of a cut.
-type side func(c *cluster) []*host
+type side func(c *bridgedHosts) []*host
 
 func nth(service string, i int) side {
-	return func(c *cluster) []*host { return c.all(service)[i : i+1] }
+	return func(c *bridgedHosts) []*host { return c.all(service)[i : i+1] }
 }
 
 func every(services ...string) side {
-	return func(c *cluster) (hosts []*host) {
+	return func(c *bridgedHosts) (hosts []*host) {
 		for _, s := range services {
 			hosts = append(hosts, c.all(s)...)
 		}
@@ -36,7 +36,7 @@ func every(services ...string) side {
 	}
 }
 
-func activeController(c *cluster) (active []*host) {
+func activeController(c *bridgedHosts) (active []*host) {
 	wait.For(c.t, "one active controller", func() bool {
 		active = slices.DeleteFunc(c.all("controllerd"), func(h *host) bool {
 			metrics, _ := get(c.t.Context(), h, "/metrics") // A controller that does not answer is not active.
@@ -47,7 +47,7 @@ func activeController(c *cluster) (active []*host) {
 	return active
 }
 
-func standbyController(c *cluster) []*host {
+func standbyController(c *bridgedHosts) []*host {
 	active := activeController(c)[0]
 	return slices.DeleteFunc(c.all("controllerd"), func(h *host) bool { return h == active })[:1]
 }
@@ -68,7 +68,7 @@ func cuts() []cut {
 	gateway, node, coordinator, tiering := nth("gateway", 0), nth("storaged", 0), nth("coordinatord", 0), nth("tiering", 0)
 	members := every("gateway", "storaged", "coordinatord")
 	backends := every("controllerd", "storaged", "coordinatord")
-	client := func(c *cluster) []*host { return []*host{{name: "the clients", ip: c.subnet + "1"}} }
+	client := func(c *bridgedHosts) []*host { return []*host{{name: "the clients", ip: c.subnet + "1"}} }
 	return []cut{
 		{name: "gateway-node", a: gateway, b: node, finding: "link-down", short: true},
 		{name: "node-node", a: node, b: nth("storaged", 1), finding: "link-down"},
@@ -96,7 +96,7 @@ func cuts() []cut {
 		{name: "gateway-whole-cluster", a: gateway, b: backends, finding: "service-missing", short: true},
 		{name: "controller-all-members", a: activeController, b: members},
 		{name: "controller-all-peers", a: activeController, b: every("controllerd")},
-		{name: "gateway-host-vanishes", a: gateway, b: func(c *cluster) []*host { return append(backends(c), client(c)...) },
+		{name: "gateway-host-vanishes", a: gateway, b: func(c *bridgedHosts) []*host { return append(backends(c), client(c)...) },
 			finding: "service-missing", balanced: true},
 	}
 }
@@ -120,7 +120,7 @@ func TestLinks(t *testing.T) {
 	}
 }
 
-func (fault cut) run(c *cluster, direction string) {
+func (fault cut) run(c *bridgedHosts, direction string) {
 	t := c.t
 	work := startClients(t, c.bootstrap, fault.tiered)
 	var mends []func()
@@ -149,7 +149,7 @@ func (fault cut) run(c *cluster, direction string) {
 }
 
 // checkTruth checks what diagnose and both ends say during the cut.
-func (fault cut) checkTruth(c *cluster, a, b *host) {
+func (fault cut) checkTruth(c *bridgedHosts, a, b *host) {
 	findings, text := c.diagnose()
 	if fault.finding != "" && !slices.Contains(findings, fault.finding) {
 		c.t.Errorf("diagnose reports %v, want %s among them:\n%s", findings, fault.finding, text)
@@ -182,7 +182,7 @@ func (fault cut) checkTruth(c *cluster, a, b *host) {
 }
 
 // diagnose returns the checks that `chancery diagnose` reports as problems, and its whole output.
-func (c *cluster) diagnose() (checks []string, text string) {
+func (c *bridgedHosts) diagnose() (checks []string, text string) {
 	out, err := command(nil, testkit.Binary(c.t), "diagnose", "-o", "json", "-b", c.bootstrap[len(c.bootstrap)-1]).Output()
 	var diagnosis struct {
 		Findings []struct{ Severity, Check string }
@@ -199,7 +199,7 @@ func (c *cluster) diagnose() (checks []string, text string) {
 }
 
 // awaitWhole waits until no process has a complaint, all replicas are in sync, and each coordinator has shards.
-func (c *cluster) awaitWhole(admin *kadm.Client) {
+func (c *bridgedHosts) awaitWhole(admin *kadm.Client) {
 	wait.Until(c.t, "the cluster to be whole again", func() error {
 		for _, h := range c.hosts {
 			if text, err := get(c.t.Context(), h, "/readyz/replicas"); err != nil {

@@ -35,7 +35,7 @@ func advertised(t *testing.T, client *kgo.Client) string {
 }
 
 // wantAudited checks that each text is in one of the registry's lines in the audit log.
-func (c *cluster) wantAudited(texts ...string) {
+func (c *registryServer) wantAudited(texts ...string) {
 	c.t.Helper()
 	for _, text := range texts {
 		if !regexp.MustCompile(`logger=audit .*api=SchemaRegistry .*` + text).MatchString(c.Log()) {
@@ -52,10 +52,11 @@ func TestLoginsAndRightsAreKafkas(t *testing.T) {
 	l.Properties["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	l.Properties["super.users"] = "User:ANONYMOUS"
 	c := start(t, l.Properties)
-	c.url, c.shell = "http://"+open, testkit.NewShell(t, l.Open)
+	c.url = "http://" + open
+	c.connectTo(l.Open)
 	c.register("orders-value", "approved")
-	c.run("acls add --principal alice --principal bob --producer --topic '*'")
-	c.run("acls add --principal alice --deny --topic salaries --operation all")
+	c.Run("acls add --principal alice --principal bob --producer --topic '*'")
+	c.Run("acls add --principal alice --deny --topic salaries --operation all")
 	c.register("salaries-value", "secret")
 	c.want("POST /subjects/gone/versions", `{"schema":"[\"R\"]","references":[{"name":"R","subject":"salaries-value","version":1}]}`, `"id":3`)
 	c.want("DELETE /subjects/gone", "", "[1]")
@@ -124,7 +125,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 	c.want("POST /subjects/s/versions", strings.Repeat(" ", 4<<20), `"error_code":413`)
 	c.wantAudited("Pages of other sites", "HTTP_413")
 	c.want("GET /subjects", "", "[]")
-	if got := c.run("topics list"); strings.Contains(got, "_schemas") {
+	if got := c.Run("topics list"); strings.Contains(got, "_schemas") {
 		t.Errorf("got the topics\n%s\nwant no _schemas before the first change: a link could not mirror it", got)
 	}
 }
@@ -139,13 +140,13 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 		"schema.registry.listeners": strings.Join(web, ","), "schema.registry.listener.names": "PLAINTEXT,ACME,GLOBEX",
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
 	})
-	c.shell = testkit.NewShell(t, kafka[0])
+	c.connectTo(kafka[0])
 	operator, acme, globex := api{t: t, url: "http://" + web[0]}, api{t: t, url: "http://" + web[1]}, api{t: t, url: "http://" + web[2]}
 	acme.want("GET /subjects", "", "does not admit")
-	c.run("tenants create acme listeners=ACME super.users=User:ANONYMOUS max.schemas=1 request.rate=1000")
-	c.run("tenants create globex listeners=GLOBEX super.users=User:ANONYMOUS")
-	c.run("policies set cleanup.policy --allow delete")
-	c.run("policies set confluent.value.schema.validation --allow true --tenant acme")
+	c.Run("tenants create acme listeners=ACME super.users=User:ANONYMOUS max.schemas=1 request.rate=1000")
+	c.Run("tenants create globex listeners=GLOBEX super.users=User:ANONYMOUS")
+	c.Run("policies set cleanup.policy --allow delete")
+	c.Run("policies set confluent.value.schema.validation --allow true --tenant acme")
 
 	acme.want("POST /subjects/orders-value/versions", avro("of_acme"), `"id":1`)
 	globex.want("POST /subjects/orders-value/versions", avro("of_globex"), `"id":1`)
@@ -159,7 +160,7 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 			Key  string
 			Used int
 		}
-		must(t, json.Unmarshal([]byte(c.run("tenants usage globex -o json")), &rows))
+		must(t, json.Unmarshal([]byte(c.Run("tenants usage globex -o json")), &rows))
 		if got := fmt.Sprint(rows); !strings.Contains(got, "{max.schemas 2}") {
 			return fmt.Errorf("got %s", got)
 		}
@@ -178,8 +179,8 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	operator.register("orders-value", "of_operator")
 	operator.want("GET /tenants/acme/schemas/ids/1", "", "of_acme")
 	globex.want("GET /tenants/acme/schemas/ids/1", "", "only their own registry")
-	c.run(`produce @acme/orders --value-schema orders-value '{"of_acme":7}'`)
-	c.run(`produce @acme/orders --value-schema @acme/orders-value '{"of_acme":8}'`)
+	c.Run(`produce @acme/orders --value-schema orders-value '{"of_acme":7}'`)
+	c.Run(`produce @acme/orders --value-schema @acme/orders-value '{"of_acme":8}'`)
 	c.shows("chancery consume @acme/orders -o value", `{"of_acme":7} {"of_acme":8}`)
 	c.shows("chancery schemas show @acme/orders-value@1; chancery schemas list '@globex/*'", "of_acme", "orders-value 2 2")
 	c.shows("chancery schemas compare @acme/orders-value orders-value", "subjects of one tenant")
@@ -193,13 +194,13 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 	}
 
 	testkit.NewShell(t, kafka[2]).Run("chancery acls add --principal '*' --producer --topic orders")
-	c.run("tenants alter globex super.users=")
+	c.Run("tenants alter globex super.users=")
 	globex.want("POST /subjects/orders-value/versions", avro("third"), "ALTER")
-	c.run("tenants alter globex schema.registry.producers.register=true")
+	c.Run("tenants alter globex schema.registry.producers.register=true")
 	globex.register("orders-value", "third")
 
-	c.run("tenants delete globex --delete-topics")
-	c.run("tenants create globex listeners=GLOBEX super.users=User:ANONYMOUS")
+	c.Run("tenants delete globex --delete-topics")
+	c.Run("tenants create globex listeners=GLOBEX super.users=User:ANONYMOUS")
 	globex.want("GET /schemas/ids/1", "", "40403")
 }
 
@@ -233,7 +234,7 @@ func TestATopicThatWouldExpireIsRefused(t *testing.T) {
 	c := start(t, nil)
 	c.CreateTopic("_schemas", 1, 1)
 	c.want("POST /subjects/s/versions", avro("a"), "Set its cleanup.policy to compact")
-	c.run("topics delete _schemas")
+	c.Run("topics delete _schemas")
 	c.CreateTopic("_schemas", 2, 1, "cleanup.policy=compact")
 	c.want("POST /subjects/s/versions", avro("a"), `"id":1,`)
 }
@@ -267,9 +268,9 @@ func TestIDsSkipTheRecordsThatWereDeleted(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
 	c.CreateTopic("_schemas", 1, 1)
-	c.run("produce _schemas lost")
-	c.run("topics trim _schemas --before end --execute")
-	c.run("configs set topic _schemas cleanup.policy=compact")
+	c.Run("produce _schemas lost")
+	c.Run("topics trim _schemas --before end --execute")
+	c.Run("configs set topic _schemas cleanup.policy=compact")
 	if first, second := c.register("a", "a"), c.register("b", "b"); first < 1_000_000 || second != first+1 {
 		t.Errorf("got the ids %d and %d, want two in a row after a skip", first, second)
 	}

@@ -100,35 +100,32 @@ func framed(id int32, payload ...byte) []byte {
 
 const metadataMinAge = 50 * time.Millisecond
 
-// cluster runs in the test's process.
-type cluster struct {
+// registryServer runs in the test's process.
+type registryServer struct {
 	*testkit.Cluster
 	*testkit.All
 	api
-	shell *testkit.Shell
 }
 
-func start(t *testing.T, more map[string]string) *cluster {
+func start(t *testing.T, more map[string]string) *registryServer {
 	address := testkit.FreeAddress(t)
 	properties := map[string]string{
 		"schema.registry.listeners": address, "offsets.topic.num.partitions": "2", "group.initial.rebalance.delay.ms": "0",
 		"mirroring.sync.interval.ms": "200", "mirroring.configs.interval.ms": "200", "mirroring.promotion.quiet.ms": "100",
 	}
 	maps.Copy(properties, more)
-	c := &cluster{All: testkit.StartAll(t, testkit.AllOptions{Properties: properties}), api: api{t: t, url: "http://" + address}}
-	c.Cluster = testkit.Connect(t, []string{c.Bootstrap}, kgo.MetadataMinAge(metadataMinAge))
-	c.shell = testkit.NewShell(t, c.Bootstrap)
+	c := &registryServer{All: testkit.StartAll(t, testkit.AllOptions{Properties: properties}), api: api{t: t, url: "http://" + address}}
+	c.connectTo(c.Bootstrap)
 	return c
+}
+
+// connectTo leads the clients and the commands to a listener.
+func (c *registryServer) connectTo(address string) {
+	c.Cluster = testkit.Connect(c.t, []string{address}, kgo.MetadataMinAge(metadataMinAge))
 }
 
 func connect(t *testing.T, address string, options ...kgo.Opt) *kgo.Client {
 	return testkit.NewClient(t, append(options, kgo.SeedBrokers(address), kgo.MetadataMinAge(metadataMinAge))...)
-}
-
-// run runs a command, which must succeed.
-func (c *cluster) run(line string) string {
-	c.t.Helper()
-	return c.shell.MustRun("chancery " + line)
 }
 
 func produce(t *testing.T, client *kgo.Client, topic string, values ...[]byte) error {

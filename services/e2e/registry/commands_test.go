@@ -6,9 +6,9 @@ import (
 )
 
 // shows runs a shell's line, which may fail, and checks that its output has some texts.
-func (c *cluster) shows(line string, texts ...string) {
+func (c *registryServer) shows(line string, texts ...string) {
 	c.t.Helper()
-	out := c.shell.Run(line)
+	out := c.Shell().Run(line)
 	for _, text := range texts {
 		if !strings.Contains(strings.Join(strings.Fields(out), " "), text) {
 			c.t.Errorf("%s: want %q in:\n%s", line, text, out)
@@ -23,12 +23,12 @@ func TestAnImportKeepsIDsAndGoesOn(t *testing.T) {
 	source.register("orders-value", "second")
 	source.register("a%2Fb", "third")
 	source.want("DELETE /subjects/orders-value/versions/1", "", "1")
-	source.run("schemas set-level orders-value full")
+	source.Run("schemas set-level orders-value full")
 	source.want("POST /subjects/a-list/versions",
 		`{"schema":"{\"type\":\"array\",\"items\":\"R\"}","references":[{"name":"R","subject":"orders-value","version":2}]}`, `"id":4,`)
 
 	c.shows("chancery schemas import "+source.url+"; chancery schemas list", "This is a preview", "No subjects")
-	c.run("schemas import --execute " + source.url)
+	c.Run("schemas import --execute " + source.url)
 	c.shows("chancery schemas list 'a*'; echo end", "FORMAT a-list 1 4 AVRO a/b 1 3 AVRO end")
 	c.want("GET /subjects/orders-value/versions", "", "[2]")
 	c.want("GET /schemas/ids/1", "", "first")
@@ -45,8 +45,8 @@ func TestAMistypedSubjectIsNoted(t *testing.T) {
 	c := start(t, nil)
 	c.shows(`echo '"int"' > int.avsc; chancery schemas check order-value int.avsc`, "compatible", "order-value has no versions")
 	c.shows("chancery schemas set-level order-value none", "NONE", "order-value has no versions")
-	c.run("schemas register order-value int.avsc")
-	if out := c.run("schemas set-level order-value full"); strings.Contains(out, "no versions") {
+	c.Run("schemas register order-value int.avsc")
+	if out := c.Run("schemas set-level order-value full"); strings.Contains(out, "no versions") {
 		t.Errorf("got a note about a subject that exists:\n%s", out)
 	}
 	c.shows("chancery schemas set-level order-value strict", "expected NONE, BACKWARD", "[exit status 2]")
@@ -54,7 +54,7 @@ func TestAMistypedSubjectIsNoted(t *testing.T) {
 
 func TestAnImportNoticesAnIDWithOtherMessageIndexes(t *testing.T) {
 	t.Parallel()
-	register := func(c *cluster, notes string) {
+	register := func(c *registryServer, notes string) {
 		text := `syntax = 'proto3'; message Payment { ` + notes + ` message Charge {} message Refund {} }`
 		c.want("POST /subjects/s/versions", `{"schemaType":"PROTOBUF","schema":"`+text+`"}`, `"id":1,`)
 	}
@@ -94,18 +94,18 @@ func TestDelete(t *testing.T) {
 	c.shows("chancery schemas delete s --execute", "id 3 refers to s@1", "[exit status 1]")
 	c.shows("chancery schemas delete s@3", "Version 3 not found", "[exit status 1]")
 	c.shows("chancery schemas delete other", "Subject 'other' not found", "[exit status 1]")
-	c.run("schemas delete user --execute")
+	c.Run("schemas delete user --execute")
 	c.shows("chancery schemas delete s", "s 2 2", "s 1 1")
 	c.shows("chancery schemas delete s --permanent", "id 3 refers to s@1", "[exit status 1]")
-	c.run("schemas delete user --permanent --execute")
+	c.Run("schemas delete user --permanent --execute")
 	c.shows("chancery schemas delete s --permanent", "s 2 2", "s 1 1", "cannot be decoded", "This is a preview")
 	c.want("GET /subjects/s/versions", "", "[1,2]")
 
-	c.run("schemas delete s@latest --execute")
+	c.Run("schemas delete s@latest --execute")
 	c.want("GET /subjects/s/versions", "", "[1]")
 	c.want("GET /schemas/ids/2", "", "second")
 	c.shows("chancery schemas delete s@2", "soft-deleted already")
-	c.run("schemas delete s --permanent --execute")
+	c.Run("schemas delete s --permanent --execute")
 	c.want("GET /subjects?deleted=true", "", "[]")
 }
 
@@ -113,11 +113,11 @@ func TestAPolicyCanExemptTheTopicsOfStreams(t *testing.T) {
 	t.Parallel()
 	c := start(t, nil)
 	const rule = "policies set confluent.value.schema.validation --allow true"
-	c.run(rule)
+	c.Run(rule)
 	c.shows("chancery topics create app-counts-changelog", "policies set --except", "[exit status 1]")
-	c.run(rule + " --except '.*-(changelog|repartition)'")
-	c.run("topics create app-counts-changelog app-counts-repartition")
-	c.run("policies check")
+	c.Run(rule + " --except '.*-(changelog|repartition)'")
+	c.Run("topics create app-counts-changelog app-counts-repartition")
+	c.Run("policies check")
 	c.shows("chancery topics create app-changelog-of-orders", "the policy requires", "[exit status 1]")
 	c.shows("chancery export --only policies | tee p.yaml; chancery apply -f p.yaml", "except:", "The cluster matches")
 }

@@ -19,8 +19,8 @@ func TestPythonSerializers(t *testing.T) {
 	l.Properties["authorizer.class.name"] = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
 	l.Properties["super.users"] = "User:ANONYMOUS"
 	c := start(t, l.Properties)
-	c.shell = testkit.NewShell(t, l.Open)
-	c.run("acls add --principal " + testkit.User + " --producer --topic '*'")
+	c.connectTo(l.Open)
+	c.Run("acls add --principal " + testkit.User + " --producer --topic '*'")
 
 	python := filepath.Join(testkit.Root(t), ".bin/serializers/bin/python")
 	cmd := exec.CommandContext(wait.Context(t), python, "-B", "testdata/serializers.py",

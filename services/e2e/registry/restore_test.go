@@ -22,19 +22,19 @@ func TestARestoreOfTheTopicNeedsAlterAndSkipsIDs(t *testing.T) {
 	})
 	c.register("s", "before")
 	wait.Until(t, "a recovery point with the topic", func() error {
-		if out := c.shell.Run("chancery topics restore _schemas --as preview"); strings.Contains(out, "[exit status") {
+		if out := c.Shell().Run("chancery topics restore _schemas --as preview"); strings.Contains(out, "[exit status") {
 			return errors.New(out)
 		}
 		return nil
 	})
-	c.run("configs set topic _schemas deletion.protection.enable=false")
-	c.run("topics delete _schemas")
+	c.Run("configs set topic _schemas deletion.protection.enable=false")
+	c.Run("topics delete _schemas")
 
 	const restore = "topics restore _schemas --execute"
-	c.run("acls add --principal ANONYMOUS --topic _schemas --operation create --operation read --operation describe-configs")
+	c.Run("acls add --principal ANONYMOUS --topic _schemas --operation create --operation read --operation describe-configs")
 	c.shows("chancery "+restore, "needs Alter permission")
-	c.run("acls add --principal ANONYMOUS --topic _schemas --operation alter")
-	c.run(restore)
+	c.Run("acls add --principal ANONYMOUS --topic _schemas --operation alter")
+	c.Run(restore)
 	c.await("GET /mode", "", "READWRITE")
 
 	first := c.register("s", "after")

@@ -104,21 +104,21 @@ func TestAMirrorIsReadOnlyAndThenSkipsIDs(t *testing.T) {
 	east, west := start(t, nil), start(t, nil)
 	id := east.register("orders-value", "copied")
 	east.CreateTopic("orders", 1, 1, "confluent.value.schema.validation=true")
-	west.run("links create east --topics orders --source " + east.Bootstrap)
-	west.run("mirrors list --link east --wait")
-	wait.For(t, "the config to follow", func() bool { return strings.Contains(west.run("topics describe orders"), "schema.validation") })
-	if got := west.shell.Run("chancery mirrors promote orders --execute"); !strings.Contains(got, "no subject 'orders-value'") {
+	west.Run("links create east --topics orders --source " + east.Bootstrap)
+	west.Run("mirrors list --link east --wait")
+	wait.For(t, "the config to follow", func() bool { return strings.Contains(west.Run("topics describe orders"), "schema.validation") })
+	if got := west.Shell().Run("chancery mirrors promote orders --execute"); !strings.Contains(got, "no subject 'orders-value'") {
 		t.Fatalf("got\n%swant a refusal that names the subject", got)
 	}
 
-	west.run("links create schemas --topics _schemas --source " + east.Bootstrap)
+	west.Run("links create schemas --topics _schemas --source " + east.Bootstrap)
 	west.await(fmt.Sprint("GET /schemas/ids/", id), "", "copied")
 	west.want("POST /subjects/orders-value/versions", avro("copied"), `"id":1`)
 	west.want("POST /subjects/orders-value/versions", avro("early"), "a mirror until it is promoted")
-	west.run("mirrors promote orders --execute")
+	west.Run("mirrors promote orders --execute")
 	must(t, produce(t, west.NewClient(), "orders", framed(id)))
 
-	west.run("mirrors failover _schemas --execute")
+	west.Run("mirrors failover _schemas --execute")
 	stranded := east.register("orders-value", "stranded")
 	if got := west.register("orders-value", "after"); got < stranded+100_000 || west.register("orders-value", "next") != got+1 {
 		t.Errorf("got the id %d, want one far above the source's %d, and then the next", got, stranded)

@@ -24,17 +24,17 @@ import (
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
-// cluster has the tenant acme, and a client of it.
-type cluster struct {
+// limitedTenant has the tenant acme, and a client of it.
+type limitedTenant struct {
 	*testkit.Cluster
 	*testkit.All
 	t               *testing.T
 	address, prefix string
 }
 
-func start(t *testing.T, more map[string]string, limits string) *cluster {
+func start(t *testing.T, more map[string]string, limits string) *limitedTenant {
 	t.Parallel()
-	operator, c := testkit.FreeAddress(t), &cluster{t: t, address: testkit.FreeAddress(t)}
+	operator, c := testkit.FreeAddress(t), &limitedTenant{t: t, address: testkit.FreeAddress(t)}
 	properties := map[string]string{
 		"listeners": "PLAINTEXT://" + operator + ",ACME://" + c.address, "tenant.listener.names": "ACME",
 		"listener.security.protocol.map":       "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
@@ -59,16 +59,16 @@ func versionsByName() *kversion.Versions {
 	return versions
 }
 
-func (c *cluster) command(line string) *exec.Cmd {
+func (c *limitedTenant) command(line string) *exec.Cmd {
 	return exec.Command(testkit.Binary(c.t), strings.Fields(line)...)
 }
 
-func (c *cluster) run(command string) []byte {
+func (c *limitedTenant) run(command string) []byte {
 	c.t.Helper()
 	return testkit.Run(c.t, strings.Fields(command+" --admin "+c.Admin)...)
 }
 
-func (c *cluster) metrics() string { return testkit.Metrics(c.t, c.Admin) }
+func (c *limitedTenant) metrics() string { return testkit.Metrics(c.t, c.Admin) }
 
 type usage struct {
 	Key         string
@@ -76,7 +76,7 @@ type usage struct {
 	Default     bool
 }
 
-func (c *cluster) usage(key string) usage {
+func (c *limitedTenant) usage(key string) usage {
 	var rows []usage
 	c.Must(json.Unmarshal(c.run("tenants usage acme --json"), &rows))
 	for _, u := range rows {
@@ -88,7 +88,7 @@ func (c *cluster) usage(key string) usage {
 	return usage{}
 }
 
-func (c *cluster) awaitUsed(key string, least, most int64) {
+func (c *limitedTenant) awaitUsed(key string, least, most int64) {
 	c.t.Helper()
 	wait.Until(c.t, "the use of "+key, func() error {
 		if got := c.usage(key).Used; got < least || got > most {
@@ -99,7 +99,7 @@ func (c *cluster) awaitUsed(key string, least, most int64) {
 }
 
 // ask returns the first error in a response, with its message. It repeats a request while the error is retriable.
-func (c *cluster) ask(req kmsg.Request) (err error) {
+func (c *limitedTenant) ask(req kmsg.Request) (err error) {
 	c.t.Helper()
 	wait.For(c.t, "an answer", func() bool {
 		resp, failed := c.Client.SeedBrokers()[0].Request(c.t.Context(), req)
@@ -155,7 +155,7 @@ func produce(topic string, valueBytes int, edit func(*kmsg.RecordBatch)) *kmsg.P
 }
 
 // onDisk is what du says of the tenant's directories.
-func (c *cluster) onDisk() (bytes int64) {
+func (c *limitedTenant) onDisk() (bytes int64) {
 	filepath.Walk(c.Dir(), func(path string, info fs.FileInfo, err error) error {
 		if err == nil && strings.Contains(path, c.prefix) {
 			bytes += max(info.Size(), 512*info.Sys().(*syscall.Stat_t).Blocks)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/zstd"
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,12 +23,12 @@ const (
 )
 
 // startOnDisk makes harmful configs the cluster's defaults, which no rule keeps from a tenant.
-func startOnDisk(t *testing.T, defaults map[string]string) *cluster {
+func startOnDisk(t *testing.T, defaults map[string]string) *limitedTenant {
 	return start(t, defaults, "max.local.bytes=4MiB")
 }
 
 // fill produces until that is refused.
-func (c *cluster) fill(next func(i int) kmsg.Request) {
+func (c *limitedTenant) fill(next func(i int) kmsg.Request) {
 	c.t.Helper()
 	var err error
 	for i := 0; err == nil && c.onDisk() < 2*limitBytes; i++ {
@@ -41,7 +40,7 @@ func (c *cluster) fill(next func(i int) kmsg.Request) {
 	c.wantWithinLimit()
 }
 
-func (c *cluster) wantWithinLimit() {
+func (c *limitedTenant) wantWithinLimit() {
 	c.t.Helper()
 	if got := c.onDisk(); got > limitBytes+slackBytes {
 		c.t.Errorf("got %d bytes on disk, want about %d at most", got, limitBytes)
@@ -49,7 +48,7 @@ func (c *cluster) wantWithinLimit() {
 }
 
 // awaitMeasured waits until the tenant is charged what is on disk, which still changes after the last write has been answered.
-func (c *cluster) awaitMeasured() {
+func (c *limitedTenant) awaitMeasured() {
 	c.t.Helper()
 	wait.Until(c.t, "the disk to be measured", func() error {
 		if got, want := c.usage("max.local.bytes").Used, c.onDisk(); got != want {
@@ -59,7 +58,7 @@ func (c *cluster) awaitMeasured() {
 	})
 }
 
-func (c *cluster) awaitRoom(topic string) {
+func (c *limitedTenant) awaitRoom(topic string) {
 	c.t.Helper()
 	wait.Until(c.t, "room for a record", func() error { return c.ask(produce(topic, 1, nil)) })
 }
@@ -83,14 +82,10 @@ func TestFullTenantFreesSpace(t *testing.T) {
 	c := startOnDisk(t, map[string]string{"log.segment.delete.delay.ms": "604800000"})
 	c.CreateTopic("probe", 1, 1)
 	large := func(int) kmsg.Request { return produce("orders", 500_000, nil) }
-	deleteBelow := func(offset int64) {
-		_, err := c.AdminClient.DeleteRecords(t.Context(), kadm.Offsets{"orders": {0: {Topic: "orders", At: offset}}})
-		c.Must(err)
-	}
 	c.CreateTopic("orders", 1, 1)
 	for _, free := range []func(){
-		func() { deleteBelow(5) },
-		func() { deleteBelow(-1) },
+		func() { c.DeleteRecords("orders", 5) },
+		func() { c.DeleteRecords("orders", -1) },
 		func() { c.Must(c.ask(configure(kmsg.ConfigResourceTypeTopic, "orders", "retention.bytes", "1"))) },
 	} {
 		c.fill(large)
