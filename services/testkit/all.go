@@ -19,6 +19,8 @@ type AllOptions struct {
 	Properties map[string]string
 	// Disk, if set, has the log directories.
 	Disk vfs.FS
+	// Dir is the data directory; empty means a new one.
+	Dir string
 }
 
 // All is a cluster in the test's own process, which listens on real sockets.
@@ -37,7 +39,10 @@ type All struct {
 // StartAll runs everything in the test's process until the test ends, and returns once it is ready for clients.
 func StartAll(t testing.TB, o AllOptions) *All {
 	t.Helper()
-	a := &All{t: t, options: o, dir: t.TempDir(), Bootstrap: FreeAddress(t), Admin: FreeAddress(t)}
+	a := &All{t: t, options: o, dir: o.Dir, Bootstrap: FreeAddress(t), Admin: FreeAddress(t)}
+	if a.dir == "" {
+		a.dir = t.TempDir()
+	}
 	t.Cleanup(a.Stop)
 	a.Start()
 	return a
