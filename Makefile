@@ -9,6 +9,10 @@ MINIO_VERSION              := 2025.01.20
 HELM_VERSION               := 4.2
 PYTHON_VERSION             := 3.12
 
+# The git revisions of release 0.8, and of 0.1, 0.2, 0.6 and 0.7.
+LAST_RELEASE   := 1d8fa845
+OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318
+
 $(if $(filter-out 0 1,$(SHORT)),$(error SHORT is "$(SHORT)", want 1 or 0))
 
 TOOLS   := $(CURDIR)/.bin
@@ -27,6 +31,8 @@ CORES   := $(shell getconf _NPROCESSORS_ONLN)
 PARALLEL ?= $(shell echo $$((2 * $(CORES))))
 # .ci/run replaces this, to collect the tests' times.
 GO_TEST ?= go test
+# .ci/run names its steps in CI_STEPS, so that a target can leave out what another step runs.
+also_runs = $(filter $(1),$(CI_STEPS))
 # Tests get the binary that make has built, unless you name another.
 UNDER_TEST   = CHANCERY_BINARY=$(abspath $(or $(CHANCERY_BINARY),$(BINARY)))
 CLUSTER_TEST = $(UNDER_TEST) $(GO_TEST) -count=1
@@ -44,7 +50,17 @@ SLOWEST     = $(shell go list ./storaged/internal/node)
 .PHONY: build install run test test-cluster stress check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults rehearsal bench bench-works bench-zones bench-bystanders test-jvm fuzz s3-server clean
 
 build: ## the binary
+	@[ -e $(BINARY) ] || echo "The first build takes a few minutes, and prints little. Later ones are quicker."
 	$(STATIC) go build -o $(BINARY) ./services/cmd/chancery
+
+COMMON_TARGETS := build run install test check docs proto clean
+DESCRIPTIONS    = awk -F ':.* \#\# ' '/^[a-z0-9-]+:.* \#\# / { printf "  %-19s %s\n", $$1, $$2 }' Makefile
+.PHONY: help
+help: ## this list
+	@echo "Common targets:"
+	@for target in $(COMMON_TARGETS); do $(DESCRIPTIONS) | grep "^  $$target "; done
+	@printf '\nOther targets; docs/reference/testing.md explains the tests:\n'
+	@$(DESCRIPTIONS) | grep -v $(foreach target,$(COMMON_TARGETS),-e '^  $(target) ') | LC_ALL=C sort
 
 install: ## the binary, into GOBIN
 	$(STATIC) go install ./services/cmd/chancery
@@ -53,14 +69,24 @@ run: build ## everything in one process, on localhost:9092
 	$(BINARY) all --data ./data --kafka-listen localhost:9092 --set schema.registry.listeners=auto
 
 test: build ## the quick tests, and the separate services once with a real client; Go is all they need
+ifeq ($(call also_runs,race),)
 	@$(STATIC) $(UNDER_TEST) $(GO_TEST) $(LIGHT)
+else
+	@status=0; $(STATIC) $(UNDER_TEST) $(GO_TEST) $(filter-out $(ONLY_RACED),$(LIGHT)) || status=1; \
+		$(STATIC) $(UNDER_TEST) $(GO_TEST) -run '^Test($(SEQUENTIAL))$$' $(filter $(WITH_SEQUENTIAL),$(ONLY_RACED)) && exit $$status
+endif
 	$(STATIC) CHANCERY_SIM_SEEDS=5 $(GO_TEST) -run '^TestSeeds$$' ./services/testkit/sim
 
-# CI runs TestFaults in race-faults. A simulated cluster is one goroutine, so it runs without the race detector.
 test-cluster: build s3-server ## all tests that make test leaves out; needs a C compiler, and root for the full disks
-	@status=0; $(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m $(if $(CI),-skip '^TestFaults$$') $(END_TO_END) || status=1; \
-		$(STATIC) $(GO_TEST) $(SIMULATOR) || status=1; \
+	@status=0; $(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m $(if $(call also_runs,race-faults),-skip '^TestFaults$$') $(END_TO_END) || status=1; \
+		$(if $(call also_runs,test-simulator),,$(TEST_SIMULATOR) || status=1;) \
 		$(RACE_OPTIONS) $(CLUSTER_TEST) $(RACE) -timeout 30m $(HEAVY) && exit $$status
+
+# A simulated cluster is one goroutine, so it runs without the race detector. In CI it gets only idle CPU, which can take long.
+TEST_SIMULATOR = $(STATIC) $(GO_TEST) -timeout 60m $(SIMULATOR)
+.PHONY: test-simulator
+test-simulator: ## the simulator's part of test-cluster
+	$(TEST_SIMULATOR)
 
 COUNT ?= 20
 LOAD  ?= $(CORES)
@@ -87,10 +113,14 @@ mutants: ## deliberate bugs, one at a time, and the test that catches each; MUTA
 
 check: fmt lint lint-js generated platforms test race ## what must be clean before a commit; .ci/run has the rest
 
+.PHONY: release-check
+release-check: ## everything that CI leaves out, or the steps in ONLY; takes hours, and resumes; needs what test-kubelet needs
+	@.ci/release-check $(ONLY)
+
 fmt: ## files that are not formatted fail the check
 	@unformatted=$$(gofmt -l $(GOFILES)); if [ -n "$$unformatted" ]; then echo "not formatted, run gofmt -w:"; echo "$$unformatted"; exit 1; fi
 
-lint: $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION)
+lint: $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION) ## the linters on all Go code
 	$< run ./...
 	cd deploy/dist && $< run ./...
 
@@ -113,20 +143,23 @@ generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-ge
 RACE := -race -shuffle=on -parallel $(PARALLEL)
 # By default the race detector maps fresh shadow memory for each large buffer. Clearing it in place saves the page faults.
 RACE_OPTIONS := GORACE='atexit_sleep_ms=0 clear_shadow_mmap_threshold=67108864'
+packages_with = $(patsubst %/,$(shell go list -m)/%,$(sort $(dir $(shell git grep --untracked -lE $(1) -- '*.go'))))
 # The packages whose code or tests start a goroutine, take a lock, or have a context or a channel. The others only compute.
-CONCURRENT = $(patsubst %/,$(shell go list -m)/%,$(sort $(dir \
-	$(shell git grep --untracked -lE '^[[:space:]]+go [a-z]|chan[ <]|errgroup|"(sync|context)|goleak' -- '*.go'))))
+CONCURRENT = $(call packages_with,'^[[:space:]]+go [a-z]|chan[ <]|errgroup|"(sync|context)|goleak')
 # These tests go through many inputs, one after the other. make test runs them, and the race detector would only make them slow.
 SEQUENTIAL := Layers.*|SleepsAreInFakeTime|PackagesWithGoroutinesCheckForLeaks|CommandsOfTheManualParse|MistakesNameTheirLine
 SEQUENTIAL := $(SEQUENTIAL)|PackedProtosLoseOnlyComments|DecompressOthers|BombsAllocateLittle|NoIDNamesTwoSchemas|OwnSchemas|Allowance|RoomForBoth
 SEQUENTIAL := $(SEQUENTIAL)|EveryFlippedBitInASegmentIsFound|ALogOpensOnAnyDamagedFile|MetadataFor100000PartitionsFitsASmallBudget
+WITH_SEQUENTIAL = $(call packages_with,'^func Test($(SEQUENTIAL))[^[:alnum:]_]')
+RACED = $(filter $(CONCURRENT),$(filter-out %/services/e2e/smoke,$(LIGHT)))
+# A package that asks whether the race detector is on runs both ways, in CI too.
+ONLY_RACED = $(filter-out $(call packages_with,'^//go:build.*!race'),$(RACED))
 race: build ## the packages of make test that do more than compute, under the race detector and in random order
-	@$(RACE_OPTIONS) $(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m -skip '^Test($(SEQUENTIAL))$$' \
-		$(filter $(CONCURRENT),$(filter-out %/services/e2e/smoke,$(LIGHT)))
+	@$(RACE_OPTIONS) $(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m -skip '^Test($(SEQUENTIAL))$$' $(RACED)
 
-race-faults: ## one round of each fault, on processes that are built with the race detector
+race-faults: s3-server ## one round of each fault, on processes that are built with the race detector
 	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && go build -race -o $$dir/chancery ./services/cmd/chancery && \
-		GORACE=log_path=$$dir/race CHANCERY_BINARY=$$dir/chancery $(GO_TEST) -count=1 -timeout 20m -run '^TestFaults$$' ./services/e2e; \
+		GORACE="atexit_sleep_ms=0 log_path=$$dir/race" CHANCERY_BINARY=$$dir/chancery $(GO_TEST) -count=1 -timeout 20m -run '^TestFaults$$' ./services/e2e; \
 		status=$$?; if cat $$dir/race.* 2>/dev/null; then exit 1; fi; exit $$status
 
 .PHONY: test-relay-faults test-minio
@@ -182,12 +215,12 @@ sim: ## simulated clusters with faults, from many seeds
 	CHANCERY_SIM_SEEDS=$(SEEDS) go test -count=1 -v -timeout 60m -run '^Test(Seeds|Balancer|FollowerReads|Relay|Mirror)$$' ./services/testkit/sim
 
 ROUNDS ?= 100
-faults: ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
+faults: s3-server ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
 	CHANCERY_E2E_RELAY_FAULTS=1 CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults(WithRelay)?$$' ./services/e2e
 	go test -tags $(PURE_GO),links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/reachability
 
-# The rehearsal upgrades from this release, 0.7, and keeps its data below DISK.
-REHEARSAL_RELEASE ?= 34c9d318
+# The rehearsal upgrades from this release, and keeps its data below DISK.
+REHEARSAL_RELEASE ?= $(LAST_RELEASE)
 DISK ?= /var/tmp
 # Debian keeps HAProxy and PostgreSQL's server off a user's PATH.
 REHEARSAL_PATH = $(TOOLS)/minio-$(MINIO_VERSION)/bin:$$(ls -d /usr/lib/postgresql/*/bin 2>/dev/null | tail -1):$$PATH:/usr/sbin
@@ -211,8 +244,8 @@ $(TOOLS)/old-librdkafka: | $(TOOLS)/serializers
 	$|/bin/python -m pip install -q --no-deps --only-binary :all: --target $@ confluent-kafka==2.4.0 || { rm -rf $@; exit 1; }
 
 BENCH ?=
-# The release that the benchmark compares with: 0.7.
-BENCH_RELEASE ?= 34c9d318
+# The release that the benchmark compares with.
+BENCH_RELEASE ?= $(LAST_RELEASE)
 BENCH_TOOLS = $(addprefix $(TOOLS)/,kafka minio-$(MINIO_VERSION) chancery-$(BENCH_RELEASE))
 bench: build $(BENCH_TOOLS) ## the production shape beside its floor, a warm Apache Kafka and an earlier release, and a drain; needs a JDK, Maven and micromamba
 	$(STATIC) go run ./services/e2e/bench --headline --binary $(BINARY) --kafka-jars $(TOOLS)/kafka --release $(TOOLS)/chancery-$(BENCH_RELEASE) \
@@ -236,9 +269,9 @@ test-jvm: build $(TOOLS)/serializers ## Kafka's own tools, Java clients, Streams
 	$(CLUSTER_TEST) -tags $(PURE_GO),jvm -timeout 30m -v ./services/e2e/jvm
 
 .PHONY: test-jvm-short
-test-jvm-short: build ## of those, what the rehearsal lacks: the tools, the Streams protocol, Connect, key stores and a migration
+test-jvm-short: build ## CI's part of test-jvm: the tools, the Streams protocol, Connect, key stores, a migration, Fetch and ACL decisions
 	$(CLUSTER_TEST) -tags $(PURE_GO),jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm -skip '^TestStreamsWordCount$$/^classic$$' \
-		-run '^Test(ToolsAgainstPlayground|StreamsWordCount|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka)$$'
+		-run '^Test(ToolsAgainstPlayground|StreamsWordCount|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka|FetchModelIsKafkas|ACLDecisionsAreThoseOfKafka)$$'
 
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js
@@ -256,18 +289,21 @@ $(TOOLS)/serializers: services/e2e/registry/testdata/requirements.txt
 test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
 	$(CLUSTER_TEST) -tags $(PURE_GO),browser -v -run '^TestBrowser' ./services/e2e/console
 
-pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs/start; needs the same
+pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs/start; needs what test-browser needs
 	go test -count=1 -tags $(PURE_GO),browser -v -timeout 20m -run '^Test(Tour)?Pictures$$' ./services/e2e/console -traffic 6m
 
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
 
-# The git revisions of releases 0.1, 0.2, 0.6 and 0.7.
-RELEASES ?= 0981161 c3ba726 8f0e14fc 34c9d318
-.PHONY: test-upgrade test-recovery
-test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each release and back, under load
+# services/e2e/testdata/releases lacks 0.6 and 0.7, so only an upgrade shows that their data opens.
+RELEASES ?= $(LAST_RELEASE) 8f0e14fc 34c9d318
+.PHONY: test-upgrade test-older-upgrades test-recovery
+test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each of RELEASES and back, under load
 	@CHANCERY_UPGRADE_FROM=$$(echo $(RELEASES:%=$(TOOLS)/chancery-%) | tr ' ' :) \
 		$(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
+
+test-older-upgrades: ## test-upgrade from each release before the last
+	$(MAKE) test-upgrade RELEASES='$(OLDER_RELEASES)'
 
 $(TOOLS)/chancery-%:
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && \
@@ -290,7 +326,7 @@ test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the c
 	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags $(PURE_GO),deploy -timeout 40m -v ./services/e2e/deploy
 
 .PHONY: test-chart
-test-chart: $(TOOLS)/helm ## of those, what the chart renders and what it refuses; needs Linux, root and micromamba
+test-chart: $(TOOLS)/helm ## CI's part of test-deploy: what the chart renders and what it refuses; needs Linux, root and micromamba
 	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags $(PURE_GO),deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions|FitsClouds|Tenants|PreviewsARestore|Warns|KeepsImmutableFields)$$' ./services/e2e/deploy
 
 .PHONY: test-kubelet guest-packages
@@ -336,8 +372,10 @@ $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION):
 	GOBIN=$(TOOLS) $(STATIC) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
 	mv $(TOOLS)/golangci-lint $@
 
-.PHONY: gotestsum
-gotestsum: ## the test runner of .ci/run
+.PHONY: ci-tools gotestsum
+ci-tools: $(TOOLS)/browser $(REHEARSAL_TOOLS) ## what the later steps of .ci/run download and build
+
+gotestsum: ## the test runner of .ci/run and release-check
 	GOBIN=$(TOOLS) $(STATIC) go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
 
 $(TOOLS)/buf-$(BUF_VERSION):

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -19,7 +20,11 @@ import (
 func drawn[V any](r *rand.Rand, values ...V) V { return values[r.IntN(len(values))] }
 
 func TestACLDecisionsAreThoseOfKafka(t *testing.T) {
-	seed := rand.Uint64()
+	// As for the other property tests, CI fixes the seed.
+	seed, err := strconv.ParseUint(os.Getenv("RAPID_SEED"), 10, 64)
+	if err != nil {
+		seed = rand.Uint64()
+	}
 	r := rand.New(rand.NewPCG(seed, 0))
 	// No character sorts below "*": Kafka's scan for wildcard ACLs can loop forever on such names.
 	name := func() (s string) {
@@ -71,7 +76,7 @@ func TestACLDecisionsAreThoseOfKafka(t *testing.T) {
 	}
 	for i, q := range questions {
 		if q.ours != answers[i] {
-			t.Fatalf("seed %d:\n%s%sgot %s, want %s", seed, q.acls, q.text, q.ours, answers[i])
+			t.Fatalf("RAPID_SEED=%d:\n%s%sgot %s, want %s", seed, q.acls, q.text, q.ours, answers[i])
 		}
 	}
 }

@@ -1,0 +1,95 @@
+# What .ci/run and .ci/release-check share. A step is a target of the Makefile, and a failed one does not hide the later ones.
+
+# With this, a test that lacks a tool fails instead of being skipped.
+export CI=true
+
+# When a step has ended, $results has STEP.result, such as "passed 12" for twelve seconds.
+scratch=$(mktemp -d)
+results=$scratch
+export TEST_EVENTS=$scratch GO_TEST=$PWD/.ci/go-test
+
+clean_up() {
+	local group
+	for group in $(jobs -p); do kill -- "-$group" 2>/dev/null || true; done
+	rm -rf "$scratch"
+}
+trap clean_up EXIT
+
+# choose [STEP...] checks the names against $all. Without any, it chooses all.
+choose() {
+	local name
+	for name; do
+		[[ " ${all[*]} " == *" $name "* && $name != *" "* ]] || { echo "there is no step \"$name\"; the steps are: ${all[*]}" >&2; exit 2; }
+	done
+	chosen=${*:-${all[*]}}
+}
+
+only_chosen() {
+	local name
+	for name; do [[ " $chosen " != *" $name "* ]] || echo "$name"; done
+}
+
+# prepare [PROGRAM:PACKAGE...] installs these, and what most steps need.
+prepare() {
+	.ci/install gcc:gcc make:make curl:curl node:nodejs npm:npm mount:mount openssl:openssl ip:iproute2 nsenter:util-linux \
+		javac:default-jdk-headless mvn:maven jq:jq "$@"
+	make --no-print-directory gotestsum
+}
+
+# step STEP [COMMAND...] runs a step, under a command such as nice.
+step() {
+	local name=$1 began=$SECONDS result=passed
+	shift
+	echo "== make $name"
+	"$@" make --no-print-directory "$name" || result=FAILED
+	echo "$result $((SECONDS - began))" >"$results/$name.result"
+	echo "== make $name: $result in $((SECONDS - began)) s"
+}
+
+has_passed() { grep -qs '^passed' "$results/$1.result"; }
+
+# in_background STEP... runs steps on idle CPU, and leaves their process in $!. They get a process group, for clean_up, but no session:
+# Linux's autogroups give a session a full share of the CPU despite nice.
+in_background() {
+	local name
+	set -m
+	(for name; do step "$name" nice -n 19 >"$results/$name.log" 2>&1; done) </dev/null &
+	set +m
+}
+
+# await_background PROCESS STEP... waits for such steps, and shows the output of those that have failed.
+await_background() {
+	local name began=$SECONDS
+	wait "$1"
+	shift
+	for name; do has_passed "$name" || cat "$results/$name.log"; done
+	[ $# = 0 ] || echo "== waited $((SECONDS - began)) s for $*"
+}
+
+# report STEP... prints the table of these steps, and fails unless all chosen ones have passed.
+report() {
+	local name result seconds failed=()
+	for name in $chosen; do has_passed "$name" || failed+=("$name"); done
+	if compgen -G "$TEST_EVENTS/*.json" >/dev/null; then
+		echo "== the slowest tests"
+		cat "$TEST_EVENTS"/*.json | .bin/gotestsum tool slowest --num 25
+		if [ ${#failed[@]} -gt 0 ]; then
+			echo "== the failed tests"
+			jq --null-input --raw-output --from-file .ci/failures.jq "$TEST_EVENTS"/*.json
+		fi
+	fi
+	echo "== the steps"
+	for name; do
+		if [ -e "$results/$name.result" ]; then
+			read -r result seconds <"$results/$name.result"
+			printf '%-20s %-7s %5d s\n' "$name" "$result" "$seconds"
+		else
+			printf '%-20s not run\n' "$name"
+		fi
+	done
+	if [ ${#failed[@]} -gt 0 ]; then
+		echo "failed after $SECONDS s: ${failed[*]}"
+		return 1
+	fi
+	if [ "$chosen" = "${all[*]}" ]; then echo "all passed in $SECONDS s"; else echo "$chosen passed in $SECONDS s"; fi
+}
