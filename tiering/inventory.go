@@ -36,6 +36,18 @@ type Shortfall struct {
 	Gaps []string
 }
 
+// Refusal says why only a partial restore is possible; nil if nothing is left out.
+func (s *Shortfall) Refusal() error {
+	if len(s.Skipped) > 0 {
+		return errors.New("the restored cluster would lack the skipped objects; use a newer backup, or pass --partial to go on without them")
+	}
+	if len(s.Gaps) > 0 {
+		return errors.New("consumers would skip the missing offsets; put their objects back, name their prefix with --former-prefix, " +
+			"or pass --partial to go on without them")
+	}
+	return nil
+}
+
 // TakeInventory rebuilds the tiered partitions of an image, and their __remote_log_metadata, from the objects in the store. It
 // needs no running cluster and changes no object.
 func TakeInventory(ctx context.Context, properties map[string]string, image *metadata.Image, formerPrefixes []string, logger *slog.Logger,

@@ -3,7 +3,6 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -130,12 +129,8 @@ func (s Stopped) TakeInventory(ctx context.Context, o InventoryOptions) error {
 	for _, gap := range short.Gaps {
 		fmt.Fprintf(s.Out, "Missing: %s\n", gap)
 	}
-	if len(short.Skipped) > 0 && !o.Partial {
-		return errors.New("the restored cluster would lack the skipped objects; use a newer backup, or pass --partial to go on without them")
-	}
-	if len(short.Gaps) > 0 && !o.Partial {
-		return errors.New("consumers would skip the missing offsets; put their objects back, name their prefix with --former-prefix, " +
-			"or pass --partial to go on without them")
+	if err := short.Refusal(); err != nil && !o.Partial {
+		return err
 	}
 	return backup.Write(o.To, inventory)
 }

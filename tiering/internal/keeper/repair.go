@@ -117,5 +117,6 @@ func (p *Pass) giveUp(ctx context.Context, e remotestate.Entry, reason string) e
 	}
 	p.Env.Logger.Warn("discarded a missing or damaged remote segment",
 		"partition", p.name(), "segment", e.ID.String(), "offsets", offsetsOf(e.Segment), "reason", reason)
+	e.EventTimestampMs = p.Env.Now().UnixMilli() // The points are asked about the time of the mark, and e still has that of the copy.
 	return p.deleteOrPostpone(ctx, []remotestate.Entry{e})
 }
