@@ -14,7 +14,7 @@ func (r *Replica) leaveTier() error {
 	}
 	// The remote records may now be deleted. If tiering is re-enabled, the remote end offset must be reported again.
 	r.forgetTier()
-	if !r.View().Leads() || !r.Log().HistoryExpired() {
+	if !r.View().Leads() || !r.Log().Config().RemoteLogDeleteOnDisable || !r.Log().HistoryExpired() {
 		return r.Log().KeepHistory()
 	}
 	moved, err := r.Log().DropRemote()
