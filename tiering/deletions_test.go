@@ -299,3 +299,12 @@ func TestAnOrphanNeedsTheClaim(t *testing.T) {
 		w.expectCheck(repairAll, "map[orphan:1], 1 repaired")
 	})
 }
+
+func TestAnOrphanOfATopicThatIsNotTieredStays(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.orphanAt(10)
+		w.configure("remote.storage.enable", "false")
+		w.expectCheck(repairAll, "map[orphan:1], 0 repaired")
+		w.wantObjects("after a repair", 10)
+	})
+}

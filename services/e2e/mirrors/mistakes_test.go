@@ -31,6 +31,8 @@ func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
 	here.Run("mirrors resume orders")
 	here.awaitStop("orders", mirror.Overtaken, "the offsets 3 to 4")
 	here.Run("configs set topic orders deletion.protection.enable=false")
+	here.Run("mirrors resync orders --discard")
+	here.refuses("mirrors resync orders --save missing/dropped --execute", "missing/dropped")
 	here.Run("mirrors resync orders --save dropped --execute")
 	here.AwaitStart("orders", 5)
 	here.wantSaved("dropped", 3)

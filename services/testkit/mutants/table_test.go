@@ -23,6 +23,10 @@ const (
 	node      = "storaged/internal/node"
 	partition = "storaged/internal/partition"
 	group     = "coordinatord/internal/group"
+	keeper    = "tiering/internal/keeper"
+	points    = "tiering/internal/points"
+	rules     = "controllerd/internal/rules"
+	turns     = "gateway/internal/turns"
 	acls      = "services/e2e/acl"
 )
 
@@ -61,10 +65,73 @@ func mutants() []mutant {
 		},
 		{
 			name:  "remote-retention-does-nothing",
-			file:  "tiering/internal/keeper/keeper.go",
+			file:  keeper + "/keeper.go",
 			old:   "{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}",
 			new:   "{Ms: -1, Bytes: -1}",
-			tests: []selection{{"tiering/internal/keeper", ""}, {"tiering", "Retention"}},
+			tests: []selection{{keeper, ""}, {"tiering", "Retention"}},
+		},
+		{
+			name:  "points-asked-about-copy-time",
+			file:  keeper + "/delete.go",
+			old:   "p.Partition.TopicID, time.UnixMilli(e.EventTimestampMs)",
+			new:   "p.Partition.TopicID, time.UnixMilli(e.Segment.EventTimestampMs)",
+			tests: []selection{{"tiering", "OldSegmentsWait"}},
+		},
+		{
+			name:  "cut-reads-records-before-offsets",
+			file:  points + "/cut.go",
+			old:   "ctx, positionsStage, recordsStage,",
+			new:   "ctx, recordsStage, positionsStage,",
+			tests: []selection{{points, "ACut"}},
+		},
+		{
+			name:  "uncommitted-records-trimmed",
+			file:  "storaged/internal/replica/deletes.go",
+			old:   "offset > r.machine.HighWatermark()",
+			new:   "offset > r.machine.LogEnd()",
+			tests: []selection{{node, "DeleteRecordsTakes"}},
+		},
+		{
+			name:  "sweep-ignores-restores",
+			file:  points + "/sweep.go",
+			old:   "ID(restore.Point) >= s.keepFrom",
+			new:   "ID(restore.Point) < s.keepFrom",
+			tests: []selection{{points, "WhatKeepsAPoint"}},
+		},
+		{
+			name:  "sweep-takes-foreign-objects",
+			file:  points + "/garbage.go",
+			old:   "id > 0 &&",
+			new:   "id >= 0 &&",
+			tests: []selection{{points, "WhatKeepsAPoint"}},
+		},
+		{
+			name:  "orphan-with-last-record-goes",
+			file:  "tiering/internal/remotestate/orphan.go",
+			old:   "s.EndOffset < log.Start",
+			new:   "s.EndOffset <= log.Start",
+			tests: []selection{{"tiering/internal/remotestate", "Orphan"}},
+		},
+		{
+			name:  "tenant-takes-others-acls",
+			file:  rules + "/tenants.go",
+			old:   "(r.Principal) == t.Prefix",
+			new:   "(r.Principal) != t.Prefix",
+			tests: []selection{{rules, "DeletedTenant"}},
+		},
+		{
+			name:  "move-keeps-truncated-records",
+			file:  "storaged/internal/mover/move.go",
+			old:   "LatestEpoch(); epoch >= 0",
+			new:   "LatestEpoch(); epoch < 0",
+			tests: []selection{{"storaged/internal/mover", ""}},
+		},
+		{
+			name:  "large-records-take-more-turns",
+			file:  turns + "/excess.go",
+			old:   "bytes <= savedBytes(long)",
+			new:   "bytes > savedBytes(long)",
+			tests: []selection{{turns, "LargeRecord"}},
 		},
 		{
 			name:  "compacted-topic-expires",
@@ -103,10 +170,10 @@ func mutants() []mutant {
 		},
 		{
 			name:  "unclean-election-unasked",
-			file:  "controllerd/internal/rules/unclean.go",
+			file:  rules + "/unclean.go",
 			old:   "unclean := c.election == electUnclean || c.election == electForced",
 			new:   "unclean := true",
-			tests: []selection{{"controllerd/internal/rules", ""}},
+			tests: []selection{{rules, ""}},
 		},
 		{
 			name:  "sequence-check-skipped",

@@ -299,3 +299,43 @@ func TestAMoveKeepsItsSourceUntilTheCopyIsCompleteAndFlushed(t *testing.T) {
 		})
 	}
 }
+
+func TestAMoveThatCannotEndFailsNoDisk(t *testing.T) {
+	for name, damaged := range map[string]bool{"its topic is deleted": false, "its source is damaged": true} {
+		synctest.Test(t, func(t *testing.T) {
+			c := &rottingCluster{cluster: newCluster(t, 0, nil), t: t}
+			n, dirs := twoDirs(t, c.cluster, nil)
+			c.set(func() { c.refuseAssign = errcode.NotController })
+			c.id = c.topic("a", 1, 1)
+			c.write("a record")
+			c.roll(1)
+			from, to := where(t, n, "a", dirs)
+			c.dirs[1] = from
+			if damaged {
+				c.flip(1, 0, recordByte)
+			}
+			move(t, n, "a", to)
+			pass(time.Second)
+			c.commit(&metarecord.RemoveTopicRecord{TopicID: c.id})
+			pass(time.Second)
+			if got := c.failures(); got != 0 {
+				t.Errorf("%s: got %d failed directories, want none", name, got)
+			}
+		})
+	}
+}
+
+// Tiering leads readers across a gap with an empty batch.
+func TestAReplicaDoesNotSkipAGapInTheStore(t *testing.T) {
+	const recordCountByte = 57
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t, 9)
+		h.store.change(func() {
+			empty := slices.Clone(h.store.batches[3])
+			clear(empty[recordCountByte:][:4])
+			h.store.batches[3] = empty
+		})
+		h.add(t, 2)
+		h.wantRange(2, 0, 10)
+	})
+}

@@ -175,3 +175,14 @@ func TestNothingExpiresBeforeAGapHasBeenSearched(t *testing.T) {
 		t.Errorf("got %v and the start %d, want the store's error and 0", err, w.leader.start)
 	}
 }
+
+func TestAReplicaWithoutTheRecordsDoesNotHideOneThatHasThem(t *testing.T) {
+	w, segments := fourRemote(t)
+	active, lacking := *w.leader, *w.leader
+	active.grow(20)
+	lacking.local = 40
+	err := w.pass().Restore(t.Context(), segments[1], []Node{{Tier: &active}, {Tier: &lacking}})
+	if err == nil || errors.Is(err, ErrNoReplica) {
+		t.Errorf("got %v, want an error after which the segment is not forgotten", err)
+	}
+}
