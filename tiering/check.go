@@ -27,6 +27,9 @@ func (s *Server) Check(ctx context.Context, o tieringclient.CheckOptions) (*tier
 	if s.store == nil {
 		return nil, errors.New("this instance has no store that can be listed")
 	}
+	if err := s.recognizeStore(ctx); err != nil {
+		return nil, err
+	}
 	began := s.deps.Clock.Now()
 	c := &check{server: s, options: o, began: began, shards: s.serving(), found: map[string]objectstore.Object{}}
 	c.unsound = map[kafka.TopicIDPartition]bool{}

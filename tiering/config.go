@@ -119,7 +119,7 @@ func (s *Server) open(ctx context.Context) error {
 	}
 	reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
 	s.store, s.reader = store, reader
-	s.env.Store, s.env.Forget = store, reader.Forget
+	s.env.Store, s.env.Forget = ownStore{store, s}, reader.Forget
 	s.claims = owner.Claims{Store: store.Objects(objectstore.ForClaims), ClusterID: config.Store.ClusterID, Prefix: config.Store.Prefix}
 	if s.relays() {
 		s.openRelay(config)

@@ -36,6 +36,7 @@ func (s *Server) guardOf(o ownedShard) *owner.Guard {
 			RestoreEpoch: metadata.RestoreEpoch(s.image.Load()),
 			Moves:        s.moves(),
 			Unconfirmed:  s.unconfirmed,
+			UseStore:     s.useStore,
 		})
 	}
 	return s.guards[o]
@@ -167,6 +168,9 @@ func (s *Server) warnOfPoints(ctx context.Context, first ownedShard) string {
 func (s *Server) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, error) {
 	report, err := s.previewTakeOver(ctx)
 	if err != nil {
+		return nil, err
+	}
+	if err := s.adoptStore(ctx); err != nil {
 		return nil, err
 	}
 	for number, o := range s.serving() {

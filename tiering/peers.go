@@ -141,6 +141,9 @@ func (s *Server) uploaderNear(image *metadata.Image, p kafka.TopicIDPartition) k
 func (g peers) Upload(ctx context.Context, req *tieringv1.UploadRequest) (*tieringv1.UploadResponse, error) {
 	s := g.s
 	p, err := s.admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
+	if err == nil {
+		err = s.recognizeStore(ctx)
+	}
 	if err != nil {
 		return nil, errcode.UnsupportedVersion.Wrap(err) // It tells the owner that nothing was begun.
 	}

@@ -88,10 +88,17 @@ func (s *Server) pointsNeed(ctx context.Context, topic string, id uuid.UUID, giv
 
 // Pack is part of the Peers service.
 func (g peers) Pack(ctx context.Context, req *tieringv1.PackRequest) (*tieringv1.PackResponse, error) {
-	if p := g.s.points.Load(); p != nil {
-		return p.env.Pack(ctx, req)
+	p := g.s.points.Load()
+	if p == nil {
+		return nil, errcode.UnsupportedVersion.Errorf("this instance has recovery.points.enable=false, or is starting")
 	}
-	return nil, errcode.UnsupportedVersion.Errorf("this instance has recovery.points.enable=false, or is starting")
+	if err := g.s.deps.Metadata.Await(ctx, req.GetMetadataOffset()); err != nil {
+		return nil, err
+	}
+	if err := g.s.recognizeStore(ctx); err != nil {
+		return nil, err
+	}
+	return p.env.PackForWriter(ctx, req)
 }
 
 func (s *Server) pointsWriter() *points.Writer {

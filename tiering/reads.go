@@ -164,13 +164,15 @@ func (s *Server) history(ctx context.Context, o ownedShard, p kafka.TopicIDParti
 func (s *Server) admit(ctx context.Context, topicID []byte, partition int32, metadataOffset int64) (kafka.TopicIDPartition, error) {
 	id, ok := uuid.FromBytes(topicID)
 	p := kafka.TopicIDPartition{TopicID: id, Partition: partition}
-	switch {
+	switch wrongStore := s.wrongStore(); {
 	case !ok:
 		return p, errcode.InvalidRequest.Errorf("a topic id has 16 bytes")
 	case !s.settings.enabled:
 		return p, errcode.NotCoordinator.Errorf("remote.log.storage.system.enable is not set here")
 	case !s.opened.Load():
 		return p, errcode.NotCoordinator.Errorf("the instance is starting or stopping")
+	case wrongStore != nil:
+		return p, errcode.NotCoordinator.Wrap(wrongStore)
 	case s.deps.Metadata.Image().Offset() < metadataOffset:
 		return p, s.deps.Metadata.Await(ctx, metadataOffset)
 	}

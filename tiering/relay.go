@@ -54,6 +54,16 @@ func (s *Server) openRelay(config *stores.Config) {
 	}
 }
 
+func (s *Server) mayRelay(ctx context.Context) bool {
+	switch {
+	case s.unconfirmed():
+		return false
+	case s.marker().ID == "": // Producers must not wait for the first marker, which is written in the background.
+		return s.wrongStore() == nil
+	}
+	return s.recognizeStore(ctx) == nil
+}
+
 func (s *Server) mayDeleteRelayObjects() error {
 	if s.unconfirmed() {
 		return errors.New("the restore of this cluster is not confirmed")
@@ -61,7 +71,7 @@ func (s *Server) mayDeleteRelayObjects() error {
 	if problem := s.whyNotOwner(); problem != "" {
 		return fmt.Errorf("this cluster does not own the store: %s", problem)
 	}
-	return nil
+	return s.wrongStore()
 }
 
 func (s *Server) relayStates(context.Context, report.Query) (out report.Result[report.Relay]) {
@@ -74,11 +84,12 @@ func (s *Server) relayStates(context.Context, report.Query) (out report.Result[r
 // relayService serves the relay, which is registered before it is started.
 type relayService struct{ s *Server }
 
-var errNoRelay = errcode.CoordinatorNotAvailable.Errorf("this tiering instance does not relay: it is starting or in a drill, or lacks broker.rack or an object store")
+var errNoRelay = errcode.CoordinatorNotAvailable.Errorf("this tiering instance does not relay: it is starting or in a drill, or lacks broker.rack or the cluster's store")
 
 // Upload implements storagerpc.Relay.
 func (v relayService) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
-	if r := v.s.relay.Load(); r != nil && !v.s.unconfirmed() {
+	if r := v.s.relay.Load(); r != nil && v.s.mayRelay(ctx) {
+		v.s.recognition.relayed.Store(true)
 		return r.Upload(ctx, req)
 	}
 	req.Payload.Free()

@@ -3,10 +3,12 @@ package tiering
 import (
 	"cmp"
 	"context"
+	"errors"
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/owner"
 )
 
 func (s *Server) reports() *reportrpc.Sources {
@@ -55,6 +57,7 @@ func (s *Server) storeState(context.Context, report.Query) report.Result[report.
 	row := report.Store{Instance: s.config.NodeID, IgnoresBucket: isDir && NamesBucket(s.config.Properties)}
 	if err := s.StoreUnavailable(); err != nil {
 		row.Failure = err.Error()
+		row.WrongStore = errors.Is(err, owner.ErrWrongStore)
 	}
 	return report.Result[report.Store]{Rows: []report.Store{row}}
 }

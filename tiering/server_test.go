@@ -130,6 +130,9 @@ func (n *fakeNode) ReadSegment(_ context.Context, req *storagev1.ReadSegmentRequ
 
 // world is an instance without its loops, the metadata that it follows, and a node that leads everything.
 type world struct {
+	// imageMu is for the passes, of which the first records the store's marker.
+	imageMu sync.Mutex
+
 	t      *testing.T
 	s      *Server
 	node   *fakeNode
@@ -137,7 +140,12 @@ type world struct {
 	passes sync.WaitGroup
 }
 
-func (w *world) Image() *metadata.Image                   { return w.image }
+func (w *world) Image() *metadata.Image {
+	w.imageMu.Lock()
+	defer w.imageMu.Unlock()
+	return w.image
+}
+
 func (w *world) Ready() error                             { return nil }
 func (w *world) Await(ctx context.Context, _ int64) error { <-ctx.Done(); return ctx.Err() }
 func (w *world) Subscribe(metadata.Publisher)             {}
@@ -178,6 +186,8 @@ func newWorld(t *testing.T, properties ...string) *world {
 	w.s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
 		NodeID: 1, Kind: metadata.RemoteLogShard, Image: w.s.image.Load, Build: memoryShard,
 	})
+	w.s.recognition.record = w.recordMarker
+	w.register(1)
 	w.topic(internaltopic.RemoteLogMetadata, uuid.UUID{1}, 2)
 	w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 1, Epoch: 5},
 		&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 1, Owner: 1, Epoch: 5})
@@ -206,13 +216,20 @@ func memoryShard(spec shards.Spec) *shard {
 
 func (w *world) push(records ...metarecord.Record) {
 	w.t.Helper()
+	w.apply(records...)
+	synctest.Wait()
+}
+
+func (w *world) apply(records ...metarecord.Record) {
+	w.t.Helper()
 	d, err := w.image.Apply(w.image.Offset()+int64(len(records)), 1, records...)
 	if err != nil {
 		w.t.Fatal(err)
 	}
+	w.imageMu.Lock()
 	w.image = d.Image()
-	w.s.publish(w.t.Context(), d, w.image)
-	synctest.Wait()
+	w.imageMu.Unlock()
+	w.s.publish(w.t.Context(), d, d.Image())
 }
 
 func (w *world) topic(name string, id uuid.UUID, partitions int32) {

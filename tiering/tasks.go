@@ -295,6 +295,10 @@ func (s *Server) newPass(j job, image *metadata.Image) *keeper.Pass {
 
 // pass makes one pass over a partition.
 func (s *Server) pass(ctx context.Context, j job, image *metadata.Image, lag *keeper.Lag) error {
+	// While the store does not answer, records must still expire. Copies and claims ask again.
+	if err := s.wrongStore(); err != nil {
+		return err
+	}
 	p := s.newPass(j, image)
 	view, err := j.shard.View(ctx, j.partition)
 	if err != nil {

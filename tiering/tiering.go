@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
@@ -73,6 +74,8 @@ type Server struct {
 	guardsMu sync.Mutex
 	guards   map[ownedShard]*owner.Guard
 
+	recognition recognition
+
 	mu    sync.Mutex
 	tasks map[kafka.TopicIDPartition]*task
 	// running counts the passes in progress.
@@ -109,6 +112,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		tasks: map[kafka.TopicIDPartition]*task{}, guards: map[ownedShard]*owner.Guard{},
 		kick: make(chan struct{}, 1), slotFreed: make(chan struct{}, 1),
 	}
+	s.recognition = recognition{record: s.recordMarker, turn: semaphore.NewWeighted(1)}
 	s.image.Store(deps.Metadata.Image())
 	s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
 		NodeID: config.NodeID, Kind: metadata.RemoteLogShard, Image: s.image.Load, Build: s.newShard,
@@ -152,6 +156,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.loops.Go(func() { s.ensureTopic(loopCtx) })
 		s.loops.Go(func() { s.schedule(loopCtx) })
 		s.loops.Go(func() { s.sweep(loopCtx) })
+		s.loops.Go(func() { s.watchMarker(loopCtx) })
 		s.loops.Go(func() { s.tendClaims(loopCtx) })
 		s.loops.Go(func() { s.borrowed.expire(loopCtx, s.reader.Forget) })
 		s.loops.Go(func() { s.store.Watch(loopCtx) })
@@ -196,6 +201,9 @@ func (s *Server) Stop(ctx context.Context) error {
 
 // StoreUnavailable returns why the object store cannot be used, or nil.
 func (s *Server) StoreUnavailable() error {
+	if err := s.wrongStore(); err != nil {
+		return err
+	}
 	if s.opened.Load() {
 		return s.store.Unavailable()
 	}

@@ -166,12 +166,15 @@ func TestRelay(t *testing.T) {
 		Controllers: 1, Coordinators: 1, Tiering: 4,
 		Properties: map[string]string{"relay.timeout.ms": "15000", "relay.retention.ms": "8000", "rsm.config.storage.class": "STANDARD_IA"},
 	})
-	var objectGets atomic.Int32
+	var objectPuts, objectGets atomic.Int32
 	c.proxy.Script(func(op string, r *http.Request) s3.Fault {
 		// In a slow run the first objects expire before the count. Deleting them takes GETs too, of listings and of single bytes.
 		isForDeletion := r.URL.Query().Has("versions") || r.Header.Get("Range") == "bytes=0-0"
 		if op == "get" && !isForDeletion {
 			objectGets.Add(1)
+		}
+		if op == "put" && !strings.Contains(r.URL.Path, "/store.") { // That is the store's marker.
+			objectPuts.Add(1)
 		}
 		if class := r.Header.Get("X-Amz-Storage-Class"); class != "" {
 			t.Errorf("%s has the storage class %s, want the default", r.URL.Path, class)
@@ -227,7 +230,7 @@ func TestRelay(t *testing.T) {
 	if stored < size*99/100 || resolved < 2*stored || resolved > 3*stored {
 		t.Errorf("the logs have %d bytes, %d went into the store and nodes took %d from the relay; want all, and two to three times that", size, stored, resolved)
 	}
-	if puts, gets := c.proxy.Requests("put"), int(objectGets.Load()); puts == 0 || gets != 2*puts {
+	if puts, gets := objectPuts.Load(), objectGets.Load(); puts == 0 || gets != 2*puts {
 		t.Errorf("got %d PUTs and %d GETs, want two GETs for each PUT", puts, gets)
 	}
 	checkStore(t, c.Playground)

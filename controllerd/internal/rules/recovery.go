@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -121,6 +122,8 @@ func (m *Manager) changeRecovery(req *kmsg.IncrementalAlterConfigsRequest) Decis
 	switch action, name := recovery.Parse(req); {
 	case action == recovery.Purge:
 		records, err = m.purge(name)
+	case action == clustersettings.MarkStore:
+		records, err = clustersettings.DecideStoreMarker(m.image, name)
 	case action == recovery.Admit && stage == recovery.Filling:
 		records = append(records, stageRecord(recovery.Unconfirmed))
 	case action == recovery.Confirm && stage == recovery.Unconfirmed:

@@ -11,7 +11,14 @@ func checkStores(f *facts, c *findings) {
 	reported := slices.ContainsFunc(f.tiers, func(t report.TierState) bool { return t.StoreUnavailable }) ||
 		slices.ContainsFunc(f.paths, func(p report.Path) bool { return p.To == report.ObjectStore && p.State == report.PathDown })
 	for _, s := range f.stores {
-		if s.Failure != "" && !reported {
+		if s.WrongStore {
+			c.add(Finding{
+				Severity: Critical, Check: "wrong-store", Summary: "A tiering instance has another object store than the cluster", Runbook: "store-away",
+				Cause: "It writes nothing there, and leaves its work to the instances that have the cluster's store.",
+				Next: "Correct its bucket, endpoint or directory, and restart it. If the cluster's store is lost or given up, " +
+					"give all instances the new one, and run `chancery tiering take-over`.",
+			}, "", "tiering instance %d: %s", s.Instance, plain(s.Failure))
+		} else if s.Failure != "" && !reported {
 			c.add(Finding{
 				Severity: Warning, Check: "store-unreachable", Summary: "The object store cannot be used", Runbook: "store-away",
 				Cause: "Requests to it fail, so no segment or recovery point can be written there.",

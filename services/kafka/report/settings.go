@@ -22,6 +22,8 @@ type Store struct {
 	Instance int32 `json:"instance"`
 	// Failure says why the store cannot be used; empty if it can.
 	Failure string `json:"failure,omitempty"`
+	// WrongStore means that the store answers, but is not the one with the cluster's objects.
+	WrongStore bool `json:"wrong_store,omitempty"`
 	// IgnoresBucket means that the settings name a bucket, while the store is a directory.
 	IgnoresBucket bool `json:"ignores_bucket,omitempty"`
 }

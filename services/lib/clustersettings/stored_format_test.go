@@ -8,4 +8,5 @@ import (
 
 func TestStoredFormats(t *testing.T) {
 	golden.JSON[declaration]().Check(t, "declaration")
+	golden.JSON[StoreMarker]().Check(t, "store-marker")
 }

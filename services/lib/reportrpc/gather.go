@@ -83,6 +83,7 @@ func AskOne[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 		first := crc32.ChecksumIEEE(request) % uint32(len(instances))
 		instances = slices.Concat(instances[first:], instances[:first])
 	}
+	instances = avoidedLast(g.Image(), instances)
 	out.Rows = []T{}
 	for _, to := range instances {
 		var part report.Result[T]
@@ -98,6 +99,19 @@ func AskOne[T any](ctx context.Context, g *Gatherer, from mtls.Role, kind report
 		}
 	}
 	return out, len(instances) > 0
+}
+
+// avoidedLast keeps an instance that cannot do its work, such as one with the wrong object store, from answering for the others.
+func avoidedLast(image metadata.Reader, instances []instance) []instance {
+	var sound, avoided []instance
+	for _, i := range instances {
+		if image.Reachability().Avoided[metadata.Member{Kind: serviceKinds[i.role], ID: i.id}] {
+			avoided = append(avoided, i)
+		} else {
+			sound = append(sound, i)
+		}
+	}
+	return append(sound, avoided...)
 }
 
 // Explain completes a sentence about an instance whose call failed. It leaves out addresses, which are not for every client.

@@ -78,10 +78,7 @@ func (c Claims) read(ctx context.Context, prefix string, shard int32, areNumbere
 	}
 	key := c.key(prefix, shard)
 	data, err := c.Store.Get(ctx, key, 0, int64(len(encode(remotelog.Claim{}))))
-	if objectstore.IsRefusal(err) && c.isAbsent(ctx, key) { // Ceph answers 403 for a missing object if listing is limited to a prefix.
-		return claims, nil
-	}
-	if errors.Is(err, objectstore.ErrNotFound) {
+	if c.isMissing(ctx, key, err) {
 		return claims, nil
 	}
 	if err != nil {
@@ -119,6 +116,11 @@ func (c Claims) readNumbered(ctx context.Context, prefix string, shard int32) ([
 		return claims, nil
 	}
 	return claims, err
+}
+
+// isMissing reports whether a read has failed for lack of the object. Ceph then answers 403 if listing is limited to a prefix.
+func (c Claims) isMissing(ctx context.Context, key string, err error) bool {
+	return errors.Is(err, objectstore.ErrNotFound) || objectstore.IsRefusal(err) && c.isAbsent(ctx, key)
 }
 
 // isAbsent reports whether a whole listing lacks an object.

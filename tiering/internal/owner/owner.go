@@ -1,8 +1,8 @@
 // Package owner keeps a copy of a cluster from deleting the original's objects.
 //
 // It owns a shard's claim: a number that the shard's holder keeps raising, first in the shard's log and then in the store. A copy's log
-// stops at its snapshot, so the store soon has a number that the copy has no record of. It must never delete anything but claims, nor
-// replace another cluster's claim unless it is told to.
+// stops at its snapshot, so the store soon has a number that the copy has no record of. It must never delete anything but claims and
+// unused markers, nor replace another cluster's claim unless it is told to.
 package owner
 
 import (
@@ -38,6 +38,9 @@ const (
 // ErrRefused means that the shard may not change the store. It is a state, not a failure.
 var ErrRefused = errors.New("the store is left as it is")
 
+// ErrWrongStore means that an instance's settings lead to another store than the one with the cluster's objects.
+var ErrWrongStore = errors.New("the object store is not the cluster's")
+
 // Shard is the log in which claims are recorded.
 type Shard interface {
 	// Claim returns the last durable claim; the zero claim if there is none.
@@ -61,6 +64,8 @@ type Config struct {
 	Moves recovery.Moves
 	// Unconfirmed, if set, reports whether the cluster is a restore from the bucket that is not meant to own it yet.
 	Unconfirmed func() bool
+	// UseStore, if set, is asked before each claim, and fails unless this instance's store is the cluster's.
+	UseStore func(context.Context) error
 	// Interval is remote.log.manager.task.interval.ms.
 	Interval time.Duration
 	Logger   *slog.Logger
@@ -180,8 +185,11 @@ func (g *Guard) MayWrite(ctx context.Context) error {
 		if err := g.tend(ctx); err != nil {
 			return err
 		}
-		if _, err := g.look(ctx, g.prefixes); err != nil || g.Problem() == "" {
+		if _, err := g.look(ctx, g.prefixes); err != nil {
 			return err
+		}
+		if g.Problem() == "" {
+			return g.useStore(ctx)
 		}
 		return fmt.Errorf("%w: this cluster does not own it: %s", ErrRefused, g.Problem())
 	})
@@ -291,6 +299,9 @@ func (g *Guard) claimNow(ctx context.Context, number int64) error {
 }
 
 func (g *Guard) record(ctx context.Context, number int64) error {
+	if err := g.useStore(ctx); err != nil {
+		return err
+	}
 	claim := remotelog.Claim{Number: number, Token: g.token, ShardEpoch: g.config.Epoch}
 	record := claim.Record(time.Now().UnixMilli())
 	record.Prefix = new(g.config.Claims.Prefix)
@@ -301,7 +312,17 @@ func (g *Guard) record(ctx context.Context, number int64) error {
 	return nil
 }
 
+func (g *Guard) useStore(ctx context.Context) error {
+	if g.config.UseStore == nil {
+		return nil
+	}
+	return g.config.UseStore(ctx)
+}
+
 func (g *Guard) store(ctx context.Context) error {
+	if err := g.useStore(ctx); err != nil {
+		return err
+	}
 	for _, prefix := range g.prefixes {
 		if err := g.storeUnder(ctx, prefix); err != nil {
 			return fmt.Errorf("store the claim of shard %d: %w", g.config.Number, err)

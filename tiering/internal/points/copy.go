@@ -125,6 +125,9 @@ func (w *Writer) packOn(ctx context.Context, instance int32, req *tieringv1.Pack
 	if resp.GetStoreFailure() != "" && !storedAny {
 		return nil, errors.New(resp.GetStoreFailure())
 	}
+	if err := w.findPacks(ctx, resp); err != nil {
+		return nil, err
+	}
 	resp.StoreFailure = ""
 	return resp, nil
 }

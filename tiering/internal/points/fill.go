@@ -95,7 +95,7 @@ func (f *filler) startLogs(ctx context.Context, logs *errgroup.Group) {
 		defer f.turn.Release(1)
 		f.pieces = f.source.allPieces()
 	} else {
-		f.pieces = newPieceReader(f.Bucket, topicWindowBytes, *f.old)
+		f.pieces = newPieceReader(f.writersBucket(), topicWindowBytes, *f.old)
 	}
 	for number := range int32(len(f.old.Logs)) {
 		if f.slots.Acquire(ctx, 1) != nil {
@@ -116,7 +116,7 @@ func (f *filler) fillAll(ctx context.Context) error {
 		err = ctx.Err()
 	}
 	if d, ok := errors.AsType[*damage](err); ok {
-		c := newChecker(f.Bucket, f.Segments, true)
+		c := newChecker(f.writersBucket(), f.Segments, true)
 		c.bad[d.key] = d.cause
 		return fmt.Errorf("the recovery point of %s %w: %w; %s", stamp(f.source.point.Time), ErrDamaged, d, c.newestWhole(ctx, f.old.ID, time.Time{}))
 	}

@@ -31,7 +31,7 @@ func (h *Horizon) Needs(ctx context.Context, givenUp time.Time) bool {
 
 func (h *Horizon) look(ctx context.Context) {
 	h.lookedAt = h.Clock.Now()
-	oldest, err := h.Bucket.oldest(ctx)
+	oldest, err := h.writersBucket().oldest(ctx)
 	if err != nil || oldest.misdated || oldest.cut.Time().After(h.lookedAt) { // A misdated point may be of any age.
 		return
 	}

@@ -78,9 +78,9 @@ func (p *Previews) work(life context.Context, key, topic string, at time.Time, r
 // find returns the point from which a topic is restored. Without a time that is the last one of the topic that was deleted last, if
 // there is one: clients often create a topic of the same name again.
 func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Topic, error) {
-	p, skipped, err := e.Bucket.newest(ctx, at)
+	p, skipped, err := e.writersBucket().newest(ctx, at)
 	if p != nil && err == nil {
-		_, err = e.Bucket.Obey(ctx, p)
+		_, err = e.writersBucket().Obey(ctx, p)
 	}
 	if err != nil {
 		return nil, nil, err
@@ -105,7 +105,7 @@ func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Top
 			}
 		}
 	}
-	chosen, err := e.Bucket.chooseFor(ctx, name, at)
+	chosen, err := e.writersBucket().chooseFor(ctx, name, at)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -116,7 +116,7 @@ func (e *Env) find(ctx context.Context, name string, at time.Time) (*Point, *Top
 		return chosen, t, nil
 	}
 	// The atomic point is older than the topic.
-	chosen, _, err = e.Bucket.newest(ctx, at)
+	chosen, _, err = e.writersBucket().newest(ctx, at)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -135,7 +135,7 @@ func (e *Env) preview(ctx context.Context, name string, at time.Time) (report.To
 		Point: int64(p.ID), Time: p.Time, Doubt: p.atomicityFor(name).Doubt,
 		Replicas: t.Replicas, Configs: e.configsOf(p, t), LeaderEpoch: t.leaderEpoch(), Partitions: t.Offsets(),
 	}
-	err = newChecker(e.Bucket, e.Segments, false).check(ctx, p, t.ID)
+	err = newChecker(e.writersBucket(), e.Segments, false).check(ctx, p, t.ID)
 	if errors.Is(err, ErrDamaged) {
 		out.Damage = err.Error()
 		return out, nil

@@ -189,14 +189,15 @@ func (r *Restorer) open(ctx context.Context, id ID) (*reader, error) {
 	if known != nil {
 		return known, nil
 	}
-	p, err := r.Bucket.point(ctx, id)
+	bucket := r.writersBucket()
+	p, err := bucket.point(ctx, id)
 	if err == nil {
-		_, err = r.Bucket.Obey(ctx, p)
+		_, err = bucket.Obey(ctx, p)
 	}
 	if err != nil {
 		return nil, err
 	}
-	known = newReader(r.Bucket, r.Segments, p)
+	known = newReader(bucket, r.Segments, p)
 	r.update(func() { r.readers[id] = known })
 	return known, nil
 }

@@ -30,6 +30,9 @@ const firmStep = 1 << 20
 // IsFirm reports whether a claim is not tentative.
 func IsFirm(c remotelog.Claim) bool { return c.Number%firmStep == 0 }
 
+// IsRenewed reports whether a claim follows one that has reached the store.
+func IsRenewed(c remotelog.Claim) bool { return c.Number >= 2*firmStep }
+
 // FirmAfter returns the number of the firm claim that is some steps after a number.
 func FirmAfter(number, steps int64) int64 { return (number/firmStep + steps) * firmStep }
 

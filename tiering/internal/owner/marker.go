@@ -1,0 +1,73 @@
+package owner
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"path"
+
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
+)
+
+// MarkerKey is the key of the object by which instances recognize the cluster's store. It lies beside the claims, so that it needs no
+// other permissions. Its name says all, so that it is never overwritten.
+func (c Claims) MarkerKey(prefix, id string) string {
+	return path.Join(prefix, "owner", c.ClusterID, "store."+id)
+}
+
+// HasMarker reports whether the store has a marker under a prefix.
+func (c Claims) HasMarker(ctx context.Context, prefix, id string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	key := c.MarkerKey(prefix, id)
+	_, err := c.Store.Get(ctx, key, 0, 1)
+	if c.isMissing(ctx, key, err) {
+		return false, nil
+	}
+	return err == nil, err
+}
+
+// PutMarker writes a marker under the current prefix.
+func (c Claims) PutMarker(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	return c.Store.Put(ctx, c.MarkerKey(c.Prefix, id), []byte("Chancery recognizes its object store by this object. Do not delete it.\n"))
+}
+
+// DeleteMarker takes back a marker that the cluster has not recorded.
+func (c Claims) DeleteMarker(ctx context.Context, id string) error {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	errs := c.Store.Delete(ctx, []string{c.MarkerKey(c.Prefix, id)})
+	return cmp.Or(errs...)
+}
+
+// HasObjects reports whether the store has a claim, a segment or a recovery point of the cluster under one of the prefixes.
+func (c Claims) HasObjects(ctx context.Context, prefixes []string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+	defer cancel()
+	stopAtFirst := func(page []blob.Info) error {
+		if len(page) > 0 {
+			return errEnough
+		}
+		return nil
+	}
+	var refusal error
+	for _, prefix := range union(prefixes, c.Prefix) {
+		for _, folder := range []string{
+			path.Join(prefix, "owner", c.ClusterID) + "/", segmentobject.Root(prefix, c.ClusterID), path.Join(prefix, "recovery", c.ClusterID) + "/",
+		} {
+			switch err := c.Store.List(ctx, folder, stopAtFirst); {
+			case errors.Is(err, errEnough):
+				return true, nil
+			case objectstore.IsRefusal(err):
+				refusal = err
+			case err != nil:
+				return false, err
+			}
+		}
+	}
+	return false, refusal
+}

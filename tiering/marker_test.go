@@ -1,0 +1,137 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"testing/synctest"
+
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/recovery"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clustersettings"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/owner"
+)
+
+func (w *world) register(id int32) {
+	w.push(&metarecord.RegisterServiceRecord{Kind: int8(metadata.Tiering), ID: id, Epoch: w.image.Offset() + 1, IncarnationID: uuid.Random()})
+}
+
+// recordMarker does the controller's part.
+func (w *world) recordMarker(_ context.Context, m clustersettings.StoreMarker) error {
+	_, text := recovery.Parse(m.Request())
+	records, err := clustersettings.DecideStoreMarker(w.Image(), text)
+	if len(records) > 0 {
+		w.apply(records...)
+	}
+	return err
+}
+
+// restartWith gives the instance another setting of its store.
+func (w *world) restartWith(key, value string) {
+	w.s.config.Properties[key] = value
+	clear(w.s.guards)
+	w.s.recognition.last.Store(nil)
+	w.register(1)
+	must(w.t, errors.Join(w.s.closeStore(), w.s.open(w.t.Context())))
+}
+
+// otherStore returns a directory that does not look like a missing mount.
+func otherStore(t *testing.T) string {
+	dir := t.TempDir()
+	must(t, os.Mkdir(filepath.Join(dir, ".unfinished"), 0o755))
+	return dir
+}
+
+func TestAnotherStoreStaysEmptyUntilItIsTakenOver(t *testing.T) {
+	for name, upgraded := range map[string]bool{"with a marker": false, "after an upgrade": true} {
+		t.Run(name, func(t *testing.T) {
+			threeRemote(t, func(w *world) {
+				if upgraded {
+					w.push(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceSettings), ResourceName: "store", Name: "marker"})
+				}
+				ctx, dir := w.t.Context(), otherStore(t)
+				w.restartWith("rsm.config.dir.path", dir)
+				w.node.end = 55
+				w.rounds()
+				w.expectRead("in the wrong store", -1, errcode.NotCoordinator, at(13))
+				_, checkErr := w.s.Check(ctx, tieringclient.CheckOptions{ForgetMissing: true})
+				_, uploadErr := peers{s: w.s}.Upload(ctx, &tieringv1.UploadRequest{TopicId: tieredID[:]})
+				w.register(2)
+				_, takeOverErr := w.s.TakeOver(ctx)
+				for what, err := range map[string]error{
+					"the store's state": w.s.StoreUnavailable(), "fsck": checkErr, "an upload for another instance": uploadErr,
+					"the relay's sweep": w.s.mayDeleteRelayObjects(), "a take-over beside another instance": takeOverErr,
+				} {
+					if !errors.Is(err, owner.ErrWrongStore) {
+						t.Errorf("%s: got %v, want the wrong store", what, err)
+					}
+				}
+				if written, _ := filepath.Glob(dir + "/[a-z]*"); len(written) > 0 {
+					t.Errorf("the other store has %q, want nothing", written)
+				}
+
+				w.push(&metarecord.UnregisterServiceRecord{Kind: int8(metadata.Tiering), ID: 2, Epoch: w.image.Service(metadata.Tiering, 2).Epoch})
+				_, err := w.s.TakeOver(ctx)
+				w.rounds()
+				if err != nil || w.objects() != 6 {
+					t.Errorf("after a take-over: got %v and %d objects, want the 6 new ones", err, w.objects())
+				}
+			})
+		})
+	}
+}
+
+func TestAFormerPrefixMayBeDeleted(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.restartWith("rsm.config.prefix", "new")
+		w.round()
+		must(t, os.RemoveAll(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], "owner")))
+		w.restartWith("rsm.config.prefix", "new")
+		if err := w.s.recognizeStore(w.t.Context()); err != nil {
+			t.Errorf("got %v, want the cluster's store", err)
+		}
+	})
+}
+
+func TestOfTwoFirstMarkersOneCounts(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.stop()
+		w.s.recognition.record = func(ctx context.Context, m clustersettings.StoreMarker) error {
+			return errors.Join(w.recordMarker(ctx, clustersettings.StoreMarker{ID: "faster"}), w.recordMarker(ctx, m))
+		}
+		if err := w.s.useStore(t.Context()); !errors.Is(err, owner.ErrWrongStore) {
+			t.Errorf("got %v, want the wrong store", err)
+		}
+		if has, err := w.s.claims.HasObjects(t.Context(), nil); has || err != nil {
+			t.Errorf("got %t and %v, want an empty store", has, err)
+		}
+	})
+}
+
+func TestCopiesGoOnUnderAControllerThatRecordsNoMarker(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t)
+		defer w.stop()
+		w.s.recognition.record = func(context.Context, clustersettings.StoreMarker) error { return nil }
+		w.node.end = 35
+		w.round()
+		if w.objects() != 9 {
+			t.Errorf("got %d objects, want 9", w.objects())
+		}
+	})
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
