@@ -76,7 +76,7 @@ func TestGeneratedChartScopes(t *testing.T) {
 	for _, name := range configdef.BrokerNamePatterns() {
 		s := configdef.ScopeOf(name)
 		if s.Kind == configdef.ClusterScope {
-			text += fmt.Sprintf("%s: {cluster: true, services: [%s]}\n", name, s.Files)
+			text += fmt.Sprintf("%s: {setting: %s, services: [%s], readBy: [%s]}\n", name, configdef.SettingName(name), s.Files, s.ReadBy)
 		} else if s.Kind != "" && s.ReadBy != configdef.AllServices {
 			text += fmt.Sprintf("%s: {services: [%s]}\n", name, s.ReadBy)
 		}

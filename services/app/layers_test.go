@@ -73,7 +73,7 @@ var layers = []layer{
 		"the simulator plays services and has none"},
 	{[]string{"services/testkit"}, []string{"services/testkit", "services/app", "services/cli/playground", "services/kafka/configdef", "services/lib/config", "services/lib/vfs"},
 		"test clusters are put together by app"},
-	{[]string{"services/cli/playground"}, []string{"services/lib/mtls"}, "a playground knows its children as an operator does"},
+	{[]string{"services/cli/playground"}, []string{"services/lib/mtls", "services/kafka/configdef"}, "a playground knows its children as an operator does"},
 	{[]string{"services/cli/servers", "services/cli/recovery"}, slices.Concat([]string{"services/cli", "services/app"}, shared, services),
 		"commands that run or repair a service use what it exports"},
 	{[]string{"services/cli"}, append([]string{"services/admin", "services/testkit", "docs"}, shared...), "commands for a running cluster see it from outside"},

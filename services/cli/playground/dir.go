@@ -37,9 +37,7 @@ func checkQuorumStays(controller processPlan) error {
 	const key = "controller.quorum.voters"
 	// In a new playground both are missing, and the start reports any other error.
 	data, _ := os.ReadDir(controller.properties["metadata.log.dir"])
-	text, _ := os.ReadFile(controller.configPath())
-	_, voters, _ := strings.Cut(string(text), "\n"+key+"=")
-	voters, _, _ = strings.Cut(voters, "\n")
+	voters := controller.formerProperties()[key]
 	if len(data) == 0 || !strings.Contains(voters, ",") || voters == controller.properties[key] {
 		return nil
 	}

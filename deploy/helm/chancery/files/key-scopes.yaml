@@ -3,33 +3,33 @@ add.partitions.to.txn.retry.backoff.max.ms: {services: [storaged, coordinatord]}
 add.partitions.to.txn.retry.backoff.ms: {services: [storaged, coordinatord]}
 advertised.listeners: {services: [gateway, controllerd]}
 advertised.listeners.check.enable: {services: [gateway]}
-allow.everyone.if.no.acl.found: {cluster: true, services: [gateway]}
+allow.everyone.if.no.acl.found: {setting: allow.everyone.if.no.acl.found, services: [gateway], readBy: [gateway]}
 alter.log.dirs.replication.quota.window.num: {services: [storaged]}
 alter.log.dirs.replication.quota.window.size.seconds: {services: [storaged]}
-authorizer.class.name: {cluster: true, services: [gateway]}
-auto.create.topics.enable: {cluster: true, services: [gateway]}
-auto.leader.rebalance.enable: {cluster: true, services: [controllerd]}
-balancer.cooldown.ms: {cluster: true, services: [controllerd]}
-balancer.daily.bytes.per.node: {cluster: true, services: [controllerd]}
-balancer.disk.forecast.ms: {cluster: true, services: [controllerd]}
-balancer.disk.high.percent: {cluster: true, services: [controllerd]}
-balancer.disk.low.percent: {cluster: true, services: [controllerd]}
-balancer.imbalance.delay.ms: {cluster: true, services: [controllerd]}
-balancer.interval.ms: {cluster: true, services: [controllerd]}
-balancer.join.delay.ms: {cluster: true, services: [controllerd]}
-balancer.lost.directory.delay.ms: {cluster: true, services: [controllerd]}
-balancer.max.moves.per.node: {cluster: true, services: [controllerd]}
-balancer.min.imbalance.bytes: {cluster: true, services: [controllerd]}
-balancer.min.imbalance.bytes.per.second: {cluster: true, services: [controllerd]}
-balancer.mode: {cluster: true, services: [controllerd]}
+authorizer.class.name: {setting: authorizer.class.name, services: [gateway], readBy: [gateway]}
+auto.create.topics.enable: {setting: auto.create.topics.enable, services: [gateway], readBy: [gateway]}
+auto.leader.rebalance.enable: {setting: auto.leader.rebalance.enable, services: [controllerd], readBy: [controllerd]}
+balancer.cooldown.ms: {setting: balancer.cooldown.ms, services: [controllerd], readBy: [controllerd]}
+balancer.daily.bytes.per.node: {setting: balancer.daily.bytes.per.node, services: [controllerd], readBy: [controllerd]}
+balancer.disk.forecast.ms: {setting: balancer.disk.forecast.ms, services: [controllerd], readBy: [controllerd]}
+balancer.disk.high.percent: {setting: balancer.disk.high.percent, services: [controllerd], readBy: [controllerd]}
+balancer.disk.low.percent: {setting: balancer.disk.low.percent, services: [controllerd], readBy: [controllerd]}
+balancer.imbalance.delay.ms: {setting: balancer.imbalance.delay.ms, services: [controllerd], readBy: [controllerd]}
+balancer.interval.ms: {setting: balancer.interval.ms, services: [controllerd], readBy: [controllerd]}
+balancer.join.delay.ms: {setting: balancer.join.delay.ms, services: [controllerd], readBy: [controllerd]}
+balancer.lost.directory.delay.ms: {setting: balancer.lost.directory.delay.ms, services: [controllerd], readBy: [controllerd]}
+balancer.max.moves.per.node: {setting: balancer.max.moves.per.node, services: [controllerd], readBy: [controllerd]}
+balancer.min.imbalance.bytes: {setting: balancer.min.imbalance.bytes, services: [controllerd], readBy: [controllerd]}
+balancer.min.imbalance.bytes.per.second: {setting: balancer.min.imbalance.bytes.per.second, services: [controllerd], readBy: [controllerd]}
+balancer.mode: {setting: balancer.mode, services: [controllerd], readBy: [controllerd]}
 balancer.move.min.bytes.per.second: {services: [storaged]}
-balancer.rebuild.delay.ms: {cluster: true, services: [controllerd]}
-balancer.stall.timeout.ms: {cluster: true, services: [controllerd]}
+balancer.rebuild.delay.ms: {setting: balancer.rebuild.delay.ms, services: [controllerd], readBy: [controllerd]}
+balancer.stall.timeout.ms: {setting: balancer.stall.timeout.ms, services: [controllerd], readBy: [controllerd]}
 broker.session.timeout.ms: {services: [controllerd]}
-compression.gzip.level: {cluster: true, services: [storaged]}
-compression.lz4.level: {cluster: true, services: [storaged]}
-compression.type: {cluster: true, services: [storaged]}
-compression.zstd.level: {cluster: true, services: [storaged]}
+compression.gzip.level: {setting: compression.gzip.level, services: [storaged], readBy: [storaged]}
+compression.lz4.level: {setting: compression.lz4.level, services: [storaged], readBy: [storaged]}
+compression.type: {setting: compression.type, services: [storaged], readBy: [storaged]}
+compression.zstd.level: {setting: compression.zstd.level, services: [storaged], readBy: [storaged]}
 connection.authentication.timeout.ms: {services: [gateway, controllerd]}
 connection.failed.authentication.delay.ms: {services: [gateway, controllerd]}
 connection.max.age.ms: {services: [gateway]}
@@ -63,83 +63,83 @@ controller.listener.names: {services: [gateway, controllerd]}
 controller.quorum.election.timeout.ms: {services: [controllerd]}
 controller.quorum.listener: {services: [controllerd]}
 controller.quorum.voters: {services: [controllerd]}
-controller.quota.window.num: {cluster: true, services: [controllerd]}
-controller.quota.window.size.seconds: {cluster: true, services: [controllerd]}
+controller.quota.window.num: {setting: controller.quota.window.num, services: [controllerd], readBy: [controllerd]}
+controller.quota.window.size.seconds: {setting: controller.quota.window.size.seconds, services: [controllerd], readBy: [controllerd]}
 cordoned.log.dirs: {services: [storaged]}
-default.replication.factor: {cluster: true, services: [controllerd]}
+default.replication.factor: {setting: default.replication.factor, services: [controllerd], readBy: [controllerd]}
 delegation.token.expiry.check.interval.ms: {services: [controllerd]}
-delegation.token.expiry.time.ms: {cluster: true, services: [controllerd]}
-delegation.token.max.lifetime.ms: {cluster: true, services: [controllerd]}
+delegation.token.expiry.time.ms: {setting: delegation.token.expiry.time.ms, services: [controllerd], readBy: [controllerd]}
+delegation.token.max.lifetime.ms: {setting: delegation.token.max.lifetime.ms, services: [controllerd], readBy: [controllerd]}
 delegation.token.secret.key: {services: [gateway, controllerd]}
-delete.topic.enable: {cluster: true, services: [controllerd]}
-errors.deadletterqueue.auto.create.topics.enable: {cluster: true, services: [storaged]}
-errors.deadletterqueue.topic.name.prefix: {cluster: true, services: [storaged]}
+delete.topic.enable: {setting: delete.topic.enable, services: [controllerd], readBy: [controllerd]}
+errors.deadletterqueue.auto.create.topics.enable: {setting: errors.deadletterqueue.auto.create.topics.enable, services: [storaged], readBy: [storaged]}
+errors.deadletterqueue.topic.name.prefix: {setting: errors.deadletterqueue.topic.name.prefix, services: [storaged], readBy: [storaged]}
 fetch.file.passing.enable: {services: [storaged]}
 fetch.in.zone.enable: {services: [gateway]}
 fetch.max.bytes: {services: [gateway]}
 follower.fetch.last.tiered.offset.enable: {services: [storaged]}
 follower.replication.throttled.rate: {services: [storaged]}
-group.consumer.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.consumer.assignors: {cluster: true, services: [coordinatord]}
-group.consumer.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
-group.consumer.max.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.consumer.max.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
-group.consumer.max.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.consumer.max.size: {cluster: true, services: [coordinatord]}
-group.consumer.migration.policy: {cluster: true, services: [coordinatord]}
-group.consumer.min.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.consumer.min.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
-group.consumer.min.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.consumer.regex.refresh.interval.ms: {cluster: true, services: [coordinatord]}
-group.consumer.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.coordinator.rebalance.protocols: {cluster: true, services: [coordinatord]}
+group.consumer.assignment.interval.ms: {setting: group.consumer.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.assignors: {setting: group.consumer.assignors, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.heartbeat.interval.ms: {setting: group.consumer.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.max.assignment.interval.ms: {setting: group.consumer.max.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.max.heartbeat.interval.ms: {setting: group.consumer.max.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.max.session.timeout.ms: {setting: group.consumer.max.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.max.size: {setting: group.consumer.max.size, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.migration.policy: {setting: group.consumer.migration.policy, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.min.assignment.interval.ms: {setting: group.consumer.min.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.min.heartbeat.interval.ms: {setting: group.consumer.min.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.min.session.timeout.ms: {setting: group.consumer.min.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.regex.refresh.interval.ms: {setting: group.consumer.regex.refresh.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.consumer.session.timeout.ms: {setting: group.consumer.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.coordinator.rebalance.protocols: {setting: group.coordinator.rebalance.protocols, services: [coordinatord], readBy: [coordinatord]}
 group.coordinator.threads: {services: [coordinatord]}
-group.initial.rebalance.delay.ms: {cluster: true, services: [coordinatord]}
+group.initial.rebalance.delay.ms: {setting: group.initial.rebalance.delay.ms, services: [coordinatord], readBy: [coordinatord]}
 group.lag.history.interval.ms: {services: [coordinatord]}
 group.lag.history.max.series: {services: [coordinatord]}
 group.lag.metrics.max.series: {services: [coordinatord]}
-group.max.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.max.size: {cluster: true, services: [coordinatord]}
-group.min.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.share.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.share.delivery.count.limit: {cluster: true, services: [storaged]}
-group.share.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
+group.max.session.timeout.ms: {setting: group.max.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.max.size: {setting: group.max.size, services: [coordinatord], readBy: [coordinatord]}
+group.min.session.timeout.ms: {setting: group.min.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.share.assignment.interval.ms: {setting: group.share.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.share.delivery.count.limit: {setting: group.share.delivery.count.limit, services: [storaged], readBy: [storaged]}
+group.share.heartbeat.interval.ms: {setting: group.share.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
 group.share.initialize.retry.interval.ms: {services: [coordinatord]}
-group.share.max.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.share.max.delivery.count.limit: {cluster: true, services: [storaged]}
-group.share.max.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
-group.share.max.partition.max.record.locks: {cluster: true, services: [storaged]}
-group.share.max.record.lock.duration.ms: {cluster: true, services: [storaged]}
-group.share.max.retry.backoff.ms: {cluster: true, services: [storaged]}
-group.share.max.session.timeout.ms: {cluster: true, services: [coordinatord]}
+group.share.max.assignment.interval.ms: {setting: group.share.max.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.share.max.delivery.count.limit: {setting: group.share.max.delivery.count.limit, services: [storaged], readBy: [storaged]}
+group.share.max.heartbeat.interval.ms: {setting: group.share.max.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.share.max.partition.max.record.locks: {setting: group.share.max.partition.max.record.locks, services: [storaged], readBy: [storaged]}
+group.share.max.record.lock.duration.ms: {setting: group.share.max.record.lock.duration.ms, services: [storaged], readBy: [storaged]}
+group.share.max.retry.backoff.ms: {setting: group.share.max.retry.backoff.ms, services: [storaged], readBy: [storaged]}
+group.share.max.session.timeout.ms: {setting: group.share.max.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
 group.share.max.share.sessions: {services: [gateway]}
-group.share.max.size: {cluster: true, services: [coordinatord]}
-group.share.min.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.share.min.delivery.count.limit: {cluster: true, services: [storaged]}
-group.share.min.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
-group.share.min.partition.max.record.locks: {cluster: true, services: [storaged]}
-group.share.min.record.lock.duration.ms: {cluster: true, services: [storaged]}
-group.share.min.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.share.partition.max.record.locks: {cluster: true, services: [storaged]}
-group.share.record.lock.duration.ms: {cluster: true, services: [storaged]}
-group.share.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.streams.acceptable.recovery.lag: {cluster: true, services: [coordinatord]}
-group.streams.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.streams.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
-group.streams.initial.rebalance.delay.ms: {cluster: true, services: [coordinatord]}
-group.streams.max.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.streams.max.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
-group.streams.max.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.streams.max.size: {cluster: true, services: [coordinatord]}
-group.streams.max.standby.replicas: {cluster: true, services: [coordinatord]}
-group.streams.min.assignment.interval.ms: {cluster: true, services: [coordinatord]}
-group.streams.min.heartbeat.interval.ms: {cluster: true, services: [coordinatord]}
-group.streams.min.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.streams.min.task.offset.interval.ms: {cluster: true, services: [coordinatord]}
-group.streams.num.standby.replicas: {cluster: true, services: [coordinatord]}
-group.streams.rack.aware.assignment.tags: {cluster: true, services: [coordinatord]}
-group.streams.session.timeout.ms: {cluster: true, services: [coordinatord]}
-group.streams.task.offset.interval.ms: {cluster: true, services: [coordinatord]}
+group.share.max.size: {setting: group.share.max.size, services: [coordinatord], readBy: [coordinatord]}
+group.share.min.assignment.interval.ms: {setting: group.share.min.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.share.min.delivery.count.limit: {setting: group.share.min.delivery.count.limit, services: [storaged], readBy: [storaged]}
+group.share.min.heartbeat.interval.ms: {setting: group.share.min.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.share.min.partition.max.record.locks: {setting: group.share.min.partition.max.record.locks, services: [storaged], readBy: [storaged]}
+group.share.min.record.lock.duration.ms: {setting: group.share.min.record.lock.duration.ms, services: [storaged], readBy: [storaged]}
+group.share.min.session.timeout.ms: {setting: group.share.min.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.share.partition.max.record.locks: {setting: group.share.partition.max.record.locks, services: [storaged], readBy: [storaged]}
+group.share.record.lock.duration.ms: {setting: group.share.record.lock.duration.ms, services: [storaged], readBy: [storaged]}
+group.share.session.timeout.ms: {setting: group.share.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.acceptable.recovery.lag: {setting: group.streams.acceptable.recovery.lag, services: [coordinatord], readBy: [coordinatord]}
+group.streams.assignment.interval.ms: {setting: group.streams.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.heartbeat.interval.ms: {setting: group.streams.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.initial.rebalance.delay.ms: {setting: group.streams.initial.rebalance.delay.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.max.assignment.interval.ms: {setting: group.streams.max.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.max.heartbeat.interval.ms: {setting: group.streams.max.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.max.session.timeout.ms: {setting: group.streams.max.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.max.size: {setting: group.streams.max.size, services: [coordinatord], readBy: [coordinatord]}
+group.streams.max.standby.replicas: {setting: group.streams.max.standby.replicas, services: [coordinatord], readBy: [coordinatord]}
+group.streams.min.assignment.interval.ms: {setting: group.streams.min.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.min.heartbeat.interval.ms: {setting: group.streams.min.heartbeat.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.min.session.timeout.ms: {setting: group.streams.min.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.min.task.offset.interval.ms: {setting: group.streams.min.task.offset.interval.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.num.standby.replicas: {setting: group.streams.num.standby.replicas, services: [coordinatord], readBy: [coordinatord]}
+group.streams.rack.aware.assignment.tags: {setting: group.streams.rack.aware.assignment.tags, services: [coordinatord], readBy: [coordinatord]}
+group.streams.session.timeout.ms: {setting: group.streams.session.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+group.streams.task.offset.interval.ms: {setting: group.streams.task.offset.interval.ms, services: [coordinatord], readBy: [coordinatord]}
 java.security.auth.login.config: {services: [gateway, controllerd]}
 leader.imbalance.check.interval.seconds: {services: [controllerd]}
 leader.replication.throttled.rate: {services: [storaged]}
@@ -148,57 +148,57 @@ listeners: {services: [gateway, controllerd]}
 log.accepted.losses: {services: [storaged]}
 log.cleaner.backoff.ms: {services: [storaged]}
 log.cleaner.dedupe.buffer.size: {services: [storaged]}
-log.cleaner.delete.retention.ms: {cluster: true, services: [storaged]}
+log.cleaner.delete.retention.ms: {setting: log.cleaner.delete.retention.ms, services: [storaged], readBy: [storaged, mirroring]}
 log.cleaner.enable: {services: [storaged]}
 log.cleaner.io.buffer.load.factor: {services: [storaged]}
 log.cleaner.io.buffer.size: {services: [storaged]}
 log.cleaner.io.max.bytes.per.second: {services: [storaged]}
-log.cleaner.max.compaction.lag.ms: {cluster: true, services: [storaged]}
-log.cleaner.min.cleanable.ratio: {cluster: true, services: [storaged]}
-log.cleaner.min.compaction.lag.ms: {cluster: true, services: [storaged]}
+log.cleaner.max.compaction.lag.ms: {setting: log.cleaner.max.compaction.lag.ms, services: [storaged], readBy: [storaged]}
+log.cleaner.min.cleanable.ratio: {setting: log.cleaner.min.cleanable.ratio, services: [storaged], readBy: [storaged]}
+log.cleaner.min.compaction.lag.ms: {setting: log.cleaner.min.compaction.lag.ms, services: [storaged], readBy: [storaged]}
 log.cleaner.threads: {services: [storaged]}
-log.cleanup.policy: {cluster: true, services: [storaged]}
+log.cleanup.policy: {setting: log.cleanup.policy, services: [storaged], readBy: [storaged, tiering, mirroring]}
 log.dir: {services: [storaged]}
 log.dir.io.timeout.ms: {services: [storaged]}
 log.dir.min.free.bytes: {services: [storaged]}
 log.dirs: {services: [storaged]}
-log.flush.interval.messages: {cluster: true, services: [storaged]}
-log.flush.interval.ms: {cluster: true, services: [storaged]}
+log.flush.interval.messages: {setting: log.flush.interval.messages, services: [storaged], readBy: [storaged]}
+log.flush.interval.ms: {setting: log.flush.interval.ms, services: [storaged], readBy: [storaged]}
 log.flush.offset.checkpoint.interval.ms: {services: [storaged]}
 log.flush.scheduler.interval.ms: {services: [storaged]}
 log.flush.start.offset.checkpoint.interval.ms: {services: [storaged]}
-log.index.interval.bytes: {cluster: true, services: [storaged]}
-log.index.size.max.bytes: {cluster: true, services: [storaged]}
-log.local.retention.bytes: {cluster: true, services: [storaged]}
-log.local.retention.ms: {cluster: true, services: [storaged]}
-log.message.timestamp.after.max.ms: {cluster: true, services: [storaged]}
-log.message.timestamp.before.max.ms: {cluster: true, services: [storaged]}
-log.message.timestamp.type: {cluster: true, services: [storaged]}
-log.preallocate: {cluster: true, services: [storaged]}
+log.index.interval.bytes: {setting: log.index.interval.bytes, services: [storaged], readBy: [storaged]}
+log.index.size.max.bytes: {setting: log.index.size.max.bytes, services: [storaged], readBy: [storaged]}
+log.local.retention.bytes: {setting: log.local.retention.bytes, services: [storaged], readBy: [storaged, tiering]}
+log.local.retention.ms: {setting: log.local.retention.ms, services: [storaged], readBy: [storaged, tiering]}
+log.message.timestamp.after.max.ms: {setting: log.message.timestamp.after.max.ms, services: [storaged], readBy: [storaged]}
+log.message.timestamp.before.max.ms: {setting: log.message.timestamp.before.max.ms, services: [storaged], readBy: [storaged]}
+log.message.timestamp.type: {setting: log.message.timestamp.type, services: [storaged], readBy: [storaged]}
+log.preallocate: {setting: log.preallocate, services: [storaged], readBy: [storaged]}
 log.read.check.enable: {services: [storaged]}
-log.relay.enable: {cluster: true, services: [gateway]}
-log.remote.copy.lag.bytes: {cluster: true, services: [tiering]}
-log.remote.copy.lag.ms: {cluster: true, services: [tiering]}
-log.retention.bytes: {cluster: true, services: [storaged]}
+log.relay.enable: {setting: log.relay.enable, services: [gateway], readBy: [gateway]}
+log.remote.copy.lag.bytes: {setting: log.remote.copy.lag.bytes, services: [tiering], readBy: [storaged, tiering]}
+log.remote.copy.lag.ms: {setting: log.remote.copy.lag.ms, services: [tiering], readBy: [storaged, tiering]}
+log.retention.bytes: {setting: log.retention.bytes, services: [storaged], readBy: [storaged, tiering]}
 log.retention.check.interval.ms: {services: [storaged]}
-log.retention.hours: {cluster: true, services: [storaged]}
-log.retention.minutes: {cluster: true, services: [storaged]}
-log.retention.ms: {cluster: true, services: [storaged]}
-log.roll.hours: {cluster: true, services: [storaged]}
-log.roll.jitter.hours: {cluster: true, services: [storaged]}
-log.roll.jitter.ms: {cluster: true, services: [storaged]}
-log.roll.ms: {cluster: true, services: [storaged]}
+log.retention.hours: {setting: log.retention.ms, services: [storaged], readBy: [storaged, tiering]}
+log.retention.minutes: {setting: log.retention.ms, services: [storaged], readBy: [storaged, tiering]}
+log.retention.ms: {setting: log.retention.ms, services: [storaged], readBy: [storaged, tiering]}
+log.roll.hours: {setting: log.roll.ms, services: [storaged], readBy: [storaged]}
+log.roll.jitter.hours: {setting: log.roll.jitter.ms, services: [storaged], readBy: [storaged]}
+log.roll.jitter.ms: {setting: log.roll.jitter.ms, services: [storaged], readBy: [storaged]}
+log.roll.ms: {setting: log.roll.ms, services: [storaged], readBy: [storaged]}
 log.scrub.bytes.per.second: {services: [storaged]}
-log.segment.bytes: {cluster: true, services: [storaged]}
-log.segment.delete.delay.ms: {cluster: true, services: [storaged]}
+log.segment.bytes: {setting: log.segment.bytes, services: [storaged], readBy: [storaged]}
+log.segment.delete.delay.ms: {setting: log.segment.delete.delay.ms, services: [storaged], readBy: [storaged]}
 max.connection.creation.rate: {services: [gateway, controllerd]}
 max.connections: {services: [gateway, controllerd]}
 max.connections.per.ip: {services: [gateway, controllerd]}
 max.connections.per.ip.overrides: {services: [gateway, controllerd]}
-max.decompressed.message.bytes: {cluster: true, services: [storaged]}
+max.decompressed.message.bytes: {setting: max.decompressed.message.bytes, services: [storaged], readBy: [storaged]}
 max.incremental.fetch.session.cache.slots: {services: [gateway]}
 max.request.partition.size.limit: {services: [gateway]}
-message.max.bytes: {cluster: true, services: [storaged]}
+message.max.bytes: {setting: message.max.bytes, services: [storaged], readBy: [storaged, coordinatord]}
 metadata.log.dir: {services: [controllerd]}
 metadata.log.max.record.bytes.between.snapshots: {services: [controllerd]}
 metadata.log.max.snapshot.interval.ms: {services: [controllerd]}
@@ -208,7 +208,7 @@ metadata.max.retention.bytes: {services: [controllerd]}
 metadata.max.retention.ms: {services: [controllerd]}
 metrics.per.replica.enable: {services: [storaged]}
 min.incremental.fetch.session.eviction.ms: {services: [gateway]}
-min.insync.replicas: {cluster: true, services: [controllerd]}
+min.insync.replicas: {setting: min.insync.replicas, services: [controllerd], readBy: [storaged, controllerd]}
 mirroring.configs.interval.ms: {services: [mirroring]}
 mirroring.credentials.dir: {services: [mirroring]}
 mirroring.memory.bytes: {services: [mirroring]}
@@ -218,19 +218,19 @@ mirroring.promotion.quiet.ms: {services: [mirroring]}
 mirroring.promotion.watch.ms: {services: [mirroring]}
 mirroring.sync.interval.ms: {services: [mirroring]}
 node.ports: {services: [gateway]}
-num.partitions: {cluster: true, services: [controllerd]}
+num.partitions: {setting: num.partitions, services: [controllerd], readBy: [controllerd]}
 num.recovery.threads.per.data.dir: {services: [storaged]}
 num.replica.alter.log.dirs.threads: {services: [storaged]}
 num.replica.fetchers: {services: [storaged]}
-offset.metadata.max.bytes: {cluster: true, services: [coordinatord]}
+offset.metadata.max.bytes: {setting: offset.metadata.max.bytes, services: [coordinatord], readBy: [coordinatord]}
 offsets.commit.timeout.ms: {services: [coordinatord]}
 offsets.load.buffer.size: {services: [coordinatord]}
 offsets.retention.check.interval.ms: {services: [coordinatord]}
-offsets.retention.minutes: {cluster: true, services: [coordinatord]}
+offsets.retention.minutes: {setting: offsets.retention.minutes, services: [coordinatord], readBy: [coordinatord]}
 offsets.topic.compression.codec: {services: [coordinatord]}
-offsets.topic.num.partitions: {cluster: true, services: [gateway]}
-offsets.topic.replication.factor: {cluster: true, services: [gateway]}
-offsets.topic.segment.bytes: {cluster: true, services: [gateway]}
+offsets.topic.num.partitions: {setting: offsets.topic.num.partitions, services: [gateway], readBy: [gateway]}
+offsets.topic.replication.factor: {setting: offsets.topic.replication.factor, services: [gateway], readBy: [gateway]}
+offsets.topic.segment.bytes: {setting: offsets.topic.segment.bytes, services: [gateway], readBy: [gateway]}
 otlp.endpoint: {services: [gateway]}
 otlp.headers: {services: [gateway]}
 otlp.signals: {services: [gateway]}
@@ -238,24 +238,24 @@ otlp.ssl.keystore.location: {services: [gateway]}
 otlp.ssl.truststore.location: {services: [gateway]}
 principal.builder.class: {services: [gateway, controllerd]}
 producer.id.expiration.check.interval.ms: {services: [storaged]}
-producer.id.expiration.ms: {cluster: true, services: [storaged]}
+producer.id.expiration.ms: {setting: producer.id.expiration.ms, services: [storaged], readBy: [storaged, coordinatord]}
 queued.max.request.bytes: {services: [gateway]}
-quota.scope: {cluster: true, services: [gateway]}
+quota.scope: {setting: quota.scope, services: [gateway], readBy: [gateway]}
 quota.window.num: {services: [gateway, controllerd]}
 quota.window.size.seconds: {services: [gateway, controllerd]}
 record.validation: {services: [storaged]}
 recovery.points.enable: {services: [controllerd, tiering]}
-recovery.points.hold.max.ms: {cluster: true, services: [tiering]}
-recovery.points.interval.ms: {cluster: true, services: [tiering]}
+recovery.points.hold.max.ms: {setting: recovery.points.hold.max.ms, services: [tiering], readBy: [tiering]}
+recovery.points.interval.ms: {setting: recovery.points.interval.ms, services: [tiering], readBy: [tiering]}
 recovery.points.key.file: {services: [controllerd]}
-recovery.points.retention.ms: {cluster: true, services: [tiering]}
+recovery.points.retention.ms: {setting: recovery.points.retention.ms, services: [tiering], readBy: [tiering]}
 recovery.restore.at: {services: [controllerd]}
 recovery.restore.nodes: {services: [controllerd]}
 recovery.restore.partial: {services: [controllerd]}
 relay.linger.ms: {services: [tiering]}
 relay.memory.bytes: {services: [tiering]}
 relay.min.object.bytes: {services: [tiering]}
-relay.retention.ms: {cluster: true, services: [tiering]}
+relay.retention.ms: {setting: relay.retention.ms, services: [tiering], readBy: [tiering]}
 relay.timeout.ms: {services: [gateway, storaged, tiering]}
 remote.fetch.max.wait.ms: {services: [gateway]}
 remote.fetch.pacing.enable: {services: [gateway]}
@@ -295,9 +295,9 @@ replica.socket.timeout.ms: {services: [storaged]}
 replication.quota.window.num: {services: [storaged]}
 replication.quota.window.size.seconds: {services: [storaged]}
 request.timeout.ms: {services: [gateway, storaged, coordinatord, tiering]}
-rlmm.config.remote.log.metadata.topic.min.isr: {cluster: true, services: [tiering]}
-rlmm.config.remote.log.metadata.topic.num.partitions: {cluster: true, services: [tiering]}
-rlmm.config.remote.log.metadata.topic.replication.factor: {cluster: true, services: [tiering]}
+rlmm.config.remote.log.metadata.topic.min.isr: {setting: rlmm.config.remote.log.metadata.topic.min.isr, services: [tiering], readBy: [tiering]}
+rlmm.config.remote.log.metadata.topic.num.partitions: {setting: rlmm.config.remote.log.metadata.topic.num.partitions, services: [tiering], readBy: [tiering]}
+rlmm.config.remote.log.metadata.topic.replication.factor: {setting: rlmm.config.remote.log.metadata.topic.replication.factor, services: [tiering], readBy: [tiering]}
 rsm.config.*: {services: [controllerd, tiering]}
 sasl.enabled.mechanisms: {services: [gateway, controllerd]}
 sasl.jaas.config: {services: [gateway, controllerd]}
@@ -321,17 +321,17 @@ sasl.server.max.receive.size: {services: [gateway, controllerd]}
 schema.registry.advertised.listeners: {services: [gateway]}
 schema.registry.listener.names: {services: [gateway]}
 schema.registry.listeners: {services: [gateway]}
-schema.registry.producers.register: {cluster: true, services: [gateway]}
+schema.registry.producers.register: {setting: schema.registry.producers.register, services: [gateway], readBy: [gateway]}
 scram.bootstrap.users.file: {services: [controllerd]}
 share.coordinator.cold.partition.snapshot.interval.ms: {services: [coordinatord]}
 share.coordinator.load.buffer.size: {services: [coordinatord]}
 share.coordinator.snapshot.update.records.per.snapshot: {services: [coordinatord]}
 share.coordinator.state.topic.compression.codec: {services: [coordinatord]}
-share.coordinator.state.topic.min.isr: {cluster: true, services: [gateway]}
-share.coordinator.state.topic.num.partitions: {cluster: true, services: [gateway]}
+share.coordinator.state.topic.min.isr: {setting: share.coordinator.state.topic.min.isr, services: [gateway], readBy: [gateway]}
+share.coordinator.state.topic.num.partitions: {setting: share.coordinator.state.topic.num.partitions, services: [gateway], readBy: [gateway]}
 share.coordinator.state.topic.prune.interval.ms: {services: [coordinatord]}
-share.coordinator.state.topic.replication.factor: {cluster: true, services: [gateway]}
-share.coordinator.state.topic.segment.bytes: {cluster: true, services: [gateway]}
+share.coordinator.state.topic.replication.factor: {setting: share.coordinator.state.topic.replication.factor, services: [gateway], readBy: [gateway]}
+share.coordinator.state.topic.segment.bytes: {setting: share.coordinator.state.topic.segment.bytes, services: [gateway], readBy: [gateway]}
 share.coordinator.write.timeout.ms: {services: [coordinatord]}
 shutdown.delay.ms: {services: [gateway]}
 socket.receive.buffer.bytes: {services: [gateway, controllerd]}
@@ -360,14 +360,14 @@ trace.max.per.second: {services: [gateway]}
 trace.sample.ratio: {services: [gateway]}
 trace.slow.request.ms: {services: [gateway]}
 transaction.abort.timed.out.transaction.cleanup.interval.ms: {services: [storaged, coordinatord]}
-transaction.max.timeout.ms: {cluster: true, services: [coordinatord]}
-transaction.partition.verification.enable: {cluster: true, services: [storaged]}
+transaction.max.timeout.ms: {setting: transaction.max.timeout.ms, services: [coordinatord], readBy: [coordinatord]}
+transaction.partition.verification.enable: {setting: transaction.partition.verification.enable, services: [storaged], readBy: [storaged, coordinatord]}
 transaction.remove.expired.transaction.cleanup.interval.ms: {services: [coordinatord]}
 transaction.state.log.load.buffer.size: {services: [coordinatord]}
-transaction.state.log.min.isr: {cluster: true, services: [gateway]}
-transaction.state.log.num.partitions: {cluster: true, services: [gateway]}
-transaction.state.log.replication.factor: {cluster: true, services: [gateway]}
-transaction.state.log.segment.bytes: {cluster: true, services: [gateway]}
-transactional.id.expiration.ms: {cluster: true, services: [coordinatord]}
-unclean.leader.election.enable: {cluster: true, services: [controllerd]}
+transaction.state.log.min.isr: {setting: transaction.state.log.min.isr, services: [gateway], readBy: [gateway]}
+transaction.state.log.num.partitions: {setting: transaction.state.log.num.partitions, services: [gateway], readBy: [gateway]}
+transaction.state.log.replication.factor: {setting: transaction.state.log.replication.factor, services: [gateway], readBy: [gateway]}
+transaction.state.log.segment.bytes: {setting: transaction.state.log.segment.bytes, services: [gateway], readBy: [gateway]}
+transactional.id.expiration.ms: {setting: transactional.id.expiration.ms, services: [coordinatord], readBy: [coordinatord]}
+unclean.leader.election.enable: {setting: unclean.leader.election.enable, services: [controllerd], readBy: [controllerd, mirroring]}
 unclean.leader.election.interval.ms: {services: [controllerd]}

@@ -37,6 +37,9 @@ cluster.ssl.truststore.location: /etc/chancery/secrets/ca.pem
 {{- if $v.auth.enabled }}
 authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer
 super.users: {{ join ";" $v.auth.superUsers | quote }}
+{{- else if eq $s.name "gateway" }}
+  {{- /* A missing line would leave the cluster's authorizer on. */}}
+authorizer.class.name: ""
 {{- end }}
 
 {{- if eq $s.name "controller" }}
@@ -141,8 +144,8 @@ console.url: https://{{ $v.console.ingress.host }}{{ $v.console.ingress.path | d
 {{- end }}
 {{- end }}
 
-{{/* A service's final settings, as a JSON object of strings. */}}
-{{- define "chancery.settings" -}}
+{{/* A service's settings from the chart, config and its own section, as a JSON object of strings. */}}
+{{- define "chancery.ownSettings" -}}
 {{- $settings := dict -}}
 {{- range list (include "chancery.defaults" . | fromYaml) (first .).Values.config (last .).config -}}
   {{- range $key, $value := . -}}

@@ -1,0 +1,35 @@
+package playground
+
+import (
+	"log/slog"
+	"maps"
+	"testing"
+)
+
+func TestAStartWritesOutTheDefaultsThatTheClusterWouldNotTake(t *testing.T) {
+	c := Config{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Dir: t.TempDir(), BasePort: 1000}
+	defaults := map[string]string{"authorizer.class.name": "", "log.retention.ms": "604800000"}
+	for i, start := range []struct {
+		tenants   bool
+		set, want map[string]string
+	}{
+		{false, nil, nil},
+		{true, map[string]string{"log.retention.hours": "4320"}, map[string]string{"authorizer.class.name": standardAuthorizer}},
+		{false, nil, defaults},
+		{false, nil, defaults},
+		{true, map[string]string{"log.retention.hours": "4320"}, map[string]string{"authorizer.class.name": standardAuthorizer}},
+	} {
+		c.Tenants, c.Overrides = start.tenants, start.set
+		s, err := newSupervisor(c, slog.New(slog.DiscardHandler))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, child := range s.children {
+			got := child.plan.formerProperties()
+			maps.DeleteFunc(got, func(key, _ string) bool { return key != "authorizer.class.name" && key != "log.retention.ms" })
+			if !maps.Equal(got, start.want) {
+				t.Errorf("start %d of %s: got %v, want %v", i+1, child.plan.name, got, start.want)
+			}
+		}
+	}
+}
