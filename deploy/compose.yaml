@@ -10,7 +10,6 @@ x-service: &service
   depends_on: [controller]
 
 x-controllers: &controllers --set=controller.quorum.bootstrap.servers=controller:9090
-x-min-isr: &min-isr --set=min.insync.replicas=2
 
 services:
   controller:
@@ -21,23 +20,23 @@ services:
       - --set=grpc.listeners=controller:9090
       - --set=metadata.log.dir=/var/lib/chancery/metadata
       - --set=default.replication.factor=3
-      - *min-isr
+      - --set=min.insync.replicas=2
     volumes: ["controller:/var/lib/chancery"]
     depends_on: []
 
   storage-1:
     <<: *service
-    command: [storaged, *controllers, *min-isr, --set=node.id=1, "--set=grpc.listeners=storage-1:9090", --set=log.dirs=/var/lib/chancery/data]
+    command: [storaged, *controllers, --set=node.id=1, "--set=grpc.listeners=storage-1:9090", --set=log.dirs=/var/lib/chancery/data]
     volumes: ["storage-1:/var/lib/chancery"]
 
   storage-2:
     <<: *service
-    command: [storaged, *controllers, *min-isr, --set=node.id=2, "--set=grpc.listeners=storage-2:9090", --set=log.dirs=/var/lib/chancery/data]
+    command: [storaged, *controllers, --set=node.id=2, "--set=grpc.listeners=storage-2:9090", --set=log.dirs=/var/lib/chancery/data]
     volumes: ["storage-2:/var/lib/chancery"]
 
   storage-3:
     <<: *service
-    command: [storaged, *controllers, *min-isr, --set=node.id=3, "--set=grpc.listeners=storage-3:9090", --set=log.dirs=/var/lib/chancery/data]
+    command: [storaged, *controllers, --set=node.id=3, "--set=grpc.listeners=storage-3:9090", --set=log.dirs=/var/lib/chancery/data]
     volumes: ["storage-3:/var/lib/chancery"]
 
   coordinator:
@@ -50,7 +49,6 @@ services:
     command:
       - gateway
       - *controllers
-      - *min-isr
       - --set=listeners=HOST://gateway:9092,CONTAINERS://gateway:29092
       - --set=advertised.listeners=HOST://localhost:9092,CONTAINERS://gateway:29092
       # The published port is on the host's localhost, which the container cannot reach.
