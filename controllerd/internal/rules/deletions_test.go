@@ -173,3 +173,23 @@ func TestAnElectionUsesNothingFromAnEarlierOutage(t *testing.T) {
 		t.Errorf("got the report %+v at the leader epoch %d, want none", got, later.LeaderEpoch)
 	}
 }
+
+func TestAnElectionWaitsForNoNodeThatIsUnknownOrInService(t *testing.T) {
+	w := newWorld(t, nil)
+	w.up(1)
+	w.register(2, "")
+	for node, want := range map[int32]bool{1: false, 2: true, 3: false} {
+		if got := w.m.isStarting(node); got != want {
+			t.Errorf("node %d: got starting=%t, want %t", node, got, want)
+		}
+	}
+}
+
+func TestAnEmptyTenantCanGoWhereTopicsCannot(t *testing.T) {
+	w := newWorld(t, map[string]string{"delete.topic.enable": "false"})
+	w.limitedTenant(map[string]string{})
+	req, _ := tenant.Request("acme", tenant.Delete, nil)
+	if got := w.outcomeFor("", req); got != errcode.None {
+		t.Errorf("got %s, want no error", got.Name())
+	}
+}

@@ -57,6 +57,10 @@ func TestALargeRecordPausesItsTenantOnlyBesideABusyOne(t *testing.T) {
 			if paused := q.Try(Request{Tenant: "a", Bytes: 1}) == nil; paused != c.want {
 				t.Errorf("%s: got paused=%t, want %t", name, paused, c.want)
 			}
+			time.Sleep(3 * shortQueue)
+			if q.Try(Request{Tenant: "a", Bytes: 1}) == nil {
+				t.Errorf("%s: the pause goes on while the other is idle, want it to end", name)
+			}
 		})
 	}
 }

@@ -96,3 +96,13 @@ func TestACopyTakesNothingThatWasReadDuringAPurge(t *testing.T) {
 		t.Errorf("got %v and the end %d, want 1", err, m.future.LogEndOffset())
 	}
 }
+
+func TestACopyThatHasMissedAPurgeStartsAgain(t *testing.T) {
+	source, m := logOf(t, 0, 0, 0), moveInto(logOf(t, 0))
+	if err := source.Purges().Inherit(2); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := m.copy(source); err != nil || m.future.LogEndOffset() != 0 {
+		t.Errorf("got %v and the end %d, want an empty copy", err, m.future.LogEndOffset())
+	}
+}
