@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -195,11 +196,14 @@ type cluster struct {
 	node       *fakeNode
 	controller *fakeController
 	local      *transport.Local
+	clock      *clustertime.Clock
+	properties map[string]string
 }
 
 func newCluster(t *testing.T, partitions int32) *cluster {
 	c := &cluster{t: t, metadata: &fakeMetadata{image: metadata.Empty("c"), moved: make(chan struct{})},
 		controller: &fakeController{}, local: transport.NewLocal(transport.NewPool())}
+	c.properties = map[string]string{"group.initial.rebalance.delay.ms": "0"}
 	c.node = &fakeNode{image: c.metadata.Image, logs: map[int32]*fakeLog{}}
 	records := []metarecord.Record{
 		&metarecord.TopicRecord{Name: "a", TopicID: topicID},
@@ -236,7 +240,8 @@ func (c *cluster) start(id int32) *instance {
 		c.t.Fatal(err)
 	}
 	metrics := new(telemetry.Metrics)
-	s, err := New(Config{NodeID: id, Properties: map[string]string{"group.initial.rebalance.delay.ms": "0"}}, Deps{
+	s, err := New(Config{NodeID: id, Properties: c.properties}, Deps{
+		Clock:      c.clock,
 		Metadata:   c.metadata,
 		Nodes:      func(int32) (storage.Node, error) { return c.node, nil },
 		Controller: controller,
@@ -513,6 +518,25 @@ func TestFencedShardComesBackWhenItIsOursAgain(t *testing.T) {
 		synctest.Wait()
 		if code := one.commit(0, "g", 1); code != errcode.None {
 			t.Fatalf("commit: got %v, want None", code.Name())
+		}
+	})
+}
+
+func TestNoOffsetExpiresWhileTheTimeIsInDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.clock = clustertime.NewClock()
+		c.properties["offsets.retention.minutes"] = "1"
+		one := c.start(1)
+		c.metadata.push(t, own(0, 1, 1))
+		synctest.Wait()
+		one.commit(0, "g", 7)
+		for _, inDoubt := range []bool{true, false} {
+			c.clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: !inDoubt})
+			time.Sleep(21 * time.Minute)
+			if kept := one.fetch(0, "g") == 7; kept != inDoubt {
+				t.Errorf("inDoubt=%t: got kept=%t", inDoubt, kept)
+			}
 		}
 	})
 }

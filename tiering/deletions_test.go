@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -306,5 +307,36 @@ func TestAnOrphanOfATopicThatIsNotTieredStays(t *testing.T) {
 		w.configure("remote.storage.enable", "false")
 		w.expectCheck(repairAll, "map[orphan:1], 0 repaired")
 		w.wantObjects("after a repair", 10)
+	})
+}
+
+func (w *world) doubtTheTime(pause time.Duration) {
+	w.s.deps.Clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: true, Pause: pause})
+}
+
+func TestNoSegmentExpiresWhileTheTimeIsInDoubt(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.doubtTheTime(24 * time.Hour)
+		w.configure("retention.ms", "1")
+		w.rounds()
+		w.wantObjects("in doubt", 9)
+		if w.node.start != 0 {
+			w.t.Errorf("the log starts at %d, want 0", w.node.start)
+		}
+		w.doubtTheTime(0)
+		w.rounds()
+		w.wantObjects("afterwards", 0)
+	})
+}
+
+func TestAnOrphanStaysWhileTheTimeIsInDoubt(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.orphanAt(10)
+		w.doubtTheTime(time.Hour)
+		_, err := w.s.Check(w.t.Context(), repairAll)
+		must(w.t, err)
+		w.wantObjects("in doubt", 10)
+		w.doubtTheTime(0)
+		w.expectCheck(repairAll, "map[orphan:1], 1 repaired")
 	})
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"google.golang.org/grpc/mem"
+
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
@@ -16,6 +18,8 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/owner"
 )
 
@@ -84,6 +88,33 @@ func TestAnotherStoreStaysEmptyUntilItIsTakenOver(t *testing.T) {
 					t.Errorf("after a take-over: got %v and %d objects, want the 6 new ones", err, w.objects())
 				}
 			})
+		})
+	}
+}
+
+func TestTheRelayUploadsOnlyIntoTheClustersStore(t *testing.T) {
+	for name, c := range map[string]struct{ other, upgraded bool }{
+		"its store":                      {},
+		"another store":                  {other: true},
+		"its store after an upgrade":     {upgraded: true},
+		"another store after an upgrade": {other: true, upgraded: true},
+	} {
+		threeRemote(t, func(w *world) {
+			w.s.config.Rack = "a"
+			w.s.deps.LoadIn = func(context.Context, string, storage.RelayObject) error { return nil }
+			dir := w.s.config.Properties["rsm.config.dir.path"]
+			if c.other {
+				dir = otherStore(t)
+			}
+			w.restartWith("rsm.config.dir.path", dir)
+			if c.upgraded {
+				w.push(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceSettings), ResourceName: "store", Name: "marker"})
+				w.rounds()
+			}
+			_, err := relayService{w.s}.Upload(w.t.Context(), &storagerpc.RelayBytes{Payload: mem.BufferSlice{mem.SliceBuffer("records")}})
+			if refused := errors.Is(err, errNoRelay); refused != c.other || !refused && err != nil {
+				t.Errorf("%s: got %v, want refused=%t", name, err, c.other)
+			}
 		})
 	}
 }

@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
@@ -173,8 +174,11 @@ func newWorld(t *testing.T, properties ...string) *world {
 	for i := 0; i < len(properties); i += 2 {
 		config.Properties[properties[i]] = properties[i+1]
 	}
+	clock := clustertime.NewClock()
+	clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: true})
 	var err error
 	w.s, err = New(config, Deps{
+		Clock:    clock,
 		Metadata: w, Nodes: func(int32) (storage.Node, error) { return w.node, nil }, Logger: slog.New(slog.DiscardHandler),
 	})
 	if err != nil {

@@ -164,6 +164,10 @@ func TestDeletedTopicsAreCleaned(t *testing.T) {
 	} {
 		s := newShard(t)
 		s.do(initOp, "g", state{})
+		notice(s)
+		if got := machinetest.Reply[Reply](s.Player, s.Do(Count{})).Partitions; got != 1 {
+			t.Errorf("%s: %d share-partitions while the topic exists, want 1", name, got)
+		}
 		s.image = metadata.Empty("c")
 		notice(s)
 		if got := machinetest.Reply[Reply](s.Player, s.Do(Count{})).Partitions; got != 0 {

@@ -52,3 +52,15 @@ func TestAFullTenantAddsOnlyOffsetsToATransaction(t *testing.T) {
 		}
 	}
 }
+
+func TestNoIDExpiresWhileTheTimeIsInDoubt(t *testing.T) {
+	w := newWorld(t)
+	w.commitUnder("idle")
+	for _, inDoubt := range []bool{true, false} {
+		w.m.config.TimeInDoubt = func() bool { return inDoubt }
+		w.After(48 * time.Hour)
+		if kept := w.m.newest("idle") != nil; kept != inDoubt {
+			t.Errorf("inDoubt=%t: got kept=%t", inDoubt, kept)
+		}
+	}
+}

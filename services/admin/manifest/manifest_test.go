@@ -233,6 +233,23 @@ func TestRulesOnOtherTeamsResourcesStay(t *testing.T) {
 	}
 }
 
+func TestOnlyRulesOfManagedPrincipalsCanBePruned(t *testing.T) {
+	managed := selection{matches: matcher(ACL, []string{"shop", "cart-*"})}
+	for principal, want := range map[string]bool{"shop": true, "cart-eu": true, "shopper": false, "pay": false, "'User:*'": false} {
+		live, err := parse("acls: [{principal: " + principal + ", operations: read, topic: shop}]")
+		if err != nil {
+			t.Fatal(err)
+		}
+		rule := live.declared.of(ACL)[0]
+		if got := managed.has(rule); got != want {
+			t.Errorf("%s: got managed=%t, want %t", principal, got, want)
+		}
+		if new(selection).has(rule) {
+			t.Errorf("%s: files that name no principal manage its rule", principal)
+		}
+	}
+}
+
 func TestFilesThatManageOnlyTopicsLeaveRulesOnGroups(t *testing.T) {
 	m, _ := parse("manages: {topics: shop.*, acls: shop}")
 	live, _ := parse("acls: [{principal: shop, operations: read, group: billing, permission: deny}]")

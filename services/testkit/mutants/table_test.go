@@ -42,6 +42,13 @@ func mutants() []mutant {
 			life:  removals,
 		},
 		{
+			name:  "retention-ignores-doubt",
+			file:  keeper + "/keeper.go",
+			old:   "p.Env.TimeInDoubt()",
+			new:   "false",
+			tests: []selection{{"tiering", "InDoubt"}},
+		},
+		{
 			name:  "accepted-job-returns",
 			file:  "storaged/internal/sharewindow/acknowledge.go",
 			old:   "case t == Accept:",

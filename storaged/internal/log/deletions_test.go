@@ -165,3 +165,16 @@ func TestNoTombstoneGoesBeforeThePurgedOffsetIsSynced(t *testing.T) {
 		t.Errorf("got %d bytes, want all %d", len(got), len(want))
 	}
 }
+
+func TestOpeningALogForgetsOnlyExpiredProducers(t *testing.T) {
+	const expired, younger, inTransaction = 1, 2, 3
+	f := newFixture(t, t.TempDir(), func(o *Options) { o.ProducerIDExpiration = time.Minute })
+	now := f.clock.UnixMilli()
+	f.append(1, spec{pid: expired, timestamp: now}, spec{pid: younger, timestamp: now + 1}, spec{pid: inTransaction, timestamp: now, txn: true})
+	f.clock = f.clock.Add(time.Minute)
+	f.reopen(false)
+	defer f.Abandon()
+	if got := f.Producers().Active(); len(got) != 2 || got[0].ID == expired || got[1].ID == expired {
+		t.Errorf("got %+v, want the producers %d and %d", got, younger, inTransaction)
+	}
+}

@@ -1,11 +1,14 @@
 package mover
 
 import (
+	"errors"
 	"log/slog"
 	"testing"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/services/lib/vfs/vfstest"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -104,5 +107,33 @@ func TestACopyThatHasMissedAPurgeStartsAgain(t *testing.T) {
 	}
 	if _, err := m.copy(source); err != nil || m.future.LogEndOffset() != 0 {
 		t.Errorf("got %v and the end %d, want an empty copy", err, m.future.LogEndOffset())
+	}
+}
+
+// A copy without records may still know of a transaction whose marker is gone.
+func TestOnlyABlankCopyGoesOnBelowAPurge(t *testing.T) {
+	for name, c := range map[string]struct {
+		startAtOne func(*log.Log) error
+		end        int64
+	}{
+		"it is new": {func(l *log.Log) error { return l.TruncateFullyAndStartAt(1) }, 3},
+		"it starts behind the remote tier": {func(l *log.Log) error {
+			return l.StartLocallyAt(log.LocalStart{LocalStart: 1, Epochs: l.Epochs()})
+		}, 3},
+		"its records were deleted": {func(l *log.Log) error { return l.SetLogStartOffset(1) }, 1},
+	} {
+		source, m := logOf(t, 0), moveInto(logOf(t, 0))
+		m.set.config.Quota = ratelimit.NewQuota(1, time.Second)
+		if err := errors.Join(c.startAtOne(source), c.startAtOne(m.future)); err != nil {
+			t.Fatal(err)
+		}
+		appendBatch(t, source, 0)
+		appendBatch(t, source, 0)
+		if err := source.Purges().Inherit(2); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := m.copy(source); err != nil || m.future.LogEndOffset() != c.end {
+			t.Errorf("%s: got %v and the end %d, want %d", name, err, m.future.LogEndOffset(), c.end)
+		}
 	}
 }

@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
@@ -79,6 +80,8 @@ type cluster struct {
 	// charged says of each replica's directory whether it counts for its tenant.
 	charged sync.Map
 	tiering share.Tiering
+	// clock, if set, has the time for the nodes that start.
+	clock *clustertime.Clock
 }
 
 func newBenchCluster(b *testing.B, nodes int) *cluster {
@@ -121,6 +124,7 @@ func (c *cluster) start(id int32) *node.Node {
 		Epoch:      func() int64 { return c.epoch(id) },
 		Nodes:      func(to int32) (storage.Node, error) { return c.reach(id, to) },
 		Controller: c,
+		Clock:      c.clock,
 		Charge:     func(path string, charged bool) { c.charged.Store(path, charged) },
 		Tiering:    c.tiering,
 		FS:         c.disks[id],

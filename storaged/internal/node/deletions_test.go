@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -16,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
@@ -301,17 +304,23 @@ func TestAMoveKeepsItsSourceUntilTheCopyIsCompleteAndFlushed(t *testing.T) {
 }
 
 func TestAMoveThatCannotEndFailsNoDisk(t *testing.T) {
-	for name, damaged := range map[string]bool{"its topic is deleted": false, "its source is damaged": true} {
+	for name, x := range map[string]struct{ rolled, damaged bool }{
+		"its topic is deleted":          {rolled: true},
+		"an old segment is damaged":     {rolled: true, damaged: true},
+		"the active segment is damaged": {damaged: true},
+	} {
 		synctest.Test(t, func(t *testing.T) {
 			c := &rottingCluster{cluster: newCluster(t, 0, nil), t: t}
 			n, dirs := twoDirs(t, c.cluster, nil)
 			c.set(func() { c.refuseAssign = errcode.NotController })
 			c.id = c.topic("a", 1, 1)
 			c.write("a record")
-			c.roll(1)
+			if x.rolled {
+				c.roll(1)
+			}
 			from, to := where(t, n, "a", dirs)
 			c.dirs[1] = from
-			if damaged {
+			if x.damaged {
 				c.flip(1, 0, recordByte)
 			}
 			move(t, n, "a", to)
@@ -337,5 +346,152 @@ func TestAReplicaDoesNotSkipAGapInTheStore(t *testing.T) {
 		})
 		h.add(t, 2)
 		h.wantRange(2, 0, 10)
+	})
+}
+
+// A new leader's high watermark can be below what it has purged.
+func TestAFollowerBetweenTheHighWatermarkAndThePurgedOffset(t *testing.T) {
+	const inISR, inELR, outside = 2, 3, 4
+	for name, x := range map[string]struct {
+		follower    int32
+		purged      int64
+		startsAgain bool
+	}{
+		"in the ISR":           {inISR, 3, false},
+		"eligible to lead":     {inELR, 3, false},
+		"neither":              {outside, 3, true},
+		"at the purged offset": {outside, 2, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			c, topic := halfCommitted(t, map[string]string{"cleanup.policy": "compact"})
+			c.register(inELR)
+			c.register(outside)
+			change := metarecord.NewPartitionChange(topic, 0)
+			change.Replicas, change.EligibleLeaderReplicas = []int32{1, inISR, inELR, outside}, []int32{inELR}
+			c.commit(change)
+			r := c.node(1).Replicas().All()[0]
+			r.Do(func() {
+				if err := r.Log().Purges().Inherit(x.purged); err != nil {
+					t.Error(err)
+				}
+			})
+			req := fetchRequest(topic, 2)
+			req.ReplicaID, req.ReplicaEpoch = x.follower, c.epoch(x.follower)
+			req.Partitions[0].CurrentLeaderEpoch, req.Partitions[0].LastFetchedEpoch = r.View().LeaderEpoch, 0
+			res := fetch(t, c.node(1), req)
+			defer res.Records.Release()
+			startsAgain, served := res.Diverging != storage.NoDivergence, res.Records.Len() > 0
+			if startsAgain != x.startsAgain || served == x.startsAgain {
+				t.Errorf("%s: got %s, startsAgain=%t and served=%t, want startsAgain=%t", name, res.Error.Name(), startsAgain, served, x.startsAgain)
+			}
+		})
+	}
+}
+
+func TestAnAbortedMoveKeepsNoTombstone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		base := newCluster(t, 0, map[string]string{"replica.alter.log.dirs.io.max.bytes.per.second": "1000"})
+		n, dirs := twoDirs(t, base, nil)
+		c := compact(base, base.topic("a", 1, 1))
+		c.fill(tenthOfAMiB)
+		from, to := where(t, n, "a", dirs)
+		for _, dir := range []string{to, from} {
+			move(t, n, "a", dir)
+			c.put("erased", nil)
+			c.churn(5 * time.Second)
+			if _, kept := c.keys(1)["erased"]; kept != (dir == to) {
+				t.Errorf("moving=%t: got kept=%t", dir == to, kept)
+			}
+		}
+	})
+}
+
+func TestAnAbortedMoveFailsTheDirectoryThatCannotDeleteItsCopy(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0, nil)
+		n, dirs := twoDirs(t, c, vfstest.Faulty{FS: vfs.OS{}, Inject: func(op vfstest.Op, file string) error {
+			if op == vfstest.OpRename && strings.HasSuffix(file, "-future") {
+				return errors.New("the disk is broken")
+			}
+			return nil
+		}})
+		c.set(func() { c.refuseAssign = errcode.NotController })
+		c.write(c.topic("a", 1, 1), 1)
+		from, to := where(t, n, "a", dirs)
+		for want, dir := range []string{to, from} {
+			move(t, n, "a", dir)
+			pass(time.Second)
+			if got, in := c.failures(), described(t, n, "a"); got != want || in[from] != "present" {
+				t.Errorf("got %d failed directories and %v, want %d and the replica in %s", got, in, want, from)
+			}
+		}
+	})
+}
+
+func TestARebuiltReplicaLeavesItsFilesInTheFailedDirectory(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 0, nil)
+		n, dirs := twoDirs(t, c, nil)
+		c.dirs[2] = t.TempDir()
+		c.start(2)
+		t.Cleanup(func() { c.stop(2) })
+		topic := c.topic("a", 1, 1, 2)
+		c.write(topic, 1)
+		failed, other := where(t, n, "a", dirs)
+		n.Replicas().LogFailed(n.Replicas().All()[0].Dir(), errors.New("the disk is broken"))
+		eventually(t, "the directory to fail", func() bool { return c.failures() == 1 })
+		c.elect(topic, 2, 2)
+		c.assign(topic, 2)
+		c.assign(topic, 2, 1)
+		c.awaitISR(t, topic, 1, 2)
+		pass(2 * time.Minute)
+		for _, dir := range []string{failed, other} {
+			if data, err := os.ReadFile(filepath.Join(dir, "a-0", "00000000000000000000.log")); len(data) < tenthOfAMiB {
+				t.Errorf("got %d bytes and %v, want the record in %s", len(data), err, dir)
+			}
+		}
+	})
+}
+
+// restartInDoubt gives a node a time that nobody has confirmed.
+func (c *cluster) restartInDoubt(id int32) {
+	c.stop(id)
+	c.clock = clustertime.NewClock()
+	c.start(id)
+}
+
+func TestTombstonesAndProducersStayWhileTheTimeIsInDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		base := newCluster(t, 1, map[string]string{"producer.id.expiration.ms": "1000", "producer.id.expiration.check.interval.ms": "1000"})
+		base.restartInDoubt(1)
+		c := compact(base, base.topic("a", 1, 1))
+		produce(c.node(1), appendRequest(c.id, storage.AcksAll, producerBatch(7, 0, "value")))
+		c.put("erased", nil)
+		for _, inDoubt := range []bool{true, false} {
+			c.clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: !inDoubt})
+			c.churn(5 * time.Second)
+			_, tombstone := c.keys(1)["erased"]
+			if producer := len(c.logOf(1).Producers().Active()) == 1; tombstone != inDoubt || producer != inDoubt {
+				t.Errorf("inDoubt=%t: got tombstone=%t and producer=%t", inDoubt, tombstone, producer)
+			}
+		}
+	})
+}
+
+func TestUntieringKeepsSkippedHistoryWhileTheTimeIsInDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t, 5)
+		h.restartInDoubt(2)
+		h.add(t, 2)
+		h.elect(h.id, 2, 2)
+		h.assign(h.id, 2)
+		h.setTopic("a", map[string]string{"local.retention.ms": "570000"})
+		h.setTopic("a", untiered)
+		pass(time.Minute)
+		if got := h.logOf(2).LogStartOffset(); got != 0 {
+			t.Fatalf("the log starts at %d, want 0", got)
+		}
+		h.clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: true})
+		eventually(t, "the expired history to go", func() bool { return h.logOf(2).LogStartOffset() > 0 })
 	})
 }

@@ -26,6 +26,11 @@ func TestAReturningNodeDeletesOnlyWhatIsOnRecord(t *testing.T) {
 		return metadata.RemovalRecord(2, k, metadata.Stamp{LeaderEpoch: epoch, Offset: 1})
 	}
 	remove := func(c *cluster, topic uuid.UUID) { c.commit(&metarecord.RemoveTopicRecord{TopicID: topic}) }
+	recovery := func(c *cluster, topic uuid.UUID, state int8) {
+		r := metarecord.NewPartitionChange(topic, 0)
+		r.LeaderRecoveryState = state
+		c.commit(r)
+	}
 	for name, x := range map[string]struct {
 		// away happens in the node's absence. If the replica is then kept, release must make it go.
 		away, release func(*cluster, uuid.UUID)
@@ -49,6 +54,13 @@ func TestAReturningNodeDeletesOnlyWhatIsOnRecord(t *testing.T) {
 		"moved, but offline": {kept: true, release: func(c *cluster, topic uuid.UUID) { c.elect(topic, 1, 1) },
 			away: func(c *cluster, topic uuid.UUID) {
 				move(c, topic, metadata.NoLeader)
+				c.commit(removal(topic, 0, 1))
+			}},
+		"moved, but elected uncleanly": {kept: true, release: func(c *cluster, topic uuid.UUID) { recovery(c, topic, metarecord.Recovered) },
+			away: func(c *cluster, topic uuid.UUID) {
+				c.stop(1)
+				move(c, topic, 1)
+				recovery(c, topic, metarecord.Recovering)
 				c.commit(removal(topic, 0, 1))
 			}},
 		"newer than its removal": {kept: true, release: remove, away: func(c *cluster, topic uuid.UUID) {

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/backup"
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
@@ -62,6 +63,7 @@ func TestWhatKeepsAPointAndItsPack(t *testing.T) {
 		young, newest, restored, inherited bool
 		doubts                             []doubt
 		refusal                            error
+		clock                              *clustertime.Clock
 		point, pack                        bool
 	}{
 		"nothing":                       {},
@@ -71,6 +73,7 @@ func TestWhatKeepsAPointAndItsPack(t *testing.T) {
 		"the last atomic one for north": {doubts: []doubt{{north + "orders", "it has no leader"}}, point: true, pack: true},
 		"a restore":                     {restored: true, point: true, pack: true},
 		"the claim":                     {refusal: owner.ErrRefused, point: true, pack: true},
+		"the time is in doubt":          {clock: clustertime.NewClock(), point: true, pack: true},
 		"a later point needs its pack":  {inherited: true, pack: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -94,6 +97,7 @@ func TestWhatKeepsAPointAndItsPack(t *testing.T) {
 				records = append(records, configRecord(metadata.ResourceMirror, mirror.TopicResource(id), mirror.ValueKey, mirror.Encode(state)))
 			}
 			e, store := envOf(t, records...)
+			e.Clock = c.clock
 			e.Bucket.add(t, old)
 			store.Set(e.Bucket.root()+old.Metadata.Key, "old pack")
 			last := old
@@ -197,6 +201,7 @@ func TestWhatTheHorizonKeeps(t *testing.T) {
 	for name, c := range map[string]struct {
 		// These are ages. Without oldest there is no point.
 		givenUp, oldest    ID
+		clock              *clustertime.Clock
 		unlistable, needed bool
 	}{
 		"all points are younger":       {givenUp: 90 * minute, oldest: 80 * minute},
@@ -204,6 +209,7 @@ func TestWhatTheHorizonKeeps(t *testing.T) {
 		"a point is older":             {givenUp: 90 * minute, oldest: 100 * minute, needed: true},
 		"a point is hardly younger":    {givenUp: 90 * minute, oldest: 90*minute - 1000, needed: true},
 		"a point may still be written": {givenUp: 50 * minute, oldest: 10 * minute, needed: true},
+		"the time is in doubt":         {givenUp: 90 * minute, oldest: 80 * minute, clock: clustertime.NewClock(), needed: true},
 		"the listing fails":            {givenUp: 90 * minute, oldest: 80 * minute, unlistable: true, needed: true},
 	} {
 		e, store := envOf(t)
@@ -212,6 +218,7 @@ func TestWhatTheHorizonKeeps(t *testing.T) {
 			e.Bucket.add(t, Point{ID: now - c.oldest})
 		}
 		store.Deny = func(string, string) bool { return c.unlistable }
+		e.Clock = c.clock
 		h := &Horizon{Env: e}
 		if got := h.Needs(t.Context(), (now - c.givenUp).Time()); got != c.needed {
 			t.Errorf("%s: got needed=%t, want %t", name, got, c.needed)

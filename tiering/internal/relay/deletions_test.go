@@ -6,6 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -24,4 +25,22 @@ func TestOnlyTheOwnerDeletesOldObjects(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestOldObjectsStayWhileTheTimeIsInDoubt(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		name := key(prefix, storage.RelayObject{UnixSeconds: uint32(time.Now().Unix())})
+		w := &world{t: t, objects: map[string][]byte{name: nil}, requests: map[string]int{}}
+		deps := w.deps(w)
+		deps.Clock = clustertime.NewClock()
+		r := New(Config{Prefix: prefix, Linger: linger, Timeout: timeout, Retention: func() time.Duration { return retention }}, deps)
+		defer r.Close()
+		for _, inDoubt := range []bool{true, false} {
+			deps.Clock.Take(clustertime.Answer{Time: time.Now(), Confirmed: !inDoubt})
+			time.Sleep(2 * retention)
+			if kept := len(w.keys()) == 1; kept != inDoubt {
+				t.Errorf("inDoubt=%t: got kept=%t", inDoubt, kept)
+			}
+		}
+	})
 }

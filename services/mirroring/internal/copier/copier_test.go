@@ -432,6 +432,7 @@ func TestCompactionWhileBehind(t *testing.T) {
 		// While the link is away, the source loses the keys a and b. It then gets the keys in written.
 		written, config string
 		restarts        bool
+		sourceStart     int64
 		recopies        int
 		stop            string
 	}{
@@ -440,6 +441,8 @@ func TestCompactionWhileBehind(t *testing.T) {
 		"deleted, another instance": {written: "a", restarts: true, recopies: 1},
 		"deleted, protected":        {written: "a", config: "deletion.protection.enable=true", stop: "protected"},
 		"deleted, archive":          {written: "a", config: "cleanup.policy=delete", stop: "history"},
+		"compacted archive":         {written: "a", config: "retention.ms=-1", recopies: 1},
+		"with older records":        {written: "a", config: "retention.ms=-1", sourceStart: 1, stop: "history"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, 1, func(w *world) {
@@ -457,6 +460,7 @@ func TestCompactionWhileBehind(t *testing.T) {
 				l := w.source.logs[0]
 				w.do(func() {
 					w.source.down[0], l.batches, l.end = false, l.batches[1:], l.end+1
+					l.start = c.sourceStart
 					l.write(strings.Split(c.written, "")...)
 				})
 				if c.restarts {
