@@ -162,10 +162,7 @@ race-faults: s3-server ## one round of each fault, on processes that are built w
 		GORACE="atexit_sleep_ms=0 log_path=$$dir/race" CHANCERY_BINARY=$$dir/chancery $(GO_TEST) -count=1 -timeout 20m -run '^TestFaults$$' ./services/e2e; \
 		status=$$?; if cat $$dir/race.* 2>/dev/null; then exit 1; fi; exit $$status
 
-.PHONY: test-relay-faults test-minio
-test-relay-faults: build s3-server ## one round of each fault on relayed topics, with the relay's own faults in between
-	CHANCERY_E2E_RELAY_FAULTS=1 $(CLUSTER_TEST) -timeout 20m -run '^TestFaultsWithRelay$$' ./services/e2e
-
+.PHONY: test-minio
 MINIO_ADDRESS ?= 127.0.0.1:9900
 test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering, the relay and restores against MinIO, with both clients of S3; needs micromamba and curl
 	@dir=$$(mktemp -d) && mkdir -p $$dir/data/scratch || exit 1; \
@@ -188,7 +185,7 @@ test-links: build ## broken links between processes in network namespaces; needs
 
 long: ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
-		go test -count=1 -tags $(PURE_GO),install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|Killed|RollingRestart|EverythingRestarts)' ./services/e2e
+		go test -count=1 -tags $(PURE_GO),install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|RollingRestart|EverythingRestarts)' ./services/e2e
 	CHANCERY_E2E_WIDEST=1 go test -count=1 -timeout 60m -run '^TestTheWidest' ./services/e2e/wide
 
 platforms: ## code and tests must compile for macOS on arm64; the linters have the other checks of vet
@@ -216,7 +213,7 @@ sim: ## simulated clusters with faults, from many seeds
 
 ROUNDS ?= 100
 faults: s3-server ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md
-	CHANCERY_E2E_RELAY_FAULTS=1 CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults(WithRelay)?$$' ./services/e2e
+	CHANCERY_E2E_ROUNDS=$(ROUNDS) go test -count=1 -v -timeout 180m -run '^Test(Share)?Faults$$' ./services/e2e
 	go test -tags $(PURE_GO),links -count=1 -v -parallel 3 -timeout 90m ./services/e2e/reachability
 
 # The rehearsal upgrades from this release, and keeps its data below DISK.

@@ -32,21 +32,6 @@ func roundsOfFaults(t *testing.T) int {
 	return number(t, "CHANCERY_E2E_ROUNDS", 2)
 }
 
-// TestKilledGateways kills one gateway of two after the other: clients go on through the other one.
-func TestKilledGateways(t *testing.T) {
-	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: quickFencing})
-	l := startLoad(t, p, "killed-gateways")
-	for round := range roundsOfFaults(t) {
-		name := fmt.Sprintf("gateway-%d", round%2+1)
-		p.Kill(name)
-		l.awaitProgress("the kill of " + name)
-		p.Restart(name)
-		l.awaitProgress("the return of " + name)
-	}
-	l.finish(p.Bootstrap)
-}
-
 // TestLostDisks takes one of a storage node's two disks away: leaders on it move, the node goes on with the other, and everything is
 // there when the disk comes back. Meanwhile the replicas of another node move from disk to disk.
 func TestLostDisks(t *testing.T) {
@@ -118,64 +103,6 @@ func awaitDirs(t *testing.T, adm *kadm.Client, node int32, what string, met func
 		dirs, err := adm.DescribeBrokerLogDirs(ctx, node, nil)
 		return err == nil && met(dirs), err
 	})
-}
-
-// TestKilledController kills the active controller of three: the data path does not notice, and another one answers soon.
-func TestKilledController(t *testing.T) {
-	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{})
-	l := startLoad(t, p, "killed-controller")
-	for round := range roundsOfFaults(t) {
-		ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
-		name := fmt.Sprintf("controller-%d", activeController(ctx, t, p.Bootstrap)-controllerIDs)
-		p.Kill(name)
-		begin := time.Now()
-		topic := fmt.Sprintf("after-round-%d", round)
-		wait.Within(ctx, t, "a topic to be made", func() (bool, error) { return tryCreateTopic(ctx, l.adm, topic) })
-		t.Logf("round %d: a topic is made %s after the kill of %s", round, time.Since(begin).Round(time.Millisecond), name)
-		l.awaitProgress("the kill of " + name)
-		p.Restart(name)
-		cancel()
-	}
-	l.finish(p.Bootstrap)
-}
-
-// TestKilledCoordinators kills coordinators: groups move to the other one with all that was committed.
-func TestKilledCoordinators(t *testing.T) {
-	t.Parallel()
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: quickFencing})
-	l := startLoad(t, p, "killed-coordinators")
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Duration(roundsOfFaults(t))*recoveryTime)
-	defer cancel()
-	createTopics(ctx, t, l.adm, 1, 3, nil, "ledger")
-	for round := range roundsOfFaults(t) {
-		offsets := kadm.Offsets{}
-		offsets.AddOffset("ledger", 0, int64(round+1), -1)
-		for group := range 20 {
-			if err := l.adm.CommitAllOffsets(ctx, fmt.Sprintf("ledger-%d", group), offsets); err != nil {
-				t.Fatalf("commit: %v", err)
-			}
-		}
-		name := fmt.Sprintf("coordinator-%d", round%2+1)
-		p.Kill(name)
-		begin := time.Now()
-		for group := range 20 {
-			wait.Within(ctx, t, "the offsets of a group", func() (bool, error) {
-				got, err := l.adm.FetchOffsets(ctx, fmt.Sprintf("ledger-%d", group))
-				if err != nil {
-					return false, err
-				}
-				if o, ok := got.Lookup("ledger", 0); !ok || o.At != int64(round+1) {
-					t.Fatalf("round %d: group ledger-%d had committed %d and has %d", round, group, round+1, o.At)
-				}
-				return true, nil
-			})
-		}
-		t.Logf("round %d: all groups answer %s after the kill of %s", round, time.Since(begin).Round(time.Millisecond), name)
-		l.awaitProgress("the kill of " + name)
-		p.Restart(name)
-	}
-	l.finish(p.Bootstrap)
 }
 
 // TestEverythingRestarts stops the whole cluster's processes and starts them again with their data.

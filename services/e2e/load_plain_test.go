@@ -5,7 +5,6 @@ import (
 	"context"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -22,7 +21,7 @@ func (l *load) startPlain(ctx, workCtx context.Context, bootstrap []string) {
 	l.t.Helper()
 	l.plain = newHistory()
 	topic := l.topic + "-plain"
-	createTopics(ctx, l.t, l.adm, loadTopicPartitions, 3, map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}, topic)
+	createTopics(ctx, l.t, l.adm, loadTopicPartitions, 3, l.options.topicConfigs(), topic)
 	for i := range 2 {
 		s := source{topic: topic, producer: i, keys: 20}
 		l.plain.add(s)

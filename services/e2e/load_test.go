@@ -65,6 +65,16 @@ type loadOptions struct {
 	undisturbed bool
 	// zoned keeps each producer with the gateway of one zone, so that most of its leaders are in others.
 	zoned bool
+	// withoutRelay keeps the topics off the relay, whatever the cluster's default is.
+	withoutRelay bool
+}
+
+func (o loadOptions) topicConfigs() map[string]*string {
+	configs := map[string]*string{"min.insync.replicas": set("2")}
+	if o.withoutRelay {
+		configs["relay.enable"] = set("false")
+	}
+	return configs
 }
 
 // startLoad makes a topic with three replicas, of which two must be in sync, and starts the work on it.
@@ -73,11 +83,11 @@ func startLoad(t *testing.T, p *testkit.Playground, name string, options ...load
 	l := &load{t: t, adm: admin(t, p.Bootstrap), topic: name, group: name + "-readers", history: newHistory(), grouped: newHistory(), log: testkit.Logger(t)}
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
-	createTopics(ctx, t, l.adm, loadTopicPartitions, 3, map[string]*string{"min.insync.replicas": kadm.StringPtr("2")}, l.topic)
-
 	for _, o := range options {
 		l.options = o
 	}
+	createTopics(ctx, t, l.adm, loadTopicPartitions, 3, l.options.topicConfigs(), l.topic)
+
 	if l.options.perSecond == 0 {
 		l.options.perSecond = number(t, "CHANCERY_E2E_RATE", 400)
 	}

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -22,19 +23,22 @@ const (
 	smallDiskMB = 400
 	// aMoment is how long a fault lasts that nobody is to notice.
 	aMoment = time.Second
-	// longerFault is how long a controller is away from everybody: longer than sessions last.
-	longerFault = 5 * time.Second
+	// sessionTimeout is Kafka's default. With a shorter one, a busy machine fences nodes that no fault has struck.
+	sessionTimeout = 9 * time.Second
 )
 
 // rounds is a cluster on which one fault follows the other.
 type rounds struct {
 	t       *testing.T
-	p       *testkit.Playground
+	p       *relayCluster
 	network *testkit.Network
-	l       *load
+	adm     *kadm.Client
+	loads   []*load
 	random  *rand.Rand
 	// smallDisk is the node whose log directory has a file system of its own; empty where that cannot be had.
 	smallDisk string
+	// committed is the offset that the groups of killCoordinators have.
+	committed int64
 }
 
 // faultKind is a kind of fault. strike does it, waits until work goes on where it can, and takes it back.
@@ -49,6 +53,8 @@ func faultKinds() []faultKind {
 		{"storage node paused, fenced", (*rounds).pauseStorage},
 		{"storage node cut off, fenced", (*rounds).cutStorage},
 		{"controller killed", (*rounds).killController},
+		{"gateways killed", (*rounds).killGateways},
+		{"coordinators killed", (*rounds).killCoordinators},
 		{"log directory gone", (*rounds).loseDirectory},
 		{"storage node stopped", (*rounds).stopStorage},
 		{"controller paused", (*rounds).pauseController},
@@ -59,43 +65,151 @@ func faultKinds() []faultKind {
 	}
 }
 
-// TestFaults strikes a cluster under load with CHANCERY_E2E_ROUNDS faults, one after the other, on nodes that CHANCERY_E2E_SEED
-// chooses. In the end nothing that was acknowledged may be missing, and no reader may have gone back: FAULTS.md has the table.
+// TestFaults strikes a cluster under load with one fault after the other: first each of the relay's, and then CHANCERY_E2E_ROUNDS of
+// all kinds. CHANCERY_E2E_SEED chooses the nodes, and the version of the transactions. In the end nothing that was acknowledged may
+// be missing, and no reader may have gone back: FAULTS.md has the table.
 func TestFaults(t *testing.T) {
 	t.Parallel()
-	kinds := faultKinds()
-	count := number(t, "CHANCERY_E2E_ROUNDS", len(kinds))
+	seed := number(t, "CHANCERY_E2E_SEED", 1)
+	r := startRounds(t, seed)
+	version := transactionVersions()[fmt.Sprintf("version %d", 2-seed%2)]
+	w := startTransactions(t, r.p.Playground, append(version, kgo.ClientID("transactions,zone=b")))
+
+	// Clients must not notice the relay's faults: even producers without idempotence, with several requests in flight, have nothing
+	// doubled or reordered.
+	ofRelay := r.p.faultKinds()
+	r.addLoad("undisturbed", loadOptions{perSecond: 200, zoned: true, plain: true, tail: true, undisturbed: true})
+	r.strike(ofRelay, len(ofRelay))
+	w.awaitProgress("the relay's faults")
+	r.finishLoads()
+	if r.p.sum("gateway-", "chancery_gateway_relay_resent_bytes_total") == 0 {
+		t.Error("no leader has failed to resolve a reference")
+	}
+
+	r.p.Stop(impatientNode)
+	r.p.UnsetProperty(r.p.Process(impatientNode), "relay.timeout.ms")
+	r.p.Restart(impatientNode)
+	awaitInSync(t, r.adm, "ledger")
+	r.addLoad("relayed", loadOptions{perSecond: 100, zoned: true, plain: true, tail: true})
+	r.addLoad("direct", loadOptions{perSecond: 100, plain: true, tail: true, withoutRelay: true})
+	r.strike(slices.Concat(faultKinds(), ofRelay), number(t, "CHANCERY_E2E_ROUNDS", len(faultKinds())))
+	w.awaitProgress("all faults")
+	w.finish()
+	r.finishLoads()
+	r.p.awaitIdentical(r.adm, "ledger", "output")
+	r.p.awaitNoObjects()
+}
+
+// impatientNode at first gives up on nearly all references that it gets. The relay's other faults strike before a reference exists.
+const impatientNode = "storage-3"
+
+// startRounds starts a cluster that relays topics by default, with both clients of S3.
+func startRounds(t *testing.T, seed int) *rounds {
+	p := startRelayCluster(t, testkit.PlaygroundOptions{Properties: map[string]string{
+		"log.relay.enable": "true", "transaction.abort.timed.out.transaction.cleanup.interval.ms": "1000",
+		"broker.session.timeout.ms": fmt.Sprint(sessionTimeout.Milliseconds()), "broker.heartbeat.interval.ms": "1000",
+		"replica.lag.time.max.ms": "6000",
+	}})
+	p.Stop("tiering-2")
+	p.SetProperty(p.Process("tiering-2"), "remote.log.storage.manager.class.name", "minio")
+	p.Restart("tiering-2")
+	p.SetProperty(p.Process(impatientNode), "relay.timeout.ms", "1") // Intercept restarts the node.
+	r := &rounds{t: t, p: p, network: testkit.Intercept(t, p.Playground), random: rand.New(rand.NewPCG(uint64(seed), 0))}
+	r.mountSmallDisk("storage-3")
+	r.adm = admin(t, p.Bootstrap)
+	return r
+}
+
+func (r *rounds) addLoad(name string, options loadOptions) {
+	r.loads = append(r.loads, startLoad(r.t, r.p.Playground, name, options))
+	r.awaitInSync()
+}
+
+func (r *rounds) finishLoads() {
+	for _, l := range r.loads {
+		l.finish(r.p.Bootstrap)
+		r.p.awaitIdentical(l.adm, l.topic, l.topic+"-plain")
+	}
+	r.loads = nil
+}
+
+// strike goes through the kinds of fault in turn. Before and after each, the replicas are in sync and the relay works.
+func (r *rounds) strike(kinds []faultKind, count int) {
 	if testing.Short() {
 		count = 3
 	}
-	properties := map[string]string{"replica.lag.time.max.ms": "3000"}
-	for k, v := range quickFencing {
-		properties[k] = v
-	}
-	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{NoNodePorts: true, Properties: properties})
-	r := &rounds{t: t, p: p, network: testkit.Intercept(t, p)}
-	seed := number(t, "CHANCERY_E2E_SEED", 1)
-	r.random = rand.New(rand.NewPCG(uint64(seed), 0))
-	r.mountSmallDisk("storage-3")
-	r.l = startLoad(t, p, "faults", loadOptions{perSecond: 200, plain: true, tail: true})
-	awaitInSync(t, r.l.adm, r.l.topic)
-	struck, skipped := map[string]int{}, 0
+	r.p.awaitRelaying()
 	for round := range count {
-		kind := kinds[round%len(kinds)]
-		if kind.name == "disk full" && r.smallDisk == "" {
-			skipped++
-			continue
-		}
-		t.Logf("round %d: %s", round+1, kind.name)
+		kind, began := kinds[round%len(kinds)], time.Now()
+		r.t.Logf("round %d: %s", round+1, kind.name)
 		kind.strike(r)
-		awaitInSync(t, r.l.adm, r.l.topic)
-		struck[kind.name]++
+		r.awaitInSync()
+		r.p.awaitRelaying()
+		r.t.Logf("round %d took %s", round+1, time.Since(began).Round(time.Millisecond))
 	}
-	r.l.finish(p.Bootstrap)
-	for _, kind := range kinds {
-		t.Logf("%d rounds of: %s", struck[kind.name], kind.name)
+}
+
+func (r *rounds) awaitProgress(after string) {
+	for _, l := range r.loads {
+		l.awaitProgress(after)
 	}
-	t.Logf("%d rounds skipped", skipped)
+}
+
+func (r *rounds) awaitInSync() {
+	for _, l := range r.loads {
+		awaitInSync(r.t, r.adm, l.topic)
+	}
+}
+
+func (r *rounds) awaitNoLeader(node int32) {
+	for _, l := range r.loads {
+		awaitNoLeader(r.t, r.adm, l.topic, node)
+	}
+}
+
+// killGateways kills one gateway after the other: clients go on through the rest.
+func (r *rounds) killGateways() {
+	for i := range r.p.Bootstrap {
+		name := fmt.Sprintf("gateway-%d", i+1)
+		r.p.Kill(name)
+		r.awaitProgress("the kill of " + name)
+		r.p.Restart(name)
+		r.awaitProgress("the return of " + name)
+	}
+	r.adm = admin(r.t, r.p.Bootstrap) // The idle connections of the old one are dead.
+}
+
+// killCoordinators kills one coordinator after the other: groups move to the other one with all that was committed.
+func (r *rounds) killCoordinators() {
+	const groups = 20
+	topic := r.loads[0].topic
+	for _, name := range []string{"coordinator-1", "coordinator-2"} {
+		r.committed++
+		var offsets kadm.Offsets
+		offsets.AddOffset(topic, 0, r.committed, -1)
+		for group := range groups {
+			testkit.Must(r.t, r.adm.CommitAllOffsets(recoveryContext(r.t), fmt.Sprint("idle-", group), offsets))
+		}
+		r.p.Kill(name)
+		for group := range groups {
+			r.wantCommitted(fmt.Sprint("idle-", group), topic)
+		}
+		r.awaitProgress("the kill of " + name)
+		r.p.Restart(name)
+	}
+}
+
+// wantCommitted waits for a group's coordinator, whose first answer must be right.
+func (r *rounds) wantCommitted(group, topic string) {
+	ctx := recoveryContext(r.t)
+	var offsets kadm.OffsetResponses
+	wait.Within(ctx, r.t, "the offsets of "+group, func() (_ bool, err error) {
+		offsets, err = r.adm.FetchOffsets(ctx, group)
+		return err == nil, err
+	})
+	if got, ok := offsets.Lookup(topic, 0); !ok || got.At != r.committed {
+		r.t.Fatalf("group %s had committed %d and has %d", group, r.committed, got.At)
+	}
 }
 
 // node draws a storage node.
@@ -107,22 +221,22 @@ func (r *rounds) node() (id int32, name string) {
 func (r *rounds) killStorage() {
 	_, name := r.node()
 	r.p.Kill(name)
-	r.l.awaitProgress("the kill of " + name)
+	r.awaitProgress("the kill of " + name)
 	r.p.Restart(name)
 }
 
 func (r *rounds) stopStorage() {
 	_, name := r.node()
 	r.p.Stop(name)
-	r.l.awaitProgress("the stop of " + name)
+	r.awaitProgress("the stop of " + name)
 	r.p.Restart(name)
 }
 
 func (r *rounds) pauseStorage() {
 	id, name := r.node()
 	r.p.Pause(name)
-	awaitNoLeader(r.t, r.l.adm, r.l.topic, id)
-	r.l.awaitProgress("the pause of " + name)
+	r.awaitNoLeader(id)
+	r.awaitProgress("the pause of " + name)
 	r.p.Resume(name)
 }
 
@@ -131,14 +245,14 @@ func (r *rounds) pauseStorageBriefly() {
 	r.p.Pause(name)
 	r.hold(aMoment)
 	r.p.Resume(name)
-	r.l.awaitProgress("a moment's pause of " + name)
+	r.awaitProgress("a moment's pause of " + name)
 }
 
 func (r *rounds) cutStorage() {
 	id, name := r.node()
 	r.network.Cut(name)
-	awaitNoLeader(r.t, r.l.adm, r.l.topic, id)
-	r.l.awaitProgress("the cut of " + name)
+	r.awaitNoLeader(id)
+	r.awaitProgress("the cut of " + name)
 	r.network.Mend(name)
 }
 
@@ -147,14 +261,14 @@ func (r *rounds) cutStorageBriefly() {
 	r.network.Cut(name)
 	r.hold(aMoment)
 	r.network.Mend(name)
-	r.l.awaitProgress("a moment's cut of " + name)
+	r.awaitProgress("a moment's cut of " + name)
 }
 
 // loseDirectory has a node come back with an empty log directory: everything comes from the others.
 func (r *rounds) loseDirectory() {
 	id, name := r.node()
 	r.p.Kill(name)
-	awaitNoLeader(r.t, r.l.adm, r.l.topic, id)
+	r.awaitNoLeader(id)
 	data := filepath.Join(r.p.Dir(), name, "data")
 	remove := []string{data}
 	if name == r.smallDisk {
@@ -170,14 +284,14 @@ func (r *rounds) loseDirectory() {
 			r.t.Fatal(err)
 		}
 	}
-	r.l.awaitProgress("the loss of the log directory of " + name)
+	r.awaitProgress("the loss of the log directory of " + name)
 	r.p.Restart(name)
 }
 
 func (r *rounds) killController() {
 	name := r.activeController()
 	r.p.Kill(name)
-	r.l.awaitProgress("the kill of " + name)
+	r.awaitProgress("the kill of " + name)
 	r.awaitOtherController(name)
 	r.p.Restart(name)
 }
@@ -186,7 +300,7 @@ func (r *rounds) pauseController() {
 	name := r.activeController()
 	r.p.Pause(name)
 	r.awaitOtherController(name)
-	r.l.awaitProgress("the pause of " + name)
+	r.awaitProgress("the pause of " + name)
 	r.p.Resume(name)
 }
 
@@ -195,9 +309,9 @@ func (r *rounds) pauseController() {
 func (r *rounds) cutController() {
 	name := r.activeController()
 	r.network.Cut(name)
-	r.hold(longerFault)
+	r.hold(sessionTimeout + 2*aMoment)
 	r.network.Mend(name)
-	r.l.awaitProgress("the cut of " + name)
+	r.awaitProgress("the cut of " + name)
 }
 
 func (r *rounds) activeController() string {
@@ -211,7 +325,7 @@ func (r *rounds) awaitOtherController(than string) {
 	ctx, cancel := context.WithTimeout(r.t.Context(), recoveryTime)
 	defer cancel()
 	topic := fmt.Sprintf("made-without-%s-%d", than, time.Now().UnixNano())
-	wait.Within(ctx, r.t, "a topic to be made without "+than, func() (bool, error) { return tryCreateTopic(ctx, r.l.adm, topic) })
+	wait.Within(ctx, r.t, "a topic to be made without "+than, func() (bool, error) { return tryCreateTopic(ctx, r.adm, topic) })
 }
 
 // hold lets a fault last.
@@ -238,12 +352,16 @@ func (r *rounds) mountSmallDisk(name string) {
 // fillDisk leaves no room on a node's only log directory, and makes room again.
 func (r *rounds) fillDisk() {
 	name := r.smallDisk
+	if name == "" {
+		r.t.Log("skipped, because no node has a small disk")
+		return
+	}
 	filler := filepath.Join(r.p.Dir(), name, "data", "filler")
 	if err := fillUp(filler); err != nil {
 		r.t.Fatal(err)
 	}
 	awaitProbe(r.t, r.p.Process(name).Addresses["admin"]+"/readyz", "is full")
-	r.l.awaitProgress("the disk of " + name + " is full")
+	r.awaitProgress("the disk of " + name + " is full")
 	if err := os.Remove(filler); err != nil {
 		r.t.Fatal(err)
 	}

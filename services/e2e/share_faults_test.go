@@ -10,6 +10,9 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 )
 
+// longerFault outlasts the sessions of quickFencing.
+const longerFault = 5 * time.Second
+
 // TestShareFaults kills, pauses and cuts off every service in turn, and kills and freezes consumers, under a share group's load.
 // Fifteen rounds cover every kind; FAULTS.md has the table.
 func TestShareFaults(t *testing.T) {

@@ -103,7 +103,11 @@ func (n *Network) Mend(name string) { n.set(name, false) }
 func (n *Network) set(name string, cut bool) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.cut[name] = cut
+	if cut {
+		n.cut[name] = true
+	} else {
+		delete(n.cut, name)
+	}
 	n.changed.Broadcast()
 }
 
@@ -124,7 +128,10 @@ func (n *Network) listen(t testing.TB, name, target string) string {
 // serve proxies one connection.
 func (n *Network) serve(from net.Conn, name, target string) {
 	defer from.Close()
-	source := n.source(from)
+	// On a busy machine, finding the source can outlast a caller's patience, and each new attempt makes that worse. So traffic waits
+	// for it only while a process is cut off.
+	source := sync.OnceValue(func() string { return n.source(from) })
+	go source()
 	if !n.pass(source, name) {
 		return
 	}
@@ -159,13 +166,23 @@ func (g gate) Write(p []byte) (int, error) {
 }
 
 // pass waits until two processes can reach each other. It returns false once the network is closed.
-func (n *Network) pass(a, b string) bool {
+func (n *Network) pass(source func() string, target string) bool {
+	if n.isWhole() {
+		return n.life.Err() == nil
+	}
+	from := source()
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	for n.life.Err() == nil && (n.cut[a] || n.cut[b]) {
+	for n.life.Err() == nil && (n.cut[from] || n.cut[target]) {
 		n.changed.Wait()
 	}
 	return n.life.Err() == nil
+}
+
+func (n *Network) isWhole() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return len(n.cut) == 0
 }
 
 // owner returns the process that opened a connection; empty if it is not part of the playground.
