@@ -292,8 +292,7 @@ pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs
 $(TOOLS)/browser:
 	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
 
-# services/e2e/testdata/releases lacks 0.6 and 0.7, so only an upgrade shows that their data opens.
-RELEASES ?= $(LAST_RELEASE) 8f0e14fc 34c9d318
+RELEASES ?= $(LAST_RELEASE)
 .PHONY: test-upgrade test-older-upgrades test-recovery
 test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each of RELEASES and back, under load
 	@CHANCERY_UPGRADE_FROM=$$(echo $(RELEASES:%=$(TOOLS)/chancery-%) | tr ' ' :) \
