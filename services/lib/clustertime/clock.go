@@ -142,6 +142,9 @@ func (c *Clock) Weigh(median time.Time, confirmed bool) Answer {
 		next.reading, c.jump = heard, reading{}
 		next.pausedUntil = now.Add(max(min(ahead, maxPause), next.pausedUntil.Sub(now)))
 	}
+	if wentBack := confirmed && median.Sub(next.at(now)) < -Tolerance; wentBack { // The cluster may have started with a wrong time.
+		next.pausedUntil = now.Add(max(readingLife, next.pausedUntil.Sub(now)))
+	}
 	c.weighedAt = now
 	c.state.Store(&next)
 	return Answer{Time: next.at(now), Confirmed: next.confirmed && within(precision, median, next.at(now)), Pause: max(0, next.pausedUntil.Sub(now))}

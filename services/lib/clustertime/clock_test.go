@@ -2,6 +2,7 @@ package clustertime
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -30,11 +31,12 @@ type cluster struct {
 	t      *testing.T
 	tally  *Tally
 	member *Clock
+	hosts  map[int]string
 }
 
 func inCluster(t *testing.T, name string, test func(*cluster)) {
 	t.Run(name, func(t *testing.T) {
-		synctest.Test(t, func(t *testing.T) { test(&cluster{t, &Tally{Clock: NewClock()}, NewClock()}) })
+		synctest.Test(t, func(t *testing.T) { test(&cluster{t: t, tally: &Tally{Clock: NewClock()}, member: NewClock()}) })
 	})
 }
 
@@ -43,7 +45,7 @@ func (c *cluster) run(length time.Duration, ahead ...time.Duration) {
 	voters := []metadata.Member{metadata.StorageNode(0), metadata.StorageNode(1), metadata.StorageNode(2)}
 	for range length / Interval {
 		for i, a := range ahead {
-			c.member.Take(c.tally.Compare(voters, Report{metadata.StorageNode(int32(i)), "host", time.Now().Add(a)}))
+			c.member.Take(c.tally.Compare(voters, Report{metadata.StorageNode(int32(i)), c.hosts[i], time.Now().Add(a)}))
 		}
 		time.Sleep(Interval)
 	}
@@ -121,5 +123,27 @@ func TestAllClocks(t *testing.T) {
 		c.run(maxPause-time.Minute, year)
 		c.run(3*time.Minute, 0)
 		c.expect(0, false)
+	})
+}
+
+func TestAStartWithTheWrongTimeIsDoubtedOnceTheClockIsCorrected(t *testing.T) {
+	inCluster(t, "of one process", func(c *cluster) {
+		c.tally.SingleProcess, c.member = true, c.tally.Clock
+		c.run(Interval, year)
+		c.run(Interval, 0)
+		c.expect(year, true, report.WrongClock)
+		c.run(jumpPatience+readingLife, 0)
+		c.expect(0, false)
+	})
+}
+
+func TestAHostHasOneVote(t *testing.T) {
+	inCluster(t, "although it runs most processes", func(c *cluster) {
+		wrong := slices.Repeat([]report.DisagreementKind{report.WrongClock}, 3)
+		c.hosts = map[int]string{0: "a", 1: "b", 2: "b", 3: "a", 4: "a", 5: "c"}
+		c.run(time.Hour, year, 0, 0, year, year)
+		c.expect(0, true, wrong...)
+		c.run(Interval, year, 0, 0, year, year, 0)
+		c.expect(0, false, wrong...)
 	})
 }

@@ -76,15 +76,27 @@ func (t *Tally) Compare(voters []metadata.Member, reports ...Report) Answer {
 	return a
 }
 
-// median takes the earlier of two, by which less expires.
-func (t *Tally) median(now time.Time, voters []metadata.Member) (median time.Time, confirmed bool) {
-	shown := make([]time.Time, 0, len(t.heard))
-	for _, h := range t.heard {
-		shown = append(shown, h.at(now))
-	}
+// medianOf takes the earlier of two, by which less expires. It is decided if it does not rest on one clock alone.
+func medianOf(shown []time.Time) (median time.Time, decided bool) {
 	slices.SortFunc(shown, time.Time.Compare)
-	median = shown[(len(shown)-1)/2]
-	if len(shown) == 1 || len(shown) == 2 && !within(Tolerance, shown[0], shown[1]) {
+	return shown[(len(shown)-1)/2], len(shown) > 2 || len(shown) == 2 && within(Tolerance, shown[0], shown[1])
+}
+
+// median gives each host one vote, because its processes share a clock.
+func (t *Tally) median(now time.Time, voters []metadata.Member) (median time.Time, confirmed bool) {
+	byHost := map[string][]time.Time{}
+	for _, h := range t.heard {
+		byHost[h.host] = append(byHost[h.host], h.at(now))
+	}
+	var ofHosts []time.Time
+	for _, shown := range byHost {
+		median, confirmed = medianOf(shown)
+		ofHosts = append(ofHosts, median)
+	}
+	if len(ofHosts) > 1 {
+		median, confirmed = medianOf(ofHosts)
+	}
+	if !confirmed {
 		return median, false
 	}
 	agreeing := 0
