@@ -135,6 +135,7 @@ layers: ## which package may import which
 	$(STATIC) go test -count=1 -run '^TestLayers' ./services/app
 
 generated: $(TOOLS)/buf-$(BUF_VERSION) $(TOOLS)/protoc-gen-go $(TOOLS)/protoc-gen-go-grpc ## generated code must be what the contracts give
+	$< lint
 	@fresh=$$(mktemp -d) && trap 'rm -rf $$fresh' EXIT && $< generate -o $$fresh && \
 	for f in $$(cd $$fresh && find . -name '*.pb.go'); do \
 		cmp -s $$fresh/$$f $$f || { echo "$$f is not up to date, run make proto"; exit 1; }; \
