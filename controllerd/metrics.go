@@ -37,13 +37,14 @@ func (s *Server) collect(to *telemetry.Scrape) {
 	s.collectBalancer(to)
 	if s.Active() {
 		s.tenantLimits.Collect(to, state.Image)
-		collectDisagreements(to, state.Image)
+		s.collectDisagreements(to, state.Image)
 	}
 }
 
-func collectDisagreements(to *telemetry.Scrape, image *metadata.Image) {
-	for _, d := range clustersettings.Read(image).Disagreements() {
-		if d.Kind == report.Unread || d.Key == "" {
+func (s *Server) collectDisagreements(to *telemetry.Scrape, image *metadata.Image) {
+	cluster := clustersettings.Read(image)
+	for _, d := range append(cluster.Disagreements(), cluster.MissingKeys(s.deps.Clock.Now())...) {
+		if d.Kind == report.Unread || d.Kind == report.Overridden || d.Key == "" {
 			continue
 		}
 		if d.Key == "super.users" { // An admin port may be open to those who must not learn users' names.

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -139,11 +140,9 @@ func (d *declarer) readPointKey() {
 	if d.p.target != Controllerd {
 		return
 	}
-	id := "" // The next recovery point says what is wrong with the file.
-	if keys, err := backup.ReadKeys(d.p.node.String(clustersettings.PointKeyFile)); err == nil {
-		id = keys.ID()
-	}
-	d.file.Compared[clustersettings.PointKeyFile] = id
+	keys, _ := backup.ReadKeys(d.p.node.String(clustersettings.PointKeyFile)) // The next recovery point says what is wrong with the file.
+	d.file.PointKeys = keys.IDs()
+	d.file.Compared[clustersettings.PointKeyFile] = cmp.Or(d.file.PointKeys...)
 }
 
 func (d *declarer) logDisagreements() {

@@ -13,8 +13,8 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// steadyAfter is the number of session timeouts for which no process must have come or gone, before an upgraded cluster stores its
-// settings. A gateway or coordinator has no registration while it restarts, and its file may be the one that differs.
+// steadyAfter is the number of session timeouts for which no process must have come or gone, before the registered ones count as
+// all. A gateway or coordinator has no registration while it restarts, and its file may be the one that differs.
 const steadyAfter = 10
 
 // membership says when the cluster's settings are decided: after each change of the members, and once more when they are steady.
@@ -72,7 +72,9 @@ func (m *Manager) DeclareSettings(req *controllerv1.DeclareSettingsRequest) (Dec
 }
 
 func (m *Manager) settingRecords(cluster *clustersettings.Cluster) []metarecord.Record {
-	records, changes := cluster.Decide(!m.now.Before(m.membership.steadyAt), m.settings.ControllerID)
+	records, changes := cluster.Decide(clustersettings.Moment{
+		Now: m.now, Controller: m.settings.ControllerID, Epoch: m.epoch, Steady: !m.now.Before(m.membership.steadyAt),
+	})
 	for _, c := range changes {
 		m.logger.Info("the files have changed a setting of the cluster", "key", c.Name, "from", c.From, "to", c.To)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/configcheck"
@@ -36,7 +37,8 @@ func settings(_ context.Context, r request) (out report.Result[report.Setting], 
 }
 
 func disagreements(_ context.Context, r request) (out report.Result[report.Disagreement], _ error) {
-	out.Rows = clustersettings.Read(r.from.Image()).Disagreements()
+	cluster := clustersettings.Read(r.from.Image())
+	out.Rows = append(cluster.Disagreements(), cluster.MissingKeys(time.Now())...)
 	if !r.Access.Allows(acl.DescribeConfigs, acl.Cluster, acl.ClusterName) {
 		for i, d := range out.Rows {
 			out.Rows[i] = d.WithoutValues()

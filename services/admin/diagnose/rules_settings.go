@@ -53,8 +53,7 @@ func checkIgnoredConfigs(f *facts, c *findings) {
 var disagreementFindings = map[report.DisagreementKind]Finding{
 	report.Disputed: {
 		Severity: Critical, Check: "setting-disputed", Summary: "The processes apply different values of a cluster-wide setting",
-		Cause: "Their files have differed since the upgrade, so each process still follows its own. The shortest retention wins, " +
-			"and a gateway without an authorizer allows everything.",
+		Cause: "Their files have differed since the upgrade, so each process still follows its own, and the result depends on which does the work.",
 		Next: "Write the value that you want into the files of the named services, correct or remove it in the others, and restart those that you changed.",
 	},
 	report.Unprotected: {
@@ -90,6 +89,21 @@ var disagreementFindings = map[report.DisagreementKind]Finding{
 	report.Unread: {
 		Severity: Info, Check: "setting-unread", Summary: "A key is in the file of a service that does not read it",
 		Cause: "No process that reads the key has it.", Next: "Move the line, or remove it.",
+	},
+	report.Overridden: {
+		Severity: Info, Check: "setting-overridden", Summary: "A dynamic config overrides a file's min.insync.replicas",
+		Cause: "As in Kafka, a new cluster makes a dynamic config of the controller's value.",
+		Next:  "Change it with `chancery configs set cluster`.",
+	},
+	report.OlderRelease: {
+		Severity: Warning, Check: "setting-older-release", Summary: "A process may not apply the cluster's authorizer or retention",
+		Cause: "It has not sent its settings. A release before 0.9 follows only its own file.",
+		Next:  "Make sure that its file has the line, and upgrade it and the controllers.",
+	},
+	report.MissingKey: {
+		Severity: Warning, Check: "recovery-key-missing", Summary: "The controllers' key file cannot restore the older recovery points",
+		Cause: "Their key was replaced, and not kept behind the new one.",
+		Next:  "Add the former key as the second line of recovery.points.key.file, and keep it until those points have expired.",
 	},
 	report.Pending: {
 		Severity: Info, Check: "settings-pending", Summary: "The upgraded cluster has not stored its settings yet",

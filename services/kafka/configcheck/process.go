@@ -42,13 +42,14 @@ func (p Process) WhyNoEffect(key string) string {
 	return ""
 }
 
-// WhyElsewhere says which service's file a key belongs in; empty if this process's counts.
+// WhyElsewhere says which service's file a key belongs in; empty if this process's counts. The line of a process that acts on a
+// cluster-wide setting does, until the cluster has stored a value.
 func (p Process) WhyElsewhere(key string) string {
 	scope, runs := configdef.ScopeOf(key), configdef.ServicesOf(p.Service)
 	switch {
 	case key == "authorizer.class.name", key == "allow.everyone.if.no.acl.found" && p.runs("controllerd"):
 		return "" // Admin ports and controllers' listeners follow their own files.
-	case scope.Kind == configdef.ClusterScope && !scope.Files.Has(runs):
+	case scope.Kind == configdef.ClusterScope && !scope.ReadBy.Has(runs):
 		return "The cluster takes it from the files of " + scope.Files.String() + "."
 	case scope.Kind != "" && !scope.ReadBy.Has(runs):
 		return "It is read only by " + scope.ReadBy.String() + "."

@@ -22,7 +22,7 @@ func TestWhyElsewhere(t *testing.T) {
 	for _, c := range [][3]string{
 		{"storaged", "num.partitions", "The cluster takes it from the files of controllerd."},
 		{"storaged", "listener.name.a.ssl.keystore.location", "It is read only by gateway, controllerd."},
-		{"storaged", "log.retention.hours", ""}, {"storaged", "authorizer.class.name", ""}, {"all", "num.partitions", ""},
+		{"tiering", "log.retention.hours", ""}, {"storaged", "authorizer.class.name", ""}, {"all", "num.partitions", ""},
 	} {
 		if got := (Process{Service: c[0]}).WhyElsewhere(c[1]); got != c[2] {
 			t.Errorf("%s in %s: got %q, want %q", c[1], c[0], got, c[2])

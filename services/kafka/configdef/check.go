@@ -25,7 +25,7 @@ func (n *Node) CheckTopic(configs, existing map[string]string) error {
 			t.MinCompactionLagMs, t.MaxCompactionLagMs)
 	}
 	if !t.RemoteStorageEnable {
-		if strings.EqualFold(existing["remote.storage.enable"], "true") && !t.RemoteLogDeleteOnDisable {
+		if strings.EqualFold(trim(existing["remote.storage.enable"]), "true") && !t.RemoteLogDeleteOnDisable {
 			return errcode.InvalidConfig.Errorf("It is invalid to disable remote storage without deleting remote data. " +
 				"If you want to keep the remote data and turn to read only, please set `remote.storage.enable=true,remote.log.copy.disable=true`. " +
 				"If you want to disable remote storage and delete all remote data, please set `remote.storage.enable=false,remote.log.delete.on.disable=true`.")

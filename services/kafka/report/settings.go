@@ -80,6 +80,12 @@ const (
 	WrongClock DisagreementKind = "wrong-clock"
 	// TimeJumped means that most clocks have jumped ahead. Nothing is deleted by age until the other value.
 	TimeJumped DisagreementKind = "time-jumped"
+	// Overridden means that a dynamic config takes the place of a file's line.
+	Overridden DisagreementKind = "overridden"
+	// OlderRelease means that a process does not take the cluster's authorizer or retention.
+	OlderRelease DisagreementKind = "older-release"
+	// MissingKey means that a controller's key file cannot restore all recovery points.
+	MissingKey DisagreementKind = "missing-key"
 	// Pending means that an upgraded cluster has not stored its settings yet. It has neither a key nor a process.
 	Pending DisagreementKind = "pending"
 )
@@ -94,6 +100,8 @@ type Disagreement struct {
 	OtherValue string           `json:"other_value"`
 	// Service names those in whose files the key belongs.
 	Service string `json:"service,omitempty"`
+	// Source is a process whose file gives the cluster its value.
+	Source string `json:"source,omitempty"`
 }
 
 // WithoutValues returns the disagreement for those who may not see its values.
@@ -113,6 +121,9 @@ func (d Disagreement) Runbook() string {
 // String describes the disagreement.
 func (d Disagreement) String() string {
 	difference := fmt.Sprintf("%s has %s, but %s has %s", d.Process, cmp.Or(d.Value, "none"), d.Other, cmp.Or(d.OtherValue, "none"))
+	if d.Source != "" {
+		difference += " from " + d.Source
+	}
 	switch d.Kind {
 	case Undeclared:
 		return d.Process + " has not sent its settings"
@@ -122,7 +133,7 @@ func (d Disagreement) String() string {
 		return fmt.Sprintf("%s: it is in the file of %s, but belongs in the files of %s", d.Key, d.Process, d.Service)
 	case TimeJumped:
 		return fmt.Sprintf("%s: the time has jumped ahead and is now %s, so nothing is deleted by age until %s", d.Key, d.Value, d.OtherValue)
-	case Mismatch, WrongClock:
+	case Mismatch, WrongClock, Overridden, MissingKey:
 		return d.Key + ": " + difference
 	default:
 		return fmt.Sprintf("%s: %s; it belongs in the files of %s", d.Key, difference, d.Service)

@@ -71,18 +71,23 @@ func ReadKeys(path string) (keys Keys, _ error) {
 	return keys, nil
 }
 
-// ID identifies the key that seals, without revealing it.
-func (keys Keys) ID() string { return hex.EncodeToString(keys[0].id) }
+// IDs identify the keys, without revealing them.
+func (keys Keys) IDs() (ids []string) {
+	for _, k := range keys {
+		ids = append(ids, hex.EncodeToString(k.id))
+	}
+	return ids
+}
 
 // SealingWith returns the keys from the one with an id on. Without an id it returns all.
 func (keys Keys) SealingWith(id string) (Keys, error) {
-	for i := range keys {
-		if id == "" || keys[i:].ID() == id {
+	for i, own := range keys.IDs() {
+		if id == "" || own == id {
 			return keys[i:], nil
 		}
 	}
 	return nil, fmt.Errorf("recovery.points.key.file lacks the cluster's key %s, and begins with the key %s; expected the same file on all controllers",
-		id, keys.ID())
+		id, keys.IDs()[0])
 }
 
 // Seal compresses and encrypts a backup.

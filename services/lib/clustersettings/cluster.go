@@ -20,12 +20,16 @@ import (
 const (
 	// filesResource has each member's declaration.
 	filesResource = "files"
-	// sourcesResource has, for each setting, the File.Place of a process that named its value.
-	sourcesResource = "sources"
-	stateResource   = "state"
+	// originsResource has each setting's origin.
+	originsResource = "origins"
+	// formerKeysResource has the times at which keys for recovery points were replaced, by their ids.
+	formerKeysResource = "former-keys"
+	stateResource      = "state"
 
 	// foundedKey is set in a cluster that has stored its settings from its first start.
 	foundedKey = "founded"
+	// epochKey has the last controller epoch in which the settings were decided.
+	epochKey = "epoch"
 	// pointKeyKey has the id of the key that encrypts recovery points.
 	pointKeyKey = "recovery.points.key"
 )
@@ -47,6 +51,7 @@ type process struct {
 	// File is nil until the process has declared it, which releases before 0.9 never do.
 	*File
 	incarnation uuid.UUID
+	fenced      bool
 }
 
 // String names the process for people.
@@ -100,18 +105,18 @@ func (ps processes) agreeOn(s configdef.ClusterSetting) bool {
 }
 
 func registered(image metadata.Reader) (all processes) {
-	add := func(kind metadata.ServiceKind, id int32, incarnation uuid.UUID) {
-		all = append(all, process{Member: metadata.Member{Kind: kind, ID: id}, incarnation: incarnation})
+	add := func(kind metadata.ServiceKind, id int32, incarnation uuid.UUID, fenced bool) {
+		all = append(all, process{Member: metadata.Member{Kind: kind, ID: id}, incarnation: incarnation, fenced: fenced})
 	}
 	for _, c := range image.Controllers() {
-		add(metadata.Voter, c.ID, c.IncarnationID)
+		add(metadata.Voter, c.ID, c.IncarnationID, false)
 	}
 	for _, b := range image.Brokers() {
-		add(metadata.Storage, b.ID, b.IncarnationID)
+		add(metadata.Storage, b.ID, b.IncarnationID, b.Fenced)
 	}
 	for _, kind := range metadata.ServiceKinds() {
 		for _, s := range image.Services(kind) {
-			add(kind, s.ID, s.IncarnationID)
+			add(kind, s.ID, s.IncarnationID, s.Fenced)
 		}
 	}
 	return all
@@ -146,6 +151,14 @@ func (c *Cluster) line(s configdef.ClusterSetting) (configdef.Line, bool) {
 	return configdef.Line(line), ok
 }
 
+func (c *Cluster) origin(s configdef.ClusterSetting) (o origin) {
+	_ = json.Unmarshal([]byte(c.stored(originsResource)[s.Name]), &o) // A setting without a line has none.
+	return o
+}
+
+// configs returns what a process with an empty file applies.
+func (c *Cluster) configs() *configdef.Node { return metadata.Configs(c.image, configdef.NewNode(nil)) }
+
 func (c *Cluster) founded() bool { return c.stored(stateResource)[foundedKey] != "" }
 
 func record(resource, key string, value *string) metarecord.Record {
@@ -154,11 +167,6 @@ func record(resource, key string, value *string) metarecord.Record {
 
 // Founded returns the record that marks a new cluster.
 func Founded() metarecord.Record { return record(stateResource, foundedKey, new("true")) }
-
-// PointKey returns the id of the key for recovery points; empty if the cluster has stored none.
-func PointKey(image metadata.Reader) string {
-	return image.Config(metadata.ResourceSettings, stateResource)[pointKeyKey]
-}
 
 // Standing returns a member's registration, which is zero if it has none, and whether the image has this file for it.
 func Standing(image metadata.Reader, m metadata.Member, f File) (incarnation uuid.UUID, declared bool) {

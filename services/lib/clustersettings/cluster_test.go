@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/configcheck"
 	"chancery.example/chancery.git/services/kafka/configdef"
@@ -28,6 +29,7 @@ type world struct {
 	members map[string]metadata.Member
 	nodes   map[string]*configdef.Node
 	steady  bool
+	epoch   int32
 }
 
 func upgraded(t *testing.T) *world {
@@ -51,9 +53,9 @@ func (w *world) apply(records ...metarecord.Record) {
 
 func (w *world) decide() {
 	w.t.Helper()
-	records, _ := Read(w.image).Decide(w.steady, 1)
+	records, _ := Read(w.image).Decide(Moment{Now: time.Unix(0, 0), Controller: 1, Epoch: w.epoch, Steady: w.steady})
 	w.apply(records...)
-	if again, _ := Read(w.image).Decide(w.steady, 1); len(again) > 0 {
+	if again, _ := Read(w.image).Decide(Moment{Now: time.Unix(0, 0), Controller: 1, Epoch: w.epoch, Steady: w.steady}); len(again) > 0 {
 		w.t.Fatalf("a second decision wrote %+v, want nothing", again[0])
 	}
 }
@@ -103,6 +105,7 @@ func (w *world) start(name string, lines ...string) {
 	file := FileOf(p, "id")
 	if m.Kind == metadata.Voter {
 		file.Compared[PointKeyFile] = static[PointKeyFile]
+		file.PointKeys = []string{static[PointKeyFile]}
 	} else if m.Kind != metadata.Storage {
 		file.Place = name
 	}
@@ -339,6 +342,12 @@ func TestTheKeyOfPointsChangesOnAllControllersTogether(t *testing.T) {
 			t.Errorf("%s has the key %s: got %q for the cluster, want %s", step[0], step[1], got, step[2])
 		}
 	}
+	if got := Read(w.image).MissingKeys(time.Unix(86_400, 0)); len(got) != 2 || got[0].OtherValue != "a" {
+		t.Errorf("got %v, want both controllers to lack the key a", got)
+	}
+	if got := Read(w.image).MissingKeys(time.Unix(86_401, 0)); got != nil {
+		t.Errorf("after the points' retention: got %v, want nothing", got)
+	}
 }
 
 func TestAFormerRunCannotDeclare(t *testing.T) {
@@ -348,4 +357,62 @@ func TestAFormerRunCannotDeclare(t *testing.T) {
 	if _, err := Read(w.image).Declare(m, former, File{}); err == nil {
 		t.Error("got no error, want a refusal")
 	}
+}
+
+func TestARestartBesideAWrongFileChangesNothing(t *testing.T) {
+	w := founded(t)
+	w.start("gateway1", withACLs)
+	w.start("gateway2", "authorizer.class.name=", "allow.everyone.if.no.acl.found=true", "quota.scope=cluster")
+	isSecure := func() {
+		t.Helper()
+		w.applies(withACLs)
+		w.applies("allow.everyone.if.no.acl.found=false")
+	}
+	w.stop("gateway1")
+	isSecure()
+	w.applies("quota.scope=cluster")
+
+	w.steady = true // It seems to have been replaced.
+	w.decide()
+	w.applies("authorizer.class.name=")
+
+	w.start("gateway1", withACLs)
+	isSecure()
+	w.applies("quota.scope=broker")
+	w.reports(report.NotInForce, report.NotInForce, report.NotInForce)
+}
+
+func TestAReplacedGatewayCannotTurnTheAuthorizerOff(t *testing.T) {
+	w := founded(t)
+	w.start("gateway1")
+	w.start("gateway2", withACLs, "allow.everyone.if.no.acl.found=true")
+	w.stop("gateway1")
+	w.applies("allow.everyone.if.no.acl.found=true")
+	w.start("gateway1")
+	w.applies(withACLs)
+	w.applies("allow.everyone.if.no.acl.found=true")
+}
+
+func TestOnlyAWholeRollbackDiscardsTheValues(t *testing.T) {
+	w := founded(t)
+	w.start("storaged1", halfAYear)
+	w.start("gateway1")
+	w.epoch += 2
+	w.register("storaged1")
+	w.applies(halfAYear)
+	w.reports(report.OlderRelease)
+	w.register("gateway1")
+	w.epoch++
+	w.decide()
+	w.applies(halfAYear)
+	w.epoch += 2
+	w.decide()
+	w.applies("log.retention.hours=168", "gateway1")
+}
+
+func TestAnEditedMinISRIsReported(t *testing.T) {
+	w := founded(t)
+	w.apply(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "min.insync.replicas", Value: new("1")})
+	w.start("controllerd1", "min.insync.replicas=2")
+	w.reports(report.Overridden)
 }

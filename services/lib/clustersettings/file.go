@@ -26,6 +26,8 @@ type File struct {
 	Compared map[string]string `json:"compared,omitempty"`
 	// Keys are the names of its other keys that only some services read.
 	Keys []string `json:"keys,omitempty"`
+	// PointKeys are the ids of all of a controller's keys for recovery points.
+	PointKeys []string `json:"point_keys,omitempty"`
 }
 
 // FileOf returns what a process declares. Secrets become digests, which depend on the cluster's id.
@@ -37,8 +39,8 @@ func FileOf(p configcheck.Process, clusterID string) File {
 		}
 	}
 	if p.Service == "controllerd" && p.Node.IsSet("controller.listener.names") { // These are for its own listener.
-		delete(f.Lines, "authorizer.class.name")
-		delete(f.Lines, "allow.everyone.if.no.acl.found")
+		delete(f.Lines, authorizerClass)
+		delete(f.Lines, allowEveryone)
 	}
 	for _, key := range slices.Sorted(maps.Keys(p.Node.Layers(nil).Static)) {
 		scope := configdef.ScopeOf(key)

@@ -58,7 +58,8 @@ func (c *Cluster) isKept(s configdef.ClusterSetting, line configdef.Line) bool {
 // Disagreements returns where the files differ from the cluster, or from each other.
 func (c *Cluster) Disagreements() (all []report.Disagreement) {
 	for _, s := range configdef.ClusterSettings() {
-		if _, overridden := c.dynamic(s); overridden {
+		if value, overridden := c.dynamic(s); overridden {
+			all = append(all, c.overridden(s, value)...)
 			continue
 		}
 		if line, stored := c.line(s); stored {
@@ -95,6 +96,14 @@ func (c *Cluster) deviations(s configdef.ClusterSetting, line configdef.Line) (a
 		d.Process, d.Value = c.processes.of(s.Files)[0].String(), show(s, "")
 		all = append(all, d)
 	}
+	for _, p := range c.processes.of(s.ReadBy) {
+		if p.File == nil && !p.fenced && s.Weakens(line, "") {
+			d.Kind = report.OlderRelease
+			d.Process, d.Value = p.String(), "the value of its own file"
+			all = append(all, d)
+		}
+	}
+	d.Source = c.origin(s).Source
 	for _, p := range c.processes.naming(s) {
 		own := p.Lines[s.Name]
 		if s.Text(own) == s.Text(line) {
@@ -106,6 +115,18 @@ func (c *Cluster) deviations(s configdef.ClusterSetting, line configdef.Line) (a
 		}
 		d.Process, d.Value = p.String(), show(s, own)
 		all = append(all, d)
+	}
+	return all
+}
+
+// overridden reports files whose min.insync.replicas is in vain. Unlike the other dynamic configs, nobody needs to have set that one.
+func (c *Cluster) overridden(s configdef.ClusterSetting, dynamic string) (all []report.Disagreement) {
+	for _, p := range c.processes.naming(s) {
+		if own := s.Text(p.Lines[s.Name]); s.Name == "min.insync.replicas" && own != dynamic {
+			all = append(all, report.Disagreement{
+				Kind: report.Overridden, Key: s.Name, Process: p.String(), Value: own, Other: theCluster, OtherValue: dynamic,
+			})
+		}
 	}
 	return all
 }

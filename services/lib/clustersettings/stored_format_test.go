@@ -8,5 +8,6 @@ import (
 
 func TestStoredFormats(t *testing.T) {
 	golden.JSON[declaration]().Check(t, "declaration")
+	golden.JSON[origin]().Check(t, "origin")
 	golden.JSON[StoreMarker]().Check(t, "store-marker")
 }

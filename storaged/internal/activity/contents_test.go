@@ -26,7 +26,7 @@ func TestDigestsAreOfWhatACommittedReaderGets(t *testing.T) {
 		add(int64(3*i+2), recordbatch.MarkerBatch(7, 0, recordbatch.EndTxnMarker{Type: end}, 1))
 	}
 	row := report.ReplicaContents{NextOffset: 1}
-	err := addDigests(&row, data, []storage.AbortedTransaction{{ProducerID: 7, FirstOffset: 3}}, recordbatch.NewCodecs(), 1<<20)
+	err := addDigests(&row, data, []storage.AbortedTransaction{{ProducerID: 7, FirstOffset: 3}}, recordbatch.NewCodecs())
 	var offsets, tombstones []int64
 	for b := range slices.Chunk(row.Digests, report.DigestBytes) {
 		d := report.DigestOf(b)
