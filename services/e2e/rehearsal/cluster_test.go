@@ -46,8 +46,8 @@ type pod struct {
 
 func (p pod) String() string { return fmt.Sprintf("%s-%d", p.service, p.index) }
 
-// cluster does for the chart's workloads what Kubernetes would, with processes in place of pods.
-type cluster struct {
+// kubernetes does for the chart's workloads what Kubernetes would, with processes in place of pods.
+type kubernetes struct {
 	machine
 	store   *store
 	haproxy *process
@@ -65,8 +65,8 @@ type cluster struct {
 	crashes []error
 }
 
-func newCluster(t testing.TB, m machine) *cluster {
-	c := &cluster{machine: m, addresses: map[string]string{}, running: map[pod]*process{}, peaks: map[string]int64{}}
+func newKubernetes(t testing.TB, m machine) *kubernetes {
+	c := &kubernetes{machine: m, addresses: map[string]string{}, running: map[pod]*process{}, peaks: map[string]int64{}}
 	mustRun(t, exec.Command(testkit.Binary(t), "certs", "--dir", c.secret("")))
 	m.write(t, "etc/secrets/scram-users", "SCRAM-SHA-512=[name="+operator+",password="+password+"]\n")
 	m.write(t, "etc/secrets/console-secret", strings.Repeat(password, 3))
@@ -77,11 +77,11 @@ func newCluster(t testing.TB, m machine) *cluster {
 	return c
 }
 
-func (c *cluster) secret(name string) string { return filepath.Join(c.data, "etc/secrets", name) }
+func (c *kubernetes) secret(name string) string { return filepath.Join(c.data, "etc/secrets", name) }
 
-func (c *cluster) disks() string { return filepath.Join(c.data, "disks") }
+func (c *kubernetes) disks() string { return filepath.Join(c.data, "disks") }
 
-func (c *cluster) address(t testing.TB, host, port string) string {
+func (c *kubernetes) address(t testing.TB, host, port string) string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	key := net.JoinHostPort(host, port)
@@ -91,12 +91,12 @@ func (c *cluster) address(t testing.TB, host, port string) string {
 	return c.addresses[key]
 }
 
-func (c *cluster) adminURL(t testing.TB, p pod) string {
+func (c *kubernetes) adminURL(t testing.TB, p pod) string {
 	return "http://" + c.address(t, p.String(), adminPort)
 }
 
 // properties returns the chart's settings for a pod, with this machine's paths and addresses.
-func (c *cluster) properties(t testing.TB, p pod) string {
+func (c *kubernetes) properties(t testing.TB, p pod) string {
 	text := c.release[p.service].properties
 	if p == (pod{storage, linkedNode}) {
 		const key = "advertised.grpc.listeners="
@@ -122,7 +122,7 @@ func (c *cluster) properties(t testing.TB, p pod) string {
 }
 
 // command returns a pod's command, or one of its subcommands.
-func (c *cluster) command(t testing.TB, p pod, subcommand ...string) *exec.Cmd {
+func (c *kubernetes) command(t testing.TB, p pod, subcommand ...string) *exec.Cmd {
 	config := c.write(t, "etc/"+p.String()+".properties", c.properties(t, p))
 	args := slices.Concat([]string{p.service}, subcommand, []string{"--config", config})
 	cmd := exec.Command(c.release[p.service].binary, args...)
@@ -132,7 +132,7 @@ func (c *cluster) command(t testing.TB, p pod, subcommand ...string) *exec.Cmd {
 }
 
 // startPod returns when the pod is ready.
-func (c *cluster) startPod(t testing.TB, p pod) {
+func (c *kubernetes) startPod(t testing.TB, p pod) {
 	started := c.start(t, p.String(), c.command(t, p), nil)
 	c.mu.Lock()
 	c.running[p] = started
@@ -141,7 +141,7 @@ func (c *cluster) startPod(t testing.TB, p pod) {
 }
 
 // addPod starts another pod of a service, with the lowest free index.
-func (c *cluster) addPod(t testing.TB, service string) pod {
+func (c *kubernetes) addPod(t testing.TB, service string) pod {
 	added := pod{service, 0}
 	for slices.Contains(c.pods(service), added) {
 		added.index++
@@ -151,7 +151,7 @@ func (c *cluster) addPod(t testing.TB, service string) pod {
 }
 
 // remove returns a pod's process, which the caller must end.
-func (c *cluster) remove(p pod) *process {
+func (c *kubernetes) remove(p pod) *process {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	removed := c.running[p]
@@ -163,12 +163,12 @@ func (c *cluster) remove(p pod) *process {
 	return removed
 }
 
-func (c *cluster) stopPod(t testing.TB, p pod) { c.remove(p).stop(t, syscall.SIGTERM) }
+func (c *kubernetes) stopPod(t testing.TB, p pod) { c.remove(p).stop(t, syscall.SIGTERM) }
 
-func (c *cluster) services() []string { return slices.Sorted(maps.Keys(c.release)) }
+func (c *kubernetes) services() []string { return slices.Sorted(maps.Keys(c.release)) }
 
 // pods returns the running pods of some services.
-func (c *cluster) pods(services ...string) []pod {
+func (c *kubernetes) pods(services ...string) []pod {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	all := slices.SortedFunc(maps.Keys(c.running), func(a, b pod) int { return strings.Compare(a.String(), b.String()) })
@@ -176,7 +176,7 @@ func (c *cluster) pods(services ...string) []pod {
 }
 
 // install starts all pods of the release, and returns when clients reach them.
-func (c *cluster) install(t testing.TB) {
+func (c *kubernetes) install(t testing.TB) {
 	var pods []pod
 	for service, w := range c.release {
 		for index := range w.replicas {
@@ -188,7 +188,7 @@ func (c *cluster) install(t testing.TB) {
 }
 
 // roll replaces a service's pods one by one. A Deployment starts the new pod first, and a StatefulSet stops the old one first.
-func (c *cluster) roll(t testing.TB, service string) {
+func (c *kubernetes) roll(t testing.TB, service string) {
 	for _, p := range slices.Backward(c.pods(service)) {
 		if c.release[service].stateful {
 			c.stopPod(t, p)
@@ -200,12 +200,12 @@ func (c *cluster) roll(t testing.TB, service string) {
 	}
 }
 
-func (c *cluster) killAll(t testing.TB) {
+func (c *kubernetes) killAll(t testing.TB) {
 	together(t, c.pods(c.services()...), func(_ testing.TB, p pod) { c.remove(p).kill() })
 }
 
 // goroutines adds up those of a service's pods.
-func (c *cluster) goroutines(t testing.TB, service string) (sum int) {
+func (c *kubernetes) goroutines(t testing.TB, service string) (sum int) {
 	for _, p := range c.pods(service) {
 		page, err := call(http.MethodGet, c.adminURL(t, p)+"/metrics", nil)
 		testkit.Must(t, err)

@@ -31,9 +31,9 @@ backend gateways
 `
 
 // front returns the address at which HAProxy serves a port of the gateways.
-func (c *cluster) front(t testing.TB, port string) string { return c.address(t, "haproxy", port) }
+func (c *kubernetes) front(t testing.TB, port string) string { return c.address(t, "haproxy", port) }
 
-func (c *cluster) startHAProxy(t testing.TB) {
+func (c *kubernetes) startHAProxy(t testing.TB) {
 	config := fmt.Sprintf(haproxyDefaults, c.front(t, adminPort))
 	for index := range maxGateways {
 		name := pod{gateway, index}.String()
@@ -49,6 +49,6 @@ func (c *cluster) startHAProxy(t testing.TB) {
 	c.haproxy = c.start(t, "haproxy", exec.Command("haproxy", "-db", "-f", c.write(t, "haproxy.cfg", config)), nil)
 }
 
-func (c *cluster) awaitHAProxy(t testing.TB) {
+func (c *kubernetes) awaitHAProxy(t testing.TB) {
 	c.haproxy.awaitHealthy(t, "http://"+c.front(t, adminPort)+"/")
 }

@@ -28,7 +28,7 @@ type login struct {
 	file string
 }
 
-func (c *cluster) login(t testing.TB, user, port string) login {
+func (c *kubernetes) login(t testing.TB, user, port string) login {
 	l := login{user: user, bootstrap: c.front(t, port), caFile: c.secret("ca.pem")}
 	l.file = c.write(t, "logins/"+user+".properties", l.properties(""))
 	return l

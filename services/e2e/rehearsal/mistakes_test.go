@@ -22,7 +22,7 @@ func mistakes() []event {
 }
 
 // addOddPod starts a pod that differs from the others of its service.
-func (c *cluster) addOddPod(t testing.TB, service string, change func(*workload)) pod {
+func (c *kubernetes) addOddPod(t testing.TB, service string, change func(*workload)) pod {
 	usual := c.release[service]
 	defer func() { c.release[service] = usual }()
 	odd := usual

@@ -47,7 +47,7 @@ type rehearsal struct {
 	machine
 	t                 *testing.T
 	began             time.Time
-	cluster           *cluster
+	cluster           *kubernetes
 	operator          login
 	shop, bank, media tenant
 	disturbances      disturbances
@@ -69,7 +69,7 @@ func TestRehearsal(t *testing.T) {
 	testkit.Must(t, err)
 	r := &rehearsal{machine: machine{data: *dataFlag, logs: logs}, t: t, began: time.Now(), applications: map[string]application{}}
 	r.say("the logs are in %s", logs)
-	r.cluster = newCluster(t, r.machine)
+	r.cluster = newKubernetes(t, r.machine)
 	defer r.conclude()
 
 	if !r.step("the cluster and its tenants are set up", r.setUp) {
