@@ -50,7 +50,7 @@ func WithWrongClock(t testing.TB, program string, clock WrongClock) string {
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
 	path := filepath.Join(t.TempDir(), "chancery")
-	Must(t, os.WriteFile(path, code, 0o700))
+	Must(t, os.WriteFile(path, code, 0o700)) //nolint:gosec // It is a program.
 	return path
 }
 

@@ -26,7 +26,7 @@ func ignoredConfigs(_ context.Context, r request) (out report.Result[report.Igno
 }
 
 func settings(_ context.Context, r request) (out report.Result[report.Setting], _ error) {
-	if r.Viewer.Tenant != "" {
+	if r.Tenant != "" {
 		return out, r.needOperator()
 	}
 	if err := r.needCluster(acl.DescribeConfigs); err != nil {

@@ -13,8 +13,9 @@ import (
 )
 
 const (
-	// Interval is how often a process compares its clock, and MaxDelay how long that may take.
+	// Interval is how often a process compares its clock.
 	Interval = 2 * time.Second
+	// MaxDelay is how long that may take.
 	MaxDelay = 2 * time.Second
 	// precision is the least difference that the delays of a request and an answer cannot explain.
 	precision = 2*MaxDelay + time.Second
