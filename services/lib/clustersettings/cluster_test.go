@@ -393,21 +393,35 @@ func TestAReplacedGatewayCannotTurnTheAuthorizerOff(t *testing.T) {
 	w.applies("allow.everyone.if.no.acl.found=true")
 }
 
-func TestOnlyAWholeRollbackDiscardsTheValues(t *testing.T) {
+func TestARollbackKeepsOnlyTheValuesThatProtect(t *testing.T) {
+	for before, after := range map[configdef.Line]configdef.Line{halfAYear: halfAYear, "log.retention.hours=24": "log.retention.hours=168"} {
+		w := founded(t)
+		w.start("storaged1", string(before))
+		w.start("storaged2", string(before)) // It is down during the rollback, and so keeps its declaration.
+		w.start("gateway1", withACLs)
+		w.epoch += 2
+		w.register("storaged1")
+		w.applies(before)
+		w.register("gateway1")
+		w.epoch++
+		w.decide()
+		w.applies(before)
+
+		w.epoch += 2
+		w.decide()
+		w.start("storaged1")
+		w.start("gateway1")
+		w.applies(after, "storaged1")
+		w.applies(withACLs, "gateway1")
+	}
+}
+
+func TestAnOlderProcessIsReported(t *testing.T) {
 	w := founded(t)
 	w.start("storaged1", halfAYear)
 	w.start("gateway1")
-	w.epoch += 2
 	w.register("storaged1")
-	w.applies(halfAYear)
 	w.reports(report.OlderRelease)
-	w.register("gateway1")
-	w.epoch++
-	w.decide()
-	w.applies(halfAYear)
-	w.epoch += 2
-	w.decide()
-	w.applies("log.retention.hours=168", "gateway1")
 }
 
 func TestAnEditedMinISRIsReported(t *testing.T) {

@@ -44,10 +44,10 @@ func (c *Cluster) Decide(at Moment) (records []metarecord.Record, changes []Chan
 	if c.stored(stateResource)[epochKey] != epoch {
 		records = append(records, record(stateResource, epochKey, &epoch))
 	}
-	if c.wasRolledBack(at.Epoch) {
-		return append(Forget(c.image), records...), nil
-	}
 	records = slices.Concat(records, c.forgetDeparted(), c.decidePointKey(at))
+	if c.wasRolledBack(at.Epoch) {
+		return append(records, c.beginAgain()...), nil
+	}
 	mayAdopt := at.Steady && c.isComplete()
 	for _, s := range configdef.ClusterSettings() {
 		owners := c.processes.of(s.Files)
@@ -79,11 +79,22 @@ func (c *Cluster) Decide(at Moment) (records []metarecord.Record, changes []Chan
 	return records, changes
 }
 
-// wasRolledBack reports whether an older controller has been active, and all processes have restarted under it. They have then
-// followed their files, which may have changed, so the cluster begins again as an upgraded one.
+// wasRolledBack reports whether an older controller has been active, and most processes have restarted under it. One that was down
+// meanwhile still has its declaration.
 func (c *Cluster) wasRolledBack(epoch int32) bool {
 	last, err := strconv.Atoi(c.stored(stateResource)[epochKey])
-	return err == nil && last < int(epoch)-1 && len(c.processes.declared()) == 0 && len(c.image.Brokers()) > 0
+	return err == nil && last < int(epoch)-1 && 2*len(c.processes.declared()) < len(c.processes)
+}
+
+// beginAgain makes a cluster an upgraded one, because its files may have changed unseen. It keeps what a missing line never removes.
+func (c *Cluster) beginAgain() []metarecord.Record {
+	records := []metarecord.Record{record(stateResource, foundedKey, nil)}
+	for _, s := range configdef.ClusterSettings() {
+		if line, stored := c.line(s); stored && !s.Weakens(line, "") {
+			records = append(records, record(metadata.SettingLines, s.Name, nil), record(originsResource, s.Name, nil))
+		}
+	}
+	return records
 }
 
 // concerned returns the processes that a first value could affect: those that act on the setting, or name it.
