@@ -21,11 +21,16 @@ import (
 //
 // A partition that is named twice counts with its last offset, as in Kafka.
 
+// protectionPatience is how long a request waits to learn of a protection that has just been set.
+const protectionPatience = 2 * time.Second
+
 func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.DeleteRecordsRequest) (kmsg.Response, error) {
 	type result = *storagev1.DeleteRecordsPartitionResult
 	type deletion = leaderCall[int64, result]
 	var calls []deletion
 	seen := make(map[kafka.TopicPartition]int)
+	timeout := time.Duration(max(0, req.TimeoutMillis)) * time.Millisecond
+	h.catchUp(ctx, r, min(protectionPatience, timeout/2))
 	img := h.Image()
 	for _, t := range req.Topics {
 		for _, p := range t.Partitions {
@@ -44,7 +49,7 @@ func (h *Handlers) deleteRecords(ctx context.Context, r *Request, req *kmsg.Dele
 			calls = append(calls, call)
 		}
 	}
-	deadline := r.Arrived.Add(time.Duration(max(0, req.TimeoutMillis)) * time.Millisecond)
+	deadline := r.Arrived.Add(timeout)
 	callLeaders(ctx, h, r, calls, func(ctx context.Context, node storage.Node, offset int64, own []*deletion) ([]result, error) {
 		// The leader waits as long as the client does, which may be longer than a lookup.
 		ctx, cancel := context.WithDeadline(context.WithoutCancel(ctx), deadline.Add(forwardSlack))

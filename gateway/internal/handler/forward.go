@@ -73,6 +73,19 @@ func (h *Handlers) awaitReply(ctx context.Context, reply *commonv1.EnvelopeReply
 	}
 }
 
+// catchUp waits until the image has what was acknowledged through any gateway, but goes on without a controller.
+func (h *Handlers) catchUp(ctx context.Context, r *Request, patience time.Duration) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	began := h.Now()
+	// Older controllers know this request too. It asks for nothing, and the reply has the metadata offset.
+	q := &kmsg.ListPartitionReassignmentsRequest{Topics: []kmsg.ListPartitionReassignmentsRequestTopic{}}
+	if reply, err := h.Controller.Handle(ctx, &commonv1.Envelope{ApiKey: int32(q.Key()), Body: q.AppendTo(nil), Trusted: true}); err == nil {
+		h.awaitReply(ctx, reply)
+	}
+	r.Waited += h.Now().Sub(began)
+}
+
 // forwardCode is what a client is told when the controller gave no response. NOT_CONTROLLER would make it look for another
 // controller, which it cannot find.
 func forwardCode(err error) errcode.Code {

@@ -221,6 +221,7 @@ func newLookUpCluster(leaders map[string][]int32) *lookUpCluster {
 		moved: make(chan struct{}),
 		nodes: map[int32]*lookUpNode{1: {id: 1}, 2: {id: 2}},
 	}
+	c.controller = func(*commonv1.Envelope) (*commonv1.EnvelopeReply, error) { return nil, errcode.NotController.Err() }
 	c.handlers = New(Config{RequestTimeout: 30 * time.Second}, Deps{Controller: c, Coordinator: coordinators{c}, Gateway: inbound.Gateway{
 		Pacer: pacer.New(configdef.NewNode(nil), time.Now),
 		Image: c.current,
