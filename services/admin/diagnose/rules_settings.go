@@ -54,7 +54,7 @@ var disagreementFindings = map[report.DisagreementKind]Finding{
 	report.Disputed: {
 		Severity: Critical, Check: "setting-disputed", Summary: "The processes apply different values of a cluster-wide setting",
 		Cause: "Their files have differed since the upgrade, so each process still follows its own, and the result depends on which does the work.",
-		Next: "Write the value that you want into the files of the named services, correct or remove it in the others, and restart those that you changed.",
+		Next:  "Write the value that you want into the files of the named services, correct or remove it in the others, and restart those that you changed.",
 	},
 	report.Unprotected: {
 		Severity: Critical, Check: "setting-unprotected", Summary: "A file asks for a longer retention or an authorizer that the cluster does not have",
