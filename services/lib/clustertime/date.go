@@ -17,7 +17,7 @@ type timeLayout struct {
 // Package time can only move both readings together. Each correction of the date would then end all sessions, or stall all timers.
 func withDate(now, date time.Time) time.Time {
 	moved := now.Add(date.Round(0).Sub(now))
-	if hasMonotonic := moved != moved.Round(0); hasMonotonic { //nolint:revive // Equal ignores what this asks for.
+	if hasMonotonic := moved != moved.Round(0); hasMonotonic { // Equal ignores what this asks for.
 		(*timeLayout)(unsafe.Pointer(&moved)).ext = (*timeLayout)(unsafe.Pointer(&now)).ext //nolint:gosec // TestWithDate checks the layout.
 	}
 	return moved
