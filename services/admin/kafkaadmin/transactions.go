@@ -225,6 +225,10 @@ func (a *Admin) Terminate(ctx context.Context, id string) error {
 		if err != nil {
 			return err
 		}
+		if resp.ErrorCode == kerr.InvalidTransactionTimeout.Code && req.TransactionTimeoutMillis > 1 {
+			req.TransactionTimeoutMillis /= 2 // transaction.max.timeout.ms has been lowered since the producer started.
+			continue
+		}
 		if resp.ErrorCode != kerr.ConcurrentTransactions.Code || Pause(ctx, 20*time.Millisecond) != nil {
 			return about("transactional id", id, codeError(resp.ErrorCode, nil))
 		}

@@ -34,20 +34,11 @@ func startShared(t *testing.T, o testkit.PlaygroundOptions, settings ...string) 
 	t.Parallel()
 	c := startProcesses(t, o, settings...)
 	heavy, light := testkit.FreeAddress(t), testkit.FreeAddress(t)
-	c.restartWith("gateway-1", "listeners=PLAINTEXT://"+c.bootstrap[0]+",HEAVY://"+heavy+",LIGHT://"+light, "tenant.listener.names=HEAVY,LIGHT",
+	c.RestartWith("gateway-1", "listeners=PLAINTEXT://"+c.bootstrap[0]+",HEAVY://"+heavy+",LIGHT://"+light, "tenant.listener.names=HEAVY,LIGHT",
 		"listener.security.protocol.map=PLAINTEXT:PLAINTEXT,HEAVY:PLAINTEXT,LIGHT:PLAINTEXT")
 	testkit.Run(t, "tenants", "create", "flooder", "listeners=HEAVY", "-b", c.bootstrap[0])
 	testkit.Run(t, "tenants", "create", "neighbour", "listeners=LIGHT", "-b", c.bootstrap[0])
 	return shared{c, connect(t, heavy), connect(t, light)}
-}
-
-func (c *diagnosed) restartWith(name string, settings ...string) {
-	c.Stop(name)
-	for _, setting := range settings {
-		key, value, _ := strings.Cut(setting, "=")
-		c.SetProperty(c.Process(name), key, value)
-	}
-	c.Restart(name)
 }
 
 // repeat runs some copies of a loop until the test ends.
@@ -131,7 +122,7 @@ func TestOverloadOfAGatewaysMemory(t *testing.T) {
 func TestOverloadOfALink(t *testing.T) {
 	s := startShared(t, testkit.PlaygroundOptions{})
 	link := testkit.StartLink(t, s.Process("storage-1").Addresses["grpc"])
-	s.restartWith("storage-1", "advertised.grpc.listeners="+link.Address)
+	s.RestartWith("storage-1", "advertised.grpc.listeners="+link.Address)
 	s.heavy.CreateTopic("load", 1, 1)
 	link.In.Limit(1 << 20)
 	s.heavy.keepProducing(8, 200<<10)
