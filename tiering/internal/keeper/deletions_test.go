@@ -39,7 +39,7 @@ func TestOnlyTheOwnerMarksOrReleasesSegments(t *testing.T) {
 	for name, do := range map[string]func(*world, *Pass) error{
 		"a removal":        func(_ *world, p *Pass) error { return p.Remove(t.Context(), new(Lag), "a test") },
 		"an unknown topic": func(_ *world, p *Pass) error { return p.Disown(t.Context(), new(Lag)) },
-		"a log begins anew": func(w *world, p *Pass) error {
+		"a log begins again": func(w *world, p *Pass) error {
 			p.RestoreEpoch = 9
 			*w.leader = fakeLeader{world: w, epoch: 9, epochs: []*storagev1.EpochStart{{Epoch: 9}}, end: 5}
 			return p.Run(t.Context(), new(Lag))
