@@ -184,9 +184,10 @@ test-scaling: build ## gateways that come and go under load; needs the machine t
 test-links: build ## broken links between processes in network namespaces; needs root, iproute2 and the machine to itself
 	$(CLUSTER_TEST) -tags $(PURE_GO),links -short -parallel $(PARALLEL) ./services/e2e/reachability
 
-long: ## the client and fault tests with more records and rounds, at full speed; go install
+long: s3-server ## the client and fault tests with more records and rounds, at full speed; go install
 	CHANCERY_E2E_ROUNDS=5 CHANCERY_E2E_RATE=1000000 CHANCERY_E2E_RECORDS=100000 \
 		go test -count=1 -tags $(PURE_GO),install -parallel 2 -timeout 30m -run '^Test(Install|MutualTLSRollout|Clients$$|RollingRestart|EverythingRestarts)' ./services/e2e
+	CHANCERY_E2E_ROUNDS=6 CHANCERY_E2E_RATE=1000000 go test -count=1 -timeout 30m -run '^TestFaults$$' ./services/e2e
 	CHANCERY_E2E_WIDEST=1 go test -count=1 -timeout 60m -run '^TestTheWidest' ./services/e2e/wide
 
 platforms: ## code and tests must compile for macOS on arm64; the linters have the other checks of vet

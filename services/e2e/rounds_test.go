@@ -91,7 +91,7 @@ func TestFaults(t *testing.T) {
 	r.p.Restart(impatientNode)
 	awaitInSync(t, r.adm, "ledger")
 	r.addLoad("relayed", loadOptions{perSecond: 100, zoned: true, plain: true, tail: true})
-	r.addLoad("direct", loadOptions{perSecond: 100, plain: true, tail: true, withoutRelay: true})
+	r.addLoad("direct", loadOptions{perSecond: number(t, "CHANCERY_E2E_RATE", 100), plain: true, tail: true, withoutRelay: true})
 	r.strike(slices.Concat(faultKinds(), ofRelay), number(t, "CHANCERY_E2E_ROUNDS", len(faultKinds())))
 	w.awaitProgress("all faults")
 	w.finish()
