@@ -10,6 +10,7 @@ package tieringv1
 
 import (
 	v1 "chancery.example/chancery.git/proto/common/v1"
+	v11 "chancery.example/chancery.git/proto/storage/v1"
 	protoreflect "google.golang.org/protobuf/reflect/protoreflect"
 	protoimpl "google.golang.org/protobuf/runtime/protoimpl"
 	reflect "reflect"
@@ -23,6 +24,61 @@ const (
 	// Verify that runtime/protoimpl is sufficiently up-to-date.
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
+
+type Presence int32
+
+const (
+	Presence_PRESENCE_UNSPECIFIED Presence = 0
+	Presence_PRESENCE_PRESENT     Presence = 1
+	// The object is gone, truncated or damaged. The instance uploads it again from a replica, so the sender must keep its copy.
+	Presence_PRESENCE_MISSING Presence = 2
+	// That is neither a loss nor a proof: the store has not answered in time, it refuses the object, the object is archived, or no
+	// remote segment has the offset in the sender's epoch. It is also the answer for a lost segment that no replica has whole.
+	Presence_PRESENCE_UNKNOWN Presence = 3
+)
+
+// Enum value maps for Presence.
+var (
+	Presence_name = map[int32]string{
+		0: "PRESENCE_UNSPECIFIED",
+		1: "PRESENCE_PRESENT",
+		2: "PRESENCE_MISSING",
+		3: "PRESENCE_UNKNOWN",
+	}
+	Presence_value = map[string]int32{
+		"PRESENCE_UNSPECIFIED": 0,
+		"PRESENCE_PRESENT":     1,
+		"PRESENCE_MISSING":     2,
+		"PRESENCE_UNKNOWN":     3,
+	}
+)
+
+func (x Presence) Enum() *Presence {
+	p := new(Presence)
+	*p = x
+	return p
+}
+
+func (x Presence) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Presence) Descriptor() protoreflect.EnumDescriptor {
+	return file_tiering_v1_tiering_proto_enumTypes[0].Descriptor()
+}
+
+func (Presence) Type() protoreflect.EnumType {
+	return &file_tiering_v1_tiering_proto_enumTypes[0]
+}
+
+func (x Presence) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Presence.Descriptor instead.
+func (Presence) EnumDescriptor() ([]byte, []int) {
+	return file_tiering_v1_tiering_proto_rawDescGZIP(), []int{0}
+}
 
 type ReadRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
@@ -485,11 +541,171 @@ func (x *FindOffsetResponse) GetLeaderEpoch() int32 {
 	return 0
 }
 
+type ConfirmRequest struct {
+	state          protoimpl.MessageState `protogen:"open.v1"`
+	TopicId        []byte                 `protobuf:"bytes,1,opt,name=topic_id,json=topicId,proto3" json:"topic_id,omitempty"`
+	Partition      int32                  `protobuf:"varint,2,opt,name=partition,proto3" json:"partition,omitempty"`
+	MetadataOffset int64                  `protobuf:"varint,3,opt,name=metadata_offset,json=metadataOffset,proto3" json:"metadata_offset,omitempty"`
+	// The leader epoch whose history selects the remote segments.
+	LeaderEpoch int32 `protobuf:"varint,4,opt,name=leader_epoch,json=leaderEpoch,proto3" json:"leader_epoch,omitempty"`
+	// The offsets from from_offset up to but excluding end_offset.
+	FromOffset int64 `protobuf:"varint,5,opt,name=from_offset,json=fromOffset,proto3" json:"from_offset,omitempty"`
+	EndOffset  int64 `protobuf:"varint,6,opt,name=end_offset,json=endOffset,proto3" json:"end_offset,omitempty"`
+	// The leader epochs that the sender has for these offsets. A segment of other epochs confirms nothing. If there are none, the
+	// leader's history alone decides.
+	Epochs        []*v11.EpochStart `protobuf:"bytes,7,rep,name=epochs,proto3" json:"epochs,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmRequest) Reset() {
+	*x = ConfirmRequest{}
+	mi := &file_tiering_v1_tiering_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmRequest) ProtoMessage() {}
+
+func (x *ConfirmRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_tiering_v1_tiering_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmRequest.ProtoReflect.Descriptor instead.
+func (*ConfirmRequest) Descriptor() ([]byte, []int) {
+	return file_tiering_v1_tiering_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *ConfirmRequest) GetTopicId() []byte {
+	if x != nil {
+		return x.TopicId
+	}
+	return nil
+}
+
+func (x *ConfirmRequest) GetPartition() int32 {
+	if x != nil {
+		return x.Partition
+	}
+	return 0
+}
+
+func (x *ConfirmRequest) GetMetadataOffset() int64 {
+	if x != nil {
+		return x.MetadataOffset
+	}
+	return 0
+}
+
+func (x *ConfirmRequest) GetLeaderEpoch() int32 {
+	if x != nil {
+		return x.LeaderEpoch
+	}
+	return 0
+}
+
+func (x *ConfirmRequest) GetFromOffset() int64 {
+	if x != nil {
+		return x.FromOffset
+	}
+	return 0
+}
+
+func (x *ConfirmRequest) GetEndOffset() int64 {
+	if x != nil {
+		return x.EndOffset
+	}
+	return 0
+}
+
+func (x *ConfirmRequest) GetEpochs() []*v11.EpochStart {
+	if x != nil {
+		return x.Epochs
+	}
+	return nil
+}
+
+type ConfirmResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The store has the offsets from from_offset up to but excluding this one, except for those that consumers no longer get:
+	// offsets below the log start offset, and lost ones that they skip. It is between from_offset and end_offset.
+	ConfirmedOffset int64 `protobuf:"varint,1,opt,name=confirmed_offset,json=confirmedOffset,proto3" json:"confirmed_offset,omitempty"`
+	// PRESENT if confirmed_offset is end_offset. Otherwise it is what was found at confirmed_offset.
+	Presence Presence `protobuf:"varint,2,opt,name=presence,proto3,enum=chancery.tiering.v1.Presence" json:"presence,omitempty"`
+	// Why the offset is not confirmed, for people.
+	Reason        string `protobuf:"bytes,3,opt,name=reason,proto3" json:"reason,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ConfirmResponse) Reset() {
+	*x = ConfirmResponse{}
+	mi := &file_tiering_v1_tiering_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ConfirmResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ConfirmResponse) ProtoMessage() {}
+
+func (x *ConfirmResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_tiering_v1_tiering_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ConfirmResponse.ProtoReflect.Descriptor instead.
+func (*ConfirmResponse) Descriptor() ([]byte, []int) {
+	return file_tiering_v1_tiering_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *ConfirmResponse) GetConfirmedOffset() int64 {
+	if x != nil {
+		return x.ConfirmedOffset
+	}
+	return 0
+}
+
+func (x *ConfirmResponse) GetPresence() Presence {
+	if x != nil {
+		return x.Presence
+	}
+	return Presence_PRESENCE_UNSPECIFIED
+}
+
+func (x *ConfirmResponse) GetReason() string {
+	if x != nil {
+		return x.Reason
+	}
+	return ""
+}
+
 var File_tiering_v1_tiering_proto protoreflect.FileDescriptor
 
 const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\n" +
-	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\x1a\x16common/v1/common.proto\"\x86\x04\n" +
+	"\x18tiering/v1/tiering.proto\x12\x13chancery.tiering.v1\x1a\x16common/v1/common.proto\x1a\x18storage/v1/storage.proto\"\x86\x04\n" +
 	"\vReadRequest\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
 	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12'\n" +
@@ -532,11 +748,31 @@ const file_tiering_v1_tiering_proto_rawDesc = "" +
 	"\x05found\x18\x01 \x01(\bR\x05found\x12\x16\n" +
 	"\x06offset\x18\x02 \x01(\x03R\x06offset\x12!\n" +
 	"\ftimestamp_ms\x18\x03 \x01(\x03R\vtimestampMs\x12!\n" +
-	"\fleader_epoch\x18\x04 \x01(\x05R\vleaderEpoch2\xb5\x01\n" +
+	"\fleader_epoch\x18\x04 \x01(\x05R\vleaderEpoch\"\x8e\x02\n" +
+	"\x0eConfirmRequest\x12\x19\n" +
+	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
+	"\tpartition\x18\x02 \x01(\x05R\tpartition\x12'\n" +
+	"\x0fmetadata_offset\x18\x03 \x01(\x03R\x0emetadataOffset\x12!\n" +
+	"\fleader_epoch\x18\x04 \x01(\x05R\vleaderEpoch\x12\x1f\n" +
+	"\vfrom_offset\x18\x05 \x01(\x03R\n" +
+	"fromOffset\x12\x1d\n" +
+	"\n" +
+	"end_offset\x18\x06 \x01(\x03R\tendOffset\x127\n" +
+	"\x06epochs\x18\a \x03(\v2\x1f.chancery.storage.v1.EpochStartR\x06epochs\"\x8f\x01\n" +
+	"\x0fConfirmResponse\x12)\n" +
+	"\x10confirmed_offset\x18\x01 \x01(\x03R\x0fconfirmedOffset\x129\n" +
+	"\bpresence\x18\x02 \x01(\x0e2\x1d.chancery.tiering.v1.PresenceR\bpresence\x12\x16\n" +
+	"\x06reason\x18\x03 \x01(\tR\x06reason*f\n" +
+	"\bPresence\x12\x18\n" +
+	"\x14PRESENCE_UNSPECIFIED\x10\x00\x12\x14\n" +
+	"\x10PRESENCE_PRESENT\x10\x01\x12\x14\n" +
+	"\x10PRESENCE_MISSING\x10\x02\x12\x14\n" +
+	"\x10PRESENCE_UNKNOWN\x10\x032\x8b\x02\n" +
 	"\aTiering\x12K\n" +
 	"\x04Read\x12 .chancery.tiering.v1.ReadRequest\x1a!.chancery.tiering.v1.ReadResponse\x12]\n" +
 	"\n" +
-	"FindOffset\x12&.chancery.tiering.v1.FindOffsetRequest\x1a'.chancery.tiering.v1.FindOffsetResponseB:Z8chancery.example/chancery.git/proto/tiering/v1;tieringv1b\x06proto3"
+	"FindOffset\x12&.chancery.tiering.v1.FindOffsetRequest\x1a'.chancery.tiering.v1.FindOffsetResponse\x12T\n" +
+	"\aConfirm\x12#.chancery.tiering.v1.ConfirmRequest\x1a$.chancery.tiering.v1.ConfirmResponseB:Z8chancery.example/chancery.git/proto/tiering/v1;tieringv1b\x06proto3"
 
 var (
 	file_tiering_v1_tiering_proto_rawDescOnce sync.Once
@@ -550,27 +786,36 @@ func file_tiering_v1_tiering_proto_rawDescGZIP() []byte {
 	return file_tiering_v1_tiering_proto_rawDescData
 }
 
-var file_tiering_v1_tiering_proto_msgTypes = make([]protoimpl.MessageInfo, 5)
+var file_tiering_v1_tiering_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_tiering_v1_tiering_proto_msgTypes = make([]protoimpl.MessageInfo, 7)
 var file_tiering_v1_tiering_proto_goTypes = []any{
-	(*ReadRequest)(nil),        // 0: chancery.tiering.v1.ReadRequest
-	(*ReadResponse)(nil),       // 1: chancery.tiering.v1.ReadResponse
-	(*AbortedTransaction)(nil), // 2: chancery.tiering.v1.AbortedTransaction
-	(*FindOffsetRequest)(nil),  // 3: chancery.tiering.v1.FindOffsetRequest
-	(*FindOffsetResponse)(nil), // 4: chancery.tiering.v1.FindOffsetResponse
-	(*v1.Timing)(nil),          // 5: chancery.common.v1.Timing
+	(Presence)(0),              // 0: chancery.tiering.v1.Presence
+	(*ReadRequest)(nil),        // 1: chancery.tiering.v1.ReadRequest
+	(*ReadResponse)(nil),       // 2: chancery.tiering.v1.ReadResponse
+	(*AbortedTransaction)(nil), // 3: chancery.tiering.v1.AbortedTransaction
+	(*FindOffsetRequest)(nil),  // 4: chancery.tiering.v1.FindOffsetRequest
+	(*FindOffsetResponse)(nil), // 5: chancery.tiering.v1.FindOffsetResponse
+	(*ConfirmRequest)(nil),     // 6: chancery.tiering.v1.ConfirmRequest
+	(*ConfirmResponse)(nil),    // 7: chancery.tiering.v1.ConfirmResponse
+	(*v1.Timing)(nil),          // 8: chancery.common.v1.Timing
+	(*v11.EpochStart)(nil),     // 9: chancery.storage.v1.EpochStart
 }
 var file_tiering_v1_tiering_proto_depIdxs = []int32{
-	2, // 0: chancery.tiering.v1.ReadResponse.aborted_transactions:type_name -> chancery.tiering.v1.AbortedTransaction
-	5, // 1: chancery.tiering.v1.ReadResponse.timing:type_name -> chancery.common.v1.Timing
-	0, // 2: chancery.tiering.v1.Tiering.Read:input_type -> chancery.tiering.v1.ReadRequest
-	3, // 3: chancery.tiering.v1.Tiering.FindOffset:input_type -> chancery.tiering.v1.FindOffsetRequest
-	1, // 4: chancery.tiering.v1.Tiering.Read:output_type -> chancery.tiering.v1.ReadResponse
-	4, // 5: chancery.tiering.v1.Tiering.FindOffset:output_type -> chancery.tiering.v1.FindOffsetResponse
-	4, // [4:6] is the sub-list for method output_type
-	2, // [2:4] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	3, // 0: chancery.tiering.v1.ReadResponse.aborted_transactions:type_name -> chancery.tiering.v1.AbortedTransaction
+	8, // 1: chancery.tiering.v1.ReadResponse.timing:type_name -> chancery.common.v1.Timing
+	9, // 2: chancery.tiering.v1.ConfirmRequest.epochs:type_name -> chancery.storage.v1.EpochStart
+	0, // 3: chancery.tiering.v1.ConfirmResponse.presence:type_name -> chancery.tiering.v1.Presence
+	1, // 4: chancery.tiering.v1.Tiering.Read:input_type -> chancery.tiering.v1.ReadRequest
+	4, // 5: chancery.tiering.v1.Tiering.FindOffset:input_type -> chancery.tiering.v1.FindOffsetRequest
+	6, // 6: chancery.tiering.v1.Tiering.Confirm:input_type -> chancery.tiering.v1.ConfirmRequest
+	2, // 7: chancery.tiering.v1.Tiering.Read:output_type -> chancery.tiering.v1.ReadResponse
+	5, // 8: chancery.tiering.v1.Tiering.FindOffset:output_type -> chancery.tiering.v1.FindOffsetResponse
+	7, // 9: chancery.tiering.v1.Tiering.Confirm:output_type -> chancery.tiering.v1.ConfirmResponse
+	7, // [7:10] is the sub-list for method output_type
+	4, // [4:7] is the sub-list for method input_type
+	4, // [4:4] is the sub-list for extension type_name
+	4, // [4:4] is the sub-list for extension extendee
+	0, // [0:4] is the sub-list for field type_name
 }
 
 func init() { file_tiering_v1_tiering_proto_init() }
@@ -584,13 +829,14 @@ func file_tiering_v1_tiering_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_tiering_v1_tiering_proto_rawDesc), len(file_tiering_v1_tiering_proto_rawDesc)),
-			NumEnums:      0,
-			NumMessages:   5,
+			NumEnums:      1,
+			NumMessages:   7,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_tiering_v1_tiering_proto_goTypes,
 		DependencyIndexes: file_tiering_v1_tiering_proto_depIdxs,
+		EnumInfos:         file_tiering_v1_tiering_proto_enumTypes,
 		MessageInfos:      file_tiering_v1_tiering_proto_msgTypes,
 	}.Build()
 	File_tiering_v1_tiering_proto = out.File

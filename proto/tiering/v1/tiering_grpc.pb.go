@@ -23,6 +23,7 @@ const _ = grpc.SupportPackageIsVersion9
 const (
 	Tiering_Read_FullMethodName       = "/chancery.tiering.v1.Tiering/Read"
 	Tiering_FindOffset_FullMethodName = "/chancery.tiering.v1.Tiering/FindOffset"
+	Tiering_Confirm_FullMethodName    = "/chancery.tiering.v1.Tiering/Confirm"
 )
 
 // TieringClient is the client API for Tiering service.
@@ -36,6 +37,8 @@ type TieringClient interface {
 	Read(ctx context.Context, in *ReadRequest, opts ...grpc.CallOption) (*ReadResponse, error)
 	// FindOffset finds the first remote record at or after a timestamp.
 	FindOffset(ctx context.Context, in *FindOffsetRequest, opts ...grpc.CallOption) (*FindOffsetResponse, error)
+	// Confirm asks the store whether it has the objects of some offsets. Releases before 0.9 do not serve it.
+	Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error)
 }
 
 type tieringClient struct {
@@ -66,6 +69,16 @@ func (c *tieringClient) FindOffset(ctx context.Context, in *FindOffsetRequest, o
 	return out, nil
 }
 
+func (c *tieringClient) Confirm(ctx context.Context, in *ConfirmRequest, opts ...grpc.CallOption) (*ConfirmResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(ConfirmResponse)
+	err := c.cc.Invoke(ctx, Tiering_Confirm_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 // TieringServer is the server API for Tiering service.
 // All implementations must embed UnimplementedTieringServer
 // for forward compatibility.
@@ -77,6 +90,8 @@ type TieringServer interface {
 	Read(context.Context, *ReadRequest) (*ReadResponse, error)
 	// FindOffset finds the first remote record at or after a timestamp.
 	FindOffset(context.Context, *FindOffsetRequest) (*FindOffsetResponse, error)
+	// Confirm asks the store whether it has the objects of some offsets. Releases before 0.9 do not serve it.
+	Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error)
 	mustEmbedUnimplementedTieringServer()
 }
 
@@ -92,6 +107,9 @@ func (UnimplementedTieringServer) Read(context.Context, *ReadRequest) (*ReadResp
 }
 func (UnimplementedTieringServer) FindOffset(context.Context, *FindOffsetRequest) (*FindOffsetResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FindOffset not implemented")
+}
+func (UnimplementedTieringServer) Confirm(context.Context, *ConfirmRequest) (*ConfirmResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Confirm not implemented")
 }
 func (UnimplementedTieringServer) mustEmbedUnimplementedTieringServer() {}
 func (UnimplementedTieringServer) testEmbeddedByValue()                 {}
@@ -150,6 +168,24 @@ func _Tiering_FindOffset_Handler(srv interface{}, ctx context.Context, dec func(
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Tiering_Confirm_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(ConfirmRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(TieringServer).Confirm(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Tiering_Confirm_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(TieringServer).Confirm(ctx, req.(*ConfirmRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 // Tiering_ServiceDesc is the grpc.ServiceDesc for Tiering service.
 // It's only intended for direct use with grpc.RegisterService,
 // and not to be introspected or modified (even as a copy)
@@ -164,6 +200,10 @@ var Tiering_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "FindOffset",
 			Handler:    _Tiering_FindOffset_Handler,
+		},
+		{
+			MethodName: "Confirm",
+			Handler:    _Tiering_Confirm_Handler,
 		},
 	},
 	Streams:  []grpc.StreamDesc{},
