@@ -143,6 +143,9 @@ type TierState struct {
 	Failure string `json:"failure,omitempty"`
 	// NotOwner is why the cluster does not own the partition's objects; empty if it does.
 	NotOwner string `json:"not_owner,omitempty"`
+	// LostOffsets counts the offsets that consumers skip because no remote segment has them.
+	LostOffsets int64       `json:"lost_offsets,omitempty"`
+	Check       RemoteCheck `json:"check,omitzero"`
 }
 
 // TruncationWindow is how long a truncation is reported.

@@ -33,6 +33,9 @@ type RecoveryState struct {
 	Copying *PointProgress `json:"copying,omitempty"`
 	// Unrestorable says what would stop a restore of the newest point.
 	Unrestorable string `json:"unrestorable,omitempty"`
+	// Checked is when the check for that has last ended, and Unchecked why the last attempt has not.
+	Checked   time.Time `json:"checked,omitzero"`
+	Unchecked string    `json:"unchecked,omitempty"`
 	// KeptFor names a topic whose restore has not ended, and keeps points that have expired.
 	KeptFor string `json:"kept_for,omitempty"`
 	// These are set in a cluster that was restored from the bucket: how far that is, and the point's cut.

@@ -1,6 +1,10 @@
 package tieringclient
 
-import "time"
+import (
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+)
 
 // The paths of the admin port that the command line asks.
 const (
@@ -109,6 +113,8 @@ type PartitionStatus struct {
 	NotOwner string `json:",omitempty"`
 	// ExpiredSegments and ExpiredBytes are what retention deletes once this cluster owns them.
 	ExpiredSegments, ExpiredBytes int64 `json:",omitempty"`
+	// Check is what the continuous check has found.
+	Check report.RemoteCheck `json:",omitzero"`
 }
 
 // UnreadableSegment is a remote segment that could not be read.
