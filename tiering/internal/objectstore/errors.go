@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 )
 
 // The kinds of errors; errors.Is tells them apart.
@@ -25,6 +27,8 @@ var (
 	// ErrArchived means that the object exists, but cannot be read until somebody has restored it from the store's archive. It is also an
 	// ErrRejected, and has that label in the metrics.
 	ErrArchived = fmt.Errorf("%w because the object is archived", ErrRejected)
+	// ErrFull means that the store takes no upload until it has more room. It is an ErrRejected in the same way.
+	ErrFull = fmt.Errorf("%w because the store is full", ErrRejected)
 )
 
 // Error is a failed operation of a store.
@@ -89,6 +93,11 @@ func KindName(err error) string {
 // MayRetry reports whether the same request may work later without anybody changing the data.
 func MayRetry(err error) bool {
 	return errors.Is(err, ErrThrottled) || errors.Is(err, ErrTransient) || errors.Is(err, ErrCredentials)
+}
+
+// IsBusy reports whether the store may be asking for fewer requests. Some stores and proxies do so with nothing but the status 503.
+func IsBusy(err error) bool {
+	return errors.Is(err, ErrThrottled) || errors.Is(err, blob.ErrUnavailable)
 }
 
 // IsRefusal reports whether the store has answered that it will not carry a request out.

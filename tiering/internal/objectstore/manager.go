@@ -67,6 +67,8 @@ type Monitor interface {
 	Watch(ctx context.Context)
 	// Unavailable returns why the store cannot be used, or nil.
 	Unavailable() error
+	// Full returns the error with which the store currently refuses uploads for lack of room, or nil.
+	Full() error
 }
 
 // Manager is all that tiering asks of a store.

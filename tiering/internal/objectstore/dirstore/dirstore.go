@@ -94,6 +94,8 @@ func failed(op, key string, err error) error {
 		kind = objectstore.ErrCredentials
 	case errors.Is(err, objectstore.ErrCorrupt):
 		kind = objectstore.ErrCorrupt
+	case errors.Is(err, syscall.ENOSPC), errors.Is(err, syscall.EDQUOT):
+		kind = objectstore.ErrFull
 	case errors.Is(err, blob.ErrExists), errors.Is(err, syscall.EINVAL), errors.Is(err, syscall.ENAMETOOLONG):
 		kind = objectstore.ErrRejected
 	}

@@ -37,6 +37,7 @@ type Store struct {
 	http        *http.Client
 	settings    s3wire.Settings
 	credentials *credentials.Credentials
+	renewal     s3wire.Renewal
 }
 
 var (
@@ -69,7 +70,8 @@ func Open(settings s3wire.Settings) (*Store, error) {
 		lookup = minio.BucketLookupPath
 	}
 	core, err := minio.NewCore(u.Host, &minio.Options{
-		Creds: s.credentials, Secure: u.Scheme == "https", Transport: client.Transport, Region: region, BucketLookup: lookup, MaxRetries: 1,
+		Creds: s.credentials, Secure: u.Scheme == "https", Transport: copyingTransport{client.Transport},
+		Region: region, BucketLookup: lookup, MaxRetries: 1,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("client of the store: %w", err)
@@ -95,7 +97,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// failed builds an error of objectstore's kinds. Credentials that were refused are fetched again for the next request.
+// failed builds an error of objectstore's kinds. Credentials that may be outdated are fetched again for the next request.
 func (s *Store) failed(op, key string, err error) error {
 	if err == nil {
 		return nil
@@ -105,7 +107,7 @@ func (s *Store) failed(op, key string, err error) error {
 		return s.settings.Failed(op, key, 0, "", "", err)
 	}
 	e := s.settings.Failed(op, key, answer.StatusCode, answer.Code, answer.Message, err)
-	if errors.Is(e.Kind, objectstore.ErrCredentials) {
+	if s.renewal.IsDue(e) {
 		s.credentials.Expire()
 	}
 	return e

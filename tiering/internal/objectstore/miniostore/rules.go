@@ -1,8 +1,12 @@
 package miniostore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
+	"encoding/xml"
+	"io"
+	"net/http"
 
 	"github.com/minio/minio-go/v7"
 
@@ -36,25 +40,50 @@ func (s *Store) ObjectLock(ctx context.Context) (blob.Lock, error) {
 
 // Lifecycle implements blob.Ruled.
 func (s *Store) Lifecycle(ctx context.Context) ([]blob.Rule, error) {
-	out, err := s.core.GetBucketLifecycle(ctx, s.settings.Bucket)
+	var document bytes.Buffer
+	out, err := s.core.GetBucketLifecycle(context.WithValue(ctx, bodyCopyKey{}, &document), s.settings.Bucket)
 	if err != nil {
 		return nil, s.failed("get", "lifecycle", err)
 	}
+	// MinIO's client keeps only the last transition of each rule.
+	var whole struct {
+		Rules []struct {
+			Classes []string `xml:"Transition>StorageClass"`
+		} `xml:"Rule"`
+	}
+	if err := xml.Unmarshal(document.Bytes(), &whole); err != nil {
+		return nil, s.failed("get", "lifecycle", err)
+	}
 	var rules []blob.Rule
-	for _, r := range out.Rules {
+	for i, r := range out.Rules {
 		if r.Status != minio.Enabled || !r.RuleFilter.Tag.IsEmpty() || len(r.RuleFilter.And.Tags) > 0 {
 			continue
 		}
-		rule := blob.Rule{
+		rules = append(rules, blob.Rule{
 			ID:              r.ID,
 			Prefix:          cmp.Or(r.RuleFilter.And.Prefix, r.RuleFilter.Prefix, r.Prefix),
 			Expires:         !r.Expiration.IsDaysNull() || !r.Expiration.IsDateNull(),
 			ExpiresVersions: !r.NoncurrentVersionExpiration.IsDaysNull(),
-		}
-		if class := r.Transition.StorageClass; class != "" {
-			rule.Classes = []string{class}
-		}
-		rules = append(rules, rule)
+			Classes:         whole.Rules[i].Classes,
+		})
 	}
 	return rules, nil
+}
+
+// bodyCopyKey is the key of a *bytes.Buffer in a request's context.
+type bodyCopyKey struct{}
+
+// copyingTransport copies a response's body into the request's buffer, if that has one.
+type copyingTransport struct{ http.RoundTripper }
+
+func (t copyingTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	resp, err := t.RoundTripper.RoundTrip(r)
+	if buffer, ok := r.Context().Value(bodyCopyKey{}).(*bytes.Buffer); ok && err == nil {
+		buffer.Reset()
+		resp.Body = struct {
+			io.Reader
+			io.Closer
+		}{io.TeeReader(resp.Body, buffer), resp.Body}
+	}
+	return resp, err
 }

@@ -35,6 +35,7 @@ type Store struct {
 	http        *http.Client
 	settings    s3wire.Settings
 	credentials *aws.CredentialsCache
+	renewal     s3wire.Renewal
 	signer      *signer
 }
 
@@ -75,6 +76,8 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 			credentials.NewStaticCredentialsProvider(settings.AccessKey, settings.SecretKey, settings.SessionToken)))
 	case settings.CredentialsFile != "":
 		options = append(options, config.WithCredentialsProvider(fileCredentials(settings.CredentialsFile, settings.Profile)))
+	default:
+		options = append(options, config.WithCredentialsCacheOptions(renewEarly))
 	}
 	loaded, err := config.LoadDefaultConfig(ctx, options...)
 	if err != nil {
@@ -101,6 +104,9 @@ func Open(ctx context.Context, settings s3wire.Settings) (*Store, error) {
 	})
 	return s, nil
 }
+
+// renewEarly keeps a token from expiring while a request is under way, or by the store's clock.
+func renewEarly(o *aws.CredentialsCacheOptions) { o.ExpiryWindow = max(o.ExpiryWindow, 2*time.Minute) }
 
 // retrieveCredentials keeps only the text of a provider's error. Its HTTP status and error code would be taken for the store's.
 // The store has refused nothing, so consumers see an outage, which they retry.
@@ -140,7 +146,7 @@ func (s *Store) Close() error {
 	return nil
 }
 
-// failed builds an error of objectstore's kinds. Credentials that were refused are fetched again for the next request.
+// failed builds an error of objectstore's kinds. Credentials that may be outdated are fetched again for the next request.
 func (s *Store) failed(op, key string, err error) error {
 	if err == nil {
 		return nil
@@ -159,7 +165,7 @@ func (s *Store) failed(op, key string, err error) error {
 		code, message = apiError.ErrorCode(), apiError.ErrorMessage()
 	}
 	e := s.settings.Failed(op, key, status, code, message, err)
-	if errors.Is(e.Kind, objectstore.ErrCredentials) {
+	if s.renewal.IsDue(e) {
 		s.credentials.Invalidate()
 		s.signer.renew()
 	}

@@ -58,6 +58,8 @@ var codes = map[string]error{
 	"UnrecognizedClientException":            objectstore.ErrCredentials,
 	"AccountProblem":                         objectstore.ErrCredentials,
 	"InvalidObjectState":                     objectstore.ErrArchived,
+	"QuotaExceeded":                          objectstore.ErrFull, // Ceph's, with status 403
+	"XMinioAdminBucketQuotaExceeded":         objectstore.ErrFull, // with status 400
 	"NoSuchLifecycleConfiguration":           objectstore.ErrNotFound,
 	"ObjectLockConfigurationNotFoundError":   objectstore.ErrNotFound,
 	"NoSuchVersion":                          objectstore.ErrNotFound,
@@ -77,6 +79,8 @@ func Kind(status int, code string) error {
 	switch {
 	case status == http.StatusNotImplemented:
 		return objectstore.ErrRejected
+	case status == http.StatusInsufficientStorage:
+		return objectstore.ErrFull
 	case status == http.StatusTooManyRequests:
 		return objectstore.ErrThrottled
 	case status == http.StatusUnauthorized, status == http.StatusForbidden:
@@ -105,7 +109,9 @@ func (s *Settings) Failed(op, key string, status int, code, message string, err 
 		kind, meaning = objectstore.ErrRejected, blob.ErrExists
 	case code == "ConditionalRequestConflict":
 		meaning = blob.ErrConflict
-	case strings.HasPrefix(code, "KMS."): // The trouble is with the encryption key, not with a feature of the request.
+	case status == http.StatusServiceUnavailable:
+		meaning = blob.ErrUnavailable
+	case strings.HasPrefix(code, "KMS."), errors.Is(kind, objectstore.ErrFull): // The trouble is not with a feature of the request.
 	case status == http.StatusNotImplemented, status == http.StatusMethodNotAllowed,
 		status == http.StatusBadRequest && errors.Is(kind, objectstore.ErrRejected),
 		// Each part has been verified, so the store computes the object's checksum in another way.

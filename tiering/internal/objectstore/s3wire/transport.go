@@ -46,7 +46,7 @@ func checkResponse(r *http.Request, resp *http.Response) error {
 	switch status := resp.StatusCode; {
 	case status/100 == 3: // Following it would break the signature, and could turn a PUT into a GET.
 		return redirected(resp)
-	case status == http.StatusNotFound && r.Method == http.MethodHead:
+	case r.Method == http.MethodHead && (status == http.StatusNotFound || status == http.StatusBadRequest):
 		return blob.ErrNoReason
 	case status == http.StatusNotFound, status == http.StatusRequestedRangeNotSatisfiable:
 		return expectDocument(resp, "Error")

@@ -77,7 +77,7 @@ func (m *Manager) verify(ctx context.Context, s *objectstore.SegmentMetadata, o 
 			return err
 		}
 		// In some stores, new objects take a moment to become visible.
-		if attempt >= m.config.Attempts || wait(ctx, attempt, err) != nil {
+		if attempt >= m.config.Attempts || m.wait(ctx, attempt, err) != nil {
 			return &objectstore.Error{Kind: objectstore.ErrTransient, Op: "put", Key: o.Key, Err: errors.New("the store accepted the object but cannot find it")}
 		}
 	}
@@ -170,7 +170,7 @@ const uploadRounds = 3
 func (m *Manager) putParts(ctx context.Context, store blob.Multipart, o blob.PutObject, blocks []uint32) error {
 	for round := 1; ; round++ {
 		err := m.putPartsOnce(ctx, store, o, blocks)
-		if round == uploadRounds || !errors.Is(err, blob.ErrConflict) || wait(ctx, round, err) != nil {
+		if round == uploadRounds || !errors.Is(err, blob.ErrConflict) || m.wait(ctx, round, err) != nil {
 			return err
 		}
 	}

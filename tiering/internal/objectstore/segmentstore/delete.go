@@ -128,7 +128,7 @@ func (l *lane) deleteSome(ctx context.Context, objects []blob.Version, attempt i
 			cause = errs[i]
 		}
 	}
-	if l.shouldRetry(ctx, attempt, cause) && wait(ctx, attempt, cause) == nil {
+	if l.shouldRetry(ctx, attempt, cause) && l.wait(ctx, attempt, cause) == nil {
 		for i, err := range l.deleteSome(ctx, again, attempt+1) {
 			errs[places[i]] = err
 		}

@@ -78,3 +78,32 @@ func (s *shared) Unavailable() error {
 	}
 	return nil
 }
+
+// refusal is an upload that has found no room.
+type refusal struct {
+	err error
+	at  time.Time
+}
+
+// refusalLifetime is how long a refusal counts if nothing repeats the upload.
+const refusalLifetime = 10 * time.Minute
+
+// observeRoom keeps the uses apart, because a quota may leave room for a claim, but not for a segment.
+func (l *lane) observeRoom(op string, err error) {
+	switch {
+	case errors.Is(err, objectstore.ErrFull):
+		l.full.Store(&refusal{err: err, at: time.Now()})
+	case err == nil && (op == "put" || op == opComplete):
+		l.full.Store(nil)
+	}
+}
+
+// Full implements objectstore.Monitor.
+func (m *Manager) Full() error {
+	for _, use := range []objectstore.Use{objectstore.ForSegments, objectstore.ForPoints, objectstore.ForClaims} {
+		if r := m.lanes[use].full.Load(); r != nil && time.Since(r.at) < refusalLifetime {
+			return r.err
+		}
+	}
+	return nil
+}

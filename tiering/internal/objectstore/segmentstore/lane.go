@@ -25,6 +25,8 @@ type lane struct {
 	slowness atomic.Int32
 	// checksumRefusedAt is when the store last took a plain object only without a checksum.
 	checksumRefusedAt atomic.Pointer[time.Time]
+	// full is set while the last upload has found no room.
+	full atomic.Pointer[refusal]
 }
 
 // errStopped marks the error of a Step.
@@ -94,7 +96,7 @@ func (l *lane) retry(ctx context.Context, op, key string, request func(context.C
 		}
 		l.metrics.ops.Of(op).retries.Add(1)
 		l.deps.Logger.Debug("retrying a request to the object store", "op", op, "key", key, "attempt", attempt, "error", err)
-		if wait(ctx, attempt, err) != nil {
+		if l.wait(ctx, attempt, err) != nil {
 			return err
 		}
 	}
@@ -108,16 +110,25 @@ func (l *lane) shouldRetry(ctx context.Context, attempt int, err error) bool {
 		limit = 1
 	case errors.Is(err, objectstore.ErrCredentials):
 		limit = min(limit, credentialAttempts)
-	case l.use == objectstore.ForPoints && errors.Is(err, objectstore.ErrThrottled):
+	case l.use == objectstore.ForPoints && l.isThrottled(err):
 		limit = max(limit, patientAttempts)
 	}
 	return objectstore.MayRetry(err) && !errors.Is(err, errCircuitOpen) && attempt < limit && ctx.Err() == nil
 }
 
+// isThrottled reports whether a failure counts as throttling. For a point, whose failure wastes much work, a bare 503 does. For
+// segments it stays an outage, of which the controller must learn soon.
+func (l *lane) isThrottled(err error) bool {
+	if l.use == objectstore.ForPoints {
+		return objectstore.IsBusy(err)
+	}
+	return errors.Is(err, objectstore.ErrThrottled)
+}
+
 // wait waits before the next attempt.
-func wait(ctx context.Context, failures int, err error) error {
+func (l *lane) wait(ctx context.Context, failures int, err error) error {
 	policy := retryBackoff
-	if errors.Is(err, objectstore.ErrThrottled) {
+	if l.isThrottled(err) {
 		policy = throttleBackoff
 	}
 	return lifecycle.Sleep(ctx, backoff.Jitter(policy.Delay(failures)))
@@ -165,7 +176,7 @@ func (l *lane) leave(ctx context.Context, key string, err error) {
 	if l.breaker != nil {
 		l.breaker.done(time.Now(), key, o, err, rand.Float64())
 	}
-	l.gate.leave(time.Now(), errors.Is(err, objectstore.ErrThrottled), err == nil)
+	l.gate.leave(time.Now(), l.isThrottled(err), err == nil)
 }
 
 func (l *lane) once(ctx context.Context, op, key string, request func(context.Context) error) error {
@@ -176,6 +187,7 @@ func (l *lane) once(ctx context.Context, op, key string, request func(context.Co
 	err := withKind(op, key, request(ctx))
 	l.metrics.requested(l.use, op, err, time.Since(begun))
 	l.leave(ctx, key, err)
+	l.observeRoom(op, err)
 	return err
 }
 
@@ -192,7 +204,7 @@ func withKind(op, key string, err error) error {
 	return &objectstore.Error{Kind: objectstore.ErrTransient, Op: op, Key: key, Err: err}
 }
 
-// head describes an object. If the answer is a bare 404, a read of one byte finds out whether the store itself calls it missing.
+// head describes an object. If the answer is a bare refusal, a read of one byte finds out its reason.
 func (l *lane) head(ctx context.Context, key string) (info blob.Info, err error) {
 	err = l.do(ctx, "head", key, 0, func(ctx context.Context) error {
 		if info, err = l.store.Head(ctx, key); !errors.Is(err, blob.ErrNoReason) {

@@ -17,12 +17,17 @@ import (
 )
 
 func TestOnlyPointsOutlastThrottling(t *testing.T) {
+	t.Run("SlowDown", func(t *testing.T) { outlast(t, objectstore.ErrThrottled, nil) })
+	t.Run("a bare 503", func(t *testing.T) { outlast(t, objectstore.ErrTransient, blob.ErrUnavailable) })
+}
+
+func outlast(t *testing.T, kind, cause error) {
 	for use, wantStored := range map[objectstore.Use]bool{objectstore.ForPoints: true, objectstore.ForClaims: false, objectstore.ForRelay: false} {
 		synctest.Test(t, func(t *testing.T) {
 			store, began := newFakeStore(), time.Now()
 			store.before = func(_ context.Context, op string, _ int) error {
 				if time.Since(began) < 15*time.Second {
-					return refused(objectstore.ErrThrottled, op, nil)
+					return refused(kind, op, cause)
 				}
 				return nil
 			}

@@ -122,7 +122,7 @@ func (r *rangeReader) awaitRetry(err error) bool {
 		return false
 	}
 	r.m.metrics.ops.Of("get").retries.Add(1)
-	return wait(r.ctx, r.failures, err) == nil
+	return r.m.wait(r.ctx, r.failures, err) == nil
 }
 
 func (r *rangeReader) openOnce() error {

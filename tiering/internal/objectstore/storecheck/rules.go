@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path"
 	"slices"
 	"strings"
 
@@ -61,10 +62,13 @@ func (c *checker) readRules(ctx context.Context) {
 	}
 }
 
-// foldersOf returns the folders in which a rule applies to some of the cluster's objects.
+// foldersOf returns the folders in which a rule may apply to some of the cluster's objects.
 func (c *checker) foldersOf(r blob.Rule) []folder {
 	return slices.DeleteFunc(c.folders(), func(f folder) bool {
 		root := c.root(f.name)
+		if c.anyCluster {
+			root = path.Join(c.Config.Store.Prefix, f.name) + "/"
+		}
 		return !strings.HasPrefix(root, r.Prefix) && !strings.HasPrefix(r.Prefix, root)
 	})
 }
@@ -88,7 +92,13 @@ func (c *checker) judgeRule(r blob.Rule) {
 			result = f.ifBroken
 		}
 	}
-	if result != OK {
+	coversFolder := slices.ContainsFunc(c.folders(), func(f folder) bool { return strings.HasPrefix(c.root(f.name), r.Prefix) })
+	switch {
+	case result == OK:
+	case c.anyCluster && !coversFolder:
+		result = Warning
+		detail += ", which destroys history if that is this cluster's id; remove the rule, or check again with --set cluster.id=ID"
+	default:
 		detail += ", which the cluster may still need; remove the rule, or narrow its prefix"
 	}
 	c.add("lifecycle", result, detail)

@@ -65,6 +65,8 @@ type checker struct {
 	written []string
 	// versioned is set once an object has had a version, and locked once the store has refused to overwrite one.
 	versioned, locked bool
+	// anyCluster means that the settings name no cluster, so that the id in the keys is a random one.
+	anyCluster bool
 }
 
 // Run makes all trials. Its error means that they could not be made.
@@ -78,7 +80,8 @@ func Run(ctx context.Context, o Options) ([]Finding, error) {
 		o.Config.DirPath = filepath.Join(o.Config.DirPath, "."+randomName())
 		defer os.RemoveAll(o.Config.DirPath)
 	}
-	if o.Config.Store.ClusterID == "" {
+	anyCluster := o.Config.Store.ClusterID == ""
+	if anyCluster {
 		o.Config.Store.ClusterID = randomName()
 	}
 	o.Config.Store.PutMaxBytes = smallSegmentBytes
@@ -87,7 +90,7 @@ func Run(ctx context.Context, o Options) ([]Finding, error) {
 		return nil, err
 	}
 	defer manager.Close()
-	c := &checker{Options: o, manager: manager, objects: manager.Objects(objectstore.ForPoints)}
+	c := &checker{Options: o, manager: manager, objects: manager.Objects(objectstore.ForPoints), anyCluster: anyCluster}
 
 	// Without the endpoint, the bucket or valid credentials, all else would fail in the same way.
 	if _, err := c.isListed(ctx, c.newKey("v1")); err != nil && !isDenied(err) {

@@ -123,6 +123,25 @@ func TestOnlyRulesThatDestroyNeededObjectsFail(t *testing.T) {
 	}
 }
 
+func TestEveryTransitionOfARuleForSomeClusterIsSeen(t *testing.T) {
+	const move = "<Transition><Days>30</Days><StorageClass>%s</StorageClass></Transition>"
+	rules := fmt.Sprintf("<LifecycleConfiguration><Rule><ID>save</ID><Status>Enabled</Status><Filter><Prefix>p/v1/some-id/</Prefix></Filter>"+
+		move+move+"</Rule></LifecycleConfiguration>", "GLACIER", "STANDARD_IA")
+	server := s3.Start(t, false)
+	server.CreateBucket(t, "bucket")
+	proxy := s3.NewProxy(t, server.Endpoint)
+	proxy.Script(func(_ string, r *http.Request) s3.Fault {
+		if r.URL.Query().Has("lifecycle") {
+			return s3.Fault{Status: http.StatusOK, Page: rules}
+		}
+		return s3.Fault{}
+	})
+	settings := fmt.Sprintf("bucket=bucket endpoint=%s access.key=%s secret.key=%s", proxy.Endpoint, s3.AccessKey, s3.SecretKey)
+	for _, client := range []string{"s3", "minio"} {
+		expect(t, client, settings, false, `lifecycle warning  rule "save" moves objects to GLACIER`, "cluster.id=ID")
+	}
+}
+
 // TestExternalStoreWithRules creates buckets in the server of 'make test-minio'.
 func TestExternalStoreWithRules(t *testing.T) {
 	given := os.Getenv("CHANCERY_TEST_STORE")

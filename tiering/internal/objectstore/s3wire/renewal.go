@@ -1,0 +1,33 @@
+package s3wire
+
+import (
+	"errors"
+	"sync/atomic"
+	"time"
+
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+)
+
+// deniedRenewalInterval is how often denials alone make a client fetch its credentials again.
+const deniedRenewalInterval = time.Minute
+
+// Renewal decides when a client discards its credentials. It is safe for concurrent use.
+type Renewal struct {
+	deniedAt atomic.Pointer[time.Time]
+}
+
+// IsDue reports whether a failure calls for new credentials. A denial usually means valid ones that lack a permission, and each
+// renewal may be a call to a token service. But a session that has been revoked is denied too.
+func (r *Renewal) IsDue(e *objectstore.Error) bool {
+	if !errors.Is(e.Kind, objectstore.ErrCredentials) {
+		return false
+	}
+	if e.Code != "AccessDenied" && e.Code != "Forbidden" { // Amazon's client names a denied HEAD after its status.
+		return true
+	}
+	last := r.deniedAt.Load()
+	if last != nil && time.Since(*last) < deniedRenewalInterval {
+		return false
+	}
+	return r.deniedAt.CompareAndSwap(last, new(time.Now()))
+}
