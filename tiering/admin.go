@@ -32,6 +32,14 @@ func (s *Server) Offer(a *telemetry.Admin) {
 		report, err := s.TakeOver(r.Context())
 		respond(w, report, err)
 	})
+	a.Handle("GET "+tieringclient.UnblockPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
+		report, err := s.previewUnblock(r.Context(), r.URL.Query())
+		respond(w, report, err)
+	})
+	a.Handle("POST "+tieringclient.UnblockPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
+		report, err := s.unblock(r.Context(), r.URL.Query())
+		respond(w, report, err)
+	})
 	a.Handle("POST "+tieringclient.ConvertPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
 		report, err := s.Convert(r.Context())
 		respond(w, report, err)

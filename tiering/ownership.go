@@ -82,7 +82,7 @@ func (s *Server) tendClaims(ctx context.Context) {
 		}
 		err := errors.Join(s.takeOverConfirmed(ctx), s.eachGuard(ctx, (*owner.Guard).Tend))
 		if err != nil && !failing && ctx.Err() == nil {
-			s.deps.Logger.Warn("cannot renew the claim to the object store; nothing is deleted there meanwhile", "error", err)
+			s.deps.Logger.Warn("cannot renew the claim to the object store; a shard that is loaded meanwhile deletes nothing there", "error", err)
 		}
 		failing = err != nil
 	}

@@ -57,6 +57,10 @@ func (s *Server) storeState(context.Context, report.Query) report.Result[report.
 	isDir := s.settings.node.String(stores.ClassNameConfig) == stores.Dir
 	row := report.Store{Instance: s.config.NodeID, IgnoresBucket: isDir && NamesBucket(s.config.Properties)}
 	row.Unconverted = !clustersettings.IsConverted(s.image.Load())
+	row.BlockedShards = s.blockedShards()
+	if err := s.storeFull(); err != nil {
+		row.Full = err.Error()
+	}
 	if err := s.StoreUnavailable(); err != nil {
 		row.Failure = err.Error()
 		row.WrongStore = errors.Is(err, owner.ErrWrongStore)

@@ -29,6 +29,7 @@ func judge(f *facts) []Finding {
 		checkServices, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages, checkStrays,
 		checkOffline, checkLostPartitions, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
 		checkTransactions, checkGroups, checkTiering, checkRecovery, checkThrottles, checkHotPartitions, checkVoters, checkDialed, checkUnanswered,
+		checkFullStore,
 		checkOverload, checkTenantLimits, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 		checkStores, checkSettings, checkIgnoredConfigs, checkAddresses,
 	} {

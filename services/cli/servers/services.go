@@ -87,7 +87,7 @@ func serviceCommand(s service, version string) *cobra.Command {
 		c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return suggestGateways(c.Flags().Args(), err) })
 	}
 	if s.target == app.Tiering {
-		c.AddCommand(tieringStatusCommand(), tieringCheckCommand(), tieringTakeOverCommand(), tieringConvertCommand())
+		c.AddCommand(tieringStatusCommand(), tieringCheckCommand(), tieringTakeOverCommand(), tieringUnblockCommand(), tieringConvertCommand())
 	}
 	return c
 }

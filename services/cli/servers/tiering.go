@@ -90,6 +90,24 @@ func tieringConvertCommand() *cobra.Command {
 	}, tieringadmin.Convert)
 }
 
+func tieringUnblockCommand() *cobra.Command {
+	var o tieringadmin.UnblockOptions
+	c := askingInstances(&cobra.Command{
+		Use:   "unblock [--admin HOST:PORT,...] [--discard-recovery-points] [--execute] [--json]",
+		Short: "Let the cluster delete from a full object store",
+		Long: "Let tiering instances delete expired objects although the store has refused their claims since they started.\n" +
+			"With --execute you confirm that this cluster is not a copy of another one's disks. That holds until an instance restarts.\n" +
+			"Name all tiering instances. It has to run on their own machines, or with an admin certificate (--keystore).",
+	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+		return tieringadmin.Unblock(ctx, out, of, o)
+	})
+	c.Flags().BoolVar(&o.DiscardPoints, "discard-recovery-points", false, "also delete all recovery points, and the expired segments that they keep")
+	c.Flags().BoolVar(&o.Execute, "execute", false, "make the change")
+	c.Flags().Bool("dry-run", false, "only show what would happen, which is the default")
+	c.MarkFlagsMutuallyExclusive("execute", "dry-run")
+	return c
+}
+
 func tieringTakeOverCommand() *cobra.Command {
 	c := &cobra.Command{
 		Use:   "take-over [--admin HOST:PORT,...] [--dry-run] [--json]",

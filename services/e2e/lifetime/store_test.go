@@ -28,9 +28,13 @@ func (s *site) objects(topic, partition string) []string {
 	return files
 }
 
-// storeAway unmounts a store that is in use. An unused one could not be told from the empty mount point.
-func (l *life) storeAway(*topic, int) {
-	if s := l.primary; !l.skips(!s.readsStore() || len(s.objects("*", "*")) == 0) {
+// storeAway unmounts a store that is in use, or for an odd number fills it. An unused one could not be told from the empty mount point.
+func (l *life) storeAway(t *topic, n int) {
+	switch s := l.primary; {
+	case l.skips(!s.readsStore() || len(s.objects("*", "*")) == 0):
+	case n%2 == 1:
+		l.fillStore(t, n)
+	default:
 		s.mountVolume(unmounted)
 		s.away["store"] = func() { s.mountVolume(mounted) }
 	}

@@ -107,7 +107,7 @@ func actions() []action {
 		{name: "crash-service", class: fault, overlaps: true, run: (*life).crashService},
 		{name: "outage", class: fault, overlaps: true, run: (*life).outage},
 		{name: "tiering-away", class: fault, needs: tiered, overlaps: true, run: (*life).tieringAway},
-		{name: "store-away", class: fault, needs: tiered, overlaps: true, run: (*life).storeAway},
+		{name: "store-away", class: fault, needs: tiered, overlaps: true, run: (*life).storeAway}, // unmounted, or full
 		{name: "lose-object", class: fault, needs: tiered, alone: true, run: (*life).loseObject},
 		{name: "cut-link", class: fault, needs: mirrored, overlaps: true, run: (*life).cutLink},
 

@@ -131,6 +131,8 @@ type door struct {
 	// readOnly refuses changes as a store does for such credentials. failing fails every third request. stuckPacks answers
 	// no read of a pack, and slowLists delays each listing.
 	readOnly, failing, noDeletes, stuckPacks, slowLists atomic.Bool
+	// full refuses uploads as a store without room does.
+	full atomic.Bool
 	// listsWait holds all listings back while it is locked.
 	listsWait sync.RWMutex
 
@@ -167,6 +169,8 @@ func (b *bucket) open(more ...string) (*door, map[string]string) {
 		switch {
 		case d.readOnly.Load() && op != "get" && op != "head" && op != "list", d.noDeletes.Load() && op == "delete":
 			return s3.Fault{Status: http.StatusForbidden, Code: "AccessDenied"}
+		case d.full.Load() && (op == "put" || op == "create_upload"):
+			return s3.Fault{Status: http.StatusInsufficientStorage, Code: "XMinioStorageFull"}
 		case d.stuckPacks.Load() && op == "get" && strings.Contains(r.URL.Path, "/packs/"):
 			return s3.Fault{Hang: true}
 		case d.slowLists.Load() && op == "list":

@@ -29,6 +29,8 @@ type RecoveryState struct {
 	// Doubt says why the newest point is not atomic, and Failure why the last attempt has written none, or could not delete.
 	Doubt   string `json:"doubt,omitempty"`
 	Failure string `json:"failure,omitempty"`
+	// StoreFull means that the last attempt has found no room.
+	StoreFull bool `json:"store_full,omitempty"`
 	// Copying is set while a point's records are being copied.
 	Copying *PointProgress `json:"copying,omitempty"`
 	// Unrestorable says what would stop a restore of the newest point.

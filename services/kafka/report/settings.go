@@ -22,6 +22,10 @@ type Store struct {
 	Instance int32 `json:"instance"`
 	// Failure says why the store cannot be used; empty if it can.
 	Failure string `json:"failure,omitempty"`
+	// Full is the error with which the store refuses uploads for lack of room.
+	Full string `json:"full,omitempty"`
+	// BlockedShards counts the shards that delete nothing, because the store has refused their claims since they were loaded.
+	BlockedShards int `json:"blocked_shards,omitempty"`
 	// WrongStore means that the store answers, but is not the one with the cluster's objects.
 	WrongStore bool `json:"wrong_store,omitempty"`
 	// IgnoresBucket means that the settings name a bucket, while the store is a directory.

@@ -139,7 +139,7 @@ func (c Claims) write(ctx context.Context, prefix string, shard int32, claim rem
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	err := c.Store.Put(ctx, c.key(prefix, shard), encode(claim))
-	if !objectstore.IsRefusal(err) {
+	if !objectstore.IsRefusal(err) || errors.Is(err, objectstore.ErrFull) {
 		return false, err
 	}
 	return true, c.Store.Put(ctx, c.numberedFolder(prefix, shard)+numberedName(claim), encode(claim))

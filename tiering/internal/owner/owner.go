@@ -77,11 +77,15 @@ type Guard struct {
 	token  uuid.UUID
 	// standing is nil before the first look.
 	standing atomic.Pointer[remotestate.Standing]
+	// blocked is set while the guard may not delete, and the store refuses the claim that would allow it.
+	blocked atomic.Bool
 
 	// turn guards what follows, and is held during requests, so that claims are written in order.
 	turn *semaphore.Weighted
 	// incumbent is set once the store has had a claim of this guard, and held once that was a firm one.
 	incumbent, held bool
+	// unblocked is set once the operator has confirmed that this cluster is no copy. It stands in for held.
+	unblocked bool
 	// unstored is the claim that was recorded last, until the store has it.
 	unstored *remotelog.Claim
 	// due is when the next claim is to be recorded or stored, or another cluster's to be looked at again.
@@ -157,13 +161,46 @@ func (g *Guard) Renew(ctx context.Context) error {
 	})
 }
 
+// isEntitled reports whether the guard needs no further claim in order to delete.
+func (g *Guard) isEntitled() bool { return g.held || g.unblocked }
+
+// tendUnlessEntitled leaves the renewals of a holder to Tend. An upload that fails is no evidence of another owner, and a full
+// store could never be emptied if each deletion needed one.
+func (g *Guard) tendUnlessEntitled(ctx context.Context) error {
+	if g.isEntitled() {
+		return nil
+	}
+	return g.tend(ctx)
+}
+
+// IsBlocked reports whether only Unblock or a store that takes uploads again can let the guard delete.
+func (g *Guard) IsBlocked() bool { return g.blocked.Load() }
+
+// Unblock lets the guard delete although it has stored no claim, for as long as the store has no other cluster's.
+func (g *Guard) Unblock(ctx context.Context) error {
+	return g.inTurn(ctx, func() error {
+		if err := g.findPrefixes(ctx); err != nil {
+			return err
+		}
+		if _, err := g.look(ctx, g.prefixes); err != nil {
+			return err
+		}
+		if problem := g.Problem(); problem != "" {
+			return fmt.Errorf("%w: this cluster does not own it: %s", ErrRefused, problem)
+		}
+		g.unblocked = true
+		g.blocked.Store(false)
+		return nil
+	})
+}
+
 // MayDelete returns nil if this guard holds the claim, and the store has no other cluster's now, not even under morePrefixes.
 func (g *Guard) MayDelete(ctx context.Context, morePrefixes ...string) error {
 	return g.inTurn(ctx, func() error {
-		if err := g.tend(ctx); err != nil {
+		if err := g.tendUnlessEntitled(ctx); err != nil {
 			return err
 		}
-		if g.held {
+		if g.isEntitled() {
 			if _, err := g.look(ctx, union(g.prefixes, morePrefixes...)); err != nil {
 				return err
 			}
@@ -171,7 +208,7 @@ func (g *Guard) MayDelete(ctx context.Context, morePrefixes ...string) error {
 		if problem := g.Problem(); problem != "" {
 			return fmt.Errorf("%w: this cluster does not own it: %s", ErrRefused, problem)
 		}
-		if !g.held {
+		if !g.isEntitled() {
 			return fmt.Errorf("%w: shard %d deletes nothing for %d times remote.log.manager.task.interval.ms after it is loaded",
 				ErrRefused, g.config.Number, waitIntervals+settleIntervals)
 		}
@@ -182,7 +219,7 @@ func (g *Guard) MayDelete(ctx context.Context, morePrefixes ...string) error {
 // MayWrite returns nil if the store has no other cluster's claim now.
 func (g *Guard) MayWrite(ctx context.Context) error {
 	return g.inTurn(ctx, func() error {
-		if err := g.tend(ctx); err != nil {
+		if err := g.tendUnlessEntitled(ctx); err != nil {
 			return err
 		}
 		if _, err := g.look(ctx, g.prefixes); err != nil {
@@ -284,6 +321,8 @@ func (g *Guard) look(ctx context.Context, prefixes []string) (remotelog.Claim, e
 	}
 	if !standing.Owns() {
 		g.incumbent, g.held, g.unstored = false, false, nil
+		g.unblocked = false
+		g.blocked.Store(false)
 	}
 	g.standing.Store(&standing)
 	return recorded, nil
@@ -324,7 +363,9 @@ func (g *Guard) store(ctx context.Context) error {
 		return err
 	}
 	for _, prefix := range g.prefixes {
-		if err := g.storeUnder(ctx, prefix); err != nil {
+		err := g.storeUnder(ctx, prefix)
+		g.blocked.Store(objectstore.IsRefusal(err) && !g.isEntitled())
+		if err != nil {
 			return fmt.Errorf("store the claim of shard %d: %w", g.config.Number, err)
 		}
 	}

@@ -326,3 +326,41 @@ func TestAFormerPrefixIsOwnedUntilAnotherClusterGoesOnThere(t *testing.T) {
 		}
 	})
 }
+
+func TestAHolderDeletesWhileTheStoreTakesNoUploads(t *testing.T) {
+	atEveryPhase(t, func(original *cluster) {
+		original.readOnly = true
+		clone := original.snapshot().restart()
+		for range long {
+			runFor(1, clone, original)
+			original.expect("the original", true)
+			if clone.guard.MayDelete(clone.t.Context()) == nil || !clone.guard.IsBlocked() || original.guard.IsBlocked() {
+				t.Fatal("want only the copy to be blocked, and to delete nothing")
+			}
+		}
+		original.readOnly, clone.readOnly = false, false
+		runFor(long, clone, original)
+		clone.expect("the copy, once there is room", false)
+		original.expect("the original, once there is room", true)
+	})
+}
+
+func TestUnblockingLastsUntilAnotherClusterClaimsTheStore(t *testing.T) {
+	atEveryPhase(t, func(c *cluster) {
+		other := c.snapshot()
+		c.readOnly = true
+		runFor(1, c.restart())
+		if err := c.guard.Unblock(c.t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		runFor(long, c)
+		c.expect("after the operator's word", true)
+		if err := other.restart().guard.TakeOver(c.t.Context()); err != nil {
+			t.Fatal(err)
+		}
+		c.expect("after a take-over", false)
+		if err := c.guard.Unblock(c.t.Context()); !errors.Is(err, ErrRefused) || c.guard.IsBlocked() {
+			t.Errorf("got %v, want a refusal to unblock a cluster that has been replaced", err)
+		}
+	})
+}

@@ -2,7 +2,6 @@ package points
 
 import (
 	"context"
-	"errors"
 	"time"
 
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -23,7 +22,7 @@ func (w *Writer) checkClaim(ctx context.Context) error {
 	began := time.Now()
 	for {
 		err := w.owner.MayWrite(ctx)
-		if !errors.Is(err, objectstore.ErrThrottled) || time.Since(began) >= patience {
+		if !objectstore.IsBusy(err) || time.Since(began) >= patience {
 			return err
 		}
 		if lifecycle.Sleep(ctx, pause) != nil {

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/clustertime"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
 // HasLooked reports whether the writer has read the newest point, or has failed to.
@@ -32,6 +33,7 @@ func (w *Writer) State() report.RecoveryState {
 		NewestAtomic:  p.cutOf(p.Atomic),
 		Doubt:         p.Doubt,
 		Copying:       w.progress,
+		StoreFull:     errors.Is(w.failure, objectstore.ErrFull),
 		KeptFor:       w.keptFor,
 		Stage:         metadata.RestoreStage(image),
 		RestoredPoint: p.cutOf(ID(metadata.ClusterRestore(image).Point)),

@@ -10,10 +10,12 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+	"golang.org/x/sync/semaphore"
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/owner"
 )
@@ -39,7 +41,11 @@ type Writer struct {
 	owner Owner
 	began time.Time
 
-	// These belong to Run. chain is nil while the place to go on from must be read from the store.
+	// busy is held for a round or a discard, and guards what follows.
+	busy *semaphore.Weighted
+	// resumeAt is when points go on after a discard.
+	resumeAt time.Time
+	// chain is nil while the place to go on from must be read from the store.
 	chain *chain
 	// sealed is the metadata that this writer has stored last, and sealedOffset its offset.
 	sealed       Piece
@@ -72,7 +78,10 @@ type Writer struct {
 
 // NewWriter creates a writer; Run makes it work.
 func NewWriter(e *Env, owner Owner) *Writer {
-	return &Writer{Env: e, owner: owner, began: time.Now(), blindAt: time.Now(), failure: errStarting, purges: newPurges()}
+	return &Writer{
+		Env: e, owner: owner, began: time.Now(), blindAt: time.Now(), failure: errStarting, purges: newPurges(),
+		busy: semaphore.NewWeighted(1),
+	}
 }
 
 func (w *Writer) update(change func()) {
@@ -92,18 +101,9 @@ func (w *Writer) Run(ctx context.Context) {
 	}()
 	for troubles := 0; ; {
 		began := time.Now()
-		err := w.round(ctx)
+		trouble := w.attempt(ctx)
 		if ctx.Err() != nil {
 			return
-		}
-		w.update(func() { w.failure = err })
-		if errors.Is(err, owner.ErrRefused) {
-			w.chain = nil // The owner may write and delete points before this cluster gets the store back.
-		}
-
-		trouble := err
-		if err == nil && w.chain.last.Doubt != "" {
-			trouble = errors.New(w.chain.last.Doubt)
 		}
 		took, quick := time.Since(began), false
 		troubles++
@@ -121,6 +121,26 @@ func (w *Writer) Run(ctx context.Context) {
 	}
 }
 
+// attempt makes a round, and returns why that has given no atomic point.
+func (w *Writer) attempt(ctx context.Context) error {
+	if err := w.busy.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer w.busy.Release(1)
+	err := w.round(ctx)
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	w.update(func() { w.failure = err })
+	if errors.Is(err, owner.ErrRefused) {
+		w.chain = nil // The owner may write and delete points before this cluster gets the store back.
+	}
+	if err == nil && w.chain.last.Doubt != "" {
+		return errors.New(w.chain.last.Doubt)
+	}
+	return err
+}
+
 // pause returns the time between a round and the next.
 func (w *Writer) pause(took time.Duration, quick bool) time.Duration {
 	if quick {
@@ -131,10 +151,16 @@ func (w *Writer) pause(took time.Duration, quick bool) time.Duration {
 
 // round writes a point, and begins the deletions that follow it.
 func (w *Writer) round(ctx context.Context) error {
+	if time.Now().Before(w.resumeAt) {
+		return errDiscarded
+	}
 	if err := w.prepare(ctx); err != nil {
 		return err
 	}
 	p, err := w.write(ctx)
+	if objectstore.IsRefusal(err) && w.chain.last.ID != 0 {
+		w.startSweep(ctx, w.chain.last) // The next point may need the room of those that have expired.
+	}
 	if err != nil {
 		return err
 	}

@@ -1,0 +1,34 @@
+package diagnose
+
+import "time"
+
+// checkFullStore finds a store without room, and what keeps the cluster from freeing some.
+func checkFullStore(f *facts, c *findings) {
+	for _, s := range f.stores {
+		if s.Full != "" {
+			c.add(Finding{
+				Severity: Warning, Check: "store-full", Summary: "The object store is full", Runbook: "store-full",
+				Cause: "It refuses uploads, so segments stay on the local disks.",
+				Next:  "Give the store more room, or lower the retention of tiered topics." + diskOutlook(f),
+			}, "", "tiering instance %d: %s", s.Instance, plain(s.Full))
+		}
+		if s.BlockedShards > 0 {
+			c.add(Finding{
+				Severity: Warning, Check: "deletions-blocked", Summary: "Nothing is deleted from the object store since a restart", Runbook: "store-full",
+				Cause:    "A tiering instance proves with an upload that its cluster is not a copy, and the store refuses that upload.",
+				Next:     "Let the store take uploads under owner/, or confirm that this cluster is not a copy.",
+				Commands: []string{"chancery tiering unblock"},
+			}, "", "tiering instance %d: %s", s.Instance, counted(int64(s.BlockedShards), "shard"))
+		}
+	}
+	for _, s := range f.recovery {
+		if s.StoreFull && !s.Newest.IsZero() {
+			c.add(Finding{
+				Severity: Warning, Check: "deletions-blocked", Summary: "The last recovery point keeps the object store full", Runbook: "store-full",
+				Cause:    "Whatever was deleted after the newest point stays until there is a newer one, for which the store has no room.",
+				Next:     "Give the store more room. If you cannot, lower the topics' retention, and then give up all recovery points.",
+				Commands: []string{"chancery tiering unblock --discard-recovery-points"},
+			}, "", "the newest point was cut at %s", s.Newest.Format(time.RFC3339))
+		}
+	}
+}
