@@ -9,6 +9,18 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// limits returns the retention that applies now.
+func (p *Pass) limits() remotestate.Limits {
+	limits := remotestate.Limits{Ms: -1, Bytes: -1}
+	if p.Config.CleanupDelete {
+		limits = remotestate.Limits{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}
+	}
+	if p.Env.TimeInDoubt != nil && p.Env.TimeInDoubt() {
+		limits.Ms = -1
+	}
+	return limits
+}
+
 // expired returns what retention removes, and the limits that it applies. After an error that is only a part.
 func (p *Pass) expired(ctx context.Context) (remotestate.Expired, remotestate.Limits, error) {
 	localBytes := int64(0)
@@ -17,13 +29,7 @@ func (p *Pass) expired(ctx context.Context) (remotestate.Expired, remotestate.Li
 			localBytes += remotestate.BytesOf(p.line.End, s.EndOffset-1, s.BaseOffset, s.EndOffset-1, s.SizeBytes)
 		}
 	}
-	limits := remotestate.Limits{Ms: -1, Bytes: -1}
-	if p.Config.CleanupDelete {
-		limits = remotestate.Limits{Ms: p.Config.RetentionMs, Bytes: p.Config.RetentionBytes}
-	}
-	if p.Env.TimeInDoubt != nil && p.Env.TimeInDoubt() {
-		limits.Ms = -1
-	}
+	limits := p.limits()
 	gone, err := remotestate.Expire(&p.line, &p.leader.log, limits, localBytes, p.Env.Now().UnixMilli(), p.loader(ctx))
 	if err != nil {
 		err = fmt.Errorf("apply retention to %s: %w", p.name(), err)

@@ -144,6 +144,9 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 	// 6. Apply retention: advance the log start offset, then mark segments for deletion.
 	if err == nil && searchErr == nil {
 		err = p.expire(ctx, lag)
+		if err == nil && copyErr != nil {
+			err = p.expireUncopied(ctx)
+		}
 	}
 	// 7. Move the metadata of old segments into index objects, unless the store takes no copies.
 	var indexErr error
