@@ -17,8 +17,8 @@ import (
 	"chancery.example/chancery.git/services/lib/tenantusage"
 	"chancery.example/chancery.git/services/lib/vfs"
 	"chancery.example/chancery.git/storaged/internal/activity"
+	"chancery.example/chancery.git/storaged/internal/replicaset"
 	"chancery.example/chancery.git/storaged/internal/resolver"
-	"chancery.example/chancery.git/storaged/internal/share"
 )
 
 // Config identifies the node. Kafka's broker configs are in Properties.
@@ -89,8 +89,8 @@ type Deps struct {
 	CPU *processload.Meter
 	// Usage counts and limits what tenants store; nil counts nothing.
 	Usage *tenantusage.Meter
-	// Tiering serves share groups that read below the local log, and repairs of damaged segments.
-	Tiering share.Tiering
+	// Tiering serves share groups that read below the local log and repairs of damaged segments, and confirms what the store has.
+	Tiering replicaset.Tiering
 	// Relay resolves references to batches that have crossed zones through the object store; nil on a node without a zone.
 	Relay Relay
 	// LogLevel is the level of Logger, which the broker-logger resource shows and alters; nil when it cannot be changed.

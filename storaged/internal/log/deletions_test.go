@@ -178,3 +178,23 @@ func TestOpeningALogForgetsOnlyExpiredProducers(t *testing.T) {
 		t.Errorf("got %+v, want the producers %d and %d", got, younger, inTransaction)
 	}
 }
+
+func TestAConfirmationCountsOnceAndForWholeSegments(t *testing.T) {
+	var due int64
+	f := segmented(t, 4, func(o *Options) {
+		o.Config.RemoteStorageEnable, o.Config.LocalRetentionMs, o.Config.LocalRetentionBytes = true, 1, -1
+		o.Unconfirmed = func(end int64) { due = end }
+	})
+	later := f.clock.Add(time.Second)
+	for _, step := range []struct{ uploaded, confirmed, start, due int64 }{{4, 0, 0, 4}, {4, 3, 2, 4}, {4, 8, 4, 0}, {6, 0, 4, 6}} {
+		f.SetRemoteEndOffset(step.uploaded)
+		f.retain(later)
+		if _, err := f.DeleteConfirmed(later, step.confirmed); err != nil {
+			t.Fatal(err)
+		}
+		f.retain(later)
+		if start := f.LocalLogStartOffset(); start != step.start || due != step.due {
+			t.Fatalf("the local log starts at %d, and is due up to %d; want %+v", start, due, step)
+		}
+	}
+}

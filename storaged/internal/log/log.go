@@ -82,6 +82,9 @@ type Options struct {
 	CheckReads bool
 	// Suspected, if set, is called from any goroutine that runs into damage, with the base offset of a segment to Check.
 	Suspected func(baseOffset int64)
+	// Unconfirmed, if set, makes local retention leave its segments to DeleteConfirmed. The writer calls it after each check of a tiered
+	// log's retention, with the end of the segments that are due, or 0.
+	Unconfirmed func(end int64)
 	// Rolled, if set, is called by the writer after it rolls a new segment, so that another goroutine can flush the previous
 	// one.
 	Rolled func()
@@ -160,6 +163,7 @@ type Log struct {
 	warnedOfSize bool
 	// rolledExpired means that rollExpired has rolled since the last check of retention began.
 	rolledExpired bool
+	confirmation  confirmation
 	// historyMarked means that the directory has the history's marker. historyInDoubt means that the log was opened with a history,
 	// which an older release may have skipped without a marker.
 	historyMarked, historyInDoubt bool
@@ -236,6 +240,7 @@ func newLog(o *Options) *Log {
 		rolled:        o.Rolled,
 		shortOfSpace:  o.ShortOfSpace,
 		suspected:     o.Suspected,
+		confirmation:  confirmation{ask: o.Unconfirmed},
 		checkReads:    o.CheckReads,
 		minSegmentAge: o.MinSegmentAge,
 		segmentLimit:  o.MaxSegmentBytes,

@@ -117,6 +117,26 @@ func (l *Log) deletable(end int64) bool {
 	return !l.copied() || end <= l.remoteEnd || end <= l.logStart
 }
 
+// confirmation is what one check of retention knows of the store, and what it wants to know.
+type confirmation struct {
+	// ask is Options.Unconfirmed.
+	ask func(end int64)
+	// The store has the records below end. Those below dueEnd stay only because it has not confirmed them.
+	end, dueEnd int64
+}
+
+func (l *Log) needsConfirmation() bool { return l.copied() && l.confirmation.ask != nil }
+
+// keepUnconfirmed returns how many of the n oldest segments, which are due, may go now. It notes the others.
+func (l *Log) keepUnconfirmed(n int) int {
+	c := &l.confirmation
+	for l.needsConfirmation() && n > 0 && l.segmentEnd(n-1) > max(c.end, l.logStart) {
+		c.dueEnd = max(c.dueEnd, l.segmentEnd(n-1))
+		n--
+	}
+	return n
+}
+
 // rollExpired rolls a tiered log's active segment when it is due for deletion, by age or because local retention is zero, since
 // only closed segments are uploaded. It waits until all earlier segments are uploaded, so that an object store outage does not
 // produce many small segments.

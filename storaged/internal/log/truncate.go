@@ -332,6 +332,17 @@ func (l *Log) ApplyRetention(now time.Time) (bool, error) {
 
 // ReapplyRetention is ApplyRetention between two checks of retention, for the local part of a tiered log. Writer only.
 func (l *Log) ReapplyRetention(now time.Time) (bool, error) {
+	moved, err := l.DeleteConfirmed(now, 0)
+	if err == nil && l.needsConfirmation() {
+		l.confirmation.ask(l.confirmation.dueEnd)
+	}
+	return moved, err
+}
+
+// DeleteConfirmed applies retention, given that the store has the records below an offset. That holds only for this call, because an
+// object may vanish at any time. Writer only.
+func (l *Log) DeleteConfirmed(now time.Time, confirmedEnd int64) (bool, error) {
+	l.confirmation.end, l.confirmation.dueEnd = confirmedEnd, 0
 	if err := l.dir.writable(); err != nil {
 		return false, err
 	}
@@ -371,10 +382,7 @@ func (l *Log) deleteHidden() error {
 		}
 	}
 	return l.deleteWhile("they are below the log start offset", func(i int) (bool, error) {
-		if i+1 < len(l.segments) {
-			return l.segments[i+1].base <= l.logStart, nil
-		}
-		return l.logEnd <= l.logStart, nil
+		return l.segmentEnd(i) <= l.logStart, nil
 	})
 }
 
@@ -454,10 +462,7 @@ func (l *Log) deleteWhile(reason string, condition func(i int) (bool, error)) er
 	n := 0
 	for n < len(l.segments) {
 		last := n == len(l.segments)-1
-		end := l.logEnd
-		if !last {
-			end = l.segments[n+1].base
-		}
+		end := l.segmentEnd(n)
 		if l.highWatermark < end || last && l.segments[n].size == 0 || !l.deletable(end) {
 			break
 		}
@@ -470,6 +475,7 @@ func (l *Log) deleteWhile(reason string, condition func(i int) (bool, error)) er
 		}
 		n++
 	}
+	n = l.keepUnconfirmed(n)
 	if n < len(l.segments) {
 		return l.deleteOldest(n, reason)
 	}
@@ -490,6 +496,14 @@ func (l *Log) deleteWhile(reason string, condition func(i int) (bool, error)) er
 		return err
 	}
 	return l.snapshots.take()
+}
+
+// segmentEnd returns the offset after the segment with an index. Writer only.
+func (l *Log) segmentEnd(i int) int64 {
+	if i+1 < len(l.segments) {
+		return l.segments[i+1].base
+	}
+	return l.logEnd
 }
 
 // deleteOldest deletes n segments, which must not be all.

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 )
@@ -88,6 +89,13 @@ func (s store) Read(context.Context, *tieringv1.ReadRequest) (*storagerpc.TierRe
 		return nil, errors.New("connection refused")
 	}
 	return &storagerpc.TierRead{Records: storage.Records{Buffers: batch("remote")}}, nil
+}
+
+func (s store) Confirm(_ context.Context, req *tieringv1.ConfirmRequest) tieringclient.Confirmation {
+	if s.away {
+		return tieringclient.Confirmation{Offset: req.GetFromOffset()}
+	}
+	return tieringclient.Confirmation{Offset: req.GetEndOffset(), Presence: tieringclient.Present}
 }
 
 func (store) FindOffset(context.Context, *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error) {

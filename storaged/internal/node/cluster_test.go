@@ -79,7 +79,7 @@ type cluster struct {
 	relay resolver.Relay
 	// charged says of each replica's directory whether it counts for its tenant.
 	charged sync.Map
-	tiering share.Tiering
+	tiering replicaset.Tiering
 	// clock, if set, has the time for the nodes that start.
 	clock *clustertime.Clock
 }

@@ -228,6 +228,7 @@ func TestUntieringWithoutTheWishToDeleteKeepsTheHistory(t *testing.T) {
 		h := newHistory(t, 5)
 		h.setTopic("a", map[string]string{"local.retention.ms": "1"})
 		updateTier(t, h.node(1), h.id, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset = remoteEnd })
+		synctest.Wait()
 		h.wantRange(1, remoteEnd, 10)
 		h.setTopic("a", map[string]string{"remote.storage.enable": "false"})
 		pass(time.Minute)

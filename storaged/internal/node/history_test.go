@@ -21,13 +21,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/storaged/internal/log"
-	"chancery.example/chancery.git/storaged/internal/share"
+	"chancery.example/chancery.git/storaged/internal/replicaset"
 )
 
-func newTieredCluster(t *testing.T, nodes int32, props map[string]string, tiering share.Tiering) *cluster {
+func newTieredCluster(t *testing.T, nodes int32, props map[string]string, tiering replicaset.Tiering) *cluster {
 	c := newCluster(t, 0, props)
 	c.tiering, c.coordinator = tiering, &fakeCoordinator{answer: allInTransaction}
 	for id := range nodes {
@@ -43,6 +44,9 @@ type bucket struct {
 	mu      sync.Mutex
 	batches map[int64][]byte
 	away    bool
+	// hangs makes Confirm wait for its deadline, and old makes it a call that tiering does not know.
+	hangs, old bool
+	reads      int
 }
 
 func (b *bucket) change(f func()) {
@@ -54,6 +58,7 @@ func (b *bucket) change(f func()) {
 func (b *bucket) Read(_ context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
+	b.reads++
 	data := b.batches[req.GetFetchOffset()]
 	switch {
 	case b.away:
@@ -62,6 +67,33 @@ func (b *bucket) Read(_ context.Context, req *tieringv1.ReadRequest) (*storagerp
 		return nil, errcode.UnknownServerError.Errorf("no such object")
 	}
 	return &storagerpc.TierRead{Records: storage.Records{Buffers: buffersOf(data)}, EndOffset: req.GetFetchOffset() + 1}, nil
+}
+
+func (b *bucket) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) tieringclient.Confirmation {
+	answer := tieringclient.Confirmation{Offset: req.GetFromOffset()}
+	var hangs bool
+	b.change(func() { hangs = b.hangs })
+	if hangs {
+		<-ctx.Done()
+		return answer
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if b.old {
+		answer.Presence = tieringclient.Unchecked
+		return answer
+	}
+	for ; answer.Offset < req.GetEndOffset(); answer.Offset++ {
+		switch data := b.batches[answer.Offset]; {
+		case b.away, data != nil && recordbatch.Header(data).Count() == 0:
+			return answer
+		case data == nil:
+			answer.Presence = tieringclient.Missing
+			return answer
+		}
+	}
+	answer.Presence = tieringclient.Present
+	return answer
 }
 
 func (b *bucket) FindOffset(_ context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error) {

@@ -156,6 +156,16 @@ func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition, metadataOffset in
 	return logStart, code
 }
 
+// DeleteConfirmed lets local retention delete the records below an offset, unless the log may have other records there than it had
+// in a view. The channel is closed when that is done.
+func (r *Replica) DeleteConfirmed(asked *View, end int64) <-chan struct{} {
+	return r.begin(func() {
+		if r.usable() && r.View().LeaderEpoch == asked.LeaderEpoch && r.truncations == asked.truncations {
+			r.retained(r.Log().DeleteConfirmed(r.env.now(), end))
+		}
+	})
+}
+
 // admitTier fences owners that have lost their shard, and updates for another leader's log.
 func (r *Replica) admitTier(q *storagev1.UpdateTierPartition, metadataOffset int64) errcode.Code {
 	v := r.View()

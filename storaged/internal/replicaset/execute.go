@@ -257,6 +257,7 @@ func (s *Set) logOptions(k kafka.TopicIDPartition, topic string, dir *logdir.Dir
 		MinSegmentAge:      minSegmentAgeOf(topic),
 		CheckReads:         s.o.Static.Bool("log.read.check.enable"),
 		Suspected:          func(baseOffset int64) { s.suspect(k, dir, baseOffset) },
+		Unconfirmed:        s.unconfirmedOf(k),
 		ShortOfSpace:       func() bool { return dir.Volume().Level() > space.Normal },
 		CheckpointsLowered: func() { s.writeBeforeCut(dir, disk) },
 	}

@@ -44,7 +44,6 @@ import (
 	"chancery.example/chancery.git/storaged/internal/reconcile"
 	"chancery.example/chancery.git/storaged/internal/replica"
 	"chancery.example/chancery.git/storaged/internal/resolver"
-	"chancery.example/chancery.git/storaged/internal/share"
 )
 
 // Options configures a Set.
@@ -57,8 +56,8 @@ type Options struct {
 	Controller controllerclient.Requester
 	// FS holds the logs; nil means the operating system's file system.
 	FS vfs.FS
-	// Tiering, if set, is where damaged segments of tiered topics may be restored from.
-	Tiering share.Tiering
+	// Tiering, if set, confirms what the store has, and is where damaged segments of tiered topics may be restored from.
+	Tiering Tiering
 	// Resolver gets the bytes of references to the relay; nil on a node without a zone.
 	Resolver *resolver.Resolver
 	// Coordinators verify transactions.
@@ -119,9 +118,10 @@ type background struct {
 	running     sync.WaitGroup
 	scrubbers   scrubbers
 	// probing has a slot for each probe of the remote tier that is in flight.
-	probing  *semaphore.Weighted
-	watchdog watchdog
-	strays   strays
+	probing       *semaphore.Weighted
+	confirmations confirmations
+	watchdog      watchdog
+	strays        strays
 	// stalled holds the followers, and postponed the compactions, that wait for disk space. The keys are replicas.
 	stalled, postponed sync.Map
 	// waiting maps the key of each replica that there is no room to open to its placedReplica.
@@ -151,6 +151,7 @@ func New(o Options) *Set {
 	s.images.newest.Store(metadata.Empty(""))
 	s.images.applied.Store(s.Newest())
 	s.checkpoints.init()
+	s.confirmations.init()
 	s.producers.ofReplica, s.producers.ofTenant = map[*replica.Replica]int64{}, map[tenant.Prefix]int64{}
 	s.contacts.at = map[int32]time.Time{}
 	s.config.Store(o.Static)
@@ -241,6 +242,7 @@ func (s *Set) Stop() {
 	s.images.applying.Lock()
 	defer s.images.applying.Unlock()
 	s.running.Wait()
+	s.confirmations.close()
 	s.stopScrubbers()
 	s.cleaner.Stop()
 	s.fetchers.Close()

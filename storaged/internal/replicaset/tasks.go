@@ -50,6 +50,7 @@ func (s *Set) scheduleMaintenance() {
 	s.Schedule(max(time.Millisecond, s.o.Static.Duration("replica.lag.time.max.ms")/2), s.checkISR)
 	s.Schedule(spaceInterval, s.checkSpace)
 	s.Schedule(spaceInterval, s.limitHolds)
+	s.Schedule(spaceInterval, s.freeUnconfirmed)
 	s.Schedule(fullRetentionInterval, s.retainFull)
 	s.Schedule(spaceInterval, s.removeForTenants)
 	s.Schedule(tenantRetentionInterval, s.retainForTenants)

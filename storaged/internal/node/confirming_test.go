@@ -1,0 +1,81 @@
+package node_test
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/metarecord"
+)
+
+func (h history) wantLocalStart(t *testing.T, id int32, want int64) {
+	t.Helper()
+	if got := h.logOf(id).LocalLogStartOffset(); got != want {
+		t.Fatalf("the local log of node %d starts at %d, want %d", id, got, want)
+	}
+}
+
+func (h history) endLocalRetention() {
+	h.setTopic("a", map[string]string{"local.retention.ms": "1"})
+	pass(time.Minute)
+}
+
+func (h history) fillDisks() {
+	h.commit(&metarecord.ConfigRecord{ResourceType: 4, Name: "log.dir.min.free.bytes", Value: new("1000000000000000000")})
+}
+
+func TestLocalRetentionWaitsForTheStore(t *testing.T) {
+	for name, test := range map[string]struct {
+		fault          func(*bucket)
+		withRoom, full int64
+	}{
+		"the store has everything": {func(*bucket) {}, remoteEnd, remoteEnd},
+		"an object is missing":     {func(b *bucket) { delete(b.batches, 3) }, 3, 3},
+		"the store is away":        {func(b *bucket) { b.away = true }, 0, remoteEnd},
+		"the store hangs":          {func(b *bucket) { b.hangs = true }, 0, remoteEnd},
+		"tiering cannot ask":       {func(b *bucket) { b.old = true }, remoteEnd, remoteEnd},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				h := newHistory(t, 9)
+				h.store.change(func() { test.fault(h.store) })
+				h.endLocalRetention()
+				h.wantLocalStart(t, 1, test.withRoom)
+				h.fillDisks()
+				pass(2 * time.Second)
+				h.wantLocalStart(t, 1, test.full)
+			})
+		})
+	}
+}
+
+func TestAFullDiskDoesNotWaitForACallThatHangs(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t, 9)
+		h.store.change(func() { h.store.hangs = true })
+		h.fillDisks()
+		h.setTopic("a", map[string]string{"local.retention.ms": "1"})
+		pass(5 * time.Second)
+		h.wantLocalStart(t, 1, remoteEnd)
+	})
+}
+
+func TestAMissingObjectKeepsEveryCopyUntilItsRepair(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t, 9)
+		object := h.store.batches[3]
+		h.store.change(func() { delete(h.store.batches, 3) })
+		h.add(t, 2)
+		h.endLocalRetention()
+		h.store.change(func() { h.store.away = true })
+		h.fillDisks()
+		pass(time.Minute)
+		h.wantLocalStart(t, 1, 3)
+		if start := h.logOf(2).LocalLogStartOffset(); start > 3 {
+			t.Fatalf("the follower's local log starts at %d, want it to have offset 3", start)
+		}
+		h.store.change(func() { h.store.away, h.store.batches[3] = false, object })
+		pass(time.Minute)
+		h.wantLocalStart(t, 1, remoteEnd)
+	})
+}
