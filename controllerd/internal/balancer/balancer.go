@@ -96,6 +96,7 @@ func (b *Balancer) Round(now time.Time, image *metadata.Image) (*rules.Balancing
 	r := b.look(now, image)
 	d := planner.Decide(&r.cluster, r.settings, r.options)
 	out := &rules.Balancing{Seen: image, Start: r.starts(d.Moves), Cancel: r.cancellations(), Unregister: r.left(d.Nodes), NearlyFull: r.nearlyFull()}
+	out.WithoutHistory = b.withoutHistory()
 	out.Ended = r.ended(out.Start)
 	out.Clear = r.obsolete(&d)
 	b.intended, b.relieving = intents(image, d.Moves), d.Relieving

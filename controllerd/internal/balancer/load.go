@@ -100,6 +100,19 @@ func (r *round) read(k kafka.TopicIDPartition, in *metadata.Partition, p *partit
 	}
 }
 
+// withoutHistory lists the replicas that have skipped their history. The lists can be shared, because read replaces them.
+func (b *Balancer) withoutHistory() map[kafka.TopicIDPartition][]int32 {
+	all := map[kafka.TopicIDPartition][]int32{}
+	for id, partitions := range b.topics {
+		for i := range partitions {
+			if nodes := partitions[i].withoutHistory; len(nodes) > 0 {
+				all[kafka.TopicIDPartition{TopicID: id, Partition: int32(i)}] = nodes
+			}
+		}
+	}
+	return all
+}
+
 func (p *partition) sample(at time.Time, leader int32, load *controllerv1.ReplicaLoad, s planner.Settings) {
 	elapsed, size := at.Sub(p.sampled), max(load.GetLocalBytes(), 0)
 	if p.sampled.IsZero() {

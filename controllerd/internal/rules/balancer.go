@@ -26,6 +26,8 @@ type Balancing struct {
 	Unregister int32
 	// NearlyFull are the nodes that new partitions should avoid.
 	NearlyFull []int32
+	// WithoutHistory are the replicas that hold much less than their leaders, because they began after the remote part.
+	WithoutHistory map[kafka.TopicIDPartition][]int32
 }
 
 // Step is a move of a partition. For a cancellation, its Reason says why.
@@ -59,7 +61,7 @@ func nodeRecord(prefix string, node int32, value *string) metarecord.Record {
 func (m *Manager) ApplyBalancing(b *Balancing) Decision {
 	done := &Balanced{}
 	d := Decision{Atomic: true, Reply: done}
-	m.balancing.nearlyFull = b.NearlyFull
+	m.balancing.nearlyFull, m.balancing.withoutHistory = b.NearlyFull, b.WithoutHistory
 	unchanged := func(kind metadata.ResourceType, name string) bool {
 		return maps.Equal(b.Seen.Config(kind, name), m.image.Config(kind, name))
 	}

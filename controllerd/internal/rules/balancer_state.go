@@ -24,6 +24,8 @@ type balancing struct {
 	held  map[int32]holding
 	// nearlyFull are the nodes that the balancer last found short of space.
 	nearlyFull []int32
+	// withoutHistory is Balancing.WithoutHistory of the last round.
+	withoutHistory map[kafka.TopicIDPartition][]int32
 }
 
 // state returns an entry of the balancer's state.

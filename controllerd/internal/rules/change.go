@@ -209,7 +209,7 @@ func (c *change) electInSync() int32 {
 	if c.isValidLeader(c.was.Leader) {
 		return c.was.Leader
 	}
-	if i := slices.IndexFunc(c.replicas, c.isFitLeader); i >= 0 {
+	if i := c.indexOfFittest(c.replicas); i >= 0 {
 		return c.replicas[i]
 	}
 	if i := slices.IndexFunc(c.replicas, c.isValidLeader); i >= 0 {

@@ -103,7 +103,7 @@ func (c *change) leaveHungDir(node int32) metarecord.Record {
 		return c.electOnly(c.was.Leader)
 	}
 	// A full or damaged replica still serves more than one that hangs.
-	return c.handTo(working[max(0, slices.IndexFunc(working, c.isFitLeader))])
+	return c.handTo(working[max(0, c.indexOfFittest(working))])
 }
 
 // leaveDamagedLogs moves leadership away from a node's damaged replicas. They stay in the ISR, because they take new records.

@@ -33,6 +33,16 @@ func (c *change) isFitLeader(node int32) bool {
 	return c.isValidLeader(node) && !c.m.unfitToLead(c.key(), c.was, node)
 }
 
+// indexOfFittest returns the index of the first fit leader among some nodes, or -1. One that has skipped the history comes last,
+// because it would send lagging consumers to the object store.
+func (c *change) indexOfFittest(nodes []int32) int {
+	skipped := c.m.balancing.withoutHistory[c.key()]
+	if i := slices.IndexFunc(nodes, func(node int32) bool { return !slices.Contains(skipped, node) && c.isFitLeader(node) }); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(nodes, c.isFitLeader)
+}
+
 // activeChange starts a change in which every node that is in service can lead.
 func (m *Manager) activeChange(t *metadata.Topic, partition int32) *change {
 	return m.newChange(t, partition, m.isActive, minISR(t.Partitions[partition], m.topicConfig(t.Name)))
@@ -41,11 +51,12 @@ func (m *Manager) activeChange(t *metadata.Topic, partition int32) *change {
 // handOver returns the record that gives a partition's leadership to a fit in-sync replica; nil if there is none but the leader.
 func (m *Manager) handOver(t *metadata.Topic, partition int32) metarecord.Record {
 	c := m.activeChange(t, partition)
-	i := slices.IndexFunc(c.replicas, func(node int32) bool { return node != c.was.Leader && c.isFitLeader(node) })
+	followers := without(c.replicas, []int32{c.was.Leader})
+	i := c.indexOfFittest(followers)
 	if i < 0 || leaderless(c.was) {
 		return nil
 	}
-	return c.handTo(c.replicas[i])
+	return c.handTo(followers[i])
 }
 
 // handTo returns the record of a change that gives the leadership to another valid leader, until the current one is fit again.

@@ -115,7 +115,7 @@ func (m *Manager) leaveBrokenPaths() (d Decision, more bool) {
 
 func (c *change) leaveBrokenPaths() metarecord.Record {
 	leader := c.was.Leader
-	if i := slices.IndexFunc(c.replicas, c.isFitLeader); i >= 0 && c.m.isHardToReach(c.was, leader) {
+	if i := c.indexOfFittest(c.replicas); i >= 0 && c.m.isHardToReach(c.was, leader) {
 		leader = c.replicas[i]
 	}
 	paths := c.m.image.Reachability()
