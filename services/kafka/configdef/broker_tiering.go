@@ -3,7 +3,8 @@ package configdef
 // tieringConfigs are the broker configs for the remote tier.
 var tieringConfigs = table{
 	{Name: "follower.fetch.last.tiered.offset.enable", Type: Boolean, Default: "false", Importance: Medium, Mode: ClusterWide,
-		Doc: "New follower starts at the first offset not yet uploaded."},
+		Unused: "Every empty replica starts after the records that the object store has confirmed.",
+		Doc:    "New follower starts at the first offset not yet uploaded."},
 	{Name: "log.local.retention.bytes", Type: Long, Default: "-2", Valid: atLeast(-2), Importance: Medium, Mode: ClusterWide,
 		Doc: "Server default of local.retention.bytes."},
 	{Name: "log.local.retention.ms", Type: Long, Default: "-2", Valid: atLeast(-2), Importance: Medium, Mode: ClusterWide,

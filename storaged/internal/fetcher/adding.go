@@ -42,16 +42,8 @@ func (w *worker) paced(p *part, now time.Time) time.Duration {
 	return c.Wait(now, p.replica.View().LogEnd, end)
 }
 
-// skipRemoteIfAdded keeps a new replica of a tiered partition from fetching until it knows where to start.
-func (w *worker) skipRemoteIfAdded(p *part) {
-	if w.config.copyOf(p.replica.Key()) == nil || !p.replica.Tiered() || !p.replica.Empty() {
-		return
-	}
-	w.whileSkipping(p, func() { w.skipRemote(p, w.awaitUpload(w.set.ctx, p)) })
-}
-
 // awaitUpload describes the leader's log once little of it is left to upload, or the wait is over. It returns nil if the leader
-// or the remote tier does not answer, or the replica has left this worker. A replica that makes up for a lost one waits for no upload.
+// or the remote tier does not answer, or the replica has left this worker.
 func (w *worker) awaitUpload(ctx context.Context, p *part) *storagev1.TierDescription {
 	var last *storagev1.TierDescription
 	began, patience, roll, target := time.Now(), uploadPatience, false, int64(-1)
@@ -59,15 +51,13 @@ func (w *worker) awaitUpload(ctx context.Context, p *part) *storagev1.TierDescri
 		if d := w.describeBehindRemote(ctx, p, roll); d != nil {
 			last = d
 			switch rest, worth := notRemote(d); {
-			case w.config.copyOf(p.replica.Key()).Restores():
-				return d
 			case roll:
 				// Later records do not count, or a busy partition would wait for ever.
 				roll, target = false, d.GetSegments()[len(d.GetSegments())-1].GetBaseOffset()
 			case target >= 0:
 			case !worth || !uploadsAtOnce(p.replica.Log().Config()):
 				return d
-			case skips(d) && !w.tierHas(p, d):
+			case p.skips(d) && !w.tierHas(p, d):
 				return nil
 			default:
 				roll, patience = true, min(maxUploadWait, uploadPatience+time.Duration(rest/slowUploadBytes)*time.Second)

@@ -17,6 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"golang.org/x/sync/semaphore"
+
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -35,9 +37,8 @@ type Config struct {
 	Epoch func() int64
 	// Nodes returns the leaders.
 	Nodes func(id int32) (storage.Node, error)
-	// BehindRemote is follower.fetch.last.tiered.offset.enable: new replicas of tiered partitions start after the last tiered
-	// offset.
-	BehindRemote func() bool
+	// InSync reports whether this node's replica is in the ISR.
+	InSync func(kafka.TopicIDPartition) bool
 	// MetadataOffset returns the offset of the node's latest image.
 	MetadataOffset func() int64
 	// Fetchers is the number of concurrent fetches per leader (num.replica.fetchers).
@@ -58,16 +59,18 @@ type Config struct {
 	Resolver *resolver.Resolver
 	// Copies paces the replicas that the balancer adds.
 	Copies *catchup.Set
-	// ProbeTier fails unless the remote tier has what could be lost by skipping to the local start of a description.
-	ProbeTier func(context.Context, kafka.TopicIDPartition, *storagev1.TierDescription) error
-	Metrics   *replica.Metrics
-	Logger    *slog.Logger
+	// ConfirmSkip fails unless the remote tier has what could be lost by skipping to the local start of a description.
+	ConfirmSkip func(context.Context, kafka.TopicIDPartition, *storagev1.TierDescription) error
+	Metrics     *replica.Metrics
+	Logger      *slog.Logger
 }
 
 // Set is all the fetchers of a node. It is safe for concurrent use and does not block.
 type Set struct {
-	// tierFailedAt is when a probe of the remote tier last timed out.
+	// tierFailedAt is when the remote tier last kept a replica waiting in vain.
 	tierFailedAt atomic.Pointer[time.Time]
+	// confirming has a slot for each replica that asks whether it may skip records that it could also copy.
+	confirming *semaphore.Weighted
 
 	config Config
 	ctx    context.Context
@@ -98,7 +101,7 @@ type workerID struct {
 func New(c Config) *Set {
 	ctx, cancel := context.WithCancel(context.Background())
 	return &Set{
-		config: c, ctx: ctx, cancel: cancel, fetchers: c.Fetchers,
+		config: c, ctx: ctx, cancel: cancel, fetchers: c.Fetchers, confirming: semaphore.NewWeighted(maxConfirming),
 		workers: map[workerID]*worker{}, placed: map[kafka.TopicIDPartition]*worker{}, backlogAt: map[tenantAt]time.Time{},
 	}
 }

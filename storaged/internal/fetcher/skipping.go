@@ -16,10 +16,45 @@ const (
 	repairPollInterval = 10 * time.Second
 	// tierAwayTime is how long new replicas copy everything without asking, after the remote tier has failed to answer one.
 	tierAwayTime = time.Minute
+	// slowAnswerTime is how long a confirmation must have taken before its failure counts as that.
+	slowAnswerTime = 2 * time.Second
+	maxConfirming  = 8
+	// describePatience is how long a replica waits for a new leader to learn of its role, and of what is remote.
+	describePatience = 5 * time.Second
+	undecided        = -1
 )
 
 // ErrNotInTier means that the remote tier has answered, and lacks records or cannot read them.
 var ErrNotInTier = errors.New("the remote tier lacks records that a replica has")
+
+// skipIfEmpty is the rule for every empty replica of a tiered partition, whatever has emptied it: it fetches only once it knows how
+// much it can leave to the store. One in the ISR has nothing to skip, and producers would wait for it. The caller holds mu.
+func (w *worker) skipIfEmpty(p *part) {
+	r := p.replica
+	if !r.Tiered() || !r.Empty() || p.skipping.Load() || p.decidedAt == r.View().LogEnd || w.config.InSync(r.Key()) {
+		return
+	}
+	describe := w.awaitRemoteEnd
+	// Only a move of the balancer that makes up for no lost replica has the time to wait for an upload.
+	if c := w.config.copyOf(r.Key()); c != nil && !c.Restores() && p.decidedAt == undecided {
+		describe = w.awaitUpload
+	}
+	w.whileSkipping(p, func() { w.skipRemote(p, describe(w.set.ctx, p)) })
+}
+
+// awaitRemoteEnd describes the leader's log, or returns nil. The loss of a replica often comes with an election, and a new leader
+// knows of no remote segment before tiering's next pass.
+func (w *worker) awaitRemoteEnd(ctx context.Context, p *part) (d *storagev1.TierDescription) {
+	for began := time.Now(); w.has(p); {
+		d = w.describeBehindRemote(ctx, p, false)
+		_, large := notRemote(d)
+		untold := d.GetRemoteEndOffset() == 0 && len(d.GetSegments()) > 1 && large
+		if d != nil && !untold || time.Since(began) > describePatience || lifecycle.Sleep(ctx, uploadPollInterval) != nil {
+			break
+		}
+	}
+	return d
+}
 
 // startLocally restarts replicas at the leader's local log start. The leader supplies all the state they need about the
 // earlier, remote records.
@@ -40,10 +75,12 @@ func (w *worker) startLocally(ctx context.Context, tiered []*part) {
 			continue
 		}
 		w.whileSkipping(p, func() {
-			if w.config.BehindRemote() && p.replica.Empty() && w.skipRemote(p, w.describeBehindRemote(w.set.ctx, p, false)) {
-				return
+			// The replica drops its log anyway, so it may skip as far as an empty one.
+			further := w.describeBehindRemote(w.set.ctx, p, false)
+			skipped := further.GetLocalLogStartOffset() > d.GetLocalLogStartOffset() && w.skipRemote(p, further)
+			if !skipped {
+				w.skipDeleted(p, d)
 			}
-			w.skipDeleted(p, d)
 		})
 	}
 }
@@ -74,19 +111,20 @@ func (w *worker) whileSkipping(p *part, work func()) {
 	w.set.done.Go(func() {
 		defer p.skipping.Store(false)
 		work()
+		p.decidedAt = p.replica.View().LogEnd
 	})
 }
 
 // skipRemote starts a replica after records that the leader could also send it, and reports whether it did. Any doubt is a reason
 // to copy them. The description may be nil.
 func (w *worker) skipRemote(p *part, d *storagev1.TierDescription) bool {
-	return skips(d) && w.tierHas(p, d) && p.replica.StartLocally(p.leaderEpoch, d) == errcode.None
+	return p.skips(d) && w.tierHas(p, d) && p.replica.StartLocally(p.leaderEpoch, d) == errcode.None
 }
 
 // skipDeleted starts a replica after the records that the leader has deleted locally. Here the only alternative is to stay out of the
 // ISR, so it takes the word of the upload for them while the remote tier is away.
 func (w *worker) skipDeleted(p *part, d *storagev1.TierDescription) {
-	if err := w.config.ProbeTier(w.set.ctx, p.replica.Key(), d); errors.Is(err, ErrNotInTier) {
+	if err := w.config.ConfirmSkip(w.set.ctx, p.replica.Key(), d); errors.Is(err, ErrNotInTier) {
 		w.config.Logger.Warn("catching up would delete the last copy of some records; run 'chancery tiering fsck --repair'",
 			"partition", p.replica.String(), "error", err)
 		w.delay(p, errcode.OffsetMovedToTieredStorage)
@@ -99,16 +137,23 @@ func (w *worker) skipDeleted(p *part, d *storagev1.TierDescription) {
 }
 
 // skips reports whether a replica that starts as described leaves records out.
-func skips(d *storagev1.TierDescription) bool {
-	return d.GetLocalLogStartOffset() > d.GetLogStartOffset()
+func (p *part) skips(d *storagev1.TierDescription) bool {
+	return d.GetLocalLogStartOffset() > max(d.GetLogStartOffset(), p.replica.View().LogEnd)
 }
 
+// tierHas reports whether the store confirms what a replica would skip. All replicas of a new disk ask at once, so each looks for the
+// failure of another only when its turn has come.
 func (w *worker) tierHas(p *part, d *storagev1.TierDescription) bool {
+	if err := w.set.confirming.Acquire(w.set.ctx, 1); err != nil {
+		return false
+	}
+	defer w.set.confirming.Release(1)
 	if failed := w.set.tierFailedAt.Load(); failed != nil && time.Since(*failed) < tierAwayTime {
 		return false
 	}
-	err := w.config.ProbeTier(w.set.ctx, p.replica.Key(), d)
-	if errcode.Of(err) == errcode.RequestTimedOut || errors.Is(err, context.DeadlineExceeded) {
+	began := time.Now()
+	err := w.config.ConfirmSkip(w.set.ctx, p.replica.Key(), d)
+	if err != nil && !errors.Is(err, ErrNotInTier) && time.Since(began) >= slowAnswerTime {
 		w.set.tierFailedAt.Store(new(time.Now()))
 	}
 	if err != nil && w.set.ctx.Err() == nil {

@@ -63,6 +63,8 @@ type part struct {
 	writing atomic.Int32
 	// skipping is set while a new replica finds out how much of the log the remote tier has.
 	skipping atomic.Bool
+	// decidedAt is the log end offset after the last such decision. It is written while skipping is set, and read while it is not.
+	decidedAt int64
 
 	// The worker's mutex guards the fields below. queued is set while the partition is in the due list.
 	sent, queued, removed bool
@@ -86,10 +88,9 @@ func newSessionID() uint64 { return rand.Uint64() | 1 }
 func (w *worker) add(r *replica.Replica, epoch int32) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	p := &part{replica: r, leaderEpoch: epoch}
+	p := &part{replica: r, leaderEpoch: epoch, decidedAt: undecided}
 	p.leaderHigh.Store(math.MaxInt64) // the lag is not known yet
 	w.parts[r.Key()] = p
-	w.skipRemoteIfAdded(p)
 	w.queue(p)
 	if w.running {
 		w.wake()
@@ -208,6 +209,7 @@ func (w *worker) take(interrupt context.CancelFunc) (told []*part, forgotten []k
 			kept = append(kept, p)
 			continue
 		}
+		w.skipIfEmpty(p)
 		if d := max(p.notBefore.Sub(now), w.throttled(p, now), w.paced(p, now)); d > 0 {
 			wait = min(wait, d+time.Millisecond)
 			kept = append(kept, p)

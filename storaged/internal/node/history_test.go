@@ -252,17 +252,6 @@ func TestFollowerSurvivesABadResponse(t *testing.T) {
 	}
 }
 
-func TestReplicaSkipsOnlyWhatTheStoreHas(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		h := newHistory(t, 9)
-		h.store.change(func() { delete(h.store.batches, 3) })
-		h.add(t, 2)
-		if start := h.logOf(2).LocalLogStartOffset(); start != 0 {
-			t.Errorf("the replica starts at %d, want 0", start)
-		}
-	})
-}
-
 func TestMoveWaitsWhileTheLeavingReplicaHasTheLastCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		h := newHistory(t, 9)

@@ -252,7 +252,7 @@ func TestTierPositionsAtTheEnd(t *testing.T) {
 // TestNewReplicaBehindTheTier lets a replica begin behind what is remote, although the leader still has more (KIP-1023).
 func TestNewReplicaBehindTheTier(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c := newTieredCluster(t, 2, map[string]string{"follower.fetch.last.tiered.offset.enable": "true"}, store{})
+		c := newTieredCluster(t, 2, nil, store{})
 		topic := tieredTopic(c, 1)
 		local := "3600000"
 		c.commit(&metarecord.ConfigRecord{ResourceType: 2, ResourceName: "tiered", Name: "local.retention.ms", Value: &local})

@@ -188,10 +188,10 @@ func New(o Options) *Set {
 		Workers:     workers.New(idleWorkers),
 	}
 	s.fetchers = fetcher.New(fetcher.Config{
-		Self:         o.ID,
-		Epoch:        o.Epoch,
-		Nodes:        o.Nodes,
-		BehindRemote: func() bool { return s.config.Load().Bool("follower.fetch.last.tiered.offset.enable") },
+		Self:   o.ID,
+		Epoch:  o.Epoch,
+		Nodes:  o.Nodes,
+		InSync: s.inSync,
 		// A follower's role comes out of the newest image, so that is what its leader has to know.
 		MetadataOffset:    func() int64 { return s.Newest().Offset() },
 		Fetchers:          o.Static.Int("num.replica.fetchers"),
@@ -204,7 +204,7 @@ func New(o Options) *Set {
 		Quota:             s.quotas.follower,
 		Resolver:          o.Resolver,
 		Copies:            s.copies,
-		ProbeTier:         s.probeTier,
+		ConfirmSkip:       s.confirmSkip,
 		Metrics:           s.env.Metrics,
 		Logger:            o.Logger,
 	})

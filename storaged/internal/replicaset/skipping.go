@@ -1,10 +1,10 @@
 package replicaset
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -15,6 +15,8 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/storaged/internal/fetcher"
 )
 
@@ -24,34 +26,72 @@ const (
 	tierProbes = 8
 )
 
-// probeTier checks that the remote tier has what would be lost if this node's replica started at the local start of a description:
+func (s *Set) inSync(k kafka.TopicIDPartition) bool {
+	p := s.Newest().Partition(k.TopicID, k.Partition)
+	return p != nil && slices.Contains(p.ISR, s.o.ID)
+}
+
+// confirmSkip checks that the remote tier has what would be lost if this node's replica started at the local start of a description:
 // the records that the leader, this replica, or a replica that is being removed still has. Nothing else can be saved.
-//
-// Each object was a segment of some replica, so one read for the end of each replica's segments finds any that is missing.
-func (s *Set) probeTier(ctx context.Context, k kafka.TopicIDPartition, d *storagev1.TierDescription) error {
+func (s *Set) confirmSkip(ctx context.Context, k kafka.TopicIDPartition, d *storagev1.TierDescription) error {
 	p := s.Newest().Partition(k.TopicID, k.Partition)
 	if p == nil {
 		return errcode.UnknownTopicId.Err()
 	}
-	var ends []int64
-	atStake := int64(math.MaxInt64)
-	for _, id := range p.Replicas {
-		segments := d.GetSegments()
-		if id != p.Leader {
-			segments = s.segmentsOn(ctx, id, k, d.GetLogStartOffset())
-		}
-		for _, segment := range segments {
-			end := min(segment.GetEndOffset(), d.GetLocalLogStartOffset())
-			if end <= max(segment.GetBaseOffset(), d.GetLogStartOffset()) {
-				continue
-			}
-			ends = append(ends, end)
-			if id == p.Leader || id == s.o.ID || slices.Contains(p.RemovingReplicas, id) {
-				atStake = min(atStake, segment.GetBaseOffset())
-			}
+	if s.o.Tiering == nil {
+		return errNoTiering
+	}
+	from, ends := s.segmentsBelow(ctx, k, d, p.Leader, slices.Concat([]int32{s.o.ID}, p.RemovingReplicas))
+	if len(ends) == 0 {
+		return nil
+	}
+	if err := s.probing.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	answer := s.confirm(ctx, &tieringv1.ConfirmRequest{
+		TopicId: k.TopicID[:], Partition: k.Partition, LeaderEpoch: d.GetLeaderEpoch(),
+		FromOffset: from, EndOffset: slices.Max(ends), Epochs: d.GetEpochs(),
+	})
+	s.probing.Release(1)
+	switch answer.Presence {
+	case tieringclient.Present:
+		return nil
+	case tieringclient.Missing:
+		return fmt.Errorf("%w: offset %d: %s", fetcher.ErrNotInTier, answer.Offset, answer.Reason)
+	case tieringclient.Unchecked:
+		return s.probeSegments(ctx, k, d, p, from)
+	default:
+		// A read tells a gap or an object that cannot be read from a store that is away.
+		readErr := s.probeOffset(ctx, k, d, answer.Offset)
+		return cmp.Or(readErr, fmt.Errorf("the store has not confirmed offset %d: %s", answer.Offset, answer.Reason))
+	}
+}
+
+// segmentsBelow returns the first offset and the ends of the segments that the leader and some followers have below a description's
+// local start.
+func (s *Set) segmentsBelow(ctx context.Context, k kafka.TopicIDPartition, d *storagev1.TierDescription, leader int32,
+	followers []int32) (from int64, ends []int64) {
+	segments := slices.Clone(d.GetSegments())
+	for _, id := range followers {
+		if id != leader {
+			segments = append(segments, s.segmentsOn(ctx, id, k, d.GetLogStartOffset())...)
 		}
 	}
-	ends = slices.DeleteFunc(ends, func(end int64) bool { return end <= atStake })
+	from = d.GetLocalLogStartOffset()
+	for _, segment := range segments {
+		base, end := max(segment.GetBaseOffset(), d.GetLogStartOffset()), min(segment.GetEndOffset(), d.GetLocalLogStartOffset())
+		if base < end {
+			from, ends = min(from, base), append(ends, end)
+		}
+	}
+	return from, ends
+}
+
+// probeSegments stands in for Confirm while tiering is of a release before 0.9. Each object was a segment of some replica, so one read
+// for the end of each replica's segments finds any that is missing.
+func (s *Set) probeSegments(ctx context.Context, k kafka.TopicIDPartition, d *storagev1.TierDescription, p *metadata.Partition, from int64) error {
+	_, ends := s.segmentsBelow(ctx, k, d, p.Leader, p.Replicas)
+	ends = slices.DeleteFunc(ends, func(end int64) bool { return end <= from })
 	slices.Sort(ends)
 	probes, ctx := errgroup.WithContext(ctx)
 	probes.SetLimit(tierProbes)
@@ -72,9 +112,6 @@ func (s *Set) segmentsOn(ctx context.Context, id int32, k kafka.TopicIDPartition
 
 // probeOffset reads the batch at an offset, in the history of the described leader.
 func (s *Set) probeOffset(ctx context.Context, k kafka.TopicIDPartition, d *storagev1.TierDescription, offset int64) error {
-	if s.o.Tiering == nil {
-		return errNoTiering
-	}
 	if err := s.probing.Acquire(ctx, 1); err != nil {
 		return err
 	}
