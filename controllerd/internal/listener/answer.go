@@ -161,7 +161,8 @@ func (l *Listener) describeConfigs(req *kmsg.DescribeConfigsRequest) kmsg.Respon
 
 func (l *Listener) entries(image *metadata.Image, r *kmsg.DescribeConfigsRequestResource) ([]configdef.Entry, error) {
 	kind, own := metadata.ResourceType(r.ResourceType), strconv.Itoa(int(l.NodeID))
-	layers := metadata.BrokerConfigs(image, configdef.NewNode(l.Properties), l.NodeID).Layers(nil)
+	node := metadata.BrokerConfigs(image, configdef.NewNode(l.Properties), l.NodeID)
+	layers := node.Layers(nil)
 	switch kind {
 	case metadata.ResourceBroker:
 		switch r.ResourceName {
@@ -181,6 +182,5 @@ func (l *Listener) entries(image *metadata.Image, r *kmsg.DescribeConfigsRequest
 	default:
 		return nil, errcode.InvalidRequest.Errorf("Unexpected resource type %d for resource %s", r.ResourceType, r.ResourceName)
 	}
-	layers.Resource = image.Config(kind, r.ResourceName)
-	return layers.Describe(configdef.Resource(kind), r.ConfigNames), nil
+	return metadata.Layers(image, node, kind, r.ResourceName).Describe(configdef.Resource(kind), r.ConfigNames), nil
 }

@@ -97,7 +97,8 @@ func (m *Manager) alterConfigs(granted *tenantlimit.Grants, r resourceName, name
 	if err != nil {
 		return nil, err
 	}
-	current := m.image.Config(metadata.ResourceType(r.kind), r.name)
+	was := m.configsOf(r.resource())
+	current := was.Resource
 	var changes []configdef.Change
 	if replace {
 		given := make(map[string]string, len(alterations))
@@ -128,14 +129,18 @@ func (m *Manager) alterConfigs(granted *tenantlimit.Grants, r resourceName, name
 			after[c.Name] = *c.Value
 		}
 	}
-	if err := m.checkConfigs(r, kind, after, current); err != nil {
+	is := m.withOwnConfigs(r.resource(), was, after)
+	if err := m.checkConfigs(r, kind, is.Stored(), was.Stored()); err != nil {
 		return nil, err
 	}
-	if err := m.checkConfigChange(r, current, after); err != nil {
+	if err := m.checkConfigChange(r, was.Stored(), is.Stored(), is.marks); err != nil {
 		return nil, err
 	}
 	if err := granted.GrantConfigs(r.resource(), current, after); err != nil {
 		return nil, err
+	}
+	if kind == configdef.TopicResource {
+		records = append(records, defaultRecords(r.name, m.image.TopicByName(r.name).ID, was, is)...)
 	}
 	return records, nil
 }

@@ -111,7 +111,7 @@ func (m *mirrorRules) createMirror(q *mirrorRequest, link *mirror.Link, c *mirro
 			state.Overridden = append(state.Overridden, key)
 		}
 	}
-	result, records, err := m.createTopic(&topic, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) {
+	result, records, err := m.createTopic(&topic, nil, q.granted, q.planned, func(string, []*metadata.Partition) (uuid.UUID, error) {
 		return m.mirrorTopicID(q, link, c.SourceID), nil
 	})
 	if err != nil {
@@ -226,7 +226,7 @@ func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[
 		}
 	}
 	after := withAccepted(local, wanted, func(after map[string]string) error {
-		forbidden := m.checkConfigChange(resource, local, after)
+		forbidden := m.checkConfigChange(resource, local, after, nil)
 		return cmp.Or(m.node().CheckTopic(after, local), forbidden)
 	})
 	if q.granted.GrantConfigs(resource.resource(), local, after) != nil {

@@ -31,7 +31,7 @@ type mirrorRules struct {
 
 // topicRules are the rules that mirrors share with other topics.
 type topicRules interface { //nolint:interfacebloat // It lists all that mirrors may use.
-	createTopic(*kmsg.CreateTopicsRequestTopic, *tenantlimit.Grants, map[string]string,
+	createTopic(*kmsg.CreateTopicsRequestTopic, map[string]string, *tenantlimit.Grants, map[string]string,
 		func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error)
 	newGrants() *tenantlimit.Grants
 	createPartitions(*kmsg.CreatePartitionsRequestTopic, *tenantlimit.Grants, int) ([]metarecord.Record, error)
@@ -46,7 +46,7 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 	hasUsedTopicID(uuid.UUID) bool
 	policyTopic(name string, partitions, replicas int, configs map[string]string) topicpolicy.Topic
 	checkPolicies(name string, before *topicpolicy.Topic, after topicpolicy.Topic) error
-	checkConfigChange(r resourceName, before, after map[string]string) error
+	checkConfigChange(r resourceName, before, after map[string]string, marks configdef.DefaultMarks) error
 	checkDeletable(*metadata.Topic) error
 }
 

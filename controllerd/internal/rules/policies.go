@@ -118,10 +118,11 @@ func (m *Manager) checkTopicChange(t *metadata.Topic, partition int32, change fu
 	return m.checkPolicies(t.Name, &before, after)
 }
 
-// checkConfigChange applies the policies and the protection from deletion to new configs of a resource that exists.
-func (m *Manager) checkConfigChange(r resourceName, before, after map[string]string) error {
+// checkConfigChange applies the policies and the protection from deletion to new configs of a resource that exists. The marks are
+// those of the new configs.
+func (m *Manager) checkConfigChange(r resourceName, before, after map[string]string, marks configdef.DefaultMarks) error {
 	if metadata.ResourceType(r.kind) == metadata.ResourceBroker {
-		return m.checkNewDefaults(r.name, before, after)
+		return cmp.Or(m.checkTieringDefault(before, after), m.checkNewDefaults(r.name, before, after))
 	}
 	if metadata.ResourceType(r.kind) != metadata.ResourceTopic {
 		return nil
@@ -142,7 +143,7 @@ func (m *Manager) checkConfigChange(r resourceName, before, after map[string]str
 	if topic != nil && configdef.IsProtected(before) && m.image.Mirrors().Topic(topic.ID).GivesUpRetention(before, after) {
 		return protected(r.name, "without a retention of its own it would drop the records that its source no longer has")
 	}
-	return m.checkTopicChange(topic, 0, func(t *topicpolicy.Topic) { t.Configs.Resource = after })
+	return m.checkTopicChange(topic, 0, func(t *topicpolicy.Topic) { t.Configs = marks.Split(m.node().Layers(after)) })
 }
 
 // checkNewDefaults refuses configs of one or all nodes that would make a topic break a rule through a default.

@@ -77,6 +77,9 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 		}
 		records = append(records, record)
 	}
+	if err := m.checkTieringDefault(m.image.Config(metadata.ResourceTenant, name), configs); err != nil {
+		return nil, err
+	}
 	t, err := tenant.Parse(name, configs)
 	if err == nil {
 		err = cmp.Or(m.image.Tenants().CheckClaims(t), m.checkServerNames(t))

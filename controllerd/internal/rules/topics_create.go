@@ -28,6 +28,8 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 	}
 	var d Decision
 	var placed placedManually
+	// The records of defaults do not count towards the request's size, so that they never make it fail.
+	var ofDefaults []metarecord.Record
 	counts := map[string]int{}
 	for i := range req.Topics {
 		counts[req.Topics[i].Topic]++
@@ -38,13 +40,15 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 		if counts[t.Topic] > 1 || t.Topic == internaltopic.ClusterMetadata {
 			continue
 		}
-		result, records, err := m.createTopic(t, granted, planned, m.identify)
+		defaults := m.newTopicDefaults(t)
+		result, records, err := m.createTopic(t, defaults.TopicDefaults, granted, planned, m.identify)
 		if err != nil {
 			resp.Topics = append(resp.Topics, failedTopic(t.Topic, err))
 			continue
 		}
 		resp.Topics = append(resp.Topics, result)
 		d.Records = append(d.Records, records...)
+		ofDefaults = append(ofDefaults, defaultRecords(t.Topic, result.TopicID, markedConfigs{}, defaults)...)
 		if _, takenOver := m.settings.Takeover[t.Topic]; !takenOver { // Such a topic names its replicas only because the logs are there.
 			placed.add(result.TopicID, 0, len(t.ReplicaAssignment))
 		}
@@ -53,7 +57,7 @@ func (m *Manager) CreateTopics(req *kmsg.CreateTopicsRequest) Decision {
 		}
 	}
 	resp.Topics = append(resp.Topics, refusedNames(req, counts)...)
-	d.Records = append(d.Records, m.balancing.pin(placed, m.asker)...)
+	d.Records = slices.Concat(d.Records, ofDefaults, m.balancing.pin(placed, m.asker))
 	d.Reply, d.Atomic = resp, true
 	if req.ValidateOnly {
 		d.Records = nil
@@ -120,8 +124,8 @@ func (m *Manager) defaultReplicationFactor() int16 {
 }
 
 // createTopic returns the result and the records of one new topic. planned holds the names created earlier in this request, by
-// collision key. identify returns the topic's id, and may set the partitions' leader epochs.
-func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted *tenantlimit.Grants, planned map[string]string,
+// collision key. identify returns the topic's id, and may set the partitions' leader epochs. The caller stores the defaults.
+func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, defaults map[string]string, granted *tenantlimit.Grants, planned map[string]string,
 	identify func(string, []*metadata.Partition) (uuid.UUID, error)) (kmsg.CreateTopicsResponseTopic, []metarecord.Record, error) {
 	result := kmsg.NewCreateTopicsResponseTopic()
 	if err := m.names.checkNew(m.image, t.Topic); err != nil {
@@ -131,15 +135,24 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted *tenantl
 	if other, ok := planned[key]; ok && collides {
 		return result, nil, errcode.InvalidTopicException.Errorf("Topic '%s' collides with existing topic: %s", t.Topic, other)
 	}
-	configs, err := m.creationConfigs(t)
+	configs, err := creationConfigs(t)
 	if err != nil {
 		return result, nil, err
+	}
+	layers := m.node().Layers(configs)
+	layers.TopicDefaults = defaults
+	if len(configs) > 0 {
+		if err := m.node().CheckTopic(layers.Stored(), nil); err != nil {
+			return result, nil, err
+		}
 	}
 	partitions, err := m.newPartitions(t)
 	if err != nil {
 		return result, nil, err
 	}
-	if err := m.checkPolicies(t.Topic, nil, m.policyTopic(t.Topic, len(partitions), len(partitions[0].Replicas), configs)); err != nil {
+	judged := m.policyTopic(t.Topic, len(partitions), len(partitions[0].Replicas), configs)
+	judged.Configs = layers
+	if err := m.checkPolicies(t.Topic, nil, judged); err != nil {
 		return result, nil, err
 	}
 	id, err := identify(t.Topic, partitions)
@@ -167,15 +180,15 @@ func (m *Manager) createTopic(t *kmsg.CreateTopicsRequestTopic, granted *tenantl
 	result.Topic, result.TopicID = t.Topic, id
 	result.NumPartitions = int32(len(partitions))
 	result.ReplicationFactor = int16(len(partitions[0].Replicas))
-	result.Configs = m.effectiveConfigs(configs)
+	result.Configs = effectiveConfigs(layers)
 	if collides {
 		planned[key] = t.Topic
 	}
 	return result, records, nil
 }
 
-// creationConfigs returns the configs of a new topic, which are all valid.
-func (m *Manager) creationConfigs(t *kmsg.CreateTopicsRequestTopic) (map[string]string, error) {
+// creationConfigs returns the configs that a new topic sets.
+func creationConfigs(t *kmsg.CreateTopicsRequestTopic) (map[string]string, error) {
 	configs := make(map[string]string, len(t.Configs))
 	var nulls []string
 	for _, c := range t.Configs {
@@ -195,17 +208,17 @@ func (m *Manager) creationConfigs(t *kmsg.CreateTopicsRequestTopic) (map[string]
 	if _, err := configdef.Replace(configdef.TopicResource, nil, configs); err != nil {
 		return nil, err
 	}
-	return configs, m.node().CheckTopic(configs, nil)
+	return configs, nil
 }
 
 // effectiveConfigs describes all configs of a new topic, for the answer.
-func (m *Manager) effectiveConfigs(configs map[string]string) []kmsg.CreateTopicsResponseTopicConfig {
-	entries := m.node().Layers(configs).Describe(configdef.TopicResource, nil)
+func effectiveConfigs(layers configdef.Layers) []kmsg.CreateTopicsResponseTopicConfig {
+	entries := layers.Describe(configdef.TopicResource, nil)
 	described := make([]kmsg.CreateTopicsResponseTopicConfig, 0, len(entries))
 	for _, e := range entries {
 		c := kmsg.NewCreateTopicsResponseTopicConfig()
 		c.Name, c.Value, c.ReadOnly, c.Source, c.IsSensitive = e.Name, e.Value, e.ReadOnly, int8(e.Source), e.Sensitive
-		if given, ok := configs[e.Name]; ok && !e.Sensitive {
+		if given, ok := layers.Resource[e.Name]; ok && !e.Sensitive {
 			c.Value = &given // Kafka echoes the spelling here, and normalizes it only in DescribeConfigs
 		}
 		described = append(described, c)

@@ -60,7 +60,7 @@ func (h *Handlers) describeResource(ctx context.Context, r *Request, img metadat
 	// Kafka's text for "no error", and for topics that do not exist, is an empty one, not null.
 	out.ErrorMessage = new("")
 	kind, name := metadata.ResourceType(x.ResourceType), x.ResourceName
-	layers := h.NodeConfig(img, r).Layers(img.Config(kind, name))
+	layers := metadata.Layers(img, h.NodeConfig(img, r), kind, name)
 	var err error
 	switch {
 	case kind == metadata.ResourceTopic && kafka.CheckTopicName(name) != nil:

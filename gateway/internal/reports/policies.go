@@ -85,7 +85,7 @@ func violations(ctx context.Context, r request) (out report.Result[report.Violat
 		}
 		topic := topicpolicy.Topic{
 			Name: tenant.PrefixOf(t.Name).Cut(t.Name), Partitions: len(t.Partitions),
-			Configs: node.Layers(image.Config(metadata.ResourceTopic, t.Name)),
+			Configs: metadata.Layers(image, node, metadata.ResourceTopic, t.Name),
 		}
 		for _, scope := range topicpolicy.Scopes(t.Name) {
 			for _, rule := range all[scope].rules {

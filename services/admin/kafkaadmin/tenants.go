@@ -27,8 +27,11 @@ func (a *Admin) ChangePolicy(ctx context.Context, tenant, subject, rule string) 
 	return changeAndReport(ctx, a, topicpolicy.Request(tenant, subject, rule), report.TopicRules, report.Query{TenantName: tenant})
 }
 
-// PlainTenantValue turns a size with a unit into the number that is stored, which every release can read.
+// PlainTenantValue turns a size or a time with a unit into the number that is stored, which every release can read.
 func PlainTenantValue(key, value string) (string, error) {
+	if value != "" && (key == tenant.LocalRetentionMsKey || key == tenant.LocalRetentionBytesKey) {
+		return units.Plain(key, value)
+	}
 	l, isLimit := tenant.LimitOf(key)
 	if _, err := strconv.ParseInt(value, 10, 64); err == nil || !isLimit || !l.Definition().Unit.IsSize() || value == "" || value == tenant.Unlimited {
 		return value, nil

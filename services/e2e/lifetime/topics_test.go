@@ -122,6 +122,12 @@ func (l *life) create(name string, traits []string) {
 	if t.has(remoteOnly) {
 		configs["local.retention.ms"] = new(millis(localRetention))
 	}
+	if t.tieredAt[l.primary.name] && t.id%2 == 0 {
+		// The topic must stay tiered through all that follows, although the default ends at once.
+		delete(configs, "remote.storage.enable")
+		l.primary.tierByDefault(true)
+		defer l.primary.tierByDefault(false)
+	}
 	if l.has(validated) {
 		l.approve(name)
 		configs["value.payload.validation"] = new("true")
@@ -132,6 +138,10 @@ func (l *life) create(name string, traits []string) {
 	if hasHistory {
 		l.writeAll(t, 0, record{key: "history", outcome: committed, timestamp: time.Now().Add(-historyAge)})
 	}
+}
+
+func (s *site) tierByDefault(on bool) {
+	s.mustRun("configs", "set", "cluster", "log.remote.storage.enable="+strconv.FormatBool(on))
 }
 
 func (l *life) configure(t *topic, configs map[string]string) error {

@@ -91,12 +91,18 @@ func (r *rehearsal) upgrade(t testing.TB) {
 	r.cluster.release = currentRelease(t)
 	together(t, r.cluster.services(), r.cluster.roll)
 	r.disturbances.addSince(r.began) // What the earlier release did to jobs says nothing about this one.
+	r.tierByDefault(t)
 	if d, runs := running[*debezium](r); runs {
 		d.restartRefused(t)
 	}
 	if chosen(historyName) {
 		r.step("the history is converted", r.convertHistory)
 	}
+}
+
+// tierByDefault concerns the topics that are created from now on. In a rehearsal without the upgrade, those are all.
+func (r *rehearsal) tierByDefault(t testing.TB) {
+	r.operator.run(t, "configs set cluster log.remote.storage.enable=true log.local.retention.ms=2m")
 }
 
 // linkedNode is the storage node that is reached through a link.

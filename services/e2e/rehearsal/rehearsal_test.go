@@ -110,6 +110,9 @@ func (r *rehearsal) setUp(t testing.TB) {
 	}
 	r.cluster.install(t)
 	r.operator = r.cluster.login(t, operator, operatorPort)
+	if !chosen(upgradeEvent) {
+		r.tierByDefault(t)
+	}
 	r.shop = r.createTenant(t, "shop")
 	r.bank = r.createTenant(t, "bank")
 	r.media = r.createTenant(t, "media")

@@ -92,6 +92,7 @@ func (p Process) switches() []rule {
 	return []rule{
 		flag("tiering", "remote.log.storage.system.enable", "remote.log.storage.manager.* remote.log.manager.* remote.log.reader.* "+
 			"remote.log.index.* log.local.retention.* log.remote.copy.* log.relay.enable relay.*"),
+		flag("controllerd", "remote.log.storage.system.enable", "log.remote.storage.enable"),
 		flag("tiering", "recovery.points.enable", "recovery.points.*.ms"),
 		needs("controllerd", "recovery.points.enable=true", n.Bool("recovery.points.enable") || n.Int("recovery.restore.nodes") > 0,
 			"recovery.points.key.file"),

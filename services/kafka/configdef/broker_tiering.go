@@ -15,6 +15,8 @@ var tieringConfigs = table{
 		Doc: "Server default of remote.copy.lag.bytes."},
 	{Name: "log.remote.copy.lag.ms", Type: Long, Default: "0", Valid: atLeast(-1), Importance: Medium, Mode: ClusterWide,
 		Doc: "Server default of remote.copy.lag.ms."},
+	{Name: "log.remote.storage.enable", Type: Boolean, Default: "false", Importance: Medium, Mode: ClusterWide, Own: true, ClusterOnly: true,
+		Doc: "New topics are tiered, unless they set remote.storage.enable or are compacted or internal. A tenant's setting of the same name prevails."},
 	{Name: "recovery.points.enable", Type: Boolean, Default: "false", Importance: High, Mode: ReadOnly, Own: true,
 		Doc: "Write recovery points to the object store. Set it on controllers and tiering instances."},
 	{Name: "recovery.points.hold.max.ms", Type: Int, Default: "1000", Valid: between(1, 60000), Importance: Low, Mode: ReadOnly, Own: true,

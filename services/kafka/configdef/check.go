@@ -38,7 +38,9 @@ func (n *Node) CheckTopic(configs, existing map[string]string) error {
 	}
 	if slices.Contains(n.Layers(configs).effective(topicTable.get("cleanup.policy")).List, "compact") {
 		return errcode.InvalidConfig.Errorf("Remote log storage only supports topics with cleanup.policy=delete or cleanup.policy " +
-			"being an empty list.")
+			"being an empty list. Create a compacted topic with its cleanup.policy and without remote.storage.enable=true. To compact a topic " +
+			"that is tiered, also by default, first set `remote.storage.enable=false,remote.log.delete.on.disable=true`, which deletes " +
+			"the records that are past its local retention.")
 	}
 	return t.checkRemote()
 }
@@ -67,12 +69,16 @@ func badValues(r Resource, configs map[string]string) (errs []error) {
 
 func firstBad(r Resource, configs map[string]string) error { return cmp.Or(badValues(r, configs)...) }
 
-// checkRemote checks a topic with tiered storage.
-func (t *Topic) checkRemote() error {
-	limits := []remoteLimits{
+func (t *Topic) remoteLimits() []remoteLimits {
+	return []remoteLimits{
 		{"retention.bytes", "local.retention.bytes", "remote.copy.lag.bytes", t.RetentionBytes, t.LocalRetentionBytes, t.RemoteCopyLagBytes},
 		{"retention.ms", "local.retention.ms", "remote.copy.lag.ms", t.RetentionMs, t.LocalRetentionMs, t.RemoteCopyLagMs},
 	}
+}
+
+// checkRemote checks a topic with tiered storage.
+func (t *Topic) checkRemote() error {
+	limits := t.remoteLimits()
 	if err := checkLimits(limits); err != nil {
 		return err
 	}

@@ -53,6 +53,9 @@ func (l Layers) describe(r Resource, d *Def) Entry {
 	if _, set := l.Resource[d.Name]; set {
 		e.Synonyms = append(e.Synonyms, EntrySynonym{d.Name, e.Value, ownSources[r]})
 	}
+	if value, given := l.TopicDefaults[d.Name]; given {
+		e.Synonyms = append(e.Synonyms, EntrySynonym{d.Name, new(value), DynamicDefaultBroker})
+	}
 	switch {
 	case len(d.Synonyms) > 0:
 		e.Synonyms = append(e.Synonyms, l.brokerSynonyms(d.Synonyms[0].Name)...)

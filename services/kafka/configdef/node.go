@@ -23,6 +23,8 @@ type Layers struct {
 	Broker         map[string]string
 	// Resource are the configs of the topic, group or client metrics subscription.
 	Resource map[string]string
+	// TopicDefaults are the configs that the controller has given a topic; see DefaultMarks.
+	TopicDefaults map[string]string
 }
 
 // find returns the value of a broker config from the first layer that has it.

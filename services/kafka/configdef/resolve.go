@@ -56,9 +56,11 @@ func (s Synonym) convert(d *Def, text string) (Value, error) {
 
 // effective returns the effective value of a topic's or a group's config, in its own unit. It skips values that cannot be parsed.
 func (l Layers) effective(d *Def) Value {
-	if text, ok := l.Resource[d.Name]; ok {
-		if v, err := d.Parse(text); err == nil {
-			return v
+	for _, layer := range [...]map[string]string{l.Resource, l.TopicDefaults} {
+		if text, ok := layer[d.Name]; ok {
+			if v, err := d.Parse(text); err == nil {
+				return v
+			}
 		}
 	}
 	for _, source := range brokerSources {
@@ -139,13 +141,14 @@ type Topic struct {
 	DeadLetterQueueEnable bool
 }
 
-// LocalRetention is how long, and how much of, a tiered log stays on the storage nodes; -1 for no limit.
+// LocalRetention is how long, and how much of, a tiered log stays on the storage nodes; -1 for no limit. A change of the
+// cluster's defaults can make it exceed the whole log's retention, which then applies.
 func (t *Topic) LocalRetention() (ms, bytes int64) {
 	ms, bytes = t.LocalRetentionMs, t.LocalRetentionBytes
-	if ms == -2 {
+	if ms == -2 || t.RetentionMs >= 0 && ms > t.RetentionMs {
 		ms = t.RetentionMs
 	}
-	if bytes == -2 {
+	if bytes == -2 || t.RetentionBytes >= 0 && bytes > t.RetentionBytes {
 		bytes = t.RetentionBytes
 	}
 	return ms, bytes

@@ -34,7 +34,7 @@ var scopeTable = []scopeRow{
 	fromFilesOf(Controllerd, Mirroring, `unclean.leader.election.enable`),
 
 	// Topics' creation and deletion, and where their replicas are.
-	fromFilesOf(Controllerd, 0, `num.partitions default.replication.factor delete.topic.enable auto.leader.rebalance.enable`),
+	fromFilesOf(Controllerd, 0, `num.partitions default.replication.factor delete.topic.enable auto.leader.rebalance.enable log.remote.storage.enable`),
 	fromFilesOf(Gateway, 0, `auto.create.topics.enable`),
 	fromFilesOf(Tiering, 0, `rlmm.config.remote.log.metadata.topic.*`),
 	fromFilesOf(Gateway, 0, `*.num.partitions *.replication.factor *.min.isr *.topic.segment.bytes transaction.state.log.segment.bytes`),
@@ -78,7 +78,7 @@ var scopeTable = []scopeRow{
 	ownTo(Gateway|Storaged|Coordinatord|Tiering, `request.timeout.ms`),
 	ownTo(Controllerd, `controller.* metadata.* takeover.* recovery.restore.* scram.bootstrap.users.file delegation.token.expiry.check.interval.ms
 		leader.imbalance.check.interval.seconds unclean.leader.election.interval.ms`),
-	ownTo(Storaged, `log.* *log.dirs* replica.* *replication.* num.replica.fetchers num.recovery.* follower.fetch.* fetch.file.passing.enable
+	ownTo(Storaged, `log.* *log.dirs* replica.* *replication.* num.replica.fetchers num.recovery.* fetch.file.passing.enable
 		controlled.shutdown.enable metrics.per.replica.enable producer.id.expiration.check.interval.ms`),
 	ownTo(Gateway, `advertised.listeners.check.enable connection.max.age.ms console.* fetch.* *.incremental.fetch.* max.request.* node.* otlp.*
 		queued.max.request.bytes remote.fetch.* remote.list.* schema.registry.* shutdown.delay.ms telemetry.* trace.*`),

@@ -28,6 +28,8 @@ type Tenant struct {
 	ProducersRegister *bool
 	// Limits are those in force, defaults included. Zero means no limit.
 	Limits Amounts
+	// Tiering has the defaults for new topics.
+	Tiering TieringDefaults
 	// configured are the limits that the operator has set.
 	configured [LimitCount]bool
 }
@@ -84,7 +86,8 @@ func Keys() []string {
 		limits = append(limits, l.Key())
 	}
 	slices.Sort(limits)
-	return append([]string{"listeners", "server.names", "principals", SuperUsersKey, ProducersRegisterKey}, limits...)
+	return append([]string{"listeners", "server.names", "principals", SuperUsersKey, ProducersRegisterKey,
+		TieredKey, LocalRetentionMsKey, LocalRetentionBytesKey}, limits...)
 }
 
 // CheckKeys rejects changes to keys that an operator may not set.
@@ -124,6 +127,8 @@ func (t *Tenant) set(key, value string) (err error) {
 	switch key {
 	case PrefixKey:
 		t.Prefix = PrefixOf(value)
+	case TieredKey, LocalRetentionMsKey, LocalRetentionBytesKey:
+		err = t.Tiering.set(key, value)
 	case ClusterIDKey:
 		t.ClusterID = value
 	case "listeners":

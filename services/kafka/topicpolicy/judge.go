@@ -77,7 +77,7 @@ func (c *Compiled) Broken(t Topic) (text string, broken bool) {
 	v := c.valueOf(t)
 	text = strings.Join(v.entries, ",")
 	switch {
-	case c.Exempts(t.Name):
+	case c.Exempts(t.Name), c.Forbidden && t.Configs.TopicDefaults[c.Subject] != "":
 		return text, false
 	case c.Forbidden:
 		// Tools that copy or recreate a topic send back every value that DescribeConfigs has returned.

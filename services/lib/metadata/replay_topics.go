@@ -26,8 +26,10 @@ func (d *Delta) replayRemoveTopic(r *metarecord.RemoveTopicRecord) error {
 	if id := d.names.get(t.Name); id != nil && *id == r.TopicID {
 		d.names.remove(t.Name)
 	}
-	if configs := (ConfigResource{ResourceTopic, t.Name}); d.configs.get(configs) != nil {
-		d.configs.remove(configs)
+	for _, configs := range []ConfigResource{{ResourceTopic, t.Name}, {ResourceDefaultMarks, t.ID.String()}} {
+		if d.configs.get(configs) != nil {
+			d.configs.remove(configs)
+		}
 	}
 	return nil
 }

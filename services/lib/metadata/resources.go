@@ -30,6 +30,7 @@ const (
 	ResourceMirror       ResourceType = mirror.ResourceType
 	ResourceRecovery     ResourceType = recovery.ResourceType
 	ResourceReachability ResourceType = 120
+	ResourceDefaultMarks ResourceType = 103
 	ResourcePast         ResourceType = 112
 	ResourceNotices      ResourceType = 111
 	ResourceRemovals     ResourceType = 110
@@ -59,6 +60,7 @@ var ownResources = map[ResourceType]OwnResource{
 	ResourceMirror:       {maxPerRequest: math.MaxInt, Prefixed: true},     // links to other clusters, and the states of mirrors
 	ResourceRecovery:     {maxPerRequest: 1, Prefixed: true},               // purges, and a restore from the bucket
 	ResourceReachability: {},                                               // broken paths between members
+	ResourceDefaultMarks: {},                                               // which of a topic's configs are defaults, by its id
 	ResourcePast:         {},                                               // deleted topics, and the last restore
 	ResourceNotices:      {},                                               // leaders that are about to be replaced
 	ResourceRemovals:     {NotRestored: true},                              // replicas that a node has yet to delete

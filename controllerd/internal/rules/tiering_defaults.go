@@ -1,0 +1,124 @@
+package rules
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// This file gives topics the operator's defaults for tiered storage; see configdef.DefaultMarks. They are stored with each topic,
+// because a change of a default must never end the tiering of a topic that has remote records.
+
+// markedConfigs are the configs of a resource, with its defaults apart from its own.
+type markedConfigs struct {
+	configdef.Layers
+	marks configdef.DefaultMarks
+}
+
+func (c markedConfigs) tiered() bool { return c.TopicValue(remoteStorageEnable).Bool }
+
+func (m *Manager) configsOf(r metadata.ConfigResource) markedConfigs {
+	return markedConfigs{metadata.Layers(m.image, m.node(), r.Type, r.Name), metadata.DefaultMarks(m.image, r.Type, r.Name)}
+}
+
+// tieringDefaults returns whether a new topic of a name is tiered, and its tenant's local retention. The cluster's is inherited.
+func (m *Manager) tieringDefaults(topic string) (enable bool, localRetention map[string]string) {
+	enable = m.node().Bool("log.remote.storage.enable")
+	if t := m.image.Tenants().Get(tenant.PrefixOf(topic)); t != nil {
+		return *cmp.Or(t.Tiering.Enable, &enable), t.Tiering.LocalRetention
+	}
+	return enable, nil
+}
+
+// checkTieringDefault refuses to turn a default on that could have no effect.
+func (m *Manager) checkTieringDefault(before, after map[string]string) error {
+	turnedOn := sameValue(after[tenant.TieredKey], "true") && !sameValue(before[tenant.TieredKey], "true")
+	if turnedOn && !m.node().Bool("remote.log.storage.system.enable") {
+		return errcode.InvalidConfig.Errorf("%s=true needs remote.log.storage.system.enable=true on the controllers.", tenant.TieredKey)
+	}
+	return nil
+}
+
+// newTopicDefaults returns the defaults of a topic that a client creates. It gets none if it would be refused for them, as a compacted
+// topic would.
+func (m *Manager) newTopicDefaults(t *kmsg.CreateTopicsRequestTopic) markedConfigs {
+	enable, localRetention := m.tieringDefaults(t.Topic)
+	_, takenOver := m.settings.Takeover[t.Topic]
+	name := tenant.PrefixOf(t.Topic).Cut(t.Topic)
+	if !enable && localRetention == nil || takenOver || internaltopic.Is(name) || name == configdef.SchemaTopic {
+		return markedConfigs{}
+	}
+	own, err := creationConfigs(t)
+	if err != nil {
+		return markedConfigs{}
+	}
+	asked := configdef.DefaultMarks{}
+	maps.Copy(asked, localRetention)
+	if enable {
+		asked[remoteStorageEnable] = "true"
+	}
+	var c markedConfigs
+	c.Layers, c.marks = m.node().FitDefaults(own, asked)
+	plain := m.policyTopic(t.Topic, 1, 1, own)
+	given := plain
+	given.Configs = c.Layers
+	if !c.tiered() || m.node().CheckTopic(c.Stored(), nil) != nil || m.checkPolicies(t.Topic, &plain, given) != nil {
+		return markedConfigs{}
+	}
+	return c
+}
+
+// withOwnConfigs returns the configs of a resource after a change of its own ones. A topic keeps the defaults that it has. It takes its
+// tenant's local retention when it becomes tiered, or gives up its own.
+func (m *Manager) withOwnConfigs(r metadata.ConfigResource, before markedConfigs, own map[string]string) markedConfigs {
+	after := markedConfigs{Layers: m.node().Layers(own)}
+	t := m.image.TopicByName(r.Name)
+	if r.Type != metadata.ResourceTopic || t == nil {
+		return after
+	}
+	enable, localRetention := m.tieringDefaults(t.Name)
+	if len(before.TopicDefaults) == 0 && (!enable && localRetention == nil || m.image.Mirrors().Topic(t.ID).IsMirror()) {
+		return after
+	}
+	asked := configdef.DefaultMarks{}
+	for name := range before.TopicDefaults {
+		asked[name] = before.marks[name]
+	}
+	after.TopicDefaults = before.TopicDefaults
+	for name, value := range localRetention {
+		if _, wasOwn := before.Resource[name]; after.tiered() && (wasOwn || !before.tiered()) {
+			asked[name] = value
+		}
+	}
+	after.Layers, after.marks = m.node().FitDefaults(own, asked)
+	return after
+}
+
+// defaultRecords returns the records that change a topic's defaults and marks. They follow those of its own configs.
+func defaultRecords(topic string, id uuid.UUID, before, after markedConfigs) []metarecord.Record {
+	notOverwritten := maps.Clone(before.TopicDefaults)
+	for name := range after.Resource {
+		delete(notOverwritten, name)
+	}
+	return slices.Concat(
+		replacingRecords(metadata.ResourceTopic, topic, notOverwritten, after.TopicDefaults),
+		replacingRecords(metadata.ResourceDefaultMarks, id.String(), before.marks, after.marks))
+}
+
+func replacingRecords(kind metadata.ResourceType, name string, before, after map[string]string) (records []metarecord.Record) {
+	changes, _ := configdef.Replace(configdef.TopicResource, before, after) // It refuses only long values.
+	for _, c := range changes {
+		records = append(records, &metarecord.ConfigRecord{ResourceType: int8(kind), ResourceName: name, Name: c.Name, Value: c.Value})
+	}
+	return records
+}

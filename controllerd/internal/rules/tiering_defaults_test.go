@@ -1,0 +1,143 @@
+package rules
+
+import (
+	"fmt"
+	"maps"
+	"strings"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+func newTieringWorld(t *testing.T) *world {
+	w := newWorld(t, map[string]string{
+		"remote.log.storage.system.enable": "true", "log.remote.storage.enable": "true",
+		"log.local.retention.ms": "600", "log.remote.copy.lag.ms": "200",
+	})
+	w.up(1)
+	return w
+}
+
+// tieringOf describes local.retention.ms and remote.storage.enable, each with a star if it is the topic's own.
+func (w *world) tieringOf(topic string) string {
+	layers := metadata.Layers(w.m.Image(), w.m.node(), metadata.ResourceTopic, topic)
+	var values []string
+	for _, e := range layers.Describe(configdef.TopicResource, []string{"local.retention.ms", remoteStorageEnable}) {
+		value := *e.Value
+		if e.Source == configdef.DynamicTopic {
+			value += "*"
+		}
+		values = append(values, value)
+	}
+	return strings.Join(values, " ")
+}
+
+func TestWhichNewTopicsAreTiered(t *testing.T) {
+	off, short := map[string]string{tenant.TieredKey: "false"}, map[string]string{tenant.LocalRetentionMsKey: "300"}
+	for name, test := range map[string]struct {
+		topic, configs, want string
+		tenant               map[string]string
+		rule                 topicpolicy.Rule
+	}{
+		"plain":                      {topic: "a", want: "600 true"},
+		"it declines":                {topic: "a", configs: "remote.storage.enable false", want: "600 false*"},
+		"a short retention":          {topic: "a", configs: "retention.ms 100", want: "-2 true"},
+		"it asks, with a short one":  {topic: "a", configs: "retention.ms 100 remote.storage.enable true", want: "-2 true*"},
+		"its own configs conflict":   {topic: "a", configs: "retention.ms 100 local.retention.ms 900", want: "900* false"},
+		"a repartition topic":        {topic: "a", configs: "cleanup.policy delete retention.ms -1", want: "600 true"},
+		"compacted":                  {topic: "a", configs: "cleanup.policy compact", want: "600 false"},
+		"a windowed changelog":       {topic: "a", configs: "cleanup.policy compact,delete retention.ms 100", want: "600 false"},
+		"internal":                   {topic: "__share_group_state", want: "600 false"},
+		"a tenant's schemas":         {topic: "_schemas", tenant: short, want: "600 false"},
+		"the tenant declines":        {topic: "a", tenant: off, want: "600 false"},
+		"the tenant's retention":     {topic: "a", tenant: short, want: "300 true"},
+		"a policy requires it":       {topic: "a", rule: topicpolicy.Rule{Subject: remoteStorageEnable, Allowed: []string{"true"}}, want: "600 true"},
+		"a policy rules it out":      {topic: "a", rule: topicpolicy.Rule{Subject: remoteStorageEnable, Allowed: []string{"false"}}, want: "600 false"},
+		"a policy forbids to set it": {topic: "a", rule: topicpolicy.Rule{Subject: remoteStorageEnable, Forbidden: true}, want: "600 true"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, topic := newTieringWorld(t), test.topic
+			if test.tenant != nil {
+				topic = w.limitedTenant(maps.Clone(test.tenant)).Add(topic)
+			}
+			if r := test.rule; r.Subject != "" {
+				w.outcomeFor("", topicpolicy.Request("", r.Subject, r.Encode()))
+			}
+			w.mustCreate(newTopic(topic, 1, 1, strings.Fields(test.configs)...))
+			if got := w.tieringOf(topic); got != test.want {
+				t.Errorf("got %s, want %s", got, test.want)
+			}
+		})
+	}
+}
+
+func TestATopicKeepsItsTieringDefaults(t *testing.T) {
+	w := newTieringWorld(t)
+	topic := w.limitedTenant(map[string]string{tenant.LocalRetentionMsKey: "300"}).Add("a")
+	id := w.mustCreate(newTopic(topic, 1, 1)).ID
+	set := func(key, value string) kmsg.Request {
+		return incremental(kmsg.ConfigResourceTypeTopic, topic, alteration(key, kmsg.IncrementalAlterConfigOpSet, value))
+	}
+	unset := func(key string) kmsg.Request {
+		return incremental(kmsg.ConfigResourceTypeTopic, topic, alteration(key, kmsg.IncrementalAlterConfigOpDelete, ""))
+	}
+	replaceAll := &kmsg.AlterConfigsRequest{Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: topic}}}
+	defaultOff := incremental(kmsg.ConfigResourceTypeBroker, "", alteration(tenant.TieredKey, kmsg.IncrementalAlterConfigOpSet, "false"))
+	forbid := topicpolicy.Rule{Subject: "local.retention.ms", Forbidden: true}
+	for i, step := range []struct {
+		req  kmsg.Request
+		code errcode.Code
+		want string
+	}{
+		{req: defaultOff, want: "300 true"},
+		{req: set("local.retention.ms", "300"), want: "300* true"},
+		{req: unset("local.retention.ms"), want: "300 true"},
+		{req: topicpolicy.Request("", forbid.Subject, forbid.Encode()), want: "300 true"},
+		{req: set("retention.ms", "100"), want: "-2 true"},
+		{req: replaceAll, want: "300 true"},
+		{req: unset(remoteStorageEnable), want: "300 true"},
+		{req: set("remote.log.copy.disable", "true"), want: "-2 true"},
+		{req: replaceAll, want: "300 true"},
+		{req: set("cleanup.policy", "compact"), code: errcode.InvalidConfig, want: "300 true"},
+		{req: set(remoteStorageEnable, "false"), code: errcode.InvalidConfig, want: "300 true"},
+		{req: set(remoteStorageEnable, "true"), want: "300 true*"},
+		{req: replaceAll, code: errcode.InvalidConfig, want: "300 true*"},
+		{req: set("remote.log.delete.on.disable", "true"), want: "300 true*"},
+		{req: set(remoteStorageEnable, "false"), want: "300 false*"},
+		{req: set("cleanup.policy", "compact"), want: "300 false*"},
+	} {
+		code := w.outcomeFor("", step.req)
+		if got := w.tieringOf(topic); code != step.code || got != step.want {
+			t.Fatalf("step %d: got %s and %s, want %s and %s", i, code.Name(), got, step.code.Name(), step.want)
+		}
+	}
+	w.outcomeFor("", &kmsg.DeleteTopicsRequest{TopicNames: []string{topic}})
+	if marks := w.m.Image().Config(metadata.ResourceDefaultMarks, id.String()); len(marks) > 0 {
+		t.Errorf("a deleted topic has the marks %v, want none", marks)
+	}
+}
+
+func TestTieringDefaultsMakeNoRequestTooLarge(t *testing.T) {
+	var topics []kmsg.CreateTopicsRequestTopic
+	for i := range 2 {
+		topics = append(topics, newTopic(fmt.Sprint(i), maxRecordsPerOperation/2-1, 1))
+	}
+	newTieringWorld(t).mustCreate(topics...)
+}
+
+func TestTieringByDefaultNeedsTieredStorage(t *testing.T) {
+	w := newWorld(t, nil)
+	ofTenant, _ := tenant.Request("acme", tenant.Create, map[string][]string{tenant.TieredKey: {"true"}})
+	ofCluster := incremental(kmsg.ConfigResourceTypeBroker, "", alteration(tenant.TieredKey, kmsg.IncrementalAlterConfigOpSet, "true"))
+	for _, req := range []kmsg.Request{ofTenant, ofCluster} {
+		if code := w.outcomeFor("", req); code != errcode.InvalidConfig {
+			t.Errorf("%+v: got %s, want INVALID_CONFIG", req, code.Name())
+		}
+	}
+}

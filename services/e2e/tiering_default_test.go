@@ -1,0 +1,39 @@
+package e2e_test
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+func TestTopicsThatAreTieredByDefault(t *testing.T) {
+	t.Parallel()
+	c := startBalanced(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: map[string]string{
+		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
+		"remote.log.manager.task.interval.ms": "200", "rlmm.config.remote.log.metadata.topic.num.partitions": "1",
+	}})
+	files := t.TempDir()
+	for name, text := range map[string]string{
+		"ours.yaml": "manages: {topics: [events, prices, clicks]}\n" +
+			"topics:\n  events: {partitions: 1, configs: {retention.ms: 1h}}\n  prices: {configs: {cleanup.policy: compact}}\n",
+		"strimzi.yaml": "apiVersion: kafka.strimzi.io/v1beta2\nkind: KafkaTopic\nmetadata: {name: clicks}\nspec: {partitions: 1}\n",
+	} {
+		testkit.Must(t, os.WriteFile(filepath.Join(files, name), []byte(text), 0o600))
+	}
+	c.expect("chancery configs set cluster log.remote.storage.enable=true log.local.retention.ms=6h && echo done", "done")
+	c.expect("chancery apply --prune --execute -f "+files+" && chancery apply --prune --check -f "+files+" && echo same", "same\n")
+	c.expect("chancery tenants create acme log.local.retention.ms=1h && chancery tenants describe acme", "3600000")
+	c.expect("chancery topics describe events", "remote.storage.enable")
+	c.expect("chancery configs set topic clicks cleanup.policy=compact", "remote.log.delete.on.disable=true")
+
+	c.expect("chancery configs set cluster log.remote.storage.enable=false log.local.retention.ms=1 && echo done", "done")
+	c.expect("chancery produce events first && chancery produce clicks second && echo done", "done")
+	wait.For(t, "the records to leave the disk", func() bool {
+		return strings.Count(c.shell.Run("chancery topics list"), " 0B+") == 2
+	})
+	c.expect("chancery consume events", "first")
+}
