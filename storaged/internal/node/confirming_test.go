@@ -79,3 +79,17 @@ func TestAMissingObjectKeepsEveryCopyUntilItsRepair(t *testing.T) {
 		h.wantLocalStart(t, 1, remoteEnd)
 	})
 }
+
+func TestAnOldAnswerDoesNotKeepADiskFull(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		h := newHistory(t, 9)
+		h.store.change(func() { delete(h.store.batches, 3) })
+		h.endLocalRetention()
+		h.store.change(func() { h.store.away = true })
+		pass(16 * time.Minute)
+		h.wantLocalStart(t, 1, 3)
+		h.fillDisks()
+		pass(2 * time.Second)
+		h.wantLocalStart(t, 1, remoteEnd)
+	})
+}

@@ -29,7 +29,10 @@ type Tiering interface {
 const (
 	// confirmPatience is how long a replica that is short of room waits while the store answers no replica of the node.
 	confirmPatience = 2 * time.Second
-	noneMissing     = math.MaxInt64
+	// missingTime is how long an object counts as missing after the last such answer. It bridges a restart of tiering or a short outage.
+	// It must end, because tiering also answers "unknown" once it has found that this copy cannot repair the object.
+	missingTime = 15 * time.Minute
+	noneMissing = math.MaxInt64
 )
 
 // confirmations has the replicas whose local retention waits for the store.
@@ -50,8 +53,9 @@ type unconfirmed struct {
 	// end is the end of the segments that are due; 0 for none. since is when the first of them became so.
 	end   int64
 	since time.Time
-	// missing is an offset that the store is known to lack. Only a confirmation revokes that, and a later outage does not.
-	missing int64
+	// missing is an offset that the store lacked at missingAt.
+	missing   int64
+	missingAt time.Time
 	// doubt is the reason of the last answer, if that was neither a loss nor a proof.
 	doubt string
 	// asking is set while the replica has a goroutine, and again if that has another question to ask.
@@ -169,7 +173,7 @@ func (s *Set) takeAnswer(r *replica.Replica, u *unconfirmed, end int64, answer t
 			s.o.Logger.Warn("keeping segments past local retention, because the store lacks their records",
 				"partition", r.String(), "offset", answer.Offset, "reason", answer.Reason)
 		}
-		u.missing = answer.Offset
+		u.missing, u.missingAt = answer.Offset, time.Now()
 	case tieringclient.Present:
 	}
 	u.doubt, c.answeredAt = "", time.Now()
@@ -206,7 +210,7 @@ func (c *confirmations) unanswered(hosted func(*replica.Replica) bool) map[*repl
 	out := map[*replica.Replica]unconfirmed{}
 	for r, u := range c.waiting {
 		start := r.View().LocalStart
-		if u.missing < start {
+		if u.missing < start || time.Since(u.missingAt) > missingTime {
 			u.missing = noneMissing
 		}
 		if u.end <= start {
