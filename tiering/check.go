@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
-	"io"
 	"slices"
 	"strings"
 	"time"
@@ -16,9 +15,10 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
-	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/tiering/internal/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -26,14 +26,17 @@ import (
 // Check compares the store with the metadata of the shards that this instance owns. Only their owner can identify an
 // orphan: it knows of every copy before its object exists.
 func (s *Server) Check(ctx context.Context, o tieringclient.CheckOptions) (*tieringclient.CheckReport, error) {
+	return s.runCheck(ctx, &check{server: s, options: o})
+}
+
+func (s *Server) runCheck(ctx context.Context, c *check) (*tieringclient.CheckReport, error) {
 	if s.store == nil {
 		return nil, errors.New("this instance has no store that can be listed")
 	}
 	if err := s.recognizeStore(ctx); err != nil {
 		return nil, err
 	}
-	began := s.deps.Clock.Now()
-	c := &check{server: s, options: o, began: began, shards: s.serving(), seed: maphash.MakeSeed()}
+	c.began, c.shards, c.seed = s.deps.Clock.Now(), s.serving(), maphash.MakeSeed()
 	c.listed = map[kafka.TopicIDPartition]*listed{}
 	c.unsound = map[kafka.TopicIDPartition]bool{}
 	c.suspect = map[uuid.UUID]bool{}
@@ -50,10 +53,14 @@ func (s *Server) Check(ctx context.Context, o tieringclient.CheckOptions) (*tier
 		c.listed[v.Partition] = cmp.Or(c.listed[v.Partition], new(listed))
 	}
 	for p, l := range c.listed {
-		if err := ctx.Err(); err != nil {
+		if err := c.rest(ctx); err != nil {
 			return nil, err
 		}
+		for id := range s.suspectsOf(p) {
+			c.suspect[id] = true
+		}
 		c.failed(c.compare(ctx, p, l))
+		c.updateFindings(p)
 	}
 	if r := s.relay.Load(); r != nil {
 		var err error
@@ -76,8 +83,10 @@ func (s *Server) Check(ctx context.Context, o tieringclient.CheckOptions) (*tier
 type check struct {
 	server  *Server
 	options tieringclient.CheckOptions
-	began   time.Time
-	shards  map[int32]ownedShard
+	// sweeping makes the check slow, and limits it to orphans and uploads.
+	sweeping bool
+	began    time.Time
+	shards   map[int32]ownedShard
 	// searched are the prefixes under which an unknown object is reported. Under the others it may be another cluster's.
 	searched []string
 	// listed has the partitions of these shards.
@@ -94,6 +103,18 @@ func (c *check) failed(err error) {
 	if err != nil {
 		c.report.Errors = append(c.report.Errors, err.Error())
 	}
+}
+
+// updateFindings lets the continuous check follow: at once where its findings may be outdated, and soon where it has missed something.
+// The pause keeps a command that only reports from causing repairs while the operator reads its answer.
+func (c *check) updateFindings(p kafka.TopicIDPartition) {
+	c.server.withObjects(p, func(objects *inspect.State) {
+		if now := time.Now(); len(objects.Report(now).Faults) > 0 {
+			objects.CheckBy(now)
+		} else if c.unsound[p] {
+			objects.CheckBy(now.Add(time.Minute))
+		}
+	})
 }
 
 // shardOf returns a partition's shard, if it is one of those that are checked.
@@ -184,6 +205,9 @@ func (c *check) index(ctx context.Context, owned ownedShard, failed *remotestate
 		return // Its deletion finds the segments without it.
 	}
 	c.unsound[p] = true
+	if c.sweeping {
+		return
+	}
 	now, err := segmentsOf(ctx, owned, p)
 	if err != nil || !slices.ContainsFunc(now.Indexes(), func(x *remotelog.Index) bool { return x.ID == index.ID }) {
 		c.failed(err) // Without an error, a pass has replaced it meanwhile.
@@ -236,6 +260,8 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 		return
 	}
 	object, there := found[key]
+	custom, _ := segmentobject.DecodeCustom(e.CustomMetadata) // A copy that is not finished has none.
+	short := there && object.SizeBytes < int64(e.SizeBytes)+int64(custom.TailBytes)
 	d := tieringclient.Difference{
 		Topic: e.Topic, TopicID: e.Partition.TopicID.String(), Partition: e.Partition.Partition, Segment: e.ID.String(), Key: key, Bytes: int64(e.SizeBytes),
 	}
@@ -247,9 +273,10 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 		d.Kind = "undeleted"
 	case e.State != remotelog.CopyFinished:
 		return // being copied or deleted
+	case c.sweeping:
+		c.unsound[e.Partition] = c.unsound[e.Partition] || !there || short || c.suspect[e.ID]
 	default:
 		// A listing alone condemns nothing: an object that looks wrong in it is read.
-		short := there && object.SizeBytes <= int64(e.SizeBytes) // indexes follow the log
 		d.Kind, d.Detail, err = c.inspect(ctx, m, there && !short)
 		if there && d.Kind == "missing" {
 			d.Kind, err = "", fmt.Errorf("the store lists %s, but cannot find it", key)
@@ -276,24 +303,25 @@ func (c *check) segment(ctx context.Context, owned ownedShard, e *remotestate.En
 // inspect returns what is wrong with the object of a finished copy; kind is empty if nothing is, or if there is an error.
 func (c *check) inspect(ctx context.Context, m *objectstore.SegmentMetadata, looksRight bool) (kind, detail string, err error) {
 	if !looksRight { // If it is not listed, it may be newer than the listing, or under a prefix that cannot be listed.
-		switch gone, err := c.isGone(ctx, m); {
-		case gone:
+		switch err := c.server.store.CheckFooter(ctx, m); {
+		case errors.Is(err, objectstore.ErrNotFound):
 			return "missing", "", nil
-		case errors.Is(err, objectstore.ErrCorrupt):
-			return "damaged", err.Error(), nil
-		case err != nil:
+		case err != nil && !errors.Is(err, objectstore.ErrCorrupt):
 			return "", "", err
+		case err != nil:
+			c.suspect[m.ID] = true
 		}
 	}
 	if !c.options.Verify && !c.suspect[m.ID] {
 		return "", "", nil
 	}
-	for range 2 { // damage in transit must not condemn an object
-		if detail, err = c.damage(ctx, m); detail == "" {
-			return "", "", err
-		}
+	part, err := c.server.inspector().Verify(ctx, m, inspect.Whole)
+	if !errors.Is(err, objectstore.ErrCorrupt) {
+		return "", "", err
 	}
-	return "damaged", detail, nil
+	p := kafka.TopicIDPartition{TopicID: m.TopicID, Partition: m.Partition}
+	c.server.withObjects(p, func(objects *inspect.State) { objects.Suspect(time.Now(), m.ID, part) })
+	return "damaged", err.Error(), nil
 }
 
 // unchanged reports whether a segment is still in the state in which it was listed; passes continue during a check.
@@ -325,38 +353,5 @@ func (c *check) repair(ctx context.Context, owned ownedShard, e *remotestate.Ent
 	d.Repaired, d.Detail = err == nil, strings.TrimPrefix(d.Detail+"; "+outcome, "; ")
 }
 
-// isGone asks the store directly whether a segment's log is missing; an error means the result is unknown.
-func (c *check) isGone(ctx context.Context, m *objectstore.SegmentMetadata) (bool, error) {
-	body, err := c.server.store.FetchLogSegment(ctx, m, 0, 1)
-	if err == nil {
-		_, err = io.Copy(io.Discard, body)
-		err = errors.Join(err, body.Close())
-	}
-	if errors.Is(err, objectstore.ErrNotFound) {
-		return true, nil
-	}
-	return false, err
-}
-
-const (
-	// deleteAge is how long a deletion may take, on top of CheckOptions.OlderThan, before it is reported.
-	deleteAge = 10 * time.Minute
-
-	// sweepInterval is how often an instance looks for orphans, and sweepAge is their minimum age.
-	sweepInterval = 24 * time.Hour
-	sweepAge      = 24 * time.Hour
-	// firstSweep is the delay between startup and the first sweep.
-	firstSweep = time.Hour
-)
-
-// sweep periodically deletes leftover objects and uploads, mostly those of an instance that was cut off during a copy.
-func (s *Server) sweep(ctx context.Context) {
-	for pause := firstSweep; lifecycle.Sleep(ctx, pause) == nil; pause = sweepInterval {
-		report, err := s.Check(ctx, tieringclient.CheckOptions{Repair: true, OlderThan: sweepAge})
-		if err != nil {
-			s.deps.Logger.Warn("cannot sweep the store", "error", err)
-		} else if n := len(report.Differences); n > 0 || len(report.Errors) > 0 {
-			s.deps.Logger.Warn("the store and the metadata differed", "differences", n, "stale_uploads", report.StaleUploads, "errors", report.Errors)
-		}
-	}
-}
+// deleteAge is how long a deletion may take, on top of CheckOptions.OlderThan, before it is reported.
+const deleteAge = 10 * time.Minute

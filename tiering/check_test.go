@@ -1,9 +1,7 @@
 package tiering
 
 import (
-	"bytes"
 	"context"
-	"io"
 	"testing"
 	"time"
 
@@ -19,9 +17,7 @@ type oneSegment struct {
 
 func (oneSegment) ObjectKey(*objectstore.SegmentMetadata) (string, error) { return "former/key", nil }
 
-func (s oneSegment) FetchLogSegment(context.Context, *objectstore.SegmentMetadata, int64, int64) (io.ReadCloser, error) {
-	return io.NopCloser(bytes.NewReader([]byte{1})), s.err
-}
+func (s oneSegment) CheckFooter(context.Context, *objectstore.SegmentMetadata) error { return s.err }
 
 // TestMissingSegments: a segment counts as missing only when the store itself says so. What is not in the listing may have been copied
 // under another prefix, and be read every day.

@@ -74,6 +74,9 @@ type settings struct {
 	// limits may change while the instance runs.
 	limits    *limits
 	maxCustom int
+	// checkInterval is the length of a round of the continuous check, and sampleRate what it may read in a second.
+	checkInterval time.Duration
+	sampleRate    int64
 }
 
 func newSettings(c Config) settings {
@@ -89,6 +92,9 @@ func newSettings(c Config) settings {
 		pending:   node.Int("remote.log.reader.max.pending.tasks"),
 		limits:    newLimits(node),
 		maxCustom: node.Int("remote.log.metadata.custom.metadata.max.bytes"),
+
+		checkInterval: node.Duration("remote.log.check.interval.ms"),
+		sampleRate:    node.Long("remote.log.check.sample.bytes.per.second"),
 	}
 	return s
 }

@@ -84,6 +84,7 @@ func BenchmarkHistory(b *testing.B) {
 				a.read(p)
 			}
 			b.ReportMetric(a.bucket.count(a.check), "check-requests")
+			b.ReportMetric(a.bucket.count(a.round), "round-requests")
 			b.ReportMetric(float64(peak())/(1<<20), "peak-MiB")
 		})
 	}
@@ -202,6 +203,7 @@ func (a *archive) start() {
 	config := Config{NodeID: 1, ClusterID: "c", Properties: map[string]string{
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "s3", "rsm.config.bucket": "synthetic",
 		"log.segment.delete.delay.ms": "0", "log.retention.ms": "-1", "remote.log.manager.task.interval.ms": "3600000",
+		"remote.log.check.sample.bytes.per.second": "0", // Most synthetic segments have no bytes.
 	}}
 	s, err := New(config, Deps{Clock: clock, Metadata: a, Nodes: func(int32) (storage.Node, error) { return a, nil }, Logger: logger})
 	a.must(err)
@@ -320,6 +322,23 @@ func (a *archive) check() {
 	a.must(err)
 	if want := a.bucket.segments(); report.Segments != want || len(report.Differences)+len(report.Errors) > 0 {
 		a.b.Fatalf("got %d segments, %d differences and the errors %.500q, want %d and none", report.Segments, len(report.Differences), report.Errors, want)
+	}
+}
+
+// round makes a round of the continuous check, without its pauses.
+func (a *archive) round() {
+	ctx := a.b.Context()
+	a.s.findDue(ctx)
+	a.s.checkAllNow()
+	var checks sync.WaitGroup
+	for len(a.s.dueChecks()) > 0 {
+		a.s.startChecks(ctx, &checks)
+	}
+	checks.Wait()
+	for _, p := range a.s.Status() {
+		if p.Check.Ended.IsZero() || len(p.Check.Faults) > 0 {
+			a.b.Fatalf("partition %d: got %+v, want a check without a finding", p.Partition, p.Check)
+		}
 	}
 }
 

@@ -71,7 +71,15 @@ func (c *check) list(ctx context.Context, views []*remotestate.View) error {
 	slices.Sort(c.searched)
 	c.searched = slices.Compact(c.searched)
 	listAll := func(prefix string) error {
-		return c.server.store.ListObjects(ctx, objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}, c.visit)
+		visited := 0
+		return c.server.store.ListObjects(ctx, objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}, func(o objectstore.Object) error {
+			c.visit(o)
+			visited++
+			if visited%sweepStep != 0 {
+				return nil
+			}
+			return c.rest(ctx)
+		})
 	}
 	for _, prefix := range c.searched {
 		if err := listAll(prefix); err != nil {
@@ -101,18 +109,18 @@ func (c *check) recordedPrefixes(views []*remotestate.View) (prefixes []string) 
 }
 
 // visit notes one listed object.
-func (c *check) visit(o objectstore.Object) error {
+func (c *check) visit(o objectstore.Object) {
 	p, ok := partitionOf(o)
 	if !ok {
 		if slices.Contains(c.searched, o.Prefix) {
 			c.report.Differences = append(c.report.Differences, tieringclient.Difference{Kind: "foreign", Key: o.Key, Bytes: o.SizeBytes})
 		}
-		return nil
+		return
 	}
 	l := c.listed[p]
 	if l == nil {
 		if _, here := c.shardOf(p); !here {
-			return nil
+			return
 		}
 		l = new(listed)
 		c.listed[p] = l
@@ -124,7 +132,6 @@ func (c *check) visit(o objectstore.Object) error {
 	if o.Segment != nil {
 		c.report.Objects++
 	}
-	return nil
 }
 
 // agrees reports whether a partition's objects were listed just as its metadata has them, and none needs a closer look.

@@ -3,7 +3,6 @@ package tiering
 import (
 	"context"
 	"errors"
-	"io"
 	"slices"
 	"strings"
 	"testing"
@@ -30,9 +29,9 @@ func (s *watchedStore) ListObjects(ctx context.Context, scope objectstore.Scope,
 	return s.Manager.ListObjects(ctx, scope, visit)
 }
 
-func (s *watchedStore) FetchLogSegment(ctx context.Context, m *objectstore.SegmentMetadata, start, end int64) (io.ReadCloser, error) {
+func (s *watchedStore) CheckFooter(ctx context.Context, m *objectstore.SegmentMetadata) error {
 	s.segmentReads++
-	return s.Manager.FetchLogSegment(ctx, m, start, end)
+	return s.Manager.CheckFooter(ctx, m)
 }
 
 func (s *watchedStore) FetchIndex(ctx context.Context, o *remotelog.IndexObject) (remotelog.Rows, error) {

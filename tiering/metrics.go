@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 	"strconv"
+	"time"
 
 	"chancery.example/chancery.git/services/lib/telemetry"
 	"chancery.example/chancery.git/services/lib/topictraffic"
@@ -18,6 +19,7 @@ func (s *Server) collect(to *telemetry.Scrape) {
 		return
 	}
 	s.collectPoints(to)
+	s.collectChecks(to)
 	for objects, blocked := range s.blockedDeletions() {
 		to.Gauge("chancery_tiering_deletions_blocked", "1 while segments, points or the relay's objects cannot be deleted from the object store.",
 			telemetry.OneIf(blocked), "objects", objects)
@@ -81,6 +83,38 @@ func (s *Server) collect(to *telemetry.Scrape) {
 		to.Gauge("remote_log_metadata_count", "Segments that the metadata knows.",
 			p.lag.KnownSegments, "topic", p.topic, "partition", p.partition)
 	}
+}
+
+// collectChecks has no series for each partition, because an emptied bucket affects them all.
+func (s *Server) collectChecks(to *telemetry.Scrape) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	type series struct{ topic, fault string }
+	faulty := map[series]int64{}
+	var overdue, ofPoints int64
+	var age time.Duration
+	for p, t := range s.tasks {
+		check := s.objectsOf(p, t).Report(time.Now())
+		overdue += telemetry.OneIf(check.Overdue)
+		if !check.Ended.IsZero() {
+			age = max(age, time.Since(check.Ended))
+		}
+		for _, f := range check.Faults {
+			if f.PointsOnly {
+				ofPoints += int64(f.Segments)
+			} else {
+				faulty[series{t.topic, string(f.Kind)}] += int64(f.Segments)
+			}
+		}
+	}
+	for of, segments := range faulty {
+		to.Gauge("chancery_tiering_faulty_segments", "Remote segments that the check has found missing, damaged, archived or unreadable.",
+			segments, "topic", of.topic, "fault", of.fault)
+	}
+	to.Gauge("chancery_recovery_faulty_segments", "Faulty remote segments that only earlier recovery points need.", ofPoints)
+	to.Gauge("chancery_tiering_check_overdue_partitions", "Partitions whose check of the object store is overdue.", overdue)
+	to.FloatGauge("chancery_tiering_check_age_seconds", "Longest time since the check of a partition's objects has ended.", age.Seconds())
+	to.Counter("chancery_tiering_repaired_objects_total", "Missing or damaged objects that were replaced without a command.", s.rounds.repaired.Load())
 }
 
 // maxPartitionSeries is how many partitions of an instance have series of their own.

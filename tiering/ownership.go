@@ -179,6 +179,7 @@ func (s *Server) TakeOver(ctx context.Context) (*tieringclient.TakeOverReport, e
 		}
 		report.Shards++
 	}
+	s.checkAllNow() // The store may be another one, and what was only reported can now be repaired.
 	s.deps.Logger.Warn("took over the object store on request", "shards", report.Shards)
 	return report, nil
 }

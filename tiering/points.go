@@ -111,7 +111,9 @@ func (s *Server) pointsWriter() *points.Writer {
 func (s *Server) recoveryState(context.Context, report.Query) (out report.Result[report.RecoveryState]) {
 	if w := s.pointsWriter(); w != nil && w.HasLooked() {
 		state := w.State()
-		state.Unrestorable = s.points.Load().watch.Obstacle()
+		watch := &s.points.Load().watch
+		last := watch.Last()
+		state.Unrestorable, state.Checked, state.Unchecked = watch.Obstacle(), last.Ended, last.Unchecked
 		out.Rows = append(out.Rows, state)
 	}
 	return out

@@ -352,7 +352,7 @@ func (s *Server) gapEnd(p kafka.TopicIDPartition, h *history, req *tieringv1.Rea
 
 // readFailed chooses the error code of a failed read, which the reader has logged. An unreadable object is UNKNOWN_SERVER_ERROR,
 // as in Kafka; an outage gets a code that every client retries. So does an index object, which may just have been replaced, and which
-// the next pass rebuilds if it is lost.
+// the next pass rebuilds if it is lost, and a segment that is about to be repaired.
 func (s *Server) readFailed(ctx context.Context, o ownedShard, p kafka.TopicIDPartition, offset int64, err error) error {
 	_, ofIndex := errors.AsType[*remotestate.IndexError](err)
 	switch {
@@ -366,6 +366,9 @@ func (s *Server) readFailed(ctx context.Context, o ownedShard, p kafka.TopicIDPa
 		if again == nil && offset < h.log.Start {
 			return errcode.OffsetOutOfRange.Wrap(err)
 		}
+	}
+	if repairable := s.suspectRead(ctx, p, offset, err); repairable {
+		return errcode.KafkaStorageError.Wrap(err)
 	}
 	return errcode.UnknownServerError.Wrap(err)
 }

@@ -1,6 +1,7 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/tiering/internal/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -26,16 +28,70 @@ func (s *Server) repair(ctx context.Context, shard ownedShard, e remotestate.Ent
 	if p.Node, err = s.leaderOf(image, e.Partition); err != nil {
 		return "", err
 	}
-	var nodes []keeper.Node
-	for _, id := range image.Partition(e.Partition.TopicID, e.Partition.Partition).Replicas {
+	if err := p.Restore(ctx, e, s.replicasOf(e.Partition)); !mayForget || !errors.Is(err, keeper.ErrNoReplica) {
+		return "restored from a replica", err
+	}
+	return fmt.Sprintf("discarded offsets %d-%d", e.StartOffset, e.EndOffset), p.Forget(ctx, e, &lag)
+}
+
+// replicasOf returns the nodes that have a partition.
+func (s *Server) replicasOf(p kafka.TopicIDPartition) (nodes []keeper.Node) {
+	partition := s.image.Load().Partition(p.TopicID, p.Partition)
+	if partition == nil {
+		return nil
+	}
+	for _, id := range partition.Replicas {
 		if node, err := s.deps.Nodes(id); err == nil {
 			nodes = append(nodes, keeper.Node{ID: id, Tier: node})
 		}
 	}
-	if err := p.Restore(ctx, e, nodes); !mayForget || !errors.Is(err, keeper.ErrNoReplica) {
-		return "restored from a replica", err
+	return nodes
+}
+
+func (s *Server) logsOf(ctx context.Context, p kafka.TopicIDPartition) keeper.Logs {
+	return keeper.DescribeAll(ctx, s.replicasOf(p), s.image.Load().Offset(), p)
+}
+
+// repairFindings repairs what the continuous check has found, and gives nothing up. It returns what it has repaired, and its first error.
+func (s *Server) repairFindings(ctx context.Context, j job, found []inspect.Finding) (done []inspect.Finding, failure error) {
+	if err := s.rounds.repairs.Acquire(ctx, 1); err != nil {
+		return nil, err
 	}
-	return fmt.Sprintf("discarded offsets %d-%d", e.StartOffset, e.EndOffset), p.Forget(ctx, e, &lag)
+	defer s.rounds.repairs.Release(1)
+	if err := s.mayRepair(ctx, j); err != nil {
+		return nil, err
+	}
+	for _, f := range found {
+		var err error
+		if f.Index {
+			err = s.rebuildIndex(ctx, j.shard, f.OfIndex, false)
+		} else {
+			_, err = s.repair(ctx, j.shard, f.Entry, false)
+		}
+		switch {
+		case err == nil:
+			done = append(done, f)
+			s.rounds.repaired.Add(1)
+		case errors.Is(err, keeper.ErrNoReplica), errors.Is(err, keeper.ErrIncomplete):
+			failure = cmp.Or(failure, err)
+		default: // The others would fail alike, and each attempt may leave an upload to delete.
+			return done, cmp.Or(failure, err)
+		}
+	}
+	return done, failure
+}
+
+// mayRepair returns why a partition's faults are only reported, or nil.
+func (s *Server) mayRepair(ctx context.Context, j job) error {
+	switch standing, err := s.guardOf(j.shard).Standing(ctx); {
+	case err != nil:
+		return err
+	case !standing.MayCopy() || s.unconfirmed():
+		return errors.New("this cluster does not own the store, and repairs nothing")
+	case !s.topicConfig(s.image.Load(), j.topic).RemoteStorageEnable:
+		return errors.New("the topic is not tiered, so nothing is uploaded")
+	}
+	return nil
 }
 
 // rebuildIndex replaces a missing or damaged index object by the footers of its segments. If some of those are lost too, it gives them

@@ -110,7 +110,11 @@ func TestDamagedSegment(t *testing.T) {
 				if err := os.WriteFile(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], key), make([]byte, m.SizeBytes), 0o644); err != nil {
 					w.t.Fatal(err)
 				}
-				w.expectRead("damaged", -1, errcode.UnknownServerError, at(13))
+				code := errcode.UnknownServerError
+				if tt.followerStart == 0 {
+					code = errcode.KafkaStorageError
+				}
+				w.expectRead("damaged", -1, code, at(13))
 				w.expectCheck(tt.options, fmt.Sprintf("map[damaged:1], %d repaired", tt.repaired))
 				w.expectRead("after the check", tt.first, tt.code, at(13))
 			})

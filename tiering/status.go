@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -32,6 +33,7 @@ func (s *Server) Status() []tieringclient.PartitionStatus {
 			Unreadable: unreadable[p], LostOffsets: t.lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
 			ExpiredSegments: t.lag.ExpiredSegments, ExpiredBytes: t.lag.ExpiredBytes, DeleteFailure: t.lag.DeleteFailure,
 			DeleteLagSegments: t.lag.DeleteSegments + t.lag.UnmarkedSegments, ShownTopic: ShownTopic(image, t.topic),
+			Check: s.objectsOf(p, t).Report(time.Now()),
 		})
 	}
 	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {

@@ -30,7 +30,7 @@ const (
 	segmentRecords    = 100_000
 	usualSegmentBytes = 70 << 20
 	usualTailBytes    = 200_000
-	// readableSegment is the only one of a partition that has bytes.
+	// readableSegment and the first, whose footer each round reads, are the only ones of a partition that have bytes.
 	readableSegment = 500
 )
 
@@ -76,7 +76,7 @@ func syntheticSegment(partition int32, number int64) (*remotelog.Segment, []byte
 	}
 	custom := segmentobject.Custom{TailBytes: usualTailBytes, SegmentCRC: binary.BigEndian.Uint32(hash[16:])}
 	var object []byte
-	if number == readableSegment {
+	if number == 0 || number == readableSegment {
 		object = recordbatch.EmptyBatch(s.StartOffset, s.EndOffset, 0)
 		crc := segmentobject.Checksum(object)
 		tail, _ := segmentobject.EncodeTail(s.ID, int64(len(object)), &objectstore.Indexes{BlockCRCs: []uint32{crc}, SegmentCRC: crc})

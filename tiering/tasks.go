@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
@@ -36,6 +37,9 @@ type task struct {
 	// lag is what the last pass found, or what was measured since while the next one waited.
 	lag      keeper.Lag
 	measured time.Time
+	// objects is set by objectsOf. checking is set during a check of them, which may overlap a pass, and during its repairs.
+	objects  *inspect.State
+	checking bool
 }
 
 const (

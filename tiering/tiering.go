@@ -77,6 +77,7 @@ type Server struct {
 	guards   map[ownedShard]*owner.Guard
 
 	recognition recognition
+	rounds      rounds
 
 	mu    sync.Mutex
 	tasks map[kafka.TopicIDPartition]*task
@@ -113,7 +114,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	s := &Server{
 		config: config, settings: newSettings(config), deps: deps, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots),
 		tasks: map[kafka.TopicIDPartition]*task{}, turns: map[string]turn{}, guards: map[ownedShard]*owner.Guard{},
-		kick: make(chan struct{}, 1), slotFreed: make(chan struct{}, 1),
+		kick: make(chan struct{}, 1), slotFreed: make(chan struct{}, 1), rounds: newRounds(),
 	}
 	s.recognition = recognition{record: s.recordMarker, turn: semaphore.NewWeighted(1)}
 	s.image.Store(deps.Metadata.Image())
@@ -158,6 +159,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.startPoints(loopCtx)
 		s.loops.Go(func() { s.ensureTopic(loopCtx) })
 		s.loops.Go(func() { s.schedule(loopCtx) })
+		s.loops.Go(func() { s.runRounds(loopCtx) })
 		s.loops.Go(func() { s.sweep(loopCtx) })
 		s.loops.Go(func() { s.watchMarker(loopCtx) })
 		s.loops.Go(func() { s.tendClaims(loopCtx) })

@@ -129,6 +129,7 @@ type Tiering interface {
 	// Read transfers ownership of the records to the caller.
 	Read(ctx context.Context, req *tieringv1.ReadRequest) (*TierRead, error)
 	FindOffset(ctx context.Context, req *tieringv1.FindOffsetRequest) (*tieringv1.FindOffsetResponse, error)
+	Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*tieringv1.ConfirmResponse, error)
 }
 
 // RegisterTiering serves a tiering instance on a gRPC server or a local channel.
@@ -138,6 +139,7 @@ func RegisterTiering(r grpc.ServiceRegistrar, t Tiering) {
 		Methods: []grpc.MethodDesc{
 			unary("Read", tieringv1.Tiering_Read_FullMethodName, t.Read),
 			unary("FindOffset", tieringv1.Tiering_FindOffset_FullMethodName, t.FindOffset),
+			unary("Confirm", tieringv1.Tiering_Confirm_FullMethodName, t.Confirm),
 		},
 	}, t)
 }

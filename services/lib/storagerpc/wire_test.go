@@ -454,6 +454,10 @@ func (i tieringInstance) FindOffset(_ context.Context, req *tieringv1.FindOffset
 	return &tieringv1.FindOffsetResponse{Found: true, Offset: req.GetTimestampMs()}, nil
 }
 
+func (i tieringInstance) Confirm(_ context.Context, req *tieringv1.ConfirmRequest) (*tieringv1.ConfirmResponse, error) {
+	return &tieringv1.ConfirmResponse{ConfirmedOffset: req.GetEndOffset()}, nil
+}
+
 // In one process the records of a read are the very buffer that the instance has given.
 func TestTierReadIsNotCopied(t *testing.T) {
 	pool := transport.NewDebugPool()

@@ -69,6 +69,9 @@ func (p *Pass) copyAll(ctx context.Context, lag *Lag) error {
 		if p.Outdated != nil && p.Outdated() {
 			return errOutdated
 		}
+		if s.EndOffset <= p.line.End {
+			continue // The last copy has closed a gap before segments that are remote already.
+		}
 		if err := p.limitFailedCopies(ctx, s, lag); err != nil {
 			p.noteFailure(lag, err)
 			return fmt.Errorf("copy segment %d of %s: %w", s.BaseOffset, p.name(), err)

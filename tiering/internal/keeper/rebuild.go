@@ -49,8 +49,8 @@ func (p *Pass) unreadableIndex() *remotestate.IndexError {
 	return nil
 }
 
-// Rebuild replaces a lost index by the segments that the store has in its range. If those leave gaps, it fails with ErrIncomplete unless
-// it may give their offsets up. No other pass over the partition may be running.
+// Rebuild replaces a lost index by the segments that the store has in its range. If those leave gaps below the local log, it fails
+// with ErrIncomplete unless it may give their offsets up. No other pass over the partition may be running.
 func (p *Pass) Rebuild(ctx context.Context, x *remotelog.Index, mayForget bool) error {
 	if err := p.load(ctx); err != nil {
 		return err
@@ -66,7 +66,7 @@ func (p *Pass) Rebuild(ctx context.Context, x *remotelog.Index, mayForget bool) 
 
 func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index, mayForget bool) error {
 	segments, whole, err := Recover(ctx, p.Env.Store, p.view.Segments, x, p.leader.log.Start, p.loader(ctx))
-	if err == nil && !whole && !mayForget {
+	if err == nil && !whole && !mayForget && !p.copiesGapsAgain(ctx, x, segments) {
 		err = ErrIncomplete
 	}
 	if err != nil {
@@ -78,6 +78,18 @@ func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index, mayForget bool) 
 	p.Env.Logger.Warn("rebuilt a missing or damaged index object from its segments", "partition", p.name(),
 		"key", p.Env.Store.IndexKey(&x.Object), "segments", len(segments), "lost_segments", max(0, x.Len()-len(segments)))
 	return nil
+}
+
+// copiesGapsAgain reports whether the leader still has all that a lost index's remaining segments lack, and passes may copy that.
+func (p *Pass) copiesGapsAgain(ctx context.Context, x *remotelog.Index, remaining []remotestate.Entry) bool {
+	standing, err := p.Owner.Standing(ctx)
+	if err != nil || !standing.MayCopy() || !p.Config.RemoteStorageEnable || p.Config.RemoteLogCopyDisable {
+		return false
+	}
+	log := p.leader.log
+	log.Start = max(log.Start, x.StartOffset)
+	line := remotestate.LineageOf(remotestate.SegmentsOf(remaining), &log)
+	return log.Holds(&remotelog.Segment{StartOffset: x.StartOffset, EndOffset: x.EndOffset, LeaderEpochs: x.LeaderEpochs}) && len(line.Lacks(&log)) == 0
 }
 
 // Recover returns the segments of an index without its object, from the footers of those that the store has. all are the partition's

@@ -45,6 +45,10 @@ func (p *Pass) Restore(ctx context.Context, e remotestate.Entry, nodes []Node) e
 	if err := p.load(ctx); err != nil {
 		return err
 	}
+	now, found, err := p.view.Segments.Find(e.ID, e.StartOffset, p.loader(ctx))
+	if err != nil || !found || now.State != remotelog.CopyFinished {
+		return err // Without an error, it has expired meanwhile, or another repair has come first.
+	}
 	failure := ErrNoReplica
 	for _, node := range nodes {
 		err := p.restoreFrom(ctx, &replica{pass: p, node: node, anyRole: true}, e)
@@ -120,6 +124,7 @@ func (p *Pass) giveUp(ctx context.Context, e remotestate.Entry, reason string) e
 	}
 	p.Env.Logger.Warn("discarded a missing or damaged remote segment",
 		"partition", p.name(), "segment", e.ID.String(), "offsets", offsetsOf(e.Segment), "reason", reason)
+	p.Env.Forget(SegmentMetadata(&e))            // Its failed reads are no longer reported, even while the object stays.
 	e.EventTimestampMs = p.Env.Now().UnixMilli() // The points are asked about the time of the mark, and e still has that of the copy.
 	return p.deleteOrPostpone(ctx, []remotestate.Entry{e}, nil)
 }

@@ -43,6 +43,8 @@ type Inventory interface {
 	AbortStaleUploads(ctx context.Context, begunBefore time.Time, dryRun bool) (int, error)
 	// Describe rebuilds the metadata of a segment from its listed object alone. A damaged object gives ErrCorrupt.
 	Describe(ctx context.Context, o Object) (*SegmentMetadata, *Indexes, error)
+	// CheckFooter reads the footer of a segment's object with one request. Another segment's id or length gives ErrCorrupt.
+	CheckFooter(ctx context.Context, segment *SegmentMetadata) error
 	// ObjectKey is the key of a segment's object.
 	ObjectKey(segment *SegmentMetadata) (string, error)
 }
@@ -103,6 +105,8 @@ type Object struct {
 	Prefix       string
 	SizeBytes    int64
 	LastModified time.Time
+	// Archived means that the storage class is an archive's. The object keeps that class while it is restored.
+	Archived bool
 	// Segment is parsed from the key: topic id, partition, base offset, the last leader epoch and the segment's id. It is nil
 	// when the key is not a segment key.
 	Segment *SegmentMetadata

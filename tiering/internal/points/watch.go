@@ -17,6 +17,21 @@ const watchIntervals = 10
 type Watch struct {
 	*Env
 	obstacle atomic.Pointer[string]
+	last     atomic.Pointer[LastCheck]
+}
+
+// LastCheck says when a check of the newest point has last ended, and why the last attempt has not.
+type LastCheck struct {
+	Ended     time.Time
+	Unchecked string
+}
+
+// Last is zero before the first check.
+func (w *Watch) Last() LastCheck {
+	if last := w.last.Load(); last != nil {
+		return *last
+	}
+	return LastCheck{}
 }
 
 // Obstacle says what the last look has found; it is empty for nothing.
@@ -38,21 +53,24 @@ func (w *Watch) Run(ctx context.Context) {
 			continue
 		}
 		_, err := w.Bucket.marks(ctx)
-		if err == nil && (w.Obstacle() != "" || time.Since(checkedAt) >= w.sweepInterval()) {
+		last := LastCheck{Ended: w.Last().Ended}
+		if err == nil && (w.Obstacle() != "" || w.Last().Unchecked != "" || time.Since(checkedAt) >= w.sweepInterval()) {
 			checkedAt = time.Now()
 			err = w.checkNewest(ctx)
+			last.Ended = time.Now()
 		}
 		switch {
 		case err == nil:
 			w.obstacle.Store(nil)
 		case ctx.Err() != nil, errors.Is(err, objectstore.ErrTransient), errors.Is(err, objectstore.ErrThrottled):
-		// An outage says nothing about the objects, and is reported as such.
+			last = LastCheck{Ended: w.Last().Ended, Unchecked: err.Error()} // An outage says nothing about the objects.
 		default:
 			if w.Obstacle() == "" {
 				w.Logger.Warn("the newest recovery point cannot be restored", "reason", err)
 			}
 			w.obstacle.Store(new(err.Error()))
 		}
+		w.last.Store(&last)
 	}
 }
 

@@ -154,6 +154,22 @@ func decodeFooter(b []byte) (footer, error) {
 	return f, nil
 }
 
+// footerOf decodes a footer that must be a given segment's.
+func footerOf(id uuid.UUID, logBytes, tailBytes int64, b []byte) (footer, error) {
+	f, err := decodeFooter(b)
+	if err == nil && (f.ID != id || f.LogBytes != logBytes || f.TailBytes != tailBytes) {
+		err = corrupt("the object is of segment %s with %d bytes and %d behind it, expected segment %s with %d and %d",
+			f.ID, f.LogBytes, f.TailBytes, id, logBytes, tailBytes)
+	}
+	return f, err
+}
+
+// CheckFooter checks that the last bytes of an object are a given segment's. Errors are objectstore.ErrCorrupt.
+func CheckFooter(id uuid.UUID, logBytes, tailBytes int64, last [FooterBytes]byte) error {
+	_, err := footerOf(id, logBytes, tailBytes, last[:])
+	return err
+}
+
 // DecodeTail reads what follows the log in the object of a segment, and checks all of it. The result refers to the bytes
 // of tail. Errors are objectstore.ErrCorrupt.
 func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes, error) {
@@ -161,13 +177,9 @@ func DecodeTail(id uuid.UUID, logBytes int64, tail []byte) (*objectstore.Indexes
 		return nil, corrupt("%d bytes after the log are too few for a footer", len(tail))
 	}
 	at := len(tail) - FooterBytes
-	f, err := decodeFooter(tail[at:])
+	f, err := footerOf(id, logBytes, int64(len(tail)), tail[at:])
 	if err != nil {
 		return nil, err
-	}
-	if f.ID != id || f.LogBytes != logBytes || f.TailBytes != int64(len(tail)) {
-		return nil, corrupt("the object is of segment %s with %d bytes and %d behind it, expected segment %s with %d and %d",
-			f.ID, f.LogBytes, f.TailBytes, id, logBytes, len(tail))
 	}
 	if int(f.Entries)*entryBytes > at {
 		return nil, corrupt("a table of %d sections does not fit", f.Entries)

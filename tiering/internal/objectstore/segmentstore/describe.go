@@ -40,6 +40,22 @@ func (m *Manager) Describe(ctx context.Context, o objectstore.Object) (*objectst
 	return &s, x, m.scanEnd(ctx, &s, x)
 }
 
+// CheckFooter implements objectstore.Inventory.
+func (m *Manager) CheckFooter(ctx context.Context, s *objectstore.SegmentMetadata) error {
+	key, c, err := m.copied(s)
+	if err != nil {
+		return err
+	}
+	footer, err := m.readEnd(ctx, key, s.Topic, s.SizeBytes+int64(c.TailBytes), segmentobject.FooterBytes)
+	if err != nil {
+		return err
+	}
+	if err := segmentobject.CheckFooter(s.ID, s.SizeBytes, int64(c.TailBytes), [segmentobject.FooterBytes]byte(footer)); err != nil {
+		return &objectstore.Error{Kind: objectstore.ErrCorrupt, Op: "get", Key: key, Err: err}
+	}
+	return nil
+}
+
 // scanEnd sets a segment's last offset and largest timestamp from the last index entries and the batches after them.
 func (m *Manager) scanEnd(ctx context.Context, s *objectstore.SegmentMetadata, x *objectstore.Indexes) error {
 	s.EndOffset, s.MaxTimestampMs = s.BaseOffset-1, recordbatch.NoTimestamp

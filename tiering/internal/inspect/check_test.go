@@ -1,0 +1,257 @@
+package inspect
+
+import (
+	"bytes"
+	"context"
+	"fmt"
+	"io"
+	"log/slog"
+	"maps"
+	"math"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/backoff"
+	"chancery.example/chancery.git/services/lib/ratelimit"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+const (
+	segmentCount = 1000
+	segmentBytes = 100 << 20
+)
+
+// bucket is a store with one partition's segments of ten offsets, whose logs are zeros. It counts its requests.
+type bucket struct {
+	blob.Store
+	entries []remotestate.Entry
+	keys    []string
+	objects map[string]*object
+	zeros   []byte
+	// onList is called before each listing, and may fail it.
+	onList      func() error
+	lists, gets int
+
+	check Check
+	state *State
+	now   time.Time
+}
+
+type object struct {
+	tail     []byte
+	class    string
+	unlisted bool
+	failure  error
+}
+
+func newBucket(t *testing.T) *bucket {
+	b := &bucket{objects: map[string]*object{}, zeros: make([]byte, objectstore.BlockBytes), onList: func() error { return nil }, now: time.Unix(1e9, 0)}
+	config, err := stores.Parse(map[string]string{"rsm.config.bucket": "b"}, "rsm.config.", "c")
+	if err != nil {
+		t.Fatal(err)
+	}
+	store, err := segmentstore.New(b, config.Store, segmentstore.Deps{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	indexes := &objectstore.Indexes{BlockCRCs: slices.Repeat([]uint32{segmentobject.Checksum(b.zeros)}, segmentBytes/objectstore.BlockBytes)}
+	for i := range int64(segmentCount) {
+		s := &remotelog.Segment{
+			Partition: kafka.TopicIDPartition{TopicID: uuid.UUID{1}}, ID: uuid.UUID{1, byte(i), byte(i >> 8)}, StartOffset: 10 * i, EndOffset: 10*i + 9,
+			SizeBytes: segmentBytes, LeaderEpochs: []kafka.EpochStart{{}},
+		}
+		tail, _ := segmentobject.EncodeTail(s.ID, segmentBytes, indexes)
+		custom := segmentobject.Custom{TailBytes: uint32(len(tail))}
+		e := remotestate.Entry{Segment: s, State: remotelog.CopyFinished, CustomMetadata: custom.Encode()}
+		key, _ := store.ObjectKey(keeper.SegmentMetadata(&e))
+		b.entries, b.keys, b.objects[key] = append(b.entries, e), append(b.keys, key), &object{tail: tail}
+	}
+	b.check = Check{
+		Reader: Reader{Store: store, Quota: ratelimit.NewLimiter(ratelimit.Unlimited, time.Second)},
+		Segments: func(context.Context) (remotestate.Segments, error) {
+			return remotestate.SegmentsOf(slices.Clone(b.entries)), nil
+		},
+		Replicas: func(context.Context) keeper.Logs { return nil },
+		Needed:   func(markedMs int64) bool { return markedMs > 0 },
+	}
+	interval := configdef.NewNode(nil).Duration("remote.log.check.interval.ms")
+	b.state = NewState(Schedule{Interval: interval, Retry: backoff.Policy{Base: 30 * time.Second, Max: time.Hour}}, b.now, 0)
+	return b
+}
+
+func (b *bucket) Get(_ context.Context, key string, start, end int64) (io.ReadCloser, int64, error) {
+	b.gets++
+	o := b.objects[key]
+	if o == nil {
+		return nil, 0, &objectstore.Error{Kind: objectstore.ErrNotFound}
+	}
+	if o.failure != nil {
+		return nil, 0, &objectstore.Error{Kind: o.failure}
+	}
+	data := b.zeros
+	if start >= segmentBytes {
+		data = o.tail[start-segmentBytes:]
+	}
+	return io.NopCloser(bytes.NewReader(data[:end-start])), segmentBytes + int64(len(o.tail)), nil
+}
+
+// List has pages of 990 objects, as if index objects and expired segments took the other places.
+func (b *bucket) List(_ context.Context, _, token string) (page blob.Page, _ error) {
+	b.lists++
+	if err := b.onList(); err != nil {
+		return page, &objectstore.Error{Kind: err}
+	}
+	for i, _ := strconv.Atoi(token); i < len(b.keys); i++ {
+		if len(page.Objects) == 990 {
+			page.Next = strconv.Itoa(i)
+			break
+		}
+		if o := b.objects[b.keys[i]]; o != nil && !o.unlisted {
+			page.Objects = append(page.Objects, blob.Info{Key: b.keys[i], Bytes: segmentBytes + int64(len(o.tail)), StorageClass: o.class})
+		}
+	}
+	return page, nil
+}
+
+// runFor makes the checks that are due within a time, and counts them.
+func (b *bucket) runFor(t *testing.T, d time.Duration, sampleBytes float64) (checks int) {
+	for end := b.now.Add(d); !b.state.Due().After(end); checks++ {
+		b.now = b.state.Due()
+		c := b.check
+		c.Plan = b.state.Begin(b.now, sampleBytes)
+		b.state.End(b.now, c.Plan, c.Run(t.Context()))
+	}
+	return checks
+}
+
+func TestRequestsCostAtMostTwoPercentOfTheBytes(t *testing.T) {
+	const (
+		listDollars, getDollars = 0.005 / 1000, 0.0004 / 1000
+		days                    = 2
+		storedDollars           = 0.023 * segmentCount * segmentBytes / (1 << 30) * days / 30
+	)
+	for name, change := range map[string]func(*bucket){
+		"intact":            func(*bucket) {},
+		"one is lost":       func(b *bucket) { delete(b.objects, b.keys[5]) },
+		"all are lost":      func(b *bucket) { clear(b.objects) },
+		"unlistable prefix": (*bucket).leavePrefix,
+	} {
+		b := newBucket(t)
+		change(b)
+		checks := b.runFor(t, days*day, math.MaxInt64)
+		// A converted cluster also reads the index object, at most twice in a check. The sweep lists and reads it once a day.
+		lists, gets := b.lists+2*days, b.gets+2*checks+days
+		percent := 100 * (float64(lists)*listDollars + float64(gets)*getDollars) / storedDollars
+		t.Logf("%s: %d listings and %d GETs in %d days cost %.2f %% of the bytes", name, lists, gets, days, percent)
+		if percent > 2 || b.state.Report(b.now).Unchecked != "" {
+			t.Errorf("%s: got %.2f %% and %+v, want at most 2 %% for checks that end", name, percent, b.state.Report(b.now))
+		}
+	}
+}
+
+// leavePrefix makes the segments' prefix a former one, which may not be listed.
+func (b *bucket) leavePrefix() {
+	b.check.Prefix, b.onList = "next", func() error { return objectstore.ErrRejected }
+}
+
+func (b *bucket) change(from, to int, change func(*object)) {
+	for _, key := range b.keys[from:to] {
+		change(b.objects[key])
+	}
+}
+
+func TestWhatADayOfChecksFinds(t *testing.T) {
+	markAndLose := func(b *bucket, i int, markedMs int64) {
+		b.entries[i].State, b.entries[i].EventTimestampMs = remotelog.DeleteStarted, markedMs
+		delete(b.objects, b.keys[i])
+	}
+	for name, tt := range map[string]struct {
+		change func(*bucket)
+		want   string
+	}{
+		"an empty bucket":       {func(b *bucket) { clear(b.objects) }, "[missing 0-9999]"},
+		"a listing that omits":  {func(b *bucket) { b.change(0, 50, func(o *object) { o.unlisted = true }) }, "[]"},
+		"another's footer":      {func(b *bucket) { b.objects[b.keys[0]] = b.objects[b.keys[1]] }, "[damaged 0-9]"},
+		"restored from archive": {func(b *bucket) { b.change(0, 50, func(o *object) { o.class = "GLACIER" }) }, "[]"},
+		"archived": {func(b *bucket) {
+			b.change(100, 600, func(o *object) { o.class, o.failure = "GLACIER", objectstore.ErrArchived })
+		}, "[archived 1000-5999]"},
+		"archived unseen": {func(b *bucket) { b.change(0, 100, func(o *object) { o.failure = objectstore.ErrArchived }) }, "[archived 0-999]"},
+		"a revoked key":   {func(b *bucket) { b.change(0, 3, func(o *object) { o.failure = objectstore.ErrRejected }) }, "[unreadable 0-29]"},
+		"under an unlistable prefix": {func(b *bucket) {
+			b.leavePrefix()
+			delete(b.objects, b.keys[77])
+		}, "[missing 770-779]"},
+		"being deleted":    {func(b *bucket) { markAndLose(b, 0, 0) }, "[]"},
+		"needed by points": {func(b *bucket) { markAndLose(b, 0, 1) }, "[missing 0-9 of points]"},
+	} {
+		b := newBucket(t)
+		tt.change(b)
+		b.runFor(t, day, 0)
+		var got []string
+		for _, f := range b.state.Report(b.now).Faults {
+			got = append(got, fmt.Sprintf("%s %d-%d%s", f.Kind, f.FirstOffset, f.LastOffset, map[bool]string{true: " of points"}[f.PointsOnly]))
+		}
+		if fmt.Sprint(got) != tt.want {
+			t.Errorf("%s: got %v, want %s", name, got, tt.want)
+		}
+	}
+}
+
+func TestWhatAPassDeletesDuringACheckIsNoFinding(t *testing.T) {
+	b := newBucket(t)
+	b.onList = func() error {
+		b.entries[0].State = remotelog.DeleteStarted
+		delete(b.objects, b.keys[0])
+		return nil
+	}
+	if got := b.check.Run(t.Context()); len(got.Findings) > 0 || got.Unchecked != nil {
+		t.Errorf("got %+v, want nothing", got)
+	}
+}
+
+func TestScatteredFaultsTakeBoundedMemory(t *testing.T) {
+	b := newBucket(t)
+	for i := 0; i < segmentCount; i += 2 {
+		delete(b.objects, b.keys[i])
+	}
+	b.runFor(t, 0, 0)
+	faults, segments := b.state.Report(b.now).Faults, map[report.FaultKind]int{}
+	for _, f := range faults {
+		segments[f.Kind] += f.Segments
+	}
+	if want := (map[report.FaultKind]int{report.ObjectMissing: 500}); len(faults) != maxRanges || !maps.Equal(segments, want) || len(b.state.suspects) > 0 {
+		t.Errorf("got %d ranges with %v and %d suspects, want %d with %v and none", len(faults), segments, len(b.state.suspects), maxRanges, want)
+	}
+}
+
+func TestTheSampleReachesEveryBlockWithinItsBudget(t *testing.T) {
+	const blocks = segmentBytes / objectstore.BlockBytes
+	total := remotestate.Total{Segments: segmentCount, Bytes: segmentCount * segmentBytes}
+	e := &remotestate.Entry{Segment: &remotelog.Segment{ID: uuid.UUID{9}, SizeBytes: segmentBytes}}
+	// One read takes a block and half a MiB of indexes.
+	for maxBytes, stride := range map[float64]uint64{math.MaxInt64: sampleRounds, 3 << 20: 500} {
+		reads, seen := 0, map[Part]bool{}
+		for round := range blocks * stride {
+			if block, ok := NewSample(round, total, maxBytes).block(e); ok {
+				reads, seen[block] = reads+1, true
+			}
+		}
+		if reads != blocks || len(seen) != blocks {
+			t.Errorf("with %.0f bytes: got %d reads of %d blocks, want each of %d once", maxBytes, reads, len(seen), blocks)
+		}
+	}
+}

@@ -1,0 +1,72 @@
+package tiering
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/tiering/internal/inspect"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+)
+
+// suspect tells the continuous check of a fault that a read has met in an object, which ends with an offset. If the check knows of it,
+// it returns that, and keeps its pace. Otherwise the partition is checked at once.
+func (s *Server) suspect(p kafka.TopicIDPartition, id uuid.UUID, lastOffset int64, part inspect.Part) (fault report.RemoteFault, known bool) {
+	s.withObjects(p, func(objects *inspect.State) {
+		fault, known = objects.FaultAt(lastOffset)
+		if known {
+			return
+		}
+		if isNews := objects.Suspect(time.Now(), id, part); isNews {
+			objects.CheckBy(time.Time{})
+			lifecycle.Wake(s.rounds.kick)
+		}
+	})
+	return fault, known
+}
+
+// suspectsOf returns a partition's segments in which a read has found a fault, and where.
+func (s *Server) suspectsOf(p kafka.TopicIDPartition) (suspects map[uuid.UUID]inspect.Part) {
+	s.withObjects(p, func(objects *inspect.State) { suspects = objects.Suspects() })
+	return suspects
+}
+
+// suspectRead is suspect for a consumer's read of an offset. It reports whether a repair will make that read work.
+func (s *Server) suspectRead(ctx context.Context, p kafka.TopicIDPartition, offset int64, err error) (repairable bool) {
+	kind := inspect.KindOf(err)
+	if kind == "" {
+		return false
+	}
+	m := s.failedSegment(p, offset, err)
+	if m == nil { // A repair has replaced the segment during the read, unless no replica has the records.
+		return kind.IsLoss() && s.logsOf(ctx, p).Have(offset, offset)
+	}
+	part := inspect.Footer
+	if kind == report.ObjectDamaged {
+		part = inspect.Whole
+	}
+	fault, known := s.suspect(p, m.ID, m.EndOffset, part)
+	if known || !kind.IsLoss() {
+		return kind.IsLoss() && fault.Local
+	}
+	return s.logsOf(ctx, p).Have(m.BaseOffset, m.EndOffset)
+}
+
+// failedSegment returns the segment that has failed a read; nil if the reader has forgotten it. A search by time or for aborted
+// transactions may fail far from its offset.
+func (s *Server) failedSegment(p kafka.TopicIDPartition, offset int64, err error) (atOffset *objectstore.SegmentMetadata) {
+	for _, f := range s.reader.Failures() {
+		switch m := f.Segment; {
+		case m.TopicID != p.TopicID || m.Partition != p.Partition:
+		case errors.Is(err, f.Err):
+			return m
+		case m.BaseOffset <= offset && offset <= m.EndOffset:
+			atOffset = m
+		}
+	}
+	return atOffset
+}
