@@ -147,6 +147,7 @@ func TestNamesAndLabelsAreScraped(t *testing.T) {
 	others += documentedSeries(t, "chancery_mirroring_bytes_total", "chancery_mirroring_lag_records", "chancery_mirroring_lag_seconds",
 		"chancery_mirroring_stopped_partitions", "chancery_mirroring_source_reachable", "chancery_mirroring_source_grew_offsets",
 		"chancery_mirroring_group_offsets_age_seconds")
+	others += documentedSeries(t, "chancery_tiering_faulty_segments", "chancery_tiering_lost_offsets")
 	createTenant(t, all)
 	wait.Until(t, "all series of the alerts and panels", func() error {
 		var lacks []string

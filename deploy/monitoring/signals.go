@@ -11,6 +11,7 @@ func sections() []section {
 		{"Balancing", balancing()},
 		{"Disks", disks()},
 		{"Tiered storage", tiering()},
+		{"Check of the object store", objects()},
 		{"Zones", zones()},
 		{"Mirroring", mirroring()},
 		{"Processes", processes()},

@@ -68,6 +68,9 @@ func (s *session) printDiagnosis(d *diagnose.Diagnosis) error {
 		fmt.Fprintln(w)
 	}
 	labeled("UNCHECKED", d.Unchecked...)
+	if summary := d.RemoteCheck.String(); summary != "" {
+		fmt.Fprintf(w, "Remote segments: %s.\n", summary)
+	}
 	verdict := "Checked"
 	if d.Healthy() {
 		verdict = "No problems found in"

@@ -42,6 +42,27 @@ func (s *session) recoveryState(ctx context.Context) (report.RecoveryState, erro
 	}
 }
 
+// checkedRecovery adds the check of the remote segments, to which points refer, to the state of the points.
+type checkedRecovery struct {
+	report.RecoveryState
+	RemoteCheck report.CheckSummary `json:"remote_check,omitzero"`
+}
+
+func (s *session) withRemoteCheck(ctx context.Context, state report.RecoveryState) checkedRecovery {
+	tiers, err := report.Tiering.Get(ctx, s.client, report.Query{})
+	unchecked := cmp.Or(tiers.Missing...)
+	if err != nil {
+		unchecked = err.Error()
+	}
+	for _, t := range tiers.Rows {
+		unchecked = cmp.Or(unchecked, t.Check.Unchecked)
+	}
+	if state.Unchecked == "" && unchecked != "" {
+		state.Unchecked = "remote segments: " + unchecked
+	}
+	return checkedRecovery{state, report.SummarizeChecks(tiers.Rows)}
+}
+
 func recoveryStatus(*pflag.FlagSet) command {
 	return command{
 		use: "status", short: "Show the age of the newest recovery point", examples: []string{"recovery status"},
@@ -60,9 +81,11 @@ func recoveryStatus(*pflag.FlagSet) command {
 			if c := state.Copying; c != nil {
 				copying = fmt.Sprintf("%d %% (%d MiB stored, partitions left: %d)", c.Percent, c.Bytes>>20, c.PartitionsLeft)
 			}
-			return s.print(state, fields("AGE ATOMIC-AGE OLDEST NOT-ATOMIC FAILURE RESTORE COPYING", row{
+			status := s.withRemoteCheck(ctx, state)
+			return s.print(status, fields("AGE ATOMIC-AGE OLDEST NOT-ATOMIC FAILURE RESTORE COPYING POINT-CHECKED REMOTE-SEGMENTS UNCHECKED", row{
 				ageOf(state.Newest, state.AgeSeconds), ageOf(state.NewestAtomic, state.AtomicAgeSeconds), pointTime(state.Oldest),
 				state.Doubt, cmp.Or(state.Failure, state.Unrestorable), string(state.Stage), copying,
+				pointTime(state.Checked), status.RemoteCheck.String(), status.Unchecked,
 			}))
 		},
 	}

@@ -70,6 +70,8 @@ type Diagnosis struct {
 	Topics     int `json:"topics"`
 	Partitions int `json:"partitions"`
 	Groups     int `json:"groups"`
+	// RemoteCheck says how recent tiering's check of the object store is.
+	RemoteCheck report.CheckSummary `json:"remote_check,omitzero"`
 	// Lags and Loads are the rows of the reports that were examined, which are too costly to request twice.
 	Lags  []report.GroupLag      `json:"-"`
 	Loads []report.PartitionLoad `json:"-"`
@@ -87,9 +89,11 @@ func Run(ctx context.Context, client *kgo.Client, o Options) (*Diagnosis, error)
 	if err := g.gather(ctx); err != nil {
 		return nil, err
 	}
+	g.unchecked = append(g.unchecked, uncheckedObjects(&g.facts)...)
 	slices.Sort(g.unchecked)
 	d := &Diagnosis{Findings: judge(&g.facts), Unchecked: slices.Compact(g.unchecked), Nodes: len(g.nodes), Topics: len(g.topics), Groups: len(g.groups)}
 	d.Lags, d.Loads = g.groups, g.loads
+	d.RemoteCheck = report.SummarizeChecks(g.tiers)
 	d.Partitions = lists.Sum(g.topics, func(t kafkaadmin.Topic) int { return len(t.Partitions) })
 	return d, nil
 }

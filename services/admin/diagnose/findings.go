@@ -31,7 +31,7 @@ func judge(f *facts) []Finding {
 		checkTransactions, checkGroups, checkTiering, checkRecovery, checkThrottles, checkHotPartitions, checkVoters, checkDialed, checkUnanswered,
 		checkFullStore,
 		checkOverload, checkTenantLimits, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
-		checkStores, checkSettings, checkIgnoredConfigs, checkAddresses,
+		checkStores, checkObjects, checkSettings, checkIgnoredConfigs, checkAddresses,
 	} {
 		rule(f, c)
 	}

@@ -103,6 +103,7 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 			fmt.Fprintf(out, "%s-%d failed %d times in a row, last with: %s\n", topicOf(p), p.Partition, p.Failures, p.Failure)
 		}
 	}
+	printChecks(out, all)
 }
 
 func topicOf(p tieringclient.PartitionStatus) string { return cmp.Or(p.ShownTopic, p.Topic) }

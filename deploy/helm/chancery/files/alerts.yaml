@@ -401,6 +401,53 @@ groups:
           summary: "Records of relayed topics cross zones directly, and are billed, because the object store fails or is slow."
           description: "The log of a tiering instance has the error. No record is at risk."
           runbook: "docs/production/relay.md#when-something-fails"
+  - name: chancery-check-of-the-object-store
+    rules:
+      - alert: ChanceryRemoteSegmentsFaulty
+        expr: "(sum by (namespace, job) (chancery_tiering_faulty_segments)) > 0"
+        for: 10m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Remote segments are missing, damaged, archived or unreadable, and have not been repaired."
+          description: "`chancery diagnose` names the topics, offsets and times, and the likely cause. Look at the bucket's lifecycle rules first."
+          runbook: "docs/runbooks/remote-lost.md"
+      - alert: ChanceryEarlierRestoreBlocked
+        expr: "(sum by (namespace, job) (chancery_recovery_faulty_segments)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "A remote segment that only earlier recovery points need is missing, damaged or unreadable."
+          description: "`chancery diagnose` names it."
+          runbook: "docs/runbooks/restore-blocked.md"
+      - alert: ChanceryRemoteSegmentsRepaired
+        expr: "(sum by (namespace, job) (increase(chancery_tiering_repaired_objects_total[1h]))) > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The object store has lost or damaged objects, which the cluster has written again."
+          description: "Find the lifecycle rule or the program that did it, before it reaches records that have left the disks."
+          runbook: "docs/runbooks/remote-lost.md"
+      - alert: ChanceryRemoteOffsetsLost
+        expr: "(sum by (namespace, job) (chancery_tiering_lost_offsets)) > 0"
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Consumers skip offsets that no remote segment has."
+          description: "`chancery diagnose` names the partitions."
+          runbook: "docs/runbooks/remote-lost.md"
+      - alert: ChanceryRemoteCheckOverdue
+        expr: "(sum by (namespace, job) (chancery_tiering_check_overdue_partitions)) > 0"
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The check of the object store is overdue, so a loss would go unnoticed."
+          description: "`chancery diagnose` says when it last ended, and what it could not check."
+          runbook: "docs/runbooks/remote-lost.md"
   - name: chancery-mirroring
     rules:
       - alert: ChanceryMirrorBehind

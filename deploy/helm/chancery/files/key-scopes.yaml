@@ -80,7 +80,6 @@ errors.deadletterqueue.topic.name.prefix: {setting: errors.deadletterqueue.topic
 fetch.file.passing.enable: {services: [storaged]}
 fetch.in.zone.enable: {services: [gateway]}
 fetch.max.bytes: {services: [gateway]}
-follower.fetch.last.tiered.offset.enable: {services: [storaged]}
 follower.replication.throttled.rate: {services: [storaged]}
 group.consumer.assignment.interval.ms: {setting: group.consumer.assignment.interval.ms, services: [coordinatord], readBy: [coordinatord]}
 group.consumer.assignors: {setting: group.consumer.assignors, services: [coordinatord], readBy: [coordinatord]}
@@ -182,6 +181,7 @@ log.read.check.enable: {services: [storaged]}
 log.relay.enable: {setting: log.relay.enable, services: [gateway], readBy: [gateway]}
 log.remote.copy.lag.bytes: {setting: log.remote.copy.lag.bytes, services: [tiering], readBy: [storaged, tiering]}
 log.remote.copy.lag.ms: {setting: log.remote.copy.lag.ms, services: [tiering], readBy: [storaged, tiering]}
+log.remote.storage.enable: {setting: log.remote.storage.enable, services: [controllerd], readBy: [controllerd]}
 log.retention.bytes: {setting: log.retention.bytes, services: [storaged], readBy: [storaged, tiering]}
 log.retention.check.interval.ms: {services: [storaged]}
 log.retention.hours: {setting: log.retention.ms, services: [storaged], readBy: [storaged, tiering]}
@@ -266,6 +266,8 @@ remote.fetch.pacing.latency.added.ms: {services: [gateway]}
 remote.fetch.pacing.latency.ratio: {services: [gateway]}
 remote.fetch.pacing.min.bytes.per.second: {services: [gateway]}
 remote.list.offsets.request.timeout.ms: {services: [gateway]}
+remote.log.check.interval.ms: {services: [tiering]}
+remote.log.check.sample.bytes.per.second: {services: [tiering]}
 remote.log.index.file.cache.total.size.bytes: {services: [tiering]}
 remote.log.manager.copier.thread.pool.size: {services: [tiering]}
 remote.log.manager.copy.max.bytes.per.second: {services: [tiering]}

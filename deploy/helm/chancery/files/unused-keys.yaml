@@ -17,6 +17,7 @@ create.topic.policy.class.name: "Java plug-ins cannot be loaded, so this class i
 delete.records.purgatory.purge.interval.requests: "A waiting request is removed when it ends, so there is nothing to purge."
 early.start.listeners: "All listeners of a process open together."
 fetch.purgatory.purge.interval.requests: "A waiting request is removed when it ends, so there is nothing to purge."
+follower.fetch.last.tiered.offset.enable: "Every empty replica starts after the records that the object store has confirmed."
 group.consumer.assignor.offload.enable: "The coordinator decides where it computes assignments."
 group.coordinator.append.linger.ms: "The coordinator batches its writes and sizes its buffers automatically."
 group.coordinator.background.threads: "Goroutines do this work, on all cores. GOMAXPROCS limits the cores of a process."
