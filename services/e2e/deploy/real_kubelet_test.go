@@ -133,7 +133,8 @@ func killGateway(t *testing.T, killed *atomic.Value) {
 		read name <$p/comm && [ "$name" = chancery ] && /busybox grep -q gateway $p/cmdline && kill -KILL ${p#/proc/} && exit
 	done; exit 1`
 	run(t, "kubectl", "run", "kill", "--namespace=default", "--image=localhost/pause:latest", "--image-pull-policy=Never", "--restart=Never",
-		`--overrides={"spec":{"hostPID":true}}`, "--command", "--", "/busybox", "sh", "-c", script)
+		`--overrides={"spec":{"hostPID":true,"automountServiceAccountToken":false}}`,
+		"--command", "--", "/busybox", "sh", "-c", script)
 	for _, state := range []string{"restartCount}=1", "ready}=true"} {
 		patiently(t, "kubectl", "wait", "pod/"+names[0], "--for=jsonpath={.status.containerStatuses[0]."+state)
 	}
