@@ -40,6 +40,9 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	config.Expiration = func() time.Duration { return s.configs().Duration("transactional.id.expiration.ms") }
 	config.TimeInDoubt = s.deps.Clock.InDoubt
 	config.StandsStill = s.standsStill
+	config.WasSuspended = func(id string, now time.Time, period time.Duration) bool {
+		return metadata.WasSuspended(s.image.Load(), id, now, period)
+	}
 	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.TransactionState)
 	host.shard = statemachine.NewShard(statemachine.Config[txn.Command, *txn.Record, txn.Reply]{
 		Name:  name,

@@ -172,7 +172,17 @@ func (g *Gateway) advertise(open []listener.Endpoint) (registered []*controllerv
 			registered = append(registered, &controllerv1.Endpoint{Name: e.Name, Host: e.Host, Port: uint32(e.Port), SecurityProtocol: l.Protocol.String()})
 		}
 	}
+	for _, c := range capabilities() {
+		registered = append(registered, &controllerv1.Endpoint{Name: string(c)})
+	}
 	return registered
+}
+
+// capabilities are what a gateway of this release announces.
+func capabilities() []metadata.Capability {
+	return []metadata.Capability{
+		metadata.SuspendsTenants,
+	}
 }
 
 // Addresses are the addresses at which clients reach this gateway, by listener name, once it is started.

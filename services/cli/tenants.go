@@ -41,8 +41,11 @@ func tenantsList(*pflag.FlagSet) command {
 			if s.port.json && err == nil {
 				return s.print(mapped(rows, func(t report.Tenant) report.AdminTenant { return report.AdminTenant(t) }))
 			}
-			return list(s, "tenants", rows, err, "NAME PREFIX CLUSTER-ID TOPICS PARTITIONS | LISTENERS SERVER-NAMES", func(t report.Tenant) row {
-				return row{t.Name, t.Configs[tenant.PrefixKey], t.Configs[tenant.ClusterIDKey], t.Topics, t.Partitions, t.Configs["listeners"], t.Configs["server.names"]}
+			return list(s, "tenants", rows, err, "NAME PREFIX CLUSTER-ID TOPICS PARTITIONS | LISTENERS SERVER-NAMES SUSPENDED", func(t report.Tenant) row {
+				return row{
+					t.Name, t.Configs[tenant.PrefixKey], t.Configs[tenant.ClusterIDKey], t.Topics, t.Partitions,
+					t.Configs["listeners"], t.Configs["server.names"], t.Configs[tenant.SuspendedKey],
+				}
 			})
 		},
 	}

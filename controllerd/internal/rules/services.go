@@ -52,6 +52,9 @@ func (m *Manager) RegisterService(req *controllerv1.RegisterServiceRequest) (Dec
 			Name: e.GetName(), Host: e.GetHost(), Port: uint16(e.GetPort()), SecurityProtocol: securityProtocol(e.GetSecurityProtocol()),
 		})
 	}
+	if err := m.checkHeedsSuspensions(record); err != nil {
+		return Decision{}, err
+	}
 	if old != nil && old.IncarnationID == incarnation {
 		// The answer to an earlier attempt was lost, or its endpoints have changed, as a stopping gateway's do: it stays the same member.
 		record.Epoch, record.Fenced = old.Epoch, old.Fenced
@@ -138,7 +141,7 @@ func (m *Manager) fenceService(key metadata.Member, s *sessions.Session) []metar
 func (m *Manager) hasReplacement(silent *metadata.Service, s *sessions.Session) bool {
 	return slices.ContainsFunc(m.image.Services(silent.Kind), func(other *metadata.Service) bool {
 		newer := m.sessions.Succeeds(m.sessions.Of(metadata.Member{Kind: other.Kind, ID: other.ID}), s)
-		return newer && !other.Fenced && (silent.Kind != metadata.Gateway || slices.Equal(other.Endpoints, silent.Endpoints))
+		return newer && !other.Fenced && (silent.Kind != metadata.Gateway || slices.Equal(other.ClientEndpoints(), silent.ClientEndpoints()))
 	})
 }
 

@@ -25,13 +25,17 @@ func (m *Manager) changeTenant(req *kmsg.IncrementalAlterConfigsRequest) Decisio
 	for _, c := range r.Configs {
 		changes[c.Name] = *cmp.Or(c.Value, new(""))
 	}
-	action := tenant.Action(changes[tenant.ActionKey])
+	action, dryRun := tenant.ParseAction(changes[tenant.ActionKey])
 	delete(changes, tenant.ActionKey)
 	records, err := m.tenantRecords(r.ResourceName, action, changes)
-	if err == nil {
-		m.logger.Info("changing a tenant", "tenant", r.ResourceName, "action", action, "changes", changes)
+	if err != nil || dryRun {
+		return Decision{Reply: api.ErrorResponse(req, err)}
 	}
-	return Decision{Records: records, Atomic: true, Reply: api.ErrorResponse(req, err)}
+	m.logger.Info("changing a tenant", "tenant", r.ResourceName, "action", action, "changes", changes)
+	if action == tenant.Delete || action == tenant.DeleteWithTopics {
+		m.logTenantDeletion(m.image.Tenants().Named(r.ResourceName))
+	}
+	return Decision{Records: records, Atomic: true, Reply: api.ErrorResponse(req, nil)}
 }
 
 func (m *Manager) tenantRecords(name string, action tenant.Action, changes map[string]string) ([]metarecord.Record, error) {
@@ -72,7 +76,7 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 	for _, key := range slices.Sorted(maps.Keys(changes)) {
 		record := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTenant), ResourceName: name, Name: key}
 		delete(configs, key)
-		if value := changes[key]; value != "" {
+		if value := changes[key]; value != "" && (key != tenant.SuspendedKey || value != tenant.NotSuspended) {
 			configs[key], record.Value = value, &value
 		}
 		records = append(records, record)
@@ -87,7 +91,8 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 	if err != nil {
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
-	return records, nil
+	resumed, err := m.changeSuspension(t)
+	return append(records, resumed...), err
 }
 
 // checkServerNames refuses a new server name that a gateway could take for a broker's host name.
@@ -130,13 +135,16 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 			records = append(records, undo)
 		}
 	}
-	for _, id := range deleted {
-		m.logger.Info("deleting a topic, because a request deletes its tenant", "topic", m.image.Topic(id).Name, "id", id.String())
+	return append(records, m.retire(deleted)...), nil
+}
+
+func (m *Manager) logTenantDeletion(t *tenant.Tenant) {
+	for topic := range m.image.TopicsOf(t.Prefix) {
+		m.logger.Info("deleting a topic, because a request deletes its tenant", "topic", topic.Name, "id", topic.ID.String())
 	}
 	if len(t.Principals) > 0 {
 		m.logger.Warn("the principals of a deleted tenant can log in elsewhere; revoke their credentials", "tenant", t.Name, "principals", t.Principals)
 	}
-	return append(records, m.retire(deleted)...), nil
 }
 
 // tenantRemoval returns the record that undoes a record of a snapshot, and whether that one is the tenant's.
@@ -148,7 +156,8 @@ func tenantRemoval(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Recor
 		kind := metadata.ResourceType(r.ResourceType)
 		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics
 		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name ||
-			kind == metadata.ResourcePolicy && r.ResourceName == topicpolicy.Resource(t.Prefix)
+			kind == metadata.ResourcePolicy && r.ResourceName == topicpolicy.Resource(t.Prefix) ||
+			kind == metadata.ResourcePast && r.ResourceName == metadata.PastOf(t.Prefix)
 		return &metarecord.ConfigRecord{ResourceType: r.ResourceType, ResourceName: r.ResourceName, Name: r.Name}, own
 	case *metarecord.AccessControlEntryRecord:
 		return &metarecord.RemoveAccessControlEntryRecord{ID: r.ID}, tenant.PrefixOfPrincipal(r.Principal) == t.Prefix

@@ -5,6 +5,7 @@ import (
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // expire deletes expired offsets, and empty groups that have none left.
@@ -36,6 +37,7 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 // expireOffsets deletes a group's expired offsets, and reports whether no others are left.
 func (m *Machine) expireOffsets(now time.Time, g anyGroup, out *Effects) bool {
 	base, may := expiryBase(g)
+	may = may && !metadata.WasSuspended(m.image, g.groupID(), now, m.config.OffsetsRetention)
 	none := true
 	for k, v := range m.offsets.AllNewest(g.groupID()) {
 		if may && !g.SubscribedTo(k.Topic) && m.expired(now, v, base(v)) && !m.offsets.IsOpen(g.groupID(), k) {

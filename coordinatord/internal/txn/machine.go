@@ -41,6 +41,8 @@ type Config struct {
 	Version func() int16
 	// StandsStill, if set, reports whether a topic is fenced for another cluster, whose promotion waits for its transactions to end.
 	StandsStill func(topic string, now time.Time) bool
+	// WasSuspended, if set, reports whether an id's tenant has been suspended within a period.
+	WasSuspended func(id string, now time.Time, period time.Duration) bool
 	// AbortInterval is how often transactions are looked for whose time is over.
 	AbortInterval time.Duration
 	// Expiration is how long a transactional id is kept after its last use, ExpireInterval how often such ids are looked for.

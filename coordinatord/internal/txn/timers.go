@@ -139,10 +139,14 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 		return
 	}
 	out.Split()
-	oldest := now.Add(-m.config.Expiration()).UnixMilli()
+	expiration := m.config.Expiration()
+	spared := func(id string) bool {
+		return m.config.WasSuspended != nil && m.config.WasSuspended(id, now, expiration)
+	}
+	oldest := now.Add(-expiration).UnixMilli()
 	before := len(out.Records())
 	for id, s := range m.ids {
-		if m.isUnused(s) && s.newest.UpdatedMs <= oldest {
+		if m.isUnused(s) && s.newest.UpdatedMs <= oldest && !spared(id) {
 			out.Append(&Record{id: id})
 		}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
@@ -96,6 +97,8 @@ func (r *request) run(rt route) (p *page, err error) {
 		r.tenant, err = r.site.kafka.Tenant(r.origin, r.principal)
 	}
 	switch {
+	case errors.Is(err, tenant.ErrSuspended):
+		return nil, refuse(http.StatusForbidden, "The %v.", err)
 	case err != nil:
 		c.deps.Logger.Info("console request refused", "client", r.origin.Address, "reason", err)
 		return nil, refuse(http.StatusForbidden, "Listener %s does not admit this user.", r.site.kafka.Name())

@@ -3,6 +3,8 @@ package handler
 import (
 	"context"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -66,6 +68,9 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 	h.beginAudit(r)
 	if refusal != nil || err != nil {
 		return refusal, err
+	}
+	if reason := h.checkSuspension(r, kmsg.Key(r.Key)); reason != nil {
+		return h.refuseWhole(r, reason)
 	}
 	if a.managesTokens && !r.Conn.TokenRequests {
 		return on((*Handlers).refuseTokenRequest)(h, r.Ctx, r)

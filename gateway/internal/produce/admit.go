@@ -51,6 +51,11 @@ func (p *produce) refusal(img metadata.Reader, part *producePart) (code errcode.
 	case internaltopic.Is(part.knownTopic.Name) && !p.admin():
 		return errcode.InvalidTopicException, ""
 	}
+	if p.r.Conn.Tenant != "" {
+		if err := img.Tenants().Get(p.r.Conn.Tenant).CheckWrite(); err != nil {
+			return errcode.PolicyViolation, err.Error()
+		}
+	}
 	if p.r.Conn.Tally != nil && !p.leaderJudgesRoom(img, part) {
 		if err := p.checkRoom(img, part.knownTopic); err != nil {
 			return errcode.Of(err), errcode.Text(err)

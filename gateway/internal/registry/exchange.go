@@ -44,6 +44,9 @@ func (x *exchange) decide() (resp rules.Response, at position) {
 	x.log.use(func(r *reading) {
 		image := x.log.deps.Image()
 		x.ReadOnly = whyReadOnly(image.Mirrors().Topic(r.topicID))
+		if err := image.Tenants().Named(x.tenant).CheckWrite(); err != nil {
+			x.ReadOnly = err.Error()
+		}
 		x.Breaks = breaks(image, r)
 		x.NowMs = x.log.deps.Now().UnixMilli()
 		resp = r.Handle(&x.Request)

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/netip"
@@ -178,6 +179,9 @@ func (r *Registry) serve(u user, req *http.Request, send func(rules.Response)) {
 
 func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 	name, err := u.kafka.Tenant(u.origin, u.principal)
+	if errors.Is(err, tenant.ErrSuspended) {
+		return nil, rules.Forbidden.Errorf("The %v.", err)
+	}
 	image := r.deps.Image()
 	t := image.Tenants().Named(name)
 	if err != nil || name != "" && t == nil {

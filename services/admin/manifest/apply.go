@@ -286,8 +286,9 @@ func (r run) user(ctx context.Context, c *Change) (err error) {
 }
 
 func (r run) tenant(ctx context.Context, c *Change) error {
+	// Other keys may depend on earlier changes, and an older cluster cannot check them.
 	if r.checkOnly {
-		return nil
+		return r.checkSuspension(ctx, c)
 	}
 	values := map[string][]string{}
 	for _, s := range c.Settings {
@@ -297,6 +298,23 @@ func (r run) tenant(ctx context.Context, c *Change) error {
 	}
 	action := map[Action]tenant.Action{Create: tenant.Create, Update: tenant.Alter, Unset: tenant.Alter, Delete: tenant.Delete}[c.Action]
 	request, err := tenant.Request(c.Name, action, values)
+	if err == nil {
+		_, err = r.Admin.ChangeTenant(ctx, request)
+	}
+	return err
+}
+
+// checkSuspension asks whether the cluster can enforce the suspension that a change sets.
+func (r run) checkSuspension(ctx context.Context, c *Change) error {
+	i := slices.IndexFunc(c.Settings, func(s Setting) bool { return s.Key == tenant.SuspendedKey })
+	if i < 0 {
+		return nil
+	}
+	action := tenant.Alter
+	if c.Action == Create {
+		action = tenant.Create
+	}
+	request, err := tenant.Request(c.Name, action.DryRun(true), map[string][]string{tenant.SuspendedKey: {c.Settings[i].value}})
 	if err == nil {
 		_, err = r.Admin.ChangeTenant(ctx, request)
 	}

@@ -139,6 +139,7 @@ func (t Target) listAccess(ctx context.Context, found resources, kind Kind, s se
 		tenants, err := report.Tenants.Get(ctx, t.Admin.Client(), report.Query{})
 		for _, row := range tenants.Rows {
 			r := found.add(kind, row.Name)
+			r.settings[tenant.SuspendedKey] = value{text: tenant.NotSuspended, implied: true}
 			for key, text := range row.Configs {
 				if key != tenant.PrefixKey && key != tenant.ClusterIDKey {
 					r.settings[key] = value{text: text}

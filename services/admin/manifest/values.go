@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -56,9 +57,10 @@ func canonical(kind Kind, key, text string) (string, error) {
 	return plain, nil
 }
 
-// setByTools reports whether a config is set by the cluster or during a reassignment, so that files need not mention it.
+// setByTools reports whether a config is set by the cluster, during a reassignment or in an emergency, so that files need not mention it.
 func setByTools(kind Kind, key string) bool {
-	return strings.Contains(key, ".replication.throttled.") || kind == Cluster && key == "min.insync.replicas"
+	return strings.Contains(key, ".replication.throttled.") || kind == Cluster && key == "min.insync.replicas" ||
+		kind == Tenant && key == tenant.SuspendedKey
 }
 
 // isShape reports whether a setting is one that every topic has beside its configs.

@@ -37,6 +37,25 @@ type Mechanism struct {
 	Begin      func() Exchange
 }
 
+// Admitting returns the mechanism with a further check of a client that has proved who it is. Only such a client is told the reason.
+func (m Mechanism) Admitting(check func(principal string) error) Mechanism {
+	begin := m.Begin
+	m.Begin = func() Exchange {
+		exchange := begin()
+		return func(message []byte, now time.Time) ([]byte, *Identity, error) {
+			challenge, id, err := exchange(message, now)
+			if err != nil || id == nil {
+				return challenge, id, err
+			}
+			if err := check(id.Principal); err != nil {
+				return nil, nil, refusal{err, "Authentication failed: " + err.Error()}
+			}
+			return challenge, id, nil
+		}
+	}
+	return m
+}
+
 // refusal is a failure for which Kafka has a text of its own. The client sees only the text.
 type refusal struct {
 	error

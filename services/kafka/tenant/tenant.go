@@ -26,6 +26,8 @@ type Tenant struct {
 	SuperUsers []string
 	// ProducersRegister is nil if the cluster's schema.registry.producers.register applies.
 	ProducersRegister *bool
+	// Suspension is empty unless the tenant is suspended.
+	Suspension Suspension
 	// Limits are those in force, defaults included. Zero means no limit.
 	Limits Amounts
 	// Tiering has the defaults for new topics.
@@ -61,12 +63,32 @@ const (
 	DeleteWithTopics Action = "delete-with-topics"
 )
 
+// dryRunPrefix marks an action that is only checked. Controllers before 0.9 refuse it, whereas they would ignore validate_only.
+const dryRunPrefix = "check-"
+
+// DryRun returns the action that only checks this one if dryRun is set, and otherwise this one.
+func (a Action) DryRun(dryRun bool) Action {
+	if dryRun {
+		return dryRunPrefix + a
+	}
+	return a
+}
+
+// ParseAction reverses DryRun.
+func ParseAction(text string) (_ Action, dryRun bool) {
+	text, dryRun = strings.CutPrefix(text, dryRunPrefix)
+	return Action(text), dryRun
+}
+
 // HasDefault reports whether a limit is the default, because the operator has not set it.
 func (t *Tenant) HasDefault(l Limit) bool { return !t.configured[l] }
 
 // PublicConfigs returns the configs that the tenant's own clients may see.
 func (t *Tenant) PublicConfigs() map[string]string {
 	configs := map[string]string{ClusterIDKey: t.ClusterID}
+	if t.Suspension != "" {
+		configs[SuspendedKey] = string(t.Suspension)
+	}
 	for l := range LimitCount {
 		switch {
 		case t.HasDefault(l):
@@ -86,7 +108,7 @@ func Keys() []string {
 		limits = append(limits, l.Key())
 	}
 	slices.Sort(limits)
-	return append([]string{"listeners", "server.names", "principals", SuperUsersKey, ProducersRegisterKey,
+	return append([]string{"listeners", "server.names", "principals", SuperUsersKey, ProducersRegisterKey, SuspendedKey,
 		TieredKey, LocalRetentionMsKey, LocalRetentionBytesKey}, limits...)
 }
 
@@ -142,6 +164,8 @@ func (t *Tenant) set(key, value string) (err error) {
 		}
 	case SuperUsersKey:
 		t.SuperUsers, err = list(value, ";", isUserOrGroup, "principals without a tenant's prefix, such as User:admin;Group:ops")
+	case SuspendedKey:
+		t.Suspension, err = parseSuspension(value)
 	case ProducersRegisterKey:
 		if value != "true" && value != "false" {
 			return errors.New("expected true or false")

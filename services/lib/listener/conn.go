@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/netip"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/principal"
@@ -45,6 +46,9 @@ type Conn struct {
 	session *sasl.Session
 	// localServerName stands in for the TLS server name on a connection from Local.Dial.
 	localServerName string
+	// admission is nil before the login has ended. checkedOffset is the image in which Admit last found it valid.
+	admission     atomic.Pointer[admission]
+	checkedOffset int64
 }
 
 // Close closes the socket and frees its place in the connection limits. It never blocks and may be called more than once.

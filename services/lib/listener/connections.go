@@ -105,6 +105,12 @@ func (t *connections) remove(c *Conn) {
 	}
 }
 
+func (t *connections) all() []*Conn {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return slices.Collect(maps.Keys(t.open))
+}
+
 // stop refuses further connections and returns the open ones.
 func (t *connections) stop() []*Conn {
 	t.mu.Lock()

@@ -172,7 +172,7 @@ func (l *Local) Current(login Login) bool {
 // Tenant returns the name of a user's tenant, if there is one, or an error if the listener refuses the user.
 func (l *Local) Tenant(o Origin, user string) (string, error) {
 	c := l.conn(o, user)
-	err := c.chooseTenant()
+	err := c.enter()
 	if t := l.server.deps.Image().Tenants().Get(c.Tenant); t != nil {
 		return t.Name, err
 	}
@@ -183,7 +183,7 @@ func (l *Local) Tenant(o Origin, user string) (string, error) {
 func (l *Local) Dial(o Origin, user string, groups principal.Groups) (net.Conn, error) {
 	s, c := l.server, l.conn(o, user)
 	c.Groups = groups
-	if err := c.chooseTenant(); err != nil {
+	if err := c.enter(); err != nil {
 		return nil, err
 	}
 	near, far := net.Pipe()

@@ -111,7 +111,7 @@ func (l *login) establish(proxied bool, h Handler) error {
 		frames = l.tls
 	}
 	if l.listener.mechanisms != nil {
-		l.session = sasl.NewSession(l.mechanisms(), h.APIVersions)
+		l.session = sasl.NewSession(l.loginMechanisms(), h.APIVersions)
 		if err := l.exchange(frames); err != nil {
 			return err
 		}
@@ -122,7 +122,7 @@ func (l *login) establish(proxied bool, h Handler) error {
 }
 
 func (l *login) handshake() (err error) {
-	l.tls = tls.Server(l.records, l.listener.tls.config())
+	l.tls = tls.Server(l.records, l.handshakeConfig())
 	l.Stream = l.tls
 	if err := l.tls.Handshake(); err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
@@ -164,9 +164,12 @@ func (l *login) receive(frame []byte) error {
 	return err
 }
 
-// Admit must be called for each request. An error means that the session has expired and the connection must be closed. True
+// Admit must be called for each request. An error means that the session has ended and the connection must be closed. True
 // means that the request belongs to Reauthenticate.
 func (c *Conn) Admit(key int16) (reauthenticate bool, err error) {
+	if err := c.checkAdmission(); err != nil {
+		return false, err
+	}
 	if c.session == nil {
 		return false, nil
 	}
@@ -187,7 +190,7 @@ func (c *Conn) Reauthenticate(handshake []byte, rest io.Reader) error {
 		if err := l.exchange(l); err != nil {
 			return err
 		}
-		if err := c.chooseTenant(); err != nil {
+		if err := c.enter(); err != nil {
 			return err
 		}
 		c.listener.stats.Reauthentications.Add(1)

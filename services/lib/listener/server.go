@@ -141,7 +141,11 @@ func (s *Server) Serve(newHandler func(*Conn) Handler) {
 	for i := range s.sockets {
 		s.running.Go(func() { s.accept(i, newHandler) })
 	}
-	if slices.ContainsFunc(s.config.Endpoints, func(e Endpoint) bool { return e.Protocol != Plaintext }) {
+	secured := slices.ContainsFunc(s.config.Endpoints, func(e Endpoint) bool { return e.Protocol != Plaintext })
+	if secured || len(s.config.TenantListeners) > 0 {
+		s.running.Go(s.reviewAdmissions)
+	}
+	if secured {
 		s.running.Go(func() {
 			for lifecycle.Tick(s.ctx, tlsconfig.PollInterval) == nil {
 				s.Reload()
@@ -228,7 +232,7 @@ func (s *Server) start(c *Conn, newHandler func(*Conn) Handler) {
 	h := newHandler(c)
 	serve := func() {
 		defer c.Close()
-		if err := c.chooseTenant(); err != nil {
+		if err := c.enter(); err != nil {
 			l.stats.Refused.Add(1)
 			c.logRefusal("connection refused", err)
 			return

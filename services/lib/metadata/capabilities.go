@@ -1,10 +1,18 @@
 package metadata
 
-import "slices"
+import (
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
 
 // Capability is something that a member's release can do. It is stored as the name of an endpoint with the address of GRPCEndpoint,
-// because controllers of every release store endpoints.
+// because controllers of every release store endpoints. A gateway has no such address, so its capabilities have no port. Their names
+// begin with capabilityPrefix, so that no release takes them for listeners.
 type Capability string
+
+const capabilityPrefix = "can/"
 
 const (
 	// KnowsMirrors is a storage node's. One without it would accept clients' writes to mirrors.
@@ -19,6 +27,8 @@ const (
 	IndexesPoints Capability = "POINT_INDEX"
 	// IndexesSegments means that a tiering instance reads a __remote_log_metadata that is trimmed and refers to index objects.
 	IndexesSegments Capability = "SEGMENT_INDEX"
+	// SuspendsTenants means that a gateway refuses a suspended tenant, or that a coordinator keeps its offsets.
+	SuspendsTenants Capability = capabilityPrefix + "suspend"
 )
 
 // Announce returns a member's endpoints with a capability added.
@@ -35,5 +45,28 @@ func (b *Broker) Supports(c Capability) bool { return b != nil && c.isAmong(b.En
 func (s *Service) Supports(c Capability) bool { return c.isAmong(s.Endpoints) }
 
 func (c Capability) isAmong(endpoints []Endpoint) bool {
-	return slices.ContainsFunc(endpoints, func(e Endpoint) bool { return e.Name == string(c) })
+	return slices.ContainsFunc(endpoints, func(e Endpoint) bool { return strings.TrimPrefix(e.Name, stoppingPrefix) == string(c) })
+}
+
+// ClientEndpoints returns a gateway's endpoints without its capabilities.
+func (s *Service) ClientEndpoints() []Endpoint {
+	return slices.DeleteFunc(slices.Clone(s.Endpoints), func(e Endpoint) bool { return strings.Contains(e.Name, capabilityPrefix) })
+}
+
+// RequireAll refuses a change unless all instances of some services have a capability. A fenced one counts, because it may come back.
+// The task completes "is too old to".
+func RequireAll(image Reader, c Capability, task string, kinds ...ServiceKind) error {
+	for _, kind := range kinds {
+		for _, s := range image.Services(kind) {
+			switch {
+			case s.Supports(c):
+			case s.Fenced:
+				return errcode.PolicyViolation.Errorf("%s %d is too old to %s, and is fenced; if it does not come back, "+
+					"the controller forgets it, by default after 15 minutes", kind, s.ID, task)
+			default:
+				return errcode.PolicyViolation.Errorf("%s %d is too old to %s; upgrade it or shut it down first", kind, s.ID, task)
+			}
+		}
+	}
+	return nil
 }

@@ -161,7 +161,7 @@ func parseReachability(image *Image) Reachability {
 
 // HasStandIn reports whether each listener of a gateway is also offered by another one that passes a test.
 func HasStandIn(image Reader, gateway *Service, serves func(*Service) bool) bool {
-	return !slices.ContainsFunc(gateway.Endpoints, func(e Endpoint) bool {
+	return !slices.ContainsFunc(gateway.ClientEndpoints(), func(e Endpoint) bool {
 		return !slices.ContainsFunc(image.Services(Gateway), func(other *Service) bool {
 			_, offers := other.Endpoint(e.Name)
 			return offers && other.ID != gateway.ID && serves(other)

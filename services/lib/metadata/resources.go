@@ -61,7 +61,7 @@ var ownResources = map[ResourceType]OwnResource{
 	ResourceRecovery:     {maxPerRequest: 1, Prefixed: true},               // purges, and a restore from the bucket
 	ResourceReachability: {},                                               // broken paths between members
 	ResourceDefaultMarks: {},                                               // which of a topic's configs are defaults, by its id
-	ResourcePast:         {},                                               // deleted topics, and the last restore
+	ResourcePast:         {},                                               // deletions, revocations, resumptions and the last restore
 	ResourceNotices:      {},                                               // leaders that are about to be replaced
 	ResourceRemovals:     {NotRestored: true},                              // replicas that a node has yet to delete
 	ResourceSettings:     {},                                               // the cluster's settings, and the files that they come from
