@@ -182,6 +182,7 @@ func (g *Gateway) advertise(open []listener.Endpoint) (registered []*controllerv
 func capabilities() []metadata.Capability {
 	return []metadata.Capability{
 		metadata.SuspendsTenants,
+		metadata.RevokesUsers,
 	}
 }
 

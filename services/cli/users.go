@@ -35,8 +35,9 @@ func usersSet(f *pflag.FlagSet) command {
 	var only string
 	choiceFlag(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
 	iterations := f.Int32("iterations", kafkaadmin.DefaultIterations, "hash the password `N` times")
+	revoke := f.Bool("close-connections", false, "also close the user's connections and end its delegation tokens, as after a leak")
 	return command{
-		use: "set USER", short: "Create a user, or change a password", risky: true,
+		use: "set USER", short: "Create a user, or change a password", risky: true, exclusive: []string{"close-connections", "mechanism"},
 		long:     "It asks for the password, or reads it from standard input, and sets it for both SCRAM mechanisms.",
 		examples: []string{"users set alice", "users set alice --mechanism SCRAM-SHA-512 < password.txt"}, unbounded: true, complete: userNames,
 		run: func(ctx context.Context, s *session, args []string) error {
@@ -53,6 +54,9 @@ func usersSet(f *pflag.FlagSet) command {
 			ctx, cancel := s.step(ctx)
 			defer cancel()
 			s.warnOfNamesakes(ctx, args)
+			if *revoke {
+				return s.doneUnless(s.admin.RevokePassword(ctx, args[0], password, *iterations), "USER", "set", args[0])
+			}
 			for _, mechanism := range slices.DeleteFunc(kafkaadmin.ScramMechanisms(), func(m string) bool { return only != "" && m != only }) {
 				if err := s.admin.SetCredential(ctx, kafkaadmin.Credential{User: args[0], Mechanism: mechanism, Iterations: *iterations}, password); err != nil {
 					return fmt.Errorf("%s: %w", mechanism, err)
@@ -108,7 +112,8 @@ func usersDelete(f *pflag.FlagSet) command {
 	var only string
 	choiceFlag(f, &only, "mechanism", "", "only for one `MECHANISM`", kafkaadmin.ScramMechanisms()...)
 	return command{
-		use: "delete USER...", short: "Delete the passwords of users", long: "Their ACLs and quotas stay.",
+		use: "delete USER...", short: "Delete the passwords of users",
+		long:     "With its last password, a user loses its connections and delegation tokens. Its ACLs and quotas stay.",
 		examples: []string{"users delete alice"}, destructive: true, complete: userNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			s.warnOfNamesakes(ctx, args)

@@ -20,6 +20,9 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 	if n := len(req.Deletions) + len(req.Upsertions); n > maxRecordsPerOperation {
 		return Decision{Reply: api.ErrorResponse(req, errcode.PolicyViolation.Errorf("%d changes in one request, expected at most %d", n, maxRecordsPerOperation))}
 	}
+	if purpose := scram.PurposeOf(req); purpose != "" {
+		return m.setPassword(req, purpose)
+	}
 	type change struct {
 		record metarecord.Record
 		err    error
@@ -57,6 +60,7 @@ func (m *Manager) AlterUserScramCredentials(req *kmsg.AlterUserSCRAMCredentialsR
 			d.Records = append(d.Records, c.record)
 		}
 	}
+	d.Records = append(d.Records, m.credentialEffects(d.Records)...)
 	return d
 }
 
@@ -70,7 +74,7 @@ func checkScramUser(name string, mechanism int8) error {
 	return nil
 }
 
-func scramRecord(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) (metarecord.Record, error) {
+func scramRecord(u *kmsg.AlterUserSCRAMCredentialsRequestUpsertion) (*scram.Credential, error) {
 	switch err := checkScramUser(u.Name, u.Mechanism); {
 	case err != nil:
 		return nil, err

@@ -98,7 +98,7 @@ func deleteUser(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	const consequence = "This deletes the user's passwords, and ends the console sessions that began with them. The user's ACLs and quotas stay."
+	const consequence = "This deletes the user's passwords, and ends its connections, console sessions and tokens. The user's ACLs and quotas stay."
 	return r.confirm(confirmation{"Delete user", u.Name, consequence, "delete", "/users"}, func() (*page, error) {
 		err := eachCredential(u.Credentials, func(c kafkaadmin.Credential) error { return r.admin.DeleteCredential(r.Context(), c) })
 		return r.done(err, "/users", "Deleted user %s.", u.Name)

@@ -40,7 +40,9 @@ func (c *conn) heldLong(now time.Duration) bool {
 }
 
 // clientGone reports whether either side has closed the connection, even if requests are still unread.
-func (c *conn) clientGone() bool { return c.ctx.Err() != nil || peerHasClosed(c.client.Socket) }
+func (c *conn) clientGone() bool {
+	return c.ctx.Err() != nil || c.client.Expelled() || peerHasClosed(c.client.Socket)
+}
 
 // lapsed reports whether the request that was just read must be dropped.
 func (c *conn) lapsed() bool {

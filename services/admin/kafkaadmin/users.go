@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/scram"
@@ -59,21 +61,71 @@ func (a *Admin) Credentials(ctx context.Context, users ...string) (all []Credent
 
 // SetCredential creates or replaces a credential. Only a salted hash of the password is sent.
 func (a *Admin) SetCredential(ctx context.Context, c Credential, password string) error {
-	m, err := c.mechanism()
+	upsert, err := c.salted(password)
 	if err != nil {
 		return err
 	}
+	return a.alterUser(ctx, c.User, nil, []kadm.UpsertSCRAM{upsert})
+}
+
+func (c Credential) salted(password string) (none kadm.UpsertSCRAM, _ error) {
+	m, err := c.mechanism()
+	if err != nil {
+		return none, err
+	}
 	if password == "" {
-		return about("user", c.User, errors.New("the password is empty"))
+		return none, about("user", c.User, errors.New("the password is empty"))
 	}
 	// Anybody can ask for a user's salt. Those of kadm have a shape of their own, which would show that the user exists.
 	salt := scram.Mechanism(m).Salt(rand.Text(), c.User)
 	salted, err := scram.Mechanism(m).SaltPassword(password, salt, c.Iterations)
-	if err != nil {
-		return about("user", c.User, err)
+	return kadm.UpsertSCRAM{User: c.User, Mechanism: m, Iterations: c.Iterations, Salt: salt, SaltedPassword: salted}, about("user", c.User, err)
+}
+
+// RevokePassword replaces a user's password for both mechanisms, closes the user's connections and ends its tokens.
+func (a *Admin) RevokePassword(ctx context.Context, user, password string, iterations int32) error {
+	err := a.setPassword(ctx, user, password, iterations, scram.Revoke)
+	if errors.Is(err, kerr.DuplicateResource) {
+		return errors.New("nothing was changed: closing a user's connections needs Chancery 0.9 or later")
 	}
-	upsert := kadm.UpsertSCRAM{User: c.User, Mechanism: m, Iterations: c.Iterations, Salt: salt, SaltedPassword: salted}
-	return a.alterUser(ctx, c.User, nil, []kadm.UpsertSCRAM{upsert})
+	return err
+}
+
+// HandOverPassword sets a password that its holder knows for one mechanism only; see scram.HandOver. A cluster before 0.9 gets two
+// credentials that are independent.
+func (a *Admin) HandOverPassword(ctx context.Context, user, password string) error {
+	if err := a.setPassword(ctx, user, password, DefaultIterations, scram.HandOver); !errors.Is(err, kerr.DuplicateResource) {
+		return err
+	}
+	for _, mechanism := range ScramMechanisms() {
+		if err := a.SetCredential(ctx, Credential{user, mechanism, DefaultIterations}, password); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (a *Admin) setPassword(ctx context.Context, user, password string, iterations int32, purpose scram.Purpose) error {
+	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
+	purpose.Mark(req)
+	for _, mechanism := range ScramMechanisms() {
+		u, err := Credential{user, mechanism, iterations}.salted(password)
+		if err != nil {
+			return err
+		}
+		req.Upsertions = append(req.Upsertions, kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+			Name: u.User, Mechanism: int8(u.Mechanism), Iterations: iterations, Salt: u.Salt, SaltedPassword: u.SaltedPassword,
+		})
+	}
+	resp, err := req.RequestWith(ctx, a.client)
+	switch {
+	case err != nil:
+	case len(resp.Results) == 0:
+		err = errors.New("the response has no result")
+	default:
+		err = withMessage(kerr.ErrorForCode(resp.Results[0].ErrorCode), deref(resp.Results[0].ErrorMessage))
+	}
+	return about("user", user, err)
 }
 
 // DeleteCredential deletes a credential.

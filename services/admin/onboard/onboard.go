@@ -148,16 +148,16 @@ func (c cluster) plan(r Request) (*Plan, error) {
 // checkUnfinished accepts what Execute leaves if it fails: a tenant without topics and other users, whose user lacks a password.
 func (c cluster) checkUnfinished(t report.Tenant, user string) error {
 	prefix := tenant.Prefix(t.Configs[tenant.PrefixKey])
-	passwords := 0
+	hasPassword := false
 	inUse := t.Topics > 0
 	for _, credential := range c.credentials {
 		if credential.User == prefix.Add(user) {
-			passwords++
+			hasPassword = true
 		} else if prefix.Owns(credential.User) {
 			inUse = true
 		}
 	}
-	if passwords == len(kafkaadmin.ScramMechanisms()) {
+	if hasPassword {
 		return fmt.Errorf("tenant %s %w with the user %s, whose password cannot be shown again", t.Name, ErrExists, user)
 	}
 	if inUse {
@@ -182,11 +182,8 @@ func (p *Plan) Execute(ctx context.Context, admin *kafkaadmin.Admin) error {
 		return fmt.Errorf("the gateway does not show tenant %s yet, so its user is missing; try again to complete it", r.Tenant)
 	}
 	stored := tenant.Prefix(tenants[i].Configs[tenant.PrefixKey]).Add(r.User)
-	for _, mechanism := range kafkaadmin.ScramMechanisms() {
-		credential := kafkaadmin.Credential{User: stored, Mechanism: mechanism, Iterations: kafkaadmin.DefaultIterations}
-		if err := admin.SetCredential(ctx, credential, r.Password); err != nil {
-			return fmt.Errorf("tenant %s exists, but its user's password is not set; try again to complete it: %w", r.Tenant, err)
-		}
+	if err := admin.HandOverPassword(ctx, stored, r.Password); err != nil {
+		return fmt.Errorf("tenant %s exists, but its user's password is not set; try again to complete it: %w", r.Tenant, err)
 	}
 	if p.storedLogin {
 		p.Client.Username = stored

@@ -22,6 +22,8 @@ type Identity struct {
 	Groups principal.Groups
 	// Token means that the proof was a delegation token.
 	Token bool
+	// Account is the stored name of a SCRAM user, or the id of a token. Revocation identifies that user's last one before this login.
+	Account, Revocation string
 	// Expires is when the credential stops being valid; zero for never.
 	Expires time.Time
 }

@@ -45,6 +45,14 @@ func Named(name string) (Mechanism, bool) {
 // Known reports whether m is one of the mechanisms.
 func (m Mechanism) Known() bool { return m == SHA256 || m == SHA512 }
 
+// Other returns the mechanism that m is not.
+func (m Mechanism) Other() Mechanism {
+	if m == SHA256 {
+		return SHA512
+	}
+	return SHA256
+}
+
 func (m Mechanism) newHash() hash.Hash {
 	if m == SHA512 {
 		return sha512.New()

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
+	"chancery.example/chancery.git/services/kafka/scram"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -100,6 +101,9 @@ func (p *Pending) End(responseBody []byte) {
 			p.log.Change(p.client, name, resultOf(result.code), result.fields...)
 		}
 	})
+	if alter, ok := q.(*kmsg.AlterUserSCRAMCredentialsRequest); ok && scram.PurposeOf(alter) != "" {
+		overall.fields = append(slices.Clip(overall.fields), Text("purpose", string(scram.PurposeOf(alter))))
+	}
 	failures := 0
 	w.walk(q, func(it item) {
 		code, named := codes[it.id]

@@ -36,14 +36,15 @@ type derivation func() (*scram.Credential, error)
 
 func (a *accounts) finder(m scram.Mechanism, decoySecret string) sasl.Accounts {
 	return func(name string, token bool) (c *scram.Credential, id sasl.Identity, err error) {
-		if a.image().Offset() < 0 {
+		image := a.image()
+		if image.Offset() < 0 {
 			return nil, id, errNoMetadata
 		}
 		if token {
 			return a.token(m, name)
 		}
-		if c = a.image().ScramCredential(name, int8(m)); c != nil {
-			return c, sasl.Identity{Principal: principal.User(name)}, nil
+		if c = image.ScramCredential(name, int8(m)); c != nil {
+			return c, sasl.Identity{Principal: principal.User(name), Account: name, Revocation: metadata.LastRevocation(image, name)}, nil
 		}
 		if decoySecret != "" {
 			c = m.Decoy(decoySecret, name)
@@ -71,7 +72,25 @@ func (a *accounts) token(m scram.Mechanism, id string) (*scram.Credential, sasl.
 	}
 	a.mu.Unlock()
 	c, err := derive()
-	return c, sasl.Identity{Principal: t.Owner, Token: true, Expires: delegation.Expiry(t)}, err
+	return c, sasl.Identity{Principal: t.Owner, Token: true, Account: id, Expires: delegation.Expiry(t)}, err
+}
+
+// checkAccount says why a login with a SCRAM password or a token has ended. An ordinary change of the password does not end it.
+func checkAccount(image metadata.Reader, id sasl.Identity) error {
+	switch {
+	case id.Account == "":
+	case id.Token:
+		if image.DelegationToken(id.Account) == nil {
+			return fmt.Errorf("a delegation token of %.100q has ended", id.Principal)
+		}
+	case image.ScramCredential(id.Account, int8(scram.SHA256)) == nil && image.ScramCredential(id.Account, int8(scram.SHA512)) == nil:
+		return fmt.Errorf("user %.100q was deleted", id.Account)
+	default:
+		if last := metadata.LastRevocation(image, id.Account); last != "" && last != id.Revocation {
+			return fmt.Errorf("the password of user %.100q was revoked", id.Account)
+		}
+	}
+	return nil
 }
 
 // prune drops the credentials of tokens that no longer exist.

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -14,7 +15,8 @@ const reviewInterval = time.Second
 
 // admission is what a connection's right to stay open rests on; immutable.
 type admission struct {
-	tenant tenant.Prefix
+	tenant   tenant.Prefix
+	identity sasl.Identity
 }
 
 // check says why the metadata no longer admits a connection. A nil admission rests on nothing.
@@ -26,7 +28,10 @@ func (a *admission) check(image metadata.Reader) error {
 	if a.tenant != "" && t == nil {
 		return errors.New("the client's tenant was deleted")
 	}
-	return t.CheckConnect()
+	if err := t.CheckConnect(); err != nil {
+		return err
+	}
+	return checkAccount(image, a.identity)
 }
 
 // enter completes a login. After an error the connection must be closed.
@@ -37,6 +42,9 @@ func (c *Conn) enter() error {
 		return err
 	}
 	a := &admission{tenant: c.Tenant}
+	if c.session != nil {
+		a.identity, _ = c.session.Identity()
+	}
 	c.admission.Store(a)
 	return a.check(c.server.deps.Image())
 }
@@ -70,7 +78,11 @@ func (s *Server) reviewAdmissions() {
 			if err := a.check(s.deps.Image()); err != nil {
 				c.logRefusal("closing a connection", err)
 				c.Close()
+				c.expelled.Store(true)
 			}
 		}
 	}
 }
+
+// Expelled reports whether a review has closed the connection. A handler that waits, and so does not read, would not notice.
+func (c *Conn) Expelled() bool { return c.expelled.Load() }

@@ -49,6 +49,7 @@ type Conn struct {
 	// admission is nil before the login has ended. checkedOffset is the image in which Admit last found it valid.
 	admission     atomic.Pointer[admission]
 	checkedOffset int64
+	expelled      atomic.Bool
 }
 
 // Close closes the socket and frees its place in the connection limits. It never blocks and may be called more than once.

@@ -29,6 +29,8 @@ const (
 	IndexesSegments Capability = "SEGMENT_INDEX"
 	// SuspendsTenants means that a gateway refuses a suspended tenant, or that a coordinator keeps its offsets.
 	SuspendsTenants Capability = capabilityPrefix + "suspend"
+	// RevokesUsers means that a gateway closes the connections of a user in RevokedUsers.
+	RevokesUsers Capability = capabilityPrefix + "revoke"
 )
 
 // Announce returns a member's endpoints with a capability added.

@@ -1,0 +1,69 @@
+package rules
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/scram"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+func TestWhatEndsAPasswordAndItsTokens(t *testing.T) {
+	type request = kmsg.AlterUserSCRAMCredentialsRequest
+	set := func(purpose scram.Purpose, mechanisms ...int8) (q request) {
+		for _, m := range mechanisms {
+			q.Upsertions = append(q.Upsertions, kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
+				Name: "eve", Mechanism: m, Iterations: 4096, SaltedPassword: []byte("same"),
+			})
+		}
+		purpose.Mark(&q)
+		return q
+	}
+	remove := func(m int8) request {
+		return request{Deletions: []kmsg.AlterUserSCRAMCredentialsRequestDeletion{{Name: "eve", Mechanism: m}}}
+	}
+	first := set(scram.HandOver, 2, 1)
+	for name, c := range map[string]struct {
+		requests            []request
+		left                []int8
+		oldGateway, revoked bool
+	}{
+		"independent passwords": {requests: []request{set("", 1), set("", 2), set("", 2)}, left: []int8{1, 2}},
+		"handed over":           {requests: []request{first}, left: []int8{1, 2}},
+		"changed for 512":       {requests: []request{first, set("", 2)}, left: []int8{2}},
+		"changed for 256":       {requests: []request{first, set("", 1)}, left: []int8{1}},
+		"changed for both":      {requests: []request{first, set("", 1), set("", 2), set("", 1)}, left: []int8{1, 2}},
+		"one deleted":           {requests: []request{first, remove(1)}, left: []int8{2}},
+		"both deleted":          {requests: []request{first, remove(1), remove(2)}, revoked: true},
+		"created again":         {requests: []request{set("", 1), remove(1), set("", 1)}, left: []int8{1}, revoked: true},
+		"revoked":               {requests: []request{first, set(scram.Revoke, 1, 2)}, left: []int8{1, 2}, revoked: true},
+		"an old gateway":        {requests: []request{set(scram.Revoke, 1, 2)}, oldGateway: true},
+		"malformed":             {requests: []request{set(scram.Revoke), set(scram.Revoke, 1, 1), set(scram.Revoke, 1, 3), set("x", 1, 2)}},
+	} {
+		w := newWorld(t, nil)
+		if c.oldGateway {
+			w.registerService(controllerv1.ServiceKind_SERVICE_KIND_GATEWAY, 1)
+		}
+		p := w.limitedTenant(map[string]string{"principals": "User:eve"})
+		ended := map[string]bool{"User:eve": c.revoked, p.AddToPrincipal("User:eve"): c.revoked, "User:bob": false}
+		for owner := range ended {
+			w.apply(Decision{Records: []metarecord.Record{&metarecord.DelegationTokenRecord{TokenID: owner, Owner: owner}}})
+		}
+		for _, q := range c.requests {
+			w.apply(w.m.AlterUserScramCredentials(&q))
+		}
+		left := slices.DeleteFunc([]int8{1, 2}, func(m int8) bool { return w.m.image.ScramCredential("eve", m) == nil })
+		if revoked := metadata.LastRevocation(w.m.image, "eve") != ""; !slices.Equal(left, c.left) || revoked != c.revoked {
+			t.Errorf("%s: got the mechanisms %v and revoked=%t, want %v and %t", name, left, revoked, c.left, c.revoked)
+		}
+		for owner, want := range ended {
+			if got := w.m.image.DelegationToken(owner) == nil; got != want {
+				t.Errorf("%s: the token of %s: got ended=%t, want %t", name, owner, got, want)
+			}
+		}
+	}
+}
