@@ -258,6 +258,18 @@ func (s *Server) publish(ctx context.Context, delta *metadata.Delta, image *meta
 	s.noteFences(delta, image)
 	s.forgetTopics(delta)
 	s.tellImage(delta, image)
+	s.forgetTenants(delta, image)
+}
+
+// forgetTenants has the shards delete what deleted tenants have left. They also look for that periodically.
+func (s *Server) forgetTenants(delta *metadata.Delta, image *metadata.Image) {
+	for r := range delta.Configs() {
+		if r.Type == metadata.ResourcePast && r.Name == metadata.DeletedTenants {
+			s.groups.Tell(&group.NewImage{Image: image, DeletedTenants: true})
+			s.transactions.Tell(&txn.LookForOverdue{At: s.deps.Clock.Now()})
+			s.shareStates.Tell(sharestore.TopicsDeleted{})
+		}
+	}
 }
 
 // tellImage sends the group shards a new image if topics or configs changed. A loading shard starts with the newest.
@@ -331,7 +343,7 @@ func (s *Server) newGroupShard(spec shards.Spec) *shard {
 		AnswerTimeout:  s.settings.answerTimeout,
 		OnServing: func() {
 			s.pruneTopics(made)
-			made.Tell(&group.NewImage{Image: s.image.Load(), NewTopics: true})
+			made.Tell(&group.NewImage{Image: s.image.Load(), NewTopics: true, DeletedTenants: true})
 		},
 		Logger: s.deps.Logger,
 	})

@@ -43,6 +43,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 	config.WasSuspended = func(id string, now time.Time, period time.Duration) bool {
 		return metadata.WasSuspended(s.image.Load(), id, now, period)
 	}
+	config.OfDeletedTenant = func(id string) bool { return metadata.OfDeletedTenant(s.image.Load(), id) }
 	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.TransactionState)
 	host.shard = statemachine.NewShard(statemachine.Config[txn.Command, *txn.Record, txn.Reply]{
 		Name:  name,

@@ -159,9 +159,11 @@ func (s *session) showTenantCost(ctx context.Context, t report.Tenant) {
 func tenantsDelete(f *pflag.FlagSet) command {
 	withTopics := f.Bool("delete-topics", false, "also delete its topics and all their records")
 	purge := purgeFlag(f)
+	dryRun := f.Bool("dry-run", false, "only show what would go and what would remain")
 	return command{
-		use: "delete NAME", short: "Delete a tenant with its users, tokens, ACLs and quotas", asksItself: true, complete: tenantNames,
-		examples:  []string{"tenants delete acme --delete-topics"},
+		use: "delete NAME", short: "Delete a tenant with its users, tokens, ACLs, quotas, groups and transactional ids",
+		asksItself: true, complete: tenantNames,
+		examples:  []string{"tenants delete acme --delete-topics --dry-run", "tenants delete acme --delete-topics"},
 		adminPort: true, exclusive: []string{"purge", "admin", "json"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			action := tenant.Delete
@@ -176,28 +178,31 @@ func tenantsDelete(f *pflag.FlagSet) command {
 			doomed, found := tenantNamed(before, args[0])
 			if found {
 				s.showTenantCost(ctx, doomed)
+				s.showTenantRemains(ctx, doomed, *purge)
 			}
-			if err := s.confirm(ctx); err != nil {
-				return err
+			if !*dryRun {
+				if err := s.confirm(ctx); err != nil {
+					return err
+				}
 			}
 			ctx, cancel := s.step(ctx)
 			defer cancel()
-			if _, err := s.changeTenant(ctx, args[0], action, nil); err != nil {
+			if _, err := s.changeTenant(ctx, args[0], action.DryRun(*dryRun), nil); err != nil {
 				return err
 			}
 			if principals := doomed.Configs["principals"]; principals != "" {
 				s.warn(fmt.Errorf(freedPrincipals, doomed.Name, principals))
 			}
-			if *purge {
+			if *purge && !*dryRun {
 				err = s.purge(s.cmd.Context(), doomed.Configs[tenant.PrefixKey])
 			}
-			return s.doneUnless(err, "TENANT", "deleted", args[0])
+			return s.doneUnless(err, "TENANT", unlessDryRun(*dryRun, "deleted"), args[0])
 		},
 	}
 }
 
 // freedPrincipals is the warning about users of the whole cluster, whom only a tenant's claim kept inside it.
-const freedPrincipals = "the principals of tenant %s (%q) keep their credentials, and now belong to no tenant. They can log in on the " +
+const freedPrincipals = "the principals of tenant %s (%q) keep their credentials, and outlast it. They can then log in on the " +
 	"operator's listeners, and on that of any tenant without principals. Revoke their credentials, or deny them with ACLs"
 
 func tenantNamed(all []report.Tenant, name string) (report.Tenant, bool) {

@@ -64,7 +64,8 @@ func (m *Manager) tenantRecords(name string, action tenant.Action, changes map[s
 
 func (m *Manager) newPrefix() tenant.Prefix {
 	for {
-		if p := tenant.NewPrefix(m.random.IntN); m.image.Tenants().Get(p) == nil && m.image.TenantUsage(p)[tenant.Topics] == 0 {
+		p := tenant.NewPrefix(m.random.IntN)
+		if !metadata.OfDeletedTenant(m.image, string(p)) && m.image.Tenants().Get(p) == nil && m.image.TenantUsage(p)[tenant.Topics] == 0 {
 			return p
 		}
 	}
@@ -109,7 +110,7 @@ func (m *Manager) checkServerNames(t *tenant.Tenant) error {
 	return nil
 }
 
-// deleteTenant removes all that the metadata has of a tenant. Its groups and transactional ids expire.
+// deleteTenant removes all that the metadata has of a tenant. Coordinators then delete its groups and transactional ids.
 func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []metarecord.Record, _ error) {
 	switch topics := m.image.TenantUsage(t.Prefix)[tenant.Topics]; {
 	case topics > 0 && !withTopics:
@@ -135,7 +136,8 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 			records = append(records, undo)
 		}
 	}
-	return append(records, m.retire(deleted)...), nil
+	listed := m.listNames(metadata.ResourcePast, metadata.DeletedTenants, []string{string(t.Prefix)}, metadata.MaxDeletedTenants)
+	return slices.Concat(records, m.retire(deleted), listed), nil
 }
 
 func (m *Manager) logTenantDeletion(t *tenant.Tenant) {

@@ -98,18 +98,24 @@ func (m *Machine) deleteGroups(now time.Time, c *DeleteGroups, out *Effects) []e
 			codes[i] = ShareStateRemains
 		default:
 			m.config.Logger.Info("deleting a group and its offsets at a client's request", "group", id)
-			for k := range m.offsets.AllNewest(id) {
-				out.Append(offsetTombstone(g, k))
-			}
-			for k := range m.offsets.AllOpen(id) {
-				if m.offsets.Newest(id, k) == nil {
-					out.Append(offsetTombstone(g, k))
-				}
-			}
-			m.deleteGroup(now, g, out)
+			m.deleteWithOffsets(now, g, out)
 		}
 	}
 	return codes
+}
+
+// deleteWithOffsets deletes a group without members, and also its offsets in open transactions.
+func (m *Machine) deleteWithOffsets(now time.Time, g anyGroup, out *Effects) {
+	id := g.groupID()
+	for k := range m.offsets.AllNewest(id) {
+		out.Append(offsetTombstone(g, k))
+	}
+	for k := range m.offsets.AllOpen(id) {
+		if m.offsets.Newest(id, k) == nil {
+			out.Append(offsetTombstone(g, k))
+		}
+	}
+	m.deleteGroup(now, g, out)
 }
 
 // deleteGroup deletes a group without members, but for its offsets.

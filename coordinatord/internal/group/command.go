@@ -49,6 +49,8 @@ type DescribeConsumerGroups struct {
 type NewImage struct {
 	Image     metadata.Reader
 	NewTopics bool
+	// DeletedTenants is set if tenants may have been deleted.
+	DeletedTenants bool
 }
 
 // Sync is a SyncGroup request, answered with *kmsg.SyncGroupResponse when the leader has assigned.

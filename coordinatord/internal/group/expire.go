@@ -11,6 +11,7 @@ import (
 // expire deletes expired offsets, and empty groups that have none left.
 func (m *Machine) expire(now time.Time, out *Effects) {
 	m.alarms.set(&m.expiry, now.Add(m.config.OffsetsRetentionCheckInterval))
+	m.alarms.set(&m.tenantRemoval, now) // A request that was on its way may have created a group since the deletion.
 	if m.config.TimeInDoubt != nil && m.config.TimeInDoubt() {
 		return
 	}
@@ -22,16 +23,19 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 		if g == nil || isShareGroup(g) || !m.expireOffsets(now, g, out) {
 			continue
 		}
-		// A pending member is about to join.
-		classic, _ := g.(*Group)
-		awaited := classic != nil && len(classic.pendingJoin) > 0
-		if g.isEmpty() && !awaited && !m.offsets.HasOpen(id) {
+		if g.isEmpty() && !awaitsMember(g) && !m.offsets.HasOpen(id) {
 			m.deleteGroup(now, g, out)
 		}
 	}
 	if n := len(out.Records()) - before; n > 0 {
 		m.config.Logger.Info("deleting expired offsets and empty groups", "records", n)
 	}
+}
+
+// awaitsMember reports whether a pending member is about to join.
+func awaitsMember(g anyGroup) bool {
+	classic, ok := g.(*Group)
+	return ok && len(classic.pendingJoin) > 0
 }
 
 // expireOffsets deletes a group's expired offsets, and reports whether no others are left.

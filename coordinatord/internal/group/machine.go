@@ -25,6 +25,8 @@ type Machine struct {
 	lastGuard Guard
 	alarms    alarms
 	expiry    alarm
+	// tenantRemoval is set while deleted tenants may have groups.
+	tenantRemoval alarm
 
 	// image is the newest metadata that any command has brought, and topicsSince the offset of the last one in which
 	// there were topics that had not been there before.
@@ -60,6 +62,7 @@ func New(c Config) *Machine {
 		hashes: membership.NewHashes(), producers: map[int64]*producer{}, charged: map[string]charge{}, touched: map[string]struct{}{},
 	}
 	m.expiry.fire = m.expire
+	m.tenantRemoval.fire = m.removeDeletedTenants
 	return m
 }
 
@@ -131,6 +134,9 @@ func (m *Machine) Decide(now time.Time, t Ticket, c Command, out *Effects) {
 		out.Answer(t, m.describeConsumerGroups(c))
 	case *NewImage:
 		m.see(c.Image)
+		if c.DeletedTenants {
+			m.alarms.set(&m.tenantRemoval, now)
+		}
 		if c.NewTopics {
 			m.topicsSince = max(m.topicsSince, c.Image.Offset())
 		}

@@ -21,7 +21,7 @@ type Request struct {
 	sharestate.State
 }
 
-// TopicsDeleted deletes the state of all topics that the metadata no longer has.
+// TopicsDeleted deletes the state of all topics that the metadata no longer has, and of deleted tenants' groups.
 type TopicsDeleted struct{}
 
 // Count asks for Reply.Partitions.

@@ -26,7 +26,7 @@ type Config struct {
 	Image func() metadata.Reader
 	// Prune asks for the log below an offset to be deleted. It must not block; a failed attempt is repeated after PruneInterval.
 	Prune func(offset int64)
-	// Dropped, if set, is told how many share-partitions lose their state because their topics no longer exist.
+	// Dropped, if set, is told how many share-partitions lose their state because their topics or tenants no longer exist.
 	Dropped func(partitions int)
 }
 
@@ -195,7 +195,7 @@ func (m *Machine) dropDeletedTopics(out *effects) {
 	out.Split()
 	dropped := 0
 	for key := range m.latest {
-		if image.Topic(key.TopicID) == nil {
+		if image.Topic(key.TopicID) == nil || metadata.OfDeletedTenant(image, key.Group) {
 			out.Append(tombstone(key))
 			dropped++
 		}

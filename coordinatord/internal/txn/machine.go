@@ -43,6 +43,8 @@ type Config struct {
 	StandsStill func(topic string, now time.Time) bool
 	// WasSuspended, if set, reports whether an id's tenant has been suspended within a period.
 	WasSuspended func(id string, now time.Time, period time.Duration) bool
+	// OfDeletedTenant, if set, reports whether the deletion of an id's tenant is on record.
+	OfDeletedTenant func(id string) bool
 	// AbortInterval is how often transactions are looked for whose time is over.
 	AbortInterval time.Duration
 	// Expiration is how long a transactional id is kept after its last use, ExpireInterval how often such ids are looked for.

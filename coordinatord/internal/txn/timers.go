@@ -35,6 +35,7 @@ func (m *Machine) Tick(now time.Time, out *Effects) {
 			m.lookForOverdue(m.lookAgain)
 		}
 		m.abortTimedOut(now)
+		m.removeDeletedTenants(out)
 	}
 	if isDue(m.expireDue, now) {
 		m.expireDue = now.Add(m.config.ExpireInterval)
@@ -95,6 +96,8 @@ func (m *Machine) completeAgain(now time.Time, out *Effects) {
 // isOverdue reports whether an ongoing transaction must be aborted. One in a fenced topic cannot write the rest of its records.
 func (m *Machine) isOverdue(t *Transaction, now time.Time) bool {
 	switch {
+	case m.ofDeletedTenant(t.ID):
+		return true
 	case t.TimeoutMs == noTimeout:
 		return false
 	case t.StartMs+int64(t.TimeoutMs) < now.UnixMilli():
@@ -146,11 +149,30 @@ func (m *Machine) expire(now time.Time, out *Effects) {
 	oldest := now.Add(-expiration).UnixMilli()
 	before := len(out.Records())
 	for id, s := range m.ids {
-		if m.isUnused(s) && s.newest.UpdatedMs <= oldest && !spared(id) {
+		if m.isUnused(s) && s.newest.UpdatedMs <= oldest && !spared(id) && !m.ofDeletedTenant(id) {
 			out.Append(&Record{id: id})
 		}
 	}
 	if n := len(out.Records()) - before; n > 0 {
 		m.config.Logger.Info("deleting expired transactional ids", "ids", n)
+	}
+}
+
+func (m *Machine) ofDeletedTenant(id string) bool {
+	return m.config.OfDeletedTenant != nil && m.config.OfDeletedTenant(id)
+}
+
+// removeDeletedTenants deletes the ids of deleted tenants. One with an open transaction is overdue, and goes once that is aborted.
+func (m *Machine) removeDeletedTenants(out *Effects) {
+	deleted := 0
+	for id, s := range m.ids {
+		if m.ofDeletedTenant(id) && m.isUnused(s) {
+			out.Split()
+			out.Append(&Record{id: id})
+			deleted++
+		}
+	}
+	if deleted > 0 {
+		m.config.Logger.Info("deleting the transactional ids of deleted tenants", "ids", deleted)
 	}
 }

@@ -62,6 +62,9 @@ func (u Usage) IsNearLimit() bool {
 	return u.Limit > 0 && !u.Unit.IsRate() && float64(u.Used) >= NearLimit*float64(u.Limit)
 }
 
+// BillDays is how many days the bill keeps. It counts days with entries, so that a wrong clock cannot erase the bill.
+const BillDays = 100
+
 // BillLine is what one tenant used on one day. The metadata log stores it in this JSON.
 type BillLine struct {
 	Day    string `json:"day"`

@@ -18,11 +18,7 @@ import (
 
 // A day of the bill is a metadata.ResourceBill. It maps each tenant's prefix to a report.BillLine in JSON, and cursorKey plus a process's
 // incarnation to the sequence of its last batch.
-const (
-	cursorKey = "batch."
-	// retainedDays counts days with entries rather than calendar days, so that a wrong clock cannot erase the bill.
-	retainedDays = 100
-)
+const cursorKey = "batch."
 
 func dayOf(t time.Time) string { return t.UTC().Format(time.DateOnly) }
 
@@ -114,7 +110,7 @@ func BillStorage(image metadata.Reader, now time.Time, sustained map[string]tena
 
 // expire removes the oldest day if there are too many.
 func expire(image metadata.Reader) (records []metarecord.Record) {
-	if days := image.ConfigResources(metadata.ResourceBill); len(days) > retainedDays {
+	if days := image.ConfigResources(metadata.ResourceBill); len(days) > report.BillDays {
 		for key := range image.Config(metadata.ResourceBill, days[0]) {
 			records = append(records, billRecord(days[0], key, nil))
 		}

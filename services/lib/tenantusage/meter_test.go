@@ -208,7 +208,7 @@ func TestTrafficIsBilledExactlyOnce(t *testing.T) {
 func TestOldDaysExpire(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		var want []report.BillLine
-		for range retainedDays + 5 {
+		for range report.BillDays + 5 {
 			for range 2 {
 				w.write(BillStorage(w.image.Load(), time.Now(), map[string]tenant.Amounts{acme: {tenant.LocalBytes: 1}}))
 			}
