@@ -15,8 +15,9 @@ func (g *Gateway) newConsole() (*console.Console, error) {
 	return console.New(g.settings.node, console.Deps{
 		Listeners: g.listeners.Locals(), ClusterID: func() string { return g.deps.Image().ClusterID() },
 		Version: g.config.Version, Logger: g.deps.Logger, Now: g.deps.Now, Registry: g.registry.Transport, Container: g.config.Container,
-		Audit:    audit.New(g.settings.node, g.deps.Logger),
-		TenantOf: func(p tenant.Prefix) *tenant.Tenant { return g.deps.Image().Tenants().Get(p) },
+		TenantMetrics: g.scrapes.Serve,
+		Audit:         audit.New(g.settings.node, g.deps.Logger),
+		TenantOf:      func(p tenant.Prefix) *tenant.Tenant { return g.deps.Image().Tenants().Get(p) },
 		GatherSignOuts: func(ctx context.Context) []console.SignOut {
 			return reportrpc.Gather(ctx, g.reports, mtls.Gateway, console.SignOuts, report.Query{}).Rows
 		},

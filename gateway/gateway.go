@@ -129,6 +129,7 @@ type Gateway struct {
 	server    *server.Server
 	console   *console.Console
 	registry  *registry.Registry
+	scrapes   *reports.Scrapes
 	member    Member
 	// started is set once Start has opened all ports and set member.
 	started atomic.Bool
@@ -189,6 +190,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		Messages: new(wire.Pool), Now: deps.Now, Logger: deps.Logger, Audit: audit.New(s.node, deps.Logger), Turns: g.turns,
 	}
 	g.quotas = throttle.New(config.NodeID, s.node, throttle.Deps{Image: deps.Image, Allocator: deps.Allocator, Usage: deps.Usage, Now: deps.Now, Logger: deps.Logger})
+	g.scrapes = reports.NewScrapes(g.reports, g.quotas, g.acls, shared.Audit)
 	if g.registry, err = g.newRegistry(shared); err != nil {
 		return nil, err
 	}

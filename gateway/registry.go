@@ -12,6 +12,7 @@ func (g *Gateway) newRegistry(shared inbound.Gateway) (*registry.Registry, error
 	return registry.New(registry.Deps{
 		Gateway: shared, Listeners: g.listeners.Locals(), Controller: g.deps.Controller, Coordinator: g.deps.Coordinator,
 		Authorizer: g.acls, Quotas: g.quotas, Usage: g.deps.Usage, Version: g.config.Version, Container: g.config.Container,
+		TenantMetrics: g.scrapes.Serve,
 	})
 }
 

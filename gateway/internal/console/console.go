@@ -50,6 +50,8 @@ type Deps struct {
 	Now       func() time.Time
 	// Container means that the process runs in a container, whose loopback address nobody else can reach.
 	Container bool
+	// TenantMetrics serves /metrics at the addresses of listeners for tenants.
+	TenantMetrics func(*listener.Local, listener.Origin, http.ResponseWriter, *http.Request)
 	// Registry sends requests to the built-in schema registry as a user. It returns nil if that is off.
 	Registry func(kafka *listener.Local, origin listener.Origin, user string, groups principal.Groups) http.RoundTripper
 	// TenantOf returns the tenant who has a prefix, or nil.

@@ -63,7 +63,7 @@ func (c *Console) serve(at *site, rt route) http.HandlerFunc {
 		ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 		defer cancel()
 		r := &request{Request: req.WithContext(ctx), w: w, console: c, site: at, now: c.deps.Now()}
-		r.origin = listener.Origin{Address: clientAddress(req, c.proxies), ServerName: listener.HostOf(req.Host)}
+		r.origin = c.originOf(req)
 		p, err := r.run(rt)
 		if err != nil {
 			p = errorPage(err)
@@ -158,6 +158,10 @@ func (r *request) newClient(options ...kgo.Opt) (*kgo.Client, error) {
 		}),
 		kgo.ClientID(clientID), kgo.DisableClientMetrics(), kgo.RetryTimeout(retryTimeout), kgo.MaxDecompressBatchBytes(maxBatchBytes),
 	)...)
+}
+
+func (c *Console) originOf(req *http.Request) listener.Origin {
+	return listener.Origin{Address: clientAddress(req, c.proxies), ServerName: listener.HostOf(req.Host)}
 }
 
 // clientAddress follows X-Forwarded-For backwards for as long as the hops are trusted.

@@ -99,6 +99,9 @@ func notFound(*request) (*page, error) {
 func (c *Console) handler(at *site) http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /static/", serveStatic)
+	if at.kafka.ForTenants() {
+		mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) { c.deps.TenantMetrics(at.kafka, c.originOf(r), w, r) })
+	}
 	for _, rt := range routes() {
 		for method := range strings.FieldsSeq(rt.methods) {
 			mux.Handle(method+" "+rt.path, c.serve(at, rt))

@@ -88,6 +88,10 @@ func (r *Registry) handler(at *site) http.HandlerFunc {
 			send(r.turnAway(u, req, rules.Forbidden.Errorf("Pages of other sites may not use this registry.")))
 			return
 		}
+		if req.Method == http.MethodGet && req.URL.Path == "/metrics" && at.kafka.ForTenants() {
+			r.deps.TenantMetrics(at.kafka, u.origin, w, req)
+			return
+		}
 		ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 		defer cancel()
 		req = req.WithContext(ctx)

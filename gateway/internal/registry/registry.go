@@ -54,6 +54,8 @@ type Deps struct {
 	Version    string
 	// Container means that the process runs in a container, whose loopback address nobody else can reach.
 	Container bool
+	// TenantMetrics serves /metrics at the addresses of listeners for tenants.
+	TenantMetrics func(*listener.Local, listener.Origin, http.ResponseWriter, *http.Request)
 }
 
 // Registry is a gateway's schema registry. Without schema.registry.listeners it only validates records.
@@ -61,9 +63,9 @@ type Registry struct {
 	deps   Deps
 	sites  []*site
 	codecs *recordbatch.Codecs
-	logins logins
+	logins *listener.HTTPLogins
 	// Parsing cannot be interrupted, so tenants take turns at it.
-	requestSlots, loginSlots, parseSlots *ratelimit.Slots
+	requestSlots, parseSlots *ratelimit.Slots
 
 	// ctx ends with Stop.
 	ctx     context.Context
@@ -84,7 +86,7 @@ func New(deps Deps) (r *Registry, err error) {
 	parsers := max(2, runtime.GOMAXPROCS(0)/2)
 	r = &Registry{
 		deps: deps, codecs: recordbatch.NewCodecs(), logs: map[tenant.Prefix]*log{},
-		requestSlots: ratelimit.NewSlots(maxRequests, maxRequestsPerOwner), loginSlots: ratelimit.NewSlots(8, 2),
+		requestSlots: ratelimit.NewSlots(maxRequests, maxRequestsPerOwner), logins: listener.NewHTTPLogins(),
 		parseSlots: ratelimit.NewSlots(parsers, parsers/2), http: listener.FrontEnd{Name: "schema registry"},
 	}
 	r.ctx, r.cancel = context.WithCancel(context.Background())

@@ -1,7 +1,9 @@
 package throttle
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -47,4 +49,32 @@ func (a *Account) bill(r Resource, amount int64) {
 // AwaitColdRead is AwaitFetch for the remote tier.
 func (a *Account) AwaitColdRead(ctx context.Context, maxWait time.Duration) int32 {
 	return a.awaitRead(ctx, coldReads, maxWait)
+}
+
+// maxTenantWaits bounds the Waits of one tenant, whose clients choose their ids.
+const maxTenantWaits = 100
+
+// Wait is how long a tenant's clients have waited for one limit at this gateway. The names are the tenant's own.
+type Wait struct {
+	Quota    string  `json:"quota"`
+	User     string  `json:"user,omitempty"`
+	ClientID string  `json:"client_id,omitempty"`
+	Limit    float64 `json:"limit"`
+	Seconds  float64 `json:"seconds"`
+}
+
+// Waits returns each tenant's longest waits.
+func (m *Manager) Waits() map[tenant.Prefix][]Wait {
+	all := map[tenant.Prefix][]Wait{}
+	for key, s := range m.statuses("", func(k Key) bool { return k.Prefix != "" }) {
+		group := seenBy(key.Prefix, key.Group, false)
+		all[key.Prefix] = append(all[key.Prefix], Wait{s.Quota, group.User.Name, group.ClientID.Name, s.Limit, s.ThrottledSeconds})
+	}
+	for p, waits := range all {
+		slices.SortFunc(waits, func(a, b Wait) int {
+			return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(a.User, b.User), cmp.Compare(a.ClientID, b.ClientID))
+		})
+		all[p] = waits[:min(len(waits), maxTenantWaits)]
+	}
+	return all
 }

@@ -44,6 +44,8 @@ type Tally struct {
 	own, reported, wanted, others tenant.Amounts
 	// windowCut is the traffic that has gone into batches since the rates were last measured, less what was in none at that time.
 	windowCut [len(rates)]int64
+	// allCut is the traffic that has gone into batches since the process started.
+	allCut [len(rates)]int64
 	// crossZone is in no batch yet.
 	crossZone report.ZoneBytes
 	// remoteRoomAt is when the remote tier was last seen below its limit.

@@ -22,6 +22,7 @@ func (t *Tally) cutTraffic() *controllerv1.TenantTraffic {
 	for i, counter := range t.traffic() {
 		cut[i] = counter.Swap(0)
 		t.windowCut[i] += cut[i]
+		t.allCut[i] += cut[i]
 	}
 	crossZone := t.crossZone.ByPurpose()
 	if t.crossZone = (report.ZoneBytes{}); cut == [len(rates)]int64{} && crossZone == nil {
@@ -53,4 +54,26 @@ func (t *Tally) measureRates(window time.Duration) {
 		t.own[rates[i]] = int64(float64(t.windowCut[i]+uncut)/window.Seconds() + 0.5)
 		t.windowCut[i] = -uncut
 	}
+}
+
+// Traffic is what a tenant has been billed for.
+type Traffic struct {
+	BytesIn       int64 `json:"bytes_in"`
+	BytesOut      int64 `json:"bytes_out"`
+	ColdReadBytes int64 `json:"cold_read_bytes"`
+	Requests      int64 `json:"requests"`
+}
+
+// Total returns the traffic since the process started.
+func (t *Tally) Total() Traffic {
+	if t == nil {
+		return Traffic{}
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	all := t.allCut
+	for i, counter := range t.traffic() {
+		all[i] += counter.Load()
+	}
+	return Traffic{all[0], all[1], all[2], all[3]}
 }

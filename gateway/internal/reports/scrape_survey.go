@@ -1,0 +1,89 @@
+package reports
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"chancery.example/chancery.git/gateway/internal/throttle"
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/mtls"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/services/lib/tenantusage"
+)
+
+// surveyAge is how long all tenants' scrapes share one survey. With reportrpc.Timeout it is below 15 s, so that a scraper with that
+// interval sees no counter go back, whichever gateway answers.
+const surveyAge = 10 * time.Second
+
+// tenantTraffic is a report among gateways, with a row for each tenant.
+const tenantTraffic report.Kind[gatewayTraffic] = "tenant-traffic"
+
+type gatewayTraffic struct {
+	Gateway int32         `json:"gateway"`
+	Tenant  tenant.Prefix `json:"tenant"`
+	tenantusage.Traffic
+	Waits []throttle.Wait `json:"waits,omitempty"`
+}
+
+func ownTraffic(from *reportrpc.Gatherer, quotas *throttle.Manager) (out report.Result[gatewayTraffic]) {
+	waits := quotas.Waits()
+	for _, t := range from.Image().Tenants().All() {
+		out.Rows = append(out.Rows, gatewayTraffic{from.GatewayID, t.Prefix, from.Usage.Of(t.Prefix).Total(), waits[t.Prefix]})
+	}
+	return out
+}
+
+// survey is what the cluster's services have said about all tenants, under stored names; immutable.
+type survey struct {
+	traffic  map[tenant.Prefix][]gatewayTraffic
+	groups   map[tenant.Prefix][]report.GroupLag
+	topics   map[string]report.Rates
+	complete bool
+}
+
+func takeSurvey(ctx context.Context, from *reportrpc.Gatherer) *survey {
+	var traffic report.Result[gatewayTraffic]
+	var groups report.Result[report.GroupLag]
+	var loads report.Result[report.PartitionLoad]
+	var remote []report.PartitionLoad
+	var asking sync.WaitGroup
+	asking.Go(func() { traffic = reportrpc.Gather(ctx, from, mtls.Gateway, tenantTraffic, report.Query{}) })
+	asking.Go(func() { groups, _ = lag(ctx, request{from: from}) }) // It refuses nobody.
+	asking.Go(func() { loads, remote = gatherTraffic(ctx, request{from: from}, report.HotPartitions) })
+	asking.Wait()
+
+	s := &survey{
+		traffic:  lists.Group(traffic.Rows, func(t gatewayTraffic) tenant.Prefix { return t.Tenant }),
+		groups:   lists.Group(groups.Rows, func(g report.GroupLag) tenant.Prefix { return tenant.PrefixOf(g.Group) }),
+		topics:   map[string]report.Rates{},
+		complete: len(traffic.Missing)+len(groups.Missing)+len(loads.Missing) == 0,
+	}
+	for _, p := range append(loads.Rows, remote...) {
+		sum := s.topics[p.Topic]
+		sum.Add(p.Rates)
+		s.topics[p.Topic] = sum
+	}
+	return s
+}
+
+// surveys keeps the last survey, so that the cost to other services does not grow with the number of scrapes.
+type surveys struct {
+	take func(context.Context) *survey
+
+	mu    sync.Mutex
+	last  *survey
+	began time.Time
+}
+
+func (s *surveys) recent(ctx context.Context) *survey {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if time.Since(s.began) >= surveyAge {
+		s.began = time.Now()
+		s.last = s.take(context.WithoutCancel(ctx)) // Others use it too, and it has a timeout of its own.
+	}
+	return s.last
+}
