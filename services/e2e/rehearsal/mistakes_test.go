@@ -18,6 +18,7 @@ func mistakes() []event {
 	return []event{
 		{name: "example", title: "processes join with the packaged example files", run: (*rehearsal).joinFromExamples},
 		{name: "clock", title: "a tiering instance joins with a clock that is a month ahead", run: (*rehearsal).joinWithWrongClock},
+		{name: "suspend", title: "a tenant that has not paid is suspended and resumed, with exact results", run: (*rehearsal).suspendTenant},
 	}
 }
 
