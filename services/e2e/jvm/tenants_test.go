@@ -26,10 +26,13 @@ func TestManualManagesTenants(t *testing.T) {
 	create, _, _ := strings.Cut(testkit.ManualCommands(t, page, "Create a tenant")[0], " > ")
 	limits := strings.TrimPrefix(create, "chancery tenants create acme --user admin")
 	pki.Write(t, settings, testkit.Onboard(t, l.Open, "acme", strings.Fields(limits)...))
-	for _, heading := range []string{"Use it", "Give applications their own users", "Change a tenant", "If you are locked out"} {
+	for _, heading := range []string{"Use it", "Give applications their own users", "Change a tenant", "Rotate or revoke credentials", "Suspend a tenant"} {
 		for _, line := range testkit.ManualCommands(t, page, heading) {
 			run(line)
 		}
+	}
+	for _, line := range testkit.ManualCommands(t, "docs/runbooks/locked-out.md", "Get back in") {
+		run(line)
 	}
 	run("chancery tenants list").says(`^acme .* 1 +3$`)
 	list := "kafka-topics.sh --list --command-config acme.properties --bootstrap-server " + l.SASL
@@ -39,5 +42,7 @@ func TestManualManagesTenants(t *testing.T) {
 	pki.Write(t, password, []byte(`very "ödd" \ secret`))
 	pki.Write(t, settings, testkit.Onboard(t, l.Open, "acme", "--update", "--password-file", password))
 	run(list).says(`^orders$`)
-	run(testkit.ManualCommands(t, page, "Delete a tenant")[0])
+	for _, line := range testkit.ManualCommands(t, page, "Delete a tenant") {
+		run(line)
+	}
 }
