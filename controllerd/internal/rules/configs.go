@@ -2,6 +2,7 @@ package rules
 
 import (
 	"maps"
+	"slices"
 	"strconv"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -80,7 +81,7 @@ func (m *Manager) alterResources(req *kmsg.IncrementalAlterConfigsRequest, repla
 	if req.ValidateOnly {
 		d.Records = nil
 	}
-	d.Records = append(d.Records, m.clearELR(d.Records)...)
+	d.Records = slices.Concat(d.Records, m.clearELR(d.Records), m.refitDefaults(d.Records))
 	return d
 }
 

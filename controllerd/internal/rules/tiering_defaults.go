@@ -27,6 +27,15 @@ type markedConfigs struct {
 
 func (c markedConfigs) tiered() bool { return c.TopicValue(remoteStorageEnable).Bool }
 
+// asked returns a copy of the marks that still apply.
+func (c markedConfigs) asked() configdef.DefaultMarks {
+	asked := configdef.DefaultMarks{}
+	for name := range c.TopicDefaults {
+		asked[name] = c.marks[name]
+	}
+	return asked
+}
+
 func (m *Manager) configsOf(r metadata.ConfigResource) markedConfigs {
 	return markedConfigs{metadata.Layers(m.image, m.node(), r.Type, r.Name), metadata.DefaultMarks(m.image, r.Type, r.Name)}
 }
@@ -90,10 +99,7 @@ func (m *Manager) withOwnConfigs(r metadata.ConfigResource, before markedConfigs
 	if len(before.TopicDefaults) == 0 && (!enable && localRetention == nil || m.image.Mirrors().Topic(t.ID).IsMirror()) {
 		return after
 	}
-	asked := configdef.DefaultMarks{}
-	for name := range before.TopicDefaults {
-		asked[name] = before.marks[name]
-	}
+	asked := before.asked()
 	after.TopicDefaults = before.TopicDefaults
 	for name, value := range localRetention {
 		if _, wasOwn := before.Resource[name]; after.tiered() && (wasOwn || !before.tiered()) {
@@ -102,6 +108,38 @@ func (m *Manager) withOwnConfigs(r metadata.ConfigResource, before markedConfigs
 	}
 	after.Layers, after.marks = m.node().FitDefaults(own, asked)
 	return after
+}
+
+// refitDefaults returns the records that fit the topics' defaults to the cluster's limits, where records change those. It leaves out the
+// topics that the same records change, because the image no longer describes them.
+func (m *Manager) refitDefaults(records []metarecord.Record) (refitted []metarecord.Record) {
+	cluster := maps.Collect(maps.All(m.image.Config(metadata.ResourceBroker, "")))
+	altered, limitsChange := map[string]bool{}, false
+	for _, r := range records {
+		switch c, ok := r.(*metarecord.ConfigRecord); {
+		case !ok:
+		case c.ResourceType == int8(metadata.ResourceTopic):
+			altered[c.ResourceName] = true
+		case c.ResourceType == int8(metadata.ResourceBroker) && c.ResourceName == "":
+			limitsChange = limitsChange || configdef.Matches("log.retention.* log.local.retention.* log.remote.copy.lag.*", c.Name)
+			delete(cluster, c.Name)
+			if c.Value != nil {
+				cluster[c.Name] = *c.Value
+			}
+		}
+	}
+	if !limitsChange {
+		return nil
+	}
+	node := m.node().WithDynamic(cluster, nil)
+	for t := range m.image.Topics() {
+		before := m.configsOf(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.Name})
+		if len(before.TopicDefaults) > 0 && !altered[t.Name] {
+			layers, marks := node.FitDefaults(before.Resource, before.asked())
+			refitted = append(refitted, defaultRecords(t.Name, t.ID, before, markedConfigs{layers, marks})...)
+		}
+	}
+	return refitted
 }
 
 // defaultRecords returns the records that change a topic's defaults and marks. They follow those of its own configs.

@@ -141,3 +141,14 @@ func TestTieringByDefaultNeedsTieredStorage(t *testing.T) {
 		}
 	}
 }
+
+func TestTheShorterRetentionAppliesAfterAChangeOfTheClusters(t *testing.T) {
+	w := newTieringWorld(t)
+	w.mustCreate(newTopic("a", 1, 1, "retention.ms", "500"))
+	for _, step := range []struct{ cluster, want string }{{"400", "400 true"}, {"900", "-2 true"}} {
+		code := w.alter(incremental(kmsg.ConfigResourceTypeBroker, "", alteration("log.local.retention.ms", kmsg.IncrementalAlterConfigOpSet, step.cluster)))
+		if got := w.tieringOf("a"); code != errcode.None || got != step.want {
+			t.Errorf("%+v: got %s and %s", step, code.Name(), got)
+		}
+	}
+}
