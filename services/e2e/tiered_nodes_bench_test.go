@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"flag"
 	"fmt"
+	"net/http"
 	"os"
 	"path/filepath"
 	"testing"
@@ -92,7 +93,15 @@ func changeNodes(b *testing.B, unitBytes, times int64) map[string]nodeChange {
 	testkit.Must(b, os.RemoveAll(filepath.Join(c.Dir(), "storage-3", "data")))
 	began := time.Now()
 	c.Start("storage-3")
-	c.placement("history")
+	inSync := "http://" + c.Process("storage-3").Addresses["admin"] + "/readyz/replicas"
+	wait.For(b, "the new disk's replicas to be in sync", func() bool {
+		resp, err := http.DefaultClient.Get(inSync)
+		if err != nil {
+			return false
+		}
+		defer resp.Body.Close()
+		return resp.StatusCode == http.StatusOK
+	})
 	changes["replace"] = nodeChange{time.Since(began), received(3), rest}
 
 	began = time.Now()
