@@ -13,6 +13,8 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const aclHeader = "PRINCIPAL PERMISSION OPERATION RESOURCE NAME PATTERN HOST"
@@ -101,19 +103,23 @@ func (a *aclFlags) rules() ([]kafkaadmin.ACL, error) {
 	return cross(rules, operations, setOperation), nil
 }
 
-// filters are the rules as filters. A tenant's resource is sought with and without its prefix, because other tools store either.
-func (a *aclFlags) filters(s *session) ([]kafkaadmin.ACL, error) {
+// filters are the rules as filters. A tenant's resource is sought with and without its prefix, because releases before 0.9 stored either.
+func (a *aclFlags) filters() ([]kafkaadmin.ACL, error) {
 	given, err := a.rules()
-	if slices.ContainsFunc(given, func(r kafkaadmin.ACL) bool { return r.Principal == "" && r.ResourceTenant() != "" }) {
-		s.note("%s", tenantACLsHelp)
-	}
 	spellings := lists.Flat(given, func(r kafkaadmin.ACL) []kafkaadmin.ACL { return []kafkaadmin.ACL{r, r.WithinTenant()} })
 	return slices.Compact(spellings), err
 }
 
 func setOperation(r *kafkaadmin.ACL, op kmsg.ACLOperation) { r.Operation = op }
 
-const tenantACLsHelp = "The operator finds the rules of a tenant's users only with --principal."
+const tenantACLsHelp = "The operator reaches the rules of a tenant's users only with --principal, or with 'acls list --tenant'."
+
+// noteTenantACLs says so if the filters leave out rules that tenants have.
+func (a *aclFlags) noteTenantACLs(ctx context.Context, s *session) {
+	if len(a.principals) == 0 && s.admin.HasTenantACLs(ctx) {
+		s.say("This leaves out tenants. %s", tenantACLsHelp)
+	}
+}
 
 const aclFilterHelp = "A flag that is left out matches everything. --pattern match finds all rules that apply to a name, prefixes and '*' included.\n" +
 	tenantACLsHelp
@@ -121,15 +127,27 @@ const aclFilterHelp = "A flag that is left out matches everything. --pattern mat
 func aclsList(f *pflag.FlagSet) command {
 	var flags aclFlags
 	flags.add(f, "literal", "prefixed", "match")
+	owner := f.String("tenant", "", "the rules of the tenant `NAME`, or with '*' of all tenants, in place of the operator's")
 	return command{
 		use: "list", short: "List access rules", long: aclFilterHelp,
-		examples: []string{"acls list --principal alice", "acls list --topic orders --pattern match"},
+		examples: []string{"acls list --principal alice", "acls list --topic orders --pattern match", "acls list --tenant acme"},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			filters, err := flags.filters(s)
+			filters, err := flags.filters()
 			if err != nil {
 				return err
 			}
-			acls, err := s.admin.ACLs(ctx, filters...)
+			var acls []kafkaadmin.ACL
+			switch *owner {
+			case "":
+				acls, err = s.admin.ACLs(ctx, filters...)
+			case "*":
+				acls, err = s.admin.TenantACLs(ctx, "", filters...)
+			default:
+				acls, err = s.admin.TenantACLs(ctx, *owner, filters...)
+			}
+			if err == nil && *owner == "" {
+				defer flags.noteTenantACLs(ctx, s)
+			}
 			sortByShownName(s, acls, kafkaadmin.ACL.SortKey)
 			return list(s, "ACLs", acls, err, aclHeader, aclRow)
 		},
@@ -157,6 +175,9 @@ func aclsAdd(f *pflag.FlagSet) command {
 			var rules []kafkaadmin.ACL
 			for _, r := range given {
 				r.Host, r.Permission = cmp.Or(r.Host, "*"), cmp.Or(r.Permission, kmsg.ACLPermissionTypeAllow)
+				if err := tenantname.CheckACL(r.Binding()); err != nil {
+					return errors.New(errcode.Text(err))
+				}
 				operations := kafkaadmin.RoleOperations(r.ResourceType, *producer, *consumer)
 				switch {
 				case r.ResourceName == "":
@@ -183,7 +204,7 @@ func aclsDelete(f *pflag.FlagSet) command {
 		examples: []string{"acls delete --principal alice", "acls delete --principal alice --topic orders --execute"},
 		previews: true,
 		run: func(ctx context.Context, s *session, _ []string) error {
-			filters, err := flags.filters(s)
+			filters, err := flags.filters()
 			if err != nil {
 				return err
 			}
@@ -198,6 +219,7 @@ func aclsDelete(f *pflag.FlagSet) command {
 				return err
 			}
 			sortByShownName(s, acls, kafkaadmin.ACL.SortKey)
+			defer flags.noteTenantACLs(ctx, s)
 			err = s.print(change[kafkaadmin.ACL]{s.execute, acls}, tableOf(acls, aclHeader, aclRow))
 			if s.execute || len(acls) == 0 {
 				s.note("Deleted %s.", count(len(acls), "rule"))

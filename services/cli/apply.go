@@ -85,11 +85,6 @@ func (a *applyFlags) run(ctx context.Context, s *session, _ []string) error {
 		return err
 	}
 	changes, spared, err := target.Plan(ctx, m, a.Options)
-	for _, c := range changes {
-		if c.Source != "" && s.tenantNames.Stored(c.Name) != c.Name {
-			s.say("warning: %s: this %s is outside all tenants, because files have stored names", c.Source, c.Kind)
-		}
-	}
 	if err == nil {
 		err = a.heed(s, target.Guard(ctx, m, changes), spared)
 	}
@@ -349,6 +344,9 @@ func exportCommand(f *pflag.FlagSet) command {
 			}
 			if len(text) == 0 {
 				s.say("Nothing matches.")
+			}
+			if target.LeavesOutTenants(ctx, kinds) {
+				s.say("This leaves out the topics, schemas, groups, users, quotas and ACLs of tenants. Export those with each tenant's credentials.")
 			}
 			_, err = s.cmd.OutOrStdout().Write(text)
 			return err

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // decoderFlags choose how keys and values are shown.
@@ -116,7 +117,11 @@ func (e *schemaFlags) load(ctx context.Context, s *session, topic string) error 
 		if registry == nil {
 			return usagef("--%s-schema needs --schema-registry URL, the property schema.registry.url, or a cluster that serves a registry", c.part)
 		}
-		if e.encoders[c.part], err = registry.Encoder(ctx, topic, c.part, s.stored(c.schema), c.message); err != nil {
+		subject, err := s.stored(ctx, tenantname.Other, c.schema)
+		if err == nil {
+			e.encoders[c.part], err = registry.Encoder(ctx, topic, c.part, subject, c.message)
+		}
+		if err != nil {
 			return err
 		}
 	}

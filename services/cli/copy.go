@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/replay"
 	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const copyHelp = `It reads all records first, and writes nothing if one would be refused or deleted at once. Records keep their partitions if both
@@ -100,7 +101,11 @@ func (c *copyFlags) otherCluster(s *session) bool {
 }
 
 func (c *copyFlags) parse(ctx context.Context, s *session, args []string) (err error) {
-	selections, err := parseSelections(mapped(args[:1], s.stored))
+	source, err := s.stored(ctx, tenantname.Topic, args[0])
+	if err != nil {
+		return err
+	}
+	selections, err := parseSelections([]string{source})
 	if err = cmp.Or(err, s.exclusive("repartition", "keep-partitions"),
 		s.exclusive("dead-letters", "to-context", "to-bootstrap-server", "to-command-config", "create", "repartition")); err != nil {
 		return err
@@ -166,7 +171,11 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 		}
 		defer target.client.Close()
 	}
-	c.request.Topic = target.stored(c.request.Topic)
+	topic, err := target.stored(ctx, tenantname.Topic, c.request.Topic)
+	if err != nil {
+		return err
+	}
+	c.request.Topic = topic
 	if s.execute {
 		if err := target.confirm(ctx); err != nil {
 			return err

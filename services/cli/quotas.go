@@ -13,7 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func entityFlags(f *pflag.FlagSet) kafkaadmin.QuotaEntity {
@@ -56,12 +58,22 @@ func parseQuota(arg string) (string, float64, error) {
 
 const noEntity = "expected --user, --client-id, --ip or one of their --default flags"
 
+// quotasOf finds the quotas of an entity as it is written, or else in the form in which 'quotas set' stores it.
+func (s *session) quotasOf(ctx context.Context, entity kafkaadmin.QuotaEntity) ([]kafkaadmin.Quota, error) {
+	quotas, err := s.admin.Quotas(ctx, entity)
+	complete, _ := tenantname.CompleteEntity(entity) // It is then unchanged.
+	if err != nil || len(quotas) > 0 || kafkaadmin.QuotaEntity(complete).String() == entity.String() {
+		return quotas, err
+	}
+	return s.admin.Quotas(ctx, complete)
+}
+
 func quotasList(f *pflag.FlagSet) command {
 	entity := entityFlags(f)
 	return command{
 		use: "list", short: "List the quotas that are set", examples: []string{"quotas list", "quotas list --user alice"},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			quotas, err := s.admin.Quotas(ctx, entity)
+			quotas, err := s.quotasOf(ctx, entity)
 			sortByShownName(s, quotas, func(q kafkaadmin.Quota) string { return q.Entity.String() })
 			return list(s, "quotas", quotas, err, "ENTITY QUOTA VALUE | EXACT", func(q kafkaadmin.Quota) row {
 				exact := strconv.FormatFloat(q.Value, 'f', -1, 64)
@@ -101,7 +113,11 @@ func quotasSet(f *pflag.FlagSet) command {
 			if name, ok := strings.CutPrefix(cell(entity["user"]), "User:"); ok {
 				s.say(`warning: this quota does not apply to %q: unlike ACLs, quotas name a user without "User:"`, name)
 			}
-			if err := s.alterQuotas(ctx, entity, values, "set"); err != nil {
+			complete, err := tenantname.CompleteEntity(entity) // A cluster before release 0.9 does not do that itself.
+			if err != nil {
+				return errors.New(errcode.Text(err))
+			}
+			if err := s.alterQuotas(ctx, complete, values, "set"); err != nil {
 				return err
 			}
 			// The quotas are set, so it is no failure that Apache Kafka and older releases lack the report.
@@ -154,13 +170,14 @@ func quotasDelete(f *pflag.FlagSet) command {
 				return usagef(noEntity)
 			}
 			values := map[string]*float64{}
-			quotas, err := s.admin.Quotas(ctx, entity)
+			quotas, err := s.quotasOf(ctx, entity)
 			if err != nil {
 				return err
 			}
 			for _, q := range quotas {
 				if len(q.Entity) == len(entity) && (len(keys) == 0 || slices.Contains(keys, q.Key)) {
 					values[q.Key] = nil
+					entity = q.Entity
 				}
 			}
 			if len(values) < max(1, len(keys)) {

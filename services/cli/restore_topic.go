@@ -50,7 +50,7 @@ func topicsRestore(f *pflag.FlagSet) command {
 			if s.cmd.Flags().Changed("as") && *as == "" {
 				return usagef("--as is empty")
 			}
-			out := restoredTopic{Executed: s.execute, Topic: cmp.Or(s.stored(*as), args[0])}
+			out := restoredTopic{Executed: s.execute, Topic: cmp.Or(*as, args[0])}
 			err := s.beginRestore(ctx, &out, mirror.Restore{Topic: args[0], Partial: *partial}, at, overrides, *force)
 			if err == nil && s.execute && !*noWait {
 				out.Notes, err = s.followRestore(ctx, out.Topic)

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/schema"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const registryFlagHelp = "the `URL` of a schema registry (default: the property schema.registry.url, or the cluster's own)"
@@ -86,11 +87,14 @@ func (s *session) enterTenant(cluster *browse.Registry, usage string, args []str
 }
 
 // referredSubject lets the references of a tenant's subject be written as that is, with the tenant.
-func (s *session) referredSubject(r *browse.Registry, written string) (string, error) {
+func (s *session) referredSubject(ctx context.Context, r *browse.Registry, written string) (string, error) {
 	if r.Owner() == "" {
 		return written, nil
 	}
-	stored := s.stored(written)
+	stored, err := s.stored(ctx, tenantname.Other, written)
+	if err != nil {
+		return "", err
+	}
 	switch tenant.PrefixOf(stored) {
 	case "":
 		return stored, nil
@@ -161,7 +165,7 @@ func (d *draftFlags) check(ctx context.Context, s *session, r *browse.Registry, 
 	}
 	for _, name := range slices.Sorted(maps.Keys(d.references)) {
 		written, number := browse.SplitVersion(d.references[name])
-		subject, err := s.referredSubject(r, written)
+		subject, err := s.referredSubject(ctx, r, written)
 		if err != nil {
 			return draft, found, err
 		}

@@ -159,7 +159,7 @@ func (s *session) run(ctx context.Context, spec command, args []string) error {
 	}
 	defer s.client.Close()
 	if err := s.resolveTenants(ctx, args); err != nil {
-		return err
+		return s.explain(err)
 	}
 	if spec.cost != nil {
 		s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) { return spec.cost(ctx, s, args) })

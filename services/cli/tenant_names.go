@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"errors"
 	"regexp"
 	"slices"
 	"strings"
@@ -9,11 +10,17 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // nameFlags are the flags whose values can be a tenant's names.
-var nameFlags = []string{"topic", "group", "transactional-id", "principal", "user", "client-id", "token-owner", "queue", "owner", "renewer"}
+var nameFlags = map[string]tenantname.Kind{
+	"topic": tenantname.Topic, "as": tenantname.Topic, "group": tenantname.Other, "queue": tenantname.Other, "transactional-id": tenantname.Other,
+	"client-id": tenantname.Other, "principal": tenantname.User, "user": tenantname.User, "token-owner": tenantname.User,
+	"owner": tenantname.User, "renewer": tenantname.User,
+}
 
 // nameFlag puts off a value that may be written as @tenant/name, until the cluster can be asked for the tenant's prefix.
 type nameFlag struct {
@@ -32,20 +39,49 @@ func (f *nameFlag) Set(text string) error {
 func (f *nameFlag) String() string { return f.Value.String() + strings.Join(f.later, ",") }
 
 func acceptTenantNames(f *pflag.Flag) {
-	if slices.Contains(nameFlags, f.Name) {
+	if _, isName := nameFlags[f.Name]; isName {
 		f.Value, f.DefValue = &nameFlag{Value: f.Value}, strings.TrimSuffix(f.DefValue, "[]")
 	}
 }
 
-// stored only warns of a mistyped tenant, because a group or user may really have a name such as @scope/app.
-func (s *session) stored(text string) string {
-	if s.tenantNames.Unknown(text) {
-		s.say("warning: %q names a tenant that does not exist, so it is outside all tenants", text)
+// stored resolves the names in an argument. They follow the separators in a,b or User:alice or key=value.
+func (s *session) stored(ctx context.Context, kind tenantname.Kind, text string) (string, error) {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	var out strings.Builder
+	for {
+		end := strings.IndexAny(text+",", ",:= ")
+		name, err := s.storedName(ctx, kind, text[:end])
+		out.WriteString(name)
+		if err != nil || end == len(text) {
+			return out.String(), err
+		}
+		out.WriteByte(text[end])
+		text = text[end+1:]
 	}
-	if s.tenantNames.NamesOwnTenant(text) {
-		s.say("warning: %q is taken as it is written: inside your tenant, names do not begin with the tenant's name", text)
+}
+
+// storedName stops a command that would store a name which cannot be resolved. In other commands such a name matches nothing.
+func (s *session) storedName(ctx context.Context, kind tenantname.Kind, written string) (string, error) {
+	d, err := s.admin.DirectoryFor(ctx, written)
+	if errors.Is(err, kafkaadmin.ErrNoDirectory) && kind == tenantname.Other { // An application's group may be called @scope/app.
+		s.say("warning: %v, so the name is taken as it is written", err)
+		return written, nil
 	}
-	return s.tenantNames.Stored(text)
+	if err != nil {
+		return written, err
+	}
+	name, err := d.Resolver().Resolve(kind, written)
+	switch {
+	case err != nil && slices.Contains([]string{"set", "add", "create"}, s.cmd.Name()):
+		return written, errors.New(errcode.Text(err))
+	case name != written || !d.ForTenants:
+	case d.Inside == "":
+		s.say("warning: %q names a tenant that does not exist, so it is outside all tenants", written)
+	case d.Inside == tenantname.TenantIn(written):
+		s.say("warning: %q is taken as it is written: inside your tenant, names do not begin with the tenant's name", written)
+	}
+	return name, nil
 }
 
 // sortByShownName reorders a list that is sorted by stored names, if it is going to be a table. The other formats have the stored
@@ -59,9 +95,11 @@ func sortByShownName[T any](s *session, items []T, storedName func(T) string) {
 // verbatim matches the arguments of a usage line that are no names, and those of a copy, which may be in two clusters.
 var verbatim = regexp.MustCompile(`^\[?(VALUE|FILE|SOURCE|TARGET)`)
 
-// resolveTenants puts stored names into the arguments and flags. Whoever may not list the tenants reads and writes stored names.
+// resolveTenants puts stored names into the arguments and flags. Whoever may not list the tenants reads stored names.
 func (s *session) resolveTenants(ctx context.Context, args []string) (err error) {
+	resolve := func(_ tenantname.Kind, text string) (string, error) { return text, nil }
 	if s.cmd.HasParent() && s.cmd.Parent().Name() != "tenants" { // Those commands show the prefix itself.
+		resolve = func(kind tenantname.Kind, text string) (string, error) { return s.stored(ctx, kind, text) }
 		s.tenantNames = kafkaadmin.NewTenantNames(func() []report.Tenant {
 			ctx, cancel := s.step(ctx)
 			defer cancel()
@@ -71,18 +109,37 @@ func (s *session) resolveTenants(ctx context.Context, args []string) (err error)
 	}
 	words := strings.Fields(s.cmd.Use)
 	for i, arg := range args {
-		if !verbatim.MatchString(words[min(i+1, len(words)-1)]) {
-			args[i] = s.stored(arg)
+		switch word := words[min(i+1, len(words)-1)]; {
+		case strings.HasPrefix(word, "USER"):
+			args[i], err = resolve(tenantname.User, arg)
+		case !verbatim.MatchString(word):
+			args[i], err = resolve(tenantname.Other, arg)
+		}
+		if err != nil {
+			return err
 		}
 	}
 	s.cmd.Flags().Visit(func(f *pflag.Flag) {
-		if value, ok := f.Value.(*nameFlag); ok {
-			for _, text := range value.later {
-				if invalid := value.Value.Set(s.stored(text)); invalid != nil {
-					err = usagef("--%s %q: %v", f.Name, text, invalid)
-				}
-			}
+		if value, ok := f.Value.(*nameFlag); ok && err == nil {
+			err = value.resolve(f.Name, resolve)
 		}
 	})
 	return err
+}
+
+func (f *nameFlag) resolve(name string, resolve tenantname.Func) error {
+	for _, text := range f.later {
+		stored, err := resolve(nameFlags[name], text)
+		if err != nil {
+			return err
+		}
+		if name == "user" && stored == "*" && text != stored { // Inside a tenant nothing is left to tell it from a user called *.
+			return usagef("--user %q: inside your tenant, write --default-user", text)
+		}
+		if err := f.Value.Set(stored); err != nil {
+			return usagef("--%s %q: %v", name, text, err)
+		}
+	}
+	f.later = nil
+	return nil
 }

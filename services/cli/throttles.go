@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/lib/clientquota"
 )
 
@@ -108,6 +109,20 @@ func (s *session) histories(ctx context.Context, proposal *report.Proposal) ([]r
 	return mapped(answers, func(h report.AdminHistory) report.History { return report.History(h) }), err
 }
 
+// completeProposal gives a proposal the entity that 'quotas set' would store.
+func completeProposal(q *report.Proposal) error {
+	entity := tenantname.Entity{}
+	if q.User != nil || q.DefaultUser {
+		entity[tenantname.UserPart] = q.User
+	}
+	if q.ClientID != nil || q.DefaultClientID {
+		entity[tenantname.ClientIDPart] = q.ClientID
+	}
+	entity, err := tenantname.CompleteEntity(entity)
+	q.User, q.ClientID = entity[tenantname.UserPart], entity[tenantname.ClientIDPart]
+	return err
+}
+
 func quotasDryRun(f *pflag.FlagSet) command {
 	var q report.Proposal
 	clientFlags(f, &q.User, &q.ClientID)
@@ -119,6 +134,9 @@ func quotasDryRun(f *pflag.FlagSet) command {
 		examples: []string{"quotas dry-run --default-client-id producer_byte_rate=10MiB"}, adminPort: true,
 		run: func(ctx context.Context, s *session, args []string) (err error) {
 			if q.Quota, q.Value, err = parseQuota(args[0]); err != nil {
+				return err
+			}
+			if err := completeProposal(&q); err != nil {
 				return err
 			}
 			histories, err := s.histories(ctx, &q)

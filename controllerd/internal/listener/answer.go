@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/naming"
 )
 
 const (
@@ -49,13 +50,33 @@ func (l *Listener) respond(ctx context.Context, c client, frame []byte) ([]byte,
 	if req == nil {
 		return l.unsupportedAPIVersions(h), nil
 	}
-	change := l.audit.Begin(c.sender(h), l.State().Image, audit.Request{Key: h.key, Version: h.version, Body: body})
-	reply, err := l.authorized(ctx, c, h, req, body)
+	names := &naming.Exchange{Body: body}
+	if naming.Concerns(h.key, body) {
+		names, req, err = l.resolveNames(h, body)
+	}
+	if err != nil {
+		return nil, err
+	}
+	change := l.audit.Begin(c.sender(h), l.State().Image, audit.Request{Key: h.key, Version: h.version, Body: names.Body})
+	reply, err := l.authorized(ctx, c, h, req, names)
 	change.End(reply)
+	if err == nil {
+		reply, err = names.Restore(h.key, h.version, reply)
+	}
 	if err != nil {
 		return nil, err
 	}
 	return append(response(h), reply...), nil
+}
+
+// resolveNames returns a request with stored names in place of those such as @acme/shop.
+func (l *Listener) resolveNames(h header, body []byte) (*naming.Exchange, kmsg.Request, error) {
+	names, err := naming.NewScope(l.State().Image, "", false).Resolve(h.key, h.version, body)
+	if err != nil {
+		return nil, nil, err
+	}
+	req, err := api.Decode(h.key, h.version, names.Body)
+	return names, req, err
 }
 
 // execute returns the response body for an authorized request.

@@ -9,13 +9,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/delegation"
 	"chancery.example/chancery.git/services/lib/authorizer"
+	"chancery.example/chancery.git/services/lib/naming"
 )
 
 // errLoading closes the connection, so that the client tries again or elsewhere; it would take a denial as final.
 var errLoading = errors.New("this controller is still loading the ACLs and serves only super users")
 
 // authorized returns the response body for as much of a request as the client is allowed.
-func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.Request, body []byte) ([]byte, error) {
+func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.Request, names *naming.Exchange) ([]byte, error) {
 	if resp := delegation.NotAllowed(req, c.principal); resp != nil && !c.tokenRequests {
 		return resp.AppendTo(nil), nil
 	}
@@ -26,6 +27,10 @@ func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.
 	if v.Response != nil {
 		return v.Response.AppendTo(nil), nil
 	}
+	if names.Refusal != nil {
+		return v.Amend(h.key, h.version, naming.Refuse(req, c.principal, names.Refusal).AppendTo(nil))
+	}
+	body := names.Body
 	if v.Narrowed {
 		body = req.AppendTo(nil)
 	}

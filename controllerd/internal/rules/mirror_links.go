@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/naming"
 )
 
 const (
@@ -36,6 +37,9 @@ func (m *mirrorRules) storeLink(link *mirror.Link) []metarecord.Record {
 func (m *mirrorRules) completeLink(link, old *mirror.Link) error {
 	link.Prefix, link.SourceClusterID, link.StartSetMs = "", "", m.now.UnixMilli()
 	if err := link.Check(); err != nil {
+		return err
+	}
+	if err := naming.CheckLink(m.image.Tenants(), link, old); err != nil {
 		return err
 	}
 	if old != nil {

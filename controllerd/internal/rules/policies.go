@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/naming"
 )
 
 // changePolicy sets or removes rules; see topicpolicy.Request.
@@ -41,6 +42,9 @@ func (m *Manager) policyRecords(r *kmsg.IncrementalAlterConfigsRequestResource) 
 		rule, err := topicpolicy.Decode(text)
 		if err != nil {
 			return nil, errcode.InvalidConfig.Errorf("%v", err)
+		}
+		if err := naming.CheckPolicy(rule.Rule, m.rulesOf(scope)); err != nil {
+			return nil, err
 		}
 		record = ruleRecord(scope, rule.Subject, new(rule.Encode()))
 	} else if m.image.Config(metadata.ResourcePolicy, record.ResourceName)[subject] == "" {

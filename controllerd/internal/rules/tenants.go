@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/naming"
 )
 
 // changeTenant creates, alters or deletes a tenant; see tenant.ActionKey.
@@ -72,6 +73,9 @@ func (m *Manager) newPrefix() tenant.Prefix {
 }
 
 func (m *Manager) configureTenant(name string, changes map[string]string) (records []metarecord.Record, _ error) {
+	if err := naming.ResolveTenant(m.image, name, changes); err != nil {
+		return nil, err
+	}
 	configs := map[string]string{}
 	maps.Copy(configs, m.image.Config(metadata.ResourceTenant, name))
 	for _, key := range slices.Sorted(maps.Keys(changes)) {

@@ -16,11 +16,13 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func acls(r *request) (*page, error) {
-	all, err := r.admin.ACLs(r.Context(), r.aclFilters()...)
+	all, err := r.searchedACLs()
 	disabled := errors.Is(err, kerr.SecurityDisabled)
 	if err != nil && !disabled {
 		return nil, err
@@ -29,21 +31,33 @@ func acls(r *request) (*page, error) {
 	slices.SortStableFunc(rows, byShownName(r, kafkaadmin.ACL.SortKey))
 	return &page{Template: "acls", Title: "ACLs", Data: fields{
 		"Disabled": disabled, "Count": len(all), "Table": paginate(r, rows, nil), "MayEdit": !disabled && r.clusterRights().Alter,
+		"OmitsTenants": !disabled && r.admin.HasTenantACLs(r.Context()),
 	}}, nil
 }
 
-// aclFilters ask for the user's own rules, and for those of each tenant's principal in the search. The operator gets a tenant's
-// rules only by naming their principal.
-func (r *request) aclFilters() []kafkaadmin.ACL {
-	filters := []kafkaadmin.ACL{{}}
-	// A principal may contain spaces, so the whole search is tried too.
-	for _, text := range lists.Distinct(append(strings.Fields(r.search()), r.search())) {
-		principal := kafkaadmin.Principal(r.tenantNames.Stored(text))
-		if tenant.PrefixOfPrincipal(principal) != "" {
-			filters = append(filters, kafkaadmin.ACL{Principal: principal})
+// searchedACLs returns the user's own rules. The operator also gets those of a tenant that the search names.
+func (r *request) searchedACLs() ([]kafkaadmin.ACL, error) {
+	all, err := r.admin.ACLs(r.Context())
+	if err != nil || r.tenant != "" {
+		return all, err
+	}
+	for _, word := range lists.Distinct(strings.Fields(r.search())) {
+		var more []kafkaadmin.ACL
+		principal := kafkaadmin.Principal(word)
+		_, name, _ := strings.Cut(principal, ":")
+		if owner := tenantname.TenantIn(name); owner != "" {
+			more, err = r.admin.TenantACLs(r.Context(), owner, kafkaadmin.ACL{})
+		} else if tenant.PrefixOf(name) != "" {
+			more, err = r.admin.ACLs(r.Context(), kafkaadmin.ACL{Principal: principal})
+		}
+		if err != nil && errcode.Of(err) != errcode.ResourceNotFound {
+			return nil, err
+		}
+		if len(more) > 0 { // A rule must have all words, so it cannot be another tenant's.
+			return append(all, more...), nil
 		}
 	}
-	return filters
+	return all, nil
 }
 
 // aclsPath returns the address of a list that has a rule.
@@ -90,7 +104,10 @@ func (r *request) postedRules() (rules []kafkaadmin.ACL, operations []kmsg.ACLOp
 	if rule.ResourceType == kmsg.ACLResourceTypeCluster {
 		rule.ResourceName, rule.Pattern = acl.ClusterName, kmsg.ACLResourcePatternTypeLiteral
 	}
-	rule = rule.WithinTenant()
+	rule, err = rule.Resolved(r.resolve)
+	if err != nil {
+		return nil, nil, asBadInput(err)
+	}
 	if err := cmp.Or(errors.Join(errs[:]...), rule.CheckMatchable()); err != nil {
 		return nil, nil, badInput("%v.", err)
 	}
@@ -124,10 +141,15 @@ func editACL(r *request) (*page, error) {
 			return nil, err
 		}
 		if old, title = append(old, rule), "Edit an ACL"; !r.posted() {
+			principal, principalErr := tenantname.Func(r.editable).Principal(rule.Principal)
+			name, nameErr := tenantname.Func(r.editable).Resource(rule.ResourceType, rule.ResourceName)
+			if err := cmp.Or(principalErr, nameErr); err != nil {
+				return nil, err
+			}
 			r.Form = url.Values{
-				"principal": {rule.Principal}, "permission": {kafkaadmin.Word(rule.Permission)},
+				"principal": {principal}, "permission": {kafkaadmin.Word(rule.Permission)},
 				"operation": {kafkaadmin.Word(rule.Operation)}, "resource": {kafkaadmin.Word(rule.ResourceType)},
-				"pattern": {kafkaadmin.Word(rule.Pattern)}, "name": {rule.ResourceName}, "host": {rule.Host},
+				"pattern": {kafkaadmin.Word(rule.Pattern)}, "name": {name}, "host": {rule.Host},
 			}
 		}
 	}

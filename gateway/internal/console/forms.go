@@ -41,7 +41,7 @@ func (r *request) confirmCost(c confirmation, cost func() kafkaadmin.Cost, chang
 
 func (r *request) confirm(c confirmation, change func() (*page, error)) (*page, error) {
 	return r.submit(c.form(), func() (*page, error) {
-		if strings.TrimSpace(r.PostFormValue("confirm")) != c.word {
+		if typed := strings.TrimSpace(r.PostFormValue("confirm")); typed != c.word && typed != r.tenantNames.Show(c.word) {
 			return nil, badInput("Nothing was changed. Type %s to confirm.", c.word)
 		}
 		return change()

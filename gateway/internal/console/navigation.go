@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // section is a destination. Name selects its icon, and Key follows "g" in its shortcut.
@@ -65,7 +66,9 @@ const maxMatches = 11
 // jump lists the pages, topics and groups with a text in their name. Submitting the form goes to the best one.
 func jump(r *request) (*page, error) {
 	text, found := strings.ToLower(strings.TrimSpace(r.FormValue("name"))), r.sections()
-	text = r.tenantNames.Show(r.tenantNames.Stored(text)) // Either spelling finds a tenant's name.
+	if tenant.PrefixOf(text) != "" { // Either spelling finds a tenant's name.
+		text = r.tenantNames.Show(text)
+	}
 	var incomplete error
 	if text != "" {
 		topics, topicsErr := r.admin.Topics(r.Context())

@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // defaultEntity is how a form names the default user, client id or address.
@@ -33,7 +34,11 @@ func quotas(r *request) (*page, error) {
 	var rows []quota
 	for _, q := range matching(r, all, func(q kafkaadmin.Quota) string { return fmt.Sprint(q.Entity, " ", q.Key) }) {
 		form := url.Values{"key": {q.Key}, "value": {strconv.FormatFloat(q.Value, 'f', -1, 64)}}
-		for kind, name := range q.Entity {
+		entity, err := tenantname.Func(r.editable).Entity(q.Entity)
+		if err != nil {
+			return nil, err
+		}
+		for kind, name := range entity {
 			if form.Set(kind, defaultEntity); name != nil {
 				form.Set(kind, *name)
 			}
@@ -58,6 +63,10 @@ func editQuota(r *request) (*page, error) {
 		}
 		if len(entity) == 0 {
 			return nil, badInput("Name a user, a client id or an address, or %s for each of them.", defaultEntity)
+		}
+		entity, err := tenantname.Func(r.resolve).Entity(entity)
+		if err != nil {
+			return nil, asBadInput(err)
 		}
 		if r.PostForm.Has("remove") {
 			return r.done(r.admin.AlterQuotas(r.Context(), entity, map[string]*float64{key: nil}, false), "/quotas", "Removed %s for %s.", key, entity)

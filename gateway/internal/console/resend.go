@@ -3,13 +3,13 @@ package console
 import (
 	"cmp"
 	"fmt"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/replay"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // resendRecord reads the record again for the write, so its bytes never pass through the browser.
@@ -25,7 +25,11 @@ func resendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	shown := newRecord(r.Context(), found, inList())
 	form.Data["Record"] = shown
 	return r.submit(form, func() (*page, error) {
-		target, err := replay.Describe(r.Context(), r.admin, cmp.Or(strings.TrimSpace(r.FormValue("to")), t.Name))
+		to, err := r.postedName(tenantname.Topic, "to")
+		if err != nil {
+			return nil, err
+		}
+		target, err := replay.Describe(r.Context(), r.admin, cmp.Or(to, t.Name))
 		if err != nil {
 			return nil, err
 		}

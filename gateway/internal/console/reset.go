@@ -6,6 +6,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func (r *request) resetPage() (name string, p *page) {
@@ -30,7 +31,12 @@ func (r *request) planReset(name string) (plan kafkaadmin.ResetPlan, err error) 
 	if reset.To, err = kafkaadmin.ParsePosition(r.FormValue("to"), r.now.UTC()); err != nil {
 		return plan, err
 	}
-	if reset.Topics, err = lists.Try(strings.Fields(r.FormValue("topics")), kafkaadmin.ParseSelection); err != nil {
+	topics, err := lists.Try(strings.Fields(r.FormValue("topics")), func(text string) (string, error) { return r.resolve(tenantname.Topic, text) })
+	if err != nil {
+		return plan, asBadInput(err)
+	}
+	reset.Topics, err = lists.Try(topics, kafkaadmin.ParseSelection)
+	if err != nil {
 		return plan, err
 	}
 	return r.admin.PlanReset(r.Context(), reset)

@@ -2,15 +2,17 @@ package console
 
 import (
 	"html/template"
-	"net/url"
 	"regexp"
 	"slices"
+	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const billDays = 30
@@ -53,7 +55,7 @@ func tenants(r *request) (*page, error) {
 	return &page{Template: "tenants", Title: "Tenants", Data: data}, nil
 }
 
-// resolveTenants lets the operator's users read and write @acme/orders for a stored name.
+// resolveTenants lets the operator's users read @acme/orders for a stored name.
 func (r *request) resolveTenants() {
 	if r.tenant != "" {
 		return
@@ -67,13 +69,31 @@ func (r *request) resolveTenants() {
 		listed, _ := report.Tenants.Get(r.Context(), client, report.Query{})
 		return listed.Rows
 	})
-	for _, form := range []url.Values{r.Form, r.PostForm} {
-		for _, field := range []string{"name", "principal", "user", "client-id", "to", "topics", "confirm"} {
-			if r.PostForm.Has(field) || field == "topics" && form.Has(field) { // Addresses have stored names.
-				form.Set(field, r.tenantNames.Stored(form.Get(field)))
-			}
-		}
+}
+
+// resolve is the tenantname.Func for what the user has entered.
+func (r *request) resolve(kind tenantname.Kind, written string) (string, error) {
+	return r.admin.ResolveName(r.Context())(kind, written)
+}
+
+// asBadInput words the refusal of a name for a form.
+func asBadInput(err error) error {
+	if errcode.Of(err) == errcode.InvalidRequest {
+		return badInput("%s", errcode.Text(err))
 	}
+	return err
+}
+
+// postedName resolves a field of a form.
+func (r *request) postedName(kind tenantname.Kind, field string) (string, error) {
+	name, err := r.resolve(kind, strings.TrimSpace(r.FormValue(field)))
+	return name, asBadInput(err)
+}
+
+// editable returns what a form must have for a stored name, so that it means the same when it is posted.
+func (r *request) editable(kind tenantname.Kind, stored string) (string, error) {
+	d, err := r.admin.DirectoryFor(r.Context(), stored)
+	return d.Resolver().Escape(kind, stored), err
 }
 
 // isolatedName is how the template function name leaves a name for showTenants, since it knows no request.

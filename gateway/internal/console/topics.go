@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func topics(r *request) (*page, error) {
@@ -163,7 +164,10 @@ func createTopic(r *request) (*page, error) {
 			return nil, err
 		}
 		spec := kafkaadmin.TopicSpec{Partitions: int32(partitions), ReplicationFactor: int16(replicas), Configs: map[string]string{}}
-		name := strings.TrimSpace(r.FormValue("name"))
+		name, err := r.postedName(tenantname.Topic, "name")
+		if err != nil {
+			return nil, err
+		}
 		var alterations []kafkaadmin.Alteration
 		for _, c := range configs {
 			spec.Configs[c.Key] = strings.TrimSpace(string(c.Value))

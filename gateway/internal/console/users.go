@@ -5,12 +5,12 @@ import (
 	"maps"
 	"net/http"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // user is a name with its SCRAM credentials.
@@ -42,7 +42,10 @@ func (r *request) namedUser() (u user, err error) {
 
 func createUser(r *request) (*page, error) {
 	return r.submit(&page{Template: "password", Title: "New user"}, func() (*page, error) {
-		name := strings.TrimSpace(r.PostFormValue("name"))
+		name, err := r.postedName(tenantname.User, "name")
+		if err != nil {
+			return nil, err
+		}
 		if name == "" {
 			return nil, badInput("Name the user.")
 		}

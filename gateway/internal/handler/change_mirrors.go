@@ -87,11 +87,35 @@ func (h *Handlers) authorizeMirrorChange(r *Request, c *mirror.Change) error {
 		case c.Action == mirror.Fence && r.Access.Denies(acl.Read, acl.Topic, c.Topic) && h.viewer(r).MayChangeLink(nil) != nil:
 			// Whoever may only add partitions must not stop the producers.
 			return errcode.TopicAuthorizationFailed.Errorf("A fence needs Read permission on the topic, or Alter permission on the cluster.")
+		case c.Action == mirror.Promote && r.Conn.Tenant != "":
+			return checkTenantsPromotion(h.Image(), c.Topic)
 		}
 		return nil
 	default:
 		return errcode.ClusterAuthorizationFailed.Errorf("Only mirroring instances may ask for the action %s.", c.Action)
 	}
+}
+
+// checkTenantsPromotion keeps a tenant from stopping the writes of others in this cluster: a promotion fences the source's topic,
+// and does so with the link's permissions. What this gateway does not know yet is refused.
+func checkTenantsPromotion(image metadata.Reader, topic string) error {
+	t := image.TopicByName(topic)
+	if t == nil {
+		return errcode.UnknownTopicOrPartition.Errorf("The topic '%s' does not exist.", topic)
+	}
+	state := image.Mirrors().Topic(t.ID)
+	if state == nil {
+		return errcode.PolicyViolation.Errorf("Topic '%s' is not a mirror.", topic)
+	}
+	link := image.Mirrors().Link(state.Link)
+	if link == nil || !state.IsMirror() {
+		return nil // The mirror has ended, so nothing is fenced.
+	}
+	if source := link.SourceClusterID; source == "" || source == image.ClusterID() || image.Tenants().WithClusterID(source) != nil {
+		return errcode.PolicyViolation.Errorf("Only the operator can promote topic '%s', because that stops the writes to its source, which is "+
+			"not yours. A failover ends the mirror and leaves the source alone.", topic)
+	}
+	return nil
 }
 
 // dropsRecords takes a topic that this gateway does not know yet for one whose start follows.

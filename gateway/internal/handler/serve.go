@@ -62,6 +62,10 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 		return nil, err
 	}
 	r.AdmittedBody = r.Body
+	unresolved, err := h.resolveNames(r)
+	if err != nil {
+		return nil, err
+	}
 	if r.Conn.Tenant != "" {
 		refusal, err = h.translate(a, r)
 	}
@@ -76,9 +80,12 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 		return on((*Handlers).refuseTokenRequest)(h, r.Ctx, r)
 	}
 	if z := h.authorizer(); z != nil {
-		return h.authorize(z, r)
+		refusal, err = h.authorize(z, r)
 	}
-	return nil, nil
+	if refusal == nil && err == nil && unresolved != nil {
+		return h.refuseUnresolved(r, unresolved)
+	}
+	return refusal, err
 }
 
 // beginAudit has a change logged when it is answered: with the items that ACLs deny, and before a tenant's names are put back.

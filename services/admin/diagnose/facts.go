@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 type topicPartition = report.TopicPartition
@@ -20,6 +21,8 @@ type facts struct {
 	reports bool
 	// usesTiering means that some topic, named or not, is or was tiered.
 	usesTiering bool
+	// prefixes are those of the tenants, by name. A tenant's own client has none.
+	prefixes map[string]tenant.Prefix
 
 	nodes  []kafkaadmin.Node
 	dialed []dialed
@@ -56,6 +59,7 @@ type facts struct {
 	throttles     []report.Throttle
 	saturations   []report.Saturation
 	tenantUsage   []report.Usage
+	literalNames  []report.LiteralName
 	transactions  []transaction
 	mirrors       []kafkaadmin.Mirror
 	mirrorLinks   []report.MirrorLink

@@ -32,6 +32,7 @@ func judge(f *facts) []Finding {
 		checkFullStore,
 		checkOverload, checkTenantLimits, checkZones, checkRacks, checkBalancer, checkMirrorLinks, checkMirrors,
 		checkStores, checkObjects, checkSettings, checkIgnoredConfigs, checkAddresses,
+		checkLiteralNames,
 	} {
 		rule(f, c)
 	}

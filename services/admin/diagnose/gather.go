@@ -106,6 +106,7 @@ func (g *gatherer) timedOut(what string) {
 // newReports are those that some releases do not have.
 var newReports = []string{
 	string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs), string(report.Disagreements), string(report.SharedAddresses),
+	string(report.LiteralNames),
 }
 
 func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report.Query) []T {
@@ -181,6 +182,9 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.throttles = rows(ctx, g, report.Throttles, q)
 	g.saturations = rows(ctx, g, report.Saturations, report.Query{})
 	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.Query{})
+	if len(g.tenantUsage) > 0 && g.narrowed() {
+		g.prefixes = probe(ctx, g, "tenants", func(ctx context.Context) (kafkaadmin.Directory, error) { return g.admin.Directory(ctx, "") }).Prefixes
+	}
 	g.tiers = rows(ctx, g, report.Tiering, q)
 	g.replicas = rows(ctx, g, report.LaggingReplicas, q)
 	g.ackWaits = rows(ctx, g, report.SlowReplicas, q)
@@ -194,6 +198,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.gatherMirrors(ctx)
 	if len(g.services) > 0 && !g.narrowed() { // Only an operator sees the services.
 		g.stores = rows(ctx, g, report.Stores, q)
+		g.literalNames = rows(ctx, g, report.LiteralNames, q)
 		g.ignored = rows(ctx, g, report.IgnoredConfigs, q)
 		g.disagreements = rows(ctx, g, report.Disagreements, q)
 		g.addresses = rows(ctx, g, report.SharedAddresses, q)

@@ -90,7 +90,7 @@ func checkThrottles(f *facts, c *findings) {
 	for _, t := range f.throttles {
 		used, delay, since := max(t.Rate, t.ClusterRate), time.Duration(t.ThrottleMs)*time.Millisecond, f.now.Sub(t.LastThrottled)
 		low := used < heldAtLimit*t.Limit
-		if since > report.RateWindow || low && delay < noticeableDelay {
+		if since > report.RateWindow || low && delay < noticeableDelay || !f.concerns(f.ownerOf(t)) {
 			continue
 		}
 		finding := Finding{

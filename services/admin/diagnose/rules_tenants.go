@@ -2,14 +2,32 @@ package diagnose
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
+	"strings"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
+
+// concerns reports whether the limits of a tenant, or the operator's own for the empty prefix, can affect what was asked about.
+func (f *facts) concerns(owner tenant.Prefix) bool {
+	isOwners := func(name string) bool { return tenant.PrefixOf(name) == owner }
+	return !f.narrowed() || len(f.prefixes) == 0 || slices.ContainsFunc(f.Topics, isOwners) || slices.ContainsFunc(f.Groups, isOwners)
+}
+
+// ownerOf returns the prefix of the tenant whose clients are throttled.
+func (f *facts) ownerOf(t report.Throttle) tenant.Prefix {
+	if name, isTenants := strings.CutPrefix(t.Entity, "tenant="); isTenants {
+		return f.prefixes[name]
+	}
+	_, firstName, _ := strings.Cut(t.Entity, `"`)
+	return tenant.PrefixOf(firstName)
+}
 
 func checkTenantLimits(f *facts, c *findings) {
 	for _, u := range f.tenantUsage {
-		if !u.IsNearLimit() {
+		if !u.IsNearLimit() || !f.concerns(f.prefixes[u.Tenant]) {
 			continue
 		}
 		key := plain(u.Key)

@@ -61,14 +61,20 @@ func plain(text string) string {
 
 // command returns a command line that ends with a name, or nothing if the name cannot be shown and pasted safely.
 func command(words, name string) []string {
-	if len(name) > 300 || strings.ContainsFunc(name, unprintable) {
+	if isUnsafe(name) {
 		return nil
 	}
 	if strings.HasPrefix(name, "-") && !strings.HasSuffix(words, "--topic") {
 		words += " --"
 	}
-	if name == "" || strings.Trim(name, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:") != "" {
-		name = "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	return []string{"chancery " + words + " " + shellWord(name)}
+}
+
+func isUnsafe(word string) bool { return len(word) > 300 || strings.ContainsFunc(word, unprintable) }
+
+func shellWord(word string) string {
+	if word == "" || strings.Trim(word, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-:") != "" {
+		return "'" + strings.ReplaceAll(word, "'", `'\''`) + "'"
 	}
-	return []string{"chancery " + words + " " + name}
+	return word
 }

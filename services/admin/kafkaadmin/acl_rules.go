@@ -8,7 +8,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // Word spells one of Kafka's constants as people write it: describe-configs for DESCRIBE_CONFIGS.
@@ -30,31 +32,34 @@ func Principal(name string) string {
 	return "User:" + name
 }
 
-// ResourceTenant returns the prefix that the name of the rule's resource has; empty for none.
-func (r ACL) ResourceTenant() tenant.Prefix {
-	if r.ResourceType == kmsg.ACLResourceTypeUser {
-		return tenant.PrefixOfPrincipal(r.ResourceName)
+// Binding returns the rule in the authorizer's form.
+func (r ACL) Binding() acl.Binding {
+	return acl.Binding{
+		Pattern:   acl.Pattern{Type: r.ResourceType, Name: r.ResourceName, PatternType: r.Pattern},
+		Principal: r.Principal, Host: r.Host, Operation: r.Operation, Permission: r.Permission,
 	}
-	return tenant.PrefixOf(r.ResourceName)
 }
 
-// WithinTenant returns the rule that the operator means by naming a tenant in both the principal and the resource. A rule belongs to
-// its principal's tenant, and names resources as that tenant does. With a prefix there it would never apply, not even as a denial.
-func (r ACL) WithinTenant() ACL {
-	prefix := tenant.PrefixOfPrincipal(r.Principal)
-	if prefix == "" || prefix != r.ResourceTenant() {
-		return r
-	}
-	switch {
-	case r.ResourceType == kmsg.ACLResourceTypeUser:
-		r.ResourceName = prefix.CutFromPrincipal(r.ResourceName)
-	case r.ResourceName != string(prefix): // The name must not become empty, which in a filter matches everything.
-		r.ResourceName = prefix.Cut(r.ResourceName)
-	case r.Pattern == kmsg.ACLResourcePatternTypePrefixed:
-		r.ResourceName, r.Pattern = "*", kmsg.ACLResourcePatternTypeLiteral
-	}
-	return r
+func aclOf(b acl.Binding) ACL {
+	return ACL{b.Principal, b.Host, b.Permission, b.Operation, b.Type, b.Name, b.PatternType}
 }
+
+// ReportedACL returns the rule in a report.
+func ReportedACL(r report.ACL) ACL {
+	return ACL{
+		r.Principal, r.Host, kmsg.ACLPermissionType(r.Permission), kmsg.ACLOperation(r.Operation),
+		kmsg.ACLResourceType(r.ResourceType), r.ResourceName, kmsg.ACLResourcePatternType(r.Pattern),
+	}
+}
+
+// Resolved returns a rule that somebody has written in the form in which it applies.
+func (r ACL) Resolved(resolve tenantname.Func) (ACL, error) {
+	b, err := resolve.ACL(r.Binding())
+	return aclOf(b), err
+}
+
+// WithinTenant is tenantname.WithinTenant.
+func (r ACL) WithinTenant() ACL { return aclOf(tenantname.WithinTenant(r.Binding())) }
 
 // CheckMatchable finds the rules that brokers accept, but that are unlikely ever to apply.
 func (r ACL) CheckMatchable() error {
@@ -65,12 +70,8 @@ func (r ACL) CheckMatchable() error {
 		return fmt.Errorf(`principal %q matches no user: the type is spelled "User"`, r.Principal)
 	case kind != "Group" && strings.EqualFold(kind, "Group"):
 		return fmt.Errorf(`principal %q matches no group: the type is spelled "Group"`, r.Principal)
-	case tenant.PrefixOf(kind) != "":
-		return fmt.Errorf("principal %q matches nobody: the type comes first, as in Group:@TENANT/ops", r.Principal)
 	case r.Principal == "Group:*":
 		return fmt.Errorf("the * in %q is no wildcard: expected a group's name, or User:* for everybody", r.Principal)
-	case tenant.PrefixOfPrincipal(r.Principal) != "" && r.ResourceTenant() != "":
-		return fmt.Errorf("%q matches nothing for %q, who sees only its own tenant: expected the name that the tenant uses", r.ResourceName, r.Principal)
 	case r.Host != "" && r.Host != "*" && net.ParseIP(address) == nil:
 		return fmt.Errorf("host %q matches no client: expected an IP address", r.Host)
 	case strings.Contains(r.ResourceName, "*") && (r.ResourceName != "*" || r.Pattern == kmsg.ACLResourcePatternTypePrefixed):

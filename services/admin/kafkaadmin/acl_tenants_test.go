@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func TestWithinTenant(t *testing.T) {
@@ -30,7 +32,7 @@ func TestWithinTenant(t *testing.T) {
 		{outsider, topic, "_t0aaaaa-orders", "_t0aaaaa-orders", literal, literal, true},
 	} {
 		got := ACL{Principal: c.principal, ResourceType: c.kind, ResourceName: c.name, Pattern: c.pattern}.WithinTenant()
-		if err := got.CheckMatchable(); got.ResourceName != c.wantName || got.Pattern != c.wantPattern || (err == nil) != c.matchable {
+		if err := tenantname.CheckACL(got.Binding()); got.ResourceName != c.wantName || got.Pattern != c.wantPattern || (err == nil) != c.matchable {
 			t.Errorf("%+v: got %+v and %v", c, got, err)
 		}
 	}

@@ -10,6 +10,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // ACL is an access rule. As a filter, its zero fields match everything. In JSON the enums have Kafka's names.
@@ -36,17 +39,28 @@ func sortACLs(acls []ACL) []ACL {
 	return slices.Compact(acls)
 }
 
-// ACLs returns the rules that match any of the filters, or all.
+func (r ACL) filter() *acl.Filter {
+	return &acl.Filter{
+		Principal: optional(r.Principal), Host: optional(r.Host), ResourceName: optional(r.ResourceName),
+		PermissionType: cmp.Or(r.Permission, kmsg.ACLPermissionTypeAny), Operation: cmp.Or(r.Operation, kmsg.ACLOperationAny),
+		ResourceType: cmp.Or(r.ResourceType, kmsg.ACLResourceTypeAny), ResourcePatternType: cmp.Or(r.Pattern, kmsg.ACLResourcePatternTypeAny),
+	}
+}
+
+// ACLs returns the rules that match any of the filters, or all. The operator gets a tenant's only by naming their principal.
 func (a *Admin) ACLs(ctx context.Context, filters ...ACL) ([]ACL, error) {
 	if len(filters) == 0 {
 		filters = []ACL{{}}
 	}
+	sent, err := a.escapeACLs(ctx, filters)
+	if err != nil {
+		return nil, err
+	}
 	var acls []ACL
-	for _, f := range filters {
+	for i, f := range lists.Map(sent, ACL.filter) {
 		req := kmsg.DescribeACLsRequest{
-			Principal: optional(f.Principal), Host: optional(f.Host), ResourceName: optional(f.ResourceName),
-			PermissionType: cmp.Or(f.Permission, kmsg.ACLPermissionTypeAny), Operation: cmp.Or(f.Operation, kmsg.ACLOperationAny),
-			ResourceType: cmp.Or(f.ResourceType, kmsg.ACLResourceTypeAny), ResourcePatternType: cmp.Or(f.Pattern, kmsg.ACLResourcePatternTypeAny),
+			Principal: f.Principal, Host: f.Host, PermissionType: f.PermissionType, Operation: f.Operation,
+			ResourceType: f.ResourceType, ResourceName: f.ResourceName, ResourcePatternType: f.ResourcePatternType,
 		}
 		resp, err := req.RequestWith(ctx, a.client)
 		if err == nil {
@@ -57,16 +71,56 @@ func (a *Admin) ACLs(ctx context.Context, filters ...ACL) ([]ACL, error) {
 		}
 		for _, r := range resp.Resources {
 			for _, e := range r.ACLs {
-				acls = append(acls, ACL{e.Principal, e.Host, e.PermissionType, e.Operation, r.ResourceType, r.ResourceName, r.ResourcePatternType})
+				principal := cmp.Or(filters[i].Principal, e.Principal) // The response repeats what was sent.
+				acls = append(acls, ACL{principal, e.Host, e.PermissionType, e.Operation, r.ResourceType, r.ResourceName, r.ResourcePatternType})
 			}
 		}
 	}
 	return sortACLs(acls), nil
 }
 
+func (a *Admin) escapeACLs(ctx context.Context, acls []ACL) ([]ACL, error) {
+	escape := a.escape(ctx)
+	return lists.Try(acls, func(r ACL) (_ ACL, err error) {
+		r.Principal, err = escape.Principal(r.Principal)
+		if err == nil {
+			r.ResourceName, err = escape.Resource(r.ResourceType, r.ResourceName)
+		}
+		return r, err
+	})
+}
+
+// TenantACLs returns the rules that match any of the filters among those of a tenant, or of all tenants for the empty name. It is
+// for the operator of Chancery 0.9 or later.
+func (a *Admin) TenantACLs(ctx context.Context, tenantName string, filters ...ACL) ([]ACL, error) {
+	result, err := report.TenantACLs.Get(ctx, a.client, report.Query{TenantName: tenantName})
+	return sortACLs(lists.Filter(lists.Map(result.Rows, ReportedACL), func(r ACL) bool {
+		return slices.ContainsFunc(filters, func(f ACL) bool {
+			// The filter may name the principal and the resource with the tenant or without it.
+			owner := tenant.PrefixOfPrincipal(r.Principal)
+			f.Principal = owner.AddToPrincipal(owner.CutFromPrincipal(cmp.Or(f.Principal, r.Principal)))
+			return f.WithinTenant().filter().Matches(new(r.Binding()))
+		})
+	})), err
+}
+
+// HasTenantACLs reports whether tenants may have rules that a list of this user's leaves out.
+func (a *Admin) HasTenantACLs(ctx context.Context) bool {
+	d, err := a.Directory(ctx, "")
+	if err != nil || !d.ForTenants || d.Inside != "" {
+		return false
+	}
+	result, err := report.TenantACLs.Get(ctx, a.client, report.Query{Limit: 1})
+	return err != nil || len(result.Rows) > 0
+}
+
 // CreateACLs adds rules.
 func (a *Admin) CreateACLs(ctx context.Context, acls []ACL) (created []ACL, err error) {
-	req := &kmsg.CreateACLsRequest{Creations: lists.Map(acls, func(r ACL) kmsg.CreateACLsRequestCreation {
+	sent, err := a.escapeACLs(ctx, acls)
+	if err != nil {
+		return nil, err
+	}
+	req := &kmsg.CreateACLsRequest{Creations: lists.Map(sent, func(r ACL) kmsg.CreateACLsRequestCreation {
 		return kmsg.CreateACLsRequestCreation{
 			Principal: r.Principal, Host: r.Host, PermissionType: r.Permission, Operation: r.Operation,
 			ResourceType: r.ResourceType, ResourceName: r.ResourceName, ResourcePatternType: r.Pattern,
@@ -88,8 +142,12 @@ func (a *Admin) CreateACLs(ctx context.Context, acls []ACL) (created []ACL, err 
 
 // DeleteACLs deletes exactly these rules; they are not filters.
 func (a *Admin) DeleteACLs(ctx context.Context, acls []ACL) error {
+	sent, err := a.escapeACLs(ctx, acls)
+	if err != nil {
+		return err
+	}
 	var errs []error
-	for chunk := range slices.Chunk(acls, maxChangesPerRequest) {
+	for chunk := range slices.Chunk(sent, maxChangesPerRequest) {
 		req := kmsg.NewPtrDeleteACLsRequest()
 		for _, r := range chunk {
 			req.Filters = append(req.Filters, kmsg.DeleteACLsRequestFilter{

@@ -23,12 +23,15 @@ import (
 
 // Admin is cheap to create and safe for concurrent use.
 type Admin struct {
-	client *kgo.Client
-	kadm   *kadm.Client
+	client      *kgo.Client
+	kadm        *kadm.Client
+	directories directories
 }
 
 // New wraps a client, which the caller still has to close.
-func New(client *kgo.Client) *Admin { return &Admin{client: client, kadm: kadm.NewClient(client)} }
+func New(client *kgo.Client) *Admin {
+	return &Admin{client: client, kadm: kadm.NewClient(client), directories: directories{byName: map[string]Directory{}}}
+}
 
 // Client returns the wrapped client.
 func (a *Admin) Client() *kgo.Client { return a.client }

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -130,14 +131,16 @@ func (a *Admin) describeConfigs(ctx context.Context, kind string, names, keys []
 func (a *Admin) askForConfigs(ctx context.Context, kind string, names, keys []string, synonyms bool,
 	each func(*kmsg.DescribeConfigsResponseResource),
 ) (err error) {
-	for chunk := range slices.Chunk(names, maxChangesPerRequest/2) { // A tenant may not ask for more at once.
+	sent, bySent, err := escapeAll(a.escape(ctx), tenantname.Other, names)
+	for chunk := range slices.Chunk(sent, maxChangesPerRequest/2) { // A tenant may not ask for more at once.
 		req := &kmsg.DescribeConfigsRequest{IncludeSynonyms: synonyms}
 		for _, name := range chunk {
 			r := kmsg.DescribeConfigsRequestResource{ResourceType: resourceType(kind), ResourceName: name, ConfigNames: keys}
 			req.Resources = append(req.Resources, r)
 		}
 		err = errors.Join(err, sharded(ctx, a, req, func(_ int32, resp *kmsg.DescribeConfigsResponse) {
-			for i := range resp.Resources {
+			for i, r := range resp.Resources {
+				resp.Resources[i].ResourceName = cmp.Or(bySent[r.ResourceName], r.ResourceName)
 				each(&resp.Resources[i])
 			}
 		}))
@@ -207,10 +210,14 @@ func (a *Admin) AlterConfigsOf(ctx context.Context, kind string, validateOnly bo
 	refused := Refusals{}
 	var errs []error
 	for names := range chunks(sortedKeys(changes), func(name string) int { return len(changes[name]) }) {
+		sent, bySent, err := escapeAll(a.escape(ctx), tenantname.Other, names)
+		if err != nil {
+			return refused, errors.Join(append(errs, err)...)
+		}
 		req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 		req.ValidateOnly = validateOnly
-		for _, name := range names {
-			r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: resourceType(kind), ResourceName: name}
+		for i, name := range names {
+			r := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: resourceType(kind), ResourceName: sent[i]}
 			for _, c := range changes[name] {
 				value, err := units.Plain(c.Name, c.Value)
 				refused.add(name, err)
@@ -225,7 +232,8 @@ func (a *Admin) AlterConfigsOf(ctx context.Context, kind string, validateOnly bo
 		}
 		errs = append(errs, sharded(ctx, a, req, func(_ int32, resp *kmsg.IncrementalAlterConfigsResponse) {
 			for _, r := range resp.Resources {
-				refused.add(r.ResourceName, Resource{kind, r.ResourceName}.refusal(r.ErrorCode, r.ErrorMessage))
+				name := cmp.Or(bySent[r.ResourceName], r.ResourceName)
+				refused.add(name, Resource{kind, name}.refusal(r.ErrorCode, r.ErrorMessage))
 			}
 		}))
 	}

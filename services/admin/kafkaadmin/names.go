@@ -33,17 +33,15 @@ func MayNameTenant(text string) bool {
 // TenantNames translates between stored names, such as _t4k3x9q-orders, and the way people read and write them: @acme/orders. A name
 // that really begins with @acme/ gets another @. A nil *TenantNames changes nothing.
 type TenantNames struct {
-	tenants func() []report.Tenant
 	// other has each tenant's two spellings, by the other one.
 	other func() map[string]string
 }
 
 // NewTenantNames calls list at most once, and only for a text that may name a tenant.
 func NewTenantNames(list func() []report.Tenant) *TenantNames {
-	tenants := sync.OnceValue(list)
-	return &TenantNames{tenants: tenants, other: sync.OnceValue(func() map[string]string {
+	return &TenantNames{other: sync.OnceValue(func() map[string]string {
 		other := map[string]string{}
-		for _, t := range tenants() {
+		for _, t := range list() {
 			if prefix, shown := t.Configs[tenant.PrefixKey], "@"+t.Name+"/"; prefix != "" {
 				other[prefix], other[shown] = shown, prefix
 			}
@@ -62,16 +60,6 @@ func (n *TenantNames) Show(text string) string {
 	})
 }
 
-// Stored reverses Show. Stored names stay as they are.
-func (n *TenantNames) Stored(text string) string {
-	return n.replace(text, func(start string) string {
-		if start[0] != '@' || n.other()["@"+strings.TrimLeft(start, "@")] == "" {
-			return start
-		}
-		return cmp.Or(n.other()[start], start[1:])
-	})
-}
-
 // ByShownName returns a comparison of items by their names as people read them. A tenant's prefix is random, so a list that is sorted
 // by stored names looks unsorted once they are shown. The comparison translates each name once, and is not for concurrent use.
 func ByShownName[T any](n *TenantNames, storedName func(T) string) func(a, b T) int {
@@ -86,24 +74,6 @@ func ByShownName[T any](n *TenantNames, storedName func(T) string) func(a, b T) 
 		return shown
 	}
 	return func(a, b T) int { return cmp.Compare(shownName(a), shownName(b)) }
-}
-
-// Unknown reports whether a text names a tenant that the cluster lacks, although it has others.
-func (n *TenantNames) Unknown(text string) bool {
-	found := tenantAtStart.FindStringSubmatch(text)
-	return n != nil && found != nil && found[2][0] == '@' && len(n.other()) > 0 && n.Stored(text) == text
-}
-
-// NamesOwnTenant reports whether a tenant's user has written that tenant before a name, as it does to log in.
-func (n *TenantNames) NamesOwnTenant(text string) bool {
-	found := tenantAtStart.FindStringSubmatch(text)
-	if n == nil || found == nil || found[2][0] != '@' {
-		return false
-	}
-	// Such a user is told only of its own tenant, and not of the prefix.
-	return slices.ContainsFunc(n.tenants(), func(t report.Tenant) bool {
-		return t.Configs[tenant.PrefixKey] == "" && found[2] == tenant.LoginName(t.Name, "")
-	})
 }
 
 func (n *TenantNames) replace(text string, with func(start string) string) string {

@@ -3,12 +3,14 @@ package kafkaadmin
 import (
 	"cmp"
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // QuotaEntity maps "user", "client-id" or "ip" to a name, or to nil for the default.
@@ -21,6 +23,15 @@ func (e QuotaEntity) String() string {
 		parts = append(parts, kind+"="+*cmp.Or(e[kind], new("<default>")))
 	}
 	return strings.Join(parts, " ")
+}
+
+// Resolved returns an entity that somebody has written in the form in which it applies.
+func (e QuotaEntity) Resolved(resolve tenantname.Func) (QuotaEntity, error) {
+	meant, err := resolve.Entity(e)
+	if err != nil {
+		return e, err
+	}
+	return tenantname.CompleteEntity(meant)
 }
 
 // QuotaKeys lists the limits that an entity can have.
@@ -38,8 +49,12 @@ type Quota struct {
 // Quotas returns the quotas whose entities include all parts of the filter, which may be nil.
 func (a *Admin) Quotas(ctx context.Context, filter QuotaEntity) (all []Quota, err error) {
 	const matchDefault = 1
+	sent, err := a.escape(ctx).Entity(filter)
+	if err != nil {
+		return nil, err
+	}
 	var components []kadm.DescribeClientQuotaComponent
-	for kind, name := range filter {
+	for kind, name := range sent {
 		c := kadm.DescribeClientQuotaComponent{Type: kind, MatchName: name}
 		if name == nil {
 			c.MatchType = matchDefault
@@ -49,6 +64,7 @@ func (a *Admin) Quotas(ctx context.Context, filter QuotaEntity) (all []Quota, er
 	described, err := a.kadm.DescribeClientQuotas(ctx, false, components)
 	for _, d := range described {
 		entity := lists.Index(d.Entity, func(c kadm.ClientQuotaEntityComponent) (string, *string) { return c.Type, c.Name })
+		maps.Copy(entity, filter) // The response repeats what was sent.
 		for _, v := range d.Values {
 			all = append(all, Quota{entity, v.Key, v.Value})
 		}
@@ -64,8 +80,12 @@ func (a *Admin) AlterQuotas(ctx context.Context, entity QuotaEntity, values map[
 	if validateOnly {
 		send = a.kadm.ValidateAlterClientQuotas
 	}
+	sent, err := a.escape(ctx).Entity(entity)
+	if err != nil {
+		return err
+	}
 	var entry kadm.AlterClientQuotaEntry
-	for kind, name := range entity {
+	for kind, name := range sent {
 		entry.Entity = append(entry.Entity, kadm.ClientQuotaEntityComponent{Type: kind, Name: name})
 	}
 	for key, value := range values {

@@ -19,6 +19,7 @@ import (
 
 // ChangeTenant sends a request from tenant.Request, and returns the tenants after the change. It needs Chancery.
 func (a *Admin) ChangeTenant(ctx context.Context, change *kmsg.IncrementalAlterConfigsRequest) ([]report.Tenant, error) {
+	defer a.ForgetTenants()
 	return changeAndReport(ctx, a, change, report.Tenants, report.Query{})
 }
 

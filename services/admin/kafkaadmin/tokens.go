@@ -38,15 +38,19 @@ func tokenOf(d kadm.DelegationToken) Token {
 }
 
 func tokenPrincipal(text string) kadm.Principal {
-	kind, name, _ := strings.Cut(Principal(text), ":")
+	kind, name, _ := strings.Cut(text, ":")
 	return kadm.Principal{Type: kind, Name: name}
 }
 
 // CreateToken issues a token. Without an owner it is the user's own, and a lifetime of 0 is the cluster's longest.
 func (a *Admin) CreateToken(ctx context.Context, owner string, renewers []string, lifetime time.Duration) (Token, error) {
-	req := kadm.CreateDelegationToken{MaxLifetime: lifetime, Renewers: lists.Map(renewers, tokenPrincipal)}
+	sent, err := lists.Try(lists.Map(append([]string{owner}, renewers...), Principal), a.escape(ctx).Principal)
+	if err != nil {
+		return Token{}, err
+	}
+	req := kadm.CreateDelegationToken{MaxLifetime: lifetime, Renewers: lists.Map(sent[1:], tokenPrincipal)}
 	if owner != "" {
-		req.Owner = new(tokenPrincipal(owner))
+		req.Owner = new(tokenPrincipal(sent[0]))
 	}
 	created, err := a.kadm.CreateDelegationToken(ctx, req)
 	t := tokenOf(created)

@@ -15,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/scram"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const (
@@ -45,9 +46,14 @@ func (c Credential) mechanism() (kadm.ScramMechanism, error) {
 
 // Credentials returns the credentials of the given users, or of all.
 func (a *Admin) Credentials(ctx context.Context, users ...string) (all []Credential, err error) {
-	described, err := a.kadm.DescribeUserSCRAMs(ctx, lists.Distinct(users)...)
+	sent, bySent, err := escapeAll(a.escape(ctx), tenantname.User, lists.Distinct(users))
+	if err != nil {
+		return nil, err
+	}
+	described, err := a.kadm.DescribeUserSCRAMs(ctx, sent...)
 	errs := []error{withMessage(err, "")}
 	for _, u := range described {
+		u.User = cmp.Or(bySent[u.User], u.User)
 		errs = append(errs, about("user", u.User, withMessage(u.Err, u.ErrMessage)))
 		for _, c := range u.CredInfos {
 			all = append(all, Credential{u.User, c.Mechanism.String(), c.Iterations})
@@ -106,6 +112,10 @@ func (a *Admin) HandOverPassword(ctx context.Context, user, password string) err
 }
 
 func (a *Admin) setPassword(ctx context.Context, user, password string, iterations int32, purpose scram.Purpose) error {
+	sent, err := a.escape(ctx)(tenantname.User, user)
+	if err != nil {
+		return err
+	}
 	req := kmsg.NewPtrAlterUserSCRAMCredentialsRequest()
 	purpose.Mark(req)
 	for _, mechanism := range ScramMechanisms() {
@@ -114,7 +124,7 @@ func (a *Admin) setPassword(ctx context.Context, user, password string, iteratio
 			return err
 		}
 		req.Upsertions = append(req.Upsertions, kmsg.AlterUserSCRAMCredentialsRequestUpsertion{
-			Name: u.User, Mechanism: int8(u.Mechanism), Iterations: iterations, Salt: u.Salt, SaltedPassword: u.SaltedPassword,
+			Name: sent, Mechanism: int8(u.Mechanism), Iterations: iterations, Salt: u.Salt, SaltedPassword: u.SaltedPassword,
 		})
 	}
 	resp, err := req.RequestWith(ctx, a.client)
@@ -138,6 +148,16 @@ func (a *Admin) DeleteCredential(ctx context.Context, c Credential) error {
 }
 
 func (a *Admin) alterUser(ctx context.Context, user string, remove []kadm.DeleteSCRAM, upsert []kadm.UpsertSCRAM) error {
+	sent, err := a.escape(ctx)(tenantname.User, user)
+	if err != nil {
+		return err
+	}
+	for i := range remove {
+		remove[i].User = sent
+	}
+	for i := range upsert {
+		upsert[i].User = sent
+	}
 	results, err := a.kadm.AlterUserSCRAMs(ctx, remove, upsert)
-	return about("user", user, withMessage(cmp.Or(err, results[user].Err), results[user].ErrMessage))
+	return about("user", user, withMessage(cmp.Or(err, results[sent].Err), results[sent].ErrMessage))
 }

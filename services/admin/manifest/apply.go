@@ -48,8 +48,10 @@ func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecr
 	for _, c := range changes {
 		r.created[c.resource.id] = r.created[c.resource.id] || c.Action == Create
 	}
+	// The cluster cannot check what belongs to a tenant that it lacks yet. A user's check only reads the password.
+	checkable := lists.Filter(changes, func(c Change) bool { return c.resource.awaits == "" || c.Kind == User })
 	var errs []error
-	for _, batch := range batches(changes) {
+	for _, batch := range batches(checkable) {
 		refused, err := r.send(ctx, batch)
 		if errs = append(errs, located(batch, refused), err); err != nil {
 			break
@@ -63,6 +65,9 @@ func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecr
 func (t Target) Apply(ctx context.Context, changes []Change, readSecret ReadSecret, progress func(done int)) error {
 	r, done := run{Target: t, readSecret: readSecret}, 0
 	for _, batch := range batches(changes) {
+		if err := t.resolveAwaited(ctx, batch); err != nil {
+			return err
+		}
 		refused, err := r.send(ctx, batch)
 		for _, c := range batch {
 			if c.Status = Done; err != nil || refused[c.Name] != nil {
@@ -218,7 +223,8 @@ func (r run) configs(ctx context.Context, batch []*Change) (kafkaadmin.Refusals,
 						return r.Admin.GrowTopic(ctx, c.Name, int32(atoi(s.value)), r.checkOnly)
 					})
 				}
-			case s.Key == configdef.DeadLetterTopicConfig && r.created[id{Topic, s.value}], secret != nil && r.readSecret == nil:
+			case s.Key == configdef.DeadLetterTopicConfig && r.created[id{Topic, tenant.PrefixOf(c.Name).Add(s.value)}],
+				secret != nil && r.readSecret == nil:
 				change.Name = "" // It cannot be checked yet.
 			case secret != nil:
 				change.Value, err = r.readSecret(*secret)

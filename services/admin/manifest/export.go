@@ -22,7 +22,7 @@ import (
 func (t Target) Export(ctx context.Context, kinds []Kind, patterns []string) ([]byte, error) {
 	live := resources{}
 	if len(kinds) == len(Kinds()) && t.isTenant(ctx) { // It sees some of these, but only the operator can apply them.
-		kinds = slices.DeleteFunc(Kinds(), func(k Kind) bool { return slices.Contains([]Kind{Tenant, Cluster, Node, Link, Policy}, k) })
+		kinds = slices.DeleteFunc(Kinds(), Kind.onlyOperators)
 	}
 	for _, kind := range kinds {
 		if err := t.read(ctx, live, kind, selection{matches: matcher(kind, patterns)}); err != nil && !absent(err) {
@@ -30,6 +30,19 @@ func (t Target) Export(ctx context.Context, kinds []Kind, patterns []string) ([]
 		}
 	}
 	return format(live), nil
+}
+
+// LeavesOutTenants reports whether tenants may have resources of these kinds, which an export does not include.
+func (t Target) LeavesOutTenants(ctx context.Context, kinds []Kind) bool {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	d, _ := t.Admin.Directory(ctx, "") // It decides only about a note.
+	return d.ForTenants && d.Inside == "" && slices.ContainsFunc(kinds, func(k Kind) bool { return !k.onlyOperators() })
+}
+
+// onlyOperators reports whether only the operator can change resources of the kind.
+func (k Kind) onlyOperators() bool {
+	return slices.Contains([]Kind{Tenant, Cluster, Node, Link, Policy}, k)
 }
 
 // isTenant goes by the prefix, which only the operator is told. An error comes up again when the tenants are read.

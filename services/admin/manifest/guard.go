@@ -35,7 +35,9 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 	var refusals []error
 	removes := slices.ContainsFunc(changes, func(c Change) bool { return c.Status == Planned && c.Action.Removes() })
 	for _, d := range m.doubts {
-		unsets := func(c Change) bool { return c.Status == Planned && c.Action == Unset && c.resource.id == d.about }
+		unsets := func(c Change) bool {
+			return c.Status == Planned && c.Action == Unset && c.resource.asWritten().id == d.about
+		}
 		switch {
 		case d.about != id{} && !slices.ContainsFunc(changes, unsets):
 		case removes || t.losesBy(ctx, changes, d.at):
@@ -56,7 +58,7 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 		}
 	}
 	superseded := lists.Pick(m.declared.of(Schema), func(r *resource) (error, bool) { return r.superseded, r.superseded != nil })
-	v.Warnings = append(v.Warnings, superseded...)
+	v.Warnings = slices.Concat(v.Warnings, m.nameWarnings, superseded)
 	v.Warnings = append(v.Warnings, t.withoutEffect(ctx, m, changes)...)
 	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes))...)
 	return v

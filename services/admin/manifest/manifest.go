@@ -131,6 +131,10 @@ type resource struct {
 	rank int
 	// undeletable says why the cluster would refuse to delete it.
 	undeletable string
+	// original is the resource as its file has it, if this one has resolved names.
+	original *resource
+	// awaits names a tenant that the plan creates. Until then its prefix is unknown, and the resource keeps the name from its file.
+	awaits string
 }
 
 func (r *resource) String() string {
@@ -164,8 +168,10 @@ func (all resources) of(kind Kind) []*resource {
 // Manifest is what files declare.
 type Manifest struct {
 	// LeftOut has a sentence for each part of the files that is not for a cluster to carry out.
-	LeftOut  []string
-	declared resources
+	LeftOut []string
+	// written has the names of the files. From the first plan on, declared has those of the cluster.
+	written, declared resources
+	nameWarnings      []error
 	// manages has the patterns of names that belong to the files. What matches and is not declared can be pruned.
 	manages map[Kind][]string
 	// claims has the owners whose resources all belong to the files, or with false never do, whatever manages says.

@@ -68,6 +68,7 @@ func Parse(files []File) (*Manifest, error) {
 	if len(p.errs) > 0 {
 		return nil, errors.Join(p.errs...)
 	}
+	p.written = p.declared
 	return &p.Manifest, nil
 }
 

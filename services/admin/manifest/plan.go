@@ -89,6 +89,9 @@ type Options struct {
 // Plan returns what differs, in the order in which it would be changed. The error lists what cannot be changed. Spared
 // says why some resources are not pruned, although the files manage their names.
 func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Change, spared []string, err error) {
+	if err := t.resolveNames(ctx, m); err != nil {
+		return nil, nil, err
+	}
 	live := resources{}
 	for _, kind := range Kinds() {
 		s := selection{names: map[string]bool{}}
@@ -100,7 +103,7 @@ func (t Target) Plan(ctx context.Context, m *Manifest, o Options) (changes []Cha
 		declared := m.declared.of(kind)
 		for _, r := range declared {
 			s.names[r.name] = true
-			if tenant.PrefixOfPrincipal(r.acl.Principal) != "" {
+			if tenant.PrefixOfPrincipal(r.acl.Principal) != "" && r.awaits == "" {
 				s.tenantACLs = append(s.tenantACLs, r.acl)
 			}
 		}

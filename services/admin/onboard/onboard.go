@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // ErrExists means that the tenant is complete or in use, and that Request.Update is not set.
@@ -121,6 +122,9 @@ func (c cluster) plan(r Request) (*Plan, error) {
 
 	superUsers := configs[tenant.SuperUsersKey]
 	if !slices.Contains(wanted.SuperUsers, principal.User(r.User)) {
+		if tenantname.TenantIn(r.User) != "" {
+			return nil, fmt.Errorf("the user %q begins with a tenant's name; expected the name alone, such as admin", r.User)
+		}
 		superUsers = strings.TrimPrefix(superUsers+";"+principal.User(r.User), ";")
 	}
 	p.request.Configs = map[string][]string{}

@@ -91,6 +91,7 @@ func start(t *testing.T, users map[string][]entry) *secured {
 		c.tenantAddresses[name] = testkit.FreeAddress(t)
 		properties["listeners"] += "," + strings.ToUpper(name) + "://" + c.tenantAddresses[name]
 		properties["listener.security.protocol.map"] += "," + strings.ToUpper(name) + ":SASL_PLAINTEXT"
+		properties["listener.name."+name+".sasl.enabled.mechanisms"] = "PLAIN,SCRAM-SHA-512"
 		properties["listener.name."+name+".plain.sasl.jaas.config"] = jaas + ";"
 	}
 	// No timer may write to the logs, in which the tests look for the effects of denied requests.

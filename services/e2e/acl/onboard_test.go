@@ -128,7 +128,7 @@ func TestLoginsWithATenantsName(t *testing.T) {
 
 	// Somebody really has such a name.
 	operator := kadm.NewClient(testkit.NewClient(t, kgo.SeedBrokers(l.Open)))
-	namesake := kadm.UpsertSCRAM{User: "@acme/admin", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "namesake"}
+	namesake := kadm.UpsertSCRAM{User: "@@acme/admin", Mechanism: kadm.ScramSha512, Iterations: 4096, Password: "namesake"}
 	_, err := operator.AlterUserSCRAMs(t.Context(), nil, []kadm.UpsertSCRAM{namesake})
 	testkit.Must(c.t, err)
 	wantIn(c.createTenant("globex", "principals=User:@acme/admin"), "@acme/admin", "namesake")

@@ -34,7 +34,7 @@ func TestTheOperatorManagesATenantsACLs(t *testing.T) {
 	}
 	says := func(line, want string) {
 		t.Helper()
-		if got := c.Run(line); !strings.Contains(got, want) {
+		if got := c.Shell().Run("chancery " + line); !strings.Contains(got, want) {
 			t.Errorf("%s: got %s, want %q", line, got, want)
 		}
 	}
@@ -45,11 +45,11 @@ func TestTheOperatorManagesATenantsACLs(t *testing.T) {
 	c.Run("acls add" + denial)
 	wantWrite(kerr.TopicAuthorizationFailed)
 
-	// Other tools store a rule as it is written. It never applies, but can be found and deleted.
+	// The same rule from another tool is stored in the same form.
 	_, err := kadm.NewClient(connect(t, open)).CreateACLs(t.Context(),
 		kadm.NewACLs().Deny(principal).DenyHosts("*").Topics(stored).ResourcePatternType(kadm.ACLPatternLiteral).Operations(kadm.OpWrite))
 	check(t, err)
-	says("acls delete --execute"+denial, "Deleted 2 rules")
+	says("acls delete --execute"+denial, "Deleted 1 rule")
 	wantWrite(nil)
 
 	v := visit(t, c.url, nil)
@@ -66,5 +66,6 @@ func TestTheOperatorManagesATenantsACLs(t *testing.T) {
 	says("acls list --topic @acme/orders", "only with --principal")
 	says("acls add --principal @acme/User:bob --operation read --topic orders", "the type comes first")
 	c.Run("acls add --principal @@acme/namesake --operation read --topic orders")
-	v.get("/acls").want(200, "User:@@acme/namesake")
+	v.get("/acls").want(200, "User:@@acme/namesake", "Tenants have rules")
+	v.get("/acls?q=@acme/").want(200, "User:@acme/ANONYMOUS")
 }

@@ -108,6 +108,14 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 	acme.Run("mirrors promote orders --execute")
 	acme.write("orders", 0, "c")
 
+	// A promotion would fence the operator's topic.
+	c.CreateTopic("prices", 1, -1)
+	c.Runf("links create self --source %s --topics prices --tenant acme", operator)
+	c.awaitState(prefix+"prices", mirror.Mirroring)
+	wantChange(t, acme.Client, mirror.Change{Action: mirror.Promote, Topic: "prices"}, errcode.PolicyViolation)
+	acme.Run("mirrors failover prices --execute")
+	c.write("prices", 0, "a")
+
 	source.all.Stop()
 	row := acme.awaitMirror("spare", "to have an error", func(m report.Mirror) bool { return m.Copies[0].Error != "" })
 	seen := fmt.Sprint(row) + acme.Shell().Run("chancery mirrors verify spare") + acme.Run("mirrors failover spare --execute")

@@ -11,6 +11,7 @@ var (
 	trailingComment = regexp.MustCompile(`\s#`)
 	quoted          = regexp.MustCompile(`^("[^"]*"|'[^']*')$`)
 	// A comma alone proves nothing, because a certificate's name has some.
+	tenantsPrincipal = regexp.MustCompile(`:@[a-z0-9-]+/`)
 	joinedPrincipals = regexp.MustCompile(`[^;\s]\s*[,\s]\s*(User|Group):`)
 )
 
@@ -28,6 +29,8 @@ func Doubt(key, value string) string {
 		return "The quotes are part of the value. Remove them."
 	case key == "super.users" && joinedPrincipals.MatchString(value):
 		return "Several principals are read as one. Separate them with semicolons, as in User:admin;User:ops."
+	case key == "super.users" && tenantsPrincipal.MatchString(value):
+		return "A name such as @acme/admin is taken literally here. For a tenant's user, set the tenant's own super.users."
 	case strings.HasSuffix(key, ".bucket") && strings.Contains(value, "/") && !strings.HasPrefix(value, "arn:"):
 		return "It must be the bucket's name, without a scheme or a path. Use rsm.config.endpoint and rsm.config.prefix for those."
 	case configdef.Matches("*.dir *.dirs *.dir.path *.file *.location", key) && strings.HasPrefix(value, "~"):

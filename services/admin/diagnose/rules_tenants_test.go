@@ -1,0 +1,33 @@
+package diagnose
+
+import (
+	"testing"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+func TestAFindingBelongsToItsTenant(t *testing.T) {
+	now := time.Now()
+	throttle := func(entity string) report.Throttle { return report.Throttle{Entity: entity, LastThrottled: now} }
+	for _, c := range []struct {
+		asked Options
+		want  int
+	}{
+		{Options{}, 4},
+		{Options{Topics: []string{"_t0aaaaa-orders"}}, 3},
+		{Options{Groups: []string{"_t0aaaaa-billing"}}, 3},
+		{Options{Topics: []string{"_t0bbbbb-orders"}}, 0},
+		{Options{Topics: []string{"orders"}}, 1},
+	} {
+		got := judge(&facts{
+			Options: c.asked, now: now, prefixes: map[string]tenant.Prefix{"acme": "_t0aaaaa-", "globex": "_t0bbbbb-"},
+			tenantUsage: []report.Usage{{Tenant: "acme", Key: "max.topics", Used: 1, Limit: 1}},
+			throttles:   []report.Throttle{throttle("tenant=acme"), throttle(`user="_t0aaaaa-shop"`), throttle("user=<default>")},
+		})
+		if len(got) != c.want {
+			t.Errorf("%+v: got %+v, want %d findings", c.asked, got, c.want)
+		}
+	}
+}
