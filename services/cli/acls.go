@@ -20,7 +20,7 @@ import (
 const aclHeader = "PRINCIPAL PERMISSION OPERATION RESOURCE NAME PATTERN HOST"
 
 func aclRow(a kafkaadmin.ACL) row {
-	return row{a.Principal, a.Permission, a.Operation, a.ResourceType, a.ResourceName, a.Pattern, a.Host}
+	return row{tenantname.Principal(a.Principal), a.Permission, a.Operation, a.ResourceType, a.Resource(), a.Pattern, a.Host}
 }
 
 // aclFlags describe every combination of their values.
@@ -148,7 +148,7 @@ func aclsList(f *pflag.FlagSet) command {
 			if err == nil && *owner == "" {
 				defer flags.noteTenantACLs(ctx, s)
 			}
-			sortByShownName(s, acls, kafkaadmin.ACL.SortKey)
+			kafkaadmin.SortACLsAsShown(s.outputTenants(), acls)
 			return list(s, "ACLs", acls, err, aclHeader, aclRow)
 		},
 	}
@@ -218,7 +218,7 @@ func aclsDelete(f *pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			sortByShownName(s, acls, kafkaadmin.ACL.SortKey)
+			kafkaadmin.SortACLsAsShown(s.outputTenants(), acls)
 			defer flags.noteTenantACLs(ctx, s)
 			err = s.print(change[kafkaadmin.ACL]{s.execute, acls}, tableOf(acls, aclHeader, aclRow))
 			if s.execute || len(acls) == 0 {

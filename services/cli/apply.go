@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/manifest"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/lib/config"
 )
 
@@ -128,7 +129,7 @@ func (a *applyFlags) heed(s *session, v manifest.Verdict, spared []string) error
 	}
 	if a.Prune {
 		for _, reason := range spared {
-			s.say("Not pruned, because %s", reason)
+			s.say("Not pruned, because %s", tenantname.Message(reason))
 		}
 	}
 	if a.check {
@@ -149,7 +150,7 @@ func (a *applyFlags) report(s *session, changes []manifest.Change, planned int, 
 		if c.Kind == manifest.Topic && c.Action == manifest.Delete {
 			settings = []string{"with all its records"}
 		}
-		rows = append(rows, row{c.Action, c.Kind, c.Name, c.Status, strings.Join(settings, ", "), c.Source})
+		rows = append(rows, row{c.Action, c.Kind, tenantname.Text(c.ShownName), c.Status, strings.Join(settings, ", "), c.Source})
 	}
 	if s.format == formatName {
 		rows = mapped(changes, func(c manifest.Change) row { return row{strings.TrimSpace(string(c.Kind) + " " + c.Name)} })

@@ -164,7 +164,7 @@ func (s *session) setReplicas(ctx context.Context, wanted map[string]int, checkO
 		return err
 	}
 	if checkOnly {
-		s.warn(errors.Join(mapped(plan.obstacles, func(o balance.Obstacle) error { return errors.New(obstacleText(o)) })...))
+		s.warn(errors.Join(mapped(plan.obstacles, func(o balance.Obstacle) error { return errors.New(obstacleText(o).Show(nil)) })...))
 		s.note("For the replicas of %s: %s.", count(len(wanted), "topic"), summarize(plan.moves))
 		return nil
 	}

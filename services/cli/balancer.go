@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // balanceView is the balancer's report, or the client's own plan for a cluster in which no balancer plans.
@@ -68,8 +69,8 @@ func estimate(seconds float64) string {
 
 func perSecond(bytes float64) string { return size(bytes) + "/s" }
 
-func moveName(m *balance.Move) string {
-	return kafkaadmin.TopicPartition{Topic: m.Topic, Partition: m.Partition}.Name()
+func moveName(m *balance.Move) tenantname.Name {
+	return kafkaadmin.TopicPartition{Topic: m.Topic, Partition: m.Partition}.Shown()
 }
 
 func moveTarget(m *balance.Move) any {
@@ -79,11 +80,12 @@ func moveTarget(m *balance.Move) any {
 	return m.To
 }
 
-func obstacleText(o balance.Obstacle) string {
+func obstacleText(o balance.Obstacle) tenantname.Shower {
 	if o.Partitions == 0 || len(o.Examples) == 0 {
-		return o.Text
+		return tenantname.Message(o.Text)
 	}
-	return fmt.Sprintf("%s (%s, such as %s)", strings.TrimSuffix(o.Text, "."), count(o.Partitions, "partition"), o.Examples[0])
+	return tenantname.Textf("%s (%s, such as %s)",
+		tenantname.Message(strings.TrimSuffix(o.Text, ".")), count(o.Partitions, "partition"), tenantname.Name(o.Examples[0]))
 }
 
 func obstacleTable(obstacles []balance.Obstacle) table {
@@ -131,9 +133,9 @@ func topicWishes(status *balance.Status) table {
 	topics := slices.AppendSeq(slices.Collect(maps.Keys(status.Targets)), maps.Keys(status.Manual))
 	return tableOf(lists.Distinct(topics), "TOPIC TARGET-REPLICAS MANUALLY-PLACED", func(topic string) row {
 		if target, ok := status.Targets[topic]; ok {
-			return row{topic, target, status.Manual[topic]}
+			return row{tenantname.Name(topic), target, status.Manual[topic]}
 		}
-		return row{topic, nil, status.Manual[topic]}
+		return row{tenantname.Name(topic), nil, status.Manual[topic]}
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/spelling"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const resourceHelp = `A RESOURCE is one of:
@@ -90,7 +91,7 @@ func (s *session) listConfigs(ctx context.Context, kind string, names, keys []st
 		rows = append(rows, mapped(configs, func(c kafkaadmin.Config) resourceConfig { return resourceConfig{name, c} })...)
 	}
 	return list(s, "such configs are set", rows, err, strings.ToUpper(kind)+" "+configHeader, func(c resourceConfig) row {
-		return append(row{c.Resource}, configRow(c.Config)...)
+		return append(row{tenantname.Name(c.Resource)}, configRow(c.Config)...)
 	})
 }
 
@@ -124,7 +125,7 @@ func configsList(*pflag.FlagSet) command {
 			}
 			names, err := s.admin.ConfigResources(ctx, kind)
 			sortByShownName(s, names, func(name string) string { return name })
-			return list(s, "resources", names, err, "NAME", func(name string) row { return row{name} })
+			return list(s, "resources", names, err, "NAME", func(name string) row { return row{tenantname.Name(name)} })
 		},
 	}
 }

@@ -229,7 +229,7 @@ func (c *copyFlags) report(s *session, plan *replay.Plan, copied int64, failure 
 	}{s.execute && len(plan.Problems) == 0, copied, plan}
 	placement := map[bool]string{true: "as they are", false: "by key, like " + string(plan.Placement)}[plan.Placement == replay.Keep]
 	if err := s.print(result, tableOf(plan.Targets, "TARGET PARTITIONS RECORDS SIZE PLACED", func(t *replay.Target) row {
-		return row{t.Topic, t.Partitions, t.Records, size(t.Bytes), placement}
+		return row{tenantname.Name(t.Topic), t.Partitions, t.Records, size(t.Bytes), placement}
 	})); err != nil {
 		return err
 	}
@@ -279,7 +279,7 @@ func warnAboutCopy(s *session, plan *replay.Plan) {
 	}
 	for _, t := range plan.Targets {
 		if t.Unchecked {
-			s.say("warning: without permission to describe the configs of %q, its retention and limits are not checked", t.Topic)
+			s.say("warning: without permission to describe the configs of %q, its retention and limits are not checked", tenantname.Name(t.Topic))
 		}
 	}
 }

@@ -24,7 +24,7 @@ func (s *session) showCost(ctx context.Context, measure func(context.Context) (k
 	if ctx.Err() != nil {
 		return
 	}
-	lines := cost.Lines()
+	lines := cost.Lines(s.shownTenants)
 	if len(lines) > 0 {
 		servers, _ := s.target.Servers() // The session has checked them.
 		where := strings.Join(servers, ",")

@@ -26,6 +26,7 @@ func diagnoseCommand(f *pflag.FlagSet) command {
 			"late tiering, throttled clients and overload. It changes nothing. The exit code is 3 if it finds a problem.",
 		examples: []string{"diagnose", "diagnose --group billing", "diagnose --topic orders -o json"},
 		run: func(ctx context.Context, s *session, _ []string) error {
+			o.Tenants = s.outputTenants()
 			d, err := diagnose.Run(ctx, s.client, o)
 			if err != nil {
 				return err
@@ -57,9 +58,9 @@ func (s *session) printDiagnosis(d *diagnose.Diagnosis) error {
 		}
 	}
 	for _, f := range d.Findings {
-		labeled(strings.ToUpper(string(f.Severity)), s.tenantNames.Show(f.Summary)+" ["+f.Check+"]")
-		labeled("  Cause", s.tenantNames.Show(f.Cause))
-		labeled("  Proof", mapped(f.Proof, s.tenantNames.Show)...)
+		labeled(strings.ToUpper(string(f.Severity)), f.Summary+" ["+f.Check+"]")
+		labeled("  Cause", f.Cause)
+		labeled("  Proof", f.Proof...)
 		labeled("  Next", f.Next)
 		labeled("  Run", mapped(f.Commands, s.suggest)...)
 		if page, ok := docs.Find(f.Runbook); ok {

@@ -11,6 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func groupName(g kafkaadmin.Group) string { return g.Name }
@@ -18,7 +19,10 @@ func groupName(g kafkaadmin.Group) string { return g.Name }
 const groupHeader = "GROUP TYPE STATE MEMBERS LAG BEHIND | COORDINATOR ASSIGNOR TOPICS"
 
 func groupRow(g kafkaadmin.GroupSummary) row {
-	return row{g.Name, g.Type, g.State, g.MemberCount, g.Lag, age(orUnknown(g.LagSeconds)), g.Coordinator, g.Assignor, g.Topics}
+	return row{
+		tenantname.Name(g.Name), g.Type, g.State, g.MemberCount, g.Lag, age(orUnknown(g.LagSeconds)), g.Coordinator, g.Assignor,
+		tenantname.Join[tenantname.Name](g.Topics, ","),
+	}
 }
 
 const lagHelp = "LAG counts the records that are left to read. BEHIND is the age of the first of them."
@@ -92,7 +96,7 @@ func groupTables(g kafkaadmin.Group) []table {
 	clients := lists.Index(g.Members, func(m kafkaadmin.Member) (string, string) { return m.ID, m.ClientID + "@" + m.Host })
 	offsets := tableOf(g.Offsets, "PARTITION COMMITTED END LAG BEHIND CLIENT | START MEMBER METADATA", func(o kafkaadmin.GroupOffset) row {
 		readers := slices.Compact(mapped(o.Members, func(id string) string { return clients[id] }))
-		return row{o.Name(), o.Committed, o.EndOffset, o.Lag, age(orUnknown(o.LagSeconds)), readers, o.StartOffset, o.Members, o.Metadata}
+		return row{o.Shown(), o.Committed, o.EndOffset, o.Lag, age(orUnknown(o.LagSeconds)), readers, o.StartOffset, o.Members, o.Metadata}
 	})
 	members := tableOf(g.Members, "MEMBER CLIENT HOST INSTANCE ASSIGNED", func(m kafkaadmin.Member) row {
 		return row{m.ID, m.ClientID, m.Host, m.InstanceID, partitionList(m.Assigned)}
@@ -101,16 +105,16 @@ func groupTables(g kafkaadmin.Group) []table {
 }
 
 // partitionList formats sorted partitions as "orders:0,1 prices:2".
-func partitionList(partitions []kafkaadmin.TopicPartition) string {
-	var b strings.Builder
+func partitionList(partitions []kafkaadmin.TopicPartition) tenantname.Text {
+	var byTopic []string
 	for i, p := range partitions {
 		if i > 0 && partitions[i-1].Topic == p.Topic {
-			fmt.Fprintf(&b, ",%d", p.Partition)
+			byTopic[len(byTopic)-1] += fmt.Sprintf(",%d", p.Partition)
 		} else {
-			b.WriteString(" " + p.Name())
+			byTopic = append(byTopic, p.Name())
 		}
 	}
-	return strings.TrimPrefix(b.String(), " ")
+	return tenantname.Join[tenantname.Name](byTopic, " ")
 }
 
 func groupsDelete(*pflag.FlagSet) command {

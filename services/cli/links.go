@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -74,7 +75,7 @@ func linksDescribe(*pflag.FlagSet) command {
 				l.Name, l.Status(), l.Error, l.Source, l.SourceClusterID, l.Credentials, l.Tenant, l.Topics, l.Groups,
 				l.ACLs, l.Quotas, configs, rate, ageOf(l.ContactMs), l.GroupsFollowed, ageOf(l.OffsetsMs), l.UsersWithoutLogin,
 			})
-			stale := tableOf(l.StaleGroups, "STALE-GROUP BEHIND", func(g report.StaleGroup) row { return row{g.Group, staleness(g)} })
+			stale := tableOf(l.StaleGroups, "STALE-GROUP BEHIND", func(g report.StaleGroup) row { return row{tenantname.Name(g.Group), staleness(g)} })
 			return s.print(struct {
 				report.MirrorLink
 				Mirrors []kafkaadmin.Mirror `json:"mirrors"`
@@ -84,7 +85,7 @@ func linksDescribe(*pflag.FlagSet) command {
 }
 
 func skippedTable(skipped []report.Skipped) table {
-	return tableOf(skipped, "LEFT-OUT NAME REASON", func(k report.Skipped) row { return row{k.Kind, k.Name, k.Reason} })
+	return tableOf(skipped, "LEFT-OUT NAME REASON", func(k report.Skipped) row { return row{k.Kind, tenantname.Name(k.Name), tenantname.Message(k.Reason)} })
 }
 
 func staleness(g report.StaleGroup) string {
@@ -186,9 +187,9 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 		defer s.note("To follow the copying: %s", s.suggest("chancery mirrors list --link "+shellWord(link.Name)))
 	}
 	topics := tableOf(out.Topics, "TOPIC PARTITIONS RECORDS LEFT-OUT", func(t report.SourceTopic) row {
-		return row{t.Topic, t.Partitions, t.Records, t.Skipped}
+		return row{tenantname.Name(t.Topic), t.Partitions, t.Records, t.Skipped}
 	})
-	users := tableOf(out.UsersWithoutLogin, "USER-WITHOUT-LOGIN", func(user string) row { return row{user} })
+	users := tableOf(out.UsersWithoutLogin, "USER-WITHOUT-LOGIN", func(user string) row { return row{tenantname.Name(user)} })
 	summary := table{header: "LINK STATUS", rows: []row{{out.Name, out.Status}}}
 	return errors.Join(found, s.print(out, summary, topics, skippedTable(out.Skipped), users))
 }

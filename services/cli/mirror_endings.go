@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // ending is a promotion or a failover.
@@ -60,7 +61,7 @@ func (n *ending) run(ctx context.Context, s *session, mirrors []kafkaadmin.Mirro
 				// A terminal shows that all the time. A log gets it once, if it lasts.
 				if !isTerminal(s.cmd.ErrOrStderr()) && !said[m.Name] && time.Since(began) > slowEnding {
 					said[m.Name] = true
-					s.say("%s", pending)
+					s.say("%s", tenantname.Message(pending))
 				}
 			}
 		}
@@ -171,7 +172,7 @@ func (n *ending) checkLag(ctx context.Context, s *session, mirrors []kafkaadmin.
 		return err
 	}
 	if !s.execute {
-		s.say("warning: %s; the promotion would begin only when it has caught up", pending)
+		s.say("warning: %s; the promotion would begin only when it has caught up", tenantname.Message(pending))
 		return nil
 	}
 	began := time.Now()
@@ -219,14 +220,14 @@ func mirrorsFailover(f *pflag.FlagSet) command {
 			aborted := table{header: "PARTITION ABORTED-PRODUCER FIRST-OFFSET"}
 			for _, l := range losses {
 				for _, t := range l.Aborted {
-					aborted.rows = append(aborted.rows, row{l.Name(), t.ProducerID, t.FirstOffset})
+					aborted.rows = append(aborted.rows, row{l.Shown(), t.ProducerID, t.FirstOffset})
 				}
 			}
 			return s.print(losses, tableOf(losses, "PARTITION END NOT-COPIED ABORTED-TRANSACTIONS", func(l kafkaadmin.FailoverLoss) row {
 				if !s.execute && l.AbortedCount == 0 {
-					return row{l.Name(), l.EndOffset, l.NotCopied, nil}
+					return row{l.Shown(), l.EndOffset, l.NotCopied, nil}
 				}
-				return row{l.Name(), l.EndOffset, l.NotCopied, l.AbortedCount}
+				return row{l.Shown(), l.EndOffset, l.NotCopied, l.AbortedCount}
 			}), aborted)
 		},
 	})
@@ -242,7 +243,7 @@ func warnOfExpired(ctx context.Context, s *session, mirrors []kafkaadmin.Mirror)
 	}
 	for _, m := range mirrors {
 		if n := expired[m.Name]; n > 0 {
-			s.say("warning: topic %q lacks %s that its source has, because of its own retention", m.Name, count(n, "older offset"))
+			s.say("warning: topic %q lacks %s that its source has, because of its own retention", tenantname.Name(m.Name), count(n, "older offset"))
 		}
 	}
 }
@@ -253,13 +254,13 @@ func warnOfStaleCopies(ctx context.Context, s *session, mirrors []kafkaadmin.Mir
 	for _, m := range mirrors {
 		running[m.Link] = running[m.Link] || m.IsMirror()
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Stop != nil }); i >= 0 {
-			s.say("warning: topic %q is no longer replicated from its source (%s)", m.Name, m.Copies[i].Stop.Reason)
+			s.say("warning: topic %q is no longer replicated from its source (%s)", tenantname.Name(m.Name), m.Copies[i].Stop.Reason)
 		}
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Missing > 0 }); i >= 0 {
-			s.say("warning: %s:%d lacks %d of the source's oldest offsets", m.Name, m.Copies[i].Number, m.Copies[i].Missing)
+			s.say("warning: %s:%d lacks %d of the source's oldest offsets", tenantname.Name(m.Name), m.Copies[i].Number, m.Copies[i].Missing)
 		}
 		if slices.ContainsFunc(m.Copies, func(c report.Copy) bool { return c.Unproven }) {
-			s.say("warning: the keys of topic %q are not compared yet, and it may have some that the source has deleted", m.Name)
+			s.say("warning: the keys of topic %q are not compared yet, and it may have some that the source has deleted", tenantname.Name(m.Name))
 		}
 	}
 	ctx, cancel := s.step(ctx)
@@ -270,7 +271,7 @@ func warnOfStaleCopies(ctx context.Context, s *session, mirrors []kafkaadmin.Mir
 		case !running[l.Name] || len(l.Groups.Include) == 0:
 		case len(l.StaleGroups) > 0:
 			names := mapped(l.StaleGroups, func(g report.StaleGroup) string { return fmt.Sprintf("%q (%s)", g.Group, staleness(g)) })
-			s.say("warning: the offsets of %s are older than the source's: %s", count(len(names), "group"), strings.Join(names, ", "))
+			s.say("warning: the offsets of %s are older than the source's: %s", count(len(names), "group"), tenantname.Join[tenantname.Name](names, ", "))
 		case l.OffsetsMs == 0:
 			s.say("warning: link %q does not know how old the group offsets here are", l.Name)
 		}

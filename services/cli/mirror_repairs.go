@@ -58,9 +58,9 @@ func (r *repairing) run(ctx context.Context, s *session, plans []kafkaadmin.Repa
 	}
 	return list(s, "changes", repairs, nil, "PARTITION REMEDY DROPPED FROM-OFFSET SKIPPED TO-COPY", func(p kafkaadmin.Repair) row {
 		if p.DropFrom >= p.DropTo {
-			return row{p.Name(), p.Remedy, 0, nil, p.Skipped, p.ToCopy}
+			return row{p.Shown(), p.Remedy, 0, nil, p.Skipped, p.ToCopy}
 		}
-		return row{p.Name(), p.Remedy, p.DropTo - p.DropFrom, p.DropFrom, p.Skipped, p.ToCopy}
+		return row{p.Shown(), p.Remedy, p.DropTo - p.DropFrom, p.DropFrom, p.Skipped, p.ToCopy}
 	})
 }
 

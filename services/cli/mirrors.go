@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func mirrorName(m kafkaadmin.Mirror) string { return m.Name }
@@ -164,7 +165,7 @@ func mirrorTable(mirrors []kafkaadmin.Mirror) table {
 		if m.CatchUpSeconds != nil && !m.CaughtUp() {
 			left = estimate(*m.CatchUpSeconds)
 		}
-		return row{m.Name, m.Link, m.Status(), len(m.Copies), m.LagRecords, secondsText(m.LagSeconds), left, perSecond(m.BytesPerSec), ageOf(m.SinceMs)}
+		return row{tenantname.Name(m.Name), m.Link, m.Status(), len(m.Copies), m.LagRecords, secondsText(m.LagSeconds), left, perSecond(m.BytesPerSec), ageOf(m.SinceMs)}
 	})
 }
 
@@ -182,7 +183,7 @@ func copyTable(mirrors []kafkaadmin.Mirror) table {
 				c.EndOffset = c.End.Offset
 			}
 			t.rows = append(t.rows, row{
-				kafkaadmin.TopicPartition{Topic: m.Name, Partition: c.Number}.Name(), known(c.EndOffset), known(c.SourceEnd), known(c.LagRecords()),
+				kafkaadmin.TopicPartition{Topic: m.Name, Partition: c.Number}.Shown(), known(c.EndOffset), known(c.SourceEnd), known(c.LagRecords()),
 				age(float64(c.LagMs) / 1000), c.Problem(), known(int64(c.Instance)), perSecond(max(c.BytesPerSec, 0)), c.Restamped, c.Converted,
 			})
 		}
@@ -194,11 +195,11 @@ func copyTable(mirrors []kafkaadmin.Mirror) table {
 func (s *session) noteTrouble(mirrors []kafkaadmin.Mirror) {
 	for _, m := range mirrors {
 		if i := slices.IndexFunc(m.Copies, func(c report.Copy) bool { return c.Problem() != "" }); i >= 0 && m.IsMirror() {
-			s.note("%s:%d: %s", m.Name, m.Copies[i].Number, m.Copies[i].Problem())
+			s.note("%s:%d: %s", tenantname.Name(m.Name), m.Copies[i].Number, m.Copies[i].Problem())
 		} else if m.WaitsFor != "" {
-			s.note("%s waits for %s.", m.Name, m.WaitsFor)
+			s.note("%s waits for %s.", tenantname.Name(m.Name), tenantname.Message(m.WaitsFor))
 		} else if m.SourceGrewBy > 0 {
-			s.note("%s: the source has taken %s since the promotion, which are not here.", m.Name, count(m.SourceGrewBy, "offset"))
+			s.note("%s: the source has taken %s since the promotion, which are not here.", tenantname.Name(m.Name), count(m.SourceGrewBy, "offset"))
 		}
 	}
 }
@@ -325,7 +326,7 @@ func mirrorsVerify(f *pflag.FlagSet) command {
 				errs = append(errs, fmt.Errorf("%w differences in %s", ErrFound, count(differences, "partition")))
 			}
 			return list(s, "partitions", results, errors.Join(errs...), "PARTITION BATCHES SIZE NOT-COMPARED RESULT", func(v verified) row {
-				return row{kafkaadmin.TopicPartition{Topic: v.Topic, Partition: v.Partition}.Name(), v.Batches, size(v.Bytes), v.Uncompared, v.result()}
+				return row{kafkaadmin.TopicPartition{Topic: v.Topic, Partition: v.Partition}.Shown(), v.Batches, size(v.Bytes), v.Uncompared, v.result()}
 			})
 		},
 	})

@@ -102,7 +102,7 @@ func nodesLogDirs(f *pflag.FlagSet) command {
 			all := matching(kafkaadmin.ReplicasOf(dirs), *topics, func(r kafkaadmin.Replica) string { return r.Topic })
 			largestFirst(all, func(r kafkaadmin.Replica) *int64 { return &r.SizeBytes })
 			return list(s, "replicas", all, err, "PARTITION NODE SIZE PATH | OFFSET-LAG FUTURE", func(r kafkaadmin.Replica) row {
-				return row{r.Name(), r.Node, size(r.SizeBytes), r.Path, r.OffsetLag, r.Future}
+				return row{r.Shown(), r.Node, size(r.SizeBytes), r.Path, r.OffsetLag, r.Future}
 			})
 		},
 	}

@@ -13,6 +13,7 @@ import (
 	"golang.org/x/term"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // The values of -o.
@@ -52,7 +53,7 @@ func (s *session) print(data any, tables ...table) error {
 			if i > 0 {
 				fmt.Fprintln(w)
 			}
-			t.write(w, s.format == formatWide, s.tenantNames)
+			t.write(w, s.format == formatWide, s.shownTenants)
 		}
 	}
 	return w.Flush()
@@ -78,7 +79,7 @@ type outcome struct {
 // done prints what happened to each name, and returns err, which is about the others.
 func (s *session) done(kind, status string, err error, names ...string) error {
 	outcomes := mapped(names, func(name string) outcome { return outcome{name, status} })
-	return list(s, "changes", outcomes, err, kind+" STATUS", func(o outcome) row { return row{o.Name, o.Status} })
+	return list(s, "changes", outcomes, err, kind+" STATUS", func(o outcome) row { return row{tenantname.Name(o.Name), o.Status} })
 }
 
 // doneUnless is done for a change that succeeds or fails as a whole. With --json it has one name, and prints no list.
@@ -101,12 +102,12 @@ func (s *session) note(format string, args ...any) {
 
 // say writes a line on standard error, whatever the format.
 func (s *session) say(format string, args ...any) {
-	fmt.Fprintln(s.cmd.ErrOrStderr(), browse.Escape(s.tenantNames.Show(fmt.Sprintf(format, args...))))
+	fmt.Fprintln(s.cmd.ErrOrStderr(), browse.Escape(tenantname.Textf(format, args...).Show(s.shownTenants)))
 }
 
 func (s *session) warn(err error) {
 	if err != nil {
-		fmt.Fprintln(s.cmd.ErrOrStderr(), "warning:", s.tenantNames.Show(explained{cause: err}.Error()))
+		fmt.Fprintln(s.cmd.ErrOrStderr(), "warning:", tenantname.Message(explained{cause: err}.Error()).Show(s.shownTenants))
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
 )
 
@@ -40,7 +41,7 @@ func (s *session) printViolations(ctx context.Context, tenant string, rule *topi
 	rows, err := portRows(ctx, s, report.Violations, report.ViolationsPath, report.Query{TenantName: tenant, Rule: rule})
 	sortByShownName(s, rows, func(v report.Violation) string { return v.Topic })
 	return len(rows), list(s, "violations", append([]report.Violation{}, rows...), err, header, func(v report.Violation) row {
-		return row{v.Topic, v.Rule.Subject, v.Value, v.Rule.Demand(), ruleOwner(v.Rule)}
+		return row{tenantname.Name(v.Topic), v.Rule.Subject, v.Value, v.Rule.Demand(), ruleOwner(v.Rule)}
 	})
 }
 

@@ -283,7 +283,7 @@ func (d *delivery) report(s *session, sent int64, inputErr error) error {
 	}
 	rows := slices.SortedFunc(maps.Values(d.partitions), func(a, b *delivered) int { return cmp.Compare(a.Partition, b.Partition) })
 	return list(s, "records in the input", rows, err, "PARTITION RECORDS FIRST-OFFSET LAST-OFFSET", func(p *delivered) row {
-		return row{p.Name(), p.Records, p.FirstOffset, p.LastOffset}
+		return row{p.Shown(), p.Records, p.FirstOffset, p.LastOffset}
 	})
 }
 

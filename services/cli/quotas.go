@@ -74,7 +74,7 @@ func quotasList(f *pflag.FlagSet) command {
 		use: "list", short: "List the quotas that are set", examples: []string{"quotas list", "quotas list --user alice"},
 		run: func(ctx context.Context, s *session, _ []string) error {
 			quotas, err := s.quotasOf(ctx, entity)
-			sortByShownName(s, quotas, func(q kafkaadmin.Quota) string { return q.Entity.String() })
+			slices.SortStableFunc(quotas, func(a, b kafkaadmin.Quota) int { return s.outputTenants().Compare(a.Entity, b.Entity) })
 			return list(s, "quotas", quotas, err, "ENTITY QUOTA VALUE | EXACT", func(q kafkaadmin.Quota) row {
 				exact := strconv.FormatFloat(q.Value, 'f', -1, 64)
 				if isByteRate(q.Key) {

@@ -16,7 +16,9 @@ import (
 
 const moveHeader = "PARTITION FROM TO TO-COPY"
 
-func moveRow(m kafkaadmin.Move) row { return row{m.Name(), m.From, m.To, size(orUnknown(m.BytesLeft))} }
+func moveRow(m kafkaadmin.Move) row {
+	return row{m.Shown(), m.From, m.To, size(orUnknown(m.BytesLeft))}
+}
 
 func reasonedMoveRow(m kafkaadmin.Move) row { return append(moveRow(m), m.Reason) }
 

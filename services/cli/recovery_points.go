@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // pointTime shows a point's time with its milliseconds, so that it selects that point when it is pasted.
@@ -84,7 +85,7 @@ func recoveryStatus(*pflag.FlagSet) command {
 			status := s.withRemoteCheck(ctx, state)
 			return s.print(status, fields("AGE ATOMIC-AGE OLDEST NOT-ATOMIC FAILURE RESTORE COPYING POINT-CHECKED REMOTE-SEGMENTS UNCHECKED", row{
 				ageOf(state.Newest, state.AgeSeconds), ageOf(state.NewestAtomic, state.AtomicAgeSeconds), pointTime(state.Oldest),
-				state.Doubt, cmp.Or(state.Failure, state.Unrestorable), string(state.Stage), copying,
+				tenantname.Message(state.Doubt), tenantname.Message(cmp.Or(state.Failure, state.Unrestorable)), string(state.Stage), copying,
 				pointTime(state.Checked), status.RemoteCheck.String(), status.Unchecked,
 			}))
 		},
@@ -100,7 +101,7 @@ func restorableRow(t report.RestorableTopic) row {
 	if state == report.TopicRestoring {
 		state += fmt.Sprintf("(%d%%)", t.Percent)
 	}
-	return row{t.Topic, state, pointTime(t.From), pointTime(t.To), t.TopicID}
+	return row{tenantname.Name(t.Topic), state, pointTime(t.From), pointTime(t.To), t.TopicID}
 }
 
 func recoveryList(*pflag.FlagSet) command {
@@ -223,7 +224,7 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 			return s.doneUnless(s.await(ctx, "the first recovery point", func(ctx context.Context, _ *progress) (bool, error) {
 				now, err := s.recoveryState(ctx)
 				if now.Failure != "" && now.Failure != state.Failure {
-					s.say("Still waiting. The last attempt found: %s", now.Failure)
+					s.say("Still waiting. The last attempt found: %s", tenantname.Message(now.Failure))
 					state.Failure = now.Failure
 				}
 				return err == nil && now.Stage == recovery.Confirmed && now.Failure == "", err
@@ -260,5 +261,5 @@ func (s *session) previewRetention(ctx context.Context) error {
 	})
 	s.note("Retention applies again to these topics. Raise it first where it would delete records that you still need.")
 	return list(s, "topics with a retention", limited, errors.Join(err, configsErr), "TOPIC RETENTION.MS RETENTION.BYTES",
-		func(l limits) row { return row{l.Topic, l.Ms, l.Bytes} })
+		func(l limits) row { return row{tenantname.Name(l.Topic), l.Ms, l.Bytes} })
 }

@@ -51,7 +51,7 @@ func nodesRelocate(f *pflag.FlagSet) command {
 					return explained{err, "Some moves may have started. " + advice}
 				}
 			}
-			shown := tableOf(moves, moveHeader, func(m kafkaadmin.Relocation) row { return row{m.Name(), m.From, m.To, size(m.BytesLeft)} })
+			shown := tableOf(moves, moveHeader, func(m kafkaadmin.Relocation) row { return row{m.Shown(), m.From, m.To, size(m.BytesLeft)} })
 			switch err = s.print(change[kafkaadmin.Relocation]{s.execute, moves}, shown); {
 			case err != nil:
 			case len(moves) == 0:

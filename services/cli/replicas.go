@@ -34,7 +34,7 @@ func topicsVerify(*pflag.FlagSet) command {
 			checks, err := s.verifyReplicas(ctx, partitions)
 			const header = "PARTITION NODE LEADER RECORDS FINGERPRINT RESULT"
 			return list(s, "replicas", checks, err, header, func(c kafkaadmin.ReplicaCheck) row {
-				return row{c.Name(), c.Node, c.Leader, c.Records, c.Fingerprint, cmp.Or(c.Difference, c.Error, "ok")}
+				return row{c.Shown(), c.Node, c.Leader, c.Records, c.Fingerprint, cmp.Or(c.Difference, c.Error, "ok")}
 			})
 		},
 	}
@@ -86,7 +86,7 @@ func topicsRecopy(f *pflag.FlagSet) command {
 				}
 			}
 			defer s.previewNote(s.execute)
-			shown := tableOf(plan, "PARTITION REPLACED-ON KEPT-ON", func(m kafkaadmin.Move) row { return row{m.Name(), *node, m.To} })
+			shown := tableOf(plan, "PARTITION REPLACED-ON KEPT-ON", func(m kafkaadmin.Move) row { return row{m.Shown(), *node, m.To} })
 			return s.print(change[kafkaadmin.Move]{s.execute, plan}, shown)
 		},
 	}

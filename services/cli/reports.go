@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // reportRows returns a report's rows, and warns of the parts of the cluster that they leave out.
@@ -52,7 +53,7 @@ func topicsHot(f *pflag.FlagSet) command {
 		use: "hot [TOPIC...]", short: "Show the partitions with the most traffic", examples: []string{"topics hot", "topics hot orders"},
 		long: "SHARE is the partition's part of what is produced to its topic.",
 	}, report.HotPartitions, "traffic", "PARTITION LEADER IN/S RECORDS/S OUT/S SHARE", func(p report.PartitionLoad) row {
-		name := kafkaadmin.TopicPartition(p.TopicPartition).Name()
+		name := kafkaadmin.TopicPartition(p.TopicPartition).Shown()
 		return row{name, p.Leader, size(p.BytesInPerSecond), p.RecordsInPerSecond, size(p.BytesOutPerSecond), percent(p.TopicShare)}
 	})
 }
@@ -63,7 +64,7 @@ func topicsCrossZone(f *pflag.FlagSet) command {
 		long:     "ZONE is that of the process that asks, and PEER-ZONE that of the one that answers. 'chancery diagnose' says what would lower the rates.",
 		examples: []string{"topics cross-zone", "topics cross-zone orders"},
 	}, report.CrossZone, "records between zones", "TOPIC PURPOSE ZONE PEER-ZONE BYTES/S", func(f report.ZoneFlow) row {
-		return row{f.Topic, string(f.Purpose), f.Zone, f.PeerZone, size(f.BytesPerSecond)}
+		return row{tenantname.Name(f.Topic), string(f.Purpose), f.Zone, f.PeerZone, size(f.BytesPerSecond)}
 	})
 }
 
@@ -71,7 +72,7 @@ const trafficHeader = " IN/S OUT/S REQUESTS/S MEAN-MS MAX-MS | SOFTWARE"
 
 func trafficRow(id report.Identity, t report.Traffic, where, which any) row {
 	return row{
-		id.ClientID, id.Principal, where, which, size(t.BytesInPerSecond), size(t.BytesOutPerSecond), t.RequestsPerSecond,
+		id.ClientID, tenantname.Principal(id.Principal), where, which, size(t.BytesInPerSecond), size(t.BytesOutPerSecond), t.RequestsPerSecond,
 		t.MeanLatencyMs, t.MaxLatencyMs, strings.Trim(id.SoftwareName+"/"+id.SoftwareVersion, "/"),
 	}
 }
@@ -169,7 +170,7 @@ func nodesSlowReplicas(f *pflag.FlagSet) command {
 						lag = r.Records
 					}
 					return row{
-						kafkaadmin.TopicPartition(r.TopicPartition).Name(), r.Follower, r.Leader, r.InSync, lag, age(r.Seconds),
+						kafkaadmin.TopicPartition(r.TopicPartition).Shown(), r.Follower, r.Leader, r.InSync, lag, age(r.Seconds),
 						r.ProducedPerSecond, r.CopiedPerSecond, r.Throttled, age(r.LastFetchSeconds), r.Failure,
 					}
 				}),

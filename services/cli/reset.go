@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // savedFile is the content of --save. Offsets mean something else in another cluster.
@@ -91,7 +92,7 @@ func groupsCopy(f *pflag.FlagSet) command {
 				return err
 			}
 			if len(from.Members) > 0 {
-				s.say("warning: group %q has %s, so its offsets move on", from.Name, count(len(from.Members), "member"))
+				s.say("warning: group %q has %s, so its offsets move on", tenantname.Name(from.Name), count(len(from.Members), "member"))
 			}
 			plan, err := s.admin.PlanRestore(ctx, saved)
 			if err != nil {
@@ -186,7 +187,7 @@ func (s *session) skipDeletedTopics(ctx context.Context, saved *kafkaadmin.Saved
 	}
 	for _, name := range names {
 		if _, err := s.admin.Topics(ctx, name); errors.Is(err, kerr.UnknownTopicOrPartition) {
-			s.say("warning: there is no topic %q, so its offsets are skipped", name)
+			s.say("warning: there is no topic %q, so its offsets are skipped", tenantname.Name(name))
 			saved.Offsets = slices.DeleteFunc(saved.Offsets, func(o kafkaadmin.SavedOffset) bool { return o.Topic == name })
 		}
 	}
@@ -277,12 +278,12 @@ func (s *session) printResets(f found, outcomes []resetOutcome) error {
 	for _, o := range outcomes {
 		for _, c := range o.Changes {
 			replayed, skipped = replayed+c.Replayed, skipped+c.Skipped
-			r := row{c.Name(), c.Old, c.New, c.Replayed, c.Skipped, ""}
+			r := row{c.Shown(), c.Old, c.New, c.Replayed, c.Skipped, ""}
 			if c.Clamped {
 				r[len(r)-1] = "the nearest offset in the log"
 			}
 			if f.several {
-				r = append(row{o.Group}, r...)
+				r = append(row{tenantname.Name(o.Group)}, r...)
 			}
 			changes.rows = append(changes.rows, r)
 		}

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -59,7 +60,7 @@ func topicsRestore(f *pflag.FlagSet) command {
 				return err
 			}
 			for _, note := range out.Notes {
-				s.say("warning: %s", note)
+				s.say("warning: %s", tenantname.Message(note))
 			}
 			defer s.previewNote(s.execute)
 			offsets := table{header: "PARTITION START END"}
@@ -67,10 +68,10 @@ func topicsRestore(f *pflag.FlagSet) command {
 				offsets.rows = append(offsets.rows, row{number, p.Start, p.End})
 			}
 			configs := tableOf(slices.Sorted(maps.Keys(out.Configs)), "CONFIG VALUE", func(key string) row { return row{key, out.Configs[key]} })
-			summary := fields("TOPIC FROM POINT", row{out.Topic, args[0], pointTime(out.Time)})
+			summary := fields("TOPIC FROM POINT", row{tenantname.Name(out.Topic), tenantname.Name(args[0]), pointTime(out.Time)})
 			if out.Space != nil {
 				summary = fields("TOPIC FROM POINT LOCAL REMOTE",
-					row{out.Topic, args[0], pointTime(out.Time), size(out.localBytes()), size(out.Space.RemoteBytes)})
+					row{tenantname.Name(out.Topic), tenantname.Name(args[0]), pointTime(out.Time), size(out.localBytes()), size(out.Space.RemoteBytes)})
 			}
 			return s.print(out, summary, configs, offsets)
 		},
@@ -114,7 +115,7 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 		if earlier.Restore.Partial {
 			story += ", with --partial, so it may lack records"
 		}
-		s.say("Nothing is changed, not even configs: %s.", story)
+		s.say("Nothing is changed, not even configs: %s.", tenantname.Message(story))
 		out.Point, out.Time, out.Configs = earlier.Restore.Point, cmp.Or(out.Time, cut), nil
 		out.Space, out.NoRoom = nil, ""
 		return nil
@@ -127,7 +128,7 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 	}
 	maps.Copy(out.Configs, plain)
 	if out.Doubt != "" {
-		s.say("warning: the point is not atomic, so transactions may be torn: %s", out.Doubt)
+		s.say("warning: the point is not atomic, so transactions may be torn: %s", tenantname.Message(out.Doubt))
 	}
 	if out.Configs[configdef.RecoveryExclude] == "true" {
 		s.say("warning: the topic has %s=true, so only the records in remote segments come back", configdef.RecoveryExclude)
@@ -135,7 +136,7 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 	if out.Damage != "" && !from.Partial {
 		return explained{errors.New(out.Damage), "Choose another point with --at, or add --partial to do without those records."}
 	} else if out.Damage != "" {
-		s.say("warning: %s", out.Damage)
+		s.say("warning: %s", tenantname.Message(out.Damage))
 	}
 	from.Point = out.Point
 	ctx, cancel := s.step(ctx)

@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const defaultTimeout = 30 * time.Second
@@ -68,11 +69,11 @@ type session struct {
 	execute                        bool
 	port                           adminPort
 
-	target      connect.Target
-	reach       *reach
-	client      *kgo.Client
-	admin       *kafkaadmin.Admin
-	tenantNames *kafkaadmin.TenantNames
+	target       connect.Target
+	reach        *reach
+	client       *kgo.Client
+	admin        *kafkaadmin.Admin
+	shownTenants *tenantname.Tenants
 }
 
 func (e Env) build(define definition) *cobra.Command {
@@ -228,7 +229,7 @@ func (s *session) explain(err error) error {
 	case errors.Is(err, context.Canceled):
 		return errors.New("interrupted")
 	}
-	reworded := fmt.Errorf("%s%.0w", s.tenantNames.Show(err.Error()), err) // It wraps the error without repeating it.
+	reworded := fmt.Errorf("%s%.0w", tenantname.Message(err.Error()).Show(s.shownTenants), err) // It wraps the error without repeating it.
 	return explained{reworded, s.nextStep(err)}
 }
 

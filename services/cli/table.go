@@ -16,10 +16,10 @@ import (
 	"golang.org/x/text/width"
 
 	"chancery.example/chancery.git/services/admin/browse"
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
-// row holds the values of a table's line; cell formats them.
+// row holds the values of a table's line; cell formats them. A name that may be a tenant's has a type of package tenantname.
 type row []any
 
 type table struct {
@@ -40,8 +40,13 @@ func fields(header string, r row) table { return table{header: header, rows: []r
 // maxColumnWidth keeps one long name from pushing every line off the screen. Nothing is cut.
 const maxColumnWidth = 72
 
-func (t table) write(w io.Writer, wide bool, names *kafkaadmin.TenantNames) {
-	shown := func(value any) string { return names.Show(cell(value)) }
+func (t table) write(w io.Writer, wide bool, tenants *tenantname.Tenants) {
+	shown := func(value any) string {
+		if names, ok := value.(tenantname.Shower); ok {
+			return cell(names.Show(tenants))
+		}
+		return cell(value)
+	}
 	header, extra, _ := strings.Cut(t.header, "|")
 	if wide || t.vertical {
 		header += extra

@@ -11,7 +11,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/errcode"
-	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
@@ -84,11 +84,18 @@ func (s *session) storedName(ctx context.Context, kind tenantname.Kind, written 
 	return name, nil
 }
 
-// sortByShownName reorders a list that is sorted by stored names, if it is going to be a table. The other formats have the stored
-// names, and so keep their order.
+// outputTenants is nil for the formats that scripts read, which have the stored names in their own order.
+func (s *session) outputTenants() *tenantname.Tenants {
+	if !s.forPeople() {
+		return nil
+	}
+	return s.shownTenants
+}
+
+// sortByShownName reorders a list that is sorted by stored names, if it is going to be a table.
 func sortByShownName[T any](s *session, items []T, storedName func(T) string) {
-	if s.forPeople() {
-		slices.SortStableFunc(items, kafkaadmin.ByShownName(s.tenantNames, storedName))
+	if t := s.outputTenants(); t != nil {
+		slices.SortStableFunc(items, func(a, b T) int { return t.Compare(tenantname.Name(storedName(a)), tenantname.Name(storedName(b))) })
 	}
 }
 
@@ -100,11 +107,11 @@ func (s *session) resolveTenants(ctx context.Context, args []string) (err error)
 	resolve := func(_ tenantname.Kind, text string) (string, error) { return text, nil }
 	if s.cmd.HasParent() && s.cmd.Parent().Name() != "tenants" { // Those commands show the prefix itself.
 		resolve = func(kind tenantname.Kind, text string) (string, error) { return s.stored(ctx, kind, text) }
-		s.tenantNames = kafkaadmin.NewTenantNames(func() []report.Tenant {
+		s.shownTenants = tenantname.NewTenants(func() map[string]tenant.Prefix {
 			ctx, cancel := s.step(ctx)
 			defer cancel()
-			tenants, _ := report.Tenants.Get(ctx, s.client, report.Query{})
-			return tenants.Rows
+			d, _ := s.admin.Directory(ctx, "") // A stored name is right too, and only harder to read.
+			return d.Prefixes
 		})
 	}
 	words := strings.Fields(s.cmd.Use)

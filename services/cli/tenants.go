@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func tenantsAlter(*pflag.FlagSet) command {
@@ -148,8 +149,10 @@ func (s *session) showTenantCost(ctx context.Context, t report.Tenant) {
 		return
 	}
 	// Only this list is translated. Once the tenant is gone, messages must name its prefix.
-	s.tenantNames = kafkaadmin.NewTenantNames(func() []report.Tenant { return []report.Tenant{t} })
-	defer func() { s.tenantNames = nil }()
+	s.shownTenants = tenantname.NewTenants(func() map[string]tenant.Prefix {
+		return map[string]tenant.Prefix{t.Name: tenant.Prefix(t.Configs[tenant.PrefixKey])}
+	})
+	defer func() { s.shownTenants = nil }()
 	s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 		cost, err := s.admin.TenantCost(ctx, t)
 		return cost, onlyForCost(err)

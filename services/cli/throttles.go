@@ -66,7 +66,7 @@ func quotasStatus(f *pflag.FlagSet) command {
 				return errors.Join(err, s.print(mapped(rows, func(t report.Throttle) report.AdminThrottle { return report.AdminThrottle(t) })))
 			}
 			if s.format == formatName {
-				return list(s, "", rows, err, "CLIENTS", func(t report.Throttle) row { return row{t.Clients} })
+				return list(s, "", rows, err, "CLIENTS", func(t report.Throttle) row { return row{tenantname.Message(t.Clients)} })
 			}
 			const header = "GATEWAY CLIENTS QUOTA SET-ON LIMIT RATE CLUSTER-RATE CONNECTIONS LAST-THROTTLE TOTAL-WAIT TOTAL-LIMIT | SCOPE"
 			names := s.gatewayNames(ctx)
@@ -89,7 +89,7 @@ func throttleCells(t report.Throttle, names report.Names) row {
 		totalLimit = quotaRate(t.TotalLimit)
 	}
 	return row{
-		names.Of(t.Gateway), t.Clients, t.Quota, t.Entity, quotaRate(t.Limit), quotaRate(t.Rate), clusterRate, t.Connections,
+		names.Of(t.Gateway), tenantname.Message(t.Clients), t.Quota, tenantname.Message(t.Entity), quotaRate(t.Limit), quotaRate(t.Rate), clusterRate, t.Connections,
 		last, cell(t.ThrottledSeconds) + "s", totalLimit, t.Scope,
 	}
 }
@@ -174,6 +174,6 @@ func (s *session) printVerdict(v clientquota.Verdict, names report.Names) error 
 		if id, err := strconv.ParseInt(t.Gateway, 10, 32); err == nil {
 			t.Gateway = names.Of(int32(id))
 		}
-		return row{t.Clients, t.Gateway, quotaRate(t.PeakRate), cell(t.OverSeconds) + "s", cell(t.LagSeconds) + "s", t.LastOver}
+		return row{tenantname.Message(t.Clients), t.Gateway, quotaRate(t.PeakRate), cell(t.OverSeconds) + "s", cell(t.LagSeconds) + "s", t.LastOver}
 	}))
 }

@@ -9,13 +9,14 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
 const tokenHeader = "TOKEN OWNER RENEWERS EXPIRES | ENDS ISSUED"
 
 func tokenRow(t kafkaadmin.Token) row {
-	return row{t.ID, t.Owner, t.Renewers, t.Expires, t.Ends, t.Issued}
+	return row{t.ID, tenantname.Principal(t.Owner), tenantname.Join[tenantname.Principal](t.Renewers, ","), t.Expires, t.Ends, t.Issued}
 }
 
 func periodFlag(f *pflag.FlagSet, period *time.Duration, name, usage string) {

@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func topicName(t kafkaadmin.Topic) string { return t.Name }
@@ -19,7 +20,7 @@ func topicName(t kafkaadmin.Topic) string { return t.Name }
 const topicHeader = "TOPIC PARTITIONS REPLICAS RECORDS SIZE STATUS | INTERNAL ID"
 
 func topicRow(t kafkaadmin.Topic) row {
-	return row{t.Name, t.PartitionCount, t.ReplicationFactor, t.Records, tieredSize(t.SizeBytes, t.RemoteBytes), health(t.Offline > 0, t.UnderReplicated > 0), t.Internal, t.ID}
+	return row{tenantname.Name(t.Name), t.PartitionCount, t.ReplicationFactor, t.Records, tieredSize(t.SizeBytes, t.RemoteBytes), health(t.Offline > 0, t.UnderReplicated > 0), t.Internal, t.ID}
 }
 
 // tieredSize has no spaces, so that the columns can still be split at them.
@@ -149,7 +150,7 @@ func topicsCreate(f *pflag.FlagSet) command {
 			})
 			s.warnOfNoEffect(ctx, kafkaadmin.TopicResource, mapped(created, func(t kafkaadmin.CreatedTopic) string { return t.Name }), configs)
 			return list(s, "new topics", created, err, "TOPIC PARTITIONS REPLICAS STATUS", func(t kafkaadmin.CreatedTopic) row {
-				return row{t.Name, t.PartitionCount, t.ReplicationFactor, unlessDryRun(spec.ValidateOnly, "created")}
+				return row{tenantname.Name(t.Name), t.PartitionCount, t.ReplicationFactor, unlessDryRun(spec.ValidateOnly, "created")}
 			})
 		},
 	}
@@ -256,7 +257,7 @@ func topicsTrim(f *pflag.FlagSet) command {
 			}
 			defer s.previewNote(s.execute)
 			return s.print(change[kafkaadmin.Trim]{s.execute, plan}, tableOf(plan, "PARTITION OLD-START NEW-START DELETED KEPT", func(t kafkaadmin.Trim) row {
-				return row{t.Name(), t.OldStartOffset, t.NewStartOffset, t.NewStartOffset - t.OldStartOffset, t.EndOffset - t.NewStartOffset}
+				return row{t.Shown(), t.OldStartOffset, t.NewStartOffset, t.NewStartOffset - t.OldStartOffset, t.EndOffset - t.NewStartOffset}
 			}))
 		},
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func transactionID(t kafkaadmin.Transaction) string { return t.ID }
@@ -20,13 +21,13 @@ func transactionRow(t kafkaadmin.Transaction) row {
 	if !t.Open() {
 		t.Started = nil
 	}
-	return row{t.ID, t.State, t.ProducerID, t.ProducerEpoch, since(t.Started), t.Coordinator, time.Duration(t.TimeoutMs) * time.Millisecond, partitionList(t.Partitions)}
+	return row{tenantname.Name(t.ID), t.State, t.ProducerID, t.ProducerEpoch, since(t.Started), t.Coordinator, time.Duration(t.TimeoutMs) * time.Millisecond, partitionList(t.Partitions)}
 }
 
 const producerHeader = "PARTITION PRODUCER EPOCH START-OFFSET IDLE | LAST-SEQUENCE COORDINATOR-EPOCH"
 
 func producerRow(p kafkaadmin.Producer) row {
-	return row{p.Name(), p.ProducerID, p.ProducerEpoch, p.TransactionStartOffset, since(p.LastWrite), p.LastSequence, p.CoordinatorEpoch}
+	return row{p.Shown(), p.ProducerID, p.ProducerEpoch, p.TransactionStartOffset, since(p.LastWrite), p.LastSequence, p.CoordinatorEpoch}
 }
 
 func transactionsList(f *pflag.FlagSet) command {

@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func credentialUser(c kafkaadmin.Credential) string { return c.User }
@@ -25,7 +26,7 @@ func usersList(*pflag.FlagSet) command {
 			all, err := s.admin.Credentials(ctx)
 			sortByShownName(s, all, credentialUser)
 			return list(s, "users", matching(all, args, credentialUser), err, "USER MECHANISM ITERATIONS", func(c kafkaadmin.Credential) row {
-				return row{c.User, c.Mechanism, c.Iterations}
+				return row{tenantname.Name(c.User), c.Mechanism, c.Iterations}
 			})
 		},
 	}
@@ -70,14 +71,14 @@ func usersSet(f *pflag.FlagSet) command {
 // warnOfNamesakes finds those who are really called @acme/alice. A command means the tenant's user by that name, but a login means them.
 func (s *session) warnOfNamesakes(ctx context.Context, users []string) {
 	for _, user := range users {
-		login := s.tenantNames.Show(user)
+		login := tenantname.Name(user).Show(s.shownTenants)
 		if tenant.PrefixOf(user) == "" || login == user {
 			continue
 		}
 		found, _ := s.admin.Credentials(ctx, login) // It fails if there is no such user.
 		if len(found) > 0 {
 			s.say("warning: this changes the tenant's user, but a login as %q means another user who really has that name; write %q for that one",
-				user, login)
+				tenantname.Name(user), tenantname.Name(login))
 		}
 	}
 }

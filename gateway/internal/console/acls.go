@@ -27,8 +27,10 @@ func acls(r *request) (*page, error) {
 	if err != nil && !disabled {
 		return nil, err
 	}
-	rows := matching(r, all, func(a kafkaadmin.ACL) string { return fmt.Sprint(a) })
-	slices.SortStableFunc(rows, byShownName(r, kafkaadmin.ACL.SortKey))
+	rows := matching(r, all, func(a kafkaadmin.ACL) string {
+		return r.spellings(tenantname.Textf("%v %s %s", a, tenantname.Principal(a.Principal), a.Resource()))
+	})
+	kafkaadmin.SortACLsAsShown(r.tenants, rows)
 	return &page{Template: "acls", Title: "ACLs", Data: fields{
 		"Disabled": disabled, "Count": len(all), "Table": paginate(r, rows, nil), "MayEdit": !disabled && r.clusterRights().Alter,
 		"OmitsTenants": !disabled && r.admin.HasTenantACLs(r.Context()),
@@ -65,7 +67,7 @@ func (r *request) aclsPath(rule kafkaadmin.ACL) string {
 	if tenant.PrefixOfPrincipal(rule.Principal) == "" {
 		return "/acls"
 	}
-	return "/acls?q=" + url.QueryEscape(r.tenantNames.Show(rule.Principal))
+	return "/acls?q=" + url.QueryEscape(tenantname.Principal(rule.Principal).Show(r.tenants))
 }
 
 // ruleParam names a rule in a URL, since rules have no ids.
@@ -86,10 +88,10 @@ func (r *request) namedRule() (rule kafkaadmin.ACL, _ error) {
 	return rule, err
 }
 
-func describeRule(rule kafkaadmin.ACL, operations ...kmsg.ACLOperation) string {
+func describeRule(rule kafkaadmin.ACL, operations ...kmsg.ACLOperation) tenantname.Text {
 	names := strings.Join(lists.Map(operations, func(op kmsg.ACLOperation) string { return kafkaadmin.Word(op) }), ", ")
-	return fmt.Sprintf("%s %s to %s on %s %s (%s) from host %s", kafkaadmin.Word(rule.Permission), rule.Principal, names,
-		kafkaadmin.Word(rule.ResourceType), rule.ResourceName, kafkaadmin.Word(rule.Pattern), rule.Host)
+	return tenantname.Textf("%s %s to %s on %s %s (%s) from host %s", kafkaadmin.Word(rule.Permission), tenantname.Principal(rule.Principal), names,
+		kafkaadmin.Word(rule.ResourceType), rule.Resource(), kafkaadmin.Word(rule.Pattern), rule.Host)
 }
 
 // postedRules returns a rule for each of the form's operations.
@@ -181,7 +183,7 @@ func deleteACL(r *request) (*page, error) {
 		return nil, err
 	}
 	text := describeRule(rule, rule.Operation)
-	consequence := "This deletes the rule: " + clip(text, 1000) + ". It applies at once, to connected clients too."
+	consequence := "This deletes the rule: " + clip(text.Show(r.tenants), 1000) + ". It applies at once, to connected clients too."
 	return r.confirm(confirmation{"Delete", "an ACL", consequence, "delete", r.aclsPath(rule)}, func() (*page, error) {
 		return r.done(r.admin.DeleteACLs(r.Context(), []kafkaadmin.ACL{rule}), r.aclsPath(rule), "Deleted: %s.", text)
 	})

@@ -9,13 +9,52 @@ import (
 	"io/fs"
 	"net/http"
 	"time"
+
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 //go:embed static templates
 var assets embed.FS
 
-func parseTemplates() (*template.Template, error) {
-	return template.New("").Funcs(templateFuncs()).ParseFS(assets, "templates/*.html")
+// templateSet renders for one request at a time. A template's functions are bound when it is parsed, and those that show names need
+// to know which tenants the user may see.
+type templateSet struct {
+	*template.Template
+	tenants *tenantname.Tenants
+}
+
+func parseTemplates() (set *templateSet, err error) {
+	set = new(templateSet)
+	set.Template, err = template.New("").Funcs(templateFuncs()).Funcs(template.FuncMap{
+		"shown":     func(stored string) string { return tenantname.Name(stored).Show(set.tenants) },
+		"principal": func(stored string) string { return tenantname.Principal(stored).Show(set.tenants) },
+		"message":   func(text string) string { return tenantname.Message(text).Show(set.tenants) },
+	}).ParseFS(assets, "templates/*.html")
+	return set, err
+}
+
+// idleTemplateSets is how many pages can be rendered at once without parsing the templates again.
+const idleTemplateSets = 4
+
+// templatePool has the sets that no request is using.
+type templatePool chan *templateSet
+
+func (p templatePool) take(tenants *tenantname.Tenants) (set *templateSet, err error) {
+	select {
+	case set = <-p:
+	default:
+		set, err = parseTemplates()
+	}
+	set.tenants = tenants
+	return set, err
+}
+
+func (p templatePool) put(set *templateSet) {
+	set.tenants = nil
+	select {
+	case p <- set:
+	default:
+	}
 }
 
 func serveStatic(w http.ResponseWriter, r *http.Request) {

@@ -9,7 +9,6 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"html/template"
 	"log/slog"
 	"net/http"
 	"net/url"
@@ -69,7 +68,7 @@ type Console struct {
 	// Logins have their own slots, so that strangers cannot hold up those who are signed in.
 	// formSlots bounds the forms in memory, which are read before a page slot is taken.
 	pageSlots, loginSlots, formSlots *ratelimit.Slots
-	templates                        func() (*template.Template, error)
+	templates                        templatePool
 
 	signOuts    signOuts
 	stopPolling func()
@@ -81,7 +80,7 @@ type Console struct {
 // New checks the settings. With no console.listeners the console does nothing.
 func New(node *configdef.Node, deps Deps) (c *Console, err error) {
 	c = &Console{
-		deps: deps, http: listener.FrontEnd{Name: "console"}, templates: sync.OnceValues(parseTemplates),
+		deps: deps, http: listener.FrontEnd{Name: "console"}, templates: make(templatePool, idleTemplateSets),
 		pageSlots: ratelimit.NewSlots(16, 6), loginSlots: ratelimit.NewSlots(8, 2), formSlots: ratelimit.NewSlots(8, 2),
 	}
 	if c.settings, err = readSettings(node, deps); err != nil || len(c.sites) == 0 {

@@ -26,7 +26,7 @@ func templateFuncs() template.FuncMap {
 		"byteRate": func(v any) string { return formatBytes(v) + "/s" },
 		"millis":   func(v any) string { return formatSeconds(number(v) / 1000) },
 		"percent":  func(part, whole any) string { return fmt.Sprintf("%.0f%%", 100*share(part, whole)) },
-		"name":     func(s string) template.HTML { return isolate(clip(s, 300)) },
+		"name":     func(s string) template.HTML { return markedName(clip(s, 300)) },
 		"list":     func(items ...any) []any { return items },
 		"since":    func(t time.Time) string { return formatSeconds(max(0, time.Since(t).Seconds())) },
 		"sinceMs":  func(ms int64) string { return formatSeconds(max(0, time.Since(time.UnixMilli(ms)).Seconds())) },

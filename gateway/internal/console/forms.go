@@ -25,9 +25,9 @@ func (r *request) submit(form *page, change func() (*page, error)) (*page, error
 // confirmation describes a change that cannot be undone. The user has to type word.
 type confirmation struct{ verb, subject, consequence, word, back string }
 
-func (c confirmation) form() *page {
-	data := fields{"Verb": c.verb, "Consequence": c.consequence, "Word": c.word, "Back": c.back}
-	return &page{Template: "confirm", Title: c.verb + " " + clip(c.subject, 300), Data: data}
+func (c confirmation) form(r *request) *page {
+	data := fields{"Verb": c.verb, "Consequence": c.consequence, "Word": r.shown(c.word), "Back": c.back}
+	return &page{Template: "confirm", Title: c.verb + " " + clip(r.shown(c.subject), 300), Data: data}
 }
 
 // confirmCost is confirm for a change that destroys records or offsets. The cost is measured only if the form is shown.
@@ -40,9 +40,9 @@ func (r *request) confirmCost(c confirmation, cost func() kafkaadmin.Cost, chang
 }
 
 func (r *request) confirm(c confirmation, change func() (*page, error)) (*page, error) {
-	return r.submit(c.form(), func() (*page, error) {
-		if typed := strings.TrimSpace(r.PostFormValue("confirm")); typed != c.word && typed != r.tenantNames.Show(c.word) {
-			return nil, badInput("Nothing was changed. Type %s to confirm.", c.word)
+	return r.submit(c.form(r), func() (*page, error) {
+		if typed := strings.TrimSpace(r.PostFormValue("confirm")); typed != c.word && typed != r.shown(c.word) {
+			return nil, badInput("Nothing was changed. Type %s to confirm.", r.shown(c.word))
 		}
 		return change()
 	})

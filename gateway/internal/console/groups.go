@@ -42,7 +42,7 @@ func group(r *request) (*page, error) {
 	if err != nil && g.Type == "" {
 		return nil, err
 	}
-	p := &page{Template: "group", Title: clip(name, 300), Data: fields{"Group": g, "Err": err, "Diagnosis": diagnosis, "May": r.groupRights(name)}}
+	p := &page{Template: "group", Title: clip(r.shown(name), 300), Data: fields{"Group": g, "Err": err, "Diagnosis": diagnosis, "May": r.groupRights(name)}}
 	p.Data["Clients"] = lists.Index(g.Members, func(m kafkaadmin.Member) (string, string) { return m.ID, m.ClientID })
 	type row = kafkaadmin.GroupOffset
 	switch tab := r.FormValue("tab"); {
@@ -68,6 +68,6 @@ func deleteGroup(r *request) (*page, error) {
 	cost := func() kafkaadmin.Cost { return r.admin.OffsetsCost(r.Context(), []string{name}) }
 	return r.confirmCost(confirmation{"Delete group", name, consequence, "delete", groupPath(name)}, cost, func() (*page, error) {
 		_, err := r.admin.DeleteGroups(r.Context(), name)
-		return r.done(err, "/groups", "Deleted group %s.", name)
+		return r.done(err, "/groups", "Deleted group %s.", r.shown(name))
 	})
 }

@@ -21,6 +21,7 @@ func loadReport[T any](r *request, kind report.Kind[T], q report.Query) *panel[r
 }
 
 func (r *request) loadDiagnosis(timeout time.Duration, o diagnose.Options) *panel[*diagnose.Diagnosis] {
+	o.Tenants = r.tenants
 	return load(r, func(admin *kafkaadmin.Admin) (*diagnose.Diagnosis, error) {
 		ctx, cancel := context.WithTimeout(r.Context(), timeout)
 		defer cancel()

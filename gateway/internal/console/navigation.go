@@ -67,17 +67,17 @@ const maxMatches = 11
 func jump(r *request) (*page, error) {
 	text, found := strings.ToLower(strings.TrimSpace(r.FormValue("name"))), r.sections()
 	if tenant.PrefixOf(text) != "" { // Either spelling finds a tenant's name.
-		text = r.tenantNames.Show(text)
+		text = r.shown(text)
 	}
 	var incomplete error
 	if text != "" {
 		topics, topicsErr := r.admin.Topics(r.Context())
 		for _, t := range topics {
-			found = append(found, section{Name: "topics", Title: r.tenantNames.Show(t.Name), Path: topicPath(t.Name)})
+			found = append(found, section{Name: "topics", Title: r.shown(t.Name), Path: topicPath(t.Name)})
 		}
 		groups, groupsErr := r.admin.Groups(r.Context())
 		for _, g := range slices.DeleteFunc(groups, func(g kafkaadmin.Group) bool { return kafkaadmin.Unlisted(g.Name, text) }) {
-			found = append(found, section{Name: "groups", Title: r.tenantNames.Show(g.Name), Path: groupPath(g.Name)})
+			found = append(found, section{Name: "groups", Title: r.shown(g.Name), Path: groupPath(g.Name)})
 		}
 		incomplete = errors.Join(topicsErr, groupsErr)
 		at := func(s section) int { return strings.Index(strings.ToLower(s.Title), text) }

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // fields is what a page's template shows.
@@ -40,7 +41,7 @@ func (r *request) done(err error, next, format string, args ...any) (*page, erro
 	if err != nil {
 		return nil, err
 	}
-	notice := clip(fmt.Sprintf(format, args...), 400)
+	notice := clip(tenantname.Textf(format, args...).Show(r.tenants), 400)
 	return &page{redirect: next, Notice: notice}, nil
 }
 
@@ -89,8 +90,8 @@ func (v *view) Chosen(name, value string) bool { return slices.Contains(v.reques
 // Field returns a parameter as the value of a form field.
 func (v *view) Field(name string) template.HTML { return verbatim(v.Param(name)) }
 
-// Show returns a text with the names of tenants in place of their prefixes.
-func (v *view) Show(text string) string { return v.request.tenantNames.Show(text) }
+// Tenants shows the names in a value that prints itself.
+func (v *view) Tenants() *tenantname.Tenants { return v.request.tenants }
 
 // With returns the page's URL with other parameters.
 func (v *view) With(pairs ...any) string { return v.request.with(pairs...) }
@@ -138,16 +139,17 @@ func (r *request) respond(section string, p *page) {
 		header.Set("Content-Type", "text/html; charset=utf-8")
 		r.w.WriteHeader(statusOf(p.Problem))
 		// One pass over the whole page, so that no template can forget it.
-		_, _ = fmt.Fprint(r.w, reveal(r.console.base.addTo(r.showTenants(html))))
+		_, _ = fmt.Fprint(r.w, reveal(r.console.base.addTo(html)))
 	}
 }
 
 func (r *request) render(section string, p *page) (string, error) {
 	c := r.console
-	templates, err := c.templates()
+	templates, err := c.templates.take(r.tenants)
 	if err != nil {
 		return "", err
 	}
+	defer c.templates.put(templates)
 	v := &view{
 		page: p, request: r, Section: section, Sections: r.sections(), Path: r.URL.EscapedPath(), Version: c.deps.Version,
 		User: strings.TrimPrefix(tenant.PrefixOfPrincipal(r.principal).CutFromPrincipal(r.principal), "User:"), Tenant: r.tenant,

@@ -1,7 +1,6 @@
 package console
 
 import (
-	"fmt"
 	"math"
 	"net/url"
 	"slices"
@@ -28,11 +27,11 @@ func quotas(r *request) (*page, error) {
 	saturations := loadReport(r, report.Saturations, report.Query{})
 	all, err := r.admin.Quotas(r.Context(), nil)
 	r.loading.Wait()
-	throttles.Value.Rows = matching(r, throttles.Value.Rows, func(t report.Throttle) string { return t.Clients + " " + t.Quota })
+	throttles.Value.Rows = matching(r, throttles.Value.Rows, func(t report.Throttle) string { return r.spellings(tenantname.Message(t.Clients)) + " " + t.Quota })
 	throttles.Value.Truncate(4 * topRows)
-	slices.SortStableFunc(all, byShownName(r, func(q kafkaadmin.Quota) string { return q.Entity.String() }))
+	slices.SortStableFunc(all, func(a, b kafkaadmin.Quota) int { return r.tenants.Compare(a.Entity, b.Entity) })
 	var rows []quota
-	for _, q := range matching(r, all, func(q kafkaadmin.Quota) string { return fmt.Sprint(q.Entity, " ", q.Key) }) {
+	for _, q := range matching(r, all, func(q kafkaadmin.Quota) string { return r.spellings(q.Entity) + " " + q.Key }) {
 		form := url.Values{"key": {q.Key}, "value": {strconv.FormatFloat(q.Value, 'f', -1, 64)}}
 		entity, err := tenantname.Func(r.editable).Entity(q.Entity)
 		if err != nil {

@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
@@ -49,8 +50,8 @@ type request struct {
 	groups            principal.Groups
 	kafka             *kgo.Client
 	admin             *kafkaadmin.Admin
-	// tenantNames is set only for the operator's users.
-	tenantNames *kafkaadmin.TenantNames
+	// tenants is set only for the operator's users.
+	tenants *tenantname.Tenants
 }
 
 func (r *request) posted() bool { return r.Method == http.MethodPost }
@@ -125,7 +126,7 @@ func withClient(handle func(*request) (*page, error)) func(*request) (*page, err
 		}
 		defer r.kafka.Close()
 		r.admin = kafkaadmin.New(r.kafka)
-		r.resolveTenants()
+		r.showTenants()
 		defer r.loading.Wait()
 		return handle(r)
 	}

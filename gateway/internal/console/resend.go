@@ -54,7 +54,7 @@ func resendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		if err == nil && r.topicRights(sent.Topic).Read {
 			next = recordPath(sent)
 		}
-		return r.done(err, next, "Resent to %s, partition %d at offset %d.", sent.Topic, sent.Partition, sent.Offset)
+		return r.done(err, next, "Resent to %s, partition %d at offset %d.", r.shown(sent.Topic), sent.Partition, sent.Offset)
 	})
 }
 

@@ -80,9 +80,9 @@ func applyReset(r *request) (*page, error) {
 		err = r.admin.ApplyReset(r.Context(), plan)
 	}
 	if r.PostForm.Has("undo") {
-		return r.done(err, groupPath(name), "Restored the previous offsets of %s.", name)
+		return r.done(err, groupPath(name), "Restored the previous offsets of %s.", r.shown(name))
 	}
-	applied, err := r.done(err, "", "Reset the offsets of %s in %s.", name, plural(len(plan.Changes), "partition"))
+	applied, err := r.done(err, "", "Reset the offsets of %s in %s.", r.shown(name), plural(len(plan.Changes), "partition"))
 	if err != nil {
 		return nil, err
 	}

@@ -100,7 +100,7 @@ func mergeSettings(ids []string, configs map[string][]kafkaadmin.Config) (rows [
 
 func editSetting(r *request) (*page, error) {
 	owner, key := kafkaadmin.Resource{Kind: r.FormValue("kind"), Name: r.FormValue("name")}, r.FormValue("key")
-	subject, back := owner.Kind+" "+owner.Name, "/settings"
+	subject, back := owner.Kind+" "+r.shown(owner.Name), "/settings"
 	switch owner.Kind {
 	case kafkaadmin.TopicResource:
 		back = topicPath(owner.Name) + "/settings"
@@ -141,7 +141,7 @@ func editSetting(r *request) (*page, error) {
 func (r *request) withoutEffect(alterations ...kafkaadmin.Alteration) string {
 	var text strings.Builder
 	for _, ignored := range r.admin.WithoutEffect(r.Context(), alterations) {
-		text.WriteString(" " + ignored.String())
+		text.WriteString(" " + ignored.Show(r.tenants))
 	}
 	return text.String()
 }
@@ -158,7 +158,7 @@ func (r *request) askAboutLoss(change kafkaadmin.Alteration, verb, back string) 
 	if err == nil && !cost.Destroys() {
 		return nil
 	}
-	form := c.form()
+	form := c.form(r)
 	form.Data["Cost"], form.Data["Change"], form.Problem = cost, change, err
 	form.Data["Unset"] = change.Op == kmsg.IncrementalAlterConfigOpDelete
 	return form

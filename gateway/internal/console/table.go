@@ -6,7 +6,7 @@ import (
 	"strconv"
 	"strings"
 
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // pageRows is what a browser lays out without a noticeable delay.
@@ -31,20 +31,20 @@ func by[T any, K cmp.Ordered](key func(T) K) func(a, b T) int {
 
 // byShownName is by for a name that may be a tenant's.
 func byShownName[T any](r *request, storedName func(T) string) func(a, b T) int {
-	return kafkaadmin.ByShownName(r.tenantNames, storedName)
+	return by(func(row T) string { return r.shown(storedName(row)) })
 }
 
 // search returns the parameter q.
 func (r *request) search() string { return clip(r.FormValue("q"), 500) }
 
-// matching keeps the rows whose text has all words of the parameter q.
+// matching keeps the rows whose text has all words of the parameter q. A stored name at its start matches in both spellings.
 func matching[T any](r *request, rows []T, text func(T) string) []T {
 	words := strings.Fields(strings.ToLower(r.search()))
 	if len(words) == 0 {
 		return rows
 	}
 	return slices.DeleteFunc(slices.Clone(rows), func(row T) bool {
-		have := strings.ToLower(text(row) + " " + r.tenantNames.Show(text(row)))
+		have := strings.ToLower(r.spellings(tenantname.Name(text(row))))
 		return slices.ContainsFunc(words, func(word string) bool { return !strings.Contains(have, word) })
 	})
 }

@@ -1,8 +1,6 @@
 package console
 
 import (
-	"html/template"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -55,19 +53,19 @@ func tenants(r *request) (*page, error) {
 	return &page{Template: "tenants", Title: "Tenants", Data: data}, nil
 }
 
-// resolveTenants lets the operator's users read @acme/orders for a stored name.
-func (r *request) resolveTenants() {
+// showTenants lets the operator's users read @acme/orders for a stored name.
+func (r *request) showTenants() {
 	if r.tenant != "" {
 		return
 	}
-	r.tenantNames = kafkaadmin.NewTenantNames(func() []report.Tenant {
+	r.tenants = tenantname.NewTenants(func() map[string]tenant.Prefix {
 		client, err := r.newClient() // The page's own is closed by the time that the page is rendered.
 		if err != nil {
 			return nil
 		}
 		defer client.Close()
-		listed, _ := report.Tenants.Get(r.Context(), client, report.Query{})
-		return listed.Rows
+		d, _ := kafkaadmin.New(client).Directory(r.Context(), "") // A stored name is right too, and only harder to read.
+		return d.Prefixes
 	})
 }
 
@@ -96,16 +94,10 @@ func (r *request) editable(kind tenantname.Kind, stored string) (string, error) 
 	return d.Resolver().Escape(kind, stored), err
 }
 
-// isolatedName is how the template function name leaves a name for showTenants, since it knows no request.
-var isolatedName = regexp.MustCompile(`<bdi>.*?</bdi>`)
+// shown returns a stored name as the user reads it.
+func (r *request) shown(stored string) string { return tenantname.Name(stored).Show(r.tenants) }
 
-func isolate(name string) template.HTML {
-	if !kafkaadmin.MayNameTenant(name) {
-		return markedName(name)
-	}
-	return "<bdi>" + markedName(name) + "</bdi>"
-}
-
-func (r *request) showTenants(html string) string {
-	return isolatedName.ReplaceAllStringFunc(html, r.tenantNames.Show)
+// spellings returns a value in both spellings, so that a search finds either.
+func (r *request) spellings(value tenantname.Shower) string {
+	return value.Show(nil) + " " + value.Show(r.tenants)
 }

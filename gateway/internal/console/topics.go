@@ -89,7 +89,7 @@ func ofTopic(template string, handle func(*request, *kafkaadmin.Topic, *page) (*
 			return nil, err
 		}
 		t := &found[0]
-		return handle(r, t, &page{Template: template, Title: t.Name, Data: fields{"Topic": t, "May": r.topicRights(t.Name)}})
+		return handle(r, t, &page{Template: template, Title: r.shown(t.Name), Data: fields{"Topic": t, "May": r.topicRights(t.Name)}})
 	}
 }
 
@@ -178,7 +178,7 @@ func createTopic(r *request) (*page, error) {
 		}
 		_, err = r.admin.CreateTopics(r.Context(), spec, name)
 		warnings := r.withoutEffect(alterations...)
-		return r.done(err, topicPath(name), "Created topic %s.%s", name, warnings)
+		return r.done(err, topicPath(name), "Created topic %s.%s", r.shown(name), warnings)
 	})
 }
 
@@ -188,7 +188,7 @@ func growTopic(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 		if err == nil {
 			err = r.admin.GrowTopic(r.Context(), t.Name, int32(total), false)
 		}
-		return r.done(err, topicPath(t.Name), "Topic %s now has %d partitions.", t.Name, total)
+		return r.done(err, topicPath(t.Name), "Topic %s now has %d partitions.", r.shown(t.Name), total)
 	})
 }
 
@@ -209,7 +209,7 @@ func emptyTopic(r *request) (*page, error) {
 		if err == nil {
 			err = r.admin.Trim(r.Context(), plan)
 		}
-		return r.done(err, topicPath(name), "Deleted all records of %s.", name)
+		return r.done(err, topicPath(name), "Deleted all records of %s.", r.shown(name))
 	})
 }
 
@@ -218,6 +218,6 @@ func deleteTopic(r *request) (*page, error) {
 	const consequence = "This permanently deletes the topic, its records in every tier, and the offsets that groups have for it."
 	return r.destroyTopic("Delete topic", name, consequence, func() (*page, error) {
 		_, err := r.admin.DeleteTopics(r.Context(), name)
-		return r.done(err, "/topics", "Deleted topic %s.", name)
+		return r.done(err, "/topics", "Deleted topic %s.", r.shown(name))
 	})
 }

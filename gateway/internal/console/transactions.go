@@ -28,7 +28,7 @@ func terminateTransaction(r *request) (*page, error) {
 	id := r.FormValue("id")
 	const consequence = "This aborts the open transaction and fences its producer, which fails until it is restarted."
 	return r.confirm(confirmation{"Terminate", id, consequence, "terminate", "/transactions"}, func() (*page, error) {
-		return r.done(r.admin.Terminate(r.Context(), id), "/transactions", "Terminated the transaction of %s.", id)
+		return r.done(r.admin.Terminate(r.Context(), id), "/transactions", "Terminated the transaction of %s.", r.shown(id))
 	})
 }
 
@@ -37,7 +37,7 @@ func abortTransaction(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	subject := fmt.Sprintf("the transaction at offset %d of %s", offset, tp.Name())
+	subject := fmt.Sprintf("the transaction at offset %d of %s", offset, r.shown(tp.Name()))
 	const consequence = "Consumers with read_committed will skip its records and move on. This is refused if a coordinator still owns the transaction."
 	return r.confirm(confirmation{"Abort", subject, consequence, "abort", "/transactions"}, func() (*page, error) {
 		err := r.admin.AbortHanging(r.Context(), tp, offset, false)

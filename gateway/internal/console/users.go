@@ -51,14 +51,14 @@ func createUser(r *request) (*page, error) {
 		}
 		switch existing, err := r.admin.Credentials(r.Context(), name); {
 		case len(existing) > 0:
-			return nil, refuse(http.StatusConflict, "User %.300s exists already. Change the password from the list of users.", name)
+			return nil, refuse(http.StatusConflict, "User %.300s exists already. Change the password from the list of users.", r.shown(name))
 		case err != nil && !errors.Is(err, kerr.ResourceNotFound):
 			return nil, err
 		}
 		credentials := lists.Map(kafkaadmin.ScramMechanisms(), func(mechanism string) kafkaadmin.Credential {
 			return kafkaadmin.Credential{User: name, Mechanism: mechanism, Iterations: kafkaadmin.DefaultIterations}
 		})
-		return r.done(r.setPassword(credentials), "/users", "Created user %s.", name)
+		return r.done(r.setPassword(credentials), "/users", "Created user %s.", r.shown(name))
 	})
 }
 
@@ -68,8 +68,8 @@ func changePassword(r *request) (*page, error) {
 	if err != nil {
 		return nil, err
 	}
-	return r.submit(&page{Template: "password", Title: "Change the password of " + clip(u.Name, 300), Data: fields{"Exists": true}}, func() (*page, error) {
-		return r.done(r.setPassword(u.Credentials), "/users", "Changed the password of %s.", u.Name)
+	return r.submit(&page{Template: "password", Title: "Change the password of " + clip(r.shown(u.Name), 300), Data: fields{"Exists": true}}, func() (*page, error) {
+		return r.done(r.setPassword(u.Credentials), "/users", "Changed the password of %s.", r.shown(u.Name))
 	})
 }
 
@@ -104,6 +104,6 @@ func deleteUser(r *request) (*page, error) {
 	const consequence = "This deletes the user's passwords, and ends its connections, console sessions and tokens. The user's ACLs and quotas stay."
 	return r.confirm(confirmation{"Delete user", u.Name, consequence, "delete", "/users"}, func() (*page, error) {
 		err := eachCredential(u.Credentials, func(c kafkaadmin.Credential) error { return r.admin.DeleteCredential(r.Context(), c) })
-		return r.done(err, "/users", "Deleted user %s.", u.Name)
+		return r.done(err, "/users", "Deleted user %s.", r.shown(u.Name))
 	})
 }

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // DefaultOlderThan is the default of Options.OlderThan.
@@ -25,6 +26,8 @@ type Options struct {
 	Topics, Groups []string
 	// OlderThan is how long a group must stand still, or a transaction stay open, to be reported.
 	OlderThan time.Duration
+	// Tenants shows the names in causes and proofs. Commands, topics and groups always have the stored names.
+	Tenants *tenantname.Tenants
 }
 
 // Severity is how urgent a finding is.

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 type topicPartition = report.TopicPartition
@@ -75,6 +76,14 @@ type transaction struct {
 }
 
 func (o Options) narrowed() bool { return len(o.Topics)+len(o.Groups) > 0 }
+
+// shown returns a stored name as the reader knows it.
+func (o Options) shown(name string) string { return tenantname.Name(name).Show(o.Tenants) }
+
+// said is plain for a sentence of the cluster's that may have names.
+func (o Options) said(sentence string) string {
+	return plain(tenantname.Message(sentence).Show(o.Tenants))
+}
 
 // ifAsked is the severity of a state that may be intended: whoever names its subject suspects that it is not.
 func (o Options) ifAsked() Severity {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // maxListed bounds each list in a finding.
@@ -12,6 +14,7 @@ const maxListed = 5
 
 // findings collects observations by cause, so that a node that is down is one finding and not thousands.
 type findings struct {
+	tenants *tenantname.Tenants
 	all     []*draft
 	byCause map[[2]string]*draft
 }
@@ -24,7 +27,7 @@ type draft struct {
 
 // judge applies the rules, causes before their consequences.
 func judge(f *facts) []Finding {
-	c := &findings{byCause: map[[2]string]*draft{}}
+	c := &findings{tenants: f.Tenants, byCause: map[[2]string]*draft{}}
 	for _, rule := range []func(*facts, *findings){
 		checkServices, checkLinks, checkMissing, checkDisks, checkHungDisks, checkDamages, checkStrays,
 		checkOffline, checkLostPartitions, checkTruncations, checkMinISR, checkRefusals, checkReplicas, checkAckWaits,
@@ -65,7 +68,7 @@ func (c *findings) add(f Finding, noun, format string, args ...any) *draft {
 		c.all, c.byCause[key] = append(c.all, d), d
 	}
 	if d.count++; d.count <= maxListed {
-		d.Proof = append(d.Proof, fmt.Sprintf(format, args...))
+		d.Proof = append(d.Proof, tenantname.Textf(format, args...).Show(c.tenants))
 		for _, command := range f.Commands {
 			d.Commands = include(d.Commands, command)
 		}
@@ -77,11 +80,11 @@ func (c *findings) add(f Finding, noun, format string, args ...any) *draft {
 func (d *draft) about(topic string) { d.Topics = include(d.Topics, topic) }
 
 func (c *findings) partition(f Finding, p topicPartition, format string, args ...any) {
-	c.add(f, "partition", "%s:%d: "+format, append([]any{p.Topic, p.Partition}, args...)...).about(p.Topic)
+	c.add(f, "partition", "%s:%d: "+format, append([]any{tenantname.Name(p.Topic), p.Partition}, args...)...).about(p.Topic)
 }
 
 func (c *findings) group(f Finding, name, format string, args ...any) {
-	d := c.add(f, "group", "%.200q: "+format, append([]any{name}, args...)...)
+	d := c.add(f, "group", "%.200q: "+format, append([]any{tenantname.Name(name)}, args...)...)
 	d.Groups = include(d.Groups, name)
 }
 

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/balance"
 )
 
@@ -61,23 +62,23 @@ func checkBalancer(f *facts, c *findings) {
 	for _, o := range f.balancer.Obstacles {
 		finding := Finding{
 			Severity: Warning, Check: "balancer-obstacle", Summary: "The balancer cannot " + goalText(o.Goal), Runbook: "stuck-move", Commands: status,
-			Cause: plain(o.Text), Next: "Provide what is missing; the balancer then goes on by itself.",
+			Cause: f.said(o.Text), Next: "Provide what is missing; the balancer then goes on by itself.",
 		}
 		if o.Lack == balance.Waiting {
 			continue
 		} else if o.Lack == balance.Pinned || o.Lack == balance.Oversized {
 			finding.Severity, finding.Next = Info, "Nothing needs doing if that is intended."
 		}
-		c.add(finding, "", "%s", cmp.Or(examplesText(o), "lacking: "+plain(string(o.Lack))))
+		c.add(finding, "", "%s", cmp.Or(f.examplesText(o), "lacking: "+plain(string(o.Lack))))
 	}
 	checkAdvice(f, c)
 }
 
-func examplesText(o balance.Obstacle) string {
+func (f *facts) examplesText(o balance.Obstacle) string {
 	if len(o.Examples) == 0 {
 		return ""
 	}
-	return counted(int64(o.Partitions), "partition") + ", such as " + plain(strings.Join(o.Examples, ", "))
+	return counted(int64(o.Partitions), "partition") + ", such as " + plain(strings.Join(lists.Map(o.Examples, f.shown), ", "))
 }
 
 // checkAdvice reports the moves that only an operator can set going.

@@ -66,7 +66,7 @@ func checkDamages(f *facts, c *findings) {
 			}
 			finding.Commands = []string{fmt.Sprintf("chancery configs set cluster log.accepted.losses+=%s", loss)}
 		}
-		proof := fmt.Sprintf("%s:%d: node %d cannot read offsets %d to %d", d.Topic, d.Partition, d.Node, d.StartOffset, d.EndOffset-1)
+		proof := fmt.Sprintf("%s:%d: node %d cannot read offsets %d to %d", f.shown(d.Topic), d.Partition, d.Node, d.StartOffset, d.EndOffset-1)
 		for _, detail := range []string{d.Reason, d.Failure} {
 			if detail != "" {
 				proof += "; " + plain(detail)

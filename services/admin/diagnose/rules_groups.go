@@ -131,7 +131,7 @@ func whyStarved(f *facts, s groupSummary, blocking map[string]*transaction, out 
 		atIt := func(p report.PartitionLag) bool { return p.Partition == t.Partition && p.Committed <= t.StartOffset }
 		if topic.Blocked > 0 || slices.ContainsFunc(topic.Partitions, atIt) {
 			out.Cause, out.Next, out.Runbook = "An open transaction hides the records after it.", "End the transaction; its own finding says how.", "hanging-transaction"
-			return out, fmt.Sprintf("in %s:%d %s", t.Topic, t.Partition, t)
+			return out, fmt.Sprintf("in %s:%d %s", f.shown(t.Topic), t.Partition, t.Show(f.Tenants))
 		}
 	}
 	switch {

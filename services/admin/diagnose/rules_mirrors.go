@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const (
@@ -71,7 +72,7 @@ func checkMirrorLinks(f *facts, c *findings) {
 			finding.Cause, finding.Next = "A link selects them, but cannot mirror them.", "Remove the obstacle, or exclude them from the link."
 			for _, s := range l.Skipped {
 				if s.Kind == "topic" && !f.narrowed() {
-					c.add(finding, "topic", "%s: %s", plain(s.Name), plain(s.Reason))
+					c.add(finding, "topic", "%s: %s", tenantname.Name(plain(s.Name)), tenantname.Message(plain(s.Reason)))
 				}
 			}
 		}
@@ -87,7 +88,7 @@ func checkStaleGroups(f *facts, c *findings, l report.MirrorLink) {
 	}
 	for _, g := range l.StaleGroups {
 		if seconds := float64(g.BehindMs) / 1000; f.tooLong(seconds) && !f.narrowed() {
-			c.add(finding, "group", "%s: %s behind", plain(g.Group), durationText(seconds))
+			c.add(finding, "group", "%s: %s behind", tenantname.Name(plain(g.Group)), durationText(seconds))
 		}
 	}
 }
@@ -96,7 +97,7 @@ func checkMirrors(f *facts, c *findings) {
 	for _, m := range f.mirrors {
 		topic := func(finding Finding, format string, args ...any) {
 			finding.Runbook = mirrorRunbook
-			c.add(finding, "topic", "%s: "+format, append([]any{m.Name}, args...)...).about(m.Name)
+			c.add(finding, "topic", "%s: "+format, append([]any{tenantname.Name(m.Name)}, args...)...).about(m.Name)
 		}
 		seconds := f.secondsSince(m.SinceMs)
 		switch {

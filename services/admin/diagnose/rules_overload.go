@@ -84,7 +84,7 @@ func checkOverload(f *facts, c *findings) {
 		}
 		c.add(finding, "", "saturated for %s", durationText(s.Seconds))
 		for _, sentence := range s.Evidence {
-			c.add(finding, "", "%s", plain(sentence))
+			c.add(finding, "", "%s", f.said(sentence))
 		}
 	}
 }

@@ -95,19 +95,19 @@ func checkThrottles(f *facts, c *findings) {
 		}
 		finding := Finding{
 			Severity: Warning, Check: "throttled", Summary: "Clients are throttled", Runbook: "docs/tasks/quotas.md",
-			Cause: fmt.Sprintf("They have reached %s=%s, which is set on %s.", t.Quota, strconv.FormatFloat(t.Limit, 'f', -1, 64), plain(t.Entity)),
+			Cause: fmt.Sprintf("They have reached %s=%s, which is set on %s.", t.Quota, strconv.FormatFloat(t.Limit, 'f', -1, 64), f.said(t.Entity)),
 			Next:  "Raise the limit, or have the clients do less.", Commands: []string{"chancery quotas list"},
 		}
 		if strings.HasPrefix(t.Entity, "tenant=") {
 			finding.Commands = nil
 		}
 		if t.Quota == tenant.NearlyFullQuota {
-			finding.Cause = fmt.Sprintf("They are slowed down because %s has nearly reached a limit on its stored bytes.", plain(t.Entity))
+			finding.Cause = fmt.Sprintf("They are slowed down because %s has nearly reached a limit on its stored bytes.", f.said(t.Entity))
 			finding.Next = "Delete some of the tenant's records, or raise the limit that 'chancery tenants usage' shows."
 		}
 		if low && since > delay && t.Quota != tenant.NearlyFullQuota {
 			finding.Severity, finding.Summary = Info, "Clients were delayed after a burst"
-			finding.Cause = fmt.Sprintf("They exceeded %s=%s, which is set on %s, and are well below it now.", t.Quota, strconv.FormatFloat(t.Limit, 'f', -1, 64), plain(t.Entity))
+			finding.Cause = fmt.Sprintf("They exceeded %s=%s, which is set on %s, and are well below it now.", t.Quota, strconv.FormatFloat(t.Limit, 'f', -1, 64), f.said(t.Entity))
 			finding.Next = "If such bursts must not wait, raise the limit."
 		}
 		if f.narrowed() {
@@ -118,6 +118,6 @@ func checkThrottles(f *facts, c *findings) {
 			rate += fmt.Sprintf(" of %.0f on all gateways", t.ClusterRate)
 		}
 		c.add(finding, "", "%s on gateway %s: %s; last delayed by %s, in total by %s",
-			plain(t.Clients), plain(names.Of(t.Gateway)), rate, durationText(float64(t.ThrottleMs)/1000), durationText(t.ThrottledSeconds))
+			f.said(t.Clients), plain(names.Of(t.Gateway)), rate, durationText(float64(t.ThrottleMs)/1000), durationText(t.ThrottledSeconds))
 	}
 }

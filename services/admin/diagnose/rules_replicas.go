@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const (
@@ -86,7 +87,7 @@ func checkTruncations(f *facts, c *findings) {
 			finding.Severity, finding.Cause = f.ifAsked(), finding.Cause+" That was over an hour ago."
 		}
 		c.add(finding, "replica", "%s:%d: node %d lost offsets %d to %d, %s ago",
-			t.Topic, t.Partition, t.Node, t.EndOffset, t.HighWatermark-1, durationText(t.AgeSeconds)).about(t.Topic)
+			tenantname.Name(t.Topic), t.Partition, t.Node, t.EndOffset, t.HighWatermark-1, durationText(t.AgeSeconds)).about(t.Topic)
 	}
 }
 

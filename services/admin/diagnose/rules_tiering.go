@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // persistentFailures tell a failing copy from one that met a change of leader.
@@ -31,7 +32,7 @@ func checkTiering(f *facts, c *findings) {
 			c.add(Finding{
 				Severity: Info, Check: "not-tiered", Summary: "stored only locally",
 				Cause: "Tiering is off for the topic.", Next: "If it should be tiered, set remote.storage.enable=true.",
-			}, "topic", "%s: remote.storage.enable=false", topic)
+			}, "topic", "%s: remote.storage.enable=false", tenantname.Name(topic))
 		}
 	}
 	held := lists.Index(f.transactions, func(t transaction) (topicPartition, *transaction) { return t.TopicPartition, &t })
@@ -122,7 +123,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 		proof = counted(t.DeleteLagSegments, "segment")
 	case t.CopyLagSegments > 0 && held != nil:
 		out.Severity, out.Cause = f.ifAsked(), "Only segments below the last stable offset are copied, and a transaction holds it back."
-		out.Next, out.Runbook, proof = "End the transaction; its own finding says how.", "hanging-transaction", proof+"; "+held.String()
+		out.Next, out.Runbook, proof = "End the transaction; its own finding says how.", "hanging-transaction", proof+"; "+held.Show(f.Tenants)
 	case !slices.Contains(f.Topics, t.Topic):
 	case t.CopyLagSegments > 0:
 		out.Severity, out.Cause, out.Next = Info, "The tiering instance reports: "+plain(t.Reason)+".", "Wait, or change the setting that it names."

@@ -1,6 +1,10 @@
 package diagnose
 
-import "fmt"
+import (
+	"fmt"
+
+	"chancery.example/chancery.git/services/kafka/tenantname"
+)
 
 // abortGraceSeconds is how long a coordinator may take to abort a transaction that has timed out.
 const abortGraceSeconds = 60
@@ -29,10 +33,11 @@ func checkTransactions(f *facts, c *findings) {
 	}
 }
 
-func (t transaction) String() string {
+func (t transaction) Show(tenants *tenantname.Tenants) string {
 	text := fmt.Sprintf("producer %d has held offset %d for %s", t.ProducerID, t.StartOffset, durationText(t.AgeSeconds))
 	if t.owner != nil {
-		text += fmt.Sprintf(" (transactional id %.200q, timeout %s)", t.owner.ID, durationText(float64(t.owner.TimeoutMs)/1000))
+		text += fmt.Sprintf(" (transactional id %.200q, timeout %s)",
+			tenantname.Name(t.owner.ID).Show(tenants), durationText(float64(t.owner.TimeoutMs)/1000))
 	}
 	return text
 }

@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const (
@@ -38,7 +39,7 @@ func checkZones(f *facts, c *findings) {
 		if finding := whyItCrosses(f, flow, byName[flow.Topic], zones); finding.Cause != "" {
 			finding.Severity, finding.Check = Info, "cross-zone"
 			c.add(finding, "", "%s: %s/s between %q and %q",
-				flow.Topic, bytesText(flow.BytesPerSecond), flow.Zone, flow.PeerZone).about(flow.Topic)
+				tenantname.Name(flow.Topic), bytesText(flow.BytesPerSecond), flow.Zone, flow.PeerZone).about(flow.Topic)
 		}
 	}
 	checkRelay(f, c)
@@ -137,7 +138,7 @@ func checkRelay(f *facts, c *findings) {
 			finding.Summary, finding.Cause = "whose records bypass the relay", "The relay is on, but records are sent as bytes."
 			finding.Next = "Check the object store, that each zone has a tiering instance, and the size of the batches; see docs/production/relay.md."
 		}
-		c.add(finding, "topic", "%s: %s/s between zones", busy.Topic, bytesText(busy.BytesPerSecond)).about(busy.Topic)
+		c.add(finding, "topic", "%s: %s/s between zones", tenantname.Name(busy.Topic), bytesText(busy.BytesPerSecond)).about(busy.Topic)
 	}
 }
 

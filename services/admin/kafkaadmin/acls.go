@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -13,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // ACL is an access rule. As a filter, its zero fields match everything. In JSON the enums have Kafka's names.
@@ -26,9 +26,20 @@ type ACL struct {
 	Pattern      kmsg.ACLResourcePatternType `json:"pattern"`
 }
 
-// SortKey has the fields by which rules are sorted first, as one text for ByShownName.
-func (r ACL) SortKey() string {
-	return fmt.Sprintf("%s\x00%03d\x00%s", r.Principal, r.ResourceType, r.ResourceName)
+// Resource returns the name of the rule's resource.
+func (r ACL) Resource() tenantname.Shower {
+	if r.ResourceType == acl.User {
+		return tenantname.Principal(r.ResourceName)
+	}
+	return tenantname.Name(r.ResourceName)
+}
+
+// SortACLsAsShown reorders sorted rules by the names that people read.
+func SortACLsAsShown(t *tenantname.Tenants, acls []ACL) {
+	slices.SortStableFunc(acls, func(a, b ACL) int {
+		return cmp.Or(t.Compare(tenantname.Principal(a.Principal), tenantname.Principal(b.Principal)),
+			cmp.Compare(a.ResourceType, b.ResourceType), t.Compare(a.Resource(), b.Resource()))
+	})
 }
 
 func sortACLs(acls []ACL) []ACL {

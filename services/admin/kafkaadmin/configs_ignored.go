@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configcheck"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // IgnoredConfig is a config that a cluster does not act on.
@@ -20,11 +21,14 @@ type IgnoredConfig struct {
 	Key, Reason string
 }
 
-func (c IgnoredConfig) String() string {
+func (c IgnoredConfig) String() string { return c.Show(nil) }
+
+// Show is String with the names that people read.
+func (c IgnoredConfig) Show(t *tenantname.Tenants) string {
 	if c.Resource.Kind == ClusterResource {
 		return fmt.Sprintf("%s has no effect. %s", c.Key, c.Reason)
 	}
-	return fmt.Sprintf("%s has no effect on %s %q. %s", c.Key, c.Resource.Kind, c.Resource.Name, c.Reason)
+	return fmt.Sprintf("%s has no effect on %s %q. %s", c.Key, c.Resource.Kind, tenantname.Name(c.Resource.Name).Show(t), c.Reason)
 }
 
 // WithoutEffect returns the alterations, made or planned, that set a config in vain. It is advice, and leaves out what it cannot find out.

@@ -8,6 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // maxListed bounds the groups or topics that one line names.
@@ -19,12 +20,13 @@ func (c Cost) Heading() string {
 }
 
 // Lines has a line for each topic and group that loses something. Names are quoted, so they cannot pose as other text.
-func (c Cost) Lines() (lines []string) {
+func (c Cost) Lines(tenants *tenantname.Tenants) (lines []string) {
 	for _, t := range c.topics {
-		lines = append(lines, fmt.Sprintf("topic %q loses %s; %s", t.Topic, t.amount(), t.readersText(c.allGroups)))
+		lines = append(lines, fmt.Sprintf("topic %q loses %s; %s", tenantname.Name(t.Topic).Show(tenants),
+			t.amount(), t.readersText(tenants, c.allGroups)))
 	}
 	for _, g := range c.groups {
-		lines = append(lines, fmt.Sprintf("group %q loses %s", g.Name, g.amount()))
+		lines = append(lines, fmt.Sprintf("group %q loses %s", tenantname.Name(g.Name).Show(tenants), g.amount(tenants)))
 	}
 	return lines
 }
@@ -59,12 +61,12 @@ func (t topicCost) bytes() string {
 	return size(t.localBytes) + " on disk"
 }
 
-func (t topicCost) readersText(allGroups bool) string {
+func (t topicCost) readersText(tenants *tenantname.Tenants, allGroups bool) string {
 	groups := lists.Map(t.readers, func(r reader) string {
 		if r.unread == nil {
-			return fmt.Sprintf("%q (unread: unknown)", r.group)
+			return fmt.Sprintf("%q (unread: unknown)", tenantname.Name(r.group).Show(tenants))
 		}
-		return fmt.Sprintf("%q (unread: %d)", r.group, *r.unread)
+		return fmt.Sprintf("%q (unread: %d)", tenantname.Name(r.group).Show(tenants), *r.unread)
 	})
 	switch {
 	case len(groups) > 0 && allGroups:
@@ -77,7 +79,7 @@ func (t topicCost) readersText(allGroups bool) string {
 	return "its groups are unknown"
 }
 
-func (g groupCost) amount() string {
+func (g groupCost) amount(tenants *tenantname.Tenants) string {
 	switch {
 	case !g.known:
 		return "an unknown number of offsets"
@@ -85,7 +87,8 @@ func (g groupCost) amount() string {
 		return "no offsets in the topics that you may see"
 	}
 	offsets := counted(new(int64(len(g.Offsets))), "offset")
-	return fmt.Sprintf("%s in %s, with %s unread", offsets, abridged(g.Topics), counted(g.Lag, "record"))
+	topics := lists.Map(g.Topics, func(topic string) string { return tenantname.Name(topic).Show(tenants) })
+	return fmt.Sprintf("%s in %s, with %s unread", offsets, abridged(topics), counted(g.Lag, "record"))
 }
 
 func counted(n *int64, what string) string {

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // TopicPartition names a partition.
@@ -24,6 +25,9 @@ type TopicPartition struct {
 
 // Name returns "topic:partition", the form that ParseSelection reads.
 func (tp TopicPartition) Name() string { return tp.Topic + ":" + strconv.Itoa(int(tp.Partition)) }
+
+// Shown is Name for a table.
+func (tp TopicPartition) Shown() tenantname.Name { return tenantname.Name(tp.Name()) }
 
 func (tp TopicPartition) compare(o TopicPartition) int {
 	return cmp.Or(cmp.Compare(tp.Topic, o.Topic), cmp.Compare(tp.Partition, o.Partition))

@@ -17,10 +17,13 @@ import (
 type QuotaEntity map[string]*string
 
 // String returns a form such as "user=alice client-id=<default>".
-func (e QuotaEntity) String() string {
+func (e QuotaEntity) String() string { return e.Show(nil) }
+
+// Show is String with the names that people read.
+func (e QuotaEntity) Show(t *tenantname.Tenants) string {
 	var parts []string
 	for _, kind := range slices.Backward(sortedKeys(e)) {
-		parts = append(parts, kind+"="+*cmp.Or(e[kind], new("<default>")))
+		parts = append(parts, kind+"="+tenantname.Name(*cmp.Or(e[kind], new("<default>"))).Show(t))
 	}
 	return strings.Join(parts, " ")
 }

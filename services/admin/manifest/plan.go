@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/spelling"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -56,6 +57,21 @@ type Change struct {
 
 	// resource is the declared one, or for Delete the cluster's.
 	resource *resource
+}
+
+// ShownName is Name for people.
+func (c Change) ShownName(t *tenantname.Tenants) string {
+	switch r := c.resource; {
+	case r.awaits != "":
+		return c.Name
+	case c.Kind == Quota:
+		return r.entity.Show(t)
+	case c.Kind == ACL:
+		shown := r.acl
+		shown.Principal, shown.ResourceName = tenantname.Principal(shown.Principal).Show(t), shown.Resource().Show(t)
+		return aclName(shown)
+	}
+	return tenantname.Name(c.Name).Show(t)
 }
 
 // Setting is the change of one value. From and To are nil where it is not set, and have units where that is exact.

@@ -58,6 +58,12 @@ func TestTenantsAreShownByName(t *testing.T) {
 	run("topics describe @acme/orders -o json", `"_t`, "!@acme")
 	run("topics list -o name", "_t", "!@acme")
 	run("tenants describe acme", "_t")
+	run("groups describe @acme/billing -o wide", "@acme/orders:0", "!_t")
+	run("topics trim @acme/orders --before end", "@acme/orders:0", "!_t")
+	run("diagnose --group @acme/billing", "!\"_t")
+	// What only looks like a name stays as it is.
+	run("configs set client-metrics apps match=client_id=@@acme/app", "set")
+	run("configs get client-metrics apps", "client_id=@acme/app")
 
 	run("topics copy orders copied --create --execute", "Copied 1")
 	run("groups list", "billing", "!chancery-copy")
