@@ -64,6 +64,7 @@ func (l *life) check() {
 		})
 		l.await(ruleLeftOver, "the store of "+s.name+" to hold only what is needed", s.leftOverObjects)
 		l.await(ruleReport, "diagnose to find "+s.name+" healthy", s.diagnosedHealthy)
+		s.checkNoFalseAlarm()
 	}
 	l.copyDestroyed = false
 }
@@ -87,12 +88,13 @@ func (l *life) checkAbsenceIsReported() {
 	}
 }
 
-// checkLosses sees that each lost object is reported. It then repairs what has another copy, and deletes the ruined topics.
+// checkLosses sees that each lost object is reported. It then waits for the repair of what has another copy, and deletes the ruined topics.
 func (l *life) checkLosses() {
 	s := l.primary
 	for _, t := range l.allTopics() {
 		t.allowRemovals()
 		if t.lostObject != "" {
+			l.awaitLossIsDiagnosed(t)
 			l.await(ruleReport, "fsck to report the lost object of "+t.name, func() error {
 				if r := s.fsck(); t.lacksObject() {
 					return r.want(exitFound)
@@ -105,7 +107,7 @@ func (l *life) checkLosses() {
 			l.delete(t)
 			l.create(t.name, t.traits)
 		} else if t.lostObject != "" {
-			l.await(ruleLost, "the repair of the lost object of "+t.name, func() error { return s.sweepNow().want(0) })
+			l.awaitRepairs(t)
 			t.lostObject = ""
 		}
 	}

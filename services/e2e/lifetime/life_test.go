@@ -170,6 +170,8 @@ type life struct {
 	copyDestroyed bool
 	// faulted is set after the first fault.
 	faulted bool
+	// spoiledStore is set once objects have gone behind the back of a cluster, or of a drill's copy of it.
+	spoiledStore bool
 	// skipped is set if the current step does nothing.
 	skipped bool
 }

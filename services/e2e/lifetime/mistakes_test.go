@@ -144,7 +144,7 @@ func (l *life) deleteIndexObjects(t *topic, n int) {
 		return
 	}
 	l.age(t, n)
-	l.faulted = true
+	l.faulted, l.spoiledStore = true, true
 	objects, _ := filepath.Glob(filepath.Join(s.store(), "v1", "*", s.stored(t), "*", "*", "*.idx"))
 	for _, object := range objects {
 		l.must("delete an index object", os.RemoveAll(object))

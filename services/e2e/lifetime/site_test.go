@@ -37,7 +37,7 @@ func settings(store string) map[string]string {
 		"balancer.interval.ms": "500", "balancer.rebuild.delay.ms": "3000", "balancer.join.delay.ms": "1000", "balancer.stall.timeout.ms": "15000",
 
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": store,
-		"remote.log.manager.task.interval.ms": "300", "remote.log.manager.task.retry.backoff.max.ms": "500",
+		"remote.log.manager.task.interval.ms": "300", "remote.log.manager.task.retry.backoff.max.ms": "500", "remote.log.check.interval.ms": "1000",
 		"rlmm.config.remote.log.metadata.topic.num.partitions": "2", "remote.log.metadata.index.segments": "2",
 
 		"relay.min.object.bytes": "0", "relay.linger.ms": "20", "relay.retention.ms": "5000",

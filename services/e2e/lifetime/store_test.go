@@ -63,7 +63,7 @@ func (l *life) loseObject(t *topic, _ int) {
 		return
 	}
 	s.withoutBalancer(func() {
-		t.lostObject = first
+		t.lostObject, l.spoiledStore = first, true
 		t.ruined = t.has(remoteOnly) || !slices.ContainsFunc(s.describe(t).Partitions[0].Replicas, func(node int32) bool {
 			_, err := os.Stat(filepath.Join(s.disk(node), s.stored(t)+"-0", filepath.Base(first)+".log"))
 			return err == nil
@@ -122,6 +122,7 @@ func (l *life) drill(*topic, int) {
 			l.must("swap a disk", errors.Join(os.Rename(here, here+"-aside"), os.Rename(there, here), os.Rename(here+"-aside", there)))
 		}
 	}
+	l.spoiledStore = true
 	l.pipeline.stop() // It must not reach the copy.
 	swap()
 	s.heal()

@@ -124,6 +124,7 @@ func actions() []action {
 		{name: "refused-requests", class: mistake, run: (*life).refusedRequests},
 		{name: "trim-history", class: mistake, needs: recoverable, run: (*life).trimHistory},
 		{name: "delete-index-objects", class: mistake, run: (*life).deleteIndexObjects},
+		{name: "vanish-objects", class: mistake, run: (*life).vanishObjects},
 	}
 }
 

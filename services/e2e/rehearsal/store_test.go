@@ -24,6 +24,7 @@ const throttleSpell = 2 * time.Second
 
 // store is MinIO behind a proxy that counts requests, and can answer them with 503.
 type store struct {
+	address   string
 	proxy     *s3.Proxy
 	sentBytes atomic.Int64
 	refused   atomic.Int64
@@ -43,7 +44,7 @@ func startStore(t testing.TB, m machine) *store {
 	cmd := exec.Command("minio", "server", "--quiet", "--certs-dir", filepath.Join(dir, "certs"), "--address", address, filepath.Join(dir, "data"))
 	cmd.Env = []string{"HOME=" + dir, "MINIO_ROOT_USER=" + storeName, "MINIO_ROOT_PASSWORD=" + password, "MINIO_BROWSER=off", "MINIO_UPDATE=off"}
 	m.start(t, "minio", cmd, nil).awaitHealthy(t, "http://"+address+"/minio/health/cluster")
-	s := &store{proxy: s3.NewProxy(t, "http://"+address)}
+	s := &store{address: address, proxy: s3.NewProxy(t, "http://"+address)}
 	s.proxy.Script(s.admit)
 	return s
 }
