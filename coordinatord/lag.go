@@ -87,6 +87,7 @@ func (s *Server) addShareOffsets(ctx context.Context, image metadata.Reader, gro
 	for i := range groups {
 		g := &groups[i]
 		g.ReadUncommitted = len(g.Shared) > 0 && !s.settings.node.ShareGroup(image.Config(metadata.ResourceGroup, g.Group)).ReadCommitted
+		image := metadata.ReadByGroup(image, g.Group)
 		var entries []sharestate.Entry
 		for _, p := range g.Shared {
 			if t := image.Topic(p.TopicID); t != nil && selects(t.Name) {

@@ -139,6 +139,7 @@ func New(config Config, deps Deps) (*Server, error) {
 		ProducerID: s.producerIDs.Next,
 	}, s, images{deps.Metadata})
 	s.handler = handler.New(requests, s, images{deps.Metadata})
+	config.Endpoints = metadata.Announce(config.Endpoints, metadata.SharesTopics)
 	config.Endpoints = metadata.Announce(config.Endpoints, metadata.SuspendsTenants)
 	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_COORDINATOR, deps.Metadata.Image, logger)
 	s.unregisterMetrics = deps.Metrics.Register(s.collect)
@@ -274,7 +275,8 @@ func (s *Server) forgetTenants(delta *metadata.Delta, image *metadata.Image) {
 
 // tellImage sends the group shards a new image if topics or configs changed. A loading shard starts with the newest.
 func (s *Server) tellImage(delta *metadata.Delta, image *metadata.Image) {
-	changed, created := false, false
+	gained, lost := delta.SharedTopics()
+	changed, created := false, len(gained)+len(lost) > 0
 	for c := range delta.Topics() {
 		changed, created = true, created || c.Old == nil
 	}
@@ -301,11 +303,22 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 			gone[topic{c.Old.Name, uuid.Zero}] = true
 		}
 	}
-	if len(gone) == 0 {
+	unshared := map[topic]bool{}
+	_, lost := delta.SharedTopics()
+	for _, t := range lost {
+		tenants[tenant.PrefixOf(t.Name)] = true
+		unshared[topic{t.Name, t.ID}] = true
+		gone[topic{t.Name, t.ID}] = delta.Image().Topic(t.ID) == nil
+	}
+	if len(tenants) == 0 {
 		return
 	}
 	s.shareStates.Tell(sharestore.TopicsDeleted{})
-	s.groups.Tell(&group.TopicsGone{Gone: func(name string, id uuid.UUID) bool { return gone[topic{name, id}] }, Tenants: tenants})
+	s.groups.Tell(&group.TopicsGone{
+		Gone:     func(name string, id uuid.UUID) bool { return gone[topic{name, id}] },
+		Unshared: func(name string, id uuid.UUID) bool { return unshared[topic{name, id}] },
+		Tenants:  tenants,
+	})
 }
 
 // newGroupShard creates a shard of groups with its log.
@@ -374,7 +387,11 @@ func (s *Server) logOf(topic string, spec shards.Spec, bufferKey string) *statem
 // lacks cannot stay: a new topic of that name would be read from them.
 func (s *Server) pruneTopics(sh *shard) {
 	image := s.image.Load()
-	sh.Tell(&group.TopicsGone{Gone: func(name string, id uuid.UUID) bool {
+	unshared := func(name string, id uuid.UUID) bool {
+		reader, t, shared := tenant.PrefixOf(name), image.Topic(id), metadata.SharedAs(image, name)
+		return t != nil && !reader.Owns(t.Name) && (shared == nil || shared.ID != id)
+	}
+	sh.Tell(&group.TopicsGone{Unshared: unshared, Gone: func(name string, id uuid.UUID) bool {
 		if image.TopicByName(name) == nil {
 			return id.IsZero() || image.Topic(id) == nil
 		}

@@ -181,6 +181,7 @@ func (g *Gateway) advertise(open []listener.Endpoint) (registered []*controllerv
 // capabilities are what a gateway of this release announces.
 func capabilities() []metadata.Capability {
 	return []metadata.Capability{
+		metadata.SharesTopics,
 		metadata.SuspendsTenants,
 		metadata.RevokesUsers,
 	}

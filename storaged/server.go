@@ -75,6 +75,7 @@ func New(c Config, d Deps) (*Server, error) {
 	s.diskUsage = diskusage.New(d.Descriptors.FS(d.Disk), func(p tenant.Prefix, bytes int64) { d.Usage.Of(p).Add(tenant.LocalBytes, bytes) })
 	s.config.Endpoints = metadata.Announce(c.Endpoints, metadata.KnowsMirrors)
 	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.HeedsNotices)
+	s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.SharesTopics)
 	if d.Relay != nil {
 		s.config.Endpoints = metadata.Announce(s.config.Endpoints, metadata.Relays)
 		s.resolver = &resolver.Resolver{

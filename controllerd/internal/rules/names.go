@@ -38,7 +38,7 @@ func (all topicNames) checkNew(image *metadata.Image, name string) error {
 	if err := kafka.CheckTopicName(name); err != nil {
 		return err
 	}
-	if image.TopicByName(name) != nil {
+	if metadata.ReadableTopic(image, name) != nil {
 		return errcode.TopicAlreadyExists.Errorf("Topic '%s' already exists.", name)
 	}
 	if key, collides := unified(name); collides && len(all[key]) > 0 {

@@ -40,6 +40,9 @@ func (m *Manager) changeTenant(req *kmsg.IncrementalAlterConfigsRequest) Decisio
 }
 
 func (m *Manager) tenantRecords(name string, action tenant.Action, changes map[string]string) ([]metarecord.Record, error) {
+	if action == tenant.Share || action == tenant.Unshare {
+		return m.changeShare(name, action, changes)
+	}
 	if err := cmp.Or(tenant.CheckName(name), tenant.CheckKeys(changes)); err != nil {
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
@@ -160,7 +163,7 @@ func tenantRemoval(t *tenant.Tenant, r metarecord.Record) (undo metarecord.Recor
 		return &metarecord.RemoveTopicRecord{TopicID: r.TopicID}, t.Prefix.Owns(r.Name)
 	case *metarecord.ConfigRecord:
 		kind := metadata.ResourceType(r.ResourceType)
-		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics
+		prefixed := kind == metadata.ResourceGroup || kind == metadata.ResourceClientMetrics || kind == metadata.ResourceShares
 		own = prefixed && t.Prefix.Owns(r.ResourceName) || kind == metadata.ResourceTenant && r.ResourceName == t.Name ||
 			kind == metadata.ResourcePolicy && r.ResourceName == topicpolicy.Resource(t.Prefix) ||
 			kind == metadata.ResourcePast && r.ResourceName == metadata.PastOf(t.Prefix)

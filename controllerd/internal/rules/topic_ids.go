@@ -36,7 +36,7 @@ func (m *Manager) hasUsedTopicID(id uuid.UUID) bool {
 	return listed || id == m.withChecksum(id) || m.image.Topic(id) != nil || m.image.Mirrors().Topic(id) != nil
 }
 
-// retire returns the records that go with the deletion of topics: they remove their mirror states, and remember their ids.
+// retire returns the records that go with the deletion of topics: they remove their mirror states and shares, and remember their ids.
 func (m *Manager) retire(ids []uuid.UUID) (records []metarecord.Record) {
 	var foreign []uuid.UUID
 	for _, id := range ids {
@@ -45,7 +45,7 @@ func (m *Manager) retire(ids []uuid.UUID) (records []metarecord.Record) {
 			foreign = append(foreign, id)
 		}
 	}
-	return slices.Concat(records,
+	return slices.Concat(records, m.endAllShares(ids),
 		m.listIDs(metadata.ResourceMirror, mirror.UsedIDsResource, foreign, maxUsedIDs),
 		m.listIDs(metadata.ResourcePast, metadata.DeletedTopics, ids, metadata.MaxDeletedTopics))
 }

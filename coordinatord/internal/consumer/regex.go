@@ -48,7 +48,7 @@ func matchingTopics(ctx context.Context, image metadata.Reader, owner tenant.Pre
 	if err != nil {
 		return nil
 	}
-	for t := range image.TopicsOf(owner) {
+	for t := range metadata.ReadBy(image, owner).TopicsOf(owner) {
 		matched, err := p.Match(ctx, owner.Cut(t.Name))
 		if err != nil {
 			return nil

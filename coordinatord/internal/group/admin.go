@@ -138,7 +138,9 @@ func (m *Machine) topicsGone(now time.Time, c *TopicsGone, out *Effects) {
 	out.Split()
 	before := len(out.Records())
 	m.dropShareTopics(now, c, out)
-	gone := func(topic string, v *offsets.Value) bool { return c.Gone(topic, v.TopicID) }
+	gone := func(topic string, v *offsets.Value) bool {
+		return c.Gone(topic, v.TopicID) || c.Unshared != nil && c.Unshared(topic, v.TopicID)
+	}
 	for id, k := range m.offsets.Having(c.concerns, gone) {
 		if g := m.find(id); g != nil {
 			out.Append(offsetTombstone(g, k))

@@ -201,6 +201,9 @@ type DeleteOffsets struct {
 type TopicsGone struct {
 	// Gone reports whether a topic was deleted. The id is zero for offsets written by older brokers.
 	Gone func(topic string, id uuid.UUID) bool
+	// Unshared, if set, reports whether a name no longer stands for a shared topic. The reader could give the name to another topic, so
+	// the offsets go. Share groups know topics by their ids, and keep their state.
+	Unshared func(topic string, id uuid.UUID) bool
 	// Tenants, unless nil, are those whose topics they were. The groups of other tenants are not searched.
 	Tenants map[tenant.Prefix]bool
 }

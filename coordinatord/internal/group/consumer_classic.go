@@ -129,7 +129,7 @@ func classicMember(before *consumer.Member, c *Join, sub *kmsg.ConsumerMemberMet
 func (m *Machine) reportedByName(owned []kmsg.ConsumerMemberMetadataOwnedPartition) consumer.Reported {
 	reported := consumer.Reported{}
 	for _, o := range owned {
-		if t := m.image.TopicByName(o.Topic); t != nil {
+		if t := metadata.ReadableTopic(m.image, o.Topic); t != nil {
 			reported[t.ID] = append(reported[t.ID], o.Partitions...)
 		}
 	}
@@ -250,7 +250,7 @@ func writeAssignment(image metadata.Reader, group string, p assignor.Partitions,
 		a.Version = sub.Version
 	}
 	for topic, partitions := range p {
-		if t := image.Topic(topic); t != nil {
+		if t := metadata.ReadByGroup(image, group).Topic(topic); t != nil {
 			a.Topics = append(a.Topics, kmsg.ConsumerMemberAssignmentTopic{Topic: tenantOf(image, group).Cut(t.Name), Partitions: partitions})
 		}
 	}

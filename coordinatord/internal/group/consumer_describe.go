@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/assignor"
 	"chancery.example/chancery.git/coordinatord/internal/consumer"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // The types of members, as ConsumerGroupDescribe shows them.
@@ -41,8 +42,8 @@ func (m *Machine) describeConsumerGroup(g *consumerGroup) kmsg.ConsumerGroupDesc
 		x := kmsg.NewConsumerGroupDescribeResponseGroupMember()
 		x.MemberID, x.MemberEpoch, x.InstanceID, x.RackID = mem.ID, mem.Epoch, mem.InstanceID, mem.RackID
 		x.ClientID, x.ClientHost, x.SubscribedTopics, x.SubscribedTopicRegex = mem.ClientID, mem.ClientHost, mem.Topics, &mem.Regex
-		x.Assignment.TopicPartitions = m.named(heldBy(mem))
-		x.TargetAssignment.TopicPartitions = m.named(g.Target[mem.ID])
+		x.Assignment.TopicPartitions = m.named(g.ID, heldBy(mem))
+		x.TargetAssignment.TopicPartitions = m.named(g.ID, g.Target[mem.ID])
 		x.MemberType = memberConsumer
 		if mem.Classic != nil {
 			x.MemberType = memberClassic
@@ -63,10 +64,10 @@ func heldBy(mem *consumer.Member) assignor.Partitions {
 }
 
 // named are partitions with the names of their topics; topics that do not exist any more are left out.
-func (m *Machine) named(p assignor.Partitions) []kmsg.AssignmentTopicPartition {
+func (m *Machine) named(group string, p assignor.Partitions) []kmsg.AssignmentTopicPartition {
 	list := []kmsg.AssignmentTopicPartition{}
 	for _, topic := range assignor.SortedTopics(p) {
-		if t := m.image.Topic(topic); t != nil {
+		if t := metadata.ReadByGroup(m.image, group).Topic(topic); t != nil {
 			list = append(list, kmsg.AssignmentTopicPartition{TopicID: topic, Topic: t.Name, Partitions: p[topic]})
 		}
 	}

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/membership"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 var errCustomAssignor = errors.New("an unsupported custom assignor is in use. Please refer to the documentation or switch to a default " +
@@ -133,7 +134,7 @@ func (m *Machine) readAssignment(group string, b []byte) (assignor.Partitions, e
 		return nil, errCustomAssignor
 	}
 	for _, t := range a.Topics {
-		if topic := m.image.TopicByName(tenantOf(m.image, group).Add(t.Topic)); topic != nil && len(t.Partitions) > 0 {
+		if topic := metadata.ReadableTopic(m.image, tenantOf(m.image, group).Add(t.Topic)); topic != nil && len(t.Partitions) > 0 {
 			p[topic.ID] = slices.Sorted(slices.Values(slices.Concat(p[topic.ID], t.Partitions)))
 		}
 	}

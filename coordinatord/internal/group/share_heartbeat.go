@@ -151,7 +151,7 @@ func (m *Machine) describeShareGroups(c *DescribeShareGroups) []kmsg.ShareGroupD
 				MemberID: mem.ID, RackID: mem.RackID, MemberEpoch: mem.Epoch, ClientID: mem.ClientID, ClientHost: mem.ClientHost,
 				SubscribedTopicNames: mem.Topics,
 			}
-			for _, t := range m.named(mem.Assigned) {
+			for _, t := range m.named(g.ID, mem.Assigned) {
 				x.Assignment.TopicPartitions = append(x.Assignment.TopicPartitions, kmsg.ShareGroupDescribeResponseGroupMemberAssignmentTopicPartition(t))
 			}
 			d.Members = append(d.Members, x)

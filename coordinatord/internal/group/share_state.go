@@ -108,7 +108,7 @@ func (g *shareGroup) initialize(c *change, entries []sharestate.Entry) (*ShareOp
 	}
 	intent := maps.Clone(g.Partitions)
 	for id, partitions := range partitionsOf(entries) {
-		if topic := c.m.image.Topic(id); topic != nil {
+		if topic := metadata.ReadByGroup(c.m.image, g.ID).Topic(id); topic != nil {
 			intent.BeginInitializing(topic, partitions)
 		}
 	}
@@ -124,7 +124,7 @@ func (g *shareGroup) initialize(c *change, entries []sharestate.Entry) (*ShareOp
 // lacksTopic reports whether one of the topics exists, and the group has no state for it.
 func (g *shareGroup) lacksTopic(image metadata.Reader, topics []string) bool {
 	return slices.ContainsFunc(topics, func(name string) bool {
-		t := image.TopicByName(name)
+		t := metadata.ReadableTopic(image, name)
 		return t != nil && len(g.Partitions[t.ID].Initialized) == 0
 	})
 }
@@ -135,7 +135,7 @@ func (g *shareGroup) initializeSubscribed(c *change) (*ShareOperation, error) {
 	}
 	var entries []sharestate.Entry
 	for _, name := range g.Topics() {
-		topic := c.m.image.TopicByName(name)
+		topic := metadata.ReadableTopic(c.m.image, name)
 		if topic == nil {
 			continue
 		}
@@ -209,7 +209,7 @@ func (m *Machine) deleteShareOffsets(now time.Time, del *DeleteShareOffsets, out
 		if _, named := del.Topics[id]; !named && !del.All {
 			continue
 		}
-		topic := m.image.Topic(id)
+		topic := metadata.ReadByGroup(m.image, g.ID).Topic(id)
 		if topic == nil {
 			delete(intent, id) // the share coordinator drops the state of deleted topics itself
 			continue

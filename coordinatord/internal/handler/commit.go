@@ -135,7 +135,7 @@ func (h *Handler) addOffsetsTo(ctx context.Context, c call, p *preparedCommit, t
 	}
 	p.command.Image = image
 	for i := range topics {
-		p.addTopic(commitTopic(image, byID, &topics[i]), byID, &topics[i])
+		p.addTopic(commitTopic(metadata.ReadByGroup(image, p.command.Group), byID, &topics[i]), byID, &topics[i])
 	}
 	return nil
 }
@@ -145,7 +145,7 @@ func commitTopic(image metadata.Reader, byID bool, t *kmsg.OffsetCommitRequestTo
 	if byID {
 		return image.Topic(t.TopicID)
 	}
-	return image.TopicByName(t.Topic)
+	return metadata.ReadableTopic(image, t.Topic)
 }
 
 func (p *preparedCommit) addTopic(topic *metadata.Topic, byID bool, t *kmsg.OffsetCommitRequestTopic) {
@@ -178,7 +178,7 @@ func (h *Handler) offsetDelete(ctx context.Context, c call, req *kmsg.OffsetDele
 		return api.ErrorResponse(req, errcode.InvalidGroupId.Err()), nil
 	}
 	image, err := h.imageKnowing(ctx, c, func(image metadata.Reader) bool {
-		return !slices.ContainsFunc(req.Topics, func(t kmsg.OffsetDeleteRequestTopic) bool { return image.TopicByName(t.Topic) == nil })
+		return !slices.ContainsFunc(req.Topics, func(t kmsg.OffsetDeleteRequestTopic) bool { return metadata.ReadableTopic(image, t.Topic) == nil })
 	})
 	if err != nil {
 		return nil, err
@@ -204,7 +204,7 @@ func offsetsToDelete(image metadata.Reader, req *kmsg.OffsetDeleteRequest) (*gro
 	command, all := &group.DeleteOffsets{Group: req.Group}, &answers{}
 	for i := range req.Topics {
 		t := &req.Topics[i]
-		topic := image.TopicByName(t.Topic)
+		topic := metadata.ReadableTopic(image, t.Topic)
 		if topic == nil {
 			all.of(t.Topic, uuid.UUID{})
 		}

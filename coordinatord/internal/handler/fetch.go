@@ -88,7 +88,7 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 	for i := range g.Topics {
 		t := &g.Topics[i]
 		if req.Version >= fetchTopicIDs {
-			t.Topic = topicName(image, t.TopicID)
+			t.Topic = topicName(metadata.ReadByGroup(image, g.Group), t.TopicID)
 			if t.Topic == "" {
 				continue
 			}

@@ -30,7 +30,7 @@ const noOffset = -1
 
 // topicIDOf returns the zero id for a topic that does not exist.
 func topicIDOf(image metadata.Reader, name string) uuid.UUID {
-	if t := image.TopicByName(name); t != nil {
+	if t := metadata.ReadableTopic(image, name); t != nil {
 		return t.ID
 	}
 	return uuid.Zero
@@ -45,7 +45,7 @@ func (h *Handler) describeShareGroupOffsets(ctx context.Context, c call, image m
 				return nil, err
 			}
 			for _, t := range all.List() {
-				if topic := image.Topic(t.TopicID); topic != nil {
+				if topic := metadata.ReadByGroup(image, g.GroupID).Topic(t.TopicID); topic != nil {
 					g.Topics = append(g.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: topic.Name, Partitions: t.Partitions})
 				}
 			}
@@ -146,7 +146,7 @@ func (h *Handler) checkStartOffsets(ctx context.Context, image metadata.Reader, 
 			failures[key] = end.Err
 		case offset > end.Offset:
 			failures[key] = errcode.OffsetOutOfRange.Errorf("The start offset of %s-%d must not exceed the log end offset %d, but is %d.",
-				image.Topic(key.TopicID).Name, key.Partition, end.Offset, offset)
+				metadata.ReadByGroup(image, req.GroupID).Topic(key.TopicID).Name, key.Partition, end.Offset, offset)
 		default:
 			entries = append(entries, sharestate.Entry{TopicIDPartition: key, State: sharestate.State{StartOffset: offset}})
 		}

@@ -43,7 +43,7 @@ const noPosition = -1
 // topics and of those that the query names: records in any of them wait for the group, though it may never have seen them.
 func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []group.Position {
 	positions := slices.DeleteFunc(g.Offsets, func(o group.Position) bool {
-		t := image.TopicByName(o.Topic)
+		t := metadata.ReadableTopic(image, o.Topic)
 		return o.Offset < 0 && !q.WholeTopics || t == nil || o.Partition < 0 || int(o.Partition) >= len(t.Partitions)
 	})
 	if !q.WholeTopics {
@@ -55,7 +55,7 @@ func positionsOf(g *group.Positions, image metadata.Reader, q report.Query) []gr
 	}
 	slices.Sort(topics)
 	for _, name := range slices.Compact(topics) {
-		t := image.TopicByName(name)
+		t := metadata.ReadableTopic(image, name)
 		if t == nil || !q.Tenant.Owns(name) {
 			continue
 		}
@@ -80,7 +80,7 @@ func Measure(
 			r := reader{o.TopicPartition, g.ReadUncommitted}
 			p := partitions[r]
 			if p == nil {
-				t := image.TopicByName(o.Topic)
+				t := metadata.ReadableTopic(image, o.Topic)
 				p = &partition{asked: reportv1.PartitionOffsets{TopicId: t.ID[:], Partition: o.Partition, ReadUncommitted: r.uncommitted}}
 				leader := t.Partitions[o.Partition].Leader
 				partitions[r], byLeader[leader] = p, append(byLeader[leader], p)

@@ -30,7 +30,7 @@ func NewHashes() *Hashes { return &Hashes{known: map[string]knownHash{}} }
 func (h *Hashes) Of(image metadata.Reader, names []string) int64 {
 	var b []byte
 	for _, name := range names {
-		t := image.TopicByName(name)
+		t := metadata.ReadableTopic(image, name)
 		if t == nil {
 			delete(h.known, name)
 			continue
@@ -89,7 +89,7 @@ func racksOf(image metadata.Reader, p *metadata.Partition) []string {
 func IDs(image metadata.Reader, names []string) map[uuid.UUID]struct{} {
 	ids := make(map[uuid.UUID]struct{}, len(names))
 	for _, name := range names {
-		if t := image.TopicByName(name); t != nil {
+		if t := metadata.ReadableTopic(image, name); t != nil {
 			ids[t.ID] = struct{}{}
 		}
 	}

@@ -104,7 +104,8 @@ func (g *Group) SubscribedTo(topic string) bool { return g.subscribers[topic] > 
 func (g *Group) assignable(image metadata.Reader) assignor.Partitions {
 	p := assignor.Partitions{}
 	for id, t := range g.Partitions {
-		if len(t.Initialized) > 0 && g.SubscribedTo(t.Name) && image.Topic(id) != nil {
+		topic := metadata.ReadByGroup(image, g.ID).Topic(id) // A topic that is shared again may have another name.
+		if len(t.Initialized) > 0 && topic != nil && g.SubscribedTo(topic.Name) {
 			p[id] = t.Initialized
 		}
 	}

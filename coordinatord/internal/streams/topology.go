@@ -148,7 +148,7 @@ func (t *Topology) InputPartitions(image metadata.Reader, tasks Tasks, active bo
 
 // partitionCount returns 0 for a topic that does not exist.
 func partitionCount(image metadata.Reader, name string) int32 {
-	if t := image.TopicByName(name); t != nil {
+	if t := metadata.ReadableTopic(image, name); t != nil {
 		return int32(len(t.Partitions))
 	}
 	return 0

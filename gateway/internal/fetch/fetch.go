@@ -222,9 +222,11 @@ func (h *Handler) Serve(ctx context.Context, conn *Conn, r *inbound.Request) (*w
 	if len(f.reads) > 0 && q.replicaID < 0 && !ValidIsolation(q.isolation) {
 		return f.failAll(errcode.UnknownServerError), nil
 	}
+	ctx = h.AsReader(ctx, r)
 	f.run(ctx, wait)
+	f.failUnshared()
 	f.failNegativeSizes()
-	f.countForeignClient()
+	f.countForeignClient(ctx)
 	return f.response(about.Finish(h.Now(), f.outcome())), nil
 }
 
@@ -313,8 +315,8 @@ func (f *fetching) run(ctx context.Context, wait time.Duration) {
 
 // route finds the node of each partition.
 func (f *fetching) route() {
-	img := f.h.Image()
-	f.image, f.view, f.failed = img, nil, false
+	f.image, f.view, f.failed = f.h.Image(), nil, false
+	img := f.r.Topics(f.image)
 	f.checkWatch(img)
 	ids := f.r.Version >= 13
 	for i := range f.reads {
@@ -360,6 +362,20 @@ func (f *fetching) refuse(i int, code errcode.Code) {
 	f.failed = true
 	f.places[i].node = noNode
 	f.results[i] = failedResult(code)
+}
+
+// failUnshared withholds the records of a share that has ended while the fetch waited.
+func (f *fetching) failUnshared() {
+	if f.image.SharedWith(f.r.Conn.Tenant) == nil {
+		return
+	}
+	for i := range f.places {
+		if at := &f.places[i]; at.topic != nil && f.h.ShareEndedSince(f.image, f.r, at.topic.ID) {
+			f.results[i].Records.Release()
+			f.results[i] = failedResult(errcode.UnknownTopicOrPartition)
+			at.idle = false
+		}
+	}
 }
 
 // worthRetrying reports whether a partition's leader is changing and no records of other partitions would be held up.

@@ -1,6 +1,7 @@
 package fetch
 
 import (
+	"context"
 	"slices"
 	"sync"
 	"time"
@@ -135,13 +136,13 @@ func (f *fetching) noteLateTier(p *coldPart) {
 
 // countForeignClient counts the records of a client that says that it is in another zone. Only the cluster's own zones count, since
 // the rack becomes a label of metrics.
-func (f *fetching) countForeignClient() {
+func (f *fetching) countForeignClient(ctx context.Context) {
 	if !f.h.crossZone.Crosses(f.q.rack) || f.recordBytes() == 0 || !slices.Contains(metadata.Zones(f.image), f.q.rack) {
 		return
 	}
 	for i := range f.results {
 		if n := f.results[i].Records.Len(); n > 0 {
-			f.h.crossZone.Add(report.ZoneClient, f.q.rack, f.places[i].topic.ID, n)
+			f.h.crossZone.AddRead(ctx, report.ZoneClient, f.q.rack, f.places[i].topic.ID, n)
 		}
 	}
 }

@@ -167,7 +167,7 @@ func (f *fetching) appendTags(m *wire.Message, i int) {
 func (f *fetching) leaderOf(i int) storage.CurrentLeader {
 	leader := f.results[i].Leader
 	read := &f.reads[i]
-	_, p := inbound.PartitionOf(f.h.Image(), read.TopicID, read.Topic, read.Partition)
+	_, p := inbound.PartitionOf(f.r.Topics(f.h.Image()), read.TopicID, read.Topic, read.Partition)
 	if p != nil && p.LeaderEpoch >= leader.Epoch {
 		leader = storage.CurrentLeader{ID: p.Leader, Epoch: p.LeaderEpoch}
 	}

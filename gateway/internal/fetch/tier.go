@@ -212,7 +212,7 @@ func (f *fetching) deliverCold(ctx context.Context, parts []coldPart, room int, 
 				res.AbortedTransactions = mergeAborted(got, p.read.localAborted)
 			}
 			res.Records = got.Records
-			f.h.Load.DeliveredFromTier(f.places[p.index].topic, f.reads[p.index].Partition, res.Records.Len())
+			f.h.Load.DeliveredFromTier(f.image.Topic(f.places[p.index].topic.ID), f.reads[p.index].Partition, res.Records.Len())
 			f.r.Quota.Charge(f.h.Now(), throttle.ColdRead, int64(res.Records.Len()))
 		}
 	}

@@ -52,7 +52,7 @@ func (f *fetching) takeWatch(ctx context.Context) {
 	f.session.Watch = f.watch.turn
 	for _, k := range f.q.forgotten {
 		// If the topic was deleted or replaced, checkWatch wakes all.
-		if topic, _ := inbound.PartitionOf(f.h.Image(), k.TopicID, k.Topic, k.Partition); topic != nil {
+		if topic, _ := inbound.PartitionOf(f.r.Topics(f.h.Image()), k.TopicID, k.Topic, k.Partition); topic != nil {
 			f.watch.Unpark(kafka.TopicIDPartition{TopicID: topic.ID, Partition: k.Partition})
 		}
 	}

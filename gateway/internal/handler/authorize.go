@@ -11,6 +11,15 @@ import (
 // authorizer is nil while authorization is off.
 func (h *Handlers) authorizer() *authorizer.Authorizer { return h.Authorizer.In(h.Image()) }
 
+// authorizerFor is nil if nothing in a request can be denied.
+func (h *Handlers) authorizerFor(r *Request) *authorizer.Authorizer {
+	z := h.authorizer()
+	if z == nil && r.Conn.Tenant != "" && h.Image().SharedWith(r.Conn.Tenant) != nil && api.Lookup(r.Key).Needs.Topic != 0 {
+		return authorizer.WithoutACLs(h.Audit)
+	}
+	return z
+}
+
 // authorize checks a request against the ACLs. It leaves only what is allowed in the body, and has the denied items added to the
 // response. If nothing is allowed, it returns the response.
 func (h *Handlers) authorize(z *authorizer.Authorizer, r *Request) (refusal *wire.Message, err error) {

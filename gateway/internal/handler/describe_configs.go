@@ -61,10 +61,13 @@ func (h *Handlers) describeResource(ctx context.Context, r *Request, img metadat
 	out.ErrorMessage = new("")
 	kind, name := metadata.ResourceType(x.ResourceType), x.ResourceName
 	layers := metadata.Layers(img, h.NodeConfig(img, r), kind, name)
+	shared := img.SharedWith(r.Conn.Tenant).Named(name)
 	var err error
 	switch {
 	case kind == metadata.ResourceTopic && kafka.CheckTopicName(name) != nil:
 		err = errcode.InvalidTopicException.Err()
+	case kind == metadata.ResourceTopic && shared != nil:
+		out.Configs = h.describeShared(r, img, q, x, img.Topic(shared.ID))
 	case kind == metadata.ResourceTopic && img.TopicByName(name) == nil:
 		out.ErrorCode = int16(errcode.UnknownTopicOrPartition)
 	case kind == metadata.ResourceBroker && name == "":
@@ -84,6 +87,22 @@ func (h *Handlers) describeResource(ctx context.Context, r *Request, img metadat
 		out.ErrorCode, out.ErrorMessage = errcode.Fields(err)
 	}
 	return out
+}
+
+// readersConfigs say which records a consumer will find. The reader of a shared topic sees no others.
+var readersConfigs = []string{"cleanup.policy", "delete.retention.ms", "max.message.bytes", "message.timestamp.type", "retention.bytes", "retention.ms"}
+
+func (h *Handlers) describeShared(r *Request, img metadata.Reader, q *kmsg.DescribeConfigsRequest, x *kmsg.DescribeConfigsRequestResource,
+	owners *metadata.Topic,
+) (configs []kmsg.DescribeConfigsResponseResourceConfig) {
+	layers := h.NodeConfig(img, r).Layers(img.Config(metadata.ResourceTopic, owners.Name))
+	for _, c := range configdef.Response(q, layers.Describe(configdef.Resource(x.ResourceType), x.ConfigNames)) {
+		if slices.Contains(readersConfigs, c.Name) {
+			c.ReadOnly = true
+			configs = append(configs, c)
+		}
+	}
+	return configs
 }
 
 // describeAtNode has a node describe itself.

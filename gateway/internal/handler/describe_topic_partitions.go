@@ -19,7 +19,7 @@ import (
 // Topics come in the order of their names; no topics means all. The cursor is where the next page begins.
 
 func (h *Handlers) describeTopicPartitions(_ context.Context, r *Request, req *kmsg.DescribeTopicPartitionsRequest) (kmsg.Response, error) {
-	img := h.Image()
+	img := r.Topics(h.Image())
 	from, names := "", make([]string, 0, len(req.Topics))
 	if req.Cursor != nil {
 		from = req.Cursor.Topic

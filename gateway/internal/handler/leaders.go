@@ -59,7 +59,7 @@ func callLeaders[Q any, R leaderResult](ctx context.Context, h *Handlers, r *Req
 	defer cancel()
 	for attempt := 1; ; attempt++ {
 		img := h.Image()
-		askLeaders(ctx, h, r.Trace, img, calls, ask)
+		askLeaders(ctx, h, r.Trace, r.Topics(img), calls, ask)
 		settleCalls(calls, h.Now().Sub(began) >= inbound.UnknownTopicGrace)
 		if h.Now().Sub(began) >= inbound.HandoverWait {
 			folded := h.Folded(img, r)

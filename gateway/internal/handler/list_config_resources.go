@@ -34,7 +34,7 @@ func (h *Handlers) listConfigResources(_ context.Context, r *Request, q *kmsg.Li
 			wanted = append(wanted, kind)
 		}
 	}
-	img := h.Image()
+	img := metadata.ReadBy(h.Image(), r.Conn.Tenant)
 	for _, kind := range wanted {
 		for _, name := range resourceNames(img, r.Conn.Tenant, kind) {
 			out := kmsg.ListConfigResourcesResponseConfigResource{Name: name, Type: int8(kind)}

@@ -36,9 +36,10 @@ func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataR
 		return api.ErrorResponse(req, code.Err()), nil
 	}
 	img := h.Image()
+	topics := r.Topics(img)
 	resp := kmsg.NewPtrMetadataResponse()
 	for _, id := range wanted.ids {
-		if t := img.Topic(id); t != nil {
+		if t := topics.Topic(id); t != nil {
 			wanted.names = append(wanted.names, t.Name)
 			continue
 		}
@@ -47,7 +48,7 @@ func (h *Handlers) metadata(ctx context.Context, r *Request, req *kmsg.MetadataR
 		resp.Topics = append(resp.Topics, unknown)
 	}
 	operations := r.Version >= 8 && req.IncludeTopicAuthorizedOperations
-	if !addTopics(img, r, resp, wanted, operations) {
+	if !addTopics(topics, r, resp, wanted, operations) {
 		return nil, nil
 	}
 	if !wanted.all && (r.Version < 4 || req.AllowAutoTopicCreation) && h.Configs().Bool("auto.create.topics.enable") {

@@ -79,7 +79,7 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 	if a.managesTokens && !r.Conn.TokenRequests {
 		return on((*Handlers).refuseTokenRequest)(h, r.Ctx, r)
 	}
-	if z := h.authorizer(); z != nil {
+	if z := h.authorizerFor(r); z != nil {
 		refusal, err = h.authorize(z, r)
 	}
 	if refusal == nil && err == nil && unresolved != nil {

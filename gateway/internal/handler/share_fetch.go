@@ -83,7 +83,7 @@ func (h *Handlers) shareFetch(ctx context.Context, r *Request, q *kmsg.ShareFetc
 		if err != nil {
 			return nil, err
 		}
-		f.fetch(ctx, began.Add(longest))
+		f.fetch(h.AsReader(ctx, r), began.Add(longest))
 		r.Waited += h.Now().Sub(began)
 	}
 	return f.response(), nil
@@ -155,6 +155,7 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 	}
 	if f.maxBytes > 0 {
 		f.acquire(ctx, deadline)
+		f.dropUnshared()
 		f.ref.Cold = f.coldBytes > 0
 		f.ref.LastBytes = f.bytes
 	}
@@ -172,6 +173,16 @@ func (f *shareFetching) fetch(ctx context.Context, deadline time.Time) {
 		f.partitions[i].Report = f.results[i].code != errcode.None
 	}
 	h.releaseShareSession(ctx, h.shareSessions.Fetched(f.ref, f.partitions, f.records), false)
+}
+
+// dropUnshared withholds the records of a share that has ended while the fetch waited. Their locks run out.
+func (f *shareFetching) dropUnshared() {
+	for i := range f.results {
+		if res := &f.results[i]; f.h.ShareEndedSince(f.image, f.r, res.key.TopicID) {
+			res.records.Release()
+			*res = shareResult{key: res.key, code: errcode.UnknownTopicId}
+		}
+	}
 }
 
 // awaitRoom reports whether the fetch now holds memory for a batch that was withheld from the last one. It waits no longer than the

@@ -58,7 +58,7 @@ func (h *Handlers) newShareRequest(r *Request, group, member *string, epoch int3
 
 // route returns the leader of a partition that is fetched from or acknowledged, or -1 and the reason.
 func (s *shareRequest) route(key kafka.TopicIDPartition) (int32, errcode.Code) {
-	switch topic := s.image.Topic(key.TopicID); {
+	switch topic := s.r.Topics(s.image).Topic(key.TopicID); {
 	case !s.r.Conn.Sees(topic):
 		return inbound.UnknownNode, errcode.UnknownTopicId
 	case s.r.Access.DeniesTopic(topic, ""):

@@ -40,7 +40,7 @@ func (h *Handlers) translate(a *API, r *Request) (refusal *wire.Message, err err
 	if err != nil {
 		return nil, wire.ErrMalformed
 	}
-	x, err := h.schema().Request(owner, image, q)
+	x, err := h.schema().Request(owner, r.Topics(image), q)
 	if err != nil {
 		h.auditRefusal(r, err)
 		q, _ = api.Decode(r.Key, r.Version, r.Body) // The first copy is half translated.

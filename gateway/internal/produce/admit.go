@@ -17,6 +17,7 @@ func (p *produce) admit(img metadata.Reader) {
 		part := &p.parts[i]
 		part.knownTopic, part.knownPartition = p.find(img, part)
 		if p.r.Version >= 13 && !p.r.Conn.Sees(part.knownTopic) {
+			p.refuseShared(img, part)
 			part.knownTopic, part.knownPartition = nil, nil
 			continue
 		}
@@ -32,6 +33,17 @@ func (p *produce) admit(img metadata.Reader) {
 		} else {
 			part.admitted = part.knownPartition != nil
 		}
+	}
+}
+
+// refuseShared tells a client that names a shared topic by its id not to try again.
+func (p *produce) refuseShared(img metadata.Reader, part *producePart) {
+	if part.knownTopic == nil || part.state != partPending {
+		return
+	}
+	if shared := img.SharedWith(p.r.Conn.Tenant).Topic(part.knownTopic.ID); shared != nil && p.r.Access.DeniesTopic(shared, "") {
+		p.fail(part, errcode.TopicAuthorizationFailed)
+		part.state, part.result.ErrorMessage = partRefused, "The topic is shared with this tenant, which can only read it."
 	}
 }
 

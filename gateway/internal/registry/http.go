@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clientquota"
 	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 const (
@@ -229,8 +230,30 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 	}
 	x.Denied = func(topic string) bool { return access.Forbids(acl.Describe, acl.Topic, prefix.Add(topic)) }
 	x.Visiting = name == "" && t != nil
+	if strings.HasPrefix(x.Path, schema.SharedPath) && name != "" {
+		return x, r.enterShare(x, image, prefix)
+	}
 	x.log = r.logOf(prefix)
 	return x, nil
+}
+
+// enterShare leads a reader's request to the registry of the topic's owner. Clients cache schemas by their ids, which mean other
+// schemas in the reader's own registry, so each share has a URL of its own.
+func (r *Registry) enterShare(x *exchange, image metadata.Reader, reader tenant.Prefix) error {
+	as, path, _ := strings.Cut(strings.TrimPrefix(x.Path, schema.SharedPath), "/")
+	if !x.Allows(acl.Describe, as, false) {
+		return rules.Forbidden.Errorf("This needs the right DESCRIBE on the topic %.300q.", as)
+	}
+	shared := metadata.SharedAs(image, reader.Add(as))
+	if shared == nil {
+		return rules.NotFound.Errorf("No topic is shared with this tenant as %.300q.", as)
+	}
+	stored := image.Topic(shared.ID).Name
+	owner := tenant.PrefixOf(stored)
+	x.Path = "/" + path
+	x.ConfineToShare(owner.Cut(stored), as)
+	x.log = r.logOf(owner)
+	return nil
 }
 
 // isOlderJavaClient recognizes Confluent's Java client before release 8, from which on it says that it takes unknown fields.
@@ -244,7 +267,7 @@ func (r *Registry) awaitRate(ctx context.Context, x *exchange) bool {
 	if x.tenant == "" {
 		return true
 	}
-	account := r.deps.Quotas.Bind(nil, throttle.Identity{User: clientquota.User(x.principal), ClientID: clientID, Tenant: x.log.prefix})
+	account := r.deps.Quotas.Bind(nil, throttle.Identity{User: clientquota.User(x.principal), ClientID: clientID, Tenant: tenant.PrefixOfPrincipal(x.principal)})
 	account, _ = account.AwaitTurn(ctx, throttle.Arrival{})
 	defer account.Close()
 	account.Charge(r.deps.Now(), throttle.Requests, 1)

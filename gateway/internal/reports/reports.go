@@ -60,6 +60,7 @@ func table() []row {
 		forOperator(report.SharedAddresses, mtls.Gateway),
 		serve(report.TenantUsage, tenantUsage),
 		serve(report.Bill, bill),
+		serve(report.Shares, shares),
 		serve(report.TopicRules, topicRules),
 		serve(report.Violations, violations),
 		serve(report.Balancer, balancer, operator),

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/crosszone"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 )
@@ -52,7 +53,7 @@ func (set *Set) join(source Source, reader *memory.Account) *subscription {
 	defer set.mu.Unlock()
 	s := set.subscriptions[source]
 	if s == nil || s.ended.Load() {
-		ctx, cancel := context.WithCancel(context.Background())
+		ctx, cancel := context.WithCancel(crosszone.WithReader(context.Background(), source.Tenant))
 		s = &subscription{
 			source: source, account: reader.OpenShared(), cancel: cancel, wake: make(chan struct{}, 1),
 			tails: map[kafka.TopicIDPartition]*tail{}, session: storage.FetchSession{ID: rand.Uint64() | 1},

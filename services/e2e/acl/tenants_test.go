@@ -127,6 +127,7 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 	c.furnish("private") // first, so that it takes the producer id 0 that requests default to
 	nc, na, nb := c.furnish("same"), a.furnish("same"), b.furnish("same")
 	private := b.furnish("private")
+	c.share(b.furnish("private.shared"), "borrowed")
 	logDir := func(in *secured) kmsg.DescribeLogDirsResponseDir {
 		return in.must(superUser, &kmsg.DescribeLogDirsRequest{Version: 4}).(*kmsg.DescribeLogDirsResponse).Dirs[0]
 	}

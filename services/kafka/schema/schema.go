@@ -37,6 +37,9 @@ const (
 // TenantsPath and a tenant's name or prefix are where the built-in registry serves that tenant's API to the operator.
 const TenantsPath = "/tenants/"
 
+// SharedPath and a reader's name for a shared topic are where the built-in registry serves that topic's schemas to the reader.
+const SharedPath = "/shared/"
+
 // Each error of Parse wraps one of these.
 var (
 	ErrInvalid = errors.New("invalid schema")

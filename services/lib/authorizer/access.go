@@ -5,6 +5,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/principal"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/audit"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -27,6 +28,7 @@ type Access struct {
 	super   bool
 	spec    *api.Spec
 	image   metadata.Reader
+	shared  *metadata.SharedTopics
 
 	// last is the latest audited check, so that the partitions of a topic cost one check and one line in the audit log.
 	last        action
@@ -49,10 +51,17 @@ func (z *Authorizer) Begin(image metadata.Reader, spec *api.Spec, c Client) *Acc
 	}
 	subject := acl.NewSubject(c.Principal, c.Host, z.allowIfNoACL).In(c.Groups)
 	super := z.Trusts(c.Principal, c.Groups) || image.Tenants().IsSuperUser(c.Principal, c.Groups)
-	return &Access{z: z, client: c, subject: subject, super: super, spec: spec, image: image}
+	a := &Access{z: z, client: c, subject: subject, super: super, spec: spec, image: image}
+	if reader := tenant.PrefixOfPrincipal(c.Principal); spec.Needs.Topic != 0 {
+		a.image, a.shared = metadata.ReadBy(image, reader), image.SharedWith(reader)
+	}
+	return a
 }
 
 func (a *Access) decide(x action) acl.Decision {
+	if a.changesSharedTopic(x) {
+		return acl.Decision{}
+	}
 	if a.super {
 		return acl.Decision{Allowed: true}
 	}
@@ -81,7 +90,8 @@ func (a *Access) clusterGrants(op acl.Operation) bool {
 
 // require checks the right that the API table lists for a resource type, and returns the error of a denial.
 func (a *Access) require(op acl.Operation, resource acl.ResourceType, name string, denied errcode.Code) errcode.Code {
-	if a.clusterGrants(a.spec.Needs.OrCluster) || a.demand(op, resource, name) {
+	byCluster := !a.changesSharedTopic(action{op, resource, name}) && a.clusterGrants(a.spec.Needs.OrCluster)
+	if byCluster || a.demand(op, resource, name) {
 		return errcode.None
 	}
 	return denied

@@ -23,7 +23,7 @@ func (a *Access) record(x action, d acl.Decision) {
 	}
 	fields := []slog.Attr{
 		audit.Text("operation", x.op.String()), audit.Text("resource_type", x.resource.String()), audit.Text("resource", x.name),
-		audit.Text("reason", a.reason(d)),
+		audit.Text("reason", a.reason(x, d)),
 	}
 	if a.client.Groups != "" {
 		fields = append(fields, audit.Text("groups", strings.Join(slices.Collect(a.client.Groups.All()), ",")))
@@ -34,8 +34,10 @@ func (a *Access) record(x action, d acl.Decision) {
 	a.z.audit.Write(message, a.client.Client, a.spec.Name, fields...)
 }
 
-func (a *Access) reason(d acl.Decision) string {
+func (a *Access) reason(x action, d acl.Decision) string {
 	switch b := d.By; {
+	case a.changesSharedTopic(x):
+		return "a shared topic is read-only"
 	case a.super:
 		return "super user"
 	case b != nil:

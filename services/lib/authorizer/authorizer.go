@@ -25,6 +25,7 @@ const StandardAuthorizer = "org.apache.kafka.metadata.authorizer.StandardAuthori
 type Authorizer struct {
 	superUsers   map[string]bool
 	allowIfNoACL bool
+	trustsAll    bool
 
 	audit       *audit.Log
 	auditGrants bool
@@ -70,7 +71,7 @@ func parse(properties map[string]string, logger *slog.Logger) (z *Authorizer, is
 // Trusts reports whether a user is exempt from ACLs: super.users has the user or one of the groups, or authorization is off. The
 // groups of a tenant's user are the tenant's, and so never in super.users.
 func (z *Authorizer) Trusts(user string, groups principal.Groups) bool {
-	if z == nil || z.superUsers[user] {
+	if z == nil || z.trustsAll || z.superUsers[user] {
 		return true
 	}
 	for name := range groups.All() {

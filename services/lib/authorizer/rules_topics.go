@@ -85,6 +85,9 @@ func (a *Access) describeProducers(q *kmsg.DescribeProducersRequest) Verdict {
 		if err := kafka.CheckTopicName(t.Topic); err != nil {
 			return err // Kafka checks this first
 		}
+		if a.shared.Named(t.Topic) != nil {
+			return errcode.TopicAuthorizationFailed.Errorf("Only the owner of a shared topic can see its producers.")
+		}
 		return a.topic(t.Topic).WithMessage()
 	})
 }
@@ -133,7 +136,7 @@ func (a *Access) createTopics(q *kmsg.CreateTopicsRequest) Verdict {
 }
 
 func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Verdict {
-	if a.clusterGrants(a.spec.Needs.OrCluster) {
+	if a.shared == nil && a.clusterGrants(a.spec.Needs.OrCluster) {
 		return Verdict{}
 	}
 	if q.Version < 6 {
@@ -164,7 +167,7 @@ func (a *Access) deleteTopics(q *kmsg.DeleteTopicsRequest) Verdict {
 func (a *Access) deleteByName(name string) errcode.Code {
 	code := a.topic(name)
 	switch {
-	case code == errcode.None && !a.demand(acl.Describe, acl.Topic, name):
+	case code == errcode.None && !a.clusterGrants(a.spec.Needs.OrCluster) && !a.demand(acl.Describe, acl.Topic, name):
 		return errcode.TopicAuthorizationFailed
 	case code != errcode.None && !a.Hides(name) && a.image.TopicByName(name) == nil:
 		return errcode.UnknownTopicOrPartition

@@ -52,6 +52,8 @@ type flowKey struct {
 	topic    uuid.UUID
 	purpose  report.ZonePurpose
 	peerZone string
+	// sharedAs is the stored name under which another tenant reads the topic; empty for the owner.
+	sharedAs string
 }
 
 type totalKey struct {
@@ -83,10 +85,28 @@ func (m *Meter) Crosses(peerZone string) bool {
 
 // Add counts bytes of a topic that went to or came from a zone, unless that is the process's own.
 func (m *Meter) Add(purpose report.ZonePurpose, peerZone string, topicID uuid.UUID, bytes int) {
+	m.AddRead(context.Background(), purpose, peerZone, topicID, bytes)
+}
+
+type readerKey struct{}
+
+// WithReader returns the context for the reads of a tenant's consumers.
+func WithReader(ctx context.Context, reader tenant.Prefix) context.Context {
+	return context.WithValue(ctx, readerKey{}, reader)
+}
+
+// AddRead is Add for a read. If the topic is shared with the context's tenant, the bytes count for that tenant.
+func (m *Meter) AddRead(ctx context.Context, purpose report.ZonePurpose, peerZone string, topicID uuid.UUID, bytes int) {
 	if bytes <= 0 || !m.Crosses(peerZone) {
 		return
 	}
-	key, interval := flowKey{topicID, purpose, peerZone}, int64(time.Since(m.began)/report.SampleInterval)
+	key := flowKey{topic: topicID, purpose: purpose, peerZone: peerZone}
+	if reader, ok := ctx.Value(readerKey{}).(tenant.Prefix); ok {
+		if shared := m.config.Image().SharedWith(reader).Topic(topicID); shared != nil {
+			key.sharedAs = shared.Name
+		}
+	}
+	interval := int64(time.Since(m.began) / report.SampleInterval)
 	m.mu.Lock()
 	f := m.flows[key]
 	if f == nil {
@@ -96,7 +116,7 @@ func (m *Meter) Add(purpose report.ZonePurpose, peerZone string, topicID uuid.UU
 			m.mu.Unlock()
 			return
 		}
-		f = &flow{topic: topic.Name, newest: interval}
+		f = &flow{topic: cmp.Or(key.sharedAs, topic.Name), newest: interval}
 		m.flows[key] = f
 	}
 	f.advance(interval)

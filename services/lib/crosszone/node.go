@@ -58,7 +58,7 @@ func (n *countedNode) Fetch(ctx context.Context, req *storage.FetchRequest) (*st
 	for i := range res.Partitions {
 		p := &res.Partitions[i]
 		if bytes := req.UncountedBytes(i, p.Records.Len()+len(p.Relayed)*storage.RelayedBatchSize); bytes > 0 {
-			n.meter.Add(n.purposeOf(req, p), n.zone, p.TopicID, bytes)
+			n.meter.AddRead(ctx, n.purposeOf(req, p), n.zone, p.TopicID, bytes)
 		}
 	}
 	return res, nil

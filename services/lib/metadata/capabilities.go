@@ -27,6 +27,8 @@ const (
 	IndexesPoints Capability = "POINT_INDEX"
 	// IndexesSegments means that a tiering instance reads a __remote_log_metadata that is trimmed and refers to index objects.
 	IndexesSegments Capability = "SEGMENT_INDEX"
+	// SharesTopics means that a gateway, a coordinator or a storage node knows the names under which tenants read shared topics.
+	SharesTopics Capability = capabilityPrefix + "share"
 	// SuspendsTenants means that a gateway refuses a suspended tenant, or that a coordinator keeps its offsets.
 	SuspendsTenants Capability = capabilityPrefix + "suspend"
 	// RevokesUsers means that a gateway closes the connections of a user in RevokedUsers.

@@ -119,6 +119,9 @@ func (d *Delta) Image() *Image {
 		d.countHoldings()
 		d.listConfigNames()
 		d.parseMirrors()
+		if d.touchesShares() {
+			n.shares = parseShares(n)
+		}
 		pathsTouched := d.configs.touched[ConfigResource{Type: ResourceReachability}]
 		if pathsTouched || n.epoch != d.base.epoch || !slices.Equal(n.brokers, d.base.brokers) || !slices.Equal(n.services, d.base.services) {
 			n.reachability = parseReachability(n)

@@ -187,6 +187,8 @@ type Reader interface {
 	Topics() iter.Seq[*Topic]
 	// TopicsOf is Topics for one tenant, without a pass over those of others. The empty prefix owns all.
 	TopicsOf(p tenant.Prefix) iter.Seq[*Topic]
+	// SharedWith returns the topics of others that a tenant may read; see ReadBy.
+	SharedWith(reader tenant.Prefix) *SharedTopics
 	// Partition is nil when the topic or the partition does not exist.
 	Partition(id uuid.UUID, partition int32) *Partition
 

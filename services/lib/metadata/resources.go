@@ -29,6 +29,7 @@ const (
 	ResourceBalancer     ResourceType = balance.ResourceType
 	ResourceMirror       ResourceType = mirror.ResourceType
 	ResourceRecovery     ResourceType = recovery.ResourceType
+	ResourceShares       ResourceType = 104
 	ResourceReachability ResourceType = 120
 	ResourceDefaultMarks ResourceType = 103
 	ResourcePast         ResourceType = 112
@@ -55,6 +56,7 @@ type OwnResource struct {
 var ownResources = map[ResourceType]OwnResource{
 	ResourceTenant:       {maxPerRequest: 1},                               // a tenant's definition
 	ResourcePolicy:       {maxPerRequest: 1},                               // rules for topics
+	ResourceShares:       {listed: true},                                   // the topics that are shared with a tenant
 	ResourceBill:         {listed: true, Frequent: true},                   // one day of the tenants' bill
 	ResourceBalancer:     {maxPerRequest: 1, listed: true, Frequent: true}, // marks on nodes, topics and moves
 	ResourceMirror:       {maxPerRequest: math.MaxInt, Prefixed: true},     // links to other clusters, and the states of mirrors

@@ -77,6 +77,7 @@ type Image struct {
 	reachability Reachability
 	// mirrors are parsed from the configs of ResourceMirror.
 	mirrors *Mirrors
+	shares  shares
 
 	// The lists are in the order of their ids.
 	brokers        []*Broker

@@ -111,7 +111,8 @@ func (p *partition) forward(letters []sharewindow.DeadLetter, f *forwarding) (en
 	}
 	prefix := tenant.PrefixOf(p.group.id)
 	name = prefix.Add(name)
-	source, topic, configs := image.Topic(p.replica.Key().TopicID), image.TopicByName(name), image.Config(metadata.ResourceTopic, name)
+	source := metadata.ReadBy(image, prefix).Topic(p.replica.Key().TopicID)
+	topic, configs := image.TopicByName(name), image.Config(metadata.ResourceTopic, name)
 	if source == nil {
 		return 0, errcode.UnknownTopicId.Err()
 	}

@@ -42,6 +42,8 @@ type Request struct {
 	Breaks             []string
 	NowMs              int64
 	ClusterID, Release string
+
+	share *share
 }
 
 // Freshness says how recent the state must be for a response to be true.
@@ -280,6 +282,9 @@ func (c *call) route() (any, error) {
 		}
 		var err error
 		c.subject, err = parseSubject(subject)
+		if err == nil && c.share != nil {
+			err = c.routeInShare(rt.path, rt.effect)
+		}
 		if err != nil {
 			return nil, err
 		}

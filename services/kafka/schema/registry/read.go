@@ -64,7 +64,7 @@ func (c *call) namedEntry() (*entry, error) {
 			}
 		}
 	}
-	if len(found) > 0 {
+	if len(found) > 0 && c.share == nil {
 		return nil, c.refuseID(found[0])
 	}
 	return nil, noSchema.Errorf("Schema %.100s not found", c.argument)

@@ -28,6 +28,8 @@ type rig struct {
 	rights []string
 	// denials are the audited checks that have failed.
 	denials []string
+	// sharedAs makes the requests those of a tenant that reads the topic orders under that name.
+	sharedAs string
 }
 
 func newRig(t testing.TB, records ...registry.Record) *rig {
@@ -73,6 +75,9 @@ func (r *rig) do(line, body string) registry.Response {
 			r.denials = append(r.denials, right)
 		}
 		return allowed
+	}
+	if r.sharedAs != "" {
+		req.ConfineToShare("orders", r.sharedAs)
 	}
 	resp := r.Handle(&req)
 	r.append(resp.Records...)

@@ -35,6 +35,9 @@ func (c *call) need(op acl.Operation, subject string) error {
 	if c.Allows(op, topic, true) {
 		return nil
 	}
+	if c.share != nil {
+		return noSubject.Errorf("Subject not found.")
+	}
 	return Forbidden.Errorf("This needs the right %s on the topic '%s'.", op, topic)
 }
 

@@ -109,3 +109,31 @@ func TestATitleBesideARefNamesTheRecord(t *testing.T) {
 	r.rights = []string{"DESCRIBE orders"}
 	r.want("GET /schemas/ids/1", "", "definitions")
 }
+
+func TestAShareHasOnlyItsTopicsSubjectsAndTheirReferences(t *testing.T) {
+	r := newRig(t)
+	r.register("Money", body(record("Money")))
+	order := r.register("orders-value", referring("Order", "Money"))
+	r.register("private-copy-value", referring("Order", "Money"))
+	private := r.register("private", referring("private", "Money"))
+	r.want("PUT /config", `{"defaultMetadata":{"properties":{"token":"private"}}}`, "token")
+	r.want("PUT /config/orders-key", `{"alias":"private"}`, "alias")
+
+	r.sharedAs = "incoming"
+	r.want("GET /subjects", "", `["Money","orders-value"]`)
+	r.want(fmt.Sprint("GET /schemas/ids/", order), "", "Order")
+	r.want("GET /subjects/incoming-value/versions/latest", "", "Order")
+	r.want("POST /subjects/incoming-value", referring("Order", "Money"), `"version":1`)
+	r.want("GET /subjects/Money/versions/1", "", "Money")
+	r.want(fmt.Sprint("GET /schemas/ids/", private), "", "40403")
+	for _, route := range registry.Routes() {
+		for _, subject := range []string{"incoming-value", "incoming-key", "Money", "private"} {
+			for _, number := range []int32{1, order, private} {
+				line := route[0] + " " + strings.NewReplacer("{subject}", subject, "{own}", subject, "*", fmt.Sprint(number)).Replace(route[1])
+				if resp := r.do(line, body(record("New"))); len(resp.Records) > 0 || strings.Contains(string(resp.Body), "private") {
+					t.Errorf("%s: got %d records and %s, want no change and nothing private", line, len(resp.Records), resp.Body)
+				}
+			}
+		}
+	}
+}

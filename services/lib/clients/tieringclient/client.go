@@ -59,7 +59,7 @@ func (c *Client) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storage
 	read := func(ctx context.Context, to target) (err error) {
 		req.MetadataOffset = to.metadataOffset
 		if resp, err = storagerpc.ReadTier(ctx, to.conn, req); err == nil {
-			c.config.CrossZone.Add(report.ZoneColdRead, c.config.Image().Service(metadata.Tiering, to.id).Zone(), topicID, resp.Records.Len())
+			c.config.CrossZone.AddRead(ctx, report.ZoneColdRead, c.config.Image().Service(metadata.Tiering, to.id).Zone(), topicID, resp.Records.Len())
 		}
 		return err
 	}

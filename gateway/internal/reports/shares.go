@@ -1,0 +1,31 @@
+package reports
+
+import (
+	"context"
+
+	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/report"
+)
+
+func shares(_ context.Context, r request) (out report.Result[report.Share], _ error) {
+	if r.Tenant == "" {
+		if err := r.needCluster(acl.DescribeConfigs); err != nil {
+			return out, err
+		}
+	}
+	image := r.from.Image()
+	for _, reader := range image.Tenants().All() {
+		for _, t := range image.SharedWith(reader.Prefix).All() {
+			owners, readers := image.Topic(t.ID).Name, t.Name
+			switch {
+			case r.Tenant == "":
+				out.Rows = append(out.Rows, report.Share{Topic: owners, Reader: reader.Name, As: reader.Prefix.Cut(readers)})
+			case r.reveal(acl.Describe, acl.Topic, &owners):
+				out.Rows = append(out.Rows, report.Share{Topic: owners, Reader: reader.Name})
+			case r.reveal(acl.Describe, acl.Topic, &readers):
+				out.Rows = append(out.Rows, report.Share{Reader: reader.Name, As: readers})
+			}
+		}
+	}
+	return out, nil
+}
