@@ -31,10 +31,17 @@ func (s *session) registry(ctx context.Context, address string) (*browse.Registr
 	ctx, cancel := s.step(ctx)
 	defer cancel()
 	// Other brokers and older releases refuse the question, each in its own way. A cluster that is down fails the next request too.
-	if found, _ := report.SchemaRegistry.Get(ctx, s.client, report.Query{}); len(found.Rows) > 0 {
-		return s.target.BuiltInRegistry(found.Rows[0].URL)
+	found, _ := report.SchemaRegistry.Get(ctx, s.client, report.Query{})
+	if len(found.Rows) == 0 {
+		return nil, nil
 	}
-	return nil, nil
+	registry, err := s.target.BuiltInRegistry(found.Rows[0].URL)
+	if err != nil {
+		return nil, err
+	}
+	shared, err := s.admin.SharedTopics(ctx)
+	registry.AddShares(shared)
+	return registry, err
 }
 
 type registryRun func(ctx context.Context, s *session, r *browse.Registry, args []string) error

@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
@@ -29,6 +30,15 @@ func (r *request) builtInRegistry() *browse.Registry {
 
 // registry returns the one that has a topic's schemas. For the operator, that is the one of the topic's tenant.
 func (r *request) registry(topic string) *browse.Registry {
+	if r.tenant != "" {
+		shared, err := report.SharedTopics.Get(r.Context(), r.kafka, report.Query{})
+		if err != nil {
+			return nil // The tenant's own schemas would decode a shared topic wrongly.
+		}
+		if slices.Contains(shared.Rows, topic) {
+			return r.registryOfShare(topic)
+		}
+	}
 	owner := r.tenant
 	if prefix := tenant.PrefixOf(topic); owner == "" && prefix != "" {
 		t := r.console.deps.TenantOf(prefix)
@@ -41,6 +51,14 @@ func (r *request) registry(topic string) *browse.Registry {
 		return configured
 	}
 	return r.builtInRegistry()
+}
+
+func (r *request) registryOfShare(topic string) *browse.Registry {
+	registry := r.builtInRegistry()
+	if registry != nil {
+		registry.AddShares([]string{topic})
+	}
+	return registry
 }
 
 // subjects lists only the built-in registry. A configured one is read with the gateway's credentials, which know nothing of the user.

@@ -95,7 +95,7 @@ var readersConfigs = []string{"cleanup.policy", "delete.retention.ms", "max.mess
 func (h *Handlers) describeShared(r *Request, img metadata.Reader, q *kmsg.DescribeConfigsRequest, x *kmsg.DescribeConfigsRequestResource,
 	owners *metadata.Topic,
 ) (configs []kmsg.DescribeConfigsResponseResourceConfig) {
-	layers := h.NodeConfig(img, r).Layers(img.Config(metadata.ResourceTopic, owners.Name))
+	layers := metadata.Layers(img, h.NodeConfig(img, r), metadata.ResourceTopic, owners.Name)
 	for _, c := range configdef.Response(q, layers.Describe(configdef.Resource(x.ResourceType), x.ConfigNames)) {
 		if slices.Contains(readersConfigs, c.Name) {
 			c.ReadOnly = true

@@ -61,6 +61,7 @@ func table() []row {
 		serve(report.TenantUsage, tenantUsage),
 		serve(report.Bill, bill),
 		serve(report.Shares, shares),
+		serve(report.SharedTopics, sharedTopics),
 		serve(report.TopicRules, topicRules),
 		serve(report.Violations, violations),
 		serve(report.Balancer, balancer, operator),

@@ -5,6 +5,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 func shares(_ context.Context, r request) (out report.Result[report.Share], _ error) {
@@ -19,12 +20,25 @@ func shares(_ context.Context, r request) (out report.Result[report.Share], _ er
 			owners, readers := image.Topic(t.ID).Name, t.Name
 			switch {
 			case r.Tenant == "":
-				out.Rows = append(out.Rows, report.Share{Topic: owners, Reader: reader.Name, As: reader.Prefix.Cut(readers)})
+				row := report.Share{Topic: owners, Reader: reader.Name, As: reader.Prefix.Cut(readers)}
+				if owner := image.Tenants().Get(tenant.PrefixOf(owners)); owner != nil {
+					row.Owner, row.Topic = owner.Name, owner.Prefix.Cut(owners)
+				}
+				out.Rows = append(out.Rows, row)
 			case r.reveal(acl.Describe, acl.Topic, &owners):
 				out.Rows = append(out.Rows, report.Share{Topic: owners, Reader: reader.Name})
 			case r.reveal(acl.Describe, acl.Topic, &readers):
 				out.Rows = append(out.Rows, report.Share{Reader: reader.Name, As: readers})
 			}
+		}
+	}
+	return out, nil
+}
+
+func sharedTopics(_ context.Context, r request) (out report.Result[string], _ error) {
+	for _, t := range r.from.Image().SharedWith(r.Tenant).All() {
+		if name := t.Name; r.reveal(acl.Describe, acl.Topic, &name) {
+			out.Rows = append(out.Rows, name)
 		}
 	}
 	return out, nil

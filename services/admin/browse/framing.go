@@ -1,6 +1,7 @@
 package browse
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -62,7 +63,7 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 	if err != nil {
 		return Decode(b)
 	}
-	owner, topic := r.Of(record.Topic)
+	owner, topic := cmp.Or(r.shares[record.Topic], r).Of(record.Topic)
 	id := schemaID{ID: named}
 	if id.GUID == "" {
 		id.subject = part.subject(topic)

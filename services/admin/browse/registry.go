@@ -58,6 +58,8 @@ type Registry struct {
 	host            string
 	settings        RegistryConfig
 	owner           tenant.Prefix
+	// shares has the registries of shared topics, by the reader's names.
+	shares map[string]*Registry
 
 	mu      sync.Mutex
 	schemas map[schemaID]cachedSchema
@@ -126,6 +128,16 @@ func (r *Registry) Of(name string) (*Registry, string) {
 		r.tenants[prefix].owner = prefix
 	}
 	return r.tenants[prefix], prefix.Cut(name)
+}
+
+// AddShares makes the built-in registry decode shared topics with their owners' schemas. It must be called before any other method.
+func (r *Registry) AddShares(topics []string) {
+	r.shares = map[string]*Registry{}
+	for _, topic := range topics {
+		c := r.settings
+		c.URL += schema.SharedPath + url.PathEscape(topic)
+		r.shares[topic], _ = NewRegistry(c) // Only the path differs from a URL that was valid.
+	}
 }
 
 // Owner returns the tenant of a registry that Of has chosen, and is empty for any other.

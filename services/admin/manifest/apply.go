@@ -33,14 +33,16 @@ type run struct {
 
 // singly has the kinds of which a request changes only one resource.
 var singly = map[Kind]func(run, context.Context, *Change) error{
-	Tenant: run.tenant, Schema: run.schema, User: run.user, Quota: run.quota, Link: run.link, Policy: run.policy,
+	Tenant: run.tenant, Schema: run.schema, User: run.user, Quota: run.quota, Link: run.link, Policy: run.policy, Share: run.share,
 }
 
 // Check has the cluster validate a plan as far as it can without changing anything. With a nil readSecret, secrets are left out,
 // so that a preview needs none.
 func (t Target) Check(ctx context.Context, changes []Change, readSecret ReadSecret) error {
 	// The cluster cannot validate these kinds, so it would refuse them only after the changes before them were made.
-	ofOperator := func(c Change) bool { return c.Status == Planned && (c.Kind == Tenant || c.Kind == Policy) }
+	ofOperator := func(c Change) bool {
+		return c.Status == Planned && (c.Kind == Tenant || c.Kind == Policy || c.Kind == Share)
+	}
 	if i := slices.IndexFunc(changes, ofOperator); i >= 0 && t.isTenant(ctx) {
 		return changes[i].resource.at.errorf("%s: only the cluster's operator can change it, and this user belongs to a tenant", changes[i].resource)
 	}

@@ -34,6 +34,7 @@ const (
 	User          Kind = "user"
 	Quota         Kind = "quota"
 	Link          Kind = "link"
+	Share         Kind = "share"
 	Policy        Kind = "policy"
 	ACL           Kind = "acl"
 )
@@ -41,7 +42,7 @@ const (
 // Kinds lists the kinds in the order in which they are created. A group may name a topic. Policies follow the topics, which
 // were checked without them, and ACLs come last because they may take rights from whoever applies them.
 func Kinds() []Kind {
-	return []Kind{Tenant, Cluster, Node, Topic, Schema, Group, ClientMetrics, User, Quota, Link, Policy, ACL}
+	return []Kind{Tenant, Cluster, Node, Topic, Share, Schema, Group, ClientMetrics, User, Quota, Link, Policy, ACL}
 }
 
 // Section returns the key under which files list resources of the kind.

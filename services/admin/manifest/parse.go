@@ -150,6 +150,8 @@ func (p *parser) named(r *resource, e entry) {
 		p.user(r, e.value)
 	case Tenant:
 		p.tenant(r, e)
+	case Share:
+		p.share(r, e)
 	case Policy:
 		p.policy(r, e)
 	case Link:

@@ -98,7 +98,12 @@ func (t Target) list(ctx context.Context, found resources, kind Kind, s selectio
 				r.settings[replicasKey] = value{text: strconv.Itoa(topic.ReplicationFactor)}
 			}
 		}
-		return err
+		if err != nil {
+			return err
+		}
+		return t.leaveSharedTopics(ctx, found, s)
+	case Share:
+		return t.listShares(ctx, found)
 	case Schema:
 		return t.listSchemas(ctx, found, s)
 	case Policy:

@@ -28,6 +28,9 @@ const groupMembers = 2
 type group struct {
 	pipeline
 	name, id string
+	// reader is the members' login, and topic their name for the input.
+	reader login
+	topic  string
 	// stop ends the members in good order.
 	stop func(testing.TB)
 
@@ -37,7 +40,7 @@ type group struct {
 
 func newGroup(t testing.TB, r *rehearsal, name string) *group {
 	prefix := "shop." + name
-	g := &group{name: name, id: prefix, pipeline: pipeline{
+	g := &group{name: name, id: prefix, reader: r.shop.app, topic: prefix + ".jobs", pipeline: pipeline{
 		machine:     r.machine,
 		login:       r.shop.app,
 		inputTopic:  prefix + ".jobs",
@@ -66,7 +69,8 @@ func (g *group) takeSaid() (lines []string) {
 func (g *group) results() []result {
 	return []result{{g.name, &g.progress, func(t testing.TB) string {
 		summary := g.settle(t, func() error { return compareJobs(g.sent, g.input, g.output) })
-		admin := kadm.NewClient(g.client)
+		admin := kadm.NewClient(g.reader.client(t))
+		defer admin.Close()
 		await(t, "the last commits of "+g.name, func() error {
 			lags, err := admin.Lag(t.Context(), g.id)
 			if lag := lags[g.id].Lag; err != nil || len(lag) == 0 || lag.Total() > 0 {
@@ -128,13 +132,30 @@ func newAsyncCommits(t testing.TB, r *rehearsal) application {
 
 // newKafkaGo runs readers of kafka-go with default settings.
 func newKafkaGo(t testing.TB, r *rehearsal) application {
-	g := newGroup(t, r, "kafka-go")
+	return withKafkaGo(newGroup(t, r, "kafka-go"))
+}
+
+// shareTopic starts an application of the bank on a topic of the shop, which an earlier release cannot share.
+func (r *rehearsal) shareTopic(t testing.TB) {
+	g := withKafkaGo(newGroup(t, r, "shared"))
+	g.reader = r.bank.app
+	g.id, g.topic = "bank.reader", "bank.shared"
+	r.operator.run(t, "tenants share @shop/%s --with bank --as %s", g.inputTopic, g.topic)
+	g.launch(t)
+	g.feed(t)
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.applications[g.name] = g
+	r.results = append(r.results, g.results()...)
+}
+
+func withKafkaGo(g *group) *group {
 	g.run = func(t testing.TB) program {
 		ctx, cancel := context.WithCancel(t.Context())
 		members := &goroutines{cancel: cancel}
-		dialer := &kafkago.Dialer{Timeout: 10 * time.Second, TLS: g.login.tls(t), SASLMechanism: kafkaGoLogin{g.login.scram()}}
+		dialer := &kafkago.Dialer{Timeout: 10 * time.Second, TLS: g.login.tls(t), SASLMechanism: kafkaGoLogin{g.reader.scram()}}
 		for member := range groupMembers {
-			reader := kafkago.NewReader(kafkago.ReaderConfig{Brokers: []string{g.login.bootstrap}, GroupID: g.id, Topic: g.inputTopic, Dialer: dialer})
+			reader := kafkago.NewReader(kafkago.ReaderConfig{Brokers: []string{g.login.bootstrap}, GroupID: g.id, Topic: g.topic, Dialer: dialer})
 			results := g.login.client(t, kgo.DefaultProduceTopic(g.outputTopic), kgo.ProducerLinger(0))
 			members.Go(func() {
 				defer results.Close()

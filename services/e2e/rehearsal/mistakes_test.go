@@ -17,6 +17,7 @@ import (
 func mistakes() []event {
 	return []event{
 		{name: "vanish", title: "objects are deleted before local retention", run: (*rehearsal).deleteObjects},
+		{name: "share", title: "a tenant's application begins to read another tenant's topic", run: (*rehearsal).shareTopic},
 		{name: "example", title: "processes join with the packaged example files", run: (*rehearsal).joinFromExamples},
 		{name: "clock", title: "a tiering instance joins with a clock that is a month ahead", run: (*rehearsal).joinWithWrongClock},
 		{name: "suspend", title: "a tenant that has not paid is suspended and resumed, with exact results", run: (*rehearsal).suspendTenant},

@@ -1,0 +1,56 @@
+package cli
+
+import (
+	"context"
+	"net/url"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+)
+
+func tenantsShare(f *pflag.FlagSet) command {
+	as := f.String("as", "", "the reader's `NAME` for the topic (default: the owner's)")
+	return shareCommand(f, tenant.Share, as, "shared", command{
+		use: "share TOPIC", short: "Let another tenant read a topic, without a copy",
+		long: "The reader uses its own groups, ACLs and quotas, and cannot change the topic.\n" +
+			"It finds the topic's schemas at its schema registry's URL followed by /shared/NAME.",
+		examples: []string{"tenants share @acme/orders --with globex", "tenants share @acme/orders --with globex --as acme.orders"},
+	})
+}
+
+func tenantsUnshare(f *pflag.FlagSet) command {
+	return shareCommand(f, tenant.Unshare, new(""), "unshared", command{
+		use: "unshare TOPIC", short: "Stop sharing a topic with a tenant",
+		long:     "For the reader, the topic is then deleted: its consumer groups lose their offsets in it.",
+		examples: []string{"tenants unshare @acme/orders --with globex"},
+	})
+}
+
+func shareCommand(f *pflag.FlagSet, action tenant.Action, as *string, status string, spec command) command {
+	reader := f.String("with", "", "the `TENANT` that reads the topic")
+	dryRun := f.Bool("dry-run", false, "only let the cluster check the change")
+	spec.risky, spec.adminPort = true, true
+	spec.run = func(ctx context.Context, s *session, args []string) error {
+		if *reader == "" {
+			return usagef("name the tenant that reads the topic with --with")
+		}
+		_, err := s.changeTenant(ctx, *reader, action.DryRun(*dryRun), url.Values{tenant.SharedTopicKey: {args[0]}, tenant.SharedAsKey: {*as}})
+		return s.doneUnless(err, "TOPIC", unlessDryRun(*dryRun, status), args[0])
+	}
+	return spec
+}
+
+func tenantsShares(*pflag.FlagSet) command {
+	return command{
+		use: "shares", short: "List the shared topics", examples: []string{"tenants shares"},
+		long: "An owner sees who reads its topics. A reader sees only its own names for them.",
+		run: func(ctx context.Context, s *session, _ []string) error {
+			shares, err := report.Shares.Get(ctx, s.client, report.Query{})
+			return list(s, "shared topics", shares.Rows, err, "TOPIC READER AS", func(x report.Share) row {
+				return row{x.Source(), x.Reader, x.As}
+			})
+		},
+	}
+}
