@@ -37,7 +37,6 @@ import (
 	"chancery.example/chancery.git/gateway/internal/routing"
 	"chancery.example/chancery.git/gateway/internal/server"
 	"chancery.example/chancery.git/gateway/internal/throttle"
-	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/report"
@@ -46,6 +45,7 @@ import (
 	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/crosszone"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -124,7 +124,7 @@ type Gateway struct {
 	addresses *routing.Addresses
 	sessions  *fetchsession.Cache
 	pacer     *pacer.Pacer
-	turns     *turns.Set
+	turns     *fairqueue.Set
 	listeners *listener.Server
 	server    *server.Server
 	console   *console.Console
@@ -163,7 +163,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		deps.Usage.Measure(tenant.FetchSessions, func(add func(string, int64)) { g.sessions.InUse(deps.Now(), add) })
 	}
 	g.sessions.TenantBytes = memory.TenantBytes(s.server.MaxQueuedBytes) / 2
-	g.turns = turns.New(func() *tenant.Set { return deps.Image().Tenants() })
+	g.turns = fairqueue.New(func() *tenant.Set { return deps.Image().Tenants() })
 	if g.acls, err = authorizer.NewOfCluster(config.Properties, deps.Logger); err != nil {
 		return nil, err
 	}

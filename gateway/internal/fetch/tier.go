@@ -9,11 +9,11 @@ import (
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/trace"
-	"chancery.example/chancery.git/gateway/internal/turns"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
@@ -104,7 +104,7 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, turn time.Duratio
 	owner := f.r.Conn.Tenant
 	reads.start(ctx, read, func(ctx context.Context) (*storagerpc.TierRead, error) {
 		// The tenant's turn includes the pacer's wait, because the pacer may be the bottleneck.
-		tenantsTurn := h.Turns.Store().Wait(ctx, turns.Request{Tenant: owner, Path: turns.StorePath(), Bytes: int64(allowed)})
+		tenantsTurn := h.Turns.Store().Wait(ctx, fairqueue.Request{Tenant: owner, Path: fairqueue.StorePath(), Bytes: int64(allowed)})
 		var moved int
 		defer func() { tenantsTurn.End(int64(moved)) }()
 		req.NoReadAhead = tenantsTurn.Contended

@@ -3,8 +3,8 @@ package inbound
 import (
 	"context"
 
-	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -12,12 +12,12 @@ import (
 func (g *Gateway) FetchInTurn(
 	ctx context.Context, who tenant.Prefix, id int32, node storage.Node, req *storage.FetchRequest,
 ) (*storage.FetchResult, error) {
-	queue := g.Turns.Node(turns.Fetches, id)
+	queue := g.Turns.Node(fairqueue.Fetches, id)
 	if queue == nil {
 		return node.Fetch(ctx, req)
 	}
 	image := g.Image()
-	asked := turns.Request{Tenant: who}
+	asked := fairqueue.Request{Tenant: who}
 	for i := range req.Partitions {
 		p := &req.Partitions[i]
 		asked.Bytes += int64(max(p.MaxBytes, 0))

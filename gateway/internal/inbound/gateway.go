@@ -9,13 +9,13 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/gateway/internal/routing"
-	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/audit"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/pacer"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -45,7 +45,7 @@ type Gateway struct {
 	// Storage finds the storage node of an id.
 	Storage func(nodeID int32) (storage.Node, error)
 	// Turns divides the nodes and the remote tier among tenants; it may be nil.
-	Turns *turns.Set
+	Turns *fairqueue.Set
 	// Pacer lets reads from the remote tier yield to producers.
 	Pacer *pacer.Pacer
 	// Load is told how long other services take; it may be nil.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/inbound"
-	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
@@ -23,8 +23,8 @@ type outgoing struct {
 	// gone reports whether the client has disconnected.
 	gone func() bool
 
-	queue *turns.Queue
-	asked turns.Request
+	queue *fairqueue.Queue
+	asked fairqueue.Request
 	// waited is how long it was in a backlog.
 	waited time.Duration
 	// nodeBytes counts all outgoing appends of its node.
@@ -34,7 +34,7 @@ type outgoing struct {
 // newOutgoing builds a node's append. The caller sets done.
 func (ps produces) newOutgoing(now time.Time, node int32, to storage.Node) *outgoing {
 	h := ps[0].h
-	o := &outgoing{to: to, req: ps.appendRequest(now, node), queue: h.Turns.Node(turns.Appends, node), nodeBytes: h.bytesFor(node)}
+	o := &outgoing{to: to, req: ps.appendRequest(now, node), queue: h.Turns.Node(fairqueue.Appends, node), nodeBytes: h.bytesFor(node)}
 	o.gone = ps[0].r.Conn.Gone
 	o.asked.Tenant = ps[0].r.Conn.Tenant
 	for p, part := range ps.partsOf(node) {
@@ -51,7 +51,7 @@ func (ps produces) newOutgoing(now time.Time, node int32, to storage.Node) *outg
 	return o
 }
 
-func (o *outgoing) send(turn *turns.Turn) {
+func (o *outgoing) send(turn *fairqueue.Turn) {
 	o.to.Append(o.req, func(res *storage.AppendResult) {
 		turn.End(o.asked.Bytes)
 		o.nodeBytes.Add(-o.asked.Bytes)
@@ -112,7 +112,7 @@ func (b *backlogs) send(node int32, o *outgoing) {
 	}
 }
 
-func (b *backlogs) turnOrEnqueue(node int32, o *outgoing) *turns.Turn {
+func (b *backlogs) turnOrEnqueue(node int32, o *outgoing) *fairqueue.Turn {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if len(b.byNode[node]) == 0 {

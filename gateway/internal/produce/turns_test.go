@@ -7,8 +7,8 @@ import (
 	"testing/synctest"
 	"time"
 
-	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/storage"
 )
 
@@ -25,17 +25,17 @@ func (n patientNode) Append(_ *storage.AppendRequest, done func(*storage.AppendR
 func TestOnlyOtherConnectionsOvertakeABacklog(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		tenants := new(tenant.Set).With(map[string]map[string]string{"acme": {"prefix": "_t4k3x9q-"}})
-		queue := turns.New(func() *tenant.Set { return tenants }).Node(turns.Appends, 1)
+		queue := fairqueue.New(func() *tenant.Set { return tenants }).Node(fairqueue.Appends, 1)
 		node := patientNode{answers: make(chan func(*storage.AppendResult), 10)}
 		var queuedBytes atomic.Int64
 		var got []string
-		send := func(conn *backlogs, name string, asked turns.Request) {
+		send := func(conn *backlogs, name string, asked fairqueue.Request) {
 			queuedBytes.Add(asked.Bytes)
 			done := func(*storage.AppendResult) { got = append(got, name) }
 			conn.send(1, &outgoing{to: node, queue: queue, asked: asked, nodeBytes: &queuedBytes, done: done})
 			synctest.Wait()
 		}
-		bulk := turns.Request{Tenant: "_t4k3x9q-", Bytes: 2 << 20}
+		bulk := fairqueue.Request{Tenant: "_t4k3x9q-", Bytes: 2 << 20}
 		relayed := bulk
 		relayed.Path.AddRelay()
 
@@ -43,7 +43,7 @@ func TestOnlyOtherConnectionsOvertakeABacklog(t *testing.T) {
 		send(&flood, "first", bulk)
 		send(&flood, "second", bulk)
 		send(&flood, "on a free path", relayed)
-		send(&neighbour, "neighbour", turns.Request{Bytes: 100})
+		send(&neighbour, "neighbour", fairqueue.Request{Bytes: 100})
 		want := []string{"first", "neighbour", "second", "on a free path"}
 		for range want {
 			answer := <-node.answers
@@ -72,14 +72,14 @@ func TestTheBacklogOfAClientThatHasGivenUpIsDropped(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			tenants := new(tenant.Set).With(map[string]map[string]string{"acme": {"prefix": "_t4k3x9q-"}})
-			queue := turns.New(func() *tenant.Set { return tenants }).Node(turns.Appends, 1)
+			queue := fairqueue.New(func() *tenant.Set { return tenants }).Node(fairqueue.Appends, 1)
 			node := patientNode{answers: make(chan func(*storage.AppendResult), 3)}
 			var queuedBytes, answered atomic.Int64
 			var conn backlogs
 			for range 3 {
 				queuedBytes.Add(2 << 20)
 				conn.send(1, &outgoing{
-					to: node, req: &storage.AppendRequest{Acks: c.acks}, queue: queue, asked: turns.Request{Bytes: 2 << 20}, nodeBytes: &queuedBytes,
+					to: node, req: &storage.AppendRequest{Acks: c.acks}, queue: queue, asked: fairqueue.Request{Bytes: 2 << 20}, nodeBytes: &queuedBytes,
 					gone: func() bool { return c.gone }, done: func(*storage.AppendResult) { answered.Add(1) },
 				})
 			}

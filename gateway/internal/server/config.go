@@ -10,7 +10,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/trace"
-	"chancery.example/chancery.git/gateway/internal/turns"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/listener"
 )
 
@@ -44,7 +44,7 @@ type Deps struct {
 	// Tracer is nil if tracing is off.
 	Tracer *trace.Tracer
 	// CPU divides the processors among tenants.
-	CPU *turns.CPU
+	CPU *fairqueue.CPU
 	// Buffers lends the buffers of produce requests.
 	Buffers mem.BufferPool
 	Now     func() time.Time

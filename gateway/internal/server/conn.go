@@ -13,8 +13,8 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/throttle"
-	"chancery.example/chancery.git/gateway/internal/turns"
 	"chancery.example/chancery.git/gateway/internal/wire"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/listener"
 )
 
@@ -71,7 +71,7 @@ type conn struct {
 	account *throttle.Account
 	muted   atomic.Bool
 	meter   metered
-	cpu     *turns.CPUShare
+	cpu     *fairqueue.CPUShare
 
 	mu sync.Mutex
 	// changed is signalled when a request has ended or the connection was closed.

@@ -26,7 +26,7 @@ const (
 	keeper    = "tiering/internal/keeper"
 	points    = "tiering/internal/points"
 	rules     = "controllerd/internal/rules"
-	turns     = "gateway/internal/turns"
+	turns     = "services/lib/fairqueue"
 	acls      = "services/e2e/acl"
 )
 

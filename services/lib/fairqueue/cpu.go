@@ -1,4 +1,4 @@
-package turns
+package fairqueue
 
 import (
 	"context"
@@ -144,7 +144,7 @@ func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) boo
 		s.sample(now, elapsed)
 		heaviestCores = max(heaviestCores, s.usedCores)
 		totalCores += s.usedCores
-		if now.Sub(s.activeAt) < memory {
+		if now.Sub(s.activeAt) < idleTimeout {
 			active++
 		} else if s.connections == 0 {
 			delete(c.shares, who)

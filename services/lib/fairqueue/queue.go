@@ -1,4 +1,4 @@
-package turns
+package fairqueue
 
 import (
 	"context"
@@ -20,8 +20,8 @@ const (
 	contentionTime = 2 * time.Second
 	// silence is how much longer than usual a path may answer nothing before it counts as hung, and not as slow.
 	silence = 5 * time.Second
-	// memory is how long a tenant or a path is remembered after its last request.
-	memory = 30 * time.Second
+	// idleTimeout is how long a tenant or a path is remembered after its last request.
+	idleTimeout = 30 * time.Second
 )
 
 // Request is an append or a read.
@@ -215,7 +215,7 @@ func (s *share) flowIn(g *group) *flow {
 // to its own requests, one whose path is slow or hung holds up nobody else.
 func (q *Queue) begin(now time.Time, t *Turn) bool {
 	f := t.flow
-	shared := now.Sub(q.sharedAt) < memory
+	shared := now.Sub(q.sharedAt) < idleTimeout
 	limit, long := q.windows(f, shared)
 	f.share.givenBytes = max(f.share.givenBytes, q.leadBytes-savedBytes(long))
 	behind := q.leadBytes - f.share.givenBytes
@@ -387,12 +387,12 @@ func (q *Queue) checkSilence(f *flow) {
 }
 
 func (q *Queue) forgetIdle(now time.Time) {
-	if now.Sub(q.sweptAt) < memory {
+	if now.Sub(q.sweptAt) < idleTimeout {
 		return
 	}
 	q.sweptAt = now
 	for prefix, s := range q.shares {
-		maps.DeleteFunc(s.flows, func(_ *group, f *flow) bool { return f.inFlightBytes == 0 && now.Sub(f.progressAt) > memory })
+		maps.DeleteFunc(s.flows, func(_ *group, f *flow) bool { return f.inFlightBytes == 0 && now.Sub(f.progressAt) > idleTimeout })
 		if len(s.flows) > 0 {
 			continue
 		}

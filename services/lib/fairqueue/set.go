@@ -1,9 +1,9 @@
-// Package turns divides saturated resources equally among tenants, without any configured rate.
+// Package fairqueue divides saturated resources equally among tenants, without any configured rate.
 //
 // Whatever is behind the gateway serves requests roughly in their order of arrival. So a backlog is kept here, where each tenant has
 // its own (queue.go), and only what keeps the resource busy is let through (window.go). The gateway's own CPU is divided by temporary
 // rates (cpu.go). All clients outside tenants count as one tenant. The package only delays: it must never refuse a request.
-package turns
+package fairqueue
 
 import (
 	"maps"

@@ -1,4 +1,4 @@
-package turns
+package fairqueue
 
 import (
 	"context"
@@ -420,7 +420,7 @@ func TestNothingRemainsOfAnIdleTenant(t *testing.T) {
 		}
 		abandoned.End(0)
 		first.End(100)
-		time.Sleep(2 * memory)
+		time.Sleep(2 * idleTimeout)
 		q.Try(Request{Tenant: "b"})
 		if len(q.shares) != 1 || len(q.blocked) != 0 || len(q.groups) != 1 {
 			t.Errorf("got %d tenants, %d blocked flows and %d groups, want 1, 0 and 1", len(q.shares), len(q.blocked), len(q.groups))

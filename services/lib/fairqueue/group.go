@@ -1,4 +1,4 @@
-package turns
+package fairqueue
 
 import (
 	"math"
@@ -183,7 +183,7 @@ func (q *Queue) forgetIdlePaths(now time.Time) {
 		}
 	}
 	for path, p := range q.paths {
-		if p.inFlightBytes == 0 && now.Sub(p.usedAt) > memory {
+		if p.inFlightBytes == 0 && now.Sub(p.usedAt) > idleTimeout {
 			q.leave(p)
 			delete(q.paths, path)
 		}
