@@ -32,6 +32,7 @@ func (q *Queue) pauseUntil(f *flow, leadBytes int64, deadline time.Time) {
 		q.mu.Lock()
 		defer q.mu.Unlock()
 		q.pauseUntil(f, leadBytes, deadline)
+		q.reconsider(f)
 		q.admitWaiting(time.Now())
 	})
 }

@@ -174,6 +174,7 @@ func (q *Queue) requeue() {
 		t.flow = t.flow.share.flowIn(t.path.group)
 		q.enqueue(t)
 	}
+	q.reconsiderAll()
 }
 
 func (q *Queue) forgetIdlePaths(now time.Time) {

@@ -70,6 +70,7 @@ func (q *Queue) probeIfDue(now time.Time, f *flow) {
 		}
 		g.endProbe()
 		g.nextProbeAt = now.Add(failedProbeFactor * interval)
+		q.reconsiderAll()
 		q.admitWaiting(time.Now())
 	})
 }

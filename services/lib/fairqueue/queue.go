@@ -3,7 +3,7 @@ package fairqueue
 import (
 	"context"
 	"maps"
-	"slices"
+	"math"
 	"sync"
 	"time"
 
@@ -45,7 +45,7 @@ type Queue struct {
 	// leadBytes is the most that any tenant has been given.
 	leadBytes int64
 	// blocked are the flows that have waiting turns.
-	blocked []*flow
+	blocked blockedFlows
 	// latest is the tenant of the latest request, and sharedAt when a request last followed another tenant's.
 	latest            *share
 	sharedAt, sweptAt time.Time
@@ -69,6 +69,10 @@ type flow struct {
 	// waiting is in order of arrival. While it has any, watchdog runs.
 	waiting  []*Turn
 	watchdog *time.Timer
+	// A flow with waiting turns is at blockedIndex among the blocked ones. Its first turn gets the long window once the lead has reached
+	// awaitedLeadBytes.
+	blockedIndex     int
+	awaitedLeadBytes int64
 	// Nothing waits for a hung path, and nothing counts as in flight on it. Each silence begins an epoch.
 	hung  bool
 	epoch int
@@ -163,6 +167,7 @@ func (t *Turn) End(bytes int64) {
 	t.path.noteAnswer(now, t)
 	t.path.inFlightBytes -= t.chargedBytes
 	q.regroup(now, t.path)
+	endsProbe := f.group.alone == t && f.group.prober != nil
 	if f.group.alone == t {
 		f.group.endProbe()
 	}
@@ -170,6 +175,13 @@ func (t *Turn) End(bytes int64) {
 	q.give(f.share, bytes-t.chargedBytes)
 	if t.epoch == f.epoch {
 		q.pauseForExcess(now, t, bytes)
+	}
+	if endsProbe {
+		q.reconsiderAll()
+	}
+	q.reconsider(f.group.prober)
+	for _, own := range f.share.flows {
+		q.reconsider(own)
 	}
 	q.admitWaiting(now)
 }
@@ -226,8 +238,10 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 		expected = f.expectedOf(bytes)
 	}
 	expected = max(expected, leastBytes)
+	f.awaitedLeadBytes = f.share.givenBytes + expected
 	if expected <= behind {
 		limit = long
+		f.awaitedLeadBytes = math.MaxInt64
 	}
 	if f.inFlightBytes >= limit || f.paused {
 		f.fullAt = now
@@ -237,6 +251,9 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 		return false
 	}
 
+	if len(f.waiting) > 0 {
+		f.fullAt = now
+	}
 	t.Bytes = bytes
 	t.Contended = shared && now.Sub(f.fullAt) < contentionTime
 	t.chargedBytes = expected
@@ -315,48 +332,6 @@ func (q *Queue) give(s *share, bytes int64) {
 	q.leadBytes = max(q.leadBytes, s.givenBytes)
 }
 
-func (q *Queue) enqueue(t *Turn) {
-	f := t.flow
-	if len(f.waiting) == 0 {
-		q.blocked = append(q.blocked, f)
-		f.wake(time.Now())
-		f.watchdog = time.AfterFunc(time.Until(f.silentAt()), func() { q.checkSilence(f) })
-	}
-	f.waiting = append(f.waiting, t)
-}
-
-// withdraw takes a turn out of the queue, unless it has begun meanwhile.
-func (q *Queue) withdraw(t *Turn) {
-	q.mu.Lock()
-	defer q.mu.Unlock()
-	i := slices.Index(t.flow.waiting, t)
-	if i < 0 {
-		return
-	}
-	t.flow.waiting = slices.Delete(t.flow.waiting, i, i+1)
-	t.queue = nil
-	t.Bytes = 1
-	q.admitWaiting(time.Now())
-}
-
-// admitWaiting begins the turns that have come. One that advances the lead may let those of other flows follow.
-func (q *Queue) admitWaiting(now time.Time) {
-	for lead := int64(-1); lead != q.leadBytes; {
-		lead = q.leadBytes
-		for _, f := range q.blocked {
-			for len(f.waiting) > 0 && q.begin(now, f.waiting[0]) {
-				close(f.waiting[0].granted)
-				f.waiting[0] = nil
-				f.waiting = f.waiting[1:]
-			}
-			if len(f.waiting) == 0 {
-				f.watchdog.Stop()
-			}
-		}
-		q.blocked = slices.DeleteFunc(q.blocked, func(f *flow) bool { return len(f.waiting) == 0 })
-	}
-}
-
 func (f *flow) silentAt() time.Time {
 	if f.group.mixed {
 		return f.progressAt.Add(f.group.patience())
@@ -383,6 +358,8 @@ func (q *Queue) checkSilence(f *flow) {
 	} else {
 		f.hung = true
 	}
+	q.reconsider(f)
+	q.reconsider(f.group.prober)
 	q.admitWaiting(now)
 }
 
