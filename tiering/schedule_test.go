@@ -2,6 +2,7 @@ package tiering
 
 import (
 	"context"
+	"fmt"
 	"runtime"
 	"testing"
 	"testing/synctest"
@@ -90,6 +91,32 @@ func TestABacklogHoldsUpNoOtherTopicAndShowsItsLag(t *testing.T) {
 		time.Sleep(2 * segments * 10 * time.Second)
 		if got := w.task(neighbour).lag.RemoteSegments; got != segments {
 			w.t.Errorf("%d of the neighbour's %d segments were copied in twice the time that they take", got, segments)
+		}
+	}, "remote.log.manager.copier.thread.pool.size", "2")
+}
+
+func TestATenantGainsNoUploadsByHavingManyTopics(t *testing.T) {
+	const segments = 5
+	run(t, func(w *world) {
+		w.s.deps.Nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
+		w.node.end = 10*segments + 5
+		w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
+		addTiered := func(name string, id uuid.UUID) {
+			w.topic(name, id, 1)
+			w.push(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: name, Name: "remote.storage.enable", Value: new("true")})
+		}
+		for n := range byte(30) {
+			addTiered(fmt.Sprint("_t4k3x9q-imports", n), uuid.UUID{8, n})
+		}
+		modest := kafka.TopicIDPartition{TopicID: uuid.UUID{9}}
+		addTiered("_tb2c3d4-orders", modest.TopicID)
+		ctx, cancel := context.WithCancel(w.t.Context())
+		defer cancel()
+		w.passes.Go(func() { w.s.schedule(ctx) })
+
+		time.Sleep(2 * segments * 10 * time.Second)
+		if got := w.task(modest).lag.RemoteSegments; got != segments {
+			w.t.Errorf("%d of the modest tenant's %d segments were copied in twice the time that they take", got, segments)
 		}
 	}, "remote.log.manager.copier.thread.pool.size", "2")
 }

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -125,6 +126,8 @@ type job struct {
 	task      *task
 	// queued is when the pass took its place in the queue.
 	queued time.Time
+	// tenantUsage is how much of the slots' time the topic's tenant has had.
+	tenantUsage time.Duration
 }
 
 // findDue gives each partition of the owned shards a task, and returns the passes that are due.
@@ -169,6 +172,7 @@ func (s *Server) startPasses(due []job, passes *sync.WaitGroup) []job {
 		}
 		t.running, t.changed, t.done = true, false, make(chan struct{})
 		s.running++
+		s.passTime.Begin(tenant.PrefixOf(j.topic))
 		// Whatever has been noted as a change is in the current image.
 		image := s.image.Load()
 		passes.Go(func() { s.runPass(j, image) })

@@ -28,6 +28,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
@@ -79,9 +80,10 @@ type Server struct {
 	recognition recognition
 	rounds      rounds
 
-	mu    sync.Mutex
-	tasks map[kafka.TopicIDPartition]*task
-	turns map[string]turn
+	mu       sync.Mutex
+	tasks    map[kafka.TopicIDPartition]*task
+	turns    map[string]turn
+	passTime fairqueue.Ledger
 	// running counts the passes in progress.
 	running int
 

@@ -1,15 +1,17 @@
 package tiering
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 )
 
-// Topics take turns in the slots for passes, so a topic's share does not depend on how many partitions it has.
+// Tenants get equal time in the slots for passes, and a tenant's topics take turns. So more topics or partitions gain nothing.
 
 // turn is a topic's use of the slots. The server's mutex guards it.
 type turn struct {
@@ -20,6 +22,7 @@ type turn struct {
 
 // spend adds a pass to a topic's turn, and reports whether that has ended the turn.
 func (s *Server) spend(topic string, began, ended time.Time) bool {
+	s.passTime.Charge(tenant.PrefixOf(topic), ended.Sub(began))
 	t := s.turns[topic]
 	t.spent += ended.Sub(began)
 	isOver := t.spent >= keeper.Turn
@@ -30,20 +33,19 @@ func (s *Server) spend(topic string, began, ended time.Time) bool {
 	return isOver
 }
 
-// sortByTurn puts the pass first that has waited longest. The end of a topic's turn sends all its passes to the back.
+// sortByTurn puts the tenant first that has had the least time, and of its passes the one that has waited longest. The end of a topic's
+// turn sends all its passes behind the tenant's others.
 func (s *Server) sortByTurn(jobs []job) {
 	for i := range jobs {
 		j := &jobs[i]
+		j.tenantUsage = s.passTime.Usage(tenant.PrefixOf(j.topic))
 		j.queued = j.task.due
 		if ended := s.turns[j.topic].ended; ended.After(j.queued) {
 			j.queued = ended
 		}
 	}
 	slices.SortFunc(jobs, func(a, b job) int {
-		if order := a.queued.Compare(b.queued); order != 0 {
-			return order
-		}
-		return a.task.due.Compare(b.task.due)
+		return cmp.Or(cmp.Compare(a.tenantUsage, b.tenantUsage), a.queued.Compare(b.queued), a.task.due.Compare(b.task.due))
 	})
 }
 

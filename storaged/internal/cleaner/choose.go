@@ -11,6 +11,8 @@ type candidate struct {
 	target Target
 	log    *log.Log
 	bounds log.CleanBounds
+	// tenantUsage is how much of the cleaner's time the log's tenant has had.
+	tenantUsage time.Duration
 }
 
 // due reports whether a log must be cleaned: enough of it is dirty, or one of its records has waited for max.compaction.lag.ms.
@@ -20,8 +22,8 @@ func (c *candidate) due() bool {
 
 func (c *candidate) overdue() bool { return c.bounds.Overdue > 0 && c.bounds.CleanableBytes > 0 }
 
-// choose picks the log to clean next: the dirtiest overdue one, or else the dirtiest of those that are dirty enough. It returns
-// nil when no log is due. survey summarizes all candidates.
+// choose picks the log to clean next, from the tenant that has had the least: the dirtiest overdue one, or else the dirtiest of those
+// that are dirty enough. It returns nil when no log is due. survey summarizes all candidates.
 func choose(candidates []candidate) (next *candidate, s survey) {
 	for i := range candidates {
 		c := &candidates[i]
@@ -41,6 +43,9 @@ func choose(candidates []candidate) (next *candidate, s survey) {
 }
 
 func (c *candidate) before(other *candidate) bool {
+	if c.tenantUsage != other.tenantUsage {
+		return c.tenantUsage < other.tenantUsage
+	}
 	if c.overdue() != other.overdue() {
 		return c.overdue()
 	}

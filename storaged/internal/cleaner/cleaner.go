@@ -13,7 +13,9 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clustertime"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/storaged/internal/log"
@@ -22,6 +24,8 @@ import (
 // Target is a replica whose log may be cleaned. It must be comparable, and the same for the same replica.
 type Target interface {
 	fmt.Stringer
+	// Topic is the stored name of the topic.
+	Topic() string
 	// Log is the log; nil when it is offline.
 	Log() *log.Log
 	// LogDir is the log directory that the log is in.
@@ -95,7 +99,8 @@ type Cleaner struct {
 	lastRun  time.Time
 	delay    time.Duration
 	// last is what each thread's last pass did.
-	last []Stats
+	last    []Stats
+	tenants fairqueue.Ledger
 }
 
 // New creates a cleaner that does nothing until it is started.
@@ -161,12 +166,14 @@ func (c *Cleaner) cleanNext(ctx context.Context, thread int, limits Limits, filt
 	// A pass that is left behind keeps its log busy, and a filter of its own.
 	own := *filter
 	var started atomic.Bool
+	began := time.Now()
 	finished := c.o.Attend(next.target, func() {
 		if !started.Swap(true) {
 			defer c.release(next.target)
 			cleaned = c.cleanOne(ctx, thread, next, limits, &own)
 		}
 	})
+	c.charge(next.target, time.Since(began))
 	if !started.Swap(true) {
 		c.release(next.target)
 	}
@@ -218,6 +225,9 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 	maps.DeleteFunc(c.uncleanable, func(t Target, _ uint64) bool { return !slices.Contains(targets, t) })
 	// Another thread may have taken or even cleaned a log meanwhile.
 	candidates = slices.DeleteFunc(candidates, func(x candidate) bool { return c.busy[x.target] || x.log.CleanedTo() > x.bounds.FirstDirty })
+	for i := range candidates {
+		candidates[i].tenantUsage = c.tenants.Usage(tenantOf(candidates[i].target))
+	}
 	next, s := choose(candidates)
 	c.dirtiest = s.dirtiest
 	if next == nil {
@@ -225,8 +235,11 @@ func (c *Cleaner) grab(now time.Time) *candidate {
 	}
 	c.delay = s.delay
 	c.busy[next.target] = true
+	c.tenants.Begin(tenantOf(next.target))
 	return next
 }
+
+func tenantOf(t Target) tenant.Prefix { return tenant.PrefixOf(t.Topic()) }
 
 // measure finds the cleanable range of a log. That may read files, so the lock is not held meanwhile.
 func (c *Cleaner) measure(t Target, now time.Time) (candidate, bool) {
@@ -257,7 +270,13 @@ func (c *Cleaner) measure(t Target, now time.Time) (candidate, bool) {
 		defer c.mu.Unlock()
 		c.uncleanable[t] = rewrites
 	}
-	return candidate{t, l, bounds}, err == nil
+	return candidate{target: t, log: l, bounds: bounds}, err == nil
+}
+
+func (c *Cleaner) charge(t Target, took time.Duration) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.tenants.Charge(tenantOf(t), took)
 }
 
 func (c *Cleaner) release(t Target) {

@@ -87,6 +87,7 @@ type target struct {
 }
 
 func (t *target) String() string             { return t.name }
+func (t *target) Topic() string              { return t.name }
 func (t *target) Log() *log.Log              { return t.log }
 func (t *target) LogDir() string             { return "/d" }
 func (t *target) Write(f func() error) error { return f() }
@@ -290,4 +291,32 @@ func TestAborted(t *testing.T) {
 			}
 		}
 	}
+}
+
+func TestATenantsBacklogDoesNotStarveAnother(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const modest = "_tb2c3d4-accounts"
+		var targets []Target
+		for n := range 5 {
+			targets = append(targets, fill(t, fmt.Sprint("_t4k3x9q-positions", n), 2, nil))
+		}
+		targets = append(targets, fill(t, modest, 2, nil))
+		cleaned := make(chan string, len(targets))
+		c := New(Options{
+			Targets: func() []Target { return targets },
+			Cleaned: func(x Target) {
+				time.Sleep(time.Second)
+				cleaned <- x.String()
+			},
+			Codecs: testCodecs, Logger: slog.New(slog.DiscardHandler),
+		})
+		config := testCleanerConfig
+		config.Threads = 1
+		c.Start(config)
+		defer c.Stop()
+		<-cleaned
+		if second := <-cleaned; second != modest {
+			t.Errorf("the second pass was over %s, want %s", second, modest)
+		}
+	})
 }
