@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/backoff"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
@@ -77,6 +78,8 @@ type Config struct {
 type destination struct {
 	group bool
 	id    int32
+	// Each tenant has its own requests, because a request takes as long as its slowest partition.
+	tenant tenant.Prefix
 }
 
 // part is one partition of a pending marker.
@@ -205,11 +208,12 @@ func (s *Sender) find(image metadata.Reader, p part) (destination, whereabouts) 
 	if image.Mirrors().Topic(topic.ID).IsMirror() {
 		return destination{}, gone // The topic became a mirror during the transaction, whose records are now the source's to decide.
 	}
+	owner := tenant.PrefixOf(p.TransactionalID)
 	if p.partition.Topic == internaltopic.ConsumerOffsets {
-		return destination{group: true, id: p.partition.Partition}, there
+		return destination{group: true, id: p.partition.Partition, tenant: owner}, there
 	}
 	if leader := topic.Partitions[p.partition.Partition].Leader; leader != metadata.NoLeader {
-		return destination{id: leader}, there
+		return destination{id: leader, tenant: owner}, there
 	}
 	return destination{}, unclear
 }

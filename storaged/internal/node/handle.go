@@ -27,7 +27,10 @@ func (n *Node) Handle(ctx context.Context, req *storagev1.HandleRequest) (*stora
 	if err := body.ReadFrom(env.GetBody()); err != nil {
 		return nil, errcode.InvalidRequest.Wrap(fmt.Errorf("body of request %d: %w", key, err))
 	}
-	n.await(ctx, env.GetMetadataOffset(), defaultTimeout)
+	// Applying an image takes as long as opening all of its new partitions, which a transaction on others must not wait for.
+	if markers, ok := body.(*kmsg.WriteTxnMarkersRequest); !ok || !n.takesMarkers(markers) {
+		n.await(ctx, env.GetMetadataOffset(), defaultTimeout)
+	}
 	var resp kmsg.Response
 	room := &api.Room{LimitBytes: env.GetRoomBytes()}
 	switch r := body.(type) {

@@ -18,6 +18,32 @@ import (
 // WriteTxnMarkers (27), versions 1 and 2: ends transactions in partitions that this node leads. Version 2 adds the
 // transaction.version.
 
+// takesMarkers reports whether the node would take an append to every partition of a request, without a newer image.
+func (n *Node) takesMarkers(req *kmsg.WriteTxnMarkersRequest) bool {
+	for _, m := range req.Markers {
+		for _, t := range m.Topics {
+			if !n.takesAppends(t.Topic, t.Partitions) {
+				return false
+			}
+		}
+	}
+	return true
+}
+
+func (n *Node) takesAppends(name string, partitions []int32) bool {
+	topic := n.replicas.Applied().TopicByName(name)
+	if topic == nil {
+		return false
+	}
+	for _, p := range partitions {
+		r := n.replicas.Lookup(kafka.TopicIDPartition{TopicID: topic.ID, Partition: p})
+		if r == nil || !r.View().Leads() || r.View().Mirror.RefusesClients() {
+			return false
+		}
+	}
+	return true
+}
+
 // writeTxnMarkers answers when every marker has reached all in-sync replicas, or has failed.
 func (n *Node) writeTxnMarkers(ctx context.Context, req *kmsg.WriteTxnMarkersRequest) *kmsg.WriteTxnMarkersResponse {
 	resp := kmsg.NewPtrWriteTxnMarkersResponse()

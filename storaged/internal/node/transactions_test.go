@@ -632,3 +632,20 @@ func TestMarkersOfShards(t *testing.T) {
 		}
 	})
 }
+
+func TestAMarkerWaitsOnlyForTheMetadataOfItsPartitions(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, _, _ := txnCluster(t, 1)
+		for topic, wantWait := range map[string]bool{"a": false, "unknown": true} {
+			req := &kmsg.WriteTxnMarkersRequest{Version: 2, Markers: []kmsg.WriteTxnMarkersRequestMarker{{
+				ProducerID: 7, Topics: []kmsg.WriteTxnMarkersRequestMarkerTopic{{Topic: topic, Partitions: []int32{0}}},
+			}}}
+			envelope := &commonv1.Envelope{ApiKey: 27, ApiVersion: 2, Body: req.AppendTo(nil), MetadataOffset: 1 << 40}
+			began := time.Now()
+			_, err := c.node(1).Handle(t.Context(), &storagev1.HandleRequest{Envelope: envelope})
+			if waited := time.Since(began) > time.Second; err != nil || waited != wantWait {
+				t.Errorf("topic %s: got waited=%t and the error %v, want waited=%t", topic, waited, err, wantWait)
+			}
+		}
+	})
+}
