@@ -14,6 +14,10 @@ import (
 
 func (s *Server) collect(to *telemetry.Scrape) {
 	s.collectLag(to)
+	for _, w := range s.queues.TenantWaits() {
+		to.FloatCounter("chancery_coordinator_tenant_turn_wait_seconds_total", "Time that a tenant's commits, rebalances and transactions have waited for their turns.",
+			w.Waited.Seconds(), "tenant", w.Tenant)
+	}
 	ctx, cancel := context.WithTimeout(context.Background(), countTimeout)
 	defer cancel()
 	collectShards(ctx, to, internaltopic.ConsumerOffsets, s.groups.All(), group.Command(&group.Count{}))

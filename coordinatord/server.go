@@ -34,6 +34,7 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clients/sharestateclient"
 	"chancery.example/chancery.git/services/lib/clients/transactionclient"
+	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/ratelimit"
@@ -74,6 +75,7 @@ type Server struct {
 	deletions metadata.Deletions
 
 	tenantGroups tenantGroups
+	queues       *fairqueue.Set
 	groups       *groupShards
 	shareStates  *shareStateShards
 	// background tracks the shards' background work.
@@ -109,6 +111,7 @@ func New(config Config, deps Deps) (*Server, error) {
 	}
 	s.tenantGroups = tenantGroups{meter: deps.Usage, references: map[string]int{}, admitting: map[string]chan struct{}{}}
 	s.image.Store(deps.Metadata.Image())
+	s.queues = fairqueue.New(func() *tenant.Set { return s.image.Load().Tenants() })
 	s.groups = shards.New(shards.Config[group.Command, *group.Record, group.Reply]{
 		NodeID: config.NodeID, Kind: metadata.GroupShard, Image: s.image.Load, Build: s.newGroupShard,
 	})

@@ -2,7 +2,6 @@ package coordinatord
 
 import (
 	"context"
-	"slices"
 
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
@@ -30,18 +29,29 @@ func (s *Server) Do(ctx context.Context, number int32, metadataOffset int64, com
 	if err := s.catchUp(ctx, metadataOffset); err != nil {
 		return nil, err
 	}
+	endTurn, err := s.awaitTurn(ctx, groupWrite(number, command))
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
 	return s.doWithinLimit(ctx, number, command)
 }
 
 // DoEach is Do for commands that follow one another.
 func (s *Server) DoEach(ctx context.Context, number int32, metadataOffset int64, commands []group.Command) ([]group.Reply, []error) {
 	if err := s.catchUp(ctx, metadataOffset); err != nil {
-		return make([]group.Reply, len(commands)), slices.Repeat([]error{err}, len(commands))
+		return failAll(commands, err)
 	}
-	if !slices.ContainsFunc(commands, s.tenantGroups.limited) {
-		return s.groups.DoEach(ctx, number, commands)
+	var replies []group.Reply
+	var errs []error
+	for len(commands) > 0 {
+		n := s.nextRun(commands)
+		done, failed := s.doRun(ctx, number, commands[:n])
+		replies = append(replies, done...)
+		errs = append(errs, failed...)
+		commands = commands[n:]
 	}
-	return s.doEachWithinLimit(ctx, number, commands)
+	return replies, errs
 }
 
 func (s *Server) catchUp(ctx context.Context, metadataOffset int64) error {
@@ -64,6 +74,11 @@ func (s *Server) DoTransaction(ctx context.Context, number int32, metadataOffset
 	if err := s.catchUp(ctx, metadataOffset); err != nil {
 		return nil, err
 	}
+	endTurn, err := s.awaitTurn(ctx, transactionWrite(number, command))
+	if err != nil {
+		return nil, err
+	}
+	defer endTurn()
 	return s.transactions.Do(ctx, number, command)
 }
 

@@ -12,7 +12,7 @@ func (g *Gateway) collect(to *telemetry.Scrape) {
 	g.registry.Collect(to)
 	g.handlers.Produce.CollectRelay(to)
 	g.handlers.Produce.CollectQueues(to)
-	g.turns.Collect(to)
+	g.collectTurns(to)
 	to.Counter("chancery_gateway_authorization_denials_total", "Operations that ACLs denied.", g.acls.Denials())
 
 	sessions, partitions, evictions := g.sessions.Stats()

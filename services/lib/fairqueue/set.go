@@ -1,8 +1,9 @@
 // Package fairqueue divides saturated resources equally among tenants, without any configured rate.
 //
-// Whatever is behind the gateway serves requests roughly in their order of arrival. So a backlog is kept here, where each tenant has
+// Whatever is behind a service serves requests roughly in their order of arrival. So a backlog is kept here, where each tenant has
 // its own (queue.go), and only what keeps the resource busy is let through (window.go). The gateway's own CPU is divided by temporary
-// rates (cpu.go). All clients outside tenants count as one tenant. The package only delays: it must never refuse a request.
+// rates (cpu.go), and background work by its time (ledger.go). All clients outside tenants count as one tenant. The package only
+// delays: it must never refuse a request.
 package fairqueue
 
 import (
@@ -25,7 +26,7 @@ const (
 	cpu       Resource = "cpu"
 )
 
-// Set is the resources of a gateway. It is safe for concurrent use.
+// Set is the resources of a service. It is safe for concurrent use.
 type Set struct {
 	CPU *CPU
 
@@ -93,17 +94,24 @@ func (w *waits) note(r Resource, who tenant.Prefix, waited time.Duration) {
 	w.total[waitKey{r, who}] += waited
 }
 
-// Collect reports the metrics.
-func (s *Set) Collect(to *telemetry.Scrape) {
-	for r, histogram := range s.waits.each {
-		to.Histogram("chancery_gateway_turn_wait_seconds", "Waits of requests for their tenant's turn at a resource.", histogram, "resource", string(r))
-	}
+// Histograms has the waits for each resource.
+func (s *Set) Histograms() map[Resource]*telemetry.Histogram { return s.waits.each }
+
+// TenantWait is how long all requests of a tenant have waited for a resource.
+type TenantWait struct {
+	Tenant   string
+	Resource Resource
+	Waited   time.Duration
+}
+
+// TenantWaits lists the tenants that have waited, and forgets deleted ones.
+func (s *Set) TenantWaits() (all []TenantWait) {
 	tenants := s.tenants()
 	s.waits.mu.Lock()
 	defer s.waits.mu.Unlock()
 	maps.DeleteFunc(s.waits.total, func(key waitKey, _ time.Duration) bool { return tenants.Get(key.tenant) == nil })
 	for key, waited := range s.waits.total {
-		to.FloatCounter("chancery_gateway_tenant_turn_wait_seconds_total", "Time that a tenant's requests have waited for their turns.",
-			waited.Seconds(), "tenant", tenants.Get(key.tenant).Name, "resource", string(key.resource))
+		all = append(all, TenantWait{tenants.Get(key.tenant).Name, key.resource, waited})
 	}
+	return all
 }
