@@ -87,7 +87,10 @@ type decider = func(*rules.Manager) (rules.Decision, error)
 // metered answers a request under the sender's mutation quota. The services' own requests come through no listener and have none.
 func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Request, decide decider) (*commonv1.EnvelopeReply, error) {
 	var mutations int64
-	answer, err := s.inTurn(ctx, e, maxWait(req), func(m *rules.Manager) (rules.Decision, error) {
+	arrived := time.Now()
+	endCreation := s.awaitCreation(ctx, e, req)
+	defer endCreation()
+	answer, err := s.inTurn(ctx, e, max(maxWait(req)-time.Since(arrived), maxWait(req)/2), func(m *rules.Manager) (rules.Decision, error) {
 		if e.GetListener() == "" {
 			return decide(m)
 		}

@@ -51,6 +51,7 @@ type Server struct {
 	joiners   joiners
 	allocator allocator
 	turns     turns
+	creations creations
 	// changing is held by a change of the voters.
 	changing sync.Mutex
 	census   tenantusage.Census

@@ -74,6 +74,9 @@ func (s *Set) Node(r Resource, id int32) *Queue {
 // Store is Node for the remote tier.
 func (s *Set) Store() *Queue { return s.Node(coldReads, -1) }
 
+// Creations is Node for the opening of new partitions on all nodes.
+func (s *Set) Creations() *Queue { return s.Node(Appends, -1) }
+
 // waits counts the time that requests have waited for their turns.
 type waits struct {
 	each map[Resource]*telemetry.Histogram

@@ -1,0 +1,60 @@
+package server
+
+import (
+	"context"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	commonv1 "chancery.example/chancery.git/proto/common/v1"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/fairqueue"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+// Storage nodes open partitions in the order of the metadata log, which takes far longer than deciding them. So a tenant's backlog of
+// new partitions waits before it enters the log.
+
+// partitionBytes is what a new partition counts as in the queue, whose least window then holds four of them.
+const partitionBytes = 4 << 10
+
+type creations struct {
+	once   sync.Once
+	queues *fairqueue.Set
+}
+
+// awaitCreation returns when it is the turn of a client's new partitions. end must be called once their leaders have opened them.
+func (s *Server) awaitCreation(ctx context.Context, e *commonv1.Envelope, req kmsg.Request) (end func()) {
+	image := s.Feed.State().Image
+	if e.GetListener() == "" || maxWait(req) == 0 || image == nil {
+		return func() {}
+	}
+	s.creations.once.Do(func() { s.creations.queues = fairqueue.New(s.tenants) })
+	// The other half of its time lets a request succeed even if its turn never comes.
+	ctx, cancel := context.WithTimeout(ctx, maxWait(req)/2)
+	defer cancel()
+	request := fairqueue.Request{Tenant: tenant.PrefixOfPrincipal(e.GetPrincipal()), Bytes: partitionBytes * newPartitions(image, req)}
+	turn := s.creations.queues.Creations().Wait(ctx, request)
+	return func() { turn.End(request.Bytes) }
+}
+
+func (s *Server) tenants() *tenant.Set { return s.Feed.State().Image.Tenants() }
+
+// newPartitions estimates how many partitions a request creates. A topic with the default number counts as one.
+func newPartitions(image *metadata.Image, req kmsg.Request) (count int64) {
+	switch r := req.(type) {
+	case *kmsg.CreateTopicsRequest:
+		for _, t := range r.Topics {
+			if !r.ValidateOnly && image.TopicByName(t.Topic) == nil {
+				count += max(int64(t.NumPartitions), int64(len(t.ReplicaAssignment)), 1)
+			}
+		}
+	case *kmsg.CreatePartitionsRequest:
+		for _, t := range r.Topics {
+			if topic := image.TopicByName(t.Topic); topic != nil && !r.ValidateOnly {
+				count += max(int64(t.Count)-int64(len(topic.Partitions)), 0)
+			}
+		}
+	}
+	return count
+}
