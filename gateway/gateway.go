@@ -169,7 +169,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	}
 	g.listeners, err = listener.New(
 		listener.Config{Node: s.node, NodeID: config.NodeID, Endpoints: s.endpoints, TenantListeners: s.node.List("tenant.listener.names"), HostPrefixes: s.hostPrefixes},
-		listener.Deps{Image: deps.Image, Logger: deps.Logger, Now: deps.Now, Listen: deps.Listen})
+		listener.Deps{Image: deps.Image, Logger: deps.Logger, Now: deps.Now, Listen: deps.Listen, LoginCPU: g.turns.CPU.Logins})
 	if err != nil {
 		return nil, err
 	}

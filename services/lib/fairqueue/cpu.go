@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 )
@@ -21,7 +22,7 @@ const (
 	// In one step, a ceiling falls or rises by at most these factors.
 	ceilingFall = 0.85
 	ceilingRise = 1.1
-	// The tenants together keep so much of the CPU, even if something else in the process saturates it.
+	// The clients together keep so much of the CPU, even if something else in the process saturates it. So do logins beside many tenants.
 	leastRatio = 0.1
 
 	// The use is measured at watchInterval, and at steerInterval while there is a ceiling.
@@ -43,6 +44,9 @@ type Use struct{ UsedCores, LimitCores float64 }
 
 // CPU divides the gateway's processors. It is safe for concurrent use.
 type CPU struct {
+	// Logins have no tenant yet, so all of them count as one more. Otherwise they would take whatever the ceiling frees.
+	Logins *CPUShare
+
 	waits *waits
 
 	mu     sync.Mutex
@@ -68,6 +72,29 @@ type CPUShare struct {
 	activeAt    time.Time
 	usedCores   float64
 	meanCost    time.Duration
+	// recentCores is the mean of usedCores, with the time constant report.SampleInterval.
+	recentCores float64
+}
+
+func newCPU(w *waits) *CPU {
+	c := &CPU{waits: w, shares: map[tenant.Prefix]*CPUShare{}}
+	c.Logins = c.newShare("")
+	return c
+}
+
+func (c *CPU) newShare(who tenant.Prefix) *CPUShare {
+	return &CPUShare{cpu: c, tenant: who, gate: make(chan struct{}, 1)}
+}
+
+// RecentCores returns what logins and each tenant's requests have cost lately.
+func (c *CPU) RecentCores() (logins float64, requests map[tenant.Prefix]float64) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	requests = make(map[tenant.Prefix]float64, len(c.shares))
+	for who, s := range c.shares {
+		requests[who] = s.recentCores
+	}
+	return c.Logins.recentCores, requests
 }
 
 // Join returns the share for a new connection, which must Leave it.
@@ -76,7 +103,7 @@ func (c *CPU) Join(who tenant.Prefix) *CPUShare {
 	defer c.mu.Unlock()
 	s := c.shares[who]
 	if s == nil {
-		s = &CPUShare{cpu: c, tenant: who, gate: make(chan struct{}, 1)}
+		s = c.newShare(who)
 		c.shares[who] = s
 	}
 	s.connections++
@@ -139,7 +166,9 @@ func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) boo
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	active := 0
-	var heaviestCores, totalCores float64
+	c.Logins.sample(now, elapsed)
+	heaviestCores := c.Logins.usedCores
+	totalCores := c.Logins.usedCores
 	for who, s := range c.shares {
 		s.sample(now, elapsed)
 		heaviestCores = max(heaviestCores, s.usedCores)
@@ -150,25 +179,38 @@ func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) boo
 			delete(c.shares, who)
 		}
 	}
+	var use Use
 	if active > 1 {
-		c.ceilingCores = nextCeiling(c.ceilingCores, heaviestCores, totalCores, measure())
+		use = measure()
+		c.ceilingCores = nextCeiling(c.ceilingCores, heaviestCores, totalCores, use)
 	} else {
 		c.ceilingCores = 0
 	}
 	for _, s := range c.shares {
-		var gap time.Duration
-		if c.ceilingCores > 0 {
-			gap = min(time.Duration(float64(s.meanCost)/c.ceilingCores), steerInterval)
-		}
-		s.gapNanos.Store(int64(gap))
+		s.limit(c.ceilingCores)
 	}
-	return c.ceilingCores > 0
+	if c.ceilingCores == 0 {
+		c.Logins.limit(0)
+		return false
+	}
+	c.Logins.limit(max(c.ceilingCores, leastRatio*use.LimitCores))
+	return true
+}
+
+// limit takes 0 for no limit.
+func (s *CPUShare) limit(cores float64) {
+	var gap time.Duration
+	if cores > 0 {
+		gap = min(time.Duration(float64(s.meanCost)/cores), steerInterval)
+	}
+	s.gapNanos.Store(int64(gap))
 }
 
 func (s *CPUShare) sample(now time.Time, elapsed time.Duration) {
 	batches := time.Duration(s.batches.Swap(0))
 	cost := time.Duration(s.costNanos.Swap(0)) + batches*batchCost
 	s.usedCores = cost.Seconds() / elapsed.Seconds()
+	s.recentCores += (s.usedCores - s.recentCores) * min(elapsed.Seconds()/report.SampleInterval.Seconds(), 1)
 	if batches > 0 {
 		s.activeAt = now
 		s.meanCost = cost / batches

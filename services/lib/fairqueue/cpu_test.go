@@ -25,6 +25,9 @@ func competeForCPU(t *testing.T, clients []client) []float64 {
 	return compete(t, processor.perSecond, clients, func(who, _ int) int64 {
 		s := c.Join(tenant.Prefix(fmt.Sprint(who)))
 		defer s.Leave()
+		if clients[who].logsIn {
+			s = c.Logins
+		}
 		micros := clients[who].bytes
 		s.Wait(t.Context())
 		processor.pass(micros)
@@ -94,4 +97,14 @@ func TestOtherWorkOfTheProcessSetsNoCeiling(t *testing.T) {
 	if ceiling := nextCeiling(0, 0.03, 0.05, Use{LimitCores: 1, UsedCores: 1}); ceiling != 0 {
 		t.Errorf("got a ceiling of %.2f cores, want none", ceiling)
 	}
+}
+
+func TestLoginsGetTheShareOfOneTenant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		competeForCPU(t, []client{
+			{inFlight: 8, bytes: 500, leastOfShare: 0.27},
+			{inFlight: 8, bytes: 500, leastOfShare: 0.27},
+			{inFlight: 4, bytes: 7000, leastOfShare: 0.27, logsIn: true},
+		})
+	})
 }

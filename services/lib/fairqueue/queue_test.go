@@ -44,6 +44,8 @@ type client struct {
 	wantedShare  float64
 	startsAfter  time.Duration
 	leastOfShare float64
+	// logsIn makes the client's requests for the CPU those of logins.
+	logsIn bool
 }
 
 const warmUp, measured = 10 * time.Second, 20 * time.Second

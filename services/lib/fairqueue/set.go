@@ -48,7 +48,7 @@ func New(tenants func() *tenant.Set) *Set {
 	for _, r := range []Resource{Appends, Fetches, coldReads, cpu} {
 		w.each[r] = telemetry.NewHistogram()
 	}
-	return &Set{CPU: &CPU{waits: w, shares: map[tenant.Prefix]*CPUShare{}}, tenants: tenants, waits: w, queues: map[queueKey]*Queue{}}
+	return &Set{CPU: newCPU(w), tenants: tenants, waits: w, queues: map[queueKey]*Queue{}}
 }
 
 // Node returns a storage node's queue. It is nil for a nil set and in a cluster without tenants, where nothing is to be divided.

@@ -12,6 +12,7 @@ import (
 	"runtime/debug"
 	"sync/atomic"
 	"syscall"
+	"time"
 
 	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/sasl"
@@ -34,9 +35,13 @@ type login struct {
 	large     bool
 	// lastFrame tells the client of a failure, after the delay.
 	lastFrame []byte
+	// begun is set once the login has had its address's turn, and stepBegan while it holds a slot. While handshaking, each read begins a step.
+	begun, handshaking bool
+	stepBegan          time.Time
 }
 
 func (l *login) Read(p []byte) (int, error) {
+	l.endStep()
 	if l.readBytes > smallLoginBytes && !l.large {
 		select {
 		case l.server.largeLogins <- struct{}{}:
@@ -47,6 +52,9 @@ func (l *login) Read(p []byte) (int, error) {
 	}
 	n, err := l.from.Read(p)
 	l.readBytes += n
+	if err == nil && l.handshaking {
+		err = l.beginStep()
+	}
 	return n, err
 }
 
@@ -57,6 +65,7 @@ func (c *Conn) runLogin(from io.Reader, failures *atomic.Int64, steps func(*logi
 	defer context.AfterFunc(ctx, c.Close)()
 	l := &login{Conn: c, ctx: ctx, from: from}
 	defer func() {
+		l.endStep()
 		if l.large {
 			<-c.server.largeLogins
 		}
@@ -122,9 +131,14 @@ func (l *login) establish(proxied bool, h Handler) error {
 }
 
 func (l *login) handshake() (err error) {
-	l.tls = tls.Server(l.records, l.handshakeConfig())
+	config := l.handshakeConfig()
+	config.GetConfigForClient = l.afterHello
+	l.tls = tls.Server(l.records, config)
 	l.Stream = l.tls
-	if err := l.tls.Handshake(); err != nil {
+	err = l.tls.Handshake()
+	l.handshaking = false
+	l.endStep()
+	if err != nil {
 		return fmt.Errorf("TLS handshake: %w", err)
 	}
 	// On SASL_SSL a certificate only admits the client; SASL names it.
@@ -153,7 +167,11 @@ func (l *login) exchange(frames io.Reader) error {
 }
 
 func (l *login) receive(frame []byte) error {
+	if err := l.beginStep(); err != nil {
+		return err
+	}
 	reply, err := l.session.Receive(frame, l.server.deps.Now())
+	l.endStep()
 	if err == nil {
 		return l.WriteFrame(reply)
 	}
@@ -184,6 +202,7 @@ func (c *Conn) Admit(key int16) (reauthenticate bool, err error) {
 // Stream preceded by whatever the caller has read ahead. After an error the connection must be closed.
 func (c *Conn) Reauthenticate(handshake []byte, rest io.Reader) error {
 	return c.runLogin(rest, &c.listener.stats.FailedReauthentications, func(l *login) error {
+		l.begun = true // An established client does not wait behind new ones.
 		if err := l.receive(handshake); err != nil {
 			return err
 		}

@@ -43,6 +43,8 @@ type Deps struct {
 	Now func() time.Time
 	// Listen opens a socket; nil means TCP.
 	Listen func(address string) (net.Listener, error)
+	// LoginCPU may be nil.
+	LoginCPU LoginCPU
 }
 
 // Handler is a service's side of one connection.
@@ -63,6 +65,7 @@ type Server struct {
 	accounts    *accounts
 	buffers     tlsBuffers
 	largeLogins chan struct{}
+	logins      loginQueue
 	reloading   sync.Mutex
 
 	newHandler func(*Conn) Handler
@@ -88,7 +91,7 @@ func New(config Config, deps Deps) (s *Server, err error) {
 	s = &Server{
 		config: config, deps: deps, listeners: map[string]*listener{},
 		accounts:    &accounts{image: deps.Image, secret: delegation.SecretOf(config.Node), derived: map[tokenKey]derivation{}},
-		largeLogins: make(chan struct{}, maxLargeLogins), failed: make(chan error, 1),
+		largeLogins: make(chan struct{}, maxLargeLogins), failed: make(chan error, 1), logins: newLoginQueue(),
 	}
 	s.connections, s.limits = newConnections(config.Node), new(limits)
 	for _, e := range config.Endpoints {

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"encoding/binary"
 	"errors"
-	"io"
 	"net"
 	"os"
 	"sync"
@@ -36,7 +35,7 @@ type tlsSocket struct {
 	bare *socket.Conn
 
 	// login is read in place of the socket until the client has authenticated; no pooled buffer is lent before that.
-	login io.Reader
+	login *login
 	// unread is part of large or, before the login and when it is less than a header, of small.
 	unread []byte
 	small  [512]byte
@@ -49,7 +48,7 @@ type tlsSocket struct {
 	failed error
 }
 
-func newTLSSocket(conn net.Conn, buffers *tlsBuffers, login io.Reader) *tlsSocket {
+func newTLSSocket(conn net.Conn, buffers *tlsBuffers, login *login) *tlsSocket {
 	return &tlsSocket{
 		Gatherer: socket.Gatherer{Conn: socket.Direct(conn), Buffers: &buffers.ciphertext},
 		buffers:  buffers, bare: socket.Of(conn), login: login,
@@ -77,6 +76,14 @@ func (s *tlsSocket) Read(p []byte) (int, error) {
 		s.Reclaim()
 	}
 	return n, nil
+}
+
+// Write ends a login's step, because the client may not be reading.
+func (s *tlsSocket) Write(p []byte) (int, error) {
+	if s.login != nil {
+		s.login.endStep()
+	}
+	return s.Gatherer.Write(p)
 }
 
 // fill appends to unread, which has less than a header.
