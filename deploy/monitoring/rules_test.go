@@ -134,6 +134,7 @@ func scenarios() []scenario {
 		{"refused appends", "ProduceErrors", series{"s1 storage_failed_produce_partitions_total": "0+60x80"}, 7},
 		{"slow produce", "ProduceSlow", series{`g1 gateway_request_seconds_bucket api="Produce",le="0.01"`: "0+95x80"}, 0},
 		{"queueing", "GatewaySaturated", series{`g1 gateway_request_queue_seconds_bucket api="Produce",le="0.01"`: "0+95x80"}, 0},
+		{"a starved gateway", "GatewayShortOfCPU", series{"g1 cpu_idle_ratio": "0.05", `g1 build_info role="gateway"`: "1"}, 12},
 		{"tenant nearly full", "TenantNearLimit", series{
 			`s1 tenant_usage tenant="acme",limit="max.local.bytes"`: "45", `s1 tenant_limit tenant="acme",limit="max.local.bytes"`: "100",
 			`s2 tenant_usage tenant="acme",limit="max.local.bytes"`: "45", `s2 tenant_limit tenant="acme",limit="max.local.bytes"`: "100",

@@ -4,6 +4,14 @@ func load() []signal {
 	return []signal{
 		{title: "CPU to spare", unit: "percentunit", legend: "instance",
 			query: "chancery_cpu_idle_ratio"},
+		{title: "CPU to spare in gateways", unit: "percentunit", legend: "instance",
+			query: idleRatioOf("gateway"),
+			alerts: []alert{{
+				name: "GatewayShortOfCPU", severity: warning, pending: "10m", when: "< 0.15",
+				summary:  "Gateway {instance} has no CPU to spare.",
+				action:   "`chancery diagnose` says what the CPU goes to. Add gateways, or raise their CPU request and limit.",
+				runbooks: []string{"runbooks/overload.md"},
+			}}},
 		{title: "Busy disks", unit: "percentunit", legend: "instance log_directory",
 			query: "chancery_storage_log_dir_busy_ratio"},
 		{title: "Stages of an append, p99", unit: "s", legend: "stage",

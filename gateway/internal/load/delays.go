@@ -38,6 +38,8 @@ type Delay struct {
 	// Slow is the mean of the slow calls.
 	Slow Stages     `json:"slow"`
 	CPU  report.CPU `json:"cpu"`
+	// LoginShare is the part of the clients' use of the CPU that goes to logins.
+	LoginShare float64 `json:"login_share,omitempty"`
 	// BytesPerSecond is what the calls have moved.
 	BytesPerSecond float64 `json:"bytes_per_second"`
 	// Usage is the bytes in progress, except for CPU.
@@ -46,21 +48,20 @@ type Delay struct {
 
 func (d *Delay) lasted() time.Duration { return time.Duration(d.Intervals) * report.SampleInterval }
 
-const (
-	// bytesPerRequest is a rough guess of how many bytes cost a gateway as much CPU as one more request.
-	bytesPerRequest = 16 << 10
-	// minWorkPerCore is a twentieth of what a core can do in a second, or less.
-	minWorkPerCore = 500
-)
+// minClientRatio is the least part of a gateway's CPU that is charged to its clients while they are what keeps it busy. The charge
+// leaves out much, such as the calls to other services.
+const minClientRatio = 0.02
 
-// Work estimates what traffic costs a gateway, as a number of small requests.
-func Work(bytes, requests float64) float64 { return requests + bytes/bytesPerRequest }
-
-// isShortOfCPU ignores a process that is busy while it has hardly any traffic, such as one that runs all services and compacts a
-// log. More gateways would not relieve it.
-func isShortOfCPU(l report.GatewayLoad) bool {
-	work := Work(l.BytesInPerSecond+l.BytesOutPerSecond, l.RequestsPerSecond)
-	return l.BusyRatio >= report.SaturatedRatio && work >= minWorkPerCore*l.LimitCores
+// cpuDelay ignores a process that is busy while it has hardly any traffic, such as one that runs all services and compacts a log.
+// More gateways would not relieve it.
+func (m *Monitor) cpuDelay(cpu report.CPU) (d Delay, isShort bool) {
+	if cpu.BusyRatio < report.SaturatedRatio {
+		return d, false
+	}
+	logins, usage := m.deps.Server.RecentCores()
+	usage[""] += logins // No tenant is to blame for them.
+	total := usage.total()
+	return Delay{CPU: cpu, Usage: usage, LoginShare: logins / total}, total > minClientRatio*cpu.UsedCores
 }
 
 // judgeInterval replaces the delays with those of an interval that has ended. The mutex is held.
@@ -74,8 +75,8 @@ func (m *Monitor) judgeInterval(began, ended reading) {
 		d.Intervals = m.delays[s].Intervals + 1
 		next[s] = d
 	}
-	if l := ended.loadSince(began); isShortOfCPU(l) {
-		add(subject{kind: CPU}, Delay{CPU: l.CPU})
+	if d, isShort := m.cpuDelay(ended.Since(began.Reading)); isShort {
+		add(subject{kind: CPU}, d)
 	}
 	if 2*m.memoryTicks > m.ticks {
 		add(subject{kind: Memory}, Delay{})
@@ -103,12 +104,8 @@ func (m *Monitor) lastingDelays(context.Context, report.Query) (out report.Resul
 		if d.lasted() < report.SaturatedAfter {
 			continue
 		}
-		switch d.Kind {
-		case CPU:
-			d.Usage = m.deps.Server.WorkByTenant()
-		case Memory:
+		if d.Kind == Memory {
 			d.Usage = m.deps.Server.MemoryByTenant()
-		default:
 		}
 		out.Rows = append(out.Rows, d)
 	}

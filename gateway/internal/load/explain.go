@@ -173,7 +173,8 @@ func (f *Facts) symptom(d Delay) string {
 	ms := func(seconds float64) string { return fmt.Sprintf("%.0f ms", 1000*seconds) }
 	switch d.Kind {
 	case CPU:
-		return cpuText(gateway, d.CPU)
+		return fmt.Sprintf("%s; %.0f%% of its work for clients is requests, and %.0f%% is TLS handshakes and logins",
+			cpuText(gateway, d.CPU), 100*(1-d.LoginShare), 100*d.LoginShare)
 	case Memory:
 		held := humanize.IBytes(uint64(d.Usage.total()))
 		return fmt.Sprintf("connections of %s wait for memory most of the time; requests and responses hold %s", gateway, held)

@@ -52,8 +52,8 @@ type Server interface {
 	WaitingForMemory() int64
 	// MemoryByTenant is in bytes.
 	MemoryByTenant() Usage
-	// WorkByTenant is the use of the CPU in the last minute, as estimated from traffic.
-	WorkByTenant() Usage
+	// RecentCores is what fair sharing has charged lately for logins, and for each tenant's requests.
+	RecentCores() (logins float64, requests Usage)
 }
 
 // Deps are what a Monitor looks at.

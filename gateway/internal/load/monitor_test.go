@@ -29,12 +29,17 @@ type world struct {
 	process processload.Reading
 	totals  Totals
 	waiting int64
+
+	loginCores, requestCores float64
 }
 
 func (w *world) Totals() Totals          { return w.totals }
 func (w *world) WaitingForMemory() int64 { return w.waiting }
 func (*world) MemoryByTenant() Usage     { return Usage{heavy: 3 << 20, light: 1 << 20} }
-func (*world) WorkByTenant() Usage       { return Usage{heavy: 3, light: 1} }
+
+func (w *world) RecentCores() (float64, Usage) {
+	return w.loginCores, Usage{heavy: w.requestCores * 3 / 4, light: w.requestCores / 4}
+}
 
 func newWorld() *world {
 	w := &world{Monitor: New(7), process: processload.Reading{At: time.Unix(1_000_000, 0), Processors: 2}}
@@ -73,7 +78,7 @@ func appending(n int64, turn, link, leader, followers time.Duration) activity {
 
 func computing(w *world) {
 	w.process.Used += 2 * step
-	w.totals.Requests += 1000
+	w.requestCores = 1
 }
 
 func awaitingMemory(w *world) { w.waiting = 1 }
@@ -207,5 +212,14 @@ func TestARemoteReadThatOutlastsIntervalsIsADelay(t *testing.T) {
 	w.run(report.SampleInterval)
 	if got := w.delaysNow(); got != nil {
 		t.Errorf("got %+v after the read, want no delay", got)
+	}
+}
+
+func TestLoginsAreNamedAndNoTenantIsBlamed(t *testing.T) {
+	w := newWorld()
+	w.run(time.Minute, computing, func(w *world) { w.loginCores = 4 })
+	cause := Explain(Facts{Delays: w.delaysNow()})[0]
+	if who, _ := cause.Heaviest(); who != "" || !regexp.MustCompile("80% is TLS handshakes").MatchString(cause.Evidence[0]) {
+		t.Errorf("got the tenant %q and %q, want none and the share of logins", who, cause.Evidence)
 	}
 }

@@ -20,5 +20,5 @@ func (s *Server) WaitingForMemory() int64 { return s.memory.Stats().WaitingConne
 // MemoryByTenant is part of load.Server.
 func (s *Server) MemoryByTenant() load.Usage { return s.memory.BytesByTenant() }
 
-// WorkByTenant is part of load.Server.
-func (s *Server) WorkByTenant() load.Usage { return s.traffic.WorkByTenant() }
+// RecentCores is part of load.Server.
+func (s *Server) RecentCores() (logins float64, requests load.Usage) { return s.deps.CPU.RecentCores() }

@@ -5,9 +5,7 @@ import (
 	"context"
 	"slices"
 
-	"chancery.example/chancery.git/gateway/internal/load"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clientquota"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/telemetry"
@@ -62,15 +60,6 @@ func (r *Registry) clients(q report.Query, key func(report.Identity) report.Iden
 		}
 	})
 	return rows
-}
-
-// WorkByTenant estimates from their traffic how the tenants have divided the CPU in the last minute.
-func (r *Registry) WorkByTenant() map[tenant.Prefix]float64 {
-	work := map[tenant.Prefix]float64{}
-	r.each(func(c report.Connection, _ bool) {
-		work[tenant.PrefixOfPrincipal(c.Principal)] += load.Work(c.BytesInPerSecond+c.BytesOutPerSecond, c.RequestsPerSecond)
-	})
-	return work
 }
 
 // Collect names the heaviest and the slowest clients.

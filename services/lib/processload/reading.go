@@ -67,8 +67,11 @@ func (r Reading) Since(earlier Reading) report.CPU {
 	cpu.UsedCores = (r.Used - earlier.Used).Seconds() / seconds
 	cpu.WaitingCores = max(0, r.Waited-earlier.Waited).Seconds() / seconds // A thread that ends takes its time along.
 
-	// On a crowded host a process stays below its limit, and yet has no time to spare.
-	wanted := min(cpu.UsedCores+cpu.WaitingCores, maxSlowdown*cpu.UsedCores) / float64(r.Processors)
-	cpu.BusyRatio = min(1, max(cpu.UsedCores/cpu.LimitCores, wanted))
+	// On a crowded host a process stays below its limit, and yet has no time to spare. It cannot get the host's other processors, however
+	// many Go counts, if a thread waits all the time for each one that it uses.
+	waiting := min(cpu.WaitingCores, (maxSlowdown-1)*cpu.UsedCores)
+	wanted := (cpu.UsedCores + waiting) / float64(r.Processors)
+	crowded := waiting / max(cpu.UsedCores, 1)
+	cpu.BusyRatio = min(1, max(cpu.UsedCores/cpu.LimitCores, wanted, crowded))
 	return cpu
 }

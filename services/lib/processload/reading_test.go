@@ -12,12 +12,14 @@ func TestBusyRatio(t *testing.T) {
 		after Reading
 		want  float64
 	}{
-		"one core of four":       {Reading{Used: 10 * s, Processors: 4}, 0.25},
-		"at a quota of 500m":     {Reading{Used: 5 * s, Processors: 2, QuotaCores: 0.5}, 1},
-		"a quota above the host": {Reading{Used: 10 * s, Processors: 2, QuotaCores: 8}, 0.5},
-		"a crowded host":         {Reading{Used: 5 * s, Waited: 20 * s, Processors: 2}, 1},
-		"idle on a crowded host": {Reading{Used: s / 4, Waited: 20 * s, Processors: 2}, 0.25},
-		"a thread has ended":     {Reading{Used: 5 * s, Waited: -20 * s, Processors: 2}, 0.25},
+		"one core of four":            {Reading{Used: 10 * s, Processors: 4}, 0.25},
+		"at a quota of 500m":          {Reading{Used: 5 * s, Processors: 2, QuotaCores: 0.5}, 1},
+		"a quota above the host":      {Reading{Used: 10 * s, Processors: 2, QuotaCores: 8}, 0.5},
+		"a crowded host":              {Reading{Used: 5 * s, Waited: 20 * s, Processors: 2}, 1},
+		"idle on a crowded host":      {Reading{Used: 10 * s / 64, Waited: 20 * s, Processors: 2}, 19.0 / 64},
+		"a request on a full node":    {Reading{Used: 10 * s, Waited: 15 * s, Processors: 16}, 1},
+		"short waits on a large node": {Reading{Used: 40 * s, Waited: 5 * s, Processors: 18}, 0.25},
+		"a thread has ended":          {Reading{Used: 5 * s, Waited: -20 * s, Processors: 2}, 0.25},
 	} {
 		c.after.At = time.Time{}.Add(10 * s)
 		if got := c.after.Since(Reading{}).BusyRatio; got != c.want {
