@@ -109,7 +109,7 @@ func TestATenantGainsNoUploadsByHavingManyTopics(t *testing.T) {
 			addTiered(fmt.Sprint("_t4k3x9q-imports", n), uuid.UUID{8, n})
 		}
 		modest := kafka.TopicIDPartition{TopicID: uuid.UUID{9}}
-		addTiered("_tb2c3d4-orders", modest.TopicID)
+		addTiered("_t2b3c4d-orders", modest.TopicID)
 		ctx, cancel := context.WithCancel(w.t.Context())
 		defer cancel()
 		w.passes.Go(func() { w.s.schedule(ctx) })

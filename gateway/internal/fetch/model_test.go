@@ -77,6 +77,8 @@ type world struct {
 	changed  chan struct{}
 	logs     []*modelLog
 	sessions map[uint64]map[int32]*watched
+	// polling has the sessions in which a poll without changes waits.
+	polling map[uint64]bool
 	// release is that of the nodes, if it is an old one. hung stops their sessions.
 	release         string
 	hung            bool
@@ -99,6 +101,7 @@ func inWorldOf(t *testing.T, leaders []int32, test func(*testing.T, *world)) {
 		ctx, cancel := context.WithCancel(context.Background())
 		w := &world{t: t, ctx: ctx, pool: memory.NewPool(memoryBytes), changed: make(chan struct{})}
 		w.sessions = map[uint64]map[int32]*watched{}
+		w.polling = map[uint64]bool{}
 		for range leaders {
 			w.logs = append(w.logs, &modelLog{offsets: offsets{open: -1}, aborted: map[int64]int64{}})
 		}
@@ -162,6 +165,9 @@ func (w *world) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.
 	w.count(2, 0)
 	time.Sleep(hop)
 	defer time.Sleep(hop)
+	if len(req.CheckedSessions) > 0 {
+		return w.check(req.CheckedSessions), nil
+	}
 	began := time.Now()
 	timeout := time.After(time.Duration(req.MaxWaitMs) * time.Millisecond)
 	for over, interrupted := req.MaxWaitMs == 0, false; ; {
@@ -169,6 +175,9 @@ func (w *world) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.
 		res, err := w.read(req, over)
 		if res != nil && w.release == "" {
 			res.Waited, res.Interrupted = time.Since(began), interrupted
+		}
+		if req.Session != nil {
+			w.polling[req.Session.ID] = res == nil && err == nil && len(req.Partitions) == 0
 		}
 		changed, hung := w.changed, w.hung && req.Session != nil
 		w.mu.Unlock()
@@ -186,6 +195,22 @@ func (w *world) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.
 			over, interrupted = true, true
 		}
 	}
+}
+
+func (w *world) check(ids []uint64) *storage.FetchResult {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	res := new(storage.FetchResult)
+	for _, id := range ids {
+		unchanged := w.release == "" && w.polling[id] && w.sessions[id] != nil
+		for n, p := range w.sessions[id] {
+			unchanged = unchanged && p.told == w.logs[n].offsets
+		}
+		if unchanged {
+			res.UnchangedSessions = append(res.UnchangedSessions, id)
+		}
+	}
+	return res
 }
 
 // read returns nil if the fetch must go on waiting.

@@ -46,6 +46,7 @@ type Set struct {
 
 	mu            sync.Mutex
 	subscriptions map[Source]*subscription
+	checkers      map[int32]*checker
 }
 
 func (set *Set) join(source Source, reader *memory.Account) *subscription {
@@ -55,7 +56,7 @@ func (set *Set) join(source Source, reader *memory.Account) *subscription {
 	if s == nil || s.ended.Load() {
 		ctx, cancel := context.WithCancel(crosszone.WithReader(context.Background(), source.Tenant))
 		s = &subscription{
-			source: source, account: reader.OpenShared(), cancel: cancel, wake: make(chan struct{}, 1),
+			source: source, account: reader.OpenShared(), cancel: cancel, wake: make(chan struct{}, 1), checker: set.checkerOf(source.Node),
 			tails: map[kafka.TopicIDPartition]*tail{}, session: storage.FetchSession{ID: rand.Uint64() | 1},
 		}
 		s.overdue = time.AfterFunc(math.MaxInt64, s.end)
@@ -85,6 +86,7 @@ func (set *Set) leave(s *subscription) {
 // subscription polls a node in one session. It begins a poll only for a reader that waits, but the poll outlasts that reader's fetch.
 type subscription struct {
 	source  Source
+	checker *checker
 	account *memory.Account
 	cancel  context.CancelFunc
 	wake    chan struct{}
@@ -109,6 +111,9 @@ type subscription struct {
 	waiting     int
 	wantedBytes int32
 	asking      []*subscriber
+	// unconfirmedSince is when the oldest fetch began that a check is to confirm. inChecker is set while the checker has the subscription.
+	unconfirmedSince time.Time
+	inChecker        bool
 }
 
 // subscriber is one reader's part in a subscription.
@@ -439,6 +444,7 @@ func (s *subscription) await(sub *subscriber, bytes int32) {
 		s.wantedBytes = bytes
 	}
 	sub.waiting = true
+	s.wantCheck(sub.reader.began)
 	pollSuffices := s.minBytes != 0 && s.minBytes <= bytes && s.sent >= sub.firstPoll
 	if !pollSuffices {
 		s.hurry()

@@ -662,10 +662,12 @@ type FetchFrame struct {
 	// Whether a follower accepts relayed batches.
 	TakesReferences bool `protobuf:"varint,21,opt,name=takes_references,json=takesReferences,proto3" json:"takes_references,omitempty"`
 	// If a partition's records are one batch of more bytes than this, only withheld_header is sent. 0 for no limit.
-	WithholdAboveBytes int32       `protobuf:"varint,22,opt,name=withhold_above_bytes,json=withholdAboveBytes,proto3" json:"withhold_above_bytes,omitempty"`
-	Share              *ShareFetch `protobuf:"bytes,30,opt,name=share,proto3" json:"share,omitempty"`
-	unknownFields      protoimpl.UnknownFields
-	sizeCache          protoimpl.SizeCache
+	WithholdAboveBytes int32 `protobuf:"varint,22,opt,name=withhold_above_bytes,json=withholdAboveBytes,proto3" json:"withhold_above_bytes,omitempty"`
+	// A fetch without partitions may ask which of these consumers' sessions are unchanged.
+	CheckedSessions []uint64    `protobuf:"varint,23,rep,packed,name=checked_sessions,json=checkedSessions,proto3" json:"checked_sessions,omitempty"`
+	Share           *ShareFetch `protobuf:"bytes,30,opt,name=share,proto3" json:"share,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *FetchFrame) Reset() {
@@ -822,6 +824,13 @@ func (x *FetchFrame) GetWithholdAboveBytes() int32 {
 		return x.WithholdAboveBytes
 	}
 	return 0
+}
+
+func (x *FetchFrame) GetCheckedSessions() []uint64 {
+	if x != nil {
+		return x.CheckedSessions
+	}
+	return nil
 }
 
 func (x *FetchFrame) GetShare() *ShareFetch {
@@ -1026,6 +1035,9 @@ type FetchResultFrame struct {
 	// 0.7 set neither.
 	WaitedUs    int64 `protobuf:"varint,6,opt,name=waited_us,json=waitedUs,proto3" json:"waited_us,omitempty"`
 	Interrupted bool  `protobuf:"varint,7,opt,name=interrupted,proto3" json:"interrupted,omitempty"`
+	// Those of checked_sessions in which a fetch waits, and whose partitions have not changed since the fetch before it was read. Releases
+	// before 0.9 list none.
+	UnchangedSessions []uint64 `protobuf:"varint,8,rep,packed,name=unchanged_sessions,json=unchangedSessions,proto3" json:"unchanged_sessions,omitempty"`
 	// The records of the partitions, concatenated. The last field on the wire when sent by us.
 	Payload       []byte `protobuf:"bytes,15,opt,name=payload,proto3" json:"payload,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -1109,6 +1121,13 @@ func (x *FetchResultFrame) GetInterrupted() bool {
 		return x.Interrupted
 	}
 	return false
+}
+
+func (x *FetchResultFrame) GetUnchangedSessions() []uint64 {
+	if x != nil {
+		return x.UnchangedSessions
+	}
+	return nil
 }
 
 func (x *FetchResultFrame) GetPayload() []byte {
@@ -5142,7 +5161,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\vRecordError\x12\x1f\n" +
 	"\vbatch_index\x18\x01 \x01(\x05R\n" +
 	"batchIndex\x12\x18\n" +
-	"\amessage\x18\x02 \x01(\tR\amessage\"\xd4\x05\n" +
+	"\amessage\x18\x02 \x01(\tR\amessage\"\xff\x05\n" +
 	"\n" +
 	"FetchFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -5168,7 +5187,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\vfile_number\x18\x11 \x01(\x04R\n" +
 	"fileNumber\x12)\n" +
 	"\x10takes_references\x18\x15 \x01(\bR\x0ftakesReferences\x120\n" +
-	"\x14withhold_above_bytes\x18\x16 \x01(\x05R\x12withholdAboveBytes\x125\n" +
+	"\x14withhold_above_bytes\x18\x16 \x01(\x05R\x12withholdAboveBytes\x12)\n" +
+	"\x10checked_sessions\x18\x17 \x03(\x04R\x0fcheckedSessions\x125\n" +
 	"\x05share\x18\x1e \x01(\v2\x1f.chancery.storage.v1.ShareFetchR\x05share\"G\n" +
 	"\fPartitionKey\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +
@@ -5185,7 +5205,7 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\vtruncations\x18\t \x01(\rR\vtruncations\x12!\n" +
 	"\fshared_bytes\x18\n" +
 	" \x01(\x03R\vsharedBytes\x12#\n" +
-	"\rcounted_bytes\x18\v \x01(\x03R\fcountedBytes\"\x98\x02\n" +
+	"\rcounted_bytes\x18\v \x01(\x03R\fcountedBytes\"\xc7\x02\n" +
 	"\x10FetchResultFrame\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x12\n" +
 	"\x04last\x18\x02 \x01(\bR\x04last\x12\x1d\n" +
@@ -5197,7 +5217,8 @@ const file_storage_v1_storage_proto_rawDesc = "" +
 	"\n" +
 	"in_session\x18\x05 \x01(\bR\tinSession\x12\x1b\n" +
 	"\twaited_us\x18\x06 \x01(\x03R\bwaitedUs\x12 \n" +
-	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x12\x18\n" +
+	"\vinterrupted\x18\a \x01(\bR\vinterrupted\x12-\n" +
+	"\x12unchanged_sessions\x18\b \x03(\x04R\x11unchangedSessions\x12\x18\n" +
 	"\apayload\x18\x0f \x01(\fR\apayload\"\x90\t\n" +
 	"\x14FetchPartitionResult\x12\x19\n" +
 	"\btopic_id\x18\x01 \x01(\fR\atopicId\x12\x1c\n" +

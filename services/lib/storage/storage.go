@@ -217,6 +217,8 @@ type FetchRequest struct {
 	// Session is set in the fetches of a session, nil in all others.
 	Session    *FetchSession
 	Partitions []FetchPartition
+	// CheckedSessions, in a fetch without partitions, asks for FetchResult.UnchangedSessions.
+	CheckedSessions []uint64
 	// TakesReferences lets the leader answer a follower with Relayed batches.
 	TakesReferences bool
 	// Share is set in the fetches of share groups, nil in all others.
@@ -296,6 +298,9 @@ type FetchResult struct {
 	// come, and after the fetch's context was cancelled. Releases before 0.7 set neither.
 	Waited      time.Duration
 	Interrupted bool
+	// UnchangedSessions are those of CheckedSessions in which a fetch waits, and whose partitions have not changed since the fetch before
+	// it was read. Releases before 0.9 list none.
+	UnchangedSessions []uint64
 }
 
 // Release frees the records' resources. The result must not be used afterwards. It may be called twice.

@@ -1,6 +1,7 @@
 package storagerpc
 
 import (
+	"encoding/binary"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -32,7 +33,7 @@ func (f *fetchFrame) MarshalBuffers(pool *transport.Pool) (mem.BufferSlice, erro
 	if err != nil {
 		return nil, err
 	}
-	size := 128 + len(f.req.RackID) + 56*len(f.req.Partitions) + len(share)
+	size := 128 + len(f.req.RackID) + 56*len(f.req.Partitions) + len(share) + binary.MaxVarintLen64*len(f.req.CheckedSessions)
 	return mem.BufferSlice{pool.Build(size, func(b []byte) []byte { return append(f.encode(b), share...) })}, nil
 }
 
@@ -50,6 +51,7 @@ func (f *fetchFrame) encode(b []byte) []byte {
 	b = appendNumber(b, 10, uint64(r.MetadataOffset))
 	b = appendBool(b, relayField, r.TakesReferences)
 	b = appendNumber(b, 22, uint64(r.WithholdAboveBytes))
+	b = appendPacked(b, 23, r.CheckedSessions)
 	if x := r.Session; x != nil {
 		b = appendNumber(b, 12, x.ID)
 		b = appendNumber(b, 13, uint64(x.Epoch))
@@ -123,6 +125,8 @@ func (f *fetchFrame) number(field protowire.Number, v uint64) {
 		f.req.TakesReferences = protowire.DecodeBool(v)
 	case 22:
 		f.req.WithholdAboveBytes = int32(v)
+	case 23:
+		f.req.CheckedSessions = append(f.req.CheckedSessions, v)
 	}
 }
 
@@ -138,6 +142,8 @@ func (f *fetchFrame) bytes(field protowire.Number, b []byte) error {
 	switch field {
 	case 9:
 		return toString(b, &f.req.RackID)
+	case 23:
+		return decodePacked(b, &f.req.CheckedSessions)
 	case shareField:
 		return decodeShare(b, f.req)
 	case 11:
@@ -215,6 +221,7 @@ type fetchResultFrame struct {
 	inSession   bool
 	waited      time.Duration
 	interrupted bool
+	unchanged   []uint64
 	err         errcode.Code
 	partitions  []partitionPart
 	// payload holds the records of all partitions in an outgoing frame; in an incoming frame, each part holds its own.
@@ -254,6 +261,7 @@ func (f *fetchResultFrame) encodeHeader(b []byte) []byte {
 	b = appendBool(b, 5, f.inSession)
 	b = appendNumber(b, 6, uint64(f.waited.Microseconds()))
 	b = appendBool(b, 7, f.interrupted)
+	b = appendPacked(b, 8, f.unchanged)
 	if n := f.payload.Len(); n > 0 {
 		b = protowire.AppendTag(b, payloadField, protowire.BytesType)
 		b = protowire.AppendVarint(b, uint64(n))
@@ -369,10 +377,15 @@ func (f *fetchResultFrame) number(field protowire.Number, v uint64) {
 		f.waited = time.Duration(v) * time.Microsecond
 	case 7:
 		f.interrupted = protowire.DecodeBool(v)
+	case 8:
+		f.unchanged = append(f.unchanged, v)
 	}
 }
 
 func (f *fetchResultFrame) bytes(field protowire.Number, b []byte) error {
+	if field == 8 {
+		return decodePacked(b, &f.unchanged)
+	}
 	if field != 4 {
 		return nil
 	}

@@ -273,6 +273,7 @@ func (s *fetchStream) take(frame *fetchResultFrame) {
 		return
 	}
 	call.result.InSession, call.result.Waited, call.result.Interrupted = frame.inSession, frame.waited, frame.interrupted
+	call.result.UnchangedSessions = frame.unchanged
 	if frame.err != errcode.None {
 		call.err = frame.err.Err()
 	}

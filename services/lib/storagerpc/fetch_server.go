@@ -150,6 +150,7 @@ func (f *fetchServer) sendResult(id uint64, req *storage.FetchRequest, result *s
 			return f.ctx.Err()
 		}
 		frame := &fetchResultFrame{id: id, inSession: result.InSession, waited: result.Waited, interrupted: result.Interrupted}
+		frame.unchanged = result.UnchangedSessions
 		err := c.next(frame, f.server.pool)
 		if err == nil {
 			err = f.sendFrame(frame)

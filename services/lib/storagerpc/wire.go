@@ -266,6 +266,29 @@ func appendBool(b []byte, field protowire.Number, v bool) []byte {
 	return appendNumber(b, field, 1)
 }
 
+func appendPacked(b []byte, field protowire.Number, numbers []uint64) []byte {
+	if len(numbers) == 0 {
+		return b
+	}
+	b, mark := openNested(b, field)
+	for _, n := range numbers {
+		b = protowire.AppendVarint(b, n)
+	}
+	return closeNested(b, mark)
+}
+
+func decodePacked(b []byte, numbers *[]uint64) error {
+	for len(b) > 0 {
+		v, n := protowire.ConsumeVarint(b)
+		if n < 0 {
+			return protowire.ParseError(n)
+		}
+		*numbers = append(*numbers, v)
+		b = b[n:]
+	}
+	return nil
+}
+
 func appendString(b []byte, field protowire.Number, s string) []byte {
 	if s == "" {
 		return b

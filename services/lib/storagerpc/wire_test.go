@@ -197,7 +197,7 @@ func toProtoFetch(f *fetchFrame) *storagev1.FetchFrame {
 	r := f.req
 	frame := &storagev1.FetchFrame{Id: f.id, Cancel: f.cancel, ReplicaId: r.ReplicaID, ReplicaEpoch: r.ReplicaEpoch, MaxWaitMs: r.MaxWaitMs,
 		MinBytes: r.MinBytes, MaxBytes: r.MaxBytes, Isolation: int32(r.Isolation), RackId: r.RackID, MetadataOffset: r.MetadataOffset, TakesReferences: r.TakesReferences,
-		WithholdAboveBytes: r.WithholdAboveBytes}
+		WithholdAboveBytes: r.WithholdAboveBytes, CheckedSessions: r.CheckedSessions}
 	for _, p := range r.Partitions {
 		frame.Partitions = append(frame.Partitions, &storagev1.FetchPartition{TopicId: bytes.Clone(p.TopicID[:]), Partition: p.Partition,
 			CurrentLeaderEpoch: p.CurrentLeaderEpoch, FetchOffset: p.FetchOffset, LastFetchedEpoch: p.LastFetchedEpoch,
@@ -221,8 +221,8 @@ func TestFetchFrameIsTheProtobufMessage(t *testing.T) {
 		frame := fetchFrame{id: rapid.Uint64().Draw(t, "id"), cancel: rapid.Bool().Draw(t, "cancel"), req: &storage.FetchRequest{
 			ReplicaID: rapid.Int32().Draw(t, "replica"), ReplicaEpoch: rapid.Int64().Draw(t, "epoch"), MaxWaitMs: rapid.Int32().Draw(t, "wait"),
 			MinBytes: rapid.Int32().Draw(t, "min"), MaxBytes: rapid.Int32().Draw(t, "max"), Isolation: rapid.Int8().Draw(t, "isolation"),
-			WithholdAboveBytes: rapid.Int32().Draw(t, "above"),
-			TakesReferences:    rapid.Bool().Draw(t, "references"), RackID: rapid.String().Draw(t, "rack"), MetadataOffset: rapid.Int64().Draw(t, "metadata")}}
+			WithholdAboveBytes: rapid.Int32().Draw(t, "above"), CheckedSessions: rapid.SliceOfN(rapid.Uint64(), 0, 300).Draw(t, "checked"),
+			TakesReferences: rapid.Bool().Draw(t, "references"), RackID: rapid.String().Draw(t, "rack"), MetadataOffset: rapid.Int64().Draw(t, "metadata")}}
 		for range rapid.IntRange(0, 5).Draw(t, "partitions") {
 			frame.req.Partitions = append(frame.req.Partitions, storage.FetchPartition{TopicID: drawID(t), Partition: rapid.Int32().Draw(t, "partition"),
 				CurrentLeaderEpoch: rapid.Int32().Draw(t, "leader epoch"), FetchOffset: rapid.Int64().Draw(t, "offset"),
@@ -256,7 +256,7 @@ func TestFetchFrameIsTheProtobufMessage(t *testing.T) {
 
 // toProtoFetchResult takes the payload from the frame or, of one that was read, from its parts.
 func toProtoFetchResult(f *fetchResultFrame) *storagev1.FetchResultFrame {
-	frame := &storagev1.FetchResultFrame{Id: f.id, Last: f.last, ErrorCode: int32(f.err), Payload: f.payload.Materialize()}
+	frame := &storagev1.FetchResultFrame{Id: f.id, Last: f.last, ErrorCode: int32(f.err), Payload: f.payload.Materialize(), UnchangedSessions: f.unchanged}
 	for i := range f.partitions {
 		p := &f.partitions[i]
 		q := &storagev1.FetchPartitionResult{TopicId: bytes.Clone(p.TopicID[:]), Partition: p.Partition, ErrorCode: int32(p.Error),
@@ -307,6 +307,7 @@ func TestFetchResultFrameIsTheProtobufMessage(t *testing.T) {
 			}
 			frame.partitions = append(frame.partitions, p)
 		}
+		frame.unchanged = rapid.SliceOfN(rapid.Uint64(), 0, 300).Draw(t, "unchanged")
 		want := toProtoFetchResult(&frame)
 		wire := marshal(t, &frame)
 		var got storagev1.FetchResultFrame

@@ -295,7 +295,7 @@ func TestAborted(t *testing.T) {
 
 func TestATenantsBacklogDoesNotStarveAnother(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const modest = "_tb2c3d4-accounts"
+		const modest = "_t2b3c4d-accounts"
 		var targets []Target
 		for n := range 5 {
 			targets = append(targets, fill(t, fmt.Sprint("_t4k3x9q-positions", n), 2, nil))

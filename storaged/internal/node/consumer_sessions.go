@@ -3,6 +3,7 @@ package node
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
@@ -28,6 +29,8 @@ const (
 type consumerSessions struct {
 	mu   sync.Mutex
 	byID map[uint64]*consumerSession
+	// waiting has the sessions whose fetch waits for records.
+	waiting map[uint64]*consumerSession
 	// partitions is the sum of what all sessions have reserved, including those in use.
 	partitions fairshare.Pool
 }
@@ -44,6 +47,8 @@ type consumerSession struct {
 
 	mu      sync.Mutex
 	changed []*watchedPartition
+	// hasNews means that the fetch in progress has read something that the fetch before it has not told.
+	hasNews atomic.Bool
 }
 
 type watchedPartition struct {
@@ -112,8 +117,37 @@ func (s *consumerSessions) put(x *consumerSession) {
 	}
 	replaced := s.byID[x.id]
 	s.byID[x.id] = x
+	delete(s.waiting, x.id)
 	s.mu.Unlock()
 	s.drop(replaced)
+}
+
+// noteWaiting lets unchanged find a session until it is put back.
+func (s *consumerSessions) noteWaiting(x *consumerSession) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.waiting == nil {
+		s.waiting = map[uint64]*consumerSession{}
+	}
+	s.waiting[x.id] = x
+}
+
+// unchanged answers storage.FetchRequest.CheckedSessions.
+func (s *consumerSessions) unchanged(ids []uint64) (found []uint64) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for _, id := range ids {
+		if x := s.waiting[id]; x != nil && x.isUnchanged() {
+			found = append(found, id)
+		}
+	}
+	return found
+}
+
+func (x *consumerSession) isUnchanged() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.changed) == 0 && !x.hasNews.Load()
 }
 
 // drop releases a session that has been taken out; nil is ignored.
@@ -144,6 +178,7 @@ func (s *consumerSessions) expire() {
 
 // update applies a fetch's request to the session. It must precede the first read, so that no change falls between the two.
 func (x *consumerSession) update(f *fetch) {
+	x.hasNews.Store(false)
 	for _, key := range f.req.Session.Forgotten {
 		x.forget(key)
 	}
@@ -154,6 +189,7 @@ func (x *consumerSession) update(f *fetch) {
 			e.registration.Move(p.FetchOffset)
 			continue
 		}
+		x.hasNews.Store(true)
 		x.forget(key)
 		if r != nil {
 			e := &watchedPartition{session: x, position: p, readIn: x.epoch}
@@ -177,6 +213,7 @@ func (x *consumerSession) addChanged(f *fetch) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
 	for _, e := range x.changed {
+		x.hasNews.Store(true)
 		e.queued = false
 		if e.registration != nil && e.readIn != x.epoch {
 			e.readIn = x.epoch

@@ -94,3 +94,39 @@ func TestConsumerSession(t *testing.T) {
 		}
 	})
 }
+
+func TestASessionIsUnchangedOnlyWhileItsFetchHasNothingToTell(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, nil)
+		topic := c.topic("a", 1, 1)
+		write := func() { produce(c.node(1), appendRequest(topic, storage.AcksAll, batch("x"))) }
+		nothing := func() {}
+		for epoch, step := range []struct {
+			name           string
+			offset         int64
+			before, during func()
+			want           bool
+		}{
+			{"a new partition", 0, nothing, nothing, false},
+			{"no change", 0, nothing, nothing, true},
+			{"a record that is held back", 0, nothing, write, false},
+			{"a record between two fetches", 1, write, nothing, false},
+			{"all was told", 2, nothing, nothing, true},
+		} {
+			step.before()
+			req := fetchRequest(topic, step.offset)
+			req.Session, req.MinBytes, req.MaxWaitMs = &storage.FetchSession{ID: 7, Epoch: int32(epoch)}, 1<<20, 1000
+			go func() {
+				res, _ := c.node(1).Fetch(t.Context(), req)
+				res.Release()
+			}()
+			synctest.Wait()
+			step.during()
+			res, err := c.node(1).Fetch(t.Context(), &storage.FetchRequest{ReplicaID: storage.ConsumerReplicaID, CheckedSessions: []uint64{7, 8}})
+			if err != nil || slices.Equal(res.UnchangedSessions, []uint64{7}) != step.want {
+				t.Errorf("%s: got %+v and the error %v, want unchanged=%t", step.name, res, err, step.want)
+			}
+			pass(2 * time.Second)
+		}
+	})
+}

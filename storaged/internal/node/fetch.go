@@ -51,6 +51,9 @@ func (n *Node) Fetch(ctx context.Context, req *storage.FetchRequest) (*storage.F
 	} else {
 		n.metrics.ConsumerFetches.Add(1)
 	}
+	if len(req.CheckedSessions) > 0 {
+		return &storage.FetchResult{UnchangedSessions: n.consumers.unchanged(req.CheckedSessions)}, nil
+	}
 	if f.follower && req.Session != nil {
 		return n.fetchInSession(ctx, req, f.at)
 	}
@@ -223,6 +226,7 @@ func (f *fetch) wait(ctx context.Context, res *storage.FetchResult, left time.Du
 	var wake <-chan struct{}
 	if f.session != nil {
 		wake = f.session.wake
+		f.node.consumers.noteWaiting(f.session)
 	} else {
 		w := replica.NewWaiter(len(f.targets))
 		defer w.Close()
