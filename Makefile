@@ -262,7 +262,7 @@ bench-backfill: build $(TOOLS)/minio-$(MINIO_VERSION) ## a backfill of 16 and of
 bench-zones: build ## the bytes that cross between three zones, and what they cost; needs Linux and iproute2
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench . -benchtime 1x ./services/e2e/crossings
 
-BYSTANDERS ?= Bystanders|FairShares
+BYSTANDERS ?= Bystanders|FairShares|Floods
 bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients, a wide group and greedy tenants cost others, beside Apache Kafka; needs Linux, a JDK and Maven
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench '$(BYSTANDERS)' -benchtime 1x ./services/e2e/bench -args -kafka-jars $(TOOLS)/kafka
 

@@ -18,6 +18,9 @@ import (
 // partitionBytes is what a new partition counts as in the queue, whose least window then holds four of them.
 const partitionBytes = 4 << 10
 
+// maxCountedPartitions keeps a mistyped number, which is refused at once, from passing for a very fast node.
+const maxCountedPartitions = 10_000
+
 type creations struct {
 	once   sync.Once
 	queues *fairqueue.Set
@@ -56,5 +59,5 @@ func newPartitions(image *metadata.Image, req kmsg.Request) (count int64) {
 			}
 		}
 	}
-	return count
+	return min(count, maxCountedPartitions)
 }

@@ -32,6 +32,9 @@ func (c *deployment) startChancery(ctx context.Context, o options, settings []st
 		}
 		settings = append(storeSettings(endpoint), settings...)
 	}
+	if c.platform {
+		settings = append(platformSettings(), settings...)
+	}
 	port, err := ports.FreeRun(playgroundPorts)
 	if err != nil {
 		return err
@@ -81,6 +84,9 @@ func (c *deployment) startPlayground(ctx context.Context, binary string, port in
 	c.pids, c.admins = nil, map[string]string{} // The supervisor does not count.
 	for _, p := range processes {
 		c.pids, c.admins[p.Name] = append(c.pids, p.PID), p.Addresses["admin"]
+	}
+	if c.platform {
+		return c.createPlatformTenants(ctx)
 	}
 	if c.secure {
 		return c.createTenant(ctx, binary)

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -26,6 +27,7 @@ func BenchmarkFairShares(b *testing.B) {
 			tenants, link := startLinked(b, nil)
 			tenants.write(b, &link.In, 1)
 		})
+		b.Run("50 tenants", fiftyShares)
 		b.Run("disk", diskShares)
 		b.Run("followers", func(b *testing.B) {
 			tenants, link := startLinked(b, nil)
@@ -102,6 +104,11 @@ func (rs rivals) register(b *testing.B, adminAddress string) {
 
 // startLinked starts two nodes, and returns the link through which the first one is reached.
 func startLinked(b *testing.B, settings map[string]string) (rivals, *testkit.Link) {
+	tenants := newRivals(func() string { return testkit.FreeAddress(b) })
+	return tenants, tenants.startLinked(b, settings)
+}
+
+func (rs rivals) startLinked(b *testing.B, settings map[string]string) *testkit.Link {
 	o := testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: map[string]string{
 		"fetch.file.passing.enable": "false", "min.insync.replicas": "1",
 	}}
@@ -118,17 +125,38 @@ func startLinked(b *testing.B, settings map[string]string) (rivals, *testkit.Lin
 	p.Restart(node.Name)
 
 	gateway := p.Process("gateway-1")
-	tenants := newRivals(func() string { return testkit.FreeAddress(b) })
 	p.Stop(gateway.Name)
-	for key, value := range tenants.listeners(p.Bootstrap[0]) {
+	for key, value := range rs.listeners(p.Bootstrap[0]) {
 		p.SetProperty(gateway, key, value)
 	}
 	p.Restart(gateway.Name)
-	tenants.register(b, gateway.Addresses["admin"])
-	return tenants, link
+	rs.register(b, gateway.Addresses["admin"])
+	return link
 }
 
-func storeShares(b *testing.B) {
+// fiftyShares reports the smallest and the largest share of greedy tenants, in percent of an equal one.
+func fiftyShares(b *testing.B) {
+	var tenants rivals
+	for n := range 50 {
+		tenants = append(tenants, &rival{name: fmt.Sprint("greedy", n), address: testkit.FreeAddress(b), connections: 1 + n%4})
+	}
+	link := tenants.startLinked(b, nil)
+	for _, r := range tenants {
+		r.createTopic(b, r.connections, 1, nil)
+	}
+	link.In.Limit(narrowRate)
+	defer link.In.Limit(0)
+	var rates []float64
+	for b.Loop() {
+		rates = tenants.contest(b, narrowRate, 4*contestWarmUp, 2*contestTime, writer)
+	}
+	equal := float64(narrowRate / len(tenants))
+	b.ReportMetric(100*slices.Min(rates)/equal, "%/least")
+	b.ReportMetric(100*slices.Max(rates)/equal, "%/most")
+}
+
+// startTiered returns the link to the store.
+func startTiered(b *testing.B) (rivals, *testkit.Link) {
 	store := s3.NewSimulated(b, s3.FarStore)
 	link := testkit.StartLink(b, strings.TrimPrefix(store.Endpoint, "http://"))
 	settings := map[string]string{}
@@ -139,6 +167,11 @@ func storeShares(b *testing.B) {
 	settings["log.retention.check.interval.ms"] = "500"
 	settings["log.initial.task.delay.ms"] = "0"
 	tenants, _ := startLinked(b, settings)
+	return tenants, link
+}
+
+func storeShares(b *testing.B) {
+	tenants, link := startTiered(b)
 	tenants.fill(b, map[string]string{"remote.storage.enable": "true", "segment.bytes": fmt.Sprint(4 << 20), "local.retention.ms": "1"})
 	for _, r := range tenants {
 		r.awaitTiered(b)

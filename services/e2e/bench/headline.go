@@ -57,6 +57,7 @@ func headline() []trial {
 		{[]work{hugeRecord()}, []string{splitShape, kafkaShape}, pacedSettings()},
 		{minioWorks(), []string{minioShape}, checkingRetention(5 * time.Second)},
 		{named(wideFetchWork, wideShareWork), oneNode, pacedSettings()},
+		{platformWorks(), []string{platformShape, platformShape + releaseSuffix, kafkaShape}, pacedSettings()},
 		{[]work{idle()}, []string{allShape, allShape + releaseSuffix, productionShape, releasedProduction}, pacedSettings()},
 	}
 }

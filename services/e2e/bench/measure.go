@@ -108,6 +108,9 @@ func measure(ctx context.Context, o options, c *deployment, w work, round int) (
 	if w.countsAllocations {
 		f[allocationsPerRequest], err = c.allocationsPerRequest(ctx, &t, o.measureTime)
 	}
+	if w.countsNodeFetches && c.isChancery() {
+		f[nodeFetchesPerSecond], err = c.nodeFetchesPerSecond(ctx, o.measureTime)
+	}
 	if err := errors.Join(err, profiled(), c.alive()); err != nil {
 		return nil, err
 	}

@@ -59,19 +59,26 @@ func (c *deployment) allocationsPerRequest(ctx context.Context, t *tally, d time
 
 // sumMetric adds up a metric without labels over all Chancery processes.
 func (c *deployment) sumMetric(ctx context.Context, name string) (sum float64, _ error) {
-	for process, address := range c.admins {
-		page, err := c.getAdmin(ctx, address+"/metrics", time.Minute)
+	for process := range c.admins {
+		value, err := c.metricOf(ctx, process, name)
 		if err != nil {
 			return 0, err
-		}
-		_, rest, _ := strings.Cut(string(page), "\n"+name+" ")
-		var value float64
-		if _, err := fmt.Sscan(rest, &value); err != nil {
-			return 0, fmt.Errorf("read %s of %s: %w", name, process, err)
 		}
 		sum += value
 	}
 	return sum, nil
+}
+
+func (c *deployment) metricOf(ctx context.Context, process, series string) (value float64, _ error) {
+	page, err := c.getAdmin(ctx, c.admins[process]+"/metrics", time.Minute)
+	if err != nil {
+		return 0, err
+	}
+	_, rest, _ := strings.Cut(string(page), "\n"+series+" ")
+	if _, err := fmt.Sscan(rest, &value); err != nil {
+		return 0, fmt.Errorf("read %s of %s: %w", series, process, err)
+	}
+	return value, nil
 }
 
 // getAdmin reads a page of an admin port, given as HOST:PORT/PATH.

@@ -71,6 +71,12 @@ func headlineRatios() []ratio {
 	tiered := cell{work: tieredReadWork, shape: minioShape}
 	between("MinIO, MiB/s: a consumer / plain GETs", mibPerSecond, tiered, cell{work: plainGetsWork, shape: minioShape})
 	between("MinIO, MiB/s: a consumer / a local read", mibPerSecond, tiered, cell{work: localReadWork, shape: minioShape})
+	for _, w := range platformWorks() {
+		shapes(w.name+", CPU", cores, w.name, platformShape, kafkaShape)
+		shapes(w.name+", CPU", cores, w.name, platformShape, platformShape+releaseSuffix)
+		shapes(w.name+", memory", privateMiB, w.name, platformShape, platformShape+releaseSuffix)
+	}
+	shapes(waitingAppsWork+", fetches at the node", nodeFetchesPerSecond, waitingAppsWork, platformShape, platformShape+releaseSuffix)
 	shapes("idle, CPU", cores, idleWork, allShape, allShape+releaseSuffix)
 	shapes("idle, CPU", cores, idleWork, productionShape, releasedProduction)
 	return all

@@ -170,14 +170,16 @@ func (rs rivals) write(b *testing.B, bottleneck *testkit.Bandwidth, replicas int
 	}
 	bottleneck.Limit(narrowRate)
 	defer bottleneck.Limit(0)
-	rs.report(b, narrowRate, func(at place) contender {
-		request := at.record(rivalBatchBytes)
-		return contender{
-			inFlight: rivalInFlight,
-			next:     func() []byte { return request },
-			answer:   func(c *conn) (int, error) { return len(request), readWritten(c) },
-		}
-	})
+	rs.report(b, narrowRate, writer)
+}
+
+func writer(at place) contender {
+	request := at.record(rivalBatchBytes)
+	return contender{
+		inFlight: rivalInFlight,
+		next:     func() []byte { return request },
+		answer:   func(c *conn) (int, error) { return len(request), readWritten(c) },
+	}
 }
 
 func (rs rivals) read(b *testing.B, bottleneck *testkit.Bandwidth) {

@@ -23,6 +23,7 @@ const (
 	cpuPerGiB
 	cpuPerRequest
 	allocationsPerRequest
+	nodeFetchesPerSecond
 	rssMiB
 	privateMiB
 	// busyShare is the share of the machine's cores that the servers and the client used together.

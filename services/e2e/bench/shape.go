@@ -34,6 +34,8 @@ type shape struct {
 	tiered bool
 	// minio puts MinIO in the place of that store.
 	minio bool
+	// platform has a tenant for each of many applications.
+	platform bool
 	// released runs the binary of --release.
 	released bool
 }
@@ -50,6 +52,7 @@ const (
 	productionFloorShape = "production-floor"
 	grpcFloorShape       = "grpc-floor"
 	splitTLSShape        = "split-tls"
+	platformShape        = "split-tenants"
 	minioShape           = "split-minio"
 	kafkaShape           = "kafka"
 	kafkaTLSShape        = "kafka-tls"
@@ -72,6 +75,7 @@ func shapes() []shape {
 		{name: productionFloorShape, program: floorProgram, nodes: floorReplicas, secure: true},
 		{name: grpcFloorShape, program: floorProgram, nodes: 1},
 		{name: splitTLSShape, nodes: 1, secure: true},
+		{name: platformShape, nodes: 1, platform: true},
 		{name: minioShape, nodes: 1, tiered: true, minio: true},
 		{name: kafkaShape, program: kafkaProgram, nodes: 1},
 		{name: kafkaTLSShape, program: kafkaProgram, nodes: 1, secure: true},

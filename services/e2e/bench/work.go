@@ -24,8 +24,8 @@ type work struct {
 	warmUp time.Duration
 	// leastTime is how long it is measured even if --time is shorter.
 	leastTime time.Duration
-	// countsAllocations reads the servers' metrics, which costs them CPU.
-	countsAllocations bool
+	// These read the servers' metrics, which costs them CPU.
+	countsAllocations, countsNodeFetches bool
 	// silent work makes no requests.
 	silent bool
 	// basic work also runs on the floor, without prepare, and on the replicated cluster.
