@@ -11,6 +11,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 )
 
@@ -27,6 +28,16 @@ type load struct {
 	minutes            int
 	// scale says that each partition stands for so many, which divides the bound on pieces.
 	scale int
+	// tenants gives each topic three partitions and a tenant of its own.
+	tenants bool
+}
+
+// topicAt returns the name of the topic that begins with a partition, if one does.
+func (l load) topicAt(partition int) (string, bool) {
+	if l.tenants {
+		return fmt.Sprintf("_t%06d-orders", partition), partition%3 == 0
+	}
+	return fmt.Sprintf("topic-%06d", partition), partition%50 == 0
 }
 
 // cost is what the points of a load have uploaded.
@@ -55,8 +66,8 @@ func (l load) run(s *site) (c cost) {
 				ends[i] += added
 				c.produced += added
 			}
-			if i%50 == 0 {
-				topics = append(topics, cutTopic{Topic: Topic{Name: fmt.Sprintf("topic-%06d", i), ID: uuid.UUID{1, byte(i), byte(i >> 8)}}})
+			if name, begins := l.topicAt(i); begins {
+				topics = append(topics, cutTopic{Topic: Topic{Name: name, ID: uuid.UUID{1, byte(i), byte(i >> 8)}}})
 			}
 			t := &topics[len(topics)-1]
 			t.logs = append(t.logs, cutLog{node: int32(i % 3), TierDescription: &storagev1.TierDescription{
@@ -96,8 +107,9 @@ func (l load) run(s *site) (c cost) {
 // packSizes lays the ranges out as Pack does, in packs without bytes, and returns their size.
 func (s *site) packSizes(req *tieringv1.PackRequest, random *rand.Rand) (_ *tieringv1.PackResponse, total int64) {
 	resp := new(tieringv1.PackResponse)
-	shared := ""
+	shared := map[tenant.Prefix]string{}
 	for _, r := range req.GetRanges() {
+		owner := tenant.PrefixOf(r.GetTopic())
 		result := &tieringv1.PackedRange{NextOffset: r.GetFromOffset()}
 		resp.Ranges = append(resp.Ranges, result)
 		for result.NextOffset < r.GetEndOffset() {
@@ -108,15 +120,15 @@ func (s *site) packSizes(req *tieringv1.PackRequest, random *rand.Rand) (_ *tier
 			if r.GetEndOffset()-r.GetFromOffset() >= ownBytes {
 				piece.Key = packKey(topicsFolder+r.GetTopic()+"/", ID(req.GetPoint()), uuid.UUID(r.GetTopicId()))
 			} else {
-				if shared == "" {
-					shared = packKey(sharedFolderOf(""), ID(req.GetPoint()), uuid.Zero)
+				if shared[owner] == "" {
+					shared[owner] = packKey(sharedFolderOf(owner), ID(req.GetPoint()), uuid.Zero)
 				}
-				piece.Key = shared
+				piece.Key = shared[owner]
 				header = int64(headerBytes + len(r.GetTopic()))
 			}
 			piece.Position = s.grow(piece.Key, header+size) + header
 			if piece.Position+size >= maxPackBytes {
-				shared = ""
+				delete(shared, owner)
 			}
 			total += header + size
 			result.Pieces = append(result.Pieces, piece)
@@ -181,6 +193,7 @@ func BenchmarkPoints(b *testing.B) {
 		{"5000/4h", load{partitions: 5000, busy: 5000, bytes: input / 5000, keptMinutes: day, minutes: 4 * hour}},
 		{"50000/3h", load{partitions: 50_000, busy: 50_000, bytes: input / 50_000, keptMinutes: day, minutes: 3 * hour}},
 		{"50000/500-busy", load{partitions: 50_000, busy: 500, bytes: input / 50_000, keptMinutes: day, minutes: 70}},
+		{"1000-tenants", load{partitions: 3000, busy: 3000, tenants: true, bytes: 10 << 10, keptMinutes: day, minutes: hour}},
 		{"5000-scaled/3d/kept-12h", load{partitions: 100, busy: 100, scale: 50, bytes: input / 5000, keptMinutes: 12 * hour, minutes: 3 * day}},
 		{"5000-scaled/3d/kept-1d", load{partitions: 100, busy: 100, scale: 50, bytes: input / 5000, keptMinutes: day, minutes: 3 * day}},
 		{"5000-scaled/3d/kept-7d", load{partitions: 100, busy: 100, scale: 50, bytes: input / 5000, keptMinutes: 7 * day, minutes: 3 * day}},
@@ -198,6 +211,7 @@ func BenchmarkPoints(b *testing.B) {
 				b.ReportMetric(float64(got.usualManifest())/1024, "manifest-KiB")
 				b.ReportMetric(float64(slices.Max(got.manifests))/1024, "snapshot-KiB")
 				b.ReportMetric(float64(got.mostPieces), "pieces")
+				b.ReportMetric(float64(s.store.uploads*hour)/float64(c.minutes), "objects/hour")
 			}
 		})
 	}

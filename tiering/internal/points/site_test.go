@@ -32,6 +32,7 @@ type strictStore struct {
 	sizes    map[string]int64
 	data     map[string][]byte
 	putBytes int64
+	uploads  int
 }
 
 var errRefused = &objectstore.Error{Kind: objectstore.ErrRejected, Err: errors.New("the test refuses it")}
@@ -56,6 +57,7 @@ func (s *strictStore) Put(_ context.Context, o blob.PutObject) error {
 	o.Body.ReadAt(data, 0)
 	s.sizes[o.Key] = o.Bytes
 	s.putBytes += o.Bytes
+	s.uploads++
 	if s.dir != "" {
 		return os.WriteFile(s.file(o.Key), data, 0o600)
 	}
@@ -170,6 +172,9 @@ func (s *site) draft(topics []cutTopic) *draft {
 // grow adds bytes to a synthetic pack, and returns their position.
 func (s *site) grow(key string, size int64) int64 {
 	key = s.bucket.root() + key
+	if s.store.sizes[key] == 0 {
+		s.store.uploads++
+	}
 	s.store.sizes[key] += size
 	return s.store.sizes[key] - size
 }
