@@ -63,8 +63,8 @@ func tierFetch(tier *fakeTier, isolation int8, partitionBytes int32, local ...in
 			Pacer: pacer.New(configdef.NewNode(nil), time.Now), Logger: slog.New(slog.DiscardHandler), Now: time.Now,
 			Image: func() metadata.Reader { return metadata.Empty("c") },
 		}},
-		conn: new(Conn),
-		r:    &inbound.Request{Conn: &inbound.Conn{NodeID: inbound.UnknownNode}}, q: &fetchRequest{isolation: isolation},
+		conn: new(Conn), image: metadata.Empty("c"),
+		r: &inbound.Request{Conn: &inbound.Conn{NodeID: inbound.UnknownNode}}, q: &fetchRequest{isolation: isolation},
 	}
 	for i, n := range local {
 		read := fetchsession.Read{FetchOffset: int64(100 + i), MaxBytes: partitionBytes}

@@ -42,7 +42,7 @@ func (t Target) LeavesOutTenants(ctx context.Context, kinds []Kind) bool {
 
 // onlyOperators reports whether only the operator can change resources of the kind.
 func (k Kind) onlyOperators() bool {
-	return slices.Contains([]Kind{Tenant, Cluster, Node, Link, Policy}, k)
+	return slices.Contains([]Kind{Tenant, Cluster, Node, Share, Link, Policy}, k)
 }
 
 // isTenant goes by the prefix, which only the operator is told. An error comes up again when the tenants are read.

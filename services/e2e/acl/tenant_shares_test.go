@@ -116,9 +116,7 @@ func TestTheLifeOfAShare(t *testing.T) {
 		return bytes.Contains(resp.AppendTo(nil), shared.topicID[:])
 	})
 	a.convertClassicGroup(shared)
-	if got := errorsIn(a.try(latest(kmsg.AlterShareGroupOffsets), superUser, shared)); got != nil {
-		t.Fatalf("setting a share group's start: got %v", got)
-	}
+	a.must(superUser, latest(kmsg.AlterShareGroupOffsets).request(latest(kmsg.ShareFetch).groupFor(shared)))
 	wait.For(t, "an acquired record", func() bool {
 		fetch := latest(kmsg.ShareFetch).with(values{"MaxWaitMillis": 1000, "MinBytes": 1})
 		return numbers(reflect.ValueOf(a.try(fetch, superUser, shared)), "DeliveryCount") != nil
