@@ -148,6 +148,17 @@ groups:
           summary: "Tenant {{ $labels.tenant }} uses 80% or more of its {{ $labels.limit }}."
           description: "`chancery tenants usage` shows its limits. Have it delete what it does not need, or raise the limit."
           runbook: "docs/runbooks/tenant-limit.md"
+  - name: chancery-load
+    rules:
+      - alert: ChanceryGatewayShortOfCPU
+        expr: "(chancery_cpu_idle_ratio and on (namespace, job, instance) chancery_build_info{role=~\"(all|gateway)\"}) < 0.15"
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Gateway {{ $labels.instance }} has no CPU to spare."
+          description: "`chancery diagnose` says what the CPU goes to. Add gateways, or raise their CPU request and limit."
+          runbook: "docs/runbooks/overload.md"
   - name: chancery-groups-and-transactions
     rules:
       - alert: ChanceryGroupFallingBehind
