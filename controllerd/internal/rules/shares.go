@@ -42,7 +42,9 @@ func (m *Manager) changeShare(name string, action tenant.Action, asked map[strin
 	if topic == nil {
 		return nil, errcode.ResourceNotFound.Errorf("there is no topic %.300q; expected the owner's name for it, such as @acme/orders", written)
 	}
-	as = cmp.Or(as, tenant.PrefixOf(stored).Cut(stored))
+	if as == "" {
+		as = tenant.PrefixOf(stored).Cut(stored)
+	}
 	if err := cmp.Or(m.checkShare(topic, reader, as), m.checkAllKnowShares()); err != nil {
 		return nil, err
 	}
@@ -84,7 +86,8 @@ func (m *Manager) checkAllKnowShares() error {
 
 // unshare takes the topic's stored name at its owner or at the reader, or the reader's own name for it.
 func (m *Manager) unshare(reader *tenant.Tenant, stored, as string) ([]metarecord.Record, error) {
-	if t := metadata.ReadableTopic(m.image, cmp.Or(stored, reader.Prefix.Add(as))); t != nil {
+	readersName := reader.Prefix.Add(as)
+	if t := metadata.ReadableTopic(m.image, cmp.Or(stored, readersName)); t != nil {
 		if records := m.endShares(reader.Prefix, map[string]bool{t.ID.String(): true}); records != nil {
 			return records, nil
 		}

@@ -94,7 +94,8 @@ func (c *checker) check(subscriptions []*subscription) {
 
 // wantCheck is called with the mutex held, for a reader that begins to wait for a fetch which began at some time.
 func (s *subscription) wantCheck(began time.Time) {
-	if s.unconfirmedSince.After(s.confirmedAt) || !began.After(s.confirmedAt) {
+	anotherIsFirst := s.waiting > 1 && s.unconfirmedSince.After(s.confirmedAt)
+	if anotherIsFirst || !began.After(s.confirmedAt) {
 		return
 	}
 	s.unconfirmedSince = began
