@@ -52,6 +52,9 @@ func TestTenantsAreShownByName(t *testing.T) {
 			}
 		}
 	}
+	for _, tab := range []string{"", "/records", "/settings"} {
+		v.get(topic.Request.URL.Path+tab).want(200, "!/topics/@acme", "!/topics/%40acme")
+	}
 	run("topics list @acme/*", "@acme/orders", "!\norders", "!_t")
 	run("groups list --topic @acme/orders -o wide", "@acme/billing", "!\nbilling", "!_t")
 	run("groups reset @acme/billing --topic @acme/orders:0 --to end --execute", "@acme/orders")
