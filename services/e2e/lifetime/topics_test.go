@@ -17,6 +17,9 @@ var topicName = regexp.MustCompile(`^[a-z]$`)
 // keptTopic is in every life, and nothing may remove its records. It is written to around every fault, operation and restore.
 const keptTopic = "k"
 
+// defaultedTopic gets its tiering from the cluster's default.
+const defaultedTopic = "a"
+
 const (
 	deleteRetention = 2 * time.Second
 	localRetention  = time.Second
@@ -122,7 +125,7 @@ func (l *life) create(name string, traits []string) {
 	if t.has(remoteOnly) {
 		configs["local.retention.ms"] = new(millis(localRetention))
 	}
-	if t.tieredAt[l.primary.name] && t.id%2 == 0 {
+	if t.tieredAt[l.primary.name] && name == defaultedTopic {
 		// The topic must stay tiered through all that follows, although the default ends at once.
 		delete(configs, "remote.storage.enable")
 		l.primary.tierByDefault(true)
