@@ -53,7 +53,9 @@ func TestTenantsAreShownByName(t *testing.T) {
 		}
 	}
 	for _, tab := range []string{"", "/records", "/settings"} {
-		v.get(topic.Request.URL.Path+tab).want(200, "!/topics/@acme", "!/topics/%40acme")
+		if link := regexp.MustCompile(`/topics/(@|%40)[^"]*`).FindString(v.get(topic.Request.URL.Path + tab).want(200).body); link != "" {
+			t.Errorf("got the link %s, want the stored name in it", link)
+		}
 	}
 	run("topics list @acme/*", "@acme/orders", "!\norders", "!_t")
 	run("groups list --topic @acme/orders -o wide", "@acme/billing", "!\nbilling", "!_t")
