@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // reach watches a client's connections, to stop its retries once every bootstrap server has failed and none has ever answered.
@@ -95,6 +96,8 @@ func connectAdvice(err error, protocol string) string {
 		return "Name a Kafka listener (usually port 9092), not the console or the admin port."
 	case errors.Is(err, syscall.ECONNREFUSED):
 		return "Start a broker at that address, for example with 'chancery all', or name another with -b HOST:PORT or --context."
+	case errors.Is(err, kerr.SaslAuthenticationFailed) && strings.Contains(err.Error(), tenant.ErrSuspended.Error()):
+		return "The credentials are right. Ask the operator to resume the tenant."
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		return "Check the credentials, and that the user has them for this sasl.mechanism."
 	case errors.Is(err, kerr.UnsupportedSaslMechanism):

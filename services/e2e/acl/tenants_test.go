@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // tenantNames have a listener each.
@@ -294,8 +295,13 @@ func TestTenantLimitsAndDeletion(t *testing.T) {
 
 	change("other/create", http.StatusOK)
 	change("acme/delete-with-topics", http.StatusOK)
+	for _, key := range []kmsg.Key{kmsg.ListGroups, kmsg.ListTransactions} {
+		wait.For(t, key.Name()+" to lack the tenant", func() bool {
+			return !bytes.Contains(c.must(superUser, latest(key).request(names{})).AppendTo(nil), []byte(prefix))
+		})
+	}
 	for what, body := range c.listings() {
-		if !strings.HasPrefix(what, "ListGroups") && !strings.HasPrefix(what, "ListTransactions") && !strings.HasPrefix(what, "DescribeLogDirs") {
+		if !strings.HasPrefix(what, "DescribeLogDirs") {
 			c.lacks(what, body, prefix)
 		}
 	}
