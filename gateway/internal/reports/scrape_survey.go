@@ -6,12 +6,12 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/gateway/internal/throttle"
-	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/reportrpc"
 	"chancery.example/chancery.git/services/lib/tenantusage"
+	"chancery.example/chancery.git/services/lib/workers"
 )
 
 // surveyAge is how long all tenants' scrapes share one survey. With reportrpc.Timeout it is below 15 s, so that a scraper with that
@@ -49,17 +49,25 @@ func takeSurvey(ctx context.Context, from *reportrpc.Gatherer) *survey {
 	var groups report.Result[report.GroupLag]
 	var loads report.Result[report.PartitionLoad]
 	var remote []report.PartitionLoad
-	var asking sync.WaitGroup
-	asking.Go(func() { traffic = reportrpc.Gather(ctx, from, mtls.Gateway, tenantTraffic, report.Query{}) })
-	asking.Go(func() { groups, _ = lag(ctx, request{from: from}) }) // It refuses nobody.
-	asking.Go(func() { loads, remote = gatherTraffic(ctx, request{from: from}, report.HotPartitions) })
-	asking.Wait()
+	ask := []func(){
+		func() { traffic = reportrpc.Gather(ctx, from, mtls.Gateway, tenantTraffic, report.Query{}) },
+		func() { groups, _ = lag(ctx, request{from: from}) }, // It refuses nobody.
+		func() { loads, remote = gatherTraffic(ctx, request{from: from}, report.HotPartitions) },
+	}
+	workers.Each(len(ask), len(ask), func(i int) { ask[i]() })
 
 	s := &survey{
-		traffic:  lists.Group(traffic.Rows, func(t gatewayTraffic) tenant.Prefix { return t.Tenant }),
-		groups:   lists.Group(groups.Rows, func(g report.GroupLag) tenant.Prefix { return tenant.PrefixOf(g.Group) }),
+		traffic:  map[tenant.Prefix][]gatewayTraffic{},
+		groups:   map[tenant.Prefix][]report.GroupLag{},
 		topics:   map[string]report.Rates{},
 		complete: len(traffic.Missing)+len(groups.Missing)+len(loads.Missing) == 0,
+	}
+	for _, t := range traffic.Rows {
+		s.traffic[t.Tenant] = append(s.traffic[t.Tenant], t)
+	}
+	for _, g := range groups.Rows {
+		owner := tenant.PrefixOf(g.Group)
+		s.groups[owner] = append(s.groups[owner], g)
 	}
 	for _, p := range append(loads.Rows, remote...) {
 		sum := s.topics[p.Topic]

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"encoding/base64"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"io"
@@ -24,7 +25,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/pki"
 	"chancery.example/chancery.git/services/testkit/wait"
@@ -120,7 +120,9 @@ func (p *platform) wantClosed(conns ...net.Conn) {
 func (p *platform) wantServed(conn net.Conn) {
 	p.t.Helper()
 	conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, &kmsg.ApiVersionsRequest{}, 1))
-	_, err := listener.ReadFrame(conn, 0, 1<<20)
+	var size int32
+	testkit.Must(p.t, binary.Read(conn, binary.BigEndian, &size))
+	_, err := io.CopyN(io.Discard, conn, int64(size))
 	testkit.Must(p.t, err)
 }
 
