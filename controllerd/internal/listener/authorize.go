@@ -28,7 +28,7 @@ func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.
 		return v.Response.AppendTo(nil), nil
 	}
 	if names.Refusal != nil {
-		return v.Amend(h.key, h.version, naming.Refuse(req, c.principal, names.Refusal).AppendTo(nil))
+		return v.Amend(h.key, h.version, api.ErrorResponse(req, names.Refusal).AppendTo(nil))
 	}
 	body := names.Body
 	if v.Narrowed {

@@ -10,6 +10,7 @@ import (
 
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	"chancery.example/chancery.git/services/lib/authorizer"
+	"chancery.example/chancery.git/services/lib/naming"
 )
 
 // Until the ACLs are loaded, allow.everyone.if.no.acl.found would allow everything.
@@ -31,7 +32,7 @@ func TestOnlySuperUsersAreServedBeforeTheACLsAreLoaded(t *testing.T) {
 		want      error
 	}{{"User:alice", false, errLoading}, {"User:admin", false, nil}, {"User:alice", true, nil}} {
 		l.CaughtUp = func() bool { return c.caughtUp }
-		if _, err := l.authorized(t.Context(), client{principal: c.principal}, header{key: req.Key()}, req, nil); !errors.Is(err, c.want) {
+		if _, err := l.authorized(t.Context(), client{principal: c.principal}, header{key: req.Key()}, req, new(naming.Exchange)); !errors.Is(err, c.want) {
 			t.Errorf("%s, caught up %v: got %v, want %v", c.principal, c.caughtUp, err, c.want)
 		}
 	}

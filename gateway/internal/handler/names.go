@@ -2,12 +2,11 @@ package handler
 
 import (
 	"chancery.example/chancery.git/gateway/internal/wire"
-	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/lib/naming"
 )
 
 // resolveNames replaces names such as @acme/shop with those that the client could have written in their place. If one cannot be
-// resolved, it leaves the request alone, and returns the reason for refuseUnresolved.
+// resolved, it leaves the request alone, and returns the reason, which only an authorized client may get.
 func (h *Handlers) resolveNames(r *Request) (unresolved, _ error) {
 	if !naming.Concerns(r.Key, r.Body) {
 		return nil, nil
@@ -22,13 +21,4 @@ func (h *Handlers) resolveNames(r *Request) (unresolved, _ error) {
 		r.Edits = append(r.Edits, func(m *wire.Message) error { return editBody(r, m, x.Restore) })
 	}
 	return x.Refusal, nil
-}
-
-// refuseUnresolved fails as much of a request as the client is authorized for.
-func (h *Handlers) refuseUnresolved(r *Request, reason error) (*wire.Message, error) {
-	q, err := api.Decode(r.Key, r.Version, r.Body)
-	if err != nil {
-		return nil, wire.ErrMalformed
-	}
-	return h.encode(r, naming.Refuse(q, r.Conn.Principal, reason)), nil
 }

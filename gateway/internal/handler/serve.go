@@ -83,7 +83,7 @@ func (h *Handlers) screen(a *API, r *Request) (refusal *wire.Message, err error)
 		refusal, err = h.authorize(z, r)
 	}
 	if refusal == nil && err == nil && unresolved != nil {
-		return h.refuseUnresolved(r, unresolved)
+		return h.refuseWhole(r, unresolved)
 	}
 	return refusal, err
 }

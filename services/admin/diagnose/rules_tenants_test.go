@@ -1,12 +1,22 @@
 package diagnose
 
 import (
+	"strings"
 	"testing"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
+
+func TestFindingsShowTenantsNames(t *testing.T) {
+	tenants := tenantname.NewTenants(func() map[string]tenant.Prefix { return map[string]tenant.Prefix{"acme": "_t0aaaaa-"} })
+	got := judge(&facts{Options: Options{Tenants: tenants}, damages: []report.Damage{{TopicPartition: topicPartition{Topic: "_t0aaaaa-orders"}}}})
+	if len(got) != 1 || !strings.HasPrefix(got[0].Proof[0], "@acme/orders:0") || got[0].Topics[0] != "_t0aaaaa-orders" {
+		t.Errorf("got %+v, want the shown name in the proof, and the stored one among the topics", got)
+	}
+}
 
 func TestAFindingBelongsToItsTenant(t *testing.T) {
 	now := time.Now()

@@ -37,8 +37,9 @@ func (r ACL) Resource() tenantname.Shower {
 // SortACLsAsShown reorders sorted rules by the names that people read.
 func SortACLsAsShown(t *tenantname.Tenants, acls []ACL) {
 	slices.SortStableFunc(acls, func(a, b ACL) int {
+		byResource := t.Compare(a.Resource(), b.Resource())
 		return cmp.Or(t.Compare(tenantname.Principal(a.Principal), tenantname.Principal(b.Principal)),
-			cmp.Compare(a.ResourceType, b.ResourceType), t.Compare(a.Resource(), b.Resource()))
+			cmp.Compare(a.ResourceType, b.ResourceType), byResource)
 	})
 }
 

@@ -65,7 +65,6 @@ func TestTenantsAreShownByName(t *testing.T) {
 	run("tenants describe acme", "_t")
 	run("groups describe @acme/billing -o wide", "@acme/orders:0", "!_t")
 	run("topics trim @acme/orders --before end", "@acme/orders:0", "!_t")
-	run("diagnose --group @acme/billing", "!\"_t")
 	// What only looks like a name stays as it is.
 	run("configs set client-metrics apps match=client_id=@@acme/app", "set")
 	run("configs get client-metrics apps", "client_id=@acme/app")

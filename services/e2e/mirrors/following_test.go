@@ -291,7 +291,7 @@ func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
 	awaitValue(t, "the revocations", "User:*/*", acme.aclNames)
 	awaitValue(t, "the changed quotas", "{user=<default>}=4000000", acme.quotaValues)
 
-	acme.Run("mirrors promote orders --execute")
+	c.Run("mirrors promote @acme/orders --execute")
 	acme.write("orders", 0, "c")
 	c.awaitState("orders", mirror.Fenced)
 	_, err := c.AdminClient.DeleteACLs(wait.Context(t), read("User:*", "*"))

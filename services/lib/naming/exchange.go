@@ -8,7 +8,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/api"
-	"chancery.example/chancery.git/services/kafka/delegation"
 	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
@@ -36,8 +35,8 @@ type Exchange struct {
 	restore func(kmsg.Response)
 }
 
-// Resolve resolves the names in a request. Only a request that would store a name can be refused: in others, a name that cannot be
-// resolved matches nothing. The error is that of a malformed request.
+// Resolve resolves the names in a request. A name that cannot be resolved fails a request that would store it, and in other
+// requests matches nothing. The error is that of a malformed request.
 func (s *Scope) Resolve(key, version int16, body []byte) (*Exchange, error) {
 	x := &Exchange{Scope: s, Body: body}
 	if !s.resolver.Strict && s.resolver.Inside == nil {
@@ -84,17 +83,6 @@ func (x *Exchange) resolve(req kmsg.Request) {
 	case *kmsg.DescribeConfigsRequest:
 		x.describeConfigs(q)
 	}
-}
-
-// Refuse returns the response that tells a client the Refusal of its request.
-func Refuse(req kmsg.Request, requester string, refusal error) kmsg.Response {
-	q, isForToken := req.(*kmsg.CreateDelegationTokenRequest)
-	if !isForToken {
-		return api.ErrorResponse(req, refusal)
-	}
-	resp := delegation.NewCreateResponse(q, requester) // A tenant's response must name only the tenant's users.
-	resp.Version, resp.ErrorCode = q.Version, int16(errcode.Of(refusal))
-	return resp
 }
 
 // refuse keeps the first error.

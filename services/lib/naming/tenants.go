@@ -14,7 +14,10 @@ import (
 
 // ResolveTenant resolves, in place, the lists of principals among the changes to a tenant's configs.
 func ResolveTenant(image metadata.Reader, name string, changes map[string]string) error {
-	before := cmp.Or(image.Tenants().Named(name), &tenant.Tenant{Name: name, Prefix: tenant.Prefix(changes[tenant.PrefixKey])})
+	before := image.Tenants().Named(name)
+	if before == nil {
+		before = &tenant.Tenant{Name: name, Prefix: tenant.Prefix(changes[tenant.PrefixKey])}
+	}
 	var superUsersErr, membersErr error
 	if list := changes[tenant.SuperUsersKey]; list != "" {
 		changes[tenant.SuperUsersKey], superUsersErr = superUsers(image, before, list)
