@@ -193,6 +193,7 @@ func (l *life) viewpoint(s *site, t *topic) viewpoint {
 
 // checkSite reads each partition through every zone, with each replica as the leader. It returns the last read of each.
 func (l *life) checkSite(s *site) map[*partition][]sighting {
+	l.checkSharedTopics(s)
 	last := map[*partition][]sighting{}
 	s.withoutBalancer(func() {
 		placed := s.metadata()

@@ -123,11 +123,14 @@ func startSite(l *life, name string) *site {
 // giveZonesToTenant makes the zones' listeners the tenant's, and lifts the rules that forbid short intervals.
 func (s *site) giveZonesToTenant() {
 	var listeners []string
+	var readersAddress string
 	for _, p := range s.processesOf("gateway") {
 		listener := "ZONE_" + strings.ToUpper(p.Zone)
 		listeners = append(listeners, listener)
 		s.SetProperty(p, "tenant.listener.names", listener)
 		s.SetProperty(p, "schema.registry.listener.names", listener)
+		readersAddress = testkit.FreeAddress(s.l.t)
+		s.addReadersListener(p, readersAddress)
 		s.Stop(p.Name)
 		s.Restart(p.Name)
 	}
@@ -138,6 +141,7 @@ func (s *site) giveZonesToTenant() {
 	var described struct{ Configs map[string]string }
 	s.l.must("describe the tenant", json.Unmarshal([]byte(s.mustRun("tenants", "describe", tenant, "-o", "json")), &described))
 	s.prefix = described.Configs["prefix"]
+	s.createReadingTenant(readersAddress)
 }
 
 // createInternalTopics does so while all nodes are there.
