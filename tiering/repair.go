@@ -108,7 +108,7 @@ func (s *Server) rebuildIndex(ctx context.Context, shard ownedShard, x *remotelo
 	if p.Node, err = s.leaderOf(image, of); err != nil {
 		return err
 	}
-	return p.Rebuild(ctx, x, mayForget)
+	return p.Rebuild(ctx, x, s.replicasOf(of), mayForget)
 }
 
 // claimTask asks the pass over a partition to stop, waits for it, and keeps others from starting until releaseTask.

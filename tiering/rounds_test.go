@@ -362,3 +362,28 @@ func TestASwitchToAnEmptyStoreIsReported(t *testing.T) {
 		w.expectConfirm(30, 50, "50 PRESENT")
 	})
 }
+
+// A leader that has skipped the history has less than its followers.
+func TestTheSegmentsOfALostIndexComeFromFollowers(t *testing.T) {
+	for followersStart, wantLost := range map[int64]int64{0: 0, 120: 10} {
+		upgradedWithHistory(t, func(w *world) {
+			w.node.local = 250
+			w.addFollower(followersStart)
+			w.deleteKey(w.s.store.IndexKey(&w.secondIndex().Object))
+			w.spoil(os.Remove, 110, 120, 150)
+			w.emptyIndexCache()
+			w.expectConfirm(120, 250, "120 MISSING")
+			w.watchFor(0)
+			if wantLost > 0 {
+				w.expectFaults("[missing 80-159]")
+				w.expectCheck(tieringclient.CheckOptions{ForgetMissing: true}, "map[missing:1], 1 repaired")
+				w.watchFor(0)
+			}
+			w.round()
+			w.expectFaults("[]")
+			if got := w.s.Status()[0].LostOffsets; got != wantLost {
+				w.t.Errorf("got %d lost offsets, want %d", got, wantLost)
+			}
+		})
+	}
+}

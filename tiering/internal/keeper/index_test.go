@@ -318,10 +318,10 @@ func TestOffsetsOfALostIndexAreGivenUpOnlyOnRequest(t *testing.T) {
 		t.Fatalf("got %v, want %v", err, ErrIncomplete)
 	}
 	w.settle()
-	if err := w.pass().Rebuild(t.Context(), x, false); !errors.Is(err, ErrIncomplete) || w.lag.LostOffsets > 0 || w.lag.UnreadableIndex == nil {
+	if err := w.pass().Rebuild(t.Context(), x, nil, false); !errors.Is(err, ErrIncomplete) || w.lag.LostOffsets > 0 || w.lag.UnreadableIndex == nil {
 		t.Fatalf("got %v and the lag %+v, want %v, and an unreadable index instead of lost offsets", err, w.lag, ErrIncomplete)
 	}
-	if err := w.pass().Rebuild(t.Context(), x, true); err != nil {
+	if err := w.pass().Rebuild(t.Context(), x, nil, true); err != nil {
 		t.Fatal(err)
 	}
 	w.settle()

@@ -31,7 +31,7 @@ func (p *Pass) rebuildLost(ctx context.Context) error {
 		if _, err := remotestate.EntriesOf(x, p.loader(ctx)); !remoteindex.IsLost(err) {
 			continue // Somebody has put it back.
 		}
-		err := p.rebuild(ctx, x, false)
+		err := p.rebuild(ctx, x, nil, false)
 		if errors.Is(err, ErrIncomplete) {
 			p.Env.Indexes.PauseRebuild(x.Object.ID)
 		}
@@ -49,27 +49,27 @@ func (p *Pass) unreadableIndex() *remotestate.IndexError {
 	return nil
 }
 
-// Rebuild replaces a lost index by the segments that the store has in its range. If those leave gaps below the local log, it fails
-// with ErrIncomplete unless it may give their offsets up. No other pass over the partition may be running.
-func (p *Pass) Rebuild(ctx context.Context, x *remotelog.Index, mayForget bool) error {
+// Rebuild replaces a lost index by the segments that the store has in its range, and copies from the nodes what those lack. If that
+// leaves gaps, it fails with ErrIncomplete unless it may give their offsets up. No other pass over the partition may be running.
+func (p *Pass) Rebuild(ctx context.Context, x *remotelog.Index, nodes []Node, mayForget bool) error {
 	if err := p.load(ctx); err != nil {
 		return err
 	}
 	// Retention may have divided the index meanwhile, or a pass may have rebuilt it.
 	for _, now := range p.view.Segments.Indexes() {
 		if now.Object.ID == x.Object.ID && now.State == remotelog.CopyFinished {
-			return p.rebuild(ctx, now, mayForget)
+			return p.rebuild(ctx, now, nodes, mayForget)
 		}
 	}
 	return nil
 }
 
-func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index, mayForget bool) error {
+func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index, nodes []Node, mayForget bool) error {
 	segments, whole, err := Recover(ctx, p.Env.Store, p.view.Segments, x, p.leader.log.Start, p.loader(ctx))
-	if err == nil && !whole && !mayForget && !p.copiesGapsAgain(ctx, x, segments) {
-		err = ErrIncomplete
+	if err == nil && !whole {
+		err = p.fillGaps(ctx, x, segments, nodes, mayForget)
 	}
-	if err != nil {
+	if err != nil && (!mayForget || !errors.Is(err, ErrIncomplete)) {
 		return fmt.Errorf("rebuild the index of offsets %d-%d of %s: %w", x.StartOffset, x.EndOffset, p.name(), err)
 	}
 	if err := p.unindex(ctx, x, segments); err != nil {
@@ -80,16 +80,42 @@ func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index, mayForget bool) 
 	return nil
 }
 
-// copiesGapsAgain reports whether the leader still has all that a lost index's remaining segments lack, and passes may copy that.
-func (p *Pass) copiesGapsAgain(ctx context.Context, x *remotelog.Index, remaining []remotestate.Entry) bool {
+// fillGaps copies from the nodes what a lost index's remaining segments lack below the leader's local log. Later passes copy the rest.
+// If no node has some of it, the error is ErrIncomplete, and the other offsets are copied only with partly.
+func (p *Pass) fillGaps(ctx context.Context, x *remotelog.Index, remaining []remotestate.Entry, nodes []Node, partly bool) (incomplete error) {
 	standing, err := p.Owner.Standing(ctx)
-	if err != nil || !standing.MayCopy() || !p.Config.RemoteStorageEnable || p.Config.RemoteLogCopyDisable {
-		return false
+	if err != nil {
+		return err
 	}
 	log := p.leader.log
 	log.Start = max(log.Start, x.StartOffset)
-	line := remotestate.LineageOf(remotestate.SegmentsOf(remaining), &log)
-	return log.Holds(&remotelog.Segment{StartOffset: x.StartOffset, EndOffset: x.EndOffset, LeaderEpochs: x.LeaderEpochs}) && len(line.Lacks(&log)) == 0
+	log.LocalStart = min(log.LocalStart, x.EndOffset+1)
+	inHistory := log.Holds(&remotelog.Segment{StartOffset: x.StartOffset, EndOffset: x.EndOffset, LeaderEpochs: x.LeaderEpochs})
+	if !inHistory || !standing.MayCopy() || !p.Config.RemoteStorageEnable || p.Config.RemoteLogCopyDisable {
+		return ErrIncomplete
+	}
+	// The shard's log has what an earlier attempt has copied.
+	known := slices.AppendSeq(slices.Clone(remaining), p.view.Segments.InState(remotelog.CopyFinished))
+	line := remotestate.LineageOf(remotestate.SegmentsOf(known), &log)
+	onDisks := log.LocalStart
+	for _, l := range DescribeAll(ctx, nodes, p.MetadataOffset, p.Partition) {
+		onDisks = min(onDisks, l.LocalStart)
+	}
+	for _, gap := range line.Lacks(&log) {
+		if gap.Start < onDisks {
+			incomplete = ErrIncomplete
+		}
+		if gap.End <= onDisks || incomplete != nil && !partly {
+			continue
+		}
+		err := p.copyFromAny(ctx, nodes, max(gap.Start, onDisks), gap.End-1)
+		if errors.Is(err, ErrNoReplica) {
+			incomplete = ErrIncomplete
+		} else if err != nil {
+			return err
+		}
+	}
+	return incomplete
 }
 
 // Recover returns the segments of an index without its object, from the footers of those that the store has. all are the partition's

@@ -49,11 +49,19 @@ func (p *Pass) Restore(ctx context.Context, e remotestate.Entry, nodes []Node) e
 	if err != nil || !found || now.State != remotelog.CopyFinished {
 		return err // Without an error, it has expired meanwhile, or another repair has come first.
 	}
+	if err := p.copyFromAny(ctx, nodes, max(e.StartOffset, p.leader.log.Start), e.EndOffset); err != nil {
+		return err
+	}
+	return p.giveUp(ctx, e, "it was copied again from a replica")
+}
+
+// copyFromAny copies some offsets from the first of the nodes that has them all.
+func (p *Pass) copyFromAny(ctx context.Context, nodes []Node, first, lastOffset int64) error {
 	failure := ErrNoReplica
 	for _, node := range nodes {
-		err := p.restoreFrom(ctx, &replica{pass: p, node: node, anyRole: true}, e)
+		err := p.restoreFrom(ctx, &replica{pass: p, node: node, anyRole: true}, first, lastOffset)
 		if err == nil {
-			return p.giveUp(ctx, e, "it was copied again from a replica")
+			return nil
 		}
 		if !errors.Is(err, ErrNoReplica) && errcode.Of(err) != errcode.CorruptMessage {
 			failure = err
@@ -62,15 +70,14 @@ func (p *Pass) Restore(ctx context.Context, e remotestate.Entry, nodes []Node) e
 	return failure
 }
 
-// restoreFrom copies the local segments that overlap a remote one: replicas roll at different offsets.
-func (p *Pass) restoreFrom(ctx context.Context, from *replica, e remotestate.Entry) error {
-	first := max(e.StartOffset, p.leader.log.Start)
+// restoreFrom copies the local segments that overlap some offsets: replicas roll at different offsets.
+func (p *Pass) restoreFrom(ctx context.Context, from *replica, first, lastOffset int64) error {
 	describeCtx, cancel := context.WithTimeout(ctx, chunkTimeout)
 	defer cancel()
 	if from.describe(describeCtx, first) != nil || from.log.LocalStart > first {
 		return ErrNoReplica
 	}
-	last := slices.IndexFunc(from.segments, func(s Local) bool { return s.EndOffset > e.EndOffset })
+	last := slices.IndexFunc(from.segments, func(s Local) bool { return s.EndOffset > lastOffset })
 	if last < 0 {
 		return ErrNoReplica
 	}
