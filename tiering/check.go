@@ -60,6 +60,9 @@ func (s *Server) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRe
 			c.suspect[id] = true
 		}
 		c.failed(c.compare(ctx, p, l))
+		if c.options.Repair {
+			c.failed(c.adoptReturned(ctx, p))
+		}
 		c.updateFindings(p)
 	}
 	if r := s.relay.Load(); r != nil {

@@ -9,6 +9,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/inspect"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/owner"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
@@ -83,6 +84,44 @@ func (c *check) settle(ctx context.Context, j job, o objectstore.Object, d *tier
 		return c.deleteOrphan(ctx, j.shard, o, d)
 	}
 	return nil
+}
+
+// adoptReturned looks for objects that were put back after they had been given up. While recovery points keep their segments in the
+// metadata, they are no orphans.
+func (c *check) adoptReturned(ctx context.Context, p kafka.TopicIDPartition) error {
+	s, image := c.server, c.server.image.Load()
+	shard, here := c.shardOf(p)
+	topic := image.Topic(p.TopicID)
+	if !here || topic == nil || !s.hasGaps(p) {
+		return nil
+	}
+	t, err := s.claimTask(ctx, p, topic.Name)
+	if err != nil {
+		return err
+	}
+	defer s.releaseTask(t, t.lag)
+	pass := s.newPass(job{partition: p, topic: topic.Name, shard: shard, task: t}, image)
+	pass.Node, err = s.leaderOf(image, p)
+	if err != nil {
+		return err
+	}
+	adopted, err := pass.AdoptReturned(ctx, func(m *objectstore.SegmentMetadata) bool {
+		_, err := s.inspector().Verify(ctx, m, inspect.Whole)
+		return err == nil
+	})
+	for _, e := range adopted {
+		c.report.Differences = append(c.report.Differences, tieringclient.Difference{
+			Kind: "orphan", Topic: topic.Name, TopicID: p.TopicID.String(), Partition: p.Partition, Segment: e.ID.String(),
+			Bytes: int64(e.SizeBytes), Repaired: true, Detail: "it was given up, and is intact again; adopted",
+		})
+	}
+	return err
+}
+
+func (s *Server) hasGaps(p kafka.TopicIDPartition) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.tasks[p] != nil && s.tasks[p].lag.LostOffsets > 0
 }
 
 // judge finds the evidence about an orphan. The segment is set if it is to be adopted.

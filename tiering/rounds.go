@@ -184,6 +184,7 @@ func (s *Server) endCheck(j job, plan inspect.Plan, result inspect.Result) []ins
 	before := objects.Report(now).Faults
 	repairs := objects.End(now, plan, result)
 	j.task.checking = len(repairs) > 0
+	s.forgetFailedReads(j, before)
 	for _, f := range objects.Report(now).Faults {
 		if !slices.ContainsFunc(before, func(known report.RemoteFault) bool { return known.Segment == f.Segment }) {
 			s.deps.Logger.Warn("the check of the object store has found a fault", "topic", j.topic, "partition", j.partition.Partition,
@@ -191,6 +192,21 @@ func (s *Server) endCheck(j job, plan inspect.Plan, result inspect.Result) []ins
 		}
 	}
 	return repairs
+}
+
+// forgetFailedReads ends the reports of the reads that have met faults which are gone. The mutex is held.
+func (s *Server) forgetFailedReads(j job, before []report.RemoteFault) {
+	if len(before) == 0 {
+		return
+	}
+	for _, f := range s.reader.Failures() {
+		m := f.Segment
+		wasFaulty := slices.ContainsFunc(before, func(fault report.RemoteFault) bool { return fault.Overlaps(m.BaseOffset, m.EndOffset) })
+		_, isFaulty := j.task.objects.FaultAt(m.EndOffset)
+		if m.TopicID == j.partition.TopicID && m.Partition == j.partition.Partition && wasFaulty && !isFaulty {
+			s.reader.Forget(m)
+		}
+	}
 }
 
 func (s *Server) endRepairs(j job, done []inspect.Finding, failure error) {

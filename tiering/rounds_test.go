@@ -18,6 +18,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
@@ -283,9 +284,13 @@ func TestAFindingEndsWithItsFault(t *testing.T) {
 				w.spoil(alterFile, 10)
 				w.watchRounds(5)
 				w.expectFaults("[damaged 10-19]")
+				w.expectRead("of the damaged segment", -1, errcode.UnknownServerError, at(13))
 				end(w)
 				w.watchFor(0)
 				w.expectFaults("[]")
+				if got := w.s.Status()[0].Unreadable; got != nil {
+					w.t.Errorf("got the unreadable segments %+v, want none", got)
+				}
 			})
 		})
 	}
@@ -386,4 +391,18 @@ func TestTheSegmentsOfALostIndexComeFromFollowers(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestAnObjectThatReturnsWhilePointsKeepItsSegmentIsAdopted(t *testing.T) {
+	watched(t, func(w *world) {
+		w.s.env.Needed = func(context.Context, string, uuid.UUID, time.Time) bool { return true }
+		w.node.local = 50
+		w.spoil(alterFile, 10)
+		w.expectCheck(tieringclient.CheckOptions{Verify: true, ForgetDamaged: true}, "map[damaged:1], 1 repaired")
+		w.expectCheck(tieringclient.CheckOptions{Repair: true}, "map[], 0 repaired")
+		w.spoil(alterFile, 10)
+		w.expectCheck(tieringclient.CheckOptions{Repair: true}, "map[orphan:1], 1 repaired")
+		w.round()
+		w.expectRead("after the return", 13, errcode.None, at(13))
+	})
 }

@@ -111,7 +111,7 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	case t.StoreUnavailable:
 		out.Cause = "Requests to the object store fail. Segments stay on the local disks until they are copied."
 		out.Next = "Restore the store or the access to it; copying then resumes." + outlook
-	case t.UnreadableSegments > 0:
+	case t.UnreadableSegments > 0 && !slices.ContainsFunc(t.Check.Faults, func(fault report.RemoteFault) bool { return !fault.PointsOnly }):
 		out.Check, out.Summary, out.Cause = "remote-unreadable", "with unreadable remote segments", "Reads from the object store fail."
 		out.Next, proof = "Restore the store or the objects; `chancery tiering fsck` lists the missing ones.", counted(int64(t.UnreadableSegments), "segment")
 	case t.CannotDelete && t.Failures >= persistentFailures:

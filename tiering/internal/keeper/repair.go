@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -119,6 +120,29 @@ func (p *Pass) Forget(ctx context.Context, e remotestate.Entry, lag *Lag) error 
 		}
 	}
 	return p.reconcileGaps(ctx, lag)
+}
+
+// AdoptReturned takes back the segments that were given up and are not deleted yet, if they fill a gap and their objects are intact
+// again. It returns them. No other pass over the partition may be running.
+func (p *Pass) AdoptReturned(ctx context.Context, isIntact func(*objectstore.SegmentMetadata) bool) (adopted []remotestate.Entry, _ error) {
+	if err := p.load(ctx); err != nil {
+		return nil, err
+	}
+	for e := range p.view.Segments.InState(remotelog.DeleteStarted) {
+		m := SegmentMetadata(&e)
+		if m.Custom == nil || p.line.JudgeOrphan(e.Segment, &p.leader.log).Fate != remotestate.Adopt || !isIntact(m) {
+			continue
+		}
+		// A mark cannot be taken back. After a crash between the two records, the object is an orphan that a pass adopts.
+		if err := p.update(ctx, e.ID, remotelog.DeleteFinished, nil); err != nil {
+			return adopted, err
+		}
+		if err := p.Adopt(ctx, RecordOf(p.Topic, m, p.Env.Now().UnixMilli())); err != nil {
+			return adopted, err
+		}
+		adopted = append(adopted, e)
+	}
+	return adopted, nil
 }
 
 // giveUp removes a missing or damaged segment, without a grace period.
