@@ -26,7 +26,7 @@ func checkObjects(f *facts, c *findings) {
 		if t.Check.Repaired > 0 {
 			c.partition(Finding{
 				Severity: Info, Check: "remote-repaired", Summary: "whose objects were replaced", Runbook: "remote-lost",
-				Cause: "The store has lost or damaged objects that the cluster could write again.",
+				Cause: "The store has lost or damaged objects that the cluster could write again. The restore of a whole cluster needs a recovery point from after that.",
 				Next:  "Find the lifecycle rule or the program that did it, before it reaches records that have left the disks.",
 			}, t.TopicPartition, "%s", counted(int64(t.Check.Repaired), "object"))
 		}

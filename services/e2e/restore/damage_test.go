@@ -230,3 +230,29 @@ func TestAClusterIsFoundByItsIDAlone(t *testing.T) {
 	s.refuses(b.preview(at), "cluster.id")
 	s.run(b.preview(at, "cluster.id="+entry[strings.LastIndex(entry, "/")+1:])...)
 }
+
+func TestATopicIsRestoredFromAPointBeforeARepair(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	s, _, process := b.single()
+	s.create("history", 1, "remote.storage.enable=true", "segment.ms=300", "retention.ms=-1")
+	for i, record := range []string{"a=1", "b=2"} {
+		s.write("history", record)
+		wait.For(t, "a segment to be copied", func() bool {
+			s.write("history", record)
+			return len(b.objects(".seg")) > i
+		})
+	}
+	at, want := s.awaitPoint(), len(s.read("history"))
+	lost := b.objects(".seg")[0].Key
+	b.remove(lost)
+	wait.Until(t, "the segment to be repaired", func() error {
+		_, err := s.try("tiering", "fsck", "--admin", process.Admin, "--repair")
+		return err
+	})
+	s.run("topics", "restore", "history", "--at", at, "--as", "copy", "--execute")
+	if got := len(s.read("copy")); got != want {
+		t.Errorf("got %d records, want %d", got, want)
+	}
+	s.refuses(b.preview("recovery.restore.at="+at), lost)
+}

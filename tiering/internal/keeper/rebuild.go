@@ -99,7 +99,9 @@ func (p *Pass) fillGaps(ctx context.Context, x *remotelog.Index, remaining []rem
 	line := remotestate.LineageOf(remotestate.SegmentsOf(known), &log)
 	onDisks := log.LocalStart
 	for _, l := range DescribeAll(ctx, nodes, p.MetadataOffset, p.Partition) {
-		onDisks = min(onDisks, l.LocalStart)
+		if l.End > 0 { // It has answered.
+			onDisks = min(onDisks, l.LocalStart)
+		}
 	}
 	for _, gap := range line.Lacks(&log) {
 		if gap.Start < onDisks {

@@ -150,7 +150,7 @@ func (c *checker) damages(ctx context.Context, p *Point, topic uuid.UUID) ([]*da
 			results = append(results, result)
 			logs.Go(func() error {
 				of := partition{t.Name, t.ID, int32(number)}
-				if err := c.remotePart(ctx, r, of, &t.Logs[number], result); err != nil {
+				if err := c.remotePart(ctx, r, of, &t.Logs[number], topic.IsZero(), result); err != nil {
 					return err
 				}
 				return c.packedPart(ctx, pieces, of, &t.Logs[number], result)
@@ -177,8 +177,8 @@ func (f *findings) note(err error) error {
 	return err
 }
 
-// remotePart looks for a log's remote segments.
-func (c *checker) remotePart(ctx context.Context, r *reader, of partition, l *Log, found *findings) error {
+// remotePart looks for a log's remote segments. A restored cluster goes on with the point's own, so no others can replace them.
+func (c *checker) remotePart(ctx context.Context, r *reader, of partition, l *Log, ofCluster bool, found *findings) error {
 	if c.segments == nil {
 		return nil
 	}
@@ -196,9 +196,14 @@ func (c *checker) remotePart(ctx context.Context, r *reader, of partition, l *Lo
 	}
 	folders := newListings(c.bucket)
 	isFirst := true
+	look := func(s remotestate.Span) error {
+		return c.segment(ctx, folders, s, isFirst, s.Last+1 == remote.line.End)
+	}
 	for s, err := range remote.spans(ctx, 0) {
-		if err == nil {
-			err = r.spanDamage(c.segment(ctx, folders, s, isFirst, s.Last+1 == remote.line.End), of, s)
+		if err == nil && ofCluster {
+			err = r.spanDamage(look(s), of, s)
+		} else if err == nil {
+			err = r.spanDamage(remote.use(ctx, s, look), of, s)
 		}
 		if err := found.note(err); err != nil {
 			return err

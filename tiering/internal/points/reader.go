@@ -191,12 +191,14 @@ func (r *reader) remoteBatches(ctx context.Context, l storedLog, from int64, vis
 			}
 			continue
 		}
-		err = r.readSegment(ctx, s, func(data []byte) error {
-			run, err := wholeBatches(data, from, s.Last+1, &from)
-			if err != nil || len(run) == 0 {
-				return err
-			}
-			return visit(run)
+		err = remote.use(ctx, s, func(part remotestate.Span) error {
+			return r.readSegment(ctx, part, func(data []byte) error {
+				run, err := wholeBatches(data, from, part.Last+1, &from)
+				if err != nil || len(run) == 0 {
+					return err
+				}
+				return visit(run)
+			})
 		})
 		if err := skip(r.spanDamage(err, l.partition, s)); err != nil {
 			return 0, err

@@ -24,6 +24,8 @@ type remotePart struct {
 	line     remotestate.Lineage
 	// gaps are the offsets that no segment has.
 	gaps []error
+	// objects are the segments in the store, by base offset. They are listed only when one is lost.
+	objects []objectstore.Object
 }
 
 // remotePart finds a log's segments in the point's __remote_log_metadata.
