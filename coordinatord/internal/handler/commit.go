@@ -135,7 +135,7 @@ func (h *Handler) addOffsetsTo(ctx context.Context, c call, p *preparedCommit, t
 	}
 	p.command.Image = image
 	for i := range topics {
-		p.addTopic(commitTopic(metadata.ReadByGroup(image, p.command.Group), byID, &topics[i]), byID, &topics[i])
+		p.addTopic(commitTopic(image, byID, &topics[i]), byID, &topics[i])
 	}
 	return nil
 }
@@ -160,7 +160,7 @@ func (p *preparedCommit) addTopic(topic *metadata.Topic, byID bool, t *kmsg.Offs
 		case topic == nil || x.Partition < 0 || int(x.Partition) >= len(topic.Partitions):
 			p.refuse(t.Topic, t.TopicID, x.Partition, errcode.UnknownTopicOrPartition)
 		default:
-			key := kafka.TopicPartition{Topic: topic.Name, Partition: x.Partition}
+			key := kafka.TopicPartition{Topic: nameInGroup(p.command.Image, p.command.Group, topic.Name), Partition: x.Partition}
 			o := group.OffsetToCommit{Key: key, TopicID: topic.ID, Offset: x.Offset, LeaderEpoch: x.LeaderEpoch}
 			if x.Metadata != nil {
 				o.Metadata = *x.Metadata
@@ -215,7 +215,7 @@ func offsetsToDelete(image metadata.Reader, req *kmsg.OffsetDeleteRequest) (*gro
 				all.refuse(t.Topic, uuid.UUID{}, p, errcode.UnknownTopicOrPartition)
 				continue
 			}
-			command.Partitions = append(command.Partitions, kafka.TopicPartition{Topic: t.Topic, Partition: p})
+			command.Partitions = append(command.Partitions, kafka.TopicPartition{Topic: nameInGroup(image, req.Group, t.Topic), Partition: p})
 			asked = append(asked, partitionCode{partition: p})
 		}
 		all.ask(t.Topic, uuid.UUID{}, asked)

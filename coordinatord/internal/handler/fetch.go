@@ -95,7 +95,7 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 		}
 		for _, p := range t.Partitions {
 			command.Partitions = append(command.Partitions, group.PartitionToFetch{
-				Key: kafka.TopicPartition{Topic: t.Topic, Partition: p}, TopicID: t.TopicID,
+				Key: kafka.TopicPartition{Topic: nameInGroup(image, g.Group, t.Topic), Partition: p}, TopicID: t.TopicID,
 			})
 		}
 	}
@@ -107,7 +107,7 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 	case code != errcode.None && req.Version >= fetchGroupError:
 		answer.ErrorCode = int16(code)
 	case command.All:
-		answer.Topics = allTopics(image, req.Version, reply.Offsets)
+		answer.Topics = allTopics(c, image, req.Version, reply.Offsets)
 	default:
 		answer.Topics = askedTopics(req.Version, g.Topics, reply.Offsets, code)
 	}
@@ -144,14 +144,14 @@ func askedTopics(version int16, topics []kmsg.OffsetFetchRequestGroupTopic, fetc
 }
 
 // allTopics sorts all offsets of a group. Deleted topics cannot be reported by id.
-func allTopics(image metadata.Reader, version int16, fetched []group.FetchedOffset) []kmsg.OffsetFetchResponseGroupTopic {
+func allTopics(c call, image metadata.Reader, version int16, fetched []group.FetchedOffset) []kmsg.OffsetFetchResponseGroupTopic {
 	slices.SortFunc(fetched, func(a, b group.FetchedOffset) int {
 		return cmp.Or(cmp.Compare(a.Key.Topic, b.Key.Topic), cmp.Compare(a.Key.Partition, b.Key.Partition))
 	})
 	var out []kmsg.OffsetFetchResponseGroupTopic
 	for i, f := range fetched {
 		if i == 0 || fetched[i-1].Key.Topic != f.Key.Topic {
-			out = append(out, kmsg.OffsetFetchResponseGroupTopic{Topic: f.Key.Topic, TopicID: topicIDOf(image, f.Key.Topic)})
+			out = append(out, kmsg.OffsetFetchResponseGroupTopic{Topic: c.nameForClient(image, f.Key.Topic), TopicID: topicIDOf(image, f.Key.Topic)})
 		}
 		last := &out[len(out)-1]
 		last.Partitions = append(last.Partitions, fetchedPartition(f))

@@ -46,7 +46,8 @@ func (h *Handler) describeShareGroupOffsets(ctx context.Context, c call, image m
 			}
 			for _, t := range all.List() {
 				if topic := metadata.ReadByGroup(image, g.GroupID).Topic(t.TopicID); topic != nil {
-					g.Topics = append(g.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: topic.Name, Partitions: t.Partitions})
+					name := c.nameForClient(image, topic.Name)
+					g.Topics = append(g.Topics, kmsg.DescribeShareGroupOffsetsRequestGroupTopic{Topic: name, Partitions: t.Partitions})
 				}
 			}
 		}

@@ -150,3 +150,26 @@ func TestTheLifeOfAShare(t *testing.T) {
 	a.must(superUser, latest(kmsg.ListOffsets).request(shared), "UNKNOWN_TOPIC_OR_PARTITION")
 	a.names("shared")
 }
+
+func TestTheOperatorNamesASharedTopicAsItsOwnerDoes(t *testing.T) {
+	t.Parallel()
+	c := start(t, nil)
+	a, prefixA := c.tenant("acme")
+	b, prefixB := c.tenant("globex")
+	owners := b.furnish("private")
+	shared := c.share(owners, "shared")
+	operators := names{topic: prefixB + owners.topic, group: prefixA + shared.group}
+	commit, fetch := latest(kmsg.OffsetCommit), latest(kmsg.OffsetFetch)
+	commit.version, fetch.version = 7, 7
+	hasOffset := func(in *secured, n names) bool {
+		return numbers(reflect.ValueOf(in.must(superUser, fetch.request(n))), "Offset")[0] >= 0
+	}
+	c.must(superUser, commit.request(operators))
+	if !hasOffset(a, shared) || !hasOffset(c, operators) {
+		t.Error("the reader or the operator lacks the offset that the operator has committed")
+	}
+	c.must(superUser, latest(kmsg.OffsetDelete).request(operators))
+	if hasOffset(a, shared) {
+		t.Error("the reader has the offset that the operator has deleted")
+	}
+}
