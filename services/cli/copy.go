@@ -176,6 +176,9 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 		return err
 	}
 	c.request.Topic = topic
+	if source := c.request.Query.Topic; c.request.Query.Registry.IsShared(source) {
+		s.say("warning: %q is a shared topic, so any schema ids in the copies are its owner's, and mean other schemas in your registry", source)
+	}
 	if s.execute {
 		if err := target.confirm(ctx); err != nil {
 			return err

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/pflag"
@@ -31,7 +32,15 @@ func topicsVerify(*pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			checks, err := s.verifyReplicas(ctx, partitions)
+			shared, err := s.admin.SharedTopics(step)
+			if err != nil {
+				return err
+			}
+			own := lists.Filter(partitions, func(p kafkaadmin.Partition) bool { return !slices.Contains(shared, p.Topic) })
+			if len(own) < len(partitions) && len(args) > 0 {
+				return errors.New("only its owner can verify a shared topic: see 'chancery tenants shares'")
+			}
+			checks, err := s.verifyReplicas(ctx, own)
 			const header = "PARTITION NODE LEADER RECORDS FINGERPRINT RESULT"
 			return list(s, "replicas", checks, err, header, func(c kafkaadmin.ReplicaCheck) row {
 				return row{c.Shown(), c.Node, c.Leader, c.Records, c.Fingerprint, cmp.Or(c.Difference, c.Error, "ok")}

@@ -92,6 +92,15 @@ func (s *session) outputTenants() *tenantname.Tenants {
 	return s.shownTenants
 }
 
+func (s *session) allTenants(ctx context.Context) *tenantname.Tenants {
+	return tenantname.NewTenants(func() map[string]tenant.Prefix {
+		ctx, cancel := s.step(ctx)
+		defer cancel()
+		d, _ := s.admin.Directory(ctx, "") // A stored name is right too, and only harder to read.
+		return d.Prefixes
+	})
+}
+
 // sortByShownName reorders a list that is sorted by stored names, if it is going to be a table.
 func sortByShownName[T any](s *session, items []T, storedName func(T) string) {
 	if t := s.outputTenants(); t != nil {
@@ -107,12 +116,7 @@ func (s *session) resolveTenants(ctx context.Context, args []string) (err error)
 	resolve := func(_ tenantname.Kind, text string) (string, error) { return text, nil }
 	if s.cmd.HasParent() && s.cmd.Parent().Name() != "tenants" { // Those commands show the prefix itself.
 		resolve = func(kind tenantname.Kind, text string) (string, error) { return s.stored(ctx, kind, text) }
-		s.shownTenants = tenantname.NewTenants(func() map[string]tenant.Prefix {
-			ctx, cancel := s.step(ctx)
-			defer cancel()
-			d, _ := s.admin.Directory(ctx, "") // A stored name is right too, and only harder to read.
-			return d.Prefixes
-		})
+		s.shownTenants = s.allTenants(ctx)
 	}
 	words := strings.Fields(s.cmd.Use)
 	for i, arg := range args {

@@ -37,6 +37,9 @@ func shareCommand(f *pflag.FlagSet, action tenant.Action, as *string, status str
 			return usagef("name the tenant that reads the topic with --with")
 		}
 		_, err := s.changeTenant(ctx, *reader, action.DryRun(*dryRun), url.Values{tenant.SharedTopicKey: {args[0]}, tenant.SharedAsKey: {*as}})
+		if err == nil && action == tenant.Unshare {
+			s.say("The groups of %s lose their offsets in the topic.", *reader)
+		}
 		return s.doneUnless(err, "TOPIC", unlessDryRun(*dryRun, status), args[0])
 	}
 	return spec

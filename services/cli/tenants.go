@@ -15,7 +15,6 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func tenantsAlter(*pflag.FlagSet) command {
@@ -149,9 +148,7 @@ func (s *session) showTenantCost(ctx context.Context, t report.Tenant) {
 		return
 	}
 	// Only this list is translated. Once the tenant is gone, messages must name its prefix.
-	s.shownTenants = tenantname.NewTenants(func() map[string]tenant.Prefix {
-		return map[string]tenant.Prefix{t.Name: tenant.Prefix(t.Configs[tenant.PrefixKey])}
-	})
+	s.shownTenants = s.allTenants(ctx)
 	defer func() { s.shownTenants = nil }()
 	s.showCost(ctx, func(ctx context.Context) (kafkaadmin.Cost, error) {
 		cost, err := s.admin.TenantCost(ctx, t)

@@ -30,13 +30,11 @@ func (r *request) builtInRegistry() *browse.Registry {
 
 // registry returns the one that has a topic's schemas. For the operator, that is the one of the topic's tenant.
 func (r *request) registry(topic string) *browse.Registry {
+	var shared report.Result[string]
 	if r.tenant != "" {
-		shared, err := report.SharedTopics.Get(r.Context(), r.kafka, report.Query{})
-		if err != nil {
+		var err error
+		if shared, err = report.SharedTopics.Get(r.Context(), r.kafka, report.Query{}); err != nil {
 			return nil // The tenant's own schemas would decode a shared topic wrongly.
-		}
-		if slices.Contains(shared.Rows, topic) {
-			return r.registryOfShare(topic)
 		}
 	}
 	owner := r.tenant
@@ -47,16 +45,12 @@ func (r *request) registry(topic string) *browse.Registry {
 		}
 		owner = t.Name
 	}
-	if configured := r.console.registries.of(owner, r.now); configured != nil {
+	if configured := r.console.registries.of(owner, r.now); configured != nil && !slices.Contains(shared.Rows, topic) {
 		return configured
 	}
-	return r.builtInRegistry()
-}
-
-func (r *request) registryOfShare(topic string) *browse.Registry {
 	registry := r.builtInRegistry()
 	if registry != nil {
-		registry.AddShares([]string{topic})
+		registry.AddShares(shared.Rows)
 	}
 	return registry
 }

@@ -62,6 +62,7 @@ func table() []row {
 		serve(report.Bill, bill),
 		serve(report.Shares, shares),
 		serve(report.SharedTopics, sharedTopics),
+		serve(report.ShareCounts, shareCounts),
 		serve(report.TopicRules, topicRules),
 		serve(report.Violations, violations),
 		serve(report.Balancer, balancer, operator),

@@ -43,3 +43,18 @@ func sharedTopics(_ context.Context, r request) (out report.Result[string], _ er
 	}
 	return out, nil
 }
+
+func shareCounts(_ context.Context, r request) (out report.Result[report.ShareCount], _ error) {
+	image, readers := r.from.Image(), map[string]int{}
+	for _, reader := range image.Tenants().All() {
+		for _, t := range image.SharedWith(reader.Prefix).All() {
+			readers[image.Topic(t.ID).Name]++
+		}
+	}
+	for name, n := range readers {
+		if r.reveal(acl.Describe, acl.Topic, &name) {
+			out.Rows = append(out.Rows, report.ShareCount{Topic: name, Readers: n})
+		}
+	}
+	return out, nil
+}

@@ -63,7 +63,8 @@ func (r *Registry) decode(ctx context.Context, record *kgo.Record, part Part) De
 	if err != nil {
 		return Decode(b)
 	}
-	owner, topic := cmp.Or(r.shares[record.Topic], r).Of(record.Topic)
+	source := r.schemaTopic(record)
+	owner, topic := cmp.Or(r.shares[source], r).Of(source)
 	id := schemaID{ID: named}
 	if id.GUID == "" {
 		id.subject = part.subject(topic)

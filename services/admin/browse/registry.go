@@ -140,6 +140,9 @@ func (r *Registry) AddShares(topics []string) {
 	}
 }
 
+// IsShared reports whether AddShares has named a topic.
+func (r *Registry) IsShared(topic string) bool { return r != nil && r.shares[topic] != nil }
+
 // Owner returns the tenant of a registry that Of has chosen, and is empty for any other.
 func (r *Registry) Owner() tenant.Prefix { return r.owner }
 

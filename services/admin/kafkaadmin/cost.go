@@ -31,6 +31,8 @@ type topicCost struct {
 	// partly means that some records stay, so that the bytes are an estimate.
 	partly, tiered bool
 	readers        []reader
+	// sharedWith counts the other tenants that may read the topic. Its owner does not see their groups.
+	sharedWith int64
 }
 
 // reader is a group with the number of the lost records that it has not read.
@@ -67,6 +69,8 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 		c.allGroups = c.allGroups && err == nil
 	})
 	wg.Go(func() { configs, _ = a.ConfigsOf(ctx, TopicResource, lists.Distinct(names), tieringKey) })
+	var sharedWith map[string]int64
+	wg.Go(func() { sharedWith = a.shareCounts(ctx) })
 	topics, refused, err := a.metadata(ctx, names)
 	var found map[int64]Offsets
 	partitions := byTopic(partitionsOf(topics))
@@ -83,6 +87,7 @@ func (a *Admin) Cost(ctx context.Context, losses ...Loss) (c Cost) {
 		if len(selected) > 0 && err == nil {
 			t := weigh(l, selected, found, positions[l.Topic])
 			t.tiered = Values(configs[l.Topic])[tieringKey] == "true"
+			t.sharedWith = sharedWith[l.Topic]
 			c.topics = append(c.topics, t)
 		} else if !allAnswered && measured[l.Topic] == nil {
 			c.topics = append(c.topics, topicCost{Loss: l})

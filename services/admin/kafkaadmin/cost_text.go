@@ -22,8 +22,11 @@ func (c Cost) Heading() string {
 // Lines has a line for each topic and group that loses something. Names are quoted, so they cannot pose as other text.
 func (c Cost) Lines(tenants *tenantname.Tenants) (lines []string) {
 	for _, t := range c.topics {
-		lines = append(lines, fmt.Sprintf("topic %q loses %s; %s", tenantname.Name(t.Topic).Show(tenants),
-			t.amount(), t.readersText(tenants, c.allGroups)))
+		readers := t.readersText(tenants, c.allGroups && t.sharedWith == 0)
+		if t.sharedWith > 0 {
+			readers = "it is shared with " + counted(&t.sharedWith, "tenant") + "; " + readers
+		}
+		lines = append(lines, fmt.Sprintf("topic %q loses %s; %s", tenantname.Name(t.Topic).Show(tenants), t.amount(), readers))
 	}
 	for _, g := range c.groups {
 		lines = append(lines, fmt.Sprintf("group %q loses %s", tenantname.Name(g.Name).Show(tenants), g.amount(tenants)))

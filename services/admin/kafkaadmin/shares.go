@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
@@ -14,4 +15,10 @@ func (a *Admin) SharedTopics(ctx context.Context) ([]string, error) {
 		return nil, nil
 	}
 	return shared.Rows, err
+}
+
+// shareCounts returns how many other tenants may read each topic, as far as the cluster tells.
+func (a *Admin) shareCounts(ctx context.Context) map[string]int64 {
+	counts, _ := report.ShareCounts.Get(ctx, a.Client(), report.Query{})
+	return lists.Index(counts.Rows, func(c report.ShareCount) (string, int64) { return c.Topic, int64(c.Readers) })
 }

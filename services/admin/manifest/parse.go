@@ -38,6 +38,7 @@ type parser struct {
 	strimziCluster value
 	secrets        []*kubernetesSecret
 	passwords      []passwordSource
+	shares         map[share]*resource
 }
 
 // Parse reads files that belong together. The error lists their mistakes, each with its file and line.

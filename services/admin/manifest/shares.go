@@ -12,16 +12,26 @@ import (
 
 // A share is named READER/NAME, after the reader's name for the topic. Its only setting is the topic, as in @acme/orders.
 
+type share struct{ reader, topic string }
+
 func (p *parser) share(r *resource, e entry) {
 	o := p.object(e.value, r.String(), tenant.SharedTopicKey)
 	o.need(tenant.SharedTopicKey)
 	topic := o.text(tenant.SharedTopicKey)
-	if reader, as, _ := strings.Cut(r.name, "/"); tenant.CheckName(reader) != nil || as == "" {
+	reader, as, _ := strings.Cut(r.name, "/")
+	if tenant.CheckName(reader) != nil || as == "" {
 		p.fail(e.key, "%s: expected the reading tenant and its name for the topic, such as globex/orders", r)
 	}
 	if tenant.PrefixOf(topic) != "" {
 		o.fail(tenant.SharedTopicKey, "expected the owner's name in place of its prefix, such as \"@acme/orders\"")
 	}
+	if first := p.shares[share{reader, topic}]; first != nil {
+		p.fail(e.key, "%s: a reader has one name for a topic, and %s at %s is another", r, first, first.at)
+	}
+	if p.shares == nil {
+		p.shares = map[share]*resource{}
+	}
+	p.shares[share{reader, topic}] = r
 	r.settings[tenant.SharedTopicKey] = value{text: topic, at: r.at}
 }
 

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -15,18 +14,6 @@ import (
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
-
-// letterPrefixes begin the headers that share groups, Kafka Connect and Kafka Streams add to a dead letter.
-var letterPrefixes = []string{"__dlq.errors.", "__connect.errors.", "__streams.errors."}
-
-func letterField(h kgo.RecordHeader) (string, bool) {
-	for _, prefix := range letterPrefixes {
-		if field, ok := strings.CutPrefix(h.Key, prefix); ok {
-			return field, true
-		}
-	}
-	return "", false
-}
 
 // origins finds the records that dead letters stand for.
 type origins struct {
@@ -45,7 +32,7 @@ type recordID struct {
 func originOf(letter *kgo.Record) (id recordID, ok bool) {
 	fields := map[string]string{}
 	for _, h := range letter.Headers {
-		if field, ok := letterField(h); ok {
+		if field, ok := browse.LetterField(h); ok {
 			fields[field] = string(h.Value)
 		}
 	}
@@ -72,7 +59,7 @@ func (o *origins) restore(ctx context.Context, letter *kgo.Record, id recordID) 
 	if !hasCopy {
 		return nil, nil
 	}
-	headers := slices.DeleteFunc(slices.Clone(letter.Headers), func(h kgo.RecordHeader) bool { _, ok := letterField(h); return ok })
+	headers := slices.DeleteFunc(slices.Clone(letter.Headers), func(h kgo.RecordHeader) bool { _, ok := browse.LetterField(h); return ok })
 	return &kgo.Record{Topic: id.Topic, Partition: id.Partition, Key: letter.Key, Value: letter.Value, Headers: headers, Timestamp: letter.Timestamp}, nil
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
 )
@@ -53,6 +54,15 @@ shares:
 	if err := produce(t, connect(t, kafka[2]), "incoming", framed(1)); !errors.Is(err, kerr.TopicAuthorizationFailed) {
 		t.Errorf("the reader produces: got %v, want TOPIC_AUTHORIZATION_FAILED", err)
 	}
+
+	c.Run("topics create letters -b " + kafka[2])
+	letter := &kgo.Record{
+		Topic: "letters", Value: []byte{0, 0, 0, 0, 1, 14}, Headers: []kgo.RecordHeader{{Key: "__dlq.errors.topic", Value: []byte("incoming")}},
+	}
+	must(t, connect(t, kafka[2]).ProduceSync(t.Context(), letter).FirstErr())
+	c.shows("chancery consume letters -o value -b "+kafka[2], `{"of_acme":7}`)
+	c.shows("chancery topics copy incoming letters -b "+kafka[2], "its owner's")
+	c.shows("chancery tenants delete acme --delete-topics --dry-run", "it is shared with 1 tenant")
 
 	c.Run("tenants unshare @acme/orders --with globex --dry-run")
 	globex.want("GET /shared/incoming/subjects", "", "orders-value")

@@ -27,3 +27,12 @@ func (s Share) Source() string {
 	}
 	return tenant.LoginName(s.Owner, s.Topic)
 }
+
+// ShareCounts lists those of the client's topics that other tenants may read. It needs no right.
+const ShareCounts Kind[ShareCount] = "share-counts"
+
+// ShareCount is a topic with the number of tenants that it is shared with.
+type ShareCount struct {
+	Topic   string `json:"topic"`
+	Readers int    `json:"readers"`
+}
