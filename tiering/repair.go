@@ -28,8 +28,16 @@ func (s *Server) repair(ctx context.Context, shard ownedShard, e remotestate.Ent
 	if p.Node, err = s.leaderOf(image, e.Partition); err != nil {
 		return "", err
 	}
-	if err := p.Restore(ctx, e, s.replicasOf(e.Partition)); !mayForget || !errors.Is(err, keeper.ErrNoReplica) {
+	nodes := s.replicasOf(e.Partition)
+	var unanswered error
+	if mayForget { // This comes first, so that a replica which returns meanwhile is not passed over.
+		unanswered = p.RequireAnswers(ctx, nodes)
+	}
+	if err := p.Restore(ctx, e, nodes); !mayForget || !errors.Is(err, keeper.ErrNoReplica) {
 		return "restored from a replica", err
+	}
+	if unanswered != nil {
+		return "", unanswered
 	}
 	return fmt.Sprintf("discarded offsets %d-%d", e.StartOffset, e.EndOffset), p.Forget(ctx, e, &lag)
 }
@@ -108,7 +116,13 @@ func (s *Server) rebuildIndex(ctx context.Context, shard ownedShard, x *remotelo
 	if p.Node, err = s.leaderOf(image, of); err != nil {
 		return err
 	}
-	return p.Rebuild(ctx, x, s.replicasOf(of), mayForget)
+	nodes := s.replicasOf(of)
+	if mayForget {
+		if err := p.RequireAnswers(ctx, nodes); err != nil {
+			return err
+		}
+	}
+	return p.Rebuild(ctx, x, nodes, mayForget)
 }
 
 // claimTask asks the pass over a partition to stop, waits for it, and keeps others from starting until releaseTask.

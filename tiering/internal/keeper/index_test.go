@@ -331,6 +331,19 @@ func TestOffsetsOfALostIndexAreGivenUpOnlyOnRequest(t *testing.T) {
 	}
 }
 
+func TestALogBeginsAfterTheDiscardedOffsetsOfALostIndex(t *testing.T) {
+	w := newIndexWorld(t, 20)
+	x := w.segments().Indexes()[0]
+	w.lose(w.keyOf(w.entries()[0]), w.store.IndexKey(&x.Object))
+	if err := w.pass().Rebuild(t.Context(), x, nil, true); err != nil {
+		t.Fatal(err)
+	}
+	w.settle()
+	if w.lag.LostOffsets != 0 {
+		t.Errorf("got the lag %+v, want no gap", w.lag)
+	}
+}
+
 // Tiering was switched off and on while points kept the first copies, so two indexes have the same offsets.
 func TestALostMarkedIndexTakesNoLivingSegmentWithIt(t *testing.T) {
 	w := newIndexWorld(t, 9)

@@ -154,7 +154,7 @@ func (p *Pass) Run(ctx context.Context, lag *Lag) error {
 		indexErr = p.index(ctx)
 	}
 	// 8. Delete the objects of marked segments and indexes.
-	err = errors.Join(rebuildErr, searchErr, copyErr, err, indexErr, p.deleteStarted(ctx, lag))
+	err = errors.Join(rebuildErr, unlessLostIndex(searchErr), copyErr, err, indexErr, p.deleteStarted(ctx, lag))
 	if p.reload(ctx) == nil {
 		lag.CountRemote(p.view)
 		lag.UnreadableIndex = p.unreadableIndex()

@@ -40,6 +40,14 @@ func (p *Pass) rebuildLost(ctx context.Context) error {
 	return errors.Join(failed...)
 }
 
+// unlessLostIndex drops an error that lasts until a repair. The pauses after failed passes would hold up the copies.
+func unlessLostIndex(err error) error {
+	if failed, ok := errors.AsType[*remotestate.IndexError](err); ok && remoteindex.IsLost(failed) {
+		return nil
+	}
+	return err
+}
+
 func (p *Pass) unreadableIndex() *remotestate.IndexError {
 	for _, x := range p.view.Segments.Indexes() {
 		if err := p.Env.Indexes.Failure(x.Object.ID); err != nil && x.State == remotelog.CopyFinished {
@@ -77,7 +85,24 @@ func (p *Pass) rebuild(ctx context.Context, x *remotelog.Index, nodes []Node, ma
 	}
 	p.Env.Logger.Warn("rebuilt a missing or damaged index object from its segments", "partition", p.name(),
 		"key", p.Env.Store.IndexKey(&x.Object), "segments", len(segments), "lost_segments", max(0, x.Len()-len(segments)))
-	return nil
+	if whole || !mayForget || !p.Config.RemoteStorageEnable {
+		return nil
+	}
+	if err := p.load(ctx); err != nil {
+		return err
+	}
+	return p.startAfterGap(ctx, x.StartOffset, min(x.EndOffset+1, p.lowestOnDisks(ctx, nodes)))
+}
+
+// lowestOnDisks returns the first offset that the leader or one of some nodes has locally.
+func (p *Pass) lowestOnDisks(ctx context.Context, nodes []Node) int64 {
+	lowest := p.leader.log.LocalStart
+	for _, l := range DescribeAll(ctx, nodes, p.MetadataOffset, p.Partition) {
+		if l.End > 0 { // It has answered.
+			lowest = min(lowest, l.LocalStart)
+		}
+	}
+	return lowest
 }
 
 // fillGaps copies from the nodes what a lost index's remaining segments lack below the leader's local log. Later passes copy the rest.
@@ -97,12 +122,7 @@ func (p *Pass) fillGaps(ctx context.Context, x *remotelog.Index, remaining []rem
 	// The shard's log has what an earlier attempt has copied.
 	known := slices.AppendSeq(slices.Clone(remaining), p.view.Segments.InState(remotelog.CopyFinished))
 	line := remotestate.LineageOf(remotestate.SegmentsOf(known), &log)
-	onDisks := log.LocalStart
-	for _, l := range DescribeAll(ctx, nodes, p.MetadataOffset, p.Partition) {
-		if l.End > 0 { // It has answered.
-			onDisks = min(onDisks, l.LocalStart)
-		}
-	}
+	onDisks := p.lowestOnDisks(ctx, nodes)
 	for _, gap := range line.Lacks(&log) {
 		if gap.Start < onDisks {
 			incomplete = ErrIncomplete

@@ -108,18 +108,37 @@ func (p *Pass) Forget(ctx context.Context, e remotestate.Entry, lag *Lag) error 
 	if err := p.adoptLost(ctx, lag); err != nil {
 		return err
 	}
-	start := p.leader.log.Start
-	if gaps := p.line.Gaps(p.view, &p.leader.log); len(gaps) > 0 && gaps[0].Start == start && e.StartOffset <= start {
-		if err := p.updateLeader(ctx, min(gaps[0].End, e.EndOffset+1)); err != nil {
-			return err
-		}
-		p.Env.Logger.Warn("advanced the log start offset past a segment that was discarded",
-			"partition", p.name(), "from", start, "to", p.leader.log.Start)
-		if err := p.reload(ctx); err != nil {
-			return err
-		}
+	if err := p.startAfterGap(ctx, e.StartOffset, e.EndOffset+1); err != nil {
+		return err
 	}
 	return p.reconcileGaps(ctx, lag)
+}
+
+// startAfterGap moves the log start offset past the discarded offsets from first to below end, if the log begins with them.
+func (p *Pass) startAfterGap(ctx context.Context, first, end int64) error {
+	start, gaps := p.leader.log.Start, p.line.Gaps(p.view, &p.leader.log)
+	if len(gaps) == 0 || gaps[0].Start != start || first > start || end <= start {
+		return nil
+	}
+	if err := p.updateLeader(ctx, min(gaps[0].End, end)); err != nil {
+		return err
+	}
+	p.Env.Logger.Warn("advanced the log start offset past a segment that was discarded",
+		"partition", p.name(), "from", start, "to", p.leader.log.Start)
+	return p.reload(ctx)
+}
+
+// RequireAnswers returns an error if one of the replicas does not answer. Nothing may be given up then, because it may have the records.
+func (p *Pass) RequireAnswers(ctx context.Context, nodes []Node) error {
+	ctx, cancel := context.WithTimeout(ctx, logsTimeout)
+	defer cancel()
+	for _, node := range nodes {
+		r := replica{pass: p, node: node, anyRole: true}
+		if err := r.describe(ctx, beyondAll); err != nil {
+			return fmt.Errorf("node %d may have the records, so start it, or move its replica of %s away: %w", node.ID, p.name(), err)
+		}
+	}
+	return nil
 }
 
 // AdoptReturned takes back the segments that were given up and are not deleted yet, if they fill a gap and their objects are intact
