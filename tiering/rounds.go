@@ -33,6 +33,8 @@ const (
 	firstCheckPace = 250 * time.Millisecond
 	// maxRetryIntervals bounds the pauses while something is wrong, in remote.log.manager.task.interval.ms. That is an hour by default.
 	maxRetryIntervals = 120
+	// extraRoundPause is the least time between the rounds that missing objects cause.
+	extraRoundPause = time.Hour
 )
 
 // rounds is the state of the loop that starts checks.
@@ -41,6 +43,8 @@ type rounds struct {
 	kick            chan struct{}
 	// repaired counts objects.
 	repaired atomic.Int64
+	// lastExtra is guarded by the server's mutex.
+	lastExtra time.Time
 }
 
 func newRounds() rounds {
@@ -189,9 +193,28 @@ func (s *Server) endCheck(j job, plan inspect.Plan, result inspect.Result) []ins
 		if !slices.ContainsFunc(before, func(known report.RemoteFault) bool { return known.Segment == f.Segment }) {
 			s.deps.Logger.Warn("the check of the object store has found a fault", "topic", j.topic, "partition", j.partition.Partition,
 				"fault", f.String(), "on_a_replica", f.Local, "error", f.Failure, "runbook", "remote-lost")
+			if f.Kind == report.ObjectMissing {
+				s.beginExtraRound(now)
+			}
 		}
 	}
 	return repairs
+}
+
+// beginExtraRound checks all partitions early, because what deletes one object seldom spares the others. The mutex is held.
+func (s *Server) beginExtraRound(now time.Time) {
+	if now.Sub(s.rounds.lastExtra) < extraRoundPause {
+		return
+	}
+	s.rounds.lastExtra = now
+	due := now.Add(firstCheck)
+	for p, t := range s.tasks {
+		s.objectsOf(p, t).CheckBy(due)
+		due = due.Add(firstCheckPace)
+	}
+	if p := s.points.Load(); p != nil {
+		p.watch.Suspect()
+	}
 }
 
 // forgetFailedReads ends the reports of the reads that have met faults which are gone. The mutex is held.

@@ -117,12 +117,18 @@ func forgetFlag(fault report.RemoteFault) report.FaultKind {
 }
 
 func likelyCause(t report.TierState, fault report.RemoteFault) string {
+	missing := t.Check.Repaired
+	for _, f := range t.Check.Faults {
+		if f.Kind == report.ObjectMissing && !f.PointsOnly {
+			missing += f.Segments
+		}
+	}
 	switch {
 	case fault.Kind == report.ObjectDamaged:
 		return "Objects were truncated or altered, by a fault of the store or by another program."
 	case !fault.Oldest:
 		return "Objects are missing while older ones are there, so a person or a program has probably deleted them."
-	case int64(fault.Segments+t.Check.Repaired) >= t.RemoteSegments:
+	case int64(missing) >= t.RemoteSegments:
 		return "All objects were missing. The bucket was probably emptied or replaced, or a lifecycle rule expires everything."
 	}
 	return "The oldest objects are missing. A lifecycle rule has probably expired them, unless the bucket was replaced."

@@ -50,6 +50,7 @@ type Check struct {
 	// previous is the segment before the current one.
 	previous   neighbor
 	seenLiving bool
+	seenIntact bool
 	unanswered []error
 	found      []Finding
 }
@@ -119,9 +120,10 @@ func (c *Check) isWanted(state remotelog.SegmentState, sinceMs int64) bool {
 
 // note records how the look at a segment or an index has ended.
 func (c *Check) note(f Finding, err error) {
-	f.Kind, f.AfterMs, f.Oldest = KindOf(err), c.previous.maxTimestampMs, !c.seenLiving
+	f.Kind, f.AfterMs, f.Oldest = KindOf(err), c.previous.maxTimestampMs, !c.seenIntact
 	c.previous = neighbor{f.UntilMs, f.hidden && f.Kind != ""}
 	c.seenLiving = c.seenLiving || !f.PointsOnly
+	c.seenIntact = c.seenIntact || !f.PointsOnly && f.Kind == ""
 	switch {
 	case f.Kind != "":
 		f.Segment, f.Failure = f.objectID().String(), err.Error()

@@ -18,7 +18,11 @@ type Watch struct {
 	*Env
 	obstacle atomic.Pointer[string]
 	last     atomic.Pointer[LastCheck]
+	suspect  atomic.Bool
 }
+
+// Suspect makes the next look check the newest point.
+func (w *Watch) Suspect() { w.suspect.Store(true) }
 
 // LastCheck says when a check of the newest point has last ended, and why the last attempt has not.
 type LastCheck struct {
@@ -54,7 +58,7 @@ func (w *Watch) Run(ctx context.Context) {
 		}
 		_, err := w.Bucket.marks(ctx)
 		last := LastCheck{Ended: w.Last().Ended}
-		if err == nil && (w.Obstacle() != "" || w.Last().Unchecked != "" || time.Since(checkedAt) >= w.sweepInterval()) {
+		if err == nil && (w.suspect.Swap(false) || w.Obstacle() != "" || w.Last().Unchecked != "" || time.Since(checkedAt) >= w.sweepInterval()) {
 			checkedAt = time.Now()
 			err = w.checkNewest(ctx)
 			last.Ended = time.Now()
