@@ -187,6 +187,16 @@ func revoked(image, later *metadata.Image) (names []string) {
 			}
 		}
 	}
+	for _, now := range later.Tenants().All() {
+		if t := image.Tenants().Get(now.Prefix); t != nil && now.Suspension != "" && t.Suspension != now.Suspension {
+			names = append(names, fmt.Sprintf("the suspension of tenant %s is lost, because it began later", t.Name))
+		}
+		for _, topic := range image.SharedWith(now.Prefix).All() {
+			if later.SharedWith(now.Prefix).Topic(topic.ID) == nil {
+				names = append(names, fmt.Sprintf("tenant %s reads %q again, although that share ended later", now.Name, now.Prefix.Cut(topic.Name)))
+			}
+		}
+	}
 	for id, c := range image.ScramCredentials() {
 		if now := later.ScramCredential(id.User, id.Mechanism); now == nil || !bytes.Equal(now.Salt, c.Salt) {
 			names = append(names, fmt.Sprintf("a password of user %q comes back, which was changed or deleted later", id.User))

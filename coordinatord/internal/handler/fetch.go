@@ -107,7 +107,9 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 	case code != errcode.None && req.Version >= fetchGroupError:
 		answer.ErrorCode = int16(code)
 	case command.All:
-		answer.Topics = allTopics(c, image, req.Version, reply.Offsets)
+		// No consumer uses what the operator has committed under the owner's name before a topic was shared.
+		unused := func(f group.FetchedOffset) bool { return nameInGroup(image, g.Group, f.Key.Topic) != f.Key.Topic }
+		answer.Topics = allTopics(c, image, req.Version, slices.DeleteFunc(reply.Offsets, unused))
 	default:
 		answer.Topics = askedTopics(req.Version, g.Topics, reply.Offsets, code)
 	}
