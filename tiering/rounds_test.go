@@ -406,3 +406,19 @@ func TestAnObjectThatReturnsWhilePointsKeepItsSegmentIsAdopted(t *testing.T) {
 		w.expectRead("after the return", 13, errcode.None, at(13))
 	})
 }
+
+func TestNothingIsDiscardedWhileAReplicaIsAway(t *testing.T) {
+	threeRemote(t, func(w *world) {
+		w.addFollower(0)
+		follower, _ := w.s.deps.Nodes(8)
+		follower.(*fakeNode).err = errcode.NetworkException.Err()
+		w.deleteObject(10)
+		forget := tieringclient.CheckOptions{ForgetMissing: true}
+		if got, err := w.s.Check(w.t.Context(), forget); err != nil || !strings.Contains(fmt.Sprint(got.Errors), "node 8 may have the records") {
+			w.t.Fatalf("got %+v and %v, want an error that names the node", got, err)
+		}
+		follower.(*fakeNode).err = nil
+		w.expectCheck(forget, "map[missing:1], 1 repaired")
+		w.expectRead("after the return", 13, errcode.None, at(13))
+	})
+}
