@@ -60,7 +60,7 @@ func (f flood) run(b *testing.B, tenants rivals, link *testkit.Bandwidth, rate i
 	for n := range f.clients {
 		greedy = append(greedy, f.prepare(b, tenants[1].address, fmt.Sprint("greedy", n), true))
 	}
-	link.Limit(rate)
+	link.Limit(int(rate))
 	ctx, stop := context.WithCancel(b.Context())
 	defer stop()
 	var flooding errgroup.Group
