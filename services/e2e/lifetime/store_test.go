@@ -83,7 +83,7 @@ func (t *topic) lacksObject() bool {
 }
 
 // sweepNow stands for the daily sweep.
-func (s *site) sweepNow() result { return s.fsck("--repair", "--older-than", "1s") }
+func (s *site) sweepNow() { s.fsck("--repair", "--older-than", "1s") }
 
 func (l *life) sweep(*topic, int) {
 	if !l.skips(!l.primary.readsStore()) {
