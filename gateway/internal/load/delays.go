@@ -48,20 +48,29 @@ type Delay struct {
 
 func (d *Delay) lasted() time.Duration { return time.Duration(d.Intervals) * report.SampleInterval }
 
-// minClientRatio is the least part of a gateway's CPU that is charged to its clients while they are what keeps it busy. The charge
-// leaves out much, such as the calls to other services.
-const minClientRatio = 0.02
+const (
+	// A core can serve twenty times this traffic in a second, or more. It is counted, because a crowded host inflates handlers' times.
+	leastRequestsPerCore = 500
+	leastBytesPerCore    = 8 << 20
+	// assumedCores bounds what a gateway is expected to get. Without a limit, Go counts all of its host's.
+	assumedCores = 2
+	// leastLoginRatio is the part of the used CPU from which logins alone keep a gateway busy.
+	leastLoginRatio = 0.25
+)
 
 // cpuDelay ignores a process that is busy while it has hardly any traffic, such as one that runs all services and compacts a log.
 // More gateways would not relieve it.
-func (m *Monitor) cpuDelay(cpu report.CPU) (d Delay, isShort bool) {
-	if cpu.BusyRatio < report.SaturatedRatio {
+func (m *Monitor) cpuDelay(l report.GatewayLoad) (d Delay, isShort bool) {
+	if l.BusyRatio < report.SaturatedRatio {
 		return d, false
 	}
 	logins, usage := m.deps.Server.RecentCores()
 	usage[""] += logins // No tenant is to blame for them.
+	cores := min(l.LimitCores, assumedCores)
+	hasTraffic := l.RequestsPerSecond >= leastRequestsPerCore*cores || l.BytesInPerSecond+l.BytesOutPerSecond >= leastBytesPerCore*cores
+	hasLogins := logins > leastLoginRatio*l.UsedCores
 	total := usage.total()
-	return Delay{CPU: cpu, Usage: usage, LoginShare: logins / total}, total > minClientRatio*cpu.UsedCores
+	return Delay{CPU: l.CPU, Usage: usage, LoginShare: logins / total}, total > 0 && (hasTraffic || hasLogins)
 }
 
 // judgeInterval replaces the delays with those of an interval that has ended. The mutex is held.
@@ -75,7 +84,7 @@ func (m *Monitor) judgeInterval(began, ended reading) {
 		d.Intervals = m.delays[s].Intervals + 1
 		next[s] = d
 	}
-	if d, isShort := m.cpuDelay(ended.Since(began.Reading)); isShort {
+	if d, isShort := m.cpuDelay(ended.loadSince(began)); isShort {
 		add(subject{kind: CPU}, d)
 	}
 	if 2*m.memoryTicks > m.ticks {

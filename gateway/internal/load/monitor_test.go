@@ -79,6 +79,7 @@ func appending(n int64, turn, link, leader, followers time.Duration) activity {
 func computing(w *world) {
 	w.process.Used += 2 * step
 	w.requestCores = 1
+	w.totals.Requests += 1000
 }
 
 func awaitingMemory(w *world) { w.waiting = 1 }
@@ -163,6 +164,9 @@ func TestWhatIsNoOverload(t *testing.T) {
 		"a busy process without traffic": func(w *world, check activity) {
 			w.run(time.Minute, func(w *world) { w.process.Used += 2 * step }, check)
 		},
+		"a few requests on a crowded host": func(w *world, check activity) {
+			w.run(time.Minute, computing, func(w *world) { w.totals.Requests -= 999 }, check)
+		},
 		"an overload that is over": func(w *world, check activity) {
 			w.run(time.Minute, slow, computing)
 			w.run(report.SampleInterval, quick)
@@ -217,7 +221,7 @@ func TestARemoteReadThatOutlastsIntervalsIsADelay(t *testing.T) {
 
 func TestLoginsAreNamedAndNoTenantIsBlamed(t *testing.T) {
 	w := newWorld()
-	w.run(time.Minute, computing, func(w *world) { w.loginCores = 4 })
+	w.run(time.Minute, computing, func(w *world) { w.loginCores, w.totals.Requests = 4, 0 })
 	cause := Explain(Facts{Delays: w.delaysNow()})[0]
 	if who, _ := cause.Heaviest(); who != "" || !regexp.MustCompile("80% is TLS handshakes").MatchString(cause.Evidence[0]) {
 		t.Errorf("got the tenant %q and %q, want none and the share of logins", who, cause.Evidence)
