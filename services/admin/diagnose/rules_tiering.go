@@ -111,9 +111,12 @@ func whyNotTiered(f *facts, t report.TierState, held *transaction, outlook strin
 	case t.StoreUnavailable:
 		out.Cause = "Requests to the object store fail. Segments stay on the local disks until they are copied."
 		out.Next = "Restore the store or the access to it; copying then resumes." + outlook
-	case t.UnreadableSegments > 0 && !slices.ContainsFunc(t.Check.Faults, func(fault report.RemoteFault) bool { return !fault.PointsOnly }):
+	case t.UnreadableSegments > 0: // Scripts know this check, so it also stands beside remote-lost.
 		out.Check, out.Summary, out.Cause = "remote-unreadable", "with unreadable remote segments", "Reads from the object store fail."
 		out.Next, proof = "Restore the store or the objects; `chancery tiering fsck` lists the missing ones.", counted(int64(t.UnreadableSegments), "segment")
+		if len(t.Check.Faults) > 0 {
+			out.Runbook = "remote-lost"
+		}
 	case t.CannotDelete && t.Failures >= persistentFailures:
 		out = Finding{
 			Severity: Warning, Check: "deletions-blocked", Summary: "with remote segments that cannot be deleted", Runbook: "deletions-blocked",
