@@ -45,7 +45,7 @@ var callers = map[string][]mtls.Role{
 	storagev1.Storage_Fetch_FullMethodName:                {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
 	storagev1.Storage_ListOffsets_FullMethodName:          {mtls.Gateway, mtls.Storage, mtls.Coordinator, mtls.Tiering, mtls.Mirroring},
 	storagev1.Storage_OffsetForLeaderEpoch_FullMethodName: {mtls.Gateway, mtls.Storage},
-	storagev1.Storage_DeleteRecords_FullMethodName:        {mtls.Gateway, mtls.Coordinator},
+	storagev1.Storage_DeleteRecords_FullMethodName:        {mtls.Gateway, mtls.Coordinator, mtls.Tiering},
 	storagev1.Storage_Handle_FullMethodName:               {mtls.Gateway, mtls.Coordinator},
 	storagev1.Storage_DescribeTier_FullMethodName:         {mtls.Storage, mtls.Tiering},
 	storagev1.Storage_UpdateTier_FullMethodName:           {mtls.Tiering},

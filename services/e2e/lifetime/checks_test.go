@@ -65,6 +65,7 @@ func (l *life) check() {
 		l.await(ruleLeftOver, "the store of "+s.name+" to hold only what is needed", s.leftOverObjects)
 		l.await(ruleReport, "diagnose to find "+s.name+" healthy", s.diagnosedHealthy)
 		s.checkNoFalseAlarm()
+		s.checkNoRefusedCall()
 	}
 	l.copyDestroyed = false
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -76,4 +77,17 @@ ssl.truststore.location=%s
 	s.l.must("create a directory", os.MkdirAll(dir, 0o700))
 	text := fmt.Appendf(nil, properties, applicationUser, applicationPassword, source.login.CAFile)
 	s.l.must("save credentials", os.WriteFile(filepath.Join(dir, source.name+".properties"), text, 0o600))
+}
+
+// checkNoRefusedCall reads the logs, because a service retries work in the background for which its role lacks the right.
+func (s *site) checkNoRefusedCall() {
+	refusal := regexp.MustCompile(`the role \w+ may not .*`)
+	files, _ := filepath.Glob(filepath.Join(s.Dir(), "*", "*.log"))
+	for _, file := range files {
+		log, err := os.ReadFile(file)
+		s.l.must("read "+file, err)
+		if line := refusal.Find(log); line != nil {
+			s.l.fail(ruleReport, "%s says: %s", file, line)
+		}
+	}
 }
