@@ -407,6 +407,27 @@ func TestAnAbortedMoveKeepsNoTombstone(t *testing.T) {
 	})
 }
 
+func TestARemovedReplicaKeepsNoTombstone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		base := newCluster(t, 1, nil)
+		c := compact(base, base.topic("a", 1, 1))
+		c.register(2)
+		c.assign(c.id, 1, 2)
+		c.put("erased", nil)
+		req := fetchRequest(c.id, 0)
+		req.ReplicaID, req.ReplicaEpoch = 2, c.epoch(2)
+		res := fetch(t, c.node(1), req)
+		res.Records.Release()
+		for _, replicas := range [][]int32{{1, 2}, {1}} {
+			c.assign(c.id, replicas...)
+			c.churn(5 * time.Second)
+			if _, kept := c.keys(1)["erased"]; kept != (len(replicas) > 1) {
+				t.Errorf("with the replicas %v: got kept=%t", replicas, kept)
+			}
+		}
+	})
+}
+
 func TestAnAbortedMoveFailsTheDirectoryThatCannotDeleteItsCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 0, nil)

@@ -182,6 +182,7 @@ func (r *Replica) Apply(self int32, reg *metadata.Partition, state *mirror.Topic
 		}
 		r.apply(out)
 		r.noteInSync(self, reg)
+		r.releaseRemoved(before.Replicas, reg.Replicas)
 		r.abortMirrored(now)
 		if v := r.View(); v.LeaderEpoch != before.LeaderEpoch || v.Role != before.Role {
 			r.forgetTier()

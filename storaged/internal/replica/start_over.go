@@ -76,3 +76,12 @@ func (r *Replica) inheritPurge(compactedEnd int64, from *storage.FetchPartitionR
 	// The high watermark covers the following fetches too, which saves a sync for each.
 	return r.Log().Purges().Inherit(max(compactedEnd, from.HighWatermark))
 }
+
+// releaseRemoved lets the cleaner drop the tombstones that it has kept for followers which are no longer replicas.
+func (r *Replica) releaseRemoved(before, now []int32) {
+	for _, id := range before {
+		if l := r.Log(); l != nil && !slices.Contains(now, id) {
+			l.ReleaseCopier(id)
+		}
+	}
+}
