@@ -74,7 +74,7 @@ func (q *Queue) reconsiderAll() {
 
 // admitWaiting begins the turns that have come. One that advances the lead may let those of other flows follow.
 func (q *Queue) admitWaiting(now time.Time) {
-	// The loop ends because a flow that begin refuses awaits more than the present lead.
+	// The loop ends because a flow that begin refuses awaits more than the current lead.
 	for len(q.blocked) > 0 && q.blocked[0].awaitedLeadBytes <= q.leadBytes {
 		f := q.blocked[0]
 		for len(f.waiting) > 0 && q.begin(now, f.waiting[0]) {

@@ -27,7 +27,7 @@ type Exchange struct {
 	*Scope
 	// Body is the request to go on with. It is unchanged if there is a Refusal.
 	Body []byte
-	// Refusal, if not nil, fails the whole request. It tells of tenants and users, so it is only for a client that is authorized.
+	// Refusal, if not nil, fails the whole request. It reveals tenants and users, so it is only for a client that is authorized.
 	Refusal error
 
 	comparisons int
