@@ -33,6 +33,8 @@ PARALLEL ?= $(shell echo $$((2 * $(CORES))))
 GO_TEST ?= go test
 # .ci/run names its steps in CI_STEPS, so that a target can leave out what another step runs.
 also_runs = $(filter $(1),$(CI_STEPS))
+# For a test whose length the caller chooses. In CI one that hangs fails with its stacks, and the later steps still run.
+OPEN_TIMEOUT = $(if $(CI_STEPS),20m,0)
 # Tests get the binary that make has built, unless you name another.
 UNDER_TEST   = CHANCERY_BINARY=$(abspath $(or $(CHANCERY_BINARY),$(BINARY)))
 CLUSTER_TEST = $(UNDER_TEST) $(GO_TEST) -count=1
@@ -102,7 +104,7 @@ stress: build ## repeat TEST=TestName COUNT times beside LOAD busy loops; TAGS a
 
 .PHONY: lifetime
 lifetime: build ## the fixed seeds; or from SEED on, LIVES lives or new ones FOR=60m, WITH a trait; or the STEPS in a file, which SHORTEN=1 shortens
-	$(CLUSTER_TEST) -v -timeout 0 -run '^TestLifetime$$' ./services/e2e/lifetime -args -at-once $(CORES) \
+	$(CLUSTER_TEST) -v -timeout $(OPEN_TIMEOUT) -run '^TestLifetime$$' ./services/e2e/lifetime -args -at-once $(CORES) \
 		$(if $(SEED)$(LIVES)$(FOR),-seed $(or $(SEED),1) $(if $(FOR),-for $(FOR),-seeds $(or $(LIVES),1)),-fixed) \
 		$(if $(STEPS),-steps "$$(realpath '$(STEPS)' || echo '$(STEPS)')") \
 		$(if $(WITH),-with $(WITH)) $(if $(filter 1,$(SHORTEN)),-shorten) $(if $(filter 1,$(NO_EXCLUSIONS)),-no-exclusions)
@@ -228,7 +230,7 @@ REHEARSAL_PATH = $(TOOLS)/minio-$(MINIO_VERSION)/bin:$$(ls -d /usr/lib/postgresq
 REHEARSAL_TOOLS = $(addprefix $(TOOLS)/,kafka debezium serializers old-librdkafka helm minio-$(MINIO_VERSION) chancery-$(REHEARSAL_RELEASE))
 rehearsal: rehearsal-packages build $(REHEARSAL_TOOLS) ## real applications through faults, an upgrade and a restore; takes SHORT=1, SEED, RESTORES and WITHOUT; needs Linux and micromamba
 	@dir=$$(mktemp -d $(abspath $(DISK))/chancery-rehearsal-data.XXXXXX) && trap 'rm -rf $$dir' EXIT INT TERM && chmod 711 $$dir && \
-	PATH="$(REHEARSAL_PATH)" $(STATIC) $(UNDER_TEST) go test -count=1 -v -timeout 0 $(if $(filter 1,$(SHORT)),-short) -run '^TestRehearsal$$' \
+	PATH="$(REHEARSAL_PATH)" $(STATIC) $(UNDER_TEST) go test -count=1 -v -timeout $(OPEN_TIMEOUT) $(if $(filter 1,$(SHORT)),-short) -run '^TestRehearsal$$' \
 		./services/e2e/rehearsal -args -tools $(TOOLS) -data $$dir -from $(REHEARSAL_RELEASE) -without '$(WITHOUT)' \
 		$(if $(SEED),-seed $(SEED)) $(if $(RESTORES),-restores $(RESTORES))
 

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os/exec"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -151,20 +150,17 @@ func (r *rehearsal) shareTopic(t testing.TB) {
 
 func withKafkaGo(g *group) *group {
 	g.run = func(t testing.TB) program {
-		ctx, cancel := context.WithCancel(t.Context())
-		members := &goroutines{cancel: cancel}
+		members := newGoroutines(t)
 		dialer := &kafkago.Dialer{Timeout: 10 * time.Second, TLS: g.login.tls(t), SASLMechanism: kafkaGoLogin{g.reader.scram()}}
 		for member := range groupMembers {
 			reader := kafkago.NewReader(kafkago.ReaderConfig{Brokers: []string{g.login.bootstrap}, GroupID: g.id, Topic: g.topic, Dialer: dialer})
 			results := g.login.client(t, kgo.DefaultProduceTopic(g.outputTopic), kgo.ProducerLinger(0))
-			members.Go(func() {
-				defer results.Close()
+			members.start(results, func(ctx context.Context) {
 				defer reader.Close()
 				g.copyJobs(ctx, member, reader, results)
 			})
 		}
 		g.stop = func(testing.TB) { members.kill() }
-		t.Cleanup(members.kill)
 		return members
 	}
 	return g
@@ -188,19 +184,6 @@ func (g *group) copyJobs(ctx context.Context, member int, reader *kafkago.Reader
 			g.say(fmt.Sprint("commit ", member))
 		}
 	}
-}
-
-// goroutines is a program within the test.
-type goroutines struct {
-	sync.WaitGroup
-	cancel context.CancelFunc
-}
-
-func (*goroutines) ended() error { return nil }
-
-func (g *goroutines) kill() {
-	g.cancel()
-	g.Wait()
 }
 
 // kafkaGoLogin lets kafka-go use a SASL mechanism of franz-go.
