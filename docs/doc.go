@@ -5,6 +5,7 @@
 package docs
 
 import (
+	"cmp"
 	"embed"
 	"io/fs"
 	"path"
@@ -19,6 +20,15 @@ const runbooks = "runbooks"
 
 // folders hold the pages, in the order in which they are listed.
 var folders = []string{runbooks, "start", "tasks", "production", "reference"}
+
+// mergedInto leads from the names of released pages to the pages that have their subjects now.
+var mergedInto = map[string]string{
+	"from-kafka":    "concepts",
+	"failures":      "gateways",
+	"reconnections": "gateways",
+	"streams":       "streams-and-connect",
+	"connect":       "streams-and-connect",
+}
 
 // Page is a page of the manual.
 type Page struct {
@@ -50,6 +60,7 @@ func Find(cited string) (Page, bool) {
 	if !slices.Contains([]string{".", "..", "docs"}, folder) && !slices.Contains(folders, folder) {
 		return Page{}, false
 	}
+	name = cmp.Or(mergedInto[name], name)
 	for _, dir := range folders {
 		if data, err := files.ReadFile(path.Join(dir, name+".md")); err == nil {
 			_, heading, _ := strings.Cut(string(data), "# ")

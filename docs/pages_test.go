@@ -1,6 +1,7 @@
 package docs_test
 
 import (
+	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/docs"
@@ -23,6 +24,22 @@ func TestFind(t *testing.T) {
 	} {
 		if got, ok := docs.Find(cited); got.Name != want || ok != (want != "") {
 			t.Errorf("%q: got %q and %v, want %q", cited, got.Name, ok, want)
+		}
+	}
+}
+
+func TestReleasedNamesLeadToPages(t *testing.T) {
+	const released = `alerts apply authentication balancing broken-link checklist cli commands compared compatibility compose concepts
+		configuration connect console console-tour controller-disk-lost damaged-records deletions-blocked deploy developers
+		diagnose differences disaster-recovery disk-full disk-hangs durability failures from-kafka gateways hanging-transaction
+		hot-partition kafka-metrics kubernetes lag lagging-replica limits lost-quorum lost-records metadata-backup metrics
+		migrate mirror-stopped mirroring monitoring node-gone object-stores operations overload performance queues quotas
+		reconnections recovery-point-old recovery-points relay remote-segments restore-blocked restore-cluster
+		restore-from-backup schemas security sizing store-away stray-replicas streams stuck-group stuck-move takeover
+		tenant-isolation tenant-limit tenant-limits tenants testing tiered-storage topic-policies tour upgrade zones`
+	for name := range strings.FieldsSeq(released) {
+		if _, ok := docs.Find(name); !ok {
+			t.Errorf("got no page for %q, want an entry in mergedInto", name)
 		}
 	}
 }

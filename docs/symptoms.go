@@ -28,3 +28,19 @@ func RunbookOf(symptom string) (Page, bool) {
 	}
 	return Page{}, false
 }
+
+// ErrorsPage is the name of the page that has a section for each error that clients commonly get.
+const ErrorsPage = "errors"
+
+// CausesOf returns the section about one of Kafka's errors, such as "POLICY_VIOLATION", as a page of its own.
+func CausesOf(errorName string) (Page, bool) {
+	page, _ := Find(ErrorsPage)
+	for section := range strings.SplitSeq(page.Markdown, "\n## ") {
+		heading, _, _ := strings.Cut(section, "\n")
+		if slices.Contains(strings.Split(heading, ", "), errorName) {
+			page.Title, page.Markdown = heading, "# "+section
+			return page, true
+		}
+	}
+	return Page{}, false
+}

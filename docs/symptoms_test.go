@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/docs"
+	"chancery.example/chancery.git/services/kafka/errcode"
 )
 
 func TestEveryAlertLeadsToItsRunbook(t *testing.T) {
@@ -76,6 +77,27 @@ func TestRunbookOf(t *testing.T) {
 	} {
 		if got, ok := docs.RunbookOf(symptom); got.Name != want || ok != (want != "") {
 			t.Errorf("%q: got %q and %v, want %q", symptom, got.Name, ok, want)
+		}
+	}
+}
+
+func TestEveryListedErrorIsKafkasAndHasOneSection(t *testing.T) {
+	known := map[string]bool{}
+	for code := errcode.UnknownServerError; code <= errcode.ControllerIdNotRegistered; code++ {
+		known[code.Name()] = true
+	}
+	headings := regexp.MustCompile(`(?m)^## (.*)$`).FindAllStringSubmatch(read(t, "docs/reference/errors.md"), -1)
+	if len(headings) == 0 {
+		t.Fatal("found no error, so nothing was checked")
+	}
+	for _, heading := range headings {
+		for name := range strings.SplitSeq(heading[1], ", ") {
+			if !known[name] {
+				t.Errorf("got %q in a heading, want the name of one of Kafka's errors", name)
+			}
+			if got, _ := docs.CausesOf(name); got.Title != heading[1] || strings.Contains(got.Markdown, "\n#") {
+				t.Errorf("%s: got %q, want only the section %q", name, got.Markdown, heading[1])
+			}
 		}
 	}
 }

@@ -23,7 +23,7 @@ const environmentMark = "reads-kafka-variables"
 const hostNameMark = "may-advertise-host-name"
 
 const oneBrokerHint = "'chancery all' is a whole cluster with one broker and its controller. " +
-	"Keep one such service, with one voter and one replica, or start from deploy/compose.yaml (docs/start/compose.md)"
+	"Keep one such service, with one voter and one replica, or start from deploy/compose.yaml (docs/reference/compose.md)"
 
 const modeVariable = "CHANCERY_KAFKA_ENV"
 

@@ -106,7 +106,7 @@ func (s *session) nextStep(err error) string {
 	case is(kerr.SecurityDisabled):
 		return "ACLs are off: the cluster has no authorizer.class.name."
 	case is(kerr.TopicAuthorizationFailed, kerr.GroupAuthorizationFailed, kerr.ClusterAuthorizationFailed, kerr.TransactionalIDAuthorizationFailed):
-		return "Log in as another user (--command-config, --context), or have the right granted with 'chancery acls add'."
+		return "Log in as another user (--command-config, --context), or ask for the permission, which is granted with 'chancery acls add'."
 	case is(kgo.ErrRecordRetries, kerr.NotEnoughReplicas, kerr.LeaderNotAvailable, kerr.CoordinatorNotAvailable, kerr.KafkaStorageError, kerr.PreferredLeaderNotAvailable):
 		return "Run 'chancery diagnose' to find out why."
 	case is(report.ErrUnsupported) && s.cmd.Parent().Name() == "balancer":

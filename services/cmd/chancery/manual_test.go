@@ -51,10 +51,11 @@ func TestCommandsOfTheManualParse(t *testing.T) {
 	}
 }
 
-func TestRunbookTakesPagesAlertsAndFindings(t *testing.T) {
+func TestRunbookTakesPagesAlertsFindingsAndErrors(t *testing.T) {
 	for name, title := range map[string]string{
 		"zones": "Zones", "docs/operations.md#health": "Operations",
 		"ChanceryDiskFull": "A disk is full", "under-replicated": "A replica lags",
+		"POLICY_VIOLATION": "POLICY_VIOLATION", "invalid_record": "INVALID_RECORD", "TOPIC_ALREADY_EXISTS": "TOPIC_ALREADY_EXISTS",
 	} {
 		var out bytes.Buffer
 		code := execute(t.Context(), []string{"runbook", name}, &out, &out)

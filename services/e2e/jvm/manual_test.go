@@ -71,7 +71,7 @@ func TestManualDeliversARecord(t *testing.T) {
 }
 
 func TestManualRunsConnect(t *testing.T) {
-	const page = "docs/tasks/connect.md"
+	const page = "docs/tasks/streams-and-connect.md"
 	k, s, rest := installFrom(t, "connect/pom.xml"), startAll(t), testkit.FreeAddress(t)
 	shell := testkit.NewShell(t, s.bootstrap)
 	// The file connectors are on the class path here.

@@ -12,7 +12,7 @@ import (
 func TestManualCollectsClientMetrics(t *testing.T) {
 	k, collector := installTools(t), testkit.StartCollector(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"otlp.endpoint": collector.URL}})
-	for _, line := range testkit.ManualCommands(t, "docs/production/monitoring.md", "Client metrics") {
+	for _, line := range testkit.ManualCommands(t, "docs/tasks/opentelemetry.md", "Client metrics") {
 		k.runLine(t, strings.Replace(line, "30000", "200", 1)+" -b "+all.Bootstrap)
 	}
 	k.runLine(t, "kafka-producer-perf-test.sh --topic orders --num-records 30 --throughput 10 --record-size 10 --bootstrap-server "+

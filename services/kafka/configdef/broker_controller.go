@@ -33,7 +33,7 @@ var controllerConfigs = table{
 	{Name: "controller.quorum.append.linger.ms", Type: Int, Default: "25", Valid: atLeast(0), Importance: Medium, Mode: ReadOnly, Unused: noKRaft,
 		Doc: "How long a KRaft leader gathers records before it flushes."},
 	{Name: "controller.quorum.auto.join.enable", Type: Boolean, Default: "false", Importance: Low, Mode: ReadOnly,
-		Unused: "A controller joins if it has controller.quorum.bootstrap.servers and no controller.quorum.voters.",
+		Unused: "A new controller waits as an observer. Make it a voter with chancery controllerd join.",
 		Doc:    "Observer controllers join the voter set by themselves."},
 	{Name: "controller.quorum.bootstrap.servers", Type: List, Valid: anyList, Importance: High, Mode: ReadOnly,
 		Doc: "Endpoints to find the metadata quorum."},

@@ -5,7 +5,7 @@ client.quota.callback.class: "Java plug-ins cannot be loaded. Use 'chancery quot
 controller.performance.always.log.threshold.ms: "Metrics are at /metrics on admin.listeners."
 controller.performance.sample.period.ms: "Metrics are at /metrics on admin.listeners."
 controller.quorum.append.linger.ms: "The metadata log is kept by etcd, not by KRaft. To tune elections, use controller.quorum.election.timeout.ms."
-controller.quorum.auto.join.enable: "A controller joins if it has controller.quorum.bootstrap.servers and no controller.quorum.voters."
+controller.quorum.auto.join.enable: "A new controller waits as an observer. Make it a voter with chancery controllerd join."
 controller.quorum.election.backoff.max.ms: "The metadata log is kept by etcd, not by KRaft. To tune elections, use controller.quorum.election.timeout.ms."
 controller.quorum.fetch.max.bytes: "The metadata log is kept by etcd, not by KRaft. To tune elections, use controller.quorum.election.timeout.ms."
 controller.quorum.fetch.snapshot.max.bytes: "The metadata log is kept by etcd, not by KRaft. To tune elections, use controller.quorum.election.timeout.ms."
