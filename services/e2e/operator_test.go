@@ -50,7 +50,8 @@ func (o *operator) try(on, line string) (string, error) {
 		adminFlag += " --keystore " + filepath.Join(o.Dir(), "certs", "admin.pem") + " --truststore " + login.CAFile
 		clientFlag += " --command-config " + filepath.Join(o.Dir(), "clients", "admin.properties")
 	}
-	local := strings.NewReplacer("localhost:9644", adminFlag, "gateway:9092", clientFlag, file, filepath.Join(o.Dir(), on, file), "/tmp/pg", o.Dir())
+	local := strings.NewReplacer("localhost:9640", adminFlag, "localhost:9643", adminFlag, "localhost:9644", adminFlag,
+		"gateway:9092", clientFlag, file, filepath.Join(o.Dir(), on, file), "/tmp/pg", o.Dir())
 	cmd := exec.CommandContext(o.t.Context(), testkit.Binary(o.t), strings.Fields(local.Replace(line))[1:]...)
 	cmd.Dir = o.dir
 	out, err := cmd.CombinedOutput()
