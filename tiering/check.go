@@ -56,9 +56,6 @@ func (s *Server) runCheck(ctx context.Context, c *check) (*tieringclient.CheckRe
 		if err := c.rest(ctx); err != nil {
 			return nil, err
 		}
-		for id := range s.suspectsOf(p) {
-			c.suspect[id] = true
-		}
 		c.failed(c.compare(ctx, p, l))
 		if c.options.Repair {
 			c.failed(c.adoptReturned(ctx, p))
@@ -156,6 +153,13 @@ func (c *check) compare(ctx context.Context, p kafka.TopicIDPartition, l *listed
 	owned, here := c.shardOf(p)
 	if !here {
 		return nil
+	}
+	suspects, err := c.server.suspectsOf(ctx, owned, p)
+	if err != nil {
+		return err
+	}
+	for id := range suspects {
+		c.suspect[id] = true
 	}
 	segments, err := segmentsOf(ctx, owned, p)
 	if err != nil {

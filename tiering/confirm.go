@@ -10,6 +10,7 @@ import (
 
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/inspect"
 	"chancery.example/chancery.git/tiering/internal/keeper"
@@ -41,7 +42,11 @@ func (g service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*t
 		ctx, cancel = context.WithTimeout(ctx, time.Until(deadline)/5*4)
 		defer cancel()
 	}
-	c := confirmation{server: s, partition: p, from: from, next: max(from, h.log.Start)}
+	suspects, err := s.suspectsOf(ctx, o, p)
+	if err != nil {
+		return nil, err
+	}
+	c := confirmation{server: s, partition: p, suspects: suspects, from: from, next: max(from, h.log.Start)}
 	shared := sharedUntil(h.log.Epochs, storage.Epochs(req.GetEpochs()), c.next, end)
 	err = c.advance(ctx, h, shared)
 	resp := &tieringv1.ConfirmResponse{ConfirmedOffset: min(c.next, end), Presence: tieringv1.Presence_PRESENCE_UNKNOWN}
@@ -75,6 +80,7 @@ func sharedUntil(leader, sender []kafka.EpochStart, from, end int64) int64 {
 type confirmation struct {
 	server    *Server
 	partition kafka.TopicIDPartition
+	suspects  map[uuid.UUID]inspect.Part
 	// from is the first offset that was asked for, and next the first that is not confirmed.
 	from, next int64
 	// awaitsRepair means that the object of next is lost, and that the sender's copy can replace it.
@@ -130,11 +136,10 @@ func (c *confirmation) nextSpans(ctx context.Context, line *remotestate.Lineage,
 
 // ask reads the footer of each object, or the part in which an earlier read has found damage.
 func (c *confirmation) ask(ctx context.Context, spans []remotestate.Span) []error {
-	suspects := c.server.suspectsOf(c.partition)
 	errs := make([]error, len(spans))
 	var reads sync.WaitGroup
 	for i, span := range spans {
-		part, isSuspect := suspects[span.ID]
+		part, isSuspect := c.suspects[span.ID]
 		if !isSuspect {
 			part = inspect.Footer
 		}

@@ -28,7 +28,7 @@ const (
 	// checksAtOnce and repairsAtOnce count partitions. They are separate, so that uploads never delay a finding.
 	checksAtOnce  = 4
 	repairsAtOnce = 4
-	// An instance knows nothing of the partitions that it gets, so it checks them early: one in each firstCheckPace, after firstCheck.
+	// An instance has no findings for the partitions that it gets, so it checks them early: one in each firstCheckPace, after firstCheck.
 	firstCheck     = 10 * time.Second
 	firstCheckPace = 250 * time.Millisecond
 	// maxRetryIntervals bounds the pauses while something is wrong, in remote.log.manager.task.interval.ms. That is an hour by default.
@@ -165,7 +165,7 @@ func (s *Server) checkObjects(ctx context.Context, j job, plan inspect.Plan) ins
 			return !s.deps.Clock.InDoubt() && s.pointsNeed(ctx, j.topic, j.partition.TopicID, time.UnixMilli(markedMs))
 		},
 	}
-	return c.Run(ctx)
+	return runWithStoredSuspects(ctx, j, &c)
 }
 
 // mayAskStore returns nil if the store's answers are about the cluster's objects.

@@ -422,3 +422,57 @@ func TestNothingIsDiscardedWhileAReplicaIsAway(t *testing.T) {
 		w.expectRead("after the return", 13, errcode.None, at(13))
 	})
 }
+
+// forgetChecks leaves what a new owner of the shards knows. It reads no sample, which would soon find any damage in so few segments.
+func (w *world) forgetChecks() {
+	w.s.mu.Lock()
+	defer w.s.mu.Unlock()
+	for _, t := range w.s.tasks {
+		t.objects = nil
+	}
+	w.s.settings.sampleRate = 0
+}
+
+func TestANewOwnerKnowsOfAlteredBytes(t *testing.T) {
+	watched(t, func(w *world) {
+		w.node.local = 50
+		w.spoil(alterFile, 20)
+		w.watchRounds(5)
+		intact := w.s.store
+		w.s.store = unlistable{intact}
+		w.watchRounds(1)
+		w.s.store = intact
+
+		w.forgetChecks()
+		w.watchFor(time.Minute)
+		w.expectFaults("[damaged 20-29]")
+		w.forgetChecks()
+		w.expectConfirm(0, 50, "20 MISSING")
+		w.watchFor(0)
+		w.expectFaults("[damaged 20-29]")
+		w.forgetChecks()
+		w.expectCheck(tieringclient.CheckOptions{ForgetDamaged: true}, "map[damaged:1], 1 repaired")
+		w.watchFor(time.Minute)
+		if got := w.view(tiered).Suspects; len(got) > 0 {
+			w.t.Errorf("got the suspects %v after the segment has gone", got)
+		}
+	})
+}
+
+func TestAMissingObjectBringsTheOtherPartitionsChecksForwardOnceAnHour(t *testing.T) {
+	run(t, func(w *world) {
+		w.node.end = 55
+		w.round()
+		w.watchFor(time.Minute)
+		for i, want := range []bool{true, false} {
+			before := w.s.Status()[1].Check.Ended
+			base := int64(10 * i)
+			w.spoil(os.Remove, base)
+			w.expectConfirm(0, 50, fmt.Sprint(base, " MISSING"))
+			w.watchFor(time.Minute)
+			if got := w.s.Status()[1].Check.Ended.After(before); got != want {
+				w.t.Errorf("after loss %d: the other partition was checked: %t, want %t", i+1, got, want)
+			}
+		}
+	})
+}

@@ -3,9 +3,12 @@ package tiering
 import (
 	"context"
 	"errors"
+	"fmt"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/remotelog"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/lifecycle"
@@ -30,9 +33,39 @@ func (s *Server) suspect(p kafka.TopicIDPartition, id uuid.UUID, lastOffset int6
 }
 
 // suspectsOf returns a partition's segments in which a read has found a fault, and where.
-func (s *Server) suspectsOf(p kafka.TopicIDPartition) (suspects map[uuid.UUID]inspect.Part) {
+func (s *Server) suspectsOf(ctx context.Context, o ownedShard, p kafka.TopicIDPartition) (map[uuid.UUID]inspect.Part, error) {
+	suspects := map[uuid.UUID]inspect.Part{}
 	s.withObjects(p, func(objects *inspect.State) { suspects = objects.Suspects() })
-	return suspects
+	stored, err := storedSuspects(ctx, o, p)
+	inspect.Recall(suspects, stored)
+	return suspects, err
+}
+
+func storedSuspects(ctx context.Context, o ownedShard, p kafka.TopicIDPartition) ([]remotelog.Suspect, error) {
+	view, err := o.View(ctx, p)
+	if view == nil {
+		return nil, err
+	}
+	return view.Suspects, err
+}
+
+// runWithStoredSuspects lets a check read what earlier owners of the shard have found, and stores what it finds for later ones.
+func runWithStoredSuspects(ctx context.Context, j job, c *inspect.Check) inspect.Result {
+	stored, err := storedSuspects(ctx, j.shard, j.partition)
+	if err != nil {
+		return inspect.Result{Unchecked: err}
+	}
+	inspect.Recall(c.Suspects, stored)
+	result := c.Run(ctx)
+	suspects := result.SuspectsAfter(stored)
+	if slices.Equal(suspects, stored) {
+		return result
+	}
+	err = j.shard.Write(ctx, &remotelog.Suspects{Topic: j.topic, Partition: j.partition, Segments: suspects})
+	if err != nil && result.Unchecked == nil {
+		result.Unchecked = fmt.Errorf("store the check's findings: %w", err)
+	}
+	return result
 }
 
 // suspectRead is suspect for a consumer's read of an offset. It reports whether a repair will make that read work.

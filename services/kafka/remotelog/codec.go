@@ -46,7 +46,7 @@ func Decode(b []byte) (Record, error) {
 	case segmentType:
 		r = new(Segment)
 	case updateType:
-		r = new(SegmentUpdate)
+		return decodeUpdate(&c)
 	case partitionType:
 		r = new(PartitionDelete)
 	case changeType:

@@ -1,6 +1,6 @@
 // Package remotelog is the records of __remote_log_metadata: what is known of the segments in the remote tier.
 //
-// It owns their format, which is Kafka's except in index.go, the format of index objects, and the names of the states.
+// It owns their format, which is Kafka's except in index.go and suspects.go, the format of index objects, and the names of the states.
 // It must never know what follows from a record: package tiering/internal/remotestate does.
 package remotelog
 
@@ -66,7 +66,7 @@ func (s DeleteState) String() string {
 	return names[s]
 }
 
-// Record is a record of the topic: *Segment, *SegmentUpdate, *PartitionDelete, *Change or *Past. It is not changed once it is made.
+// Record is a record of the topic: *Segment, *SegmentUpdate, *PartitionDelete, *Change, *Past or *Suspects. It is not changed once it is made.
 type Record interface {
 	// Of is the partition that the record is about.
 	Of() kafka.TopicIDPartition
@@ -140,8 +140,9 @@ func (c Claim) Record(nowMs int64) *PartitionDelete {
 
 // These are far from the tags that Kafka assigns.
 const (
-	claimTag  = 10_000
-	prefixTag = 10_001
+	claimTag    = 10_000
+	prefixTag   = 10_001
+	suspectsTag = 10_002
 )
 
 func (c *Claim) fields(codec *fieldcodec.Codec) {
@@ -180,12 +181,16 @@ func (s *Segment) fields(c *fieldcodec.Codec) {
 }
 
 func (u *SegmentUpdate) fields(c *fieldcodec.Codec) {
+	u.untagged(c)
+	c.Tags()
+}
+
+func (u *SegmentUpdate) untagged(c *fieldcodec.Codec) {
 	segmentID(c, &u.Topic, &u.Partition, &u.ID)
 	c.Int32(&u.BrokerID)
 	c.Int64(&u.EventTimestampMs)
 	c.NullableBytes(&u.CustomMetadata)
 	c.Int8((*int8)(&u.State))
-	c.Tags()
 }
 
 func (d *PartitionDelete) fields(c *fieldcodec.Codec) {

@@ -4,11 +4,13 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/fieldcodec"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/testkit/golden"
 )
 
 func TestStoredFormats(t *testing.T) {
-	for name, r := range map[string]Record{"segment": new(Segment), "update": new(SegmentUpdate), "partition": new(PartitionDelete)} {
+	for name, r := range map[string]Record{"segment": new(Segment), "update": new(SegmentUpdate), "partition": new(PartitionDelete), "suspects": new(Suspects)} {
 		golden.Format[Record]{
 			Sample: func(fill func(any)) Record {
 				fill(r)
@@ -61,4 +63,15 @@ func TestStoredFormatsOfAConvertedCluster(t *testing.T) {
 			return rows.Range(0, rows.Len()), err
 		},
 	}.Check(t, "index-object")
+}
+
+func TestEarlierReleasesReadSuspectsAsAnUpdateOfNoSegment(t *testing.T) {
+	const frameBytes = 3
+	stored := Append(nil, &Suspects{Topic: "t", Segments: []Suspect{{ID: uuid.UUID{1}, Part: 7}}})
+	c := fieldcodec.Read(stored[frameBytes:], ErrCorrupt)
+	var got SegmentUpdate
+	got.fields(&c)
+	if err := c.End(); err != nil || stored[1] != updateType || got.Topic != "t" || got.ID != (uuid.UUID{}) {
+		t.Errorf("got %+v of type %d, and %v", got, stored[1], err)
+	}
 }

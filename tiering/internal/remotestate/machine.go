@@ -110,6 +110,8 @@ type View struct {
 	Topic     string
 	Partition kafka.TopicIDPartition
 	Segments  Segments
+	// Suspects may name segments that have gone since.
+	Suspects []remotelog.Suspect
 	// Deleting records whether the partition's deletion has started, and its progress.
 	Deleting bool
 	Delete   remotelog.DeleteState
@@ -133,6 +135,7 @@ type partition struct {
 	segments map[uuid.UUID]Entry
 	// indexes are sorted, and shared with views.
 	indexes  []*remotelog.Index
+	suspects []remotelog.Suspect
 	deleting bool
 	deleted  remotelog.DeleteState
 	// pending are the records that are not durable yet, the oldest first.
@@ -220,6 +223,9 @@ func (m *Machine) mayFollow(r remotelog.Record) bool {
 		return known && r.State.MayFollow(e.State)
 	case *remotelog.Change:
 		return m.partitions[r.Of()].latest(r.Dropped).admits(r)
+	case *remotelog.Suspects:
+		p := m.partitions[r.Of()]
+		return p != nil && !p.deleting
 	case *remotelog.PartitionDelete:
 		return true
 	}
@@ -246,6 +252,7 @@ func (p *partition) latest(ids []uuid.UUID) *partition {
 		return next
 	}
 	next.topic, next.indexes, next.deleting, next.deleted = p.topic, p.indexes, p.deleting, p.deleted
+	next.suspects = p.suspects
 	for _, id := range ids {
 		if e, ok := p.segments[id]; ok {
 			next.segments[id] = e
@@ -264,7 +271,9 @@ func (p *partition) index(id uuid.UUID) *remotelog.Index {
 	return nil
 }
 
-func (p *partition) isEmpty() bool { return len(p.segments) == 0 && len(p.indexes) == 0 && !p.deleting }
+func (p *partition) isEmpty() bool {
+	return len(p.segments) == 0 && len(p.indexes) == 0 && len(p.suspects) == 0 && !p.deleting
+}
 
 // Apply implements statemachine.Machine.
 func (m *Machine) Apply(r remotelog.Record) {
@@ -315,11 +324,15 @@ func (p *partition) commit(r remotelog.Record) {
 		p.update(r)
 	case *remotelog.Change:
 		p.change(r)
+	case *remotelog.Suspects:
+		p.view, p.changed = nil, nil
+		p.topic, p.suspects = r.Topic, r.Segments
 	case *remotelog.PartitionDelete:
 		p.view, p.changed = nil, nil
 		p.topic, p.deleting, p.deleted = r.Topic, r.State != remotelog.PartitionFinished, r.State
 		if r.State == remotelog.PartitionFinished {
 			p.deleted, p.indexes = 0, nil // as if it had never existed
+			p.suspects = nil
 			clear(p.segments)
 		}
 	}
@@ -405,7 +418,7 @@ func (p *partition) look(k kafka.TopicIDPartition) *View {
 	if p.view != nil && len(p.changed) == 0 {
 		return p.view
 	}
-	v := &View{Topic: p.topic, Partition: k, Deleting: p.deleting, Delete: p.deleted}
+	v := &View{Topic: p.topic, Partition: k, Suspects: p.suspects, Deleting: p.deleting, Delete: p.deleted}
 	if p.view == nil {
 		v.Segments = SegmentsOf(slices.AppendSeq(make([]Entry, 0, len(p.segments)), maps.Values(p.segments)))
 	} else {

@@ -126,6 +126,9 @@ func (m *Machine) repeat(nowMs int64, k kafka.TopicIDPartition, ids []uuid.UUID,
 	if len(change.Segments)+len(change.Indexes) > 0 {
 		out.Append(change)
 	}
+	if len(p.suspects) > 0 {
+		out.Append(&remotelog.Suspects{Topic: p.topic, Partition: k, Segments: p.suspects})
+	}
 	if p.deleting {
 		out.Append(&remotelog.PartitionDelete{Topic: p.topic, Partition: k, EventTimestampMs: nowMs, State: p.deleted})
 	}

@@ -63,7 +63,7 @@ func replay(log [][]byte, from int) (*Machine, error) {
 func describe(m *Machine) string {
 	var lines []string
 	for _, v := range m.Views() {
-		lines = append(lines, fmt.Sprint(v.Partition, v.Topic, v.Deleting, v.Delete))
+		lines = append(lines, fmt.Sprint(v.Partition, v.Topic, v.Deleting, v.Delete, v.Suspects))
 		for e := range v.Segments.All() {
 			s := *e.Segment
 			s.State, s.CustomMetadata = e.State, e.CustomMetadata
@@ -102,6 +102,8 @@ func (s *loggedShard) randomRecord(random *rand.Rand) remotelog.Record {
 			next = p.deleted + 1
 		}
 		return &remotelog.PartitionDelete{Topic: "t", Partition: of, State: next}
+	case n < 10:
+		return &remotelog.Suspects{Topic: "t", Partition: of, Segments: []remotelog.Suspect{{ID: s.newID(), Part: nowMs}}[:n%2]}
 	case n < 60 && len(entries) > 0:
 		e := entries[random.IntN(len(entries))]
 		return &remotelog.SegmentUpdate{Topic: "t", Partition: of, ID: e.ID, State: e.State + 1, EventTimestampMs: nowMs, CustomMetadata: []byte("c")}
