@@ -42,6 +42,9 @@ type fakeNode struct {
 	logs  map[int32]*fakeLog
 	// silent keeps appends without an answer.
 	silent bool
+	// byteTime is how long each appended byte keeps the node busy.
+	byteTime  time.Duration
+	busyUntil time.Time
 	// markers are those that were written, unless they are refused.
 	markers       []kmsg.WriteTxnMarkersRequestMarker
 	refuseMarkers bool
@@ -70,10 +73,16 @@ func (n *fakeNode) Append(req *storage.AppendRequest, done func(*storage.AppendR
 		return
 	}
 	result := &storage.AppendResult{}
+	backlog := max(0, time.Until(n.busyUntil))
 	for i := range req.Partitions {
+		backlog += n.byteTime * time.Duration(req.Partitions[i].Records.Len())
 		result.Partitions = append(result.Partitions, n.append(req, &req.Partitions[i]))
 	}
-	go done(result)
+	n.busyUntil = time.Now().Add(backlog)
+	go func() {
+		time.Sleep(backlog)
+		done(result)
+	}()
 }
 
 func (n *fakeNode) append(req *storage.AppendRequest, p *storage.PartitionAppend) storage.PartitionAppendResult {
