@@ -1240,9 +1240,11 @@ type ReportTenantsRequest struct {
 	// Optional. A response means that it is durably in the bill; until then it is resent unchanged.
 	Batch *TrafficBatch `protobuf:"bytes,5,opt,name=batch,proto3" json:"batch,omitempty"`
 	// The version of the totals that the process has; 0 for none.
-	KnownVersion  int64 `protobuf:"varint,6,opt,name=known_version,json=knownVersion,proto3" json:"known_version,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KnownVersion int64 `protobuf:"varint,6,opt,name=known_version,json=knownVersion,proto3" json:"known_version,omitempty"`
+	// If set, the levels leave out the tenants that are as in the report with this id.
+	PreviousReportId int64 `protobuf:"varint,7,opt,name=previous_report_id,json=previousReportId,proto3" json:"previous_report_id,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ReportTenantsRequest) Reset() {
@@ -1313,6 +1315,13 @@ func (x *ReportTenantsRequest) GetBatch() *TrafficBatch {
 func (x *ReportTenantsRequest) GetKnownVersion() int64 {
 	if x != nil {
 		return x.KnownVersion
+	}
+	return 0
+}
+
+func (x *ReportTenantsRequest) GetPreviousReportId() int64 {
+	if x != nil {
+		return x.PreviousReportId
 	}
 	return 0
 }
@@ -1551,7 +1560,10 @@ type ReportTenantsResponse struct {
 	Totals  map[string]*TenantLevels `protobuf:"bytes,2,rep,name=totals,proto3" json:"totals,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	Version int64                    `protobuf:"varint,3,opt,name=version,proto3" json:"version,omitempty"`
 	// The totals leave out the tenants whose sums are as in the known version.
-	ChangesOnly   bool `protobuf:"varint,4,opt,name=changes_only,json=changesOnly,proto3" json:"changes_only,omitempty"`
+	ChangesOnly bool `protobuf:"varint,4,opt,name=changes_only,json=changesOnly,proto3" json:"changes_only,omitempty"`
+	// Names the levels that the controller now has of the process. It is 0 from releases before 0.9, and if the controller lacks the
+	// previous report. A process that has left tenants out then sends all of them, and ignores this response.
+	ReportId      int64 `protobuf:"varint,5,opt,name=report_id,json=reportId,proto3" json:"report_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1612,6 +1624,13 @@ func (x *ReportTenantsResponse) GetChangesOnly() bool {
 		return x.ChangesOnly
 	}
 	return false
+}
+
+func (x *ReportTenantsResponse) GetReportId() int64 {
+	if x != nil {
+		return x.ReportId
+	}
+	return 0
 }
 
 type ReportLinksRequest struct {
@@ -2954,14 +2973,15 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	"\amembers\x18\x02 \x03(\v2$.chancery.controller.v1.QuorumMemberR\amembers\"I\n" +
 	"\fQuorumMember\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12%\n" +
-	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\x95\x03\n" +
+	"\x0equorum_address\x18\x02 \x01(\tR\rquorumAddress\"\xc3\x03\n" +
 	"\x14ReportTenantsRequest\x127\n" +
 	"\x04kind\x18\x01 \x01(\x0e2#.chancery.controller.v1.ServiceKindR\x04kind\x12\x0e\n" +
 	"\x02id\x18\x02 \x01(\x05R\x02id\x12 \n" +
 	"\vincarnation\x18\x03 \x01(\tR\vincarnation\x12P\n" +
 	"\x06levels\x18\x04 \x03(\v28.chancery.controller.v1.ReportTenantsRequest.LevelsEntryR\x06levels\x12:\n" +
 	"\x05batch\x18\x05 \x01(\v2$.chancery.controller.v1.TrafficBatchR\x05batch\x12#\n" +
-	"\rknown_version\x18\x06 \x01(\x03R\fknownVersion\x1a_\n" +
+	"\rknown_version\x18\x06 \x01(\x03R\fknownVersion\x12,\n" +
+	"\x12previous_report_id\x18\a \x01(\x03R\x10previousReportId\x1a_\n" +
 	"\vLevelsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
 	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\xa0\x01\n" +
@@ -2989,12 +3009,13 @@ const file_controller_v1_controller_proto_rawDesc = "" +
 	" \x03(\v29.chancery.controller.v1.TenantTraffic.CrossZoneBytesEntryR\x0ecrossZoneBytes\x1aA\n" +
 	"\x13CrossZoneBytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xa4\x02\n" +
+	"\x05value\x18\x02 \x01(\x03R\x05value:\x028\x01\"\xc1\x02\n" +
 	"\x15ReportTenantsResponse\x12\x1a\n" +
 	"\blearning\x18\x01 \x01(\bR\blearning\x12Q\n" +
 	"\x06totals\x18\x02 \x03(\v29.chancery.controller.v1.ReportTenantsResponse.TotalsEntryR\x06totals\x12\x18\n" +
 	"\aversion\x18\x03 \x01(\x03R\aversion\x12!\n" +
-	"\fchanges_only\x18\x04 \x01(\bR\vchangesOnly\x1a_\n" +
+	"\fchanges_only\x18\x04 \x01(\bR\vchangesOnly\x12\x1b\n" +
+	"\treport_id\x18\x05 \x01(\x03R\breportId\x1a_\n" +
 	"\vTotalsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12:\n" +
 	"\x05value\x18\x02 \x01(\v2$.chancery.controller.v1.TenantLevelsR\x05value:\x028\x01\"\xca\x01\n" +

@@ -24,6 +24,8 @@ type Census struct {
 	// told has the totals as processes have got them. Versions begin at random, so that those of another Census are not among them.
 	told                  map[string]versioned
 	firstVersion, version int64
+	// touched are the tenants whose totals the current report may have changed.
+	touched []string
 }
 
 type versioned struct {
@@ -39,6 +41,7 @@ type member struct {
 }
 
 type holding struct {
+	id     int64
 	levels map[string]*controllerv1.TenantLevels
 	at     time.Time
 }
@@ -59,23 +62,22 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	if from.kind == metadata.Gateway {
 		from.incarnation = req.GetIncarnation()
 	}
+	previous := req.GetPreviousReportId()
+	if previous != 0 && previous != c.reports[from].id {
+		return &controllerv1.ReportTenantsResponse{}, nil
+	}
 	for m, r := range c.reports {
-		if m == from || now.Sub(r.at) > silenceTime || m.lostShards(image) {
-			c.add(r, -1)
-			delete(c.reports, m)
+		isGone := now.Sub(r.at) > silenceTime || m.lostShards(image)
+		if m == from && previous == 0 || m != from && isGone {
+			c.drop(m)
 		}
 	}
-	c.reports[from] = holding{req.GetLevels(), now}
-	c.add(c.reports[from], 1)
+	id := c.take(now, from, req.GetLevels())
+	c.noteTotals()
 
 	resp = c.totalsSince(req.GetKnownVersion(), image.Tenants())
+	resp.ReportId = id
 	resp.Learning = now.Sub(c.began) < learningTime
-	for prefix, low := range c.lowest {
-		for l, n := range c.totals[prefix] {
-			low[l] = min(low[l], n)
-		}
-		c.lowest[prefix] = low
-	}
 	if resp.Learning || now.Sub(c.lowestSince) >= billInterval(image.Tenants()) {
 		if !resp.Learning {
 			sustained = c.lowest
@@ -86,21 +88,57 @@ func (c *Census) Report(now time.Time, image metadata.Reader, req *controllerv1.
 	return resp, sustained
 }
 
+func (c *Census) drop(m member) {
+	for prefix, levels := range c.reports[m].levels {
+		c.add(prefix, levels, -1)
+	}
+	delete(c.reports, m)
+}
+
+// take replaces what a member holds of some tenants, and returns the report's id.
+func (c *Census) take(now time.Time, from member, changed map[string]*controllerv1.TenantLevels) int64 {
+	held := c.reports[from].levels
+	if held == nil {
+		held = make(map[string]*controllerv1.TenantLevels, len(changed))
+	}
+	for prefix, levels := range changed {
+		if before := held[prefix]; before != nil {
+			c.add(prefix, before, -1)
+		}
+		c.add(prefix, levels, 1)
+		held[prefix] = levels
+	}
+	c.reports[from] = holding{id: 1 + rand.Int64N(1<<62), levels: held, at: now}
+	return c.reports[from].id
+}
+
+// noteTotals updates what follows from the totals, once a report is in them as a whole.
+func (c *Census) noteTotals() {
+	for _, prefix := range c.touched {
+		total := c.totals[prefix]
+		if c.told[prefix].total != total {
+			c.version++
+			c.told[prefix] = versioned{total, c.version}
+		}
+		if low, ok := c.lowest[prefix]; ok {
+			for l, n := range total {
+				low[l] = min(low[l], n)
+			}
+			c.lowest[prefix] = low
+		}
+	}
+	c.touched = c.touched[:0]
+}
+
 // totalsSince returns what has changed since a version, or everything if that is none of this Census.
 func (c *Census) totalsSince(known int64, tenants *tenant.Set) *controllerv1.ReportTenantsResponse {
 	resp := &controllerv1.ReportTenantsResponse{
 		Totals: map[string]*controllerv1.TenantLevels{}, ChangesOnly: c.firstVersion <= known && known <= c.version,
 	}
-	for _, t := range tenants.All() {
-		prefix := string(t.Prefix)
-		told, total := c.told[prefix], c.totals[prefix]
-		if told.total != total {
-			c.version++
-			told = versioned{total, c.version}
-			c.told[prefix] = told
-		}
-		if told.version > known || !resp.ChangesOnly && total != (tenant.Amounts{}) {
-			resp.Totals[prefix] = protoOf(&total)
+	for prefix, told := range c.told {
+		isNews := told.version > known || !resp.ChangesOnly && told.total != (tenant.Amounts{})
+		if isNews && tenants.Get(tenant.Prefix(prefix)) != nil {
+			resp.Totals[prefix] = protoOf(&told.total)
 		}
 	}
 	resp.Version = c.version
@@ -116,18 +154,18 @@ func (m member) lostShards(image metadata.Reader) bool {
 	return s == nil || s.Fenced
 }
 
-func (c *Census) add(r holding, sign int64) {
-	for prefix, reported := range r.levels {
-		total := c.totals[prefix]
-		amounts := amountsOf(reported)
-		for _, l := range []tenant.Limit{tenant.Schemas, tenant.SchemaBytes} {
-			if amounts[l] > 0 { // Every gateway that has a tenant's schemas has all of them, so the last report counts.
-				total[l], amounts[l] = max(0, sign*amounts[l]), 0
-			}
+func (c *Census) add(prefix string, levels *controllerv1.TenantLevels, sign int64) {
+	c.touched = append(c.touched, prefix)
+	total := c.totals[prefix]
+	amounts := amountsOf(levels)
+	for _, l := range []tenant.Limit{tenant.Schemas, tenant.SchemaBytes} {
+		if amounts[l] > 0 { // Every gateway that has a tenant's schemas has all of them, so the last report counts.
+			total[l], amounts[l] = max(0, sign*amounts[l]), 0
 		}
-		total.Add(&amounts, sign)
-		if c.totals[prefix] = total; total == (tenant.Amounts{}) {
-			delete(c.totals, prefix)
-		}
+	}
+	total.Add(&amounts, sign)
+	c.totals[prefix] = total
+	if total == (tenant.Amounts{}) {
+		delete(c.totals, prefix)
 	}
 }

@@ -3,7 +3,6 @@ package tenantusage
 import (
 	"context"
 	"log/slog"
-	"maps"
 	"sync"
 	"time"
 
@@ -21,7 +20,7 @@ const (
 	tallyRetention = time.Hour
 )
 
-// reportSpacing bounds the reports that a flood of connections can cause. A report has all tenants, so it grows with their number.
+// reportSpacing bounds the reports that a flood of connections can cause. Each looks at all tenants, so this grows with their number.
 func reportSpacing(tenants *tenant.Set) time.Duration {
 	if len(tenants.All()) == 0 {
 		return 0
@@ -67,6 +66,11 @@ type Meter struct {
 	// totals are the controller's, as of their version.
 	totals  map[string]*controllerv1.TenantLevels
 	version int64
+	// accounts has one entry for each of listed, in the same order.
+	listed   *tenant.Set
+	accounts []account
+	// reportID is the controller's name for what the accounts have claimed; 0 if it may lack some of that.
+	reportID int64
 }
 
 // NewMeter creates a Meter.
@@ -166,19 +170,20 @@ func (m *Meter) sample() {
 	if tenants == nil {
 		return
 	}
+	m.list(tenants)
 	if window := now.Sub(m.ratedAt); window >= rateWindow {
 		m.ratedAt = now
-		for _, current := range tenants.All() {
-			m.Of(current.Prefix).measureRates(window)
+		for i := range m.accounts {
+			m.accounts[i].tally.measureRates(window)
 		}
 	}
 	for l, sizes := range m.sizes {
 		sums := map[tenant.Prefix]int64{}
 		sizes(func(topic string, n int64) { sums[tenant.PrefixOf(topic)] += n })
-		for _, current := range tenants.All() {
-			t := m.Of(current.Prefix)
+		for i := range m.accounts {
+			t := m.accounts[i].tally
 			t.mu.Lock()
-			t.own[l] = sums[current.Prefix]
+			t.own[l] = sums[t.prefix]
 			t.mu.Unlock()
 		}
 	}
@@ -206,47 +211,4 @@ func (m *Meter) cut(now time.Time) {
 		m.batches = append(m.batches, &controllerv1.TrafficBatch{Sequence: m.sequence, TimestampMs: m.cutAt.UnixMilli(), Traffic: traffic})
 	}
 	m.cutAt = now
-}
-
-func (m *Meter) report(ctx context.Context) error {
-	m.mu.Lock()
-	defer close(m.next)
-	m.next = make(chan struct{})
-	m.mu.Unlock()
-	tenants := m.config.Image().Tenants()
-	if tenants == nil && len(m.batches) == 0 {
-		return nil
-	}
-	req := &controllerv1.ReportTenantsRequest{
-		Kind: m.config.Kind, Id: m.config.ID, Incarnation: m.incarnation, Levels: map[string]*controllerv1.TenantLevels{},
-		KnownVersion: m.version,
-	}
-	now := time.Now()
-	for _, current := range tenants.All() {
-		if claimed := m.Of(current.Prefix).claim(current, now); claimed != (tenant.Amounts{}) {
-			req.Levels[string(current.Prefix)] = protoOf(&claimed)
-		}
-	}
-	if len(m.batches) > 0 {
-		req.Batch = m.batches[0]
-	}
-	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
-	defer cancel()
-	resp, err := m.config.Report(ctx, req)
-	if err != nil {
-		return err
-	}
-	if req.Batch != nil {
-		m.batches = m.batches[1:]
-	}
-	if m.version = resp.GetVersion(); !resp.GetChangesOnly() {
-		m.totals = map[string]*controllerv1.TenantLevels{}
-	}
-	maps.Copy(m.totals, resp.GetTotals())
-	for _, current := range tenants.All() {
-		p := string(current.Prefix)
-		totals, claimed := amountsOf(m.totals[p]), amountsOf(req.Levels[p])
-		m.Of(current.Prefix).learn(current, &totals, &claimed, resp.GetLearning(), now)
-	}
-	return nil
 }

@@ -32,6 +32,9 @@ type world struct {
 	calls atomic.Int64
 	// sentBytes is the size of the responses.
 	sentBytes atomic.Int64
+	// namedTenants counts the tenants in the requests. With earlierRelease, the controller takes each report for a complete one.
+	namedTenants   atomic.Int64
+	earlierRelease atomic.Bool
 
 	mu     sync.Mutex
 	census *Census
@@ -76,7 +79,15 @@ func (w *world) report(_ context.Context, req *controllerv1.ReportTenantsRequest
 	if w.calls.Add(1); w.random.Float64() < w.loss {
 		return nil, errors.New("request lost")
 	}
+	w.namedTenants.Add(int64(len(req.Levels)))
+	if w.earlierRelease.Load() {
+		req = proto.CloneOf(req)
+		req.PreviousReportId = 0
+	}
 	resp, sustained := w.census.Report(time.Now(), w.image.Load(), req)
+	if w.earlierRelease.Load() {
+		resp.ReportId = 0
+	}
 	if req.Batch != nil {
 		w.write(BillTraffic(w.image.Load(), req.Incarnation, req.Batch))
 	}
@@ -344,4 +355,43 @@ func TestAnIdleProcessGetsOnlyChanges(t *testing.T) {
 		pass(2 * time.Second)
 		want("with none left", 0)
 	})
+}
+
+func TestReportsNameOnlyChangesAndTotalsStayExact(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		random := rand.New(rand.NewPCG(3, 4))
+		meters := []*Meter{w.start(1, 0), w.start(2, 0), w.start(3, 0)}
+		var held [3]int64
+		for round := range 200 {
+			if random.IntN(3) == 0 {
+				w.earlierRelease.Store(random.IntN(3) == 0)
+				w.failOver(0)
+			}
+			w.setLoss(random.Float64())
+			for range random.IntN(15) {
+				i, next := random.IntN(len(meters)), random.Int64N(3)
+				meters[i].Of(acme).Add(tenant.Connections, next-held[i])
+				held[i] = next
+				pass(reportInterval)
+			}
+			w.setLoss(0)
+			pass(learningTime + 2*reportInterval)
+			for _, m := range meters {
+				if got := m.Of(acme).Used(tenant.Connections); got != held[0]+held[1]+held[2] {
+					t.Fatalf("round %d: got %d connections, want the sum of %v", round, got, held)
+				}
+			}
+			w.namedTenants.Store(0)
+			pass(reportInterval)
+			if got := w.namedTenants.Load(); got > 0 && !w.earlierRelease.Load() {
+				t.Fatalf("round %d: reports have named a tenant %d times while nothing changed", round, got)
+			}
+		}
+	})
+}
+
+func (w *world) setLoss(loss float64) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.loss = loss
 }
