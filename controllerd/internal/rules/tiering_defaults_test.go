@@ -152,3 +152,15 @@ func TestTheShorterRetentionAppliesAfterAChangeOfTheClusters(t *testing.T) {
 		}
 	}
 }
+
+func TestTheClustersRetentionMayFallBelowItsDefaultLocalOne(t *testing.T) {
+	w := newTieringWorld(t)
+	w.mustCreate(newTopic("old", 1, 1))
+	for _, step := range []struct{ retention, want string }{{"100", "-2 true"}, {"900", "600 true"}} {
+		code := w.alter(incremental(kmsg.ConfigResourceTypeBroker, "", alteration("log.retention.ms", kmsg.IncrementalAlterConfigOpSet, step.retention)))
+		w.mustCreate(newTopic(step.retention, 1, 1))
+		if old, created := w.tieringOf("old"), w.tieringOf(step.retention); code != errcode.None || old != step.want || created != step.want {
+			t.Errorf("%+v: got %s, with %s for the old topic and %s for a new one", step, code.Name(), old, created)
+		}
+	}
+}

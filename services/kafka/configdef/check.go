@@ -365,6 +365,11 @@ func (n *Node) checkRemoteDefaults(before *Node) error {
 	if slices.Equal(limits, before.remoteDefaults()) {
 		return nil
 	}
+	if n.Bool("log.remote.storage.enable") { // The defaults are then fitted to each topic, and the shorter retention applies.
+		for i := range limits {
+			limits[i].whole = -1
+		}
+	}
 	if err := checkLimits(limits); err != nil {
 		return errcode.InvalidRequest.Errorf("%s", errcode.Text(err))
 	}
