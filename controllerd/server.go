@@ -150,7 +150,7 @@ func New(c Config, d Deps) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	controllerv1.RegisterControllerServer(d.Registrar, server.Relay{Server: s.service, Client: s.client})
+	controllerv1.RegisterControllerServer(d.Registrar, server.Forwarder{Server: s.service, Client: s.client})
 	s.unregisterMetrics = d.Metrics.Register(s.collect)
 	endpoints, err := listener.Endpoints(c.Properties)
 	if err != nil {

@@ -10,8 +10,8 @@ import (
 	commonv1 "chancery.example/chancery.git/proto/common/v1"
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/quotashare"
 
 	"chancery.example/chancery.git/controllerd/internal/rules"
 )
@@ -19,7 +19,7 @@ import (
 // allocator runs beside the controller's loop, so reports never wait for the metadata log.
 type allocator struct {
 	sync.Mutex
-	fairshare.Allocator
+	quotashare.Allocator
 }
 
 // disconnected gives the shares of a killed gateway's clients to the others.
@@ -38,9 +38,9 @@ func (s *Server) ReportQuotas(ctx context.Context, req *controllerv1.ReportQuota
 			return nil, err
 		}
 	}
-	usage := make([]fairshare.Usage, len(req.GetUsage()))
+	usage := make([]quotashare.Usage, len(req.GetUsage()))
 	for i, u := range req.GetUsage() {
-		usage[i] = fairshare.Usage{
+		usage[i] = quotashare.Usage{
 			ID: u.GetId(), Total: u.GetTotal(), Recent: float64(u.GetRecent()), Unpaid: float64(u.GetUnpaid()),
 			Active: u.GetActive(), Saturated: u.GetSaturated(), Rate: float64(u.GetRate()), UnsaturatedRate: float64(u.GetUnsaturatedRate()),
 			TurnRate: float64(u.GetTurnRate()), Owed: float64(u.GetOwed()), Next: float64(u.GetNext()), NextDue: float64(u.GetNextDueSeconds()),
@@ -75,7 +75,7 @@ func (s *Server) alterClientQuotas(ctx context.Context, e *commonv1.Envelope, re
 			resolved[*e.Name] = known || err == nil
 		}
 	}
-	answer, err := s.inTurn(ctx, e, 0, func(m *rules.Manager) (rules.Decision, error) { return m.AlterClientQuotas(req, resolved), nil })
+	answer, err := s.admit(ctx, e, 0, func(m *rules.Manager) (rules.Decision, error) { return m.AlterClientQuotas(req, resolved), nil })
 	if err != nil {
 		return nil, err
 	}
@@ -90,7 +90,7 @@ func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Req
 	arrived := time.Now()
 	endCreation := s.awaitCreation(ctx, e, req)
 	defer endCreation()
-	answer, err := s.inTurn(ctx, e, max(maxWait(req)-time.Since(arrived), maxWait(req)/2), func(m *rules.Manager) (rules.Decision, error) {
+	answer, err := s.admit(ctx, e, max(maxWait(req)-time.Since(arrived), maxWait(req)/2), func(m *rules.Manager) (rules.Decision, error) {
 		if e.GetListener() == "" {
 			return decide(m)
 		}

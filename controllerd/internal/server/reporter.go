@@ -33,7 +33,7 @@ type Dialer interface {
 	Dial(address string) (transport.Conn, error)
 }
 
-// Reporter registers a controller with the active one. On a standby it also relays its own and its followers' applied offsets.
+// Reporter registers a controller with the active one. On a standby it also forwards its own and its followers' applied offsets.
 type Reporter struct {
 	ID          int32
 	Address     string

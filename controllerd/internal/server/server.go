@@ -50,7 +50,7 @@ type Server struct {
 
 	joiners   joiners
 	allocator allocator
-	turns     turns
+	admission admission
 	creations creations
 	// changing is held by a change of the voters.
 	changing sync.Mutex

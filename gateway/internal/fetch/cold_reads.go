@@ -64,7 +64,7 @@ type coldRead struct {
 // coldReads holds a connection's reads from the remote tier between its fetches, one for each partition. A read belongs either to
 // this set or to one fetch. The zero value is ready to use.
 type coldReads struct {
-	window tieringclient.Window
+	limiter tieringclient.ReadLimiter
 
 	mu    sync.Mutex
 	kept  map[kafka.TopicIDPartition]*coldRead

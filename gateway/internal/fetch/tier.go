@@ -117,7 +117,7 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, turn time.Duratio
 		req.MaxBytes, req.MinOne = int32(granted), req.GetMinOne() || granted < int(req.GetMaxBytes())
 		called := h.Now()
 		arrived := h.Load.AwaitTier(owner, called)
-		got, err := reads.window.Read(ctx, h.tiering, req)
+		got, err := reads.limiter.Read(ctx, h.tiering, req)
 		arrived()
 		if err == nil {
 			call := load.Call{Tenant: owner, Bytes: got.Records.Len(), Began: called, Ended: h.Now()}
@@ -129,7 +129,7 @@ func (f *fetching) startCold(ctx context.Context, p *coldPart, turn time.Duratio
 		if err == nil && got.WithheldBytes > 0 {
 			if read.room = account.ReserveAhead(ctx, got.WithheldBytes); read.room != nil {
 				req.MaxFirstBatchBytes = got.WithheldBytes
-				got, err = reads.window.Read(ctx, h.tiering, req)
+				got, err = reads.limiter.Read(ctx, h.tiering, req)
 			}
 		}
 		if err != nil {

@@ -7,7 +7,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/fairshare"
+	"chancery.example/chancery.git/services/lib/quotashare"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
@@ -37,7 +37,7 @@ type Cache struct {
 	partitions int
 	evictions  int64
 	// slots and weights divide the sessions and their memory among tenants.
-	slots, weights fairshare.Pool
+	slots, weights quotashare.Pool
 }
 
 // NewCache creates a cache for at most limit sessions; with none, every fetch is without a session. A session keeps its place

@@ -30,7 +30,7 @@ func (c *conn) awaitTurn(next head) (refused bool) {
 		return false
 	}
 	c.muted.Store(true)
-	var turn throttle.Turn
+	var turn throttle.Outcome
 	c.account, turn = c.account.AwaitTurn(c.waits, arrival)
 	c.unmute(turn != throttle.AtOnce)
 	return turn == throttle.Refused

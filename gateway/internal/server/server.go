@@ -12,9 +12,9 @@ import (
 
 	"chancery.example/chancery.git/gateway/internal/memory"
 	"chancery.example/chancery.git/gateway/internal/traffic"
-	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/listener"
+	"chancery.example/chancery.git/services/lib/quotashare"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/workers"
 )
@@ -51,7 +51,7 @@ type Server struct {
 	conns    map[*conn]struct{}
 	draining bool
 	// shares divides the connections among tenants.
-	shares   fairshare.Pool
+	shares   quotashare.Pool
 	shareLog ratelimit.Log
 }
 

@@ -17,7 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/fairshare"
+	"chancery.example/chancery.git/services/lib/quotashare"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
@@ -112,7 +112,7 @@ type session struct {
 type Cache struct {
 	mu                   sync.Mutex
 	members              map[Member][]*session
-	sessions, partitions fairshare.Pool
+	sessions, partitions quotashare.Pool
 }
 
 // Size returns the number of sessions and of their partitions.

@@ -6,8 +6,8 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/quotashare"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 )
 
@@ -162,7 +162,7 @@ func (a *Account) Pause(ctx context.Context, of Set) bool {
 
 func (a *Account) sleep(ctx context.Context, f *flow, began time.Time, wait time.Duration) bool {
 	a.m.waiting.Add(1)
-	err := lifecycle.Sleep(ctx, min(wait, fairshare.ReportInterval))
+	err := lifecycle.Sleep(ctx, min(wait, quotashare.ReportInterval))
 	a.m.waiting.Add(-1)
 	f.mu.Lock()
 	defer f.mu.Unlock()

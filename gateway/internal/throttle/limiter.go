@@ -10,8 +10,8 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/quotashare"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 )
 
@@ -23,20 +23,20 @@ const (
 	throttledRetention = time.Hour
 )
 
-// scheduler is a fairshare.Window or a fairshare.Pace.
+// scheduler is a quotashare.Window or a quotashare.Pace.
 type scheduler interface {
 	SetRate(now time.Time, perSecond float64)
-	Charge(now time.Time, f *fairshare.Flow, n float64)
-	Delay(now time.Time, f *fairshare.Flow) time.Duration
+	Charge(now time.Time, f *quotashare.Flow, n float64)
+	Delay(now time.Time, f *quotashare.Flow) time.Duration
 	turnQueue
 }
 
 // turnQueue orders the requests that must wait before they are read.
 type turnQueue interface {
-	Enqueue(now time.Time, f *fairshare.Flow, n float64)
-	Turn(now time.Time, f *fairshare.Flow) time.Duration
-	Admit(now time.Time, f *fairshare.Flow)
-	Withdraw(now time.Time, f *fairshare.Flow)
+	Enqueue(now time.Time, f *quotashare.Flow, n float64)
+	Turn(now time.Time, f *quotashare.Flow) time.Duration
+	Admit(now time.Time, f *quotashare.Flow)
+	Withdraw(now time.Time, f *quotashare.Flow)
 }
 
 // limiter enforces one Limit.
@@ -53,7 +53,7 @@ type limiter struct {
 	mu        sync.Mutex
 	scheduler scheduler
 	// pace is the scheduler of a cluster-wide limit, otherwise nil.
-	pace *fairshare.Pace
+	pace *quotashare.Pace
 	// value and entity are from the image at offset. perSecond is value in the resource's unit.
 	value, perSecond float64
 	entity           metadata.QuotaEntity
@@ -75,7 +75,7 @@ type limiter struct {
 // flow is a connection's use of a limiter, whose mutex guards it.
 type flow struct {
 	*limiter
-	place     fairshare.Flow
+	place     quotashare.Flow
 	chargedAt time.Time
 	// The atomics spare requests within their quota the mutex and the clock. owes means that the flow may have to wait.
 	lastCost      atomic.Int64
@@ -88,12 +88,12 @@ type flow struct {
 
 func newLimiter(now time.Time, limit Limit, span time.Duration) *limiter {
 	l := &limiter{
-		key: limit.Key, resource: limit.Resource, scheduler: &fairshare.Window{Span: span}, offset: math.MinInt64, share: 1,
+		key: limit.Key, resource: limit.Resource, scheduler: &quotashare.Window{Span: span}, offset: math.MinInt64, share: 1,
 		createdAt: now, sampledAt: now, usedAt: now,
 	}
 	if limit.Cluster {
 		sum := sha256.Sum256([]byte(limit.Quota + " " + limit.clients()))
-		l.id, l.pace = binary.BigEndian.Uint64(sum[:]), fairshare.NewPace(now, math.MaxFloat64)
+		l.id, l.pace = binary.BigEndian.Uint64(sum[:]), quotashare.NewPace(now, math.MaxFloat64)
 		l.scheduler = l.pace
 	}
 	return l
@@ -107,7 +107,7 @@ func (l *limiter) update(now time.Time, limit Limit, offset int64) {
 		l.value, l.entity, l.offset = limit.PerSecond, limit.Entity, offset
 		l.perSecond = min(max(limit.PerSecond*l.resource.unit(), 1e-3), ratelimit.Unlimited)
 		l.scheduler.SetRate(now, l.perSecond)
-		l.large.Store(int64(math.Ceil(l.perSecond * fairshare.LargeSeconds)))
+		l.large.Store(int64(math.Ceil(l.perSecond * quotashare.LargeSeconds)))
 	}
 }
 

@@ -17,9 +17,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clientquota"
-	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/quotashare"
 	"chancery.example/chancery.git/services/lib/ratelimit"
 	"chancery.example/chancery.git/services/lib/tenantusage"
 )
@@ -158,7 +158,7 @@ func (m *Manager) Run(ctx context.Context) {
 	var reporting sync.WaitGroup
 	defer reporting.Wait()
 	reporting.Go(func() {
-		for m.awaitReports(ctx) && lifecycle.Sleep(ctx, fairshare.ReportInterval) == nil {
+		for m.awaitReports(ctx) && lifecycle.Sleep(ctx, quotashare.ReportInterval) == nil {
 			m.report(ctx)
 		}
 	})

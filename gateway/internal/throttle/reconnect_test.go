@@ -14,9 +14,9 @@ import (
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/metarecord"
-	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/quotashare"
 )
 
 // runManagers runs gateways with a real allocator. The client's limits on request time, fetches and cold reads are all perSecond.
@@ -33,11 +33,11 @@ func runManagers(t *testing.T, n int, scope string, perSecond int) (managers []*
 		t.Fatal(err)
 	}
 	var mu sync.Mutex
-	var allocator fairshare.Allocator
+	var allocator quotashare.Allocator
 	allocate := func(_ context.Context, req *controllerv1.ReportQuotasRequest) (*controllerv1.ReportQuotasResponse, error) {
-		var usage []fairshare.Usage
+		var usage []quotashare.Usage
 		for _, u := range req.Usage {
-			usage = append(usage, fairshare.Usage{
+			usage = append(usage, quotashare.Usage{
 				ID: u.Id, Total: u.Total, Recent: float64(u.Recent), Unpaid: float64(u.Unpaid), Active: u.Active, Saturated: u.Saturated,
 				Rate: float64(u.Rate), UnsaturatedRate: float64(u.UnsaturatedRate), TurnRate: float64(u.TurnRate), Owed: float64(u.Owed),
 				Next: float64(u.Next), NextDue: float64(u.NextDueSeconds),

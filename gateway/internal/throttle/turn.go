@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"chancery.example/chancery.git/services/lib/fairshare"
+	"chancery.example/chancery.git/services/lib/quotashare"
 )
 
 const (
@@ -30,15 +30,15 @@ func (r Arrival) maxWait() time.Duration {
 	if r.Timeout <= 0 {
 		return defaultTurnWait
 	}
-	return min(r.Timeout/5*4, fairshare.MaxTurnWait)
+	return min(r.Timeout/5*4, quotashare.MaxTurnWait)
 }
 
-// Turn is how the wait for a turn has ended. The values are ordered by severity.
-type Turn int8
+// Outcome is how the wait for a turn has ended. The values are ordered by severity.
+type Outcome int8
 
 const (
 	// AtOnce means that the request did not have to wait.
-	AtOnce Turn = iota
+	AtOnce Outcome = iota
 	// AfterWait means that it may run now.
 	AfterWait
 	// Refused means that it must not run. The connection is throttled until about when its turn would have come.
@@ -56,7 +56,7 @@ func (f *flow) turnCost(r Arrival) (cost int64) {
 	case f.resource == Fetched && r.Fetch && (f.pace != nil || f.started.Load()): // Otherwise see FetchBytes.
 		// The last response is the best guess, up to a second's worth. A first fetch may bring a whole batch: the guess need only
 		// hold the next one back until the size is known.
-		cost = int64(min(float64(f.lastCost.Load()), float64(large)/fairshare.LargeSeconds))
+		cost = int64(min(float64(f.lastCost.Load()), float64(large)/quotashare.LargeSeconds))
 		if !f.started.Load() {
 			cost = min(large, usualMaxBatchBytes)
 		}
@@ -73,7 +73,7 @@ func (a *Account) TakesTurns(r Arrival) bool {
 }
 
 // AwaitTurn waits until such a request may run, but no longer than its client would. It also returns what Bind would.
-func (a *Account) AwaitTurn(ctx context.Context, r Arrival) (*Account, Turn) {
+func (a *Account) AwaitTurn(ctx context.Context, r Arrival) (*Account, Outcome) {
 	deadline, result := a.m.deps.Now().Add(r.maxWait()), AtOnce
 	for _, f := range a.flows {
 		cost := f.turnCost(r)

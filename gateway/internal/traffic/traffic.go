@@ -25,8 +25,8 @@ func (u *usage) add(o usage) {
 	*u = usage{u.in + o.in, u.out + o.out, u.requests + o.requests, u.latencyNs + o.latencyNs, max(u.maxLatencyNs, o.maxLatencyNs)}
 }
 
-// window is a ring of intervals, the current one included.
-type window [windowSlots]usage
+// recentUsage is a ring of intervals, the current one included.
+type recentUsage [windowSlots]usage
 
 // Meter counts for one connection. The zero value is ready for Registry.Open.
 type Meter struct {
@@ -35,7 +35,7 @@ type Meter struct {
 
 	// The registry's mutex guards the rest. recent is nil while the connection is idle.
 	describe func() report.Connection
-	recent   *window
+	recent   *recentUsage
 }
 
 // Answered counts n requests of one latency.
@@ -47,14 +47,14 @@ func (m *Meter) Answered(latency time.Duration, n int64) {
 	}
 }
 
-// flush moves the counters into a slot of the window.
+// flush moves the counters into a slot of the recent usage.
 func (m *Meter) flush(slot int) {
 	u := usage{m.BytesIn.Swap(0), m.BytesOut.Swap(0), m.requests.Swap(0), m.latencyNs.Swap(0), m.maxLatencyNs.Swap(0)}
 	if u == (usage{}) {
 		return
 	}
 	if m.recent == nil {
-		m.recent = new(window)
+		m.recent = new(recentUsage)
 	}
 	m.recent[slot].add(u)
 }
@@ -67,12 +67,12 @@ type Registry struct {
 	slot     int
 	began    [windowSlots]time.Time
 	open     map[*Meter]struct{}
-	departed map[report.Identity]*window
+	departed map[report.Identity]*recentUsage
 }
 
 // NewRegistry creates a registry.
 func NewRegistry(now func() time.Time) *Registry {
-	r := &Registry{now: now, open: map[*Meter]struct{}{}, departed: map[report.Identity]*window{}}
+	r := &Registry{now: now, open: map[*Meter]struct{}{}, departed: map[report.Identity]*recentUsage{}}
 	for i := range r.began {
 		r.began[i] = now()
 	}
@@ -112,16 +112,16 @@ func (r *Registry) Tick() {
 	if now.Sub(r.began[r.slot]) < report.SampleInterval {
 		return
 	}
-	expire := func(w *window) (idle bool) {
+	expire := func(w *recentUsage) (idle bool) {
 		w[next] = usage{}
-		return *w == window{}
+		return *w == recentUsage{}
 	}
 	for m := range r.open {
 		if m.flush(r.slot); m.recent != nil && expire(m.recent) {
 			m.recent = nil
 		}
 	}
-	maps.DeleteFunc(r.departed, func(_ report.Identity, w *window) bool { return expire(w) })
+	maps.DeleteFunc(r.departed, func(_ report.Identity, w *recentUsage) bool { return expire(w) })
 	r.slot, r.began[next] = next, now
 }
 
@@ -142,7 +142,7 @@ func (r *Registry) each(visit func(c report.Connection, open bool)) {
 	}
 }
 
-func (w *window) over(seconds float64) report.Traffic {
+func (w *recentUsage) over(seconds float64) report.Traffic {
 	var sum usage
 	for _, u := range w {
 		sum.add(u)

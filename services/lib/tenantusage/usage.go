@@ -2,7 +2,7 @@
 //
 // Each process has a Meter, which reports to the Census of the active controller and gets the totals back. Amounts are soft state,
 // rebuilt from reports. Traffic goes into the bill, which is in the metadata log. The package must never delay a client for a
-// rate: package fairshare does that.
+// rate: package quotashare does that.
 package tenantusage
 
 import (

@@ -9,8 +9,8 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/lib/fairshare"
 	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/quotashare"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -32,7 +32,7 @@ type consumerSessions struct {
 	// waiting has the sessions whose fetch waits for records.
 	waiting map[uint64]*consumerSession
 	// partitions is the sum of what all sessions have reserved, including those in use.
-	partitions fairshare.Pool
+	partitions quotashare.Pool
 }
 
 type consumerSession struct {

@@ -102,7 +102,7 @@ type Manager struct {
 type group struct {
 	id          string
 	settings    atomic.Pointer[configdef.ShareGroup]
-	remoteReads tieringclient.Window
+	remoteReads tieringclient.ReadLimiter
 	// source and partitions are guarded by the manager's mutex.
 	source     settingsSource
 	partitions map[kafka.TopicIDPartition]*partition

@@ -15,20 +15,20 @@ import (
 	"chancery.example/chancery.git/controllerd/internal/rules"
 )
 
-// turns lets the requests of clients into the loop's queue one at a time, and the tenants in turn. A heartbeat then waits for two
+// admission lets the requests of clients into the loop's queue one at a time, and the tenants in turn. A heartbeat then waits for two
 // of them at most, and a tenant for one of each other tenant, however many connections those have.
-type turns struct {
+type admission struct {
 	once  sync.Once
 	slots *ratelimit.Slots
 }
 
-// inTurn is Controller.Do for a request in an envelope. That of a client waits for its turn, and is dropped if the client has gone.
-func (s *Server) inTurn(ctx context.Context, e *commonv1.Envelope, maxWait time.Duration, decide decider) (controller.Answer, error) {
+// admit is Controller.Do for a request in an envelope. That of a client waits for its turn, and is dropped if the client has gone.
+func (s *Server) admit(ctx context.Context, e *commonv1.Envelope, maxWait time.Duration, decide decider) (controller.Answer, error) {
 	if e.GetListener() == "" {
 		return s.Controller.Do(ctx, maxWait, decide)
 	}
-	s.turns.once.Do(func() { s.turns.slots = ratelimit.NewSlots(1, 1) })
-	release, err := s.turns.slots.Acquire(ctx, cmp.Or(string(tenant.PrefixOfPrincipal(e.GetPrincipal())), e.GetPrincipal()))
+	s.admission.once.Do(func() { s.admission.slots = ratelimit.NewSlots(1, 1) })
+	release, err := s.admission.slots.Acquire(ctx, cmp.Or(string(tenant.PrefixOfPrincipal(e.GetPrincipal())), e.GetPrincipal()))
 	if err != nil {
 		return controller.Answer{}, errcode.RequestTimedOut.Wrap(err)
 	}

@@ -1,4 +1,4 @@
-package fairshare
+package quotashare
 
 import "chancery.example/chancery.git/services/kafka/tenant"
 
