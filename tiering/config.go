@@ -131,6 +131,7 @@ func (s *Server) use(store objectstore.Manager, config *stores.Config) error {
 	}
 	reader.SetIndexBytes(s.settings.limits.indexBytes.Load())
 	s.store, s.reader = store, reader
+	s.location = config.Location(s.settings.node.String(stores.ClassNameConfig))
 	s.env.Store, s.env.Forget = ownStore{store, s}, reader.Forget
 	s.indexes = remoteindex.NewCache(store, s.settings.node.Long("remote.log.metadata.index.cache.bytes"))
 	s.env.Indexes = s.indexes

@@ -36,7 +36,7 @@ func (s *Server) tierStates(_ context.Context, q report.Query) (out report.Resul
 			RemoteSegments: p.RemoteSegments, RemoteBytes: p.RemoteBytes, CopyLagSegments: p.CopyLagSegments, CopyLagBytes: p.CopyLagBytes,
 			Reason: p.Reason, DeleteLagSegments: p.DeleteLagSegments, UnreadableSegments: len(p.Unreadable), Failures: p.Failures,
 			StoreUnavailable: p.StoreFailure != "", Failure: cmp.Or(p.StoreFailure, p.Failure, p.DeleteFailure), NotOwner: p.NotOwner,
-			CannotDelete: p.DeleteFailure != "", LostOffsets: p.LostOffsets, Check: p.Check,
+			CannotDelete: p.DeleteFailure != "", LostOffsets: p.LostOffsets, Check: p.Check, OldestMs: p.OldestMs,
 		}
 		if row.Failure == "" && len(p.Unreadable) > 0 {
 			row.Failure = p.Unreadable[0].Failure
@@ -50,7 +50,7 @@ func (s *Server) instanceLoad(context.Context, report.Query) report.Result[repor
 	return report.Result[report.InstanceLoad]{Rows: []report.InstanceLoad{{ID: s.config.NodeID, CPU: s.deps.CPU.Recent()}}}
 }
 
-func (s *Server) storeState(context.Context, report.Query) report.Result[report.Store] {
+func (s *Server) storeState(_ context.Context, q report.Query) report.Result[report.Store] {
 	if !s.settings.enabled {
 		return report.Result[report.Store]{}
 	}
@@ -58,6 +58,12 @@ func (s *Server) storeState(context.Context, report.Query) report.Result[report.
 	row := report.Store{Instance: s.config.NodeID, IgnoresBucket: isDir && NamesBucket(s.config.Properties)}
 	row.Unconverted = !clustersettings.IsConverted(s.image.Load())
 	row.BlockedShards = s.blockedShards()
+	if s.opened.Load() {
+		row.Location = s.location
+	}
+	if q.History {
+		row.History = s.traffic.recent()
+	}
 	if err := s.storeFull(); err != nil {
 		row.Full = err.Error()
 	}

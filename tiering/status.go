@@ -33,7 +33,7 @@ func (s *Server) Status() []tieringclient.PartitionStatus {
 			Unreadable: unreadable[p], LostOffsets: t.lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
 			ExpiredSegments: t.lag.ExpiredSegments, ExpiredBytes: t.lag.ExpiredBytes, DeleteFailure: t.lag.DeleteFailure,
 			DeleteLagSegments: t.lag.DeleteSegments + t.lag.UnmarkedSegments, ShownTopic: ShownTopic(image, t.topic),
-			Check: s.objectsOf(p, t).Report(time.Now()),
+			Check: s.objectsOf(p, t).Report(time.Now()), OldestMs: t.lag.OldestMs,
 		})
 	}
 	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {

@@ -72,6 +72,10 @@ type Server struct {
 
 	shards *shardSet
 
+	// location is set with store.
+	location string
+	traffic  trafficHistory
+
 	// claims is set with store.
 	claims   owner.Claims
 	guardsMu sync.Mutex
@@ -168,6 +172,7 @@ func (s *Server) Start(ctx context.Context) error {
 		s.loops.Go(func() { s.tendLogs(loopCtx) })
 		s.loops.Go(func() { s.borrowed.expire(loopCtx, s.reader.Forget) })
 		s.loops.Go(func() { s.store.Watch(loopCtx) })
+		s.loops.Go(func() { s.traffic.record(loopCtx, s.store.Traffic) })
 	} else {
 		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.reportMissingStore))
 	}

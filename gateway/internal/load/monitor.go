@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -27,6 +28,8 @@ const (
 type Totals struct {
 	Connections                 int
 	BytesIn, BytesOut, Requests int64
+	ProduceLatency              telemetry.Distribution
+	Errors                      map[errcode.Code]int64
 }
 
 // Usage is how much of something each tenant uses, in any one unit. Clients outside tenants have the empty prefix.
@@ -148,6 +151,13 @@ func sampleTime(t time.Time) time.Time { return t.Truncate(report.SampleInterval
 
 func (r reading) loadSince(earlier reading) report.GatewayLoad {
 	seconds := max(r.At.Sub(earlier.At), Tick).Seconds()
+	latency := r.ProduceLatency.Since(earlier.ProduceLatency)
+	errorRates := map[string]float64{}
+	for code, n := range r.Errors {
+		if n > earlier.Errors[code] {
+			errorRates[code.Name()] += float64(n-earlier.Errors[code]) / seconds
+		}
+	}
 	return report.GatewayLoad{
 		Connections:       r.Connections,
 		BytesInPerSecond:  float64(r.BytesIn-earlier.BytesIn) / seconds,
@@ -156,6 +166,9 @@ func (r reading) loadSince(earlier reading) report.GatewayLoad {
 		CPU:               r.Since(earlier.Reading),
 		MemoryBytes:       r.MemoryBytes,
 		MemoryLimitBytes:  r.MemoryLimitBytes,
+		ProduceP50Seconds: latency.Quantile(0.5),
+		ProduceP99Seconds: latency.Quantile(0.99),
+		ErrorsPerSecond:   errorRates,
 	}
 }
 

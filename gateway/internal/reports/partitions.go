@@ -67,6 +67,13 @@ func throughput(ctx context.Context, r request) (out report.Result[report.Sample
 			return out, errcode.TopicAuthorizationFailed.Errorf("This report needs Describe permission on topic %.249q.", r.Tenant.Cut(topic))
 		}
 	}
+	if name := r.query.TenantName; name != "" && r.isOperator() {
+		t := r.from.Image().Tenants().Named(name)
+		if t == nil {
+			return out, errcode.ResourceNotFound.Errorf("there is no tenant %.100q", name)
+		}
+		r.query.Tenant = t.Prefix
+	}
 	out, remote := gatherTraffic(ctx, r, report.Throughput)
 	// A sample that the nodes have not taken yet would show as a dip.
 	remote = keep(remote, func(s *report.Sample) bool {

@@ -38,6 +38,7 @@ func restorable(ctx context.Context, r request) (report.Result[report.Restorable
 	out.Rows = merge(out.Rows, func(t *report.RestorableTopic) string { return t.TopicID + t.Topic }, func(into, from *report.RestorableTopic) {
 		into.From, into.To = cmp.Or(into.From, from.From), cmp.Or(into.To, from.To)
 		into.Percent, into.Failure, into.Notes = max(into.Percent, from.Percent), cmp.Or(into.Failure, from.Failure), append(into.Notes, from.Notes...)
+		into.KeptUntil = cmp.Or(into.KeptUntil, from.KeptUntil)
 		into.AwaitsUploads = into.AwaitsUploads || from.AwaitsUploads
 	})
 	selects := r.query.Selects(r.query.Topics)

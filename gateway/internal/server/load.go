@@ -1,12 +1,23 @@
 package server
 
-import "chancery.example/chancery.git/gateway/internal/load"
+import (
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/gateway/internal/load"
+	"chancery.example/chancery.git/services/kafka/errcode"
+)
 
 // Totals is part of load.Server.
 func (s *Server) Totals() load.Totals {
-	t := load.Totals{BytesIn: s.metrics.received.Load(), BytesOut: s.metrics.sent.Load()}
-	for _, a := range s.metrics.apis {
+	t := load.Totals{BytesIn: s.metrics.received.Load(), BytesOut: s.metrics.sent.Load(), Errors: map[errcode.Code]int64{}}
+	for key, a := range s.metrics.apis {
 		t.Requests += a.requests.Load()
+		for code, n := range a.codes.All() {
+			t.Errors[code] += n.Load()
+		}
+		if key == kmsg.Produce.Int16() {
+			t.ProduceLatency = a.total.Distribution()
+		}
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

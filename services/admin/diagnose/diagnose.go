@@ -78,6 +78,8 @@ type Diagnosis struct {
 	// Lags and Loads are the rows of the reports that were examined, which are too costly to request twice.
 	Lags  []report.GroupLag      `json:"-"`
 	Loads []report.PartitionLoad `json:"-"`
+	// Examined are the topics that Topics counts.
+	Examined []kafkaadmin.Topic `json:"-"`
 }
 
 // Healthy reports whether there is no finding above Info.
@@ -95,7 +97,7 @@ func Run(ctx context.Context, client *kgo.Client, o Options) (*Diagnosis, error)
 	g.unchecked = append(g.unchecked, uncheckedObjects(&g.facts)...)
 	slices.Sort(g.unchecked)
 	d := &Diagnosis{Findings: judge(&g.facts), Unchecked: slices.Compact(g.unchecked), Nodes: len(g.nodes), Topics: len(g.topics), Groups: len(g.groups)}
-	d.Lags, d.Loads = g.groups, g.loads
+	d.Lags, d.Loads, d.Examined = g.groups, g.loads, g.topics
 	d.RemoteCheck = report.SummarizeChecks(g.tiers)
 	d.Partitions = lists.Sum(g.topics, func(t kafkaadmin.Topic) int { return len(t.Partitions) })
 	return d, nil

@@ -57,6 +57,11 @@ type GatewayLoad struct {
 	// MemoryBytes is what the process holds for its heap and stacks. MemoryLimitBytes is 0 if that has no limit.
 	MemoryBytes      int64 `json:"memory_bytes"`
 	MemoryLimitBytes int64 `json:"memory_limit_bytes"`
+	// The latencies of Produce requests are estimates from a histogram. They are 0 without such requests, and before release 0.9.
+	ProduceP50Seconds float64 `json:"produce_p50_seconds,omitempty"`
+	ProduceP99Seconds float64 `json:"produce_p99_seconds,omitempty"`
+	// ErrorsPerSecond has the errors in responses by name, counted for each partition or other entry.
+	ErrorsPerSecond map[string]float64 `json:"errors_per_second,omitempty"`
 }
 
 // GatewaySample is the load in the interval that ends at a time.

@@ -7,7 +7,7 @@ const (
 	// HotPartitions lists the partitions with traffic in the last minute, the most bytes first.
 	HotPartitions Kind[PartitionLoad] = "hot-partitions"
 	// Throughput is the sum over the topics at every SampleInterval of the last HistoryLength, oldest first. Without Topics it
-	// covers all but the internal topics, and needs Describe on the cluster.
+	// covers all but the internal topics, and needs Describe on the cluster. The operator can select a tenant's with TenantName.
 	Throughput Kind[Sample] = "throughput"
 	// LaggingReplicas lists the followers that are outside the ISR or over a second behind, the furthest behind first.
 	LaggingReplicas Kind[ReplicaLag] = "lagging-replicas"
@@ -128,6 +128,8 @@ type TierState struct {
 	TopicPartition
 	RemoteSegments int64 `json:"remote_segments"`
 	RemoteBytes    int64 `json:"remote_bytes"`
+	// OldestMs is the time from which retention counts for the first remote segment. It is 0 without one, and before release 0.9.
+	OldestMs int64 `json:"oldest_ms,omitempty"`
 	// CopyLagSegments and CopyLagBytes count the closed segments that are not remote yet; Reason is why.
 	CopyLagSegments    int64  `json:"copy_lag_segments"`
 	CopyLagBytes       int64  `json:"copy_lag_bytes"`
@@ -146,6 +148,15 @@ type TierState struct {
 	// LostOffsets counts the offsets that consumers skip because no remote segment has them.
 	LostOffsets int64       `json:"lost_offsets,omitempty"`
 	Check       RemoteCheck `json:"check,omitzero"`
+}
+
+// StoreSample is a tiering instance's traffic with the object store, for any purpose, in the interval that ends at a time.
+type StoreSample struct {
+	Time                 time.Time `json:"time"`
+	UploadBytesPerSecond float64   `json:"upload_bytes_per_second"`
+	ReadBytesPerSecond   float64   `json:"read_bytes_per_second"`
+	RequestsPerSecond    float64   `json:"requests_per_second"`
+	FailuresPerSecond    float64   `json:"failures_per_second"`
 }
 
 // TruncationWindow is how long a truncation is reported.

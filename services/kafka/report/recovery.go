@@ -84,6 +84,8 @@ type RestorableTopic struct {
 	// From and To are the times of the first and the last point that have the topic.
 	From time.Time `json:"from,omitzero"`
 	To   time.Time `json:"to,omitzero"`
+	// KeptUntil is when the retention of a deleted topic's last point ends. It is zero before release 0.9.
+	KeptUntil time.Time `json:"kept_until,omitzero"`
 	// Restore is set if a restore has made the topic.
 	Restore *mirror.Restore `json:"restore,omitempty"`
 	// Percent and Failure are those of a restore in progress. Notes name the groups and records that it has left out.

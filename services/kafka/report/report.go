@@ -41,8 +41,10 @@ type Query struct {
 	ClientID string `json:"client_id,omitempty"`
 	// Partitions asks for the lag of each partition.
 	Partitions bool `json:"partitions,omitempty"`
-	// History asks for the gateways' past load.
+	// History asks for the past load of the gateways, or of the object store.
 	History bool `json:"history,omitempty"`
+	// InUse leaves out the limits of which a tenant uses nothing.
+	InUse bool `json:"in_use,omitempty"`
 	// WholeTopics counts the partitions in which a group has no position yet, from their start.
 	WholeTopics bool      `json:"whole_topics,omitempty"`
 	By          Order     `json:"by,omitempty"`

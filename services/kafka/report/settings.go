@@ -7,7 +7,7 @@ import (
 
 // The reports about settings need Describe on the cluster, and are refused to tenants.
 const (
-	// Stores has a row for each tiering instance that has an object store.
+	// Stores has a row for each tiering instance that has an object store. It uses History.
 	Stores Kind[Store] = "stores"
 	// IgnoredConfigs lists the dynamic broker configs that are stored, and have no effect.
 	IgnoredConfigs Kind[IgnoredConfig] = "ignored-configs"
@@ -32,6 +32,10 @@ type Store struct {
 	IgnoresBucket bool `json:"ignores_bucket,omitempty"`
 	// Unconverted means that the instance could keep old segments' metadata in index objects, but the cluster has not been converted.
 	Unconverted bool `json:"unconverted,omitempty"`
+	// Location names the bucket or the directory. It is empty before release 0.9.
+	Location string `json:"location,omitempty"`
+	// History has each SampleInterval of the last HistoryLength, oldest first.
+	History []StoreSample `json:"history,omitempty"`
 }
 
 // IgnoredConfig is a dynamic broker config without effect.

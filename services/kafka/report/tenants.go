@@ -12,7 +12,7 @@ import (
 const (
 	// Tenants lists the tenants by name.
 	Tenants Kind[Tenant] = "tenants"
-	// TenantUsage lists each limit of each, with its use.
+	// TenantUsage lists each limit of each, with its use. It also uses InUse.
 	TenantUsage Kind[Usage] = "tenant-usage"
 	// Bill lists the traffic and stored bytes by day and tenant. It also uses From and To.
 	Bill Kind[BillLine] = "bill"

@@ -46,8 +46,12 @@ func (m *Meter) Usage(image metadata.Reader, q report.Query) ([]report.Usage, er
 	for _, t := range tenants {
 		tally, inMetadata := m.Of(t.Prefix), image.TenantUsage(t.Prefix)
 		for l := range tenant.LimitCount {
+			used := tally.Used(l) + inMetadata[l]
+			if q.InUse && used == 0 {
+				continue
+			}
 			rows = append(rows, report.Usage{
-				Tenant: t.Name, Key: l.Key(), Used: tally.Used(l) + inMetadata[l], Limit: t.Limits[l], Unit: l.Definition().Unit,
+				Tenant: t.Name, Key: l.Key(), Used: used, Limit: t.Limits[l], Unit: l.Definition().Unit,
 				Default: t.Limits[l] > 0 && t.HasDefault(l),
 			})
 		}

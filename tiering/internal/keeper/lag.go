@@ -30,6 +30,8 @@ type Lag struct {
 	ExpiredSegments, ExpiredBytes int64
 	// RemoteSegments and RemoteBytes count the segments whose copy is finished.
 	RemoteSegments, RemoteBytes int64
+	// OldestMs is the time by which the first of those expires.
+	OldestMs int64
 	// KnownSegments counts all segments in the metadata. SizeBytes is the size of the remote data, including pending deletions, as
 	// Kafka counts it.
 	KnownSegments, SizeBytes int64
@@ -70,6 +72,7 @@ func (l *Lag) CountRemote(v *remotestate.View) {
 	remote, deleting := v.Segments.Total(remotelog.CopyFinished), v.Segments.Total(remotelog.DeleteStarted)
 	l.RemoteSegments, l.RemoteBytes, l.DeleteSegments, l.DeleteBytes = remote.Segments, remote.Bytes, deleting.Segments, deleting.Bytes
 	l.KnownSegments, l.SizeBytes = int64(v.Segments.Len()), l.RemoteBytes+l.DeleteBytes
+	l.OldestMs = v.Segments.OldestMs()
 }
 
 // note brings the lag up to date, and shows it while the pass continues: one copy may take minutes.

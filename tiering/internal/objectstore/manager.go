@@ -71,7 +71,12 @@ type Monitor interface {
 	Unavailable() error
 	// Full returns the error with which the store currently refuses uploads for lack of room, or nil.
 	Full() error
+	// Traffic returns the counts since the store was opened.
+	Traffic() Traffic
 }
+
+// Traffic counts the requests to a store, and their bytes. The answer that an object does not exist is no failure.
+type Traffic struct{ UploadBytes, ReadBytes, Requests, Failures int64 }
 
 // Manager is all that tiering asks of a store.
 type Manager interface {

@@ -76,6 +76,9 @@ func (w *Writer) Topics() (rows []report.RestorableTopic) {
 			row.From = slices.MaxFunc([]time.Time{t.From, w.oldest}, time.Time.Compare)
 			row.To = cmp.Or(t.To, w.shown.Time)
 		}
+		if !t.Restoring && !t.To.IsZero() {
+			row.KeptUntil = t.To.Add(w.retention())
+		}
 		rows = append(rows, row)
 	}
 	return append(rows, w.purgeRows(purged)...)

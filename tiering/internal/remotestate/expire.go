@@ -2,6 +2,7 @@ package remotestate
 
 import (
 	"cmp"
+	"math"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -207,4 +208,19 @@ func ageTime(s *remotelog.Segment) int64 {
 		return s.MaxTimestampMs
 	}
 	return s.EventTimestampMs
+}
+
+// OldestMs returns the time by which the first finished segment expires; 0 if there is none. It loads no index.
+func (s Segments) OldestMs() (ms int64) {
+	start := int64(math.MaxInt64)
+	for e := range s.InState(remotelog.CopyFinished) {
+		start, ms = e.StartOffset, ageTime(e.Segment)
+		break
+	}
+	for _, x := range s.indexes {
+		if x.State == remotelog.CopyFinished && x.Len() > 0 && x.StartOffset < start {
+			return x.FirstMs
+		}
+	}
+	return ms
 }

@@ -228,3 +228,16 @@ func TestAnIndexOfALostHistoryIsShadowed(t *testing.T) {
 		t.Error("the new log's retention would delete the old history")
 	}
 }
+
+func TestOldestTimeIsKnownWithoutLoadingAnIndex(t *testing.T) {
+	for seed := range uint64(200) {
+		entries, log := unevenHistory(rand.New(rand.NewPCG(seed, 0)))
+		want := ageTime(slices.MinFunc(entries, compareEntries).Segment)
+		for _, size := range []int{3, 1000} {
+			segments, _ := indexed(entries, log, size)
+			if got := segments.OldestMs(); got != want {
+				t.Fatalf("seed %d, indexes of %d: got %d, want %d", seed, size, got, want)
+			}
+		}
+	}
+}

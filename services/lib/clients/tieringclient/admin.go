@@ -115,6 +115,8 @@ type PartitionStatus struct {
 	ExpiredSegments, ExpiredBytes int64 `json:",omitempty"`
 	// Check is what the continuous check has found.
 	Check report.RemoteCheck `json:",omitzero"`
+	// OldestMs is only for report.TierState.
+	OldestMs int64 `json:"-"`
 }
 
 // UnreadableSegment is a remote segment that could not be read.

@@ -75,6 +75,24 @@ func (m *Manager) KeepTopics(wanted func(topic string) bool) {
 	m.metrics.topics.Keep(func(of topicOp) bool { return wanted(of.topic) })
 }
 
+// Traffic is part of objectstore.Monitor.
+func (m *Manager) Traffic() (t objectstore.Traffic) {
+	for op, o := range m.metrics.ops.All() {
+		if op == "get" {
+			t.ReadBytes += o.bytes.Load()
+		} else {
+			t.UploadBytes += o.bytes.Load()
+		}
+		for result, n := range o.results.All() {
+			t.Requests += n.Load()
+			if result != "ok" && result != objectstore.KindName(objectstore.ErrNotFound) {
+				t.Failures += n.Load()
+			}
+		}
+	}
+	return t
+}
+
 func (m *Manager) collect(to *telemetry.Scrape) {
 	to.Gauge("chancery_objectstore_request_limit", "Requests that may be in flight.", m.gate.bound())
 	to.Gauge("chancery_objectstore_unavailable", "1 while the object store is unreachable, refuses the credentials or lacks the bucket.", telemetry.OneIf(m.Unavailable() != nil))

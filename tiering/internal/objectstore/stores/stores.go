@@ -8,6 +8,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path"
 
 	"chancery.example/chancery.git/tiering/internal/objectstore/blob"
 	"chancery.example/chancery.git/tiering/internal/objectstore/dirstore"
@@ -60,6 +61,14 @@ func open(ctx context.Context, name string, config *Config, logger *slog.Logger,
 		return nil, fmt.Errorf("remote storage %s: %w", name, err)
 	}
 	return store, nil
+}
+
+// Location tells people where the store of a name keeps its objects.
+func (c *Config) Location(name string) string {
+	if name == Dir {
+		return path.Join(c.DirPath, c.Store.Prefix)
+	}
+	return "s3://" + path.Join(c.S3.Bucket, c.Store.Prefix)
 }
 
 func unknownStore(name string) error {
