@@ -1,7 +1,6 @@
 package console
 
 import (
-	"encoding/json"
 	"fmt"
 	"html/template"
 	"math"
@@ -14,7 +13,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"chancery.example/chancery.git/services/admin/diagnose"
-	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -26,15 +24,17 @@ func templateFuncs() template.FuncMap {
 		"byteRate": func(v any) string { return formatBytes(v) + "/s" },
 		"millis":   func(v any) string { return formatSeconds(number(v) / 1000) },
 		"percent":  func(part, whole any) string { return fmt.Sprintf("%.0f%%", 100*share(part, whole)) },
+		"moment":   func(t time.Time) string { return t.UTC().Format(time.DateTime) },
 		"name":     func(s string) template.HTML { return markedName(clip(s, 300)) },
 		"list":     func(items ...any) []any { return items },
 		"since":    func(t time.Time) string { return formatSeconds(max(0, time.Since(t).Seconds())) },
 		"sinceMs":  func(ms int64) string { return formatSeconds(max(0, time.Since(time.UnixMilli(ms)).Seconds())) },
-		"bar":      bar, "largest": largest, "series": series, "tone": tone, "gloss": gloss, "join": strings.Join,
+		"bar":      bar, "largest": largest, "plotThroughput": plotThroughput, "tone": tone, "gloss": gloss, "join": strings.Join,
 		"limit": formatLimit, "number": number, "valueOf": valueOf, "has": slices.Contains[[]int32], "lower": strings.ToLower,
 		"shorten": shorten, "clip": clip, "trimPrefix": strings.TrimPrefix, "label": label,
 		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam, "saturation": diagnose.DescribeSaturation,
 		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "subjectPath": subjectPath, "groupPath": groupPath, "mirrorPath": mirrorPath,
+		"tenantPath": tenantPath,
 	}
 }
 
@@ -165,19 +165,4 @@ func largest(rows any, field string) (most float64) {
 		most = max(most, number(reflect.Indirect(row).FieldByName(field).Interface()))
 	}
 	return most
-}
-
-// series returns the columns of a plot: times, and then bytes in and out, or records in.
-func series(samples []report.Sample, unit string) (string, error) {
-	var times, in, out, records []float64
-	for _, s := range samples {
-		times, records = append(times, float64(s.Time.Unix())), append(records, s.RecordsInPerSecond)
-		in, out = append(in, s.BytesInPerSecond), append(out, s.BytesOutPerSecond)
-	}
-	columns := [][]float64{times, records}
-	if unit == "bytes" {
-		columns = [][]float64{times, in, out}
-	}
-	data, err := json.Marshal(columns)
-	return string(data), err
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"math"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -41,11 +42,18 @@ func (r *request) confirmCost(c confirmation, cost func() kafkaadmin.Cost, chang
 
 func (r *request) confirm(c confirmation, change func() (*page, error)) (*page, error) {
 	return r.submit(c.form(r), func() (*page, error) {
-		if typed := strings.TrimSpace(r.PostFormValue("confirm")); typed != c.word && typed != r.shown(c.word) {
-			return nil, badInput("Nothing was changed. Type %s to confirm.", r.shown(c.word))
+		if err := r.checkTyped(c.word); err != nil {
+			return nil, err
 		}
 		return change()
 	})
+}
+
+func (r *request) checkTyped(word string) error {
+	if typed := strings.TrimSpace(r.PostFormValue("confirm")); typed != word && typed != r.shown(word) {
+		return badInput("Nothing was changed. Type %s to confirm.", r.shown(word))
+	}
+	return nil
 }
 
 // integer parses a number within bounds; empty text is 0.
@@ -72,6 +80,25 @@ func pairs(label, text string) (out []kgo.RecordHeader, err error) {
 		}
 	}
 	return out, nil
+}
+
+// postedSettings joins the settings that have fields of their own with the further settings.
+func (r *request) postedSettings(keys ...string) ([]kgo.RecordHeader, error) {
+	settings, err := pairs("Further settings", r.multiline("configs"))
+	if err != nil {
+		return nil, err
+	}
+	for _, key := range keys {
+		value := strings.TrimSpace(r.PostFormValue(key))
+		if value == "" {
+			continue
+		}
+		if slices.ContainsFunc(settings, func(s kgo.RecordHeader) bool { return s.Key == key }) {
+			return nil, badInput("The setting %s is both in its own field and under Further settings. Remove one of them.", key)
+		}
+		settings = append(settings, kgo.RecordHeader{Key: key, Value: []byte(value)})
+	}
+	return settings, nil
 }
 
 // location reads the topic, partition and offset in the path.

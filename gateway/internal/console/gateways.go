@@ -2,8 +2,6 @@ package console
 
 import (
 	"cmp"
-	"encoding/json"
-	"maps"
 	"math"
 	"slices"
 	"strings"
@@ -12,16 +10,6 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 )
-
-// maxLines is how many lines of a plot the style sheet can tell apart.
-const maxLines = 8
-
-// gatewayPlot has a line for each gateway.
-type gatewayPlot struct {
-	Title, Unit string
-	// Columns is the JSON of the times, and of each gateway's values.
-	Columns string
-}
 
 func gateways(r *request) (*page, error) {
 	saturations := loadReport(r, report.Saturations, report.Query{})
@@ -35,7 +23,7 @@ func gateways(r *request) (*page, error) {
 	plotted := busiest(measured)
 	return &page{Template: "gateways", Title: "Gateways", Data: fields{
 		"Rows": rows, "Missing": result.Missing, "Saturations": saturations,
-		"Plotted": plotted, "Unplotted": len(measured) - len(plotted), "Plots": plotGateways(plotted, time.Now()),
+		"Unplotted": len(measured) - len(plotted), "Plots": plotGateways(plotted, time.Now()),
 	}}, nil
 }
 
@@ -50,48 +38,41 @@ func busiest(all []report.Gateway) []report.Gateway {
 }
 
 // plotGateways ends each line with the current load, so that the legends agree with the table.
-func plotGateways(all []report.Gateway, now time.Time) []gatewayPlot {
+func plotGateways(all []report.Gateway, now time.Time) []*plot {
 	if len(all) == 0 {
 		return nil
 	}
-	// A gateway that did not run at a time has nil there, which breaks its line.
-	loads := map[int64][]*report.GatewayLoad{}
-	put := func(at time.Time, gateway int, l *report.GatewayLoad) {
-		second := min(at.Unix(), now.Unix()) // Another host's clock may be ahead.
-		if loads[second] == nil {
-			loads[second] = make([]*report.GatewayLoad, len(all))
-		}
-		loads[second][gateway] = l
-	}
-	for i, g := range all {
-		for _, s := range g.History {
-			put(s.Time, i, &s.GatewayLoad)
-		}
-		put(now, i, g.GatewayLoad)
-	}
-	plot := func(title, unit string, valueOf func(*report.GatewayLoad) float64) gatewayPlot {
-		columns := make([][]any, 1+len(all))
-		for _, second := range slices.Sorted(maps.Keys(loads)) {
-			columns[0] = append(columns[0], second)
-			for i, l := range loads[second] {
-				var value any
-				if l != nil {
-					value = math.Round(10*valueOf(l)) / 10
+	names := lists.Map(all, func(g report.Gateway) string { return g.Name })
+	each := func(title, unit string, valueOf func(*report.GatewayLoad) float64) *plot {
+		p := newPlot(title, unit, names...)
+		p.LegendBelow = true
+		for line, g := range all {
+			for _, s := range g.History {
+				if s.Time.Before(now) { // Another host's clock may be ahead.
+					*p.at(s.Time, line) = valueOf(&s.GatewayLoad)
 				}
-				columns[1+i] = append(columns[1+i], value)
 			}
+			*p.at(now, line) = valueOf(g.GatewayLoad)
 		}
-		text, _ := json.Marshal(columns) // The numbers came as JSON.
-		return gatewayPlot{title, unit, string(text)}
+		return p
 	}
-	return []gatewayPlot{
-		plot("CPU", "%", func(l *report.GatewayLoad) float64 { return 100 * l.BusyRatio }),
-		plot("Connections", "", func(l *report.GatewayLoad) float64 { return float64(l.Connections) }),
-		plot("Traffic in", "bytes", func(l *report.GatewayLoad) float64 { return l.BytesInPerSecond }),
-		plot("Traffic out", "bytes", func(l *report.GatewayLoad) float64 { return l.BytesOutPerSecond }),
-		plot("Requests", "/s", func(l *report.GatewayLoad) float64 { return l.RequestsPerSecond }),
-		plot("Memory", "size", func(l *report.GatewayLoad) float64 { return float64(l.MemoryBytes) }),
+	return []*plot{
+		each("Busy", "%", func(l *report.GatewayLoad) float64 { return math.RoundToEven(100 * l.BusyRatio) }),
+		each("Connections", "", func(l *report.GatewayLoad) float64 { return float64(l.Connections) }),
+		each("Traffic in", "bytes", func(l *report.GatewayLoad) float64 { return l.BytesInPerSecond }),
+		each("Traffic out", "bytes", func(l *report.GatewayLoad) float64 { return l.BytesOutPerSecond }),
+		each("Produce latency, p99", "ms", func(l *report.GatewayLoad) float64 { return 1000 * l.ProduceP99Seconds }),
+		each("Errors in responses", "/s", errorRate),
+		each("Requests", "/s", func(l *report.GatewayLoad) float64 { return l.RequestsPerSecond }),
+		each("Memory", "size", func(l *report.GatewayLoad) float64 { return float64(l.MemoryBytes) }),
 	}
+}
+
+func errorRate(l *report.GatewayLoad) (sum float64) {
+	for _, rate := range l.ErrorsPerSecond {
+		sum += rate
+	}
+	return sum
 }
 
 func (r *request) gatewayNames() report.Names { return report.GetNames(r.Context(), r.kafka) }

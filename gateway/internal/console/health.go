@@ -2,6 +2,8 @@ package console
 
 import (
 	"context"
+	"maps"
+	"slices"
 	"time"
 
 	"chancery.example/chancery.git/services/admin/diagnose"
@@ -72,10 +74,59 @@ func listServices(ctx context.Context, admin *kafkaadmin.Admin) (services []serv
 func health(r *request) (*page, error) {
 	diagnosis, throughput := r.loadDiagnosis(requestTimeout, diagnose.Options{}), loadReport(r, report.Throughput, report.Query{})
 	services := load(r, func(admin *kafkaadmin.Admin) ([]service, error) { return listServices(r.Context(), admin) })
+	loads := load(r, func(admin *kafkaadmin.Admin) (report.Result[report.Gateway], error) {
+		ctx, cancel := context.WithTimeout(r.Context(), sideTimeout)
+		defer cancel()
+		return report.Gateways.Get(ctx, admin.Client(), report.Query{History: true})
+	})
 	r.loading.Wait()
 	data := fields{"Cluster": r.console.deps.ClusterID(), "Diagnosis": diagnosis, "Throughput": throughput, "Services": services}
+	if samples := lists.Flat(loads.Value.Rows, func(g report.Gateway) []report.GatewaySample { return g.History }); len(samples) > 0 {
+		data["Plots"] = []*plot{plotLatency(samples), plotErrors(samples)}
+		data["Unplotted"] = loads.Value.Missing
+	}
 	if d := diagnosis.Value; d != nil {
-		data["Lag"], data["Hot"] = d.Lags[:min(len(d.Lags), topRows)], d.Loads[:min(len(d.Loads), topRows)]
+		// The counts are of what the pages Topics and Groups list.
+		topics := lists.Filter(d.Examined, func(t kafkaadmin.Topic) bool { return !t.Internal })
+		groups := lists.Filter(d.Lags, func(g report.GroupLag) bool { return !kafkaadmin.Unlisted(g.Group) })
+		data["Topics"], data["Groups"] = len(topics), len(groups)
+		data["Partitions"] = lists.Sum(topics, func(t kafkaadmin.Topic) int { return t.PartitionCount })
+		data["Lag"], data["Hot"] = groups[:min(len(groups), topRows)], d.Loads[:min(len(d.Loads), topRows)]
 	}
 	return &page{Template: "health", Title: "Health", Data: data}, nil
+}
+
+// plotLatency shows the slowest gateway of each moment, because percentiles cannot be added up.
+func plotLatency(samples []report.GatewaySample) *plot {
+	p := newPlot("Produce latency at the slowest gateway", "ms", "p99", "Median")
+	p.LegendBelow = true
+	for _, s := range samples {
+		p.include(s.Time)
+		if s.ProduceP99Seconds > 0 {
+			p.raise(s.Time, 1000*s.ProduceP99Seconds, 1000*s.ProduceP50Seconds)
+		}
+	}
+	return p
+}
+
+// namedErrors is how many of the most frequent errors have lines of their own.
+const namedErrors = 3
+
+func plotErrors(samples []report.GatewaySample) *plot {
+	sums := map[string]float64{}
+	for _, s := range samples {
+		for name, rate := range s.ErrorsPerSecond {
+			sums[name] += rate
+		}
+	}
+	names := slices.Sorted(maps.Keys(sums))
+	slices.SortStableFunc(names, by(func(name string) float64 { return -sums[name] }))
+	names = names[:min(len(names), namedErrors)]
+	p := newPlot("Errors in responses", "/s", append([]string{"All"}, names...)...)
+	p.LegendBelow = true
+	for _, s := range samples {
+		rates := lists.Map(names, func(name string) float64 { return s.ErrorsPerSecond[name] })
+		p.add(s.Time, append([]float64{errorRate(&s.GatewayLoad)}, rates...)...)
+	}
+	return p
 }

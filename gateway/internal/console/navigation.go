@@ -44,6 +44,9 @@ func (r *request) sections() []section {
 
 func topicPath(name string) string { return "/topics/" + url.PathEscape(name) }
 
+// tenantPath has the name in a parameter, because a tenant may be called "new".
+func tenantPath(name string) string { return "/tenants?name=" + url.QueryEscape(name) }
+
 // groupPath encodes the names that browsers and proxies would normalize, such as ".." or "a//b".
 func groupPath(name string) string {
 	if strings.Trim(name, ".") == "" || name[0] == '~' || url.PathEscape(name) != name {

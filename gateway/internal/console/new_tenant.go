@@ -13,15 +13,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-// mayCreateTenants decides whether the page offers it.
-func (r *request) mayCreateTenants() bool {
-	if r.tenant != "" {
-		return false
-	}
-	rights := r.clusterRights()
-	return rights.Alter && rights.AlterConfigs
-}
-
 // createTenant answers with the clients' settings instead of a redirect, so that the password is in no address and no cookie.
 func createTenant(r *request) (*page, error) {
 	listeners, err := report.TenantListeners.Get(r.Context(), r.kafka, report.Query{})
@@ -54,15 +45,8 @@ func createTenant(r *request) (*page, error) {
 	})
 }
 
-// tenantConfigs joins the limits that have fields of their own with the further settings.
 func (r *request) tenantConfigs() (url.Values, error) {
-	text := r.multiline("configs")
-	for _, key := range []string{"max.local.bytes", "produce.byte.rate", "fetch.byte.rate"} {
-		if value := strings.TrimSpace(r.PostFormValue(key)); value != "" {
-			text += "\n" + key + "=" + value
-		}
-	}
-	settings, err := pairs("Further settings", text)
+	settings, err := r.postedSettings("max.local.bytes", "produce.byte.rate", "fetch.byte.rate")
 	if err != nil {
 		return nil, err
 	}

@@ -2,8 +2,11 @@ package console
 
 import (
 	"cmp"
+	"net/http"
 	"slices"
+	"strings"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 )
@@ -17,11 +20,50 @@ func recoveryPoints(r *request) (*page, error) {
 	// Only the operator may see the state of the points.
 	if state, err := report.Recovery.Get(r.Context(), r.kafka, report.Query{}); err == nil && len(state.Rows) > 0 {
 		data["State"] = &state.Rows[0]
+		// Points refer to remote segments, which have a check of their own.
+		tiers := loadReport(r, report.Tiering, report.Query{})
+		r.loading.Wait()
+		data["Tiers"], data["Faulty"] = tiers, report.SummarizeChecks(tiers.Value.Rows).Faulty
 	}
 	type row = report.RestorableTopic
 	rows := matching(r, result.Rows, func(t row) string { return t.Topic })
 	slices.SortStableFunc(rows, byShownName(r, func(t row) string { return t.Topic }))
-	slices.SortStableFunc(rows, func(a, b row) int { return cmp.Compare(a.State, b.State) }) // Deleted topics come first.
-	data["Result"], data["Table"] = result, paginate(r, rows, orders[row]{})
+	existing := lists.Filter(rows, func(t row) bool { return t.State == report.TopicExists })
+	deleted := lists.Filter(rows, func(t row) bool { return t.State != report.TopicExists })
+	slices.SortStableFunc(deleted, func(a, b row) int { return cmp.Or(cmp.Compare(b.State, a.State), b.To.Compare(a.To)) }) // Work in progress comes first.
+	rows = deleted
+	if r.FormValue("existing") != "" {
+		rows = existing
+	}
+	data["Off"], data["Result"], data["Table"] = err != nil, result, paginate(r, rows, nil)
+	data["Deleted"], data["Existing"] = len(deleted), len(existing)
 	return &page{Template: "recovery", Title: "Recovery", Data: data}, nil
+}
+
+// restorableTopic selects by id too, because several deleted topics may have had one name.
+func restorableTopic(r *request) (*page, error) {
+	name := r.FormValue("name")
+	result, err := report.Restorable.Get(r.Context(), r.kafka, report.Query{Topics: []string{name}})
+	if err != nil {
+		return nil, err
+	}
+	t, found := lists.Find(result.Rows, func(t report.RestorableTopic) bool {
+		return t.TopicID == r.FormValue("id") && !t.To.IsZero() && t.State != report.TopicPurging
+	})
+	switch {
+	case !found && len(result.Missing) > 0:
+		return nil, refuse(http.StatusServiceUnavailable, "%s.", strings.Join(result.Missing, "; "))
+	case !found:
+		return nil, refuse(http.StatusNotFound, "No recovery point has this topic %.300q.", r.shown(name))
+	}
+	namesakes, _ := r.admin.Topics(r.Context(), name) // The command says so too if the name is taken.
+	// No topic's name needs quotes in a shell, but one may begin with a hyphen.
+	shown := r.shown(t.Topic)
+	command := "chancery topics restore --at " + t.To.UTC().Format("2006-01-02T15:04:05.000Z")
+	if len(namesakes) > 0 {
+		command += " --as=" + shown + "-restored"
+	}
+	return &page{Template: "restorable", Title: "Restore " + shown, Data: fields{
+		"Topic": t, "Taken": len(namesakes) > 0, "Preview": command + " -- " + shown, "Execute": command + " --execute -- " + shown,
+	}}, nil
 }

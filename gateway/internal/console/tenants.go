@@ -1,103 +1,142 @@
 package console
 
 import (
+	"cmp"
+	"maps"
 	"slices"
-	"strings"
 	"time"
 
-	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const billDays = 30
 
+// tenantRow sums a tenant up.
 type tenantRow struct {
 	report.Tenant
-	// Usage is what is in use or has a limit of the operator's; Unused is the rest.
-	Usage, Unused []report.Usage
+	In, Out, Local, Remote, Connections int64
+	// Nearest is the limit of which the largest share is in use; zero if none is in use.
+	Nearest report.Usage
+	// Throttle is the limit that has last delayed the tenant, and Throttled says that it did so within report.RateWindow.
+	Throttle  report.Throttle
+	Throttled bool
 }
 
-func newTenantRow(t report.Tenant, usage []report.Usage) tenantRow {
-	row := tenantRow{Tenant: t}
-	for _, u := range usage {
-		if u.Used > 0 || u.Limit > 0 && !u.Default || u.Key == tenant.Topics.Key() {
-			row.Usage = append(row.Usage, u)
-		} else {
-			row.Unused = append(row.Unused, u)
+// State is "active", "read-only" or "suspended".
+func (t tenantRow) State() string {
+	switch tenant.Suspension(t.Configs[tenant.SuspendedKey]) {
+	case "":
+		return "active"
+	case tenant.ReadOnly:
+		return "read-only"
+	default:
+		return "suspended"
+	}
+}
+
+func usedShare(u report.Usage) float64 { return share(u.Used, u.Limit) }
+
+func tenantRows(all []report.Tenant, usage []report.Usage, throttles []report.Throttle, now time.Time) []tenantRow {
+	usageOf := lists.Group(usage, func(u report.Usage) string { return u.Tenant })
+	throttlesOf := lists.Group(throttles, func(t report.Throttle) string { return t.Entity })
+	return lists.Map(all, func(t report.Tenant) tenantRow {
+		row := tenantRow{Tenant: t}
+		var used tenant.Amounts
+		for _, u := range usageOf[t.Name] {
+			if l, known := tenant.LimitOf(u.Key); known {
+				used[l] = u.Used
+			}
+			if usedShare(u) > usedShare(row.Nearest) {
+				row.Nearest = u
+			}
 		}
-	}
-	return row
-}
-
-func tenants(r *request) (*page, error) {
-	q := report.Query{TenantName: r.FormValue("name")}
-	listed, usage := loadReport(r, report.Tenants, q), loadReport(r, report.TenantUsage, q)
-	if r.loading.Wait(); listed.Err != nil {
-		return nil, listed.Err
-	}
-	used := lists.Group(usage.Value.Rows, func(u report.Usage) string { return u.Tenant })
-	shown := matching(r, listed.Value.Rows, func(t report.Tenant) string { return t.Name })
-	rows := lists.Map(shown, func(t report.Tenant) tenantRow { return newTenantRow(t, used[t.Name]) })
-	data := fields{"Table": paginate(r, rows, nil), "Count": len(listed.Value.Rows), "Usage": usage, "MayCreate": r.mayCreateTenants()}
-	if len(rows) == 1 {
-		bill := loadReport(r, report.Bill, report.Query{TenantName: rows[0].Name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
-		data["Rules"] = loadReport(r, report.TopicRules, report.Query{TenantName: rows[0].Name})
-		r.loading.Wait()
-		slices.Reverse(bill.Value.Rows)
-		data["Bill"] = bill
-	}
-	return &page{Template: "tenants", Title: "Tenants", Data: data}, nil
-}
-
-// showTenants lets the operator's users read @acme/orders for a stored name.
-func (r *request) showTenants() {
-	if r.tenant != "" {
-		return
-	}
-	r.tenants = tenantname.NewTenants(func() map[string]tenant.Prefix {
-		client, err := r.newClient() // The page's own is closed by the time that the page is rendered.
-		if err != nil {
-			return nil
-		}
-		defer client.Close()
-		d, _ := kafkaadmin.New(client).Directory(r.Context(), "") // A stored name is right too, and only harder to read.
-		return d.Prefixes
+		row.In, row.Out = used[tenant.ProduceByteRate], used[tenant.FetchByteRate]
+		row.Local, row.Remote = used[tenant.LocalBytes], used[tenant.RemoteBytes]
+		row.Connections = used[tenant.Connections]
+		row.Throttle = cmp.Or(throttlesOf["tenant="+t.Name]...) // The report has the latest first.
+		row.Throttled = now.Sub(row.Throttle.LastThrottled) < report.RateWindow
+		return row
 	})
 }
 
-// resolve is the tenantname.Func for what the user has entered.
-func (r *request) resolve(kind tenantname.Kind, written string) (string, error) {
-	return r.admin.ResolveName(r.Context())(kind, written)
-}
-
-// asBadInput words the refusal of a name for a form.
-func asBadInput(err error) error {
-	if errcode.Of(err) == errcode.InvalidRequest {
-		return badInput("%s", errcode.Text(err))
+func tenants(r *request) (*page, error) {
+	if name := cmp.Or(r.FormValue("name"), r.tenant); name != "" {
+		return tenantOverview(r, name)
 	}
-	return err
+	listed := loadReport(r, report.Tenants, report.Query{})
+	usage := loadReport(r, report.TenantUsage, report.Query{InUse: true})
+	throttles := loadReport(r, report.Throttles, report.Query{})
+	r.loading.Wait()
+	if err := cmp.Or(listed.Err, usage.Err); err != nil {
+		return nil, err
+	}
+	type row = tenantRow
+	all := tenantRows(listed.Value.Rows, usage.Value.Rows, throttles.Value.Rows, r.now)
+	rows := matching(r, all, func(t row) string { return t.Name + " " + t.State() })
+	return &page{Template: "tenants", Title: "Tenants", Data: fields{
+		"Count": len(all), "Throttles": throttles, "MayChange": r.mayChangeTenants(),
+		"Table": paginate(r, rows, orders[row]{
+			"name":      by(func(t row) string { return t.Name }),
+			"state":     by(row.State),
+			"in":        by(func(t row) int64 { return t.In }),
+			"out":       by(func(t row) int64 { return t.Out }),
+			"local":     by(func(t row) int64 { return t.Local }),
+			"remote":    by(func(t row) int64 { return t.Remote }),
+			"throttled": by(func(t row) int64 { return t.Throttle.LastThrottled.Unix() }),
+			"limit":     by(func(t row) float64 { return usedShare(t.Nearest) }),
+		}),
+	}}, nil
 }
 
-// postedName resolves a field of a form.
-func (r *request) postedName(kind tenantname.Kind, field string) (string, error) {
-	name, err := r.resolve(kind, strings.TrimSpace(r.FormValue(field)))
-	return name, asBadInput(err)
+func (r *request) findTenant(name string) (report.Tenant, error) {
+	found, err := report.Tenants.Get(r.Context(), r.kafka, report.Query{TenantName: name})
+	if err != nil {
+		return report.Tenant{}, err
+	}
+	return found.Rows[0], nil // The report refuses a name that no tenant has.
 }
 
-// editable returns what a form must have for a stored name, so that it means the same when it is posted.
-func (r *request) editable(kind tenantname.Kind, stored string) (string, error) {
-	d, err := r.admin.DirectoryFor(r.Context(), stored)
-	return d.Resolver().Escape(kind, stored), err
+func tenantOverview(r *request, name string) (*page, error) {
+	t, err := r.findTenant(name)
+	if err != nil {
+		return nil, err
+	}
+	q := report.Query{TenantName: name}
+	usage, throttles := loadReport(r, report.TenantUsage, q), loadReport(r, report.Throttles, report.Query{})
+	shares := loadReport(r, report.Shares, report.Query{})
+	bill := loadReport(r, report.Bill, report.Query{TenantName: name, From: r.now.UTC().AddDate(0, 0, -billDays).Format(time.DateOnly)})
+	data := fields{
+		"Throughput": loadReport(r, report.Throughput, q), "Rules": loadReport(r, report.TopicRules, q),
+		"Throttles": throttles, "Shares": shares, "Bill": bill, "MayChange": r.mayChangeTenants(),
+	}
+	r.loading.Wait()
+	if usage.Err != nil {
+		return nil, usage.Err
+	}
+	slices.Reverse(bill.Value.Rows)
+	if r.tenant == "" {
+		shares.Value.Rows = lists.Filter(shares.Value.Rows, func(s report.Share) bool { return s.Owner == name || s.Reader == name })
+	}
+	data["Row"] = tenantRows([]report.Tenant{t}, usage.Value.Rows, throttles.Value.Rows, r.now)[0]
+	data["Limits"], data["OtherLimits"] = splitLimits(usage.Value.Rows)
+	settings := maps.Clone(t.Configs)
+	for _, u := range usage.Value.Rows {
+		delete(settings, u.Key)
+	}
+	data["Settings"] = settings
+	return &page{Template: "tenant", Title: "Tenant " + name, Data: data}, nil
 }
 
-// shown returns a stored name as the user reads it.
-func (r *request) shown(stored string) string { return tenantname.Name(stored).Show(r.tenants) }
-
-// spellings returns a value in both spellings, so that a search finds either.
-func (r *request) spellings(value tenantname.Shower) string {
-	return value.Show(nil) + " " + value.Show(r.tenants)
+// splitLimits sets apart the limits that only protect shared processes, while they have their defaults and are far away.
+func splitLimits(all []report.Usage) (main, other []report.Usage) {
+	for _, u := range all {
+		if !u.Default || u.IsNearLimit() || u.Key == tenant.Topics.Key() || u.Key == tenant.Partitions.Key() {
+			main = append(main, u)
+		} else {
+			other = append(other, u)
+		}
+	}
+	return main, other
 }

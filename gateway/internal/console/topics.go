@@ -126,18 +126,20 @@ func topicOverview(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 	return p, nil
 }
 
+// retentionLimit returns retention.ms or retention.bytes, and whether records are deleted by it.
+func retentionLimit(values map[string]string, key string) (int64, bool) {
+	n, err := strconv.ParseInt(values[key], 10, 64)
+	return n, err == nil && n >= 0 && n < math.MaxInt64 && strings.Contains(values["cleanup.policy"], "delete")
+}
+
 // retention says how long a topic keeps records: a headline, and then qualifiers.
 func retention(configs []kafkaadmin.Config) []string {
 	values := kafkaadmin.Values(configs)
-	limit := func(key string) (int64, bool) {
-		n, err := strconv.ParseInt(values[key], 10, 64)
-		return n, err == nil && n >= 0 && n < math.MaxInt64 && strings.Contains(values["cleanup.policy"], "delete")
-	}
 	words := []string{"No time limit"}
-	if ms, ok := limit("retention.ms"); ok {
+	if ms, ok := retentionLimit(values, "retention.ms"); ok {
 		words[0] = formatSeconds(float64(ms) / 1000)
 	}
-	if size, ok := limit("retention.bytes"); ok {
+	if size, ok := retentionLimit(values, "retention.bytes"); ok {
 		words = append(words, "up to "+formatBytes(size)+" per partition")
 	}
 	if strings.Contains(values["cleanup.policy"], "compact") {
@@ -159,7 +161,7 @@ func createTopic(r *request) (*page, error) {
 	return r.submit(&page{Template: "new-topic", Title: "New topic", Data: fields{"Rules": r.topicRules()}}, func() (*page, error) {
 		partitions, partitionsErr := integer("Partitions", r.FormValue("partitions"), 1, math.MaxInt32)
 		replicas, replicasErr := integer("Replicas", r.FormValue("replicas"), 1, math.MaxInt16)
-		configs, err := pairs("Settings", r.multiline("configs"))
+		configs, err := r.postedSettings("retention.ms", "retention.bytes", "cleanup.policy", "remote.storage.enable", "local.retention.ms")
 		if err := errors.Join(partitionsErr, replicasErr, err); err != nil {
 			return nil, err
 		}

@@ -220,8 +220,13 @@ func TestTenantSeesOnlyItsOwn(t *testing.T) {
 		got := v.get(path)
 		got.want(min(got.StatusCode, 403), "!salaries", "!payroll", "!globex", "!-orders", "!@acme")
 	}
+	v.get("/tenants").want(200, "Topics 1 5", "!Change limits", "!prefix=")
+	v.get("/tenants?name=globex").want(404)
+	for _, change := range []string{"limits", "suspend", "resume", "share", "unshare"} {
+		v.post("/tenants/acme/"+change, "max.topics", "6").want(403)
+	}
 	operator := visit(t, c.url, nil)
 	operator.get("/topics").want(200, "@acme/orders")
-	operator.get("/tenants").want(200, "acme", "globex", "Topics 1 of 5")
+	operator.get("/tenants").want(200, "acme", "globex", "Topics 20%")
 	operator.get("/tenants?name=nobody").want(404)
 }

@@ -71,3 +71,5 @@ func TestBrowserTenants(t *testing.T) {
 		t.Error("the log has the password")
 	}
 }
+
+func TestBrowserHistory(t *testing.T) { runScript(t, "history.test.js", startWithHistory(t).url) }

@@ -21,7 +21,7 @@ async function main() {
     await browser.close();
     return;
   }
-  await take("health", "/", 840, "light", () => page.locator("canvas").first().waitFor());
+  await take("health", "/", 1080, "light", () => page.locator("canvas").first().waitFor());
   await take("records", "/topics/orders/records?from=-1m&filter=record.value.amount > 400", 760, "dark", () => page.locator("tbody summary").nth(2).click());
   await take("reset", "/groups/billing/reset?to=-2m", 680, "light");
   process.kill(Number(process.env.VICTIM), "SIGKILL");

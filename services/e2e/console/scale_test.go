@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-var scale = flag.Int("scale", 250, "the number of topics and of groups in TestManyTopicsAndGroups, which logs the time of each page")
+var scale = flag.Int("scale", 250, "the number of topics, groups and tenants in the tests TestMany..., which log the time of each page")
 
 func TestManyTopicsAndGroups(t *testing.T) {
 	t.Parallel()

@@ -41,7 +41,7 @@ func TestTenantsAreShownByName(t *testing.T) {
 		"!_t")
 	v.get("/groups?q=acme").want(200, "@acme/billing", "! billing", "!_t")
 	v.get("/jump?name=@acme/bil").want(200, "Reset offsets")
-	v.get("/tenants").want(200, "prefix=_t")
+	v.get("/tenants?name=acme").want(200, "prefix=_t")
 
 	run := func(line string, texts ...string) {
 		t.Helper()

@@ -33,6 +33,43 @@ scenario("the operator creates a tenant, and copies its settings", async (page) 
   writeFileSync(process.env.COPIED_SETTINGS, await page.evaluate(() => navigator.clipboard.readText()));
 
   await click(page, "Go to the tenant");
-  await shows(page, "max.local.bytes=1073741824");
-  await shows(page, "max.topics=7");
+  await shows(page, "1 GiB");
+  await page.getByRole("row", { name: "Topics 0 7" }).waitFor();
 }, { permissions: ["clipboard-read", "clipboard-write"] });
+
+scenario("the operator changes a tenant's limits, shares a topic and suspends it", async (page) => {
+  await page.goto("/tenants");
+  await inspect(page, "tenants");
+  await click(page, "acme");
+  await click(page, "Change limits");
+  await page.getByLabel("Produce byte rate").fill("fast");
+  await page.getByText("more limits").click();
+  await page.getByLabel("ACLs").fill("unlimited");
+  await click(page, "Save limits");
+  await shows(page, "expected a size such as");
+  await inspect(page, "tenant-limits");
+  await page.getByLabel("Produce byte rate").fill("10MiB/s");
+  await click(page, "Save limits");
+  await shows(page, "Changed max.acls, produce.byte.rate of tenant acme.");
+  await shows(page, "10 MiB/s");
+
+  await click(page, "Share a topic");
+  await page.getByLabel("Topic", { exact: true }).fill("orders");
+  await page.getByLabel("Tenant that reads it").fill("globex");
+  await click(page, "Share topic");
+  await shows(page, "Shared @acme/orders with tenant globex.");
+
+  await click(page, "Suspend");
+  await page.getByLabel("Its clients").selectOption("read-only");
+  await page.getByLabel("to confirm").fill("acme");
+  await click(page, "Suspend tenant");
+  await shows(page, "acme read-only");
+  await inspect(page, "tenant");
+  await click(page, "Resume");
+  await shows(page, "acme active");
+
+  await click(page, "Stop sharing");
+  await page.getByLabel("to confirm").fill("globex");
+  await click(page, "Stop sharing");
+  await shows(page, "Stopped sharing @acme/orders");
+});

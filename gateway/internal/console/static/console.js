@@ -31,6 +31,7 @@ const timeSteps = [60, 120, 300, 600, 900, 1800, 3600, 7200, 10800, 21600, 43200
 /** @type {(value: number | null, unit: string) => string} */
 function format(value, unit) {
   if (value === null) return "–";
+  if (unit === "ms") return value < 1000 ? `${+value.toPrecision(3)} ms` : format(value / 1000, "seconds");
   if (unit === "seconds") {
     const [size, name] = timeUnits.find(([seconds]) => value >= seconds) ?? [1, "s"];
     return `${+(value / size).toPrecision(3)} ${name}`;
@@ -55,7 +56,9 @@ function drawPlot(box) {
   const axis = { stroke: style.color, font: "11px Inter", ticks: { show: false }, grid: { stroke: style.borderTopColor, width: 1 } };
   const series = all("i", legend).map((swatch, i) => {
     const stroke = getComputedStyle(swatch).color;
-    const line = { stroke, width: 1.75, points: { show: data[0].length < 4 } };
+    // A value between two gaps has no line.
+    const alone = data[i + 1].flatMap((value, at, values) => (value !== null && (values[at - 1] ?? values[at + 1] ?? null) === null ? [at] : []));
+    const line = { stroke, width: 1.75, points: data[0].length < 4 ? { show: true } : { show: false, filter: alone } };
     if (legend.classList.contains("lines")) return { ...line, dash: i % 2 ? [5, 3] : [] };
     return { ...line, ...(i ? { dash: [5, 3] } : { fill: stroke.replace(")", ", 0.1)") }) };
   });

@@ -1,0 +1,54 @@
+package console
+
+import (
+	"encoding/base64"
+	"html"
+	"os"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// startWithHistory has recovery points, a tiered topic archive with a year of history, and a deleted topic drafts.
+func startWithHistory(t *testing.T) *consoleServer {
+	key := filepath.Join(t.TempDir(), "key")
+	check(t, os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString([]byte(sessionSecret))), 0o600))
+	c := start(t, properties{
+		"remote.log.storage.system.enable": "true", "rsm.config.prefix": "vault",
+		"remote.log.manager.task.interval.ms": "200", "log.retention.check.interval.ms": "200", "log.initial.task.delay.ms": "0",
+		"recovery.points.enable": "true", "recovery.points.key.file": key, "recovery.points.interval.ms": "1000",
+	})
+	v := visit(t, c.url, nil)
+	v.post("/new-topic", "name", "archive", "partitions", "2", "retention.ms", "400d", "remote.storage.enable", "true", "local.retention.ms", "1s").
+		want(200, "400 days tiered")
+	c.Produce("archive", &kgo.Record{Value: []byte("old"), Timestamp: time.Now().AddDate(0, 0, -365)})
+	c.topic("drafts", 1)
+	v.await("/recovery?existing=on", "drafts")
+	v.post("/topics/drafts/delete", "confirm", "drafts").want(200)
+	v.await("/tiering", "365 days 400 days")
+	return c
+}
+
+func TestTieringAndRecovery(t *testing.T) {
+	t.Parallel()
+	c := startWithHistory(t)
+	v := visit(t, c.url, nil)
+	v.post("/new-topic", "name", "t", "retention.ms", "1d", "configs", "retention.ms=2d").want(400, "Remove one")
+	v.get("/tiering").want(200, "/vault", "Tiered topics 1", "in 1 segment")
+	v.get("/tiering/archive").want(200, "365 days 1")
+	v.get("/tiering/drafts").want(404)
+	v.awaitPlot("/tiering", "Traffic", func() {})
+
+	v.get("/recovery").want(200, "The cluster can be restored to", "drafts", "!archive", "!chancery topics")
+	v.get("/recovery/topic?name=drafts&id=other").want(404)
+	// The commands work as they are shown.
+	for path, restored := range map[string]string{"/recovery": "drafts", "/recovery?existing=on&q=archive": "archive-restored"} {
+		link := regexp.MustCompile(`/recovery/topic[^"]*`).FindString(v.get(path).body)
+		command := regexp.MustCompile(`<pre>(.*--execute.*)</pre>`).FindStringSubmatch(v.get(html.UnescapeString(link)).body)[1]
+		t.Log(c.Shell().Run(command))
+		v.get("/topics/" + restored).want(200)
+	}
+}
