@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"os"
 	"path/filepath"
@@ -39,10 +40,8 @@ func (s *Server) Backup(ctx context.Context) (*backup.Metadata, error) {
 
 // Restore prepares an unused metadata.log.dir, so that a new quorum starts with the metadata of a backup.
 func Restore(dir string, nodeID int32, from *backup.Metadata) error {
-	for _, name := range []string{metaFile, quorumDir, kraftlog.DirName} {
-		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
-			return fmt.Errorf("metadata.log.dir %s already has a %s; stop the controller and move the directory away first", dir, name)
-		}
+	if err := CheckRestore(dir); err != nil {
+		return err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -56,19 +55,22 @@ func Restore(dir string, nodeID int32, from *backup.Metadata) error {
 	return metaProperties{clusterID: from.ClusterID, nodeID: nodeID, directoryID: uuid.Random()}.store(dir)
 }
 
+// CheckRestore fails for a directory that Restore would refuse.
+func CheckRestore(dir string) error {
+	for _, name := range []string{metaFile, quorumDir, kraftlog.DirName} {
+		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
+			return fmt.Errorf("metadata.log.dir %s already has a %s; stop the controller and move the directory away first", dir, name)
+		}
+	}
+	return nil
+}
+
 // ForceNewQuorum makes a stopped controller the only voter. Changes that only the other voters had are lost, so its next start
 // counts as a restore.
 func ForceNewQuorum(ctx context.Context, dir string, nodeID int32, logger *slog.Logger) (err error) {
-	if !etcdlog.HasLog(filepath.Join(dir, quorumDir)) {
-		return fmt.Errorf("metadata.log.dir %s has no metadata log; recover a controller that still has its disk, or restore a backup", dir)
-	}
-	meta, err := loadMetaProperties(dir, nodeID)
+	meta, lock, err := lockStopped(dir, nodeID)
 	if err != nil {
 		return err
-	}
-	lock, err := vfs.Lock(filepath.Join(dir, lockFile))
-	if err != nil {
-		return fmt.Errorf("stop the controller first: %w", err)
 	}
 	defer lock.Close()
 	if err := markRestored(dir); err != nil {
@@ -93,4 +95,29 @@ func ForceNewQuorum(ctx context.Context, dir string, nodeID int32, logger *slog.
 		}
 	}
 	return nil
+}
+
+// CheckNewQuorum fails for a directory that ForceNewQuorum would refuse.
+func CheckNewQuorum(dir string, nodeID int32) error {
+	_, lock, err := lockStopped(dir, nodeID)
+	if err != nil {
+		return err
+	}
+	return lock.Close()
+}
+
+// lockStopped locks the directory of a stopped controller that has a metadata log.
+func lockStopped(dir string, nodeID int32) (meta metaProperties, lock io.Closer, err error) {
+	if !etcdlog.HasLog(filepath.Join(dir, quorumDir)) {
+		return meta, nil, fmt.Errorf("metadata.log.dir %s has no metadata log; recover a controller that still has its disk, or restore a backup", dir)
+	}
+	meta, err = loadMetaProperties(dir, nodeID)
+	if err != nil {
+		return meta, nil, err
+	}
+	lock, err = vfs.Lock(filepath.Join(dir, lockFile))
+	if err != nil {
+		return meta, nil, fmt.Errorf("stop the controller first: %w", err)
+	}
+	return meta, lock, nil
 }

@@ -22,12 +22,9 @@ const restoreBatchRecords = 500
 
 // Restore writes a node's replicas from an inventory into unused log directories, and returns how many there are.
 func Restore(paths []string, nodeID int32, from *backup.Inventory, logger *slog.Logger) (replicas int, err error) {
-	if !slices.Contains(from.Nodes, nodeID) {
-		return 0, fmt.Errorf("node.id is %d, but the cluster's storage nodes are %v", nodeID, from.Nodes)
-	}
 	// Checked before the directories are opened, which would remove their clean shutdown markers.
-	if i := slices.IndexFunc(paths, logdir.InUse); i >= 0 {
-		return 0, fmt.Errorf("log directory %s has been used; stop the node and move the directory away first", paths[i])
+	if err := CheckRestore(paths, nodeID, from); err != nil {
+		return 0, err
 	}
 	dirs, err := logdir.Open(paths, nodeID, from.ClusterID, logger)
 	if err != nil {
@@ -50,6 +47,17 @@ func Restore(paths []string, nodeID int32, from *backup.Inventory, logger *slog.
 		err = errors.Join(err, d.Err(), vfs.OS{}.SyncDir(d.Path()))
 	}
 	return replicas, err
+}
+
+// CheckRestore fails for a node that Restore would refuse.
+func CheckRestore(paths []string, nodeID int32, from *backup.Inventory) error {
+	if !slices.Contains(from.Nodes, nodeID) {
+		return fmt.Errorf("node.id is %d, but the cluster's storage nodes are %v", nodeID, from.Nodes)
+	}
+	if i := slices.IndexFunc(paths, logdir.InUse); i >= 0 {
+		return fmt.Errorf("log directory %s has been used; stop the node and move the directory away first", paths[i])
+	}
+	return nil
 }
 
 func restoreLog(dirs *logdir.Set, from backup.Log, nowMs int64) (err error) {

@@ -178,26 +178,9 @@ func (a *Admin) DeleteGroups(ctx context.Context, names ...string) (deleted []st
 
 // RemoveMembers evicts members by member or instance id, or all without ids. A member that is still running joins again.
 func (a *Admin) RemoveMembers(ctx context.Context, group string, ids ...string) (removed []string, err error) {
-	g, err := a.findGroup(ctx, group)
-	if err != nil {
-		return nil, err
-	}
-	if g.Type == ShareGroup || g.Type == StreamsGroup {
-		return nil, fmt.Errorf("members of a %s group cannot be removed: stop them, and they leave within their session timeout", g.Type)
-	}
-	var members []Member
-	if len(ids) == 0 {
-		members = g.Members
-	}
-	for _, id := range lists.Distinct(ids) {
-		i := slices.IndexFunc(g.Members, func(m Member) bool { return id != "" && (m.ID == id || m.InstanceID == id) })
-		if i < 0 {
-			return nil, fmt.Errorf("group %q has no member with the member id or instance id %q", group, id)
-		}
-		members = append(members, g.Members[i])
-	}
+	members, err := a.RemovableMembers(ctx, group, ids...)
 	if len(members) == 0 {
-		return nil, nil
+		return nil, err
 	}
 	req := &kmsg.LeaveGroupRequest{Group: group}
 	for _, m := range members {
@@ -217,9 +200,41 @@ func (a *Admin) RemoveMembers(ctx context.Context, group string, ids ...string) 
 	return removed, errors.Join(errs...)
 }
 
+// RemovableMembers returns the members that RemoveMembers would remove.
+func (a *Admin) RemovableMembers(ctx context.Context, group string, ids ...string) ([]Member, error) {
+	g, err := a.findGroup(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	if g.Type == ShareGroup || g.Type == StreamsGroup {
+		return nil, fmt.Errorf("members of a %s group cannot be removed: stop them, and they leave within their session timeout", g.Type)
+	}
+	var members []Member
+	if len(ids) == 0 {
+		members = g.Members
+	}
+	for _, id := range lists.Distinct(ids) {
+		i := slices.IndexFunc(g.Members, func(m Member) bool { return id != "" && (m.ID == id || m.InstanceID == id) })
+		if i < 0 {
+			return nil, fmt.Errorf("group %q has no member with the member id or instance id %q", group, id)
+		}
+		members = append(members, g.Members[i])
+	}
+	return members, nil
+}
+
 func optional(s string) *string {
 	if s == "" {
 		return nil
 	}
 	return &s
+}
+
+// CheckGroupDeletion fails for a group that does not exist or has members.
+func (a *Admin) CheckGroupDeletion(ctx context.Context, name string) error {
+	g, err := a.findGroup(ctx, name)
+	if len(g.Members) > 0 {
+		return activeError(name, g.Members)
+	}
+	return err
 }

@@ -284,16 +284,16 @@ func QuorumVia(ctx context.Context, via kmsg.Requestor) ([]QuorumMember, error) 
 // ElectLeaders moves leadership to the preferred replicas of the selected partitions, or of all, and returns those that changed.
 // An unclean election instead gives offline partitions any live replica as their leader, and may lose records.
 func (a *Admin) ElectLeaders(ctx context.Context, unclean bool, selections ...Selection) (elected []TopicPartition, err error) {
-	partitions, err := a.Partitions(ctx, selections...)
+	partitions, err := a.PlanElections(ctx, unclean, selections...)
 	if err != nil {
 		return nil, err
 	}
-	how, settled := kadm.ElectPreferredReplica, func(p Partition) bool { return slices.Index(p.Replicas, p.Leader) == 0 }
+	how := kadm.ElectPreferredReplica
 	if unclean {
-		how, settled = kadm.ElectLiveReplica, func(p Partition) bool { return p.Leader >= 0 }
+		how = kadm.ElectLiveReplica
 	}
 	var errs []error
-	for chunk := range slices.Chunk(slices.DeleteFunc(partitions, settled), maxChangesPerRequest) {
+	for chunk := range slices.Chunk(partitions, maxChangesPerRequest) {
 		results, err := a.kadm.ElectLeaders(ctx, how, setOf(chunk))
 		if err != nil {
 			return elected, withMessage(err, "")
@@ -307,6 +307,20 @@ func (a *Admin) ElectLeaders(ctx context.Context, unclean bool, selections ...Se
 		}
 	}
 	return elected, errors.Join(errs...)
+}
+
+// PlanElections returns the partitions for which ElectLeaders would ask for an election.
+func (a *Admin) PlanElections(ctx context.Context, unclean bool, selections ...Selection) ([]Partition, error) {
+	partitions, err := a.Partitions(ctx, selections...)
+	if err != nil {
+		return nil, err
+	}
+	return lists.Filter(partitions, func(p Partition) bool {
+		if unclean {
+			return p.Leader < 0
+		}
+		return slices.Index(p.Replicas, p.Leader) != 0
+	}), nil
 }
 
 // Unregister removes a node's registration.

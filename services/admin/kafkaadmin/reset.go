@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/saturate"
 )
 
@@ -233,21 +234,10 @@ func (a *Admin) DeleteOffsets(ctx context.Context, group string, selections ...S
 	if err != nil {
 		return nil, err
 	}
-	committed := setOf(slices.DeleteFunc(g.Offsets, func(o GroupOffset) bool { return o.Committed == nil }))
-	var selected []TopicPartition
-	for _, s := range selections {
-		if len(s.Partitions) == 0 {
-			s.Partitions = sortedKeys(committed[s.Topic])
-		}
-		if len(s.Partitions) == 0 {
-			return nil, fmt.Errorf("group %q has no offsets in topic %q", group, s.Topic)
-		}
-		for _, p := range s.Partitions {
-			if !committed.Lookup(s.Topic, p) {
-				return nil, fmt.Errorf("group %q has no offset in partition %d of topic %q", group, p, s.Topic)
-			}
-			selected = append(selected, TopicPartition{s.Topic, p})
-		}
+	committed := committedSet(g)
+	selected, err := selectCommitted(group, committed, selections)
+	if err != nil {
+		return nil, err
 	}
 	set := setOf(selected)
 	results, err := atCoordinator(ctx, a, group, func() (kadm.DeleteOffsetsResponses, error) {
@@ -271,4 +261,41 @@ func (a *Admin) deleteShareOffsets(ctx context.Context, group string, set, commi
 	topics, err := a.kadm.DeleteShareGroupOffsets(ctx, group, set.Topics()...)
 	set.Each(func(topic string, p int32) { results[topic][p] = topics[topic] })
 	return results, err
+}
+
+// DeletableOffsets returns the partitions whose offsets DeleteOffsets would delete.
+func (a *Admin) DeletableOffsets(ctx context.Context, group string, selections ...Selection) ([]TopicPartition, error) {
+	g, err := a.findGroup(ctx, group)
+	if err != nil {
+		return nil, err
+	}
+	selected, err := selectCommitted(group, committedSet(g), selections)
+	read := setOf(lists.Flat(g.Members, func(m Member) []TopicPartition { return m.Assigned }))
+	if slices.ContainsFunc(selected, func(tp TopicPartition) bool { return len(read[tp.Topic]) > 0 }) {
+		return nil, activeError(group, g.Members)
+	}
+	return slices.Compact(sortByPartition(selected)), err
+}
+
+func committedSet(g Group) kadm.TopicsSet {
+	return setOf(lists.Filter(g.Offsets, func(o GroupOffset) bool { return o.Committed != nil }))
+}
+
+func selectCommitted(group string, committed kadm.TopicsSet, selections []Selection) ([]TopicPartition, error) {
+	var selected []TopicPartition
+	for _, s := range selections {
+		if len(s.Partitions) == 0 {
+			s.Partitions = sortedKeys(committed[s.Topic])
+		}
+		if len(s.Partitions) == 0 {
+			return nil, fmt.Errorf("group %q has no offsets in topic %q", group, s.Topic)
+		}
+		for _, p := range s.Partitions {
+			if !committed.Lookup(s.Topic, p) {
+				return nil, fmt.Errorf("group %q has no offset in partition %d of topic %q", group, p, s.Topic)
+			}
+			selected = append(selected, TopicPartition{s.Topic, p})
+		}
+	}
+	return selected, nil
 }

@@ -73,12 +73,21 @@ func (a *Admin) SetTokenExpiry(ctx context.Context, id string, period time.Durat
 	if period < 0 {
 		change = a.kadm.ExpireDelegationToken
 	}
+	t, err := a.Token(ctx, id)
+	if err != nil {
+		return t, err
+	}
+	expires, err := change(ctx, t.hmac, period)
+	t.Expires = knownTime(expires.UnixMilli())
+	return t, about("token", id, withMessage(err, ""))
+}
+
+// Token returns one of the tokens that the user may see.
+func (a *Admin) Token(ctx context.Context, id string) (Token, error) {
 	all, err := a.Tokens(ctx)
 	i := slices.IndexFunc(all, func(t Token) bool { return t.ID == id })
 	if i < 0 {
 		return Token{}, cmp.Or[error](err, &Error{kerr.DelegationTokenNotFound, fmt.Sprintf("there is no token %.30q that you may see", id)})
 	}
-	expires, err := change(ctx, all[i].hmac, period)
-	all[i].Expires = knownTime(expires.UnixMilli())
-	return all[i], about("token", id, withMessage(err, ""))
+	return all[i], nil
 }

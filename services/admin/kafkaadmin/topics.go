@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -15,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -138,7 +140,7 @@ func (a *Admin) checkCoordinators(ctx context.Context, kind internaltopic.ShardK
 
 func topicError(name string, err error, message string) error {
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return &Error{kerr.UnknownTopicOrPartition, fmt.Sprintf("there is no topic %q", name)}
+		return NoTopicError{name}
 	}
 	return about("topic", name, withMessage(err, message))
 }
@@ -361,4 +363,31 @@ func (a *Admin) Trim(ctx context.Context, plan []Trim) error {
 		errs = append(errs, TopicPartition{r.Topic, r.Partition}.wrap(withMessage(r.Err, message)))
 	}
 	return errors.Join(errs...)
+}
+
+// NoTopicError is UNKNOWN_TOPIC_OR_PARTITION for a whole topic.
+type NoTopicError struct{ Topic string }
+
+func (e NoTopicError) Error() string { return e.Unwrap().Error() }
+
+// Unwrap returns the refusal with its code.
+func (e NoTopicError) Unwrap() error {
+	return &Error{kerr.UnknownTopicOrPartition, fmt.Sprintf("there is no topic %q", e.Topic)}
+}
+
+// DeletableTopics returns those of the topics that exist and are not protected. Like DeleteTopics, it joins an error for each other one.
+func (a *Admin) DeletableTopics(ctx context.Context, names ...string) (deletable []string, err error) {
+	topics, refused, err := a.metadata(ctx, names)
+	configs, _ := a.ConfigsOf(ctx, TopicResource, TopicNames(topics), configdef.DeletionProtection) // Deleting needs no right to read them.
+	protects := func(c Config) bool {
+		return c.Name == configdef.DeletionProtection && strings.EqualFold(deref(c.Value), "true")
+	}
+	for _, t := range topics {
+		if slices.ContainsFunc(configs[t.Name], protects) {
+			refused = append(refused, topicError(t.Name, kerr.PolicyViolation, "it is protected by "+configdef.DeletionProtection))
+		} else {
+			deletable = append(deletable, t.Name)
+		}
+	}
+	return deletable, errors.Join(append(refused, err)...)
 }

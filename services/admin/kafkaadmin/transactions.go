@@ -190,25 +190,34 @@ func (e *NotHangingError) Error() string {
 
 // AbortHanging writes an abort marker for the transaction that starts at an offset. With force no coordinator is asked first.
 func (a *Admin) AbortHanging(ctx context.Context, tp TopicPartition, startOffset int64, force bool) error {
-	producers, err := a.Producers(ctx, tp.Only())
-	i := slices.IndexFunc(producers, func(p Producer) bool { return p.startsAt(startOffset) })
-	if i < 0 {
-		return cmp.Or(err, tp.wrap(fmt.Errorf("no open transaction starts at offset %d", startOffset)))
-	}
-	p := producers[i]
-	if !force {
-		owners, err := a.owners(ctx, []Producer{p})
-		if err != nil {
-			return err
-		}
-		if id, owned := owners[p.producerKey()]; owned {
-			return &NotHangingError{id}
-		}
+	p, err := a.PlanAbort(ctx, tp, startOffset, force)
+	if err != nil {
+		return err
 	}
 	results, err := a.kadm.WriteTxnMarkers(ctx, kadm.TxnMarkers{
 		ProducerID: p.ProducerID, ProducerEpoch: p.ProducerEpoch, CoordinatorEpoch: max(0, p.CoordinatorEpoch), Topics: setOf([]Producer{p}),
 	})
 	return tp.wrap(withMessage(cmp.Or(err, results[p.ProducerID].Topics[tp.Topic].Partitions[tp.Partition].Err), ""))
+}
+
+// PlanAbort returns the producer whose transaction AbortHanging would abort.
+func (a *Admin) PlanAbort(ctx context.Context, tp TopicPartition, startOffset int64, force bool) (Producer, error) {
+	producers, err := a.Producers(ctx, tp.Only())
+	i := slices.IndexFunc(producers, func(p Producer) bool { return p.startsAt(startOffset) })
+	if i < 0 {
+		return Producer{}, cmp.Or(err, tp.wrap(fmt.Errorf("no open transaction starts at offset %d", startOffset)))
+	}
+	p := producers[i]
+	if !force {
+		owners, err := a.owners(ctx, []Producer{p})
+		if err != nil {
+			return Producer{}, err
+		}
+		if id, owned := owners[p.producerKey()]; owned {
+			return Producer{}, &NotHangingError{id}
+		}
+	}
+	return p, nil
 }
 
 // Terminate fences the producer of a transactional id, which aborts its open transaction in all partitions.

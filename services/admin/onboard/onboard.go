@@ -194,3 +194,13 @@ func (p *Plan) Execute(ctx context.Context, admin *kafkaadmin.Admin) error {
 	}
 	return nil
 }
+
+// Check lets the cluster judge the tenant's settings, and changes nothing.
+func (p *Plan) Check(ctx context.Context, admin *kafkaadmin.Admin) error {
+	change, err := tenant.Request(p.request.Tenant, p.action.DryRun(true), p.request.Configs)
+	if err != nil {
+		return err
+	}
+	_, err = admin.ChangeTenant(ctx, change)
+	return err
+}
