@@ -15,6 +15,7 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
+	"regexp"
 	"runtime"
 	"slices"
 	"strconv"
@@ -22,10 +23,10 @@ import (
 	"syscall"
 	"testing"
 
+	"go.uber.org/goleak"
+
 	"chancery.example/chancery.git/services/testkit/ports"
 	"chancery.example/chancery.git/services/testkit/wait"
-
-	"go.uber.org/goleak"
 )
 
 // envRole makes the test's own binary play a part: a service of the playground, or the playground itself.
@@ -206,16 +207,29 @@ func TestCommandsThatCannotBe(t *testing.T) {
 func TestProcessThatEndsAtStart(t *testing.T) {
 	c := smallCluster(t.TempDir(), 0)
 	c.BasePort = freeRun(t, c.Ports())
-	processes := plan(c, resized{})
-	taken, err := net.Listen("tcp", processes[len(processes)-1].addresses[addressAdmin])
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer taken.Close()
+	c.Overrides = map[string]string{"admin.listeners": "no-port"}
 	t.Setenv(envRole, "service")
-	err = Run(t.Context(), c, io.Discard, slog.New(slog.DiscardHandler))
-	if err == nil || !strings.Contains(err.Error(), "gateway-1 exited during startup") || !strings.Contains(err.Error(), "cannot serve") {
+	err := Run(t.Context(), c, io.Discard, slog.New(slog.DiscardHandler))
+	if !regexp.MustCompile(`(?s)\w+-\d exited during startup.*cannot serve`).MatchString(fmt.Sprint(err)) {
 		t.Fatalf("got %v, want the name and the log of the process", err)
+	}
+}
+
+func TestATakenPortStopsTheStartBeforeAnyProcessRuns(t *testing.T) {
+	c := smallCluster(t.TempDir(), 0)
+	c.BasePort = freeRun(t, c.Ports())
+	c.Binary = filepath.Join(c.Dir, "must-not-run")
+	for i := range c.Ports() {
+		address := fmt.Sprint("127.0.0.1:", c.BasePort+i)
+		taken, err := net.Listen("tcp", address)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got := fmt.Sprint(Run(t.Context(), c, io.Discard, slog.New(slog.DiscardHandler)))
+		taken.Close()
+		if !strings.Contains(got, address) || !strings.Contains(got, "--base-port") {
+			t.Errorf("got %s, want %s and the flag that chooses other ports", got, address)
+		}
 	}
 }
 

@@ -80,6 +80,9 @@ func Run(ctx context.Context, c Config, out io.Writer, logger *slog.Logger) erro
 	if err != nil {
 		return err
 	}
+	if err := checkPortsFree(c, s.all()); err != nil {
+		return err
+	}
 	ctx, s.askDown = context.WithCancel(ctx)
 	defer s.askDown()
 	server, err := s.listen()
