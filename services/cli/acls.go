@@ -190,6 +190,13 @@ func aclsAdd(f *pflag.FlagSet) command {
 				rules = append(rules, cross([]kafkaadmin.ACL{r}, operations, setOperation)...)
 			}
 			s.warn(errors.Join(mapped(given, kafkaadmin.ACL.CheckMatchable)...))
+			if s.dryRun {
+				_, err := s.admin.ACLs(ctx, rules[0]) // It fails if ACLs are off.
+				if err != nil {
+					return err
+				}
+				return list(s, "ACLs", rules, nil, aclHeader, aclRow)
+			}
 			created, err := s.admin.CreateACLs(ctx, rules)
 			return list(s, "ACLs", created, err, aclHeader, aclRow)
 		},

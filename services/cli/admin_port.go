@@ -41,13 +41,11 @@ func (p *adminPort) add(c *cobra.Command) {
 func choosingPort(run runner) runner {
 	return func(ctx context.Context, s *session, args []string) error {
 		p := &s.port
-		kafkaFlags := []string{"bootstrap-server", "command-config", "property", "context"}
-		alone := func(flag string) error { return s.exclusive(append([]string{flag}, kafkaFlags...)...) }
-		if err := errors.Join(alone("admin"), alone("keystore"), s.exclusive("json", "output")); err != nil {
+		if err := errors.Join(s.withoutClusterFlags("admin", "keystore"), s.exclusive("json", "output")); err != nil {
 			return err
 		}
 		servers, _ := s.target.Servers() // The session has checked them.
-		named := slices.ContainsFunc(kafkaFlags, s.cmd.Flags().Changed) || s.target.Context != "" || !slices.Equal(servers, []string{connect.DefaultServer}) ||
+		named := slices.ContainsFunc(clusterFlags, s.cmd.Flags().Changed) || s.target.Context != "" || !slices.Equal(servers, []string{connect.DefaultServer}) ||
 			s.Getenv("CHANCERY_BOOTSTRAP_SERVER") != ""
 		switch {
 		case len(p.addresses) > 0:

@@ -50,7 +50,7 @@ func nodesUndrain(f *pflag.FlagSet) command {
 				return s.done("NODE", "undrained", nil)
 			}
 			if err == nil {
-				_, err = s.admin.ChangeBalancer(ctx, change)
+				_, err = s.changeBalancer(ctx, change)
 			}
 			cleared := lists.Pick(before.Nodes, func(n balance.NodeBalance) (string, bool) {
 				marked := n.State == balance.NodeLeaving && (change.By == "" || change.By == n.LeavingBy)
@@ -95,6 +95,18 @@ func topicsSetReplicas(f *pflag.FlagSet) command {
 		}
 		return s.planChange(ctx, replicasChange(f.names, n))
 	})
+}
+
+// changeBalancer only lets the balancer imagine the change in a dry run.
+func (s *session) changeBalancer(ctx context.Context, change balance.Change) (balance.Status, error) {
+	if !s.dryRun {
+		return s.admin.ChangeBalancer(ctx, change)
+	}
+	status, err := s.admin.Balancer(ctx, &balance.Preview{Change: change}, 1)
+	if status.Refusal != "" {
+		return status, errors.New(status.Refusal)
+	}
+	return status, err
 }
 
 func replicasChange(topics []string, n int) balance.Change {

@@ -239,7 +239,7 @@ func balancerResume(*pflag.FlagSet) command {
 
 func setPaused(pause bool, outcome string) runner {
 	return func(ctx context.Context, s *session, _ []string) error {
-		status, err := s.admin.ChangeBalancer(ctx, balance.Change{Pause: &pause})
+		status, err := s.changeBalancer(ctx, balance.Change{Pause: &pause})
 		if pause && len(status.Running) > 0 {
 			defer s.note("%s still running.", count(len(status.Running), "move"))
 		}
@@ -260,6 +260,10 @@ func balancerMode(*pflag.FlagSet) command {
 		run: func(ctx context.Context, s *session, args []string) error {
 			if modes := balancerModes(ctx, s, nil); !slices.Contains(modes, args[0]) {
 				return usagef("%q is not a mode: expected %s", args[0], oneOf(modes))
+			}
+			if s.dryRun {
+				_, err := s.admin.Balancer(ctx, nil, 1)
+				return s.doneUnless(err, "NAME", statusValid, "balancer")
 			}
 			return s.doneUnless(s.admin.SetBalancerMode(ctx, balance.Mode(args[0])), "NAME", args[0], "balancer")
 		},
@@ -282,7 +286,7 @@ func balancerRelease(f *pflag.FlagSet) command {
 			}
 			before, err := s.admin.Balancer(ctx, nil, 1)
 			if err == nil {
-				_, err = s.admin.ChangeBalancer(ctx, balance.Change{Release: f.names, ReleaseAll: *all})
+				_, err = s.changeBalancer(ctx, balance.Change{Release: f.names, ReleaseAll: *all})
 			}
 			named := func(topic string) bool { return *all || slices.Contains(f.names, topic) }
 			return s.doneUnless(err, "TOPIC", "released", lists.Filter(slices.Sorted(maps.Keys(before.Manual)), named)...)
@@ -304,7 +308,7 @@ func balancerCancel(*pflag.FlagSet) command {
 			if len(args) == 0 {
 				change.Balance, f.names = new(false), []string{"balance"}
 			}
-			_, err = s.admin.ChangeBalancer(ctx, change)
+			_, err = s.changeBalancer(ctx, change)
 			return s.doneUnless(err, "NAME", "withdrawn", f.names...)
 		},
 	}

@@ -80,24 +80,15 @@ func (e Env) noun(name, short string, verbs ...definition) *cobra.Command {
 	return c
 }
 
-// explainFlagError covers the habits of Kafka's tools (topics --list), and names that start with a dash.
-func explainFlagError(c *cobra.Command, err error) error {
-	switch {
-	case c.HasSubCommands():
-		return fmt.Errorf("missing command: expected %s", oneOf(mapped(children(c), (*cobra.Command).Name)))
-	case strings.HasPrefix(err.Error(), "unknown shorthand flag"):
-		return fmt.Errorf("%w; an argument that starts with a dash goes after --", err)
-	}
-	return err
-}
-
 // NoArgs refuses arguments to a command that takes none: most likely a subcommand was meant.
 func NoArgs(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
 	}
 	text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
-	if near := c.SuggestionsFor(args[0]); len(near) > 0 {
+	if meant := habitualCommands[c.Name()+" "+args[0]]; meant != "" {
+		text += ", did you mean " + meant + "?"
+	} else if near := c.SuggestionsFor(args[0]); len(near) > 0 {
 		text += ", did you mean " + strings.Join(near, " or ") + "?"
 	}
 	return errors.New(text)

@@ -67,6 +67,12 @@ func TestEdgeCases(t *testing.T) {
 	expect(t, shell, "chancery topics list --timeout 1h -b "+all.Admin, "it speaks HTTP")
 }
 
+func TestHabitsAndMistakes(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"remote.log.storage.system.enable": "true"}})
+	testkit.NewShell(t, all.Bootstrap).Replay("testdata/habits.txt")
+}
+
 func TestSettingsWithoutEffect(t *testing.T) {
 	t.Parallel()
 	all := testkit.StartAll(t, testkit.AllOptions{})

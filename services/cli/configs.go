@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/spelling"
 	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 const resourceHelp = `A RESOURCE is one of:
@@ -29,10 +30,27 @@ const resourceHelp = `A RESOURCE is one of:
 const configHeader = "CONFIG VALUE SOURCE | DEFAULT READ-ONLY"
 
 func configRow(c kafkaadmin.Config) row {
+	c.Value, c.Default = readable(c.Name, c.Value), readable(c.Name, c.Default)
+	return plainConfigRow(c)
+}
+
+// configRowFor leaves the units out with --all, which is a dump that scripts read and compare with that of kafka-configs.sh.
+func configRowFor(all bool) func(kafkaadmin.Config) row {
+	if all {
+		return plainConfigRow
+	}
+	return configRow
+}
+
+func plainConfigRow(c kafkaadmin.Config) row {
 	if c.Sensitive && c.Source != kafkaadmin.DefaultSource {
 		c.Value = new("[hidden]")
 	}
 	return row{c.Name, c.Value, c.Source, c.Default, c.ReadOnly}
+}
+
+func readable(key string, value *string) *string {
+	return new(units.Readable(key, *cmp.Or(value, new(""))))
 }
 
 func configName(c kafkaadmin.Config) string { return c.Name }
@@ -91,7 +109,7 @@ func (s *session) listConfigs(ctx context.Context, kind string, names, keys []st
 		rows = append(rows, mapped(configs, func(c kafkaadmin.Config) resourceConfig { return resourceConfig{name, c} })...)
 	}
 	return list(s, "such configs are set", rows, err, strings.ToUpper(kind)+" "+configHeader, func(c resourceConfig) row {
-		return append(row{tenantname.Name(c.Resource)}, configRow(c.Config)...)
+		return append(row{tenantname.Name(c.Resource)}, configRowFor(all)(c.Config)...)
 	})
 }
 
@@ -131,7 +149,7 @@ func configsList(*pflag.FlagSet) command {
 }
 
 func configsGet(f *pflag.FlagSet) command {
-	all := f.BoolP("all", "a", false, "include the defaults")
+	all := f.BoolP("all", "a", false, "include the defaults, and print plain numbers")
 	return command{
 		use: "get RESOURCE [KEY...]", short: "Show the configs that are set, or the given ones", aliases: []string{"describe"},
 		long:     "In a key, * and ? are wildcards. SOURCE says where the value is set.\n\n" + resourceHelp,
@@ -161,7 +179,7 @@ func configsGet(f *pflag.FlagSet) command {
 			err = unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
 				return isPattern(key) || isListedOnlyWhenSet(r, key)
 			}))
-			return list(s, "such configs are set", matching(configs, keys, configName), err, configHeader, configRow)
+			return list(s, "such configs are set", matching(configs, keys, configName), err, configHeader, configRowFor(*all))
 		},
 	}
 }
@@ -180,8 +198,8 @@ func unknownKey(configs []kafkaadmin.Config, keys []string) error {
 	return nil
 }
 
-func configsSet(f *pflag.FlagSet) command {
-	return alterConfigs(f, command{
+func configsSet(*pflag.FlagSet) command {
+	return alterConfigs(command{
 		use: "set RESOURCE KEY=VALUE...", short: "Set configs", long: "Sizes and times may have units, such as 1.5GiB or 7d. KEY+=VALUE adds to a list and KEY-=VALUE removes from it.\n\n" + resourceHelp,
 		examples: []string{"configs set topic orders retention.ms=7d cleanup.policy+=compact", "configs set topic 'logs.*' retention.ms=3d --execute", "configs set cluster min.insync.replicas=2"},
 	}, "set", func(arg string) (kafkaadmin.ConfigChange, bool) {
@@ -196,8 +214,8 @@ func configsSet(f *pflag.FlagSet) command {
 	})
 }
 
-func configsDelete(f *pflag.FlagSet) command {
-	return alterConfigs(f, command{
+func configsDelete(*pflag.FlagSet) command {
+	return alterConfigs(command{
 		use: "delete RESOURCE KEY...", short: "Return configs to their defaults", long: resourceHelp,
 		examples: []string{"configs delete topic orders retention.ms"},
 	}, "deleted", func(arg string) (kafkaadmin.ConfigChange, bool) {
@@ -205,8 +223,7 @@ func configsDelete(f *pflag.FlagSet) command {
 	})
 }
 
-func alterConfigs(f *pflag.FlagSet, spec command, status string, parse changeParser) command {
-	dryRun := f.Bool("dry-run", false, "only let the cluster check the change")
+func alterConfigs(spec command, status string, parse changeParser) command {
 	spec.complete, spec.patterns, spec.destructive = completeConfigs, true, true // a shorter retention deletes records
 	spec.cost = func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
 		r, changes, err := s.parseChanges(args, parse)
@@ -230,21 +247,27 @@ func alterConfigs(f *pflag.FlagSet, spec command, status string, parse changePar
 		if err != nil {
 			return err
 		}
-		if s.onlyPreview(f) && !*dryRun {
-			*dryRun = true
+		if r.Kind == kafkaadmin.TopicResource {
+			if err := checkTopicNames(f.names); err != nil {
+				return err
+			}
+		}
+		statusOfEach := "changed"
+		if s.onlyPreview(f) {
+			statusOfEach = statusValid
 			defer s.previewNote(false)
 		}
 		unknownKeyOf := s.spellChecker(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: f.names[0]})
 		changed, err := forEach(ctx, f, func(name string) (string, error) {
-			return name, s.admin.AlterConfigs(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: name}, *dryRun, changes...)
+			return name, s.admin.AlterConfigs(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: name}, s.dryRun || s.onlyPreview(f), changes...)
 		})
 		reported := s.warnOfNoEffect(ctx, r.Kind, changed, changes)
 		others := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(reported, key) })
 		s.warn(unknownKeyOf(others))
 		if f.several || err != nil {
-			return s.done(strings.ToUpper(r.Kind), unlessDryRun(*dryRun, "changed"), err, changed...)
+			return s.done(strings.ToUpper(r.Kind), statusOfEach, err, changed...)
 		}
-		return s.done("CONFIG", unlessDryRun(*dryRun, status), nil, keys...)
+		return s.done("CONFIG", status, nil, keys...)
 	}
 	return spec
 }

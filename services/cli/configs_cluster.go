@@ -26,6 +26,6 @@ func (s *session) listClusterConfigs(ctx context.Context, keys []string, all boo
 	}
 	configs = matching(configs, keys, func(c kafkaadmin.ClusterConfig) string { return c.Name })
 	return list(s, nothing, configs, nil, "CONFIG VALUE SOURCE FILES | DEFAULT READ-ONLY", func(c kafkaadmin.ClusterConfig) row {
-		return slices.Insert(configRow(c.Config), 3, any(strings.Join(c.Files, ", ")))
+		return slices.Insert(configRowFor(all)(c.Config), 3, any(strings.Join(c.Files, ", ")))
 	})
 }

@@ -31,6 +31,7 @@ Several topics, or a pattern with * and ?, are read one after the other, or all 
 
 With --queue it takes records from a share group, and acknowledges each after printing it. --ack release gives them back and stops
 after the first fetch, of one record or up to --limit. That counts as one of their delivery attempts.
+With --dry-run it joins no group or queue, and so reads nothing through one.
 
 A filter is a CEL expression. A record that lacks a field which the filter uses does not match.
 
@@ -46,6 +47,7 @@ func consumeCommand(f *pflag.FlagSet) command {
 	var decoding decoderFlags
 	ack := ackAccept
 	positionFlag(f, &q.From, "from", "the `POSITION` of the first record (default start)")
+	f.Bool("from-beginning", false, "start at the first record, which is the default; a group goes on from its offsets")
 	positionFlag(f, &q.To, "to", "stop before this `POSITION` (default end)")
 	f.BoolVarP(&q.Follow, "follow", "f", false, "wait for new records until interrupted")
 	f.Int64VarP(&q.MaxRecords, "limit", "n", 0, "stop after `N` matching records")
@@ -67,7 +69,7 @@ func consumeCommand(f *pflag.FlagSet) command {
 			"consume orders -o json > saved.jsonl", "consume 'orders.*' --grep 7f3a", "consume jobs --queue workers -n 1 --ack release",
 		},
 		formats:   []string{formatTable, formatWide, formatJSON, formatYAML, formatName, formatValue, formatRaw},
-		unbounded: true, asksItself: true, complete: topicNames,
+		unbounded: true, asksItself: true, complete: topicNames, exclusive: []string{"from-beginning", "from", "queue"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			selections, err := parseSelections(args)
 			if err = cmp.Or(err, s.exclusive("follow", "to"), s.exclusive("group", "from", "to", "filter", "grep"),
@@ -229,7 +231,7 @@ func (s *session) asMember(ctx context.Context, selections []kafkaadmin.Selectio
 	}
 	step, cancel := s.step(ctx)
 	defer cancel()
-	if _, err := s.admin.Partitions(step, selections...); err != nil {
+	if _, err := s.admin.Partitions(step, selections...); err != nil || s.dryRun {
 		return err
 	}
 	// Dying of a closed pipe would leave a member behind, which holds its partitions or records until its session expires.

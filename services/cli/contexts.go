@@ -109,9 +109,12 @@ func contextsSet(f *pflag.FlagSet) command {
 			return err
 		}
 		target := connect.Target{Properties: p}
-		s.warn(target.Unused(p))
 		_, err = target.Options()
-		return err
+		if err := cmp.Or(target.CheckServer(given), err); err != nil {
+			return err
+		}
+		s.warn(target.Unused(p))
+		return nil
 	})
 }
 

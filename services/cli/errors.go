@@ -72,9 +72,9 @@ func (s *session) nextStep(err error) string {
 	}
 	switch {
 	case is(kerr.UnknownTopicOrPartition) && s.cmd.Name() == "produce":
-		return "Add --create to create it, or see 'chancery topics list'."
+		return s.suggestTopic(err) + "Add --create to create it, or see 'chancery topics list'."
 	case is(kerr.UnknownTopicOrPartition):
-		return "See 'chancery topics list'."
+		return s.suggestTopic(err) + "See 'chancery topics list'."
 	case is(kerr.GroupIDNotFound):
 		return "See 'chancery groups list'."
 	case is(kerr.TransactionalIDNotFound):

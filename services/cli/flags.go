@@ -147,3 +147,10 @@ func (s *session) exclusive(flags ...string) error {
 	}
 	return nil
 }
+
+// FormatFlag declares -o for a command outside this package that prints a table or JSON.
+func FormatFlag(f *pflag.FlagSet) *string {
+	format := formatTable
+	choiceFlag(f, &format, "output", "o", "output `FORMAT`", formatTable, formatJSON)
+	return &format
+}

@@ -132,6 +132,10 @@ func groupsDelete(*pflag.FlagSet) command {
 			if s.onlyPreview(f) {
 				return s.preview("GROUP", "to delete", f)
 			}
+			if s.dryRun {
+				valid, err := forEach(ctx, f, func(name string) (string, error) { return name, s.admin.CheckGroupDeletion(ctx, name) })
+				return s.done("GROUP", statusValid, err, valid...)
+			}
 			deleted, err := s.admin.DeleteGroups(ctx, f.names...)
 			return s.done("GROUP", "deleted", err, deleted...)
 		}),
@@ -154,10 +158,14 @@ func groupsDeleteOffsets(*pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			if slices.ContainsFunc(args[1:], isPattern) && !s.execute {
+			if slices.ContainsFunc(args[1:], isPattern) && !s.execute && !s.dryRun {
 				return s.preview("OFFSET-IN", "to delete", found{names: mapped(selections, func(s kafkaadmin.Selection) string { return s.Topic })})
 			}
-			deleted, err := s.admin.DeleteOffsets(ctx, args[0], selections...)
+			remove := s.admin.DeleteOffsets
+			if s.dryRun {
+				remove = s.admin.DeletableOffsets
+			}
+			deleted, err := remove(ctx, args[0], selections...)
 			return s.done("OFFSET-IN", "deleted", err, mapped(deleted, kafkaadmin.TopicPartition.Name)...)
 		},
 	}
@@ -190,6 +198,10 @@ func groupsRemoveMembers(f *pflag.FlagSet) command {
 		run: func(ctx context.Context, s *session, args []string) error {
 			if *all == (len(args) > 1) {
 				return usagef("expected either members or --all")
+			}
+			if s.dryRun {
+				members, err := s.admin.RemovableMembers(ctx, args[0], args[1:]...)
+				return s.done("MEMBER", statusValid, err, mapped(members, func(m kafkaadmin.Member) string { return m.ID })...)
 			}
 			removed, err := s.admin.RemoveMembers(ctx, args[0], args[1:]...)
 			return s.done("MEMBER", "removed", err, removed...)

@@ -99,8 +99,8 @@ func staleness(g report.StaleGroup) string {
 type linkFlags struct {
 	settings map[string][]string
 	// configs has an empty value for the removal of a key.
-	configs           map[string]string
-	dryRun, unchecked bool
+	configs   map[string]string
+	unchecked bool
 }
 
 func (l *linkFlags) add(f *pflag.FlagSet) {
@@ -127,7 +127,6 @@ func (l *linkFlags) add(f *pflag.FlagSet) {
 	setting("rate", "", "copy at most `BYTES` a second, such as 50MB; 0 for no limit")
 	setting("replication-factor", "r", "`N` replicas for new mirrors (default: the source's, as far as the nodes allow)")
 	pairsFlag(f, l.configs, "config", "c", "a config of new mirrors as `KEY=VALUE`, in place of the source's")
-	f.BoolVar(&l.dryRun, "dry-run", false, "only check the source, and list what would not follow; the exit code is 3 if that is a topic")
 	f.BoolVar(&l.unchecked, "unchecked", false, "do not connect to the source first")
 }
 
@@ -164,7 +163,7 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 	if err := s.admin.ChangeLink(ctx, action, link, true); err != nil {
 		return err
 	}
-	out := linkOutcome{outcome: outcome{link.Name, "valid"}}
+	out := linkOutcome{outcome: outcome{link.Name, statusValid}}
 	if !l.unchecked {
 		round, err := s.admin.CheckLink(ctx, link)
 		if err != nil {
@@ -176,10 +175,10 @@ func (l *linkFlags) apply(ctx context.Context, s *session, action mirror.Action,
 		}
 	}
 	var found error
-	if n := len(leftOutOf(out.Topics)); l.dryRun && n > 0 {
+	if n := len(leftOutOf(out.Topics)); s.dryRun && n > 0 {
 		out.Status, found = "incomplete", fmt.Errorf("%w %s that the link would leave out", ErrFound, count(n, "topic"))
 	}
-	if !l.dryRun {
+	if !s.dryRun {
 		if err := s.admin.ChangeLink(ctx, action, link, false); err != nil {
 			return err
 		}
@@ -203,7 +202,8 @@ func linksCreate(f *pflag.FlagSet) command {
 		use: "create LINK --source HOST:PORT --topics REGEXP", short: "Start to mirror the topics of another cluster", risky: true,
 		required: []string{"source", "topics"},
 		long: "The source is Apache Kafka 2.1 or later, or Chancery, and is only read. A REGEXP must match a whole name. Topics that match\n" +
-			"later are mirrored too. The mirrors have the source's offsets, and are read-only until they are promoted.",
+			"later are mirrored too. The mirrors have the source's offsets, and are read-only until they are promoted.\n" +
+			"--dry-run checks the source, and lists what would not be mirrored; the exit code is 3 if that is a topic.",
 		examples: []string{
 			"links create old --source kafka1:9092 --topics 'orders.*' --dry-run",
 			"links create old --source kafka1:9093 --credentials old --topics '.*' --acls 'User:.*' --tenant acme",
@@ -244,7 +244,6 @@ func linksAlter(f *pflag.FlagSet) command {
 
 func linksDelete(f *pflag.FlagSet) command {
 	ifExists := f.Bool("if-exists", false, "succeed if there is no such link")
-	dryRun := f.Bool("dry-run", false, "only let the cluster check the request")
 	return command{
 		use: "delete LINK", short: "Delete a link", destructive: true, complete: linkNames,
 		long: "No record is deleted. The link's mirrors must have been promoted, failed over or deleted. To give a mirror up, first take it\n" +
@@ -256,12 +255,12 @@ func linksDelete(f *pflag.FlagSet) command {
 				return s.done("LINK", "absent", nil, args[0])
 			}
 			if err == nil {
-				err = s.admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, *dryRun)
+				err = s.admin.ChangeLink(ctx, mirror.DeleteLink, l.Link, s.dryRun)
 			}
 			if err != nil {
 				return fmt.Errorf("link %q was not deleted: %w", args[0], err)
 			}
-			return s.done("LINK", unlessDryRun(*dryRun, "deleted"), nil, l.Name)
+			return s.done("LINK", "deleted", nil, l.Name)
 		},
 	}
 }

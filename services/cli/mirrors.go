@@ -342,7 +342,6 @@ func (s *session) changeMirrors(ctx context.Context, validateOnly bool, mirrors 
 // switchCommand is a change that takes effect at once, and that another one takes back.
 func switchCommand(f *pflag.FlagSet, spec command, status string, change func(*kafkaadmin.Mirror) mirror.Change) command {
 	var scope mirrorScope
-	dryRun := f.Bool("dry-run", false, "only let the cluster check the request")
 	spec.risky = true
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		mirrors, err := scope.find(ctx, s)
@@ -351,8 +350,8 @@ func switchCommand(f *pflag.FlagSet, spec command, status string, change func(*k
 		}
 		// A link or a pattern stands for the topics that are still mirrors.
 		mirrors = slices.DeleteFunc(mirrors, func(m kafkaadmin.Mirror) bool { return !m.IsMirror() && !slices.Contains(args, m.Name) })
-		changed, err := s.changeMirrors(ctx, *dryRun, mirrors, change)
-		return s.done("TOPIC", unlessDryRun(*dryRun, status), err, changed...)
+		changed, err := s.changeMirrors(ctx, s.dryRun, mirrors, change)
+		return s.done("TOPIC", status, err, changed...)
 	}
 	return scope.command(f, true, spec)
 }

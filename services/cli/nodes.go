@@ -144,6 +144,10 @@ func nodesElectLeaders(f *pflag.FlagSet) command {
 			return s.admin.Cost(ctx, kafkaadmin.AbandonLosses(offline, kafkaadmin.UncleanCause)...), err
 		},
 		run: after((*session).selections, func(ctx context.Context, s *session, selections []kafkaadmin.Selection) error {
+			if s.dryRun {
+				partitions, err := s.admin.PlanElections(ctx, *unclean, selections...)
+				return s.done("PARTITION", statusValid, err, mapped(partitions, kafkaadmin.Partition.Name)...)
+			}
 			elected, err := s.admin.ElectLeaders(ctx, *unclean, selections...)
 			return s.done("PARTITION", "elected", err, mapped(elected, kafkaadmin.TopicPartition.Name)...)
 		}),
@@ -177,13 +181,16 @@ func nodesUnregister(f *pflag.FlagSet) command {
 				return usagef("%q is not the id of one node", args[0])
 			}
 			switch i := slices.IndexFunc(nodes, func(n kafkaadmin.Node) bool { return n.ID == ids[0] }); {
+			case i < 0 && s.dryRun:
+				return fmt.Errorf("there is no node %d: see 'chancery nodes list'", ids[0])
 			case i < 0 || *force:
 			case nodes[i].Replicas > 0:
 				return fmt.Errorf("node %d has %s: first run 'chancery nodes drain %[1]d', or add --force", ids[0], count(nodes[i].Replicas, "replica"))
 			case !nodes[i].Fenced:
 				return fmt.Errorf("node %d is live: first stop it, or add --force", ids[0])
 			}
-			return s.doneUnless(s.admin.Unregister(ctx, ids[0]), "NODE", "unregistered", args[0])
+			err = s.unlessDryRun(func() error { return s.admin.Unregister(ctx, ids[0]) })
+			return s.doneUnless(err, "NODE", "unregistered", args[0])
 		},
 	}
 }

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bytes"
 	"encoding/csv"
 	"errors"
 	"fmt"
@@ -14,58 +13,151 @@ import (
 	"chancery.example/chancery.git/services/kafka"
 )
 
+const offsetsForms = "expected TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET, or a header with those titles"
+
 // parseOffsetsCSV reads what 'kafka-consumer-groups.sh --reset-offsets --export' prints: TOPIC,PARTITION,OFFSET for one group, whose
-// name is then empty, and GROUP,TOPIC,PARTITION,OFFSET for several. A spreadsheet may have added titles, semicolons or empty cells.
+// name is then empty, and GROUP,TOPIC,PARTITION,OFFSET for several. A spreadsheet may have added a header, semicolons or empty cells.
 func parseOffsetsCSV(path string, data []byte) ([]kafkaadmin.SavedOffsets, error) {
-	const want = "expected TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET"
-	data = bytes.ReplaceAll(bytes.ReplaceAll(data, []byte("\r\n"), []byte("\n")), []byte("\r"), []byte("\n"))
-	r := csv.NewReader(bytes.NewReader(data))
+	lines, err := readCSV(data)
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", path, err)
+	}
+	var columns offsetColumns
+	var groups []kafkaadmin.SavedOffsets
+	index := map[string]int{}
+	for i, line := range withoutCaption(lines) {
+		switch {
+		case line.isHeader():
+			columns, err = titledColumns(line.cells)
+			if err != nil {
+				return nil, fmt.Errorf("%s:%d: %w", path, line.number, err)
+			}
+			continue
+		case i == 0:
+			columns = untitledColumns(len(line.cells))
+		}
+		group, offset, err := columns.read(line.cells)
+		if err != nil {
+			return nil, fmt.Errorf("%s:%d: %w: %s", path, line.number, err, offsetsForms)
+		}
+		if _, seen := index[group]; !seen {
+			index[group] = len(groups)
+			groups = append(groups, kafkaadmin.SavedOffsets{Group: group})
+		}
+		g := &groups[index[group]]
+		g.Offsets = append(g.Offsets, offset)
+	}
+	if len(groups) == 0 {
+		return nil, fmt.Errorf("%s has no offsets: %s", path, offsetsForms)
+	}
+	return groups, nil
+}
+
+// csvLine has at least one cell, and its last one is not empty.
+type csvLine struct {
+	number int
+	cells  []string
+}
+
+func readCSV(data []byte) (lines []csvLine, _ error) {
+	text := strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(string(data))
+	r := csv.NewReader(strings.NewReader(text))
 	r.FieldsPerRecord = -1
-	first, _, _ := strings.Cut(strings.TrimSpace(string(data[:min(len(data), 4096)])), "\n")
 	for _, separator := range ";\t" {
-		if strings.Count(first, string(separator)) > strings.Count(first, string(r.Comma)) {
+		if strings.Count(text, string(separator)) > strings.Count(text, string(r.Comma)) {
 			r.Comma = separator
 		}
 	}
-	var groups []kafkaadmin.SavedOffsets
-	index, width := map[string]int{}, 0
 	for {
 		cells, err := r.Read()
 		if errors.Is(err, io.EOF) {
-			break
-		} else if err != nil {
-			return nil, fmt.Errorf("%s: %w", path, err)
+			return lines, nil
 		}
-		line, _ := r.FieldPos(0)
-		for cells = mapped(cells, strings.TrimSpace); len(cells) > 0 && cells[len(cells)-1] == ""; {
+		if err != nil {
+			return nil, err
+		}
+		cells = mapped(cells, strings.TrimSpace)
+		for len(cells) > 0 && cells[len(cells)-1] == "" {
 			cells = cells[:len(cells)-1]
 		}
-		n := len(cells)
-		if n == 0 || width == 0 && n >= 3 && slices.EqualFunc(cells[n-3:], []string{"topic", "partition", "offset"}, strings.EqualFold) {
-			continue
+		if len(cells) > 0 {
+			number, _ := r.FieldPos(0)
+			lines = append(lines, csvLine{number, cells})
 		}
-		if n < 3 || n > 4 || width != 0 && n != width {
-			return nil, fmt.Errorf("%s:%d: found %s: %s, the same in each line", path, line, count(n, "cell"), want)
-		}
-		partition, partitionErr := strconv.ParseUint(cells[n-2], 10, 31)
-		offset, offsetErr := strconv.ParseUint(cells[n-1], 10, 63)
-		if partitionErr != nil || offsetErr != nil {
-			return nil, fmt.Errorf("%s:%d: partition %.40q and offset %.40q must be plain whole numbers: %s", path, line, cells[n-2], cells[n-1], want)
-		}
-		if err := kafka.CheckTopicName(cells[n-3]); err != nil {
-			return nil, fmt.Errorf("%s:%d: %w: %s", path, line, err, want)
-		}
-		group := strings.Join(cells[:n-3], "")
-		if _, ok := index[group]; !ok {
-			index[group], groups = len(groups), append(groups, kafkaadmin.SavedOffsets{Group: group})
-		}
-		g := &groups[index[group]]
-		width, g.Offsets = n, append(g.Offsets, kafkaadmin.SavedOffset{
-			TopicPartition: kafkaadmin.TopicPartition{Topic: cells[n-3], Partition: int32(partition)}, Offset: new(int64(offset)),
-		})
 	}
-	if len(groups) == 0 {
-		return nil, fmt.Errorf("%s has no offsets: %s", path, want)
+}
+
+// withoutCaption drops the lines of a single cell above a header.
+func withoutCaption(lines []csvLine) []csvLine {
+	first := slices.IndexFunc(lines, func(l csvLine) bool { return len(l.cells) > 1 })
+	if first >= 0 && lines[first].isHeader() {
+		return lines[first:]
 	}
-	return groups, nil
+	return lines
+}
+
+// isHeader looks for numbers too, because a group and a topic may be called like titles.
+func (l csvLine) isHeader() bool {
+	isNumber := func(text string) bool { return text != "" && strings.Trim(text, "0123456789") == "" }
+	return !slices.ContainsFunc(l.cells, isNumber) && slices.Contains(mapped(l.cells, columnTitle), "partition")
+}
+
+// columnTitle returns our word for a title. Kafka's tools call the offset CURRENT-OFFSET or NEW-OFFSET.
+func columnTitle(text string) string {
+	words := strings.FieldsFunc(strings.ToLower(text), func(r rune) bool { return r < 'a' || r > 'z' })
+	switch title := strings.Join(words, ""); title {
+	case "groupid", "groupname", "consumergroup":
+		return "group"
+	case "topicname":
+		return "topic"
+	case "partitionid":
+		return "partition"
+	case "currentoffset", "newoffset", "committedoffset":
+		return "offset"
+	default:
+		return title
+	}
+}
+
+// offsetColumns are the positions of the cells in a line. That of the group is -1 if there is none.
+type offsetColumns struct{ group, topic, partition, offset, width int }
+
+func untitledColumns(cells int) offsetColumns {
+	if cells <= 3 {
+		return offsetColumns{group: -1, topic: 0, partition: 1, offset: 2, width: 3}
+	}
+	return offsetColumns{group: 0, topic: 1, partition: 2, offset: 3, width: 4}
+}
+
+func titledColumns(header []string) (offsetColumns, error) {
+	titles := mapped(header, columnTitle)
+	if slices.Equal(titles[1:], []string{"topic", "partition", "offset"}) { // In Kafka's own order, the group may have any title.
+		titles[0] = "group"
+	}
+	at := func(title string) int { return slices.Index(titles, title) }
+	for _, title := range []string{"group", "topic", "partition", "offset"} {
+		if at(title) < 0 && title != "group" {
+			return offsetColumns{}, fmt.Errorf("the header has no column %s", strings.ToUpper(title))
+		}
+		if slices.Contains(titles[at(title)+1:], title) {
+			return offsetColumns{}, fmt.Errorf("the header has two columns for the %s: remove one", title)
+		}
+	}
+	return offsetColumns{at("group"), at("topic"), at("partition"), at("offset"), len(titles)}, nil
+}
+
+func (c offsetColumns) read(cells []string) (group string, o kafkaadmin.SavedOffset, _ error) {
+	if len(cells) > c.width || len(cells) <= max(c.group, c.topic, c.partition, c.offset) {
+		return "", o, fmt.Errorf("found %s instead of %d", count(len(cells), "cell"), c.width)
+	}
+	partition, partitionErr := strconv.ParseUint(cells[c.partition], 10, 31)
+	offset, offsetErr := strconv.ParseUint(cells[c.offset], 10, 63)
+	if partitionErr != nil || offsetErr != nil {
+		return "", o, fmt.Errorf("partition %.40q and offset %.40q must be plain whole numbers", cells[c.partition], cells[c.offset])
+	}
+	if c.group >= 0 {
+		group = cells[c.group]
+	}
+	o.Topic, o.Partition, o.Offset = cells[c.topic], int32(partition), new(int64(offset))
+	return group, o, kafka.CheckTopicName(o.Topic)
 }

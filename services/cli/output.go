@@ -78,7 +78,7 @@ type outcome struct {
 
 // done prints what happened to each name, and returns err, which is about the others.
 func (s *session) done(kind, status string, err error, names ...string) error {
-	outcomes := mapped(names, func(name string) outcome { return outcome{name, status} })
+	outcomes := mapped(names, func(name string) outcome { return outcome{name, s.status(status)} })
 	return list(s, "changes", outcomes, err, kind+" STATUS", func(o outcome) row { return row{tenantname.Name(o.Name), o.Status} })
 }
 
@@ -88,7 +88,7 @@ func (s *session) doneUnless(err error, kind, status string, names ...string) er
 	case err != nil:
 		return err
 	case s.port.json:
-		return s.print(outcome{names[0], status})
+		return s.print(outcome{names[0], s.status(status)})
 	}
 	return s.done(kind, status, nil, names...)
 }
@@ -112,7 +112,7 @@ func (s *session) warn(err error) {
 }
 
 func (s *session) previewNote(executed bool) {
-	if !executed {
+	if !executed && !s.dryRun {
 		s.say("This is a preview: nothing was changed. Add --execute to apply it.")
 	}
 }

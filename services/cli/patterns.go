@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka"
 )
 
 const patternHelp = "In a name, * and ? are wildcards."
@@ -83,6 +84,19 @@ func (s *session) findTopics(ctx context.Context, args ...string) (found, error)
 	return f, cmp.Or(err, unmatched)
 }
 
+// checkTopicNames keeps a stray argument from failing a command after it has changed the other topics.
+func checkTopicNames(names []string) error {
+	if len(names) == 1 {
+		return nil
+	}
+	for _, name := range names {
+		if err := kafka.CheckTopicName(name); err != nil {
+			return fmt.Errorf("nothing was changed: %w", err)
+		}
+	}
+	return nil
+}
+
 func (s *session) findGroups(ctx context.Context, args ...string) (found, error) {
 	f, unmatched, err := expand(args, "group", kerr.GroupIDNotFound, func() ([]string, error) {
 		groups, err := s.admin.Groups(ctx)
@@ -129,7 +143,7 @@ func (s *session) selections(ctx context.Context, args ...string) ([]kafkaadmin.
 }
 
 // onlyPreview reports whether a command with patterns has to stop at showing the names.
-func (s *session) onlyPreview(f found) bool { return f.byPattern && !s.execute }
+func (s *session) onlyPreview(f found) bool { return f.byPattern && !s.execute && !s.dryRun }
 
 // preview shows the names that a change would concern.
 func (s *session) preview(kind, status string, f found) error {

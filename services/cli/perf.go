@@ -108,12 +108,15 @@ func perfCommand(f *pflag.FlagSet, spec command, r *perfRun) command {
 		own := r.Topic == ""
 		if own {
 			r.Topic = perfTopicPrefix + strings.ToLower(rand.Text()[:8])
+			if s.dryRun {
+				return s.doneUnless(r.createTopic(ctx, s), "TOPIC", statusValid, r.Topic)
+			}
 			// A creation that timed out may have happened.
 			defer func() { err = errors.Join(err, s.dropPerfTopic(ctx, r.Topic, err)) }()
 		}
 		work, err := r.prepare(ctx, s, own)
-		if err != nil {
-			return err
+		if err != nil || s.dryRun {
+			return s.doneUnless(err, "TOPIC", statusValid, r.Topic)
 		}
 		return r.measure(ctx, s, work)
 	}
@@ -146,14 +149,22 @@ func (s *session) dropPerfTopic(ctx context.Context, topic string, failure error
 
 var errNoPerfTopic = errors.New("cannot create a topic for the measurement; --topic uses one that exists")
 
+func (r *perfRun) createTopic(ctx context.Context, s *session) error {
+	ctx, cancel := s.step(ctx)
+	defer cancel()
+	r.spec.ValidateOnly = s.dryRun
+	if _, err := s.admin.CreateTopics(ctx, r.spec, r.Topic); err != nil {
+		return fmt.Errorf("%w: %w", errNoPerfTopic, err)
+	}
+	return nil
+}
+
 // prepare makes the topic ready, and returns the work to measure.
 func (r *perfRun) prepare(ctx context.Context, s *session, own bool) (func(context.Context, load.Observer) error, error) {
 	reads := s.cmd.Name() == "consume"
 	if own {
-		step, cancel := s.step(ctx)
-		_, err := s.admin.CreateTopics(step, r.spec, r.Topic)
-		if cancel(); err != nil {
-			return nil, fmt.Errorf("%w: %w", errNoPerfTopic, err)
+		if err := r.createTopic(ctx, s); err != nil {
+			return nil, err
 		}
 	}
 	if own && reads {

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 // changeRule sets a rule in its stored form, or removes it, and returns the rules afterwards.
@@ -27,11 +28,26 @@ func (s *session) changeRule(ctx context.Context, tenant, subject, rule string) 
 	return rules, err
 }
 
+func (s *session) checkRuleExists(ctx context.Context, tenant, subject string) error {
+	rules, err := portRows(ctx, s, report.TopicRules, report.RulesPath, report.Query{TenantName: tenant})
+	if err == nil && !slices.ContainsFunc(rules, func(r report.TopicRule) bool { return r.Subject == subject && r.Tenant == tenant }) {
+		return fmt.Errorf("there is no such rule for %q: see 'chancery policies list'", subject)
+	}
+	return err
+}
+
+// demand words a rule with units.
+func demand(r report.TopicRule) string {
+	withUnit := func(value string) string { return units.Readable(r.Subject, value) }
+	r.Min, r.Max, r.Allowed = withUnit(r.Min), withUnit(r.Max), mapped(r.Allowed, withUnit)
+	return r.Demand()
+}
+
 func ruleOwner(r report.TopicRule) string { return cmp.Or(r.Tenant, "(cluster)") }
 
 func (s *session) printRules(rules []report.TopicRule, err error) error {
 	return list(s, "rules", append([]report.TopicRule{}, rules...), err, "SUBJECT TENANT MUST-BE MESSAGE", func(r report.TopicRule) row {
-		return row{r.Subject, ruleOwner(r), r.Demand(), r.Message}
+		return row{r.Subject, ruleOwner(r), demand(r), r.Message}
 	})
 }
 
@@ -41,7 +57,7 @@ func (s *session) printViolations(ctx context.Context, tenant string, rule *topi
 	rows, err := portRows(ctx, s, report.Violations, report.ViolationsPath, report.Query{TenantName: tenant, Rule: rule})
 	sortByShownName(s, rows, func(v report.Violation) string { return v.Topic })
 	return len(rows), list(s, "violations", append([]report.Violation{}, rows...), err, header, func(v report.Violation) row {
-		return row{tenantname.Name(v.Topic), v.Rule.Subject, v.Value, v.Rule.Demand(), ruleOwner(v.Rule)}
+		return row{tenantname.Name(v.Topic), v.Rule.Subject, units.Readable(v.Rule.Subject, v.Value), demand(v.Rule), ruleOwner(v.Rule)}
 	})
 }
 
@@ -65,11 +81,10 @@ func policiesSet(f *pflag.FlagSet) command {
 	f.StringVar(&rule.Except, "except", "", "exempt the topics whose whole name matches a `REGEXP`")
 	f.BoolVar(&rule.OrDefault, "or-default", false, "also allow the cluster's default value")
 	f.StringVar(&rule.Message, "message", "", "the `TEXT` that a refused client gets")
-	dryRun := f.Bool("dry-run", false, "only list the existing topics that break the rule")
 	tenant := f.String("tenant", "", "set it for the tenant `NAME` instead of the cluster")
 	return command{
 		use: "set SUBJECT", short: "Set the rule for a subject, replacing its last one", risky: true,
-		long: "SUBJECT is name, partitions, replicas or a topic config. Existing topics are not changed.",
+		long: "SUBJECT is name, partitions, replicas or a topic config. Existing topics are not changed; --dry-run lists those that break the rule.",
 		examples: []string{
 			"policies set replicas --min 3", "policies set retention.ms --max 30d --dry-run",
 			"policies set name --pattern '[a-z0-9.-]+' --tenant acme --message 'Use lower case.'",
@@ -81,7 +96,7 @@ func policiesSet(f *pflag.FlagSet) command {
 			if err != nil {
 				return usageError{err}
 			}
-			if *dryRun {
+			if s.dryRun {
 				_, err := s.printViolations(ctx, *tenant, &rule)
 				return err
 			}
@@ -102,6 +117,9 @@ func policiesRemove(f *pflag.FlagSet) command {
 		use: "remove SUBJECT", short: "Remove the rule for a subject", risky: true,
 		examples: []string{"policies remove flush.messages --tenant acme"}, adminPort: true,
 		run: func(ctx context.Context, s *session, args []string) error {
+			if s.dryRun {
+				return s.doneUnless(s.checkRuleExists(ctx, *tenant, args[0]), "SUBJECT", statusValid, args[0])
+			}
 			_, err := s.changeRule(ctx, *tenant, args[0], "")
 			return s.doneUnless(err, "SUBJECT", "removed", args[0])
 		},

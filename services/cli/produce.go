@@ -101,6 +101,14 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 	if err := p.schemas.load(ctx, s, target.Topic); err != nil {
 		return err
 	}
+	if err := p.checkValues(values); err != nil {
+		return err
+	}
+	return p.send(ctx, s, target, values)
+}
+
+// send sends the values, or else the input. A dry run reads and checks all of it.
+func (p *produceFlags) send(ctx context.Context, s *session, target kafkaadmin.Selection, values []string) error {
 	out, destination, err := p.producer(ctx, s, target)
 	if err != nil {
 		return err
@@ -119,9 +127,11 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 	ahead := &lookahead{replayFlags: p.replayFlags, partition: p.partition, destination: destination, stop: stopReading, send: func(line int64, r *kgo.Record) {
 		r.Topic = target.Topic
 		sent++
-		out.produce(delivering, r, d.promise(line))
+		if !s.dryRun {
+			out.produce(delivering, r, d.promise(line))
+		}
 	}}
-	ahead.holdsAll = len(p.schemas.encoders) > 0 && (len(values) > 0 || s.inputLeft() > 0)
+	ahead.holdsAll = s.dryRun || len(p.schemas.encoders) > 0 && (len(values) > 0 || s.inputLeft() > 0)
 	err = p.feed(reading, s, values, func(piece []byte) error {
 		line++
 		r, err := p.record(piece)
@@ -153,6 +163,10 @@ func (p *produceFlags) run(ctx context.Context, s *session, args []string) error
 	if p.binary {
 		s.say("warning: the input is not text, and was split at its line ends; --input raw sends it as one record")
 	}
+	if s.dryRun {
+		s.note("Checked %s.", count(sent, "record"))
+		return s.doneUnless(err, "TOPIC", statusValid, target.Topic)
+	}
 	return d.report(s, sent, err)
 }
 
@@ -180,22 +194,14 @@ func (p *produceFlags) feed(ctx context.Context, s *session, values []string, se
 func (p *produceFlags) producer(ctx context.Context, s *session, target kafkaadmin.Selection) (*producer, *replay.Destination, error) {
 	ctx, cancel := s.step(ctx)
 	defer cancel()
-	d, err := replay.Describe(ctx, s.admin, target.Topic)
-	if p.create && errors.Is(err, kerr.UnknownTopicOrPartition) { // creating needs a right even if the topic exists
-		if _, err = s.admin.CreateTopics(ctx, kafkaadmin.TopicSpec{IfNotExists: true}, target.Topic); err == nil {
-			d, err = replay.Describe(ctx, s.admin, target.Topic)
-		}
-	}
-	if err == nil && len(target.Partitions) > 0 {
-		_, err = s.admin.Partitions(ctx, target)
-	}
-	if err != nil {
-		return nil, nil, err
-	}
 	limit := s.target.Get("max.request.size")
 	largest, err := strconv.Atoi(cmp.Or(limit, strconv.Itoa(maxBatchBytes)))
 	if err != nil {
 		return nil, nil, fmt.Errorf("max.request.size is %q: expected a number of bytes", limit)
+	}
+	d, err := p.destination(ctx, s, target)
+	if err != nil {
+		return nil, nil, err
 	}
 	options := append(s.client.Opts(), kgo.ProducerLinger(2*time.Millisecond),
 		kgo.ProducerBatchCompression(codecNamed(p.compression)), kgo.RecordPartitioner(partitioner{}),
@@ -206,6 +212,50 @@ func (p *produceFlags) producer(ctx context.Context, s *session, target kafkaadm
 	}
 	out, err := newProducer(options, min(d.MaxBatchBytes, largest), largest)
 	return out, d, err
+}
+
+// destination describes the topic, after creating it if that is wanted.
+func (p *produceFlags) destination(ctx context.Context, s *session, target kafkaadmin.Selection) (*replay.Destination, error) {
+	d, err := replay.Describe(ctx, s.admin, target.Topic)
+	if p.create && errors.Is(err, kerr.UnknownTopicOrPartition) { // creating needs a right even if the topic exists
+		return p.createTopic(ctx, s, target.Topic)
+	}
+	if err == nil && len(target.Partitions) > 0 {
+		_, err = s.admin.Partitions(ctx, target)
+	}
+	return d, err
+}
+
+func (p *produceFlags) createTopic(ctx context.Context, s *session, topic string) (*replay.Destination, error) {
+	if s.dryRun || p.partition > 0 {
+		planned, err := s.admin.CreateTopics(ctx, kafkaadmin.TopicSpec{IfNotExists: true, ValidateOnly: true}, topic)
+		switch n := cmp.Or(planned...).PartitionCount; {
+		case err != nil:
+			return nil, err
+		case n > 0 && p.partition >= n:
+			return nil, fmt.Errorf("nothing was changed: topic %q would have no partition %d; create it with 'chancery topics create -p'", topic, p.partition)
+		case s.dryRun:
+			return replay.NewDestination(topic, max(1, int(n)), nil), nil
+		}
+	}
+	if _, err := s.admin.CreateTopics(ctx, kafkaadmin.TopicSpec{IfNotExists: true}, topic); err != nil {
+		return nil, err
+	}
+	return replay.Describe(ctx, s.admin, topic)
+}
+
+// checkValues finds a malformed argument before the topic is created, or the arguments before it are sent.
+func (p *produceFlags) checkValues(values []string) error {
+	for i, value := range values {
+		_, err := p.record([]byte(value))
+		if err != nil && i > 0 {
+			err = fmt.Errorf("%w\nnothing was sent", err)
+		}
+		if err != nil {
+			return fmt.Errorf("line %d: %w", i+1, err)
+		}
+	}
+	return nil
 }
 
 // delivered sums up the acknowledged records of a partition.

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 func entityFlags(f *pflag.FlagSet) kafkaadmin.QuotaEntity {
@@ -42,7 +43,7 @@ func entityFlags(f *pflag.FlagSet) kafkaadmin.QuotaEntity {
 
 func quotaKeys(context.Context, *session, []string) []string { return kafkaadmin.QuotaKeys() }
 
-func isByteRate(key string) bool { return strings.HasSuffix(key, "_byte_rate") }
+func isByteRate(key string) bool { return units.Of(key) == units.BytesPerSecond }
 
 func parseQuota(arg string) (string, float64, error) {
 	key, text, _ := strings.Cut(arg, "=")
@@ -189,5 +190,5 @@ func quotasDelete(f *pflag.FlagSet) command {
 }
 
 func (s *session) alterQuotas(ctx context.Context, entity kafkaadmin.QuotaEntity, values map[string]*float64, status string) error {
-	return s.doneUnless(s.admin.AlterQuotas(ctx, entity, values, false), "QUOTA", status, slices.Sorted(maps.Keys(values))...)
+	return s.doneUnless(s.admin.AlterQuotas(ctx, entity, values, s.dryRun), "QUOTA", status, slices.Sorted(maps.Keys(values))...)
 }

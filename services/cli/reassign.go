@@ -159,7 +159,7 @@ func moveCommand(f *pflag.FlagSet, spec command, makePlan func(context.Context, 
 
 func (m *moveFlags) start(ctx context.Context, s *session, plan *movePlan) error {
 	moves := plan.moves
-	if m.save != "" && len(moves) > 0 {
+	if m.save != "" && len(moves) > 0 && !s.dryRun {
 		old := mapped(moves, func(m kafkaadmin.Move) assignment {
 			return assignment{TopicPartition: m.TopicPartition, Replicas: m.From}
 		})
@@ -277,6 +277,8 @@ func nodesReassignments(f *pflag.FlagSet) command {
 			moves = matching(moves, args, func(m kafkaadmin.Move) string { return m.Topic })
 			sortByShownName(s, moves, func(m kafkaadmin.Move) string { return m.Topic })
 			switch err = list(s, "reassignments", moves, err, moveHeader+" | REASON", reasonedMoveRow); {
+			case s.dryRun:
+				return err
 			case err != nil || len(moves) == 0:
 			case *revert:
 				if err = s.admin.Reassign(step, mapped(moves, func(m kafkaadmin.Move) kafkaadmin.Move { m.To = nil; return m })); err == nil {

@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 // pointTime shows a point's time with its milliseconds, so that it selects that point when it is pasted.
@@ -261,5 +262,7 @@ func (s *session) previewRetention(ctx context.Context) error {
 	})
 	s.note("Retention applies again to these topics. Raise it first where it would delete records that you still need.")
 	return list(s, "topics with a retention", limited, errors.Join(err, configsErr), "TOPIC RETENTION.MS RETENTION.BYTES",
-		func(l limits) row { return row{tenantname.Name(l.Topic), l.Ms, l.Bytes} })
+		func(l limits) row {
+			return row{tenantname.Name(l.Topic), units.Readable(mirror.RetentionMs, l.Ms), units.Readable(mirror.RetentionBytes, l.Bytes)}
+		})
 }

@@ -133,7 +133,8 @@ func groupsRestore(f *pflag.FlagSet) command {
 	return command{
 		use: "restore FILE", short: "Give groups the offsets in a file, after a preview", destructive: true, previews: true,
 		long: "FILE is what a reset saved, or CSV as from 'kafka-consumer-groups.sh --reset-offsets --export'. Its lines are\n" +
-			"GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for the group that --group names.",
+			"GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for the group that --group names. Under a header with\n" +
+			"those titles, the columns may be in any order, and other columns are ignored.",
 		examples: []string{"groups restore before.json --execute", "groups restore offsets.csv --group billing --execute"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			groups, err := s.readOffsets(ctx, args[0], *anyCluster)
@@ -197,7 +198,7 @@ func (s *session) skipDeletedTopics(ctx context.Context, saved *kafkaadmin.Saved
 // have no writable home.
 func (s *session) saveOld(ctx context.Context, file string, plan kafkaadmin.ResetPlan) (string, error) {
 	replaces := s.execute && slices.ContainsFunc(plan.Changes, func(c kafkaadmin.OffsetChange) bool { return c.Old != nil })
-	if file == "" && !replaces {
+	if s.dryRun || file == "" && !replaces {
 		return "", nil
 	}
 	cluster, err := s.admin.Cluster(ctx)

@@ -67,7 +67,9 @@ func topicsRestore(f *pflag.FlagSet) command {
 			for number, p := range out.Partitions {
 				offsets.rows = append(offsets.rows, row{number, p.Start, p.End})
 			}
-			configs := tableOf(slices.Sorted(maps.Keys(out.Configs)), "CONFIG VALUE", func(key string) row { return row{key, out.Configs[key]} })
+			configs := tableOf(slices.Sorted(maps.Keys(out.Configs)), "CONFIG VALUE", func(key string) row {
+				return row{key, units.Readable(key, out.Configs[key])}
+			})
 			summary := fields("TOPIC FROM POINT", row{tenantname.Name(out.Topic), tenantname.Name(args[0]), pointTime(out.Time)})
 			if out.Space != nil {
 				summary = fields("TOPIC FROM POINT LOCAL REMOTE",

@@ -205,9 +205,12 @@ func schemasRegister(f *pflag.FlagSet) command {
 		examples: []string{"schemas register orders-value order.avsc", "schemas register orders-value order.proto --reference money.proto=money"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, args []string) error {
 		draft, found, err := d.check(ctx, s, r, args)
-		if found.Version != 0 {
+		switch {
+		case found.Version != 0:
 			s.note("The subject has this schema already.")
-		} else if err == nil {
+		case s.dryRun:
+			return s.doneUnless(err, "SUBJECT", statusValid, args[0])
+		case err == nil:
 			if err = r.Register(ctx, draft); err == nil {
 				found, err = r.Lookup(ctx, draft)
 			}
@@ -285,7 +288,13 @@ func schemasSetLevel(f *pflag.FlagSet) command {
 		if !slices.Contains(browse.Levels(), level) {
 			return usagef("the level is %q: expected %s", args[1], oneOf(browse.Levels()))
 		}
-		if err := r.SetLevel(ctx, args[0], level); err != nil {
+		var err error
+		if s.dryRun {
+			_, err = r.Versions(ctx, args[0])
+		} else {
+			err = r.SetLevel(ctx, args[0], level)
+		}
+		if err != nil {
 			return err
 		}
 		s.noteNewSubject(ctx, r, args[0])

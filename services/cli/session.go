@@ -66,7 +66,7 @@ type session struct {
 	flags                          connect.Context
 	contextName, confirmed, format string
 	timeout                        time.Duration
-	execute                        bool
+	execute, dryRun                bool
 	port                           adminPort
 
 	target       connect.Target
@@ -101,6 +101,10 @@ func (e Env) build(define definition) *cobra.Command {
 	if spec.patterns {
 		f.BoolVar(&s.execute, "execute", false, "change what a pattern with * or ? matches, instead of showing a preview")
 	}
+	if spec.changesCluster() {
+		DryRunFlag(f, &s.dryRun)
+		spec.run = notingDryRun(spec.run)
+	}
 	if spec.destructive || spec.risky || spec.asksItself {
 		f.StringVar(&s.confirmed, "confirm", "", "the `NAME` of a protected context, in place of the prompt")
 	}
@@ -115,10 +119,7 @@ func (e Env) build(define definition) *cobra.Command {
 	}
 	if !spec.local {
 		f.VisitAll(acceptTenantNames)
-		connectionFlags(f, &s.flags)
-		f.StringVar(&s.contextName, "context", "", "use the context `NAME` instead of the current one")
-		f.DurationVar(&s.timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
-		markCommon(f, "bootstrap-server", "command-config", "property", "context", "timeout")
+		s.addClusterFlags(f)
 	}
 	s.addCompletions(spec.complete)
 	c.SetUsageFunc(writeUsage)
@@ -128,13 +129,6 @@ func (e Env) build(define definition) *cobra.Command {
 		spec.adjust(c)
 	}
 	return c
-}
-
-func connectionFlags(f *pflag.FlagSet, c *connect.Context) {
-	c.Properties = connect.Properties{}
-	f.StringVarP(&c.BootstrapServers, "bootstrap-server", "b", "", "`HOST:PORT,...` of the cluster (default "+connect.DefaultServer+")")
-	f.StringVar(&c.CommandConfig, "command-config", "", "a Kafka client's properties `FILE`, for TLS and authentication")
-	pairsFlag(f, c.Properties, "property", "X", "a client property as `KEY=VALUE`")
 }
 
 func (s *session) run(ctx context.Context, spec command, args []string) error {
@@ -150,6 +144,8 @@ func (s *session) run(ctx context.Context, spec command, args []string) error {
 	if err := cmp.Or(s.require(spec.required...), s.exclusive(spec.exclusive...)); err != nil {
 		return err
 	}
+	s.warnOfFlagsAfterDash(args)
+	s.execute = s.execute && !s.dryRun
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if spec.local {
@@ -240,8 +236,7 @@ func (s *session) executes(spec command) bool {
 			return on
 		}
 	}
-	dryRun, _ := s.cmd.Flags().GetBool("dry-run")
-	return !dryRun
+	return true
 }
 
 func (s *session) ask(ctx context.Context, spec command) error {
@@ -266,6 +261,8 @@ func (s *session) confirmRisk(ctx context.Context) error {
 func (s *session) confirm(ctx context.Context) error {
 	name, answer := s.target.Context, s.confirmed
 	switch {
+	case s.dryRun:
+		return nil
 	case answer != "":
 	case !s.target.Protected:
 		return nil

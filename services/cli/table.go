@@ -142,6 +142,11 @@ func size[T int64 | float64](bytes T) string {
 	return strings.ReplaceAll(humanize.IBytes(uint64(bytes)), " ", "")
 }
 
+// ByteCount is a cell that a table shows with a unit.
+type ByteCount int64
+
+func (n ByteCount) String() string { return size(int64(n)) }
+
 // age formats seconds in their two largest units; a negative number is unknown.
 func age[T int64 | float64](seconds T) string {
 	const minute, hour, day = 60, 3600, 86400

@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/csv"
-	"fmt"
 	"io"
-	"math"
 	"slices"
 	"strings"
 
@@ -16,26 +14,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 )
 
-func tenantsUsage(*pflag.FlagSet) command {
-	return command{
-		use: "usage [NAME]", short: "Show each limit with its use", examples: []string{"tenants usage acme"}, complete: tenantNames,
-		adminPort: true,
-		run: func(ctx context.Context, s *session, args []string) error {
-			rows, err := portRows(ctx, s, report.TenantUsage, report.UsagePath, report.Query{TenantName: cmp.Or(args...)})
-			return list(s, "tenants", rows, err, "TENANT KEY USED LIMIT USE | UNIT DEFAULT", func(u report.Usage) row {
-				if u.Limit == 0 {
-					return row{u.Tenant, u.Key, u.Used, "none", nil, u.Unit, nil}
-				}
-				return row{u.Tenant, u.Key, u.Used, u.Limit, fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit))), u.Unit, u.Default}
-			})
-		},
-	}
-}
-
 const billColumns = "day tenant prefix bytes_in bytes_out cold_read_bytes requests stored_local_bytes stored_remote_bytes"
 
 // billLayout returns the columns and their cells. Those about zones come only on request, since programs read the others by position.
-func billLayout(zones bool) (columns string, cells func(report.BillLine) row) {
+// Bytes is the type of the cells that count bytes.
+func billLayout[Bytes ~int64](zones bool) (columns string, cells func(report.BillLine) row) {
 	columns = billColumns
 	if zones {
 		columns += " cross_zone_bytes"
@@ -44,11 +27,14 @@ func billLayout(zones bool) (columns string, cells func(report.BillLine) row) {
 		}
 	}
 	return columns, func(l report.BillLine) row {
-		cells := row{l.Day, l.Tenant, l.Prefix, l.BytesIn, l.BytesOut, l.ColdReadBytes, l.Requests, l.StoredLocalBytes, l.StoredRemoteBytes}
+		cells := row{
+			l.Day, l.Tenant, l.Prefix, Bytes(l.BytesIn), Bytes(l.BytesOut), Bytes(l.ColdReadBytes), l.Requests,
+			Bytes(l.StoredLocalBytes), Bytes(l.StoredRemoteBytes),
+		}
 		if zones {
-			cells = append(cells, l.CrossZoneBytes.Total())
+			cells = append(cells, Bytes(l.CrossZoneBytes.Total()))
 			for _, n := range l.CrossZoneBytes {
-				cells = append(cells, n)
+				cells = append(cells, Bytes(n))
 			}
 		}
 		return cells
@@ -59,7 +45,7 @@ func tenantsBill(f *pflag.FlagSet) command {
 	var q report.Query
 	f.StringVar(&q.From, "from", "", "first `DAY`, as YYYY-MM-DD in UTC")
 	f.StringVar(&q.To, "to", "", "last `DAY`")
-	asCSV := f.Bool("csv", false, "print CSV")
+	asCSV := f.Bool("csv", false, "print CSV, with exact numbers")
 	zones := f.Bool("zones", false, "add the bytes between zones, in all and by purpose")
 	return command{
 		use: "bill [NAME]", short: "Show traffic and stored bytes by day", examples: []string{"tenants bill acme --from 2026-01-01 --csv"}, complete: tenantNames,
@@ -79,14 +65,14 @@ func tenantsBill(f *pflag.FlagSet) command {
 			if !*zones && !s.port.json && slices.ContainsFunc(lines, func(l report.BillLine) bool { return l.CrossZoneBytes.Total() > 0 }) {
 				s.say("Records went between zones; --zones shows how many bytes.")
 			}
-			columns, cells := billLayout(*zones)
+			columns, cells := billLayout[ByteCount](*zones)
 			return list(s, "usage on these days", lines, nil, strings.ToUpper(strings.ReplaceAll(columns, "_", "-")), cells)
 		},
 	}
 }
 
 func writeBillCSV(out io.Writer, lines []report.BillLine, zones bool) error {
-	columns, cells := billLayout(zones)
+	columns, cells := billLayout[int64](zones)
 	records := [][]string{strings.Fields(columns)}
 	for _, l := range lines {
 		if l.Tenant != "" && (l.Tenant[0] < 'a' || l.Tenant[0] > 'z') {

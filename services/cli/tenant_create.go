@@ -81,6 +81,10 @@ func (u *firstUser) create(ctx context.Context, s *session, args []string) error
 	if err != nil {
 		return err
 	}
+	if s.dryRun {
+		s.warnMissing(plan.Warnings)
+		return s.doneUnless(plan.Check(ctx, s.admin), "TENANT", statusValid, request.Tenant)
+	}
 	// This comes first, because a failure after the last step would lose the password.
 	caFile, err := u.writeCA(s, plan.Client)
 	if err != nil {

@@ -30,17 +30,16 @@ func tenantsUnshare(f *pflag.FlagSet) command {
 
 func shareCommand(f *pflag.FlagSet, action tenant.Action, as *string, status string, spec command) command {
 	reader := f.String("with", "", "the `TENANT` that reads the topic")
-	dryRun := f.Bool("dry-run", false, "only let the cluster check the change")
 	spec.risky, spec.adminPort = true, true
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		if *reader == "" {
 			return usagef("name the tenant that reads the topic with --with")
 		}
-		_, err := s.changeTenant(ctx, *reader, action.DryRun(*dryRun), url.Values{tenant.SharedTopicKey: {args[0]}, tenant.SharedAsKey: {*as}})
+		_, err := s.changeTenant(ctx, *reader, action, url.Values{tenant.SharedTopicKey: {args[0]}, tenant.SharedAsKey: {*as}})
 		if err == nil && action == tenant.Unshare {
 			s.say("The groups of %s lose their offsets in the topic.", *reader)
 		}
-		return s.doneUnless(err, "TOPIC", unlessDryRun(*dryRun, status), args[0])
+		return s.doneUnless(err, "TOPIC", status, args[0])
 	}
 	return spec
 }

@@ -12,7 +12,6 @@ import (
 
 func tenantsSuspend(f *pflag.FlagSet) command {
 	readOnly := f.Bool("read-only", false, "let its clients go on consuming and committing")
-	dryRun := f.Bool("dry-run", false, "only let the cluster check the change")
 	return command{
 		use: "suspend NAME", short: "Close a tenant's connections, and refuse new ones", risky: true, adminPort: true, complete: tenantNames,
 		long:     "Its topics keep their retention. Its offsets and transactional ids do not expire, and links into it go on copying.",
@@ -22,11 +21,11 @@ func tenantsSuspend(f *pflag.FlagSet) command {
 			if *readOnly {
 				suspension, status = tenant.ReadOnly, "read-only"
 			}
-			_, err := s.changeTenant(ctx, args[0], tenant.Alter.DryRun(*dryRun), url.Values{tenant.SuspendedKey: {string(suspension)}})
+			_, err := s.changeTenant(ctx, args[0], tenant.Alter, url.Values{tenant.SuspendedKey: {string(suspension)}})
 			if err == nil {
 				s.warnOfLinksInto(ctx, args[0])
 			}
-			return s.doneUnless(err, "TENANT", unlessDryRun(*dryRun, status), args[0])
+			return s.doneUnless(err, "TENANT", status, args[0])
 		},
 	}
 }
@@ -44,15 +43,14 @@ func (s *session) warnOfLinksInto(ctx context.Context, name string) {
 	}
 }
 
-func tenantsResume(f *pflag.FlagSet) command {
-	dryRun := f.Bool("dry-run", false, "only let the cluster check the change")
+func tenantsResume(*pflag.FlagSet) command {
 	return command{
 		use: "resume NAME", short: "End a tenant's suspension", risky: true, adminPort: true, complete: tenantNames,
 		long:     "The retention of its offsets and transactional ids starts again.",
 		examples: []string{"tenants resume acme"},
 		run: func(ctx context.Context, s *session, args []string) error {
-			_, err := s.changeTenant(ctx, args[0], tenant.Alter.DryRun(*dryRun), url.Values{tenant.SuspendedKey: {tenant.NotSuspended}})
-			return s.doneUnless(err, "TENANT", unlessDryRun(*dryRun, "resumed"), args[0])
+			_, err := s.changeTenant(ctx, args[0], tenant.Alter, url.Values{tenant.SuspendedKey: {tenant.NotSuspended}})
+			return s.doneUnless(err, "TENANT", "resumed", args[0])
 		},
 	}
 }

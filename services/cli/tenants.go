@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 func tenantsAlter(*pflag.FlagSet) command {
@@ -73,7 +74,7 @@ func (s *session) printTenant(all []report.Tenant, err error, name string) error
 	header, cells := "name topics partitions", row{t.Name, t.Topics, t.Partitions}
 	for _, key := range append([]string{tenant.PrefixKey, tenant.ClusterIDKey}, tenant.Keys()...) {
 		if value := t.Configs[key]; value != "" {
-			header, cells = header+" "+key, append(cells, value)
+			header, cells = header+" "+key, append(cells, units.Readable(key, value))
 		}
 	}
 	return s.print(t, fields(header, cells))
@@ -81,6 +82,7 @@ func (s *session) printTenant(all []report.Tenant, err error, name string) error
 
 // changeTenant returns the tenants after a change.
 func (s *session) changeTenant(ctx context.Context, name string, action tenant.Action, configs url.Values) (all []report.Tenant, err error) {
+	action = action.DryRun(s.dryRun)
 	q, err := tenant.Request(name, action, configs)
 	if err := cmp.Or(tenant.CheckName(name), err); err != nil {
 		return nil, err
@@ -104,6 +106,9 @@ func configureTenant(action tenant.Action, spec command) command {
 		all, err := s.changeTenant(ctx, args[0], action, configs)
 		if err == nil {
 			s.warnOfUnusableListeners(ctx, configs)
+		}
+		if s.dryRun {
+			return s.doneUnless(err, "TENANT", statusValid, args[0])
 		}
 		return s.printTenant(all, err, args[0])
 	}
@@ -159,7 +164,6 @@ func (s *session) showTenantCost(ctx context.Context, t report.Tenant) {
 func tenantsDelete(f *pflag.FlagSet) command {
 	withTopics := f.Bool("delete-topics", false, "also delete its topics and all their records")
 	purge := purgeFlag(f)
-	dryRun := f.Bool("dry-run", false, "only show what would go and what would remain")
 	return command{
 		use: "delete NAME", short: "Delete a tenant with its users, tokens, ACLs, quotas, groups and transactional ids",
 		asksItself: true, complete: tenantNames,
@@ -180,23 +184,21 @@ func tenantsDelete(f *pflag.FlagSet) command {
 				s.showTenantCost(ctx, doomed)
 				s.showTenantRemains(ctx, doomed, *purge)
 			}
-			if !*dryRun {
-				if err := s.confirm(ctx); err != nil {
-					return err
-				}
+			if err := s.confirm(ctx); err != nil {
+				return err
 			}
 			ctx, cancel := s.step(ctx)
 			defer cancel()
-			if _, err := s.changeTenant(ctx, args[0], action.DryRun(*dryRun), nil); err != nil {
+			if _, err := s.changeTenant(ctx, args[0], action, nil); err != nil {
 				return err
 			}
 			if principals := doomed.Configs["principals"]; principals != "" {
 				s.warn(fmt.Errorf(freedPrincipals, doomed.Name, principals))
 			}
-			if *purge && !*dryRun {
+			if *purge && !s.dryRun {
 				err = s.purge(s.cmd.Context(), doomed.Configs[tenant.PrefixKey])
 			}
-			return s.doneUnless(err, "TENANT", unlessDryRun(*dryRun, "deleted"), args[0])
+			return s.doneUnless(err, "TENANT", "deleted", args[0])
 		},
 	}
 }

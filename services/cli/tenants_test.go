@@ -2,9 +2,12 @@ package cli
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/kafka/report"
 )
 
 func TestFlagsForGroupsAndPrincipalsTakeTenantsNames(t *testing.T) {
@@ -15,5 +18,30 @@ func TestFlagsForGroupsAndPrincipalsTakeTenantsNames(t *testing.T) {
 				t.Errorf("%s --%s: want it in nameFlags", commands[0].CommandPath(), f.Name)
 			}
 		})
+	}
+}
+
+func TestUsageHasARowForEachTenant(t *testing.T) {
+	var got strings.Builder
+	tableOf(usageByTenant([]report.Usage{
+		{Tenant: "idle", Key: "max.topics", Limit: 10},
+		{Tenant: "acme", Key: "max.topics", Used: 5, Limit: 10},
+		{Tenant: "acme", Key: "produce.byte.rate", Used: 10 << 20},
+		{Tenant: "acme", Key: "max.local.bytes", Used: 999 << 20, Limit: 1000 << 20},
+	}), tenantUsageHeader, tenantUsageRow).write(&got, false, nil)
+	const want = tenantUsageHeader + " acme 5 - - 10MiB/s - 999MiB - max.local.bytes 99% idle 0 - - - - - - - -"
+	if !slices.Equal(strings.Fields(got.String()), strings.Fields(want)) {
+		t.Errorf("got\n%swant %s", &got, want)
+	}
+}
+
+func TestSuggestionsStayWithinATenant(t *testing.T) {
+	topics := []string{"a", "orders", "_t4k3x9q-prices"}
+	for name, want := range map[string]string{
+		"ordres": "orders", "ORDERS": "orders", "b": "", "price": "", "_t4k3x9q-price": "_t4k3x9q-prices", "_t4k3x9q-order": "",
+	} {
+		if got := nearestTopic(name, topics); got != want {
+			t.Errorf("%s: got %q, want %q", name, got, want)
+		}
 	}
 }

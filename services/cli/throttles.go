@@ -79,17 +79,18 @@ func quotasStatus(f *pflag.FlagSet) command {
 func throttleCells(t report.Throttle, names report.Names) row {
 	clusterRate, last := "", "never"
 	if t.Scope == "cluster" {
-		clusterRate = quotaRate(t.ClusterRate)
+		clusterRate = quotaValue(t.Quota, t.ClusterRate)
 	}
 	if !t.LastThrottled.IsZero() {
 		last = cell(t.ThrottleMs) + " ms, " + since(&t.LastThrottled) + " ago"
 	}
 	totalLimit := ""
 	if t.TotalLimit > 0 {
-		totalLimit = quotaRate(t.TotalLimit)
+		totalLimit = quotaValue(t.Quota, t.TotalLimit)
 	}
 	return row{
-		names.Of(t.Gateway), tenantname.Message(t.Clients), t.Quota, tenantname.Message(t.Entity), quotaRate(t.Limit), quotaRate(t.Rate), clusterRate, t.Connections,
+		names.Of(t.Gateway), tenantname.Message(t.Clients), t.Quota, tenantname.Message(t.Entity),
+		quotaValue(t.Quota, t.Limit), quotaValue(t.Quota, t.Rate), clusterRate, t.Connections,
 		last, cell(t.ThrottledSeconds) + "s", totalLimit, t.Scope,
 	}
 }
@@ -143,7 +144,7 @@ func quotasDryRun(f *pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			return s.printVerdict(clientquota.Judge(histories, q.Value), s.gatewayNames(ctx))
+			return s.printVerdict(q.Quota, clientquota.Judge(histories, q.Value), s.gatewayNames(ctx))
 		},
 		adjust: func(c *cobra.Command) {
 			c.MarkFlagsMutuallyExclusive("user", "default-user")
@@ -153,7 +154,7 @@ func quotasDryRun(f *pflag.FlagSet) command {
 	}
 }
 
-func (s *session) printVerdict(v clientquota.Verdict, names report.Names) error {
+func (s *session) printVerdict(quota string, v clientquota.Verdict, names report.Names) error {
 	if s.port.json {
 		type untagged struct {
 			Clients, Gateway                  string
@@ -174,6 +175,6 @@ func (s *session) printVerdict(v clientquota.Verdict, names report.Names) error 
 		if id, err := strconv.ParseInt(t.Gateway, 10, 32); err == nil {
 			t.Gateway = names.Of(int32(id))
 		}
-		return row{tenantname.Message(t.Clients), t.Gateway, quotaRate(t.PeakRate), cell(t.OverSeconds) + "s", cell(t.LagSeconds) + "s", t.LastOver}
+		return row{tenantname.Message(t.Clients), t.Gateway, quotaValue(quota, t.PeakRate), cell(t.OverSeconds) + "s", cell(t.LagSeconds) + "s", t.LastOver}
 	}))
 }

@@ -51,6 +51,10 @@ func tokensCreate(f *pflag.FlagSet) command {
 		long:     `A client logs in with SCRAM, the token as its user name, the password, and the JAAS option tokenauth="true".`,
 		examples: []string{"tokens create", "tokens create --owner batch --renewer scheduler --lifetime 2d -o json"},
 		run: func(ctx context.Context, s *session, _ []string) error {
+			if s.dryRun {
+				_, err := s.admin.Tokens(ctx) // It fails if tokens are off, or if this login cannot have any.
+				return s.doneUnless(err, "NAME", statusValid, "token")
+			}
 			t, err := s.admin.CreateToken(ctx, *owner, *renewers, lifetime)
 			if err != nil {
 				return err
@@ -68,7 +72,7 @@ func tokensRenew(f *pflag.FlagSet) command {
 		examples: []string{"tokens renew 4nTz8pX0Q7aVb1cKdE2fGw --for 12h"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			renewed, err := forEach(ctx, found{names: args}, func(id string) (kafkaadmin.Token, error) {
-				return s.admin.SetTokenExpiry(ctx, id, period)
+				return s.setTokenExpiry(ctx, id, period)
 			})
 			return list(s, "tokens", renewed, err, tokenHeader, tokenRow)
 		},
@@ -80,10 +84,17 @@ func tokensExpire(*pflag.FlagSet) command {
 		use: "expire TOKEN...", short: "End tokens now", destructive: true, examples: []string{"tokens expire 4nTz8pX0Q7aVb1cKdE2fGw"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			expired, err := forEach(ctx, found{names: args}, func(id string) (string, error) {
-				_, err := s.admin.SetTokenExpiry(ctx, id, -time.Millisecond)
+				_, err := s.setTokenExpiry(ctx, id, -time.Millisecond)
 				return id, err
 			})
 			return s.done("TOKEN", "expired", err, expired...)
 		},
 	}
+}
+
+func (s *session) setTokenExpiry(ctx context.Context, id string, period time.Duration) (kafkaadmin.Token, error) {
+	if s.dryRun {
+		return s.admin.Token(ctx, id)
+	}
+	return s.admin.SetTokenExpiry(ctx, id, period)
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/spf13/pflag"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -136,31 +137,47 @@ func topicsCreate(f *pflag.FlagSet) command {
 	f.Int16VarP(&spec.ReplicationFactor, "replication-factor", "r", 0, "`N` replicas (default: the cluster's default.replication.factor)")
 	pairsFlag(f, spec.Configs, "config", "c", "a topic config as `KEY=VALUE`")
 	f.BoolVar(&spec.IfNotExists, "if-not-exists", false, "skip topics that exist")
-	f.BoolVar(&spec.ValidateOnly, "dry-run", false, "only let the cluster check the request")
 	return command{
-		use: "create TOPIC...", short: "Create topics", risky: true,
-		examples: []string{"topics create orders -p 6", "topics create prices -r 3 -c cleanup.policy=compact --if-not-exists"},
+		use: "create TOPIC... [KEY=VALUE...]", short: "Create topics", risky: true,
+		examples: []string{"topics create orders -p 6 retention.ms=30d", "topics create prices -r 3 -c cleanup.policy=compact --if-not-exists"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			if given := s.cmd.Flags().Changed; given("partitions") && spec.Partitions == 0 || given("replication-factor") && spec.ReplicationFactor == 0 {
 				return usagef("a topic needs at least one partition and one replica")
 			}
-			created, err := s.admin.CreateTopics(ctx, spec, args...)
+			names, err := takeConfigs(args, spec.Configs)
+			if err != nil {
+				return err
+			}
+			spec.ValidateOnly = s.dryRun
+			created, err := s.admin.CreateTopics(ctx, spec, names...)
 			configs := mapped(slices.Sorted(maps.Keys(spec.Configs)), func(key string) kafkaadmin.ConfigChange {
 				return kafkaadmin.ConfigChange{Name: key, Value: spec.Configs[key]}
 			})
 			s.warnOfNoEffect(ctx, kafkaadmin.TopicResource, mapped(created, func(t kafkaadmin.CreatedTopic) string { return t.Name }), configs)
 			return list(s, "new topics", created, err, "TOPIC PARTITIONS REPLICAS STATUS", func(t kafkaadmin.CreatedTopic) row {
-				return row{tenantname.Name(t.Name), t.PartitionCount, t.ReplicationFactor, unlessDryRun(spec.ValidateOnly, "created")}
+				return row{tenantname.Name(t.Name), t.PartitionCount, t.ReplicationFactor, s.status("created")}
 			})
 		},
 	}
 }
 
-func unlessDryRun(dryRun bool, status string) string {
-	if dryRun {
-		return "valid"
+// takeConfigs moves the arguments of the form KEY=VALUE, which no topic's name has, into configs, and returns the others.
+func takeConfigs(args []string, configs map[string]string) (topics []string, _ error) {
+	for _, arg := range args {
+		key, value, isConfig := strings.Cut(arg, "=")
+		switch earlier, repeated := configs[key]; {
+		case !isConfig:
+			topics = append(topics, arg)
+		case repeated && earlier != value:
+			return nil, usagef("%q is given as %q and as %q: expected one value", key, earlier, value)
+		default:
+			configs[key] = value
+		}
 	}
-	return status
+	if len(topics) == 0 {
+		return nil, usagef("missing TOPIC: %q is a config", args[0])
+	}
+	return topics, checkTopicNames(topics)
 }
 
 func topicsDelete(f *pflag.FlagSet) command {
@@ -172,6 +189,7 @@ func topicsDelete(f *pflag.FlagSet) command {
 		examples: []string{"topics delete orders", "topics delete 'test-*' --execute"},
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
 			f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
+			err = cmp.Or(err, checkTopicNames(f.names))
 			if err != nil || unmatched != nil && !*ifExists {
 				return kafkaadmin.Cost{}, err
 			}
@@ -179,7 +197,7 @@ func topicsDelete(f *pflag.FlagSet) command {
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
-			switch err = cmp.Or(err, checkInternal(*internal, f.names)); {
+			switch err = cmp.Or(err, checkTopicNames(f.names), checkInternal(*internal, f.names)); {
 			case err != nil:
 				return err
 			case unmatched != nil && !*ifExists:
@@ -187,11 +205,15 @@ func topicsDelete(f *pflag.FlagSet) command {
 			case s.onlyPreview(f) || len(f.names) == 0:
 				return s.preview("TOPIC", "to delete", f)
 			}
-			deleted, err := s.admin.DeleteTopics(ctx, f.names...)
+			remove := s.admin.DeleteTopics
+			if s.dryRun {
+				remove = s.admin.DeletableTopics
+			}
+			deleted, err := remove(ctx, f.names...)
 			if joined, ok := err.(interface{ Unwrap() []error }); ok && *ifExists {
 				err = errors.Join(slices.DeleteFunc(joined.Unwrap(), func(err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })...)
 			}
-			if *purge && len(deleted) > 0 {
+			if *purge && len(deleted) > 0 && !s.dryRun {
 				err = errors.Join(err, s.purge(s.cmd.Context(), deleted...))
 			}
 			return s.done("TOPIC", "deleted", err, deleted...)
@@ -206,13 +228,16 @@ func topicsAddPartitions(f *pflag.FlagSet) command {
 		long:     "This cannot be undone, and most keys move to another partition.",
 		required: []string{"total"}, examples: []string{"topics add-partitions orders --total 12"},
 		run: after((*session).findTopics, func(ctx context.Context, s *session, f found) error {
+			if err := checkTopicNames(f.names); err != nil {
+				return err
+			}
 			status := "grown"
 			if s.onlyPreview(f) {
 				status = "to grow"
 				defer s.previewNote(false)
 			}
 			grown, err := forEach(ctx, f, func(topic string) (string, error) {
-				return topic, s.admin.GrowTopic(ctx, topic, *total, s.onlyPreview(f))
+				return topic, s.admin.GrowTopic(ctx, topic, *total, s.dryRun || s.onlyPreview(f))
 			})
 			return s.done("TOPIC", status, err, grown...)
 		}),
@@ -246,7 +271,7 @@ func topicsTrim(f *pflag.FlagSet) command {
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			plan, err := planTrim(ctx, s, args)
-			if err == nil && s.execute {
+			if err == nil && (s.execute || s.dryRun) {
 				err = checkInternal(*internal, mapped(plan, func(t kafkaadmin.Trim) string { return t.Topic }))
 			}
 			if err == nil && s.execute {

@@ -111,7 +111,12 @@ func transactionsAbort(f *pflag.FlagSet) command {
 		required: []string{"topic", "partition", "start-offset"},
 		examples: []string{"transactions abort --topic orders --partition 0 --start-offset 1200"},
 		run: func(ctx context.Context, s *session, _ []string) error {
-			err := s.admin.AbortHanging(ctx, tp, *start, *force)
+			var err error
+			if s.dryRun {
+				_, err = s.admin.PlanAbort(ctx, tp, *start, *force)
+			} else {
+				err = s.admin.AbortHanging(ctx, tp, *start, *force)
+			}
 			if live, ok := errors.AsType[*kafkaadmin.NotHangingError](err); ok {
 				return explained{err, "To abort it in all its partitions: " + s.suggest("chancery transactions terminate -- "+shellWord(live.TransactionalID))}
 			}
@@ -125,6 +130,10 @@ func transactionsTerminate(*pflag.FlagSet) command {
 		use: "terminate ID", short: "Fence the producer of a transactional id, and abort its open transaction",
 		examples: []string{"transactions terminate billing-1"}, destructive: true, complete: transactionIDs,
 		run: func(ctx context.Context, s *session, args []string) error {
+			if s.dryRun {
+				_, err := s.admin.Transactions(ctx, args[0])
+				return s.doneUnless(err, "TRANSACTIONAL-ID", statusValid, args[0])
+			}
 			return s.doneUnless(s.admin.Terminate(ctx, args[0]), "TRANSACTIONAL-ID", "terminated", args[0])
 		},
 	}

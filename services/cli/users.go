@@ -55,6 +55,10 @@ func usersSet(f *pflag.FlagSet) command {
 			ctx, cancel := s.step(ctx)
 			defer cancel()
 			s.warnOfNamesakes(ctx, args)
+			if s.dryRun {
+				_, err := s.admin.Cluster(ctx) // The protocol cannot check a password, so this only tries the way there.
+				return s.doneUnless(err, "USER", statusValid, args[0])
+			}
 			if *revoke {
 				return s.doneUnless(s.admin.RevokePassword(ctx, args[0], password, *iterations), "USER", "set", args[0])
 			}
@@ -121,7 +125,8 @@ func usersDelete(f *pflag.FlagSet) command {
 			all, err := s.admin.Credentials(ctx, args...)
 			var deleted []string
 			for _, c := range slices.DeleteFunc(all, func(c kafkaadmin.Credential) bool { return only != "" && c.Mechanism != only }) {
-				if failed := s.admin.DeleteCredential(ctx, c); failed != nil {
+				failed := s.unlessDryRun(func() error { return s.admin.DeleteCredential(ctx, c) })
+				if failed != nil {
 					err = errors.Join(err, failed)
 				} else {
 					deleted = append(deleted, c.User)

@@ -84,7 +84,7 @@ func TestATenantsClientFollowsThePlaygroundsGateways(t *testing.T) {
 	cluster := " -b " + p.Bootstrap[0] + " " + operator
 	says("quotas set --user @acme/admin producer_byte_rate=10MiB"+cluster, "each of the 2 gateways, so the total is 20MiB/s")
 	awaitRounds()
-	says("quotas status"+cluster, fmt.Sprint(20<<20))
+	says("quotas status"+cluster, "20MiB/s")
 
 	says("playground remove gateway-1"+data, "gateway-1 is removed")
 	awaitRounds()

@@ -29,7 +29,7 @@ func TestTopicPolicies(t *testing.T) {
 		{operator, "policies set retention.ms --max 604800000 --dry-run", true, "@acme/Old  retention.ms  forever"},
 		{admin, "policies set name --pattern [A-Z][a-z]+ --dry-run --json", true, "[]"},
 		{operator, "policies check", true, "No violations"},
-		{admin, "policies set retention.ms --max 604800000 --message <b>One-week.", true, "at most 604800000"},
+		{admin, "policies set retention.ms --max 604800000 --message <b>One-week.", true, "at most 7d"},
 		{operator, "policies set name --pattern [a-z]+ --tenant acme", true, "a match of [a-z]+"},
 		{acme, "policies check", false, "\nOld    name"},
 		{acme, "policies list", true, "preallocate"},

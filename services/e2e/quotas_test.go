@@ -72,7 +72,7 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 			}
 		}
 	})
-	produceAndRun(0, "Why am I throttled?", `client-id="importer" +producer_byte_rate +client-id=<default> +1048576 +[1-9]\d+ +[1-9]\d+ +\d+ +\d+ ms`)
+	produceAndRun(0, "Why am I throttled?", `client-id="importer" +producer_byte_rate +client-id=<default> +1.0MiB/s +[1-9]\S+/s +[1-9]\S+/s +\d+ +\d+ ms`)
 }
 
 // TestQuotasMakeNoDuplicates: kafka-go opens a connection for each partition, ignores throttle times, and sends a batch again when

@@ -26,7 +26,7 @@ func TestTopicsThatAreTieredByDefault(t *testing.T) {
 	}
 	c.expect("chancery configs set cluster log.remote.storage.enable=true log.local.retention.ms=6h && echo done", "done")
 	c.expect("chancery apply --prune --execute -f "+files+" && chancery apply --prune --check -f "+files+" && echo same", "same\n")
-	c.expect("chancery tenants create acme log.local.retention.ms=1h && chancery tenants describe acme", "3600000")
+	c.expect("chancery tenants create acme log.local.retention.ms=1h && chancery tenants describe acme", " 1h\n")
 	c.expect("chancery topics describe events", "remote.storage.enable")
 	c.expect("chancery configs set topic clicks cleanup.policy=compact", "remote.log.delete.on.disable=true")
 

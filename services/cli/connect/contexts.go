@@ -140,10 +140,12 @@ func Resolve(flags Context, name string, getenv func(string) string) (Target, er
 		return Target{}, err
 	}
 	t.Given = given
-	if name == "" {
-		if err := checkServerKey(given, cmp.Or(bootstrap(t.Properties), DefaultServer)); err != nil {
-			return Target{}, err
-		}
+	suspects := given
+	if name != "" && bootstrap(given) == "" && bootstrap(t.Properties) != "" {
+		suspects = flags.Properties // An application's file may have any address, but -X is typed to override the context.
+	}
+	if err := checkServerKey(suspects, cmp.Or(bootstrap(t.Properties), DefaultServer)); err != nil {
+		return Target{}, err
 	}
 	return t, nil
 }

@@ -1,6 +1,7 @@
 package connect
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"regexp"
@@ -33,13 +34,20 @@ func checkServerKey(p Properties, defaultServers string) error {
 		if key == bootstrapKey || key == "metadata.broker.list" {
 			return fmt.Errorf("%s is empty: name the cluster there, or remove the key", key)
 		}
-		dotted := strings.NewReplacer("-", ".", "_", ".").Replace(strings.ToLower(key))
-		namesServer := serverKey.MatchString(dotted) || serverValue.MatchString(p.Get(key))
-		if namesServer && !notServerKey.MatchString(dotted) && p.Get(key) != defaultServers {
-			return fmt.Errorf("%+q seems to name a cluster, but does not select it: use %s, -b or --context, or remove the key", key, bootstrapKey)
+		namesServer := serverKey.MatchString(dotted(key)) || serverValue.MatchString(p.Get(key))
+		if namesServer && !notServerKey.MatchString(dotted(key)) && p.Get(key) != defaultServers {
+			return fmt.Errorf("%+q seems to name a cluster, but does not select it: use %s or -b, or remove the key", key, bootstrapKey)
 		}
 	}
 	return nil
+}
+
+// CheckServer refuses a context that would lead to another cluster than one of its properties names. Change is what was just set.
+func (t Target) CheckServer(change Context) error {
+	if change.BootstrapServers != "" {
+		return nil
+	}
+	return cmp.Or(checkServerKey(t.Properties, DefaultServer), checkServerKey(change.Properties, cmp.Or(bootstrap(t.Properties), DefaultServer)))
 }
 
 // Unused returns a warning about those of the given properties that have no effect on the target, or nil.

@@ -35,3 +35,23 @@ func TestUnused(t *testing.T) {
 		t.Errorf("got %q, want it to end in %q", got, want)
 	}
 }
+
+func TestOtherToolsKeysForTLS(t *testing.T) {
+	for pairs, refused := range map[string]bool{
+		"tls.enabled=true": true, "tls=true": true, "ssl=true": true, "RPK_TLS_ENABLED=1": true, "tls.ca=ca.pem": true, "ssl_cafile=ca.pem": true,
+		"tls.insecure_skip_verify=true": true, "spring.kafka.security.protocol=SASL_SSL": true, "Net.TLS.Enable=true": true,
+		"tls.enabled=true security.protocol=PLAINTEXT": true, "tls.ca=ca.pem security.protocol=SSL": true,
+		"tls.enabled=false": false, "tls.enabled=true security.protocol=SSL": false, "server.ssl.enabled=true": false,
+		"ssl.protocol=SSL ssl.enabled.protocols=TLSv1.3": false, "schema.registry.ssl.truststore.location=ca.pem": false,
+		"producer.security.protocol=SSL security.protocol=PLAINTEXT": false,
+	} {
+		p := Properties{}
+		for _, pair := range strings.Fields(pairs) {
+			key, value, _ := strings.Cut(pair, "=")
+			p[key] = value
+		}
+		if _, err := (Target{Properties: p}).Options(); (err != nil) != refused {
+			t.Errorf("%s: got %v, want a refusal: %v", pairs, err, refused)
+		}
+	}
+}

@@ -35,13 +35,25 @@ func (s Stopped) nodeID(dirKey string) (int32, error) {
 	return int32(s.Settings.Node().Int("node.id")), nil
 }
 
+// previewUnless says what a dry run would do, unless its check has failed.
+func (s Stopped) previewUnless(err error, format string, args ...any) error {
+	if err == nil {
+		fmt.Fprintf(s.Out, format, args...)
+	}
+	return err
+}
+
 // ForceNewQuorum makes a controller the only voter.
-func (s Stopped) ForceNewQuorum(ctx context.Context) error {
+func (s Stopped) ForceNewQuorum(ctx context.Context, dryRun bool) error {
 	id, err := s.nodeID("metadata.log.dir")
 	if err != nil {
 		return err
 	}
-	if err := controllerd.ForceNewQuorum(ctx, s.Settings.Node().String("metadata.log.dir"), id, s.Logger); err != nil {
+	dir := s.Settings.Node().String("metadata.log.dir")
+	if dryRun {
+		return s.previewUnless(controllerd.CheckNewQuorum(dir, id), "Controller %d would be the only voter.\n", id)
+	}
+	if err := controllerd.ForceNewQuorum(ctx, dir, id, s.Logger); err != nil {
 		return err
 	}
 	fmt.Fprintf(s.Out, "Controller %d is the only voter. Start it, and then the others with empty directories; add each with 'chancery controllerd join'.\n", id)
@@ -49,7 +61,7 @@ func (s Stopped) ForceNewQuorum(ctx context.Context) error {
 }
 
 // RestoreController prepares a controller to start from a backup.
-func (s Stopped) RestoreController(path string) error {
+func (s Stopped) RestoreController(path string, dryRun bool) error {
 	id, err := s.nodeID("metadata.log.dir")
 	if err != nil {
 		return err
@@ -62,7 +74,11 @@ func (s Stopped) RestoreController(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := controllerd.Restore(s.Settings.Node().String("metadata.log.dir"), id, &m); err != nil {
+	dir := s.Settings.Node().String("metadata.log.dir")
+	if dryRun {
+		return s.previewUnless(controllerd.CheckRestore(dir), "Controller %d would start with %s.\n", id, summary)
+	}
+	if err := controllerd.Restore(dir, id, &m); err != nil {
 		return err
 	}
 	fmt.Fprintf(s.Out, "Controller %d will start with %s. Restore every controller before you start any.\n", id, summary)
@@ -136,7 +152,7 @@ func (s Stopped) TakeInventory(ctx context.Context, o InventoryOptions) error {
 }
 
 // RestoreStorage prepares a storage node to serve the segments of an inventory.
-func (s Stopped) RestoreStorage(path string) error {
+func (s Stopped) RestoreStorage(path string, dryRun bool) error {
 	id, err := s.nodeID("log.dirs")
 	if err != nil {
 		return err
@@ -145,7 +161,11 @@ func (s Stopped) RestoreStorage(path string) error {
 	if err := backup.Read(path, &inventory); err != nil {
 		return err
 	}
-	replicas, err := storaged.Restore(s.Settings.Node().List("log.dirs"), id, &inventory, s.Logger)
+	dirs := s.Settings.Node().List("log.dirs")
+	if dryRun {
+		return s.previewUnless(storaged.CheckRestore(dirs, id, &inventory), "Storage node %d of cluster %s would be restored.\n", id, inventory.ClusterID)
+	}
+	replicas, err := storaged.Restore(dirs, id, &inventory, s.Logger)
 	if err != nil {
 		return err
 	}

@@ -20,16 +20,16 @@ import (
 // Controller is the admin port of a running controller.
 type Controller struct{ Address, Keystore, Truststore string }
 
-func (c Controller) call(ctx context.Context, path string, q url.Values, into any) error {
+func (c Controller) call(ctx context.Context, method, path string, q url.Values, into any) error {
 	ctx, cancel := context.WithTimeout(ctx, 2*controllerd.RouteTimeout)
 	defer cancel()
-	return adminclient.Client{Of: "a controller", Keystore: c.Keystore, Truststore: c.Truststore}.Ask(ctx, http.MethodPost, c.Address, path, q, into)
+	return adminclient.Client{Of: "a controller", Keystore: c.Keystore, Truststore: c.Truststore}.Ask(ctx, method, c.Address, path, q, into)
 }
 
 // Backup saves the cluster's metadata to a file, or to out if the path is "-".
 func (c Controller) Backup(ctx context.Context, out io.Writer, path string) error {
 	var m backup.Metadata
-	if err := c.call(ctx, controllerd.BackupPath, nil, &m); err != nil {
+	if err := c.call(ctx, http.MethodPost, controllerd.BackupPath, nil, &m); err != nil {
 		return err
 	}
 	summary, err := summarize(&m)
@@ -61,9 +61,21 @@ func summarize(m *backup.Metadata) (string, error) {
 
 // Join makes a waiting controller a voter.
 func (c Controller) Join(ctx context.Context, out io.Writer, replace bool) error {
-	if err := c.call(ctx, controllerd.JoinPath, url.Values{"replace": {strconv.FormatBool(replace)}}, &struct{}{}); err != nil {
+	if err := c.call(ctx, http.MethodPost, controllerd.JoinPath, url.Values{"replace": {strconv.FormatBool(replace)}}, &struct{}{}); err != nil {
 		return err
 	}
 	fmt.Fprintln(out, "The controller is a voter.")
+	return nil
+}
+
+// PreviewJoin only checks that the admin port answers. The quorum decides during the join whether it takes the controller.
+func (c Controller) PreviewJoin(ctx context.Context, out io.Writer, replace bool) error {
+	if err := c.call(ctx, http.MethodGet, "/livez", nil, io.Discard); err != nil {
+		return err
+	}
+	fmt.Fprintf(out, "The controller at %s would ask to become a voter.\n", c.Address)
+	if replace {
+		fmt.Fprintln(out, "The voter with the same node.id would be removed first.")
+	}
 	return nil
 }

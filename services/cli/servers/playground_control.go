@@ -24,6 +24,27 @@ func controlling(c *cobra.Command, run func(ctx context.Context, dir string, arg
 	return c
 }
 
+// changing is controlling for a command that changes the playground. Its dry run checks that the named processes exist.
+func changing(c *cobra.Command, run func(ctx context.Context, dir string, args []string) error) *cobra.Command {
+	var dryRun bool
+	return controlling(withDryRun(c, &dryRun), func(ctx context.Context, dir string, args []string) error {
+		if !dryRun {
+			return run(ctx, dir, args)
+		}
+		processes, err := playground.Status(ctx, dir)
+		if err != nil {
+			return err
+		}
+		for _, name := range args {
+			exists := slices.ContainsFunc(processes, func(p playground.Process) bool { return p.Name == name })
+			if !exists && !slices.Contains(c.ValidArgs, name) {
+				return fmt.Errorf("there is no process %q: see 'chancery playground status'", name)
+			}
+		}
+		return nil
+	})
+}
+
 func oneProcess(_ *cobra.Command, args []string) error {
 	if len(args) != 1 {
 		return fmt.Errorf("expected the name of one process, such as storage-1; got %d names", len(args))
@@ -33,14 +54,14 @@ func oneProcess(_ *cobra.Command, args []string) error {
 
 func processCommand(name, short string) *cobra.Command {
 	c := &cobra.Command{Use: name + " NAME --data DIR", Short: short, Args: oneProcess}
-	return controlling(c, func(ctx context.Context, dir string, args []string) error {
+	return changing(c, func(ctx context.Context, dir string, args []string) error {
 		return playground.Command(ctx, dir, name, args[0])
 	})
 }
 
 func downCommand() *cobra.Command {
 	c := &cobra.Command{Use: "down --data DIR", Short: "Stop the playground", Args: cli.NoArgs}
-	return controlling(c, func(ctx context.Context, dir string, _ []string) error { return playground.Down(ctx, dir) })
+	return changing(c, func(ctx context.Context, dir string, _ []string) error { return playground.Down(ctx, dir) })
 }
 
 func addCommand() *cobra.Command {
@@ -60,7 +81,7 @@ func addCommand() *cobra.Command {
 		},
 	}
 	zone := c.Flags().String("zone", "", "put it into this `ZONE`, instead of the one with the fewest of its kind")
-	return controlling(c, func(ctx context.Context, dir string, args []string) (err error) {
+	return changing(c, func(ctx context.Context, dir string, args []string) (err error) {
 		var added playground.Process
 		var next string
 		if slices.Contains(args, "gateway") {
@@ -89,7 +110,7 @@ func removeCommand() *cobra.Command {
 			"console returns at the playground's next start.",
 		Args: oneProcess,
 	}
-	return controlling(c, func(ctx context.Context, dir string, args []string) error {
+	return changing(c, func(ctx context.Context, dir string, args []string) error {
 		binary, err := os.Executable()
 		if err != nil {
 			return err
@@ -112,7 +133,7 @@ func rollCommand() *cobra.Command {
 	c.Flags().StringVar(&o.Binary, "binary", "", "run this `FILE` from now on, to upgrade or roll back")
 	c.Flags().DurationVar(&o.Timeout, "timeout", 2*time.Minute, "how long each process may take")
 	c.Flags().DurationVar(&o.GatewayPause, "gateway-pause", 11*time.Second, "how long to wait before each gateway, since clients limit how often they refresh metadata")
-	return controlling(c, func(ctx context.Context, dir string, names []string) error {
+	return changing(c, func(ctx context.Context, dir string, names []string) error {
 		o.Names = names
 		return playground.Roll(ctx, dir, o, c.OutOrStdout())
 	})

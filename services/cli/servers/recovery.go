@@ -71,33 +71,39 @@ func backupCommand() *cobra.Command {
 }
 
 func joinCommand() *cobra.Command {
-	var replace bool
+	var replace, dryRun bool
 	c := onlineCommand("join [--replace] [--admin HOST:PORT]", "Make a controller that waits with an empty directory a voter",
 		func(c *cobra.Command, controller recovery.Controller) error {
+			if dryRun {
+				return controller.PreviewJoin(c.Context(), c.OutOrStdout(), replace)
+			}
 			return controller.Join(c.Context(), c.OutOrStdout(), replace)
 		})
 	c.Flags().BoolVar(&replace, "replace", false, "first remove the voter with the same node.id, whose disk is lost")
-	return c
+	return withDryRun(c, &dryRun)
 }
 
 func recoverCommand() *cobra.Command {
+	var dryRun bool
 	c := offlineCommand("recover --force-new-cluster --config FILE.properties", "Make a stopped controller the only voter, after a majority is lost for good",
-		func(ctx context.Context, s recovery.Stopped) error { return s.ForceNewQuorum(ctx) })
+		func(ctx context.Context, s recovery.Stopped) error { return s.ForceNewQuorum(ctx, dryRun) })
 	force := c.Flags().Bool("force-new-cluster", false, "confirm that the other voters will never start with their old directories")
 	c.PreRunE = func(*cobra.Command, []string) error {
-		if !*force {
+		if !*force && !dryRun {
 			return errors.New("this drops the other voters and any changes that only they had; read docs/runbooks/lost-quorum.md, then pass --force-new-cluster")
 		}
 		return nil
 	}
-	return c
+	return withDryRun(c, &dryRun)
 }
 
-func restoreCommand(short, writer string, restore func(recovery.Stopped, string) error) *cobra.Command {
+func restoreCommand(short, writer string, restore func(s recovery.Stopped, path string, dryRun bool) error) *cobra.Command {
 	var from string
-	c := offlineCommand("restore --from FILE --config FILE.properties", short, func(_ context.Context, s recovery.Stopped) error { return restore(s, from) })
+	var dryRun bool
+	c := offlineCommand("restore --from FILE --config FILE.properties", short,
+		func(_ context.Context, s recovery.Stopped) error { return restore(s, from, dryRun) })
 	requiredFile(c, &from, "from", "`FILE` written by '"+writer+"'")
-	return c
+	return withDryRun(c, &dryRun)
 }
 
 func inventoryCommand() *cobra.Command {

@@ -36,10 +36,10 @@ var services = []service{
 }
 
 // Commands returns the commands that run a cluster or one of its services.
-func Commands(version string) []*cobra.Command {
-	commands := []*cobra.Command{allCommand(version), playgroundCommand(), healthCommand()}
+func Commands(env cli.Env) []*cobra.Command {
+	commands := []*cobra.Command{allCommand(env.Version), playgroundCommand(), healthCommand()}
 	for _, s := range services {
-		commands = append(commands, serviceCommand(s, version))
+		commands = append(commands, serviceCommand(s, env))
 	}
 	return commands
 }
@@ -60,7 +60,7 @@ func (f *settingFlags) add(c *cobra.Command) {
 	c.Flags().StringArrayVar(&f.sets, "set", nil, "a setting as `key=value`, over the file; repeatable")
 }
 
-func serviceCommand(s service, version string) *cobra.Command {
+func serviceCommand(s service, env cli.Env) *cobra.Command {
 	var flags settingFlags
 	var container bool
 	c := &cobra.Command{
@@ -76,7 +76,7 @@ func serviceCommand(s service, version string) *cobra.Command {
 				return cli.Failed(err)
 			}
 			app.IgnoreVariables(settings, os.Environ())
-			return cli.Failed(run(c, app.Options{Target: s.target, Settings: settings, Container: container, Version: version}, ""))
+			return cli.Failed(run(c, app.Options{Target: s.target, Settings: settings, Container: container, Version: env.Version}, ""))
 		},
 	}
 	flags.add(c)
@@ -87,7 +87,7 @@ func serviceCommand(s service, version string) *cobra.Command {
 		c.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return suggestGateways(c.Flags().Args(), err) })
 	}
 	if s.target == app.Tiering {
-		c.AddCommand(tieringStatusCommand(), tieringCheckCommand(), tieringTakeOverCommand(), tieringUnblockCommand(), tieringConvertCommand())
+		c.AddCommand(tieringStatusCommand(env), tieringCheckCommand(), tieringTakeOverCommand(), tieringUnblockCommand(), tieringConvertCommand())
 	}
 	return c
 }

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/term"
 
 	"chancery.example/chancery.git/services/cli"
 	"chancery.example/chancery.git/services/cli/tieringadmin"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 )
 
@@ -35,14 +37,33 @@ func adminTLSFlags(c *cobra.Command, keystore, truststore *string) {
 	c.MarkFlagsRequiredTogether("keystore", "truststore")
 }
 
-func tieringStatusCommand() *cobra.Command {
-	return askingInstances(&cobra.Command{
-		Use:   "status [--admin HOST:PORT,...] [--json]",
+func tieringStatusCommand(env cli.Env) *cobra.Command {
+	c := &cobra.Command{
+		Use:   "status [-b HOST:PORT | --context NAME | --admin HOST:PORT,...] [--json]",
 		Short: "Show each tiered partition's remote segments, backlog and failures",
-	}, tieringadmin.Status)
+		Long: "Show each tiered partition's remote segments, backlog and failures. With -b or --context it covers all tiering instances.\n" +
+			"Only --admin also shows the offsets of unreadable segments, and what a take-over would delete. Without any of these flags it asks\n" +
+			"this machine's admin port, or the current context's cluster if no tiering instance answers there.",
+	}
+	cluster := env.ClusterOf(c, "admin", "keystore")
+	format := cli.FormatFlag(c.Flags())
+	return askingInstances(c, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+		of.JSON = of.JSON || *format == "json"
+		implied := !c.Flags().Changed("admin") && of.Keystore == "" && cluster.Implied()
+		if cluster.Named() || implied && of.Answer(ctx) != nil {
+			return cluster.Run(ctx, func(ctx context.Context, client *kgo.Client, tenants *tenantname.Tenants) error {
+				return tieringadmin.ClusterStatus(ctx, out, client, tenants, of.JSON)
+			})
+		}
+		if implied && !of.JSON {
+			c.PrintErrf("This is the tiering instance at %s. For a whole cluster, add -b or --context.\n", of.Addresses[0])
+		}
+		return tieringadmin.Status(ctx, out, of)
+	})
 }
 
 func tieringCheckCommand() *cobra.Command {
+	var dryRun bool
 	var o tieringclient.CheckOptions
 	c := askingInstances(&cobra.Command{
 		Use: "fsck [--admin HOST:PORT,...] [--repair] [--forget-missing] [--forget-damaged] [--forget-orphans] " +
@@ -66,6 +87,9 @@ func tieringCheckCommand() *cobra.Command {
 			"Orphans below an earlier rsm.config.prefix are only looked for with --former-prefix.\n\n" +
 			"Exit code: 0 when nothing is left to be repaired, 3 when there are differences, 1 when not everything could be compared or done, 2 for a wrong command line.",
 	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+		if dryRun {
+			o.Repair, o.ForgetMissing, o.ForgetDamaged, o.ForgetOrphans = false, false, false, false
+		}
 		return tieringadmin.Check(ctx, out, of, o)
 	})
 	c.Flags().BoolVar(&o.Repair, "repair", false,
@@ -76,21 +100,29 @@ func tieringCheckCommand() *cobra.Command {
 	c.Flags().DurationVar(&o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
 	c.Flags().BoolVar(&o.Verify, "verify", false, "read every segment and compare it with its checksums (within remote.log.manager.fetch.max.bytes.per.second)")
 	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also compare objects below a `PREFIX` that rsm.config.prefix was once (\"\" for none); repeatable")
-	return c
+	return withDryRun(c, &dryRun)
 }
 
 func tieringConvertCommand() *cobra.Command {
-	return askingInstances(&cobra.Command{
+	var dryRun bool
+	c := askingInstances(&cobra.Command{
 		Use:   "convert [--admin HOST:PORT] [--json]",
 		Short: "Move the metadata of old segments into the object store, after an upgrade",
 		Long: "Let an upgraded cluster keep the metadata of old remote segments in the object store, and trim __remote_log_metadata.\n" +
 			"Tiering's memory, its start and recovery points then stop growing with the history. The cluster serves meanwhile.\n" +
 			"It cannot be undone: afterwards, an instance of an older release gets no work, so it is refused while one is registered.\n" +
 			"Any one instance can be asked. It has to run on that instance's own machine, or with an admin certificate (--keystore).",
-	}, tieringadmin.Convert)
+	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+		if dryRun {
+			return tieringadmin.PreviewConvert(ctx, out, of)
+		}
+		return tieringadmin.Convert(ctx, out, of)
+	})
+	return withDryRun(c, &dryRun)
 }
 
 func tieringUnblockCommand() *cobra.Command {
+	var dryRun bool
 	var o tieringadmin.UnblockOptions
 	c := askingInstances(&cobra.Command{
 		Use:   "unblock [--admin HOST:PORT,...] [--discard-recovery-points] [--execute] [--json]",
@@ -99,13 +131,12 @@ func tieringUnblockCommand() *cobra.Command {
 			"With --execute you confirm that this cluster is not a copy of another one's disks. That holds until an instance restarts.\n" +
 			"Name all tiering instances. It has to run on their own machines, or with an admin certificate (--keystore).",
 	}, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+		o.Execute = o.Execute && !dryRun
 		return tieringadmin.Unblock(ctx, out, of, o)
 	})
 	c.Flags().BoolVar(&o.DiscardPoints, "discard-recovery-points", false, "also delete all recovery points, and the expired segments that they keep")
 	c.Flags().BoolVar(&o.Execute, "execute", false, "make the change")
-	c.Flags().Bool("dry-run", false, "only show what would happen, which is the default")
-	c.MarkFlagsMutuallyExclusive("execute", "dry-run")
-	return c
+	return withDryRun(c, &dryRun)
 }
 
 func tieringTakeOverCommand() *cobra.Command {
@@ -118,9 +149,9 @@ func tieringTakeOverCommand() *cobra.Command {
 			"Never run it in a drill. Name all tiering instances. It has to run on their own machines,\n" +
 			"or with an admin certificate (--keystore).",
 	}
-	dryRun := c.Flags().Bool("dry-run", false, "only show which segments and recovery points would expire")
-	return askingInstances(c, func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
-		if *dryRun {
+	var dryRun bool
+	return askingInstances(withDryRun(c, &dryRun), func(ctx context.Context, out io.Writer, of tieringadmin.Instances) error {
+		if dryRun {
 			return tieringadmin.PreviewTakeOver(ctx, out, of)
 		}
 		return tieringadmin.TakeOver(ctx, out, of, func(text string) error { return warnOfTakeOver(c, text) })

@@ -29,3 +29,13 @@ func printConversion(out *bufio.Writer, reports []tieringclient.ConvertReport) {
 		fmt.Fprintln(out, "The cluster is converted. Its tiering instances now move the metadata of old segments into the object store.")
 	}
 }
+
+// PreviewConvert only checks that the instances answer. They decide during the conversion whether all are new enough.
+func PreviewConvert(ctx context.Context, out io.Writer, of Instances) error {
+	if err := of.Answer(ctx); err != nil {
+		return err
+	}
+	return show(out, of, nil, func(out *bufio.Writer, _ []tieringclient.ConvertReport) {
+		fmt.Fprintln(out, "The cluster would be converted, unless it is already, or has a tiering instance of an older release.")
+	})
+}

@@ -62,10 +62,17 @@ func Status(ctx context.Context, out io.Writer, of Instances) error {
 	err := askAll(ctx, of, http.MethodGet, tieringclient.StatusPath, nil, func(_ string, some []tieringclient.PartitionStatus) {
 		all = append(all, some...)
 	})
+	return errors.Join(err, showStatus(out, of, all))
+}
+
+// Answer fails unless each address is that of a tiering instance.
+func (of Instances) Answer(ctx context.Context) error { return Status(ctx, io.Discard, of) }
+
+func showStatus(out io.Writer, of Instances, all []tieringclient.PartitionStatus) error {
 	slices.SortStableFunc(all, func(a, b tieringclient.PartitionStatus) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	return errors.Join(err, show(out, of, all, printStatus))
+	return show(out, of, all, printStatus)
 }
 
 func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
@@ -73,8 +80,8 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 	rows := [][]any{{"TOPIC", "PARTITION", "REMOTE SEGMENTS", "REMOTE BYTES", "COPY LAG SEGMENTS", "COPY LAG BYTES",
 		"BEING DELETED", "REASON"}}
 	for _, p := range all {
-		rows = append(rows, []any{topicOf(p), p.Partition, p.RemoteSegments, p.RemoteBytes, p.CopyLagSegments, p.CopyLagBytes,
-			p.DeleteLagSegments, p.Reason})
+		rows = append(rows, []any{topicOf(p), p.Partition, p.RemoteSegments, cli.ByteCount(p.RemoteBytes), p.CopyLagSegments,
+			cli.ByteCount(p.CopyLagBytes), p.DeleteLagSegments, p.Reason})
 	}
 	_ = cli.WriteColumns(out, rows)
 	printed := map[string]bool{"": true}
@@ -99,7 +106,9 @@ func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
 		if p.DeleteFailure != "" && !strings.HasPrefix(p.Failure, p.DeleteFailure) {
 			fmt.Fprintf(out, "%s-%d cannot delete remote segments: %s\n", topicOf(p), p.Partition, p.DeleteFailure)
 		}
-		if p.Failure != "" {
+		if p.Failure != "" && p.Failures == 0 {
+			fmt.Fprintf(out, "%s-%d: %s\n", topicOf(p), p.Partition, p.Failure)
+		} else if p.Failure != "" {
 			fmt.Fprintf(out, "%s-%d failed %d times in a row, last with: %s\n", topicOf(p), p.Partition, p.Failures, p.Failure)
 		}
 	}
@@ -183,7 +192,7 @@ func printReports(out *bufio.Writer, reports []tieringclient.CheckReport) {
 			if d.Repaired {
 				state = "repaired"
 			}
-			rows = append(rows, []any{d.Kind, state, partitionOf(&d), cmp.Or(d.Segment, "-"), d.Bytes, d.Key, d.Detail})
+			rows = append(rows, []any{d.Kind, state, partitionOf(&d), cmp.Or(d.Segment, "-"), cli.ByteCount(d.Bytes), d.Key, d.Detail})
 		}
 	}
 	if len(rows) > 1 {

@@ -95,22 +95,17 @@ func rootCommand(args ...string) *cobra.Command {
   chancery produce demo --create hello     send a record
   chancery consume demo                    read it
 
+Every command that changes a cluster takes --dry-run.
 Exit codes: 0 success, 1 failure, 2 wrong command line, 3 a check found a problem.`
-	serve := servers.Commands(version)
+	env := cli.Env{Version: version, Getenv: os.Getenv, CheckFile: servers.CheckFile}
+	serve := servers.Commands(env)
 	if len(args) == 0 || !slices.ContainsFunc(serve, func(c *cobra.Command) bool { return c.Name() == args[0] }) {
-		addGroup(root, "Work with a cluster:", cli.Env{Version: version, Getenv: os.Getenv, CheckFile: servers.CheckFile}.Commands())
+		root.AddCommand(env.Commands()...)
 	}
-	addGroup(root, "Run a cluster:", serve)
+	root.AddCommand(serve...)
 	root.AddCommand(servers.CertsCommand(), cli.ManCommand(), versionCommand())
+	cli.GroupByTask(root)
 	return root
-}
-
-func addGroup(root *cobra.Command, title string, commands []*cobra.Command) {
-	root.AddGroup(&cobra.Group{ID: title, Title: title})
-	for _, c := range commands {
-		c.GroupID = title
-		root.AddCommand(c)
-	}
 }
 
 // versionText is the product's version, and what it was built with and for.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -67,5 +68,18 @@ func TestUsage(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestHelpGroupsCommandsByTask(t *testing.T) {
+	var out bytes.Buffer
+	execute(t.Context(), []string{"--help"}, &out, &out)
+	for _, want := range []string{
+		`\[command\]\n\n.*:\n  topics .*\n  produce .*\n  consume .*\n  groups `, `\n  tiering check .*\n  tiering status `,
+		`Other commands:\n  completion .*\n  man .*\n  version .*\n\n`,
+	} {
+		if !regexp.MustCompile(want).Match(out.Bytes()) {
+			t.Errorf("no %s in:\n%s", want, &out)
+		}
 	}
 }

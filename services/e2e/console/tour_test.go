@@ -56,7 +56,7 @@ var tourParts = map[string]func(t *testing.T, look func(console string)){
 		r.run(r.shown(`@acme/orders .*\n@globex/orders `))
 		r.start(`records/s +p50`)
 		r.run(r.shown(`RECORDS +SIZE +RECORDS/S +BYTES/S`))
-		r.await(r.shown(`LAST-THROTTLE.*\n.* tenant=acme +produce.byte.rate +tenant=acme +1048576 .* ms, \d+s ago`))
+		r.await(r.shown(`LAST-THROTTLE.*\n.* tenant=acme +produce.byte.rate +tenant=acme +1.0MiB/s .* ms, \d+s ago`))
 		look(console)
 	},
 }

@@ -36,7 +36,7 @@ func TestAMissingLineDeletesAndOpensNothing(t *testing.T) {
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
 	}})
 	prints := printsEventually(t, p)
-	prints("configs get cluster log.retention.hours", `log.retention.ms +15552000000 +file +node 1`)
+	prints("configs get cluster log.retention.hours", `log.retention.ms +180d +file +node 1`)
 	p.RestartWith("storage-1", "log.retention.hours")
 	prints("diagnose", `log.retention.ms: node 1 has 604800000 \(the default\), but the cluster has 15552000000`)
 

@@ -138,7 +138,7 @@ func TestTheManualsClusterOnSeveralMachines(t *testing.T) {
 	// The commands run on the machine that joins later, so all that they need must be reachable from elsewhere.
 	added := newMachine(t, 4)
 	verify := manualStep(t, "5. Verify the cluster")
-	const healthy, settings = `(?i)no problems`, `(?s)default.replication.factor +3 .*log.retention.ms +2592000000 .*min.insync.replicas +2 `
+	const healthy, settings = `(?i)no problems`, `(?s)default.replication.factor +3 .*log.retention.ms +30d .*min.insync.replicas +2 `
 	wants := []string{`^$`, `(?s)(follower.*){2}`, `(?m)(^[123] +live .*\n){3}`, `(.* live .*\n){6}`, settings, healthy, ""}
 	if len(verify) != len(wants) {
 		t.Fatalf("the manual has %d commands to verify with, want %d", len(verify), len(wants))

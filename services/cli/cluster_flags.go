@@ -1,0 +1,64 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/kafka/tenantname"
+)
+
+// Cluster is the cluster that the flags or the context name, for a command that is defined outside this package.
+type Cluster struct{ s *session }
+
+// ClusterOf gives a command the flags that name a cluster. They cannot be combined with its flags for another way there.
+func (e Env) ClusterOf(c *cobra.Command, otherWay ...string) Cluster {
+	s := &session{Env: e, cmd: c}
+	s.addClusterFlags(c.Flags())
+	c.SetUsageFunc(writeUsage)
+	c.PreRunE = func(*cobra.Command, []string) error { return s.withoutClusterFlags(otherWay...) }
+	return Cluster{s}
+}
+
+// Named reports whether the command line names a cluster.
+func (c Cluster) Named() bool { return slices.ContainsFunc(clusterFlags, c.s.cmd.Flags().Changed) }
+
+// Implied reports whether the environment or the current context names a cluster.
+func (c Cluster) Implied() bool {
+	contexts, err := connect.LoadContexts(c.s.Getenv)
+	return c.s.Getenv("CHANCERY_BOOTSTRAP_SERVER") != "" || err == nil && contexts.CurrentName(c.s.Getenv) != ""
+}
+
+// Run connects, and explains the error of run as the other commands do.
+func (c Cluster) Run(ctx context.Context, run func(context.Context, *kgo.Client, *tenantname.Tenants) error) error {
+	spec := command{run: func(ctx context.Context, s *session, _ []string) error { return run(ctx, s.client, s.shownTenants) }}
+	return c.s.run(ctx, spec, nil)
+}
+
+// withoutClusterFlags refuses any of the flags together with one that names a cluster.
+func (s *session) withoutClusterFlags(flags ...string) error {
+	return errors.Join(mapped(flags, func(flag string) error { return s.exclusive(append([]string{flag}, clusterFlags...)...) })...)
+}
+
+// clusterFlags name the cluster, or the way to it.
+var clusterFlags = []string{"bootstrap-server", "command-config", "property", "context"}
+
+func (s *session) addClusterFlags(f *pflag.FlagSet) {
+	connectionFlags(f, &s.flags)
+	f.StringVar(&s.contextName, "context", "", "use the context `NAME` instead of the current one")
+	f.DurationVar(&s.timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
+	markCommon(f, "bootstrap-server", "command-config", "property", "context", "timeout")
+}
+
+func connectionFlags(f *pflag.FlagSet, c *connect.Context) {
+	f.SetNormalizeFunc(ownFlagName)
+	c.Properties = connect.Properties{}
+	f.StringVarP(&c.BootstrapServers, "bootstrap-server", "b", "", "`HOST:PORT,...` of the cluster (default "+connect.DefaultServer+")")
+	f.StringVar(&c.CommandConfig, "command-config", "", "a Kafka client's properties `FILE`, for TLS and authentication")
+	pairsFlag(f, c.Properties, "property", "X", "a client property as `KEY=VALUE`")
+}

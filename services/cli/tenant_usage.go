@@ -1,0 +1,88 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"math"
+	"slices"
+
+	"github.com/spf13/pflag"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/units"
+)
+
+const tenantUsageHeader = "TENANT TOPICS PARTITIONS CONNECTIONS PRODUCE FETCH LOCAL REMOTE NEAREST-LIMIT USE"
+
+func tenantsUsage(*pflag.FlagSet) command {
+	return command{
+		use: "usage [NAME]", short: "Show what each tenant uses, or each limit of one tenant", complete: tenantNames, adminPort: true,
+		long:     "NEAREST-LIMIT is the limit of which a tenant uses the largest share, and USE is that share. JSON always has every limit.",
+		examples: []string{"tenants usage", "tenants usage acme"},
+		run: func(ctx context.Context, s *session, args []string) error {
+			rows, err := portRows(ctx, s, report.TenantUsage, report.UsagePath, report.Query{TenantName: cmp.Or(args...)})
+			if len(args) == 0 && s.forPeople() {
+				return list(s, "tenants", usageByTenant(rows), err, tenantUsageHeader, tenantUsageRow)
+			}
+			return list(s, "tenants", rows, err, "TENANT KEY USED LIMIT USE | UNIT DEFAULT", limitRow)
+		},
+	}
+}
+
+func limitRow(u report.Usage) row {
+	if u.Limit == 0 {
+		return row{u.Tenant, u.Key, amount(u.Key, u.Used), "none", nil, u.Unit, nil}
+	}
+	return row{u.Tenant, u.Key, amount(u.Key, u.Used), amount(u.Key, u.Limit), usedPercent(u), u.Unit, u.Default}
+}
+
+func usageByTenant(rows []report.Usage) [][]report.Usage {
+	byName := map[string][]report.Usage{}
+	for _, u := range rows {
+		byName[u.Tenant] = append(byName[u.Tenant], u)
+	}
+	return mapped(slices.Sorted(maps.Keys(byName)), func(name string) []report.Usage { return byName[name] })
+}
+
+func tenantUsageRow(limits []report.Usage) row {
+	used := map[tenant.Limit]string{}
+	for _, u := range limits {
+		if l, known := tenant.LimitOf(u.Key); known {
+			used[l] = amount(u.Key, u.Used)
+		}
+	}
+	cells := row{
+		limits[0].Tenant, used[tenant.Topics], used[tenant.Partitions], used[tenant.Connections],
+		used[tenant.ProduceByteRate], used[tenant.FetchByteRate], used[tenant.LocalBytes], used[tenant.RemoteBytes],
+	}
+	nearest := slices.MaxFunc(limits, func(a, b report.Usage) int { return cmp.Compare(percentOfLimit(a), percentOfLimit(b)) })
+	if percentOfLimit(nearest) == 0 {
+		return append(cells, nil, nil)
+	}
+	return append(cells, nearest.Key, usedPercent(nearest))
+}
+
+func percentOfLimit(u report.Usage) float64 {
+	if u.Limit == 0 {
+		return 0
+	}
+	return 100 * float64(u.Used) / float64(u.Limit)
+}
+
+// usedPercent rounds down, so that 100% means that the limit is reached.
+func usedPercent(u report.Usage) string { return fmt.Sprintf("%.0f%%", math.Floor(percentOfLimit(u))) }
+
+// amount formats a number in the unit of a limit.
+func amount(key string, n int64) string {
+	switch units.Of(key) {
+	case units.Bytes:
+		return size(n)
+	case units.BytesPerSecond:
+		return perSecond(float64(n))
+	default:
+		return cell(n)
+	}
+}

@@ -1,0 +1,53 @@
+package tieringadmin
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+)
+
+// ClusterStatus is Status for all instances of a cluster, through Kafka's protocol. It fails if an instance is missing.
+func ClusterStatus(ctx context.Context, out io.Writer, client *kgo.Client, tenants *tenantname.Tenants, asJSON bool) error {
+	result, err := report.Tiering.Get(ctx, client, report.Query{})
+	if err != nil {
+		return err
+	}
+	all := lists.Map(result.Rows, func(t report.TierState) tieringclient.PartitionStatus { return statusOf(t, tenants) })
+	err = showStatus(out, Instances{JSON: asJSON}, all)
+	return errors.Join(append(lists.Map(result.Missing, errors.New), err)...)
+}
+
+// statusOf gives a report's row the admin port's fields, so that a script reads the same JSON either way.
+func statusOf(t report.TierState, tenants *tenantname.Tenants) tieringclient.PartitionStatus {
+	p := tieringclient.PartitionStatus{
+		Topic: t.Topic, Partition: t.Partition, RemoteSegments: t.RemoteSegments, RemoteBytes: t.RemoteBytes,
+		CopyLagSegments: t.CopyLagSegments, CopyLagBytes: t.CopyLagBytes, Reason: t.Reason, DeleteLagSegments: t.DeleteLagSegments,
+		Failures: t.Failures, LostOffsets: t.LostOffsets, NotOwner: t.NotOwner, Check: t.Check,
+	}
+	if shown := tenantname.Name(t.Topic).Show(tenants); shown != t.Topic {
+		p.ShownTopic = shown
+	}
+	failure := cmp.Or(t.Failure, "an error that only the cluster's operators see")
+	if t.StoreUnavailable {
+		p.StoreFailure = failure
+	}
+	if t.CannotDelete {
+		p.DeleteFailure = failure
+	}
+	switch {
+	case t.UnreadableSegments > 0:
+		p.Failure = fmt.Sprintf("%s; unreadable segments: %d, whose offsets --admin shows", failure, t.UnreadableSegments)
+	case t.Failures > 0:
+		p.Failure = failure
+	}
+	return p
+}
