@@ -28,6 +28,8 @@ const (
 	// The use is measured at watchInterval, and at steerInterval while there is a ceiling.
 	watchInterval = time.Second
 	steerInterval = 200 * time.Millisecond
+	// maxGap is the longest wait between two batches of a tenant.
+	maxGap = steerInterval
 	// burstTime is how much of its ceiling a tenant can save up.
 	burstTime = 50 * time.Millisecond
 	// yieldTime is how much of that it may spend in one go. Go preempts a connection that runs for 10 ms, usually inside a handler,
@@ -72,6 +74,8 @@ type CPUShare struct {
 	activeAt    time.Time
 	usedCores   float64
 	meanCost    time.Duration
+	// carriedCost is from the steps since then, in which a long batch has ended and none has begun.
+	carriedCost time.Duration
 	// recentCores is the mean of usedCores, with the time constant report.SampleInterval.
 	recentCores float64
 }
@@ -169,8 +173,10 @@ func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) boo
 	c.Logins.sample(now, elapsed)
 	heaviestCores := c.Logins.usedCores
 	totalCores := c.Logins.usedCores
+	irreducibleCores := c.Logins.irreducibleCores()
 	for who, s := range c.shares {
 		s.sample(now, elapsed)
+		irreducibleCores = max(irreducibleCores, s.irreducibleCores())
 		heaviestCores = max(heaviestCores, s.usedCores)
 		totalCores += s.usedCores
 		if now.Sub(s.activeAt) < idleTimeout {
@@ -185,6 +191,9 @@ func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) boo
 		c.ceilingCores = nextCeiling(c.ceilingCores, heaviestCores, totalCores, use)
 	} else {
 		c.ceilingCores = 0
+	}
+	if c.ceilingCores > 0 { // A lower ceiling would only hand the others' CPU to that share.
+		c.ceilingCores = max(c.ceilingCores, irreducibleCores)
 	}
 	for _, s := range c.shares {
 		s.limit(c.ceilingCores)
@@ -201,7 +210,7 @@ func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) boo
 func (s *CPUShare) limit(cores float64) {
 	var gap time.Duration
 	if cores > 0 {
-		gap = min(time.Duration(float64(s.meanCost)/cores), steerInterval)
+		gap = min(time.Duration(float64(s.meanCost)/cores), maxGap)
 	}
 	s.gapNanos.Store(int64(gap))
 }
@@ -211,10 +220,17 @@ func (s *CPUShare) sample(now time.Time, elapsed time.Duration) {
 	cost := time.Duration(s.costNanos.Swap(0)) + batches*batchCost
 	s.usedCores = cost.Seconds() / elapsed.Seconds()
 	s.recentCores += (s.usedCores - s.recentCores) * min(elapsed.Seconds()/report.SampleInterval.Seconds(), 1)
+	s.carriedCost += cost
 	if batches > 0 {
 		s.activeAt = now
-		s.meanCost = cost / batches
+		s.meanCost = s.carriedCost / batches
+		s.carriedCost = 0
 	}
+}
+
+// irreducibleCores is what the share goes on using under any ceiling, because its batches are so costly.
+func (s *CPUShare) irreducibleCores() float64 {
+	return min(s.recentCores, s.meanCost.Seconds()/maxGap.Seconds())
 }
 
 // nextCeiling returns 0 if none is needed. Costs are only estimates, so it goes by what the process has really used.

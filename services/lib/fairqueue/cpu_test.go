@@ -108,3 +108,16 @@ func TestLoginsGetTheShareOfOneTenant(t *testing.T) {
 		})
 	})
 }
+
+// Five of these in a second take nearly all of the CPU, and no gap is long enough to allow fewer.
+func TestWorkThatCannotBeSlowedDoesNotLowerTheOthersCeiling(t *testing.T) {
+	for _, logsIn := range []bool{true, false} {
+		synctest.Test(t, func(t *testing.T) {
+			competeForCPU(t, []client{
+				{inFlight: 100, bytes: 2000, leastOfShare: 0.27},
+				{inFlight: 100, bytes: 2000, leastOfShare: 0.27},
+				{inFlight: 1, bytes: 180_000, logsIn: logsIn},
+			})
+		})
+	}
+}
