@@ -1,11 +1,14 @@
 package e2e_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"net/http"
 	"os"
 	"path/filepath"
+	"slices"
+	"syscall"
 	"testing"
 	"time"
 
@@ -89,6 +92,7 @@ func changeNodes(b *testing.B, unitBytes, times int64) map[string]nodeChange {
 	changes := map[string]nodeChange{}
 
 	rest := notUploaded()
+	syscall.Sync() // Writing the history back would compete with the copies.
 	c.Stop("storage-3")
 	testkit.Must(b, os.RemoveAll(filepath.Join(c.Dir(), "storage-3", "data")))
 	began := time.Now()
@@ -106,10 +110,26 @@ func changeNodes(b *testing.B, unitBytes, times int64) map[string]nodeChange {
 
 	began = time.Now()
 	c.AddStorage("")
-	c.expect("chancery balancer resume", "")
-	c.awaitFourth()
+	// The balancer would choose other moves for each size.
+	var moves kadm.AlterPartitionAssignmentsReq
+	for p := range partitions {
+		moves.Assign("history", int32(p), slices.Delete([]int32{1, 2, 3, 4}, p%4, p%4+1))
+	}
+	moved, err := c.adm.AlterPartitionAssignments(b.Context(), moves)
+	testkit.Must(b, errors.Join(err, moved.Error()))
+	wait.Within(wait.Context(b), b, "the new node to have its quarter", func() (bool, error) {
+		topics, err := c.adm.ListTopics(b.Context(), "history")
+		inSync := 0
+		for _, p := range topics["history"].Partitions {
+			if len(p.Replicas) == 3 && slices.Contains(p.ISR, 4) {
+				inSync++
+			}
+		}
+		return inSync == partitions*3/4, err
+	})
 	changes["add"] = nodeChange{took: time.Since(began), copiedBytes: received(4)}
 
+	c.expect("chancery balancer resume", "")
 	before := received(2, 3, 4)
 	began = time.Now()
 	c.expect("chancery nodes drain 1 --execute", "Moved ")
