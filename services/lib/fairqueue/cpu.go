@@ -28,8 +28,9 @@ const (
 	// The use is measured at watchInterval, and at steerInterval while there is a ceiling.
 	watchInterval = time.Second
 	steerInterval = 200 * time.Millisecond
-	// maxGap is the longest wait between two batches of a tenant.
-	maxGap = steerInterval
+	// These are the longest waits between two batches of a tenant, and between two logins. A handshake costs as much as a hundred requests.
+	maxBatchGap = steerInterval
+	maxLoginGap = time.Second
 	// burstTime is how much of its ceiling a tenant can save up.
 	burstTime = 50 * time.Millisecond
 	// yieldTime is how much of that it may spend in one go. Go preempts a connection that runs for 10 ms, usually inside a handler,
@@ -61,6 +62,7 @@ type CPU struct {
 type CPUShare struct {
 	cpu    *CPU
 	tenant tenant.Prefix
+	maxGap time.Duration
 	// batches and costNanos count since the last step.
 	batches, costNanos atomic.Int64
 	// gapNanos is the time between two batches of requests at the ceiling; 0 for no wait.
@@ -82,12 +84,12 @@ type CPUShare struct {
 
 func newCPU(w *waits) *CPU {
 	c := &CPU{waits: w, shares: map[tenant.Prefix]*CPUShare{}}
-	c.Logins = c.newShare("")
+	c.Logins = c.newShare("", maxLoginGap)
 	return c
 }
 
-func (c *CPU) newShare(who tenant.Prefix) *CPUShare {
-	return &CPUShare{cpu: c, tenant: who, gate: make(chan struct{}, 1)}
+func (c *CPU) newShare(who tenant.Prefix, maxGap time.Duration) *CPUShare {
+	return &CPUShare{cpu: c, tenant: who, maxGap: maxGap, gate: make(chan struct{}, 1)}
 }
 
 // RecentCores returns what logins and each tenant's requests have cost lately.
@@ -107,7 +109,7 @@ func (c *CPU) Join(who tenant.Prefix) *CPUShare {
 	defer c.mu.Unlock()
 	s := c.shares[who]
 	if s == nil {
-		s = c.newShare(who)
+		s = c.newShare(who, maxBatchGap)
 		c.shares[who] = s
 	}
 	s.connections++
@@ -210,7 +212,7 @@ func (c *CPU) step(now time.Time, elapsed time.Duration, measure func() Use) boo
 func (s *CPUShare) limit(cores float64) {
 	var gap time.Duration
 	if cores > 0 {
-		gap = min(time.Duration(float64(s.meanCost)/cores), maxGap)
+		gap = min(time.Duration(float64(s.meanCost)/cores), s.maxGap)
 	}
 	s.gapNanos.Store(int64(gap))
 }
@@ -230,7 +232,7 @@ func (s *CPUShare) sample(now time.Time, elapsed time.Duration) {
 
 // irreducibleCores is what the share goes on using under any ceiling, because its batches are so costly.
 func (s *CPUShare) irreducibleCores() float64 {
-	return min(s.recentCores, s.meanCost.Seconds()/maxGap.Seconds())
+	return min(s.recentCores, s.meanCost.Seconds()/s.maxGap.Seconds())
 }
 
 // nextCeiling returns 0 if none is needed. Costs are only estimates, so it goes by what the process has really used.

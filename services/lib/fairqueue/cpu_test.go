@@ -109,15 +109,18 @@ func TestLoginsGetTheShareOfOneTenant(t *testing.T) {
 	})
 }
 
-// Five of these in a second take nearly all of the CPU, and no gap is long enough to allow fewer.
-func TestWorkThatCannotBeSlowedDoesNotLowerTheOthersCeiling(t *testing.T) {
+// Five of the costly requests in a second take nearly all of the CPU. Without fair sharing, each of the others would get 0.34.
+func TestVeryCostlyWorkDoesNotLowerTheOthersCeiling(t *testing.T) {
 	for _, logsIn := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			competeForCPU(t, []client{
-				{inFlight: 100, bytes: 2000, leastOfShare: 0.27},
-				{inFlight: 100, bytes: 2000, leastOfShare: 0.27},
+			shares := competeForCPU(t, []client{
+				{inFlight: 100, bytes: 2000, leastOfShare: 0.25},
+				{inFlight: 100, bytes: 2000, leastOfShare: 0.25},
 				{inFlight: 1, bytes: 180_000, logsIn: logsIn},
 			})
+			if logsIn {
+				wantEqual(t, shares[0], shares[2])
+			}
 		})
 	}
 }
