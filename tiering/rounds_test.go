@@ -426,11 +426,10 @@ func TestNothingIsDiscardedWhileAReplicaIsAway(t *testing.T) {
 // forgetChecks leaves what a new owner of the shards knows. It reads no sample, which would soon find any damage in so few segments.
 func (w *world) forgetChecks() {
 	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
-	for _, t := range w.s.tasks {
-		t.objects = nil
-	}
+	clear(w.s.tasks)
 	w.s.settings.sampleRate = 0
+	w.s.mu.Unlock()
+	w.look()
 }
 
 func TestANewOwnerKnowsOfAlteredBytes(t *testing.T) {
@@ -444,7 +443,7 @@ func TestANewOwnerKnowsOfAlteredBytes(t *testing.T) {
 		w.s.store = intact
 
 		w.forgetChecks()
-		w.watchFor(time.Minute)
+		w.watchFor(0)
 		w.expectFaults("[damaged 20-29]")
 		w.forgetChecks()
 		w.expectConfirm(0, 50, "20 MISSING")

@@ -128,6 +128,8 @@ type job struct {
 	queued time.Time
 	// tenantUsage is how much of the slots' time the topic's tenant has had.
 	tenantUsage time.Duration
+	// hasSuspects means that the shard has stored a fault of the partition's objects.
+	hasSuspects bool
 }
 
 // findDue gives each partition of the owned shards a task, and returns the passes that are due.
@@ -145,6 +147,9 @@ func (s *Server) findDue(ctx context.Context) []job {
 		if j.task = s.tasks[j.partition]; j.task == nil {
 			j.task = &task{}
 			s.tasks[j.partition] = j.task
+			if j.hasSuspects { // A known fault must not wait for thousands of first checks.
+				s.objectsOf(j.partition, j.task).CheckBy(time.Now())
+			}
 		}
 		j.task.topic = j.topic
 	}
@@ -207,6 +212,7 @@ func (s *Server) jobs(ctx context.Context, image *metadata.Image, owned map[int3
 			add(kafka.TopicIDPartition{TopicID: topic.ID, Partition: int32(i)}, name)
 		}
 	}
+	suspected := map[kafka.TopicIDPartition]bool{}
 	for _, o := range owned {
 		views, err := o.list(ctx)
 		if err != nil {
@@ -214,7 +220,13 @@ func (s *Server) jobs(ctx context.Context, image *metadata.Image, owned map[int3
 		}
 		for _, v := range views {
 			add(v.Partition, v.Topic)
+			if len(v.Suspects) > 0 {
+				suspected[v.Partition] = true
+			}
 		}
+	}
+	for i := range jobs {
+		jobs[i].hasSuspects = suspected[jobs[i].partition]
 	}
 	return jobs
 }
