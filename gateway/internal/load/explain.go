@@ -163,8 +163,12 @@ func cpuEvidence(name string, cpu report.CPU) []string {
 }
 
 func cpuText(name string, cpu report.CPU) string {
-	return fmt.Sprintf("the CPU of %s is %.0f%% busy: it uses %.2f of %g cores, and waits for %.2f more",
+	text := fmt.Sprintf("the CPU of %s is %.0f%% busy: it uses %.2f of %g cores, and waits for %.2f more",
 		name, 100*cpu.BusyRatio, cpu.UsedCores, cpu.LimitCores, cpu.WaitingCores)
+	if cpu.BusyRatio >= report.SaturatedRatio && cpu.UsedCores < cpu.LimitCores/2 {
+		text += "; other processes take its host's CPU, so move it or raise its CPU request"
+	}
+	return text
 }
 
 func (f *Facts) symptom(d Delay) string {

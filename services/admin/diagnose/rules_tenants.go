@@ -25,20 +25,35 @@ func (f *facts) ownerOf(t report.Throttle) tenant.Prefix {
 	return tenant.PrefixOf(firstName)
 }
 
+// atLimit says what clients see at a limit, and how the tenant can get below it.
+func atLimit(key string) (effect, relief string) {
+	const closeClients = "Close the clients that are not needed"
+	switch key {
+	case tenant.Connections.Key():
+		return "new connections are closed", closeClients
+	case tenant.FetchSessions.Key():
+		return "further consumers fetch without a session", closeClients
+	case tenant.ShareSessions.Key():
+		return "further share consumers get SHARE_SESSION_LIMIT_REACHED", closeClients
+	}
+	return "anything more gets POLICY_VIOLATION", "Delete what is not needed"
+}
+
 func checkTenantLimits(f *facts, c *findings) {
 	for _, u := range f.tenantUsage {
 		if !u.IsNearLimit() || !f.concerns(f.prefixes[u.Tenant]) {
 			continue
 		}
 		key := plain(u.Key)
+		effect, relief := atLimit(u.Key)
 		finding := Finding{
 			Severity: Warning, Check: "tenant-limit", Summary: "near " + key, Runbook: "tenant-limit",
-			Cause:    fmt.Sprintf("At least %.0f%% of %s is in use. At the limit, anything more gets POLICY_VIOLATION.", 100*report.NearLimit, key),
-			Next:     "Delete what is not needed, or have the operator raise the limit.",
+			Cause:    fmt.Sprintf("At least %.0f%% of %s is in use. At the limit, %s.", 100*report.NearLimit, key, effect),
+			Next:     relief + ", or have the operator raise the limit.",
 			Commands: command("tenants usage", u.Tenant),
 		}
 		if u.Used >= u.Limit {
-			finding.Summary, finding.Cause = "at "+key, key+" is reached, so anything more gets POLICY_VIOLATION."
+			finding.Summary, finding.Cause = "at "+key, key+" is reached, so "+effect+"."
 		}
 		if f.narrowed() && u.Used < u.Limit {
 			finding.Severity = Info // It does not affect the topic or group yet.

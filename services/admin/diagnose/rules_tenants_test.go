@@ -41,3 +41,12 @@ func TestAFindingBelongsToItsTenant(t *testing.T) {
 		}
 	}
 }
+
+func TestALimitsFindingSaysWhatClientsSee(t *testing.T) {
+	for key, want := range map[string]string{"max.connections": "connections are closed", "max.topics": "POLICY_VIOLATION"} {
+		got := judge(&facts{tenantUsage: []report.Usage{{Tenant: "acme", Key: key, Used: 9, Limit: 9}}})
+		if len(got) != 1 || !strings.Contains(got[0].Cause, want) {
+			t.Errorf("%s: got %+v, want one finding with %q", key, got, want)
+		}
+	}
+}
