@@ -35,6 +35,8 @@ const (
 	maxReserveBytes      = 32 << 20
 	// reserveSteps is the number of parts in which the reserve is released, since another program may take each of them.
 	reserveSteps = 8
+	// removalsAtOnce bounds the threads in system calls when thousands of replicas were deleted together.
+	removalsAtOnce = 2
 )
 
 // Usage is a measurement of a volume.
@@ -94,6 +96,7 @@ type Volume struct {
 
 	removalsMu sync.Mutex
 	removals   map[*time.Timer]removal
+	removing   chan struct{}
 }
 
 // removal is a delayed removal of files.
@@ -104,7 +107,7 @@ type removal struct {
 
 // New returns the volume of a directory. It is Normal until the first Refresh.
 func New(path string) *Volume {
-	v := &Volume{path: path, minFreeBytes: -1, removals: map[*time.Timer]removal{}}
+	v := &Volume{path: path, minFreeBytes: -1, removals: map[*time.Timer]removal{}, removing: make(chan struct{}, removalsAtOnce)}
 	v.usage.Store(&Usage{})
 	return v
 }
@@ -224,6 +227,8 @@ func (v *Volume) RemoveAfter(owner string, delay time.Duration, remove func()) {
 		v.removalsMu.Lock()
 		delete(v.removals, timer)
 		v.removalsMu.Unlock()
+		v.removing <- struct{}{}
+		defer func() { <-v.removing }()
 		remove()
 	})
 	v.removals[timer] = removal{owner, remove}
