@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"sync"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -21,6 +22,9 @@ const partitionBytes = 4 << 10
 // maxCountedPartitions keeps a mistyped number, which is refused at once, from passing for a very fast node.
 const maxCountedPartitions = 10_000
 
+// leastTenantWait makes a tenant take turns even if its request asks not to wait. Gateways allow five seconds beyond a timeout.
+const leastTenantWait = 4 * time.Second
+
 type creations struct {
 	once   sync.Once
 	queues *fairqueue.Set
@@ -29,12 +33,12 @@ type creations struct {
 // awaitCreation returns when it is the turn of a client's new partitions. end must be called once their leaders have opened them.
 func (s *Server) awaitCreation(ctx context.Context, e *commonv1.Envelope, req kmsg.Request) (end func()) {
 	image := s.Feed.State().Image
-	if e.GetListener() == "" || maxWait(req) == 0 || image == nil {
+	if e.GetListener() == "" || maxWait(e, req) == 0 || image == nil {
 		return func() {}
 	}
 	s.creations.once.Do(func() { s.creations.queues = fairqueue.New(s.tenants) })
 	// The other half of its time lets a request succeed even if its turn never comes.
-	ctx, cancel := context.WithTimeout(ctx, maxWait(req)/2)
+	ctx, cancel := context.WithTimeout(ctx, maxWait(e, req)/2)
 	defer cancel()
 	request := fairqueue.Request{Tenant: tenant.PrefixOfPrincipal(e.GetPrincipal()), Bytes: partitionBytes * newPartitions(image, req)}
 	turn := s.creations.queues.Creations().Wait(ctx, request)

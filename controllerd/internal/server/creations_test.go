@@ -26,7 +26,8 @@ func TestNewPartitionsWaitOnlyForTheirOwnTenant(t *testing.T) {
 		want      time.Duration
 	}{
 		"the same tenant":        {greedy, 30_000, openTime},
-		"with a short timeout":   {greedy, 2000, time.Second},
+		"with a short timeout":   {greedy, 5000, 2500 * time.Millisecond},
+		"without a timeout":      {greedy, 0, 2 * time.Second},
 		"the operator":           {&commonv1.Envelope{Listener: "PLAINTEXT", Principal: "User:admin"}, 30_000, 0},
 		"a service in its place": {&commonv1.Envelope{Principal: greedy.Principal}, 30_000, 0},
 	} {

@@ -90,7 +90,7 @@ func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Req
 	arrived := time.Now()
 	endCreation := s.awaitCreation(ctx, e, req)
 	defer endCreation()
-	answer, err := s.admit(ctx, e, max(maxWait(req)-time.Since(arrived), maxWait(req)/2), func(m *rules.Manager) (rules.Decision, error) {
+	answer, err := s.admit(ctx, e, max(maxWait(e, req)-time.Since(arrived), maxWait(e, req)/2), func(m *rules.Manager) (rules.Decision, error) {
 		if e.GetListener() == "" {
 			return decide(m)
 		}

@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clustersettings"
@@ -141,15 +142,21 @@ func reply(e *commonv1.Envelope, response any, offset int64) (*commonv1.Envelope
 }
 
 // maxWait is how long the sender of a request wants to wait for new partitions.
-func maxWait(req kmsg.Request) time.Duration {
+func maxWait(e *commonv1.Envelope, req kmsg.Request) time.Duration {
 	var ms int32
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:
 		ms = r.TimeoutMillis
 	case *kmsg.CreatePartitionsRequest:
 		ms = r.TimeoutMillis
+	default:
+		return 0
 	}
-	return time.Duration(max(ms, 0)) * time.Millisecond
+	wait := time.Duration(max(ms, 0)) * time.Millisecond
+	if tenant.PrefixOfPrincipal(e.GetPrincipal()) != "" {
+		return max(wait, leastTenantWait)
+	}
+	return wait
 }
 
 // describe answers from what is durable, in the active controller only.
