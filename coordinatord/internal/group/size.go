@@ -20,10 +20,31 @@ func EstimateWrite(command Command) (id string, bytes int) {
 			bytes += recordBytes + len(a.MemberID) + 2*len(a.MemberAssignment)
 		}
 		return c.Request.Group, bytes
-	case *ConsumerHeartbeat, *ShareHeartbeat, *StreamsHeartbeat:
-		if joined := MayCreate(c); joined != "" {
-			return joined, recordBytes + len(joined)
+	case *ConsumerHeartbeat:
+		bytes = namesBytes(c.Request.SubscribedTopicNames)
+		if regex := c.Request.SubscribedTopicRegex; regex != nil {
+			bytes += len(*regex)
 		}
+		return memberWrite(c, c.Request.Group, bytes)
+	case *ShareHeartbeat:
+		return memberWrite(c, c.Request.GroupID, namesBytes(c.Request.SubscribedTopicNames))
+	case *StreamsHeartbeat:
+		return memberWrite(c, c.Request.Group, namesBytes(streamsInterest(c.Request).topics))
 	}
 	return "", 0
+}
+
+// memberWrite counts a heartbeat that joins or has a subscription. Clients leave out a subscription that has not changed.
+func memberWrite(heartbeat Command, group string, subscriptionBytes int) (id string, bytes int) {
+	if subscriptionBytes == 0 && MayCreate(heartbeat) == "" {
+		return "", 0
+	}
+	return group, recordBytes + len(group) + subscriptionBytes
+}
+
+func namesBytes(names []string) (bytes int) {
+	for _, name := range names {
+		bytes += 1 + len(name)
+	}
+	return bytes
 }
