@@ -61,7 +61,7 @@ func (s *Server) awaitTurn(ctx context.Context, w write) (end func(), _ error) {
 	request := fairqueue.Request{Tenant: tenant.PrefixOf(w.id), Bytes: int64(w.bytes)}
 	request.Path.AddDisk(partition, partition.Leader)
 	request.Path.AddFollowers(partition)
-	turn := s.queues.Node(fairqueue.Appends, partition.Leader).Wait(ctx, request)
+	turn := s.queues.Commands(partition.Leader).Wait(ctx, request)
 	if err := ctx.Err(); err != nil {
 		turn.End(0)
 		return nil, err

@@ -36,6 +36,8 @@ type Request struct {
 type Queue struct {
 	resource Resource
 	waits    *waits
+	// ofCommands is explained in commands.go.
+	ofCommands bool
 
 	mu     sync.Mutex
 	shares map[tenant.Prefix]*share
@@ -150,7 +152,7 @@ func (t *Turn) End(bytes int64) {
 	if q == nil {
 		return
 	}
-	bytes = max(bytes, leastBytes)
+	bytes = q.countedBytes(bytes)
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	now := time.Now()
@@ -237,7 +239,7 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 		bytes = min(bytes, max(limit-f.inFlightBytes, behind, q.leastReadBytes()))
 		expected = f.expectedOf(bytes)
 	}
-	expected = max(expected, leastBytes)
+	expected = q.countedBytes(expected)
 	f.awaitedLeadBytes = f.share.givenBytes + expected
 	if expected <= behind {
 		limit = long
@@ -299,6 +301,9 @@ func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
 	}
 	busy := time.Duration(trips) * max(distance, f.group.slack.latency)
 	long = f.limitBytes(busy+longQueue+f.group.jitter, longQueueBytes)
+	if q.ofCommands {
+		return f.limitBytes(commandTime, shortQueueBytes), long
+	}
 	if !shared {
 		return long, long
 	}

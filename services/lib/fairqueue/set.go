@@ -38,8 +38,9 @@ type Set struct {
 }
 
 type queueKey struct {
-	resource Resource
-	node     int32
+	resource   Resource
+	node       int32
+	ofCommands bool
 }
 
 // New creates a set. tenants returns the cluster's current ones.
@@ -52,11 +53,12 @@ func New(tenants func() *tenant.Set) *Set {
 }
 
 // Node returns a storage node's queue. It is nil for a nil set and in a cluster without tenants, where nothing is to be divided.
-func (s *Set) Node(r Resource, id int32) *Queue {
+func (s *Set) Node(r Resource, id int32) *Queue { return s.queue(queueKey{resource: r, node: id}) }
+
+func (s *Set) queue(key queueKey) *Queue {
 	if s == nil || len(s.tenants().All()) == 0 {
 		return nil
 	}
-	key := queueKey{r, id}
 	s.mu.RLock()
 	q := s.queues[key]
 	s.mu.RUnlock()
@@ -66,7 +68,8 @@ func (s *Set) Node(r Resource, id int32) *Queue {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.queues[key] == nil {
-		s.queues[key] = newQueue(r, s.waits)
+		s.queues[key] = newQueue(key.resource, s.waits)
+		s.queues[key].ofCommands = key.ofCommands
 	}
 	return s.queues[key]
 }
