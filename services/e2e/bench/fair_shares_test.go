@@ -105,11 +105,11 @@ func (rs rivals) register(b *testing.B, adminAddress string) {
 // startLinked starts two nodes, and returns the link through which the first one is reached.
 func startLinked(b *testing.B, settings map[string]string) (rivals, *testkit.Link) {
 	tenants := newRivals(func() string { return testkit.FreeAddress(b) })
-	return tenants, tenants.startLinked(b, settings)
+	return tenants, tenants.startLinked(b, 2, settings)
 }
 
-func (rs rivals) startLinked(b *testing.B, settings map[string]string) *testkit.Link {
-	o := testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: map[string]string{
+func (rs rivals) startLinked(b *testing.B, nodes int, settings map[string]string) *testkit.Link {
+	o := testkit.PlaygroundOptions{Storage: nodes, Gateways: 1, Controllers: 1, Coordinators: 2, Properties: map[string]string{
 		"fetch.file.passing.enable": "false", "min.insync.replicas": "1",
 	}}
 	maps.Copy(o.Properties, settings)
@@ -140,7 +140,7 @@ func fiftyShares(b *testing.B) {
 	for n := range 50 {
 		tenants = append(tenants, &rival{name: fmt.Sprint("greedy", n), address: testkit.FreeAddress(b), connections: 1 + n%4})
 	}
-	link := tenants.startLinked(b, nil)
+	link := tenants.startLinked(b, 2, nil)
 	for _, r := range tenants {
 		r.createTopic(b, r.connections, 1, nil)
 	}

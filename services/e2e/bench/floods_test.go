@@ -35,14 +35,16 @@ type step = func(context.Context) error
 func BenchmarkFloods(b *testing.B) {
 	linked := func(f flood) func(*testing.B) {
 		return func(b *testing.B) {
-			tenants, link := startLinked(b, map[string]string{"group.initial.rebalance.delay.ms": "0"})
+			// With a second node, the modest tenant could avoid the narrow link.
+			tenants := newRivals(func() string { return testkit.FreeAddress(b) })
+			link := tenants.startLinked(b, 1, map[string]string{"group.initial.rebalance.delay.ms": "0"})
 			f.run(b, tenants, &link.In, narrowRate/4)
 		}
 	}
 	b.Run("commits", linked(flood{100, 250 * time.Millisecond, committer}))
-	b.Run("transactions", linked(flood{50, time.Second, transactor}))
+	b.Run("transactions", linked(flood{150, 500 * time.Millisecond, transactor}))
 	b.Run("rebalances", linked(flood{100, 500 * time.Millisecond, rebalancer}))
-	b.Run("new topics", linked(flood{20, time.Second, creator}))
+	b.Run("new topics", linked(flood{60, time.Second, creator}))
 	b.Run("compaction", func(b *testing.B) {
 		tenants, link := startLinked(b, map[string]string{"log.cleaner.io.max.bytes.per.second": "16000000", "log.cleaner.backoff.ms": "200"})
 		flood{16, 4 * time.Second, rewriter}.run(b, tenants, &link.In, 0)
@@ -78,9 +80,7 @@ func (f flood) run(b *testing.B, tenants rivals, link *testkit.Bandwidth, rate i
 	}
 	stop()
 	link.Limit(0)
-	if err := flooding.Wait(); err != nil {
-		b.Log("a client of the flood has stopped:", err)
-	}
+	testkit.Must(b, flooding.Wait())
 }
 
 // pace returns the share of the wanted steps that were done in time.
