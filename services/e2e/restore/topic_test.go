@@ -65,8 +65,9 @@ func TestTopicComesBack(t *testing.T) {
 	s.has("back", append(all, "5:d=4")...)
 	s.awaitPoint()
 	s.run("topics", "delete", "back")
-	if out := s.run("topics", "restore", "back", "--execute", "-c", "retention.ms=2d"); !strings.Contains(out, "172800000") {
-		t.Errorf("got %s, want the retention in milliseconds", out)
+	s.run("topics", "restore", "back", "--execute", "-c", "retention.ms=2d")
+	if got := s.TopicConfig("back", "retention.ms"); got != "172800000" {
+		t.Errorf("got retention.ms=%s, want two days in milliseconds", got)
 	}
 	s.run("topics", "restore", "back", "--execute")
 	s.has("back", append(all, "5:d=4")...)
