@@ -56,7 +56,7 @@ func resourceText(s report.Saturation) string {
 	return fmt.Sprintf(r.what, cmp.Or(plain(s.Instance), r.some))
 }
 
-// DescribeSaturation names a saturated resource and its heaviest tenant in one or two sentences.
+// DescribeSaturation names a saturated resource and its heaviest tenant.
 func DescribeSaturation(s report.Saturation) string {
 	text := "Clients are waiting for " + resourceText(s) + ", which is saturated."
 	switch {
@@ -65,7 +65,13 @@ func DescribeSaturation(s report.Saturation) string {
 	case s.HeaviestShare == 0:
 		return fmt.Sprintf("%s The heaviest tenant is %s.", text, plain(s.HeaviestTenant))
 	}
-	return fmt.Sprintf("%s The heaviest tenant is %s, with %.0f%% of the load.", text, plain(s.HeaviestTenant), 100*s.HeaviestShare)
+	text = fmt.Sprintf("%s The heaviest tenant is %s, with %.0f%% of the load.", text, plain(s.HeaviestTenant), 100*s.HeaviestShare)
+	switch s.Resource {
+	case report.StorageLink, report.StorageCPU, report.StorageDisk, report.Followers: // Gateways do not see what coordinators write.
+		return text + " That counts only records: if they are few, look for a flood of commits or rebalances."
+	default:
+		return text
+	}
 }
 
 func checkOverload(f *facts, c *findings) {

@@ -3,6 +3,7 @@ package diagnose
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/report"
@@ -30,6 +31,15 @@ func TestOverloadSaysWhatToScale(t *testing.T) {
 		f := found[0]
 		if got := fmt.Sprintln(f.Severity, f.Cause, f.Proof, f.Next); !regexp.MustCompile(want).MatchString(got) {
 			t.Errorf("got %s, want %s", got, want)
+		}
+	}
+}
+
+func TestANodesHeaviestTenantIsSaidToBeThatOfRecords(t *testing.T) {
+	for resource, want := range map[report.Resource]bool{report.Followers: true, report.GatewayCPU: false} {
+		got := DescribeSaturation(report.Saturation{Resource: resource, HeaviestTenant: "acme", HeaviestShare: 1})
+		if strings.Contains(got, "counts only records") != want {
+			t.Errorf("got %q, want the reservation: %t", got, want)
 		}
 	}
 }
