@@ -141,7 +141,7 @@ func reply(e *commonv1.Envelope, response any, offset int64) (*commonv1.Envelope
 	return &commonv1.EnvelopeReply{Body: body, NeededRoomBytes: needed, MetadataOffset: max(offset, 0)}, nil
 }
 
-// maxWait is how long the sender of a request wants to wait for new partitions.
+// maxWait is how long a request waits for new partitions: for its own timeout, and a tenant's for at least leastTenantWait.
 func maxWait(e *commonv1.Envelope, req kmsg.Request) time.Duration {
 	var ms int32
 	switch r := req.(type) {
