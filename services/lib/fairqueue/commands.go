@@ -2,9 +2,10 @@ package fairqueue
 
 import "time"
 
-// Each coordinator has a queue for each leader, and replication takes all of them over the same links. A flood is in all of those
-// queues, and a modest tenant's group in one. The others would take the flood for a lone tenant, and each other's backlogs for distance.
-// So the lead's window has a fixed time here. Commands are small, and many fit even the least window of a distant path.
+// Each coordinator has a queue for each leader, and replication takes the appends of all those queues over the same links. A flood is in
+// every queue, and a modest tenant's group only in one. By the usual rules, the other queues would give the flood a lone tenant's long
+// window, and would mistake each other's backlogs for network latency. So the window of the tenant in the lead is commandTime here,
+// whatever was measured. Commits are small, so that dozens of them fit even the smallest window.
 
 const (
 	commandTime = 50 * time.Millisecond

@@ -76,7 +76,7 @@ type CPUShare struct {
 	activeAt    time.Time
 	usedCores   float64
 	meanCost    time.Duration
-	// carriedCost is from the steps since then, in which a long batch has ended and none has begun.
+	// carriedCost was charged in steps in which no batch began. It goes into the next meanCost.
 	carriedCost time.Duration
 	// recentCores is the mean of usedCores, with the time constant report.SampleInterval.
 	recentCores float64
