@@ -3,6 +3,7 @@
 package units
 
 import (
+	"cmp"
 	"fmt"
 	"math/big"
 	"regexp"
@@ -53,14 +54,20 @@ type factor struct {
 	n int64
 }
 
-// The factors, largest first. Readable uses those of times up to days, and the binary ones of sizes.
+// The factors, largest first. Readable uses all but weeks and single bytes.
 var (
-	times = []factor{{"w", 7 * 86_400_000}, {"d", 86_400_000}, {"h", 3_600_000}, {"m", 60_000}, {"s", 1000}, {"ms", 1}, {"min", 60_000}}
+	times = []factor{{"w", 7 * 86_400_000}, {"d", 86_400_000}, {"h", 3_600_000}, {"m", 60_000}, {"s", 1000}, {"ms", 1}}
 	sizes = []factor{
-		{"PiB", 1 << 50}, {"TiB", 1 << 40}, {"GiB", 1 << 30}, {"MiB", 1 << 20}, {"KiB", 1 << 10},
-		{"PB", 1e15}, {"TB", 1e12}, {"GB", 1e9}, {"MB", 1e6}, {"KB", 1e3}, {"B", 1},
+		{"PiB", 1 << 50}, {"PB", 1e15}, {"TiB", 1 << 40}, {"TB", 1e12}, {"GiB", 1 << 30}, {"GB", 1e9},
+		{"MiB", 1 << 20}, {"MB", 1e6}, {"KiB", 1 << 10}, {"KB", 1e3}, {"B", 1},
 	}
 )
+
+// timeWords are the longer names of the factors of times. People copy them from the console, which prints "180 days".
+var timeWords = map[string]string{
+	"week": "w", "weeks": "w", "day": "d", "days": "d", "hour": "h", "hours": "h",
+	"min": "m", "minute": "m", "minutes": "m", "second": "s", "seconds": "s",
+}
 
 func (u Unit) isSize() bool { return u == Bytes || u == BytesPerSecond }
 
@@ -126,8 +133,9 @@ func Plain(key, text string) (string, error) {
 		if m == nil || len(text) > maxTextBytes || terms > 0 && u.isSize() {
 			return "", wrong
 		}
+		name := cmp.Or(timeWords[m[2]], m[2])
 		// A time is in lower case, because 1M could be a month.
-		i := slices.IndexFunc(all, func(f factor) bool { return f.name == m[2] || u.isSize() && strings.EqualFold(f.name, m[2]) })
+		i := slices.IndexFunc(all, func(f factor) bool { return f.name == name || u.isSize() && strings.EqualFold(f.name, name) })
 		if i < 0 {
 			return "", wrong
 		}
@@ -157,7 +165,7 @@ func Readable(key, text string) string {
 	}
 	all, own := u.factors()
 	for _, f := range all {
-		if per := f.n / own; n > 0 && per > 0 && n%per == 0 && f.name != "w" && (!u.isSize() || strings.Contains(f.name, "i")) {
+		if per := f.n / own; n > 0 && per > 0 && n%per == 0 && f.name != "w" && f.name != "B" {
 			return strconv.FormatInt(n/per, 10) + f.name
 		}
 	}

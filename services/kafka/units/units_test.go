@@ -18,7 +18,11 @@ func TestPlain(t *testing.T) {
 		{"retention.ms", "-1", "-1"},
 		{"retention.ms", "9223372036854775807", "9223372036854775807"},
 		{"retention.ms", "1M", "error: such as 500ms"},
-		{"retention.ms", "7 days", "error: such as 500ms"},
+		{"retention.ms", "180 days", "15552000000"},
+		{"retention.ms", "1 hour 30 minutes", "5400000"},
+		{"retention.ms", "17.8 min", "1068000"},
+		{"retention.ms", "1 month", "error: such as 500ms"},
+		{"retention.bytes", "7 days", "error: such as 512KiB"},
 		{"retention.ms", "1,000", "error: number of milliseconds"},
 		{"retention.ms", "-7d", "error: number of milliseconds"},
 		{"retention.ms", "1GiB", "error: number of milliseconds"},
@@ -46,7 +50,8 @@ func TestPlain(t *testing.T) {
 func TestReadable(t *testing.T) {
 	for _, c := range [][3]string{
 		{"retention.ms", "1209600000", "14d"}, {"retention.ms", "90000", "90s"}, {"retention.ms", "7", "7ms"}, {"retention.bytes", "-1", "forever"},
-		{"log.retention.hours", "168", "7d"}, {"segment.bytes", "1073741824", "1GiB"}, {"segment.bytes", "1000", "1000"}, {"flush.messages", "1024", "1024"},
+		{"log.retention.hours", "168", "7d"}, {"segment.bytes", "1073741824", "1GiB"}, {"segment.bytes", "1001", "1001"}, {"flush.messages", "1024", "1024"},
+		{"max.local.bytes", "10000000000", "10GB"}, {"segment.bytes", "1048576000", "1000MiB"}, {"producer_byte_rate", "500000", "500KB"},
 	} {
 		if got := Readable(c[0], c[1]); got != c[2] {
 			t.Errorf("%s=%s: got %s, want %s", c[0], c[1], got, c[2])
@@ -54,7 +59,7 @@ func TestReadable(t *testing.T) {
 	}
 	rapid.Check(t, func(t *rapid.T) {
 		key := rapid.SampledFrom([]string{"retention.ms", "a.seconds", "a.minutes", "a.hours", "retention.bytes", "a_byte_rate"}).Draw(t, "key")
-		n := strconv.FormatInt(rapid.Int64().Draw(t, "n")*rapid.SampledFrom([]int64{1, 1024, 60_000}).Draw(t, "factor"), 10)
+		n := strconv.FormatInt(rapid.Int64().Draw(t, "n")*rapid.SampledFrom([]int64{1, 1000, 1024, 60_000}).Draw(t, "factor"), 10)
 		if got, err := Plain(key, Readable(key, n)); got != n || err != nil {
 			t.Fatalf("%s=%s came back as %s, %v", key, n, got, err)
 		}
