@@ -199,7 +199,7 @@ func TestManualTiersASegment(t *testing.T) {
 	shell := testkit.NewShell(t, a.Bootstrap)
 	run := func(lines []string, want string) {
 		t.Helper()
-		script := strings.ReplaceAll(strings.Join(lines, " && "), "127.0.0.1:9643", a.Admin)
+		script := strings.ReplaceAll(strings.Join(lines, " && "), "tiering status", "tiering status -b "+a.Bootstrap)
 		if out := shell.Run(script); strings.Contains(out, "[exit status") || !strings.Contains(out, want) {
 			t.Fatalf("%s: got %s, want success and %q", script, out, want)
 		}

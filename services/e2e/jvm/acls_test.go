@@ -111,7 +111,7 @@ func TestACLCommandsOfTheManual(t *testing.T) {
 	}
 	commands := testkit.ManualCommands(t, "docs/production/security.md", "Managing ACLs")
 	manual := func(i int) result {
-		line := strings.NewReplacer("localhost:9094", gateway, "admin.properties", config("admin"), "'", "").Replace(commands[i])
+		line := strings.NewReplacer("admin.properties", config("admin")+" -b "+gateway, "'", "").Replace(commands[i])
 		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), strings.Fields(line)[1:]...).CombinedOutput()
 		if err != nil {
 			t.Fatalf("%s: %v\n%s", line, err, out)

@@ -23,7 +23,7 @@ func TestManualAddsAController(t *testing.T) {
 	dir, login := t.TempDir(), filepath.Join(p.Dir(), "clients", "admin.properties")
 	file, withLogin := filepath.Join(dir, "new.properties"), filepath.Join(dir, "tool.properties")
 	local := strings.NewReplacer("/var/lib/chancery/metadata", dir, "ctl1:9090,ctl2:9090,ctl3:9090", p.Process("controller-1").Addresses["grpc"],
-		"ctl4:9090", testkit.FreeAddress(t), "ctl4:9093", testkit.FreeAddress(t), "ctl4:9094", testkit.FreeAddress(t),
+		"ctl4:9090", testkit.FreeAddress(t), "ctl4:9093", testkit.FreeAddress(t), "ctl4:9099", testkit.FreeAddress(t),
 		" --command-config new.properties", "", "gateway:9092", p.Bootstrap[0]+" --command-config "+withLogin)
 	properties := local.Replace(strings.Join(testkit.ManualCommands(t, "docs/production/operations.md", "A new controller"), "\n"))
 	client, err := os.ReadFile(login)
