@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"testing"
@@ -151,12 +152,16 @@ func (h *hanging) say(args ...string) {
 	h.t.Helper()
 	h.said.WriteString("$ " + strings.Join(args, " ") + "\n")
 	r := h.tools.run(h.t, "", transactionsTool, append([]string{"--bootstrap-server", h.bootstrap}, args...)...)
+	var lines []string
 	for line := range strings.Lines(r.output) {
 		if !loggedLine.MatchString(line) {
-			h.said.WriteString(h.normal(strings.Fields(line)) + "\n")
+			lines = append(lines, h.normal(strings.Fields(line))+"\n")
 		}
 	}
-	fmt.Fprintf(&h.said, "exit %d\n", r.exit)
+	if args[0] == "find-hanging" && len(lines) > 0 {
+		slices.Sort(lines[1:]) // The tool orders its rows by a hash of the producer id.
+	}
+	fmt.Fprintf(&h.said, "%sexit %d\n", strings.Join(lines, ""), r.exit)
 }
 
 // loggedLine is what clients log that an earlier call of the tool has left open, and timestamp one of today.
