@@ -102,7 +102,7 @@ func (m *Manager) collect(to *telemetry.Scrape) {
 		}
 		to.Counter("chancery_objectstore_retries_total", "Requests retried.", o.retries.Load(), "op", op)
 		to.Counter("chancery_objectstore_throttles_total", "Requests that the store throttled.", o.throttles.Load(), "op", op)
-		to.Counter("chancery_objectstore_bytes_total", "Bytes of request and response bodies.", o.bytes.Load(), "op", op)
+		to.Counter("chancery_objectstore_bytes_total", "Bytes of accepted uploads and of response bodies.", o.bytes.Load(), "op", op)
 		to.Histogram("chancery_objectstore_first_byte_seconds", "Time to the first byte of the response.", o.firstByte, "op", op)
 		to.Histogram("chancery_objectstore_request_seconds", "Duration of a request.", o.total, "op", op)
 	}

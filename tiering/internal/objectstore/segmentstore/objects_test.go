@@ -7,6 +7,7 @@ import (
 	"io"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -100,4 +101,21 @@ func TestVersionsAreDeletedInBatches(t *testing.T) {
 			t.Errorf("got %d requests, want 3", requests.Load())
 		}
 	}
+}
+
+func TestOnlyAcceptedUploadsCountAsTraffic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := newFakeStore()
+		store.before = func(_ context.Context, op string, attempt int) error {
+			if attempt <= 2 {
+				return refused(objectstore.ErrTransient, op, syscall.ECONNREFUSED)
+			}
+			return nil
+		}
+		m := storetest.Manager(t, store)
+		err := m.Objects(objectstore.ForPoints).Put(t.Context(), "k", []byte("12345"))
+		if got, want := m.Traffic(), (objectstore.Traffic{UploadBytes: 5, Requests: 3, Failures: 2}); err != nil || got != want {
+			t.Errorf("got %+v and %v, want %+v", got, err, want)
+		}
+	})
 }

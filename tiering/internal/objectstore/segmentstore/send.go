@@ -26,8 +26,10 @@ func (l *lane) send(ctx context.Context, op string, o blob.PutObject, request fu
 		defer timer.Stop()
 		watched := o
 		watched.Body = progressReader{o.Body, func() { timer.Reset(timeout) }}
-		l.metrics.ops.Of("put").bytes.Add(o.Bytes)
 		err := request(ctx, watched)
+		if err == nil { // A failed attempt may have sent nothing, as when the connection is refused.
+			l.metrics.ops.Of("put").bytes.Add(o.Bytes)
+		}
 		switch {
 		case err != nil && errors.Is(context.Cause(ctx), errStalled):
 			next := min(slowness+1, maxSlowness)
