@@ -31,10 +31,10 @@ func templateFuncs() template.FuncMap {
 		"sinceMs":  func(ms int64) string { return formatSeconds(max(0, time.Since(time.UnixMilli(ms)).Seconds())) },
 		"bar":      bar, "largest": largest, "plotThroughput": plotThroughput, "tone": tone, "gloss": gloss, "join": strings.Join,
 		"limit": formatLimit, "number": number, "valueOf": valueOf, "has": slices.Contains[[]int32], "lower": strings.ToLower,
-		"shorten": shorten, "clip": clip, "trimPrefix": strings.TrimPrefix, "label": label,
+		"split": strings.Split, "shorten": shorten, "clip": clip, "trimPrefix": strings.TrimPrefix, "label": label,
 		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam, "saturation": diagnose.DescribeSaturation,
 		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "subjectPath": subjectPath, "groupPath": groupPath, "mirrorPath": mirrorPath,
-		"tenantPath": tenantPath,
+		"tenantPath": tenantPath, "usedPercent": usedPercent, "demand": demand, "readable": units.Readable,
 	}
 }
 
@@ -151,12 +151,13 @@ func share(part, whole any) float64 {
 	if number(whole) <= 0 {
 		return 0
 	}
-	return min(1, max(0, number(part)/number(whole)))
+	return max(0, number(part)/number(whole))
 }
 
 // bar is SVG because the content security policy forbids style attributes.
 func bar(part, whole any) template.HTML {
-	return template.HTML(fmt.Sprintf(`<svg class="bar" aria-hidden="true"><rect width="%.1f%%" height="6" rx="3"/></svg>`, 100*share(part, whole))) //nolint:gosec // Only a number goes in.
+	const svg = `<svg class="bar" aria-hidden="true"><rect width="%.1f%%" height="6" rx="3"/></svg>`
+	return template.HTML(fmt.Sprintf(svg, 100*min(1, share(part, whole)))) //nolint:gosec // Only a number goes in.
 }
 
 // largest returns the maximum of a field over a slice of structs: the scale of their bars.

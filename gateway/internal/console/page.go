@@ -125,7 +125,8 @@ func (r *request) respond(section string, p *page) {
 		header.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": p.fileName}))
 		_, _ = r.w.Write(p.file)
 	case p.Problem != nil && r.background():
-		http.Error(r.w, reveal(explain(p.Problem)), statusOf(p.Problem))
+		text := tenantname.Message(explain(p.Problem)).Show(r.tenants)
+		http.Error(r.w, reveal(text), statusOf(p.Problem))
 	default:
 		if !r.background() && r.readCookie(noticeCookie, &p.Notice) {
 			r.clearCookie(noticeCookie)

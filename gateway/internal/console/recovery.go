@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -9,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 func recoveryPoints(r *request) (*page, error) {
@@ -36,8 +38,38 @@ func recoveryPoints(r *request) (*page, error) {
 		rows = existing
 	}
 	data["Off"], data["Result"], data["Table"] = err != nil, result, paginate(r, rows, nil)
-	data["Deleted"], data["Existing"] = len(deleted), len(existing)
+	data["Deleted"], data["Existing"], data["Orphans"] = len(deleted), len(existing), r.orphans(deleted...)
 	return &page{Template: "recovery", Title: "Recovery", Data: data}, nil
+}
+
+// orphans returns the ids of the deleted topics whose tenants are deleted too; none if the user may not list the tenants.
+func (r *request) orphans(topics ...report.RestorableTopic) map[string]bool {
+	ofTenants := lists.Filter(topics, func(t report.RestorableTopic) bool {
+		return t.State != report.TopicExists && tenant.PrefixOf(t.Topic) != ""
+	})
+	if r.tenant != "" || len(ofTenants) == 0 {
+		return nil
+	}
+	tenants, err := report.Tenants.Get(r.Context(), r.kafka, report.Query{})
+	if err != nil {
+		return nil
+	}
+	exists := lists.Index(tenants.Rows, func(t report.Tenant) (tenant.Prefix, bool) { return tenant.Prefix(t.Configs[tenant.PrefixKey]), true })
+	return lists.Index(ofTenants, func(t report.RestorableTopic) (string, bool) { return t.TopicID, !exists[tenant.PrefixOf(t.Topic)] })
+}
+
+func (r *request) topicExists(name string) bool {
+	found, _ := r.admin.Topics(r.Context(), name) // The command says so too if the name is taken.
+	return len(found) > 0
+}
+
+// restoredName returns a free name for a topic that cannot have its old one.
+func (r *request) restoredName(old string) string {
+	name := old + "-restored"
+	for n := 2; r.topicExists(name); n++ {
+		name = fmt.Sprintf("%s-restored-%d", old, n)
+	}
+	return name
 }
 
 // restorableTopic selects by id too, because several deleted topics may have had one name.
@@ -56,14 +88,17 @@ func restorableTopic(r *request) (*page, error) {
 	case !found:
 		return nil, refuse(http.StatusNotFound, "No recovery point has this topic %.300q.", r.shown(name))
 	}
-	namesakes, _ := r.admin.Topics(r.Context(), name) // The command says so too if the name is taken.
+	taken, orphan := r.topicExists(name), r.orphans(t)[t.TopicID]
 	// No topic's name needs quotes in a shell, but one may begin with a hyphen.
 	shown := r.shown(t.Topic)
 	command := "chancery topics restore --at " + t.To.UTC().Format("2006-01-02T15:04:05.000Z")
-	if len(namesakes) > 0 {
-		command += " --as=" + shown + "-restored"
+	switch {
+	case orphan: // No new topic may have the prefix of a deleted tenant.
+		command += " --as=" + r.restoredName(tenant.PrefixOf(name).Cut(name))
+	case taken:
+		command += " --as=" + r.shown(r.restoredName(name))
 	}
 	return &page{Template: "restorable", Title: "Restore " + shown, Data: fields{
-		"Topic": t, "Taken": len(namesakes) > 0, "Preview": command + " -- " + shown, "Execute": command + " --execute -- " + shown,
+		"Topic": t, "Taken": taken, "Orphan": orphan, "Preview": command + " -- " + shown, "Execute": command + " --execute -- " + shown,
 	}}, nil
 }

@@ -34,11 +34,19 @@ func TestRareRows(t *testing.T) {
 		return report.TierState{RemoteSegments: 1, OldestMs: now.Add(-days * 24 * time.Hour).UnixMilli()}
 	}
 	restoring := func(state string) fields {
-		return fields{"Table": paginate(r, []report.RestorableTopic{{State: state, Percent: 40}}, nil)}
+		return fields{"Table": paginate(r, []report.RestorableTopic{{State: state, Percent: 40}}, nil), "Orphans": map[string]bool{}}
 	}
-	throttled := tenantRows([]report.Tenant{{Name: "a"}},
-		[]report.Usage{{Tenant: "a", Key: "max.topics", Used: 50, Limit: 100}, {Tenant: "a", Key: "max.users", Used: 9, Limit: 10}, {Tenant: "b", Used: 1, Limit: 1}},
+	throttled := tenantRows([]report.Tenant{{Name: "a"}}, nil,
 		[]report.Throttle{{Entity: "tenant=a", Quota: "fetch.byte.rate", Limit: 1024, LastThrottled: now}, {Entity: "tenant=a", Quota: "request.rate"}}, now)
+	// Its limit of 1 KiB/s has throttled the tenant some time ago.
+	fetching := func(rate int64, ago time.Duration) fields {
+		usage := []report.Usage{{Tenant: "a", Key: "max.users", Used: 999, Limit: 1000}, {Tenant: "b", Used: 1, Limit: 1}}
+		usage = append(usage, report.Usage{Tenant: "a", Key: "fetch.byte.rate", Used: rate, Limit: 1024})
+		throttles := []report.Throttle{{Entity: "tenant=a", Quota: "fetch.byte.rate", Limit: 1024, LastThrottled: now.Add(-ago)}}
+		return fields{"Table": paginate(r, tenantRows([]report.Tenant{{Name: "a"}}, usage, throttles, now), nil)}
+	}
+	outage := tiers(report.TierState{StoreUnavailable: true, Failure: "refused"})
+	outage["Topic"], outage["Failures"] = "t", []string{"refused"}
 	for _, c := range []struct {
 		template, want string
 		data           fields
@@ -60,7 +68,12 @@ func TestRareRows(t *testing.T) {
 		{"tiering", "3 lost offsets", tiers(report.TierState{Failures: 2}, report.TierState{LostOffsets: 3})},
 		{"tiering", "365 days", tiers(daysOld(3), daysOld(365), report.TierState{})},
 		{"tiering", "except 1 partition", tiers(daysOld(3), report.TierState{RemoteSegments: 1, Check: report.RemoteCheck{Ended: now}})},
-		{"tenants", "Users</small> 90%", fields{"Table": paginate(r, throttled, nil)}},
+		{"tiering", "store unavailable</span> <small></small>", outage},
+		{"tiered-partitions", "The object store fails: refused", outage},
+		{"tenants", "Users</small> 99%", fetching(0, time.Hour)},
+		{"tenants", "Fetch byte rate</small> 100%", fetching(0, time.Second)},
+		{"tenants", "Fetch byte rate</small> 175%", fetching(1792, time.Second)},
+		{"tenants", `<rect width="100.0%"`, fetching(1792, time.Second)},
 		{"tenants", `"badge warning" title="fetch.byte.rate"`, fields{"Table": paginate(r, throttled, nil)}},
 		{"tenant", "by fetch.byte.rate of 1 KiB/s", fields{"Row": throttled[0]}},
 		{"recovery", "No recovery point", fields{"State": &report.RecoveryState{Failure: "full", Copying: &report.PointProgress{}}}},

@@ -97,6 +97,9 @@ func editLimits(r *request, t report.Tenant) (*page, error) {
 }
 
 func suspendTenant(r *request, t report.Tenant) (*page, error) {
+	if !r.posted() {
+		r.Form.Set("suspension", t.Configs[tenant.SuspendedKey])
+	}
 	form := &page{Template: "suspend-tenant", Title: "Suspend " + t.Name, Data: fields{"Name": t.Name}}
 	return r.submit(form, func() (*page, error) {
 		suspension := tenant.Suspension(r.PostFormValue("suspension"))

@@ -2,7 +2,9 @@ package console
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
+	"math"
 	"slices"
 	"time"
 
@@ -17,7 +19,7 @@ const billDays = 30
 type tenantRow struct {
 	report.Tenant
 	In, Out, Local, Remote, Connections int64
-	// Nearest is the limit of which the largest share is in use; zero if none is in use.
+	// Nearest is the limit that throttles the tenant, or else the one of which the largest share is in use; zero if none is in use.
 	Nearest report.Usage
 	// Throttle is the limit that has last delayed the tenant, and Throttled says that it did so within report.RateWindow.
 	Throttle  report.Throttle
@@ -38,6 +40,11 @@ func (t tenantRow) State() string {
 
 func usedShare(u report.Usage) float64 { return share(u.Used, u.Limit) }
 
+// usedPercent rounds down as the commands do, so that 100% means that the limit is reached.
+func usedPercent(u report.Usage) string {
+	return fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit)))
+}
+
 func tenantRows(all []report.Tenant, usage []report.Usage, throttles []report.Throttle, now time.Time) []tenantRow {
 	usageOf := lists.Group(usage, func(u report.Usage) string { return u.Tenant })
 	throttlesOf := lists.Group(throttles, func(t report.Throttle) string { return t.Entity })
@@ -57,6 +64,11 @@ func tenantRows(all []report.Tenant, usage []report.Usage, throttles []report.Th
 		row.Connections = used[tenant.Connections]
 		row.Throttle = cmp.Or(throttlesOf["tenant="+t.Name]...) // The report has the latest first.
 		row.Throttled = now.Sub(row.Throttle.LastThrottled) < report.RateWindow
+		// A throttled client sends in bursts, and between them the rate of the last seconds is 0. The limit is reached all the same.
+		if l, known := tenant.LimitOf(row.Throttle.Quota); known && row.Throttled {
+			limit := int64(row.Throttle.Limit)
+			row.Nearest = report.Usage{Tenant: t.Name, Key: l.Key(), Used: max(used[l], limit), Limit: limit, Unit: l.Definition().Unit}
+		}
 		return row
 	})
 }

@@ -23,7 +23,7 @@ func tierStatusOf(s report.TierState) tierStatus {
 	why := cmp.Or(s.Failure, s.Reason)
 	switch {
 	case s.StoreUnavailable:
-		return tierStatus{"critical", "store unavailable", why}
+		return tierStatus{"critical", "store unavailable", ""} // The cause is the same in all rows, so it stands above them.
 	case len(s.Check.Faults) > 0:
 		return tierStatus{"critical", "objects " + string(s.Check.Faults[0].Kind), s.Check.Faults[0].String()}
 	case s.UnreadableSegments > 0:
@@ -111,8 +111,12 @@ func tiering(r *request) (*page, error) {
 	return &page{Template: "tiering", Title: "Tiering", Data: fields{
 		"Result": result, "Total": sumTiers(partitions, r.now), "Table": t, "Plots": plotStores(stores.Value.Rows),
 		"Locations": distinctTexts(stores.Value.Rows, func(s report.Store) string { return s.Location }),
-		"Failures":  distinctTexts(stores.Value.Rows, func(s report.Store) string { return cmp.Or(s.Failure, s.Full) }),
+		"Failures":  storeFailures(stores.Value.Rows),
 	}}, nil
+}
+
+func storeFailures(stores []report.Store) []string {
+	return distinctTexts(stores, func(s report.Store) string { return cmp.Or(s.Failure, s.Full) })
 }
 
 func distinctTexts(stores []report.Store, text func(report.Store) string) []string {
@@ -159,6 +163,7 @@ func plotStores(stores []report.Store) []*plot {
 
 func tieredPartitions(r *request) (*page, error) {
 	topic := r.PathValue("topic")
+	stores := loadReport(r, report.Stores, report.Query{})
 	result, err := report.Tiering.Get(r.Context(), r.kafka, report.Query{Topics: []string{topic}})
 	if err != nil {
 		return nil, err
@@ -167,6 +172,7 @@ func tieredPartitions(r *request) (*page, error) {
 		return nil, refuse(http.StatusNotFound, "There is no tiered topic %.300q that you may see.", r.shown(topic))
 	}
 	rows := lists.Map(result.Rows, func(p report.TierState) tierRow { return sumTiers([]report.TierState{p}, r.now) })
-	data := fields{"Topic": topic, "Result": result, "Table": r.tierTable(rows)}
+	r.loading.Wait()
+	data := fields{"Topic": topic, "Result": result, "Table": r.tierTable(rows), "Failures": storeFailures(stores.Value.Rows)}
 	return &page{Template: "tiered-partitions", Title: r.shown(topic), Data: data}, nil
 }

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenantname"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 func topics(r *request) (*page, error) {
@@ -157,12 +158,35 @@ func (r *request) topicRules() []report.TopicRule {
 	return slices.DeleteFunc(rules.Rows, func(rule report.TopicRule) bool { return rule.Tenant != "" && r.tenant == "" })
 }
 
+// demand words a rule with units, as the commands do.
+func demand(rule report.TopicRule) string {
+	withUnit := func(value string) string { return units.Readable(rule.Subject, value) }
+	rule.Min, rule.Max, rule.Allowed = withUnit(rule.Min), withUnit(rule.Max), lists.Map(rule.Allowed, withUnit)
+	return rule.Demand()
+}
+
+// checkHasUnit refuses a bare number in a field of retention. Its label names no unit, and whoever types 7 does not want to lose
+// the records after 7 ms. Negative numbers are Kafka's marks, such as -1 for forever.
+func (r *request) checkHasUnit(label, key string) error {
+	text := strings.TrimSpace(r.PostFormValue(key))
+	if n, err := strconv.ParseFloat(text, 64); err != nil || n < 0 {
+		return nil
+	}
+	unit := units.Of(key)
+	return badInput("%s needs a unit, because %.40q alone would mean %s. Type a value such as %s.", label, text, unit, unit.Examples())
+}
+
 func createTopic(r *request) (*page, error) {
 	return r.submit(&page{Template: "new-topic", Title: "New topic", Data: fields{"Rules": r.topicRules()}}, func() (*page, error) {
 		partitions, partitionsErr := integer("Partitions", r.FormValue("partitions"), 1, math.MaxInt32)
 		replicas, replicasErr := integer("Replicas", r.FormValue("replicas"), 1, math.MaxInt16)
 		configs, err := r.postedSettings("retention.ms", "retention.bytes", "cleanup.policy", "remote.storage.enable", "local.retention.ms")
-		if err := errors.Join(partitionsErr, replicasErr, err); err != nil {
+		unitsErr := errors.Join(
+			r.checkHasUnit("Retention time", "retention.ms"),
+			r.checkHasUnit("Retention size", "retention.bytes"),
+			r.checkHasUnit("Time on local disks", "local.retention.ms"),
+		)
+		if err := errors.Join(partitionsErr, replicasErr, unitsErr, err); err != nil {
 			return nil, err
 		}
 		spec := kafkaadmin.TopicSpec{Partitions: int32(partitions), ReplicationFactor: int16(replicas), Configs: map[string]string{}}

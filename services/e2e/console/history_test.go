@@ -44,11 +44,47 @@ func TestTieringAndRecovery(t *testing.T) {
 
 	v.get("/recovery").want(200, "The cluster can be restored to", "drafts", "!archive", "!chancery topics")
 	v.get("/recovery/topic?name=drafts&id=other").want(404)
-	// The commands work as they are shown.
 	for path, restored := range map[string]string{"/recovery": "drafts", "/recovery?existing=on&q=archive": "archive-restored"} {
-		link := regexp.MustCompile(`/recovery/topic[^"]*`).FindString(v.get(path).body)
-		command := regexp.MustCompile(`<pre>(.*--execute.*)</pre>`).FindStringSubmatch(v.get(html.UnescapeString(link)).body)[1]
-		t.Log(c.Shell().Run(command))
+		c.restoreAsShown(v, path)
 		v.get("/topics/" + restored).want(200)
 	}
+}
+
+// restoreAsShown runs the command for the first topic on a page of Recovery, and returns the page that has the command.
+func (c *consoleServer) restoreAsShown(v *visitor, path string) *response {
+	link := regexp.MustCompile(`/recovery/topic[^"]*`).FindString(v.get(path).body)
+	howTo := v.get(html.UnescapeString(link))
+	c.Shell().MustRun(regexp.MustCompile(`<pre>(.*--execute.*)</pre>`).FindStringSubmatch(howTo.body)[1])
+	return howTo
+}
+
+func TestRestoringTheTopicOfADeletedTenant(t *testing.T) {
+	t.Parallel()
+	c := startWithHistory(t)
+	v := visit(t, c.url, nil)
+	for _, name := range []string{"gone", "stays"} {
+		visit(t, "http://"+c.Admin, nil).post("/tenants/" + name + "/create").want(200)
+		v.post("/new-topic", "name", "@"+name+"/events").want(200)
+	}
+	c.topic("events-restored", 1)
+	v.await("/recovery?existing=on&q=@stays/", "@stays/events")
+	c.Run("topics delete @stays/events")
+	c.Run("tenants delete gone --delete-topics")
+
+	v.await("/recovery?q=events", "Deleted topics (2)")
+	v.get("/recovery?q=@stays/").want(200, "@stays/events", "!tenant is deleted")
+	name := regexp.MustCompile(`_t\w+-events`).FindString(v.get("/recovery").want(200, "Its tenant is deleted").text)
+	c.restoreAsShown(v, "/recovery?q="+name).want(200, "tenant is deleted")
+	v.get("/topics/events-restored-2").want(200)
+}
+
+func TestRetentionNeedsAUnit(t *testing.T) {
+	t.Parallel()
+	v := visit(t, start(t).url, nil)
+	for _, key := range []string{"retention.ms", "retention.bytes", "local.retention.ms"} {
+		v.post("/new-topic", "name", "bare", key, " 7").want(400, "needs a unit", "Type a value such as")
+	}
+	v.post("/new-topic", "name", "forever", "retention.ms", "-1").want(200, "No time limit")
+	v.post("/new-topic", "name", "words", "retention.ms", "180 days").want(200, "Retention 180 days")
+	v.post("/new-topic", "name", "plain", "configs", "retention.ms=7000").want(200, "Retention 7 s")
 }

@@ -1,6 +1,20 @@
 // TestBrowserTenants starts the cluster and runs this file.
+const assert = require("node:assert/strict");
 const { writeFileSync } = require("node:fs");
 const { scenario, shows, click, inspect } = require("./scenario.js");
+
+/**
+ * Counts the pieces of text that take more than one line.
+ * @param {Element} cell
+ * @returns {number}
+ */
+function brokenWords(cell) {
+  return [...cell.childNodes].filter((node) => {
+    const range = document.createRange();
+    range.selectNodeContents(node);
+    return range.getClientRects().length > 1;
+  }).length;
+}
 
 scenario("the operator sees a tenant's name, and how full a disk is", async (page) => {
   for (const [path, text] of [["topics", "@acme/orders"], ["groups", "@acme/billing"], ["nodes", /\d%/]]) {
@@ -58,6 +72,14 @@ scenario("the operator changes a tenant's limits, shares a topic and suspends it
   await page.getByLabel("Tenant that reads it").fill("globex");
   await click(page, "Share topic");
   await shows(page, "Shared @acme/orders with tenant globex.");
+
+  const wide = page.viewportSize();
+  await page.setViewportSize({ width: 320, height: 800 });
+  for (const name of ["@acme/orders", "compression.zstd.level"]) {
+    const header = page.getByRole("rowheader", { name: new RegExp(name.replaceAll(".", ". ?")) });
+    assert.equal(await header.evaluate(brokenWords), 0, `words of ${name} are broken`);
+  }
+  await page.setViewportSize(wide);
 
   await click(page, "Suspend");
   await page.getByLabel("Its clients").selectOption("read-only");

@@ -3,6 +3,7 @@ package console
 import (
 	"fmt"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -41,6 +42,11 @@ func TestManagingATenant(t *testing.T) {
 	v.post(limits, "max.topics", "", "was.max.topics", "4").want(200, "Topics 1 by default 20,000")
 	v.post("/tenants/nobody/limits", "max.topics", "1").want(404)
 
+	c.Run("policies set retention.ms --max 30d --tenant acme")
+	c.Run("tenants alter acme log.local.retention.ms=90m")
+	v.get("/tenants?name=acme").want(200, "at most 30d", "log.local.retention.ms=90m")
+	v.post("/new-topic", "name", "@acme/orders").want(422, "@acme/orders", "!_t")
+
 	v.post("/tenants/acme/share", "topic", "absent", "reader", "new").want(422, "no topic")
 	v.post("/tenants/acme/share", "topic", "orders", "reader", "new", "as", "feed").want(200, "@acme/orders new feed")
 	v.get("/tenants?name=new").want(200, "@acme/orders new feed")
@@ -50,6 +56,10 @@ func TestManagingATenant(t *testing.T) {
 	v.post("/tenants/new/suspend", "confirm", "new").want(400, "Choose")
 	v.post("/tenants/new/suspend", "suspension", "true", "confirm", "new").want(200, "new suspended")
 	v.get("/tenants?q=suspended").want(200, "new suspended", "!acme")
+	v.post("/tenants/new/suspend", "suspension", "read-only", "confirm", "new").want(200, "new read-only")
+	if !strings.Contains(v.get("/tenants/new/suspend").body, `value="read-only" selected`) {
+		t.Error("got a form that would disconnect a read-only tenant, want its present suspension selected")
+	}
 	v.post("/tenants/new/resume").want(200, "new active")
 
 	orders := v.get("/topics?q=@acme/").attribute("<th><a href")
