@@ -22,12 +22,7 @@ import (
 // changeTenant creates, alters or deletes a tenant; see tenant.ActionKey.
 func (m *Manager) changeTenant(req *kmsg.IncrementalAlterConfigsRequest) Decision {
 	r := req.Resources[0]
-	changes := map[string]string{}
-	for _, c := range r.Configs {
-		changes[c.Name] = *cmp.Or(c.Value, new(""))
-	}
-	action, dryRun := tenant.ParseAction(changes[tenant.ActionKey])
-	delete(changes, tenant.ActionKey)
+	action, dryRun, changes := tenant.ParseRequest(r)
 	records, err := m.tenantRecords(r.ResourceName, action, changes)
 	if err != nil || dryRun {
 		return Decision{Reply: api.ErrorResponse(req, err)}

@@ -32,7 +32,7 @@ func (a Routes) Offer(admin *telemetry.Admin) {
 	admin.Handle("GET "+report.TenantsPath, telemetry.Observe, asJSON(a.tenants))
 	admin.Handle("GET "+report.UsagePath, telemetry.Observe, asJSON(rowsOf(a.From, tenantUsage)))
 	admin.Handle("GET "+report.BillPath, telemetry.Observe, asJSON(rowsOf(a.From, bill)))
-	admin.Handle("POST "+report.TenantsPath+"/{name}/{action}", telemetry.Operate, asJSON(a.change))
+	admin.Handle("POST "+report.TenantsPath+"/{name}/{action}", telemetry.Operate, a.serveChange)
 	admin.Handle("GET "+report.RulesPath, telemetry.Observe, asJSON(rowsOf(a.From, topicRules)))
 	admin.Handle("GET "+report.ViolationsPath, telemetry.Inspect, asJSON(rowsOf(a.From, violations)))
 	admin.Handle("POST "+report.RulesPath, telemetry.Operate, asJSON(a.changeRule))
@@ -77,6 +77,13 @@ func (a Routes) tenants(r *http.Request) ([]report.AdminTenant, error) {
 		all[i] = report.AdminTenant(t)
 	}
 	return all, err
+}
+
+func (a Routes) serveChange(w http.ResponseWriter, r *http.Request) {
+	if _, dryRun := tenant.ParseAction(r.PathValue("action")); dryRun {
+		telemetry.MarkDryRun(w)
+	}
+	asJSON(a.change)(w, r)
 }
 
 func (a Routes) change(r *http.Request) ([]report.AdminTenant, error) {

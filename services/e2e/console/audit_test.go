@@ -106,6 +106,10 @@ func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	c.wantChange(alice+"api=SchemaRegistry", "POST /subjects/a-value/versions", "registered id 1", "result=OK")
 	c.wantChange(alice, "created the topic _schemas")
 
+	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/check-create?max.topics=7").want(200)
+	if got := c.changes("/tenants/acme/"); got != nil {
+		t.Errorf("got %q, want no change for a dry run", got)
+	}
 	visit(t, "http://"+c.Admin, nil).post("/tenants/acme/create?listeners=SSL&super.users=User:alice").want(200)
 	c.wantChange(`host=127.0.0.1 api=AdminPort what.request="POST /tenants/acme/create" ` +
 		`what.name=super.users what.value=User:alice result=OK`)

@@ -1,6 +1,7 @@
 package tenant
 
 import (
+	"cmp"
 	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -23,4 +24,15 @@ func Request(name string, action Action, changes map[string][]string) (*kmsg.Inc
 	}
 	resource := kmsg.IncrementalAlterConfigsRequestResource{ResourceType: ResourceType, ResourceName: name, Configs: configs}
 	return &kmsg.IncrementalAlterConfigsRequest{Resources: []kmsg.IncrementalAlterConfigsRequestResource{resource}}, nil
+}
+
+// ParseRequest reverses Request. The controller and the audit log both use it, so that no change can pass for a dry run.
+func ParseRequest(r kmsg.IncrementalAlterConfigsRequestResource) (action Action, dryRun bool, changes map[string]string) {
+	changes = map[string]string{}
+	for _, c := range r.Configs {
+		changes[c.Name] = *cmp.Or(c.Value, new(""))
+	}
+	action, dryRun = ParseAction(changes[ActionKey])
+	delete(changes, ActionKey)
+	return action, dryRun, changes
 }

@@ -212,6 +212,18 @@ func TestValidationIsNoChange(t *testing.T) {
 		nil)
 }
 
+func TestATenantsDryRunIsNoChange(t *testing.T) {
+	c := connection{t: t}
+	q, _ := tenant.Request("acme", tenant.Delete.DryRun(true), nil)
+	c.want(q, nil)
+
+	// Of two actions, the controller takes the last.
+	second := kmsg.IncrementalAlterConfigsRequestResourceConfig{Name: tenant.ActionKey, Value: new(string(tenant.Delete))}
+	q.Resources[0].Configs = append(q.Resources[0].Configs, second)
+	c.want(q, nil, "resource_type=TENANT resource=acme name=action op=SET value=check-delete result=UNKNOWN",
+		"resource_type=TENANT resource=acme name=action op=SET value=delete result=UNKNOWN")
+}
+
 func TestRemovedMembersAndFencedProducersAreChanges(t *testing.T) {
 	c := connection{t: t}
 	c.want(&kmsg.LeaveGroupRequest{Version: 5, Group: "g", Members: []kmsg.LeaveGroupRequestMember{{InstanceID: new("a")}, {MemberID: "b"}}},

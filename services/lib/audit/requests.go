@@ -63,10 +63,22 @@ func (l *Log) Begin(c Client, image metadata.Reader, r Request) *Pending {
 	if start, ok := q.(*kmsg.InitProducerIDRequest); ok && start.TransactionalID == nil {
 		return nil // It fences nobody.
 	}
-	if only := reflect.ValueOf(q).Elem().FieldByName("ValidateOnly"); only.IsValid() && only.Bool() {
+	if isDryRun(q) {
 		return nil
 	}
 	return &Pending{l, c.InTenant(image), q, r.Commits, image}
+}
+
+func isDryRun(q kmsg.Request) bool {
+	if only := reflect.ValueOf(q).Elem().FieldByName("ValidateOnly"); only.IsValid() && only.Bool() {
+		return true
+	}
+	alter, ok := q.(*kmsg.IncrementalAlterConfigsRequest)
+	if !ok || metadata.OwnChange(alter) != metadata.ResourceTenant {
+		return false
+	}
+	_, dryRun, _ := tenant.ParseRequest(alter.Resources[0])
+	return dryRun
 }
 
 // InTenant returns the client with the name of the tenant to which its principal belongs.

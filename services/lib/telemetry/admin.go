@@ -110,9 +110,9 @@ func sampled(profile string, setRate func(int)) http.HandlerFunc {
 func (a *Admin) Handle(pattern string, need Right, handler http.HandlerFunc) {
 	a.mux.HandleFunc(pattern, func(w http.ResponseWriter, r *http.Request) {
 		if r.Method != http.MethodGet && r.Method != http.MethodHead {
-			noted := &statusWriter{w, http.StatusOK}
-			defer func() { a.audit(r, noted.status) }()
-			w = noted
+			audited := &auditedWriter{ResponseWriter: w, status: http.StatusOK}
+			defer a.audit(r, audited)
+			w = audited
 		}
 		if a.rightOf(r) < need {
 			reason := a.refusal(r, need)

@@ -12,15 +12,23 @@ import (
 	"chancery.example/chancery.git/services/lib/mtls"
 )
 
-// statusWriter notes the status of a response.
-type statusWriter struct {
+// auditedWriter notes what the audit log needs to know of a response.
+type auditedWriter struct {
 	http.ResponseWriter
 	status int
+	dryRun bool
 }
 
-func (w *statusWriter) WriteHeader(status int) {
+func (w *auditedWriter) WriteHeader(status int) {
 	w.status = status
 	w.ResponseWriter.WriteHeader(status)
+}
+
+// MarkDryRun keeps the request that w answers out of the audit log. Its handler must change nothing.
+func MarkDryRun(w http.ResponseWriter) {
+	if audited, ok := w.(*auditedWriter); ok {
+		audited.dryRun = true
+	}
 }
 
 // auditedAPI names the admin port in the audit log.
@@ -42,8 +50,11 @@ func (a *Admin) auditDenial(r *http.Request, reason string) {
 }
 
 // audit logs a change. Each parameter has a line, so that a long one cannot push another out. Refused ones may be secrets, and get none.
-func (a *Admin) audit(r *http.Request, status int) {
-	caller := callerOf(r)
+func (a *Admin) audit(r *http.Request, w *auditedWriter) {
+	if w.dryRun {
+		return
+	}
+	caller, status := callerOf(r), w.status
 	request, params, result := audit.Text("request", r.Method+" "+r.URL.Path), r.URL.Query(), audit.Status(status)
 	if len(params) == 0 || status == http.StatusForbidden || status == http.StatusBadRequest {
 		a.config.Audit.Change(caller, auditedAPI, result, request)
