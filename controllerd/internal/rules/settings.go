@@ -45,7 +45,7 @@ func (m *Manager) SettingsAreDue(now time.Time) bool {
 func (m *Manager) DecideSettings() Decision {
 	m.membership.due = time.Time{}
 	if m.settings.SingleProcess {
-		return Decision{Records: clustersettings.Forget(m.image)}
+		return Decision{Records: clustersettings.Read(m.image).FollowOneFile(m.settings.Node)}
 	}
 	if m.now.Before(m.membership.steadyAt) {
 		m.membership.due = m.membership.steadyAt

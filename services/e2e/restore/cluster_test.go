@@ -308,6 +308,31 @@ func TestAnOlderPointWarnsOfRightsThatComeBack(t *testing.T) {
 	}
 }
 
+func TestOneProcessKeepsTheAuthorizerAndRetentionOfSeparateServices(t *testing.T) {
+	t.Parallel()
+	b := newBucket(t)
+	const superUser = "super.users=User:ANONYMOUS"
+	old, _, processes := b.replicated(testkit.PlaygroundOptions{Tiering: 1}, superUser, "log.retention.ms=90d", "num.partitions=5",
+		"authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer")
+	old.run("acls", "add", "--principal", "alice", "--producer", "--topic", "orders")
+	old.awaitPoint()
+	killAll(processes)
+
+	for _, c := range []struct{ line, want string }{
+		{"num.partitions=2", `(?s)authorizer.class.name +\S+StandardAuthorizer .*log.retention.ms +90d .*num.partitions +2 `},
+		{"log.retention.ms=1d", `(?s)authorizer.class.name +\S+StandardAuthorizer .*log.retention.ms +1d `},
+	} {
+		restored, _, process := b.single("recovery.restore.nodes=1", superUser, c.line)
+		if got := restored.run("configs", "get", "cluster"); !regexp.MustCompile(c.want).MatchString(got) {
+			t.Errorf("with %s: got\n%s\nwant %s", c.line, got, c.want)
+		}
+		if got := restored.run("acls", "list"); !strings.Contains(got, "User:alice") {
+			t.Errorf("with %s: got %s, want alice's ACLs", c.line, got)
+		}
+		process.Stop()
+	}
+}
+
 func TestADrillKeepsATopicThatTheOriginalHasPurged(t *testing.T) {
 	t.Parallel()
 	b := newBucket(t)

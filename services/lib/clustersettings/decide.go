@@ -124,10 +124,18 @@ func (c *Cluster) forgetDeparted() (records []metarecord.Record) {
 	return records
 }
 
-// Forget returns the records that remove all stored settings, so that each process follows its file.
-func Forget(image metadata.Reader) (records []metarecord.Record) {
-	for _, resource := range []string{metadata.SettingLines, filesResource, originsResource, stateResource, formerKeysResource} {
-		for _, key := range slices.Sorted(maps.Keys(image.Config(metadata.ResourceSettings, resource))) {
+// FollowOneFile returns the records that remove the stored settings, for a cluster of one process that separate services have
+// run before, as after a restore. What a missing line never removes stays until the file names it.
+func (c *Cluster) FollowOneFile(own *configdef.Node) (records []metarecord.Record) {
+	for _, s := range configdef.ClusterSettings() {
+		line, stored := c.line(s)
+		isKept := s.LineOf(own) == "" && s.Weakens(line, "")
+		if stored && !isKept {
+			records = append(records, record(metadata.SettingLines, s.Name, nil))
+		}
+	}
+	for _, resource := range []string{filesResource, originsResource, stateResource, formerKeysResource} {
+		for _, key := range slices.Sorted(maps.Keys(c.stored(resource))) {
 			records = append(records, record(resource, key, nil))
 		}
 	}

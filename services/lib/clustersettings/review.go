@@ -14,6 +14,7 @@ const theCluster = "the cluster"
 
 // Values returns the values in force. Own is the file of the process that asks, which is the only one in `chancery all`.
 func (c *Cluster) Values(own *configdef.Node) (rows []report.Setting) {
+	isOneProcess := len(c.stored(stateResource)) == 0 // See FollowOneFile.
 	for _, s := range configdef.ClusterSettings() {
 		line, stored := c.line(s)
 		owners := c.processes.of(s.Files).declared()
@@ -31,7 +32,7 @@ func (c *Cluster) Values(own *configdef.Node) (rows []report.Setting) {
 			row.Source = report.FromDifferentFiles
 		case line == "":
 			row.Source = report.FromDefault
-		case stored && c.isKept(s, line):
+		case stored && c.isKept(s, line), stored && isOneProcess:
 			row.Source = report.FromRemovedLine
 		default:
 			row.Source = report.FromFile
