@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -82,8 +83,12 @@ func changeAndReport[T any](ctx context.Context, a *Admin, change *kmsg.Incremen
 // oneGateway returns a connection over which requests go as they are. It leads to a bootstrap server, since some changes are
 // accepted only from a gateway's own host, and an advertised address may lead elsewhere.
 func (a *Admin) oneGateway(ctx context.Context) (_ kmsg.Requestor, err error) {
+	// Brokers refuse the request without these, and the client fills them in only if it chooses the broker itself.
+	software := a.client.OptValues(kgo.SoftwareNameAndVersion)
+	greeting := kmsg.NewPtrApiVersionsRequest()
+	greeting.ClientSoftwareName, greeting.ClientSoftwareVersion = fmt.Sprint(software[0]), fmt.Sprint(software[1])
 	for _, seed := range a.client.SeedBrokers() {
-		if _, err = seed.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err == nil {
+		if _, err = seed.Request(ctx, greeting); err == nil {
 			return seed, nil
 		}
 	}
