@@ -114,6 +114,8 @@ func contextsSet(f *pflag.FlagSet) command {
 			return err
 		}
 		s.warn(target.Unused(p))
+		s.warn(target.IgnoredScheme())
+		s.warn(c.RelativePaths(p))
 		return nil
 	})
 }

@@ -108,6 +108,9 @@ func (u *firstUser) create(ctx context.Context, s *session, args []string) error
 		return fmt.Errorf("tenant %s is ready, but the password is lost; --update gives a new one: %w", request.Tenant, err)
 	}
 	s.say("Tenant %s is ready. Its super user logs in as %s on listener %s.", request.Tenant, plan.Client.Username, plan.Client.Listener)
+	if caFile != "" {
+		s.say("Give the tenant %s too. ssl.ca.location has its path on this machine, so the tenant must change that to its own copy.", caFile)
+	}
 	return nil
 }
 
@@ -162,7 +165,7 @@ func (u *firstUser) writeCA(s *session, client onboard.Client) (string, error) {
 	}
 	existing, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		s.say("Writing the CA to %s. The clients need that file too.", path)
+		s.say("Writing the CA to %s.", path)
 		return path, os.WriteFile(path, []byte(client.CA), 0o644)
 	}
 	if err != nil {

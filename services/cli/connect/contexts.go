@@ -116,6 +116,7 @@ func (c Context) Load() (Properties, error) {
 	if c.CommandConfig != "" && len(p) == 0 { // a failed export must not select the default cluster
 		return nil, fmt.Errorf("%s has no settings", c.CommandConfig)
 	}
+	c.findBesideFile(p)
 	return p, checkTypos(p)
 }
 

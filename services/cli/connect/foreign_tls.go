@@ -18,11 +18,26 @@ const forKafka = `^(.*kafka\.(api\.|properties\.)?|rpk\.|net\.|(producer|consume
 var (
 	tlsSwitchKey = regexp.MustCompile(forKafka + `(((use|enable)\.?)?(tls|ssl)(\.?enabled?)?|tls\..*)$`)
 	tlsFileKey   = regexp.MustCompile(forKafka + `(tls|ssl)\.?(client\.?)?(ca|ca\.?cert|cert|key|truststore)(\.?(file|path))?$`)
-	protocolKey  = regexp.MustCompile(forKafka + `(security\.?)?protocol$`)
+	protocolKey  = regexp.MustCompile(forKafka + `(security\.?)?protocol$|\.security\.protocol$`)
 )
 
 func dotted(key string) string {
 	return strings.NewReplacer("-", ".", "_", ".").Replace(strings.ToLower(key))
+}
+
+// withTLSSection adds the keys of the section tls in rpk's YAML. Read as properties, its heading is a key without a value, and the
+// keys below it have lost their prefix.
+func withTLSSection(p Properties) Properties {
+	if heading, ok := p["tls"]; !ok || heading != "" {
+		return p
+	}
+	p = maps.Clone(p)
+	for _, key := range []string{"enabled", "insecure_skip_verify", "ca_file", "cert_file", "key_file", "truststore_file"} {
+		if value, ok := p[key]; ok {
+			p["tls."+key] = value
+		}
+	}
+	return p
 }
 
 // checkTLSKeys refuses another tool's property for TLS unless Kafka's own properties do its work, since the command would send in
@@ -30,6 +45,7 @@ func dotted(key string) string {
 func checkTLSKeys(p Properties) error {
 	hasFiles := p.Get("ssl.truststore.location", "ssl.truststore.certificates", "ssl.ca.location", "ssl.ca.pem",
 		"ssl.keystore.location", "ssl.keystore.key", "ssl.key.location", "ssl.key.pem") != ""
+	p = withTLSSection(p)
 	for _, key := range slices.Sorted(maps.Keys(p)) {
 		name, value := dotted(key), strings.ToLower(p.Get(key))
 		namesFile := tlsFileKey.MatchString(name)
@@ -44,4 +60,18 @@ func checkTLSKeys(p Properties) error {
 		}
 	}
 	return nil
+}
+
+// tlsScheme matches a listener's name before an address, such as SASL_SSL://, that suggests TLS.
+var tlsScheme = regexp.MustCompile(`(?i)[\w+-]*(ssl|tls)[\w+-]*://`)
+
+// IgnoredScheme returns a warning if an address suggests TLS that the connection lacks, or nil. It is no error, because Java's clients
+// drop the scheme too, and a listener may have any name.
+func (t Target) IgnoredScheme() error {
+	scheme := tlsScheme.FindString(bootstrap(t.Properties))
+	if scheme == "" || t.Encrypts() {
+		return nil
+	}
+	return fmt.Errorf("%s before the address does not turn TLS on, so the connection is not encrypted: use %s=SSL or SASL_SSL",
+		scheme, clientconfig.ProtocolKey)
 }

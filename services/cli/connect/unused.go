@@ -17,7 +17,8 @@ var ownKeys = append(clientconfig.TLSKeys("schema.registry."), bootstrapKey, "me
 
 var (
 	// serverKey matches what people and frameworks call the bootstrap servers, once dots separate its words.
-	serverKey = regexp.MustCompile(`(bootstrap(\.?(server|controller|url)s?)?|broker\.?list|kafka\.(broker|server|host|url)s?)$|` +
+	serverKey = regexp.MustCompile(`(bootstrap(\.?(server|controller|url)s?)?|broker\.?list)$|` +
+		`(kafka(\.api)?|rpk|redpanda)\.(broker|server|host|url)s?$|` +
 		`^((kafka|bootstrap|broker|server|seed|host|addr|address|addresse|url|endpoint|zookeeper|connect)s?\.?)+$`)
 	serverValue = regexp.MustCompile(`^(?i)((\w*(ssl|plaintext|kafka)://)?[\w.:\[\]-]+:\d{4,5}[, ]*)+$`)
 	// notServerKey matches the properties of Kafka's clients whose values may look like an address.

@@ -13,6 +13,7 @@ func TestKeysThatNameAnotherCluster(t *testing.T) {
 	for pair, refused := range map[string]bool{
 		"bootstrap=staging": true, "broker.list=staging": true, "brokers=staging": true, "spring.kafka.bootstrap-servers=staging": true,
 		"target=staging:9092,[::1]:9093": true, "producer.bootstrap.servers=production:9092": false,
+		"RPK_BROKERS=staging": true, "kafka_api.brokers=staging": true,
 		"application.server=app:8080": false, "broker.address.family=v4": false, "metadata.recovery.strategy=rebootstrap": false,
 		"bootstrap.resolve.timeout.ms=5": false, "schema.registry.url=registry:8081": false, "group.id=a:1234": false, "acks=all": false,
 	} {
@@ -41,6 +42,8 @@ func TestOtherToolsKeysForTLS(t *testing.T) {
 		"tls.enabled=true": true, "tls=true": true, "ssl=true": true, "RPK_TLS_ENABLED=1": true, "tls.ca=ca.pem": true, "ssl_cafile=ca.pem": true,
 		"tls.insecure_skip_verify=true": true, "spring.kafka.security.protocol=SASL_SSL": true, "Net.TLS.Enable=true": true,
 		"tls.enabled=true security.protocol=PLAINTEXT": true, "tls.ca=ca.pem security.protocol=SSL": true,
+		"spring.kafka.producer.security.protocol=SSL": true, "producer.override.security.protocol=SASL_SSL": true, "tls= enabled=true": true,
+		"source.security.protocol=SSL": true, "source.security.protocol=PLAINTEXT": false, "tls= enabled=false": false, "enabled=true": false,
 		"tls.enabled=false": false, "tls.enabled=true security.protocol=SSL": false, "server.ssl.enabled=true": false,
 		"ssl.protocol=SSL ssl.enabled.protocols=TLSv1.3": false, "schema.registry.ssl.truststore.location=ca.pem": false,
 		"producer.security.protocol=SSL security.protocol=PLAINTEXT": false,
@@ -52,6 +55,21 @@ func TestOtherToolsKeysForTLS(t *testing.T) {
 		}
 		if _, err := (Target{Properties: p}).Options(); (err != nil) != refused {
 			t.Errorf("%s: got %v, want a refusal: %v", pairs, err, refused)
+		}
+	}
+}
+
+func TestSchemesThatSuggestTLS(t *testing.T) {
+	for _, c := range []struct {
+		servers, protocol string
+		warns             bool
+	}{
+		{"SSL://a:1", "", true}, {"a:1,sasl_ssl://b:1", "SASL_PLAINTEXT", true},
+		{"SSL://a:1", "SSL", false}, {"PLAINTEXT://a:1", "", false}, {"ssl.example.com:1", "", false},
+	} {
+		target := Target{Properties: Properties{bootstrapKey: c.servers, "security.protocol": c.protocol}}
+		if got := target.IgnoredScheme(); (got != nil) != c.warns {
+			t.Errorf("%s with %q: got %v, want a warning: %v", c.servers, c.protocol, got, c.warns)
 		}
 	}
 }
