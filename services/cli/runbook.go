@@ -1,9 +1,11 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -11,7 +13,9 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/docs"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/spelling"
 )
 
 func runbookCommand(*pflag.FlagSet) command {
@@ -35,7 +39,7 @@ func runbookCommand(*pflag.FlagSet) command {
 				page, ok = errorPage(args[0])
 			}
 			if !ok {
-				return usagef("there is no page, alert, finding or error %q; 'chancery runbook' lists the pages", args[0])
+				return unknownPage(args[0])
 			}
 			if !s.forPeople() {
 				return s.print(struct {
@@ -56,18 +60,61 @@ func runbookCommand(*pflag.FlagSet) command {
 	}
 }
 
-// errorPage explains one of Kafka's errors: by the manual, or else by the protocol's own description.
-func errorPage(name string) (docs.Page, bool) {
-	name = strings.ToUpper(name)
-	if page, ok := docs.CausesOf(name); ok {
-		return page, true
-	}
+// errorAliases are the names that Java and librdkafka have for errors, where foldError does not make them the protocol's.
+var errorAliases = map[string]errcode.Code{
+	"recordtoolarge": errcode.MessageTooLarge, "msgsizetoolarge": errcode.MessageTooLarge, "recordbatchtoolarge": errcode.RecordListTooLarge,
+	"unknowntopicorpart": errcode.UnknownTopicOrPartition, "notleaderforpartition": errcode.NotLeaderOrFollower,
+	"timeout": errcode.RequestTimedOut, "topicexists": errcode.TopicAlreadyExists, "invalidconfiguration": errcode.InvalidConfig,
+	"corruptrecord": errcode.CorruptMessage, "invalidmsg": errcode.CorruptMessage, "outofordersequence": errcode.OutOfOrderSequenceNumber,
+	"invalidpidmapping": errcode.InvalidProducerIdMapping, "groupcoordinatornotavailable": errcode.CoordinatorNotAvailable,
+	"notcoordinatorforgroup": errcode.NotCoordinator, "grouploadinprogress": errcode.CoordinatorLoadInProgress,
+}
+
+// errorDecoration matches, in lower case, what clients put around the words of an error's name.
+var errorDecoration = regexp.MustCompile(`^.*\.|^(rd_kafka_resp_)?err_|_|(exception|error|failed):?$`)
+
+// foldError gives TOPIC_AUTHORIZATION_FAILED and org.apache.kafka.common.errors.TopicAuthorizationException the same text.
+func foldError(name string) string {
+	return errorDecoration.ReplaceAllString(strings.ToLower(name), "")
+}
+
+func errorCodes() (codes []errcode.Code) {
 	for code := errcode.UnknownServerError; code <= errcode.ControllerIdNotRegistered; code++ {
-		if code != errcode.None && code.Name() == name {
-			text := fmt.Sprintf("# %s\n\n%s\n\nThe manual lists no causes of this error. Read the message that came with it, and run `chancery diagnose`.\n",
-				name, code.Message())
-			return docs.Page{Name: docs.ErrorsPage, Title: name, Markdown: text}, true
+		if code != errcode.None {
+			codes = append(codes, code)
 		}
 	}
-	return docs.Page{}, false
+	return codes
+}
+
+// errorNamed finds one of Kafka's errors by the name that the protocol or a client has for it.
+func errorNamed(name string) (errcode.Code, bool) {
+	folded := foldError(name)
+	if code, ok := errorAliases[folded]; ok {
+		return code, true
+	}
+	return lists.Find(errorCodes(), func(code errcode.Code) bool { return foldError(code.Name()) == folded })
+}
+
+// errorPage explains one of Kafka's errors: by the manual, or else by the protocol's own description.
+func errorPage(name string) (docs.Page, bool) {
+	code, ok := errorNamed(name)
+	if !ok {
+		return docs.Page{}, false
+	}
+	if page, ok := docs.CausesOf(code.Name()); ok {
+		return page, true
+	}
+	text := fmt.Sprintf("# %s\n\n%s\n\nThe manual lists no causes of this error. Read the message that came with it, and run `chancery diagnose`.\n",
+		code.Name(), code.Message())
+	return docs.Page{Name: docs.ErrorsPage, Title: code.Name(), Markdown: text}, true
+}
+
+func unknownPage(name string) error {
+	pages := mapped(docs.Pages(), func(p docs.Page) string { return p.Name })
+	near := cmp.Or(spelling.Nearest(name, pages), spelling.Nearest(strings.ToUpper(name), mapped(errorCodes(), errcode.Code.Name)))
+	if near != "" {
+		return usagef("there is no page, alert, finding or error %q, did you mean %s?", name, near)
+	}
+	return usagef("there is no page, alert, finding or error %q; 'chancery runbook' lists the pages", name)
 }
