@@ -26,7 +26,7 @@ func bundleCommand(f *pflag.FlagSet) command {
 	f.StringSliceVar(&o.AdminPorts, "admin", nil, "add metrics, goroutines and a heap profile from the admin ports `HOST:PORT,...`")
 	f.StringVar(&o.AdminClient.Keystore, "keystore", "", "PEM `FILE` with a client key and certificate for the admin ports")
 	f.StringVar(&o.AdminClient.Truststore, "truststore", "", "PEM `FILE` with the cluster's CA")
-	f.DurationVar(&o.ScrapeInterval, "scrape-interval", 5*time.Second, "the time between the two scrapes of metrics")
+	DurationFlag(f, &o.ScrapeInterval, "scrape-interval", 5*time.Second, "the time between the two scrapes of metrics")
 	f.StringArrayVar(&o.Configs, "config", nil, "add the settings and disk use of the properties files that match `PATTERN`; repeatable")
 	f.StringArrayVar(&o.Logs, "log", nil, "add the last 8 MiB of the logs that match `PATTERN`, or of standard input for -; repeatable")
 	f.StringArrayVar(&o.DataDirs, "data", nil, "add the disk use of `DIR`; repeatable")

@@ -51,7 +51,7 @@ var clusterFlags = []string{"bootstrap-server", "command-config", "property", "c
 func (s *session) addClusterFlags(f *pflag.FlagSet) {
 	connectionFlags(f, &s.flags)
 	f.StringVar(&s.contextName, "context", "", "use the context `NAME` instead of the current one")
-	f.DurationVar(&s.timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
+	DurationFlag(f, &s.timeout, "timeout", defaultTimeout, "how long to wait for the cluster")
 	markCommon(f, "bootstrap-server", "command-config", "property", "context", "timeout")
 }
 

@@ -19,7 +19,7 @@ func diagnoseCommand(f *pflag.FlagSet) command {
 	var o diagnose.Options
 	f.StringArrayVarP(&o.Topics, "topic", "t", nil, "only what affects `TOPIC`; repeatable")
 	f.StringArrayVarP(&o.Groups, "group", "g", nil, "only what affects `GROUP`; repeatable")
-	f.DurationVar(&o.OlderThan, "older-than", diagnose.DefaultOlderThan, "how long a group must stand still, or a transaction stay open")
+	DurationFlag(f, &o.OlderThan, "older-than", diagnose.DefaultOlderThan, "how long a group must stand still, or a transaction stay open")
 	return command{
 		use: "diagnose", short: "Explain what is wrong: cause, proof and next step",
 		long: "It looks for offline and under-replicated partitions, refused writes, groups that stand still, hanging transactions,\n" +

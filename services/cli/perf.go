@@ -80,14 +80,14 @@ func perfCommand(f *pflag.FlagSet, spec command, r *perfRun) command {
 	r.spec.Configs, r.acks, r.compression = map[string]string{"retention.ms": "3600000"}, "all", "none"
 	spec.long, spec.unbounded, spec.risky = spec.long+"\n"+perfHelp, true, true
 	spec.exclusive = []string{"topic", "partitions", "replication-factor", "config"}
-	f.DurationVar(&r.duration, "duration", 10*time.Second, "how long to measure")
-	f.DurationVar(&r.warmUp, "warm-up", 2*time.Second, "how long to run before that")
+	DurationFlag(f, &r.duration, "duration", 10*time.Second, "how long to measure")
+	DurationFlag(f, &r.warmUp, "warm-up", 2*time.Second, "how long to run before that")
 	bytesFlag(f, &recordBytes, "record-size", "the `SIZE` of each value")
 	bytesFlag(f, &r.BytesPerSecond, "rate", "produce this `SIZE` a second")
 	bytesFlag(f, &r.MaxBytes, "limit", "write no more than this `SIZE` in all")
 	choiceFlag(f, &r.acks, "acks", "", "the `REPLICAS` that acknowledge a record", "all", "1")
 	compressionFlag(f, &r.compression)
-	f.DurationVar(&r.linger, "linger", 0, "how long the producer waits to fill a batch")
+	DurationFlag(f, &r.linger, "linger", 0, "how long the producer waits to fill a batch")
 	f.Int32VarP(&r.spec.Partitions, "partitions", "p", 6, "`N` partitions")
 	f.Int16VarP(&r.spec.ReplicationFactor, "replication-factor", "r", 0, "`N` replicas (default: the cluster's default.replication.factor)")
 	pairsFlag(f, r.spec.Configs, "config", "c", "a topic config as `KEY=VALUE`")

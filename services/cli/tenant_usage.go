@@ -34,7 +34,7 @@ func tenantsUsage(*pflag.FlagSet) command {
 
 func limitRow(u report.Usage) row {
 	if u.Limit == 0 {
-		return row{u.Tenant, u.Key, amount(u.Key, u.Used), "none", nil, u.Unit, nil}
+		return row{u.Tenant, u.Key, amount(u.Key, u.Used), tenant.Unlimited, nil, u.Unit, nil}
 	}
 	return row{u.Tenant, u.Key, amount(u.Key, u.Used), amount(u.Key, u.Limit), usedPercent(u), u.Unit, u.Default}
 }

@@ -2,32 +2,18 @@ package cli
 
 import (
 	"context"
-	"errors"
-	"strconv"
 	"time"
 
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/tenantname"
-	"chancery.example/chancery.git/services/kafka/units"
 )
 
 const tokenHeader = "TOKEN OWNER RENEWERS EXPIRES | ENDS ISSUED"
 
 func tokenRow(t kafkaadmin.Token) row {
 	return row{t.ID, tenantname.Principal(t.Owner), tenantname.Join[tenantname.Principal](t.Renewers, ","), t.Expires, t.Ends, t.Issued}
-}
-
-func periodFlag(f *pflag.FlagSet, period *time.Duration, name, usage string) {
-	f.Func(name, usage, func(text string) error {
-		plain, _ := units.Plain(".ms", text)
-		ms, err := strconv.ParseUint(plain, 10, 43) // A duration has no room for more.
-		if *period = time.Duration(ms) * time.Millisecond; err != nil || ms == 0 || plain == text {
-			return errors.New("expected a time with its unit, such as 30m or 7d")
-		}
-		return nil
-	})
 }
 
 func tokensList(*pflag.FlagSet) command {

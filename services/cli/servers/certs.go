@@ -43,6 +43,6 @@ func CertsCommand() *cobra.Command {
 	c.Flags().StringVar(&dir, "dir", "certs", "output `DIR`")
 	c.Flags().StringSliceVar(&o.Hosts, "host", nil, "DNS `NAME` or IP address that clients dial, beside localhost; repeatable")
 	c.Flags().StringSliceVar(&o.Clients, "client", nil, "`NAME` of a Kafka client that gets a certificate; repeatable")
-	c.Flags().DurationVar(&o.Validity, "valid-for", certs.DefaultValidity, "lifetime of the certificates")
+	cli.DurationFlag(c.Flags(), &o.Validity, "valid-for", certs.DefaultValidity, "lifetime of the certificates")
 	return c
 }

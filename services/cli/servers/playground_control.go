@@ -131,8 +131,9 @@ func rollCommand() *cobra.Command {
 		Long:  "Restart the named processes, or all that are running, one at a time. Each must be ready, with its replicas in sync, before the next stops.",
 	}
 	c.Flags().StringVar(&o.Binary, "binary", "", "run this `FILE` from now on, to upgrade or roll back")
-	c.Flags().DurationVar(&o.Timeout, "timeout", 2*time.Minute, "how long each process may take")
-	c.Flags().DurationVar(&o.GatewayPause, "gateway-pause", 11*time.Second, "how long to wait before each gateway, since clients limit how often they refresh metadata")
+	cli.DurationFlag(c.Flags(), &o.Timeout, "timeout", 2*time.Minute, "how long each process may take")
+	cli.DurationFlag(c.Flags(), &o.GatewayPause, "gateway-pause", 11*time.Second,
+		"how long to wait before each gateway, since clients limit how often they refresh metadata")
 	return changing(c, func(ctx context.Context, dir string, names []string) error {
 		o.Names = names
 		return playground.Roll(ctx, dir, o, c.OutOrStdout())

@@ -97,7 +97,7 @@ func tieringCheckCommand() *cobra.Command {
 	c.Flags().BoolVar(&o.ForgetMissing, "forget-missing", false, "discard missing segments that no replica has: consumers skip their offsets")
 	c.Flags().BoolVar(&o.ForgetDamaged, "forget-damaged", false, "discard and delete damaged segments that no replica has: consumers skip their offsets")
 	c.Flags().BoolVar(&o.ForgetOrphans, "forget-orphans", false, "delete the orphans that --repair keeps, which may hold the only copy")
-	c.Flags().DurationVar(&o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
+	cli.DurationFlag(c.Flags(), &o.OlderThan, "older-than", 24*time.Hour, "only delete what is older")
 	c.Flags().BoolVar(&o.Verify, "verify", false, "read every segment and compare it with its checksums (within remote.log.manager.fetch.max.bytes.per.second)")
 	c.Flags().StringArrayVar(&o.FormerPrefixes, "former-prefix", nil, "also compare objects below a `PREFIX` that rsm.config.prefix was once (\"\" for none); repeatable")
 	return withDryRun(c, &dryRun)
