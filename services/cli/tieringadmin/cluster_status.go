@@ -22,8 +22,7 @@ func ClusterStatus(ctx context.Context, out io.Writer, client *kgo.Client, tenan
 		return err
 	}
 	all := lists.Map(result.Rows, func(t report.TierState) tieringclient.PartitionStatus { return statusOf(t, tenants) })
-	err = showStatus(out, Instances{JSON: asJSON}, all)
-	return errors.Join(append(lists.Map(result.Missing, errors.New), err)...)
+	return showStatus(out, Instances{JSON: asJSON}, all, errors.Join(lists.Map(result.Missing, errors.New)...))
 }
 
 // statusOf gives a report's row the admin port's fields, so that a script reads the same JSON either way.

@@ -62,17 +62,21 @@ func Status(ctx context.Context, out io.Writer, of Instances) error {
 	err := askAll(ctx, of, http.MethodGet, tieringclient.StatusPath, nil, func(_ string, some []tieringclient.PartitionStatus) {
 		all = append(all, some...)
 	})
-	return errors.Join(err, showStatus(out, of, all))
+	return showStatus(out, of, all, err)
 }
 
 // Answer fails unless each address is that of a tiering instance.
 func (of Instances) Answer(ctx context.Context) error { return Status(ctx, io.Discard, of) }
 
-func showStatus(out io.Writer, of Instances, all []tieringclient.PartitionStatus) error {
+// showStatus prints partitions, which unanswered may say are incomplete, and returns that error.
+func showStatus(out io.Writer, of Instances, all []tieringclient.PartitionStatus, unanswered error) error {
+	if unanswered != nil && len(all) == 0 && !of.JSON {
+		return unanswered
+	}
 	slices.SortStableFunc(all, func(a, b tieringclient.PartitionStatus) int {
 		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
 	})
-	return show(out, of, all, printStatus)
+	return errors.Join(unanswered, show(out, of, all, printStatus))
 }
 
 func printStatus(out *bufio.Writer, all []tieringclient.PartitionStatus) {
