@@ -13,7 +13,8 @@ import (
 func tenantsSuspend(f *pflag.FlagSet) command {
 	readOnly := f.Bool("read-only", false, "let its clients go on consuming and committing")
 	return command{
-		use: "suspend NAME", short: "Close a tenant's connections, and refuse new ones", risky: true, adminPort: true, complete: tenantNames,
+		use: "suspend NAME", short: "Close a tenant's connections, and refuse new ones", destructive: true, adminPort: true,
+		complete: tenantNames,
 		long:     "Its topics keep their retention. Its offsets and transactional ids do not expire, and links into it go on copying.",
 		examples: []string{"tenants suspend acme", "tenants suspend acme --read-only"},
 		run: func(ctx context.Context, s *session, args []string) error {

@@ -21,6 +21,7 @@ import (
 func tenantsAlter(*pflag.FlagSet) command {
 	return configureTenant(tenant.Alter, command{
 		use: "alter NAME KEY=VALUE...", short: "Change a tenant; an empty value removes a key", complete: tenantNames,
+		long:     "In a protected context it asks only at a terminal, so a script needs no --confirm.\n\n",
 		examples: []string{"tenants alter acme produce.byte.rate=10MiB max.local.bytes=100GiB", "tenants alter acme max.acls=unlimited max.topics="},
 	})
 }
