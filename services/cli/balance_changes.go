@@ -90,6 +90,9 @@ func topicsSetReplicas(f *pflag.FlagSet) command {
 			return movePlan{}, usagef("%q is not a replication factor: expected a whole number from 1", args[last])
 		}
 		f, err := s.findTopics(ctx, args[:last]...)
+		if err == nil {
+			_, err = s.admin.Topics(ctx, f.names...) // The balancer's refusal would suggest no other name.
+		}
 		if err != nil {
 			return movePlan{}, err
 		}

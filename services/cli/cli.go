@@ -86,7 +86,7 @@ func NoArgs(c *cobra.Command, args []string) error {
 		return nil
 	}
 	text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
-	if meant := habitualCommands[c.Name()+" "+args[0]]; meant != "" {
+	if meant := meantCommand(c, args[0]); meant != "" {
 		text += ", did you mean " + meant + "?"
 	} else if near := c.SuggestionsFor(args[0]); len(near) > 0 {
 		text += ", did you mean " + strings.Join(near, " or ") + "?"

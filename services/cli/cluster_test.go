@@ -179,6 +179,8 @@ func TestUserWithFewRights(t *testing.T) {
 	expect(t, shell, "chancery topics create t && chancery acls add --topic t --operation read,write --principal "+testkit.User, "WRITE")
 	expect(t, shell, "chancery produce t --create hello"+login, "t:0")
 
+	expect(t, shell, "chancery topics trim t --before end --dry-run"+login, "this user lacks Delete")
+	expect(t, shell, "chancery produce t hello --dry-run"+login, "This is a dry run")
 	expect(t, shell, "chancery topics delete 't*'"+login, `"t" loses 1 record (an unknown size on disk); its groups are unknown`)
 
 	producer, err := kgo.NewClient(kgo.SeedBrokers(l.Open), kgo.TransactionalID("hidden"), kgo.TransactionTimeout(10*time.Minute))

@@ -81,7 +81,7 @@ func (s *session) findResources(ctx context.Context, r kafkaadmin.Resource) (fou
 	case kafkaadmin.TopicResource:
 		return s.findTopics(ctx, strings.Split(r.Name, ",")...)
 	case kafkaadmin.GroupResource:
-		f, unmatched, err := expand([]string{r.Name}, "group", kerr.GroupIDNotFound, func() ([]string, error) {
+		f, unmatched, err := s.expand([]string{r.Name}, "group", kerr.GroupIDNotFound, func() ([]string, error) {
 			configured, _ := s.admin.ConfigResources(ctx, r.Kind) // older brokers cannot list them
 			groups, err := s.admin.Groups(ctx)
 			return append(mapped(groups, groupName), configured...), err
@@ -102,7 +102,7 @@ func (s *session) listConfigs(ctx context.Context, kind string, names, keys []st
 	byName, err := s.admin.ConfigsOf(ctx, kind, names)
 	var rows []resourceConfig
 	for _, name := range names {
-		configs := matching(byName[name], keys, configName)
+		configs := matching(nil, byName[name], keys, configName)
 		if len(keys) == 0 && !all {
 			configs = kafkaadmin.Changed(configs)
 		}
@@ -179,7 +179,7 @@ func configsGet(f *pflag.FlagSet) command {
 			err = unknownKey(configs, slices.DeleteFunc(slices.Clone(keys), func(key string) bool {
 				return isPattern(key) || isListedOnlyWhenSet(r, key)
 			}))
-			return list(s, "such configs are set", matching(configs, keys, configName), err, configHeader, configRowFor(*all))
+			return list(s, "such configs are set", matching(nil, configs, keys, configName), err, configHeader, configRowFor(*all))
 		},
 	}
 }

@@ -24,7 +24,7 @@ func (s *session) listClusterConfigs(ctx context.Context, keys []string, all boo
 	for i, key := range keys {
 		keys[i] = configdef.SettingName(key)
 	}
-	configs = matching(configs, keys, func(c kafkaadmin.ClusterConfig) string { return c.Name })
+	configs = matching(nil, configs, keys, func(c kafkaadmin.ClusterConfig) string { return c.Name })
 	return list(s, nothing, configs, nil, "CONFIG VALUE SOURCE FILES | DEFAULT READ-ONLY", func(c kafkaadmin.ClusterConfig) row {
 		return slices.Insert(configRowFor(all)(c.Config), 3, any(strings.Join(c.Files, ", ")))
 	})

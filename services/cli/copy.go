@@ -197,7 +197,11 @@ func (c *copyFlags) run(ctx context.Context, s *session, args []string) error {
 	} else if plan == nil {
 		return err
 	}
-	return c.report(s, plan, copied, err)
+	var refusal error
+	if !s.execute {
+		refusal = s.foreseen(plan.Refusal(ctx))
+	}
+	return errors.Join(c.report(s, plan, copied, err), refusal)
 }
 
 // planAndCopy returns no plan if it could not make one.

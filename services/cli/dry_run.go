@@ -46,3 +46,12 @@ func (s *session) status(done string) string {
 	}
 	return done
 }
+
+// foreseen is for a refusal that a change is known to meet. It fails a dry run, and is only a warning in a preview.
+func (s *session) foreseen(refusal error) error {
+	if s.dryRun {
+		return refusal
+	}
+	s.warn(refusal)
+	return nil
+}

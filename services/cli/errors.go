@@ -91,10 +91,8 @@ func (s *session) nextStep(err error) string {
 		return "A topic that validates schemas needs --value-schema or --key-schema, and a compacted one a key: see 'chancery topics describe'."
 	case is(kerr.InvalidTimestamp):
 		return "See the topic's message.timestamp.before.max.ms and message.timestamp.after.max.ms."
-	case is(kerr.PolicyViolation) && s.cmd.Name() == "trim":
-		return "Only a topic whose cleanup.policy includes delete can be trimmed, and only while it is not protected from deletion."
-	case is(kerr.PolicyViolation) && s.cmd.Name() == "produce": // The client drops the broker's message.
-		return "The topic may be a mirror, or a tenant may have reached a limit: see 'chancery mirrors list' and 'chancery tenants usage'."
+	case is(kerr.PolicyViolation) && s.cmd.Name() == "produce" && !s.dryRun: // The client drops the broker's message.
+		return "The topic may be a mirror, or its tenant may be read-only or at a limit: see 'chancery runbook POLICY_VIOLATION'."
 	case is(syscall.EPIPE) && s.cmd.Name() == "consume":
 		return "Records that the pipe had taken may be committed unread: use --limit instead of head."
 	case is(kerr.DelegationTokenRequestNotAllowed):

@@ -3,6 +3,7 @@ package cli
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -82,13 +83,20 @@ func positionFlag(f *pflag.FlagSet, p *kafkaadmin.Position, name, usage string) 
 	})
 }
 
-// timeFlag takes those positions that are times.
+// wholeSecond matches a time of day that has seconds, but no fraction.
+var wholeSecond = regexp.MustCompile(`\d\d:\d\d:\d\d([^.,]|$)`)
+
+// timeFlag takes those positions that are times, as the latest time that the user accepts. A whole second stands for its end, because
+// that is how any time within it is shown.
 func timeFlag(f *pflag.FlagSet, t *time.Time, name, usage string) {
 	f.Func(name, usage, func(text string) error {
 		position, err := kafkaadmin.ParsePosition(text, time.Now())
 		parsed, isTime := position.Time()
 		if err != nil || !isTime {
 			return errors.New("expected a time, such as -2h, 2026-03-01T14:30 or @1772375400000")
+		}
+		if wholeSecond.MatchString(text) {
+			parsed = parsed.Add(time.Second - time.Millisecond)
 		}
 		*t = parsed
 		return nil
@@ -110,15 +118,6 @@ func noWaitFlag(f *pflag.FlagSet) *bool {
 func parseSelections(args []string) ([]kafkaadmin.Selection, error) {
 	selections, err := lists.Try(args, kafkaadmin.ParseSelection)
 	return selections, asUsage(err)
-}
-
-// matching keeps the items whose name matches one of the patterns, in which * and ? are wildcards; no patterns keep all.
-func matching[T any](items []T, patterns []string, name func(T) string) []T {
-	if len(patterns) == 0 {
-		return items
-	}
-	matches := kafkaadmin.Wildcards(patterns)
-	return slices.DeleteFunc(items, func(item T) bool { return !matches(name(item)) })
 }
 
 // mapped is lists.Map, but never returns nil, which JSON would show as null.

@@ -41,7 +41,7 @@ func groupsList(f *pflag.FlagSet) command {
 		complete: groupNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			groups, err := s.admin.Groups(ctx)
-			groups = slices.DeleteFunc(matching(groups, args, groupName), func(g kafkaadmin.Group) bool {
+			groups = slices.DeleteFunc(matching(s.shownTenants, groups, args, groupName), func(g kafkaadmin.Group) bool {
 				unwanted := groupType != "" && g.Type != groupType || state != "" && !strings.EqualFold(g.State, state)
 				return unwanted || kafkaadmin.Unlisted(g.Name, args...)
 			})
@@ -52,7 +52,7 @@ func groupsList(f *pflag.FlagSet) command {
 			if s.format != formatName || by != "name" || byTopic {
 				err = errors.Join(err, s.admin.Inspect(ctx, groups))
 			}
-			wanted := kafkaadmin.Wildcards([]string{*topic})
+			wanted := wildcards(s.shownTenants, *topic)
 			groups = slices.DeleteFunc(groups, func(g kafkaadmin.Group) bool { return byTopic && !slices.ContainsFunc(g.Topics, wanted) })
 			sortByShownName(s, groups, groupName)
 			switch by {
@@ -181,7 +181,7 @@ func (s *session) committedIn(ctx context.Context, group string, args []string) 
 	if err != nil {
 		return nil, err
 	}
-	return expandSelections(selections, fmt.Sprintf("topic of group %q", group), func() ([]string, error) { return g.Topics, nil })
+	return s.expandSelections(selections, fmt.Sprintf("topic of group %q", group), func() ([]string, error) { return g.Topics, nil })
 }
 
 func groupsRemoveMembers(f *pflag.FlagSet) command {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -33,6 +34,24 @@ var habitualCommands = map[string]string{
 	"chancery consumer-groups": "'chancery groups'",
 }
 
+// verbSynonyms are verbs that people guess, each with those that do their work under one noun or another.
+var verbSynonyms = map[string][]string{
+	"show": {"describe", "get", "list"}, "get": {"describe", "show", "list"}, "info": {"describe", "show"},
+	"update": {"alter", "set"}, "edit": {"alter", "set"}, "modify": {"alter", "set"}, "alter": {"set"},
+}
+
+// meantCommand returns the command that does what a word means in other tools, in quotes; empty if there is none.
+func meantCommand(c *cobra.Command, word string) string {
+	if meant := habitualCommands[c.Name()+" "+word]; meant != "" {
+		return meant
+	}
+	verbs := mapped(children(c), (*cobra.Command).Name)
+	if verb, ok := lists.Find(verbSynonyms[word], func(verb string) bool { return slices.Contains(verbs, verb) }); ok {
+		return fmt.Sprintf("'%s %s'", c.CommandPath(), verb)
+	}
+	return ""
+}
+
 // flagSynonyms are other tools' names for flags that mean the same here.
 var flagSynonyms = map[string]string{
 	"brokers": "bootstrap-server", "broker-list": "bootstrap-server", "bootstrap-servers": "bootstrap-server",
@@ -49,6 +68,9 @@ var flagHints = map[string]string{
 	"to-earliest": "to start", "to-latest": "to end", "to-offset": "to", "to-datetime": "to", "shift-by": "shift",
 }
 
+// shorthandForName matches the error for the flags with which kcat and rpk take a topic, a partition or a group.
+var shorthandForName = regexp.MustCompile(`^unknown shorthand flag: .* in -[tpg]\d*$`)
+
 // explainFlagError covers the habits of Kafka's tools (topics --list), and names that start with a dash.
 func explainFlagError(c *cobra.Command, err error) error {
 	name, unknown := strings.CutPrefix(err.Error(), "unknown flag: --")
@@ -56,6 +78,8 @@ func explainFlagError(c *cobra.Command, err error) error {
 	switch {
 	case c.HasSubCommands():
 		return fmt.Errorf("missing command: expected %s", oneOf(mapped(children(c), (*cobra.Command).Name)))
+	case shorthandForName.MatchString(err.Error()):
+		return fmt.Errorf("%w: expected %s", err, c.UseLine())
 	case strings.HasPrefix(err.Error(), "unknown shorthand flag"):
 		return fmt.Errorf("%w; an argument that starts with a dash goes after --", err)
 	case unknown && c.Flags().Lookup(meant) != nil:
@@ -64,6 +88,46 @@ func explainFlagError(c *cobra.Command, err error) error {
 		return fmt.Errorf("%w: expected %s", err, c.UseLine())
 	}
 	return err
+}
+
+// pastedFlag matches a flag whose hyphens a word processor or a web page has turned into a dash.
+var pastedFlag = regexp.MustCompile(`^[\p{Pd}\x{2212}]+([^=]+)`)
+
+// RefusePastedFlags stops a command that changes a cluster if an argument was meant as one of its flags, such as --dry-run.
+func RefusePastedFlags(c *cobra.Command, args []string) error {
+	if c.Flags().Lookup("dry-run") == nil {
+		return nil
+	}
+	if dash := c.ArgsLenAtDash(); dash >= 0 {
+		args = args[:dash]
+	}
+	for _, arg := range args {
+		match := pastedFlag.FindStringSubmatch(arg)
+		if match == nil {
+			continue
+		}
+		flag := c.Flags().Lookup(match[1])
+		if len(match[1]) == 1 {
+			flag = c.Flags().ShorthandLookup(match[1])
+		}
+		if flag != nil {
+			return usagef("%q begins with a typographic dash: write --%s for the flag, or put the argument after --", arg, flag.Name)
+		}
+	}
+	return nil
+}
+
+// checkNoneEmpty keeps an unset shell variable from failing a command after it has changed the other names.
+func (s *session) checkNoneEmpty(spec command, args []string) error {
+	if !spec.changesCluster() || len(args) < 2 || !strings.Contains(spec.use, "...") {
+		return nil
+	}
+	for i, arg := range args {
+		if arg == "" && !verbatim.MatchString(s.placeholder(i)) {
+			return usagef("argument %d is empty: expected %s", i+1, s.cmd.UseLine())
+		}
+	}
+	return nil
 }
 
 // warnOfFlagsAfterDash only warns, because a record or a group may really be called --dry-run.

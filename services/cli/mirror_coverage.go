@@ -85,7 +85,7 @@ func (c *coverage) lack(r report.Round, mirrors []kafkaadmin.Mirror, fresh bool)
 	case !fresh:
 		return fmt.Sprintf("link %q has not read its source's topics: %s", r.Link, cmp.Or(r.Error, "there is no answer yet")), r.Error != ""
 	}
-	selected := matching(r.Topics, c.scope.topics, func(t report.SourceTopic) string { return t.Topic })
+	selected := matching(c.scope.tenants, r.Topics, c.scope.topics, func(t report.SourceTopic) string { return t.Topic })
 	for _, t := range selected {
 		if m, mirrored := own[t.Topic]; t.Skipped == "" && (!mirrored || m.IsMirror() && len(m.Copies) < int(t.Partitions)) {
 			return fmt.Sprintf("topic %q has partitions that are not here yet", t.Topic), false

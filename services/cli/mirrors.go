@@ -29,6 +29,8 @@ func mirrorNames(ctx context.Context, s *session, _ []string) []string {
 type mirrorScope struct {
 	link   string
 	topics []string
+	// tenants are for the patterns among the topics.
+	tenants *tenantname.Tenants
 }
 
 // command adds --link to a command. One that changes topics wants them named, or the link.
@@ -41,6 +43,7 @@ func (m *mirrorScope) command(f *pflag.FlagSet, changes bool, spec command) comm
 			return usagef("expected topics, '*' for all, or --link NAME")
 		}
 		m.topics = args
+		m.tenants = s.shownTenants
 		return run(ctx, s, args)
 	}
 	return spec
@@ -51,7 +54,7 @@ func (m *mirrorScope) read(ctx context.Context, s *session) (mirrors []kafkaadmi
 	ctx, cancel := s.step(ctx)
 	defer cancel()
 	mirrors, missing, err = s.admin.Mirrors(ctx, m.link)
-	return matching(mirrors, m.topics, mirrorName), missing, err
+	return matching(s.shownTenants, mirrors, m.topics, mirrorName), missing, err
 }
 
 // find is read for the start of a command: a name that stands for no mirror is an error.
@@ -62,7 +65,8 @@ func (m *mirrorScope) find(ctx context.Context, s *session) ([]kafkaadmin.Mirror
 	}
 	s.warnMissing(missing)
 	for _, name := range m.topics {
-		if matches := kafkaadmin.Wildcards([]string{name}); !slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return matches(m.Name) }) {
+		matches := wildcards(s.shownTenants, name)
+		if !slices.ContainsFunc(mirrors, func(m kafkaadmin.Mirror) bool { return matches(m.Name) }) {
 			return nil, fmt.Errorf("no mirror matches %q: see 'chancery mirrors list', and 'chancery links describe' for what a link leaves out", name)
 		}
 	}

@@ -99,7 +99,7 @@ func nodesLogDirs(f *pflag.FlagSet) command {
 			if !*replicas && len(*topics) == 0 {
 				return list(s, "log directories", dirs, err, "NODE STATE REPLICAS SIZE FREE TOTAL USED PATH | ERROR", logDirRow)
 			}
-			all := matching(kafkaadmin.ReplicasOf(dirs), *topics, func(r kafkaadmin.Replica) string { return r.Topic })
+			all := matching(s.shownTenants, kafkaadmin.ReplicasOf(dirs), *topics, func(r kafkaadmin.Replica) string { return r.Topic })
 			largestFirst(all, func(r kafkaadmin.Replica) *int64 { return &r.SizeBytes })
 			return list(s, "replicas", all, err, "PARTITION NODE SIZE PATH | OFFSET-LAG FUTURE", func(r kafkaadmin.Replica) row {
 				return row{r.Shown(), r.Node, size(r.SizeBytes), r.Path, r.OffsetLag, r.Future}
@@ -130,6 +130,7 @@ func nodesElectLeaders(f *pflag.FlagSet) command {
 	unclean := f.Bool("unclean", false, "instead let any live replica lead an offline partition; the records that it lacks are lost")
 	return command{
 		use: "elect-leaders [TOPIC[:PARTITIONS]...]", short: "Move leadership back to the preferred replicas",
+		long:     "In a protected context it asks only with --unclean.",
 		examples: []string{"nodes elect-leaders", "nodes elect-leaders --unclean orders:3"}, destructive: true, complete: topicNames,
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
 			if !*unclean {

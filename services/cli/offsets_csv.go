@@ -11,20 +11,20 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const offsetsForms = "expected TOPIC,PARTITION,OFFSET or GROUP,TOPIC,PARTITION,OFFSET, or a header with those titles"
 
 // parseOffsetsCSV reads what 'kafka-consumer-groups.sh --reset-offsets --export' prints: TOPIC,PARTITION,OFFSET for one group, whose
 // name is then empty, and GROUP,TOPIC,PARTITION,OFFSET for several. A spreadsheet may have added a header, semicolons or empty cells.
-func parseOffsetsCSV(path string, data []byte) ([]kafkaadmin.SavedOffsets, error) {
+func parseOffsetsCSV(path string, data []byte, resolve tenantname.Func) ([]kafkaadmin.SavedOffsets, error) {
 	lines, err := readCSV(data)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", path, err)
 	}
 	var columns offsetColumns
-	var groups []kafkaadmin.SavedOffsets
-	index := map[string]int{}
+	var rows []offsetRow
 	for i, line := range withoutCaption(lines) {
 		switch {
 		case line.isHeader():
@@ -36,19 +36,62 @@ func parseOffsetsCSV(path string, data []byte) ([]kafkaadmin.SavedOffsets, error
 		case i == 0:
 			columns = untitledColumns(len(line.cells))
 		}
-		group, offset, err := columns.read(line.cells)
+		r, err := columns.read(line)
 		if err != nil {
 			return nil, fmt.Errorf("%s:%d: %w: %s", path, line.number, err, offsetsForms)
 		}
-		if _, seen := index[group]; !seen {
-			index[group] = len(groups)
-			groups = append(groups, kafkaadmin.SavedOffsets{Group: group})
+		err = r.resolve(resolve)
+		if err != nil {
+			return nil, fmt.Errorf("%s:%d: %w", path, line.number, err)
 		}
-		g := &groups[index[group]]
-		g.Offsets = append(g.Offsets, offset)
+		rows = append(rows, r)
 	}
-	if len(groups) == 0 {
+	if len(rows) == 0 {
 		return nil, fmt.Errorf("%s has no offsets: %s", path, offsetsForms)
+	}
+	return offsetsByGroup(path, rows)
+}
+
+// offsetRow is what a line of a file says.
+type offsetRow struct {
+	kafkaadmin.SavedOffset
+	group string
+	line  int
+}
+
+// resolve replaces the names that people write by the stored ones.
+func (r *offsetRow) resolve(resolve tenantname.Func) (err error) {
+	r.group, err = resolve(tenantname.Other, r.group)
+	if err != nil {
+		return err
+	}
+	r.Topic, err = resolve(tenantname.Topic, r.Topic)
+	if err != nil {
+		return err
+	}
+	return kafka.CheckTopicName(r.Topic)
+}
+
+// offsetsByGroup accepts an empty group only if all are empty, since --group then names it.
+func offsetsByGroup(path string, rows []offsetRow) (groups []kafkaadmin.SavedOffsets, _ error) {
+	type place struct{ group, partition string }
+	namesGroups := slices.ContainsFunc(rows, func(r offsetRow) bool { return r.group != "" })
+	lineOf, index := map[place]int{}, map[string]int{}
+	for _, r := range rows {
+		at := place{r.group, r.Name()}
+		if namesGroups && r.group == "" {
+			return nil, fmt.Errorf("%s:%d: the group is empty: expected one in every line", path, r.line)
+		}
+		if earlier := lineOf[at]; earlier > 0 {
+			return nil, fmt.Errorf("%s:%d: line %d has an offset for %q too: remove one of them", path, r.line, earlier, r.Name())
+		}
+		lineOf[at] = r.line
+		if _, seen := index[r.group]; !seen {
+			index[r.group] = len(groups)
+			groups = append(groups, kafkaadmin.SavedOffsets{Group: r.group})
+		}
+		g := &groups[index[r.group]]
+		g.Offsets = append(g.Offsets, r.SavedOffset)
 	}
 	return groups, nil
 }
@@ -146,18 +189,19 @@ func titledColumns(header []string) (offsetColumns, error) {
 	return offsetColumns{at("group"), at("topic"), at("partition"), at("offset"), len(titles)}, nil
 }
 
-func (c offsetColumns) read(cells []string) (group string, o kafkaadmin.SavedOffset, _ error) {
+func (c offsetColumns) read(line csvLine) (offsetRow, error) {
+	cells, r := line.cells, offsetRow{line: line.number}
 	if len(cells) > c.width || len(cells) <= max(c.group, c.topic, c.partition, c.offset) {
-		return "", o, fmt.Errorf("found %s instead of %d", count(len(cells), "cell"), c.width)
+		return r, fmt.Errorf("found %s instead of %d", count(len(cells), "cell"), c.width)
 	}
 	partition, partitionErr := strconv.ParseUint(cells[c.partition], 10, 31)
 	offset, offsetErr := strconv.ParseUint(cells[c.offset], 10, 63)
 	if partitionErr != nil || offsetErr != nil {
-		return "", o, fmt.Errorf("partition %.40q and offset %.40q must be plain whole numbers", cells[c.partition], cells[c.offset])
+		return r, fmt.Errorf("partition %.40q and offset %.40q must be plain whole numbers", cells[c.partition], cells[c.offset])
 	}
 	if c.group >= 0 {
-		group = cells[c.group]
+		r.group = cells[c.group]
 	}
-	o.Topic, o.Partition, o.Offset = cells[c.topic], int32(partition), new(int64(offset))
-	return group, o, kafka.CheckTopicName(o.Topic)
+	r.Topic, r.Partition, r.Offset = cells[c.topic], int32(partition), new(int64(offset))
+	return r, nil
 }

@@ -4,7 +4,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
+
+func resolveAcme(_ tenantname.Kind, written string) (string, error) {
+	return strings.Replace(written, "@acme/", "_t4k3x9q-", 1), nil
+}
 
 func TestOffsetsCSV(t *testing.T) {
 	const one, two = "[ orders:0@5 orders:1@7]", "[a orders:0@5][b,c orders:1@7]"
@@ -26,12 +32,16 @@ func TestOffsetsCSV(t *testing.T) {
 		"topic,partition,current-offset,new-offset\nt,0,5,7":       "f:1: the header has two columns for the offset",
 		"topic,partition,log-end-offset\nt,0,5":                    "f:1: the header has no column OFFSET",
 		"partition,topic,offset\n0,t,1,200":                        "f:2: found 4 cells",
+		"@acme/a,@acme/t,0,5":                                      "[_t4k3x9q-a _t4k3x9q-t:0@5]",
+		"a,@acme/t,0,5\n\na,_t4k3x9q-t,0,6":                        "f:3: line 1 has an offset for",
+		"a,t,0,5\n,t,1,5":                                          "f:2: the group is empty",
+		",orders,0,5\n,orders,1,7":                                 one,
 		"orders,0,-1\n":                                            "plain whole numbers",
 		"GROUP TOPIC PARTITION NEW-OFFSET\n":                       "f:1: found 1 cell",
 		"topic,partition,offset\n":                                 "f has no offsets",
 		"\"orders,0,5\n":                                           "line 1",
 	} {
-		groups, err := parseOffsetsCSV("f", []byte(text))
+		groups, err := parseOffsetsCSV("f", []byte(text), resolveAcme)
 		got := ""
 		for _, g := range groups {
 			got += "[" + g.Group
@@ -49,7 +59,7 @@ func TestOffsetsCSV(t *testing.T) {
 func FuzzOffsetsCSV(f *testing.F) {
 	f.Add([]byte("group;topic;partition;offset\r\na;orders;0;5\n"))
 	f.Fuzz(func(t *testing.T, data []byte) {
-		if groups, err := parseOffsetsCSV("f", data); err == nil && (len(groups) == 0 || len(groups[0].Offsets) == 0) {
+		if groups, err := parseOffsetsCSV("f", data, resolveAcme); err == nil && (len(groups) == 0 || len(groups[0].Offsets) == 0) {
 			t.Errorf("no offsets and no error for %q", data)
 		}
 	})

@@ -14,11 +14,29 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 const patternHelp = "In a name, * and ? are wildcards."
 
 func isPattern(name string) bool { return strings.ContainsAny(name, "*?") }
+
+// wildcards returns a test of whether a stored name matches one of the patterns. Both count as they are shown, so that no wildcard
+// matches the random letters of a tenant's prefix.
+func wildcards(tenants *tenantname.Tenants, patterns ...string) func(stored string) bool {
+	shown := func(stored string) string { return tenantname.Name(stored).Show(tenants) }
+	matches := kafkaadmin.Wildcards(mapped(patterns, shown))
+	return func(stored string) bool { return matches(shown(stored)) }
+}
+
+// matching keeps the items whose name matches one of the patterns; no patterns keep all. Names that are no tenant's need no tenants.
+func matching[T any](tenants *tenantname.Tenants, items []T, patterns []string, name func(T) string) []T {
+	if len(patterns) == 0 {
+		return items
+	}
+	matches := wildcards(tenants, patterns...)
+	return slices.DeleteFunc(items, func(item T) bool { return !matches(name(item)) })
+}
 
 // found is what the names and patterns of a command line stand for.
 type found struct {
@@ -31,7 +49,7 @@ type found struct {
 
 // expand replaces each pattern by the names that it matches. A name that exists stands for itself, even with a wildcard in it.
 // For a pattern that matches nothing it returns an error with the code missing, together with the other names.
-func expand(args []string, kind string, missing *kerr.Error, existing func() ([]string, error)) (f found, unmatched, err error) {
+func (s *session) expand(args []string, kind string, missing *kerr.Error, existing func() ([]string, error)) (f found, unmatched, err error) {
 	var all []string
 	if slices.ContainsFunc(args, isPattern) {
 		if all, err = existing(); err != nil {
@@ -42,7 +60,8 @@ func expand(args []string, kind string, missing *kerr.Error, existing func() ([]
 	for _, arg := range args {
 		names := []string{arg}
 		if isPattern(arg) && !slices.Contains(all, arg) {
-			f.byPattern, names = true, matching(slices.Clone(all), names, func(name string) string { return name })
+			f.byPattern = true
+			names = lists.Filter(all, wildcards(s.shownTenants, arg))
 		}
 		if len(names) == 0 && unmatched == nil {
 			unmatched = &kafkaadmin.Error{Code: missing, Message: fmt.Sprintf("no %s matches %q", kind, arg)}
@@ -80,7 +99,7 @@ func after[T any](find func(*session, context.Context, ...string) (T, error), ru
 }
 
 func (s *session) findTopics(ctx context.Context, args ...string) (found, error) {
-	f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
+	f, unmatched, err := s.expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
 	return f, cmp.Or(err, unmatched)
 }
 
@@ -98,7 +117,7 @@ func checkTopicNames(names []string) error {
 }
 
 func (s *session) findGroups(ctx context.Context, args ...string) (found, error) {
-	f, unmatched, err := expand(args, "group", kerr.GroupIDNotFound, func() ([]string, error) {
+	f, unmatched, err := s.expand(args, "group", kerr.GroupIDNotFound, func() ([]string, error) {
 		groups, err := s.admin.Groups(ctx)
 		sortByShownName(s, groups, groupName)
 		return mapped(groups, groupName), err
@@ -108,10 +127,11 @@ func (s *session) findGroups(ctx context.Context, args ...string) (found, error)
 
 // expandSelections gives each topic that a pattern matches the partitions that follow the pattern. A topic that is named twice
 // comes once, with the partitions of both.
-func expandSelections(selections []kafkaadmin.Selection, kind string, existing func() ([]string, error)) (expanded []kafkaadmin.Selection, err error) {
+func (s *session) expandSelections(given []kafkaadmin.Selection, kind string, existing func() ([]string, error)) ([]kafkaadmin.Selection, error) {
+	var expanded []kafkaadmin.Selection
 	index := map[string]int{}
-	for _, selection := range selections {
-		f, unmatched, err := expand([]string{selection.Topic}, kind, kerr.UnknownTopicOrPartition, existing)
+	for _, selection := range given {
+		f, unmatched, err := s.expand([]string{selection.Topic}, kind, kerr.UnknownTopicOrPartition, existing)
 		if err = cmp.Or(err, unmatched); err != nil {
 			return nil, err
 		}
@@ -130,7 +150,7 @@ func expandSelections(selections []kafkaadmin.Selection, kind string, existing f
 }
 
 func (s *session) findSelections(ctx context.Context, selections []kafkaadmin.Selection) ([]kafkaadmin.Selection, error) {
-	return expandSelections(selections, "topic", s.ordinaryTopics(ctx))
+	return s.expandSelections(selections, "topic", s.ordinaryTopics(ctx))
 }
 
 // selections reads arguments of the form TOPIC[:PARTITIONS].

@@ -139,6 +139,9 @@ func (p *produceFlags) send(ctx context.Context, s *session, target kafkaadmin.S
 			r.Topic = target.Topic // Its tenant decides which schema an id names.
 			err = p.schemas.checkDecoded(ctx, s, piece, r, registry)
 		}
+		if err == nil && r != nil && s.dryRun {
+			err = p.checkSize(r, out, destination)
+		}
 		if err != nil {
 			return fmt.Errorf("line %d: %w", line, err)
 		}
@@ -168,6 +171,17 @@ func (p *produceFlags) send(ctx context.Context, s *session, target kafkaadmin.S
 		return s.doneUnless(err, "TOPIC", statusValid, target.Topic)
 	}
 	return d.report(s, sent, err)
+}
+
+// checkSize is for a dry run. What compression saves, only the cluster can judge.
+func (p *produceFlags) checkSize(r *kgo.Record, out *producer, d *replay.Destination) error {
+	switch least := replay.LeastBatchBytes(r); {
+	case least > out.recordBytes:
+		return fmt.Errorf("the record would be refused as too large: max.request.size is %d", out.recordBytes)
+	case least > d.MaxBatchBytes && !d.Unchecked && p.compression == "none":
+		return fmt.Errorf("the record %s", d.Explain(replay.TooLarge))
+	}
+	return nil
 }
 
 func (p *produceFlags) feed(ctx context.Context, s *session, values []string, send func([]byte) error) error {
@@ -223,6 +237,9 @@ func (p *produceFlags) destination(ctx context.Context, s *session, target kafka
 	if err == nil && len(target.Partitions) > 0 {
 		_, err = s.admin.Partitions(ctx, target)
 	}
+	if err == nil && s.dryRun {
+		_, err = s.admin.Admitted(ctx, kafkaadmin.Writing, target.Topic)
+	}
 	return d, err
 }
 
@@ -235,7 +252,9 @@ func (p *produceFlags) createTopic(ctx context.Context, s *session, topic string
 		case n > 0 && p.partition >= n:
 			return nil, fmt.Errorf("nothing was changed: topic %q would have no partition %d; create it with 'chancery topics create -p'", topic, p.partition)
 		case s.dryRun:
-			return replay.NewDestination(topic, max(1, int(n)), nil), nil
+			d := replay.NewDestination(topic, max(1, int(n)), nil)
+			d.Unchecked = true // Its configs would be the cluster's defaults.
+			return d, nil
 		}
 	}
 	if _, err := s.admin.CreateTopics(ctx, kafkaadmin.TopicSpec{IfNotExists: true}, topic); err != nil {

@@ -16,19 +16,20 @@ const minBatchBytes, maxBatchBytes = 512, 96 << 20
 // so a second client sends those one at a time, and the broker decides.
 type producer struct {
 	batched, single *kgo.Client
-	batchBytes      int
+	// batchBytes bounds the batches of the first client, and recordBytes those of the second.
+	batchBytes, recordBytes int
 }
 
 func newProducer(options []kgo.Opt, batchBytes, recordBytes int) (p *producer, err error) {
+	bounded := func(limit int) int { return max(minBatchBytes, min(limit, maxBatchBytes)) }
 	client := func(limit int) (*kgo.Client, error) {
-		limit = max(minBatchBytes, min(limit, maxBatchBytes))
 		return kgo.NewClient(append(slices.Clip(options), kgo.ProducerBatchMaxBytes(int32(limit)), kgo.MaxBufferedBytes(max(limit, 16<<20)))...)
 	}
-	p = &producer{batchBytes: batchBytes}
-	if p.batched, err = client(batchBytes); err != nil {
+	p = &producer{batchBytes: batchBytes, recordBytes: bounded(recordBytes)}
+	if p.batched, err = client(bounded(batchBytes)); err != nil {
 		return nil, err
 	}
-	if p.single, err = client(recordBytes); err != nil {
+	if p.single, err = client(p.recordBytes); err != nil {
 		p.batched.Close()
 		return nil, err
 	}

@@ -110,7 +110,8 @@ func connectAdvice(err error, protocol string) string {
 		return "Set ssl.keystore.location to your key and certificate."
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, os.ErrDeadlineExceeded),
 		errors.Is(err, kerr.IllegalSaslState), errors.As(err, new(tls.RecordHeaderError)), strings.Contains(err.Error(), "tls alert"):
-		return fmt.Sprintf("Is this a Kafka listener with security.protocol=%s? Pass TLS and authentication settings with --command-config FILE or -X.", protocol)
+		return fmt.Sprintf("Is this a Kafka listener with security.protocol=%s? Pass TLS and authentication settings with "+
+			"--command-config FILE or -X. A listener that is only for tenants also hangs up on other users.", protocol)
 	}
 	return ""
 }

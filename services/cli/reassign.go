@@ -274,7 +274,7 @@ func nodesReassignments(f *pflag.FlagSet) command {
 			step, cancel := s.step(ctx)
 			defer cancel()
 			moves, err := s.admin.Reassignments(step)
-			moves = matching(moves, args, func(m kafkaadmin.Move) string { return m.Topic })
+			moves = matching(s.shownTenants, moves, args, func(m kafkaadmin.Move) string { return m.Topic })
 			sortByShownName(s, moves, func(m kafkaadmin.Move) string { return m.Topic })
 			switch err = list(s, "reassignments", moves, err, moveHeader+" | REASON", reasonedMoveRow); {
 			case s.dryRun:

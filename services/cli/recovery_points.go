@@ -22,7 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
-// pointTime shows a point's time with its milliseconds, so that it selects that point when it is pasted.
+// pointTime shows a recovery point's time with its milliseconds, so that it selects that one when it is pasted.
 func pointTime(t time.Time) string {
 	if t.IsZero() {
 		return ""
@@ -37,14 +37,14 @@ func (s *session) recoveryState(ctx context.Context) (report.RecoveryState, erro
 		if len(result.Rows) > 0 || err != nil {
 			return cmp.Or(result.Rows...), err
 		}
-		// That report says so if points are off.
+		// That report says so if recovery points are off.
 		if _, err = s.admin.Restorable(ctx); errcode.Of(err) == errcode.PolicyViolation || kafkaadmin.Pause(ctx, 200*time.Millisecond) != nil {
 			return report.RecoveryState{}, cmp.Or(err, ctx.Err())
 		}
 	}
 }
 
-// checkedRecovery adds the check of the remote segments, to which points refer, to the state of the points.
+// checkedRecovery adds the check of the remote segments, to which recovery points refer, to the state of those.
 type checkedRecovery struct {
 	report.RecoveryState
 	RemoteCheck report.CheckSummary `json:"remote_check,omitzero"`
@@ -68,6 +68,8 @@ func (s *session) withRemoteCheck(ctx context.Context, state report.RecoveryStat
 func recoveryStatus(*pflag.FlagSet) command {
 	return command{
 		use: "status", short: "Show the age of the newest recovery point", examples: []string{"recovery status"},
+		long: "OLDEST is found when expired recovery points are deleted. So it is unknown for a while after tiering has started, which\n" +
+			"deletes nothing for several times remote.log.manager.task.interval.ms, and for as long as deletions are blocked.",
 		run: func(ctx context.Context, s *session, _ []string) error {
 			state, err := s.recoveryState(ctx)
 			if err != nil {
@@ -75,7 +77,7 @@ func recoveryStatus(*pflag.FlagSet) command {
 			}
 			ageOf := func(cut time.Time, seconds float64) string {
 				if cut.IsZero() {
-					return "no point"
+					return "no recovery point"
 				}
 				return age(seconds)
 			}
@@ -111,7 +113,7 @@ func recoveryList(*pflag.FlagSet) command {
 		examples: []string{"recovery list", "recovery list 'orders*'"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			topics, err := s.admin.Restorable(ctx)
-			topics = matching(topics, args, restorableName)
+			topics = matching(s.shownTenants, topics, args, restorableName)
 			sortByShownName(s, topics, restorableName)
 			return list(s, "topics in the recovery points", topics, err, restorableHeader, restorableRow)
 		},
@@ -155,7 +157,7 @@ func (s *session) purgeable(ctx context.Context, name string) ([]report.Restorab
 	}), err
 }
 
-// purge returns when no point has the records any more, or when the store refuses to remove some.
+// purge returns when no recovery point has the records any more, or when the store refuses to remove some.
 func (s *session) purge(ctx context.Context, names ...string) error {
 	for _, name := range names {
 		step, cancel := s.step(ctx)
@@ -209,7 +211,8 @@ func recoveryConfirm(f *pflag.FlagSet) command {
 					"It would lose the bucket. Repeat this when it has been silent for three intervals, or add --force if you know that it is gone.",
 				}
 			case state.Outdated != "" && !*force:
-				return explained{errors.New(state.Outdated), "Restore the cluster again from the newest point, or add --force to go on with this one."}
+				const next = "Restore the cluster again from the newest recovery point, or add --force to go on with this one."
+				return explained{errors.New(state.Outdated), next}
 			case state.Outdated != "":
 				s.say("warning: %s", state.Outdated)
 			}

@@ -88,7 +88,7 @@ func groupsCopy(f *pflag.FlagSet) command {
 			if *share || from.Type == kafkaadmin.ShareGroup && !s.cmd.Flags().Changed("share") {
 				saved.Type = kafkaadmin.ShareGroup
 			}
-			if saved.Offsets, err = committedOffsets(from, topics); err != nil {
+			if saved.Offsets, err = s.committedOffsets(from, topics); err != nil {
 				return err
 			}
 			if len(from.Members) > 0 {
@@ -104,13 +104,13 @@ func groupsCopy(f *pflag.FlagSet) command {
 }
 
 // committedOffsets returns a group's offsets in the selected partitions, or in all.
-func committedOffsets(g kafkaadmin.Group, selections []kafkaadmin.Selection) (offsets []kafkaadmin.SavedOffset, err error) {
+func (s *session) committedOffsets(g kafkaadmin.Group, selections []kafkaadmin.Selection) (offsets []kafkaadmin.SavedOffset, err error) {
 	if len(selections) == 0 {
 		selections = []kafkaadmin.Selection{{Topic: "*"}}
 	}
 	taken := make([]bool, len(g.Offsets))
 	for _, selection := range selections {
-		matches, some := kafkaadmin.Wildcards([]string{selection.Topic}), false
+		matches, some := wildcards(s.shownTenants, selection.Topic), false
 		for i, o := range g.Offsets {
 			if o.Committed == nil || !matches(o.Topic) || len(selection.Partitions) > 0 && !slices.Contains(selection.Partitions, o.Partition) {
 				continue
@@ -134,7 +134,7 @@ func groupsRestore(f *pflag.FlagSet) command {
 		use: "restore FILE", short: "Give groups the offsets in a file, after a preview", destructive: true, previews: true,
 		long: "FILE is what a reset saved, or CSV as from 'kafka-consumer-groups.sh --reset-offsets --export'. Its lines are\n" +
 			"GROUP,TOPIC,PARTITION,OFFSET, or TOPIC,PARTITION,OFFSET for the group that --group names. Under a header with\n" +
-			"those titles, the columns may be in any order, and other columns are ignored.",
+			"those titles, the columns may be in any order, and other columns are ignored. Names in CSV may be written as @TENANT/NAME.",
 		examples: []string{"groups restore before.json --execute", "groups restore offsets.csv --group billing --execute"},
 		run: func(ctx context.Context, s *session, args []string) error {
 			groups, err := s.readOffsets(ctx, args[0], *anyCluster)
@@ -167,7 +167,7 @@ func (s *session) readOffsets(ctx context.Context, path string, anyCluster bool)
 		return nil, err
 	}
 	if start := bytes.TrimSpace(data); !bytes.HasPrefix(start, []byte("{")) && !bytes.HasPrefix(start, []byte("[")) {
-		return parseOffsetsCSV(path, data)
+		return parseOffsetsCSV(path, data, s.resolverOfFile(ctx))
 	}
 	var saved savedFile
 	if err := parseJSON(path, data, &saved); err != nil {
@@ -260,7 +260,7 @@ func (s *session) applyResets(ctx context.Context, file string, f found, plans .
 	}
 	if len(outcomes) > 0 {
 		failure = errors.Join(failure, s.printResets(f, outcomes))
-		s.warn(blocked)
+		failure = errors.Join(failure, s.foreseen(blocked))
 		s.previewNote(s.execute)
 	}
 	for _, line := range undo {

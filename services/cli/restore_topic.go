@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 	"chancery.example/chancery.git/services/kafka/units"
 )
@@ -55,6 +56,9 @@ func topicsRestore(f *pflag.FlagSet) command {
 			err := s.beginRestore(ctx, &out, mirror.Restore{Topic: args[0], Partial: *partial}, at, overrides, *force)
 			if err == nil && s.execute && !*noWait {
 				out.Notes, err = s.followRestore(ctx, out.Topic)
+			}
+			if errcode.Of(err) == errcode.InvalidTopicException && *as == "" && tenant.PrefixOf(args[0]) != "" {
+				return explained{err, "Its tenant was deleted, so it needs a new name: add --as NAME, or --as @TENANT/NAME."}
 			}
 			if err != nil {
 				return err
@@ -110,7 +114,7 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 	}
 	if repeated {
 		cut := time.UnixMilli(earlier.Restore.Point)
-		story := fmt.Sprintf("an earlier restore of %s has created topic %s from the point that was cut at %s", from.Topic, out.Topic, pointTime(cut))
+		story := fmt.Sprintf("an earlier restore of %s has created topic %s from the recovery point of %s", from.Topic, out.Topic, pointTime(cut))
 		if !at.IsZero() && out.Point != earlier.Restore.Point {
 			return explained{errors.New(story + ", but --at now selects another one"), "Leave --at out to follow that restore, or choose another name with --as."}
 		}
@@ -130,13 +134,13 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 	}
 	maps.Copy(out.Configs, plain)
 	if out.Doubt != "" {
-		s.say("warning: the point is not atomic, so transactions may be torn: %s", tenantname.Message(out.Doubt))
+		s.say("warning: the recovery point is not atomic, so transactions may be torn: %s", tenantname.Message(out.Doubt))
 	}
 	if out.Configs[configdef.RecoveryExclude] == "true" {
 		s.say("warning: the topic has %s=true, so only the records in remote segments come back", configdef.RecoveryExclude)
 	}
 	if out.Damage != "" && !from.Partial {
-		return explained{errors.New(out.Damage), "Choose another point with --at, or add --partial to do without those records."}
+		return explained{errors.New(out.Damage), "Choose another recovery point with --at, or add --partial to do without those records."}
 	} else if out.Damage != "" {
 		s.say("warning: %s", tenantname.Message(out.Damage))
 	}

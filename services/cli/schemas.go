@@ -121,7 +121,7 @@ func schemasList(f *pflag.FlagSet) command {
 		examples: []string{"schemas list 'orders-*'", "schemas list '@acme/*'"},
 	}, func(ctx context.Context, s *session, r *browse.Registry, patterns []string) error {
 		all, err := r.Subjects(ctx)
-		all = matching(all, patterns, func(v browse.Version) string { return v.Subject })
+		all = matching(s.shownTenants, all, patterns, func(v browse.Version) string { return v.Subject })
 		return list(s, "subjects", all, err, versionHeader, versionRow)
 	})
 }

@@ -141,7 +141,7 @@ func (s *session) run(ctx context.Context, spec command, args []string) error {
 			return usagef("--%s is empty", name)
 		}
 	}
-	if err := cmp.Or(s.require(spec.required...), s.exclusive(spec.exclusive...)); err != nil {
+	if err := cmp.Or(s.require(spec.required...), s.exclusive(spec.exclusive...), s.checkNoneEmpty(spec, args)); err != nil {
 		return err
 	}
 	s.warnOfFlagsAfterDash(args)
@@ -189,6 +189,7 @@ func (s *session) open(ctx context.Context, giveUp context.CancelFunc) (err erro
 		return err
 	}
 	s.warn(s.target.Unused(s.target.Given))
+	s.warn(s.target.IgnoredScheme())
 	servers, err := s.target.WorkingServers(ctx)
 	if err != nil {
 		return err

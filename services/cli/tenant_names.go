@@ -61,7 +61,14 @@ func (s *session) stored(ctx context.Context, kind tenantname.Kind, text string)
 	}
 }
 
-// storedName stops a command that would store a name which cannot be resolved. In other commands such a name matches nothing.
+// refusesUnknownTenants reports whether a name that cannot be resolved stops the command: because it would store that name, or
+// change other users before it fails at that one. In other commands such a name matches nothing.
+func (s *session) refusesUnknownTenants() bool {
+	severalUsers := strings.Contains(s.cmd.Use, "USER...") && s.cmd.Flags().NArg() > 1
+	return severalUsers || slices.Contains([]string{"set", "add", "create"}, s.cmd.Name())
+}
+
+// storedName resolves one name, and warns of one that only looks like a tenant's.
 func (s *session) storedName(ctx context.Context, kind tenantname.Kind, written string) (string, error) {
 	d, err := s.admin.DirectoryFor(ctx, written)
 	if errors.Is(err, kafkaadmin.ErrNoDirectory) && kind == tenantname.Other { // An application's group may be called @scope/app.
@@ -73,7 +80,7 @@ func (s *session) storedName(ctx context.Context, kind tenantname.Kind, written 
 	}
 	name, err := d.Resolver().Resolve(kind, written)
 	switch {
-	case err != nil && slices.Contains([]string{"set", "add", "create"}, s.cmd.Name()):
+	case err != nil && s.refusesUnknownTenants():
 		return written, errors.New(errcode.Text(err))
 	case name != written || !d.ForTenants:
 	case d.Inside == "":
@@ -82,6 +89,25 @@ func (s *session) storedName(ctx context.Context, kind tenantname.Kind, written 
 		s.say("warning: %q is taken as it is written: inside your tenant, names do not begin with the tenant's name", written)
 	}
 	return name, nil
+}
+
+// resolverOfFile is storedName for names that repeat, each of which gets its warning only once.
+func (s *session) resolverOfFile(ctx context.Context) tenantname.Func {
+	type name struct {
+		kind    tenantname.Kind
+		written string
+	}
+	known := map[name]string{}
+	return func(kind tenantname.Kind, written string) (string, error) {
+		if stored, ok := known[name{kind, written}]; ok {
+			return stored, nil
+		}
+		stored, err := s.storedName(ctx, kind, written)
+		if err == nil {
+			known[name{kind, written}] = stored
+		}
+		return stored, err
+	}
 }
 
 // outputTenants is nil for the formats that scripts read, which have the stored names in their own order.
@@ -111,6 +137,12 @@ func sortByShownName[T any](s *session, items []T, storedName func(T) string) {
 // verbatim matches the arguments of a usage line that are no names, and those of a copy, which may be in two clusters.
 var verbatim = regexp.MustCompile(`^\[?(VALUE|FILE|SOURCE|TARGET)`)
 
+// placeholder returns the word of the usage line that stands for an argument.
+func (s *session) placeholder(arg int) string {
+	words := strings.Fields(s.cmd.Use)
+	return words[min(arg+1, len(words)-1)]
+}
+
 // resolveTenants puts stored names into the arguments and flags. Whoever may not list the tenants reads stored names.
 func (s *session) resolveTenants(ctx context.Context, args []string) (err error) {
 	resolve := func(_ tenantname.Kind, text string) (string, error) { return text, nil }
@@ -118,9 +150,8 @@ func (s *session) resolveTenants(ctx context.Context, args []string) (err error)
 		resolve = func(kind tenantname.Kind, text string) (string, error) { return s.stored(ctx, kind, text) }
 		s.shownTenants = s.allTenants(ctx)
 	}
-	words := strings.Fields(s.cmd.Use)
 	for i, arg := range args {
-		switch word := words[min(i+1, len(words)-1)]; {
+		switch word := s.placeholder(i); {
 		case strings.HasPrefix(word, "USER"):
 			args[i], err = resolve(tenantname.User, arg)
 		case !verbatim.MatchString(word):

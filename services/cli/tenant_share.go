@@ -3,11 +3,13 @@ package cli
 import (
 	"context"
 	"net/url"
+	"strings"
 
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func tenantsShare(f *pflag.FlagSet) command {
@@ -36,12 +38,26 @@ func shareCommand(f *pflag.FlagSet, action tenant.Action, as *string, status str
 			return usagef("name the tenant that reads the topic with --with")
 		}
 		_, err := s.changeTenant(ctx, *reader, action, url.Values{tenant.SharedTopicKey: {args[0]}, tenant.SharedAsKey: {*as}})
+		if err != nil && !s.port.used() {
+			return explained{err, s.suggestSharedTopic(ctx, args[0])}
+		}
 		if err == nil && action == tenant.Unshare {
 			s.say("The groups of %s lose their offsets in the topic.", *reader)
 		}
 		return s.doneUnless(err, "TOPIC", status, args[0])
 	}
 	return spec
+}
+
+// suggestSharedTopic looks the topic up itself, because the cluster's refusal is only a text.
+func (s *session) suggestSharedTopic(ctx context.Context, written string) string {
+	topic, err := s.admin.ResolveName(ctx)(tenantname.Topic, written)
+	if err != nil {
+		return ""
+	}
+	_, missing := s.admin.Topics(ctx, topic)
+	s.shownTenants = s.allTenants(s.cmd.Context())
+	return strings.TrimSpace(s.suggestTopic(missing))
 }
 
 func tenantsShares(*pflag.FlagSet) command {

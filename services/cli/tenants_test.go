@@ -8,6 +8,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 func TestFlagsForGroupsAndPrincipalsTakeTenantsNames(t *testing.T) {
@@ -32,6 +34,23 @@ func TestUsageHasARowForEachTenant(t *testing.T) {
 	const want = tenantUsageHeader + " acme 5 - - 10MiB/s - 999MiB - max.local.bytes 99% idle 0 - - - - - - - -"
 	if !slices.Equal(strings.Fields(got.String()), strings.Fields(want)) {
 		t.Errorf("got\n%swant %s", &got, want)
+	}
+}
+
+func TestUsagePrintsNoLimitAsAlterTakesIt(t *testing.T) {
+	if got := limitRow(report.Usage{Key: "max.topics"})[3]; got != "unlimited" {
+		t.Errorf("got the limit %v, want unlimited", got)
+	}
+}
+
+func TestPatternsMatchNamesAsTheyAreShown(t *testing.T) {
+	tenants := tenantname.NewTenants(func() map[string]tenant.Prefix { return map[string]tenant.Prefix{"acme": "_t7newez-"} })
+	for pattern, want := range map[string]bool{
+		"*-audit": false, "*z*": false, "_*": false, "*": true, "@*/audit": true, "@ac*": true, "_t7newez-au*": true, "_t7newez-*z*": false,
+	} {
+		if got := wildcards(tenants, pattern)("_t7newez-audit"); got != want {
+			t.Errorf("%s: got %v for @acme/audit, want %v", pattern, got, want)
+		}
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
@@ -70,7 +71,7 @@ func topicsList(f *pflag.FlagSet) command {
 		complete: topicNames,
 		run: func(ctx context.Context, s *session, args []string) error {
 			topics, err := s.admin.Topics(ctx)
-			topics = slices.DeleteFunc(matching(topics, args, topicName), func(t kafkaadmin.Topic) bool {
+			topics = slices.DeleteFunc(matching(s.shownTenants, topics, args, topicName), func(t kafkaadmin.Topic) bool {
 				if *unhealthy {
 					return t.Offline+t.UnderReplicated == 0
 				}
@@ -148,16 +149,33 @@ func topicsCreate(f *pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
+			s.warnOfConfigsAsNames(names)
 			spec.ValidateOnly = s.dryRun
 			created, err := s.admin.CreateTopics(ctx, spec, names...)
 			configs := mapped(slices.Sorted(maps.Keys(spec.Configs)), func(key string) kafkaadmin.ConfigChange {
 				return kafkaadmin.ConfigChange{Name: key, Value: spec.Configs[key]}
 			})
 			s.warnOfNoEffect(ctx, kafkaadmin.TopicResource, mapped(created, func(t kafkaadmin.CreatedTopic) string { return t.Name }), configs)
-			return list(s, "new topics", created, err, "TOPIC PARTITIONS REPLICAS STATUS", func(t kafkaadmin.CreatedTopic) row {
-				return row{tenantname.Name(t.Name), t.PartitionCount, t.ReplicationFactor, s.status("created")}
+			outcomes := mapped(created, func(t kafkaadmin.CreatedTopic) newTopic { return newTopic{t, s.status("created")} })
+			return list(s, "new topics", outcomes, err, "TOPIC PARTITIONS REPLICAS STATUS", func(t newTopic) row {
+				return row{tenantname.Name(t.Name), t.PartitionCount, t.ReplicationFactor, t.Status}
 			})
 		},
+	}
+}
+
+// newTopic is the output of topics create.
+type newTopic struct {
+	kafkaadmin.CreatedTopic
+	Status string `json:"status"`
+}
+
+// warnOfConfigsAsNames only warns, because a topic may be called like a config.
+func (s *session) warnOfConfigsAsNames(topics []string) {
+	for _, name := range topics {
+		if configdef.Lookup(configdef.TopicResource, name) != nil {
+			s.say("warning: %s is taken as the name of a topic; to set that config, write %[1]s=VALUE", name)
+		}
 	}
 }
 
@@ -188,7 +206,7 @@ func topicsDelete(f *pflag.FlagSet) command {
 		use: "delete TOPIC...", short: "Delete topics with all their records", destructive: true, patterns: true, complete: topicNames,
 		examples: []string{"topics delete orders", "topics delete 'test-*' --execute"},
 		cost: func(ctx context.Context, s *session, args []string) (kafkaadmin.Cost, error) {
-			f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
+			f, unmatched, err := s.expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
 			err = cmp.Or(err, checkTopicNames(f.names))
 			if err != nil || unmatched != nil && !*ifExists {
 				return kafkaadmin.Cost{}, err
@@ -196,22 +214,19 @@ func topicsDelete(f *pflag.FlagSet) command {
 			return s.admin.Cost(ctx, kafkaadmin.Deletions(f.names...)...), nil
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
-			f, unmatched, err := expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
+			f, unmatched, err := s.expand(args, "topic", kerr.UnknownTopicOrPartition, s.ordinaryTopics(ctx))
 			switch err = cmp.Or(err, checkTopicNames(f.names), checkInternal(*internal, f.names)); {
 			case err != nil:
 				return err
 			case unmatched != nil && !*ifExists:
 				return unmatched
-			case s.onlyPreview(f) || len(f.names) == 0:
+			case len(f.names) == 0:
 				return s.preview("TOPIC", "to delete", f)
 			}
-			remove := s.admin.DeleteTopics
-			if s.dryRun {
-				remove = s.admin.DeletableTopics
-			}
-			deleted, err := remove(ctx, f.names...)
-			if joined, ok := err.(interface{ Unwrap() []error }); ok && *ifExists {
-				err = errors.Join(slices.DeleteFunc(joined.Unwrap(), func(err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })...)
+			deleted, err := s.deleteTopics(ctx, f, *ifExists)
+			if s.onlyPreview(f) {
+				s.warn(err)
+				return s.preview("TOPIC", "to delete", found{names: deleted})
 			}
 			if *purge && len(deleted) > 0 && !s.dryRun {
 				err = errors.Join(err, s.purge(s.cmd.Context(), deleted...))
@@ -219,6 +234,19 @@ func topicsDelete(f *pflag.FlagSet) command {
 			return s.done("TOPIC", "deleted", err, deleted...)
 		},
 	}
+}
+
+// deleteTopics returns the topics that it has deleted, or in a dry run or a preview those that it would.
+func (s *session) deleteTopics(ctx context.Context, f found, ifExists bool) (deleted []string, err error) {
+	if s.dryRun || s.onlyPreview(f) {
+		deleted, err = s.admin.Admitted(ctx, kafkaadmin.Deleting, f.names...)
+	} else {
+		deleted, err = s.admin.DeleteTopics(ctx, f.names...)
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok && ifExists {
+		err = errors.Join(slices.DeleteFunc(joined.Unwrap(), func(err error) bool { return errors.Is(err, kerr.UnknownTopicOrPartition) })...)
+	}
+	return deleted, err
 }
 
 func topicsAddPartitions(f *pflag.FlagSet) command {
@@ -271,11 +299,15 @@ func topicsTrim(f *pflag.FlagSet) command {
 		},
 		run: func(ctx context.Context, s *session, args []string) error {
 			plan, err := planTrim(ctx, s, args)
+			topics := mapped(plan, func(t kafkaadmin.Trim) string { return t.Topic })
 			if err == nil && (s.execute || s.dryRun) {
-				err = checkInternal(*internal, mapped(plan, func(t kafkaadmin.Trim) string { return t.Topic }))
+				err = checkInternal(*internal, topics)
 			}
 			if err == nil && s.execute {
 				err = s.admin.Trim(ctx, plan)
+			} else if err == nil {
+				_, refusal := s.admin.Admitted(ctx, kafkaadmin.Trimming, topics...)
+				err = s.foreseen(refusal)
 			}
 			if err != nil {
 				return err

@@ -32,14 +32,15 @@ func producerRow(p kafkaadmin.Producer) row {
 
 func transactionsList(f *pflag.FlagSet) command {
 	open := f.Bool("open", false, "only open transactions")
-	olderThan := f.Duration("older-than", 0, "only transactions that have been open for longer")
+	var olderThan time.Duration
+	DurationFlag(f, &olderThan, "older-than", 0, "only transactions that have been open for longer")
 	return command{
 		use: "list [PATTERN...]", short: "List transactional ids", long: "In a pattern, * and ? are wildcards.",
 		examples: []string{"transactions list", "transactions list --older-than 1m -o wide"}, complete: transactionIDs,
 		run: func(ctx context.Context, s *session, args []string) error {
 			all, err := s.admin.Transactions(ctx)
-			all = slices.DeleteFunc(matching(all, args, transactionID), func(t kafkaadmin.Transaction) bool {
-				return (*open || *olderThan > 0) && !t.Open() || *olderThan > 0 && (t.Started == nil || time.Since(*t.Started) < *olderThan)
+			all = slices.DeleteFunc(matching(s.shownTenants, all, args, transactionID), func(t kafkaadmin.Transaction) bool {
+				return (*open || olderThan > 0) && !t.Open() || olderThan > 0 && (t.Started == nil || time.Since(*t.Started) < olderThan)
 			})
 			sortByShownName(s, all, transactionID)
 			return list(s, "transactions", all, err, transactionHeader, transactionRow)
@@ -74,7 +75,8 @@ func transactionsProducers(*pflag.FlagSet) command {
 
 func transactionsFindHanging(f *pflag.FlagSet) command {
 	var selections []kafkaadmin.Selection
-	olderThan := f.Duration("older-than", 15*time.Minute, "only transactions whose last record is older")
+	var olderThan time.Duration
+	DurationFlag(f, &olderThan, "older-than", 15*time.Minute, "only transactions whose last record is older")
 	selectionsFlag(f, &selections, "only in `TOPIC[:PARTITIONS]`")
 	return command{
 		use: "find-hanging", short: "Find open transactions that no coordinator will end",
@@ -86,7 +88,7 @@ func transactionsFindHanging(f *pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			hanging, err := s.admin.FindHanging(ctx, *olderThan, selections...)
+			hanging, err := s.admin.FindHanging(ctx, olderThan, selections...)
 			if err := list(s, "hanging transactions", hanging, err, producerHeader, producerRow); err != nil || len(hanging) == 0 {
 				return err
 			}

@@ -25,7 +25,8 @@ func usersList(*pflag.FlagSet) command {
 		run: func(ctx context.Context, s *session, args []string) error {
 			all, err := s.admin.Credentials(ctx)
 			sortByShownName(s, all, credentialUser)
-			return list(s, "users", matching(all, args, credentialUser), err, "USER MECHANISM ITERATIONS", func(c kafkaadmin.Credential) row {
+			all = matching(s.shownTenants, all, args, credentialUser)
+			return list(s, "users", all, err, "USER MECHANISM ITERATIONS", func(c kafkaadmin.Credential) row {
 				return row{tenantname.Name(c.User), c.Mechanism, c.Iterations}
 			})
 		},

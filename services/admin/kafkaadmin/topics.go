@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
@@ -16,7 +15,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/lists"
-	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -355,14 +353,24 @@ func (a *Admin) Trim(ctx context.Context, plan []Trim) error {
 	}
 	results, err := a.kadm.DeleteRecords(ctx, offsets)
 	errs := []error{err}
+	var unexplained []string
 	for _, r := range results.Sorted() {
-		message := ""
-		if errors.Is(r.Err, kerr.PolicyViolation) { // The response has no room for a reason.
-			message = "records cannot be deleted from a topic whose cleanup.policy lacks delete, or that has deletion.protection.enable=true"
+		if errors.Is(r.Err, kerr.PolicyViolation) {
+			unexplained = append(unexplained, r.Topic)
+		} else {
+			errs = append(errs, TopicPartition{r.Topic, r.Partition}.wrap(withMessage(r.Err, "")))
 		}
-		errs = append(errs, TopicPartition{r.Topic, r.Partition}.wrap(withMessage(r.Err, message)))
 	}
-	return errors.Join(errs...)
+	return errors.Join(append(errs, a.explainRefusedTrims(ctx, lists.Distinct(unexplained)))...)
+}
+
+// explainRefusedTrims looks for the reason of each POLICY_VIOLATION, for which the response has no room.
+func (a *Admin) explainRefusedTrims(ctx context.Context, topics []string) error {
+	const anyReason = "it cannot be trimmed: it may be compacted, protected from deletion or a mirror, or its tenant may be read-only"
+	reasons, _ := a.foresee(ctx, Trimming, topics) // The refusal stands without a reason too.
+	return errors.Join(lists.Map(topics, func(topic string) error {
+		return cmp.Or(reasons[topic], topicError(topic, kerr.PolicyViolation, anyReason))
+	})...)
 }
 
 // NoTopicError is UNKNOWN_TOPIC_OR_PARTITION for a whole topic.
@@ -373,21 +381,4 @@ func (e NoTopicError) Error() string { return e.Unwrap().Error() }
 // Unwrap returns the refusal with its code.
 func (e NoTopicError) Unwrap() error {
 	return &Error{kerr.UnknownTopicOrPartition, fmt.Sprintf("there is no topic %q", e.Topic)}
-}
-
-// DeletableTopics returns those of the topics that exist and are not protected. Like DeleteTopics, it joins an error for each other one.
-func (a *Admin) DeletableTopics(ctx context.Context, names ...string) (deletable []string, err error) {
-	topics, refused, err := a.metadata(ctx, names)
-	configs, _ := a.ConfigsOf(ctx, TopicResource, TopicNames(topics), configdef.DeletionProtection) // Deleting needs no right to read them.
-	protects := func(c Config) bool {
-		return c.Name == configdef.DeletionProtection && strings.EqualFold(deref(c.Value), "true")
-	}
-	for _, t := range topics {
-		if slices.ContainsFunc(configs[t.Name], protects) {
-			refused = append(refused, topicError(t.Name, kerr.PolicyViolation, "it is protected by "+configdef.DeletionProtection))
-		} else {
-			deletable = append(deletable, t.Name)
-		}
-	}
-	return deletable, errors.Join(append(refused, err)...)
 }

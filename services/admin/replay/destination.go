@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -108,6 +109,9 @@ func (d *Destination) Check(r *kgo.Record, now time.Time) Trouble {
 	}
 	return ""
 }
+
+// LeastBatchBytes returns a size that an uncompressed batch with the record has at least.
+func LeastBatchBytes(r *kgo.Record) int { return batchHeaderBytes + browse.NewRecord(r, nil).Size() }
 
 // Explain says what would happen to records with a trouble. It continues a sentence that begins with their number.
 func (d *Destination) Explain(t Trouble) string {

@@ -17,6 +17,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
@@ -110,6 +111,21 @@ func NewPlan(ctx context.Context, r Request, progress func(browse.Progress)) (*P
 		return nil, err
 	}
 	return p, p.survey(ctx, progress)
+}
+
+// Refusal returns what is known to stand against creating the targets or writing to them, or nil. Run leaves that to the cluster.
+func (p *Plan) Refusal(ctx context.Context) error {
+	ctx, cancel := p.step(ctx)
+	defer cancel()
+	target := kafkaadmin.New(p.request.Target)
+	if p.Creates {
+		spec := p.spec
+		spec.ValidateOnly = true
+		_, err := target.CreateTopics(ctx, spec, p.request.Topic)
+		return err
+	}
+	_, err := target.Admitted(ctx, kafkaadmin.Writing, lists.Map(p.Targets, func(t *Target) string { return t.Topic })...)
+	return err
 }
 
 func (p *Plan) step(ctx context.Context) (context.Context, context.CancelFunc) {
@@ -358,7 +374,7 @@ func (p *Plan) check(out *kgo.Record, d *Destination, compressed bool, now time.
 	if trouble == Expired && p.request.KeepExpired {
 		trouble = ""
 	}
-	if trouble == "" && !compressed && !d.Unchecked && browse.NewRecord(out, nil).Size()+batchHeaderBytes > d.MaxBatchBytes {
+	if trouble == "" && !compressed && !d.Unchecked && LeastBatchBytes(out) > d.MaxBatchBytes {
 		return TooLarge
 	}
 	return trouble

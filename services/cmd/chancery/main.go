@@ -80,6 +80,8 @@ func rootCommand(args ...string) *cobra.Command {
 		SilenceErrors: true,
 		SilenceUsage:  true,
 		Args:          cli.NoArgs,
+		// It runs before every subcommand.
+		PersistentPreRunE: cli.RefusePastedFlags,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := c.Help(); err != nil {
 				return cli.Failed(err)
@@ -89,6 +91,7 @@ func rootCommand(args ...string) *cobra.Command {
 	}
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.SuggestionsMinimumDistance = 2
+	root.Flags().SetInterspersed(false) // A mistyped command is the mistake to report, not the flags that follow it.
 	root.Long = root.Short + `.
 
   chancery all                             run a broker on localhost:9092

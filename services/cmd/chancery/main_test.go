@@ -27,6 +27,8 @@ func TestUsage(t *testing.T) {
 		{"--version", exitOK, []string{"chancery " + version + " (go1."}},
 		{"version now", exitUsage, []string{"unknown command"}},
 		{"galeway", exitUsage, []string{`unknown command "galeway"`, "gateway", "See 'chancery --help'"}},
+		{"consumer-groups --list", exitUsage, []string{"did you mean 'chancery groups'?"}},
+		{"playground roll storage-1 –dry-run --data " + dir, exitUsage, []string{"typographic dash: write --dry-run"}},
 		{"gateway", exitUsage, []string{"expected --config FILE.properties", "See 'chancery gateway --help'"}},
 		{"gateway list", exitUsage, []string{"did you mean 'chancery gateways list'?"}},
 		{"gateway list -b localhost:9092", exitUsage, []string{"did you mean 'chancery gateways list'?"}},
