@@ -3,7 +3,6 @@ package cli
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -83,20 +82,13 @@ func positionFlag(f *pflag.FlagSet, p *kafkaadmin.Position, name, usage string) 
 	})
 }
 
-// wholeSecond matches a time of day that has seconds, but no fraction.
-var wholeSecond = regexp.MustCompile(`\d\d:\d\d:\d\d([^.,]|$)`)
-
-// timeFlag takes those positions that are times, as the latest time that the user accepts. A whole second stands for its end, because
-// that is how any time within it is shown.
+// timeFlag takes those positions that are times.
 func timeFlag(f *pflag.FlagSet, t *time.Time, name, usage string) {
 	f.Func(name, usage, func(text string) error {
 		position, err := kafkaadmin.ParsePosition(text, time.Now())
 		parsed, isTime := position.Time()
 		if err != nil || !isTime {
 			return errors.New("expected a time, such as -2h, 2026-03-01T14:30 or @1772375400000")
-		}
-		if wholeSecond.MatchString(text) {
-			parsed = parsed.Add(time.Second - time.Millisecond)
 		}
 		*t = parsed
 		return nil

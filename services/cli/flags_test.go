@@ -27,18 +27,3 @@ func TestDurationFlagsTakeWhatTablesPrint(t *testing.T) {
 		})
 	}
 }
-
-func TestATimeCoversItsWholeSecond(t *testing.T) {
-	for text, want := range map[string]string{
-		"2026-03-01 18:01:54Z": "18:01:54.999", "2026-03-01T19:01:54+01:00": "18:01:54.999", "2026-03-01T18:01:54.000Z": "18:01:54.000",
-		"2026-03-01T18:01:54.377Z": "18:01:54.377", "2026-03-01T19:01+01:00": "18:01:00.000", "@1772375400000": "14:30:00.000",
-	} {
-		var at time.Time
-		f := new(pflag.FlagSet)
-		timeFlag(f, &at, "at", "")
-		err := f.Set("at", text)
-		if got := at.UTC().Format("15:04:05.000"); err != nil || got != want {
-			t.Errorf("%s: got %s and %v, want %s", text, got, err, want)
-		}
-	}
-}

@@ -36,18 +36,11 @@ func (s *session) checkRuleExists(ctx context.Context, tenant, subject string) e
 	return err
 }
 
-// demand words a rule with units.
-func demand(r report.TopicRule) string {
-	withUnit := func(value string) string { return units.Readable(r.Subject, value) }
-	r.Min, r.Max, r.Allowed = withUnit(r.Min), withUnit(r.Max), mapped(r.Allowed, withUnit)
-	return r.Demand()
-}
-
 func ruleOwner(r report.TopicRule) string { return cmp.Or(r.Tenant, "(cluster)") }
 
 func (s *session) printRules(rules []report.TopicRule, err error) error {
 	return list(s, "rules", append([]report.TopicRule{}, rules...), err, "SUBJECT TENANT MUST-BE MESSAGE", func(r report.TopicRule) row {
-		return row{r.Subject, ruleOwner(r), demand(r), r.Message}
+		return row{r.Subject, ruleOwner(r), kafkaadmin.Demand(r), r.Message}
 	})
 }
 
@@ -57,7 +50,7 @@ func (s *session) printViolations(ctx context.Context, tenant string, rule *topi
 	rows, err := portRows(ctx, s, report.Violations, report.ViolationsPath, report.Query{TenantName: tenant, Rule: rule})
 	sortByShownName(s, rows, func(v report.Violation) string { return v.Topic })
 	return len(rows), list(s, "violations", append([]report.Violation{}, rows...), err, header, func(v report.Violation) row {
-		return row{tenantname.Name(v.Topic), v.Rule.Subject, units.Readable(v.Rule.Subject, v.Value), demand(v.Rule), ruleOwner(v.Rule)}
+		return row{tenantname.Name(v.Topic), v.Rule.Subject, units.Readable(v.Rule.Subject, v.Value), kafkaadmin.Demand(v.Rule), ruleOwner(v.Rule)}
 	})
 }
 

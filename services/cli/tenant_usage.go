@@ -3,13 +3,12 @@ package cli
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
-	"math"
 	"slices"
 
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -36,7 +35,7 @@ func limitRow(u report.Usage) row {
 	if u.Limit == 0 {
 		return row{u.Tenant, u.Key, amount(u.Key, u.Used), tenant.Unlimited, nil, u.Unit, nil}
 	}
-	return row{u.Tenant, u.Key, amount(u.Key, u.Used), amount(u.Key, u.Limit), usedPercent(u), u.Unit, u.Default}
+	return row{u.Tenant, u.Key, amount(u.Key, u.Used), amount(u.Key, u.Limit), kafkaadmin.UsedPercent(u), u.Unit, u.Default}
 }
 
 func usageByTenant(rows []report.Usage) [][]report.Usage {
@@ -62,7 +61,7 @@ func tenantUsageRow(limits []report.Usage) row {
 	if percentOfLimit(nearest) == 0 {
 		return append(cells, nil, nil)
 	}
-	return append(cells, nearest.Key, usedPercent(nearest))
+	return append(cells, nearest.Key, kafkaadmin.UsedPercent(nearest))
 }
 
 func percentOfLimit(u report.Usage) float64 {
@@ -71,9 +70,6 @@ func percentOfLimit(u report.Usage) float64 {
 	}
 	return 100 * float64(u.Used) / float64(u.Limit)
 }
-
-// usedPercent rounds down, so that 100% means that the limit is reached.
-func usedPercent(u report.Usage) string { return fmt.Sprintf("%.0f%%", math.Floor(percentOfLimit(u))) }
 
 // amount formats a number in the unit of a limit.
 func amount(key string, n int64) string {

@@ -13,6 +13,7 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"chancery.example/chancery.git/services/admin/diagnose"
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/units"
 )
 
@@ -34,7 +35,8 @@ func templateFuncs() template.FuncMap {
 		"split": strings.Split, "shorten": shorten, "clip": clip, "trimPrefix": strings.TrimPrefix, "label": label,
 		"manualPath": manualPath, "manualTitle": manualTitle, "ruleParam": ruleParam, "saturation": diagnose.DescribeSaturation,
 		"explain": explain, "denied": deniedOn, "verbatim": verbatim, "topicPath": topicPath, "subjectPath": subjectPath, "groupPath": groupPath, "mirrorPath": mirrorPath,
-		"tenantPath": tenantPath, "usedPercent": usedPercent, "demand": demand, "readable": units.Readable,
+		"tenantPath": tenantPath, "usedPercent": kafkaadmin.UsedPercent, "demand": kafkaadmin.Demand, "readable": units.Readable,
+		"pointTime": pointTime,
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"slices"
 	"strings"
+	"time"
 
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -57,6 +58,9 @@ func (r *request) orphans(topics ...report.RestorableTopic) map[string]bool {
 	exists := lists.Index(tenants.Rows, func(t report.Tenant) (tenant.Prefix, bool) { return tenant.Prefix(t.Configs[tenant.PrefixKey]), true })
 	return lists.Index(ofTenants, func(t report.RestorableTopic) (string, bool) { return t.TopicID, !exists[tenant.PrefixOf(t.Topic)] })
 }
+
+// pointTime has the milliseconds, without which the time would select the recovery point before.
+func pointTime(t time.Time) string { return t.UTC().Format(time.DateTime + ".000") }
 
 func (r *request) topicExists(name string) bool {
 	found, _ := r.admin.Topics(r.Context(), name) // The command says so too if the name is taken.

@@ -2,9 +2,7 @@ package console
 
 import (
 	"cmp"
-	"fmt"
 	"maps"
-	"math"
 	"slices"
 	"time"
 
@@ -39,11 +37,6 @@ func (t tenantRow) State() string {
 }
 
 func usedShare(u report.Usage) float64 { return share(u.Used, u.Limit) }
-
-// usedPercent rounds down as the commands do, so that 100% means that the limit is reached.
-func usedPercent(u report.Usage) string {
-	return fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit)))
-}
 
 func tenantRows(all []report.Tenant, usage []report.Usage, throttles []report.Throttle, now time.Time) []tenantRow {
 	usageOf := lists.Group(usage, func(u report.Usage) string { return u.Tenant })

@@ -158,13 +158,6 @@ func (r *request) topicRules() []report.TopicRule {
 	return slices.DeleteFunc(rules.Rows, func(rule report.TopicRule) bool { return rule.Tenant != "" && r.tenant == "" })
 }
 
-// demand words a rule with units, as the commands do.
-func demand(rule report.TopicRule) string {
-	withUnit := func(value string) string { return units.Readable(rule.Subject, value) }
-	rule.Min, rule.Max, rule.Allowed = withUnit(rule.Min), withUnit(rule.Max), lists.Map(rule.Allowed, withUnit)
-	return rule.Demand()
-}
-
 // checkHasUnit refuses a bare number in a field of retention. Its label names no unit, and whoever types 7 does not want to lose
 // the records after 7 ms. Negative numbers are Kafka's marks, such as -1 for forever.
 func (r *request) checkHasUnit(label, key string) error {

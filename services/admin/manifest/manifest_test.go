@@ -38,7 +38,7 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		"topics:\n  a:\n    partitions:3":                             "a.yaml:3: topic \"a\": expected lines of the form KEY: VALUE, with a space",
 		"topics: {a: {partitions: 0}}":                                "expected a whole number from 1",
 		"topics: {a: {configs: {partitions: 3}}}":                     "belongs beside the key configs",
-		"topics: {a: {configs: {retention.ms: 7 moons}}}":              "such as 500ms",
+		"topics: {a: {configs: {retention.ms: 7 moons}}}":             "such as 500ms",
 		"topics: {a: {configs: {retention.ms: }}}":                    "has no value",
 		"topics: {a: {configs: {preallocate: yes}}}":                  "true or false",
 		"topics: {__consumer_offsets: }":                              "is internal",

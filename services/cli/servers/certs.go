@@ -10,14 +10,14 @@ import (
 	"chancery.example/chancery.git/services/lib/mtls/certs"
 )
 
-// CertsCommand returns the command that creates certificates for a test cluster.
+// CertsCommand returns the command that creates a cluster's certificates.
 func CertsCommand() *cobra.Command {
 	var dir string
 	var o certs.Options
 	c := &cobra.Command{
 		Use:   "certs [--dir DIR] [--host NAME ...] [--client NAME ...] [--valid-for DURATION]",
-		Short: "Create a CA and the certificates for a test cluster",
-		Long: `Create a CA and the certificates for a test cluster. Running it again keeps the CA and renews the rest.
+		Short: "Create a CA and a cluster's certificates",
+		Long: `Create a CA and a cluster's certificates. Running it again keeps the CA and renews the rest.
 
   ca.pem                  the trust store, for services and clients
   ca-key.pem              the CA's key; no service needs it

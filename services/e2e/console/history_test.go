@@ -55,7 +55,9 @@ func (c *consoleServer) restoreAsShown(v *visitor, path string) *response {
 	link := regexp.MustCompile(`/recovery/topic[^"]*`).FindString(v.get(path).body)
 	howTo := v.get(html.UnescapeString(link))
 	c.Shell().MustRun(regexp.MustCompile(`<pre>(.*--execute.*)</pre>`).FindStringSubmatch(howTo.body)[1])
-	return howTo
+	// A time that the user copies into --at must select the same recovery point.
+	at := regexp.MustCompile(`--at ([\d-]+)T([\d:.]+)Z`).FindStringSubmatch(howTo.body)
+	return howTo.want(200, " to "+at[1]+" "+at[2]+" UTC")
 }
 
 func TestRestoringTheTopicOfADeletedTenant(t *testing.T) {

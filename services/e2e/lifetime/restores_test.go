@@ -53,7 +53,7 @@ func (s *site) awaitPoint() string {
 		}
 		return nil
 	})
-	return state.Cut.Format("2006-01-02T15:04:05.000000000Z07:00") // Without a fraction, --at covers the whole second.
+	return state.Cut.Format(time.RFC3339Nano)
 }
 
 // checkPoint previews the restore of a lost site, as the runbook does. If its last point is not atomic, it returns the time of one that is.

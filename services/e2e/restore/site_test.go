@@ -265,7 +265,7 @@ func (s *site) awaitPoint() string {
 		}
 		return nil
 	})
-	return state.NewestAtomic.Format("2006-01-02T15:04:05.000000000Z07:00") // Without a fraction, --at covers the whole second.
+	return state.NewestAtomic.Format(time.RFC3339Nano)
 }
 
 // tiered are the configs of a topic whose records soon are only remote.

@@ -1,0 +1,24 @@
+package kafkaadmin
+
+import (
+	"fmt"
+	"math"
+
+	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/units"
+)
+
+// Demand says what a rule wants of its subject, with units, such as "at most 30d".
+func Demand(rule report.TopicRule) string {
+	withUnit := func(value string) string { return units.Readable(rule.Subject, value) }
+	rule.Min = withUnit(rule.Min)
+	rule.Max = withUnit(rule.Max)
+	rule.Allowed = lists.Map(rule.Allowed, withUnit)
+	return rule.Demand()
+}
+
+// UsedPercent returns the share of a limit that is in use. It rounds down, so that 100% means that the limit is reached.
+func UsedPercent(u report.Usage) string {
+	return fmt.Sprintf("%.0f%%", math.Floor(100*float64(u.Used)/float64(u.Limit)))
+}
