@@ -91,6 +91,8 @@ func (c compactedTopic) churn(d time.Duration) {
 // keys says of each key in a node's log whether its last record has a value.
 func (c compactedTopic) keys(id int32) map[string]bool {
 	c.t.Helper()
+	// The log is read segment by segment. A pass that is due at this instant could drop a value that has been read, and its tombstone.
+	synctest.Wait()
 	l, out := c.logOf(id), map[string]bool{}
 	for next := l.LogStartOffset(); next < l.LogEndOffset(); {
 		records, err := l.Read(next, 1<<30, l.LogEndOffset(), true)
