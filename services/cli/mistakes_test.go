@@ -39,6 +39,17 @@ func TestMistakesAmongTenants(t *testing.T) {
 	shell.Replay("testdata/mistakes.txt")
 }
 
+func TestTheOperatorSeesWhatATenantsClassicGroupReads(t *testing.T) {
+	t.Parallel()
+	_, shell := startWithTenant(t, nil)
+	shell.MustRun("chancery topics create orders @acme/orders && chancery produce @acme/orders a")
+	member := testkit.NewClient(t, kgo.SeedBrokers(strings.TrimSpace(shell.MustRun("echo $ACME"))),
+		kgo.ConsumerGroup("live"), kgo.ConsumeTopics("orders"), kgo.DisableAutoCommit())
+	check(t, member.PollFetches(wait.Context(t)).Err())
+	expect(t, shell, "chancery topics delete orders --dry-run", "no group reads it")
+	expect(t, shell, "chancery topics delete @acme/orders --dry-run", `read by "@acme/live"`)
+}
+
 func TestAChangeOfATenantCountsNoError(t *testing.T) {
 	t.Parallel()
 	all, _ := startWithTenant(t, nil)

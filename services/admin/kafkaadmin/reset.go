@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/kafka/tenant"
 )
 
 // Reset says where a group's offsets are to go.
@@ -107,10 +108,31 @@ func (a *Admin) resetScope(ctx context.Context, r Reset) (g Group, partitions []
 	if len(r.Topics) == 0 {
 		return g, nil, bounds, fmt.Errorf("group %q has no offsets: name a topic", r.Group)
 	}
+	if err := a.checkTenantsTopics(ctx, g, r.Topics); err != nil {
+		return g, nil, bounds, err
+	}
 	if partitions, err = a.Partitions(ctx, r.Topics...); err == nil {
 		bounds, err = a.Bounds(ctx, partitions, ReadUncommitted)
 	}
 	return g, partitions, bounds, err
+}
+
+// checkTenantsTopics refuses to give a tenant's group its first offsets in one of the operator's topics, if the tenant has a topic of
+// that name. The name is then as the tenant writes it.
+func (a *Admin) checkTenantsTopics(ctx context.Context, g Group, selections []Selection) error {
+	prefix := tenant.PrefixOf(g.Name)
+	topics := lists.Distinct(lists.Map(selections, func(s Selection) string { return s.Topic }))
+	namesakes := lists.Pick(topics, func(topic string) (string, bool) {
+		return prefix.Add(topic), tenant.PrefixOf(topic) == "" && !slices.Contains(g.Topics, topic)
+	})
+	if prefix == "" || len(namesakes) == 0 {
+		return nil
+	}
+	found, _ := a.Topics(ctx, namesakes...) // The error names those that do not exist.
+	if len(found) == 0 {
+		return nil
+	}
+	return fmt.Errorf("group %q is a tenant's, but topic %q is not: write %q", g.Name, prefix.Cut(found[0].Name), found[0].Name)
 }
 
 func offsetChange(tp TopicPartition, old GroupOffset, target *int64, bounds Bounds) OffsetChange {
