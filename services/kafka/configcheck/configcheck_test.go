@@ -33,6 +33,7 @@ func TestProcess(t *testing.T) {
 		"log.retention.hours=1 log.retention.ms=5":                                 "log.retention.ms overrides",
 		"super.users=User:a":                                                       "authorizer.class.name",
 		"super.users=User:a authorizer.class.name=x":                               "",
+		"super.users=User:a recovery.restore.nodes=1":                              "",
 		"log.cleaner.enable=false":                                                 "",
 		"log.cleaner.threads=2 log.cleaner.enable=false":                           "log.cleaner.enable=true",
 		"grpc.listeners=a:1":                                                       "within the process",

@@ -101,7 +101,9 @@ func (p Process) switches() []rule {
 		flag("controllerd", "auto.leader.rebalance.enable", "leader.imbalance.check.interval.seconds"),
 		text("controllerd", "delegation.token.secret.key", "delegation.token.*.ms"),
 		flag("storaged", "log.cleaner.enable", "log.cleaner.threads log.cleaner.*.*"),
-		text("all", "authorizer.class.name", "super.users allow.everyone.if.no.acl.found"), // A gateway may have the cluster's.
+		// A gateway may have the cluster's authorizer, and a restore may bring one.
+		needs("all", "authorizer.class.name", n.String("authorizer.class.name") != "" || n.Int("recovery.restore.nodes") > 0,
+			"super.users allow.everyone.if.no.acl.found"),
 		list("gateway", "console.listeners", "console.*"),
 		text("gateway", "console.oidc.issuer.url", "console.oidc.*"),
 		list("gateway", "schema.registry.listeners", "schema.registry.listener.names schema.registry.advertised.listeners"),

@@ -141,3 +141,8 @@ func (c *Cluster) FollowOneFile(own *configdef.Node) (records []metarecord.Recor
 	}
 	return records
 }
+
+// followsOneFile reports whether no process declares its file, as after FollowOneFile.
+func (c *Cluster) followsOneFile() bool {
+	return len(c.stored(stateResource)) == 0 && len(c.stored(filesResource)) == 0
+}

@@ -14,7 +14,6 @@ const theCluster = "the cluster"
 
 // Values returns the values in force. Own is the file of the process that asks, which is the only one in `chancery all`.
 func (c *Cluster) Values(own *configdef.Node) (rows []report.Setting) {
-	isOneProcess := len(c.stored(stateResource)) == 0 // See FollowOneFile.
 	for _, s := range configdef.ClusterSettings() {
 		line, stored := c.line(s)
 		owners := c.processes.of(s.Files).declared()
@@ -32,7 +31,7 @@ func (c *Cluster) Values(own *configdef.Node) (rows []report.Setting) {
 			row.Source = report.FromDifferentFiles
 		case line == "":
 			row.Source = report.FromDefault
-		case stored && c.isKept(s, line), stored && isOneProcess:
+		case stored && c.isKept(s, line), stored && c.followsOneFile():
 			row.Source = report.FromRemovedLine
 		default:
 			row.Source = report.FromFile
@@ -58,6 +57,9 @@ func (c *Cluster) isKept(s configdef.ClusterSetting, line configdef.Line) bool {
 
 // Disagreements returns where the files differ from the cluster, or from each other.
 func (c *Cluster) Disagreements() (all []report.Disagreement) {
+	if c.followsOneFile() {
+		return nil
+	}
 	for _, s := range configdef.ClusterSettings() {
 		if value, overridden := c.dynamic(s); overridden {
 			all = append(all, c.overridden(s, value)...)
