@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -16,17 +17,20 @@ import (
 )
 
 func configsCheck(f *pflag.FlagSet) command {
-	service := "all"
-	choiceFlag(f, &service, "service", "", "the `COMMAND` that gets the file",
-		"all", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring")
+	service, services := "all", []string{"all", "gateway", "storaged", "controllerd", "coordinatord", "tiering", "mirroring"}
+	choiceFlag(f, &service, "service", "", "the `COMMAND` that gets the file", services...)
 	container := f.Bool("container", false, "the service runs with --container, as in the image")
 	return command{
 		use: "check FILE", short: "Say whether each key of a properties file is applied, has no effect, or is refused", local: true,
 		long: "It needs no cluster, and exits with 1 if the file would be refused. It reads the certificates and secrets that the file\n" +
-			"names, but does not try ports, data directories or the object store.",
-		examples: []string{"configs check server.properties", "configs check gateway.properties --service gateway"},
+			"names, but does not try ports, data directories or the object store. Without --service, a file such as gateway.properties\n" +
+			"is checked for the service that it is named after.",
+		examples: []string{"configs check /etc/chancery/storaged.properties", "configs check server.properties --service gateway"},
 		adjust:   func(c *cobra.Command) { c.ValidArgsFunction = nil }, // The shell completes file names.
 		run: func(_ context.Context, s *session, args []string) error {
+			if name := strings.TrimSuffix(filepath.Base(args[0]), ".properties"); !f.Changed("service") && slices.Contains(services, name) {
+				service = name
+			}
 			verdicts, err := s.CheckFile(service, args[0], *container)
 			return list(s, "settings", verdicts, err, "KEY VERDICT REASON | WHERE TAKES-EFFECT", func(v configcheck.Verdict) row {
 				return row{v.Key, string(v.Outcome), v.Reason, v.Where, string(v.Effect)}

@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -112,7 +111,10 @@ func errorPage(name string) (docs.Page, bool) {
 
 func unknownPage(name string) error {
 	pages := mapped(docs.Pages(), func(p docs.Page) string { return p.Name })
-	near := cmp.Or(spelling.Nearest(name, pages), spelling.Nearest(strings.ToUpper(name), mapped(errorCodes(), errcode.Code.Name)))
+	near := spelling.Nearest(name, pages)
+	if near == "" {
+		near = spelling.Nearest(strings.ToUpper(name), mapped(errorCodes(), errcode.Code.Name))
+	}
 	if near != "" {
 		return usagef("there is no page, alert, finding or error %q, did you mean %s?", name, near)
 	}

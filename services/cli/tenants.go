@@ -21,7 +21,7 @@ import (
 func tenantsAlter(*pflag.FlagSet) command {
 	return configureTenant(tenant.Alter, command{
 		use: "alter NAME KEY=VALUE...", short: "Change a tenant; an empty value removes a key", complete: tenantNames,
-		long:     "In a protected context it asks only at a terminal, so a script needs no --confirm.\n\n",
+		long:     "In a protected context it asks only at a terminal, so a script needs no --confirm unless it suspends the tenant.\n\n",
 		examples: []string{"tenants alter acme produce.byte.rate=10MiB max.local.bytes=100GiB", "tenants alter acme max.acls=unlimited max.topics="},
 	})
 }
@@ -101,6 +101,12 @@ func configureTenant(action tenant.Action, spec command) command {
 		strings.Join(tenant.Keys(), "\n  ")
 	spec.run = func(ctx context.Context, s *session, args []string) error {
 		configs, err := tenantConfigs(args[1:])
+		if err != nil {
+			return err
+		}
+		if to := tenant.Suspension(configs.Get(tenant.SuspendedKey)); action == tenant.Alter && (to == tenant.Suspended || to == tenant.ReadOnly) {
+			err = s.confirm(ctx) // It is the same change as tenants suspend.
+		}
 		if err != nil {
 			return err
 		}
