@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"runtime"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
@@ -267,6 +268,20 @@ func TestLargeDecisionIsATransaction(t *testing.T) {
 }
 
 // TestFailoverInATransaction plays a controller that dies while a large change is half in the log.
+func TestARecordThatTheLogCannotTakeIsRefused(t *testing.T) {
+	store := memlog.NewStore()
+	c := start(t, store, 1)
+	store.Elect(1)
+	wait.For(t, "active", c.IsActive)
+	_, err := c.Do(t.Context(), 0, func(*rules.Manager) (rules.Decision, error) {
+		endpoints := slices.Repeat([]metarecord.Endpoint{{Host: strings.Repeat("h", 30_000)}}, 100)
+		return rules.Decision{Records: []metarecord.Record{&metarecord.RegisterControllerRecord{ControllerID: 7, EndPoints: endpoints}}}, nil
+	})
+	if got := errcode.Of(err); got != errcode.PolicyViolation || len(c.Feed.Image().Controllers()) > 0 {
+		t.Errorf("got %s and %d controllers, want POLICY_VIOLATION and none", got.Name(), len(c.Feed.Image().Controllers()))
+	}
+}
+
 func TestFailoverInATransaction(t *testing.T) {
 	store := memlog.NewStore()
 	first := start(t, store, 1)

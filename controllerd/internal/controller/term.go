@@ -22,6 +22,8 @@ const (
 	batchBytes = 128 << 10
 	// maxBatchBytes is the size at which a request is split into several batches.
 	maxBatchBytes = 512 << 10
+	// maxRecordBytes keeps an append within etcd's limit of 1.5 MiB. A failed append would cost the controller its term.
+	maxRecordBytes = 1280 << 10
 	// maxQueuedBytes is the backlog at which the loop stops accepting requests until an append completes.
 	maxQueuedBytes = 16 << 20
 	// tick is the longest the loop sleeps.
@@ -233,6 +235,11 @@ func (t *activeTerm) accept(d *rules.Decision) error {
 		return nil
 	}
 	frames := metarecord.EncodeAll(d.Records)
+	for _, frame := range frames {
+		if len(frame) > maxRecordBytes {
+			return errcode.PolicyViolation.Errorf("The change needs a metadata record of %d bytes, expected at most %d.", len(frame), maxRecordBytes)
+		}
+	}
 	size := sizeOf(frames)
 	if size > maxBatchBytes && d.Atomic {
 		name := "Large operation"
