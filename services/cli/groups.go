@@ -130,7 +130,7 @@ func groupsDelete(*pflag.FlagSet) command {
 		},
 		run: after((*session).findGroups, func(ctx context.Context, s *session, f found) error {
 			if s.onlyPreview(f) {
-				return s.preview("GROUP", "to delete", f)
+				return s.previewDeletion("GROUP", f.names)
 			}
 			if s.dryRun {
 				valid, err := forEach(ctx, f, func(name string) (string, error) { return name, s.admin.CheckGroupDeletion(ctx, name) })
@@ -159,7 +159,7 @@ func groupsDeleteOffsets(*pflag.FlagSet) command {
 				return err
 			}
 			if slices.ContainsFunc(args[1:], isPattern) && !s.execute && !s.dryRun {
-				return s.preview("OFFSET-IN", "to delete", found{names: mapped(selections, func(s kafkaadmin.Selection) string { return s.Topic })})
+				return s.previewDeletion("OFFSET-IN", mapped(selections, func(s kafkaadmin.Selection) string { return s.Topic }))
 			}
 			remove := s.admin.DeleteOffsets
 			if s.dryRun {

@@ -165,10 +165,10 @@ func (s *session) selections(ctx context.Context, args ...string) ([]kafkaadmin.
 // onlyPreview reports whether a command with patterns has to stop at showing the names.
 func (s *session) onlyPreview(f found) bool { return f.byPattern && !s.execute && !s.dryRun }
 
-// preview shows the names that a change would concern.
-func (s *session) preview(kind, status string, f found) error {
+// previewDeletion shows the names that would be deleted.
+func (s *session) previewDeletion(kind string, names []string) error {
 	defer s.previewNote(false)
-	return s.done(kind, status, nil, f.names...)
+	return s.done(kind, "to delete", nil, names...)
 }
 
 // printEach prints one item as an object, and several as a list.

@@ -221,12 +221,12 @@ func topicsDelete(f *pflag.FlagSet) command {
 			case unmatched != nil && !*ifExists:
 				return unmatched
 			case len(f.names) == 0:
-				return s.preview("TOPIC", "to delete", f)
+				return s.previewDeletion("TOPIC", nil)
 			}
 			deleted, err := s.deleteTopics(ctx, f, *ifExists)
 			if s.onlyPreview(f) {
 				s.warn(err)
-				return s.preview("TOPIC", "to delete", found{names: deleted})
+				return s.previewDeletion("TOPIC", deleted)
 			}
 			if *purge && len(deleted) > 0 && !s.dryRun {
 				err = errors.Join(err, s.purge(s.cmd.Context(), deleted...))

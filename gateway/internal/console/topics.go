@@ -162,7 +162,9 @@ func (r *request) topicRules() []report.TopicRule {
 // the records after 7 ms. Negative numbers are Kafka's marks, such as -1 for forever.
 func (r *request) checkHasUnit(label, key string) error {
 	text := strings.TrimSpace(r.PostFormValue(key))
-	if n, err := strconv.ParseFloat(text, 64); err != nil || n < 0 {
+	n, err := strconv.ParseFloat(text, 64)
+	isBare := err == nil && n >= 0
+	if !isBare {
 		return nil
 	}
 	unit := units.Of(key)
