@@ -23,7 +23,7 @@ scenario("a tiered topic is created, and shown with its retention", async (page)
 
 scenario("a deleted topic leads to the commands that restore it", async (page) => {
   await page.goto("/recovery");
-  await page.locator("tbody tr", { hasText: /drafts(\s*[\d-]{10} [\d:]{8}){3}/ }).waitFor();
+  await page.locator("tbody tr", { hasText: /drafts(\s*[\d-]{10} [\d:]{8}\.\d{3}){2}\s*[\d-]{10} [\d:]{8}/ }).waitFor();
   await inspect(page, "recovery");
   await click(page, "How to restore");
   await shows(page, "--execute -- drafts");
