@@ -480,3 +480,32 @@ func TestAnUploadDoesNotCauseTheNextRoll(t *testing.T) {
 		}
 	})
 }
+
+// By default, each check of retention is due at the same instant as one of local retention.
+func TestLocalRetentionDisplacesNoCheckOfRetention(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, map[string]string{"log.retention.check.interval.ms": "60000", "remote.log.manager.task.interval.ms": "30000"})
+		topic := tieredTopic(c, 1)
+		c.setTopic("tiered", map[string]string{"internal.segment.bytes": "1000000"})
+		leader := c.node(1)
+		for end := range int64(2) {
+			if r := produce(leader, appendRequest(topic, storage.AcksAll, batch("old"))); r.Error != errcode.None {
+				t.Fatalf("got %+v, want no error", r)
+			}
+			pass(2 * time.Second)
+			updateTier(t, leader, topic, func(q *storagev1.UpdateTierPartition) { q.RemoteEndOffset = end })
+		}
+		wantActive := func(when string, want int64) {
+			t.Helper()
+			segments := describeTier(t, leader, topic).GetSegments()
+			if got := segments[len(segments)-1].GetBaseOffset(); got != want {
+				t.Fatalf("%s the check, the active segment begins at %d, want %d", when, got, want)
+			}
+		}
+		wantActive("before", 1)
+		// The replica is busy, so local retention is still queued when the check is due.
+		leader.Replicas().All()[0].Do(func() { time.Sleep(time.Minute) })
+		synctest.Wait()
+		wantActive("after", 2)
+	})
+}

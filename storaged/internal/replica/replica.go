@@ -53,8 +53,9 @@ type Replica struct {
 	minISR atomic.Int32
 	// suspended is set while the replica asks for no records because of its disk.
 	suspended atomic.Bool
-	// retaining is set while a call of Retain is queued or running.
-	retaining atomic.Bool
+	// applying and reapplying are set while ApplyRetention and ReapplyRetention are queued or running. They are often due at the same
+	// instant, and the second cannot stand in for the first, so each has its own flag.
+	applying, reapplying atomic.Bool
 	// trimmedTo is the offset to which DeleteRecords has last moved the start.
 	trimmedTo atomic.Int64
 	// changed is set once the host knows of a change.
@@ -360,17 +361,26 @@ func (r *Replica) Close(remove bool) error {
 	return err
 }
 
-// Retain applies the topic's retention and expires old verifications. The channel is closed when that is done, or at once if
-// an earlier call is still queued. apply is one of the log's ApplyRetention and ReapplyRetention.
-func (r *Replica) Retain(now time.Time, apply func(*log.Log, time.Time) (bool, error)) <-chan struct{} {
+// ApplyRetention applies the topic's retention and expires old verifications. The channel is closed when that is done, or at once if
+// an earlier call is still queued.
+func (r *Replica) ApplyRetention(now time.Time) <-chan struct{} {
+	return r.retain(now, &r.applying, (*log.Log).ApplyRetention)
+}
+
+// ReapplyRetention is ApplyRetention between two checks of retention, for the local part of a tiered log.
+func (r *Replica) ReapplyRetention(now time.Time) <-chan struct{} {
+	return r.retain(now, &r.reapplying, (*log.Log).ReapplyRetention)
+}
+
+func (r *Replica) retain(now time.Time, queued *atomic.Bool, apply func(*log.Log, time.Time) (bool, error)) <-chan struct{} {
 	done := make(chan struct{})
-	if r.retaining.Swap(true) {
+	if queued.Swap(true) {
 		close(done)
 		return done
 	}
 	r.post(event{do: func() {
 		defer close(done)
-		defer r.retaining.Store(false)
+		defer queued.Store(false)
 		if r.usable() {
 			r.verifications.expire(now)
 			r.retained(apply(r.Log(), now))

@@ -82,7 +82,7 @@ func (s *Set) ReplicationStalled(r *replica.Replica) { s.stalled.Store(r, nil) }
 // retainFull applies retention in the directories that are short of space.
 func (s *Set) retainFull() {
 	if s.FullDirs() != nil {
-		s.retain((*log.Log).ApplyRetention, func(r *replica.Replica) bool { return r.SpaceLevel() > space.Normal })
+		s.retain((*replica.Replica).ApplyRetention, func(r *replica.Replica) bool { return r.SpaceLevel() > space.Normal })
 	}
 }
 

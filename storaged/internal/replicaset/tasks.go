@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/lib/lifecycle"
-	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
@@ -66,10 +65,10 @@ func (s *Set) scheduleMaintenance() {
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.recoveryPoints) })
 	every("log.flush.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.cleanerOffsets) })
 	every("log.flush.start.offset.checkpoint.interval.ms", func() { s.write(&s.checkpoints.logStarts) })
-	every("log.retention.check.interval.ms", func() { s.retain((*log.Log).ApplyRetention, func(*replica.Replica) bool { return true }) })
+	every("log.retention.check.interval.ms", func() { s.retain((*replica.Replica).ApplyRetention, func(*replica.Replica) bool { return true }) })
 	every("producer.id.expiration.check.interval.ms", s.expireProducers)
 	// The local part of a tiered log may be meant to be short.
-	every("remote.log.manager.task.interval.ms", func() { s.retain((*log.Log).ReapplyRetention, (*replica.Replica).Tiered) })
+	every("remote.log.manager.task.interval.ms", func() { s.retain((*replica.Replica).ReapplyRetention, (*replica.Replica).Tiered) })
 	every("log.flush.scheduler.interval.ms", s.flushDue)
 }
 
@@ -131,11 +130,11 @@ func (s *Set) writeIndexes() {
 }
 
 // retain applies retention to the selected logs, except on disks that hang.
-func (s *Set) retain(apply func(*log.Log, time.Time) (bool, error), selected func(*replica.Replica) bool) {
+func (s *Set) retain(apply func(*replica.Replica, time.Time) <-chan struct{}, selected func(*replica.Replica) bool) {
 	now := s.o.Clock.Now()
 	for _, r := range s.All() {
 		if s.ctx.Err() == nil && selected(r) && !r.Disk().Hung {
-			s.await(r.Dir(), r.Retain(now, apply))
+			s.await(r.Dir(), apply(r, now))
 		}
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
-	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/replica"
 )
 
@@ -63,7 +62,7 @@ func (s *Set) retainForTenants() {
 		}
 	}
 	if len(full) > 0 {
-		s.retain((*log.Log).ApplyRetention, func(r *replica.Replica) bool { return full[tenant.PrefixOf(r.Topic())] })
+		s.retain((*replica.Replica).ApplyRetention, func(r *replica.Replica) bool { return full[tenant.PrefixOf(r.Topic())] })
 	}
 }
 
