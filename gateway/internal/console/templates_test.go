@@ -38,12 +38,10 @@ func TestRareRows(t *testing.T) {
 	}
 	throttled := tenantRows([]report.Tenant{{Name: "a"}}, nil,
 		[]report.Throttle{{Entity: "tenant=a", Quota: "fetch.byte.rate", Limit: 1024, LastThrottled: now}, {Entity: "tenant=a", Quota: "request.rate"}}, now)
-	// Its limit of 1 KiB/s has throttled the tenant some time ago.
-	fetching := func(rate int64, ago time.Duration) fields {
+	fetching := func(rate int64) fields {
 		usage := []report.Usage{{Tenant: "a", Key: "max.users", Used: 999, Limit: 1000}, {Tenant: "b", Used: 1, Limit: 1}}
 		usage = append(usage, report.Usage{Tenant: "a", Key: "fetch.byte.rate", Used: rate, Limit: 1024})
-		throttles := []report.Throttle{{Entity: "tenant=a", Quota: "fetch.byte.rate", Limit: 1024, LastThrottled: now.Add(-ago)}}
-		return fields{"Table": paginate(r, tenantRows([]report.Tenant{{Name: "a"}}, usage, throttles, now), nil)}
+		return fields{"Table": paginate(r, tenantRows([]report.Tenant{{Name: "a"}}, usage, nil, now), nil)}
 	}
 	outage := tiers(report.TierState{StoreUnavailable: true, Failure: "refused"})
 	outage["Topic"], outage["Failures"] = "t", []string{"refused"}
@@ -70,10 +68,10 @@ func TestRareRows(t *testing.T) {
 		{"tiering", "except 1 partition", tiers(daysOld(3), report.TierState{RemoteSegments: 1, Check: report.RemoteCheck{Ended: now}})},
 		{"tiering", "store unavailable</span> <small></small>", outage},
 		{"tiered-partitions", "The object store fails: refused", outage},
-		{"tenants", "Users</small> 99%", fetching(0, time.Hour)},
-		{"tenants", "Fetch byte rate</small> 100%", fetching(0, time.Second)},
-		{"tenants", "Fetch byte rate</small> 175%", fetching(1792, time.Second)},
-		{"tenants", `<rect width="100.0%"`, fetching(1792, time.Second)},
+		{"tenants", "Users</small> 99%", fetching(0)},
+		{"tenants", "Fetch byte rate</small> 100%", fetching(1024)},
+		{"tenants", "Fetch byte rate</small> 175%", fetching(1792)},
+		{"tenants", `<rect width="100.0%"`, fetching(1792)},
 		{"tenants", `"badge warning" title="fetch.byte.rate"`, fields{"Table": paginate(r, throttled, nil)}},
 		{"tenant", "by fetch.byte.rate of 1 KiB/s", fields{"Row": throttled[0]}},
 		{"recovery", "No recovery point", fields{"State": &report.RecoveryState{Failure: "full", Copying: &report.PointProgress{}}}},

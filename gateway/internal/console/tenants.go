@@ -17,7 +17,7 @@ const billDays = 30
 type tenantRow struct {
 	report.Tenant
 	In, Out, Local, Remote, Connections int64
-	// Nearest is the limit that throttles the tenant, or else the one of which the largest share is in use; zero if none is in use.
+	// Nearest is the limit of which the largest share is in use; zero if none is in use.
 	Nearest report.Usage
 	// Throttle is the limit that has last delayed the tenant, and Throttled says that it did so within report.RateWindow.
 	Throttle  report.Throttle
@@ -57,11 +57,6 @@ func tenantRows(all []report.Tenant, usage []report.Usage, throttles []report.Th
 		row.Connections = used[tenant.Connections]
 		row.Throttle = cmp.Or(throttlesOf["tenant="+t.Name]...) // The report has the latest first.
 		row.Throttled = now.Sub(row.Throttle.LastThrottled) < report.RateWindow
-		// A throttled client sends in bursts, and between them the rate of the last seconds is 0. The limit is reached all the same.
-		if l, known := tenant.LimitOf(row.Throttle.Quota); known && row.Throttled {
-			limit := int64(row.Throttle.Limit)
-			row.Nearest = report.Usage{Tenant: t.Name, Key: l.Key(), Used: max(used[l], limit), Limit: limit, Unit: l.Definition().Unit}
-		}
 		return row
 	})
 }

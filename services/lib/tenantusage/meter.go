@@ -98,8 +98,9 @@ func (m *Meter) Of(p tenant.Prefix) *Tally {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.tallies[p] == nil {
-		m.tallies[p] = &Tally{meter: m, prefix: p, existedAt: time.Now()}
-		m.tallies[p].observe(m.config.Image().Tenants().Get(p), time.Now())
+		now := time.Now()
+		m.tallies[p] = &Tally{meter: m, prefix: p, existedAt: now, samples: []trafficSample{{at: now}}}
+		m.tallies[p].observe(m.config.Image().Tenants().Get(p), now)
 	}
 	return m.tallies[p]
 }
@@ -171,10 +172,10 @@ func (m *Meter) sample() {
 		return
 	}
 	m.list(tenants)
-	if window := now.Sub(m.ratedAt); window >= rateWindow {
+	if now.Sub(m.ratedAt) >= rateInterval {
 		m.ratedAt = now
 		for i := range m.accounts {
-			m.accounts[i].tally.measureRates(window)
+			m.accounts[i].tally.measureRates(now)
 		}
 	}
 	for l, sizes := range m.sizes {

@@ -296,6 +296,26 @@ func TestEveryLimitIsAddedUp(t *testing.T) {
 	})
 }
 
+// A throttled producer sends a large batch, and then waits for as long as that is worth.
+func TestARateHoldsBetweenBursts(t *testing.T) {
+	inWorld(t, func(t *testing.T, w *world) {
+		tally := w.start(1, 0).Of(acme)
+		for second := range 180 {
+			if second%12 == 0 {
+				tally.BytesIn.Add(12_000)
+			}
+			pass(time.Second)
+			if rate := tally.Used(tenant.ProduceByteRate); second >= 60 && (rate < 800 || rate > 1200) {
+				t.Fatalf("got %d bytes a second after %d s, want about 1000", rate, second)
+			}
+		}
+		pass(report.RateWindow)
+		if rate := tally.Used(tenant.ProduceByteRate); rate != 0 {
+			t.Errorf("got %d bytes a second after an idle minute, want 0", rate)
+		}
+	})
+}
+
 func TestControllerOfAnEarlierRelease(t *testing.T) {
 	inWorld(t, func(t *testing.T, w *world) {
 		w.set("max.offsets", new("10"))

@@ -42,8 +42,8 @@ type Tally struct {
 	// own is what this process holds, and reported what it has last told the controller. wanted is what Acquire is waiting for,
 	// others what all other processes hold or want.
 	own, reported, wanted, others tenant.Amounts
-	// windowCut is the traffic that has gone into batches since the rates were last measured, less what was in none at that time.
-	windowCut [len(rates)]int64
+	// samples are the totals that the rates are measured between, oldest first. There is at least one.
+	samples []trafficSample
 	// allCut is the traffic that has gone into batches since the process started.
 	allCut [len(rates)]int64
 	// crossZone is in no batch yet.

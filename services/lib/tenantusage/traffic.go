@@ -1,6 +1,7 @@
 package tenantusage
 
 import (
+	"slices"
 	"sync/atomic"
 	"time"
 
@@ -21,7 +22,6 @@ func (t *Tally) cutTraffic() *controllerv1.TenantTraffic {
 	var cut [len(rates)]int64
 	for i, counter := range t.traffic() {
 		cut[i] = counter.Swap(0)
-		t.windowCut[i] += cut[i]
 		t.allCut[i] += cut[i]
 	}
 	crossZone := t.crossZone.ByPurpose()
@@ -45,15 +45,34 @@ func (t *Tally) AddCrossZone(purpose report.ZonePurpose, bytes int64) {
 	}
 }
 
-// measureRates ends a window of the given length.
-func (t *Tally) measureRates(window time.Duration) {
+// totals returns the traffic since the process started. It needs t.mu.
+func (t *Tally) totals() [len(rates)]int64 {
+	all := t.allCut
+	for i, counter := range t.traffic() {
+		all[i] += counter.Load()
+	}
+	return all
+}
+
+type trafficSample struct {
+	at     time.Time
+	totals [len(rates)]int64
+}
+
+// measureRates averages over report.RateWindow, or over the tally's life if that is shorter. A throttled client sends in bursts, so
+// over a few seconds its rate would flip between 0 and a multiple of its limit.
+func (t *Tally) measureRates(now time.Time) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	for i, counter := range t.traffic() {
-		uncut := counter.Load()
-		t.own[rates[i]] = int64(float64(t.windowCut[i]+uncut)/window.Seconds() + 0.5)
-		t.windowCut[i] = -uncut
+	for len(t.samples) > 1 && now.Sub(t.samples[1].at) >= report.RateWindow {
+		t.samples = slices.Delete(t.samples, 0, 1)
 	}
+	first, last := t.samples[0], trafficSample{now, t.totals()}
+	seconds := max(now.Sub(first.at), rateInterval).Seconds()
+	for i, l := range rates {
+		t.own[l] = int64(float64(last.totals[i]-first.totals[i])/seconds + 0.5)
+	}
+	t.samples = append(t.samples, last)
 }
 
 // Traffic is what a tenant has been billed for.
@@ -71,9 +90,6 @@ func (t *Tally) Total() Traffic {
 	}
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	all := t.allCut
-	for i, counter := range t.traffic() {
-		all[i] += counter.Load()
-	}
+	all := t.totals()
 	return Traffic{all[0], all[1], all[2], all[3]}
 }

@@ -18,8 +18,8 @@ const (
 	silenceTime = 5 * time.Second
 	// learningTime is how long a new Census may lack the reports of some processes.
 	learningTime = 3 * time.Second
-	// rateWindow is the time over which the use of a rate is averaged.
-	rateWindow = 5 * time.Second
+	// rateInterval is how often the use of the rates is measured.
+	rateInterval = 5 * time.Second
 )
 
 // billInterval grows with the number of tenants, which keeps a gateway to about ten metadata records a second.
