@@ -41,6 +41,7 @@ type queueLoad struct {
 	stopProducing func()
 	// deaths makes the next consumer that holds records die; with true its connections stay open.
 	deaths          chan bool
+	killFrozen      atomic.Pointer[context.CancelFunc]
 	confirmed       [queuePartitions]atomic.Int64
 	deadLettersRead atomic.Int64
 
@@ -176,11 +177,9 @@ func (l *queueLoad) startWorker() {
 			select {
 			case frozen := <-l.deaths:
 				l.record(w, records, make([]kgo.AckStatus, len(records)), l.now())
-				if l.startWorker(); frozen {
-					select {
-					case <-time.After(2 * recoveryTime):
-					case <-l.ctx.Done():
-					}
+				l.startWorker()
+				if frozen {
+					l.freeze(alive, kill)
 				}
 				return
 			default:
@@ -188,6 +187,15 @@ func (l *queueLoad) startWorker() {
 			}
 		}
 	})
+}
+
+// freeze blocks a consumer until the next one freezes. It goes on sending heartbeats, and so keeps its partitions. Each partition has
+// two members, as in Kafka, so two frozen ones could have one to themselves.
+func (l *queueLoad) freeze(alive context.Context, kill context.CancelFunc) {
+	if previous := l.killFrozen.Swap(&kill); previous != nil {
+		(*previous)()
+	}
+	<-alive.Done()
 }
 
 func (l *queueLoad) work(w *queueWorker, cl *kgo.Client, records []*kgo.Record) {
