@@ -16,7 +16,7 @@ import (
 	"time"
 )
 
-// kubelet runs the pods of one namespace, for all nodes. Each pod is a container with a new loopback address. It is stricter than
+// kubelet runs the pods of one namespace, for all nodes. Each pod is a container with a new local address. It is stricter than
 // a real one: a container that exits by itself, fails its liveness probe or outlasts its grace period fails the test.
 type kubelet struct {
 	*controlPlane
@@ -28,8 +28,13 @@ type kubelet struct {
 	pods map[string]*pod // by UID, including those that have ended
 }
 
-// addNodes creates nine nodes in three zones.
+// podPrefix begins the pods' addresses, which exist only on the loopback device of the tests' own network namespace. Kubernetes keeps
+// addresses of 127.0.0.0/8 out of a Service's endpoints.
+const podPrefix = "10.77"
+
+// addNodes creates nine nodes in three zones, and their pods' network.
 func addNodes(t *testing.T, c *controlPlane) {
+	run(t, "ip", "address", "replace", podPrefix+".255.254/16", "dev", "lo")
 	for i := range 9 {
 		name := fmt.Sprint("node-", i)
 		check(t, c.call("POST", "/api/v1/nodes", object{
@@ -54,7 +59,7 @@ func startKubelet(t *testing.T, c *controlPlane, namespace string, images map[st
 		p := k.pods[r.Metadata.UID]
 		if p == nil {
 			ctx, cancel := context.WithCancel(t.Context())
-			p = &pod{resource: r, ip: fmt.Sprintf("127.77.%d.%d", len(k.pods)/250, 1+len(k.pods)%250), terminate: cancel}
+			p = &pod{resource: r, ip: fmt.Sprintf("%s.%d.%d", podPrefix, len(k.pods)/250, 1+len(k.pods)%250), terminate: cancel}
 			k.pods[r.Metadata.UID] = p
 			run := map[string]func(context.Context, *pod, string) error{"Always": k.runPod, "Never": k.runJob}[r.Spec.RestartPolicy]
 			running.Go(func() { k.report(p.Metadata.Name, run(ctx, p, logs)) })
