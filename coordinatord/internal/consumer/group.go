@@ -51,9 +51,7 @@ func NewGroup(id string) *Group {
 
 func (c *Counts) add(m *Member, by int) {
 	c.Members += by
-	for _, t := range m.Topics {
-		membership.Count(c.Topics, t, by)
-	}
+	c.Topics = membership.CountAll(c.Topics, m.Topics, by)
 	if m.Regex != "" {
 		membership.Count(c.Regexes, m.Regex, by)
 	}
@@ -62,9 +60,11 @@ func (c *Counts) add(m *Member, by int) {
 	}
 	if m.Classic != nil {
 		c.Classic += by
+		var names []string
 		for _, p := range m.Classic.Protocols {
-			membership.Count(c.Protocols, p.Name, by)
+			names = append(names, p.Name)
 		}
+		c.Protocols = membership.CountAll(c.Protocols, names, by)
 	}
 }
 

@@ -233,9 +233,11 @@ func (g *Group) insert(m *member) {
 }
 
 func (g *Group) countProtocols(m *member, by int) {
+	var names []string
 	for _, p := range m.protocols {
-		membership.Count(g.supported, p.Name, by)
+		names = append(names, p.Name)
 	}
+	g.supported = membership.CountAll(g.supported, names, by)
 }
 
 // drop takes a member out of the lists and returns the lead to the one that has been there longest.

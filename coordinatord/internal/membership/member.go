@@ -7,6 +7,7 @@ package membership
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 
 	"chancery.example/chancery.git/services/kafka/grouprecord"
@@ -90,4 +91,17 @@ func Count[K comparable](counters map[K]int, key K, by int) {
 	if counters[key] += by; counters[key] == 0 {
 		delete(counters, key)
 	}
+}
+
+// CountAll is Count for a member's names, and returns the counters. A map never shrinks, and no limit counts what a member has had
+// before, so the counters move to a new map when most of them go.
+func CountAll(counters map[string]int, names []string, by int) map[string]int {
+	before := len(counters)
+	for _, name := range names {
+		Count(counters, name, by)
+	}
+	if len(counters) < before/2 {
+		return maps.Collect(maps.All(counters))
+	}
+	return counters
 }

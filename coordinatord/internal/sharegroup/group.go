@@ -70,9 +70,7 @@ func (g *Group) Apply(e *grouprecord.Entry) (undo func()) {
 		return membership.Set(&g.Partitions, decodePartitions(e.Value))
 	}
 	return g.ApplyCommon(e, func(m *Member, by int) {
-		for _, topic := range m.Topics {
-			membership.Count(g.subscribers, topic, by)
-		}
+		g.subscribers = membership.CountAll(g.subscribers, m.Topics, by)
 	})
 }
 
