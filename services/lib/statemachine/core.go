@@ -49,6 +49,9 @@ type core[C, R, A any] struct {
 	batches     []*batch[R, A]
 	inFlight    int
 	queuedBytes int
+	// doubtful is a command's batch that the log may refuse for its size; only the log knows, because of compression and because the
+	// limit can change. A refusal would take all later decisions with it, so none is made until it is settled or its answers are due.
+	doubtful *batch[R, A]
 	// end is the log end offset.
 	end int64
 
@@ -75,9 +78,18 @@ func (c *core[C, R, A]) decide(now time.Time, command C, caller chan outcome[A])
 		t = c.last
 		c.waiters[t] = caller
 	}
+	before := len(c.batches)
 	c.machine.Decide(now, t, command, &c.effects)
 	c.carryOut(now)
+	for _, b := range c.batches[before:] {
+		if c.tooLarge(b) {
+			c.doubtful = b
+		}
+	}
 }
+
+// mayDecide reports whether the next command may be executed.
+func (c *core[C, R, A]) mayDecide() bool { return c.doubtful == nil }
 
 // carryOut does what the machine has put into the effects.
 func (c *core[C, R, A]) carryOut(now time.Time) {
@@ -152,6 +164,9 @@ func (c *core[C, R, A]) enqueue(now time.Time, records []R, split bool) {
 		b.records = append(b.records, r)
 		c.queuedBytes += b.builder.Size() - before
 	}
+	if cap(c.scratch) > maxRunBytes {
+		c.scratch = nil
+	}
 }
 
 // frameOf is the frame of the batch that a record goes into.
@@ -197,6 +212,16 @@ func (c *core[C, R, A]) takeBuilder(frame Frame) *recordbatch.Builder {
 	return b
 }
 
+// release is called for a batch that is settled. A builder that has grown beyond the usual size is not used again.
+func (c *core[C, R, A]) release(b *batch[R, A]) {
+	if b == c.doubtful {
+		c.doubtful = nil
+	}
+	if !c.tooLarge(b) {
+		c.builders = append(c.builders, b.builder)
+	}
+}
+
 // flush returns the batches to append now, if any, and the log end offset that they expect.
 func (c *core[C, R, A]) flush(now time.Time) (run [][]byte, end int64, ok bool) {
 	if c.inFlight > 0 || len(c.batches) == 0 {
@@ -229,7 +254,7 @@ func (c *core[C, R, A]) appended(now time.Time, base int64) {
 	c.end = base
 	for _, b := range settled {
 		c.queuedBytes -= b.builder.Size()
-		c.builders = append(c.builders, b.builder)
+		c.release(b)
 		for i, r := range b.records {
 			c.machine.Commit(now, c.end+int64(i), r, &c.effects)
 		}
@@ -263,7 +288,7 @@ func (c *core[C, R, A]) refused(now time.Time, reason errcode.Code) {
 		}
 		records = append(records, b.records...)
 		c.failAnswers(b, own, others)
-		c.builders = append(c.builders, b.builder)
+		c.release(b)
 	}
 	c.batches, c.inFlight, c.queuedBytes = nil, 0, 0
 	c.stats.Rollbacks.Add(1)
@@ -295,13 +320,17 @@ func (c *core[C, R, A]) tick(now time.Time) {
 			c.failAnswers(b, errcode.CoordinatorNotAvailable, errcode.CoordinatorNotAvailable)
 		}
 	}
+	if c.doubtful != nil && !c.doubtful.answerBy.After(now) {
+		c.doubtful = nil
+	}
 }
 
 // due is when tick has something to do; zero means never.
 func (c *core[C, R, A]) due() time.Time {
 	due := c.machine.Due()
 	for _, b := range c.batches {
-		if len(b.answers) > 0 && (due.IsZero() || b.answerBy.Before(due)) {
+		awaited := len(b.answers) > 0 || b == c.doubtful
+		if awaited && (due.IsZero() || b.answerBy.Before(due)) {
 			due = b.answerBy
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -367,26 +368,28 @@ func (s *Shard[C, R, A]) serve(ctx context.Context, c *core[C, R, A]) error {
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	for {
-		requests, result, leaving := s.take()
+		result, leaving := s.takeResult()
 		now := s.config.Clock.Now()
 		if result != nil {
 			if err := s.settle(now, c, result); err != nil {
-				s.putBack(requests)
 				return err
 			}
 		}
 		if leaving {
-			s.refuse(requests, errcode.NotCoordinator.Wrap(ErrNotDecided))
-		} else {
-			s.decide(now, c, requests)
+			s.refuse(s.take(), errcode.NotCoordinator.Wrap(ErrNotDecided))
+		} else if c.mayDecide() {
+			s.decide(now, c, s.take())
 		}
-		s.recycle(requests)
+		heldBack := !c.mayDecide()
 		c.tick(now)
 		if run, end, ok := c.flush(now); ok {
 			s.config.Log.Append(ctx, run, end, s.append)
 		}
 		if leaving && c.inFlight == 0 {
 			return errStopped
+		}
+		if heldBack && c.mayDecide() {
+			continue // The commands in the inbox have used up their wake-ups.
 		}
 		if due := c.due(); due.IsZero() {
 			timer.Stop()
@@ -416,7 +419,13 @@ func (s *Shard[C, R, A]) settle(now time.Time, c *core[C, R, A], result *settled
 }
 
 func (s *Shard[C, R, A]) decide(now time.Time, c *core[C, R, A], requests []request[C, A]) {
+	defer s.recycle(requests)
 	for i := range requests {
+		if !c.mayDecide() {
+			s.putBack(requests[i:])
+			return
+		}
+		s.stats.Commands.Add(1)
 		r := &requests[i]
 		r.watch.Lap("queue")
 		if c.queuedBytes > s.config.MaxQueuedBytes {
@@ -425,7 +434,6 @@ func (s *Shard[C, R, A]) decide(now time.Time, c *core[C, R, A], requests []requ
 		}
 		c.decide(now, r.command, r.caller)
 	}
-	s.stats.Commands.Add(int64(len(requests)))
 }
 
 // append is called when an append has ended.
@@ -436,21 +444,28 @@ func (s *Shard[C, R, A]) append(base int64, err error) {
 	s.wakeUp()
 }
 
+// takeResult returns the result of the append that has ended, if any, and whether the shard is being stopped.
+func (s *Shard[C, R, A]) takeResult() (result *settled, leaving bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	result, s.settled = s.settled, nil
+	return result, s.state != serving
+}
+
 // take empties the inbox.
-func (s *Shard[C, R, A]) take() (requests []request[C, A], result *settled, leaving bool) {
+func (s *Shard[C, R, A]) take() (requests []request[C, A]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	requests, s.inbox, s.spare = s.inbox, s.spare[:0], nil
-	result, s.settled = s.settled, nil
-	return requests, result, s.state != serving
+	return requests
 }
 
-// putBack returns commands to the inbox, where the next change of state refuses them. Every command must get an answer, since some
-// callers wait without a deadline.
+// putBack returns commands to the front of the inbox. They are decided later, or refused by the next change of state: every command
+// must get an answer, since some callers wait without a deadline.
 func (s *Shard[C, R, A]) putBack(requests []request[C, A]) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.inbox = append(s.inbox, requests...)
+	s.inbox = slices.Concat(requests, s.inbox)
 }
 
 // recycle returns the memory of an inbox back.

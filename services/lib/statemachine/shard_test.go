@@ -270,20 +270,57 @@ func TestWhoWritesTooMuchFailsAlone(t *testing.T) {
 			}()
 			synctest.Wait()
 		}
-		for range 3 {
-			gate <- struct{}{}
-			synctest.Wait()
-		}
-		want := []errcode.Code{first: errcode.None, before: errcode.None, much: errcode.UnknownServerError,
-			waits: errcode.CoordinatorNotAvailable, after: errcode.CoordinatorNotAvailable}
+		close(gate)
+		synctest.Wait()
+		want := []errcode.Code{much: errcode.UnknownServerError, after: errcode.None}
 		if !slices.Equal(codes, want) {
 			t.Fatalf("%v, want %v", codes, want)
 		}
-		go func() { gate <- struct{}{} }()
-		if n, err := s.Do(t.Context(), add{by: 1}); n != 3 || err != nil {
-			t.Fatalf("Do: got %v, %v, want the sum 3", n, err)
+		if n, err := s.Do(t.Context(), add{by: 1}); n != 4 || err != nil {
+			t.Fatalf("Do: got %v, %v, want the sum 4", n, err)
 		}
 	})
+}
+
+func TestCommandsBehindALargeBatchKeepTheirOrder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := start(&fakeLog{limit: 1000})
+		defer s.Stop(t.Context())
+		calls := s.Begin([]add{{by: 1, pad: 500}, {by: 10}, {by: 100, pad: 2000}, {by: 1000}}, nil)
+		calls = append(calls, s.Begin([]add{{by: 1}}, nil)...)
+		for i, want := range []int{1, 11, 0, 1011, 1012} {
+			if got, err := calls[i].Wait(t.Context()); got != want {
+				t.Errorf("command %d: got %d and %v, want the sum %d", i, got, err, want)
+			}
+		}
+	})
+}
+
+func TestALargeBatchThatHangsStopsNoReads(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gate := make(chan struct{})
+		s := start(&fakeLog{outcome: func() error { <-gate; return nil }})
+		defer s.Stop(t.Context())
+		defer close(gate)
+		s.Tell(add{by: 1, pad: 500})
+		ctx, cancel := context.WithTimeout(t.Context(), s.config.AnswerTimeout+time.Second)
+		defer cancel()
+		if n, err := s.Do(ctx, add{read: true}); n != 0 || err != nil {
+			t.Errorf("got %d and %v, want the sum 0", n, err)
+		}
+	})
+}
+
+func TestARefusedBatchLeavesNoMemoryBehind(t *testing.T) {
+	c, err := newTestShard(&fakeLog{}).load(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.decide(time.Now(), add{pad: 2 * maxRunBytes}, nil)
+	c.refused(time.Now(), errcode.MessageTooLarge)
+	if cap(c.scratch) > maxRunBytes || len(c.builders) > 0 {
+		t.Errorf("the shard keeps %d bytes and %d builders, want at most %d and none", cap(c.scratch), len(c.builders), maxRunBytes)
+	}
 }
 
 func TestUnknownOutcomeReloads(t *testing.T) {
