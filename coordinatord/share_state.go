@@ -107,9 +107,10 @@ func (s *Server) doShareState(ctx context.Context, shard int32, op kmsg.Key, gro
 	if shard >= 0 || topic == nil {
 		return s.shareStates.DoEach(ctx, shard, commands)
 	}
+	hashed := hash.OfShareGroup(group)
 	numbers := make([]int32, len(entries))
 	for i := range entries {
-		numbers[i] = hash.SharePartition(group, entries[i].TopicID, entries[i].Partition, len(topic.Partitions))
+		numbers[i] = hashed.Partition(entries[i].TopicID, entries[i].Partition, len(topic.Partitions))
 	}
 	return s.shareStates.DoAcross(ctx, numbers, commands)
 }

@@ -89,7 +89,7 @@ func TestShareStateTakesOneCallForEachOwnerAndOneAppendForEachShard(t *testing.T
 				}
 			}
 			for p, e := range writer.Do(t.Context(), kmsg.ReadShareGroupStateSummary, "g", entries) {
-				want := hash.SharePartition("g", wideID, int32(p), shards) != lost
+				want := hash.OfShareGroup("g").Partition(wideID, int32(p), shards) != lost
 				if stored := e.StartOffset == entries[p].StartOffset; written[p] != want || stored != want || e.Err != nil {
 					t.Errorf("partition %d: got written %t, stored %t and error %v, want both %t", p, written[p], stored, e.Err, want)
 				}

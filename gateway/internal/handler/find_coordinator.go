@@ -81,7 +81,7 @@ func (h *Handlers) coordinatorNode(ctx context.Context, r *Request, kind int8, k
 		if !ok || r.Version < 6 {
 			return routing.Node{}, errcode.InvalidRequest
 		}
-		shard, place = metadata.ShareShard, func(n int) int32 { return hash.SharePartition(group, topic, partition, n) }
+		shard, place = metadata.ShareShard, func(n int) int32 { return hash.OfShareGroup(group).Partition(topic, partition, n) }
 	default:
 		return routing.Node{}, errcode.InvalidRequest
 	}

@@ -31,8 +31,12 @@ func (z Size) ResponseCost() int64 { return z.DecodedBytes + 2*z.EncodedBytes }
 // RequestCost estimates the memory that it takes to serve a request, except for what its response shows of stored state.
 func (s *Spec) RequestCost(z Size) int64 {
 	cost := z.Entries * entryBytes
-	if kmsg.Key(s.Key) == kmsg.Produce {
+	switch kmsg.Key(s.Key) {
+	case kmsg.Produce:
 		return cost + 2*z.DecodedBytes // Records are never copied.
+	case kmsg.InitializeShareGroupState, kmsg.ReadShareGroupState, kmsg.WriteShareGroupState, kmsg.DeleteShareGroupState,
+		kmsg.ReadShareGroupStateSummary:
+		cost *= 2 // Each partition is also a command of its own for the coordinator.
 	}
 	// It is encoded again for a tenant and for another service, and its names return in the response.
 	return cost + 2*z.DecodedBytes + 4*z.EncodedBytes

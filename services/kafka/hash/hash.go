@@ -13,8 +13,10 @@ import (
 )
 
 // String is Java's String.hashCode, which works on UTF-16 code units.
-func String(s string) int32 {
-	var h int32
+func String(s string) int32 { return extend(0, s) }
+
+// extend turns the hash of a string into that of the string followed by s.
+func extend(h int32, s string) int32 {
 	for i := 0; i < len(s); {
 		r, size := rune(s[i]), 1
 		if r >= utf8.RuneSelf {
@@ -55,8 +57,7 @@ func Partition(h int32, n int) int32 {
 	return h % int32(n)
 }
 
-// GroupPartition is the partition of __consumer_offsets that keeps a group. TransactionPartition and SharePartition
-// are the same for __transaction_state and __share_group_state.
+// GroupPartition is the partition of __consumer_offsets that keeps a group.
 func GroupPartition(groupID string, n int) int32 { return Partition(String(groupID), n) }
 
 // TransactionPartition is the partition of __transaction_state that keeps a transactional id.
@@ -64,9 +65,15 @@ func TransactionPartition(transactionalID string, n int) int32 {
 	return Partition(String(transactionalID), n)
 }
 
-// SharePartition is the partition of __share_group_state that keeps a share-partition.
-func SharePartition(groupID string, topic uuid.UUID, partition int32, n int) int32 {
-	return Partition(String(ShareKey(groupID, topic, partition)), n)
+// ShareGroup is the hash of a share group's id. The id may be long and a request may name many partitions, so it is hashed once.
+type ShareGroup struct{ id int32 }
+
+// OfShareGroup hashes a share group's id.
+func OfShareGroup(groupID string) ShareGroup { return ShareGroup{String(groupID)} }
+
+// Partition is the partition of __share_group_state that keeps one of the group's share-partitions.
+func (g ShareGroup) Partition(topic uuid.UUID, partition int32, n int) int32 {
+	return Partition(extend(g.id, ShareKey("", topic, partition)), n)
 }
 
 // ShareKey is the key of a share-partition: group, topic id and partition with colons between.

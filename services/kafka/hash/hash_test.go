@@ -55,8 +55,11 @@ func TestPartition(t *testing.T) {
 	if got := ShareKey("g", uuid.UUID{15: 1}, 3); got != "g:AAAAAAAAAAAAAAAAAAAAAQ:3" {
 		t.Errorf("got share key %s, want g:AAAAAAAAAAAAAAAAAAAAAQ:3", got)
 	}
-	if got := SharePartition("g", uuid.UUID{}, 0, 50); got < 0 || got >= 50 {
-		t.Errorf("got share partition %d, want 0 to 49", got)
+	for _, group := range []string{"g", "größe-😀", "cut\xe2\x82"} {
+		want := Partition(String(ShareKey(group, uuid.UUID{1}, 7)), 1<<30)
+		if got := OfShareGroup(group).Partition(uuid.UUID{1}, 7, 1<<30); got != want {
+			t.Errorf("group %q: got partition %d, want %d as for the whole key", group, got, want)
+		}
 	}
 }
 

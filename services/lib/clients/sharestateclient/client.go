@@ -40,8 +40,9 @@ func (c Client) Do(ctx context.Context, op kmsg.Key, group string, entries []sha
 	if topic == nil || len(topic.Partitions) == 0 {
 		return sharestate.Failed(entries, errcode.CoordinatorNotAvailable.Errorf("%s does not exist yet.", internaltopic.ShareGroupState))
 	}
+	hashed := hash.OfShareGroup(group)
 	shardOf := func(e *sharestate.Entry) int32 {
-		return hash.SharePartition(group, e.TopicID, e.Partition, len(topic.Partitions))
+		return hashed.Partition(e.TopicID, e.Partition, len(topic.Partitions))
 	}
 	if len(entries) == 1 {
 		return c.ask(ctx, shardOf(&entries[0]), op, group, entries)

@@ -41,8 +41,9 @@ func (w Writer) TryWrite(ctx context.Context, group string, entries []sharestate
 	}
 	var owners []int32
 	byOwner := map[int32][]int{}
+	hashed := hash.OfShareGroup(group)
 	for i := range entries {
-		shard := hash.SharePartition(group, entries[i].TopicID, entries[i].Partition, len(topic.Partitions))
+		shard := hashed.Partition(entries[i].TopicID, entries[i].Partition, len(topic.Partitions))
 		owner := image.Shard(metadata.ShareShard, shard).Owner
 		if byOwner[owner] == nil {
 			owners = append(owners, owner)
