@@ -33,6 +33,9 @@ type batch[R, A any] struct {
 	answerBy time.Time
 }
 
+// takes reports whether a record with a frame may be added. A control batch has one record.
+func (b *batch[R, A]) takes(frame Frame) bool { return b.frame == frame && !frame.Control }
+
 // core executes commands on a machine: it is what the loop of a shard does between two waits. It has no goroutine and
 // does no IO.
 type core[C, R, A any] struct {
@@ -142,16 +145,15 @@ func (c *core[C, R, A]) enqueue(now time.Time, records []R, split bool) {
 		c.spans = append(c.spans, s)
 	}
 	whole := len(c.scratch) + len(records)*maxRecordOverhead
+	var b *batch[R, A]
 	for i, r := range records {
-		s := c.spans[i]
-		room := whole
+		s, frame := c.spans[i], c.frameOf(r)
 		switch {
 		case split:
-			room = s.end - s.key + maxRecordOverhead
-		case i > 0:
-			room = 0
+			b = c.openBatch(now, s.end-s.key+maxRecordOverhead, frame)
+		case b == nil || !b.takes(frame):
+			b = c.openBatch(now, whole, frame)
 		}
-		b := c.openBatch(now, room, c.frameOf(r))
 		before := b.builder.Size()
 		var key, value []byte
 		if s.value > s.key {
@@ -177,11 +179,11 @@ func (c *core[C, R, A]) frameOf(r R) Frame {
 	return c.framer.Frame(r)
 }
 
-// openBatch is the batch that takes records of a size and a frame. A control batch has one record.
+// openBatch is the batch that takes records of a size and a frame.
 func (c *core[C, R, A]) openBatch(now time.Time, room int, frame Frame) *batch[R, A] {
 	if n := len(c.batches); n > c.inFlight {
 		b := c.batches[n-1]
-		if b.frame == frame && !frame.Control && b.builder.Size()+room <= c.maxBatchBytes {
+		if b.takes(frame) && b.builder.Size()+room <= c.maxBatchBytes {
 			return b
 		}
 	}

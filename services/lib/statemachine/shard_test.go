@@ -30,6 +30,8 @@ type add struct {
 	// read asks for the durable value, without a record.
 	read bool
 	many int
+	// atomic keeps those records together.
+	atomic bool
 	// wait asks for the newest value, when it is durable, without a record.
 	wait bool
 	// pad makes the record larger.
@@ -50,7 +52,9 @@ func (m *register) Decide(now time.Time, t Ticket, c add, out *effects) {
 	case c.wait:
 		out.Answer(t, m.newest)
 	case c.many > 0:
-		out.Split()
+		if !c.atomic {
+			out.Split()
+		}
 		for range c.many {
 			out.Append(sum{c.by, c.pad})
 		}
@@ -278,6 +282,20 @@ func TestWhoWritesTooMuchFailsAlone(t *testing.T) {
 		}
 		if n, err := s.Do(t.Context(), add{by: 1}); n != 4 || err != nil {
 			t.Fatalf("Do: got %v, %v, want the sum 4", n, err)
+		}
+	})
+}
+
+func TestACommandsRecordsShareABatchBeyondTheLimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &fakeLog{limit: 1000}
+		s := start(l)
+		defer s.Stop(t.Context())
+		if _, err := s.Do(t.Context(), add{by: 1, many: 3, atomic: true, pad: 200}); err != nil || len(l.batches) != 1 {
+			t.Errorf("got %d batches and %v, want one and no error", len(l.batches), err)
+		}
+		if _, err := s.Do(t.Context(), add{by: 1, many: 2, atomic: true, pad: 2000}); errcode.Of(err) != errcode.UnknownServerError {
+			t.Errorf("got %v, want UNKNOWN_SERVER_ERROR, which clients do not retry", err)
 		}
 	})
 }
