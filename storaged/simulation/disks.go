@@ -33,8 +33,9 @@ func (n *Node) Hang(dir int) {
 	}
 }
 
-// Answer ends a hang, and lets the replicas do what has queued up.
-func (n *Node) Answer(dir int) {
+// Answer ends a hang, and lets the replicas do what has queued up. It calls look after each event, because a replica may lead,
+// commit and resign among them.
+func (n *Node) Answer(dir int, look func()) {
 	d := &n.disks[dir]
 	if d.stuck == nil {
 		return
@@ -46,6 +47,7 @@ func (n *Node) Answer(dir int) {
 			for _, event := range drain(&r.queued) {
 				event()
 				n.settle(r)
+				look()
 			}
 		}
 	}

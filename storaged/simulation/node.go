@@ -25,6 +25,9 @@ import (
 
 // Checkpoint is what a node remembers of a replica beside the log.
 type Checkpoint struct {
+	// dir is the directory that has it. It says nothing about an older log of the partition in another one.
+	dir int
+
 	HighWatermark, RecoveryPoint, LogStart int64
 }
 
@@ -212,7 +215,7 @@ func (n *Node) open(r reconcile.NewReplica) *hosted {
 		return &hosted{Replica: replica.New(n.env, options), key: k, dir: -1}
 	}
 	checkpoint := n.o.Checkpoints[k]
-	if isNew {
+	if isNew || checkpoint.dir != dir {
 		checkpoint = Checkpoint{}
 	}
 	d := &n.o.Directories[dir]

@@ -226,7 +226,7 @@ func (n *Node) look() map[kafka.TopicIDPartition]Checkpoint {
 	for k, r := range n.replicas {
 		if n.isOnline(r) {
 			_, highWatermark := r.Log().Truncations()
-			out[k] = Checkpoint{HighWatermark: highWatermark, RecoveryPoint: r.Log().RecoveryPoint(), LogStart: r.Log().LogStartOffset()}
+			out[k] = Checkpoint{dir: r.dir, HighWatermark: highWatermark, RecoveryPoint: r.Log().RecoveryPoint(), LogStart: r.Log().LogStartOffset()}
 		}
 	}
 	return out

@@ -152,12 +152,18 @@ func (w *World) drainNode(n *node) {
 		_, leaving := metadata.LeavingBy(image, n.id)
 		return leaving || n.fate.gone
 	})
-	w.removeWhenEmpty(n)
+	w.removeWhenEmpty(n, false)
 }
 
-func (w *World) removeWhenEmpty(n *node) {
-	if _, leaving := metadata.LeavingBy(w.quorum.image, n.id); !leaving || w.replicasOn(n) > 0 {
-		w.after(time.Second, func() { w.removeWhenEmpty(n) })
+// removeWhenEmpty drains a node again if it has lost its mark: one that is empty and down is unregistered, and returns as a new one.
+func (w *World) removeWhenEmpty(n *node, wasLeaving bool) {
+	_, leaving := metadata.LeavingBy(w.quorum.image, n.id)
+	if wasLeaving && !leaving {
+		w.drainNode(n)
+		return
+	}
+	if !leaving || w.replicasOn(n) > 0 {
+		w.after(time.Second, func() { w.removeWhenEmpty(n, leaving) })
 		return
 	}
 	w.note("%s is empty, and is removed", n.name)

@@ -113,7 +113,8 @@ func (w *World) hangRepeatedly(times int, length time.Duration) bool {
 				w.checkRelieved(n, dir)
 			}
 			if n.core == core {
-				w.use(n, func() { core.Answer(dir) })
+				look := func() { w.checker.look(w, n) }
+				w.use(n, func() { core.Answer(dir, look) })
 			}
 			if i == times-1 {
 				w.disks.hanging--
@@ -248,6 +249,12 @@ func (w *World) awaitLeadersAtRest() {
 		}
 		if w.now < troubled+4*heartbeatInterval {
 			return "leaderships may still return"
+		}
+		for _, k := range w.keys() {
+			if p := w.quorum.image.Partition(k.TopicID, k.Partition); p.Leader != p.Replicas[0] {
+				troubled = w.now
+				return "a preferred leader has yet to be elected"
+			}
 		}
 		return w.together()
 	})
