@@ -124,6 +124,9 @@ func (w *World) hangRepeatedly(times int, length time.Duration) bool {
 	return true
 }
 
+// timesRelief reports whether a hung disk is being held to reliefTime, which has no room for heartbeats that are lost or late.
+func (w *World) timesRelief() bool { return w.disks.hanging > 0 && w.mix() == disksOnly }
+
 // checkRelieved fails if a disk that has hung for long is in an ISR that has other members.
 func (w *World) checkRelieved(n *node, dir int) {
 	for _, k := range w.keys() {
@@ -242,9 +245,9 @@ func (w *World) checkDiskMoves() {
 // election has heard of no follower, and shrinks its ISR within the simulator's short lag time.
 func (w *World) awaitLeadersAtRest() {
 	const longestProbation = 5 * time.Minute
-	troubled := w.now
+	troubled, lastKill := w.now, w.now+shutdownTimeout
 	w.until(longestProbation+settleTime, "no link or disk is on probation", func() string {
-		if len(w.quorum.image.Reachability().States) > 0 || w.diskOnProbation() {
+		if w.now <= lastKill || len(w.quorum.image.Reachability().States) > 0 || w.diskOnProbation() {
 			troubled = w.now
 		}
 		if w.now < troubled+4*heartbeatInterval {

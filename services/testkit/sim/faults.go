@@ -144,6 +144,9 @@ func (w *World) mendLater() {
 	})
 }
 
+// shutdownTimeout is also the longest time after which any fault ends a node.
+const shutdownTimeout = 15 * time.Second
+
 func (w *World) shutDown() bool {
 	n := w.anyNode()
 	if n == nil || n.leaving {
@@ -153,7 +156,7 @@ func (w *World) shutDown() bool {
 	n.leaving = true
 	// One that nobody lets go is killed in the end.
 	incarnation := n.process.incarnation
-	w.after(15*time.Second, func() {
+	w.after(shutdownTimeout, func() {
 		if n.up && n.process.incarnation == incarnation {
 			w.kill(n)
 			w.boot(n)

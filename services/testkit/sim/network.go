@@ -66,11 +66,12 @@ func (w *World) within(p *process, incarnation int, do func()) {
 // the other one is not there to take it.
 func (w *World) send(from, to *process, do, lost func()) {
 	link := [2]int{from.index, to.index}
-	if w.cut[link] || w.severed[link] || !w.healed && w.draw(1000) < 3 {
+	lossy := !w.healed && !w.timesRelief()
+	if w.cut[link] || w.severed[link] || lossy && w.draw(1000) < 3 {
 		return
 	}
 	latency := w.between(200*time.Microsecond, 4*time.Millisecond)
-	if !w.healed && w.draw(1000) < 5 {
+	if lossy && w.draw(1000) < 5 {
 		latency = w.between(10*time.Millisecond, 3*time.Second)
 	}
 	arrival := max(w.now+latency, w.lastArrival[link])
