@@ -155,10 +155,11 @@ func (w *World) drainNode(n *node) {
 	w.removeWhenEmpty(n, false)
 }
 
-// removeWhenEmpty drains a node again if it has lost its mark: one that is empty and down is unregistered, and returns as a new one.
+// removeWhenEmpty drains an empty node again if it has lost its mark: one that is down is unregistered, and returns as a new one.
+// A node with replicas must keep its mark.
 func (w *World) removeWhenEmpty(n *node, wasLeaving bool) {
 	_, leaving := metadata.LeavingBy(w.quorum.image, n.id)
-	if wasLeaving && !leaving {
+	if wasLeaving && !leaving && w.replicasOn(n) == 0 {
 		w.drainNode(n)
 		return
 	}
