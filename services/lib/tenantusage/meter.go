@@ -55,8 +55,6 @@ type Meter struct {
 	// mu is taken before a tally's.
 	mu      sync.RWMutex
 	tallies map[tenant.Prefix]*Tally
-	// next is closed when the report that begins next has ended.
-	next chan struct{}
 
 	// The rest belongs to the reporting goroutine. batches are not acknowledged yet, oldest first.
 	batches        []*controllerv1.TrafficBatch
@@ -77,7 +75,7 @@ type Meter struct {
 func NewMeter(c Config) *Meter {
 	return &Meter{
 		config: c, incarnation: uuid.Random().String(), sizes: map[tenant.Limit]Sizes{}, wake: make(chan struct{}, 1),
-		tallies: map[tenant.Prefix]*Tally{}, next: make(chan struct{}), cutAt: time.Now(), ratedAt: time.Now(),
+		tallies: map[tenant.Prefix]*Tally{}, cutAt: time.Now(), ratedAt: time.Now(),
 	}
 }
 
@@ -107,14 +105,6 @@ func (m *Meter) Of(p tenant.Prefix) *Tally {
 
 // hurry asks for an early report.
 func (m *Meter) hurry() { lifecycle.Wake(m.wake) }
-
-// refresh is hurry with a channel that is closed when that report has ended.
-func (m *Meter) refresh() <-chan struct{} {
-	m.mu.RLock()
-	defer m.mu.RUnlock()
-	m.hurry()
-	return m.next
-}
 
 // Start begins to report.
 func (m *Meter) Start(ctx context.Context) error {

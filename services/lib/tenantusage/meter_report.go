@@ -33,17 +33,17 @@ func (m *Meter) list(tenants *tenant.Set) {
 }
 
 func (m *Meter) report(ctx context.Context) error {
-	m.mu.Lock()
-	defer close(m.next)
-	m.next = make(chan struct{})
-	m.mu.Unlock()
 	m.list(m.config.Image().Tenants())
 	if len(m.accounts) == 0 && len(m.batches) == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	return m.exchange(ctx)
+	err := m.exchange(ctx)
+	for i := range m.accounts {
+		m.accounts[i].tally.decideSent()
+	}
+	return err
 }
 
 // exchange sends a report, and a complete one after it if the controller cannot use that.

@@ -35,6 +35,8 @@ type world struct {
 	// namedTenants counts the tenants in the requests. With earlierRelease, the controller takes each report for a complete one.
 	namedTenants   atomic.Int64
 	earlierRelease atomic.Bool
+	// These are the nanoseconds that a look at the image and a report take.
+	imageDelay, reportDelay atomic.Int64
 
 	mu     sync.Mutex
 	census *Census
@@ -73,7 +75,13 @@ func (w *world) failOver(loss float64) {
 	w.census, w.loss = new(Census), loss
 }
 
+func (w *world) readImage() metadata.Reader {
+	time.Sleep(time.Duration(w.imageDelay.Load()))
+	return w.image.Load()
+}
+
 func (w *world) report(_ context.Context, req *controllerv1.ReportTenantsRequest) (*controllerv1.ReportTenantsResponse, error) {
+	time.Sleep(time.Duration(w.reportDelay.Load()))
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if w.calls.Add(1); w.random.Float64() < w.loss {
@@ -103,7 +111,7 @@ func (w *world) report(_ context.Context, req *controllerv1.ReportTenantsRequest
 
 // start runs a process that stores the same bytes in both tiers.
 func (w *world) start(id int32, stored int64) *Meter {
-	m := NewMeter(Config{ID: id, Image: func() metadata.Reader { return w.image.Load() }, Report: w.report, Logger: slog.New(slog.DiscardHandler)})
+	m := NewMeter(Config{ID: id, Image: w.readImage, Report: w.report, Logger: slog.New(slog.DiscardHandler)})
 	for _, l := range []tenant.Limit{tenant.LocalBytes, tenant.RemoteBytes} {
 		m.Measure(l, func(add func(string, int64)) { add(acme+"orders", stored); add("orders", 1<<40) })
 	}

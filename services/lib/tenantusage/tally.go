@@ -2,7 +2,6 @@ package tenantusage
 
 import (
 	"cmp"
-	"context"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -13,8 +12,6 @@ import (
 )
 
 const (
-	// acquireTimeout is how long Acquire waits for fresh totals before it decides by the last ones.
-	acquireTimeout = time.Second
 	// handoverTime is how long two tiering instances may report the same shard.
 	handoverTime = 4 * reportInterval
 	// unreportedParts says how much a process may admit without telling: one such part of a limit.
@@ -39,9 +36,10 @@ type Tally struct {
 
 	mu   sync.Mutex
 	name string
-	// own is what this process holds, and reported what it has last told the controller. wanted is what Acquire is waiting for,
-	// others what all other processes hold or want.
-	own, reported, wanted, others tenant.Amounts
+	// own is what this process holds, and reported what it has last told the controller. others is what all other processes hold or claim.
+	own, reported, others tenant.Amounts
+	// waiting are the claims for the next report, and sent those in the current one.
+	waiting, sent []*claim
 	// samples are the totals that the rates are measured between, oldest first. There is at least one.
 	samples []trafficSample
 	// allCut is the traffic that has gone into batches since the process started.
@@ -126,33 +124,6 @@ func (t *Tally) Check(l tenant.Limit, n int64) error {
 	return t.refuse(l, limit, n)
 }
 
-// Acquire adds one, or fails with POLICY_VIOLATION. Unlike Check it is exact over all processes, and may wait for that.
-//
-// Near a limit it reports its claim before it decides. Of two processes that want the last unit, the later one then sees the
-// claim of the earlier one.
-func (t *Tally) Acquire(ctx context.Context, l tenant.Limit) error {
-	limit := t.Limit(l)
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if t.own[l] < limit && (t.isNews(l, limit) || isClose(t.used(l), limit)) {
-		t.wanted[l]++
-		t.mu.Unlock()
-		select {
-		case <-t.meter.refresh():
-		case <-time.After(acquireTimeout):
-		case <-ctx.Done():
-		}
-		t.mu.Lock()
-		t.wanted[l]--
-		t.meter.hurry() // A refused claim must not keep others out.
-	}
-	if limit > 0 && t.used(l) >= limit {
-		return t.refuse(l, limit, 1)
-	}
-	t.own[l]++
-	return nil
-}
-
 // CheckStored fails with POLICY_VIOLATION if the tenant has reached its limit of LocalBytes or RemoteBytes.
 func (t *Tally) CheckStored(l tenant.Limit) error {
 	limit := t.Limit(l)
@@ -227,7 +198,13 @@ func (t *Tally) claim(current *tenant.Tenant, now time.Time) tenant.Amounts {
 	t.observe(current, now)
 	t.reported = t.own
 	claimed := t.own
-	claimed.Add(&t.wanted, 1)
+	t.sent = append(t.sent, t.waiting...)
+	t.waiting = nil
+	for _, c := range t.sent {
+		if !c.isDecided() {
+			claimed[c.limit]++
+		}
+	}
 	return claimed
 }
 
