@@ -24,16 +24,17 @@ type Client struct {
 
 // Ask calls a route and decodes its response, or copies it if into is an io.Writer.
 func (c Client) Ask(ctx context.Context, method, address, path string, q url.Values, into any) error {
-	scheme, client := "http://", http.DefaultClient
+	scheme, transport := "http://", &http.Transport{Proxy: http.ProxyFromEnvironment, DialContext: dial}
 	if c.Keystore != "" {
 		id, err := mtls.Load(mtls.Config{Keystore: c.Keystore, Truststore: c.Truststore, Logger: slog.New(slog.DiscardHandler)})
 		if err != nil {
 			return err
 		}
 		// A process that runs everything may hold any service's certificate.
-		scheme, client = "https://", &http.Client{Transport: &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...)}}
-		defer client.CloseIdleConnections()
+		scheme, transport = "https://", &http.Transport{TLSClientConfig: id.ClientConfig(mtls.Services()...)}
 	}
+	client := &http.Client{Transport: transport}
+	defer client.CloseIdleConnections()
 	req, err := http.NewRequestWithContext(ctx, method, scheme+address+path+"?"+q.Encode(), nil)
 	if err != nil {
 		return err
