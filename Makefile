@@ -362,11 +362,7 @@ $(TOOLS)/deploy/crds:
 
 FUZZTIME ?= 10s
 fuzz: ## each fuzz target for a short time
-	@for package in $$(git grep -l '^func Fuzz' -- '*_test.go' | xargs -n1 dirname | sort -u); do \
-		for target in $$(grep -ho '^func Fuzz[A-Za-z0-9_]*' $$package/*_test.go | cut -c6-); do \
-			echo "$$package $$target"; go test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) ./$$package || exit 1; \
-		done; \
-	done
+	@.ci/fuzz $(FUZZTIME)
 
 s3-server: $(TOOLS)/versitygw-$(VERSITYGW_VERSION) ## the S3 server that tests of tiered storage start; outside CI they are skipped when it cannot be installed
 
