@@ -328,7 +328,7 @@ func (s *Server) forgetTopics(delta *metadata.Delta) {
 func (s *Server) newGroupShard(spec shards.Spec) *shard {
 	name := fmt.Sprintf("%s-%d", internaltopic.ConsumerOffsets, spec.Number)
 	config := s.settings.groups
-	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.ConsumerOffsets)
+	config.MaxBatchBytes = s.maxBatchBytes(internaltopic.ConsumerOffsets)
 	config.Logger = s.deps.Logger.With(slog.String("shard", name))
 	config.TimeInDoubt = s.deps.Clock.InDoubt
 	var made *shard

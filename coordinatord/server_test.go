@@ -725,8 +725,11 @@ func TestCommitsFollowTheBrokersMessageMaxBytes(t *testing.T) {
 	for limit, want := range map[string]errcode.Code{"1048588": errcode.UnknownServerError, "2000000": errcode.None} {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 1)
+			c.metadata.push(t, own(0, 1, 1))
+			running := c.start(1)
+			running.commit(0, "g", 0)
 			records := []metarecord.Record{
-				&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "message.max.bytes", Value: &limit}, own(0, 1, 1),
+				&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "message.max.bytes", Value: &limit},
 			}
 			req := commitOf("g", 1)
 			partitions := &req.Topics[0].Partitions
@@ -736,7 +739,7 @@ func TestCommitsFollowTheBrokersMessageMaxBytes(t *testing.T) {
 				*partitions = append(*partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: p, Metadata: &text})
 			}
 			c.metadata.push(t, records...)
-			resp, err := c.start(1).handle(0, req, 0)
+			resp, err := running.handle(0, req, 0)
 			if err != nil {
 				t.Fatal(err)
 			}

@@ -17,10 +17,18 @@ var (
 // maxQueuedBytes bounds the records of one shard that wait for its log.
 const maxQueuedBytes = 16 << 20
 
-// maxBatchBytes is the largest batch that an internal topic takes.
-func (s *Server) maxBatchBytes(image *metadata.Image, topic string) int {
-	node := metadata.Configs(image, s.settings.node)
-	return int(node.Layers(image.Config(metadata.ResourceTopic, topic)).TopicValue("max.message.bytes").Int)
+// maxBatchBytes follows the largest batch that an internal topic takes. The result belongs to one shard's goroutine.
+func (s *Server) maxBatchBytes(topic string) func() int {
+	var limit int
+	var asOf int64
+	return func() int {
+		if image := s.image.Load(); limit == 0 || image.Offset() != asOf {
+			layers := metadata.Configs(image, s.settings.node).Layers(image.Config(metadata.ResourceTopic, topic))
+			limit = int(layers.TopicValue("max.message.bytes").Int)
+			asOf = image.Offset()
+		}
+		return limit
+	}
 }
 
 // Do executes a command on a shard. It first catches up with the sender's metadata: the shard may have just become ours, or

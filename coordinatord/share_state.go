@@ -59,7 +59,7 @@ func (s *Server) newShareStateShard(spec shards.Spec) *statemachine.Shard[shares
 		Log:            log,
 		Compression:    recordbatch.Compression(node.Int("share.coordinator.state.topic.compression.codec")),
 		Codecs:         s.codecs,
-		MaxBatchBytes:  s.maxBatchBytes(spec.Image, internaltopic.ShareGroupState),
+		MaxBatchBytes:  s.maxBatchBytes(internaltopic.ShareGroupState),
 		MaxQueuedBytes: maxQueuedBytes,
 		AnswerTimeout:  node.Duration("share.coordinator.write.timeout.ms"),
 		Logger:         s.deps.Logger,

@@ -44,7 +44,7 @@ func (s *Server) newTransactionShard(spec shards.Spec) *transactionShard {
 		return metadata.WasSuspended(s.image.Load(), id, now, period)
 	}
 	config.OfDeletedTenant = func(id string) bool { return metadata.OfDeletedTenant(s.image.Load(), id) }
-	config.MaxBatchBytes = s.maxBatchBytes(spec.Image, internaltopic.TransactionState)
+	config.MaxBatchBytes = s.maxBatchBytes(internaltopic.TransactionState)
 	host.shard = statemachine.NewShard(statemachine.Config[txn.Command, *txn.Record, txn.Reply]{
 		Name:  name,
 		Clock: s.deps.Clock,

@@ -213,7 +213,7 @@ func memoryShard(spec shards.Spec) *shard {
 		Name: fmt.Sprint(spec.Number), New: func() statemachine.Machine[remotestate.Command, remotelog.Record, remotestate.Reply] {
 			return remotestate.New()
 		},
-		Codec: remotestate.Codec{}, Log: memoryLog{}, Codecs: recordbatch.NewCodecs(), MaxBatchBytes: maxBatchBytes, MaxQueuedBytes: maxQueuedBytes,
+		Codec: remotestate.Codec{}, Log: memoryLog{}, Codecs: recordbatch.NewCodecs(), MaxBatchBytes: func() int { return maxBatchBytes }, MaxQueuedBytes: maxQueuedBytes,
 		AnswerTimeout: answerTimeout, OnServing: func() {}, Logger: slog.New(slog.DiscardHandler),
 	})
 }

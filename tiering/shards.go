@@ -126,7 +126,7 @@ func (s *Server) shardOn(log statemachine.Log, name string, onServing func()) *s
 		Codec:          remotestate.Codec{},
 		Log:            log,
 		Codecs:         s.codecs,
-		MaxBatchBytes:  maxBatchBytes,
+		MaxBatchBytes:  func() int { return maxBatchBytes },
 		MaxQueuedBytes: maxQueuedBytes,
 		AnswerTimeout:  answerTimeout,
 		OnServing:      onServing,

@@ -36,10 +36,10 @@ func BenchmarkCommits(b *testing.B) {
 	s := statemachine.NewShard(statemachine.Config[Command, *Record, Reply]{
 		Name: "bench",
 		New: func() statemachine.Machine[Command, *Record, Reply] {
-			return New(Config{OffsetsRetentionCheckInterval: time.Hour, MaxSize: 1 << 30, OffsetMetadataMaxBytes: 4096, MaxBatchBytes: 1 << 20,
+			return New(Config{OffsetsRetentionCheckInterval: time.Hour, MaxSize: 1 << 30, OffsetMetadataMaxBytes: 4096, MaxBatchBytes: func() int { return 1 << 20 },
 				Image: metadata.Empty("c"), Logger: slog.New(slog.DiscardHandler)})
 		},
-		Codec: Codec{}, Log: log, MaxBatchBytes: 1 << 20, MaxQueuedBytes: 16 << 20, AnswerTimeout: time.Minute,
+		Codec: Codec{}, Log: log, MaxBatchBytes: func() int { return 1 << 20 }, MaxQueuedBytes: 16 << 20, AnswerTimeout: time.Minute,
 		Logger: slog.New(slog.DiscardHandler),
 	})
 	s.Start()

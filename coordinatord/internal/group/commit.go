@@ -52,7 +52,7 @@ func (m *Machine) commitOffsets(now time.Time, c *CommitOffsets, out *Effects) C
 
 // appendOffsets has offsets written, each by a copy of a record, and returns a code for each.
 func (m *Machine) appendOffsets(now time.Time, c *CommitOffsets, like Record, expireMs int64, out *Effects) CommitReply {
-	if batchOverhead+commitBytes(c) > m.config.MaxBatchBytes {
+	if batchOverhead+commitBytes(c) > m.config.MaxBatchBytes() {
 		return CommitReply{Code: errcode.UnknownServerError}
 	}
 	codes := make([]errcode.Code, len(c.Offsets))
@@ -197,6 +197,7 @@ func (m *Machine) deleteOffsets(c *DeleteOffsets, out *Effects) CommitReply {
 	if classic, ok := g.(*Group); ok && !g.isEmpty() && classic.protocolType != consumerProtocolType {
 		return CommitReply{Code: errcode.NonEmptyGroup}
 	}
+	out.Split()
 	codes, before := make([]errcode.Code, len(c.Partitions)), len(out.Records())
 	for i, k := range c.Partitions {
 		switch {

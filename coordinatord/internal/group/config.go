@@ -29,7 +29,7 @@ type Config struct {
 	// ProducerIDExpiration is how long a producer is remembered after its last transaction.
 	ProducerIDExpiration time.Duration
 	// MaxBatchBytes is the largest record batch that the log takes; what has to be written at once must fit in.
-	MaxBatchBytes int
+	MaxBatchBytes func() int
 	// NewUUID generates the random suffix of a classic member id, NewID a whole id in Kafka's base64 form.
 	NewUUID func() string
 	NewID   func() string

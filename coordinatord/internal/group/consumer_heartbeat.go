@@ -22,6 +22,8 @@ type consumerGroup struct {
 	resolving bool
 	restUntil time.Time
 	rights    regexRights
+	// refusedDowngrade has the circumstances in which the log last refused a downgrade for its size.
+	refusedDowngrade struct{ maxBatchBytes, members int }
 }
 
 // consumerHeartbeat answers a ConsumerGroupHeartbeat.

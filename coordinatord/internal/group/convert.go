@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -64,7 +65,17 @@ func (g *consumerGroup) upgrade(c *change, old *Group, out *Effects) error {
 	for _, mem := range members {
 		c.write(g.CurrentRecord(mem))
 	}
+	c.then = append(c.then, c.splitUpgrade)
 	return nil
+}
+
+// splitUpgrade lets an upgrade take several batches, since it is about three times as large as the classic group's record. Any first
+// part is safe, because the members' epochs come last: a member without one is fenced, and rejoins. An upgrade that may never be stored
+// whole stays in one batch, so that its refusal leaves the classic group as it is.
+func (c *change) splitUpgrade(out *Effects) {
+	if !slices.ContainsFunc(c.records, func(r *Record) bool { return batchBytes(r) > c.m.config.MaxBatchBytes() }) {
+		out.Split()
+	}
 }
 
 // conversionFailure is the reason that clients get for a failed conversion.
@@ -160,6 +171,8 @@ func (m *Machine) canDowngrade(g *consumerGroup, leaving []string) bool {
 		reason = "online downgrade is disabled"
 	case left > m.config.MaxSize:
 		reason = "the group size exceeds the classic group maximum size"
+	case m.isTooLargeToDowngrade(g):
+		reason = "its record would exceed max.message.bytes"
 	default:
 		return true
 	}
@@ -171,7 +184,24 @@ func (m *Machine) canDowngrade(g *consumerGroup, leaving []string) bool {
 // it replaces the last member that uses the consumer protocol.
 func (m *Machine) canReplaceLast(g *consumerGroup, owner *consumer.Member) bool {
 	return owner != nil && owner.Classic == nil && g.Counts.Classic == len(g.Members)-1 &&
-		m.config.Consumer.Downgrade && len(g.Members) <= m.config.MaxSize
+		m.config.Consumer.Downgrade && len(g.Members) <= m.config.MaxSize && !m.isTooLargeToDowngrade(g)
+}
+
+// isTooLargeToDowngrade reports whether the log has refused a downgrade, and neither has its limit grown since nor the group shrunk to half.
+func (m *Machine) isTooLargeToDowngrade(g *consumerGroup) bool {
+	refused := g.refusedDowngrade
+	return m.config.MaxBatchBytes() <= refused.maxBatchBytes && len(g.Members) > refused.members/2
+}
+
+// stayConsumerGroup follows a downgrade that was too large for the log. The members still leave, or their partitions would never be read.
+func (m *Machine) stayConsumerGroup(now time.Time, g *consumerGroup, leaving []string, out *Effects) {
+	m.config.Logger.Warn("a consumer group is too large to become a classic group; raise max.message.bytes of __consumer_offsets", "group", g.ID)
+	g.refusedDowngrade.maxBatchBytes = m.config.MaxBatchBytes()
+	g.refusedDowngrade.members = len(g.Members)
+	leaving = slices.DeleteFunc(slices.Clone(leaving), func(id string) bool { return g.Members[id] == nil })
+	if len(leaving) > 0 {
+		m.removeMembers(now, g, leaving, "its removal was rolled back", out)
+	}
 }
 
 // downgrade finishes a change by turning the group into a classic group, without the leaving members. A joining member comes
@@ -194,6 +224,11 @@ func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason s
 		mem.assignment = writeAssignment(m.image, g.ID, g.Target[mem.id], mem.metadata(chosen))
 	}
 	c.write(g.Tombstones()...)
+	c.records[len(c.records)-1].settled = func(now time.Time, code errcode.Code, out *Effects) {
+		if code == errcode.UnknownServerError {
+			m.stayConsumerGroup(now, g, leaving, out)
+		}
+	}
 	c.finish(out)
 	// As in Kafka, the generation is the group epoch from before this change.
 	classic.generation = g.Epoch

@@ -46,7 +46,7 @@ func newWorld(t *testing.T) *world {
 		OffsetMetadataMaxBytes:        4096,
 		OffsetsRetention:              time.Hour,
 		OffsetsRetentionCheckInterval: 10 * time.Minute,
-		MaxBatchBytes:                 1 << 20,
+		MaxBatchBytes:                 func() int { return 1 << 20 },
 		NewUUID: func() string {
 			w.ids++
 			return fmt.Sprintf("uuid%d", w.ids)

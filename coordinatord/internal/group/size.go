@@ -14,6 +14,11 @@ func EstimateWrite(command Command) (id string, bytes int) {
 		return c.Group, bytes
 	case *CommitInTransaction:
 		return EstimateWrite(&c.CommitOffsets)
+	case *DeleteOffsets:
+		for _, p := range c.Partitions {
+			bytes += recordBytes + len(c.Group) + len(p.Topic)
+		}
+		return c.Group, bytes
 	case *Sync:
 		// Only the leader sends assignments. The group's record also has the subscriptions, which are about as large.
 		for _, a := range c.Request.GroupAssignment {
@@ -47,4 +52,10 @@ func namesBytes(names []string) (bytes int) {
 		bytes += 1 + len(name)
 	}
 	return bytes
+}
+
+// batchBytes is about what a batch of one record takes without compression; never less.
+func batchBytes(r *Record) int {
+	encoded, _, _ := Codec{}.Encode(nil, r)
+	return batchOverhead + recordOverhead + len(encoded)
 }

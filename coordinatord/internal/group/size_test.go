@@ -18,3 +18,13 @@ func TestHeartbeatsWriteWhenTheyJoinOrSubscribe(t *testing.T) {
 		}
 	}
 }
+
+func TestADeletionOfOffsetsIsCountedAndMayBeSplit(t *testing.T) {
+	w := newWorld(t)
+	w.commitOutside("g", "t", 0, 1)
+	deletion := &DeleteOffsets{Group: "g", Partitions: w.client("g").commitCommand("t", 0, 1).keys()}
+	w.Do(deletion)
+	if _, got := EstimateWrite(deletion); got != recordBytes+2 || !w.MaySplit {
+		t.Errorf("got %d bytes, and may be split is %t; want %d and true", got, w.MaySplit, recordBytes+2)
+	}
+}

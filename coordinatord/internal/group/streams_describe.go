@@ -130,9 +130,9 @@ func (m *Machine) updateTopologyDescription(now time.Time, req *kmsg.StreamsGrou
 		return nil, err
 	}
 	value, _ := grouprecord.AppendValue(nil, &t)
-	if size := batchOverhead + recordOverhead + len(g.ID) + len(value); size > m.config.MaxBatchBytes {
+	if size := batchOverhead + recordOverhead + len(g.ID) + len(value); size > m.config.MaxBatchBytes() {
 		return nil, errcode.StreamsTopologyDescriptionUpdateFailed.Errorf(
-			"The topology and its description take %d bytes, but max.message.bytes of %s is %d.", size, internaltopic.ConsumerOffsets, m.config.MaxBatchBytes)
+			"The topology and its description take %d bytes, but max.message.bytes of %s is %d.", size, internaltopic.ConsumerOffsets, m.config.MaxBatchBytes())
 	}
 	c := m.begin(now, g)
 	defer c.discard()

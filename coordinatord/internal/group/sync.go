@@ -128,8 +128,7 @@ func (m *Machine) noteRefusal(g *Group, r *Record, reason errcode.Code) {
 	if reason != errcode.UnknownServerError {
 		return
 	}
-	encoded, _, _ := Codec{}.Encode(nil, r)
-	if size := batchOverhead + recordOverhead + len(encoded); size > m.config.MaxBatchBytes {
+	if size := batchBytes(r); size > m.config.MaxBatchBytes() {
 		g.refusedBytes = size
 		m.config.Logger.Warn("a group's assignment is too large to store; raise max.message.bytes of __consumer_offsets", "group", g.id, "bytes", size)
 	}

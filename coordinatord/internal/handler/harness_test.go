@@ -41,7 +41,7 @@ func newCluster(t *testing.T) *cluster {
 	n := 0
 	c.machine = group.New(group.Config{
 		InitialRebalanceDelay: 0, MaxSize: 1 << 30, OffsetMetadataMaxBytes: 4096, OffsetsRetention: time.Hour,
-		OffsetsRetentionCheckInterval: time.Hour, MaxBatchBytes: 1 << 20,
+		OffsetsRetentionCheckInterval: time.Hour, MaxBatchBytes: func() int { return 1 << 20 },
 		NewUUID: func() string { n++; return fmt.Sprintf("uuid%d", n) },
 		NewID:   func() string { n++; return fmt.Sprintf("id%d", n) },
 		Image:   metadata.Empty("c"),

@@ -38,7 +38,7 @@ func newLedger(t *testing.T) *ledger {
 	l := &ledger{t: t, now: time.UnixMilli(1_700_000_000_000), answers: map[statemachine.Ticket]txn.Reply{}, nextID: 1000}
 	l.machine = txn.New(txn.Config{
 		Host: l, Version: func() int16 { return 2 }, AbortInterval: time.Hour, Expiration: func() time.Duration { return time.Hour }, ExpireInterval: time.Hour,
-		MaxBatchBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
+		MaxBatchBytes: func() int { return 1 << 20 }, Logger: slog.New(slog.DiscardHandler),
 	})
 	var out txn.Effects
 	l.machine.Loaded(l.now, &out)

@@ -49,7 +49,7 @@ func newWorld(t testing.TB) *world {
 func (w *world) config() Config {
 	return Config{
 		Host: w, Version: func() int16 { return w.version }, AbortInterval: 10 * time.Second, Expiration: func() time.Duration { return 24 * time.Hour },
-		ExpireInterval: time.Hour, MaxBatchBytes: 1 << 20, Logger: slog.New(slog.DiscardHandler),
+		ExpireInterval: time.Hour, MaxBatchBytes: func() int { return 1 << 20 }, Logger: slog.New(slog.DiscardHandler),
 	}
 }
 

@@ -51,7 +51,7 @@ type Config struct {
 	Expiration     func() time.Duration
 	ExpireInterval time.Duration
 	// MaxBatchBytes is the largest record batch that the log takes.
-	MaxBatchBytes int
+	MaxBatchBytes func() int
 	// Budget counts and limits what tenants keep.
 	Budget budget.Book
 	Logger statemachine.Logger

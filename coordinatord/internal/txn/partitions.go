@@ -29,7 +29,7 @@ func (m *Machine) add(now time.Time, c *Add, out *Effects) errcode.Code {
 		return errcode.None
 	}
 	next := t.added(c.Partitions, c.Version, now.UnixMilli())
-	if next.bytes() > m.config.MaxBatchBytes {
+	if next.bytes() > m.config.MaxBatchBytes() {
 		return errcode.UnknownServerError
 	}
 	if err := m.checkAdded(t, next, c.Partitions); err != nil {

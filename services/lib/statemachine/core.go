@@ -44,7 +44,7 @@ type core[C, R, A any] struct {
 	framer        Framer[R] // nil when all batches are plain
 	batchOptions  recordbatch.BatchOptions
 	codecs        *recordbatch.Codecs
-	maxBatchBytes int
+	maxBatchBytes func() int
 	answerTimeout time.Duration
 
 	waiters map[Ticket]chan outcome[A]
@@ -52,7 +52,7 @@ type core[C, R, A any] struct {
 	batches     []*batch[R, A]
 	inFlight    int
 	queuedBytes int
-	// doubtful is a command's batch that the log may refuse for its size; only the log knows, because of compression and because the
+	// doubtful is a batch that the log may refuse for its size; only the log knows, because of compression and because the
 	// limit can change. A refusal would take all later decisions with it, so none is made until it is settled or its answers are due.
 	doubtful *batch[R, A]
 	// end is the log end offset.
@@ -81,8 +81,13 @@ func (c *core[C, R, A]) decide(now time.Time, command C, caller chan outcome[A])
 		t = c.last
 		c.waiters[t] = caller
 	}
-	before := len(c.batches)
 	c.machine.Decide(now, t, command, &c.effects)
+	c.carryOutDecision(now)
+}
+
+// carryOutDecision is carryOut for a command or a timer.
+func (c *core[C, R, A]) carryOutDecision(now time.Time) {
+	before := len(c.batches)
 	c.carryOut(now)
 	for _, b := range c.batches[before:] {
 		if c.tooLarge(b) {
@@ -145,6 +150,7 @@ func (c *core[C, R, A]) enqueue(now time.Time, records []R, split bool) {
 		c.spans = append(c.spans, s)
 	}
 	whole := len(c.scratch) + len(records)*maxRecordOverhead
+	split = split && recordbatch.HeaderSize+whole > c.maxBatchBytes()
 	var b *batch[R, A]
 	for i, r := range records {
 		s, frame := c.spans[i], c.frameOf(r)
@@ -183,7 +189,7 @@ func (c *core[C, R, A]) frameOf(r R) Frame {
 func (c *core[C, R, A]) openBatch(now time.Time, room int, frame Frame) *batch[R, A] {
 	if n := len(c.batches); n > c.inFlight {
 		b := c.batches[n-1]
-		if b.takes(frame) && b.builder.Size()+room <= c.maxBatchBytes {
+		if b.takes(frame) && b.builder.Size()+room <= c.maxBatchBytes() {
 			return b
 		}
 	}
@@ -268,7 +274,7 @@ func (c *core[C, R, A]) appended(now time.Time, base int64) {
 }
 
 // tooLarge reports whether a batch is larger than the log is known to take: the batch of one command that has written so much.
-func (c *core[C, R, A]) tooLarge(b *batch[R, A]) bool { return b.builder.Size() > c.maxBatchBytes }
+func (c *core[C, R, A]) tooLarge(b *batch[R, A]) bool { return b.builder.Size() > c.maxBatchBytes() }
 
 // refused rolls back everything that is not durable, since later decisions depended on the refused batch. If one command wrote
 // too much, the others get a retriable error.
@@ -314,7 +320,7 @@ func (c *core[C, R, A]) failAnswers(b *batch[R, A], wrote, waited errcode.Code) 
 func (c *core[C, R, A]) tick(now time.Time) {
 	if due := c.machine.Due(); !due.IsZero() && !due.After(now) {
 		c.machine.Tick(now, &c.effects)
-		c.carryOut(now)
+		c.carryOutDecision(now)
 	}
 	// The log does not answer. The callers are not kept waiting; their records stay on the way.
 	for _, b := range c.batches {

@@ -114,8 +114,11 @@ type answer[A any] struct {
 // Append wants a record written. The records of one call of the machine go into one batch.
 func (e *Effects[R, A]) Append(r R) { e.records = append(e.records, r) }
 
-// Split allows the records of this call to be spread over several batches: they need not become durable together.
+// Split allows the records of this call to be spread over several batches if they do not fit one. Then only the first ones may become durable.
 func (e *Effects[R, A]) Split() { e.split = true }
+
+// MaySplit reports whether Split was called, for tests of machines.
+func (e *Effects[R, A]) MaySplit() bool { return e.split }
 
 // Answer answers a caller once everything that was decided so far, and the records of this call, are durable.
 // An answer to a ticket that has its answer already is dropped.

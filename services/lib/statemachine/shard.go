@@ -51,8 +51,8 @@ type Config[C, R, A any] struct {
 	// Compression is that of the batches; Codecs is needed with one.
 	Compression recordbatch.Compression
 	Codecs      *recordbatch.Codecs
-	// MaxBatchBytes limits a batch. One command's records still share a batch, unless it allows a split.
-	MaxBatchBytes int
+	// MaxBatchBytes returns the current limit of a batch. One command's records still share a batch, unless it allows a split.
+	MaxBatchBytes func() int
 	// MaxQueuedBytes bounds what waits for the log; beyond it commands are refused.
 	MaxQueuedBytes int
 	// AnswerTimeout is how long an answer waits for the log.

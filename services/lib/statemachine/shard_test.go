@@ -21,6 +21,8 @@ type register struct {
 	newest, durable int
 	parked          []Ticket
 	due             time.Time
+	// padAtTick makes the next tick write a record.
+	padAtTick int
 }
 
 type add struct {
@@ -47,6 +49,7 @@ func (m *register) Decide(now time.Time, t Ticket, c add, out *effects) {
 	case c.park:
 		m.parked = append(m.parked, t)
 		m.due = now.Add(time.Minute)
+		m.padAtTick = c.pad
 	case c.read:
 		out.AnswerNow(t, m.durable)
 	case c.wait:
@@ -81,6 +84,9 @@ func (m *register) Tick(_ time.Time, out *effects) {
 		out.AnswerNow(t, -1)
 	}
 	m.parked = nil
+	if m.padAtTick > 0 {
+		out.Append(sum{pad: m.padAtTick})
+	}
 }
 
 type sumCodec struct{}
@@ -176,7 +182,7 @@ func newTestShard(l *fakeLog) *Shard[add, sum, int] {
 		New:            func() Machine[add, sum, int] { return &register{} },
 		Codec:          sumCodec{},
 		Log:            l,
-		MaxBatchBytes:  400,
+		MaxBatchBytes:  func() int { return 400 },
 		MaxQueuedBytes: 1000,
 		AnswerTimeout:  5 * time.Second,
 		Logger:         slog.New(slog.DiscardHandler),
@@ -310,6 +316,33 @@ func TestCommandsBehindALargeBatchKeepTheirOrder(t *testing.T) {
 			if got, err := calls[i].Wait(t.Context()); got != want {
 				t.Errorf("command %d: got %d and %v, want the sum %d", i, got, err, want)
 			}
+		}
+	})
+}
+
+func TestATimersLargeBatchFailsAlone(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		gate := make(chan struct{})
+		s := start(&fakeLog{limit: 400, outcome: func() error { <-gate; return nil }})
+		defer s.Stop(t.Context())
+		s.Do(t.Context(), add{park: true, pad: 500})
+		behind := s.Begin([]add{{by: 1}}, nil)[0]
+		synctest.Wait()
+		close(gate)
+		if n, err := behind.Wait(t.Context()); n != 1 || err != nil {
+			t.Errorf("got %d and %v, want the sum 1", n, err)
+		}
+	})
+}
+
+func TestRecordsThatFitOneBatchAreNotSplit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := &fakeLog{}
+		s := start(l)
+		defer s.Stop(t.Context())
+		s.DoEach(t.Context(), []add{{pad: 200}, {many: 3, pad: 50}})
+		if got := recordbatch.Header(l.batches[len(l.batches)-1]).Count(); got != 3 {
+			t.Errorf("got %d records in the last batch, want 3", got)
 		}
 	})
 }

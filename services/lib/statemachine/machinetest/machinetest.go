@@ -37,6 +37,8 @@ type Player[C, R, A any] struct {
 	// Log holds the durable records, Pending those being appended.
 	Log, Pending []R
 	Answers      map[Ticket]Answer[A]
+	// MaySplit tells whether the newest records may be spread over several batches.
+	MaySplit bool
 
 	// waiting are the replies that wait for Pending, in order.
 	waiting []waiting[A]
@@ -72,6 +74,9 @@ func (p *Player[C, R, A]) CarryOut() {
 			p.tell(w)
 		}
 	})
+	if len(records) > 0 {
+		p.MaySplit = p.Effects.MaySplit()
+	}
 	p.Effects.Reset()
 	for _, r := range records {
 		p.Machine.Apply(r)

@@ -70,7 +70,7 @@ func newFixture(t *testing.T) *fixture {
 			f.made = append(f.made, fmt.Sprintf("%d at %d", s.Number, s.Epoch))
 			return statemachine.NewShard(statemachine.Config[int, int, int]{
 				New: func() statemachine.Machine[int, int, int] { return echo{} }, Codec: noCodec{}, Log: emptyLog{&f.fenced},
-				MaxBatchBytes: 1000, MaxQueuedBytes: 1000, AnswerTimeout: time.Second, Logger: slog.New(slog.DiscardHandler),
+				MaxBatchBytes: func() int { return 1000 }, MaxQueuedBytes: 1000, AnswerTimeout: time.Second, Logger: slog.New(slog.DiscardHandler),
 			})
 		},
 	})
