@@ -48,6 +48,9 @@ func CheckFile(service, path string, container bool) ([]configcheck.Verdict, err
 	})
 	process := processOf(t, s)
 	for i, v := range verdicts {
+		if v.Outcome == configcheck.Applied && v.Reason == "" { // A running gateway knows the cluster, and gives its own warning.
+			verdicts[i].Reason = process.Condition(v.Key)
+		}
 		// A running process leaves this to the cluster, which knows whether the other files have the key too.
 		if reason := process.WhyElsewhere(v.Key); reason != "" && v.Outcome == configcheck.Applied {
 			verdicts[i] = configcheck.Verdict{Key: v.Key, Where: v.Where, Outcome: configcheck.NoEffect, Reason: reason}

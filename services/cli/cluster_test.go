@@ -111,6 +111,7 @@ func TestConfigsCheck(t *testing.T) {
 		refused     bool
 	}{
 		{"log.retention.ms=7d", "applied", false},
+		{"super.users=User:a", "unless the cluster has kept one", false},
 		{"num.io.threads=8", "no effect", false},
 		{"num.partitions=2 num.partitions=3", "line 2 sets num.partitions again", false},
 		{"rsm.config.bukket=b", "did you mean rsm.config.bucket?", false},

@@ -318,6 +318,7 @@ func TestOneProcessKeepsTheAuthorizerAndRetentionOfSeparateServices(t *testing.T
 	old.awaitPoint()
 	killAll(processes)
 
+	var dir string
 	for _, c := range []struct{ line, want string }{
 		{"num.partitions=2", `(?s)authorizer.class.name +\S+StandardAuthorizer .*log.retention.ms +90d .*num.partitions +2 `},
 		{"log.retention.ms=1d", `(?s)authorizer.class.name +\S+StandardAuthorizer .*log.retention.ms +1d `},
@@ -333,6 +334,13 @@ func TestOneProcessKeepsTheAuthorizerAndRetentionOfSeparateServices(t *testing.T
 			t.Errorf("with %s: got %s, want no finding about settings", c.line, got)
 		}
 		process.Stop()
+		dir = process.Dir()
+	}
+
+	_, settings := b.open(superUser) // The settings of the restore are gone.
+	log := testkit.StartAll(t, testkit.AllOptions{Properties: settings, Dir: dir}).Log()
+	if strings.Contains(log, "key=super.users") || strings.Contains(log, "super.users is set") {
+		t.Errorf("got %s, want no warning about super.users", log)
 	}
 }
 

@@ -57,6 +57,14 @@ func (p Process) WhyElsewhere(key string) string {
 	return ""
 }
 
+// Condition says what a key's effect depends on that the file cannot show; empty if there is nothing.
+func (p Process) Condition(key string) string {
+	if p.Service == "all" && p.Node.String("authorizer.class.name") == "" && configdef.Matches("super.users allow.everyone.if.no.acl.found", key) {
+		return "It needs authorizer.class.name, unless the cluster has kept one, as after a restore."
+	}
+	return ""
+}
+
 func (p Process) runs(service string) bool { return p.Service == service || p.Service == "all" }
 
 // overrides are about keys whose place something else takes.
@@ -101,9 +109,6 @@ func (p Process) switches() []rule {
 		flag("controllerd", "auto.leader.rebalance.enable", "leader.imbalance.check.interval.seconds"),
 		text("controllerd", "delegation.token.secret.key", "delegation.token.*.ms"),
 		flag("storaged", "log.cleaner.enable", "log.cleaner.threads log.cleaner.*.*"),
-		// A gateway may have the cluster's authorizer, and a restore may bring one.
-		needs("all", "authorizer.class.name", n.String("authorizer.class.name") != "" || n.Int("recovery.restore.nodes") > 0,
-			"super.users allow.everyone.if.no.acl.found"),
 		list("gateway", "console.listeners", "console.*"),
 		text("gateway", "console.oidc.issuer.url", "console.oidc.*"),
 		list("gateway", "schema.registry.listeners", "schema.registry.listener.names schema.registry.advertised.listeners"),
