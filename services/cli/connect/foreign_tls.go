@@ -22,7 +22,14 @@ var (
 )
 
 func dotted(key string) string {
-	return strings.NewReplacer("-", ".", "_", ".").Replace(strings.ToLower(key))
+	return strings.NewReplacer("-", ".", "_", ".").Replace(strings.ToLower(strings.TrimPrefix(key, "export ")))
+}
+
+var trailingComment = regexp.MustCompile(`\s+#.*`)
+
+// bare returns a value without the quotes and the comment that it may have in a .env or YAML file.
+func bare(value string) string {
+	return strings.Trim(trailingComment.ReplaceAllString(value, ""), `"'`)
 }
 
 // withTLSSection adds the keys of the section tls in rpk's YAML. Read as properties, its heading is a key without a value, and the
@@ -47,7 +54,7 @@ func checkTLSKeys(p Properties) error {
 		"ssl.keystore.location", "ssl.keystore.key", "ssl.key.location", "ssl.key.pem") != ""
 	p = withTLSSection(p)
 	for _, key := range slices.Sorted(maps.Keys(p)) {
-		name, value := dotted(key), strings.ToLower(p.Get(key))
+		name, value := dotted(key), strings.ToLower(bare(p.Get(key)))
 		namesFile := tlsFileKey.MatchString(name)
 		namesProtocol := protocolKey.MatchString(name) && strings.HasSuffix(value, "ssl") && p.Get(clientconfig.ProtocolKey) == ""
 		switch {

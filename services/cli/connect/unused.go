@@ -36,7 +36,7 @@ func checkServerKey(p Properties, defaultServers string) error {
 			return fmt.Errorf("%s is empty: name the cluster there, or remove the key", key)
 		}
 		namesServer := serverKey.MatchString(dotted(key)) || serverValue.MatchString(p.Get(key))
-		if namesServer && !notServerKey.MatchString(dotted(key)) && p.Get(key) != defaultServers {
+		if namesServer && !notServerKey.MatchString(dotted(key)) && bare(p.Get(key)) != defaultServers {
 			return fmt.Errorf("%+q seems to name a cluster, but does not select it: use %s or -b, or remove the key", key, bootstrapKey)
 		}
 	}

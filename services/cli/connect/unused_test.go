@@ -2,6 +2,8 @@ package connect
 
 import (
 	"fmt"
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 )
@@ -13,7 +15,7 @@ func TestKeysThatNameAnotherCluster(t *testing.T) {
 	for pair, refused := range map[string]bool{
 		"bootstrap=staging": true, "broker.list=staging": true, "brokers=staging": true, "spring.kafka.bootstrap-servers=staging": true,
 		"target=staging:9092,[::1]:9093": true, "producer.bootstrap.servers=production:9092": false,
-		"RPK_BROKERS=staging": true, "kafka_api.brokers=staging": true,
+		"RPK_BROKERS=staging": true, "kafka_api.brokers=staging": true, "export BROKERS=staging": true, `export KAFKA_BROKERS="production:9092"`: false,
 		"application.server=app:8080": false, "broker.address.family=v4": false, "metadata.recovery.strategy=rebootstrap": false,
 		"bootstrap.resolve.timeout.ms=5": false, "schema.registry.url=registry:8081": false, "group.id=a:1234": false, "acks=all": false,
 	} {
@@ -55,6 +57,27 @@ func TestOtherToolsKeysForTLS(t *testing.T) {
 		}
 		if _, err := (Target{Properties: p}).Options(); (err != nil) != refused {
 			t.Errorf("%s: got %v, want a refusal: %v", pairs, err, refused)
+		}
+	}
+}
+
+func TestEnvFilesThatAskForTLS(t *testing.T) {
+	for text, refused := range map[string]bool{
+		`KAFKA_SECURITY_PROTOCOL="SASL_SSL"`: true, "KAFKA_SECURITY_PROTOCOL='SSL' # production": true,
+		"export KAFKA_SECURITY_PROTOCOL=SSL": true, "export\tSECURITY_PROTOCOL=\"SSL\"\nexport TOPIC=orders": true,
+		"export KAFKA_SECURITY_PROTOCOL=PLAINTEXT # or SSL": false, `export TLS_ENABLED="false"`: false, `KAFKA_SSL_CA=""`: false,
+		"export KAFKA_SECURITY_PROTOCOL=SSL\nsecurity.protocol=SSL": false,
+	} {
+		path := filepath.Join(t.TempDir(), ".env")
+		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		p, err := Context{CommandConfig: path}.Load()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := (Target{Properties: p}).Options(); (err != nil) != refused {
+			t.Errorf("%q: got %v, want a refusal: %v", text, err, refused)
 		}
 	}
 }

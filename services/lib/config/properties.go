@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"regexp"
 	"strconv"
 	"strings"
 	"unicode/utf16"
@@ -15,6 +16,10 @@ type property struct {
 	key, value string
 	line       int
 }
+
+// exported matches a line of a shell script. In Java all such lines have the key "export", so the last would hide the others from
+// whoever reports them.
+var exported = regexp.MustCompile(`^export\s+([\w.]+)=(.*)`)
 
 // parse reads Java's properties syntax: comments begin with # or !, a key ends at the first =, : or blank, a backslash at
 // the end of a line continues on the next one, and \t, \n, \r, \f and \uXXXX are what they are in Java. Text that is not
@@ -35,6 +40,9 @@ func parse(data []byte) ([]property, error) {
 	var properties []property
 	for _, l := range logicalLines(text) {
 		rawKey, rawValue := splitProperty(l.text)
+		if match := exported.FindStringSubmatch(l.text); match != nil {
+			rawKey, rawValue = "export "+match[1], match[2]
+		}
 		key, err := unescape(rawKey)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", l.number, err)
