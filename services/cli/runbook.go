@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -59,7 +60,7 @@ func runbookCommand(*pflag.FlagSet) command {
 	}
 }
 
-// errorAliases are the names that Java and librdkafka have for errors, where foldError does not make them the protocol's.
+// errorAliases are the names that clients have for errors, where foldError does not make them the protocol's.
 var errorAliases = map[string]errcode.Code{
 	"recordtoolarge": errcode.MessageTooLarge, "msgsizetoolarge": errcode.MessageTooLarge, "recordbatchtoolarge": errcode.RecordListTooLarge,
 	"unknowntopicorpart": errcode.UnknownTopicOrPartition, "notleaderforpartition": errcode.NotLeaderOrFollower,
@@ -67,14 +68,25 @@ var errorAliases = map[string]errcode.Code{
 	"corruptrecord": errcode.CorruptMessage, "invalidmsg": errcode.CorruptMessage, "outofordersequence": errcode.OutOfOrderSequenceNumber,
 	"invalidpidmapping": errcode.InvalidProducerIdMapping, "groupcoordinatornotavailable": errcode.CoordinatorNotAvailable,
 	"notcoordinatorforgroup": errcode.NotCoordinator, "grouploadinprogress": errcode.CoordinatorLoadInProgress,
+	"messagesizetoolarge": errcode.MessageTooLarge, "msgtimedout": errcode.RequestTimedOut, "messagetimedout": errcode.RequestTimedOut,
+	"notenoughinsyncreplicas": errcode.NotEnoughReplicas, "unknownmember": errcode.UnknownMemberId,
+	// These would be ordinary words without their endings.
+	"commitfailedexception": errcode.UnknownMemberId, "commitfailederror": errcode.UnknownMemberId, "topicexception": errcode.InvalidTopicException,
 }
 
-// errorDecoration matches, in lower case, what clients put around the words of an error's name.
-var errorDecoration = regexp.MustCompile(`^.*\.|^(rd_kafka_resp_)?err_|_|(exception|error|failed):?$`)
+// These match, in lower case, what clients put before and between the words of an error's name, and after them.
+var (
+	errorDecoration = regexp.MustCompile(`[-_: ]|^(.*\.|broker:|local:|rd_kafka_resp_)?(err)?`)
+	errorEnding     = regexp.MustCompile(`(failed)?(exception|error)?$`)
+)
+
+func errorWords(name string) string {
+	return errorDecoration.ReplaceAllString(strings.ToLower(name), "")
+}
 
 // foldError gives TOPIC_AUTHORIZATION_FAILED and org.apache.kafka.common.errors.TopicAuthorizationException the same text.
 func foldError(name string) string {
-	return errorDecoration.ReplaceAllString(strings.ToLower(name), "")
+	return errorEnding.ReplaceAllString(errorWords(name), "")
 }
 
 func errorCodes() (codes []errcode.Code) {
@@ -89,7 +101,7 @@ func errorCodes() (codes []errcode.Code) {
 // errorNamed finds one of Kafka's errors by the name that the protocol or a client has for it.
 func errorNamed(name string) (errcode.Code, bool) {
 	folded := foldError(name)
-	if code, ok := errorAliases[folded]; ok {
+	if code := cmp.Or(errorAliases[errorWords(name)], errorAliases[folded]); code != errcode.None {
 		return code, true
 	}
 	return lists.Find(errorCodes(), func(code errcode.Code) bool { return foldError(code.Name()) == folded })
