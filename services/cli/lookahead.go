@@ -114,6 +114,14 @@ func (l *lookahead) releaseLocked() {
 	l.held, l.passed = nil, true
 }
 
+// produceRemedy is remedy for a command that has no filter.
+func produceRemedy(t replay.Trouble) string {
+	if t == replay.NoKey {
+		return "Give them a key, such as with --key or --key-separator."
+	}
+	return remedy(t)
+}
+
 func (l *lookahead) checkHeld() error {
 	var troubles []replay.Trouble
 	records, firstLine := map[replay.Trouble]int{}, map[replay.Trouble]int64{}
@@ -132,7 +140,7 @@ func (l *lookahead) checkHeld() error {
 		}
 	}
 	errs := mapped(troubles, func(t replay.Trouble) error {
-		return fmt.Errorf("%s, first in line %d, %s. %s", count(records[t], "record"), firstLine[t], l.destination.Explain(t), remedy(t))
+		return fmt.Errorf("%s, first in line %d, %s. %s", count(records[t], "record"), firstLine[t], l.destination.Explain(t), produceRemedy(t))
 	})
 	if _, fits := census.Placement(); !fits && width < l.destination.Partitions && !l.keepPartitions {
 		errs = append(errs, fmt.Errorf("the input has %s and topic %q has %d, so its producers would put the same keys elsewhere; "+

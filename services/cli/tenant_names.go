@@ -122,8 +122,7 @@ func (s *session) allTenants(ctx context.Context) *tenantname.Tenants {
 	return tenantname.NewTenants(func() map[string]tenant.Prefix {
 		ctx, cancel := s.step(ctx)
 		defer cancel()
-		d, _ := s.admin.Directory(ctx, "") // A stored name is right too, and only harder to read.
-		return d.Prefixes
+		return s.admin.KnownPrefixes(ctx)
 	})
 }
 
@@ -143,7 +142,8 @@ func (s *session) placeholder(arg int) string {
 	return words[min(arg+1, len(words)-1)]
 }
 
-// resolveTenants puts stored names into the arguments and flags. Whoever may not list the tenants reads stored names.
+// resolveTenants puts stored names into the arguments and flags. Whoever may not list the tenants reads stored names,
+// except for the tenants that the command names.
 func (s *session) resolveTenants(ctx context.Context, args []string) (err error) {
 	resolve := func(_ tenantname.Kind, text string) (string, error) { return text, nil }
 	if s.cmd.HasParent() && s.cmd.Parent().Name() != "tenants" { // Those commands show the prefix itself.

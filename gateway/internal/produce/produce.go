@@ -23,15 +23,13 @@ import (
 	"chancery.example/chancery.git/gateway/internal/inbound"
 	"chancery.example/chancery.git/gateway/internal/wire"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 )
-
-// adminClientID is the client id with which Kafka's tools may write to internal topics.
-const adminClientID = "__admin_client"
 
 // Handler answers the produce requests of a gateway. Its methods may be called from any goroutine.
 type Handler struct {
@@ -382,7 +380,7 @@ func (p *produce) route(img metadata.Reader, part *producePart) {
 }
 
 // admin reports whether the client is one of Kafka's administrative tools.
-func (p *produce) admin() bool { return p.r.ClientIDString() == adminClientID }
+func (p *produce) admin() bool { return p.r.ClientIDString() == internaltopic.AdminClientID }
 
 // retryLater leaves a part pending, with the error to report if time runs out.
 func (p *produce) retryLater(part *producePart, code errcode.Code) {

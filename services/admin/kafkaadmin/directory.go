@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"sync"
 
@@ -44,6 +45,18 @@ func (a *Admin) Directory(ctx context.Context, tenantName string) (Directory, er
 		return all, err
 	}
 	return a.cachedDirectory(ctx, tenantName)
+}
+
+// KnownPrefixes returns, by name, the tenants that the user may list, and those that the cluster has resolved one by one.
+func (a *Admin) KnownPrefixes(ctx context.Context) map[string]tenant.Prefix {
+	_, _ = a.cachedDirectory(ctx, "") // A stored name is right too, and only harder to read.
+	a.directories.mu.Lock()
+	defer a.directories.mu.Unlock()
+	prefixes := map[string]tenant.Prefix{}
+	for _, d := range a.directories.byName {
+		maps.Copy(prefixes, d.Prefixes)
+	}
+	return prefixes
 }
 
 func (a *Admin) cachedDirectory(ctx context.Context, tenantName string) (Directory, error) {

@@ -7,10 +7,12 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -50,13 +52,31 @@ func (a *Admin) foresee(ctx context.Context, change TopicChange, topics []string
 	known := a.findObstacles(ctx, change, topics)
 	for _, t := range resp.Topics {
 		name := deref(t.Topic)
-		if t.ErrorCode != 0 {
+		switch {
+		case t.ErrorCode != 0:
 			refused.add(name, topicError(name, kerr.ErrorForCode(t.ErrorCode), ""))
-		} else {
+		case change == Writing && t.IsInternal && internaltopic.Is(name) && a.client.OptValue(kgo.ClientID) != internaltopic.AdminClientID:
+			refused.add(name, about("topic", name, &Error{kerr.InvalidTopicException, "it is internal, so only the cluster writes to it"}))
+		default:
 			refused.add(name, about("topic", name, known.against(change, name, t.AuthorizedOperations)))
 		}
 	}
 	return refused, nil
+}
+
+// denies reports whether a response's authorized operations are known, and lack one.
+func denies(operations int32, op kmsg.ACLOperation) bool {
+	return operations > 0 && operations&(1<<op) == 0
+}
+
+// checkMayDelete fails if the user is known to lack Delete on a group. DescribeGroups tells that only of classic groups.
+func (a *Admin) checkMayDelete(ctx context.Context, group string) error {
+	req := &kmsg.DescribeGroupsRequest{Groups: []string{group}, IncludeAuthorizedOperations: true}
+	resp, err := req.RequestWith(ctx, a.client)
+	if err == nil && len(resp.Groups) == 1 && denies(resp.Groups[0].AuthorizedOperations, kmsg.ACLOperationDelete) {
+		return about("group", group, &Error{kerr.GroupAuthorizationFailed, "this user lacks Delete on it"})
+	}
+	return nil
 }
 
 // obstacles are what the cluster tells a user of the reasons to refuse a change.
@@ -123,15 +143,14 @@ func wouldMirrorAgain(ctx context.Context, link *mirror.Link, m *Mirror) bool {
 
 // against returns the reason to refuse a change to a topic, or nil. operations are the user's rights, and negative if unknown.
 func (o obstacles) against(change TopicChange, topic string, operations int32) error {
-	denied := func(op kmsg.ACLOperation) bool { return operations > 0 && operations&(1<<op) == 0 }
 	configs := Values(o.configs[topic])
 	policy := cmp.Or(configs[mirror.CleanupPolicy], "delete")
 	switch {
 	case slices.Contains(o.shared, topic):
 		return &Error{kerr.TopicAuthorizationFailed, "it is shared with this tenant, which can only read it"}
-	case change == Writing && denied(kmsg.ACLOperationWrite):
+	case change == Writing && denies(operations, kmsg.ACLOperationWrite):
 		return &Error{kerr.TopicAuthorizationFailed, "this user lacks Write on it"}
-	case change != Writing && denied(kmsg.ACLOperationDelete) && !o.mayDeleteAll:
+	case change != Writing && denies(operations, kmsg.ACLOperationDelete) && !o.mayDeleteAll:
 		return &Error{kerr.TopicAuthorizationFailed, "this user lacks Delete on it"}
 	case o.readOnly:
 		return &Error{kerr.PolicyViolation, fmt.Sprintf("its tenant is %v, and can only consume and commit", tenant.ErrSuspended)}

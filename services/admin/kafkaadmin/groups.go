@@ -230,8 +230,11 @@ func optional(s string) *string {
 	return &s
 }
 
-// CheckGroupDeletion fails for a group that does not exist or has members.
+// CheckGroupDeletion fails for a group that does not exist, has members, or is not this user's to delete.
 func (a *Admin) CheckGroupDeletion(ctx context.Context, name string) error {
+	if err := a.checkMayDelete(ctx, name); err != nil {
+		return err
+	}
 	g, err := a.findGroup(ctx, name)
 	if len(g.Members) > 0 {
 		return activeError(name, g.Members)

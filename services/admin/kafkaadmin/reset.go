@@ -287,6 +287,9 @@ func (a *Admin) deleteShareOffsets(ctx context.Context, group string, set, commi
 
 // DeletableOffsets returns the partitions whose offsets DeleteOffsets would delete.
 func (a *Admin) DeletableOffsets(ctx context.Context, group string, selections ...Selection) ([]TopicPartition, error) {
+	if err := a.checkMayDelete(ctx, group); err != nil {
+		return nil, err
+	}
 	g, err := a.findGroup(ctx, group)
 	if err != nil {
 		return nil, err

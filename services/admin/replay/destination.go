@@ -12,9 +12,9 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kbin"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"chancery.example/chancery.git/services/admin/browse"
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/units"
@@ -110,8 +110,16 @@ func (d *Destination) Check(r *kgo.Record, now time.Time) Trouble {
 	return ""
 }
 
-// LeastBatchBytes returns a size that an uncompressed batch with the record has at least.
-func LeastBatchBytes(r *kgo.Record) int { return batchHeaderBytes + browse.NewRecord(r, nil).Size() }
+// LeastBatchBytes returns the size of an uncompressed batch that has only the record.
+func LeastBatchBytes(r *kgo.Record) int {
+	const attributesAndDeltasBytes = 3
+	withLength := func(n int) int { return kbin.VarintLen(int32(n)) + n }
+	size := attributesAndDeltasBytes + withLength(len(r.Key)) + withLength(len(r.Value)) + kbin.VarintLen(int32(len(r.Headers)))
+	for _, h := range r.Headers {
+		size += withLength(len(h.Key)) + withLength(len(h.Value))
+	}
+	return batchHeaderBytes + withLength(size)
+}
 
 // Explain says what would happen to records with a trouble. It continues a sentence that begins with their number.
 func (d *Destination) Explain(t Trouble) string {

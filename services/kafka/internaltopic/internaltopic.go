@@ -105,6 +105,9 @@ func (k ShardKind) Topic() string {
 // Is reports whether a topic is internal.
 func Is(name string) bool { return ShardKindOf(name) != NoShard }
 
+// AdminClientID is the client id with which Kafka's tools may write to internal topics.
+const AdminClientID = "__admin_client"
+
 // Required returns the configs that a topic must have, whatever is stored or is the default. The map must not be changed.
 func Required(name string) map[string]string { return table[ShardKindOf(name)].required }
 
