@@ -28,8 +28,9 @@ func configsCheck(f *pflag.FlagSet) command {
 		examples: []string{"configs check /etc/chancery/storaged.properties", "configs check server.properties --service gateway"},
 		adjust:   func(c *cobra.Command) { c.ValidArgsFunction = nil }, // The shell completes file names.
 		run: func(_ context.Context, s *session, args []string) error {
-			if name := strings.TrimSuffix(filepath.Base(args[0]), ".properties"); !f.Changed("service") && slices.Contains(services, name) {
-				service = name
+			if !f.Changed("service") {
+				service = serviceOfFile(args[0], services)
+				s.note("The file is checked for 'chancery %s'; --service chooses another command.", service)
 			}
 			verdicts, err := s.CheckFile(service, args[0], *container)
 			return list(s, "settings", verdicts, err, "KEY VERDICT REASON | WHERE TAKES-EFFECT", func(v configcheck.Verdict) row {
@@ -37,6 +38,16 @@ func configsCheck(f *pflag.FlagSet) command {
 			})
 		},
 	}
+}
+
+// serviceOfFile returns the service that a file is named after. Only a number may follow, because a file such as
+// tiering-enabled.properties may well be for all.
+func serviceOfFile(path string, services []string) string {
+	name := strings.TrimRight(strings.TrimSuffix(filepath.Base(path), ".properties"), "-_.0123456789")
+	if slices.Contains(services, name) {
+		return name
+	}
+	return "all"
 }
 
 // warnOfNoEffect reports the changes that the cluster has accepted for some resources, and will not act on. It returns their keys.

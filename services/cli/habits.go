@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
@@ -90,8 +91,32 @@ func explainFlagError(c *cobra.Command, err error) error {
 	return err
 }
 
-// pastedFlag matches a flag whose hyphens a word processor or a web page has turned into a dash.
-var pastedFlag = regexp.MustCompile(`^[\p{Pd}\x{2212}]+([^=]+)`)
+var (
+	// flagWord matches a flag, also if a word processor or a web page has turned its hyphens into a dash.
+	flagWord  = regexp.MustCompile(`^[\p{Pd}\x{2212}]+([^=]+)`)
+	zeroWidth = regexp.MustCompile(`\p{Cf}`)
+)
+
+// isPastedSpace reports whether a character looks like a space, but does not end a shell's word.
+func isPastedSpace(r rune) bool { return r > unicode.MaxASCII && unicode.IsSpace(r) }
+
+// pastedFlag returns the flag that a reader sees in an argument, or nil.
+func pastedFlag(flags *pflag.FlagSet, arg string) *pflag.Flag {
+	for word := range strings.FieldsFuncSeq(zeroWidth.ReplaceAllString(arg, ""), isPastedSpace) {
+		match := flagWord.FindStringSubmatch(strings.TrimSpace(word))
+		if match == nil {
+			continue
+		}
+		flag := flags.Lookup(match[1])
+		if len(match[1]) == 1 {
+			flag = flags.ShorthandLookup(match[1])
+		}
+		if flag != nil {
+			return flag
+		}
+	}
+	return nil
+}
 
 // RefusePastedFlags stops a command that changes a cluster if an argument was meant as one of its flags, such as --dry-run.
 func RefusePastedFlags(c *cobra.Command, args []string) error {
@@ -102,17 +127,15 @@ func RefusePastedFlags(c *cobra.Command, args []string) error {
 		args = args[:dash]
 	}
 	for _, arg := range args {
-		match := pastedFlag.FindStringSubmatch(arg)
-		if match == nil {
+		flag := pastedFlag(c.Flags(), arg)
+		if flag == nil {
 			continue
 		}
-		flag := c.Flags().Lookup(match[1])
-		if len(match[1]) == 1 {
-			flag = c.Flags().ShorthandLookup(match[1])
+		flaw := "has a space or an invisible character"
+		if flagWord.MatchString(arg) {
+			flaw = "begins with a typographic dash"
 		}
-		if flag != nil {
-			return usagef("%q begins with a typographic dash: write --%s for the flag, or put the argument after --", arg, flag.Name)
-		}
+		return usagef("%q %s: write --%s for the flag, or put the argument after --", arg, flaw, flag.Name)
 	}
 	return nil
 }
