@@ -188,11 +188,27 @@ func (m *Machine) heartbeatConsumer(now time.Time, g *consumerGroup, c *Heartbea
 		return code
 	}
 	m.alarms.set(&m.alarmsOf(g, mem.ID).session, now.Add(millis(mem.Classic.SessionTimeoutMs)))
-	if mem.Epoch < g.TargetEpoch || mem.State == membership.Unrevoked || mem.State == membership.Unreleased && !g.WaitsForOthers(mem) {
+	hasStep := mem.Epoch < g.TargetEpoch || mem.State == membership.Unrevoked || mem.State == membership.Unreleased && !g.WaitsForOthers(mem)
+	if hasStep || m.targetAwaitsRejoin(now, g) {
 		m.awaitJoin(now, g, mem)
 		return errcode.RebalanceInProgress
 	}
 	return errcode.None
+}
+
+// targetAwaitsRejoin reports whether the target is outdated and only a JoinGroup can renew it, because no member sends the heartbeats
+// of the consumer protocol.
+func (m *Machine) targetAwaitsRejoin(now time.Time, g *consumerGroup) bool {
+	if g.Counts.Classic < len(g.Members) {
+		return false
+	}
+	c := m.begin(now, g)
+	defer c.discard()
+	if c.metadataHash(false) != g.MetadataHash {
+		return true
+	}
+	g.hashed = m.image
+	return c.assignmentDue()
 }
 
 // leaveConsumer removes members of a consumer group by LeaveGroup.

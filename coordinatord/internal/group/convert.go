@@ -237,7 +237,7 @@ func (g *consumerGroup) downgrade(c *change, leaving []string, joining, reason s
 	for _, mem := range classic.order {
 		m.keepAlive(c.now, mem)
 	}
-	c.log("converted to a classic group", "members", len(classic.members))
+	c.log("converting to a classic group", "members", len(classic.members))
 	if reason != "" {
 		m.prepareRebalance(c.now, classic, reason, out)
 	}

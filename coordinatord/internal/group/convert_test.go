@@ -417,3 +417,27 @@ func TestClassicMemberIsToldWhatHasBecomeFree(t *testing.T) {
 	}
 	w.code("heartbeat when it has everything", int16(old.heartbeat()), errcode.None)
 }
+
+func TestClassicMembersAloneGetNewAssignments(t *testing.T) {
+	w := newWorld(t)
+	w.m.config.Consumer.Downgrade = false
+	w.topics(map[string]int{"t": 2})
+	old := w.client("g").alone(w.assigned(0, 1))
+	last := w.modern("g", "a", "t").beat()
+	wantRejoin := func(after string, partitions int) {
+		t.Helper()
+		w.code("heartbeat after "+after, int16(old.heartbeat()), errcode.RebalanceInProgress)
+		var got []int32
+		for i := 0; i < 2 && old.heartbeat() != errcode.None; i++ {
+			got = old.step(t)
+		}
+		if code := old.heartbeat(); len(got) != partitions || code != errcode.None {
+			t.Fatalf("after %s: got the partitions %v and then %s, want %d and no error", after, got, code.Name(), partitions)
+		}
+	}
+	wantRejoin("the upgrade", 1)
+	last.leave(-1)
+	wantRejoin("the leave", 2)
+	w.topics(map[string]int{"t": 3})
+	wantRejoin("a new partition", 3)
+}
