@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"net/url"
 	"strings"
@@ -38,6 +39,10 @@ func (c Client) Ask(ctx context.Context, method, address, path string, q url.Val
 	req, err := http.NewRequestWithContext(ctx, method, scheme+address+path+"?"+q.Encode(), nil)
 	if err != nil {
 		return err
+	}
+	if ip := net.ParseIP(req.URL.Hostname()); ip != nil && isOfThisHost(ip) {
+		req.Host = "localhost" // With the address as its host, a request from loopback looks like one that a sidecar passes on.
+		transport.Proxy = nil
 	}
 	resp, err := client.Do(req)
 	if err != nil {

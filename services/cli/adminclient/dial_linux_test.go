@@ -1,15 +1,17 @@
 package adminclient
 
 import (
-	"fmt"
+	"io"
+	"log/slog"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"net/netip"
 	"testing"
+
+	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-func TestAPortOnThisHostIsCalledFromLoopback(t *testing.T) {
+func TestAPortAtAnyAddressOfThisHostCanBeOperated(t *testing.T) {
 	addresses, err := net.InterfaceAddrs()
 	if err != nil {
 		t.Fatal(err)
@@ -17,18 +19,16 @@ func TestAPortOnThisHostIsCalledFromLoopback(t *testing.T) {
 	for _, address := range addresses {
 		ip := netip.MustParsePrefix(address.String()).Addr()
 		t.Run(ip.String(), func(t *testing.T) {
-			listener, err := net.Listen("tcp", netip.AddrPortFrom(ip, 0).String())
-			if err != nil {
+			config := telemetry.AdminConfig{Address: netip.AddrPortFrom(ip, 0).String(), Logger: slog.New(slog.DiscardHandler)}
+			config.Metrics, _ = telemetry.NewMetrics()
+			port := telemetry.NewAdmin(config)
+			port.Handle("POST /join", telemetry.Operate, func(http.ResponseWriter, *http.Request) {})
+			if err := port.Start(t.Context()); err != nil {
 				t.Skip("no port can have this address:", err)
 			}
-			echoCaller := func(w http.ResponseWriter, r *http.Request) { fmt.Fprintf(w, "%q", r.RemoteAddr) }
-			server := &httptest.Server{Listener: listener, Config: &http.Server{Handler: http.HandlerFunc(echoCaller)}}
-			server.Start()
-			defer server.Close()
-			var caller netip.AddrPort
-			err = Client{}.Ask(t.Context(), http.MethodGet, listener.Addr().String(), "/", nil, &caller)
-			if err != nil || !caller.Addr().IsLoopback() {
-				t.Errorf("got the caller %v, %v; want a loopback address", caller, err)
+			defer port.Stop(t.Context())
+			if err := (Client{}).Ask(t.Context(), http.MethodPost, port.Address(), "/join", nil, io.Discard); err != nil {
+				t.Error(err)
 			}
 		})
 	}
