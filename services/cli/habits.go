@@ -94,6 +94,7 @@ func explainFlagError(c *cobra.Command, err error) error {
 var (
 	// flagWord matches a flag, also if a word processor or a web page has turned its hyphens into a dash.
 	flagWord  = regexp.MustCompile(`^[\p{Pd}\x{2212}]+([^=]+)`)
+	anyDash   = regexp.MustCompile(`[\p{Pd}\x{2212}]`)
 	zeroWidth = regexp.MustCompile(`\p{Cf}`)
 )
 
@@ -107,7 +108,7 @@ func pastedFlag(flags *pflag.FlagSet, arg string) *pflag.Flag {
 		if match == nil {
 			continue
 		}
-		flag := flags.Lookup(match[1])
+		flag := flags.Lookup(anyDash.ReplaceAllString(match[1], "-"))
 		if len(match[1]) == 1 {
 			flag = flags.ShorthandLookup(match[1])
 		}

@@ -81,7 +81,7 @@ var (
 )
 
 func errorWords(name string) string {
-	return errorDecoration.ReplaceAllString(strings.ToLower(name), "")
+	return errorDecoration.ReplaceAllString(strings.ToLower(strings.TrimSuffix(name, ".")), "")
 }
 
 // foldError gives TOPIC_AUTHORIZATION_FAILED and org.apache.kafka.common.errors.TopicAuthorizationException the same text.

@@ -13,7 +13,7 @@ func TestErrorsAreFoundByTheNamesThatClientsPrint(t *testing.T) {
 		"RD_KAFKA_RESP_ERR__MSG_TIMED_OUT": "REQUEST_TIMED_OUT", "RD_KAFKA_RESP_ERR_TOPIC_EXCEPTION": "INVALID_TOPIC_EXCEPTION",
 		"Broker: Message size too large": "MESSAGE_TOO_LARGE", "Local: Message timed out": "REQUEST_TIMED_OUT",
 		"Broker: Topic authorization failed": "TOPIC_AUTHORIZATION_FAILED", "Broker: Not enough in-sync replicas": "NOT_ENOUGH_REPLICAS",
-		"TopicAuthorizationFailedError": "TOPIC_AUTHORIZATION_FAILED",
+		"TopicAuthorizationFailedError": "TOPIC_AUTHORIZATION_FAILED", "Broker: Unknown topic or partition.": "UNKNOWN_TOPIC_OR_PARTITION",
 	}
 	for _, code := range errorCodes() {
 		names[code.Name()] = code.Name()
