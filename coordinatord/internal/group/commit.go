@@ -5,6 +5,7 @@ import (
 	"unicode/utf8"
 
 	"chancery.example/chancery.git/coordinatord/internal/offsets"
+	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/saturate"
@@ -198,16 +199,19 @@ func (m *Machine) deleteOffsets(c *DeleteOffsets, out *Effects) CommitReply {
 		return CommitReply{Code: errcode.NonEmptyGroup}
 	}
 	out.Split()
-	codes, before := make([]errcode.Code, len(c.Partitions)), len(out.Records())
+	codes := make([]errcode.Code, len(c.Partitions))
+	deleted := map[kafka.TopicPartition]bool{}
 	for i, k := range c.Partitions {
 		switch {
 		case g.SubscribedTo(k.Topic):
 			codes[i] = errcode.GroupSubscribedToTopic
+		case deleted[k]: // What a request writes is bounded by what the group has, however often it names a partition.
 		case m.offsets.Newest(c.Group, k) != nil || m.offsets.IsOpen(c.Group, k):
+			deleted[k] = true
 			out.Append(offsetTombstone(g, k))
 		}
 	}
-	if n := len(out.Records()) - before; n > 0 {
+	if n := len(deleted); n > 0 {
 		m.config.Logger.Info("deleting offsets at a client's request", "group", c.Group, "offsets", n)
 	}
 	return CommitReply{Codes: codes}

@@ -28,3 +28,14 @@ func TestADeletionOfOffsetsIsCountedAndMayBeSplit(t *testing.T) {
 		t.Errorf("got %d bytes, and may be split is %t; want %d and true", got, w.MaySplit, recordBytes+2)
 	}
 }
+
+func TestAnOffsetThatIsNamedTwiceIsDeletedOnce(t *testing.T) {
+	w := newWorld(t)
+	w.commitOutside("g", "t", 0, 1)
+	keys := w.client("g").commitCommand("t", 0, 1).keys()
+	before := len(w.Log)
+	w.Do(&DeleteOffsets{Group: "g", Partitions: append(keys, keys...)})
+	if got := len(w.Log) - before; got != 1 {
+		t.Errorf("got %d tombstones, want 1", got)
+	}
+}
