@@ -749,3 +749,13 @@ func TestCommitsFollowTheBrokersMessageMaxBytes(t *testing.T) {
 		})
 	}
 }
+
+func TestATinyMessageMaxBytesStopsNoCommit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1)
+		c.metadata.push(t, &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "message.max.bytes", Value: new("100")}, own(0, 1, 1))
+		if got := c.start(1).commit(0, "g", 1); got != errcode.None {
+			t.Errorf("got %s, want no error", got.Name())
+		}
+	})
+}

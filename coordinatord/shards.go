@@ -6,6 +6,7 @@ import (
 	"chancery.example/chancery.git/coordinatord/internal/group"
 	"chancery.example/chancery.git/coordinatord/internal/handler"
 	"chancery.example/chancery.git/coordinatord/internal/txn"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -24,7 +25,7 @@ func (s *Server) maxBatchBytes(topic string) func() int {
 	return func() int {
 		if image := s.image.Load(); limit == 0 || image.Offset() != asOf {
 			layers := metadata.Configs(image, s.settings.node).Layers(image.Config(metadata.ResourceTopic, topic))
-			limit = int(layers.TopicValue("max.message.bytes").Int)
+			limit = max(int(layers.TopicValue("max.message.bytes").Int), internaltopic.MinMessageBytes)
 			asOf = image.Offset()
 		}
 		return limit
