@@ -18,13 +18,16 @@ func TestAPortAtAnyAddressOfThisHostCanBeOperated(t *testing.T) {
 	}
 	for _, address := range addresses {
 		ip := netip.MustParsePrefix(address.String()).Addr()
+		if !isOfThisHost(ip.AsSlice()) && ip.Is6() {
+			continue // A link-local or tentative address cannot be bound.
+		}
 		t.Run(ip.String(), func(t *testing.T) {
 			config := telemetry.AdminConfig{Address: netip.AddrPortFrom(ip, 0).String(), Logger: slog.New(slog.DiscardHandler)}
 			config.Metrics, _ = telemetry.NewMetrics()
 			port := telemetry.NewAdmin(config)
 			port.Handle("POST /join", telemetry.Operate, func(http.ResponseWriter, *http.Request) {})
 			if err := port.Start(t.Context()); err != nil {
-				t.Skip("no port can have this address:", err)
+				t.Fatal(err)
 			}
 			defer port.Stop(t.Context())
 			if err := (Client{}).Ask(t.Context(), http.MethodPost, port.Address(), "/join", nil, io.Discard); err != nil {
