@@ -17,7 +17,8 @@ import (
 	"chancery.example/chancery.git/services/lib/telemetry"
 )
 
-// unconfirmedInterval is how often a process asks for the time until it has had a confirmed one.
+// unconfirmedInterval is how often a process asks for the time until it has had a confirmed one, and while its own clock is off:
+// the cluster may be about to follow it.
 const unconfirmedInterval = 250 * time.Millisecond
 
 // timekeeper keeps the process's clustertime.Clock set, and reports what is wrong with the system's clock.
@@ -83,7 +84,7 @@ func (k *timekeeper) watch(ctx context.Context) {
 }
 
 func (k *timekeeper) interval() time.Duration {
-	if k.confirmed {
+	if k.confirmed && !k.isOff() {
 		return clustertime.Interval
 	}
 	return unconfirmedInterval
@@ -99,7 +100,11 @@ func (k *timekeeper) compare(ctx context.Context) error {
 	case errcode.Of(err) == errcode.UnsupportedVersion:
 		// Under an older controller a process has only its own clock, unless it knows better from a newer one.
 		k.outvoted = k.outvoted && k.isOff()
-		answer = clock.Weigh(time.Now(), !k.outvoted)
+		support := clustertime.MostClocks
+		if k.outvoted {
+			support = clustertime.TooFewClocks
+		}
+		answer = clock.Weigh(time.Now(), support)
 		clock.Take(answer)
 	default:
 		return err

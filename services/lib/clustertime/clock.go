@@ -21,10 +21,6 @@ const (
 	precision = 2*MaxDelay + time.Second
 	// Tolerance is how far a clock may be off before it is reported.
 	Tolerance = time.Minute
-	// jumpPatience is how long most clocks must show another time before the cluster takes it.
-	jumpPatience = time.Minute
-	// maxPause is the longest that nothing expires after that.
-	maxPause = time.Hour
 )
 
 // Answer is what the active controller says of the time.
@@ -44,11 +40,21 @@ type reading struct{ shown, taken time.Time }
 // at returns what that clock shows at another moment, unless it has jumped.
 func (r reading) at(now time.Time) time.Time { return r.shown.Round(0).Add(now.Sub(r.taken)) }
 
+// aheadOf returns by how much that clock was ahead of another.
+func (r reading) aheadOf(other reading) time.Duration { return r.shown.Sub(other.at(r.taken)) }
+
 type state struct {
 	reading
 	confirmed     bool
 	pausedUntil   time.Time
 	disagreements []report.Disagreement
+
+	// Only Weigh sets the rest.
+
+	// beforeJump is the time that the cluster had before it last jumped ahead, or zero. Jumps within one pause count as one.
+	beforeJump reading
+	// onlyClock means that the system's clock is the cluster's only one.
+	onlyClock bool
 }
 
 // Clock is the cluster's time in one process. It is safe for concurrent use. A nil Clock can be read, and is the system's clock.
@@ -75,10 +81,20 @@ func (c *Clock) Now() time.Time {
 	if c == nil {
 		return now
 	}
-	if agreed := c.state.Load().at(now); !within(precision, now, agreed) {
-		return withDate(now, agreed)
+	if s := c.state.Load(); !s.goesBySystem(now) {
+		return withDate(now, s.at(now))
 	}
 	return now
+}
+
+// goesBySystem reports whether the system's clock shows the cluster's time.
+func (s *state) goesBySystem(now time.Time) bool {
+	return within(precision, now, s.at(now)) || s.isAboutToJump(now)
+}
+
+// isAboutToJump reports whether the next Weigh will take the system's time. The first requests after a suspension come before that.
+func (s *state) isAboutToJump(now time.Time) bool {
+	return s.onlyClock && !within(precision, now, s.at(now)) && s.takesAtOnce(reading{now, now})
 }
 
 // Offset returns how far the system's clock is ahead; 0 if that is too little to measure.
@@ -87,8 +103,8 @@ func (c *Clock) Offset() time.Duration {
 		return 0
 	}
 	now := time.Now()
-	if offset := now.Sub(c.state.Load().at(now)); offset.Abs() > precision {
-		return offset
+	if s := c.state.Load(); !s.goesBySystem(now) {
+		return now.Sub(s.at(now))
 	}
 	return 0
 }
@@ -99,7 +115,8 @@ func (c *Clock) InDoubt() bool {
 		return false
 	}
 	s := c.state.Load()
-	return !s.confirmed || time.Now().Before(s.pausedUntil)
+	now := time.Now()
+	return !s.confirmed || now.Before(s.pausedUntil) || s.isAboutToJump(now)
 }
 
 // Disagreements returns those of the last answer.
@@ -116,39 +133,12 @@ func (c *Clock) Take(a Answer) {
 	defer c.mu.Unlock()
 	now, next := time.Now(), *c.state.Load()
 	if a.Confirmed || !next.confirmed {
-		next = state{reading: reading{a.Time, now}, confirmed: a.Confirmed, pausedUntil: now.Add(a.Pause)}
+		next.reading = reading{a.Time, now}
+		next.confirmed = a.Confirmed
+		next.pausedUntil = now.Add(a.Pause)
 	}
 	next.disagreements = a.Disagreements
 	c.state.Store(&next)
-}
-
-// Weigh follows the median of the clocks, and returns the time to hand out. A process that can ask nobody passes its own clock.
-//
-// When the median jumps, either most clocks are wrong, or the machine was suspended and the monotonic clock stood still. Nothing
-// tells those apart. So a jump counts only once it has lasted, and the operator then has some time before records expire by it.
-func (c *Clock) Weigh(median time.Time, confirmed bool) Answer {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now, next := time.Now(), *c.state.Load()
-	heard, ahead := reading{median, now}, median.Sub(next.at(now))
-	switch {
-	case !next.confirmed:
-		next.reading, next.confirmed = heard, confirmed
-	case !confirmed:
-	case ahead.Abs() <= precision:
-		next.reading, c.jump = heard, reading{}
-	case now.Sub(c.weighedAt) > readingLife || !within(Tolerance, median, c.jump.at(now)):
-		c.jump = heard
-	case now.Sub(c.jump.taken) >= jumpPatience:
-		next.reading, c.jump = heard, reading{}
-		next.pausedUntil = now.Add(max(min(ahead, maxPause), next.pausedUntil.Sub(now)))
-	}
-	if wentBack := confirmed && median.Sub(next.at(now)) < -Tolerance; wentBack { // The cluster may have started with a wrong time.
-		next.pausedUntil = now.Add(max(readingLife, next.pausedUntil.Sub(now)))
-	}
-	c.weighedAt = now
-	c.state.Store(&next)
-	return Answer{Time: next.at(now), Confirmed: next.confirmed && within(precision, median, next.at(now)), Pause: max(0, next.pausedUntil.Sub(now))}
 }
 
 // within compares two dates, whatever their monotonic readings are.

@@ -101,27 +101,66 @@ func TestAllClocks(t *testing.T) {
 		c.run(votersPatience+Interval, -time.Hour, 0, time.Hour)
 		c.expect(0, false, report.WrongClock, report.WrongClock)
 	})
-	inCluster(t, "jump and come back, again and again", func(c *cluster) {
-		c.tally.SingleProcess = true
-		for range 5 {
-			c.run(Interval, 0)
-			c.run(jumpPatience/2, year)
-			c.expect(0, false, report.WrongClock)
+	inCluster(t, "jump ahead and come back, again and again", func(c *cluster) {
+		c.run(Interval, 0, 0, 0)
+		for _, length := range []time.Duration{0, time.Minute, 2 * maxPause} {
+			c.run(Interval, year, year, year)
+			c.expect(year, true, report.TimeJumped)
+			c.run(length, year, year, year)
+			c.run(Interval, 0, 0, 0)
+			c.expect(0, true)
+			c.run(jumpPatience, 0, 0, 0)
+			c.expect(0, false)
 		}
 	})
-	inCluster(t, "jump and stay", func(c *cluster) {
-		c.tally.SingleProcess = true
-		c.run(Interval, 0)
-		c.run(jumpPatience+Interval, day)
+	inCluster(t, "jump ahead and stay, in containers with their own names", func(c *cluster) {
+		c.hosts = map[int]string{0: "a", 1: "b", 2: "c"}
+		c.run(Interval, 0, 0, 0)
+		c.run(Interval, day, day, day)
 		c.expect(day, true, report.TimeJumped)
-		c.run(maxPause, day)
+		c.run(maxPause, day, day, day)
 		c.expect(day, false)
+	})
+	inCluster(t, "jump ahead twice, and come back once", func(c *cluster) {
+		for _, ahead := range []time.Duration{0, day, year, day} {
+			c.run(Interval, ahead, ahead, ahead)
+		}
+		c.expect(day, true, report.TimeJumped)
+	})
+	inCluster(t, "go back, long after a jump ahead", func(c *cluster) {
+		c.run(Interval, 0, 0, 0)
+		c.run(2*maxPause, day, day, day)
+		c.run(jumpPatience/2, time.Hour, time.Hour, time.Hour)
+		c.expect(day, false, report.WrongClock, report.WrongClock, report.WrongClock)
+		c.run(jumpPatience, time.Hour, time.Hour, time.Hour)
+		c.expect(time.Hour, false)
+	})
+	inCluster(t, "but one jump and come back, again and again", func(c *cluster) {
+		for range 5 {
+			c.run(Interval, 0, 0, 0)
+			c.run(jumpPatience/2, year, year, 0)
+			c.expect(0, false, report.WrongClock, report.WrongClock)
+		}
+		c.run(jumpPatience, year, year, 0)
+		c.expect(year, true, report.WrongClock, report.TimeJumped)
 	})
 	inCluster(t, "are corrected at the end of the pause", func(c *cluster) {
 		c.tally.SingleProcess = true
 		c.run(Interval, 0)
 		c.run(maxPause-time.Minute, year)
 		c.run(3*time.Minute, 0)
+		c.expect(0, false)
+	})
+}
+
+func TestOneProcessThatResumesWaitsForNoComparison(t *testing.T) {
+	inCluster(t, "after a day", func(c *cluster) {
+		c.tally.SingleProcess, c.member = true, c.tally.Clock
+		c.run(Interval, -day) // The system's clock is a day ahead of this last reading.
+		c.expect(0, true)
+		c.run(Interval, 0)
+		c.expect(0, true, report.TimeJumped)
+		c.run(maxPause, 0)
 		c.expect(0, false)
 	})
 }

@@ -70,8 +70,7 @@ func (t *Tally) Compare(voters []metadata.Member, reports ...Report) Answer {
 	for _, r := range reports {
 		t.heard[r.Member] = heardClock{reading{r.Time, now}, r.Host}
 	}
-	median, confirmed := t.median(now, voters)
-	a := t.Clock.Weigh(median, confirmed || t.SingleProcess)
+	a := t.Clock.Weigh(t.median(now, voters))
 	a.Disagreements = t.disagreements(now, a)
 	return a
 }
@@ -83,29 +82,51 @@ func medianOf(shown []time.Time) (median time.Time, decided bool) {
 }
 
 // median gives each host one vote, because its processes share a clock.
-func (t *Tally) median(now time.Time, voters []metadata.Member) (median time.Time, confirmed bool) {
+func (t *Tally) median(now time.Time, voters []metadata.Member) (median time.Time, support Support) {
 	byHost := map[string][]time.Time{}
 	for _, h := range t.heard {
 		byHost[h.host] = append(byHost[h.host], h.at(now))
 	}
 	var ofHosts []time.Time
+	var decided bool
 	for _, shown := range byHost {
-		median, confirmed = medianOf(shown)
+		median, decided = medianOf(shown)
 		ofHosts = append(ofHosts, median)
 	}
 	if len(ofHosts) > 1 {
-		median, confirmed = medianOf(ofHosts)
+		median, decided = medianOf(ofHosts)
 	}
-	if !confirmed {
-		return median, false
+	mostVoters := t.mostShow(voters, reading{median, now})
+	switch {
+	case t.SingleProcess:
+		return median, OnlyClock
+	case !decided:
+		return median, TooFewClocks
+	case mostVoters && t.allShow(reading{median, now}):
+		return median, AllClocks
+	case mostVoters, now.Sub(t.aloneAt) >= votersPatience:
+		return median, MostClocks
 	}
+	return median, TooFewClocks
+}
+
+func (t *Tally) mostShow(voters []metadata.Member, median reading) bool {
 	agreeing := 0
 	for _, voter := range voters {
-		if h, ok := t.heard[voter]; ok && within(Tolerance, h.at(now), median) {
+		if h, ok := t.heard[voter]; ok && h.aheadOf(median).Abs() <= Tolerance {
 			agreeing++
 		}
 	}
-	return median, 2*agreeing > len(voters) || now.Sub(t.aloneAt) >= votersPatience
+	return 2*agreeing > len(voters)
+}
+
+func (t *Tally) allShow(median reading) bool {
+	for _, h := range t.heard {
+		if h.aheadOf(median).Abs() > precision {
+			return false
+		}
+	}
+	return true
 }
 
 func (t *Tally) disagreements(now time.Time, a Answer) (all []report.Disagreement) {

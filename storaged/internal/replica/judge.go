@@ -214,7 +214,7 @@ func (r *Replica) setTimeRules(now time.Time) {
 		r.rules.TimestampBeforeMaxMs, r.rules.TimestampAfterMaxMs = math.MaxInt64, math.MaxInt64
 		return
 	}
-	// The system's clock counts too. When a suspended machine resumes, that is right before the cluster's time is.
+	// The system's clock counts too. After a jump, it may be right before the cluster's time is.
 	aheadMs := r.env.Clock.Offset().Milliseconds()
 	r.rules.TimestampBeforeMaxMs = saturate.Add(r.config.MessageTimestampBeforeMaxMs, max(0, -aheadMs))
 	r.rules.TimestampAfterMaxMs = saturate.Add(r.config.MessageTimestampAfterMaxMs, max(0, aheadMs))
