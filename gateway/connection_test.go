@@ -14,12 +14,12 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"chancery.example/chancery.git/gateway"
 	"chancery.example/chancery.git/gateway/internal/fake"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
-	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // header is the beginning of a frame without its length: key, version, correlation id, client id.
@@ -274,16 +274,28 @@ func TestIdleConnectionsAreClosedAlsoUnderALongPoll(t *testing.T) {
 	waiting.closed()
 }
 
+// crowd gives a gateway clearly more connections than one that joins. They stay unused, so they are not closed for their age.
+func crowd(t *testing.T, g *gateway.Gateway) {
+	for range 2 {
+		ask[*kmsg.ApiVersionsResponse](dial(t, g), &kmsg.ApiVersionsRequest{})
+	}
+}
+
+const spreadingMetric = "chancery_gateway_spreading"
+
 func TestOldConnectionsAreClosedBetweenRequests(t *testing.T) {
 	c := fake.NewCluster(1)
 	c.AddTopic("a", 1)
 	h := holdAppends(c.Node(1))
 	now := newClock()
-	k := dial(t, serveAt(t, now.now, c, map[string]string{"connection.max.age.ms": "100"}))
+	g := serveAt(t, now.now, c, map[string]string{"connection.max.age.ms": "100"})
+	crowd(t, g)
+	k := dial(t, g)
 	k.send(produce(9, "a", 0, batchOf(t, 1, 10, -1)))
 	h.await(t, 1)
 	c.AddGateway(7, "")
-	now.advance(time.Second)
+	awaitMetric(t, g, spreadingMetric, 1)
+	now.advance(200 * time.Millisecond)
 	k.silent()
 	k.silent()
 	h.finish(0)
@@ -293,51 +305,50 @@ func TestOldConnectionsAreClosedBetweenRequests(t *testing.T) {
 
 func TestAnOldConnectionStillServesItsFirstRequest(t *testing.T) {
 	c := fake.NewCluster(1)
-	g := serve(t, c, map[string]string{"connection.max.age.ms": "10"})
+	now := newClock()
+	g := serveAt(t, now.now, c, map[string]string{"connection.max.age.ms": "10"})
 	unused, used := dial(t, g), dial(t, g)
 	ask[*kmsg.ApiVersionsResponse](unused, &kmsg.ApiVersionsRequest{})
 	ask[*kmsg.MetadataResponse](used, metadataOf(12))
 	c.AddGateway(7, "")
+	awaitMetric(t, g, spreadingMetric, 1)
+	now.advance(20 * time.Millisecond)
 	used.closed()
 	unused.silent()
 	ask[*kmsg.MetadataResponse](unused, metadataOf(12))
 	unused.closed()
 }
 
-func TestAnOldConnectionIsClosedOnlyAfterAGatewayHasArrived(t *testing.T) {
+func TestOldConnectionsAreClosedOnlyWhileAGatewayWaitsForItsShare(t *testing.T) {
+	const pastAnAge = 23 * time.Millisecond
 	c := fake.NewCluster(1, 2)
-	c.AddGateway(7, "")
 	now := newClock()
 	g := serveAt(t, now.now, c, map[string]string{"connection.max.age.ms": "20"})
-	connect := func() *client {
+	crowd(t, g)
+	aged := func() *client {
 		k := dial(t, g)
 		ask[*kmsg.MetadataResponse](k, metadataOf(12))
+		now.advance(pastAnAge)
 		return k
 	}
-	outlastsItsAge := func(k *client) {
-		t.Helper()
-		now.advance(time.Second)
-		k.silent()
-	}
-	closes := func(k *client) {
-		t.Helper()
-		wait.For(t, "the connection to close", func() bool {
-			now.advance(100 * time.Millisecond)
-			_, err := k.readFrame(10 * time.Millisecond)
-			return errors.Is(err, io.EOF)
-		})
-	}
-	k := connect()
-	outlastsItsAge(k)
-	c.AddGateway(8, "")
-	closes(k)
+	aged().silent()
 
-	k = connect()
-	c.Apply(&metarecord.ServiceChangeRecord{Kind: int8(metadata.Gateway), ID: 7, Epoch: 7, Fenced: true})
-	outlastsItsAge(connect())
-	outlastsItsAge(k)
-	c.Apply(&metarecord.ServiceChangeRecord{Kind: int8(metadata.Gateway), ID: 7, Epoch: 7})
-	closes(k)
+	c.AddGateway(7, "")
+	awaitMetric(t, g, spreadingMetric, 1)
+	aged().closed()
+	aged().closed() // The load balancer has sent the client back here.
+	now.advance(pastAnAge)
+	awaitMetric(t, g, spreadingMetric, 0)
+	aged().silent()
+
+	c.AddGateway(8, "")
+	awaitMetric(t, g, spreadingMetric, 1)
+	c.Apply(&metarecord.ServiceChangeRecord{Kind: int8(metadata.Gateway), ID: 8, Epoch: 8, Fenced: true})
+	awaitMetric(t, g, spreadingMetric, 0)
+	aged().silent()
+	c.Apply(&metarecord.ServiceChangeRecord{Kind: int8(metadata.Gateway), ID: 8, Epoch: 8})
+	awaitMetric(t, g, spreadingMetric, 1)
+	aged().closed()
 }
 
 func TestStopResetsUnusedConnections(t *testing.T) {

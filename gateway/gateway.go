@@ -49,6 +49,7 @@ import (
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/listener"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/mtls"
 	"chancery.example/chancery.git/services/lib/pacer"
 	"chancery.example/chancery.git/services/lib/processload"
 	"chancery.example/chancery.git/services/lib/reportrpc"
@@ -206,7 +207,10 @@ func New(config Config, deps Deps) (*Gateway, error) {
 		RegistryURL: g.registryURLFor, CheckPromotion: g.registry.CheckPromotion,
 	})
 	s.server.MaxConnections = g.maxConnections
-	g.server = server.New(s.server, server.Deps{Tracer: g.exports.tracer, Quotas: g.quotas, CPU: g.turns.CPU, Load: g.load, Listeners: g.listeners, Handlers: g.handlers, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger})
+	g.server = server.New(s.server, server.Deps{
+		Tracer: g.exports.tracer, Quotas: g.quotas, CPU: g.turns.CPU, Load: g.load, Listeners: g.listeners, Handlers: g.handlers,
+		CountConnections: g.countConnections, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger,
+	})
 	g.load.Watch(load.Deps{Server: g.server, Image: deps.Image, Process: processload.Read})
 	g.load.Provide(&g.reports.Own)
 	deps.CrossZone.Provide(&g.reports.Own)
@@ -223,6 +227,17 @@ func New(config Config, deps Deps) (*Gateway, error) {
 func (g *Gateway) maxConnections() int {
 	n := metadata.Configs(g.deps.Image(), g.settings.node).Int("max.connections")
 	return min(cmp.Or(n, math.MaxInt32), cmp.Or(g.deps.MaxSockets, math.MaxInt32))
+}
+
+// countConnections asks all gateways for their numbers of connections.
+func (g *Gateway) countConnections(ctx context.Context) map[int32]int {
+	connections := map[int32]int{}
+	for _, row := range reportrpc.Gather(ctx, g.reports, mtls.Gateway, report.Gateways, report.Query{}).Rows {
+		if row.GatewayLoad != nil {
+			connections[row.ID] = row.Connections
+		}
+	}
+	return connections
 }
 
 // Offer adds the gateway's routes to an admin port.

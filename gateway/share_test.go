@@ -78,7 +78,7 @@ type worker struct {
 
 func startWorker(t *testing.T, old bool) *worker {
 	w := &worker{clock: newClock()}
-	r := startRelayed(t, map[string]string{"connection.max.age.ms": "100", "shutdown.delay.ms": "1"}, func(r *relayed, deps *gateway.Deps) {
+	r := startRelayed(t, map[string]string{"connection.max.age.ms": "5000", "shutdown.delay.ms": "1"}, func(r *relayed, deps *gateway.Deps) {
 		for i := range w.nodes {
 			w.nodes[i] = &queueNode{Node: r.Node(int32(i + 1)), appended: make(chan struct{}, 10), old: old}
 		}
@@ -171,8 +171,10 @@ func TestABusyShareSessionTakesTurnsBesideTenants(t *testing.T) {
 func TestAnOldConnectionKeepsItsLocks(t *testing.T) {
 	w := startWorker(t, false)
 	w.takesAJob()
+	crowd(t, w.g)
 	w.cluster.AddGateway(7, "")
-	w.advance(time.Second)
+	awaitMetric(t, w.g, spreadingMetric, 1)
+	w.advance(6 * time.Second)
 	wait.For(t, "the gateway to ask for the locks", func() bool { return w.nodes[0].checks.Load() > 0 })
 
 	w.nodes[1].add(10)
@@ -183,7 +185,7 @@ func TestAnOldConnectionKeepsItsLocks(t *testing.T) {
 	})
 	w.nodes[0].locked.Store(false)
 	w.nodes[1].locked.Store(false)
-	w.advance(time.Minute)
+	w.advance(6 * time.Second)
 	w.closed()
 }
 

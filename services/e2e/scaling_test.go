@@ -212,6 +212,9 @@ func TestJoinOutlastsTheConnectionAge(t *testing.T) {
 		Group: "g", InstanceID: new("static"), SessionTimeoutMillis: 30_000, RebalanceTimeoutMillis: 30_000,
 		ProtocolType: "test", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "test"}},
 	}
+	for range 3 { // Without other connections, there would be nothing to spread.
+		testkit.Must(t, cluster.NewClient().Ping(t.Context()))
+	}
 	// The join waits for further members, and meanwhile the second gateway arrives.
 	gateway := cluster.NewClient().SeedBrokers()[0]
 	p.Start("gateway-2")

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"context"
 	"log/slog"
 	"time"
 
@@ -29,7 +30,7 @@ type Config struct {
 	MaxInFlight int
 	// IdleTimeout closes connections without traffic (connections.max.idle.ms); 0 or less means never.
 	IdleTimeout time.Duration
-	// MaxAge is how long a connection may outlast the arrival of another gateway (connection.max.age.ms); 0 or less means for ever.
+	// MaxAge is the age at which connections are closed while they spread (connection.max.age.ms); 0 or less means never.
 	MaxAge time.Duration
 	// ShutdownDelay is how long Stop keeps serving (shutdown.delay.ms).
 	ShutdownDelay time.Duration
@@ -41,6 +42,8 @@ type Deps struct {
 	Handlers  *handler.Handlers
 	Quotas    *throttle.Manager
 	Load      *load.Monitor
+	// CountConnections returns the connections of the gateways that answer, by id.
+	CountConnections func(context.Context) map[int32]int
 	// Tracer is nil if tracing is off.
 	Tracer *trace.Tracer
 	// CPU divides the processors among tenants.

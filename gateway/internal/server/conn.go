@@ -53,8 +53,6 @@ type conn struct {
 	used, retiring, rebalancing atomic.Bool
 	// sentAway means that the gateway ends the connection, through no fault of its client.
 	sentAway atomic.Bool
-	// arrivals is the count of gateways' arrivals when the connection was opened; see retireForAge.
-	arrivals int64
 	// counted means that the connection counts towards its tenant's limits.
 	counted atomic.Bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
@@ -103,7 +101,6 @@ func (c *conn) open() {
 	if c.info.NodeID == inbound.UnknownNode { // ApiVersions may have named one before the login.
 		c.info.NodeID = c.addressedNode()
 	}
-	c.arrivals = s.gatewayArrivals()
 	c.info.Gone = c.clientGone
 	c.reader = newFrameReader(c.client.Stream)
 	c.reader.chunks, c.reader.buffers, c.reader.arrived = &s.chunks, s.deps.Buffers, c.client.ReadArrived

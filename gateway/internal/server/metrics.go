@@ -103,6 +103,7 @@ func (s *Server) Collect(to *telemetry.Scrape) {
 	to.Counter("chancery_gateway_requests_refused_for_memory_total", "Requests that needed too much memory, or waited too long for it.",
 		s.deps.Handlers.Refusals())
 	to.Gauge("chancery_gateway_response_memory_bytes", "Memory held by responses that are not sent yet.", used.ResponseBytes)
+	to.Gauge("chancery_gateway_spreading", "1 while aged connections are closed so that another gateway gets its share.", telemetry.OneIf(s.spreading.isOn.Load()))
 	to.Gauge("chancery_gateway_connections_waiting_for_memory", "Connections whose next request is waiting for memory.", used.WaitingConnections)
 	to.Counter("chancery_gateway_stalled_connections_closed_total", "Stalled connections closed to free memory for others.", m.stalled.Load())
 	to.Counter("chancery_gateway_received_bytes_total", "Bytes received from clients.", m.received.Load())

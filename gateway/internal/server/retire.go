@@ -26,10 +26,10 @@ const (
 // retire drains the connection once it holds no record locks. It does not wait for that.
 func (c *conn) retire() { c.retireWithin(untilClosed) }
 
-// retireForAge drains an old connection if another gateway has arrived since it was opened. Otherwise no load has to move, and a
-// close would only disturb: kafka-go rebalances its group, and librdkafka may report that all brokers are down.
+// retireForAge drains an old connection while load has to move. Otherwise it waits for a whole age, so that the connections do not
+// all close together when a gateway joins.
 func (c *conn) retireForAge() {
-	if c.s.gatewayArrivals() == c.arrivals {
+	if !c.s.spreading.closes.Load() {
 		c.expireAfter(c.s.config.MaxAge)
 		return
 	}

@@ -43,7 +43,7 @@ type Server struct {
 	serving  sync.WaitGroup
 	// withdrawn means that clients are sent away; see Withdraw.
 	withdrawn atomic.Bool
-	arrivals  arrivals
+	spreading spreading
 	pauses    pauseWatch
 
 	mu sync.Mutex
@@ -75,6 +75,9 @@ func (s *Server) Serve() {
 	s.pauses.reset()
 	s.deps.Listeners.Serve(func(client *listener.Conn) listener.Handler { return newConn(s, client) })
 	s.sweeping.Go(s.sweep)
+	if s.config.MaxAge > 0 {
+		s.sweeping.Go(s.watchSpread)
+	}
 	s.sweeping.Go(s.divideCPU)
 	s.sweeping.Go(func() { s.deps.Quotas.Run(s.ctx) })
 }
@@ -144,17 +147,22 @@ func (s *Server) forget(c *conn) {
 	delete(s.conns, c)
 }
 
-// sweep closes stalled, abandoned and idle connections, and drains those that are too old.
-func (s *Server) sweep() {
+// checkInterval is sweepInterval, or less if a timeout is short.
+func (s *Server) checkInterval() time.Duration {
 	interval := sweepInterval
 	for _, d := range []time.Duration{s.config.IdleTimeout, s.config.MaxAge} {
 		if d > 0 {
 			interval = min(interval, max(d/4, time.Millisecond))
 		}
 	}
+	return interval
+}
+
+// sweep closes stalled, abandoned and idle connections, and drains those that are too old.
+func (s *Server) sweep() {
+	interval := s.checkInterval()
 	for lifecycle.Tick(s.ctx, interval) == nil {
 		s.closeAfterPause()
-		s.gatewayArrivals() // It must see that a gateway was fenced, to count its return.
 		s.traffic.Tick()
 		s.deps.Load.Tick(time.Now())
 		s.closeStalled(s.since())

@@ -235,11 +235,12 @@ func (c *kubernetes) killAll(t testing.TB) {
 }
 
 // goroutines adds up those of a service's pods.
-func (c *kubernetes) goroutines(t testing.TB, service string) (sum int) {
+// total adds up a metric without labels over the pods of a service.
+func (c *kubernetes) total(t testing.TB, service, metric string) (sum int) {
 	for _, p := range c.pods(service) {
 		page, err := call(http.MethodGet, c.adminURL(t, p)+"/metrics", nil)
 		testkit.Must(t, err)
-		_, rest, _ := strings.Cut(string(page), "\ngo_goroutines ")
+		_, rest, _ := strings.Cut(string(page), "\n"+metric+" ")
 		var count int
 		_, err = fmt.Sscan(rest, &count)
 		testkit.Must(t, err)

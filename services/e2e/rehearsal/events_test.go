@@ -217,15 +217,21 @@ func (r *rehearsal) stayCalm(t testing.TB) {
 			groups = append(groups, g)
 		}
 	}
-	together(t, groups, func(t testing.TB, g *group) { g.rejoin(t) })
 	age := r.cluster.release[gateway].duration(t, "connection.max.age.ms")
+	awaitWithin(t, 6*age, "the connections to have spread", func() error {
+		if n := r.cluster.total(t, gateway, "chancery_gateway_spreading"); n > 0 {
+			return fmt.Errorf("%d gateways are spreading", n)
+		}
+		return nil
+	})
+	together(t, groups, func(t testing.TB, g *group) { g.rejoin(t) })
 	length := age + age/10
 	goroutines := map[string][]int{}
 	ticks := time.Tick(length / samples)
 	for range samples {
 		<-ticks
 		for _, service := range r.cluster.services() {
-			goroutines[service] = append(goroutines[service], r.cluster.goroutines(t, service))
+			goroutines[service] = append(goroutines[service], r.cluster.total(t, service, "go_goroutines"))
 		}
 	}
 	for _, g := range groups {

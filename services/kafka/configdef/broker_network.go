@@ -15,7 +15,7 @@ var networkConfigs = table{
 	{Name: "broker.ports", Type: List, Valid: anyList, Importance: High, Mode: ReadOnly, Own: true,
 		Doc: "A range for each listener, as LISTENER:first-last, from which each storage node gets a port of its own on every gateway."},
 	{Name: "connection.max.age.ms", Type: Long, Default: "0", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "After a gateway has joined or returned, older client connections are closed within about this time, between two requests; 0 = never."},
+		Doc: "While a new or returning gateway lacks its share, the others close client connections of about this age, between two requests; 0 = never."},
 	{Name: "connections.max.idle.ms", Type: Long, Default: "600000", Importance: Medium, Mode: ReadOnly,
 		Doc: "Idle connections are closed after this."},
 	{Name: "delete.records.purgatory.purge.interval.requests", Type: Int, Default: "1", Importance: Medium, Mode: ReadOnly, Unused: noPurgatory,
