@@ -8,6 +8,9 @@ GOTESTSUM_VERSION          := v1.13.0
 MINIO_VERSION              := 2025.01.20
 HELM_VERSION               := 4.2
 PYTHON_VERSION             := 3.12
+OLD_LIBRDKAFKA_VERSION     := 2.4.0
+JS_PACKAGES                := oxlint@1.99.0 typescript@5.9.3 uplot@1.6.32
+BROWSER_PACKAGES           := playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0
 
 # The git revisions of release 0.8, and of 0.1, 0.2, 0.6 and 0.7.
 LAST_RELEASE   := 1d8fa845
@@ -15,7 +18,10 @@ OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318
 
 $(if $(filter-out 0 1,$(SHORT)),$(error SHORT is "$(SHORT)", want 1 or 0))
 
-TOOLS   := $(CURDIR)/.bin
+TOOLS   := $(or $(realpath .bin),$(CURDIR)/.bin)
+# A tool without a version in its name depends on $(call version,NAME,VERSIONS,FILES), and is installed again when those change.
+# The times of files would not do, because clones can share their tools.
+version  = $(TOOLS)/versions/$(1)/$(firstword $(shell echo '$(2)' | cat - $(3) | cksum))
 BINARY  := bin/chancery
 # With the same flags, the binary and the tests share most compiled packages. The linters run vet.
 export GOFLAGS += -trimpath -vet=off -tags=$(PURE_GO)
@@ -34,19 +40,22 @@ GO_TEST ?= go test
 # .ci/run names its steps in CI_STEPS, so that a target can leave out what another step runs.
 also_runs = $(filter $(1),$(CI_STEPS))
 # For a test whose length the caller chooses. In CI one that hangs fails with its stacks, and the later steps still run.
-OPEN_TIMEOUT = $(if $(CI_STEPS),20m,0)
+OPEN_TIMEOUT = $(if $(call also_runs,$@),20m,0)
 # Tests get the binary that make has built, unless you name another.
 UNDER_TEST   = CHANCERY_BINARY=$(abspath $(or $(CHANCERY_BINARY),$(BINARY)))
 CLUSTER_TEST = $(UNDER_TEST) $(GO_TEST) -count=1
+# In the queue of .ci/run, services/testkit/slots limits the tests, and their time includes the wait for it.
+QUEUED_TEST  = $(CLUSTER_TEST) $(if $(CHANCERY_TEST_SLOTS),-p 2 -parallel 10000 -timeout 35m,-p 1 -parallel $(PARALLEL) -timeout 20m)
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
 # Every package is in exactly one of these four lists.
 PACKAGES    = $(shell go list ./...)
-END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list ./services/e2e/...))
+END_TO_END  = $(filter-out %/services/e2e/smoke,$(shell go list $(LONGEST) ./services/e2e/...))
 HEAVY       = $(shell go list ./services/cli ./tiering/internal/objectstore/stores)
 SIMULATOR   = $(shell go list ./services/testkit/sim)
 LIGHT       = $(SLOWEST) $(filter-out $(SLOWEST) $(END_TO_END) $(HEAVY) $(SIMULATOR),$(PACKAGES))
-# This one starts first, or it would run alone at the end.
+# These start first, or they would run alone at the end.
+LONGEST     = ./services/e2e ./services/e2e/restore ./services/e2e/mirrors
 SLOWEST     = $(shell go list ./storaged/internal/node)
 
 .PHONY: build install run test test-cluster stress check fmt lint lint-js layers generated platforms race race-faults test-scaling test-links long docs proto sim faults rehearsal bench bench-works bench-backfill bench-zones bench-bystanders test-jvm fuzz s3-server clean
@@ -79,16 +88,19 @@ else
 endif
 	$(STATIC) CHANCERY_SIM_SEEDS=5 $(GO_TEST) -run '^TestSeeds$$' ./services/testkit/sim
 
-test-cluster: build s3-server ## all tests that make test leaves out; needs a C compiler, and root for the full disks
-	@status=0; $(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m $(if $(call also_runs,race-faults),-skip '^TestFaults$$') $(END_TO_END) || status=1; \
-		$(if $(call also_runs,test-simulator),,$(TEST_SIMULATOR) || status=1;) \
-		$(RACE_OPTIONS) $(CLUSTER_TEST) $(RACE) -timeout 30m $(HEAVY) && exit $$status
+.PHONY: test-e2e test-simulator race-heavy
+test-cluster: ## all tests that make test leaves out; needs a C compiler, and root for the full disks
+	@$(MAKE) --no-print-directory --keep-going test-e2e test-simulator race-heavy
+
+test-e2e: build s3-server ## the part of test-cluster with real clients
+	@$(QUEUED_TEST) $(if $(call also_runs,race-faults),-skip '^TestFaults$$') $(END_TO_END)
+
+race-heavy: build s3-server ## the part of test-cluster under the race detector: the commands and the object stores
+	@$(RACE_OPTIONS) $(CLUSTER_TEST) $(RACE) -timeout 30m $(HEAVY)
 
 # A simulated cluster is one goroutine, so it runs without the race detector. In CI it gets only idle CPU, which can take long.
-TEST_SIMULATOR = $(STATIC) $(GO_TEST) -timeout 60m $(SIMULATOR)
-.PHONY: test-simulator
 test-simulator: ## the simulator's part of test-cluster
-	$(TEST_SIMULATOR)
+	$(STATIC) $(GO_TEST) -timeout 60m $(SIMULATOR)
 
 COUNT ?= 20
 LOAD  ?= $(CORES)
@@ -130,8 +142,8 @@ lint-js: $(TOOLS)/js ## the linter on all JavaScript, and the type check on the 
 	$</node_modules/.bin/oxlint --deny-warnings -D correctness -D suspicious $$(git ls-files '*.js' | grep -v third_party)
 	$</node_modules/.bin/tsc -p gateway/internal/console
 
-$(TOOLS)/js:
-	npm install --prefix $@ --ignore-scripts oxlint@1.99.0 typescript@5.9.3 uplot@1.6.32 || { rm -rf $@; exit 1; }
+$(TOOLS)/js: $(call version,js,$(JS_PACKAGES))
+	rm -rf $@ && npm install --prefix $@ --ignore-scripts $(JS_PACKAGES) || { rm -rf $@; exit 1; }
 
 layers: ## which package may import which
 	$(STATIC) go test -count=1 -run '^TestLayers' ./services/app
@@ -160,9 +172,13 @@ ONLY_RACED = $(filter-out $(call packages_with,'^//go:build.*!race'),$(RACED))
 race: build ## the packages of make test that do more than compute, under the race detector and in random order
 	@$(RACE_OPTIONS) $(UNDER_TEST) $(GO_TEST) $(RACE) -timeout 30m -skip '^Test($(SEQUENTIAL))$$' $(RACED)
 
-race-faults: s3-server ## one round of each fault, on processes that are built with the race detector
-	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && go build -race -o $$dir/chancery ./services/cmd/chancery && \
-		GORACE="atexit_sleep_ms=0 log_path=$$dir/race" CHANCERY_BINARY=$$dir/chancery $(GO_TEST) -count=1 -timeout 20m -run '^TestFaults$$' ./services/e2e; \
+.PHONY: race-build
+race-build: ## the binary with the race detector
+	go build -race -o $(BINARY)-race ./services/cmd/chancery
+
+race-faults: race-build s3-server ## one round of each fault, on processes that are built with the race detector
+	@dir=$$(mktemp -d) && trap 'rm -rf $$dir' EXIT && \
+		GORACE="atexit_sleep_ms=0 log_path=$$dir/race" CHANCERY_BINARY=$(CURDIR)/$(BINARY)-race $(GO_TEST) -count=1 -timeout 20m -run '^TestFaults$$' ./services/e2e; \
 		status=$$?; if cat $$dir/race.* 2>/dev/null; then exit 1; fi; exit $$status
 
 .PHONY: test-minio
@@ -176,7 +192,7 @@ WITH_MINIO = dir=$$(mktemp -d) && mkdir -p $$dir/data/scratch || exit 1; \
 	CHANCERY_TEST_STORE='endpoint=http://$(MINIO_ADDRESS) bucket=scratch access.key=scratch secret.key=scratch-secret'
 test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering, the relay and restores against MinIO, with both clients of S3; needs micromamba and curl
 	@$(WITH_MINIO) \
-		$(CLUSTER_TEST) -p 1 -run '^Test(ExternalStore.*|TenantsRestore.*|DamageIsNamed|OldHistory.*)$$' \
+		$(QUEUED_TEST) -p 1 -run '^Test(ExternalStore.*|TenantsRestore.*|DamageIsNamed|OldHistory.*)$$' \
 		./tiering/internal/objectstore/stores ./tiering/internal/objectstore/storecheck ./services/e2e ./services/e2e/restore
 
 $(TOOLS)/minio-$(MINIO_VERSION):
@@ -194,8 +210,8 @@ long: s3-server ## the client and fault tests with more records and rounds, at f
 	CHANCERY_E2E_ROUNDS=6 CHANCERY_E2E_RATE=1000000 go test -count=1 -timeout 30m -run '^TestFaults$$' ./services/e2e
 	CHANCERY_E2E_WIDEST=1 go test -count=1 -timeout 60m -run '^TestTheWidest' ./services/e2e/wide
 
-platforms: ## code and tests must compile for macOS on arm64; the linters have the other checks of vet
-	GOOS=darwin GOARCH=arm64 go vet -gcflags='all=-N -l -dwarf=false' -buildtag ./...
+platforms: ## code and tests must have no type error for macOS on arm64
+	$(STATIC) go run ./services/testkit/typecheck darwin/arm64
 
 docs: build ## regenerate the tables of metrics and config keys, the alerts and the dashboard
 	$(STATIC) go run ./deploy/monitoring
@@ -239,12 +255,13 @@ rehearsal-packages:
 	@PATH="$(REHEARSAL_PATH)" .ci/install haproxy:haproxy initdb:postgresql javac:default-jdk-headless mvn:maven
 
 # Without Debezium's protobuf-java, which its pgoutput decoder does not use, and which would hide that of Confluent's converters.
-$(TOOLS)/debezium: services/e2e/rehearsal/testdata/pom.xml
-	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime -DexcludeArtifactIds=protobuf-java || { rm -rf $@; exit 1; }
+DEBEZIUM_POM := services/e2e/rehearsal/testdata/pom.xml
+$(TOOLS)/debezium: $(call version,debezium,,$(DEBEZIUM_POM))
+	rm -rf $@ && mvn -q -B -f $(DEBEZIUM_POM) dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime -DexcludeArtifactIds=protobuf-java || { rm -rf $@; exit 1; }
 
 # An older librdkafka, as many applications have.
-$(TOOLS)/old-librdkafka: | $(TOOLS)/serializers
-	$|/bin/python -m pip install -q --no-deps --only-binary :all: --target $@ confluent-kafka==2.4.0 || { rm -rf $@; exit 1; }
+$(TOOLS)/old-librdkafka: $(call version,old-librdkafka,$(OLD_LIBRDKAFKA_VERSION) $(PYTHON_VERSION)) | $(TOOLS)/serializers
+	rm -rf $@ && $|/bin/python -m pip install -q --no-deps --only-binary :all: --target $@ confluent-kafka==$(OLD_LIBRDKAFKA_VERSION) || { rm -rf $@; exit 1; }
 
 BENCH ?=
 # The release that the benchmark compares with.
@@ -268,16 +285,17 @@ BYSTANDERS ?= Bystanders|FairShares|Floods
 bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients, a wide group and greedy tenants cost others, beside Apache Kafka; needs Linux, a JDK and Maven
 	CHANCERY_BINARY=$(CURDIR)/$(BINARY) go test -run '^$$' -bench '$(BYSTANDERS)' -benchtime 1x ./services/e2e/bench -args -kafka-jars $(TOOLS)/kafka
 
-$(TOOLS)/kafka: services/e2e/jvm/pom.xml
-	rm -rf $@ && mvn -q -B -f $< dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }
+KAFKA_POM := services/e2e/jvm/pom.xml
+$(TOOLS)/kafka: $(call version,kafka,,$(KAFKA_POM))
+	rm -rf $@ && mvn -q -B -f $(KAFKA_POM) dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }
 
+JVM_IN_CI := ToolsAgainstPlayground|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka|FetchModelIsKafkas|BrokersAreThoseOfKafka|ACLDecisionsAreThoseOfKafka
 test-jvm: build $(TOOLS)/serializers ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK, Maven and micromamba
-	$(CLUSTER_TEST) -tags $(PURE_GO),jvm -timeout 30m -v ./services/e2e/jvm
+	$(CLUSTER_TEST) -tags $(PURE_GO),jvm -timeout 45m -v $(if $(call also_runs,test-jvm-short),-skip '^Test($(JVM_IN_CI))$$') ./services/e2e/jvm
 
 .PHONY: test-jvm-short
 test-jvm-short: build ## CI's part of test-jvm: the tools, the Streams protocol, Connect, key stores, a migration, Fetch, the brokers and ACL decisions
-	$(CLUSTER_TEST) -tags $(PURE_GO),jvm -parallel $(CORES) -timeout 20m ./services/e2e/jvm -skip '^TestStreamsWordCount$$/^classic$$' \
-		-run '^Test(ToolsAgainstPlayground|StreamsWordCount|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka|FetchModelIsKafkas|BrokersAreThoseOfKafka|ACLDecisionsAreThoseOfKafka)$$'
+	$(QUEUED_TEST) -tags $(PURE_GO),jvm -run '^Test(StreamsWordCount|$(JVM_IN_CI))$$' -skip '^TestStreamsWordCount$$/^classic$$' ./services/e2e/jvm
 
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js
@@ -285,27 +303,28 @@ test-snippets: ## the programs of docs/start/developers.md, except the one in Ja
 
 .PHONY: test-serializers
 test-serializers: build $(TOOLS)/serializers ## Confluent's Python serializers against the schema registry; needs micromamba
-	$(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),python -run '^TestPython' ./services/e2e/registry
+	$(STATIC) $(QUEUED_TEST) -tags $(PURE_GO),python -run '^TestPython' ./services/e2e/registry
 
-$(TOOLS)/serializers: services/e2e/registry/testdata/requirements.txt
+SERIALIZERS := services/e2e/registry/testdata/requirements.txt
+$(TOOLS)/serializers: $(call version,serializers,$(PYTHON_VERSION),$(SERIALIZERS))
 	rm -rf $@ && micromamba create -q -y -p $@ -c conda-forge python=$(PYTHON_VERSION) pip && \
-		$@/bin/python -m pip install -q --no-deps --only-binary :all: -r $< || { rm -rf $@; exit 1; }
+		$@/bin/python -m pip install -q --no-deps --only-binary :all: -r $(SERIALIZERS) || { rm -rf $@; exit 1; }
 
 .PHONY: test-browser pictures
 test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
-	$(CLUSTER_TEST) -tags $(PURE_GO),browser -v -run '^TestBrowser' ./services/e2e/console
+	$(QUEUED_TEST) -tags $(PURE_GO),browser -v -run '^TestBrowser' ./services/e2e/console
 
 pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs/start; needs what test-browser needs
 	go test -count=1 -tags $(PURE_GO),browser -v -timeout 20m -run '^Test(Tour)?Pictures$$' ./services/e2e/console -traffic 6m
 
-$(TOOLS)/browser:
-	npm install --prefix $@ --ignore-scripts playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0 || { rm -rf $@; exit 1; }
+$(TOOLS)/browser: $(call version,browser,$(BROWSER_PACKAGES))
+	rm -rf $@ && npm install --prefix $@ --ignore-scripts $(BROWSER_PACKAGES) || { rm -rf $@; exit 1; }
 
 RELEASES ?= $(LAST_RELEASE)
 .PHONY: test-upgrade test-older-upgrades test-recovery
 test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upgrade from each of RELEASES and back, under load
 	@CHANCERY_UPGRADE_FROM=$$(echo $(RELEASES:%=$(TOOLS)/chancery-%) | tr ' ' :) \
-		$(CLUSTER_TEST) -p 1 -parallel $(PARALLEL) -timeout 20m -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
+		$(QUEUED_TEST) -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
 
 test-older-upgrades: ## test-upgrade from each release before the last
 	$(MAKE) test-upgrade RELEASES='$(OLDER_RELEASES)'
@@ -315,7 +334,7 @@ $(TOOLS)/chancery-%:
 		$(STATIC) go -C $$old build -o $@ ./services/cmd/chancery
 
 test-recovery: build s3-server ## destroy disks, nodes and whole clusters, and follow the runbooks
-	$(CLUSTER_TEST) -tags $(PURE_GO),recovery -parallel $(PARALLEL) -run '^TestRecover' ./services/e2e
+	$(QUEUED_TEST) -tags $(PURE_GO),recovery -run '^TestRecover' ./services/e2e
 
 .PHONY: dist test-deploy
 ARCHS ?= amd64 arm64
@@ -325,14 +344,15 @@ dist: ## packages, images, SBOMs and checksums for Linux, in dist/
 
 # The chart's custom resources are validated against the definitions in these modules.
 CRD_MODULES := github.com/cert-manager/cert-manager@v1.21.3 github.com/prometheus-operator/prometheus-operator@v0.85.0
+CHART_IN_CI := ^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions|FitsClouds|GivesBrokersAddresses|Tenants|PreviewsARestore|Warns|KeepsImmutableFields)$$
 test-deploy: ARCHS = $(shell go env GOARCH)
 test-deploy: dist $(TOOLS)/deploy/crds s3-server ## packages, examples and the chart; needs Linux, root, micromamba, dpkg, rpm and systemd's tools
 	$(STATIC) go -C deploy/dist test ./...
-	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags $(PURE_GO),deploy -timeout 40m -v ./services/e2e/deploy
+	PATH="$(TOOLS)/deploy/bin:$$PATH" go test -count=1 -tags $(PURE_GO),deploy -timeout 40m -v $(if $(call also_runs,test-chart),-skip '$(CHART_IN_CI)') ./services/e2e/deploy
 
 .PHONY: test-chart
 test-chart: $(TOOLS)/helm ## CI's part of test-deploy: what the chart renders and what it refuses; needs Linux, root and micromamba
-	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags $(PURE_GO),deploy -run '^TestChart(RefusesMistakes|Settings|SchemaRegistry|RestoresFromTheBucket|HookRunsWhereServicesDo|AdaptsToVersions|FitsClouds|GivesBrokersAddresses|Tenants|PreviewsARestore|Warns|KeepsImmutableFields)$$' ./services/e2e/deploy
+	PATH="$</bin:$$PATH" $(GO_TEST) -count=1 -tags $(PURE_GO),deploy -run '$(CHART_IN_CI)' ./services/e2e/deploy
 
 .PHONY: test-kubelet guest-packages
 test-kubelet: ARCHS = amd64
@@ -350,8 +370,8 @@ $(TOOLS)/guest/root.ext4: $(shell find $(GUEST) -type f) $(TOOLS)/deploy/crds | 
 $(TOOLS)/coredns:
 	micromamba create -q -y -p $@ -c conda-forge coredns=1.8.4
 
-$(TOOLS)/helm:
-	micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION)
+$(TOOLS)/helm: $(call version,helm,$(HELM_VERSION))
+	rm -rf $@ && micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION)
 
 $(TOOLS)/deploy/crds:
 	micromamba create -y -p $(@D) -c conda-forge kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=$(HELM_VERSION) etcd=3.4 \
@@ -360,14 +380,17 @@ $(TOOLS)/deploy/crds:
 	cd "$$(go env GOMODCACHE)" && install -D -m 644 -t $@ $$(find $(CRD_MODULES) -type f | \
 		grep -E '(deploy/crds|example/prometheus-operator-crd)/.*_(certificates|issuers|servicemonitors|prometheusrules)\.yaml$$')
 
-FUZZTIME ?= 10s
-fuzz: ## each fuzz target for a short time
-	@.ci/fuzz $(FUZZTIME)
+INPUTS ?= 1000
+fuzz: ## at least INPUTS new inputs for each fuzz target, or for those in the folders FUZZ
+	@.ci/fuzz $(INPUTS) $(FUZZ)
 
 s3-server: $(TOOLS)/versitygw-$(VERSITYGW_VERSION) ## the S3 server that tests of tiered storage start; outside CI they are skipped when it cannot be installed
 
 clean: ## what the build made
 	rm -rf bin .bin dist
+
+$(TOOLS)/versions/%:
+	@rm -rf $(@D) && mkdir -p $(@D) && touch $@
 
 $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION):
 	GOBIN=$(TOOLS) $(STATIC) go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@$(GOLANGCI_LINT_VERSION)
@@ -383,10 +406,10 @@ $(TOOLS)/buf-$(BUF_VERSION):
 	GOBIN=$(TOOLS) $(STATIC) go install github.com/bufbuild/buf/cmd/buf@$(BUF_VERSION)
 	mv $(TOOLS)/buf $@
 
-$(TOOLS)/protoc-gen-go: go.mod ## of the version that the code runs with
+$(TOOLS)/protoc-gen-go: $(call version,protoc-gen-go,,go.mod) ## of the version that the code runs with
 	GOBIN=$(TOOLS) go install google.golang.org/protobuf/cmd/protoc-gen-go
 
-$(TOOLS)/protoc-gen-go-grpc: Makefile
+$(TOOLS)/protoc-gen-go-grpc: $(call version,protoc-gen-go-grpc,$(PROTOC_GEN_GO_GRPC_VERSION))
 	GOBIN=$(TOOLS) go install google.golang.org/grpc/cmd/protoc-gen-go-grpc@$(PROTOC_GEN_GO_GRPC_VERSION)
 
 $(TOOLS)/versitygw-$(VERSITYGW_VERSION):

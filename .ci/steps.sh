@@ -3,7 +3,7 @@
 # With this, a test that lacks a tool fails instead of being skipped.
 export CI=true
 
-# When a step has ended, $results has STEP.result, such as "passed 12" for twelve seconds.
+# When a step has ended, $results has STEP.result, such as "passed 12 20" for twelve seconds and twenty of CPU.
 scratch=$(mktemp -d)
 results=$scratch
 export TEST_EVENTS=$scratch GO_TEST=$PWD/.ci/go-test
@@ -33,46 +33,66 @@ only_chosen() {
 prepare() {
 	.ci/install gcc:gcc make:make curl:curl node:nodejs npm:npm mount:mount openssl:openssl ip:iproute2 nsenter:util-linux \
 		javac:default-jdk-headless mvn:maven jq:jq "$@"
+	# Tools are kept by version, so each fresh clone can use those of the last.
+	if [ ! -e .bin ]; then
+		local tools=${XDG_CACHE_HOME:-$HOME/.cache}/chancery/tools
+		mkdir -p "$tools"
+		ln -sfn "$tools" .bin
+	fi
 	make --no-print-directory gotestsum
 }
 
 # step STEP [COMMAND...] runs a step, under a command such as nice.
 step() {
-	local name=$1 began=$SECONDS result=passed
+	local name=$1 began=$SECONDS result=passed TIMEFORMAT='%0U + %0S'
 	shift
 	echo "== make $name"
-	"$@" make --no-print-directory "$name" || result=FAILED
-	echo "$result $((SECONDS - began))" >"$results/$name.result"
+	# In a subshell, time does not count the steps that end meanwhile in the background.
+	(time "$@" make --no-print-directory "$name" 2>&1) 2>"$scratch/$name.cpu" || result=FAILED
+	echo "$result $((SECONDS - began)) $(($(tail -1 "$scratch/$name.cpu")))" >"$results/$name.result"
 	echo "== make $name: $result in $((SECONDS - began)) s"
 }
 
 has_passed() { grep -qs '^passed' "$results/$1.result"; }
 
-# in_background STEP... runs steps on idle CPU, and leaves their process in $!. They get a process group, for clean_up, but no session:
-# Linux's autogroups give a session a full share of the CPU despite nice.
+# in_background NICENESS STEP... runs steps one after the other, and leaves their process in $!. They get a process group, for clean_up,
+# but no session: Linux's autogroups give a session a full share of the CPU despite nice. A step that has begun elsewhere is left out.
 in_background() {
-	local name
+	local name niceness=$1
+	shift
 	set -m
-	(for name; do step "$name" nice -n 19 >"$results/$name.log" 2>&1; done) </dev/null &
+	(for name; do
+		mkdir "$scratch/$name.begun" 2>/dev/null || continue
+		step "$name" nice -n "$niceness" >"$results/$name.log" 2>&1
+		tail -1 "$results/$name.log"
+	done) </dev/null &
 	set +m
+}
+
+# two_at_a_time STEP... runs steps that mostly wait. Name the longest first.
+two_at_a_time() {
+	in_background 0 "$@"
+	local first=$!
+	in_background 0 "$@"
+	wait $!
+	await_background $first "$@"
 }
 
 # await_background PROCESS STEP... waits for such steps, and shows the output of those that have failed.
 await_background() {
-	local name began=$SECONDS
+	local name
 	wait "$1"
 	shift
 	for name; do has_passed "$name" || cat "$results/$name.log"; done
-	[ $# = 0 ] || echo "== waited $((SECONDS - began)) s for $*"
 }
 
 # report STEP... prints the table of these steps, and fails unless all chosen ones have passed.
 report() {
-	local name result seconds failed=()
+	local name result seconds cpu failed=()
 	for name in $chosen; do has_passed "$name" || failed+=("$name"); done
 	if compgen -G "$TEST_EVENTS/*.json" >/dev/null; then
 		echo "== the slowest tests"
-		cat "$TEST_EVENTS"/*.json | .bin/gotestsum tool slowest --num 25
+		jq --null-input --raw-output --from-file .ci/slowest.jq "$TEST_EVENTS"/*.json
 		if [ ${#failed[@]} -gt 0 ]; then
 			echo "== the failed tests"
 			jq --null-input --raw-output --from-file .ci/failures.jq "$TEST_EVENTS"/*.json
@@ -81,8 +101,8 @@ report() {
 	echo "== the steps"
 	for name; do
 		if [ -e "$results/$name.result" ]; then
-			read -r result seconds <"$results/$name.result"
-			printf '%-20s %-7s %5d s\n' "$name" "$result" "$seconds"
+			read -r result seconds cpu <"$results/$name.result"
+			printf '%-20s %-7s %5d s %5d s of CPU\n' "$name" "$result" "$seconds" "$cpu"
 		else
 			printf '%-20s not run\n' "$name"
 		fi

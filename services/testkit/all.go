@@ -8,6 +8,7 @@ import (
 	"chancery.example/chancery.git/services/app"
 	"chancery.example/chancery.git/services/lib/config"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // stopTime bounds the graceful shutdown of a process in a test.
@@ -39,6 +40,7 @@ type All struct {
 // StartAll runs everything in the test's process until the test ends, and returns once it is ready for clients.
 func StartAll(t testing.TB, o AllOptions) *All {
 	t.Helper()
+	slots.Serial(t)
 	a := &All{t: t, options: o, dir: o.Dir, Bootstrap: FreeAddress(t), Admin: FreeAddress(t)}
 	if a.dir == "" {
 		a.dir = t.TempDir()

@@ -18,6 +18,7 @@ import (
 
 	"chancery.example/chancery.git/services/cli/playground"
 	"chancery.example/chancery.git/services/testkit/ports"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -69,6 +70,7 @@ type Playground struct {
 // StartPlayground runs `chancery playground` until the test ends, and returns once it is ready for clients.
 func StartPlayground(t testing.TB, o PlaygroundOptions) *Playground {
 	t.Helper()
+	slots.Serial(t)
 	shape := playground.Config{
 		Storage: cmp.Or(o.Storage, 3), Gateways: cmp.Or(o.Gateways, o.Zones, 2), Controllers: cmp.Or(o.Controllers, 3),
 		Coordinators: cmp.Or(o.Coordinators, 2), Tiering: o.Tiering, Mirroring: o.Mirroring, Zones: o.Zones,
