@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"sync"
 	"time"
 
@@ -47,7 +46,7 @@ func (g service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*t
 		return nil, err
 	}
 	c := confirmation{server: s, partition: p, suspects: suspects, from: from, next: max(from, h.log.Start)}
-	shared := sharedUntil(h.log.Epochs, storage.Epochs(req.GetEpochs()), c.next, end)
+	shared := h.sharedUntil(storage.Epochs(req.GetEpochs()), c.next, end)
 	err = c.advance(ctx, h, shared)
 	resp := &tieringv1.ConfirmResponse{ConfirmedOffset: min(c.next, end), Presence: tieringv1.Presence_PRESENCE_UNKNOWN}
 	switch {
@@ -65,12 +64,20 @@ func (g service) Confirm(ctx context.Context, req *tieringv1.ConfirmRequest) (*t
 	return resp, nil
 }
 
-// sharedUntil returns the first offset of a range that two logs have in different epochs, or else the range's end.
-func sharedUntil(leader, sender []kafka.EpochStart, from, end int64) int64 {
-	for _, e := range slices.Concat(leader, sender) {
-		at := max(e.StartOffset, from)
-		if epoch := epochAt(sender, at); at < end && epoch >= 0 && epoch != epochAt(leader, at) {
-			end = at
+// sharedUntil returns the first offset of a range that a replica must keep because of its epochs, or else the range's end. There its
+// log diverges from the leader's, or it would not recognize the remote segment if it were elected.
+func (h *history) sharedUntil(sender []kafka.EpochStart, from, end int64) int64 {
+	if len(sender) == 0 {
+		return end
+	}
+	if last := remotestate.AncestryOf(h.log.Epochs).SharedUntil(sender); last < end {
+		end = max(from, last+1)
+	}
+	log := &remotestate.Log{Epochs: sender, Start: from, LocalStart: end, End: end}
+	line := remotestate.LineageOf(h.view.Segments, log)
+	for _, gap := range line.Lacks(log) {
+		if next, _, ok := h.line.Next(gap.Start); ok && next < gap.End {
+			return next
 		}
 	}
 	return end

@@ -30,7 +30,7 @@ type peers struct {
 // Locate is part of the Peers service.
 func (g peers) Locate(ctx context.Context, req *tieringv1.ReadRequest) (*tieringv1.LocateResponse, error) {
 	h, err := g.s.ownedHistory(ctx, req)
-	if err != nil || !h.holds(req.GetFetchOffset(), req.GetEpoch()) {
+	if err != nil || !h.serves(req) {
 		return &tieringv1.LocateResponse{}, err
 	}
 	segments, err := g.s.segmentsFrom(ctx, h, req.GetFetchOffset(), req.GetMaxBytes())
@@ -51,7 +51,7 @@ func (g peers) FindAborted(ctx context.Context, req *tieringv1.FindAbortedReques
 		return nil, err
 	}
 	offset := req.GetRead().GetFetchOffset()
-	if !h.holds(offset, req.GetRead().GetEpoch()) {
+	if !h.serves(req.GetRead()) {
 		return nil, errcode.OffsetOutOfRange.Errorf("The remote tier no longer has the record at offset %d.", offset)
 	}
 	got := &coldread.ReadResult{NextOffset: req.GetEndOffset()}
@@ -100,6 +100,9 @@ func (s *Server) readForOwner(ctx context.Context, p kafka.TopicIDPartition, req
 	got, err := s.readSegments(ctx, segments, req.GetFetchOffset(), req)
 	if err != nil {
 		return nil, err
+	}
+	if foundOnlyHole(got, req.GetFetchOffset()) {
+		return nil, errcode.NotCoordinator.Errorf("no remote batch follows offset %d, so only the shard's owner can answer", req.GetFetchOffset())
 	}
 	if !got.AbortedComplete && located.GetLaterAborts() {
 		later, err := s.deps.Peers.FindAborted(ctx, &tieringv1.FindAbortedRequest{

@@ -103,7 +103,19 @@ func (r *reads) usable(p kafka.TopicIDPartition, view *remotestate.View, leaderE
 // holds reports whether an offset is in the history's segments, in the epoch that the reader's leader has there.
 func (h *history) holds(offset int64, epoch int32) bool {
 	next, epochs, ok := h.line.Next(offset)
-	return ok && next == offset && (epoch < 0 || epochAt(epochs, offset) == epoch)
+	if !ok || next != offset {
+		return false
+	}
+	return epoch < 0 || epoch == remotestate.EpochAt(epochs, offset) || epoch == remotestate.EpochAt(h.log.Epochs, offset)
+}
+
+// serves is holds for the history that historyOfRead has returned. A follower of that history's own leader may have any of the past
+// epochs at an offset without a record.
+func (h *history) serves(req *tieringv1.ReadRequest) bool {
+	if req.GetLeaderEpoch() == h.epoch && req.GetEpoch() <= remotestate.EpochAt(h.log.Epochs, h.log.End) {
+		return h.holds(req.GetFetchOffset(), -1)
+	}
+	return h.holds(req.GetFetchOffset(), req.GetEpoch())
 }
 
 // errNotCached ends the segments of a read at an index object that only its read-ahead would need.
@@ -146,16 +158,6 @@ func coldSegment(s remotestate.Span) coldread.Segment {
 // reaches reports whether the history is recent enough to have every remote segment below an offset.
 func (h *history) reaches(offset int64) bool {
 	return max(h.log.LocalStart, h.line.RemoteEnd()) >= offset
-}
-
-func epochAt(epochs []kafka.EpochStart, offset int64) int32 {
-	epoch := int32(-1)
-	for _, e := range epochs {
-		if e.StartOffset <= offset {
-			epoch = e.Epoch
-		}
-	}
-	return epoch
 }
 
 // service is the gRPC side of a Server.
@@ -273,14 +275,12 @@ func (s *Server) read(ctx context.Context, o ownedShard, p kafka.TopicIDPartitio
 	if err != nil {
 		return nil, err
 	}
-	if !h.holds(offset, req.GetEpoch()) {
+	if !h.serves(req) {
 		if offset, err = s.gapEnd(p, h, req); err != nil {
 			return nil, err
 		}
 		if !h.holds(offset, -1) || offset == req.GetLimitOffset() {
-			// The next record is local. An empty batch takes the consumer there.
-			batch := recordbatch.EmptyBatch(req.GetFetchOffset(), offset-1, epochAt(h.log.Epochs, offset-1))
-			return &storagerpc.TierRead{Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(batch)}}, EndOffset: recordbatch.Header(batch).NextOffset()}, nil
+			return h.skip(req.GetFetchOffset(), offset), nil // The next record is local.
 		}
 	}
 	segments, err := s.segmentsFrom(ctx, h, offset, req.GetMaxBytes())
@@ -295,7 +295,21 @@ func (s *Server) read(ctx context.Context, o ownedShard, p kafka.TopicIDPartitio
 	if err != nil {
 		return nil, s.readFailed(ctx, o, p, offset, err)
 	}
+	if foundOnlyHole(got, offset) {
+		return h.skip(req.GetFetchOffset(), min(got.NextOffset, cmp.Or(req.GetLimitOffset(), got.NextOffset))), nil
+	}
 	return tierRead(got), nil
+}
+
+// foundOnlyHole reports whether compaction has left no batch between a read's offset and its end.
+func foundOnlyHole(got *coldread.ReadResult, offset int64) bool {
+	return got.Records.Len() == 0 && got.WithheldBytes == 0 && got.NextOffset > offset
+}
+
+// skip returns an empty batch, which takes a consumer from one offset to a later one.
+func (h *history) skip(from, to int64) *storagerpc.TierRead {
+	batch := recordbatch.EmptyBatch(from, to-1, remotestate.EpochAt(h.log.Epochs, to-1))
+	return &storagerpc.TierRead{Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(batch)}}, EndOffset: recordbatch.Header(batch).NextOffset()}
 }
 
 func (s *Server) readSegments(ctx context.Context, segments []coldread.Segment, offset int64, req *tieringv1.ReadRequest) (*coldread.ReadResult, error) {

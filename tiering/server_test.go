@@ -50,6 +50,9 @@ type fakeNode struct {
 	remoteEnd         int64
 	err               error
 	describes         int
+	// written are the epochs that the batches have; nil for epoch 0. Compaction has removed the offsets from hole[0] to below hole[1].
+	written []*storagev1.EpochStart
+	hole    [2]int64
 	// txnIndexes are the transaction indexes, by base offset.
 	txnIndexes map[int64][]byte
 	// held, if set, is what descriptions wait for; entered is notified of each.
@@ -62,9 +65,33 @@ func (n *fakeNode) set(f func()) {
 	f()
 }
 
+func epochOf(epochs []*storagev1.EpochStart, offset int64) int32 {
+	return remotestate.EpochAt(storage.Epochs(epochs), offset)
+}
+
+// offsets returns those of a range that have a record.
+func (n *fakeNode) offsets(from, end int64) (offsets []int64) {
+	for at := from; at < end; at++ {
+		if at < n.hole[0] || at >= n.hole[1] {
+			offsets = append(offsets, at)
+		}
+	}
+	return offsets
+}
+
+// batchEpochs returns the epochs that the batches of a range show.
+func (n *fakeNode) batchEpochs(from, end int64) (epochs []*storagev1.EpochStart) {
+	for _, at := range n.offsets(from, end) {
+		if epoch := max(0, epochOf(n.written, at)); epoch > epochOf(epochs, at) {
+			epochs = append(epochs, &storagev1.EpochStart{Epoch: epoch, StartOffset: at})
+		}
+	}
+	return epochs
+}
+
 func (n *fakeNode) data(base int64) []byte {
 	var out []byte
-	for at := base; at < base+10; at++ {
+	for _, at := range n.offsets(base, base+10) {
 		o := recordbatch.NewOptions()
 		o.BaseOffset = at
 		b := recordbatch.NewBuilder(nil, o)
@@ -118,9 +145,13 @@ func (n *fakeNode) UpdateTier(_ context.Context, req *storagev1.UpdateTierReques
 
 func (n *fakeNode) DescribeSegment(_ context.Context, req *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, error) {
 	base, data := req.GetBaseOffset(), n.data(req.GetBaseOffset())
+	epochs := n.batchEpochs(base, base+10)
+	if len(epochs) > 0 {
+		epochs[0].StartOffset = base
+	}
 	return &storagev1.DescribeSegmentResponse{
 		EndOffset: base + 10, SizeBytes: int64(len(data)), MaxTimestampMs: 1000 + base + 9, Crc32C: crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli)),
-		Epochs: []*storagev1.EpochStart{{StartOffset: base}}, TransactionIndex: n.txnIndexes[base],
+		Epochs: epochs, TransactionIndex: n.txnIndexes[base],
 	}, nil
 }
 

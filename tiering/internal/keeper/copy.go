@@ -7,7 +7,6 @@ import (
 	"math"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
-	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/remotelog"
@@ -165,12 +164,13 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	if d.GetSizeBytes() > math.MaxInt32 || d.GetEndOffset() != s.EndOffset || d.GetEndOffset() <= s.BaseOffset {
 		return fmt.Errorf("%w has another segment at %d now: up to %d, %d bytes", ErrLeader, s.BaseOffset, d.GetEndOffset(), d.GetSizeBytes())
 	}
+	epochs, ok := from.log.SegmentEpochs(s.BaseOffset, s.EndOffset-1, storage.Epochs(d.GetEpochs()))
 	segment := &remotelog.Segment{
 		Topic: p.Topic, Partition: p.Partition, ID: p.Env.NewID(), StartOffset: s.BaseOffset, EndOffset: d.GetEndOffset() - 1, BrokerID: p.Env.BrokerID,
-		MaxTimestampMs: d.GetMaxTimestampMs(), EventTimestampMs: p.Env.Now().UnixMilli(), LeaderEpochs: p.segmentEpochs(d), SizeBytes: int32(d.GetSizeBytes()),
+		MaxTimestampMs: d.GetMaxTimestampMs(), EventTimestampMs: p.Env.Now().UnixMilli(), LeaderEpochs: epochs, SizeBytes: int32(d.GetSizeBytes()),
 		State: remotelog.CopyStarted, TxnIndexEmpty: len(d.GetTransactionIndex()) == 0,
 	}
-	if !p.leader.log.Holds(segment) {
+	if !ok || !p.leader.log.Shares(segment) {
 		return fmt.Errorf("%w has a segment at %d that is not in its own history", ErrLeader, s.BaseOffset)
 	}
 	if err := p.Metadata.Write(ctx, segment); err != nil {
@@ -197,22 +197,6 @@ func (p *Pass) copySegment(ctx context.Context, from *replica, s Local) error {
 	p.Env.Logger.Info("copied a segment to the remote tier", "partition", p.name(), "segment", segment.ID.String(), "offsets", offsetsOf(segment),
 		"bytes", d.GetSizeBytes())
 	return nil
-}
-
-// segmentEpochs returns the epochs of the segment's records. An empty segment, which transactions and retention can leave
-// behind, gets the epoch of its offset.
-func (p *Pass) segmentEpochs(d *storagev1.DescribeSegmentResponse) []kafka.EpochStart {
-	list := storage.Epochs(d.GetEpochs())
-	if len(list) > 0 {
-		return list
-	}
-	last := kafka.EpochStart{}
-	for _, e := range p.leader.log.Epochs {
-		if e.StartOffset < d.GetEndOffset() {
-			last = e
-		}
-	}
-	return []kafka.EpochStart{last}
 }
 
 // copyError is the error of a failed copy. That what it may have left could not be deleted, for the same reason, is no news.

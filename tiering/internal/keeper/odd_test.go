@@ -101,7 +101,7 @@ func TestSegmentWithoutRecords(t *testing.T) {
 	for e := range view.Segments.All() {
 		got = append(got, fmt.Sprint(e.StartOffset, e.LeaderEpochs))
 	}
-	if want := []string{"0 [{2 0}]", "10 [{2 0}]", "20 [{2 20} {4 25}]", "30 [{4 25}]"}; !slices.Equal(got, want) {
+	if want := []string{"0 [{2 0}]", "10 [{2 10}]", "20 [{2 20} {4 25}]", "30 [{4 30}]"}; !slices.Equal(got, want) {
 		t.Errorf("%v, want %v", got, want)
 	}
 }

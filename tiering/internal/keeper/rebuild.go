@@ -115,7 +115,7 @@ func (p *Pass) fillGaps(ctx context.Context, x *remotelog.Index, remaining []rem
 	log := p.leader.log
 	log.Start = max(log.Start, x.StartOffset)
 	log.LocalStart = min(log.LocalStart, x.EndOffset+1)
-	inHistory := log.Holds(&remotelog.Segment{StartOffset: x.StartOffset, EndOffset: x.EndOffset, LeaderEpochs: x.LeaderEpochs})
+	inHistory := log.Shares(&remotelog.Segment{StartOffset: x.StartOffset, EndOffset: x.EndOffset, LeaderEpochs: x.LeaderEpochs})
 	if !inHistory || !standing.MayCopy() || !p.Config.RemoteStorageEnable || p.Config.RemoteLogCopyDisable {
 		return ErrIncomplete
 	}

@@ -28,6 +28,7 @@ type SegmentMetadata struct {
 	// SizeBytes is the length of the log file.
 	SizeBytes int64
 	// LeaderEpochs are the epochs of the segment, each with where it begins; the first begins at or before BaseOffset.
+	// The last may begin right behind EndOffset.
 	LeaderEpochs []kafka.EpochStart
 	// TxnIndexEmpty means that no aborted transaction ends in the segment, which saves reading its index.
 	TxnIndexEmpty bool
@@ -35,7 +36,7 @@ type SegmentMetadata struct {
 	Custom []byte
 }
 
-// LastLeaderEpoch returns the epoch of the segment's last record, or -1 when none is known.
+// LastLeaderEpoch returns the last of the segment's epochs, or -1 when none is known.
 func (m *SegmentMetadata) LastLeaderEpoch() int32 {
 	if len(m.LeaderEpochs) == 0 {
 		return -1

@@ -62,7 +62,8 @@ func EntriesOf(x *remotelog.Index, load Loader) ([]Entry, error) {
 	return slices.AppendSeq(make([]Entry, 0, x.Len()), entries), nil
 }
 
-// Summarize describes a chain of segments, which belongs to a history with these leader epochs.
+// Summarize describes a chain of segments, which belongs to a history with these leader epochs. The summary has the epoch that
+// follows the chain too, which shows its Ancestry to a replica that has that epoch begin earlier.
 func Summarize(chain []Entry, epochs []kafka.EpochStart) remotelog.Summary {
 	first := chain[0]
 	s := remotelog.Summary{
@@ -76,14 +77,7 @@ func Summarize(chain []Entry, epochs []kafka.EpochStart) remotelog.Summary {
 		s.MaxTimestampMs, s.NewestMs = max(s.MaxTimestampMs, e.MaxTimestampMs), max(s.NewestMs, ageTime(e.Segment))
 		s.HasAborts = s.HasAborts || !e.TxnIndexEmpty
 	}
-	for _, e := range epochs {
-		if e.StartOffset <= s.StartOffset {
-			s.LeaderEpochs = nil
-		}
-		if e.StartOffset <= s.EndOffset {
-			s.LeaderEpochs = append(s.LeaderEpochs, e)
-		}
-	}
+	s.LeaderEpochs = epochsAround(epochs, s.StartOffset, s.EndOffset)
 	return s
 }
 
@@ -243,9 +237,12 @@ func ChainOf(x *remotelog.Index, found []Entry, from int64) (chain []Entry, whol
 	outside := func(e Entry) bool { return e.StartOffset < x.StartOffset || e.EndOffset > x.EndOffset }
 	log := &Log{Epochs: x.LeaderEpochs, Start: x.StartOffset, LocalStart: x.EndOffset + 1, End: x.EndOffset + 1}
 	if len(log.Epochs) > 0 {
-		log.Start = max(log.Start, log.Epochs[0].StartOffset)
+		log.Start = max(log.Start, min(from, log.Epochs[0].StartOffset))
 	}
-	found = slices.DeleteFunc(slices.Clone(found), func(e Entry) bool { return outside(e) || !log.Holds(e.Segment) })
+	ancestry := AncestryOf(log.Epochs)
+	ancestry.learnFrom(SegmentsOf(slices.Clone(found)))
+	diverges := func(e Entry) bool { return ancestry.SharedUntil(e.LeaderEpochs) < e.EndOffset }
+	found = slices.DeleteFunc(slices.Clone(found), func(e Entry) bool { return outside(e) || diverges(e) })
 	line := LineageOf(SegmentsOf(found), log)
 	for _, r := range line.runs {
 		chain = slices.AppendSeq(chain, Segments{root: r.node}.All())

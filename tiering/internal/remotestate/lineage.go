@@ -169,6 +169,11 @@ func (l *Lineage) RemoteEnd() int64 {
 // Gap is a range of offsets, from Start up to but excluding End, that neither tier has.
 type Gap struct{ Start, End int64 }
 
+// overlaps reports whether one of the offsets from first to last is in a gap.
+func overlaps(gaps []Gap, first, last int64) bool {
+	return slices.ContainsFunc(gaps, func(g Gap) bool { return max(g.Start, first) <= min(g.End-1, last) })
+}
+
 // Gaps is Lacks without the ranges that have a segment outside the leader's history: the leader may have lost its epochs, and
 // another replica may still be able to serve it.
 func (l *Lineage) Gaps(v *View, log *Log) []Gap {
@@ -196,10 +201,20 @@ func (l *Lineage) Lacks(log *Log) []Gap {
 //
 // The spans stop at any gap that the local log could fill: everything after it must be copied again. A gap below the local
 // log can no longer be filled and is skipped.
+//
+// Segments that have the log's epoch at every offset come first. One that merely has the log's Ancestry counts only if it has offsets
+// that would otherwise be lacking: two clusters that fail over from one source can give the same epoch to different records, and
+// one may then mirror the other.
 func LineageOf(segments Segments, log *Log) Lineage {
-	f := follower{Lineage: Lineage{End: log.Start}, log: log, waiting: segments.indexes}
-	f.follow(segments.root)
-	f.followIndexes(math.MaxInt64)
+	exact := follower{log: log}
+	exact.followAll(segments)
+	lacking := exact.Lacks(log)
+	if len(lacking) == 0 {
+		return exact.Lineage
+	}
+	f := follower{log: log, lacking: lacking, ancestry: AncestryOf(log.Epochs)}
+	f.ancestry.learnFrom(segments)
+	f.followAll(segments)
 	return f.Lineage
 }
 
@@ -209,6 +224,16 @@ type follower struct {
 	log *Log
 	// waiting are the indexes that it has not reached.
 	waiting []*remotelog.Index
+	// lacking are the offsets for which it is enough that a segment has the ancestry.
+	lacking  []Gap
+	ancestry Ancestry
+}
+
+func (f *follower) followAll(segments Segments) {
+	f.End = f.log.Start
+	f.waiting = segments.indexes
+	f.follow(segments.root)
+	f.followIndexes(math.MaxInt64)
 }
 
 // follow extends the lineage by the next subtree.
@@ -245,11 +270,7 @@ func (f *follower) followIndexes(offset int64) {
 		if x.State != remotelog.CopyFinished {
 			continue
 		}
-		whole := asSegment(x)
-		if len(f.log.Epochs) > 0 { // A leader that has lost its oldest epochs still has the later segments.
-			whole.StartOffset = max(whole.StartOffset, f.log.Epochs[0].StartOffset)
-		}
-		if first, last, ok := f.offsetsOf(whole); ok {
+		if first, last, ok := f.offsetsOf(asSegment(x)); ok {
 			f.extend(run{index: x, first: first, last: last})
 		} else {
 			f.strayIndexes = append(f.strayIndexes, run{index: x, last: -1})
@@ -260,6 +281,9 @@ func (f *follower) followIndexes(offset int64) {
 // offsetsOf returns the offsets that a segment would add.
 func (f *follower) offsetsOf(s *remotelog.Segment) (first, last int64, ok bool) {
 	first, last = max(f.End, s.StartOffset), f.log.holdsUntil(s)
+	if shared := f.log.sharesUntil(s, f.ancestry); overlaps(f.lacking, last+1, shared) {
+		last = shared
+	}
 	return first, last, first <= last && s.StartOffset <= max(f.End, f.log.LocalStart)
 }
 
@@ -297,10 +321,10 @@ func (log *Log) holdsUntil(s *remotelog.Segment) int64 {
 }
 
 // lastOf returns the last offset of an epoch in the log's history; -1 when the epoch is missing or starts after the given
-// offset.
+// offset. The first epoch reaches back to the log's start, where compaction may have left no record.
 func (log *Log) lastOf(epoch int32, from int64) int64 {
 	i := sort.Search(len(log.Epochs), func(i int) bool { return log.Epochs[i].Epoch >= epoch })
-	if i == len(log.Epochs) || log.Epochs[i].Epoch != epoch || log.Epochs[i].StartOffset > from {
+	if i == len(log.Epochs) || log.Epochs[i].Epoch != epoch || (i > 0 && log.Epochs[i].StartOffset > from) {
 		return -1
 	}
 	if i+1 == len(log.Epochs) {

@@ -24,14 +24,13 @@ type Verdict struct {
 
 // JudgeOrphan decides about an intact orphan of the log's partition.
 func (l *Lineage) JudgeOrphan(s *remotelog.Segment, log *Log) Verdict {
-	held := log.holdsUntil(s)
-	fills := func(g Gap) bool { return max(g.Start, s.StartOffset) <= min(g.End-1, held) }
+	shared := log.sharesUntil(s, AncestryOf(log.Epochs))
 	switch {
 	case log.restoredAfter(s):
 		return Verdict{Keep, "it is from before a restore of the metadata, and the partition's log begins after that"}
 	case s.EndOffset < log.Start:
 		return Verdict{Delete, "its offsets are below the log start offset"}
-	case slices.ContainsFunc(l.Lacks(log), fills):
+	case overlaps(l.Lacks(log), s.StartOffset, shared):
 		return Verdict{Adopt, "it holds offsets that the partition lacks"}
 	case !log.Holds(s):
 		return Verdict{Keep, "it holds records that are not in the partition's history"}

@@ -363,6 +363,9 @@ func (w *walk) batch(ctx context.Context, s *Segment, h recordbatch.Header) (don
 		w.position = s.SizeBytes
 		return false, nil
 	case w.req.LimitOffset > 0 && h.BaseOffset() >= w.req.LimitOffset:
+		if w.bytes == 0 {
+			w.next = w.req.LimitOffset // Compaction has left no batch below it.
+		}
 		return true, nil
 	case w.isFull(size):
 		return true, nil
