@@ -127,9 +127,14 @@ func RefusePastedFlags(c *cobra.Command, args []string) error {
 	if dash := c.ArgsLenAtDash(); dash >= 0 {
 		args = args[:dash]
 	}
-	for _, arg := range args {
+	for i, arg := range args {
 		flag := pastedFlag(c.Flags(), arg)
 		if flag == nil {
+			continue
+		}
+		// An ordinary space is how scripts keep a record such as " -b" from being a flag. Only a dry run is too costly to mistake.
+		isRecord := placeholder(c.Use, i) == "[VALUE...]" && strings.IndexAny(arg, " \t\r\n") == 0
+		if isRecord && flag.Name != "dry-run" {
 			continue
 		}
 		flaw := "has a space or an invisible character"
@@ -147,7 +152,7 @@ func (s *session) checkNoneEmpty(spec command, args []string) error {
 		return nil
 	}
 	for i, arg := range args {
-		if arg == "" && !verbatim.MatchString(s.placeholder(i)) {
+		if arg == "" && !verbatim.MatchString(placeholder(spec.use, i)) {
 			return usagef("argument %d is empty: expected %s", i+1, s.cmd.UseLine())
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
@@ -21,12 +22,25 @@ const patternHelp = "In a name, * and ? are wildcards."
 
 func isPattern(name string) bool { return strings.ContainsAny(name, "*?") }
 
-// wildcards returns a test of whether a stored name matches one of the patterns. Both count as they are shown, so that no wildcard
-// matches the random letters of a tenant's prefix.
-func wildcards(tenants *tenantname.Tenants, patterns ...string) func(stored string) bool {
-	shown := func(stored string) string { return tenantname.Name(stored).Show(tenants) }
-	matches := kafkaadmin.Wildcards(mapped(patterns, shown))
-	return func(stored string) bool { return matches(shown(stored)) }
+// wildcards returns a test of whether a stored name matches a pattern. The pattern's beginning says which spelling of a tenant's
+// names it is for, so the tenant's name and the random letters of its prefix count only where they are asked for.
+func wildcards(tenants *tenantname.Tenants, pattern string) func(stored string) bool {
+	if strings.HasPrefix(pattern, "@") { // The second @ of @@acme/* was dropped when the argument was resolved.
+		pattern = tenantname.Name(pattern).Show(tenants)
+	}
+	matches := kafkaadmin.Wildcards([]string{pattern})
+	return func(stored string) bool {
+		prefix := tenant.PrefixOf(stored)
+		switch {
+		case strings.HasPrefix(pattern, "@"): // @acme/orders
+			return matches(tenantname.Name(stored).Show(tenants))
+		case strings.HasPrefix(pattern, "_t"): // _t4k3x9q-orders
+			return matches(stored)
+		case strings.HasPrefix(pattern, "*"): // orders, in any tenant
+			return matches(prefix.Cut(stored))
+		}
+		return prefix == "" && matches(stored)
+	}
 }
 
 // matching keeps the items whose name matches one of the patterns; no patterns keep all. Names that are no tenant's need no tenants.
@@ -34,8 +48,10 @@ func matching[T any](tenants *tenantname.Tenants, items []T, patterns []string, 
 	if len(patterns) == 0 {
 		return items
 	}
-	matches := wildcards(tenants, patterns...)
-	return slices.DeleteFunc(items, func(item T) bool { return !matches(name(item)) })
+	tests := mapped(patterns, func(pattern string) func(string) bool { return wildcards(tenants, pattern) })
+	return slices.DeleteFunc(items, func(item T) bool {
+		return !slices.ContainsFunc(tests, func(matches func(string) bool) bool { return matches(name(item)) })
+	})
 }
 
 // found is what the names and patterns of a command line stand for.

@@ -137,8 +137,8 @@ func sortByShownName[T any](s *session, items []T, storedName func(T) string) {
 var verbatim = regexp.MustCompile(`^\[?(VALUE|FILE|SOURCE|TARGET)`)
 
 // placeholder returns the word of the usage line that stands for an argument.
-func (s *session) placeholder(arg int) string {
-	words := strings.Fields(s.cmd.Use)
+func placeholder(use string, arg int) string {
+	words := strings.Fields(use)
 	return words[min(arg+1, len(words)-1)]
 }
 
@@ -151,7 +151,7 @@ func (s *session) resolveTenants(ctx context.Context, args []string) (err error)
 		s.shownTenants = s.allTenants(ctx)
 	}
 	for i, arg := range args {
-		switch word := s.placeholder(i); {
+		switch word := placeholder(s.cmd.Use, i); {
 		case strings.HasPrefix(word, "USER"):
 			args[i], err = resolve(tenantname.User, arg)
 		case !verbatim.MatchString(word):

@@ -43,13 +43,23 @@ func TestUsagePrintsNoLimitAsAlterTakesIt(t *testing.T) {
 	}
 }
 
-func TestPatternsMatchNamesAsTheyAreShown(t *testing.T) {
-	tenants := tenantname.NewTenants(func() map[string]tenant.Prefix { return map[string]tenant.Prefix{"acme": "_t7newez-"} })
-	for pattern, want := range map[string]bool{
-		"*-audit": false, "*z*": false, "_*": false, "*": true, "@*/audit": true, "@ac*": true, "_t7newez-au*": true, "_t7newez-*z*": false,
+func TestOnlyPatternsThatAskForATenantSelectByIt(t *testing.T) {
+	tenants := tenantname.NewTenants(func() map[string]tenant.Prefix { return map[string]tenant.Prefix{"contest": "_t7newez-"} })
+	const (
+		audit, tmp = "_t7newez-audit", "_t7newez-_tmp"
+		orphan     = "_t1testz-audit" // Its tenant is deleted.
+		lookalike  = "@contest/app"
+	)
+	all := []string{audit, tmp, orphan, lookalike, "load-test", "_tmp1"}
+	for pattern, want := range map[string][]string{
+		"*": all, "*audit": {audit, orphan}, "*test*": {lookalike, "load-test"}, "*@*": {lookalike}, "?contest*": {lookalike},
+		"*-audit": nil, "*z*": nil, "aud*": nil, "?udit": nil, "_*": {"_tmp1"}, "_tmp*": {"_tmp1"},
+		"@*/audit": {audit}, "@con*": {audit, tmp}, "@contest/*": {lookalike}, // The last one was written @@contest/*.
+		"_t*-audit": {audit, orphan}, "_t7newez-au*": {audit}, "_t7newez-*z*": nil,
 	} {
-		if got := wildcards(tenants, pattern)("_t7newez-audit"); got != want {
-			t.Errorf("%s: got %v for @acme/audit, want %v", pattern, got, want)
+		got := matching(tenants, slices.Clone(all), []string{pattern}, func(name string) string { return name })
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: got %q, want %q", pattern, got, want)
 		}
 	}
 }

@@ -69,11 +69,24 @@ func checkTLSKeys(p Properties) error {
 	return nil
 }
 
-// tlsScheme matches a listener's name before an address, such as SASL_SSL://, that suggests TLS.
-var tlsScheme = regexp.MustCompile(`(?i)[\w+-]*(ssl|tls)[\w+-]*://`)
+var (
+	// tlsScheme matches a listener's name before an address that suggests TLS, but may also be NO_SSL://.
+	tlsScheme = regexp.MustCompile(`(?i)[\w+-]*(ssl|tls)[\w+-]*://`)
+	// tlsProtocol matches those that name a protocol with TLS.
+	tlsProtocol = regexp.MustCompile(`(?i)(?:^|[,\s])((?:sasl_|kafka\+)?(?:ssl|tls)://)`)
+)
 
-// IgnoredScheme returns a warning if an address suggests TLS that the connection lacks, or nil. It is no error, because Java's clients
-// drop the scheme too, and a listener may have any name.
+// checkScheme refuses an address that asks for TLS, unless security.protocol decides.
+func checkScheme(p Properties) error {
+	match := tlsProtocol.FindStringSubmatch(bootstrap(p))
+	if match == nil || p.Get(clientconfig.ProtocolKey) != "" {
+		return nil
+	}
+	return fmt.Errorf("%s before the address does not turn TLS on: use %s=SSL or SASL_SSL, or remove it", match[1], clientconfig.ProtocolKey)
+}
+
+// IgnoredScheme returns a warning if an address that checkScheme has passed suggests TLS that the connection lacks, or nil. It is no
+// error, because Java's clients drop the scheme too, and a listener may have any name.
 func (t Target) IgnoredScheme() error {
 	scheme := tlsScheme.FindString(bootstrap(t.Properties))
 	if scheme == "" || t.Encrypts() {

@@ -57,7 +57,7 @@ func (t Target) newDialer() (*dialer, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(t.CheckProtocol(), checkTLSKeys(t.Properties)); err != nil {
+	if err := cmp.Or(t.CheckProtocol(), checkTLSKeys(t.Properties), checkScheme(t.Properties)); err != nil {
 		return nil, err
 	}
 	d := &dialer{seeds: servers, givenUp: map[string]int{}}

@@ -85,13 +85,17 @@ func TestEnvFilesThatAskForTLS(t *testing.T) {
 func TestSchemesThatSuggestTLS(t *testing.T) {
 	for _, c := range []struct {
 		servers, protocol string
-		warns             bool
+		refused, warns    bool
 	}{
-		{"SSL://a:1", "", true}, {"a:1,sasl_ssl://b:1", "SASL_PLAINTEXT", true},
-		{"SSL://a:1", "SSL", false}, {"PLAINTEXT://a:1", "", false}, {"ssl.example.com:1", "", false},
+		{servers: "SSL://a:1", refused: true}, {servers: "a:1,sasl_ssl://b:1", refused: true}, {servers: "kafka+ssl://a:1", refused: true},
+		{servers: "SSL://a:1", protocol: "PLAINTEXT", warns: true}, {servers: "NO-SSL://a:1", warns: true},
+		{servers: "SSL://a:1", protocol: "SSL"}, {servers: "PLAINTEXT://a:1"}, {servers: "ssl.example.com:1"},
 	} {
 		target := Target{Properties: Properties{bootstrapKey: c.servers, "security.protocol": c.protocol}}
-		if got := target.IgnoredScheme(); (got != nil) != c.warns {
+		if _, err := target.Options(); (err != nil) != c.refused {
+			t.Errorf("%s with %q: got %v, want a refusal: %v", c.servers, c.protocol, err, c.refused)
+		}
+		if got := target.IgnoredScheme(); !c.refused && (got != nil) != c.warns {
 			t.Errorf("%s with %q: got %v, want a warning: %v", c.servers, c.protocol, got, c.warns)
 		}
 	}
