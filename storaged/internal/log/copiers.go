@@ -16,7 +16,7 @@ type Copier struct {
 	ID int32
 	// Term rises whenever the copier may have turned to another log, and again when it turns back: it is a follower's leader epoch.
 	Term int32
-	// End is where the copy ends. Blank means that it has neither records nor any state from earlier ones.
+	// End is where the copy ends. Blank means that it has no records, and knows of earlier ones only from this log.
 	End   int64
 	Blank bool
 	// Stalled means that it takes no records, so that waiting for it is of no use.

@@ -45,7 +45,8 @@ func (r *Replica) compareWithMirror(req *storage.FetchRequest, p *storage.FetchP
 	code := r.checkDivergence(p, v, res)
 	if code == errcode.None && res.Diverging == storage.NoDivergence && !c.matched {
 		// What an earlier leader copied beyond this one's start may differ: the source may have compacted or deleted it since.
-		if c.matched = p.FetchOffset <= v.EpochStart || p.LastFetchedEpoch < 0; !c.matched {
+		c.matched = isBlank(p) || p.FetchOffset <= v.EpochStart
+		if !c.matched {
 			res.Diverging = storage.EpochEndOffset{Epoch: p.LastFetchedEpoch, EndOffset: v.EpochStart}
 		}
 	}

@@ -244,14 +244,26 @@ func (r *Replica) Position(leaderEpoch int32, maxBytes int32) storage.FetchParti
 	v := r.View()
 	p := storage.FetchPartition{
 		TopicID: r.key.TopicID, Partition: r.key.Partition,
-		CurrentLeaderEpoch: leaderEpoch, FetchOffset: v.LogEnd, LastFetchedEpoch: v.LastEpoch,
+		CurrentLeaderEpoch: leaderEpoch, FetchOffset: v.LogEnd, LastFetchedEpoch: v.lastFetchedEpoch(leaderEpoch),
 		LogStartOffset: v.LogStart, MaxBytes: r.fetchBytes(maxBytes), HasConsumers: r.announceConsumers(),
 	}
 	if v.Mirror.IsMirror() {
-		p.Truncations = v.truncations
+		p.Truncations = v.Truncations
 	}
 	return p
 }
+
+// lastFetchedEpoch is -1 for a blank follower, which has nothing that its leader must check: it has no log, or only the start that
+// this very leader has described. To any other leader, that start is a history like any other.
+func (v *View) lastFetchedEpoch(leaderEpoch int32) int32 {
+	if v.skippedTo == (storage.EpochEndOffset{Epoch: leaderEpoch, EndOffset: v.LogEnd}) {
+		return -1
+	}
+	return v.LastEpoch
+}
+
+// isBlank is the leader's side of lastFetchedEpoch. A blank follower may begin at any offset.
+func isBlank(p *storage.FetchPartition) bool { return p.LastFetchedEpoch < 0 }
 
 // Report records a follower's fetch against the view that served it.
 func (r *Replica) Report(req *storage.FetchRequest, p *storage.FetchPartition, v *View, at time.Time) {

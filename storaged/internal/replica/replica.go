@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/saturate"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/partition"
@@ -73,11 +74,13 @@ type Replica struct {
 	mirror  partition.Mirror
 	// truncations is what a follower sends as storage.FetchPartition.Truncations.
 	truncations uint32
-	acks        pendingAcks
-	deletes     pendingDeletes
-	room        tenantRoom
-	sync        syncState
-	handover    handover
+	// skippedTo is where the log last began behind the remote tier, and the epoch of the leader that described that start.
+	skippedTo storage.EpochEndOffset
+	acks      pendingAcks
+	deletes   pendingDeletes
+	room      tenantRoom
+	sync      syncState
+	handover  handover
 	// untieredAt is a metadata offset by which tiering was last turned off.
 	untieredAt    int64
 	verifications verifications

@@ -19,12 +19,9 @@ func (r *Replica) readForFollower(
 ) storage.FetchPartitionResult {
 	l := r.Log()
 	state := l.Purges().Last()
-	copier := log.Copier{
-		ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Stalled: p.MaxBytes == 0,
-		Blank: p.LastFetchedEpoch < 0 && p.FetchOffset <= p.LogStartOffset,
-	}
+	copier := log.Copier{ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Stalled: p.MaxBytes == 0, Blank: isBlank(p)}
 	switch {
-	case v.Mirror != nil && copier.Blank && p.FetchOffset > v.LogStart && !r.electable(req.ReplicaID, v):
+	case v.Mirror != nil && copier.Blank && p.LogStartOffset > v.LogStart && !r.electable(req.ReplicaID, v):
 		// It has missed a cut below its start. As a leader it would hide the earlier records, and the others would delete them.
 		res.Diverging = storage.EpochEndOffset{EndOffset: v.LogStart}
 		return res

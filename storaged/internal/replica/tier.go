@@ -19,7 +19,7 @@ func (r *Replica) Tiered() bool { return r.tiered.Load() }
 // restarts at the local log start.
 func (r *Replica) movedToTier(req *storage.FetchRequest, p *storage.FetchPartition, v *View, res *storage.FetchPartitionResult) storage.FetchPartitionResult {
 	if req.ReplicaID >= 0 {
-		// It drops its log, so it has nothing whose tombstone this log may have purged before it became tiered.
+		// It drops its log, so it is blank. One of a release before 1.0 does not say so in its next fetch.
 		r.Log().AdmitCopier(log.Copier{ID: req.ReplicaID, Term: v.LeaderEpoch, End: p.FetchOffset, Blank: true}, r.Log().Purges().Last())
 		return FailedFetch(p, errcode.OffsetMovedToTieredStorage, v.CurrentLeader())
 	}
@@ -160,7 +160,7 @@ func (r *Replica) UpdateTier(q *storagev1.UpdateTierPartition, metadataOffset in
 // in a view. The channel is closed when that is done.
 func (r *Replica) DeleteConfirmed(asked *View, end int64) <-chan struct{} {
 	return r.begin(func() {
-		if r.usable() && r.View().LeaderEpoch == asked.LeaderEpoch && r.truncations == asked.truncations {
+		if r.usable() && r.View().LeaderEpoch == asked.LeaderEpoch && r.truncations == asked.Truncations {
 			r.retained(r.Log().DeleteConfirmed(r.env.now(), end))
 		}
 	})
@@ -251,6 +251,7 @@ func (r *Replica) startLocally(leaderEpoch int32, d *storagev1.TierDescription, 
 			r.fail(fmt.Errorf("start at %d, behind the remote tier: %w", at.LocalStart, err))
 			return
 		}
+		r.skippedTo = storage.EpochEndOffset{Epoch: leaderEpoch, EndOffset: at.LocalStart}
 		out := r.machine.Restarted(r.Log().LogStartOffset(), at.LocalStart)
 		r.Log().SetHighWatermark(r.machine.HighWatermark())
 		r.apply(out)

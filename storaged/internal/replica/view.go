@@ -43,8 +43,9 @@ type status struct {
 	Failed bool
 	// Mirror is nil unless the topic is or was a mirror, or is fenced.
 	Mirror *mirror.Topic
-
-	truncations uint32
+	// Truncations grows whenever a leader has had the log truncated.
+	Truncations uint32
+	skippedTo   storage.EpochEndOffset
 
 	UnderReplicated, UnderMinISR, AtMinISR bool
 }
@@ -105,7 +106,8 @@ func (r *Replica) publish() {
 		LastEpoch:       -1,
 		Failed:          r.failed,
 		Mirror:          r.mirror.Topic,
-		truncations:     r.truncations,
+		Truncations:     r.truncations,
+		skippedTo:       r.skippedTo,
 		UnderReplicated: m.UnderReplicated(),
 		UnderMinISR:     m.UnderMinISR(),
 		AtMinISR:        m.AtMinISR(),
