@@ -153,6 +153,8 @@ func scenarios() []scenario {
 		{"late transaction", "TransactionHanging", series{`s1 storage_late_transaction_age_seconds topic="t",partition="0",producer_id="7"`: "1300"}, 6},
 		{"flapping", "ISRFlapping", series{"s1 storage_isr_shrinks_total": "0+1x80"}, 35},
 		{"moves stall again and again", "MovesStalled", series{"c1 balancer_stalled_moves": strings.Repeat("0 0 1 1 1 ", 6) + "0x9"}, 25},
+		{"a manual move stalls", "MovesStalled", series{"s2 balancer_stalled_moves": "0x40", "s2 storage_stalled_replicas": "0 1x39"}, 25},
+		{"a replica stalled once", "", series{"s2 storage_stalled_replicas": "0 1 1 1 0x80"}, 40},
 		{"one move stalled once", "", series{"c1 balancer_stalled_moves": "0 1 1 1 0x80"}, 40},
 		{"no rack for a replica", "BalancerBlocked", series{`c1 balancer_obstacles goal="drain",lack="rack"`: "1"}, 0},
 		{"a node restarts", "", series{`c1 balancer_obstacles goal="even",lack="waiting"`: "1"}, 0},

@@ -11,11 +11,11 @@ func balancing() []signal {
 			query: "rate(chancery_storage_move_bytes_total[5m])"},
 		// The balancer replaces a stalled move, so the count is above 0 only now and then.
 		{title: "Stalled moves in 10 minutes", unit: "short",
-			query: "max by (CLUSTER) (max_over_time(chancery_balancer_stalled_moves[10m]))",
+			query: "max by (CLUSTER) (max_over_time(chancery_balancer_stalled_moves[10m]) > 0 or max_over_time(chancery_storage_stalled_replicas[10m]))",
 			alerts: []alert{{
 				name: "MovesStalled", severity: warning, pending: "20m", when: "> 0",
-				summary:  "Moves of the balancer keep making no progress.",
-				action:   "`chancery balancer status` names them. Check the disks and links of their nodes.",
+				summary:  "Moves, or other replicas outside the ISR, keep making no progress.",
+				action:   "`chancery diagnose` names them. Check the disks and links of their nodes.",
 				runbooks: []string{runbook},
 			}}},
 		{title: "Obstacles to the balancer", unit: "short", legend: "goal lack",

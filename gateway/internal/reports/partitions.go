@@ -97,6 +97,8 @@ func laggingReplicas(ctx context.Context, r request) (report.Result[report.Repli
 			*into, *from = *from, *into
 		}
 		into.CopiedPerSecond, into.Failure, into.Throttled = from.CopiedPerSecond, from.Failure, into.Throttled || from.Throttled
+		into.StalledSeconds = max(into.StalledSeconds, from.StalledSeconds)
+		into.Truncating = from.Truncating
 	})
 	out.Rows = keep(out.Rows, func(l *report.ReplicaLag) bool {
 		r.redact(&l.Failure)

@@ -11,9 +11,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/balance"
 )
 
-// stalledMoveSeconds is longer than a move usually waits for an upload, and shorter than the balancer's patience.
-const stalledMoveSeconds = 120
-
 // checkRacks needs only metadata, so it works against any Kafka.
 func checkRacks(f *facts, c *findings) {
 	racks, usable := map[int32]string{}, map[string]bool{}
@@ -47,15 +44,6 @@ func (f *facts) examines(topic string) bool {
 
 func checkBalancer(f *facts, c *findings) {
 	status := []string{"chancery balancer status"}
-	for _, r := range f.balancer.Running {
-		if target, _ := r.Target(); r.StalledSeconds >= stalledMoveSeconds && f.examines(r.Topic) {
-			c.partition(Finding{
-				Severity: Warning, Check: "move-stalled", Summary: "not moving on", Runbook: "stuck-move", Commands: status,
-				Cause: fmt.Sprintf("Node %d copies nothing for the balancer's moves.", target),
-				Next:  "Check its disk and its link to the leader, and the object store if the topic is tiered. The balancer will try another node.",
-			}, topicPartition{Topic: r.Topic, Partition: r.Partition}, "no progress for %s, %s left; %s", durationText(r.StalledSeconds), bytesText(r.BytesLeft), plain(r.Reason))
-		}
-	}
 	if f.narrowed() {
 		return
 	}

@@ -92,12 +92,9 @@ func checkTruncations(f *facts, c *findings) {
 }
 
 func checkReplicas(f *facts, c *findings) {
-	type replica struct {
-		topicPartition
-		node int32
-	}
-	lags := lists.Index(f.replicas, func(l report.ReplicaLag) (replica, *report.ReplicaLag) {
-		return replica{l.TopicPartition, l.Follower}, &l
+	stalled := checkStalls(f, c)
+	lags := lists.Index(f.replicas, func(l report.ReplicaLag) (replicaOn, *report.ReplicaLag) {
+		return replicaOn{l.TopicPartition, l.Follower}, &l
 	})
 	reasons := map[topicPartition]string{}
 	for _, r := range f.balancer.Running {
@@ -108,18 +105,21 @@ func checkReplicas(f *facts, c *findings) {
 			continue
 		}
 		for _, id := range outOfSync(p) {
-			lag := lags[replica{name, id}]
+			lag := lags[replicaOn{name, id}]
 			finding, detail := whyOutOfSync(f, p, id, lag)
 			if slices.Contains(p.AddingReplicas, id) {
 				hindered := f.down(id) || slices.Contains(p.OfflineReplicas, id) || f.diskHangs(id) || f.diskFull(id) || lag != nil && (lag.Failure != "" || isLosing(lag))
 				finding, detail = asMove(finding, id, reasons[name] != "" || !hindered), cmp.Or(reasons[name], detail)
+			}
+			if finding.Severity == Info && stalled[replicaOn{name, id}] {
+				continue // It would say to wait.
 			}
 			c.partition(finding, name, "replicas %s; ISR %s%s", idsText(p.Replicas), idsText(p.ISR), detail)
 		}
 	}
 }
 
-// asMove restates a finding for a replica that a reassignment is adding, whose partition lacks nothing. checkBalancer judges the
+// asMove restates a finding for a replica that a reassignment is adding, whose partition lacks nothing. checkStalls judges the
 // balancer's moves, which may wait for an upload or their turn.
 func asMove(out Finding, id int32, fine bool) Finding {
 	out.Check, out.Summary, out.Commands = "reassignment-stuck", "not getting to new nodes", append(out.Commands, "chancery nodes reassignments")
@@ -168,6 +168,9 @@ func whyOutOfSync(f *facts, p *kafkaadmin.Partition, id int32, lag *report.Repli
 	case known && lag.Failure != "":
 		because("Node %d cannot fetch from the leader.", "Check that it can reach the leader's advertised.grpc.listeners, and read its log.")
 		detail += "; " + plain(lag.Failure)
+	case isStalled(lag):
+		because("Node %d makes no progress.", "See the finding about partitions that are not moving on.")
+		detail = ""
 	case known && lag.Throttled:
 		because("A replication throttle limits node %d.", "Raise or delete leader.replication.throttled.rate and follower.replication.throttled.rate.")
 		out.Commands = []string{fmt.Sprint("chancery configs get node ", id), fmt.Sprint("chancery configs get node ", p.Leader)}

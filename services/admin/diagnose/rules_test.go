@@ -93,8 +93,16 @@ func TestRules(t *testing.T) {
 			behind(report.ReplicaLag{CopiedPerSecond: 50, ProducedPerSecond: 150})
 			p.AddingReplicas = []int32{3}
 		},
-		`warning 1 partition not moving on.*Node 3 copies nothing.*3m0s.*\ninfo 1 partition being moved.*`: func() {
-			behind(report.ReplicaLag{ProducedPerSecond: 150})
+		`warning 1 partition not moving on.*Node 3 truncates.*2m10s.*`: func() {
+			behind(report.ReplicaLag{StalledSeconds: 130, Truncating: true, Throttled: true})
+			p.AddingReplicas = []int32{3}
+		},
+		`warning 1 partition not moving on.*Node 3 copies nothing.*\nwarning .*under-replicated.*no progress.*`: func() {
+			behind(report.ReplicaLag{StalledSeconds: 130})
+		},
+		`warning .*Node 3 is catching up.*`: func() { behind(report.ReplicaLag{StalledSeconds: 110}) },
+		`warning 1 partition not moving on.*Node 3 copies nothing.*3m0s.*`: func() {
+			behind(report.ReplicaLag{ProducedPerSecond: 150, StalledSeconds: 170})
 			p.AddingReplicas = []int32{3}
 			f.balancer.Running = []balance.Running{{Move: balance.Move{Topic: "orders", From: []int32{1, 2}, To: []int32{1, 3}}, StalledSeconds: 180}}
 		},

@@ -87,6 +87,10 @@ type ReplicaLag struct {
 	CopiedPerSecond   float64 `json:"copied_records_per_second"`
 	// Throttled means that a replication quota applies, on either side.
 	Throttled bool `json:"throttled,omitempty"`
+	// StalledSeconds is how long it has been outside the ISR without progress. Waiting for a throttle or its turn does not count.
+	StalledSeconds float64 `json:"stalled_seconds,omitempty"`
+	// Truncating means that it keeps dropping what it has copied.
+	Truncating bool `json:"truncating,omitempty"`
 	// Failure is the follower's last fetch error. Only the cluster's operators see it.
 	Failure string `json:"failure,omitempty"`
 }

@@ -65,6 +65,7 @@ func (m *Monitor) laggingReplicas(_ context.Context, q report.Query) report.Resu
 			TopicPartition: nameOf(s.Of), Leader: m.id, Follower: s.Follower, InSync: s.InSync, Records: s.LeaderEnd - s.LogEnd,
 			Seconds: secondsSince(s.CaughtUp), LastFetchSeconds: secondsSince(s.LastFetch),
 			ProducedPerSecond: m.perSecond(s.Of, now)[recordsIn], Throttled: throttled && limited && !s.InSync,
+			StalledSeconds: m.progressOf(s.Of, s.Follower).stalledFor().Seconds(),
 		}
 		if p := m.replicas.Applied().Partition(s.Of.Key().TopicID, s.Of.Key().Partition); p != nil {
 			row.Adding = !s.InSync && slices.Contains(p.AddingReplicas, s.Follower)
@@ -90,9 +91,11 @@ func (m *Monitor) ownLag(of []*replica.Replica, now time.Time) (rows []report.Re
 		}
 		if failure := m.replicas.FetchFailure(r); failure != "" || !slices.Contains(p.ISR, m.id) {
 			_, throttled := r.Throttled()
+			own := m.progressOf(r, m.id)
 			rows = append(rows, report.ReplicaLag{
 				TopicPartition: nameOf(r), Leader: metadata.NoLeader, Follower: m.id,
 				CopiedPerSecond: m.perSecond(r, now)[recordsCopied], Throttled: throttled && limited, Failure: failure,
+				StalledSeconds: own.stalledFor().Seconds(), Truncating: own.loops(),
 			})
 		}
 	}

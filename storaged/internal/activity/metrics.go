@@ -26,6 +26,7 @@ func (m *Monitor) Collect(to *telemetry.Scrape) {
 		to.FloatGauge("chancery_storage_follower_ack_pending_seconds", "Age of the oldest append that is waiting for a follower.",
 			w.PendingMs/1000, "follower", strconv.Itoa(int(w.Follower)))
 	}
+	to.Gauge("chancery_storage_stalled_replicas", "Replicas outside the ISR that have made no progress for a minute.", m.StalledReplicas())
 	late := m.transactions(report.Query{}, true)
 	to.Gauge("chancery_storage_partitions_with_late_transactions_count", "Partitions led here with a transaction open beyond transaction.max.timeout.ms.",
 		int64(len(late)))

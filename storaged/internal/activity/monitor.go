@@ -34,8 +34,9 @@ type Monitor struct {
 	recent    map[*replica.Replica]*[windowSlots]counts
 	history   map[string]*[historySlots]rates
 	// waits holds the followers' totals at each of the last samples.
-	waits   [windowSlots + 1]map[int32]waitTotals
-	blocked map[*replica.Replica]blockage
+	waits    [windowSlots + 1]map[int32]waitTotals
+	blocked  map[*replica.Replica]blockage
+	progress map[followerOf]progress
 	// unreported has the samples since the load report of reportedAt. It is nil if the node sends none.
 	unreported map[*replica.Replica]counts
 	reportedAt time.Time
@@ -86,6 +87,7 @@ func (m *Monitor) sample(now time.Time) {
 	clear(m.exported)
 	m.topics.EndInterval(func(topic string) bool { return m.replicas.Applied().TopicByName(topic) != nil })
 	m.sampleBlockages(all, now)
+	m.sampleProgress(all, now)
 }
 
 func (m *Monitor) timeOf(sample int) time.Time { return m.sampledAt[sample%len(m.sampledAt)] }

@@ -52,6 +52,9 @@ func (w *worker) fetch(ctx context.Context, req *storage.FetchRequest) {
 	}
 	r.writes.wait()
 	w.mu.Lock()
+	if w.behind {
+		w.backlogAt = began
+	}
 	for _, p := range r.again {
 		w.queue(p)
 	}

@@ -39,6 +39,8 @@ type worker struct {
 	interrupt context.CancelFunc
 	// askedAt is when that fetch or pause began.
 	askedAt time.Time
+	// backlogAt is when a response last was a backlog.
+	backlogAt time.Time
 
 	// session is the fetch session with the leader; epoch 0 restarts it. failures counts consecutive fetches that failed
 	// entirely. Both are owned by run.

@@ -26,6 +26,7 @@ import (
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/vfs"
+	"chancery.example/chancery.git/storaged/internal/activity"
 	"chancery.example/chancery.git/storaged/internal/log"
 	"chancery.example/chancery.git/storaged/internal/logdir"
 	"chancery.example/chancery.git/storaged/internal/node"
@@ -82,6 +83,8 @@ type cluster struct {
 	tiering replicaset.Tiering
 	// clock, if set, has the time for the nodes that start.
 	clock *clustertime.Clock
+	// monitors, if set, gets one for each node that starts.
+	monitors map[int32]*activity.Monitor
 }
 
 func newBenchCluster(b *testing.B, nodes int) *cluster {
@@ -142,6 +145,9 @@ func (c *cluster) start(id int32) *node.Node {
 		}
 	}
 	n = node.New(replicaset.New(options), node.Options{ID: id, Resolver: options.Resolver, Static: options.Static, Share: c.shares, Logger: quiet()})
+	if c.monitors != nil {
+		c.monitors[id] = activity.New(id, n.Replicas())
+	}
 	n.Replicas().Start(dirs)
 	c.mu.Lock()
 	c.nodes[id], c.opened[id] = n, dirs

@@ -75,6 +75,9 @@ func (c *contacts) last(node int32) time.Time {
 // FetchFailure returns why a follower's last fetch failed, or "".
 func (s *Set) FetchFailure(r *replica.Replica) string { return s.fetchers.Failure(r.Key()) }
 
+// AwaitsTurn reports whether a follower that copies nothing is only held back by a limit, or by other replicas.
+func (s *Set) AwaitsTurn(r *replica.Replica) bool { return s.fetchers.AwaitsTurn(r.Key()) }
+
 // LogReports describes the logs that the controller needs to know about.
 func (s *Set) LogReports() (logs []heartbeat.Log) {
 	image := s.Applied()

@@ -229,13 +229,13 @@ groups:
   - name: chancery-balancing
     rules:
       - alert: ChanceryMovesStalled
-        expr: "(max by (namespace, job) (max_over_time(chancery_balancer_stalled_moves[10m]))) > 0"
+        expr: "(max by (namespace, job) (max_over_time(chancery_balancer_stalled_moves[10m]) > 0 or max_over_time(chancery_storage_stalled_replicas[10m]))) > 0"
         for: 20m
         labels:
           severity: warning
         annotations:
-          summary: "Moves of the balancer keep making no progress."
-          description: "`chancery balancer status` names them. Check the disks and links of their nodes."
+          summary: "Moves, or other replicas outside the ISR, keep making no progress."
+          description: "`chancery diagnose` names them. Check the disks and links of their nodes."
           runbook: "docs/runbooks/stuck-move.md"
       - alert: ChanceryBalancerBlocked
         expr: "(max by (namespace, job, goal, lack) (chancery_balancer_obstacles{lack=~\"(node|rack|space|outage)\"})) > 0"
