@@ -73,17 +73,18 @@ func (l *HTTPLogins) Identify(kafka *Local, origin Origin, req *http.Request) (n
 	}
 	var clients []sasl.Mechanism
 	if user, password, ok := req.BasicAuth(); ok {
+		// Only a password is costly to check. A token may have to wait for its provider's keys, and must hold no slot meanwhile.
+		release, err := l.slots.Acquire(req.Context(), origin.Address.String())
+		if err != nil {
+			return none, ErrLoginsBusy
+		}
+		defer release()
 		clients = PasswordClients(user, password)
 	} else if scheme, token, _ := strings.Cut(header, " "); strings.EqualFold(scheme, "Bearer") {
 		clients = []sasl.Mechanism{oauth.Auth{Token: strings.TrimSpace(token)}.AsMechanism()}
 	} else {
 		return none, ErrNoCredentials
 	}
-	release, err := l.slots.Acquire(req.Context(), origin.Address.String())
-	if err != nil {
-		return none, ErrLoginsBusy
-	}
-	defer release()
 	login, err := kafka.Authenticate(req.Context(), origin, clients...)
 	if err != nil {
 		return none, ErrAuthentication

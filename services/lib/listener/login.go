@@ -167,11 +167,14 @@ func (l *login) exchange(frames io.Reader) error {
 }
 
 func (l *login) receive(frame []byte) error {
-	if err := l.beginStep(); err != nil {
+	release, err := l.arrive()
+	if err != nil {
 		return err
 	}
+	release()
+	began := time.Now()
 	reply, err := l.session.Receive(frame, l.server.deps.Now())
-	l.endStep()
+	l.charge(min(time.Since(began), maxMessageCost))
 	if err == nil {
 		return l.WriteFrame(reply)
 	}
