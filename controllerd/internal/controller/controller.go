@@ -124,6 +124,8 @@ type Answer struct {
 	Reply any
 	// Offset is the offset of the last record that the answer depends on.
 	Offset int64
+	// Opened is closed once the leaders of new partitions serve them, or have had leaderWait for that. It is nil for other answers.
+	Opened <-chan struct{}
 }
 
 // operation is an in-flight request.

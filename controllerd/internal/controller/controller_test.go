@@ -367,3 +367,24 @@ func TestConcurrentRequestsShareAppends(t *testing.T) {
 	callers.Wait()
 	t.Logf("500 requests in %d batches", len(store.Batches())-before)
 }
+
+func TestAnAnswerMayComeBeforeItsPartitionsAreOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store := memlog.NewStore()
+		c := start(t, store, 1)
+		store.Elect(1)
+		synctest.Wait()
+		began := time.Now()
+		answer, err := c.Do(t.Context(), 0, func(*rules.Manager) (rules.Decision, error) {
+			node := &metarecord.RegisterBrokerRecord{BrokerID: 7, BrokerEpoch: 1}
+			return rules.Decision{Records: []metarecord.Record{node}, Leaders: []int32{7}}, nil
+		})
+		if err != nil || time.Since(began) > 0 {
+			t.Fatalf("got %v after %s, want an answer at once", err, time.Since(began))
+		}
+		<-answer.Opened
+		if waited := time.Since(began); waited != leaderWait {
+			t.Errorf("the partitions of a silent leader count as open after %s, want %s", waited, leaderWait)
+		}
+	})
+}

@@ -92,18 +92,19 @@ func (t *activeTerm) scheduled(now time.Time) {
 	}
 }
 
-// deliver sends an answer. If it concerns new partitions, it first waits until their leaders are serving.
+// deliver sends an answer. If it concerns new partitions, it first waits until their leaders are serving, or its deadline has come.
 func (c *Controller) deliver(a parkedAnswer) {
 	if len(a.leaders) == 0 || a.err != nil {
 		a.op.finish(a.answer, a.err)
 		return
 	}
+	opened := make(chan struct{})
+	a.answer.Opened = opened
 	c.spawn(func(ctx context.Context) {
-		limit := time.Now().Add(leaderWait)
-		if a.op.deadline.Before(limit) {
-			limit = a.op.deadline
-		}
-		ctx, cancel := context.WithDeadline(ctx, limit)
+		defer close(opened)
+		early := time.AfterFunc(time.Until(a.op.deadline), func() { a.op.finish(a.answer, nil) })
+		defer early.Stop()
+		ctx, cancel := context.WithTimeout(ctx, leaderWait)
 		defer cancel()
 		err := c.Acks.Await(ctx, func() <-chan struct{} { return c.Feed.State().Changed }, func() bool {
 			return c.leadersServe(a.leaders, a.answer.Offset)

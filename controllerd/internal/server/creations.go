@@ -30,19 +30,32 @@ type creations struct {
 	queues *fairqueue.Set
 }
 
-// awaitCreation returns when it is the turn of a client's new partitions. end must be called once their leaders have opened them.
-func (s *Server) awaitCreation(ctx context.Context, e *commonv1.Envelope, req kmsg.Request) (end func()) {
+// awaitCreation returns when it is the turn of a client's new partitions. end must be called with the answer's Opened. The turn lasts
+// until then, also if the client has its answer earlier.
+func (s *Server) awaitCreation(ctx context.Context, e *commonv1.Envelope, req kmsg.Request) (end func(opened <-chan struct{})) {
 	image := s.Feed.State().Image
-	if e.GetListener() == "" || maxWait(e, req) == 0 || image == nil {
-		return func() {}
+	who := tenant.PrefixOfPrincipal(e.GetPrincipal())
+	wait, creates := maxWait(req)
+	if creates && who != "" {
+		wait = max(wait, leastTenantWait)
+	}
+	if e.GetListener() == "" || wait == 0 || image == nil {
+		return func(<-chan struct{}) {}
 	}
 	s.creations.once.Do(func() { s.creations.queues = fairqueue.New(s.tenants) })
 	// The other half of its time lets a request succeed even if its turn never comes.
-	ctx, cancel := context.WithTimeout(ctx, maxWait(e, req)/2)
+	ctx, cancel := context.WithTimeout(ctx, wait/2)
 	defer cancel()
-	request := fairqueue.Request{Tenant: tenant.PrefixOfPrincipal(e.GetPrincipal()), Bytes: partitionBytes * newPartitions(image, req)}
+	request := fairqueue.Request{Tenant: who, Bytes: partitionBytes * newPartitions(image, req)}
 	turn := s.creations.queues.Creations().Wait(ctx, request)
-	return func() { turn.End(request.Bytes) }
+	return func(opened <-chan struct{}) {
+		go func() {
+			if opened != nil {
+				<-opened
+			}
+			turn.End(request.Bytes)
+		}()
+	}
 }
 
 func (s *Server) tenants() *tenant.Set { return s.Feed.State().Image.Tenants() }

@@ -41,9 +41,12 @@ func TestNewPartitionsWaitOnlyForTheirOwnTenant(t *testing.T) {
 			s.Feed = feed.New()
 			s.Feed.Reset(delta.Image(), 1)
 			began := time.Now()
-			time.AfterFunc(openTime, s.awaitCreation(t.Context(), greedy, creation(30_000)))
+			opened := make(chan struct{})
+			time.AfterFunc(openTime, func() { close(opened) })
+			defer func() { <-opened }()
+			s.awaitCreation(t.Context(), greedy, creation(0))(opened)
 			end := s.awaitCreation(t.Context(), c.sender, creation(c.timeoutMs))
-			end()
+			end(nil)
 			if got := time.Since(began); got != c.want {
 				t.Errorf("%s has waited for %s, want %s", name, got, c.want)
 			}

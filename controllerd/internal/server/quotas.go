@@ -89,8 +89,8 @@ func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Req
 	var mutations int64
 	arrived := time.Now()
 	endCreation := s.awaitCreation(ctx, e, req)
-	defer endCreation()
-	answer, err := s.admit(ctx, e, max(maxWait(e, req)-time.Since(arrived), maxWait(e, req)/2), func(m *rules.Manager) (rules.Decision, error) {
+	wait, _ := maxWait(req)
+	answer, err := s.admit(ctx, e, max(wait-time.Since(arrived), wait/2), func(m *rules.Manager) (rules.Decision, error) {
 		if e.GetListener() == "" {
 			return decide(m)
 		}
@@ -98,6 +98,7 @@ func (s *Server) metered(ctx context.Context, e *commonv1.Envelope, req kmsg.Req
 		mutations = charged
 		return d, err
 	})
+	endCreation(answer.Opened)
 	if err != nil {
 		return nil, err
 	}

@@ -23,7 +23,6 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
-	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
 	"chancery.example/chancery.git/services/lib/clustersettings"
@@ -141,8 +140,8 @@ func reply(e *commonv1.Envelope, response any, offset int64) (*commonv1.Envelope
 	return &commonv1.EnvelopeReply{Body: body, NeededRoomBytes: needed, MetadataOffset: max(offset, 0)}, nil
 }
 
-// maxWait is how long a request waits for new partitions: for its own timeout, and a tenant's for at least leastTenantWait.
-func maxWait(e *commonv1.Envelope, req kmsg.Request) time.Duration {
+// maxWait is how long a request waits for new partitions. creates is false for a kind of request that makes none.
+func maxWait(req kmsg.Request) (_ time.Duration, creates bool) {
 	var ms int32
 	switch r := req.(type) {
 	case *kmsg.CreateTopicsRequest:
@@ -150,13 +149,9 @@ func maxWait(e *commonv1.Envelope, req kmsg.Request) time.Duration {
 	case *kmsg.CreatePartitionsRequest:
 		ms = r.TimeoutMillis
 	default:
-		return 0
+		return 0, false
 	}
-	wait := time.Duration(max(ms, 0)) * time.Millisecond
-	if tenant.PrefixOfPrincipal(e.GetPrincipal()) != "" {
-		return max(wait, leastTenantWait)
-	}
-	return wait
+	return time.Duration(max(ms, 0)) * time.Millisecond, true
 }
 
 // describe answers from what is durable, in the active controller only.
