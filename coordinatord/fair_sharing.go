@@ -48,20 +48,29 @@ func transactionWrite(shard int32, command txn.Command) write {
 	return w
 }
 
-// awaitTurn returns when a tenant may write. end must be called after the reply.
-func (s *Server) awaitTurn(ctx context.Context, w write) (end func(), _ error) {
+// queueFor returns nil if a write takes no turn.
+func (s *Server) queueFor(w write) (*fairqueue.Queue, fairqueue.Request) {
+	request := fairqueue.Request{Tenant: tenant.PrefixOf(w.id), Bytes: int64(w.bytes)}
 	image := s.image.Load()
 	var partition *metadata.Partition
 	if topic := image.TopicByName(w.kind.Topic()); topic != nil {
 		partition = image.Partition(topic.ID, w.shard)
 	}
 	if w.bytes == 0 || partition == nil {
-		return func() {}, nil
+		return nil, request
 	}
-	request := fairqueue.Request{Tenant: tenant.PrefixOf(w.id), Bytes: int64(w.bytes)}
 	request.Path.AddDisk(partition, partition.Leader)
 	request.Path.AddFollowers(partition)
-	turn := s.queues.Commands(partition.Leader).Wait(ctx, request)
+	return s.queues.Commands(partition.Leader), request
+}
+
+// awaitTurn returns when a tenant may write. end must be called after the reply.
+func (s *Server) awaitTurn(ctx context.Context, w write) (end func(), _ error) {
+	queue, request := s.queueFor(w)
+	if queue == nil {
+		return func() {}, nil
+	}
+	turn := queue.Wait(ctx, request)
 	if err := ctx.Err(); err != nil {
 		turn.End(0)
 		return nil, err
@@ -69,28 +78,40 @@ func (s *Server) awaitTurn(ctx context.Context, w write) (end func(), _ error) {
 	return func() { turn.End(request.Bytes) }, nil
 }
 
-// nextRun returns how many of some commits take the next turn together.
-func (s *Server) nextRun(commits []group.Command) int {
-	if len(s.image.Load().Tenants().All()) == 0 {
-		return len(commits)
-	}
+// nextRun returns those of some commits that take the next turn together.
+func nextRun(commits []group.Command) []group.Command {
 	total := 0
 	for i, commit := range commits {
 		_, bytes := group.EstimateWrite(commit)
 		total += bytes
 		if i > 0 && total > commitRunBytes {
-			return i
+			return commits[:i]
 		}
 	}
-	return len(commits)
+	return commits
 }
 
-func (s *Server) doRun(ctx context.Context, number int32, commits []group.Command) ([]group.Reply, []error) {
-	endTurn, err := s.awaitTurn(ctx, groupWrite(number, commits...))
+// doInTurn executes the first run of some commits, and as many more as the window has room for. They reach the shard together, and so
+// share one append. It returns an outcome for each commit that it has dealt with.
+func (s *Server) doInTurn(ctx context.Context, number int32, commits []group.Command) ([]group.Reply, []error) {
+	run := nextRun(commits)
+	endTurn, err := s.awaitTurn(ctx, groupWrite(number, run...))
 	if err != nil {
 		return failAll(commits, err)
 	}
 	defer endTurn()
+	admitted := len(run)
+	for admitted < len(commits) {
+		run = nextRun(commits[admitted:])
+		queue, request := s.queueFor(groupWrite(number, run...))
+		turn := queue.Try(request)
+		if turn == nil {
+			break
+		}
+		defer turn.End(request.Bytes)
+		admitted += len(run)
+	}
+	commits = commits[:admitted]
 	if !slices.ContainsFunc(commits, s.tenantGroups.limited) {
 		return s.groups.DoEach(ctx, number, commits)
 	}

@@ -45,6 +45,8 @@ type fakeNode struct {
 	// byteTime is how long each appended byte keeps the node busy.
 	byteTime  time.Duration
 	busyUntil time.Time
+	// roundTrip delays each append without keeping the node busy.
+	roundTrip time.Duration
 	// markers are those that were written, unless they are refused.
 	markers       []kmsg.WriteTxnMarkersRequestMarker
 	refuseMarkers bool
@@ -80,7 +82,7 @@ func (n *fakeNode) Append(req *storage.AppendRequest, done func(*storage.AppendR
 	}
 	n.busyUntil = time.Now().Add(backlog)
 	go func() {
-		time.Sleep(backlog)
+		time.Sleep(backlog + n.roundTrip)
 		done(result)
 	}()
 }

@@ -54,11 +54,10 @@ func (s *Server) DoEach(ctx context.Context, number int32, metadataOffset int64,
 	var replies []group.Reply
 	var errs []error
 	for len(commands) > 0 {
-		n := s.nextRun(commands)
-		done, failed := s.doRun(ctx, number, commands[:n])
+		done, failed := s.doInTurn(ctx, number, commands)
 		replies = append(replies, done...)
 		errs = append(errs, failed...)
-		commands = commands[n:]
+		commands = commands[len(done):]
 	}
 	return replies, errs
 }

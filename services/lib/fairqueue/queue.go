@@ -80,6 +80,7 @@ type flow struct {
 	epoch int
 	// paused is set after a request that was too large for its window; see excess.go.
 	paused bool
+	drains drains
 }
 
 // Turn is a request's use of a resource.
@@ -158,11 +159,7 @@ func (t *Turn) End(bytes int64) {
 	now := time.Now()
 	f.hung = false
 	if t.epoch == f.epoch {
-		if f.group.prober == nil { // A probe lowers the rate, and the window would take many round trips to grow back.
-			f.measureRate(now, bytes)
-		}
-		f.answer(now, now.Sub(t.began), bytes, f.group.alone == t)
-		f.noteSlack(now, t)
+		q.measure(now, t, bytes)
 		f.group.noteAnswer(now, t)
 		f.addInFlight(-t.chargedBytes)
 	}
@@ -186,6 +183,23 @@ func (t *Turn) End(bytes int64) {
 		q.reconsider(own)
 	}
 	q.admitWaiting(now)
+}
+
+// measure is called for an answered turn that still counts as in flight.
+func (q *Queue) measure(now time.Time, t *Turn, bytes int64) {
+	f := t.flow
+	// Probes and drains lower the rate, and the window would take many round trips to grow back.
+	if f.group.prober == nil && !f.isDraining(t.began) {
+		f.measureRate(now, bytes)
+	}
+	took := now.Sub(t.began)
+	if q.ofCommands {
+		f.renewDistance(took)
+		f.answer(now, took, bytes, false)
+		return
+	}
+	f.answer(now, took, bytes, f.group.alone == t)
+	f.noteSlack(now, t)
 }
 
 // arrive finds a turn's flow, and reports whether the turn has begun.
@@ -249,7 +263,7 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 		f.fullAt = now
 		return false
 	}
-	if !f.probeAdmits(expected) {
+	if !f.probeAdmits(expected) || (q.ofCommands && !f.drainAdmits(now)) {
 		return false
 	}
 
@@ -262,7 +276,7 @@ func (q *Queue) begin(now time.Time, t *Turn) bool {
 	t.givenBefore = f.share.givenBytes
 	f.send(now, t)
 	q.give(f.share, expected)
-	if expected > behind && len(f.waiting) > 0 {
+	if expected > behind && len(f.waiting) > 0 && !q.ofCommands {
 		q.probeIfDue(now, f)
 	}
 	return true
@@ -302,7 +316,9 @@ func (q *Queue) windows(f *flow, shared bool) (short, long int64) {
 	busy := time.Duration(trips) * max(distance, f.group.slack.latency)
 	long = f.limitBytes(busy+longQueue+f.group.jitter, longQueueBytes)
 	if q.ofCommands {
-		return f.limitBytes(commandTime, shortQueueBytes), long
+		// On a narrow link, even a drain measures mostly the transfer of one request from each queue. Followers do not double that.
+		busy -= time.Duration(trips-growthTrips) * f.transferTime(distance)
+		return f.limitBytes(max(busy+shortQueue, leastCommandTime), shortQueueBytes), long
 	}
 	if !shared {
 		return long, long

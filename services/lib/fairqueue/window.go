@@ -52,12 +52,17 @@ func (w *window) limitBytes(horizon time.Duration, queueBytes int64) int64 {
 // tenants. On a distant path it only seems so while one request is in flight. Up to maxDistance, the window then still admits a second one,
 // which raises the rate, and so shortens what is taken for the transfer.
 func (w *window) roundTrips(trips int, distance time.Duration) time.Duration {
-	transfer := distance
-	if w.deliveredBytes > 0 {
-		seconds := float64(w.requestBytes) / w.deliveredBytes * w.busySeconds
-		transfer = min(time.Duration(seconds*float64(time.Second)), distance)
-	}
+	transfer := w.transferTime(distance)
 	return max(time.Duration(trips)*(distance-transfer)+transfer, time.Duration(trips)*min(distance, trustedDistance))
+}
+
+// transferTime returns the part of a round trip that a request takes at the measured rate.
+func (w *window) transferTime(distance time.Duration) time.Duration {
+	if w.deliveredBytes == 0 {
+		return distance
+	}
+	seconds := float64(w.requestBytes) / w.deliveredBytes * w.busySeconds
+	return min(time.Duration(seconds*float64(time.Second)), distance)
 }
 
 // wake begins a busy time, unless the window is in one.
