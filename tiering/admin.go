@@ -7,12 +7,13 @@ import (
 
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/telemetry"
+	"chancery.example/chancery.git/tiering/internal/fsck"
 )
 
 // Offer registers the routes that the command line uses on an admin port.
 func (s *Server) Offer(a *telemetry.Admin) {
 	a.Handle("GET "+tieringclient.StatusPath, telemetry.Observe, func(w http.ResponseWriter, _ *http.Request) {
-		respond(w, s.Status(), nil)
+		respond(w, s.status.Partitions(), nil)
 	})
 	a.Handle("GET "+tieringclient.CheckPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
 		s.check(w, r, tieringclient.CheckOptions{})
@@ -25,30 +26,30 @@ func (s *Server) Offer(a *telemetry.Admin) {
 		})
 	})
 	a.Handle("GET "+tieringclient.TakeOverPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.previewTakeOver(r.Context())
+		report, err := s.ownership.PreviewTakeOver(r.Context())
 		respond(w, report, err)
 	})
 	a.Handle("POST "+tieringclient.TakeOverPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.TakeOver(r.Context())
+		report, err := s.ownership.TakeOver(r.Context())
 		respond(w, report, err)
 	})
 	a.Handle("GET "+tieringclient.UnblockPath, telemetry.Inspect, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.previewUnblock(r.Context(), r.URL.Query())
+		report, err := s.ownership.PreviewUnblock(r.Context(), r.URL.Query())
 		respond(w, report, err)
 	})
 	a.Handle("POST "+tieringclient.UnblockPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.unblock(r.Context(), r.URL.Query())
+		report, err := s.ownership.Unblock(r.Context(), r.URL.Query())
 		respond(w, report, err)
 	})
 	a.Handle("POST "+tieringclient.ConvertPath, telemetry.Operate, func(w http.ResponseWriter, r *http.Request) {
-		report, err := s.Convert(r.Context())
+		report, err := s.shards.Convert(r.Context())
 		respond(w, report, err)
 	})
 }
 
 func (s *Server) check(w http.ResponseWriter, r *http.Request, o tieringclient.CheckOptions) {
 	q := r.URL.Query()
-	o.OlderThan, o.Verify, o.FormerPrefixes = sweepAge, q.Get("verify") == "true", q["former-prefix"]
+	o.OlderThan, o.Verify, o.FormerPrefixes = fsck.SweepAge, q.Get("verify") == "true", q["former-prefix"]
 	if text := q.Get("older-than"); text != "" {
 		d, err := time.ParseDuration(text)
 		if err != nil || d < 0 {
@@ -57,7 +58,7 @@ func (s *Server) check(w http.ResponseWriter, r *http.Request, o tieringclient.C
 		}
 		o.OlderThan = d
 	}
-	report, err := s.Check(r.Context(), o)
+	report, err := s.fsck.Check(r.Context(), o)
 	respond(w, report, err)
 }
 

@@ -14,7 +14,7 @@ import (
 func (w *world) consume(from, end int64, epochs []*storagev1.EpochStart) (offsets []int64) {
 	w.t.Helper()
 	for next := from; next < end; {
-		got, err := service{w.s}.Read(w.t.Context(), &tieringv1.ReadRequest{
+		got, err := w.s.reads.Read(w.t.Context(), &tieringv1.ReadRequest{
 			TopicId: tieredID[:], LeaderEpoch: w.node.epoch, Epoch: epochOf(epochs, next), FetchOffset: next, LimitOffset: end, MaxBytes: 1, MinOne: true,
 		})
 		if err != nil || got.Records.Len() == 0 {

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/remoteindex"
 )
@@ -33,9 +34,9 @@ func (f *indexFetches) FetchIndex(ctx context.Context, o *remotelog.IndexObject)
 
 // emptyIndexCache lets the next reads find nothing cached.
 func (w *world) emptyIndexCache() *indexFetches {
-	fetches := &indexFetches{IndexStore: w.s.store}
-	w.s.indexes = remoteindex.NewCache(fetches, 1<<20)
-	w.s.env.Indexes = w.s.indexes
+	fetches := &indexFetches{IndexStore: w.s.Store}
+	w.s.Indexes = remoteindex.NewCache(fetches, 1<<20)
+	w.s.passes.Env.Indexes = w.s.Indexes
 	return fetches
 }
 
@@ -47,7 +48,7 @@ func upgradedWithHistory(t *testing.T, play func(w *world)) {
 		w.node.end, w.node.txnIndexes = 255, map[int64][]byte{170: aborted}
 		w.round()
 		w.node.set(func() { w.node.local = 250 })
-		state := w.s.storeState(w.t.Context(), report.Query{}).Rows[0]
+		state := w.s.status.StoreState(w.t.Context(), report.Query{}).Rows[0]
 		if indexes := w.view(tiered).Segments.Indexes(); len(indexes) > 0 || !state.Unconverted {
 			w.t.Fatalf("before the conversion: got %d indexes, want none, and a report of it", len(indexes))
 		}
@@ -64,14 +65,14 @@ func TestReadsLoadOnlyTheIndexObjectsThatTheyNeed(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
 		find := func(q *tieringv1.FindOffsetRequest) int64 {
 			q.TopicId, q.LocalLogStartOffset = tieredID[:], 250
-			found, err := service{w.s}.FindOffset(w.t.Context(), q)
+			found, err := w.s.reads.FindOffset(w.t.Context(), q)
 			if err != nil || !found.GetFound() {
 				w.t.Fatalf("got %v, %v, want an offset", found, err)
 			}
 			return found.GetOffset()
 		}
 		committed := func() {
-			got, err := service{w.s}.Read(w.t.Context(), &tieringv1.ReadRequest{
+			got, err := w.s.reads.Read(w.t.Context(), &tieringv1.ReadRequest{
 				TopicId: tieredID[:], FetchOffset: 3, Epoch: -1, MaxBytes: 1, MinOne: true, ReadCommitted: true,
 			})
 			if err != nil {
@@ -113,8 +114,8 @@ func TestReadsLoadOnlyTheIndexObjectsThatTheyNeed(t *testing.T) {
 
 func TestAReadThatMeetsALostIndexObjectGetsItRebuilt(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
-		key := w.s.store.IndexKey(&w.view(tiered).Segments.Indexes()[1].Object)
-		if errs := w.s.store.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
+		key := w.s.Store.IndexKey(&w.view(tiered).Segments.Indexes()[1].Object)
+		if errs := w.s.Store.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
 			w.t.Fatal(errs)
 		}
 		w.emptyIndexCache()
@@ -160,22 +161,22 @@ func (n *pruningNode) DeleteRecords(_ context.Context, req *storagev1.DeleteReco
 func TestALogIsTrimmedOnceItsRewriteHasSettled(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
 		node := &pruningNode{fakeNode: w.node}
-		w.s.deps.Nodes = func(int32) (storage.Node, error) { return node, nil }
+		w.s.Deps.Nodes = func(int32) (storage.Node, error) { return node, nil }
 		w.node.set(func() { w.node.end = 505 })
 		w.round()
-		o, err := w.s.find(tiered)
+		o, err := w.s.shards.Of(tiered)
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		end, state := o.Shard.Stats().Records.Load(), &trim{}
+		end, state := o.Shard.Stats().Records.Load(), &metashards.Trim{}
 		for interval, want := range [][]int64{nil, nil, {end}, {end}} {
-			if err := w.s.tendLog(w.t.Context(), o, state); err != nil || !slices.Equal(node.offsets, want) {
+			if err := w.s.shards.TendLog(w.t.Context(), o, state); err != nil || !slices.Equal(node.offsets, want) {
 				w.t.Fatalf("after %d intervals: got %v and trims to %v, want %v", interval, err, node.offsets, want)
 			}
-			time.Sleep(w.s.settings.interval)
+			time.Sleep(w.s.Settings.Interval)
 		}
 		// The log has lost the end of a rewrite, and the shard has loaded again.
-		if err := w.s.tendLog(w.t.Context(), o, &trim{done: end, next: end + 1}); err != nil || len(node.offsets) > 1 {
+		if err := w.s.shards.TendLog(w.t.Context(), o, &metashards.Trim{Done: end, Next: end + 1}); err != nil || len(node.offsets) > 1 {
 			w.t.Errorf("got %v and trims to %v, want no further one", err, node.offsets)
 		}
 	})

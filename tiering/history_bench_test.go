@@ -31,8 +31,9 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
-	"chancery.example/chancery.git/tiering/internal/remotestate"
+	"chancery.example/chancery.git/tiering/internal/passes"
 )
 
 const (
@@ -143,7 +144,7 @@ type archive struct {
 	image  *metadata.Image
 	bucket *syntheticBucket
 	logs   [archiveShards]keptLog
-	trims  [archiveShards]trim
+	trims  [archiveShards]metashards.Trim
 	starts [archivePartitions]int64
 }
 
@@ -207,25 +208,22 @@ func (a *archive) start() {
 	}}
 	s, err := New(config, Deps{Clock: clock, Metadata: a, Nodes: func(int32) (storage.Node, error) { return a, nil }, Logger: logger})
 	a.must(err)
-	settings, err := s.settings.store(config, "c")
+	settings, err := s.Settings.Store(config, "c")
 	a.must(err)
 	store, err := segmentstore.New(a.bucket, settings.Store, segmentstore.Deps{Logger: logger})
 	a.must(err)
 	a.must(s.use(store, settings))
-	a.must(s.claims.PutMarker(a.b.Context(), "marker"))
+	a.must(s.Claims.PutMarker(a.b.Context(), "marker"))
 	var loaded sync.WaitGroup
 	loaded.Add(archiveShards)
-	s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-		NodeID: 1, Kind: metadata.RemoteLogShard, Image: s.image.Load, Build: func(spec shards.Spec) *shard {
-			return s.shardOn(&a.logs[spec.Number], "a shard", loaded.Done)
-		},
-	})
+	s.shards.OpenLog = func(spec shards.Spec) statemachine.Log { return &a.logs[spec.Number] }
+	s.shards.OnServing = loaded.Done
 	var assignments []metarecord.Record
 	for number := range int32(archiveShards) {
 		epoch := a.image.Shard(metadata.RemoteLogShard, number).Epoch + 1
 		assignments = append(assignments, &metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: number, Owner: 1, Epoch: epoch})
 	}
-	a.s, a.trims = s, [archiveShards]trim{}
+	a.s, a.trims = s, [archiveShards]metashards.Trim{}
 	a.apply(assignments...)
 	loaded.Wait()
 }
@@ -236,9 +234,9 @@ func (a *archive) stop() {
 	a.s = nil
 }
 
-func (a *archive) shardOf(p int32) (ownedShard, kafka.TopicIDPartition) {
+func (a *archive) shardOf(p int32) (metashards.Shard, kafka.TopicIDPartition) {
 	of := kafka.TopicIDPartition{TopicID: tieredID, Partition: p}
-	o, err := a.s.find(of)
+	o, err := a.s.shards.Of(of)
 	a.must(err)
 	return o, of
 }
@@ -246,8 +244,9 @@ func (a *archive) shardOf(p int32) (ownedShard, kafka.TopicIDPartition) {
 func (a *archive) pass(p int32) {
 	o, of := a.shardOf(p)
 	for unfinished := true; unfinished; {
-		pass := a.s.newPass(job{partition: of, topic: "tiered", shard: o, task: &task{}}, a.image)
-		a.must(a.s.pass(a.b.Context(), pass, a.image, &keeper.Lag{}))
+		pass := a.s.passes.NewPass(passes.Job{Partition: of, Topic: "tiered", Shard: o}, a.image)
+		pass.Outdated, pass.Report = func() bool { return false }, func(keeper.Lag) {}
+		a.must(a.s.passes.Pass(a.b.Context(), pass, a.image, &keeper.Lag{}))
 		unfinished = pass.Unfinished()
 	}
 }
@@ -293,21 +292,21 @@ func (a *archive) maintain() {
 	for p := range int32(archivePartitions) {
 		a.pass(p)
 	}
-	for _, o := range a.s.serving() {
+	for _, o := range a.s.shards.Serving() {
 		a.tendLog(o)
 	}
 }
 
-func (a *archive) tendLog(o ownedShard) {
+func (a *archive) tendLog(o metashards.Shard) {
 	for range 2 {
-		a.trims[o.Number].at = time.Time{}
-		a.must(a.s.tendLog(a.b.Context(), o, &a.trims[o.Number]))
+		a.trims[o.Number].At = time.Time{}
+		a.must(a.s.shards.TendLog(a.b.Context(), o, &a.trims[o.Number]))
 	}
 }
 
 func (a *archive) read(p int32) {
 	const offset = readableSegment * segmentRecords
-	got, err := service{a.s}.Read(a.b.Context(), &tieringv1.ReadRequest{
+	got, err := a.s.reads.Read(a.b.Context(), &tieringv1.ReadRequest{
 		TopicId: tieredID[:], Partition: p, FetchOffset: offset, LimitOffset: offset + segmentRecords, Epoch: -1, MaxBytes: 1, MinOne: true,
 		NoReadAhead: true,
 	})
@@ -318,7 +317,7 @@ func (a *archive) read(p int32) {
 }
 
 func (a *archive) check() {
-	report, err := a.s.Check(a.b.Context(), tieringclient.CheckOptions{})
+	report, err := a.s.fsck.Check(a.b.Context(), tieringclient.CheckOptions{})
 	a.must(err)
 	if want := a.bucket.segments(); report.Segments != want || len(report.Differences)+len(report.Errors) > 0 {
 		a.b.Fatalf("got %d segments, %d differences and the errors %.500q, want %d and none", report.Segments, len(report.Differences), report.Errors, want)
@@ -328,14 +327,14 @@ func (a *archive) check() {
 // round makes a round of the continuous check, without its pauses.
 func (a *archive) round() {
 	ctx := a.b.Context()
-	a.s.findDue(ctx)
-	a.s.checkAllNow()
-	var checks sync.WaitGroup
-	for len(a.s.dueChecks()) > 0 {
-		a.s.startChecks(ctx, &checks)
+	a.s.passes.FindDue(ctx)
+	a.s.checks.CheckAllNow()
+	var running sync.WaitGroup
+	for allStarted := false; !allStarted; {
+		allStarted = a.s.checks.StartChecks(ctx, &running)
 	}
-	checks.Wait()
-	for _, p := range a.s.Status() {
+	running.Wait()
+	for _, p := range a.s.status.Partitions() {
 		if p.Check.Ended.IsZero() || len(p.Check.Faults) > 0 {
 			a.b.Fatalf("partition %d: got %+v, want a check without a finding", p.Partition, p.Check)
 		}

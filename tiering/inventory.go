@@ -19,6 +19,7 @@ import (
 	"chancery.example/chancery.git/services/lib/backup"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/segmentstore"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
@@ -158,7 +159,7 @@ func (c *storeScan) add(t *metadata.Topic, s *objectstore.SegmentMetadata, x *ob
 
 	segment := keeper.RecordOf(t.Name, s, copied.UnixMilli())
 	c.segments[segment.Partition] = append(c.segments[segment.Partition], remotestate.Entry{Segment: segment, State: segment.State})
-	number, _ := shardOf(c.image, segment.Partition)
+	number, _ := metashards.NumberOf(c.image, segment.Partition)
 	shard := c.logOf(c.image.TopicByName(internaltopic.RemoteLogMetadata), number)
 	shard.Values = append(shard.Values, remotelog.Append(nil, segment))
 }

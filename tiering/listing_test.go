@@ -42,8 +42,8 @@ func (s *watchedStore) FetchIndex(ctx context.Context, o *remotelog.IndexObject)
 }
 
 func (w *world) watchStore() *watchedStore {
-	store := &watchedStore{Manager: w.s.store}
-	w.s.store = store
+	store := &watchedStore{Manager: w.s.Store}
+	w.s.Store = store
 	return store
 }
 
@@ -54,7 +54,7 @@ func (w *world) secondIndex() *remotelog.Index {
 }
 
 func (w *world) deleteKey(key string) {
-	if errs := w.s.store.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
+	if errs := w.s.Store.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
 		w.t.Fatal(errs)
 	}
 }
@@ -64,7 +64,7 @@ const wholeHistory = "75 objects, 75 segments, map[], 0 repaired"
 func TestACheckListsEachRecordedPrefixOnce(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
 		for listings, prefix := range []string{"", "next"} {
-			w.s.config.Properties["rsm.config.prefix"] = prefix
+			w.s.Config.Properties["rsm.config.prefix"] = prefix
 			if err := errors.Join(w.s.closeStore(), w.s.open(w.t.Context())); err != nil {
 				w.t.Fatal(err)
 			}
@@ -79,11 +79,11 @@ func TestACheckListsEachRecordedPrefixOnce(t *testing.T) {
 
 func TestACheckFindsAMissingSegmentOfAnIndexObject(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
-		entries, err := remotestate.EntriesOf(w.secondIndex(), remoteindex.Fetch(w.t.Context(), w.s.store))
+		entries, err := remotestate.EntriesOf(w.secondIndex(), remoteindex.Fetch(w.t.Context(), w.s.Store))
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		key, _ := w.s.store.ObjectKey(keeper.SegmentMetadata(&entries[3]))
+		key, _ := w.s.Store.ObjectKey(keeper.SegmentMetadata(&entries[3]))
 		w.deleteKey(key)
 		w.expectCheck(tieringclient.CheckOptions{}, "74 objects, 75 segments, map[missing:1], 0 repaired")
 		w.expectCheck(tieringclient.CheckOptions{ForgetMissing: true}, "map[missing:1], 1 repaired")
@@ -94,7 +94,7 @@ func TestACheckFindsAMissingSegmentOfAnIndexObject(t *testing.T) {
 
 func TestACheckRebuildsALostIndexObject(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
-		w.deleteKey(w.s.store.IndexKey(&w.secondIndex().Object))
+		w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
 		w.expectCheck(tieringclient.CheckOptions{ForgetOrphans: true, OlderThan: ever}, "75 objects, 75 segments, map[missing:1], 0 repaired")
 		w.expectCheck(repairAll, "75 objects, 75 segments, map[missing:1], 1 repaired")
 		w.round()
@@ -104,14 +104,14 @@ func TestACheckRebuildsALostIndexObject(t *testing.T) {
 
 func TestACheckSaysThatARebuildHasDiscardedOffsets(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
-		entries, err := remotestate.EntriesOf(w.secondIndex(), remoteindex.Fetch(w.t.Context(), w.s.store))
+		entries, err := remotestate.EntriesOf(w.secondIndex(), remoteindex.Fetch(w.t.Context(), w.s.Store))
 		if err != nil {
 			w.t.Fatal(err)
 		}
-		key, _ := w.s.store.ObjectKey(keeper.SegmentMetadata(&entries[3]))
+		key, _ := w.s.Store.ObjectKey(keeper.SegmentMetadata(&entries[3]))
 		w.deleteKey(key)
-		w.deleteKey(w.s.store.IndexKey(&w.secondIndex().Object))
-		report, err := w.s.Check(w.t.Context(), tieringclient.CheckOptions{ForgetMissing: true})
+		w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
+		report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{ForgetMissing: true})
 		if err != nil || len(report.Differences) != 1 || !report.Differences[0].Repaired || !strings.Contains(report.Differences[0].Detail, "discarded") {
 			w.t.Errorf("got %+v, %v; want one repair that names its loss", report, err)
 		}
@@ -123,7 +123,7 @@ func TestAnUnreadableIndexObjectMakesNoOrphans(t *testing.T) {
 		upgradedWithHistory(t, func(w *world) {
 			objects, store := w.objects(), w.watchStore()
 			store.unreadable, store.failure = w.secondIndex().Object.ID, failure
-			report, err := w.s.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetOrphans: true, ForgetMissing: true, OlderThan: ever})
+			report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetOrphans: true, ForgetMissing: true, OlderThan: ever})
 			if err != nil || len(report.Differences) > 0 || len(report.Errors) != 1 || !strings.Contains(report.Errors[0], "80-159 of tiered-0 are not checked") {
 				w.t.Errorf("%v: got %+v, %v; want only the error that its offsets are not checked", failure, report, err)
 			}
@@ -138,7 +138,7 @@ func TestAnIndexObjectThatNothingRefersToIsDeleted(t *testing.T) {
 	upgradedWithHistory(t, func(w *world) {
 		stray := w.secondIndex().Object
 		stray.ID = uuid.Random()
-		if err := w.s.store.PutIndex(w.t.Context(), &stray, []byte("late")); err != nil {
+		if err := w.s.Store.PutIndex(w.t.Context(), &stray, []byte("late")); err != nil {
 			w.t.Fatal(err)
 		}
 		w.expectCheck(tieringclient.CheckOptions{OlderThan: ever}, "map[orphan:1], 0 repaired")

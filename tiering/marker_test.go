@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/services/lib/storagerpc"
 	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/relaying"
 )
 
 func (w *world) register(id int32) {
@@ -39,9 +40,8 @@ func (w *world) recordMarker(_ context.Context, m clustersettings.StoreMarker) e
 
 // restartWith gives the instance another setting of its store.
 func (w *world) restartWith(key, value string) {
-	w.s.config.Properties[key] = value
-	clear(w.s.guards)
-	w.s.recognition.last.Store(nil)
+	w.s.Config.Properties[key] = value
+	w.s.identity.Reset()
 	w.register(1)
 	must(w.t, errors.Join(w.s.closeStore(), w.s.open(w.t.Context())))
 }
@@ -65,13 +65,13 @@ func TestAnotherStoreStaysEmptyUntilItIsTakenOver(t *testing.T) {
 				w.node.end = 55
 				w.rounds()
 				w.expectRead("in the wrong store", -1, errcode.NotCoordinator, at(13))
-				_, checkErr := w.s.Check(ctx, tieringclient.CheckOptions{ForgetMissing: true})
+				_, checkErr := w.s.fsck.Check(ctx, tieringclient.CheckOptions{ForgetMissing: true})
 				_, uploadErr := peers{s: w.s}.Upload(ctx, &tieringv1.UploadRequest{TopicId: tieredID[:]})
 				w.register(2)
-				_, takeOverErr := w.s.TakeOver(ctx)
+				_, takeOverErr := w.s.ownership.TakeOver(ctx)
 				for what, err := range map[string]error{
-					"the store's state": w.s.StoreUnavailable(), "fsck": checkErr, "an upload for another instance": uploadErr,
-					"the relay's sweep": w.s.mayDeleteRelayObjects(), "a take-over beside another instance": takeOverErr,
+					"the store's state": w.s.identity.StoreUnavailable(), "fsck": checkErr, "an upload for another instance": uploadErr,
+					"the relay's sweep": w.s.relay.MayDelete(), "a take-over beside another instance": takeOverErr,
 				} {
 					if !errors.Is(err, owner.ErrWrongStore) {
 						t.Errorf("%s: got %v, want the wrong store", what, err)
@@ -82,7 +82,7 @@ func TestAnotherStoreStaysEmptyUntilItIsTakenOver(t *testing.T) {
 				}
 
 				w.push(&metarecord.UnregisterServiceRecord{Kind: int8(metadata.Tiering), ID: 2, Epoch: w.image.Service(metadata.Tiering, 2).Epoch})
-				_, err := w.s.TakeOver(ctx)
+				_, err := w.s.ownership.TakeOver(ctx)
 				w.rounds()
 				if err != nil || w.objects() != 6 {
 					t.Errorf("after a take-over: got %v and %d objects, want the 6 new ones", err, w.objects())
@@ -100,9 +100,9 @@ func TestTheRelayUploadsOnlyIntoTheClustersStore(t *testing.T) {
 		"another store after an upgrade": {other: true, upgraded: true},
 	} {
 		threeRemote(t, func(w *world) {
-			w.s.config.Rack = "a"
-			w.s.deps.LoadIn = func(context.Context, string, storage.RelayObject) error { return nil }
-			dir := w.s.config.Properties["rsm.config.dir.path"]
+			w.s.Config.Rack = "a"
+			w.s.Deps.LoadIn = func(context.Context, string, storage.RelayObject) error { return nil }
+			dir := w.s.Config.Properties["rsm.config.dir.path"]
 			if c.other {
 				dir = otherStore(t)
 			}
@@ -111,8 +111,8 @@ func TestTheRelayUploadsOnlyIntoTheClustersStore(t *testing.T) {
 				w.push(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceSettings), ResourceName: "store", Name: "marker"})
 				w.rounds()
 			}
-			_, err := relayService{w.s}.Upload(w.t.Context(), &storagerpc.RelayBytes{Payload: mem.BufferSlice{mem.SliceBuffer("records")}})
-			if refused := errors.Is(err, errNoRelay); refused != c.other || !refused && err != nil {
+			_, err := w.s.relay.Upload(w.t.Context(), &storagerpc.RelayBytes{Payload: mem.BufferSlice{mem.SliceBuffer("records")}})
+			if refused := errors.Is(err, relaying.ErrNoRelay); refused != c.other || !refused && err != nil {
 				t.Errorf("%s: got %v, want refused=%t", name, err, c.other)
 			}
 		})
@@ -123,9 +123,9 @@ func TestAFormerPrefixMayBeDeleted(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		w.restartWith("rsm.config.prefix", "new")
 		w.round()
-		must(t, os.RemoveAll(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], "owner")))
+		must(t, os.RemoveAll(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], "owner")))
 		w.restartWith("rsm.config.prefix", "new")
-		if err := w.s.recognizeStore(w.t.Context()); err != nil {
+		if err := w.s.identity.RecognizeStore(w.t.Context()); err != nil {
 			t.Errorf("got %v, want the cluster's store", err)
 		}
 	})
@@ -135,13 +135,13 @@ func TestOfTwoFirstMarkersOneCounts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.stop()
-		w.s.recognition.record = func(ctx context.Context, m clustersettings.StoreMarker) error {
+		w.s.identity.Record = func(ctx context.Context, m clustersettings.StoreMarker) error {
 			return errors.Join(w.recordMarker(ctx, clustersettings.StoreMarker{ID: "faster"}), w.recordMarker(ctx, m))
 		}
-		if err := w.s.useStore(t.Context()); !errors.Is(err, owner.ErrWrongStore) {
+		if err := w.s.identity.UseStore(t.Context()); !errors.Is(err, owner.ErrWrongStore) {
 			t.Errorf("got %v, want the wrong store", err)
 		}
-		if has, err := w.s.claims.HasObjects(t.Context(), nil); has || err != nil {
+		if has, err := w.s.Claims.HasObjects(t.Context(), nil); has || err != nil {
 			t.Errorf("got %t and %v, want an empty store", has, err)
 		}
 	})
@@ -151,7 +151,7 @@ func TestCopiesGoOnUnderAControllerThatRecordsNoMarker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t)
 		defer w.stop()
-		w.s.recognition.record = func(context.Context, clustersettings.StoreMarker) error { return nil }
+		w.s.identity.Record = func(context.Context, clustersettings.StoreMarker) error { return nil }
 		w.node.end = 35
 		w.round()
 		if w.objects() != 9 {

@@ -23,12 +23,12 @@ var repairAll = tieringclient.CheckOptions{Repair: true, OlderThan: ever}
 
 // clone starts a cluster with copies of the logs and the same store. The original renews its claims afterwards.
 func (w *world) clone() *world {
-	c := newWorld(w.t, "rsm.config.dir.path", w.s.config.Properties["rsm.config.dir.path"])
+	c := newWorld(w.t, "rsm.config.dir.path", w.s.Config.Properties["rsm.config.dir.path"])
 	c.node.local, c.node.end = w.node.local, w.node.end
-	for number, o := range w.s.serving() {
+	for number, o := range w.s.shards.Serving() {
 		claim, _ := o.Claim(w.t.Context())
-		c.s.serving()[number].Write(w.t.Context(), claim.Record(0))
-		views, _ := o.list(w.t.Context())
+		c.s.shards.Serving()[number].Write(w.t.Context(), claim.Record(0))
+		views, _ := o.List(w.t.Context())
 		for _, v := range views {
 			for e := range v.Segments.All() {
 				finished := *e.Segment
@@ -37,14 +37,14 @@ func (w *world) clone() *world {
 			}
 		}
 	}
-	w.s.renewBeforeStop(w.t.Context())
+	w.s.ownership.RenewBeforeStop(w.t.Context())
 	return c
 }
 
 // rounds runs long enough for any wait for a claim to end.
 func (w *world) rounds() {
 	for range 20 {
-		w.s.eachGuard(w.t.Context(), (*owner.Guard).Tend)
+		w.s.identity.EachGuard(w.t.Context(), (*owner.Guard).Tend)
 		w.round()
 	}
 }
@@ -74,11 +74,11 @@ func TestACloneChangesNoObject(t *testing.T) {
 				w.round()
 				do(c)
 				c.rounds()
-				report, err := c.s.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetOrphans: true, OlderThan: ever})
-				if err != nil || report.NotOwner == "" || c.s.Status()[0].NotOwner == "" || w.objects() != 15 {
+				report, err := c.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetOrphans: true, OlderThan: ever})
+				if err != nil || report.NotOwner == "" || c.s.status.Partitions()[0].NotOwner == "" || w.objects() != 15 {
 					t.Fatalf("got %+v, %v and %d objects; want a cluster that is not the owner, and 15", report, err, w.objects())
 				}
-				if c.s.mayDeleteRelayObjects() == nil {
+				if c.s.relay.MayDelete() == nil {
 					t.Error("the clone deletes relay objects, want a refusal")
 				}
 				w.node.end, w.node.start = 75, 10
@@ -95,7 +95,7 @@ func TestATakeOverKeepsTopicsThatTheMetadataLacks(t *testing.T) {
 		c := w.clone()
 		defer c.stop()
 		c.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
-		if report, err := c.s.TakeOver(w.t.Context()); err != nil || report.Shards != 2 {
+		if report, err := c.s.ownership.TakeOver(w.t.Context()); err != nil || report.Shards != 2 {
 			t.Fatalf("got %+v, %v; want 2 shards", report, err)
 		}
 		c.rounds()
@@ -113,7 +113,7 @@ func TestLostMetadataIsAdoptedAgain(t *testing.T) {
 		"by a pass": (*world).round,
 		"by fsck":   func(w *world) { w.expectCheck(repairAll, "map[orphan:3], 3 repaired") },
 		"although the copy seems unfinished": func(w *world) {
-			w.s.env.Store.ListObjects(w.t.Context(), objectstore.Scope{TopicID: tieredID}, func(o objectstore.Object) error {
+			w.s.passes.Env.Store.ListObjects(w.t.Context(), objectstore.Scope{TopicID: tieredID}, func(o objectstore.Object) error {
 				s := keeper.RecordOf("tiered", o.Segment, 0)
 				s.State = remotelog.CopyStarted
 				w.write(s)
@@ -141,7 +141,7 @@ func TestAGapDoesNotMoveTheLogStart(t *testing.T) {
 		w.deleteObject(0)
 		w.loseMetadata()
 		w.round()
-		if got := w.s.Status()[0]; w.node.start != 0 || got.LostOffsets != 10 {
+		if got := w.s.status.Partitions()[0]; w.node.start != 0 || got.LostOffsets != 10 {
 			t.Fatalf("log start %d, status %+v; want 0, and 10 lost offsets", w.node.start, got)
 		}
 		w.expectRead("in the gap", 10, errcode.None, at(3))
@@ -191,7 +191,7 @@ func TestInventoryNamesGaps(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		expect := func(want string) {
 			t.Helper()
-			_, short, err := TakeInventory(w.t.Context(), w.s.config.Properties, w.image, nil, slog.New(slog.DiscardHandler))
+			_, short, err := TakeInventory(w.t.Context(), w.s.Config.Properties, w.image, nil, slog.New(slog.DiscardHandler))
 			if err != nil || fmt.Sprint(short.Gaps) != want {
 				t.Errorf("got %+v, %v; want the gaps %s", short, err, want)
 			}
@@ -204,18 +204,18 @@ func TestInventoryNamesGaps(t *testing.T) {
 
 func TestATakeOverWarnsOfTheOwnersPoints(t *testing.T) {
 	threeRemote(t, func(w *world) {
-		key := path.Join("recovery", w.s.claims.ClusterID, "points/1772366400000.0")
-		if err := w.s.pointsBucket().Store.Put(w.t.Context(), key, []byte("a manifest")); err != nil {
+		key := path.Join("recovery", w.s.Claims.ClusterID, "points/1772366400000.0")
+		if err := w.s.PointsBucket().Store.Put(w.t.Context(), key, []byte("a manifest")); err != nil {
 			t.Fatal(err)
 		}
 		w.rounds()
 		c := w.clone()
 		defer c.stop()
-		if got, err := w.s.previewTakeOver(w.t.Context()); err != nil || got.Points != "" {
+		if got, err := w.s.ownership.PreviewTakeOver(w.t.Context()); err != nil || got.Points != "" {
 			t.Errorf("the owner got %+v and %v, want no warning", got, err)
 		}
-		got, err := c.s.previewTakeOver(w.t.Context())
-		if err != nil || !strings.Contains(got.Points, "up to 2026-03-01T12:00:00Z") || c.s.whyNotOwner() == "" {
+		got, err := c.s.ownership.PreviewTakeOver(w.t.Context())
+		if err != nil || !strings.Contains(got.Points, "up to 2026-03-01T12:00:00Z") || c.s.identity.WhyNotOwner() == "" {
 			t.Errorf("the clone got %+v and %v, want a warning and no take-over", got, err)
 		}
 	})

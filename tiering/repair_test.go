@@ -21,6 +21,7 @@ import (
 	"chancery.example/chancery.git/services/lib/storage"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/passes"
 )
 
 // threeRemote runs a test with offsets 0 to 29 in the remote tier only.
@@ -50,18 +51,18 @@ func TestReadersGetPastAForgottenSegment(t *testing.T) {
 			threeRemote(t, func(w *world) {
 				w.deleteObject(tt.base)
 				w.expectRead("missing", -1, errcode.UnknownServerError, at(tt.base+3))
-				if got := w.s.Status()[0].Unreadable; len(got) != 1 || got[0].Reason != "not_found" {
+				if got := w.s.status.Partitions()[0].Unreadable; len(got) != 1 || got[0].Reason != "not_found" {
 					t.Errorf("unreadable segments %+v, want one that is not found", got)
 				}
 				w.expectCheck(tieringclient.CheckOptions{ForgetMissing: true}, "map[missing:1], 1 repaired")
-				if got := w.s.Status()[0]; w.node.start != tt.logStart || got.LostOffsets != tt.lost || got.Unreadable != nil {
+				if got := w.s.status.Partitions()[0]; w.node.start != tt.logStart || got.LostOffsets != tt.lost || got.Unreadable != nil {
 					t.Errorf("log start %d, status %+v; want %+v", w.node.start, got, tt)
 				}
 				if tt.next < 0 {
 					w.expectRead("before the log start", -1, errcode.OffsetOutOfRange, at(3))
 					return
 				}
-				got, err := service{w.s}.Read(w.t.Context(), &tieringv1.ReadRequest{TopicId: tieredID[:], FetchOffset: tt.base + 3, MinOne: true})
+				got, err := w.s.reads.Read(w.t.Context(), &tieringv1.ReadRequest{TopicId: tieredID[:], FetchOffset: tt.base + 3, MinOne: true})
 				if err != nil || got.EndOffset != tt.next || !recordbatch.CheckCRC(got.Records.Buffers.Materialize()) {
 					t.Errorf("got %+v, %v; want one valid batch up to %d", got, err, tt.next)
 				}
@@ -103,11 +104,11 @@ func TestDamagedSegment(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			threeRemote(t, func(w *world) {
 				nodes := map[int32]*fakeNode{9: w.node, 8: {epochs: w.node.epochs, local: tt.followerStart, end: 35}}
-				w.s.deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
+				w.s.Deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
 				w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
 				m := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[1])
-				key, _ := w.s.store.ObjectKey(m)
-				if err := os.WriteFile(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], key), make([]byte, m.SizeBytes), 0o644); err != nil {
+				key, _ := w.s.Store.ObjectKey(m)
+				if err := os.WriteFile(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], key), make([]byte, m.SizeBytes), 0o644); err != nil {
 					w.t.Fatal(err)
 				}
 				code := errcode.UnknownServerError
@@ -122,20 +123,28 @@ func TestDamagedSegment(t *testing.T) {
 	}
 }
 
+func (w *world) inPlaceOfPass(work func()) error {
+	o, err := w.s.shards.Of(tiered)
+	if err != nil {
+		return err
+	}
+	return w.s.passes.InPlaceOfPass(w.t.Context(), passes.Job{Partition: tiered, Topic: "tiered", Shard: o}, func(*keeper.Pass, *keeper.Lag) error {
+		work()
+		return nil
+	})
+}
+
 func TestRepairWaitsForTheRunningPass(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		w.node.held = make(chan struct{})
 		w.round()
-		claimed, e := make(chan *task, 1), slices.Collect(w.view(tiered).Segments.All())[0]
-		go func() {
-			task, _ := w.s.claimTask(w.t.Context(), e.Partition, e.Topic)
-			claimed <- task
-		}()
+		claimed := make(chan error, 1)
+		go func() { claimed <- w.inPlaceOfPass(func() {}) }()
 		if synctest.Wait(); len(claimed) > 0 {
 			t.Error("a repair began during a pass, want it to wait")
 		}
 		close(w.node.held)
-		w.s.releaseTask(<-claimed, keeper.Lag{})
+		must(t, <-claimed)
 	})
 }
 
@@ -153,11 +162,11 @@ func TestLargestDeleteDelayKeepsObjects(t *testing.T) {
 
 func TestRestartWithoutTheMountGivesNothingUp(t *testing.T) {
 	threeRemote(t, func(w *world) {
-		root := w.s.config.Properties["rsm.config.dir.path"]
+		root := w.s.Config.Properties["rsm.config.dir.path"]
 		if err := errors.Join(w.s.closeStore(), os.Rename(root, root+".away"), w.s.open(w.t.Context())); err != nil {
 			w.t.Fatal(err)
 		}
-		if report, err := w.s.Check(w.t.Context(), tieringclient.CheckOptions{ForgetMissing: true}); !errors.Is(err, objectstore.ErrTransient) {
+		if report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{ForgetMissing: true}); !errors.Is(err, objectstore.ErrTransient) {
 			t.Errorf("check: got %+v, %v; want the store to be unavailable", report, err)
 		}
 		w.expectRead("without the mount", -1, errcode.KafkaStorageError, at(13))
@@ -190,11 +199,11 @@ func (s understating) ListObjects(ctx context.Context, scope objectstore.Scope, 
 
 func TestOnlyWhatWasReadAndFoundWrongIsGivenUp(t *testing.T) {
 	threeRemote(t, func(w *world) {
-		intact := w.s.store
-		for _, w.s.store = range []objectstore.Manager{unfindable{intact}, understating{intact}} {
-			report, err := w.s.Check(w.t.Context(), tieringclient.CheckOptions{Verify: true, ForgetDamaged: true, ForgetMissing: true})
+		intact := w.s.Store
+		for _, w.s.Store = range []objectstore.Manager{unfindable{intact}, understating{intact}} {
+			report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Verify: true, ForgetDamaged: true, ForgetMissing: true})
 			if err != nil || len(report.Differences) > 0 {
-				t.Errorf("%T: got %+v, %v; want no differences", w.s.store, report, err)
+				t.Errorf("%T: got %+v, %v; want no differences", w.s.Store, report, err)
 			}
 		}
 	})

@@ -20,21 +20,21 @@ func (w *world) pushUnseen(records ...metarecord.Record) {
 		w.t.Fatal(err)
 	}
 	w.image = d.Image()
-	w.s.image.Store(w.image)
+	w.s.SetImage(w.image)
 }
 
 // restore does to the shards what a restore does that follows another within seconds. Their logs stay as they are.
 func (w *world) restore(epoch int32) {
 	w.pushUnseen(metadata.RestoreRecord(epoch))
-	clear(w.s.guards)
-	for _, o := range w.s.serving() {
+	w.s.identity.Reset()
+	for _, o := range w.s.shards.Serving() {
 		o.Epoch = epoch
 	}
 }
 
 func (w *world) takeOver() (expiring int64) {
 	w.t.Helper()
-	report, err := w.s.TakeOver(w.t.Context())
+	report, err := w.s.ownership.TakeOver(w.t.Context())
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -66,7 +66,7 @@ func TestARestoredClusterExpiresNothingBeforeItsTakeOver(t *testing.T) {
 		w.restore(6)
 		w.configure("retention.ms", "1")
 		w.rounds()
-		if got := w.s.Status()[0]; got.NotOwner == "" || got.RemoteSegments != 3 || w.node.start != 0 {
+		if got := w.s.status.Partitions()[0]; got.NotOwner == "" || got.RemoteSegments != 3 || w.node.start != 0 {
 			t.Fatalf("got %+v and a log start of %d, want a cluster that is not the owner, 3 segments and 0", got, w.node.start)
 		}
 		expiring := w.takeOver()
@@ -108,7 +108,7 @@ func TestRetentionNeedsThePolicyDelete(t *testing.T) {
 func TestUntieringWaitsForAReplicaThatIsAway(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		away := errors.New("connection refused")
-		w.s.deps.Nodes = func(id int32) (storage.Node, error) {
+		w.s.Deps.Nodes = func(id int32) (storage.Node, error) {
 			if id == 8 {
 				return w.node, away
 			}

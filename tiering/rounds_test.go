@@ -28,7 +28,7 @@ import (
 func (w *world) watchFor(d time.Duration) {
 	ctx, cancel := context.WithCancel(w.t.Context())
 	var loop sync.WaitGroup
-	loop.Go(func() { w.s.runRounds(ctx) })
+	loop.Go(func() { w.s.checks.Run(ctx) })
 	time.Sleep(d)
 	synctest.Wait()
 	cancel()
@@ -36,7 +36,7 @@ func (w *world) watchFor(d time.Duration) {
 }
 
 func (w *world) watchRounds(count time.Duration) {
-	w.watchFor(count*w.s.settings.checkInterval + maxTick)
+	w.watchFor(count*w.s.Settings.CheckInterval + time.Second)
 }
 
 // watched plays a test after the first check of five remote segments, which the leader still has.
@@ -50,7 +50,7 @@ func watched(t *testing.T, play func(w *world)) {
 	}, "remote.log.check.interval.ms", "600000")
 }
 
-func (w *world) checked() report.RemoteCheck { return w.s.Status()[0].Check }
+func (w *world) checked() report.RemoteCheck { return w.s.status.Partitions()[0].Check }
 
 func (w *world) expectFaults(want string) {
 	w.t.Helper()
@@ -67,7 +67,7 @@ func (w *world) expectFaults(want string) {
 func (w *world) spoil(change func(file string) error, bases ...int64) {
 	w.t.Helper()
 	for _, base := range bases {
-		files, _ := filepath.Glob(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], fmt.Sprintf("v1/c/tiered/*/0/%020d.*.log", base)))
+		files, _ := filepath.Glob(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], fmt.Sprintf("v1/c/tiered/*/0/%020d.*.log", base)))
 		if len(files) == 0 {
 			w.t.Fatalf("the store has no segment at offset %d", base)
 		}
@@ -95,7 +95,7 @@ func (w *world) expectConfirm(from, end int64, want string, epochs ...*storagev1
 	w.t.Helper()
 	ctx, cancel := context.WithTimeout(w.t.Context(), 10*time.Second)
 	defer cancel()
-	resp, err := service{w.s}.Confirm(ctx, &tieringv1.ConfirmRequest{TopicId: tieredID[:], FromOffset: from, EndOffset: end, Epochs: epochs})
+	resp, err := w.s.reads.Confirm(ctx, &tieringv1.ConfirmRequest{TopicId: tieredID[:], FromOffset: from, EndOffset: end, Epochs: epochs})
 	got := fmt.Sprint(resp.GetConfirmedOffset(), " ", strings.TrimPrefix(resp.GetPresence().String(), "PRESENCE_"))
 	if err := errors.Join(err, ctx.Err()); err != nil || got != want || (resp.GetReason() == "") != strings.HasSuffix(want, "PRESENT") {
 		w.t.Fatalf("confirm %d-%d: got %v, %v; want %s", from, end, resp, err, want)
@@ -105,7 +105,7 @@ func (w *world) expectConfirm(from, end int64, want string, epochs ...*storagev1
 // addFollower gives the first partition a replica whose local log begins at an offset.
 func (w *world) addFollower(local int64) {
 	nodes := map[int32]*fakeNode{9: w.node, 8: {epochs: w.node.epochs, local: local, end: w.node.end}}
-	w.s.deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
+	w.s.Deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
 	w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
 }
 
@@ -181,9 +181,9 @@ func TestConfirmStopsAtTheFirstDoubt(t *testing.T) {
 		w.expectConfirm(3, 47, "47 PRESENT", &storagev1.EpochStart{})
 		w.expectConfirm(0, 55, "50 UNKNOWN")
 		w.expectConfirm(0, 50, "35 UNKNOWN", &storagev1.EpochStart{}, &storagev1.EpochStart{Epoch: 1, StartOffset: 35})
-		intact := w.s.store
+		intact := w.s.Store
 		for _, answer := range []error{objectstore.ErrTransient, objectstore.ErrArchived, objectstore.ErrCredentials, context.DeadlineExceeded} {
-			w.s.store = footerStore{intact, func(ctx context.Context, m *objectstore.SegmentMetadata) error {
+			w.s.Store = footerStore{intact, func(ctx context.Context, m *objectstore.SegmentMetadata) error {
 				if m.BaseOffset != 30 {
 					return nil
 				}
@@ -194,7 +194,7 @@ func TestConfirmStopsAtTheFirstDoubt(t *testing.T) {
 			}}
 			w.expectConfirm(0, 50, "30 UNKNOWN")
 		}
-		w.s.store = intact
+		w.s.Store = intact
 		w.expectConfirm(0, 50, "50 PRESENT")
 		w.spoil(os.Remove, 10)
 		w.expectConfirm(0, 50, "10 MISSING")
@@ -214,9 +214,9 @@ func TestAReplicaDoesNotWaitForARepairThatCannotCome(t *testing.T) {
 
 func TestRepairsBackOffWhileTheBucketExpiresEverything(t *testing.T) {
 	watched(t, func(w *world) {
-		intact := w.s.env.Store
+		intact := w.s.passes.Env.Store
 		store := &forgetfulStore{Manager: intact}
-		w.s.env.Store = store
+		w.s.passes.Env.Store = store
 		w.spoil(os.Remove, 0)
 		for range 4 * 60 {
 			w.expectConfirm(0, 50, "0 MISSING")
@@ -226,7 +226,7 @@ func TestRepairsBackOffWhileTheBucketExpiresEverything(t *testing.T) {
 		if got := store.uploads.Load(); got != 10 || !w.checked().LostAgain {
 			w.t.Errorf("got %d uploads in four hours and %+v, want 10, and a report that they are lost again", got, w.checked())
 		}
-		w.s.env.Store = intact
+		w.s.passes.Env.Store = intact
 		w.watchFor(time.Hour)
 		w.expectConfirm(0, 50, "50 PRESENT")
 	})
@@ -249,14 +249,14 @@ func TestAnOutageIsNeitherALossNorAProof(t *testing.T) {
 		w.node.local = 50
 		w.spoil(os.Remove, 0, 10)
 		w.watchRounds(1)
-		ended, intact := w.checked().Ended, w.s.store
-		w.s.store = unlistable{intact}
+		ended, intact := w.checked().Ended, w.s.Store
+		w.s.Store = unlistable{intact}
 		w.watchRounds(2)
 		w.expectFaults("[missing 0-19]")
 		if got := w.checked(); !got.Ended.Equal(ended) || !got.Overdue || got.Unchecked == "" {
 			w.t.Errorf("got %+v, want a check that is overdue since %v, with the reason", got, ended)
 		}
-		w.s.store = intact
+		w.s.Store = intact
 		w.watchRounds(1)
 		if got := w.checked(); got.Overdue || got.Unchecked != "" {
 			w.t.Errorf("after the outage: got %+v, want a check that has ended", got)
@@ -288,7 +288,7 @@ func TestAFindingEndsWithItsFault(t *testing.T) {
 				end(w)
 				w.watchFor(0)
 				w.expectFaults("[]")
-				if got := w.s.Status()[0].Unreadable; got != nil {
+				if got := w.s.status.Partitions()[0].Unreadable; got != nil {
 					w.t.Errorf("got the unreadable segments %+v, want none", got)
 				}
 			})
@@ -309,14 +309,14 @@ func TestALostIndexObjectIsRebuiltUnlessThatLosesOffsets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			upgradedWithHistory(t, func(w *world) {
 				w.node.local = tt.local
-				w.deleteKey(w.s.store.IndexKey(&w.secondIndex().Object))
+				w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
 				w.spoil(os.Remove, tt.lost...)
 				w.emptyIndexCache()
 				w.expectConfirm(120, 250, "120 MISSING")
 				w.watchFor(0)
 				w.round()
 				w.expectFaults(tt.want)
-				if got := w.s.Status()[0]; got.LostOffsets > 0 || got.RemoteSegments != 25 {
+				if got := w.s.status.Partitions()[0]; got.LostOffsets > 0 || got.RemoteSegments != 25 {
 					w.t.Errorf("got %+v, want all 25 segments", got)
 				}
 				if tt.want == "[]" {
@@ -331,7 +331,7 @@ func TestTheSweepReadsNoSegment(t *testing.T) {
 	watched(t, func(w *world) {
 		w.spoil(os.Remove, 0, 10)
 		store := w.watchStore()
-		if got, err := w.s.sweepOnce(w.t.Context()); err != nil || len(got.Differences) > 0 || store.segmentReads > 0 {
+		if got, err := w.s.fsck.SweepOnce(w.t.Context()); err != nil || len(got.Differences) > 0 || store.segmentReads > 0 {
 			w.t.Errorf("got %+v, %v after %d reads; want missing segments to be left to the continuous check", got, err, store.segmentReads)
 		}
 	})
@@ -360,7 +360,7 @@ func TestASwitchToAnEmptyStoreIsReported(t *testing.T) {
 		if got := w.checked(); len(got.Faults) > 0 || got.Unchecked == "" {
 			w.t.Errorf("in the wrong store: got %+v, want the partition to be unchecked", got)
 		}
-		_, err := w.s.TakeOver(w.t.Context())
+		_, err := w.s.ownership.TakeOver(w.t.Context())
 		must(w.t, err)
 		w.watchFor(0)
 		w.expectFaults("[missing 0-29]")
@@ -374,7 +374,7 @@ func TestTheSegmentsOfALostIndexComeFromFollowers(t *testing.T) {
 		upgradedWithHistory(t, func(w *world) {
 			w.node.local = 250
 			w.addFollower(followersStart)
-			w.deleteKey(w.s.store.IndexKey(&w.secondIndex().Object))
+			w.deleteKey(w.s.Store.IndexKey(&w.secondIndex().Object))
 			w.spoil(os.Remove, 110, 120, 150)
 			w.emptyIndexCache()
 			w.expectConfirm(120, 250, "120 MISSING")
@@ -386,7 +386,7 @@ func TestTheSegmentsOfALostIndexComeFromFollowers(t *testing.T) {
 			}
 			w.round()
 			w.expectFaults("[]")
-			if got := w.s.Status()[0].LostOffsets; got != wantLost {
+			if got := w.s.status.Partitions()[0].LostOffsets; got != wantLost {
 				w.t.Errorf("got %d lost offsets, want %d", got, wantLost)
 			}
 		})
@@ -395,7 +395,7 @@ func TestTheSegmentsOfALostIndexComeFromFollowers(t *testing.T) {
 
 func TestAnObjectThatReturnsWhilePointsKeepItsSegmentIsAdopted(t *testing.T) {
 	watched(t, func(w *world) {
-		w.s.env.Needed = func(context.Context, string, uuid.UUID, time.Time) bool { return true }
+		w.s.passes.Env.Needed = func(context.Context, string, uuid.UUID, time.Time) bool { return true }
 		w.node.local = 50
 		w.spoil(alterFile, 10)
 		w.expectCheck(tieringclient.CheckOptions{Verify: true, ForgetDamaged: true}, "map[damaged:1], 1 repaired")
@@ -410,11 +410,11 @@ func TestAnObjectThatReturnsWhilePointsKeepItsSegmentIsAdopted(t *testing.T) {
 func TestNothingIsDiscardedWhileAReplicaIsAway(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		w.addFollower(0)
-		follower, _ := w.s.deps.Nodes(8)
+		follower, _ := w.s.Deps.Nodes(8)
 		follower.(*fakeNode).err = errcode.NetworkException.Err()
 		w.deleteObject(10)
 		forget := tieringclient.CheckOptions{ForgetMissing: true}
-		if got, err := w.s.Check(w.t.Context(), forget); err != nil || !strings.Contains(fmt.Sprint(got.Errors), "node 8 may have the records") {
+		if got, err := w.s.fsck.Check(w.t.Context(), forget); err != nil || !strings.Contains(fmt.Sprint(got.Errors), "node 8 may have the records") {
 			w.t.Fatalf("got %+v and %v, want an error that names the node", got, err)
 		}
 		follower.(*fakeNode).err = nil
@@ -425,10 +425,8 @@ func TestNothingIsDiscardedWhileAReplicaIsAway(t *testing.T) {
 
 // forgetChecks leaves what a new owner of the shards knows. It reads no sample, which would soon find any damage in so few segments.
 func (w *world) forgetChecks() {
-	w.s.mu.Lock()
-	clear(w.s.tasks)
-	w.s.settings.sampleRate = 0
-	w.s.mu.Unlock()
+	w.s.checks.Follow(nil)
+	w.s.Settings.SampleRate = 0
 	w.look()
 }
 
@@ -437,10 +435,10 @@ func TestANewOwnerKnowsOfAlteredBytes(t *testing.T) {
 		w.node.local = 50
 		w.spoil(alterFile, 20)
 		w.watchRounds(5)
-		intact := w.s.store
-		w.s.store = unlistable{intact}
+		intact := w.s.Store
+		w.s.Store = unlistable{intact}
 		w.watchRounds(1)
-		w.s.store = intact
+		w.s.Store = intact
 
 		w.forgetChecks()
 		w.watchFor(0)
@@ -464,12 +462,12 @@ func TestAMissingObjectBringsTheOtherPartitionsChecksForwardOnceAnHour(t *testin
 		w.round()
 		w.watchFor(time.Minute)
 		for i, want := range []bool{true, false} {
-			before := w.s.Status()[1].Check.Ended
+			before := w.s.status.Partitions()[1].Check.Ended
 			base := int64(10 * i)
 			w.spoil(os.Remove, base)
 			w.expectConfirm(0, 50, fmt.Sprint(base, " MISSING"))
 			w.watchFor(time.Minute)
-			if got := w.s.Status()[1].Check.Ended.After(before); got != want {
+			if got := w.s.status.Partitions()[1].Check.Ended.After(before); got != want {
 				w.t.Errorf("after loss %d: the other partition was checked: %t, want %t", i+1, got, want)
 			}
 		}

@@ -36,14 +36,14 @@ func allocatedPerPass(t *testing.T, partitions int32) (bytes uint64) {
 
 		var before, after runtime.MemStats
 		runtime.ReadMemStats(&before)
-		w.passes.Go(func() { w.s.schedule(ctx) })
+		w.passes.Go(func() { w.s.passes.Run(ctx) })
 		synctest.Wait()
 		runtime.ReadMemStats(&after)
 		bytes = (after.TotalAlloc - before.TotalAlloc) / uint64(partitions)
 
 		var passed int32
-		for _, task := range w.s.tasks {
-			if !task.ended.IsZero() {
+		for _, task := range w.s.passes.All() {
+			if !task.Ended.IsZero() {
 				passed++
 			}
 		}
@@ -67,18 +67,18 @@ func (n slowNode) DescribeSegment(ctx context.Context, req *storagev1.DescribeSe
 func TestABacklogHoldsUpNoOtherTopicAndShowsItsLag(t *testing.T) {
 	const partitions, segments = 40, 5
 	run(t, func(w *world) {
-		w.s.deps.Nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
+		w.s.Deps.Nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
 		w.node.end = 10*segments + 5
 		w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
 		w.topic("tiered", uuid.UUID{8}, partitions)
 		w.configure("remote.storage.enable", "true")
 		ctx, cancel := context.WithCancel(w.t.Context())
 		defer cancel()
-		w.passes.Go(func() { w.s.schedule(ctx) })
+		w.passes.Go(func() { w.s.passes.Run(ctx) })
 
 		time.Sleep(5 * time.Second)
 		waiting := int64(0)
-		for _, p := range w.s.Status() {
+		for _, p := range w.s.status.Partitions() {
 			waiting += p.CopyLagSegments
 		}
 		if waiting != partitions*segments {
@@ -89,7 +89,7 @@ func TestABacklogHoldsUpNoOtherTopicAndShowsItsLag(t *testing.T) {
 		w.topic("neighbour", neighbour.TopicID, 1)
 		w.push(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceTopic), ResourceName: "neighbour", Name: "remote.storage.enable", Value: &enable})
 		time.Sleep(2 * segments * 10 * time.Second)
-		if got := w.task(neighbour).lag.RemoteSegments; got != segments {
+		if got := w.task(neighbour).Lag.RemoteSegments; got != segments {
 			w.t.Errorf("%d of the neighbour's %d segments were copied in twice the time that they take", got, segments)
 		}
 	}, "remote.log.manager.copier.thread.pool.size", "2")
@@ -98,7 +98,7 @@ func TestABacklogHoldsUpNoOtherTopicAndShowsItsLag(t *testing.T) {
 func TestATenantGainsNoUploadsByHavingManyTopics(t *testing.T) {
 	const segments = 5
 	run(t, func(w *world) {
-		w.s.deps.Nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
+		w.s.Deps.Nodes = func(int32) (storage.Node, error) { return slowNode{w.node}, nil }
 		w.node.end = 10*segments + 5
 		w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
 		addTiered := func(name string, id uuid.UUID) {
@@ -112,10 +112,10 @@ func TestATenantGainsNoUploadsByHavingManyTopics(t *testing.T) {
 		addTiered("_t2b3c4d-orders", modest.TopicID)
 		ctx, cancel := context.WithCancel(w.t.Context())
 		defer cancel()
-		w.passes.Go(func() { w.s.schedule(ctx) })
+		w.passes.Go(func() { w.s.passes.Run(ctx) })
 
 		time.Sleep(2 * segments * 10 * time.Second)
-		if got := w.task(modest).lag.RemoteSegments; got != segments {
+		if got := w.task(modest).Lag.RemoteSegments; got != segments {
 			w.t.Errorf("%d of the modest tenant's %d segments were copied in twice the time that they take", got, segments)
 		}
 	}, "remote.log.manager.copier.thread.pool.size", "2")

@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -23,16 +24,17 @@ import (
 	"chancery.example/chancery.git/services/lib/clients/tieringclient"
 	"chancery.example/chancery.git/services/lib/metadata"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/keeper"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/remotestate"
+	"chancery.example/chancery.git/tiering/internal/passes"
 )
 
 // read reads from the remote tier of the first partition, and returns the offset of the first batch.
 func (w *world) read(ctx context.Context, edit func(*tieringv1.ReadRequest)) (int64, errcode.Code) {
 	q := &tieringv1.ReadRequest{TopicId: tieredID[:], Epoch: -1, MaxBytes: 1 << 20, MinOne: true}
 	edit(q)
-	got, err := service{w.s}.Read(ctx, q)
+	got, err := w.s.reads.Read(ctx, q)
 	if err != nil {
 		return -1, errcode.Of(err)
 	}
@@ -64,7 +66,7 @@ func copied(t *testing.T, play func(w *world), properties ...string) {
 // deleteObject takes the object of the segment that begins at an offset away, and what was kept of it.
 func (w *world) deleteObject(base int64) {
 	w.t.Helper()
-	inventory := w.s.store
+	inventory := w.s.Store
 	for e := range w.view(tiered).Segments.All() {
 		if e.StartOffset == base {
 			m := keeper.SegmentMetadata(&e)
@@ -75,7 +77,7 @@ func (w *world) deleteObject(base int64) {
 			if errs := inventory.DeleteObjects(w.t.Context(), []string{key}); errs != nil {
 				w.t.Fatalf("Delete returned %v, want no errors", errs)
 			}
-			w.s.reader.Forget(m)
+			w.s.Reader.Forget(m)
 		}
 	}
 }
@@ -97,10 +99,10 @@ func TestReads(t *testing.T) {
 		w.expectRead("in another epoch", -1, errcode.OffsetOutOfRange, func(q *tieringv1.ReadRequest) { q.FetchOffset, q.Epoch = 7, 1 })
 		w.expectRead("behind the remote part", -1, errcode.OffsetOutOfRange, at(20))
 		w.expectRead("no topic id", -1, errcode.InvalidRequest, func(q *tieringv1.ReadRequest) { q.TopicId = []byte{1} })
-		if n := w.s.countersOf(tiered).FetchErrors.Load(); n != 0 {
+		if n := w.s.reads.CountersOf(tiered).FetchErrors.Load(); n != 0 {
 			t.Errorf("%d reads count as failed", n)
 		}
-		if n := w.s.countersOf(tiered).Fetches.Load(); n != 6 {
+		if n := w.s.reads.CountersOf(tiered).Fetches.Load(); n != 6 {
 			t.Errorf("%d reads count, want 6", n)
 		}
 		// Another leader has cut the log in the second segment.
@@ -110,7 +112,7 @@ func TestReads(t *testing.T) {
 		// No leader can be asked.
 		w.node.set(func() { w.node.err = errors.New("away") })
 		w.expectRead("without a leader", -1, errcode.LeaderNotAvailable, func(q *tieringv1.ReadRequest) { q.FetchOffset, q.LeaderEpoch = 12, 2 })
-		if n := w.s.countersOf(tiered).FetchErrors.Load(); n != 1 {
+		if n := w.s.reads.CountersOf(tiered).FetchErrors.Load(); n != 1 {
 			t.Errorf("%d reads count as failed, want 1", n)
 		}
 		ctx, cancel := context.WithTimeout(w.t.Context(), time.Second)
@@ -131,7 +133,7 @@ func TestAbortMarkerBeyondTheReadAhead(t *testing.T) {
 		w.node.end, w.node.txnIndexes = 75, map[int64][]byte{50: index}
 		w.round()
 		for _, offset := range []int64{3, 45, 52} {
-			got, err := service{w.s}.Read(w.t.Context(), &tieringv1.ReadRequest{
+			got, err := w.s.reads.Read(w.t.Context(), &tieringv1.ReadRequest{
 				TopicId: tieredID[:], FetchOffset: offset, Epoch: -1, MaxBytes: 1, MinOne: true, ReadCommitted: true,
 			})
 			if err != nil {
@@ -151,29 +153,29 @@ func TestReadsOfWhatIsGone(t *testing.T) {
 		w.deleteObject(0)
 		w.expectRead("lost", -1, errcode.UnknownServerError, at(3))
 		w.expectRead("another segment", 13, errcode.None, at(13))
-		if n := w.s.countersOf(tiered).FetchErrors.Load(); n != 1 {
+		if n := w.s.reads.CountersOf(tiered).FetchErrors.Load(); n != 1 {
 			t.Errorf("%d reads count as failed, want 1", n)
 		}
 		// What this read had found has expired before it came to the store.
 		first := slices.Collect(w.view(tiered).Segments.All())[0]
 		w.node.set(func() { w.node.start = 10 })
 		w.write(&remotelog.SegmentUpdate{Topic: "tiered", Partition: tiered, ID: first.ID, State: remotelog.DeleteStarted})
-		o, err := w.s.find(tiered)
+		o, err := w.s.shards.Of(tiered)
 		if err != nil {
 			t.Fatal(err)
 		}
-		if err := w.s.readFailed(w.t.Context(), o, tiered, 3, objectstore.ErrNotFound); errcode.Of(err) != errcode.OffsetOutOfRange {
+		if err := w.s.reads.ErrorOfRead(w.t.Context(), o, tiered, 3, objectstore.ErrNotFound); errcode.Of(err) != errcode.OffsetOutOfRange {
 			t.Errorf("expired meanwhile: %v", err)
 		}
-		if err := w.s.readFailed(w.t.Context(), o, tiered, 13, objectstore.ErrNotFound); errcode.Of(err) != errcode.UnknownServerError {
+		if err := w.s.reads.ErrorOfRead(w.t.Context(), o, tiered, 13, objectstore.ErrNotFound); errcode.Of(err) != errcode.UnknownServerError {
 			t.Errorf("lost meanwhile: %v", err)
 		}
-		if err := w.s.readFailed(w.t.Context(), o, tiered, 3, objectstore.ErrTransient); errcode.Of(err) != errcode.KafkaStorageError {
+		if err := w.s.reads.ErrorOfRead(w.t.Context(), o, tiered, 3, objectstore.ErrTransient); errcode.Of(err) != errcode.KafkaStorageError {
 			t.Errorf("the store is away: %v", err)
 		}
 		ctx, cancel := context.WithCancel(w.t.Context())
 		cancel()
-		if err := w.s.readFailed(ctx, o, tiered, 13, context.Canceled); !errors.Is(err, context.Canceled) || errcode.Of(err) == errcode.KafkaStorageError {
+		if err := w.s.reads.ErrorOfRead(ctx, o, tiered, 13, context.Canceled); !errors.Is(err, context.Canceled) || errcode.Of(err) == errcode.KafkaStorageError {
 			t.Errorf("given up: %v", err)
 		}
 	})
@@ -182,7 +184,7 @@ func TestReadsOfWhatIsGone(t *testing.T) {
 // TestReadsWait for a place, in bounded numbers, and give it back.
 func TestReadsWait(t *testing.T) {
 	copied(t, func(w *world) {
-		if err := w.s.settings.limits.readers.Acquire(w.t.Context()); err != nil {
+		if err := w.s.Settings.Limits.Readers.Acquire(w.t.Context()); err != nil {
 			t.Fatal(err)
 		}
 		ctx, cancel := context.WithCancel(w.t.Context())
@@ -199,7 +201,7 @@ func TestReadsWait(t *testing.T) {
 		if code := <-codes; code == errcode.None {
 			t.Error("a read that was given up has been made")
 		}
-		w.s.settings.limits.readers.Release()
+		w.s.Settings.Limits.Readers.Release()
 		if code := <-codes; code != errcode.None {
 			t.Errorf("got %v, want no error", code.Name())
 		}
@@ -207,7 +209,7 @@ func TestReadsWait(t *testing.T) {
 			w.expectRead("afterwards", 0, errcode.None, at(0))
 			w.expectRead("afterwards, out of range", -1, errcode.OffsetOutOfRange, at(50))
 		}
-		if n := w.s.reads.waiting.Load(); n != 0 {
+		if n := w.s.reads.Waiting(); n != 0 {
 			t.Errorf("%d reads are said to wait", n)
 		}
 	}, "remote.log.reader.threads", "1", "remote.log.reader.max.pending.tasks", "2")
@@ -231,7 +233,7 @@ func TestOffsetsByTime(t *testing.T) {
 			"less is remote than is gone": {1012, 0, 22, "12 at 1012"},
 		} {
 			q := &tieringv1.FindOffsetRequest{TopicId: tieredID[:], TimestampMs: tt.time, LogStartOffset: tt.start, LocalLogStartOffset: tt.local}
-			got, err := service{w.s}.FindOffset(w.t.Context(), q)
+			got, err := w.s.reads.FindOffset(w.t.Context(), q)
 			text := "none"
 			if got.GetFound() {
 				text = fmt.Sprintf("%d at %d", got.GetOffset(), got.GetTimestampMs())
@@ -242,30 +244,16 @@ func TestOffsetsByTime(t *testing.T) {
 		}
 		w.node.set(func() { w.node.err = errors.New("away") })
 		q := &tieringv1.FindOffsetRequest{TopicId: tieredID[:], LeaderEpoch: 7, LocalLogStartOffset: 20}
-		if _, err := (service{w.s}).FindOffset(w.t.Context(), q); errcode.Of(err) != errcode.LeaderNotAvailable {
+		if _, err := w.s.reads.FindOffset(w.t.Context(), q); errcode.Of(err) != errcode.LeaderNotAvailable {
 			t.Errorf("without a leader: %v", err)
 		}
 		w.node.set(func() { w.node.err = nil })
 		w.deleteObject(0)
-		if _, err := (service{w.s}).FindOffset(w.t.Context(), &tieringv1.FindOffsetRequest{TopicId: tieredID[:], LocalLogStartOffset: 20}); errcode.Of(err) != errcode.UnknownServerError {
+		if _, err := w.s.reads.FindOffset(w.t.Context(), &tieringv1.FindOffsetRequest{TopicId: tieredID[:], LocalLogStartOffset: 20}); errcode.Of(err) != errcode.UnknownServerError {
 			t.Errorf("a segment is lost: %v", err)
 		}
-		if _, err := (service{w.s}).FindOffset(w.t.Context(), &tieringv1.FindOffsetRequest{}); errcode.Of(err) != errcode.InvalidRequest {
+		if _, err := w.s.reads.FindOffset(w.t.Context(), &tieringv1.FindOffsetRequest{}); errcode.Of(err) != errcode.InvalidRequest {
 			t.Errorf("no topic id: %v", err)
-		}
-	})
-}
-
-// TestLateReadsLeaveNothing: what a read has learned of a partition that is another's by then is forgotten like the rest.
-func TestLateReadsLeaveNothing(t *testing.T) {
-	copied(t, func(w *world) {
-		w.push(&metarecord.RemoveTopicRecord{TopicID: tieredID})
-		w.round()
-		w.look()
-		w.s.reads.learn(tiered, remotestate.Log{}, 0)
-		w.look()
-		if w.s.reads.known(tiered) != nil {
-			t.Error("a partition that is gone is known")
 		}
 	})
 }
@@ -273,7 +261,7 @@ func TestLateReadsLeaveNothing(t *testing.T) {
 // differences are what Check finds, by kind, and how many of them it has repaired.
 func (w *world) differences(o tieringclient.CheckOptions) string {
 	w.t.Helper()
-	report, err := w.s.Check(w.t.Context(), o)
+	report, err := w.s.fsck.Check(w.t.Context(), o)
 	if err != nil || len(report.Errors) > 0 || report.Shards != 2 {
 		w.t.Fatalf("got %v, %v, want a report on 2 shards without errors", report, err)
 	}
@@ -316,9 +304,9 @@ func TestCheck(t *testing.T) {
 		}
 		w.write(begun)
 		expect("a copy of nobody", "6 objects, 7 segments, map[unfinished:1], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
-		w.s.tasks[tiered].running = true
-		expect("a copy under way", "6 objects, 7 segments, map[], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
-		w.s.tasks[tiered].running = false
+		must(t, w.inPlaceOfPass(func() {
+			expect("a copy under way", "6 objects, 7 segments, map[], 0 repaired", tieringclient.CheckOptions{Repair: true, OlderThan: ever})
+		}))
 		w.round() // it is deleted
 
 		w.deleteObject(10)
@@ -335,7 +323,7 @@ func TestCheck(t *testing.T) {
 func (w *world) copy(s *objectstore.SegmentMetadata) {
 	w.t.Helper()
 	data := w.node.data(s.BaseOffset)
-	if _, err := w.s.store.CopyLogSegmentData(w.t.Context(), s, &objectstore.SegmentData{
+	if _, err := w.s.Store.CopyLogSegmentData(w.t.Context(), s, &objectstore.SegmentData{
 		Log: readerAt(data), Indexes: objectstore.Indexes{LeaderEpochs: s.LeaderEpochs},
 	}); err != nil {
 		w.t.Fatal(err)
@@ -375,9 +363,9 @@ func (s *editedStore) AbortStaleUploads(context.Context, time.Time, bool) (int, 
 func TestCheckOfOddObjects(t *testing.T) {
 	copied(t, func(w *world) {
 		time.Sleep(2 * time.Minute)
-		store := &editedStore{Manager: w.s.store, stale: 3, edit: func(*objectstore.Object) {}}
-		w.s.store = store
-		report, err := w.s.Check(w.t.Context(), tieringclient.CheckOptions{})
+		store := &editedStore{Manager: w.s.Store, stale: 3, edit: func(*objectstore.Object) {}}
+		w.s.Store = store
+		report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{})
 		if err != nil || report.StaleUploads != 3 {
 			t.Errorf("got %+v, %v, want 3 stale uploads", report, err)
 		}
@@ -386,7 +374,7 @@ func TestCheckOfOddObjects(t *testing.T) {
 			t.Errorf("%s, want %s", got, want)
 		}
 		store.extra = nil
-		indexes, _ := filepath.Glob(filepath.Join(w.s.config.Properties["rsm.config.dir.path"], "v1/c/tiered/*/*/*.indexes"))
+		indexes, _ := filepath.Glob(filepath.Join(w.s.Config.Properties["rsm.config.dir.path"], "v1/c/tiered/*/*/*.indexes"))
 		for _, name := range indexes {
 			if err := os.Remove(name); err != nil {
 				t.Fatal(err)
@@ -396,7 +384,7 @@ func TestCheckOfOddObjects(t *testing.T) {
 			t.Errorf("objects without their indexes: %s, want %s", got, want)
 		}
 		w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 2, Epoch: 6})
-		report, err = w.s.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})
+		report, err = w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, ForgetMissing: true, OlderThan: ever})
 		if err != nil || report.Shards != 1 || report.Objects != report.Segments || report.Objects == 0 || report.Objects == 6 || w.objects() != 6 {
 			t.Errorf("with one shard: %+v, %v", report, err)
 		}
@@ -408,34 +396,48 @@ func TestCheckOfOddObjects(t *testing.T) {
 	})
 }
 
+// racedStore calls before with the number of each listing.
+type racedStore struct {
+	objectstore.Manager
+	listings int
+	before   func(listing int)
+}
+
+func (r *racedStore) ListObjects(ctx context.Context, scope objectstore.Scope, visit func(objectstore.Object) error) error {
+	r.listings++
+	r.before(r.listings)
+	return r.Manager.ListObjects(ctx, scope, visit)
+}
+
 // TestOrphansAreLookedAtTwice: an object is deleted only when the metadata of now does not know it, and the store of now has it.
 func TestOrphansAreLookedAtTwice(t *testing.T) {
 	copied(t, func(w *world) {
-		inventory := w.s.store
-		known := &slices.Collect(w.view(tiered).Segments.All())[0]
-		key, err := inventory.ObjectKey(keeper.SegmentMetadata(known))
-		if err != nil {
-			t.Fatal(err)
-		}
-		gone := keeper.SegmentMetadata(known)
-		gone.ID = uuid.UUID{9}
-		for name, o := range map[string]objectstore.Object{
-			"a copy that was announced since": {Key: key, Segment: keeper.SegmentMetadata(known)},
-			"an object that is gone by now":   {Key: "no such key", Segment: gone},
-		} {
-			c := &check{server: w.s, options: tieringclient.CheckOptions{Repair: true, OlderThan: ever}, began: time.Now(), shards: w.s.serving()}
-			c.orphan(w.t.Context(), o)
-			if len(c.report.Differences) != 0 || len(c.report.Errors) != 0 || w.objects() != 6 {
-				t.Errorf("%s: got %+v, want no differences, and all 6 objects kept", name, c.report)
+		stray := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[0])
+		stray.ID, stray.Custom = uuid.UUID{9}, nil
+		w.copy(stray)
+		key, err := w.s.Store.ObjectKey(stray)
+		must(t, err)
+		w.s.Store = &racedStore{Manager: w.s.Store, before: func(listing int) {
+			switch listing {
+			case 2: // The check has read the partition's metadata, which lacks the next copy.
+				w.node.set(func() { w.node.end += 10 })
+				w.round()
+			case 3: // It has listed the stray object twice.
+				w.deleteKey(key)
 			}
+		}}
+		report, err := w.s.fsck.Check(w.t.Context(), tieringclient.CheckOptions{Repair: true, OlderThan: ever})
+		if err != nil || len(report.Differences) != 0 || len(report.Errors) != 0 || w.objects() != 9 {
+			t.Errorf("got %+v and %v, want no differences, and all 9 objects kept", report, err)
 		}
 	})
 }
 
 // TestCheckWithoutAStore says so.
 func TestCheckWithoutAStore(t *testing.T) {
-	for _, s := range []*Server{{}, {settings: settings{enabled: true}}} {
-		if _, err := s.Check(t.Context(), tieringclient.CheckOptions{}); err == nil {
+	enabled := Config{Properties: map[string]string{"remote.log.storage.system.enable": "true"}}
+	for _, s := range []*Server{wire(instance.New(Config{}, Deps{})), wire(instance.New(enabled, Deps{}))} {
+		if _, err := s.fsck.Check(t.Context(), tieringclient.CheckOptions{}); err == nil {
 			t.Error("a store that is not there was compared")
 		}
 	}
@@ -444,14 +446,11 @@ func TestCheckWithoutAStore(t *testing.T) {
 // TestWakes: a topic that comes or goes, or whose configs change, is looked at without waiting for the next tick.
 func TestWakes(t *testing.T) {
 	run(t, func(w *world) {
-		woken := func() bool {
-			select {
-			case <-w.s.kick:
-				return true
-			default:
-				return false
-			}
-		}
+		var listed atomic.Bool
+		w.s.passes.OnPartitions = func([]passes.Job) { listed.Store(true) }
+		woken := func() bool { return listed.Swap(false) }
+		defer w.runPasses()()
+		slots := &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "remote.log.manager.copier.thread.pool.size", Value: new("20")}
 		led := &metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9}, ISR: []int32{9}, Leader: 9}
 		woken()
 		for _, x := range []struct {
@@ -461,6 +460,7 @@ func TestWakes(t *testing.T) {
 		}{
 			{"nothing new", func() { w.push(led) }, false},
 			{"a config", func() { w.configure("retention.ms", "5") }, true},
+			{"more slots", func() { w.push(slots) }, true},
 			{"a new topic", func() { w.topic("other", uuid.UUID{8}, 1) }, true},
 			{"a topic that goes", func() { w.push(&metarecord.RemoveTopicRecord{TopicID: uuid.UUID{8}}) }, true},
 		} {

@@ -25,7 +25,10 @@ import (
 	"chancery.example/chancery.git/services/lib/statemachine"
 	"chancery.example/chancery.git/services/lib/statemachine/shards"
 	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/tiering/internal/inspect"
+	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/passes"
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
@@ -55,8 +58,8 @@ type fakeNode struct {
 	hole    [2]int64
 	// txnIndexes are the transaction indexes, by base offset.
 	txnIndexes map[int64][]byte
-	// held, if set, is what descriptions wait for; entered is notified of each.
-	held, entered chan struct{}
+	// held, if set, is what descriptions wait for.
+	held chan struct{}
 }
 
 func (n *fakeNode) set(f func()) {
@@ -104,11 +107,8 @@ func (n *fakeNode) data(base int64) []byte {
 
 func (n *fakeNode) DescribeTier(ctx context.Context, req *storagev1.DescribeTierRequest) (*storagev1.DescribeTierResponse, error) {
 	n.mu.Lock()
-	held, entered := n.held, n.entered
+	held := n.held
 	n.mu.Unlock()
-	if entered != nil {
-		entered <- struct{}{}
-	}
 	if held != nil {
 		select {
 		case <-held:
@@ -218,10 +218,8 @@ func newWorld(t *testing.T, properties ...string) *world {
 	if err := w.s.open(t.Context()); err != nil {
 		t.Fatal(err)
 	}
-	w.s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-		NodeID: 1, Kind: metadata.RemoteLogShard, Image: w.s.image.Load, Build: memoryShard,
-	})
-	w.s.recognition.record = w.recordMarker
+	w.s.shards.OpenLog = func(shards.Spec) statemachine.Log { return memoryLog{} }
+	w.s.identity.Record = w.recordMarker
 	w.register(1)
 	w.topic(internaltopic.RemoteLogMetadata, uuid.UUID{1}, 2)
 	w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 1, Epoch: 5},
@@ -237,16 +235,6 @@ func (w *world) stop() {
 	if err := w.s.closeStore(); err != nil {
 		w.t.Error(err)
 	}
-}
-
-func memoryShard(spec shards.Spec) *shard {
-	return statemachine.NewShard(statemachine.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-		Name: fmt.Sprint(spec.Number), New: func() statemachine.Machine[remotestate.Command, remotelog.Record, remotestate.Reply] {
-			return remotestate.New()
-		},
-		Codec: remotestate.Codec{}, Log: memoryLog{}, Codecs: recordbatch.NewCodecs(), MaxBatchBytes: func() int { return maxBatchBytes }, MaxQueuedBytes: maxQueuedBytes,
-		AnswerTimeout: answerTimeout, OnServing: func() {}, Logger: slog.New(slog.DiscardHandler),
-	})
 }
 
 func (w *world) push(records ...metarecord.Record) {
@@ -283,13 +271,13 @@ func (w *world) configure(name, value string) {
 
 // look starts what is due and waits until it is done, or held.
 func (w *world) look() {
-	w.s.startPasses(w.s.findDue(w.t.Context()), &w.passes)
+	w.s.passes.StartDue(w.t.Context(), &w.passes)
 	synctest.Wait()
 }
 
 // round lets all passes become due, and manages each once.
 func (w *world) round() {
-	time.Sleep(w.s.settings.interval)
+	time.Sleep(w.s.Settings.Interval)
 	for range 3 {
 		w.look()
 	}
@@ -298,7 +286,7 @@ func (w *world) round() {
 // view is what is known of a partition; nil for nothing.
 func (w *world) view(p kafka.TopicIDPartition) *remotestate.View {
 	w.t.Helper()
-	o, err := w.s.find(p)
+	o, err := w.s.shards.Of(p)
 	if err != nil {
 		w.t.Fatal(err)
 	}
@@ -324,7 +312,7 @@ func (w *world) remote(p kafka.TopicIDPartition) string {
 // objects is how many objects the store has.
 func (w *world) objects() (n int) {
 	w.t.Helper()
-	inventory := w.s.store
+	inventory := w.s.Store
 	if err := inventory.ListObjects(w.t.Context(), objectstore.Scope{Partition: objectstore.AllPartitions}, func(objectstore.Object) error { n++; return nil }); err != nil {
 		w.t.Fatal(err)
 	}
@@ -333,7 +321,7 @@ func (w *world) objects() (n int) {
 
 func (w *world) write(r remotelog.Record) {
 	w.t.Helper()
-	o, err := w.s.find(r.Of())
+	o, err := w.s.shards.Of(r.Of())
 	if err == nil {
 		err = o.Write(w.t.Context(), r)
 	}
@@ -342,14 +330,21 @@ func (w *world) write(r remotelog.Record) {
 	}
 }
 
-func (w *world) task(p kafka.TopicIDPartition) task {
+func (w *world) task(p kafka.TopicIDPartition) passes.Progress {
 	w.t.Helper()
-	w.s.mu.Lock()
-	defer w.s.mu.Unlock()
-	if w.s.tasks[p] == nil {
+	progress := w.s.passes.Of(p)
+	if progress.Topic == "" {
 		w.t.Fatalf("there is no task for %v", p)
 	}
-	return *w.s.tasks[p]
+	return progress
+}
+
+// runPasses runs the scheduler's loop until stop is called.
+func (w *world) runPasses() (stop func()) {
+	ctx, cancel := context.WithCancel(w.t.Context())
+	w.passes.Go(func() { w.s.passes.Run(ctx) })
+	synctest.Wait()
+	return cancel
 }
 
 const twoSegments = "[0 COPY_SEGMENT_FINISHED 10 COPY_SEGMENT_FINISHED]"
@@ -406,18 +401,20 @@ func TestPartitionsOfOthers(t *testing.T) {
 		w.round()
 		mine := map[bool]int32{}
 		for p := range int32(3) {
-			number, _ := shardOf(w.image, kafka.TopicIDPartition{TopicID: tieredID, Partition: p})
+			number, _ := metashards.NumberOf(w.image, kafka.TopicIDPartition{TopicID: tieredID, Partition: p})
 			mine[number == 1] = p
 		}
 		w.push(&metarecord.ShardRecord{Kind: int8(metadata.RemoteLogShard), Shard: 0, Owner: 2, Epoch: 6})
 		w.look()
 		for here, p := range mine {
 			at := kafka.TopicIDPartition{TopicID: tieredID, Partition: p}
-			if _, err := w.s.find(at); (err == nil) != here {
+			if _, err := w.s.shards.Of(at); (err == nil) != here {
 				t.Errorf("partition %d is found: %v", p, err)
 			}
-			if w.s.tasks[at] != nil != here || w.s.reads.known(at) != nil != here {
-				t.Errorf("partition %d has a task: %v, is known: %v", p, w.s.tasks[at] != nil, w.s.reads.known(at) != nil)
+			isChecked := false
+			w.s.checks.WithObjects(at, func(*inspect.State) { isChecked = true })
+			if hasTask := w.s.passes.Of(at).Topic != ""; hasTask != here || isChecked != here {
+				t.Errorf("partition %d has a task: %v, is checked: %v", p, hasTask, isChecked)
 			}
 		}
 	})
@@ -426,48 +423,25 @@ func TestPartitionsOfOthers(t *testing.T) {
 // TestPlacesOfPasses lets no more passes run than there are slots, and gives a free one to who has waited longest.
 func TestPlacesOfPasses(t *testing.T) {
 	run(t, func(w *world) {
-		w.node.held, w.node.entered = make(chan struct{}), make(chan struct{}, 100)
-		now := time.Now()
-		w.s.tasks[kafka.TopicIDPartition{TopicID: tieredID, Partition: 1}] = &task{due: now.Add(-time.Second)}
-		w.s.tasks[kafka.TopicIDPartition{TopicID: tieredID, Partition: 0}] = &task{due: now}
-		w.s.tasks[kafka.TopicIDPartition{TopicID: tieredID, Partition: 2}] = &task{due: now.Add(time.Second)}
-		running := func() (list []int32) {
-			for p, t := range w.s.tasks {
-				if t.running {
-					list = append(list, p.Partition)
-				}
+		w.round()
+		byDue := []kafka.TopicIDPartition{tiered, {TopicID: tieredID, Partition: 1}, {TopicID: tieredID, Partition: 2}}
+		slices.SortFunc(byDue, func(a, b kafka.TopicIDPartition) int { return w.task(a).Due.Compare(w.task(b).Due) })
+		time.Sleep(time.Until(w.task(byDue[1]).Due))
+		expectRunning := func(want ...kafka.TopicIDPartition) {
+			got := slices.DeleteFunc(slices.Clone(byDue), func(p kafka.TopicIDPartition) bool { return !w.task(p).Running })
+			if !slices.Equal(got, want) {
+				w.t.Fatalf("got passes over %v, want %v", got, want)
 			}
-			return list
 		}
-		var order []int32
-		for range 2 {
-			w.look()
-			w.look()
-			got := running()
-			if len(got) != 1 || w.s.running != 1 || !w.s.passRuns(kafka.TopicIDPartition{TopicID: tieredID, Partition: got[0]}) {
-				t.Fatalf("the passes over %v run", got)
-			}
-			order = append(order, got...)
-			select {
-			case <-w.s.slotFreed:
-			default:
-			}
+		w.node.held = make(chan struct{})
+		defer w.runPasses()()
+		for _, next := range byDue[:2] { // No time passes, so only a slot that becomes free can start the second.
+			expectRunning(next)
 			w.node.held <- struct{}{}
 			w.node.held <- struct{}{} // a pass describes twice
 			synctest.Wait()
-			select {
-			case <-w.s.slotFreed:
-			default:
-				t.Error("a place became free, and nobody was told")
-			}
 		}
-		w.look()
-		if !slices.Equal(order, []int32{1, 0}) || len(running()) != 0 {
-			t.Errorf("the passes over %v ran, and those over %v do", order, running())
-		}
-		if w.s.passRuns(tiered) || w.s.passRuns(kafka.TopicIDPartition{Partition: 55}) {
-			t.Error("a pass is said to run that does not")
-		}
+		expectRunning()
 	}, "remote.log.manager.copier.thread.pool.size", "1")
 }
 
@@ -479,12 +453,12 @@ func TestFailures(t *testing.T) {
 		for i := range 4 {
 			w.look()
 			got := w.task(tiered)
-			pause := time.Until(got.due)
-			if got.failures != i+1 || got.running || pause < last || pause <= 0 {
+			pause := time.Until(got.Due)
+			if got.Failures != i+1 || got.Running || pause < last || pause <= 0 {
 				t.Fatalf("after %d failures: %+v, the next attempt is in %s", i+1, got, pause)
 			}
 			w.look()
-			if again := w.task(tiered); again.failures != i+1 {
+			if again := w.task(tiered); again.Failures != i+1 {
 				t.Fatal("the next attempt did not wait")
 			}
 			last = pause
@@ -492,8 +466,8 @@ func TestFailures(t *testing.T) {
 		}
 		w.node.set(func() { w.node.err = nil })
 		w.look()
-		if got := w.task(tiered); got.failures != 0 || time.Until(got.due) < w.s.settings.interval*9/10 || time.Until(got.due) > w.s.settings.interval {
-			t.Fatalf("%+v, due in %s", got, time.Until(got.due))
+		if got := w.task(tiered); got.Failures != 0 || time.Until(got.Due) < w.s.Settings.Interval*9/10 || time.Until(got.Due) > w.s.Settings.Interval {
+			t.Fatalf("%+v, due in %s", got, time.Until(got.Due))
 		}
 	}, "remote.log.manager.task.retry.jitter", "0", "remote.log.manager.task.retry.backoff.ms", "100")
 }
@@ -519,7 +493,7 @@ func TestChanges(t *testing.T) {
 					w.round()
 					if during {
 						w.node.set(func() { w.node.held = make(chan struct{}) })
-						time.Sleep(w.s.settings.interval)
+						time.Sleep(w.s.Settings.Interval)
 						w.look()
 						tt.do(w)
 						close(w.node.held)
@@ -528,7 +502,7 @@ func TestChanges(t *testing.T) {
 						tt.do(w)
 					}
 					due := func(p int32) bool {
-						return !w.task(kafka.TopicIDPartition{TopicID: tieredID, Partition: p}).due.After(time.Now())
+						return !w.task(kafka.TopicIDPartition{TopicID: tieredID, Partition: p}).Due.After(time.Now())
 					}
 					if due(0) != tt.this || due(1) != tt.next {
 						t.Errorf("due: %v, another partition: %v", due(0), due(1))

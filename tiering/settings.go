@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/configcheck"
-	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/spelling"
 	"chancery.example/chancery.git/services/lib/config"
+	"chancery.example/chancery.git/tiering/internal/instance"
 	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
 )
 
@@ -45,12 +45,6 @@ func explain(p stores.Problem, prefix string) error {
 	return p.Err
 }
 
-// NamesBucket reports whether the settings point to a bucket, whichever store they select.
-func NamesBucket(properties map[string]string) bool {
-	prefix := configdef.NewNode(properties).String("remote.log.storage.manager.impl.prefix")
-	return strings.TrimSpace(properties[prefix+"bucket"]+properties[prefix+"endpoint"]) != ""
-}
-
 // JudgeSetting returns what becomes of one of the object store's settings, and why. Any other key counts as applied.
 func JudgeSetting(s *config.Settings, key string, runsTiering bool) (configcheck.Outcome, string) {
 	node := s.Node()
@@ -78,3 +72,6 @@ func JudgeSetting(s *config.Settings, key string, runsTiering bool) (configcheck
 	}
 	return configcheck.Applied, ""
 }
+
+// NamesBucket reports whether the settings point to a bucket, whichever store they select.
+func NamesBucket(properties map[string]string) bool { return instance.NamesBucket(properties) }

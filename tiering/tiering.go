@@ -2,7 +2,7 @@
 //
 // It owns the shards of __remote_log_metadata that the controller assigns to this instance, and copies, expires, deletes and reads
 // the remote segments of the partitions that hash to them. It also runs the relay. It must never be needed for a write, nor act on
-// a partition of another instance's shard, except to move bytes that the owner has named (peers.go).
+// a partition of another instance's shard, except to move bytes that the owner has named.
 //
 // Each step is first written to the shard's log, where storage nodes fence a former owner. Whatever a former owner still does in
 // the store is found by its successor as an unfinished copy, or by fsck.
@@ -16,165 +16,144 @@ import (
 	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/semaphore"
 	"google.golang.org/grpc"
 
 	controllerv1 "chancery.example/chancery.git/proto/controller/v1"
 	reportv1 "chancery.example/chancery.git/proto/report/v1"
 	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
-	"chancery.example/chancery.git/services/kafka"
-	"chancery.example/chancery.git/services/kafka/recordbatch"
-	"chancery.example/chancery.git/services/kafka/remotelog"
-	"chancery.example/chancery.git/services/kafka/tenant"
-	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/clients/controllerclient"
-	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 	"chancery.example/chancery.git/services/lib/metadata"
-	"chancery.example/chancery.git/services/lib/statemachine/shards"
 	"chancery.example/chancery.git/services/lib/storagerpc"
-	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/checks"
+	"chancery.example/chancery.git/tiering/internal/fsck"
+	"chancery.example/chancery.git/tiering/internal/identity"
+	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/metashards"
 	"chancery.example/chancery.git/tiering/internal/objectstore"
-	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
-	"chancery.example/chancery.git/tiering/internal/owner"
-	"chancery.example/chancery.git/tiering/internal/relay"
-	"chancery.example/chancery.git/tiering/internal/remoteindex"
-	"chancery.example/chancery.git/tiering/internal/remotestate"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/passes"
+	"chancery.example/chancery.git/tiering/internal/pointkeeping"
+	"chancery.example/chancery.git/tiering/internal/reads"
+	"chancery.example/chancery.git/tiering/internal/relaying"
+	"chancery.example/chancery.git/tiering/internal/status"
+	"chancery.example/chancery.git/tiering/internal/takeover"
 )
 
-// Server is one instance. It is a lifecycle.Service.
+// What an instance is given.
+type (
+	// Config identifies this instance and holds its settings.
+	Config = instance.Config
+	// Deps are the dependencies of the instance.
+	Deps = instance.Deps
+)
+
+// Server is one instance. It is a lifecycle.Service, and only wires its parts. Each of them uses only those above it.
 type Server struct {
-	config   Config
-	settings settings
-	deps     Deps
-	member   *controllerclient.Member
-	codecs   *recordbatch.Codecs
-	slots    chan struct{}
-	// store, reader and indexes are created by Start if remote.log.storage.system.enable is set.
-	store             objectstore.Manager
-	reader            *coldread.Reader
-	indexes           *remoteindex.Cache
-	env               *keeper.Env
-	reads             reads
-	borrowed          borrowed
-	unregisterMetrics func()
+	*instance.Instance
+	shards    *metashards.Set
+	identity  *identity.Identity
+	relay     *relaying.Service
+	passes    *passes.Scheduler
+	points    *pointkeeping.Points
+	checks    *checks.Checker
+	reads     *reads.Service
+	fsck      *fsck.Fsck
+	status    *status.Reporter
+	ownership *takeover.Ownership
 
-	// relay and closeRelay are set by Start if the instance relays.
-	relay      atomic.Pointer[relay.Relay]
-	closeRelay func()
-
-	// points is set by Start if recovery points are on.
-	points atomic.Pointer[recoveryPoints]
-
-	// image is the newest image that has been published here; it may be ahead of Deps.Metadata.Image.
-	image     atomic.Pointer[metadata.Image]
-	deletions metadata.Deletions
-
-	shards *shardSet
-
-	// location is set with store.
-	location string
-	traffic  trafficHistory
-
-	// claims is set with store.
-	claims   owner.Claims
-	guardsMu sync.Mutex
-	guards   map[ownedShard]*owner.Guard
-
-	recognition recognition
-	rounds      rounds
-
-	mu       sync.Mutex
-	tasks    map[kafka.TopicIDPartition]*task
-	turns    map[string]turn
-	passTime fairqueue.Ledger
-	// running counts the passes in progress.
-	running int
-
-	// opened is set while store and reader may be used.
-	opened atomic.Bool
+	member *controllerclient.Member
 	// missed is set once tiered topics without a store have been reported.
 	missed atomic.Bool
 
-	// kick makes the loop that starts passes look for those that are due, and slotFreed makes it start the next one.
-	kick, slotFreed chan struct{}
-
-	cancel context.CancelFunc
-	loops  sync.WaitGroup
+	unregisterMetrics func()
+	cancel            context.CancelFunc
+	loops             sync.WaitGroup
 }
 
 var _ lifecycle.Service = (*Server)(nil)
 
-const (
-	// handOverTimeout bounds how long Stop waits for the controller to reassign the shards.
-	handOverTimeout = 5 * time.Second
-	// loadSlots is how many shards load at a time.
-	loadSlots = 8
-)
+// handOverTimeout bounds how long Stop waits for the controller to reassign the shards.
+const handOverTimeout = 5 * time.Second
 
 // New creates an instance; Register makes it reachable, Start makes it a member.
 func New(config Config, deps Deps) (*Server, error) {
 	if config.NodeID < 0 {
 		return nil, fmt.Errorf("node.id is %d, expected 0 or more", config.NodeID)
 	}
-	s := &Server{
-		config: config, settings: newSettings(config), deps: deps, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots),
-		tasks: map[kafka.TopicIDPartition]*task{}, turns: map[string]turn{}, guards: map[ownedShard]*owner.Guard{},
-		kick: make(chan struct{}, 1), slotFreed: make(chan struct{}, 1), rounds: newRounds(),
-	}
-	s.recognition = recognition{record: s.recordMarker, turn: semaphore.NewWeighted(1)}
-	s.image.Store(deps.Metadata.Image())
-	s.shards = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
-		NodeID: config.NodeID, Kind: metadata.RemoteLogShard, Image: s.image.Load, Build: s.newShard,
-	})
-	if s.settings.enabled {
-		if _, err := s.settings.store(config, config.ClusterID); err != nil {
+	s := wire(instance.New(config, deps))
+	s.SetImage(deps.Metadata.Image())
+	if s.Settings.Enabled {
+		if _, err := s.Settings.Store(config, config.ClusterID); err != nil {
 			return nil, err
-		}
-		s.env = &keeper.Env{
-			BrokerID: config.NodeID, Copying: s.settings.limits.copying,
-			ShortOfRoom: func(topic string) bool { return deps.Usage.Of(tenant.PrefixOf(topic)).IsHalfFull(tenant.RemoteBytes) },
-			Now:         deps.Clock.Now, TimeInDoubt: deps.Clock.InDoubt, NewID: uuid.Random, MaxCustom: s.settings.maxCustom, Logger: deps.Logger,
 		}
 	}
 	config.Endpoints = s.announced()
 	s.member = config.Member(deps.Controller, controllerv1.ServiceKind_SERVICE_KIND_TIERING, deps.Metadata.Image, deps.Logger)
+	s.status.Member = s.member
 	return s, nil
+}
+
+func wire(in *instance.Instance) *Server {
+	s := &Server{Instance: in, shards: metashards.New(in)}
+	s.identity = identity.New(in, s.shards)
+	s.relay = &relaying.Service{Instance: in, Identity: s.identity}
+	s.passes = passes.New(in, s.shards, s.identity)
+	s.points = &pointkeeping.Points{Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes}
+	s.checks = checks.New(s.passes, s.points)
+	s.reads = &reads.Service{Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks}
+	s.fsck = &fsck.Fsck{
+		Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks, Points: s.points, Relay: s.relay,
+	}
+	s.status = &status.Reporter{
+		Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks, Points: s.points, Relay: s.relay, Reads: s.reads,
+	}
+	s.ownership = &takeover.Ownership{
+		Instance: in, Shards: s.shards, Identity: s.identity, Passes: s.passes, Checks: s.checks, Points: s.points, Status: s.status,
+	}
+
+	s.shards.OnServing = s.passes.Wake
+	s.passes.OnLeader = s.reads.Learn
+	s.passes.OnPartitions = func(managed []passes.Job) {
+		s.checks.Follow(managed)
+		s.reads.Follow(managed)
+	}
+	return s
 }
 
 // Register registers the service on a gRPC server or a local channel.
 func (s *Server) Register(r grpc.ServiceRegistrar) {
-	reportv1.RegisterReportsServer(r, s.reports())
-	storagerpc.RegisterTiering(r, service{s: s})
+	reportv1.RegisterReportsServer(r, s.status.Reports())
+	storagerpc.RegisterTiering(r, s.reads)
 	tieringv1.RegisterPeersServer(r, peers{s: s})
-	storagerpc.RegisterRelay(r, relayService{s})
+	storagerpc.RegisterRelay(r, s.relay)
 }
 
 // Start begins to register, and to manage the shards that the controller gives to this instance.
 func (s *Server) Start(ctx context.Context) error {
-	if s.settings.enabled {
+	if s.Settings.Enabled {
 		if err := s.open(ctx); err != nil {
 			return err
 		}
 	}
-	s.unregisterMetrics = s.deps.Metrics.Register(s.collect)
+	s.unregisterMetrics = s.Deps.Metrics.Register(s.status.Collect)
 	loopCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	s.cancel = cancel
-	if s.settings.enabled {
-		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.publish))
-		s.startPoints(loopCtx)
-		s.loops.Go(func() { s.ensureTopic(loopCtx) })
-		s.loops.Go(func() { s.schedule(loopCtx) })
-		s.loops.Go(func() { s.runRounds(loopCtx) })
-		s.loops.Go(func() { s.sweep(loopCtx) })
-		s.loops.Go(func() { s.watchMarker(loopCtx) })
-		s.loops.Go(func() { s.tendClaims(loopCtx) })
-		s.loops.Go(func() { s.tendLogs(loopCtx) })
-		s.loops.Go(func() { s.borrowed.expire(loopCtx, s.reader.Forget) })
-		s.loops.Go(func() { s.store.Watch(loopCtx) })
-		s.loops.Go(func() { s.traffic.record(loopCtx, s.store.Traffic) })
+	if s.Settings.Enabled {
+		s.Deps.Metadata.Subscribe(metadata.PublisherFunc(s.publish))
+		s.points.Start(loopCtx, &s.loops)
+		s.loops.Go(func() { s.shards.EnsureTopic(loopCtx) })
+		s.loops.Go(func() { s.passes.Run(loopCtx) })
+		s.loops.Go(func() { s.checks.Run(loopCtx) })
+		s.loops.Go(func() { s.fsck.Sweep(loopCtx) })
+		s.loops.Go(func() { s.identity.WatchMarker(loopCtx, s.ownership.UsesStore) })
+		s.loops.Go(func() { s.ownership.TendClaims(loopCtx) })
+		s.loops.Go(func() { s.shards.TendLogs(loopCtx) })
+		s.loops.Go(func() { s.reads.ExpireBorrowed(loopCtx) })
+		s.loops.Go(func() { s.Store.Watch(loopCtx) })
+		s.loops.Go(func() { s.status.RecordTraffic(loopCtx) })
 	} else {
-		s.deps.Metadata.Subscribe(metadata.PublisherFunc(s.reportMissingStore))
+		s.Deps.Metadata.Subscribe(metadata.PublisherFunc(s.reportMissingStore))
 	}
 	if err := s.member.Start(ctx); err != nil {
 		cancel()
@@ -185,20 +164,41 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
+func (s *Server) open(ctx context.Context) error {
+	store, config, err := s.OpenStore(ctx, s.shards.HasSegments)
+	if err != nil {
+		return err
+	}
+	return s.use(store, config)
+}
+
+// use hands a store to the parts.
+func (s *Server) use(store objectstore.Manager, config *stores.Config) error {
+	if err := s.SetStore(store, config); err != nil {
+		return err
+	}
+	s.passes.Env.Store = s.identity.OwnStore()
+	s.passes.Env.Forget = s.Reader.Forget
+	s.passes.Env.Indexes = s.Indexes
+	if s.relay.Relays() {
+		s.relay.Open(config)
+	}
+	s.SetOpen(true)
+	return nil
+}
+
 func (s *Server) closeStore() error {
-	if s.store == nil {
+	if s.Store == nil {
 		return nil
 	}
-	s.opened.Store(false)
-	if s.closeRelay != nil {
-		s.closeRelay()
-	}
-	return errors.Join(s.reader.Close(), s.store.Close())
+	s.SetOpen(false)
+	s.relay.Close()
+	return errors.Join(s.Reader.Close(), s.Store.Close())
 }
 
 // Stop lets the controller give the shards to other instances, cancels running work, and deregisters.
 func (s *Server) Stop(ctx context.Context) error {
-	s.renewBeforeStop(ctx)
+	s.ownership.RenewBeforeStop(ctx)
 	leaveCtx, cancel := context.WithTimeout(ctx, handOverTimeout)
 	if s.member.Leave(leaveCtx) == nil {
 		s.shards.AwaitEmpty(leaveCtx)
@@ -212,19 +212,14 @@ func (s *Server) Stop(ctx context.Context) error {
 	return errors.Join(err, s.closeStore())
 }
 
-// StoreUnavailable returns why the object store cannot be used, or nil.
-func (s *Server) StoreUnavailable() error {
-	if err := s.wrongStore(); err != nil {
-		return err
-	}
-	if s.opened.Load() {
-		return s.store.Unavailable()
-	}
-	return nil
-}
-
 // Failed is nil: an instance continues trying to be a member.
 func (s *Server) Failed() <-chan error { return nil }
 
 // Ready returns nil while the instance is a member and has loaded the metadata.
-func (s *Server) Ready() error { return errors.Join(s.deps.Metadata.Ready(), s.member.Ready()) }
+func (s *Server) Ready() error { return errors.Join(s.Deps.Metadata.Ready(), s.member.Ready()) }
+
+// StoreUnavailable returns why the object store cannot be used, or nil.
+func (s *Server) StoreUnavailable() error { return s.identity.StoreUnavailable() }
+
+// RemoteSizes lists the bytes of each partition that count towards its tenant's limit.
+func (s *Server) RemoteSizes(add func(topic string, bytes int64)) { s.status.RemoteSizes(add) }

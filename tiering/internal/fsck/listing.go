@@ -1,0 +1,177 @@
+package fsck
+
+import (
+	"context"
+	"hash/maphash"
+	"path"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/kafka/uuid"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/segmentobject"
+	"chancery.example/chancery.git/tiering/internal/remoteindex"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// A listing of the store comes in any order, and is too large to keep. A check therefore keeps only a digest of each partition's
+// objects. It lists a partition again, alone, if that digest differs from the one of its metadata.
+
+// digest stands for a set of objects with their sizes, whatever their order.
+type digest struct {
+	objects int
+	sum     uint64
+}
+
+func (d *digest) add(seed maphash.Seed, key string, sizeBytes int64) {
+	type object struct {
+		key       string
+		sizeBytes int64
+	}
+	d.objects++
+	d.sum += maphash.Comparable(seed, object{key, sizeBytes})
+}
+
+// listed is what the listing of the store had of one partition.
+type listed struct {
+	digest
+	locations []location
+}
+
+// location is a folder under a value of rsm.config.prefix.
+type location struct{ prefix, folder string }
+
+func locationOf(o objectstore.Object) location {
+	folder, _ := path.Split(o.Key)
+	return location{o.Prefix, folder}
+}
+
+func (l location) scope(p kafka.TopicIDPartition) objectstore.Scope {
+	return objectstore.Scope{TopicID: p.TopicID, Partition: p.Partition, Former: &l.prefix, Folder: l.folder}
+}
+
+// partitionOf returns the partition of an object that is a segment or an index object.
+func partitionOf(o objectstore.Object) (kafka.TopicIDPartition, bool) {
+	switch {
+	case o.Segment != nil:
+		return kafka.TopicIDPartition{TopicID: o.Segment.TopicID, Partition: o.Segment.Partition}, true
+	case o.Index != nil:
+		return o.Index.Partition, true
+	}
+	return kafka.TopicIDPartition{}, false
+}
+
+// list goes over the current prefix, those that the options name, and those that the partitions have recorded.
+func (c *check) list(ctx context.Context, views []*remotestate.View) error {
+	c.searched = slices.Concat([]string{c.server.Claims.Prefix}, c.options.FormerPrefixes)
+	slices.Sort(c.searched)
+	c.searched = slices.Compact(c.searched)
+	listAll := func(prefix string) error {
+		visited := 0
+		return c.server.Store.ListObjects(ctx, objectstore.Scope{Partition: objectstore.AllPartitions, Former: &prefix}, func(o objectstore.Object) error {
+			c.visit(o)
+			visited++
+			if visited%sweepStep != 0 {
+				return nil
+			}
+			return c.rest(ctx)
+		})
+	}
+	for _, prefix := range c.searched {
+		if err := listAll(prefix); err != nil {
+			return err
+		}
+	}
+	for _, prefix := range c.recordedPrefixes(views) {
+		// The right to list may end with the current prefix. Each segment that is not listed is then asked for.
+		if err := listAll(prefix); err != nil && !objectstore.IsRefusal(err) {
+			return err
+		}
+	}
+	return nil
+}
+
+// recordedPrefixes returns the prefixes that have objects of some partitions, and are not searched.
+func (c *check) recordedPrefixes(views []*remotestate.View) (prefixes []string) {
+	moves := metadata.ClusterRestore(c.server.Image()).Moves
+	for _, v := range views {
+		for _, recorded := range remoteindex.Prefixes(v.Segments) {
+			if prefix := moves.Resolve(recorded); !slices.Contains(c.searched, prefix) && !slices.Contains(prefixes, prefix) {
+				prefixes = append(prefixes, prefix)
+			}
+		}
+	}
+	return prefixes
+}
+
+// visit notes one listed object.
+func (c *check) visit(o objectstore.Object) {
+	p, ok := partitionOf(o)
+	if !ok {
+		if slices.Contains(c.searched, o.Prefix) {
+			c.report.Differences = append(c.report.Differences, tieringclient.Difference{Kind: "foreign", Key: o.Key, Bytes: o.SizeBytes})
+		}
+		return
+	}
+	l := c.listed[p]
+	if l == nil {
+		if _, here := c.shardOf(p); !here {
+			return
+		}
+		l = new(listed)
+		c.listed[p] = l
+	}
+	l.add(c.seed, o.Key, o.SizeBytes)
+	if at := locationOf(o); !slices.Contains(l.locations, at) {
+		l.locations = append(l.locations, at)
+	}
+	if o.Segment != nil {
+		c.report.Objects++
+	}
+}
+
+// agrees reports whether a partition's objects were listed just as its metadata has them, and none needs a closer look.
+func (c *check) agrees(ctx context.Context, segments remotestate.Segments, l *listed) bool {
+	var recorded digest
+	for e, err := range segments.Walk(remoteindex.Fetch(ctx, c.server.Store)) {
+		if err != nil || e.State == remotelog.CopyStarted || c.isOverdue(&e) || c.suspect[e.ID] {
+			return false
+		}
+		custom, err := segmentobject.DecodeCustom(e.CustomMetadata)
+		if err != nil {
+			return false
+		}
+		key, err := c.server.Store.ObjectKey(keeper.SegmentMetadata(&e))
+		if err != nil {
+			return false
+		}
+		recorded.add(c.seed, key, int64(e.SizeBytes)+int64(custom.TailBytes))
+	}
+	seen := map[uuid.UUID]bool{}
+	for _, index := range segments.Indexes() {
+		if !seen[index.Object.ID] {
+			seen[index.Object.ID] = true
+			recorded.add(c.seed, c.server.Store.IndexKey(&index.Object), int64(index.Object.SizeBytes))
+		}
+	}
+	return recorded == l.digest
+}
+
+// listAgain returns a partition's objects, by key.
+func (c *check) listAgain(ctx context.Context, p kafka.TopicIDPartition, l *listed) (map[string]objectstore.Object, error) {
+	found := map[string]objectstore.Object{}
+	for _, at := range l.locations {
+		err := c.server.Store.ListObjects(ctx, at.scope(p), func(o objectstore.Object) error {
+			found[o.Key] = o
+			return nil
+		})
+		if err != nil {
+			return nil, err
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,260 @@
+package identity
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/lib/clustersettings"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/marker"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/owner"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// Names cannot tell whether two instances have one store. So the first that writes leaves a marker there, which the controller records.
+// An instance whose store lacks it writes nothing and reports the store as unavailable, and the controller moves its work.
+
+const (
+	// markerTick is how often the metadata is checked for a new marker.
+	markerTick = time.Second
+	// headStart is how long the other instances leave the first marker to the oldest one, whose file is the likeliest to be right.
+	headStart = 3 * markerTick
+)
+
+func (s *Identity) recorded() clustersettings.StoreMarker {
+	return clustersettings.StoreMarkerOf(s.Deps.Metadata.Image())
+}
+
+// RecognizeStore returns nil unless the store is the wrong one, or does not answer. It writes nothing.
+func (s *Identity) RecognizeStore(ctx context.Context) error {
+	if known := s.known(); !known.MustSearch(s.recorded().ID, time.Now()) {
+		return known.Problem
+	}
+	return s.inTurn(ctx, func() error { return s.searchStore(ctx) })
+}
+
+func (s *Identity) searchStore(ctx context.Context) error {
+	m := s.recorded()
+	if known := s.known(); !known.MustSearch(m.ID, time.Now()) {
+		return known.Problem
+	}
+	find := s.findMarker
+	if m.ID == "" {
+		find = s.findObjects
+	}
+	result, err := find(ctx, m)
+	if objectstore.IsRefusal(err) {
+		result = marker.Search{State: marker.Untold}
+	} else if err != nil {
+		return err
+	}
+	if result.State == marker.Wrong && s.WrongStore() == nil {
+		s.Deps.Logger.Error("this instance writes nothing into its object store, and leaves its work to the others",
+			"reason", result.Problem, "runbook", "store-away")
+	}
+	s.note(m.ID, result)
+	return s.WrongStore()
+}
+
+func (s *Identity) findMarker(ctx context.Context, m clustersettings.StoreMarker) (marker.Search, error) {
+	for _, prefix := range slices.Compact([]string{s.Claims.Prefix, m.Prefix}) {
+		switch found, err := s.Claims.HasMarker(ctx, prefix, m.ID); {
+		case err != nil:
+			return marker.Search{}, err
+		case found && prefix == s.Claims.Prefix:
+			return marker.Search{State: marker.Found}, nil
+		case found:
+			return marker.Search{State: marker.FoundElsewhere}, nil
+		}
+	}
+	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it lacks the object %s", owner.ErrWrongStore, s.Claims.MarkerKey(m.Prefix, m.ID))}, nil
+}
+
+// findObjects judges the store of a cluster that has no marker since an upgrade or a restore. The state is Unknown if this instance's shards
+// know of no object.
+func (s *Identity) findObjects(ctx context.Context, _ clustersettings.StoreMarker) (marker.Search, error) {
+	used, _ := s.Shards.HasSegments(ctx) // A shard that is loading asks again before it writes, and markFirst waits for it.
+	var prefixes []string
+	for _, o := range s.Shards.Serving() {
+		claim, claimErr := o.Claim(ctx)
+		former, prefixErr := s.GuardOf(o).FormerPrefixes(ctx)
+		if err := errors.Join(claimErr, prefixErr); err != nil {
+			return marker.Search{}, err
+		}
+		used = used || remotestate.IsRenewed(claim)
+		prefixes = append(prefixes, former...)
+	}
+	if !used {
+		return marker.Search{State: marker.Unknown}, nil
+	}
+	found, err := s.Claims.HasObjects(ctx, prefixes)
+	if err != nil {
+		return marker.Search{}, err
+	}
+	if found {
+		return marker.Search{State: marker.Found}, nil
+	}
+	return marker.Search{State: marker.Wrong, Problem: fmt.Errorf("%w: it has none of the objects that the cluster has written", owner.ErrWrongStore)}, nil
+}
+
+// UseStore is RecognizeStore for an instance that is about to write. It marks the store if the cluster has no marker.
+func (s *Identity) UseStore(ctx context.Context) error {
+	return s.inTurn(ctx, func() error {
+		if err := s.markFirst(ctx); err != nil {
+			return err
+		}
+		if err := s.searchStore(ctx); err != nil {
+			return err
+		}
+		return s.copyMarker(ctx)
+	})
+}
+
+func (s *Identity) markFirst(ctx context.Context) error {
+	if s.recorded().ID != "" || !s.known().IsMarkDue(time.Now()) {
+		return nil
+	}
+	s.awaitFirstMarker(ctx)
+	if err := s.searchStore(ctx); err != nil || s.recorded().ID != "" {
+		return err
+	}
+	if !s.known().MayMarkFirst() {
+		return nil
+	}
+	err := s.mark(ctx, "")
+	if err != nil && !objectstore.IsRefusal(err) {
+		return err
+	}
+	s.become(s.known().TriedToMark(time.Now(), s.Settings.Interval))
+	return nil
+}
+
+// awaitFirstMarker gives the oldest instance its head start, and this one's shards the time to load.
+func (s *Identity) awaitFirstMarker(ctx context.Context) {
+	const poll = 20 * time.Millisecond
+	ctx, cancel := context.WithTimeout(ctx, headStart)
+	defer cancel()
+	for !s.waited && s.recorded().ID == "" && (!s.isOldest() || s.Shards.IsLoading()) {
+		s.waited = lifecycle.Sleep(ctx, poll) != nil
+	}
+}
+
+func (s *Identity) isOldest() bool {
+	image := s.Deps.Metadata.Image()
+	self := image.Service(metadata.Tiering, s.Config.NodeID)
+	isOlder := func(other *metadata.Service) bool { return !other.Fenced && other.Epoch < self.Epoch }
+	return self != nil && !slices.ContainsFunc(image.Services(metadata.Tiering), isOlder)
+}
+
+// mark writes a marker before it is recorded, so that the cluster's store always has the recorded one.
+func (s *Identity) mark(ctx context.Context, replaces string) error {
+	image := s.Deps.Metadata.Image()
+	self := image.Service(metadata.Tiering, s.Config.NodeID)
+	if self == nil {
+		return errors.New("this instance cannot mark the object store before it is registered")
+	}
+	m := clustersettings.StoreMarker{
+		ID: self.IncarnationID.String(), Prefix: s.Claims.Prefix, Replaces: replaces, RestoreEpoch: metadata.RestoreEpoch(image),
+	}
+	if err := s.Claims.PutMarker(ctx, m.ID); err != nil {
+		return err
+	}
+	if err := s.Record(ctx, m); err != nil {
+		return fmt.Errorf("record the object store's marker: %w", err)
+	}
+	if s.recorded().ID == m.ID {
+		s.note(m.ID, marker.Search{State: marker.Found})
+	} else if err := s.Claims.DeleteMarker(ctx, m.ID); err != nil {
+		s.Deps.Logger.Debug("an unused marker stays in the object store", "error", err)
+	}
+	return nil
+}
+
+// copyMarker lets the operator delete everything under a former prefix.
+func (s *Identity) copyMarker(ctx context.Context) error {
+	known := s.known()
+	if known.State != marker.FoundElsewhere {
+		return nil
+	}
+	if err := s.Claims.PutMarker(ctx, known.ID); err != nil && !objectstore.IsRefusal(err) {
+		return err
+	}
+	s.note(known.ID, marker.Search{State: marker.Found})
+	return nil
+}
+
+func (s *Identity) recordMarker(ctx context.Context, m clustersettings.StoreMarker) error {
+	err := s.AskController(ctx, m.Request())
+	if code := errcode.Of(err); code == errcode.InvalidRequest || code == errcode.ClusterAuthorizationFailed {
+		return nil // A controller before 0.7 takes no such request.
+	}
+	return err
+}
+
+// AdoptStore makes this instance's store the cluster's, unless another instance still has that.
+func (s *Identity) AdoptStore(ctx context.Context) error {
+	return s.inTurn(ctx, func() error {
+		s.become(s.known().Doubted())
+		err := s.searchStore(ctx)
+		if !errors.Is(err, owner.ErrWrongStore) {
+			return err
+		}
+		lacking := s.known().ID
+		if id, found := s.otherWithStore(lacking); found {
+			return fmt.Errorf("%w, and tiering instance %d has not reported the same; give all instances one store, restart them, and try again", err, id)
+		}
+		if err := s.mark(ctx, lacking); err != nil {
+			return err
+		}
+		return s.searchStore(ctx)
+	})
+}
+
+// otherWithStore finds a running instance that can use the cluster's store. One that has just marked it may not have reported that yet.
+func (s *Identity) otherWithStore(markerID string) (int32, bool) {
+	image := s.Deps.Metadata.Image()
+	for _, other := range image.Services(metadata.Tiering) {
+		path := metadata.Path{Caller: metadata.Member{Kind: metadata.Tiering, ID: other.ID}, Callee: metadata.Member{Kind: metadata.ObjectStore}}
+		hasStore := image.Reachability().States[path] != metadata.PathDown || other.IncarnationID.String() == markerID
+		if hasStore && !other.Fenced && other.ID != s.Config.NodeID {
+			return other.ID, true
+		}
+	}
+	return 0, false
+}
+
+// WatchMarker finds a wrong store before any work does, and lets the oldest instance use its head start.
+func (s *Identity) WatchMarker(ctx context.Context, usesStore func() bool) {
+	for {
+		pause := markerTick
+		if err := s.tendMarker(ctx, usesStore); err != nil && !errors.Is(err, owner.ErrWrongStore) {
+			s.Deps.Logger.Debug("cannot tell yet whether the object store is the cluster's", "error", err)
+			pause = marker.Retry
+		}
+		if lifecycle.Tick(ctx, pause) != nil {
+			return
+		}
+	}
+}
+
+func (s *Identity) tendMarker(ctx context.Context, usesStore func() bool) error {
+	if s.recorded().ID != "" || s.WrongStore() != nil {
+		return s.RecognizeStore(ctx)
+	}
+	if s.relayed.Load() {
+		return s.UseStore(ctx)
+	}
+	if !s.isOldest() || !usesStore() {
+		return nil
+	}
+	return s.EachGuard(ctx, func(g *owner.Guard, ctx context.Context) error {
+		_, err := g.Standing(ctx) // The first claim marks the store. A copy of a cluster makes none.
+		return err
+	})
+}

@@ -1,0 +1,91 @@
+package metashards
+
+import (
+	"context"
+	"errors"
+	"maps"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka/saturate"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/services/lib/clustersettings"
+	"chancery.example/chancery.git/services/lib/lifecycle"
+	"chancery.example/chancery.git/services/lib/statemachine/shards"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// Index objects and the trimming of shards' logs are what releases before 0.9 cannot read. Both wait until the cluster is converted.
+
+// settleIntervals pass between a rewrite and its trim. Logs are not synced, so a power failure must not keep the trim and lose the
+// rewrite.
+const settleIntervals = 2
+
+// Convert lets the cluster keep the metadata of old segments in index objects, from now on and for good.
+func (s *Set) Convert(ctx context.Context) (*tieringclient.ConvertReport, error) {
+	isConverted := func() bool { return clustersettings.IsConverted(s.Deps.Metadata.Image()) }
+	if isConverted() {
+		return &tieringclient.ConvertReport{Already: true}, nil
+	}
+	if err := s.AskController(ctx, clustersettings.ConvertRequest()); err != nil {
+		return nil, err
+	}
+	if !isConverted() {
+		return nil, errors.New("the active controller is older than 0.9; upgrade all controllers, and try again")
+	}
+	s.Deps.Logger.Warn("converted the cluster on request; releases before 0.9 can no longer run its tiering")
+	return &tieringclient.ConvertReport{}, nil
+}
+
+// Trim is how far a shard's log has been trimmed, and how far it may be from a time on.
+type Trim struct {
+	Done, Next int64
+	At         time.Time
+}
+
+// TendLogs rewrites and trims the shards' logs when most of their records are obsolete.
+func (s *Set) TendLogs(ctx context.Context) {
+	trims := map[Shard]*Trim{}
+	for lifecycle.Tick(ctx, s.Settings.Interval) == nil {
+		if !clustersettings.IsConverted(s.Image()) {
+			continue
+		}
+		maps.DeleteFunc(trims, func(o Shard, _ *Trim) bool { return o.Context().Err() != nil })
+		for _, o := range s.Serving() {
+			if trims[o] == nil {
+				trims[o] = &Trim{}
+			}
+			if err := s.TendLog(o.Context(), o, trims[o]); err != nil && o.Context().Err() == nil {
+				s.Deps.Logger.Info("cannot trim a shard of remote log metadata now", "shard", o.Number, "error", err)
+			}
+		}
+	}
+}
+
+// TendLog takes the steps that are due for one shard.
+func (s *Set) TendLog(ctx context.Context, o Shard, t *Trim) error {
+	if t.Next > t.Done && !time.Now().Before(t.At) {
+		offset, err := ask[int64](ctx, o, remotestate.Trim{})
+		if err != nil {
+			return err
+		}
+		if t.Next = min(t.Next, offset); t.Next > t.Done { // A shard that has loaded again vouches for no earlier rewrite.
+			spec := shards.Spec{Number: o.Number, Epoch: o.Epoch, TopicID: o.TopicID, Image: s.Image()}
+			if err := s.logOf(spec).Prune(ctx, t.Next); err != nil {
+				return err
+			}
+			t.Done = t.Next
+		}
+	}
+	for {
+		progress, err := ask[remotestate.Progress](ctx, o, remotestate.Rewrite{})
+		if err != nil {
+			return err
+		}
+		if t.Next <= t.Done && progress.TrimOffset > t.Done {
+			t.Next, t.At = progress.TrimOffset, time.Now().Add(saturate.Millis(saturate.Mul(settleIntervals, s.Settings.Interval.Milliseconds())))
+		}
+		if !progress.More {
+			return nil
+		}
+	}
+}

@@ -1,0 +1,167 @@
+// Package metashards owns an instance's shards of __remote_log_metadata: it creates the topic, loads the shards and trims their logs.
+// It must never touch the object store.
+package metashards
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/hash"
+	"chancery.example/chancery.git/services/kafka/internaltopic"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/services/lib/statemachine"
+	"chancery.example/chancery.git/services/lib/statemachine/shards"
+	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/remoteindex"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+const (
+	// maxBatchBytes bounds a batch of records, each of which takes a few hundred bytes.
+	maxBatchBytes = internaltopic.MinMessageBytes
+	// maxQueuedBytes bounds the records of one shard that wait for its log.
+	maxQueuedBytes = 4 << 20
+	// loadSlots is how many shards load at a time.
+	loadSlots = 8
+	// fetchBytes is how much of a shard's log is read at a time.
+	fetchBytes = 1 << 20
+	// answerTimeout is how long a record may take to become durable before the pass gives up and looks again.
+	answerTimeout = 30 * time.Second
+)
+
+// Set holds the shards that the metadata assigns to this instance.
+type Set struct {
+	*instance.Instance
+	*shards.Set[remotestate.Command, remotelog.Record, remotestate.Reply]
+	// OnServing is called when a shard has loaded.
+	OnServing func()
+	// OpenLog returns the log that a shard loads and appends to; by default its partition.
+	OpenLog func(shards.Spec) statemachine.Log
+
+	codecs *recordbatch.Codecs
+	slots  chan struct{}
+}
+
+// New returns an empty set.
+func New(in *instance.Instance) *Set {
+	s := &Set{Instance: in, codecs: recordbatch.NewCodecs(), slots: make(chan struct{}, loadSlots)}
+	s.OpenLog = func(spec shards.Spec) statemachine.Log { return s.logOf(spec) }
+	s.Set = shards.New(shards.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
+		NodeID: in.Config.NodeID, Kind: metadata.RemoteLogShard, Image: in.Image, Build: s.newShard,
+	})
+	return s
+}
+
+// Serving returns the loaded shards, by number.
+func (s *Set) Serving() map[int32]Shard {
+	serving := map[int32]Shard{}
+	for number, o := range s.All() {
+		if o.Shard.Serving() {
+			serving[number] = Shard{o}
+		}
+	}
+	return serving
+}
+
+// HasSegments reports whether a shard of this instance lists a segment that was copied to the store. An error means that none was
+// found, but not every shard could be searched.
+func (s *Set) HasSegments(ctx context.Context) (bool, error) {
+	var unsearched error
+	for number, o := range s.All() {
+		if !o.Shard.Serving() {
+			unsearched = fmt.Errorf("shard %d of remote log metadata is loading", number)
+			continue
+		}
+		views, err := Shard{o}.List(ctx)
+		if err != nil {
+			unsearched = err
+		}
+		for _, v := range views {
+			if len(remoteindex.Prefixes(v.Segments)) > 0 {
+				return true, nil
+			}
+		}
+	}
+	return false, unsearched
+}
+
+// images is the metadata as shards see it.
+type images struct{ instance.Metadata }
+
+func (i images) Image() metadata.Reader { return i.Metadata.Image() }
+
+func (s *Set) newShard(spec shards.Spec) *statemachine.Shard[remotestate.Command, remotelog.Record, remotestate.Reply] {
+	return statemachine.NewShard(statemachine.Config[remotestate.Command, remotelog.Record, remotestate.Reply]{
+		Name:  fmt.Sprintf("%s-%d", internaltopic.RemoteLogMetadata, spec.Number),
+		Clock: s.Deps.Clock,
+		New: func() statemachine.Machine[remotestate.Command, remotelog.Record, remotestate.Reply] {
+			return remotestate.New()
+		},
+		Codec:          remotestate.Codec{},
+		Log:            s.OpenLog(spec),
+		Codecs:         s.codecs,
+		MaxBatchBytes:  func() int { return maxBatchBytes },
+		MaxQueuedBytes: maxQueuedBytes,
+		AnswerTimeout:  answerTimeout,
+		OnServing:      s.OnServing,
+		Logger:         s.Deps.Logger,
+	})
+}
+
+// logOf returns the log of a shard.
+func (s *Set) logOf(spec shards.Spec) *statemachine.Partition {
+	return statemachine.NewPartition(statemachine.PartitionConfig{
+		Topic:       internaltopic.RemoteLogMetadata,
+		TopicID:     spec.TopicID,
+		Partition:   spec.Number,
+		WriterEpoch: spec.Epoch,
+		AssignedAt:  spec.Image.Offset(),
+		Images:      images{s.Deps.Metadata},
+		Nodes:       s.Deps.Nodes,
+		Codecs:      s.codecs,
+		LoadSlots:   s.slots,
+		FetchBytes:  fetchBytes,
+		Logger:      s.Deps.Logger,
+	})
+}
+
+// NumberOf returns the number of the shard that keeps a partition's records; false while the topic does not exist.
+func NumberOf(image *metadata.Image, p kafka.TopicIDPartition) (int32, bool) {
+	count := Count(image)
+	if count == 0 {
+		return -1, false
+	}
+	return hash.RemoteLogMetadataPartition(p.TopicID, p.Partition, count), true
+}
+
+// Count returns the number of shards; 0 while the topic does not exist.
+func Count(image *metadata.Image) int {
+	if topic := image.TopicByName(internaltopic.RemoteLogMetadata); topic != nil {
+		return len(topic.Partitions)
+	}
+	return 0
+}
+
+// Of returns the owned shard of a partition.
+func (s *Set) Of(p kafka.TopicIDPartition) (Shard, error) {
+	number, ok := NumberOf(s.Image(), p)
+	if o := s.Find(number); ok && o != nil {
+		return Shard{o}, nil
+	}
+	return Shard{}, errcode.NotCoordinator.Wrap(fmt.Errorf("shard %d of remote log metadata is not here", number))
+}
+
+// IsLoading reports whether some shard does not serve yet.
+func (s *Set) IsLoading() bool {
+	for _, o := range s.All() {
+		if !o.Shard.Serving() {
+			return true
+		}
+	}
+	return false
+}

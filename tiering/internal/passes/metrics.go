@@ -1,0 +1,38 @@
+package passes
+
+import (
+	"chancery.example/chancery.git/services/lib/telemetry"
+)
+
+// Collect reports the counters of the topics, and the use of the slots.
+func (s *Scheduler) Collect(to *telemetry.Scrape) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.dropUnwantedMetrics()
+	for topic, c := range s.Env.Metrics.All() {
+		to.Counter("remote_copy_bytes_total", "Bytes of segments copied to the store.", c.CopyBytes.Load(), "topic", topic)
+		to.Counter("remote_copy_requests_total", "Segments copied to the store.", c.Copies.Load(), "topic", topic)
+		to.Counter("remote_copy_errors_total", "Copies that failed.", c.CopyErrors.Load(), "topic", topic)
+		to.Counter("remote_fetch_bytes_total", "Bytes read from the remote tier.", c.FetchBytes.Load(), "topic", topic)
+		to.Counter("remote_fetch_requests_total", "Reads from the remote tier.", c.Fetches.Load(), "topic", topic)
+		to.Counter("remote_fetch_errors_total", "Reads from the remote tier that failed.", c.FetchErrors.Load(), "topic", topic)
+		to.Counter("remote_delete_requests_total", "Segment deletions sent to the store.", c.Deletes.Load(), "topic", topic)
+		to.Counter("remote_delete_errors_total", "Deletions that failed.", c.DeleteErrors.Load(), "topic", topic)
+		to.Counter("chancery_tiering_expired_segments_total", "Remote segments expired by retention.", c.Expired.Load(), "topic", topic)
+	}
+	passes := s.Settings.Limits.Passes.Load()
+	to.Gauge("remote_log_manager_tasks_avg_idle_percent", "Share of the copier pool that is idle.",
+		max(0, 100*(passes-int64(s.running))/passes))
+}
+
+// dropUnwantedMetrics keeps those of topics that exist or still have remote data. The caller holds the mutex.
+func (s *Scheduler) dropUnwantedMetrics() {
+	left := map[string]bool{}
+	for _, t := range s.tasks {
+		left[t.Topic] = true
+	}
+	image := s.Image()
+	wanted := func(topic string) bool { return left[topic] || image.TopicByName(topic) != nil }
+	s.Store.KeepTopics(wanted)
+	s.Env.Metrics.Keep(wanted)
+}

@@ -1,0 +1,128 @@
+package passes
+
+import (
+	"context"
+	"fmt"
+	"math"
+
+	storagev1 "chancery.example/chancery.git/proto/storage/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/clustersettings"
+	"chancery.example/chancery.git/services/lib/metadata"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+func (s *Scheduler) NewPass(j Job, image *metadata.Image) *keeper.Pass {
+	return &keeper.Pass{
+		Env: s.Env, Metadata: j.Shard, Owner: s.Identity.GuardOf(j.Shard), Partition: j.Partition, Topic: j.Topic,
+		Config: s.TopicConfig(image, j.Topic), Shard: j.Shard.Number, ShardEpoch: j.Shard.Epoch, MetadataOffset: image.Offset(),
+		IndexSegments: s.indexSegments(image),
+		RestoreEpoch:  metadata.RestoreEpoch(image), Outdated: func() bool { return s.outdated(j.task) },
+		Report: func(lag keeper.Lag) {
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			j.task.Lag = lag
+		},
+	}
+}
+
+// Pass makes one pass over a partition.
+func (s *Scheduler) Pass(ctx context.Context, p *keeper.Pass, image *metadata.Image, lag *keeper.Lag) error {
+	// While the store does not answer, records must still expire. Copies and claims ask again.
+	if err := s.Identity.WrongStore(); err != nil {
+		return err
+	}
+	view, err := p.Metadata.View(ctx, p.Partition)
+	if err != nil {
+		return err
+	}
+	switch {
+	case s.deletions.Has(image, p.Partition.TopicID):
+		p.Deleted = true
+		return p.Remove(ctx, lag, "the topic was deleted")
+	case view != nil && view.Deleting:
+		return p.Remove(ctx, lag, "an earlier pass has begun to delete them")
+	case image.Partition(p.Partition.TopicID, p.Partition.Partition) == nil:
+		return p.Disown(ctx, lag)
+	case IsUnwanted(image, p):
+		return s.removeUntiered(ctx, p, image, view, lag)
+	case !p.Config.RemoteStorageEnable:
+		*lag = keeper.Lag{}
+		if view != nil {
+			lag.CountRemote(view)
+			lag.Reason = report.UntieredReason
+		}
+		return nil
+	}
+	if p.Node, err = s.LeaderOf(image, p.Partition); err != nil {
+		return err
+	}
+	p.Uploader = s.uploaderNear(image, p.Partition)
+	err = p.Run(ctx, lag)
+	if log, epoch, ok := p.Leader(); ok {
+		s.OnLeader(p.Partition, log, epoch)
+	}
+	return err
+}
+
+// IsUnwanted reports whether the metadata lacks a partition, or its topic has had tiering switched off with the wish to delete.
+func IsUnwanted(image *metadata.Image, p *keeper.Pass) bool {
+	unknown := image.Partition(p.Partition.TopicID, p.Partition.Partition) == nil
+	return unknown || !p.Config.RemoteStorageEnable && p.Config.RemoteLogDeleteOnDisable
+}
+
+// indexSegments returns keeper.Pass.IndexSegments. A restore that may be a drill changes no object.
+func (s *Scheduler) indexSegments(image *metadata.Image) int {
+	if !clustersettings.IsConverted(image) || metadata.RestoreStage(image).IsPending() {
+		return 0
+	}
+	return s.Settings.Node.Int("remote.log.metadata.index.segments")
+}
+
+// removeUntiered deletes the remote part of a partition that is no longer tiered, once no replica needs it. One that was moved has
+// skipped records within local retention, and fetches them first. One that is away may be such a replica.
+func (s *Scheduler) removeUntiered(
+	ctx context.Context, p *keeper.Pass, image *metadata.Image, view *remotestate.View, lag *keeper.Lag,
+) error {
+	const reason = "tiering was switched off with remote.log.delete.on.disable, and no replica needs them"
+	at := image.Partition(p.Partition.TopicID, p.Partition.Partition)
+	if view == nil {
+		return p.Remove(ctx, lag, reason)
+	}
+	*lag = keeper.Lag{}
+	lag.CountRemote(view)
+	if _, err := s.LeaderOf(image, p.Partition); err != nil {
+		return err
+	}
+	for _, id := range at.Replicas {
+		if complete, err := s.hasWholeLog(ctx, id, p.Partition, image.Offset()); !complete {
+			return err
+		}
+	}
+	return p.Remove(ctx, lag, reason)
+}
+
+// hasWholeLog reports whether a node has its replica's records locally, from the log start offset on.
+func (s *Scheduler) hasWholeLog(ctx context.Context, id int32, p kafka.TopicIDPartition, metadataOffset int64) (bool, error) {
+	node, err := s.Deps.Nodes(id)
+	if err != nil {
+		return false, err
+	}
+	q := &storagev1.DescribeTierPartition{
+		TopicId: p.TopicID[:], Partition: p.Partition, CurrentLeaderEpoch: -1, FromOffset: math.MaxInt64, AnyReplica: true,
+	}
+	resp, err := node.DescribeTier(ctx, &storagev1.DescribeTierRequest{
+		MetadataOffset: metadataOffset, Partitions: []*storagev1.DescribeTierPartition{q},
+	})
+	if err != nil || len(resp.GetPartitions()) != 1 {
+		return false, err
+	}
+	d := resp.GetPartitions()[0]
+	if code := errcode.Code(d.GetErrorCode()); code != errcode.None {
+		return false, fmt.Errorf("ask node %d whether it still needs the remote segments: %w", id, code.Err())
+	}
+	return d.GetLocalLogStartOffset() <= d.GetLogStartOffset(), nil
+}

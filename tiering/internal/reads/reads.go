@@ -1,0 +1,279 @@
+// Package reads answers for the remote tier: it reads records, finds offsets, and confirms objects before local deletions.
+// It owns what is known of the leaders' histories. It must never change the metadata or the store.
+package reads
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"google.golang.org/grpc/mem"
+
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/kafka/remotelog"
+	"chancery.example/chancery.git/services/lib/stopwatch"
+	"chancery.example/chancery.git/services/lib/storage"
+	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/tiering/internal/checks"
+	"chancery.example/chancery.git/tiering/internal/identity"
+	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/keeper"
+	"chancery.example/chancery.git/tiering/internal/metashards"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/coldread"
+	"chancery.example/chancery.git/tiering/internal/passes"
+	"chancery.example/chancery.git/tiering/internal/remotestate"
+)
+
+// Service is the Tiering service, and the reading part of the Peers service.
+type Service struct {
+	*instance.Instance
+	Shards   *metashards.Set
+	Identity *identity.Identity
+	Passes   *passes.Scheduler
+	Checks   *checks.Checker
+
+	// waiting counts reads that want a slot (remote.log.reader.threads).
+	waiting   atomic.Int64
+	histories histories
+	borrowed  borrowed
+}
+
+// Waiting returns how many reads wait for a slot.
+func (s *Service) Waiting() int64 { return s.waiting.Load() }
+
+// Learn takes a leader's description of its log.
+func (s *Service) Learn(p kafka.TopicIDPartition, log remotestate.Log, leaderEpoch int32) {
+	s.histories.learn(p, log, leaderEpoch)
+}
+
+// Follow takes the partitions that the instance manages, and forgets the histories of the others.
+func (s *Service) Follow(managed []passes.Job) {
+	ours := make(map[kafka.TopicIDPartition]bool, len(managed))
+	for _, j := range managed {
+		ours[j.Partition] = true
+	}
+	s.histories.keep(ours)
+}
+
+// ExpireBorrowed evicts the segments of other owners that are not read any more, until the context ends.
+func (s *Service) ExpireBorrowed(ctx context.Context) { s.borrowed.expire(ctx, s.Reader.Forget) }
+
+// errNotCached ends the segments of a read at an index object that only its read-ahead would need.
+var errNotCached = errors.New("the index object is not cached")
+
+// segmentsFrom returns the segments that a read of an offset may reach: at least one, if the history holds that. It loads only the
+// index object of the first.
+func (s *Service) segmentsFrom(ctx context.Context, h *history, offset int64, maxBytes int32) (_ []coldread.Segment, failure error) {
+	first := true
+	load := func(o *remotelog.IndexObject) (remotelog.Rows, error) {
+		if first {
+			return s.Indexes.Loader(ctx)(o)
+		}
+		if rows, ok := s.Indexes.Cached(o.ID); ok {
+			return rows, nil
+		}
+		return remotelog.Rows{}, errNotCached
+	}
+	segments := s.Reader.Reachable(func(yield func(coldread.Segment) bool) {
+		for span, err := range h.line.Spans(offset, load) {
+			if err != nil && first {
+				failure = err
+			}
+			if err != nil || !yield(coldSegment(span)) {
+				return
+			}
+			first = false
+		}
+	}, int(maxBytes))
+	if len(segments) == 0 && failure == nil {
+		failure = fmt.Errorf("%w: the index object for offset %d does not list it", objectstore.ErrCorrupt, offset)
+	}
+	return segments, failure
+}
+
+func coldSegment(s remotestate.Span) coldread.Segment {
+	return coldread.Segment{SegmentMetadata: keeper.SegmentMetadata(&s.Entry), FirstOffset: s.First, LastOffset: s.Last}
+}
+
+// takeSlot waits for one of the readers' slots.
+func (s *Service) takeSlot(ctx context.Context) error {
+	defer s.waiting.Add(-1)
+	if s.waiting.Add(1) > int64(s.Settings.Pending) {
+		return errcode.ThrottlingQuotaExceeded.Errorf("remote.log.reader.max.pending.tasks reads are already waiting")
+	}
+	return s.Settings.Limits.Readers.Acquire(ctx)
+}
+
+// maxSlotTime is how long a read holds its slot. After that it is only waiting for the store, and must not keep cached data from
+// other readers.
+const maxSlotTime = 500 * time.Millisecond
+
+// Read is part of the Tiering service.
+func (s *Service) Read(ctx context.Context, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+	ctx, watch := stopwatch.StartIf(ctx, req.GetTimed())
+	p, err := s.Identity.Admit(ctx, req.GetTopicId(), req.GetPartition(), req.GetMetadataOffset())
+	if err != nil {
+		return nil, err
+	}
+	o, err := s.Shards.Of(p)
+	owned := err == nil
+	if !owned && !req.GetAnyInstance() {
+		return nil, err
+	}
+	if err := s.takeSlot(ctx); err != nil {
+		return nil, err
+	}
+	release := sync.OnceFunc(s.Settings.Limits.Readers.Release)
+	defer release()
+	defer time.AfterFunc(maxSlotTime, release).Stop()
+	watch.Lap("queue")
+	counters := s.CountersOf(p)
+	counters.Fetches.Add(1)
+	var resp *storagerpc.TierRead
+	if owned {
+		resp, err = s.read(ctx, o, p, req)
+	} else {
+		resp, err = s.readForOwner(ctx, p, req)
+	}
+	switch {
+	case err == nil:
+		resp.Timing = watch.Stop("read", s.Config.NodeID)
+		counters.FetchBytes.Add(int64(resp.Records.Len()))
+	case !owned: // The owner is asked next, and counts the error.
+	case ctx.Err() == nil && errcode.Of(err) != errcode.OffsetOutOfRange && errcode.Of(err) != errcode.CoordinatorLoadInProgress:
+		counters.FetchErrors.Add(1)
+	}
+	return resp, err
+}
+
+// CountersOf returns the counters of a partition's topic.
+func (s *Service) CountersOf(p kafka.TopicIDPartition) *keeper.Counters {
+	if topic := s.Image().Topic(p.TopicID); topic != nil {
+		return s.Passes.Env.Metrics.Of(topic.Name)
+	}
+	return &keeper.Counters{} // it has just been deleted
+}
+
+func (s *Service) read(ctx context.Context, o metashards.Shard, p kafka.TopicIDPartition, req *tieringv1.ReadRequest) (*storagerpc.TierRead, error) {
+	offset := req.GetFetchOffset()
+	h, err := s.historyOfRead(ctx, o, p, req)
+	if err != nil {
+		return nil, err
+	}
+	if !h.serves(req) {
+		if offset, err = s.gapEnd(p, h, req); err != nil {
+			return nil, err
+		}
+		if !h.holds(offset, -1) || offset == req.GetLimitOffset() {
+			return h.skip(req.GetFetchOffset(), offset), nil // The next record is local.
+		}
+	}
+	segments, err := s.segmentsFrom(ctx, h, offset, req.GetMaxBytes())
+	if err != nil {
+		return nil, s.ErrorOfRead(ctx, o, p, offset, err)
+	}
+	stopwatch.From(ctx).Lap("locate")
+	got, err := s.readSegments(ctx, segments, offset, req)
+	if err == nil && !got.AbortedComplete {
+		err = s.addLaterAborts(ctx, got, h, offset, segments[len(segments)-1].LastOffset+1)
+	}
+	if err != nil {
+		return nil, s.ErrorOfRead(ctx, o, p, offset, err)
+	}
+	if foundOnlyHole(got, offset) {
+		return h.skip(req.GetFetchOffset(), min(got.NextOffset, cmp.Or(req.GetLimitOffset(), got.NextOffset))), nil
+	}
+	return tierRead(got), nil
+}
+
+// foundOnlyHole reports whether compaction has left no batch between a read's offset and its end.
+func foundOnlyHole(got *coldread.ReadResult, offset int64) bool {
+	return got.Records.Len() == 0 && got.WithheldBytes == 0 && got.NextOffset > offset
+}
+
+// skip returns an empty batch, which takes a consumer from one offset to a later one.
+func (h *history) skip(from, to int64) *storagerpc.TierRead {
+	batch := recordbatch.EmptyBatch(from, to-1, remotestate.EpochAt(h.log.Epochs, to-1))
+	return &storagerpc.TierRead{Records: storage.Records{Buffers: mem.BufferSlice{mem.SliceBuffer(batch)}}, EndOffset: recordbatch.Header(batch).NextOffset()}
+}
+
+func (s *Service) readSegments(ctx context.Context, segments []coldread.Segment, offset int64, req *tieringv1.ReadRequest) (*coldread.ReadResult, error) {
+	return s.Reader.Read(ctx, coldread.ReadRequest{
+		Segments: segments, Offset: offset, LimitOffset: req.GetLimitOffset(), ReadCommitted: req.GetReadCommitted(),
+		MaxBytes: int(req.GetMaxBytes()), MinOneBatch: req.GetMinOne(), MaxFirstBatchBytes: int(req.GetMaxFirstBatchBytes()),
+		NoReadAhead: req.GetNoReadAhead(),
+	})
+}
+
+func tierRead(got *coldread.ReadResult) *storagerpc.TierRead {
+	return &storagerpc.TierRead{
+		Records: got.Records, AbortedTransactions: got.AbortedTransactions, EndOffset: got.NextOffset, WithheldBytes: int32(got.WithheldBytes),
+	}
+}
+
+// addLaterAborts adds the transactions whose abort markers are beyond the segments of a read. On failure it releases the records.
+func (s *Service) addLaterAborts(ctx context.Context, got *coldread.ReadResult, h *history, offset, searched int64) error {
+	for span, err := range h.line.SpansWithAborts(searched, s.Indexes.Loader(ctx)) {
+		if err != nil {
+			got.Records.Release()
+			return err
+		}
+		aborted, complete, err := s.Reader.AbortedTransactions(ctx, []coldread.Segment{coldSegment(span)}, offset, got.NextOffset)
+		if err != nil {
+			got.Records.Release()
+			return err
+		}
+		got.AbortedTransactions = append(got.AbortedTransactions, aborted...)
+		if complete {
+			break
+		}
+	}
+	return nil
+}
+
+// gapEnd returns where a reader continues whose offset is in no remote segment. Only gaps that a pass has confirmed are skipped.
+func (s *Service) gapEnd(p kafka.TopicIDPartition, h *history, req *tieringv1.ReadRequest) (int64, error) {
+	offset, end := req.GetFetchOffset(), cmp.Or(req.GetLimitOffset(), h.log.LocalStart)
+	if next, _, ok := h.line.Next(offset); ok {
+		end = min(end, next)
+	}
+	if offset < h.log.Start || offset >= end || h.view.Segments.Overlaps(offset, end) {
+		return 0, errcode.OffsetOutOfRange.Errorf("The remote tier has no record at offset %d of epoch %d.", offset, req.GetEpoch())
+	}
+	lostBelow := s.Passes.Of(p).Lag.LostBelow
+	if offset >= lostBelow {
+		return 0, errcode.CoordinatorLoadInProgress.Errorf("offset %d is in no remote segment; the next pass decides whether it is lost", offset)
+	}
+	return min(end, lostBelow), nil
+}
+
+// ErrorOfRead chooses the error code of a failed read, which the reader has logged. An unreadable object is UNKNOWN_SERVER_ERROR,
+// as in Kafka; an outage gets a code that every client retries. So does an index object, which may just have been replaced, and which
+// the next pass rebuilds if it is lost, and a segment that is about to be repaired.
+func (s *Service) ErrorOfRead(ctx context.Context, o metashards.Shard, p kafka.TopicIDPartition, offset int64, err error) error {
+	_, ofIndex := errors.AsType[*remotestate.IndexError](err)
+	switch {
+	case ctx.Err() != nil:
+		return err
+	case ofIndex, errors.Is(err, objectstore.ErrTransient), errors.Is(err, objectstore.ErrThrottled):
+		return errcode.KafkaStorageError.Wrap(err)
+	case errors.Is(err, objectstore.ErrNotFound):
+		// The segment may have expired during the read.
+		h, again := s.history(ctx, o, p, -1, func(h *history) bool { return h.holds(offset, -1) })
+		if again == nil && offset < h.log.Start {
+			return errcode.OffsetOutOfRange.Wrap(err)
+		}
+	}
+	if repairable := s.Checks.SuspectRead(ctx, p, offset, err); repairable {
+		return errcode.KafkaStorageError.Wrap(err)
+	}
+	return errcode.UnknownServerError.Wrap(err)
+}

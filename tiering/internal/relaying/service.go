@@ -1,0 +1,113 @@
+// Package relaying serves the relay, which package relay implements.
+// It must never let the relay write into a store that is not the cluster's, or during a drill.
+package relaying
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	tieringv1 "chancery.example/chancery.git/proto/tiering/v1"
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/storagerpc"
+	"chancery.example/chancery.git/tiering/internal/identity"
+	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/relay"
+)
+
+// Service serves the relay, which is registered before it is started.
+type Service struct {
+	*instance.Instance
+	Identity *identity.Identity
+
+	// Open sets these.
+	relay             atomic.Pointer[relay.Relay]
+	unregisterMetrics func()
+}
+
+// Relays reports whether the instance has what the relay needs: a store, and a zone.
+func (s *Service) Relays() bool {
+	return s.Settings.Enabled && s.Config.Rack != "" && s.Deps.LoadIn != nil
+}
+
+// Open starts the relay.
+func (s *Service) Open(config *stores.Config) {
+	node := s.Settings.Node
+	r := relay.New(relay.Config{
+		ID: s.Config.NodeID, Zone: s.Config.Rack, Prefix: relay.Prefix(config.Store.Prefix, config.Store.ClusterID),
+		Linger: node.Duration("relay.linger.ms"), Timeout: node.Duration("relay.timeout.ms"), MinObjectBytes: node.Int("relay.min.object.bytes"),
+		MemoryBytes: node.Long("relay.memory.bytes"),
+		Retention:   func() time.Duration { return s.Configs().Duration("relay.retention.ms") },
+	}, relay.Deps{
+		Store: s.Store.Objects(objectstore.ForRelay), Sweeps: s.Store.Objects(objectstore.ForRelaySweep),
+		MayDelete: s.MayDelete, LoadIn: s.Deps.LoadIn, Clock: s.Deps.Clock, Logger: s.Deps.Logger,
+	})
+	s.unregisterMetrics = s.Deps.Metrics.Register(r.Collect)
+	s.relay.Store(r)
+}
+
+// Close stops the relay, if it runs.
+func (s *Service) Close() {
+	if r := s.relay.Load(); r != nil {
+		s.unregisterMetrics()
+		r.Close()
+	}
+}
+
+// Running returns the relay, or nil.
+func (s *Service) Running() *relay.Relay {
+	return s.relay.Load()
+}
+
+// MayDelete returns why the relay must not delete its objects, or nil.
+func (s *Service) MayDelete() error {
+	if s.Unconfirmed() {
+		return errors.New("the restore of this cluster is not confirmed")
+	}
+	if problem := s.Identity.WhyNotOwner(); problem != "" {
+		return fmt.Errorf("this cluster does not own the store: %s", problem)
+	}
+	return s.Identity.WrongStore()
+}
+
+// States is the source of report.Relays.
+func (s *Service) States(context.Context, report.Query) (out report.Result[report.Relay]) {
+	if r := s.relay.Load(); r != nil {
+		out.Rows = append(out.Rows, r.State())
+	}
+	return out
+}
+
+// ErrNoRelay is the answer of an instance that does not relay.
+var ErrNoRelay = errcode.CoordinatorNotAvailable.Errorf("this tiering instance does not relay: it is starting or in a drill, or lacks broker.rack or the cluster's store")
+
+// Upload implements storagerpc.Relay.
+func (s *Service) Upload(ctx context.Context, req *storagerpc.RelayBytes) (*tieringv1.RelayUploadResponse, error) {
+	if r := s.relay.Load(); r != nil && s.Identity.MayRelay(ctx) {
+		s.Identity.NoteRelayed()
+		return r.Upload(ctx, req)
+	}
+	req.Payload.Free()
+	return nil, ErrNoRelay
+}
+
+// Load implements storagerpc.Relay.
+func (s *Service) Load(ctx context.Context, req *tieringv1.RelayLoadRequest) (*tieringv1.RelayLoadResponse, error) {
+	if r := s.relay.Load(); r != nil {
+		return r.Load(ctx, req)
+	}
+	return nil, ErrNoRelay
+}
+
+// Resolve implements storagerpc.Relay.
+func (s *Service) Resolve(ctx context.Context, req *tieringv1.RelayResolveRequest) (*storagerpc.RelayBytes, error) {
+	if r := s.relay.Load(); r != nil {
+		return r.Resolve(ctx, req)
+	}
+	return nil, ErrNoRelay
+}

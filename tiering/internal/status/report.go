@@ -1,0 +1,78 @@
+package status
+
+import (
+	"cmp"
+	"context"
+	"errors"
+
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/clustersettings"
+	"chancery.example/chancery.git/services/lib/reportrpc"
+	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/objectstore/stores"
+	"chancery.example/chancery.git/tiering/internal/owner"
+)
+
+// Reports returns the instance's parts of reports.
+func (s *Reporter) Reports() *reportrpc.Sources {
+	sources := new(reportrpc.Sources)
+	reportrpc.Provide(sources, report.Tiering, s.tierStates)
+	reportrpc.Provide(sources, report.Stores, s.StoreState)
+	reportrpc.Provide(sources, report.Relays, s.Relay.States)
+	reportrpc.Provide(sources, report.Recovery, s.Points.State)
+	reportrpc.Provide(sources, report.Restorable, s.Points.Restorable)
+	reportrpc.Provide(sources, report.RestorePreview, s.Points.RestorePreview)
+	reportrpc.Provide(sources, report.InstanceLoads, s.instanceLoad)
+	s.Deps.CrossZone.Provide(sources)
+	return sources
+}
+
+func (s *Reporter) tierStates(_ context.Context, q report.Query) (out report.Result[report.TierState]) {
+	selects := q.Selects(q.Topics)
+	for _, p := range s.Partitions() {
+		if !selects(p.Topic) {
+			continue
+		}
+		row := report.TierState{
+			TopicPartition: report.TopicPartition{Topic: p.Topic, Partition: p.Partition},
+			RemoteSegments: p.RemoteSegments, RemoteBytes: p.RemoteBytes, CopyLagSegments: p.CopyLagSegments, CopyLagBytes: p.CopyLagBytes,
+			Reason: p.Reason, DeleteLagSegments: p.DeleteLagSegments, UnreadableSegments: len(p.Unreadable), Failures: p.Failures,
+			StoreUnavailable: p.StoreFailure != "", Failure: cmp.Or(p.StoreFailure, p.Failure, p.DeleteFailure), NotOwner: p.NotOwner,
+			CannotDelete: p.DeleteFailure != "", LostOffsets: p.LostOffsets, Check: p.Check, OldestMs: p.OldestMs,
+		}
+		if row.Failure == "" && len(p.Unreadable) > 0 {
+			row.Failure = p.Unreadable[0].Failure
+		}
+		out.Rows = append(out.Rows, row)
+	}
+	return out
+}
+
+func (s *Reporter) instanceLoad(context.Context, report.Query) report.Result[report.InstanceLoad] {
+	return report.Result[report.InstanceLoad]{Rows: []report.InstanceLoad{{ID: s.Config.NodeID, CPU: s.Deps.CPU.Recent()}}}
+}
+
+// StoreState is the source of report.Stores.
+func (s *Reporter) StoreState(_ context.Context, q report.Query) report.Result[report.Store] {
+	if !s.Settings.Enabled {
+		return report.Result[report.Store]{}
+	}
+	isDir := s.Settings.Node.String(stores.ClassNameConfig) == stores.Dir
+	row := report.Store{Instance: s.Config.NodeID, IgnoresBucket: isDir && instance.NamesBucket(s.Config.Properties)}
+	row.Unconverted = !clustersettings.IsConverted(s.Image())
+	row.BlockedShards = s.Identity.BlockedShards()
+	if s.IsOpen() {
+		row.Location = s.Location
+	}
+	if q.History {
+		row.History = s.traffic.recent()
+	}
+	if err := s.StoreFull(); err != nil {
+		row.Full = err.Error()
+	}
+	if err := s.Identity.StoreUnavailable(); err != nil {
+		row.Failure = err.Error()
+		row.WrongStore = errors.Is(err, owner.ErrWrongStore)
+	}
+	return report.Result[report.Store]{Rows: []report.Store{row}}
+}

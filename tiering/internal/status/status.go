@@ -1,0 +1,127 @@
+// Package status gathers the state of an instance's parts into its status, reports and metrics.
+// It owns only the history of the traffic, and must never start any work.
+package status
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/lib/clients/controllerclient"
+	"chancery.example/chancery.git/services/lib/clients/tieringclient"
+	"chancery.example/chancery.git/tiering/internal/checks"
+	"chancery.example/chancery.git/tiering/internal/identity"
+	"chancery.example/chancery.git/tiering/internal/instance"
+	"chancery.example/chancery.git/tiering/internal/metashards"
+	"chancery.example/chancery.git/tiering/internal/objectstore"
+	"chancery.example/chancery.git/tiering/internal/passes"
+	"chancery.example/chancery.git/tiering/internal/pointkeeping"
+	"chancery.example/chancery.git/tiering/internal/reads"
+	"chancery.example/chancery.git/tiering/internal/relaying"
+)
+
+// Reporter is safe for concurrent use.
+type Reporter struct {
+	*instance.Instance
+	Shards   *metashards.Set
+	Identity *identity.Identity
+	Passes   *passes.Scheduler
+	Checks   *checks.Checker
+	Reads    *reads.Service
+	Points   *pointkeeping.Points
+	Relay    *relaying.Service
+	Member   *controllerclient.Member
+
+	traffic trafficHistory
+}
+
+// Partitions is what this instance knows of the partitions that it manages, by name.
+func (s *Reporter) Partitions() []tieringclient.PartitionStatus {
+	out := make([]tieringclient.PartitionStatus, 0, s.Passes.Len())
+	if s.Passes.Len() == 0 {
+		return out // the store may not be open yet
+	}
+	unreadable, storeFailure := s.unreadable(), s.storeFailure()
+	image, notOwner := s.Image(), s.Identity.NotOwner()
+	for p, t := range s.Passes.All() {
+		number, _ := metashards.NumberOf(image, p)
+		out = append(out, tieringclient.PartitionStatus{
+			Topic: t.Topic, Partition: p.Partition, RemoteSegments: t.Lag.RemoteSegments, RemoteBytes: t.Lag.RemoteBytes, CopyLagSegments: t.Lag.CopySegments,
+			CopyLagBytes: t.Lag.CopyBytes, Reason: t.Lag.Reason, Failure: t.Lag.Failure, Failures: t.Failures,
+			Unreadable: unreadable[p], LostOffsets: t.Lag.LostOffsets, StoreFailure: storeFailure, NotOwner: notOwner[number],
+			ExpiredSegments: t.Lag.ExpiredSegments, ExpiredBytes: t.Lag.ExpiredBytes, DeleteFailure: t.Lag.DeleteFailure,
+			DeleteLagSegments: t.Lag.DeleteSegments + t.Lag.UnmarkedSegments, ShownTopic: instance.ShownTopic(image, t.Topic),
+			Check: s.Checks.Report(p), OldestMs: t.Lag.OldestMs,
+		})
+	}
+	slices.SortFunc(out, func(a, b tieringclient.PartitionStatus) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return out
+}
+
+// blockedDeletions reports for each kind of object whether this instance fails to delete it. A drill is meant to delete nothing.
+func (s *Reporter) blockedDeletions() map[string]bool {
+	if s.Unconfirmed() {
+		return nil
+	}
+	blocked := map[string]bool{"segments": s.Identity.WhyNotOwner() != ""}
+	if w := s.Points.Writer(); w != nil {
+		blocked["points"] = strings.HasPrefix(w.State().Failure, report.CannotDelete)
+	}
+	if r := s.Relay.Running(); r != nil {
+		blocked["relay"] = r.State().Undeleted != ""
+	}
+	for _, t := range s.Passes.All() {
+		if t.Lag.DeleteFailure != "" {
+			blocked["segments"] = true
+		}
+	}
+	return blocked
+}
+
+// unreadable returns the segments and index objects whose last read failed, by partition.
+func (s *Reporter) unreadable() map[kafka.TopicIDPartition][]tieringclient.UnreadableSegment {
+	if s.Reader == nil {
+		return nil
+	}
+	out := map[kafka.TopicIDPartition][]tieringclient.UnreadableSegment{}
+	for _, f := range s.Reader.Failures() {
+		p := kafka.TopicIDPartition{TopicID: f.Segment.TopicID, Partition: f.Segment.Partition}
+		out[p] = append(out[p], tieringclient.UnreadableSegment{
+			Segment: f.Segment.ID.String(), StartOffset: f.Segment.BaseOffset, EndOffset: f.Segment.EndOffset,
+			Reason: objectstore.KindName(f.Err), Failure: f.Err.Error(),
+		})
+	}
+	for p, t := range s.Passes.All() {
+		if x := t.Lag.UnreadableIndex; x != nil {
+			out[p] = append(out[p], tieringclient.UnreadableSegment{
+				Segment: x.Index.Object.ID.String(), StartOffset: x.Index.StartOffset, EndOffset: x.Index.EndOffset,
+				Reason: objectstore.KindName(x), Failure: x.Error(),
+			})
+		}
+	}
+	return out
+}
+
+// storeFailure returns why the object store cannot be used, or "".
+func (s *Reporter) storeFailure() string {
+	if err := s.Identity.StoreUnavailable(); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// RemoteSizes lists the size of each partition's remote segments, including those that wait for deletion. With recovery points
+// those wait for a day, so they are left out: deleting must free a tenant's room.
+func (s *Reporter) RemoteSizes(add func(topic string, bytes int64)) {
+	for _, t := range s.Passes.All() {
+		if s.KeepsPoints() {
+			add(t.Topic, t.Lag.RemoteBytes)
+		} else {
+			add(t.Topic, t.Lag.SizeBytes)
+		}
+	}
+}
