@@ -12,9 +12,11 @@ OLD_LIBRDKAFKA_VERSION     := 2.4.0
 JS_PACKAGES                := oxlint@1.99.0 typescript@5.9.3 uplot@1.6.32
 BROWSER_PACKAGES           := playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0
 
-# The git revisions of release 0.8, and of 0.1, 0.2, 0.6 and 0.7.
-LAST_RELEASE   := 1d8fa845
-OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318
+# The git revisions of release 0.9, and of 0.1, 0.2, 0.6, 0.7 and 0.8.
+LAST_RELEASE   := f5c01d39
+OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318 1d8fa845
+# test-promises also compares with the release before the last, so that a regression does not become the baseline.
+COMPARED_RELEASES ?= $(LAST_RELEASE) $(lastword $(OLDER_RELEASES))
 
 $(if $(filter-out 0 1,$(SHORT)),$(error SHORT is "$(SHORT)", want 1 or 0))
 
@@ -328,6 +330,15 @@ test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upg
 
 test-older-upgrades: ## test-upgrade from each release before the last
 	$(MAKE) test-upgrade RELEASES='$(OLDER_RELEASES)'
+
+.PHONY: test-promises
+COMPARED_BINARIES = $(COMPARED_RELEASES:%=$(TOOLS)/chancery-%)
+test-promises: $(TOOLS)/buf-$(BUF_VERSION) build $(COMPARED_BINARIES) ## the contracts, names and command lines of COMPARED_RELEASES still work
+	@status=0; for release in $(COMPARED_RELEASES); do \
+		git archive $$release buf.yaml proto | $< breaking --against '-#format=tar' || { echo "buf breaking fails against $$release"; status=1; }; \
+	done; \
+	$(if $(call also_runs,test),,$(STATIC) $(CLUSTER_TEST) -run '^TestGenerated(ConfigKeys|ChartKeys|Metrics)$$' ./docs || status=1;) \
+	CHANCERY_COMPARE_WITH=$$(echo $(COMPARED_BINARIES) | tr ' ' :) $(STATIC) $(CLUSTER_TEST) ./services/e2e/promises && exit $$status
 
 $(TOOLS)/chancery-%:
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && \

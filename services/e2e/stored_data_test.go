@@ -47,6 +47,10 @@ func TestDataOfEachReleaseOpens(t *testing.T) {
 		t.Run(archive.Name(), func(t *testing.T) {
 			dir := t.TempDir()
 			runTar(t, "-xzf", filepath.Join(storedData, archive.Name()), "-C", dir)
+			if archive.Name() >= "0.9" {
+				openDataSince09(t, dir)
+				return
+			}
 			all := testkit.StartAll(t, testkit.AllOptions{Dir: dir, Properties: storedDataProperties()})
 			checkAndExtendData(t, []string{all.Bootstrap})
 		})
@@ -101,16 +105,20 @@ func archiveData(t *testing.T, binary, archive string) {
 	if _, err := os.Stat(archive); err == nil {
 		t.Fatalf("%s exists, and a release's data is never written again", archive)
 	}
-	dir, address, adminAddress := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
-	server := exec.CommandContext(t.Context(), binary, "all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners="+adminAddress)
-	for key, value := range storedDataProperties() {
+	dir, listeners, adminAddress := t.TempDir(), newStoredListeners(t), testkit.FreeAddress(t)
+	server := exec.CommandContext(t.Context(), binary, "all", "--data", dir, "--set", "admin.listeners="+adminAddress)
+	for key, value := range listeners.properties() {
 		server.Args = append(server.Args, "--set", key+"="+value)
 	}
 	server.Stderr = os.Stderr
 	testkit.Must(t, server.Start())
 	awaitProbe(t, adminAddress+"/readyz", "200")
 	// The subtest's clients are closed before the server stops.
-	if !t.Run("write", func(t *testing.T) { writeData(t, []string{address}) }) {
+	written := t.Run("write", func(t *testing.T) {
+		writeData(t, []string{listeners.operator})
+		writeDataSince09(t, listeners)
+	})
+	if !written {
 		t.FailNow()
 	}
 	testkit.Must(t, server.Process.Signal(syscall.SIGTERM))

@@ -3,6 +3,7 @@ package e2e_test
 import (
 	"maps"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -88,13 +89,41 @@ func TestOldHistoryIsIndexedReadAndExpired(t *testing.T) {
 	})
 }
 
-func TestUpgradeConvertsTheHistoryOnRequest(t *testing.T) {
-	testkit.FromEachRelease(t, upgradeAndConvert)
+func TestUpgradeKeepsTheHistory(t *testing.T) {
+	testkit.FromEachRelease(t, func(t *testing.T, released string) {
+		store := filepath.Join(t.TempDir(), "store")
+		o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 1, Tiering: 2, Binary: released, Properties: withOneShard(store)})
+		// A release that has the command converts its new clusters from the start.
+		if testkit.HasCommand(t, released, "tiering convert") {
+			exchangeIndexObjects(t, o, store)
+		} else {
+			upgradeAndConvert(t, o, store)
+		}
+	})
 }
 
-func upgradeAndConvert(t *testing.T, released string) {
-	store := filepath.Join(t.TempDir(), "store")
-	o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 1, Tiering: 2, Binary: released, Properties: withOneShard(store)})
+// exchangeIndexObjects lets an upgraded instance and a released one read the index objects of each other.
+func exchangeIndexObjects(t *testing.T, o *operator, store string) {
+	fillIndexed := func(topic string) {
+		fillHistory(t, o.Bootstrap, topic)
+		wait.For(t, "an index object of "+topic, func() bool {
+			return slices.ContainsFunc(indexObjects(store), func(path string) bool { return strings.Contains(path, "/"+topic+"/") })
+		})
+	}
+	fillIndexed("before")
+	awaitTrim(t, o.Bootstrap)
+	o.run("gateway-1", "chancery playground roll tiering-1 controller-1 storage-1 --data /tmp/pg --binary "+testkit.Binary(t))
+	o.Stop("tiering-2")
+	readFrom(t, o.Bootstrap, "before", 0, 0, hoursOfHistory+1)
+	fillIndexed("after")
+
+	o.Restart("tiering-2")
+	o.Stop("tiering-1")
+	readFrom(t, o.Bootstrap, "before", 0, 0, hoursOfHistory+1)
+	readFrom(t, o.Bootstrap, "after", 0, 0, hoursOfHistory+1)
+}
+
+func upgradeAndConvert(t *testing.T, o *operator, store string) {
 	const topic = "archive"
 	fillHistory(t, o.Bootstrap, topic)
 	roll := func(build, processes string) {

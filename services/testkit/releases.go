@@ -2,7 +2,9 @@ package testkit
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
 )
 
@@ -20,4 +22,16 @@ func FromEachRelease(t *testing.T, test func(t *testing.T, released string)) {
 			test(t, released)
 		})
 	}
+}
+
+// HasCommand reports whether a binary has a command, such as "tiering convert". It tells releases apart, of which the first ones do
+// not know their version.
+func HasCommand(t testing.TB, binary, command string) bool {
+	t.Helper()
+	words := strings.Fields(command)
+	name := words[len(words)-1]
+	words[len(words)-1] = "--help"
+	help, err := exec.CommandContext(t.Context(), binary, words...).Output()
+	Must(t, err)
+	return strings.Contains(string(help), "\n  "+name+" ")
 }

@@ -20,7 +20,7 @@ func TestChartGivesBrokersAddresses(t *testing.T) {
 		lacks(t, "the values for "+name, template(t, chart, inCloud(name, values("small"))...), "broker.ports", "broker.host", "endPort")
 	}
 	// This is what --reuse-values makes of a release that had no such section.
-	contains(t, "ports without defaults", template(t, withReleasedDefaults(t), withBrokerPorts), "broker.ports=INTERNAL:9200-9249\n", "port: 9202,")
+	contains(t, "ports without defaults", template(t, withReleasedDefaults(t, oldestChart), withBrokerPorts), "broker.ports=INTERNAL:9200-9249\n", "port: 9202,")
 
 	three := render(withBrokerPorts)
 	contains(t, "ports", three, "broker.ports=INTERNAL:9200-9249,EXTERNAL:9300-9349,TENANTS:9400-9449,EXTERNAL_TENANTS:9500-9549\n",

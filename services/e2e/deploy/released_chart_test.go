@@ -14,10 +14,18 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 )
 
-// releasedChart unpacks the chart of release 0.7.
-func releasedChart(t *testing.T) string {
+// oldestChart is the git revision of release 0.7. With --reuse-values, an installation keeps its defaults through all upgrades.
+const oldestChart = "34c9d318"
+
+// lastRelease returns the git revision that the Makefile names.
+func lastRelease(t *testing.T) string {
+	return strings.TrimSpace(run(t, "sed", "-n", "s/^LAST_RELEASE *:= *//p", repository+"/Makefile"))
+}
+
+// releasedChart unpacks the chart of a git revision.
+func releasedChart(t *testing.T, revision string) string {
 	dir := t.TempDir()
-	run(t, "git", "-C", repository, "archive", "-o", dir+"/chart.tar", "34c9d318:deploy/helm/chancery")
+	run(t, "git", "-C", repository, "archive", "-o", dir+"/chart.tar", revision+":deploy/helm/chancery")
 	run(t, "tar", "-xf", dir+"/chart.tar", "-C", dir, "--one-top-level=chancery")
 	return dir + "/chancery"
 }
@@ -53,15 +61,21 @@ func immutableFields(t *testing.T, manifests string) map[string]string {
 }
 
 // withReleasedDefaults returns the new templates with the old chart's defaults, as --reuse-values combines them.
-func withReleasedDefaults(t *testing.T) string {
+func withReleasedDefaults(t *testing.T, revision string) string {
 	dir := t.TempDir()
 	run(t, "cp", "-r", chart+"/.", dir)
-	run(t, "cp", releasedChart(t)+"/values.yaml", dir)
+	run(t, "cp", releasedChart(t, revision)+"/values.yaml", dir)
 	return dir
 }
 
 func TestChartKeepsImmutableFields(t *testing.T) {
-	released, reusing := releasedChart(t), withReleasedDefaults(t)
+	for _, revision := range []string{lastRelease(t), oldestChart} {
+		t.Run(revision, func(t *testing.T) { checkImmutableFields(t, revision) })
+	}
+}
+
+func checkImmutableFields(t *testing.T, revision string) {
+	released, reusing := releasedChart(t, revision), withReleasedDefaults(t, revision)
 	for _, files := range [][]string{{"values.yaml"}, {"values-small.yaml"}, {"values-large.yaml", "values-locked-down.yaml"}} {
 		render := func(chart string) map[string]string {
 			flags := []string{"--api-versions=monitoring.coreos.com/v1"}
@@ -89,7 +103,7 @@ func TestChartKeepsImmutableFields(t *testing.T) {
 func TestChartUpgradesOnAnAPIServer(t *testing.T) {
 	startControlPlane(t)
 	const ownCertificates = "--set=tls.existingSecret=own"
-	run(t, "helm", "install", "chancery", releasedChart(t), values("locked-down"), ownCertificates, withExternal, "--set=storage.allowScaleDown=true")
+	run(t, "helm", "install", "chancery", releasedChart(t, lastRelease(t)), values("locked-down"), ownCertificates, withExternal, "--set=storage.allowScaleDown=true")
 	upgrade := func(flags ...string) error {
 		_, err := output(exec.Command("helm", append([]string{"upgrade", "chancery", chart, "--reuse-values"}, flags...)...))
 		return err

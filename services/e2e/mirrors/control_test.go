@@ -8,7 +8,6 @@ import (
 	"io"
 	"io/fs"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -293,11 +292,7 @@ func takeBackTheController(t *testing.T, released string) {
 	source.CreateTopic("t", 1, -1)
 	c.Runf("links create old --source %s --topics t", source.address)
 	c.awaitState("t", mirror.Mirroring)
-	help, err := exec.CommandContext(t.Context(), released, "--help").Output()
-	if err != nil {
-		t.Fatal(err)
-	}
-	knowsMirrors := strings.Contains(string(help), "\n  links ")
+	knowsMirrors := testkit.HasCommand(t, released, "links")
 	for key := range quick(nil) {
 		if (strings.HasPrefix(key, "mirroring.") || strings.HasPrefix(key, "balancer.")) && !knowsMirrors {
 			c.playground.UnsetProperty(c.playground.Process("controller-1"), key)

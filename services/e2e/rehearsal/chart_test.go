@@ -59,8 +59,10 @@ func earlierRelease(t testing.TB, m machine) release {
 	archive := filepath.Join(m.data, "chart.tar")
 	mustRun(t, exec.Command("git", "-C", testkit.Root(t), "archive", "-o", archive, *fromFlag, chartPath))
 	mustRun(t, exec.Command("tar", "-xf", archive, "-C", m.data))
-	return render(t, filepath.Join(m.data, chartPath), tool("chancery-"+*fromFlag))
+	return render(t, filepath.Join(m.data, chartPath), earlierBinary())
 }
+
+func earlierBinary() string { return tool("chancery-" + *fromFlag) }
 
 func render(t testing.TB, chart, binary string, helmArgs ...string) release {
 	args := []string{"template", "chancery", chart, "--namespace", "default", "-f", filepath.Join(chart, "values-locked-down.yaml")}

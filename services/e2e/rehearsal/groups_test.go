@@ -134,7 +134,7 @@ func newKafkaGo(t testing.TB, r *rehearsal) application {
 	return withKafkaGo(newGroup(t, r, "kafka-go"))
 }
 
-// shareTopic starts an application of the bank on a topic of the shop, which an earlier release cannot share.
+// shareTopic starts an application of the bank on a topic of the shop, which a release before 0.9 cannot share.
 func (r *rehearsal) shareTopic(t testing.TB) {
 	g := withKafkaGo(newGroup(t, r, "shared"))
 	g.reader = r.bank.app

@@ -56,7 +56,9 @@ func (r *rehearsal) ageHistory(t testing.TB) {
 
 // convertHistory gives the command that follows an upgrade, and waits for its effect.
 func (r *rehearsal) convertHistory(t testing.TB) {
-	if early := r.cluster.store.indexObjects.Load(); early > 0 {
+	// A release that has the command converts its new clusters from the start. The command must then be harmless.
+	wasConverted := testkit.HasCommand(t, earlierBinary(), "tiering convert")
+	if early := r.cluster.store.indexObjects.Load(); early > 0 && !wasConverted {
 		t.Fatalf("%d index objects were written before the command, so the cluster could not have gone back", early)
 	}
 	// It is refused until the last instance of the earlier release has left the metadata.

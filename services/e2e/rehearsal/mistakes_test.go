@@ -13,7 +13,7 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 )
 
-// mistakes come after the calm, in which an upgraded cluster stores its settings.
+// mistakes come after the calm, in which a cluster from before 0.9 stores its settings.
 func mistakes() []event {
 	return []event{
 		{name: "vanish", title: "objects are deleted before local retention", run: (*rehearsal).deleteObjects},
