@@ -338,7 +338,7 @@ test-promises: $(TOOLS)/buf-$(BUF_VERSION) build $(COMPARED_BINARIES) ## the con
 		git archive $$release buf.yaml proto | $< breaking --against '-#format=tar' || { echo "buf breaking fails against $$release"; status=1; }; \
 	done; \
 	$(if $(call also_runs,test),,$(STATIC) $(CLUSTER_TEST) -run '^TestGenerated(ConfigKeys|ChartKeys|Metrics)$$' ./docs || status=1;) \
-	CHANCERY_COMPARE_WITH=$$(echo $(COMPARED_BINARIES) | tr ' ' :) $(STATIC) $(CLUSTER_TEST) ./services/e2e/promises && exit $$status
+	CHANCERY_COMPARE_WITH=$$(echo $(COMPARED_BINARIES) | tr ' ' :) $(STATIC) $(QUEUED_TEST) ./services/e2e/promises && exit $$status
 
 $(TOOLS)/chancery-%:
 	@old=$$(mktemp -d) && trap 'rm -rf $$old' EXIT && git archive -o $$old/source.tar $* && tar -xf $$old/source.tar -C $$old && \

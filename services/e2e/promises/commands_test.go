@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // table explains its own format.
@@ -51,8 +52,8 @@ func readTable(t *testing.T) (lines []*line) {
 }
 
 func TestCommandLinesDoTheSame(t *testing.T) {
-	t.Parallel()
 	all, lines := releases(t), readTable(t)
+	slots.Serial(t)
 	var current map[*line]outcome
 	released := make([]map[*line]outcome, len(all))
 	var playing sync.WaitGroup

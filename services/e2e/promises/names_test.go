@@ -21,7 +21,6 @@ var intendedLosses = map[string]string{
 }
 
 func TestNoReleasedNameVanishes(t *testing.T) {
-	t.Parallel()
 	released := releases(t)
 	current := namesOf(t, testkit.Binary(t), testkit.Root(t))
 	for _, r := range released {
