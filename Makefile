@@ -274,6 +274,15 @@ bench: build $(BENCH_TOOLS) ## the production shape beside its floor, a warm Apa
 		--minio $(TOOLS)/minio-$(MINIO_VERSION)/bin/minio $(BENCH)
 	$(if $(filter --work% --only%,$(BENCH)),,$(UNDER_TEST) go test -run '^$$' -bench 'Moves$$' -benchtime 1x ./services/e2e)
 
+# The binaries that bench-previous compares, and a regular expression for the names of its works.
+NEW ?= $(BINARY)
+OLD ?= $(TOOLS)/chancery-$(BENCH_RELEASE)
+WORKS ?=
+.PHONY: bench-previous
+bench-previous: $(if $(filter $(BINARY),$(NEW) $(OLD)),build) $(filter $(TOOLS)/%,$(abspath $(NEW) $(OLD))) ## ordinary work on this tree and the last release in turns, as ratios; needs Linux
+	$(STATIC) CHANCERY_BINARY=$(abspath $(NEW)) go test -run '^$$' -bench 'Previous$$' -benchtime 1x ./services/e2e/bench \
+		-args -old $(abspath $(OLD)) -works '$(WORKS)' $(BENCH)
+
 bench-works: build $(TOOLS)/kafka ## every kind of work, without TLS and in memory, beside a warm Apache Kafka; needs a JDK and Maven
 	go run ./services/e2e/bench --binary $(BINARY) --kafka-jars $(TOOLS)/kafka $(BENCH)
 

@@ -1,9 +1,11 @@
 package testkit
 
 import (
+	"bytes"
 	"io"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -48,7 +50,12 @@ type Link struct {
 	Address string
 	// In leads to the target, and Out back from it.
 	In, Out Bandwidth
+
+	oneWayNanos atomic.Int64
 }
+
+// SetRoundTrip delays each direction by half of a round trip, also on open connections.
+func (l *Link) SetRoundTrip(d time.Duration) { l.oneWayNanos.Store(int64(d / 2)) }
 
 // StartLink forwards connections to a target until the test ends.
 func StartLink(t testing.TB, target string) *Link {
@@ -78,17 +85,47 @@ func (l *Link) carry(client net.Conn, target string) {
 	}
 	go func() {
 		defer server.Close()
-		_, _ = io.Copy(limitedWriter{&l.In, server}, client)
+		l.forward(server, client, &l.In)
 	}()
-	_, _ = io.Copy(limitedWriter{&l.Out, client}, server)
+	l.forward(client, server, &l.Out)
 }
 
-type limitedWriter struct {
-	bandwidth *Bandwidth
-	to        io.Writer
-}
-
-func (w limitedWriter) Write(data []byte) (int, error) {
-	w.bandwidth.Pass(len(data))
-	return w.to.Write(data)
+// forward copies one direction. Delayed pieces travel at the same time, so that distance does not limit the rate.
+func (l *Link) forward(to io.WriteCloser, from io.Reader, bandwidth *Bandwidth) {
+	const pieceBytes, maxPieces = 32 << 10, 1024
+	type piece struct {
+		data []byte
+		due  time.Time
+	}
+	pieces := make(chan piece, maxPieces)
+	defer close(pieces)
+	var travelling sync.WaitGroup
+	defer travelling.Wait()
+	write := func(data []byte) {
+		if _, err := to.Write(data); err != nil {
+			to.Close() // That ends the other direction, which closes from.
+		}
+	}
+	go func() {
+		for p := range pieces {
+			<-time.After(time.Until(p.due))
+			write(p.data)
+			travelling.Done()
+		}
+	}()
+	buffer := make([]byte, pieceBytes)
+	for {
+		n, err := from.Read(buffer)
+		if err != nil {
+			return
+		}
+		bandwidth.Pass(n)
+		if delay := time.Duration(l.oneWayNanos.Load()); delay > 0 {
+			travelling.Add(1)
+			pieces <- piece{bytes.Clone(buffer[:n]), time.Now().Add(delay)}
+			continue
+		}
+		travelling.Wait()
+		write(buffer[:n])
+	}
 }

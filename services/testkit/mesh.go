@@ -25,11 +25,18 @@ type Mesh struct {
 func StartMesh(t testing.TB, p *Playground) *Mesh {
 	t.Helper()
 	m := &Mesh{streams: map[string][]*atomic.Bool{}}
+	p.Reroute(func(target string) string { return m.listen(t, target) })
+	return m
+}
+
+// Reroute restarts all processes so that they reach each other only through proxies. startProxy returns the address of a new one.
+func (p *Playground) Reroute(startProxy func(target string) string) {
+	p.t.Helper()
 	processes := p.Processes()
 	var controllers []string
 	for _, process := range processes {
 		if target := process.Addresses["grpc"]; target != "" {
-			address := m.listen(t, target)
+			address := startProxy(target)
 			p.SetProperty(process, "advertised.grpc.listeners", address)
 			if process.Service == "controllerd" {
 				controllers = append(controllers, address)
@@ -46,7 +53,6 @@ func StartMesh(t testing.TB, p *Playground) *Mesh {
 	for _, process := range processes {
 		p.AwaitReady(process.Name)
 	}
-	return m
 }
 
 // Methods returns the gRPC methods that were called through a proxy.

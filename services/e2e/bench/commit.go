@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 
@@ -13,15 +14,19 @@ import (
 // offsetsPartitions is Kafka's default of offsets.topic.num.partitions, by which groups are placed.
 const offsetsPartitions = 50
 
-// commitLoad commits one offset with each request, as clients do that assign partitions themselves. Each connection is a
+// commitLoad commits offsets as clients do that assign partitions themselves. Each connection is a
 // group, with several requests in flight. All groups are in the first partition of __consumer_offsets.
 type commitLoad struct {
 	topic                 string
 	connections, inFlight int
+	// offsets is how many partitions a request has; 0 means one.
+	offsets int32
 }
 
+func (l commitLoad) partitions() int32 { return max(l.offsets, topicPartitions) }
+
 func (l commitLoad) run(ctx context.Context, to target, t *tally) error {
-	if err := ensureTopic(ctx, to, l.topic, nil); err != nil {
+	if err := ensurePartitions(ctx, to, l.topic, l.partitions(), nil); err != nil {
 		return err
 	}
 	groups := make([]string, l.connections)
@@ -37,7 +42,7 @@ func (l commitLoad) run(ctx context.Context, to target, t *tally) error {
 		routes = append(routes, route{address: hostPort(coordinators[group].Host, int(coordinators[group].Port))})
 	}
 	return to.onEach(ctx, routes, func(ctx context.Context, c *conn, i int) error {
-		return l.commit(ctx, c, l.request(groups[i], int32(i%topicPartitions)), t)
+		return l.commit(ctx, c, l.request(groups[i], int32(i)), t)
 	})
 }
 
@@ -52,8 +57,11 @@ func findCoordinators(ctx context.Context, to target, groups []string) (found ka
 
 const commitVersion = 8
 
-func (l commitLoad) request(group string, partition int32) []byte {
-	partitions := []kmsg.OffsetCommitRequestTopicPartition{{Partition: partition, Offset: 1, LeaderEpoch: -1}}
+func (l commitLoad) request(group string, first int32) []byte {
+	var partitions []kmsg.OffsetCommitRequestTopicPartition
+	for n := range cmp.Or(l.offsets, 1) {
+		partitions = append(partitions, kmsg.OffsetCommitRequestTopicPartition{Partition: (first + n) % l.partitions(), Offset: 1, LeaderEpoch: -1})
+	}
 	topics := []kmsg.OffsetCommitRequestTopic{{Topic: l.topic, Partitions: partitions}}
 	return frame(&kmsg.OffsetCommitRequest{Version: commitVersion, Group: group, Generation: -1, Topics: topics}, 0)
 }
@@ -94,7 +102,7 @@ func (l commitLoad) commit(ctx context.Context, c *conn, request []byte, t *tall
 	})
 }
 
-// commitError is the error code of the answer's only partition.
+// commitError is the error code of the answer's first partition.
 func commitError(f []byte) int16 {
 	resp := kmsg.OffsetCommitResponse{Version: commitVersion}
 	if err := resp.ReadFrom(f[flexibleResponseHeader:]); err != nil || len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {

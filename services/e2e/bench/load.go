@@ -100,6 +100,8 @@ type fetchLoad struct {
 	connections, partitionsPerRequest int
 	// bytesPerPartition is the most that a request asks of each; 0 means 1 MiB, as for a consumer.
 	bytesPerPartition int
+	// positions, if set, lets a load of one connection go on where its last run has ended.
+	positions map[int32]int64
 }
 
 func (l fetchLoad) run(ctx context.Context, to target, t *tally) error {
@@ -111,7 +113,10 @@ func (l fetchLoad) run(ctx context.Context, to target, t *tally) error {
 }
 
 func (l fetchLoad) read(c *conn, partitions []int32, t *tally) error {
-	offsets := map[int32]int64{}
+	offsets := l.positions
+	if offsets == nil {
+		offsets = map[int32]int64{}
+	}
 	for round := 0; ; round++ {
 		req := kmsg.NewPtrFetchRequest()
 		req.Version, req.ReplicaID, req.MaxWaitMillis, req.MinBytes, req.MaxBytes = 12, -1, 500, 1, 50<<20

@@ -45,6 +45,8 @@ type options struct {
 	warmUp                  time.Duration
 	rounds                  int
 	kafkaJars               string
+	// wholeRequests measures from one answer to another, for times that are hardly longer than a request.
+	wholeRequests bool
 	// linkToKafka, if set, returns the address by which other brokers reach the first one.
 	linkToKafka func(address string) string
 	// firstWarmUp is the least for Apache Kafka, since a JVM compiles the code of each kind of work while it does it.

@@ -100,7 +100,7 @@ func measure(ctx context.Context, o options, c *deployment, w work, round int) (
 	profiled := c.profile(ctx, o, w.name, round)
 	t.counting.Store(true)
 	before := read(c, &t)
-	if err := pause(ctx, o.measureTime, done); err != nil {
+	if err := o.goOn(ctx, o.measureTime, &t, done); err != nil {
 		return nil, err
 	}
 	f := read(c, &t).since(before)
@@ -135,6 +135,27 @@ func measure(ctx context.Context, o options, c *deployment, w work, round int) (
 		f = noFigures() // Steps have only latencies.
 	}
 	return rows, nil
+}
+
+// goOn lets a running load work for some time, and with wholeRequests until its next answer after that.
+func (o options) goOn(ctx context.Context, d time.Duration, t *tally, done <-chan error) error {
+	if err := pause(ctx, d, done); err != nil || !o.wholeRequests {
+		return err
+	}
+	return awaitAnswer(ctx, t, t.requests.Load(), done)
+}
+
+// awaitAnswer returns when a running load has had more than some answers.
+func awaitAnswer(ctx context.Context, t *tally, answers int64, done <-chan error) error {
+	for began := time.Now(); t.requests.Load() == answers; {
+		if time.Since(began) > startTimeout {
+			return fmt.Errorf("no request was answered in %s", startTimeout)
+		}
+		if err := pause(ctx, 2*time.Millisecond, done); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 // pause waits for d, and stops early when the work ends by itself, which is a failure.

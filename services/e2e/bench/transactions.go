@@ -29,6 +29,7 @@ func (l transactionLoad) run(ctx context.Context, to target, t *tally) error {
 	}
 	cl, err := kgo.NewClient(to.options(
 		kgo.DefaultProduceTopic(l.topic), kgo.TransactionalID("bench-0"), kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+		kgo.MetadataMinAge(10*time.Millisecond), // The client refreshes its metadata before a retry, by default only every five seconds.
 	)...)
 	if err != nil {
 		return err

@@ -30,11 +30,8 @@ func isWarm(costs []float64) bool {
 // warmUp lets a running load go on until it may be measured, and reports whether a JVM was still not warm at the limit. Its time counts
 // from the first answer, after connecting and logging in.
 func warmUp(ctx context.Context, o options, c *deployment, w work, round int, t *tally, done <-chan error) (cold bool, err error) {
-	for began := time.Now(); t.requests.Load() == 0 && !w.silent; {
-		if time.Since(began) > startTimeout {
-			return false, fmt.Errorf("no request was answered in %s", startTimeout)
-		}
-		if err := pause(ctx, 10*time.Millisecond, done); err != nil {
+	if !w.silent {
+		if err := awaitAnswer(ctx, t, 0, done); err != nil {
 			return false, err
 		}
 	}
@@ -43,7 +40,7 @@ func warmUp(ctx context.Context, o options, c *deployment, w work, round int, t 
 			return false, err
 		}
 	}
-	return cold, pause(ctx, max(o.warmUp, w.warmUp), done)
+	return cold, o.goOn(ctx, max(o.warmUp, w.warmUp), t, done)
 }
 
 // warmJVM lets a running load go on until the cluster is warm, for at least the given time.
