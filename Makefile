@@ -123,6 +123,14 @@ lifetime: build ## the fixed seeds; or from SEED on, LIVES lives or new ones FOR
 		$(if $(STEPS),-steps "$$(realpath '$(STEPS)' || echo '$(STEPS)')") \
 		$(if $(WITH),-with $(WITH)) $(if $(filter 1,$(SHORTEN)),-shorten) $(if $(filter 1,$(NO_EXCLUSIONS)),-no-exclusions)
 
+# Each commit plays other seeds, and the same ones every time.
+COMMIT_SEED = $(shell printf %d 0x$$({ git rev-parse HEAD 2>/dev/null || echo 1; } | cut -c 1-8))
+
+.PHONY: lifetime-new
+lifetime-new: build ## new lives FOR=13m, from the commit's seed or SEED on, chosen for the combinations that the fixed ones lack
+	$(CLUSTER_TEST) -v -timeout 0 -run '^TestLifetime$$' ./services/e2e/lifetime -args -at-once $(CORES) \
+		-new -seed $(or $(SEED),$(COMMIT_SEED)) -for $(or $(FOR),13m)
+
 .PHONY: mutants
 mutants: ## deliberate bugs, one at a time, and the test that catches each; MUTANT is a pattern of names, and SHORT=1 plays no lives
 	$(STATIC) go test -count=1 -v -timeout 0 $(if $(filter 1,$(SHORT)),-short) -run '^TestMutants$$/($(MUTANT))' ./services/testkit/mutants -args -mutate
@@ -232,8 +240,9 @@ test-overload: build ## what diagnose says of each saturated resource; needs Lin
 	$(STATIC) $(CLUSTER_TEST) -tags $(PURE_GO),overload -v -parallel 1 -timeout 20m -run '^TestOverload' ./services/e2e/diagnosis
 
 SEEDS ?= 1000
-sim: ## simulated clusters with faults, from many seeds
-	CHANCERY_SIM_SEEDS=$(SEEDS) go test -count=1 -v -timeout 60m -run '^Test(Seeds|Balancer|FollowerReads|Relay|Mirror)$$' ./services/testkit/sim
+sim: ## simulated clusters with faults, from SEEDS seeds that begin at the commit's or at SEED
+	CHANCERY_SIM_SEED=$(or $(SEED),$(COMMIT_SEED)) CHANCERY_SIM_SEEDS=$(SEEDS) \
+		$(STATIC) go test -count=1 -v -timeout 120m -run '^Test(Seeds|PowerLoss|Balancer|FollowerReads|Relay|Mirror)$$' ./services/testkit/sim
 
 ROUNDS ?= 100
 faults: s3-server ## rounds of faults on real processes under load; the table is in services/e2e/FAULTS.md

@@ -50,6 +50,7 @@ func (l *life) check() {
 		}
 	}
 	for _, s := range l.sites() {
+		s.checkEndings()
 		l.await(ruleLeftOver, "the disks of "+s.name+" to hold only their replicas", s.leftOverReplicas)
 		l.await(ruleReport, "fsck to find the store of "+s.name+" in order", func() error {
 			if s.fsck("--verify").code == 0 {

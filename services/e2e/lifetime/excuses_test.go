@@ -24,6 +24,7 @@ const (
 	excuseRedelivery   = excuse("a group got a record again, after a failover or before it was acknowledged")
 	excuseForgotten    = excuse("a producer was forgotten after its open records had expired")
 	excuseOpenRemoval  = excuse("removals were not demanded behind an open transaction")
+	excuseUpload       = excuse("uploads were not demanded behind an open transaction, or while copying was off")
 	excuseOwnRetention = excuse("removals were not demanded of an archive")
 	excuseMemberFailed = excuse("a member of the pipeline restarted after an error")
 

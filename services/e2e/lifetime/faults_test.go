@@ -166,7 +166,8 @@ func damaging(suffixes ...string) func(*life, *topic, int) {
 		suffix := suffixes[l.random.IntN(len(suffixes))]
 		ofReplica, _ := filepath.Glob(filepath.Join(s.disk(node), s.stored(t)+"-0", "*"+suffix))
 		ofDisk, _ := filepath.Glob(filepath.Join(s.disk(node), "*"+suffix))
-		if files := append(ofDisk, ofReplica...); len(files) > 0 {
+		files := slices.Concat(ofDisk, ofReplica)
+		if !l.skips(len(files) == 0) {
 			// Recent files matter most.
 			path := files[max(l.random.IntN(len(files)), l.random.IntN(len(files)))]
 			data, err := os.ReadFile(path)

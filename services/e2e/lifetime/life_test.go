@@ -25,6 +25,7 @@ var (
 	fixed        = flag.Bool("fixed", false, "play the seeds that CI plays")
 	seedCount    = flag.Uint64("seeds", 0, "how many seeds to play")
 	duration     = flag.Duration("for", 0, "start new seeds for this long")
+	preferNew    = flag.Bool("new", false, "choose the seeds that have most of the combinations that the fixed lives lack")
 	atOnce       = flag.Int("at-once", 2, "how many lives to play at the same time")
 	noExclusions = flag.Bool("no-exclusions", false, "also draw the combinations with known faults")
 	withTrait    = flag.String("with", "", "play only the seeds whose cluster has this trait")
@@ -50,17 +51,17 @@ func TestLifetime(t *testing.T) {
 	if *noExclusions {
 		excluded = nil
 	}
-	total := newTally(nil)
-	var started, played atomic.Uint64
+	total := newTotals(t)
+	seeds := seedQueue{began: time.Now(), excluded: excluded, coverage: total.coverage}
+	var played atomic.Uint64
 	var players sync.WaitGroup
-	began := time.Now()
 	for player := range *atOnce {
 		players.Go(func() {
 			if *fixed && player == 0 && *withTrait == "" {
 				play(t, "history", readPlan(t, fixedSteps), total)
 			}
 			for {
-				seed, ok := nthSeed(started.Add(1)-1, time.Since(began))
+				seed, ok := seeds.next()
 				if !ok {
 					return
 				}
@@ -75,18 +76,51 @@ func TestLifetime(t *testing.T) {
 	if played.Load() == 0 {
 		t.Fatalf("none of these seeds has the trait %q; give more LIVES, or a time with FOR", *withTrait)
 	}
-	t.Logf("excuses in all lives:%v", total)
+	t.Logf("excuses in all lives:%v", total.excuses)
+	total.coverage.report(t)
+	if *fixed && *withTrait == "" && os.Getenv("CHANCERY_UPDATE") == "1" && !t.Failed() {
+		missed := fixedForecast(t).without(total.coverage.effective)
+		if err := os.WriteFile(withoutEffectFile, []byte(missed.String()), 0o644); err != nil {
+			t.Error(err)
+		}
+	}
 }
 
-// nthSeed returns the seed of a life by its number, and whether that life is still to be played.
-func nthSeed(n uint64, elapsed time.Duration) (uint64, bool) {
-	if !*fixed {
-		return *firstSeed + n, n < *seedCount || elapsed < *duration
+// totals is what the lives of a run add up.
+type totals struct {
+	excuses  *tally
+	coverage *coverage
+}
+
+func newTotals(t *testing.T) totals {
+	ofFixed := fixedForecast(t).without(withoutEffect(t))
+	return totals{newTally(nil), newCoverage(ofFixed)}
+}
+
+// seedQueue hands out the seeds that the flags ask for. It is safe for concurrent use.
+type seedQueue struct {
+	began    time.Time
+	excluded []exclusion
+	coverage *coverage
+
+	mu    sync.Mutex
+	taken uint64
+}
+
+func (q *seedQueue) next() (seed uint64, ok bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	n := q.taken
+	q.taken++
+	switch {
+	case *fixed && n < uint64(len(fixedSeeds())):
+		return fixedSeeds()[n], true
+	case *fixed, n >= *seedCount && time.Since(q.began) >= *duration:
+		return 0, false
+	case *preferNew:
+		return q.coverage.choose(*firstSeed+n*candidates, q.excluded), true
 	}
-	if seeds := fixedSeeds(); n < uint64(len(seeds)) {
-		return seeds[n], true
-	}
-	return 0, false
+	return *firstSeed + n, true
 }
 
 func readPlan(t *testing.T, path string) plan {
@@ -102,12 +136,14 @@ func readPlan(t *testing.T, path string) plan {
 }
 
 func replay(t *testing.T, path string) {
-	played, broken := play(t, "replay", readPlan(t, path), nil)
+	total := newTotals(t)
+	played, broken := play(t, "replay", readPlan(t, path), total)
+	total.coverage.report(t)
 	if !*shortening || broken == "" {
 		return
 	}
 	shortest := shorten(played, func(p plan) bool {
-		_, rule := play(t, "shorter", p, nil)
+		_, rule := play(t, "shorter", p, total)
 		return rule == broken
 	})
 	path = strings.TrimSuffix(path, ".txt") + "-short.txt"
@@ -118,11 +154,15 @@ func replay(t *testing.T, path string) {
 }
 
 // play plays a life as a subtest. If it fails, it returns the steps up to there and the broken rule.
-func play(t *testing.T, name string, p plan, total *tally) (played plan, broken string) {
+func play(t *testing.T, name string, p plan, total totals) (played plan, broken string) {
 	passed := t.Run(name, func(t *testing.T) {
 		dir := filepath.Join(*failuresDir, filepath.Base(t.Name()))
-		l := &life{t: t, logs: dir, topics: map[string]*topic{}, schemas: map[int32]*issued{}, refusedAt: map[string]bool{}, excuses: newTally(total)}
+		l := &life{
+			t: t, logs: dir, topics: map[string]*topic{}, schemas: map[int32]*issued{}, refusedAt: map[string]bool{}, excuses: newTally(total.excuses),
+			unchecked: combinations{}, effective: combinations{}, unfit: combinations{},
+		}
 		t.Cleanup(func() {
+			total.coverage.add(l)
 			t.Logf("excuses:%v", l.excuses)
 			if broken = l.broken; t.Failed() {
 				if played[len(played)-1][0] != "check" {
@@ -174,6 +214,8 @@ type life struct {
 	spoiledStore bool
 	// skipped is set if the current step does nothing.
 	skipped bool
+	// The combinations of a step are unfit if it is skipped. Otherwise they are unchecked, and effective after the next check.
+	unfit, unchecked, effective combinations
 }
 
 func (l *life) step(s step) {
@@ -193,6 +235,7 @@ func (l *life) step(s step) {
 		l.createLink(s[1:])
 	case "check":
 		l.check()
+		maps.Copy(l.effective, l.unchecked)
 	default:
 		l.act(s)
 	}
@@ -208,7 +251,24 @@ func (l *life) act(s step) {
 	a, _ := findAction(s[0])
 	n, _ := strconv.Atoi(s[2])
 	t := l.topics[s[1]]
-	if l.skips(t == nil || t.ruined || a.needs == mirrored && l.link == nil || a.class >= registry && a.needs != "" && !l.has(a.needs)) {
+	if l.skips(t == nil) {
+		return
+	}
+	traits := l.traitsNow(t)
+	l.perform(a, t, n)
+	if l.skipped {
+		l.unfit.add(a.name, traits)
+	} else {
+		l.unchecked.add(a.name, traits)
+	}
+}
+
+func (l *life) perform(a action, t *topic, n int) {
+	if l.skips(t.ruined || a.needs == mirrored && l.link == nil || a.class >= registry && a.needs != "" && !l.has(a.needs)) {
+		return
+	}
+	needsReplicas := a.class == client || a.name == "write"
+	if l.skips(needsReplicas && !l.primary.serves(t)) {
 		return
 	}
 	l.random = rand.New(rand.NewPCG(uint64(n), 1))

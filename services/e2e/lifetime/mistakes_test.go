@@ -146,6 +146,7 @@ func (l *life) deleteIndexObjects(t *topic, n int) {
 	l.age(t, n)
 	l.faulted, l.spoiledStore = true, true
 	objects, _ := filepath.Glob(filepath.Join(s.store(), "v1", "*", s.stored(t), "*", "*", "*.idx"))
+	l.skips(len(objects) == 0)
 	for _, object := range objects {
 		l.must("delete an index object", os.RemoveAll(object))
 	}

@@ -153,6 +153,7 @@ const (
 	rulePipeline   = "the pipeline's output is not its input exactly once"
 	ruleSkipped    = "a group skips or repeats records"
 	ruleStuck      = "something does not work again by itself"
+	ruleEndless    = "work in the background does not end"
 	ruleLeftOver   = "a file or object is left over"
 	ruleTwoSchemas = "an id names two schemas"
 	ruleInvalid    = "an invalid record is not refused"

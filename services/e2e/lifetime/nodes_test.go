@@ -29,6 +29,9 @@ func (l *life) place(t *topic, n int, derive func([]int32) []int32) {
 }
 
 func (l *life) elect(t *topic, n int) {
+	if l.skips(len(l.primary.describe(t).Partitions[0].Replicas) == 1) {
+		return
+	}
 	l.place(t, n, func(replicas []int32) []int32 { return rotated(replicas, 1+n%2) })
 }
 
@@ -36,7 +39,7 @@ func (l *life) elect(t *topic, n int) {
 func (l *life) reassign(t *topic, n int) {
 	l.place(t, n, func(replicas []int32) []int32 {
 		free := slices.DeleteFunc(l.primary.nodes(), func(node int32) bool { return slices.Contains(replicas, node) })
-		if len(free) > 0 {
+		if !l.skips(len(free) == 0) {
 			replicas[n%len(replicas)] = free[n%len(free)]
 		}
 		return replicas

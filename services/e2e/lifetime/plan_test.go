@@ -134,7 +134,22 @@ func draw(seed uint64, excluded []exclusion) plan {
 	// These come last, so that an exclusion of one changes no step.
 	p.plan[0] = slices.Concat(p.plan[0], p.maybe(30, secure), p.maybe(50, consumerProtocol), p.maybe(100, trimming))
 	p.random = rand.New(rand.NewPCG(seed, 3))
-	return p.withMistakes()
+	p.plan = p.withMistakes()
+	p.random = rand.New(rand.NewPCG(seed, 5)) // With this stream, no fixed life gets the fourth check.
+	return p.withLateTiering()
+}
+
+// withLateTiering may end a topic's compaction after the first phase, and tier it from then on. Single actions would hardly
+// ever do that, because they must come in this order, with a check between them.
+func (p *planner) withLateTiering() plan {
+	create := slices.IndexFunc(p.plan, func(s step) bool { return s[0] == "create" && slices.Contains(s, compacted) })
+	if create < 0 || p.has("switch-compaction") || p.random.IntN(4) > 0 || !p.pick("switch-compaction", "switch-tiering", tiered, remoteOnly) {
+		return p.plan
+	}
+	topic := p.plan[create][1]
+	p.plan[create] = append(p.plan[create], remoteOnly)
+	at := 1 + slices.IndexFunc(p.plan, func(s step) bool { return s[0] == "check" })
+	return slices.Insert(p.plan, at, step{"switch-compaction", topic, "0"}, step{"check"}, step{"switch-tiering", topic, "0"})
 }
 
 func (p *planner) add(s step) { p.plan = append(p.plan, s) }

@@ -209,7 +209,7 @@ type reader struct {
 func reading(kind readerKind) func(*life, *topic, int) {
 	return func(l *life, t *topic, n int) {
 		s := l.primary
-		if l.skips(!s.serves(t) || t.tieredAt[s.name] && !s.readsStore() || t.lostObject != "") {
+		if l.skips((t.tieredAt[s.name] && !s.readsStore()) || t.lostObject != "") {
 			return
 		}
 		l.catchUp(t, l.reader(t, kind), n)

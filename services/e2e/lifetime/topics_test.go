@@ -40,6 +40,10 @@ type topic struct {
 	policies []policy
 	// tieredAt has the sites that tier it. Tiering does not follow a link.
 	tieredAt map[string]bool
+	// relayedAt has the sites at which the relay was switched on for it.
+	relayedAt map[string]bool
+	// wasCompacted is set if an earlier policy has compacted it.
+	wasCompacted bool
 	// shrunk is set once anything may have removed objects or their offsets, other than a fault.
 	shrunk bool
 	// keptHistory is set once a reversal has said that it keeps records from before its new source's start.
@@ -106,6 +110,7 @@ func (l *life) create(name string, traits []string) {
 	}
 	t.policies = []policy{p}
 	t.createdAt = l.primary
+	t.relayedAt = map[string]bool{l.primary.name: t.has(relayed)}
 	configs := map[string]*string{
 		"segment.ms": new("400"), "internal.segment.bytes": new("16384"), "delete.retention.ms": new(millis(deleteRetention)),
 		"min.cleanable.dirty.ratio": new("0.01"), "min.insync.replicas": new(fmt.Sprint(min(2, t.replicas()))),
@@ -185,6 +190,7 @@ func (s *site) appliesPolicy(t *topic) error {
 
 func (l *life) changePolicy(t *topic, change func(*policy)) {
 	p := t.policy()
+	t.wasCompacted = t.wasCompacted || p.compact
 	change(&p)
 	t.policies = append(t.policies, p)
 	l.must("change the configs of "+t.name, l.configure(t, p.configs()))
@@ -228,11 +234,14 @@ func (l *life) switchHarmless(t *topic, n int) {
 		{"preallocate", "true", "false"}, {"deletion.protection.enable", "true", "false"}, {"remote.log.copy.disable", "true", "false"},
 	}
 	key, on, off := choices[n%len(choices)][0], choices[n%len(choices)][1], choices[n%len(choices)][2]
-	if key == "remote.log.copy.disable" && t.has(remoteOnly) || key == "preallocate" && l.has(mirrored) {
+	if l.skips((key == "remote.log.copy.disable" && t.has(remoteOnly)) || (key == "preallocate" && l.has(mirrored))) {
 		return // Kafka's rules forbid the first, and a mirror would preallocate segments of the default size.
 	}
 	if l.primary.configs(t)[key] == on {
 		on = off
+	}
+	if key == "relay.enable" {
+		t.relayedAt[l.primary.name] = on == "true"
 	}
 	l.whileWriting(t, n, false, func() { l.must("set "+key, l.configure(t, map[string]string{key: on})) })
 }

@@ -237,9 +237,6 @@ func (l *life) abort(t *topic, n int) { l.transact(t, n, aborted) }
 
 // transact writes a transaction, or ends the long one that is open.
 func (l *life) transact(t *topic, n int, o outcome) {
-	if !l.primary.serves(t) {
-		return
-	}
 	if l.writeInTransaction(t, n); t.transaction != nil {
 		l.endTransaction(t, o)
 	}
@@ -248,7 +245,6 @@ func (l *life) transact(t *topic, n int, o outcome) {
 // longTransaction leaves a transaction open, or ends the one that is.
 func (l *life) longTransaction(t *topic, n int) {
 	switch {
-	case !l.primary.serves(t):
 	case t.transaction == nil:
 		l.writeInTransaction(t, n)
 	case n%3 == 0:
