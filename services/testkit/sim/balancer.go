@@ -16,10 +16,12 @@ const (
 	rackCount     = 3
 	maxNodes      = 8
 	roundInterval = 400 * time.Millisecond
-	// A directory has dirBytes, of which a record takes recordBytes.
+	// A node's first directory has dirBytes, and each further one twice as many. A record takes recordBytes.
 	dirBytes, recordBytes = 100 << 20, 10 << 10
 	// revivalTime is how long after the faults an operator brings back a dead node for which a partition waits.
 	revivalTime = 30 * time.Second
+	// restTime is longer than the balancer's cooldown and its delay for an imbalance together.
+	restTime = 15 * time.Second
 )
 
 func balancerConfig() map[string]string {
@@ -68,6 +70,7 @@ func (w *World) balanceRounds(c *controller, epoch int32) {
 		for _, m := range started {
 			w.note("the balancer moves partition %d from %v to %v: %s", m.Partition, m.From, m.To, m.Reason)
 			w.report.Faults["moves for "+string(m.Goal)]++
+			w.lastMove = w.now
 		}
 		w.submit(c, d, func(bool) {
 			w.later(&c.process, roundInterval, func() { w.balanceRounds(c, epoch) })
@@ -84,12 +87,13 @@ func (w *World) balanceRounds(c *controller, epoch int32) {
 // reportLoad tells the controller of a node's disks and replicas.
 func (w *World) reportLoad(n *node) {
 	req := &controllerv1.ReportLoadRequest{NodeId: n.id}
-	for _, d := range n.disks {
-		free := int64(dirBytes)
+	for i, d := range n.disks {
+		total := int64(dirBytes) << i
+		free := total
 		if n.fate.full {
 			free /= 10
 		}
-		req.Directories = append(req.Directories, &controllerv1.DirectoryLoad{Id: d.id[:], Path: d.path, TotalBytes: dirBytes, FreeBytes: free})
+		req.Directories = append(req.Directories, &controllerv1.DirectoryLoad{Id: d.id[:], Path: d.path, TotalBytes: total, FreeBytes: free})
 	}
 	for _, k := range n.core.Keys() {
 		s, _ := n.core.State(k)
@@ -209,6 +213,16 @@ func (w *World) reviveForOfflinePartitions() {
 			}
 		}
 	}
+}
+
+// awaitBalancerAtRest fails if the balancer keeps moving replicas or leaders. placed alone also holds between two such moves.
+func (w *World) awaitBalancerAtRest() {
+	w.until(settleTime, "the balancer has come to rest", func() string {
+		if w.now < w.lastMove+restTime {
+			return fmt.Sprintf("it began a move %s ago", w.now-w.lastMove)
+		}
+		return w.placed()
+	})
 }
 
 // placed says what the balancer has yet to do; empty for nothing.

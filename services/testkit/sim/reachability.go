@@ -78,7 +78,6 @@ func (w *World) severNodes() {
 
 // surviveBrokenLinks breaks links in a cluster that is otherwise well, first for good and then again and again.
 func (w *World) surviveBrokenLinks() {
-	w.awaitLeadersAtRest()
 	links, what := w.drawLinks()
 	w.note("FAULT: a lasting partial partition between %s", what)
 	w.report.Faults["lasting partial partition"]++

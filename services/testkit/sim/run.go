@@ -53,11 +53,17 @@ func Run(o Options) (Report, error) {
 	if w.failure == nil && o.Balancer {
 		w.after(revivalTime, w.reviveForOfflinePartitions)
 		w.until(2*settleTime, "the balancer has placed everything", w.placed)
+		w.awaitBalancerAtRest()
 	} else if w.failure == nil {
 		w.until(settleTime, "everything has come together", w.together)
 		w.checkDiskMoves()
 	}
-	if w.failure == nil && !o.Balancer && !o.Mirror && w.chance(15) {
+	breaksLinks := !o.Balancer && !o.Mirror && w.chance(15)
+	// The wait takes minutes of simulated time, which a search for a rule that is broken on purpose can do without.
+	if breaksLinks || (!o.Balancer && o.Wrong == Wrong{}) {
+		w.awaitLeadersAtRest()
+	}
+	if w.failure == nil && breaksLinks {
 		w.surviveBrokenLinks()
 	}
 	if w.failure == nil {

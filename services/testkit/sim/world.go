@@ -107,6 +107,8 @@ type World struct {
 	mirroring   mirroring
 	// healed says that no more faults happen.
 	healed bool
+	// lastMove is when the balancer last began a move.
+	lastMove time.Duration
 }
 
 // shape is what a seed's cluster looks like.
