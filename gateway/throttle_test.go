@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/feature"
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/lib/authorizer"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -173,6 +174,41 @@ func TestConnectionCreationRateDelaysAccepting(t *testing.T) {
 			}
 			k.recv()
 		}
+	}
+}
+
+func TestSettingsChangeUnderAnOpenConnection(t *testing.T) {
+	t.Parallel()
+	c, at := fake.NewCluster(1), newClock()
+	c.AddTopic("a", 1)
+	k := dial(t, serveAt(t, at.now, c, nil))
+	setting := func(key, value string) metarecord.Record {
+		return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceSettings), ResourceName: metadata.SettingLines, Name: key, Value: new(key + "=" + value)}
+	}
+	for _, step := range []struct {
+		what, clientID string
+		change         metarecord.Record
+		throttled      bool
+		code           errcode.Code
+	}{
+		{"a wide quota", "app", quota("client-id", "app", "producer_byte_rate", 1e9), false, errcode.None},
+		{"it is lowered", "app", quota("client-id", "app", "producer_byte_rate", 500), true, errcode.None},
+		{"another client id", "other", nil, false, errcode.None},
+		{"the first id again", "app", nil, true, errcode.None},
+		{"it is raised", "app", quota("client-id", "app", "producer_byte_rate", 1e9), false, errcode.None},
+		{"an authorizer", "app", setting("authorizer.class.name", authorizer.StandardAuthorizer), false, errcode.TopicAuthorizationFailed},
+		{"it allows by default", "app", setting("allow.everyone.if.no.acl.found", "true"), false, errcode.None},
+		{"it denies again", "app", setting("allow.everyone.if.no.acl.found", "false"), false, errcode.TopicAuthorizationFailed},
+	} {
+		if step.change != nil {
+			c.Apply(step.change)
+		}
+		resp := ask[*kmsg.ProduceResponse](k.as(step.clientID), produce(9, "a", 0, batchOf(t, 1, 10_000, -1)))
+		wantCode(t, step.what, resp.Topics[0].Partitions[0].ErrorCode, step.code)
+		if got := throttleOf(resp); (got > 0) != step.throttled {
+			t.Errorf("%s: got a throttle time of %v, want one: %t", step.what, got, step.throttled)
+		}
+		at.advance(time.Minute)
 	}
 }
 

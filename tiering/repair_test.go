@@ -103,7 +103,7 @@ func TestDamagedSegment(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			threeRemote(t, func(w *world) {
-				nodes := map[int32]*fakeNode{9: w.node, 8: {epochs: w.node.epochs, local: tt.followerStart, end: 35}}
+				nodes := map[int32]*fakeNode{9: w.node, 8: {follows: true, epochs: w.node.epochs, local: tt.followerStart, end: 35}}
 				w.s.Deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
 				w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
 				m := keeper.SegmentMetadata(&slices.Collect(w.view(tiered).Segments.All())[1])

@@ -104,7 +104,7 @@ func (w *world) expectConfirm(from, end int64, want string, epochs ...*storagev1
 
 // addFollower gives the first partition a replica whose local log begins at an offset.
 func (w *world) addFollower(local int64) {
-	nodes := map[int32]*fakeNode{9: w.node, 8: {epochs: w.node.epochs, local: local, end: w.node.end}}
+	nodes := map[int32]*fakeNode{9: w.node, 8: {follows: true, epochs: w.node.epochs, local: local, end: w.node.end}}
 	w.s.Deps.Nodes = func(id int32) (storage.Node, error) { return nodes[id], nil }
 	w.push(&metarecord.PartitionRecord{TopicID: tieredID, Replicas: []int32{9, 8}, ISR: []int32{9, 8}, Leader: 9})
 }

@@ -15,6 +15,7 @@ import (
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
 	"chancery.example/chancery.git/services/kafka"
+	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -53,6 +54,8 @@ type fakeNode struct {
 	remoteEnd         int64
 	err               error
 	describes         int
+	// follows makes it refuse the calls that are only for a leader.
+	follows bool
 	// written are the epochs that the batches have; nil for epoch 0. Compaction has removed the offsets from hole[0] to below hole[1].
 	written []*storagev1.EpochStart
 	hole    [2]int64
@@ -66,6 +69,13 @@ func (n *fakeNode) set(f func()) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	f()
+}
+
+func (n *fakeNode) admit(anyReplica bool) error {
+	if n.follows && !anyReplica {
+		return errcode.NotLeaderOrFollower.Err()
+	}
+	return nil
 }
 
 func epochOf(epochs []*storagev1.EpochStart, offset int64) int32 {
@@ -123,6 +133,9 @@ func (n *fakeNode) DescribeTier(ctx context.Context, req *storagev1.DescribeTier
 		return nil, n.err
 	}
 	q := req.GetPartitions()[0]
+	if err := n.admit(q.GetAnyReplica()); err != nil {
+		return nil, err
+	}
 	d := &storagev1.TierDescription{
 		LeaderEpoch: n.epoch, LogStartOffset: n.start, LocalLogStartOffset: n.local, LastStableOffset: n.end, HighWatermark: n.end, LogEndOffset: n.end,
 		RemoteEndOffset: n.remoteEnd, Epochs: n.epochs,
@@ -144,6 +157,9 @@ func (n *fakeNode) UpdateTier(_ context.Context, req *storagev1.UpdateTierReques
 }
 
 func (n *fakeNode) DescribeSegment(_ context.Context, req *storagev1.DescribeSegmentRequest) (*storagev1.DescribeSegmentResponse, error) {
+	if err := n.admit(req.GetAnyReplica()); err != nil {
+		return nil, err
+	}
 	base, data := req.GetBaseOffset(), n.data(req.GetBaseOffset())
 	epochs := n.batchEpochs(base, base+10)
 	if len(epochs) > 0 {
@@ -156,6 +172,9 @@ func (n *fakeNode) DescribeSegment(_ context.Context, req *storagev1.DescribeSeg
 }
 
 func (n *fakeNode) ReadSegment(_ context.Context, req *storagev1.ReadSegmentRequest) (*storagev1.ReadSegmentResponse, error) {
+	if err := n.admit(req.GetAnyReplica()); err != nil {
+		return nil, err
+	}
 	data := n.data(req.GetBaseOffset())[req.GetPosition() : req.GetPosition()+int64(req.GetLength())]
 	return &storagev1.ReadSegmentResponse{Data: data, Crc32C: crc32.Checksum(data, crc32.MakeTable(crc32.Castagnoli))}, nil
 }

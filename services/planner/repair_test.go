@@ -218,14 +218,20 @@ func TestAFullDirectoryIsRelieved(t *testing.T) {
 		}
 		return c
 	}
+	// The least full of these is too small for a partition, and the largest is the fullest. The last has room for two.
+	mixed := []Dir{
+		{ID: uuid.UUID{0: 6}, TotalBytes: tib / 4, FreeBytes: tib / 4},
+		{ID: uuid.UUID{0: 7}, TotalBytes: 8 * tib, FreeBytes: 8 * tib, Cordoned: true},
+		{ID: uuid.UUID{0: 8}, TotalBytes: 12 * tib, FreeBytes: 5 * tib / 2},
+		{ID: uuid.UUID{0: 9}, TotalBytes: 10 * tib, FreeBytes: 7 * tib / 2},
+	}
 	for name, test := range map[string]struct {
 		prepare               func(*Cluster)
 		within, away, stopped int
 	}{
-		"to another node": {func(*Cluster) {}, 0, 3, 0},
-		"within the node": {func(c *Cluster) {
-			c.Nodes[0].Dirs = append(c.Nodes[0].Dirs, Dir{ID: uuid.UUID{0: 9}, TotalBytes: 10 * tib, FreeBytes: 7 * tib / 2})
-		}, 2, 1, 0},
+		"to another node":   {func(*Cluster) {}, 0, 3, 0},
+		"within the node":   {func(c *Cluster) { c.Nodes[0].Dirs = slices.Concat(mixed, c.Nodes[0].Dirs) }, 2, 1, 0},
+		"to mixed disks":    {func(c *Cluster) { c.Nodes[1].Dirs = mixed }, 0, 2, 0},
 		"nowhere":           {func(c *Cluster) { c.node(2).use(15 * tib / 2) }, 0, 0, 1},
 		"below the mark":    {func(c *Cluster) { c.node(1).use(-tib) }, 0, 0, 0},
 		"on the way down":   {func(c *Cluster) { c.node(1).use(-tib); c.Nodes[0].Dirs[0].Relieving = true }, 0, 1, 0},

@@ -32,6 +32,30 @@ type cluster struct {
 	image   *metadata.Image
 	// next is the image that Await brings.
 	next *metadata.Image
+	route
+}
+
+// The shard and the metadata offset of the requests that tests send.
+const sentShard, sentOffset = 3, 10
+
+// route checks that the commands of a request go to its shard, and wait for its sender's metadata.
+type route struct{ sending bool }
+
+type envelopeHandler interface {
+	Handle(context.Context, int32, *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
+}
+
+func (r *route) handle(ctx context.Context, h envelopeHandler, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error) {
+	r.sending = true
+	defer func() { r.sending = false }()
+	e.MetadataOffset = sentOffset
+	return h.Handle(ctx, sentShard, e)
+}
+
+func (r *route) checkRoute(t testing.TB, shard int32, offset int64) {
+	if r.sending && (shard != sentShard || offset != sentOffset) {
+		t.Errorf("a command has the shard %d and the metadata offset %d, want %d and %d", shard, offset, sentShard, sentOffset)
+	}
 }
 
 var topicID = uuid.UUID{0: 7, 15: 7}
@@ -79,7 +103,8 @@ func (c *cluster) Await(_ context.Context, offset int64) error {
 	return nil
 }
 
-func (c *cluster) Do(_ context.Context, _ int32, _ int64, command group.Command) (group.Reply, error) {
+func (c *cluster) Do(_ context.Context, shard int32, offset int64, command group.Command) (group.Reply, error) {
+	c.checkRoute(c.t, shard, offset)
 	if c.failure != nil {
 		return nil, c.failure
 	}
@@ -104,8 +129,8 @@ func (c *cluster) DoEach(ctx context.Context, shard int32, offset int64, command
 	return replies, errs
 }
 
-func (c *cluster) DoAll(ctx context.Context, _ int64, command group.Command) ([]group.Reply, error) {
-	reply, err := c.Do(ctx, 0, 0, command)
+func (c *cluster) DoAll(ctx context.Context, offset int64, command group.Command) ([]group.Reply, error) {
+	reply, err := c.Do(ctx, sentShard, offset, command)
 	return []group.Reply{reply}, err
 }
 
@@ -137,8 +162,8 @@ func send[R kmsg.Response](c *cluster, version int16, req kmsg.Request) R {
 	c.t.Helper()
 	req.SetVersion(version)
 	client := "test-client"
-	reply, err := c.h.Handle(c.t.Context(), 0, &commonv1.Envelope{
-		ApiKey: int32(req.Key()), ApiVersion: int32(version), ClientId: &client, ClientHost: "/1.2.3.4", Body: req.AppendTo(nil), MetadataOffset: 10,
+	reply, err := c.handle(c.t.Context(), c.h, &commonv1.Envelope{
+		ApiKey: int32(req.Key()), ApiVersion: int32(version), ClientId: &client, ClientHost: "/1.2.3.4", Body: req.AppendTo(nil),
 	})
 	if err != nil {
 		c.t.Fatalf("%s v%d: %v", kmsg.NameForKey(req.Key()), version, err)

@@ -20,6 +20,7 @@ import (
 
 // ledger plays one shard of transactions, whose records are durable at once and whose markers are written at once.
 type ledger struct {
+	route
 	t       *testing.T
 	h       *Transactions
 	machine *txn.Machine
@@ -75,7 +76,8 @@ func (l *ledger) WriteMarkers(x *txn.Transaction, _ bool) {
 
 func (l *ledger) Abandon([]txn.Abandon) {}
 
-func (l *ledger) DoTransaction(_ context.Context, _ int32, _ int64, command txn.Command) (txn.Reply, error) {
+func (l *ledger) DoTransaction(_ context.Context, shard int32, offset int64, command txn.Command) (txn.Reply, error) {
+	l.checkRoute(l.t, shard, offset)
 	if l.failure != nil {
 		return nil, l.failure
 	}
@@ -92,8 +94,8 @@ func (l *ledger) DoTransaction(_ context.Context, _ int32, _ int64, command txn.
 	return l.answers[t], nil
 }
 
-func (l *ledger) DoAllTransactions(ctx context.Context, _ int64, command txn.Command) ([]txn.Reply, error) {
-	reply, err := l.DoTransaction(ctx, 0, 0, command)
+func (l *ledger) DoAllTransactions(ctx context.Context, offset int64, command txn.Command) ([]txn.Reply, error) {
+	reply, err := l.DoTransaction(ctx, sentShard, offset, command)
 	return []txn.Reply{reply}, err
 }
 
@@ -113,7 +115,7 @@ func (l *ledger) carryOut(out *txn.Effects) {
 func ask[R kmsg.Response](l *ledger, version int16, req kmsg.Request) R {
 	l.t.Helper()
 	req.SetVersion(version)
-	reply, err := l.h.Handle(l.t.Context(), 0, &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: int32(version), Body: req.AppendTo(nil), MetadataOffset: 10})
+	reply, err := l.handle(l.t.Context(), l.h, &commonv1.Envelope{ApiKey: int32(req.Key()), ApiVersion: int32(version), Body: req.AppendTo(nil)})
 	if err != nil {
 		l.t.Fatalf("%s v%d: %v", kmsg.NameForKey(req.Key()), version, err)
 	}

@@ -118,7 +118,7 @@ func TestMarkerBetweenQuestionAndCommit(t *testing.T) {
 		if times++; times > 1 {
 			return errcode.TransactionAbortable
 		}
-		send[*kmsg.WriteTxnMarkersResponse](c, 2, markersOf(0, 0))
+		send[*kmsg.WriteTxnMarkersResponse](c, 2, markersOf(0, sentShard))
 		return errcode.None
 	})
 	r := send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest("g"))
@@ -163,7 +163,7 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 		c := newCluster(t)
 		c.vouching(func(*transactionclient.Question) errcode.Code { return errcode.None })
 		send[*kmsg.TxnOffsetCommitResponse](c, 4, txnCommitRequest("g"))
-		r := send[*kmsg.WriteTxnMarkersResponse](c, version, markersOf(0, 0, 3))
+		r := send[*kmsg.WriteTxnMarkersResponse](c, version, markersOf(0, sentShard, 0))
 		p := r.Markers[0].Topics[0].Partitions
 		if r.Markers[0].ProducerID != 7 || p[0].ErrorCode != 0 || errcode.Code(p[1].ErrorCode) != errcode.UnknownTopicOrPartition {
 			t.Fatalf("got %+v, want for producer 7 no error in the first partition and UNKNOWN_TOPIC_OR_PARTITION in the second", r)
@@ -179,7 +179,7 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 			epoch int16
 			want  errcode.Code
 		}{{-1, 0, errcode.UnknownServerError}, {1, -1, errcode.UnknownServerError}, {1, -5, errcode.InvalidProducerEpoch}} {
-			bad := markersOf(0, 0)
+			bad := markersOf(0, sentShard)
 			bad.Markers[0].ProducerID, bad.Markers[0].ProducerEpoch = x.id, x.epoch
 			if r := send[*kmsg.WriteTxnMarkersResponse](c, version, bad); errcode.Code(r.Markers[0].Topics[0].Partitions[0].ErrorCode) != x.want {
 				t.Fatalf("%+v, want %s", r, x.want.Name())
@@ -188,7 +188,7 @@ func TestWriteTxnMarkersVersions(t *testing.T) {
 	}
 	c := newCluster(t)
 	c.failure = errcode.CoordinatorLoadInProgress.Err()
-	if r := send[*kmsg.WriteTxnMarkersResponse](c, 2, markersOf(0, 0)); errcode.Code(r.Markers[0].Topics[0].Partitions[0].ErrorCode) != errcode.NotLeaderOrFollower {
+	if r := send[*kmsg.WriteTxnMarkersResponse](c, 2, markersOf(0, sentShard)); errcode.Code(r.Markers[0].Topics[0].Partitions[0].ErrorCode) != errcode.NotLeaderOrFollower {
 		t.Fatalf("got %+v, want NOT_LEADER_OR_FOLLOWER", r)
 	}
 }

@@ -41,7 +41,8 @@ func busy() *facts {
 		})
 	}
 	for _, n := range f.nodes[:3] {
-		f.dirs = append(f.dirs, kafkaadmin.LogDir{Node: n.ID, Path: "/data", TotalBytes: new(int64(2 << 40)), FreeBytes: new(int64(60 << 30))})
+		small := kafkaadmin.LogDir{Node: n.ID, Path: "/small", TotalBytes: new(int64(100 << 30)), FreeBytes: new(int64(90 << 30))}
+		f.dirs = append(f.dirs, small, kafkaadmin.LogDir{Node: n.ID, Path: "/data", TotalBytes: new(int64(2 << 40)), FreeBytes: new(int64(60 << 30))})
 	}
 	return f
 }
@@ -125,10 +126,10 @@ func TestRules(t *testing.T) {
 			f.balancer.Mode, f.balancer.Planned = balance.Full, []balance.Total{{Goal: balance.Even, Moves: 1, Waiting: 1}}
 		},
 		`warning .*Node 2 is in the ISR.*8s.*`:       func() { f.ackWaits[0].PendingMs = 8000 },
-		`warning 1 node not answering.*node 3.*`:     func() { f.dirs, f.unanswered = f.dirs[:2], []string{"node 3"} },
+		`warning 1 node not answering.*node 3.*`:     func() { f.dirs, f.unanswered = f.dirs[:4], []string{"node 3"} },
 		`warning .*does not answer.*coordinator 1.*`: func() { f.unanswered = []string{"coordinator 1 " + report.TimedOut} },
 		`warning 1 link down.*work of gateway 7.*gateway 7 cannot reach node 3.*`: func() {
-			f.dirs, f.unanswered = f.dirs[:2], []string{"node 3"}
+			f.dirs, f.unanswered = f.dirs[:4], []string{"node 3"}
 			f.paths = []report.Path{{From: "gateway 7", To: "node 3", State: report.PathDown, Avoided: "gateway 7"}}
 		},
 		`critical 1 range .*node 2: UNSUPPORTED_VERSION.*finish the upgrade.*only if they are gone for good.*`: func() {
@@ -154,10 +155,13 @@ func TestRules(t *testing.T) {
 		`warning .*tenant=acme has nearly reached a limit on its stored bytes.*`: func() {
 			f.throttles[0] = report.Throttle{Quota: "nearly.full.byte.rate", Entity: "tenant=acme", LastThrottled: f.now}
 		},
-		`info 1 link working again.*`:                                            func() { f.paths = []report.Path{{From: "node 3", To: "node 1", State: report.PathOnProbation}} },
-		`warning 1 instance missing.*gateway 0 is fenced.*`:                      func() { f.services[0].Avoided = false },
-		`warning 1 disk nearly full.*1 GiB.*`:                                    func() { f.dirs[0].FreeBytes = new(int64(1 << 30)) },
-		`critical 1 disk full.*\ncritical .*leader, node 1.*`:                    func() { f.fullDisks = []report.FullDisk{{Node: 1}} },
+		`info 1 link working again.*`:                         func() { f.paths = []report.Path{{From: "node 3", To: "node 1", State: report.PathOnProbation}} },
+		`warning 1 instance missing.*gateway 0 is fenced.*`:   func() { f.services[0].Avoided = false },
+		`warning 1 disk nearly full.*1 GiB.*`:                 func() { f.dirs[1].FreeBytes = new(int64(1 << 30)) },
+		`critical 1 disk full.*\ncritical .*leader, node 1.*`: func() { f.fullDisks = []report.FullDisk{{Node: 1}} },
+		`critical 1 disk full.*/small.*\ncritical .*\nwarning 1 disk nearly full.*/data.*`: func() {
+			f.fullDisks, f.dirs[1].FreeBytes = []report.FullDisk{{Node: 1, Path: "/small"}}, new(int64(1<<30))
+		},
 		`warning .*larger than the topic allows.*`:                               func() { f.refusals[1].Count = 10 },
 		`warning .*producer_byte_rate=1000000, which is set on user=<default>.*`: func() { f.throttles[0].LastThrottled, f.throttles[0].ClusterRate = f.now, 9e5 },
 		`info .*90% of a topic with 8.*`:                                         func() { f.loads[0].TopicShare = 0.9 },
@@ -193,7 +197,7 @@ func TestRules(t *testing.T) {
 		`warning 1 partition with remote segments, although tiering is off.*`: func() { f.tiers[0].Reason = report.UntieredReason },
 		`warning 1 partition not tiered.*__remote_log_metadata.*`:             func() { f.tiers[0].CopyLagSegments, f.tiers[0].Failures = 1, 3 },
 		`warning 1 partition not tiered.*node 2 is full in about 1m0s.*`: func() {
-			f.tiers[0].StoreUnavailable, f.dirs[1].Replicas = true, []kafkaadmin.Replica{{TopicPartition: p.TopicPartition}}
+			f.tiers[0].StoreUnavailable, f.dirs[3].Replicas = true, []kafkaadmin.Replica{{TopicPartition: p.TopicPartition}}
 		},
 	} {
 		f = busy()

@@ -28,10 +28,7 @@ func TestFilter(t *testing.T) {
 		n := rapid.IntRange(1, 20).Draw(t, "records")
 		keep := map[int64]bool{}
 		for i := range n {
-			value := []byte(fmt.Sprint("value ", i))
-			if rapid.IntRange(0, 3).Draw(t, "tombstone") == 0 {
-				value = nil
-			}
+			value := rapid.SampledFrom([][]byte{fmt.Append(nil, "value ", i), {}, nil}).Draw(t, "value")
 			b.Append(1000+int64(rapid.IntRange(-50, 50).Draw(t, "time")), fmt.Append(nil, i), value, RecordHeader{Key: "h"})
 			keep[100+int64(i)] = rapid.IntRange(0, 2).Draw(t, "keep") > 0
 		}

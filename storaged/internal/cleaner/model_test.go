@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -97,8 +98,18 @@ func (w *world) open() {
 // crash drops the log as it is and opens it again.
 func (w *world) crash() {
 	w.o.RecoveryPoint, w.o.CleanedTo = w.log.RecoveryPoint(), w.log.CleanedTo()
+	w.o.LogStartOffset = w.log.LogStartOffset()
 	w.log.Abandon()
 	w.open()
+}
+
+// trim moves the log's start to any stable offset, which is mostly inside a batch.
+func (w *world) trim() {
+	start := rapid.Int64Range(w.log.LogStartOffset(), w.log.LastStableOffset()).Draw(w.t, "start")
+	if err := w.log.SetLogStartOffset(start); err != nil {
+		w.t.Fatal(err)
+	}
+	w.records = slices.DeleteFunc(w.records, func(r written) bool { return r.offset < start })
 }
 
 func (w *world) append(pid int64, txn bool) {
@@ -119,11 +130,11 @@ func (w *world) append(pid int64, txn bool) {
 	for i := range n {
 		r := written{
 			offset: o.BaseOffset + int64(i), timestamp: w.clock.UnixMilli() - int64(rapid.IntRange(0, 3).Draw(t, "age")),
-			key: fmt.Sprintf("k%d", rapid.IntRange(0, 7).Draw(t, "key")), tombstone: rapid.IntRange(0, 4).Draw(t, "tombstone") == 0,
+			key: strings.Repeat("k", rapid.IntRange(0, 7).Draw(t, "key")), tombstone: rapid.IntRange(0, 4).Draw(t, "tombstone") == 0,
 		}
 		value := []byte(nil)
 		if !r.tombstone {
-			r.value = fmt.Sprintf("v%d", r.offset)
+			r.value = rapid.SampledFrom([]string{fmt.Sprint("v", r.offset), ""}).Draw(t, "value")
 			value = []byte(r.value)
 		}
 		if txn {
@@ -413,11 +424,22 @@ func TestModel(t *testing.T) {
 		for range rapid.IntRange(1, 60).Draw(t, "steps") {
 			w.step()
 		}
-		if err := w.clean(); err != nil {
-			t.Fatal(err)
+		if rapid.Bool().Draw(t, "trim") {
+			w.trim()
 		}
-		w.noteTombstones()
-		w.check()
+		// The second pass finds the delete horizons of the first expired.
+		for range 2 {
+			if err := w.clean(); err != nil {
+				t.Fatal(err)
+			}
+			w.noteTombstones()
+			w.check()
+			w.clock = w.clock.Add(2 * time.Second)
+			w.append(0, false)
+			if err := w.log.Roll(); err != nil {
+				t.Fatal(err)
+			}
+		}
 		w.checkProducers()
 		w.check()
 		w.log.Abandon()

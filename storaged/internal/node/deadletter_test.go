@@ -30,10 +30,16 @@ func (q *queue) deadLetters(t *testing.T, topic uuid.UUID) string {
 	read := fetch(t, q.node(1), fetchRequest(topic, 0))
 	defer read.Records.Release()
 	data, _ := read.Records.ReadAll()
+	shown := func(field []byte) []byte {
+		if field != nil && len(field) == 0 {
+			return []byte("(empty)")
+		}
+		return field
+	}
 	var got strings.Builder
 	for batches := recordbatch.Iterate(data); batches.Next(); {
 		for records := recordbatch.NewCodecs().Records(batches.Bytes(), 1<<20); records.Next(); {
-			fmt.Fprintf(&got, "\n%s=%.10s", records.Record().Key, records.Record().Value)
+			fmt.Fprintf(&got, "\n%s=%.10s", shown(records.Record().Key), shown(records.Record().Value))
 			for _, h := range records.Record().Headers() {
 				fmt.Fprintf(&got, " %s:%s", strings.TrimPrefix(h.Key, "__dlq.errors."), h.Value)
 			}
@@ -99,10 +105,10 @@ func TestShareDeadLetterThatGrowsPastTheLimit(t *testing.T) {
 		noise := make([]byte, 199_730)
 		_, _ = rand.NewChaCha8([32]byte{}).Read(noise)
 		dlq := q.deadLetterTopic("max.message.bytes", "200000", "compression.type", "snappy")
-		q.rejectAll("before", string(noise), "after")
+		q.rejectAll("", string(noise), "after")
 		pass(time.Second)
 		q.want("dead letters", q.deadLetters(t, dlq), `
-k=before topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client.
+k=(empty) topic:a partition:0 offset:0 group:g delivery.count:1 message:Offset rejected by client.
 = topic:a partition:0 offset:1 group:g delivery.count:1 message:Offset rejected by client. copy.error:The record exceeds max.message.bytes of the dead-letter topic.
 k=after topic:a partition:0 offset:2 group:g delivery.count:1 message:Offset rejected by client.`)
 	})

@@ -10,6 +10,7 @@ import (
 	"math"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -109,7 +110,7 @@ func (b *bucket) Get(_ context.Context, key string, start, end int64) (io.ReadCl
 }
 
 // List has pages of 990 objects, as if index objects and expired segments took the other places.
-func (b *bucket) List(_ context.Context, _, token string) (page blob.Page, _ error) {
+func (b *bucket) List(_ context.Context, prefix, token string) (page blob.Page, _ error) {
 	b.lists++
 	if err := b.onList(); err != nil {
 		return page, &objectstore.Error{Kind: err}
@@ -119,7 +120,7 @@ func (b *bucket) List(_ context.Context, _, token string) (page blob.Page, _ err
 			page.Next = strconv.Itoa(i)
 			break
 		}
-		if o := b.objects[b.keys[i]]; o != nil && !o.unlisted {
+		if o := b.objects[b.keys[i]]; o != nil && !o.unlisted && strings.HasPrefix(b.keys[i], prefix) {
 			page.Objects = append(page.Objects, blob.Info{Key: b.keys[i], Bytes: segmentBytes + int64(len(o.tail)), StorageClass: o.class})
 		}
 	}

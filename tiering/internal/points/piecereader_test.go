@@ -57,12 +57,16 @@ func (s *packedTopic) Get(_ context.Context, key string, position, length int64)
 	return s.packs[key][position : position+length], nil
 }
 
-func (s *packedTopic) List(_ context.Context, _ string, visit func([]blob.Info) error) error {
-	var page []blob.Info
+func (s *packedTopic) List(_ context.Context, prefix string, visit func([]blob.Info) error) error {
 	for key, pack := range s.packs {
-		page = append(page, blob.Info{Key: key, Bytes: int64(len(pack)), StorageClass: s.class})
+		if !strings.HasPrefix(key, prefix) {
+			continue
+		}
+		if err := visit([]blob.Info{{Key: key, Bytes: int64(len(pack)), StorageClass: s.class}}); err != nil {
+			return err
+		}
 	}
-	return visit(page)
+	return nil
 }
 
 func (s *packedTopic) damages(t *testing.T, deep bool) []*damage {

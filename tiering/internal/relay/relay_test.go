@@ -120,11 +120,11 @@ func (w *world) Put(ctx context.Context, o blob.PutObject) error {
 	return err
 }
 
-func (w *world) Get(ctx context.Context, key string, _, _ int64) (io.ReadCloser, int64, error) {
+func (w *world) Get(ctx context.Context, key string, start, end int64) (io.ReadCloser, int64, error) {
 	var data []byte
 	w.locked(func() { data = slices.Clone(w.objects[key]) })
 	data, err := w.request(ctx, "get", getTime, data)
-	return io.NopCloser(bytes.NewReader(data)), -1, err
+	return io.NopCloser(io.NewSectionReader(bytes.NewReader(data), start, end-start)), -1, err
 }
 
 func (w *world) List(ctx context.Context, prefix, token string) (page blob.Page, err error) {

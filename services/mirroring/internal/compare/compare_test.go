@@ -14,7 +14,7 @@ import (
 )
 
 // log is written as batches such as "0ab 1c.e": a leader epoch, and a value or a dot for each offset. A dash stands for an offset
-// without a batch.
+// without a batch, "_" for an empty value, and "!" for a null one.
 type log struct {
 	batches    []recordbatch.Header
 	start, end int64
@@ -34,7 +34,13 @@ func parse(text string) *log {
 		opts.BaseOffset, opts.LeaderEpoch = l.end, int32(word[0]-'0')
 		b := recordbatch.NewBuilder(nil, opts)
 		for _, value := range word[1:] {
-			if value != '.' {
+			switch value {
+			case '.':
+			case '_':
+				b.AppendAt(l.end, 5, nil, []byte{})
+			case '!':
+				b.AppendAt(l.end, 5, nil, nil)
+			default:
 				b.AppendAt(l.end, 5, nil, []byte{byte(value)})
 			}
 			l.end++
@@ -117,6 +123,8 @@ func TestVerify(t *testing.T) {
 		{"0ab 0c", "0ab 0c", func(p *Pair) { p.Local.(*log).start, p.SkippedBelow = 2, 2 }, 3, 1, 2, ""},
 		{"- - 0c", "- - 0c", func(p *Pair) { p.Local.(*log).start = 2 }, 3, 1, 2, ""},
 		{"0ab 1c", "0ab 1x", nil, 2, 1, 0, "the record differs"},
+		{"0_! 1_", "0_ 0! 1!", nil, 2, 1, 0, "the record differs"},
+		{"0abc", "0xbc", func(p *Pair) { p.Local.(*log).start, p.Source.(sourceLog).start = 1, 1 }, 3, 1, 0, ""},
 		{"0ab 0c", "0ab 1c", nil, 2, 1, 0, "leader epoch"},
 		{"1ab 1c", "1ab 0c", nil, 3, 2, 0, ""},
 		{"0ab", "0a 0b", nil, 2, 1, 0, ""},

@@ -12,6 +12,7 @@ import (
 )
 
 // keyed has a word for each offset: a key, with "!" for a tombstone and after "T" in a transaction, "commit", "abort", or a dash.
+// The values at even offsets are empty, and the key "a" is written as the empty key.
 func keyed(text string) *log {
 	l := new(log)
 	for _, word := range strings.Fields(text) {
@@ -23,7 +24,7 @@ func keyed(text string) *log {
 		case "abort":
 			batch = recordbatch.MarkerBatch(7, 0, recordbatch.EndTxnMarker{Type: recordbatch.Abort}, 5)
 		default:
-			opts, value := recordbatch.NewOptions(), []byte("v")
+			opts, value := recordbatch.NewOptions(), []byte("v")[:l.end%2]
 			if word, opts.Transactional = strings.CutPrefix(word, "T"); opts.Transactional {
 				opts.ProducerID, opts.ProducerEpoch, opts.BaseSequence = 7, 0, 0
 			}
@@ -32,7 +33,7 @@ func keyed(text string) *log {
 				value = nil
 			}
 			b := recordbatch.NewBuilder(nil, opts)
-			b.Append(5, []byte(key), value)
+			b.Append(5, []byte(strings.TrimPrefix(key, "a")), value)
 			batch, _ = b.Build()
 		}
 		if batch != nil {

@@ -223,9 +223,11 @@ func (f *fakeStore) ListUploads(ctx context.Context, prefix string, visit func(b
 	return err
 }
 
-func (f *fakeStore) AbortUpload(ctx context.Context, _, id string) error {
+func (f *fakeStore) AbortUpload(ctx context.Context, key, id string) error {
 	return f.request(ctx, "abort_upload", func() error {
-		delete(f.uploads, id)
+		if u := f.uploads[id]; u != nil && u.key == key {
+			delete(f.uploads, id)
+		}
 		return nil
 	})
 }
