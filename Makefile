@@ -172,7 +172,7 @@ packages_with = $(patsubst %/,$(shell go list -m)/%,$(sort $(dir $(shell git gre
 # The packages whose code or tests start a goroutine, take a lock, or have a context or a channel. The others only compute.
 CONCURRENT = $(call packages_with,'^[[:space:]]+go [a-z]|chan[ <]|errgroup|"(sync|context)|goleak')
 # These tests go through many inputs, one after the other. make test runs them, and the race detector would only make them slow.
-SEQUENTIAL := Layers.*|SleepsAreInFakeTime|PackagesWithGoroutinesCheckForLeaks|CommandsOfTheManualParse|MistakesNameTheirLine
+SEQUENTIAL := Layers.*|SleepsAreInFakeTime|EndToEndTestsWaitForSlots|PackagesWithGoroutinesCheckForLeaks|CommandsOfTheManualParse|MistakesNameTheirLine
 SEQUENTIAL := $(SEQUENTIAL)|PackedProtosLoseOnlyComments|DecompressOthers|BombsAllocateLittle|NoIDNamesTwoSchemas|OwnSchemas|Allowance|RoomForBoth
 SEQUENTIAL := $(SEQUENTIAL)|EveryFlippedBitInASegmentIsFound|ALogOpensOnAnyDamagedFile|MetadataFor100000PartitionsFitsASmallBudget
 WITH_SEQUENTIAL = $(call packages_with,'^func Test($(SEQUENTIAL))[^[:alnum:]_]')
@@ -426,7 +426,7 @@ $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION):
 	mv $(TOOLS)/golangci-lint $@
 
 .PHONY: ci-tools gotestsum
-ci-tools: $(TOOLS)/browser $(REHEARSAL_TOOLS) ## what the later steps of .ci/run download and build
+ci-tools: $(TOOLS)/browser $(REHEARSAL_TOOLS) $(COMPARED_BINARIES) ## what the later steps of .ci/run download and build
 
 gotestsum: ## the test runner of .ci/run and release-check
 	GOBIN=$(TOOLS) $(STATIC) go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)

@@ -56,3 +56,18 @@ func TestSleepsAreInFakeTime(t *testing.T) {
 		check()
 	}
 }
+
+// In CI's queue, a test that only calls t.Parallel would start at once, beside all others.
+func TestEndToEndTestsWaitForSlots(t *testing.T) {
+	for _, s := range sources(t) {
+		if !within(s.dir, []string{"services/e2e"}) {
+			continue
+		}
+		ast.Inspect(s.ast, func(n ast.Node) bool {
+			if selector(n) == "t.Parallel" {
+				t.Errorf("%s calls t.Parallel; use slots.Parallel(t)", s.at(n.Pos()))
+			}
+			return true
+		})
+	}
+}

@@ -12,12 +12,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // With one storage node, the coordinators' node id cannot change, so only the gateway can make librdkafka read their new address.
 func TestLibrdkafkaFindsItsCoordinatorsAfterTheirGatewayHasLeft(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 2, Controllers: 1, Coordinators: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)
 	defer cancel()

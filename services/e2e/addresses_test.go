@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -54,7 +55,7 @@ func awaitOwnAnswers(t *testing.T, client *kgo.Client, topic string, brokers int
 }
 
 func TestAnAddedNodeGetsAPortWithoutARestart(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Secure: true, Tenants: true})
 	operator := "--command-config=" + p.Dir() + "/clients/admin.properties"
 	client := printedClient(t, testkit.Onboard(t, p.Bootstrap[0], "acme", operator, "-o", "json"), nameless())
@@ -68,7 +69,7 @@ func TestAnAddedNodeGetsAPortWithoutARestart(t *testing.T) {
 }
 
 func TestBrokersHaveHostNamesOnOnePort(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	skipIfSecure(t)
 	pki, address := t.TempDir(), testkit.FreeAddress(t)
 	testkit.Run(t, "certs", "--dir", pki, "--host", "*.example.com")
@@ -111,7 +112,7 @@ func TestBrokersHaveHostNamesOnOnePort(t *testing.T) {
 }
 
 func TestDiagnoseNamesClientsThatNeedPorts(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	skipIfSecure(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, NoNodePorts: true})
 	cluster := testkit.Connect(t, p.Bootstrap)
@@ -126,7 +127,7 @@ func TestDiagnoseNamesClientsThatNeedPorts(t *testing.T) {
 }
 
 func TestDiagnoseNamesPortsThatAreNotForwarded(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	skipIfSecure(t)
 	bound, closed := testkit.FreePorts(t, 2), testkit.FreePorts(t, 2)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"pgregory.net/rapid"
+
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // story tells a history of transactions over two partitions.
@@ -41,7 +43,7 @@ func (s story) both(ids ...string) {
 // TestAnomaliesAreFound: the checker finds each anomaly, and none where Apache Kafka permits what it sees. The first letter of a
 // transaction is its writer.
 func TestAnomaliesAreFound(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	cases := []struct {
 		name string
 		tell func(s story)
@@ -243,7 +245,7 @@ func TestAnomaliesAreFound(t *testing.T) {
 // TestSerialHistoriesHaveNoAnomalies: a broker that carries out transactions with an order of its own for each partition, and shows them when
 // they are committed, is never blamed; and when two neighbours that followed each other are exchanged in a partition, it is.
 func TestSerialHistoriesHaveNoAnomalies(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	rapid.Check(t, func(rt *rapid.T) {
 		h := newSerialHistory(2)
 		var logs [2][]string

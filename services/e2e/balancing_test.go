@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -124,7 +125,7 @@ func (b *balanced) expectNoThrottle(topics ...string) {
 }
 
 func TestNodeJoinsAndLeaves(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const partitions, records = 8, 2500
 	// The leaders' traffic outranks their number, and six busy partitions do not divide by four. Here only the number is to count.
 	b := startBalanced(t, testkit.PlaygroundOptions{Properties: map[string]string{"balancer.min.imbalance.bytes.per.second": "1099511627776"}})
@@ -197,7 +198,7 @@ func TestNodeJoinsAndLeaves(t *testing.T) {
 
 // The topic has the default segment size, and tiering's own schedule is too slow to help: all depends on the roll and the early pass.
 func TestTieredHistoryIsNotCopied(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const partitions, records = 4, 4000
 	properties := maps.Clone(tieringOn)
 	properties["remote.log.manager.task.interval.ms"] = "600000"
@@ -226,7 +227,7 @@ func TestTieredHistoryIsNotCopied(t *testing.T) {
 }
 
 func TestDeadNodeIsRebuilt(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := startBalanced(t, testkit.PlaygroundOptions{Storage: 4, Zones: 3, Properties: quickFencing})
 	l := startLoad(t, b.Playground, "rebuilt", loadOptions{perSecond: 200})
 	b.expect("chancery nodes drain 2", "rack")
@@ -255,7 +256,7 @@ func TestDeadNodeIsRebuilt(t *testing.T) {
 }
 
 func TestAPreviewHasAllItsMoves(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startBalanced(t, testkit.PlaygroundOptions{})
 	c.expect("chancery topics create wide -p 101 -r 1", "created")
 	c.expect("chancery topics set-replicas wide 2", "101 partitions to move")

@@ -13,12 +13,13 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // TestReadyAndEnd starts the binary with everything in one process: it prints one line when it is ready, soon, and ends in
 // order at SIGTERM.
 func TestReadyAndEnd(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	dir, address := filepath.Join(t.TempDir(), "made", "when", "needed"), testkit.FreeAddress(t)
 	cmd := exec.Command(testkit.Binary(t), "all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners="+testkit.FreeAddress(t))
 	var stderr bytes.Buffer
@@ -67,7 +68,7 @@ func refuseSecond(t *testing.T, dir string) {
 
 // TestPlaygroundCommands goes through the life of a playground on the command line.
 func TestPlaygroundCommands(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 2, Controllers: 1, Coordinators: 1, Tiering: 1})
 	run := func(args ...string) string {
 		t.Helper()

@@ -12,6 +12,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/need"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // clientRunTime bounds one client's run with one compression.
@@ -27,7 +28,7 @@ const clientTopicPartitions = 4
 // TestClients has each client library write records with each compression, keyed and not, with acks 0, 1 and all, while two
 // members of a group of the same library read them, and then reads everything again by assignment.
 func TestClients(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	onEachShape(t, func(t *testing.T, c clusterShape) {
 		for _, cl := range []client{franz{}, saramaClient{}, kafkaGo{}} {
 			t.Run(cl.name(), func(t *testing.T) { testClient(t, c, cl) })
@@ -42,7 +43,7 @@ func TestClients(t *testing.T) {
 
 // TestClientsWithNodePorts covers the other way to address nodes. Compression has no bearing on that, so one codec is enough.
 func TestClientsWithNodePorts(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Controllers: 1, Coordinators: 1})
 	clients := []client{franz{}, saramaClient{}, kafkaGo{}}
 	if confluent, err := newConfluent(); err == nil {

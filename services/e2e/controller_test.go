@@ -17,11 +17,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestFrozenController(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Coordinators: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
@@ -34,7 +35,7 @@ func TestFrozenController(t *testing.T) {
 }
 
 func TestRestoredMetadata(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: quickFencing})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)
 	defer cancel()
@@ -90,7 +91,7 @@ func TestRestoredMetadata(t *testing.T) {
 
 // Nothing that saw the newer metadata is running here. A reused producer id would have its first record dropped as a duplicate.
 func TestRestoreMarker(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{})
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
@@ -141,7 +142,7 @@ func awaitReadyz(t *testing.T, address string) {
 
 // With sessions of an hour, a process that waited for its old registration would never get ready.
 func TestAllAfterKill(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	dir, kafka, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
 	defer cancel()
@@ -167,7 +168,7 @@ func TestAllAfterKill(t *testing.T) {
 }
 
 func TestQuorumIgnoresHTTPProxy(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	proxy := httptest.NewServer(http.NotFoundHandler())
 	defer proxy.Close()
 	quorum, adminPorts := []string{testkit.FreeAddress(t), testkit.FreeAddress(t)}, []string{testkit.FreeAddress(t), testkit.FreeAddress(t)}

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -36,7 +37,7 @@ func (o *operator) damageBatch(node, topic string, offset, next int64) {
 
 // Offsets 20 to 29 are damaged on the leader alone, and 40 to 49 on both replicas.
 func TestDamagedRecordsRunbook(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const page = "docs/runbooks/damaged-records.md"
 	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Coordinators: 1, Gateways: 1, NoNodePorts: true,
 		Properties: map[string]string{"min.insync.replicas": "1"}})
@@ -79,7 +80,7 @@ func TestDamagedRecordsRunbook(t *testing.T) {
 
 // The only replica loses most of a segment, and has a flipped bit in the next.
 func TestDamagedSegmentsAreRestoredFromTheRemoteTier(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	b := []string{a.Bootstrap}
 	tieredTopic(t, b, "kept", 1, 1, map[string]*string{"local.retention.ms": set("86400000")})

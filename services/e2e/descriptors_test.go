@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -54,7 +55,7 @@ func startLimited(t *testing.T, limit int, dir, address string) (kill func()) {
 
 // TestFileDescriptorLimit gives a broker more partitions, segments and connections than it has descriptors.
 func TestFileDescriptorLimit(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	limit := number(t, "CHANCERY_E2E_NOFILE", 200)
 	partitions, segments := limit*3/2, limit*3
 	value := bytes.Repeat([]byte{'v'}, number(t, "CHANCERY_E2E_SEGMENT_BYTES", 20_000))

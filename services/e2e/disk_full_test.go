@@ -20,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/need"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -65,7 +66,7 @@ func commitOffset(t *testing.T, cl *kgo.Client, topic string, at int64) {
 
 // Each way of freeing space must work on a disk that producers have filled, without waiting for file.delete.delay.ms.
 func TestFullDiskIsFreed(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := map[string]string{"log.segment.bytes": "1048576", "log.cleaner.backoff.ms": "200"}
 	maps.Copy(properties, tieringOn)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: properties})
@@ -99,7 +100,7 @@ func TestFullDiskIsFreed(t *testing.T) {
 
 // With the default segment size, a topic that fills this disk has only its active segment.
 func TestFullDiskIsFreedWithDefaultSegments(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: tieringOn})
 	cl := newClient(t, o.Bootstrap)
 	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "events", "clicks", "probe")
@@ -113,7 +114,7 @@ func TestFullDiskIsFreedWithDefaultSegments(t *testing.T) {
 
 // Another program takes every byte while the node is down, so that there is no reserve.
 func TestFullDiskAtStart(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1})
 	cl := newClient(t, o.Bootstrap)
 	createTopics(t.Context(), t, kadm.NewClient(cl), 1, 1, nil, "events", "scratch", "clicks", "kept", "probe")
@@ -136,7 +137,7 @@ func TestFullDiskAtStart(t *testing.T) {
 }
 
 func TestDiskWithoutInodes(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Storage: 1})
 	dir := o.dataOf("storage-1")
 	if out, err := exec.Command("mount", "-o", "remount,nr_inodes=300", dir).CombinedOutput(); err != nil {
@@ -174,7 +175,7 @@ func TestDiskWithoutInodes(t *testing.T) {
 // Another program takes the last byte of one node's disk. With a lag limit of an hour, acks=all would stall if the leaders waited
 // for that node.
 func TestFullDiskUnderLoad(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOnSmallDisk(t, testkit.PlaygroundOptions{Properties: map[string]string{"replica.lag.time.max.ms": "3600000"}})
 	l, filler := startLoad(t, o.Playground, "filled"), filepath.Join(o.dataOf("storage-1"), "filler")
 	for round := range roundsOfFaults(t) {
@@ -202,7 +203,7 @@ func TestFullDiskUnderLoad(t *testing.T) {
 
 // In one process the controller shares the disk.
 func TestFullDiskInOneProcess(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	dir, address, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
 	need.Met(t, "the right to mount a disk", mountDisk(t, dir, 256))
 	args, filler := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}, filepath.Join(dir, "filler")

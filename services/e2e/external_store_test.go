@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -21,7 +22,7 @@ func TestExternalStore(t *testing.T) {
 	}
 	for _, client := range []string{"s3", "minio"} {
 		t.Run(client, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			properties := map[string]string{
 				"remote.log.storage.manager.class.name": client, "rsm.config.prefix": rand.Text(), "rsm.config.region": "us-east-1",
 				"relay.min.object.bytes": "0", "relay.linger.ms": "20", "relay.timeout.ms": "4000",

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -35,7 +36,7 @@ func roundsOfFaults(t *testing.T) int {
 // TestLostDisks takes one of a storage node's two disks away: leaders on it move, the node goes on with the other, and everything is
 // there when the disk comes back. Meanwhile the replicas of another node move from disk to disk.
 func TestLostDisks(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := map[string]string{"replica.high.watermark.checkpoint.interval.ms": "200"}
 	maps.Copy(properties, quickFencing)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{LogDirs: 2, Properties: properties})
@@ -107,7 +108,7 @@ func awaitDirs(t *testing.T, adm *kadm.Client, node int32, what string, met func
 
 // TestEverythingRestarts stops the whole cluster's processes and starts them again with their data.
 func TestEverythingRestarts(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{})
 	h := newHistory()
 	ctx, cancel := context.WithTimeout(t.Context(), 2*recoveryTime)

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // A record under test says in its value who wrote it and as what: "topic/producer/sequence|filler". So a checker knows
@@ -293,7 +295,7 @@ func (h *history) mustHold(t *testing.T, r rules) {
 
 // TestHistory sees to it that the checker finds what it is there for.
 func TestHistory(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s := source{topic: "t", producer: 1, keys: 3}
 	record := func(partition int32, offset int64, seq int) consumed {
 		return consumed{topic: "t", partition: partition, offset: offset, key: s.key(seq), value: s.value(seq)}

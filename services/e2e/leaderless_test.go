@@ -9,12 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // TestLeaderlessPartitionStallsNoOthers has a client that is shown one broker write to two partitions while the only replica of one
 // is killed. The timeouts of its requests are longer than the test, so a gateway that waited for the leader would block both.
 func TestLeaderlessPartitionStallsNoOthers(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, NoNodePorts: true})
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime/2)
 	defer cancel()

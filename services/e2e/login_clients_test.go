@@ -15,6 +15,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 const loginTopic = "logins"
@@ -30,7 +31,7 @@ type loginProducer func(*testing.T, credentials) func(value []byte) error
 
 // TestClientsReauthenticate keeps each library producing by each mechanism, through several sessions and a new certificate.
 func TestClientsReauthenticate(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
 	createTopics(t.Context(), t, admin(t, []string{l.Open}), 1, 1, nil, loginTopic)

@@ -11,6 +11,7 @@ import (
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func confluentLogin(t *testing.T, c credentials) func([]byte) error {
@@ -40,7 +41,7 @@ func confluentLogin(t *testing.T, c credentials) func([]byte) error {
 }
 
 func TestLibrdkafkaLogsInWithANewTenantsSettings(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	_, l := testkit.StartForTenants(t)
 	printed := testkit.Onboard(t, l.Open, "acme", "--client", "librdkafka", "--ca-file", filepath.Join(t.TempDir(), "ca.pem"))
 	config := kafka.ConfigMap{}

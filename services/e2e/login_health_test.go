@@ -12,10 +12,11 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestBadRenewalLeavesTheProcessReady(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
 	pki.Write(t, l.Server.File, []byte("half a file"))
@@ -32,7 +33,7 @@ func TestBadRenewalLeavesTheProcessReady(t *testing.T) {
 }
 
 func TestAdminPortBehindALoadBalancer(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"listener.name.plaintext.proxy.protocol.sources": "127.0.0.1"}})
 	const healthCheck, client = "\r\n\r\n\x00\r\nQUIT\n\x20\x00\x00\x00", "PROXY TCP4 127.0.0.1 127.0.0.1 1 2\r\n"
 	for _, c := range []struct {

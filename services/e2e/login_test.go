@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func scramClient(t *testing.T, l *testkit.Logins, address string, auth scram.Auth) *kgo.Client {
@@ -34,7 +35,7 @@ func wantLogin(t *testing.T, l *testkit.Logins, auth scram.Auth, want error) {
 }
 
 func TestScramUsersSurviveARestart(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	l.Properties["sasl.scram.decoy.secret"] = "decoy"
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
@@ -56,7 +57,7 @@ func TestScramUsersSurviveARestart(t *testing.T) {
 }
 
 func TestDelegationTokens(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
 	owner := kadm.NewClient(newClient(t, []string{l.MutualTLS}, kgo.DialTLSConfig(l.TLS())))
@@ -83,7 +84,7 @@ func TestDelegationTokens(t *testing.T) {
 }
 
 func TestKeystoreSetByAlterConfigs(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -44,7 +45,7 @@ func (o *operator) crashInTurn(adm *kadm.Client, topic string) {
 
 // All nodes crash, and the last leader comes back first, without the partition.
 func TestEmptyReplicaIsNotElected(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	for name, c := range map[string]struct {
 		properties map[string]string
 		// lost is relative to the partition's directory.
@@ -54,7 +55,7 @@ func TestEmptyReplicaIsNotElected(t *testing.T) {
 		"unclean elections":          {map[string]string{"min.insync.replicas": "1", "unclean.leader.election.enable": "true"}, "."},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, LogDirs: 2, Properties: c.properties})
 			adm := kadm.NewClient(newClient(t, o.Bootstrap))
 			createTopics(t.Context(), t, adm, 1, 3, nil, "kept")
@@ -75,7 +76,7 @@ func TestEmptyReplicaIsNotElected(t *testing.T) {
 
 // An operator elects the empty replica, and then the one with the records returns.
 func TestTruncationBelowHighWatermarkIsReported(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: map[string]string{"min.insync.replicas": "1"}})
 	adm := kadm.NewClient(newClient(t, o.Bootstrap))
 	createTopics(t.Context(), t, adm, 1, 2, nil, "orders")
@@ -98,7 +99,7 @@ func TestTruncationBelowHighWatermarkIsReported(t *testing.T) {
 
 // A node returns without the only replica of one topic, and without a tombstone of another, as under release 0.6.
 func TestLostAndDivergedReplicasAreFound(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Storage: 2, Properties: map[string]string{"min.insync.replicas": "1"}})
 	run := func(line string) { o.run("gateway-1", "chancery "+line+" -b gateway:9092") }
 	client := newClient(t, o.Bootstrap)

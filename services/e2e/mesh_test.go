@@ -6,11 +6,12 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // Every call between services is gRPC that an HTTP/2 proxy can carry, and a stream that the proxy loses is replaced.
 func TestThroughAnHTTP2Proxy(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := maps.Clone(tieringOn)
 	properties["rsm.config.dir.path"] = t.TempDir()
 	properties["remote.log.storage.manager.class.name"] = "dir"

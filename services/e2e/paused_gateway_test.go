@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // A client whose gateway is paused sends its request elsewhere and goes on. The first copy would then end a later transaction.
 func TestRequestsLapseWhileAGatewayIsPaused(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	skipIfSecure(t)
 	for name, test := range map[string]struct {
 		pause  time.Duration
@@ -26,7 +27,7 @@ func TestRequestsLapseWhileAGatewayIsPaused(t *testing.T) {
 		"a load balancer resets only the client": {6500 * time.Millisecond, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})
 			conn, err := new(net.Dialer).DialContext(t.Context(), "tcp", p.Bootstrap[0])
 			testkit.Must(t, err)

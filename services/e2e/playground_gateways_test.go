@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -36,7 +37,7 @@ func printedClient(t *testing.T, settings []byte, options ...kgo.Opt) *kgo.Clien
 }
 
 func TestATenantsClientFollowsThePlaygroundsGateways(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Secure: true, Tenants: true, AddedGateways: 1,
 	})

@@ -8,10 +8,11 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestTopicPolicies(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	acme, admin, console := testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
 	operator := testkit.FreeAddress(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{

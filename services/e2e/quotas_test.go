@@ -16,11 +16,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestQuotaCommandsOfTheManual(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	binary := testkit.Binary(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"quota.scope": "cluster"}})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -78,11 +79,11 @@ func TestQuotaCommandsOfTheManual(t *testing.T) {
 // TestQuotasMakeNoDuplicates: kafka-go opens a connection for each partition, ignores throttle times, and sends a batch again when
 // it gets no response. Here its batches are worth 6 s of the quota, and it waits for 2 s.
 func TestQuotasMakeNoDuplicates(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const partitions, records, recordBytes, bytesPerSecond = 12, 600, 1000, 100_000
 	for _, scope := range []string{"broker", "cluster"} {
 		t.Run(scope, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 				Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, NoNodePorts: true,
 				Properties: map[string]string{"quota.scope": scope, "quota.window.num": "2"},
@@ -120,7 +121,7 @@ func TestQuotasMakeNoDuplicates(t *testing.T) {
 }
 
 func TestTenantCommandsByBothWays(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	all := testkit.StartAll(t, testkit.AllOptions{})
 	for _, via := range []string{"--admin=" + all.Admin, "--bootstrap-server=" + all.Bootstrap} {
 		for _, step := range []struct {

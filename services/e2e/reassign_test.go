@@ -10,13 +10,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestReassignedWhileNodesDie moves replicas among five storage nodes, slowly, so that the moves are under way while nodes are killed, and
 // some of the moves are called off. In the end one node is drained, stopped and unregistered.
 func TestReassignedWhileNodesDie(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const nodes = 5
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: nodes, Properties: quickFencing})
 	l := startLoad(t, p, "reassigned", loadOptions{perSecond: 500, plain: true, tail: true})

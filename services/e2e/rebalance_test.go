@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -211,7 +212,7 @@ func (r *rebalancing) withConfluent() {
 // TestRebalances lets members of both protocols come and go, so that the group is converted while it works. No partition is
 // owned by two members at any time. CHANCERY_E2E_MEMBERS says how many members there are.
 func TestRebalances(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
 		"group.consumer.min.heartbeat.interval.ms": "200", "group.consumer.heartbeat.interval.ms": "200", "group.consumer.assignment.interval.ms": "200",
 	}})
@@ -256,7 +257,7 @@ func TestRebalances(t *testing.T) {
 // TestRebalancesWhileCoordinatorsDie kills the group's coordinator in the middle of rebalances, of each protocol. All partitions get
 // their owners, and none is owned by two members at any time.
 func TestRebalancesWhileCoordinatorsDie(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickFencing})
 	adm := admin(t, p.Bootstrap)
 	members := number(t, "CHANCERY_E2E_MEMBERS", 6)

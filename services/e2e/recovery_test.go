@@ -25,11 +25,12 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/need"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestRecoverControllerDiskLost(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 1})
 	o.refused("controller-3", "chancery controllerd join --replace --admin localhost:9644", "not waiting to join")
 	o.destroy("controller-3")
@@ -53,7 +54,7 @@ func TestRecoverControllerDiskLost(t *testing.T) {
 }
 
 func TestRecoverLostQuorum(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 1})
 	createTopics(t.Context(), t, admin(t, o.Bootstrap), 1, 1, nil, "kept")
 	fill(t, o.Bootstrap, "kept", 0, 0, 100)
@@ -84,7 +85,7 @@ func TestRecoverLostQuorum(t *testing.T) {
 
 // Two of five voters survive, and the one that is not chosen joins again with the lost ones.
 func TestRecoverLostQuorumOfFive(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 5})
 	createTopics(t.Context(), t, admin(t, o.Bootstrap), 1, 1, nil, "kept")
 	o.follow("metadata-backup", "Back up", "controller-4")
@@ -113,7 +114,7 @@ func TestRecoverLostQuorumOfFive(t *testing.T) {
 
 // A log file that runs away takes every byte that the only controller releases, while metadata changes and clients write.
 func TestRecoverControllerDiskFull(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1})
 	dir := o.dataOf("controller-1")
 	o.Stop("controller-1")
@@ -142,7 +143,7 @@ func TestRecoverControllerDiskFull(t *testing.T) {
 
 // The same with everything in one process: each record must be there once, also after a crash.
 func TestRecoverOneProcessDiskFull(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	dir, address, adminPort := t.TempDir(), testkit.FreeAddress(t), testkit.FreeAddress(t)
 	need.Met(t, "the right to mount a disk", mountDisk(t, dir, 256))
 	args := []string{"all", "--data", dir, "--kafka-listen", address, "--set", "admin.listeners=" + adminPort}
@@ -209,7 +210,7 @@ func keepFull(t *testing.T, dir string) (free func()) {
 }
 
 func TestRecoverMetadataBackup(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 2})
 	createTopics(t.Context(), t, admin(t, o.Bootstrap), 1, 2, nil, "kept")
 	commitOffset(t, newClient(t, o.Bootstrap), "kept", 0)
@@ -252,7 +253,7 @@ func (o *operator) registerSchema(name string) int {
 }
 
 func TestRecoverNodeGone(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 4, Controllers: 1})
 	l := startLoad(t, o.Playground, "events")
 	o.destroy("storage-3")
@@ -269,7 +270,7 @@ func TestRecoverNodeGone(t *testing.T) {
 }
 
 func TestRecoverWholeCluster(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	t.Run("directory", func(t *testing.T) {
 		recoverWholeCluster(t, map[string]string{"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir()})
 	})

@@ -23,6 +23,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -160,7 +161,7 @@ func writeRelayed(ctx context.Context, cl *kgo.Client, topic string) error {
 // TestRelay writes every kind of batch from every zone. The records reach the other zones through the store alone, with one PUT and
 // two GETs for each object, and the replicas are identical.
 func TestRelay(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	// The timeout is long, so that a slow machine sends nothing directly.
 	c := startRelayCluster(t, testkit.PlaygroundOptions{
 		Controllers: 1, Coordinators: 1, Tiering: 4,

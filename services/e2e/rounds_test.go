@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -69,7 +70,7 @@ func faultKinds() []faultKind {
 // all kinds. CHANCERY_E2E_SEED chooses the nodes, and the version of the transactions. In the end nothing that was acknowledged may
 // be missing, and no reader may have gone back: FAULTS.md has the table.
 func TestFaults(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	seed := number(t, "CHANCERY_E2E_SEED", 1)
 	r := startRounds(t, seed)
 	version := transactionVersions()[fmt.Sprintf("version %d", 2-seed%2)]
@@ -387,7 +388,7 @@ func fillUp(name string) error {
 // TestCheckerFindsLoss sees to it that the checker finds what a topic loses that prefers lost records to none: it acknowledges what
 // one replica has, and elects any other one.
 func TestCheckerFindsLoss(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := map[string]string{"replica.lag.time.max.ms": "1500"}
 	for k, v := range quickFencing {
 		properties[k] = v

@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -152,7 +153,7 @@ func TestGatewaysScale(t *testing.T) {
 	skipIfSecure(t)
 	for name, balanced := range map[string]bool{"direct": false, "balancer": true} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			testGatewaysScale(t, balanced)
 		})
 	}
@@ -200,7 +201,7 @@ func testGatewaysScale(t *testing.T, balanced bool) {
 }
 
 func TestJoinOutlastsTheConnectionAge(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 2, Controllers: 1, Coordinators: 1, Properties: map[string]string{
 		"connection.max.age.ms": "500", "group.initial.rebalance.delay.ms": "4000", "offsets.topic.num.partitions": "1",
 	}})
@@ -224,7 +225,7 @@ func TestJoinOutlastsTheConnectionAge(t *testing.T) {
 }
 
 func TestNodeIDsFromTheController(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	// With sessions of an hour, a process that was given a killed one's id would never get ready.
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 1, Controllers: 1, Tiering: 1, Secure: true, Properties: map[string]string{"broker.session.timeout.ms": "3600000"},
@@ -245,7 +246,7 @@ func TestNodeIDsFromTheController(t *testing.T) {
 }
 
 func TestIdleConnectionsAreSmall(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	skipIfSecure(t)
 	connections := number(t, "CHANCERY_E2E_CONNECTIONS", 2000)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1})

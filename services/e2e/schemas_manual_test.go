@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestManualRefusesABadRecord(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	start := func() *testkit.All {
 		return testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"schema.registry.listeners": "127.0.0.1:0"}})
 	}

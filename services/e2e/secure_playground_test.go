@@ -6,10 +6,11 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestClientsOnSecurePlayground(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Secure: true})
 	clients := []client{franz{}, saramaClient{}, kafkaGo{}}
 	if cl, err := newConfluent(); err == nil {
@@ -24,7 +25,7 @@ func TestClientsOnSecurePlayground(t *testing.T) {
 
 // TestMutualTLSRollout follows docs/production/security.md under load: three rolling restarts, and no record fails or is lost.
 func TestMutualTLSRollout(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	if os.Getenv("CHANCERY_E2E_ROUNDS") == "" || os.Getenv(testkit.SecureEnv) != "" {
 		t.Skip("restarts an open playground three times; set CHANCERY_E2E_ROUNDS to run it")
 	}

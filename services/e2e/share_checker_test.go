@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // The ways in which a queue can break its promises.
@@ -88,7 +90,7 @@ func (j *queuedJob) violations(limit int32) []string {
 }
 
 func TestShareCheckerFindsPlantedHistories(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	at := func(second time.Duration, count int32, outcome kgo.AckStatus) shareDelivery {
 		return shareDelivery{count, second * time.Second, second * time.Second, outcome, second*time.Second + 1}
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // longerFault outlasts the sessions of quickFencing.
@@ -16,7 +17,7 @@ const longerFault = 5 * time.Second
 // TestShareFaults kills, pauses and cuts off every service in turn, and kills and freezes consumers, under a share group's load.
 // Fifteen rounds cover every kind; FAULTS.md has the table.
 func TestShareFaults(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: quickShares(quickFencing, map[string]string{"replica.lag.time.max.ms": "3000"})})
 	network := testkit.Intercept(t, p)
 	random := rand.New(rand.NewPCG(uint64(number(t, "CHANCERY_E2E_SEED", 1)), 0))
@@ -74,7 +75,7 @@ func TestShareFaults(t *testing.T) {
 
 // TestShareCheckerFindsPlantedFaults has a real cluster skip records and exceed the delivery limit that the checker knows.
 func TestShareCheckerFindsPlantedFaults(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	bootstrap := []string{testkit.StartAll(t, testkit.AllOptions{Properties: quickShares()}).Bootstrap}
 	l := startQueueLoad(t, clusterShape{bootstrap, 1}, "planted")
 	awaitOffset(t, bootstrap, l.name, 0, latest, 7)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -182,7 +183,7 @@ func (s *rawShareSession) acquires(maxRecords int32, want string) {
 }
 
 func TestShareGroups(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := quickShares(tieringOn, map[string]string{
 		"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
 		"errors.deadletterqueue.auto.create.topics.enable": "true",

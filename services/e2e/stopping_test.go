@@ -11,11 +11,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // The delay and the lock outlast the test, so only the gateway's death can free the job.
 func TestAStoppingGatewayIsListedAndItsDeathFreesItsJobs(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 1, Controllers: 1, Coordinators: 1, NoNodePorts: true,
 		Properties: quickShares(map[string]string{"group.share.max.record.lock.duration.ms": "3600000"}),

@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -37,7 +38,7 @@ func storedDataProperties() map[string]string {
 
 // TestDataOfEachReleaseOpens needs no old binary: it starts from the data directories that the releases have left.
 func TestDataOfEachReleaseOpens(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	if release, binary, ok := strings.Cut(*dataWriter, "="); ok {
 		archiveData(t, binary, filepath.Join(storedData, release+".tar.gz"))
 	}

@@ -14,12 +14,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestStreamsInternalTopics joins streams groups as a client that may only create topics whose names start with "app-".
 func TestStreamsInternalTopics(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	bootstrap := []string{testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{

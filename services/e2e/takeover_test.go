@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // kafkaFiles were written by Apache Kafka 4.4 in jvm.TestClientsGoOnAfterTakeover, all in leader epoch 6: an idempotent record, a
@@ -19,14 +20,14 @@ const kafkaFiles = "testdata/kafka"
 
 // TestTakeover follows "Taking over Kafka's log directories" in docs/tasks/takeover.md.
 func TestTakeover(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	metadataDir, err := filepath.Abs(kafkaFiles)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for name, keepIDs := range map[string]bool{"with Kafka's ids": true, "with new ids": false} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			properties := map[string]string{"min.insync.replicas": "1", "offsets.retention.minutes": "2147483647"}
 			if keepIDs {
 				properties["takeover.metadata.log.dir"] = metadataDir

@@ -8,10 +8,11 @@ import (
 	"github.com/confluentinc/confluent-kafka-go/v2/kafka"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestTelemetryOfLibrdkafka(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	collector := testkit.StartCollector(t)
 	bootstrap := []string{testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"otlp.endpoint": collector.URL}}).Bootstrap}
 	subscribeToClientMetrics(t, bootstrap, "all", "*", "client_software_name=confluent.*")

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -40,7 +41,7 @@ func directlyTo(t *testing.T, gateway, clientID string) *kgo.Broker {
 }
 
 func TestTelemetry(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	collector := testkit.StartCollector(t)
 	properties := map[string]string{
 		"otlp.endpoint": collector.URL, "trace.sample.ratio": "1", "trace.max.per.second": "100000", "offsets.topic.num.partitions": "2",
@@ -54,7 +55,7 @@ func TestTelemetry(t *testing.T) {
 }
 
 func TestClientMetricsWithoutACollector(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 1, Controllers: 1, Properties: map[string]string{
 		"metric.reporters": "com.example.Reporter", "log.level": "debug",
 	}})

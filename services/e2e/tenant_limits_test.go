@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -125,7 +126,7 @@ func served(t *testing.T, address string) bool {
 }
 
 func TestTenantLimits(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := maps.Clone(tieringOn)
 	properties["remote.log.storage.manager.class.name"], properties["rsm.config.dir.path"] = "dir", t.TempDir()
 	properties["rlmm.config.remote.log.metadata.topic.replication.factor"] = "2"

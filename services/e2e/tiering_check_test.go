@@ -11,12 +11,13 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestTheClusterWatchesItsBucket spoils objects of an S3 store before and after local retention, and gives no command but to look.
 func TestTheClusterWatchesItsBucket(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "segments")
 	properties := map[string]string{

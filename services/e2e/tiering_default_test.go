@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestTopicsThatAreTieredByDefault(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startBalanced(t, testkit.PlaygroundOptions{Storage: 1, Tiering: 1, Properties: map[string]string{
 		"remote.log.storage.system.enable": "true", "remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": t.TempDir(),
 		"remote.log.manager.task.interval.ms": "200", "rlmm.config.remote.log.metadata.topic.num.partitions": "1",

@@ -16,6 +16,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -122,7 +123,7 @@ func (w *tieredWriter) read(bootstrap []string, partition int32, to int64) {
 // acknowledged is lost or wrong in either tier, copying continues, and in the end the store has what the metadata says, and nothing
 // of a topic that is gone. With CHANCERY_E2E_ROUNDS it continues for longer, and shows each round in a table with -v.
 func TestTieringFaults(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "segments")
 	properties := map[string]string{

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -54,7 +55,7 @@ func awaitTrim(t *testing.T, bootstrap []string) {
 }
 
 func TestOldHistoryIsIndexedReadAndExpired(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	store := filepath.Join(t.TempDir(), "store")
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: withOneShard(store)})
 	b := []string{a.Bootstrap}

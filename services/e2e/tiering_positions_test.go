@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -33,7 +34,7 @@ func oneEach(t *testing.T, bootstrap []string, topic string, base time.Time, sec
 // TestTieredPositions goes through the life of a tiered topic and compares each answer of ListOffsets with what Apache Kafka 4.4
 // gave for the same steps, except that the largest timestamp also covers the remote tier, and is never that of a deleted record.
 func TestTieredPositions(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := map[string]string{"log.retention.check.interval.ms": "200"}
 	for k, v := range tieringOn {
 		properties[k] = v
@@ -123,7 +124,7 @@ func TestTieredPositions(t *testing.T) {
 // TestTieredTransactions reads committed records over both tiers: from transactions that are remote as a whole, whose marker is
 // local, and while an open one holds copying back.
 func TestTieredTransactions(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	b := []string{a.Bootstrap}
 	const topic = "transactions"
@@ -193,7 +194,7 @@ func TestTieredTransactions(t *testing.T) {
 }
 
 func TestManualTiersASegment(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const page = "docs/tasks/tiered-storage.md"
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	shell := testkit.NewShell(t, a.Bootstrap)
@@ -214,7 +215,7 @@ func TestManualTiersASegment(t *testing.T) {
 }
 
 func TestTieringStatusNamesTenants(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	testkit.CreateTenant(t, a.Admin, "acme")
 	testkit.Run(t, "topics", "create", "@acme/orders", "-c", "remote.storage.enable=true", "-b", a.Bootstrap)

@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // Lookups give the same answers while segments leave the disk, also with a record from the future in the first one.
 func TestLookupsWhileSegmentsMove(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	b := []string{a.Bootstrap}
 	const topic, maxTimestamp = "moving", -3
@@ -44,7 +45,7 @@ func TestLookupsWhileSegmentsMove(t *testing.T) {
 
 // After the first, a middle and the last remote segment are given up, a consumer reads exactly the rest.
 func TestConsumerSkipsForgottenSegments(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	b := []string{a.Bootstrap}
 	const topic, end = "gaps", 5500

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -44,7 +45,7 @@ func readValues(t *testing.T, bootstrap []string, topic string, from int64, want
 
 // TestTieredStates brings tiered topics of one process into states that are rare.
 func TestTieredStates(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	b := []string{a.Bootstrap}
 	t.Run("one large batch in each segment", func(t *testing.T) { largeBatches(t, b) })
@@ -233,7 +234,7 @@ func tieredTopicID(t *testing.T, adm *kadm.Client, topic string) string {
 // TestTierOfALostHistory elects a leader that has missed what others have written and made remote. What is read is the leader's
 // history alone, from the first record on; what was remote of the lost one is not read, and what both have in common is.
 func TestTierOfALostHistory(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := map[string]string{}
 	for _, layer := range []map[string]string{tieringOn, quickFencing, {"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": filepath.Join(t.TempDir(), "store")}} {
 		maps.Copy(properties, layer)
@@ -309,7 +310,7 @@ func leaderOf(t *testing.T, adm *kadm.Client, topic string) (leader int32, repli
 // TestTierBehindWipedDisks has each storage node in turn lose its disk while most of the log is remote alone, has the node lead
 // then, and stops an instance of tiering for longer than its session. Nothing is lost, nor deleted by who owns nothing any more.
 func TestTierBehindWipedDisks(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := map[string]string{}
 	for _, layer := range []map[string]string{tieringOn, quickFencing, {"remote.log.storage.manager.class.name": "dir", "rsm.config.dir.path": filepath.Join(t.TempDir(), "store")}} {
 		maps.Copy(properties, layer)

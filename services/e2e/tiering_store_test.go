@@ -20,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -32,7 +33,7 @@ var storeFaults = []s3.Fault{
 // TestTieringStoreFails copies to a store, and reads from it, that fails in every way, is unavailable for a while, and comes back. Whoever
 // produces notices nothing; what was acknowledged is read back byte for byte; in the end the store has what the metadata says.
 func TestTieringStoreFails(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "segments")
 	proxy := s3.NewProxy(t, server.Endpoint)
@@ -81,7 +82,7 @@ func TestTieringStoreFails(t *testing.T) {
 // TestBadObjects has a consumer without backoff on each kind of bad object. Another topic is copied and read meanwhile, and the
 // store sees only a few requests for the bad objects.
 func TestBadObjects(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "segments")
 	proxy := s3.NewProxy(t, server.Endpoint)
@@ -161,7 +162,7 @@ func TestBadObjects(t *testing.T) {
 
 // TestProxyBeforeTheStore has a proxy answer in the store's place during a check, and then let the first read trickle.
 func TestProxyBeforeTheStore(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	proxy := s3.NewProxy(t, s3.NewSimulated(t, s3.Latency{}).Endpoint)
 	properties := map[string]string{
 		"remote.log.storage.manager.class.name": "s3", "rsm.config.bucket": "segments", "rsm.config.endpoint": proxy.Endpoint,

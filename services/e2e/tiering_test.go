@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -162,7 +163,7 @@ func remoteObjects(t *testing.T, dir string) []string {
 // TestTieredTopic is the life of a tiered topic in one process: segments become remote, leave the disk, are read back byte for
 // byte and by time, expire, and are gone with the topic.
 func TestTieredTopic(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	b := []string{a.Bootstrap}
 	const topic = "tiered.topic_1"
@@ -245,7 +246,7 @@ func awaitNoObjects(t *testing.T, dir, text string) {
 
 // TestTieringCheck lets the store and the metadata differ, and has fsck find it and repair it.
 func TestTieringCheck(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{Properties: tieringOn})
 	b := []string{a.Bootstrap}
 	const topic = "checked"
@@ -299,7 +300,7 @@ func TestTieringCheck(t *testing.T) {
 // TestManyColdPartitions has many more partitions than there are slots for passes: each becomes remote, and one consumer reads all of
 // them, several with one fetch.
 func TestManyColdPartitions(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := map[string]string{"remote.log.manager.copier.thread.pool.size": "2", "remote.log.reader.threads": "4"}
 	for k, v := range tieringOn {
 		properties[k] = v

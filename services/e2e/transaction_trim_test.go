@@ -9,12 +9,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // A replica that is made after a transaction's first records were deleted does not know the producer, and refuses its next batch.
 // Told where the log starts, franz-go would abort the transaction unasked, send that batch again, and report a commit of the rest.
 func TestATransactionThatALeaderHasForgottenFails(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1})
 	client := testkit.NewClient(t, kgo.SeedBrokers(o.Bootstrap...), kgo.TransactionalID("long"), kgo.DefaultProduceTopic("t"),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()))

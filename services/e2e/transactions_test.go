@@ -21,6 +21,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -36,7 +37,7 @@ func transactionVersions() map[string][]kgo.Opt {
 // TestZombieIsFenced: of two producers with one transactional id the first can neither write nor commit, and nothing of its
 // transaction is seen.
 func TestZombieIsFenced(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	onEachShape(t, func(t *testing.T, c clusterShape) {
 		for name, opts := range transactionVersions() {
 			t.Run(name, func(t *testing.T) {
@@ -76,7 +77,7 @@ func TestZombieIsFenced(t *testing.T) {
 
 // TestTransactionVersionIsAFeature: clients go by the finalized level of transaction.version, which can be changed either way.
 func TestTransactionVersionIsAFeature(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a := testkit.StartAll(t, testkit.AllOptions{})
 	bootstrap := []string{a.Bootstrap}
 	ctx, cancel := context.WithTimeout(t.Context(), recoveryTime)
@@ -190,10 +191,10 @@ func committedValues(ctx context.Context, t *testing.T, bootstrap []string, topi
 // writers commit and abort transactions over several partitions. In the end each input was processed once, and readers have
 // seen each committed transaction whole, and nothing of an aborted or an open one. CHANCERY_E2E_ROUNDS=100 makes it a long one (-timeout 0).
 func TestTransactionsWhileServicesDie(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	for name, opts := range transactionVersions() {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			properties := maps.Clone(quickFencing)
 			properties["transaction.abort.timed.out.transaction.cleanup.interval.ms"] = "1000"
 			p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Properties: properties})

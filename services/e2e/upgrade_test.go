@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // refusals is a client log that collects the error codes of produce responses, which the client hides by retrying.
@@ -73,7 +74,7 @@ func rollUnderLoad(t *testing.T, o *operator, roll func()) {
 var rolledCluster = testkit.PlaygroundOptions{Gateways: 2, Coordinators: 2, Tiering: 1}
 
 func TestRollingRestart(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, rolledCluster)
 	o.refused("gateway-1", "chancery playground roll storage-9 --data /tmp/pg", "no process is called")
 	o.refused("gateway-1", "chancery playground roll --binary missing --data /tmp/pg", "not a chancery binary")

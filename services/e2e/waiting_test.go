@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestRestartWaitsForReplicas(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Controllers: 1, Properties: map[string]string{"shutdown.timeout.ms": "3600000"}})
 	l := startLoad(t, o.Playground, "restarted")
 	o.Stop("storage-3")
@@ -45,7 +46,7 @@ func TestKilledNodeTakesItsIDBack(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("needs the kernel's boot id")
 	}
-	t.Parallel()
+	slots.Parallel(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 4, Controllers: 1, Properties: map[string]string{"broker.session.timeout.ms": "3600000"}})
 	o.Stop("storage-4")
 	if err := errors.Join(os.RemoveAll(o.dataOf("storage-4")), os.Mkdir(o.dataOf("storage-4"), 0o700),
@@ -75,7 +76,7 @@ func TestKilledNodeTakesItsIDBack(t *testing.T) {
 }
 
 func TestProcessesSayWhatTheyWaitFor(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	skipIfSecure(t)
 	o := startOperator(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 4, Controllers: 1, Coordinators: 2})
 	closed := testkit.FreeAddress(t)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -95,7 +96,7 @@ func awaitRecords(t *testing.T, cl *kgo.Client, next map[int32]int64, end int64)
 }
 
 func TestZones(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	properties := maps.Clone(tieringOn)
 	// With one shard, two of the three tiering instances own nothing. A short read-ahead makes them ask for later aborts.
 	properties["rlmm.config.remote.log.metadata.topic.num.partitions"] = "1"

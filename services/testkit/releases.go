@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // FromEachRelease runs a test of an upgrade with each binary in CHANCERY_UPGRADE_FROM, a list like PATH. The runs are parallel, because
@@ -15,10 +17,10 @@ func FromEachRelease(t *testing.T, test func(t *testing.T, released string)) {
 	if len(binaries) == 0 {
 		t.Skip("run make test-upgrade, or set CHANCERY_UPGRADE_FROM to the binary of a release")
 	}
-	t.Parallel()
+	slots.Parallel(t)
 	for _, released := range binaries {
 		t.Run(filepath.Base(released), func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			test(t, released)
 		})
 	}

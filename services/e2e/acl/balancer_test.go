@@ -9,10 +9,11 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestOnlyOperatorsUseTheBalancer(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	alter, configs, describe := right{acl.Alter, acl.Cluster}, right{acl.AlterConfigs, acl.Cluster}, right{acl.Describe, acl.Cluster}
 	allow := func(rights ...right) []entry { return entries(kmsg.ACLPermissionTypeAllow, "", rights...) }
 	c := start(t, map[string][]entry{"alter": allow(alter), "configs": allow(configs), "both": allow(alter, configs), "viewer": allow(describe)})

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func describe(n api.Rights) string {
@@ -29,7 +30,7 @@ func describe(n api.Rights) string {
 }
 
 func TestTheManualListsWhatTheListenersServe(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	served := map[int16]api.Listeners{}
 	for _, x := range start(t, nil).served() {
 		served[x.Key] |= x.on

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -124,7 +125,7 @@ func (c *secured) logEnds() map[string]int64 {
 }
 
 func TestEveryAPIIsDeniedWithoutEachOfItsRights(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	u := users{"nobody": nil}
 	for _, x := range calls() {
 		for _, r := range x.needs {
@@ -155,7 +156,7 @@ func TestEveryAPIIsDeniedWithoutEachOfItsRights(t *testing.T) {
 }
 
 func TestEveryAPIWorksWithExactlyItsRights(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	u := users{}
 	askers := func(x call) []string {
 		list := []string{superUser, u.with(x.needs...)}
@@ -210,7 +211,7 @@ func join(req, other reflect.Value) (joined bool) {
 }
 
 func TestDeniedItemsDoNotAffectTheOthers(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, users{"alice": entries(acl.Allow, "own", right{acl.All, acl.Topic}, right{acl.All, acl.Group}, right{acl.All, acl.TransactionalID})})
 	all := c.names("own", "foreign")
 	c.populate(all[0])
@@ -254,7 +255,7 @@ func TestDeniedItemsDoNotAffectTheOthers(t *testing.T) {
 }
 
 func TestNoResponseShowsAHiddenName(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, users{"nobody": nil, "no-topics": entries(acl.Allow, "", right{acl.Describe, acl.Group}, right{acl.Describe, acl.TransactionalID})})
 	n := c.names("secret")[0]
 	c.populate(n)

@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func wantRefusal(t *testing.T, line, want string) {
@@ -32,7 +33,7 @@ func wantRefusal(t *testing.T, line, want string) {
 }
 
 func TestOneCommandOnboardsATenant(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	all, l := testkit.StartForTenants(t)
 	settings := filepath.Join(t.TempDir(), "client.properties")
 	asTenant := func(line string) string {
@@ -87,7 +88,7 @@ func (s *saltSpy) Challenge(message []byte) (bool, []byte, error) {
 }
 
 func TestLoginsWithATenantsName(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	all, l := testkit.StartForTenants(t)
 	c := &secured{t: t, All: all}
 	login := func(user, password string) (clusterID, salt string, _ error) {
@@ -135,7 +136,7 @@ func TestLoginsWithATenantsName(t *testing.T) {
 }
 
 func TestATenantCannotLockItsOperatorOut(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	_, l := testkit.StartForTenants(t)
 	_, port, _ := net.SplitHostPort(l.MutualTLS)
 	operator := " -b localhost:" + port + " -X security.protocol=SSL -X ssl.ca.location=" + l.CA.File + " -X ssl.keystore.location=" + l.Client.File
@@ -147,7 +148,7 @@ func TestATenantCannotLockItsOperatorOut(t *testing.T) {
 }
 
 func TestMistakesWithTenantsAndGroupsAreNamed(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	_, l := testkit.StartForTenants(t)
 	password := filepath.Join(t.TempDir(), "password")
 	pki.Write(t, password, []byte("secret \n"))

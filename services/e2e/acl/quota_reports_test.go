@@ -16,11 +16,12 @@ import (
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, map[string][]entry{"nobody": nil})
 	views, prefixes := map[string]*secured{"operator": c}, []string{}
 	for _, name := range tenantNames {
@@ -77,7 +78,7 @@ func TestQuotaAndTenantReportsAreConfined(t *testing.T) {
 }
 
 func TestOnlyOperatorsChangeTenants(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	alter, configs := right{acl.Alter, acl.Cluster}, right{acl.AlterConfigs, acl.Cluster}
 	allow := func(rights ...right) []entry { return entries(kmsg.ACLPermissionTypeAllow, "", rights...) }
 	c := start(t, map[string][]entry{"alter": allow(alter), "configs": allow(configs), "both": allow(alter, configs)})

@@ -11,6 +11,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // report returns a report's JSON, or the name of its error.
@@ -25,7 +26,7 @@ func (c *secured) report(user, name, query string) []byte {
 }
 
 func TestReportsShowOnlyWhatTheClientMaySee(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	groups, topics := right{acl.Describe, acl.Group}, right{acl.Describe, acl.Topic}
 	c := start(t, map[string][]entry{
 		"team": entries(kmsg.ACLPermissionTypeAllow, "mine", groups, topics), "grouper": entries(kmsg.ACLPermissionTypeAllow, "mine", groups),

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -27,7 +28,7 @@ func request(key kmsg.Key, n names, fields values) kmsg.Request {
 }
 
 func TestClientsFollowGrantsAndRevocations(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, users{"alice": nil})
 	ctx, cancel := context.WithTimeout(t.Context(), timeout)
 	defer cancel()
@@ -57,7 +58,7 @@ func TestClientsFollowGrantsAndRevocations(t *testing.T) {
 }
 
 func TestPartialRights(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, users{
 		"reader":  entries(acl.Allow, "own", right{acl.Read, acl.Topic}, right{acl.Read, acl.Group}),
 		"creator": slices.Concat(entries(acl.Allow, "", right{acl.Create, acl.Cluster}), entries(acl.Allow, "own", right{acl.Describe, acl.Topic}, right{acl.Read, acl.Group})),

@@ -8,13 +8,14 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/api"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // The names that gateways do not translate: those in regular expressions, in the classic protocol's bytes and in dead letters.
 
 func TestTenantPatternsMatchItsOwnNames(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	a, _ := c.tenant("acme")
 	c.names("same")
@@ -32,13 +33,13 @@ func TestTenantPatternsMatchItsOwnNames(t *testing.T) {
 }
 
 func TestTenantClassicGroupIsUnderstoodAndConverted(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, _ := start(t, nil).tenant("acme")
 	a.convertClassicGroup(a.names("same")[0])
 }
 
 func TestNamesThatLookLikeATenantsWorkWithoutTenants(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	c.convertClassicGroup(c.names("_t1abcde-x")[0])
 }
@@ -69,7 +70,7 @@ func (c *secured) convertClassicGroup(n names) {
 }
 
 func TestTenantDeadLettersStayInside(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	a, prefix := c.tenant("acme")
 	n, dlq := a.names("same")[0], a.names("dlq")[0]

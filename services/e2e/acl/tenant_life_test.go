@@ -27,6 +27,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -127,7 +128,7 @@ func (p *platform) wantServed(conn net.Conn) {
 }
 
 func TestATenantIsSuspendedScrapedAndDeleted(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := startPlatform(t)
 	const admin = "@acme/admin"
 	p.run("topics create @acme/acme.jobs @acme/acme.results @globex/private -p 1")
@@ -191,7 +192,7 @@ func (p *platform) checkScrapes() {
 }
 
 func TestARevokedUserLosesItsConnectionsAndTokens(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := startPlatform(t)
 	other := p.idle(p.SASL, scram.Auth{User: "@globex/admin", Pass: password})
 	for _, revoke := range []string{"users set --close-connections ", "users delete "} {
@@ -218,7 +219,7 @@ func TestARevokedUserLosesItsConnectionsAndTokens(t *testing.T) {
 }
 
 func TestAReadOnlyTenantChangesNothingInAnyAPI(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	a, _ := c.tenant("acme")
 	n := a.furnish("kept")

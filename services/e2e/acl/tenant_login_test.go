@@ -17,10 +17,11 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestTenantIsChosenByServerNameOrPrincipal(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	l.Properties["tenant.listener.names"] = "SSL,SASL"
 	l.Properties["connections.max.reauth.ms"] = "0"
@@ -75,7 +76,7 @@ func TestTenantIsChosenByServerNameOrPrincipal(t *testing.T) {
 }
 
 func TestReauthenticationStaysInTheTenant(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	l.Properties["tenant.listener.names"] = "SASL"
 	c := &secured{t: t, All: testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})}

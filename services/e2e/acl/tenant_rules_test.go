@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -200,7 +201,7 @@ func (x *ruleTrial) refusals() {
 }
 
 func TestAcceptedRulesTakeEffect(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, users{"nobody": nil})
 	acme, prefix := c.tenant("acme")
 	c.tenant("globex")

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -32,7 +33,7 @@ func (c *secured) share(owners names, word string) names {
 
 // Each API that reads must answer for a shared topic as for the tenant's own, and each that would change it must fail.
 func TestASharedTopicIsReadOnlyInEveryAPI(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	a, prefixA := c.tenant("acme")
 	b, prefixB := c.tenant("globex")
@@ -80,7 +81,7 @@ func TestASharedTopicIsReadOnlyInEveryAPI(t *testing.T) {
 }
 
 func TestTheLifeOfAShare(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, users{"alice": nil})
 	a, _ := c.tenant("acme")
 	b, _ := c.tenant("globex")
@@ -152,7 +153,7 @@ func TestTheLifeOfAShare(t *testing.T) {
 }
 
 func TestTheOperatorNamesASharedTopicAsItsOwnerDoes(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	a, prefixA := c.tenant("acme")
 	b, prefixB := c.tenant("globex")

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -121,7 +122,7 @@ func (c *secured) lacks(what any, body []byte, secrets ...string) {
 // Two tenants and the operator use the same names. Each API and version must answer all three alike, although each call comes after
 // the same call of the others.
 func TestTenantsAreAloneInEveryAPI(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	a, prefixA := c.tenant("acme")
 	b, prefixB := c.tenant("globex")
@@ -171,7 +172,7 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 }
 
 func TestTenantCannotReachAnotherByStoredNameOrID(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	a, _ := c.tenant("acme")
 	b, prefix := c.tenant("globex")
@@ -212,7 +213,7 @@ func TestTenantCannotReachAnotherByStoredNameOrID(t *testing.T) {
 }
 
 func TestTenantHasItsOwnACLs(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, users{"alice": nil})
 	a, _ := c.tenant("acme")
 	b, _ := c.tenant("globex")
@@ -235,7 +236,7 @@ func TestTenantHasItsOwnACLs(t *testing.T) {
 }
 
 func TestTenantHasItsOwnDefaultQuotas(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	for _, entity := range []string{"user", "client-id"} {
 		c := start(t, nil)
 		a, _ := c.tenant("acme")
@@ -254,7 +255,7 @@ func TestTenantHasItsOwnDefaultQuotas(t *testing.T) {
 }
 
 func TestTenantLimitsAndDeletion(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	a, prefix := c.tenant("acme")
 	n := a.furnish("gone")

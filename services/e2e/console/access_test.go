@@ -13,12 +13,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 const loginPage = "With the same account"
 
 func TestOpenConsoleRefusesOtherSites(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	v := visit(t, start(t).url, nil)
 	v.header = http.Header{"Host": {"rebound.example"}}
 	v.get("/topics").want(421)
@@ -33,7 +34,7 @@ func TestOpenConsoleRefusesOtherSites(t *testing.T) {
 }
 
 func TestDefaultConsole(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	auto := properties{"console.listeners": "auto"}
 	open, secured := start(t, auto), start(t, testkit.NewLogins(t).Properties, auto)
 	visit(t, "http://"+open.Admin, nil).get("/console").want(200, "No topics yet")
@@ -41,7 +42,7 @@ func TestDefaultConsole(t *testing.T) {
 }
 
 func TestRestrictedModes(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	for mode, status := range map[string]int{"keys": 200, "none": 403} {
 		c := start(t, properties{"console.read.only": "true", "console.records": mode})
 		c.topic("t", 1, withHeader(kgo.KeyStringRecord("customer", "private"), "h", "private"))
@@ -68,7 +69,7 @@ func TestRestrictedModes(t *testing.T) {
 }
 
 func TestPasswordLoginAndRights(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l, byCertificate := testkit.NewLogins(t), "https://"+testkit.FreeAddress(t)
 	c := startSecure(t, l, nil, properties{
 		"console.listeners": "https://" + testkit.FreeAddress(t) + "," + byCertificate, "console.listener.names": "SASL,SSL", "console.trusted.proxies": "127.0.0.1/32",
@@ -119,7 +120,7 @@ func TestPasswordLoginAndRights(t *testing.T) {
 
 // The server asks for a body only when it is about to read it, which shows that the request has been admitted.
 func TestUnfinishedFormsDoNotHoldUpPages(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	v := visit(t, start(t).url, nil)
 	var conns []net.Conn
 	for i := range 8 {
@@ -141,7 +142,7 @@ func TestUnfinishedFormsDoNotHoldUpPages(t *testing.T) {
 }
 
 func TestSingleSignOn(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	var token atomic.Pointer[string]
 	v := visit(t, startSecure(t, l, func() string { return *token.Load() }, nil).url, l.TLS())
@@ -167,7 +168,7 @@ func TestSingleSignOn(t *testing.T) {
 }
 
 func TestGatewaysShareSessionsAndSignOuts(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 2, Controllers: 1, Coordinators: 1, Secure: true, Properties: properties{"console.listeners": "auto", "console.session.secret": sessionSecret},
 	})
@@ -197,7 +198,7 @@ func consoleOf(t *testing.T, p *testkit.Playground, gateway string) string {
 }
 
 func TestTenantSeesOnlyItsOwn(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	own := "http://" + testkit.FreeAddress(t)
 	c := start(t, properties{
 		"listeners": "PLAINTEXT://" + testkit.FreeAddress(t) + ",ACME://" + testkit.FreeAddress(t), "tenant.listener.names": "ACME",

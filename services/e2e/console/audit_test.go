@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -46,7 +47,7 @@ func callRegistry(t *testing.T, url, method, body string, authorize func(*http.R
 }
 
 func TestEveryWayOfChangingIsAudited(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l, registry, ctx := testkit.NewLogins(t), "http://"+testkit.FreeAddress(t), t.Context()
 	c := startSecure(t, l, nil, properties{
 		"schema.registry.listeners": registry, "connections.max.reauth.ms": "0", "tenant.listener.names": "SSL",

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // startWithHistory has recovery points, a tiered topic archive with a year of history, and a deleted topic drafts.
@@ -33,7 +35,7 @@ func startWithHistory(t *testing.T) *consoleServer {
 }
 
 func TestTieringAndRecovery(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startWithHistory(t)
 	v := visit(t, c.url, nil)
 	v.post("/new-topic", "name", "t", "retention.ms", "1d", "configs", "retention.ms=2d").want(400, "Remove one")
@@ -61,7 +63,7 @@ func (c *consoleServer) restoreAsShown(v *visitor, path string) *response {
 }
 
 func TestRestoringTheTopicOfADeletedTenant(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startWithHistory(t)
 	v := visit(t, c.url, nil)
 	for _, name := range []string{"gone", "stays"} {
@@ -81,7 +83,7 @@ func TestRestoringTheTopicOfADeletedTenant(t *testing.T) {
 }
 
 func TestRetentionNeedsAUnit(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	v := visit(t, start(t).url, nil)
 	for _, key := range []string{"retention.ms", "retention.bytes", "local.retention.ms"} {
 		v.post("/new-topic", "name", "bare", key, " 7").want(400, "needs a unit", "Type a value such as")

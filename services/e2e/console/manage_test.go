@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -78,7 +79,7 @@ func (c *consoleServer) tier(name string) {
 }
 
 func TestManagingBelowAPath(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l := testkit.NewLogins(t)
 	c := startBelowPath(t, l)
 	c.topic("orders", 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"))

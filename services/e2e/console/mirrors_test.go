@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -23,7 +24,7 @@ func (c *consoleServer) mirror() *consoleServer {
 }
 
 func TestMirrors(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, properties{"mirroring.sync.interval.ms": "100"})
 	v := visit(t, c.url, nil)
 	v.get("/mirrors").want(200, "No mirrors")

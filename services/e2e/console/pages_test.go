@@ -11,10 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestLifeOfATopic(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	v := visit(t, start(t).url, nil)
 	for _, path := range sections {
 		v.get(path).want(200)
@@ -63,7 +64,7 @@ func TestLifeOfATopic(t *testing.T) {
 }
 
 func TestRecords(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	registry := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		fmt.Fprintf(w, `{"schema":%q}`, `{"type":"record","name":"R","fields":[{"name":"city","type":"string"}]}`)
 	}))
@@ -103,7 +104,7 @@ func TestRecords(t *testing.T) {
 }
 
 func TestResetAndUndo(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t)
 	v := visit(t, c.url, nil)
 	for i, name := range []string{"plain", "..", "a//b?c#d%2F <b>\u202e\n\u0085é"} {
@@ -129,7 +130,7 @@ func TestResetAndUndo(t *testing.T) {
 }
 
 func TestOpenTransaction(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t)
 	c.topic("t", 1)
 	producer := c.NewClient(kgo.TransactionalID("ledger"), kgo.DefaultProduceTopic("t"))
@@ -144,7 +145,7 @@ func TestOpenTransaction(t *testing.T) {
 }
 
 func TestShareGroup(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, properties{"share.coordinator.state.topic.num.partitions": "1"})
 	c.topic("t", 1, kgo.StringRecord("a"), kgo.StringRecord("b"))
 	testkit.StartShareGroupAt(t, c.Client, "queue", "t", 0)
@@ -157,7 +158,7 @@ func TestShareGroup(t *testing.T) {
 }
 
 func TestNodeDown(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1})
 	v := visit(t, consoleOf(t, p, "gateway-1"), nil)
 	v.post("/new-topic", "name", "t", "partitions", "2", "replicas", "1", "configs", "cleanup.policy=compact").want(200, "No time limit compacted")
@@ -172,7 +173,7 @@ func TestNodeDown(t *testing.T) {
 }
 
 func TestOversizedBatchIsRefused(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t)
 	c.Client = c.NewClient(kgo.ProducerBatchMaxBytes(40<<20), kgo.ProducerBatchCompression(kgo.Lz4Compression()))
 	c.topic("t", 1, kgo.SliceRecord(make([]byte, 33<<20)))

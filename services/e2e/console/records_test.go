@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // links returns the targets of the links with a text.
@@ -52,7 +53,7 @@ func (v *visitor) exported(topic string) (records []*kgo.Record) {
 }
 
 func TestDecoders(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, properties{"console.read.only": "true"})
 	c.topic("t", 1, kgo.KeyStringRecord("\x00\x00\x01\x00", "\x0a\x04Oslo\x12\x02\x08\x05"), kgo.KeyStringRecord("odd", `{"city":"K\u00f6ln"}`))
 	v := visit(t, c.url, nil)
@@ -76,7 +77,7 @@ func TestDecoders(t *testing.T) {
 }
 
 func TestTransactionsAreMarked(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t)
 	c.topic("t", 1)
 	// In the second round a fetch ends before the markers.
@@ -110,7 +111,7 @@ func (c *consoleServer) begin(topic, id, key string, fillers int) *kgo.Client {
 }
 
 func TestExport(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t)
 	var records, large []*kgo.Record
 	for i := range 250 {
@@ -150,7 +151,7 @@ func TestExport(t *testing.T) {
 }
 
 func TestSearchFromTheNewest(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t)
 	// A few late matches, a long gap, and then more matches than a page has room for.
 	var records []*kgo.Record
@@ -186,7 +187,7 @@ func TestSearchFromTheNewest(t *testing.T) {
 }
 
 func TestResend(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t)
 	original := &kgo.Record{Key: []byte("\xff\r\n"), Value: []byte{}, Timestamp: time.Now().Add(-48 * time.Hour), Headers: []kgo.RecordHeader{{Key: "h"}, {Key: "h", Value: []byte{0}}}}
 	c.topic("dead", 1, original, &kgo.Record{})
@@ -224,7 +225,7 @@ func TestResend(t *testing.T) {
 }
 
 func TestHiddenValuesStayHidden(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, properties{"console.records": "keys"})
 	c.topic("t", 1, withHeader(kgo.KeyStringRecord("customer", `{"private":"private"}`), "private", "private"))
 	v := visit(t, c.url, nil)

@@ -12,10 +12,11 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/fakeregistry"
 	"chancery.example/chancery.git/services/testkit/pki"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestEachTenantHasItsOwnRegistry(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	registry := func(field, token string) *httptest.Server {
 		schema := fmt.Sprintf(`{"type":"record","name":"R","fields":[{"name":%q,"type":"string"}]}`, field)
 		server := httptest.NewUnstartedServer(&fakeregistry.Registry{Authorization: token, Answers: map[string]any{"/schemas/ids/1": map[string]string{"schema": schema}}})

@@ -8,12 +8,14 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 var scale = flag.Int("scale", 250, "the number of topics, groups and tenants in the tests TestMany..., which log the time of each page")
 
 func TestManyTopicsAndGroups(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t)
 	var names []string
 	var records []*kgo.Record

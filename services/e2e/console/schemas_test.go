@@ -6,10 +6,11 @@ import (
 	"github.com/twmb/franz-go/pkg/sr"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestSchemaPages(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	address := testkit.FreeAddress(t)
 	c := start(t, properties{"schema.registry.listeners": address})
 	v := visit(t, c.url, nil)
@@ -32,7 +33,7 @@ func TestSchemaPages(t *testing.T) {
 }
 
 func TestTheOperatorUsesTheRegistryOfATopicsTenant(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	address := testkit.FreeAddress(t)
 	c := start(t, properties{"schema.registry.listeners": address})
 	testkit.CreateTenant(t, c.Admin, "acme")

@@ -10,10 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestTheOperatorManagesATenantsACLs(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	open, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
 	c := start(t, testkit.CommandProperties(), properties{
 		"listeners":                      "PLAINTEXT://" + open + ",ACME://" + own,

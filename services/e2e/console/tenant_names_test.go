@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // startTenant starts a cluster in which tenant acme and the operator each have a topic orders and a group billing.
@@ -33,7 +34,7 @@ func startTenant(t *testing.T) *consoleServer {
 }
 
 func TestTenantsAreShownByName(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startTenant(t)
 	v := visit(t, c.url, nil)
 	v.get("/topics").want(200, "2 topics", "@acme/orders", "!_t")
@@ -80,7 +81,7 @@ func TestTenantsAreShownByName(t *testing.T) {
 }
 
 func TestListsAreSortedByTheNamesThatTheyShow(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, testkit.CommandProperties())
 	v := visit(t, c.url, nil)
 	// Prefixes are random. Those of six tenants are in the order of their names once in 720 runs.

@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -27,7 +28,7 @@ func (v *visitor) awaitPlot(path, title string, cause func()) {
 }
 
 func TestManagingATenant(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startTenant(t)
 	v, adminPort := visit(t, c.url, nil), visit(t, "http://"+c.Admin, nil)
 	adminPort.post("/tenants/new/create").want(200)
@@ -73,7 +74,7 @@ func TestManagingATenant(t *testing.T) {
 }
 
 func TestManyTenants(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startTenant(t)
 	v, adminPort := visit(t, c.url, nil), visit(t, "http://"+c.Admin, nil)
 	for i := range *scale {

@@ -19,10 +19,11 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestGroupsOfATokenHaveRights(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l, registry, ctx := testkit.NewLogins(t), "http://"+testkit.FreeAddress(t), t.Context()
 	c := startSecure(t, l, nil, properties{ //nolint:gosec // A claim's name is no credential.
 		"sasl.oauthbearer.groups.claim.name": "$.realm.roles", "super.users": "User:ANONYMOUS;Group:root",

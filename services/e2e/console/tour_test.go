@@ -13,6 +13,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -62,10 +63,10 @@ var tourParts = map[string]func(t *testing.T, look func(console string)){
 }
 
 func TestTour(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	for page, part := range tourParts {
 		t.Run(page, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			part(t, func(console string) {
 				if status := visit(t, console, nil).get("/" + page).StatusCode; status != 200 {
 					t.Errorf("the console's page %s: got status %d, want 200", page, status)

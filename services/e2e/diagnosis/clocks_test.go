@@ -8,10 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestWrongClocksDeleteAndStopNothing(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const years = 2 * 365 * 24 * time.Hour
 	ahead := testkit.WithWrongClock(t, testkit.Binary(t), testkit.WrongClock{Ahead: years})
 	behind := testkit.WithWrongClock(t, testkit.Binary(t), testkit.WrongClock{Ahead: -years})

@@ -13,6 +13,7 @@ import (
 	"chancery.example/chancery.git/services/admin/diagnose"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // findings lists the problems and what was not examined. It ignores that the test machine's own disk may be nearly full.
@@ -36,7 +37,7 @@ func (c *diagnosed) awaitHealthy() {
 }
 
 func TestDiagnoseAClusterThatFallsApart(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 2, Secure: true}, "shutdown.timeout.ms=4000")
 	c.CreateTopic("orders", 2, 1, "cleanup.policy=compact")
 	c.Commit("billing", "orders", 0)

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // output returns a function that runs a command line against the cluster.
@@ -18,7 +19,7 @@ func (c *diagnosed) output(line string) func() string {
 }
 
 func TestGatewaysAreListedByName(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	host, err := os.Hostname()
 	testkit.Must(t, err)
 	host = regexp.QuoteMeta(host)
@@ -43,7 +44,7 @@ func (c *diagnosed) archive(topic string, records int) {
 }
 
 func TestReadsFromTheRemoteTierAreTraffic(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties(quickTiering()...)})
 	c := connect(t, all.Bootstrap)
 	c.archive("archive", 1)

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // awaitLag waits for a group's lag, with its age in hours.
@@ -64,7 +65,7 @@ func (c *diagnosed) checkTransactionalLags(topic string) {
 }
 
 func TestLag(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	all := testkit.StartAll(t, testkit.AllOptions{Properties: properties("remote.log.storage.system.enable=true")})
 	for name, test := range map[string]func(c *diagnosed, topic string){
 		"transactions": func(c *diagnosed, topic string) {
@@ -164,14 +165,14 @@ func TestLag(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+			slots.Parallel(t)
 			test(connect(t, all.Bootstrap), name)
 		})
 	}
 }
 
 func TestReportsAcrossProcessesThatFail(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startProcesses(t, testkit.PlaygroundOptions{Gateways: 2, Coordinators: 2}, "group.lag.metrics.max.series=1")
 	for i, address := range c.bootstrap {
 		client := c.NewClient(kgo.SeedBrokers(address), kgo.ClientID("probe"), kgo.SoftwareNameAndVersion("shop", "1.2"))

@@ -22,6 +22,7 @@ import (
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/need"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // shared is a cluster as its operator and its two tenants see it.
@@ -31,7 +32,7 @@ type shared struct {
 }
 
 func startShared(t *testing.T, o testkit.PlaygroundOptions, settings ...string) shared {
-	t.Parallel()
+	slots.Parallel(t)
 	c := startProcesses(t, o, settings...)
 	heavy, light := testkit.FreeAddress(t), testkit.FreeAddress(t)
 	c.RestartWith("gateway-1", "listeners=PLAINTEXT://"+c.bootstrap[0]+",HEAVY://"+heavy+",LIGHT://"+light, "tenant.listener.names=HEAVY,LIGHT",

@@ -20,6 +20,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // run returns the output of commands with single spaces, each followed by "exit N".
@@ -72,7 +73,7 @@ func (c *diagnosed) createOrders(partitions int32) {
 }
 
 func TestLaggingReplicaRunbook(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := runbook{startProcesses(t, testkit.PlaygroundOptions{Storage: 2}, "broker.session.timeout.ms=6000", "broker.heartbeat.interval.ms=500"), "lagging-replica"}
 	b.createOrders(1)
 	b.produce(b.Client, "orders", 10, 0)
@@ -99,7 +100,7 @@ func TestLaggingReplicaRunbook(t *testing.T) {
 const clean = `(exit 0|nearly full.*exit 3)\n`
 
 func TestHotPartitionRunbook(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := runbook{startProcesses(t, testkit.PlaygroundOptions{Storage: 2}), "hot-partition"}
 	b.createOrders(4)
 	importer := b.NewClient(kgo.ClientID("importer"))
@@ -144,7 +145,7 @@ func (c *diagnosed) consume(poison int64) (stop func()) {
 }
 
 func TestStuckGroupRunbook(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := runbook{startProcesses(t, testkit.PlaygroundOptions{}), "stuck-group"}
 	b.CreateTopic("orders", 1, 1)
 	b.produce(b.Client, "orders", 100, 0)
@@ -182,7 +183,7 @@ func (c *diagnosed) hang(topic string, producerID int64) {
 }
 
 func TestHangingTransactionRunbook(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := runbook{startProcesses(t, testkit.PlaygroundOptions{}, "transaction.partition.verification.enable=false",
 		"transaction.abort.timed.out.transaction.cleanup.interval.ms=100"), "hanging-transaction"}
 	b.CreateTopic("orders", 1, 1)
@@ -212,7 +213,7 @@ func TestHangingTransactionRunbook(t *testing.T) {
 }
 
 func TestStoreAwayRunbook(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	server := s3.Start(t, false)
 	server.CreateBucket(t, "segments")
 	proxy := s3.NewProxy(t, server.Endpoint)

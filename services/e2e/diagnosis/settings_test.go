@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -30,7 +31,7 @@ func printsEventually(t *testing.T, p *testkit.Playground) func(command, pattern
 }
 
 func TestAMissingLineDeletesAndOpensNothing(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: map[string]string{
 		"log.retention.hours": "4320", "log.retention.check.interval.ms": "100",
 		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
@@ -60,7 +61,7 @@ func TestAMissingLineDeletesAndOpensNothing(t *testing.T) {
 }
 
 func TestRunningProcessesTakeEditedSettings(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 2})
 	prints, c := printsEventually(t, p), testkit.Connect(t, p.Bootstrap)
 	// The ids fall into the shards of both coordinators.

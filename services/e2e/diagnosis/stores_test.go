@@ -8,11 +8,12 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestTieringInstancesWithDifferentStores(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	store, other, keys := t.TempDir(), t.TempDir(), filepath.Join(t.TempDir(), "keys")
 	testkit.Must(t, os.WriteFile(keys, []byte(strings.Repeat("A", 43)+"=\n"), 0o600))
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{

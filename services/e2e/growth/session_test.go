@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -32,7 +33,7 @@ func (s *consumer) drain(t testing.TB) {
 
 // Whatever happens to a partition that has been idle must show in the session's next response.
 func TestIdlePartitionsOfASession(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	for _, version := range []int16{12, 16} {
 		c := connect(t, testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{
 			"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "allow.everyone.if.no.acl.found": "true",
@@ -105,7 +106,7 @@ func TestIdlePartitionsOfASession(t *testing.T) {
 // A session that spans storage nodes misses nothing while they are replaced. With CHANCERY_RELEASED_BINARY, they come back as
 // the last release.
 func TestSessionAcrossLeaderChanges(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	binary := filepath.Join(t.TempDir(), "chancery")
 	install := func(from string) {
 		program, err := os.ReadFile(from)

@@ -23,6 +23,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -65,7 +66,7 @@ func readValues(t *testing.T, client *kgo.Client, count int) (values []string) {
 }
 
 func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	operator, inside := testkit.FreeAddress(t), testkit.FreeAddress(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
 		"listeners":                      "PLAINTEXT://" + operator + ",ACME://" + inside,
@@ -126,7 +127,7 @@ func TestATenantManagesOnlyItsOwnMirrors(t *testing.T) {
 
 // The cluster has TLS, logins, ACLs and mutual TLS, and moves one of its own topics into a tenant.
 func TestALinkWithCredentialsInASecureCluster(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const password = "password-of-the-link"
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{
 		Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1, Mirroring: 1, Secure: true, NoNodePorts: true, Properties: quick(nil),
@@ -238,7 +239,7 @@ func filesWith(t *testing.T, dir, text string) (paths []string) {
 }
 
 func TestEveryKindOfGroupReadsAMirrorAndNoProducerWrites(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, c := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("t", 1, -1)
 	source.write("t", 0, "a", "b")
@@ -268,7 +269,7 @@ func TestEveryKindOfGroupReadsAMirrorAndNoProducerWrites(t *testing.T) {
 }
 
 func TestAnOpenTransactionAtTheSourceDoesNotHoldAPromotion(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, c := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("t", 1, -1)
 	producer := source.NewClient(kgo.TransactionalID("tx"), kgo.TransactionTimeout(15*time.Minute))

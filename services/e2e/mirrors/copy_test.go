@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -104,7 +105,7 @@ func (c *linkSide) awaitCompaction(topic string) {
 var compacted = []string{"cleanup.policy=compact", "segment.bytes=1048576", "min.cleanable.dirty.ratio=0.01"}
 
 func TestCopiesEveryKindOfLog(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source := startOne(t, withTiering(t))
 	here := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Tiering: 1, Mirroring: 2, Properties: withTiering(t)})
 
@@ -183,7 +184,7 @@ func (c *linkSide) awaitStop(topic string, reason mirror.Reason, detail string) 
 }
 
 func TestSourceOutrunsTheMirror(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, here := startOne(t, map[string]string{"log.cleaner.backoff.ms": "100"}), startOne(t, nil)
 	topics := []string{"follows", "archive", "overtaken", "compacted", "recreated"}
 	for _, topic := range topics {
@@ -238,7 +239,7 @@ func TestSourceOutrunsTheMirror(t *testing.T) {
 }
 
 func TestSourceElectsAnUncleanLeader(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Properties: map[string]string{
 		"default.replication.factor": "2", "min.insync.replicas": "1", "unclean.leader.election.enable": "true",
 	}})
@@ -296,7 +297,7 @@ func (c *linkSide) refuses(line, want string) {
 }
 
 func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, here := startOne(t, nil), startOne(t, nil)
 	for _, topic := range []string{"orders", "deleted"} {
 		source.CreateTopic(topic, 1, -1)
@@ -321,7 +322,7 @@ func TestRepairsLeaveAWritableOrLastCopyAlone(t *testing.T) {
 }
 
 func TestMirrorIsBilledAndWaitsAtTheTenantsLimit(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, here := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.writeLarge("orders", 2)

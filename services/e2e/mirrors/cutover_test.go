@@ -8,11 +8,12 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit/cutover"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestCutoverUnderLoad(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	front := cutover.StartFront(t, io.Copy)
 	source, target := startProcesses(t, small), startProcesses(t, small)
 	front.SwitchTo(front.Attach(t, source.playground))
@@ -33,7 +34,7 @@ func TestCutoverUnderLoad(t *testing.T) {
 }
 
 func TestAQueueGoesOnAfterItsFinishedJobs(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, target := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("jobs", 1, -1)
 	source.write("jobs", 0, "a", "b", "c")

@@ -16,6 +16,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -57,7 +58,7 @@ func copyOnce(t *testing.T, address, last string) {
 var small = testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 1}
 
 func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, target := startProcesses(t, small), startOne(t, map[string]string{"mirroring.offsets.max.wait.ms": "0"})
 	for _, topic := range []string{"in", "out", "open"} {
 		source.CreateTopic(topic, 1, -1)
@@ -104,7 +105,7 @@ func TestFailoverSkipsNoInputAndLeavesNoTransactionOpen(t *testing.T) {
 }
 
 func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, target := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	for i := range 40 {
@@ -132,7 +133,7 @@ func TestFailoverReportsWhatWasNotCopied(t *testing.T) {
 }
 
 func TestFailBackTwice(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, b := startOne(t, nil), startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
@@ -172,7 +173,7 @@ func TestFailBackTwice(t *testing.T) {
 }
 
 func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, b := startOne(t, nil), startOne(t, nil)
 	a.CreateTopic("orders", 1, -1, "deletion.protection.enable=true")
 	late, failing, open := beginTransaction(t, a, "late"), beginTransaction(t, a, "failing"), beginTransaction(t, a, "open")
@@ -207,7 +208,7 @@ func TestAReversalSavesExactlyTheCommittedRecordsThatWereLost(t *testing.T) {
 }
 
 func TestAChainOfThreeClusters(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, b, c := startOne(t, nil), startOne(t, nil), startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "a1", "a2")

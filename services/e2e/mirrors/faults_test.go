@@ -20,13 +20,14 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 // TestFaultsWhileCopying kills and pauses leaders, instances and controllers, CHANCERY_E2E_ROUNDS times each. Then it fails over
 // without a leader, and lets a local producer write under a mirrored producer's id.
 func TestFaultsWhileCopying(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const topic = "struck"
 	source := startOne(t, nil)
 	c := startProcesses(t, testkit.PlaygroundOptions{Gateways: 1, Coordinators: 1, Mirroring: 2, Properties: map[string]string{
@@ -201,7 +202,7 @@ func (c *linkSide) committedUpTo(topic, last string) (values []string) {
 
 // TestTieredMirrorOutlastsItsSource reads a mirror back from the object store, after the source has deleted the records.
 func TestTieredMirrorOutlastsItsSource(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const topic = "archived"
 	source := startOne(t, nil)
 	c := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1, Tiering: 1, Properties: map[string]string{

@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -58,7 +59,7 @@ func (c *linkSide) awaitRounds(link string) {
 }
 
 func TestTopicsAndConfigsFollow(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, target := startOne(t, map[string]string{"log.retention.hours": "1000"}), startOne(t, nil)
 	for _, name := range []string{"kept", "deleted", "recreated", "taken"} {
 		source.CreateTopic(name, 1, -1, "cleanup.policy=compact")
@@ -112,7 +113,7 @@ func TestTopicsAndConfigsFollow(t *testing.T) {
 }
 
 func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, target := startOne(t, nil), startOne(t, nil)
 	began := time.Now().Add(-time.Hour)
 	for _, topic := range []string{"time", "future", "end"} {
@@ -144,7 +145,7 @@ func TestMirrorsBeginWhereTheLinkSays(t *testing.T) {
 }
 
 func TestGroupOffsetsFollow(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, target := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a", "b", "c", "d")
@@ -236,7 +237,7 @@ func (c *linkSide) setQuota(user *string, value float64) {
 }
 
 func TestALinkToItselfMovesTopicsAndRightsIntoATenant(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	operator, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: quick(map[string]string{
 		"listeners": "PLAINTEXT://" + operator + ",ACME://" + own, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",

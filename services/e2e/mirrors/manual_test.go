@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // follow runs the commands under a heading of the manual, with the addresses replaced, and returns their output.
@@ -31,7 +32,7 @@ func wantOutput(t *testing.T, output string, patterns ...string) {
 }
 
 func TestThePageOnDisasterRecovery(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const page = "tasks/disaster-recovery.md"
 	east, west := startOne(t, nil), startOne(t, nil)
 	addresses := strings.NewReplacer("east:9092", east.address, "west:9092", west.address)
@@ -63,7 +64,7 @@ func TestThePageOnDisasterRecovery(t *testing.T) {
 }
 
 func TestThePagesOnMirroring(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source := startOne(t, nil)
 	target := startOne(t, map[string]string{"remote.log.storage.system.enable": "true", "rlmm.config.remote.log.metadata.topic.num.partitions": "1"})
 	addresses := strings.NewReplacer("kafka1:9092", source.address, "localhost:9092", target.address, "gateway:9092", target.address)
@@ -101,7 +102,7 @@ func TestThePagesOnMirroring(t *testing.T) {
 }
 
 func TestCommands(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, target := startOne(t, nil), startOne(t, nil)
 	target.Shell().Env = append(target.Shell().Env, "SOURCE="+source.address, "NOBODY="+testkit.FreeAddress(t))
 	target.Shell().Replay("testdata/commands.txt")

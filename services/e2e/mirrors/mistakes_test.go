@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func (c *linkSide) wantSaved(file string, want int) {
@@ -18,7 +19,7 @@ func (c *linkSide) wantSaved(file string, want int) {
 }
 
 func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, here := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a", "b", "c")
@@ -39,7 +40,7 @@ func TestResyncSavesWhatTheSourcesStartRemoves(t *testing.T) {
 }
 
 func TestALinkFromTheEndMissesNothingOfLaterTopics(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, here := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("early", 1, -1)
 	source.write("early", 0, "old")
@@ -59,7 +60,7 @@ func TestALinkFromTheEndMissesNothingOfLaterTopics(t *testing.T) {
 }
 
 func TestALinkIsNotPromotedInPart(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, here := startOne(t, nil), startOne(t, map[string]string{"mirroring.sync.interval.ms": "3600000"})
 	for _, topic := range []string{"orders", "taken", "excluded"} {
 		source.CreateTopic(topic, 1, -1)
@@ -88,7 +89,7 @@ func TestALinkIsNotPromotedInPart(t *testing.T) {
 }
 
 func TestReversalWithPartitionsThatWereAddedOnBothSides(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, b := startOne(t, nil), startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
@@ -108,7 +109,7 @@ func TestReversalWithPartitionsThatWereAddedOnBothSides(t *testing.T) {
 }
 
 func TestGroupsAreMovedBackToACutThoughTheInstanceDies(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, b := startProcesses(t, small), startOne(t, nil)
 	a.CreateTopic("orders", 1, -1)
 	a.write("orders", 0, "first")
@@ -134,7 +135,7 @@ func TestGroupsAreMovedBackToACutThoughTheInstanceDies(t *testing.T) {
 }
 
 func TestALinkFromATimeAgoCanBeCreatedTwice(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, here := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	here.Runf("links create old --source %s --topics orders --from -1h", source.address)
@@ -143,7 +144,7 @@ func TestALinkFromATimeAgoCanBeCreatedTwice(t *testing.T) {
 }
 
 func TestADryRunNamesTheLimitsOfATenant(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, here := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a")

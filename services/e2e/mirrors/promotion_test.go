@@ -14,6 +14,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/cutover"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -39,7 +40,7 @@ func (c *linkSide) ownerOf(link string) (name string) {
 }
 
 func TestPromotionAbortsTheTransactionOfAProducerThatHasMoved(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, target := startOne(t, nil), startOne(t, nil)
 	source.CreateTopic("orders", 1, -1)
 	source.write("orders", 0, "a")
@@ -80,7 +81,7 @@ func withoutReports(to io.Writer, from io.Reader) (int64, error) {
 }
 
 func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	f, backend := cutover.StartFront(t, withoutReports), testkit.FreeAddress(t)
 	f.SwitchTo(backend)
 	const authorizer = "org.apache.kafka.metadata.authorizer.StandardAuthorizer"
@@ -128,7 +129,7 @@ func TestPromotionFromASourceThatIsNotChancery(t *testing.T) {
 }
 
 func TestEndingsSurviveCrashes(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	// At first no promotion can end.
 	const quiet = "mirroring.promotion.quiet.ms"
 	source := startOne(t, nil)

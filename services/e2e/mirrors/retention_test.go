@@ -11,11 +11,12 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestAReversalKeepsWhatTheStandbyNeverHad(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, b := startOne(t, nil), startOne(t, nil)
 	for _, topic := range []string{"ledger", "purged"} {
 		a.CreateTopic(topic, 1, -1, "retention.ms=-1")
@@ -43,7 +44,7 @@ func TestAReversalKeepsWhatTheStandbyNeverHad(t *testing.T) {
 }
 
 func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, b := startOne(t, nil), startOne(t, nil)
 	for _, topic := range []string{"shorter", "same", "trimmed"} {
 		a.CreateTopic(topic, 1, -1, "retention.ms=-1")
@@ -66,7 +67,7 @@ func TestAReversalTakesNoOverrideBackAndHidesNoGap(t *testing.T) {
 }
 
 func TestARetentionThatWasChangedAsThePrimaryHidesNoGap(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	a, b := startOne(t, nil), startOne(t, nil)
 	a.CreateTopic("orders", 1, -1, "retention.ms=-1")
 	a.write("orders", 0, "a", "b")
@@ -82,7 +83,7 @@ func TestARetentionThatWasChangedAsThePrimaryHidesNoGap(t *testing.T) {
 }
 
 func TestAPromotionNamesWhatIsMissingAndWhatExpires(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source := startOne(t, map[string]string{"log.initial.task.delay.ms": "3600000"})
 	here := startOne(t, map[string]string{"log.initial.task.delay.ms": "0", "log.retention.check.interval.ms": "100"})
 	for _, topic := range []string{"standby", "short"} {
@@ -116,7 +117,7 @@ func TestAPromotionNamesWhatIsMissingAndWhatExpires(t *testing.T) {
 
 // TestAllReplicasOfAStandbyRecoverByThemselves loses a transaction's marker in a gap, and a tombstone to compaction.
 func TestAllReplicasOfAStandbyRecoverByThemselves(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source := startOne(t, map[string]string{"log.cleaner.backoff.ms": "100"})
 	c := startProcesses(t, testkit.PlaygroundOptions{Storage: 2, Gateways: 1, Controllers: 1, Coordinators: 1})
 	source.CreateTopic("purged", 1, -1)

@@ -4,10 +4,11 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 func TestADrillBringsNoRightAndNoTopicBack(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	secured := map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
 	east, west := startOne(t, secured), startOne(t, secured)
 	east.CreateTopic("orders", 1, -1)

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -122,7 +123,7 @@ func (m *machine) start(heading string) {
 }
 
 func TestTheManualsClusterOnSeveralMachines(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const addresses, otherServices = "1. Set the addresses", "4. Start the other services"
 	shellOut(t, "ip link add manual type bridge; ip link set manual up")
 	t.Cleanup(func() { shellOut(t, "ip link delete manual") })

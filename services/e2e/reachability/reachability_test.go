@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -113,7 +114,7 @@ func TestLinks(t *testing.T) {
 			number++
 			number, oneAddress := number, direction == "forth" || direction == "both" && i%2 == 0
 			t.Run(fault.name+"/"+direction, func(t *testing.T) {
-				t.Parallel()
+				slots.Parallel(t)
 				fault.run(startCluster(t, number, oneAddress, fault.tiered), direction)
 			})
 		}

@@ -20,6 +20,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -45,7 +46,7 @@ func (c *registryServer) wantAudited(texts ...string) {
 }
 
 func TestLoginsAndRightsAreKafkas(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	l, open, sasl, mutual := testkit.NewLogins(t), testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)
 	l.Properties["schema.registry.listeners"] = strings.Join([]string{open, sasl, mutual}, ",")
 	l.Properties["schema.registry.listener.names"] = "PLAINTEXT,SASL,SSL"
@@ -108,7 +109,7 @@ func TestLoginsAndRightsAreKafkas(t *testing.T) {
 }
 
 func TestPagesOfOtherSitesAreRefused(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	for _, edit := range []func(*http.Request){
 		func(r *http.Request) { r.Header.Set("Sec-Fetch-Site", "cross-site") },
@@ -131,7 +132,7 @@ func TestPagesOfOtherSitesAreRefused(t *testing.T) {
 }
 
 func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	kafka := []string{testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)}
 	web := []string{testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)}
 	c := start(t, map[string]string{
@@ -205,7 +206,7 @@ func TestTenantsHaveTheirOwnRegistries(t *testing.T) {
 }
 
 func TestWritesAreRefusedBesideAnotherRegistry(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	c.register("s", "first")
 	client, member := c.NewClient(), ""
@@ -230,7 +231,7 @@ func TestWritesAreRefusedBesideAnotherRegistry(t *testing.T) {
 }
 
 func TestATopicThatWouldExpireIsRefused(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	c.CreateTopic("_schemas", 1, 1)
 	c.want("POST /subjects/s/versions", avro("a"), "Set its cleanup.policy to compact")
@@ -240,7 +241,7 @@ func TestATopicThatWouldExpireIsRefused(t *testing.T) {
 }
 
 func TestOlderJavaClientsGetOnlyTheFieldsThatTheyKnow(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	for _, step := range []struct{ method, path, takesUnknown, want string }{
 		{"POST", "/subjects/s/versions", "", "[id]"},
@@ -265,7 +266,7 @@ func TestOlderJavaClientsGetOnlyTheFieldsThatTheyKnow(t *testing.T) {
 }
 
 func TestIDsSkipTheRecordsThatWereDeleted(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	c.CreateTopic("_schemas", 1, 1)
 	c.Run("produce _schemas lost")

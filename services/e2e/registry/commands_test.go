@@ -3,6 +3,8 @@ package registry
 import (
 	"strings"
 	"testing"
+
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // shows runs a shell's line, which may fail, and checks that its output has some texts.
@@ -17,7 +19,7 @@ func (c *registryServer) shows(line string, texts ...string) {
 }
 
 func TestAnImportKeepsIDsAndGoesOn(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source, c := start(t, nil), start(t, nil)
 	source.register("orders-value", "first")
 	source.register("orders-value", "second")
@@ -41,7 +43,7 @@ func TestAnImportKeepsIDsAndGoesOn(t *testing.T) {
 }
 
 func TestAMistypedSubjectIsNoted(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	c.shows(`echo '"int"' > int.avsc; chancery schemas check order-value int.avsc`, "compatible", "order-value has no versions")
 	c.shows("chancery schemas set-level order-value none", "NONE", "order-value has no versions")
@@ -53,7 +55,7 @@ func TestAMistypedSubjectIsNoted(t *testing.T) {
 }
 
 func TestAnImportNoticesAnIDWithOtherMessageIndexes(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	register := func(c *registryServer, notes string) {
 		text := `syntax = 'proto3'; message Payment { ` + notes + ` message Charge {} message Refund {} }`
 		c.want("POST /subjects/s/versions", `{"schemaType":"PROTOBUF","schema":"`+text+`"}`, `"id":1,`)
@@ -65,7 +67,7 @@ func TestAnImportNoticesAnIDWithOtherMessageIndexes(t *testing.T) {
 }
 
 func TestSchemasInFiles(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	const apply = "chancery apply -f s.yaml --prune --execute"
 	money := func(fields string) string {
@@ -86,7 +88,7 @@ func TestSchemasInFiles(t *testing.T) {
 }
 
 func TestDelete(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	c.register("s", "first")
 	c.register("s", "second")
@@ -110,7 +112,7 @@ func TestDelete(t *testing.T) {
 }
 
 func TestAPolicyCanExemptTheTopicsOfStreams(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	const rule = "policies set confluent.value.schema.validation --allow true"
 	c.Run(rule)

@@ -15,11 +15,12 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestThreeGatewaysRegisterWhileLeadersAreKilled(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 3, Storage: 4, Controllers: 1, Coordinators: 1, Properties: map[string]string{
 		"broker.heartbeat.interval.ms": "500", "broker.session.timeout.ms": "4000",
 	}})

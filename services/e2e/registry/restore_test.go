@@ -8,11 +8,12 @@ import (
 	"strings"
 	"testing"
 
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestARestoreOfTheTopicNeedsAlterAndSkipsIDs(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	key := filepath.Join(t.TempDir(), "key")
 	must(t, os.WriteFile(key, []byte(base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32)))), 0o600))
 	c := start(t, map[string]string{

@@ -12,11 +12,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // The cluster has no authorizer, and both tenants have a schema with the id 1.
 func TestASharedTopicIsReadWithItsOwnersSchemas(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	kafka := []string{testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)}
 	web := []string{testkit.FreeAddress(t), testkit.FreeAddress(t), testkit.FreeAddress(t)}
 	c := start(t, map[string]string{

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -40,7 +41,7 @@ func send(t *testing.T, client *kgo.Client, topic string, batch []byte) kmsg.Pro
 }
 
 func TestARefusalNamesTheRecordsAndTheReasons(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	client, id, other := c.NewClient(), c.register("orders-value", "amount"), c.register("refunds-value", "other")
 	c.CreateTopic("orders", 1, 1, "value.payload.validation=true")
@@ -78,7 +79,7 @@ func TestARefusalNamesTheRecordsAndTheReasons(t *testing.T) {
 }
 
 func TestAnIdempotentProducerGoesOnAfterARefusal(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	c := start(t, nil)
 	client, id := c.NewClient(kgo.ConsumeTopics("orders")), c.register("orders-value", "amount")
 	c.CreateTopic("orders", 1, 1, "confluent.value.schema.validation=true")
@@ -100,7 +101,7 @@ func TestAnIdempotentProducerGoesOnAfterARefusal(t *testing.T) {
 }
 
 func TestAMirrorIsReadOnlyAndThenSkipsIDs(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	east, west := start(t, nil), start(t, nil)
 	id := east.register("orders-value", "copied")
 	east.CreateTopic("orders", 1, 1, "confluent.value.schema.validation=true")

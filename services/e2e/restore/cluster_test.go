@@ -21,6 +21,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -216,7 +217,7 @@ func TestAPointThatIsNotAtomicSaysSo(t *testing.T) {
 }
 
 func TestADrillIsNotConfirmedBetweenTwoPoints(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single()
 	old.create("orders", 1)
@@ -227,7 +228,7 @@ func TestADrillIsNotConfirmedBetweenTwoPoints(t *testing.T) {
 }
 
 func TestADrillIsNotConfirmedWhileItCannotSeeThePoints(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, _ := b.single()
 	old.create("orders", 1)
@@ -240,7 +241,7 @@ func TestADrillIsNotConfirmedWhileItCannotSeeThePoints(t *testing.T) {
 }
 
 func TestAnOutageOfTheStoreIsNoSilenceOfTheOriginal(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, oldDoor, _ := b.single("recovery.points.interval.ms=3000")
 	old.create("orders", 1)
@@ -256,7 +257,7 @@ func TestAnOutageOfTheStoreIsNoSilenceOfTheOriginal(t *testing.T) {
 }
 
 func TestAStoreThatHangsIsNoSilenceOfTheOriginal(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, oldDoor, _ := b.single("recovery.points.interval.ms=2000")
 	old.create("orders", 1)
@@ -278,7 +279,7 @@ func TestAStoreThatHangsIsNoSilenceOfTheOriginal(t *testing.T) {
 }
 
 func TestADrillIsNotConfirmedPastADamagedMark(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single()
 	old.create("patients", 1)
@@ -292,7 +293,7 @@ func TestADrillIsNotConfirmedPastADamagedMark(t *testing.T) {
 }
 
 func TestAnOlderPointWarnsOfRightsThatComeBack(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users=User:ANONYMOUS")
 	s.run("tenants", "create", "acme", "super.users=User:eve")
@@ -309,7 +310,7 @@ func TestAnOlderPointWarnsOfRightsThatComeBack(t *testing.T) {
 }
 
 func TestOneProcessKeepsTheAuthorizerAndRetentionOfSeparateServices(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	const superUser = "super.users=User:ANONYMOUS"
 	old, _, processes := b.replicated(testkit.PlaygroundOptions{Tiering: 1}, superUser, "log.retention.ms=90d", "num.partitions=5",
@@ -345,7 +346,7 @@ func TestOneProcessKeepsTheAuthorizerAndRetentionOfSeparateServices(t *testing.T
 }
 
 func TestADrillKeepsATopicThatTheOriginalHasPurged(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single()
 	old.create("orders", 1)
@@ -374,7 +375,7 @@ func TestADrillKeepsATopicThatTheOriginalHasPurged(t *testing.T) {
 }
 
 func TestARestoredLinkDoesNotCopyAPurgedTopicAgain(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	source := siteAt(t, testkit.StartAll(t, testkit.AllOptions{}).Bootstrap)
 	source.create("patients", 1)
 	source.write("patients", "a=1")
@@ -401,7 +402,7 @@ func TestARestoredLinkDoesNotCopyAPurgedTopicAgain(t *testing.T) {
 }
 
 func TestADrillIsNotConfirmedOnceItsPointHasExpired(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, d, process := b.single("recovery.points.retention.ms=3000")
 	old.create("orders", 1)
@@ -428,7 +429,7 @@ func (s *site) awaitRefusedConfirmation(reason string) {
 }
 
 func TestARestoreLeavesSurvivingDisksAlone(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()
 	s.create("orders", 1)
@@ -447,7 +448,7 @@ func TestARestoreLeavesSurvivingDisksAlone(t *testing.T) {
 }
 
 func TestATieredMirrorHidesWhatTheRestoreOfItsSourceHasAborted(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single()
 	old.create("orders", 1)

@@ -15,11 +15,12 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestRequestsDoNotGrowWithPartitions(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s, d, _ := newBucket(t).single()
 	perPoint := func(active int32) float64 {
 		s.awaitPoint()
@@ -47,7 +48,7 @@ func TestRequestsDoNotGrowWithPartitions(t *testing.T) {
 }
 
 func TestTheBucketKeepsOnlyWhatPointsNeed(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, d, _ := b.single("recovery.points.interval.ms=200", "recovery.points.retention.ms=3000")
 	s.create("quiet", 1)
@@ -102,7 +103,7 @@ func TestTheBucketKeepsOnlyWhatPointsNeed(t *testing.T) {
 }
 
 func TestPointsThatAreOffCostNothing(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s, d, _ := newBucket(t).single("recovery.points.enable=false")
 	s.create("history", 1, tiered...)
 	s.write("history", "a=1")

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -19,7 +20,7 @@ func wholePoint(refusal string) string {
 }
 
 func TestDamageIsNamed(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()
 	s.create("orders", 1)
@@ -68,7 +69,7 @@ func TestDamageIsNamed(t *testing.T) {
 }
 
 func TestAPartialRestoreDoesWithoutTheRecordOfASegment(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single("rlmm.config.remote.log.metadata.topic.num.partitions=1")
 	old.create("history", 1, tiered...)
@@ -109,7 +110,7 @@ func TestAPartialRestoreDoesWithoutTheRecordOfASegment(t *testing.T) {
 
 // A gap in the local log would be tiered, and the real segment deleted as a spare copy.
 func TestAPartialRestoreFindsTheNewestSegmentAgain(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single("rlmm.config.remote.log.metadata.topic.num.partitions=1")
 	old.create("history", 1, tiered...)
@@ -140,7 +141,7 @@ func TestAPartialRestoreFindsTheNewestSegmentAgain(t *testing.T) {
 }
 
 func TestASegmentThatWasGivenUpIsNoDamage(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single()
 	old.create("history", 1, tiered...)
@@ -166,7 +167,7 @@ func TestASegmentThatWasGivenUpIsNoDamage(t *testing.T) {
 }
 
 func TestAMissingManifestIsNamed(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, _ := b.single()
 	s.create("orders", 1)
@@ -183,7 +184,7 @@ func TestAMissingManifestIsNamed(t *testing.T) {
 }
 
 func TestADamagedMarkOfAPurgeIsWrittenAgain(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()
 	s.create("patients", 1)
@@ -202,7 +203,7 @@ func TestADamagedMarkOfAPurgeIsWrittenAgain(t *testing.T) {
 }
 
 func TestALostKeyNamesTheLastPointOfTheOthers(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()
 	s.awaitPoint()
@@ -220,7 +221,7 @@ func TestALostKeyNamesTheLastPointOfTheOthers(t *testing.T) {
 }
 
 func TestAClusterIsFoundByItsIDAlone(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()
 	s.awaitPoint()
@@ -232,7 +233,7 @@ func TestAClusterIsFoundByItsIDAlone(t *testing.T) {
 }
 
 func TestATopicIsRestoredFromAPointBeforeARepair(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()
 	s.create("history", 1, "remote.storage.enable=true", "segment.ms=300", "retention.ms=-1")

@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/s3"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -97,7 +98,7 @@ func restoreLongTopic(t testing.TB, segments, segmentBytes, localBytes int) (pea
 }
 
 func TestARestoreKeepsToLocalRetention(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const localBytes = 2 * mib
 	peak, packed := restoreLongTopic(t, 20, mib, localBytes)
 	if peak < localBytes || peak > localBytes+4*mib {
@@ -118,7 +119,7 @@ func BenchmarkTieredRestore(bench *testing.B) {
 }
 
 func TestAClusterThatIsLostDuringATopicsRestoreCompletesIt(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, d, process := b.single()
 	old.create("archive", 1, "remote.storage.enable=true", "retention.ms=-1", fmt.Sprint("segment.bytes=", mib), "local.retention.bytes=1")

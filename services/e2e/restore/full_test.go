@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -17,7 +18,7 @@ func (s *site) awaitFinding(text string, want bool) {
 }
 
 func TestAFullStoreCanBeEmptied(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, d, p := b.replicated(testkit.PlaygroundOptions{Tiering: 2}, "recovery.points.retention.ms=86400000")
 	var names, admins []string

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -29,7 +30,7 @@ func (s *site) hasHours(topic string, first, end int) {
 }
 
 func TestOldHistoryIsReadExpiredAndRestored(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const (
 		hours   = 30
 		expired = 11

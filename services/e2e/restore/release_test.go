@@ -7,11 +7,12 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // testdata/README.md says what release 0.7 has written into this bucket. It had no prefix, so this is also a restore from a copy.
 func TestABucketOfRelease07IsRestoredAndContinued(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	dir := t.TempDir()
 	store, keys := filepath.Join(dir, "store"), filepath.Join(dir, "keys")
 	testkit.Must(t, os.CopyFS(filepath.Join(store, "copy"), os.DirFS("testdata/bucket-0.7")))

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -19,7 +20,7 @@ func (b *bucket) beside() *bucket {
 }
 
 func TestARestoreFromACopyUsesOnlyTheCopy(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	original := newBucket(t)
 	old, _, process := original.single()
 	old.create("invoices", 1, tiered...)
@@ -57,7 +58,7 @@ func TestARestoreFromACopyUsesOnlyTheCopy(t *testing.T) {
 }
 
 func TestWhatIsBlockedInTheStoreIsReported(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, d, _ := b.single("recovery.points.interval.ms=200")
 	diagnoses := func(text string) bool {
@@ -83,7 +84,7 @@ func TestWhatIsBlockedInTheStoreIsReported(t *testing.T) {
 }
 
 func TestAPurgeReachesAFormerPrefix(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	former := newBucket(t)
 	_, settings := former.open()
 	process := testkit.StartAll(t, testkit.AllOptions{Properties: settings})

@@ -11,11 +11,12 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
 func TestTopicComesBack(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, process := b.single()
 	s.create("orders", 2, tiered...)
@@ -80,7 +81,7 @@ func TestTopicComesBack(t *testing.T) {
 }
 
 func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	operator, _, p := b.replicated(testkit.PlaygroundOptions{Zones: 3, Coordinators: 1, Tiering: 2})
 	sites, prefixes := operator.tenants(p, "north", "south")
@@ -147,7 +148,7 @@ func TestTenantsRestoreAndPurgeOnlyTheirOwn(t *testing.T) {
 }
 
 func TestAStuckRestoreIsReported(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, _, _ := b.single("recovery.points.retention.ms=10000")
 	s.create("orders", 1)
@@ -170,7 +171,7 @@ func TestAStuckRestoreIsReported(t *testing.T) {
 }
 
 func TestAPurgeFindsTheSegmentsFromAfterARestoredPoint(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single()
 	old.create("patients", 1, tiered...)
@@ -187,7 +188,7 @@ func TestAPurgeFindsTheSegmentsFromAfterARestoredPoint(t *testing.T) {
 }
 
 func TestAPurgeBeforeARestoredPointSparesALaterTopicOfTheName(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single()
 	old.create("orders", 1)
@@ -205,7 +206,7 @@ func TestAPurgeBeforeARestoredPointSparesALaterTopicOfTheName(t *testing.T) {
 }
 
 func TestARestoreWaitsForTheWriterAfterARestart(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s, d, process := newBucket(t).single()
 	s.create("orders", 1)
 	s.write("orders", "a=1")
@@ -218,7 +219,7 @@ func TestARestoreWaitsForTheWriterAfterARestart(t *testing.T) {
 }
 
 func TestPointsGoOnDuringAPurge(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	s, d, process := b.single()
 	s.create("patients", 1)
@@ -241,7 +242,7 @@ func TestPointsGoOnDuringAPurge(t *testing.T) {
 }
 
 func TestAnExcludedTopicKeepsItsRemoteSegments(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	b := newBucket(t)
 	old, _, process := b.single()
 	old.create("history", 1, append([]string{"recovery.points.exclude=true"}, tiered...)...)
@@ -261,7 +262,7 @@ func TestAnExcludedTopicKeepsItsRemoteSegments(t *testing.T) {
 }
 
 func TestPointsThatCannotExpireAreReported(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s, d, _ := newBucket(t).single("recovery.points.interval.ms=200", "recovery.points.retention.ms=3000")
 	named := func() bool {
 		out, _ := s.try("diagnose")

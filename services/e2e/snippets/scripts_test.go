@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/need"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // install runs a package manager in a new directory, which it returns.
@@ -24,13 +25,13 @@ func install(t *testing.T, program string, args ...string) string {
 }
 
 func TestPython(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	dir := install(t, "python3", "-m", "pip", "install", "--target", ".", "--only-binary", ":all:", "confluent-kafka==2.16.2")
 	testkit.Snippet{Language: "python", File: "hello.py", Dir: dir, Command: []string{"python3", "hello.py"}}.Run(t)
 }
 
 func TestNode(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	dir := install(t, "npm", "install", "--prefix", ".", "--ignore-scripts", "kafkajs@2.2.4")
 	testkit.Snippet{Language: "js", File: "hello.mjs", Dir: dir, Command: []string{"node", "hello.mjs"}}.Run(t)
 }

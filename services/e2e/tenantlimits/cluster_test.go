@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -33,7 +34,7 @@ type limitedTenant struct {
 }
 
 func start(t *testing.T, more map[string]string, limits string) *limitedTenant {
-	t.Parallel()
+	slots.Parallel(t)
 	operator, c := testkit.FreeAddress(t), &limitedTenant{t: t, address: testkit.FreeAddress(t)}
 	properties := map[string]string{
 		"listeners": "PLAINTEXT://" + operator + ",ACME://" + c.address, "tenant.listener.names": "ACME",

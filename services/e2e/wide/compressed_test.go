@@ -8,6 +8,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 // expanding returns a Produce request of a few kilobytes, whose batches hold valueBytes each.
@@ -26,7 +27,7 @@ func (s *server) expanding(name string, partitions int32, valueBytes int) kmsg.R
 }
 
 func TestBatchesThatExpand(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s := start(t)
 	c, other := s.dial(s.acme), s.dial(s.globex)
 	c.populate(100)

@@ -10,6 +10,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/testkit/slots"
 	"chancery.example/chancery.git/services/testkit/wait"
 )
 
@@ -31,7 +32,7 @@ func (c *conn) opensFetchSession(int) bool {
 }
 
 func TestEachTenantHasAShareOfThePools(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s := start(t, "group.share.max.share.sessions=200", "group.share.max.size=100",
 		"max.incremental.fetch.session.cache.slots=200", "max.connections=40")
 	acme, globex := s.dial(s.acme), s.dial(s.globex)
@@ -66,7 +67,7 @@ func TestEachTenantHasAShareOfThePools(t *testing.T) {
 }
 
 func TestCostlyRequestsAreRefused(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s := start(t, "group.streams.initial.rebalance.delay.ms=0")
 	c, costly := s.dial(s.acme), strings.Repeat("(?:.*){1000}", 10)
 	c.populate(100)
@@ -110,7 +111,7 @@ func TestCostlyRequestsAreRefused(t *testing.T) {
 }
 
 func TestAClosedConnectionStopsCountingAtOnce(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s := start(t)
 	first := s.dial(s.acme)
 	first.populate(1)

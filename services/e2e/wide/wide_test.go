@@ -14,6 +14,7 @@ import (
 
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/testkit/slots"
 )
 
 const (
@@ -49,7 +50,7 @@ func (s *server) send(address string, q kmsg.Request) errcode.Code {
 }
 
 func TestTheWidestRequestOfEveryAPI(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	s := start(t)
 	other := s.dial(s.globex)
 	other.populate(1)
@@ -119,7 +120,7 @@ func (s *server) sendAllShapes(address string, b builder, other *conn, tooWide b
 }
 
 func TestManyConnectionsOfATenantAtOnce(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const connections = 24
 	s := start(t)
 	other := s.dial(s.globex)
@@ -156,7 +157,7 @@ func TestManyConnectionsOfATenantAtOnce(t *testing.T) {
 }
 
 func TestLimitsLieAboveRealUse(t *testing.T) {
-	t.Parallel()
+	slots.Parallel(t)
 	const groups = 10_000
 	s := start(t)
 	c := s.dial(s.acme)
