@@ -34,7 +34,7 @@ func (l *Log) loadedStart(epochsKnown bool) int64 {
 		return max(l.logStart, l.segments[0].base)
 	}
 	if epochsKnown {
-		if len(l.epochs) == 0 {
+		if len(l.epochs) == 0 || l.beginsWithGap() {
 			return max(l.logStart, l.segments[0].base)
 		}
 		return min(max(l.logStart, l.epochs[0].StartOffset), l.logEnd)

@@ -348,6 +348,9 @@ func (l *Log) DeleteConfirmed(now time.Time, confirmedEnd int64) (bool, error) {
 	}
 	before := l.logStart
 	err := l.deleteHidden()
+	if err == nil {
+		err = l.coverStart()
+	}
 	if err == nil && (l.config.CleanupDelete || l.copied()) {
 		maxMs, maxBytes := l.localRetention()
 		err = l.deleteBySize(maxBytes)
