@@ -346,6 +346,12 @@ test-upgrade: build s3-server $(RELEASES:%=$(TOOLS)/chancery-%) ## a rolling upg
 	@CHANCERY_UPGRADE_FROM=$$(echo $(RELEASES:%=$(TOOLS)/chancery-%) | tr ' ' :) \
 		$(QUEUED_TEST) -run '^TestUpgrade' ./services/e2e ./services/e2e/mirrors
 
+# Release 0.8 is the last whose tiering metadata needs converting.
+UNCONVERTED_BINARY = $(TOOLS)/chancery-1d8fa845
+.PHONY: test-conversion
+test-conversion: build $(UNCONVERTED_BINARY) ## CI's part of test-older-upgrades: the conversion of tiering's metadata
+	@CHANCERY_UPGRADE_FROM=$(UNCONVERTED_BINARY) $(QUEUED_TEST) -run '^TestUpgradeKeepsTheHistory$$' ./services/e2e
+
 test-older-upgrades: ## test-upgrade from each release before the last
 	$(MAKE) test-upgrade RELEASES='$(OLDER_RELEASES)'
 
@@ -426,7 +432,7 @@ $(TOOLS)/golangci-lint-$(GOLANGCI_LINT_VERSION):
 	mv $(TOOLS)/golangci-lint $@
 
 .PHONY: ci-tools gotestsum
-ci-tools: $(TOOLS)/browser $(REHEARSAL_TOOLS) $(COMPARED_BINARIES) ## what the later steps of .ci/run download and build
+ci-tools: $(TOOLS)/browser $(REHEARSAL_TOOLS) $(COMPARED_BINARIES) $(UNCONVERTED_BINARY) ## what the later steps of .ci/run download and build
 
 gotestsum: ## the test runner of .ci/run and release-check
 	GOBIN=$(TOOLS) $(STATIC) go install gotest.tools/gotestsum@$(GOTESTSUM_VERSION)
