@@ -94,7 +94,7 @@ func (m *Machine) abandon(now time.Time, c *Abandon, out *Effects) ProducerReply
 	if t == nil || t.State != Ongoing || t.ProducerID != c.Producer.ID || t.Epoch != c.Producer.Epoch {
 		return refusal(errcode.ConcurrentTransactions)
 	}
-	if !m.isOverdue(t, now) {
+	if !m.isOverdue(m.ids[c.ID], now) {
 		return refusal(errcode.ConcurrentTransactions) // another one has begun
 	}
 	return m.fence(now, t, c.NewProducerID, out)

@@ -81,7 +81,28 @@ type Machine struct {
 
 // slot is a transactional id by both views: the newest one, by which commands are decided, and the durable one, which
 // listings show.
-type slot struct{ newest, durable *Transaction }
+type slot struct {
+	newest, durable *Transaction
+	// began is the durable StartMs by the monotonic clock, so that a jump of the date neither ends a transaction nor prolongs it.
+	began time.Time
+}
+
+// setDurable takes a start in the future for now: the date has gone back since.
+func (s *slot) setDurable(now time.Time, t *Transaction) {
+	if t != nil && (s.durable == nil || s.durable.StartMs != t.StartMs) {
+		age := now.Sub(time.UnixMilli(t.StartMs))
+		s.began = now.Add(-max(age, 0))
+	}
+	s.durable = t
+}
+
+// age returns how long ago the newest transaction began; 0 while its start is not durable.
+func (s *slot) age(now time.Time) time.Duration {
+	if s.durable == nil || s.durable.StartMs != s.newest.StartMs {
+		return 0
+	}
+	return now.Sub(s.began)
+}
 
 // parked is a command that waits.
 type parked struct {
@@ -206,7 +227,7 @@ func (m *Machine) Apply(r *Record) {
 // Commit changes the durable view, and has done what the new state asks for.
 func (m *Machine) Commit(now time.Time, _ int64, r *Record, out *Effects) {
 	s := m.ids[r.id]
-	s.durable = r.state
+	s.setDurable(now, r.state)
 	if s.newest == nil && s.durable == nil {
 		delete(m.ids, r.id)
 	}

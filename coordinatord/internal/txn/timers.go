@@ -94,13 +94,14 @@ func (m *Machine) completeAgain(now time.Time, out *Effects) {
 }
 
 // isOverdue reports whether an ongoing transaction must be aborted. One in a fenced topic cannot write the rest of its records.
-func (m *Machine) isOverdue(t *Transaction, now time.Time) bool {
+func (m *Machine) isOverdue(s *slot, now time.Time) bool {
+	t := s.newest
 	switch {
 	case m.ofDeletedTenant(t.ID):
 		return true
 	case t.TimeoutMs == noTimeout:
 		return false
-	case t.StartMs+int64(t.TimeoutMs) < now.UnixMilli():
+	case s.age(now).Milliseconds() > int64(t.TimeoutMs):
 		return true
 	}
 	for p := range t.Partitions {
@@ -126,7 +127,7 @@ func (m *Machine) abortTimedOut(now time.Time) {
 	var list []Abandon
 	for id, s := range m.ids {
 		t := s.newest
-		if t == nil || t != s.durable || t.State != Ongoing || !m.isOverdue(t, now) {
+		if t == nil || t != s.durable || t.State != Ongoing || !m.isOverdue(s, now) {
 			continue
 		}
 		list = append(list, Abandon{ID: id, Producer: Producer{t.ProducerID, t.Epoch}, NewProducerID: recordbatch.NoProducerID})
