@@ -36,7 +36,7 @@ func wildcards(tenants *tenantname.Tenants, pattern string) func(stored string) 
 			return matches(tenantname.Name(stored).Show(tenants))
 		case strings.HasPrefix(pattern, "_t"): // _t4k3x9q-orders
 			return matches(stored)
-		case strings.HasPrefix(pattern, "*"): // orders, in any tenant
+		case strings.HasPrefix(strings.TrimLeft(pattern, "?"), "*"): // orders, in any tenant
 			return matches(prefix.Cut(stored))
 		}
 		return prefix == "" && matches(stored)

@@ -71,9 +71,9 @@ func checkTLSKeys(p Properties) error {
 
 var (
 	// tlsScheme matches a listener's name before an address that suggests TLS, but may also be NO_SSL://.
-	tlsScheme = regexp.MustCompile(`(?i)[\w+-]*(ssl|tls)[\w+-]*://`)
+	tlsScheme = regexp.MustCompile(`(?i)[\w+-]*(ssl|tls|https|kafkas)[\w+-]*://`)
 	// tlsProtocol matches those that name a protocol with TLS.
-	tlsProtocol = regexp.MustCompile(`(?i)(?:^|[,\s])((?:sasl_|kafka\+)?(?:ssl|tls)://)`)
+	tlsProtocol = regexp.MustCompile(`(?i)(?:^|[,\s])((?:(?:kafka\+)?(?:sasl[_-])?(?:ssl|tls)|https|kafkas)://)`)
 )
 
 // checkScheme refuses an address that asks for TLS, unless security.protocol decides.
