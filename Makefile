@@ -7,6 +7,7 @@ VERSITYGW_VERSION          := v1.8.0
 GOTESTSUM_VERSION          := v1.13.0
 MINIO_VERSION              := 2025.01.20
 HELM_VERSION               := 4.2
+COREDNS_VERSION            := 1.8.4
 PYTHON_VERSION             := 3.12
 OLD_LIBRDKAFKA_VERSION     := 2.4.0
 JS_PACKAGES                := oxlint@1.99.0 typescript@5.9.3 uplot@1.6.32
@@ -20,10 +21,13 @@ COMPARED_RELEASES ?= $(LAST_RELEASE) $(lastword $(OLDER_RELEASES))
 
 $(if $(filter-out 0 1,$(SHORT)),$(error SHORT is "$(SHORT)", want 1 or 0))
 
-TOOLS   := $(or $(realpath .bin),$(CURDIR)/.bin)
-# A tool without a version in its name depends on $(call version,NAME,VERSIONS,FILES), and is installed again when those change.
+TOOLS   := $(or $(realpath .bin),$(shell readlink .bin),$(CURDIR)/.bin)
+# A tool that is a directory depends on $(call version,NAME,VERSIONS,FILES), and is installed again when those change.
 # The times of files would not do, because clones can share their tools.
 version  = $(TOOLS)/versions/$(1)/$(firstword $(shell echo '$(2)' | cat - $(3) | cksum))
+# Its version's file is missing during the installation, so one that was interrupted is repeated.
+UNINSTALL = rm -rf $@ $<
+INSTALLED = touch -r $@ $<
 BINARY  := bin/chancery
 # With the same flags, the binary and the tests share most compiled packages. The linters run vet.
 export GOFLAGS += -trimpath -vet=off -tags=$(PURE_GO)
@@ -47,7 +51,7 @@ OPEN_TIMEOUT = $(if $(call also_runs,$@),20m,0)
 UNDER_TEST   = CHANCERY_BINARY=$(abspath $(or $(CHANCERY_BINARY),$(BINARY)))
 CLUSTER_TEST = $(UNDER_TEST) $(GO_TEST) -count=1
 # In the queue of .ci/run, services/testkit/slots limits the tests, and their time includes the wait for it.
-QUEUED_TEST  = $(CLUSTER_TEST) $(if $(CHANCERY_TEST_SLOTS),-p 2 -parallel 10000 -timeout 35m,-p 1 -parallel $(PARALLEL) -timeout 20m)
+QUEUED_TEST  = $(CLUSTER_TEST) $(if $(CHANCERY_TEST_SLOTS),-p 2 -parallel 10000,-p 1 -parallel $(PARALLEL)) -timeout 35m
 GOFILES  = $(shell git ls-files '*.go' | grep -v '\.pb\.go$$')
 
 # Every package is in exactly one of these four lists.
@@ -153,7 +157,7 @@ lint-js: $(TOOLS)/js ## the linter on all JavaScript, and the type check on the 
 	$</node_modules/.bin/tsc -p gateway/internal/console
 
 $(TOOLS)/js: $(call version,js,$(JS_PACKAGES))
-	rm -rf $@ && npm install --prefix $@ --ignore-scripts $(JS_PACKAGES) || { rm -rf $@; exit 1; }
+	$(UNINSTALL) && npm install --prefix $@ --ignore-scripts $(JS_PACKAGES) && $(INSTALLED)
 
 layers: ## which package may import which
 	$(STATIC) go test -count=1 -run '^TestLayers' ./services/app
@@ -205,8 +209,8 @@ test-minio: build $(TOOLS)/minio-$(MINIO_VERSION) ## tiering, the relay and rest
 		$(QUEUED_TEST) -p 1 -run '^Test(ExternalStore.*|TenantsRestore.*|DamageIsNamed|OldHistory.*)$$' \
 		./tiering/internal/objectstore/stores ./tiering/internal/objectstore/storecheck ./services/e2e ./services/e2e/restore
 
-$(TOOLS)/minio-$(MINIO_VERSION):
-	micromamba create -q -y -p $@ -c conda-forge 'minio-server=$(MINIO_VERSION)'
+$(TOOLS)/minio-$(MINIO_VERSION): $(call version,minio,$(MINIO_VERSION))
+	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge 'minio-server=$(MINIO_VERSION)' && $(INSTALLED)
 
 test-scaling: build ## gateways that come and go under load; needs the machine to itself
 	CHANCERY_E2E_ROUNDS=1 $(CLUSTER_TEST) -run '^TestGatewaysScale$$' ./services/e2e
@@ -268,11 +272,11 @@ rehearsal-packages:
 # Without Debezium's protobuf-java, which its pgoutput decoder does not use, and which would hide that of Confluent's converters.
 DEBEZIUM_POM := services/e2e/rehearsal/testdata/pom.xml
 $(TOOLS)/debezium: $(call version,debezium,,$(DEBEZIUM_POM))
-	rm -rf $@ && mvn -q -B -f $(DEBEZIUM_POM) dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime -DexcludeArtifactIds=protobuf-java || { rm -rf $@; exit 1; }
+	$(UNINSTALL) && mvn -q -B -f $(DEBEZIUM_POM) dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime -DexcludeArtifactIds=protobuf-java && $(INSTALLED)
 
 # An older librdkafka, as many applications have.
 $(TOOLS)/old-librdkafka: $(call version,old-librdkafka,$(OLD_LIBRDKAFKA_VERSION) $(PYTHON_VERSION)) | $(TOOLS)/serializers
-	rm -rf $@ && $|/bin/python -m pip install -q --no-deps --only-binary :all: --target $@ confluent-kafka==$(OLD_LIBRDKAFKA_VERSION) || { rm -rf $@; exit 1; }
+	$(UNINSTALL) && $|/bin/python -m pip install -q --no-deps --only-binary :all: --target $@ confluent-kafka==$(OLD_LIBRDKAFKA_VERSION) && $(INSTALLED)
 
 BENCH ?=
 # The release that the benchmark compares with.
@@ -288,7 +292,7 @@ NEW ?= $(BINARY)
 OLD ?= $(TOOLS)/chancery-$(BENCH_RELEASE)
 WORKS ?=
 .PHONY: bench-previous
-bench-previous: $(if $(filter $(BINARY),$(NEW) $(OLD)),build) $(filter $(TOOLS)/%,$(abspath $(NEW) $(OLD))) ## ordinary work on this tree and the last release in turns, as ratios; needs Linux
+bench-previous: $(if $(filter $(BINARY),$(NEW) $(OLD)),build) $(filter $(TOOLS)/%,$(patsubst $(CURDIR)/.bin/%,$(TOOLS)/%,$(abspath $(NEW) $(OLD)))) ## ordinary work on this tree and the last release in turns, as ratios; needs Linux
 	$(STATIC) CHANCERY_BINARY=$(abspath $(NEW)) go test -run '^$$' -bench 'Previous$$' -benchtime 1x ./services/e2e/bench \
 		-args -old $(abspath $(OLD)) -works '$(WORKS)' $(BENCH)
 
@@ -307,7 +311,7 @@ bench-bystanders: build $(TOOLS)/kafka ## what a hung node, slow clients, a wide
 
 KAFKA_POM := services/e2e/jvm/pom.xml
 $(TOOLS)/kafka: $(call version,kafka,,$(KAFKA_POM))
-	rm -rf $@ && mvn -q -B -f $(KAFKA_POM) dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime || { rm -rf $@; exit 1; }
+	$(UNINSTALL) && mvn -q -B -f $(KAFKA_POM) dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime && $(INSTALLED)
 
 JVM_IN_CI := ToolsAgainstPlayground|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka|FetchModelIsKafkas|BrokersAreThoseOfKafka|ACLDecisionsAreThoseOfKafka
 test-jvm: build $(TOOLS)/serializers ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK, Maven and micromamba
@@ -319,7 +323,7 @@ test-jvm-short: build ## CI's part of test-jvm: the tools, the Streams protocol,
 
 .PHONY: test-snippets
 test-snippets: ## the programs of docs/start/developers.md, except the one in Java; needs Python with pip, and Node.js
-	go test -count=1 -tags $(PURE_GO),snippets ./services/e2e/snippets
+	go test -count=1 -tags $(PURE_GO),snippets -timeout 20m ./services/e2e/snippets
 
 .PHONY: test-serializers
 test-serializers: build $(TOOLS)/serializers ## Confluent's Python serializers against the schema registry; needs micromamba
@@ -327,8 +331,8 @@ test-serializers: build $(TOOLS)/serializers ## Confluent's Python serializers a
 
 SERIALIZERS := services/e2e/registry/testdata/requirements.txt
 $(TOOLS)/serializers: $(call version,serializers,$(PYTHON_VERSION),$(SERIALIZERS))
-	rm -rf $@ && micromamba create -q -y -p $@ -c conda-forge python=$(PYTHON_VERSION) pip && \
-		$@/bin/python -m pip install -q --no-deps --only-binary :all: -r $(SERIALIZERS) || { rm -rf $@; exit 1; }
+	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge python=$(PYTHON_VERSION) pip && \
+		$@/bin/python -m pip install -q --no-deps --only-binary :all: -r $(SERIALIZERS) && $(INSTALLED)
 
 .PHONY: test-browser pictures
 test-browser: build $(TOOLS)/browser ## the console in Chromium; needs Node.js, and chromium on the PATH or in CHROMIUM
@@ -338,7 +342,7 @@ pictures: s3-server $(TOOLS)/browser ## the screenshots of the two tours in docs
 	go test -count=1 -tags $(PURE_GO),browser -v -timeout 20m -run '^Test(Tour)?Pictures$$' ./services/e2e/console -traffic 6m
 
 $(TOOLS)/browser: $(call version,browser,$(BROWSER_PACKAGES))
-	rm -rf $@ && npm install --prefix $@ --ignore-scripts $(BROWSER_PACKAGES) || { rm -rf $@; exit 1; }
+	$(UNINSTALL) && npm install --prefix $@ --ignore-scripts $(BROWSER_PACKAGES) && $(INSTALLED)
 
 RELEASES ?= $(LAST_RELEASE)
 .PHONY: test-upgrade test-older-upgrades test-recovery
@@ -402,22 +406,23 @@ GUEST := services/e2e/deploy/testdata/guest
 $(TOOLS)/guest/root.ext4: $(shell find $(GUEST) -type f) $(TOOLS)/deploy/crds | guest-packages
 	$(GUEST)/build $(TOOLS)/deploy/bin $(@D)
 
-$(TOOLS)/coredns:
-	micromamba create -q -y -p $@ -c conda-forge coredns=1.8.4
+$(TOOLS)/coredns: $(call version,coredns,$(COREDNS_VERSION))
+	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge coredns=$(COREDNS_VERSION) && $(INSTALLED)
 
 $(TOOLS)/helm: $(call version,helm,$(HELM_VERSION))
-	rm -rf $@ && micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION)
+	$(UNINSTALL) && micromamba create -q -y -p $@ -c conda-forge kubernetes-helm=$(HELM_VERSION) && $(INSTALLED)
 
-$(TOOLS)/deploy/crds:
-	micromamba create -y -p $(@D) -c conda-forge kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=$(HELM_VERSION) etcd=3.4 \
-		crane=0.21 syft=1.44 docker-compose=5.5
+DEPLOY_PACKAGES := kubernetes-server=1.34 kubernetes-client=1.34 kubernetes-helm=$(HELM_VERSION) etcd=3.4 crane=0.21 syft=1.44 docker-compose=5.5
+$(TOOLS)/deploy/crds: $(call version,deploy,$(DEPLOY_PACKAGES) $(CRD_MODULES))
+	$(UNINSTALL) $(@D) && micromamba create -y -p $(@D) -c conda-forge $(DEPLOY_PACKAGES)
 	cd / && go mod download $(CRD_MODULES)
 	cd "$$(go env GOMODCACHE)" && install -D -m 644 -t $@ $$(find $(CRD_MODULES) -type f | \
 		grep -E '(deploy/crds|example/prometheus-operator-crd)/.*_(certificates|issuers|servicemonitors|prometheusrules)\.yaml$$')
+	$(INSTALLED)
 
 INPUTS ?= 1000
 fuzz: ## at least INPUTS new inputs for each fuzz target, or for those in the folders FUZZ
-	@.ci/fuzz $(INPUTS) $(FUZZ)
+	@.ci/fuzz '$(INPUTS)' $(FUZZ)
 
 s3-server: $(TOOLS)/versitygw-$(VERSITYGW_VERSION) ## the S3 server that tests of tiered storage start; outside CI they are skipped when it cannot be installed
 

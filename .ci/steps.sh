@@ -3,10 +3,15 @@
 # With this, a test that lacks a tool fails instead of being skipped.
 export CI=true
 
-# When a step has ended, $results has STEP.result, such as "passed 12 20" for twelve seconds and twenty of CPU.
 scratch=$(mktemp -d)
 results=$scratch
 export TEST_EVENTS=$scratch GO_TEST=$PWD/.ci/go-test
+
+# When a step has ended, this file has its result, such as "passed 12 20" for twelve seconds and twenty of CPU.
+result_of() { echo "$results/$1.result"; }
+
+# still_counts STEP is asked before and after a step. A script that keeps results replaces both functions.
+still_counts() { true; }
 
 clean_up() {
 	local group
@@ -14,6 +19,8 @@ clean_up() {
 	rm -rf "$scratch"
 }
 trap clean_up EXIT
+# A second signal must not end the clean-up.
+trap 'trap "" INT TERM HUP; exit 1' INT TERM HUP
 
 # choose [STEP...] checks the names against $all. Without any, it chooses all.
 choose() {
@@ -46,14 +53,16 @@ prepare() {
 step() {
 	local name=$1 began=$SECONDS result=passed TIMEFORMAT='%0U + %0S'
 	shift
+	still_counts "$name" || return 0
 	echo "== make $name"
 	# In a subshell, time does not count the steps that end meanwhile in the background.
 	(time "$@" make --no-print-directory "$name" 2>&1) 2>"$scratch/$name.cpu" || result=FAILED
-	echo "$result $((SECONDS - began)) $(($(tail -1 "$scratch/$name.cpu")))" >"$results/$name.result"
+	[ $result = FAILED ] || still_counts "$name" || result=void
+	echo "$result $((SECONDS - began)) $(($(tail -1 "$scratch/$name.cpu")))" >"$(result_of "$name")"
 	echo "== make $name: $result in $((SECONDS - began)) s"
 }
 
-has_passed() { grep -qs '^passed' "$results/$1.result"; }
+has_passed() { grep -qs '^passed' "$(result_of "$1")"; }
 
 # in_background NICENESS STEP... runs steps one after the other, and leaves their process in $!. They get a process group, for clean_up,
 # but no session: Linux's autogroups give a session a full share of the CPU despite nice. A step that has begun elsewhere is left out.
@@ -92,16 +101,16 @@ report() {
 	for name in $chosen; do has_passed "$name" || failed+=("$name"); done
 	if compgen -G "$TEST_EVENTS/*.json" >/dev/null; then
 		echo "== the slowest tests"
-		jq --null-input --raw-output --from-file .ci/slowest.jq "$TEST_EVENTS"/*.json
+		jq --null-input --raw-output --from-file .ci/slowest.jq "$TEST_EVENTS"/*.json || true
 		if [ ${#failed[@]} -gt 0 ]; then
 			echo "== the failed tests"
-			jq --null-input --raw-output --from-file .ci/failures.jq "$TEST_EVENTS"/*.json
+			jq --null-input --raw-output --from-file .ci/failures.jq "$TEST_EVENTS"/*.json || true
 		fi
 	fi
 	echo "== the steps"
 	for name; do
-		if [ -e "$results/$name.result" ]; then
-			read -r result seconds cpu <"$results/$name.result"
+		if [ -e "$(result_of "$name")" ]; then
+			read -r result seconds cpu <"$(result_of "$name")"
 			printf '%-20s %-7s %5d s %5d s of CPU\n' "$name" "$result" "$seconds" "$cpu"
 		else
 			printf '%-20s not run\n' "$name"

@@ -110,7 +110,8 @@ func (w *world) replaceDisk(loaded []int32) {
 	})
 }
 
-// wantSkipped checks that the leaders have left records to the store, although local retention would keep them all.
+// wantSkipped checks that the leaders have left records to the store, although local retention would keep them all. One
+// partition of a topic is enough: a replica rightly copies everything if the store is slow to confirm.
 func (w *world) wantSkipped(numbers []int32) {
 	for _, t := range having(w.topics, func(t *topic) bool { return t.policy == tiered || t.policy == onceCompacted }) {
 		starts := w.offsets(w.AdminClient.ListLocalLogStartOffsets, t)

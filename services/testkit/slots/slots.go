@@ -32,6 +32,9 @@ var process = newQueue(os.Getenv(DirEnv), perCore*runtime.NumCPU())
 // Parallel replaces t.Parallel in tests with clusters. It returns when the test has a slot.
 func Parallel(t *testing.T) {
 	t.Helper()
+	if process.isHolder(t.Name()) { // It would keep its slots while it waits for the serial tests, which need them.
+		t.Fatal("call slots.Parallel before starting a cluster")
+	}
 	t.Parallel()
 	process.take(t, 1)
 }
@@ -39,7 +42,12 @@ func Parallel(t *testing.T) {
 // Serial gives a core's slots to a test that has none, and so is not parallel. Such tests are heavy, or sensitive to load.
 func Serial(t testing.TB) {
 	t.Helper()
-	if process.spareOf(t.Name()) == nil {
+	if process.spareOf(t.Name()) != nil {
+		return
+	}
+	process.serial.Lock()
+	defer process.serial.Unlock()
+	if !process.isHolder(t.Name()) {
 		process.take(t, perCore)
 	}
 }
@@ -49,6 +57,8 @@ type queue struct {
 	slots int
 	// turn belongs to the one test of this process that polls the files.
 	turn chan struct{}
+	// serial keeps a test that starts several clusters at once from taking slots for each.
+	serial sync.Mutex
 
 	mu sync.Mutex
 	// spare has a token for each test with slots. While it waits for its parallel subtests, one of them at a time runs in its place.
@@ -57,6 +67,12 @@ type queue struct {
 
 func newQueue(dir string, slots int) *queue {
 	return &queue{dir: dir, slots: slots, turn: make(chan struct{}, 1), spare: map[string]chan struct{}{}}
+}
+
+func (q *queue) isHolder(name string) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	return q.spare[name] != nil
 }
 
 // spareOf returns the token of a test or of its nearest ancestor that has one, or nil.
