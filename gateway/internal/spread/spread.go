@@ -79,7 +79,7 @@ func (m *Machine) Observe(now time.Time, own int, others []Peer) {
 			p.awaitedUntil = deadline
 		case p.hasGained():
 			// Either spreading works, or the load balancer has begun to use a gateway that it had left out.
-			if p.isAwaited() || isFew(p.reached, mostBefore) {
+			if p.isAwaited() || p.wasLeftOut(mostBefore) {
 				p.awaitedUntil = deadline
 			}
 			p.reached = p.lasting
@@ -127,6 +127,12 @@ func (m *Machine) most() count {
 // hasLostClients is false if all gateways have lost theirs, and for one that never had more than a few.
 func (p peer) hasLostClients(most int) bool {
 	return 2*p.latest < p.reached && isFew(p.latest, most) && !isFew(p.reached, most)
+}
+
+// wasLeftOut allows for a monitor that dials the gateway itself. One with more connections may only have a low weight.
+func (p peer) wasLeftOut(most int) bool {
+	const ofMonitor = 2
+	return p.reached <= ofMonitor && isFew(p.reached, most)
 }
 
 // hasGained asks for a tenth more each time, so that numbers which only go up and down cannot prolong the spreading.

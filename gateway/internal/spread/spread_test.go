@@ -206,3 +206,10 @@ func TestAJobThatReturnsToAnEmptyGatewayBeginsSpreadingOnlyOnce(t *testing.T) {
 		f.expectCalm()
 	}
 }
+
+func TestAGatewayWithALowWeightMayGainClients(t *testing.T) {
+	f := startFleet(t, 54, 6)
+	f.connect(0, 7)
+	f.connect(1, 1)
+	f.expectCalm()
+}
