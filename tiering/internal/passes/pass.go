@@ -15,6 +15,7 @@ import (
 	"chancery.example/chancery.git/tiering/internal/remotestate"
 )
 
+// NewPass returns a pass that has no node yet. Only the scheduler and InPlaceOfPass may let it copy or expire.
 func (s *Scheduler) NewPass(j Job, image *metadata.Image) *keeper.Pass {
 	return &keeper.Pass{
 		Env: s.Env, Metadata: j.Shard, Owner: s.Identity.GuardOf(j.Shard), Partition: j.Partition, Topic: j.Topic,
