@@ -59,6 +59,7 @@ var layers = []layer{
 	{[]string{"services/e2e/mirrors"}, []string{"services/testkit", "services/kafka"}, "links are tested through their commands and reports"},
 	{[]string{"services/e2e/registry"}, []string{"services/testkit", "services/kafka"}, "validation is tested with batches that no client builds"},
 	{[]string{"services/e2e/restore", "services/e2e/rehearsal"}, []string{"services/testkit", "services/kafka"}, "recovery points are tested through their commands and reports"},
+	{[]string{"services/e2e/lifetime"}, []string{"services/testkit", "services/kafka/report", "services/kafka/balance"}, "a life reads the reports that any client can ask for"},
 	{[]string{"services/e2e/wide"}, []string{"services/testkit", "services/kafka"}, "wide requests are generated from the API table"},
 	{[]string{"services/e2e/diagnosis"}, []string{"services/testkit", "services/kafka", "services/admin/diagnose"}, "reports are tested through their clients"},
 	{[]string{"services/e2e/console"}, []string{"services/e2e", "services/testkit", "services/admin/browse"}, "exports are read as the commands read them"},
