@@ -9,7 +9,6 @@ import (
 	"chancery.example/chancery.git/tiering/internal/objectstore"
 )
 
-
 // ProtoSegment describes a segment to another instance.
 func ProtoSegment(s *objectstore.SegmentMetadata) *tieringv1.RemoteSegment {
 	return &tieringv1.RemoteSegment{
