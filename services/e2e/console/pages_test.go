@@ -111,6 +111,7 @@ func TestResetAndUndo(t *testing.T) {
 		topic := fmt.Sprint("t", i)
 		c.topic(topic, 1, kgo.StringRecord("a"), kgo.StringRecord("b"), kgo.StringRecord("c"))
 		c.Commit(name, topic, 1)
+		v.await("/groups", "1 group.") // The first commit creates the offsets topic, and waits only for its own shard to load.
 		path := v.get("/groups").want(200, "1 group.", "!\u202e").attribute("<th><a href")
 		const offsets = `name="offsets" value`
 		preview := v.get(path+"/reset?to=end").want(200, "2 skipped")
