@@ -26,7 +26,7 @@ const (
 
 // drains is how a flow of commands measures its distance.
 type drains struct {
-	// dueAt is the start of the present interval, and endsAt the end of the latest drain.
+	// dueAt is the start of the current interval, and endsAt the end of the latest drain.
 	dueAt, endsAt time.Time
 	// stale means that the next answer replaces the distance.
 	stale bool

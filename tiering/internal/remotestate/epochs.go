@@ -10,7 +10,7 @@ import (
 )
 
 // Replicas of one history can disagree about the leader epoch of offsets without records. A follower learns epochs from batches, so
-// one that copies a compacted log begins an epoch late, or never hears of it:
+// one that copies a compacted log begins an epoch late, or lacks it:
 //
 //	offset        0  1  2  3  4  5  6  7
 //	record        a  b  -  -  -  -  c  d
