@@ -88,6 +88,14 @@ func (m *Machine) heartbeatOfSource(now time.Time, c *Heartbeat) (code errcode.C
 	return errcode.RebalanceInProgress, m.sinceLastPromotion(now, c.Group) < cutoverGrace
 }
 
+// joinsFromSource reports whether a classic member joins with the id that the source's group gave it, and can keep that. A cooperative
+// member still has its partitions then. Nobody else has them, because the first assignment is yet to come.
+func (m *Machine) joinsFromSource(now time.Time, g *Group, req *kmsg.JoinGroupRequest) bool {
+	givenHere := g.pendingJoin[req.MemberID] != nil
+	hasSuccessor := req.InstanceID != nil && g.static[*req.InstanceID] != nil
+	return !givenHere && !hasSuccessor && m.mayBeOfSource(g.id, req.MemberID) && m.sinceLastPromotion(now, g.id) < handoverTime
+}
+
 // handOver sends a member of the source's consumer group an empty assignment until it reports that it has no partitions, and makes
 // joins wait for the other members. It returns nothing for any other heartbeat.
 func (m *Machine) handOver(now time.Time, req *kmsg.ConsumerGroupHeartbeatRequest) (*kmsg.ConsumerGroupHeartbeatResponse, error) {

@@ -2,6 +2,8 @@ package group
 
 import (
 	"bytes"
+	"math"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -93,7 +95,7 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 		g = m.create(now, req.Group)
 	}
 	protocols := protocolsOf(req)
-	if err := m.checkJoin(g, c, protocols); err != nil {
+	if err := m.checkJoin(now, g, c, protocols); err != nil {
 		if m.forgetPending(g, req.MemberID) {
 			m.completeIfJoined(now, g, out)
 		}
@@ -112,6 +114,9 @@ func (m *Machine) join(now time.Time, t Ticket, c *Join, out *Effects) {
 		out.Answer(t, JoinError(req.MemberID, errcode.InconsistentGroupProtocol))
 	case req.MemberID == "":
 		m.joinNew(now, t, g, c, protocols, out)
+	case m.joinsFromSource(now, g, req):
+		m.noteArrival(g.id)
+		m.addMember(now, t, g, req.MemberID, c, protocols, out)
 	default:
 		m.joinAgain(now, t, g, c, protocols, out)
 	}
@@ -163,7 +168,7 @@ func (m *Machine) accepts(g *Group, req *kmsg.JoinGroupRequest) bool {
 func (m *Machine) joinNew(now time.Time, t Ticket, g *Group, c *Join, protocols []protocol, out *Effects) {
 	req := c.Request
 	if req.InstanceID != nil {
-		id := *req.InstanceID + "-" + m.config.NewUUID()
+		id := m.newMemberID(*req.InstanceID)
 		if old := g.static[*req.InstanceID]; old != nil {
 			m.replaceStatic(now, t, g, old, id, c, protocols, out)
 			return
@@ -171,7 +176,7 @@ func (m *Machine) joinNew(now time.Time, t Ticket, g *Group, c *Join, protocols 
 		m.addMember(now, t, g, id, c, protocols, out)
 		return
 	}
-	id := c.ClientID + "-" + m.config.NewUUID()
+	id := m.newMemberID(c.ClientID)
 	if req.Version < joinMemberIDRequired {
 		m.addMember(now, t, g, id, c, protocols, out)
 		return
@@ -181,6 +186,15 @@ func (m *Machine) joinNew(now time.Time, t Ticket, g *Group, c *Join, protocols 
 	g.pendingJoin[id] = a
 	m.alarms.set(a, now.Add(time.Duration(req.SessionTimeoutMillis)*time.Millisecond))
 	out.Answer(t, JoinError(id, errcode.MemberIdRequired))
+}
+
+// newMemberID begins with as much of a client id or an instance id as fits into a string of the group's record.
+func (m *Machine) newMemberID(name string) string {
+	suffix := "-" + m.config.NewUUID()
+	if room := math.MaxInt16 - len(suffix); len(name) > room {
+		name = strings.ToValidUTF8(name[:room], "")
+	}
+	return name + suffix
 }
 
 // forgetPending drops a pending member id and reports whether it existed.

@@ -1,6 +1,8 @@
 package group
 
 import (
+	"time"
+
 	"cmp"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -26,7 +28,7 @@ func (m *Machine) checkGrowth(id string, members, bytes int64) error {
 }
 
 // checkJoin fails if a tenant has no room for a JoinGroup to a classic group.
-func (m *Machine) checkJoin(g *Group, c *Join, protocols []protocol) error {
+func (m *Machine) checkJoin(now time.Time, g *Group, c *Join, protocols []protocol) error {
 	if !m.config.Budget.Counts(g.id) {
 		return nil
 	}
@@ -41,7 +43,7 @@ func (m *Machine) checkJoin(g *Group, c *Join, protocols []protocol) error {
 		return nil
 	case old != nil:
 		return m.checkGrowth(g.id, 0, bytes-protocolBytes(old.protocols))
-	case req.MemberID == "":
+	case req.MemberID == "", m.joinsFromSource(now, g, req):
 		members = 1
 	case g.pendingJoin[req.MemberID] == nil:
 		return nil // It is refused as unknown.

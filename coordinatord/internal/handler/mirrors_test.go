@@ -153,6 +153,34 @@ func TestMembersOfTheSourcesGroupCommitBeforeAnyGetsPartitions(t *testing.T) {
 	c.code("a join of a group that was not running", join(c), errcode.None)
 }
 
+func TestACooperativeMemberOfTheSourcesGroupKeepsItsID(t *testing.T) {
+	for name, row := range map[string]struct {
+		state      mirror.State
+		after      time.Duration
+		hasMembers bool
+		want       errcode.Code
+	}{
+		"after a promotion":           {state: mirror.Promoted, want: errcode.None},
+		"after the handover":          {state: mirror.Promoted, after: 10 * time.Second, want: errcode.UnknownMemberId},
+		"when others have partitions": {state: mirror.Promoted, hasMembers: true, want: errcode.UnknownMemberId},
+		"after a failover":            {state: mirror.FailedOver, want: errcode.UnknownMemberId},
+	} {
+		c := newCluster(t)
+		c.enter(mirror.Sealed)
+		c.code("the service's commit", c.commitAs("", "app", -1, "a", 5), errcode.None)
+		c.enter(row.state)
+		c.now = c.now.Add(row.after)
+		if row.hasMembers {
+			c.member("app")
+		}
+		req := joinRequest("app", "of-the-source")
+		req.RebalanceTimeoutMillis = 0 // It does not wait for the other members.
+		if resp := send[*kmsg.JoinGroupResponse](c, 5, req); errcode.Code(resp.ErrorCode) != row.want || resp.MemberID != req.MemberID {
+			t.Errorf("%s: got %+v, want %v", name, resp, row.want)
+		}
+	}
+}
+
 func TestAMembersCommitDuringAPromotionIsKept(t *testing.T) {
 	c := newCluster(t)
 	wantOffset := func(want int64) {
