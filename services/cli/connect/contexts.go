@@ -118,7 +118,7 @@ func (c Context) load(variablesNameServer bool) (Properties, error) {
 	if c.CommandConfig != "" && len(p) == 0 { // a failed export must not select the default cluster
 		return nil, fmt.Errorf("%s has no settings", c.CommandConfig)
 	}
-	if err := translateVariables(p, c.CommandConfig, variablesNameServer); err != nil {
+	if err := translateVariables(p, c.CommandConfig, settings.File, variablesNameServer); err != nil {
 		return nil, err
 	}
 	c.findBesideFile(p)

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"os"
 	"regexp"
 	"strings"
 
@@ -17,12 +16,18 @@ var (
 	// assignment matches a variable of a .env file with its value: in double quotes, in single quotes, or up to the end of the line.
 	assignment = regexp.MustCompile(`(?m)^[ \t]*(?:export[ \t]+)?([A-Z][A-Z0-9_]*)[ \t]*=[ \t]*` +
 		`(?:("(?:\\.|[^"\\])*"|'[^']*')[ \t]*(?:#.*)?|(.*))$`)
+	variableName       = regexp.MustCompile(`^[A-Z][A-Z0-9_]*$`)
 	connectionProperty = regexp.MustCompile(`(?m)^[ \t]*(bootstrap\.servers?|security\.protocol|sasl\.[a-z.]+)[ \t=:]`)
 	// serverVariable and clientVariable match the variables that stand for properties. SSL_ and CLIENT_ID need the prefix, because an
 	// application has them for other connections too.
 	serverVariable = regexp.MustCompile(`^((KAFKA_)?BOOTSTRAP_SERVERS?|KAFKA_BROKERS?)$`)
 	clientVariable = regexp.MustCompile(`^((KAFKA_)?(SECURITY_PROTOCOL|SASL_.+|SCHEMA_REGISTRY_.+)|KAFKA_(SSL_.+|BASIC_AUTH_.+|CLIENT_ID))$`)
 )
+
+// variableOf returns the variable in a key of a file that was read as properties, or nothing.
+func variableOf(key string) string {
+	return variableName.FindString(strings.TrimSpace(strings.TrimPrefix(key, "export")))
+}
 
 // propertyOf returns the property that a variable stands for, or nothing.
 func propertyOf(variable string) string {
@@ -40,18 +45,18 @@ func propertyOf(variable string) string {
 
 // translateVariables replaces the variables among a file's properties by the properties that they stand for. A file that also has the
 // properties of a connection is no .env file, and stays as it is. One that is set under its own name wins.
-// It reads the file again, because a backslash and a quote mean other things there than in properties.
-func translateVariables(p Properties, path string, withServer bool) error {
+// It parses the file again, because a backslash and a quote mean other things there than in properties.
+func translateVariables(p Properties, path string, file []byte, withServer bool) error {
 	variables := map[string]string{}
 	for key := range p {
-		if name := strings.TrimSpace(strings.TrimPrefix(key, "export")); propertyOf(name) != "" {
+		if name := variableOf(key); propertyOf(name) != "" {
 			variables[name] = key
 		}
 	}
-	if len(variables) == 0 || path == "" {
+	if len(variables) == 0 {
 		return nil
 	}
-	text, err := readText(path)
+	text, err := plainText(file)
 	if err != nil {
 		return err
 	}
@@ -80,16 +85,9 @@ func translateVariables(p Properties, path string, withServer bool) error {
 	return nil
 }
 
-// readText returns nothing for a pipe, which cannot be read twice.
-func readText(path string) (string, error) {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return "", err
-	}
-	data, err := config.ReadFile(path)
-	if err != nil {
-		return "", err
-	}
-	data, err = io.ReadAll(config.UTF8(bytes.NewReader(data)))
+// plainText is a file's text in UTF-8, with the line ends of Unix.
+func plainText(file []byte) (string, error) {
+	data, err := io.ReadAll(config.UTF8(bytes.NewReader(file)))
 	return strings.NewReplacer("\r\n", "\n", "\r", "\n", "\ufeff", "").Replace(string(data)), err
 }
 

@@ -32,3 +32,20 @@ func TestEnvFiles(t *testing.T) {
 		}
 	}
 }
+
+func TestAnApplicationsEnvFileFromAPipe(t *testing.T) {
+	r, w, err := os.Pipe()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer r.Close()
+	fmt.Fprint(w, "export PORT=80\nLOG_LEVEL=\nKAFKA_BROKERS='a:1'\nKAFKA_USRNAME=app\n")
+	w.Close()
+	p, err := Context{CommandConfig: fmt.Sprint("/dev/fd/", r.Fd())}.Load()
+	if err != nil || bootstrap(p) != "a:1" {
+		t.Fatalf("got %v and %v, want the server a:1", p, err)
+	}
+	if got := fmt.Sprint(Target{Properties: p}.Unused(p)); !strings.HasSuffix(got, "commands: KAFKA_USRNAME") {
+		t.Errorf("got %q, want a warning about KAFKA_USRNAME alone", got)
+	}
+}

@@ -52,8 +52,19 @@ func (t Target) CheckServer(change Context) error {
 }
 
 // Unused returns a warning about those of the given properties that have no effect on the target, or nil.
+// It leaves out the variables of an application that are not about Kafka.
 func (t Target) Unused(given Properties) error {
-	unused := t.Properties.Unused(given, ownKeys...)
+	properties := Properties{}
+	var unused []string
+	for _, key := range slices.Sorted(maps.Keys(given)) {
+		switch variable := variableOf(key); {
+		case variable == "":
+			properties[key] = given[key]
+		case strings.HasPrefix(variable, "KAFKA_"), propertyOf(variable) != "":
+			unused = append(unused, variable)
+		}
+	}
+	unused = append(unused, t.Properties.Unused(properties, ownKeys...)...)
 	if len(unused) == 0 {
 		return nil
 	}

@@ -24,6 +24,9 @@ const commandLine = "--set"
 
 // Settings are the settings of a process, and where each comes from.
 type Settings struct {
+	// File is what Read found in its file, which may be a pipe that cannot be read again.
+	File []byte
+
 	values map[string]string
 	// where is "file:line" or "--set".
 	where map[string]string
@@ -65,6 +68,7 @@ func Read(path string, sets []string) (*Settings, error) {
 		if err := s.addFile(path, data); err != nil {
 			return nil, err
 		}
+		s.File = data
 	}
 	for _, set := range sets {
 		key, value, ok := strings.Cut(set, "=")
