@@ -64,7 +64,7 @@ func (a *Admin) ForeseePromotion(ctx context.Context, mirrors []Mirror) error {
 		round, _ := a.CheckLink(ctx, link.Link)
 		lacks := lists.Index(round.Skipped, func(k report.Skipped) (string, string) { return k.Name, k.Reason })
 		for _, m := range byLink[link.Name] {
-			if reason := lacks["promoting "+tenant.PrefixOf(m.Name).Cut(m.Name)]; reason != "" {
+			if reason := lacks[report.PromotionOf(tenant.PrefixOf(m.Name).Cut(m.Name))]; reason != "" {
 				return fmt.Errorf("topic %q cannot be promoted, because %s: allow that, or use 'chancery mirrors failover'", m.Name, reason)
 			}
 		}

@@ -66,6 +66,9 @@ type Skipped struct {
 	Reason string `json:"reason"`
 }
 
+// PromotionOf is the Name under which a link's check reports that a topic of the source could not be promoted.
+func PromotionOf(topic string) string { return "promoting " + topic }
+
 // The kinds of what is skipped. SkippedOffsets names a partition whose group offsets do not follow, or hold up those of others.
 const (
 	SkippedTopic   = "topic"

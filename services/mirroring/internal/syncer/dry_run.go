@@ -106,8 +106,7 @@ func (w *worker) findLacks(ctx context.Context, topics sourceTopics, selected []
 		state := states[row.Topic]
 		needsFence := state == nil || !state.RefusesClients() && !state.HoldsClients()
 		if isChancery && needsFence && unalterable[row.Topic] {
-			// The dry run of a promotion looks for this name.
-			lacks["promoting "+row.Topic] = "the link lacks Alter on it at the source"
+			lacks[report.PromotionOf(row.Topic)] = "the link lacks Alter on it at the source"
 		} else if row.Skipped == "" && topics[row.Topic].ID == "" {
 			lacks["keeping topic ids"] = "the source has none, as before Kafka 2.8"
 		}
