@@ -94,7 +94,7 @@ func (s *Server) handleShareState(ctx context.Context, shard int32, e *commonv1.
 	s.forgetAtLeaders(ctx, group, superseded)
 	resp := sharestate.NewResponse(op, entries)
 	resp.SetVersion(req.GetVersion())
-	return &commonv1.EnvelopeReply{Body: resp.AppendTo(nil)}, nil
+	return &commonv1.EnvelopeReply{Body: api.AppendResponse(nil, resp)}, nil
 }
 
 func (s *Server) doShareState(ctx context.Context, shard int32, op kmsg.Key, group string, entries []sharestate.Entry) ([]sharestore.Reply, []error) {

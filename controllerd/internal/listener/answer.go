@@ -83,7 +83,7 @@ func (l *Listener) resolveNames(h header, body []byte) (*naming.Exchange, kmsg.R
 func (l *Listener) execute(ctx context.Context, c client, h header, req kmsg.Request, body []byte) ([]byte, error) {
 	if q, ok := req.(*kmsg.EnvelopeRequest); ok {
 		resp := l.envelope(ctx, c, q)
-		return resp.AppendTo(nil), nil
+		return api.AppendResponse(nil, resp), nil
 	}
 	if a := l.apis[h.key]; a.answer != nil {
 		resp, err := a.answer(l, c, req)
@@ -129,7 +129,7 @@ func (l *Listener) unsupportedAPIVersions(h header) []byte {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = int16(errcode.UnsupportedVersion)
 	resp.ApiKeys = []kmsg.ApiVersionsResponseApiKey{l.apis[h.key].Advertised()}
-	return resp.AppendTo(response(h))
+	return api.AppendResponse(response(h), resp)
 }
 
 func (l *Listener) apiVersions(req *kmsg.ApiVersionsRequest) kmsg.Response {

@@ -18,17 +18,17 @@ var errLoading = errors.New("this controller is still loading the ACLs and serve
 // authorized returns the response body for as much of a request as the client is allowed.
 func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.Request, names *naming.Exchange) ([]byte, error) {
 	if resp := delegation.NotAllowed(req, c.principal); resp != nil && !c.tokenRequests {
-		return resp.AppendTo(nil), nil
+		return api.AppendResponse(nil, resp), nil
 	}
 	if !l.Authorizer.Trusts(c.principal, c.groups) && kmsg.Key(h.key) != kmsg.ApiVersions && !l.CaughtUp() {
 		return nil, errLoading
 	}
 	v := l.access(c, h).Check(req)
 	if v.Response != nil {
-		return v.Response.AppendTo(nil), nil
+		return api.AppendResponse(nil, v.Response), nil
 	}
 	if names.Refusal != nil {
-		return v.Amend(h.key, h.version, api.ErrorResponse(req, names.Refusal).AppendTo(nil))
+		return v.Amend(h.key, h.version, api.AppendResponse(nil, api.ErrorResponse(req, names.Refusal)))
 	}
 	body := names.Body
 	if v.Narrowed {

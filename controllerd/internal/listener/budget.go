@@ -113,7 +113,7 @@ func (l *Listener) refuse(c client, h header, body []byte, limitBytes int64) ([]
 			"api", s.Name, "principal", c.principal, "client", c.host, "suppressed", suppressed)
 	}
 	if resp := s.Refusal(h.version, s.Abridge(h.version, body), err); resp != nil {
-		return resp.AppendTo(nil), nil
+		return api.AppendResponse(nil, resp), nil
 	}
 	return nil, fmt.Errorf("%s: %w", s.Name, err)
 }

@@ -146,7 +146,7 @@ func (h *Handlers) refuse(r *Request, reason error) (*wire.Message, error) {
 	default:
 		if resp := a.Refusal(r.Version, body, err); resp != nil {
 			m := h.NewMessage(r)
-			m.B = resp.AppendTo(m.B)
+			m.B = api.AppendResponse(m.B, resp)
 			return m, nil
 		}
 	}

@@ -44,7 +44,7 @@ func (h *Handlers) encode(r *Request, resp kmsg.Response) *wire.Message {
 	resp.SetVersion(r.Version)
 	m, size := h.NewMessage(r), api.SizeOf(resp, r.Memory.LimitBytes()).EncodedBytes
 	if r.Memory.Reach(r.Ctx, r.BuiltBytes+size) == nil {
-		m.B = resp.AppendTo(slices.Grow(m.B, int(size)))
+		m.B = api.AppendResponse(slices.Grow(m.B, int(size)), resp)
 	}
 	return m
 }

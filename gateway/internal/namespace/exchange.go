@@ -49,7 +49,7 @@ func (x *Exchange) Response(key, version int16, body []byte) ([]byte, error) {
 	if !x.response(x, reflect.ValueOf(resp)) {
 		return nil, fmt.Errorf("the %s v%d response is about something outside tenant %s", api.Lookup(key).Name, version, x.tenant.Name)
 	}
-	return resp.AppendTo(make([]byte, 0, len(body))), nil
+	return api.AppendResponse(make([]byte, 0, len(body)), resp), nil
 }
 
 func (x *Exchange) refuse(err error) bool {

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"math"
-	"reflect"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -21,11 +19,11 @@ func Parse(req kmsg.Request, body []byte) error {
 	if err := req.ReadFrom(body); err != nil {
 		return err
 	}
-	if len(body) > math.MaxInt16 && hasLongString(reflect.ValueOf(req)) {
+	// Both show when the request is encoded again: kmsg refuses to write a long string, and has read an illegal null as empty.
+	encoded := req.AppendTo(make([]byte, 0, len(body)))
+	if encoded == nil {
 		return errLongString
 	}
-	// kmsg reads an illegal null as empty, so it shows as a difference when the request is encoded again.
-	encoded := req.AppendTo(make([]byte, 0, len(body)))
 	if len(encoded) > len(body) || bytes.HasPrefix(body, encoded) {
 		return nil
 	}
@@ -41,29 +39,4 @@ func Parse(req kmsg.Request, body []byte) error {
 		}
 	}
 	return nil
-}
-
-func hasLongString(v reflect.Value) bool {
-	switch v.Kind() {
-	case reflect.String:
-		return v.Len() > math.MaxInt16
-	case reflect.Pointer:
-		return hasLongString(v.Elem())
-	case reflect.Struct:
-		for i := range v.NumField() {
-			if hasLongString(v.Field(i)) {
-				return true
-			}
-		}
-	case reflect.Slice:
-		if v.Type().Elem().Kind() == reflect.Uint8 {
-			return false
-		}
-		for i := range v.Len() {
-			if hasLongString(v.Index(i)) {
-				return true
-			}
-		}
-	}
-	return false
 }

@@ -95,7 +95,7 @@ func (r *Room) Encode(resp kmsg.Response) (body []byte, neededBytes int64, err e
 	z := SizeOf(resp, r.limit())
 	switch needed := max(z.ResponseCost(), r.takenBytes); {
 	case needed <= r.limit():
-		return resp.AppendTo(make([]byte, 0, z.EncodedBytes)), 0, nil
+		return AppendResponse(make([]byte, 0, z.EncodedBytes), resp), 0, nil
 	case r.LimitBytes > 0:
 		return nil, needed, nil
 	}

@@ -45,7 +45,7 @@ func (r request) reply(resp kmsg.Response) []byte {
 		b = append(b, 0)
 	}
 	resp.SetVersion(r.version)
-	return resp.AppendTo(b)
+	return api.AppendResponse(b, resp)
 }
 
 // IllegalState returns the response to a SaslHandshake or SaslAuthenticate request that is not part of a login.

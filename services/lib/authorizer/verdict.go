@@ -32,7 +32,7 @@ func (v Verdict) Amend(key, version int16, body []byte) ([]byte, error) {
 		return nil, fmt.Errorf("decoding the %s v%d response to authorize it: %w", api.Lookup(key).Name, version, err)
 	}
 	v.amend(resp)
-	return resp.AppendTo(nil), nil
+	return api.AppendResponse(nil, resp), nil
 }
 
 // whole fails the whole request unless the code is None.

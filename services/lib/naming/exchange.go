@@ -102,7 +102,7 @@ func (x *Exchange) Restore(key, version int16, body []byte) ([]byte, error) {
 		return nil, fmt.Errorf("decoding the %s v%d response to restore its names: %w", api.Lookup(key).Name, version, err)
 	}
 	x.restore(resp)
-	return resp.AppendTo(nil), nil
+	return api.AppendResponse(nil, resp), nil
 }
 
 // spellings has what a client has written, by what it means.
