@@ -24,9 +24,12 @@ const (
 	windowBytes = 2 << 20
 	// roundInterval lets a busy segment's steps gather for one call.
 	roundInterval = 100 * time.Millisecond
-	// A window that takes slowWindow has noticeably delayed the syncs behind it. The disk is then left to them for syncsTurn.
+	// A window that takes slowWindow has noticeably delayed the syncs behind it. They are then owed syncsShare times as long,
+	// up to maxRest. Write-back rests only for what exceeds maxOwed, because a disk that keeps up is also slow now and then.
 	slowWindow = 10 * time.Millisecond
-	syncsTurn  = 2 * time.Second
+	syncsShare = 20
+	maxRest    = 2 * time.Second
+	maxOwed    = 5 * time.Second
 	// kernelExpiry is Linux's default of vm.dirty_expire_centisecs. The kernel has begun to write a step that took longer to fill.
 	kernelExpiry = 30 * time.Second
 )
@@ -38,6 +41,8 @@ type Queue struct {
 	enabled func() bool
 	// syncBegan is set by each sync of a segment.
 	syncBegan atomic.Bool
+	// owedUntil is when syncs will have had the time that they are owed. Only the running round uses it.
+	owedUntil time.Time
 
 	// mu is never held during a call of the file system. It also guards each file's growth.
 	mu      sync.Mutex
@@ -102,9 +107,18 @@ func (q *Queue) run() {
 		began := time.Now()
 		q.syncBegan.Store(false)
 		q.write(window)
-		if q.syncBegan.Load() && time.Since(began) >= slowWindow {
-			_ = lifecycle.Sleep(q.ctx, syncsTurn) // The loop sees the context's end.
+		if took := time.Since(began); q.syncBegan.Load() && took >= slowWindow {
+			q.giveWay(took)
 		}
+	}
+}
+
+// giveWay follows a window that has delayed a sync.
+func (q *Queue) giveWay(took time.Duration) {
+	owed := max(time.Until(q.owedUntil), 0) + min(syncsShare*took, maxRest)
+	q.owedUntil = time.Now().Add(owed)
+	if owed > maxOwed {
+		_ = lifecycle.Sleep(q.ctx, owed-maxOwed) // The round sees the context's end.
 	}
 }
 

@@ -26,15 +26,23 @@ type disk struct {
 
 	mu     sync.Mutex
 	ranges []vfs.Range
+	lastAt time.Time
+	// writing, if set, says whether the last of some windows is unfinished.
+	writing func(windows int, since time.Time) bool
 }
 
 func (d *disk) WriteBack(r vfs.Range) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.ranges = append(d.ranges, r)
+	d.lastAt = time.Now()
 }
 
-func (d *disk) WritingBack(vfs.Range) bool { return d.busy.Load() }
+func (d *disk) WritingBack(vfs.Range) bool {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.busy.Load() || d.writing != nil && d.writing(len(d.ranges), d.lastAt)
+}
 
 func onDisk(t *testing.T, test func(*disk)) {
 	synctest.Test(t, func(t *testing.T) {
@@ -123,16 +131,51 @@ func TestABurstWaitsForTheDiskInTurns(t *testing.T) {
 	})
 }
 
-func TestABurstGivesWayToTheSyncsThatItDelays(t *testing.T) {
+// besideSyncs writes 20 MiB/s for ten seconds, while another segment is synced every 5 ms. The disk takes 40 ms for every nth window,
+// and 5 ms for the others. It returns the percentages of the bytes that were handed over, and of the syncs that met a slow window.
+func (d *disk) besideSyncs(nth int) (handedOver, delayed int) {
+	const ticks, tick, tickBytes = 2000, 5 * time.Millisecond, 100 << 10
+	load := growth{name: "/d/load", lastStepAt: time.Now()}
+	synced := d.create("/d/synced", 100)
+	var slowUntil time.Time
+	d.writing = func(windows int, since time.Time) bool {
+		if windows%nth == 0 {
+			slowUntil = since.Add(8 * tick)
+		}
+		return time.Since(since) < tick || time.Now().Before(slowUntil)
+	}
+	for i := range int64(ticks) {
+		if from, to := stepsEnd(i*tickBytes), stepsEnd((i+1)*tickBytes); from < to {
+			d.queue.add(&load, from, to)
+		}
+		d.must(synced.Sync())
+		d.mu.Lock()
+		if time.Now().Before(slowUntil) {
+			delayed++
+		}
+		handedOver = 0
+		for _, r := range d.ranges {
+			handedOver += int(r.Length)
+		}
+		d.mu.Unlock()
+		time.Sleep(tick)
+	}
+	return handedOver / (ticks * tickBytes / 100), delayed / (ticks / 100)
+}
+
+func TestASlowDiskIsLeftToTheSyncs(t *testing.T) {
 	onDisk(t, func(d *disk) {
-		d.busy.Store(true)
-		d.create("/d/burst", 11*stepBytes)
-		d.want(steps("/d/burst", 0, 8))
-		d.must(d.create("/d/synced", 100).Sync())
-		d.busy.Store(false)
-		d.want()
-		time.Sleep(syncsTurn)
-		d.want(steps("/d/burst", 8, 10))
+		if _, delayed := d.besideSyncs(1); delayed > 8 {
+			d.t.Errorf("%d %% of the syncs were delayed, want at most 8", delayed)
+		}
+	})
+}
+
+func TestSyncsDoNotStarveWriteBackOnADiskThatKeepsUp(t *testing.T) {
+	onDisk(t, func(d *disk) {
+		if handedOver, _ := d.besideSyncs(15); handedOver < 97 {
+			d.t.Errorf("%d %% of the bytes were handed over, want at least 97", handedOver)
+		}
 	})
 }
 
