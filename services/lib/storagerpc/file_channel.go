@@ -115,13 +115,15 @@ func (c *fileChannel) claim(ctx context.Context, id uint64) ([]passedFile, error
 	select {
 	case <-e.came:
 	case <-t.C:
-		return nil, errNoFiles
 	case <-ctx.Done():
-		return nil, errNoFiles
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	// However the wait has ended, the files now belong to the caller, or to receive if they are late, or close has dropped them.
 	delete(c.expected, id)
+	if e.files == nil || c.closed {
+		return nil, errNoFiles
+	}
 	return e.files, nil
 }
 

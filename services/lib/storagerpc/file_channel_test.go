@@ -8,6 +8,7 @@ import (
 	"os"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"google.golang.org/grpc/mem"
@@ -220,5 +221,44 @@ func TestPassedFilesStayWithinTheBudget(t *testing.T) {
 	}
 	if _, err := files[1].Stat(); !errors.Is(err, os.ErrClosed) {
 		t.Errorf("Stat of the excess file: %v, want it closed", err)
+	}
+}
+
+// A fetch that was cancelled still collects its answer. Files that stayed open would keep the space of deleted segments.
+func TestACancelledFetchLeavesNoFileOpen(t *testing.T) {
+	ctx, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, late := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			p := pipePass{in: make(chan []passedFile), ids: make(chan uint64, 1)}
+			c := newFileChannel([channelTokenBytes]byte{}, p, testBudget())
+			go c.receive()
+			defer close(p.in)
+			for range 20 {
+				id := c.expect()
+				if late {
+					if _, err := c.claim(ctx, id); err == nil {
+						t.Fatal("got files before they came")
+					}
+				}
+				f, err := os.Open(os.DevNull)
+				if err != nil {
+					t.Fatal(err)
+				}
+				p.in <- []passedFile{f}
+				p.ids <- id
+				synctest.Wait()
+				if !late {
+					files, err := c.claim(ctx, id)
+					if err != nil {
+						t.Fatalf("got %v, want the files that have come", err)
+					}
+					c.drop(files)
+				}
+			}
+			if n := c.openFiles(); n != 0 {
+				t.Errorf("%d files are open, want 0", n)
+			}
+		})
 	}
 }
