@@ -12,6 +12,8 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 )
 
 // A table is whole or is not shown, because a part would pass old values off as the latest.
@@ -72,6 +74,16 @@ func (t *keyTable) add(r *Record) error {
 	}
 	t.rows[rowKey{string(r.Key), r.Partition}] = &row
 	return nil
+}
+
+// readOnPastGap moves the end of a table's span after a fetch that lacked some offsets. Compaction may have removed those since the scan
+// began, in favour of records beyond its end, and their keys would be missing. Such records are below the fetch's last stable offset.
+// Only a gap moves the end, so a reader that is slower than the producers finishes in the part that is not yet compacted.
+func (s *scan) readOnPastGap(f *kafkaadmin.Fetched, span *Span) {
+	end := kafkaadmin.BeforeEnd(0)
+	if s.table != nil && cmp.Or(s.To, end) == end {
+		span.End = max(span.End, f.StableOffset())
+	}
 }
 
 // runForTable reads the whole range, and then emits the rows in the order of their keys' bytes. MaxRecords and Matched count rows.

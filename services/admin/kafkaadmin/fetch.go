@@ -121,6 +121,9 @@ func (f *Fetched) Records() (records []*kgo.Record, next int64, err error) {
 	return p.Records, next, f.wrap(cmp.Or(p.Err, disorder))
 }
 
+// StableOffset is the partition's last stable offset at the time of the fetch.
+func (f *Fetched) StableOffset() int64 { return f.response.LastStableOffset }
+
 // inOrder returns the batches before the first one whose offsets cannot be right. No checksum covers a batch's base offset, and a
 // client that believes a wrong one skips records without an error.
 func (f *Fetched) inOrder() ([]byte, error) {

@@ -1,0 +1,48 @@
+package cli_test
+
+import (
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/admin/browse"
+	"chancery.example/chancery.git/services/testkit"
+	"chancery.example/chancery.git/services/testkit/wait"
+)
+
+func TestATableKeepsAKeyThatIsCompactedDuringTheScan(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"log.cleaner.backoff.ms": "50"}})
+	shell := testkit.NewShell(t, all.Bootstrap)
+	expect(t, shell, "chancery topics create t -p 1 cleanup.policy=compact segment.ms=1 min.cleanable.dirty.ratio=0", "created")
+	client, err := kgo.NewClient(kgo.SeedBrokers(all.Bootstrap), kgo.DefaultProduceTopic("t"))
+	check(t, err)
+	defer client.Close()
+	write := func(key, value string) {
+		check(t, client.ProduceSync(t.Context(), kgo.KeyStringRecord(key, value)).FirstErr())
+	}
+	write("a", "superseded")
+	write("b", "kept")
+	compact := sync.OnceFunc(func() {
+		wait.For(t, "the first value to be compacted", func() bool {
+			write("a", "new")
+			values := shell.Run("chancery consume t -o value")
+			return strings.Contains(values, "kept") && !strings.Contains(values, "superseded")
+		})
+	})
+	q := browse.Query{Topic: "t", TableBytes: 1 << 20, OnProgress: func(browse.Progress) error {
+		compact()
+		return nil
+	}}
+	var values []string
+	_, err = browse.Scan(t.Context(), client, q, func(r *browse.Record) error {
+		values = append(values, string(r.Value))
+		return nil
+	})
+	if want := []string{"new", "kept"}; err != nil || !slices.Equal(values, want) {
+		t.Errorf("got %v and %v, want %v", values, err, want)
+	}
+}
