@@ -244,9 +244,7 @@ func alterConfigs(spec command, status string, parse changeParser) command {
 			defer s.previewNote(false)
 		}
 		unknownKeyOf := s.spellChecker(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: f.names[0]})
-		changed, err := forEach(ctx, f, func(name string) (string, error) {
-			return name, s.admin.AlterConfigs(ctx, kafkaadmin.Resource{Kind: r.Kind, Name: name}, s.dryRun || s.onlyPreview(f), changes...)
-		})
+		changed, err := s.admin.AlterEach(ctx, r.Kind, f.names, s.dryRun || s.onlyPreview(f), changes...)
 		reported := s.warnOfNoEffect(ctx, r.Kind, changed, changes)
 		others := slices.DeleteFunc(slices.Clone(keys), func(key string) bool { return slices.Contains(reported, key) })
 		s.warn(unknownKeyOf(others))

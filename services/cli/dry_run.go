@@ -53,9 +53,9 @@ func demandsOf(command string) (needed kafkaadmin.Standing, unchecked string) {
 	case "schemas register", "schemas set-level", "schemas delete", "schemas import":
 		return kafkaadmin.Anybody, manifest.UncheckedInRegistry
 	case "produce", "perf produce", "perf consume", "perf latency":
-		return kafkaadmin.Anybody, "schema validation, the number of replicas in sync, and a tenant's limits on storage"
+		return kafkaadmin.Anybody, "schema validation, the number of replicas in sync, a promotion's fence, and a tenant's limits on storage"
 	case "topics copy":
-		return kafkaadmin.Anybody, "the permissions on the copy's group and transactional id, schema validation, and a tenant's limits on storage"
+		return kafkaadmin.Anybody, "the permissions on the copy's group and transactional id, schema validation, a promotion's fence, and a tenant's limits on storage"
 	}
 	return kafkaadmin.Anybody, ""
 }

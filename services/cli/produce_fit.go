@@ -57,6 +57,8 @@ func (f *fitter) remedy(m replay.Misfit) tenantname.Text {
 		return tenantname.Textf("; send it to %s:%d, or to %[1]s with --partitioner %[3]s", topic, m.Partition, m.Placement)
 	case m.Kind == replay.Misplaced:
 		return tenantname.Textf("; send it to %s:%d", topic, m.Partition)
+	case m.Kind == replay.Uncertain:
+		return tenantname.Textf("; 'chancery consume %s --latest-per-key --grep KEY' searches the whole topic", topic)
 	case m.Kind == replay.Unsearched:
 		return tenantname.Textf("; --dry-run looks for it")
 	}

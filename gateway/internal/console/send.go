@@ -81,6 +81,8 @@ func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Re
 			fmt.Fprintf(&text, " The topic's Send form encodes it with the %s format schema.", m.Part)
 		case replay.Misplaced:
 			fmt.Fprintf(&text, " Enter partition %d.", m.Partition)
+		case replay.Uncertain:
+			text.WriteString(" A search of the topic's records for the key shows its partitions.")
 		case replay.Futile, replay.Unsearched:
 		}
 	}

@@ -192,10 +192,24 @@ func (c ConfigChange) Reading() string {
 
 // AlterConfigs applies all changes or none.
 func (a *Admin) AlterConfigs(ctx context.Context, r Resource, validateOnly bool, changes ...ConfigChange) error {
-	if err := a.checkResource(ctx, r); err != nil {
-		return err
+	_, err := a.AlterEach(ctx, r.Kind, []string{r.Name}, validateOnly, changes...)
+	return err
+}
+
+// AlterEach makes the same changes to some resources of a kind, and returns those that are known to have them.
+func (a *Admin) AlterEach(ctx context.Context, kind string, names []string, validateOnly bool, changes ...ConfigChange) ([]string, error) {
+	byName := map[string][]ConfigChange{}
+	for _, name := range names {
+		if err := a.checkResource(ctx, Resource{kind, name}); err != nil {
+			return nil, err
+		}
+		byName[name] = changes
 	}
-	return a.alterConfigs(ctx, r.Kind, validateOnly, map[string][]ConfigChange{r.Name: changes})
+	refused, err := a.AlterConfigsOf(ctx, kind, validateOnly, byName)
+	if err != nil {
+		return nil, errors.Join(refused.Err(), err)
+	}
+	return lists.Filter(names, func(name string) bool { return refused[name] == nil }), refused.Err()
 }
 
 func (a *Admin) alterConfigs(ctx context.Context, kind string, validateOnly bool, changes map[string][]ConfigChange) error {

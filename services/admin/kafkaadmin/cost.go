@@ -294,12 +294,13 @@ func (a *Admin) TenantCost(ctx context.Context, owner report.Tenant) (Cost, erro
 	return a.Cost(ctx, losses...).Plus(a.OffsetsCost(ctx, names)), errors.Join(topicsErr, groupsErr)
 }
 
-// UnshareCost measures the offsets that a tenant's groups lose when a topic stops being shared with it. It is for the operator.
-func (a *Admin) UnshareCost(ctx context.Context, reader, topic string) Cost {
+// UnshareCost measures the offsets that a tenant's groups lose when topics stop being shared with it. It is for the operator.
+func (a *Admin) UnshareCost(ctx context.Context, reader string, topics ...string) Cost {
 	d, directoryErr := a.Directory(ctx, reader)
 	groups, groupsErr := a.Groups(ctx)
 	names := lists.Pick(groups, func(g Group) (string, bool) { return g.Name, d.Prefixes[reader].Owns(g.Name) })
-	c := a.OffsetsCost(ctx, names, Selection{Topic: topic})
+	selections := lists.Map(topics, func(topic string) Selection { return Selection{Topic: topic} })
+	c := a.OffsetsCost(ctx, names, selections...)
 	c.groups = slices.DeleteFunc(c.groups, func(g groupCost) bool { return g.known && len(g.Offsets) == 0 })
 	c.Incomplete = directoryErr != nil || groupsErr != nil || !c.allGroups
 	return c

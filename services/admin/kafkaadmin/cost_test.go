@@ -32,7 +32,7 @@ func TestWhichConfigsDestroyRecords(t *testing.T) {
 		{"", "cluster log.retention.bytes=1KiB", "retention.bytes becomes 1KiB"},
 		{"topic cleanup.policy=compact", "topic retention.ms=1", ""},
 		{"topic cleanup.policy=compact", "topic cleanup.policy", "retention.ms becomes 2d"},
-		{"topic cleanup.policy=compact", "topic delete.retention.ms=1s", "delete.retention.ms becomes 1s"},
+		{"topic cleanup.policy=compact", "topic delete.retention.ms=1s", "delete.retention.ms becomes 1s, which removes only tombstones"},
 		{"", "topic cleanup.policy=compact", "compaction keeps only the last record of each key"},
 		{"topic remote.storage.enable=true", "cluster log.cleanup.policy=compact", ""},
 		{"topic remote.storage.enable=true", "topic remote.storage.enable=false", "its remote tier is deleted"},

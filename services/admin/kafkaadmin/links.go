@@ -57,6 +57,7 @@ func (a *Admin) ForeseePromotion(ctx context.Context, mirrors []Mirror) error {
 	open := lists.Filter(mirrors, func(m Mirror) bool { return m.RefusesClients() || m.State == mirror.Promoting })
 	byLink := lists.Group(open, func(m Mirror) string { return m.Link })
 	links, _, _ := a.Links(ctx)
+	var refusals []error
 	for _, link := range links {
 		if len(byLink[link.Name]) == 0 {
 			continue
@@ -65,11 +66,12 @@ func (a *Admin) ForeseePromotion(ctx context.Context, mirrors []Mirror) error {
 		lacks := lists.Index(round.Skipped, func(k report.Skipped) (string, string) { return k.Name, k.Reason })
 		for _, m := range byLink[link.Name] {
 			if reason := lacks[report.PromotionOf(tenant.PrefixOf(m.Name).Cut(m.Name))]; reason != "" {
-				return fmt.Errorf("topic %q cannot be promoted, because %s: allow that, or use 'chancery mirrors failover'", m.Name, reason)
+				const text = "topic %q cannot be promoted, because %s: allow that, or use 'chancery mirrors failover'"
+				refusals = append(refusals, fmt.Errorf(text, m.Name, reason))
 			}
 		}
 	}
-	return nil
+	return errors.Join(refusals...)
 }
 
 // LinkRounds returns what a link, or each for "", has last found at its source, and makes it look again soon.

@@ -259,6 +259,9 @@ func configLoss(before, after map[string]string, now time.Time) (l Loss) {
 	} else {
 		_, recordsSooner := falls("compact", "min.compaction.lag.ms")
 		_, tombstonesSooner := falls("compact", "delete.retention.ms")
+		if tombstonesSooner {
+			causes[len(causes)-1] += ", which removes only tombstones"
+		}
 		l.all = recordsSooner || tombstonesSooner
 	}
 	if strings.EqualFold(before[tieringKey], "true") && strings.EqualFold(after[tieringKey], "false") {

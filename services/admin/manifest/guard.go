@@ -158,13 +158,18 @@ func (t Target) Cost(ctx context.Context, changes []Change) (kafkaadmin.Cost, er
 		}
 	}
 	cost := t.Admin.Cost(ctx, losses...)
+	resolve := t.Admin.ResolveName(ctx)
+	unshared := map[string][]string{}
 	for _, c := range changes {
 		if c.Status == Planned && c.Kind == Share && c.Action == Delete {
 			reader, _, _ := strings.Cut(c.Name, "/")
-			topic, unresolved := t.Admin.ResolveName(ctx)(tenantname.Topic, c.resource.settings[tenant.SharedTopicKey].text)
+			topic, unresolved := resolve(tenantname.Topic, c.resource.settings[tenant.SharedTopicKey].text)
 			err = errors.Join(err, unresolved)
-			cost = cost.Plus(t.Admin.UnshareCost(ctx, reader, topic))
+			unshared[reader] = append(unshared[reader], topic)
 		}
+	}
+	for _, reader := range sortedKeys(unshared) {
+		cost = cost.Plus(t.Admin.UnshareCost(ctx, reader, unshared[reader]...))
 	}
 	return cost, err
 }

@@ -40,8 +40,10 @@ const (
 	Unencoded Mismatch = iota
 	// Misplaced is a key that belongs in another partition.
 	Misplaced
-	// Futile is a tombstone that erases nothing, or may not.
+	// Futile is a tombstone that erases nothing.
 	Futile
+	// Uncertain is a tombstone whose key may be in a part of the topic that the search did not reach.
+	Uncertain
 	// Unsearched is a tombstone whose key a Sparing Fit has not looked for.
 	Unsearched
 )
@@ -149,13 +151,18 @@ func (f *Fit) checkTombstone(ctx context.Context, r *kgo.Record, partition int32
 	if f.whole && !isFound {
 		return futile(fmt.Sprintf("the tombstone erases nothing, because key %.100q has no value in the topic", key))
 	}
-	if misfits := f.misplaced(key, partition, "tombstone"); misfits != nil || isFound {
+	if misfits := f.misplaced(key, partition, "tombstone"); misfits != nil || f.whole || f.topic.Partitions == 1 {
 		return misfits
 	}
-	if f.topic.Partitions > 1 { // The placement proves nothing, since the key may be older than some partitions.
-		return futile(fmt.Sprintf("the tombstone may erase nothing: it could not be found out whether key %.100q is in partition %d", key, partition))
+	// Neither the placement nor one value proves that there is no other, since the key may be older than some partitions.
+	if isFound && r.Partition != browse.AnyPartition {
+		return nil // Whoever has chosen the partition means that value.
 	}
-	return nil
+	reason := "the tombstone may erase nothing: it could not be found out whether key %.100q is in partition %d"
+	if isFound {
+		reason = "key %.100q is in the tombstone's partition %d, but it could not be found out whether it is in others too"
+	}
+	return []Misfit{{Kind: Uncertain, Reason: fmt.Sprintf(reason, key, partition)}}
 }
 
 // misplaced goes by where the key was seen, or else by where the topic's producers would put it.

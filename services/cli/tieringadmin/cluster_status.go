@@ -35,7 +35,8 @@ func statusOf(t report.TierState, tenants *tenantname.Tenants) tieringclient.Par
 	if shown := tenantname.Name(t.Topic).Show(tenants); shown != t.Topic {
 		p.ShownTopic = shown
 	}
-	failure := cmp.Or(t.Failure, "an error that only the cluster's operators see")
+	// The text is hidden from tenants, and missing while the next attempt runs.
+	failure := cmp.Or(t.Failure, "an error that the cluster's operators find in tiering's log")
 	if t.StoreUnavailable {
 		p.StoreFailure = failure
 	}
