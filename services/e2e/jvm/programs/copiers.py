@@ -3,7 +3,7 @@ import os
 import sys
 import threading
 
-from confluent_kafka import Consumer, KafkaException, Producer, ShareConsumer
+from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, ShareConsumer
 
 BOOTSTRAP, *NAMES = sys.argv[1:]
 stopped = threading.Event()
@@ -16,6 +16,16 @@ def say(line):
 def check(error):
     if error:
         raise KafkaException(error)
+
+
+def commit(consumer):
+    """librdkafka leaves a commit to the application after three broken connections, and a heartbeat's drop breaks one too."""
+    while True:
+        try:
+            return consumer.commit(asynchronous=False)
+        except KafkaException as failure:
+            if failure.args[0].code() != KafkaError._TRANSPORT:
+                raise
 
 
 class Copier:
@@ -81,7 +91,7 @@ class Copier:
             self.producer.commit_transaction()
         else:
             self.copy(messages)
-            consumer.commit(asynchronous=False)
+            commit(consumer)
 
 
 def main():
