@@ -1,9 +1,8 @@
 package group
 
 import (
-	"time"
-
 	"cmp"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
