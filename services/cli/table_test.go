@@ -46,3 +46,27 @@ func TestATableKeepsAKeyThatIsCompactedDuringTheScan(t *testing.T) {
 		t.Errorf("got %v and %v, want %v", values, err, want)
 	}
 }
+
+// Otherwise a slow reader would never finish beside a producer that aborts now and then.
+func TestAbortedRecordsDoNotMoveTheEndOfATable(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{})
+	shell := testkit.NewShell(t, all.Bootstrap)
+	expect(t, shell, "chancery topics create t -p 1", "created")
+	client, err := kgo.NewClient(kgo.SeedBrokers(all.Bootstrap), kgo.DefaultProduceTopic("t"), kgo.TransactionalID("x"))
+	check(t, err)
+	defer client.Close()
+	check(t, client.BeginTransaction())
+	check(t, client.ProduceSync(t.Context(), kgo.KeyStringRecord("a", "aborted")).FirstErr())
+	check(t, client.EndTransaction(t.Context(), kgo.TryAbort))
+	expect(t, shell, "chancery produce t -k b early", "t:0")
+	wait.For(t, "the abort's marker", func() bool { return strings.Contains(shell.Run("chancery consume t -o value"), "early") })
+	q := browse.Query{Topic: "t", TableBytes: 1 << 20, OnProgress: func(browse.Progress) error {
+		expect(t, shell, "chancery produce t -k c late", "t:0")
+		return nil
+	}}
+	p, err := browse.Scan(t.Context(), client, q, func(*browse.Record) error { return nil })
+	if err != nil || p.Matched != 1 {
+		t.Errorf("got %d rows and %v, want only the early one", p.Matched, err)
+	}
+}

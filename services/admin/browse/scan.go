@@ -276,9 +276,7 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	}
 	delete(s.stuckSince, f.Partition)
 	s.aligned[f.Partition] = s.aligned[f.Partition] || next > span.Next
-	if int64(len(records)) < next-span.Next {
-		s.readOnPastGap(f, span)
-	}
+	s.readOnPastGap(f, span)
 	var judge *outcomes
 	if s.Uncommitted {
 		judge = newOutcomes(s.admin.Client(), s.partitions[f.Partition], records)

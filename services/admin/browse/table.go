@@ -81,7 +81,7 @@ func (t *keyTable) add(r *Record) error {
 // Only a gap moves the end, so a reader that is slower than the producers finishes in the part that is not yet compacted.
 func (s *scan) readOnPastGap(f *kafkaadmin.Fetched, span *Span) {
 	end := kafkaadmin.BeforeEnd(0)
-	if s.table != nil && cmp.Or(s.To, end) == end {
+	if s.table != nil && cmp.Or(s.To, end) == end && f.HasGaps() {
 		span.End = max(span.End, f.StableOffset())
 	}
 }

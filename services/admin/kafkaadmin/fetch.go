@@ -149,6 +149,22 @@ func (f *Fetched) Straddles() bool {
 	return it.Next() && it.Header().Magic() == recordbatch.Magic && it.Header().BaseOffset() < f.offset && it.Header().Count() > 0
 }
 
+// HasGaps reports whether the log lacks offsets before or within the batches, as after compaction. Aborted records are no gap.
+func (f *Fetched) HasGaps() bool {
+	next := f.offset
+	for it := recordbatch.Iterate(f.response.RecordBatches); it.Next(); {
+		h := it.Header()
+		if h.Magic() != recordbatch.Magic {
+			return true // The old formats do not count their records.
+		}
+		if h.BaseOffset() > next || int64(h.Count()) < h.NextOffset()-h.BaseOffset() {
+			return true
+		}
+		next = h.NextOffset()
+	}
+	return false
+}
+
 // MaxTimestampMs is the last timestamp, in the year 2262, that the client can hold in its 64 bits of nanoseconds.
 const MaxTimestampMs = math.MaxInt64 / int64(time.Millisecond)
 
