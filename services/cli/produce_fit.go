@@ -58,7 +58,7 @@ func (f *fitter) remedy(m replay.Misfit) tenantname.Text {
 	case m.Kind == replay.Misplaced:
 		return tenantname.Textf("; send it to %s:%d", topic, m.Partition)
 	case m.Kind == replay.Uncertain:
-		return tenantname.Textf("; 'chancery consume %s --latest-per-key --grep KEY' searches the whole topic", topic)
+		return tenantname.Textf(`; search the whole topic with: chancery consume %s --latest-per-key --filter 'record.key_text == "KEY"'`, topic)
 	case m.Kind == replay.Unsearched:
 		return tenantname.Textf("; --dry-run looks for it")
 	}

@@ -198,18 +198,22 @@ func (a *Admin) AlterConfigs(ctx context.Context, r Resource, validateOnly bool,
 
 // AlterEach makes the same changes to some resources of a kind, and returns those that are known to have them.
 func (a *Admin) AlterEach(ctx context.Context, kind string, names []string, validateOnly bool, changes ...ConfigChange) ([]string, error) {
-	byName := map[string][]ConfigChange{}
 	for _, name := range names {
 		if err := a.checkResource(ctx, Resource{kind, name}); err != nil {
 			return nil, err
 		}
-		byName[name] = changes
 	}
-	refused, err := a.AlterConfigsOf(ctx, kind, validateOnly, byName)
-	if err != nil {
-		return nil, errors.Join(refused.Err(), err)
+	var changed []string
+	var errs []error
+	for chunk := range chunks(names, func(string) int { return len(changes) }) {
+		byName := lists.Index(chunk, func(name string) (string, []ConfigChange) { return name, changes })
+		refused, err := a.AlterConfigsOf(ctx, kind, validateOnly, byName)
+		errs = append(errs, refused.Err(), err)
+		if err == nil {
+			changed = append(changed, lists.Filter(chunk, func(name string) bool { return refused[name] == nil })...)
+		}
 	}
-	return lists.Filter(names, func(name string) bool { return refused[name] == nil }), refused.Err()
+	return changed, errors.Join(errs...)
 }
 
 func (a *Admin) alterConfigs(ctx context.Context, kind string, validateOnly bool, changes map[string][]ConfigChange) error {
