@@ -1,6 +1,7 @@
 package cli_test
 
 import (
+	"errors"
 	"slices"
 	"strings"
 	"sync"
@@ -68,5 +69,39 @@ func TestAbortedRecordsDoNotMoveTheEndOfATable(t *testing.T) {
 	p, err := browse.Scan(t.Context(), client, q, func(*browse.Record) error { return nil })
 	if err != nil || p.Matched != 1 {
 		t.Errorf("got %d rows and %v, want only the early one", p.Matched, err)
+	}
+}
+
+func TestATableFailsWhenCompactionKeepsOvertakingItsReader(t *testing.T) {
+	t.Parallel()
+	all := testkit.StartAll(t, testkit.AllOptions{Properties: map[string]string{"log.cleaner.backoff.ms": "50"}})
+	shell := testkit.NewShell(t, all.Bootstrap)
+	expect(t, shell, "chancery topics create t -p 1 cleanup.policy=compact segment.ms=1 min.cleanable.dirty.ratio=0", "created")
+	client, err := kgo.NewClient(kgo.SeedBrokers(all.Bootstrap), kgo.DefaultProduceTopic("t"), kgo.ProducerBatchCompression(kgo.NoCompression()))
+	check(t, err)
+	defer client.Close()
+	write := func(key, value string) {
+		check(t, client.ProduceSync(t.Context(), kgo.KeyStringRecord(key, value)).FirstErr())
+	}
+	rounds := 0
+	rewrite := func(browse.Progress) error {
+		rounds++
+		if rounds > 20 {
+			return errors.New("the scan goes on")
+		}
+		large := strings.Repeat("v", 600<<10) // A fetch has room for one.
+		write("a", large)
+		write("b", large)
+		wait.For(t, "the former values to be compacted", func() bool {
+			write("roll", "v")
+			keys := shell.Run("chancery consume t -o json | grep -c '\"key\": *\"[ab]\"'")
+			return strings.TrimSpace(keys) == "2"
+		})
+		return nil
+	}
+	check(t, rewrite(browse.Progress{}))
+	q := browse.Query{Topic: "t", TableBytes: 8 << 20, OnProgress: rewrite}
+	if _, err := browse.Scan(t.Context(), client, q, func(*browse.Record) error { return nil }); !errors.Is(err, browse.ErrTableOvertaken) {
+		t.Errorf("got %v, want %v", err, browse.ErrTableOvertaken)
 	}
 }

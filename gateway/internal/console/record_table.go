@@ -30,7 +30,7 @@ func latestPerKey(r *request, t *kafkaadmin.Topic, p *page) (*page, error) {
 		return nil
 	})
 	switch {
-	case errors.Is(err, browse.ErrTableTooLarge), errors.Is(err, browse.ErrTableUnfinished):
+	case errors.Is(err, browse.ErrTableTooLarge), errors.Is(err, browse.ErrTableUnfinished), errors.Is(err, browse.ErrTableOvertaken):
 		p.Data["TooLarge"] = err.Error()
 	case err != nil:
 		return nil, err

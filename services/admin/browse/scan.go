@@ -276,7 +276,9 @@ func (s *scan) consume(ctx context.Context, f *kafkaadmin.Fetched, span *Span) e
 	}
 	delete(s.stuckSince, f.Partition)
 	s.aligned[f.Partition] = s.aligned[f.Partition] || next > span.Next
-	s.readOnPastGap(f, span)
+	if err := s.readOnPastGap(f, span, next); err != nil {
+		return err
+	}
 	var judge *outcomes
 	if s.Uncommitted {
 		judge = newOutcomes(s.admin.Client(), s.partitions[f.Partition], records)

@@ -20,6 +20,7 @@ import (
 var (
 	ErrTableTooLarge   = errors.New("the latest records take more memory than the limit")
 	ErrTableUnfinished = errors.New("the scan has reached its limit of time or bytes before the end of the topic")
+	ErrTableOvertaken  = errors.New("the topic is written and compacted faster than it is read")
 )
 
 // What a row and each of its headers take beside their bytes.
@@ -27,6 +28,9 @@ const (
 	rowOverheadBytes    = 256
 	headerOverheadBytes = 48
 )
+
+// maxExtensions is how often a scan may find gaps even among the records that were written since it last extended its range.
+const maxExtensions = 4
 
 // rowKey includes the partition, as compaction does.
 type rowKey struct {
@@ -38,6 +42,13 @@ type rowKey struct {
 type keyTable struct {
 	rows                     map[rowKey]*kgo.Record
 	bytes, maxBytes, keyless int64
+	extensions               map[int32]extension
+}
+
+// extension is the last of count stretches that a scan has added to a partition's range. Each begins at the end of the one before.
+type extension struct {
+	end   int64
+	count int
 }
 
 func rowBytes(r *kgo.Record) int64 {
@@ -78,19 +89,33 @@ func (t *keyTable) add(r *Record) error {
 
 // readOnPastGap moves the end of a table's span after a fetch that lacked some offsets. Compaction may have removed those since the scan
 // began, in favour of records beyond its end, and their keys would be missing. Such records are below the fetch's last stable offset.
-// Only a gap moves the end, so a reader that is slower than the producers finishes in the part that is not yet compacted.
-func (s *scan) readOnPastGap(f *kafkaadmin.Fetched, span *Span) {
+// Only a gap moves the end, so a reader that is slower than the producers finishes in the part that is not yet compacted. If the cleaner
+// keeps overtaking it, it would never get there, and fails. next is the offset after the fetch.
+func (s *scan) readOnPastGap(f *kafkaadmin.Fetched, span *Span, next int64) error {
 	end := kafkaadmin.BeforeEnd(0)
-	if s.table != nil && cmp.Or(s.To, end) == end && f.HasGaps() {
-		span.End = max(span.End, f.StableOffset())
+	if s.table == nil || cmp.Or(s.To, end) != end || !f.HasGaps() {
+		return nil
 	}
+	last, isExtended := s.table.extensions[f.Partition]
+	if !isExtended {
+		last.end = span.End
+	}
+	span.End = max(span.End, f.StableOffset())
+	if next > last.end && next < span.End {
+		last = extension{end: span.End, count: last.count + 1}
+	}
+	s.table.extensions[f.Partition] = last
+	if last.count > maxExtensions {
+		return fmt.Errorf("%w: raise its min.compaction.lag.ms, or the reader's quota", ErrTableOvertaken)
+	}
+	return nil
 }
 
 // runForTable reads the whole range, and then emits the rows in the order of their keys' bytes. MaxRecords and Matched count rows.
 func (s *scan) runForTable(ctx context.Context) (Progress, error) {
 	emit := s.emit
 	maxRows := s.MaxRecords
-	s.table = &keyTable{rows: map[rowKey]*kgo.Record{}, maxBytes: s.TableBytes}
+	s.table = &keyTable{rows: map[rowKey]*kgo.Record{}, maxBytes: s.TableBytes, extensions: map[int32]extension{}}
 	s.emit = s.table.add
 	s.MaxRecords = 0
 	p, err := s.run(ctx)
