@@ -151,18 +151,16 @@ func (f *Fit) checkTombstone(ctx context.Context, r *kgo.Record, partition int32
 	if f.whole && !isFound {
 		return futile(fmt.Sprintf("the tombstone erases nothing, because key %.100q has no value in the topic", key))
 	}
-	if misfits := f.misplaced(key, partition, "tombstone"); misfits != nil || f.whole || f.topic.Partitions == 1 {
+	misfits := f.misplaced(key, partition, "tombstone")
+	if f.whole || f.topic.Partitions == 1 {
 		return misfits
 	}
 	// Neither the placement nor one value proves that there is no other, since the key may be older than some partitions.
-	if isFound && r.Partition != browse.AnyPartition {
-		return nil // Whoever has chosen the partition means that value.
+	reason := fmt.Sprintf("only a part of the topic was searched, so key %.100q may have values in other partitions", key)
+	if !isFound && misfits == nil {
+		reason = fmt.Sprintf("the tombstone may erase nothing: it could not be found out whether key %.100q is in partition %d", key, partition)
 	}
-	reason := "the tombstone may erase nothing: it could not be found out whether key %.100q is in partition %d"
-	if isFound {
-		reason = "key %.100q is in the tombstone's partition %d, but it could not be found out whether it is in others too"
-	}
-	return []Misfit{{Kind: Uncertain, Reason: fmt.Sprintf(reason, key, partition)}}
+	return append(misfits, Misfit{Kind: Uncertain, Reason: reason})
 }
 
 // misplaced goes by where the key was seen, or else by where the topic's producers would put it.

@@ -19,7 +19,8 @@ func TestAKeyThatAPartialSearchFindsMayBeElsewhereToo(t *testing.T) {
 	}{
 		"the whole topic was searched": {true, browse.AnyPartition, 0},
 		"a part of it was":             {false, browse.AnyPartition, 1},
-		"the partition was chosen":     {false, home, 0},
+		"the partition was chosen":     {false, home, 1},
+		"another partition was chosen": {false, (home + 1) % 4, 2},
 	} {
 		f := &Fit{topic: &Destination{Partitions: 4, compacted: true}, searched: true, whole: row.whole, holders: map[uint64][]int32{}, seed: maphash.MakeSeed()}
 		f.note(&kgo.Record{Key: key, Value: key}, home)
