@@ -21,6 +21,7 @@ func TestEnvFiles(t *testing.T) {
 		`KAFKA_PASSWORD="cut`:                                        "does not enclose",
 		`KAFKA_SASL_JAAS_CONFIG="M username=\"u\";"`:                 `map[sasl.jaas.config:M username="u";]`,
 		`sasl.password="kept"`:                                       `map[sasl.password:"kept"]`,
+		`KAFKA_PASSWORD='a\user'`:                                    `map[sasl.password:a\user]`,
 		"CLIENT_ID=oauth":                                            "map[CLIENT_ID:oauth]",
 	} {
 		path := filepath.Join(t.TempDir(), ".env")

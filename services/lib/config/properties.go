@@ -21,6 +21,9 @@ type property struct {
 // whoever reports them.
 var exported = regexp.MustCompile(`^export\s+([\w.]+)=(.*)`)
 
+// variableKey matches the keys of a .env file, whose values have no Java escapes: C:\users is no mistake there.
+var variableKey = regexp.MustCompile(`^(export )?[A-Z][A-Z0-9_]*$`)
+
 // parse reads Java's properties syntax: comments begin with # or !, a key ends at the first =, : or blank, a backslash at
 // the end of a line continues on the next one, and \t, \n, \r, \f and \uXXXX are what they are in Java. Text that is not
 // UTF-8 is taken for Latin-1, as Java reads all of it.
@@ -48,7 +51,9 @@ func parse(data []byte) ([]property, error) {
 			return nil, fmt.Errorf("line %d: %w", l.number, err)
 		}
 		value, err := unescape(rawValue)
-		if err != nil {
+		if err != nil && variableKey.MatchString(key) {
+			value = rawValue
+		} else if err != nil {
 			return nil, fmt.Errorf("line %d: %s: %w", l.number, key, err)
 		}
 		properties = append(properties, property{key, value, l.number})
