@@ -1,6 +1,7 @@
 package kafkaadmin
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -135,7 +136,7 @@ func (a *Admin) reportedLag(ctx context.Context, groups []Group) map[groupPartit
 	for _, g := range result.Rows {
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
-				lags[groupPartition{g.Group, TopicPartition{t.Topic, p.Partition}}] = p
+				lags[groupPartition{g.Group, TopicPartition{cmp.Or(t.OwnersTopic, t.Topic), p.Partition}}] = p
 			}
 		}
 	}

@@ -3,6 +3,7 @@ package manifest
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 
 	"chancery.example/chancery.git/services/kafka/report"
@@ -68,8 +69,10 @@ func (r run) share(ctx context.Context, c *Change) error {
 		action = tenant.Unshare
 	case c.Action != Create:
 		return errors.New("the reader knows another topic by this name; end that share first, which deletes the reader's offsets")
-	case r.checkOnly && (r.created[id{Tenant, reader}] || r.createsTopic(ctx, topic)):
+	case r.checkOnly && r.created[id{Tenant, reader}]:
 		return nil // It cannot be checked yet.
+	case r.checkOnly && r.createsTopic(ctx, topic):
+		return r.checkReader(ctx, reader)
 	}
 	request, err := tenant.Request(reader, action.DryRun(r.checkOnly), map[string][]string{tenant.SharedTopicKey: {topic}, tenant.SharedAsKey: {as}})
 	if err == nil {
@@ -82,4 +85,13 @@ func (r run) share(ctx context.Context, c *Change) error {
 func (r run) createsTopic(ctx context.Context, written string) bool {
 	stored, _ := r.Admin.ResolveName(ctx)(tenantname.Topic, written) // The controller reports a name that it cannot resolve.
 	return r.created[id{Topic, written}] || r.created[id{Topic, stored}]
+}
+
+// checkReader is all that can be checked of a share before its topic exists.
+func (r run) checkReader(ctx context.Context, reader string) error {
+	d, err := r.Admin.Directory(ctx, reader)
+	if err == nil && d.Resolves && d.Inside == "" && d.Prefixes[reader] == "" {
+		return fmt.Errorf("there is no tenant %q", reader)
+	}
+	return nil
 }
