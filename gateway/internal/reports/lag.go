@@ -18,8 +18,7 @@ import (
 
 func lag(ctx context.Context, r request) (report.Result[report.GroupLag], error) {
 	out := reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.Lag, r.query)
-	image := r.from.Image()
-	if hasOrphanedGroups(image) {
+	if hasOrphanedGroups(r.from.Image()) {
 		out.Missing = append(out.Missing, "some groups have no coordinator")
 	}
 	// While a shard moves, both of its owners may answer.
@@ -27,9 +26,8 @@ func lag(ctx context.Context, r request) (report.Result[report.GroupLag], error)
 	out.Rows = keep(out.Rows, func(g *report.GroupLag) bool {
 		g.Topics = keep(g.Topics, func(t *report.TopicLag) bool { return r.reveal(acl.Describe, acl.Topic, &t.Topic) })
 		g.Backlog = report.Backlog{}
-		for i, t := range g.Topics {
+		for _, t := range g.Topics {
 			g.Add(t.Backlog)
-			g.Topics[i].OwnersTopic = r.ownersTopic(image, t.Topic)
 		}
 		return r.reveal(acl.Describe, acl.Group, &g.Group) && (len(g.Topics) > 0 || len(r.query.Topics) == 0)
 	})
@@ -37,19 +35,6 @@ func lag(ctx context.Context, r request) (report.Result[report.GroupLag], error)
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(b.Records, a.Records), cmp.Compare(a.Group, b.Group))
 	})
 	return out, nil
-}
-
-// ownersTopic returns the owner's name for a shared topic, if the client is the operator and may know it.
-func (v Viewer) ownersTopic(image metadata.Reader, topic string) string {
-	shared := metadata.SharedAs(image, topic)
-	if v.Tenant != "" || shared == nil {
-		return ""
-	}
-	name := image.Topic(shared.ID).Name
-	if !v.reveal(acl.Describe, acl.Topic, &name) {
-		return ""
-	}
-	return name
 }
 
 func hasOrphanedGroups(image metadata.Reader) bool {

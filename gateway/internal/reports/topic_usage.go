@@ -84,9 +84,15 @@ func joinUsages(out report.Result[report.TopicUsage], gateways []*metadata.Servi
 func groupsByTopic(ctx context.Context, r request, image metadata.Reader) (_ map[string][]report.TopicGroup, missing []string) {
 	selects := r.query.Selects(r.query.Topics)
 	r.query = report.Query{Tenant: r.Tenant, Topics: slices.Clone(r.query.Topics)}
+	ownersNames := map[string]string{}
 	for _, reader := range image.Tenants().All() {
 		for _, t := range image.SharedWith(reader.Prefix).All() {
-			if r.Tenant == "" && len(r.query.Topics) > 0 && selects(image.Topic(t.ID).Name) {
+			owners := image.Topic(t.ID).Name
+			if r.Tenant != "" || !selects(owners) {
+				continue
+			}
+			ownersNames[t.Name] = owners
+			if len(r.query.Topics) > 0 {
 				r.query.Topics = append(r.query.Topics, t.Name)
 			}
 		}
@@ -99,7 +105,7 @@ func groupsByTopic(ctx context.Context, r request, image metadata.Reader) (_ map
 			if t.Unsubscribed {
 				row.Members = 0
 			}
-			name := cmp.Or(t.OwnersTopic, t.Topic)
+			name := cmp.Or(ownersNames[t.Topic], t.Topic)
 			groups[name] = append(groups[name], row)
 		}
 	}

@@ -68,7 +68,7 @@ func (r run) share(ctx context.Context, c *Change) error {
 	case c.Action == Delete:
 		action = tenant.Unshare
 	case c.Action != Create:
-		return errors.New("the reader knows another topic by this name; end that share first, which deletes the reader's offsets")
+		return errors.New("the reader knows another topic by this name; stop sharing that topic first, which deletes the reader's offsets")
 	case r.checkOnly && r.created[id{Tenant, reader}]:
 		return nil // It cannot be checked yet.
 	case r.checkOnly && r.createsTopic(ctx, topic):

@@ -53,8 +53,6 @@ type GroupLag struct {
 // TopicLag is a group's backlog in one topic.
 type TopicLag struct {
 	Topic string `json:"topic"`
-	// OwnersTopic is set for the operator if the topic is shared with the group's tenant. Kafka's requests name it so for the operator.
-	OwnersTopic string `json:"owners_topic,omitempty"`
 	// Unsubscribed means that the group has members, but none of them reads the topic any more.
 	Unsubscribed bool `json:"unsubscribed,omitempty"`
 	Backlog

@@ -1,0 +1,42 @@
+package cli_test
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/testkit"
+)
+
+func TestTheOperatorSeesARunningReaderOfASharedTopicOnce(t *testing.T) {
+	t.Parallel()
+	open, acme := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	properties := testkit.CommandProperties()
+	maps.Copy(properties, map[string]string{
+		"listeners":                      fmt.Sprintf("PLAINTEXT://%s,ACME://%s", open, acme),
+		"listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
+		"tenant.listener.names":          "ACME",
+	})
+	testkit.StartAll(t, testkit.AllOptions{Properties: properties})
+	shell := testkit.NewShell(t, open)
+	shell.MustRun(`set -e
+chancery topics create t -p 1; chancery produce t a b
+chancery tenants create acme listeners=ACME super.users=User:ANONYMOUS
+chancery tenants share t --with acme --as theirs
+chancery groups reset g --topic theirs --to start --execute -b ` + acme)
+	reader, err := kgo.NewClient(kgo.SeedBrokers(acme), kgo.ConsumerGroup("g"), kgo.ConsumeTopics("theirs"), kgo.DisableAutoCommit())
+	check(t, err)
+	defer reader.Close()
+	check(t, reader.PollFetches(t.Context()).Err())
+
+	var g kafkaadmin.Group
+	described := shell.Run("chancery groups describe @acme/g -o json")
+	check(t, json.Unmarshal([]byte(described), &g))
+	if len(g.Offsets) != 1 || g.Offsets[0].Topic != "t" || len(g.Offsets[0].Members) != 1 || g.Lag == nil || *g.Lag != 2 {
+		t.Errorf("got %s, want one partition of t with its member and a lag of 2", described)
+	}
+}
