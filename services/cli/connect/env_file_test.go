@@ -22,6 +22,7 @@ func TestEnvFiles(t *testing.T) {
 		`KAFKA_SASL_JAAS_CONFIG="M username=\"u\";"`:                 `map[sasl.jaas.config:M username="u";]`,
 		`sasl.password="kept"`:                                       `map[sasl.password:"kept"]`,
 		`KAFKA_PASSWORD='a\user'`:                                    `map[sasl.password:a\user]`,
+		"DIR=C:\\data\\\nKAFKA_BROKERS=a:1":                          "bootstrap.servers:a:1]",
 		"CLIENT_ID=oauth":                                            "map[CLIENT_ID:oauth]",
 	} {
 		path := filepath.Join(t.TempDir(), ".env")

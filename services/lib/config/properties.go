@@ -21,8 +21,8 @@ type property struct {
 // whoever reports them.
 var exported = regexp.MustCompile(`^export\s+([\w.]+)=(.*)`)
 
-// variableKey matches the keys of a .env file, whose values have no Java escapes: C:\users is no mistake there.
-var variableKey = regexp.MustCompile(`^(export )?[A-Z][A-Z0-9_]*$`)
+// variableLine matches a line of a .env file. A backslash is text there, as in C:\users\.
+var variableLine = regexp.MustCompile(`^[ \t]*(export\s+)?[A-Z][A-Z0-9_]*[ \t]*=`)
 
 // parse reads Java's properties syntax: comments begin with # or !, a key ends at the first =, : or blank, a backslash at
 // the end of a line continues on the next one, and \t, \n, \r, \f and \uXXXX are what they are in Java. Text that is not
@@ -51,7 +51,7 @@ func parse(data []byte) ([]property, error) {
 			return nil, fmt.Errorf("line %d: %w", l.number, err)
 		}
 		value, err := unescape(rawValue)
-		if err != nil && variableKey.MatchString(key) {
+		if err != nil && variableLine.MatchString(l.text) {
 			value = rawValue
 		} else if err != nil {
 			return nil, fmt.Errorf("line %d: %s: %w", l.number, key, err)
@@ -69,12 +69,18 @@ type logicalLine struct {
 
 const blanks = " \t\f"
 
+// isFollowedByVariable reports whether a line is a variable, and so is the next, which a backslash must then not swallow.
+func isFollowedByVariable(line string, rest []string) bool {
+	return len(rest) > 0 && variableLine.MatchString(line) && variableLine.MatchString(rest[0])
+}
+
 // logicalLines joins lines that end in a backslash, and leaves out empty lines and comments.
 func logicalLines(text string) []logicalLine {
 	text = strings.NewReplacer("\r\n", "\n", "\r", "\n").Replace(text)
 	var lines []logicalLine
 	var joined *logicalLine
-	for i, line := range strings.Split(text, "\n") {
+	physical := strings.Split(text, "\n")
+	for i, line := range physical {
 		line = strings.TrimLeft(line, blanks)
 		if joined == nil {
 			if line == "" || line[0] == '#' || line[0] == '!' {
@@ -83,7 +89,7 @@ func logicalLines(text string) []logicalLine {
 			joined = &logicalLine{number: i + 1}
 		}
 		backslashes := len(line) - len(strings.TrimRight(line, `\`))
-		if backslashes%2 == 1 {
+		if backslashes%2 == 1 && !isFollowedByVariable(line, physical[i+1:]) {
 			joined.text += line[:len(line)-1]
 			continue
 		}
