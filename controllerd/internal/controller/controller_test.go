@@ -225,8 +225,9 @@ func TestNothingUnseatsTheController(t *testing.T) {
 	if _, err := c.Do(t.Context(), 0, registration(1)); err != nil {
 		t.Fatal(err)
 	}
-	if holder := c.Feed.State().Holder; holder.Epoch != 1 {
-		t.Fatalf("epoch %d, want 1", holder.Epoch)
+	// The feed learns of a claim in another goroutine, which may not have run yet.
+	if epoch := c.term.Load().term.Epoch(); epoch != 1 {
+		t.Fatalf("epoch %d, want 1", epoch)
 	}
 }
 
