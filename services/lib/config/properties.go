@@ -89,7 +89,9 @@ func logicalLines(text string) []logicalLine {
 			joined = &logicalLine{number: i + 1}
 		}
 		backslashes := len(line) - len(strings.TrimRight(line, `\`))
-		if backslashes%2 == 1 && !isFollowedByVariable(line, physical[i+1:]) {
+		// Only the first line can be a variable. A later one may just look like it, as OU=sales does in a distinguished name.
+		endsVariable := joined.text == "" && isFollowedByVariable(line, physical[i+1:])
+		if backslashes%2 == 1 && !endsVariable {
 			joined.text += line[:len(line)-1]
 			continue
 		}
