@@ -4,10 +4,10 @@ package reachability_test
 
 import (
 	"context"
-	"io"
-	"net"
 	"sync"
 	"time"
+
+	"chancery.example/chancery.git/services/testkit"
 )
 
 // healthCheckInterval is how often the load balancer asks each gateway's /readyz.
@@ -16,14 +16,10 @@ const healthCheckInterval = 2 * time.Second
 // startBalancer forwards connections to the ready gateways in turn, and returns its address. As Kubernetes does, it leaves the
 // connections of a gateway that is not ready alone; it resets those of one that does not answer at all.
 func (c *bridgedHosts) startBalancer() string {
-	l, err := net.Listen("tcp", c.subnet+"1:9092")
-	if err != nil {
-		c.t.Fatal(err)
-	}
 	ctx, gateways := c.t.Context(), c.all("gateway")
 	var running sync.WaitGroup
 	var mu sync.Mutex
-	ready, alive := map[*host]bool{}, map[*host]context.Context{}
+	ready, alive := map[*host]bool{}, map[*host]<-chan struct{}{}
 	for _, g := range gateways {
 		running.Go(func() {
 			for ctx.Err() == nil {
@@ -31,7 +27,7 @@ func (c *bridgedHosts) startBalancer() string {
 				for answered := true; answered; {
 					text, err := get(ctx, g, "/readyz")
 					mu.Lock()
-					ready[g], alive[g] = err == nil, answering
+					ready[g], alive[g] = err == nil, answering.Done()
 					mu.Unlock()
 					if answered = text != ""; err != nil {
 						pace(ctx, healthCheckInterval/10)
@@ -43,47 +39,19 @@ func (c *bridgedHosts) startBalancer() string {
 			}
 		})
 	}
-	running.Go(func() {
-		for turn := 0; ; turn++ {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			g := gateways[turn%len(gateways)]
-			mu.Lock()
-			if !ready[g] {
-				g = gateways[(turn+1)%len(gateways)]
-			}
-			answering := alive[g]
-			mu.Unlock()
-			running.Go(func() { forward(answering, client, g.ip+":9092") })
+	c.t.Cleanup(running.Wait)
+	turn := 0
+	route := func() testkit.Route {
+		mu.Lock()
+		defer mu.Unlock()
+		g := gateways[turn%len(gateways)]
+		turn++
+		if !ready[g] {
+			g = gateways[turn%len(gateways)]
 		}
-	})
-	c.t.Cleanup(func() {
-		_ = l.Close() // It ends the loop above.
-		running.Wait()
-	})
-	return l.Addr().String()
-}
-
-// forward copies both ways until either side or the context ends. Only the gateway's orderly close reaches the client as one.
-func forward(ctx context.Context, client net.Conn, address string) {
-	defer client.Close()
-	reset := func() { _ = client.(*net.TCPConn).SetLinger(0) } // It fails only if the connection is closed.
-	gateway, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
-	if err != nil {
-		reset()
-		return
+		return testkit.Route{Address: g.ip + ":9092", Broken: alive[g]}
 	}
-	defer gateway.Close()
-	defer context.AfterFunc(ctx, func() { _ = gateway.Close() })()
-	go func() {
-		_, _ = io.Copy(gateway, client) // Either side may end it.
-		_ = gateway.Close()
-	}()
-	if _, err := io.Copy(client, gateway); err != nil {
-		reset()
-	}
+	return testkit.StartProxy(c.t, c.subnet+"1:9092", route).Address
 }
 
 // pace spaces out the rounds of a loop that runs until the context ends.
