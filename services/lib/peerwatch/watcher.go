@@ -247,7 +247,7 @@ func (w *Watcher) Warning() error {
 // Collect adds the watcher's metrics to a scrape.
 func (w *Watcher) Collect(to *telemetry.Scrape) {
 	down := w.down()
-	to.Gauge("chancery_links_down", "Broken links from or to this process.", int64(len(down)))
+	to.Gauge("chancery_links_down", "Network failures from or to this process.", int64(len(down)))
 	for _, path := range down {
 		to.Gauge("chancery_link_down", "1 for each network failure from or to this process.", 1, "from", path.Caller.String(), "to", path.Callee.String())
 	}
