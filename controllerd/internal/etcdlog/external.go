@@ -1,22 +1,16 @@
 package etcdlog
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
-	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	clientv3 "go.etcd.io/etcd/client/v3"
-	"go.uber.org/zap"
-	"google.golang.org/grpc"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -54,6 +48,8 @@ type ExternalConfig struct {
 // arbitrates between rivals, so heartbeats affect only timing, never safety.
 type External struct {
 	store
+	// login is nil without a user.
+	login      *clientv3.Client
 	logger     *slog.Logger
 	leadership chan bool
 	failed     chan error
@@ -76,57 +72,22 @@ type External struct {
 	claiming bool
 	// revision is etcd's revision at the last poll, beatRevision that of the last heartbeat seen by a poll.
 	revision, beatRevision int64
+	// beats is how many heartbeats all controllers had written at the last poll.
+	beats int64
 }
 
 var _ metalog.Log = (*External)(nil)
 
-// tlsConfig returns nil if no store is configured.
-func (c ExternalConfig) tlsConfig() (*tls.Config, error) {
-	if c.TLS == (tlsconfig.Settings{}) {
-		return nil, nil
-	}
-	for _, endpoint := range c.Endpoints {
-		if strings.HasPrefix(endpoint, "http://") {
-			return nil, fmt.Errorf("controller.etcd.endpoints: %s would ignore the TLS settings; expected https://", endpoint)
-		}
-	}
-	store, err := tlsconfig.Open(c.TLS)
-	if err != nil {
-		return nil, fmt.Errorf("controller.etcd.%w", err) // The error starts with the rest of the key.
-	}
-	store.LogSkipped(c.Logger)
-	return &tls.Config{
-		RootCAs: store.Roots(),
-		GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) {
-			store.Reload(c.Logger)
-			return cmp.Or(store.Certificate(), &tls.Certificate{}), nil
-		},
-	}, nil
-}
-
 // Connect connects to an external etcd. It waits only for a login, at most dialTimeout.
 func Connect(c ExternalConfig) (*External, error) {
-	tlsConfig, err := c.tlsConfig()
+	client, login, err := c.dial()
 	if err != nil {
 		return nil, err
-	}
-	client, err := clientv3.New(clientv3.Config{
-		TLS:                  tlsConfig,
-		Username:             c.Username,
-		Password:             c.Password,
-		Endpoints:            c.Endpoints,
-		DialOptions:          []grpc.DialOption{grpc.WithNoProxy(), grpc.WithChainUnaryInterceptor(skipLeaderless)},
-		DialTimeout:          dialTimeout,
-		DialKeepAliveTime:    silence,
-		DialKeepAliveTimeout: silence,
-		Logger:               newZapLogger(c.Logger, new(atomic.Bool), func(error) {}).WithOptions(zap.IncreaseLevel(zap.ErrorLevel)),
-	})
-	if err != nil {
-		return nil, fmt.Errorf("connect to etcd at %s: %w", strings.Join(c.Endpoints, ","), err)
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	e := &External{
 		store:      store{client: client, prefix: c.Prefix + "/", id: c.ID},
+		login:      login,
 		logger:     c.Logger,
 		leadership: make(chan bool, 1),
 		failed:     make(chan error, 1),
@@ -152,18 +113,6 @@ func Connect(c ExternalConfig) (*External, error) {
 		}
 	})
 	return e, nil
-}
-
-// skipLeaderless makes a member that is cut off from its cluster refuse a call before it starts, and retries: the client sends
-// each call to the next endpoint.
-func skipLeaderless(ctx context.Context, method string, req, reply any, cc *grpc.ClientConn, invoke grpc.UnaryInvoker, opts ...grpc.CallOption) (err error) {
-	const attempts = 10
-	for range attempts {
-		if err = invoke(clientv3.WithRequireLeader(ctx), method, req, reply, cc, opts...); !errors.Is(err, rpctypes.ErrGRPCNoLeader) {
-			break
-		}
-	}
-	return err
 }
 
 // Claim makes this controller the active one, and begins its heartbeats.
@@ -262,20 +211,28 @@ func (e *External) poll(ctx context.Context) {
 	if err != nil {
 		return // InContact reports it.
 	}
+	var beats int64
 	for _, kv := range resp.Kvs {
 		if string(kv.Key) == e.activeKey() {
 			e.onClaim(kv.Value)
-		} else if kv.ModRevision > max(e.beatRevision, resp.Kvs[0].ModRevision) {
+			continue
+		}
+		beats = kv.Version
+		if kv.ModRevision > max(e.beatRevision, resp.Kvs[0].ModRevision) {
 			e.beatRevision = kv.ModRevision
 			e.onContact(func() { e.seen = time.Now() })
 		}
 	}
 	e.onContact(func() {
+		switch {
 		// A member's header may be ahead of what another has applied, but every later linearizable read waits for it.
-		if resp.Header.Revision < e.revision {
+		case resp.Header.Revision < e.revision:
 			e.fail(fmt.Errorf("%w: its revision fell from %d to %d", errRestored, e.revision, resp.Header.Revision))
+		// Other users' writes, or the restore itself, may have raised the revision again. They leave this count alone.
+		case beats < e.beats:
+			e.fail(fmt.Errorf("%w: it has %d of %d heartbeats", errRestored, beats, e.beats))
 		}
-		e.revision = resp.Header.Revision
+		e.revision, e.beats = resp.Header.Revision, beats
 	})
 }
 
@@ -418,6 +375,9 @@ func (e *External) Close(ctx context.Context) error {
 	e.loops.Wait()
 	if err := e.beat(ctx, resignation); err != nil {
 		e.logger.Warn("cannot resign in etcd; a standby takes over after its timeout", "error", err)
+	}
+	if e.login != nil {
+		return errors.Join(e.client.Close(), e.login.Close())
 	}
 	return e.client.Close()
 }

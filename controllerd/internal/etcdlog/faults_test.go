@@ -121,6 +121,29 @@ func TestExternalRestoreIsFatal(t *testing.T) {
 	}
 }
 
+// Other users' writes can take the revision of a restored etcd past the old one before the controller looks.
+func TestExternalRestoreIsNoticedBesideOtherUsers(t *testing.T) {
+	t.Parallel()
+	e := connect(t, startEtcd(t), "/x", 1)
+	leads(t, e)
+	claim(t, e)
+	wait.For(t, "some heartbeats", func() bool {
+		resp, err := e.client.Get(t.Context(), e.beatKey())
+		return err == nil && resp.Kvs[0].Version > 3
+	})
+	if _, err := e.client.Delete(t.Context(), e.beatKey()); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case err := <-e.Failed():
+		if !errors.Is(err, errRestored) {
+			t.Errorf("got %v, want %v", err, errRestored)
+		}
+	case <-time.After(maxWait):
+		t.Error("etcd lost the heartbeats unnoticed, want a failure")
+	}
+}
+
 func TestExternalMemberWithoutLeader(t *testing.T) {
 	t.Parallel()
 	address := startEtcd(t)

@@ -1,13 +1,19 @@
 package etcdlog
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
 
+	"go.etcd.io/etcd/api/v3/etcdserverpb"
+	"go.etcd.io/etcd/api/v3/v3rpc/rpctypes"
 	etcdtransport "go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/server/v3/embed"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/metadata"
 
 	"chancery.example/chancery.git/controllerd/internal/metalog/metalogtest"
 	"chancery.example/chancery.git/services/lib/mtls"
@@ -44,12 +50,22 @@ func TestQuorumSwitchesToTLS(t *testing.T) {
 	}
 }
 
+// refuseLoginsWithTokens does to every token what etcd 3.4 does to an expired one. The client logs in again for each watch.
+func refuseLoginsWithTokens(ctx context.Context, req any, _ *grpc.UnaryServerInfo, handle grpc.UnaryHandler) (any, error) {
+	_, isLogin := req.(*etcdserverpb.AuthenticateRequest)
+	if isLogin && len(metadata.ValueFromIncomingContext(ctx, rpctypes.TokenFieldNameGRPC)) > 0 {
+		return nil, errors.New("the login carries a token")
+	}
+	return handle(ctx, req)
+}
+
 func TestExternalWithTLSAndPassword(t *testing.T) {
 	t.Parallel()
 	pki := mtlstest.Issue(t)
 	address := startEtcd(t, func(c *embed.Config) {
 		c.ListenClientUrls[0].Scheme, c.BcryptCost = "https", 4
 		c.ClientTLSInfo = etcdtransport.TLSInfo{CertFile: pki.Listener(), KeyFile: pki.Listener(), TrustedCAFile: pki.CA()}
+		c.GRPCAdditionalServerOptions = []grpc.ServerOption{grpc.ChainUnaryInterceptor(refuseLoginsWithTokens)}
 	})
 	config := ExternalConfig{
 		ID: 1, Endpoints: []string{"https://" + address}, Prefix: "/x", Logger: testLogger(t),
