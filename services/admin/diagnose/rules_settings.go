@@ -116,8 +116,8 @@ var disagreementFindings = map[report.DisagreementKind]Finding{
 		Cause: "No process that reads the key has it.", Next: "Move the line, or remove it.",
 	},
 	report.Overridden: {
-		Severity: Info, Check: "setting-overridden", Summary: "A dynamic config overrides a file's min.insync.replicas",
-		Cause: "As in Kafka, a new cluster makes a dynamic config of the controller's value.",
+		Severity: Info, Check: "setting-overridden", Summary: "A dynamic config overrides a file's retention or min.insync.replicas",
+		Cause: "A dynamic config applies even if it deletes sooner. As in Kafka, a new cluster makes one of the controller's min.insync.replicas.",
 		Next:  "Change it with `chancery configs set cluster`.",
 	},
 	report.OlderRelease: {

@@ -338,7 +338,7 @@ func TestAnUpgradeChangesNothing(t *testing.T) {
 	w.applies(withACLs, "gateway1")
 	w.reports(report.Disputed, report.Disputed)
 
-	w.apply(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "log.retention.ms", Value: new("5")})
+	w.apply(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "log.retention.ms", Value: new("7200000")})
 	w.start("gateway2", withACLs)
 	w.start("gateway3")
 	w.applies(withACLs)
@@ -474,4 +474,13 @@ func TestAnEditedMinISRIsReported(t *testing.T) {
 	w.apply(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "min.insync.replicas", Value: new("1")})
 	w.start("controllerd1", "min.insync.replicas=2")
 	w.reports(report.Overridden)
+}
+
+func TestARetentionThatADynamicOneCutsShortIsReported(t *testing.T) {
+	for dynamic, want := range map[string][]report.DisagreementKind{"604800000": {report.Overridden}, "15552000000": nil, "-1": nil} {
+		w := founded(t)
+		w.apply(&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: "log.retention.ms", Value: &dynamic})
+		w.start("storaged1", halfAYear)
+		w.reports(want...)
+	}
 }

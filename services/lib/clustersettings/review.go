@@ -175,10 +175,13 @@ func (c *Cluster) gaps(s configdef.ClusterSetting, line configdef.Line) (all []r
 	return all
 }
 
-// overridden reports files whose min.insync.replicas is in vain. Unlike the other dynamic configs, nobody needs to have set that one.
+// overridden reports the lines that a dynamic config overrides, where that can surprise: nobody needs to have set min.insync.replicas,
+// and whoever asks for a longer retention relies on it.
 func (c *Cluster) overridden(s configdef.ClusterSetting, dynamic string) (all []report.Disagreement) {
 	for _, p := range c.processes.naming(s) {
-		if own := s.Text(p.Lines[s.Name]); s.Name == "min.insync.replicas" && own != dynamic {
+		own := s.Text(p.Lines[s.Name])
+		otherMinISR := s.Name == "min.insync.replicas" && own != dynamic
+		if otherMinISR || s.Weakens(p.Lines[s.Name], configdef.Line(s.Name+"="+dynamic)) {
 			all = append(all, report.Disagreement{
 				Kind: report.Overridden, Key: s.Name, Process: p.String(), Value: own, Other: theCluster, OtherValue: dynamic,
 			})
