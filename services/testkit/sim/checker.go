@@ -362,6 +362,11 @@ func (t *truth) forgotten(b *batch) bool {
 	return seen && offset+int64(b.count) <= t.deleted
 }
 
+func (c *checker) isCommitted(b *batch) bool {
+	_, seen := c.truth(b.key).seen[b.id]
+	return seen
+}
+
 // holds reports whether a batch is in a node's log, or has been deleted from it.
 func (c *checker) holds(n *node, b *batch) bool {
 	return c.truth(b.key).forgotten(b) || slices.ContainsFunc(n.copyOf(b.key).records, func(r record) bool { return r.batch == b.id })

@@ -173,6 +173,9 @@ func (w *World) sendBatch(p *producer, b *batch, to *node) {
 				}
 				w.note("%s answers batch %d of partition %d: %s, offset %d, unknown %v", to.name, b.id, b.key.Partition, res.Error.Name(), res.BaseOffset, res.OutcomeUnknown)
 				repeated := res.Error == errcode.OutOfOrderSequenceNumber && w.checker.holds(to, b)
+				if repeated && !w.checker.isCommitted(b) { // The next leader may lack it, so the producer must keep it.
+					res.Error, repeated = errcode.RequestTimedOut, false
+				}
 				answer(func() { w.sentBatch(p, b, &res, s.LeaderEpoch, repeated) })
 			})
 		})
@@ -181,7 +184,7 @@ func (w *World) sendBatch(p *producer, b *batch, to *node) {
 	})
 }
 
-// sentBatch takes the outcome of a batch in. A repeated one is in the leader's log, though the leader does not know it for a repetition:
+// sentBatch takes the outcome of a batch in. A repeated one is committed, though the leader does not know it for a repetition:
 // the snapshots of producers have only the last batch of each, as Kafka's do, and that is all that is known after a restart in order.
 func (w *World) sentBatch(p *producer, b *batch, res *storage.PartitionAppendResult, leaderEpoch int32, repeated bool) {
 	p.flying--
