@@ -113,6 +113,16 @@ func (r remote) versions(ctx context.Context) (map[kmsg.Key]int16, error) {
 // sourceTopics has topics by name.
 type sourceTopics map[string]plan.SourceTopic
 
+// hasAny reports whether one of the topics exists.
+func (s sourceTopics) hasAny() bool {
+	for _, t := range s {
+		if t.Code == errcode.None {
+			return true
+		}
+	}
+	return false
+}
+
 // describeTopics returns the named topics, or all for nil, and the cluster's id. Telling the link's rights costs the source more.
 func describeTopics(
 	ctx context.Context, broker kmsg.Requestor, link *mirror.Link, names []string, rights bool,

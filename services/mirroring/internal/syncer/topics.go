@@ -250,9 +250,17 @@ func (r remote) starts(ctx context.Context, partitions []kafka.TopicPartition, s
 	return starts, cmp.Or(err, lookupErr)
 }
 
+// startPatience is how long a source may list no topic after an outage. When a cluster with ZooKeeper starts, its brokers learn of each
+// other before they learn of the topics.
+const startPatience = 5 * time.Minute
+
 // stopLost stops the mirrors whose topics were deleted or recreated. A list of all topics also lacks those that the link may not
 // describe, and one broker's metadata can be stale. So several brokers are asked by name, and must agree twice, a round apart.
 func (w *worker) stopLost(ctx context.Context, topics sourceTopics) error {
+	if time.Since(w.outage) < startPatience {
+		w.suspects = nil
+		return nil
+	}
 	doubtful := w.mirrors.Where(func(m plan.Mirror) bool {
 		t, listed := topics[w.link.Prefix.Cut(m.Local.Name)]
 		if !m.IsMirror() || listed && m.Matches(t) {

@@ -103,6 +103,22 @@ func TestOnlyEveryBrokersWordStopsAMirror(t *testing.T) {
 	})
 }
 
+func TestASourceThatStartsWithoutTopicsStopsNoMirror(t *testing.T) {
+	inWorld(t, nil, func(w *world) {
+		var orders *fakeTopic
+		restart := func() {
+			w.after(2*aRound, func() { w.source.down, orders = true, w.source.topics["orders"] })
+			w.after(time.Minute, func() { w.source.down, w.source.topics = false, map[string]*fakeTopic{} })
+			w.want("the stop while the source knows no topic", w.stopOf("orders"), "")
+		}
+		restart()
+		w.after(aRound, func() { w.source.topics["orders"] = orders })
+		restart()
+		w.after(10*time.Minute, func() {})
+		w.want("the stop when that lasts", w.stopOf("orders"), mirror.Deleted)
+	})
+}
+
 func TestAMirrorIsKeptAndReportedWhenItsTopicIsCreatedAgain(t *testing.T) {
 	inWorld(t, nil, func(w *world) {
 		id := w.mirrors()["orders"].Local.ID

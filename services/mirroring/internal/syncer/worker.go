@@ -46,7 +46,9 @@ type worker struct {
 	// lastRound is when the last one ended.
 	lastRound, failingSince time.Time
 	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
-	suspects   map[string]time.Time
+	suspects map[string]time.Time
+	// outage is when the source last failed to answer. It is zero once the source has listed a topic again.
+	outage     time.Time
 	groups     groupState
 	nextCommit time.Time
 	promotions plan.Promotions
@@ -245,6 +247,11 @@ func (w *worker) contact(ctx context.Context, names []string) (sourceTopics, err
 		topics, clusterID, err = describeTopics(ctx, w.remote, w.link, names, w.home.dry)
 	}
 	w.status.setReachable(err == nil)
+	if err != nil {
+		w.outage = time.Now()
+	} else if topics.hasAny() {
+		w.outage = time.Time{}
+	}
 	if err != nil || w.link.SourceClusterID != "" || w.home.dry {
 		return topics, err
 	}
