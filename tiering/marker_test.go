@@ -182,6 +182,23 @@ func TestALostMarkerIsWrittenAgainOnlyBesideCurrentClaims(t *testing.T) {
 	}
 }
 
+// Such a cluster makes no claims, and its bucket may well have a rule that expires everything.
+func TestAClusterThatOnlyRelaysWritesALostMarkerAgain(t *testing.T) {
+	for _, onlyRelays := range []bool{true, false} {
+		threeRemote(t, func(w *world) {
+			must(t, os.RemoveAll(filepath.Join(w.storeDir(), "owner")))
+			w.s.identity.NoteRelayed()
+			ctx, cancel := context.WithTimeout(w.t.Context(), 11*max(w.s.Settings.Interval, time.Second))
+			defer cancel()
+			w.s.identity.WatchMarker(ctx, func() bool { return !onlyRelays })
+			w.restartWith("rsm.config.dir.path", w.storeDir())
+			if got := w.s.identity.MayRelay(w.t.Context()); got != onlyRelays {
+				t.Errorf("may relay after a restart: got %t, want %t", got, onlyRelays)
+			}
+		})
+	}
+}
+
 func TestAnEmptiedMarkerCounts(t *testing.T) {
 	threeRemote(t, func(w *world) {
 		must(w.t, os.Truncate(w.markers()[0], 0))

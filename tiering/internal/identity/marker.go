@@ -288,7 +288,7 @@ func (s *Identity) WatchMarker(ctx context.Context, usesStore func() bool) {
 
 func (s *Identity) tendMarker(ctx context.Context, usesStore func() bool) error {
 	if s.recorded().ID != "" {
-		return s.inTurn(ctx, func() error { return s.keepMarker(ctx) })
+		return s.inTurn(ctx, func() error { return s.keepMarker(ctx, usesStore) })
 	}
 	if s.WrongStore() != nil {
 		return s.RecognizeStore(ctx)
@@ -306,12 +306,16 @@ func (s *Identity) tendMarker(ctx context.Context, usesStore func() bool) error 
 }
 
 // keepMarker writes the marker again if it has gone from the cluster's store.
-func (s *Identity) keepMarker(ctx context.Context) error {
+func (s *Identity) keepMarker(ctx context.Context, usesStore func() bool) error {
 	if err := s.searchStore(ctx); err != nil {
 		return err
 	}
 	if known, m := s.known(), s.recorded(); known.ID == m.ID && known.IsRecheckDue(time.Now(), s.recheckPause()) {
 		result, err := s.findMarker(ctx, m)
+		// A cluster that only relays has no claims to go by, and nothing lasting to lose. This instance has seen the marker here.
+		if result.State == marker.Wrong && s.relayed.Load() && !usesStore() {
+			result = marker.Search{State: marker.Unmarked}
+		}
 		s.become(known.Rechecked(result, time.Now()))
 		if err != nil {
 			return err
