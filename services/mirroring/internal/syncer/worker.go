@@ -68,6 +68,7 @@ func newWorker(s *Syncer, link *mirror.Link) *worker {
 	w.groups.plain.MaxWait = w.offsetsMaxWait
 	w.groups.strict.MaxWait, w.groups.strict.Strict = w.offsetsMaxWait, true
 	w.status.started = time.Now()
+	w.outage = time.Now() // It may have begun before this worker.
 	return w
 }
 
