@@ -116,9 +116,9 @@ var disagreementFindings = map[report.DisagreementKind]Finding{
 		Cause: "No process that reads the key has it.", Next: "Move the line, or remove it.",
 	},
 	report.Overridden: {
-		Severity: Info, Check: "setting-overridden", Summary: "A dynamic config overrides a file's retention or min.insync.replicas",
+		Severity: Info, Check: "setting-overridden", Summary: "A dynamic config overrides a file's retention, cleanup policy or min.insync.replicas",
 		Cause: "A dynamic config applies even if it deletes sooner. As in Kafka, a new cluster makes one of the controller's min.insync.replicas.",
-		Next:  "Change it with `chancery configs set cluster`.",
+		Next:  "Change it with `chancery configs set cluster`, or correct the file.",
 	},
 	report.OlderRelease: {
 		Severity: Warning, Check: "setting-older-release", Summary: "A process may not apply the cluster's authorizer or retention",
