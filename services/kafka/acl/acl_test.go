@@ -86,6 +86,21 @@ func aliceReads() Binding {
 	return Binding{Pattern{Topic, "orders", Literal}, "User:alice", Wildcard, Read, Allow}
 }
 
+func TestADenialBeatsAGrant(t *testing.T) {
+	wider := aliceReads()
+	wider.Pattern, wider.Principal = Pattern{Topic, "ord", Prefixed}, Everyone
+	alice := NewSubject("User:alice", "/10.0.0.1", true)
+	for _, pair := range [][2]Binding{{aliceReads(), aliceReads()}, {aliceReads(), wider}, {wider, aliceReads()}} {
+		grant, denial := pair[0], pair[1]
+		denial.Permission = Deny
+		for _, index := range []*Index{new(Index).With(grant).With(denial), new(Index).With(denial).With(grant)} {
+			if index.Authorize(&alice, Read, Topic, "orders").Allowed {
+				t.Errorf("%v beats %v, want the denial to win", grant, denial)
+			}
+		}
+	}
+}
+
 func TestHostsAreComparedAsAddresses(t *testing.T) {
 	for _, c := range []struct {
 		acl, client string
