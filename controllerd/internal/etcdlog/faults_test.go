@@ -107,18 +107,23 @@ func TestExternalIsCompactedAndCured(t *testing.T) {
 	})
 }
 
-func TestExternalRestoreIsFatal(t *testing.T) {
-	t.Parallel()
-	e := connect(t, startEtcd(t), "/x", 1)
-	e.onContact(func() { e.revision = 1000 })
+func awaitRestoreNoticed(t *testing.T, e *External) {
+	t.Helper()
 	select {
 	case err := <-e.Failed():
 		if !errors.Is(err, errRestored) {
 			t.Errorf("got %v, want %v", err, errRestored)
 		}
 	case <-time.After(maxWait):
-		t.Error("etcd's revision fell unnoticed, want a failure")
+		t.Error("etcd went back unnoticed, want a failure")
 	}
+}
+
+func TestExternalRestoreIsFatal(t *testing.T) {
+	t.Parallel()
+	e := connect(t, startEtcd(t), "/x", 1)
+	e.onContact(func() { e.revision = 1000 })
+	awaitRestoreNoticed(t, e)
 }
 
 // Other users' writes can take the revision of a restored etcd past the old one before the controller looks.
@@ -134,14 +139,7 @@ func TestExternalRestoreIsNoticedBesideOtherUsers(t *testing.T) {
 	if _, err := e.client.Delete(t.Context(), e.beatKey()); err != nil {
 		t.Fatal(err)
 	}
-	select {
-	case err := <-e.Failed():
-		if !errors.Is(err, errRestored) {
-			t.Errorf("got %v, want %v", err, errRestored)
-		}
-	case <-time.After(maxWait):
-		t.Error("etcd lost the heartbeats unnoticed, want a failure")
-	}
+	awaitRestoreNoticed(t, e)
 }
 
 func TestExternalMemberWithoutLeader(t *testing.T) {
