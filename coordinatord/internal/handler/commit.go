@@ -149,8 +149,12 @@ func commitTopic(image metadata.Reader, byID bool, t *kmsg.OffsetCommitRequestTo
 }
 
 func (p *preparedCommit) addTopic(topic *metadata.Topic, byID bool, t *kmsg.OffsetCommitRequestTopic) {
+	var name string
 	if topic == nil {
 		p.of(t.Topic, t.TopicID) // also without any partition
+	} else {
+		name = nameInGroup(p.command.Image, p.command.Group, topic.Name)
+		p.command.Offsets = slices.Grow(p.command.Offsets, min(len(t.Partitions), len(topic.Partitions)))
 	}
 	asked := make([]partitionCode, 0, len(t.Partitions))
 	for j := range t.Partitions {
@@ -160,7 +164,7 @@ func (p *preparedCommit) addTopic(topic *metadata.Topic, byID bool, t *kmsg.Offs
 		case topic == nil || x.Partition < 0 || int(x.Partition) >= len(topic.Partitions):
 			p.refuse(t.Topic, t.TopicID, x.Partition, errcode.UnknownTopicOrPartition)
 		default:
-			key := kafka.TopicPartition{Topic: nameInGroup(p.command.Image, p.command.Group, topic.Name), Partition: x.Partition}
+			key := kafka.TopicPartition{Topic: name, Partition: x.Partition}
 			o := group.OffsetToCommit{Key: key, TopicID: topic.ID, Offset: x.Offset, LeaderEpoch: x.LeaderEpoch}
 			if x.Metadata != nil {
 				o.Metadata = *x.Metadata

@@ -93,9 +93,10 @@ func (h *Handler) fetchGroup(ctx context.Context, c call, req *kmsg.OffsetFetchR
 				continue
 			}
 		}
+		name := nameInGroup(image, g.Group, t.Topic)
 		for _, p := range t.Partitions {
 			command.Partitions = append(command.Partitions, group.PartitionToFetch{
-				Key: kafka.TopicPartition{Topic: nameInGroup(image, g.Group, t.Topic), Partition: p}, TopicID: t.TopicID,
+				Key: kafka.TopicPartition{Topic: name, Partition: p}, TopicID: t.TopicID,
 			})
 		}
 	}
