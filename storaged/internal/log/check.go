@@ -204,7 +204,7 @@ func (c *indexCheck) checkTransactions(batch header) {
 		c.aborted = c.aborted[1:]
 	case listed:
 		c.fail(txnIndexSuffix, "is wrong about the transaction that ends at offset %d", end.Last)
-	case end.needsEntry():
+	case end.surelyNeedsEntry():
 		c.fail(txnIndexSuffix, "lacks the transaction that is aborted at offset %d", end.Last)
 	}
 }

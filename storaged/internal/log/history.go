@@ -68,7 +68,7 @@ func (l *Log) BeginRefill() (*Refill, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Refill{cleaning: c, transactions: &transactions{open: map[int64]int64{}, ended: map[int64]int64{}}}, nil
+	return &Refill{cleaning: c, transactions: unknownTransactions()}, nil
 }
 
 // EndOffset is where the history ends.

@@ -6,19 +6,59 @@ import (
 )
 
 // transactions follows the transactions in stored batches, to check or rebuild a transaction index.
+//
+// A filler stands either for a gap in a mirror's source, which ends no transaction, or for offsets that were given up, which may have
+// held a commit marker. An existing entry is accepted if it is right in one of these cases. A new entry assumes the first, as recovery
+// and a new replica do. Otherwise it would show readers the aborted records before the filler.
 type transactions struct {
-	// open has the first offset of each producer's open transaction, and ended the offset of its last marker.
-	open, ended map[int64]int64
-	// exact means that no open transaction is unknown, and none began earlier than open says.
+	// open has the first offset of each transaction whose marker has not been seen.
+	open openTransactions
+	// surelyOpen counts only records that have been seen, and only since the last filler. Compaction keeps the markers of those.
+	surelyOpen openTransactions
+	// ended has the offset of each producer's last marker.
+	ended map[int64]int64
+	// exact means that open has all open transactions and no others, and that none began earlier than it says.
 	exact bool
 	// next is the offset after the last batch.
 	next int64
 }
 
+// openTransactions has first offsets by producer id.
+type openTransactions map[int64]int64
+
+// add takes a transactional batch, which begins a transaction unless its producer has one.
+func (o openTransactions) add(batch header) {
+	if _, begun := o[batch.ProducerID()]; !begun {
+		o[batch.ProducerID()] = batch.BaseOffset()
+	}
+}
+
+// end removes the transaction of a marker, and returns its entry for the index. First is -1 if there was none.
+func (o openTransactions) end(marker header, committed bool) producerstate.AbortedTxn {
+	offset := marker.BaseOffset()
+	txn := producerstate.AbortedTxn{ProducerID: marker.ProducerID(), First: -1, Last: offset, LastStable: offset + 1}
+	if first, begun := o[txn.ProducerID]; begun {
+		txn.First = first
+	}
+	delete(o, txn.ProducerID)
+	if !committed {
+		for _, other := range o {
+			txn.LastStable = min(txn.LastStable, other)
+		}
+	}
+	return txn
+}
+
+// unknownTransactions returns a state that knows nothing of what came before.
+func unknownTransactions() *transactions {
+	return &transactions{open: openTransactions{}, surelyOpen: openTransactions{}, ended: map[int64]int64{}}
+}
+
 // transactionsAt returns the state before a segment, as far as its producer snapshot tells. That of a compacted log may list
 // transactions of which nothing is left.
 func (l *Log) transactionsAt(s *segment) *transactions {
-	t := &transactions{open: map[int64]int64{}, ended: map[int64]int64{}, next: s.base}
+	t := unknownTransactions()
+	t.next = s.base
 	l.mu.RLock()
 	compacted := l.mayHaveGaps(s)
 	l.mu.RUnlock()
@@ -32,66 +72,71 @@ func (l *Log) transactionsAt(s *segment) *transactions {
 	return t
 }
 
-// txnEnd is a marker, with what the batches before it say about its transaction. first is -1 if none of them belongs to it.
+// txnEnd is a marker, with what the batches before it say about its transaction. First is -1 if none of them belongs to it.
 type txnEnd struct {
+	// AbortedTxn is the entry that a new index gets, and sure is the least that an existing entry must cover.
 	producerstate.AbortedTxn
+	sure             producerstate.AbortedTxn
 	committed, exact bool
 	// previous is the offset of the producer's marker before this one, or -1.
 	previous int64
 }
 
-// needsEntry reports whether readers must be told to skip the transaction.
+// needsEntry reports whether a new index must tell readers to skip the transaction.
 func (e *txnEnd) needsEntry() bool { return !e.committed && e.First >= 0 }
+
+// surelyNeedsEntry reports whether an existing index without the transaction is wrong.
+func (e *txnEnd) surelyNeedsEntry() bool { return !e.committed && e.sure.First >= 0 }
 
 // fits reports whether an entry of the index makes readers skip just the right records.
 func (e *txnEnd) fits(entry producerstate.AbortedTxn) bool {
 	first := entry.First > e.previous && entry.First <= e.Last
-	if e.First >= 0 {
-		first = entry.First == e.First || first && !e.exact && entry.First < e.First
+	if e.sure.First >= 0 {
+		first = entry.First == e.sure.First || (first && !e.exact && entry.First < e.sure.First)
 	}
-	return !e.committed && entry.ProducerID == e.ProducerID && first && entry.LastStable <= e.LastStable
+	return !e.committed && entry.ProducerID == e.ProducerID && first && entry.LastStable <= e.sure.LastStable
 }
 
-// forget is for offsets whose records are lost, and may have begun or ended any transaction.
+// forget is for offsets that cannot be read, and may have begun or ended any transaction.
 func (t *transactions) forget() {
 	clear(t.open)
+	clear(t.surelyOpen)
 	t.exact = false
 }
 
 // take follows a batch, and returns the end of a transaction if it is a marker. A marker without its record counts as committed.
 func (t *transactions) take(batch header) (end txnEnd, isMarker bool) {
-	if t.exact && batch.BaseOffset() > t.next {
-		t.forget()
+	if batch.BaseOffset() > t.next {
+		t.exact = false // Compaction has been at work, here or at a mirror's source.
 	}
 	t.next = batch.NextOffset()
-	id := batch.ProducerID()
-	first, open := t.open[id]
 	switch {
 	case isFiller(batch):
-		t.forget()
-		return end, false
-	case !batch.IsControl():
-		if batch.IsTransactional() && !open && (batch.Count() > 0 || t.exact) {
-			t.open[id] = batch.BaseOffset()
-		}
-		return end, false
-	case !open:
-		first = -1
+		clear(t.surelyOpen)
+		t.exact = false
+	case batch.IsControl():
+		return t.end(batch), true
+	case batch.IsTransactional() && batch.Count() > 0:
+		t.open.add(batch)
+		t.surelyOpen.add(batch)
+	case batch.IsTransactional() && t.exact:
+		t.open.add(batch)
 	}
-	offset := batch.BaseOffset()
-	txn := producerstate.AbortedTxn{ProducerID: id, First: first, Last: offset, LastStable: offset + 1}
-	end = txnEnd{AbortedTxn: txn, committed: !isAbort(batch), exact: t.exact, previous: -1}
-	if previous, ok := t.ended[id]; ok {
+	return end, false
+}
+
+func (t *transactions) end(marker header) txnEnd {
+	end := txnEnd{committed: !isAbort(marker), exact: t.exact, previous: -1}
+	end.AbortedTxn = t.open.end(marker, end.committed)
+	end.sure = t.surelyOpen.end(marker, end.committed)
+	if t.exact {
+		end.sure = end.AbortedTxn
+	}
+	if previous, ok := t.ended[end.ProducerID]; ok {
 		end.previous = previous
 	}
-	delete(t.open, id)
-	t.ended[id] = offset
-	if !end.committed {
-		for _, other := range t.open {
-			end.LastStable = min(end.LastStable, other)
-		}
-	}
-	return end, true
+	t.ended[end.ProducerID] = end.Last
+	return end
 }
 
 func isAbort(batch header) bool {

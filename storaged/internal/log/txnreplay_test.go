@@ -1,0 +1,92 @@
+package log
+
+import (
+	"errors"
+	"math"
+	"slices"
+	"testing"
+
+	"chancery.example/chancery.git/services/kafka/recordbatch"
+	"chancery.example/chancery.git/services/lib/storage"
+)
+
+func neverRollsByAge(o *Options) { o.Config.SegmentMs = math.MaxInt64 }
+
+// mirrorWithGap has two transactions that begin in the first segment. The second segment, at offset 2, has a gap and then their abort
+// markers. With filled, an empty batch stands for the gap.
+func mirrorWithGap(t *testing.T, filled bool) *fixture {
+	f := newFixture(t, t.TempDir(), neverRollsByAge)
+	f.append(1, spec{pid: 3, txn: true}, spec{pid: 4, txn: true})
+	err := f.Roll()
+	f.append(1, spec{pid: 3, sequence: 1, txn: true})
+	gap := Mirrored{LeaderEpoch: 1000, SkipTo: 10}
+	if !filled {
+		gap.Records = buffers(makeBatch(t, 9, 1, spec{}), 50)
+	}
+	_, gapErr := f.AppendMirrored(&gap)
+	f.append(1, spec{pid: 3, sequence: 2, txn: true})
+	f.marker(1, 3, 0, recordbatch.Abort)
+	f.marker(1, 4, 0, recordbatch.Abort)
+	if err := errors.Join(err, gapErr, f.Roll()); err != nil {
+		t.Fatal(err)
+	}
+	f.append(1, spec{})
+	return f
+}
+
+func (f *fixture) wantAborted(base int64, want ...storage.AbortedTransaction) {
+	f.t.Helper()
+	if got, err := f.AbortedTransactions(0, f.LogEndOffset()); err != nil || !slices.Equal(got, want) {
+		f.t.Fatalf("got the aborted transactions %v, %v, want %v", got, err, want)
+	}
+	if v, err := f.Check(base, unpaced); err != nil || !v.Intact() {
+		f.t.Fatalf("got %+v, %v, want an intact segment", v, err)
+	}
+}
+
+func TestRebuiltIndexHasTheTransactionsAroundAGap(t *testing.T) {
+	for name, c := range map[string]struct{ filled, byRestore bool }{
+		"a gap, at the start":          {},
+		"a gap, by a restore":          {byRestore: true},
+		"an empty batch, at the start": {filled: true},
+		"an empty batch, by a restore": {filled: true, byRestore: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := mirrorWithGap(t, c.filled)
+			batches := f.all(0)
+			if err := f.Close(); err != nil {
+				t.Fatal(err)
+			}
+			remove(t, segmentPath(f.Dir(), 2, txnIndexSuffix))
+			if c.byRestore {
+				remove(t, f.dir.file(txnSumsName)) // Without it, the start does not miss the index.
+			}
+			f.o.CleanShutdown = true
+			f.open()
+			if c.byRestore {
+				f.restore(2, batches)
+			}
+			first := storage.AbortedTransaction{ProducerID: 3, FirstOffset: 0}
+			second := storage.AbortedTransaction{ProducerID: 4, FirstOffset: 1}
+			f.wantAborted(2, first, second)
+			if got, err := f.AbortedTransactions(0, 2); err != nil || !slices.Contains(got, second) {
+				t.Errorf("a reader of the first segment gets %v, %v, want %v too", got, err, second)
+			}
+		})
+	}
+}
+
+func TestCommitMarkerThatIsGivenUpKeepsItsRecordsVisible(t *testing.T) {
+	f := newFixture(t, t.TempDir(), neverRollsByAge)
+	f.append(1, spec{pid: 3, txn: true})
+	committed := f.all(0)
+	f.marker(1, 3, 0, recordbatch.Commit)
+	f.append(1, spec{pid: 3, sequence: 1, txn: true})
+	f.marker(1, 3, 0, recordbatch.Abort)
+	aborted := f.all(2)
+	if err := f.Roll(); err != nil {
+		t.Fatal(err)
+	}
+	f.restore(0, slices.Concat(committed, []byte(filler(1, 2, 1)), aborted))
+	f.wantAborted(0, storage.AbortedTransaction{ProducerID: 3, FirstOffset: 2})
+}
