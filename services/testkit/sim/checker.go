@@ -155,6 +155,10 @@ func (c *checker) lookAt(w *World, n *node, k kafka.TopicIDPartition, s *simulat
 		w.fail("%s partition %d: the log starts at %d, but records were deleted only up to %d", n.name, k.Partition, s.LogStart, t.deleted)
 		return
 	}
+	if w.o.Mirror && s.HighWatermark == s.LogStart {
+		// An empty mirror skips to its source's start without its followers. That commits no record, and the next leader may start lower.
+		return
+	}
 	if known := min(s.HighWatermark, int64(len(t.committed))); l.agrees < known || !s.Leads && l.agrees < s.HighWatermark {
 		w.fail("%s partition %d: of %d records below its high watermark %d only the first %d are those that were committed",
 			n.name, k.Partition, known, s.HighWatermark, l.agrees)
@@ -317,6 +321,9 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 		l := w.nodeOf(id).logs[k]
 		if w.nodeOf(id).lostData || l == nil && len(t.committed) == 0 {
 			continue
+		}
+		if l != nil && l.stale && l.doubtful {
+			continue // What a power loss after an orderly stop has left is known only when the node has opened the log.
 		}
 		has := int64(0)
 		if l != nil {

@@ -198,6 +198,9 @@ func (w *World) scrub(n *node, k kafka.TopicIDPartition, all bool) (damaged bool
 		w.report.Repaired++
 		delete(w.disks.rotten, k)
 	}
+	if damage.Text != "" {
+		w.note("%s finds damage in partition %d: %s", n.name, k.Partition, damage.Text)
+	}
 	return damage.Text != ""
 }
 

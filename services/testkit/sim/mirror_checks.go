@@ -124,7 +124,8 @@ func (w *World) checkEnd(n *node, k kafka.TopicIDPartition, end *simulation.Mirr
 	w.mirroring.ends[k.Partition] = end
 	w.report.Aborted += len(end.GetAborted())
 	open := map[int64]bool{}
-	for _, r := range t.committed[min(t.deleted, end.GetOffset()):end.GetOffset()] {
+	for offset := t.deleted; offset < end.GetOffset(); offset++ {
+		r := t.committed[offset]
 		if r.batch > 0 && w.checker.batches[r.batch].origin.transaction >= 0 {
 			open[w.checker.batches[r.batch].origin.transaction] = true
 		}

@@ -38,8 +38,10 @@ func TestMirrorNeedsTheSourcesEpochs(t *testing.T) {
 // TestMirrorSeedsThatFoundBugs repeats rare cases. A change to the simulator may give these seeds other faults.
 func TestMirrorSeedsThatFoundBugs(t *testing.T) {
 	for seed, what := range map[uint64]string{
-		83:  "a replica misses a leader epoch, in which the source compacts its last records",
-		379: "a follower truncates, and joins the ISR by its position in the leader's previous epoch",
+		83:        "a replica misses a leader epoch, in which the source compacts its last records",
+		379:       "a follower truncates, and joins the ISR by its position in the leader's previous epoch",
+		380981581: "an empty log skips to the source's start, and the next leader has not",
+		380982240: "a transaction index is rebuilt across a gap of the source",
 	} {
 		if _, err := Run(Options{Seed: seed, Events: 2 * eventsPerSeed, Mirror: true, FollowerReads: true}); err != nil {
 			t.Errorf("seed %d, where %s: %v", seed, what, err)

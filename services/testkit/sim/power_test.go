@@ -22,6 +22,13 @@ func TestPowerLoss(t *testing.T) {
 	t.Logf("%d records acknowledged, faults: %v", total.Acknowledged, total.Faults)
 }
 
+// In this seed, a node loses its power after an orderly stop, and is paused between its registration and the opening of its logs.
+func TestPowerLossAfterAnOrderlyStop(t *testing.T) {
+	if _, err := Run(Options{Seed: 380981967, Events: eventsPerSeed, Durable: true}); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestPowerLossWithoutSyncsIsNoticed(t *testing.T) {
 	outcomes := play(1, 4, Options{Events: eventsPerSeed, Durable: true, Wrong: Wrong{NeverSync: true}})
 	if !slices.ContainsFunc(outcomes, func(p played) bool { return p.err != nil }) {
