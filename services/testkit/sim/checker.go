@@ -323,7 +323,7 @@ func (c *checker) holders(w *World, k kafka.TopicIDPartition, t *truth) {
 			continue
 		}
 		if l != nil && l.stale && l.doubtful {
-			continue // What a power loss after an orderly stop has left is known only when the node has opened the log.
+			continue // What a loss has left is known only when the node has opened the log.
 		}
 		has := int64(0)
 		if l != nil {

@@ -170,14 +170,24 @@ func (r *Restore) append(batch header) error {
 		}
 	}
 	if end, isMarker := r.transactions.take(batch); isMarker {
-		if old := r.listedFrom(end.Last); len(old) > 0 && old[0].Last == end.Last && end.fits(old[0]) {
-			r.current.aborted = append(r.current.aborted, old[0]) // It may know of records that are not local.
-		} else if end.needsEntry() {
-			r.current.aborted = append(r.current.aborted, end.AbortedTxn)
-		}
+		r.indexMarker(end)
 	}
 	r.next = batch.NextOffset()
 	return r.current.Append(batch)
+}
+
+// indexMarker follows the old transaction index wherever that can be right, since it may know of records that are lost or not local.
+func (r *Restore) indexMarker(end txnEnd) {
+	old := r.listedFrom(end.Last)
+	listed := len(old) > 0 && old[0].Last == end.Last
+	switch {
+	case listed && end.fits(old[0]):
+		r.current.aborted = append(r.current.aborted, old[0])
+	case !listed && end.mayHaveEnded:
+		// An entry would hide committed records if their marker has been given up.
+	case end.needsEntry():
+		r.current.aborted = append(r.current.aborted, end.AbortedTxn)
+	}
 }
 
 // listedFrom drops the old entries before an offset, and returns the rest.

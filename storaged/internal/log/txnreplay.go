@@ -19,8 +19,8 @@ type transactions struct {
 	ended map[int64]int64
 	// exact means that open has all open transactions and no others, and that none began earlier than it says.
 	exact bool
-	// next is the offset after the last batch.
-	next int64
+	// next is the offset after the last batch, and fillerEnd that after the last filler.
+	next, fillerEnd int64
 }
 
 // openTransactions has first offsets by producer id.
@@ -55,12 +55,13 @@ func unknownTransactions() *transactions {
 }
 
 // transactionsAt returns the state before a segment, as far as its producer snapshot tells. That of a compacted log may list
-// transactions of which nothing is left.
+// transactions of which nothing is left. Gaps that a walk has found do not count here, since take notices them: a repair must begin
+// with the same state as the check before it, or it would leave the fault.
 func (l *Log) transactionsAt(s *segment) *transactions {
 	t := unknownTransactions()
 	t.next = s.base
 	l.mu.RLock()
-	compacted := l.mayHaveGaps(s)
+	compacted := l.cleanerCovers(s)
 	l.mu.RUnlock()
 	if compacted {
 		return t
@@ -78,6 +79,8 @@ type txnEnd struct {
 	producerstate.AbortedTxn
 	sure             producerstate.AbortedTxn
 	committed, exact bool
+	// mayHaveEnded means that a filler follows all records of the transaction, so that the marker may belong to a later, empty one.
+	mayHaveEnded bool
 	// previous is the offset of the producer's marker before this one, or -1.
 	previous int64
 }
@@ -114,6 +117,7 @@ func (t *transactions) take(batch header) (end txnEnd, isMarker bool) {
 	case isFiller(batch):
 		clear(t.surelyOpen)
 		t.exact = false
+		t.fillerEnd = batch.NextOffset()
 	case batch.IsControl():
 		return t.end(batch), true
 	case batch.IsTransactional() && batch.Count() > 0:
@@ -132,6 +136,7 @@ func (t *transactions) end(marker header) txnEnd {
 	if t.exact {
 		end.sure = end.AbortedTxn
 	}
+	end.mayHaveEnded = end.sure.First < 0 && end.First < t.fillerEnd
 	if previous, ok := t.ended[end.ProducerID]; ok {
 		end.previous = previous
 	}

@@ -44,49 +44,86 @@ func (f *fixture) wantAborted(base int64, want ...storage.AbortedTransaction) {
 	}
 }
 
+// loseTxnIndex reopens the log without a segment's index. The start notices that only by the checksums.
+func (f *fixture) loseTxnIndex(t *testing.T, base int64, withChecksums bool) {
+	t.Helper()
+	if err := f.Close(); err != nil {
+		t.Fatal(err)
+	}
+	remove(t, segmentPath(f.Dir(), base, txnIndexSuffix))
+	if withChecksums {
+		remove(t, f.dir.file(txnSumsName))
+	}
+	f.o.CleanShutdown = true
+	f.open()
+}
+
 func TestRebuiltIndexHasTheTransactionsAroundAGap(t *testing.T) {
-	for name, c := range map[string]struct{ filled, byRestore bool }{
-		"a gap, at the start":          {},
-		"a gap, by a restore":          {byRestore: true},
-		"an empty batch, at the start": {filled: true},
-		"an empty batch, by a restore": {filled: true, byRestore: true},
+	both := []storage.AbortedTransaction{{ProducerID: 3, FirstOffset: 0}, {ProducerID: 4, FirstOffset: 1}}
+	for name, c := range map[string]struct {
+		filled, byRestore bool
+		want              []storage.AbortedTransaction
+	}{
+		"a gap, at the start":          {want: both},
+		"a gap, by a restore":          {byRestore: true, want: both},
+		"an empty batch, at the start": {filled: true, want: both},
+		// Without the checksums, the second transaction looks like one whose commit marker was given up.
+		"an empty batch, by a restore": {filled: true, byRestore: true, want: both[:1]},
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := mirrorWithGap(t, c.filled)
 			batches := f.all(0)
-			if err := f.Close(); err != nil {
-				t.Fatal(err)
-			}
-			remove(t, segmentPath(f.Dir(), 2, txnIndexSuffix))
-			if c.byRestore {
-				remove(t, f.dir.file(txnSumsName)) // Without it, the start does not miss the index.
-			}
-			f.o.CleanShutdown = true
-			f.open()
+			f.loseTxnIndex(t, 2, c.byRestore)
 			if c.byRestore {
 				f.restore(2, batches)
 			}
-			first := storage.AbortedTransaction{ProducerID: 3, FirstOffset: 0}
-			second := storage.AbortedTransaction{ProducerID: 4, FirstOffset: 1}
-			f.wantAborted(2, first, second)
-			if got, err := f.AbortedTransactions(0, 2); err != nil || !slices.Contains(got, second) {
-				t.Errorf("a reader of the first segment gets %v, %v, want %v too", got, err, second)
+			f.wantAborted(2, c.want...)
+			if got, err := f.AbortedTransactions(0, 2); err != nil || !slices.Equal(got, c.want) {
+				t.Errorf("a reader of the first segment gets %v, %v, want %v", got, err, c.want)
 			}
 		})
 	}
 }
 
-func TestCommitMarkerThatIsGivenUpKeepsItsRecordsVisible(t *testing.T) {
+func TestRestoreMendsWhatTheCheckOfASegmentWithAGapHasFound(t *testing.T) {
 	f := newFixture(t, t.TempDir(), neverRollsByAge)
 	f.append(1, spec{pid: 3, txn: true})
-	committed := f.all(0)
-	f.marker(1, 3, 0, recordbatch.Commit)
-	f.append(1, spec{pid: 3, sequence: 1, txn: true})
+	err := f.Roll()
 	f.marker(1, 3, 0, recordbatch.Abort)
-	aborted := f.all(2)
-	if err := f.Roll(); err != nil {
+	_, gapErr := f.AppendMirrored(&Mirrored{LeaderEpoch: 1000, Records: buffers(makeBatch(t, 9, 1, spec{}), 50)})
+	if err := errors.Join(err, gapErr, f.Roll()); err != nil {
 		t.Fatal(err)
 	}
-	f.restore(0, slices.Concat(committed, []byte(filler(1, 2, 1)), aborted))
-	f.wantAborted(0, storage.AbortedTransaction{ProducerID: 3, FirstOffset: 2})
+	batches := f.all(1)
+	remove(t, segmentPath(f.Dir(), 0, logSuffix)) // Only the snapshot still knows the transaction.
+	f.loseTxnIndex(t, 1, true)
+	if v, err := f.Check(1, unpaced); err != nil || v.IndexFault == "" {
+		t.Fatalf("got %+v, %v, want a fault of the index", v, err)
+	}
+	f.restore(1, batches)
+	f.wantAborted(1, storage.AbortedTransaction{ProducerID: 3, FirstOffset: 0})
+}
+
+func TestCommitMarkerThatIsGivenUpKeepsItsRecordsVisible(t *testing.T) {
+	for name, want := range map[string][]storage.AbortedTransaction{
+		"before an aborted transaction":   {{ProducerID: 3, FirstOffset: 2}},
+		"before an abort without records": nil,
+	} {
+		t.Run(name, func(t *testing.T) {
+			f := newFixture(t, t.TempDir(), neverRollsByAge)
+			f.append(1, spec{pid: 3, txn: true})
+			committed := f.all(0)
+			f.marker(1, 3, 0, recordbatch.Commit)
+			if want != nil {
+				f.append(1, spec{pid: 3, sequence: 1, txn: true})
+			}
+			f.marker(1, 3, 0, recordbatch.Abort)
+			aborted := f.all(2)
+			if err := f.Roll(); err != nil {
+				t.Fatal(err)
+			}
+			f.restore(0, slices.Concat(committed, []byte(filler(1, 2, 1)), aborted))
+			f.wantAborted(0, want...)
+		})
+	}
 }

@@ -93,7 +93,12 @@ func (v *segmentView) walk(file vfs.File, position int64) *walker {
 
 // mayHaveGaps reports whether a segment may have been compacted. The lock is held.
 func (l *Log) mayHaveGaps(s *segment) bool {
-	return l.config.CleanupCompact || s.base < l.cleanedTo || s.sparse.Load()
+	return l.cleanerCovers(s) || s.sparse.Load()
+}
+
+// cleanerCovers reports whether the topic's policy or the cleaner's checkpoint says so. The lock is held.
+func (l *Log) cleanerCovers(s *segment) bool {
+	return l.config.CleanupCompact || s.base < l.cleanedTo
 }
 
 func (w *walker) close() {
