@@ -76,13 +76,10 @@ func (l *Log) truncate(offset int64) error {
 	if err := l.cutSegment(s, position, end, removed); err != nil {
 		return err
 	}
-	if err := l.removeFiles(removed, false); err != nil {
-		return err
-	}
 	if err := l.snapshots.remove(func(o int64) bool { return o > end }); err != nil {
 		return err
 	}
-	// Neither segments nor snapshots may come back after a power loss.
+	// The snapshots must not come back after a power loss.
 	if err := l.dir.sync(); err != nil {
 		return err
 	}
@@ -130,6 +127,9 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	s.aborted = aborted[:kept:kept]
 	s.offsets, s.times = cutOffsets, cutTimes
 	l.mu.Unlock()
+	if err := l.removeLater(removed); err != nil {
+		return err
+	}
 	if err := errors.Join(cutOffsets.trim(), cutTimes.trim()); err != nil {
 		return err
 	}
@@ -146,6 +146,26 @@ func (l *Log) cutSegment(s *segment, position, end int64, removed []*segment) er
 	}
 	s.sinceEntry = 0
 	return l.resetMaxTime(s)
+}
+
+// removeLater durably removes the segments after one that is about to be cut. In the other order, a crash would leave a gap between
+// them, which in a compacted log looks like the cleaner's work.
+func (l *Log) removeLater(segments []*segment) error {
+	if len(segments) == 0 {
+		return nil
+	}
+	if err := l.removeFiles(newestFirst(segments), false); err != nil {
+		return err
+	}
+	return l.dir.sync()
+}
+
+// newestFirst is the order in which a truncation removes segments, so that a crash leaves a log that only ends earlier. Nothing would fetch
+// records that are missing at its start, and as a leader it would make the other replicas delete them too.
+func newestFirst(segments []*segment) []*segment {
+	reversed := slices.Clone(segments)
+	slices.Reverse(reversed)
+	return reversed
 }
 
 // entriesBefore counts the index entries for batches before a position and offset.
@@ -214,7 +234,7 @@ func (l *Log) startAt(offset int64, history leaderepoch.History) error {
 	l.releaseHoldAbove(-1)
 	leave(old)
 	// Remove the old files first: one of them may have the new segment's name.
-	if err := l.removeFiles(old, true); err != nil {
+	if err := l.removeFiles(newestFirst(old), true); err != nil {
 		return err
 	}
 	if len(history) > 0 {
