@@ -153,6 +153,9 @@ func (n *Node) DeleteRecords(k kafka.TopicIDPartition, offset int64) errcode.Cod
 	if r == nil {
 		return errcode.NotLeaderOrFollower
 	}
+	if len(r.queued) > 0 {
+		return errcode.RequestTimedOut // It must not overtake the metadata that waits for a hung disk.
+	}
 	result := make(chan replica.Deleted, 1)
 	r.DeleteRecords(offset, false, result)
 	n.settle(r)

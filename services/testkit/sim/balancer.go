@@ -173,7 +173,17 @@ func (w *World) removeWhenEmpty(n *node, wasLeaving bool) {
 	}
 	w.note("%s is empty, and is removed", n.name)
 	n.fate.gone = true
+	n.removedAt = w.quorum.image.Offset()
 	w.kill(n)
+}
+
+// drainLateRegistrations drains a removed node again if a registration that was still on its way has brought it back as a new one.
+func (w *World) drainLateRegistrations() {
+	for _, n := range w.nodes {
+		if b := w.quorum.image.Broker(n.id); b != nil && n.removedAt > 0 && b.Epoch > n.removedAt {
+			w.askBalancer(balance.Change{Drain: []int32{n.id}}, func(image *metadata.Image) bool { return image.Broker(n.id) == nil })
+		}
+	}
 }
 
 // buryNode ends a node for good, while no other dead one still has replicas.

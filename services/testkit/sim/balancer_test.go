@@ -30,3 +30,10 @@ func TestBalancer(t *testing.T) {
 		t.Errorf("seed %d took another course the second time", first)
 	}
 }
+
+// In this seed, a drained node's registration arrives after the node was switched off and unregistered.
+func TestBalancerRemovesANodeThatRegistersLate(t *testing.T) {
+	if _, err := Run(Options{Seed: 3988781800, Events: 3 * eventsPerSeed, Balancer: true}); err != nil {
+		t.Error(err)
+	}
+}

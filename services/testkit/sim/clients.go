@@ -189,6 +189,10 @@ func (w *World) sendBatch(p *producer, b *batch, to *node) {
 func (w *World) sentBatch(p *producer, b *batch, res *storage.PartitionAppendResult, leaderEpoch int32, repeated bool) {
 	p.flying--
 	b.sent = false
+	if res.Error == errcode.InvalidProducerEpoch && w.o.Mirror && b.pid <= sourceProducers && b.sequence > 0 {
+		// The leader lacks the producer's first batch, so the id still has the epoch of the source's producer.
+		res.Error = errcode.OutOfOrderSequenceNumber
+	}
 	switch {
 	case repeated:
 		p.drop(b)

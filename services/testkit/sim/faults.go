@@ -322,7 +322,7 @@ func (w *World) deleteRecords() bool {
 		w.note("FAULT: %s deletes records of partition %d below %d", to.name, k.Partition, offset)
 		t := w.checker.truth(k)
 		t.deleted = max(t.deleted, offset)
-		if code := to.core.DeleteRecords(k, offset); code != errcode.None && code != errcode.KafkaStorageError {
+		if code := to.core.DeleteRecords(k, offset); code != errcode.None && code != errcode.KafkaStorageError && code != errcode.RequestTimedOut {
 			w.fail("%s refuses to delete records below %d with %s", to.name, offset, code.Name())
 		}
 	})

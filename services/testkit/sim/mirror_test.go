@@ -38,10 +38,13 @@ func TestMirrorNeedsTheSourcesEpochs(t *testing.T) {
 // TestMirrorSeedsThatFoundBugs repeats rare cases. A change to the simulator may give these seeds other faults.
 func TestMirrorSeedsThatFoundBugs(t *testing.T) {
 	for seed, what := range map[uint64]string{
-		83:        "a replica misses a leader epoch, in which the source compacts its last records",
-		379:       "a follower truncates, and joins the ISR by its position in the leader's previous epoch",
-		380981581: "an empty log skips to the source's start, and the next leader has not",
-		380982240: "a transaction index is rebuilt across a gap of the source",
+		83:         "a replica misses a leader epoch, in which the source compacts its last records",
+		379:        "a follower truncates, and joins the ISR by its position in the leader's previous epoch",
+		380981581:  "an empty log skips to the source's start, and the next leader has not",
+		380982240:  "a transaction index is rebuilt across a gap of the source",
+		3988781940: "a disk fails while a follower empties its log",
+		3988782264: "an unclean election loses all batches of a producer that has the id of one at the source",
+		3988782710: "records are deleted while the end of the mirror waits for a hung disk",
 	} {
 		if _, err := Run(Options{Seed: seed, Events: 2 * eventsPerSeed, Mirror: true, FollowerReads: true}); err != nil {
 			t.Errorf("seed %d, where %s: %v", seed, what, err)

@@ -75,6 +75,8 @@ type node struct {
 	// slow is by how much each use of the disks may take longer.
 	slow time.Duration
 	fate fate
+	// removedAt is the metadata offset at which the node was switched off after its drain; 0 before that.
+	removedAt int64
 	// logs are what the checker has seen of its replicas.
 	logs map[kafka.TopicIDPartition]*copied
 }

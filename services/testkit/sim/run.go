@@ -52,6 +52,7 @@ func Run(o Options) (Report, error) {
 	}
 	if w.failure == nil && o.Balancer {
 		w.after(revivalTime, w.reviveForOfflinePartitions)
+		w.after(revivalTime, w.drainLateRegistrations)
 		w.until(2*settleTime, "the balancer has placed everything", w.placed)
 		w.awaitBalancerAtRest()
 	} else if w.failure == nil {
