@@ -36,13 +36,14 @@ type Record struct {
 	groupID string
 
 	// key and offset belong to offset records; a nil offset deletes. The producer is that of a commit in a transaction, or of
-	// the transaction that a marker ends; replaced is the transaction's earlier offset for the key, wasOpen whether the transaction was
-	// open before the record.
+	// the transaction that a marker ends; replaced is the transaction's earlier offset for the key. previousEpoch and wasOpen are the
+	// producer's state before the record.
 	key           kafka.TopicPartition
 	offset        *offsets.Value
 	replaced      *offsets.Value
 	producerID    int64
 	producerEpoch int16
+	previousEpoch int16
 	wasOpen       bool
 
 	// metadata belongs to group records; nil deletes.

@@ -153,7 +153,7 @@ func (m *Machine) endTransaction(c *EndTransaction, out *Effects) errcode.Code {
 func (m *Machine) applyPending(r *Record) {
 	r.replaced = m.offsets.AddPending(r.producerID, r.groupID, r.key, r.offset)
 	p := m.producerOf(r.producerID)
-	r.wasOpen = p.open
+	r.wasOpen, r.previousEpoch = p.open, p.epoch
 	p.epoch, p.open, p.guard = r.producerEpoch, true, 0
 }
 
@@ -161,12 +161,13 @@ func (m *Machine) applyPending(r *Record) {
 func (m *Machine) applyMarker(r *Record) {
 	r.ending = m.offsets.BeginEnd(r.producerID)
 	p := m.producerOf(r.producerID)
-	r.wasOpen = p.open
+	r.wasOpen, r.previousEpoch = p.open, p.epoch
 	p.epoch, p.coordinatorEpoch, p.open, p.guard = r.producerEpoch, r.marker.CoordinatorEpoch, false, 0
 }
 
-// revertTransactional reverts a record's effect on a transaction. The producer's newest epoch stays, since its coordinator has assigned
-// it.
+// revertTransactional reverts a record's effect on a transaction. That includes the producer's epoch. A marker has that of the next
+// transaction, which would otherwise seem to be the open one: the repeated marker would be refused as late, and the next offsets would
+// join the old ones without being added to their transaction.
 func (m *Machine) revertTransactional(r *Record) {
 	if r.producerID == noProducer {
 		return
@@ -177,7 +178,8 @@ func (m *Machine) revertTransactional(r *Record) {
 	case r.offset != nil:
 		m.offsets.RestorePending(r.producerID, r.groupID, r.key, r.replaced)
 	}
-	m.producerOf(r.producerID).open = r.wasOpen
+	p := m.producerOf(r.producerID)
+	p.open, p.epoch = r.wasOpen, r.previousEpoch
 }
 
 // seen notes when a producer has written.

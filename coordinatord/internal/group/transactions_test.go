@@ -236,6 +236,23 @@ func TestDeletionBeforeTheTransaction(t *testing.T) {
 	w.seesOffset("g", true, 5, errcode.None)
 }
 
+func TestMarkerIsTakenAgainAfterItsAppendHasFailed(t *testing.T) {
+	w := newWorld(t)
+	w.verified(txnCommit(7, 0, "g", 0, 5))
+	marker := &EndTransaction{ProducerID: 7, ProducerEpoch: 1, Commit: true, Version: 2}
+	w.Manual = true
+	w.Do(marker)
+	w.Fail(errcode.CoordinatorNotAvailable)
+	w.Manual = false
+	if r := reply[TxnCommitReply](w, w.Do(txnCommit(7, 1, "g", 0, 6))); r.Guard == 0 {
+		t.Errorf("got %+v, want the next transaction to need its coordinator's word", r)
+	}
+	if code := w.end(marker); code != errcode.None {
+		t.Fatalf("the repeated marker: got %v, want None", code)
+	}
+	w.seesOffset("g", true, 5, errcode.None)
+}
+
 // TestRolledBackTransactions: whatever is taken back, the machine is as if it had never been decided.
 func TestRolledBackTransactions(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
@@ -243,13 +260,14 @@ func TestRolledBackTransactions(t *testing.T) {
 		w.Manual = true
 		for range rapid.IntRange(1, 30).Draw(rt, "steps") {
 			producer := rapid.Int64Range(1, 2).Draw(rt, "producer")
+			epoch := rapid.Int16Range(0, 2).Draw(rt, "epoch")
 			switch rapid.IntRange(0, 6).Draw(rt, "step") {
 			case 0, 1:
-				c := txnCommit(producer, 0, "g", rapid.Int32Range(0, 1).Draw(rt, "partition"), rapid.Int64Range(0, 9).Draw(rt, "offset"))
+				c := txnCommit(producer, epoch, "g", rapid.Int32Range(0, 1).Draw(rt, "partition"), rapid.Int64Range(0, 9).Draw(rt, "offset"))
 				c.Trusted = true
 				w.Do(c)
 			case 2:
-				w.Do(&EndTransaction{ProducerID: producer, Commit: rapid.Bool().Draw(rt, "commit")})
+				w.Do(&EndTransaction{ProducerID: producer, ProducerEpoch: epoch, Commit: rapid.Bool().Draw(rt, "commit")})
 			case 3:
 				w.Do((&client{w: w, group: "g", generation: -1}).commitCommand("t", 0, 100))
 			case 4:
@@ -274,8 +292,8 @@ func TestRolledBackTransactions(t *testing.T) {
 			}
 		}
 		for _, id := range []int64{1, 2} {
-			if w.m.producerOf(id).open != fresh.producerOf(id).open {
-				rt.Fatalf("producer %d is open: %t", id, w.m.producerOf(id).open)
+			if got, want := w.m.producerOf(id), fresh.producerOf(id); got.open != want.open || got.epoch != want.epoch {
+				rt.Fatalf("producer %d: got %+v, want %+v", id, got, want)
 			}
 		}
 	})
