@@ -127,6 +127,9 @@ func (c *checker) lookAt(w *World, n *node, k kafka.TopicIDPartition, s *simulat
 		}
 		if !known {
 			w.report.Leaders++
+			if w.o.Mirror && w.disks.rotten[k] != n {
+				n.copyOf(k).stale = true // In one event, it may have cut its log and appended abort markers.
+			}
 			w.note("%s leads partition %d in epoch %d, log end %d, high watermark %d", n.name, k.Partition, s.LeaderEpoch, s.LogEnd, s.HighWatermark)
 		}
 		t.leaders[s.LeaderEpoch] = n.id

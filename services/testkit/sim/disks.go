@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -187,6 +188,8 @@ func (w *World) scrub(n *node, k kafka.TopicIDPartition, all bool) (damaged bool
 	}
 	damage, scrubErr := n.core.Scrub(k, all || repaired)
 	switch {
+	case errors.Is(err, errDisk) && scrubErr == nil:
+		// A repair cannot write to a directory that has been broken.
 	case err != nil || scrubErr != nil:
 		w.fail("%s cannot check or repair partition %d: %v, %v", n.name, k.Partition, scrubErr, err)
 	case damage.IndexOnly && !n.lostIn.IsZero():

@@ -21,3 +21,10 @@ func TestFollowerReads(t *testing.T) {
 		t.Error("want both to have happened")
 	}
 }
+
+// In this seed, a directory breaks before an index in it is repaired.
+func TestRepairOnABrokenDisk(t *testing.T) {
+	if _, err := Run(Options{Seed: 126792045, Events: eventsPerSeed, FollowerReads: true}); err != nil {
+		t.Error(err)
+	}
+}
