@@ -70,7 +70,7 @@ func (l *Log) load(clean, verified bool) error {
 	}
 	if l.logEnd < l.logStart {
 		l.logger.Warn("the log ends before its checkpointed start offset; restarting it there", "end", l.logEnd, "start", l.logStart)
-		if err := l.startAt(l.logStart, nil); err != nil {
+		if err := l.startAt(l.logStart, nil, nil); err != nil {
 			return err
 		}
 	}

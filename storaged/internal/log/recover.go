@@ -56,9 +56,7 @@ func (l *Log) recoverFrom(offset int64) error {
 			continue
 		}
 		l.logger.Warn("truncating the log at a corrupt batch", "segment", s.base, "bytes", r.size-s.size, "end", r.end, "why", r.reason)
-		gone := l.segments[i+1:]
-		l.segments = l.segments[: i+1 : i+1]
-		if err := l.removeFiles(gone, false); err != nil {
+		if err := l.endWith(s); err != nil {
 			return err
 		}
 		if err := l.snapshots.remove(func(o int64) bool { return o > r.end }); err != nil {
@@ -67,6 +65,14 @@ func (l *Log) recoverFrom(offset int64) error {
 		return l.dir.sync() // make the removal durable
 	}
 	return nil
+}
+
+// endWith removes the segments after one, while the log is being opened.
+func (l *Log) endWith(s *segment) error {
+	kept := slices.Index(l.segments, s) + 1
+	later := l.segments[kept:]
+	l.segments = l.segments[:kept:kept]
+	return l.removeLater(later)
 }
 
 // snapshotBetween snapshots the producer state at the end of a recovered segment, so that each segment has its snapshot, as it
@@ -193,6 +199,10 @@ func (r *recovery) follow(h header, batch []byte) error {
 func (r *recovery) finish(f vfs.File) error {
 	s, l := r.segment, r.log
 	if r.position < r.size {
+		// Until the later segments are gone, the corrupt batch must stay for the next recovery to find.
+		if err := l.endWith(s); err != nil {
+			return err
+		}
 		if err := f.Truncate(r.position); err != nil {
 			return err
 		}

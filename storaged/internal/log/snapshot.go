@@ -3,6 +3,7 @@ package log
 import (
 	"errors"
 	"os"
+	"path/filepath"
 	"slices"
 	"time"
 
@@ -165,8 +166,11 @@ func (s *snapshotFiles) load(localStart, upTo int64, now time.Time) error {
 	return nil
 }
 
-// adopt sets the state to a snapshot that has no file here yet.
-func (s *snapshotFiles) adopt(snapshot producerstate.Snapshot, offset int64, now time.Time) {
-	s.state.Restore(snapshot, offset, now)
-	s.takenTo = 0
+// replaceAll durably replaces all snapshots by one, or by none if that is empty. It leaves the state to load.
+func (s *snapshotFiles) replaceAll(offset int64, snapshot producerstate.Snapshot) error {
+	if err := s.cut(-1); err != nil || len(snapshot) == 0 {
+		return err
+	}
+	s.add(offset)
+	return s.dir.store(filepath.Base(s.path(offset)), snapshot.Encode())
 }

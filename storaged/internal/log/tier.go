@@ -238,11 +238,8 @@ func (l *Log) startLocally(at LocalStart, snapshot producerstate.Snapshot) error
 		}
 	}
 	l.lowerCheckpoints(start, start)
-	if err := l.startAt(at.LocalStart, at.epochs); err != nil {
+	if err := l.startAt(at.LocalStart, at.epochs, snapshot); err != nil {
 		return err
-	}
-	if len(snapshot) > 0 {
-		l.snapshots.adopt(snapshot, at.LocalStart, l.now())
 	}
 	unstable := l.producers.FirstUnstable()
 	l.mu.Lock()

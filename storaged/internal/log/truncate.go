@@ -222,11 +222,11 @@ func (l *Log) TruncateFullyAndStartAt(offset int64) error {
 		return err
 	}
 	defer l.excludeSyncs()()
-	return l.dir.fail("truncate", l.startAt(offset, nil))
+	return l.dir.fail("truncate", l.startAt(offset, nil, nil))
 }
 
-// startAt restarts the log at an offset. history holds the leader epochs of the remote records before it.
-func (l *Log) startAt(offset int64, history leaderepoch.History) error {
+// startAt restarts the log at an offset. history and producers are those of the remote records before it.
+func (l *Log) startAt(offset int64, history leaderepoch.History, producers producerstate.Snapshot) error {
 	old := l.segments
 	l.lowerCheckpoints(offset, min(offset, old[0].base))
 	l.names.Lock()
@@ -237,8 +237,11 @@ func (l *Log) startAt(offset int64, history leaderepoch.History) error {
 	if err := l.removeFiles(newestFirst(old), true); err != nil {
 		return err
 	}
+	// The state before the first segment cannot be rebuilt from records, so it must be on disk before the segment is.
+	if err := l.snapshots.replaceAll(offset, producers); err != nil {
+		return err
+	}
 	if len(history) > 0 {
-		// The state before the first segment cannot be rebuilt from records, so it must be on disk before the segment is.
 		if err := l.dir.store(epochCheckpointName, history.Encode()); err != nil {
 			return err
 		}
@@ -265,11 +268,7 @@ func (l *Log) startAt(offset int64, history leaderepoch.History) error {
 			return err
 		}
 	}
-	if err := l.snapshots.cut(-1); err != nil {
-		return err
-	}
-	l.producers.Reset(offset)
-	return nil
+	return l.snapshots.load(offset, offset, l.now())
 }
 
 // removeFiles removes the files of segments, freeing their names immediately and their space after file.delete.delay.ms. It
