@@ -453,6 +453,9 @@ func (l *Log) rollAt(base int64) error {
 	if err := l.finishSegment(old); err != nil {
 		return l.dir.fail("close a segment", err)
 	}
+	if err := l.markUnflushed(old, base); err != nil {
+		return l.dir.fail("close a segment", err)
+	}
 	snapshot := l.snapshots.take
 	if l.rolled != nil {
 		snapshot = l.snapshots.takeIfSmall // A flush follows.

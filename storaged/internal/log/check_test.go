@@ -10,7 +10,6 @@ import (
 	"strings"
 	"syscall"
 	"testing"
-	"time"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -63,9 +62,8 @@ type rotting struct {
 }
 
 func newRotting(t *testing.T) *rotting {
-	r := &rotting{disk: memfs.New(func() time.Time { return time.UnixMilli(1) }), inject: func(vfstest.Op, string) error { return nil }}
-	r.fixture = newFixture(t, "/disk", func(o *Options) {
-		o.FS = vfstest.Faulty{FS: r.disk, Inject: func(op vfstest.Op, name string) error { return r.inject(op, name) }}
+	var r *rotting
+	r = emptyOnFailingDisk(t, func(o *Options) {
 		o.CheckReads, o.Config.IndexIntervalBytes = true, 150
 		o.TopicID = uuid.UUID([]byte("sixteen bytes id"))
 		o.Suspected = func(base int64) { r.suspected = append(r.suspected, base) }
@@ -189,7 +187,7 @@ func TestLostFilesAreFoundAndRestored(t *testing.T) {
 		"zeroed":    func(b []byte) []byte { return make([]byte, len(b)) },
 		"cut short": func(b []byte) []byte { return b[:len(b)-7] },
 	} {
-		for _, suffix := range segmentSuffixes {
+		for _, suffix := range []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix} {
 			for _, restart := range []bool{false, true} {
 				if name == "emptied" && suffix == indexSuffix {
 					continue // A short index that lacks its entries only slows reads down.

@@ -150,7 +150,7 @@ func (s *CleanedSegment) remove() error {
 }
 
 // segmentSuffixes are the suffixes of a segment's files.
-var segmentSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix}
+var segmentSuffixes = []string{logSuffix, indexSuffix, timeIndexSuffix, txnIndexSuffix, unflushedSuffix}
 
 // Replace swaps the finished segments in for a run of sources, whose files are renamed now and removed after
 // file.delete.delay.ms. If the log no longer has those sources, it changes nothing and returns ErrCleaningAborted. Writer

@@ -26,7 +26,7 @@ func (l *Log) Flush() error {
 
 func (l *Log) flushLocked() error {
 	l.mu.RLock()
-	end, cuts, segments := l.logEnd, l.cuts, l.retainFromLocked(l.recoveryPoint)
+	end, cuts, segments := l.logEnd, l.cuts, l.retainFromLocked(l.flushStartLocked())
 	l.mu.RUnlock()
 	defer releaseAll(segments)
 	if err := l.snapshots.finish(); err != nil {
@@ -38,9 +38,9 @@ func (l *Log) flushLocked() error {
 	if err := l.Sync(); err != nil {
 		return err
 	}
-	if len(segments) > 1 { // The log has rolled.
-		if err := l.writeTxnSums(); err != nil {
-			return l.dir.fail("write "+txnSumsName, err)
+	if len(segments) > 1 {
+		if err := l.finishRolls(segments); err != nil {
+			return err
 		}
 	}
 	l.mu.Lock()
@@ -50,6 +50,19 @@ func (l *Log) flushLocked() error {
 	}
 	l.lastFlush = l.now()
 	return nil
+}
+
+// finishRolls ends a flush of several segments. Recovery will not read the closed ones again, so it could not rebuild their snapshots.
+func (l *Log) finishRolls(segments []*segment) error {
+	for _, s := range segments[1:] {
+		if err := syncFile(l.dir.fs, l.snapshots.path(s.base)); err != nil {
+			return l.dir.fail("flush", err)
+		}
+	}
+	if err := l.writeTxnSums(); err != nil {
+		return l.dir.fail("write "+txnSumsName, err)
+	}
+	return l.dir.fail("flush", l.markFlushed(segments[:len(segments)-1]))
 }
 
 // syncIndexes makes a segment's indexes durable.

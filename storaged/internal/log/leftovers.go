@@ -21,7 +21,9 @@ func (d *directory) cleanUp(entries []os.DirEntry) (err error) {
 			leastCleaned = min(leastCleaned, base)
 			d.logger.Info("removing the output of an interrupted compaction or repair", "file", name)
 			err = errors.Join(err, removeIfExists(d.fs, d.file(name)))
-		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, ".tmp"):
+		case strings.HasSuffix(name, unflushedSuffix):
+			// Recovery needs it.
+		case strings.HasSuffix(name, deletedSuffix), strings.HasSuffix(name, temporarySuffix):
 			err = errors.Join(err, removeIfExists(d.fs, d.file(name)))
 		}
 	}
@@ -36,6 +38,7 @@ func (d *directory) cleanUp(entries []os.DirEntry) (err error) {
 func (d *directory) finishSwap(swaps []string, leastCleaned int64, entries []os.DirEntry) error {
 	first, end := int64(1<<63-1), int64(-1)
 	valid := swaps[:0]
+	newBases := map[int64]bool{}
 	for _, name := range swaps {
 		base, _, ok := parseSegmentName(name)
 		if !ok || base >= leastCleaned {
@@ -50,12 +53,15 @@ func (d *directory) finishSwap(swaps []string, leastCleaned int64, entries []os.
 			if err != nil {
 				return err
 			}
-			first, end = min(first, base), max(end, next)
+			first, end = min(first, base), max(end, next, base+1) // An empty segment also replaces the one with its name.
+			newBases[base] = true
 		}
 	}
 	for _, e := range entries {
 		base, suffix, ok := parseSegmentName(e.Name())
-		if ok && !strings.HasSuffix(suffix, swapSuffix) && base >= first && base < end {
+		// The producers before a segment stay the same. At the local start of a tiered log, no records could rebuild them.
+		stays := strings.HasSuffix(suffix, swapSuffix) || suffix == snapshotSuffix && newBases[base]
+		if ok && !stays && base >= first && base < end {
 			if err := removeIfExists(d.fs, d.file(e.Name())); err != nil {
 				return err
 			}

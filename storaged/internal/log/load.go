@@ -61,6 +61,7 @@ func (l *Log) load(clean, verified bool) error {
 	if !clean {
 		// A crashed process's writes, including directory entries, may not be durable yet.
 		l.dirDirty, l.epochsDirty, l.metadataDirty = true, true, true
+		l.recoveryPoint = l.flushStartLocked()
 		if err := l.recoverFrom(l.recoveryPoint); err != nil {
 			return err
 		}
@@ -204,7 +205,9 @@ func (l *Log) findSegments(entries []os.DirEntry) error {
 		switch {
 		case ok && suffix == snapshotSuffix:
 			l.snapshots.add(base)
-		case ok && !bases[base] && (suffix == indexSuffix || suffix == timeIndexSuffix || suffix == txnIndexSuffix):
+		case ok && bases[base] && suffix == unflushedSuffix:
+			l.segments[l.segmentAt(base)].unflushed.Store(true)
+		case ok && !bases[base] && slices.Contains(segmentSuffixes, suffix):
 			l.logger.Warn("removing an orphaned index", "file", e.Name())
 			if err := l.dir.remove(e.Name()); err != nil {
 				return err
@@ -314,7 +317,9 @@ func (l *Log) loadProducers(clean bool) error {
 		return err
 	}
 	err := l.snapshots.remove(func(o int64) bool {
-		return o != newest && !slices.ContainsFunc(l.segments, func(s *segment) bool { return s.base == o })
+		// After a crash, nothing has checked the snapshot of an earlier shutdown, and a roll at its offset would rely on it.
+		ofShutdown := clean && o == newest
+		return !ofShutdown && !slices.ContainsFunc(l.segments, func(s *segment) bool { return s.base == o })
 	})
 	if err != nil {
 		return err

@@ -19,6 +19,7 @@ const (
 	deletedSuffix   = ".deleted"
 	cleanedSuffix   = ".cleaned"
 	swapSuffix      = ".swap"
+	temporarySuffix = ".tmp"
 
 	epochCheckpointName   = "leader-epoch-checkpoint"
 	partitionMetadataName = "partition.metadata"

@@ -43,10 +43,8 @@ func (l *Log) recoverFrom(offset int64) error {
 		if err != nil {
 			return fmt.Errorf("recover segment %d: %w", s.base, err)
 		}
-		if !cut && i+1 < len(l.segments) && r.end < l.segments[i+1].base && !l.config.CleanupCompact && r.end >= l.cleanedTo {
-			// Only the cleaner leaves gaps between segments, and they remain after compaction is turned off. Outside the
-			// cleaned range, a gap means that this segment's tail never reached the disk, and later segments must not be read
-			// as if nothing were missing.
+		if !cut && i+1 < len(l.segments) && r.end < l.segments[i+1].base && !l.mayBeCleanersGap(s, r.end) {
+			// This segment's tail never reached the disk, and later segments must not be read as if nothing were missing.
 			cut, r.reason = true, fmt.Errorf("%w: offsets %d to %d are missing", errBatch, r.end, l.segments[i+1].base)
 		}
 		if !cut {
@@ -65,6 +63,12 @@ func (l *Log) recoverFrom(offset int64) error {
 		return l.dir.sync() // make the removal durable
 	}
 	return nil
+}
+
+// mayBeCleanersGap judges a gap between the end of a segment and the next one. Only the cleaner leaves such gaps, and they remain after
+// compaction is turned off. It flushes a segment before it rewrites it.
+func (l *Log) mayBeCleanersGap(s *segment, end int64) bool {
+	return !s.unflushed.Load() && (l.config.CleanupCompact || end < l.cleanedTo)
 }
 
 // endWith removes the segments after one, while the log is being opened.
@@ -203,7 +207,8 @@ func (r *recovery) finish(f vfs.File) error {
 		if err := l.endWith(s); err != nil {
 			return err
 		}
-		if err := f.Truncate(r.position); err != nil {
+		// No later sync covers the cut if the segment gets no more records.
+		if err := errors.Join(f.Truncate(r.position), f.Sync()); err != nil {
 			return err
 		}
 	}

@@ -34,6 +34,8 @@ type segment struct {
 	leaving atomic.Bool
 	// sparse is set once the batches have shown that they are compacted.
 	sparse atomic.Bool
+	// unflushed is set from the segment's roll until its flush: see unflushedSuffix.
+	unflushed atomic.Bool
 	// refs counts the users of the files: the log and each outstanding region. The last release closes them.
 	refs atomic.Int32
 
