@@ -228,10 +228,7 @@ func (w *World) mirrorMissing() string {
 			return fmt.Sprintf("the topic is %s: %s", state.State, w.uncopied())
 		}
 		for _, id := range w.quorum.image.Partition(s.key.TopicID, s.key.Partition).Replicas {
-			r, _ := w.nodeOf(id).core.State(s.key)
-			// A leader whose log has restarted may not know a transaction before that offset: see docs/reference/limits.md.
-			unknownToLeader := !r.Leads && r.LogStart > 0 && r.LastStable == r.LogStart
-			if r.LastStable < r.HighWatermark && !unknownToLeader {
+			if r, _ := w.nodeOf(id).core.State(s.key); r.LastStable < r.HighWatermark {
 				return fmt.Sprintf("partition %d has the last stable offset %d of %d on node %d", s.key.Partition, r.LastStable, r.HighWatermark, id)
 			}
 		}
