@@ -29,15 +29,13 @@ func TestApplicationsDoNotNoticeScaling(t *testing.T) {
 }
 
 // Without a load balancer the addresses change. franz-go and librdkafka then close their connections themselves, which ends their record
-// locks and fails the acknowledgements that are under way or still queued. librdkafka also reports that its coordinator's old address
-// refuses it. All else must be as with a load balancer.
+// locks, and librdkafka reports that its coordinator's old address refuses it. All else must be as with a load balancer.
 func TestApplicationsOutliveTheirGateways(t *testing.T) {
 	testScaling(t, false)
 }
 
 var changedAddress = regexp.MustCompile(
-	`^(franz-go|librdkafka) share got \d+ twice|^franz-go: share failed: .*(connection has died|SHARE_SESSION_NOT_FOUND)|` +
-		`^librdkafka: .*_TRANSPORT.*Connection refused`)
+	`^(franz-go|librdkafka) share got \d+ twice|^franz-go: share failed: .*connection has died|^librdkafka: .*_TRANSPORT.*Connection refused`)
 
 func testScaling(t *testing.T, balanced bool) {
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 6, Controllers: 1, Coordinators: 1, NoNodePorts: true})
