@@ -66,7 +66,7 @@ func (l *Log) recoverFrom(offset int64) error {
 }
 
 // mayBeCleanersGap judges a gap between the end of a segment and the next one. Only the cleaner leaves such gaps, and they remain after
-// compaction is turned off. It flushes a segment before it rewrites it.
+// compaction is turned off. A segment that it has rewritten is never marked as unflushed.
 func (l *Log) mayBeCleanersGap(s *segment, end int64) bool {
 	return !s.unflushed.Load() && (l.config.CleanupCompact || end < l.cleanedTo)
 }
