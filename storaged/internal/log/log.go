@@ -194,6 +194,8 @@ type Log struct {
 	logEnd        int64
 	highWatermark int64
 	firstUnstable int64
+	// leaderStable is the highest last stable offset that a leader has confirmed since the last truncation.
+	leaderStable  int64
 	recoveryPoint int64
 	synced        syncMark
 	// remoteEnd is the offset after the last record that the remote tier has; 0 for none.
@@ -304,10 +306,24 @@ func (l *Log) LogEndOffset() int64 { return guarded(l, &l.logEnd) }
 func (l *Log) LastStableOffset() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
-	if l.firstUnstable >= 0 && l.firstUnstable < l.highWatermark {
-		return max(l.firstUnstable, min(l.logStart, l.highWatermark))
+	switch {
+	case l.firstUnstable < 0:
+		return l.highWatermark
+	case l.firstUnstable >= l.logStart:
+		return min(l.firstUnstable, l.highWatermark)
 	}
-	return l.highWatermark
+	return min(max(l.logStart, l.leaderStable), l.highWatermark)
+}
+
+// FollowLastStable takes the leader's last stable offset. The log must reach the leader's high watermark, so that it has every marker
+// on which that offset relies. Writer only.
+//
+// It counts only against a transaction that began below the log start. A leader whose log was built after all records of such a
+// transaction were deleted does not know it, and nobody else writes a marker for a mirrored one.
+func (l *Log) FollowLastStable(offset int64) {
+	l.mu.Lock()
+	l.leaderStable = max(l.leaderStable, offset)
+	l.mu.Unlock()
 }
 
 // RecoveryPoint is the offset below which everything is durable.

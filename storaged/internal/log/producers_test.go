@@ -153,6 +153,23 @@ func TestChecksBeforeOneAppend(t *testing.T) {
 	}
 }
 
+func TestTheLeadersLastStableOffsetPassesOnlyDeletedTransactions(t *testing.T) {
+	f := newFixture(t, t.TempDir(), func(o *Options) { o.ProducerIDExpiration = 1 << 62 })
+	expect := func(when string, err error, want int64) {
+		t.Helper()
+		if got := f.LastStableOffset(); err != nil || got != want {
+			t.Fatalf("%s: got the last stable offset %d and error %v, want %d", when, got, err, want)
+		}
+	}
+	f.append(1, spec{pid: 1, txn: true}, spec{}, spec{pid: 2, txn: true}, spec{}) // 0 to 3
+	f.marker(1, 2, 0, recordbatch.Abort)                                          // 4
+	f.SetHighWatermark(5)
+	f.FollowLastStable(5)
+	expect("while the transaction's record is there", nil, 0)
+	expect("after its deletion", f.SetLogStartOffset(1), 5)
+	expect("after a cut has reopened the second transaction", f.TruncateTo(4), 1)
+}
+
 func TestTransactions(t *testing.T) {
 	f := newFixture(t, t.TempDir(), func(o *Options) { o.Config.SegmentBytes, o.ProducerIDExpiration = 700, 1<<62 })
 	f.append(1, spec{records: 2})                                // 0, 1

@@ -43,6 +43,7 @@ func (l *Log) lowerCheckpoints(reused, changed int64) {
 	fell := l.recoveryPoint > changed || max(l.logStart, l.cleanedTo, l.highWatermark) > reused
 	l.recoveryPoint, l.logStart, l.cleanedTo = min(l.recoveryPoint, changed), min(l.logStart, reused), min(l.cleanedTo, reused)
 	l.highWatermark = min(l.highWatermark, reused)
+	l.leaderStable = 0 // The cut may take a marker, and so reopen a transaction that began anywhere before it.
 	l.mu.Unlock()
 	if fell && l.checkpointsFell != nil {
 		l.checkpointsFell()

@@ -439,6 +439,35 @@ func TestEndMirror(t *testing.T) {
 	})
 }
 
+// The leader writes no marker for a transaction whose records were deleted before its log was built.
+func TestFollowerPassesATransactionThatItsLeaderDoesNotKnow(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMirror(t, 1, 2)
+		m.halt(2)
+		pass(time.Minute)
+		m.elect(m.topic, 1, 1)
+		m.copy(storage.PartitionAppend{}, stamped(txnBatch(0, 0, "hangs").Materialize(), 0, 3), at(1, 3))
+		m.copy(storage.PartitionAppend{StartOffset: 3}, at(3, 3))
+		m.start(2)
+		eventually(t, "node 2 to be in sync", func() bool { return len(m.partition(m.topic).ISR) == 2 })
+		m.elect(m.topic, 2, 1, 2)
+		m.copy(storage.PartitionAppend{}, stamped(txnBatchOf(8, 0, 0, "open").Materialize(), 5, 3), at(6, 3))
+		expectStable := func(want int64) {
+			t.Helper()
+			pass(time.Second)
+			if got := m.node(1).Replicas().All()[0].View(); got.LastStable != want || got.HighWatermark < 8 {
+				t.Fatalf("the follower has the last stable offset %d of %d, want %d", got.LastStable, got.HighWatermark, want)
+			}
+		}
+		expectStable(5)
+		m.promote()
+		expectStable(9)
+		m.halt(1)
+		m.start(1)
+		expectStable(9)
+	})
+}
+
 // TestEndMirrorWaitsForAFollowerWithMoreRecords: if that one were elected, the mirror would end later.
 func TestEndMirrorWaitsForAFollowerWithMoreRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

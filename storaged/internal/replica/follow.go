@@ -28,7 +28,13 @@ func (r *Replica) HasUpdates(res *storage.FetchPartitionResult) bool {
 	v := r.View()
 	return res.Records.Len() > 0 || res.Diverging != storage.NoDivergence ||
 		min(res.HighWatermark, v.LogEnd) > v.HighWatermark || res.LogStartOffset > v.LogStart ||
-		res.RemoteEndOffset != v.RemoteEnd
+		res.RemoteEndOffset != v.RemoteEnd || v.stableLags(res)
+}
+
+// stableLags reports whether a follower of a topic that is or was a mirror has all committed records, but a lower last stable offset
+// than its leader.
+func (v *View) stableLags(leader *storage.FetchPartitionResult) bool {
+	return v.Mirror != nil && v.LogEnd >= leader.HighWatermark && v.LastStable < leader.LastStableOffset
 }
 
 // errLeaderFile means that a leader on this machine could not be read from: the fault is the leader's, not the follower's.
@@ -86,6 +92,10 @@ func (r *Replica) copyIn(c *Copied) error {
 	}
 	if err := r.followStart(max(res.LogStartOffset, r.Log().LogStartOffset())); err != nil {
 		return err
+	}
+	if r.View().stableLags(res) {
+		r.Log().FollowLastStable(res.LastStableOffset)
+		r.publish()
 	}
 	if res.RemoteEndOffset != r.Log().RemoteEndOffset() {
 		r.Log().SetRemoteEndOffset(res.RemoteEndOffset)
