@@ -29,13 +29,15 @@ func TestApplicationsDoNotNoticeScaling(t *testing.T) {
 }
 
 // Without a load balancer the addresses change. franz-go and librdkafka then close their connections themselves, which ends their record
-// locks, and librdkafka reports that its coordinator's old address refuses it. All else must be as with a load balancer.
+// locks and share sessions, and librdkafka reports that its coordinator's old address refuses it. All else must be as with a load balancer.
 func TestApplicationsOutliveTheirGateways(t *testing.T) {
 	testScaling(t, false)
 }
 
-var changedAddress = regexp.MustCompile(
-	`^(franz-go|librdkafka) share got \d+ twice|^franz-go: share failed: .*connection has died|^librdkafka: .*_TRANSPORT.*Connection refused`)
+var changedAddress = regexp.MustCompile(`^(franz-go|librdkafka) share got \d+ twice|^librdkafka: .*_TRANSPORT.*Connection refused|` +
+	`^franz-go: ` + afterOwnClose + ` failed: .*(connection has died|SHARE_SESSION_NOT_FOUND|INVALID_SHARE_SESSION_EPOCH)`)
+
+const afterOwnClose = "an acknowledgement after the client closed its connection"
 
 func testScaling(t *testing.T, balanced bool) {
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Gateways: 6, Controllers: 1, Coordinators: 1, NoNodePorts: true})
@@ -184,11 +186,20 @@ func startSteady(t *testing.T, bootstrap, topic string) *program {
 				}
 			}))
 	}
-	acknowledged := func(_ *kgo.Client, results kgo.ShareAckResults) { report("share", results.Error()) }
+	connections := new(shareConnections)
+	acknowledged := func(client *kgo.Client, results kgo.ShareAckResults) {
+		for _, result := range results {
+			if connections.clientHasClosed(client, result.Topic, result.Partition) {
+				report(afterOwnClose, result.Err)
+			} else {
+				report("share", result.Err)
+			}
+		}
+	}
 	for role, options := range map[string][]kgo.Opt{
 		"classic":  member("classic"),
 		"consumer": member("consumer", kgo.ServerSideBalancer()),
-		"share":    {kgo.ShareGroup(topic + "-share"), kgo.ShareAckCallback(acknowledged)},
+		"share":    append(connections.options(), kgo.ShareGroup(topic+"-share"), kgo.ShareAckCallback(acknowledged)),
 	} {
 		client := connect(append(options, kgo.ConsumeTopics(topic))...)
 		go func() {
