@@ -180,6 +180,7 @@ func (m *Manager) putParts(ctx context.Context, store blob.Multipart, o blob.Put
 
 func (m *Manager) putPartsOnce(ctx context.Context, store blob.Multipart, o blob.PutObject, blocks []uint32) error {
 	var uploadID string
+	begun := time.Now()
 	err := m.do(ctx, "create_upload", o.Key, 0, func(ctx context.Context) (err error) {
 		uploadID, err = store.CreateUpload(ctx, o)
 		return err
@@ -196,26 +197,9 @@ func (m *Manager) putPartsOnce(ctx context.Context, store blob.Multipart, o blob
 		err = m.complete(ctx, store, uploadID, parts, o)
 	}
 	if err != nil && !errors.Is(err, errStopped) {
-		m.abort(ctx, o.Key, uploadID)
+		m.abort(ctx, blob.Upload{Key: o.Key, UploadID: uploadID, Begun: begun})
 	}
 	return err
-}
-
-// abort aborts an upload that has failed. What it cannot end, AbortStaleUploads finds later.
-func (m *Manager) abort(ctx context.Context, key, uploadID string) {
-	store, ok := m.store.(blob.Unfinished)
-	if !ok {
-		return
-	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.config.RequestTimeout)
-	defer cancel()
-	// Try even if the breaker is open: this upload's own failures opened it.
-	begun := time.Now()
-	err := store.AbortUpload(ctx, key, uploadID)
-	m.metrics.requested(m.use, "abort_upload", err, time.Since(begun))
-	if err != nil {
-		m.deps.Logger.Warn("an unfinished upload stays in the object store until the sweeper finds it", "key", key, "upload", uploadID, "error", err)
-	}
 }
 
 // partBytes returns an object's part size: as configured, or larger if necessary.

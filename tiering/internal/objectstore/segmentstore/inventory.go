@@ -3,9 +3,7 @@ package segmentstore
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"time"
 
 	"chancery.example/chancery.git/services/kafka"
 	"chancery.example/chancery.git/services/kafka/recovery"
@@ -97,37 +95,4 @@ func inScope(scope objectstore.Scope, o objectstore.Object) bool {
 		of = o.Index.Partition
 	}
 	return scope.TopicID.IsZero() || of.TopicID == scope.TopicID && (scope.Partition == objectstore.AllPartitions || of.Partition == scope.Partition)
-}
-
-// AbortStaleUploads aborts uploads that were begun before a time.
-func (m *Manager) AbortStaleUploads(ctx context.Context, begunBefore time.Time, dryRun bool) (int, error) {
-	store, ok := m.store.(blob.Unfinished)
-	if !ok {
-		return 0, nil
-	}
-	var stale []blob.Upload
-	prefix := segmentobject.Root(m.config.Prefix, m.config.ClusterID)
-	err := m.do(ctx, "list_uploads", prefix, 0, func(ctx context.Context) error {
-		stale = nil
-		return store.ListUploads(ctx, prefix, func(u blob.Upload) error {
-			if u.Begun.Before(begunBefore) {
-				stale = append(stale, u)
-			}
-			return nil
-		})
-	})
-	if errors.Is(err, blob.ErrUnsupported) {
-		m.deps.Logger.Warn("the object store cannot list unfinished uploads; let a lifecycle rule abort them", "error", err)
-		return 0, nil
-	}
-	if err != nil || dryRun {
-		return len(stale), err
-	}
-	for i, u := range stale {
-		err := m.do(ctx, "abort_upload", u.Key, 0, func(ctx context.Context) error { return store.AbortUpload(ctx, u.Key, u.UploadID) })
-		if err != nil {
-			return i, err
-		}
-	}
-	return len(stale), nil
 }

@@ -113,6 +113,7 @@ type Manager struct {
 	*lane
 	lanes             map[objectstore.Use]*lane
 	races             raceBudget
+	failedAborts      failedAborts
 	unregisterMetrics func()
 
 	// How the store was found to take segments up to and above PutMaxBytes.

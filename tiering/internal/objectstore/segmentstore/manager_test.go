@@ -184,6 +184,47 @@ func TestHopeless(t *testing.T) {
 	}
 }
 
+// unlisting lists no uploads by a prefix, as MinIO does.
+type unlisting struct{ *fakeStore }
+
+func (unlisting) ListUploads(context.Context, string, func(blob.Upload) error) error { return nil }
+
+func TestAnUploadThatAnOutageHasLeftIsAbortedLater(t *testing.T) {
+	for name, wrap := range map[string]func(*fakeStore) blob.Store{
+		"listed":   func(s *fakeStore) blob.Store { return s },
+		"unlisted": func(s *fakeStore) blob.Store { return unlisting{s} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				store := newFakeStore()
+				store.before = func(_ context.Context, op string, _ int) error {
+					if op == "create_upload" {
+						return nil
+					}
+					return refused(objectstore.ErrTransient, op, nil)
+				}
+				m := manager(t, wrap(store), nil)
+				s, d, _ := storetest.Segment(uuid.Random(), 0, 12<<20)
+				if _, err := m.CopyLogSegmentData(t.Context(), s, d); err == nil || len(store.uploads) != 1 {
+					t.Fatalf("got %v and %d uploads, want an error and one upload", err, len(store.uploads))
+				}
+				store.before = nil
+				time.Sleep(time.Hour)
+				for _, c := range []struct {
+					age        time.Duration
+					dry        bool
+					want, left int
+				}{{24 * time.Hour, false, 0, 1}, {time.Minute, true, 1, 1}, {time.Minute, false, 1, 0}, {time.Minute, true, 0, 0}} {
+					n, err := m.AbortStaleUploads(t.Context(), time.Now().Add(-c.age), c.dry)
+					if n != c.want || err != nil || len(store.uploads) != c.left {
+						t.Errorf("%+v: got %d and error %v, with %d left", c, n, err, len(store.uploads))
+					}
+				}
+			})
+		})
+	}
+}
+
 // A failed upload in parts is ended; one that a crash has left is found later.
 func TestUnfinishedUploads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
