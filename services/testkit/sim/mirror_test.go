@@ -47,6 +47,7 @@ func TestMirrorSeedsThatFoundBugs(t *testing.T) {
 		3988782710: "records are deleted while the end of the mirror waits for a hung disk",
 		126792317:  "a new leader cuts its log and ends the mirror at once",
 		233014378:  "only a follower knows an open transaction, whose records are deleted",
+		3681626721: "a new leader has one of the two markers that hand a producer id over",
 	} {
 		if _, err := Run(Options{Seed: seed, Events: 2 * eventsPerSeed, Mirror: true, FollowerReads: true}); err != nil {
 			t.Errorf("seed %d, where %s: %v", seed, what, err)

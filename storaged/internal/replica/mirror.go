@@ -116,7 +116,7 @@ func (r *Replica) abortMirrored(now time.Time) {
 	open := r.mirroredTransactions()
 	if len(open) > 0 {
 		r.env.Logger.Info("aborting the transactions that the mirror has left open", "partition", r.String(), "count", len(open))
-		r.appendAborts(now, open)
+		r.appendAborts(now, open, now.UnixMilli())
 	}
 }
 
@@ -131,10 +131,10 @@ func (r *Replica) mirroredTransactions() []producerstate.Producer {
 }
 
 // appendAborts writes an abort marker for each producer. Nothing may be staged.
-func (r *Replica) appendAborts(now time.Time, producers []producerstate.Producer) {
+func (r *Replica) appendAborts(now time.Time, producers []producerstate.Producer, timestampMs int64) {
 	batches := make([]recordbatch.Batch, len(producers))
 	for i := range producers {
-		batches[i] = recordbatch.BatchOf(producers[i].AbortMarker(r.machine.LogEnd()+int64(i), r.machine.LeaderEpoch(), now.UnixMilli()))
+		batches[i] = recordbatch.BatchOf(producers[i].AbortMarker(r.machine.LogEnd()+int64(i), r.machine.LeaderEpoch(), timestampMs))
 	}
 	if err := r.Log().Append(batches); err != nil {
 		r.fail(fmt.Errorf("append abort markers: %w", err))

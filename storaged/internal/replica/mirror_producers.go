@@ -52,10 +52,11 @@ func (r *Replica) handOverProducerID(now time.Time, a appendEvent) {
 	case p.Epoch == reset.Epoch && p.LastOffset >= 0:
 		original := r.Log().Producers().Status(h).Duplicate
 		if !original.Found || !r.repeatsMirrored(h, original) {
-			// Only a change of the epoch forgets the sequence numbers.
-			r.appendAborts(now, []producerstate.Producer{{ID: p.ID, Epoch: reset.Epoch ^ 1}, reset})
+			// Only a change of the epoch forgets the sequence numbers. The next leader may have only the first marker, so its
+			// timestamp must still say that the state is inherited. Otherwise its epoch would fence the producer.
+			r.appendAborts(now, []producerstate.Producer{{ID: p.ID, Epoch: reset.Epoch ^ 1}, reset}, r.mirror.SinceMs-1)
 		}
 	case p.Epoch > reset.Epoch, h.IsTransactional() && p.CoordinatorEpoch > 0:
-		r.appendAborts(now, []producerstate.Producer{reset})
+		r.appendAborts(now, []producerstate.Producer{reset}, now.UnixMilli())
 	}
 }

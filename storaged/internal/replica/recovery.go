@@ -106,6 +106,7 @@ func (r *Replica) abortBelow(stable int64) error {
 	if err := r.Log().AssignEpochStart(r.machine.LeaderEpoch(), r.machine.LogEnd()); err != nil {
 		return err
 	}
-	r.appendAborts(r.env.now(), open)
+	now := r.env.now()
+	r.appendAborts(now, open, now.UnixMilli())
 	return nil
 }
