@@ -3,6 +3,8 @@ package log
 import (
 	"bytes"
 	"testing"
+
+	"google.golang.org/grpc/mem"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/recordbatch"
@@ -162,5 +164,25 @@ func TestRollReplacesTheSnapshotOfAShutdownThatAPowerLossHasEmptied(t *testing.T
 	r.must(err)
 	if snapshot, err := producerstate.ParseSnapshot(data); len(snapshot) != 1 {
 		t.Fatalf("got the snapshot %+v, %v, want one with producer 3", snapshot, err)
+	}
+}
+
+// The gap before the new segment is the cleaner's, and no lost tail.
+func TestACrashAfterARollInAGapKeepsTheNewSegment(t *testing.T) {
+	r := emptyOnFailingDisk(t, compacted)
+	follow := func(offsets ...int64) {
+		for _, offset := range offsets {
+			r.must(r.AppendAsFollower(mem.BufferSlice{mem.SliceBuffer(makeBatch(t, offset, 1, spec{}))}))
+		}
+	}
+	follow(0, 5)
+	r.must(r.TruncateTo(5))
+	r.must(r.Roll())
+	follow(5, 6, 7)
+	r.must(r.Sync())
+	r.Abandon()
+	r.reopen(true)
+	if end := r.LogEndOffset(); end != 8 {
+		t.Fatalf("got the end %d, want 8", end)
 	}
 }

@@ -36,6 +36,8 @@ type segment struct {
 	sparse atomic.Bool
 	// unflushed is set from the segment's roll until its flush: see unflushedSuffix.
 	unflushed atomic.Bool
+	// gapEnd is the offset at which the last truncation has ended the segment, if no batch reaches it; otherwise 0. Writer only.
+	gapEnd int64
 	// refs counts the users of the files: the log and each outstanding region. The last release closes them.
 	refs atomic.Int32
 

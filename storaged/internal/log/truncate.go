@@ -71,6 +71,12 @@ func (l *Log) truncate(offset int64) error {
 	if b.size != 0 {
 		position, end = b.position, min(offset, b.base)
 	}
+	s.gapEnd = 0
+	if end > s.base {
+		if last, err := v.find(end - 1); err == nil && (last.size == 0 || last.base >= end) {
+			s.gapEnd = end
+		}
+	}
 	l.releaseHoldAbove(end)
 	l.lowerCheckpoints(end, end)
 	removed := l.segments[i+1:]

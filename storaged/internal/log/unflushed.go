@@ -17,8 +17,10 @@ const unflushedSuffix = ".unflushed" + temporarySuffix
 func (l *Log) markUnflushed(s *segment, next int64) error {
 	s.unflushed.Store(true)
 	path := s.path(unflushedSuffix)
-	// After a jump of the offsets, the gap is no loss. On a full disk, the roll that lets retention free space must not need more of it.
-	if next > l.logEnd || l.shortOfSpace() {
+	// A jump of the offsets, or a truncation between two batches, leaves a gap that is no loss.
+	endsInGap := next > l.logEnd || next == s.gapEnd
+	// On a full disk, the roll that lets retention free space must not need more of it.
+	if endsInGap || l.shortOfSpace() {
 		return removeIfExists(l.dir.fs, path)
 	}
 	return withFile(l.dir.fs, path, os.O_CREATE|os.O_WRONLY, func(vfs.File) error { return nil })
