@@ -439,18 +439,50 @@ func TestEndMirror(t *testing.T) {
 	})
 }
 
-// The leader writes no marker for a transaction whose records were deleted before its log was built.
+// hangOnTheFollower leaves producer 7 with an open transaction on node 1. The leader's log is built after its record was deleted.
+func (m *mirrored) hangOnTheFollower() {
+	m.halt(2)
+	pass(time.Minute)
+	m.elect(m.topic, 1, 1)
+	m.copy(storage.PartitionAppend{}, stamped(txnBatch(0, 0, "hangs").Materialize(), 0, 3), at(1, 3))
+	m.copy(storage.PartitionAppend{StartOffset: 3}, at(3, 3))
+	m.start(2)
+	eventually(m.t, "node 2 to be in sync", func() bool { return len(m.partition(m.topic).ISR) == 2 })
+	m.elect(m.topic, 2, 1, 2)
+}
+
+func TestANewLeaderAbortsNoLocalTransactionUnderAHangingID(t *testing.T) {
+	for name, c := range map[string]struct {
+		batch      func() storage.Buffers
+		wantStable int64
+	}{
+		"a transaction stays open":       {func() storage.Buffers { return txnBatch(0, 0, "ours") }, 5},
+		"a plain batch does not keep it": {func() storage.Buffers { return producerBatch(7, 0, "ours") }, 7},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				cluster, topic, _ := txnClusterOf(t, 1, 1, 2)
+				m := asMirror(t, cluster, topic)
+				m.hangOnTheFollower()
+				m.promote()
+				if r := produce(m.node(2), txnAppend(topic, 12, c.batch())); r.Error != errcode.None || r.BaseOffset != 5 {
+					t.Fatalf("got %+v, want the offset 5", r)
+				}
+				pass(time.Second)
+				m.elect(topic, 1, 1, 2)
+				pass(time.Second)
+				if d := m.describe(); d.GetLastStableOffset() != c.wantStable {
+					t.Fatalf("got %v, want the last stable offset %d", d, c.wantStable)
+				}
+			})
+		})
+	}
+}
+
 func TestFollowerPassesATransactionThatItsLeaderDoesNotKnow(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMirror(t, 1, 2)
-		m.halt(2)
-		pass(time.Minute)
-		m.elect(m.topic, 1, 1)
-		m.copy(storage.PartitionAppend{}, stamped(txnBatch(0, 0, "hangs").Materialize(), 0, 3), at(1, 3))
-		m.copy(storage.PartitionAppend{StartOffset: 3}, at(3, 3))
-		m.start(2)
-		eventually(t, "node 2 to be in sync", func() bool { return len(m.partition(m.topic).ISR) == 2 })
-		m.elect(m.topic, 2, 1, 2)
+		m.hangOnTheFollower()
 		m.copy(storage.PartitionAppend{}, stamped(txnBatchOf(8, 0, 0, "open").Materialize(), 5, 3), at(6, 3))
 		expectStable := func(want int64) {
 			t.Helper()

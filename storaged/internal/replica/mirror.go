@@ -2,6 +2,7 @@ package replica
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	storagev1 "chancery.example/chancery.git/proto/storage/v1"
@@ -121,13 +122,10 @@ func (r *Replica) abortMirrored(now time.Time) {
 }
 
 func (r *Replica) mirroredTransactions() []producerstate.Producer {
-	open, end := r.Log().Producers().OpenTransactions(), r.mirrorEnd()
-	for i := range open {
-		if open[i].TxnStart >= end {
-			return open[:i]
-		}
-	}
-	return open
+	end := r.mirrorEnd()
+	return slices.DeleteFunc(r.Log().Producers().OpenTransactions(), func(p producerstate.Producer) bool {
+		return p.TxnStart >= end || r.continuesLocally(p.ID, end)
+	})
 }
 
 // appendAborts writes an abort marker for each producer. Nothing may be staged.

@@ -30,6 +30,17 @@ func (r *Replica) checkDuplicate(h recordbatch.Header, original producerstate.Du
 		h.ProducerID(), h.BaseSequence())
 }
 
+// continuesLocally reports whether a producer's last batch is transactional, and follows the mirror's end. A leader that did not know
+// the mirrored transaction has then let a local one begin under its id, which only its coordinator may end.
+func (r *Replica) continuesLocally(id, mirrorEnd int64) bool {
+	p, _ := r.Log().Producers().LastWriteOf(id)
+	if p.LastOffset < mirrorEnd {
+		return false
+	}
+	stored, err := r.Log().HeaderOf(p.LastOffset)
+	return err == nil && stored != nil && stored.IsTransactional()
+}
+
 // handOverProducerID resets the mirrored state of an id under which another producer starts. It writes abort markers, which end no
 // transaction, but set the producer's epoch and coordinator epoch in every release that replays them.
 func (r *Replica) handOverProducerID(now time.Time, a appendEvent) {
