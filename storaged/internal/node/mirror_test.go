@@ -444,39 +444,48 @@ func (m *mirrored) hangOnTheFollower() {
 	m.halt(2)
 	pass(time.Minute)
 	m.elect(m.topic, 1, 1)
-	m.copy(storage.PartitionAppend{}, stamped(txnBatch(0, 0, "hangs").Materialize(), 0, 3), at(1, 3))
+	earlier := recordbatch.MarkerBatch(7, 0, recordbatch.EndTxnMarker{Type: recordbatch.Commit, CoordinatorEpoch: 40}, time.Now().UnixMilli())
+	m.copy(storage.PartitionAppend{}, stamped(earlier, 0, 3), stamped(txnBatch(0, 0, "hangs").Materialize(), 1, 3))
 	m.copy(storage.PartitionAppend{StartOffset: 3}, at(3, 3))
 	m.start(2)
 	eventually(m.t, "node 2 to be in sync", func() bool { return len(m.partition(m.topic).ISR) == 2 })
 	m.elect(m.topic, 2, 1, 2)
 }
 
-func TestANewLeaderAbortsNoLocalTransactionUnderAHangingID(t *testing.T) {
-	for name, c := range map[string]struct {
-		batch      func() storage.Buffers
-		wantStable int64
-	}{
-		"a transaction stays open":       {func() storage.Buffers { return txnBatch(0, 0, "ours") }, 5},
-		"a plain batch does not keep it": {func() storage.Buffers { return producerBatch(7, 0, "ours") }, 7},
-	} {
-		t.Run(name, func(t *testing.T) {
-			synctest.Test(t, func(t *testing.T) {
-				cluster, topic, _ := txnClusterOf(t, 1, 1, 2)
-				m := asMirror(t, cluster, topic)
-				m.hangOnTheFollower()
-				m.promote()
-				if r := produce(m.node(2), txnAppend(topic, 12, c.batch())); r.Error != errcode.None || r.BaseOffset != 5 {
-					t.Fatalf("got %+v, want the offset 5", r)
-				}
-				pass(time.Second)
-				m.elect(topic, 1, 1, 2)
-				pass(time.Second)
-				if d := m.describe(); d.GetLastStableOffset() != c.wantStable {
-					t.Fatalf("got %v, want the last stable offset %d", d, c.wantStable)
-				}
-			})
-		})
+// writeUnderTheHangingID promotes such a mirror. A local producer 7 then writes offset 5, and node 1 takes over.
+func writeUnderTheHangingID(t *testing.T, batch storage.Buffers) *mirrored {
+	c, topic, _ := txnClusterOf(t, 1, 1, 2)
+	m := asMirror(t, c, topic)
+	m.hangOnTheFollower()
+	m.promote()
+	if r := produce(m.node(2), txnAppend(topic, 12, batch)); r.Error != errcode.None || r.BaseOffset != 5 {
+		t.Fatalf("got %+v, want the offset 5", r)
 	}
+	pass(time.Second)
+	m.elect(topic, 1, 1, 2)
+	pass(time.Second)
+	return m
+}
+
+func TestALocalTransactionUnderAHangingIDIsEndedByItsCoordinator(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := writeUnderTheHangingID(t, txnBatch(0, 0, "ours"))
+		if d := m.describe(); d.GetLastStableOffset() != 5 {
+			t.Fatalf("got %v, want the last stable offset 5", d)
+		}
+		codes := endTxn(t, m.cluster, kmsg.WriteTxnMarkersRequestMarker{ProducerID: 7, Committed: true, CoordinatorEpoch: 1}, 0)
+		if d := m.describe(); !none(codes) || d.GetLastStableOffset() != 7 {
+			t.Fatalf("after the commit: got %v and %v, want no error and the last stable offset 7", codes, d)
+		}
+	})
+}
+
+func TestAPlainBatchUnderAHangingIDKeepsNoTransactionOpen(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		if d := writeUnderTheHangingID(t, producerBatch(7, 0, "ours")).describe(); d.GetLastStableOffset() != 7 {
+			t.Fatalf("got %v, want the last stable offset 7", d)
+		}
+	})
 }
 
 func TestFollowerPassesATransactionThatItsLeaderDoesNotKnow(t *testing.T) {

@@ -91,7 +91,11 @@ func (r *Replica) judge(a appendEvent, next int64, batch *recordbatch.Batch) ver
 
 	// 4. The batch must follow its producer's earlier ones. A coordinator has checked that for its own shard.
 	if m := a.op.marker; m != nil {
-		return writeUnless(r.Log().Producers().CheckMarker(h.ProducerID(), h.ProducerEpoch(), m.EndTxnMarker, m.TransactionVersion))
+		err := r.Log().Producers().CheckMarker(h.ProducerID(), h.ProducerEpoch(), m.EndTxnMarker, m.TransactionVersion)
+		if errcode.Of(err) == errcode.TransactionCoordinatorFenced && r.hasSourcesCoordinator(h.ProducerID()) {
+			err = nil
+		}
+		return writeUnless(err)
 	}
 	if !fromClient {
 		return verdict{action: actionWrite}

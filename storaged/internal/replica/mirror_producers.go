@@ -41,6 +41,13 @@ func (r *Replica) continuesLocally(id, mirrorEnd int64) bool {
 	return err == nil && stored != nil && stored.IsTransactional()
 }
 
+// hasSourcesCoordinator reports whether such a local transaction is open. No handover has then removed the source's coordinator epoch.
+func (r *Replica) hasSourcesCoordinator(id int64) bool {
+	p, known := r.Log().Producers().LastWriteOf(id)
+	end := r.mirrorEnd()
+	return known && 0 <= p.TxnStart && p.TxnStart < end && r.continuesLocally(id, end)
+}
+
 // handOverProducerID resets the mirrored state of an id under which another producer starts. It writes abort markers, which end no
 // transaction, but set the producer's epoch and coordinator epoch in every release that replays them.
 func (r *Replica) handOverProducerID(now time.Time, a appendEvent) {
