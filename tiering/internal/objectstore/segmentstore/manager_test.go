@@ -225,6 +225,28 @@ func TestAnUploadThatAnOutageHasLeftIsAbortedLater(t *testing.T) {
 	}
 }
 
+func TestAnAbortThatIsRefusedFailsOnlyOneSweep(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		store, failure := newFakeStore(), objectstore.ErrTransient
+		store.before = func(_ context.Context, op string, _ int) error {
+			if op == "create_upload" {
+				return nil
+			}
+			return refused(failure, op, nil)
+		}
+		m := manager(t, unlisting{store}, nil)
+		s, d, _ := storetest.Segment(uuid.Random(), 0, 12<<20)
+		_, _ = m.CopyLogSegmentData(t.Context(), s, d)
+		failure = objectstore.ErrCredentials
+		for _, want := range []error{objectstore.ErrCredentials, nil} {
+			time.Sleep(time.Hour)
+			if _, err := m.AbortStaleUploads(t.Context(), time.Now(), false); !errors.Is(err, want) {
+				t.Fatalf("got %v, want %v", err, want)
+			}
+		}
+	})
+}
+
 // A failed upload in parts is ended; one that a crash has left is found later.
 func TestUnfinishedUploads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {

@@ -89,10 +89,12 @@ func (m *Manager) AbortStaleUploads(ctx context.Context, begunBefore time.Time, 
 	}
 	for i, u := range stale {
 		err := m.do(ctx, "abort_upload", u.Key, 0, func(ctx context.Context) error { return store.AbortUpload(ctx, u.Key, u.UploadID) })
+		if err == nil || objectstore.IsRefusal(err) {
+			m.failedAborts.remove(u)
+		}
 		if err != nil {
 			return i, err
 		}
-		m.failedAborts.remove(u)
 	}
 	return len(stale), nil
 }
