@@ -28,3 +28,10 @@ func TestRepairOnABrokenDisk(t *testing.T) {
 		t.Error(err)
 	}
 }
+
+// In this seed, a power loss empties a replica whose node has lost another disk. The election rightly takes it for a crashed one.
+func TestAReplicaBesideALostDisk(t *testing.T) {
+	if _, err := Run(Options{Seed: 1195357905, Events: eventsPerSeed, FollowerReads: true}); err != nil {
+		t.Error(err)
+	}
+}

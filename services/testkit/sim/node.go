@@ -59,8 +59,8 @@ type node struct {
 	checkpoints map[kafka.TopicIDPartition]simulation.Checkpoint
 	// lostData says that the disks lost something that the controller does not know of yet.
 	lostData bool
-	// wiped says that a log directory was replaced at some time.
-	wiped bool
+	// wiped has the partitions whose replica was in a log directory when that was replaced.
+	wiped []kafka.TopicIDPartition
 	// lostIn is the incarnation before the loss: a registration of it that is still on its way tells the controller nothing.
 	lostIn uuid.UUID
 
@@ -118,9 +118,15 @@ func (w *World) newNode(id int32) *node {
 
 // format makes a log directory empty.
 func (w *World) format(n *node, d *disk) {
-	n.wiped = d.memory != nil
+	used := d.memory != nil
+	if used {
+		n.wiped = append(n.wiped, slices.DeleteFunc(w.keys(), func(k kafka.TopicIDPartition) bool {
+			_, err := d.memory.Stat(fmt.Sprintf("%s/%s-%d", d.path, topicName, k.Partition))
+			return err != nil
+		})...)
+	}
 	d.memory = memfs.New(func() time.Time { return w.clock(&n.process) })
-	if d.broken = false; !n.wiped || !w.o.Wrong.HideLostDisks {
+	if d.broken = false; !used || !w.o.Wrong.HideLostDisks {
 		d.id = w.newID()
 	}
 	if err := errors.Join(d.memory.MkdirAll(d.path, 0o755), d.memory.SyncDir(d.path)); err != nil {
@@ -128,9 +134,9 @@ func (w *World) format(n *node, d *disk) {
 	}
 }
 
-// isBlank reports whether a running node has a replica without a single record, after its disks have lost something.
+// isBlank reports whether a running node has a replica without a single record, after it has lost the disk of that replica.
 func (n *node) isBlank(k kafka.TopicIDPartition) bool {
-	if !n.up || !n.wiped {
+	if !n.up || !slices.Contains(n.wiped, k) {
 		return false
 	}
 	s, ok := n.core.State(k)
