@@ -212,6 +212,8 @@ type life struct {
 	faulted bool
 	// spoiledStore is set once objects have gone behind the back of a cluster, or of a drill's copy of it.
 	spoiledStore bool
+	// objectsPutBack is set once objects that were away have turned up again.
+	objectsPutBack bool
 	// skipped is set if the current step does nothing.
 	skipped bool
 	// The combinations of a step are unfit if it is skipped. Otherwise they are unchecked, and effective after the next check.

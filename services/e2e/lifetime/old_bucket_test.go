@@ -60,6 +60,7 @@ func (l *life) oldBucket(t *topic, n int) {
 		s.awaitReadable(t, object)
 	}
 	l.must("put the later objects back", copyObjects(newer, s.store()))
+	l.objectsPutBack = true
 	l.awaitRepairs(t)
 }
 

@@ -132,6 +132,11 @@ func (l *life) checkRemovals(s *site, t *topic, ends map[*partition]int64) {
 			if wrong == nil {
 				return nil
 			}
+			// An object that was put back after its segment had been deleted or copied again is an orphan, for the daily sweep.
+			if d.tiered && l.objectsPutBack && s.readsStore() && s.hasOrphans() {
+				l.excuses.add(excuseSweep)
+				s.sweepNow()
+			}
 			// The cleaner would merge new records into the first segment, which then never expires, as in Kafka.
 			awaitsCleaner := d.compact && d.retention <= 0
 			if awaitsCleaner || d.tiered { // Both take only closed segments, and the cleaner only visits a log that has new ones.

@@ -85,6 +85,8 @@ func (t *topic) lacksObject() bool {
 // sweepNow stands for the daily sweep.
 func (s *site) sweepNow() { s.fsck("--repair", "--older-than", "1s") }
 
+func (s *site) hasOrphans() bool { return strings.Contains("\n"+s.fsck().out, "\norphan ") }
+
 func (l *life) sweep(*topic, int) {
 	if !l.skips(!l.primary.readsStore()) {
 		l.primary.sweepNow()
