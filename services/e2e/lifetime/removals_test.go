@@ -119,7 +119,8 @@ func (l *life) checkRemovals(s *site, t *topic, ends map[*partition]int64) {
 	case s == l.standby && l.isArchived(t):
 		l.excuses.add(excuseOwnRetention)
 		return
-	case t.transaction != nil && (d.compact || d.tiered): // Both stop at the segment in which it begins.
+	// Compaction and uploads stop at the segment in which a transaction begins, and a mirror deletes only what its source has deleted.
+	case t.transaction != nil && (d.compact || d.tiered || t.tieredAt[l.primary.name]):
 		l.excuses.add(excuseOpenRemoval)
 		return
 	}
