@@ -1,39 +1,90 @@
 package mirrors
 
 import (
+	"maps"
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/testkit"
 	"chancery.example/chancery.git/services/testkit/slots"
 )
 
+// site is one of two clusters that stand by for each other. The operator manages its links, and the owner has its topics and ACLs.
+type site struct {
+	operator, owner *linkSide
+	// linkFlags lead a link to the owner, and topics is the operator's pattern for all of the owner's topics.
+	linkFlags, topics string
+}
+
+func withAuthorizer(more map[string]string) map[string]string {
+	properties := map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
+	maps.Copy(properties, more)
+	return properties
+}
+
+func startOperatorsSite(t *testing.T) site {
+	t.Helper()
+	c := startOne(t, withAuthorizer(nil))
+	return site{operator: c, owner: c, topics: "*"}
+}
+
+func startTenantsSite(t *testing.T) site {
+	t.Helper()
+	operator, own := testkit.FreeAddress(t), testkit.FreeAddress(t)
+	testkit.StartAll(t, testkit.AllOptions{Properties: quick(withAuthorizer(map[string]string{
+		"listeners": "PLAINTEXT://" + operator + ",ACME://" + own, "listener.security.protocol.map": "PLAINTEXT:PLAINTEXT,ACME:PLAINTEXT",
+		"tenant.listener.names": "ACME",
+	}))})
+	c := connectTo(t, operator)
+	c.Run("tenants create acme listeners=ACME super.users=User:ANONYMOUS")
+	return site{operator: c, owner: connectTo(t, own), linkFlags: "--tenant acme", topics: "@acme/*"}
+}
+
+func (s site) link(name string, source site) {
+	s.operator.t.Helper()
+	s.operator.Runf("links create %s --source %s --topics '.*' --acls '.*' %s", name, source.owner.address, s.linkFlags)
+}
+
+func (s site) reverse(link string) {
+	s.operator.t.Helper()
+	s.operator.Runf("mirrors reverse '%s' --link %s --execute", s.topics, link)
+}
+
 func TestADrillBringsNoRightAndNoTopicBack(t *testing.T) {
 	slots.Parallel(t)
-	secured := map[string]string{"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS"}
-	east, west := startOne(t, secured), startOne(t, secured)
-	east.CreateTopic("orders", 1, -1)
-	east.Run("acls add --principal leaver --principal stayer --topic orders --operation read")
-	west.Runf("links create east --source %s --topics '.*' --acls '.*'", east.address)
-	awaitValue(t, "the rights", "User:leaver/orders User:stayer/orders", west.aclNames)
-	west.Run("mirrors failover --link east --execute")
-	west.Run("acls delete --principal leaver --execute")
+	drill(t, startOperatorsSite(t), startOperatorsSite(t))
+}
 
-	east.Runf("links create west --source %s --topics '.*' --acls '.*'", west.address)
-	east.Run("mirrors reverse '*' --link west --execute")
-	east.Run("mirrors promote --link west --execute")
-	west.Run("mirrors reverse '*' --link east --execute")
-	east.CreateTopic("scratch", 1, -1)
-	west.Run("mirrors list --link east --wait")
-	for _, c := range []*linkSide{east, west} {
-		if got := c.aclNames(); got != "User:stayer/orders" {
+// A link that logs in to a tenant knows that cluster only by the tenant's cluster id.
+func TestATenantsDrillBringsNoRightAndNoTopicBack(t *testing.T) {
+	slots.Parallel(t)
+	drill(t, startTenantsSite(t), startTenantsSite(t))
+}
+
+func drill(t *testing.T, east, west site) {
+	east.owner.CreateTopic("orders", 1, -1)
+	east.owner.Run("acls add --principal leaver --principal stayer --topic orders --operation read")
+	west.link("east", east)
+	awaitValue(t, "the rights", "User:leaver/orders User:stayer/orders", west.owner.aclNames)
+	west.operator.Run("mirrors failover --link east --execute")
+	west.owner.Run("acls delete --principal leaver --execute")
+
+	east.link("west", west)
+	east.reverse("west")
+	east.operator.Run("mirrors promote --link west --execute")
+	west.reverse("east")
+	east.owner.CreateTopic("scratch", 1, -1)
+	west.operator.Run("mirrors list --link east --wait")
+	for _, s := range []site{east, west} {
+		if got := s.owner.aclNames(); got != "User:stayer/orders" {
 			t.Errorf("got the ACLs %q, want only stayer's", got)
 		}
 	}
 
 	for _, topic := range []string{"orders", "scratch"} {
-		east.Runf("topics delete %s", topic)
-		east.awaitSkipped("west", report.SkippedLoop, topic, "mirror of this cluster")
-		east.CreateTopic(topic, 1, -1)
-		west.awaitSkipped("east", report.SkippedTopic, topic, "earlier topic of that name")
+		east.owner.Runf("topics delete %s", topic)
+		east.operator.awaitSkipped("west", report.SkippedLoop, topic, "mirror of this cluster")
+		east.owner.CreateTopic(topic, 1, -1)
+		west.operator.awaitSkipped("east", report.SkippedTopic, topic, "earlier topic of that name")
 	}
 }

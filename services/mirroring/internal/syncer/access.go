@@ -81,7 +81,7 @@ func (w *worker) readPast(ctx context.Context) {
 	rows, _, w.past.err = askChancery(ctx, w.remote, report.Revocations, report.Query{})
 	w.past.acls, w.past.taken = plan.SourceACLs{Revoked: map[string]bool{}}, map[string]string{}
 	for _, row := range rows {
-		if row.SourceClusterID != w.home.Metadata.Image().ClusterID() {
+		if !w.home.hasClusterID(row.SourceClusterID) {
 			continue
 		}
 		w.past.acls.TookOver = true

@@ -24,6 +24,14 @@ type home struct {
 	dry bool
 }
 
+// hasClusterID reports whether another cluster's link with this source id mirrors from here. One that logs in to a tenant knows only
+// the tenant's id. Another tenant of this cluster counts as another cluster.
+func (h home) hasClusterID(id string) bool {
+	image := h.Metadata.Image()
+	own := image.Tenants().Get(h.prefix)
+	return id == image.ClusterID() || own != nil && id == own.ClusterID
+}
+
 // change asks the controller for changes. It returns the refusal of each, or nil, and an error if an outcome is unknown.
 func (h home) change(ctx context.Context, changes []mirror.Change) (refusals []error, err error) {
 	for some := range slices.Chunk(changes, itemsPerRequest) {
