@@ -245,6 +245,10 @@ func (l *link) takeAnswer(r read, answer *kmsg.FetchResponseTopicPartition, from
 		p.observe(l.now, answer.HighWatermark)
 	}
 	if !r.isCurrent() || r.offset != p.next || !p.isFetched() {
+		// A session tells a new log start only once, unless records come with it. So what is dropped here must be told again.
+		if code == errcode.None && len(answer.RecordBatches) == 0 && answer.LogStartOffset != p.sourceStart {
+			r.broker.session.restart()
+		}
 		return
 	}
 	switch {

@@ -315,6 +315,17 @@ func TestRetentionAtTheSource(t *testing.T) {
 			}
 		})
 	})
+	t.Run("is followed through a local election", func(t *testing.T) {
+		inBothEras(t, 1, twoBatches, func(w *world) {
+			w.wantCopied(time.Second)
+			w.do(func() { w.source.logs[0].start = 3 })
+			w.edit(func() { w.epochs[0]++ }) // The fetch that tells the new start is still waiting.
+			w.wantCopied(2 * time.Second)
+			if w.logs[0].start != 3 {
+				w.t.Errorf("the log starts at %d, want 3", w.logs[0].start)
+			}
+		})
+	})
 	t.Run("overtakes an archive", func(t *testing.T) {
 		inBothEras(t, 1, func(w *world) { twoBatches(w); w.configs["retention.ms"] = "-1" }, func(w *world) {
 			w.wantCopied(time.Second)
