@@ -1,6 +1,7 @@
 package mirrors
 
 import (
+	"fmt"
 	"maps"
 	"testing"
 
@@ -40,9 +41,8 @@ func startTenantsSite(t *testing.T) site {
 	return site{operator: c, owner: connectTo(t, own), linkFlags: "--tenant acme", topics: "@acme/*"}
 }
 
-func (s site) link(name string, source site) {
-	s.operator.t.Helper()
-	s.operator.Runf("links create %s --source %s --topics '.*' --acls '.*' %s", name, source.owner.address, s.linkFlags)
+func (s site) linkCommand(name string, source site) string {
+	return fmt.Sprintf("links create %s --source %s --topics '.*' --acls '.*' %s", name, source.owner.address, s.linkFlags)
 }
 
 func (s site) reverse(link string) {
@@ -61,15 +61,30 @@ func TestATenantsDrillBringsNoRightAndNoTopicBack(t *testing.T) {
 	drill(t, startTenantsSite(t), startTenantsSite(t))
 }
 
+func TestATenantMirrorsTheStandbysCopyOfTheOperatorsTopic(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startTenantsSite(t), startOperatorsSite(t)
+	east.operator.CreateTopic("orders", 1, -1)
+	east.operator.write("orders", 0, "a")
+	west.operator.Runf("links create east --source %s --topics orders", east.operator.address)
+	west.operator.awaitCopy(east.operator, "orders")
+	east.operator.Run(east.linkCommand("west", west))
+	east.operator.Run("mirrors list --link west --wait")
+	east.owner.awaitCopy(east.operator, "orders")
+}
+
 func drill(t *testing.T, east, west site) {
 	east.owner.CreateTopic("orders", 1, -1)
 	east.owner.Run("acls add --principal leaver --principal stayer --topic orders --operation read")
-	west.link("east", east)
-	awaitValue(t, "the rights", "User:leaver/orders User:stayer/orders", west.owner.aclNames)
+	east.owner.Run("acls add --principal leaver --group billing --operation read")
+	west.operator.Run(west.linkCommand("east", east))
+	awaitValue(t, "the rights", "User:leaver/billing User:leaver/orders User:stayer/orders", west.owner.aclNames)
 	west.operator.Run("mirrors failover --link east --execute")
 	west.owner.Run("acls delete --principal leaver --execute")
 
-	east.link("west", west)
+	preview := east.operator.Shell().Run("chancery " + east.linkCommand("west", west) + " --dry-run")
+	wantOutput(t, preview, `User:leaver .*would be deleted here`)
+	east.operator.Run(east.linkCommand("west", west))
 	east.reverse("west")
 	east.operator.Run("mirrors promote --link west --execute")
 	west.reverse("east")

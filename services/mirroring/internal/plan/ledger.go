@@ -46,19 +46,26 @@ type Ledger struct {
 
 	created map[string]string
 	taken   func(key string) string
+	// hasMirror is set if a mirror of the link is running.
+	hasMirror bool
 }
 
 func (a Access) newLedger() Ledger {
 	return Ledger{
 		Remember: map[string]string{}, Settle: map[string]string{}, Skipped: map[string]string{}, Users: map[string]bool{},
-		created: Created(a.Image, a.Link), taken: a.taken,
+		created: Created(a.Image, a.Link), taken: a.taken, hasMirror: len(a.Mirrors.Running()) > 0,
 	}
 }
 
 // hasSet reports whether a setting's local value is one that the link has written, or that the source has taken from here.
 // Any other is an override, and stays.
 func (l Ledger) hasSet(key, local string) bool {
-	return slices.Contains(strings.Fields(l.created[key]+" "+l.taken(key)), url.QueryEscape(local))
+	values := strings.Fields(l.created[key])
+	// Without a mirror, this cluster may still be the primary, whose standby has only tried a failover.
+	if l.hasMirror {
+		values = append(values, strings.Fields(l.taken(key))...)
+	}
+	return slices.Contains(values, url.QueryEscape(local))
 }
 
 // follow reports whether a setting must be given the source's value. Local is empty if it has none here.

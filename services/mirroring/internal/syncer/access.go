@@ -81,7 +81,7 @@ func (w *worker) readPast(ctx context.Context) {
 	rows, _, w.past.err = askChancery(ctx, w.remote, report.Revocations, report.Query{})
 	w.past.acls, w.past.taken = plan.SourceACLs{Revoked: map[string]bool{}}, map[string]string{}
 	for _, row := range rows {
-		if !w.home.hasClusterID(row.SourceClusterID) {
+		if row.SourceClusterID != w.home.clusterID() {
 			continue
 		}
 		w.past.acls.TookOver = true
@@ -119,16 +119,21 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 		return plan.Ledger{}, err
 	}
 	p := access.ACLs(source)
+	skip := func(b acl.Binding, why string) {
+		delete(p.Settle, mirror.ACLKey(b))
+		b.Principal = w.link.Prefix.CutFromPrincipal(b.Principal)
+		p.Skipped[plan.ACLName(b)] = why
+	}
 	noteRefused := func(refused map[acl.Binding]error) {
 		for b, why := range refused {
-			delete(p.Settle, mirror.ACLKey(b))
-			b.Principal = w.link.Prefix.CutFromPrincipal(b.Principal)
-			p.Skipped[plan.ACLName(b)] = errcode.Text(why)
+			skip(b, errcode.Text(why))
 		}
 	}
 	if w.home.dry {
 		noteRefused(w.home.tryACLs(p.Create))
-		noteRefused(removals(p.Delete))
+		for _, b := range p.Delete {
+			skip(b, "it would be deleted here, as at the source")
+		}
 		return p.Ledger, nil
 	}
 	if err := w.home.remember(ctx, w.link, p.Remember); err != nil {
@@ -161,14 +166,6 @@ func (w *worker) followACLs(ctx context.Context) (plan.Ledger, error) {
 		refusedSome = refusedSome || len(refused) > 0
 	}
 	return p.Ledger, w.home.remember(ctx, w.link, p.Settle)
-}
-
-func removals(bindings []acl.Binding) map[acl.Binding]error {
-	why := map[acl.Binding]error{}
-	for _, b := range bindings {
-		why[b] = errors.New("it would be deleted here, as at the source")
-	}
-	return why
 }
 
 // changeACLs creates or deletes ACLs, and returns those that are refused.

@@ -6,6 +6,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/services/kafka/acl"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -129,6 +130,23 @@ func TestAFormerPrimaryKnowsWhatItsSourceHasTakenFromIt(t *testing.T) {
 		w.wantACLs()
 		w.wantSkipped(w.report().Skipped, aclRow(revoked), "took it from here")
 		w.want("the group's config", w.Image().Config(metadata.ResourceGroup, "workers")[level], "read_committed")
+	})
+}
+
+// The standby has ended one mirror, as in a test, while this cluster is still the primary of every topic.
+func TestAPrimaryKeepsItsQuotasUntilItHasAMirror(t *testing.T) {
+	alice := metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: "alice"}}
+	inWorld(t, func(w *world) {
+		w.createTopic("orders")
+		w.apply(&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user", Name: new("alice")}}, Key: quotaKey, Value: 9})
+		w.link.Quotas, w.source.quotas = everyName(), map[string]float64{"alice": 5}
+		w.source.chancery, w.source.revoked = true, []report.Revoked{{SourceClusterID: "here", Taken: map[string]string{
+			plan.Quota{Entity: alice, Key: quotaKey}.LedgerKey(): "9",
+		}}}
+	}, func(w *world) {
+		w.want("the quota without a mirror", w.Image().ClientQuota(alice)[quotaKey], 9)
+		w.after(2*aConfigRound, func() { w.source.create("mirrored") })
+		w.want("the quota with a mirror", w.Image().ClientQuota(alice)[quotaKey], 5)
 	})
 }
 

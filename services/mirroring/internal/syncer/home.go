@@ -24,12 +24,13 @@ type home struct {
 	dry bool
 }
 
-// hasClusterID reports whether another cluster's link with this source id mirrors from here. One that logs in to a tenant knows only
-// the tenant's id. Another tenant of this cluster counts as another cluster.
-func (h home) hasClusterID(id string) bool {
+// clusterID is the id that a link in the other direction has recorded for its source. Each tenant is a cluster of its own to it.
+func (h home) clusterID() string {
 	image := h.Metadata.Image()
-	own := image.Tenants().Get(h.prefix)
-	return id == image.ClusterID() || own != nil && id == own.ClusterID
+	if own := image.Tenants().Get(h.prefix); own != nil {
+		return own.ClusterID
+	}
+	return image.ClusterID()
 }
 
 // change asks the controller for changes. It returns the refusal of each, or nil, and an error if an outcome is unknown.

@@ -117,7 +117,7 @@ func (w *worker) sortTopics(ctx context.Context, r *topicRound) error {
 		if shared[name] != "" {
 			continue
 		}
-		if there := states[name]; there != nil && there.IsReadOnly() && w.home.hasClusterID(there.SourceClusterID) {
+		if there := states[name]; there != nil && there.IsReadOnly() && there.SourceClusterID == w.home.clusterID() {
 			if image.TopicByName(w.link.Prefix.Add(name)) == nil { // Otherwise it is just a primary's topic.
 				loops[name] = "the source has it as a mirror of this cluster"
 			}
