@@ -21,6 +21,9 @@ type Access struct {
 	Selects func(name string) bool
 	// Taken is the report.Revoked.Taken of a source that has ended a mirror of this cluster.
 	Taken map[string]string
+	// Reversed is set if the link mirrors a topic that the source has taken over from here. Until then this cluster may still be the
+	// primary, whose standby has only tried a failover, so its quotas and configs stay.
+	Reversed bool
 }
 
 // taken returns what the source has taken from this cluster under a key of the ledger.
@@ -46,14 +49,14 @@ type Ledger struct {
 
 	created map[string]string
 	taken   func(key string) string
-	// hasMirror is set if a mirror of the link is running.
-	hasMirror bool
+	// reversed is Access.Reversed.
+	reversed bool
 }
 
 func (a Access) newLedger() Ledger {
 	return Ledger{
 		Remember: map[string]string{}, Settle: map[string]string{}, Skipped: map[string]string{}, Users: map[string]bool{},
-		created: Created(a.Image, a.Link), taken: a.taken, hasMirror: len(a.Mirrors.Running()) > 0,
+		created: Created(a.Image, a.Link), taken: a.taken, reversed: a.Reversed,
 	}
 }
 
@@ -61,8 +64,7 @@ func (a Access) newLedger() Ledger {
 // Any other is an override, and stays.
 func (l Ledger) hasSet(key, local string) bool {
 	values := strings.Fields(l.created[key])
-	// Without a mirror, this cluster may still be the primary, whose standby has only tried a failover.
-	if l.hasMirror {
+	if l.reversed {
 		values = append(values, strings.Fields(l.taken(key))...)
 	}
 	return slices.Contains(values, url.QueryEscape(local))

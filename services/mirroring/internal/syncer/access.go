@@ -34,6 +34,8 @@ func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
 	if w.mirrors.Over() { // The plan has only tidied the ledger.
 		return aclErr
 	}
+	var reversedErr error
+	w.past.reversed, reversedErr = w.hasReversed(ctx)
 	quotas, quotaErr := w.followQuotas(ctx)
 	configs, configErr := w.followGroupConfigs(ctx, groups)
 	w.status.skip(report.SkippedACL, w.leftOut(acls, w.link.ACLs))
@@ -42,7 +44,7 @@ func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
 	users := slices.Compact(slices.Sorted(slices.Values(slices.Concat(sortedKeys(acls.Users), sortedKeys(quotas.Users)))))
 	// Only gateways have the logins. They take out the users who have one.
 	w.status.update(func(row *report.MirrorLink) { row.UsersWithoutLogin = users })
-	return errors.Join(aclErr, quotaErr, configErr)
+	return errors.Join(aclErr, reversedErr, quotaErr, configErr)
 }
 
 // leftOut returns what a plan skips, and in a dry run also what the link does not select.
@@ -59,10 +61,13 @@ func (w *worker) leftOut(l plan.Ledger, selection mirror.Selection) reasons {
 // access returns the input of a plan. After a cancellation the selection is wrong, but nothing can be carried out either.
 func (w *worker) access(ctx context.Context, selection mirror.Selection) (plan.Access, error) {
 	matcher, err := selection.Compile()
-	return plan.Access{Taken: w.past.taken, Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors, Selects: func(name string) bool {
+	selects := func(name string) bool {
 		selected, _ := matcher.Selects(ctx, name)
 		return selected
-	}}, err
+	}
+	return plan.Access{
+		Taken: w.past.taken, Reversed: w.past.reversed, Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors, Selects: selects,
+	}, err
 }
 
 func unreadable(err error) plan.Ledger {
@@ -92,11 +97,25 @@ func (w *worker) readPast(ctx context.Context) {
 	}
 }
 
-// past is what readPast has found. No ACL follows while it is not known.
+// hasReversed reports whether the link mirrors a topic that the source has taken over from this cluster.
+func (w *worker) hasReversed(ctx context.Context) (bool, error) {
+	running := w.mirrors.Running().Names()
+	if !w.past.acls.TookOver || len(running) == 0 {
+		return false, nil
+	}
+	states, _, err := w.remote.mirrors(ctx, running)
+	return slices.ContainsFunc(running, func(name string) bool {
+		there := states[name]
+		return there != nil && !there.IsReadOnly() && there.SourceClusterID == w.home.clusterID()
+	}), err
+}
+
+// past is what readPast and hasReversed have found. No ACL follows while it is not known.
 type past struct {
-	acls  plan.SourceACLs
-	taken map[string]string
-	err   error
+	acls     plan.SourceACLs
+	taken    map[string]string
+	reversed bool
+	err      error
 }
 
 func (w *worker) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {

@@ -121,6 +121,7 @@ func TestAFormerPrimaryKnowsWhatItsSourceHasTakenFromIt(t *testing.T) {
 	revoked := allow("leaver", "*")
 	inWorld(t, func(w *world) {
 		withACLs(revoked)(w)
+		w.source.topics["orders"].state = takenOver()
 		w.set(metadata.ResourceGroup, "workers", level, "read_uncommitted")
 		w.source.groupConfigs["workers"] = map[string]string{level: "read_committed"}
 		w.source.chancery, w.source.revoked = true, []report.Revoked{{SourceClusterID: "here", Taken: map[string]string{
@@ -133,11 +134,17 @@ func TestAFormerPrimaryKnowsWhatItsSourceHasTakenFromIt(t *testing.T) {
 	})
 }
 
-// The standby has ended one mirror, as in a test, while this cluster is still the primary of every topic.
-func TestAPrimaryKeepsItsQuotasUntilItHasAMirror(t *testing.T) {
+// takenOver is the state of a source's topic that was a mirror of this cluster.
+func takenOver() *report.Mirror {
+	return &report.Mirror{Topic: mirror.Topic{State: mirror.FailedOver}, SourceClusterID: "here"}
+}
+
+// The standby has ended one mirror, as in a trial, while this cluster is still the primary of its topics.
+func TestAPrimaryKeepsItsQuotasUntilATopicIsReversed(t *testing.T) {
 	alice := metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: "alice"}}
 	inWorld(t, func(w *world) {
 		w.createTopic("orders")
+		w.source.topics["orders"].state = takenOver()
 		w.apply(&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user", Name: new("alice")}}, Key: quotaKey, Value: 9})
 		w.link.Quotas, w.source.quotas = everyName(), map[string]float64{"alice": 5}
 		w.source.chancery, w.source.revoked = true, []report.Revoked{{SourceClusterID: "here", Taken: map[string]string{
@@ -145,8 +152,10 @@ func TestAPrimaryKeepsItsQuotasUntilItHasAMirror(t *testing.T) {
 		}}}
 	}, func(w *world) {
 		w.want("the quota without a mirror", w.Image().ClientQuota(alice)[quotaKey], 9)
-		w.after(2*aConfigRound, func() { w.source.create("mirrored") })
-		w.want("the quota with a mirror", w.Image().ClientQuota(alice)[quotaKey], 5)
+		w.after(2*aConfigRound, func() { w.source.create("scratch") })
+		w.want("the quota with a mirror of the standby's own topic", w.Image().ClientQuota(alice)[quotaKey], 9)
+		w.after(2*aConfigRound, func() { w.source.create("reversed").state = takenOver() })
+		w.want("the quota with a mirror of a former topic", w.Image().ClientQuota(alice)[quotaKey], 5)
 	})
 }
 
