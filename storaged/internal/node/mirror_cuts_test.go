@@ -100,6 +100,23 @@ func TestEmptyFollowerThatMissedACutBelowItsStartCopiesAll(t *testing.T) {
 	})
 }
 
+func TestEmptyFollowerOfAnEndedMirrorReportsNoLossWhenItCopiesAll(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		m := newMirror(t, 1, 2)
+		m.copy(storage.PartitionAppend{SkipTo: 4})
+		m.expect("from 4: ")
+		m.halt(2)
+		m.cutAndConfirm(0)
+		m.copy(storage.PartitionAppend{}, at(0, 3), at(2, 3), at(4, 3))
+		m.promote()
+		m.start(2)
+		m.expect("from 0: 0-1@3, 2-3@3, 4-5@3")
+		if lost := m.node(2).Replicas().All()[0].Activity.LastTruncation.Load(); lost != nil {
+			t.Errorf("got the loss %+v, want none", lost)
+		}
+	})
+}
+
 // The records that are copied again have the same epochs as those in the other directory.
 func TestMoveOfAMirrorFollowsACut(t *testing.T) {
 	for when, restarts := range map[string]bool{"between two turns": false, "before a restart": true} {

@@ -72,6 +72,8 @@ func (r *Replica) copyIn(c *Copied) error {
 			res.Diverging.EndOffset, res.LogStartOffset)
 	case res.Diverging == startOver:
 		return r.startAgain(res.LogStartOffset)
+	case r.mustStartEarlier(c):
+		return r.startEarlier(res.LogStartOffset)
 	default:
 		return r.cut(res.Diverging)
 	}

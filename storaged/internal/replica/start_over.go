@@ -61,6 +61,20 @@ func (r *Replica) startAgain(leaderStart int64) error {
 	return r.restartAt(leaderStart)
 }
 
+// mustStartEarlier reports whether a divergence tells a blank follower that its log starts after the leader's.
+func (r *Replica) mustStartEarlier(c *Copied) bool {
+	v, leaderStart := r.View(), c.Result.LogStartOffset
+	return v.lastFetchedEpoch(c.LeaderEpoch) < 0 && c.Result.Diverging.EndOffset == leaderStart && leaderStart < v.LogStart
+}
+
+// startEarlier moves a blank follower back to its leader's start. That is no loss: the leader has accepted the fetch offset, so
+// its log reaches at least as far as this one.
+func (r *Replica) startEarlier(leaderStart int64) error {
+	r.env.Logger.Info("restarting the log at the leader's log start offset", "partition", r.String(), "own_end", r.machine.LogEnd(), "start", leaderStart)
+	r.truncations++
+	return r.restartAt(leaderStart)
+}
+
 // inheritPurge must precede the append of a leader's batches. What they lack may have been a tombstone, which other replicas will ask
 // this one for if it leads.
 func (r *Replica) inheritPurge(compactedEnd int64, from *storage.FetchPartitionResult) error {
