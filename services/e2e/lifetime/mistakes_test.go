@@ -105,7 +105,7 @@ func (l *life) refusedRequests(t *topic, _ int) {
 		_, err := s.admin.DeleteTopic(l.context(), s.stored(kept))
 		return err
 	})
-	l.must("lift the protection of "+kept.name, l.configure(kept, map[string]string{"deletion.protection.enable": "false"}))
+	l.liftProtection(kept)
 	if t.tieredAt[s.name] {
 		for key, value := range map[string]string{"remote.storage.enable": "false", "cleanup.policy": "compact"} {
 			refused(key+"="+value+" for a tiered topic", kerr.InvalidConfig, func() error { return l.configure(t, map[string]string{key: value}) })
@@ -127,6 +127,7 @@ func (l *life) trimHistory(t *topic, n int) {
 	if l.skips(!l.mayRestore(s) || l.has(mirrored) || !t.tieredAt[s.name]) {
 		return
 	}
+	l.liftProtection(t)
 	for range pointRetention/agingTime + 1 {
 		l.age(t, n)
 	}

@@ -162,7 +162,7 @@ func (l *life) restoreTopic(t *topic, _ int) {
 	if t.transaction != nil { // Its coordinator would write the marker into the new topic.
 		l.endTransaction(t, aborted)
 	}
-	l.must("lift the protection of "+t.name, l.configure(t, map[string]string{"deletion.protection.enable": "false"}))
+	l.liftProtection(t)
 	s.awaitPoint()
 	s.mustRun("topics", "delete", s.stored(t))
 	s.mustRun("topics", "restore", s.stored(t), "--execute")

@@ -246,11 +246,17 @@ func (l *life) switchHarmless(t *topic, n int) {
 	l.whileWriting(t, n, false, func() { l.must("set "+key, l.configure(t, map[string]string{key: on})) })
 }
 
+// liftProtection precedes a deletion or a trim, since switchHarmless may have protected the topic.
+func (l *life) liftProtection(t *topic) {
+	l.must("lift the protection of "+t.name, l.configure(t, map[string]string{"deletion.protection.enable": "false"}))
+}
+
 // trim deletes the older half of the first partition, or all of it.
 func (l *life) trim(t *topic, n int) {
 	if l.skips(t.policy().configs()["cleanup.policy"] == "compact" || !l.primary.serves(t)) {
 		return
 	}
+	l.liftProtection(t)
 	p, readLate := t.partitions[0], l.shareEnd(t, n)
 	before := p.stableEnd() / int64(1+n%2)
 	t.trimmed(before)
@@ -290,7 +296,7 @@ func (l *life) delete(t *topic) {
 	if l.link != nil {
 		l.standby.describe(t)
 	}
-	l.must("lift the protection of "+t.name, l.configure(t, map[string]string{"deletion.protection.enable": "false"}))
+	l.liftProtection(t)
 	l.primary.mustRun("topics", "delete", l.primary.stored(t))
 	delete(l.topics, t.name)
 	if l.link != nil {
