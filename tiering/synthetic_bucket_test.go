@@ -87,6 +87,16 @@ func syntheticSegment(partition int32, number int64) (*remotelog.Segment, []byte
 	return s, object
 }
 
+// segmentInfo returns what both a listing and a HEAD say of a segment, also of one without bytes.
+func segmentInfo(partition int32, number int64) blob.Info {
+	segment, object := syntheticSegment(partition, number)
+	key := segmentobject.ByTopicID.Key("", "c", keeper.SegmentMetadata(&remotelog.Entry{Segment: segment}))
+	if object == nil {
+		return blob.Info{Key: key, Bytes: usualSegmentBytes + usualTailBytes}
+	}
+	return blob.Info{Key: key, Bytes: int64(len(object))}
+}
+
 // add stores a partition's next segment.
 func (s *syntheticBucket) add(partition int32) *remotelog.Segment {
 	f := &s.folders[partition]
@@ -155,6 +165,9 @@ func (s *syntheticBucket) Get(_ context.Context, key string, start, end int64) (
 
 func (s *syntheticBucket) Head(_ context.Context, key string) (blob.Info, error) {
 	defer s.request(key)()
+	if m, ok := segmentobject.ParseKey("", "c", key); ok {
+		return segmentInfo(m.Partition, m.BaseOffset/segmentRecords), nil
+	}
 	data, err := s.read(key)
 	return blob.Info{Key: key, Bytes: int64(len(data))}, err
 }
@@ -189,12 +202,7 @@ func (s *syntheticBucket) List(_ context.Context, prefix, token string) (page bl
 				page.Next = fmt.Sprint(place, number)
 				return page, nil
 			}
-			segment, object := syntheticSegment(f.partition, number)
-			info := blob.Info{Key: segmentobject.ByTopicID.Key("", "c", keeper.SegmentMetadata(&remotelog.Entry{Segment: segment})), Bytes: int64(len(object))}
-			if object == nil {
-				info.Bytes = usualSegmentBytes + usualTailBytes
-			}
-			page.Objects = append(page.Objects, info)
+			page.Objects = append(page.Objects, segmentInfo(f.partition, number))
 		}
 		for _, key := range slices.Sorted(maps.Keys(f.indexes)) {
 			page.Objects = append(page.Objects, blob.Info{Key: key, Bytes: f.indexes[key]})
