@@ -79,6 +79,9 @@ type batch struct {
 	key      kafka.TopicIDPartition
 	// sent says that it is in progress, done that it need not be sent any more.
 	sent, done bool
+	// sentFirst says that all before it were done when it was last sent. Otherwise it can overtake one of them, and the refusal
+	// can arrive after that one's acknowledgement.
+	sentFirst bool
 	// acknowledged is the offset at which it was acknowledged; -1 before that.
 	acknowledged int64
 	// forgiven says that its loss is allowed: a leader acknowledged it that an election out of sync has overtaken.
@@ -147,6 +150,7 @@ func (w *World) hold(p *producer) {
 
 func (w *World) sendBatch(p *producer, b *batch, to *node) {
 	b.sent = true
+	b.sentFirst = p.queue[0] == b
 	p.flying++
 	w.note("%s sends batch %d (producer %d, sequence %d, %d records) to %s", p.name, b.id, b.pid, b.sequence, b.count, to.name)
 	acks := b.acks
@@ -206,7 +210,7 @@ func (w *World) sentBatch(p *producer, b *batch, res *storage.PartitionAppendRes
 		p.drop(b)
 	case b.pid < 0 && res.OutcomeUnknown:
 		p.drop(b)
-	case res.Error == errcode.OutOfOrderSequenceNumber && len(p.queue) > 0 && p.queue[0] == b && !w.isOld(p.key, leaderEpoch):
+	case res.Error == errcode.OutOfOrderSequenceNumber && b.sentFirst && len(p.queue) > 0 && p.queue[0] == b && !w.isOld(p.key, leaderEpoch):
 		w.outOfOrder(p, b, leaderEpoch)
 	case !isRetriable(res.Error) && (!w.o.Mirror || res.Error != errcode.PolicyViolation):
 		w.fail("%s: batch %d was refused with %s", p.name, b.id, res.Error.Name())

@@ -115,8 +115,9 @@ func (r *Report) add(other Report) {
 // TestSeedsThatFoundBugs repeats rare cases. A change to the simulator may give these seeds other faults.
 func TestSeedsThatFoundBugs(t *testing.T) {
 	for seed, what := range map[uint64]string{
-		821:  "a replica on a new disk joins the ISR before its directory is on record",
-		1396: "a follower ends inside a batch that its leader had deleted before a crash",
+		821:        "a replica on a new disk joins the ISR before its directory is on record",
+		1396:       "a follower ends inside a batch that its leader had deleted before a crash",
+		2770779759: "a batch overtakes another, and its refusal arrives after that one's acknowledgement",
 	} {
 		if _, err := Run(Options{Seed: seed, Events: eventsPerSeed}); err != nil {
 			t.Errorf("seed %d, where %s: %v", seed, what, err)
