@@ -210,7 +210,7 @@ func (w *World) sentBatch(p *producer, b *batch, res *storage.PartitionAppendRes
 		p.drop(b)
 	case b.pid < 0 && res.OutcomeUnknown:
 		p.drop(b)
-	case res.Error == errcode.OutOfOrderSequenceNumber && b.sentFirst && len(p.queue) > 0 && p.queue[0] == b && !w.isOld(p.key, leaderEpoch):
+	case res.Error == errcode.OutOfOrderSequenceNumber && p.wasNext(b) && !w.isOld(p.key, leaderEpoch):
 		w.outOfOrder(p, b, leaderEpoch)
 	case !isRetriable(res.Error) && (!w.o.Mirror || res.Error != errcode.PolicyViolation):
 		w.fail("%s: batch %d was refused with %s", p.name, b.id, res.Error.Name())
@@ -240,6 +240,11 @@ func (w *World) outOfOrder(p *producer, b *batch, epoch int32) {
 	}
 	w.note("%s begins again: batch %d is out of order", p.name, b.id)
 	p.pid, p.sequence, p.queue, p.waiting, p.established = w.checker.newProducerID(), 0, nil, false, false
+}
+
+// wasNext reports whether a leader had to expect a batch: it was sent as the first one, and the producer has not begun again since.
+func (p *producer) wasNext(b *batch) bool {
+	return b.sentFirst && len(p.queue) > 0 && p.queue[0] == b
 }
 
 // drop takes a batch that is done out of the queue, once all before it are.
