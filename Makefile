@@ -14,9 +14,9 @@ OLD_LIBRDKAFKA_VERSION     := 2.4.0
 JS_PACKAGES                := oxlint@1.99.0 typescript@5.9.3 uplot@1.6.32
 BROWSER_PACKAGES           := playwright-core@1.66.1 axe-core@4.14.1 upng-js@2.1.0
 
-# The git revisions of release 0.9, and of 0.1, 0.2, 0.6, 0.7 and 0.8.
-LAST_RELEASE   := f5c01d39
-OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318 1d8fa845
+# The git revisions of release 1.0, and of 0.1, 0.2, 0.6, 0.7, 0.8 and 0.9.
+LAST_RELEASE   := c70c06ac
+OLDER_RELEASES := 0981161 c3ba726 8f0e14fc 34c9d318 1d8fa845 f5c01d39
 # test-promises also compares with the release before the last, so that a regression does not become the baseline.
 COMPARED_RELEASES ?= $(LAST_RELEASE) $(lastword $(OLDER_RELEASES))
 

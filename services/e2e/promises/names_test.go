@@ -16,9 +16,7 @@ import (
 )
 
 // intendedLosses has the reason for each name that is gone on purpose, after the version that had it.
-var intendedLosses = map[string]string{
-	"0.8 Broker: follower.fetch.last.tiered.offset.enable": "The key is accepted, and every empty replica does what it turned on.",
-}
+var intendedLosses = map[string]string{}
 
 func TestNoReleasedNameVanishes(t *testing.T) {
 	released := releases(t)
