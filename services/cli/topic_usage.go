@@ -14,10 +14,11 @@ import (
 )
 
 const topicsUsageHelp = `It shows how long ago each topic was last written, read and committed to. For topics that you name, it adds the groups and the clients.
+Another cluster's link is no reader: LAST-LINK-READ shows it apart.
 KNOWN-FOR is the period in which no use can have been missed. It begins again whenever a gateway starts or stops.
 Apache Kafka does not provide these figures.`
 
-const topicUsageHeader = "TOPIC LAST-WRITE LAST-READ LAST-COMMIT GROUPS MIRROR KNOWN-FOR"
+const topicUsageHeader = "TOPIC LAST-WRITE LAST-READ LAST-COMMIT LAST-LINK-READ GROUPS MIRROR KNOWN-FOR"
 
 func topicsUsage(f *pflag.FlagSet) command {
 	unused := f.Bool("unused", false, "only the topics with no known recent write, read or commit")
@@ -58,6 +59,9 @@ func (s *session) printUnused(result report.Result[report.TopicUsage], within ti
 		s.say("warning: KNOWN-FOR is less than %s, because a topic is newer or a gateway has started or stopped; earlier readers are unknown",
 			age(within.Seconds()))
 	}
+	if slices.ContainsFunc(rows, func(u report.TopicUsage) bool { return u.LinkRead != nil }) {
+		s.say("A topic with a LAST-LINK-READ is mirrored to another cluster, where its mirror may have readers.")
+	}
 	return list(s, "unused topics", rows, nil, topicUsageHeader, topicUsageRow)
 }
 
@@ -70,7 +74,7 @@ func (s *session) printTopicUsers(topics []report.TopicUsage) error {
 			groups.rows = append(groups.rows, row{name, tenantname.Name(g.Group), g.Type, g.Members, g.Lag})
 		}
 		for _, c := range u.Clients {
-			clients.rows = append(clients.rows, append(row{name, tenantname.Principal(c.Principal), c.ClientID}, lastUseCells(c.LastUse)...))
+			clients.rows = append(clients.rows, append(row{name, tenantname.Principal(c.Principal), c.ClientID}, ages(c.Write, c.Read, c.Commit)...))
 		}
 		if u.MoreClients {
 			s.say("warning: %s has had more clients than the gateways remember", name)
@@ -83,11 +87,12 @@ func (s *session) printTopicUsers(topics []report.TopicUsage) error {
 }
 
 func topicUsageRow(u report.TopicUsage) row {
-	return slices.Concat(row{tenantname.Name(u.Topic)}, lastUseCells(u.LastUse), row{len(u.Groups), u.Mirror, age(u.KnownSeconds)})
+	return slices.Concat(row{tenantname.Name(u.Topic)}, ages(u.Write, u.Read, u.Commit, u.LinkRead), row{len(u.Groups), u.Mirror, age(u.KnownSeconds)})
 }
 
-func lastUseCells(u report.LastUse) row {
-	return mapped([]*float64{u.Write, u.Read, u.Commit}, func(seconds *float64) any {
+// ages has an empty cell for each use that is unknown.
+func ages(uses ...*float64) row {
+	return mapped(uses, func(seconds *float64) any {
 		if seconds == nil {
 			return nil
 		}

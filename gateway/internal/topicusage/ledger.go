@@ -10,6 +10,7 @@ import (
 	"sync"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/uuid"
@@ -34,6 +35,8 @@ const (
 	Write Kind = iota
 	Read
 	Commit
+	// linkRead is a Read by another cluster's link, which reads whatever it mirrors, whether anybody needs that or not.
+	linkRead
 	kinds
 )
 
@@ -43,7 +46,9 @@ type Client struct{ Principal, ID string }
 // lastUse has the ledger's age at the last use of each kind, or 0 for none.
 type lastUse [kinds]time.Duration
 
-func (u lastUse) latest() time.Duration { return slices.Max(u[:]) }
+func (u *lastUse) latest() time.Duration { return slices.Max(u[:]) }
+
+func (u *lastUse) note(kind Kind, age time.Duration) { u[kind] = max(u[kind], age) }
 
 type clientUse struct {
 	Client
@@ -131,9 +136,11 @@ func (l *Ledger) Note(c *Conn, who Client, id uuid.UUID, kind Kind, at time.Time
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	t := l.topic(id, age)
-	for _, last := range []*lastUse{t.ofTenant(tenant.PrefixOfPrincipal(who.Principal)), l.ofClient(t, who, age)} {
-		last[kind] = max(last[kind], age)
+	l.ofClient(t, who, age).note(kind, age)
+	if kind == Read && mirror.IsClientID(who.ID) {
+		kind = linkRead
 	}
+	t.ofTenant(tenant.PrefixOfPrincipal(who.Principal)).note(kind, age)
 }
 
 // topic finds or adds a topic. It needs the lock.

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
@@ -81,6 +82,21 @@ func TestRandomClientIDsReplaceOnlyTheirOwn(t *testing.T) {
 	w.after(clientsKeptFor + time.Hour)
 	if got := w.usage(); w.clients != 0 || got.Clients != nil || got.Read == nil {
 		t.Errorf("got %+v and a count of %d, want a last read and no clients", got, w.clients)
+	}
+}
+
+func TestALinkIsListedButIsNoReader(t *testing.T) {
+	w := newWorld(t)
+	link := (&mirror.Link{Name: "east"}).ClientID()
+	for _, id := range []string{link, link + ",zone=a"} {
+		w.Note(new(Conn), Client{"User:standby", id}, uuid.UUID{1}, Read, w.at)
+	}
+	if got := w.usage(); got.UsedWithin(time.Hour) || got.LinkRead == nil || len(got.Clients) != 2 || got.Clients[0].Read == nil {
+		t.Errorf("got %+v, want an unused topic that two clients of a link have read", got)
+	}
+	w.Note(new(Conn), Client{"User:standby", "app"}, uuid.UUID{1}, Read, w.at)
+	if got := w.usage(); !got.UsedWithin(time.Hour) {
+		t.Errorf("got %+v, want a topic that the link's user has read with another client", got)
 	}
 }
 

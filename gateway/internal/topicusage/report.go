@@ -49,14 +49,14 @@ func (t *topic) clientsOf(viewer tenant.Prefix, age time.Duration) (rows []repor
 	return rows
 }
 
-func (u lastUse) before(age time.Duration) report.LastUse {
+func (u *lastUse) before(age time.Duration) report.LastUse {
 	since := func(kind Kind) *float64 {
 		if u[kind] == 0 {
 			return nil
 		}
 		return new(seconds(age - u[kind]))
 	}
-	return report.LastUse{Write: since(Write), Read: since(Read), Commit: since(Commit)}
+	return report.LastUse{Write: since(Write), Read: since(Read), Commit: since(Commit), LinkRead: since(linkRead)}
 }
 
 func seconds(d time.Duration) float64 { return max(0, d).Round(time.Second).Seconds() }

@@ -14,6 +14,8 @@ type LastUse struct {
 	Write  *float64 `json:"last_write_seconds,omitempty"`
 	Read   *float64 `json:"last_read_seconds,omitempty"`
 	Commit *float64 `json:"last_commit_seconds,omitempty"`
+	// LinkRead is a topic's last read by another cluster's link. It is no use of the topic, so Read and Latest leave it out.
+	LinkRead *float64 `json:"last_link_read_seconds,omitempty"`
 }
 
 // Add keeps the more recent use of each kind.
@@ -21,6 +23,7 @@ func (u *LastUse) Add(o LastUse) {
 	u.Write = moreRecent(u.Write, o.Write)
 	u.Read = moreRecent(u.Read, o.Read)
 	u.Commit = moreRecent(u.Commit, o.Commit)
+	u.LinkRead = moreRecent(u.LinkRead, o.LinkRead)
 }
 
 // Latest returns the seconds since the last use of any kind, or nil.

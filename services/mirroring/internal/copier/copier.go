@@ -62,7 +62,7 @@ func (c *Copier) dial(link *mirror.Link, address string) (connection, error) {
 	if address != "" {
 		return source.OpenBroker(dir, link, address)
 	}
-	id := source.ClientID(link)
+	id := link.ClientID()
 	if zone := c.cluster.Node.String("broker.rack"); zone != "" {
 		id += ",zone=" + zone // Chancery then names the gateways of that zone, which read from its replicas.
 	}

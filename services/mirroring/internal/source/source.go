@@ -32,7 +32,7 @@ func Open(dir string, link *mirror.Link, options ...kgo.Opt) (*kgo.Client, error
 	if _, err := c.load(); err != nil {
 		return nil, err
 	}
-	all := []kgo.Opt{kgo.SeedBrokers(link.Source...), kgo.Dialer(c.dial), kgo.ClientID(ClientID(link)), kgo.DisableClientMetrics()}
+	all := []kgo.Opt{kgo.SeedBrokers(link.Source...), kgo.Dialer(c.dial), kgo.ClientID(link.ClientID()), kgo.DisableClientMetrics()}
 	if c.logsIn {
 		all = append(all, kgo.SASL(c))
 	}
@@ -45,9 +45,6 @@ func UnusedCredentials(dir string, link *mirror.Link) []string {
 	p, _ := c.read() // Open reports a file that cannot be read.
 	return p.Unused(p)
 }
-
-// ClientID is what a link calls itself at its source, where a quota can name it.
-func ClientID(link *mirror.Link) string { return "chancery-mirror-" + link.Name }
 
 // ErrOtherCluster means that the link's address leads to another cluster than at first.
 var ErrOtherCluster = errors.New("another cluster answers at the link's address")
