@@ -65,6 +65,14 @@ func (r *Registry) turnAway(u user, req *http.Request, reason error) rules.Respo
 	return resp
 }
 
+// methodOf makes a HEAD a GET. The HTTP server leaves the body out.
+func methodOf(req *http.Request) string {
+	if req.Method == http.MethodHead {
+		return http.MethodGet
+	}
+	return req.Method
+}
+
 func requestLine(req *http.Request) string { return req.Method + " " + req.URL.EscapedPath() }
 
 func (r *Registry) handler(at *site) http.HandlerFunc {
@@ -89,7 +97,7 @@ func (r *Registry) handler(at *site) http.HandlerFunc {
 			send(r.turnAway(u, req, rules.Forbidden.Errorf("Pages of other sites may not use this registry.")))
 			return
 		}
-		if req.Method == http.MethodGet && req.URL.Path == "/metrics" && at.kafka.ForTenants() {
+		if methodOf(req) == http.MethodGet && req.URL.Path == "/metrics" && at.kafka.ForTenants() {
 			r.deps.TenantMetrics(at.kafka, u.origin, w, req)
 			return
 		}
@@ -193,7 +201,7 @@ func (r *Registry) newExchange(u user, req *http.Request) (*exchange, error) {
 		return nil, rules.Forbidden.Errorf("Listener %s does not admit this user.", u.kafka.Name())
 	}
 	x := &exchange{user: u, tenant: name, line: requestLine(req), Request: rules.Request{
-		Method: req.Method, Path: req.URL.EscapedPath(), Query: req.URL.Query(), ProducersRegister: r.deps.Configs().Bool(tenant.ProducersRegisterKey),
+		Method: methodOf(req), Path: req.URL.EscapedPath(), Query: req.URL.Query(), ProducersRegister: r.deps.Configs().Bool(tenant.ProducersRegisterKey),
 		ClusterID: image.ClusterID(), Release: r.deps.Version, Brief: isOlderJavaClient(req),
 	}}
 	if t != nil {
