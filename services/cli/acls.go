@@ -190,10 +190,8 @@ func aclsAdd(f *pflag.FlagSet) command {
 				}
 				rules = append(rules, cross([]kafkaadmin.ACL{r}, operations, setOperation)...)
 			}
-			s.warn(errors.Join(mapped(given, kafkaadmin.ACL.CheckMatchable)...))
-			names := s.admin.NameCheck(ctx)
-			for _, principal := range flags.principals {
-				s.warn(names.ACL(kafkaadmin.ACL{Principal: kafkaadmin.Principal(principal)}))
+			if err := s.heedObjections(mapped(rules, s.admin.NameCheck(ctx).ACL)...); err != nil {
+				return err
 			}
 			if s.dryRun {
 				if err := s.foreseeACLs(ctx, rules); err != nil {

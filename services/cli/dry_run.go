@@ -2,11 +2,14 @@ package cli
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/spf13/pflag"
 
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
+	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/admin/manifest"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 )
@@ -94,6 +97,28 @@ func (s *session) heed(f kafkaadmin.Forecast) error {
 		}
 	}
 	return f.Refusal
+}
+
+// heedObjections returns the refusals, or else shows the warnings.
+func (s *session) heedObjections(all ...kafkaadmin.Objection) error {
+	distinct := func(of func(kafkaadmin.Objection) error) error {
+		texts := lists.Pick(all, func(o kafkaadmin.Objection) (string, bool) { return fmt.Sprint(of(o)), of(o) != nil })
+		return errors.Join(mapped(lists.Distinct(texts), errors.New)...)
+	}
+	if err := distinct(func(o kafkaadmin.Objection) error { return o.Refusal }); err != nil {
+		return err
+	}
+	s.warn(distinct(func(o kafkaadmin.Objection) error { return o.Warning }))
+	return nil
+}
+
+// heedPreviewed is heedObjections for a command with a preview, which still shows what it would do.
+func (s *session) heedPreviewed(all ...kafkaadmin.Objection) error {
+	refusal := s.heedObjections(all...)
+	if s.execute {
+		return refusal
+	}
+	return s.foreseen(refusal)
 }
 
 // unlessDryRun makes a change that the cluster cannot check beforehand.

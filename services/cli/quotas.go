@@ -107,7 +107,9 @@ func quotasSet(f *pflag.FlagSet) command {
 				}
 				values[key] = &value
 			}
-			s.warn(s.admin.NameCheck(ctx).Quota(entity))
+			if err := s.heedObjections(s.admin.NameCheck(ctx).Quota(entity)); err != nil {
+				return err
+			}
 			complete, err := tenantname.CompleteEntity(entity) // A cluster before release 0.9 does not do that itself.
 			if err != nil {
 				return errors.New(errcode.Text(err))

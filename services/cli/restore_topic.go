@@ -12,6 +12,7 @@ import (
 
 	"github.com/spf13/pflag"
 
+	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/lists"
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -127,22 +128,21 @@ func (s *session) beginRestore(ctx context.Context, out *restoredTopic, from mir
 		return nil
 	}
 	out.Configs = maps.Collect(maps.All(out.Configs)) // It may be nil.
-	for _, key := range []string{mirror.RetentionMs, mirror.RetentionBytes} {
-		if value := out.Configs[key]; value != "" && value != "-1" && overrides[key] == "" {
-			s.say("warning: %s=%s applies again, and may delete restored records at once; -c changes it", key, value)
-		}
+	// The point's own value counts, as it was written.
+	if strings.EqualFold(strings.TrimSpace(out.Configs[configdef.RecoveryExclude]), "true") {
+		s.say("warning: the topic had %s=true, so only the records in remote segments come back", configdef.RecoveryExclude)
 	}
 	maps.Copy(out.Configs, plain)
 	if out.Doubt != "" {
 		s.say("warning: the recovery point is not atomic, so transactions may be torn: %s", tenantname.Message(out.Doubt))
 	}
-	if out.Configs[configdef.RecoveryExclude] == "true" {
-		s.say("warning: the topic has %s=true, so only the records in remote segments come back", configdef.RecoveryExclude)
-	}
 	if out.Damage != "" && !from.Partial {
 		return explained{errors.New(out.Damage), "Choose another recovery point with --at, or add --partial to do without those records."}
 	} else if out.Damage != "" {
 		s.say("warning: %s", tenantname.Message(out.Damage))
+	}
+	if err := s.heedPreviewed(kafkaadmin.CheckExpiry(out.TopicPreview, plain)); err != nil {
+		return err
 	}
 	from.Point = out.Point
 	ctx, cancel := s.step(ctx)

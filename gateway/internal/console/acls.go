@@ -110,7 +110,7 @@ func (r *request) postedRules() (rules []kafkaadmin.ACL, operations []kmsg.ACLOp
 	if err != nil {
 		return nil, nil, asBadInput(err)
 	}
-	if err := cmp.Or(errors.Join(errs[:]...), rule.CheckMatchable()); err != nil {
+	if err := errors.Join(errs[:]...); err != nil {
 		return nil, nil, badInput("%v.", err)
 	}
 	if field("principal") == "" || rule.ResourceName == "" {
@@ -161,20 +161,23 @@ func editACL(r *request) (*page, error) {
 		if err != nil {
 			return nil, err
 		}
+		objection := r.admin.NameCheck(r.Context()).ACL(rules[0])
+		if objection.Refusal != nil {
+			return nil, badInput("%v.", objection.Refusal)
+		}
 		if created, err := r.admin.CreateACLs(r.Context(), rules); len(created) > 0 && err != nil {
 			return nil, fmt.Errorf("only %d of the %d ACLs were added: %w", len(created), len(rules), err)
 		} else if err != nil {
 			return nil, err
 		}
 		added := describeRule(rules[0], operations...)
-		warning := r.admin.NameCheck(r.Context()).ACL(rules[0])
 		if len(old) == 0 || slices.Contains(rules, old[0]) {
-			return r.doneBut(warning, nil, r.aclsPath(rules[0]), "Added: %s.", added)
+			return r.doneBut(objection.Warning, nil, r.aclsPath(rules[0]), "Added: %s.", added)
 		}
 		if err := r.admin.DeleteACLs(r.Context(), old); err != nil {
 			return nil, refuse(statusOf(err), "The new ACLs were added, but the old one remains. %s", explain(err))
 		}
-		return r.doneBut(warning, nil, r.aclsPath(rules[0]), "Added: %s. Deleted: %s.", added, describeRule(old[0], old[0].Operation))
+		return r.doneBut(objection.Warning, nil, r.aclsPath(rules[0]), "Added: %s. Deleted: %s.", added, describeRule(old[0], old[0].Operation))
 	})
 }
 

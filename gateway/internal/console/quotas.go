@@ -72,8 +72,12 @@ func editQuota(r *request) (*page, error) {
 		if err != nil {
 			return nil, badInput("The limit %v.", err)
 		}
+		objection := r.admin.NameCheck(r.Context()).Quota(entity)
+		if objection.Refusal != nil {
+			return nil, badInput("%v.", objection.Refusal)
+		}
 		err = r.admin.AlterQuotas(r.Context(), entity, map[string]*float64{key: &value}, false)
-		return r.doneBut(r.admin.NameCheck(r.Context()).Quota(entity), err, "/quotas", "Set %s to %s for %s.", key, text, entity)
+		return r.doneBut(objection.Warning, err, "/quotas", "Set %s to %s for %s.", key, text, entity)
 	})
 }
 

@@ -61,8 +61,8 @@ func (r ACL) Resolved(resolve tenantname.Func) (ACL, error) {
 // WithinTenant is tenantname.WithinTenant.
 func (r ACL) WithinTenant() ACL { return aclOf(tenantname.WithinTenant(r.Binding())) }
 
-// CheckMatchable finds the rules that brokers accept, but that are unlikely ever to apply.
-func (r ACL) CheckMatchable() error {
+// checkMatchable finds the rules that brokers accept, but that are unlikely ever to apply.
+func (r ACL) checkMatchable() error {
 	kind, _, _ := strings.Cut(r.Principal, ":")
 	address, _, _ := strings.Cut(r.Host, "/")
 	switch {
@@ -70,6 +70,8 @@ func (r ACL) CheckMatchable() error {
 		return fmt.Errorf(`principal %q matches no user: the type is spelled "User"`, r.Principal)
 	case kind != "Group" && strings.EqualFold(kind, "Group"):
 		return fmt.Errorf(`principal %q matches no group: the type is spelled "Group"`, r.Principal)
+	case r.Principal == kind+":":
+		return fmt.Errorf("principal %q matches nobody: expected a name after the colon", r.Principal)
 	case r.Principal == "Group:*":
 		return fmt.Errorf("the * in %q is no wildcard: expected a group's name, or User:* for everybody", r.Principal)
 	case r.Host != "" && r.Host != "*" && net.ParseIP(address) == nil:

@@ -3,12 +3,14 @@ package kafkaadmin
 import (
 	"context"
 	"errors"
+	"fmt"
 	"strings"
 	"time"
 
 	"chancery.example/chancery.git/services/kafka/mirror"
 	"chancery.example/chancery.git/services/kafka/recovery"
 	"chancery.example/chancery.git/services/kafka/report"
+	"chancery.example/chancery.git/services/kafka/units"
 )
 
 // Restorable returns the topics of the recovery points that have one of some names, or all. It waits while it may lack any.
@@ -41,6 +43,23 @@ func (a *Admin) PreviewRestore(ctx context.Context, topic string, at time.Time, 
 			return report.TopicPreview{}, err
 		}
 	}
+}
+
+// CheckExpiry refuses a restore whose retention would delete records at once. A limit among the given configs was chosen for this
+// restore, and gets only a warning.
+func CheckExpiry(p report.TopicPreview, given map[string]string) (o Objection) {
+	if p.Expiring == nil {
+		return Objection{Warning: errors.New("the cluster cannot tell before its upgrade whether the topic's retention deletes restored records at once")}
+	}
+	for _, key := range sortedKeys(p.Expiring) {
+		loss := fmt.Errorf("the oldest records are already beyond %s=%s, so they would be deleted once they are restored", key, units.Readable(key, p.Expiring[key]))
+		if _, chosen := given[key]; chosen {
+			o.Warning = errors.Join(o.Warning, loss)
+		} else {
+			o.Refusal = errors.Join(o.Refusal, fmt.Errorf("%w: keep them with -c %s=-1, or name the limit that you want with -c", loss, key))
+		}
+	}
+	return o
 }
 
 // RestoreTopic creates a topic, which the cluster then fills from a preview's point.

@@ -3,13 +3,16 @@ package kafkaadmin
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"chancery.example/chancery.git/services/admin/lists"
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
 // userType begins the principal of a user.
@@ -23,8 +26,8 @@ func CheckUserName(written string) error {
 	return nil
 }
 
-// NameCheck finds the quotas and ACLs whose names are unlikely to match any client. Its findings are warnings, because a certificate
-// or an OAuth token can bear any name.
+// NameCheck finds the quotas and ACLs that would match no client. Only the form of a name leads to a refusal. One that merely
+// resembles a user's gets a warning, because a certificate or an OAuth token needs no user.
 type NameCheck struct {
 	// users has the users with a password, by their skeleton.
 	users map[string][]string
@@ -48,38 +51,77 @@ func skeleton(name string) string {
 	return strings.Join(words, "")
 }
 
-// ACL checks a rule's principal.
-func (c NameCheck) ACL(r ACL) error {
-	name, isUser := strings.CutPrefix(r.Principal, userType)
-	if !isUser || tenant.PrefixOf(name).Cut(name) == "*" {
-		return nil
+// ACL checks a rule. An ALLOW for an odd name gets only a warning: if it matches nobody, the client's errors show that.
+func (c NameCheck) ACL(r ACL) Objection {
+	if err := r.checkMatchable(); err != nil {
+		return Objection{Refusal: err}
 	}
-	return c.user(name)
+	kind, name, _ := strings.Cut(r.Principal, ":")
+	var o Objection
+	switch {
+	case withoutTenant(name) == acl.Wildcard:
+	case kind+":" == userType:
+		o = c.user(name)
+	default:
+		o.Refusal = checkLiteral(strings.ToLower(kind), withoutTenant(name))
+	}
+	if o.Refusal != nil && r.Permission == kmsg.ACLPermissionTypeDeny {
+		return Objection{Refusal: fmt.Errorf("this denial would stop nobody: %w", o.Refusal)}
+	}
+	return Objection{Warning: cmp.Or(o.Refusal, o.Warning)}
 }
 
 // Quota checks an entity's user and client id.
-func (c NameCheck) Quota(e QuotaEntity) error {
-	return errors.Join(c.user(deref(e["user"])), checkLiteral("client id", deref(e["client-id"])))
+func (c NameCheck) Quota(e QuotaEntity) Objection {
+	user, id := deref(e[tenantname.UserPart]), deref(e[tenantname.ClientIDPart])
+	var o Objection
+	if !isTenantsDefault(user) {
+		o = c.user(user)
+	}
+	if o.Refusal == nil && !isTenantsDefault(id) {
+		o.Refusal = checkLiteral("client id", withoutTenant(id))
+	}
+	if o.Refusal == nil {
+		return o
+	}
+	remedy := ""
+	if user == acl.Wildcard || id == acl.Wildcard {
+		remedy = "; for all names set the default, with --default-user or --default-client-id, or as <default> in a file or a form"
+	}
+	return Objection{Refusal: fmt.Errorf("this quota would apply to nobody: %w%s", o.Refusal, remedy)}
 }
 
-func (c NameCheck) user(name string) error {
-	alike := c.users[skeleton(name)]
-	switch {
-	case name == "", slices.Contains(alike, name):
-		return nil
-	case len(alike) > 0:
-		return fmt.Errorf("no user %q has a password, did you mean %q?", name, alike[0])
+// withoutTenant takes a stored name, or a written one whose tenant does not exist yet.
+func withoutTenant(name string) string {
+	if owner := tenantname.TenantIn(name); owner != "" {
+		return strings.TrimPrefix(name, tenant.LoginName(owner, ""))
 	}
-	return cmp.Or(CheckUserName(name), checkLiteral("user", name))
+	return tenant.PrefixOf(name).Cut(name)
+}
+
+func isTenantsDefault(name string) bool {
+	return name != acl.Wildcard && withoutTenant(name) == acl.Wildcard
+}
+
+func (c NameCheck) user(name string) Objection {
+	alike, own := c.users[skeleton(name)], withoutTenant(name)
+	if own == "" || slices.Contains(alike, name) {
+		return Objection{}
+	}
+	o := Objection{Refusal: cmp.Or(CheckUserName(own), checkLiteral("user", own))}
+	if len(alike) > 0 {
+		o.Warning = fmt.Errorf("no user %q has a password, did you mean %q?", name, alike[0])
+	}
+	return o
 }
 
 func checkLiteral(kind, name string) error {
 	isCertificate := strings.Contains(name, "=") // Such as CN=*.example.com,O=Shop.
 	switch {
 	case name != strings.TrimSpace(name):
-		return fmt.Errorf("%s %q begins or ends with a space, which is part of the name", kind, name)
+		return fmt.Errorf("%s %q begins or ends with a space, which is part of the name: leave it out", kind, name)
 	case strings.Contains(name, "*") && !isCertificate:
-		return fmt.Errorf("the * in %s %q is no wildcard, so this applies only to a client with that very name", kind, name)
+		return fmt.Errorf("the * in %s %q is no wildcard: name each by itself", kind, name)
 	case strings.Contains(name, ",") && !isCertificate:
 		return fmt.Errorf("%s %q is one name, and not a list: name each by itself", kind, name)
 	}

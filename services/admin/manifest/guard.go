@@ -64,7 +64,13 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 	superseded := lists.Pick(m.declared.of(Schema), func(r *resource) (error, bool) { return r.superseded, r.superseded != nil })
 	v.Warnings = slices.Concat(v.Warnings, m.nameWarnings, superseded)
 	v.Warnings = append(v.Warnings, t.withoutEffect(ctx, m, changes)...)
-	v.Warnings = append(v.Warnings, t.unmatched(ctx, m, changes)...)
+	for _, objection := range t.unmatched(ctx, m, changes) {
+		if objection.Refusal != nil {
+			refusals = append(refusals, objection.Refusal)
+		} else {
+			v.Warnings = append(v.Warnings, objection.Warning)
+		}
+	}
 	v.Readings = lists.Flat(changes, Change.readings)
 	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes))...)
 	return v
@@ -77,22 +83,31 @@ func (c Change) readings() []string {
 	})
 }
 
-// unmatched reports the new quotas and ACLs that are unlikely to match a client, each name once.
-func (t Target) unmatched(ctx context.Context, m *Manifest, changes []Change) (warnings []error) {
-	added := lists.Filter(changes, func(c Change) bool { return c.isNew && (c.Kind == ACL || c.Kind == Quota) && c.resource.awaits == "" })
-	if len(added) == 0 {
+// unmatched returns what stands against the quotas and ACLs that are set, each objection once.
+func (t Target) unmatched(ctx context.Context, m *Manifest, changes []Change) (all []kafkaadmin.Objection) {
+	set := lists.Filter(changes, func(c Change) bool { return (c.Kind == ACL || c.Kind == Quota) && !c.Action.Removes() })
+	if len(set) == 0 {
 		return nil
 	}
 	names := t.Admin.NameCheck(ctx, lists.Map(m.declared.of(User), (*resource).owner)...)
 	seen := map[string]bool{}
-	for _, c := range added {
+	for _, c := range set {
 		r := c.resource
-		if err := errors.Join(names.ACL(r.acl), names.Quota(r.entity)); err != nil && !seen[r.owner()] {
-			warnings = append(warnings, r.at.errorf("%w", err))
+		objection := names.Quota(r.entity)
+		if c.Kind == ACL {
+			objection = names.ACL(r.acl)
 		}
-		seen[r.owner()] = true
+		text := fmt.Sprint(objection.Refusal, objection.Warning)
+		switch {
+		case seen[text]:
+		case objection.Refusal != nil:
+			all = append(all, kafkaadmin.Objection{Refusal: r.at.errorf("%w", objection.Refusal)})
+		case objection.Warning != nil && c.isNew:
+			all = append(all, kafkaadmin.Objection{Warning: r.at.errorf("%w", objection.Warning)})
+		}
+		seen[text] = true
 	}
-	return warnings
+	return all
 }
 
 // Remains says what the users keep whose passwords were removed.

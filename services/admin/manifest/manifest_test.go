@@ -52,7 +52,6 @@ func TestMistakesNameTheirLine(t *testing.T) {
 		"tenants: {a: {max.topic: 1}}":                                "did you mean max.topics?",
 		"tenants: {a: {max.topics: many}}":                            `a.yaml:1: tenant "a": "max.topics=many"`,
 		"quotas:\n- {producer_byte_rate: 1}":                          "a.yaml:2: a quota needs a user",
-		"quotas:\n- {user: 'User:a', producer_byte_rate: 1}":          "would apply to nobody",
 		"quotas:\n- {user: a, request_percentage: NaN}":               "expected a number above 0",
 		"acls:\n- {principal: a, topic: t}":                           "a.yaml:2: an ACL needs a principal",
 		"acls:\n- {principal: a, topic: t, operations: reed}":         "expected one of all, read",

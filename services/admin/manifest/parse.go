@@ -307,11 +307,6 @@ func (p *parser) quota(n *yaml.Node) {
 			}
 		}
 	}
-	if user := entity["user"]; user != nil {
-		if err := kafkaadmin.CheckUserName(*user); err != nil {
-			p.fail(fields["user"], "this quota would apply to nobody: %v", err)
-		}
-	}
 	if len(entity) == 0 {
 		p.fail(n, "a quota needs a user, a client-id or an ip, each a name or %s", defaultEntity)
 		return

@@ -267,11 +267,6 @@ func (c Change) check(have *resource) error {
 	if c.Kind == Node && have == nil {
 		return r.at.errorf("there is no live node %s", r.name)
 	}
-	if c.Kind == ACL && have == nil {
-		if err := r.acl.CheckMatchable(); err != nil {
-			return r.at.errorf("%w", err)
-		}
-	}
 	var errs []error
 	for _, s := range c.Settings {
 		v := r.settings[s.Key]

@@ -60,8 +60,8 @@ func TestTopicComesBack(t *testing.T) {
 	if out := s.run("recovery", "list", "untrimmed"); !strings.Contains(out, "deleted") || !strings.Contains(out, "exists") {
 		t.Errorf("got %s, want the deleted topic and the new one", out)
 	}
-	if out := s.run("topics", "restore", "untrimmed", "--as", "back", "--execute"); !strings.Contains(out, "warning: retention.ms=86400000 applies") {
-		t.Errorf("got %s, want a warning of the retention", out)
+	if out := s.run("topics", "restore", "untrimmed", "--as", "back", "--execute"); strings.Contains(out, "warning: the oldest") {
+		t.Errorf("got %s, want no warning, since nothing expires", out)
 	}
 	s.has("back", append(all, "5:d=4")...)
 	s.awaitPoint()

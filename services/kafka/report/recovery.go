@@ -118,6 +118,9 @@ type TopicPreview struct {
 	// Space is nil in the preview of a release before 0.9. NoRoom names the limit of the new topic's tenant that it would exceed.
 	Space  *RestoreSpace `json:"space,omitempty"`
 	NoRoom string        `json:"no_room,omitempty"`
+	// Expiring has those of retention.ms and retention.bytes that the oldest records are already beyond, with their values. It is nil
+	// in the preview of release 1.0 and earlier.
+	Expiring map[string]string `json:"expiring,omitzero"`
 }
 
 // ProposedRestore is the topic that a restore is to create.

@@ -139,11 +139,16 @@ func (e *Env) preview(ctx context.Context, name string, at time.Time, overrides 
 	maps.Copy(own, overrides)
 	image := e.Metadata.Image()
 	config := e.config(image, own)
-	space, err := newReader(e.writersBucket(), e.Segments, p).space(ctx, t, &config, uploads(image, &config), e.Clock.Now())
+	stored := newReader(e.writersBucket(), e.Segments, p)
+	space, err := stored.space(ctx, t, &config, uploads(image, &config), e.Clock.Now())
 	if err != nil {
 		return out, err
 	}
 	out.Space = &space
+	out.Expiring, err = stored.expiring(ctx, t, &config, e.Clock.Now())
+	if err != nil {
+		return out, err
+	}
 	c := newChecker(e.writersBucket(), e.Segments, false)
 	newest, _, err := c.bucket.newest(ctx, time.Time{})
 	if err == nil && newest != nil && newest.ID != p.ID { // The restore does not need that point.

@@ -1,0 +1,59 @@
+package kafkaadmin
+
+import (
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"chancery.example/chancery.git/services/admin/lists"
+)
+
+func TestQuotasAndDenialsForNobodyAreRefused(t *testing.T) {
+	names := NameCheck{lists.Group([]string{"billing-app", "odd*"}, skeleton)}
+	verdict := func(o Objection) string {
+		switch {
+		case o.Refusal != nil:
+			return "refused"
+		case o.Warning != nil:
+			return "warned"
+		}
+		return "accepted"
+	}
+	rule := func(principal string, permission kmsg.ACLPermissionType) string {
+		return verdict(names.ACL(ACL{Principal: principal, Permission: permission, ResourceName: "t"}))
+	}
+	for user, want := range map[string]struct{ quota, denial, grant string }{
+		"shop":                 {"accepted", "accepted", "accepted"},
+		"odd*":                 {"accepted", "accepted", "accepted"},
+		"CN=*.example.com,O=A": {"accepted", "accepted", "accepted"},
+		"@acme/*":              {"accepted", "accepted", "accepted"},
+		"_t0abcde-*":           {"accepted", "accepted", "accepted"},
+		"Billing_App":          {"warned", "warned", "warned"},
+		"*":                    {"refused", "accepted", "accepted"},
+		"User:shop":            {"refused", "refused", "warned"},
+		"@acme/User:shop":      {"refused", "refused", "warned"},
+		"_t0abcde-User:shop":   {"refused", "refused", "warned"},
+		"shop*":                {"refused", "refused", "warned"},
+		"_t0abcde-shop*":       {"refused", "refused", "warned"},
+		"alice,bob":            {"refused", "refused", "warned"},
+		"shop ":                {"refused", "refused", "warned"},
+	} {
+		got := want
+		got.quota = verdict(names.Quota(QuotaEntity{"user": &user}))
+		got.denial = rule(userType+user, kmsg.ACLPermissionTypeDeny)
+		got.grant = rule(userType+user, kmsg.ACLPermissionTypeAllow)
+		if got != want {
+			t.Errorf("user %q: got %+v, want %+v", user, got, want)
+		}
+	}
+	for id, want := range map[string]string{"app": "accepted", "@acme/*": "accepted", "*": "refused", "app-*": "refused"} {
+		if got := verdict(names.Quota(QuotaEntity{"client-id": &id})); got != want {
+			t.Errorf("client id %q: got %s, want %s", id, got, want)
+		}
+	}
+	for principal, want := range map[string]string{"Group:ops": "accepted", "Group:ops*": "refused", "Group:*": "refused", "User:": "refused", "user:a": "refused"} {
+		if got := rule(principal, kmsg.ACLPermissionTypeDeny); got != want {
+			t.Errorf("a denial for %q: got %s, want %s", principal, got, want)
+		}
+	}
+}
