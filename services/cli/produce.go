@@ -25,8 +25,8 @@ import (
 )
 
 const produceHelp = `It sends each VALUE; without any, or with -, it reads standard input. Keys go to the same partitions as with Java's producer.
-It succeeds only if the cluster has acknowledged every record. It warns of a record that lacks the topic's schema or misses its key's
-partition, and of a tombstone that erases nothing.
+It succeeds only if the cluster has acknowledged every record. It refuses a tombstone whose key it finds in another partition.
+It warns of a record that lacks the topic's schema or misses its key's partition, and of a tombstone that erases nothing.
 
   --input lines   a record for each line, empty ones too
   --input json    a line of 'chancery consume -o json' or 'kcat -J' for each record; only "value" is required
@@ -129,7 +129,7 @@ func (p *produceFlags) send(ctx context.Context, s *session, target kafkaadmin.S
 	registry, _ := s.registry(ctx, p.schemas.registry) // Here it serves only warnings.
 	fitter := s.newFitter(ctx, registry, destination, replay.Placement(p.partitioner))
 	ahead := &lookahead{replayFlags: p.replayFlags, partition: p.partition, destination: destination, stop: stopReading, send: func(line int64, r *kgo.Record) {
-		fitter.fit(ctx, line, r)
+		r.Partition = fitter.partitionOf(r)
 		r.Topic = target.Topic
 		sent++
 		if !s.dryRun {
@@ -156,6 +156,9 @@ func (p *produceFlags) send(ctx context.Context, s *session, target kafkaadmin.S
 			}
 		}
 		if r != nil {
+			err = fitter.check(ctx, line, r)
+		}
+		if r != nil && err == nil {
 			err = ahead.add(line, r)
 		}
 		return cmp.Or(err, context.Cause(reading))

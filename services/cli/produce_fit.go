@@ -2,6 +2,7 @@ package cli
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -30,22 +31,31 @@ func (s *session) newFitter(ctx context.Context, registry *browse.Registry, topi
 	return &fitter{fit, s, topic, placement, map[warnedMisfit]bool{}}
 }
 
-// fit takes a record before its topic is set. Only one from a dump has a topic then, and the lookahead has checked its partition.
-func (f *fitter) fit(ctx context.Context, line int64, r *kgo.Record) {
+// partitionOf returns AnyPartition for a record that is left to the producer.
+func (f *fitter) partitionOf(r *kgo.Record) int32 {
+	if f.placement != "" && r.Partition == browse.AnyPartition && len(r.Key) > 0 {
+		return f.placement.Of(r.Key, f.topic.Partitions)
+	}
+	return r.Partition
+}
+
+// check refuses a tombstone that would miss its key. The lookahead checks the partition of a record from a dump.
+func (f *fitter) check(ctx context.Context, line int64, r *kgo.Record) error {
 	misfits := f.CheckSchemas(r)
 	isDumped := r.Topic != "" && r.Partition != browse.AnyPartition
-	if f.placement != "" && r.Partition == browse.AnyPartition && len(r.Key) > 0 {
-		r.Partition = f.placement.Of(r.Key, f.topic.Partitions)
-	}
 	if !isDumped {
-		misfits = append(misfits, f.CheckKey(ctx, r)...)
+		misfits = append(misfits, f.CheckKey(ctx, &kgo.Record{Key: r.Key, Value: r.Value, Partition: f.partitionOf(r)})...)
 	}
 	for _, m := range misfits {
+		if m.Kind == replay.Missed {
+			return fmt.Errorf("line %d was not sent: %s%s", line, m.Reason, f.remedy(m).Show(f.session.shownTenants))
+		}
 		if kind := (warnedMisfit{m.Kind, m.Part}); !f.warned[kind] {
 			f.warned[kind] = true
 			f.session.say("warning: first in line %d: %s%s", line, m.Reason, f.remedy(m))
 		}
 	}
+	return nil
 }
 
 func (f *fitter) remedy(m replay.Misfit) tenantname.Text {
@@ -53,10 +63,12 @@ func (f *fitter) remedy(m replay.Misfit) tenantname.Text {
 	switch {
 	case m.Kind == replay.Unencoded:
 		return tenantname.Textf("; --%s-schema %s encodes it", m.Part, m.Subject)
-	case m.Kind == replay.Misplaced && m.Placement != "":
-		return tenantname.Textf("; send it to %s:%d, or to %[1]s with --partitioner %[3]s", topic, m.Partition, m.Placement)
-	case m.Kind == replay.Misplaced:
-		return tenantname.Textf("; send it to %s:%d", topic, m.Partition)
+	case m.Placement != "":
+		return tenantname.Textf("; send it to %s:%d, or to %[1]s with --partitioner %[3]s", topic, m.Partitions[0], m.Placement)
+	case len(m.Partitions) == 1:
+		return tenantname.Textf("; send it to %s:%d", topic, m.Partitions[0])
+	case len(m.Partitions) > 1:
+		return tenantname.Textf("; send it to %s:PARTITION for each of the partitions %v", topic, m.Partitions)
 	case m.Kind == replay.Uncertain:
 		return tenantname.Textf(`; search the whole topic with: chancery consume %s --latest-per-key --filter 'record.key_text == "KEY"'`, topic)
 	case m.Kind == replay.Unsearched:

@@ -63,33 +63,37 @@ func sendRecord(r *request, t *kafkaadmin.Topic, form *page) (*page, error) {
 	})
 }
 
-// checkFit refuses a record that does not fit its topic. If the cluster would keep it, the form offers to send it anyway.
+// checkFit refuses a record that does not fit its topic. If it may still do what was meant, the form offers to send it anyway.
 func (r *request) checkFit(form *page, topic *replay.Destination, record *kgo.Record) error {
 	if trouble := topic.Check(record, r.now); trouble != "" {
 		return badInput("Nothing was sent. The record %s.", topic.Explain(trouble))
 	}
-	if r.PostForm.Has("anyway") || !r.topicRights(topic.Topic).Write {
+	anyway := r.PostForm.Has("anyway")
+	if anyway && record.Value != nil || !r.topicRights(topic.Topic).Write {
 		return nil
 	}
 	fit := replay.NewFit(r.Context(), r.admin, r.registry(record.Topic), topic)
 	fit.Blind = r.console.records != recordsAll // The answer would tell which keys the topic has.
-	var text strings.Builder
-	for _, m := range slices.Concat(fit.CheckSchemas(record), fit.CheckKey(r.Context(), record)) {
-		fmt.Fprintf(&text, "\n%s.", capitalize(m.Reason))
-		switch m.Kind {
-		case replay.Unencoded:
-			fmt.Fprintf(&text, " The topic's Send form encodes it with the %s format schema.", m.Part)
-		case replay.Misplaced:
-			fmt.Fprintf(&text, " Enter partition %d.", m.Partition)
-		case replay.Uncertain:
-			text.WriteString(" A search of the topic's records for the key shows its partitions.")
-		case replay.Futile, replay.Unsearched:
-		}
-	}
-	if text.Len() == 0 {
+	misfits := slices.Concat(fit.CheckSchemas(record), fit.CheckKey(r.Context(), record))
+	misses := slices.ContainsFunc(misfits, func(m replay.Misfit) bool { return m.Kind == replay.Missed })
+	if len(misfits) == 0 || anyway && !misses {
 		return nil
 	}
-	form.Data["Misfit"] = true
+	var text strings.Builder
+	for _, m := range misfits {
+		fmt.Fprintf(&text, "\n%s.", capitalize(m.Reason))
+		switch {
+		case m.Kind == replay.Unencoded:
+			fmt.Fprintf(&text, " The topic's Send form encodes it with the %s format schema.", m.Part)
+		case len(m.Partitions) == 1:
+			fmt.Fprintf(&text, " Enter partition %d.", m.Partitions[0])
+		case len(m.Partitions) > 1:
+			fmt.Fprintf(&text, " Send it to each of the partitions %v.", m.Partitions)
+		case m.Kind == replay.Uncertain:
+			text.WriteString(" A search of the topic's records for the key shows its partitions.")
+		}
+	}
+	form.Data["Misfit"] = !misses
 	return refuse(http.StatusConflict, "Nothing was sent.%s", text.String())
 }
 

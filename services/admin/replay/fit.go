@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash/maphash"
+	"maps"
 	"slices"
 	"time"
 
@@ -31,6 +32,12 @@ const (
 	sparingTime  = 500 * time.Millisecond
 )
 
+// A registry behind a firewall delays a command by one of these. A script may run one for each record.
+const (
+	registryTime        = 2 * time.Second
+	sparingRegistryTime = 200 * time.Millisecond
+)
+
 // Mismatch is a way in which a record differs from what its topic has.
 type Mismatch int8
 
@@ -40,6 +47,8 @@ const (
 	Unencoded Mismatch = iota
 	// Misplaced is a key that belongs in another partition.
 	Misplaced
+	// Missed is a tombstone that leaves its key in a partition where it was found. It must not be sent.
+	Missed
 	// Futile is a tombstone that erases nothing.
 	Futile
 	// Uncertain is a tombstone whose key may be in a part of the topic that the search did not reach.
@@ -55,9 +64,9 @@ type Misfit struct {
 	// Part and Subject are set for Unencoded.
 	Part    browse.Part
 	Subject string
-	// Partition is where a Misplaced record belongs. Placement is set if it explains where the topic's keys are.
-	Partition int32
-	Placement Placement
+	// Partitions are where a Misplaced or Missed record belongs. Placement is set if it puts the record there.
+	Partitions []int32
+	Placement  Placement
 }
 
 // Fit compares records that are sent by hand with their topic. It reads only what a record calls for, and changes no record.
@@ -67,9 +76,13 @@ type Fit struct {
 	// Blind keeps it from reading records.
 	Blind bool
 	// Sparing is for scripts, which may send each record with a command of its own, and whose reads count against the user's quota.
-	// It reads only a tiny topic, and only for a tombstone whose partition nobody has chosen.
-	Sparing  bool
+	// It reads only a tiny topic, and only for a tombstone whose partition nobody has chosen. It hardly waits for the registry.
+	Sparing bool
+
+	// subjects may be read once answered is closed. The registry was asked at the time asked.
 	subjects map[browse.Part]string
+	answered chan struct{}
+	asked    time.Time
 
 	sampled, searched bool
 	recordsRead       int64
@@ -81,29 +94,54 @@ type Fit struct {
 	seed    maphash.Seed
 }
 
-// NewFit looks up the topic's schemas. The registry may be nil.
+// NewFit begins to look up the topic's schemas. The registry may be nil.
 func NewFit(ctx context.Context, admin *kafkaadmin.Admin, registry *browse.Registry, topic *Destination) *Fit {
-	return &Fit{admin: admin, topic: topic, subjects: Subjects(ctx, registry, topic.Topic), holders: map[uint64][]int32{}, seed: maphash.MakeSeed()}
+	f := &Fit{admin: admin, topic: topic, holders: map[uint64][]int32{}, seed: maphash.MakeSeed(), answered: make(chan struct{}), asked: time.Now()}
+	go func() {
+		defer close(f.answered)
+		f.subjects = Subjects(ctx, registry, topic.Topic)
+	}()
+	return f
 }
 
 // Subjects returns the subjects of those parts of a topic's records that are known to have a schema.
 func Subjects(ctx context.Context, registry *browse.Registry, topic string) map[browse.Part]string {
-	const patience = 2 * time.Second // A registry behind a firewall delays each command by this.
-	ctx, cancel := context.WithTimeout(ctx, patience)
+	ctx, cancel := context.WithTimeout(ctx, registryTime)
 	defer cancel()
-	subjects := map[browse.Part]string{}
-	for _, part := range []browse.Part{browse.ValuePart, browse.KeyPart} {
-		if subject := registry.SubjectOf(ctx, topic, part); subject != "" {
-			subjects[part] = subject
-		}
-	}
+	ofKeys := make(chan string, 1)
+	go func() { ofKeys <- registry.SubjectOf(ctx, topic, browse.KeyPart) }()
+	subjects := map[browse.Part]string{browse.ValuePart: registry.SubjectOf(ctx, topic, browse.ValuePart)}
+	subjects[browse.KeyPart] = <-ofKeys
+	maps.DeleteFunc(subjects, func(_ browse.Part, subject string) bool { return subject == "" })
 	return subjects
+}
+
+// awaitSubjects returns nothing if a Sparing Fit has no answer in time. One that comes later counts for the later records.
+func (f *Fit) awaitSubjects() map[browse.Part]string {
+	select {
+	case <-f.answered:
+		return f.subjects
+	default:
+	}
+	var impatient <-chan time.Time
+	if f.Sparing {
+		impatient = time.After(sparingRegistryTime - time.Since(f.asked))
+	}
+	select {
+	case <-f.answered:
+		return f.subjects
+	case <-impatient:
+		return nil
+	}
 }
 
 // CheckSchemas finds the parts of a record that the topic's consumers cannot decode.
 func (f *Fit) CheckSchemas(r *kgo.Record) (misfits []Misfit) {
 	for _, part := range []browse.Part{browse.KeyPart, browse.ValuePart} {
-		if subject := f.subjects[part]; subject != "" && *part.Of(r) != nil && !part.NamesSchema(r) {
+		if *part.Of(r) == nil || part.NamesSchema(r) {
+			continue
+		}
+		if subject := f.awaitSubjects()[part]; subject != "" {
 			reason := "the " + string(part) + " is not encoded with the schema " + subject + ", so the topic's consumers may fail on it"
 			misfits = append(misfits, Misfit{Kind: Unencoded, Reason: reason, Part: part, Subject: subject})
 		}
@@ -120,10 +158,10 @@ func (f *Fit) CheckKey(ctx context.Context, r *kgo.Record) []Misfit {
 	if partition == browse.AnyPartition {
 		partition = Java.Of(r.Key, f.topic.Partitions)
 	}
+	defer f.note(r, partition) // It counts for the later tombstones of the same input.
 	if r.Value == nil {
 		return f.checkTombstone(ctx, r, partition)
 	}
-	defer f.note(r, partition) // A later tombstone of the same input may erase it.
 	if f.Sparing || r.Partition != browse.AnyPartition || f.topic.Partitions == 1 {
 		return nil
 	}
@@ -144,6 +182,11 @@ func (f *Fit) checkTombstone(ctx context.Context, r *kgo.Record, partition int32
 		return nil
 	}
 	f.search(ctx)
+	misfits := f.misplaced(key, partition, "tombstone")
+	if f.misses(r, partition) {
+		misfits[0].Kind = Missed
+		return misfits
+	}
 	if f.Sparing && !f.whole {
 		return []Misfit{{Kind: Unsearched, Reason: fmt.Sprintf("not checked whether key %.100q is in the tombstone's partition", key)}}
 	}
@@ -151,7 +194,6 @@ func (f *Fit) checkTombstone(ctx context.Context, r *kgo.Record, partition int32
 	if f.whole && !isFound {
 		return futile(fmt.Sprintf("the tombstone erases nothing, because key %.100q has no value in the topic", key))
 	}
-	misfits := f.misplaced(key, partition, "tombstone")
 	if f.whole || f.topic.Partitions == 1 {
 		return misfits
 	}
@@ -161,6 +203,17 @@ func (f *Fit) checkTombstone(ctx context.Context, r *kgo.Record, partition int32
 		reason = fmt.Sprintf("the tombstone may erase nothing: it could not be found out whether key %.100q is in partition %d", key, partition)
 	}
 	return append(misfits, Misfit{Kind: Uncertain, Reason: reason})
+}
+
+// misses reports whether a tombstone is known not to do what was meant. One whose partition was chosen is meant for that partition
+// alone, or a key that is in two could not be erased.
+func (f *Fit) misses(tombstone *kgo.Record, partition int32) bool {
+	homes := f.holdersOf(tombstone.Key)
+	isElsewhere := slices.ContainsFunc(homes, func(home int32) bool { return home != partition })
+	if tombstone.Partition == browse.AnyPartition {
+		return isElsewhere
+	}
+	return isElsewhere && f.whole && !slices.Contains(homes, partition)
 }
 
 // misplaced goes by where the key was seen, or else by where the topic's producers would put it.
@@ -178,7 +231,10 @@ func (f *Fit) misplaced(key []byte, partition int32, what string) []Misfit {
 		verb = "is also"
 	}
 	reason := fmt.Sprintf("key %.100q %s in partition %d, but the %s goes to partition %d", key, verb, other, what, partition)
-	return []Misfit{{Kind: Misplaced, Reason: reason, Partition: other, Placement: placement}}
+	if placement != "" && !slices.Equal(homes, []int32{placement.Of(key, f.topic.Partitions)}) {
+		placement = ""
+	}
+	return []Misfit{{Kind: Misplaced, Reason: reason, Partitions: slices.Sorted(slices.Values(homes)), Placement: placement}}
 }
 
 // placement is empty unless one explains more keys than it would by chance. One in ten may have gone astray earlier.

@@ -18,8 +18,9 @@ scenario("a record gets its topic's schemas, and one that does not fit needs a s
   await click(page, "Send");
   await shows(page, "Enter partition 0.");
   await inspect(page, "send-misfit");
-  await click(page, "Send anyway");
-  await shows(page, "Sent to partition 3");
+  await field(page, "partition").fill("0");
+  await click(page, "Send");
+  await shows(page, "Sent to partition 0");
 }, { viewport: { width: 1280, height: 900 } });
 
 scenario("forms say how they have read a value or a name", async (page) => {

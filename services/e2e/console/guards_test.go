@@ -53,11 +53,13 @@ func wrongQuota(user, rate string) mistake {
 	}
 }
 
-func wrongACL(principal string) mistake {
+func wrongACL(principal string) mistake { return wrongRule("allow", principal) }
+
+func wrongRule(permission, principal string) mistake {
 	return mistake{
-		command: fmt.Sprintf("acls add --principal '%s' --topic t --operation read", principal),
-		form:    []string{"/acls/edit", "permission", "allow", "pattern", "literal", "principal", principal, "resource", "topic", "name", "t", "operation", "read"},
-		file:    fmt.Sprintf("acls: [{principal: %q, topic: t, operations: read}]", principal),
+		command: fmt.Sprintf("acls add --%s --principal '%s' --topic t --operation read", permission, principal),
+		form:    []string{"/acls/edit", "permission", permission, "pattern", "literal", "principal", principal, "resource", "topic", "name", "t", "operation", "read"},
+		file:    fmt.Sprintf("acls: [{principal: %q, permission: %s, topic: t, operations: read}]", principal, permission),
 	}
 }
 
@@ -106,8 +108,12 @@ func TestCommandsConsoleAndApplyHaveTheSameGuards(t *testing.T) {
 		{wrongConfig("empty", "retention.ms", "6mo"), "6mo is read as 180 days|!Data loss"},
 		{wrongConfig("floor", "retention.ms", "12m"), "the policy requires at least|!Data loss"},
 		{wrongConfig("empty", "local.retention.ms", "1h"), "has no effect"},
-		{wrongQuota("User:shop", "1MB"), `does not mean the user "shop"`},
-		{wrongQuota("shop*", "1MB"), "is no wildcard"},
+		{wrongQuota("User:shop", "1MB"), `would apply to nobody|does not mean the user "shop"`},
+		{wrongQuota("shop*", "1MB"), "would apply to nobody|is no wildcard"},
+		{wrongQuota("*", "1MB"), "would apply to nobody|--default-user"},
+		{wrongRule("deny", "thief*"), "would stop nobody|is no wildcard"},
+		{wrongRule("deny", "User:User:thief"), "would stop nobody"},
+		{wrongRule("deny", "user:thief"), `the type is spelled "User"`},
 		{wrongQuota("billing_app", "1MB"), `did you mean "billing-app"`},
 		{wrongQuota("billing-app", "1MB"), "producer_byte_rate|!did you mean"},
 		{wrongQuota("comma", "1,5MB"), "1,5MB|such as|!Set producer_byte_rate"},
@@ -148,6 +154,11 @@ func TestCommandsConsoleAndApplyHaveTheSameGuards(t *testing.T) {
 			}
 		}
 	}
+	if got := shell.Run("chancery quotas list; chancery acls list"); strings.Contains(got, "thief") || strings.Contains(got, "user=*") || strings.Contains(got, "user=User:") {
+		t.Errorf("got %s, want none of the quotas and denials that were refused", got)
+	}
+	v.post("/topics/customers/send", "key", "7", "value-format", "null", "anyway", "").want(409, "Enter partition 0", "!Send anyway")
+	v.post("/topics/customers/send", "key", "7", "value-format", "null", "partition", "0").want(200, "Sent to partition 0")
 	const resend = "/topics/floor/records/0/0/resend"
 	v.post(resend, "to", "payments").want(409, "not encoded with the schema payments-value", "Send anyway")
 	v.post(resend, "to", "payments", "anyway", "").want(200, "Resent to payments", "at offset 0")
