@@ -187,6 +187,9 @@ func (s *session) deletePasswords(ctx context.Context, written, only string) (de
 		deleted = c.User
 	}
 	if !s.dryRun {
+		kept = slices.DeleteFunc(kept, func(mechanism string) bool {
+			return s.admin.Lacks(ctx, kafkaadmin.Credential{User: credentials[0].User, Mechanism: mechanism})
+		})
 		s.say("%s", s.admin.Remains(ctx, credentials[0].User, kept...))
 	}
 	return deleted, nil

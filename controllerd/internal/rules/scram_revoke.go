@@ -61,19 +61,24 @@ func (m *Manager) credentialEffects(changes []metarecord.Record) (records []meta
 	for _, change := range changes {
 		switch c := change.(type) {
 		case *metarecord.RemoveUserScramCredentialRecord:
-			if m.image.ScramCredential(c.Name, int8(scram.Mechanism(c.Mechanism).Other())) == nil {
+			if m.hasHandedOverPassword(c.Name) || m.image.ScramCredential(c.Name, int8(scram.Mechanism(c.Mechanism).Other())) == nil {
 				deleted = append(deleted, c.Name)
 			}
-			records = append(records, m.forgetHandOver(c.Name)...)
+			records = append(records, m.endHandOver(c.Name, scram.Mechanism(c.Mechanism))...)
 		case *scram.Credential:
-			if m.hasHandedOverPassword(c.Name) {
-				m.logger.Info("ending a first password for both mechanisms, because it is changed for one", "user", c.Name)
-				records = append(records, &metarecord.RemoveUserScramCredentialRecord{Name: c.Name, Mechanism: int8(scram.Mechanism(c.Mechanism).Other())})
-			}
-			records = append(records, m.forgetHandOver(c.Name)...)
+			records = append(records, m.endHandOver(c.Name, scram.Mechanism(c.Mechanism))...)
 		}
 	}
 	return append(records, m.revoke(deleted)...)
+}
+
+// endHandOver ends a first password for the other mechanism too, of which its user may never have heard.
+func (m *Manager) endHandOver(user string, changed scram.Mechanism) (records []metarecord.Record) {
+	if m.hasHandedOverPassword(user) {
+		m.logger.Info("ending a first password for both mechanisms, because it is changed or deleted for one", "user", user)
+		records = append(records, &metarecord.RemoveUserScramCredentialRecord{Name: user, Mechanism: int8(changed.Other())})
+	}
+	return append(records, m.forgetHandOver(user)...)
 }
 
 // revoke ends the tokens of users, and has listeners close their connections. A token that a user has requested for another owner

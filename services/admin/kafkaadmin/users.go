@@ -146,13 +146,25 @@ func (a *Admin) setPassword(ctx context.Context, user, password string, iteratio
 	return about("user", user, err)
 }
 
-// DeleteCredential deletes a credential.
+// DeleteCredential deletes a credential that the caller has listed. It may have gone since, because a tenant's first password ends for
+// both mechanisms at once.
 func (a *Admin) DeleteCredential(ctx context.Context, c Credential) error {
 	m, err := c.mechanism()
 	if err != nil {
 		return err
 	}
-	return a.alterUser(ctx, c.User, []kadm.DeleteSCRAM{{User: c.User, Mechanism: m}}, nil)
+	err = a.alterUser(ctx, c.User, []kadm.DeleteSCRAM{{User: c.User, Mechanism: m}}, nil)
+	if errors.Is(err, kerr.ResourceNotFound) {
+		return nil
+	}
+	return err
+}
+
+// Lacks reports whether the cluster says that there is no such credential.
+func (a *Admin) Lacks(ctx context.Context, c Credential) bool {
+	all, err := a.Credentials(ctx, c.User)
+	isKnown := err == nil || errors.Is(err, kerr.ResourceNotFound)
+	return isKnown && !slices.ContainsFunc(all, func(other Credential) bool { return other.Mechanism == c.Mechanism })
 }
 
 func (a *Admin) alterUser(ctx context.Context, user string, remove []kadm.DeleteSCRAM, upsert []kadm.UpsertSCRAM) error {

@@ -290,7 +290,18 @@ func (r run) user(ctx context.Context, c *Change) (err error) {
 			err = r.Admin.SetCredential(ctx, credential, password)
 		}
 	}
-	return err
+	if err != nil || r.checkOnly || c.Action.Removes() {
+		return err
+	}
+	// A tenant's first password ends for both mechanisms with a change to one, so the file's other mechanism may need its password.
+	for mechanism, iterations := range c.resource.settings {
+		credential := kafkaadmin.Credential{User: c.Name, Mechanism: mechanism, Iterations: cmp.Or(int32(atoi(iterations.text)), kafkaadmin.DefaultIterations)}
+		isChanged := slices.ContainsFunc(c.Settings, func(s Setting) bool { return s.Key == mechanism })
+		if !isChanged && r.Admin.Lacks(ctx, credential) {
+			return r.Admin.SetCredential(ctx, credential, password)
+		}
+	}
+	return nil
 }
 
 func (r run) tenant(ctx context.Context, c *Change) error {

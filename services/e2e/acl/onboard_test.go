@@ -164,3 +164,31 @@ func TestMistakesWithTenantsAndGroupsAreNamed(t *testing.T) {
 		}
 	}
 }
+
+func TestAFirstPasswordEndsForBothMechanisms(t *testing.T) {
+	slots.Parallel(t)
+	_, l := testkit.StartForTenants(t)
+	run := func(line string) string {
+		t.Helper()
+		out, err := exec.CommandContext(t.Context(), testkit.Binary(t), strings.Fields(line+" -b "+l.Open)...).CombinedOutput()
+		if err != nil {
+			t.Fatalf("%s: got %v and %s", line, err, out)
+		}
+		return string(out)
+	}
+	for tenant, flags := range map[string]string{"acme": "", "globex": "--mechanism SCRAM-SHA-512"} {
+		testkit.Onboard(t, l.Open, tenant)
+		if got := run("users delete @" + tenant + "/admin " + flags); !strings.Contains(got, "keeps no old SCRAM password") {
+			t.Errorf("users delete %s: got %s, want no password to remain", flags, got)
+		}
+	}
+
+	testkit.Onboard(t, l.Open, "initech")
+	dir := t.TempDir()
+	pki.Write(t, filepath.Join(dir, "password"), []byte("secret"))
+	pki.Write(t, filepath.Join(dir, "users.yaml"), []byte(`users: {"@initech/admin": {password: {file: password}, mechanisms: [SCRAM-SHA-512]}}`))
+	run("apply -f " + filepath.Join(dir, "users.yaml") + " --prune --execute")
+	if got := run("users list"); strings.Count(got, "admin") != 1 || !regexp.MustCompile(`initech/admin +SCRAM-SHA-512`).MatchString(got) {
+		t.Errorf("got\n%s\nwant only the mechanism that the file keeps", got)
+	}
+}
