@@ -159,7 +159,7 @@ func New(c Config, d Deps) (*Server, error) {
 	if len(endpoints) == 0 {
 		return s, nil
 	}
-	acls, err := authorizer.New(c.Properties, d.Logger)
+	acls, err := authorizer.NewOfController(c.Properties, d.Logger)
 	if err != nil {
 		return nil, err
 	}

@@ -18,13 +18,6 @@ func (p *parts) setup() *report.Setup {
 	if p.identity != nil {
 		s.CertificateExpiry = p.identity.Expiry()
 	}
-	if p.target == Controllerd && !p.hasACLs() {
-		for _, name := range p.node.List("controller.listener.names") {
-			if p.listenerAddress("listeners", name) != "" {
-				s.ListenersWithoutACLs = append(s.ListenersWithoutACLs, name)
-			}
-		}
-	}
 	if p.gateway != nil {
 		s.Listeners = p.listenerSetups()
 	}

@@ -20,7 +20,7 @@ func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.
 	if resp := delegation.NotAllowed(req, c.principal); resp != nil && !c.tokenRequests {
 		return api.AppendResponse(nil, resp), nil
 	}
-	if !l.Authorizer.Trusts(c.principal, c.groups) && kmsg.Key(h.key) != kmsg.ApiVersions && !l.CaughtUp() {
+	if kmsg.Key(h.key) != kmsg.ApiVersions && l.isLoadingFor(c) {
 		return nil, errLoading
 	}
 	v := l.access(c, h).Check(req)
@@ -41,11 +41,23 @@ func (l *Listener) authorized(ctx context.Context, c client, h header, req kmsg.
 	return v.Amend(h.key, h.version, reply)
 }
 
+// isLoadingFor reports whether the metadata that decides about a client is still missing. An empty image does not show that the
+// cluster has no authorizer.
+func (l *Listener) isLoadingFor(c client) bool {
+	image := l.State().Image
+	if z := l.Authorizer.In(image); z != nil {
+		return !z.Trusts(c.principal, c.groups) && !l.CaughtUp()
+	}
+	return l.Authorizer != nil && image.Offset() < 0
+}
+
 func (l *Listener) access(c client, h header) *authorizer.Access {
 	who := authorizer.Client{Client: c.sender(h), Groups: c.groups, On: api.Controller}
-	return l.Authorizer.Begin(l.State().Image, api.Lookup(h.key), who)
+	image := l.State().Image
+	return l.Authorizer.In(image).Begin(image, api.Lookup(h.key), who)
 }
 
 func (l *Listener) acls(_ client, req kmsg.Request) (kmsg.Response, error) {
-	return l.Authorizer.Answer(l.State().Image, "", req)
+	image := l.State().Image
+	return l.Authorizer.In(image).Answer(image, "", req)
 }

@@ -19,7 +19,7 @@ func TestOnlySuperUsersAreServedBeforeTheACLsAreLoaded(t *testing.T) {
 		return new(commonv1.EnvelopeReply), nil
 	})
 	var err error
-	l.Authorizer, err = authorizer.New(map[string]string{
+	l.Authorizer, err = authorizer.NewOfController(map[string]string{
 		"authorizer.class.name": authorizer.StandardAuthorizer, "super.users": "User:admin", "allow.everyone.if.no.acl.found": "true",
 	}, slog.New(slog.DiscardHandler))
 	if err != nil {

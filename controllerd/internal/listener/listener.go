@@ -42,8 +42,8 @@ type Config struct {
 
 	// Handle forwards a request to the active controller.
 	Handle func(ctx context.Context, e *commonv1.Envelope) (*commonv1.EnvelopeReply, error)
-	// Authorizer is nil if authorization is off. CaughtUp reports whether State has the ACLs from before this start.
-	Authorizer *authorizer.Authorizer
+	// Authorizer decides about each request. CaughtUp reports whether State has the ACLs from before this start.
+	Authorizer *authorizer.OfCluster
 	CaughtUp   func() bool
 	// State returns the committed state, as this controller knows it.
 	State  func() feed.State

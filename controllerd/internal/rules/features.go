@@ -36,10 +36,7 @@ func (m *Manager) Bootstrap() Decision {
 	if len(m.settings.Takeover) == 0 { // Logs that are taken over are an existing cluster.
 		records = append(records, stateRecord(balance.ClusterResource, balance.InitialModeKey, new(string(balance.Full))))
 	}
-	if !m.settings.SingleProcess {
-		records = append(records, clustersettings.Founded())
-	}
-	records = append(records, clustersettings.Converted())
+	records = append(records, clustersettings.Founded(), clustersettings.Converted())
 	minISR := strconv.Itoa(m.settings.Node.Int(minInsyncReplicas))
 	records = append(records,
 		&metarecord.ConfigRecord{ResourceType: int8(metadata.ResourceBroker), Name: minInsyncReplicas, Value: &minISR},

@@ -45,7 +45,9 @@ func (m *Manager) SettingsAreDue(now time.Time) bool {
 func (m *Manager) DecideSettings() Decision {
 	m.membership.due = time.Time{}
 	if m.settings.SingleProcess {
-		return Decision{Records: clustersettings.Read(m.image).FollowOneFile(m.settings.Node)}
+		records, changes := clustersettings.Read(m.image).DecideAlone(m.settings.Node, m.moment())
+		m.logSettingChanges(changes)
+		return Decision{Records: records, Atomic: true}
 	}
 	if m.now.Before(m.membership.steadyAt) {
 		m.membership.due = m.membership.steadyAt
@@ -76,12 +78,20 @@ func (m *Manager) DeclareSettings(req *controllerv1.DeclareSettingsRequest) (Dec
 
 func (m *Manager) settingRecords(cluster *clustersettings.Cluster) []metarecord.Record {
 	m.updatePresence()
-	records, changes := cluster.Decide(clustersettings.Moment{
+	records, changes := cluster.Decide(m.moment())
+	m.logSettingChanges(changes)
+	return records
+}
+
+func (m *Manager) moment() clustersettings.Moment {
+	return clustersettings.Moment{
 		Now: m.now, Controller: m.settings.ControllerID, Epoch: m.epoch, Steady: !m.now.Before(m.membership.steadyAt),
 		Away: m.presence.away,
-	})
+	}
+}
+
+func (m *Manager) logSettingChanges(changes []clustersettings.Change) {
 	for _, c := range changes {
 		m.logger.Info("the files have changed a setting of the cluster", "key", c.Name, "from", c.From, "to", c.To)
 	}
-	return records
 }

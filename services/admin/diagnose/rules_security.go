@@ -25,7 +25,7 @@ func checkOpenPorts(f *facts, c *findings) {
 	}
 	controllers := Finding{
 		Severity: f.inProduction(), Check: "open-port", Summary: "A controller's listener bypasses the ACLs", Runbook: securityPage,
-		Cause: "It follows that controller's file, which has no authorizer.", Next: "Add authorizer.class.name and super.users there.",
+		Cause: "In release 1.0 it follows that controller's file, which has no authorizer.", Next: "Upgrade the controller.",
 	}
 	for _, p := range f.processes {
 		if p.PlaintextAddress != "" && !p.Fenced {

@@ -96,6 +96,11 @@ var disagreementFindings = map[report.DisagreementKind]Finding{
 		Cause: "Its file has neither an authorizer nor super.users, so it takes those that all gateways with the authorizer list, or last listed.",
 		Next:  "Write both lines into its file. To end the authorizer, write `authorizer.class.name=` into the files of all gateways.",
 	},
+	report.Closed: {
+		Severity: Warning, Check: "listener-closed", Summary: "A gateway denies everything to clients without a login",
+		Cause: "Its file lacks the cluster's authorizer, and no gateway with the authorizer has had a listener without a login at that address.",
+		Next:  "Start it with the lines for security: its listeners, authorizer.class.name and super.users.",
+	},
 	report.Mismatch: {
 		Severity: Warning, Check: "setting-mismatch", Summary: "Processes differ in a setting that must be the same",
 		Cause: "Each process takes it from its own file, so the result depends on which of them does the work.",

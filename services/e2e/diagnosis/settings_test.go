@@ -66,6 +66,43 @@ func TestAMissingLineDeletesAndOpensNothing(t *testing.T) {
 	prints("topics list", "history")
 }
 
+func TestOneProcessWithoutItsFileDeletesAndOpensNothing(t *testing.T) {
+	slots.Parallel(t)
+	const soon = "log.retention.check.interval.ms"
+	dir := t.TempDir()
+	start := func(properties map[string]string) *testkit.All {
+		properties[soon] = "100"
+		return testkit.StartAll(t, testkit.AllOptions{Dir: dir, Properties: properties})
+	}
+	first := start(map[string]string{
+		"log.retention.hours":   "4320",
+		"authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer", "super.users": "User:ANONYMOUS",
+	})
+	c := testkit.Connect(t, []string{first.Bootstrap})
+	c.CreateTopic("history", 1, 1)
+	c.Must(c.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "history", Value: []byte("old"), Timestamp: time.Now().AddDate(0, -1, 0)}).FirstErr())
+	first.Stop()
+
+	forgotten := start(map[string]string{}) // Each start has another port.
+	if _, err := testkit.Connect(t, []string{forgotten.Bootstrap}).AdminClient.DeleteTopic(t.Context(), "history"); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+		t.Errorf("on a listener that the file did not have: got %v, want a denial", err)
+	}
+	forgotten.Stop()
+
+	c = testkit.Connect(t, []string{start(map[string]string{"authorizer.class.name": ""}).Bootstrap})
+	c.CreateTopic("control", 1, 1, "retention.ms=604800000")
+	c.Must(c.Client.ProduceSync(t.Context(), &kgo.Record{Topic: "control", Timestamp: time.Now().AddDate(0, -1, 0)}).FirstErr())
+	startOf := func(topic string) int64 {
+		offsets, err := c.AdminClient.ListStartOffsets(t.Context(), topic)
+		c.Must(err)
+		return offsets[topic][0].Offset
+	}
+	wait.For(t, "retention to delete the control's record", func() bool { return startOf("control") == 1 })
+	if got := startOf("history"); got != 0 {
+		t.Errorf("the history starts at offset %d, want 0", got)
+	}
+}
+
 func TestRunningProcessesTakeEditedSettings(t *testing.T) {
 	slots.Parallel(t)
 	p := testkit.StartPlayground(t, testkit.PlaygroundOptions{Storage: 1, Gateways: 1, Controllers: 1, Coordinators: 2})

@@ -331,8 +331,8 @@ func TestOneProcessKeepsTheAuthorizerAndRetentionOfSeparateServices(t *testing.T
 		if got := restored.run("acls", "list"); !strings.Contains(got, "User:alice") {
 			t.Errorf("with %s: got %s, want alice's ACLs", c.line, got)
 		}
-		if got, _ := restored.try("diagnose"); strings.Contains(got, "[setting") {
-			t.Errorf("with %s: got %s, want no finding about settings", c.line, got)
+		if got, _ := restored.try("diagnose"); strings.Count(got, "[setting") != 1 || !strings.Contains(got, "[setting-kept") {
+			t.Errorf("with %s: got %s, want only the kept settings among the findings about settings", c.line, got)
 		}
 		process.Stop()
 		dir = process.Dir()

@@ -62,7 +62,7 @@ func (p Process) WhyElsewhere(key string) string {
 // Condition says what a key's effect depends on that the file cannot show; empty if there is nothing.
 func (p Process) Condition(key string) string {
 	if p.Service == "all" && p.Node.String("authorizer.class.name") == "" && configdef.Matches("super.users allow.everyone.if.no.acl.found", key) {
-		return "It needs authorizer.class.name, unless the cluster has kept one, as after a restore."
+		return "It needs authorizer.class.name, unless the cluster has kept one."
 	}
 	if p.isDefaultOfAutoCreation(key) {
 		return "It applies only to automatically created topics, and only if no controller's file sets it."

@@ -33,7 +33,7 @@ type Setup struct {
 	Zone    string `json:"zone,omitempty"`
 	// PlaintextAddress is where it serves other services, unless it requires mutual TLS there.
 	PlaintextAddress string `json:"plaintext_address,omitempty"`
-	// ListenersWithoutACLs are a controller's own, if its file has no authorizer.
+	// ListenersWithoutACLs are a controller's own, if its file has no authorizer and its release is 1.0.
 	ListenersWithoutACLs []string `json:"listeners_without_acls,omitempty"`
 	// CertificateExpiry is that of its certificate for other services.
 	CertificateExpiry time.Time `json:"certificate_expiry,omitzero"`

@@ -84,6 +84,8 @@ const (
 	MissingLine DisagreementKind = "missing-line"
 	// Inherited means that a gateway has super users that its file does not list.
 	Inherited DisagreementKind = "inherited"
+	// Closed means that a gateway without the authorizer denies everything on a listener that has no login.
+	Closed DisagreementKind = "closed"
 	// Disputed means that an upgraded cluster has no value yet, because its files differ.
 	Disputed DisagreementKind = "disputed"
 	// Mismatch is a difference in what each process takes from its own file.
@@ -149,7 +151,7 @@ func (d Disagreement) String() string {
 		return fmt.Sprintf("%s: it is in the file of %s, but belongs in the files of %s", d.Key, d.Process, d.Service)
 	case TimeJumped:
 		return fmt.Sprintf("%s: the time has jumped ahead and is now %s, so nothing is deleted by age until %s", d.Key, d.Value, d.OtherValue)
-	case Mismatch, WrongClock, Overridden, MissingKey:
+	case Mismatch, Closed, WrongClock, Overridden, MissingKey:
 		return d.Key + ": " + difference
 	default:
 		return fmt.Sprintf("%s: %s; it belongs in the files of %s", d.Key, difference, d.Service)

@@ -1,6 +1,8 @@
 package authorizer
 
 import (
+	"slices"
+
 	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/api"
 	"chancery.example/chancery.git/services/kafka/errcode"
@@ -26,6 +28,8 @@ type Access struct {
 	client  Client
 	subject acl.Subject
 	super   bool
+	// shutOut means that the client is denied everything, whatever ACLs and inherited super users say.
+	shutOut bool
 	spec    *api.Spec
 	image   metadata.Reader
 	shared  *metadata.SharedTopics
@@ -51,7 +55,8 @@ func (z *Authorizer) Begin(image metadata.Reader, spec *api.Spec, c Client) *Acc
 	}
 	subject := acl.NewSubject(c.Principal, c.Host, z.allowIfNoACL).In(c.Groups)
 	super := z.Trusts(c.Principal, c.Groups) || image.Tenants().IsSuperUser(c.Principal, c.Groups)
-	a := &Access{z: z, client: c, subject: subject, super: super, spec: spec, image: image}
+	shutOut := c.Principal == principal.Anonymous && slices.Contains(z.closed, c.Listener)
+	a := &Access{z: z, client: c, subject: subject, super: super && !shutOut, shutOut: shutOut, spec: spec, image: image}
 	if reader := tenant.PrefixOfPrincipal(c.Principal); spec.Needs.Topic != 0 {
 		a.image, a.shared = metadata.ReadBy(image, reader), image.SharedWith(reader)
 	}
@@ -59,7 +64,7 @@ func (z *Authorizer) Begin(image metadata.Reader, spec *api.Spec, c Client) *Acc
 }
 
 func (a *Access) decide(x action) acl.Decision {
-	if a.changesSharedTopic(x) {
+	if a.shutOut || a.changesSharedTopic(x) {
 		return acl.Decision{}
 	}
 	if a.super {

@@ -38,6 +38,8 @@ func (a *Access) reason(x action, d acl.Decision) string {
 	switch b := d.By; {
 	case a.changesSharedTopic(x):
 		return "a shared topic is read-only"
+	case a.shutOut:
+		return "this listener has no login, and this process's file lacks the cluster's authorizer.class.name and super.users"
 	case a.super:
 		return "super user"
 	case b != nil:

@@ -26,6 +26,8 @@ type Authorizer struct {
 	superUsers   map[string]bool
 	allowIfNoACL bool
 	trustsAll    bool
+	// closed are the listeners on which a client without a login is denied everything.
+	closed []string
 
 	audit       *audit.Log
 	auditGrants bool

@@ -6,19 +6,22 @@ import (
 	"sync/atomic"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
+	"chancery.example/chancery.git/services/kafka/principal"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/clustersettings"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
-// OfCluster gives a gateway the cluster's authorizer. While the cluster has none, the gateway follows its file. A nil *OfCluster
+// OfCluster gives a process's listeners the cluster's authorizer. While the cluster has none, they follow its file. A nil *OfCluster
 // never has an authorizer.
 type OfCluster struct {
 	node *configdef.Node
-	// file has the settings of the gateway's file, and isOn says whether they include an authorizer.
+	// file has the settings of the process's file, and isOn says whether they include an authorizer.
 	file *Authorizer
 	isOn bool
-	last atomic.Pointer[choice]
+	// prefersFile means that a file with an authorizer takes nothing from the cluster.
+	prefersFile bool
+	last        atomic.Pointer[choice]
 }
 
 type choice struct {
@@ -33,6 +36,15 @@ func NewOfCluster(properties map[string]string, logger *slog.Logger) (*OfCluster
 		return nil, err
 	}
 	return &OfCluster{node: configdef.NewNode(properties), file: z, isOn: isOn}, nil
+}
+
+// NewOfController is NewOfCluster for a controller's listener, which has its own allow.everyone.if.no.acl.found if it has its own authorizer.
+func NewOfController(properties map[string]string, logger *slog.Logger) (*OfCluster, error) {
+	c, err := NewOfCluster(properties, logger)
+	if err == nil {
+		c.prefersFile = true
+	}
+	return c, err
 }
 
 // In returns the authorizer that applies with an image; nil if authorization is off.
@@ -50,16 +62,19 @@ func (c *OfCluster) In(image metadata.Reader) *Authorizer {
 
 func (c *OfCluster) choose(image metadata.Reader) *Authorizer {
 	cluster := metadata.Configs(image, c.node)
-	if cluster.String("authorizer.class.name") == "" {
-		if c.isOn {
-			return c.file
-		}
+	switch hasAuthorizer := cluster.String("authorizer.class.name") != ""; {
+	case c.isOn && (c.prefersFile || !hasAuthorizer):
+		return c.file
+	case !hasAuthorizer:
 		return nil
 	}
 	z := *c.file
 	z.allowIfNoACL = strings.EqualFold(strings.TrimSpace(cluster.Static("allow.everyone.if.no.acl.found")), "true")
 	if !c.isOn && !c.node.IsSet("super.users") {
 		z.superUsers = inheritedSuperUsers(image)
+	}
+	if !c.isOn && !c.file.superUsers[principal.Anonymous] {
+		z.closed = clustersettings.ClosedListeners(image, c.node)
 	}
 	return &z
 }

@@ -15,7 +15,7 @@ func (a *Access) initProducerID(q *kmsg.InitProducerIDRequest) Verdict {
 	if q.TransactionalID != nil {
 		return whole(q, a.transaction(*q.TransactionalID))
 	}
-	if d := a.image.ACLIndex().AuthorizeAny(&a.subject, acl.Write, acl.Topic); d.Allowed {
+	if d := a.image.ACLIndex().AuthorizeAny(&a.subject, acl.Write, acl.Topic); d.Allowed && !a.shutOut {
 		a.record(action{acl.Write, acl.Topic, ""}, d)
 		return Verdict{}
 	}

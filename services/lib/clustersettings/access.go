@@ -20,10 +20,10 @@ const (
 
 // InheritedSuperUsers returns the super users of a gateway whose file has neither an authorizer nor super.users.
 func InheritedSuperUsers(image metadata.Reader) []string {
-	return splitUsers(image.Config(metadata.ResourceSettings, stateResource)[superUsers])
+	return splitList(image.Config(metadata.ResourceSettings, stateResource)[superUsers])
 }
 
-func splitUsers(list string) []string {
+func splitList(list string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ';' })
 }
 
@@ -54,13 +54,13 @@ func (c *Cluster) decideSuperUsers(steady bool) []metarecord.Record {
 		return nil
 	}
 	current, isStored := c.stored(stateResource)[superUsers]
-	users := splitUsers(gateways[0].Compared[superUsers])
+	users := splitList(gateways[0].Compared[superUsers])
 	if isStored && c.hasAuthorizer() && !steady {
 		// The gateway that lacks a user may be restarting, so for now the list only shrinks.
-		users = splitUsers(current)
+		users = splitList(current)
 	}
 	for _, p := range gateways {
-		listed := splitUsers(p.Compared[superUsers])
+		listed := splitList(p.Compared[superUsers])
 		users = slices.DeleteFunc(users, func(user string) bool { return !slices.Contains(listed, user) })
 	}
 	next := strings.Join(users, ";")

@@ -46,15 +46,25 @@ type Cluster struct {
 
 // Read parses the declarations of an image.
 func Read(image metadata.Reader) *Cluster {
-	c := &Cluster{image: image, processes: registered(image)}
-	for i, p := range c.processes {
-		var d declaration
-		err := json.Unmarshal([]byte(c.stored(filesResource)[p.key()]), &d)
-		if err == nil && d.Incarnation == p.incarnation.String() {
-			c.processes[i].File = &d.File
-		}
+	c := &Cluster{image: image, processes: declared(image)}
+	var d declaration
+	if json.Unmarshal([]byte(c.stored(filesResource)[wholeKey]), &d) == nil {
+		c.processes = whole(d.File)
 	}
 	return c
+}
+
+// declared returns the registered members with their files.
+func declared(image metadata.Reader) processes {
+	all := registered(image)
+	for i, p := range all {
+		var d declaration
+		err := json.Unmarshal([]byte(image.Config(metadata.ResourceSettings, filesResource)[p.key()]), &d)
+		if err == nil && d.Incarnation == p.incarnation.String() {
+			all[i].File = &d.File
+		}
+	}
+	return all
 }
 
 func (c *Cluster) stored(resource string) map[string]string {

@@ -123,15 +123,20 @@ func (w *world) wait() {
 	w.steady = false
 }
 
-// start starts or restarts a process with the lines of its file.
-func (w *world) start(name string, lines ...string) {
-	w.t.Helper()
-	m, incarnation := w.register(name)
+func propertiesOf(lines []string) map[string]string {
 	static := map[string]string{}
 	for _, line := range lines {
 		key, value := configdef.Line(line).Split()
 		static[key] = value
 	}
+	return static
+}
+
+// start starts or restarts a process with the lines of its file.
+func (w *world) start(name string, lines ...string) {
+	w.t.Helper()
+	m, incarnation := w.register(name)
+	static := propertiesOf(lines)
 	w.nodes[name] = configdef.NewNodeOf(services[m.Kind], static)
 	p := configcheck.Process{Node: w.nodes[name], Service: services[m.Kind].String(), Protocols: map[string]string{"public": "SASL_SSL"}}
 	file := FileOf(p, "id")

@@ -41,15 +41,23 @@ type Moment struct {
 }
 
 // Decide returns the records that bring the cluster's values in line with the files.
-func (c *Cluster) Decide(at Moment) (records []metarecord.Record, changes []Change) {
+func (c *Cluster) Decide(at Moment) ([]metarecord.Record, []Change) {
+	if slices.ContainsFunc(c.processes, func(p process) bool { return p.isWhole }) { // Separate services have taken its metadata over.
+		c.processes = declared(c.image)
+	}
 	for i, p := range c.processes {
 		c.processes[i].presence = at.Away[p.Member]
 	}
+	records, changes := c.decide(at)
+	return append(records, c.decidePointKey(at)...), changes
+}
+
+func (c *Cluster) decide(at Moment) (records []metarecord.Record, changes []Change) {
 	epoch := strconv.Itoa(int(at.Epoch))
 	if c.stored(stateResource)[epochKey] != epoch {
 		records = append(records, record(stateResource, epochKey, &epoch))
 	}
-	records = slices.Concat(records, c.forgetDeparted(), c.decidePointKey(at), c.decideSuperUsers(at.Steady))
+	records = slices.Concat(records, c.forgetDeparted(), c.decideSuperUsers(at.Steady), c.decideOpenListeners(at.Steady))
 	if c.wasRolledBack(at.Epoch) {
 		return append(records, c.beginAgain()...), nil
 	}
@@ -138,36 +146,17 @@ func (c *Cluster) isComplete() bool {
 	return c.processes.allDeclared() && !slices.ContainsFunc(needed, isAbsent)
 }
 
-func (c *Cluster) forgetDeparted() (records []metarecord.Record) {
+func (c *Cluster) forgetDeparted() []metarecord.Record {
 	departed := maps.Clone(c.stored(filesResource))
 	for _, p := range c.processes {
 		delete(departed, p.key())
 	}
-	for _, key := range slices.Sorted(maps.Keys(departed)) {
-		records = append(records, record(filesResource, key, nil))
-	}
-	return records
+	return removals(filesResource, departed)
 }
 
-// FollowOneFile returns the records that remove the stored settings, for a cluster of one process that separate services have
-// run before, as after a restore. What a missing line never removes stays until the file names it.
-func (c *Cluster) FollowOneFile(own *configdef.Node) (records []metarecord.Record) {
-	for _, s := range configdef.ClusterSettings() {
-		line, stored := c.line(s)
-		isKept := s.LineOf(own) == "" && s.Weakens(line, "")
-		if stored && !isKept {
-			records = append(records, record(metadata.SettingLines, s.Name, nil))
-		}
-	}
-	for _, resource := range []string{filesResource, originsResource, stateResource, formerKeysResource} {
-		for _, key := range slices.Sorted(maps.Keys(c.stored(resource))) {
-			records = append(records, record(resource, key, nil))
-		}
+func removals(resource string, configs map[string]string) (records []metarecord.Record) {
+	for _, key := range slices.Sorted(maps.Keys(configs)) {
+		records = append(records, record(resource, key, nil))
 	}
 	return records
-}
-
-// followsOneFile reports whether no process declares its file, as after FollowOneFile.
-func (c *Cluster) followsOneFile() bool {
-	return len(c.stored(stateResource)) == 0 && len(c.stored(filesResource)) == 0
 }

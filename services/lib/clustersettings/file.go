@@ -30,27 +30,38 @@ type File struct {
 	Keys []string `json:"keys,omitempty"`
 	// PointKeys are the ids of all of a controller's keys for recovery points.
 	PointKeys []string `json:"point_keys,omitempty"`
+	// OpenListeners are the addresses at which a gateway admits clients without a login; nil up to release 1.0.
+	OpenListeners []string `json:"open_listeners,omitzero"`
 	// Setup is nil before release 1.0.
 	Setup *report.Setup `json:"setup,omitempty"`
 }
 
-// FileOf returns what a process declares. Secrets become digests, which depend on the cluster's id.
-func FileOf(p configcheck.Process, clusterID string) File {
+// linesOf returns a File with the lines and the keys of a node.
+func linesOf(node *configdef.Node) File {
 	f := File{Lines: map[string]configdef.Line{}, Compared: map[string]string{}}
 	for _, s := range configdef.ClusterSettings() {
-		if line := s.LineOf(p.Node); line != "" {
+		if line := s.LineOf(node); line != "" {
 			f.Lines[s.Name] = line
 		}
 	}
-	if p.Service == "controllerd" && p.Node.IsSet("controller.listener.names") { // These are for its own listener.
-		delete(f.Lines, authorizerClass)
-		delete(f.Lines, allowEveryone)
-	}
-	for _, key := range slices.Sorted(maps.Keys(p.Node.Layers(nil).Static)) {
+	for _, key := range slices.Sorted(maps.Keys(node.Layers(nil).Static)) {
 		scope := configdef.ScopeOf(key)
 		if scope.Kind != "" && scope.Kind != configdef.ClusterScope && scope.ReadBy != configdef.AllServices {
 			f.Keys = append(f.Keys, key)
 		}
+	}
+	return f
+}
+
+// FileOf returns what a process declares. Secrets become digests, which depend on the cluster's id.
+func FileOf(p configcheck.Process, clusterID string) File {
+	f := linesOf(p.Node)
+	if p.Service == "controllerd" && p.Node.IsSet("controller.listener.names") { // These are for its own listener.
+		delete(f.Lines, authorizerClass)
+		delete(f.Lines, allowEveryone)
+	}
+	if p.Service == "gateway" {
+		f.OpenListeners = openListeners(p.Node)
 	}
 	for key, files := range comparedKeys() {
 		if files.Has(configdef.ServicesOf(p.Service)) {

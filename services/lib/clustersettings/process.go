@@ -33,6 +33,8 @@ type process struct {
 	*File
 	incarnation uuid.UUID
 	fenced      bool
+	// isWhole means that it runs all services, and stands for all members.
+	isWhole bool
 	// presence is known only to Decide.
 	presence Presence
 }
@@ -40,22 +42,34 @@ type process struct {
 // String names the process for people.
 func (p process) String() string {
 	if p.File == nil || p.Place == "" {
-		return p.Member.String()
+		return p.name()
 	}
 	return fmt.Sprintf("%s (%s)", p.Member, p.Place)
+}
+
+func (p process) name() string {
+	if p.isWhole {
+		return wholeName
+	}
+	return p.Member.String()
 }
 
 // identity is what a restart does not change.
 func (p process) identity() string {
 	if p.Place == "" {
-		return p.Member.String()
+		return p.name()
 	}
 	return p.Place
 }
 
-func (p process) runs(s configdef.Services) bool { return s.Has(services[p.Kind]) }
+func (p process) runs(s configdef.Services) bool { return p.isWhole || s.Has(services[p.Kind]) }
 
-func (p process) key() string { return fmt.Sprintf("%d/%d", p.Kind, p.ID) }
+func (p process) key() string {
+	if p.isWhole {
+		return wholeKey
+	}
+	return fmt.Sprintf("%d/%d", p.Kind, p.ID)
+}
 
 type processes []process
 

@@ -12,7 +12,7 @@ import (
 
 const theCluster = "the cluster"
 
-// Values returns the values in force. Own is the file of the process that asks, which is the only one in `chancery all`.
+// Values returns the values in force. Own is the file of the process that asks.
 func (c *Cluster) Values(own *configdef.Node) (rows []report.Setting) {
 	for _, s := range configdef.ClusterSettings() {
 		line, stored := c.line(s)
@@ -31,12 +31,12 @@ func (c *Cluster) Values(own *configdef.Node) (rows []report.Setting) {
 			row.Source = report.FromDifferentFiles
 		case line == "":
 			row.Source = report.FromDefault
-		case stored && c.isKept(s, line), stored && c.followsOneFile():
+		case stored && c.isKept(s, line):
 			row.Source = report.FromRemovedLine
 		default:
 			row.Source = report.FromFile
 			for _, p := range c.givers(s, line) {
-				row.Files = append(row.Files, p.Member.String())
+				row.Files = append(row.Files, p.name())
 			}
 		}
 		rows = append(rows, row)
@@ -69,9 +69,6 @@ func (c *Cluster) isKept(s configdef.ClusterSetting, line configdef.Line) bool {
 
 // Disagreements returns where the files differ from the cluster, or from each other.
 func (c *Cluster) Disagreements() (all []report.Disagreement) {
-	if c.followsOneFile() {
-		return nil
-	}
 	for _, s := range configdef.ClusterSettings() {
 		if value, overridden := c.dynamic(s); overridden {
 			all = append(all, c.overridden(s, value)...)
@@ -83,7 +80,7 @@ func (c *Cluster) Disagreements() (all []report.Disagreement) {
 			all = append(all, c.disputes(s)...)
 		}
 	}
-	return slices.Concat(all, c.mismatches(), c.inheritances(), c.unread(), c.undeclared())
+	return slices.Concat(all, c.mismatches(), c.inheritances(), c.closures(), c.unread(), c.undeclared())
 }
 
 // DisagreementsOf returns those in which a member's file is the odd one.

@@ -11,7 +11,7 @@ import (
 
 // Processes returns the rows of report.Processes.
 func (c *Cluster) Processes() (rows []report.Process) {
-	for _, p := range c.processes {
+	for _, p := range declared(c.image) {
 		row := report.Process{Kind: p.Kind.String(), ID: p.ID, Fenced: p.fenced, Setup: c.registeredSetup(p.Member)}
 		if p.File != nil && p.Setup != nil {
 			row.Setup = *p.Setup
@@ -45,8 +45,10 @@ func (c *Cluster) registeredSetup(m metadata.Member) (setup report.Setup) {
 }
 
 func (c *Cluster) superUsersOf(gateway process) []string {
-	if c.inheritsSuperUsers(gateway) {
-		return InheritedSuperUsers(c.image)
+	if !c.inheritsSuperUsers(gateway) {
+		return splitList(gateway.Compared[superUsers])
 	}
-	return splitUsers(gateway.Compared[superUsers])
+	isServed := func(address string) bool { return !isClosed(c.image, address) }
+	servesAnonymous := gateway.OpenListeners == nil || slices.ContainsFunc(gateway.OpenListeners, isServed)
+	return slices.DeleteFunc(InheritedSuperUsers(c.image), func(user string) bool { return user == principal.Anonymous && !servesAnonymous })
 }

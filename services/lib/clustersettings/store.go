@@ -15,7 +15,7 @@ import (
 const MarkStore = "mark-store"
 
 const (
-	// storeResource does not come from the files, so a cluster of one process has it too.
+	// storeResource does not come from the files.
 	storeResource = "store"
 	markerKey     = "marker"
 )
