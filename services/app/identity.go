@@ -19,7 +19,7 @@ func loadIdentity(o Options) (*mtls.Identity, error) {
 		Keystore: n.String("cluster.ssl.keystore.location"), Truststore: n.String("cluster.ssl.truststore.location"),
 		Mode: mtls.Mode(n.String("cluster.ssl.mode")), Logger: o.Logger,
 	}
-	if c.Keystore == "" && c.Truststore == "" && !n.IsSet("cluster.ssl.mode") {
+	if !hasCertificates(n) && (c.Mode == plaintextMode || !n.IsSet("cluster.ssl.mode")) {
 		return nil, nil
 	}
 	if c.Keystore == "" || c.Truststore == "" {
@@ -62,15 +62,22 @@ func (p *parts) isOtherController(address string) bool {
 	})
 }
 
-// hasACLs reports whether clients are subject to access control.
-func (p *parts) hasACLs() bool { return p.node.String("authorizer.class.name") != "" }
+// mayHaveACLs reports whether this process's file or the cluster has an authorizer. Without metadata, that cannot be ruled out.
+func (p *parts) mayHaveACLs() bool {
+	var image metadata.Reader
+	switch {
+	case hasAuthorizer(p.node):
+		return true
+	case p.controller != nil:
+		image = p.controller.Image()
+	case p.follower != nil:
+		image = p.follower.Image()
+	}
+	return image == nil || image.Offset() < 0 || hasAuthorizer(metadata.Configs(image, p.node))
+}
 
 // buildCertificates keeps the process's certificate up to date.
 func buildCertificates(p *parts) (lifecycle.Service, error) {
-	if p.hasACLs() && !p.inOneProcess() && !p.identity.Required() {
-		p.logger.Warn("services accept plaintext from each other, so anyone who can reach their ports bypasses the ACLs; " +
-			"set cluster.ssl.keystore.location, cluster.ssl.truststore.location and cluster.ssl.mode=require")
-	}
 	if p.identity == nil {
 		return nil, nil
 	}

@@ -174,6 +174,9 @@ func checkSettings(t Target, s *config.Settings) error {
 	if len(errs) > 0 {
 		return errors.Join(errs...)
 	}
+	if err := checkPlaintext(t, node); err != nil {
+		return err
+	}
 	if err := checkRecovery(t, node); err != nil {
 		return err
 	}

@@ -49,7 +49,8 @@ func buildAdmin(p *parts) (lifecycle.Service, error) {
 		return nil, err
 	}
 	p.admin = telemetry.NewAdmin(telemetry.AdminConfig{
-		Address: addresses[0], Ready: p.ready, Warning: p.warning, Metrics: p.metrics, Identity: p.identity, HideNames: p.hasACLs(), Logger: p.logger,
+		Address: addresses[0], Ready: p.ready, Warning: p.warning, Metrics: p.metrics, Identity: p.identity, Logger: p.logger,
+		HideNames: hasAuthorizer(p.node), HasACLs: p.mayHaveACLs,
 		Wrap:  func(l net.Listener) net.Listener { return proxies.Optional(p.fds.Listener(l, fdbudget.Admin)) },
 		Audit: audit.New(p.node, p.logger),
 	})

@@ -32,7 +32,7 @@ zones:
   count: 0
 
 tls:
-  # TLS for clients, and mutual TLS between services.
+  # TLS for clients, and mutual TLS between services. Without it, an authorizer in config needs "cluster.ssl.mode: plaintext" there.
   enabled: false
   # A Secret with the files of "chancery certs". If empty, cert-manager issues the certificates.
   existingSecret: ""

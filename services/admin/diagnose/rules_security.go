@@ -21,7 +21,7 @@ func checkOpenPorts(f *facts, c *findings) {
 	services := Finding{
 		Severity: f.inProduction(), Check: "open-port", Summary: "The services' ports bypass logins and ACLs", Runbook: securityPage,
 		Cause: "They accept plaintext, so whoever reaches them can read and change everything.",
-		Next:  "Require mutual TLS with cluster.ssl.mode=require, unless a firewall or a service mesh admits only the services.",
+		Next:  "Give them certificates and cluster.ssl.mode=require, unless a firewall or a service mesh admits only the services.",
 	}
 	controllers := Finding{
 		Severity: f.inProduction(), Check: "open-port", Summary: "A controller's listener bypasses the ACLs", Runbook: securityPage,

@@ -42,6 +42,7 @@ func testClusterWideKeys(t *testing.T) {
 		{"not a reader's", "storage.config:rsm.config.prefix=p", "rsm.config.prefix=p", "storaged", "rsm.config.prefix in storage.config: It counts only"},
 	} {
 		args := []string{"install", "chancery", chart, "--dry-run=client", "--set=tiering.enabled=true", setting("tiering.config", "rsm.config.bucket", "b")}
+		args = append(args, setting("config", "cluster.ssl.mode", "plaintext"))
 		for set := range strings.FieldsSeq(c.set) {
 			section, line, _ := strings.Cut(set, ":")
 			key, value, _ := strings.Cut(line, "=")

@@ -122,7 +122,8 @@ func (p Process) switches() []rule {
 		text("gateway", "console.oidc.issuer.url", "console.oidc.*"),
 		list("gateway", "schema.registry.listeners", "schema.registry.listener.names schema.registry.advertised.listeners"),
 		flag("gateway", "remote.fetch.pacing.enable", "remote.fetch.pacing.*.*"),
-		text(p.Service, "cluster.ssl.keystore.location", "cluster.ssl.*"),
+		needs(p.Service, "cluster.ssl.keystore.location", n.String("cluster.ssl.keystore.location") != "" || n.String("cluster.ssl.mode") == "plaintext",
+			"cluster.ssl.*"),
 		list(p.Service, "config.providers", "config.providers.*"),
 	}
 }

@@ -46,8 +46,11 @@ type AdminConfig struct {
 	Identity *mtls.Identity
 	// HideNames keeps the names of topics and groups from anonymous callers on other hosts.
 	HideNames bool
-	Logger    *slog.Logger
-	Audit     *audit.Log
+	// HasACLs, if set, reports whether the cluster may have ACLs. Of the callers without a certificate, only root and this process's
+	// own account can then do more than Observe.
+	HasACLs func() bool
+	Logger  *slog.Logger
+	Audit   *audit.Log
 }
 
 // Admin is the HTTP server for operators: /livez, /readyz, /metrics, and Go's profiles under /debug/pprof/ for callers
@@ -59,18 +62,20 @@ type Admin struct {
 	bound   atomic.Pointer[string]
 	serving atomic.Bool
 	failed  chan error
+	// accountOf is a field so that tests can play other accounts.
+	accountOf func(*http.Request) (int, error)
 }
 
 // NewAdmin creates an admin server.
 func NewAdmin(config AdminConfig) *Admin {
-	a := &Admin{config: config, failed: make(chan error, 1)}
+	a := &Admin{config: config, failed: make(chan error, 1), accountOf: accountOf}
 	mux := http.NewServeMux()
 	a.mux = mux
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { writeText(w, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", a.readyz)
 	full, anonymous := config.Metrics.Handler(), config.Metrics.anonymousHandler()
 	mux.HandleFunc("GET /metrics", func(w http.ResponseWriter, r *http.Request) {
-		if a.rightOf(r) < Observe {
+		if !a.allows(r, Observe) {
 			anonymous.ServeHTTP(w, r)
 			return
 		}
@@ -114,7 +119,7 @@ func (a *Admin) Handle(pattern string, need Right, handler http.HandlerFunc) {
 			defer a.audit(r, audited)
 			w = audited
 		}
-		if a.rightOf(r) < need {
+		if !a.allows(r, need) {
 			reason := a.refusal(r, need)
 			a.auditDenial(r, reason)
 			writeText(w, http.StatusForbidden, reason)

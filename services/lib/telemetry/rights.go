@@ -36,26 +36,39 @@ func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-func (a *Admin) rightOf(r *http.Request) Right {
+// allows reports whether a request's caller has a right.
+func (a *Admin) allows(r *http.Request, need Right) bool {
 	var role mtls.Role
 	if c, ok := r.Context().Value(connKey{}).(*mtls.Conn); ok {
 		role, _ = c.Handshake() // It succeeded, or there would be no request.
 	}
 	switch {
-	case role == mtls.Admin:
-		return Operate
+	case role == mtls.Admin, need == Probe:
+		return true
 	case role == mtls.Monitor:
-		return Observe
+		return need <= Observe
 	case a.config.Identity.Required():
-		return Probe // Behind a sidecar every caller is local.
+		return false // Behind a sidecar every caller is local.
 	case a.isRebound(r):
-		return Probe
+		return false
 	case a.isLocal(r):
-		return Operate
+		return need <= Observe || !a.hasACLs() || a.isOwnAccount(r)
 	case a.config.HideNames:
-		return Probe
+		return false
 	}
-	return Inspect
+	return need <= Observe || need == Inspect && !a.hasACLs()
+}
+
+func (a *Admin) hasACLs() bool { return a.config.HasACLs != nil && a.config.HasACLs() }
+
+// isOwnAccount reports whether a local caller could read this process's files anyway.
+func (a *Admin) isOwnAccount(r *http.Request) bool {
+	uid, err := a.accountOf(r)
+	if err != nil {
+		a.config.Logger.Debug("cannot tell the account of a caller of the admin port", "error", err)
+		return false
+	}
+	return uid == 0 || uid == os.Geteuid()
 }
 
 // isLocal reports whether a request comes from this host, and not through a proxy or from a web page.
@@ -88,6 +101,8 @@ func hostOf(hostPort string) string { return (&url.URL{Host: hostPort}).Hostname
 
 func (a *Admin) refusal(r *http.Request, need Right) string {
 	switch {
+	case need > Observe && a.hasACLs() && a.isLocal(r) && !a.config.Identity.Required():
+		return "in a cluster with ACLs, this route is only for root and the service's own account; use sudo, or a client certificate with the role admin"
 	case a.config.Identity == nil && fromLoopback(r) && !a.isOwnName(hostOf(r.Host)):
 		return "this route is only for callers on the same host that address it as localhost or by a loopback address"
 	case a.config.Identity == nil:

@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
+	"os"
 	"strings"
 	"testing"
 
@@ -54,6 +55,51 @@ func TestRightsWithoutCertificate(t *testing.T) {
 		}
 		if got := serve("/metrics").Body.String(); strings.Contains(got, "payroll") != c.names || !strings.Contains(got, "go_goroutines") {
 			t.Errorf("%s: want runtime metrics, and topic names: %t; got\n%s", c.name, c.names, got)
+		}
+	}
+}
+
+func TestWhoOperatesAClusterWithACLs(t *testing.T) {
+	const local, remote, unknown = "127.0.0.1:1", "192.0.2.1:1", -1
+	certificates := mtlstest.Issue(t)
+	other := os.Geteuid() + 1
+	for _, c := range []struct {
+		name    string
+		hasACLs bool
+		mode    mtls.Mode
+		peer    string
+		uid     int
+		want    Right
+	}{
+		{"root", true, "", local, 0, Operate},
+		{"the service's account", true, "", local, os.Geteuid(), Operate},
+		{"another account", true, "", local, other, Observe},
+		{"an unknown account", true, "", local, unknown, Observe},
+		{"another host", true, "", remote, 0, Observe},
+		{"another account, without ACLs", false, "", local, other, Operate},
+		{"another host, without ACLs", false, "", remote, 0, Inspect},
+		{"another account, TLS preferred", true, mtls.Prefer, local, other, Observe},
+		{"root, TLS allowed", true, mtls.Allow, local, 0, Operate},
+		{"root, TLS required", true, mtls.Require, local, 0, Probe},
+	} {
+		config := AdminConfig{HasACLs: func() bool { return c.hasACLs }, Logger: slog.New(slog.DiscardHandler)}
+		config.Metrics, _ = NewMetrics()
+		if c.mode != "" {
+			config.Identity = mtlstest.Identity(t, certificates, mtls.Storage, c.mode)
+		}
+		a := NewAdmin(config)
+		a.accountOf = func(*http.Request) (int, error) {
+			if c.uid == unknown {
+				return 0, errNoSocket
+			}
+			return c.uid, nil
+		}
+		r := httptest.NewRequest(http.MethodGet, "http://localhost:9644/", nil)
+		r.RemoteAddr = c.peer
+		for need := Probe; need <= Operate; need++ {
+			if got := a.allows(r, need); got != (need <= c.want) {
+				t.Errorf("%s has the right %d: got %t, want the rights up to %d", c.name, need, got, c.want)
+			}
 		}
 	}
 }

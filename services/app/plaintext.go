@@ -1,0 +1,54 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"chancery.example/chancery.git/services/kafka/configdef"
+)
+
+// plaintextMode is the value of cluster.ssl.mode by which an operator asks for no TLS between services.
+const plaintextMode = "plaintext"
+
+func hasAuthorizer(n *configdef.Node) bool { return n.String("authorizer.class.name") != "" }
+
+func hasCertificates(n *configdef.Node) bool {
+	return n.String("cluster.ssl.keystore.location") != "" || n.String("cluster.ssl.truststore.location") != ""
+}
+
+// checkPlaintext refuses a file with the authorizer whose process would serve or call other services in plaintext beyond loopback,
+// unless it asks for that. Only the file counts, so that a check of the file gives the same answer as a start.
+func checkPlaintext(t Target, n *configdef.Node) error {
+	isAsked := n.String("cluster.ssl.mode") == plaintextMode
+	if isAsked && hasCertificates(n) {
+		return errors.New("cluster.ssl.mode=plaintext would leave the certificates unused; " +
+			"remove cluster.ssl.keystore.location and cluster.ssl.truststore.location, or set the mode to allow, prefer or require")
+	}
+	if t == All || !hasAuthorizer(n) || isAsked || hasCertificates(n) {
+		return nil
+	}
+	for _, key := range internalAddressKeys(t) {
+		for _, entry := range configdef.SplitList(n.Static(key)) {
+			address := entry[strings.LastIndex(entry, "@")+1:] // A voter has its id in front.
+			if entry != "" && !strings.HasPrefix(entry, "unix:") && !isLoopback(address) {
+				return fmt.Errorf("authorizer.class.name is set, but %s has %s, where anyone could bypass logins and ACLs in plaintext. "+
+					"Set cluster.ssl.keystore.location and cluster.ssl.truststore.location to files from 'chancery certs' (docs/production/security.md), "+
+					"or set cluster.ssl.mode=plaintext if a service mesh or a firewall admits only the services", key, entry)
+			}
+		}
+	}
+	return nil
+}
+
+// internalAddressKeys are the keys with the addresses at which a service meets the others.
+func internalAddressKeys(t Target) []string {
+	keys := []string{"controller.quorum.bootstrap.servers"}
+	if t != Gateway {
+		keys = append(keys, "grpc.listeners", "advertised.grpc.listeners")
+	}
+	if t == Controllerd {
+		keys = append(keys, "controller.quorum.listener", "controller.quorum.voters")
+	}
+	return keys
+}
