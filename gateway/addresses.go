@@ -185,6 +185,7 @@ func capabilities() []metadata.Capability {
 		metadata.SharesTopics,
 		metadata.SuspendsTenants,
 		metadata.RevokesUsers,
+		metadata.HeedsFormerClaims,
 	}
 }
 

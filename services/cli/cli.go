@@ -51,7 +51,7 @@ func (e Env) Commands() []*cobra.Command {
 		e.noun("tokens", "Create, renew and expire delegation tokens", tokensList, tokensCreate, tokensRenew, tokensExpire),
 		e.noun("quotas", "Set quotas, and explain throttling", quotasList, quotasSet, quotasDelete, quotasStatus, quotasDryRun),
 		e.noun("tenants", "Manage tenants, and show their current usage and usage reports",
-			tenantsList, tenantsDescribe, tenantsCreate, tenantsAlter, tenantsSuspend, tenantsResume,
+			tenantsList, tenantsDescribe, tenantsCreate, tenantsAlter, tenantsSuspend, tenantsResume, tenantsRelease, tenantsOpen,
 			tenantsShare, tenantsUnshare, tenantsShares, tenantsDelete, tenantsUsage, tenantsBill),
 		policies,
 		e.noun("schemas", "List, register, compare and import the schemas of a registry",

@@ -212,7 +212,7 @@ func tenantsDelete(f *pflag.FlagSet) command {
 				return err
 			}
 			if principals := doomed.Configs["principals"]; principals != "" {
-				s.warn(fmt.Errorf(freedPrincipals, doomed.Name, principals))
+				s.say("Its principals %q can log in nowhere, until another tenant lists them or you run 'chancery tenants release'.", principals)
 			}
 			if *purge && !s.dryRun {
 				err = s.purge(s.cmd.Context(), doomed.Configs[tenant.PrefixKey])
@@ -221,10 +221,6 @@ func tenantsDelete(f *pflag.FlagSet) command {
 		},
 	}
 }
-
-// freedPrincipals is the warning about users of the whole cluster, whom only a tenant's claim kept inside it.
-const freedPrincipals = "the principals of tenant %s (%q) keep their credentials, and outlast it. They can then log in on the " +
-	"operator's listeners, and on that of any tenant without principals. Revoke their credentials, or deny them with ACLs"
 
 func tenantNamed(all []report.Tenant, name string) (report.Tenant, bool) {
 	return lists.Find(all, func(t report.Tenant) bool { return t.Name == name })

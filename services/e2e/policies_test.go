@@ -48,7 +48,14 @@ func TestTopicPolicies(t *testing.T) {
 		{operator, "tenants delete acme --delete-topics", false, "is protected"},
 		{acme, "configs set topic orders deletion.protection.enable=false", true, ""},
 		{operator, "tenants alter acme principals=User:alice", true, "alice"},
-		{operator, "tenants delete acme --delete-topics", true, `warning: the principals of tenant acme ("User:alice")`},
+		{operator, "tenants delete acme --delete-topics", true, `Its principals "User:alice" can log in nowhere`},
+		{operator, "tenants release acme principals=User:alice --dry-run", true, "nothing was changed"},
+		{admin, "tenants release acme principals=User:alice", true, "released"},
+		{operator, "tenants release acme principals=User:alice", false, "released already"},
+		{operator, "tenants create acme principals=User:alice", true, "alice"},
+		{operator, "tenants open acme", false, "first remove them"},
+		{operator, "tenants alter acme principals=", true, "acme"},
+		{operator, "tenants open acme", true, "opened"},
 	} {
 		out, err := exec.Command(testkit.Binary(t), append(strings.Fields(step.command), flags[step.address], step.address)...).CombinedOutput()
 		if (err == nil) != step.succeeds || !strings.Contains(string(out), step.want) {

@@ -51,8 +51,12 @@ func (m *Manager) tenantRecords(name string, action tenant.Action, changes map[s
 			return nil, err
 		}
 		return append(records, newTenantRules(tenant.Prefix(changes[tenant.PrefixKey]))...), nil
+	case action == tenant.Release:
+		return m.releaseClaims(name, changes)
 	case t == nil:
 		return nil, errcode.ResourceNotFound.Errorf("there is no tenant %s", name)
+	case action == tenant.Open:
+		return openTenant(t)
 	case action == tenant.Alter:
 		return m.configureTenant(name, changes)
 	case action == tenant.Delete, action == tenant.DeleteWithTopics:
@@ -94,8 +98,12 @@ func (m *Manager) configureTenant(name string, changes map[string]string) (recor
 	if err != nil {
 		return nil, errcode.InvalidConfig.Errorf("%v", err)
 	}
+	claims, err := m.changeClaims(m.image.Tenants().Named(name), t)
+	if err != nil {
+		return nil, err
+	}
 	resumed, err := m.changeSuspension(t)
-	return append(records, resumed...), err
+	return slices.Concat(records, claims, resumed), err
 }
 
 // checkServerNames refuses a new server name that a gateway could take for a broker's host name.
@@ -125,6 +133,10 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 			return nil, errcode.PolicyViolation.Errorf("link %s leads into tenant %s; delete the link first", link.Name, t.Name)
 		}
 	}
+	claims, err := m.changeClaims(t, nil)
+	if err != nil {
+		return nil, err
+	}
 	var deleted []uuid.UUID
 	for r := range m.image.Records() {
 		if topic, ok := r.(*metarecord.TopicRecord); ok && t.Prefix.Owns(topic.Name) {
@@ -139,15 +151,12 @@ func (m *Manager) deleteTenant(t *tenant.Tenant, withTopics bool) (records []met
 		}
 	}
 	listed := m.listNames(metadata.ResourcePast, metadata.DeletedTenants, []string{string(t.Prefix)}, metadata.MaxDeletedTenants)
-	return slices.Concat(records, m.retire(deleted), listed), nil
+	return slices.Concat(records, m.retire(deleted), listed, claims), nil
 }
 
 func (m *Manager) logTenantDeletion(t *tenant.Tenant) {
 	for topic := range m.image.TopicsOf(t.Prefix) {
 		m.logger.Info("deleting a topic, because a request deletes its tenant", "topic", topic.Name, "id", topic.ID.String())
-	}
-	if len(t.Principals) > 0 {
-		m.logger.Warn("the principals of a deleted tenant can log in elsewhere; revoke their credentials", "tenant", t.Name, "principals", t.Principals)
 	}
 }
 

@@ -73,6 +73,15 @@ func TestTenantIsChosenByServerNameOrPrincipal(t *testing.T) {
 	check(l.SASL, "acme.test", testkit.User, testkit.Password, "acme")
 	check(l.MutualTLS, "", "", "", "acme")
 	check(l.MutualTLS, "globex.test", "", "", "refused")
+
+	for _, change := range []string{"globex/alter?listeners=SSL", "acme/delete-with-topics"} {
+		if status, body := c.changeTenant(change); status != http.StatusOK {
+			t.Fatalf("%s: got %d %s", change, status, body)
+		}
+	}
+	check(l.MutualTLS, "", "", "", "refused")
+	c.changeTenant("acme/release?principals=User:" + testkit.User)
+	check(l.MutualTLS, "", "", "", "globex")
 }
 
 func TestReauthenticationStaysInTheTenant(t *testing.T) {

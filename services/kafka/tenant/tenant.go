@@ -65,6 +65,13 @@ const (
 	DeleteWithTopics Action = "delete-with-topics"
 )
 
+// The actions that lift what the end of a claim leaves behind. Release takes the keys principals and listeners, and frees those that
+// the tenant has lost. Open lets a tenant whose principals were all removed admit whom one that never had any admits.
+const (
+	Release Action = "release"
+	Open    Action = "open"
+)
+
 // dryRunPrefix marks an action that is only checked. Controllers before 0.9 refuse it, whereas they would ignore validate_only.
 const dryRunPrefix = "check-"
 

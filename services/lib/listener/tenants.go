@@ -10,6 +10,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/sasl"
 	"chancery.example/chancery.git/services/kafka/scram"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
 )
 
 // reserveForTenants marks the listeners on which every client must belong to a tenant. It is a static setting, so that a listener
@@ -75,8 +76,9 @@ func (c *Conn) chooseTenant() error {
 	if err := c.checkServerName(); err != nil {
 		return err
 	}
-	tenants, serverName := c.server.deps.Image().Tenants(), c.ServerName()
-	t, err := tenants.Choose(c.Listener, serverName, c.Principal)
+	image := c.server.deps.Image()
+	serverName := c.ServerName()
+	t, err := metadata.ChooseTenant(image, c.Listener, serverName, c.Principal)
 	switch {
 	case err != nil:
 		return err
@@ -93,7 +95,7 @@ func (c *Conn) chooseTenant() error {
 	if tenant.PrefixOfPrincipal(c.Principal) == "" {
 		c.Principal = t.Prefix.AddToPrincipal(c.Principal)
 	}
-	if tenants.Addressed("", serverName) == t {
+	if image.Tenants().Addressed("", serverName) == t {
 		c.TenantHost = serverName
 	}
 	return nil

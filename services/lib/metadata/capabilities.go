@@ -33,6 +33,8 @@ const (
 	SuspendsTenants Capability = capabilityPrefix + "suspend"
 	// RevokesUsers means that a gateway closes the connections of a user in RevokedUsers.
 	RevokesUsers Capability = capabilityPrefix + "revoke"
+	// HeedsFormerClaims means that a gateway refuses the users in FormerClaims.
+	HeedsFormerClaims Capability = capabilityPrefix + "former-claims"
 )
 
 // Announce returns a member's endpoints with a capability added.

@@ -1,0 +1,85 @@
+package rules
+
+import (
+	"maps"
+	"slices"
+
+	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
+	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/lib/metadata"
+)
+
+func formerClaimRecord(claim string, tenantName *string) metarecord.Record {
+	return &metarecord.ConfigRecord{ResourceType: int8(metadata.ResourcePast), ResourceName: metadata.FormerClaims, Name: claim, Value: tenantName}
+}
+
+// confined returns the keys of metadata.FormerClaims for a tenant, which may be nil. Only a principal has a colon.
+func confined(t *tenant.Tenant) []string {
+	if t == nil {
+		return nil
+	}
+	return slices.Concat(t.Principals, t.Listeners)
+}
+
+// changeClaims returns what metadata.ChooseTenant must know of a change. Before is nil for a new tenant, and after for a deleted one.
+func (m *Manager) changeClaims(before, after *tenant.Tenant) (records []metarecord.Record, _ error) {
+	former := m.image.Config(metadata.ResourcePast, metadata.FormerClaims)
+	claimed := map[string]bool{}
+	for _, claim := range confined(after) {
+		claimed[claim] = true
+		if former[claim] != "" {
+			records = append(records, formerClaimRecord(claim, nil))
+		}
+	}
+	if before == nil {
+		return records, nil
+	}
+	isEnded := func(claim string) bool { return !claimed[claim] }
+	for _, claim := range confined(before) {
+		if isEnded(claim) {
+			records = append(records, formerClaimRecord(claim, &before.Name))
+		}
+	}
+	if !slices.ContainsFunc(before.Principals, isEnded) {
+		return records, nil
+	}
+	if after != nil && len(after.Principals) == 0 {
+		records = append(records, pastRecord(after.Prefix, metadata.HadPrincipalsKey, new("true")))
+	}
+	return records, metadata.RequireAll(m.image, metadata.HeedsFormerClaims, "keep out the users that a tenant loses", metadata.Gateway)
+}
+
+// releaseClaims decides on tenant.Release. The tenant may have been deleted.
+func (m *Manager) releaseClaims(name string, lists map[string]string) (records []metarecord.Record, _ error) {
+	named, err := tenant.Parse(name, lists)
+	isOther := func(key string) bool { return key != "principals" && key != "listeners" }
+	switch {
+	case len(lists) == 0 || slices.ContainsFunc(slices.Collect(maps.Keys(lists)), isOther):
+		return nil, errcode.InvalidConfig.Errorf("expected principals or listeners to release, such as principals=User:alice")
+	case err != nil:
+		return nil, errcode.InvalidConfig.Errorf("%v", err)
+	}
+	former := m.image.Config(metadata.ResourcePast, metadata.FormerClaims)
+	for _, claim := range confined(named) {
+		switch last := former[claim]; {
+		case last == name:
+			records = append(records, formerClaimRecord(claim, nil))
+		case last != "":
+			return nil, errcode.InvalidConfig.Errorf("%s last belonged to tenant %s; name that tenant", claim, last)
+		case slices.Contains(confined(m.image.Tenants().Named(name)), claim):
+			return nil, errcode.InvalidConfig.Errorf("%s still belongs to tenant %s; first remove it with 'chancery tenants alter'", claim, name)
+		default:
+			return nil, errcode.ResourceNotFound.Errorf("%s was not taken from tenant %s, or has been released already", claim, name)
+		}
+	}
+	return records, nil
+}
+
+// openTenant decides on tenant.Open.
+func openTenant(t *tenant.Tenant) ([]metarecord.Record, error) {
+	if len(t.Principals) > 0 {
+		return nil, errcode.InvalidConfig.Errorf("tenant %s admits only its principals; first remove them with 'chancery tenants alter %[1]s principals='", t.Name)
+	}
+	return []metarecord.Record{pastRecord(t.Prefix, metadata.HadPrincipalsKey, nil)}, nil
+}
