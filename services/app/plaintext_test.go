@@ -18,7 +18,7 @@ func TestACLsNeedTLSBetweenServicesBeyondLoopback(t *testing.T) {
 	dir := t.TempDir()
 	check := func(target Target, lines ...string) error {
 		base := []string{"node.id=1", "log.dirs=" + dir, "metadata.log.dir=" + dir, "controller.quorum.voters=1@127.0.0.1:9093",
-			"controller.quorum.bootstrap.servers=localhost:9090", "grpc.listeners=[::1]:9091,unix:/run/chancery.sock"}
+			"controller.quorum.bootstrap.servers=localhost:9090", "grpc.listeners=[::1]:9091,unix:///run/chancery.sock"}
 		path := filepath.Join(dir, "file.properties")
 		if err := os.WriteFile(path, []byte(strings.Join(append(base, lines...), "\n")), 0o600); err != nil {
 			t.Fatal(err)

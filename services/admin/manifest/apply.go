@@ -290,16 +290,31 @@ func (r run) user(ctx context.Context, c *Change) (err error) {
 			err = r.Admin.SetCredential(ctx, credential, password)
 		}
 	}
-	if err != nil || r.checkOnly || c.Action.Removes() {
+	if err != nil || r.checkOnly || c.Action == Delete {
 		return err
 	}
-	// A tenant's first password ends for both mechanisms with a change to one, so the file's other mechanism may need its password.
+	return r.completeUser(ctx, c, *secret)
+}
+
+// completeUser sets the password for a mechanism of the file that a change has ended, as it does with a tenant's first password.
+func (r run) completeUser(ctx context.Context, c *Change, secret Secret) (err error) {
 	for mechanism, iterations := range c.resource.settings {
 		credential := kafkaadmin.Credential{User: c.Name, Mechanism: mechanism, Iterations: cmp.Or(int32(atoi(iterations.text)), kafkaadmin.DefaultIterations)}
 		isChanged := slices.ContainsFunc(c.Settings, func(s Setting) bool { return s.Key == mechanism })
-		if !isChanged && r.Admin.Lacks(ctx, credential) {
-			return r.Admin.SetCredential(ctx, credential, password)
+		if isChanged || !r.Admin.Lacks(ctx, credential) {
+			continue
 		}
+		password := secret.text
+		if password == "" && !secret.hasSource() {
+			return fmt.Errorf("its first password has ended for %s too; set one with 'chancery users set'", mechanism)
+		}
+		if password == "" {
+			password, err = r.readSecret(secret)
+		}
+		if err != nil {
+			return err
+		}
+		return r.Admin.SetCredential(ctx, credential, password)
 	}
 	return nil
 }
