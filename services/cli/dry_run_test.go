@@ -88,6 +88,8 @@ tenants create initech --user admin
 tenants alter acme max.topics=7
 tenants suspend acme
 tenants resume globex
+tenants release acme principals=User:former
+tenants open acme
 tenants share @acme/other --with globex
 tenants unshare @acme/own --with globex
 tenants delete globex --delete-topics
@@ -141,7 +143,8 @@ chancery acls add --principal alice --producer --topic t
 echo secret | chancery users set alice
 chancery quotas set --user alice producer_byte_rate=1MiB
 chancery policies set partitions --max 100
-chancery tenants create acme && chancery tenants create globex && chancery topics create @acme/own @acme/other
+chancery tenants create acme principals=User:former && chancery tenants alter acme principals=
+chancery tenants create globex && chancery topics create @acme/own @acme/other
 chancery tenants share @acme/own --with globex && chancery tenants suspend globex
 chancery links create l --source $SERVER --topics t --groups '' --tenant acme && chancery mirrors list --link l --wait
 chancery links create idle --source $SERVER --topics none --tenant acme --unchecked
