@@ -225,6 +225,7 @@ func (s *session) foreseeACLs(ctx context.Context, rules []kafkaadmin.ACL) error
 func aclsDelete(f *pflag.FlagSet) command {
 	var flags aclFlags
 	flags.add(f, "literal", "prefixed", "match")
+	force := f.Bool("force", false, "even if allow.everyone.if.no.acl.found then opens a resource to everybody")
 	return command{
 		use: "delete", short: "Delete the ACLs that match, after a preview", long: aclFilterHelp, destructive: true,
 		examples: []string{"acls delete --principal alice", "acls delete --principal alice --topic orders --execute"},
@@ -238,6 +239,9 @@ func aclsDelete(f *pflag.FlagSet) command {
 				return usagef("expected at least one filter, such as --principal or --topic")
 			}
 			acls, err := s.admin.ACLs(ctx, filters...)
+			if err == nil && !*force {
+				err = s.heedPreviewed(kafkaadmin.Objection{Refusal: s.admin.CheckOpening(ctx, acls, nil)})
+			}
 			if err == nil && s.execute {
 				err = s.admin.DeleteACLs(ctx, acls)
 			}

@@ -165,6 +165,9 @@ func editACL(r *request) (*page, error) {
 		if objection.Refusal != nil {
 			return nil, badInput("%v.", objection.Refusal)
 		}
+		if err := r.admin.CheckOpening(r.Context(), old, rules); err != nil {
+			return nil, badInput("%v.", err)
+		}
 		if created, err := r.admin.CreateACLs(r.Context(), rules); len(created) > 0 && err != nil {
 			return nil, fmt.Errorf("only %d of the %d ACLs were added: %w", len(created), len(rules), err)
 		} else if err != nil {
@@ -185,6 +188,9 @@ func deleteACL(r *request) (*page, error) {
 	rule, err := r.namedRule()
 	if err != nil {
 		return nil, err
+	}
+	if err := r.admin.CheckOpening(r.Context(), []kafkaadmin.ACL{rule}, nil); err != nil {
+		return nil, badInput("%v.", err)
 	}
 	text := describeRule(rule, rule.Operation)
 	consequence := "This deletes the ACL: " + clip(text.Show(r.tenants), 1000) + ". It applies at once, to connected clients too."

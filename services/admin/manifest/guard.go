@@ -72,7 +72,7 @@ func (t Target) Guard(ctx context.Context, m *Manifest, changes []Change) (v Ver
 		}
 	}
 	v.Readings = lists.Flat(changes, Change.readings)
-	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes))...)
+	v.Refusal = errors.Join(append(refusals, t.checkUnsets(ctx, m, changes), t.checkOpening(ctx, changes))...)
 	return v
 }
 
@@ -108,6 +108,25 @@ func (t Target) unmatched(ctx context.Context, m *Manifest, changes []Change) (a
 		seen[text] = true
 	}
 	return all
+}
+
+// checkOpening passes over the rules that go together with their topic.
+func (t Target) checkOpening(ctx context.Context, changes []Change) error {
+	ctx, cancel := context.WithTimeout(ctx, t.Timeout)
+	defer cancel()
+	planned := func(kind Kind, action Action) []Change {
+		return lists.Filter(changes, func(c Change) bool { return c.Status == Planned && c.Kind == kind && c.Action == action })
+	}
+	goes := map[string]bool{}
+	for _, c := range planned(Topic, Delete) {
+		goes[c.Name] = true
+	}
+	deleted := lists.Pick(planned(ACL, Delete), func(c Change) (kafkaadmin.ACL, bool) {
+		r := c.resource.acl
+		isOnTopic := r.ResourceType == kmsg.ACLResourceTypeTopic && r.Pattern == kmsg.ACLResourcePatternTypeLiteral
+		return r, !isOnTopic || !goes[tenant.PrefixOfPrincipal(r.Principal).Add(r.ResourceName)]
+	})
+	return t.Admin.CheckOpening(ctx, deleted, lists.Map(planned(ACL, Create), func(c Change) kafkaadmin.ACL { return c.resource.acl }))
 }
 
 // Remains says what the users keep whose passwords were removed.
