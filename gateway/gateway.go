@@ -18,7 +18,6 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -211,7 +210,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	s.server.MaxConnections = g.maxConnections
 	g.server = server.New(s.server, server.Deps{
 		Tracer: g.exports.tracer, Quotas: g.quotas, CPU: g.turns.CPU, Load: g.load, Listeners: g.listeners, Handlers: g.handlers,
-		CountConnections: g.countConnections, TopicUsage: shared.TopicUsage, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger,
+		AskGateways: g.askGateways, TopicUsage: shared.TopicUsage, Buffers: deps.Buffers, Now: deps.Now, Logger: deps.Logger,
 	})
 	g.load.Watch(load.Deps{Server: g.server, Image: deps.Image, Process: processload.Read})
 	g.load.Provide(&g.reports.Own)
@@ -232,15 +231,13 @@ func (g *Gateway) maxConnections() int {
 	return min(cmp.Or(n, math.MaxInt32), cmp.Or(g.deps.MaxSockets, math.MaxInt32))
 }
 
-// countConnections asks all gateways for their numbers of connections.
-func (g *Gateway) countConnections(ctx context.Context) map[int32]int {
-	connections := map[int32]int{}
+// askGateways asks all gateways for their load.
+func (g *Gateway) askGateways(ctx context.Context) map[int32]report.Gateway {
+	answers := map[int32]report.Gateway{}
 	for _, row := range reportrpc.Gather(ctx, g.reports, mtls.Gateway, report.Gateways, report.Query{}).Rows {
-		if row.GatewayLoad != nil {
-			connections[row.ID] = row.Connections
-		}
+		answers[row.ID] = row
 	}
-	return connections
+	return answers
 }
 
 // Offer adds the gateway's routes to an admin port.
@@ -305,7 +302,7 @@ func (g *Gateway) Stop(ctx context.Context) error {
 	g.stopWatching()
 	g.member.AnnounceStop()
 	if !g.settings.node.IsSet("shutdown.delay.ms") && g.awaitStopping(ctx) {
-		g.server.HandOver(ctx, g.hasSuccessor)
+		g.server.HandOver(ctx)
 	}
 	err := g.server.Stop(ctx)
 	return errors.Join(err, g.member.Stop(ctx))
@@ -318,7 +315,7 @@ const announceTimeout = 3 * time.Second
 func (g *Gateway) awaitStopping(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, announceTimeout)
 	defer cancel()
-	for g.hasSuccessor() {
+	for g.server.HasClientsToMove() {
 		img := g.deps.Image()
 		if self := img.Service(metadata.Gateway, g.config.NodeID); self == nil || self.Stopping() {
 			return true
@@ -328,13 +325,6 @@ func (g *Gateway) awaitStopping(ctx context.Context) bool {
 		}
 	}
 	return false
-}
-
-// hasSuccessor reports whether clients have another gateway to go to.
-func (g *Gateway) hasSuccessor() bool {
-	return slices.ContainsFunc(g.deps.Image().Services(metadata.Gateway), func(s *metadata.Service) bool {
-		return s.TakesClients() && s.ID != g.config.NodeID
-	})
 }
 
 // Failed reports a broken listener.

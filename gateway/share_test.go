@@ -172,7 +172,7 @@ func TestAnOldConnectionKeepsItsLocks(t *testing.T) {
 	w := startWorker(t, false)
 	w.takesAJob()
 	crowd(t, w.g)
-	w.cluster.AddGateway(7, "")
+	w.cluster.AddGateway(7, "", listening("PLAINTEXT"))
 	awaitMetric(t, w.g, spreadingMetric, 1)
 	w.advance(6 * time.Second)
 	wait.For(t, "the gateway to ask for the locks", func() bool { return w.nodes[0].checks.Load() > 0 })

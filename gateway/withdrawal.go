@@ -63,9 +63,8 @@ func (g *Gateway) watchLinks(ctx context.Context) {
 			reason = errReplaced
 		}
 		g.withdrawn.Store(&reason)
-		leave := reason != nil && g.hasSuccessor()
-		g.addresses.Omit(self.ID, leave)
-		g.server.Withdraw(leave)
+		g.addresses.Omit(self.ID, reason != nil)
+		g.server.Withdraw(reason != nil)
 	}
 }
 

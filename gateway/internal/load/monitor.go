@@ -27,6 +27,7 @@ const (
 // Totals are a gateway's counts since its start, and its open connections.
 type Totals struct {
 	Connections                 int
+	ListenerConnections         map[string]int
 	BytesIn, BytesOut, Requests int64
 	ProduceLatency              telemetry.Distribution
 	Errors                      map[errcode.Code]int64
@@ -177,7 +178,7 @@ func (m *Monitor) gateway(_ context.Context, q report.Query) report.Result[repor
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	lastIntervalBegan := m.readings[max(0, len(m.readings)-2)]
-	row := report.Gateway{ID: m.id, GatewayLoad: new(now.loadSince(lastIntervalBegan))}
+	row := report.Gateway{ID: m.id, GatewayLoad: new(now.loadSince(lastIntervalBegan)), ListenerConnections: now.ListenerConnections}
 	if q.History {
 		for i, r := range m.readings[1:] {
 			row.History = append(row.History, report.GatewaySample{Time: sampleTime(r.At), GatewayLoad: r.loadSince(m.readings[i])})

@@ -50,7 +50,8 @@ type Addresses struct {
 // NewAddresses takes this gateway's listeners by name. They are used while no gateway is registered.
 func NewAddresses(own map[string]metadata.Listener) *Addresses { return &Addresses{own: own} }
 
-// Omit leaves this gateway out, or stops doing so. A gateway that is cut off has an image in which it is not fenced yet.
+// Omit leaves this gateway out where there are others, or stops doing so.
+// A gateway that is cut off has an image in which it is not fenced yet.
 func (a *Addresses) Omit(ownID int32, omit bool) {
 	if omit {
 		a.omitted.Store(&ownID)
@@ -59,10 +60,9 @@ func (a *Addresses) Omit(ownID int32, omit bool) {
 	}
 }
 
-// serves reports whether clients may be sent to a gateway.
-func (a *Addresses) serves(gateway *metadata.Service) bool {
+func (a *Addresses) omits(gateway *metadata.Service) bool {
 	omitted := a.omitted.Load()
-	return !gateway.Fenced && (omitted == nil || *omitted != gateway.ID)
+	return omitted != nil && *omitted == gateway.ID
 }
 
 // Nodes returns the storage nodes ordered by id, including fenced ones if asked.

@@ -21,10 +21,9 @@ func newCandidate(gateway *metadata.Service, l metadata.Listener, client Client)
 }
 
 func (a *Addresses) candidates(img metadata.Reader, listener string, client Client) []candidate {
-	services := img.Services(metadata.Gateway)
-	out := make([]candidate, 0, len(services)+1)
-	for _, s := range services {
-		if l, ok := s.Listener(listener); ok && a.serves(s) {
+	out := make([]candidate, 0, len(img.Services(metadata.Gateway))+1)
+	for s := range metadata.GatewaysFor(img, metadata.Client{Listener: listener}) {
+		if l, ok := s.Listener(listener); ok && !a.omits(s) {
 			out = append(out, newCandidate(s, l, client))
 		}
 	}

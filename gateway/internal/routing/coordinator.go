@@ -16,7 +16,7 @@ func (a *Addresses) Coordinator(img metadata.Reader, listener string, client Cli
 	for _, s := range img.Services(metadata.Gateway) {
 		l, offered := s.Listener(listener)
 		lost := newCandidate(s, l, client)
-		if view.Folded() || !offered || a.serves(s) || slices.ContainsFunc(live, func(c candidate) bool { return c.address == lost.address }) {
+		if view.Folded() || !offered || !s.Fenced && !a.omits(s) || slices.ContainsFunc(live, func(c candidate) bool { return c.address == lost.address }) {
 			continue
 		}
 		for _, n := range assign(img, append(slices.Clone(live), lost), client, false) {

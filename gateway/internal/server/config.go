@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/gateway/internal/throttle"
 	"chancery.example/chancery.git/gateway/internal/topicusage"
 	"chancery.example/chancery.git/gateway/internal/trace"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/lib/fairqueue"
 	"chancery.example/chancery.git/services/lib/listener"
 )
@@ -45,8 +46,8 @@ type Deps struct {
 	Load      *load.Monitor
 	// TopicUsage gets its ticks from the server; it may be nil.
 	TopicUsage *topicusage.Ledger
-	// CountConnections returns the connections of the gateways that answer, by id.
-	CountConnections func(context.Context) map[int32]int
+	// AskGateways returns the load of the gateways that answer, by id.
+	AskGateways func(context.Context) map[int32]report.Gateway
 	// Tracer is nil if tracing is off.
 	Tracer *trace.Tracer
 	// CPU divides the processors among tenants.

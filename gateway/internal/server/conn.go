@@ -53,6 +53,10 @@ type conn struct {
 	used, retiring, rebalancing atomic.Bool
 	// sentAway means that the gateway ends the connection, through no fault of its client.
 	sentAway atomic.Bool
+	// evicted is set once a withdrawal has begun to end the connection.
+	evicted atomic.Bool
+	// opened is when the client had logged in, since the server began.
+	opened time.Duration
 	// counted means that the connection counts towards its tenant's limits.
 	counted atomic.Bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
@@ -97,6 +101,7 @@ func (c *conn) open() {
 	c.waits, c.stopWaits = context.WithCancel(c.ctx)
 	c.info.Evicted, c.endGrace = context.WithCancel(c.ctx)
 	c.changed.L = &c.mu
+	c.opened = s.since()
 	c.identify()
 	if c.info.NodeID == inbound.UnknownNode { // ApiVersions may have named one before the login.
 		c.info.NodeID = c.addressedNode()
@@ -131,7 +136,7 @@ func (c *conn) Serve() {
 		return
 	}
 	defer c.s.serving.Done()
-	if c.s.withdrawn.Load() {
+	if c.s.withdrawn.Load() && len(c.s.movable(c)) > 0 {
 		c.evict(evictionGrace / 2)
 	}
 	c.cpu = c.s.deps.CPU.Join(c.info.Tenant)

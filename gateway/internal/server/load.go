@@ -19,9 +19,10 @@ func (s *Server) Totals() load.Totals {
 			t.ProduceLatency = a.total.Distribution()
 		}
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	t.Connections = len(s.conns)
+	t.ListenerConnections = s.connectionsByListener()
+	for _, n := range t.ListenerConnections {
+		t.Connections += n
+	}
 	return t
 }
 

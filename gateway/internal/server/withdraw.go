@@ -13,23 +13,24 @@ const (
 	abortDelay = 250 * time.Millisecond
 )
 
-// Withdraw starts or stops sending clients away. Meanwhile a new connection gets one answer, so that a client that knows only this
-// gateway can learn of the others, and a client behind a load balancer tries its luck again. A gateway
-// withdraws when it wants no clients, as when it is cut off from the cluster, and another one can take them.
+// Withdraw starts or stops sending away the clients that another gateway can take. It is called again and again, because those
+// change. Meanwhile a new connection gets one answer, so that a client that knows only this gateway can learn of the others, and a client
+// behind a load balancer tries its luck again. A gateway withdraws when it wants no clients, as when it is cut off from the cluster.
+// The console keeps its connections, so that it can show what is wrong.
 func (s *Server) Withdraw(on bool) {
-	if s.withdrawn.Swap(on) || !on {
+	s.withdrawn.Store(on)
+	if !on {
 		return
 	}
-	for _, c := range s.connections() {
+	for _, c := range s.movable(s.connections()...) {
 		c.evict(evictionGrace)
 	}
 }
 
 // evict drains a connection. After grace, its requests that wait for a coordinator fail, which makes clients look for it again.
 // The reset of a connection that stays open comes after evictionGrace and abortDelay, whatever grace is.
-// The console keeps its connections, so that it can show what is wrong.
 func (c *conn) evict(grace time.Duration) {
-	if c.info.Local {
+	if c.evicted.Swap(true) {
 		return
 	}
 	c.sentAway.Store(true)

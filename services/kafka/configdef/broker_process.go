@@ -20,7 +20,7 @@ var processConfigs = table{
 	{Name: "server.max.startup.time.ms", Type: Long, Default: "9223372036854775807", Valid: atLeast(0), Importance: Medium, Mode: ReadOnly, Internal: true, Unused: noStartTimeout,
 		Doc: "Server stops when not up within this."},
 	{Name: "shutdown.delay.ms", Type: Long, Default: "0", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
-		Doc: "Gateway: how long it keeps serving after SIGTERM while it reports not ready. Adds to shutdown.timeout.ms. If not set, up to 7 s while clients move to other gateways."},
+		Doc: "Gateway: how long it keeps serving after SIGTERM while it reports not ready. Adds to shutdown.timeout.ms. If not set, it closes the connections that other gateways can take one by one, within two thirds of shutdown.timeout.ms."},
 	{Name: "shutdown.timeout.ms", Type: Long, Default: "30000", Valid: atLeast(0), Importance: Low, Mode: ReadOnly, Own: true,
 		Doc: "How long a graceful shutdown may take. A storage node waits up to half of it for its turn."},
 	{Name: "unstable.api.versions.enable", Type: Boolean, Default: "false", Importance: High, Mode: ReadOnly, Internal: true, Unused: noUnstable,

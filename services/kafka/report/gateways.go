@@ -43,6 +43,8 @@ type Gateway struct {
 	Address string `json:"address"`
 	// GatewayLoad covers the last one or two SampleIntervals. It is nil if the gateway has not answered, or is older than release 0.8.
 	*GatewayLoad
+	// ListenerConnections divides Connections by listener. Only gateways tell each other, from release 1.1 on.
+	ListenerConnections map[string]int `json:"listener_connections,omitempty"`
 	// History has each SampleInterval of the last HistoryLength, oldest first.
 	History []GatewaySample `json:"history,omitempty"`
 }

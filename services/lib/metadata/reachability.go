@@ -163,8 +163,7 @@ func parseReachability(image *Image) Reachability {
 func HasStandIn(image Reader, gateway *Service, serves func(*Service) bool) bool {
 	return !slices.ContainsFunc(gateway.ClientEndpoints(), func(e Endpoint) bool {
 		return !slices.ContainsFunc(image.Services(Gateway), func(other *Service) bool {
-			_, offers := other.Endpoint(e.Name)
-			return offers && other.ID != gateway.ID && serves(other)
+			return other.isFor(Client{Listener: e.Name}) && other.ID != gateway.ID && serves(other)
 		})
 	})
 }
