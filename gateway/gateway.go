@@ -216,6 +216,7 @@ func New(config Config, deps Deps) (*Gateway, error) {
 	g.load.Provide(&g.reports.Own)
 	deps.CrossZone.Provide(&g.reports.Own)
 	g.server.Traffic().Provide(&g.reports.Own, config.NodeID)
+	reportrpc.Provide(&g.reports.Own, report.UnsupportedClients, g.server.UnsupportedClients)
 	reportrpc.Provide(&g.reports.Own, report.TopicUsages, shared.TopicUsage.Report)
 	reportrpc.Provide(&g.reports.Own, report.Throttles, g.quotas.Throttles)
 	reportrpc.Provide(&g.reports.Own, report.QuotaHistory, g.quotas.History)

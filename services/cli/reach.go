@@ -35,6 +35,11 @@ type reach struct {
 	seeds, nodes map[string]error
 }
 
+// afterGreeting is the failure of a connection that had come through TLS and its login, as far as the client has those.
+type afterGreeting struct{ error }
+
+func (e afterGreeting) Unwrap() error { return e.error }
+
 // OnBrokerConnect implements kgo.HookBrokerConnect; err includes TLS and login.
 func (r *reach) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
 	r.record(broker, err)
@@ -49,7 +54,7 @@ func (r *reach) OnBrokerE2E(broker kgo.BrokerMetadata, key int16, e kgo.BrokerE2
 		defer r.mu.Unlock()
 		r.answered = true
 	case broker.NodeID < 0:
-		r.record(broker, e.Err())
+		r.record(broker, afterGreeting{e.Err()})
 	}
 }
 
@@ -78,7 +83,7 @@ func (r *reach) failures() (cluster, nodes error) {
 		for _, address := range slices.Sorted(maps.Keys(failures)) {
 			err := failures[address]
 			if errno, ok := errors.AsType[syscall.Errno](err); ok {
-				err = errno
+				err = fmt.Errorf("%s%.0w", errno.Error(), err) // It wraps the error without repeating it.
 			}
 			all = errors.Join(all, fmt.Errorf(format, address, err))
 		}
@@ -108,10 +113,14 @@ func connectAdvice(err error, protocol string) string {
 		return "Connect by a name that is in the certificate."
 	case strings.Contains(err.Error(), "certificate required"):
 		return "Set ssl.keystore.location to your key and certificate."
+	case errors.As(err, new(afterGreeting)) && strings.HasPrefix(protocol, "SASL_") && !errors.Is(err, os.ErrDeadlineExceeded):
+		return "The login has succeeded, and the broker has then hung up. The user's tenant may be at its max.connections: its super user " +
+			"can still run 'chancery clients list --by connections'. A listener also hangs up on a user whose tenant it does not serve."
 	case errors.Is(err, io.EOF), errors.Is(err, io.ErrUnexpectedEOF), errors.Is(err, syscall.ECONNRESET), errors.Is(err, os.ErrDeadlineExceeded),
 		errors.Is(err, kerr.IllegalSaslState), errors.As(err, new(tls.RecordHeaderError)), strings.Contains(err.Error(), "tls alert"):
 		return fmt.Sprintf("Is this a Kafka listener with security.protocol=%s? Pass TLS and authentication settings with "+
-			"--command-config FILE or -X. A listener that is only for tenants also hangs up on other users.", protocol)
+			"--command-config FILE or -X. A listener that is only for tenants also hangs up on other users, and any "+
+			"listener at a limit such as max.connections.", protocol)
 	}
 	return ""
 }

@@ -80,10 +80,10 @@ func trafficRow(id report.Identity, t report.Traffic, where, which any) row {
 
 func clientsList(f *pflag.FlagSet) command {
 	return clientsCommand(f, command{
-		use: "list", short: "List clients by their traffic or latency", examples: []string{"clients list", "clients list --by latency"},
+		use: "list", short: "List clients by their traffic, latency or connections", examples: []string{"clients list", "clients list --by latency", "clients list --by connections"},
 	}, report.Clients, "CLIENT PRINCIPAL HOST CONNECTIONS"+trafficHeader, func(c report.Client, _ report.Names) row {
 		return trafficRow(c.Identity, c.Traffic, c.Host, c.Connections)
-	})
+	}, report.ByConnections)
 }
 
 func clientsConnections(f *pflag.FlagSet) command {
@@ -95,10 +95,16 @@ func clientsConnections(f *pflag.FlagSet) command {
 	})
 }
 
-func clientsCommand[T any](f *pflag.FlagSet, spec command, kind report.Kind[T], header string, cells func(T, report.Names) row) command {
+func clientsCommand[T any](
+	f *pflag.FlagSet, spec command, kind report.Kind[T], header string, cells func(T, report.Names) row, moreOrders ...report.Order,
+) command {
 	q := report.Query{By: report.ByBytes}
 	spec.long = lastMinute
-	choiceFlag(f, (*string)(&q.By), "by", "", "sort by `KEY`", string(report.ByBytes), string(report.ByRequests), string(report.ByLatency))
+	orders := []string{string(report.ByBytes), string(report.ByRequests), string(report.ByLatency)}
+	for _, order := range moreOrders {
+		orders = append(orders, string(order))
+	}
+	choiceFlag(f, (*string)(&q.By), "by", "", "sort by `KEY`", orders...)
 	f.StringVar(&q.User, "user", "", "only the user `NAME`")
 	f.StringVar(&q.ClientID, "client-id", "", "only the client `ID`")
 	limitFlag(f, &q)

@@ -17,6 +17,7 @@ import (
 	"chancery.example/chancery.git/services/admin/kafkaadmin"
 	"chancery.example/chancery.git/services/admin/shell"
 	"chancery.example/chancery.git/services/cli/connect"
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenantname"
 )
 
@@ -198,7 +199,7 @@ func (s *session) open(ctx context.Context, giveUp context.CancelFunc) (err erro
 	}
 	s.reach = &reach{servers: len(servers), giveUp: giveUp, seeds: map[string]error{}, nodes: map[string]error{}}
 	s.client, err = kgo.NewClient(append(options, kgo.SeedBrokers(servers...),
-		kgo.WithHooks(s.reach), kgo.SoftwareNameAndVersion("chancery-cli", softwareVersion(s.Version)), kgo.DisableClientMetrics(),
+		kgo.WithHooks(s.reach), kgo.SoftwareNameAndVersion(report.CommandsSoftware, softwareVersion(s.Version)), kgo.DisableClientMetrics(),
 		kgo.RequestTimeoutOverhead(min(max(s.timeout/3, 10*time.Second), 15*time.Minute)),
 		// Retries end before the command does, so that the user sees the cluster's last error instead of a timeout.
 		kgo.RetryTimeout(s.timeout/2), kgo.MetadataMinAge(time.Second),

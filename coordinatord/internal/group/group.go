@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"chancery.example/chancery.git/coordinatord/internal/membership"
+	"chancery.example/chancery.git/services/kafka/consumerprotocol"
 	"chancery.example/chancery.git/services/kafka/errcode"
 	"chancery.example/chancery.git/services/kafka/grouprecord"
 	"chancery.example/chancery.git/services/kafka/hash"
@@ -17,7 +18,7 @@ import (
 )
 
 // consumerProtocolType is the protocol type of consumers, whose subscriptions the coordinator can read.
-const consumerProtocolType = "consumer"
+const consumerProtocolType = consumerprotocol.Type
 
 // state is the state of a classic group.
 //

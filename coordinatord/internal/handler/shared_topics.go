@@ -17,8 +17,8 @@ func nameInGroup(image metadata.Reader, group, topic string) string {
 
 // nameForClient returns the client's name for a topic of a group.
 func (c call) nameForClient(image metadata.Reader, topic string) string {
-	if t := metadata.SharedAs(image, topic); t != nil && tenant.PrefixOfPrincipal(c.envelope.GetPrincipal()) == "" {
-		return image.Topic(t.ID).Name
+	if tenant.PrefixOfPrincipal(c.envelope.GetPrincipal()) == "" {
+		return metadata.OwnersName(image, topic)
 	}
 	return topic
 }

@@ -52,7 +52,10 @@ func (h *Handlers) apiVersionsFor(_ context.Context, r *Request, req *kmsg.ApiVe
 		r.Conn.Workarounds.Introduce(req.Version, req.ClientSoftwareName, req.ClientSoftwareVersion)
 	}
 	for i := range h.apis {
-		resp.ApiKeys = append(resp.ApiKeys, h.apis[i].Advertised())
+		// Tools cope with an API that a broker lacks, but some give up if one is denied.
+		if a := &h.apis[i]; !r.Conn.ForTenants || h.schema().Serves(a.Key) {
+			resp.ApiKeys = append(resp.ApiKeys, a.Advertised())
+		}
 	}
 	feature.Advertise(resp, req.Version, img.Features(), img.Offset())
 	return resp, nil

@@ -15,7 +15,9 @@ func (h *Handlers) describeGroups(ctx context.Context, r *Request, req *kmsg.Des
 	f := newFanOut(metadata.GroupShard, itself,
 		func(q *kmsg.DescribeGroupsRequest) *[]string { return &q.Groups },
 		func(p *kmsg.DescribeGroupsResponse) *[]result { return &p.Groups })
-	return f.perID(ctx, h, r, req), nil
+	resp := f.perID(ctx, h, r, req)
+	renameForOperator(h, r, resp.Groups, renameClassic)
+	return resp, nil
 }
 
 func (h *Handlers) consumerGroupDescribe(ctx context.Context, r *Request, req *kmsg.ConsumerGroupDescribeRequest) (kmsg.Response, error) {
@@ -23,7 +25,9 @@ func (h *Handlers) consumerGroupDescribe(ctx context.Context, r *Request, req *k
 	f := newFanOut(metadata.GroupShard, itself,
 		func(q *kmsg.ConsumerGroupDescribeRequest) *[]string { return &q.Groups },
 		func(p *kmsg.ConsumerGroupDescribeResponse) *[]result { return &p.Groups })
-	return f.perID(ctx, h, r, req), nil
+	resp := f.perID(ctx, h, r, req)
+	renameForOperator(h, r, resp.Groups, renameConsumer)
+	return resp, nil
 }
 
 func (h *Handlers) shareGroupDescribe(ctx context.Context, r *Request, req *kmsg.ShareGroupDescribeRequest) (kmsg.Response, error) {
@@ -31,7 +35,9 @@ func (h *Handlers) shareGroupDescribe(ctx context.Context, r *Request, req *kmsg
 	f := newFanOut(metadata.GroupShard, itself,
 		func(q *kmsg.ShareGroupDescribeRequest) *[]string { return &q.GroupIDs },
 		func(p *kmsg.ShareGroupDescribeResponse) *[]result { return &p.Groups })
-	return f.perID(ctx, h, r, req), nil
+	resp := f.perID(ctx, h, r, req)
+	renameForOperator(h, r, resp.Groups, renameShare)
+	return resp, nil
 }
 
 func (h *Handlers) streamsGroupDescribe(ctx context.Context, r *Request, req *kmsg.StreamsGroupDescribeRequest) (kmsg.Response, error) {
@@ -39,7 +45,9 @@ func (h *Handlers) streamsGroupDescribe(ctx context.Context, r *Request, req *km
 	f := newFanOut(metadata.GroupShard, itself,
 		func(q *kmsg.StreamsGroupDescribeRequest) *[]string { return &q.Groups },
 		func(p *kmsg.StreamsGroupDescribeResponse) *[]result { return &p.Groups })
-	return f.perID(ctx, h, r, req), nil
+	resp := f.perID(ctx, h, r, req)
+	renameForOperator(h, r, resp.Groups, renameStreams)
+	return resp, nil
 }
 
 func (h *Handlers) describeShareGroupOffsets(ctx context.Context, r *Request, req *kmsg.DescribeShareGroupOffsetsRequest) (kmsg.Response, error) {

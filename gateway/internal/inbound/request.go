@@ -35,6 +35,8 @@ type Conn struct {
 	Local bool
 	// Listener is the name of the listener that the client came in on.
 	Listener string
+	// ForTenants means that the listener serves only tenants. Unlike the tenant, that is known before the login.
+	ForTenants bool
 	// ServerName is the name that the client has asked for with TLS, if any.
 	ServerName string
 	// Host is the client's address as Kafka shows it: "/127.0.0.1".

@@ -39,6 +39,12 @@ type step func(x *Exchange, v reflect.Value) bool
 // NewSchema derives the translations. The error lists unclassified fields; the schema then refuses their APIs and serves the rest.
 func NewSchema() (*Schema, error) { return compileSchema(parseFields(fieldsText)) }
 
+// Serves reports whether tenants may use an API.
+func (s *Schema) Serves(key int16) bool {
+	_, ok := s.apis[key]
+	return ok
+}
+
 // parseFields returns the name of the rule for each "Struct.Field".
 func parseFields(text string) map[string]string {
 	fields := map[string]string{}

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 
+	"chancery.example/chancery.git/services/kafka/acl"
 	"chancery.example/chancery.git/services/kafka/balance"
 	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
@@ -23,14 +24,32 @@ func connections(ctx context.Context, r request) (out report.Result[report.Conne
 }
 
 func clients(ctx context.Context, r request) (out report.Result[report.Client], _ error) {
-	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Clients, r.query)
+	unordered := r.query // The parts have no order, and not every release knows each one.
+	unordered.By = ""
+	out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.Clients, unordered)
 	out.Rows = merge(out.Rows, func(c *report.Client) report.Identity { return c.Identity }, func(into, from *report.Client) {
 		into.Connections += from.Connections
 		into.Add(from.Traffic)
 	})
 	out.Rows = keep(out.Rows, func(c *report.Client) bool { return r.revealClient(&c.Identity) })
 	slices.SortFunc(out.Rows, func(a, b report.Client) int {
+		if r.query.By == report.ByConnections && a.Connections != b.Connections {
+			return cmp.Compare(b.Connections, a.Connections)
+		}
 		return cmp.Or(r.query.By.Compare(a.Traffic, b.Traffic), cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host))
+	})
+	return out, nil
+}
+
+// unsupportedClients refuses nobody, so that an application's own user can learn why it is shut out.
+func unsupportedClients(ctx context.Context, r request) (report.Result[report.UnsupportedClient], error) {
+	type row = report.UnsupportedClient
+	out := fromMeasuringGateways(ctx, r, report.UnsupportedClients)
+	seesAll := r.Access.Allows(acl.Describe, acl.Cluster, acl.ClusterName)
+	out.Rows = merge(out.Rows, func(c *row) row { return *c }, func(_, _ *row) {})
+	out.Rows = keep(out.Rows, func(c *row) bool { return (seesAll || c.Principal == r.Principal) && r.revealClient(&c.Identity) })
+	slices.SortFunc(out.Rows, func(a, b row) int {
+		return cmp.Or(cmp.Compare(a.ClientID, b.ClientID), cmp.Compare(a.Host, b.Host), cmp.Compare(a.API, b.API))
 	})
 	return out, nil
 }

@@ -70,7 +70,7 @@ func stateOf(s report.Service, missing []string) string {
 	return report.GatewayRunning
 }
 
-// fromMeasuringGateways gathers what gateways measure since release 0.8. An older one has nothing to add, so it is not missed.
+// fromMeasuringGateways gathers what not every release measures. An older gateway has nothing to add, so it is not missed.
 func fromMeasuringGateways[T any](ctx context.Context, r request, kind report.Kind[T]) report.Result[T] {
 	out := reportrpc.Gather(ctx, r.from, mtls.Gateway, kind, r.query)
 	out.Missing = slices.DeleteFunc(out.Missing, fromOlderRelease)

@@ -26,6 +26,10 @@ func (r request) needOneGroup() error {
 // lagHistory joins the samples of every coordinator that has had the group.
 func lagHistory(ctx context.Context, r request) (out report.Result[report.LagSeries], _ error) {
 	out = reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.LagHistory, r.query)
+	if r.Tenant == "" {
+		image := r.from.Image()
+		out.Rows = keep(out.Rows, func(s *report.LagSeries) bool { return useOwnersName(image, s.Group, &s.Topic) })
+	}
 	out.Rows = merge(out.Rows, func(s *report.LagSeries) string { return s.Topic }, func(into, from *report.LagSeries) {
 		into.Samples, into.IntervalMs = append(into.Samples, from.Samples...), max(into.IntervalMs, from.IntervalMs)
 	})

@@ -16,13 +16,22 @@ import (
 	"chancery.example/chancery.git/services/lib/reportrpc"
 )
 
+// lag names a shared topic as its reader's group does, like the coordinators' metrics.
 func lag(ctx context.Context, r request) (report.Result[report.GroupLag], error) {
+	return r.revealLag(gatherLag(ctx, r)), nil
+}
+
+func gatherLag(ctx context.Context, r request) report.Result[report.GroupLag] {
 	out := reportrpc.Gather(ctx, r.from, mtls.Coordinator, report.Lag, r.query)
 	if hasOrphanedGroups(r.from.Image()) {
 		out.Missing = append(out.Missing, "some groups have no coordinator")
 	}
 	// While a shard moves, both of its owners may answer.
 	out.Rows = merge(out.Rows, func(g *report.GroupLag) string { return g.Group }, func(_, _ *report.GroupLag) {})
+	return out
+}
+
+func (r request) revealLag(out report.Result[report.GroupLag]) report.Result[report.GroupLag] {
 	out.Rows = keep(out.Rows, func(g *report.GroupLag) bool {
 		g.Topics = keep(g.Topics, func(t *report.TopicLag) bool { return r.reveal(acl.Describe, acl.Topic, &t.Topic) })
 		g.Backlog = report.Backlog{}
@@ -34,7 +43,7 @@ func lag(ctx context.Context, r request) (report.Result[report.GroupLag], error)
 	slices.SortFunc(out.Rows, func(a, b report.GroupLag) int {
 		return cmp.Or(cmp.Compare(b.Seconds, a.Seconds), cmp.Compare(b.Records, a.Records), cmp.Compare(a.Group, b.Group))
 	})
-	return out, nil
+	return out
 }
 
 func hasOrphanedGroups(image metadata.Reader) bool {

@@ -20,11 +20,12 @@ func table() []row {
 	describer := func(r request) error { return r.needCluster(acl.Describe) }
 	operator, oneGroup := request.needOperator, request.needOneGroup
 	return []row{
-		serve(report.Lag, lag),
+		serve(report.Lag, clientsLag),
 		serve(report.LagHistory, lagHistory, oneGroup),
 		serve(report.Queue, queue, oneGroup),
 		serve(report.Connections, connections, describer),
 		serve(report.Clients, clients, describer),
+		serve(report.UnsupportedClients, unsupportedClients),
 		serve(report.HotPartitions, hotPartitions),
 		serve(report.TopicUsages, topicUsages),
 		serve(report.Throughput, throughput),

@@ -86,8 +86,12 @@ func (b *batch) add(at, size int, arrived time.Time) error {
 	c, data := b.conn, b.frame.data[at:at+size:at+size]
 	key, version := wire.PeekKey(data)
 	api := c.s.deps.Handlers.API(key)
-	if api == nil || !api.Serves(version) && key != apiVersionsKey && !handler.Legacy(key, version) {
+	switch {
+	case key == apiVersionsKey, handler.Legacy(key, version):
+	case api == nil || version < 0:
 		return fmt.Errorf("%w: API %d version %d", wire.ErrMalformed, key, version)
+	case !api.Serves(version):
+		return unsupportedVersion{api, version}
 	}
 	// The header of an ApiVersions request of a future version is read as far as it is known.
 	header, err := wire.ParseHeader(data, api.Flexible(version) && api.Serves(version), c.clientID)

@@ -59,6 +59,8 @@ type conn struct {
 	opened time.Duration
 	// counted means that the connection counts towards its tenant's limits.
 	counted atomic.Bool
+	// reserved means that it has a place in its tenant's reserve instead; the reading goroutine owns it.
+	reserved bool
 	// expires is when the connection is too old, 0 for never; the server's mutex guards it.
 	expires time.Duration
 	// clientID is that of the last request; the reading goroutine owns it.
@@ -91,7 +93,9 @@ type conn struct {
 }
 
 func newConn(s *Server, client *listener.Conn) *conn {
-	return &conn{s: s, client: client, info: inbound.Conn{Listener: client.Listener, Local: client.IsLocal(), NodeID: inbound.UnknownNode}}
+	return &conn{s: s, client: client, info: inbound.Conn{
+		Listener: client.Listener, ForTenants: client.ForTenants(), Local: client.IsLocal(), NodeID: inbound.UnknownNode,
+	}}
 }
 
 // open prepares an authenticated connection for requests.
@@ -157,9 +161,14 @@ func (c *conn) Serve() {
 	c.reader.close()
 	c.account.Close()
 	c.leaveTenant()
+	c.leaveReserve()
 	level := slog.LevelDebug
 	if errors.Is(err, wire.ErrMalformed) || errors.Is(err, errFrameSize) {
 		level, graceful = slog.LevelInfo, true
+	}
+	if reason, ok := errors.AsType[unsupportedVersion](err); ok {
+		c.noteUnsupported(reason)
+		graceful = true
 	}
 	if graceful {
 		c.client.Linger()

@@ -42,9 +42,10 @@ type Server struct {
 	sweeping sync.WaitGroup
 	serving  sync.WaitGroup
 	// withdrawn means that clients are sent away; see Withdraw.
-	withdrawn atomic.Bool
-	spreading spreading
-	pauses    pauseWatch
+	withdrawn   atomic.Bool
+	spreading   spreading
+	pauses      pauseWatch
+	unsupported unsupportedClients
 
 	mu sync.Mutex
 	// conns are the authenticated connections.
@@ -53,6 +54,8 @@ type Server struct {
 	// shares divides the connections among tenants.
 	shares   quotashare.Pool
 	shareLog ratelimit.Log
+	// reserved counts the connections in each tenant's reserve.
+	reserved quotashare.Pool
 }
 
 // New creates a server.

@@ -4,16 +4,22 @@ import (
 	"errors"
 	"time"
 
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/lib/lifecycle"
 )
 
-// tenantRefusalDelay slows down clients that reconnect at once.
-const tenantRefusalDelay = time.Second
+const (
+	// tenantRefusalDelay slows down clients that reconnect at once.
+	tenantRefusalDelay = time.Second
+	// reservedConnections is how many each gateway admits beyond a tenant's limits; see takeReserve.
+	reservedConnections = 16
+)
 
 var errNoShare = errors.New("the tenant has its share of this gateway's connections; see max.connections and the limit on open files")
 
-// joinTenant counts the connection towards its tenant's share of the gateway, and its max.connections.
+// joinTenant counts the connection towards its tenant's share of the gateway, and its max.connections. At those limits,
+// the tenant's people must still be able to find the cause, so the console is never refused; it bounds each tenant's pages by itself.
 func (c *conn) joinTenant() error {
 	tally := c.s.deps.Quotas.Tally(c.info.Tenant)
 	if tally == nil {
@@ -28,13 +34,50 @@ func (c *conn) joinTenant() error {
 			c.s.returnShare(c.info.Tenant)
 		}
 	}
-	if err != nil {
-		_ = lifecycle.Sleep(c.waits, tenantRefusalDelay) // A drain only closes it sooner.
+	if err == nil {
+		c.counted.Store(true)
+	} else if refuseAt := time.Now().Add(tenantRefusalDelay); !c.info.Local && !c.takeReserve(refuseAt) {
+		_ = lifecycle.Sleep(c.waits, time.Until(refuseAt)) // A drain only closes it sooner.
 		return err
 	}
 	c.info.Tally = tally
-	c.counted.Store(true)
 	return nil
+}
+
+// takeReserve admits the commands of a tenant's super user beyond the limits. Applications often log in as that user too, and one that
+// leaks connections would use up a reserve that was open to it. A client that only poses as the commands gains no more than the reserve.
+func (c *conn) takeReserve(deadline time.Time) bool {
+	s := c.s
+	if !s.deps.Handlers.Image().Tenants().IsSuperUser(c.info.Principal, c.info.Groups) || !c.isOfCommands(deadline) {
+		return false
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	c.reserved = s.reserved.Held(c.info.Tenant) < reservedConnections
+	if c.reserved {
+		s.reserved.Add(c.info.Tenant, 1)
+	}
+	return c.reserved
+}
+
+// isOfCommands looks at the first request, unless the client has named its software before a SASL login.
+func (c *conn) isOfCommands(deadline time.Time) bool {
+	if c.info.SoftwareName != "" {
+		return c.info.SoftwareName == report.CommandsSoftware
+	}
+	timeout := time.AfterFunc(time.Until(deadline), c.drain)
+	defer timeout.Stop()
+	first, err := c.reader.peek(nil)
+	return err == nil && first.ClientID != nil && *first.ClientID == report.CommandsSoftware
+}
+
+func (c *conn) leaveReserve() {
+	if !c.reserved {
+		return
+	}
+	c.s.mu.Lock()
+	defer c.s.mu.Unlock()
+	c.s.reserved.Add(c.info.Tenant, -1)
 }
 
 func (c *conn) leaveTenant() {

@@ -57,6 +57,7 @@ type facts struct {
 	ignored       []report.IgnoredConfig
 	disagreements []report.Disagreement
 	addresses     []report.SharedAddress
+	unsupported   []report.UnsupportedClient
 	relays        []report.Relay
 	recovery      []report.RecoveryState
 	zoneFlows     []report.ZoneFlow

@@ -106,7 +106,7 @@ func (g *gatherer) timedOut(what string) {
 // newReports are those that some releases do not have.
 var newReports = []string{
 	string(report.Saturations), string(report.Stores), string(report.IgnoredConfigs), string(report.Disagreements), string(report.SharedAddresses),
-	string(report.LiteralNames), string(report.Processes), string(report.TierWaits),
+	string(report.LiteralNames), string(report.Processes), string(report.TierWaits), string(report.UnsupportedClients),
 }
 
 func rows[T any](ctx context.Context, g *gatherer, kind report.Kind[T], q report.Query) []T {
@@ -181,6 +181,7 @@ func (g *gatherer) gatherReports(ctx context.Context) {
 	g.paths = rows(ctx, g, report.Reachability, q)
 	g.throttles = rows(ctx, g, report.Throttles, q)
 	g.saturations = rows(ctx, g, report.Saturations, report.Query{})
+	g.unsupported = rows(ctx, g, report.UnsupportedClients, report.Query{})
 	g.tenantUsage = rows(ctx, g, report.TenantUsage, report.Query{})
 	if len(g.tenantUsage) > 0 && g.narrowed() {
 		g.prefixes = probe(ctx, g, "tenants", func(ctx context.Context) (kafkaadmin.Directory, error) { return g.admin.Directory(ctx, "") }).Prefixes

@@ -45,5 +45,5 @@ func (g *gatherer) askQuorum(ctx context.Context) ([]kafkaadmin.QuorumMember, er
 	if i := slices.IndexFunc(g.dialed, func(d dialed) bool { return d.err == nil }); i >= 0 {
 		via = client.Broker(int(g.dialed[i].node.ID))
 	}
-	return kafkaadmin.QuorumVia(ctx, via)
+	return g.admin.QuorumVia(ctx, via)
 }

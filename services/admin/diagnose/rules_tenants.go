@@ -52,6 +52,9 @@ func checkTenantLimits(f *facts, c *findings) {
 			Next:     relief + ", or have the operator raise the limit.",
 			Commands: command("tenants usage", u.Tenant),
 		}
+		if u.Key == tenant.Connections.Key() {
+			finding.Commands = append(finding.Commands, "chancery clients list --by connections")
+		}
 		if u.Used >= u.Limit {
 			finding.Summary, finding.Cause = "at "+key, key+" is reached, so "+effect+"."
 		}

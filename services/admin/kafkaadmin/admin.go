@@ -73,6 +73,16 @@ func Unsupported(err error) bool {
 	return err != nil && (errors.Is(err, kerr.UnsupportedVersion) || strings.Contains(err.Error(), "broker is too old"))
 }
 
+// explainHidden tells a tenant's user why the cluster seems to lack an API: a listener for tenants does not offer the operator's.
+func (a *Admin) explainHidden(ctx context.Context, err error) error {
+	if Unsupported(err) && a.TenantOf(ctx, "") != "" {
+		return &Error{kerr.ClusterAuthorizationFailed, onlyForOperator}
+	}
+	return err
+}
+
+const onlyForOperator = "this is only for the operator of the cluster, and this user belongs to a tenant"
+
 // sharded sends a request to all nodes that it concerns, and calls each with the responses of those that answer.
 func sharded[R kmsg.Response](ctx context.Context, a *Admin, req kmsg.Request, each func(node int32, resp R)) error {
 	var errs []error

@@ -61,7 +61,7 @@ func (a *Admin) ForeseeStanding(ctx context.Context, needed Standing) Forecast {
 	case operations < 0:
 		return Unchecked("this user's permissions on the cluster")
 	case needed >= Operator && inTenant:
-		return refuse("this is only for the operator of the cluster, and this user belongs to a tenant")
+		return refuse(onlyForOperator)
 	case needed >= AccessAdmin && !grants(operations, kmsg.ACLOperationAlter):
 		return refuse("this user lacks Alter on the cluster")
 	case needed >= TenantAdmin && !grants(operations, kmsg.ACLOperationAlterConfigs):

@@ -1,7 +1,6 @@
 package kafkaadmin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"maps"
@@ -73,20 +72,10 @@ func (a *Admin) addOffsets(ctx context.Context, groups []Group) error {
 			}
 		}
 	}
-	ownersNames := a.ownersNames(ctx, groups)
 	for i := range groups {
-		groups[i].renameAssigned(ownersNames)
 		groups[i].setOffsets(offsets[groups[i].Name])
 	}
 	return errors.Join(errs...)
-}
-
-func (g *Group) renameAssigned(names map[string]string) {
-	for _, m := range g.Members {
-		for i, tp := range m.Assigned {
-			m.Assigned[i].Topic = cmp.Or(names[tp.Topic], tp.Topic)
-		}
-	}
 }
 
 func (g *Group) setOffsets(committed []GroupOffset) {
@@ -142,12 +131,11 @@ func (a *Admin) reportedLag(ctx context.Context, groups []Group) map[groupPartit
 		q.Groups = nil
 	}
 	result, _ := report.Lag.Get(ctx, a.client, q)
-	ownersNames := a.ownersNames(ctx, groups)
 	lags := map[groupPartition]report.PartitionLag{}
 	for _, g := range result.Rows {
 		for _, t := range g.Topics {
 			for _, p := range t.Partitions {
-				lags[groupPartition{g.Group, TopicPartition{cmp.Or(ownersNames[t.Topic], t.Topic), p.Partition}}] = p
+				lags[groupPartition{g.Group, TopicPartition{t.Topic, p.Partition}}] = p
 			}
 		}
 	}

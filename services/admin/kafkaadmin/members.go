@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/consumerprotocol"
 )
 
 // describer turns the responses of the four describe APIs into Groups. A group that does not exist is left out.
@@ -60,15 +60,13 @@ func (m *Member) assign(topic string, partitions []int32) {
 
 func (d *describer) classic(node int32, resp *kmsg.DescribeGroupsResponse) {
 	for _, g := range resp.Groups {
-		// An assignment is the members' own bytes, so even for the operator it has a tenant's topics without their prefix.
-		prefix := tenant.PrefixOf(g.Group)
 		members := make([]Member, len(g.Members))
 		for i, m := range g.Members {
 			members[i] = Member{ID: m.MemberID, InstanceID: deref(m.InstanceID), ClientID: m.ClientID, Host: m.ClientHost}
 			var assignment kmsg.ConsumerMemberAssignment
-			if g.ProtocolType == "consumer" && assignment.ReadFrom(m.MemberAssignment) == nil {
+			if g.ProtocolType == consumerprotocol.Type && assignment.ReadFrom(m.MemberAssignment) == nil {
 				for _, t := range assignment.Topics {
-					members[i].assign(prefix.Add(t.Topic), t.Partitions)
+					members[i].assign(t.Topic, t.Partitions)
 				}
 			}
 		}

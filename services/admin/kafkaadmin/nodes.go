@@ -241,16 +241,16 @@ func (a *Admin) Quorum(ctx context.Context) ([]QuorumMember, error) {
 	if live, err := a.LiveNodes(ctx); err == nil && len(live) == 0 { // the client would wait for a node to forward it; a gateway needs none
 		via = a.client.SeedBrokers()[0]
 	}
-	return QuorumVia(ctx, via)
+	return a.QuorumVia(ctx, via)
 }
 
 // QuorumVia is Quorum through a chosen broker.
-func QuorumVia(ctx context.Context, via kmsg.Requestor) ([]QuorumMember, error) {
+func (a *Admin) QuorumVia(ctx context.Context, via kmsg.Requestor) ([]QuorumMember, error) {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: "__cluster_metadata", Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 	resp, err := req.RequestWith(ctx, via)
 	if err != nil {
-		return nil, err
+		return nil, a.explainHidden(ctx, err)
 	}
 	if len(resp.Topics) == 0 || len(resp.Topics[0].Partitions) == 0 {
 		return nil, codeError(resp.ErrorCode, resp.ErrorMessage)
@@ -296,7 +296,7 @@ func (a *Admin) ElectLeaders(ctx context.Context, unclean bool, selections ...Se
 	for chunk := range slices.Chunk(partitions, maxChangesPerRequest) {
 		results, err := a.kadm.ElectLeaders(ctx, how, setOf(chunk))
 		if err != nil {
-			return elected, withMessage(err, "")
+			return elected, a.explainHidden(ctx, withMessage(err, ""))
 		}
 		for _, p := range chunk {
 			if r := results[p.Topic][p.Partition]; r.Err == nil {
@@ -327,7 +327,7 @@ func (a *Admin) PlanElections(ctx context.Context, unclean bool, selections ...S
 func (a *Admin) Unregister(ctx context.Context, id int32) error {
 	resp, err := (&kmsg.UnregisterBrokerRequest{BrokerID: id}).RequestWith(ctx, a.client)
 	if err != nil {
-		return err
+		return a.explainHidden(ctx, err)
 	}
 	return about("node", fmt.Sprint(id), codeError(resp.ErrorCode, resp.ErrorMessage))
 }

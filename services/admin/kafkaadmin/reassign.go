@@ -155,7 +155,7 @@ func (a *Admin) Reassign(ctx context.Context, moves []Move) error {
 		}
 		resp, err := req.RequestWith(ctx, a.client)
 		if err != nil {
-			return err
+			return a.explainHidden(ctx, err)
 		}
 		errs = append(errs, codeError(resp.ErrorCode, resp.ErrorMessage))
 		for _, t := range resp.Topics {

@@ -73,7 +73,7 @@ func (a *Admin) Relocations(ctx context.Context, node int32, from, to string, se
 // Relocate starts moves that have one node.
 func (a *Admin) Relocate(ctx context.Context, moves []Relocation) error {
 	results, err := a.kadm.AlterBrokerReplicaLogDirs(ctx, moves[0].Node, kadm.AlterReplicaLogDirsReq{moves[0].To: setOf(moves)})
-	errs := []error{withMessage(err, "")}
+	errs := []error{a.explainHidden(ctx, withMessage(err, ""))}
 	for _, r := range results.Sorted() {
 		errs = append(errs, TopicPartition{r.Topic, r.Partition}.wrap(withMessage(r.Err, "")))
 	}

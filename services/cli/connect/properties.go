@@ -14,6 +14,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"chancery.example/chancery.git/services/kafka/report"
 	"chancery.example/chancery.git/services/kafka/spelling"
 	"chancery.example/chancery.git/services/lib/clientconfig"
 )
@@ -83,7 +84,7 @@ func (t Target) Options() ([]kgo.Opt, error) {
 	if err != nil {
 		return nil, err
 	}
-	options := []kgo.Opt{kgo.SeedBrokers(d.seeds...), kgo.Dialer(d.dial), kgo.ClientID(cmp.Or(t.Get("client.id"), "chancery-cli"))}
+	options := []kgo.Opt{kgo.SeedBrokers(d.seeds...), kgo.Dialer(d.dial), kgo.ClientID(cmp.Or(t.Get("client.id"), report.CommandsSoftware))}
 	if t.LogsIn() {
 		mechanism, err := t.Login()
 		if err != nil {

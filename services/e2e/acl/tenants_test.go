@@ -57,14 +57,18 @@ func (x call) with(fields values) call {
 
 // forOperator reports whether tenants are refused a call.
 func (x call) forOperator() bool {
-	return x.is(kmsg.AlterReplicaLogDirs, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.UpdateFeatures, kmsg.DescribeQuorum,
-		kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterBroker, kmsg.UnregisterController) || strings.Contains(x.Name, "ShareGroupState") ||
-		x.is(kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs) && x.needs[0].on == acl.Cluster
+	return x.isOperatorsAPI() || x.is(kmsg.AlterConfigs, kmsg.IncrementalAlterConfigs) && x.needs[0].on == acl.Cluster
 }
 
-// tenantCalls are all calls that can share a connection, the deletions of topics last.
+func (x call) isOperatorsAPI() bool {
+	return x.is(kmsg.AlterReplicaLogDirs, kmsg.ElectLeaders, kmsg.AlterPartitionAssignments, kmsg.UpdateFeatures, kmsg.DescribeQuorum,
+		kmsg.AddRaftVoter, kmsg.RemoveRaftVoter, kmsg.UnregisterBroker, kmsg.UnregisterController) || strings.Contains(x.Name, "ShareGroupState")
+}
+
+// tenantCalls are all calls that can share a connection, the deletions of topics last. They include those that a tenant is not offered.
 func (c *secured) tenantCalls() []call {
 	all := slices.DeleteFunc(c.served(), func(x call) bool { return x.is(kmsg.SASLHandshake, kmsg.SASLAuthenticate) })
+	all = append(all, slices.DeleteFunc(calls(), func(x call) bool { return x.on != api.Broker || !x.isOperatorsAPI() })...)
 	deletes := func(x call) bool { return x.is(kmsg.DeleteTopics) }
 	return append(slices.DeleteFunc(slices.Clone(all), deletes), slices.DeleteFunc(all, func(x call) bool { return !deletes(x) })...)
 }
@@ -168,6 +172,23 @@ func TestTenantsAreAloneInEveryAPI(t *testing.T) {
 			t.Errorf("%s: the tenants got errors %v and %v, want %v", x, gotA, gotB, want)
 		}
 		c.lacks(x, resp.AppendTo(nil), secrets...)
+	}
+}
+
+// TestTenantsAreAloneInEveryAPI shows that the operator's APIs are those that a tenant is always denied.
+func TestATenantIsOfferedAllButTheOperatorsAPIs(t *testing.T) {
+	slots.Parallel(t)
+	c := start(t, nil)
+	a, _ := c.tenant("acme")
+	keys := func(calls []call) (names []string) {
+		for _, x := range calls {
+			names = append(names, x.Name)
+		}
+		return slices.Compact(slices.Sorted(slices.Values(names)))
+	}
+	want := keys(slices.DeleteFunc(c.served(), func(x call) bool { return x.on != api.Broker || x.isOperatorsAPI() }))
+	if got := keys(a.served()); !slices.Equal(got, want) {
+		t.Errorf("got %v, want %v", got, want)
 	}
 }
 

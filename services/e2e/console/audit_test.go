@@ -118,9 +118,11 @@ func TestEveryWayOfChangingIsAudited(t *testing.T) {
 	c.wantChange(`what.request="POST /tenants/acme/alter" result=HTTP_400`)
 	must(kadm.NewClient(connect(t, l.MutualTLS, kgo.DialTLSConfig(l.TLS()))).CreateTopic(ctx, 1, 1, nil, "own"))
 	c.wantChange("-alice host=127.0.0.1 api=CreateTopics what.topic=_t", "-own ", "result=OK", "tenant=acme")
-	must(connect(t, l.MutualTLS, kgo.DialTLSConfig(l.TLS())).SeedBrokers()[0].Request(ctx, &kmsg.DescribeQuorumRequest{}))
+	must(connect(t, l.MutualTLS, kgo.DialTLSConfig(l.TLS())).SeedBrokers()[0].Request(ctx, &kmsg.AlterConfigsRequest{
+		Resources: []kmsg.AlterConfigsRequestResource{{ResourceType: kmsg.ConfigResourceTypeBroker}},
+	}))
 	callRegistry(t, "http://"+c.Admin+"/debug/pprof/cmdline", "GET", "", func(r *http.Request) { r.Header.Set("X-Forwarded-For", "192.0.2.1") })
-	for _, denial := range []string{`api=DescribeQuorum reason="DescribeQuorum is only for`, `api=AdminPort request="GET /debug/pprof/cmdline" reason=`} {
+	for _, denial := range []string{`api=AlterConfigs reason="Only the configs of`, `api=AdminPort request="GET /debug/pprof/cmdline" reason=`} {
 		wait.For(t, "the denial "+denial, func() bool { return strings.Contains(c.Log(), denial) })
 	}
 	if strings.Contains(c.Log(), testkit.Password) {

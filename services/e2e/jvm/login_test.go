@@ -14,7 +14,6 @@ import (
 )
 
 func TestToolsLogIn(t *testing.T) {
-	const tokensTool = "org.apache.kafka.tools.DelegationTokenCommand"
 	l, k := testkit.NewLogins(t), installTools(t)
 	testkit.StartAll(t, testkit.AllOptions{Properties: l.Properties})
 	file := func(lines ...string) string {

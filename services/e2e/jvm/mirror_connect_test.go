@@ -60,7 +60,7 @@ type connect struct {
 	rest string
 }
 
-func startConnect(t *testing.T, k *tools, bootstrap string) *connect {
+func startConnect(t *testing.T, k *tools, bootstrap string, more ...string) *connect {
 	t.Helper()
 	dir, rest := t.TempDir(), "http://"+testkit.FreeAddress(t)
 	services, config := filepath.Join(dir, "META-INF", "services"), filepath.Join(dir, "worker.properties")
@@ -70,12 +70,12 @@ func startConnect(t *testing.T, k *tools, bootstrap string) *connect {
 	pki.Write(t, filepath.Join(services, "org.apache.kafka.connect.source.SourceConnector"), []byte("Connect$Numbers\n"))
 	pki.Write(t, filepath.Join(services, "org.apache.kafka.connect.sink.SinkConnector"), []byte("Connect$Printer\n"))
 	const converter = "org.apache.kafka.connect.storage.StringConverter"
-	pki.Write(t, config, []byte(strings.Join([]string{
+	pki.Write(t, config, []byte(strings.Join(append([]string{
 		"bootstrap.servers=" + bootstrap, "group.id=workers", "listeners=" + rest, "plugin.discovery=service_load",
 		"key.converter=" + converter, "value.converter=" + converter, "offset.flush.interval.ms=1000", "scheduled.rebalance.max.delay.ms=0",
 		"config.storage.topic=connect-configs", "offset.storage.topic=connect-offsets", "status.storage.topic=connect-status",
 		"offset.storage.partitions=2", "status.storage.partitions=2", "consumer.session.timeout.ms=10000",
-	}, "\n")))
+	}, more...), "\n")))
 	with := &tools{t: k.t, classPath: k.classPath + string(os.PathListSeparator) + dir, logging: k.logging}
 	return &connect{with.start(t, "Connect", config), rest}
 }

@@ -13,6 +13,25 @@ const (
 	Clients Kind[Client] = "clients"
 )
 
+// UnsupportedClients lists some of the clients that have lately sent a version of a request which is not served. Without Describe on the
+// cluster, it has only those of the user who asks.
+const UnsupportedClients Kind[UnsupportedClient] = "unsupported-clients"
+
+// UnsupportedWindow is how long such a client is listed.
+const UnsupportedWindow = 5 * time.Minute
+
+// UnsupportedClient is a client whose connections are closed for the version of a request.
+type UnsupportedClient struct {
+	Identity
+	API        string `json:"api"`
+	Version    int16  `json:"version"`
+	MinVersion int16  `json:"min_version"`
+	MaxVersion int16  `json:"max_version"`
+}
+
+// CommandsSoftware is the name of the commands' software, and their client id unless the user sets another.
+const CommandsSoftware = "chancery-cli"
+
 // Order is what clients are sorted by, the largest first.
 type Order string
 
@@ -21,6 +40,8 @@ const (
 	ByBytes    Order = "bytes"
 	ByRequests Order = "requests"
 	ByLatency  Order = "latency"
+	// ByConnections is only for Clients.
+	ByConnections Order = "connections"
 )
 
 // Compare is the order's comparison for sorting.

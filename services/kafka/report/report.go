@@ -166,8 +166,8 @@ func ParseRequest(body []byte) (r Request, err error) {
 		return r, errcode.InvalidRequest.Errorf("The limit of a report must not be negative, but is %d.", r.Limit)
 	}
 	switch r.By {
-	case "", ByBytes, ByRequests, ByLatency:
+	case "", ByBytes, ByRequests, ByLatency, ByConnections:
 		return r, nil
 	}
-	return r, errcode.InvalidRequest.Errorf("A report cannot be ordered by %.40q; use bytes, requests or latency.", r.By)
+	return r, errcode.InvalidRequest.Errorf("A report cannot be ordered by %.40q; use bytes, requests, latency or connections.", r.By)
 }

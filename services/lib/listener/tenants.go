@@ -26,6 +26,9 @@ func (s *Server) reserveForTenants(names []string) error {
 	return nil
 }
 
+// ForTenants reports whether the listener is in tenant.listener.names.
+func (c *Conn) ForTenants() bool { return c.listener.forTenants }
+
 // mechanisms returns the listener's mechanisms. On a listener for tenants, SCRAM also looks among their users.
 func (c *Conn) mechanisms() []sasl.Mechanism {
 	if !c.listener.forTenants {

@@ -54,6 +54,14 @@ func SharedAs(image Reader, name string) *Topic {
 	return image.SharedWith(tenant.PrefixOf(name)).Named(name)
 }
 
+// OwnersName returns the name under which clients outside tenants find the topic that a stored name stands for.
+func OwnersName(image Reader, name string) string {
+	if t := SharedAs(image, name); t != nil {
+		return image.Topic(t.ID).Name
+	}
+	return name
+}
+
 // ReadableTopic is TopicByName for a consumer, whose name may also stand for a shared topic.
 func ReadableTopic(image Reader, name string) *Topic {
 	if t := image.TopicByName(name); t != nil {

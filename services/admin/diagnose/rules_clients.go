@@ -1,0 +1,27 @@
+package diagnose
+
+import (
+	"chancery.example/chancery.git/services/kafka/tenantname"
+)
+
+// checkClientVersions finds clients whose connections are closed for the version of a request. Nothing says which topic or group they
+// are meant for.
+func checkClientVersions(f *facts, c *findings) {
+	for _, client := range f.unsupported {
+		finding := Finding{
+			Severity: Warning, Check: "unsupported-client", Runbook: "docs/reference/clients.md", Summary: "too old for this cluster",
+			Cause: "They send a version of a request that Kafka 4 has removed. Their connections are closed, which they report as EOF or a timeout.",
+			Next:  "Upgrade them, or set the Kafka version in their settings to 2.1 or later.",
+		}
+		if client.Version > client.MaxVersion {
+			finding.Summary = "too new for this cluster"
+			finding.Cause = "They send a version of a request without asking whether it is supported. Their connections are closed."
+			finding.Next = "Set the Kafka version in their settings to 4.4 or earlier."
+		}
+		if f.narrowed() {
+			finding.Severity = Info
+		}
+		c.add(finding, "client", "%q of %q from %s: version %d of %s is not supported, only %d to %d", client.ClientID,
+			tenantname.Principal(client.Principal).Show(f.Tenants), plain(client.Host), client.Version, plain(client.API), client.MinVersion, client.MaxVersion)
+	}
+}
