@@ -21,7 +21,7 @@ func topicUsages(ctx context.Context, r request) (out report.Result[report.Topic
 	var missingGroups []string
 	ask := []func(){
 		func() { out = reportrpc.Gather(ctx, r.from, mtls.Gateway, report.TopicUsages, r.query) },
-		func() { groups, missingGroups = groupsByTopic(ctx, r, image) },
+		func() { groups, missingGroups = groupsByTopic(ctx, r) },
 	}
 	workers.Each(len(ask), len(ask), func(i int) { ask[i]() })
 	out = joinUsages(out, image.Services(metadata.Gateway))
@@ -80,24 +80,10 @@ func joinUsages(out report.Result[report.TopicUsage], gateways []*metadata.Servi
 	return out
 }
 
-// groupsByTopic goes by the client's names. For the operator, a shared topic also has its readers' groups, which name it otherwise.
-func groupsByTopic(ctx context.Context, r request, image metadata.Reader) (_ map[string][]report.TopicGroup, missing []string) {
-	selects := r.query.Selects(r.query.Topics)
-	r.query = report.Query{Tenant: r.Tenant, Topics: slices.Clone(r.query.Topics)}
-	ownersNames := map[string]string{}
-	for _, reader := range image.Tenants().All() {
-		for _, t := range image.SharedWith(reader.Prefix).All() {
-			owners := image.Topic(t.ID).Name
-			if r.Tenant != "" || !selects(owners) {
-				continue
-			}
-			ownersNames[t.Name] = owners
-			if len(r.query.Topics) > 0 {
-				r.query.Topics = append(r.query.Topics, t.Name)
-			}
-		}
-	}
-	lags, _ := lag(ctx, r) // It refuses nobody.
+// groupsByTopic goes by the client's names. For the operator, a shared topic also has its readers' groups.
+func groupsByTopic(ctx context.Context, r request) (_ map[string][]report.TopicGroup, missing []string) {
+	r.query = report.Query{Tenant: r.Tenant, Topics: r.query.Topics}
+	lags, _ := clientsLag(ctx, r) // It refuses nobody.
 	groups := map[string][]report.TopicGroup{}
 	for _, g := range lags.Rows {
 		for _, t := range g.Topics {
@@ -105,8 +91,7 @@ func groupsByTopic(ctx context.Context, r request, image metadata.Reader) (_ map
 			if t.Unsubscribed {
 				row.Members = 0
 			}
-			name := cmp.Or(ownersNames[t.Topic], t.Topic)
-			groups[name] = append(groups[name], row)
+			groups[t.Topic] = append(groups[t.Topic], row)
 		}
 	}
 	return groups, lags.Missing
