@@ -316,7 +316,7 @@ KAFKA_POM := services/e2e/jvm/pom.xml
 $(TOOLS)/kafka: $(call version,kafka,,$(KAFKA_POM))
 	$(UNINSTALL) && mvn -q -B -f $(KAFKA_POM) dependency:copy-dependencies -DoutputDirectory=$@ -DincludeScope=runtime && $(INSTALLED)
 
-JVM_IN_CI := ToolsAgainstPlayground|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka|FetchModelIsKafkas|BrokersAreThoseOfKafka|ACLDecisionsAreThoseOfKafka|LostResponses
+JVM_IN_CI := ToolsAgainstPlayground|ManualRunsConnect|StoresMeanTheSameAsToKafka|MigrateFromApacheKafka|FetchModelIsKafkas|BrokersAreThoseOfKafka|ACLDecisionsAreThoseOfKafka|LostResponses|ScriptsDescribeTenants
 test-jvm: build $(TOOLS)/serializers ## Kafka's own tools, Java clients, Streams and server against the binary; needs a JDK, Maven and micromamba
 	$(CLUSTER_TEST) -tags $(PURE_GO),jvm -timeout 45m -v $(if $(call also_runs,test-jvm-short),-skip '^Test($(JVM_IN_CI))$$') ./services/e2e/jvm
 
