@@ -159,6 +159,15 @@ func (s *session) checkNoneEmpty(spec command, args []string) error {
 	return nil
 }
 
+// checkNoDryRunAfterDash refuses "groups delete -- billing --dry-run", which would delete billing.
+func (s *session) checkNoDryRunAfterDash(spec command, args []string) error {
+	dash := s.cmd.ArgsLenAtDash()
+	if spec.destructive && dash >= 0 && len(args) > 1 && slices.Contains(args[dash:], "--dry-run") {
+		return usagef("--dry-run comes after --, where it is no flag: put it before --, or name it alone if something is really called so")
+	}
+	return nil
+}
+
 // warnOfFlagsAfterDash only warns, because a record or a group may really be called --dry-run.
 func (s *session) warnOfFlagsAfterDash(args []string) {
 	dash := s.cmd.ArgsLenAtDash()

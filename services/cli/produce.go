@@ -171,12 +171,6 @@ func (p *produceFlags) send(ctx context.Context, s *session, target kafkaadmin.S
 	out.flush(delivering)
 	abandon(nil)
 	watcher.Wait()
-	if p.kcat {
-		s.say("warning: the input looks like a dump of kcat -J, and each line is taken as a value; --input json sends the records in it")
-	}
-	if p.binary {
-		s.say("warning: the input is not text, and was split at its line ends; --input raw sends it as one record")
-	}
 	if s.dryRun {
 		s.note("Checked %s.", count(sent, "record"))
 		return s.doneUnless(err, "TOPIC", statusValid, target.Topic)

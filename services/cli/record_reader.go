@@ -36,10 +36,6 @@ type recordReader struct {
 	tombstone           bool
 	// detected is what the first line of automatic input looked like.
 	detected string
-	// binary is set if automatic input was split into lines, though it does not look like text.
-	binary bool
-	// kcat is set if automatic input begins like a dump of kcat.
-	kcat bool
 }
 
 // pieces calls each with every line, or with all of raw input. A line that a read error cut short is never passed on.
@@ -64,6 +60,8 @@ func (p *recordReader) pieces(in io.Reader, each func([]byte) error) (err error)
 			return err
 		case lines && len(piece) == 0:
 			return nil
+		case p.input == inputAuto && !end && bytes.IndexByte(piece, 0) >= 0:
+			return errors.New("the input is not text: choose --input raw to send it as one record, or --input lines to split it at its line ends")
 		case lines:
 			// Files that were joined with cat keep their byte order marks.
 			piece = bytes.TrimSuffix(bytes.TrimSuffix(bytes.TrimPrefix(piece, []byte("\ufeff")), []byte("\n")), []byte("\r"))
@@ -149,14 +147,16 @@ func (p *recordReader) record(piece []byte) (r *kgo.Record, err error) {
 // detect settles the format at the first line, and refuses what was probably not meant to be sent line by line.
 func (p *recordReader) detect(line []byte) error {
 	if p.detected == "" {
-		p.kcat = browse.FromKcat(line)
-		if p.detected = inputLines; fromConsume(line) {
+		p.detected = inputLines
+		switch first := string(bytes.TrimSpace(line)); {
+		case fromConsume(line):
 			p.detected = formatJSON
-		} else if first := string(bytes.TrimSpace(line)); first == "{" || first == "[" {
+		case browse.FromKcat(line):
+			return errors.New("this looks like a dump of kcat -J: choose --input json to send the records in it, or --input lines to send each line as a value")
+		case first == "{" || first == "[":
 			return errors.New("this looks like JSON over several lines: put each record on one line (jq -c), or choose --input raw or --input lines")
 		}
 	}
-	p.binary = p.binary || p.detected == inputLines && bytes.IndexByte(line, 0) >= 0
 	if p.detected == inputLines && nearlyFromConsume(line) {
 		return errors.New("this looks like edited output of consume: choose --input json, or --input lines to send the line as a value")
 	}

@@ -143,7 +143,7 @@ func (s *session) run(ctx context.Context, spec command, args []string) error {
 			return usagef("--%s is empty", name)
 		}
 	}
-	if err := cmp.Or(s.require(spec.required...), s.exclusive(spec.exclusive...), s.checkNoneEmpty(spec, args)); err != nil {
+	if err := cmp.Or(s.require(spec.required...), s.exclusive(spec.exclusive...), s.checkNoneEmpty(spec, args), s.checkNoDryRunAfterDash(spec, args)); err != nil {
 		return err
 	}
 	s.warnOfFlagsAfterDash(args)

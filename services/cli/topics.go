@@ -149,7 +149,9 @@ func topicsCreate(f *pflag.FlagSet) command {
 			if err != nil {
 				return err
 			}
-			s.warnOfConfigsAsNames(names)
+			if err := checkNoConfigIsAName(names); err != nil {
+				return err
+			}
 			spec.ValidateOnly = s.dryRun
 			created, err := s.admin.CreateTopics(ctx, spec, names...)
 			configs := mapped(slices.Sorted(maps.Keys(spec.Configs)), func(key string) kafkaadmin.ConfigChange {
@@ -171,13 +173,15 @@ type newTopic struct {
 	Status string `json:"status"`
 }
 
-// warnOfConfigsAsNames only warns, because a topic may be called like a config.
-func (s *session) warnOfConfigsAsNames(topics []string) {
+// checkNoConfigIsAName refuses "orders retention.ms 30d", which would give orders the default retention. A topic may be called like a
+// config, so such a name is fine on its own.
+func checkNoConfigIsAName(topics []string) error {
 	for _, name := range topics {
-		if configdef.Lookup(configdef.TopicResource, name) != nil {
-			s.say("warning: %s is taken as the name of a topic; to set that config, write %[1]s=VALUE", name)
+		if len(topics) > 1 && configdef.Lookup(configdef.TopicResource, name) != nil {
+			return usagef("%s is a config: to set it, write %[1]s=VALUE; to create a topic of that name, name it alone", name)
 		}
 	}
+	return nil
 }
 
 // takeConfigs moves the arguments of the form KEY=VALUE, which no topic's name has, into configs, and returns the others.
