@@ -45,7 +45,7 @@ func writeDataSince09(t *testing.T, l storedListeners) {
 	}
 }
 
-func openDataSince09(t *testing.T, dir string) {
+func openDataSince09(t *testing.T, dir string) storedListeners {
 	store := filepath.Join(dir, "remote")
 	markers := func() []string {
 		found, _ := filepath.Glob(filepath.Join(store, "owner/*/store.*")) // The pattern is valid.
@@ -80,4 +80,5 @@ func openDataSince09(t *testing.T, dir string) {
 	expect("consume catalog -o value -b "+l.globex, `^tea\n$`)
 	expect("produce own x -b "+l.globex, "POLICY_VIOLATION")
 	shell.MustRun("chancery tenants resume globex && chancery produce own x -b " + l.globex)
+	return l
 }

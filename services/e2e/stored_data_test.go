@@ -49,7 +49,10 @@ func TestDataOfEachReleaseOpens(t *testing.T) {
 			dir := t.TempDir()
 			runTar(t, "-xzf", filepath.Join(storedData, archive.Name()), "-C", dir)
 			if archive.Name() >= "0.9" {
-				openDataSince09(t, dir)
+				listeners := openDataSince09(t, dir)
+				if archive.Name() >= "1.0" {
+					checkDataSince10(t, listeners)
+				}
 				return
 			}
 			all := testkit.StartAll(t, testkit.AllOptions{Dir: dir, Properties: storedDataProperties()})
@@ -118,6 +121,7 @@ func archiveData(t *testing.T, binary, archive string) {
 	written := t.Run("write", func(t *testing.T) {
 		writeData(t, []string{listeners.operator})
 		writeDataSince09(t, listeners)
+		writeDataSince10(t, listeners)
 	})
 	if !written {
 		t.FailNow()

@@ -1,6 +1,7 @@
 package rules
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 	"strconv"
@@ -52,43 +53,65 @@ func (m *Manager) AlterConfigs(req *kmsg.AlterConfigsRequest) Decision {
 	return d
 }
 
-// alterResources decides on a request. With replace, it only sets configs, and those that it does not name are deleted.
+// configRequest is what the resources of one request share.
+type configRequest struct {
+	// replace means that the request only sets configs, and those that it does not name are deleted.
+	replace bool
+	// named is how often the request names each resource.
+	named   map[resourceName]int
+	granted *tenantlimit.Grants
+	// altered has the new stored configs of the topics whose change was accepted.
+	altered map[string]map[string]string
+	// ofDefaults are the records of those topics' defaults. They do not count towards the request's size, so they never make it fail.
+	ofDefaults []metarecord.Record
+}
+
+// alterResources decides on a request.
 func (m *Manager) alterResources(req *kmsg.IncrementalAlterConfigsRequest, replace bool) Decision {
-	counts := map[resourceName]int{}
+	q := &configRequest{replace: replace, named: map[resourceName]int{}, granted: m.newGrants(), altered: map[string]map[string]string{}}
 	for _, r := range req.Resources {
-		counts[resourceName{r.ResourceType, r.ResourceName}]++
+		q.named[resourceName{r.ResourceType, r.ResourceName}]++
 	}
 	resp := &kmsg.IncrementalAlterConfigsResponse{Version: req.Version}
-	d, granted := Decision{Reply: resp, Atomic: true}, m.newGrants()
-	for _, r := range req.Resources {
-		name := resourceName{r.ResourceType, r.ResourceName}
-		alterations := make([]configdef.Alteration, len(r.Configs))
-		for i, c := range r.Configs {
-			alterations[i] = configdef.Alteration{Name: c.Name, Op: configdef.Op(c.Op), Value: c.Value}
+	resp.Resources = make([]kmsg.IncrementalAlterConfigsResponseResource, len(req.Resources))
+	d := Decision{Reply: resp, Atomic: true}
+	// Brokers come last, because their defaults are judged by the configs that the topics have after the request.
+	for _, ofBrokers := range []bool{false, true} {
+		for i, r := range req.Resources {
+			if (r.ResourceType == kmsg.ConfigResourceTypeBroker) != ofBrokers {
+				continue
+			}
+			records, err := m.alterConfigs(q, resourceName{r.ResourceType, r.ResourceName}, alterationsOf(r))
+			d.Records = append(d.Records, records...)
+			out := &resp.Resources[i]
+			*out = kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
+			out.ErrorCode, out.ErrorMessage = errcode.Fields(err)
 		}
-		records, err := m.alterConfigs(granted, name, counts[name], alterations, replace)
-		d.Records = append(d.Records, records...)
-		out := kmsg.IncrementalAlterConfigsResponseResource{ResourceType: r.ResourceType, ResourceName: r.ResourceName}
-		out.ErrorCode, out.ErrorMessage = errcode.Fields(err)
-		resp.Resources = append(resp.Resources, out)
 	}
 	if err := tooMany(d.Records); err != nil {
-		d.Records = nil
 		for i := range resp.Resources {
 			resp.Resources[i].ErrorCode, resp.Resources[i].ErrorMessage = errcode.Fields(err)
 		}
+		return Decision{Reply: resp}
 	}
 	if req.ValidateOnly {
-		d.Records = nil
+		return Decision{Reply: resp}
 	}
-	d.Records = slices.Concat(d.Records, m.clearELR(d.Records), m.refitDefaults(d.Records))
+	d.Records = slices.Concat(d.Records, q.ofDefaults, m.clearELR(d.Records), m.followLimits(d.Records))
 	return d
 }
 
-// alterConfigs returns the records for one resource; named is how often the request names it.
-func (m *Manager) alterConfigs(granted *tenantlimit.Grants, r resourceName, named int, alterations []configdef.Alteration,
-	replace bool) ([]metarecord.Record, error) {
-	if named > 1 {
+func alterationsOf(r kmsg.IncrementalAlterConfigsRequestResource) []configdef.Alteration {
+	alterations := make([]configdef.Alteration, len(r.Configs))
+	for i, c := range r.Configs {
+		alterations[i] = configdef.Alteration{Name: c.Name, Op: configdef.Op(c.Op), Value: c.Value}
+	}
+	return alterations
+}
+
+// alterConfigs returns the records for one resource.
+func (m *Manager) alterConfigs(q *configRequest, r resourceName, alterations []configdef.Alteration) ([]metarecord.Record, error) {
+	if q.named[r] > 1 {
 		return nil, errcode.InvalidRequest.Errorf("Each resource must appear at most once.")
 	}
 	if err := configdef.CheckAlterations(alterations); err != nil {
@@ -101,7 +124,7 @@ func (m *Manager) alterConfigs(granted *tenantlimit.Grants, r resourceName, name
 	was := m.configsOf(r.resource())
 	current := was.Resource
 	var changes []configdef.Change
-	if replace {
+	if q.replace {
 		given := make(map[string]string, len(alterations))
 		for _, a := range alterations {
 			given[a.Name] = *a.Value
@@ -134,16 +157,43 @@ func (m *Manager) alterConfigs(granted *tenantlimit.Grants, r resourceName, name
 	if err := m.checkConfigs(r, kind, is.Stored(), was.Stored()); err != nil {
 		return nil, err
 	}
-	if err := m.checkConfigChange(r, was.Stored(), is.Stored(), is.marks); err != nil {
+	if err := m.checkEffects(q, r, was, is); err != nil {
 		return nil, err
 	}
-	if err := granted.GrantConfigs(r.resource(), current, after); err != nil {
+	if err := q.granted.GrantConfigs(r.resource(), current, after); err != nil {
 		return nil, err
 	}
 	if kind == configdef.TopicResource {
-		records = append(records, defaultRecords(r.name, m.image.TopicByName(r.name).ID, was, is)...)
+		q.altered[r.name] = is.Stored()
+		q.ofDefaults = append(q.ofDefaults, defaultRecords(r.name, m.image.TopicByName(r.name).ID, was, is)...)
 	}
 	return records, nil
+}
+
+// checkEffects applies the policies and the protection from deletion to what a client's change does to the topics.
+func (m *Manager) checkEffects(q *configRequest, r resourceName, was, is markedConfigs) error {
+	switch r.resource().Type {
+	case metadata.ResourceTopic:
+		if err := m.checkConfigChange(m.image.TopicByName(r.name), was.Stored(), is.Stored(), is.marks); err != nil {
+			return err
+		}
+		return m.checkRequestKeepsRecords(r.name, was.Stored(), is.Stored(), q.replace)
+	case metadata.ResourceBroker:
+		before := m.nodeWith(r.name, was.Resource)
+		after := m.nodeWith(r.name, is.Resource)
+		return cmp.Or(m.checkTieringDefault(was.Resource, is.Resource), m.checkNewDefaults(before, after),
+			m.checkDefaultsKeepRecords(before, after, q.altered))
+	default:
+		return nil
+	}
+}
+
+// nodeWith is node with other dynamic configs of one broker, or of all for the empty name.
+func (m *Manager) nodeWith(broker string, configs map[string]string) *configdef.Node {
+	if broker == "" {
+		return m.node().WithDynamic(configs, nil)
+	}
+	return m.node().WithDynamic(m.image.Config(metadata.ResourceBroker, ""), configs)
 }
 
 // checkResource reports whether there is such a resource, as far as a config of it must wait for that.
@@ -193,7 +243,7 @@ func (m *Manager) checkConfigs(r resourceName, kind configdef.Resource, after, b
 		return nil
 	case configdef.BrokerResource:
 		if r.name != "" { // a step counts from what the broker has now
-			node = m.node().WithDynamic(m.image.Config(metadata.ResourceBroker, ""), before)
+			node = m.nodeWith(r.name, before)
 		}
 		return node.CheckBroker(after, r.name != "")
 	case configdef.GroupResource:

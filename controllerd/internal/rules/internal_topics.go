@@ -21,7 +21,7 @@ func sameValue(a, b string) bool { return strings.EqualFold(strings.TrimSpace(a)
 
 // checkInternalDeletion refuses to delete an internal topic unless its protection was lifted explicitly.
 func checkInternalDeletion(topic string, configs map[string]string) error {
-	if !internaltopic.Is(topic) || sameValue(configs[configdef.DeletionProtection], "false") {
+	if !internaltopic.Is(topic) || configdef.IsUnprotected(configs) {
 		return nil
 	}
 	return errcode.PolicyViolation.Errorf("Topic '%s' is internal, and deleting it would destroy the state that the cluster keeps there. "+

@@ -226,7 +226,7 @@ func (m *mirrorRules) followConfigs(q *mirrorRequest, e *mirrorEdit, source map[
 		}
 	}
 	after := withAccepted(local, wanted, func(after map[string]string) error {
-		forbidden := m.checkConfigChange(resource, local, after, nil)
+		forbidden := m.checkConfigChange(e.topic, local, after, nil)
 		return cmp.Or(m.node().CheckTopic(after, local), forbidden)
 	})
 	if q.granted.GrantConfigs(resource.resource(), local, after) != nil {

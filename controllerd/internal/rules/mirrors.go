@@ -46,7 +46,7 @@ type topicRules interface { //nolint:interfacebloat // It lists all that mirrors
 	hasUsedTopicID(uuid.UUID) bool
 	policyTopic(name string, partitions, replicas int, configs map[string]string) topicpolicy.Topic
 	checkPolicies(name string, before *topicpolicy.Topic, after topicpolicy.Topic) error
-	checkConfigChange(r resourceName, before, after map[string]string, marks configdef.DefaultMarks) error
+	checkConfigChange(topic *metadata.Topic, before, after map[string]string, marks configdef.DefaultMarks) error
 	checkDeletable(*metadata.Topic) error
 }
 

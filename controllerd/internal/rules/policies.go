@@ -122,43 +122,19 @@ func (m *Manager) checkTopicChange(t *metadata.Topic, partition int32, change fu
 	return m.checkPolicies(t.Name, &before, after)
 }
 
-// checkConfigChange applies the policies and the protection from deletion to new configs of a resource that exists. The marks are
-// those of the new configs.
-func (m *Manager) checkConfigChange(r resourceName, before, after map[string]string, marks configdef.DefaultMarks) error {
-	if metadata.ResourceType(r.kind) == metadata.ResourceBroker {
-		return cmp.Or(m.checkTieringDefault(before, after), m.checkNewDefaults(r.name, before, after))
-	}
-	if metadata.ResourceType(r.kind) != metadata.ResourceTopic {
-		return nil
-	}
-	tiered := func(configs map[string]string) bool {
-		return m.node().Layers(configs).TopicValue(remoteStorageEnable).Bool
-	}
-	if configdef.IsProtected(before) && tiered(before) && !tiered(after) {
-		return protected(r.name, "turning off tiered storage would delete its remote records")
-	}
-	leaks := func(configs map[string]string) bool {
-		return tiered(configs) || slices.Contains(m.node().Layers(configs).TopicValue("cleanup.policy").List, "delete")
-	}
-	if configdef.IsProtected(before) && tenant.PrefixOf(r.name).Cut(r.name) == configdef.SchemaTopic && !leaks(before) && leaks(after) {
-		return protected(r.name, "retention or tiered storage would take its schemas from the registry")
-	}
-	topic := m.image.TopicByName(r.name)
-	if topic != nil && configdef.IsProtected(before) && m.image.Mirrors().Topic(topic.ID).GivesUpRetention(before, after) {
-		return protected(r.name, "without a retention of its own it would drop the records that its source no longer has")
+// checkConfigChange applies the policies and the protection from deletion to new configs of a topic, from a client or a link. The marks
+// are those of the new configs.
+func (m *Manager) checkConfigChange(topic *metadata.Topic, before, after map[string]string, marks configdef.DefaultMarks) error {
+	if err := m.checkProtection(topic, before, after); err != nil {
+		return err
 	}
 	return m.checkTopicChange(topic, 0, func(t *topicpolicy.Topic) { t.Configs = marks.Split(m.node().Layers(after)) })
 }
 
 // checkNewDefaults refuses configs of one or all nodes that would make a topic break a rule through a default.
-func (m *Manager) checkNewDefaults(node string, before, after map[string]string) error {
-	layers := func(configs map[string]string) configdef.Layers {
-		if node == "" {
-			return m.node().WithDynamic(configs, nil).Layers(nil)
-		}
-		return m.node().WithDynamic(m.image.Config(metadata.ResourceBroker, ""), configs).Layers(nil)
-	}
-	was, is := layers(before), layers(after)
+func (m *Manager) checkNewDefaults(before, after *configdef.Node) error {
+	was := before.Layers(nil)
+	is := after.Layers(nil)
 	var moved []string
 	for _, d := range configdef.All(configdef.TopicResource) {
 		if old, next := d.Format(was.TopicValue(d.Name)), d.Format(is.TopicValue(d.Name)); old != nil && next != nil && *old != *next {
@@ -189,9 +165,4 @@ func (m *Manager) checkNewDefaults(node string, before, after map[string]string)
 		}
 	}
 	return nil
-}
-
-func protected(topic, consequence string) error {
-	return errcode.PolicyViolation.Errorf("Topic '%s' is protected from deletion, and %s. Set its %s to false first.",
-		topic, consequence, configdef.DeletionProtection)
 }

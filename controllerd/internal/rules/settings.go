@@ -46,8 +46,7 @@ func (m *Manager) DecideSettings() Decision {
 	m.membership.due = time.Time{}
 	if m.settings.SingleProcess {
 		records, changes := clustersettings.Read(m.image).DecideAlone(m.settings.Node, m.moment())
-		m.logSettingChanges(changes)
-		return Decision{Records: records, Atomic: true}
+		return Decision{Records: m.adoptSettings(records, changes), Atomic: true}
 	}
 	if m.now.Before(m.membership.steadyAt) {
 		m.membership.due = m.membership.steadyAt
@@ -78,9 +77,7 @@ func (m *Manager) DeclareSettings(req *controllerv1.DeclareSettingsRequest) (Dec
 
 func (m *Manager) settingRecords(cluster *clustersettings.Cluster) []metarecord.Record {
 	m.updatePresence()
-	records, changes := cluster.Decide(m.moment())
-	m.logSettingChanges(changes)
-	return records
+	return m.adoptSettings(cluster.Decide(m.moment()))
 }
 
 func (m *Manager) moment() clustersettings.Moment {
@@ -90,8 +87,10 @@ func (m *Manager) moment() clustersettings.Moment {
 	}
 }
 
-func (m *Manager) logSettingChanges(changes []clustersettings.Change) {
+// adoptSettings adds what the records of settings mean for the topics.
+func (m *Manager) adoptSettings(records []metarecord.Record, changes []clustersettings.Change) []metarecord.Record {
 	for _, c := range changes {
 		m.logger.Info("the files have changed a setting of the cluster", "key", c.Name, "from", c.From, "to", c.To)
 	}
+	return append(records, m.followLimits(records)...)
 }

@@ -105,6 +105,16 @@ func (l *life) refusedRequests(t *topic, _ int) {
 		_, err := s.admin.DeleteTopic(l.context(), s.stored(kept))
 		return err
 	})
+	for _, key := range []string{"retention.ms", "retention.bytes"} {
+		refused("a "+key+" of 7 for a protected topic", kerr.PolicyViolation, func() error { return l.configure(kept, map[string]string{key: "7"}) })
+	}
+	refused("a replacement of a protected topic's configs", kerr.PolicyViolation, func() error {
+		responses, err := s.admin.AlterTopicConfigsState(l.context(), nil, s.stored(kept))
+		for _, r := range responses {
+			err = errors.Join(err, r.Err)
+		}
+		return err
+	})
 	l.liftProtection(kept)
 	if t.tieredAt[s.name] {
 		for key, value := range map[string]string{"remote.storage.enable": "false", "cleanup.policy": "compact"} {

@@ -193,7 +193,9 @@ func (l *life) changePolicy(t *topic, change func(*policy)) {
 	t.wasCompacted = t.wasCompacted || p.compact
 	change(&p)
 	t.policies = append(t.policies, p)
-	l.must("change the configs of "+t.name, l.configure(t, p.configs()))
+	configs := p.configs()
+	configs["deletion.protection.enable"] = "false" // switchHarmless may have protected the topic.
+	l.must("change the configs of "+t.name, l.configure(t, configs))
 }
 
 // switchCompaction leaves topics alone that are or were tiered, because Kafka's rules forbid the two together.

@@ -1,7 +1,6 @@
 package configdef
 
 import (
-	"math"
 	"slices"
 	"strings"
 	"sync"
@@ -94,7 +93,7 @@ func (s ClusterSetting) Weakens(from, to Line) bool {
 		before := s.value(from).List
 		return slices.ContainsFunc(s.value(to).List, func(policy string) bool { return !slices.Contains(before, policy) })
 	}
-	return s.IsRetention() && retention(s.value(to)) < retention(s.value(from))
+	return s.IsRetention() && KeepsLess(s.value(to).Int, s.value(from).Int)
 }
 
 // IsRetention reports whether a greater value keeps something for longer. Local retention does not count, since it loses nothing.
@@ -105,13 +104,6 @@ func (s ClusterSetting) IsRetention() bool {
 		return true
 	}
 	return false
-}
-
-func retention(v Value) int64 {
-	if v.Int < 0 {
-		return math.MaxInt64
-	}
-	return v.Int
 }
 
 // Prevails reports whether a process that acts on the setting applies its own line instead of the cluster's. The cluster's value

@@ -1,6 +1,7 @@
 package configdef
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 )
@@ -53,7 +54,7 @@ func (l Layers) describe(r Resource, d *Def) Entry {
 	if _, set := l.Resource[d.Name]; set {
 		e.Synonyms = append(e.Synonyms, EntrySynonym{d.Name, e.Value, ownSources[r]})
 	}
-	if value, given := l.TopicDefaults[d.Name]; given {
+	if value := cmp.Or(l.TopicDefaults[d.Name], l.Overridden[d.Name]); value != "" && value != Inherited {
 		e.Synonyms = append(e.Synonyms, EntrySynonym{d.Name, new(value), DynamicDefaultBroker})
 	}
 	switch {

@@ -25,6 +25,8 @@ type Layers struct {
 	Resource map[string]string
 	// TopicDefaults are the configs that the controller has given a topic; see DefaultMarks.
 	TopicDefaults map[string]string
+	// Overridden has the defaults that a topic gets when its own configs of these names are removed, or Inherited.
+	Overridden map[string]string
 }
 
 // find returns the value of a broker config from the first layer that has it.

@@ -29,7 +29,7 @@ var topicTable = table{
 	{Name: "delete.retention.ms", Type: Long, Default: "86400000", Valid: atLeast(0), Importance: Medium, Synonyms: []Synonym{{Name: "log.cleaner.delete.retention.ms"}},
 		Doc: "How long tombstones and transaction markers outlive compaction."},
 	{Name: DeletionProtection, Type: Boolean, Default: "false", Importance: Medium, Own: true,
-		Doc: "Refuse to delete the topic or its records."},
+		Doc: "Refuse to delete the topic or its records, or to shorten its retention."},
 	{Name: "errors.deadletterqueue.group.enable", Type: Boolean, Default: "false", Importance: Medium,
 		Doc: "Topic may be a dead-letter topic of share groups."},
 	{Name: "file.delete.delay.ms", Type: Long, Default: "60000", Valid: atLeast(0), Importance: Medium, Synonyms: []Synonym{{Name: "log.segment.delete.delay.ms"}},

@@ -1,6 +1,9 @@
 package configdef
 
-import "strings"
+import (
+	"math"
+	"strings"
+)
 
 // DeletionProtection is the topic config that refuses the deletion of a topic and its records.
 const DeletionProtection = "deletion.protection.enable"
@@ -14,6 +17,11 @@ const RecoveryExclude = "recovery.points.exclude"
 // IsProtected reports whether a topic's own configs protect it from deletion.
 func IsProtected(configs map[string]string) bool {
 	return strings.EqualFold(trim(configs[DeletionProtection]), "true")
+}
+
+// IsUnprotected reports whether a topic's own configs turn the protection off by name.
+func IsUnprotected(configs map[string]string) bool {
+	return strings.EqualFold(trim(configs[DeletionProtection]), "false")
 }
 
 // TopicValue returns the value of a topic config that takes effect. Where a value stands for another config's, such as -2 in
@@ -36,4 +44,12 @@ func (l Layers) TopicValue(name string) Value {
 		}
 	}
 	return v
+}
+
+// KeepsLess compares two limits of retention, of which a negative one is none.
+func KeepsLess(a, b int64) bool {
+	if b < 0 {
+		b = math.MaxInt64
+	}
+	return a >= 0 && a < b
 }

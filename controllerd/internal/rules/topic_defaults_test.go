@@ -7,11 +7,14 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"pgregory.net/rapid"
 
 	"chancery.example/chancery.git/services/kafka/configdef"
 	"chancery.example/chancery.git/services/kafka/errcode"
+	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
 	"chancery.example/chancery.git/services/kafka/topicpolicy"
+	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
 
@@ -107,10 +110,13 @@ func TestATopicKeepsItsTieringDefaults(t *testing.T) {
 		{req: set("cleanup.policy", "compact"), code: errcode.InvalidConfig, want: "300 true"},
 		{req: set(remoteStorageEnable, "false"), code: errcode.InvalidConfig, want: "300 true"},
 		{req: set(remoteStorageEnable, "true"), want: "300 true*"},
-		{req: replaceAll, code: errcode.InvalidConfig, want: "300 true*"},
-		{req: set("remote.log.delete.on.disable", "true"), want: "300 true*"},
+		{req: replaceAll, want: "300 true"},
+		{req: set("remote.log.delete.on.disable", "true"), want: "300 true"},
+		{req: set(remoteStorageEnable, "false"), want: "300 false*"},
+		{req: unset(remoteStorageEnable), want: "300 true"},
 		{req: set(remoteStorageEnable, "false"), want: "300 false*"},
 		{req: set("cleanup.policy", "compact"), want: "300 false*"},
+		{req: unset(remoteStorageEnable), want: "300 false"},
 	} {
 		code := w.outcomeFor("", step.req)
 		if got := w.tieringOf(topic); code != step.code || got != step.want {
@@ -183,8 +189,108 @@ func TestATenantsDefaultRetention(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", name, got, test.want)
 		}
 	}
-	removal := incremental(kmsg.ConfigResourceTypeTopic, prefix.Add("own"), alteration("retention.ms", kmsg.IncrementalAlterConfigOpDelete, ""))
-	if got := w.outcomeFor("User:admin", removal); got != errcode.PolicyViolation {
-		t.Errorf("falling back to the cluster's retention: got %v, want the policy to refuse it", got)
+}
+
+// describedRetention returns a topic's retention.ms, and the value that DescribeConfigs lists behind it.
+func (w *world) describedRetention(topic string) (value, next string) {
+	e := metadata.Layers(w.m.Image(), w.m.node(), metadata.ResourceTopic, topic).Describe(configdef.TopicResource, []string{"retention.ms"})[0]
+	if e.Source == configdef.DynamicTopic {
+		next = *e.Synonyms[1].Value
+	}
+	return *e.Value, next
+}
+
+func TestARemovedRetentionWithoutAFormerValue(t *testing.T) {
+	for name, test := range map[string]struct {
+		tenant, want string
+		rule         topicpolicy.Rule
+		code         errcode.Code
+	}{
+		"the tenant's is longer":   {tenant: "9000", want: "9000"},
+		"the tenant's is forever":  {tenant: "-1", want: "-1"},
+		"the cluster's is longer":  {tenant: "500", want: "5000"},
+		"only the tenant's fits":   {tenant: "500", rule: topicpolicy.Rule{Max: "1000"}, want: "500"},
+		"only the cluster's fits":  {tenant: "9000", rule: topicpolicy.Rule{Max: "6000"}, want: "5000"},
+		"a default is always fine": {tenant: "9000", rule: topicpolicy.Rule{Max: "1000", OrDefault: true}, want: "9000"},
+		"neither fits":             {tenant: "9000", rule: topicpolicy.Rule{Max: "1000"}, want: "9000", code: errcode.PolicyViolation},
+	} {
+		w := newWorld(t, map[string]string{"log.retention.ms": "5000"})
+		w.up(1)
+		topic := w.limitedTenant(map[string]string{tenant.RetentionMsKey: test.tenant}).Add("a")
+		if test.rule.Max != "" {
+			test.rule.Subject = "retention.ms"
+			w.outcomeFor("", topicpolicy.Request("acme", test.rule.Subject, test.rule.Encode()))
+		}
+		w.mustCreate(newTopic(topic, 1, 1, "retention.ms", "900"))
+		_, announced := w.describedRetention(topic)
+		code := w.outcomeFor("", changing(kmsg.ConfigResourceTypeTopic, topic, "-retention.ms"))
+		got, _ := w.describedRetention(topic)
+		if code != test.code || announced != test.want || (code == errcode.None && got != test.want) {
+			t.Errorf("%s: got %s and %s, announced as %s; want %s and %s", name, code.Name(), got, announced, test.code.Name(), test.want)
+		}
+	}
+}
+
+func TestSettingAndRemovingAConfigChangesNothing(t *testing.T) {
+	limits := tenantDefaults()
+	value := rapid.SampledFrom([]string{"-1", "300", "600", "9000"})
+	rapid.Check(t, func(r *rapid.T) {
+		w := newTieringWorld(t)
+		defaults := func() map[string]string {
+			drawn := map[string]string{}
+			for _, key := range rapid.SliceOfDistinct(rapid.SampledFrom(limits), rapid.ID).Draw(r, "the tenant's defaults") {
+				drawn["log."+key] = value.Draw(r, key)
+			}
+			return drawn
+		}
+		topic := w.limitedTenant(defaults()).Add("a")
+		w.mustCreate(newTopic(topic, 1, 1))
+		resource := metadata.ConfigResource{Type: metadata.ResourceTopic, Name: topic}
+		before := w.m.configsOf(resource)
+		for range rapid.IntRange(1, 6).Draw(r, "steps") {
+			key := rapid.SampledFrom(limits).Draw(r, "key")
+			word := rapid.SampledFrom([]string{key + "=" + value.Draw(r, "value"), "-" + key, "segment.ms=9999999"}).Draw(r, "change")
+			w.outcomeFor("", changing(kmsg.ConfigResourceTypeTopic, topic, word))
+			records, err := w.m.tenantRecords("acme", tenant.Alter, defaults())
+			if err != nil {
+				r.Fatal(err)
+			}
+			w.apply(Decision{Records: records})
+		}
+		code := w.outcomeFor("", replacing(kmsg.ConfigResourceTypeTopic, topic, ""))
+		after := w.m.configsOf(resource)
+		if code != errcode.None || len(after.Resource) > 0 || !maps.Equal(after.TopicDefaults, before.TopicDefaults) || !maps.Equal(after.marks, before.marks) {
+			r.Fatalf("got %s, and %v behind %v; want %v", code.Name(), after.TopicDefaults, after.Resource, before.TopicDefaults)
+		}
+	})
+}
+
+func TestAFilesRetentionBringsTheDefaultLocalOneBack(t *testing.T) {
+	w := newWorld(t, map[string]string{"remote.log.storage.system.enable": "true"})
+	w.startStorageWith("log.retention.ms=100")
+	topic := w.limitedTenant(map[string]string{tenant.TieredKey: "true", tenant.LocalRetentionMsKey: "300"}).Add("a")
+	w.mustCreate(newTopic(topic, 1, 1))
+	for _, step := range []struct{ line, want string }{{"log.retention.hours=1", "300 true"}, {"log.retention.ms=200", "-2 true"}} {
+		w.startStorageWith(step.line)
+		if got := w.tieringOf(topic); got != step.want {
+			t.Errorf("after %s: got %s, want %s", step.line, got, step.want)
+		}
+	}
+}
+
+func TestTheMarksOfDefaultsMakeNoChangeTooLarge(t *testing.T) {
+	w := newTieringWorld(t)
+	prefix := w.limitedTenant(map[string]string{"max.topics": "unlimited"})
+	req := &kmsg.IncrementalAlterConfigsRequest{}
+	for i := range maxRecordsPerOperation / 4 {
+		topic := prefix.Add(fmt.Sprint(i))
+		w.apply(Decision{Records: []metarecord.Record{
+			&metarecord.TopicRecord{Name: topic, TopicID: uuid.UUID{1, byte(i), byte(i >> 8)}},
+			(&metadata.Partition{Replicas: []int32{1}, ISR: []int32{1}, Leader: 1}).Record(uuid.UUID{1, byte(i), byte(i >> 8)}, 0),
+		}})
+		req.Resources = append(req.Resources, changing(kmsg.ConfigResourceTypeTopic, topic, "retention.ms=900 retention.bytes=900 segment.jitter.ms=1").Resources...)
+	}
+	if code := w.alter(req); code != errcode.None {
+		t.Errorf("got %s, want success", code.Name())
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"chancery.example/chancery.git/services/kafka/internaltopic"
 	"chancery.example/chancery.git/services/kafka/metarecord"
 	"chancery.example/chancery.git/services/kafka/tenant"
+	"chancery.example/chancery.git/services/kafka/topicpolicy"
 	"chancery.example/chancery.git/services/kafka/uuid"
 	"chancery.example/chancery.git/services/lib/metadata"
 )
@@ -28,12 +29,11 @@ type markedConfigs struct {
 func (c markedConfigs) tiered() bool { return c.TopicValue(remoteStorageEnable).Bool }
 
 // asked returns a copy of the marks that still apply.
-func (c markedConfigs) asked() configdef.DefaultMarks {
-	asked := configdef.DefaultMarks{}
-	for name := range c.TopicDefaults {
-		asked[name] = c.marks[name]
-	}
-	return asked
+func (c markedConfigs) asked() configdef.DefaultMarks { return c.marks.Asked(c.Layers) }
+
+// tenantDefaults are the limits for which a tenant can have a default.
+func tenantDefaults() []string {
+	return []string{"retention.ms", "retention.bytes", "local.retention.ms", "local.retention.bytes"}
 }
 
 func (m *Manager) configsOf(r metadata.ConfigResource) markedConfigs {
@@ -72,10 +72,17 @@ func (m *Manager) newTopicDefaults(t *kmsg.CreateTopicsRequestTopic) markedConfi
 		return markedConfigs{}
 	}
 	asked := configdef.DefaultMarks{}
+	fit := func() (c markedConfigs) {
+		for name := range own {
+			delete(asked, name) // The topic never has that default, so it is no former value.
+		}
+		c.Layers, c.marks = m.node().FitDefaults(own, asked)
+		return c
+	}
 	var withoutTiering markedConfigs
 	if owner := m.image.Tenants().Get(tenant.PrefixOf(t.Topic)); owner != nil && owner.Retention != nil {
 		maps.Copy(asked, owner.Retention)
-		withoutTiering.Layers, withoutTiering.marks = m.node().FitDefaults(own, asked)
+		withoutTiering = fit()
 	}
 	if !enable && localRetention == nil {
 		return withoutTiering
@@ -84,8 +91,7 @@ func (m *Manager) newTopicDefaults(t *kmsg.CreateTopicsRequestTopic) markedConfi
 	if enable {
 		asked[remoteStorageEnable] = "true"
 	}
-	var c markedConfigs
-	c.Layers, c.marks = m.node().FitDefaults(own, asked)
+	c := fit()
 	plain := m.policyTopic(t.Topic, 1, 1, own)
 	plain.Configs.TopicDefaults = withoutTiering.TopicDefaults
 	given := plain
@@ -96,59 +102,120 @@ func (m *Manager) newTopicDefaults(t *kmsg.CreateTopicsRequestTopic) markedConfi
 	return c
 }
 
-// withOwnConfigs returns the configs of a resource after a change of its own ones. A topic keeps the defaults that it has. It takes its
-// tenant's local retention when it becomes tiered, or gives up its own.
+// withOwnConfigs returns the configs of a resource after a change of its own ones. A topic keeps the defaults that it has, also while
+// it overrides them. It takes its tenant's local retention when it becomes tiered.
 func (m *Manager) withOwnConfigs(r metadata.ConfigResource, before markedConfigs, own map[string]string) markedConfigs {
-	after := markedConfigs{Layers: m.node().Layers(own)}
 	t := m.image.TopicByName(r.Name)
 	if r.Type != metadata.ResourceTopic || t == nil {
-		return after
+		return markedConfigs{Layers: m.node().Layers(own)}
 	}
-	enable, localRetention := m.tieringDefaults(t.Name)
-	if len(before.TopicDefaults) == 0 && (!enable && localRetention == nil || m.image.Mirrors().Topic(t.ID).IsMirror()) {
-		return after
+	fit := func(asked configdef.DefaultMarks) (c markedConfigs) {
+		c.Layers, c.marks = m.node().FitDefaults(own, asked)
+		return c
 	}
-	asked := before.asked()
-	after.TopicDefaults = before.TopicDefaults
-	for name, value := range localRetention {
-		if _, wasOwn := before.Resource[name]; after.tiered() && (wasOwn || !before.tiered()) {
-			asked[name] = value
-		}
+	if m.image.Mirrors().Topic(t.ID).IsMirror() && len(before.TopicDefaults) == 0 {
+		return markedConfigs{Layers: m.node().Layers(own)}
 	}
-	after.Layers, after.marks = m.node().FitDefaults(own, asked)
-	return after
-}
-
-// refitDefaults returns the records that fit the topics' defaults to the cluster's limits, where records change those. It leaves out the
-// topics that the same records change, because the image no longer describes them.
-func (m *Manager) refitDefaults(records []metarecord.Record) (refitted []metarecord.Record) {
-	cluster := maps.Collect(maps.All(m.image.Config(metadata.ResourceBroker, "")))
-	altered, limitsChange := map[string]bool{}, false
-	for _, r := range records {
-		switch c, ok := r.(*metarecord.ConfigRecord); {
-		case !ok:
-		case c.ResourceType == int8(metadata.ResourceTopic):
-			altered[c.ResourceName] = true
-		case c.ResourceType == int8(metadata.ResourceBroker) && c.ResourceName == "":
-			limitsChange = limitsChange || configdef.Matches("log.retention.* log.local.retention.* log.remote.copy.lag.*", c.Name)
-			delete(cluster, c.Name)
-			if c.Value != nil {
-				cluster[c.Name] = *c.Value
+	asked := defaultsAfter(t.Name, before, own)
+	_, declinedTiering := before.Resource[remoteStorageEnable]
+	if declinedTiering && !before.tiered() && own[remoteStorageEnable] == "" && !m.admits(t, fit(asked)) {
+		delete(asked, remoteStorageEnable) // As for a new topic, the default is no reason to refuse a request.
+	}
+	if !before.tiered() && fit(asked).tiered() {
+		_, localRetention := m.tieringDefaults(t.Name)
+		for name, value := range localRetention {
+			if asked[name] == "" || asked[name] == configdef.Inherited {
+				asked[name] = value
 			}
 		}
 	}
-	if !limitsChange {
-		return nil
-	}
-	node := m.node().WithDynamic(cluster, nil)
-	for t := range m.image.Topics() {
-		before := m.configsOf(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.Name})
-		if len(before.TopicDefaults) > 0 && !altered[t.Name] {
-			layers, marks := node.FitDefaults(before.Resource, before.asked())
-			refitted = append(refitted, defaultRecords(t.Name, t.ID, before, markedConfigs{layers, marks})...)
+	return fit(asked)
+}
+
+// defaultsAfter returns what a topic's defaults ask for once it has other configs of its own.
+func defaultsAfter(topic string, before markedConfigs, own map[string]string) configdef.DefaultMarks {
+	asked := before.asked()
+	for name, value := range before.Overridden {
+		if _, stays := own[name]; !stays {
+			asked[name] = value
 		}
 	}
-	return refitted
+	if tenant.PrefixOf(topic) == "" {
+		return asked
+	}
+	for _, name := range tenantDefaults() {
+		_, wasOwn := before.Resource[name]
+		if _, isOwn := own[name]; isOwn && !wasOwn && asked[name] == "" {
+			asked[name] = configdef.Inherited // Without a mark the former value would be unknown, and the tenant's could replace it.
+		}
+	}
+	return asked
+}
+
+// admits reports whether a topic may have some configs.
+func (m *Manager) admits(t *metadata.Topic, c markedConfigs) bool {
+	return m.node().CheckTopic(c.Stored(), nil) == nil &&
+		m.checkTopicChange(t, 0, func(judged *topicpolicy.Topic) { judged.Configs = c.Layers }) == nil
+}
+
+// followLimits returns the records that fit the topics to the cluster's limits, where records change those by a request or a file.
+// It leaves out the topics that the same records change, because the image no longer describes them.
+func (m *Manager) followLimits(records []metarecord.Record) (following []metarecord.Record) {
+	node := m.nodeAfter(records)
+	if node == nil {
+		return nil
+	}
+	altered := map[string]bool{}
+	for _, r := range records {
+		if c, ok := r.(*metarecord.ConfigRecord); ok && c.ResourceType == int8(metadata.ResourceTopic) {
+			altered[c.ResourceName] = true
+		}
+	}
+	for t := range m.image.Topics() {
+		if altered[t.Name] {
+			continue
+		}
+		before := m.configsOf(metadata.ConfigResource{Type: metadata.ResourceTopic, Name: t.Name})
+		own := m.keepingProtected(t.Name, before, node)
+		following = append(following, replacingRecords(metadata.ResourceTopic, t.Name, before.Resource, own)...)
+		if len(before.TopicDefaults) > 0 {
+			layers, marks := node.FitDefaults(own, before.asked())
+			following = append(following, defaultRecords(t.Name, t.ID, before, markedConfigs{layers, marks})...)
+		}
+	}
+	return following
+}
+
+// nodeAfter is node once some records apply. It is nil if they change no limit of what topics keep.
+func (m *Manager) nodeAfter(records []metarecord.Record) *configdef.Node {
+	const limits = "log.retention.* log.local.retention.* log.remote.copy.lag.* log.cleanup.policy log.cleaner.min.compaction.lag.ms"
+	dynamic := metadata.ConfigResource{Type: metadata.ResourceBroker}
+	lines := metadata.ConfigResource{Type: metadata.ResourceSettings, Name: metadata.SettingLines}
+	var after map[metadata.ConfigResource]map[string]string
+	for _, r := range records {
+		c, ok := r.(*metarecord.ConfigRecord)
+		if !ok {
+			continue
+		}
+		resource := metadata.ConfigResource{Type: metadata.ResourceType(c.ResourceType), Name: c.ResourceName}
+		if !resource.IsDefaults() || !configdef.Matches(limits, c.Name) {
+			continue
+		}
+		if after == nil {
+			after = map[metadata.ConfigResource]map[string]string{
+				dynamic: maps.Collect(maps.All(m.image.Config(dynamic.Type, dynamic.Name))),
+				lines:   maps.Collect(maps.All(m.image.Config(lines.Type, lines.Name))),
+			}
+		}
+		delete(after[resource], c.Name)
+		if c.Value != nil {
+			after[resource][c.Name] = *c.Value
+		}
+	}
+	if after == nil {
+		return nil
+	}
+	return m.settings.Node.InCluster(after[lines], after[dynamic], nil)
 }
 
 // defaultRecords returns the records that change a topic's defaults and marks. They follow those of its own configs.
