@@ -110,14 +110,18 @@ func linkRounds(ctx context.Context, r request) (report.Result[report.Round], er
 func revocations(_ context.Context, r request) (report.Result[report.Revoked], error) {
 	out, image := report.Result[report.Revoked]{Rows: []report.Revoked{}}, r.from.Image()
 	tookOver := map[string]bool{}
+	oldest := map[string]*mirror.Topic{}
 	for _, state := range image.Mirrors().Topics() {
 		tookOver[state.Link] = tookOver[state.Link] || !state.IsReadOnly()
+		if first := oldest[state.Link]; state.IsReadOnly() && (first == nil || state.BeganMs < first.BeganMs) {
+			oldest[state.Link] = &mirror.Topic{Link: state.Link, State: state.State, BeganMs: state.BeganMs}
+		}
 	}
 	for _, link := range image.Mirrors().Links() {
 		if link.Prefix != r.Tenant || !tookOver[link.Name] {
 			continue
 		}
-		row := report.Revoked{SourceClusterID: link.SourceClusterID, Taken: map[string]string{}}
+		row := report.Revoked{SourceClusterID: link.SourceClusterID, Taken: map[string]string{}, OldestMirror: oldest[link.Name]}
 		for key, value := range image.Config(metadata.ResourceMirror, mirror.CreatedResource(link.Name)) {
 			b, isACL := mirror.ParseACLKey(key)
 			switch key = link.Prefix.CutFromText(key); {

@@ -3,6 +3,7 @@ package mirrors
 import (
 	"fmt"
 	"maps"
+	"strings"
 	"testing"
 
 	"chancery.example/chancery.git/services/kafka/report"
@@ -71,6 +72,29 @@ func TestATenantMirrorsTheStandbysCopyOfTheOperatorsTopic(t *testing.T) {
 	east.operator.Run(east.linkCommand("west", west))
 	east.operator.Run("mirrors list --link west --wait")
 	east.owner.awaitCopy(east.operator, "orders")
+}
+
+func TestATrialRevokesOnlyTheRightsOnItsTopic(t *testing.T) {
+	slots.Parallel(t)
+	east, west := startTenantsSite(t), startTenantsSite(t)
+	east.owner.CreateTopic("orders", 1, -1)
+	east.owner.CreateTopic("invoices", 1, -1)
+	east.owner.Run("acls add --principal leaver --topic orders --operation read")
+	east.owner.Run("acls add --principal leaver --group billing --operation read")
+	west.operator.Run(west.linkCommand("east", east))
+	awaitValue(t, "the rights", "User:leaver/billing User:leaver/orders", west.owner.aclNames)
+	west.operator.Run("mirrors failover @acme/orders --execute")
+	west.owner.Run("acls delete --principal leaver --execute")
+	west.owner.Run("acls add --principal tester --group trial --operation read")
+
+	east.operator.Run(east.linkCommand("west", west))
+	east.operator.Run("mirrors reverse @acme/orders --link west --execute")
+	awaitValue(t, "the rights during the trial", "User:leaver/billing", east.owner.aclNames)
+	awaitValue(t, "the differences", 2, func() int {
+		return strings.Count(east.operator.Run("links describe west"), "once the source has ended all mirrors")
+	})
+	west.operator.Run("mirrors failover --link east --execute")
+	awaitValue(t, "the rights after the swap", "User:tester/trial", east.owner.aclNames)
 }
 
 func drill(t *testing.T, east, west site) {

@@ -1,5 +1,7 @@
 package report
 
+import "chancery.example/chancery.git/services/kafka/mirror"
+
 // LinkRounds has a row for the link Query.Link, or for each. It makes their next rounds begin early. A client that is not the
 // operator gets only the links of which it may describe a mirror, and the topics that it may describe.
 const LinkRounds Kind[Round] = "link-rounds"
@@ -34,4 +36,7 @@ type Revoked struct {
 	// Taken has the rest of the link's ledger, without a tenant's prefix: the rights that this cluster still has from the source, and
 	// the values that the source has given to quotas and groups.
 	Taken map[string]string `json:"taken,omitempty"`
+	// OldestMirror has the link, the state and the beginning of the link's oldest mirror that has not ended, also if the client may
+	// not describe its topic. Release 1.0 leaves it out.
+	OldestMirror *mirror.Topic `json:"oldest_mirror,omitempty"`
 }

@@ -9,6 +9,9 @@ import (
 	"chancery.example/chancery.git/services/kafka/mirror"
 )
 
+// onlyThere is the reason for an ACL that a primary does not take from its standby.
+const onlyThere = "only the source has it; it follows" + untilSwap
+
 // FenceACL returns the ACL that denies all writes to a topic.
 func FenceACL(topic string) acl.Binding {
 	return acl.Binding{
@@ -123,16 +126,19 @@ func (p *aclPlanner) planAllow(k knownACL) {
 		}
 	case k.there && unfit != "":
 		p.Skipped[name] = unfit
-		if p.forget(k); entry != "" && entry != mirror.ACLAdopted {
+		if entry != "" && entry != mirror.ACLAdopted {
 			p.remove(k)
+		} else {
+			p.forget(k)
 		}
 	case k.there:
 		p.followAllow(k)
 	case entry != "", unfit == "" && p.source.Revoked[mirror.ACLKey(k.Binding)]:
-		p.remove(k)
-		return
+		if p.remove(k) {
+			return
+		}
 	case p.source.TookOver:
-		p.Skipped[name] = "only this cluster has it; delete it unless it is to apply here again"
+		p.Skipped[name] = onlyHere
 	}
 	if k.here && !k.there {
 		p.stranded = append(p.stranded, k.Binding)
@@ -145,6 +151,9 @@ func (p *aclPlanner) followAllow(k knownACL) {
 		p.Settle[k.key] = mirror.ACLAdopted
 	case entry == "" && p.Ledger.taken(k.key) != "":
 		p.Skipped[ACLName(k.Binding)] = "the source took it from here, where it was deleted; delete it there too, or add it here again"
+		return
+	case p.primary && !k.here && (entry == "" || entry == mirror.ACLCreating):
+		p.Skipped[ACLName(k.Binding)] = onlyThere
 		return
 	case entry == "":
 		p.Create, p.Remember[k.key], p.Settle[k.key] = append(p.Create, k.stored), mirror.ACLCreating, mirror.ACLCreated
@@ -170,12 +179,7 @@ func (p *aclPlanner) planDeny(k knownACL) {
 	needed := !isFence(k.Binding) && len(k.key) <= maxKeyBytes && slices.ContainsFunc(p.following, limited)
 	switch {
 	case k.there && (needed || selected && !frozen && unfit == ""):
-		if !k.here {
-			p.Create = append(p.Create, k.stored)
-		}
-		if !k.here && entry == "" {
-			p.Remember[k.key] = mirror.ACLCreated
-		}
+		p.followDeny(k)
 	case !selected && !needed:
 		if p.forget(k); k.there {
 			p.Unselected = append(p.Unselected, name)
@@ -186,10 +190,26 @@ func (p *aclPlanner) planDeny(k knownACL) {
 	case k.there:
 		p.Skipped[name] = unfit
 	case entry == "":
+		if p.source.TookOver && unfit == "" {
+			p.Skipped[name] = onlyHere
+		}
 	case slices.ContainsFunc(p.stranded, limited):
 		p.Skipped[name] = "the source has deleted it, but it limits an ALLOW that only this cluster has"
 	default:
 		p.remove(k)
+	}
+}
+
+func (p *aclPlanner) followDeny(k knownACL) {
+	switch {
+	case k.here:
+	case p.primary:
+		p.Skipped[ACLName(k.Binding)] = onlyThere
+	default:
+		p.Create = append(p.Create, k.stored)
+		if p.created[k.key] == "" {
+			p.Remember[k.key] = mirror.ACLCreated
+		}
 	}
 }
 
@@ -199,10 +219,17 @@ func (p *aclPlanner) forget(k knownACL) {
 	}
 }
 
-func (p *aclPlanner) remove(k knownACL) {
+// remove reports whether the ACL goes. A primary gives up only the rights on a topic that it has reversed.
+func (p *aclPlanner) remove(k knownACL) bool {
+	ofReversed := k.Permission == acl.Allow && isOneTopic(k.Binding) && p.Roles.Reversed[k.Name]
+	if k.here && p.primary && !ofReversed {
+		p.Skipped[ACLName(k.Binding)] = "it would be deleted here" + untilSwap
+		return false
+	}
 	if p.forget(k); k.here {
 		p.Delete = append(p.Delete, k.stored)
 	}
+	return true
 }
 
 // isFrozen reports whether an ACL stays as it is, because the mirrors that it is about have ended.

@@ -23,8 +23,13 @@ type GroupConfigPlan struct {
 }
 
 // FollowedGroupConfigs returns the configs that a link has set.
-func (a Access) FollowedGroupConfigs() (all []GroupConfig) {
-	for key := range Created(a.Image, a.Link) {
+func (a Access) FollowedGroupConfigs() []GroupConfig { return groupConfigsIn(Created(a.Image, a.Link)) }
+
+// TakenGroupConfigs returns the configs that the source has taken from this cluster.
+func (a Access) TakenGroupConfigs() []GroupConfig { return groupConfigsIn(a.Taken) }
+
+func groupConfigsIn(ledger map[string]string) (all []GroupConfig) {
+	for key := range ledger {
 		var c GroupConfig
 		if _, err := fmt.Sscanf(key, groupConfigKeyFormat, &c.Group, &c.Key); err == nil {
 			all = append(all, c)
@@ -52,9 +57,14 @@ func (a Access) GroupConfigs(source map[string]map[string]string) GroupConfigPla
 		case !a.Selects(c.Group):
 			p.Settle[c.LedgerKey()] = ""
 		case read && configs[c.Key] == "":
-			if p.Settle[c.LedgerKey()] = ""; p.hasSet(c.LedgerKey(), local(c)) {
+			if p.unfollow(c.LedgerKey(), c.String(), local(c)) {
 				p.Set[c] = ""
 			}
+		}
+	}
+	for _, c := range a.TakenGroupConfigs() {
+		if configs, read := source[c.Group]; read && configs[c.Key] == "" {
+			p.noteMissing(c.LedgerKey(), c.String(), local(c))
 		}
 	}
 	return p

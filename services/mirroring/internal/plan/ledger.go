@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"net/url"
 	"slices"
 	"strings"
@@ -12,6 +13,9 @@ import (
 // maxKeyBytes is the longest key that mirror.Remember takes.
 const maxKeyBytes = 4000
 
+// onlyHere is the reason for what a source that has taken over from this cluster lacks.
+const onlyHere = "only this cluster has it; delete it unless it is to apply here again"
+
 // Access is what the decisions about ACLs, quotas and the configs of groups need.
 type Access struct {
 	Image   metadata.Reader
@@ -21,9 +25,7 @@ type Access struct {
 	Selects func(name string) bool
 	// Taken is the report.Revoked.Taken of a source that has ended a mirror of this cluster.
 	Taken map[string]string
-	// Reversed is set if the link mirrors a topic that the source has taken over from here. Until then this cluster may still be the
-	// primary, whose standby has only tried a failover, so its quotas and configs stay.
-	Reversed bool
+	Roles Roles
 }
 
 // taken returns what the source has taken from this cluster under a key of the ledger.
@@ -49,24 +51,20 @@ type Ledger struct {
 
 	created map[string]string
 	taken   func(key string) string
-	// reversed is Access.Reversed.
-	reversed bool
+	primary bool
 }
 
 func (a Access) newLedger() Ledger {
 	return Ledger{
 		Remember: map[string]string{}, Settle: map[string]string{}, Skipped: map[string]string{}, Users: map[string]bool{},
-		created: Created(a.Image, a.Link), taken: a.taken, reversed: a.Reversed,
+		created: Created(a.Image, a.Link), taken: a.taken, primary: a.Roles.Primary,
 	}
 }
 
 // hasSet reports whether a setting's local value is one that the link has written, or that the source has taken from here.
 // Any other is an override, and stays.
 func (l Ledger) hasSet(key, local string) bool {
-	values := strings.Fields(l.created[key])
-	if l.reversed {
-		values = append(values, strings.Fields(l.taken(key))...)
-	}
+	values := strings.Fields(l.created[key] + " " + l.taken(key))
 	return slices.Contains(values, url.QueryEscape(local))
 }
 
@@ -78,10 +76,30 @@ func (l Ledger) follow(key, name, value, local string) bool {
 	case local == value:
 	case local != "" && !l.hasSet(key, local):
 		l.Skipped[name] = "it is set to " + local + " here"
+	case l.primary:
+		l.Skipped[name] = "the source has " + value + " and this cluster " + cmp.Or(local, "none") + "; it follows" + untilSwap
 	default:
 		l.Settle[key] = url.QueryEscape(value)
 		l.Remember[key] = strings.TrimSpace(l.Settle[key] + " " + url.QueryEscape(local))
 		return true
 	}
 	return false
+}
+
+// unfollow reports whether a setting that the link has written, and that the source lacks, must be removed.
+func (l Ledger) unfollow(key, name, local string) bool {
+	isOwn := l.hasSet(key, local)
+	if isOwn && l.primary {
+		l.Skipped[name] = "the source has none and this cluster " + local + "; it is removed" + untilSwap
+		return false
+	}
+	l.Settle[key] = ""
+	return isOwn
+}
+
+// noteMissing lists a setting that the source was to take from here, and lacks. It stays, because the source may have refused it.
+func (l Ledger) noteMissing(key, name, local string) {
+	if local != "" && l.created[key] == "" {
+		l.Skipped[name] = onlyHere
+	}
 }

@@ -64,7 +64,7 @@ func (a Access) Quotas(source map[Quota]float64) QuotaPlan {
 			p.Unselected = append(p.Unselected, q.String())
 			continue
 		}
-		stored := Quota{metadata.QuotaEntity{User: a.storedName(q.Entity.User), ClientID: a.storedName(q.Entity.ClientID)}, q.Key}
+		stored := a.storedQuota(q)
 		if wanted[stored.LedgerKey()] = true; q.Entity.User.Name != "" {
 			p.Users[q.Entity.User.Name] = true
 		}
@@ -77,8 +77,16 @@ func (a Access) Quotas(source map[Quota]float64) QuotaPlan {
 		if !isQuota || wanted[key] {
 			continue
 		}
-		if p.Settle[key] = ""; p.hasSet(key, a.localQuota(q)) && a.selectsEntity(q.Entity, string(a.Link.Prefix)) {
+		if !a.selectsEntity(q.Entity, string(a.Link.Prefix)) {
+			p.Settle[key] = ""
+		} else if p.unfollow(key, a.Link.Prefix.CutFromText(q.String()), a.localQuota(q)) {
 			p.Remove = append(p.Remove, q)
+		}
+	}
+	for key := range a.Taken {
+		q, isQuota := parseQuotaKey(key)
+		if stored := a.storedQuota(q); isQuota && !wanted[stored.LedgerKey()] && a.selectsEntity(q.Entity, "") {
+			p.noteMissing(stored.LedgerKey(), q.String(), a.localQuota(stored))
 		}
 	}
 	return p
@@ -99,6 +107,10 @@ func (a Access) selectsEntity(e metadata.QuotaEntity, prefix string) bool {
 		return !n.Set || a.Selects(cmp.Or(strings.TrimPrefix(n.Name, prefix), defaultName))
 	}
 	return selects(e.User) && selects(e.ClientID)
+}
+
+func (a Access) storedQuota(q Quota) Quota {
+	return Quota{metadata.QuotaEntity{User: a.storedName(q.Entity.User), ClientID: a.storedName(q.Entity.ClientID)}, q.Key}
 }
 
 // storedName adds the prefix. A tenant's default is stored under the bare prefix.

@@ -30,12 +30,13 @@ const everything = "*"
 // followAccess lets ACLs, quotas and the configs of groups follow. Groups is nil if they were not read in full.
 func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
 	w.readPast(ctx)
+	if err := w.readRoles(ctx); err != nil {
+		return fmt.Errorf("ask whether the source mirrors this cluster: %w", err)
+	}
 	acls, aclErr := w.followACLs(ctx)
 	if w.mirrors.Over() { // The plan has only tidied the ledger.
 		return aclErr
 	}
-	var reversedErr error
-	w.past.reversed, reversedErr = w.hasReversed(ctx)
 	quotas, quotaErr := w.followQuotas(ctx)
 	configs, configErr := w.followGroupConfigs(ctx, groups)
 	w.status.skip(report.SkippedACL, w.leftOut(acls, w.link.ACLs))
@@ -44,7 +45,7 @@ func (w *worker) followAccess(ctx context.Context, groups *groupView) error {
 	users := slices.Compact(slices.Sorted(slices.Values(slices.Concat(sortedKeys(acls.Users), sortedKeys(quotas.Users)))))
 	// Only gateways have the logins. They take out the users who have one.
 	w.status.update(func(row *report.MirrorLink) { row.UsersWithoutLogin = users })
-	return errors.Join(aclErr, reversedErr, quotaErr, configErr)
+	return errors.Join(aclErr, quotaErr, configErr)
 }
 
 // leftOut returns what a plan skips, and in a dry run also what the link does not select.
@@ -66,7 +67,7 @@ func (w *worker) access(ctx context.Context, selection mirror.Selection) (plan.A
 		return selected
 	}
 	return plan.Access{
-		Taken: w.past.taken, Reversed: w.past.reversed, Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors, Selects: selects,
+		Taken: w.past.taken, Roles: w.roles, Image: w.home.Metadata.Image(), Link: w.link, Mirrors: w.mirrors, Selects: selects,
 	}, err
 }
 
@@ -84,38 +85,47 @@ func (w *worker) reads(selection mirror.Selection) bool {
 func (w *worker) readPast(ctx context.Context) {
 	var rows []report.Revoked
 	rows, _, w.past.err = askChancery(ctx, w.remote, report.Revocations, report.Query{})
-	w.past.acls, w.past.taken = plan.SourceACLs{Revoked: map[string]bool{}}, map[string]string{}
+	w.past.acls = plan.SourceACLs{Revoked: map[string]bool{}}
+	w.past.taken = map[string]string{}
+	w.past.running = nil
 	for _, row := range rows {
 		if row.SourceClusterID != w.home.clusterID() {
 			continue
 		}
 		w.past.acls.TookOver = true
 		maps.Copy(w.past.taken, row.Taken)
+		if row.OldestMirror != nil {
+			w.past.running = append(w.past.running, report.Mirror{Topic: *row.OldestMirror})
+		}
 		for _, key := range row.ACLs {
 			w.past.acls.Revoked[key] = true
 		}
 	}
 }
 
-// hasReversed reports whether the link mirrors a topic that the source has taken over from this cluster.
-func (w *worker) hasReversed(ctx context.Context) (bool, error) {
-	running := w.mirrors.Running().Names()
-	if !w.past.acls.TookOver || len(running) == 0 {
-		return false, nil
+// readRoles finds out whether this cluster is its source's primary. Nothing follows while that is not known.
+func (w *worker) readRoles(ctx context.Context) error {
+	rows, _, err := askChancery(ctx, w.remote, report.Mirrors, report.Query{})
+	if err != nil {
+		return err
 	}
-	states, _, err := w.remote.mirrors(ctx, running)
-	return slices.ContainsFunc(running, func(name string) bool {
-		there := states[name]
-		return there != nil && !there.IsReadOnly() && there.SourceClusterID == w.home.clusterID()
-	}), err
+	topics, err := w.access(ctx, w.link.Topics)
+	if err != nil {
+		return err
+	}
+	clusterID := w.home.clusterID()
+	theirs := slices.DeleteFunc(rows, func(m report.Mirror) bool { return m.SourceClusterID != clusterID })
+	w.roles = plan.RolesOf(w.mirrors, topics.Selects, append(theirs, w.past.running...))
+	return nil
 }
 
-// past is what readPast and hasReversed have found. No ACL follows while it is not known.
+// past is what readPast has found. No ACL follows while it is not known.
 type past struct {
-	acls     plan.SourceACLs
-	taken    map[string]string
-	reversed bool
-	err      error
+	acls  plan.SourceACLs
+	taken map[string]string
+	// running stands for the source's mirrors of this cluster that the link may not describe. They have no names.
+	running []report.Mirror
+	err     error
 }
 
 func (w *worker) readACLs(ctx context.Context) (source plan.SourceACLs, err error) {

@@ -2,6 +2,7 @@ package syncer
 
 import (
 	"testing"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -93,6 +94,7 @@ func TestAFormerPrimaryLosesTheRightsThatWereRevokedMeanwhile(t *testing.T) {
 	revoked, uncopied, others := allow("leaver", "*"), allow("newcomer", "*"), allow("third", "*")
 	inWorld(t, func(w *world) {
 		withACLs()(w)
+		w.source.topics["orders"].state = takenOver()
 		w.addACLs(revoked, uncopied, others)
 		w.source.chancery, w.source.revoked = true, []report.Revoked{
 			{SourceClusterID: "here", ACLs: []string{mirror.ACLKey(revoked)}}, {SourceClusterID: "third", ACLs: []string{mirror.ACLKey(others)}},
@@ -139,24 +141,100 @@ func takenOver() *report.Mirror {
 	return &report.Mirror{Topic: mirror.Topic{State: mirror.FailedOver}, SourceClusterID: "here"}
 }
 
-// The standby has ended one mirror, as in a trial, while this cluster is still the primary of its topics.
-func TestAPrimaryKeepsItsQuotasUntilATopicIsReversed(t *testing.T) {
-	alice := metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: "alice"}}
-	inWorld(t, func(w *world) {
-		w.createTopic("orders")
-		w.source.topics["orders"].state = takenOver()
-		w.apply(&metarecord.ClientQuotaRecord{Entity: []metarecord.QuotaEntity{{Type: "user", Name: new("alice")}}, Key: quotaKey, Value: 9})
-		w.link.Quotas, w.source.quotas = everyName(), map[string]float64{"alice": 5}
-		w.source.chancery, w.source.revoked = true, []report.Revoked{{SourceClusterID: "here", Taken: map[string]string{
-			plan.Quota{Entity: alice, Key: quotaKey}.LedgerKey(): "9",
-		}}}
-	}, func(w *world) {
-		w.want("the quota without a mirror", w.Image().ClientQuota(alice)[quotaKey], 9)
-		w.after(2*aConfigRound, func() { w.source.create("scratch") })
-		w.want("the quota with a mirror of the standby's own topic", w.Image().ClientQuota(alice)[quotaKey], 9)
-		w.after(2*aConfigRound, func() { w.source.create("reversed").state = takenOver() })
-		w.want("the quota with a mirror of a former topic", w.Image().ClientQuota(alice)[quotaKey], 5)
-	})
+// standing is the state of a source's topic that has been a mirror of this cluster for long.
+func standing() *report.Mirror {
+	return &report.Mirror{Topic: mirror.Topic{State: mirror.Mirroring}, SourceClusterID: "here"}
+}
+
+// The standby has failed over orders, and has changed everything. This cluster goes on serving invoices.
+func TestATrialChangesNothingInThePrimaryUntilTheRolesAreSwapped(t *testing.T) {
+	const level, limit = "share.isolation.level", "share.delivery.count.limit"
+	user := func(name string) metadata.QuotaEntity {
+		return metadata.QuotaEntity{User: metadata.QuotaName{Set: true, Name: name}}
+	}
+	ofOrders, ofAll, ofInvoices := allow("leaver", "orders"), allow("leaver", "*"), allow("leaver", "invoices")
+	granted, denied, lifted := allow("tester", "*"), deny("app", "*"), deny("intern", "*")
+	for name, c := range map[string]struct{ hidden, wroteItself bool }{
+		"the first time": {}, "after an earlier failback": {wroteItself: true}, "the link may describe only orders": {hidden: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			inWorld(t, func(w *world) {
+				w.createTopic("orders")
+				w.createTopic("invoices")
+				w.source.topics["orders"].state = takenOver()
+				withACLs(granted, denied)(w)
+				w.addACLs(ofOrders, ofAll, ofInvoices, lifted)
+				w.link.Quotas = everyName()
+				w.source.quotas = map[string]float64{"alice": 5, "new": 1}
+				w.source.groupConfigs["workers"] = map[string]string{level: "read_committed"}
+				w.set(metadata.ResourceGroup, "workers", level, "read_uncommitted")
+				w.set(metadata.ResourceGroup, "workers", limit, "3")
+				taken := map[string]string{
+					plan.GroupConfig{Group: "workers", Key: level}.LedgerKey(): "read_uncommitted",
+					plan.GroupConfig{Group: "workers", Key: limit}.LedgerKey(): "3",
+				}
+				for _, name := range []string{"alice", "gone"} {
+					w.apply(&metarecord.ClientQuotaRecord{Entity: user(name).Parts(), Key: quotaKey, Value: 9})
+					taken[plan.Quota{Entity: user(name), Key: quotaKey}.LedgerKey()] = "9"
+				}
+				w.source.chancery = true
+				w.source.revoked = []report.Revoked{{
+					SourceClusterID: "here", Taken: taken, ACLs: []string{mirror.ACLKey(ofOrders), mirror.ACLKey(ofAll), mirror.ACLKey(ofInvoices)},
+				}}
+				if c.hidden {
+					w.source.revoked[0].OldestMirror = &standing().Topic
+				} else {
+					w.source.create("invoices").state = standing()
+				}
+				if c.wroteItself {
+					taken[mirror.ACLKey(lifted)] = mirror.ACLCreated
+					for key, value := range taken {
+						w.set(metadata.ResourceMirror, mirror.CreatedResource("old"), key, value)
+					}
+				}
+			}, func(w *world) {
+				settings := func() []any {
+					image := w.Image()
+					quota := func(name string) float64 { return image.ClientQuota(user(name))[quotaKey] }
+					return []any{quota("alice"), quota("new"), quota("gone"), image.Config(metadata.ResourceGroup, "workers")}
+				}
+				wantUnchanged := func(when string, acls ...acl.Binding) {
+					t.Helper()
+					w.want(when, settings(), []any{9, 0, 9, map[string]string{level: "read_uncommitted", limit: "3"}})
+					w.wantACLs(acls...)
+					listed := map[string]int{}
+					for _, k := range w.report().Skipped {
+						listed[k.Kind]++
+					}
+					got := []int{listed[report.SkippedQuota], listed[report.SkippedGroupConfig], listed[report.SkippedACL]}
+					w.want(when+": the differences in quotas, configs and ACLs", got, []int{3, 2, len(acls) + 2})
+				}
+				reverse := func(topic string) {
+					w.editState(topic, func(t *mirror.Topic) {
+						*t = mirror.Topic{State: mirror.Mirroring, Link: "old", SourceID: plan.TopicID(w.source.topics[topic].id), BeganMs: time.Now().UnixMilli()}
+					})
+				}
+				wantUnchanged("without a mirror", ofOrders, ofAll, ofInvoices, lifted)
+				w.after(2*aConfigRound, func() { w.source.create("scratch") })
+				wantUnchanged("with a mirror of the standby's own topic", ofOrders, ofAll, ofInvoices, lifted)
+				w.after(time.Second, func() { reverse("orders") })
+				wantUnchanged("with a reversed topic", ofAll, ofInvoices, lifted)
+
+				w.after(aConfigRound, func() {
+					w.source.revoked[0].OldestMirror = nil
+					w.source.create("invoices").state = takenOver()
+					reverse("invoices")
+				})
+				if c.wroteItself {
+					w.want("after the swap", settings(), []any{5, 1, 0, map[string]string{level: "read_committed"}})
+					w.wantACLs(granted, denied)
+				} else {
+					w.want("after the swap", settings(), []any{5, 1, 9, map[string]string{level: "read_committed", limit: "3"}})
+					w.wantACLs(granted, denied, lifted)
+				}
+			})
+		})
+	}
 }
 
 func TestGroupConfigsFollowIntoATenant(t *testing.T) {

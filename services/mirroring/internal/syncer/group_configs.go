@@ -50,6 +50,9 @@ func (w *worker) unrelatedGroups(groups *groupView) map[string]bool {
 }
 
 func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (plan.Ledger, error) {
+	if groups == nil && w.roles.Primary {
+		groups = newGroupView(nil) // The differences are listed before any topic is mirrored.
+	}
 	access, err := w.access(ctx, w.link.Groups)
 	if err != nil || groups == nil {
 		return plan.Ledger{}, err
@@ -60,12 +63,12 @@ func (w *worker) followGroupConfigs(ctx context.Context, groups *groupView) (pla
 			return unreadable(err), nil
 		}
 	}
-	for _, c := range access.FollowedGroupConfigs() {
+	for _, c := range slices.Concat(access.FollowedGroupConfigs(), access.TakenGroupConfigs()) {
 		names = append(names, c.Group)
 	}
 	unrelated := w.unrelatedGroups(groups)
 	names = slices.DeleteFunc(names, func(name string) bool {
-		return !access.Selects(name) || unrelated[name] || tenant.PrefixOf(name) != ""
+		return !access.Selects(name) || unrelated[name] && !w.roles.Primary || tenant.PrefixOf(name) != ""
 	})
 	slices.Sort(names)
 	described, failures := w.remote.configs(ctx, kmsg.ConfigResourceTypeGroupConfig, slices.Compact(names))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"maps"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -43,6 +44,7 @@ type worker struct {
 	mirrors                plan.Mirrors
 	nextRound, nextConfigs time.Time
 	past                   past
+	roles                  plan.Roles
 	// lastRound is when the last one ended.
 	lastRound, failingSince time.Time
 	// suspects are the topics that the source's brokers have called deleted or recreated, and since when.
@@ -111,6 +113,9 @@ func (w *worker) look() bool {
 		w.nextRound, w.nextConfigs = time.Time{}, time.Time{}
 	} else if !maps.EqualFunc(mirrors, w.mirrors, func(a, b plan.Mirror) bool { return a.Topic == b.Topic }) {
 		w.nextRound = time.Time{}
+	}
+	if w.roles.Primary && !slices.Equal(mirrors.Running().Names(), w.mirrors.Running().Names()) {
+		w.nextConfigs = time.Time{} // A reversal may have swapped the roles.
 	}
 	for name, m := range mirrors.Released() {
 		if earlier := w.mirrors[name]; earlier.Local == nil || earlier.SinceMs != m.SinceMs {
