@@ -26,7 +26,7 @@ func (c *change) replaceCutOffLeader() metarecord.Record {
 	}
 	candidates := slices.DeleteFunc(slices.Clone(c.replicas), func(node int32) bool {
 		// Every move for broken paths lowers the leader's trouble, so the same paths never move a partition back.
-		isBetter := c.m.pathTrouble(c.was, node) < c.m.pathTrouble(c.was, c.was.Leader)
+		isBetter := c.m.pathTrouble(c.key(), c.was, node) < c.m.pathTrouble(c.key(), c.was, c.was.Leader)
 		return !isBetter || !c.canRestoreISR(node)
 	})
 	c.isr = nil // The valid leaders are now exactly the eligible leader replicas.
@@ -50,11 +50,11 @@ func (c *change) mayRestoreISR(leader int32) bool {
 	return members >= c.minISR
 }
 
-// canRestoreISR reports whether enough replicas would join a leader now. Any doubt counts against it, such as a path on probation.
+// canRestoreISR reports whether enough replicas would join a leader now. A path on probation counts, since nothing commits without it.
 func (c *change) canRestoreISR(leader int32) bool {
 	members := 0
 	for _, node := range c.replicas {
-		members += btoi(c.takesRecords(node) && c.m.image.Reachability().Replication(node, leader) == metadata.PathUp)
+		members += btoi(c.takesRecords(node) && c.m.image.Reachability().Replication(node, leader) != metadata.PathDown)
 	}
 	return c.takesRecords(leader) && members >= c.minISR
 }

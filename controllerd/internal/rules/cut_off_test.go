@@ -53,6 +53,43 @@ func TestACutOffLeaderIsReplacedOnlyIfThatIsSafeAndHelps(t *testing.T) {
 	}
 }
 
+// Each case leaves some paths on a long probation, and then cuts others.
+func TestAPartitionUsesAPathOnProbationOnlyIfItCannotCommitOtherwise(t *testing.T) {
+	const thirdNodeCutOff = "s1>s3 s2>s3 s3>s1 s3>s2"
+	for _, c := range []struct {
+		name, flapping, paths, minISR string
+		isr                           []int32
+		leader                        int32
+	}{
+		{"to an in-sync replica", thirdNodeCutOff, firstNodeCutOff, "2", []int32{1, 2}, 2},
+		{"to an eligible replica", thirdNodeCutOff, firstNodeCutOff, "2", []int32{1}, 2},
+		{"from the gateways to an in-sync replica", "g1>s2 g2>s2", firstNodeCutOff, "2", []int32{1, 2}, 2},
+		{"from the gateways to an eligible replica", "g1>s2 g2>s2", firstNodeCutOff, "2", []int32{1}, 2},
+		{"from the gateways to the leader", "g1>s1 g2>s1", "s1>s2 s3>s2", "2", []int32{1, 2}, 1},
+		{"the leader commits alone", thirdNodeCutOff, firstNodeCutOff, "1", []int32{1, 2}, 1},
+		{"the leader has such a path too", thirdNodeCutOff, "s1>s2 s2>s1", "2", []int32{1}, 1},
+		{"the path is down again", thirdNodeCutOff, firstNodeCutOff + " s3>s2", "2", []int32{1}, 1},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			n := withTwoInSync(t, c.minISR)
+			n.alterISR("t", 0, nil, c.isr...)
+			for range 4 {
+				n.cut(c.flapping)
+				n.run(5)
+				n.cut("")
+				n.run(2)
+			}
+			n.cut(c.paths)
+			n.run(15)
+			settled := n.partition("t", 0)
+			n.run(30)
+			if got := n.partition("t", 0); settled.Leader != c.leader || got.LeaderEpoch != settled.LeaderEpoch {
+				t.Errorf("got %+v and then %+v, want the leader %d in both", settled, got, c.leader)
+			}
+		})
+	}
+}
+
 func TestALeaderStaysWhileTheReportsAboutItsSuccessorMayBeMissing(t *testing.T) {
 	n := withTwoInSync(t, "2")
 	n.alterISR("t", 0, nil, 1)

@@ -25,7 +25,7 @@ type handOver struct {
 // unfitToLead reports whether a node's replica of a partition should lead only if no other can. Each reason must outlast a trouble
 // that comes and goes, because leaderships return as soon as none holds.
 func (m *Manager) unfitToLead(k kafka.TopicIDPartition, p *metadata.Partition, node int32) bool {
-	return m.isFull(p, node) || m.hasDiskTrouble(k, p, node) || m.isHardToReach(p, node)
+	return m.isFull(p, node) || m.hasDiskTrouble(k, p, node) || m.isHardToReach(k, p, node)
 }
 
 // isFitLeader reports whether a node can lead without losing acknowledged records, and is fit to.

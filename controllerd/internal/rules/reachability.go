@@ -70,9 +70,9 @@ func (m *Manager) CheckReachability() (d Decision, more bool) {
 	return d, true
 }
 
-// pathTrouble rates a replica as the leader of its partition by its node's paths; 0 is best. To be avoided weighs more than to be
-// out of the reach of all followers.
-func (m *Manager) pathTrouble(p *metadata.Partition, node int32) int {
+// brokenPaths counts the paths to a replica that are down or on probation. To be avoided weighs more than to be out of the reach of
+// all followers.
+func (m *Manager) brokenPaths(p *metadata.Partition, node int32) int {
 	paths := m.image.Reachability()
 	trouble := len(p.Replicas) * btoi(paths.Avoided[metadata.StorageNode(node)])
 	for _, follower := range p.Replicas {
@@ -81,13 +81,48 @@ func (m *Manager) pathTrouble(p *metadata.Partition, node int32) int {
 	return trouble
 }
 
+// pathTrouble rates a replica as the leader of its partition by its node's paths; 0 is best. One that could take no writes comes
+// after all others, so a partition uses a path on probation if it depends on it, and only then.
+func (m *Manager) pathTrouble(k kafka.TopicIDPartition, p *metadata.Partition, node int32) int {
+	trouble := m.brokenPaths(p, node)
+	if trouble > 0 && (m.lacksFollowers(k, p, node) || m.lacksCallers(node)) {
+		trouble += 2 * len(p.Replicas)
+	}
+	return trouble
+}
+
+// lacksFollowers reports whether too few replicas reach a node for it to commit.
+func (m *Manager) lacksFollowers(k kafka.TopicIDPartition, p *metadata.Partition, node int32) bool {
+	members := 0
+	for _, id := range p.Replicas {
+		runs := m.isActive(id) && m.hasOnlineDirectory(id, directoryOf(p, id))
+		members += btoi(runs && m.image.Reachability().Replication(id, node) != metadata.PathDown)
+	}
+	return members < len(p.Replicas) && members < minISR(p, m.topicConfig(m.image.Topic(k.TopicID).Name))
+}
+
+// lacksCallers reports whether a node is avoided, and a path between it and another service is still down.
+func (m *Manager) lacksCallers(node int32) bool {
+	paths := m.image.Reachability()
+	self := metadata.StorageNode(node)
+	if !paths.Avoided[self] {
+		return false
+	}
+	for path, state := range paths.States {
+		if state == metadata.PathDown && path.Caller.Kind != path.Callee.Kind && (path.Callee == self || path.Caller == self) {
+			return true
+		}
+	}
+	return false
+}
+
 // isHardToReach reports whether another in-sync replica has better paths than a node's.
-func (m *Manager) isHardToReach(p *metadata.Partition, node int32) bool {
+func (m *Manager) isHardToReach(k kafka.TopicIDPartition, p *metadata.Partition, node int32) bool {
 	if len(m.image.Reachability().States) == 0 {
 		return false
 	}
-	own := m.pathTrouble(p, node)
-	return own > 0 && slices.ContainsFunc(p.ISR, func(other int32) bool { return m.isActive(other) && m.pathTrouble(p, other) < own })
+	own := m.pathTrouble(k, p, node)
+	return own > 0 && slices.ContainsFunc(p.ISR, func(other int32) bool { return m.isActive(other) && m.pathTrouble(k, p, other) < own })
 }
 
 // leaveBrokenPaths gives each partition its best connected leader, and takes followers that cannot reach it out of the ISR if enough
@@ -96,7 +131,7 @@ func (m *Manager) leaveBrokenPaths() (d Decision, more bool) {
 	if len(m.image.Reachability().States) == 0 {
 		return d, false
 	}
-	isBadlyLed := func(p *metadata.Partition) bool { return p != nil && !leaderless(p) && m.pathTrouble(p, p.Leader) > 0 }
+	isBadlyLed := func(p *metadata.Partition) bool { return p != nil && !leaderless(p) && m.brokenPaths(p, p.Leader) > 0 }
 	if len(m.badlyLed) == 0 {
 		m.partitionsWhere(isBadlyLed, func(t *metadata.Topic, partition int32) {
 			m.badlyLed = append(m.badlyLed, kafka.TopicIDPartition{TopicID: t.ID, Partition: partition})
@@ -123,7 +158,7 @@ func (m *Manager) leaveBrokenPaths() (d Decision, more bool) {
 
 func (c *change) leaveBrokenPaths() metarecord.Record {
 	leader := c.was.Leader
-	if i := c.indexOfFittest(c.replicas); i >= 0 && c.m.isHardToReach(c.was, leader) {
+	if i := c.indexOfFittest(c.replicas); i >= 0 && c.m.isHardToReach(c.key(), c.was, leader) {
 		leader = c.replicas[i]
 	}
 	paths := c.m.image.Reachability()

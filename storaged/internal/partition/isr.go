@@ -18,8 +18,20 @@ func (p *Partition) inMaximalISR(id int32) bool {
 // One whose path is on probation joins only if writes depend on it.
 func (p *Partition) mayJoin(f *follower) bool {
 	b, ok := p.config.Broker(f.id)
-	reachable := b.Path == metadata.PathUp || b.Path == metadata.PathOnProbation && p.UnderMinISR()
+	reachable := b.Path == metadata.PathUp || b.Path == metadata.PathOnProbation && p.lacksConnectedISR()
 	return ok && reachable && f.isOnline(b) && !b.ShuttingDown && f.known && (f.epoch == -1 || f.epoch == b.Epoch)
+}
+
+// lacksConnectedISR reports whether too few members of the ISR reach the leader for it to commit. The controller takes the others
+// out only once enough are left.
+func (p *Partition) lacksConnectedISR() bool {
+	connected := 0
+	for _, id := range p.isr {
+		if b, _ := p.config.Broker(id); id == p.config.Self || b.Path != metadata.PathDown {
+			connected++
+		}
+	}
+	return connected < p.effectiveMinISR()
 }
 
 // maybeExpandISR proposes adding a follower to the ISR once it has every record that may be committed: those below the high

@@ -428,3 +428,24 @@ func TestAShrinkWaitsForThePendingProposal(t *testing.T) {
 		}
 	}
 }
+
+func TestAFollowerOnProbationJoinsOnlyIfCommitsDependOnIt(t *testing.T) {
+	for _, c := range []struct {
+		isr    []int32
+		second metadata.PathState
+		joins  bool
+	}{
+		{[]int32{1}, metadata.PathUp, true},
+		{[]int32{1, 2}, metadata.PathDown, true},
+		{[]int32{1, 2}, metadata.PathOnProbation, false},
+		{[]int32{1, 2}, metadata.PathUp, false},
+	} {
+		b := newBench(5)
+		b.brokers[2] = partition.BrokerState{Epoch: 12, Path: c.second}
+		b.brokers[3] = partition.BrokerState{Epoch: 13, Path: metadata.PathOnProbation}
+		b.lead(2, c.isr...)
+		if out := b.fetched(3, 5); (out.AlterPartition != nil) != c.joins {
+			t.Errorf("%+v: got %+v", c, out)
+		}
+	}
+}
